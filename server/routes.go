@@ -95,7 +95,7 @@ var handlers = map[string]handler{
 	"MEMORY DOCTOR": memoryDoctor, "MEMORY MALLOC-STATS": memoryMallocStats, "MEMORY PURGE": memoryPurge,
 	"MEMORY STATS": memoryStats,
 
-	"FAILOVER": failover, "REPLICAOF": replicaOf, "SLAVEOF": replicaOf,
+	"FAILOVER": failover, "REPLICAOF": replicaOf, "SLAVEOF": replicaOf, "SYNC": fullSync, "PSYNC": partialSync, "REPLCONF": replConf,
 	"INFO": info, "ROLE": role, "TIME": serverTime, "WAIT": wait, "LASTSAVE": lastSave,
 	"SAVE": save, "BGSAVE": backgroundSave, "BGREWRITEAOF": rewriteLog, "LOLWUT": lolwut, "MODULE LIST": moduleList, "SHUTDOWN": shutdown, "DEBUG": debug,
 	"WAITAOF": waitAOF, "ASKING": clustered(asking), "READONLY": readOnly, "READWRITE": readWrite,
@@ -118,7 +118,7 @@ var handlers = map[string]handler{
 // slow are the commands that may take long. Those of RAFT do, too.
 var slow = map[string]bool{"WAIT": true, "WAITAOF": true, "SAVE": true, "DEBUG": true, "SHUTDOWN": true,
 	"MIGRATE": true, "PFSELFTEST": true,
-	"FAILOVER": true, "REPLICAOF": true, "SLAVEOF": true,
+	"FAILOVER": true, "REPLICAOF": true, "SLAVEOF": true, "SYNC": true,
 	"CLUSTER COUNTKEYSINSLOT": true, "CLUSTER FAILOVER": true, "CLUSTER GETKEYSINSLOT": true,
 	"SENTINEL FAILOVER": true}
 

@@ -40,7 +40,6 @@ const redisCommands = "../../test/compat/testdata/commands.golden"
 
 // unsupported says why commands of Redis, with their subcommands, are missing.
 var unsupported = []struct{ names, why string }{
-	{"sync psync replconf", "Nodes replicate by Raft. See RAFT ADD, RAFT TRANSFER and `redoubt --join`."},
 	{"module|load module|loadex module|unload", "There are no modules."},
 }
 

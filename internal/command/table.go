@@ -103,7 +103,8 @@ func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, erro
 	t := &versionTable{versions: v, byName: map[string]*Spec{}, rules: acl.NewIndex(aclCategoryNames), process: p}
 	families := [][]Spec{stringCommands, compareCommands, bitmapCommands, hyperLogLogCommands, hashCommands, hashExpireCommands, listCommands,
 		setCommands, zsetCommands, geoCommands, streamCommands, keyCommands, expireCommands, scanCommands, t.sortCommands(), dumpCommands,
-		migrateCommands, objectCommands, memoryCommands, connectionCommands, clientCommands, serverCommands, replicationCommands, inspectCommands, commandCommands,
+		migrateCommands, objectCommands, memoryCommands, connectionCommands, clientCommands, serverCommands, replicationCommands, syncCommands,
+		inspectCommands, commandCommands,
 		clusterCommands, sentinelCommands, pubSubCommands, transactionCommands, blockingListCommands, blockingZSetCommands,
 		internalBlockingCommands, queueCommands(t), onceCommands(t), versionCommands, draftCommands, t.aclCommands(), t.scriptCommands(),
 		t.functionCommands(), customCommands(t)}
