@@ -51,10 +51,16 @@ func verify(t *testing.T, p *process, prefix string, n, size int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
+	defer func() { c.Close() }()
 	for i := range n {
 		key := fmt.Sprintf("%s:%d", prefix, i)
-		reply, err := c.DoInTime("GET", key)
+		reply, err := c.Do("GET", key)
+		if refusal := nodetest.ReplyError(""); errors.As(err, &refusal) && refusal.NotExecuted() {
+			c.Close() // the node may have ended it
+			if reply, err = p.DoInTime("GET", key); err == nil {
+				c, err = nodetest.Dial(p.Addr)
+			}
+		}
 		if value, ok := reply.(string); err != nil || !ok || len(value) != size || !strings.HasPrefix(value, key) {
 			t.Fatalf("node %d: GET %s: %d bytes, %v", p.ID, key, len(value), err)
 		}

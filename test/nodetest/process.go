@@ -154,14 +154,10 @@ func (p *Process) AwaitExit(limit time.Duration) int {
 // Do runs one command on a connection of its own.
 func (p *Process) Do(args ...string) (any, error) { return Do(p.Addr, Patience, args...) }
 
-// DoInTime is Conn.DoInTime on a connection of its own.
+// DoInTime is Conn.DoInTime with a connection of its own for each try: a node that has answered LOADING ends the connection
+// if another node can serve the next one.
 func (p *Process) DoInTime(args ...string) (any, error) {
-	c, err := Dial(p.Addr)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	return c.DoInTime(args...)
+	return inTime(func() (any, error) { return p.Do(args...) })
 }
 
 // MustDo is DoInTime for a command that must not fail.
