@@ -21,6 +21,10 @@ const (
 
 	gcInterval = 100 * time.Millisecond
 	liveHeap   = "/gc/heap/live:bytes"
+	allocated  = "/gc/heap/allocs:bytes"
+
+	// A process is at rest when it has allocated less than restBytes in restLooks intervals.
+	restBytes, restLooks = 8 << 20, 50
 )
 
 // memoryLeast is what a node needs under load, with the smallest caches.
@@ -42,9 +46,12 @@ func lowMemory(available, most int64) string {
 // and too late for a node with full caches: its heap may grow by a fourth beyond most bytes. More room does
 // not pay, because the kernel provides fresh memory page by page, which costs more than the collections that
 // it saves. It also sets memoryLimit. GOGC and GOMEMLIMIT in the environment take precedence.
+//
+// Go would keep that room for good. When the node comes to rest, the system gets it back.
 func tuneGC(ctx context.Context, most int64) {
 	percentIsSet, limitIsSet := os.Getenv("GOGC") != "", os.Getenv("GOMEMLIMIT") != ""
-	sample := []metrics.Sample{{Name: liveHeap}}
+	sample := []metrics.Sample{{Name: liveHeap}, {Name: allocated}}
+	var rest rest
 	ticker := time.NewTicker(gcInterval)
 	defer ticker.Stop()
 	percent, limit, available := gcPercentDefault, int64(math.MaxInt64), memory.Available()
@@ -60,12 +67,35 @@ func tuneGC(ctx context.Context, most int64) {
 			debug.SetMemoryLimit(l)
 			limit = l
 		}
+		if rest.begins(sample[1].Value.Uint64()) {
+			debug.FreeOSMemory()
+		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// rest notices when a process stops allocating.
+type rest struct {
+	looks int
+	// What had been allocated when these looks began, and when the last rest did.
+	lately, rested uint64
+}
+
+// begins is called in each interval, with the bytes allocated so far. It is true once when the process has come to rest
+// after work that may have left much garbage.
+func (r *rest) begins(allocated uint64) bool {
+	if r.looks++; r.looks < restLooks {
+		return false
+	}
+	begins := allocated-r.lately < restBytes && allocated-r.rested > gcMinGrowth
+	if r.looks, r.lately = 0, allocated; begins {
+		r.rested = allocated
+	}
+	return begins
 }
 
 // gcPercent returns by how many percent a heap with live bytes in use may grow.

@@ -37,3 +37,23 @@ func TestLowMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestRest(t *testing.T) {
+	var r rest
+	total := uint64(0)
+	for _, phase := range []struct {
+		name    string
+		perLook uint64
+		want    int
+	}{{"idle from the start", 1 << 10, 0}, {"busy", 1 << 20, 0}, {"at rest", 1 << 10, 1}, {"busy again", 1 << 20, 0}, {"at rest again", 0, 1}} {
+		got := 0
+		for range 10 * restLooks {
+			if total += phase.perLook; r.begins(total) {
+				got++
+			}
+		}
+		if got != phase.want {
+			t.Errorf("%s: memory is given back %d times, want %d", phase.name, got, phase.want)
+		}
+	}
+}
