@@ -197,8 +197,12 @@ func (s *Server) changed(lines []conffile.Line) (changed []conffile.Setting) {
 				name = p.alias
 			}
 		}
-		if checked, err := p.check(old); isWritten && err == nil && asShown(p.name, checked) == present {
+		// A value that the parameter does not take is that of a flag with the same name.
+		if checked, err := p.check(old); isWritten && (err == nil && asShown(p.name, checked) == present || err != nil && !p.isSet && !p.setting) {
 			continue
+		}
+		if name == "loglevel" && slices.ContainsFunc(lines, func(l conffile.Line) bool { return l.Name == "log-level" }) {
+			present = min(s.cfg.LogLevel.Level(), zap.ErrorLevel).String() // the flag has other words
 		}
 		if isWritten || p.setting && !s.isDefault(p.name) || p.isSet {
 			changed = append(changed, conffile.Setting{Name: name, Lines: linesOf(name, present)})

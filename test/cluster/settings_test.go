@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,7 +23,7 @@ func TestSettingsFile(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write(`"a b"`, "maxmemory 100MB\nslowlog-max-len 5\nset-max-intset-entries 99\n")
+	write(`"a b"`, "maxmemory 100MB\nslowlog-max-len 5\nset-max-intset-entries 99\nlog-level info\n")
 	p := newProcess(t, 1, "--config", file)
 	// is waits until a parameter has a value.
 	is := func(name, want string) {
@@ -58,6 +59,33 @@ func TestSettingsFile(t *testing.T) {
 		nodetest.Eventually(t, want, func() bool { return strings.Contains(p.LastOutput(), want) })
 	}
 	is("set-max-intset-entries", "98")
+}
+
+// TestRewriteOfAllParameters: a node starts with what CONFIG REWRITE has made of each parameter that can be set.
+func TestRewriteOfAllParameters(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "redoubt.conf")
+	if err := os.WriteFile(file, []byte("log-level debug\nprotected-mode on\ncluster-face off\nmax-staleness 2s\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := newProcess(t, 1, "--config", file)
+	p.Start()
+	p.MustDo("SET", "k", "v")
+	all, set := p.MustDo("CONFIG", "GET", "*").([]any), 0
+	for pair := range slices.Chunk(all, 2) {
+		if _, err := p.Do("CONFIG", "SET", pair[0].(string), pair[1].(string)); err == nil {
+			set++
+		}
+	}
+	if set < 50 {
+		t.Errorf("only %d parameters can be set", set)
+	}
+	p.MustDo("CONFIG", "SET", "loglevel", "warning")
+	p.MustDo("CONFIG", "REWRITE")
+	restart(t, p)
+	if got := fmt.Sprint(p.MustDo("CONFIG", "GET", "loglevel")); got != "[loglevel warning]" {
+		t.Errorf("after the restart: %s", got)
+	}
 }
 
 // ask sends a command to a node with the password "a b".
