@@ -114,6 +114,10 @@ func (u *fieldUpdate) persist(field []byte) (result int64) {
 // save stores the hash and notifies subscribers. event is for fields that were not deleted.
 func (u *fieldUpdate) save(event string) {
 	u.h.Save()
+	u.notify(event)
+}
+
+func (u *fieldUpdate) notify(event string) {
 	if u.changed > 0 {
 		u.tx.Notify(fsm.EventHash, event, u.key)
 	}
@@ -267,6 +271,7 @@ func cmdHSetEx(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return resp.NewInt(0)
 		}
 	}
+	isNew := h.Len() == 0
 	h.Expect(len(fields) / 2)
 	u := fieldUpdate{tx: tx, key: args[1], h: h}
 	for ; len(fields) > 0; fields = fields[2:] {
@@ -279,8 +284,12 @@ func cmdHSetEx(tx *fsm.Txn, args [][]byte) resp.Reply {
 			u.expire(fields[0], o.at)
 		}
 	}
+	if isNew && h.Len() == 0 { // for subscribers the key was there, though it is never stored
+		tx.Notify(fsm.EventNew, "new", args[1])
+	}
+	h.Save()
 	tx.Notify(fsm.EventHash, "hset", args[1])
-	u.save("hexpire")
+	u.notify("hexpire")
 	return resp.NewInt(1)
 }
 

@@ -149,6 +149,18 @@ func TestEvents(t *testing.T) {
 	}
 	tested := newLocal(t)
 	t.Cleanup(func() { _ = tested.close() })
+	check := eventChecker(t, addr, redis, tested)
+	for _, c := range casesFor(tested, allCases(t)) {
+		check(c)
+	}
+	random := readGrammar(t, "random")
+	for i := range *seeds {
+		check(random.randomCase(*firstSeed + uint64(i)))
+	}
+}
+
+// eventChecker returns a function that runs a case on both sides, and reports its shortest part with different events.
+func eventChecker(t *testing.T, addr string, redis target, tested *local) func(testCase) {
 	for _, side := range []target{redis, tested} {
 		if reply, err := side.call([]string{"CONFIG", "SET", "notify-keyspace-events", allEvents}); err != nil || reply[0] != '+' {
 			t.Fatalf("%q %v", reply, err)
@@ -160,7 +172,7 @@ func TestEvents(t *testing.T) {
 		want, got = eventsOf(t, redis, redisEvents, c), eventsOf(t, tested, &tested.events, c)
 		return firstOtherEvents(got, want), got, want
 	}
-	check := func(c testCase) {
+	return func(c testCase) {
 		if at, _, _ := compare(c); at < 0 {
 			return
 		}
@@ -172,12 +184,5 @@ func TestEvents(t *testing.T) {
 		if at, got, want := compare(c); at >= 0 {
 			t.Errorf("%s:%s\n\tRedis:   %v\n\tRedoubt: %v", c.name, &text, want[at], got[at])
 		}
-	}
-	for _, c := range casesFor(tested, allCases(t)) {
-		check(c)
-	}
-	random := readGrammar(t, "random")
-	for i := range *seeds {
-		check(random.randomCase(*firstSeed + uint64(i)))
 	}
 }

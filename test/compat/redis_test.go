@@ -19,7 +19,13 @@ var redisPath = flag.String("redis", "redis-server", "the redis-server to compar
 // startRedis starts a redis-server for the test and returns its address. ok is false if there is no such program.
 func startRedis(t *testing.T) (addr string, ok bool) {
 	t.Helper()
-	path, err := exec.LookPath(*redisPath)
+	return startServer(t, *redisPath)
+}
+
+// startServer is startRedis for any program that is started like redis-server.
+func startServer(t *testing.T, program string) (addr string, ok bool) {
+	t.Helper()
+	path, err := exec.LookPath(program)
 	if err != nil {
 		return "", false
 	}
