@@ -1,7 +1,5 @@
 package fsm
 
-import "slices"
-
 // While the cache has every row, the search for keys to evict takes place there. The engine would read values to find
 // their keys, and lacks the latest changes.
 
@@ -70,7 +68,7 @@ func (s *evictionSearch) nextCached() *scoredCandidate {
 
 // cachedCandidate returns the candidate for a cached row, or nil if the policy spares it.
 func (s *evictionSearch) cachedCandidate(e *entry) *scoredCandidate {
-	db := slices.IndexFunc(s.ks.dbs[:Databases], func(d database) bool { return d.space == e.space })
+	db := s.ks.numberOf(e.space)
 	if db < 0 || e.row.Kind == Unfinished || e.row.ExpireAt == 0 && s.limit.Policy.Volatile() {
 		return nil
 	}

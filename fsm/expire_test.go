@@ -130,3 +130,19 @@ func TestSweepSeesTheBatchItIsIn(t *testing.T) {
 		t.Fatal("nothing was swept")
 	}
 }
+
+func TestAverageTTL(t *testing.T) {
+	tm := newTxnMachine(t, 64<<20)
+	tm.doAt(1000, func(tx *Txn) {
+		for i := range 4 * ttlSample { // a fourth does not expire, the others in 1, 2 or 3 seconds
+			row := Row{Kind: String}
+			if i%4 > 0 {
+				row.ExpireAt = 1000 + 1000*int64(i%4)
+			}
+			tx.putRow(fmt.Append(nil, i), row)
+		}
+	})
+	if dbs := tm.m.Stats().DB; dbs[0].AverageTTL < 1900 || dbs[0].AverageTTL > 2100 || dbs[1].AverageTTL != 0 {
+		t.Errorf("averages of %d and %d ms, want about 2000 and 0", dbs[0].AverageTTL, dbs[1].AverageTTL)
+	}
+}

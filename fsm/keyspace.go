@@ -3,6 +3,7 @@ package fsm
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -131,6 +132,11 @@ func (ks *keyspace) bySpace(space uint32) *database {
 		}
 	}
 	return nil
+}
+
+// numberOf returns the database of clients that has a space, or -1.
+func (ks *keyspace) numberOf(space uint32) int {
+	return slices.IndexFunc(ks.dbs[:Databases], func(d database) bool { return d.space == space })
 }
 
 // keys returns the number of keys in all databases.

@@ -1,11 +1,17 @@
 package fsm
 
-import "github.com/cockroachdb/pebble/v2"
+import (
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+)
 
 // DBStats has the number of keys in a logical database, including expired ones that are not deleted yet.
 type DBStats struct {
 	Keys, Expires int64
 	FieldsExpire  int64 // hashes with fields that expire
+	// AverageTTL is in milliseconds, of a sample of the cached keys that expire; 0 if the sample has none.
+	AverageTTL int64
 }
 
 // Stats are statistics of a machine since it was opened.
@@ -44,6 +50,7 @@ func (m *Machine) Stats() Stats {
 		st.DB[i].Keys, st.DB[i].Expires = m.ks.dbs[i].visible()
 		st.DB[i].FieldsExpire = m.ks.dbs[i].timed
 	}
+	m.sampleTTLs(&st.DB)
 	st.Sessions = m.ks.dbs[SessionDB].keys
 	m.mu.RUnlock()
 	st.ExpiredKeys, st.EvictedKeys, st.Memory = m.expired.Load(), m.evicted.Load(), m.Memory()
@@ -59,6 +66,33 @@ func (m *Machine) Stats() Stats {
 	st.CompactionDebtBytes = int64(p.Compact.EstimatedDebt)
 	st.ReadAmp = int64(p.ReadAmp())
 	return st
+}
+
+// ttlSample is how many cached rows are looked at for the average times to live.
+const ttlSample = 2048
+
+// sampleTTLs estimates AverageTTL. The cache is in the order of hashes, so its first rows are as good as random ones. The caller
+// holds the lock.
+func (m *Machine) sampleTTLs(dbs *[Databases]DBStats) {
+	var sums, counts [Databases]float64
+	var place cachePlace
+	for rows, shards := 0, 0; rows < ttlSample && shards < cacheShards; {
+		e := m.cache.next(&place)
+		if e == nil {
+			shards++
+			continue
+		}
+		rows++
+		if db := m.ks.numberOf(e.space); db >= 0 && e.row.Kind != Unfinished && e.row.ExpireAt > m.time {
+			sums[db] += float64(e.row.ExpireAt - m.time)
+			counts[db]++
+		}
+	}
+	for db, count := range counts {
+		if count > 0 {
+			dbs[db].AverageTTL = int64(min(sums[db]/count, math.MaxInt64/2))
+		}
+	}
 }
 
 // Add adds the counters of a machine that this one has replaced.

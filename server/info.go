@@ -375,12 +375,11 @@ func infoStoreStats(t *infoText) {
 	t.line("read_amplification", st.ReadAmp)
 }
 
-// infoKeyspace has no average times to live, since the store does not keep them.
 func infoKeyspace(t *infoText) {
 	for db, count := range t.status.FSM.DB {
 		if count.Keys > 0 {
 			t.line("db"+strconv.Itoa(db),
-				fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0,subexpiry=%d", count.Keys, count.Expires, count.FieldsExpire))
+				fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%d,subexpiry=%d", count.Keys, count.Expires, count.AverageTTL, count.FieldsExpire))
 		}
 	}
 }

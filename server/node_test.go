@@ -142,7 +142,7 @@ func TestRaftCommand(t *testing.T) {
 
 func TestInfo(t *testing.T) {
 	s := startServer(t, Config{Version: "1.2.3"})
-	s.engine.set(func(st *command.Status) { st.FSM.DB[3] = fsm.DBStats{Keys: 10, Expires: 4} })
+	s.engine.set(func(st *command.Status) { st.FSM.DB[3] = fsm.DBStats{Keys: 10, Expires: 4, AverageTTL: 70} })
 	c := s.dial(t)
 	c.call("GET", "a")
 	c.call("SET", "a", "b")
@@ -154,7 +154,7 @@ func TestInfo(t *testing.T) {
 		"\r\n\r\n# Clients\r\nconnected_clients:1\r\n", "# Memory\r\nused_memory:", "# Persistence\r\n", "# Stats\r\ntotal_connections_received:1\r\n",
 		"# Replication\r\nrole:master\r\nconnected_slaves:1\r\nslave0:ip=127.0.0.1,port=7002,state=online,offset=6,lag=0\r\n",
 		"# Raft\r\nraft_cluster_id:", "raft_role:leader\r\n", "raft_member1:id=2,", "# CPU\r\n", "errorstat_ERR:count=2\r\n", "errorstat_A__loading_1_" + strings.Repeat("x", 51) + ":count=1\r\n",
-		"# Cluster\r\ncluster_enabled:0\r\n", "# Keyspace\r\ndb3:keys=10,expires=4,avg_ttl=0,subexpiry=0\r\n"} {
+		"# Cluster\r\ncluster_enabled:0\r\n", "# Keyspace\r\ndb3:keys=10,expires=4,avg_ttl=70,subexpiry=0\r\n"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("INFO has no %q", want)
 		}
