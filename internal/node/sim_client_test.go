@@ -46,6 +46,9 @@ func (w *world) begin(client int, n *simNode, in simInput) *simOp {
 	if op.req == nil {
 		op.req = in.plain()
 	}
+	if w.varied != nil { // the users change
+		op.req.Users = fsm.Unchecked
+	}
 	op.req.Replies = make([]resp.Reply, len(op.req.Calls))
 	if slices.ContainsFunc(op.req.Calls, func(c fsm.Call) bool { return !c.Read }) {
 		op.proposal = n.propose(op.req)

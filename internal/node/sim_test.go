@@ -49,7 +49,7 @@ func TestSim(t *testing.T) {
 		}
 	}
 	t.Logf("%d schedules: %+v", runs, all)
-	if runs >= 100 { // fewer need not meet everything
+	if runs >= 200 { // fewer need not meet everything
 		all.demand(t)
 	}
 }
@@ -71,18 +71,19 @@ func TestSimIsReplayable(t *testing.T) {
 
 // simSeen counts what happened in a run.
 type simSeen struct {
-	done, refused, unknown           int // requests
-	crashes, crashesInside, restarts int
-	leaders, snapshots, expired      int
-	cuts, pauses, transfers, jumps   int
-	traps, errors                    int
-	joins, removals                  int // of nodes
-	promotions, demotions            int
-	execs, stale                     int // transactions with watched keys
-	scriptsLogged, numbered          int
-	guards                           int // transactions that an expiry made stale
-	lives                            int // reads of keys whose time to live was compared with real time
-	forgetful                        int // nodes that lost power while logs were synced late
+	done, refused, unknown            int // requests
+	crashes, crashesInside, restarts  int
+	leaders, snapshots, expired       int
+	cuts, pauses, transfers, jumps    int
+	traps, errors                     int
+	joins, removals                   int // of nodes
+	promotions, demotions             int
+	execs, stale                      int // transactions with watched keys
+	scriptsLogged, numbered           int
+	guards                            int // transactions that an expiry made stale
+	lives                             int // reads of keys whose time to live was compared with real time
+	forgetful                         int // nodes that lost power while logs were synced late
+	varied, evictions, long, outdated int // see simVaried
 }
 
 func (s *simSeen) add(o *simSeen) {
@@ -96,6 +97,7 @@ func (s *simSeen) add(o *simSeen) {
 	s.scriptsLogged, s.numbered = s.scriptsLogged+o.scriptsLogged, s.numbered+o.numbered
 	s.lives += o.lives
 	s.forgetful += o.forgetful
+	s.varied, s.evictions, s.long, s.outdated = s.varied+o.varied, s.evictions+o.evictions, s.long+o.long, s.outdated+o.outdated
 	s.cuts, s.pauses, s.transfers, s.jumps = s.cuts+o.cuts, s.pauses+o.pauses, s.transfers+o.transfers, s.jumps+o.jumps
 }
 
@@ -108,6 +110,7 @@ func (s *simSeen) demand(t *testing.T) {
 		"nodes that joined": s.joins, "nodes removed": s.removals, "promotions": s.promotions, "demotions": s.demotions,
 		"transactions with watched keys": s.execs / 5, "stale ones": s.stale / 10, "stale ones by an expiry": s.guards,
 		"scripts that wrote": s.scriptsLogged / 10, "lives of keys": s.lives / 20, "numbered calls": s.numbered / 10,
+		"varied calls": s.varied / 50, "evictions": s.evictions, "long entries": 2 * s.long, "requests by outdated users": s.outdated,
 		"incomplete logs": 2 * s.forgetful} { // TestSimBlackout has more of them
 		if count < 5 {
 			t.Errorf("%s: only %d", name, count)
@@ -146,6 +149,7 @@ type world struct {
 	healed        bool
 	settled       bool // and idle: nothing may be refused any more
 	trap          *trap
+	varied        *simVaried // nil in most runs
 
 	busy     [simClients]bool
 	watch    [simClients]*simWatch // nil: none
@@ -169,6 +173,10 @@ func newWorld(t *testing.T, seed uint64, verbose bool) *world {
 	w.net = &simNet{w: w, cut: map[[2]uint64]bool{}}
 	w.choose()
 	w.late = seed%4 == 3
+	if seed%5 == 4 {
+		w.varied = &simVaried{executed: map[string]bool{}}
+		w.net.drop = min(w.net.drop, 0.02) // or too little is executed
+	}
 	for id := uint64(1); id <= simNodes; id++ {
 		w.cluster[id] = simAddr(id)
 		w.nodes = append(w.nodes, &simNode{w: w, id: id, disk: vfs.NewCrashableMem(), rate: 0.97 + 0.06*w.rnd.Float64()})
@@ -194,6 +202,9 @@ func runSim(t *testing.T, seed uint64, verbose bool) *world {
 	w.heal()
 	w.settle()
 	w.check()
+	if w.varied != nil {
+		w.checkVaried()
+	}
 	return w
 }
 
@@ -248,6 +259,8 @@ func (w *world) happen() {
 		w.breakSomething()
 	case w.chance(w.changes):
 		w.changeMembers()
+	case w.varied != nil && w.chance(0.03):
+		w.vary()
 	case p < 0.39:
 		w.net.deliver()
 	case p < 0.78:
@@ -481,6 +494,9 @@ func (w *world) cutSomething(n, other *simNode) {
 
 // observe checks what must always hold.
 func (w *world) observe() {
+	if w.varied != nil {
+		defer w.pollVaried()
+	}
 	for _, n := range w.nodes {
 		n.reap()
 		if !n.up() {
@@ -579,6 +595,9 @@ func (w *world) quiesce() {
 
 func (w *world) quiet() bool {
 	if slices.Contains(w.busy[:], true) || slices.ContainsFunc(w.sessions[:], func(s simSession) bool { return s.pending != nil }) {
+		return false
+	}
+	if w.varied != nil && len(w.varied.pending) > 0 {
 		return false
 	}
 	present := w.present()
