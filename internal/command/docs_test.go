@@ -26,6 +26,8 @@ INFO and HELLO name version 8.0.6, so that clients use what is new since 7.2. Of
 | --- | --- |
 | Vector sets: VADD, VSIM and others | |
 | Modules: JSON, search, time series, Bloom filters and the like | [Commands of your own](EMBEDDING.md) |
+| os.clock in scripts | redis.call("TIME") |
+| Errors for wrong ranges in BITCOUNT and BITPOS of a missing key | The reply is that for an empty string, as in 7.2 |
 | redis.REDIS_VERSION of 8 in scripts | It is 7.2.6, the same on nodes of all releases |
 
 While nodes of the first release take part, the version is 7.2.6.
@@ -200,7 +202,7 @@ func origin(s *Spec) string {
 	case s.Differs != "": // it says so
 		return "Not in Redis 7.2."
 	case s.Since > "1":
-		return "Not in Redis 7.2, but in " + s.Since + "."
+		return "Since Redis " + s.Since + "."
 	}
 	return "Only in Redoubt."
 }

@@ -26,7 +26,7 @@ var inspectCommands = []Spec{
 		Sub: []Spec{
 			{Name: "SLOWLOG GET", Arity: -2, Flags: slowLogFlags, Category: CategoryServer, Since: "2.2.12", Complexity: "O(N), N entries",
 				Tips: []string{"request_policy:all_nodes", "nondeterministic_output"}, Summary: "Returns the calls that took long.",
-				Differs: differsTime + " For a slow pipeline, only one of its calls is listed."},
+				Differs: "For a slow pipeline, only one of its calls is listed."},
 			{Name: "SLOWLOG HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryServer, Since: "6.2.0", Complexity: "O(1)",
 				Summary: "Lists the subcommands."},
 			{Name: "SLOWLOG LEN", Arity: 2, Flags: slowLogFlags, Category: CategoryServer, Since: "2.2.12", Complexity: "O(1)",

@@ -52,9 +52,7 @@ func (p *process) refusedAsCopy(t *testing.T) {
 func TestCopiedDirectory(t *testing.T) {
 	c := newCluster(t)
 	c[0].MustDo("SET", "n", "0")
-	nodetest.Eventually(t, "the version of this build", func() bool {
-		return c[1].RaftField("version") == c[1].RaftField("version_max") && c[1].RaftField("version") != ""
-	})
+	c.awaitNewestVersion(t)
 	beside, second := copyOf(t, c[1]), copyOf(t, c[1])
 	before := copyOf(t, c[1])
 	beside.refusedAsCopy(t)

@@ -71,6 +71,11 @@ var symptoms = map[string]func(t *testing.T) string{
 		defer ln.Close()
 		return lastWords(newProcessAt(t, 1, ln.Addr().String()))
 	},
+	"is a copy of the data directory": func(t *testing.T) string {
+		c := newCluster(t)
+		c.awaitNewestVersion(t)
+		return lastWords(copyOf(t, c[1]))
+	},
 	"cannot assign requested address": func(t *testing.T) string {
 		return lastWords(newProcessAt(t, 1, "192.0.2.1:6379")) // an address for documentation, which no machine has
 	},
