@@ -261,9 +261,8 @@ func TestBulkBoundChanges(t *testing.T) {
 	go other.send(request("SET", "k", value))
 	other.want("+OK\r\n")
 	c.call("CONFIG", "SET", "proto-max-bulk-len", "1048576")
-	go func() { _, _ = other.Write([]byte(request("SET", "k", value))) }()
-	other.want("-ERR an argument may have at most 1048576 bytes (proto-max-bulk-len), and this one has 1572864\r\n")
-	if got := other.call("PING"); got != "+PONG\r\n" {
-		t.Errorf("after the refusal the client gets %q", got)
+	for _, client := range []*client{other, s.dial(t)} { // the first request of a connection is read in another way
+		go func() { _, _ = client.Write([]byte(request("SET", "k", value) + request("PING"))) }()
+		client.want("-ERR an argument may have at most 1048576 bytes (proto-max-bulk-len), and this one has 1572864\r\n+PONG\r\n")
 	}
 }

@@ -140,6 +140,9 @@ func (c *Conn) readInto(p []byte) (int, error) {
 	if done < n {
 		c.acquire(SmallBuffer)
 		c.end = copy(c.buffer, p[done:n])
+		if c.scanner.refusal != "" {
+			c.skip()
+		}
 	}
 	if done > 0 {
 		c.lookAhead()
