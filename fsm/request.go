@@ -18,6 +18,7 @@ type Request struct {
 	Calls   []Call
 	Replies []resp.Reply
 	Local   bool   // reads may be answered by this node's state if it is recent enough
+	Latest  bool   // reads see every acknowledged write, also on a node that is set to read locally
 	NoTouch bool   // lookups do not count as uses of the keys (CLIENT NO-TOUCH)
 	Client  uint64 // the client, for the Observer of this node; 0: none
 

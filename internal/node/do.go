@@ -331,7 +331,7 @@ func (n *Node) proposed(p *raftnode.Proposal, req *fsm.Request, err error) error
 const keepPayload = 64 << 10
 
 func (n *Node) read(req *fsm.Request) error {
-	if n.cfg.Reads == ReadsLocal || req.Local {
+	if !req.Latest && (n.cfg.Reads == ReadsLocal || req.Local) {
 		return n.readLocal(req)
 	}
 	if err := n.group.ReadBarrier(); err != nil {
