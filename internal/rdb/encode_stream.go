@@ -36,12 +36,7 @@ func AppendStream(dst []byte, s *StreamInfo, entries iter.Seq2[StreamID, [][]byt
 		form = typeStream4
 	}
 	dst = append(appendLength(append(dst, form), count), nodes...)
-	dst = appendLength(dst, total)
-	for _, id := range []StreamID{s.LastID, s.FirstID, s.MaxDeletedID} {
-		dst = appendID(dst, id)
-	}
-	dst = appendLength(dst, s.EntriesAdded)
-	dst = appendLength(dst, uint64(len(s.Groups)))
+	dst = appendLength(s.appendCounters(dst, total), uint64(len(s.Groups)))
 	for i := range s.Groups {
 		dst = s.Groups[i].append(dst)
 	}
@@ -49,6 +44,15 @@ func AppendStream(dst []byte, s *StreamInfo, entries iter.Seq2[StreamID, [][]byt
 		dst = s.Producers.append(dst)
 	}
 	return dst
+}
+
+// appendCounters appends what stands between the entries and the groups.
+func (s *StreamInfo) appendCounters(dst []byte, entries uint64) []byte {
+	dst = appendLength(dst, entries)
+	for _, id := range []StreamID{s.LastID, s.FirstID, s.MaxDeletedID} {
+		dst = appendID(dst, id)
+	}
+	return appendLength(dst, s.EntriesAdded)
 }
 
 func appendID(dst []byte, id StreamID) []byte { return appendLength(appendLength(dst, id.MS), id.Seq) }
@@ -103,6 +107,10 @@ func (n *streamNode) integer(v int64) {
 
 // append appends the key and the listpack.
 func (n *streamNode) append(dst []byte) []byte {
+	return appendString(appendString(dst, appendRawID(nil, n.name)), n.listpack())
+}
+
+func (n *streamNode) listpack() []byte {
 	head := streamNode{b: beginListpack()}
 	head.integer(int64(n.entries))
 	head.integer(0) // deleted
@@ -111,8 +119,7 @@ func (n *streamNode) append(dst []byte) []byte {
 		head.b = appendListpack(head.b, field)
 	}
 	head.integer(0)
-	pack := endListpack(append(head.b, n.b...), 4+len(n.common)+n.words)
-	return appendString(appendString(dst, appendRawID(nil, n.name)), pack)
+	return endListpack(append(head.b, n.b...), 4+len(n.common)+n.words)
 }
 
 // append appends a consumer group.
@@ -122,8 +129,7 @@ func (g *Group) append(dst []byte) []byte {
 	dst = appendLength(dst, uint64(len(g.Pending)))
 	owned := make([][]StreamID, len(g.Consumers))
 	for _, p := range g.Pending {
-		dst = binary.LittleEndian.AppendUint64(appendRawID(dst, p.ID), uint64(p.Delivered))
-		dst = appendLength(dst, p.Count)
+		dst = p.append(dst)
 		owned[p.Consumer] = append(owned[p.Consumer], p.ID)
 	}
 	dst = appendLength(dst, uint64(len(g.Consumers)))
@@ -136,4 +142,9 @@ func (g *Group) append(dst []byte) []byte {
 		}
 	}
 	return dst
+}
+
+// append appends a pending entry, but not whose it is.
+func (p *Pending) append(dst []byte) []byte {
+	return appendLength(binary.LittleEndian.AppendUint64(appendRawID(dst, p.ID), uint64(p.Delivered)), p.Count)
 }

@@ -1,0 +1,209 @@
+package rdb
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc64"
+	"iter"
+	"math"
+	"slices"
+	"strconv"
+)
+
+// Format is a version of the format of files.
+type Format int
+
+// The formats that a Writer writes, by the first server that loads them. Each holds what those before it do, but for the last
+// one: that is Redis72 with times of fields.
+const (
+	Redis70 Format = 10
+	Redis72 Format = version          // when consumers were active
+	Redis74 Format = versionTimes     // times of fields
+	Redis86 Format = versionProducers // what producers have added
+	Valkey9 Format = 80
+)
+
+// filePart is about how many bytes a Writer gives out at a time. Longer strings are not compressed.
+const filePart = 128 << 10
+
+// Writer writes an RDB file in little memory, whatever the size of its values. It uses the plain types, which begin with the
+// number of their elements: a server packs small values by its own settings when it loads them.
+type Writer struct {
+	format Format
+	out    func(part []byte)
+	b      []byte // not given out yet
+	sum    uint64 // of what was
+}
+
+// Key is a key of a file.
+type Key struct {
+	Name     []byte
+	ExpireAt int64 // milliseconds since 1970; 0: never
+}
+
+// Counted are elements whose number is known before they are read.
+type Counted[T any] struct {
+	Len int64
+	All iter.Seq[T]
+}
+
+// Scored is a member of a sorted set.
+type Scored struct {
+	Member []byte
+	Score  float64
+}
+
+// NewWriter begins a file of a time, in milliseconds since 1970. out gets its parts, and must not keep them.
+func NewWriter(out func(part []byte), format Format, now int64) *Writer {
+	w := &Writer{format: format, out: out, b: fmt.Appendf(nil, "REDIS%04d", format)}
+	if format == Valkey9 {
+		w.b = fmt.Appendf(nil, "VALKEY%03d", format)
+	}
+	w.b = appendString(appendString(append(w.b, opAux), []byte("ctime")), strconv.AppendInt(nil, now/1000, 10))
+	return w
+}
+
+// Library writes the source of a library of functions.
+func (w *Writer) Library(text []byte) {
+	w.b = append(w.b, opFunction)
+	w.string(text)
+}
+
+// Database begins a database with about so many keys, and keys that expire.
+func (w *Writer) Database(db int, keys, expiring int64) {
+	w.b = appendLength(append(w.b, opSelect), uint64(db))
+	w.b = appendLength(appendLength(append(w.b, opResize), uint64(keys)), uint64(expiring))
+}
+
+// String writes a string.
+func (w *Writer) String(key Key, value []byte) {
+	w.begin(key, typeString)
+	w.string(value)
+}
+
+// LongString writes a string of a size that comes in parts.
+func (w *Writer) LongString(key Key, size int64, parts iter.Seq[[]byte]) {
+	w.begin(key, typeString)
+	w.b = appendLength(w.b, uint64(size))
+	for part := range parts {
+		w.raw(part)
+		size -= int64(len(part))
+	}
+	mustBeUsedUp(size)
+}
+
+// List writes a list.
+func (w *Writer) List(key Key, elements Counted[[]byte]) {
+	w.begin(key, typeList)
+	writeAll(w, elements, w.string)
+}
+
+// Set writes a set.
+func (w *Writer) Set(key Key, members Counted[[]byte]) {
+	w.begin(key, typeSet)
+	writeAll(w, members, w.string)
+}
+
+// ZSet writes a sorted set. Redis loads it fastest from the highest score down.
+func (w *Writer) ZSet(key Key, members Counted[Scored]) {
+	w.begin(key, typeZSet2)
+	writeAll(w, members, func(m Scored) {
+		w.string(m.Member)
+		w.uint64(math.Float64bits(m.Score))
+	})
+}
+
+// Hash writes a hash whose first field expires at a time, which is 0 if none does. If one does, the format must hold that.
+func (w *Writer) Hash(key Key, first int64, fields Counted[HashField]) {
+	pair := func(f HashField) {
+		w.string(f.Name)
+		w.string(f.Value)
+	}
+	switch {
+	case first == 0:
+		w.begin(key, typeHash)
+		writeAll(w, fields, pair)
+	case w.format == Valkey9:
+		w.begin(key, valkeyHashTimes-valkey)
+		writeAll(w, fields, func(f HashField) {
+			if pair(f); f.ExpireAt == 0 {
+				f.ExpireAt = -1
+			}
+			w.uint64(uint64(f.ExpireAt))
+		})
+	default:
+		w.begin(key, typeHashTimes)
+		w.uint64(uint64(first))
+		writeAll(w, fields, func(f HashField) {
+			w.b = appendLength(w.b, uint64(max(0, f.ExpireAt-first+1)))
+			pair(f)
+		})
+	}
+}
+
+// End ends the file.
+func (w *Writer) End() {
+	w.b = append(w.b, opEnd)
+	w.uint64(w.sumWith(w.b))
+	w.out(w.b)
+}
+
+// begin writes what stands before a value.
+func (w *Writer) begin(key Key, form byte) {
+	if key.ExpireAt != 0 {
+		w.b = append(w.b, opExpireMillis)
+		w.uint64(uint64(key.ExpireAt))
+	}
+	w.b = append(w.b, form)
+	w.string(key.Name)
+}
+
+// writeAll writes the number of elements, and each of them.
+func writeAll[T any](w *Writer, elements Counted[T], write func(T)) {
+	left := elements.Len
+	w.b = appendLength(w.b, uint64(left))
+	for e := range elements.All {
+		write(e)
+		w.flushIfFull()
+		left--
+	}
+	mustBeUsedUp(left)
+}
+
+// mustBeUsedUp keeps a file from getting its end if a value has another length than was written before it.
+func mustBeUsedUp(left int64) {
+	if left != 0 {
+		panic(fmt.Sprintf("rdb: the length of a value is off by %d", left))
+	}
+}
+
+func (w *Writer) uint64(n uint64) { w.b = binary.LittleEndian.AppendUint64(w.b, n) }
+
+func (w *Writer) string(s []byte) {
+	if len(s) > filePart {
+		w.b = appendLength(w.b, uint64(len(s)))
+		w.raw(s)
+		return
+	}
+	w.b = appendString(w.b, s)
+	w.flushIfFull()
+}
+
+// raw writes bytes as they are.
+func (w *Writer) raw(b []byte) {
+	for part := range slices.Chunk(b, filePart) {
+		w.b = append(w.b, part...)
+		w.flushIfFull()
+	}
+}
+
+func (w *Writer) flushIfFull() {
+	if len(w.b) >= filePart {
+		w.sum = w.sumWith(w.b)
+		w.out(w.b)
+		w.b = w.b[:0]
+	}
+}
+
+// sumWith returns the checksum of what was given out and b.
+func (w *Writer) sumWith(b []byte) uint64 { return ^crc64.Update(^w.sum, crcTable, b) }
