@@ -57,6 +57,7 @@ type session struct {
 	scripts    *scriptCalls      // what the scripts of the present calls have called; nil: there are none
 	who        identity
 	face       face
+	replConf   syncOptions
 	handling   [][]byte // the call that a handler executes
 	debugs     bool     // it has asked for the debugger of scripts
 	onClose    []func() // see Client.OnClose
