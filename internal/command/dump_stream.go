@@ -7,14 +7,11 @@ import (
 
 func dumpStream(tx *fsm.Txn, key []byte, row *fsm.Row) []byte {
 	s := tx.Stream(key, row)
-	info := &rdb.StreamInfo{LastID: rdb.StreamID(s.LastID), FirstID: rdb.StreamID(s.First()),
-		MaxDeletedID: rdb.StreamID(s.MaxDeleted), EntriesAdded: s.Added}
+	info := dumpCounters(s)
 	for g := range s.Groups() {
 		info.Groups = append(info.Groups, dumpGroup(tx, g))
 	}
-	if p := s.Producers(); p.AreUsed() {
-		info.Producers = dumpProducers(p)
-	}
+	info.Producers = dumpProducers(s.Producers())
 	return rdb.AppendStream(nil, info, func(yield func(id rdb.StreamID, fields [][]byte) bool) {
 		for e := range s.From(0, false) {
 			if !yield(rdb.StreamID(e.ID), e.Fields) {
@@ -24,7 +21,16 @@ func dumpStream(tx *fsm.Txn, key []byte, row *fsm.Row) []byte {
 	})
 }
 
+func dumpCounters(s *fsm.StreamValue) *rdb.StreamInfo {
+	return &rdb.StreamInfo{LastID: rdb.StreamID(s.LastID), FirstID: rdb.StreamID(s.First()),
+		MaxDeletedID: rdb.StreamID(s.MaxDeleted), EntriesAdded: s.Added}
+}
+
+// dumpProducers returns nil for a stream that never had any.
 func dumpProducers(p *fsm.StreamProducers) *rdb.Producers {
+	if !p.AreUsed() {
+		return nil
+	}
 	all := &rdb.Producers{Seconds: p.Duration, MostOfEach: p.MostOfEach, Added: p.Added, Repeated: p.Repeated}
 	for name, entries := range p.All() {
 		one := rdb.Producer{Name: name}
@@ -41,14 +47,17 @@ func dumpGroup(tx *fsm.Txn, g *fsm.StreamGroup) rdb.Group {
 	index := make(map[string]int)
 	for c := range g.Consumers() {
 		index[string(c.Name)] = len(group.Consumers)
-		group.Consumers = append(group.Consumers,
-			rdb.Consumer{Name: c.Name, SeenTime: tx.ToClock(c.Seen), ActiveTime: tx.ToClock(c.Active)})
+		group.Consumers = append(group.Consumers, dumpConsumer(tx, c))
 	}
 	for p := range g.Pending(fsm.StreamID{}) {
 		group.Pending = append(group.Pending, rdb.Pending{ID: rdb.StreamID(p.ID), Consumer: index[string(g.Owner(p))],
 			Delivered: tx.ToClock(p.Time), Count: p.Count})
 	}
 	return group
+}
+
+func dumpConsumer(tx *fsm.Txn, c *fsm.StreamConsumer) rdb.Consumer {
+	return rdb.Consumer{Name: c.Name, SeenTime: tx.ToClock(c.Seen), ActiveTime: tx.ToClock(c.Active)}
 }
 
 func restoreStream(tx *fsm.Txn, key []byte, v *rdb.Value) {

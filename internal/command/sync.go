@@ -1,14 +1,62 @@
 package command
 
+import (
+	"maps"
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/acl"
+	"redoubt/internal/rdb"
+	"redoubt/internal/resp"
+)
+
 // syncCommands are those with which replicas of Redis, and redis-cli --rdb, ask for all data.
 var syncCommands = []Spec{
 	{Name: "SYNC", Arity: 1, Flags: syncFlags, Category: CategoryServer, Since: "1.0.0", Version: 2, Complexity: "O(N), N bytes of all data",
 		Summary: "Sends all data as an RDB file, for `redis-cli --rdb`.",
-		Differs: "No writes follow the file, so Redis can't be a replica of a node."},
+		Differs: "Needs `REPLCONF rdb-only 1`, and a user who may read all keys. No writes follow the file, so Redis can't be a replica of a node."},
 	{Name: "PSYNC", Arity: -3, Flags: syncFlags, Category: CategoryServer, Since: "2.8.0", Version: 2, Complexity: "O(1)",
 		Summary: "Is refused: nodes replicate by Raft."},
 	{Name: "REPLCONF", Arity: -1, Flags: Admin | NoScript | Loading | Stale | AllowBusy, Category: CategoryServer, Since: "3.0.0", Version: 2,
-		Complexity: "O(1)", Summary: "Says what the following SYNC is to send."},
+		Complexity: "O(1)", Summary: "Says what the following SYNC is to send.",
+		Differs: "Takes `capa`, `rdb-only` and `rdb-filter-only`, and `rdb-for` with the values of `redoubt export --for`."},
+	{Name: "SYNCDUMP", Arity: 3, Flags: ReadOnly | Internal | Scan, Category: CategoryServer, Since: "0.6.0",
+		Complexity: "O(N), N bytes of all data", Run: cmdSyncDump,
+		Summary: "Returns an RDB file for a loader, with ALL or only the FUNCTIONS; for SYNC."},
 }
 
 const syncFlags = Admin | NoScript | NoAsyncLoading | NoMulti
+
+// loaders are the servers that a file can be made for, with the oldest formats that they get. Whether fields expire is known
+// before the file begins. What its streams need is not.
+var loaders = map[string]struct{ usual, withFieldTimes rdb.Format }{
+	"redis":     {rdb.Redis70, rdb.Redis74},
+	"redis-7.2": {rdb.Redis72, rdb.Redis74},
+	"redis-8.6": {rdb.Redis86, rdb.Redis86},
+	"valkey":    {rdb.Redis72, rdb.Valkey9},
+}
+
+// Loaders returns the names of the servers that SYNCDUMP makes files for.
+func Loaders() []string { return slices.Sorted(maps.Keys(loaders)) }
+
+// cmdSyncDump replies as fsm.Txn.LongText does.
+func cmdSyncDump(tx *fsm.Txn, args [][]byte) resp.Reply {
+	loader, now := loaders[string(args[1])], tx.ToClock(tx.Now())
+	format, keys := loader.usual, isOption(args[2], "ALL")
+	if keys && tx.FieldsExpire() {
+		format = loader.withFieldTimes
+	}
+	return tx.LongText(func(tx *fsm.Txn, out func(part []byte)) {
+		d := fileDump{tx, rdb.NewWriter(out, format, now), format}
+		d.libraries()
+		if keys {
+			d.databases()
+		}
+		d.w.End()
+	})
+}
+
+// ReadsAll says whether a user may make a call and read all keys.
+func (t *versionTable) ReadsAll(u *acl.User, args [][]byte) bool {
+	return (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, args)
+}
