@@ -7,16 +7,19 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/gomodule/redigo/redis"
 )
 
-// exportCmd writes the keys of a running cluster as commands for any Redis.
+// exportCmd writes the keys of a running cluster as commands for any Redis, or as an RDB file.
 type exportCmd struct {
 	nodeAddr `embed:""`
 	Out      string `help:"File to write, - for standard output." default:"-"`
 	DB       int    `name:"db" help:"Only this database. Default: all." default:"-1"`
 	Dump     bool   `help:"Write values as DUMP returns them, for RESTORE: exact, but only for Redis 7.2 and later."`
+	RDB      string `name:"rdb" placeholder:"FILE" help:"Write an RDB file of one moment instead of commands; - for standard output."`
+	For      string `help:"Who is to load the RDB file: ${enum}. Later versions load it, too." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
 }
 
 const (
@@ -29,6 +32,17 @@ const noKey = -2
 
 var errInterrupted = errors.New("interrupted")
 
+// Validate is called by kong.
+func (e *exportCmd) Validate() error {
+	switch {
+	case e.RDB != "" && (e.Out != "-" || e.DB >= 0 || e.Dump):
+		return errors.New("--rdb writes all databases to the file that it names: it goes without --out, --db and --dump")
+	case e.RDB == "" && e.For != "redis":
+		return errors.New("--for needs --rdb")
+	}
+	return nil
+}
+
 // Run is called by kong.
 func (e *exportCmd) Run(flags *nodeFlags) error {
 	ctx, cancel := untilSignal()
@@ -38,13 +52,19 @@ func (e *exportCmd) Run(flags *nodeFlags) error {
 		return err
 	}
 	defer conn.Close()
+	if e.RDB != "" {
+		return e.writeRDB(ctx, conn)
+	}
 	x := exporter{ctx: ctx, conn: conn, dump: e.Dump, bar: newProgress(-1, "export").Add}
 	in, out := io.Pipe()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		x.out = bufio.NewWriterSize(out, 1<<20)
-		err := x.databases(e.DB)
+		err := x.libraries(e.DB < 0)
+		if err == nil {
+			err = x.databases(e.DB)
+		}
 		_ = out.CloseWithError(errors.Join(err, x.out.Flush()))
 	}()
 	err = storeFlags{}.put(ctx, e.Out, in, 0)
@@ -54,6 +74,9 @@ func (e *exportCmd) Run(flags *nodeFlags) error {
 		return err
 	}
 	fmt.Fprintf(os.Stderr, "%d keys written\n", x.keys)
+	if x.aboutLibraries != "" {
+		fmt.Fprintln(os.Stderr, x.aboutLibraries)
+	}
 	if x.unknown > 0 {
 		return fmt.Errorf("%d keys of types that can't be exported were left out", x.unknown)
 	}
@@ -69,6 +92,37 @@ type exporter struct {
 	dump          bool
 	keys, unknown int
 	noFieldTimes  bool // the server does not know that fields of hashes can expire
+
+	aboutLibraries string // what became of the libraries of functions
+}
+
+// libraries exports the libraries of functions if they are wanted. A user who may only read keys still gets those.
+func (x *exporter) libraries(wanted bool) error {
+	all, err := redis.Values(x.conn.Do("FUNCTION", "LIST", "WITHCODE"))
+	var refusal redis.Error
+	switch {
+	case errors.As(err, &refusal) && (strings.HasPrefix(string(refusal), "NOPERM") || strings.HasPrefix(string(refusal), "ERR unknown")):
+		x.aboutLibraries = "libraries of functions, if there are any, were left out: " + string(refusal)
+		return nil
+	case err != nil || len(all) == 0:
+		return err
+	case !wanted:
+		x.aboutLibraries = fmt.Sprintf("%d libraries of functions were left out: they belong to no database", len(all))
+		return nil
+	}
+	for _, one := range all {
+		values, err := redis.Values(one, nil)
+		if err != nil {
+			return err
+		}
+		library, err := toFields(values)
+		if err != nil {
+			return err
+		}
+		_ = x.write([]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), []byte(library.text("library_code")))
+	}
+	x.aboutLibraries = fmt.Sprintf("%d libraries of functions written", len(all))
+	return nil
 }
 
 // databases exports one database, or all when only is negative.

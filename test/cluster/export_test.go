@@ -47,3 +47,26 @@ func TestExportOfExpiringKey(t *testing.T) {
 		t.Errorf("after %d times HSET the output ends with %q", n, nodetest.Tail(string(rest), 100))
 	}
 }
+
+// TestExportOfLibraries: libraries of functions are exported, or it is said that they are not.
+func TestExportOfLibraries(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t, 1)
+	p.Start()
+	p.MustDo("FUNCTION", "LOAD", exportedLibrary)
+	p.MustDo("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+@read", "+select")
+	for _, flags := range []string{"--db 0", "--user reader --password secret"} {
+		out := mustRun(t, append([]string{"export", "--addr", p.Addr}, strings.Fields(flags)...)...)
+		if !strings.Contains(out, "were left out") || strings.Contains(out, exportedLibrary) {
+			t.Errorf("%s: %s", flags, out)
+		}
+	}
+	data, err := exec.Command(binary, "export", "--addr", p.Addr).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.MustDo("FUNCTION", "FLUSH")
+	loadInto(t, p.Addr, data)
+	loadInto(t, p.Addr, data) // over what is there
+	checkLibrary(t, p.Addr)
+}
