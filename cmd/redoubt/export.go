@@ -19,7 +19,7 @@ type exportCmd struct {
 	DB       int    `name:"db" help:"Only this database. Default: all." default:"-1"`
 	Dump     bool   `help:"Write values as DUMP returns them, for RESTORE: exact, but only for Redis 7.2 and later."`
 	RDB      string `name:"rdb" placeholder:"FILE" help:"Write an RDB file of one moment instead of commands; - for standard output."`
-	For      string `help:"Who is to load the RDB file: ${enum}. Later versions load it, too." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
+	For      string `help:"Who is to load the RDB file: redis (7.0), redis-7.2, redis-8.6 or valkey. Later versions load it, too." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
 }
 
 const (

@@ -135,7 +135,8 @@ func TestExportRDB(t *testing.T) {
 		checkKeys(t, addr)
 	}
 	file, forValkey := exportRDB(t, p, "REDIS0010"), exportRDB(t, p, "REDIS0011", "--for", "valkey")
-	for _, l := range rdbLoaders(t) {
+	loaders := rdbLoaders(t)
+	for _, l := range loaders {
 		files := []string{file}
 		if l.major > 7 || l.minor >= 2 {
 			files = append(files, forValkey)
@@ -150,20 +151,17 @@ func TestExportRDB(t *testing.T) {
 	mustRun(t, "import", "--addr", to.Addr, "--skip-unknown", forValkey)
 	check(to.Addr)
 
-	if _, err := exec.LookPath("redis-cli"); err != nil {
-		return
-	}
-	_, port, _ := net.SplitHostPort(p.Addr)
-	for _, l := range rdbLoaders(t)[:min(1, len(rdbLoaders(t)))] {
+	if _, err := exec.LookPath("redis-cli"); err == nil && len(loaders) > 0 {
+		_, port, _ := net.SplitHostPort(p.Addr)
 		all, functions := filepath.Join(t.TempDir(), "all.rdb"), filepath.Join(t.TempDir(), "functions.rdb")
 		for flag, file := range map[string]string{"--rdb": all, "--functions-rdb": functions} {
 			if out, err := exec.Command("redis-cli", "-p", port, flag, file).CombinedOutput(); err != nil {
 				t.Fatalf("redis-cli %s: %v\n%s", flag, err, out)
 			}
 		}
-		addr, _ := l.start(t, all)
+		addr, _ := loaders[0].start(t, all)
 		check(addr)
-		addr, _ = l.start(t, functions)
+		addr, _ = loaders[0].start(t, functions)
 		checkLibrary(t, addr)
 		if n, err := nodetest.Do(addr, nodetest.Patience, "DBSIZE"); n != 0 {
 			t.Errorf("%v keys came with the functions, %v", n, err)
@@ -245,13 +243,10 @@ func TestExportRDBIsOneMoment(t *testing.T) {
 	c := newCluster(t, "--reads", "local")
 	leader := c.leader(t)
 	conn := typesConn(t, leader.Addr)
-	write := func(calls ...[]string) { // after a change of leaders, too
-		nodetest.Eventually(t, "a transaction is done", func() bool {
-			_, err := conn.Transaction(calls...)
-			return err == nil
-		})
-	}
-	write([]string{"SETRANGE", "between", "5000000", "x"})
+	nodetest.Eventually(t, "the data is written", func() bool {
+		_, err := conn.Do("SETRANGE", "between", "5000000", "x")
+		return err == nil
+	})
 	var acked atomic.Int64
 	var stop atomic.Bool
 	var writer sync.WaitGroup
@@ -288,9 +283,10 @@ func TestExportRDBIsOneMoment(t *testing.T) {
 	for _, p := range c.others(alone) {
 		p.Kill()
 	}
-	if out, err := run("export", "--addr", alone.Addr, "--rdb", "-"); err == nil || !strings.Contains(out, "CLUSTERDOWN") {
-		t.Errorf("a node that can't know what was acknowledged: %v, %.200q", err, out)
-	}
+	nodetest.Eventually(t, "a node that can't know what was acknowledged refuses", func() bool { // it may have had a lease
+		out, err := run("export", "--addr", alone.Addr, "--rdb", "-")
+		return err != nil && strings.Contains(out, "CLUSTERDOWN")
+	})
 }
 
 // stalledSync begins a SYNC of more than sockets and queues hold, and reads no more than its first line.
