@@ -16,6 +16,11 @@ import (
 type File struct {
 	// Functions and Modules count the libraries of functions and the metadata of modules that the file had so far.
 	Functions, Modules int
+	// Libraries has the sources of those libraries.
+	Libraries [][]byte
+	// Preamble says that anything may follow the end, as commands do in an append-only file. It stays in the reader if that is a
+	// bufio.Reader of at least BufferSize bytes.
+	Preamble bool
 
 	in      *bufio.Reader
 	raw     bytes.Buffer // bytes since the last key
@@ -39,6 +44,7 @@ type Entry struct {
 
 // Opcodes, which stand in place of the type of a value.
 const (
+	opRAMIdle      = 107 // of Redis Enterprise
 	opKeyMeta      = 243
 	opSlotInfo     = 244
 	opFunction     = 245
@@ -81,6 +87,7 @@ var layouts = map[int]string{
 
 	opKeyMeta: "(4m)", valkeySlotImport: "s(ll)", opSlotInfo: "lll", opFunction: "s", opModuleAux: "lllm",
 	opIdle: "l", opFreq: "1", opAux: "ss", opResize: "ll", opExpireMillis: "8", opExpire: "4", opSelect: "l", opEnd: "",
+	opRAMIdle: "l", opcodeFunctionOld: "ss(s)s",
 }
 
 // checkedFrom is the first version of the format with a checksum at the end of the file.
@@ -88,9 +95,12 @@ const checkedFrom = 5
 
 var errEndsEarly = errors.New("it ends early")
 
+// BufferSize is how much of a file is read at a time.
+const BufferSize = 1 << 16
+
 // NewFile reads the header of a file.
 func NewFile(r io.Reader) (*File, error) {
-	f := &File{in: bufio.NewReaderSize(r, 1<<16)}
+	f := &File{in: bufio.NewReaderSize(r, BufferSize)}
 	f.take(9)
 	head := f.raw.String()
 	number, isRedis := strings.CutPrefix(head, "REDIS")
@@ -133,8 +143,9 @@ func (f *File) Next() (*Entry, error) {
 			e.ExpireAt = expiry(1000 * int64(int32(binary.LittleEndian.Uint32(r.b))))
 		case opExpireMillis:
 			e.ExpireAt = expiry(int64(r.uint64()))
-		case opFunction:
+		case opFunction, opcodeFunctionOld:
 			f.Functions++
+			f.Libraries = append(f.Libraries, r.library(op))
 		case opModuleAux, opKeyMeta:
 			f.Modules++
 		case opEnd:
@@ -203,12 +214,14 @@ func (f *File) end() error {
 			return errors.New("it is damaged: checksum mismatch")
 		}
 	}
-	rest, err := io.ReadAll(io.LimitReader(f.in, markSize+1))
-	if err == nil && len(rest) != 0 && (len(rest) != markSize || len(bytes.Trim(rest, "0123456789abcdef")) != 0) {
-		err = errors.New("something follows its end")
-	}
-	if err != nil {
+	rest, err := f.in.Peek(markSize + 1)
+	switch {
+	case err != nil && err != io.EOF:
 		return err
+	case len(rest) == markSize && len(bytes.Trim(rest, "0123456789abcdef")) == 0:
+		_, _ = f.in.Discard(markSize) // it is in the buffer
+	case len(rest) != 0 && !f.Preamble:
+		return errors.New("something follows its end")
 	}
 	return io.EOF
 }

@@ -1,6 +1,10 @@
 package rdb
 
-import "errors"
+import (
+	"bytes"
+	"errors"
+	"fmt"
+)
 
 // Opcodes of libraries of functions, in files and in payloads of FUNCTION DUMP.
 const (
@@ -41,4 +45,26 @@ func Functions(payload []byte) (texts [][]byte, err error) {
 		texts = append(texts, text)
 	}
 	return texts, nil
+}
+
+// LaterFunctions is Functions for payloads of Redis 7.4 and later and of Valkey 9, too. They differ in their version only.
+func LaterFunctions(payload []byte) (texts [][]byte, err error) {
+	b, _, err := unsealAny(payload)
+	if err != nil {
+		return nil, err
+	}
+	return Functions(Seal(b))
+}
+
+// library reads the source of a library in a file. Release candidates stored name and engine beside the source, not in its
+// first line.
+func (r *reader) library(opcode int) []byte {
+	if opcode != opcodeFunctionOld {
+		return bytes.Clone(r.string())
+	}
+	name, engine := r.string(), r.string()
+	for n := r.length(); n > 0 && !r.bad; n-- {
+		r.string() // a description
+	}
+	return fmt.Appendf(nil, "#!%s name=%s\n%s", bytes.ToLower(engine), name, r.string())
 }

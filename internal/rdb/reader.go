@@ -33,6 +33,8 @@ type reader struct {
 	expanded int // total size of decompressed strings
 	nodes    int // number of nodes of a quicklist so far
 	bad      bool
+
+	anyLength bool // a string may be longer than StringBytesMax
 }
 
 func (r *reader) fail() { r.b, r.bad = nil, true }
@@ -127,7 +129,7 @@ func (r *reader) string() []byte {
 func (r *reader) compressed() []byte {
 	packed, size := r.length(), r.length()
 	b := r.take(packed)
-	if size > StringBytesMax || r.expanded+int(size) > valueBytesMax {
+	if size > StringBytesMax && !r.anyLength || size > uint64(valueBytesMax-r.expanded) {
 		r.fail()
 	}
 	if r.bad {

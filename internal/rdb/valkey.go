@@ -1,6 +1,10 @@
 package rdb
 
-import "encoding/binary"
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+)
 
 // Valkey went its own way after version 11 of the format. Its numbers from ownFirst to ownLast mean something else than
 // Redis's, so File adds valkey to them.
@@ -15,6 +19,34 @@ const (
 	valkeySlotImport = valkey + 243
 )
 
+// versionValkey is the version of the payloads of Valkey 9.
+const versionValkey = 80
+
+// fieldTimeLast is the latest time that Redis takes for a field, in the year 4199. Valkey takes any.
+const fieldTimeLast = 1<<46 - 1
+
+// unsealAny returns the value in a payload of any known version, and whether its type has the numbers of Valkey.
+func unsealAny(payload []byte) (value []byte, ofValkey bool, err error) {
+	if end := len(payload) - footerSize; end >= 0 && binary.LittleEndian.Uint16(payload[end:]) == versionValkey {
+		value, err = unseal(payload, versionValkey)
+		return value, true, err
+	}
+	value, err = unseal(payload, versionMax)
+	return value, false, err
+}
+
+// fromValkey returns a value of Valkey in the form of Redis, nil if it has none or is damaged.
+func fromValkey(value []byte) []byte {
+	switch {
+	case len(value) == 0 || value[0] < ownFirst:
+		return value
+	case valkey+int(value[0]) != valkeyHashTimes:
+		return nil
+	}
+	f := File{in: bufio.NewReader(bytes.NewReader(value[1:]))}
+	return f.hashTimes()
+}
+
 // hashTimes reads a hash of Valkey and returns it in the form that Redis has for times of day.
 func (f *File) hashTimes() []byte {
 	n := f.length()
@@ -27,11 +59,8 @@ func (f *File) hashTimes() []byte {
 			return nil
 		}
 		b := f.raw.Bytes()
-		at := binary.LittleEndian.Uint64(b[end:])
-		if int64(at) == -1 { // never
-			at = 0
-		}
-		value = append(appendLength(value, at), b[start:end]...)
+		at := min(expiry(int64(binary.LittleEndian.Uint64(b[end:]))), fieldTimeLast)
+		value = append(appendLength(value, uint64(at)), b[start:end]...)
 	}
 	return value
 }

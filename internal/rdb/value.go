@@ -32,16 +32,38 @@ var kinds = map[byte]Kind{
 
 // Open checks a payload completely and returns its value. The error is ErrFooter, ErrFormat or ErrEmpty.
 func Open(payload []byte) (*Value, error) {
-	b, err := unseal(payload, versionMax)
+	b, ofValkey, err := unsealAny(payload)
 	if err != nil {
 		return nil, err
+	}
+	if ofValkey {
+		b = fromValkey(b)
 	}
 	return Parse(b)
 }
 
+// KindOf returns the kind that a serialised value or a payload claims to have, 0 for an unknown one.
+func KindOf(b []byte) Kind {
+	if len(b) == 0 {
+		return 0
+	}
+	return kinds[b[0]]
+}
+
+// AnyString returns the bytes of a serialised string, also if it is too long for Parse. It returns false for other kinds, and
+// for a string that is damaged or longer than any of Redis.
+func AnyString(b []byte) (s []byte, ok bool) {
+	if KindOf(b) != String {
+		return nil, false
+	}
+	r := &reader{b: b[1:], anyLength: true}
+	s = r.string()
+	return s, !r.bad && len(s) <= valueBytesMax
+}
+
 // Parse checks a serialised value completely. The error is ErrFormat or ErrEmpty.
 func Parse(b []byte) (*Value, error) {
-	if len(b) == 0 || kinds[b[0]] == 0 {
+	if KindOf(b) == 0 {
 		return nil, ErrFormat
 	}
 	v := &Value{Kind: kinds[b[0]], form: b[0], body: b[1:]}
