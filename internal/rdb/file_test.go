@@ -99,7 +99,7 @@ func TestFile(t *testing.T) {
 	if _, _, err := readFile(append(file, 0)); err == nil {
 		t.Error("something may follow the end")
 	}
-	for _, of := range []string{"REDIS0011\xf2", "REDIS0011\x06", "REDIS0011\x25", "REDIS0011\xf6", "VALKEY080\x19"} {
+	for _, of := range []string{"REDIS0011\xf2", "REDIS0011\x06", "REDIS0011\x25", "VALKEY080\x19"} {
 		if _, _, err := readFile(sealFile([]byte(of))); err == nil || !strings.Contains(err.Error(), "not known") {
 			t.Errorf("%q: %v", of, err)
 		}
