@@ -80,12 +80,9 @@ func redisFiles(dataDir string) string {
 		return ""
 	}
 	for _, dir := range []string{dataDir, filepath.Dir(dataDir)} {
-		if file := filepath.Join(dir, "dump.rdb"); exists(file) {
-			return "this new node is empty: it does not read " + file + ` of Redis; "redoubt import ` + file + `" copies the keys into the running node`
-		}
-		for _, name := range []string{"appendonlydir", "appendonly.aof"} {
+		for _, name := range []string{"appendonlydir", "appendonly.aof", "dump.rdb"} { // a dump beside the others is older
 			if file := filepath.Join(dir, name); exists(file) {
-				return "this new node is empty: it does not read " + file + ` of Redis; let Redis write dump.rdb by SAVE, and copy that by "redoubt import"`
+				return "this new node is empty: it does not read " + file + ` of Redis; "redoubt import ` + file + `" copies the keys into the running node`
 			}
 		}
 	}

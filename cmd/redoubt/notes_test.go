@@ -17,7 +17,7 @@ func TestStrayVariables(t *testing.T) {
 
 // TestRedisFiles: whoever starts a node on the directory of Redis learns why it is empty.
 func TestRedisFiles(t *testing.T) {
-	for file, want := range map[string]string{"dump.rdb": "redoubt import", "data/dump.rdb": "redoubt import", "data/appendonly.aof": "SAVE"} {
+	for file, want := range map[string]string{"dump.rdb": "redoubt import", "data/dump.rdb": "redoubt import", "data/appendonly.aof": "redoubt import"} {
 		dir := t.TempDir()
 		data := filepath.Join(dir, "data")
 		if err := os.Mkdir(data, 0o700); err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -55,15 +56,27 @@ func (b *batch) end() error {
 	return err
 }
 
-// writeValue sends commands that replace a key with a value. The expiry time is 0 for a key that does not
-// expire.
-func writeValue(to send, key []byte, v *rdb.Value, at int64) error {
-	if v.Kind == rdb.String {
-		if err := to([]byte("SET"), key, v.String()); err != nil {
+// stringPiece is how much of a string that is too long for one argument a command writes.
+const stringPiece = 16 << 20
+
+// writeString sends commands that replace a key with a string, which is not empty. The expiry time is 0 for a key that does
+// not expire.
+func writeString(to send, key, text []byte, at int64) error {
+	piece, command := stringPiece, "SET"
+	if len(text) <= rdb.StringBytesMax {
+		piece = rdb.StringBytesMax
+	}
+	for part := range slices.Chunk(text, piece) {
+		if err := to([]byte(command), key, part); err != nil {
 			return err
 		}
-		return expireAt(to, key, at)
+		command = "APPEND"
 	}
+	return expireAt(to, key, at)
+}
+
+// writeValue is writeString for the other kinds.
+func writeValue(to send, key []byte, v *rdb.Value, at int64) error {
 	if err := to([]byte("DEL"), key); err != nil {
 		return err
 	}
@@ -142,16 +155,15 @@ func decimal(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
 
 func idText(id rdb.StreamID) []byte { return fmt.Appendf(nil, "%d-%d", id.MS, id.Seq) }
 
-// writeStream sends a stream: its entries, its counters and its groups.
+// writeStream sends a stream: its entries, its counters and its groups. Only an entry that exists can become pending, so those
+// that are pending and were deleted get stand-ins until then.
 func writeStream(to send, key []byte, v *rdb.Value) error {
-	last := rdb.StreamID{}
-	for id, fields := range v.Entries() {
-		if err := to(slices.Concat([][]byte{[]byte("XADD"), key, idText(id)}, fields)...); err != nil {
-			return err
-		}
-		last = id
+	standIns, err := writeEntries(to, key, v)
+	if err != nil {
+		return err
 	}
-	s := streamState{StreamInfo: *v.Stream, length: v.Len, last: last}
+	s := streamState{StreamInfo: *v.Stream, length: v.Len + len(standIns)}
+	s.EntriesAdded = max(s.EntriesAdded, uint64(s.length)) // before Redis 7 they were not counted
 	if err := s.write(to, key); err != nil {
 		return err
 	}
@@ -160,7 +172,65 @@ func writeStream(to send, key []byte, v *rdb.Value) error {
 			return err
 		}
 	}
-	return nil
+	return deleteStandIns(to, key, standIns, v)
+}
+
+// writeEntries sends the entries of a stream and the stand-ins, whose ids it returns.
+func writeEntries(to send, key []byte, v *rdb.Value) (standIns []rdb.StreamID, err error) {
+	var pending []rdb.StreamID
+	for _, g := range v.Stream.Groups {
+		for _, p := range g.Pending {
+			pending = append(pending, p.ID)
+		}
+	}
+	slices.SortFunc(pending, compareIDs)
+	pending = slices.Compact(pending)
+	add := func(id rdb.StreamID, fields ...[]byte) {
+		if err == nil {
+			err = to(slices.Concat([][]byte{[]byte("XADD"), key, idText(id)}, fields)...)
+		}
+	}
+	standIn := func() {
+		add(pending[0], []byte("f"), []byte("v"))
+		standIns, pending = append(standIns, pending[0]), pending[1:]
+	}
+	for id, fields := range v.Entries() {
+		for len(pending) > 0 && compareIDs(pending[0], id) < 0 {
+			standIn()
+		}
+		if len(pending) > 0 && pending[0] == id {
+			pending = pending[1:]
+		}
+		add(id, fields...)
+	}
+	for len(pending) > 0 && compareIDs(pending[0], v.Stream.LastID) <= 0 {
+		standIn()
+	}
+	return standIns, err
+}
+
+// deleteStandIns trims those before the first entry, and deletes the others: a stream remembers the highest id that XDEL has
+// deleted.
+func deleteStandIns(to send, key []byte, ids []rdb.StreamID, v *rdb.Value) error {
+	leading := len(ids)
+	for first := range v.Entries() {
+		leading, _ = slices.BinarySearchFunc(ids, first, compareIDs)
+		break
+	}
+	b := newBatch(to, "XDEL", key)
+	for _, id := range ids[leading:] {
+		if err := b.add(idText(id)); err != nil {
+			return err
+		}
+	}
+	if err := b.end(); err != nil || leading == 0 {
+		return err
+	}
+	return to([]byte("XTRIM"), key, []byte("MAXLEN"), decimal(int64(v.Len)))
+}
+
+func compareIDs(a, b rdb.StreamID) int {
+	return cmp.Or(cmp.Compare(a.MS, b.MS), cmp.Compare(a.Seq, b.Seq))
 }
 
 // streamState is the state of a stream whose entries were sent.

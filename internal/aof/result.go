@@ -1,0 +1,101 @@
+package aof
+
+import (
+	"bytes"
+	"slices"
+
+	"redoubt/internal/rdb"
+	"redoubt/internal/resp"
+)
+
+// Result gives the keys and libraries that the commands have left to a handler, as a dump would. End comes first.
+func (r *Replay) Result(h Handler) error {
+	for db := range r.dbs {
+		if err := r.keys(db, h); err != nil {
+			return err
+		}
+	}
+	payload, err := r.read(0, "FUNCTION", []byte("DUMP"))
+	if err != nil {
+		return err
+	}
+	sources, err := rdb.Functions(text(&payload))
+	for _, source := range sources {
+		if err := h.Library(source); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (r *Replay) keys(db int, h Handler) error {
+	for cursor := []byte("0"); ; {
+		page, err := r.read(db, "SCAN", cursor, []byte("COUNT"), []byte("1000"))
+		if err != nil {
+			return err
+		}
+		for i := range page.Elems[1].Elems {
+			e, err := r.entry(db, text(&page.Elems[1].Elems[i]))
+			if err == nil {
+				err = h.Key(e)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if cursor = text(&page.Elems[0]); string(cursor) == "0" {
+			return nil
+		}
+	}
+}
+
+func (r *Replay) entry(db int, key []byte) (*rdb.Entry, error) {
+	at, err := r.read(db, "PEXPIRETIME", key)
+	if err != nil {
+		return nil, err
+	}
+	e := &rdb.Entry{DB: r.dbs[db], Key: key, ExpireAt: timeOfDay(max(at.Int, 0))}
+	dump, err := r.read(db, "DUMP", key)
+	if err != nil && r.state.Err() == nil { // it is too large; without a value it is left out
+		return e, nil
+	}
+	if payload := text(&dump); err == nil {
+		e.Value = withTimesOfDay(payload[:len(payload)-rdb.TailSize])
+	}
+	return e, err
+}
+
+// timeOfDay takes farAhead from an expiry time. One that a command has given as a duration does not have it.
+func timeOfDay(at int64) int64 {
+	if at > farAhead {
+		return at - farAhead
+	}
+	return at
+}
+
+// withTimesOfDay does that for the fields of a hash.
+func withTimesOfDay(value []byte) []byte {
+	if rdb.KindOf(value) != rdb.Hash {
+		return value
+	}
+	v, err := rdb.Parse(value)
+	if err != nil || !v.Expires() {
+		return value
+	}
+	fields, first := slices.Collect(v.Expiring()), int64(0)
+	for i := range fields {
+		at := timeOfDay(fields[i].ExpireAt)
+		if fields[i].ExpireAt = at; at != 0 && (first == 0 || at < first) {
+			first = at
+		}
+	}
+	return rdb.AppendExpiringHash(nil, v.Packed, len(fields), first, slices.Values(fields))
+}
+
+// text returns a copy of a string in a reply.
+func text(r *resp.Reply) []byte {
+	if r.Bytes == nil {
+		return []byte(r.Text)
+	}
+	return bytes.Clone(r.Bytes)
+}
