@@ -49,6 +49,11 @@ type stoppedError struct{ error }
 
 func (e stoppedError) Unwrap() error { return e.error }
 
+// toolError is an error that does not concern the directory of a node.
+type toolError struct{ error }
+
+func (e toolError) Unwrap() error { return e.error }
+
 // inFlags translates messages of the library, which name its functions and the fields of redoubt.Config.
 var inFlags = strings.NewReplacer("redoubt.Join", "--join", "Config.ID", "--id", "Config.Cluster", "--cluster",
 	"Config.RaftListen", "--raft-listen", "Config.PeerTLS", "--peer-tls", "Config.Secrets", "--cluster-secret-file",
@@ -56,7 +61,11 @@ var inFlags = strings.NewReplacer("redoubt.Join", "--join", "Config.ID", "--id",
 
 // explain returns the text of an error and what to do about it, on one line.
 func explain(err error) string {
-	if what := advise(err); what != "" {
+	what := advise(err)
+	if errors.As(err, new(toolError)) && (what == seeDamage || strings.Contains(what, "--data-dir")) {
+		what = ""
+	}
+	if what != "" {
 		return strings.TrimSuffix(inFlags.Replace(err.Error()), ".") + "; " + what
 	}
 	return inFlags.Replace(err.Error())

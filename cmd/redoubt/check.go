@@ -1,16 +1,37 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/alecthomas/kong"
 )
 
 // checkConfigCmd checks the settings of a node as a start does, and touches nothing.
-type checkConfigCmd struct{}
+type checkConfigCmd struct {
+	File checkedFile `arg:"" optional:"" help:"A settings file, as with --config; or a redis.conf or valkey.conf, to learn what becomes of its lines."`
+}
+
+// checkedFile is the name of a settings file of a node or of Redis.
+type checkedFile string
+
+// BeforeResolve is called by kong.
+func (checkedFile) BeforeResolve(ctx *kong.Context, trace *kong.Path, file *settingsFile) error {
+	if trace.Positional == nil {
+		return nil
+	}
+	err := file.load(ctx, ctx.Value(trace).String())
+	if file.IsOfRedis && errors.As(err, new(faults)) {
+		return nil
+	}
+	return err
+}
 
 // Run is called by kong, which has checked each setting by itself.
 func (*checkConfigCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) error {
+	if file.IsOfRedis {
+		return checkOfRedis(parsed.Stdout, file.Name)
+	}
 	cfg, err := s.config()
 	if err != nil {
 		return err

@@ -1,14 +1,18 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
 
 	"redoubt"
 	"redoubt/internal/conffile"
+	"redoubt/internal/redisconf"
 )
 
 // settingsFile is the file that --config names. It has the settings of a node and the flags of commands, by their names,
@@ -17,6 +21,7 @@ type settingsFile struct {
 	Name       string            // "" without a file
 	Parameters map[string]string // of CONFIG SET
 	Notes      []string          // what the user should know about lines that count
+	IsOfRedis  bool              // it can't be used, and is that of a Redis
 
 	values map[string]string // of flags
 }
@@ -26,15 +31,36 @@ type configFlag string
 
 // BeforeResolve is called by kong, also if the name comes from the environment.
 func (configFlag) BeforeResolve(ctx *kong.Context, trace *kong.Path, file *settingsFile) error {
-	file.Name = kong.ExpandPath(string(ctx.FlagValue(trace.Flag).(configFlag)))
-	text, err := os.ReadFile(file.Name)
-	if err != nil {
+	if slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Positional != nil && nameOf(ctx.Selected()) == "check-config" }) {
+		return nil // it checks the file that it is given
+	}
+	err := file.load(ctx, string(ctx.FlagValue(trace.Flag).(configFlag)))
+	if file.IsOfRedis {
+		return fmt.Errorf("%w\n%s", err, adviceForRedis(file.Name))
+	}
+	if errors.As(err, new(*fs.PathError)) {
 		return fmt.Errorf("--config: %w", err)
 	}
-	if err := file.read(ctx, text); err != nil {
-		return fmt.Errorf("%s: %w", file.Name, err)
+	return err
+}
+
+// adviceForRedis says what to do with the settings file of a Redis.
+func adviceForRedis(file string) string {
+	return fmt.Sprintf(`If this is a file of Redis or Valkey: "redoubt check-config %s" says what becomes of each line, `+
+		`and "redoubt convert-config %[1]s" writes one for --config`, file)
+}
+
+// load reads the file, whose values then count for the flags.
+func (f *settingsFile) load(ctx *kong.Context, name string) error {
+	f.Name = kong.ExpandPath(name)
+	text, err := os.ReadFile(f.Name)
+	if err != nil {
+		return toolError{err}
 	}
-	ctx.AddResolver(file)
+	if err := f.read(ctx, text); err != nil {
+		return fmt.Errorf("%s: %w", f.Name, err)
+	}
+	ctx.AddResolver(f)
 	return nil
 }
 
@@ -79,12 +105,16 @@ func (f *settingsFile) read(ctx *kong.Context, text []byte) error {
 	r := fileReader{settingsFile: f, flags: flagsOf(ctx.Model), first: make(map[string]int)}
 	r.hasData = r.findsData(ctx, lines)
 	var wrong faults
+	theirs, ours := false, false // a wrong line has a name of Redis; any line has one that only a node knows
 	for i := range lines {
-		if err := r.take(&lines[i]); err != nil {
-			wrong = append(wrong, fmt.Sprintf("line %d: %v", lines[i].Number, err))
+		l := &lines[i]
+		if err := r.take(l); err != nil {
+			wrong = append(wrong, fmt.Sprintf("line %d: %v", l.Number, err))
+			theirs = theirs || redisconf.IsOfRedis(l.Name)
 		}
+		ours = ours || r.flags[l.Name] != nil && !redisconf.IsOfRedis(l.Name)
 	}
-	if wrong != nil {
+	if f.IsOfRedis = theirs && !ours; wrong != nil {
 		return wrong
 	}
 	return nil

@@ -43,6 +43,9 @@ Every setting is also an environment variable (REDOUBT_LOG_LEVEL) and a line of
 the file that --config names (log-level debug): "redoubt help settings".
 `,
 	"check-config": `  redoubt check-config --config /etc/redoubt/redoubt.conf
+  redoubt check-config /etc/redis/redis.conf
+`,
+	"convert-config": `  redoubt convert-config /etc/redis/redis.conf --out /etc/redoubt/redoubt.conf
 `,
 	"health": `  redoubt health --addr 127.0.0.1:6379 && echo "it serves"
 `,
@@ -60,6 +63,10 @@ the file that --config names (log-level debug): "redoubt help settings".
 	"recover": `  redoubt recover --data-dir /var/lib/redoubt
 `,
 	"import": `  redoubt import --addr 127.0.0.1:6379 /var/lib/redis/dump.rdb
+  redoubt import --addr 127.0.0.1:6379 /var/lib/redis/appendonlydir
+`,
+	"compare": `  redoubt compare --addr 10.0.0.1:6379 --with redis.example:6379
+  REDOUBT_WITH_PASSWORD=... redoubt compare --with redis.example:6380 --with-tls
 `,
 	"export": `  redoubt export --addr 127.0.0.1:6379 | redis-cli -h other --pipe
 `,
@@ -143,6 +150,7 @@ docs/RECOVERY.md says how to compare the states first.
 
   0   success, or a node was stopped (SIGTERM, SIGINT, SHUTDOWN)
   1   failure; the last line on standard error says why, and often what to do
+  2   compare has found no difference, but some keys kept changing
   3   do not start the node again on this directory: it was removed from its cluster, or
       the directory is a copy of one that is in use
 `,

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/alecthomas/kong"
 	"go.uber.org/zap"
@@ -21,8 +23,9 @@ type cli struct {
 	File    settingsFile     `kong:"-"` // that Config names
 	Node    nodeFlags        `embed:""`
 
-	Serve       serveCmd       `cmd:"" default:"1" help:"Run a node. This is the default command."`
-	CheckConfig checkConfigCmd `cmd:"" help:"Check the settings of a node without starting it; exit with 0 if they are good."`
+	Serve         serveCmd         `cmd:"" default:"1" help:"Run a node. This is the default command."`
+	CheckConfig   checkConfigCmd   `cmd:"" help:"Check the settings of a node without starting it, or a redis.conf; exit with 0 if they are good."`
+	ConvertConfig convertConfigCmd `cmd:"" help:"Write the settings of a node that takes the place of the Redis with this redis.conf."`
 
 	Health  healthCmd  `cmd:"" help:"Check that a node answers and is not corrupt; exit with 0 if so."`
 	Status  statusCmd  `cmd:"" help:"Show the nodes of a cluster; exit with 0 if it has a leader."`
@@ -30,8 +33,9 @@ type cli struct {
 	Restore restoreCmd `cmd:"" help:"Make the data directory of a new cluster's node from a backup (--data-dir, --id, --cluster)."`
 	Recover recoverCmd `cmd:"" help:"Give up a cluster that has lost its majority for good, and make a new one from a stopped node's --data-dir."`
 	Skip    skipCmd    `cmd:"" help:"Find a log entry that stops every node, and pass it over (--data-dir of each stopped node)."`
-	Import  importCmd  `cmd:"" help:"Write the keys of an RDB file of Redis or Valkey into a running cluster."`
+	Import  importCmd  `cmd:"" help:"Write the keys of an RDB or append-only file of Redis or Valkey into a running cluster."`
 	Export  exportCmd  `cmd:"" help:"Write the keys of a running cluster as commands for redis-cli --pipe."`
+	Compare compareCmd `cmd:"" help:"Compare the keys of a running cluster with those of a Redis; exit with 0 if they are the same."`
 
 	PrintVersion versionCmd    `cmd:"" name:"version" help:"Print the version, the commit and the version of Go."`
 	Completion   completionCmd `cmd:"" help:"Print a script that completes commands and flags in bash, zsh or fish."`
@@ -59,6 +63,9 @@ func main() {
 	if errors.As(err, new(faults)) {
 		fail(err)
 	}
+	if err != nil && len(os.Args) > 1 && strings.HasSuffix(os.Args[1], ".conf") && exists(os.Args[1]) { // as redis-server is started
+		fail(fmt.Errorf("a node takes its settings by --config %s\n%s", os.Args[1], adviceForRedis(os.Args[1])))
+	}
 	if err != nil { // kong would print a page of usage before it
 		fail(fmt.Errorf("%w (see %s --help)", err, failedCommand(err)))
 	}
@@ -66,10 +73,16 @@ func main() {
 	if err != nil && ctx.Command() == "serve" && c.Node.LogFormat == logJSON {
 		failJSON(err)
 	}
+	if err != nil && slices.Contains(movingTools, nameOf(ctx.Selected())) {
+		err = toolError{err}
+	}
 	if err != nil {
 		fail(err)
 	}
 }
+
+// movingTools are the commands that use no files of a node.
+var movingTools = []string{"import", "export", "compare", "convert-config"}
 
 // failedCommand returns the command whose flags were wrong.
 func failedCommand(err error) string {
@@ -80,8 +93,11 @@ func failedCommand(err error) string {
 	return "redoubt"
 }
 
-// exitForGood is the exit code of a node that must not be started again on its directory.
-const exitForGood = 3
+// Exit codes besides 0 and 1.
+const (
+	exitUndecided = 2 // of a comparison
+	exitForGood   = 3 // of a node that must not be started again on its directory
+)
 
 func fail(err error) {
 	fmt.Fprintln(os.Stderr, "redoubt: "+explain(err))
@@ -99,6 +115,9 @@ func failJSON(err error) {
 func exit(err error) {
 	if errors.As(err, new(*redoubt.RemovedError)) || errors.As(err, new(*redoubt.CopyError)) {
 		os.Exit(exitForGood)
+	}
+	if errors.Is(err, errUndecided) {
+		os.Exit(exitUndecided)
 	}
 	os.Exit(1)
 }

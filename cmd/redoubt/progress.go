@@ -15,3 +15,11 @@ func newProgress(bytes int64, what string) *progressbar.ProgressBar {
 	}
 	return progressbar.DefaultBytes(bytes, what)
 }
+
+// newCounter is newProgress for an unknown number of keys.
+func newCounter(what string) *progressbar.ProgressBar {
+	if !term.IsTerminal(int(os.Stderr.Fd())) {
+		return progressbar.DefaultSilent(-1, what)
+	}
+	return progressbar.Default(-1, what)
+}

@@ -55,7 +55,7 @@ func (s *nodeFlags) listenBeside(data net.Listener, chosen *uint16, listen, adve
 	case chosen == nil && s.needsPort(port, cfg):
 		err = fmt.Errorf("the settings name port %d for something else", port)
 	default:
-		ln, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
+		ln, err = s.listenAt(net.JoinHostPort(host, strconv.Itoa(port)))
 	}
 	switch {
 	case err != nil && chosen != nil:

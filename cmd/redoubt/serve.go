@@ -295,6 +295,7 @@ func (s *nodeFlags) config() (redoubt.Config, error) {
 	if err := s.checkRanges(); err != nil {
 		return redoubt.Config{}, err
 	}
+	s.resolveStars()
 	cfg := redoubt.Config{
 		ID: s.ID, DataDir: s.DataDir, RaftListen: s.RaftListen, RaftAdvertise: s.RaftAdvertise,
 		ClientAdvertise: s.Advertise, ClientTLSAdvertise: cmp.Or(s.TLSAdvertise, s.TLSListen),

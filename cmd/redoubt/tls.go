@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -25,6 +26,8 @@ type tlsFlags struct {
 	TLSCACertFile  string `name:"tls-ca-cert-file" help:"CA certificates that sign the certificates of clients, PEM."`
 	TLSAuthClients string `name:"tls-auth-clients" help:"Whether clients must present a certificate: yes, no or optional." default:"yes" enum:"yes,no,optional"`
 	TLSCluster     bool   `name:"tls-cluster" help:"MIGRATE uses TLS, with the certificate for clients."`
+
+	onlyIPv4 bool // see resolveStars
 }
 
 // peerFlags are the settings that protect connections between nodes.
@@ -173,12 +176,12 @@ func (s *nodeFlags) listen() (l clientListeners, err error) {
 		return l, errors.New("--listen is empty and there is no --tls-listen: clients need one of them")
 	}
 	if s.Listen != "" {
-		if l.plain, err = net.Listen("tcp", s.Listen); err != nil {
+		if l.plain, err = s.listenAt(s.Listen); err != nil {
 			return l, fmt.Errorf("listen for clients: %w", err)
 		}
 	}
 	if s.TLSListen != "" {
-		if l.tls, err = net.Listen("tcp", s.TLSListen); err != nil {
+		if l.tls, err = s.listenAt(s.TLSListen); err != nil {
 			return l, fmt.Errorf("listen for clients with TLS: %w", err)
 		}
 	}
@@ -186,4 +189,22 @@ func (s *nodeFlags) listen() (l clientListeners, err error) {
 		l.local, err = listenLocally(s.UnixSocket, s.UnixSocketPerm)
 	}
 	return l, err
+}
+
+// resolveStars takes the host * in an address for clients as Redis does, for all addresses of IPv4. 0.0.0.0 has those of IPv6,
+// too.
+func (s *nodeFlags) resolveStars() {
+	for _, addr := range []*string{&s.Listen, &s.TLSListen} {
+		if port, isStar := strings.CutPrefix(*addr, "*:"); isStar {
+			*addr, s.onlyIPv4 = "0.0.0.0:"+port, true
+		}
+	}
+}
+
+// listenAt opens a port for clients.
+func (s *nodeFlags) listenAt(addr string) (net.Listener, error) {
+	if s.onlyIPv4 && strings.HasPrefix(addr, "0.0.0.0:") {
+		return net.Listen("tcp4", addr)
+	}
+	return net.Listen("tcp", addr)
 }

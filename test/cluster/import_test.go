@@ -24,9 +24,11 @@ func TestImportUnusual(t *testing.T) {
 		{"metadata", "", "\xf7\x05\x02\x02\x05\x03abc\x00\x00\x01m\x01v", "1 pieces of data of modules", true, 1},
 		{"module", "", "\x07\x01k\x05\x02\x05\x00\x00\x01a\x01v", `key "k" of database 0 is of type module`, false, 1},
 		{"skipped", "--skip-unknown", "\x07\x01k\x05\x02\x05\x00\x00\x01a\x01v", `key "k" of database 0 is of type module`, true, 1},
-		{"database", "", "\xfe\x10\x00\x01d\x01v", "nothing was written; --move-db moves them", false, 0},
+		{"database", "", "\xfe\x10\x00\x01d\x01v", "database 16 (--move-db moves them)", false, 0},
 		{"moved", "--move-db=16=0", "\xfe\x10\x00\x01d\x01v", "1 keys written", true, 1},
 		{"mixed", "--move-db=16=0", "\x00\x01c\x01v\xfe\x10\x00\x01d\x01v", "would both go to database 0", false, 0},
+		{"library", "", "\xf5\x04junk\x00\x01a\x01v", `library "junk" is refused`, false, 1},
+		{"damaged", "--skip-unknown", "\x10\x01h\x02xx\x00\x01a\x01v", `key "h" of database 0 is damaged`, false, 1},
 		{"nowhere", "--move-db=16=-1", "\xfe\x10\x00\x01d\x01v", "there is no database -1", false, 0},
 	} {
 		doAll(t, c, []string{"FLUSHALL"})

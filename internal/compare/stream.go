@@ -1,0 +1,78 @@
+package compare
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/gomodule/redigo/redis"
+)
+
+// stream reads a stream with its groups. Times of deliveries, consumers without pending entries and the counters of XINFO are
+// left out: they differ between a Redis and its own replicas or files.
+func (r *reading) stream() {
+	r.entries("-", firstPage)
+	r.call(firstPage.bytes, func(reply any) error {
+		r.add(lastID, 0, []byte(pairs(reply)["last-generated-id"]))
+		return nil
+	}, "XINFO", "STREAM", r.key)
+	r.call(0, func(reply any) error {
+		all, err := redis.Values(reply, nil)
+		for _, group := range all {
+			described := pairs(group)
+			r.add(groups, 0, []byte(described["name"]), []byte(described["last-delivered-id"]))
+			r.pending(described["name"], "-")
+		}
+		return err
+	}, "XINFO", "GROUPS", r.key)
+}
+
+func (r *reading) entries(from string, p page) {
+	r.call(p.bytes, func(reply any) error {
+		entries, err := redis.Values(reply, nil)
+		id, size := []byte(nil), 0
+		for _, entry := range entries {
+			var list []any
+			err := unpack(entry, &id, &list)
+			items, err := redis.ByteSlices(list, err)
+			if err != nil {
+				return err
+			}
+			r.add(content, 0, append(items, id)...)
+			r.length, size = r.length+1, size+bytesOf(items)
+		}
+		if next, ok := after(id); ok && len(entries) == p.count {
+			r.entries(next, p.next(size))
+		}
+		return err
+	}, "XRANGE", r.key, from, "+", "COUNT", p.count)
+}
+
+func (r *reading) pending(group, from string) {
+	r.call(firstPage.bytes, func(reply any) error {
+		entries, err := redis.Values(reply, nil)
+		var id, consumer []byte
+		for _, entry := range entries {
+			var idle, deliveries int64
+			if err := unpack(entry, &id, &consumer, &idle, &deliveries); err != nil {
+				return err
+			}
+			r.add(pending, deliveries, []byte(group), id, consumer)
+		}
+		if next, ok := after(id); ok && len(entries) == pageMax {
+			r.pending(group, next)
+		}
+		return err
+	}, "XPENDING", r.key, group, from, "+", pageMax)
+}
+
+// after returns the id that follows one, if there is any. Redis before 6.2 has no ranges that exclude their start.
+func after(id []byte) (next string, ok bool) {
+	var ms, seq uint64
+	if _, err := fmt.Sscanf(string(id), "%d-%d", &ms, &seq); err != nil {
+		return "", false
+	}
+	if seq == math.MaxUint64 {
+		return fmt.Sprintf("%d-0", ms+1), ms != math.MaxUint64
+	}
+	return fmt.Sprintf("%d-%d", ms, seq+1), true
+}

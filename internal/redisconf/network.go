@@ -1,0 +1,127 @@
+package redisconf
+
+import (
+	"cmp"
+	"math"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// raftOffset is the usual distance between the ports for clients and for nodes.
+const raftOffset = 10000
+
+// network translates the settings of addresses and directories, several of which make one here.
+func (c *converter) network() {
+	port, tlsPort := c.port("port", 6379), c.port("tls-port", 0)
+	host, remark := c.host()
+	address := func(port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+	const needsTCP = "a node needs an address for TCP, which other users of the machine can reach: set one, and a password"
+	switch {
+	case host == "":
+		c.last["bind"].blocks(needsTCP)
+	case port != 0:
+		c.same(setting("listen", address(port)), remark, c.last["bind"], c.last["port"])
+	case tlsPort != 0:
+		c.same(setting("listen", ""), "", c.last["port"])
+	default:
+		c.last["port"].blocks(needsTCP)
+	}
+	if tlsPort != 0 {
+		c.same(setting("tls-listen", address(tlsPort)), remark, c.last["bind"], c.last["tls-port"])
+		c.checkTLS(c.last["tls-port"])
+	}
+	c.advertise(port)
+	raft := cmp.Or(port, tlsPort) + raftOffset
+	if raft > math.MaxUint16 || raft == tlsPort {
+		raft = raft%math.MaxUint16 + raftOffset/2
+	}
+	c.same("raft-listen 127.0.0.1:"+strconv.Itoa(raft), "the port for other nodes asks for no password")
+	const noSentinel = "no further port, for clients of Sentinel"
+	if c.same("sentinel-port 0", noSentinel); tlsPort != 0 {
+		c.same("tls-sentinel-port 0", noSentinel)
+	}
+	c.same(setting("data-dir", filepath.Join(c.dir, "redoubt-data")), `"redoubt import" brings the keys`, c.last["dir"])
+}
+
+// port returns a port, and its default if it is wrong.
+func (c *converter) port(key string, otherwise int) int {
+	n, err := strconv.ParseUint(c.value(key, strconv.Itoa(otherwise)), 10, 16)
+	if err != nil {
+		c.last[key].blocks("a port is a number up to 65535")
+		return otherwise
+	}
+	return int(n)
+}
+
+// host returns the one of Redis's addresses at which the node listens, "" if there is none.
+func (c *converter) host() (host, remark string) {
+	l := c.last["bind"]
+	if l == nil {
+		return "0.0.0.0", "all addresses, as Redis without bind"
+	}
+	has := func(names ...string) bool {
+		return slices.ContainsFunc(l.Words, func(word string) bool { return slices.Contains(names, strings.TrimPrefix(word, "-")) })
+	}
+	switch all4, all6 := has("*", "0.0.0.0"), has("::*", "::"); {
+	case all4 && all6:
+		return "0.0.0.0", "all addresses"
+	case all4:
+		return "*", "all addresses of IPv4"
+	case all6:
+		l.blocks("a node can't listen at all addresses of IPv6 without those of IPv4: add *, or name one address")
+		return "::1", ""
+	case len(l.Words) == 0:
+		return "", ""
+	case len(l.Words) > 1:
+		remark = "a node listens at one of these addresses only"
+	}
+	// Clients of this machine can use any address, unless protected mode keeps them out. One with - may not exist.
+	onlyLocal := c.isYes("protected-mode", "yes") && c.value("requirepass", "") == "" && !c.hasUsers()
+	for _, word := range l.Words {
+		addr, _ := netip.ParseAddr(word)
+		if isLocal := addr.IsLoopback() || word == "localhost"; isLocal == onlyLocal && !strings.HasPrefix(word, "-") {
+			return word, remark
+		}
+	}
+	return strings.TrimPrefix(l.Words[0], "-"), remark
+}
+
+func (c *converter) isYes(key, otherwise string) bool {
+	return strings.EqualFold(c.value(key, otherwise), "yes")
+}
+
+// advertise translates the address that others are told.
+func (c *converter) advertise(port int) {
+	for _, keys := range [][2]string{{"cluster-announce-ip", "cluster-announce-port"}, {"cluster-announce-hostname", "cluster-announce-port"},
+		{"replica-announce-ip", "replica-announce-port"}} {
+		if host := c.value(keys[0], ""); host != "" && port != 0 {
+			told := cmp.Or(c.port(keys[1], 0), port)
+			c.same(setting("advertise", net.JoinHostPort(host, strconv.Itoa(told))), "", c.last[keys[0]], c.last[keys[1]])
+			return
+		}
+	}
+}
+
+// checkTLS finds what keeps a node from serving clients with TLS as Redis did.
+func (c *converter) checkTLS(port *line) {
+	if c.value("tls-cert-file", "") == "" || c.value("tls-key-file", "") == "" {
+		port.blocks("it needs tls-cert-file and tls-key-file")
+	}
+	if c.value("tls-ca-cert-file", "") == "" && !strings.EqualFold(c.value("tls-auth-clients", "yes"), "no") {
+		cmp.Or(c.last["tls-ca-cert-dir"], port).blocks("the CAs that sign the certificates of clients have to be in one file, tls-ca-cert-file")
+	}
+	if c.value("tls-key-file-pass", "") != "" {
+		c.last["tls-key-file-pass"].blocks("a node reads no encrypted keys: openssl pkey decrypts one")
+	}
+	if l := c.last["tls-protocols"]; l != nil && l.Value() != "" {
+		if versions := strings.ToLower(l.Value()); strings.Contains(versions, "tlsv1.2") {
+			l.notNeeded("a node takes TLS 1.2 and 1.3")
+		} else {
+			l.blocks("a node takes TLS 1.2 and 1.3: remove the line if that will do")
+		}
+	}
+}

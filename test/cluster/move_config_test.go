@@ -1,0 +1,61 @@
+package cluster_test
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+// TestConvertConfig starts a node with what it makes of a redis.conf, and tries what Redis would refuse.
+func TestConvertConfig(t *testing.T) {
+	t.Parallel()
+	dir, addr := t.TempDir(), ports.Cluster.Free(t)
+	_, port, _ := net.SplitHostPort(addr)
+	theirs, ours := filepath.Join(dir, "redis.conf"), filepath.Join(dir, "redoubt.conf")
+	text := fmt.Sprintf(`bind 127.0.0.1 -::1
+		port %s
+		dir %q
+		daemonize yes
+		requirepass "top secret"
+		user reader on >secret2 ~r:* +@read -json.get (~w:* +@all)
+		rename-command FLUSHALL ""
+		maxmemory 100mb`, port, dir)
+	if err := os.WriteFile(theirs, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := run("--config", theirs); err == nil || !strings.Contains(out, "redoubt convert-config") {
+		t.Errorf("a start with it: %v: %s", err, out)
+	}
+	out := mustRun(t, "check-config", theirs) + mustRun(t, "convert-config", theirs, "--out", ours)
+	if strings.Contains(out, "secret") || !strings.Contains(out, "listen "+addr) {
+		t.Error(out)
+	}
+	if out := mustRun(t, "check-config", ours); !strings.Contains(out, "the settings are good") {
+		t.Error(out)
+	}
+	p := newProcessAt(t, 1, addr)
+	p.Args = []string{"--config", ours, "--raft-listen", ports.Cluster.Free(t)}
+	p.Launch()
+	var c *nodetest.Conn
+	nodetest.Eventually(t, "the node listens", func() bool {
+		c, _ = nodetest.Dial(addr)
+		return c != nil
+	})
+	defer c.Close()
+	for _, step := range [][]string{
+		{"NOAUTH", "GET", "r:1"},
+		{"OK", "AUTH", "top secret"}, {"NOPERM", "FLUSHALL"}, {"NOPERM", "ACL", "SETUSER", "default", "+flushall"},
+		{"OK", "SET", "r:1", "v"},
+		{"OK", "AUTH", "reader", "secret2"}, {"v", "GET", "r:1"}, {"NOPERM", "DEL", "r:1"}, {"OK", "SET", "w:1", "v"}, {"NOPERM", "FLUSHALL"},
+	} {
+		if reply, err := c.DoInTime(step[1:]...); reply != step[0] && !strings.HasPrefix(fmt.Sprint(err), step[0]) {
+			t.Errorf("%q: %v, %v", step[1:], reply, err)
+		}
+	}
+}
