@@ -13,6 +13,15 @@ import (
 	"redoubt/snapshot"
 )
 
+// TestAdviceOfTools: what an import can't read is not the directory of a node.
+func TestAdviceOfTools(t *testing.T) {
+	for _, err := range []error{syscall.EACCES, errors.New("it is damaged")} {
+		if got := explain(toolError{err}); got != err.Error() || explain(err) == got {
+			t.Errorf("%v: %q", err, got)
+		}
+	}
+}
+
 func TestAdvice(t *testing.T) {
 	for _, c := range []struct {
 		err  error

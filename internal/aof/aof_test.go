@@ -140,8 +140,9 @@ func replayed(t *testing.T, content string) (left notes) {
 // TestReplay has times long past, at which nothing may expire before the end.
 func TestReplay(t *testing.T) {
 	for calls, want := range map[string]string{
-		"INCR d; PERSIST d":  "0 d@0 2",
-		"INCR d; RENAME d e": "0 e@1000 2",
+		"INCR d; PERSIST d":                                                                         "0 d@0 2",
+		"EVAL redis.call('incr','d') 0":                                                             "0 d@1000 2",
+		"INCR d; RENAME d e":                                                                        "0 e@1000 2",
 		"SET d 5 PXAT 7; XADD x 1 f v; INCR d; PEXPIREAT d 9 GT":                                    "0 d@9 6, 0 x@0 1",
 		"SELECT 40; SET a 1; MOVE a 50; SWAPDB 0 60; FLUSHDB":                                       "50 a@0 1, 60 d@1000 1",
 		"PING; JSON.SET d $ 1; LPUSH d a":                                                           "0 d@1000 1, JSON.SET unknown=true, LPUSH unknown=false",

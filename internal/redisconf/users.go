@@ -64,7 +64,9 @@ func (c *converter) users() {
 	if l := c.last["acl-pubsub-default"]; l != nil {
 		l.judge(Same, "rules in the ACL file", "users that are made later begin without channels")
 	}
-	c.same("requirepass "+rand.Text(), "random: it keeps everybody out if the ACL file is missing at the first start")
+	const why = "it keeps everybody out if the ACL file is missing at the first start"
+	c.settings = append(c.settings, "# The users have their passwords in the ACL file. This one is random: "+why+".")
+	c.same("requirepass "+rand.Text(), "random: "+why)
 }
 
 func inACLFile(name string) string { return fmt.Sprintf("user %.50s in the ACL file", name) }
