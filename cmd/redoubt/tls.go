@@ -19,6 +19,8 @@ import (
 
 // tlsFlags are the settings of TLS for clients. Their names are those of Redis.
 type tlsFlags struct {
+	onlyIPv4 bool // see resolveStars
+
 	TLSListen      string `name:"tls-listen" help:"Another address for clients, with TLS. An empty --listen leaves only this one."`
 	TLSAdvertise   string `name:"tls-advertise" help:"Address that clients with TLS are told. Default: --tls-listen."`
 	TLSCertFile    string `name:"tls-cert-file" help:"Certificate for clients, PEM."`
@@ -26,8 +28,6 @@ type tlsFlags struct {
 	TLSCACertFile  string `name:"tls-ca-cert-file" help:"CA certificates that sign the certificates of clients, PEM."`
 	TLSAuthClients string `name:"tls-auth-clients" help:"Whether clients must present a certificate: yes, no or optional." default:"yes" enum:"yes,no,optional"`
 	TLSCluster     bool   `name:"tls-cluster" help:"MIGRATE uses TLS, with the certificate for clients."`
-
-	onlyIPv4 bool // see resolveStars
 }
 
 // peerFlags are the settings that protect connections between nodes.

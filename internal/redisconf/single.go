@@ -99,6 +99,8 @@ func (c *converter) translated(l *line, name, value string) bool {
 		c.oneOf(l, name, value, "yes", "no", "optional")
 	case "cluster-enabled":
 		c.oneOf(l, "cluster-face", value, "yes", "no")
+	case "masterauth", "masteruser":
+		l.notNeeded(whyNotNeeded(name))
 	case "tls-port":
 		l.notNeeded("it asks for no port")
 	case "tls-cluster":
