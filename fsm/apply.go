@@ -87,6 +87,7 @@ func (tx *Txn) applyEntry(e *Entry) error {
 	}
 	if e.Succeeds {
 		tx.ks.version = max(tx.ks.version, e.Index) + forgottenVersions
+		tx.forgetFollowing()
 	}
 	for i := range e.Batches {
 		b := &e.Batches[i]

@@ -66,13 +66,13 @@ func verifyRows(fs vfs.FS, dir string) error {
 
 // check compares the rows in r with the counters and sums.
 func (ks *keyspace) check(r pebble.Reader, pause func() error) error {
-	for i := range ks.dbs { // including the internal ones
-		c := checker{r: r, pause: pause, found: database{space: ks.dbs[i].space}}
-		detail, err := c.check(&ks.dbs[i])
+	for i, kept := range ks.everyDB() {
+		c := checker{r: r, pause: pause, found: database{space: kept.space}}
+		detail, err := c.check(&kept)
 		if detail != "" && err == nil {
 			// The first release could leave pages behind that belong to no collection. They do no harm.
-			c = checker{r: r, pause: pause, found: database{space: ks.dbs[i].space}, owners: map[uint64]bool{}}
-			detail, err = c.check(&ks.dbs[i])
+			c = checker{r: r, pause: pause, found: database{space: kept.space}, owners: map[uint64]bool{}}
+			detail, err = c.check(&kept)
 		}
 		if err != nil {
 			return fmt.Errorf("check of database %d: %w", i, located(err))

@@ -38,8 +38,10 @@ func (m *Machine) Digest() (uint64, error) {
 	if ks.ahead != 0 {
 		writeNumbers(h, uint64(ks.ahead))
 	}
-	for db := range ks.dbs {
-		d := &ks.dbs[db]
+	if sum := ks.settings.Following.sum(); sum != 0 {
+		writeNumbers(h, sum)
+	}
+	for db, d := range ks.everyDB() {
 		if db >= Databases && d.keys == 0 {
 			continue
 		}

@@ -82,7 +82,7 @@
 // what the engine does not have yet; expiry_index.go has that in order.
 //
 // Other parts of the state are maxmemory.go, eviction.go and usage.go (LRU and LFU), settings.go,
-// scripts.go, users.go and session.go. clock.go converts between the time of the log and the time of day.
+// scripts.go, users.go, session.go and follow.go (following a Redis server). clock.go converts between the time of the log and the time of day.
 //
 // Replicas are compared by state_hash.go and digest.go. check.go compares the rows with their sums, and
 // checkpoint.go copies and verifies a whole state.

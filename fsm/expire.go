@@ -37,7 +37,9 @@ func (tx *Txn) dueCount(db int) (n int64) {
 
 // walkDue calls fn with the expired keys of a database, oldest first, until it returns false. key is valid
 // until fn returns.
-func (tx *Txn) walkDue(db int, fn func(at int64, key []byte) bool) { tx.walkExpiring(db, tx.now, fn) }
+func (tx *Txn) walkDue(db int, fn func(at int64, key []byte) bool) {
+	tx.walkExpiring(db, tx.ExpiredUntil(), fn)
+}
 
 // walkExpiring is walkDue with the keys that expire up to a time.
 func (tx *Txn) walkExpiring(db int, at int64, fn func(at int64, key []byte) bool) {
@@ -103,6 +105,9 @@ func (tx *Txn) Sweep(limit int) int {
 	}
 	var found []expiringKey
 	for db := range allDatabases {
+		if tx.ks.keepsExpired(db) {
+			continue
+		}
 		left := limit
 		tx.walkDue(db, func(at int64, key []byte) bool {
 			if left == 0 {
@@ -182,7 +187,7 @@ func (m *Machine) ExpireDue(now int64) bool {
 	}
 	for db := range m.expiryBound {
 		bound := m.expiryBound[db].Load()
-		if m.ks.dbs[db].expires == 0 || bound > now {
+		if m.ks.dbs[db].expires == 0 || bound > now || m.ks.keepsExpired(db) {
 			continue
 		}
 		// Ask the buffers first, because their rows may reach the engine at any time.

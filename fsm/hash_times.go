@@ -132,7 +132,7 @@ func (h *HashValue) expired() int64 {
 	if !h.timed {
 		return 0
 	}
-	now := h.tx.now
+	now := h.tx.ExpiredUntil()
 	if h.trees == nil {
 		n := sort.Search(len(h.times), func(i int) bool { return h.times[i] > now })
 		if n > 0 {

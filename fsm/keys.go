@@ -49,6 +49,8 @@ var (
 	metaCluster  = []byte{tableMeta, 'n'} // the cluster version 4; missing: 1
 	metaAhead    = []byte{tableMeta, 'o'} // see Entry.Ahead 8; missing: 0
 	metaFsync    = []byte{tableMeta, 'y'} // see Fsync 4; missing: 0
+
+	metaFollowing = []byte{tableMeta, 'r'} // see Following
 )
 
 var errKey = errors.New("damaged key")

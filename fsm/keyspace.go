@@ -138,6 +138,9 @@ func (ks *keyspace) keys() (n int64) {
 	for i := range ks.dbs {
 		n += ks.dbs[i].keys
 	}
+	for _, d := range ks.stagedDBs() {
+		n += d.keys
+	}
 	return n
 }
 
@@ -173,6 +176,11 @@ func (ks *keyspace) writeTo(b *pebble.Batch, old *keyspace) error {
 	}
 	if ks.settings.Fsync != old.settings.Fsync {
 		if err := b.Set(metaFsync, binary.BigEndian.AppendUint32(nil, uint32(ks.settings.Fsync)), nil); err != nil {
+			return err
+		}
+	}
+	if ks.settings.Following != old.settings.Following {
+		if err := b.Set(metaFollowing, ks.settings.Following.encode(), nil); err != nil {
 			return err
 		}
 	}
@@ -225,6 +233,9 @@ func readKeyspace(r pebble.Reader) (keyspace, error) {
 		return ks, err
 	}
 	ks.settings.Fsync = Fsync(fsync)
+	if ks.settings.Following, err = readFollowing(r); err != nil {
+		return ks, err
+	}
 	ks.nextSpace, err = readNumber(r, metaSpaces, ks.nextSpace)
 	return ks, err
 }

@@ -24,7 +24,7 @@ func (tx *Txn) Lookup(key []byte) *Row {
 		return nil
 	}
 	if row.ExpireAt != 0 && tx.isPast(row.ExpireAt) {
-		if tx.write {
+		if tx.write && !tx.ks.keepsExpired(tx.db) {
 			tx.putRow(key, Row{})
 			tx.noteExpired(key)
 		}
@@ -59,7 +59,7 @@ func (tx *Txn) lookupAs(key []byte, noTouch bool) *Row {
 
 // isPast reports whether a key with this expiry time has expired.
 func (tx *Txn) isPast(expireAt int64) bool {
-	if expireAt > tx.now {
+	if expireAt > tx.now || tx.replays {
 		return false
 	}
 	if expireAt > tx.logTime {

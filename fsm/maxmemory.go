@@ -70,6 +70,9 @@ func (ks *keyspace) bytes() (n int64) {
 	for i := range ks.dbs {
 		n += ks.dbs[i].bytes
 	}
+	for _, d := range ks.stagedDBs() {
+		n += d.bytes
+	}
 	return n
 }
 
@@ -130,10 +133,14 @@ type memoryFigures struct {
 	settings  atomic.Pointer[Settings]
 }
 
-// Memory returns the present values.
+// Memory returns the present values. There is no limit while the cluster follows a server.
 func (m *Machine) Memory() Memory {
-	limit := m.memory.settings.Load().Limit
-	return Memory{limit.OrDefault(), limit != (Limit{}), m.memory.bytes.Load(), m.memory.evictable.Load(), m.memory.evicted.Load()}
+	settings := m.memory.settings.Load()
+	limit, effective := settings.Limit, settings.Limit.OrDefault()
+	if settings.Following.Active {
+		effective.MaxMemory = 0
+	}
+	return Memory{effective, limit != (Limit{}), m.memory.bytes.Load(), m.memory.evictable.Load(), m.memory.evicted.Load()}
 }
 
 // PeakDataBytes returns the largest size of the data set since its last call, or 0 if nothing was applied
@@ -159,7 +166,7 @@ func (m *Machine) updateMemory() {
 // evictions are too slow, or there is nothing to evict.
 func (tx *Txn) OverMemoryLimit() bool {
 	limit := tx.ks.settings.Limit
-	if limit.MaxMemory == 0 {
+	if limit.MaxMemory == 0 || tx.ks.settings.Following.Active {
 		return false
 	}
 	size := tx.ks.bytes()

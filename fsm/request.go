@@ -94,7 +94,7 @@ type Entry struct {
 	// Meta is what Machine.Meta returns from this entry on; nil: as before. The caller must not change it.
 	Meta []byte
 	// Succeeds says that this is the first entry of a cluster that succeeds another one, and may have forgotten changes which
-	// that one has acknowledged. Their versions are not given to others.
+	// that one has acknowledged. Their versions are not given to others. It follows no server.
 	Succeeds bool
 }
 

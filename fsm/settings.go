@@ -23,6 +23,8 @@ type Settings struct {
 	Version uint32 // of the cluster; 0 means 1: see Txn.Version
 	UnitMB  uint32 // see unit.go
 	Fsync   Fsync
+
+	Following Following
 }
 
 // Fsync says when the nodes sync their logs.

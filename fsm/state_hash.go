@@ -35,7 +35,7 @@ func (ks *keyspace) hash(time int64) uint64 {
 	}
 	if s := &ks.settings; s.Version > 1 {
 		h += mix((uint64(s.UnitMB)<<32 | uint64(s.Version)) * golden)
-		h += mix(ks.metaSum+golden) + mix(ks.spacesSum()) + uint64(s.Fsync)*golden
+		h += mix(ks.metaSum+golden) + mix(ks.spacesSum()) + uint64(s.Fsync)*golden + s.Following.sum()
 	}
 	if ks.ahead != 0 {
 		h += mix(uint64(ks.ahead) - golden)

@@ -63,6 +63,7 @@ type Txn struct {
 	stored     storedEntries    // of the snapshot
 	draft      *Draft           // what the transaction is for, or nil
 	passesHold bool             // see respectHold
+	replays    bool             // see Replay
 	iter       *pebble.Iterator // of Apply or of the snapshot: see iterator
 	iterWrites uint64           // Machine.engineWrites when iter was created
 

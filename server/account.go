@@ -148,10 +148,10 @@ func (s *Server) failedAll(ran []ranCall, text string, refused bool) {
 	}
 }
 
-// isRefusal reports whether the engine has refused a call because there is no room for it.
+// isRefusal reports whether the engine has refused a call because there is no room for it, or the cluster follows a server.
 func isRefusal(reply *resp.Reply) bool {
 	switch reply.Text {
-	case command.OutOfMemory.Text, command.NoRoom.Text, command.NoRoomToDelete.Text:
+	case command.OutOfMemory.Text, command.NoRoom.Text, command.NoRoomToDelete.Text, command.ErrFollowing.Text:
 		return true
 	}
 	return false

@@ -71,7 +71,7 @@ func newParameters(s *Server) *parameters {
 	p := &parameters{byName: map[string]*parameter{}}
 	limits := bufferLimits(&s.limits.Pushed)
 	p.all, p.byName[limits.name] = append(p.all, limits), limits
-	for _, list := range [][]parameter{liveParameters(s), settings(), fixedParameters(s), tuningParameters(), otherParameters(s)} {
+	for _, list := range [][]parameter{liveParameters(s), sourceParameters(s), settings(), fixedParameters(s), tuningParameters(), otherParameters(s)} {
 		for _, param := range list {
 			p.all = append(p.all, &param)
 			p.byName[param.name] = &param
@@ -202,7 +202,6 @@ func fixedParameters(s *Server) []parameter {
 		fixed("tls-cluster", cluster),
 		fixed("tls-key-file", s.cfg.TLS.Files.Key),
 		fixed("tls-port", strconv.Itoa(securePort)),
-		fixed("tls-replication", cluster),
 		immutable("unixsocket", s.cfg.UnixSocket),
 		immutable("unixsocketperm", cmp.Or(s.cfg.UnixSocketPerm, "0")),
 	}
@@ -222,6 +221,11 @@ func (s *Server) configValue(p *parameter) string {
 			return ""
 		}
 		return passwordHidden
+	case "replicaof":
+		if f := s.following(); f.Active {
+			host, port := splitAddr(f.Addr)
+			return host + " " + strconv.Itoa(port)
+		}
 	case "loglevel":
 		return levelName(s.cfg.LogLevel.Level())
 	case "cluster-enabled", "cluster-face":

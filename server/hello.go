@@ -182,7 +182,7 @@ func (s *session) refusedLogin() resp.Reply {
 
 // helloRole is the role of the node that the client has connected to. One whose clients are relayed does not lead.
 func (s *session) helloRole() string {
-	if s.server.masterFace.Load() || s.relayed == nil && s.server.engine.View().Role == roleLeader {
+	if s.server.masterFace.Load() || s.relayed == nil && !s.server.saysFollowing() && s.server.engine.View().Role == roleLeader {
 		return "master"
 	}
 	return "replica"

@@ -232,19 +232,29 @@ func infoStats(t *infoText) {
 
 func kib(bytes int64) string { return fmt.Sprintf("%.2f", float64(bytes)/1024) }
 
-// infoReplication shows the leader as the master of the other nodes. Offsets are log indexes.
+// infoReplication shows the leader as the master of the other nodes. Offsets are log indexes. While the cluster follows a server,
+// all nodes are replicas of that.
 func infoReplication(t *infoText) {
 	st := &t.status
 	nodes, view := t.session.cluster()
-	if t.session.saysMaster(view) {
+	following := t.server.following()
+	id, offset := fmt.Sprintf("%040x", st.ClusterID), int64(st.Applied)
+	switch {
+	case following.Active && !t.server.hidesFollowing():
+		infoSource(t, following)
+		if offset = following.Copy.Offset(); len(following.Copy.Masters) == 1 {
+			id = cmp.Or(following.Copy.Masters[0].ID, id)
+		}
+	case t.session.saysMaster(view):
 		infoReplicas(t, withoutSelf(nodes))
-	} else {
+	default:
 		infoMaster(t, view)
 	}
+	infoFollowing(t, following)
 	t.line("master_failover_state", "no-failover")
-	t.line("master_replid", fmt.Sprintf("%040x", st.ClusterID))
+	t.line("master_replid", id)
 	t.line("master_replid2", strings.Repeat("0", 40))
-	t.line("master_repl_offset", st.Applied)
+	t.line("master_repl_offset", offset)
 	t.line("second_repl_offset", -1)
 	t.line("repl_backlog_active", 1) // the log
 	t.line("repl_backlog_size", st.LogBytes)

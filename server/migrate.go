@@ -46,6 +46,9 @@ func migrate(s *session, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
+	if s.server.follows() && !m.Copy { // the log would refuse to delete what the target has got
+		return command.ErrFollowing
+	}
 	for try := 0; ; try++ {
 		keys, bad := s.dumpKeys(m.Keys)
 		switch {

@@ -23,6 +23,9 @@ func role(s *session, _ [][]byte) resp.Reply {
 	if s.face == facePort {
 		return resp.ArrayOf(resp.NewBulkString("sentinel"), resp.BulkArray([]string{s.server.cfg.SentinelMaster}))
 	}
+	if s.server.saysFollowing() {
+		return roleFollowing(s.server.following())
+	}
 	nodes, view := s.cluster()
 	applied := resp.NewInt(int64(s.server.engine.Status().Applied))
 	if s.saysMaster(view) {

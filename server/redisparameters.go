@@ -57,8 +57,6 @@ func tuningParameters() []parameter {
 		yesNo("lazyfree-lazy-user-del", "no"),
 		yesNo("lazyfree-lazy-user-flush", "no"),
 		number("list-compress-depth", "0", 0, math.MaxInt32),
-		{name: "masterauth", check: anyText},
-		{name: "masteruser", check: anyText},
 		number("max-new-connections-per-cycle", "10", 1, 1000),
 		number("max-new-tls-connections-per-cycle", "1", 1, 1000),
 		number("maxmemory-eviction-tenacity", "10", 0, 100),

@@ -15,6 +15,7 @@ import (
 	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/follow"
 	"redoubt/server/internal/absentkeys"
 	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/connection"
@@ -60,6 +61,9 @@ type Config struct {
 	ACLFile                    string // of ACL LOAD and ACL SAVE, and the users of a cluster that has none; empty: there is none
 	// Unprotected accepts connections from other machines although the default user has no password.
 	Unprotected bool
+
+	// MasterUser and MasterAuth log this node in at a server that the cluster follows; changed by CONFIG SET.
+	MasterUser, MasterAuth string
 
 	// Parameters are those of CONFIG SET that the server starts with: see CheckParameter. Those of the whole cluster
 	// count while it has their defaults.
@@ -131,6 +135,8 @@ type Server struct {
 	absentKeys    absentkeys.Table
 	tracking      *tracking.Table
 	topology      topology
+	follower      *follow.Follower
+	sourceLogin   sourceLogin
 	users         *users
 	loadUsers     func()       // takes over the users of a node that was not open yet when New was called
 	protected     atomic.Bool  // protected-mode
@@ -201,6 +207,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.users = newUsers(s)
 	s.loadUsers = sync.OnceFunc(s.users.refresh)
 	s.protected.Store(!cfg.Unprotected)
+	s.follower = s.newFollower()
 	s.config = newParameters(s)
 	s.routes = newRoutes(table, cfg.Handlers)
 	s.remote = pubsub.NewRemote(s.subscriptions, func(message []byte) {
@@ -252,6 +259,7 @@ func (s *Server) begin() {
 	go s.users.offerFirst()
 	go s.offerSettings()
 	go s.watchMembers()
+	go s.follower.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
 }
 

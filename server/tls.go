@@ -17,6 +17,10 @@ type TLSConfig struct {
 	Auth      wire.ClientAuth
 	// Migrate is the configuration with which MIGRATE connects to its targets; nil: without TLS.
 	Migrate *tls.Config
+	// Replication makes the node connect by TLS to a server that the cluster follows; changed by CONFIG SET tls-replication. Source
+	// is the configuration for that; nil: the server needs a certificate for its name that the system trusts.
+	Replication bool
+	Source      *tls.Config
 }
 
 // Secure returns a listener for Serve whose clients speak TLS. Connections that fail the TLS handshake are

@@ -28,25 +28,34 @@ var (
 	errFailoverForce    = resp.NewError("ERR FAILOVER with force option requires both a timeout and target HOST and IP.")
 )
 
-// replicaOf is REPLICAOF. NO ONE makes this node the leader. All others replicate the leader already, so that there is
-// nothing to do for a Sentinel that points them to it.
+// replicaOf is REPLICAOF. With the address of another server the cluster follows that, until NO ONE: see follow.go. Otherwise
+// NO ONE makes this node the leader. All others replicate the leader already, so that there is nothing to do for a Sentinel that
+// points them to it.
 func replicaOf(s *session, args [][]byte) resp.Reply {
-	if s.server.clusterFace.Load() {
-		return errReplicaOfCluster
-	}
 	if is(args[1], "NO") && is(args[2], "ONE") {
+		if reply := s.endFollowing(); !reply.IsNull() {
+			return reply
+		}
+		if s.server.clusterFace.Load() {
+			return errReplicaOfCluster
+		}
 		return s.transfer(strconv.FormatUint(s.server.nodeID, 10))
 	}
 	port, ok := parseInt(args[2])
-	if !ok || port < 0 || port > math.MaxUint16 {
+	switch {
+	case !ok || port < 0 || port > math.MaxUint16:
 		return errMasterPort
+	case !s.isMember(string(args[1]), port):
+		return s.beginFollowing(string(args[1]), port)
+	case s.server.clusterFace.Load():
+		return errReplicaOfCluster
 	}
 	nodes, _ := s.cluster()
 	switch leader := masterOf(nodes); {
 	case leader == nil:
 		return errorf("REPLICAOF: this node replicates the leader of its cluster, which it does not know at the moment")
 	case !s.isAt(leader, string(args[1]), port):
-		return errorf("REPLICAOF: this node replicates the leader of its cluster, %s, and no other server", leader.addr())
+		return errorf("REPLICAOF: this node replicates the leader of its cluster, %s, and no other member", leader.addr())
 	}
 	return resp.OK
 }
@@ -56,13 +65,14 @@ const resolveTime = time.Second
 
 // isAt says whether clients reach a node at this address. Sentinels call nodes by their IP addresses.
 func (s *session) isAt(p *peer, host string, port int64) bool {
-	if int64(p.port) != port || strings.EqualFold(p.host, host) || net.ParseIP(host) == nil {
-		return int64(p.port) == port && strings.EqualFold(p.host, host)
+	if int64(p.port) != port || strings.EqualFold(p.host, host) {
+		return int64(p.port) == port
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, resolveTime)
 	defer cancel()
-	found, err := net.DefaultResolver.LookupHost(ctx, p.host)
-	return err == nil && slices.Contains(found, host)
+	own, _ := net.DefaultResolver.LookupHost(ctx, p.host) // a name that is not found has no addresses
+	asked, _ := net.DefaultResolver.LookupHost(ctx, host)
+	return slices.ContainsFunc(asked, func(ip string) bool { return slices.Contains(own, ip) })
 }
 
 // failoverOptions are those of FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds].

@@ -19,8 +19,8 @@ const errorHeader = "Redoubt-Error"
 var statusOf = map[string]int{
 	"NOAUTH": http.StatusUnauthorized, "WRONGPASS": http.StatusUnauthorized,
 	"NOPERM": http.StatusForbidden, "DENIED": http.StatusForbidden,
-	"WRONGTYPE": http.StatusConflict,
-	"OOM":       http.StatusInsufficientStorage, "MISCONF": http.StatusInsufficientStorage,
+	"WRONGTYPE": http.StatusConflict, "READONLY": http.StatusConflict,
+	"OOM": http.StatusInsufficientStorage, "MISCONF": http.StatusInsufficientStorage,
 	"CLUSTERDOWN": http.StatusServiceUnavailable, "MASTERDOWN": http.StatusServiceUnavailable, "BUSY": http.StatusServiceUnavailable,
 	"CORRUPT": http.StatusServiceUnavailable, "CLOSING": http.StatusServiceUnavailable,
 	"UNCERTAIN": statusUncertain,

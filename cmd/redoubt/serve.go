@@ -55,6 +55,8 @@ type nodeFlags struct {
 	JoinUser         string `group:"security" placeholder:"NAME" help:"User to log in as at --join. Default: default."`
 	JoinPassword     string `group:"security" placeholder:"PASSWORD" help:"Password of --join-user; REDOUBT_JOIN_PASSWORD or --join-password-file hide it from other users of this machine."`
 	JoinPasswordFile string `group:"security" placeholder:"FILE" help:"File with the password of --join-user in its first line."`
+	Masteruser       string `group:"security" placeholder:"NAME" help:"User to log in as at a Redis that the cluster follows. Default: default."`
+	Masterauth       string `group:"security" placeholder:"PASSWORD" help:"Password of --masteruser; REDOUBT_MASTERAUTH hides it from other users of this machine."`
 
 	Reads             string        `group:"clients" help:"What reads wait for: linearizable, lease or local." default:"lease" enum:"linearizable,lease,local"`
 	MaxStaleness      time.Duration `group:"clients" help:"How old the data of a local read may be; 0 is no limit." default:"10s"`
@@ -180,7 +182,7 @@ func (s *nodeFlags) serverConfig(r *running, level zap.AtomicLevel, certs *wire.
 		Listen: s.Listen, Advertise: s.Advertise, TLS: s.tlsConfig(certs), DataDir: s.DataDir, Version: builtAs().Version,
 		MaxClients: s.Maxclients, ClientsPossible: redoubt.ClientsPossible(), ProtoMaxBulkLen: int64(s.ProtoMaxBulkLen), MaxMemoryClients: int64(s.MaxmemoryClients),
 		UnixSocket: s.UnixSocket, UnixSocketPerm: s.UnixSocketPerm, RequirePass: s.Requirepass, ACLFile: s.Aclfile, Unprotected: s.ProtectedMode == "no",
-		Parameters: file.Parameters, File: file.Name,
+		MasterUser: s.Masteruser, MasterAuth: s.Masterauth, Parameters: file.Parameters, File: file.Name,
 		ClusterFace: s.ClusterFace, MasterFace: s.MasterFace, NoSentinelFace: s.SentinelFace == "no", SentinelMaster: s.SentinelMaster, TrackingMaxLag: 2 * s.ElectionTimeout,
 		Logger: r.logger, LogLevel: level, Shutdown: sync.OnceFunc(func() { close(r.shutdown) }),
 	}

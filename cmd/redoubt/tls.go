@@ -25,6 +25,7 @@ type tlsFlags struct {
 	TLSCACertFile  string `name:"tls-ca-cert-file" help:"CA certificates that sign the certificates of clients, PEM."`
 	TLSAuthClients string `name:"tls-auth-clients" help:"Whether clients must present a certificate: yes, no or optional." default:"yes" enum:"yes,no,optional"`
 	TLSCluster     bool   `name:"tls-cluster" help:"MIGRATE uses TLS, with the certificate for clients."`
+	TLSReplication string `name:"tls-replication" help:"Connect with TLS to a Redis that the cluster follows: yes or no. It needs a certificate of --tls-ca-cert-file, or without that one for its name that the system trusts." default:"no" enum:"yes,no"`
 }
 
 // peerFlags are the settings that protect connections between nodes.
@@ -85,11 +86,15 @@ const secretVariable = "REDOUBT_CLUSTER_SECRET"
 // protect reads certificates and secrets. It puts those that protect connections between nodes into cfg.
 func (s *nodeFlags) protect(cfg *redoubt.Config, log *zap.Logger) (p protection, err error) {
 	log = log.Named("wire")
-	if s.TLSListen != "" || s.TLSCluster || s.HTTPTLS {
-		if p.clients, err = s.clientCerts(log); err != nil {
+	if s.needsCertificate() || s.TLSCACertFile != "" { // CONFIG SET may turn on tls-replication
+		switch certs, err := s.clientCerts(log); {
+		case err == nil:
+			p.clients, p.reload = certs, append(p.reload, certs)
+		case s.needsCertificate() || s.TLSReplication == "yes":
 			return p, err
+		default:
+			log.Warn("the files for TLS are not used", zap.Error(err))
 		}
-		p.reload = append(p.reload, p.clients)
 	}
 	cfg.PeerTLS = redoubt.PeerTLS(s.PeerTLS)
 	if s.PeerTLS != "off" {
@@ -117,9 +122,12 @@ func (s *nodeFlags) protect(cfg *redoubt.Config, log *zap.Logger) (p protection,
 	return p, err
 }
 
+// needsCertificate says whether the node can't do without a certificate for clients.
+func (s *nodeFlags) needsCertificate() bool { return s.TLSListen != "" || s.TLSCluster || s.HTTPTLS }
+
 func (s *nodeFlags) clientCerts(log *zap.Logger) (*wire.Certs, error) {
 	switch {
-	case s.TLSCertFile == "" || s.TLSKeyFile == "":
+	case s.needsCertificate() && (s.TLSCertFile == "" || s.TLSKeyFile == ""):
 		return nil, errors.New("--tls-listen, --tls-cluster and --http-tls need --tls-cert-file and --tls-key-file")
 	case s.TLSCACertFile == "" && (s.TLSListen != "" && s.TLSAuthClients != string(wire.AuthNo) || s.TLSCluster):
 		return nil, errors.New("--tls-auth-clients yes or optional, and --tls-cluster, need --tls-ca-cert-file: without, set --tls-auth-clients no")
@@ -135,11 +143,14 @@ func (s *nodeFlags) tlsFiles() wire.Files {
 	return wire.Files{Cert: s.TLSCertFile, Key: s.TLSKeyFile, CA: s.TLSCACertFile}
 }
 
-// tlsConfig returns what the server tells clients about TLS, and what MIGRATE uses.
+// tlsConfig returns what the server tells clients about TLS, and what MIGRATE and REPLICAOF use.
 func (s *nodeFlags) tlsConfig(certs *wire.Certs) server.TLSConfig {
 	cfg := server.TLSConfig{Listen: s.TLSListen, Advertise: s.TLSAdvertise, Files: s.tlsFiles(), Auth: wire.ClientAuth(s.TLSAuthClients)}
 	if s.TLSCluster {
 		cfg.Migrate = certs.Client(tls.VersionTLS12)
+	}
+	if cfg.Replication = s.TLSReplication == "yes"; certs != nil && s.TLSCACertFile != "" {
+		cfg.Source = certs.Client(tls.VersionTLS12)
 	}
 	return cfg
 }

@@ -333,10 +333,10 @@ const queueArgs = 3
 // queueCommands are the commands that nodes log for clients that may have to wait.
 func queueCommands(t *versionTable) []Spec {
 	return []Spec{
-		{Name: "TRY", Arity: -queueArgs - 1, Flags: Write | Internal, Category: CategoryGeneric, Since: "0.5.0",
+		{Name: "TRY", Arity: -queueArgs - 1, Flags: Write | Internal | WhileFollowing, Category: CategoryGeneric, Since: "0.5.0",
 			Summary: "Executes a blocking call, and informs all nodes whether the client has to wait.",
 			Run:     t.try, Wrapped: t.blockingCall, wrappedAt: queueArgs},
-		{Name: "LINEUP", Arity: -queueArgs - 1, Flags: Write | Internal, Category: CategoryGeneric, Since: "0.5.0",
+		{Name: "LINEUP", Arity: -queueArgs - 1, Flags: Write | Internal | WhileFollowing, Category: CategoryGeneric, Since: "0.5.0",
 			Summary: "Informs all nodes that a client waits, without executing the call.", Run: t.lineUp,
 			Wrapped: t.blockingCall, wrappedAt: queueArgs},
 	}
@@ -384,7 +384,10 @@ func (t *versionTable) try(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	reply := spec.Run(tx, args[queueArgs:])
+	reply := ErrFollowing
+	if !tx.RefusesWrites() {
+		reply = spec.Run(tx, args[queueArgs:])
+	}
 	reportQueue(tx, spec, args, reply.IsNull())
 	return reply
 }
@@ -393,6 +396,9 @@ func (t *versionTable) lineUp(tx *fsm.Txn, args [][]byte) resp.Reply {
 	spec, bad := t.blockingCall(args)
 	if bad.IsError() {
 		return bad
+	}
+	if tx.RefusesWrites() {
+		return ErrFollowing
 	}
 	reportQueue(tx, spec, args, true)
 	return resp.Nil

@@ -312,7 +312,7 @@ func (t *Table) Fingerprint(name string, version uint32) string {
 
 // customCommands are the commands that nodes log about the program's commands.
 func customCommands(t *versionTable) []Spec {
-	return []Spec{{Name: "SETCOMMANDS", Arity: 2, Flags: Write | Internal, Category: CategoryServer, Since: "0.5.0",
+	return []Spec{{Name: "SETCOMMANDS", Arity: 2, Flags: Write | Internal | WhileFollowing, Category: CategoryServer, Since: "0.5.0",
 		Summary: "Says that all nodes know a version of the program's commands.", Run: t.cmdSetCommands}}
 }
 

@@ -14,7 +14,7 @@ var draftCommands = []Spec{
 		Summary: "Adds a piece to a value that has no key yet.", Run: cmdAddToDraft},
 	{Name: "COMMITDRAFT", Arity: 3, Flags: Write | Internal, Version: 2, Category: CategoryServer, Since: "0.7.0",
 		Summary: "Gives such a value its key, or deletes it.", Run: cmdCommitDraft},
-	{Name: "HOLDKEYS", Arity: -2, Flags: Write | Internal, Version: 2, Category: CategoryServer, Since: "0.7.0",
+	{Name: "HOLDKEYS", Arity: -2, Flags: Write | Internal | WhileFollowing, Version: 2, Category: CategoryServer, Since: "0.7.0",
 		Summary: "Has writes to keys, each after its database, wait for such a value, or lets them go on.", Run: cmdHoldKeys},
 }
 

@@ -243,7 +243,7 @@ func cmdRestore(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return errDumpFormat
 	}
 	deleted := tx.Delete(key)
-	if at != 0 && at <= tx.Now() {
+	if at != 0 && at <= tx.ExpiredUntil() {
 		if deleted {
 			tx.Notify(fsm.EventGeneric, "del", key)
 		}

@@ -52,7 +52,7 @@ func dumpGroup(tx *fsm.Txn, g *fsm.StreamGroup) rdb.Group {
 }
 
 func restoreStream(tx *fsm.Txn, key []byte, v *rdb.Value) {
-	s, info := tx.Stream(key, nil), v.Stream
+	s := tx.Stream(key, nil)
 	s.Fill(func(yield func(id fsm.StreamID, fields [][]byte) bool) {
 		for id, fields := range v.Entries() {
 			if !yield(fsm.StreamID(id), fields) {
@@ -60,6 +60,11 @@ func restoreStream(tx *fsm.Txn, key []byte, v *rdb.Value) {
 			}
 		}
 	})
+	restoreStreamInfo(tx, s, v.Stream)
+}
+
+// restoreStreamInfo stores a stream that has its entries and no groups with all the rest.
+func restoreStreamInfo(tx *fsm.Txn, s *fsm.StreamValue, info *rdb.StreamInfo) {
 	s.LastID, s.MaxDeleted, s.Added = fsm.StreamID(info.LastID), fsm.StreamID(info.MaxDeletedID), info.EntriesAdded
 	s.FillGroups(func() {
 		for _, group := range info.Groups {

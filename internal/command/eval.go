@@ -48,7 +48,7 @@ func (t *versionTable) scriptCommands() []Spec {
 		scriptCallSpec("EVALSHA", WriteSystem|RunsScript, "", "2.6.0", "Runs a Lua script that the server knows, by its SHA-1.", t.eval(true, false)),
 		scriptCallSpec("EVALSHA_RO", ReadOnly|RunsScript, "", "7.0.0", "Runs a Lua script that the server knows, by its SHA-1, and that does not write.",
 			t.eval(true, true)),
-		{Name: "REMEMBERSCRIPT", Arity: 2, Flags: Write | Internal, Category: CategoryScripting, Since: "0.1.0",
+		{Name: "REMEMBERSCRIPT", Arity: 2, Flags: Write | Internal | WhileFollowing, Category: CategoryScripting, Since: "0.1.0",
 			Summary: "Stores a script that was run as a read.", Run: s.cmdRemember},
 		{Name: "COUNTPROGRAMS", Arity: 1, Flags: ReadOnly | Internal, Category: CategoryScripting, Since: "0.1.0",
 			Summary: "Counts scripts, libraries and functions.", Run: cmdCountPrograms},
@@ -180,8 +180,8 @@ func (s *Scripts) add(tx *fsm.Txn, text []byte) (*program, resp.Reply) {
 		}
 	}
 	_, stored := tx.Script(p.sha[:])
-	if !stored && tx.CanWrite() {
-		tx.AddScript(p.sha[:], text, false)
+	if !stored && tx.CanWrite() || tx.Replays() { // a server that the cluster follows forgets no script
+		tx.AddScript(p.sha[:], text, tx.Replays())
 		stored = true
 	}
 	p.note(stored)

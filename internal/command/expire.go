@@ -50,7 +50,7 @@ var expireCommands = []Spec{
 	{Name: "PERSIST", Arity: 2, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.2.0", Complexity: "O(1)",
 		Summary: "Removes the expiry of a key.", Run: cmdPersist},
-	{Name: "SWEEPEXPIRED", Arity: 2, Flags: Write | Internal,
+	{Name: "SWEEPEXPIRED", Arity: 2, Flags: Write | Internal | WhileFollowing,
 		Category: CategoryServer, Since: "0.1.0", Complexity: "O(N), N keys",
 		Summary: "Deletes up to so many keys that have expired; the leader proposes it.",
 		Run:     cmdSweepExpired},
@@ -99,7 +99,7 @@ func expire(tx *fsm.Txn, args [][]byte, name string, unit, base int64) resp.Repl
 
 // expireKey sets the expiry of an existing key, or deletes the key if the time has passed.
 func expireKey(tx *fsm.Txn, key []byte, at int64) {
-	if at <= tx.Now() {
+	if at <= tx.ExpiredUntil() {
 		remove(tx, key)
 		return
 	}

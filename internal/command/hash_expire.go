@@ -87,7 +87,7 @@ type fieldUpdate struct {
 
 // expire lets an existing field expire at a time, or deletes it if the time has passed.
 func (u *fieldUpdate) expire(field []byte, at int64) (result int64) {
-	if at <= u.tx.Now() {
+	if at <= u.tx.ExpiredUntil() {
 		u.h.Delete(field)
 		u.deleted++
 		return fieldsDeleted

@@ -42,7 +42,7 @@ var memoryCommands = []Spec{
 				Run:     cmdMemoryUsage,
 				Differs: "Returns exactly what the key adds to the size of the data set, as for maxmemory. SAMPLES has no effect."},
 		}},
-	{Name: "SETCONFIG", Arity: -2, Flags: Write | Internal, Category: CategoryServer, Since: "0.1.0", Complexity: "O(1)",
+	{Name: "SETCONFIG", Arity: -2, Flags: Write | Internal | WhileFollowing, Category: CategoryServer, Since: "0.1.0", Complexity: "O(1)",
 		Summary: "Sets parameters of the whole cluster, ALWAYS, or ONCE if the limit of the data set never was.", Run: cmdSetConfig},
 	{Name: "EVICT", Arity: -1, Flags: Write | Internal, Category: CategoryServer, Since: "0.1.0", Complexity: "O(N), N keys",
 		Keys:    allKeys(KeyRW|KeyDelete, 2),

@@ -22,6 +22,8 @@ var (
 	errScriptReadOnly = resp.NewError("ERR Write commands are not allowed from read-only scripts.")
 	errScriptRO       = resp.NewError("ERR Can not execute a script with write flag using *_ro command.")
 	errScriptOOM      = resp.NewError("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'")
+
+	errScriptFollowing = resp.NewError("READONLY Can not run script with write flag on readonly replica")
 )
 
 const (
@@ -64,6 +66,8 @@ func (c *scriptCall) start(ro bool, do func(o script.Options) resp.Reply) resp.R
 	case compat:
 	case ro && c.flags&script.NoWrites == 0:
 		return errScriptRO
+	case c.tx.RefusesWrites() && c.flags&script.NoWrites == 0:
+		return errScriptFollowing
 	case full && c.flags&(script.AllowOOM|script.NoWrites) == 0:
 		return errScriptOOM
 	}
@@ -72,6 +76,9 @@ func (c *scriptCall) start(ro bool, do func(o script.Options) resp.Reply) resp.R
 	o := script.Options{Name: c.run.Name, Seed: c.tx.Rand(), Stop: c.stop, CountLoading: c.tx.Version() >= 2,
 		WrapInts: c.tx.Version() >= 2, Used: &c.used,
 		Limits: script.Limits{Instructions: math.MaxInt64}}
+	if c.tx.Replays() {
+		o.Seed = 0 // as in the versions of Redis that send scripts to their replicas
+	}
 	if c.tx.InLog() {
 		o.Limits.Instructions, o.Limits.Memory = instructionLimit(c.tx.Settings()), c.tx.UnitBytes()
 	}

@@ -162,6 +162,8 @@ const (
 	RunsScript  // goes through the log, or is a read if the script turns out to write nothing; see Scripts
 	KeyMisses   // writes, and reports keys that are missing (event keymiss), as reads do
 	NoKeyMisses // reads, and does not report missing keys
+
+	WhileFollowing // is no write of a client, and so is not refused while the cluster follows a server
 )
 
 var flagNames = []string{"write", "readonly", "denyoom", "admin", "pubsub", "noscript", "blocking",

@@ -239,7 +239,7 @@ func cmdSet(tx *fsm.Txn, args [][]byte) resp.Reply {
 // setStringUntil stores a string that expires at a time; 0 means never. If the time has passed, it deletes
 // the key. notifyExpire is for commands that set a new expiry, and notifies subscribers of it.
 func setStringUntil(tx *fsm.Txn, key, value []byte, expireAt int64, notifyExpire bool) {
-	past := expireAt != 0 && expireAt <= tx.Now()
+	past := expireAt != 0 && expireAt <= tx.ExpiredUntil()
 	if !past {
 		setString(tx, key, value, expireAt)
 	} else {

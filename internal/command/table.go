@@ -107,7 +107,7 @@ func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, erro
 		inspectCommands, commandCommands,
 		clusterCommands, sentinelCommands, pubSubCommands, transactionCommands, blockingListCommands, blockingZSetCommands,
 		internalBlockingCommands, queueCommands(t), onceCommands(t), versionCommands, draftCommands, t.aclCommands(), t.scriptCommands(),
-		t.functionCommands(), customCommands(t)}
+		t.functionCommands(), t.followCommands(), customCommands(t)}
 	for _, spec := range custom {
 		own, err := t.adopt(spec)
 		if err != nil {
@@ -309,11 +309,22 @@ func (t *Table) Exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return RulesChanged(d)
 		}
 	}
+	if tx.InTransaction() && spec.isRefused(tx) {
+		tx.CutOff(ErrFollowing)
+	}
 	return spec.run(tx, args)
+}
+
+// isRefused says whether a call must not run because the cluster follows a server.
+func (s *Spec) isRefused(tx *fsm.Txn) bool {
+	return tx.RefusesWrites() && s.Flags&(Write|WhileFollowing) == Write && tx.CanWrite()
 }
 
 // run executes a call, whose number of words must be right.
 func (s *Spec) run(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if s.isRefused(tx) {
+		return ErrFollowing
+	}
 	tx.NextCommand(s.Flags.readsKeys())
 	return s.Run(tx, args)
 }

@@ -7,9 +7,9 @@ import (
 
 // versionCommands are the commands that nodes log about the version of the cluster.
 var versionCommands = []Spec{
-	{Name: "SETVERSION", Arity: 2, Flags: Write | Internal, Category: CategoryServer, Since: "0.7.0",
+	{Name: "SETVERSION", Arity: 2, Flags: Write | Internal | WhileFollowing, Category: CategoryServer, Since: "0.7.0",
 		Summary: "Makes all nodes execute what follows as this cluster version demands.", Run: cmdSetVersion},
-	{Name: "SETUNITMB", Arity: 2, Flags: Write | Internal, Category: CategoryServer, Since: "0.7.0",
+	{Name: "SETUNITMB", Arity: 2, Flags: Write | Internal | WhileFollowing, Category: CategoryServer, Since: "0.7.0",
 		Summary: "Sets how many megabytes a call or a transaction may change.", Run: cmdSetUnitMB},
 }
 

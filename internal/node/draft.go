@@ -98,7 +98,8 @@ func (n *Node) runLarge(req *fsm.Request) error {
 		req.Replies = append(req.Replies, refusal)
 		return nil
 	}
-	for waiting := true; waiting; { // one at a time, since each takes the memory of its value
+	// One at a time, since each takes the memory of its value. While the cluster follows a server, the log refuses the call.
+	for waiting := !n.state.Settings().Following.Active; waiting; {
 		select {
 		case n.drafting <- struct{}{}:
 			err := n.runDrafts(req)

@@ -1,0 +1,329 @@
+package command
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strconv"
+
+	"redoubt/fsm"
+	"redoubt/internal/resp"
+)
+
+// A cluster can follow a Redis server, its source. One node at a time has the connection, and logs what it gets. It does so in
+// a turn, which ends when another node claims the connection: the log ignores the calls of earlier turns. See
+// docs/adr/0026-following.md.
+
+// followCommands are the commands that nodes log about that. follow_steps.go has the one that brings data.
+func (t *versionTable) followCommands() []Spec {
+	spec := func(name string, arity int, flags Flags, summary string, run func(*fsm.Txn, [][]byte) resp.Reply) Spec {
+		return Spec{Name: name, Arity: arity, Flags: flags | Internal | WhileFollowing, Version: 2, Category: CategoryServer,
+			Since: "0.7.0", Summary: summary, Run: run}
+	}
+	return []Spec{
+		spec("FOLLOWBEGIN", 4, Write, "Makes the cluster follow the server at an address, by a node.", cmdFollowBegin),
+		spec("FOLLOWEND", 1, Write, "Ends following, and returns how far it has got.", cmdFollowEnd),
+		spec("FOLLOWCLAIM", 3, Write, "Gives a node a turn, unless the one that has it was heard meanwhile.", cmdFollowClaim),
+		spec("FOLLOWREPORT", 3, Write, "Says how the connection to the source is doing.", inTurn(cmdFollowReport)),
+		spec("FOLLOWLOAD", 3, Write, "Begins to load a copy of some masters.", inTurn(cmdFollowLoad)),
+		// WriteSystem: it needs room on the disks, but maxmemory does not apply.
+		spec("FOLLOWSTEPS", -4, WriteSystem, "Executes what a master has sent from an offset on.", inTurn(t.followSteps)),
+	}
+}
+
+var (
+	// ErrFollowing is the error for a write while the cluster follows a server.
+	ErrFollowing = resp.NewError("READONLY You can't write against a read only replica.")
+	// ErrTurnOver is the reply to a node whose turn has ended.
+	ErrTurnOver = resp.NewError("ERR the cluster does not follow by this connection any more")
+)
+
+// Following says whom a cluster follows, or has followed, and how far. It is the record of fsm.Following, as JSON. Its texts are
+// printable ASCII, which all builds encode alike. Later fields have to be left out while they are zero.
+type Following struct {
+	Active bool   `json:"-"`
+	Addr   string // as REPLICAOF gave it; empty: the cluster has never followed
+
+	Node  uint64 // that has the turn; 0: none wants it
+	Turn  uint64
+	Calls uint64 // grows with each call of a node in its turn
+
+	Link Link
+	// Copy is what clients see. It has no masters until the first one is complete. Load is the next one, while it is loaded.
+	Copy Copy
+	Load *Copy
+
+	Loads       int64 // begun
+	FailedLoads int64 // begun since the last one that was completed
+	Resumed     int64 // how often a master has gone on where the cluster was
+}
+
+// Link is what the node with the connection reports of it.
+type Link struct {
+	Up      bool   // the source sends its commands
+	Problem string // why the cluster does not go on
+	HeardAt int64  // when the source has last sent something, in milliseconds since 1970
+	// Offset is the sum of those that the masters had, and LagMS how old the first command was that the cluster lacked.
+	Offset, LagMS int64
+	// Read and Total are bytes of the copy that is being loaded. Total is 0 if the source does not tell.
+	Read, Total int64
+
+	Release bool `json:",omitempty"` // the node gives up its turn
+}
+
+// Copy is a copy of the source.
+type Copy struct {
+	Masters []Master
+	Keys    int64    // that it had when it was loaded
+	Lost    int64    // keys, libraries and commands that could not be taken over
+	Named   []string // the first of them
+}
+
+// Master is a source, or one of the masters of a Redis Cluster.
+type Master struct {
+	Addr  string
+	Slots string   // as CLUSTER NODES lists them; empty if it is no node of a cluster
+	Peers []string // addresses of its replicas, by which the cluster is found when it is gone
+	// ID and Offset are its replication id, and how much of its commands was executed. DB is the database that it has selected
+	// there. Without an ID it can't go on. While its keys are loaded, Offset counts their pieces downwards from -1.
+	ID     string
+	Offset int64
+	DB     int
+}
+
+// Offset returns the sum of the offsets of all masters.
+func (c *Copy) Offset() (sum int64) {
+	for i := range c.Masters {
+		sum += c.Masters[i].Offset
+	}
+	return sum
+}
+
+// LossesNamed is how many losses of a copy are named.
+const LossesNamed = 20
+
+// lose counts something that could not be taken over.
+func (c *Copy) lose(what string) {
+	if c.Lost++; len(c.Named) < LossesNamed {
+		c.Named = append(c.Named, Printable(what))
+	}
+}
+
+// printableMax bounds the texts of a record.
+const printableMax = 300
+
+// Printable returns a text as a record may have it.
+func Printable(text string) string {
+	b := []byte(text[:min(len(text), printableMax)])
+	for i, c := range b {
+		if c < ' ' || c > '~' {
+			b[i] = '?'
+		}
+	}
+	return string(b)
+}
+
+// FollowingOf decodes the record in the state.
+func FollowingOf(state fsm.Following) *Following {
+	f := &Following{Active: state.Active}
+	_ = json.Unmarshal([]byte(state.Record), f) // save has written it, or it is empty
+	return f
+}
+
+func (f *Following) save(tx *fsm.Txn) { tx.SetFollowing(f.Active, string(asJSON(f))) }
+
+func asJSON(v any) []byte {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // these types have texts and numbers only
+	}
+	return b
+}
+
+// The states of following.
+const (
+	FollowingDown  = "connecting"
+	FollowingLoads = "loading"
+	FollowingUp    = "following"
+	FollowingEnded = "ended"
+)
+
+// State returns one of the states of following.
+func (f *Following) State() string {
+	switch {
+	case !f.Active:
+		return FollowingEnded
+	case f.Load != nil:
+		return FollowingLoads
+	case f.Link.Up:
+		return FollowingUp
+	}
+	return FollowingDown
+}
+
+// Latest returns the copy that is being loaded, or else the one that clients see.
+func (f *Following) Latest() *Copy { return cmp.Or(f.Load, &f.Copy) }
+
+// Behind returns how many bytes of commands the cluster lacks of what the source had when it was last asked, or -1 if that is not
+// known.
+func (f *Following) Behind() int64 {
+	if !f.Link.Up {
+		return -1
+	}
+	return max(f.Link.Offset-f.Copy.Offset(), 0)
+}
+
+// LagMS returns how old the first of these commands was, or -1 if that is not known.
+func (f *Following) LagMS() int64 {
+	if behind := f.Behind(); behind <= 0 {
+		return behind
+	}
+	return f.Link.LagMS
+}
+
+// Summary says how far the cluster has got.
+func (f *Following) Summary() string {
+	if len(f.Copy.Masters) == 0 {
+		return fmt.Sprintf("no copy of %s was complete: the keys are those from before", f.Addr)
+	}
+	behind := fmt.Sprintf("%d bytes behind when last asked", f.Behind())
+	if !f.Link.Up {
+		behind = "the link was down: later writes are missing"
+	}
+	return fmt.Sprintf("followed %s up to offset %d, %s, %d keys or commands left out", f.Addr, f.Copy.Offset(), behind, f.Copy.Lost)
+}
+
+// endTurn ends the present turn, and with it a copy that is not complete.
+func (f *Following) endTurn(tx *fsm.Txn, next uint64) {
+	tx.DropStaged()
+	f.Node, f.Load = next, nil
+	f.Turn++
+	f.Calls++
+}
+
+func followCall(name string, args ...[]byte) fsm.Call {
+	return fsm.Call{Args: append([][]byte{[]byte(name)}, args...)}
+}
+
+func formatUint(n uint64) []byte { return strconv.AppendUint(nil, n, 10) }
+
+// FollowBeginCall returns the call that makes the cluster follow a server. The node gets the first turn. The reply is 0 if the
+// cluster follows this address already. With onlyInstead it is null, and nothing happens, unless the cluster follows some server.
+func FollowBeginCall(addr string, node uint64, onlyInstead bool) fsm.Call {
+	return followCall("FOLLOWBEGIN", []byte(addr), formatUint(node), strconv.AppendBool(nil, onlyInstead))
+}
+
+func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
+	node, ok := parseInt(args[2])
+	if !ok {
+		return errSyntax
+	}
+	if tx.Version() < 2 { // the nodes know of it a moment before the state
+		return errorf("the cluster is being upgraded: try again")
+	}
+	f, addr := FollowingOf(tx.Following()), Printable(string(args[1]))
+	if f.Active && f.Addr == addr {
+		return resp.NewInt(0)
+	}
+	if !f.Active && isOption(args[3], "TRUE") {
+		return resp.Nil
+	}
+	if !f.Active { // clients may have changed the last copy
+		f = &Following{Active: true, Turn: f.Turn, Calls: f.Calls}
+	}
+	f.endTurn(tx, uint64(node))
+	f.Addr, f.Link, f.FailedLoads = addr, Link{}, 0
+	for i := range f.Copy.Masters {
+		f.Copy.Masters[i].Peers = nil // they may belong to another source
+	}
+	f.save(tx)
+	return resp.NewInt(1)
+}
+
+// FollowEndCall returns the call that ends following. The reply is the Summary, or null if the cluster follows nobody.
+func FollowEndCall() fsm.Call { return followCall("FOLLOWEND") }
+
+func cmdFollowEnd(tx *fsm.Txn, _ [][]byte) resp.Reply {
+	f := FollowingOf(tx.Following())
+	if !f.Active {
+		return resp.Nil
+	}
+	f.endTurn(tx, 0)
+	f.Active = false
+	f.save(tx)
+	return resp.NewBulkString(f.Summary())
+}
+
+// FollowClaimCall returns the call that gives a node a turn, if Following.Calls still has this value. The reply is the turn.
+func FollowClaimCall(node, calls uint64) fsm.Call {
+	return followCall("FOLLOWCLAIM", formatUint(node), formatUint(calls))
+}
+
+func cmdFollowClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
+	f := FollowingOf(tx.Following())
+	node, ok := parseInt(args[1])
+	if calls, _ := parseInt(args[2]); !ok || !f.Active || uint64(calls) != f.Calls {
+		return ErrTurnOver
+	}
+	f.endTurn(tx, uint64(node))
+	f.Link = Link{Problem: f.Link.Problem, HeardAt: f.Link.HeardAt}
+	f.save(tx)
+	return resp.NewInt(int64(f.Turn))
+}
+
+// inTurn returns the Run of a command whose first argument is a turn. run gets the other ones, and may change the record.
+func inTurn(run func(tx *fsm.Txn, f *Following, args [][]byte) resp.Reply) func(*fsm.Txn, [][]byte) resp.Reply {
+	return func(tx *fsm.Txn, args [][]byte) resp.Reply {
+		f := FollowingOf(tx.Following())
+		if turn, _ := parseInt(args[1]); !f.Active || uint64(turn) != f.Turn {
+			return ErrTurnOver
+		}
+		f.Calls++
+		reply := run(tx, f, args[2:])
+		f.save(tx)
+		return reply
+	}
+}
+
+// FollowReportCall returns the call that says how the connection is doing.
+func FollowReportCall(turn uint64, l Link) fsm.Call {
+	l.Problem = Printable(l.Problem)
+	return followCall("FOLLOWREPORT", formatUint(turn), asJSON(l))
+}
+
+func cmdFollowReport(tx *fsm.Txn, f *Following, args [][]byte) resp.Reply {
+	var l Link
+	if json.Unmarshal(args[0], &l) != nil {
+		return errSyntax
+	}
+	if l.Release {
+		f.endTurn(tx, 0)
+	}
+	l.Release, l.HeardAt = false, max(l.HeardAt, f.Link.HeardAt)
+	f.Link = l
+	return resp.OK
+}
+
+// FollowLoadCall returns the call that begins to load a copy of these masters, whose Offset is then -1. The copy replaces all
+// keys and libraries when the last master has its ID.
+func FollowLoadCall(turn uint64, masters []Master) fsm.Call {
+	return followCall("FOLLOWLOAD", formatUint(turn), asJSON(masters))
+}
+
+func cmdFollowLoad(tx *fsm.Txn, f *Following, args [][]byte) resp.Reply {
+	var masters []Master
+	if json.Unmarshal(args[0], &masters) != nil || len(masters) == 0 {
+		return errSyntax
+	}
+	if f.Load != nil { // the call was repeated
+		return resp.OK
+	}
+	for i := range masters {
+		masters[i].ID, masters[i].Offset, masters[i].DB = "", -1, 0
+	}
+	tx.Stage()
+	f.Load = &Copy{Masters: masters}
+	f.Loads++
+	f.FailedLoads++
+	return resp.OK
+}

@@ -1,0 +1,124 @@
+package follow
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+)
+
+const (
+	// batchBytes is the size from which a batch is logged. Reads wait while it is applied.
+	batchBytes = 512 << 10
+	// argBytes is what an argument takes in memory besides its bytes.
+	argBytes = 24
+	// chunkBytes is how much memory a batch gets at a time for short arguments.
+	chunkBytes = 16 << 10
+)
+
+// batch has steps for one call of the log. Nothing in it changes once it is logged: the engine may use it for ever.
+type batch struct {
+	args  [][]byte
+	stops []stop
+	bytes int
+}
+
+// stop is a place between steps that are not joined.
+type stop struct {
+	offset int64
+	args   int
+}
+
+// batcher collects steps, and hands over batches.
+type batcher struct {
+	batch
+	ctx   context.Context
+	to    chan<- *batch
+	chunk []byte
+}
+
+// room returns memory for an argument.
+func (b *batcher) room(size int) []byte {
+	if size > chunkBytes/4 {
+		return make([]byte, size)
+	}
+	if size > len(b.chunk) || b.chunk == nil {
+		b.chunk = make([]byte, chunkBytes)
+	}
+	room := b.chunk[:size:size]
+	b.chunk = b.chunk[size:]
+	return room
+}
+
+// keep returns a copy.
+func (b *batcher) keep(arg []byte) []byte { return append(b.room(len(arg))[:0], arg...) }
+
+// add adds a step, whose arguments then belong to the batch.
+func (b *batcher) add(s command.Step) {
+	var head [64]byte
+	first := len(b.args)
+	b.args = append(append(b.args, b.keep(s.AppendHead(head[:0]))), s.Args...)
+	for _, arg := range b.args[first:] {
+		b.bytes += len(arg) + 1
+	}
+	if !s.Joined {
+		b.stops = append(b.stops, stop{s.Offset, len(b.args)})
+	}
+}
+
+// dropJoined removes the steps that wait for others.
+func (b *batcher) dropJoined() {
+	end := 0
+	if n := len(b.stops); n > 0 {
+		end = b.stops[n-1].args
+	}
+	b.args = b.args[:end]
+}
+
+// flushFull is flush if the batch is large enough.
+func (b *batcher) flushFull() error {
+	if b.bytes < batchBytes {
+		return nil
+	}
+	return b.flush()
+}
+
+// flush hands over the steps, but for those that wait for others. It waits until the batch before is logged.
+func (b *batcher) flush() error {
+	if b.dropJoined(); len(b.args) == 0 {
+		return nil
+	}
+	full := b.batch
+	b.batch = batch{args: make([][]byte, 0, len(full.args)), stops: make([]stop, 0, len(full.stops))}
+	select {
+	case b.to <- &full:
+		return nil
+	case <-b.ctx.Done():
+		return context.Cause(b.ctx)
+	}
+}
+
+// logBatch logs all steps of a batch. The reply to each call says where the next one has to begin, whether it has executed all
+// steps, some of them, or none since an earlier attempt did.
+func (l *link) logBatch(ctx context.Context, b *batch) error {
+	if err := l.checkSlots(ctx); err != nil {
+		return err
+	}
+	for done := 0; done < len(b.args); {
+		from := l.applied.Load()
+		reply, err := l.log(ctx, func() fsm.Call { return command.FollowStepsCall(l.number, l.index, from, b.args[done:]) })
+		if err != nil {
+			return err
+		}
+		at := slices.IndexFunc(b.stops, func(s stop) bool { return s.offset == reply.Int && s.args > done })
+		if at < 0 {
+			return fmt.Errorf("the cluster is at offset %d, and not behind %d", reply.Int, from)
+		}
+		done = b.stops[at].args
+		l.applied.Store(reply.Int)
+	}
+	l.acknowledge()
+	return nil
+}

@@ -1,0 +1,127 @@
+package follow
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gomodule/redigo/redis"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+)
+
+// Each master of a Redis Cluster gives the keys of its slots, and no others. Keys that move from one to another are deleted by the
+// first and written by the second, and nothing orders the two connections. So nothing is logged of a master that has other
+// slots than at the beginning, or gives or takes one. The cluster loads a new copy when that is over.
+
+var errSlotsMove = errors.New("slots of the Redis Cluster are moving: following goes on when they have stopped")
+
+// clusterNode is a line of CLUSTER NODES.
+type clusterNode struct {
+	id, addr, master string
+	myself           bool
+	slots            string
+}
+
+// nodes asks a node of a cluster, which is at an address, for all of them.
+func (s *source) nodes(addr string) (nodes []clusterNode, err error) {
+	text, err := redis.String(s.ask("CLUSTER", "NODES"))
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(text) {
+		words := strings.Fields(line)
+		if len(words) < 8 {
+			return nil, fmt.Errorf("CLUSTER NODES has the line %.100q", line)
+		}
+		n := clusterNode{id: words[0], master: words[3], myself: strings.Contains(words[2], "myself"), slots: strings.Join(words[8:], " ")}
+		n.addr, _, _ = strings.Cut(words[1], "@")
+		if colon := strings.LastIndexByte(n.addr, ':'); n.myself {
+			n.addr = addr // it may not know its own
+		} else if colon >= 0 {
+			n.addr = net.JoinHostPort(n.addr[:colon], n.addr[colon+1:])
+		}
+		n.addr = command.Printable(n.addr)
+		nodes = append(nodes, n)
+	}
+	return nodes, nil
+}
+
+// clusterMasters returns the masters that have slots, in the order of these.
+func (s *source) clusterMasters(addr string) (masters []command.Master, err error) {
+	nodes, err := s.nodes(addr)
+	if err != nil {
+		return nil, err
+	}
+	var taken slotSet
+	for _, n := range nodes {
+		if n.slots == "" {
+			continue
+		}
+		if err := taken.add(n.slots); err != nil {
+			return nil, err
+		}
+		m := command.Master{Addr: n.addr, Slots: n.slots, Peers: []string{}}
+		for _, replica := range nodes {
+			if replica.master == n.id {
+				m.Peers = append(m.Peers, replica.addr)
+			}
+		}
+		masters = append(masters, m)
+	}
+	if masters == nil {
+		return nil, errors.New("no node of its Redis Cluster has slots")
+	}
+	slices.SortFunc(masters, func(a, b command.Master) int { return cmp.Compare(firstSlot(a.Slots), firstSlot(b.Slots)) })
+	return masters, nil
+}
+
+func firstSlot(slots string) int {
+	first, _ := strconv.Atoi(slots[:strings.IndexAny(slots+" ", "- ")])
+	return first
+}
+
+// checkSlots returns an error unless the server is the master of exactly these slots, none of which is moving.
+func (s *source) checkSlots(slots string) error {
+	nodes, err := s.nodes("")
+	if err != nil {
+		return err
+	}
+	switch i := slices.IndexFunc(nodes, func(n clusterNode) bool { return n.myself }); {
+	case i < 0 || nodes[i].slots == "":
+		return errors.New("it is no longer a master of its Redis Cluster")
+	case nodes[i].slots != slots:
+		return errSlotsMove
+	}
+	return nil
+}
+
+// slotSet has slots of a cluster.
+type slotSet [fsm.Slots]bool
+
+// add adds slots as CLUSTER NODES lists them. The set must have none of them.
+func (set *slotSet) add(slots string) error {
+	for word := range strings.FieldsSeq(slots) {
+		if strings.HasPrefix(word, "[") {
+			return errSlotsMove
+		}
+		first, last, _ := strings.Cut(word, "-")
+		from, errFrom := strconv.ParseUint(first, 10, 16)
+		to, errTo := strconv.ParseUint(cmp.Or(last, first), 10, 16)
+		if errFrom != nil || errTo != nil || from > to || to >= fsm.Slots || slices.Contains(set[from:to+1], true) {
+			return fmt.Errorf("CLUSTER NODES has the slots %.100q", word)
+		}
+		for slot := from; slot <= to; slot++ {
+			set[slot] = true
+		}
+	}
+	return nil
+}
+
+// has says whether a key is in one of the slots. The nil set has all.
+func (set *slotSet) has(key []byte) bool { return set == nil || set[fsm.Slot(key)] }

@@ -1,0 +1,131 @@
+package follow
+
+import (
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"strconv"
+	"strings"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/rdb"
+)
+
+// pieceBytesMax is more than a piece has whose elements can be stored.
+const pieceBytesMax = 2*rdb.StringBytesMax + 2<<20
+
+// loader turns the file of a master into steps.
+type loader struct {
+	*link
+	out    *batcher
+	offset int64
+	seen   keyFilter
+}
+
+// load reads the file with which a master begins. Its length comes before it or, if the master sends it while it makes it, a mark
+// that is repeated behind it.
+func (l *link) load(out *batcher) error {
+	head, err := l.line()
+	if err != nil {
+		return err
+	}
+	mark, isMarked := strings.CutPrefix(head, "$EOF:")
+	size, err := strconv.ParseInt(head[1:], 10, 64)
+	if !isMarked && (head[0] != '$' || err != nil) {
+		return fmt.Errorf("it sends %.200q in place of its keys", head)
+	}
+	l.read.Store(int64(l.in.Buffered()))
+	l.total.Store(size)
+	to := loader{link: l, out: out, offset: -1, seen: newKeyFilter(filterBytes / l.masters)}
+	if err := rdb.ReadPieces(l.in, to.add); err != nil {
+		return fmt.Errorf("the file with its keys: %w", err)
+	}
+	if !isMarked {
+		if l.read.Load()-int64(l.in.Buffered()) != size {
+			return errors.New("the file with its keys does not have the length that it has announced")
+		}
+		return nil
+	}
+	end := make([]byte, len(mark))
+	if _, err := io.ReadFull(l.in, end); err != nil {
+		return err
+	}
+	if string(end) != mark {
+		return errors.New("the file with its keys does not end with its mark")
+	}
+	return nil
+}
+
+func (l *loader) add(p *rdb.Piece) error {
+	s := command.Step{Kind: command.StepCommand}
+	switch name := string(p.Name); {
+	case p.Key != nil && l.slots.has(p.Key):
+		s = l.keyStep(p)
+	case p.Library != nil && l.index == 0:
+		s.Args = [][]byte{[]byte("FUNCTION"), []byte("LOAD"), l.out.keep(p.Library)}
+	case name == "lua": // before Redis 7
+		s.Args = [][]byte{[]byte("SCRIPT"), []byte("LOAD"), l.out.keep(p.Aux)}
+	case name == "repl-stream-db": // a source that is a replica passes on commands without a SELECT of its own
+		db, _ := strconv.Atoi(string(p.Aux))
+		l.master.DB = max(db, 0)
+	}
+	if s.Args == nil {
+		return nil
+	}
+	l.offset--
+	s.Offset = l.offset
+	l.out.add(s)
+	return l.out.flushFull()
+}
+
+// keyStep returns the step for a piece of a key, which has no arguments if there is nothing to log.
+func (l *loader) keyStep(p *rdb.Piece) command.Step {
+	loss := ""
+	switch {
+	case p.DB >= fsm.Databases && p.Continues:
+		return command.Step{}
+	case p.DB >= fsm.Databases:
+		loss = command.NoSuchDB
+	case p.Unknown != "":
+		loss = "there is no type " + p.Unknown + " here"
+	}
+	if loss != "" {
+		return command.Step{Kind: command.StepLoss, Args: [][]byte{[]byte(command.KeyLoss(p.DB, p.Key, loss))}}
+	}
+	s := command.Step{Kind: command.StepKey, DB: p.DB, ExpireAt: p.ExpireAt, Args: [][]byte{l.out.keep(p.Key), nil}}
+	if len(p.Value) <= pieceBytesMax { // otherwise the log finds it too large without seeing it
+		s.Args[1] = l.out.keep(p.Value)
+	}
+	if p.Continues {
+		s.Kind = command.StepMore
+	} else if l.seen.add(p.DB, p.Key) {
+		s.Kind = command.StepNewKey
+	}
+	return s
+}
+
+// filterBytes is the size of the filters of all masters. With ten million keys, one in a hundred is looked up.
+const filterBytes = 16 << 20
+
+// keyFilter is a Bloom filter. A file should have each key once, but the state would be wrong for good if the log relied on that
+// and it were not so.
+type keyFilter struct {
+	seed  maphash.Seed
+	words []uint64
+}
+
+func newKeyFilter(bytes int) keyFilter {
+	return keyFilter{maphash.MakeSeed(), make([]uint64, max(bytes/8, 1))}
+}
+
+// add adds a key, and reports whether it is certainly new.
+func (f keyFilter) add(db int, key []byte) bool {
+	h := maphash.Bytes(f.seed, key)
+	word := &f.words[(h>>24+uint64(db))%uint64(len(f.words))]
+	bits := uint64(1)<<(h&63) | 1<<(h>>6&63) | 1<<(h>>12&63) | 1<<(h>>18&63)
+	isNew := *word&bits != bits
+	*word |= bits
+	return isNew
+}

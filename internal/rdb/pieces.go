@@ -1,0 +1,268 @@
+package rdb
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc64"
+	"io"
+	"math"
+	"slices"
+	"strings"
+)
+
+// Piece is a part of a file of bounded size: a key, some elements of a large one, or what a file has besides keys. Its bytes
+// are valid until the next piece is read.
+type Piece struct {
+	// Entry has a Value that is complete in itself. That of a large key has some of its elements, or some bytes of a string.
+	// Only the last piece of a stream has its true StreamInfo.
+	Entry
+	// Continues says that the piece belongs to the same key as the one before.
+	Continues bool
+
+	// A piece without a key has one of these.
+	Library   []byte // the source of a library of functions
+	Name, Aux []byte // a property of the file
+}
+
+// A piece ends when it has reached these bounds. A value is stored at once much faster than it is added to, and each element
+// that is added to a large collection may change pages of its own.
+const (
+	firstPieceBytes = 1 << 20
+	pieceBytes      = 256 << 10
+	pieceElements   = 1000
+)
+
+// longStringMax is the length of the longest string that Redis has by default.
+const longStringMax = 512 << 20
+
+// ReadPieces reads a file and calls yield with its pieces, until that returns an error. It checks the checksum at the end, and
+// reads nothing behind it if the buffer of in has 64 KB or more.
+func ReadPieces(in *bufio.Reader, yield func(p *Piece) error) error {
+	f, err := NewFile(in)
+	if err != nil {
+		return err
+	}
+	r := pieceReader{File: f, yield: yield}
+	for f.err == nil {
+		r.forget()
+		op := int(f.byte())
+		if f.valkey && op >= ownFirst && op <= ownLast {
+			op += valkey
+		}
+		switch layout, known := layouts[op]; {
+		case f.err != nil:
+		case op == valkeyHashTimes || unknownTypes[op] != "" || op < valkey && kinds[byte(op)] != 0:
+			r.key(op)
+			r.piece = Piece{}
+		case op == opEnd:
+			f.in = bufio.NewReader(io.LimitReader(f.in, 8))
+			if err := f.end(); err != io.EOF {
+				return err
+			}
+			return nil
+		case !known:
+			f.fail(f.unknown(op))
+		default:
+			if f.walk(layout); f.err == nil {
+				r.opcode(op)
+			}
+		}
+	}
+	return f.err
+}
+
+type pieceReader struct {
+	*File
+	yield func(p *Piece) error
+	piece Piece
+	name  []byte // memory for keys
+	body  []byte // and for values
+	parts []byte // and for their elements
+}
+
+// forget lets go of the bytes that were read.
+func (r *pieceReader) forget() {
+	r.sum = ^crc64.Update(^r.sum, crcTable, r.raw.Bytes())
+	if r.raw.Reset(); r.raw.Cap() > 4*firstPieceBytes {
+		r.raw = bytes.Buffer{}
+	}
+}
+
+func (r *pieceReader) emit(p *Piece) {
+	if r.err == nil {
+		r.err = r.yield(p)
+	}
+}
+
+// emitValue yields a piece of the present key, whose value consists of these parts.
+func (r *pieceReader) emitValue(form int, parts ...[]byte) {
+	r.body = append(r.body[:0], byte(form))
+	for _, part := range parts {
+		r.body = append(r.body, part...)
+	}
+	r.piece.Value = r.body
+	r.emit(&r.piece)
+	if r.piece.Continues = true; cap(r.body) > 4*firstPieceBytes {
+		r.body, r.parts = nil, nil
+	}
+}
+
+// opcode takes note of an opcode that was read with its data.
+func (r *pieceReader) opcode(op int) {
+	data := &reader{b: r.raw.Bytes()[1:]}
+	switch op {
+	case opSelect:
+		r.db = int(min(data.length(), math.MaxInt32))
+	case opExpire:
+		r.piece.ExpireAt = expiry(1000 * int64(int32(binary.LittleEndian.Uint32(data.b))))
+	case opExpireMillis:
+		r.piece.ExpireAt = expiry(int64(data.uint64()))
+	case opFunction:
+		r.emit(&Piece{Library: data.string()})
+	case opAux:
+		r.emit(&Piece{Name: data.string(), Aux: data.string()})
+	}
+}
+
+// key reads a key and its value. The type has been read already.
+func (r *pieceReader) key(form int) {
+	if r.walk("s"); r.err != nil {
+		return
+	}
+	name := &reader{b: r.raw.Bytes()[1:]}
+	if r.name = append(r.name[:0], name.string()...); name.bad {
+		r.fail(errors.New("a key in it is damaged"))
+	}
+	if r.name == nil {
+		r.name = []byte{}
+	}
+	r.piece.DB, r.piece.Key, r.piece.Unknown = r.db, r.name, unknownTypes[form]
+	r.forget()
+	switch layout := layouts[form]; {
+	case r.piece.Unknown != "":
+		r.walk(layout)
+		r.emit(&r.piece)
+	case form == typeString:
+		r.text()
+	case form == valkeyHashTimes:
+		r.collection(typeHashTimesBefore, "(ss8)")
+	case strings.Contains(layout, "("):
+		r.collection(form, layout)
+	default:
+		r.walk(layout)
+		r.emitValue(form, r.raw.Bytes())
+	}
+}
+
+// text reads a value that is a string.
+func (r *pieceReader) text() {
+	if head, _ := r.in.Peek(1); len(head) == 1 && head[0]>>6 == encoded {
+		size := r.sized('s')
+		if size <= firstPieceBytes || size > longStringMax || r.err != nil {
+			r.emitValue(typeString, r.raw.Bytes())
+			return
+		}
+		data := &reader{b: r.raw.Bytes()[1:]}
+		packed, _ := data.length(), data.length()
+		whole := decompress(data.take(packed), size)
+		if whole == nil {
+			r.fail(errors.New("a string in it is damaged"))
+		}
+		for part := range slices.Chunk(whole, firstPieceBytes) {
+			r.emitValue(typeString, appendLength(nil, uint64(len(part))), part)
+		}
+		return
+	}
+	left := r.length()
+	if left <= firstPieceBytes {
+		r.take(left)
+		r.emitValue(typeString, r.raw.Bytes())
+		return
+	}
+	for left > 0 && r.err == nil {
+		size := min(left, firstPieceBytes)
+		r.forget()
+		r.take(size)
+		r.emitValue(typeString, appendLength(nil, size), r.raw.Bytes())
+		left -= size
+	}
+}
+
+// sized reads one item of a layout, and returns how many bytes it has when it is decompressed.
+func (r *pieceReader) sized(item byte) int {
+	start := r.raw.Len()
+	r.walk(string(item))
+	read := r.raw.Bytes()[start:]
+	if item != 's' || r.err != nil || read[0] != encoded<<6|encLZF {
+		return len(read)
+	}
+	data := &reader{b: read[1:]}
+	data.length()
+	return int(min(data.length(), math.MaxInt32))
+}
+
+// noStreamInfo ends the pieces of a stream before the last one: no length, the highest id, no groups.
+var noStreamInfo = append(appendLength(appendLength([]byte{0}, math.MaxUint64), math.MaxUint64), 0)
+
+// collection reads a value whose layout has its elements in the first parentheses.
+func (r *pieceReader) collection(form int, layout string) {
+	before, rest, _ := strings.Cut(layout, "(")
+	element, after, _ := strings.Cut(rest, ")")
+	r.walk(before)
+	head := bytes.Clone(r.raw.Bytes())
+	left := r.length()
+	for most, bytesMax := uint64(math.MaxUint64), firstPieceBytes; r.err == nil; most, bytesMax = pieceElements, pieceBytes {
+		count := uint64(0)
+		r.parts = r.parts[:0]
+		for size := 0; count < min(left, most) && size < bytesMax && r.err == nil; count++ {
+			size += r.element(element)
+		}
+		r.forget()
+		switch left -= count; {
+		case left == 0:
+			r.walk(after)
+			r.emitValue(form, head, appendLength(nil, count), r.parts, r.raw.Bytes())
+			return
+		case after != "":
+			r.emitValue(typeStream, appendLength(nil, count), r.parts, noStreamInfo)
+		default:
+			r.emitValue(form, head, appendLength(nil, count), r.parts)
+		}
+	}
+}
+
+// element adds an element to parts, and returns its size.
+func (r *pieceReader) element(layout string) (size int) {
+	r.forget()
+	for i := range len(layout) {
+		size += r.sized(layout[i])
+	}
+	read := r.raw.Bytes()
+	if layout == "ss8" && r.err == nil { // Valkey has the time behind a field, and -1 for never
+		at := int64(binary.LittleEndian.Uint64(read[len(read)-8:]))
+		r.parts, read = appendLength(r.parts, uint64(expiry(at))), read[:len(read)-8]
+	}
+	r.parts = append(r.parts, read...)
+	return size
+}
+
+// valkeyVersionMin is the first version of Valkey's own format.
+const valkeyVersionMin = 80
+
+// Resealed returns a payload of RESTORE or FUNCTION RESTORE that any version of Redis or Valkey has written as this package
+// would have. If it can't, it returns the payload as it is.
+func Resealed(payload []byte) []byte {
+	value, err := unseal(payload, math.MaxUint16)
+	if err != nil || len(value) == 0 || !IsLater(payload) {
+		return payload
+	}
+	if form := int(value[0]); binary.LittleEndian.Uint16(payload[len(value):]) >= valkeyVersionMin && form >= ownFirst && form <= ownLast {
+		f := &File{in: bufio.NewReader(bytes.NewReader(value[1:]))}
+		if value = f.hashTimes(); form+valkey != valkeyHashTimes || f.err != nil {
+			return payload
+		}
+	}
+	return Seal(value)
+}
