@@ -211,7 +211,7 @@ func entryReply(e fsm.StreamEntry) resp.Reply {
 }
 
 func cmdXAdd(tx *fsm.Txn, args [][]byte) resp.Reply {
-	o, bad := parseXAdd(args, true, tx.Version())
+	o, bad := parseXAdd(tx, args, true)
 	switch {
 	case bad.IsError():
 		return bad

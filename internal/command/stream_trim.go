@@ -54,9 +54,9 @@ func trimLimit(p *fsm.Packing) int64 {
 	return min(limit, most)
 }
 
-// parseXAdd parses the options of XADD or XTRIM that a cluster of this version has, and the id and the fields of XADD.
-func parseXAdd(args [][]byte, xadd bool, version uint32) (o xaddArgs, bad resp.Reply) {
-	i := 2
+// parseXAdd parses the options of XADD or XTRIM that the cluster has, and the id and the fields of XADD.
+func parseXAdd(tx *fsm.Txn, args [][]byte, xadd bool) (o xaddArgs, bad resp.Reply) {
+	i, version := 2, tx.Version()
 options:
 	for ; i < len(args); i++ {
 		more, taken := len(args)-1-i, 0
@@ -101,6 +101,9 @@ options:
 	}
 	if i < len(args) {
 		o.fields = args[i+1:]
+	}
+	if tx.Replays() && !o.about { // Redis passes on what "~" has done with "=", and leaves LIMIT in the call
+		o.limit, o.limited = 0, false
 	}
 	return o, o.check(xadd)
 }
@@ -177,7 +180,7 @@ func (o *xaddArgs) trim(tx *fsm.Txn, s *fsm.StreamValue, keptMax int64) (removed
 }
 
 func cmdXTrim(tx *fsm.Txn, args [][]byte) resp.Reply {
-	o, bad := parseXAdd(args, false, tx.Version())
+	o, bad := parseXAdd(tx, args, false)
 	if bad.IsError() {
 		return bad
 	}

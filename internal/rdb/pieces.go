@@ -242,7 +242,7 @@ func (r *pieceReader) element(layout string) (size int) {
 	read := r.raw.Bytes()
 	if layout == "ss8" && r.err == nil { // Valkey has the time behind a field, and -1 for never
 		at := int64(binary.LittleEndian.Uint64(read[len(read)-8:]))
-		r.parts, read = appendLength(r.parts, uint64(expiry(at))), read[:len(read)-8]
+		r.parts, read = appendLength(r.parts, uint64(min(expiry(at), hashTimeMax-1))), read[:len(read)-8]
 	}
 	r.parts = append(r.parts, read...)
 	return size
@@ -255,10 +255,11 @@ const valkeyVersionMin = 80
 // would have. If it can't, it returns the payload as it is.
 func Resealed(payload []byte) []byte {
 	value, err := unseal(payload, math.MaxUint16)
-	if err != nil || len(value) == 0 || !IsLater(payload) {
+	if err != nil || !IsLater(payload) {
 		return payload
 	}
-	if form := int(value[0]); binary.LittleEndian.Uint16(payload[len(value):]) >= valkeyVersionMin && form >= ownFirst && form <= ownLast {
+	if form := int(payload[0]); len(value) > 0 && binary.LittleEndian.Uint16(payload[len(value):]) >= valkeyVersionMin &&
+		form >= ownFirst && form <= ownLast {
 		f := &File{in: bufio.NewReader(bytes.NewReader(value[1:]))}
 		if value = f.hashTimes(); form+valkey != valkeyHashTimes || f.err != nil {
 			return payload
