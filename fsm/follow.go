@@ -45,6 +45,17 @@ func (ks *keyspace) stagedDBs() []database {
 	return nil
 }
 
+// stagedBySpace returns the staged database with a space, which the caller may change, or nil.
+func (ks *keyspace) stagedBySpace(space uint32) *database {
+	i := slices.IndexFunc(ks.stagedDBs(), func(d database) bool { return d.space == space })
+	if i < 0 {
+		return nil
+	}
+	staged := *ks.settings.Following.staged
+	ks.settings.Following.staged = &staged
+	return &staged[i]
+}
+
 // everyDB returns all databases that may have rows: the internal and the staged ones, too.
 func (ks *keyspace) everyDB() []database { return slices.Concat(ks.dbs[:], ks.stagedDBs()) }
 

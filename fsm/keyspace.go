@@ -130,7 +130,7 @@ func (ks *keyspace) bySpace(space uint32) *database {
 			return &ks.dbs[i]
 		}
 	}
-	return nil
+	return ks.stagedBySpace(space)
 }
 
 // keys returns the number of keys in all databases.

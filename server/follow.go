@@ -137,8 +137,8 @@ func (s *session) endFollowing() resp.Reply {
 	if reply.IsError() || reply.IsNull() {
 		return reply
 	}
-	s.server.log.Warn("the cluster follows no server any more, and takes writes", zap.ByteString("result", reply.Bytes))
-	return resp.NewSimple("OK " + string(reply.Bytes))
+	s.server.log.Warn("the cluster follows no server any more, and takes writes", zap.String("result", reply.Text))
+	return resp.NewSimple("OK " + reply.Text)
 }
 
 func (s *session) logFollowing(call fsm.Call) resp.Reply {

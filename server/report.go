@@ -16,6 +16,7 @@ type Report struct {
 	// negative if there was none yet.
 	Members    []MemberReport
 	MembersAge time.Duration
+	Following  *command.Following // nil before the node has opened its data
 
 	Version      string // of Redoubt
 	Uptime       time.Duration
@@ -47,6 +48,7 @@ func (s *Server) Report() Report {
 		Version: s.cfg.Version, Uptime: s.clock(), Clients: s.count(), MaxClients: s.maxClients.Load(), Blocked: s.stats.blocked.Load(),
 		Commands: s.stats.commands.Load(), CommandRate: s.stats.commandRate.Load(), InRate: s.stats.inRate.Load(),
 		OutRate: s.stats.outRate.Load(), DataBytes: s.engine.Memory().DataBytes, ProcessBytes: memoryHeld()}
+	r.Following = s.following()
 	r.Members, r.MembersAge = s.topology.report(r.Status.Members, s.clock())
 	return r
 }

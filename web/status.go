@@ -39,6 +39,8 @@ type status struct {
 	Snapshots []madeStatus    `json:"snapshots"`      // the newest first
 	Commands  []commandStatus `json:"commands"`       // by their total time, longest first
 	Slow      *slowStatus     `json:"slow,omitempty"` // missing if the user must not see it
+
+	Following *followStatus `json:"following,omitempty"` // missing if the cluster follows nobody
 }
 
 type nodeStatus struct {
@@ -209,6 +211,7 @@ func newStatus(r *server.Report) status {
 			out.Keys = append(out.Keys, keyStatus{db, n.Keys, n.Expires})
 		}
 	}
+	out.Following = newFollow(r.Following)
 	out.Alarms = findAlarms(&out, r)
 	return out
 }
@@ -279,6 +282,11 @@ func findAlarms(s *status, r *server.Report) []alarm {
 	add(r.View.Leader != 0 && !r.View.Live, critical, "The leader, node %d, does not answer this node.", r.View.Leader)
 	add(s.Cluster.Space == "low", critical, "Too many nodes have too little disk space: writes that need room are refused.")
 	add(s.Cluster.Space == "none", critical, "Too many nodes have no disk space left: writes are refused.")
+	if f := s.Following; f != nil {
+		add(f.Problem != "", critical, "The cluster does not get on with following %s: %s.", f.Source, f.Problem)
+		add(true, warning, "The cluster follows %s and refuses writes, until REPLICAOF NO ONE.", f.Source)
+		add(f.LeftOut > 0, warning, "%d keys or commands of the source were left out.", f.LeftOut)
+	}
 	voters, up, oldest, newest := 0, 0, uint32(0), uint32(0)
 	for i, m := range s.Members {
 		if r.Members[i].Voter {

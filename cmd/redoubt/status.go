@@ -32,6 +32,8 @@ type clusterStatus struct {
 	Leader  int64        `json:"leader"` // 0: there is none
 	Term    int64        `json:"term"`
 	Nodes   []nodeStatus `json:"nodes"`
+
+	Following *followStatus `json:"following,omitempty"`
 }
 
 // nodeStatus is the state of one node. If the node does not answer, it is what the first node knows of it.
@@ -126,6 +128,7 @@ func (s *statusCmd) ask(flags *nodeFlags) (*clusterStatus, error) {
 			c.Leader, c.Term = n.ID, n.Term
 		}
 	}
+	c.Following = askFollowing(conn)
 	status, err := askFields(conn, "RAFT", "STATUS")
 	c.Cluster = status.text("cluster")
 	return c, err
@@ -206,7 +209,7 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 	if c.Leader != 0 {
 		leader = fmt.Sprintf("led by node %d in term %d", c.Leader, c.Term)
 	}
-	_, err := fmt.Fprintf(w, "cluster %s, %s\n%s\n", c.Cluster, leader, t.Render())
+	_, err := fmt.Fprintf(w, "cluster %s, %s\n%s\n%s", c.Cluster, leader, t.Render(), c.Following.lines())
 	for _, n := range c.Nodes {
 		if n.Unreached != "" {
 			_, failed := fmt.Fprintf(w, "the asked node does not reach node %d: %s\n", n.ID, n.Unreached)

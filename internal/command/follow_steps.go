@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/rdb"
@@ -188,8 +189,8 @@ func GoOnStep(m Master) Step {
 func (t *versionTable) Replayed(args [][]byte) (*Spec, resp.Reply) {
 	spec, bad := t.Resolve(args)
 	switch {
-	case spec == nil && t.Find(args) == nil:
-		return nil, errorf("unknown command")
+	case strings.HasPrefix(bad.Text, "ERR unknown"):
+		return nil, errorf("unknown command") // without the arguments, which may be values
 	case spec == nil:
 		return nil, bad
 	case spec.Name == "PUBLISH", spec.Name == "SPUBLISH":

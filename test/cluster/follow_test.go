@@ -31,7 +31,8 @@ func (p *process) replicaOf(addr string) (reply any, err error) {
 	host, port, _ := net.SplitHostPort(addr)
 	nodetest.Eventually(p.T, "the cluster knows REPLICAOF", func() bool {
 		reply, err = p.DoInTime("REPLICAOF", host, port)
-		return err == nil || !strings.Contains(err.Error(), "upgrade") && !strings.HasPrefix(err.Error(), "UNCERTAIN")
+		return err == nil || !strings.Contains(err.Error(), "upgrade") && !strings.Contains(err.Error(), "is refused until") &&
+			!strings.HasPrefix(err.Error(), "UNCERTAIN")
 	})
 	return reply, err
 }

@@ -22,6 +22,7 @@ type replicaLog struct {
 	asked   *replica
 	others  []*replica
 	cursor  fsm.EvictionCursor
+	follows bool // half of the requests are about following a server
 }
 
 // entriesOfLog is the length of a log.
@@ -94,6 +95,10 @@ func (l *replicaLog) addEntry() {
 // request returns the request of a client, or one of the nodes' own.
 func (l *replicaLog) request() *fsm.Request {
 	req := &fsm.Request{Users: fsm.Unchecked, Client: l.gen.Uint64N(3), NoTouch: l.gen.IntN(4) == 0}
+	if l.follows && l.gen.IntN(2) == 0 {
+		req.Calls = []fsm.Call{l.followCall()}
+		return req
+	}
 	if l.gen.IntN(4) == 0 {
 		if req.Calls = l.ownCalls(); len(req.Calls) > 0 {
 			return req

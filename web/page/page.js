@@ -168,9 +168,26 @@ function show(s) {
   rows("members", s.members.map(m => [head(m.id + (m.self ? " (this one)" : "")), cell(m.role), cell(stateOf(m), m.state === "up" ? "" : "bad"),
     cell(m.client_addr, "addr"), cell(m.raft_addr, "addr"), cell(m.lag_entries === undefined ? "" : count.format(m.lag_entries), "n")]), "None is known");
   fill(byId("charts"), series.map(chart));
-  fill(byId("list"), figures(s).map(([name, value]) => make("div", {}, make("dt", {}, name), make("dd", {}, value))));
+  terms("list", figures(s));
+  showFollowing(s.following);
   showTimes(s);
   rows("databases", s.keys.map(k => [head(k.db), cell(count.format(k.keys), "n"), cell(count.format(k.expires), "n")]), "No keys");
+}
+
+const terms = (id, list) => fill(byId(id), list.map(([name, value]) => make("div", {}, make("dt", {}, name), make("dd", {}, value))));
+
+function showFollowing(f) {
+  byId("following-part").hidden = !f;
+  if (!f) return;
+  terms("follow-list", [
+    ["Source", f.source],
+    ["State", f.state + (f.node ? ", by node " + f.node : "")],
+    ["Copy", count.format(f.loaded_keys) + " keys" + (f.state === "loading" ? ", " + size(f.loaded_bytes) + (f.total_bytes ? " of " + size(f.total_bytes) : " so far") : "")],
+    ["Behind the source", f.behind_bytes < 0 ? "not known" : size(f.behind_bytes) + ", " + (f.lag_ms ? short(f.lag_ms * 1000) : "0 ms")],
+    ["Offset", count.format(f.offset)],
+    ["Left out", count.format(f.left_out)],
+  ]);
+  rows("left-out", f.left_out_named.map(what => [cell(what, "words")]), "Nothing");
 }
 
 const cell = (value, kind) => make("td", kind ? { class: kind } : {}, value);

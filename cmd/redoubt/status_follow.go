@@ -1,0 +1,74 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/gomodule/redigo/redis"
+)
+
+// followStatus says how far the cluster has got with following a Redis server.
+type followStatus struct {
+	Source      string   `json:"source"`
+	State       string   `json:"state"` // connecting, loading or following
+	Problem     string   `json:"problem,omitempty"`
+	Node        int64    `json:"node"` // that has the connection
+	LoadedKeys  int64    `json:"loaded_keys"`
+	LoadedBytes int64    `json:"loaded_bytes"`
+	Offset      int64    `json:"offset"`
+	BehindBytes int64    `json:"behind_bytes"` // negative: not known
+	LagMS       int64    `json:"lag_ms"`       // negative: not known
+	LeftOut     int64    `json:"left_out"`
+	Named       []string `json:"left_out_named,omitempty"`
+}
+
+// askFollowing returns nil unless the cluster follows a server, and the user may know.
+func askFollowing(conn redis.Conn) *followStatus {
+	text, _ := redis.String(conn.Do("INFO", "replication"))
+	info := map[string]string{}
+	for line := range strings.Lines(text) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+		info[strings.TrimPrefix(name, "follow_")] = value
+	}
+	if info["state"] == "" || info["state"] == "ended" {
+		return nil
+	}
+	number := func(name string) int64 {
+		n, _ := strconv.ParseInt(info[name], 10, 64)
+		return n
+	}
+	f := &followStatus{Source: info["source"], State: info["state"], Problem: info["problem"], Node: number("node"),
+		LoadedKeys: number("loaded_keys"), LoadedBytes: number("loaded_bytes"), Offset: number("offset"),
+		BehindBytes: number("behind_bytes"), LagMS: number("lag_ms"), LeftOut: number("left_out")}
+	for i := 0; info["left_out"+strconv.Itoa(i)] != ""; i++ {
+		f.Named = append(f.Named, info["left_out"+strconv.Itoa(i)])
+	}
+	return f
+}
+
+// lines returns the text below the table, if there is any.
+func (f *followStatus) lines() string {
+	if f == nil {
+		return ""
+	}
+	text := "the cluster follows " + f.Source + " and refuses writes: "
+	switch f.State {
+	case "loading":
+		text += fmt.Sprintf("node %d loads a copy, %s keys and %s so far\n", f.Node, humanize.Comma(f.LoadedKeys), humanize.IBytes(uint64(f.LoadedBytes)))
+	case "following":
+		text += fmt.Sprintf("node %d is at offset %d, %s and %v behind\n", f.Node, f.Offset, humanize.IBytes(uint64(f.BehindBytes)),
+			time.Duration(f.LagMS)*time.Millisecond)
+	default:
+		text += "it is not connected\n"
+	}
+	if f.Problem != "" {
+		text += "problem: " + f.Problem + "\n"
+	}
+	if f.LeftOut > 0 {
+		text += fmt.Sprintf("%s keys or commands were left out:\n  %s\n", humanize.Comma(f.LeftOut), strings.Join(f.Named, "\n  "))
+	}
+	return text
+}

@@ -1,0 +1,230 @@
+package command
+
+import (
+	"crypto/sha1"
+	"slices"
+	"strings"
+	"testing"
+
+	"redoubt/fsm"
+	"redoubt/internal/rdb"
+	"redoubt/internal/resp"
+)
+
+// follower is a machine that follows a server with one master, and logs what a node would.
+type follower struct{ *machine }
+
+func newFollower(t *testing.T) follower {
+	t.Helper()
+	m := follower{newMachine(t)}
+	m.expect("SETVERSION 2", "+OK", "SET own 1", "+OK")
+	m.log(FollowBeginCall("source:6379", 1, false))
+	m.log(FollowLoadCall(m.state().Turn, []Master{{Addr: "source:6379"}}))
+	return m
+}
+
+func (m follower) state() *Following { return FollowingOf(m.fsm.Settings().Following) }
+
+func (m follower) log(call fsm.Call) resp.Reply {
+	m.t.Helper()
+	reply, err := m.try(call.Args)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	if _, err := m.fsm.Check(func() error { return nil }); err != nil {
+		m.t.Fatal(err)
+	}
+	return reply
+}
+
+// stepsCall returns the call with steps from the present offset on, each of which moves it by one.
+func (m follower) stepsCall(steps ...Step) fsm.Call {
+	f := m.state()
+	from := f.Latest().Masters[0].Offset
+	var args [][]byte
+	for i, s := range steps {
+		if s.Offset = from + int64(i) + 1; from < 0 && s.Kind == StepGoOn {
+			s.Offset = 100
+		} else if from < 0 {
+			s.Offset = from - int64(i) - 1
+		}
+		args = append(append(args, s.AppendHead(nil)), s.Args...)
+	}
+	return FollowStepsCall(f.Turn, 0, from, args)
+}
+
+func (m follower) steps(steps ...Step) resp.Reply { return m.log(m.stepsCall(steps...)) }
+
+func (m follower) loaded() { m.steps(GoOnStep(Master{ID: "id"})) }
+
+func keyStep(kind StepKind, key, value string) Step {
+	return Step{Kind: kind, Args: [][]byte{[]byte(key), rdb.AppendString(nil, []byte(value))}}
+}
+
+// sent returns steps of commands. One that ends with & is joined to the next.
+func sent(lines ...string) (steps []Step) {
+	for _, line := range lines {
+		line, joined := strings.CutSuffix(line, "&")
+		steps = append(steps, Step{Kind: StepCommand, Joined: joined, Args: words(line)})
+	}
+	return steps
+}
+
+var refused = "-" + ErrFollowing.Text
+
+func TestCopyIsHiddenUntilItIsWhole(t *testing.T) {
+	m := newFollower(t)
+	m.observed.listens = true
+	m.expect("SETCONFIG ALWAYS notify-keyspace-events KEAn", "+OK")
+	library := Step{Kind: StepCommand, Args: [][]byte{[]byte("FUNCTION"), []byte("LOAD"),
+		[]byte("#!lua name=l\nredis.register_function{function_name='f', callback=function() return 7 end, flags={'no-writes'}}")}}
+	m.steps(keyStep(StepNewKey, "a", "1"), keyStep(StepMore, "a", "2"), keyStep(StepKey, "b", "1"), keyStep(StepKey, "b", "3"), library)
+	m.expect("DBSIZE", ":1", "GET own", "$1\r\n1", "GET a", "_", "FCALL_RO f 0", "-ERR Function not found")
+	m.loaded()
+	m.expect("DBSIZE", ":2", "GET own", "_", "GET a", "$2\r\n12", "GET b", "$1\r\n3", "FCALL_RO f 0", ":7")
+	if len(m.observed.list) != 0 {
+		t.Errorf("subscribers got %q", m.observed.list)
+	}
+	m.steps(sent("DEL a")...)
+	if !slices.Contains(m.observed.list, "__keyevent@0__:del a") {
+		t.Errorf("subscribers got %q", m.observed.list)
+	}
+}
+
+func TestCopyThatIsNotWholeIsDropped(t *testing.T) {
+	for name, end := range map[string]func(m follower){
+		"no one":       func(m follower) { m.log(FollowEndCall()) },
+		"another node": func(m follower) { m.log(FollowClaimCall(2, m.state().Calls)) },
+		"restored backup": func(m follower) {
+			m.index++
+			if err := m.fsm.Apply([]fsm.Entry{{Position: fsm.Position{Index: m.index, Term: 1}, Succeeds: true}}); err != nil {
+				t.Fatal(err)
+			}
+		},
+	} {
+		m := newFollower(t)
+		before := m.fsm.Memory().DataBytes
+		m.steps(keyStep(StepNewKey, "a", "1"))
+		late := m.stepsCall(GoOnStep(Master{ID: "id"}))
+		end(m)
+		if reply := m.log(late); reply.Text != ErrTurnOver.Text || m.fsm.Memory().DataBytes != before {
+			t.Errorf("%s: %v, and %d bytes in place of %d", name, reply, m.fsm.Memory().DataBytes, before)
+		}
+		m.expect("GET own", "$1\r\n1", "DBSIZE", ":1")
+		if active := m.state().Active; active != (name == "another node") {
+			t.Errorf("%s: follows: %v", name, active)
+		}
+	}
+}
+
+func TestStepsApplyOnce(t *testing.T) {
+	m := newFollower(t)
+	m.loaded()
+	silent := m.state().Calls
+	call := m.stepsCall(sent("INCR n", "INCR n")...)
+	for range 2 {
+		if reply := m.log(call); reply.Int != 102 {
+			t.Errorf("got %v", reply)
+		}
+	}
+	m.expect("GET n", "$1\r\n2")
+	if reply := m.log(FollowClaimCall(2, silent)); !reply.IsError() || m.state().Node != 1 {
+		t.Errorf("a claim after the node was heard: %v", reply)
+	}
+}
+
+func TestStepsLeaveTheRestToAnotherEntry(t *testing.T) {
+	m := newFollower(t)
+	m.loaded()
+	large := " " + strings.Repeat("x", 9<<20)
+	if reply := m.steps(sent("SET a"+large, "SET b"+large+"&", "SET c 1", "SET d 1")...); reply.Int != 103 {
+		t.Errorf("got %v", reply)
+	}
+	m.expect("EXISTS a b c", ":3", "EXISTS d", ":0")
+}
+
+func TestCommandBeyondTheBoundsNeedsNewCopy(t *testing.T) {
+	m := newFollower(t)
+	m.loaded()
+	m.expect("SETCONFIG ALWAYS lua-instruction-limit 1000", "+OK")
+	endless := Step{Kind: StepCommand, Args: [][]byte{[]byte("EVAL"), []byte("while true do end"), []byte("0")}}
+	call := m.stepsCall(append(sent("SET before 1", "SET with 1&"), endless)...)
+	for range 2 {
+		if reply := m.log(call); !strings.HasPrefix(reply.Text, ErrNewCopy.Text) {
+			t.Errorf("got %v", reply)
+		}
+	}
+	m.expect("EXISTS before", ":1", "EXISTS with", ":0")
+	if master := m.state().Copy.Masters[0]; master.ID != "" || master.Offset != 101 {
+		t.Errorf("got %+v", master)
+	}
+}
+
+func TestSourceDecidesWhatExpires(t *testing.T) {
+	m := newFollower(t)
+	old := keyStep(StepNewKey, "old", "5")
+	old.ExpireAt = 1
+	m.steps(old)
+	m.loaded()
+	m.steps(sent("SET n 1 PX 10", "HSET h f 1 g 1", "HPEXPIREAT h 2 FIELDS 1 f", "SET gone 1 PXAT 3")...)
+	m.now += 1000
+	m.expect("GET n", "_", "DBSIZE", ":1", "HLEN h", ":1", "SWEEPEXPIRED 100", ":0",
+		"SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-random", "+OK")
+	m.write("EVAL", "return redis.call('get', 'n')", "0")
+	if m.fsm.ExpireDue(m.now) || m.fsm.Memory().Over() {
+		t.Error("the leader would delete keys")
+	}
+	m.steps(sent("INCR n", "PERSIST n", "INCR old", "PERSIST old", "HINCRBY h f 1", "HPERSIST h FIELDS 1 f")...)
+	m.expect("GET n", "$1\r\n2", "GET old", "$1\r\n6", "HGET h f", "$1\r\n2")
+	m.log(FollowEndCall())
+	if !m.fsm.ExpireDue(m.now) || !m.fsm.Memory().Over() {
+		t.Error("the leader would not delete keys")
+	}
+	m.expect("SWEEPEXPIRED 100", ":1")
+}
+
+func TestLogRefusesWritesWhileFollowing(t *testing.T) {
+	m := newFollower(t)
+	for _, line := range []string{"SET a 1", "DEL own", "FLUSHALL", "SWAPDB 0 1", "TRY 1 1 BLPOP l 0", "LINEUP 1 1 BLPOP l 0",
+		"MIGRATEDEL own 2", "EVICT own 2", "ADDTODRAFT name x", "ONCE s 1 0 SET a 1", "FUNCTION FLUSH"} {
+		m.expect(line, refused)
+	}
+	if reply := m.write("EVAL", "return redis.call('del', 'own')", "0"); !strings.HasPrefix(reply.Text, "READONLY") {
+		t.Errorf("a script got %v", reply)
+	}
+	m.expect("GET own", "$1\r\n1", "ACL SETUSER bob on", "+OK")
+	m.log(FollowEndCall())
+	m.expect("DEL own", ":1")
+}
+
+func TestLossesAreNamed(t *testing.T) {
+	m := newFollower(t)
+	m.steps(keyStep(StepNewKey, "torn", "1"), Step{Kind: StepMore, Args: words("torn @")}, keyStep(StepMore, "torn", "3"))
+	m.loaded()
+	m.steps(sent("JSON.SET doc $ 1", "ACL SETUSER eve on", "FOLLOWEND", "SET a 1", "MOVE a 99")...)
+	m.steps(Step{Kind: StepCommand, DB: 16, Args: words("SET high 1")}, Step{Kind: StepCommand, DB: 16, Args: words("FLUSHDB")})
+	want := []string{`key "torn" in database 0: its value is damaged or too large`, `JSON.SET "doc" in database 0: ERR unknown command`,
+		`ACL "SETUSER" in database 0: ERR not a command on data`, `FOLLOWEND in database 0: ERR unknown command`,
+		`MOVE "a" in database 0: ERR DB index is out of range`, `SET "high" in database 16: there are only 16 databases here`}
+	if got := m.state().Copy.Named; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+	m.expect("KEYS *", "*1\r\n$1\r\na")
+	m.steps(sent(slices.Repeat([]string{"NOSUCH"}, 30)...)...)
+	if c := m.state().Copy; c.Lost != 36 || len(c.Named) != LossesNamed {
+		t.Errorf("%d losses, %d of them named", c.Lost, len(c.Named))
+	}
+}
+
+// Redis 5 and 6 may send scripts as they were called.
+func TestScriptsOfTheSource(t *testing.T) {
+	m := newFollower(t)
+	m.loaded()
+	const text = "redis.call('rpush','l',math.random(1000000))"
+	m.steps(sent("EVAL " + text + " 0")...)
+	for i := range fsm.RanScriptsMax + 1 {
+		m.write("EVAL", "return "+string(formatInt(int64(i))), "0")
+	}
+	m.steps(sent("EVALSHA " + hexSHA(sha1.Sum([]byte(text))) + " 0")...)
+	m.expect("LRANGE l 0 -1", "*2\r\n$6\r\n170829\r\n$6\r\n170829") // the first number after srand48(0)
+}
