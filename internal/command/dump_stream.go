@@ -61,7 +61,7 @@ func dumpConsumer(tx *fsm.Txn, c *fsm.StreamConsumer) rdb.Consumer {
 }
 
 func restoreStream(tx *fsm.Txn, key []byte, v *rdb.Value) {
-	s, info := tx.Stream(key, nil), v.Stream
+	s := tx.Stream(key, nil)
 	s.Fill(func(yield func(id fsm.StreamID, fields [][]byte) bool) {
 		for id, fields := range v.Entries() {
 			if !yield(fsm.StreamID(id), fields) {
@@ -69,6 +69,11 @@ func restoreStream(tx *fsm.Txn, key []byte, v *rdb.Value) {
 			}
 		}
 	})
+	restoreStreamInfo(tx, s, v.Stream)
+}
+
+// restoreStreamInfo stores a stream that has its entries and no groups with all the rest.
+func restoreStreamInfo(tx *fsm.Txn, s *fsm.StreamValue, info *rdb.StreamInfo) {
 	s.LastID, s.MaxDeleted, s.Added = fsm.StreamID(info.LastID), fsm.StreamID(info.MaxDeletedID), info.EntriesAdded
 	s.FillGroups(func() {
 		for _, group := range info.Groups {
