@@ -56,7 +56,8 @@
 //	effects.go       what observers learn: changed keys, messages, waiting clients
 //	key_events.go    keyspace notifications
 //
-// A read is answered by read.go, long_reply.go (replies too large for memory) and scan.go (SCAN, RANDOMKEY).
+// A read is answered by read.go, long_reply.go (replies too large for memory), long_text.go (all data, for an RDB
+// file) and scan.go (SCAN, RANDOMKEY).
 //
 // Rows are stored by:
 //

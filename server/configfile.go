@@ -41,6 +41,12 @@ func CheckParameter(name, value string) (known bool, err error) {
 	if flag := instead[p.name]; flag != "" {
 		return true, fmt.Errorf("write %s instead", flag)
 	}
+	if p.name == "replicaof" { // its value is in the state
+		if value != "" {
+			err = errors.New("send REPLICAOF to a running node instead: the cluster remembers whom it follows")
+		}
+		return true, err
+	}
 	if err := s.checkChange(&change{param: p, value: value}); errors.Is(err, errFixed) {
 		return true, fmt.Errorf("this server works with the value %s only: leave the line out", words.Quote(s.configValue(p)))
 	} else if err != nil {

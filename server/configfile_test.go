@@ -48,10 +48,18 @@ func TestConfigRewrite(t *testing.T) {
 }
 
 func TestCheckParameter(t *testing.T) {
+	for name := range startServer(t, Config{}).config.byName { // there is no node yet that could be asked for a value
+		for _, value := range []string{"", "1", "a b"} {
+			if known, _ := CheckParameter(name, value); !known {
+				t.Errorf("%s is unknown", name)
+			}
+		}
+	}
 	for _, c := range []struct{ name, value, fault string }{
 		{"timeout", "300", ""}, {"save", "", ""}, {"appendonly", "yes", ""}, {"notify-keyspace-events", "KEA", ""},
 		{"hash-max-ziplist-entries", "5", ""}, {"client-output-buffer-limit", "pubsub 32mb 8mb 60", ""},
 		{"timeout", "x", "integer"}, {"save", "900 1", `the value "" only`}, {"port", "7000", "write listen"},
+		{"replicaof", "old 6379", "send REPLICAOF"}, {"slaveof", "", ""},
 	} {
 		known, err := CheckParameter(c.name, c.value)
 		if !known || (err == nil) != (c.fault == "") || err != nil && !strings.Contains(err.Error(), c.fault) {

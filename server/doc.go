@@ -49,7 +49,7 @@
 //	node.go          ROLE, SAVE, SHUTDOWN, DEBUG
 //	program.go       commands of the embedding program
 //
-// INFO, LATENCY, MEMORY, MIGRATE, MONITOR, SCRIPT and SLOWLOG have files of their names.
+// INFO, LATENCY, MEMORY, MIGRATE, MONITOR, SCRIPT, SLOWLOG and SYNC have files of their names.
 //
 // Users are in users.go (all of them), identity.go (the user of one client), acl.go, acllog.go and
 // protected.go (clients without a password).

@@ -74,7 +74,7 @@ func usesSetting(command string, setting *kong.Flag) bool {
 
 // takesFile tells whether the value of a flag is a file or a directory.
 func takesFile(flag *kong.Flag) bool {
-	return slices.Contains([]string{"config", "data-dir", "out", "from"}, flag.Name)
+	return slices.Contains([]string{"config", "data-dir", "out", "from", "rdb"}, flag.Name)
 }
 
 // choices returns the values that a flag may have; nil stands for any.

@@ -69,6 +69,7 @@ the file that --config names (log-level debug): "redoubt help settings".
   REDOUBT_WITH_PASSWORD=... redoubt compare --with redis.example:6380 --with-tls
 `,
 	"export": `  redoubt export --addr 127.0.0.1:6379 | redis-cli -h other --pipe
+  redoubt export --addr 127.0.0.1:6379 --rdb dump.rdb
 `,
 	"completion": `  source <(redoubt completion bash)
   redoubt completion fish > ~/.config/fish/completions/redoubt.fish

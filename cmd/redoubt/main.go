@@ -34,7 +34,7 @@ type cli struct {
 	Recover recoverCmd `cmd:"" help:"Give up a cluster that has lost its majority for good, and make a new one from a stopped node's --data-dir."`
 	Skip    skipCmd    `cmd:"" help:"Find a log entry that stops every node, and pass it over (--data-dir of each stopped node)."`
 	Import  importCmd  `cmd:"" help:"Write the keys of an RDB or append-only file of Redis or Valkey into a running cluster."`
-	Export  exportCmd  `cmd:"" help:"Write the keys of a running cluster as commands for redis-cli --pipe."`
+	Export  exportCmd  `cmd:"" help:"Write the keys of a running cluster as commands for redis-cli --pipe, or as an RDB file."`
 	Compare compareCmd `cmd:"" help:"Compare the keys of a running cluster with those of a Redis; exit with 0 if they are the same."`
 
 	PrintVersion versionCmd    `cmd:"" name:"version" help:"Print the version, the commit and the version of Go."`

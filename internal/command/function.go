@@ -265,7 +265,7 @@ func (s *Scripts) cmdFunctionRestore(tx *fsm.Txn, args [][]byte) resp.Reply {
 	default:
 		return errorf("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
 	}
-	all, bad := s.parsePayload(args[2])
+	all, bad := s.parsePayload(args[2], tx.Version())
 	if bad.IsError() {
 		return bad
 	}
@@ -283,8 +283,12 @@ func (s *Scripts) cmdFunctionRestore(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 // parsePayload compiles the libraries in a payload. No two of them may have the same name, or functions of
 // the same name.
-func (s *Scripts) parsePayload(payload []byte) (all []*library, bad resp.Reply) {
-	texts, err := rdb.Functions(payload)
+func (s *Scripts) parsePayload(payload []byte, version uint32) (all []*library, bad resp.Reply) {
+	read := rdb.Functions
+	if version >= 2 {
+		read = rdb.LaterFunctions
+	}
+	texts, err := read(payload)
 	if errors.Is(err, rdb.ErrFooter) {
 		return nil, errDumpFooter
 	}

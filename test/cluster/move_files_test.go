@@ -56,6 +56,7 @@ func TestImportAppendOnly(t *testing.T) {
 				mustRun(t, "import", "--addr", p.Addr, "--move-db", "20=1", filepath.Join(dir, "appendonlydir"))
 			}
 			mustBeSame(t, p.Addr, addr, "--move-db", "20=1")
+			p.MustDo("FUNCTION", "RESTORE", fmt.Sprint(libraries), "FLUSH")
 		}
 	})
 }
