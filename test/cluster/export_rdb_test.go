@@ -18,7 +18,6 @@ import (
 
 	"redoubt/internal/rdb"
 	"redoubt/test/nodetest"
-	"redoubt/test/ports"
 )
 
 const exportedLibrary = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)"
@@ -34,15 +33,7 @@ type rdbLoader struct {
 // rdbLoaders returns the installed redis-server, and the servers in the folder REDOUBT_TEST_SERVERS.
 func rdbLoaders(t *testing.T) (all []rdbLoader) {
 	t.Helper()
-	paths := []string{"redis-server"}
-	if dir := os.Getenv("REDOUBT_TEST_SERVERS"); dir != "" {
-		more, _ := filepath.Glob(filepath.Join(dir, "*"))
-		paths = append(paths, more...)
-	}
-	for _, path := range paths {
-		if _, err := exec.LookPath(path); err != nil {
-			continue
-		}
+	for _, path := range nodetest.SourcePrograms(t) {
 		out, err := exec.Command(path, "--version").Output()
 		l := rdbLoader{path: path, valkey: bytes.HasPrefix(out, []byte("Valkey"))}
 		_, version, _ := strings.Cut(string(out), " v=")
@@ -63,25 +54,13 @@ func (l rdbLoader) hasFieldTimes() bool {
 // start starts the server on a file, which need not exist, and returns its address and the name of its log.
 func (l rdbLoader) start(t *testing.T, file string) (addr, log string) {
 	t.Helper()
-	addr, log = ports.Cluster.Free(t), filepath.Join(t.TempDir(), "log")
-	_, port, _ := net.SplitHostPort(addr)
-	server := exec.Command(l.path, "--port", port, "--bind", "127.0.0.1", "--save", "", "--logfile", log,
-		"--dir", filepath.Dir(file), "--dbfilename", filepath.Base(file), "--sanitize-dump-payload", "yes")
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
+	log = filepath.Join(t.TempDir(), "log")
 	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
 		if text, _ := os.ReadFile(log); t.Failed() {
 			t.Logf("%s printed:\n%s", l.path, nodetest.Tail(string(text), 2000))
 		}
 	})
-	nodetest.Eventually(t, l.path+" has loaded the file", func() bool {
-		_, err := nodetest.Do(addr, nodetest.Patience, "DBSIZE")
-		return err == nil
-	})
-	return addr, log
+	return startProgramOfRedis(t, l.path, filepath.Dir(file), "--dbfilename", filepath.Base(file), "--logfile", log, "--sanitize-dump-payload", "yes"), log
 }
 
 // exportRDB returns the name of a new RDB file, which must begin with head.

@@ -116,34 +116,13 @@ func startRedis(t *testing.T, dir string) (addr string, ok bool) {
 // startProgramOfRedis starts a server that takes the arguments of redis-server, and returns its address.
 func startProgramOfRedis(t *testing.T, path, dir string, args ...string) (addr string) {
 	t.Helper()
-	addr = ports.Cluster.Free(t)
-	_, port, _ := net.SplitHostPort(addr)
-	server := exec.Command(path, append([]string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--dir", dir}, args...)...)
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
-	})
-	nodetest.Eventually(t, "redis-server answers", func() bool {
-		reply, err := nodetest.Do(addr, nodetest.Patience, "PING")
-		return reply == "PONG" || err != nil && strings.HasPrefix(err.Error(), "NOAUTH")
-	})
-	return addr
+	return nodetest.StartSource(t, path, ports.Cluster.Free(t), append([]string{"--dir", dir}, args...)...).Addr
 }
 
 // withEachRedis runs a test with redis-server, and with each program in the folder that REDOUBT_TEST_SERVERS names.
 func withEachRedis(t *testing.T, test func(t *testing.T, program string)) {
-	programs := []string{"redis-server"}
-	if dir := os.Getenv("REDOUBT_TEST_SERVERS"); dir != "" {
-		more, _ := filepath.Glob(filepath.Join(dir, "*"))
-		programs = append(programs, more...)
-	}
-	for _, program := range programs {
-		if path, err := exec.LookPath(program); err == nil {
-			t.Run(filepath.Base(program), func(t *testing.T) { test(t, path) })
-		}
+	for _, program := range nodetest.SourcePrograms(t) {
+		t.Run(filepath.Base(program), func(t *testing.T) { test(t, program) })
 	}
 }
 
