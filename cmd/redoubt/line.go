@@ -106,8 +106,13 @@ func (r *fileReader) takeFlag(flag *kong.Flag, l *conffile.Line) error {
 			r.note(l, env+" in the environment wins")
 		}
 	}
-	if flag.Group == nil {
-		r.note(l, "it is for commands that connect to a node, and has no effect on the node itself")
+	const forCommands = "it is for commands that connect to a node, and has no effect on the node itself"
+	switch {
+	case flag.Group != nil:
+	case strings.HasPrefix(flag.Name, "password"):
+		r.note(l, forCommands+": requirepass protects that")
+	default:
+		r.note(l, forCommands)
 	}
 	return nil
 }

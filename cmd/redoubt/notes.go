@@ -38,6 +38,8 @@ func (s *nodeFlags) unused() (notes []string) {
 		{s.PeerTLS == "off" && s.PeerTLSCertFile != "", "--peer-tls-cert-file has no effect: nodes use no TLS among themselves without --peer-tls"},
 		{s.TLSCertFile != "" && s.TLSListen == "" && !s.HTTPTLS && !s.TLSCluster && !s.TLS, "--tls-cert-file has no effect without --tls-listen, --http-tls or --tls-cluster"},
 		{s.HTTPTLS && s.HTTPListen == "", "--http-tls has no effect without --http-listen"},
+		{s.TLSSentinelPort != nil && *s.TLSSentinelPort != 0 && s.TLSListen == "", "--tls-sentinel-port has no effect without --tls-listen"},
+		{strings.Trim(s.UnixSocketPerm, "0") != "" && s.UnixSocket == "", "--unixsocketperm has no effect without --unixsocket"},
 		{s.Requirepass == "" && os.Getenv("REDOUBT_PASSWORD") != "" && len(s.Join) == 0 && !redoubt.HasData(s.DataDir),
 			"REDOUBT_PASSWORD is for commands that connect to a node: REDOUBT_REQUIREPASS protects the node itself"},
 	} {

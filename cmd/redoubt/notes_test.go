@@ -54,3 +54,14 @@ func TestMovedNode(t *testing.T) {
 		}
 	}
 }
+
+func TestUnusedSettings(t *testing.T) {
+	port := uint16(26380)
+	s := nodeFlags{TLSSentinelPort: &port, UnixSocketPerm: "770"}
+	if got := strings.Join(s.unused(), "\n"); !strings.Contains(got, "--tls-sentinel-port has no") || !strings.Contains(got, "--unixsocketperm has no") {
+		t.Errorf("the notes are %q", got)
+	}
+	if s.TLSListen, s.UnixSocket = ":6380", "/run/redoubt.sock"; len(s.unused()) > 0 {
+		t.Errorf("with what they need: %q", s.unused())
+	}
+}
