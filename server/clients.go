@@ -327,6 +327,9 @@ func clientKill(s *session, args [][]byte) resp.Reply {
 	if refusal.IsError() {
 		return refusal
 	}
+	if s.profile.strays {
+		return resp.NewInt(0)
+	}
 	killed := int64(0)
 	for _, answer := range s.askOthers(args, f.ids) {
 		killed += answer.Int()

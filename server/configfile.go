@@ -41,6 +41,9 @@ func CheckParameter(name, value string) (known bool, err error) {
 	if flag := instead[p.name]; flag != "" {
 		return true, fmt.Errorf("write %s instead", flag)
 	}
+	if p.name == "replicaof" {
+		return true, errors.New("leave the line out, and send REPLICAOF once: the cluster remembers whom it follows")
+	}
 	if err := s.checkChange(&change{param: p, value: value}); errors.Is(err, errFixed) {
 		return true, fmt.Errorf("this server works with the value %s only: leave the line out", words.Quote(s.configValue(p)))
 	} else if err != nil {
@@ -57,7 +60,7 @@ func (s *Server) useParameters() {
 	var unused []string
 	for _, name := range slices.Sorted(maps.Keys(s.cfg.Parameters)) {
 		c := change{param: s.config.byName[name], value: s.cfg.Parameters[name]}
-		if c.param == nil || c.param.setting || c.param.set != nil {
+		if c.param == nil || c.param.setting || c.param.set != nil || c.param.name == "replicaof" {
 			continue
 		}
 		if err := s.checkChange(&c); err != nil {

@@ -193,6 +193,8 @@ func (e *fakeEngine) call(db map[string][]byte, args [][]byte) resp.Reply {
 		return resp.NewInt(int64(len(db)))
 	case "KEYS":
 		return resp.NewArray(nil)
+	case "FOLLOWEND":
+		return resp.Nil
 	}
 	return errorf("the fake engine has no %q", args[0])
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -89,6 +88,15 @@ func (s *session) isSentinel() bool {
 	return strings.HasPrefix(s.profile.name, "sentinel-") && strings.HasSuffix(s.profile.name, "-cmd")
 }
 
+// refuseSentinel refuses REPLICAOF of a Sentinel. The CLIENT KILL that comes with it has no effect either: it would come again every
+// few seconds.
+func (s *session) refuseSentinel() resp.Reply {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.profile.strays = true
+	return errSentinelFollows
+}
+
 // isMember says whether some member of the cluster has an address, for whatever purpose.
 func (s *session) isMember(host string, port int64) bool {
 	addrs := []string{s.server.cfg.Listen, s.server.cfg.TLS.Listen}
@@ -106,11 +114,9 @@ func (s *session) isMember(host string, port int64) bool {
 func (s *session) beginFollowing(host string, port int64) resp.Reply {
 	server, addr := s.server, net.JoinHostPort(host, strconv.FormatInt(port, 10))
 	if s.isSentinel() && !server.follows() {
-		return errSentinelFollows
+		return s.refuseSentinel()
 	}
-	ctx, cancel := context.WithCancel(s.ctx)
-	defer cancel()
-	if err := server.follower.Check(ctx, addr); err != nil {
+	if err := server.follower.Check(s.ctx, addr); err != nil {
 		return errorf("REPLICAOF: %s", command.Printable(err.Error()))
 	}
 	reply := s.logFollowing(command.FollowBeginCall(addr, server.nodeID, s.isSentinel()))
@@ -118,7 +124,7 @@ func (s *session) beginFollowing(host string, port int64) resp.Reply {
 	case reply.IsError():
 		return reply
 	case reply.IsNull():
-		return errSentinelFollows
+		return s.refuseSentinel()
 	case reply.Int == 0:
 		return alreadyFollows
 	}
@@ -129,7 +135,7 @@ func (s *session) beginFollowing(host string, port int64) resp.Reply {
 // endFollowing ends following. The reply is null if the cluster follows nobody.
 func (s *session) endFollowing() resp.Reply {
 	if s.isSentinel() && s.server.follows() {
-		return errSentinelFollows
+		return s.refuseSentinel()
 	} else if s.isSentinel() {
 		return resp.Nil
 	}

@@ -24,6 +24,9 @@ func FuzzDispatch(f *testing.F) {
 			strings.Contains(stops, "SLEEP") || strings.Contains(stops, "WAIT") {
 			t.Skip("commands that block or close connections on purpose")
 		}
+		if words := strings.ToUpper(string(input)); strings.Contains(words, "REPLICAOF") || strings.Contains(words, "SLAVEOF") {
+			t.Skip("commands that connect to any address")
+		}
 		s := startServer(t, Config{Shutdown: func() {}})
 		other, c := s.dial(t), s.dial(t)
 		for _, conn := range []*client{other, c} { // leaves no port in TIME_WAIT, so that ports don't run out

@@ -90,6 +90,7 @@ type session struct {
 type profile struct {
 	name, libName, libVersion string
 	noEvict, noTouch          bool
+	strays                    bool // it is a Sentinel of another server: see refuseSentinel
 	user                      string
 	userBorn                  uint64 // see acl.User
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"strings"
 	"testing"
 
 	"redoubt/internal/command"
@@ -22,7 +23,8 @@ func TestReplicaOfAndFailover(t *testing.T) {
 		{"FAILOVER", "-ERR FAILOVER is not valid when server is a replica.\r\n"},
 		{"REPLICAOF no one", `["RAFT" "TRANSFER" "1"]`}, {"SLAVEOF NO ONE", `["RAFT" "TRANSFER" "1"]`},
 		{"REPLICAOF 127.0.0.1 7002", "+OK"}, {"REPLICAOF a b", "-ERR Invalid master port"}, {"REPLICAOF 127.0.0.1 70000", "-ERR Invalid master port"},
-		{"REPLICAOF 127.0.0.1 7003", "-ERR REPLICAOF: this node replicates the leader of its cluster, 127.0.0.1:7002, and no other server\r\n"},
+		{"REPLICAOF " + strings.Replace(s.cfg.Listen, ":", " ", 1),
+			"-ERR REPLICAOF: this node replicates the leader of its cluster, 127.0.0.1:7002, and no other member\r\n"},
 		{"CONFIG SET cluster-face yes", "+OK"}, {"REPLICAOF NO ONE", "-ERR REPLICAOF not allowed in cluster mode."},
 	})
 }

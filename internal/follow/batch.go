@@ -41,7 +41,7 @@ type batcher struct {
 
 // room returns memory for an argument.
 func (b *batcher) room(size int) []byte {
-	if size > chunkBytes/4 {
+	if b.bytes += size + 1; size > chunkBytes/4 {
 		return make([]byte, size)
 	}
 	if size > len(b.chunk) || b.chunk == nil {
@@ -58,14 +58,15 @@ func (b *batcher) keep(arg []byte) []byte { return append(b.room(len(arg))[:0], 
 // add adds a step, whose arguments then belong to the batch.
 func (b *batcher) add(s command.Step) {
 	var head [64]byte
-	first := len(b.args)
 	b.args = append(append(b.args, b.keep(s.AppendHead(head[:0]))), s.Args...)
-	for _, arg := range b.args[first:] {
-		b.bytes += len(arg) + 1
-	}
 	if !s.Joined {
 		b.stops = append(b.stops, stop{s.Offset, len(b.args)})
 	}
+}
+
+// loss returns the step for something that can't be taken over.
+func (b *batcher) loss(what string) command.Step {
+	return command.Step{Kind: command.StepLoss, Args: [][]byte{b.keep([]byte(what))}}
 }
 
 // dropJoined removes the steps that wait for others.
@@ -91,7 +92,7 @@ func (b *batcher) flush() error {
 		return nil
 	}
 	full := b.batch
-	b.batch = batch{args: make([][]byte, 0, len(full.args)), stops: make([]stop, 0, len(full.stops))}
+	b.batch = batch{args: make([][]byte, 0, len(full.args)*9/8), stops: make([]stop, 0, len(full.stops)*9/8)}
 	select {
 	case b.to <- &full:
 		return nil

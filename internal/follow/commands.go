@@ -136,10 +136,10 @@ func (s *stream) step(args [][]byte) (step command.Step, err error) {
 func (s *stream) dataStep(args [][]byte) command.Step {
 	spec, refusal := s.Table.Replayed(args)
 	if spec == nil {
-		return lossStep(s.db, args, refusal.Text)
+		return s.out.loss(command.CommandLoss(s.db, args, refusal.Text))
 	}
 	if s.db >= fsm.Databases && len(spec.Keys) > 0 {
-		return lossStep(s.db, args, command.NoSuchDB)
+		return s.out.loss(command.CommandLoss(s.db, args, command.NoSuchDB))
 	}
 	if s.slots != nil {
 		for _, key := range spec.CallKeys(args) {
@@ -155,8 +155,4 @@ func (s *stream) dataStep(args [][]byte) command.Step {
 		args[2] = rdb.Resealed(args[2])
 	}
 	return command.Step{Kind: command.StepCommand, Args: args}
-}
-
-func lossStep(db int, args [][]byte, why string) command.Step {
-	return command.Step{Kind: command.StepLoss, Args: [][]byte{[]byte(command.CommandLoss(db, args, why))}}
 }

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"redoubt/internal/command"
 )
 
@@ -187,6 +189,7 @@ func (l *link) readAll(out *batcher) error {
 		if err := l.load(out); err != nil {
 			return err
 		}
+		l.Log.Info("a master has sent all its keys", zap.String("master", l.master.Addr), zap.Int64("bytes", l.read.Load()))
 	}
 	out.add(command.GoOnStep(l.master))
 	if err := out.flush(); err != nil {

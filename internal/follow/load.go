@@ -92,7 +92,7 @@ func (l *loader) keyStep(p *rdb.Piece) command.Step {
 		loss = "there is no type " + p.Unknown + " here"
 	}
 	if loss != "" {
-		return command.Step{Kind: command.StepLoss, Args: [][]byte{[]byte(command.KeyLoss(p.DB, p.Key, loss))}}
+		return l.out.loss(command.KeyLoss(p.DB, p.Key, loss))
 	}
 	s := command.Step{Kind: command.StepKey, DB: p.DB, ExpireAt: p.ExpireAt, Args: [][]byte{l.out.keep(p.Key), nil}}
 	if len(p.Value) <= pieceBytesMax { // otherwise the log finds it too large without seeing it

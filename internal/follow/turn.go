@@ -103,6 +103,8 @@ func (t *turn) log(ctx context.Context, call func() fsm.Call) (resp.Reply, error
 	for waited := false; ; {
 		reply, err := t.do(call())
 		switch {
+		case errors.Is(err, command.ErrCorrupt):
+			return reply, err
 		case err != nil: // there is no leader, or there was another one
 		case reply.Text == command.NoRoom.Text, reply.Text == command.NoRoomToDelete.Text:
 			if t.setProblem("waits for free disk space"); !waited {
@@ -164,25 +166,21 @@ func (t *turn) follow(ctx context.Context, before *command.Following) error {
 
 // discover returns the masters of the source. If they are those of the cluster's copy, they have its place.
 func (t *turn) discover(ctx context.Context, before *command.Following) ([]command.Master, error) {
-	addrs := []string{before.Addr}
+	var others []string // nodes of a Redis Cluster
 	known := before.Copy.Masters
 	for i := range known {
 		if known[i].Peers != nil {
-			addrs = slices.Concat(addrs, []string{known[i].Addr}, known[i].Peers)
+			others = slices.Concat(others, []string{known[i].Addr}, known[i].Peers)
 		}
 	}
-	var masters []command.Master
-	var first error
-	for _, addr := range addrs {
-		var err error
-		if masters, err = t.masters(ctx, addr); err == nil {
-			break
-		} else if first == nil {
-			first = err
+	masters, err := t.masters(ctx, before.Addr)
+	for i := 0; err != nil && i < len(others); i++ {
+		if found, _ := t.masters(ctx, others[i]); found != nil && found[0].Slots != "" {
+			masters, err = found, nil
 		}
 	}
-	if masters == nil {
-		return nil, first
+	if err != nil {
+		return nil, err
 	}
 	if slices.EqualFunc(masters, known, func(found, had command.Master) bool { return found.Slots == had.Slots && had.ID != "" }) {
 		for i := range masters {

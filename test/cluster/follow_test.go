@@ -193,6 +193,10 @@ func TestFollowRefuses(t *testing.T) {
 	host, port := source.HostPort()
 	doAll(t, sentinel, []string{"CLIENT", "SETNAME", "sentinel-0123abcd-cmd"})
 	wantRefusal(t, "a Sentinel can neither")(sentinel.Do("SLAVEOF", host, port))
+	idle := dialOrFail(t, p.Addr)
+	doAll(t, idle, []string{"PING"})
+	doAll(t, sentinel, []string{"CLIENT", "KILL", "TYPE", "normal"})
+	doAll(t, idle, []string{"PING"})
 	if reply := p.MustDo("INCR", "own"); reply != 2 {
 		t.Errorf("INCR: %v", reply)
 	}

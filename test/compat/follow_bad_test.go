@@ -1,0 +1,70 @@
+package compat
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+
+	"redoubt/test/nodetest"
+)
+
+// fakeMaster starts a server that answers PSYNC with some bytes, and then sends nothing more.
+func fakeMaster(t *testing.T, sync string) (host, port string) {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = ln.Close() })
+	serve := func(conn net.Conn) {
+		defer conn.Close()
+		for lines := bufio.NewScanner(conn); lines.Scan(); {
+			fmt.Fprint(conn, map[string]string{"INFO": "$0\r\n\r\n", "listening-port": "+OK\r\n", "eof": "+OK\r\n",
+				"version": "-ERR Unrecognized REPLCONF option\r\n", "PSYNC": sync}[lines.Text()])
+		}
+	}
+	go func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			go serve(conn)
+		}
+	}()
+	host, port, _ = net.SplitHostPort(ln.Addr().String())
+	return host, port
+}
+
+// TestFollowOddMasters: what is wrong is named, and no copy that is not whole replaces the keys.
+func TestFollowOddMasters(t *testing.T) {
+	const (
+		begin, key, noSum = "+FULLRESYNC id 0\r\n\n", "\x00\x01k\x01v", "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+		own               = "[replaced]"
+	)
+	file := func(body string) string { return fmt.Sprintf("%s$%d\r\nREDIS0009%s", begin, 9+len(body), body) }
+	mark := strings.Repeat("a", 40)
+	for _, c := range []struct{ name, sync, field, says, keys string }{
+		{"refusal", "-NOMASTERLINK no link\r\n", "follow_problem", "NOMASTERLINK", own},
+		{"no file", begin + "-ERR no fork\r\n", "follow_problem", "ERR no fork", own},
+		{"checksum", file(key + "\xff12345678"), "follow_problem", "checksum mismatch", own},
+		{"length", strings.Replace(file(key+noSum), "$", "$1", 1), "follow_problem", "does not have the length", own},
+		{"mark", begin + "$EOF:" + mark + "\r\nREDIS0009" + key + noSum + strings.ToUpper(mark), "follow_problem", "its mark", own},
+		{"type", file(key + "\x63\x01x" + noSum), "follow_problem", `the key "x" of type 99`, own},
+		{"module", file("\x07\x01m\x05\x02\x05\x00" + key + noSum), "follow_left_out0", `key "m" in database 0: there is no type module`, "[k]"},
+		{"twice", file(key + strings.Repeat("\x00\x01k\x80\x00\x04\x00\x00"+strings.Repeat("v", 1<<18), 8) + noSum), "follow_state", "following", "[k]"},
+		{"command", file(key+noSum) + "*2\r\n$8\r\nJSON.DEL\r\n$1\r\nk\r\n", "follow_left_out0", `JSON.DEL "k"`, "[k]"},
+		{"no command", file(key+noSum) + "*1\r\n$5\r\nMULTI\r\n*1\r\n$8\r\nFLUSHALL\r\nnonsense\r\n", "follow_problem", "nonsense", "[k]"},
+		{"too large", file(key+noSum) + "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$99999999999\r\n", "follow_problem", "more than 128 MB", "[k]"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			node := startFollower(t, nil)
+			host, port := fakeMaster(t, c.sync)
+			mustDo(t, node, "REPLICAOF", host, port)
+			nodetest.Eventually(t, c.field+" has "+c.says, func() bool { return strings.Contains(nodetest.Following(node)[c.field], c.says) })
+			if keys, err := nodetest.Do(node, nodetest.Patience, "KEYS", "*"); fmt.Sprint(keys) != c.keys {
+				t.Errorf("the node has %v, %v", keys, err)
+			}
+			mustDo(t, node, "RAFT", "VERIFY")
+		})
+	}
+}
