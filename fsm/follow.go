@@ -174,6 +174,14 @@ func (tx *Txn) DropStaged() {
 	tx.ks.settings.Following.staged = nil
 }
 
+// StagedKeys returns the number of keys in the staged databases, and in those that they will replace.
+func (tx *Txn) StagedKeys() (staged, present int64) {
+	for db, d := range tx.ks.stagedDBs()[:Databases] {
+		staged, present = staged+d.keys, present+tx.ks.dbs[db].keys
+	}
+	return staged, present
+}
+
 // SwitchToStaged replaces all keys and libraries by the staged ones.
 func (tx *Txn) SwitchToStaged() {
 	tx.swapStaged()

@@ -21,7 +21,7 @@ import (
 // REPLICAOF with the address of another server makes the cluster follow that. Package follow has the connection.
 
 var (
-	errSentinelFollows = resp.NewError("ERR REPLICAOF: a Sentinel can neither make this cluster follow a server nor end that")
+	errSentinelFollows = resp.NewError("ERR REPLICAOF: a Sentinel can neither make this cluster follow a server nor end that, and neither can a transaction")
 	alreadyFollows     = resp.NewSimple("OK Already connected to specified master")
 )
 
@@ -82,10 +82,11 @@ func (s *Server) hidesFollowing() bool { return s.masterFace.Load() || s.cluster
 // saysFollowing says whether ROLE, HELLO and INFO call this node a replica of the source.
 func (s *Server) saysFollowing() bool { return s.follows() && !s.hidesFollowing() }
 
-// isSentinel says whether the client has the name that Sentinels give their connections. Those of a source remember its
-// replicas, and would have the cluster follow again after it has taken over.
+// isSentinel says whether the client has the name that Sentinels give their connections, or sends REPLICAOF in a transaction, as they
+// do also where they may have no name. Those of a source remember its replicas, and would have the cluster follow again after it
+// has taken over.
 func (s *session) isSentinel() bool {
-	return strings.HasPrefix(s.profile.name, "sentinel-") && strings.HasSuffix(s.profile.name, "-cmd")
+	return len(s.multi.queue) > 0 || strings.HasPrefix(s.profile.name, "sentinel-") && strings.HasSuffix(s.profile.name, "-cmd")
 }
 
 // refuseSentinel refuses REPLICAOF of a Sentinel. The CLIENT KILL that comes with it has no effect either: it would come again every
@@ -139,12 +140,38 @@ func (s *session) endFollowing() resp.Reply {
 	} else if s.isSentinel() {
 		return resp.Nil
 	}
+	var goal follow.Goal
+	if s.server.follows() {
+		goal = s.server.follower.CatchUp(s.ctx)
+	}
 	reply := s.logFollowing(command.FollowEndCall()) // this node may not know yet that it does
 	if reply.IsError() || reply.IsNull() {
 		return reply
 	}
-	s.server.log.Warn("the cluster follows no server any more, and takes writes", zap.String("result", reply.Text))
-	return resp.NewSimple("OK " + reply.Text)
+	result := reply.Text
+	switch taken := &s.server.following().Copy; {
+	case len(taken.Masters) == 0:
+	case goal.Missing(taken) < 0:
+		result += "; the source has not said how far it is: its last writes may be missing"
+	case goal.Missing(taken) > 0:
+		result += fmt.Sprintf("; %d bytes of its last writes are missing", goal.Missing(taken))
+	default:
+		result += "; none of its writes is missing"
+	}
+	if above := s.server.aboveMaxMemory(); above > 0 {
+		result += fmt.Sprintf("; the data is %d bytes above maxmemory, which applies from now on", above)
+	}
+	s.server.log.Warn("the cluster follows no server any more, and takes writes", zap.String("result", result))
+	return resp.NewSimple("OK " + result)
+}
+
+// aboveMaxMemory returns by how many bytes the data set exceeds the limit, which does not apply while the cluster follows.
+func (s *Server) aboveMaxMemory() int64 {
+	limit := s.engine.Settings().Limit.MaxMemory
+	if limit == 0 {
+		return 0
+	}
+	return max(s.engine.Status().FSM.Memory.DataBytes-limit, 0)
 }
 
 func (s *session) logFollowing(call fsm.Call) resp.Reply {
@@ -158,7 +185,7 @@ func (s *session) logFollowing(call fsm.Call) resp.Reply {
 // roleFollowing is the reply to ROLE of a replica of the source.
 func roleFollowing(f *command.Following) resp.Reply {
 	host, port := splitAddr(f.Addr)
-	state := map[string]string{command.FollowingUp: "connected", command.FollowingLoads: "sync", command.FollowingDown: "connect"}[f.State()]
+	state := cmp.Or(map[string]string{command.FollowingUp: "connected", command.FollowingLoads: "sync"}[f.State()], "connect")
 	return resp.ArrayOf(resp.NewBulkString("slave"), resp.NewBulkString(host), resp.NewInt(int64(port)), resp.NewBulkString(state),
 		resp.NewInt(f.Copy.Offset()))
 }
@@ -211,6 +238,7 @@ func infoFollowing(t *infoText, f *command.Following) {
 	t.line("follow_offset", f.Copy.Offset())
 	t.line("follow_behind_bytes", f.Behind())
 	t.line("follow_lag_ms", f.LagMS())
+	t.line("follow_above_maxmemory", t.server.aboveMaxMemory())
 	t.line("follow_full_syncs", f.Loads)
 	t.line("follow_partial_syncs", f.Resumed)
 	for i, m := range latest.Masters {

@@ -320,7 +320,7 @@ func (s *session) callHandler(r *route, args [][]byte) (reply resp.Reply) {
 			reply = errPanicked
 		}
 	}()
-	if !r.ofNode || !s.relayed.isClient() {
+	if !r.ofNode || !s.relayed.isClient() || r.spec.Name == "REPLICAOF" || r.spec.Name == "SLAVEOF" { // these ask by themselves
 		return r.handler(s, args)
 	}
 	switch cluster, node := s.server.config.owners(args); {

@@ -32,23 +32,26 @@ var (
 // NO ONE makes this node the leader. All others replicate the leader already, so that there is nothing to do for a Sentinel that
 // points them to it.
 func replicaOf(s *session, args [][]byte) resp.Reply {
-	if is(args[1], "NO") && is(args[2], "ONE") {
+	noOne := is(args[1], "NO") && is(args[2], "ONE")
+	port, ok := parseInt(args[2])
+	switch {
+	case !noOne && (!ok || port < 0 || port > math.MaxUint16):
+		return errMasterPort
+	case s.relayed.isCall(): // following was the business of the client's session, which knows who it is
+	case noOne:
 		if reply := s.endFollowing(); !reply.IsNull() {
 			return reply
 		}
-		if s.server.clusterFace.Load() {
-			return errReplicaOfCluster
-		}
-		return s.transfer(strconv.FormatUint(s.server.nodeID, 10))
-	}
-	port, ok := parseInt(args[2])
-	switch {
-	case !ok || port < 0 || port > math.MaxUint16:
-		return errMasterPort
 	case !s.isMember(string(args[1]), port):
 		return s.beginFollowing(string(args[1]), port)
+	}
+	switch {
+	case s.relayed.isClient():
+		return s.askOwnNode(args)
 	case s.server.clusterFace.Load():
 		return errReplicaOfCluster
+	case noOne:
+		return s.transfer(strconv.FormatUint(s.server.nodeID, 10))
 	}
 	nodes, _ := s.cluster()
 	switch leader := masterOf(nodes); {

@@ -5,7 +5,7 @@ import "redoubt/internal/command"
 // followStatus says how far the cluster has got with following a Redis server.
 type followStatus struct {
 	Source      string   `json:"source"`
-	State       string   `json:"state"` // connecting, loading or following
+	State       string   `json:"state"` // connecting, loading, following or halted
 	Problem     string   `json:"problem"`
 	Node        uint64   `json:"node"`
 	LoadedKeys  int64    `json:"loaded_keys"`

@@ -13,7 +13,7 @@ import (
 // followStatus says how far the cluster has got with following a Redis server.
 type followStatus struct {
 	Source      string   `json:"source"`
-	State       string   `json:"state"` // connecting, loading or following
+	State       string   `json:"state"` // connecting, loading, following or halted
 	Problem     string   `json:"problem,omitempty"`
 	Node        int64    `json:"node"` // that has the connection
 	LoadedKeys  int64    `json:"loaded_keys"`
@@ -23,6 +23,8 @@ type followStatus struct {
 	LagMS       int64    `json:"lag_ms"`       // negative: not known
 	LeftOut     int64    `json:"left_out"`
 	Named       []string `json:"left_out_named,omitempty"`
+
+	AboveMaxMemory int64 `json:"above_maxmemory,omitempty"`
 }
 
 // askFollowing returns nil unless the cluster follows a server, and the user may know.
@@ -42,7 +44,7 @@ func askFollowing(conn redis.Conn) *followStatus {
 	}
 	f := &followStatus{Source: info["source"], State: info["state"], Problem: info["problem"], Node: number("node"),
 		LoadedKeys: number("loaded_keys"), LoadedBytes: number("loaded_bytes"), Offset: number("offset"),
-		BehindBytes: number("behind_bytes"), LagMS: number("lag_ms"), LeftOut: number("left_out")}
+		BehindBytes: number("behind_bytes"), LagMS: number("lag_ms"), LeftOut: number("left_out"), AboveMaxMemory: number("above_maxmemory")}
 	for i := 0; info["left_out"+strconv.Itoa(i)] != ""; i++ {
 		f.Named = append(f.Named, info["left_out"+strconv.Itoa(i)])
 	}
@@ -55,10 +57,12 @@ func (f *followStatus) lines() string {
 		return ""
 	}
 	text := "the cluster follows " + f.Source + " and refuses writes: "
-	switch f.State {
-	case "loading":
+	switch {
+	case f.State == "loading":
 		text += fmt.Sprintf("node %d loads a copy, %s keys and %s so far\n", f.Node, humanize.Comma(f.LoadedKeys), humanize.IBytes(uint64(f.LoadedBytes)))
-	case "following":
+	case f.State == "following" && f.BehindBytes < 0:
+		text += fmt.Sprintf("node %d is at offset %d, and the source does not answer\n", f.Node, f.Offset)
+	case f.State == "following":
 		text += fmt.Sprintf("node %d is at offset %d, %s and %v behind\n", f.Node, f.Offset, humanize.IBytes(uint64(f.BehindBytes)),
 			time.Duration(f.LagMS)*time.Millisecond)
 	default:
@@ -66,6 +70,9 @@ func (f *followStatus) lines() string {
 	}
 	if f.Problem != "" {
 		text += "problem: " + f.Problem + "\n"
+	}
+	if f.AboveMaxMemory > 0 {
+		text += "the data is " + humanize.IBytes(uint64(f.AboveMaxMemory)) + " above maxmemory, which applies when following ends\n"
 	}
 	if f.LeftOut > 0 {
 		text += fmt.Sprintf("%s keys or commands were left out:\n  %s\n", humanize.Comma(f.LeftOut), strings.Join(f.Named, "\n  "))

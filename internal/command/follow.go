@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"redoubt/fsm"
@@ -53,8 +54,12 @@ type Following struct {
 	Copy Copy
 	Load *Copy
 
+	// Halted: a copy was refused, and nobody connects until an operator asks for that. Asked: one has, so that the next copy
+	// counts whatever it has.
+	Halted, Asked bool
+
 	Loads       int64 // begun
-	FailedLoads int64 // begun since the last one that was completed
+	FailedLoads int64 // begun since the cluster was last up to date
 	Resumed     int64 // how often a master has gone on where the cluster was
 }
 
@@ -65,6 +70,7 @@ type Link struct {
 	HeardAt int64  // when the source has last sent something, in milliseconds since 1970
 	// Offset is the sum of those that the masters had, and LagMS how old the first command was that the cluster lacked.
 	Offset, LagMS int64
+	Mute          bool // a master does not answer how far it is
 	// Read and Total are bytes of the copy that is being loaded. Total is 0 if the source does not tell.
 	Read, Total int64
 
@@ -142,10 +148,11 @@ func asJSON(v any) []byte {
 
 // The states of following.
 const (
-	FollowingDown  = "connecting"
-	FollowingLoads = "loading"
-	FollowingUp    = "following"
-	FollowingEnded = "ended"
+	FollowingDown   = "connecting"
+	FollowingLoads  = "loading"
+	FollowingUp     = "following"
+	FollowingHalted = "halted"
+	FollowingEnded  = "ended"
 )
 
 // State returns one of the states of following.
@@ -153,6 +160,8 @@ func (f *Following) State() string {
 	switch {
 	case !f.Active:
 		return FollowingEnded
+	case f.Halted:
+		return FollowingHalted
 	case f.Load != nil:
 		return FollowingLoads
 	case f.Link.Up:
@@ -167,7 +176,7 @@ func (f *Following) Latest() *Copy { return cmp.Or(f.Load, &f.Copy) }
 // Behind returns how many bytes of commands the cluster lacks of what the source had when it was last asked, or -1 if that is not
 // known.
 func (f *Following) Behind() int64 {
-	if !f.Link.Up {
+	if !f.Link.Up || f.Link.Mute {
 		return -1
 	}
 	return max(f.Link.Offset-f.Copy.Offset(), 0)
@@ -186,11 +195,26 @@ func (f *Following) Summary() string {
 	if len(f.Copy.Masters) == 0 {
 		return fmt.Sprintf("no copy of %s was complete: the keys are those from before", f.Addr)
 	}
-	behind := fmt.Sprintf("%d bytes behind when last asked", f.Behind())
-	if !f.Link.Up {
-		behind = "the link was down: later writes are missing"
+	return fmt.Sprintf("followed %s up to offset %d, %d keys or commands left out", f.Addr, f.Copy.Offset(), f.Copy.Lost)
+}
+
+// takeLoad replaces all keys by the copy that was loaded, unless the source seems to have lost its own. That happens when it
+// restarts without its files, often before anybody can cut over, and then the cluster has the only copy. It returns false if it
+// has halted.
+func (f *Following) takeLoad(tx *fsm.Txn) bool {
+	restarted := slices.ContainsFunc(f.Copy.Masters, func(had Master) bool {
+		return had.ID != "" && !slices.ContainsFunc(f.Load.Masters, func(m Master) bool { return m.ID == had.ID })
+	})
+	staged, present := tx.StagedKeys()
+	if half := present / int64(2*len(f.Load.Masters)); restarted && !f.Asked && staged < present-half { // of one master's keys
+		f.endTurn(tx, 0)
+		f.Halted, f.Link = true, Link{HeardAt: f.Link.HeardAt, Problem: fmt.Sprintf("the source has restarted with %d keys instead of %d, "+
+			"so the cluster keeps its own: REPLICAOF NO ONE takes over with these, REPLICAOF with the address replaces them", staged, present)}
+		return false
 	}
-	return fmt.Sprintf("followed %s up to offset %d, %s, %d keys or commands left out", f.Addr, f.Copy.Offset(), behind, f.Copy.Lost)
+	tx.SwitchToStaged()
+	f.Copy, f.Load, f.Asked = *f.Load, nil, false
+	return true
 }
 
 // endTurn ends the present turn, and with it a copy that is not complete.
@@ -208,9 +232,10 @@ func followCall(name string, args ...[]byte) fsm.Call {
 func formatUint(n uint64) []byte { return strconv.AppendUint(nil, n, 10) }
 
 // FollowBeginCall returns the call that makes the cluster follow a server. The node gets the first turn. The reply is 0 if the
-// cluster follows this address already. With onlyInstead it is null, and nothing happens, unless the cluster follows some server.
-func FollowBeginCall(addr string, node uint64, onlyInstead bool) fsm.Call {
-	return followCall("FOLLOWBEGIN", []byte(addr), formatUint(node), strconv.AppendBool(nil, onlyInstead))
+// cluster follows this address already. For a Sentinel it is null, and nothing happens, unless the cluster follows some server
+// and has not halted.
+func FollowBeginCall(addr string, node uint64, bySentinel bool) fsm.Call {
+	return followCall("FOLLOWBEGIN", []byte(addr), formatUint(node), strconv.AppendBool(nil, bySentinel))
 }
 
 func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -221,18 +246,19 @@ func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if tx.Version() < 2 { // the nodes know of it a moment before the state
 		return errorf("the cluster is being upgraded: try again")
 	}
-	f, addr := FollowingOf(tx.Following()), Printable(string(args[1]))
-	if f.Active && f.Addr == addr {
-		return resp.NewInt(0)
-	}
-	if !f.Active && isOption(args[3], "TRUE") {
+	f, addr, bySentinel := FollowingOf(tx.Following()), Printable(string(args[1])), isOption(args[3], "TRUE")
+	if bySentinel && (!f.Active || f.Halted) {
 		return resp.Nil
+	}
+	if f.Active && !f.Halted && f.Addr == addr {
+		return resp.NewInt(0)
 	}
 	if !f.Active { // clients may have changed the last copy
 		f = &Following{Active: true, Turn: f.Turn, Calls: f.Calls}
 	}
 	f.endTurn(tx, uint64(node))
 	f.Addr, f.Link, f.FailedLoads = addr, Link{}, 0
+	f.Halted, f.Asked = false, !bySentinel
 	for i := range f.Copy.Masters {
 		f.Copy.Masters[i].Peers = nil // they may belong to another source
 	}
@@ -262,7 +288,7 @@ func FollowClaimCall(node, calls uint64) fsm.Call {
 func cmdFollowClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	f := FollowingOf(tx.Following())
 	node, ok := parseInt(args[1])
-	if calls, _ := parseInt(args[2]); !ok || !f.Active || uint64(calls) != f.Calls {
+	if calls, _ := parseInt(args[2]); !ok || !f.Active || f.Halted || uint64(calls) != f.Calls {
 		return ErrTurnOver
 	}
 	f.endTurn(tx, uint64(node))
@@ -300,7 +326,9 @@ func cmdFollowReport(tx *fsm.Txn, f *Following, args [][]byte) resp.Reply {
 		f.endTurn(tx, 0)
 	}
 	l.Release, l.HeardAt = false, max(l.HeardAt, f.Link.HeardAt)
-	f.Link = l
+	if f.Link = l; f.LagMS() == 0 {
+		f.FailedLoads = 0
+	}
 	return resp.OK
 }
 

@@ -119,9 +119,11 @@ func (t *versionTable) followSteps(tx *fsm.Txn, f *Following, args [][]byte) res
 		return ErrNewCopy
 	case r.goesOn && f.Load == nil:
 		f.Resumed++
+		f.Asked = false
 	case r.goesOn && !slices.ContainsFunc(r.Masters, func(m Master) bool { return m.ID == "" }):
-		tx.SwitchToStaged()
-		f.Copy, f.Load, f.FailedLoads = *f.Load, nil, 0
+		if !f.takeLoad(tx) {
+			return ErrTurnOver
+		}
 	}
 	return resp.NewInt(r.master.Offset)
 }
@@ -230,12 +232,24 @@ func (r *replay) command(s *Step) {
 		reply = resp.NewError(NoSuchDB)
 	default:
 		tx.Use(s.DB % fsm.Databases)
-		reply = spec.run(tx, args)
+		if reply = spec.run(tx, args); reply.IsError() {
+			r.dropReplaced(spec, args)
+		}
 	}
 	if reply.IsError() {
 		r.lose(CommandLoss(s.DB, args, reply.Text))
 	}
 	reply.Drop()
+}
+
+// dropReplaced deletes the keys whose values are gone at the master after a call that has failed here, such as the RENAME of a key
+// that was left out. Clients would go on reading the old values.
+func (r *replay) dropReplaced(spec *Spec, args [][]byte) {
+	for _, key := range spec.CallKeys(args) {
+		if (key.Flags&KeyOW != 0 || spec.Name == "MOVE") && r.tx.Delete(args[key.Index]) && key.Index != 1 { // the first one is named with the call
+			r.lose(KeyLoss(r.tx.DB(), args[key.Index], "its new value was left out"))
+		}
+	}
 }
 
 // loseKey leaves out a key, of which earlier pieces may have been stored.

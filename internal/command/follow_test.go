@@ -3,6 +3,7 @@ package command
 import (
 	"crypto/sha1"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -186,7 +187,7 @@ func TestSourceDecidesWhatExpires(t *testing.T) {
 func TestLogRefusesWritesWhileFollowing(t *testing.T) {
 	m := newFollower(t)
 	for _, line := range []string{"SET a 1", "DEL own", "FLUSHALL", "SWAPDB 0 1", "TRY 1 1 BLPOP l 0", "LINEUP 1 1 BLPOP l 0",
-		"MIGRATEDEL own 2", "EVICT own 2", "ADDTODRAFT name x", "ONCE s 1 0 SET a 1", "FUNCTION FLUSH"} {
+		"MIGRATEDEL own 2", "EVICT own 2", "ADDTODRAFT name x", "ONCE s 1 0 SET a 1", "FUNCTION FLUSH", "SCRIPT FLUSH"} {
 		m.expect(line, refused)
 	}
 	if reply := m.write("EVAL", "return redis.call('del', 'own')", "0"); !strings.HasPrefix(reply.Text, "READONLY") {
@@ -209,7 +210,7 @@ func TestLossesAreNamed(t *testing.T) {
 	if got := m.state().Copy.Named; !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
-	m.expect("KEYS *", "*1\r\n$1\r\na")
+	m.expect("DBSIZE", ":0")
 	m.steps(sent(slices.Repeat([]string{"NOSUCH"}, 30)...)...)
 	if c := m.state().Copy; c.Lost != 36 || len(c.Named) != LossesNamed {
 		t.Errorf("%d losses, %d of them named", c.Lost, len(c.Named))
@@ -227,4 +228,49 @@ func TestScriptsOfTheSource(t *testing.T) {
 	}
 	m.steps(sent("EVALSHA " + hexSHA(sha1.Sum([]byte(text))) + " 0")...)
 	m.expect("LRANGE l 0 -1", "*2\r\n$6\r\n170829\r\n$6\r\n170829") // the first number after srand48(0)
+}
+
+func TestReplacedValueIsNotKept(t *testing.T) {
+	m := newFollower(t)
+	m.loaded()
+	m.steps(sent("SET live old", "VADD new x", "RENAME new live")...)
+	m.expect("GET live", "_")
+	if named := m.state().Copy.Named; !slices.Contains(named, `key "live" in database 0: its new value was left out`) {
+		t.Errorf("the losses are %q", named)
+	}
+}
+
+func TestCopyOfRestartedSource(t *testing.T) {
+	for _, c := range []struct {
+		name, id string
+		keys     []string
+		halts    bool
+	}{
+		{"it has deleted its keys", "id", nil, false},
+		{"it has restarted with most keys", "new", []string{"a", "b"}, false},
+		{"it has restarted with few keys", "new", []string{"x"}, true},
+	} {
+		m := newFollower(t)
+		m.loaded()
+		m.steps(sent("MSET a 1 b 2 c 3")...)
+		load := func() {
+			m.log(FollowLoadCall(m.state().Turn, []Master{{Addr: "source:6379"}}))
+			for _, key := range c.keys {
+				m.steps(keyStep(StepNewKey, key, "1"))
+			}
+			m.steps(GoOnStep(Master{ID: c.id}))
+		}
+		if load(); m.state().Halted != c.halts {
+			t.Fatalf("%s: %+v", c.name, m.state())
+		}
+		if c.halts {
+			m.expect("DBSIZE", ":3")
+			if !m.log(FollowClaimCall(2, m.state().Calls)).IsError() || !m.log(FollowBeginCall("source:6379", 1, true)).IsNull() {
+				t.Errorf("%s: a node or a Sentinel goes on", c.name)
+			}
+			m.log(FollowBeginCall("source:6379", 1, false))
+			load()
+		}
+		m.expect("DBSIZE", ":"+strconv.Itoa(len(c.keys)))
+	}
 }

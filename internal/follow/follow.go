@@ -7,6 +7,7 @@
 //	link.go      the connection to one master: PSYNC, acknowledgements, lag
 //	load.go      the copy of its keys
 //	commands.go  the commands that follow
+//	cutover.go   the last commands before following ends
 //	batch.go     steps on their way into the log
 package follow
 
@@ -73,6 +74,13 @@ func (f *Follower) Run(ctx context.Context) {
 			continue
 		}
 		now, view := command.FollowingOf(state), f.Engine.View()
+		if now.Halted {
+			if now.Calls != calls {
+				f.Log.Error("following has halted", zap.String("source", now.Addr), zap.String("why", now.Link.Problem))
+			}
+			calls = now.Calls
+			continue
+		}
 		if now.Calls != calls || view.Term != term || !view.Live {
 			calls, term, since, spread = now.Calls, view.Term, time.Now(), rand.N(spreadMax)
 		}

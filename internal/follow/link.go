@@ -2,6 +2,7 @@ package follow
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ const (
 	valkeyVersion = "9.0.0"
 	// samplesMax bounds how many offsets of a master are remembered that the cluster has not reached.
 	samplesMax = 1024
+	// muteAfter is how long a master may take to say how far it is, before the lag counts as unknown.
+	muteAfter = 2 * time.Second
 )
 
 // link is the connection to one master.
@@ -50,7 +53,8 @@ type link struct {
 	heardAt, read, total atomic.Int64 // see command.Link
 
 	mu      sync.Mutex
-	samples []sample // that were not applied when last looked at
+	samples []sample  // that were not applied when last looked at
+	waiting time.Time // since then the master has not answered; zero: it has
 }
 
 // sample is an offset that the master had at a time.
@@ -250,13 +254,11 @@ func (l *link) watch(ctx context.Context) error {
 			return err
 		}
 		now := sample{l.received.Load(), time.Now()}
-		if now.at.After(askAgain) && l.ask(ctx, func(s *source) error {
-			info, err := s.info("replication")
-			offset, _ := strconv.ParseInt(info["master_repl_offset"], 10, 64)
-			now.offset = max(now.offset, offset)
-			return err
-		}) != nil {
-			askAgain = now.at.Add(silentMax)
+		if now.at.After(askAgain) {
+			offset, err := l.askOffset(ctx)
+			if now.offset = max(now.offset, offset); isRefusal(err, "") {
+				askAgain = now.at.Add(silentMax)
+			}
 		}
 		l.mu.Lock()
 		if len(l.samples) == samplesMax {
@@ -266,6 +268,24 @@ func (l *link) watch(ctx context.Context) error {
 		l.mu.Unlock()
 	}
 	return nil
+}
+
+// askOffset asks the master how far it is.
+func (l *link) askOffset(ctx context.Context) (offset int64, err error) {
+	l.mu.Lock()
+	l.waiting = cmp.Or(l.waiting, time.Now())
+	l.mu.Unlock()
+	err = l.ask(ctx, func(s *source) error {
+		info, err := s.info("replication")
+		offset, _ = strconv.ParseInt(info["master_repl_offset"], 10, 64)
+		return err
+	})
+	if err == nil || isRefusal(err, "") {
+		l.mu.Lock()
+		l.waiting = time.Time{}
+		l.mu.Unlock()
+	}
+	return offset, err
 }
 
 // describe adds the link to a report.
@@ -282,6 +302,7 @@ func (l *link) describe(to *command.Link) {
 		to.LagMS = max(to.LagMS, time.Since(l.samples[0].at).Milliseconds())
 	}
 	to.Offset += offset
+	to.Mute = to.Mute || !l.waiting.IsZero() && time.Since(l.waiting) > muteAfter
 	to.Up = to.Up && applied >= 0
 	if heard := l.heardAt.Load(); to.HeardAt == 0 || heard < to.HeardAt {
 		to.HeardAt = heard

@@ -33,8 +33,22 @@ type source struct {
 
 // Check returns why the server at an address can't be followed by this node.
 func (f *Follower) Check(ctx context.Context, addr string) error {
-	_, err := f.masters(ctx, addr)
-	return err
+	if _, err := f.masters(ctx, addr); err != nil {
+		return err
+	}
+	ctx, hangUp := context.WithCancel(ctx)
+	defer hangUp()
+	s, err := f.open(ctx, addr)
+	if err != nil {
+		return err
+	}
+	// Without their arguments these do nothing. Managed services take them away.
+	for _, name := range []string{"REPLCONF", "PSYNC"} {
+		if _, err := s.ask(name); isRefusal(err, "NOPERM", unknownCommand) {
+			return fmt.Errorf("%s does not take this node as a replica: %w", addr, err)
+		}
+	}
+	return nil
 }
 
 // masters returns the server at an address, or all masters of its cluster.

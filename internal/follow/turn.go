@@ -21,8 +21,8 @@ import (
 const (
 	// reportEvery is how often a node reports to the cluster and to the source, and asks how far that is.
 	reportEvery = 200 * time.Millisecond
-	// retryAfter is how long a node waits after a failure. After copies that were not completed it doubles, up to retryAfterMax:
-	// each costs the source much.
+	// retryAfter is how long a node waits after a failure. After copies that have not brought the cluster up to date it doubles, up
+	// to retryAfterMax: each costs the source much.
 	retryAfter, retryAfterMax = 250 * time.Millisecond, time.Minute
 )
 
@@ -60,13 +60,17 @@ func (f *Follower) takeTurn(ctx context.Context, number uint64) {
 		return
 	}
 	wasConnected := t.links.Swap(nil) != nil
+	now := f.state()
+	if wasConnected && now.FailedLoads > 1 {
+		err = fmt.Errorf("%w; %d copies in a row were in vain: is client-output-buffer-limit replica large enough there?", err, now.FailedLoads)
+	}
 	t.setProblem(err.Error())
 	if text := err.Error(); text != f.logged || wasConnected {
 		f.logged = text
 		f.Log.Warn("the cluster does not get on with following", zap.String("source", before.Addr), zap.Error(err))
 	}
-	switch now := f.state(); {
-	case now.Load != nil:
+	switch {
+	case now.Load != nil, wasConnected && now.FailedLoads > 1:
 		sleep(ctx, min(retryAfter<<min(now.FailedLoads, 16), retryAfterMax))
 	case wasConnected && time.Since(begun) > silenceMax:
 		t.report(false)

@@ -193,6 +193,10 @@ func TestFollowRefuses(t *testing.T) {
 	host, port := source.HostPort()
 	doAll(t, sentinel, []string{"CLIENT", "SETNAME", "sentinel-0123abcd-cmd"})
 	wantRefusal(t, "a Sentinel can neither")(sentinel.Do("SLAVEOF", host, port))
+	if replies, err := dialOrFail(t, p.Addr).Transaction([]string{"SLAVEOF", host, port}); !strings.Contains(fmt.Sprint(replies, err), "neither can a transaction") {
+		t.Errorf("a Sentinel without a name: %v, %v", replies, err)
+	}
+	wantRefusal(t, "does not take this node as a replica")(p.replicaOf(newSource(t, "--rename-command", "psync", "hidden").Addr))
 	idle := dialOrFail(t, p.Addr)
 	doAll(t, idle, []string{"PING"})
 	doAll(t, sentinel, []string{"CLIENT", "KILL", "TYPE", "normal"})
@@ -202,6 +206,51 @@ func TestFollowRefuses(t *testing.T) {
 	}
 	p.follow(source.Addr)
 	wantRefusal(t, "a Sentinel can neither")(sentinel.Do("SLAVEOF", "NO", "ONE"))
+}
+
+// TestCutOverHasLastWrites: what the source has acknowledged before REPLICAOF NO ONE is there, or the reply says that it is not.
+func TestCutOverHasLastWrites(t *testing.T) {
+	t.Parallel()
+	source, p := newSource(t), newProcess(t, 1)
+	p.Start()
+	whole := 0
+	nodetest.Eventually(t, "three cut-overs were in time", func() bool {
+		p.follow(source.Addr)
+		count := source.MustDo("EVAL", "for i = 1, 5000 do redis.call('incr', 'n') end return redis.call('get', 'n')", "0")
+		reply := p.MustDo("REPLICAOF", "NO", "ONE").(string)
+		if strings.HasSuffix(reply, "none of its writes is missing") {
+			if whole++; p.MustDo("GET", "n") != count {
+				t.Fatalf("%s, but the counter is %v instead of %v", reply, p.MustDo("GET", "n"), count)
+			}
+		}
+		return whole == 3
+	})
+	p.MustDo("CONFIG", "SET", "maxmemory", "1")
+	p.follow(source.Addr)
+	if above := nodetest.Following(p.Addr)["follow_above_maxmemory"]; above == "0" {
+		t.Error("INFO does not warn of maxmemory")
+	}
+	source.Kill()
+	if reply := p.MustDo("REPLICAOF", "NO", "ONE").(string); !strings.Contains(reply, "may be missing") || !strings.Contains(reply, "above maxmemory") {
+		t.Errorf("without the source: %s", reply)
+	}
+}
+
+// TestSourceRestartsEmpty: the cluster has the only copy then, and keeps it until an operator decides.
+func TestSourceRestartsEmpty(t *testing.T) {
+	t.Parallel()
+	source, p := newSource(t, "--repl-diskless-sync", "yes"), newProcess(t, 1)
+	p.Start()
+	source.MustDo("MSET", "a", "1", "b", "2", "c", "3")
+	p.follow(source.Addr)
+	source.Kill()
+	source.Start()
+	if info := p.awaitFollowing("follow_state", "halted"); !strings.Contains(info["follow_problem"], "0 keys instead of 3") || p.MustDo("DBSIZE") != 3 {
+		t.Errorf("the cluster has %v keys, INFO %q", p.MustDo("DBSIZE"), info)
+	}
+	source.MustDo("SET", "d", "4")
+	p.follow(source.Addr)
+	nodetest.AwaitSameKeys(t, p.Addr, source.Addr)
 }
 
 // TestFollowLogsIn uses TLS and a user with the least rights, whose password changes.

@@ -33,6 +33,12 @@ func TestRelay(t *testing.T) {
 		t.Errorf("what the node says of itself: %v, %v", status, err)
 	}
 	testWaiting(t, back, other)
+	sentinel := dial(t, back)
+	must(t, sentinel, "OK", "CLIENT", "SETNAME", "sentinel-0123abcd-cmd")
+	nodetest.Eventually(t, "a relayed Sentinel is known as one", func() bool {
+		_, err := sentinel.Do("REPLICAOF", "127.0.0.1", "0")
+		return strings.Contains(fmt.Sprint(err), "a Sentinel can neither")
+	})
 
 	for _, p := range nodes[:2] {
 		if list, err := p.Do("CLIENT", "LIST"); err != nil {
