@@ -41,6 +41,9 @@ type Config struct {
 	// MaxMemoryClients bounds the bytes of all large requests that are received or executed at the same time:
 	// 512 MiB if 0.
 	MaxMemoryClients int64
+	// MaxMemoryReplies bounds the bytes of replies that wait for all clients together, beyond 4 MiB each. Commands then wait for
+	// their clients, and one that reads nothing for a minute is disconnected. 0 is no bound.
+	MaxMemoryReplies int64
 
 	ClusterFace bool // speak Redis Cluster; changed by CONFIG SET cluster-face
 	// MasterFace makes ROLE and INFO call this node a master whoever leads; changed by CONFIG SET master-face.
@@ -192,6 +195,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.sentinelFace.Store(!cfg.NoSentinelFace)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	context.AfterFunc(s.ctx, s.pause.wake)
+	s.stats.traffic.QueuedMost = cfg.MaxMemoryReplies
 	s.limits.Budget = connection.NewBudget(cmp.Or(cfg.MaxMemoryClients, connection.BudgetDefault))
 	s.limits.BulkMax.Store(cfg.ProtoMaxBulkLen)
 	s.setMaxClients(int64(s.clientsFor(cfg.MaxClients)))

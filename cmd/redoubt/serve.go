@@ -138,7 +138,9 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 		return err
 	}
 	r := running{node: node, logger: logger, served: make(chan error, 2), shutdown: make(chan struct{})}
-	r.server = server.New(s.serverConfig(&r, level, protect.clients, file), node.Table(), node.Engine())
+	serving := s.serverConfig(&r, level, protect.clients, file)
+	serving.MaxMemoryReplies = cfg.MemoryBytes() / 3
+	r.server = server.New(serving, node.Table(), node.Engine())
 	var secure *tls.Config
 	if listeners.tls != nil {
 		secure = protect.clients.Server(wire.ClientAuth(s.TLSAuthClients), tls.VersionTLS12)

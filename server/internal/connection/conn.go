@@ -65,6 +65,10 @@ type Traffic struct {
 	In, Out       atomic.Int64 // bytes
 	Reads, Writes atomic.Int64
 	Stalled       atomic.Int64 // clients that were disconnected because they did not read what was sent to them
+
+	// QueuedMost is how many bytes may wait for all clients together, beyond a small share of each; 0: any number.
+	QueuedMost int64
+	queued     atomic.Int64
 }
 
 // New returns a connection that is in use, so that Close waits for its first Read.

@@ -13,6 +13,8 @@ import (
 const (
 	// QueuedMax is how many bytes of replies may wait for a client that does not read them.
 	QueuedMax = 256 << 20
+	// queuedShare is how many may wait for each client while all together have more than Traffic.QueuedMost.
+	queuedShare = 4 << 20
 	// stalledMax is how long a client may read nothing while that much waits for it. After that time commands do not wait
 	// for it either: what they hold would be held for ever.
 	stalledMax = time.Minute
@@ -112,14 +114,21 @@ func (o *output) enqueue(b []byte) (kept bool) {
 }
 
 // waitUntil waits until at most this number of bytes is queued, or the client is gone. It needs mu, and
-// releases it meanwhile. Up to QueuedMax, it does not wait for a client that is sending, since that may read only when it
+// releases it meanwhile. Unless the queue is full, it does not wait for a client that is sending, since that may read only when it
 // has sent everything, or for one that has stalled.
 func (o *output) waitUntil(bytes int) {
-	for o.queued > bytes && o.failed == nil && (o.queued > QueuedMax || !o.stalled && !o.clientSends()) {
+	for o.failed == nil && (o.isFull() || o.queued > bytes && !o.stalled && !o.clientSends()) {
+		full := o.isFull()
 		o.mu.Unlock()
-		o.awaitRoom(bytes < QueuedMax)
+		o.awaitRoom(full)
 		o.mu.Lock()
 	}
+}
+
+// isFull says whether nothing more may be queued. It needs mu.
+func (o *output) isFull() bool {
+	most := o.traffic.QueuedMost
+	return o.queued > QueuedMax || o.queued > queuedShare && most > 0 && o.traffic.queued.Load() > most
 }
 
 // clientSends reports whether the client has sent something that was not read yet and may send more, as far as the system
@@ -140,9 +149,15 @@ func (o *output) AwaitSent(bytes int) bool {
 	return o.failed == nil
 }
 
+// count changes the number of queued bytes. It needs mu.
+func (o *output) count(n int) {
+	o.queued += n
+	o.traffic.queued.Add(int64(n))
+}
+
 // added notes that bytes were queued, and has them written.
 func (o *output) added(n int) {
-	o.queued += n
+	o.count(n)
 	if o.writing.Load() {
 		return
 	}
@@ -251,9 +266,9 @@ func giveBackPiece(b []byte) {
 	}
 }
 
-// awaitRoom waits until the client has taken something. If it does not, it has stalled, and one that has more than
-// QueuedMax waiting is given up. With orSends it also returns when the client sends something.
-func (o *output) awaitRoom(orSends bool) {
+// awaitRoom waits until the client has taken something. If it does not, it has stalled, and one whose queue is full
+// is given up. It also returns when the queue was full and others have made room, or was not and the client sends something.
+func (o *output) awaitRoom(wasFull bool) {
 	timer, look := time.NewTimer(o.patience), time.NewTicker(lookEvery)
 	defer timer.Stop()
 	defer look.Stop()
@@ -262,13 +277,16 @@ func (o *output) awaitRoom(orSends bool) {
 		case <-o.room:
 			return
 		case <-look.C:
-			if orSends && o.clientSends() {
+			o.mu.Lock()
+			full := o.isFull()
+			o.mu.Unlock()
+			if !full && (wasFull || o.clientSends()) {
 				return
 			}
 		case <-timer.C:
 			o.mu.Lock()
 			o.stalled = true
-			full := o.queued > QueuedMax
+			full := o.isFull()
 			o.mu.Unlock()
 			if full {
 				o.traffic.Stalled.Add(1)
@@ -325,7 +343,7 @@ func (o *output) wrote(n int) {
 	if o.failed != nil {
 		return
 	}
-	o.queued -= n
+	o.count(-n)
 	o.stalled = o.stalled && n == 0
 	if !o.overSince.IsZero() {
 		o.pushLimit.exceeded(o.queued, &o.overSince)
@@ -356,7 +374,8 @@ func (o *output) Fail(err error) {
 	if o.failed == nil {
 		o.failed = err
 	}
-	o.queue, o.written, o.queued = nil, 0, 0
+	o.count(-o.queued)
+	o.queue, o.written = nil, 0
 	_ = o.hangUp()
 	o.signalRoom()
 }

@@ -247,3 +247,29 @@ func TestStalledClient(t *testing.T) {
 	}
 	eventually(t, "the client counts as one that reads", func() bool { o.mu.Lock(); defer o.mu.Unlock(); return !o.stalled })
 }
+
+// TestStalledClientsShareMemory: clients that read nothing can't fill the memory together.
+func TestStalledClientsShareMemory(t *testing.T) {
+	all := &Traffic{QueuedMost: 5 * long}
+	given := 0
+	for range 4 {
+		conn, _ := nodetest.Sockets(t)
+		o := &output{}
+		o.init(conn, all)
+		o.patience = time.Millisecond
+		o.fill(t)
+		for range 3 {
+			o.Send(make([]byte, long))
+		}
+		if !o.AwaitSent(1 << 20) {
+			given++
+		}
+		if queued := all.queued.Load(); queued > all.QueuedMost {
+			t.Errorf("%d bytes are queued", queued)
+		}
+		t.Cleanup(func() { o.Fail(errStalled) })
+	}
+	if given == 0 || given == 4 {
+		t.Errorf("%d of 4 clients were given up", given)
+	}
+}
