@@ -203,6 +203,9 @@ func (h *HashValue) timedIndex(field []byte) int {
 	return -1
 }
 
+// seeksPerPass: to go through all fields costs about as much as to look for one in so many.
+const seeksPerPass = 16
+
 // expiredRanks returns the ranks that the expired fields have among all, ascending.
 func (h *HashValue) expiredRanks() []int64 {
 	n := h.expired()
@@ -214,6 +217,17 @@ func (h *HashValue) expiredRanks() []int64 {
 		for i := range n {
 			ranks = append(ranks, i)
 		}
+		return ranks
+	}
+	if n > int64(h.count)/seeksPerPass {
+		rank, isExpired := int64(0), h.expiredInOrder()
+		h.dict.From(0, func(field, _ []byte) bool {
+			if isExpired(field) {
+				ranks = append(ranks, rank)
+			}
+			rank++
+			return true
+		})
 		return ranks
 	}
 	h.byTime(n, func(field []byte, _ int64) {

@@ -270,3 +270,26 @@ func TestCostOfPackedHash(t *testing.T) {
 		}
 	})
 }
+
+// TestRandomAmongExpired: if nearly all fields have expired, the last one is found by one pass, not by a search for each.
+func TestRandomAmongExpired(t *testing.T) {
+	tm := newTxnMachine(t, 64<<20)
+	tm.do(func(tx *Txn) {
+		tx.SetVersion(2)
+		h := openHash(tx, "a")
+		for i := range 20_000 {
+			h.Set(fmt.Append(nil, i), nil)
+			h.SetExpiry(fmt.Append(nil, i), 100)
+		}
+		h.Set([]byte("live"), nil)
+		h.Save()
+	})
+	tm.doAt(200, func(tx *Txn) {
+		h, begun := openHash(tx, "a"), tx.Cost()
+		h.All(func(_, _ []byte) bool { return true })
+		pass := tx.Cost() - begun
+		if field, cost := h.Random(), tx.Cost()-begun-pass; string(field) != "live" || cost > 2*pass {
+			t.Errorf("%q costs %d, a pass %d", field, cost, pass)
+		}
+	})
+}
