@@ -100,6 +100,12 @@ func TestPutFile(t *testing.T) {
 	if got, err := os.ReadFile(file); err != nil || string(got) != "new" {
 		t.Errorf("the file has %q, %v", got, err)
 	}
+	if err := os.Remove(file); err != nil {
+		t.Fatal(err)
+	}
+	if err := putFile(link, strings.NewReader("lost")); err == nil {
+		t.Error("a link to nothing was replaced")
+	}
 	written := make(chan error, 1)
 	go func() { written <- putFile(fifo, strings.NewReader("through")) }()
 	reader, err := os.OpenFile(fifo, os.O_RDWR, 0) // which does not wait for a writer
