@@ -70,7 +70,7 @@ func (s *Server) loginAtSource() follow.Login {
 
 // following returns whom the cluster follows or has followed.
 func (s *Server) following() *command.Following {
-	return command.FollowingOf(s.engine.Settings().Following)
+	return command.FollowingOf(s.engine.Settings().Following).AsOf(s.engine.TimeOfDay().UnixMilli())
 }
 
 // follows says whether the cluster follows a server.

@@ -283,7 +283,7 @@ func findAlarms(s *status, r *server.Report) []alarm {
 	add(s.Cluster.Space == "low", critical, "Too many nodes have too little disk space: writes that need room are refused.")
 	add(s.Cluster.Space == "none", critical, "Too many nodes have no disk space left: writes are refused.")
 	if f := s.Following; f != nil {
-		add(f.Problem != "", critical, "The cluster does not get on with following %s: %s.", f.Source, f.Problem)
+		add(f.Problem != "", critical, "The cluster does not get on with following %s: %s", f.Source, f.Problem)
 		add(true, warning, "The cluster follows %s and refuses writes, until REPLICAOF NO ONE.", f.Source)
 		add(f.LeftOut > 0, warning, "%d keys or commands of the source were left out.", f.LeftOut)
 	}

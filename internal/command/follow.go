@@ -68,7 +68,8 @@ type Link struct {
 	// Read and Total are bytes of the copy that is being loaded. Total is 0 if the source does not tell.
 	Read, Total int64
 
-	Release bool `json:",omitempty"` // the node gives up its turn
+	At      int64 // when the log has got the report, as HeardAt
+	Release bool  `json:",omitempty"` // the node gives up its turn
 }
 
 // Copy is a copy of the source.
@@ -161,6 +162,18 @@ func (f *Following) State() string {
 	return FollowingDown
 }
 
+// reportLasts is for how many milliseconds a report counts.
+const reportLasts = 3000
+
+// AsOf takes a link for down whose last report is too old at a time of day. No report gets into a log that stands still.
+func (f *Following) AsOf(now int64) *Following {
+	if f.Active && f.Link.Up && now-f.Link.At > reportLasts {
+		f.Link.Up = false
+		f.Link.Problem = fmt.Sprintf("node %d has not been heard for %d s: is there a leader, and free disk space?", f.Node, (now-f.Link.At)/1000)
+	}
+	return f
+}
+
 // Latest returns the copy that is being loaded, or else the one that clients see.
 func (f *Following) Latest() *Copy { return cmp.Or(f.Load, &f.Copy) }
 
@@ -244,7 +257,7 @@ func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
 func FollowEndCall() fsm.Call { return followCall("FOLLOWEND") }
 
 func cmdFollowEnd(tx *fsm.Txn, _ [][]byte) resp.Reply {
-	f := FollowingOf(tx.Following())
+	f := FollowingOf(tx.Following()).AsOf(tx.ToClock(tx.Now()))
 	if !f.Active {
 		return resp.Nil
 	}
@@ -299,7 +312,7 @@ func cmdFollowReport(tx *fsm.Txn, f *Following, args [][]byte) resp.Reply {
 	if l.Release {
 		f.endTurn(tx, 0)
 	}
-	l.Release, l.HeardAt = false, max(l.HeardAt, f.Link.HeardAt)
+	l.Release, l.At, l.HeardAt = false, tx.ToClock(tx.Now()), max(l.HeardAt, f.Link.HeardAt)
 	f.Link = l
 	return resp.OK
 }

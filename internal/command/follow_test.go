@@ -197,6 +197,19 @@ func TestLogRefusesWritesWhileFollowing(t *testing.T) {
 	m.expect("DEL own", ":1")
 }
 
+func TestEndSaysHowFar(t *testing.T) {
+	for silence, want := range map[int64]string{0: "up to offset 101, 9 bytes behind", reportLasts + 1: "up to offset 101, the link was down"} {
+		m := newFollower(t)
+		m.loaded()
+		m.log(FollowReportCall(m.state().Turn, Link{Up: true, Offset: 110}))
+		m.steps(sent("SET a 1")...)
+		m.now += silence
+		if reply := m.log(FollowEndCall()); !strings.Contains(reply.Text, want) {
+			t.Errorf("after %d ms: %s", silence, reply.Text)
+		}
+	}
+}
+
 func TestLossesAreNamed(t *testing.T) {
 	m := newFollower(t)
 	m.steps(keyStep(StepNewKey, "torn", "1"), Step{Kind: StepMore, Args: words("torn @")}, keyStep(StepMore, "torn", "3"))
