@@ -85,7 +85,8 @@ func (s *Server) saysFollowing() bool { return s.follows() && !s.hidesFollowing(
 // isSentinel says whether the client has the name that Sentinels give their connections. Those of a source remember its
 // replicas, and would have the cluster follow again after it has taken over.
 func (s *session) isSentinel() bool {
-	return strings.HasPrefix(s.profile.name, "sentinel-") && strings.HasSuffix(s.profile.name, "-cmd")
+	return s.relayed != nil && s.relayed.BySentinel ||
+		strings.HasPrefix(s.profile.name, "sentinel-") && strings.HasSuffix(s.profile.name, "-cmd")
 }
 
 // refuseSentinel refuses REPLICAOF of a Sentinel. The CLIENT KILL that comes with it has no effect either: it would come again every

@@ -52,6 +52,8 @@ type relayedClient struct {
 	// permitted already. Proto is the client's version of RESP.
 	Call  bool
 	Proto int32
+	// BySentinel: that call is one of a Redis Sentinel: see session.isSentinel.
+	BySentinel bool
 	// Ended: the node that serves this client has ended its connection. It tells the node that relays the client, which
 	// may be waiting until the client reads.
 	Ended bool
@@ -335,7 +337,8 @@ func (s *session) callHandler(r *route, args [][]byte) (reply resp.Reply) {
 // askOwnNode has the node that the client has connected to execute a call that is about that node.
 func (s *session) askOwnNode(args [][]byte) resp.Reply {
 	call := &carriedCall{request: bytes.NewReader(connection.AppendRequest(nil, args))}
-	err := s.relayCall(s.relayed.from, call, relayedClient{TLS: s.relayed.TLS, Sentinel: s.relayed.Sentinel, Proto: s.proto.Load()})
+	err := s.relayCall(s.relayed.from, call, relayedClient{TLS: s.relayed.TLS, Sentinel: s.relayed.Sentinel, Proto: s.proto.Load(),
+		BySentinel: s.isSentinel()})
 	if errors.Is(err, os.ErrDeadlineExceeded) { // it still opens its data
 		return errLoading
 	}
@@ -346,6 +349,8 @@ func (s *session) askOwnNode(args [][]byte) resp.Reply {
 	case len(reply) == 0: // SHUTDOWN does not answer
 		s.leaving = true
 		return resp.Reply{}
+	case bytes.HasPrefix(reply[1:], []byte(errSentinelFollows.Text)):
+		return s.refuseSentinel()
 	case reply[0] == '-':
 		return resp.NewError(string(bytes.TrimSuffix(reply[1:], []byte("\r\n"))))
 	default:

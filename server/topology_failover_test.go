@@ -28,3 +28,18 @@ func TestReplicaOfAndFailover(t *testing.T) {
 		{"CONFIG SET cluster-face yes", "+OK"}, {"REPLICAOF NO ONE", "-ERR REPLICAOF not allowed in cluster mode."},
 	})
 }
+
+// TestRelayedSentinel: the node that executes REPLICAOF knows a Sentinel whose session is on another one.
+func TestRelayedSentinel(t *testing.T) {
+	behind, current := startServer(t, Config{}), startServer(t, Config{})
+	for _, s := range []*testServer{behind, current} {
+		s.engine.set(func(st *command.Status) { st.Version = 2 })
+	}
+	behind.relayTo(t, current)
+	behind.engine.behind.Store(true)
+	other := current.dial(t)
+	other.play(t, []step{{"PING", "+PONG"}})
+	behind.dial(t).play(t, []step{{"CLIENT SETNAME sentinel-0123abcd-cmd", "+OK"},
+		{"SLAVEOF " + strings.Replace(current.addr, ":", " ", 1), "-" + errSentinelFollows.Text}, {"CLIENT KILL TYPE normal", ":0"}})
+	other.play(t, []step{{"PING", "+PONG"}})
+}
