@@ -74,7 +74,8 @@ type Link struct {
 	// Read and Total are bytes of the copy that is being loaded. Total is 0 if the source does not tell.
 	Read, Total int64
 
-	Release bool `json:",omitempty"` // the node gives up its turn
+	At      int64 // when the log has got the report, as HeardAt
+	Release bool  `json:",omitempty"` // the node gives up its turn
 }
 
 // Copy is a copy of the source.
@@ -168,6 +169,18 @@ func (f *Following) State() string {
 		return FollowingUp
 	}
 	return FollowingDown
+}
+
+// reportLasts is for how many milliseconds a report counts.
+const reportLasts = 3000
+
+// AsOf takes a link for down whose last report is too old at a time of day. No report gets into a log that stands still.
+func (f *Following) AsOf(now int64) *Following {
+	if f.Active && f.Link.Up && now-f.Link.At > reportLasts {
+		f.Link.Up = false
+		f.Link.Problem = fmt.Sprintf("node %d has not been heard for %d s: is there a leader, and free disk space?", f.Node, (now-f.Link.At)/1000)
+	}
+	return f
 }
 
 // Latest returns the copy that is being loaded, or else the one that clients see.
@@ -325,7 +338,7 @@ func cmdFollowReport(tx *fsm.Txn, f *Following, args [][]byte) resp.Reply {
 	if l.Release {
 		f.endTurn(tx, 0)
 	}
-	l.Release, l.HeardAt = false, max(l.HeardAt, f.Link.HeardAt)
+	l.Release, l.At, l.HeardAt = false, tx.ToClock(tx.Now()), max(l.HeardAt, f.Link.HeardAt)
 	if f.Link = l; f.LagMS() == 0 {
 		f.FailedLoads = 0
 	}

@@ -198,6 +198,22 @@ func TestLogRefusesWritesWhileFollowing(t *testing.T) {
 	m.expect("DEL own", ":1")
 }
 
+func TestLagIsOfFreshReports(t *testing.T) {
+	for _, c := range []struct {
+		link    Link
+		silence int64
+		want    int64
+	}{{Link{Up: true, Offset: 110}, 0, 9}, {Link{Up: true, Offset: 110}, reportLasts + 1, -1}, {Link{Up: true, Offset: 101, Mute: true}, 0, -1}} {
+		m := newFollower(t)
+		m.loaded()
+		m.log(FollowReportCall(m.state().Turn, c.link))
+		m.steps(sent("SET a 1")...)
+		if got := m.state().AsOf(m.now + c.silence).Behind(); got != c.want {
+			t.Errorf("%+v: %d bytes behind", c, got)
+		}
+	}
+}
+
 func TestLossesAreNamed(t *testing.T) {
 	m := newFollower(t)
 	m.steps(keyStep(StepNewKey, "torn", "1"), Step{Kind: StepMore, Args: words("torn @")}, keyStep(StepMore, "torn", "3"))
