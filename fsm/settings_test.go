@@ -11,7 +11,7 @@ import (
 func TestSettingsSurvive(t *testing.T) {
 	want := Settings{Limit{MaxMemory: 5 << 20, Policy: VolatileLFU, Samples: 7, LogFactor: 1, DecayTime: 0},
 		Packing{1, 2, 3, 4, 5, 6, 7, -8, 9, 10, 11}, EventKeyspace | EventGeneric, 12, 13, 14, 15, FsyncEverySec,
-		Following{Active: true, Record: "of the source"}}
+		Following{Record: "of the source"}}
 	o := testOptions(t, vfs.NewMem())
 	o.Exec = func(tx *Txn, _ [][]byte) resp.Reply {
 		tx.SetSettings(want)

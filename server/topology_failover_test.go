@@ -40,6 +40,6 @@ func TestRelayedSentinel(t *testing.T) {
 	other := current.dial(t)
 	other.play(t, []step{{"PING", "+PONG"}})
 	behind.dial(t).play(t, []step{{"CLIENT SETNAME sentinel-0123abcd-cmd", "+OK"},
-		{"SLAVEOF " + strings.Replace(current.addr, ":", " ", 1), "-" + errSentinelFollows.Text}, {"CLIENT KILL TYPE normal", ":0"}})
+		{"SLAVEOF 127.0.0.1 0", "-" + errSentinelFollows.Text}, {"CLIENT KILL TYPE normal", ":0"}})
 	other.play(t, []step{{"PING", "+PONG"}})
 }
