@@ -248,20 +248,15 @@ func (r *pieceReader) element(layout string) (size int) {
 	return size
 }
 
-// valkeyVersionMin is the first version of Valkey's own format.
-const valkeyVersionMin = 80
-
 // Resealed returns a payload of RESTORE or FUNCTION RESTORE that any version of Redis or Valkey has written as this package
 // would have. If it can't, it returns the payload as it is.
 func Resealed(payload []byte) []byte {
 	value, err := unseal(payload, math.MaxUint16)
-	if err != nil || !IsLater(payload) {
+	if err != nil || len(value) == 0 || !IsLater(payload) {
 		return payload
 	}
-	if form := int(payload[0]); len(value) > 0 && binary.LittleEndian.Uint16(payload[len(value):]) >= valkeyVersionMin &&
-		form >= ownFirst && form <= ownLast {
-		f := &File{in: bufio.NewReader(bytes.NewReader(value[1:]))}
-		if value = f.hashTimes(); form+valkey != valkeyHashTimes || f.err != nil {
+	if binary.LittleEndian.Uint16(payload[len(value):]) >= versionValkey && value[0] <= ownLast {
+		if value = fromValkey(value); value == nil {
 			return payload
 		}
 	}
