@@ -135,14 +135,19 @@ func (c *cluster) leaveBehind(p *process) {
 	})
 }
 
-// killAt kills a node and returns the last entry that it may have.
-func (c *cluster) killAt(p *process) int {
+// killAt kills a node and returns the last entry that it may have. What it has said itself may be far less, since it can have
+// received a snapshot since.
+func (c *cluster) killAt(p *process) (last int) {
 	c.t.Helper()
-	last := 0
-	nodetest.Eventually(c.t, "a position in the log", func() bool { last = p.field("last"); return last > 0 })
 	p.Kill()
-	const inFlight = 200 // entries that came after the position was read
-	return last + inFlight
+	for _, o := range c.others(p) {
+		nodetest.Eventually(c.t, "a position in the log", func() bool {
+			own := o.field("last")
+			last = max(last, own)
+			return own > 0
+		})
+	}
+	return last
 }
 
 // lacksLog says whether the logs of the other nodes begin after an entry.
