@@ -337,7 +337,7 @@ func (n *simNode) sweep() {
 
 func simSweep() *fsm.Request {
 	return &fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte("SWEEPEXPIRED"), []byte(sweepMax)}}},
-		Replies: make([]resp.Reply, 1)}
+		Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}
 }
 
 // propose begins what Node.write does.
