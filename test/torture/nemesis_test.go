@@ -146,12 +146,20 @@ func (m *nemesis) depose(leader *node, do func(*node)) {
 }
 
 // forceSnapshot isolates a follower until the leader's log no longer has the entries that it lacks, and reconnects it.
-// The follower then needs a snapshot.
+// The follower then needs a snapshot. Leaders keep the log for a minute if it has not caught up after its last one, so it comes
+// back for a moment if that takes long.
 func (m *nemesis) forceSnapshot(leader *node) {
+	const often = 5 * time.Second
 	slow := m.other(leader)
 	m.isolate(slow)
-	last := slow.status("last")
+	last, next := slow.status("last"), time.Now().Add(often)
 	nodetest.Eventually(m.c.t, "the log is truncated beyond a node that is cut off", func() bool {
+		if time.Now().After(next) {
+			m.c.net.heal(true)
+			m.serve(30)
+			m.isolate(slow)
+			last, next = slow.status("last"), time.Now().Add(often)
+		}
 		_, _ = m.c.leader(slow).Do("RAFT", "SNAPSHOT")
 		return m.c.leader(slow).status("first") > last+1
 	})
