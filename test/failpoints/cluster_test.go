@@ -150,10 +150,10 @@ func (c *cluster) killAt(p *process) (last int) {
 	return last
 }
 
-// lacksLog says whether the logs of the other nodes begin after an entry.
+// lacksLog says whether the other nodes have truncated the entry after last.
 func (c *cluster) lacksLog(p *process, last int) bool {
 	for _, o := range c.others(p) {
-		if o.field("first") <= last {
+		if o.field("first") <= last+1 {
 			return false
 		}
 	}

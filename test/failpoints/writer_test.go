@@ -15,6 +15,9 @@ import (
 const (
 	tokenLen     = 8  // bytes that one write appends
 	tokensPerKey = 32 // keeps the values short
+	// writesPerConn: a connection that was made while its node was behind is served by another one to its end, and would never
+	// reach the points of its own.
+	writesPerConn = 128
 )
 
 // outcome is what the client knows about a write.
@@ -94,6 +97,11 @@ func (w *writer) run(stop <-chan struct{}) {
 		w.append()
 		if len(w.writes)%4 == 0 {
 			w.readElsewhere()
+		}
+		if len(w.writes)%writesPerConn == 0 {
+			w.conn.Close()
+			w.other.Close()
+			w.conn, w.other = nil, nil
 		}
 	}
 }
