@@ -43,13 +43,13 @@ func checkVersion(version uint32) error {
 // Version returns the cluster version, as of the last applied entry.
 func (g *Group) Version() uint32 { return g.members.Load().version() }
 
-// versionOfParts is the version from which on logs have long entries in parts.
-const versionOfParts = 2
+// versionOfPieces is the version from which on logs keep the data of entries in their write-ahead logs.
+const versionOfPieces = 2
 
 // applyVersion tells the log of the cluster version.
 func (g *Group) applyVersion(ms membership) {
-	if ms.version() >= versionOfParts {
-		g.cfg.Log.AllowParts()
+	if ms.version() >= versionOfPieces {
+		g.cfg.Log.AllowPieces()
 	}
 }
 

@@ -54,9 +54,8 @@ const (
 	// stateMemTable is small, so that the top of the memtable's skip list stays in the processor's caches.
 	// With 8 to 16 MiB, pipelined SETs were 5 to 8 % faster than with 64 MiB.
 	stateMemTable = 16 << 20
-	// logMemTable is small for the same reason. One with room for the whole log would save the writing of
-	// tables, but new memory costs more: with 128 MB, pipelined SETs took a fifth more processor time.
-	logMemTable = 16 << 20
+	// logMemTable is for the rows of entries. Their data stay in the write-ahead log.
+	logMemTable = 4 << 20
 	// handOver bounds the wait for another leader when a node stops.
 	handOver = 2 * time.Second
 )

@@ -1,6 +1,7 @@
 package raftlog_test
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -16,8 +17,19 @@ import (
 var logSeed = flag.Uint64("log.seed", 0, "seed of TestLogCrashes and TestLogDamage; 0: a new one")
 
 func openLog(fs vfs.FS) (*raftlog.Log, error) {
-	return raftlog.Open(raftlog.Options{FS: fs, Dir: "log", TailBytes: 1 << 20, MemTableBytes: 256 << 10,
+	return raftlog.Open(raftlog.Options{FS: fs, Dir: "log", TailBytes: 16 << 10, MemTableBytes: smallMemTable,
 		Logger: silent{}})
+}
+
+// smallMemTable makes a log change its files often.
+const smallMemTable = 64 << 10
+
+// entryAt returns an entry whose data depend on nothing but its place, as in Raft.
+func entryAt(index, term uint64) *pb.Entry {
+	rng := rand.New(rand.NewPCG(index, term))
+	data := make([]byte, rng.IntN([]int{600, 9000, 9000, 40_000}[rng.IntN(4)]))
+	rand.NewChaCha8([32]byte{byte(index), byte(index >> 8), byte(term)}).Read(data)
+	return &pb.Entry{Index: &index, Term: &term, Type: pb.EntryNormal.Enum(), Data: data}
 }
 
 type silent struct{}
@@ -59,6 +71,9 @@ func TestLogCrashes(t *testing.T) {
 			terms[len(terms)-1], term = raftlog.InitialPosition.Term, raftlog.InitialPosition.Term
 		}
 		compareLog(t, log, terms, term, vote)
+		if rng.IntN(4) > 0 {
+			log.AllowPieces()
+		}
 		for range rng.IntN(40) {
 			first := uint64(len(terms)) + 1
 			entryTerm := terms[len(terms)-1]
@@ -76,8 +91,7 @@ func TestLogCrashes(t *testing.T) {
 			entries := make([]*pb.Entry, 1+rng.IntN(4))
 			terms = terms[:first-1]
 			for i := range entries {
-				entries[i] = &pb.Entry{Index: new(first + uint64(i)), Term: new(entryTerm), Type: pb.EntryNormal.Enum(),
-					Data: make([]byte, rng.IntN(3000))}
+				entries[i] = entryAt(first+uint64(i), entryTerm)
 				terms = append(terms, entryTerm)
 			}
 			hard := &pb.HardState{Term: new(term), Vote: new(vote), Commit: new(raftlog.InitialPosition.Index)}
@@ -107,6 +121,25 @@ func compareLog(t *testing.T, log *raftlog.Log, terms []uint64, term, vote uint6
 	for i := raftlog.InitialPosition.Index; i <= uint64(len(terms)); i++ {
 		if got, err := log.Term(i); err != nil || got != terms[i-1] {
 			t.Fatalf("entry %d has term %d, %v; acknowledged was %d", i, got, err, terms[i-1])
+		}
+	}
+	compareData(t, log)
+}
+
+// compareData checks that all entries of a log are those of entryAt. It reads a few at a time, as raft does.
+func compareData(t *testing.T, log *raftlog.Log) {
+	t.Helper()
+	next, _ := log.FirstIndex()
+	for last, _ := log.LastIndex(); next <= last; {
+		entries, err := log.Entries(next, last+1, 100<<10)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range entries {
+			if !bytes.Equal(e.GetData(), entryAt(next, e.GetTerm()).GetData()) {
+				t.Fatalf("entry %d has other data", next)
+			}
+			next++
 		}
 	}
 }

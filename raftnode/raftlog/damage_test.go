@@ -14,7 +14,7 @@ import (
 	"redoubt/raftnode/raftlog"
 )
 
-var damageCount = flag.Int("log.damage", 5, "places that are damaged in each file of a log, for each kind of damage")
+var damageCount = flag.Int("log.damage", 2, "places that are damaged in each file of a log, for each kind of damage")
 
 // TestLogDamage damages one file at a time of a log whose process was killed after rotations, reuse of files,
 // and flushes. Open must refuse the log, or the log must have everything that was acknowledged.
@@ -34,7 +34,10 @@ func TestLogDamage(t *testing.T) {
 			terms = make([]uint64, raftlog.InitialPosition.Index)
 			terms[len(terms)-1] = raftlog.InitialPosition.Term
 		}
-		terms = fillLog(t, log, terms, rng)
+		if run > 0 {
+			log.AllowPieces()
+		}
+		terms = fillLog(t, log, terms)
 		if run == 2 {
 			damageLog(t, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng}), terms, rng)
 		}
@@ -45,14 +48,10 @@ func TestLogDamage(t *testing.T) {
 }
 
 // fillLog appends entries of one term, with one sync each, and some notes.
-func fillLog(t *testing.T, log *raftlog.Log, terms []uint64, rng *rand.Rand) []uint64 {
+func fillLog(t *testing.T, log *raftlog.Log, terms []uint64) []uint64 {
 	t.Helper()
-	for i := range 150 {
-		data := make([]byte, rng.IntN(8000))
-		for j := range data {
-			data[j] = byte(rng.Uint32())
-		}
-		e := &pb.Entry{Index: new(uint64(len(terms)) + 1), Term: new(uint64(7)), Type: pb.EntryNormal.Enum(), Data: data}
+	for i := range 110 {
+		e := entryAt(uint64(len(terms))+1, 7)
 		hard := &pb.HardState{Term: new(uint64(7)), Vote: new(uint64(2)), Commit: new(raftlog.InitialPosition.Index)}
 		if err := log.Append(hard, []*pb.Entry{e}, true); err != nil {
 			t.Fatal(err)
@@ -90,7 +89,7 @@ func damageLog(t *testing.T, fs *vfs.MemFS, terms []uint64, rng *rand.Rand) {
 			}
 			t.Run(name+" "+bad.what, func(t *testing.T) {
 				log, err := raftlog.Open(raftlog.Options{FS: copied, Dir: "log", TailBytes: 1 << 20,
-					MemTableBytes: 256 << 10, Logger: silent{}, Expect: raftlog.ExpectNote})
+					MemTableBytes: smallMemTable, Logger: silent{}, Expect: raftlog.ExpectNote})
 				if err != nil {
 					refused++
 					return

@@ -4,7 +4,8 @@
 // records the acknowledged position, so that Open notices if the end of the log is missing: see ADR 10.
 //
 //   - log.go: Log: appending and truncating
-//   - storage.go: the methods that raft reads with, and the encoding of entries
+//   - storage.go: the methods that raft reads with; entry.go: the rows of entries
+//   - pieces.go: the data of entries, which stay in Pebble's write-ahead log; kept.go: keeping its files; walread.go: reading them
 //   - open.go: opening a log and checking it; size.go: how large it is
 //   - recover.go: installing snapshots, and agreement with the state machine after a start
 //   - notes.go: facts beside the entries, such as the removal of this node

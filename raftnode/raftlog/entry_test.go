@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math"
 	"testing"
@@ -10,9 +11,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A long entry is stored in parts once the cluster allows it. Whatever replaces it must not find them.
+// A long entry is stored in pieces once the cluster allows it. Whatever replaces it must not find them.
 func TestLongEntries(t *testing.T) {
-	for _, parts := range []bool{false, true} {
+	for _, pieces := range []bool{false, true} {
 		fs := vfs.NewMem()
 		log, err := openQuietly(fs)
 		if err != nil {
@@ -21,15 +22,15 @@ func TestLongEntries(t *testing.T) {
 		if err := log.Bootstrap(); err != nil {
 			t.Fatal(err)
 		}
-		if parts {
-			log.AllowParts()
-		}
-		long := bytes.Repeat([]byte("0123456789abcdef"), 200_001)
+		long := bytes.Repeat([]byte("0123456789abcdef"), 400_001)
 		first := InitialPosition.Index + 1
-		for _, data := range [][][]byte{{[]byte("a"), long, []byte("b")}, {long[1:], long[:2<<20]}, {[]byte("c"), nil, long}} {
+		for term, data := range [][][]byte{{[]byte("a"), long, []byte("b")}, {long[1:], long[:2<<20]}, {[]byte("c"), nil, long}} {
 			entries := make([]*pb.Entry, len(data))
 			for i := range data {
-				entries[i] = &pb.Entry{Term: new(uint64(1)), Index: new(first + uint64(i)), Data: data[i]}
+				entries[i] = &pb.Entry{Term: new(uint64(term + 1)), Index: new(first + uint64(i)), Data: data[i]}
+			}
+			if pieces {
+				log.AllowPieces()
 			}
 			if err := log.Append(nil, entries, true); err != nil {
 				t.Fatal(err)
@@ -41,11 +42,11 @@ func TestLongEntries(t *testing.T) {
 			}
 			for i, e := range got {
 				if !bytes.Equal(e.GetData(), data[i]) {
-					t.Fatalf("parts %t: entry %d has %d bytes, want %d", parts, i, len(e.GetData()), len(data[i]))
+					t.Fatalf("pieces %t: entry %d has %d bytes, want %d", pieces, i, len(e.GetData()), len(data[i]))
 				}
 			}
 			if last, _ := log.LastIndex(); last != first+uint64(len(data))-1 {
-				t.Fatalf("parts %t: the log ends at %d", parts, last)
+				t.Fatalf("pieces %t: the log ends at %d", pieces, last)
 			}
 		}
 		if err := log.Clear(first + 2); err != nil {
@@ -53,7 +54,7 @@ func TestLongEntries(t *testing.T) {
 		}
 		log = reopen(t, fs, log)
 		if got, err := log.Entries(first+2, first+3, math.MaxUint64); err != nil || len(got[0].GetData()) > 0 {
-			t.Fatalf("parts %t: a cleared entry has %d bytes, %v", parts, len(got[0].GetData()), err)
+			t.Fatalf("pieces %t: a cleared entry has %d bytes, %v", pieces, len(got[0].GetData()), err)
 		}
 		if err := log.Close(); err != nil {
 			t.Fatal(err)
@@ -83,37 +84,32 @@ func (quiet) Infof(string, ...any)              {}
 func (quiet) Errorf(string, ...any)             {}
 func (quiet) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
-// A crash may leave parts of an entry that was not written. They must not get into the next entry of that index.
-func TestPartsWithoutEntry(t *testing.T) {
+// An entry in parts is read. A crash may have left parts of the next one, which must not get into another of that index.
+func TestParts(t *testing.T) {
 	fs := vfs.NewMem()
 	log, err := openQuietly(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := log.Bootstrap(); err != nil {
-		t.Fatal(err)
-	}
-	log.AllowParts()
 	index := InitialPosition.Index + 1
-	entry := func(data []byte) []*pb.Entry {
-		return []*pb.Entry{{Term: new(uint64(1)), Index: new(index), Data: data}}
-	}
-	if err := log.writeParts(entry(bytes.Repeat([]byte("lost"), 1<<20))); err != nil {
+	err = errors.Join(log.Bootstrap(), log.set(entryKey(index), []byte{1, inParts, 6}),
+		log.set(append(entryKey(index), 0, 0, 0, 0), []byte("abc")), log.set(append(entryKey(index), 0, 0, 0, 1), []byte("def")),
+		log.set(append(entryKey(index+1), 0, 0, 0, 0), []byte("lost")))
+	if err != nil {
 		t.Fatal(err)
 	}
 	log = reopen(t, fs, log)
-	if last, _ := log.LastIndex(); last != index-1 {
-		t.Fatalf("the log ends at %d, want %d", last, index-1)
+	if last, _ := log.LastIndex(); last != index {
+		t.Fatalf("the log ends at %d, want %d", last, index)
 	}
-	if err := log.Append(nil, entry([]byte("short")), true); err != nil {
+	if err := log.Append(nil, []*pb.Entry{{Term: new(uint64(1)), Index: new(index + 1), Data: []byte("short")}}, true); err != nil {
 		t.Fatal(err)
 	}
 	log = reopen(t, fs, log)
-	if got, err := log.Entries(index, index+1, math.MaxUint64); err != nil || string(got[0].GetData()) != "short" {
-		t.Errorf("entry %v, %v", got, err)
-	}
-	if err := log.Close(); err != nil {
-		t.Fatal(err)
+	defer log.Close()
+	got, err := log.Entries(index, index+2, math.MaxUint64)
+	if err != nil || string(got[0].GetData()) != "abcdef" || string(got[1].GetData()) != "short" {
+		t.Errorf("entries %v, %v", got, err)
 	}
 }
 

@@ -69,7 +69,7 @@ func logFault(t *testing.T, suffix string, kind errorfs.OpKind) {
 	}
 	index := raftlog.InitialPosition.Index
 	appendOne := func() (acknowledged bool) {
-		e := &pb.Entry{Index: new(index + 1), Term: new(uint64(1)), Type: pb.EntryNormal.Enum(), Data: make([]byte, 20000)}
+		e := &pb.Entry{Index: new(index + 1), Term: new(uint64(1)), Type: pb.EntryNormal.Enum(), Data: make([]byte, 10000)}
 		done := make(chan error, 1)
 		go func() {
 			defer close(done)

@@ -18,7 +18,7 @@ import (
 
 func openOnBoot(t *testing.T, fs vfs.FS, boot string) *raftlog.Log {
 	t.Helper()
-	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", Boot: boot, TailBytes: 1 << 20, MemTableBytes: 256 << 10,
+	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", Boot: boot, TailBytes: 1 << 20, MemTableBytes: smallMemTable,
 		Logger: silent{}})
 	if err != nil {
 		t.Fatal(err)
@@ -50,6 +50,9 @@ func TestLateSyncs(t *testing.T) {
 			}
 		}
 		want.compare(t, log, powerCuts > 0)
+		if rng.IntN(4) > 0 {
+			log.AllowPieces()
+		}
 		if err := log.SyncLate(true); err != nil {
 			t.Fatal(err)
 		}
@@ -97,8 +100,7 @@ func (w *lateLog) change(t *testing.T, log *raftlog.Log, rng *rand.Rand) {
 	sync := hard != nil || w.terms[first-2] != w.term // the beginning of a term
 	var entries []*pb.Entry
 	for range 1 + rng.IntN(4) {
-		entries = append(entries, &pb.Entry{Index: new(uint64(len(w.terms) + 1)), Term: new(w.term), Type: pb.EntryNormal.Enum(),
-			Data: make([]byte, rng.IntN(9000))})
+		entries = append(entries, entryAt(uint64(len(w.terms)+1), w.term))
 		w.terms = append(w.terms, w.term)
 	}
 	if err := log.Append(hard, entries, sync); err != nil {

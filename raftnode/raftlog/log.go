@@ -52,13 +52,15 @@ type Log struct {
 	dir      string
 	tailMax  int64
 	deadMax  int64 // bytes of truncated entries on the disk from which on Compact frees them
+	walMax   int64 // bytes from which on a write-ahead log is full
 	snapshot func() (*pb.Snapshot, error)
+	kept     *keptWALs
 	acked    *acked
 	syncs    *walSyncs
 	fs       vfs.FS
 	boot     string
 
-	allowParts atomic.Bool // see AllowParts
+	allowPieces atomic.Bool // see AllowPieces
 
 	acceptLoss bool
 	conf       *pb.ConfState
@@ -91,7 +93,8 @@ type Options struct {
 	Dir string
 	// TailBytes limits the entries kept in memory, in bytes of data.
 	TailBytes int64
-	// MemTableBytes is the size of a memtable. There are at most MemTables of them.
+	// MemTableBytes is the size of a memtable. There are at most MemTables of them, and a write-ahead log
+	// takes as much as all of them.
 	MemTableBytes uint64
 	Logger        pebble.Logger
 	// Expect says what must exist already.
@@ -146,7 +149,7 @@ func (l *Log) Clear(index uint64) error {
 	b := l.db.NewBatch()
 	defer b.Close()
 	err = errors.Join(b.DeleteRange(entryKey(index), entryKey(index+1), nil),
-		addEntry(b, &pb.Entry{Term: &term, Index: &index, Type: pb.EntryNormal.Enum()}, false),
+		addEntry(b, &pb.Entry{Term: &term, Index: &index, Type: pb.EntryNormal.Enum()}, walPlace{}),
 		l.commit(b))
 	if err != nil {
 		return fmt.Errorf("clear log entry %d: %w", index, err)
@@ -154,8 +157,8 @@ func (l *Log) Clear(index uint64) error {
 	return l.acknowledge(Position{}, nil)
 }
 
-// AllowParts lets long entries be stored in parts. The first release can't read them.
-func (l *Log) AllowParts() { l.allowParts.Store(true) }
+// AllowPieces lets the data of entries stay in the write-ahead log: see pieces.go. The first release can't read them there.
+func (l *Log) AllowPieces() { l.allowPieces.Store(true) }
 
 // Append writes entries, and the hard state unless it is empty. The entries replace those with the same and
 // with higher indexes. Without sync, a log that is synced late is durable only after the next Sync.
@@ -165,21 +168,19 @@ func (l *Log) Append(hard *pb.HardState, entries []*pb.Entry, sync bool) error {
 		size += EntrySize(e)
 	}
 	replaces := len(entries) > 0 && entries[0].GetIndex() <= last // a new leader replaces uncommitted entries
-	inParts := !replaces && l.allowParts.Load()
-	if inParts {
-		if err := l.writeParts(entries); err != nil {
-			return fmt.Errorf("append to log: %w", err)
-		}
-	}
-	b := l.db.NewBatch()
+	b := l.db.NewBatch(pebble.WithMaxRetainedSizeBytes(batchBytes))
 	defer b.Close()
+	places, err := l.addPieces(b, entries)
+	if err != nil {
+		return fmt.Errorf("append to log: %w", err)
+	}
 	if replaces {
 		if err := b.DeleteRange(entryKey(entries[0].GetIndex()), entryKey(last+1), nil); err != nil {
 			return err
 		}
 	}
-	for _, e := range entries {
-		if err := addEntry(b, e, inParts); err != nil {
+	for i, e := range entries {
+		if err := addEntry(b, e, places[i]); err != nil {
 			return err
 		}
 	}
@@ -287,9 +288,25 @@ func (l *Log) dropTail(n int) {
 	}
 }
 
-// Truncate removes the entries up to and including index. The write is not synced: after a crash the log may
-// be longer than needed, which does no harm.
+// Truncate removes the entries up to and including index. After a crash the log may be longer than needed, which does no
+// harm as long as their data are there. So the write is synced only before files are let go.
 func (l *Log) Truncate(index uint64) error {
+	if err := l.removeFront(index); err != nil || !l.kept.frees(index) {
+		return err
+	}
+	b := l.db.NewBatch()
+	defer b.Close()
+	err := errors.Join(b.LogData(nil, nil), l.commit(b)) // Pebble does not sync for an empty batch
+	if err == nil {
+		err = l.kept.release(index, spareWALs)
+	}
+	if err != nil {
+		return fmt.Errorf("truncate log: %w", err)
+	}
+	return nil
+}
+
+func (l *Log) removeFront(index uint64) error {
 	term, err := l.Term(index)
 	if err != nil {
 		return err

@@ -29,22 +29,30 @@ func Open(opts Options) (*Log, error) {
 	if err = errors.Join(err, lateErr); err == nil && lost {
 		err = cutEnd(opts.FS, opts.Dir)
 	}
+	var kept *keptWALs
+	if err == nil {
+		kept, err = findKeptWALs(opts.FS, opts.Dir)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
 	// The operating system may have dropped what it could not write, and forget the error with this process.
 	syncs := &walSyncs{lost: func() { _ = noteBoot(opts.FS, opts.Dir, "") }} // the disk has failed already
-	db, err := openEngine(opts, syncs)
+	db, err := openEngine(opts, walFS{FS: tablefs.New(opts.FS), syncs: syncs, kept: kept})
 	if err != nil {
 		return nil, fmt.Errorf("open log in %s: %w", opts.Dir, located(err))
 	}
-	l := &Log{db: db, fs: opts.FS, dir: opts.Dir, boot: opts.Boot, syncs: syncs, tailMax: opts.TailBytes,
-		deadMax: l0Tables * int64(opts.MemTableBytes), acceptLoss: opts.AcceptLoss, hard: &pb.HardState{}, conf: &pb.ConfState{}}
+	l := &Log{db: db, fs: opts.FS, dir: opts.Dir, boot: opts.Boot, syncs: syncs, kept: kept, tailMax: opts.TailBytes,
+		walMax: MemTables * int64(opts.MemTableBytes), deadMax: l0Tables * int64(opts.MemTableBytes),
+		acceptLoss: opts.AcceptLoss, hard: &pb.HardState{}, conf: &pb.ConfState{}}
 	if err = l.load(); err == nil {
 		err = l.openNote(opts, note, seq, noted)
 	}
 	if err == nil && late {
 		err = l.resume(lost)
+	}
+	if err == nil {
+		err = kept.release(l.truncated.Index, 0)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read log in %s: %w", opts.Dir, located(err)), db.Close())
@@ -84,7 +92,7 @@ const l0Tables = 16
 // MemTables is the maximum number of memtables. More than one lets writes continue during a flush.
 const MemTables = 4
 
-func openEngine(opts Options, syncs *walSyncs) (*pebble.DB, error) {
+func openEngine(opts Options, fs walFS) (*pebble.DB, error) {
 	failed := opts.Failed
 	if failed == nil {
 		failed = func(error) {}
@@ -94,7 +102,7 @@ func openEngine(opts Options, syncs *walSyncs) (*pebble.DB, error) {
 		stall = func(bool) {}
 	}
 	o := &pebble.Options{
-		FS:                          walFS{FS: tablefs.New(opts.FS), syncs: syncs},
+		FS:                          fs,
 		FormatMajorVersion:          pebble.FormatWALSyncChunks,
 		MemTableSize:                opts.MemTableBytes,
 		MemTableStopWritesThreshold: MemTables,
@@ -214,7 +222,7 @@ func located(err error) error {
 }
 
 // check reads all entries and counts their size. None may be missing between the first and the last, and terms
-// must not decrease.
+// must not decrease. If a loss is accepted, the log ends before the first entry whose data are damaged.
 func (l *Log) check() error {
 	it, err := l.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(0), UpperBound: logKey(keyEntry + 1)})
 	if err != nil {
@@ -222,10 +230,16 @@ func (l *Log) check() error {
 	}
 	at := l.truncated
 	l.size.reset(at.Index)
+	pieces := l.newPieceReader()
+	defer pieces.close()
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var e *pb.Entry
-		if e, err = readEntry(it); err != nil {
+		var from walPlace
+		if e, from, err = readEntry(it, pieces); err != nil {
 			continue
+		}
+		if from != (walPlace{}) {
+			l.kept.found(from, e.GetIndex())
 		}
 		switch {
 		case e.GetIndex() != at.Index+1:
@@ -236,7 +250,23 @@ func (l *Log) check() error {
 		at = Position{e.GetIndex(), e.GetTerm()}
 		l.size.add(at.Index, EntrySize(e))
 	}
+	if damage := (*DamageError)(nil); l.acceptLoss && errors.As(err, &damage) {
+		err = l.cutAfter(at.Index)
+	}
 	return errors.Join(err, it.Error(), it.Close())
+}
+
+// cutAfter durably removes the entries after an index, while the log is being opened.
+func (l *Log) cutAfter(index uint64) error {
+	l.last = index
+	b := l.db.NewBatch()
+	defer b.Close()
+	err := b.DeleteRange(entryKey(index+1), logKey(keyEntry+1), nil)
+	if l.hard.GetCommit() > index {
+		l.hard.Commit = new(index)
+		err = errors.Join(err, b.Set(logKey(keyHardState), encodeHardState(l.hard), nil))
+	}
+	return errors.Join(err, b.Delete(logKey(keyCommit), nil), l.commit(b))
 }
 
 // openNote compares the log with the note of the acknowledged position, and continues the note.
@@ -264,7 +294,7 @@ func (l *Log) openNote(opts Options, note acknowledgement, seq uint64, noted boo
 
 // walName returns the path of a write-ahead log.
 func (opts *Options) walName(number uint64) string {
-	return opts.FS.PathJoin(opts.Dir, fmt.Sprintf("%06d.log", number))
+	return opts.FS.PathJoin(opts.Dir, fmt.Sprintf("%06d%s", number, walSuffix))
 }
 
 // lost returns an error if a log that ends at now lacks something acknowledged.

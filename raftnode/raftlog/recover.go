@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3"
@@ -67,7 +68,7 @@ func (l *Log) Reset(pos Position) error {
 	l.hard, l.truncated, l.last = hard, pos, pos.Index
 	l.tail, l.tailBytes = nil, 0
 	l.size.reset(pos.Index)
-	return nil
+	return l.kept.release(math.MaxUint64, 0)
 }
 
 // Recover makes the log and the state machine agree after a start. applied is the position of the state

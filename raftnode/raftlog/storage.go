@@ -75,10 +75,12 @@ func (l *Log) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 		return nil, fmt.Errorf("read log entries: %w", err)
 	}
 	defer it.Close()
+	pieces := l.newPieceReader()
+	defer pieces.close()
 	var out []*pb.Entry
 	size := uint64(0)
 	for ok := it.First(); ok; ok = it.Next() {
-		e, err := readEntry(it)
+		e, _, err := readEntry(it, pieces)
 		if err != nil {
 			return nil, err
 		}

@@ -12,19 +12,24 @@ import (
 	"redoubt/internal/failpoint"
 )
 
-// walFillBytes is how far a log file is filled with zeroes at a time. It is small enough not to delay the
-// sync that writes them.
-const walFillBytes = 256 << 10
+const (
+	// walFillBytes is how far a log file is filled with zeroes at a time. It is small enough not to delay the
+	// sync that writes them.
+	walFillBytes = 256 << 10
+	// walFillBelow is the size of syncs up to which that pays. Larger ones would write as many zeroes as bytes, to save little.
+	walFillBelow = 16 << 10
+)
 
 var walZeroes [walFillBytes]byte
 
 // walFS is the file system of the log engine. It overwrites write-ahead logs that were filled with zeroes. A
 // sync then writes only data. If the file grew with each write, a sync would also have to write its size and
 // block map, which is one more disk operation. Pebble treats zeroes as the end of a log, and reuses old logs
-// in the same way.
+// in the same way. Logs that entries still need are put aside: see keptWALs.
 type walFS struct {
 	vfs.FS
 	syncs *walSyncs
+	kept  *keptWALs
 }
 
 // walSyncs says when write-ahead logs are synced, and how far the newest one is durable.
@@ -91,15 +96,41 @@ func (fs walFS) Unwrap() vfs.FS { return fs.FS }
 
 // Create is part of vfs.FS.
 func (fs walFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if !strings.HasSuffix(name, walSuffix) {
+		return fs.FS.Create(name, category)
+	}
+	if spare := fs.kept.takeSpare(); spare != "" {
+		return fs.overwrite(spare, name, category)
+	}
 	f, err := fs.FS.Create(name, category)
-	if err != nil || !strings.HasSuffix(name, ".log") {
-		return f, err
+	if err != nil {
+		return nil, err
 	}
 	return fs.begin(name, f, 0), nil
 }
 
 // ReuseForWrite is part of vfs.FS.
 func (fs walFS) ReuseForWrite(from, name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	switch kept, err := fs.kept.keep(walNumber(fs.PathBase(from))); {
+	case err != nil:
+		return nil, err
+	case kept:
+		return fs.Create(name, category)
+	}
+	return fs.overwrite(from, name, category)
+}
+
+// Remove is part of vfs.FS.
+func (fs walFS) Remove(name string) error {
+	if strings.HasSuffix(name, walSuffix) {
+		if kept, err := fs.kept.keep(walNumber(fs.PathBase(name))); kept {
+			return err
+		}
+	}
+	return fs.FS.Remove(name)
+}
+
+func (fs walFS) overwrite(from, name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.ReuseForWrite(from, name, category)
 	if err != nil {
 		return nil, err
@@ -114,12 +145,13 @@ func (fs walFS) ReuseForWrite(from, name string, category vfs.DiskWriteCategory)
 func (fs walFS) begin(name string, f vfs.File, filled int64) *walFile {
 	w := &walFile{File: f, number: walNumber(fs.PathBase(name)), syncs: fs.syncs, filled: filled}
 	fs.syncs.newest.Store(w)
+	fs.kept.begun(w)
 	return w
 }
 
 // walNumber returns the number in the name of a write-ahead log, or 0.
 func walNumber(name string) uint64 {
-	n, err := strconv.ParseUint(strings.TrimSuffix(name, ".log"), 10, 64)
+	n, err := strconv.ParseUint(strings.TrimSuffix(name, walSuffix), 10, 64)
 	if err != nil {
 		return 0
 	}
@@ -133,11 +165,12 @@ type walFile struct {
 	syncs            *walSyncs
 	filled           int64        // bytes
 	written, durable atomic.Int64 // bytes
+	lastSync         atomic.Int64 // bytes that it has made durable
 }
 
 // Write is part of vfs.File.
 func (f *walFile) Write(p []byte) (int, error) {
-	for f.written.Load()+int64(len(p)) > f.filled {
+	for f.written.Load()+int64(len(p)) > f.filled && max(f.lastSync.Load(), int64(len(p))) < walFillBelow {
 		n, err := f.File.WriteAt(walZeroes[:], f.filled)
 		f.filled += int64(n)
 		if err != nil {
@@ -145,7 +178,7 @@ func (f *walFile) Write(p []byte) (int, error) {
 		}
 	}
 	n, err := f.File.Write(p)
-	f.written.Add(int64(n))
+	f.filled = max(f.filled, f.written.Add(int64(n)))
 	return n, err
 }
 
@@ -164,7 +197,7 @@ func (f *walFile) sync() error {
 		err = f.File.SyncData()
 	}
 	if err == nil {
-		f.durable.Store(written)
+		f.lastSync.Store(written - f.durable.Swap(written))
 		f.syncs.reached(f.number, written)
 	} else if f.syncs.late.Load() {
 		_ = f.syncs.failure(err) // first, so that nothing is acknowledged meanwhile

@@ -39,6 +39,8 @@ const (
 // checkWALs checks the write-ahead logs before Pebble reads them. Pebble can tell damage from an interrupted
 // write only if a later block shows that there must have been more, and takes some kinds of damage for the
 // regular end. Here a log must reach at least to its acknowledged end.
+//
+// It also makes them durable. Pebble does that for the rows that it reads there, but not for the data of their entries.
 func checkWALs(fs vfs.FS, dir string, a acknowledgement) error {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -46,18 +48,30 @@ func checkWALs(fs vfs.FS, dir string, a acknowledgement) error {
 	}
 	for _, name := range names {
 		number := walNumber(name)
-		if number == 0 || !strings.HasSuffix(name, ".log") {
+		if number == 0 || !strings.HasSuffix(name, walSuffix) {
 			continue
 		}
 		synced := int64(0)
 		if number == a.wal {
 			synced = a.walBytes
 		}
-		if _, err := checkWAL(fs, fs.PathJoin(dir, name), uint32(number), synced); err != nil {
+		path := fs.PathJoin(dir, name)
+		if _, err := checkWAL(fs, path, uint32(number), synced); err != nil {
+			return err
+		}
+		if err := syncFile(fs, path); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func syncFile(fs vfs.FS, path string) error {
+	f, err := fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.SyncData(), f.Close())
 }
 
 // checkWAL reads a log to its end, which must not come before synced, and returns that.

@@ -1,0 +1,185 @@
+package raftlog
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const (
+	// A write-ahead log that Pebble is done with gets another suffix if entries have their data in it. Pebble ignores
+	// such files. The change need not be durable, since both names are looked for.
+	walSuffix, keptSuffix = ".log", ".kept"
+	// spareWALs is how many files wait to be overwritten when their entries are truncated: as many as a busy node fills
+	// between two snapshots. Overwriting costs less than growing a file.
+	spareWALs = 5
+)
+
+// keptWALs keeps Pebble from removing or overwriting write-ahead logs that have the data of entries: see pieces.go.
+type keptWALs struct {
+	fs  vfs.FS
+	dir string
+
+	mu     sync.Mutex
+	newest *walFile
+	uses   []walUse // ascending; all files from the first one on are needed
+	known  bool     // uses is complete; until then all files are needed
+	files  []uint64 // the numbers of those with keptSuffix, ascending
+}
+
+// walUse says that the data of entries up to an index begin in a write-ahead log.
+type walUse struct {
+	number, last uint64
+}
+
+func findKeptWALs(fs vfs.FS, dir string) (*keptWALs, error) {
+	k := &keptWALs{fs: fs, dir: dir}
+	var err error
+	k.files, err = k.list(keptSuffix)
+	return k, err
+}
+
+// list returns the numbers of the files with a suffix, ascending.
+func (k *keptWALs) list(suffix string) (numbers []uint64, err error) {
+	names, err := k.fs.List(k.dir)
+	for _, name := range names {
+		if name, ok := strings.CutSuffix(name, suffix); ok && walNumber(name) != 0 {
+			numbers = append(numbers, walNumber(name))
+		}
+	}
+	slices.Sort(numbers)
+	return numbers, err
+}
+
+func (k *keptWALs) path(number uint64, suffix string) string {
+	return k.fs.PathJoin(k.dir, fmt.Sprintf("%06d%s", number, suffix))
+}
+
+// begun notes the file that Pebble writes from now on.
+func (k *keptWALs) begun(f *walFile) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.newest = f
+}
+
+func (k *keptWALs) newestBytes() int64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.newest.written.Load()
+}
+
+// use is called before the data of an entry are written. It returns a place that is not after them.
+func (k *keptWALs) use(index uint64) walPlace {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.addUse(k.newest.number, index)
+	return walPlace{k.newest.number, uint64(max(k.newest.written.Load()-1, 0) / walBlock)}
+}
+
+// found is use for an entry that the log had when it was opened.
+func (k *keptWALs) found(from walPlace, index uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.addUse(from.number, index)
+}
+
+func (k *keptWALs) addUse(number, index uint64) {
+	if n := len(k.uses); n > 0 && k.uses[n-1].number == number {
+		k.uses[n-1].last = max(k.uses[n-1].last, index)
+	} else {
+		k.uses = append(k.uses, walUse{number, index})
+	}
+}
+
+// firstNeeded returns the number from which on files must be kept.
+func (k *keptWALs) firstNeeded() uint64 {
+	switch {
+	case !k.known:
+		return 0
+	case len(k.uses) == 0:
+		return math.MaxUint64
+	}
+	return k.uses[0].number
+}
+
+// frees says whether release would let go of a file.
+func (k *keptWALs) frees(truncated uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.uses) > 0 && k.uses[0].last <= truncated
+}
+
+// release lets go of the files of entries that are durably truncated, and removes all but some spare ones.
+func (k *keptWALs) release(truncated uint64, spare int) (err error) {
+	k.mu.Lock()
+	for k.known = true; len(k.uses) > 0 && k.uses[0].last <= truncated; {
+		k.uses = k.uses[1:]
+	}
+	unneeded, _ := slices.BinarySearch(k.files, k.firstNeeded())
+	gone := slices.Clone(k.files[:max(unneeded-spare, 0)])
+	k.files = slices.Delete(k.files, 0, len(gone))
+	k.mu.Unlock() // removing takes long, and writers must not wait for it
+	for _, number := range gone {
+		err = errors.Join(err, k.fs.Remove(k.path(number, keptSuffix)))
+	}
+	return err
+}
+
+// keep is called before Pebble removes or overwrites a write-ahead log. It returns true if the file is needed, and has
+// another name now.
+func (k *keptWALs) keep(number uint64) (bool, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if number < k.firstNeeded() {
+		return false, nil
+	}
+	if err := k.fs.Rename(k.path(number, walSuffix), k.path(number, keptSuffix)); err != nil {
+		return true, err
+	}
+	if at, there := slices.BinarySearch(k.files, number); !there {
+		k.files = slices.Insert(k.files, at, number)
+	}
+	return true, nil
+}
+
+// takeSpare returns the path of a file that may be overwritten, or "".
+func (k *keptWALs) takeSpare() string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.files) == 0 || k.files[0] >= k.firstNeeded() {
+		return ""
+	}
+	number := k.files[0]
+	k.files = slices.Delete(k.files, 0, 1)
+	return k.path(number, keptSuffix)
+}
+
+// open opens a write-ahead log under the name that it has.
+func (k *keptWALs) open(number uint64) (f vfs.File, path string, err error) {
+	for _, suffix := range []string{walSuffix, keptSuffix} { // in the order of the change
+		path = k.path(number, suffix)
+		if f, err = k.fs.Open(path); !errors.Is(err, os.ErrNotExist) {
+			return f, path, err
+		}
+	}
+	return nil, path, &DamageError{Path: path, Detail: "the file is missing"}
+}
+
+// after returns the number of the write-ahead log that follows another one, or 0.
+func (k *keptWALs) after(number uint64) (uint64, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	numbers, err := k.list(walSuffix)
+	numbers = append(numbers, k.files...)
+	slices.Sort(numbers)
+	if at, _ := slices.BinarySearch(numbers, number+1); at < len(numbers) {
+		return numbers[at], err
+	}
+	return 0, err
+}
