@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -18,9 +19,13 @@ import (
 	"redoubt/raftnode"
 )
 
-// dirFormat is the version of the layout of the data directory. Newer ones are refused. In version 2 the log
-// notes what was acknowledged; opening a directory of version 1 adds that.
-const dirFormat = 2
+// The versions of the layout of the data directory. Newer ones are refused.
+const (
+	// dirFormat is that of a new directory. Its log notes what was acknowledged; opening a directory of version 1 adds that.
+	dirFormat = 2
+	// piecesFormat is reached with cluster version 2: see raftlog.Options.BeforePieces.
+	piecesFormat = 3
+)
 
 // Names in a data directory.
 const (
@@ -59,6 +64,8 @@ type dataDir struct {
 	root string
 	id   identity
 	lock io.Closer
+
+	noting sync.Mutex // held to change id while the node runs
 }
 
 // HasData tells whether a directory belongs to a node.
@@ -152,9 +159,9 @@ func (d *dataDir) identify(cfg Config) error {
 // decode reads the identity of the directory.
 func (d *dataDir) decode(body []byte) error {
 	err := json.Unmarshal(body, &d.id)
-	if d.id.Format > dirFormat { // the format of other fields may have changed
+	if d.id.Format > piecesFormat { // the format of other fields may have changed
 		return fmt.Errorf("data directory %s has format %d: it was written by a newer version, this one reads up to %d: start the newer build",
-			d.root, d.id.Format, dirFormat)
+			d.root, d.id.Format, piecesFormat)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", d.path(identityFile), err)
@@ -188,11 +195,24 @@ func (d *dataDir) create(cfg Config) error {
 
 // notePeers stores the other members, before they can acknowledge anything.
 func (d *dataDir) notePeers(members []byte) error {
+	d.noting.Lock()
+	defer d.noting.Unlock()
 	peers, err := raftnode.PeersOf(members, d.id.NodeID)
 	if err != nil || maps.Equal(peers, d.id.Peers) && d.id.Others == (len(peers) > 0) {
 		return err
 	}
 	d.id.Peers, d.id.Others = peers, len(peers) > 0
+	return d.saveIdentity()
+}
+
+// notePieces keeps the first release away from a log that it would destroy.
+func (d *dataDir) notePieces() error {
+	d.noting.Lock()
+	defer d.noting.Unlock()
+	if d.id.Format >= piecesFormat {
+		return nil
+	}
+	d.id.Format = piecesFormat
 	return d.saveIdentity()
 }
 

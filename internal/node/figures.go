@@ -113,6 +113,7 @@ func (n *Node) Figures() Figures {
 		f.Took[event] = took.Read()
 	}
 	f.State.Stalls, f.Log.Stalls = f.Took[command.EventWriteStall], n.timings.logStalls.Read()
+	f.Log.DiskBytes += uint64(n.log.KeptBytes())
 	f.Panics = n.panics.Load()
 	f.BackupsRunning, f.BackupsBegun = n.backups.counts()
 	return f

@@ -308,7 +308,7 @@ func (n *Node) openLog() (err error) {
 	}
 	n.log, err = raftlog.Open(raftlog.Options{FS: n.dir.fs, Dir: n.dir.path(logDir), Boot: boot,
 		TailBytes: n.cfg.logTailBytes(), MemTableBytes: logMemTable, Logger: pebbleLogger{n.logger.Sugar()},
-		Expect: expect, AcceptLoss: accept && !others, Stall: n.timings.noteLogStall, Failed: func(err error) {
+		BeforePieces: n.dir.notePieces, Expect: expect, AcceptLoss: accept && !others, Stall: n.timings.noteLogStall, Failed: func(err error) {
 			select {
 			case n.broken <- err:
 			default: // there was another one before
@@ -347,7 +347,7 @@ func (n *Node) initialize() error {
 	switch {
 	case n.dir.id.Initialized && n.log.Empty() && !n.cfg.AcceptLoss:
 		return fmt.Errorf("%s is empty or missing: the data directory is damaged", n.dir.path(logDir))
-	case n.dir.id.Initialized && !n.log.Empty() && n.dir.id.Format == dirFormat:
+	case n.dir.id.Initialized && !n.log.Empty() && n.dir.id.Format >= dirFormat:
 		return nil
 	}
 	if n.dir.id.Initialized && n.log.Empty() {
@@ -364,7 +364,7 @@ func (n *Node) initialize() error {
 			return err
 		}
 	}
-	n.dir.id.Initialized, n.dir.id.Format = true, dirFormat
+	n.dir.id.Initialized, n.dir.id.Format = true, max(n.dir.id.Format, dirFormat)
 	return n.dir.saveIdentity()
 }
 

@@ -183,3 +183,16 @@ func (k *keptWALs) after(number uint64) (uint64, error) {
 	}
 	return 0, err
 }
+
+// bytes returns the size of the files with keptSuffix.
+func (k *keptWALs) bytes() (sum int64) {
+	k.mu.Lock()
+	numbers := slices.Clone(k.files)
+	k.mu.Unlock()
+	for _, number := range numbers {
+		if info, err := k.fs.Stat(k.path(number, keptSuffix)); err == nil { // it may be gone by now
+			sum += info.Size()
+		}
+	}
+	return sum
+}

@@ -60,9 +60,11 @@ type Log struct {
 	fs       vfs.FS
 	boot     string
 
-	allowPieces atomic.Bool // see AllowPieces
+	allowPieces  atomic.Bool  // see AllowPieces
+	beforePieces func() error // nil once it was called
 
 	acceptLoss bool
+	damaged    []uint64 // entries without their data, if that loss is accepted: see Recover
 	conf       *pb.ConfState
 
 	noting sync.Mutex // held while the end of the log is noted as durable, and while it may retreat
@@ -107,6 +109,9 @@ type Options struct {
 	Failed func(error)
 	// Stall is called when Pebble begins to block writers, and when it stops. It may be nil.
 	Stall func(begins bool)
+	// BeforePieces is called by Append before it may write pieces for the first time: see AllowPieces. It has to keep builds
+	// away that know none. They would remove the files with the data, even if they then refuse to start. It may be nil.
+	BeforePieces func() error
 }
 
 // Expect says what the log's directory must hold already.
@@ -346,6 +351,11 @@ func (l *Log) removeFront(index uint64) error {
 // Compact frees the disk space of truncated entries if that is more than most bytes, and in any case if it is as much as
 // a busy log may have. Pebble leaves tables alone that hardly overlap others, as most tables of a log do.
 func (l *Log) Compact(ctx context.Context, most int64) error {
+	if most < spareWALs*l.walMax {
+		if err := l.kept.release(0, 0); err != nil {
+			return fmt.Errorf("compact log: %w", err)
+		}
+	}
 	tables := l.db.Metrics().Total().TablesSize
 	if tables-l.Bytes() < min(most, l.deadMax) {
 		return nil
@@ -362,6 +372,9 @@ func (l *Log) Bytes() int64 {
 	defer l.mu.Unlock()
 	return l.size.bytes()
 }
+
+// KeptBytes returns the size of the log's files that Pebble's metrics leave out.
+func (l *Log) KeptBytes() int64 { return l.kept.bytes() }
 
 // Engine returns Pebble's metrics, or nil after Close.
 func (l *Log) Engine() *pebble.Metrics {

@@ -44,7 +44,7 @@ func Open(opts Options) (*Log, error) {
 	}
 	l := &Log{db: db, fs: opts.FS, dir: opts.Dir, boot: opts.Boot, syncs: syncs, kept: kept, tailMax: opts.TailBytes,
 		walMax: MemTables * int64(opts.MemTableBytes), deadMax: l0Tables * int64(opts.MemTableBytes),
-		acceptLoss: opts.AcceptLoss, hard: &pb.HardState{}, conf: &pb.ConfState{}}
+		beforePieces: opts.BeforePieces, acceptLoss: opts.AcceptLoss, hard: &pb.HardState{}, conf: &pb.ConfState{}}
 	if err = l.load(); err == nil {
 		err = l.openNote(opts, note, seq, noted)
 	}
@@ -222,7 +222,7 @@ func located(err error) error {
 }
 
 // check reads all entries and counts their size. None may be missing between the first and the last, and terms
-// must not decrease. If a loss is accepted, the log ends before the first entry whose data are damaged.
+// must not decrease. If a loss is accepted, entries whose data are damaged are left to Recover.
 func (l *Log) check() error {
 	it, err := l.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(0), UpperBound: logKey(keyEntry + 1)})
 	if err != nil {
@@ -235,7 +235,11 @@ func (l *Log) check() error {
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var e *pb.Entry
 		var from walPlace
-		if e, from, err = readEntry(it, pieces); err != nil {
+		e, from, err = readEntry(it, pieces)
+		if damage := (*DamageError)(nil); l.acceptLoss && errors.As(err, &damage) {
+			l.damaged, err = append(l.damaged, e.GetIndex()), nil
+		}
+		if err != nil {
 			continue
 		}
 		if from != (walPlace{}) {
@@ -250,23 +254,7 @@ func (l *Log) check() error {
 		at = Position{e.GetIndex(), e.GetTerm()}
 		l.size.add(at.Index, EntrySize(e))
 	}
-	if damage := (*DamageError)(nil); l.acceptLoss && errors.As(err, &damage) {
-		err = l.cutAfter(at.Index)
-	}
 	return errors.Join(err, it.Error(), it.Close())
-}
-
-// cutAfter durably removes the entries after an index, while the log is being opened.
-func (l *Log) cutAfter(index uint64) error {
-	l.last = index
-	b := l.db.NewBatch()
-	defer b.Close()
-	err := b.DeleteRange(entryKey(index+1), logKey(keyEntry+1), nil)
-	if l.hard.GetCommit() > index {
-		l.hard.Commit = new(index)
-		err = errors.Join(err, b.Set(logKey(keyHardState), encodeHardState(l.hard), nil))
-	}
-	return errors.Join(err, b.Delete(logKey(keyCommit), nil), l.commit(b))
 }
 
 // openNote compares the log with the note of the acknowledged position, and continues the note.

@@ -42,6 +42,12 @@ func (l *Log) addPieces(b *pebble.Batch, entries []*pb.Entry) ([]walPlace, error
 	if !l.allowPieces.Load() {
 		return places, nil
 	}
+	if l.beforePieces != nil {
+		if err := l.beforePieces(); err != nil {
+			return nil, err
+		}
+		l.beforePieces = nil
+	}
 	for i, e := range entries {
 		data := e.GetData()
 		if len(data) < piecesFrom {

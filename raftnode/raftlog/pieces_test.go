@@ -78,11 +78,18 @@ func TestDataAreWrittenOnce(t *testing.T) {
 		t.Errorf("files of truncated entries stay: %v", kept)
 	}
 	last, _ := log.LastIndex()
+	if err := errors.Join(log.Truncate(last), log.Compact(t.Context(), 0)); err != nil || log.KeptBytes() > 0 {
+		t.Errorf("an empty log keeps %d bytes, %v", log.KeptBytes(), err)
+	}
+	last, size := appendNext(t, log, 200)
+	if log.KeptBytes() == 0 {
+		t.Errorf("nothing is kept of %d bytes", size)
+	}
 	if err := errors.Join(log.Reset(raftlog.Position{Index: last + 5, Term: 1}), log.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if kept := filesOf(t, fs, ".kept"); len(kept) > 0 {
-		t.Errorf("files of an empty log stay: %v", kept)
+		t.Errorf("files stay after a reset: %v", kept)
 	}
 }
 
@@ -172,37 +179,45 @@ type unlocked struct{ vfs.FS }
 
 func (unlocked) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// A damaged file that Pebble is done with is named. If the loss is accepted, the log ends before it.
+// A damaged file that Pebble is done with is named. If the loss is accepted, the log ends before it, unless the state holds
+// what was there.
 func TestDamageInKeptFile(t *testing.T) {
-	fs := vfs.NewMem()
-	log := busyLog(t, fs)
-	last, _ := appendNext(t, log, 200)
-	if err := log.Close(); err != nil {
-		t.Fatal(err)
+	for _, applied := range []uint64{5, 150} {
+		fs := vfs.NewMem()
+		log := busyLog(t, fs)
+		last, _ := appendNext(t, log, 200)
+		if err := log.Close(); err != nil {
+			t.Fatal(err)
+		}
+		path := "log/" + filesOf(t, fs, ".kept")[1]
+		data := readAll(t, fs, path)
+		data[100_000] ^= 1
+		if err := overwrite(fs, path, data); err != nil {
+			t.Fatal(err)
+		}
+		var damage *raftlog.DamageError
+		if _, err := openLog(fs); !errors.As(err, &damage) || damage.Path != path || damage.Offset > 100_000 {
+			t.Fatalf("opening gives %v, want damage in %s", err, path)
+		}
+		log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", MemTableBytes: smallMemTable, Logger: silent{}, AcceptLoss: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := log.Recover(raftlog.Position{Index: applied, Term: 1}, "state"); err != nil {
+			t.Fatal(err)
+		}
+		end, _ := log.LastIndex()
+		if hard, _, _ := log.InitialState(); end < 10 || (end == last) != (applied == 150) || hard.GetCommit() > end {
+			t.Errorf("with %d applied, the log ends at %d of %d, with %d committed", applied, end, last, hard.GetCommit())
+		}
+		if err := log.Close(); err != nil {
+			t.Fatal(err)
+		}
+		log = busyLog(t, fs)
+		appendNext(t, log, 50)
+		compareData(t, log)
+		if err := log.Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
-	path := "log/" + filesOf(t, fs, ".kept")[1]
-	data := readAll(t, fs, path)
-	data[100_000] ^= 1
-	if err := overwrite(fs, path, data); err != nil {
-		t.Fatal(err)
-	}
-	var damage *raftlog.DamageError
-	if _, err := openLog(fs); !errors.As(err, &damage) || damage.Path != path || damage.Offset > 100_000 {
-		t.Fatalf("opening gives %v, want damage in %s", err, path)
-	}
-	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", MemTableBytes: smallMemTable, Logger: silent{}, AcceptLoss: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	end, _ := log.LastIndex()
-	if hard, _, _ := log.InitialState(); end < 10 || end >= last || hard.GetCommit() > end {
-		t.Errorf("the log ends at %d of %d, with %d committed", end, last, hard.GetCommit())
-	}
-	if err := log.Close(); err != nil {
-		t.Fatal(err)
-	}
-	log = busyLog(t, fs)
-	defer log.Close()
-	appendNext(t, log, 50)
-	compareData(t, log)
 }

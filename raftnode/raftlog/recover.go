@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3"
@@ -82,7 +83,41 @@ func (l *Log) Recover(applied Position, stateDir string) error {
 	return nil
 }
 
+// dropDamaged removes the entries whose data are damaged. One that the state does not hold takes all later ones with it.
+func (l *Log) dropDamaged(applied uint64) error {
+	held, _ := slices.BinarySearch(l.damaged, applied+1)
+	if held < len(l.damaged) {
+		if err := l.cutAfter(l.damaged[held] - 1); err != nil {
+			return err
+		}
+	}
+	if held == 0 {
+		return nil
+	}
+	return l.Truncate(l.damaged[held-1])
+}
+
+// cutAfter durably removes the entries after an index, from a log that nobody reads yet.
+func (l *Log) cutAfter(index uint64) error {
+	term, err := l.Term(index)
+	if err == nil {
+		err = l.retreat(Position{index, term})
+	}
+	if err != nil {
+		return err
+	}
+	l.last, l.hard.Commit = index, new(min(l.hard.GetCommit(), index))
+	l.size.cutEnd(index)
+	b := l.db.NewBatch()
+	defer b.Close()
+	return errors.Join(b.DeleteRange(entryKey(index+1), logKey(keyEntry+1), nil),
+		b.Set(logKey(keyHardState), encodeHardState(l.hard), nil), b.Delete(logKey(keyCommit), nil), l.commit(b))
+}
+
 func (l *Log) agree(applied Position) error {
+	if err := l.dropDamaged(applied.Index); err != nil {
+		return err
+	}
 	pos, err := l.position(keyInstall)
 	if err != nil {
 		return err

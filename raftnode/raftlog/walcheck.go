@@ -56,22 +56,26 @@ func checkWALs(fs vfs.FS, dir string, a acknowledgement) error {
 			synced = a.walBytes
 		}
 		path := fs.PathJoin(dir, name)
-		if _, err := checkWAL(fs, path, uint32(number), synced); err != nil {
-			return err
+		end, err := checkWAL(fs, path, uint32(number), synced)
+		if err == nil && number >= a.wal && end > synced {
+			err = writeAgain(fs, path, synced, end)
 		}
-		if err := syncFile(fs, path); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func syncFile(fs vfs.FS, path string) error {
+// writeAgain makes a part of a file durable. A sync alone would not do after one that has failed: Linux then keeps the bytes
+// in its cache, and takes them for written.
+func writeAgain(fs vfs.FS, path string, from, to int64) error {
 	f, err := fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.SyncData(), f.Close())
+	_, err = io.Copy(io.NewOffsetWriter(f, from), io.NewSectionReader(f, from, to-from))
+	return errors.Join(err, f.SyncData(), f.Close())
 }
 
 // checkWAL reads a log to its end, which must not come before synced, and returns that.

@@ -66,6 +66,27 @@ func (c cluster) awaitNewestVersion(t *testing.T) {
 	})
 }
 
+// TestLongNoWayBack starts the first release on a directory of this build. It must refuse before it touches the log.
+func TestLongNoWayBack(t *testing.T) {
+	nodetest.Long(t)
+	t.Parallel()
+	p, value := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t)), strings.Repeat("v", 10_000)
+	p.Start()
+	cluster{p}.awaitNewestVersion(t)
+	p.MustDo("SET", "key", value)
+	p.Kill()
+	p.Program = firstrelease.Program(t)
+	p.Launch()
+	if code := p.AwaitExit(nodetest.Patience); code == 0 || !strings.Contains(p.Output(), "newer") {
+		t.Errorf("the first release ends with %d: %s", code, p.Output())
+	}
+	p.Program = binary
+	p.Start()
+	if p.MustDo("GET", "key") != value {
+		t.Error("the key has another value")
+	}
+}
+
 // TestLongFirstReleaseUpgrade exchanges three nodes of the first release one by one, under load. Both builds lead meanwhile, send
 // snapshots to each other, and execute the same random calls of all types.
 func TestLongFirstReleaseUpgrade(t *testing.T) {

@@ -390,7 +390,7 @@ func TestOlderFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	body, _, _ := strings.Cut(string(data), "\n")
-	body = strings.Replace(body, `"format":2`, `"format":1`, 1)
+	body = strings.Replace(body, `"format":3`, `"format":1`, 1)
 	sum := crc32.Checksum([]byte(body), crc32.MakeTable(crc32.Castagnoli))
 	if err := os.WriteFile(node, fmt.Appendf(nil, "%s\ncrc32c %08x\n", body, sum), 0o644); err != nil {
 		t.Fatal(err)
@@ -402,7 +402,7 @@ func TestOlderFormat(t *testing.T) {
 	if err := errors.Join(m.check(n), n.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if data, err := os.ReadFile(node); err != nil || !strings.Contains(string(data), `"format":2`) {
+	if data, err := os.ReadFile(node); err != nil || strings.Contains(string(data), `"format":1`) {
 		t.Errorf("NODE is now %q, %v", data, err)
 	}
 	if _, err := os.Stat(note); err != nil {

@@ -36,7 +36,7 @@ func checkNewer(t *testing.T, err error) {
 func TestNewerDirectory(t *testing.T) {
 	for name, raise := range map[string]func(t *testing.T, dir string){
 		"directory": func(t *testing.T, dir string) {
-			writeSmallFile(t, filepath.Join(dir, "NODE"), `{"format":3,"node_id":"one","cluster_id":[1]}`)
+			writeSmallFile(t, filepath.Join(dir, "NODE"), `{"format":4,"node_id":"one","cluster_id":[1]}`)
 		},
 		"acknowledgements": func(t *testing.T, dir string) {
 			path := filepath.Join(dir, "log", "ACKED")
