@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"math"
@@ -274,14 +275,14 @@ func (s *changeSet) preload(places []engineOrder) {
 	runtime.KeepAlive(read)
 }
 
-// engineOrder is about the place of a change in the engine.
+// engineOrder is the place of a change in the engine.
 type engineOrder struct {
 	space    uint32 // with pageBit inverted, because pages come first
 	number   int32  // of the change, so that the changes of one key keep their order
-	position uint64
+	position uint64 // of a row; of a page, the id of its collection
 }
 
-// sorted returns the dirty changes in the engine's order, or nearly so. Pebble sorts large batches, too, but
+// sorted returns the dirty changes in the engine's order. Pebble sorts large batches, too, but
 // it would compare whole keys that are scattered over the memory.
 func (s *changeSet) sorted() []engineOrder {
 	places := make([]engineOrder, 0, s.list.count)
@@ -292,16 +293,25 @@ func (s *changeSet) sorted() []engineOrder {
 		}
 		at := engineOrder{c.entry.space ^ pageBit, i, 0}
 		if c.entry.space&pageBit != 0 {
-			at.position = binary.BigEndian.Uint64(c.entry.key)<<32 | binary.BigEndian.Uint64(c.entry.key[8:])&math.MaxUint32
+			at.position = binary.BigEndian.Uint64(c.entry.key)
 		} else {
 			at.position = keyPosition(c.entry.key, c.entry.hash)
 		}
 		places = append(places, at)
 	}
-	slices.SortFunc(places, func(a, b engineOrder) int {
-		return cmp.Or(cmp.Compare(a.space, b.space), cmp.Compare(a.position, b.position), cmp.Compare(a.number, b.number))
-	})
+	slices.SortFunc(places, func(a, b engineOrder) int { return cmp.Or(s.compareKeys(a, b), int(a.number-b.number)) })
 	return places
+}
+
+// compareKeys compares the keys that two changes have in the engine.
+func (s *changeSet) compareKeys(a, b engineOrder) int {
+	switch {
+	case a.space != b.space:
+		return cmp.Compare(a.space, b.space)
+	case a.position != b.position:
+		return cmp.Compare(a.position, b.position)
+	}
+	return bytes.Compare(s.list.at(a.number).entry.key, s.list.at(b.number).entry.key)
 }
 
 // engineKey returns the key of the row in the engine.

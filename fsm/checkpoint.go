@@ -21,7 +21,7 @@ func (m *Machine) Flush() error {
 		return err
 	}
 	defer m.leave()
-	if err := m.writeBuffers(); err != nil {
+	if err := m.writeBuffersFor(false); err != nil {
 		return err
 	}
 	return m.flush()

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,20 +14,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A write buffer that has grown far beyond its size is written as tables, which the engine then adopts all at once. So a
-// crash leaves either nothing of the buffer or all of it, as with a batch. A batch would be a second copy of the buffer in
-// memory until it is flushed, and Pebble's batches have less than 4 GB: an entry of the first release has no bounds.
-//
-// So is one with large rows that is written in the background. That saves a third of the processor time that SETs of 16 KB
-// take. But the tables are on the disk before the engine has them, for which no reader should wait.
+// A large write buffer is written as tables, which the engine then adopts all at once. So a crash leaves either nothing of
+// the buffer or all of it, as with a batch. A batch would be a second copy of the buffer in memory until it is flushed, and
+// Pebble's batches have less than 4 GB: an entry of the first release has no bounds. But the tables are on the disk before
+// the engine has them, for which no reader should wait unless the buffer has grown far beyond its size.
 
 const (
-	// batchBytesMin and batchBytesMax bound the size from which a buffer is written as tables. Before rows have parts, only
-	// the latter counts: a long row would be a block of such a table, which every search nearby has to read.
+	// backgroundBatchBytes is the size from which a buffer is written as tables if nobody waits for it.
+	backgroundBatchBytes = 4 << 20
+	// batchBytesMin and batchBytesMax bound that size for all others. Before rows have parts, only the latter counts: a long
+	// row would be a block of such a table, which every search nearby has to read.
 	batchBytesMin, batchBytesMax = 48 << 20, 2 << 30
-	// largeRow is the average size of rows from which a buffer of largeRowsBytes is written as tables. With smaller rows, the
-	// time goes into finding them in memory.
-	largeRow, largeRowsBytes = 4 << 10, 8 << 20
 	// ingestedTableBytes is about the size of one of these tables. Of large ones, each compaction would rewrite more.
 	ingestedTableBytes = 8 << 20
 	// ingestedTable begins the names of these tables.
@@ -41,6 +39,10 @@ type ingester struct {
 	paths   []string
 	table   *sstable.Writer // nil: none was begun
 	size    int
+
+	dropped          []keyRange // that have yet to be written
+	expiries         []expiryChange
+	last, key, value []byte // the last key, and room for the next row
 }
 
 // maxBatch returns the size from which a buffer is written as tables.
@@ -50,72 +52,158 @@ func (m *Machine) maxBatch(buf *writeBuffer, awaited bool) int64 {
 		return m.batchBytes
 	case !buf.storesParts():
 		return batchBytesMax
-	case !awaited && buf.bytes >= largeRow*int64(buf.list.count):
-		return largeRowsBytes
+	case !awaited:
+		return backgroundBatchBytes
 	}
 	return min(max(m.bufferBytes+m.bufferBytes/2, batchBytesMin), batchBytesMax)
 }
 
-// engineKey is a key that a buffer writes.
-type engineKey struct {
-	key  []byte
-	from int32 // number of the change that writes it; -1: the rows of the meta table
-	part int32 // of a long row, or one of the following
-}
-
-const (
-	rowItself = -1 - iota
-	inExpiryTable
-)
-
 // ingest is write for a buffer that is too large for a batch.
 func (m *Machine) ingest(buf *writeBuffer) error {
-	b := m.db.NewBatch()
-	defer b.Close()
-	keys, err := m.keysOf(buf, b)
-	if err != nil {
-		return err
-	}
-	slices.SortStableFunc(keys, func(a, b engineKey) int { return bytes.Compare(a.key, b.key) })
-	in, dropped, part := m.ingester, buf.droppedRanges(), make([]byte, 0, partBytes)
-	for i, k := range keys {
-		if i+1 < len(keys) && bytes.Equal(k.key, keys[i+1].key) {
-			continue // a later change writes it again
-		}
-		for len(dropped) > 0 && bytes.Compare(dropped[0].to, k.key) <= 0 {
-			if err := in.deleteRange(dropped[0]); err != nil {
-				return err
-			}
-			dropped = dropped[1:]
-		}
-		if len(dropped) > 0 && bytes.Compare(dropped[0].from, k.key) <= 0 {
-			continue
-		}
-		if k.part >= 0 {
-			c := buf.list.at(k.from)
-			part = c.row.appendPart(part[:0], c.engineKey(), int(k.part))
-			if err := in.write(k.key, part, len(part) == 0); err != nil {
-				return err
-			}
-			continue
-		}
-		if err := m.fill(b, buf, k); err != nil {
+	meta := m.db.NewBatch()
+	defer meta.Close()
+	in, rows := m.ingester, buf.sorted()
+	in.dropped = buf.droppedRanges()
+	for _, step := range []func() error{ // in the order of the engine's tables
+		func() error { return in.addParts(buf) },
+		func() error { return cmp.Or(buf.writeMeta(meta, &m.writtenKS), in.addBatch(meta)) },
+		func() error { return in.addRows(buf, rows) },
+		func() error { return in.addExpiries(buf, rows) },
+		func() error { return in.dropBefore(nil) },
+		in.closeTable,
+	} {
+		if err := step(); err != nil {
 			return err
 		}
-		if err := in.copy(b, k.key); err != nil {
-			return err
-		}
-	}
-	for _, r := range dropped {
-		if err := in.deleteRange(r); err != nil {
-			return err
-		}
-	}
-	if err := in.closeTable(); err != nil {
-		return err
 	}
 	if err := m.db.Ingest(context.Background(), in.paths); err != nil {
 		return fmt.Errorf("ingest tables: %w", err)
+	}
+	return nil
+}
+
+// addParts adds the parts of long rows, and the deletion of those that they had before.
+func (in *ingester) addParts(buf *writeBuffer) error {
+	type part struct {
+		key    []byte
+		of     *change
+		number int
+	}
+	var parts []part
+	for i := buf.list.count - 1; i >= 0 && buf.storesParts(); i-- {
+		if c := buf.list.at(i); c.dirty {
+			for number := range c.parts() {
+				parts = append(parts, part{appendPartKey(nil, c.engineKey(), number), c, number})
+			}
+		}
+	}
+	slices.SortStableFunc(parts, func(a, b part) int { return bytes.Compare(a.key, b.key) })
+	for _, p := range parts {
+		in.value = p.of.row.appendPart(in.value[:0], p.of.engineKey(), p.number)
+		if err := in.add(p.key, in.value, len(in.value) == 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addBatch adds the rows that a small batch sets or deletes.
+func (in *ingester) addBatch(b *pebble.Batch) error {
+	type row struct {
+		key, value []byte
+		deleted    bool
+	}
+	var rows []row
+	for r := b.Reader(); len(r) > 0; {
+		kind, key, value, _, err := r.Next()
+		if err != nil {
+			return err
+		}
+		rows = append(rows, row{key, value, kind != pebble.InternalKeyKindSet})
+	}
+	slices.Reverse(rows)
+	slices.SortStableFunc(rows, func(a, b row) int { return bytes.Compare(a.key, b.key) })
+	for _, r := range rows {
+		if err := in.add(r.key, r.value, r.deleted); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addRows adds pages and rows, and notes what they change in the expiry table.
+func (in *ingester) addRows(buf *writeBuffer, rows []engineOrder) error {
+	for i, at := range rows {
+		if i%callBatch == 0 {
+			buf.preload(rows[i:min(i+callBatch, len(rows))])
+		}
+		c := buf.list.at(at.number)
+		if before, now := c.stored.expireAt, c.info().expireAt; before != now {
+			in.noteExpiry(expiryChange{before, int32(i), true})
+			in.noteExpiry(expiryChange{now, int32(i), false})
+		}
+		if !c.writesRow() || buf.isReplaced(rows[i:]) {
+			continue
+		}
+		if e := c.entry; e.space&pageBit != 0 {
+			in.key = appendEntryKey(in.key[:0], e.space, e.hash, e.key)
+		} else {
+			in.key = appendRowKey(in.key[:0], e.space, at.position, e.key)
+		}
+		if size := c.row.encodedSize(); buf.storesParts() && size >= longRow {
+			in.value = append(in.value[:0], partsHead(size)...)
+		} else {
+			in.value = slices.Grow(in.value[:0], size)[:size]
+			c.row.encode(in.value)
+		}
+		if err := in.add(in.key, in.value, c.row.Kind == 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isReplaced says whether a later change writes the row of the first of these sorted ones again.
+func (b *writeBuffer) isReplaced(rows []engineOrder) bool {
+	for _, later := range rows[1:] {
+		if b.compareKeys(rows[0], later) != 0 {
+			break
+		}
+		if b.list.at(later.number).writesRow() {
+			return true
+		}
+	}
+	return false
+}
+
+// expiryChange is a row of the expiry table that is added or deleted.
+type expiryChange struct {
+	at      int64
+	row     int32 // among the sorted ones
+	deleted bool
+}
+
+func (in *ingester) noteExpiry(x expiryChange) {
+	if x.at != 0 {
+		in.expiries = append(in.expiries, x)
+	}
+}
+
+// addExpiries adds what addRows has noted.
+func (in *ingester) addExpiries(buf *writeBuffer, rows []engineOrder) error {
+	slices.SortFunc(in.expiries, func(a, b expiryChange) int {
+		p, q := rows[a.row], rows[b.row]
+		if order := cmp.Or(cmp.Compare(p.space, q.space), cmp.Compare(a.at, b.at)); order != 0 {
+			return order
+		}
+		return cmp.Or(buf.compareKeys(p, q), cmp.Compare(q.number, p.number)) // the last change of a key counts
+	})
+	for _, x := range in.expiries {
+		e := buf.list.at(rows[x.row].number).entry
+		in.key = appendExpiryKey(in.key[:0], e.space, x.at, rows[x.row].position, e.key)
+		if err := in.add(in.key, nil, x.deleted); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -137,88 +225,37 @@ func (b *writeBuffer) droppedRanges() []keyRange {
 	return out
 }
 
-// fill replaces the content of a batch by what a change writes to the table of a key, or by the rows of the meta table.
-func (m *Machine) fill(b *pebble.Batch, buf *writeBuffer, k engineKey) error {
-	b.Reset()
-	switch {
-	case k.from < 0:
-		return buf.writeMeta(b, &m.writtenKS)
-	case k.part == inExpiryTable:
-		return buf.list.at(k.from).writeExpiry(b)
+// add adds a row or its deletion, unless the last one had the same key, or the buffer drops its range. Keys must not descend.
+func (in *ingester) add(key, value []byte, deleted bool) error {
+	if bytes.Equal(key, in.last) {
+		return nil
 	}
-	return buf.list.at(k.from).writeRow(b, buf.storesParts())
-}
-
-// keysOf returns all keys that a buffer writes, in the order of its changes.
-func (m *Machine) keysOf(buf *writeBuffer, b *pebble.Batch) (keys []engineKey, err error) {
-	for i := int32(-1); i < buf.list.count; i++ {
-		if i >= 0 && !buf.list.at(i).dirty {
-			continue
-		}
-		if i >= 0 && buf.list.at(i).writesRow() {
-			keys = append(keys, engineKey{buf.list.at(i).engineKey(), i, rowItself})
-		}
-		others := engineKey{from: i, part: inExpiryTable}
-		if err := m.fill(b, buf, others); err != nil {
-			return nil, err
-		}
-		for r := b.Reader(); ; {
-			_, key, _, ok, err := r.Next()
-			if err != nil {
-				return nil, err
-			}
-			if !ok {
-				break
-			}
-			others.key = bytes.Clone(key)
-			keys = append(keys, others)
-		}
-		if i >= 0 && buf.storesParts() {
-			c := buf.list.at(i)
-			for part := range c.parts() {
-				keys = append(keys, engineKey{appendPartKey(nil, c.engineKey(), part), i, int32(part)})
-			}
-		}
+	in.last = append(in.last[:0], key...)
+	if err := in.dropBefore(key); err != nil || len(in.dropped) > 0 && bytes.Compare(in.dropped[0].from, key) <= 0 {
+		return err
 	}
-	return keys, nil
-}
-
-// copy adds what a batch has for a key to the present table. A batch of the meta table may write a key several times.
-func (in *ingester) copy(b *pebble.Batch, key []byte) error {
-	var kind pebble.InternalKeyKind
-	var value []byte
-	for r := b.Reader(); ; {
-		nextKind, k, v, ok, err := r.Next()
-		if err != nil {
-			return err
-		}
-		if !ok {
-			break
-		}
-		if bytes.Equal(k, key) {
-			kind, value = nextKind, v
-		}
-	}
-	return in.write(key, value, kind != pebble.InternalKeyKindSet)
-}
-
-// write adds a row to the present table, or its deletion.
-func (in *ingester) write(key, value []byte, deleted bool) error {
 	if err := in.openTable(); err != nil {
 		return err
 	}
-	in.size += len(key) + len(value)
 	if deleted {
+		in.size += len(key)
 		return in.table.Delete(key)
 	}
+	in.size += len(key) + len(value)
 	return in.table.Set(key, value)
 }
 
-func (in *ingester) deleteRange(r keyRange) error {
-	if err := in.openTable(); err != nil {
-		return err
+// dropBefore adds the deletion of the ranges that end before a key, or of all if that is nil.
+func (in *ingester) dropBefore(key []byte) error {
+	for ; len(in.dropped) > 0 && (key == nil || bytes.Compare(in.dropped[0].to, key) <= 0); in.dropped = in.dropped[1:] {
+		if err := in.openTable(); err != nil {
+			return err
+		}
+		if err := in.table.DeleteRange(in.dropped[0].from, in.dropped[0].to); err != nil {
+			return err
+		}
 	}
-	return in.table.DeleteRange(r.from, r.to)
+	return nil
 }
 
 // removeTables removes the tables that a crash has left before the engine had adopted them.

@@ -113,26 +113,26 @@ func engineRows(t *testing.T, m *Machine) (rows []string) {
 	return rows
 }
 
-// TestReadersDoNotWaitForTables: large rows become tables in the background. For a reader that waits, a batch is faster.
+// TestReadersDoNotWaitForTables: large buffers become tables in the background. For a reader that waits, a batch is faster.
 func TestReadersDoNotWaitForTables(t *testing.T) {
 	o := testOptions(t, vfs.NewMem())
-	o.Version, o.BufferBytes = versionOfParts, 2*largeRowsBytes
+	o.Version, o.BufferBytes = versionOfParts, 2*backgroundBatchBytes
 	m := openMachine(t, o)
 	fill := func(bytes int) {
 		for i := range bytes / (16 << 10) {
 			apply(t, m, 1, call(0, fmt.Sprintf("SET key%d %s 0", i, strings.Repeat("v", 16<<10))))
 		}
 	}
-	fill(largeRowsBytes * 5 / 4)
+	fill(backgroundBatchBytes * 5 / 4)
 	read(t, m, 0, 0, "SCAN 0 1")
 	if n := m.db.Metrics().Ingest.Count; n != 0 || m.BufferedBytes() != 0 {
 		t.Errorf("%d tables were written for a reader, and %d bytes are left", n, m.BufferedBytes())
 	}
-	fill(2*largeRowsBytes + 1<<20)
+	fill(2*backgroundBatchBytes + 1<<20)
 	if err := m.awaitFull(); err != nil {
 		t.Fatal(err)
 	}
 	if m.db.Metrics().Ingest.Count == 0 {
-		t.Error("large rows were not written as tables")
+		t.Error("a full buffer was not written as tables")
 	}
 }

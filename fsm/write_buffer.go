@@ -25,8 +25,7 @@ const (
 //
 // When a key changes again, its entry gets the new row, so that a hot key reaches the engine once. The
 // entries of a full buffer do not change any more: their keys get new entries. Buffers are written in the
-// background, in batches so large that Pebble sorts them into a table of their own instead of inserting each
-// row into a memtable.
+// background, as tables of their own (see ingest.go), so that Pebble does not insert each row into a memtable.
 //
 // The active buffer grows under the machine's lock while changes are published. When it is full, a new one
 // takes its place and a goroutine writes the old one. An iteration needs an engine that has everything, so
@@ -146,7 +145,9 @@ func (m *Machine) rotate(awaited bool) {
 		scheduling.BeginLongWork()
 		defer scheduling.EndLongWork()
 		runtime.Gosched() // with a single processor, Apply and readers come first
-		makeHeapRoom(uint64(full.bytes))
+		if full.bytes < m.maxBatch(full, awaited) {
+			makeHeapRoom(uint64(full.bytes))
+		}
 		m.writing.Lock()
 		defer m.writing.Unlock()
 		if m.write(full, awaited) == nil {
@@ -200,7 +201,10 @@ func (m *Machine) BufferedBytes() int64 {
 
 // writeBuffers writes everything that is applied at the call to the engine, while Apply and Read continue.
 // The caller has entered the machine and does not hold the lock.
-func (m *Machine) writeBuffers() error {
+func (m *Machine) writeBuffers() error { return m.writeBuffersFor(true) }
+
+// writeBuffersFor is writeBuffers for a caller that says whether a client waits for it.
+func (m *Machine) writeBuffersFor(awaited bool) error {
 	for {
 		if err := m.awaitFull(); err != nil {
 			return err
@@ -208,7 +212,7 @@ func (m *Machine) writeBuffers() error {
 		m.mu.Lock()
 		free := m.full.Load() == nil // otherwise another goroutine has rotated the buffer since
 		if free && m.active.Load().dirty() {
-			m.rotate(true)
+			m.rotate(awaited)
 		}
 		m.mu.Unlock()
 		if free {
