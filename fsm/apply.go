@@ -25,6 +25,8 @@ func (m *Machine) Apply(entries []Entry) error {
 		return err
 	}
 	defer m.leave()
+	m.applying.Lock()
+	defer m.applying.Unlock()
 	defer m.writer.decoder.release()
 	defer m.writer.release()
 	if err := m.Err(); err != nil {

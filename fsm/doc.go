@@ -68,10 +68,11 @@
 //	meta.go          position, format version and other single rows
 //	engine.go        Pebble's options
 //	write_buffer.go  rows that are published but not yet in the engine
+//	ingest.go        writes a large buffer as tables
 //	backlog.go       writers wait while the engine has too much to do
 //	cache.go         rows in memory (SIEVE); entry.go is one of them, id_table.go their hash table
 //	row_info_cache.go  sizes and hashes of rows that have left the cache
-//	cache_warm.go    fill the cache after a start
+//	cache_warm.go    fill the cache after a start; row_info_warm.go does that for sizes and hashes
 //	prefetch.go      read from a slow disk what the next calls need
 //
 // The data types are built on collection.go, pages.go and package btree: dict.go is the common part of

@@ -115,6 +115,9 @@ func (tx *Txn) findUncached(space uint32, hash uint64, key []byte) *entry {
 		return nil
 	}
 	e := tx.m.buffered(space, hash, key)
+	if e == nil && tx.m.infos.lacks(space, key) {
+		return nil
+	}
 	if e == nil && tx.nonBlocking {
 		tx.retry = true
 		return nil

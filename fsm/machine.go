@@ -71,6 +71,8 @@ type Machine struct {
 	sortBytes  int  // see CollectMembers
 	pool       sync.Pool
 
+	applying sync.Mutex // held by Apply; it is taken before mu
+
 	// mu is held exclusively while changes are published. Readers share it to see the fields below, the
 	// cache, the write buffers and the engine as one state.
 	mu      sync.RWMutex

@@ -236,7 +236,19 @@ func applyWithCrashes(r *rapid.T, t *testing.T, entries []Entry, hashes map[uint
 	m := openMachine(t, drawOptions(r, t, fs))
 	crashes := rapid.IntRange(0, 3).Draw(r, "crashes")
 	var cold []byte // where WarmCache continues
+	var walk *infoWalk
 	for {
+		if walk != nil && !walk.add() {
+			walk = nil
+		}
+		if walk == nil && rapid.Bool().Draw(r, "walk") {
+			walk = m.beginInfoWalk()
+		}
+		for walk != nil && walk.read(rapid.IntRange(1, 20).Draw(r, "rows")) && rapid.Bool().Draw(r, "add") {
+			if !walk.add() {
+				walk = nil
+			}
+		}
 		for cold != nil && rapid.Bool().Draw(r, "warm") {
 			cold = m.warm(cold, 1)
 		}
@@ -270,7 +282,7 @@ func applyWithCrashes(r *rapid.T, t *testing.T, entries []Entry, hashes map[uint
 			r.Fatal(err)
 		}
 		m = openMachine(t, drawOptions(r, t, fs))
-		cold = []byte{tablePage}
+		cold, walk = []byte{tablePage}, nil
 		if m.Applied().Index < durable.Index {
 			r.Fatalf("at %d after a crash, %d was durable", m.Applied().Index, durable.Index)
 		}

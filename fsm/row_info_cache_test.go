@@ -40,11 +40,11 @@ func TestInfoCache(t *testing.T) {
 			t.Fatalf("%s is known in another space", key)
 		}
 	}
-	count, sets := len(h.long), 0
+	count, sets := 0, 0
 	for _, s := range h.shards {
 		count, sets = count+s.count, sets+len(s.sets)
 	}
-	if known != count || known < len(want)*9/10 || sets > 64 {
+	if count != len(want) && !h.overfull || known < len(want)*9/10 || sets > 64 {
 		t.Fatalf("%d of %d headers known, %d counted, %d sets", known, len(want), count, sets)
 	}
 }

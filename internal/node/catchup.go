@@ -110,6 +110,15 @@ func (n *Node) warm() {
 	}
 }
 
+// warmInfos lets the state know all keys, whenever they have outgrown the cache. Close does not wait for it either.
+func (n *Node) warmInfos() {
+	for range n.every(time.Second) {
+		if n.catchUp.settled.Load() {
+			n.state.WarmInfos()
+		}
+	}
+}
+
 // Current says whether the node can serve clients of one that is behind.
 func (n *Node) Current() bool {
 	return n.catchUp.settled.Load() && n.Staleness() <= n.cfg.RequestTimeout && n.group.Corrupt() == "" && n.ctx.Err() == nil

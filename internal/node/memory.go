@@ -54,9 +54,9 @@ func stagger(node uint64, bytes int64) int64 {
 	return bytes - int64(part*float64(bytes)/4)
 }
 
-// headerBytes is for what is remembered of rows that are no longer cached. It halves the cost of a write to
-// one of them.
-func (c Config) headerBytes() int64 { return max(c.CacheBytes/4, min(c.CacheBytes, 64<<20)) }
+// headerBytes is for what is remembered of rows that are no longer cached. A write to one of them then need not read it.
+// While there is room for all keys, nor is the engine searched for a key that is missing.
+func (c Config) headerBytes() int64 { return max(c.CacheBytes/2, min(c.CacheBytes, 64<<20)) }
 
 // logTailBytes is how much of the log is kept in memory, for followers and for the applier. While it grows,
 // each commit allocates memory.

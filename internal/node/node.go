@@ -156,6 +156,7 @@ func (n *Node) start() error {
 	go n.watch()
 	go n.watchStuck()
 	go n.warm()
+	go n.warmInfos()
 	n.noteOpened()
 	return nil
 }

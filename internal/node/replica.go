@@ -331,6 +331,14 @@ func (r *replica) WarmCache() {
 	m.WarmCache()
 }
 
+// WarmInfos makes all keys known: see fsm.Machine.WarmInfos.
+func (r *replica) WarmInfos() {
+	r.mu.RLock()
+	m := r.machine
+	r.mu.RUnlock()
+	m.WarmInfos()
+}
+
 // Check compares all rows with their checksums: see fsm.Machine.Check.
 func (r *replica) Check(pause func() error) (fsm.Position, error) {
 	r.mu.RLock()
