@@ -10,13 +10,12 @@ import (
 // machine's lock, so that a hot key keeps its place in the tables and queues. The value of a row never
 // changes. The fields from visited on belong to the shard of the cache.
 type entry struct {
-	hash      uint64 // of key
-	space     uint32
-	buffer    uint32 // number of the last write buffer that has the entry, 0: none
-	key       []byte
-	inlineKey [inlineKeyBytes]byte // holds the key if it fits, so that a lookup reads no other memory
-	row       Row                  // Kind 0: there is none
-	sum       uint64               // rowSum, 0: unknown; only the writer uses it
+	hash   uint64 // of key
+	space  uint32
+	buffer uint32 // number of the last write buffer that has the entry, 0: none
+	key    []byte
+	row    Row    // Kind 0: there is none
+	sum    uint64 // rowSum, 0: unknown; only the writer uses it
 
 	visited   bool
 	infoKnown bool   // infoCache has the rowInfo; only the writer uses it
@@ -25,13 +24,29 @@ type entry struct {
 	place     int32  // in the shard's queue, 0: not cached
 }
 
-// inlineKeyBytes makes an entry exactly as large as one of Go's allocation sizes.
-const inlineKeyBytes = 32
+// entryWith is an entry with room for its key. A lookup then reads no other memory, and the collector has one object less.
+type entryWith[Room any] struct {
+	entry
+	room Room
+}
 
 // newEntry copies the key.
-func newEntry(space uint32, hash uint64, key []byte) *entry {
-	e := &entry{hash: hash, space: space}
-	e.key = append(e.inlineKey[:0], key...)
+func newEntry(space uint32, hash uint64, key []byte) (e *entry) {
+	var room []byte
+	switch { // each makes exactly one of Go's allocation sizes
+	case len(key) <= 16:
+		with := new(entryWith[[16]byte])
+		e, room = &with.entry, with.room[:0]
+	case len(key) <= 32:
+		with := new(entryWith[[32]byte])
+		e, room = &with.entry, with.room[:0]
+	case len(key) <= 64:
+		with := new(entryWith[[64]byte])
+		e, room = &with.entry, with.room[:0]
+	default:
+		e = new(entry)
+	}
+	e.hash, e.space, e.key = hash, space, append(room, key...)
 	return e
 }
 

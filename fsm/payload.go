@@ -93,6 +93,7 @@ func SplitRequest(dst []byte, req *Request, together bool) (payload []byte, rest
 
 // appendWrites appends the calls that write. If long is not nil, it gets the long arguments, which are left out.
 func appendWrites(dst []byte, calls []Call, long *[]longArg) []byte {
+	dst = slices.Grow(dst, writesSize(calls, long != nil)) // growing step by step would leave four times as much garbage
 	for i := range calls {
 		c := &calls[i]
 		if c.Read {
@@ -110,6 +111,23 @@ func appendWrites(dst []byte, calls []Call, long *[]longArg) []byte {
 		}
 	}
 	return dst
+}
+
+// writesSize returns at least what appendWrites appends.
+func writesSize(calls []Call, withoutLong bool) (size int) {
+	const numberMax = 5
+	for i := range calls {
+		if calls[i].Read {
+			continue
+		}
+		size += numberMax * (2 + len(calls[i].Args))
+		for _, arg := range calls[i].Args {
+			if !withoutLong || len(arg) < longArgMin {
+				size += len(arg)
+			}
+		}
+	}
+	return size
 }
 
 // lastingArgument returns the argument that takes most of the payload, if it is long, and nil otherwise. The memory of an

@@ -15,7 +15,7 @@ import (
 const (
 	// The heap may grow by GOGC percent of what is in use before garbage is collected: between gcPercentMin and
 	// gcPercentMax here, gcPercentDefault in Go.
-	gcPercentMin, gcPercentMax, gcPercentDefault = 25, 1000, 100
+	gcPercentMin, gcPercentMax, gcPercentDefault = 20, 1000, 100
 	// gcMinGrowth is by how many bytes the heap may always grow.
 	gcMinGrowth = 64 << 20
 
@@ -24,7 +24,7 @@ const (
 	allocated  = "/gc/heap/allocs:bytes"
 
 	// A process is at rest when it has allocated less than restBytes in restLooks intervals.
-	restBytes, restLooks = 8 << 20, 50
+	restBytes, restLooks = 4 << 20, 20
 )
 
 // memoryLeast is what a node needs under load, with the smallest caches.
@@ -43,9 +43,9 @@ func lowMemory(available, most int64) string {
 
 // tuneGC sets how far the heap may grow before garbage is collected, as long as ctx lasts. By default Go
 // collects when the heap has doubled. That is too often for a node with little data, several times a second,
-// and too late for a node with full caches: its heap may grow by a fourth beyond most bytes. More room does
-// not pay, because the kernel provides fresh memory page by page, which costs more than the collections that
-// it saves. It also sets memoryLimit. GOGC and GOMEMLIMIT in the environment take precedence.
+// and too late for one with much: its heap may grow by a fifth. More room gains little, because the kernel provides
+// fresh memory page by page, which costs nearly as much as the collections that it saves. It also sets memoryLimit by the
+// most bytes that caches and buffers take. GOGC and GOMEMLIMIT in the environment take precedence.
 //
 // Go would keep that room for good. When the node comes to rest, the system gets it back.
 func tuneGC(ctx context.Context, most int64) {
@@ -59,7 +59,7 @@ func tuneGC(ctx context.Context, most int64) {
 		metrics.Read(sample)
 		live := sample[0].Value.Uint64()
 		// A change stops all goroutines for a moment.
-		if p := gcPercent(most, live); !percentIsSet && (p*10 < percent*9 || p*10 > percent*11) {
+		if p := gcPercent(live); !percentIsSet && (p*10 < percent*9 || p*10 > percent*11) {
 			debug.SetGCPercent(p)
 			percent = p
 		}
@@ -99,10 +99,8 @@ func (r *rest) begins(allocated uint64) bool {
 }
 
 // gcPercent returns by how many percent a heap with live bytes in use may grow.
-func gcPercent(most int64, live uint64) int {
-	use := math.Max(float64(live), 1) // 0 before the first collection
-	goal := math.Max(use+gcMinGrowth, math.Min(1.5*use, float64(most)))
-	return int(math.Min(math.Max(100*(goal/use-1), gcPercentMin), gcPercentMax))
+func gcPercent(live uint64) int {
+	return int(min(max(100*gcMinGrowth/max(live, 1), gcPercentMin), gcPercentMax)) // live is 0 before the first collection
 }
 
 // memoryLimit returns the memory at which the garbage collector works harder, and gives back what is free: a fourth

@@ -328,7 +328,7 @@ func (n *Node) proposed(p *raftnode.Proposal, req *fsm.Request, err error) error
 }
 
 // keepPayload is the largest buffer in bytes that is reused for another proposal.
-const keepPayload = 64 << 10
+const keepPayload = 256 << 10
 
 func (n *Node) read(req *fsm.Request) error {
 	if !req.Latest && (n.cfg.Reads == ReadsLocal || req.Local) {
