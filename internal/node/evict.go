@@ -16,6 +16,9 @@ const (
 	// evictKeysMax and evictBytesMax bound the keys that one log entry evicts, and the bytes of their names.
 	evictKeysMax  = 512
 	evictBytesMax = 1 << 20
+	// A data set that is above its limit by less than a part of the margin is reduced only once in evictPause. Otherwise each
+	// entry of clients would be followed by one that evicts, and they would wait for twice as many syncs.
+	evictPause, slightPart = 10 * time.Millisecond, 8
 )
 
 // evict keeps the data set within its limit while this node leads.
@@ -40,15 +43,45 @@ func (n *Node) evict() {
 		start := time.Now()
 		n.evictAll(&cursor)
 		n.timings.since(command.EventEvict, start)
+		n.pauseEvictions()
 	}
 }
 
-// evictAll evicts keys until the data set is within its limit, or there is nothing to evict. While some keys are on their way
-// through the log, it chooses the next ones.
+// excess returns by how many bytes the data set will exceed its limit when underWay bytes have been evicted, and whether that can wait.
+func (n *Node) excess(underWay int64) (bytes int64, slight bool) {
+	m := n.state.Memory()
+	bytes = m.DataBytes - underWay - m.MaxMemory
+	return bytes, m.MaxMemory == 0 || bytes < margin(m.Limit)/slightPart
+}
+
+// pauseEvictions waits for evictPause, or until the excess is no longer slight. It leaves the notice that there is one.
+func (n *Node) pauseEvictions() {
+	end := time.NewTimer(evictPause)
+	defer end.Stop()
+	for {
+		select {
+		case <-n.state.over:
+			if _, slight := n.excess(0); slight {
+				continue
+			}
+		case <-end.C:
+		case <-n.ctx.Done():
+		}
+		n.state.noteOver(n.state.Memory())
+		return
+	}
+}
+
+// evictAll evicts keys until the data set is within its limit, but for a slight excess that has come since, or there is nothing
+// to evict. While some keys are on their way through the log, it chooses the next ones.
 func (n *Node) evictAll(cursor *fsm.EvictionCursor) {
 	logged, underWay := make(chan error, 1), int64(0)
-	for {
-		next := n.victims(cursor, underWay)
+	for more := true; ; {
+		var next []fsm.EvictionCandidate
+		if wanted, slight := n.excess(underWay); more || !slight {
+			next = n.victims(cursor, wanted, underWay > 0)
+		}
+		more = len(next) == evictKeysMax
 		if underWay == 0 && len(next) == 0 || underWay > 0 && <-logged != nil {
 			return
 		}
@@ -62,15 +95,14 @@ func (n *Node) evictAll(cursor *fsm.EvictionCursor) {
 	}
 }
 
-// victims returns keys to evict, but not more than one entry may have, if the data set will exceed its limit when underWay
-// bytes have been evicted.
-func (n *Node) victims(cursor *fsm.EvictionCursor, underWay int64) []fsm.EvictionCandidate {
+// victims returns keys to evict that have the wanted bytes, but not more than one entry may have. underWay says that the
+// last ones have yet to be evicted.
+func (n *Node) victims(cursor *fsm.EvictionCursor, wanted int64, underWay bool) []fsm.EvictionCandidate {
 	m := n.state.Memory()
-	wanted := m.DataBytes - underWay - m.MaxMemory
 	if !n.Leading() || n.ctx.Err() != nil || !m.Over() || !m.Evictable || wanted <= 0 {
 		return nil
 	}
-	if underWay > 0 && m.Policy == fsm.VolatileTTL {
+	if underWay && m.Policy == fsm.VolatileTTL {
 		return nil // the same keys are still the first that expire
 	}
 	candidates, err := n.state.EvictionCandidates(cursor, n.platform.rand(), wanted, evictKeysMax)

@@ -209,13 +209,18 @@ func (r *replica) Apply(entries []raftnode.Entry) error {
 	if err == nil {
 		err = r.followFsync()
 	}
-	if m := r.machine.Memory(); m.Over() {
+	r.noteOver(r.machine.Memory())
+	return err
+}
+
+// noteOver wakes who evicts, if the data set is above its limit.
+func (r *replica) noteOver(m fsm.Memory) {
+	if m.Over() {
 		select {
 		case r.over <- struct{}{}:
 		default:
 		}
 	}
-	return err
 }
 
 // followFsync makes the log follow the setting of the cluster.

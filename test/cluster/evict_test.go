@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/ports"
 )
 
 // marginOf returns how far writes may exceed a small maxmemory: see evict.go.
@@ -130,6 +131,41 @@ func TestEviction(t *testing.T) {
 	if n := c[0].info("used_memory"); n < maxMemory-marginOf(maxMemory) {
 		t.Errorf("%d bytes are left: too much was evicted", n)
 	}
+}
+
+// TestEvictionsShareEntries writes small values to a full cache. Evictions must not follow each write with an entry of their own.
+func TestEvictionsShareEntries(t *testing.T) {
+	t.Parallel()
+	const maxMemory, writes = 1 << 20, 500
+	p := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t), "--maxmemory", "1mb", "--maxmemory-policy", "allkeys-lru")
+	p.Start()
+	nodetest.Eventually(t, "the limit is set", func() bool { return p.info("maxmemory") == maxMemory })
+	var written atomic.Int64
+	var wg sync.WaitGroup
+	stop := make(chan struct{})
+	wg.Go(func() { flood(p, "full", stop, &written) })
+	await(t, &written, 3000)
+	close(stop)
+	wg.Wait()
+	cluster{p}.settled(t, maxMemory)
+	conn := dialUntil(p.Addr, nil)
+	defer conn.Close()
+	applied := func() int {
+		n, _ := strconv.Atoi(p.RaftField("applied"))
+		return n
+	}
+	begun, before := time.Now(), applied()
+	for i := range writes {
+		if _, err := conn.Do("SET", fmt.Sprint("key", i), strings.Repeat("v", 500)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// One in each pause, and one whenever an eighth of the margin is in excess.
+	entries, most := applied()-before, writes+int(time.Since(begun)/(10*time.Millisecond))+writes*600/(marginOf(maxMemory)/8)+10
+	if entries < writes || entries > most {
+		t.Errorf("%d writes took %d entries, want at most %d", writes, entries, most)
+	}
+	cluster{p}.settled(t, maxMemory)
 }
 
 // TestLongEvictionSparesHotKeys reads some keys again and again while writes of other keys exceed maxmemory
