@@ -30,11 +30,6 @@ const (
 	// loopReplyMax bounds, roughly, the bytes of a reply that a loop writes. A longer reply may have to wait
 	// for the client, so the session's goroutine writes it.
 	loopReplyMax = 64 << 10
-	// loopEventsMax is how many events a loop handles before it lets other goroutines run, if it never waits. That
-	// takes about a millisecond.
-	loopEventsMax = 64
-	// loopTurnMax is for how long it goes on at most, beside goroutines that take long.
-	loopTurnMax = 50 * time.Millisecond
 )
 
 // An eventLoop serves many sessions with one goroutine while their clients send quick calls only (see
@@ -48,6 +43,8 @@ type eventLoop struct {
 	server *Server
 	poller *poller.Poller
 	input  [loopReadMax]byte
+	turn   loopTurn
+	held   []*attachedConn // with reads that let the writes of their round go first
 
 	mu      sync.Mutex
 	conns   map[int32]*attachedConn // the attached ones, by number
@@ -67,11 +64,12 @@ type attachedConn struct {
 
 	// The rest belongs to the goroutine of the loop while the session is attached.
 	input     []byte // the request being executed
-	inEngine  bool   // the engine has the request
+	inEngine  bool   // the engine has the request, or the loop holds it
 	passed    bool   // the read barrier was passed: see Engine.TryRead
 	readable  bool   // more input arrived while the engine had the request
 	closed    bool   // the server closed the connection while the engine had the request
 	write     bool   // the request has a write
+	served    int    // requests since the session was attached
 	replyOwed bool   // the session's goroutine has to write the reply
 	done      func(error)
 	// read reads from the socket into the loop's input. It is made once, so that reading does not allocate.
@@ -105,39 +103,21 @@ func newEventLoops(s *Server) (loops []*eventLoop) {
 
 // run returns when the server is closed and no session is attached any more.
 func (l *eventLoop) run() {
-	turn := loopTurn{begun: time.Now()}
+	l.turn = loopTurn{yield: l.poller.Yield, alone: func() bool { return len(l.server.engine.Members()) == 1 }, begun: time.Now()}
 	for l.takeEvents() {
 		for _, e := range l.taken {
 			l.handle(e)
 		}
+		l.answerHeld()
 		found := l.poller.Poll(len(l.taken) == 0)
 		l.waiting.Store(false)
 		for i := range found {
 			l.serveSocket(l.poller.Event(i))
 		}
-		turn.handled(len(l.taken)+found, l.poller.Yield)
+		l.turn.handled(len(l.taken) + found)
 		clear(l.taken)
 	}
 	_ = l.poller.Close()
-}
-
-// loopTurn is the time for which a loop handles events before it lets other goroutines run.
-type loopTurn struct {
-	begun  time.Time
-	least  time.Duration // as long as the others took last: long ones would leave the loop little time
-	events int
-}
-
-func (t *loopTurn) handled(events int, yield func()) {
-	if t.events += events; t.events < loopEventsMax {
-		return
-	}
-	t.events = 0
-	if end := time.Now(); end.Sub(t.begun) >= t.least {
-		yield()
-		t.begun = time.Now()
-		t.least = min(t.begun.Sub(end), loopTurnMax)
-	}
 }
 
 // takeEvents takes what was posted. It is false when nothing can be posted any more.
@@ -185,12 +165,12 @@ func (l *eventLoop) serveSocket(number int32, ended bool) {
 		c.readable = true
 	default:
 		c.readable = ended // the end of the stream is still to be read, behind the data
-		l.serve(c)
+		l.serve(c, l.turn.mixed)
 	}
 }
 
-// serve reads what a client has sent, and begins to execute it.
-func (l *eventLoop) serve(c *attachedConn) {
+// serve reads what a client has sent, and begins to execute it. With hold, it leaves reads to answerHeld.
+func (l *eventLoop) serve(c *attachedConn, hold bool) {
 	for !c.inEngine {
 		n := c.receive()
 		switch {
@@ -203,6 +183,10 @@ func (l *eventLoop) serve(c *attachedConn) {
 		c.input = bytes.Clone(l.input[:n]) // the engine may keep it
 		if !c.session.prepareQuick(c) {
 			l.detach(c, c.input)
+			return
+		}
+		if hold && !c.write {
+			c.inEngine, l.turn.read, l.held = true, true, append(l.held, c)
 			return
 		}
 		if !c.execute() || !c.inEngine && !c.readable {
@@ -233,8 +217,10 @@ func (c *attachedConn) execute() bool {
 	switch progress {
 	case command.Later:
 		c.inEngine = true
+		c.loop.turn.wrote = c.loop.turn.wrote || c.write
 		return true
 	case command.Done:
+		c.loop.turn.read = true
 		return c.finish(nil)
 	}
 	c.leaveToGoroutine()
@@ -263,9 +249,24 @@ func (l *eventLoop) engineDone(c *attachedConn, err error) {
 		c.passed = true
 		attached = c.execute()
 	}
+	l.serveNext(c, attached)
+}
+
+// answerHeld executes the reads that serve has held.
+func (l *eventLoop) answerHeld() {
+	for _, c := range l.held {
+		c.inEngine = false
+		l.serveNext(c, c.execute())
+	}
+	clear(l.held)
+	l.held = l.held[:0]
+}
+
+// serveNext serves what has arrived while the last request was executed.
+func (l *eventLoop) serveNext(c *attachedConn, attached bool) {
 	if attached && !c.inEngine && c.readable {
 		c.readable = false
-		l.serve(c)
+		l.serve(c, false)
 	}
 }
 
@@ -282,6 +283,7 @@ func (c *attachedConn) finish(err error) bool {
 		return false
 	}
 	c.input, c.passed = nil, false
+	c.served++
 	s.conn.EndExecuting()
 	if c.closed || s.conn.Ending() {
 		c.loop.detach(c, nil)
@@ -347,9 +349,12 @@ func (s *session) serveByLoop() {
 		}
 		s.attachedConn.Store(c)
 	}
-	s.streak = 0
+	s.streak, c.served = 0, 0
 	if c.loop.attach(c) {
 		<-c.detached
+	}
+	if c.served >= attachAfterDefault { // what the loop could not do is rare with this client, as a large value among small ones
+		s.streak = s.server.attachAfter - 1
 	}
 	if c.replyOwed {
 		c.replyOwed = false
@@ -417,7 +422,7 @@ func isWrite(c ranCall) bool { return c.route.write }
 // parse splits input into commands. It is false, with the input unchanged, if that has anything but whole
 // requests in the usual form.
 func (s *session) parse(input []byte) bool {
-	words := make([][]byte, 0, len(input)/16+2) // is enough for most
+	words := make([][]byte, 0, min(bytes.Count(input, []byte("$")), len(input)/8+1)) // is enough for most
 	for len(input) > 0 {
 		size := connection.UsualRequest(input)
 		if input[0] != '*' || size == 0 {

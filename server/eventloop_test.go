@@ -71,6 +71,50 @@ func TestEventLoop(t *testing.T) {
 	}
 }
 
+// TestRareLongRequest: a session that a loop has served for long returns to it soon after a request that it could not take.
+func TestRareLongRequest(t *testing.T) {
+	s := startWithoutTLS(t)
+	c := s.dialAttached(t)
+	for range attachAfterDefault {
+		c.call("GET", "key")
+	}
+	c.call("SET", "key", strings.Repeat("x", 2*loopReadMax))
+	c.call("GET", "none")
+	eventually(t, "it is attached again", func() bool { return s.isAttached(c) })
+}
+
+// TestReadsBesideWrites: a loop holds reads while it begins writes. Each client still gets its own replies in order, also if
+// it sends more meanwhile, and a killed one ends.
+func TestReadsBesideWrites(t *testing.T) {
+	s := startWithoutTLS(t)
+	s.engine.mu.Lock()
+	s.engine.status.Members = s.engine.status.Members[:1]
+	s.engine.mu.Unlock()
+	clients := make([]*client, 8)
+	for i := range clients {
+		clients[i] = s.dialAttached(t)
+	}
+	for round := range 300 {
+		for step := range 2 {
+			for i, c := range clients {
+				if key := fmt.Sprint("key", i); (i+step)%2 == 0 {
+					c.send(request("SET", key, fmt.Sprint(1000+round)))
+				} else {
+					c.send(request("GET", "key"))
+				}
+			}
+		}
+		for i, c := range clients {
+			c.want([]string{"+OK\r\n$5\r\nvalue\r\n", "$5\r\nvalue\r\n+OK\r\n"}[i%2])
+		}
+	}
+	for i, c := range clients {
+		c.send([]string{request("SET", "other", "value"), request("GET", "key")}[i%2])
+	}
+	s.dial(t).call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
+	eventually(t, "the sessions are gone", func() bool { return s.count() <= 1 })
+}
+
 // TestRequestInPieces: the part of a request that an event loop has read is not lost when the session's
 // goroutine reads the rest.
 func TestRequestInPieces(t *testing.T) {

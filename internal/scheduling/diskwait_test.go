@@ -1,6 +1,7 @@
 package scheduling
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,9 +43,13 @@ func TestCountDiskWaits(t *testing.T) {
 				"SyncData": func() { _ = f.SyncData() },
 				"SyncTo":   func() { _, _ = f.SyncTo(1) },
 			} {
-				for _, takes = range []time.Duration{minDiskWait - 1, minDiskWait, time.Second} {
+				least := minDiskWait
+				if strings.HasPrefix(name, "Sync") {
+					least = minSmallSyncWait
+				}
+				for _, takes = range []time.Duration{least - 1, least, time.Second} {
 					want := total()
-					if takes >= minDiskWait {
+					if takes >= least {
 						want += takes
 					}
 					if call(); total() != want {
@@ -52,6 +57,11 @@ func TestCountDiskWaits(t *testing.T) {
 					}
 				}
 			}
+		}
+		takes = minDiskWait
+		want := total() + takes
+		if _, err := files[0].Write(make([]byte, smallSync)); err != nil || files[0].Sync() != nil || total() != want {
+			t.Errorf("after a large write and its sync: waited for %v, want %v; %v", total(), want, err)
 		}
 		if _, err := fs.Open("none"); err == nil {
 			t.Error("there is a file that nobody made")

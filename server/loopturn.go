@@ -1,0 +1,48 @@
+package server
+
+import "time"
+
+const (
+	// loopEventsMax is how many events a loop handles before it lets other goroutines run, if it never waits. That
+	// takes about a millisecond.
+	loopEventsMax = 64
+	// loopTurnMax is for how long it goes on at most, beside goroutines that take long.
+	loopTurnMax = 50 * time.Millisecond
+	// loopTurnShort is how long other goroutines may have taken last, if the loop is to let them log a write at once. The
+	// garbage collector takes less.
+	loopTurnShort = 5 * time.Millisecond
+)
+
+// loopTurn is the time for which an event loop handles events before it lets other goroutines run.
+//
+// Clients that read keep a loop busy, and on a single processor a write would not get into the log meanwhile. So a round
+// with reads and writes ends the turn. The loop then holds the reads of the next round until its writes are on their way:
+// receiving a read takes little time, and sending its reply most of it.
+//
+// That is for a node without others. With them a write takes several rounds anyway, and more entries would cost all nodes more.
+type loopTurn struct {
+	yield func()
+	alone func() bool
+
+	begun  time.Time
+	least  time.Duration // as long as the others took last: long ones would leave the loop little time
+	events int
+
+	wrote, read bool // in this round
+	mixed       bool // the last round had both
+}
+
+// handled is called after each round.
+func (t *loopTurn) handled(events int) {
+	t.mixed, t.wrote, t.read = t.wrote && t.read && t.alone(), false, false
+	writeWaits := t.mixed && t.least < loopTurnShort
+	if t.events += events; t.events < loopEventsMax && !writeWaits {
+		return
+	}
+	t.events = 0
+	if end := time.Now(); writeWaits || end.Sub(t.begun) >= t.least {
+		t.yield()
+		t.begun = time.Now()
+		t.least = min(t.begun.Sub(end), loopTurnMax)
+	}
+}
