@@ -140,6 +140,7 @@ func TestEvictionsShareEntries(t *testing.T) {
 	p := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t), "--maxmemory", "1mb", "--maxmemory-policy", "allkeys-lru")
 	p.Start()
 	nodetest.Eventually(t, "the limit is set", func() bool { return p.info("maxmemory") == maxMemory })
+	within := func() bool { return p.info("used_memory") <= maxMemory }
 	var written atomic.Int64
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
@@ -147,7 +148,7 @@ func TestEvictionsShareEntries(t *testing.T) {
 	await(t, &written, 3000)
 	close(stop)
 	wg.Wait()
-	cluster{p}.settled(t, maxMemory)
+	nodetest.Eventually(t, "the data set is within its limit", within)
 	conn := dialUntil(p.Addr, nil)
 	defer conn.Close()
 	applied := func() int {
@@ -165,7 +166,7 @@ func TestEvictionsShareEntries(t *testing.T) {
 	if entries < writes || entries > most {
 		t.Errorf("%d writes took %d entries, want at most %d", writes, entries, most)
 	}
-	cluster{p}.settled(t, maxMemory)
+	nodetest.Eventually(t, "the data set is within its limit", within)
 }
 
 // TestLongEvictionSparesHotKeys reads some keys again and again while writes of other keys exceed maxmemory
