@@ -238,6 +238,7 @@ func (l *Log) check() error {
 		e, from, err = readEntry(it, pieces)
 		if damage := (*DamageError)(nil); l.acceptLoss && errors.As(err, &damage) {
 			l.damaged, err = append(l.damaged, e.GetIndex()), nil
+			pieces.forget() // it may have searched beyond the next entries
 		}
 		if err != nil {
 			continue

@@ -95,6 +95,12 @@ func (l *Log) newPieceReader() *pieceReader { return &pieceReader{records: walRe
 
 func (r *pieceReader) close() { r.records.close() }
 
+// forget makes the next read begin at its own place.
+func (r *pieceReader) forget() {
+	r.close()
+	r.records.at = walPlace{}
+}
+
 // read returns the data of an entry, whose pieces are at a place or after it.
 func (r *pieceReader) read(entry Position, size uint64, from walPlace) ([]byte, error) {
 	if from.after(r.records.at) {

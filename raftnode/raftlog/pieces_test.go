@@ -221,3 +221,39 @@ func TestDamageInKeptFile(t *testing.T) {
 		}
 	}
 }
+
+// A file in the middle of a long entry is missing. The search for it must not make later entries look damaged.
+func TestMissingKeptFile(t *testing.T) {
+	fs := vfs.NewMem()
+	log := busyLog(t, fs)
+	last, _ := appendNext(t, log, 5)
+	long := &pb.Entry{Index: new(last + 1), Term: new(uint64(1)), Data: make([]byte, 9<<20)}
+	if err := log.Append(nil, []*pb.Entry{long}, true); err != nil {
+		t.Fatal(err)
+	}
+	last, _ = appendNext(t, log, 200)
+	if err := log.Close(); err != nil {
+		t.Fatal(err)
+	}
+	names := slices.Concat(filesOf(t, fs, ".kept"), filesOf(t, fs, ".log"))
+	slices.Sort(names)
+	names = slices.DeleteFunc(names, func(name string) bool { return len(readAll(t, fs, "log/"+name)) < 3<<20 })
+	if err := fs.Remove("log/" + names[1]); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openLog(fs); !errors.As(err, new(*raftlog.DamageError)) {
+		t.Fatalf("opening gives %v", err)
+	}
+	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", MemTableBytes: smallMemTable, Logger: silent{}, AcceptLoss: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	if err := log.Recover(raftlog.Position{Index: 150, Term: 1}, "state"); err != nil {
+		t.Fatal(err)
+	}
+	if end, _ := log.LastIndex(); end != last {
+		t.Errorf("the log ends at %d of %d", end, last)
+	}
+	compareData(t, log)
+}
