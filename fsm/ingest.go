@@ -73,6 +73,8 @@ func (m *Machine) ingest(buf *writeBuffer) error {
 		in.closeTable,
 	} {
 		if err := step(); err != nil {
+			_ = in.closeTable()
+			_ = in.removeTables() // on a full disk the next start needs their room
 			return err
 		}
 	}

@@ -67,8 +67,9 @@ type Machine struct {
 	onFailure  func(error)     // see Options.Failed
 	cache      *cache
 	infos      infoCache
-	writer     *Txn // used by Apply
-	sortBytes  int  // see CollectMembers
+	unwalkable atomic.Bool // WarmInfos has met damage
+	writer     *Txn        // used by Apply
+	sortBytes  int         // see CollectMembers
 	pool       sync.Pool
 
 	applying sync.Mutex // held by Apply; it is taken before mu

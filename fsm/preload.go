@@ -33,7 +33,7 @@ func (tx *Txn) preloadRows(calls []Call) {
 	}
 	read := byte(0)
 	for _, e := range entries {
-		read |= byte(e.hash) | byte(e.sum) // both ends
+		read |= byte(e.hash) | byte(len(e.row.Value)) // it takes two cache lines
 	}
 	for _, e := range entries {
 		if v := e.row.Value; len(v) > 0 {

@@ -11,8 +11,9 @@ import (
 // They are read in the engine's order without a lock, and added a few at a time.
 
 const (
-	// warmInfos is how many rows are added at a time.
-	warmInfos = 512
+	// warmInfos is how many rows are added at a time, which takes about a millisecond. A busy machine leaves one turn between
+	// two calls of Apply.
+	warmInfos = 8192
 	// warmRowBytes is the average size of rows up to which reading all of them pays.
 	warmRowBytes = 2 << 10
 )
@@ -20,12 +21,18 @@ const (
 // WarmInfos makes the sizes and hashes of all rows known, if the cache has no room for the rows themselves. It returns at
 // once if there is nothing to do, so that it can be called now and then. It is for one goroutine.
 func (m *Machine) WarmInfos() {
-	if m.enter() != nil {
+	if m.unwalkable.Load() || m.enter() != nil {
 		return
 	}
 	defer m.leave()
-	for w := m.beginInfoWalk(); w != nil && w.read(warmInfos) && w.add(); {
-		runtime.Gosched() // let other goroutines use the processor
+	for w := m.beginInfoWalk(); w != nil; runtime.Gosched() { // let other goroutines use the processor
+		if !w.read(warmInfos) {
+			m.unwalkable.Store(true)
+			return
+		}
+		if !w.add() {
+			return
+		}
 	}
 }
 
@@ -61,7 +68,7 @@ func (m *Machine) beginInfoWalk() *infoWalk {
 	return w
 }
 
-// read reads the next rows. It returns false after an error, which is left to the commands that need the row, and to Check.
+// read reads the next rows. It returns false at a damaged one, which Check reports if the engine does not.
 func (w *infoWalk) read(count int) bool {
 	w.writes, w.rows, w.keys = w.m.engineWrites.Load(), w.rows[:0], w.keys[:0]
 	it, err := w.m.db.NewIter(&pebble.IterOptions{LowerBound: w.next, UpperBound: []byte{tableRow + 1}})

@@ -42,7 +42,7 @@ func wantCount(t *testing.T, m *Machine, keys int) {
 
 // Once all keys are known, neither a miss, nor a new key, nor a replaced one is searched for in the engine.
 func TestAllKeysKnown(t *testing.T) {
-	const keys = 3 * warmInfos
+	const keys = 1000
 	m := machineWithoutInfos(t, keys, 1<<20)
 	for i, want := range []bool{true, false} {
 		for _, use := range []func(){

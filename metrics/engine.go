@@ -23,7 +23,7 @@ var engineFamilies = []family{
 	}),
 	perEngine(gauge, "redoubt_engine_read_amplification", "Tables that a lookup may have to read, not counting filters.", func(e *redoubt.EngineFigures) uint64 { return e.ReadAmplification }),
 	perEngine(counter, "redoubt_engine_flushes_total", "Memtables written to disk.", func(e *redoubt.EngineFigures) uint64 { return e.Flushes }),
-	perEngine(counter, "redoubt_engine_flushed_bytes_total", "Bytes written by flushes.", func(e *redoubt.EngineFigures) uint64 { return e.FlushedBytes }),
+	perEngine(counter, "redoubt_engine_flushed_bytes_total", "Bytes written from memory to tables.", func(e *redoubt.EngineFigures) uint64 { return e.FlushedBytes }),
 	perEngine(counter, "redoubt_engine_compactions_total", "Finished compactions.", func(e *redoubt.EngineFigures) uint64 { return e.Compactions }),
 	perEngine(gauge, "redoubt_engine_compactions_running", "Compactions in progress.", func(e *redoubt.EngineFigures) uint64 { return e.CompactionsRunning }),
 	perEngine(gauge, "redoubt_engine_compaction_debt_bytes", "Estimate of the data that still has to be compacted.", func(e *redoubt.EngineFigures) uint64 { return e.CompactionDebtBytes }),

@@ -58,16 +58,19 @@ func (n *Node) excess(underWay int64) (bytes int64, slight bool) {
 func (n *Node) pauseEvictions() {
 	end := time.NewTimer(evictPause)
 	defer end.Stop()
-	for {
+	for noticed := false; ; {
 		select {
 		case <-n.state.over:
+			noticed = true
 			if _, slight := n.excess(0); slight {
 				continue
 			}
 		case <-end.C:
 		case <-n.ctx.Done():
 		}
-		n.state.noteOver(n.state.Memory())
+		if noticed {
+			n.state.noteOver(n.state.Memory())
+		}
 		return
 	}
 }

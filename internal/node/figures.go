@@ -79,6 +79,7 @@ func engineFigures(m *pebble.Metrics) (f EngineFigures) {
 		FilterHits: uint64(m.Filter.Hits), FilterMisses: uint64(m.Filter.Misses), WALWritten: m.WAL.BytesWritten}
 	for i := range m.Levels {
 		f.LevelBytes = append(f.LevelBytes, uint64(max(0, m.Levels[i].TablesSize)))
+		f.FlushedBytes += m.Levels[i].TableBytesIngested
 		f.CompactedIn += m.Levels[i].TableBytesRead
 		f.CompactedOut += m.Levels[i].TableBytesCompacted
 	}

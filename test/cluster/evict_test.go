@@ -160,6 +160,11 @@ func TestEvictionsShareEntries(t *testing.T) {
 		if _, err := conn.Do("SET", fmt.Sprint("key", i), strings.Repeat("v", 500)); err != nil {
 			t.Fatal(err)
 		}
+		for range 10 { // so that an eviction finds no write to share an entry with
+			if _, err := conn.Do("GET", "missing"); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 	// One in each pause, and one whenever an eighth of the margin is in excess.
 	entries, most := applied()-before, writes+int(time.Since(begun)/(10*time.Millisecond))+writes*600/(marginOf(maxMemory)/8)+10
