@@ -11,7 +11,7 @@ import (
 
 const (
 	// cacheShare is the part of the memory that the cache of hot keys gets by default. A whole node takes two
-	// to three times as much, and three nodes must fit on one machine.
+	// to four times as much, and three nodes must fit on one machine.
 	cacheShare = 16
 	// cacheUnknown is the default where the system does not say how much memory it has.
 	cacheUnknown = 256 << 20

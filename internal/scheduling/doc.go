@@ -19,8 +19,8 @@
 // With a monitor that rarely runs, goroutines that wait for the disk would keep others from running: GETs of
 // cold keys fell to a fourth on a disk with 2 ms a read. Files opened through CountDiskWaits therefore count
 // how long reads and syncs take, and GOMAXPROCS grows by the number of goroutines that wait on average. On a
-// disk with 0.3 ms a read this serves three times as many GETs of cold keys, and twice as many SETs. See
-// diskwait.go.
+// disk with 0.3 ms a read this serves three times as many GETs of cold keys, and twice as many SETs. Small syncs
+// count from a millisecond on. See diskwait.go.
 //
 // # Processors that others use are left to them
 //
