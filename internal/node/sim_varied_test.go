@@ -71,7 +71,8 @@ func (w *world) variedCalls(n *simNode, number string) []fsm.Call {
 	if n.node.Leading() && n.node.state.Memory().MaxMemory == 0 {
 		return []fsm.Call{command.SetConfigCall(false, "maxmemory", "15000", "maxmemory-policy", "allkeys-lru")}
 	}
-	victims := n.node.victims(&w.varied.cursor, 0)
+	wanted, _ := n.node.excess(0)
+	victims := n.node.victims(&w.varied.cursor, wanted, false)
 	if victims = slices.DeleteFunc(victims, func(c fsm.EvictionCandidate) bool { return c.DB != simVariedDB }); len(victims) > 0 {
 		return command.EvictCalls(victims) // the model knows nothing of eviction
 	}

@@ -7,6 +7,7 @@ import (
 	mathrand "math/rand"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -250,7 +251,7 @@ func TestNewerFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	body, _, _ := strings.Cut(string(data), "\n")
-	body = strings.Replace(body, `"format":3`, `"format":99`, 1)
+	body = regexp.MustCompile(`"format":\d+`).ReplaceAllString(body, `"format":99`)
 	if err := os.WriteFile(path, []byte(body+"\n"+crcLine(body)), 0o644); err != nil {
 		t.Fatal(err)
 	}
