@@ -75,7 +75,7 @@ func writeAgain(fs vfs.FS, path string, from, to int64) error {
 		return err
 	}
 	_, err = io.Copy(io.NewOffsetWriter(f, from), io.NewSectionReader(f, from, to-from))
-	return errors.Join(err, f.SyncData(), f.Close())
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
 // checkWAL reads a log to its end, which must not come before synced, and returns that.
