@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -17,12 +18,15 @@ import (
 // crashes has what a disk would hold after a power cut before each change of its files.
 type crashes struct {
 	disk  *vfs.MemFS
+	mu    sync.Mutex // Pebble removes files in the background
 	after []*vfs.MemFS
 }
 
 // MaybeError is part of errorfs.Injector.
 func (c *crashes) MaybeError(op errorfs.Op) error {
 	if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		c.after = append(c.after, c.disk.CrashClone(vfs.CrashCloneCfg{}))
 	}
 	return nil
