@@ -268,7 +268,7 @@ func (l *Log) openNote(opts Options, note acknowledgement, seq uint64, noted boo
 	now.wal, now.walBytes = l.syncs.get()
 	if noted {
 		if err := note.lost(now); err != nil && !opts.AcceptLoss {
-			return fmt.Errorf("%w (the log's end was in %s)", err, opts.walName(note.wal))
+			return fmt.Errorf("%w (the log's end was in %s)", err, l.kept.path(note.wal, walSuffix))
 		}
 	}
 	if !noted || opts.AcceptLoss {
@@ -279,11 +279,6 @@ func (l *Log) openNote(opts Options, note acknowledgement, seq uint64, noted boo
 	}
 	l.acked, err = openAcked(opts.FS, opts.Dir, now, seq)
 	return err
-}
-
-// walName returns the path of a write-ahead log.
-func (opts *Options) walName(number uint64) string {
-	return opts.FS.PathJoin(opts.Dir, fmt.Sprintf("%06d%s", number, walSuffix))
 }
 
 // lost returns an error if a log that ends at now lacks something acknowledged.
