@@ -44,7 +44,15 @@ func TestInfoCache(t *testing.T) {
 	for _, s := range h.shards {
 		count, sets = count+s.count, sets+len(s.sets)
 	}
-	if count != len(want) && !h.overfull || known < len(want)*9/10 || sets > 64 {
+	if count != len(want) && !h.overfull {
+		t.Fatalf("%d keys counted of %d", count, len(want))
+	}
+	for print := range h.long {
+		if _, inSet := h.shard(print).get(print); !inSet {
+			count++
+		}
+	}
+	if known != count || known < len(want)*9/10 || sets > 64 {
 		t.Fatalf("%d of %d headers known, %d counted, %d sets", known, len(want), count, sets)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"redoubt/raftnode/raftlog"
 )
 
-var damageCount = flag.Int("log.damage", 2, "places that are damaged in each file of a log, for each kind of damage")
+var damageCount = flag.Int("log.damage", 5, "places that are damaged in each file of a log, for each kind of damage")
 
 // TestLogDamage damages one file at a time of a log whose process was killed after rotations, reuse of files,
 // and flushes. Open must refuse the log, or the log must have everything that was acknowledged.

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"sort"
 	"strings"
 	"sync"
@@ -402,7 +403,7 @@ func TestOlderFormat(t *testing.T) {
 	if err := errors.Join(m.check(n), n.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if data, err := os.ReadFile(node); err != nil || strings.Contains(string(data), `"format":1`) {
+	if data, err := os.ReadFile(node); err != nil || !regexp.MustCompile(`"format":[23],`).Match(data) {
 		t.Errorf("NODE is now %q, %v", data, err)
 	}
 	if _, err := os.Stat(note); err != nil {
