@@ -84,8 +84,9 @@ func (s *Server) inquire(q *inquiry) {
 	for _, id := range q.peers {
 		t.noteAsked(id, true)
 		go func() {
-			defer t.noteAsked(id, false)
-			answers <- s.askMember(id)
+			answer := s.askMember(id)
+			t.noteAsked(id, false) // first, or the next inquiry might leave this member out
+			answers <- answer
 		}()
 	}
 	late := time.After(inquiryTime)
