@@ -56,6 +56,11 @@ func newTargets(t *testing.T) (nodes []*target, c cluster, heard *recorder) {
 	}
 	for _, n := range nodes {
 		n.awaitWrite()
+		admin := login(t, n.process, "default", "sesame")
+		nodetest.Eventually(t, "the node knows the commands of the newest version", func() bool {
+			_, err := admin.Do("HTTL", "none", "FIELDS", "1", "field")
+			return err == nil
+		})
 	}
 	return nodes, c, heard
 }
