@@ -19,6 +19,7 @@ import (
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 	"redoubt/snapshot"
+	"redoubt/test/memfs"
 )
 
 // listMachine is a StateMachine that keeps every payload. Only checkpoints make it durable, so a restart
@@ -424,7 +425,7 @@ func (c *cluster) open(id uint64) (*node, error) {
 		c.t.Fatal(err)
 	}
 	fs := c.fs[id]
-	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/log", TailBytes: 1 << 20,
+	log, err := raftlog.Open(raftlog.Options{FS: memfs.AtomicRenames(fs), Dir: "/log", TailBytes: 1 << 20,
 		MemTableBytes: 1 << 20, Logger: quiet{}, Boot: fmt.Sprint("boot ", c.boots[id])})
 	if err == nil {
 		err = log.SyncLate(c.late)

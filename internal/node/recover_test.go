@@ -13,6 +13,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/resp"
+	"redoubt/test/memfs"
 )
 
 // crashes has what a disk would hold after a power cut before each change of its files.
@@ -69,7 +70,7 @@ func TestRecoverIsWholeOrNotThere(t *testing.T) {
 	_, old := aloneOn(t, disk, "SET", "key", "value")
 	cuts := &crashes{disk: disk}
 	p := system
-	p.fs = errorfs.Wrap(disk, cuts)
+	p.fs = errorfs.Wrap(memfs.AtomicRenames(disk), cuts)
 	cfg, err := Config{DataDir: "data", RaftListen: "127.0.0.1:0"}.withDefaults()
 	if err != nil {
 		t.Fatal(err)
@@ -173,7 +174,7 @@ func TestRecoverWithLogOnDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := system
-	p.fs = errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+	p.fs = errorfs.Wrap(memfs.AtomicRenames(disk), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpOpen && strings.HasSuffix(op.Path, "lost+found") {
 			return os.ErrPermission
 		}

@@ -19,6 +19,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
+	"redoubt/test/memfs"
 )
 
 // simNode is one node of a simulation: a real Node on simulated clocks, files and network.
@@ -64,7 +65,7 @@ func (n *simNode) start() {
 	n.boots++
 	n.fuse, n.erred, n.doomed, n.after, n.paused = 0, false, false, nil, false
 	cfg := n.config()
-	p := platform{fs: errorfs.Wrap(n.disk, n), rand: n.w.rnd.Uint64, wall: n.timeOfDay, clock: n.clock,
+	p := platform{fs: errorfs.Wrap(memfs.AtomicRenames(n.disk), n), rand: n.w.rnd.Uint64, wall: n.timeOfDay, clock: n.clock,
 		listen: func(Config) (raftnode.Transport, error) { return &simTransport{n, n.boots}, nil },
 		boot:   func() string { return strconv.Itoa(n.outages) }, still: true, group: func(cfg raftnode.Config) (g *raftnode.Group, err error) {
 			g, n.step, err = raftnode.OpenStepped(cfg)

@@ -12,12 +12,13 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/raftnode/raftlog"
+	"redoubt/test/memfs"
 )
 
 var logSeed = flag.Uint64("log.seed", 0, "seed of TestLogCrashes and TestLogDamage; 0: a new one")
 
 func openLog(fs vfs.FS) (*raftlog.Log, error) {
-	return raftlog.Open(raftlog.Options{FS: fs, Dir: "log", TailBytes: 16 << 10, MemTableBytes: smallMemTable,
+	return raftlog.Open(raftlog.Options{FS: memfs.AtomicRenames(fs), Dir: "log", TailBytes: 16 << 10, MemTableBytes: smallMemTable,
 		Logger: silent{}})
 }
 

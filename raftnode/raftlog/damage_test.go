@@ -12,6 +12,7 @@ import (
 
 	"redoubt/internal/atomicfile"
 	"redoubt/raftnode/raftlog"
+	"redoubt/test/memfs"
 )
 
 var damageCount = flag.Int("log.damage", 5, "places that are damaged in each file of a log, for each kind of damage")
@@ -88,7 +89,7 @@ func damageLog(t *testing.T, fs *vfs.MemFS, terms []uint64, rng *rand.Rand) {
 				t.Fatal(err)
 			}
 			t.Run(name+" "+bad.what, func(t *testing.T) {
-				log, err := raftlog.Open(raftlog.Options{FS: copied, Dir: "log", TailBytes: 1 << 20,
+				log, err := raftlog.Open(raftlog.Options{FS: memfs.AtomicRenames(copied), Dir: "log", TailBytes: 1 << 20,
 					MemTableBytes: smallMemTable, Logger: silent{}, Expect: raftlog.ExpectNote})
 				if err != nil {
 					refused++

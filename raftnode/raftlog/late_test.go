@@ -14,12 +14,13 @@ import (
 	"redoubt/internal/atomicfile"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
+	"redoubt/test/memfs"
 )
 
 func openOnBoot(t *testing.T, fs vfs.FS, boot string) *raftlog.Log {
 	t.Helper()
-	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", Boot: boot, TailBytes: 1 << 20, MemTableBytes: smallMemTable,
-		Logger: silent{}})
+	log, err := raftlog.Open(raftlog.Options{FS: memfs.AtomicRenames(fs), Dir: "log", Boot: boot, TailBytes: 1 << 20,
+		MemTableBytes: smallMemTable, Logger: silent{}})
 	if err != nil {
 		t.Fatal(err)
 	}

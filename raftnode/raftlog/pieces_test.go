@@ -15,6 +15,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/raftnode/raftlog"
+	"redoubt/test/memfs"
 )
 
 // busyLog opens a log that keeps the data of entries in its write-ahead logs.
@@ -199,7 +200,8 @@ func TestDamageInKeptFile(t *testing.T) {
 		if _, err := openLog(fs); !errors.As(err, &damage) || damage.Path != path || damage.Offset > 100_000 {
 			t.Fatalf("opening gives %v, want damage in %s", err, path)
 		}
-		log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", MemTableBytes: smallMemTable, Logger: silent{}, AcceptLoss: true})
+		log, err := raftlog.Open(raftlog.Options{FS: memfs.AtomicRenames(fs), Dir: "log", MemTableBytes: smallMemTable,
+			Logger: silent{}, AcceptLoss: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -244,7 +246,8 @@ func TestMissingKeptFile(t *testing.T) {
 	if _, err := openLog(fs); !errors.As(err, new(*raftlog.DamageError)) {
 		t.Fatalf("opening gives %v", err)
 	}
-	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "log", MemTableBytes: smallMemTable, Logger: silent{}, AcceptLoss: true})
+	log, err := raftlog.Open(raftlog.Options{FS: memfs.AtomicRenames(fs), Dir: "log", MemTableBytes: smallMemTable,
+		Logger: silent{}, AcceptLoss: true})
 	if err != nil {
 		t.Fatal(err)
 	}

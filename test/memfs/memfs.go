@@ -1,0 +1,56 @@
+// Package memfs makes Pebble's file system in memory behave like a real one where tests rely on that.
+package memfs
+
+import (
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// AtomicRenames returns fs with renames that nobody sees half done. A vfs.MemFS removes the old name before it adds the new
+// one. Whoever looks in between finds no file, and a directory that is synced in between loses it with the next crash.
+func AtomicRenames(fs vfs.FS) vfs.FS { return &atomicRenames{FS: fs} }
+
+type atomicRenames struct {
+	vfs.FS
+	renaming sync.RWMutex
+}
+
+func (fs *atomicRenames) Unwrap() vfs.FS { return fs.FS }
+
+func (fs *atomicRenames) Rename(from, to string) error {
+	fs.renaming.Lock()
+	defer fs.renaming.Unlock()
+	return fs.FS.Rename(from, to)
+}
+
+func (fs *atomicRenames) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	fs.renaming.RLock()
+	defer fs.renaming.RUnlock()
+	return fs.FS.Open(name, options...)
+}
+
+func (fs *atomicRenames) List(dir string) ([]string, error) {
+	fs.renaming.RLock()
+	defer fs.renaming.RUnlock()
+	return fs.FS.List(dir)
+}
+
+func (fs *atomicRenames) OpenDir(name string) (vfs.File, error) {
+	f, err := fs.FS.OpenDir(name)
+	if err != nil {
+		return nil, err
+	}
+	return directory{f, fs}, nil
+}
+
+type directory struct {
+	vfs.File
+	fs *atomicRenames
+}
+
+func (d directory) Sync() error {
+	d.fs.renaming.RLock()
+	defer d.fs.renaming.RUnlock()
+	return d.File.Sync()
+}

@@ -1,0 +1,60 @@
+package memfs
+
+import (
+	"errors"
+	"runtime"
+	"sync"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// slowRenames calls a function while a file has neither name.
+type slowRenames struct {
+	vfs.FS
+	between func()
+}
+
+func (fs *slowRenames) Rename(from, to string) error {
+	err := fs.FS.Rename(from, "aside")
+	fs.between()
+	return errors.Join(err, fs.FS.Rename("aside", to))
+}
+
+func TestNobodySeesHalfOfARename(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	slow := &slowRenames{FS: mem}
+	fs := AtomicRenames(slow)
+	f, err := fs.Create("old", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	dir, err := fs.OpenDir("")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	hasFile := func(fs vfs.FS) {
+		if names, err := fs.List(""); len(names) != 1 || names[0] != "new" {
+			t.Errorf("the directory has %q: %v", names, err)
+		}
+	}
+	var others sync.WaitGroup
+	slow.between = func() {
+		others.Go(func() { hasFile(fs) })
+		others.Go(func() {
+			if err := dir.Sync(); err != nil {
+				t.Error(err)
+			}
+			hasFile(mem.CrashClone(vfs.CrashCloneCfg{}))
+		})
+		for range 1000 {
+			runtime.Gosched()
+		}
+	}
+	if err := fs.Rename("old", "new"); err != nil {
+		t.Error(err)
+	}
+	others.Wait()
+}
