@@ -85,18 +85,24 @@ async function list(client) {
 	}
 }
 
-// Listener checks that a subscriber misses an acknowledged message only when its connection has broken. When that happens
+// noticeTime is how long a node may take to notice that another one has died with messages, in ms. Meanwhile the publisher
+// may be served by a third one.
+const noticeTime = 10000;
+
+// Listener checks that a subscriber misses an acknowledged message only when its connection breaks. When that happens
 // again while it subscribes, node-redis 4.5 makes two connections, and hears everything twice from then on.
 class Listener {
 	heard = -1;
 	whole = true; // the connection has not broken since the last message
 	reconnected = false;
+	missing = []; // a timer for each gap that the end of the connection has yet to show
 
 	async listen(n, sent) {
 		this.client = await connect(n);
 		this.client.on('reconnecting', () => {
 			this.whole = false;
 			this.reconnected = true;
+			this.missing.splice(0).forEach(clearTimeout);
 		});
 		await this.client.subscribe(`${options.prefix}:news`, message => {
 			const number = Number(message);
@@ -105,7 +111,9 @@ class Listener {
 				return;
 			}
 			const missed = sent.slice(this.heard + 1, number).filter(Boolean).length;
-			if (missed > 0 && this.whole) wrong.push(`a subscriber missed ${missed} messages before ${number}`);
+			if (missed > 0 && this.whole) {
+				this.missing.push(setTimeout(() => wrong.push(`a subscriber missed ${missed} messages before ${number}`), noticeTime));
+			}
 			this.heard = number;
 			this.whole = true;
 		});
@@ -152,6 +160,7 @@ async function main() {
 		list(await connect(1)),
 		announce(await connect(0), news, sent, listeners),
 	]);
+	while (wrong.length === 0 && listeners.some(listener => listener.missing.length > 0)) await pause(100);
 	for (const [i, client] of clients.entries()) await verify(client, addresses[i % addresses.length]);
 	if (options.calm && troubles.size > 0) wrong.push('there were errors');
 	console.log(`${acknowledged.size} orders, ${doubtful} repeated, listed ${listed} times, ${sent.length} messages`);
