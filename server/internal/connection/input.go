@@ -18,6 +18,8 @@ const (
 	parserBuffer = 4 << 10
 	// parsedMax is the longest request, in bytes, that redcon gets to see: see setAside.
 	parsedMax = SmallBuffer
+	// optionsRoom is left behind a long value for the options that may follow it, so that they cause no copy.
+	optionsRoom = 64
 	// lingerMax is how long a refused client may go on sending before it is cut off.
 	lingerMax = 5 * time.Second
 )
@@ -231,7 +233,7 @@ func (c *Conn) gather() error {
 	if !c.charge() {
 		return nil
 	}
-	request := make([]byte, 0, c.scanned-c.next+int(c.scanner.body))
+	request := make([]byte, 0, c.scanned-c.next+int(c.scanner.body)+optionsRoom)
 	for {
 		request = append(request, c.buffer[c.next:c.scanned]...)
 		if c.next = c.scanned; c.found {
@@ -363,7 +365,8 @@ func (c *Conn) lookAhead() {
 
 func (c *Conn) bounds() bounds { return bounds{c.limits.BulkMax.Load(), c.Unauthenticated} }
 
-// fill reads from the socket into the buffer. Full reads make the buffer larger, up to a limit.
+// fill reads from the socket into the buffer. Full reads make the buffer larger, up to a limit, and so does a request
+// that is known not to fit.
 func (c *Conn) fill() error {
 	fresh := c.next == c.end
 	if fresh {
@@ -372,7 +375,7 @@ func (c *Conn) fill() error {
 	switch {
 	case len(c.buffer) == 0, fresh && !c.full && len(c.buffer) > SmallBuffer:
 		c.acquire(SmallBuffer)
-	case len(c.buffer) < largeBuffer && (c.full || c.end == len(c.buffer)):
+	case len(c.buffer) < largeBuffer && (c.full || c.end == len(c.buffer) || c.end+int(c.scanner.body) > len(c.buffer)):
 		c.acquire(largeBuffer)
 	case c.end == len(c.buffer):
 		c.scanned -= c.next
