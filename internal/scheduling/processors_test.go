@@ -58,3 +58,18 @@ func TestSampleDiskWaits(t *testing.T) {
 		}
 	}
 }
+
+// Short waits get a processor only where other programs leave time for it.
+func TestFirstDiskWait(t *testing.T) {
+	for _, c := range []struct {
+		available, waiting float64
+		want               int
+	}{{1.3, 0.25, 2}, {1.3, 0.1, 1}, {0.7, 0.25, 1}, {1.3, 1.2, 2}} {
+		p := processors{max: 2, free: 2}
+		p.sampleCPU(0.6, c.available)
+		p.sampleDiskWaits(c.waiting)
+		if n := p.count(false); n != c.want {
+			t.Errorf("%g available, %g waiting: %d processors, want %d", c.available, c.waiting, n, c.want)
+		}
+	}
+}
