@@ -25,6 +25,9 @@ const (
 
 	// A process is at rest when it has allocated less than restBytes in restLooks intervals.
 	restBytes, restLooks = 4 << 20, 20
+	// With a heap of less than smallHeap bytes it takes smallHeapLooks intervals. There is little to give back, and taking it
+	// again would slow down each burst of requests after a short pause.
+	smallHeap, smallHeapLooks = 256 << 20, 150
 )
 
 // memoryLeast is what a node needs under load, with the smallest caches.
@@ -67,7 +70,7 @@ func tuneGC(ctx context.Context, most int64) {
 			debug.SetMemoryLimit(l)
 			limit = l
 		}
-		if rest.begins(sample[1].Value.Uint64()) {
+		if rest.begins(sample[1].Value.Uint64(), live) {
 			debug.FreeOSMemory()
 		}
 		select {
@@ -85,10 +88,10 @@ type rest struct {
 	lately, rested uint64
 }
 
-// begins is called in each interval, with the bytes allocated so far. It is true once when the process has come to rest
-// after work that may have left much garbage.
-func (r *rest) begins(allocated uint64) bool {
-	if r.looks++; r.looks < restLooks {
+// begins is called in each interval, with the bytes allocated so far and those in use. It is true once when the process has
+// come to rest after work that may have left much garbage.
+func (r *rest) begins(allocated, live uint64) bool {
+	if r.looks++; r.looks < restLooks || live < smallHeap && r.looks < smallHeapLooks {
 		return false
 	}
 	begins := allocated-r.lately < restBytes && allocated-r.rested > gcMinGrowth

@@ -42,12 +42,21 @@ func TestRest(t *testing.T) {
 	total := uint64(0)
 	for _, phase := range []struct {
 		name    string
+		looks   int
 		perLook uint64
+		live    uint64
 		want    int
-	}{{"idle from the start", 1 << 10, 0}, {"busy", 1 << 20, 0}, {"at rest", 1 << 10, 1}, {"busy again", 1 << 20, 0}, {"at rest again", 0, 1}} {
+	}{
+		{"idle from the start", 10 * restLooks, 1 << 10, smallHeap, 0},
+		{"busy", 10 * restLooks, 1 << 20, smallHeap, 0},
+		{"at rest", 10 * restLooks, 1 << 10, smallHeap, 1},
+		{"busy with a small heap", smallHeapLooks, 1 << 20, smallHeap / 2, 0},
+		{"a pause", smallHeapLooks - 1, 0, smallHeap / 2, 0},
+		{"at rest again", 3 * smallHeapLooks, 0, smallHeap / 2, 1},
+	} {
 		got := 0
-		for range 10 * restLooks {
-			if total += phase.perLook; r.begins(total) {
+		for range phase.looks {
+			if total += phase.perLook; r.begins(total, phase.live) {
 				got++
 			}
 		}
