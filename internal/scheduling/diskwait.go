@@ -19,6 +19,7 @@ const (
 var (
 	countsDiskWaits atomic.Bool  // set by Start
 	diskWaits       atomic.Int64 // nanoseconds that all goroutines together have waited
+	largeSyncs      atomic.Int64 // those of them in syncs of smallSync bytes or more
 )
 
 // CountDiskWaits returns fs with files whose reads and syncs count as waits for the disk. Writes do not: they
@@ -65,18 +66,22 @@ func (f *countingFile) Write(p []byte) (int, error) {
 	return f.File.Write(p)
 }
 
-// minSyncWait returns from when on the sync that begins now counts as waiting.
-func (f *countingFile) minSyncWait() time.Duration {
-	if f.unsynced.Swap(0) < smallSync {
-		return minSmallSyncWait
+// addDiskWait counts the time since start if that is not too short, and returns what it has counted.
+func addDiskWait(start time.Time, least time.Duration) time.Duration {
+	waited := time.Since(start)
+	if waited < least {
+		return 0
 	}
-	return minDiskWait
+	diskWaits.Add(int64(waited))
+	return waited
 }
 
-func addDiskWait(start time.Time, least time.Duration) {
-	if waited := time.Since(start); waited >= least {
-		diskWaits.Add(int64(waited))
+func addSyncWait(start time.Time, bytes int64) {
+	if bytes < smallSync {
+		addDiskWait(start, minSmallSyncWait)
+		return
 	}
+	largeSyncs.Add(int64(addDiskWait(start, minDiskWait)))
 }
 
 func (f *countingFile) Read(p []byte) (int, error) {
@@ -90,16 +95,16 @@ func (f *countingFile) ReadAt(p []byte, at int64) (int, error) {
 }
 
 func (f *countingFile) Sync() error {
-	defer addDiskWait(time.Now(), f.minSyncWait())
+	defer addSyncWait(time.Now(), f.unsynced.Swap(0))
 	return f.File.Sync()
 }
 
 func (f *countingFile) SyncData() error {
-	defer addDiskWait(time.Now(), f.minSyncWait())
+	defer addSyncWait(time.Now(), f.unsynced.Swap(0))
 	return f.File.SyncData()
 }
 
 func (f *countingFile) SyncTo(length int64) (fullSync bool, err error) {
-	defer addDiskWait(time.Now(), f.minSyncWait())
+	defer addSyncWait(time.Now(), f.unsynced.Swap(0))
 	return f.File.SyncTo(length)
 }

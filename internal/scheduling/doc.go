@@ -20,7 +20,7 @@
 // cold keys fell to a fourth on a disk with 2 ms a read. Files opened through CountDiskWaits therefore count
 // how long reads and syncs take, and GOMAXPROCS grows by the number of goroutines that wait on average. On a
 // disk with 0.3 ms a read this serves three times as many GETs of cold keys, and twice as many SETs. Small syncs
-// count from a millisecond on. The first such processor comes early if the machine has time left, so that one node
+// count from a millisecond on. Large syncs get a processor early if the machine has time left, so that one node
 // receives large values while it syncs the last ones: 15 % more SETs of 16 KB. See diskwait.go.
 //
 // # Processors that others use are left to them

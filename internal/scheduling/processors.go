@@ -20,9 +20,9 @@ const (
 	maxDiskWaits = 32
 	// diskWaitDecay is what remains of their number in the next sample when fewer goroutines wait.
 	diskWaitDecay = 0.9
-	// firstDiskWait is the part of the time from which on waits for the disk are worth a processor, if the machine has time
-	// left for the work that they hold up.
-	firstDiskWait = 0.15
+	// largeSyncsMin is the part of the time from which on large syncs are worth a processor, if the machine has time left for
+	// the work that they hold up.
+	largeSyncsMin = 0.15
 )
 
 // processors decides on how many processors the program runs goroutines.
@@ -31,8 +31,8 @@ type processors struct {
 	free        int     // of them, those that other programs do not use
 	freeSamples int     // samples in a row in which there were more; saturated ones count more
 	available   float64 // in the last sample; 0: unknown
-	waiting     float64 // goroutines that have waited for the disk in the last sample
-	diskWaits   float64 // the same, but it falls slowly
+	largeSyncs  float64 // the part of the last sample that they have taken
+	diskWaits   float64 // goroutines that wait for the disk
 }
 
 // sampleCPU takes the number of processors that the program has used since the last sample, and of those that
@@ -58,14 +58,13 @@ func (p *processors) sampleCPU(used, available float64) {
 
 // sampleDiskWaits takes how many goroutines have waited for the disk on average since the last sample.
 func (p *processors) sampleDiskWaits(waiting float64) {
-	p.waiting = waiting
 	p.diskWaits = min(max(waiting, p.diskWaits*diskWaitDecay), maxDiskWaits)
 }
 
 // count is the number for GOMAXPROCS.
 func (p *processors) count(longWork bool) int {
 	n := p.free + int(math.Round(p.diskWaits))
-	if n == p.free && p.waiting >= firstDiskWait && p.available >= float64(p.free) {
+	if n == p.free && p.largeSyncs >= largeSyncsMin && p.available >= float64(p.free) {
 		n++
 	}
 	if longWork {

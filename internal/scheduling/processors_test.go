@@ -59,17 +59,18 @@ func TestSampleDiskWaits(t *testing.T) {
 	}
 }
 
-// Short waits get a processor only where other programs leave time for it.
-func TestFirstDiskWait(t *testing.T) {
+// Large syncs get a processor early, but only where other programs leave time for it. Other waits do not: with another
+// processor small syncs look slow, and it would stay for good.
+func TestLargeSyncs(t *testing.T) {
 	for _, c := range []struct {
-		available, waiting float64
-		want               int
-	}{{1.3, 0.25, 2}, {1.3, 0.1, 1}, {0.7, 0.25, 1}, {1.3, 1.2, 2}} {
-		p := processors{max: 2, free: 2}
+		available, waiting, large float64
+		want                      int
+	}{{1.3, 0.25, 0.25, 2}, {1.3, 0.4, 0.1, 1}, {0.7, 0.25, 0.25, 1}, {1.3, 1.2, 0.5, 2}} {
+		p := processors{max: 2, free: 2, largeSyncs: c.large}
 		p.sampleCPU(0.6, c.available)
 		p.sampleDiskWaits(c.waiting)
 		if n := p.count(false); n != c.want {
-			t.Errorf("%g available, %g waiting: %d processors, want %d", c.available, c.waiting, n, c.want)
+			t.Errorf("%+v: %d processors", c, n)
 		}
 	}
 }

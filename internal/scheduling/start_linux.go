@@ -48,11 +48,12 @@ func adjustProcessors(ctx context.Context) {
 
 // times are sums since the start, over all goroutines and processors.
 type times struct {
-	at       time.Time
-	diskWait time.Duration
-	hasCPU   bool          // the next two are known
-	used     time.Duration // by this program
-	idle     time.Duration // by no program
+	at         time.Time
+	diskWait   time.Duration
+	largeSyncs time.Duration // a part of diskWait
+	hasCPU     bool          // the next two are known
+	used       time.Duration // by this program
+	idle       time.Duration // by no program
 }
 
 // sample takes what has happened between two readings.
@@ -63,11 +64,12 @@ func (p *processors) sample(last, now times) {
 		p.sampleCPU(used, used+average(last.idle, now.idle))
 	}
 	p.sampleDiskWaits(average(last.diskWait, now.diskWait))
+	p.largeSyncs = average(last.largeSyncs, now.largeSyncs)
 }
 
 // readTimes reads the use of the processors only if they are shared: large machines take long to count it.
 func readTimes(shares bool) times {
-	t := times{at: time.Now(), diskWait: time.Duration(diskWaits.Load())}
+	t := times{at: time.Now(), diskWait: time.Duration(diskWaits.Load()), largeSyncs: time.Duration(largeSyncs.Load())}
 	if shares {
 		var err error
 		t.used, t.idle, err = readCPU()
