@@ -7,6 +7,8 @@ const (
 	// multiple of the time that the last commit took.
 	batchWaitMax    = 5 * time.Millisecond
 	batchWaitFactor = 4
+	// batchEnough is how many bytes of proposals are worth an entry. The next ones are received while it is written.
+	batchEnough = 256 << 10
 	// promptAll stands for a share of 100 %. An entry waits only if at least promptMin of the proposals are
 	// prompt, judged over about promptWindow proposals.
 	promptAll    = 1 << 16
@@ -26,6 +28,7 @@ type batching struct {
 	limit   time.Duration
 	awaited int // proposals to wait for; 0: don't wait
 	until   time.Duration
+	bytes   int // of the proposals that have arrived since the last entry
 
 	// How many clients are prompt: their next request comes within limit. Entries are numbered from 1.
 	entry     uint32
@@ -35,14 +38,15 @@ type batching struct {
 }
 
 // beginEntry starts a new entry. addClient notes that it has a proposal of a client.
-func (b *batching) beginEntry() { b.entry++ }
+func (b *batching) beginEntry() { b.entry, b.bytes = b.entry+1, 0 }
 
 func (b *batching) addClient(client uint64) {
 	b.lastEntry[client%uint64(len(b.lastEntry))] = b.entry
 }
 
 // arrived notes that a proposal of a client has arrived.
-func (b *batching) arrived(client uint64, now time.Duration) {
+func (b *batching) arrived(client uint64, size int, now time.Duration) {
+	b.bytes += size
 	if client == 0 {
 		return
 	}
@@ -71,7 +75,7 @@ func (b *batching) expectsEntry(now time.Duration) bool { return now < b.until }
 
 // waits says whether the next entry should wait for more proposals than the queued ones.
 func (b *batching) waits(queued int, now time.Duration) bool {
-	if queued >= b.awaited || now >= b.until {
+	if queued >= b.awaited || b.bytes >= batchEnough || now >= b.until {
 		b.awaited = 0
 	}
 	return b.awaited > 0

@@ -18,7 +18,7 @@ func (w *batchingTest) entry(think time.Duration, clients ...uint64) {
 	w.now += think
 	w.beginEntry()
 	for _, c := range clients {
-		w.arrived(c, w.now)
+		w.arrived(c, 100, w.now)
 		w.addClient(c)
 	}
 	w.now += tookTest
@@ -93,5 +93,20 @@ func TestBatchingSingleClient(t *testing.T) {
 		if w.entry(0, 7); w.waits(1, w.now) {
 			t.Fatal("an entry waits for a single client")
 		}
+	}
+}
+
+// Large proposals do not wait for the other clients.
+func TestBatchingEndsAtEnoughBytes(t *testing.T) {
+	w := newBatchingTest(t)
+	for range 100 {
+		w.entry(tookTest, 1, 2, 3, 4)
+	}
+	w.beginEntry()
+	if w.arrived(1, batchEnough-1, w.now); !w.waits(1, w.now) {
+		t.Error("an entry does not wait although it has room")
+	}
+	if w.arrived(2, 1, w.now); w.waits(2, w.now) {
+		t.Error("an entry waits although it has enough")
 	}
 }

@@ -142,7 +142,7 @@ func (g *Group) handleMail() {
 	l.queue = slices.Grow(l.queue, len(in.proposals))
 	for _, p := range in.proposals {
 		p.since = now
-		l.batching.arrived(p.Client, now)
+		l.batching.arrived(p.Client, p.Size(), now)
 		l.queue = append(l.queue, queuedProposal{local: p, payload: p.Payload, rest: p.Rest})
 	}
 	for _, w := range in.reads {
