@@ -24,9 +24,9 @@ const (
 	// attachPenalty is added to that after a call that the engine could not begin at once. Such calls tend to
 	// come again, and switching between goroutine and loop costs more than the loop saves.
 	attachPenalty = 1024
-	// loopReadMax is the most bytes that a loop reads from a socket at once. The session's goroutine handles
-	// longer input.
-	loopReadMax = 8 << 10
+	// loopReadMax is the most bytes that a loop reads from a socket at once: see attachedConn.receive. The session's goroutine
+	// handles longer input.
+	loopReadMax = 32 << 10
 	// loopReplyMax bounds, roughly, the bytes of a reply that a loop writes. A longer reply may have to wait
 	// for the client, so the session's goroutine writes it.
 	loopReplyMax = 64 << 10
@@ -74,8 +74,10 @@ type attachedConn struct {
 	done      func(error)
 	// read reads from the socket into the loop's input. It is made once, so that reading does not allocate.
 	read  func(fd uintptr) bool
+	room  int  // bytes that read may get
 	got   int  // bytes that read has got
 	empty bool // read found the socket empty
+	large bool // the last input was more than a small buffer holds
 }
 
 // loopEvent is what other goroutines tell a loop: the engine is done with a connection's request, or the
@@ -176,7 +178,7 @@ func (l *eventLoop) serve(c *attachedConn, hold bool) {
 		switch {
 		case c.empty:
 			return
-		case n == 0, n == len(l.input):
+		case n == 0, n == c.room:
 			l.detach(c, l.input[:n])
 			return
 		}
@@ -197,10 +199,20 @@ func (l *eventLoop) serve(c *attachedConn, hold bool) {
 }
 
 // receive reads into the loop's input. 0 bytes from a socket that is not empty mean the end of the connection.
+//
+// More than a small buffer counts towards maxmemory-clients. So the loop reads that only from a client that has sent as much
+// last time, and if the memory is free.
 func (c *attachedConn) receive() int {
 	conn := c.session.conn
+	if c.room = connection.SmallBuffer; c.large && conn.TryCharge(loopReadMax) {
+		c.room = loopReadMax
+	}
 	c.got, c.empty = 0, false
 	_ = conn.Socket().Read(c.read) // fails when the connection was closed
+	if c.got == 0 || c.got == c.room {
+		conn.Executed() // the loop executes nothing, and the goroutine asks for what it needs
+	}
+	c.large = c.got >= connection.SmallBuffer || c.large && c.empty
 	conn.CountRead(c.got)
 	return c.got
 }
@@ -344,7 +356,7 @@ func (s *session) serveByLoop() {
 		c = &attachedConn{session: s, loop: loops[int(s.id)%len(loops)], detached: make(chan struct{}, 1)}
 		c.done = func(err error) { c.loop.post(loopEvent{conn: c, err: err}) }
 		c.read = func(fd uintptr) bool {
-			c.got, c.empty = poller.ReadNow(fd, c.loop.input[:])
+			c.got, c.empty = poller.ReadNow(fd, c.loop.input[:c.room])
 			return true
 		}
 		s.attachedConn.Store(c)

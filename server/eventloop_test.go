@@ -8,8 +8,11 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/internal/resp"
+
+	"redoubt/server/internal/connection"
 )
 
 // isAttached reports whether an event loop serves a client's session.
@@ -81,6 +84,22 @@ func TestRareLongRequest(t *testing.T) {
 	c.call("SET", "key", strings.Repeat("x", 2*loopReadMax))
 	c.call("GET", "none")
 	eventually(t, "it is attached again", func() bool { return s.isAttached(c) })
+}
+
+// TestLoopKeepsToTheBudget: a large request that a loop could read at once counts towards maxmemory-clients like any other.
+func TestLoopKeepsToTheBudget(t *testing.T) {
+	s := startWithoutTLS(t)
+	c, budget, value := s.dialAttached(t), s.limits.Budget, strings.Repeat("x", loopReadMax*3/4)
+	budget.SetWait(time.Millisecond)
+	eventually(t, "the loop serves large requests", func() bool {
+		before := s.isAttached(c)
+		return c.call("SET", "key", value) == "+OK\r\n" && before && s.isAttached(c)
+	})
+	eventually(t, "the memory is released", func() bool { return budget.TryTake(budget.Size()) })
+	defer budget.Give(budget.Size())
+	if got := c.call("SET", "key", value); got != "-"+connection.TooBusy+"\r\n" {
+		t.Fatalf("without memory: %q", got)
+	}
 }
 
 // TestReadsBesideWrites: a loop holds reads while it begins writes. Each client still gets its own replies in order, also if

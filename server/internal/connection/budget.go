@@ -53,7 +53,16 @@ func (b *Budget) Take(n int64) bool {
 	return true
 }
 
-// Give gives back bytes that Take has returned.
+// TryTake is Take without waiting. It fails while others wait.
+func (b *Budget) TryTake(n int64) bool {
+	if !b.free.TryAcquire(n) {
+		return false
+	}
+	b.taken.Add(n)
+	return true
+}
+
+// Give gives back bytes that were taken.
 func (b *Budget) Give(n int64) {
 	if n > 0 {
 		b.taken.Add(-n)

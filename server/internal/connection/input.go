@@ -70,16 +70,22 @@ func (c *Conn) More() bool { return c.found }
 // Requests returns how many whole requests were handed on since the connection was opened.
 func (c *Conn) Requests() int { return c.requests }
 
-// Unread puts back bytes that were read from Socket. Nothing else may have been received meanwhile.
+// Unread puts back bytes that were read from Socket, no more than a large buffer holds. Nothing else may have been
+// received meanwhile.
 func (c *Conn) Unread(b []byte) {
-	if len(b) > 0 {
+	switch {
+	case len(b) == 0:
+		return
+	case len(b) > SmallBuffer:
+		c.acquire(largeBuffer)
+	default:
 		c.acquire(SmallBuffer)
-		c.end = copy(c.buffer, b)
 	}
+	c.end = copy(c.buffer, b)
 }
 
 func (c *Conn) read(p []byte) (int, error) {
-	if c.isEmpty() && !c.deep {
+	if c.isEmpty() && (!c.deep || !c.full) { // otherwise the socket probably has more
 		c.release()
 		if c.BeforeWait != nil {
 			c.BeforeWait()
@@ -206,6 +212,15 @@ func (c *Conn) charge() bool {
 		return false
 	}
 	c.charged = need
+	return true
+}
+
+// TryCharge asks the budget for n bytes that will be read from Socket, without waiting. Executed gives them back.
+func (c *Conn) TryCharge(n int) bool {
+	if !c.limits.Budget.TryTake(int64(n)) {
+		return false
+	}
+	c.unpaid += int64(n)
 	return true
 }
 
@@ -365,8 +380,7 @@ func (c *Conn) lookAhead() {
 
 func (c *Conn) bounds() bounds { return bounds{c.limits.BulkMax.Load(), c.Unauthenticated} }
 
-// fill reads from the socket into the buffer. Full reads make the buffer larger, up to a limit, and so does a request
-// that is known not to fit.
+// fill reads from the socket into the buffer. Full reads make the buffer larger, up to a limit.
 func (c *Conn) fill() error {
 	fresh := c.next == c.end
 	if fresh {
@@ -375,7 +389,7 @@ func (c *Conn) fill() error {
 	switch {
 	case len(c.buffer) == 0, fresh && !c.full && len(c.buffer) > SmallBuffer:
 		c.acquire(SmallBuffer)
-	case len(c.buffer) < largeBuffer && (c.full || c.end == len(c.buffer) || c.end+int(c.scanner.body) > len(c.buffer)):
+	case len(c.buffer) < largeBuffer && (c.full || c.end == len(c.buffer)):
 		c.acquire(largeBuffer)
 	case c.end == len(c.buffer):
 		c.scanned -= c.next

@@ -353,14 +353,3 @@ func BenchmarkParse(b *testing.B) {
 		})
 	}
 }
-
-// A value that is a little too long for the small buffer takes no read of its own for its end.
-func TestInputReadsTheRestAtOnce(t *testing.T) {
-	conn := &scriptConn{input: []byte(request("SET", "key", strings.Repeat("v", SmallBuffer), "EX", "60")), sizes: atOnce}
-	l := &Limits{Budget: NewBudget(BudgetDefault)}
-	l.BulkMax.Store(testBulkMax)
-	commands, err := redcon.NewReader(New(conn, l, &Traffic{})).ReadCommands()
-	if err != nil || len(commands) != 1 || conn.reads != 2 {
-		t.Fatalf("%d commands after %d reads, %v", len(commands), conn.reads, err)
-	}
-}
