@@ -94,7 +94,7 @@ func (r *rest) begins(allocated, live uint64) bool {
 	if r.looks++; r.looks < restLooks || live < smallHeap && r.looks < smallHeapLooks {
 		return false
 	}
-	begins := allocated-r.lately < restBytes && allocated-r.rested > gcMinGrowth
+	begins := allocated-r.lately < restBytes*uint64(r.looks)/restLooks && allocated-r.rested > gcMinGrowth
 	if r.looks, r.lately = 0, allocated; begins {
 		r.rested = allocated
 	}

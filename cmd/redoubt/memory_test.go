@@ -52,7 +52,7 @@ func TestRest(t *testing.T) {
 		{"at rest", 10 * restLooks, 1 << 10, smallHeap, 1},
 		{"busy with a small heap", smallHeapLooks, 1 << 20, smallHeap / 2, 0},
 		{"a pause", smallHeapLooks - 1, 0, smallHeap / 2, 0},
-		{"at rest again", 3 * smallHeapLooks, 0, smallHeap / 2, 1},
+		{"at rest again", 3 * smallHeapLooks, 50 << 10, smallHeap / 2, 1},
 	} {
 		got := 0
 		for range phase.looks {
