@@ -64,7 +64,7 @@ func (p *processors) sampleDiskWaits(waiting float64) {
 // count is the number for GOMAXPROCS.
 func (p *processors) count(longWork bool) int {
 	n := p.free + int(math.Round(p.diskWaits))
-	if n == p.free && p.largeSyncs >= largeSyncsMin && p.available >= float64(p.free) {
+	if n == p.free && p.largeSyncs >= largeSyncsMin && p.available > float64(p.free)-saturatedMargin {
 		n++
 	}
 	if longWork {
