@@ -210,7 +210,7 @@ func (c *attachedConn) receive() int {
 	c.got, c.empty = 0, false
 	_ = conn.Socket().Read(c.read) // fails when the connection was closed
 	if c.got == 0 || c.got == c.room {
-		conn.Executed() // the loop executes nothing, and the goroutine asks for what it needs
+		conn.Executed() // the goroutine must not wait for this memory if it needs more
 	}
 	c.large = c.got >= connection.SmallBuffer || c.large && c.empty
 	conn.CountRead(c.got)

@@ -95,6 +95,8 @@ func TestLoopKeepsToTheBudget(t *testing.T) {
 		before := s.isAttached(c)
 		return c.call("SET", "key", value) == "+OK\r\n" && before && s.isAttached(c)
 	})
+	c.send(request("SET", "key", value) + request("PING") + request("GET", "none")) // the loop reads it, and hands it back
+	c.want("+OK\r\n+PONG\r\n$-1\r\n")
 	eventually(t, "the memory is released", func() bool { return budget.TryTake(budget.Size()) })
 	defer budget.Give(budget.Size())
 	if got := c.call("SET", "key", value); got != "-"+connection.TooBusy+"\r\n" {

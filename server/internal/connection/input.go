@@ -70,18 +70,14 @@ func (c *Conn) More() bool { return c.found }
 // Requests returns how many whole requests were handed on since the connection was opened.
 func (c *Conn) Requests() int { return c.requests }
 
-// Unread puts back bytes that were read from Socket, no more than a large buffer holds. Nothing else may have been
-// received meanwhile.
+// Unread puts back bytes that were read from Socket. Nothing else may have been received meanwhile.
 func (c *Conn) Unread(b []byte) {
-	switch {
-	case len(b) == 0:
-		return
-	case len(b) > SmallBuffer:
-		c.acquire(largeBuffer)
-	default:
+	if len(b) > SmallBuffer {
+		c.buffer, c.end = bytes.Clone(b), len(b)
+	} else if len(b) > 0 {
 		c.acquire(SmallBuffer)
+		c.end = copy(c.buffer, b)
 	}
-	c.end = copy(c.buffer, b)
 }
 
 func (c *Conn) read(p []byte) (int, error) {
