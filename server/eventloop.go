@@ -24,7 +24,7 @@ const (
 	// attachPenalty is added to that after a call that the engine could not begin at once. Such calls tend to
 	// come again, and switching between goroutine and loop costs more than the loop saves.
 	attachPenalty = 1024
-	// loopReadMax is the most bytes that a loop reads from a socket at once: see attachedConn.receive. The session's goroutine
+	// loopReadMax is the most bytes that a loop reads from a socket at once: see loopIO.read. The session's goroutine
 	// handles longer input.
 	loopReadMax = 32 << 10
 	// loopReplyMax bounds, roughly, the bytes of a reply that a loop writes. A longer reply may have to wait
@@ -42,9 +42,12 @@ const (
 type eventLoop struct {
 	server *Server
 	poller *poller.Poller
-	input  [loopReadMax]byte
+	io     loopIO
 	turn   loopTurn
-	held   []*attachedConn // with reads that let the writes of their round go first
+
+	found    []*attachedConn // with input, in this round
+	held     []*attachedConn // with reads that let the writes of their round go first
+	answered []*attachedConn // with replies that were not sent yet
 
 	mu      sync.Mutex
 	conns   map[int32]*attachedConn // the attached ones, by number
@@ -64,20 +67,15 @@ type attachedConn struct {
 
 	// The rest belongs to the goroutine of the loop while the session is attached.
 	input     []byte // the request being executed
-	inEngine  bool   // the engine has the request, or the loop holds it
+	busy      bool   // the engine has the request, or the loop holds it or its reply
 	passed    bool   // the read barrier was passed: see Engine.TryRead
-	readable  bool   // more input arrived while the engine had the request
-	closed    bool   // the server closed the connection while the engine had the request
+	readable  bool   // more input arrived while it was busy
+	closed    bool   // the server closed the connection while it was busy
 	write     bool   // the request has a write
 	served    int    // requests since the session was attached
 	replyOwed bool   // the session's goroutine has to write the reply
+	large     bool   // the last input was more than a small buffer holds
 	done      func(error)
-	// read reads from the socket into the loop's input. It is made once, so that reading does not allocate.
-	read  func(fd uintptr) bool
-	room  int  // bytes that read may get
-	got   int  // bytes that read has got
-	empty bool // read found the socket empty
-	large bool // the last input was more than a small buffer holds
 }
 
 // loopEvent is what other goroutines tell a loop: the engine is done with a connection's request, or the
@@ -95,7 +93,7 @@ func newEventLoops(s *Server) (loops []*eventLoop) {
 		if err != nil {
 			return loops
 		}
-		l := &eventLoop{server: s, poller: p, conns: map[int32]*attachedConn{}}
+		l := &eventLoop{server: s, poller: p, io: loopIO{batch: poller.NewBatch()}, conns: map[int32]*attachedConn{}}
 		loops = append(loops, l)
 		context.AfterFunc(s.ctx, func() { l.post(loopEvent{}) })
 		go l.run()
@@ -111,15 +109,18 @@ func (l *eventLoop) run() {
 			l.handle(e)
 		}
 		l.answerHeld()
+		l.sendReplies()
 		found := l.poller.Poll(len(l.taken) == 0)
 		l.waiting.Store(false)
 		for i := range found {
-			l.serveSocket(l.poller.Event(i))
+			l.noteInput(l.poller.Event(i))
 		}
+		l.serveFound()
 		l.turn.handled(len(l.taken) + found)
 		clear(l.taken)
 	}
 	_ = l.poller.Close()
+	l.io.batch.Close()
 }
 
 // takeEvents takes what was posted. It is false when nothing can be posted any more.
@@ -146,7 +147,7 @@ func (l *eventLoop) handle(e loopEvent) {
 	c := e.conn
 	switch {
 	case c == nil: // only to wake the loop
-	case e.closed && c.inEngine:
+	case e.closed && c.busy:
 		c.closed = true
 	case e.closed:
 		l.detach(c, nil)
@@ -155,71 +156,57 @@ func (l *eventLoop) handle(e loopEvent) {
 	}
 }
 
-// serveSocket is called with what the poller found: a socket with input, or one whose client has closed its
+// noteInput is called with what the poller found: a socket with input, or one whose client has closed its
 // side.
-func (l *eventLoop) serveSocket(number int32, ended bool) {
+func (l *eventLoop) noteInput(number int32, ended bool) {
 	l.mu.Lock()
 	c := l.conns[number]
 	l.mu.Unlock()
 	switch {
 	case c == nil: // just detached
-	case c.inEngine:
+	case c.busy:
 		c.readable = true
 	default:
 		c.readable = ended // the end of the stream is still to be read, behind the data
-		l.serve(c, l.turn.mixed)
+		l.found = append(l.found, c)
 	}
 }
 
-// serve reads what a client has sent, and begins to execute it. With hold, it leaves reads to answerHeld.
-func (l *eventLoop) serve(c *attachedConn, hold bool) {
-	for !c.inEngine {
-		n := c.receive()
+// serveFound serves the connections that have input.
+func (l *eventLoop) serveFound() {
+	for conns := range slices.Chunk(l.found, poller.BatchMax) {
+		l.serve(conns, l.turn.mixed)
+		l.sendReplies()
+	}
+	clear(l.found)
+	l.found = l.found[:0]
+}
+
+// serve reads what clients have sent, and begins to execute it. With hold, it leaves reads to answerHeld.
+func (l *eventLoop) serve(conns []*attachedConn, hold bool) {
+	for i, r := range l.io.read(conns) {
+		c, input := conns[i], r.Bytes[:r.Done]
+		if r.Blocked {
+			continue
+		}
+		if r.Done == 0 || r.Done == len(r.Bytes) {
+			l.detach(c, input)
+			continue
+		}
+		c.input = bytes.Clone(input) // the engine may keep it
 		switch {
-		case c.empty:
-			return
-		case n == 0, n == c.room:
-			l.detach(c, l.input[:n])
-			return
-		}
-		c.input = bytes.Clone(l.input[:n]) // the engine may keep it
-		if !c.session.prepareQuick(c) {
+		case !c.session.prepareQuick(c):
 			l.detach(c, c.input)
-			return
+		case hold && !c.write:
+			c.busy, l.turn.read, l.held = true, true, append(l.held, c)
+		default:
+			c.execute()
 		}
-		if hold && !c.write {
-			c.inEngine, l.turn.read, l.held = true, true, append(l.held, c)
-			return
-		}
-		if !c.execute() || !c.inEngine && !c.readable {
-			return
-		}
-		c.readable = c.readable && c.inEngine
 	}
 }
 
-// receive reads into the loop's input. 0 bytes from a socket that is not empty mean the end of the connection.
-//
-// More than a small buffer counts towards maxmemory-clients. So the loop reads that only from a client that has sent as much
-// last time, and if the memory is free.
-func (c *attachedConn) receive() int {
-	conn := c.session.conn
-	if c.room = connection.SmallBuffer; c.large && conn.TryCharge(loopReadMax) {
-		c.room = loopReadMax
-	}
-	c.got, c.empty = 0, false
-	_ = conn.Socket().Read(c.read) // fails when the connection was closed
-	if c.got == 0 || c.got == c.room {
-		conn.Executed() // the goroutine must not wait for this memory if it needs more
-	}
-	c.large = c.got >= connection.SmallBuffer || c.large && c.empty
-	conn.CountRead(c.got)
-	return c.got
-}
-
-// execute has the engine begin or continue the request, and writes the reply if that was all. It is false
-// when the session was detached.
-func (c *attachedConn) execute() bool {
+// execute has the engine begin or continue the request, and makes the reply if that was all.
+func (c *attachedConn) execute() {
 	s, engine, progress := c.session, c.session.server.engine, command.MustWait
 	if c.write {
 		progress = engine.BeginWrite(s.request, c.done)
@@ -228,15 +215,14 @@ func (c *attachedConn) execute() bool {
 	}
 	switch progress {
 	case command.Later:
-		c.inEngine = true
+		c.busy = true
 		c.loop.turn.wrote = c.loop.turn.wrote || c.write
-		return true
 	case command.Done:
 		c.loop.turn.read = true
-		return c.finish(nil)
+		c.answer(nil)
+	default:
+		c.leaveToGoroutine()
 	}
-	c.leaveToGoroutine()
-	return false
 }
 
 // leaveToGoroutine detaches a session whose request would have to wait. Its goroutine executes the request
@@ -249,59 +235,67 @@ func (c *attachedConn) leaveToGoroutine() {
 
 // engineDone continues with a request that the engine gives back.
 func (l *eventLoop) engineDone(c *attachedConn, err error) {
-	c.inEngine = false
-	attached := true
 	switch {
 	case c.write:
-		attached = c.finish(err)
+		c.answer(err)
 	case err != nil:
 		c.leaveToGoroutine()
-		return
 	default:
 		c.passed = true
-		attached = c.execute()
+		c.execute()
 	}
-	l.serveNext(c, attached)
 }
 
 // answerHeld executes the reads that serve has held.
 func (l *eventLoop) answerHeld() {
 	for _, c := range l.held {
-		c.inEngine = false
-		l.serveNext(c, c.execute())
+		c.execute()
 	}
 	clear(l.held)
 	l.held = l.held[:0]
 }
 
-// serveNext serves what has arrived while the last request was executed.
-func (l *eventLoop) serveNext(c *attachedConn, attached bool) {
-	if attached && !c.inEngine && c.readable {
-		c.readable = false
-		l.serve(c, false)
+// answer makes the reply, for sendReplies.
+func (c *attachedConn) answer(err error) {
+	switch s, l := c.session, c.loop; {
+	case err == nil && replyBytes(s.request.Replies) > loopReplyMax:
+		c.replyOwed = true
+		l.detach(c, nil)
+	case s.answerQuick(err):
+		c.busy, l.answered = true, append(l.answered, c)
+	default:
+		l.detach(c, c.input) // the users have changed: the calls have to be checked again
 	}
 }
 
-// finish writes the reply. It is false when the session was detached.
-func (c *attachedConn) finish(err error) bool {
+// sendReplies sends the replies that were made. Serving what their clients have sent meanwhile may add to them.
+func (l *eventLoop) sendReplies() {
+	for sent := 0; sent < len(l.answered); {
+		conns := l.answered[sent:min(sent+poller.BatchMax, len(l.answered))]
+		l.io.write(conns)
+		for _, c := range conns {
+			c.replied()
+		}
+		sent += len(conns)
+	}
+	clear(l.answered)
+	l.answered = l.answered[:0]
+}
+
+// replied ends a request whose reply was sent, and serves what has arrived since it began.
+func (c *attachedConn) replied() {
 	s := c.session
-	if err == nil && replyBytes(s.request.Replies) > loopReplyMax {
-		c.replyOwed = true
-		c.loop.detach(c, nil)
-		return false
-	}
-	if !s.finishQuick(err) {
-		c.loop.detach(c, c.input) // the users have changed: the calls have to be checked again
-		return false
-	}
-	c.input, c.passed = nil, false
+	s.releaseWorkspace()
+	c.input, c.passed, c.busy = nil, false, false
 	c.served++
 	s.conn.EndExecuting()
-	if c.closed || s.conn.Ending() {
+	switch {
+	case c.closed || s.conn.Ending():
 		c.loop.detach(c, nil)
-		return false
+	case c.readable:
+		c.readable = false
+		c.loop.serve([]*attachedConn{c}, false)
 	}
-	return true
 }
 
 // detach gives a session back to its goroutine, with the input that was received and not executed.
@@ -318,7 +312,7 @@ func (l *eventLoop) detach(c *attachedConn, rest []byte) {
 	conn := c.session.conn
 	_ = l.poller.Remove(conn.Socket()) // fails when it is closed
 	conn.Unread(rest)
-	c.input, c.passed, c.readable, c.closed = nil, false, false, false
+	c.input, c.busy, c.passed, c.readable, c.closed = nil, false, false, false, false
 	c.detached <- struct{}{}
 }
 
@@ -355,10 +349,6 @@ func (s *session) serveByLoop() {
 		loops := s.server.loops
 		c = &attachedConn{session: s, loop: loops[int(s.id)%len(loops)], detached: make(chan struct{}, 1)}
 		c.done = func(err error) { c.loop.post(loopEvent{conn: c, err: err}) }
-		c.read = func(fd uintptr) bool {
-			c.got, c.empty = poller.ReadNow(fd, c.loop.input[:c.room])
-			return true
-		}
 		s.attachedConn.Store(c)
 	}
 	s.streak, c.served = 0, 0
@@ -371,7 +361,10 @@ func (s *session) serveByLoop() {
 	if c.replyOwed {
 		c.replyOwed = false
 		defer s.survivePanic()
-		s.finishQuick(nil)
+		if s.answerQuick(nil) {
+			s.flush()
+			s.releaseWorkspace()
+		}
 	}
 }
 
@@ -461,15 +454,13 @@ func (s *session) forgetRequest() {
 	s.releaseWorkspace()
 }
 
-// finishQuick writes the replies of a request that the engine has executed or failed. It is false when the
+// answerQuick makes the replies of a request that the engine has executed or failed. It is false when the
 // request has to be made again, since users were changed.
-func (s *session) finishQuick(err error) bool {
+func (s *session) answerQuick(err error) bool {
 	if !s.writeReplies(s.finishRequest(s.request, err)) {
 		s.forgetRequest()
 		return false
 	}
 	s.account()
-	s.flush()
-	s.releaseWorkspace()
 	return true
 }

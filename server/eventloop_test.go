@@ -169,6 +169,38 @@ func TestLongReplies(t *testing.T) {
 	}
 }
 
+// TestFullSocketsAmongOthers: what a socket does not take of a reply that a loop writes together with others follows later, whole and in order.
+func TestFullSocketsAmongOthers(t *testing.T) {
+	s := startWithoutTLS(t)
+	clients, replies, calls := make([]*client, 6), make([]string, 6), make([]int, 6)
+	for i := range clients {
+		value := strings.Repeat(fmt.Sprint(i, "abcdef"), loopReplyMax/10)
+		s.dial(t).call("SET", fmt.Sprint("key", i), value)
+		clients[i], replies[i] = s.dialAttached(t), fmt.Sprintf("$%d\r\n%s\r\n", len(value), value)
+	}
+	writing := func() (n int) {
+		for _, session := range s.all() {
+			if session.conn.IsWriting() {
+				n++
+			}
+		}
+		return n
+	}
+	for writing() < len(clients) {
+		want := s.stats.traffic.Writes.Load() + int64(len(clients))
+		for i, c := range clients {
+			c.send(request("GET", fmt.Sprint("key", i)))
+			calls[i]++
+		}
+		eventually(t, "all are answered", func() bool { return s.stats.traffic.Writes.Load() >= want })
+	}
+	for i, c := range clients {
+		for range calls[i] {
+			c.want(replies[i])
+		}
+	}
+}
+
 // TestAttachedConnectionEnds: an attached session ends with its connection, whatever closes it.
 func TestAttachedConnectionEnds(t *testing.T) {
 	for name, end := range map[string]func(s *testServer, c *client){

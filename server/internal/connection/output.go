@@ -71,19 +71,35 @@ func (o *output) Send(b []byte) (kept bool) {
 	if len(b) == 0 {
 		return false
 	}
+	o.mu.Lock()
+	written := 0
+	if o.sendsAtOnce() {
+		written = o.try(b)
+	}
+	return o.EndSend(b, written)
+}
+
+// sendsAtOnce says whether replies may bypass the queue. It needs mu.
+func (o *output) sendsAtOnce() bool { return !o.queueOnly && !o.writing.Load() }
+
+// BeginSend and EndSend are Send for a caller that writes to the socket itself. If BeginSend returns false, it has to use
+// Send. Otherwise nobody else can use the output until EndSend, so the caller must not wait in between.
+func (o *output) BeginSend() bool {
+	o.mu.Lock()
+	if o.sendsAtOnce() && o.secure == nil {
+		return true
+	}
+	o.mu.Unlock()
+	return false
+}
+
+// EndSend queues what the socket has not taken of b.
+func (o *output) EndSend(b []byte, written int) (kept bool) {
+	defer o.mu.Unlock()
 	o.traffic.Out.Add(int64(len(b)))
 	o.traffic.Writes.Add(1)
-	o.mu.Lock()
-	defer o.mu.Unlock()
 	o.cut = o.holding
-	if !o.queueOnly && !o.writing.Load() {
-		n := o.try(b)
-		if n == len(b) {
-			return false
-		}
-		b = b[n:]
-	}
-	return o.enqueue(b)
+	return written < len(b) && o.enqueue(b[written:])
 }
 
 // try writes as much as the socket takes at once. It needs mu.

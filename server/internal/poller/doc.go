@@ -1,4 +1,4 @@
-// Package poller tells one goroutine which of many sockets have something to read. Go's own poller wakes a
-// goroutine for each socket, and that goroutine has to try a read in vain before it may wait again. Linux
+// Package poller tells one goroutine which of many sockets have something to read, and reads and writes them together. Go's
+// own poller wakes a goroutine for each socket, and that goroutine has to try a read in vain before it may wait again. Linux
 // only.
 package poller

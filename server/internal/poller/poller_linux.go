@@ -85,15 +85,12 @@ func (p *Poller) Wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
 // no goroutine is ready to run. With few processors, one that is always busy keeps them waiting for 50 ms and more.
 func (p *Poller) Yield() { p.bell.ring() }
 
+// Sleep blocks the thread. Unlike time.Sleep it is exact to a small part of a millisecond, and leaves no thread in Go's poller,
+// which each request would wake. A signal ends it early.
+func Sleep(d time.Duration) {
+	left := unix.NsecToTimespec(int64(d))
+	_ = unix.Nanosleep(&left, nil)
+}
+
 // Close ends the poller. Nothing may be in Poll.
 func (p *Poller) Close() error { return errors.Join(p.file.Close(), p.bell.file.Close()) }
-
-// ReadNow reads what a socket has. empty: there is nothing yet.
-func ReadNow(fd uintptr, into []byte) (n int, empty bool) {
-	for {
-		n, err := syscall.Read(int(fd), into)
-		if err != syscall.EINTR {
-			return max(n, 0), err == syscall.EAGAIN
-		}
-	}
-}

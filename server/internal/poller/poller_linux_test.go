@@ -46,20 +46,6 @@ func TestPollerFindsSocketsWithData(t *testing.T) {
 	if number, ended := p.Event(0); number != 1 || ended {
 		t.Errorf("socket %d, ended: %v", number, ended)
 	}
-	buffer := make([]byte, 16)
-	for i, want := range []struct {
-		text  string
-		empty bool
-	}{{"hello", false}, {"", true}} {
-		err := raw.Control(func(fd uintptr) {
-			if n, empty := ReadNow(fd, buffer); string(buffer[:n]) != want.text || empty != want.empty {
-				t.Errorf("read %d: %q, empty: %v", i, buffer[:n], empty)
-			}
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	client.Close()
 	if n := p.Poll(true); n != 1 {
 		t.Fatalf("%d sockets have an event after the client has closed, want 1", n)

@@ -5,6 +5,7 @@ package poller
 import (
 	"errors"
 	"syscall"
+	"time"
 )
 
 // Poller exists on Linux only.
@@ -34,5 +35,20 @@ func (*Poller) Yield() {}
 // Close see Add.
 func (*Poller) Close() error { return nil }
 
-// ReadNow see Add.
-func ReadNow(uintptr, []byte) (n int, empty bool) { return 0, false }
+// Sleep see Poller.Add.
+func Sleep(time.Duration) {}
+
+// Batch exists on Linux only.
+type Batch struct{}
+
+// NewBatch see Poller.Add.
+func NewBatch() *Batch { return nil }
+
+// Read see Poller.Add.
+func (*Batch) Read([]Transfer) {}
+
+// Write see Poller.Add.
+func (*Batch) Write([]Transfer) {}
+
+// Close see Poller.Add.
+func (*Batch) Close() {}
