@@ -35,6 +35,9 @@ func (e Engine) BeginWrite(req *fsm.Request, done func(error)) command.Progress 
 	return e.node.BeginWrite(req, done)
 }
 
+// Awaited says how many more writes the next entry waits for: see server.Engine.
+func (e Engine) Awaited() int { return e.node.Awaited() }
+
 // Broadcast sends what a client has published to the other nodes, and to the subscribers in this program.
 func (e Engine) Broadcast(message []byte) { e.node.BroadcastFromClient(message) }
 

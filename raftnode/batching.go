@@ -1,6 +1,9 @@
 package raftnode
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 const (
 	// batchWaitMax is the longest that an entry waits for more proposals; batchWaitFactor limits the wait to a
@@ -28,7 +31,10 @@ type batching struct {
 	limit   time.Duration
 	awaited int // proposals to wait for; 0: don't wait
 	until   time.Duration
-	bytes   int // of the proposals that have arrived since the last entry
+	bytes   int  // of the proposals that have arrived since the last entry
+	full    bool // the last entry had batchEnough bytes
+	// missing is how many of the awaited proposals were not submitted yet. Any goroutine may use it.
+	missing atomic.Int64
 
 	// How many clients are prompt: their next request comes within limit. Entries are numbered from 1.
 	entry     uint32
@@ -38,7 +44,10 @@ type batching struct {
 }
 
 // beginEntry starts a new entry. addClient notes that it has a proposal of a client.
-func (b *batching) beginEntry() { b.entry, b.bytes = b.entry+1, 0 }
+func (b *batching) beginEntry() {
+	b.entry, b.bytes, b.full = b.entry+1, 0, b.bytes >= batchEnough
+	b.missing.Store(0)
+}
 
 func (b *batching) addClient(client uint64) {
 	b.lastEntry[client%uint64(len(b.lastEntry))] = b.entry
@@ -68,6 +77,9 @@ func (b *batching) entryCommitted(answered, waiting int, took, now time.Duration
 	late := answered*(promptAll-b.prompt)/promptAll + (answered+waiting)/32
 	b.awaited, b.until = answered+waiting-late, now+b.limit
 	b.timer.Reset(b.limit)
+	if !b.full && took < paceMax {
+		b.missing.Store(int64(b.awaited - waiting))
+	}
 }
 
 // expectsEntry says whether the next entry is expected soon.
@@ -80,3 +92,6 @@ func (b *batching) waits(queued int, now time.Duration) bool {
 	}
 	return b.awaited > 0
 }
+
+// Awaited returns for how many more proposals the next entry is likely to wait. Until they are there, none is urgent.
+func (g *Group) Awaited() int { return int(max(g.loop.batching.missing.Load(), 0)) }

@@ -110,3 +110,22 @@ func TestBatchingEndsAtEnoughBytes(t *testing.T) {
 		t.Error("an entry waits although it has enough")
 	}
 }
+
+// Others learn for how many proposals an entry waits, unless it will be full or is written without waiting.
+func TestMissingProposals(t *testing.T) {
+	w := newBatchingTest(t)
+	for range 200 {
+		w.entry(0, 1, 2, 3)
+	}
+	if n := w.missing.Load(); n != 3 {
+		t.Errorf("%d proposals are missing after an entry of three prompt clients", n)
+	}
+	w.beginEntry()
+	if w.entryCommitted(3, 0, paceMax, w.now); w.missing.Load() != 0 {
+		t.Error("proposals are missing although commits are slow")
+	}
+	w.arrived(0, batchEnough, w.now)
+	if w.entry(0, 1, 2, 3); w.missing.Load() != 0 {
+		t.Error("proposals are missing after a full entry")
+	}
+}

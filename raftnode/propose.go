@@ -168,6 +168,7 @@ func (g *Group) ProposeAsync(p *Proposal, then func(error)) {
 // submit hands a proposal to the loop. Every proposal is finished in the end: see failAll.
 func (g *Group) submit(p *Proposal) {
 	p.stats = &g.stats
+	g.loop.batching.missing.Add(-1)
 	if !g.mail.put(func(in *mail) { in.proposals = append(in.proposals, p) }) {
 		p.finish(ErrClosed)
 	}

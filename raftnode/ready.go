@@ -121,7 +121,7 @@ func (g *Group) sendCommitNotice(to uint64) {
 // updateRole records a change of role, leader or term.
 func (g *Group) updateRole(soft *raft.SoftState, term uint64) {
 	l := &g.loop
-	was := *l
+	wasRole, wasLead, wasTerm := l.role, l.lead, l.term
 	if term != l.term {
 		l.term = term
 		l.origins, l.rounds = nil, 0
@@ -137,28 +137,28 @@ func (g *Group) updateRole(soft *raft.SoftState, term uint64) {
 	if l.role == raft.StateLeader {
 		l.tail.led = l.term
 	}
-	if was.role == raft.StateLeader && l.role != raft.StateLeader {
+	if wasRole == raft.StateLeader && l.role != raft.StateLeader {
 		g.endLease()
 		g.dropForwarded()
 	}
-	if was.role != l.role || was.lead != l.lead || was.term != l.term {
+	if wasRole != l.role || wasLead != l.lead || wasTerm != l.term {
 		g.requeueReads()
 	}
-	if l.role == raft.StateLeader && was.role != raft.StateLeader {
+	if l.role == raft.StateLeader && wasRole != raft.StateLeader {
 		g.stats.Elections.Add(1)
 		l.leadsSince = g.cfg.Clock()
 		first, _ := g.cfg.Log.FirstIndex() // it never fails
 		l.ledFrom = first - 1
 	}
-	if roleName(l.role) == roleCandidate && roleName(was.role) != roleCandidate {
+	if roleName(l.role) == roleCandidate && roleName(wasRole) != roleCandidate {
 		g.stats.Campaigns.Add(1)
 	}
-	if was.term != l.term || was.lead != l.lead {
+	if wasTerm != l.term || wasLead != l.lead {
 		g.clock.restart(g.cfg.HeartbeatTicks)
 	}
 	g.publishView()
-	g.measureLeaderless(was.lead)
-	if roleName(was.role) != roleName(l.role) || was.lead != l.lead {
+	g.measureLeaderless(wasLead)
+	if roleName(wasRole) != roleName(l.role) || wasLead != l.lead {
 		g.logger.Info("role", zap.String("role", roleName(l.role)), zap.Uint64("term", l.term),
 			zap.Uint64("leader", l.lead))
 	}

@@ -26,6 +26,8 @@ type Engine interface {
 	// called again with passed set, or, with an error, when the request has to go to Do.
 	TryRead(req *fsm.Request, passed bool, ready func(error)) command.Progress
 	BeginWrite(req *fsm.Request, done func(error)) command.Progress
+	// Awaited returns for how many more writes the next entry of the log is likely to wait. It must not wait.
+	Awaited() int
 	// Observe registers the observer of what this node applies from now on.
 	Observe(o fsm.Observer)
 	// Broadcast sends a message to all other nodes, which get it at most once and in order. It must not wait.

@@ -44,6 +44,7 @@ type eventLoop struct {
 	poller *poller.Poller
 	io     loopIO
 	turn   loopTurn
+	nap    loopNap
 
 	found    []*attachedConn // with input, in this round
 	held     []*attachedConn // with reads that let the writes of their round go first
@@ -104,13 +105,14 @@ func newEventLoops(s *Server) (loops []*eventLoop) {
 // run returns when the server is closed and no session is attached any more.
 func (l *eventLoop) run() {
 	l.turn = loopTurn{yield: l.poller.Yield, alone: func() bool { return len(l.server.engine.Members()) == 1 }, begun: time.Now()}
+	l.nap = loopNap{awaited: l.server.engine.Awaited, processors: func() int { return runtime.GOMAXPROCS(0) }}
 	for l.takeEvents() {
 		for _, e := range l.taken {
 			l.handle(e)
 		}
 		l.answerHeld()
 		l.sendReplies()
-		found := l.poller.Poll(len(l.taken) == 0)
+		found := l.poll()
 		l.waiting.Store(false)
 		for i := range found {
 			l.noteInput(l.poller.Event(i))
@@ -121,6 +123,14 @@ func (l *eventLoop) run() {
 	}
 	_ = l.poller.Close()
 	l.io.batch.Close()
+}
+
+// poll returns how many sockets have input. It waits for some unless the loop has just had other work.
+func (l *eventLoop) poll() int {
+	if len(l.taken) > 0 {
+		return l.poller.Poll(false)
+	}
+	return l.nap.wait(poller.Sleep, l.poller.Poll)
 }
 
 // takeEvents takes what was posted. It is false when nothing can be posted any more.
@@ -194,12 +204,13 @@ func (l *eventLoop) serve(conns []*attachedConn, hold bool) {
 			continue
 		}
 		c.input = bytes.Clone(input) // the engine may keep it
-		switch {
-		case !c.session.prepareQuick(c):
+		if !c.session.prepareQuick(c) {
 			l.detach(c, c.input)
-		case hold && !c.write:
+			continue
+		}
+		if l.nap.received(c.write); hold && !c.write {
 			c.busy, l.turn.read, l.held = true, true, append(l.held, c)
-		default:
+		} else {
 			c.execute()
 		}
 	}
@@ -237,6 +248,7 @@ func (c *attachedConn) leaveToGoroutine() {
 func (l *eventLoop) engineDone(c *attachedConn, err error) {
 	switch {
 	case c.write:
+		l.nap.replied()
 		c.answer(err)
 	case err != nil:
 		c.leaveToGoroutine()

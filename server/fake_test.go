@@ -207,6 +207,8 @@ func (e *fakeEngine) Status() command.Status {
 
 func (e *fakeEngine) Observe(o fsm.Observer) { e.observer = o }
 
+func (e *fakeEngine) Awaited() int { return 0 }
+
 func (e *fakeEngine) Staleness() time.Duration { return time.Duration(e.staleness.Load()) }
 
 func (e *fakeEngine) Started() <-chan struct{} {

@@ -79,3 +79,6 @@ func (n *Node) BeginWrite(req *fsm.Request, done func(error)) command.Progress {
 	})
 	return command.Later
 }
+
+// Awaited returns for how many more writes the next entry is likely to wait.
+func (n *Node) Awaited() int { return n.group.Awaited() }
