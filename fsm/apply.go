@@ -92,6 +92,9 @@ func (tx *Txn) applyEntry(e *Entry) error {
 		tx.forgetFollowing()
 	}
 	for i := range e.Batches {
+		if i%callBatch == 0 {
+			tx.preloadShort(e.Batches[i:min(i+callBatch, len(e.Batches))])
+		}
 		b := &e.Batches[i]
 		tx.lasting = b.lastingArgument(&tx.decoder)
 		var err error

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"runtime"
 	"sync"
 	"sync/atomic"
 )
@@ -139,6 +140,36 @@ func (c *cache) peek(id uint64) *entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.entries.get(id)
+}
+
+// peekAll is peek for many ids, whose entries it appends if there are any. It locks all their shards first, since the processor
+// would wait for memory at each lock otherwise. Many readers that did so would be in each other's way: it is for the writer.
+func (c *cache) peekAll(entries []*entry, ids []uint64) []*entry {
+	var locked [cacheShards]bool
+	for _, id := range ids {
+		if i := id % cacheShards; !locked[i] {
+			c.shards[i].mu.Lock() // nobody else holds two of them
+			locked[i] = true
+		}
+	}
+	read := uint64(0)
+	for _, id := range ids {
+		if t := &c.shard(id).entries; t.count > 0 {
+			read |= t.slots[t.place(id)].id
+		}
+	}
+	runtime.KeepAlive(read)
+	for _, id := range ids {
+		if e := c.shard(id).entries.get(id); e != nil {
+			entries = append(entries, e)
+		}
+	}
+	for i := range locked {
+		if locked[i] {
+			c.shards[i].mu.Unlock()
+		}
+	}
+	return entries
 }
 
 // put gives e the row, and makes e the entry of its key in the cache. It calls evicted with each entry that

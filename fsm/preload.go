@@ -17,16 +17,39 @@ func (tx *Txn) preload(calls []Call) {
 	}
 }
 
+// preloadShort is preload for the requests of this node that are too short for their own. There are at most callBatch.
+func (tx *Txn) preloadShort(batches []Batch) {
+	if len(batches) < preloadLeast {
+		return
+	}
+	var room [callBatch]Call
+	calls := room[:0]
+	for i := range batches {
+		if req := batches[i].Local; req != nil && len(req.Calls) > 0 && len(req.Calls) < preloadLeast {
+			calls = append(calls, req.Calls[0])
+		}
+	}
+	tx.preload(calls)
+}
+
 // preloadRows reads the cached rows. A detached read has no lock, without which they may change.
 func (tx *Txn) preloadRows(calls []Call) {
 	if len(calls) < preloadLeast || tx.snapshot != nil {
 		return
 	}
+	var idRoom [callBatch]uint64
 	var room [callBatch]*entry
-	entries := room[:0]
+	ids, entries := idRoom[:0], room[:0]
 	for i := range calls {
 		if space, key, ok := tx.likelyKey(&calls[i]); ok {
-			if e := tx.m.cache.peek(cacheID(space, keyHash(key))); e != nil {
+			ids = append(ids, cacheID(space, keyHash(key)))
+		}
+	}
+	if tx == tx.m.writer {
+		entries = tx.m.cache.peekAll(entries, ids)
+	} else {
+		for _, id := range ids {
+			if e := tx.m.cache.peek(id); e != nil {
 				entries = append(entries, e)
 			}
 		}
