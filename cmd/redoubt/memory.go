@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// The heap may grow by GOGC percent of what is in use before garbage is collected: between gcPercentMin and
-	// gcPercentMax here, gcPercentDefault in Go.
-	gcPercentMin, gcPercentMax, gcPercentDefault = 20, 1000, 100
-	// gcMinGrowth is by how many bytes the heap may always grow.
-	gcMinGrowth = 64 << 20
+	// The heap may grow by GOGC percent of what is in use before garbage is collected: up to gcPercentMax here,
+	// gcPercentDefault in Go.
+	gcPercentMax, gcPercentDefault = 1000, 100
+	// It may always grow by gcMinGrowth bytes, and by a part of what is in use beyond gcExempt.
+	gcMinGrowth, gcGrowthPart, gcExempt = 64 << 20, 5, 256 << 20
 
 	gcInterval = 100 * time.Millisecond
 	liveHeap   = "/gc/heap/live:bytes"
@@ -46,7 +46,7 @@ func lowMemory(available, most int64) string {
 
 // tuneGC sets how far the heap may grow before garbage is collected, as long as ctx lasts. By default Go
 // collects when the heap has doubled. That is too often for a node with little data, several times a second,
-// and too late for one with much: its heap may grow by a fifth. More room gains little, because the kernel provides
+// and too late for one with much: its heap may grow by less than a fifth. More room gains little, because the kernel provides
 // fresh memory page by page, which costs nearly as much as the collections that it saves. It also sets memoryLimit by the
 // most bytes that caches and buffers take. GOGC and GOMEMLIMIT in the environment take precedence.
 //
@@ -103,7 +103,8 @@ func (r *rest) begins(allocated, live uint64) bool {
 
 // gcPercent returns by how many percent a heap with live bytes in use may grow.
 func gcPercent(live uint64) int {
-	return int(min(max(100*gcMinGrowth/max(live, 1), gcPercentMin), gcPercentMax)) // live is 0 before the first collection
+	growth := max((live-min(live, gcExempt))/gcGrowthPart, gcMinGrowth)
+	return int(min(100*growth/max(live, 1), gcPercentMax)) // live is 0 before the first collection
 }
 
 // memoryLimit returns the memory at which the garbage collector works harder, and gives back what is free: a fourth
