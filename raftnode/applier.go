@@ -113,6 +113,9 @@ func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
 		g.setMembers(ms) // from here on a replaced member is admitted
 	}
 	last := a.entries[len(a.entries)-1]
+	if len(ms.Members) == 1 { // no follower will ask for them
+		g.cfg.Log.Release(last.Index)
+	}
 	if size > promptBytes {
 		g.cfg.Log.Applied(last.Index)
 	}

@@ -16,9 +16,9 @@ const (
 	// A write-ahead log that Pebble is done with gets another suffix if entries have their data in it. Pebble ignores
 	// such files. The change need not be durable, since both names are looked for.
 	walSuffix, keptSuffix = ".log", ".kept"
-	// spareWALs is how many files wait to be overwritten when their entries are truncated: as many as a busy node fills
-	// between two snapshots. Overwriting costs less than growing a file.
-	spareWALs = 5
+	// Files whose entries are truncated wait to be overwritten, which costs less than growing a file: as many as were filled
+	// between the last two snapshots, within these limits.
+	spareWALs, spareWALsMax = 5, 17
 )
 
 // keptWALs keeps Pebble from removing or overwriting write-ahead logs that have the data of entries: see pieces.go.
@@ -108,11 +108,14 @@ func (k *keptWALs) firstNeeded() uint64 {
 	return k.uses[0].number
 }
 
-// frees says whether release would let go of a file.
-func (k *keptWALs) frees(truncated uint64) bool {
+// frees returns how many files release would let go of.
+func (k *keptWALs) frees(truncated uint64) (files int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return len(k.uses) > 0 && k.uses[0].last <= truncated
+	for files < len(k.uses) && k.uses[files].last <= truncated {
+		files++
+	}
+	return files
 }
 
 // release lets go of the files of entries that are durably truncated, and removes all but some spare ones.

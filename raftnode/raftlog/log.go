@@ -283,6 +283,21 @@ func (l *Log) Applied(index uint64) {
 	}
 }
 
+// Release removes the entries before an index from memory, since nobody is expected to read them again.
+func (l *Log) Release(index uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cutTail(index)
+}
+
+func (l *Log) cutTail(index uint64) {
+	drop := 0
+	for ; drop < len(l.tail) && l.tail[drop].GetIndex() < index; drop++ {
+		l.tailBytes -= EntrySize(l.tail[drop])
+	}
+	l.dropTail(drop)
+}
+
 // dropTail removes the first n entries from memory. It also replaces the array once most of it is unused, so
 // that removed entries can be collected.
 func (l *Log) dropTail(n int) {
@@ -296,14 +311,18 @@ func (l *Log) dropTail(n int) {
 // Truncate removes the entries up to and including index. After a crash the log may be longer than needed, which does no
 // harm as long as their data are there. So the write is synced only before files are let go.
 func (l *Log) Truncate(index uint64) error {
-	if err := l.removeFront(index); err != nil || !l.kept.frees(index) {
+	if err := l.removeFront(index); err != nil {
 		return err
+	}
+	freed := l.kept.frees(index)
+	if freed == 0 {
+		return nil
 	}
 	b := l.db.NewBatch()
 	defer b.Close()
 	err := errors.Join(b.LogData(nil, nil), l.commit(b)) // Pebble does not sync for an empty batch
 	if err == nil {
-		err = l.kept.release(index, spareWALs)
+		err = l.kept.release(index, min(max(freed, spareWALs), spareWALsMax))
 	}
 	if err != nil {
 		return fmt.Errorf("truncate log: %w", err)
@@ -332,13 +351,7 @@ func (l *Log) removeFront(index uint64) error {
 	if err = failpoint.LogTruncateAfter.After(err); err != nil {
 		return fmt.Errorf("truncate log: %w", err)
 	}
-	if n := len(l.tail); n > 0 && l.tail[0].GetIndex() <= index {
-		drop := min(int(index-l.tail[0].GetIndex())+1, n)
-		for _, e := range l.tail[:drop] {
-			l.tailBytes -= EntrySize(e)
-		}
-		l.dropTail(drop)
-	}
+	l.cutTail(index + 1)
 	l.truncated = Position{index, term}
 	if index >= l.last {
 		l.size.reset(index)
@@ -351,7 +364,7 @@ func (l *Log) removeFront(index uint64) error {
 // Compact frees the disk space of truncated entries if that is more than most bytes, and in any case if it is as much as
 // a busy log may have. Pebble leaves tables alone that hardly overlap others, as most tables of a log do.
 func (l *Log) Compact(ctx context.Context, most int64) error {
-	if most < spareWALs*l.walMax {
+	if most < spareWALsMax*l.walMax {
 		if err := l.kept.release(0, 0); err != nil {
 			return fmt.Errorf("compact log: %w", err)
 		}

@@ -94,6 +94,41 @@ func TestDataAreWrittenOnce(t *testing.T) {
 	}
 }
 
+// A log keeps as many files for overwriting as it has filled lately, within limits.
+func TestSpareFiles(t *testing.T) {
+	fs := vfs.NewMem()
+	log := busyLog(t, fs)
+	defer log.Close()
+	for _, c := range []struct{ entries, least, most int }{{2000, 16, 18}, {100, 0, 7}} {
+		last, _ := appendNext(t, log, c.entries)
+		before := len(filesOf(t, fs, ".kept"))
+		if err := log.Truncate(last); err != nil {
+			t.Fatal(err)
+		}
+		if kept := len(filesOf(t, fs, ".kept")); kept < c.least || kept > c.most || kept >= before {
+			t.Errorf("after %d entries %d of %d files stay", c.entries, kept, before)
+		}
+	}
+}
+
+// Entries that have left the memory are read from the disk.
+func TestRelease(t *testing.T) {
+	log := busyLog(t, vfs.NewMem())
+	defer log.Close()
+	for _, back := range []uint64{3, 0} {
+		last, _ := appendNext(t, log, 10)
+		same := func(index uint64) bool {
+			a, _ := log.Entries(index, index+1, 1)
+			b, _ := log.Entries(index, index+1, 1)
+			return a[0] == b[0]
+		}
+		if log.Release(last - back); !same(last) || same(last-back-1) {
+			t.Errorf("%d before the end: the wrong entries are in memory", back)
+		}
+		compareData(t, log)
+	}
+}
+
 // The power fails before any operation on a file, while files are put aside, overwritten and removed.
 func TestPowerFailsAmongKeptFiles(t *testing.T) {
 	type crash struct {
