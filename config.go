@@ -69,7 +69,8 @@ type Config struct {
 	// and caches.
 	CacheBytes int64
 	// SnapshotLogBytes is the growth of the log after which the node makes a snapshot and truncates the log.
-	// Each node does so up to a fourth earlier, so that not all do it at once. Default: 64 MiB.
+	// Each node does so up to a fourth earlier, so that not all do it at once. Default: 64 MiB, and up to 256 MiB
+	// within a second of the last snapshot.
 	SnapshotLogBytes int64
 	// MinFreeDisk is the space to keep free on the file system of DataDir. Below it, writes that add data are
 	// refused. Default: 256 MiB. Negative: none.

@@ -104,6 +104,8 @@ type Config struct {
 	RequestTimeout time.Duration
 	// SnapshotLogBytes is how much the log grows between two snapshots.
 	SnapshotLogBytes int64
+	// SnapshotBurstBytes is how much it may grow instead within a second of the last snapshot. 0: no more than that.
+	SnapshotBurstBytes int64
 	// Lease lets the leader answer reads without a round of messages while its lease holds.
 	Lease bool
 	// Space returns how much room this node has for data. It is called often and must not block. nil means

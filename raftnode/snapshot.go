@@ -19,9 +19,12 @@ import (
 )
 
 const (
-	// retainFactor times SnapshotLogBytes is how much log is kept for active followers that are behind. A
-	// follower that needs older entries gets a snapshot.
-	retainFactor = 4
+	// snapshotPause is the time after a snapshot in which SnapshotBurstBytes counts. Each snapshot writes all rows that have
+	// changed, so several in a second write the same ones again. Replaying what was logged in so short a time is quick.
+	snapshotPause = time.Second
+	// retainFactor times SnapshotLogBytes is how much log is kept for active followers that are behind, besides that between
+	// two snapshots. A follower that needs older entries gets a snapshot.
+	retainFactor = 3
 	// retainPart: the log is kept for all followers, even inactive ones, while it is smaller than this part
 	// of the state. Sending the state would take longer, and the follower would need room for a second copy.
 	// retainMost is the limit in bytes, since a restart reads the whole log.
@@ -56,23 +59,33 @@ func (g *Group) addResult(r SnapshotResult) {
 // runSnapshotter makes a snapshot whenever the log has grown enough.
 func (g *Group) runSnapshotter() {
 	defer g.stopped.Done()
+	var pause <-chan time.Time // nil: it is over
 	for {
 		select {
 		case <-g.stop:
 			return
+		case <-pause:
+			pause = nil
 		case <-g.snapshotDue:
-			g.makeDueSnapshot()
+		}
+		if pause != nil && g.logSinceSnapshot.Load() < g.cfg.SnapshotBurstBytes && g.ownSpace() == SpaceOK {
+			continue
+		}
+		if g.makeDueSnapshot() && g.cfg.SnapshotBurstBytes > 0 {
+			pause = time.After(snapshotPause)
 		}
 	}
 }
 
-func (g *Group) makeDueSnapshot() {
+// makeDueSnapshot returns whether one was due.
+func (g *Group) makeDueSnapshot() bool {
 	if g.logSinceSnapshot.Load() < g.cfg.SnapshotLogBytes {
-		return // MakeSnapshot was called meanwhile
+		return false
 	}
 	if _, err := g.MakeSnapshot(); err != nil {
 		g.logger.Error("snapshot failed", zap.Error(err))
 	}
+	return true
 }
 
 // MakeSnapshot makes a snapshot of the applied state, and truncates the log as far as the snapshot and the
@@ -182,7 +195,7 @@ func (g *Group) retained(id uint64, size int64) int64 {
 		limit = 0
 	}
 	if g.isActive(id) {
-		limit = max(limit, retainFactor*g.cfg.SnapshotLogBytes)
+		limit = max(limit, retainFactor*g.cfg.SnapshotLogBytes+max(g.cfg.SnapshotLogBytes, g.cfg.SnapshotBurstBytes))
 	}
 	if l.receivers[id].index != 0 && g.cfg.Clock()-l.change.heard[id] <= receiverAway {
 		limit = max(limit, g.room()) // so the log takes at most half of the disk space that there is for it

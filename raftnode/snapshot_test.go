@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -81,6 +82,40 @@ func TestCloseDuringSnapshot(t *testing.T) {
 	if _, err := s.MakeSnapshot(); !errors.Is(err, ErrClosed) {
 		t.Errorf("a snapshot after Close: %v", err)
 	}
+}
+
+// TestSnapshotsInBursts: a log that grows fast may grow further within a second of a snapshot, unless the disk is short of space.
+func TestSnapshotsInBursts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSteppedGroup(t)
+		var space atomic.Uint32
+		s.cfg.SnapshotLogBytes, s.cfg.SnapshotBurstBytes = 100, 400
+		s.cfg.Space = func() Space { return Space(space.Load()) }
+		s.stopped.Add(1)
+		go s.runSnapshotter()
+		defer s.Close()
+		for i, step := range []struct {
+			grown int64
+			after time.Duration
+			space Space
+			want  int
+		}{
+			{99, time.Hour, SpaceOK, 0}, {100, 0, SpaceOK, 1},
+			{399, 0, SpaceOK, 1}, {400, 0, SpaceOK, 2},
+			{100, snapshotPause - 1, SpaceOK, 2}, {-1, 1, SpaceOK, 3}, // without another entry
+			{100, 0, SpaceLow, 4},
+			{0, snapshotPause, SpaceOK, 4}, {100, 0, SpaceOK, 5},
+		} {
+			if space.Store(uint32(step.space)); step.grown >= 0 {
+				s.logSinceSnapshot.Store(0)
+				s.countLog(step.grown)
+			}
+			time.Sleep(step.after)
+			if synctest.Wait(); len(s.snapshotResults()) != step.want {
+				t.Fatalf("step %d: %d snapshots, want %d", i, len(s.snapshotResults()), step.want)
+			}
+		}
+	})
 }
 
 // TestLogForReceivers: the log after a snapshot is kept until its receiver has caught up, if the disk has room

@@ -44,10 +44,13 @@ func checkRange(name string, value int64) error {
 // checkRanges returns what is wrong with settings that are out of range.
 func (s *nodeFlags) checkRanges() error {
 	values := map[string]int64{"maxclients": int64(s.Maxclients), "maxmemory-samples": s.MaxmemorySamples,
-		"proto-max-bulk-len": int64(s.ProtoMaxBulkLen), "snapshot-log-bytes": int64(s.SnapshotLogBytes),
-		"maxmemory-clients": int64(s.MaxmemoryClients), "election-timeout": int64(s.ElectionTimeout),
+		"proto-max-bulk-len": int64(s.ProtoMaxBulkLen),
+		"maxmemory-clients":  int64(s.MaxmemoryClients), "election-timeout": int64(s.ElectionTimeout),
 		"heartbeat-interval": int64(s.HeartbeatInterval), "request-timeout": int64(s.RequestTimeout), "max-staleness": int64(s.MaxStaleness)}
 	values["lfu-log-factor"], values["lfu-decay-time"] = s.LFULogFactor, s.LFUDecayTime
+	if s.SnapshotLogBytes != nil {
+		values["snapshot-log-bytes"] = int64(*s.SnapshotLogBytes)
+	}
 	if s.CacheBytes != nil {
 		values["cache-bytes"] = int64(*s.CacheBytes)
 	}

@@ -64,7 +64,7 @@ type nodeFlags struct {
 	MasterFace        bool          `group:"clients" help:"ROLE and INFO call every node a master, for clients that refuse a replica."`
 	SentinelFace      string        `group:"clients" help:"Answer clients of Redis Sentinel at the ports for data, too: yes or no." default:"yes" enum:"yes,no"`
 	SentinelMaster    string        `group:"clients" help:"Name of the leader in SENTINEL commands." default:"mymaster"`
-	SnapshotLogBytes  size          `group:"storage" help:"Make a snapshot and truncate the log after it has grown by this much." default:"64mb"`
+	SnapshotLogBytes  *size         `group:"storage" placeholder:"SIZE" help:"Make a snapshot and truncate the log after it has grown by this much. Default: 64mb, and up to 256mb within a second of the last snapshot."`
 	CacheBytes        *size         `group:"memory" placeholder:"SIZE" help:"Memory for hot keys. The block cache gets as much again, and at least 64mb. Default: a sixteenth of the memory that the process may use."`
 	Appendfsync       string        `group:"storage" help:"When writes are synced: always, before they are answered, or everysec. For a cluster where it was never set; later CONFIG SET changes it." default:"always" enum:"always,everysec"`
 	MinFreeDisk       size          `group:"storage" help:"Disk space to keep free. With less, the node refuses writes that make the data grow." default:"256mb"`
@@ -305,10 +305,13 @@ func (s *nodeFlags) config() (redoubt.Config, error) {
 		ClientAdvertise: s.Advertise, ClientTLSAdvertise: cmp.Or(s.TLSAdvertise, s.TLSListen),
 		Reads: redoubt.Reads(s.Reads), MaxStaleness: orNone(s.MaxStaleness), RequestTimeout: s.RequestTimeout,
 		HeartbeatInterval: s.HeartbeatInterval, ElectionTimeout: s.ElectionTimeout,
-		SnapshotLogBytes: int64(s.SnapshotLogBytes), MinFreeDisk: int64(orNone(s.MinFreeDisk)), AcceptLoss: s.AcceptLoss,
+		MinFreeDisk: int64(orNone(s.MinFreeDisk)), AcceptLoss: s.AcceptLoss,
 		MaxMemory: int64(s.Maxmemory), MaxMemoryPolicy: s.MaxmemoryPolicy, MaxMemorySamples: s.MaxmemorySamples,
 		LFULogFactor: orNone(s.LFULogFactor), LFUDecayTime: orNone(s.LFUDecayTime),
 		AppendFsync: s.Appendfsync,
+	}
+	if s.SnapshotLogBytes != nil {
+		cfg.SnapshotLogBytes = int64(*s.SnapshotLogBytes)
 	}
 	if s.CacheBytes != nil {
 		cfg.CacheBytes = int64(*s.CacheBytes)

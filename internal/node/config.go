@@ -68,6 +68,8 @@ type Config struct {
 
 	joining    bool // the cluster has yet to give the node its id
 	listenLate bool // RaftListen is the default, which a node that is alone does not use
+
+	snapshotBurstBytes int64 // see raftnode.Config
 }
 
 // Reads says what a read waits for.
@@ -156,7 +158,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.MaxStaleness = 10 * time.Second
 	}
 	if c.SnapshotLogBytes == 0 {
-		c.SnapshotLogBytes = 64 << 20
+		c.SnapshotLogBytes, c.snapshotBurstBytes = 64<<20, 256<<20
 	}
 	if c.CacheBytes == 0 {
 		c.CacheBytes = defaultCacheBytes()

@@ -402,7 +402,8 @@ func (n *Node) join() (err error) {
 		Wall: n.platform.wall, Clock: n.clock, Rand: n.platform.rand,
 		TickInterval: tick, HeartbeatTicks: ticksPerHeartbeat, ElectionTicks: int(cfg.ElectionTimeout / tick),
 		RequestTimeout: cfg.RequestTimeout, SnapshotLogBytes: stagger(n.dir.id.NodeID, cfg.SnapshotLogBytes),
-		Space: n.space.Level, Room: n.space.Room, Check: n.checkPayload, Lease: cfg.Reads != ReadsLinearizable, Broadcasts: peerMessages{n},
+		SnapshotBurstBytes: stagger(n.dir.id.NodeID, cfg.snapshotBurstBytes),
+		Space:              n.space.Level, Room: n.space.Room, Check: n.checkPayload, Lease: cfg.Reads != ReadsLinearizable, Broadcasts: peerMessages{n},
 		Program: program, Changed: n.changed.fire, Timings: n.timings.group(),
 		Begin: func(g *raftnode.Group) { n.group = g }})
 	if err != nil {
