@@ -71,6 +71,7 @@ type attachedConn struct {
 	busy      bool   // the engine has the request, or the loop holds it or its reply
 	passed    bool   // the read barrier was passed: see Engine.TryRead
 	readable  bool   // more input arrived while it was busy
+	ended     bool   // the client has closed its side
 	closed    bool   // the server closed the connection while it was busy
 	write     bool   // the request has a write
 	served    int    // requests since the session was attached
@@ -172,12 +173,11 @@ func (l *eventLoop) noteInput(number int32, ended bool) {
 	l.mu.Lock()
 	c := l.conns[number]
 	l.mu.Unlock()
-	switch {
-	case c == nil: // just detached
-	case c.busy:
-		c.readable = true
-	default:
-		c.readable = ended // the end of the stream is still to be read, behind the data
+	if c == nil { // just detached
+		return
+	}
+	c.readable, c.ended = c.busy, c.ended || ended
+	if !c.busy {
 		l.found = append(l.found, c)
 	}
 }
@@ -304,7 +304,7 @@ func (c *attachedConn) replied() {
 	switch {
 	case c.closed || s.conn.Ending():
 		c.loop.detach(c, nil)
-	case c.readable:
+	case c.readable || c.ended: // the end of the stream is still to be read, behind the data
 		c.readable = false
 		c.loop.serve([]*attachedConn{c}, false)
 	}
@@ -324,7 +324,7 @@ func (l *eventLoop) detach(c *attachedConn, rest []byte) {
 	conn := c.session.conn
 	_ = l.poller.Remove(conn.Socket()) // fails when it is closed
 	conn.Unread(rest)
-	c.input, c.busy, c.passed, c.readable, c.closed = nil, false, false, false, false
+	c.input, c.busy, c.passed, c.readable, c.ended, c.closed = nil, false, false, false, false, false
 	c.detached <- struct{}{}
 }
 

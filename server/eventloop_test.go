@@ -230,6 +230,24 @@ func TestAttachedConnectionEnds(t *testing.T) {
 	}
 }
 
+// TestEndBehindRequests: a client closes its side behind a request that arrives while the one before is executed.
+func TestEndBehindRequests(t *testing.T) {
+	s := startWithoutTLS(t)
+	c := s.dialAttached(t)
+	session := s.all()[0]
+	s.engine.mu.Lock() // blocks writes
+	c.send(request("SET", "key", "last"))
+	eventually(t, "the write is in progress", session.conn.Executing)
+	c.send(request("GET", "key"))
+	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
+		t.Error(err)
+	}
+	eventually(t, "the end has arrived", session.conn.HasLeft)
+	s.engine.mu.Unlock()
+	c.want("+OK\r\n$4\r\nlast\r\n")
+	c.wantClosed()
+}
+
 // TestShutdownAnswersAttached: a client gets the reply to a write that is in progress when the server shuts
 // down. A write of a killed connection does not delay the shutdown.
 func TestShutdownAnswersAttached(t *testing.T) {
