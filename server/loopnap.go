@@ -5,8 +5,8 @@ import "time"
 const (
 	// napLate is by how much the kernel prolongs a nap. It is also the shortest that is worth taking.
 	napLate = 50 * time.Microsecond
-	// napMax bounds what a nap adds to the latency of other clients.
-	napMax = 500 * time.Microsecond
+	// napMax bounds all naps for one entry together. Other goroutines wait meanwhile.
+	napMax = time.Millisecond
 )
 
 // loopNap lets an event loop sleep while the next entry of the log waits for its clients anyway. Their requests come one by
@@ -54,7 +54,7 @@ func (n *loopNap) wait(sleep func(time.Duration), poll func(wait bool) int) (fou
 		return poll(true)
 	}
 	start := time.Now()
-	if nap := min(time.Duration(awaited)*min(n.pace, n.paceBefore)*3/4, napMax) - napLate; nap >= napLate {
+	if nap := min(time.Duration(awaited)*min(n.pace, n.paceBefore)*3/4, napMax-n.idle) - napLate; nap >= napLate {
 		sleep(nap)
 		found = poll(false)
 		n.stopped = found == 0

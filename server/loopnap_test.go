@@ -67,15 +67,23 @@ func TestLoopNap(t *testing.T) {
 	})
 }
 
-// Clients that do not return cost one short nap, however slow they were before.
-func TestLoopNapEnds(t *testing.T) {
-	n := loopNap{awaited: func() int { return 1 }, processors: func() int { return 1 }, pace: time.Hour, paceBefore: time.Hour}
-	n.replied()
-	var slept time.Duration
-	for range 3 {
-		n.wait(func(d time.Duration) { slept += d }, func(bool) int { return 0 })
-	}
-	if slept != napMax-napLate {
-		t.Errorf("slept for %v", slept)
-	}
+// Clients that return slowly or not at all keep the loop from waiting in Go's poller for a short time only.
+func TestLoopNapsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, each := range []int{0, 1} {
+			n := loopNap{awaited: func() int { return 10 }, processors: func() int { return 1 }, pace: napLate, paceBefore: napLate}
+			for range 100 {
+				n.replied()
+			}
+			start, naps := time.Now(), 0
+			for range 50 {
+				for range n.wait(func(d time.Duration) { naps++; time.Sleep(d + napLate) }, func(bool) int { return each }) {
+					n.received(true)
+				}
+			}
+			if slept := time.Since(start); slept > napMax || (naps > 1) != (each > 0) {
+				t.Errorf("with %d requests after each: %d naps of %v together", each, naps, slept)
+			}
+		}
+	})
 }

@@ -35,16 +35,24 @@ func (r *aioResult) request(all []aioRequest) *aioRequest {
 // aioContext executes requests by io_submit(2). On sockets that is not asynchronous: the kernel does one after the other
 // before it returns. io_uring is no faster for this, and containers forbid it by default.
 type aioContext struct {
-	id       uintptr // 0 before the first use: a process that has one takes some milliseconds longer to end
+	id       uintptr // 0 before the first use: a process that has one takes some 35 ms longer to end
 	refused  bool    // by the kernel or a sandbox
 	pointers [BatchMax]*aioRequest
+}
+
+// open returns whether requests can be begun, and their results be asked for.
+func (c *aioContext) open() bool {
+	_, _, err := unix.Syscall(unix.SYS_IO_SETUP, BatchMax, uintptr(unsafe.Pointer(&c.id)), 0)
+	if err == 0 {
+		_, _, err = unix.Syscall6(unix.SYS_IO_GETEVENTS, c.id, 0, 0, 0, 0, 0)
+	}
+	return err == 0 || err == unix.EINTR && c.id != 0
 }
 
 // run executes the first requests, usually all, and returns their results in any order.
 func (c *aioContext) run(requests []aioRequest, results []aioResult) []aioResult {
 	if c.id == 0 && !c.refused {
-		_, _, err := unix.Syscall(unix.SYS_IO_SETUP, BatchMax, uintptr(unsafe.Pointer(&c.id)), 0)
-		c.refused = err != 0
+		c.refused = !c.open()
 	}
 	if c.refused {
 		return nil
@@ -61,6 +69,8 @@ func (c *aioContext) run(requests []aioRequest, results []aioResult) []aioResult
 		n, _, err := unix.Syscall6(unix.SYS_IO_GETEVENTS, c.id, begun-ended, begun-ended, uintptr(unsafe.Pointer(&results[ended])), 0, 0)
 		if err == 0 {
 			ended += n
+		} else if err != unix.EINTR {
+			panic("io_getevents: " + err.Error()) // it has worked before. Nobody can tell what was sent and received
 		}
 	}
 	return results[:begun]
