@@ -244,9 +244,13 @@ func (g *Group) setMembers(ms membership) {
 // countLog counts applied log bytes towards the next snapshot.
 func (g *Group) countLog(bytes int64) {
 	if g.logSinceSnapshot.Add(bytes) >= g.cfg.SnapshotLogBytes {
-		select {
-		case g.snapshotDue <- struct{}{}:
-		default:
-		}
+		g.wakeSnapshotter()
+	}
+}
+
+func (g *Group) wakeSnapshotter() {
+	select {
+	case g.snapshotDue <- struct{}{}:
+	default:
 	}
 }

@@ -68,11 +68,18 @@ func (g *Group) runSnapshotter() {
 			pause = nil
 		case <-g.snapshotDue:
 		}
-		if pause != nil && g.logSinceSnapshot.Load() < g.cfg.SnapshotBurstBytes && g.ownSpace() == SpaceOK {
+		short := g.ownSpace() != SpaceOK
+		if pause != nil && g.logSinceSnapshot.Load() < g.cfg.SnapshotBurstBytes && !short {
 			continue
 		}
-		if g.makeDueSnapshot() && g.cfg.SnapshotBurstBytes > 0 {
+		made := g.makeDueSnapshot()
+		if made && g.cfg.SnapshotBurstBytes > 0 {
 			pause = time.After(snapshotPause)
+		}
+		if short || !made && pause == nil {
+			if err := g.cfg.Log.DropSpares(short); err != nil {
+				g.logger.Error("spare files of the log were not removed", zap.Error(err))
+			}
 		}
 	}
 }
@@ -191,11 +198,15 @@ func (l *loopState) lastOf(id uint64, pr tracker.Progress) uint64 {
 func (g *Group) retained(id uint64, size int64) int64 {
 	l := &g.loop
 	limit := min(size/retainPart, retainMost)
-	if g.ownSpace() == SpaceNone {
+	between := g.cfg.SnapshotLogBytes
+	switch g.ownSpace() {
+	case SpaceOK:
+		between = max(between, g.cfg.SnapshotBurstBytes)
+	case SpaceNone:
 		limit = 0
 	}
 	if g.isActive(id) {
-		limit = max(limit, retainFactor*g.cfg.SnapshotLogBytes+max(g.cfg.SnapshotLogBytes, g.cfg.SnapshotBurstBytes))
+		limit = max(limit, retainFactor*g.cfg.SnapshotLogBytes+between)
 	}
 	if l.receivers[id].index != 0 && g.cfg.Clock()-l.change.heard[id] <= receiverAway {
 		limit = max(limit, g.room()) // so the log takes at most half of the disk space that there is for it

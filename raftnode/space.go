@@ -196,12 +196,12 @@ func (g *Group) hasRoomFor(m *pb.Message) bool {
 	return size <= smallAppend
 }
 
-// snapshotForSpace requests a snapshot if anything was applied since the last one.
+// snapshotForSpace has the log's spare files removed, and requests a snapshot if anything was applied since the last one.
 func (g *Group) snapshotForSpace() {
 	if id, _ := g.cfg.Snapshots.Latest(); g.applied.Load() > id.Index {
 		g.logSinceSnapshot.Add(g.cfg.SnapshotLogBytes)
-		g.countLog(0)
 	}
+	g.wakeSnapshotter()
 }
 
 // spaceOf returns the level of a member for the status, as the leader.

@@ -361,11 +361,19 @@ func (l *Log) removeFront(index uint64) error {
 	return nil
 }
 
+// DropSpares removes the files that wait to be overwritten: all, or those that only a very busy log needs.
+func (l *Log) DropSpares(all bool) error {
+	if all {
+		return l.kept.release(0, 0)
+	}
+	return l.kept.release(0, spareWALs)
+}
+
 // Compact frees the disk space of truncated entries if that is more than most bytes, and in any case if it is as much as
 // a busy log may have. Pebble leaves tables alone that hardly overlap others, as most tables of a log do.
 func (l *Log) Compact(ctx context.Context, most int64) error {
 	if most < spareWALsMax*l.walMax {
-		if err := l.kept.release(0, 0); err != nil {
+		if err := l.DropSpares(true); err != nil {
 			return fmt.Errorf("compact log: %w", err)
 		}
 	}

@@ -94,19 +94,29 @@ func TestDataAreWrittenOnce(t *testing.T) {
 	}
 }
 
-// A log keeps as many files for overwriting as it has filled lately, within limits.
+// A log keeps as many files for overwriting as it has filled lately, within limits, until it is told to drop them.
 func TestSpareFiles(t *testing.T) {
 	fs := vfs.NewMem()
 	log := busyLog(t, fs)
 	defer log.Close()
-	for _, c := range []struct{ entries, least, most int }{{2000, 16, 18}, {100, 0, 7}} {
-		last, _ := appendNext(t, log, c.entries)
-		before := len(filesOf(t, fs, ".kept"))
-		if err := log.Truncate(last); err != nil {
+	fill := func(entries int) error {
+		last, _ := appendNext(t, log, entries)
+		return log.Truncate(last)
+	}
+	for i, step := range []struct {
+		do          func() error
+		least, most int
+	}{
+		{func() error { return fill(2000) }, 16, 18},
+		{func() error { return fill(100) }, 1, 7},
+		{func() error { return errors.Join(fill(2000), log.DropSpares(false)) }, 4, 6},
+		{func() error { return log.DropSpares(true) }, 0, 1},
+	} {
+		if err := step.do(); err != nil {
 			t.Fatal(err)
 		}
-		if kept := len(filesOf(t, fs, ".kept")); kept < c.least || kept > c.most || kept >= before {
-			t.Errorf("after %d entries %d of %d files stay", c.entries, kept, before)
+		if kept := len(filesOf(t, fs, ".kept")); kept < step.least || kept > step.most {
+			t.Errorf("step %d: %d files stay", i, kept)
 		}
 	}
 }
