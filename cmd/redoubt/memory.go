@@ -17,7 +17,7 @@ const (
 	// gcPercentDefault in Go.
 	gcPercentMax, gcPercentDefault = 1000, 100
 	// It may always grow by gcMinGrowth bytes, and by a part of what is in use beyond gcExempt.
-	gcMinGrowth, gcGrowthPart, gcExempt = 64 << 20, 5, 256 << 20
+	gcMinGrowth, gcGrowthPart, gcExempt = 64 << 20, 3, 320 << 20
 
 	gcInterval = 100 * time.Millisecond
 	liveHeap   = "/gc/heap/live:bytes"
@@ -46,7 +46,7 @@ func lowMemory(available, most int64) string {
 
 // tuneGC sets how far the heap may grow before garbage is collected, as long as ctx lasts. By default Go
 // collects when the heap has doubled. That is too often for a node with little data, several times a second,
-// and too late for one with much: its heap may grow by less than a fifth. More room gains little, because the kernel provides
+// and too late for one with much: its heap may grow by an eighth to a third. More room gains little, because the kernel provides
 // fresh memory page by page, which costs nearly as much as the collections that it saves. It also sets memoryLimit by the
 // most bytes that caches and buffers take. GOGC and GOMEMLIMIT in the environment take precedence.
 //

@@ -7,7 +7,7 @@ func TestGCPercent(t *testing.T) {
 		live uint64
 		want int
 	}{
-		{0, gcPercentMax}, {1 << 20, gcPercentMax}, {32 << 20, 200}, {64 << 20, 100}, {128 << 20, 50}, {256 << 20, 25}, {512 << 20, 12}, {4096 << 20, 18},
+		{0, gcPercentMax}, {1 << 20, gcPercentMax}, {32 << 20, 200}, {64 << 20, 100}, {128 << 20, 50}, {256 << 20, 25}, {512 << 20, 12}, {4096 << 20, 30},
 	} {
 		if got := gcPercent(c.live); got != c.want {
 			t.Errorf("%d bytes in use may grow by %d %%, want %d", c.live, got, c.want)
