@@ -9,6 +9,8 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -187,12 +189,12 @@ func (s *nodeFlags) listen() (l clientListeners, err error) {
 		return l, errors.New("--listen is empty and there is no --tls-listen: clients need one of them")
 	}
 	if s.Listen != "" {
-		if l.plain, err = s.listenAt(s.Listen); err != nil {
+		if l.plain, err = s.listenWhenFree(s.Listen); err != nil {
 			return l, fmt.Errorf("listen for clients: %w", err)
 		}
 	}
 	if s.TLSListen != "" {
-		if l.tls, err = s.listenAt(s.TLSListen); err != nil {
+		if l.tls, err = s.listenWhenFree(s.TLSListen); err != nil {
 			return l, fmt.Errorf("listen for clients with TLS: %w", err)
 		}
 	}
@@ -208,6 +210,18 @@ func (s *nodeFlags) resolveStars() {
 	for _, addr := range []*string{&s.Listen, &s.TLSListen} {
 		if port, isStar := strings.CutPrefix(*addr, "*:"); isStar {
 			*addr, s.onlyIPv4 = "0.0.0.0:"+port, true
+		}
+	}
+}
+
+// portPatience is how long a node that was just killed may take to let go of its ports.
+const portPatience = 500 * time.Millisecond
+
+// listenWhenFree is listenAt that waits for such a node.
+func (s *nodeFlags) listenWhenFree(addr string) (net.Listener, error) {
+	for end := time.Now().Add(portPatience); ; time.Sleep(portPatience / 50) {
+		if ln, err := s.listenAt(addr); !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(end) {
+			return ln, err
 		}
 	}
 }

@@ -185,7 +185,7 @@ func killAll(t *testing.T, fsync string) {
 	}
 }
 
-// TestKillSingle kills a node without peers.
+// TestKillSingle kills a node without peers. As in a shell, the next one starts before the system has ended the last.
 func TestKillSingle(t *testing.T) {
 	t.Parallel()
 	p := newProcess(t, 1)
@@ -196,12 +196,15 @@ func TestKillSingle(t *testing.T) {
 		stop := make(chan struct{})
 		done := make(chan []*writer)
 		var progress atomic.Int64
-		go func() { done <- writeUntil(cluster{p}, 4, fmt.Sprint("r", round), stop, &progress) }()
-		await(t, &progress, 500)
-		p.Kill()
+		go func() { done <- writeUntil(cluster{p}, 10, fmt.Sprint("r", round), stop, &progress) }()
+		await(t, &progress, 1000)
+		killed := p.Exited
+		p.Signal(syscall.SIGKILL)
 		close(stop)
+		p.Launch()
+		<-killed
 		all = append(all, <-done...)
-		p.Start()
+		p.AwaitAnswer()
 	}
 	check(t, p, all)
 }
