@@ -32,7 +32,8 @@
 //	session.go       session: a client's connection, its pipelines and replies
 //	routes.go        which function executes which command
 //	dispatch.go      checks, requests to the engine, replies
-//	eventloop.go     one goroutine for many connections; loopturn.go: when it gives way
+//	eventloop.go     one goroutine for many connections; loopio.go: their sockets
+//	loopturn.go      when it gives way; loopnap.go: when it sleeps
 //	caller.go        calls that came by HTTP
 //	engine.go        Engine: what the server needs of the node
 //	relay.go         clients that another node serves, while this one is behind
