@@ -192,15 +192,15 @@ func (m *Machine) ExpireDue(now int64) bool {
 		}
 		// Ask the buffers first, because their rows may reach the engine at any time.
 		buffered := m.bufferedExpiry()
-		first, err := m.firstExpiry(db, bound)
-		if err != nil {
-			m.fail(fmt.Errorf("read the expiry table: %w", located(err)))
-			return false
-		}
 		// The earliest row in the buffers may have been replaced since. The sweep that follows then finds
 		// nothing but the next time.
 		if f := &m.firstExpiries[db]; f.space == m.ks.dbs[db].space {
 			buffered = max(buffered, f.at)
+		}
+		first, err := m.firstExpiry(db, bound, min(buffered, now+1))
+		if err != nil {
+			m.fail(fmt.Errorf("read the expiry table: %w", located(err)))
+			return false
 		}
 		at := min(first.at, buffered)
 		// Nothing is published while the lock is held, so the table is still the one that first was read
@@ -214,8 +214,9 @@ func (m *Machine) ExpireDue(now int64) bool {
 }
 
 // firstExpiry returns the first row of a database's expiry table that is valid in the engine and not changed by
-// the buffers, or one with the highest time. Starting at the bound from avoids walking over deleted rows.
-func (m *Machine) firstExpiry(db int, from int64) (expiryRow, error) {
+// the buffers, or one with the highest time. Starting at the bound from avoids walking over deleted rows. From the time
+// enough on any row will do: the buffers may have changed all that follow.
+func (m *Machine) firstExpiry(db int, from, enough int64) (expiryRow, error) {
 	space := m.ks.dbs[db].space
 	it, err := m.db.NewIter(m.firstExpiries.after(db, space, from).options())
 	if err != nil {
@@ -227,7 +228,7 @@ func (m *Machine) firstExpiry(db int, from int64) (expiryRow, error) {
 			it.Close()
 			return expiryRow{}, err
 		}
-		if e := m.buffered(space, keyHash(row.key), row.key); e == nil || e.row.ExpireAt == row.at {
+		if e := m.buffered(space, keyHash(row.key), row.key); e == nil || e.row.ExpireAt == row.at || row.at >= enough {
 			return row.clone(), it.Close()
 		}
 	}
@@ -242,7 +243,7 @@ func (m *Machine) raiseExpiryBounds() (from firstExpiries, err error) {
 		if m.ks.dbs[db].expires == 0 {
 			continue
 		}
-		first, err := m.firstExpiry(db, bound)
+		first, err := m.firstExpiry(db, bound, math.MaxInt64)
 		if err != nil {
 			return from, err
 		}

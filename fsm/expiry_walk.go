@@ -43,8 +43,12 @@ type expirySource struct {
 
 func (s *expirySource) advance() { s.row, s.ok = s.next() }
 
+// outdatedMax is how many rows that are no longer true a walk passes after its end. A busy cache may have replaced all that
+// the engine has, and each key with a short life would lead over them again.
+const outdatedMax = 512
+
 // walkPending is walkExpiring for calls in the log. It finds out when the first key expires, even if that is
-// after until.
+// after until, unless it would have to pass more than outdatedMax rows for that.
 func (tx *Txn) walkPending(db int, until int64, fn func(at int64, key []byte) bool) {
 	// The buffers come before the iterator: what it misses is in one of them.
 	active, full := tx.m.active.Load(), tx.m.full.Load()
@@ -75,7 +79,7 @@ func (tx *Txn) walkPending(db int, until int64, fn func(at int64, key []byte) bo
 	for i := range sources {
 		sources[i].advance()
 	}
-	found := false
+	found, outdated := false, 0
 	for tx.err == nil {
 		row, stored, ok := nextExpiry(sources)
 		if !ok {
@@ -86,6 +90,13 @@ func (tx *Txn) walkPending(db int, until int64, fn func(at int64, key []byte) bo
 				found, *first = true, row.clone()
 			}
 			if row.at > until || !fn(row.at, row.key) {
+				return
+			}
+		} else if row.at > until {
+			if outdated++; outdated > outdatedMax {
+				if !found {
+					*first = row.clone()
+				}
 				return
 			}
 		}

@@ -148,7 +148,7 @@ func TestSweepGoesOn(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		first, err := m.firstExpiry(0, 0)
+		first, err := m.firstExpiry(0, 0, maxExpiry)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -162,6 +162,43 @@ func TestSweepGoesOn(t *testing.T) {
 	apply(t, m, 10, call(0, "SWEEP 10"))
 	if m.ExpireDue(1 << 50) {
 		t.Fatal("everything was swept")
+	}
+}
+
+// TestOutdatedRowsAreNotAllPassed: the engine has many expiry times that the buffer has changed. A key with a short life leads
+// neither the sweep nor ExpireDue over all of them, and the one true row among them is still found in time.
+func TestOutdatedRowsAreNotAllPassed(t *testing.T) {
+	const keys, old, kept = 5 * outdatedMax, 1000, 1000 + 4*outdatedMax
+	o := testOptions(t, vfs.NewMem())
+	o.BufferBytes = 64 << 20
+	m := openMachine(t, o)
+	var before, after []string
+	for i := range keys {
+		if before = append(before, fmt.Sprintf("SET k%d v %d", i, old+i)); old+i != kept {
+			after = append(after, fmt.Sprintf("SET k%d v 99999", i))
+		}
+	}
+	apply(t, m, 1, calls(0, before...)...)
+	if err := m.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	apply(t, m, 2, calls(0, after...)...)
+	if m.ExpireDue(old) || m.expiryBound[0].Load() > old+1 {
+		t.Errorf("ExpireDue has gone as far as %d", m.expiryBound[0].Load())
+	}
+	apply(t, m, old, call(0, fmt.Sprint("SET lock v ", old+5)))
+	if got := show(apply(t, m, old+5, call(0, "SWEEP 10"))...); got != ":1 " || m.firstExpiries[0].at >= kept {
+		t.Errorf("the sweep answers %q, and has gone as far as %d", got, m.firstExpiries[0].at)
+	}
+	for now, sweeps := int64(old+6), 0; now < old+keys; now++ {
+		due, got := m.ExpireDue(now), ":0 "
+		if due {
+			sweeps++
+			got = show(apply(t, m, now, call(0, "SWEEP 10"))...)
+		}
+		if (got == ":1 ") != (now == kept) || m.ExpireDue(now) || sweeps > 2*keys/outdatedMax {
+			t.Fatalf("at %d: due %v, sweep %d answers %q", now, due, sweeps, got)
+		}
 	}
 }
 
