@@ -1,10 +1,14 @@
 package server
 
-import "time"
+import (
+	"time"
+
+	"redoubt/server/internal/poller"
+)
 
 const (
 	// napLate is by how much the kernel prolongs a nap. It is also the shortest that is worth taking.
-	napLate = 50 * time.Microsecond
+	napLate = poller.SleepLate
 	// napMax bounds all naps for one entry together. Other goroutines wait meanwhile.
 	napMax = time.Millisecond
 )

@@ -2,3 +2,8 @@
 // own poller wakes a goroutine for each socket, and that goroutine has to try a read in vain before it may wait again. Linux
 // only.
 package poller
+
+import "time"
+
+// SleepLate is by how much the kernel prolongs a Sleep: its default timer slack.
+const SleepLate = 50 * time.Microsecond

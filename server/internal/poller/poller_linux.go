@@ -85,11 +85,14 @@ func (p *Poller) Wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
 // no goroutine is ready to run. With few processors, one that is always busy keeps them waiting for 50 ms and more.
 func (p *Poller) Yield() { p.bell.ring() }
 
-// Sleep blocks the thread. Unlike time.Sleep it is exact to a small part of a millisecond, and leaves no thread in Go's poller,
+// Sleep blocks the thread. Unlike time.Sleep it is late by about SleepLate only, and leaves no thread in Go's poller,
 // which each request would wake. A signal ends it early.
 func Sleep(d time.Duration) {
-	left := unix.NsecToTimespec(int64(d))
+	start, left := time.Now(), unix.NsecToTimespec(int64(d))
 	_ = unix.Nanosleep(&left, nil)
+	if time.Since(start) > d+2*SleepLate { // the thread may have the coarse timers of Go's monitor: see package scheduling
+		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(SleepLate), 0, 0, 0)
+	}
 }
 
 // Close ends the poller. Nothing may be in Poll.
