@@ -61,11 +61,12 @@ func (g *Group) runSnapshotter() {
 	defer g.stopped.Done()
 	var pause <-chan time.Time // nil: it is over
 	for {
+		pauseEnded := false
 		select {
 		case <-g.stop:
 			return
 		case <-pause:
-			pause = nil
+			pause, pauseEnded = nil, true
 		case <-g.snapshotDue:
 		}
 		short := g.ownSpace() != SpaceOK
@@ -73,10 +74,10 @@ func (g *Group) runSnapshotter() {
 			continue
 		}
 		made := g.makeDueSnapshot()
-		if made && g.cfg.SnapshotBurstBytes > 0 {
+		if made {
 			pause = time.After(snapshotPause)
 		}
-		if short || !made && pause == nil {
+		if short || pauseEnded && !made {
 			if err := g.cfg.Log.DropSpares(short); err != nil {
 				g.logger.Error("spare files of the log were not removed", zap.Error(err))
 			}
