@@ -341,7 +341,7 @@ func (n *Node) read(req *fsm.Request) error {
 	if err == nil && agree {
 		// A key has expired by now, but not by the time of the last entry. No client may see it gone before the
 		// log agrees: another one could still see it afterwards.
-		if err := n.sweep(); err != nil {
+		if _, err := n.sweep(); err != nil {
 			return command.ErrNoLeader // a read has no effect, so nothing is uncertain about it
 		}
 		_, err = n.state.Read(req, 0)

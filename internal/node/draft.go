@@ -180,7 +180,7 @@ func (d *draft) run() error {
 // make is run without what comes before and after it.
 func (d *draft) make() error {
 	// The time of the log stands still while there are no entries, and this node may lack the latest ones.
-	if err := d.sweep(); err != nil {
+	if _, err := d.sweep(); err != nil {
 		return command.ErrNoLeader
 	}
 	emit := func(db int, piece [][]byte) error {

@@ -15,10 +15,12 @@ const (
 	sweepMax = "512"
 )
 
-// sweep logs the time and deletes keys that have expired by it.
-func (n *Node) sweep() error {
-	return n.write(&fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte("SWEEPEXPIRED"), []byte(sweepMax)}}},
-		Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)})
+// sweep logs the time and deletes keys that have expired by it. It returns whether there were any.
+func (n *Node) sweep() (found bool, err error) {
+	req := &fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte("SWEEPEXPIRED"), []byte(sweepMax)}}},
+		Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}
+	err = n.write(req)
+	return err == nil && len(req.Replies) > 0 && req.Replies[0].Int > 0, err
 }
 
 // expireDue says whether there are expired keys.
@@ -33,8 +35,8 @@ func (n *Node) expire() {
 	for range n.every(expireEvery) {
 		start := time.Now()
 		for n.Leading() && n.expireDue() && n.ctx.Err() == nil {
-			if n.sweep() != nil {
-				break // the next leader goes on
+			if found, _ := n.sweep(); !found {
+				break // the next tick goes on, or the next leader
 			}
 		}
 		n.timings.since(command.EventExpire, start)
