@@ -225,12 +225,22 @@ func (n *Node) runAllowed(req *fsm.Request, l limits) (logged bool, err error) {
 
 // logOrRead proposes a request with a write among its calls, and answers one of reads alone from the state.
 func (n *Node) logOrRead(req *fsm.Request) (logged bool, err error) {
+	if !hasWrite(req) {
+		return false, n.read(req)
+	}
+	if err := n.awaitFounded(); err != nil {
+		return false, err
+	}
+	return true, n.write(req)
+}
+
+func hasWrite(req *fsm.Request) bool {
 	for i := range req.Calls {
 		if !req.Calls[i].Read {
-			return true, n.write(req)
+			return true
 		}
 	}
-	return false, n.read(req)
+	return false
 }
 
 // write proposes a request. req.Held may be set afterwards: see runHeld.
@@ -389,10 +399,7 @@ func (n *Node) DoContext(ctx context.Context, req *fsm.Request) error {
 	if ctx.Done() == nil {
 		return n.Do(req)
 	}
-	writes := false
-	for i := range req.Calls {
-		writes = writes || !req.Calls[i].Read
-	}
+	writes := hasWrite(req)
 	mine := *req // still in use after the end of ctx
 	mine.Abandoned = func() bool { return ctx.Err() != nil }
 	done := make(chan error, 1)

@@ -13,6 +13,7 @@
 //	raftcommand.go         the RAFT command; raftmembers.go has the part that changes the members
 //	join.go, joinproof.go  join a cluster, and admit a node that knows the cluster's secret
 //	version.go             raise the versions of the cluster and of the program's commands
+//	founding.go            let the first writes of a new cluster wait for that
 //	commandset.go          compare the program's commands with those of other nodes
 //	backup.go, restore.go  back up, and start from a backup
 //	recover.go, skip.go    make a new cluster of a stopped node; pass over an entry that no node can execute
@@ -93,6 +94,7 @@ type Node struct {
 	freshAt      atomic.Int64         // by clock, see trackStaleness; 0: never
 	maxStaleness atomic.Int64         // ns, see Config
 	catchUp      catchUp
+	founding     founding
 	relays       relays
 
 	proposals sync.Pool // *raftnode.Proposal
@@ -143,6 +145,7 @@ func (n *Node) start() error {
 	if err := n.load(); err != nil {
 		return err
 	}
+	n.watchFounding()
 	n.stopped.Add(12)
 	go n.awaitStart()
 	go n.raiseVersions()

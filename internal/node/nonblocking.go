@@ -40,7 +40,8 @@ func (n *Node) TryRead(req *fsm.Request, passed bool, ready func(error)) command
 // BeginWrite begins a request with a write among its calls. After command.Later it calls done once, with the
 // error that Do would return. done must not block.
 func (n *Node) BeginWrite(req *fsm.Request, done func(error)) command.Progress {
-	if n.group.Corrupt() != "" || n.lacksCommands() || n.group.Space() != raftnode.SpaceOK || n.ctx.Err() != nil || mayBeLarge(req) {
+	if n.group.Corrupt() != "" || n.lacksCommands() || n.group.Space() != raftnode.SpaceOK || n.ctx.Err() != nil || mayBeLarge(req) ||
+		n.founding.lasts.Load() {
 		return command.MustWait
 	}
 	size := int64(0)

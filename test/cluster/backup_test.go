@@ -324,6 +324,7 @@ func TestRecoverUnacknowledged(t *testing.T) {
 	c := newCluster(t)
 	leader := c.leader(t)
 	id := leader.RaftField("cluster")
+	leader.MustDo("SET", "acknowledged", "1")
 	for _, p := range c.others(leader) {
 		p.Kill()
 	}

@@ -217,3 +217,23 @@ func TestFirstVersionLeavesTheFuture(t *testing.T) {
 	nodetest.Eventually(t, "the lock ends", func() bool { return late.MustDo("EXISTS", "lock") == 0 })
 	c.check("after the upgrade", "kept", set)
 }
+
+// TestFirstWriteOfACluster sends a write before there is a leader. It must not be executed by the rules of version 1, under which
+// the leader's clock would end the key.
+func TestFirstWriteOfACluster(t *testing.T) {
+	t.Parallel()
+	c := newTimed(t, 3)
+	for _, p := range c.nodes {
+		p.Args = append(p.Args, "--request-timeout", "20s") // a busy machine must not make a founder look absent
+		p.launch()
+	}
+	first := c.nodes[0]
+	first.AwaitAnswer()
+	set := time.Now()
+	first.MustDo("SET", "kept", "v", "EX", strconv.Itoa(life))
+	if version := first.field("version"); version < 2 {
+		t.Errorf("the first write was answered at version %d", version)
+	}
+	c.leader().arm("wall-clock", "shift 240h")
+	c.check("after the first write", "kept", set)
+}

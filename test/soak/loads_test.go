@@ -147,11 +147,13 @@ func (l *locks) step(_ context.Context, c *client) {
 		switch {
 		case o != done:
 		case value == nil && time.Since(before) < life-lockEarlyMax:
+			c.cluster.t.Logf("%s is gone after %v of %v", key, time.Since(before), life)
 			l.lost.Add(1)
 			return
 		case value == nil:
 			return
 		case asked.Sub(after) > life+lockLateMax:
+			c.cluster.t.Logf("%s is there after %v of %v", key, asked.Sub(after), life)
 			l.late.Add(1)
 			return
 		}
