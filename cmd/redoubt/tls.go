@@ -9,12 +9,11 @@ import (
 	"net"
 	"os"
 	"strings"
-	"syscall"
-	"time"
 
 	"go.uber.org/zap"
 
 	"redoubt"
+	"redoubt/internal/predecessor"
 	"redoubt/server"
 	"redoubt/wire"
 )
@@ -214,16 +213,9 @@ func (s *nodeFlags) resolveStars() {
 	}
 }
 
-// portPatience is how long a node that was just killed may take to let go of its ports.
-const portPatience = 500 * time.Millisecond
-
-// listenWhenFree is listenAt that waits for such a node.
+// listenWhenFree is listenAt that waits for a node that was just killed.
 func (s *nodeFlags) listenWhenFree(addr string) (net.Listener, error) {
-	for end := time.Now().Add(portPatience); ; time.Sleep(portPatience / 50) {
-		if ln, err := s.listenAt(addr); !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(end) {
-			return ln, err
-		}
-	}
+	return predecessor.Await(func() (net.Listener, error) { return s.listenAt(addr) })
 }
 
 // listenAt opens a port for clients.

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/atomicfile"
 	"redoubt/internal/failpoint"
+	"redoubt/internal/predecessor"
 	"redoubt/raftnode"
 )
 
@@ -105,9 +105,6 @@ func openDataDir(fs vfs.FS, rand func() uint64, cfg Config) (*dataDir, error) {
 	return d, nil
 }
 
-// lockPatience is how long a process that was just killed may take to let go of the directory.
-const lockPatience = 500 * time.Millisecond
-
 // lockDataDir locks the directory, and creates it if it is missing. It completes a replacement of its content.
 func lockDataDir(fs vfs.FS, rand func() uint64, root string) (*dataDir, error) {
 	d := &dataDir{fs: fs, rand: rand, root: root}
@@ -115,11 +112,7 @@ func lockDataDir(fs vfs.FS, rand func() uint64, root string) (*dataDir, error) {
 		return nil, fmt.Errorf("make data directory: %w", err)
 	}
 	var err error
-	d.lock, err = fs.Lock(d.path(lockFile))
-	for end := time.Now().Add(lockPatience); errors.Is(err, syscall.EAGAIN) && time.Now().Before(end); {
-		time.Sleep(lockPatience / 50)
-		d.lock, err = fs.Lock(d.path(lockFile))
-	}
+	d.lock, err = predecessor.Await(func() (io.Closer, error) { return fs.Lock(d.path(lockFile)) })
 	if errors.As(err, new(syscall.Errno)) && !errors.Is(err, syscall.EAGAIN) {
 		return nil, fmt.Errorf("data directory %s is not writable: %w", d.root, err)
 	} else if err != nil {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 
+	"redoubt/internal/predecessor"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 )
@@ -16,7 +17,7 @@ var defaultRaftListen = net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 16379}
 func listenTCP(cfg Config) (raftnode.Transport, error) {
 	ln, err := cfg.RaftListener, error(nil)
 	if ln == nil {
-		ln, err = net.Listen("tcp", cfg.RaftListen)
+		ln, err = predecessor.Await(func() (net.Listener, error) { return net.Listen("tcp", cfg.RaftListen) })
 	}
 	if err != nil {
 		return nil, err
