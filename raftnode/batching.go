@@ -17,6 +17,8 @@ const (
 	promptAll    = 1 << 16
 	promptMin    = promptAll * 3 / 4
 	promptWindow = 64
+	// clientsKept is how many clients are remembered before all are forgotten. Nothing tells of those that have left.
+	clientsKept = 1 << 15
 )
 
 // batching makes an entry wait for the clients that the last entry has answered, if they are known to send
@@ -38,20 +40,21 @@ type batching struct {
 
 	// How many clients are prompt: their next request comes within limit. Entries are numbered from 1.
 	entry     uint32
-	lastEntry [1024]uint32     // by client id modulo 1024: the entry with its last proposal
-	committed [8]time.Duration // by entry number modulo 8: when it was committed
-	prompt    int              // share of the recent proposals, as a part of promptAll
+	lastEntry map[uint64]uint32 // by client: the entry with its last proposal
+	committed [8]time.Duration  // by entry number modulo 8: when it was committed
+	prompt    int               // share of the recent proposals, as a part of promptAll
 }
 
 // beginEntry starts a new entry. addClient notes that it has a proposal of a client.
 func (b *batching) beginEntry() {
 	b.entry, b.bytes, b.full = b.entry+1, 0, b.bytes >= batchEnough
 	b.missing.Store(0)
+	if b.lastEntry == nil || len(b.lastEntry) > clientsKept {
+		b.lastEntry = make(map[uint64]uint32)
+	}
 }
 
-func (b *batching) addClient(client uint64) {
-	b.lastEntry[client%uint64(len(b.lastEntry))] = b.entry
-}
+func (b *batching) addClient(client uint64) { b.lastEntry[client] = b.entry }
 
 // arrived notes that a proposal of a client has arrived.
 func (b *batching) arrived(client uint64, size int, now time.Duration) {
@@ -59,7 +62,7 @@ func (b *batching) arrived(client uint64, size int, now time.Duration) {
 	if client == 0 {
 		return
 	}
-	last, share := b.lastEntry[client%uint64(len(b.lastEntry))], 0
+	last, share := b.lastEntry[client], 0
 	if last > 0 && b.entry-last < uint32(len(b.committed)) && now-b.committed[last%uint32(len(b.committed))] < b.limit {
 		share = promptAll
 	}

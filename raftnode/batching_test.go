@@ -129,3 +129,35 @@ func TestMissingProposals(t *testing.T) {
 		t.Error("proposals are missing after a full entry")
 	}
 }
+
+// Two groups of clients take turns, each coming back while the entry of the other is under way. Their ids are as a server
+// makes them: the low bits are those of the node.
+func TestBatchingTellsClientsApart(t *testing.T) {
+	w := newBatchingTest(t)
+	groups := [2][]uint64{{1<<13 | 1, 2<<13 | 1}, {3<<13 | 1, 4<<13 | 1}}
+	for i := range 200 {
+		w.beginEntry()
+		for _, c := range groups[i%2] {
+			w.addClient(c)
+		}
+		w.now += tookTest
+		for _, c := range groups[1-i%2] {
+			w.arrived(c, 100, w.now)
+		}
+		w.entryCommitted(2, 2, tookTest, w.now)
+	}
+	if !w.waits(2, w.now) {
+		t.Error("the entry of one group does not wait for the other")
+	}
+}
+
+// A client is slow by its own last answer, however lately others were answered.
+func TestBatchingIgnoresManySlowClients(t *testing.T) {
+	w := newBatchingTest(t)
+	for i := range uint64(2 * clientsKept) {
+		w.entry(0, (1+i%100)<<13|1, (1000+i)<<13|1)
+	}
+	if w.waits(0, w.now) || len(w.lastEntry) > clientsKept+2 {
+		t.Errorf("waiting is %v, with %d clients remembered", w.waits(0, w.now), len(w.lastEntry))
+	}
+}
