@@ -103,6 +103,9 @@ func newEventLoops(s *Server) (loops []*eventLoop) {
 	return loops
 }
 
+// nextLoop returns the event loops in turn.
+func (s *Server) nextLoop() *eventLoop { return s.loops[s.loopsGiven.Add(1)%uint32(len(s.loops))] }
+
 // run returns when the server is closed and no session is attached any more.
 func (l *eventLoop) run() {
 	l.turn = loopTurn{yield: l.poller.Yield, alone: func() bool { return len(l.server.engine.Members()) == 1 }, begun: time.Now()}
@@ -358,8 +361,7 @@ func (s *session) serveByLoop() {
 	}
 	c := s.attachedConn.Load()
 	if c == nil {
-		loops := s.server.loops
-		c = &attachedConn{session: s, loop: loops[int(s.id)%len(loops)], detached: make(chan struct{}, 1)}
+		c = &attachedConn{session: s, loop: s.server.nextLoop(), detached: make(chan struct{}, 1)}
 		c.done = func(err error) { c.loop.post(loopEvent{conn: c, err: err}) }
 		s.attachedConn.Store(c)
 	}

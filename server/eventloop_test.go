@@ -5,7 +5,10 @@ package server
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +49,24 @@ func (s *testServer) dialAttached(t *testing.T) *client {
 	}
 	eventually(t, "an event loop serves the session", func() bool { return s.isAttached(c) })
 	return c
+}
+
+// TestClientsShareLoopsEvenly runs on four processors, for which there are two loops.
+func TestClientsShareLoopsEvenly(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	s := startWithoutTLS(t)
+	for range 6 {
+		s.dialAttached(t)
+	}
+	served := make(map[*eventLoop]int)
+	for _, session := range s.all() {
+		if c := session.attachedConn.Load(); c != nil {
+			served[c.loop]++
+		}
+	}
+	if counts := slices.Collect(maps.Values(served)); !slices.Equal(counts, []int{3, 3}) {
+		t.Errorf("the loops serve %v clients", counts)
+	}
 }
 
 // TestEventLoop: an event loop takes over a session after many quick calls, and returns it to its goroutine

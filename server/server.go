@@ -161,6 +161,7 @@ type Server struct {
 	// lastConnected is the time of the last connection: see nextClientID.
 	lastConnected int64
 	loops         []*eventLoop  // set by Serve
+	loopsGiven    atomic.Uint32 // see nextLoop
 	attachAfter   int           // quick pipelines in a row until an event loop serves a session
 	idle          chan struct{} // closed when the last session has ended; nil until Shutdown waits for that
 }
