@@ -151,13 +151,13 @@ func TestBatchingTellsClientsApart(t *testing.T) {
 	}
 }
 
-// A client is slow by its own last answer, however lately others were answered.
-func TestBatchingIgnoresManySlowClients(t *testing.T) {
+// Clients that never come back are not remembered for good.
+func TestBatchingForgetsClients(t *testing.T) {
 	w := newBatchingTest(t)
 	for i := range uint64(2 * clientsKept) {
-		w.entry(0, (1+i%100)<<13|1, (1000+i)<<13|1)
+		w.entry(0, 1+i)
 	}
-	if w.waits(0, w.now) || len(w.lastEntry) > clientsKept+2 {
+	if w.waits(0, w.now) || len(w.lastEntry) > clientsKept+1 {
 		t.Errorf("waiting is %v, with %d clients remembered", w.waits(0, w.now), len(w.lastEntry))
 	}
 }
