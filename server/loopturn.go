@@ -8,7 +8,7 @@ const (
 	loopEventsMax = 64
 	// loopTurnMax is for how long it goes on at most, beside goroutines that take long.
 	loopTurnMax = 50 * time.Millisecond
-	// loopTurnShort is how long other goroutines may have taken last, if the loop is to let them log a write at once. The
+	// loopTurnShort is how long other goroutines may take, if the loop is to let them log a write at once. The
 	// garbage collector takes less.
 	loopTurnShort = 5 * time.Millisecond
 )
@@ -24,8 +24,10 @@ type loopTurn struct {
 	yield func()
 	alone func() bool
 
-	begun  time.Time
-	least  time.Duration // as long as the others took last: long ones would leave the loop little time
+	begun time.Time
+	took  time.Duration // the others, last time
+	// least is the shorter of their last two times. Long ones would leave the loop little time, but one slow sync says nothing.
+	least  time.Duration
 	events int
 
 	wrote, read bool // in this round
@@ -43,6 +45,7 @@ func (t *loopTurn) handled(events int) {
 	if end := time.Now(); writeWaits || end.Sub(t.begun) >= t.least {
 		t.yield()
 		t.begun = time.Now()
-		t.least = min(t.begun.Sub(end), loopTurnMax)
+		took := t.begun.Sub(end)
+		t.least, t.took = min(took, t.took, loopTurnMax), took
 	}
 }

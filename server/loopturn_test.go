@@ -10,20 +10,21 @@ func TestLoopTurn(t *testing.T) {
 	for _, c := range []struct {
 		name               string
 		wrote, read, alone bool
-		othersTake         time.Duration
-		want               int // yields in 64 rounds of 8 events, which take 100 µs each
+		othersTake         []time.Duration // in turn
+		want               int             // yields in 64 rounds of 8 events, which take 100 µs each
 	}{
-		{"reads", false, true, true, 0, 8},
-		{"writes", true, false, true, 0, 8},
-		{"both", true, true, true, time.Millisecond, 64},
-		{"both, with other nodes", true, true, false, 0, 8},
-		{"both, beside long work", true, true, true, 10 * time.Millisecond, 1},
+		{"reads", false, true, true, []time.Duration{0}, 8},
+		{"writes", true, false, true, []time.Duration{0}, 8},
+		{"both", true, true, true, []time.Duration{time.Millisecond}, 64},
+		{"both, with other nodes", true, true, false, []time.Duration{0}, 8},
+		{"both, beside long work", true, true, true, []time.Duration{10 * time.Millisecond}, 2},
+		{"both, and now and then a slow sync", true, true, true, []time.Duration{10 * time.Millisecond, 0, 0}, 64},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			yields := 0
 			turn := loopTurn{begun: time.Now(), alone: func() bool { return c.alone }, yield: func() {
+				time.Sleep(c.othersTake[yields%len(c.othersTake)])
 				yields++
-				time.Sleep(c.othersTake)
 			}}
 			for range 64 {
 				time.Sleep(100 * time.Microsecond)
