@@ -18,6 +18,8 @@ const (
 	gcPercentMax, gcPercentDefault = 1000, 100
 	// It may always grow by gcMinGrowth bytes, and by a part of what is in use beyond gcExempt.
 	gcMinGrowth, gcGrowthPart, gcExempt = 64 << 20, 3, 320 << 20
+	// While it stays within gcSmallHeap, and within a part of the machine's memory, it may double, but by gcSmallGrowth at most.
+	gcSmallHeap, gcSmallPart, gcSmallGrowth = 384 << 20, 8, 128 << 20
 
 	gcInterval = 100 * time.Millisecond
 	liveHeap   = "/gc/heap/live:bytes"
@@ -62,7 +64,7 @@ func tuneGC(ctx context.Context, most int64) {
 		metrics.Read(sample)
 		live := sample[0].Value.Uint64()
 		// A change stops all goroutines for a moment.
-		if p := gcPercent(live); !percentIsSet && (p*10 < percent*9 || p*10 > percent*11) {
+		if p := gcPercent(live, available); !percentIsSet && (p*10 < percent*9 || p*10 > percent*11) {
 			debug.SetGCPercent(p)
 			percent = p
 		}
@@ -101,9 +103,10 @@ func (r *rest) begins(allocated, live uint64) bool {
 	return begins
 }
 
-// gcPercent returns by how many percent a heap with live bytes in use may grow.
-func gcPercent(live uint64) int {
-	growth := max((live-min(live, gcExempt))/gcGrowthPart, gcMinGrowth)
+// gcPercent returns by how many percent a heap with live bytes in use may grow. available is the memory there is; 0: unknown.
+func gcPercent(live uint64, available int64) int {
+	small := min(gcSmallHeap, uint64(available)/gcSmallPart)
+	growth := max((live-min(live, gcExempt))/gcGrowthPart, gcMinGrowth, min(live, gcSmallGrowth, small-min(live, small)))
 	return int(min(100*growth/max(live, 1), gcPercentMax)) // live is 0 before the first collection
 }
 

@@ -4,13 +4,16 @@ import "testing"
 
 func TestGCPercent(t *testing.T) {
 	for _, c := range []struct {
-		live uint64
-		want int
+		live      uint64
+		available int64
+		want      int
 	}{
-		{0, gcPercentMax}, {1 << 20, gcPercentMax}, {32 << 20, 200}, {64 << 20, 100}, {128 << 20, 50}, {256 << 20, 25}, {512 << 20, 12}, {4096 << 20, 30},
+		{0, 0, gcPercentMax}, {1 << 20, 0, gcPercentMax}, {32 << 20, 0, 200}, {128 << 20, 0, 50}, {128 << 20, 512 << 20, 50},
+		{32 << 20, 8 << 30, 200}, {128 << 20, 8 << 30, 100}, {256 << 20, 8 << 30, 50}, {320 << 20, 8 << 30, 20},
+		{512 << 20, 8 << 30, 12}, {4096 << 20, 8 << 30, 30},
 	} {
-		if got := gcPercent(c.live); got != c.want {
-			t.Errorf("%d bytes in use may grow by %d %%, want %d", c.live, got, c.want)
+		if got := gcPercent(c.live, c.available); got != c.want {
+			t.Errorf("%d bytes in use of %d may grow by %d %%, want %d", c.live, c.available, got, c.want)
 		}
 	}
 }
