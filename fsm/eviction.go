@@ -117,6 +117,7 @@ type evictionSearch struct {
 	unseen int64             // rows of the cache that were not visited yet
 	shards int               // of the cache that were visited to their end
 	pool   []scoredCandidate // the best so far, by ascending score
+	last   scoredCandidate   // of the cache; most are dropped at once
 	from   firstExpiries     // for VolatileTTL
 	err    error
 }

@@ -66,14 +66,14 @@ func (s *evictionSearch) nextCached() *scoredCandidate {
 	return nil
 }
 
-// cachedCandidate returns the candidate for a cached row, or nil if the policy spares it.
+// cachedCandidate returns the candidate for a cached row, or nil if the policy spares it. It is valid until the next call.
 func (s *evictionSearch) cachedCandidate(e *entry) *scoredCandidate {
 	db := s.ks.numberOf(e.space)
 	if db < 0 || e.row.Kind == Unfinished || e.row.ExpireAt == 0 && s.limit.Policy.Volatile() {
 		return nil
 	}
-	return &scoredCandidate{EvictionCandidate{db, e.key, e.row.Version, e.row.bytes(e.space, len(e.key))},
-		s.score(e.space, e.key)}
+	s.last = scoredCandidate{EvictionCandidate{db, e.key, e.row.Version, e.row.bytes(e.space, len(e.key))}, s.score(e.space, e.key)}
+	return &s.last
 }
 
 // count returns the number of cached rows and pages.
