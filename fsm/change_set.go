@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/scheduling"
 )
 
 // change is the change of one key since the last publish. If it is not dirty, it only records what was read.
@@ -286,7 +288,9 @@ type engineOrder struct {
 // it would compare whole keys that are scattered over the memory.
 func (s *changeSet) sorted() []engineOrder {
 	places := make([]engineOrder, 0, s.list.count)
+	var steps scheduling.Steps
 	for i := range s.list.count {
+		steps.Take()
 		c := s.list.at(i)
 		if !c.dirty {
 			continue
@@ -299,7 +303,10 @@ func (s *changeSet) sorted() []engineOrder {
 		}
 		places = append(places, at)
 	}
-	slices.SortFunc(places, func(a, b engineOrder) int { return cmp.Or(s.compareKeys(a, b), int(a.number-b.number)) })
+	slices.SortFunc(places, func(a, b engineOrder) int {
+		steps.Take()
+		return cmp.Or(s.compareKeys(a, b), int(a.number-b.number))
+	})
 	return places
 }
 

@@ -12,6 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/scheduling"
 )
 
 // A large write buffer is written as tables, which the engine then adopts all at once. So a crash leaves either nothing of
@@ -39,6 +41,7 @@ type ingester struct {
 	paths   []string
 	table   *sstable.Writer // nil: none was begun
 	size    int
+	steps   scheduling.Steps
 
 	dropped          []keyRange // that have yet to be written
 	expiries         []expiryChange
@@ -93,6 +96,7 @@ func (in *ingester) addParts(buf *writeBuffer) error {
 	}
 	var parts []part
 	for i := buf.list.count - 1; i >= 0 && buf.storesParts(); i-- {
+		in.steps.Take()
 		if c := buf.list.at(i); c.dirty {
 			for number := range c.parts() {
 				parts = append(parts, part{appendPartKey(nil, c.engineKey(), number), c, number})
@@ -136,6 +140,7 @@ func (in *ingester) addBatch(b *pebble.Batch) error {
 // addRows adds pages and rows, and notes what they change in the expiry table.
 func (in *ingester) addRows(buf *writeBuffer, rows []engineOrder) error {
 	for i, at := range rows {
+		in.steps.Take()
 		if i%callBatch == 0 {
 			buf.preload(rows[i:min(i+callBatch, len(rows))])
 		}
@@ -194,6 +199,7 @@ func (in *ingester) noteExpiry(x expiryChange) {
 // addExpiries adds what addRows has noted.
 func (in *ingester) addExpiries(buf *writeBuffer, rows []engineOrder) error {
 	slices.SortFunc(in.expiries, func(a, b expiryChange) int {
+		in.steps.Take()
 		p, q := rows[a.row], rows[b.row]
 		if order := cmp.Or(cmp.Compare(p.space, q.space), cmp.Compare(a.at, b.at)); order != 0 {
 			return order
@@ -201,6 +207,7 @@ func (in *ingester) addExpiries(buf *writeBuffer, rows []engineOrder) error {
 		return cmp.Or(buf.compareKeys(p, q), cmp.Compare(q.number, p.number)) // the last change of a key counts
 	})
 	for _, x := range in.expiries {
+		in.steps.Take()
 		e := buf.list.at(rows[x.row].number).entry
 		in.key = appendExpiryKey(in.key[:0], e.space, x.at, rows[x.row].position, e.key)
 		if err := in.add(in.key, nil, x.deleted); err != nil {

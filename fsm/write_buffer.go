@@ -142,8 +142,10 @@ func (m *Machine) rotate(awaited bool) {
 	go func() {
 		defer m.leave()
 		defer close(full.written)
-		scheduling.BeginLongWork()
-		defer scheduling.EndLongWork()
+		if awaited || full.bytes >= m.bufferBytes { // otherwise there is time to take turns with the clients
+			scheduling.BeginLongWork()
+			defer scheduling.EndLongWork()
+		}
 		runtime.Gosched() // with a single processor, Apply and readers come first
 		if full.bytes < m.maxBatch(full, awaited) {
 			makeHeapRoom(uint64(full.bytes))

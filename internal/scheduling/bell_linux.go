@@ -1,4 +1,4 @@
-package poller
+package scheduling
 
 import (
 	"os"
@@ -7,20 +7,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bell is an eventfd that a goroutine rings for itself, and waits to hear through Go's poller.
-type bell struct {
+// Bell is an eventfd that a goroutine rings for itself, and waits to hear through Go's poller. Only one may use it at a time.
+type Bell struct {
 	file *os.File
 	raw  syscall.RawConn
 	rung bool
 	hear func(fd uintptr) bool // made once, so as not to allocate
 }
 
-func newBell() (*bell, error) {
+// NewBell returns a Bell, which has to be closed.
+func NewBell() (*Bell, error) {
 	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err != nil {
 		return nil, err
 	}
-	b := &bell{file: os.NewFile(uintptr(fd), "bell")}
+	b := &Bell{file: os.NewFile(uintptr(fd), "bell")}
 	b.hear = func(fd uintptr) bool {
 		count := [8]byte{1}
 		if b.rung {
@@ -35,8 +36,12 @@ func newBell() (*bell, error) {
 	return b, err
 }
 
-// ring returns when Go's poller has looked for events.
-func (b *bell) ring() {
+// Ring returns when Go's poller has looked for events. It does that only when no goroutine is ready to run, so runtime.Gosched
+// does nothing for those that wait for a socket.
+func (b *Bell) Ring() {
 	b.rung = false
 	_ = b.raw.Read(b.hear) // fails when the file is closed
 }
+
+// Close closes the eventfd.
+func (b *Bell) Close() error { return b.file.Close() }

@@ -4,7 +4,7 @@
 //
 // Go runs goroutines on GOMAXPROCS processors. A goroutine that waits in a system call, as for a sync of the
 // log, keeps its processor until the runtime's monitor thread takes it away. While a program works, that
-// thread wakes up every 20 microseconds. Four adaptations reduce what this costs. The figures are of SETs on
+// thread wakes up every 20 microseconds. Five adaptations reduce what this costs. The figures are of SETs on
 // three nodes with two processors, the clients included; docs/PERFORMANCE.md has the method.
 //
 // # Coarse timers for the monitor thread
@@ -36,4 +36,10 @@
 // and with one processor all clients waited for it. GOMAXPROCS is one higher between BeginLongWork and
 // EndLongWork. The longest SETs beside such work take 40 to 60 ms instead of 80 to 150, and there are 10 to
 // 20 % more SETs of cold keys. See longwork.go.
+//
+// # Turns for work that can wait
+//
+// Where the cores are taken, a thread more has to share one, in the kernel's slices of up to 4 ms. So snapshots and
+// compactions get no processor of their own, and call Yield a few times in a millisecond. On a single processor that
+// also lets goroutines run which wait for a socket, as runtime.Gosched does not. See yield.go.
 package scheduling

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -19,7 +20,22 @@ const sampleInterval = 200 * time.Millisecond
 func Start(ctx context.Context, restart bool) {
 	coarsenMonitor(restart)
 	countsDiskWaits.Store(true)
+	yieldToSockets()
 	go adjustProcessors(ctx)
+}
+
+// yieldToSockets gives Yield a bell for as long as the process lives. Without one it works, too.
+func yieldToSockets() {
+	bell, err := NewBell()
+	if err != nil {
+		return
+	}
+	var ringing sync.Mutex
+	awaitPoller.Store(new(func() {
+		ringing.Lock()
+		defer ringing.Unlock()
+		bell.Ring()
+	}))
 }
 
 // adjustProcessors sets GOMAXPROCS as long as ctx lasts.

@@ -4,18 +4,22 @@
 package tablefs
 
 import (
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/scheduling"
 )
 
 const (
 	// bufferBytes is the size of a read or write. Four times as much gains next to nothing.
 	bufferBytes = 128 << 10
-	suffix      = ".sst"
+	// writeBackBytes is how much of a table is passed on to the disk at a time. A sync of the log waits for what is on its way
+	// there, and would take milliseconds behind a whole table.
+	writeBackBytes = 2 * bufferBytes
+	suffix         = ".sst"
 )
 
 var buffers = sync.Pool{New: func() any { return new([bufferBytes]byte) }}
@@ -53,6 +57,9 @@ type writer struct {
 	buffer  *[bufferBytes]byte
 	n       int   // bytes in the buffer
 	written int64 // bytes written before it
+	passed  int64 // of those, what was passed on to the disk
+	// syncsFully says that the system has no way to begin that and return. Pebble's own syncs are enough then.
+	syncsFully bool
 }
 
 func (w *writer) Write(p []byte) (int, error) {
@@ -76,7 +83,11 @@ func (w *writer) flush() error {
 	n, err := w.File.Write(w.buffer[:w.n])
 	w.written += int64(n)
 	w.n = 0
-	runtime.Gosched() // otherwise a flush runs for 10 ms or more while clients wait
+	if err == nil && !w.syncsFully && w.written-w.passed >= writeBackBytes {
+		w.passed = w.written
+		w.syncsFully, err = w.File.SyncTo(w.passed)
+	}
+	scheduling.Yield() // otherwise a flush runs for 10 ms or more while clients wait
 	return err
 }
 
@@ -95,6 +106,9 @@ func (w *writer) SyncData() error {
 }
 
 func (w *writer) SyncTo(length int64) (fullSync bool, err error) {
+	if length <= w.passed && !w.syncsFully {
+		return false, nil
+	}
 	if length > w.written {
 		if err := w.flush(); err != nil {
 			return false, err
@@ -128,7 +142,7 @@ func (r *reader) ReadAt(p []byte, at int64) (int, error) {
 	if at < r.at || at+int64(len(p)) > r.at+int64(r.n) {
 		n, err := r.File.ReadAt(r.buffer[:], at)
 		r.at, r.n = at, n
-		runtime.Gosched()
+		scheduling.Yield()
 		if n < len(p) && err != nil {
 			return copy(p, r.buffer[:n]), err
 		}

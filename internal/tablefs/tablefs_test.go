@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -118,6 +119,37 @@ func TestErrors(t *testing.T) {
 		}
 		if err := end(f); !errors.Is(err, errorfs.ErrInjected) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// syncsTo is a file that notes the lengths of SyncTo.
+type syncsTo struct {
+	vfs.File
+	fully   bool
+	lengths []int64
+}
+
+func (f *syncsTo) Write(p []byte) (int, error) { return len(p), nil }
+
+func (f *syncsTo) SyncTo(length int64) (bool, error) {
+	f.lengths = append(f.lengths, length)
+	return f.fully, nil
+}
+
+// TestWriteBack: a table is passed on to the disk in pieces, unless each would be a full sync. Pebble's own call comes last.
+func TestWriteBack(t *testing.T) {
+	for fully, want := range map[bool][]int64{
+		false: {writeBackBytes, 2 * writeBackBytes, 3 * writeBackBytes},
+		true:  {writeBackBytes, 5},
+	} {
+		below := &syncsTo{fully: fully}
+		w := &writer{File: below, buffer: new([bufferBytes]byte)}
+		if _, err := w.Write(make([]byte, 3*writeBackBytes+1)); err != nil {
+			t.Fatal(err)
+		}
+		if synced, err := w.SyncTo(5); err != nil || synced != fully || !slices.Equal(below.lengths, want) {
+			t.Errorf("full syncs: %v: passed on up to %v, and then %v, %v", fully, below.lengths, synced, err)
 		}
 	}
 }

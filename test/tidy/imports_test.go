@@ -52,7 +52,7 @@ var rules = map[string]rule{
 	"server/internal/connection": {inside: []string{"internal/words", "wire"}, outside: []string{"golang.org/x/sync", "golang.org/x/sys", "go.uber.org/zap"}},
 	"server/internal/latency":    {inside: []string{"internal/command"}},
 	"server/internal/slowlog":    {},
-	"server/internal/poller":     {outside: []string{"golang.org/x/sys"}},
+	"server/internal/poller":     {inside: []string{"internal/scheduling"}, outside: []string{"golang.org/x/sys"}},
 	"server/internal/pubsub":     {inside: []string{"internal/glob", "internal/resp"}, outside: []string{"github.com/cespare/xxhash/v2"}},
 	"server/internal/tracking":   {inside: []string{"fsm", "internal/resp"}},
 
@@ -90,7 +90,7 @@ var rules = map[string]rule{
 	"internal/resp":       {},
 	"internal/scheduling": {outside: []string{pebble + "/vfs", "github.com/prometheus/procfs", "golang.org/x/sys"}},
 	"internal/script":     {inside: []string{"internal/detmath", "internal/resp"}, denied: impure},
-	"internal/tablefs":    {outside: []string{pebble + "/vfs"}},
+	"internal/tablefs":    {inside: []string{"internal/scheduling"}, outside: []string{pebble + "/vfs"}},
 	"internal/words":      {},
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"redoubt/internal/scheduling"
 )
 
 // Poller is an epoll of its own. While it waits, its goroutine sits in Go's poller, which watches the epoll.
@@ -16,7 +18,7 @@ type Poller struct {
 	events [256]unix.EpollEvent
 	found  int
 	look   func(fd uintptr) bool // made once, so as not to allocate
-	bell   *bell
+	bell   *scheduling.Bell
 }
 
 // New returns a poller without sockets.
@@ -35,7 +37,7 @@ func New() (*Poller, error) {
 		return n > 0 || err != nil && err != unix.EINTR
 	}
 	if p.raw, err = p.file.SyscallConn(); err == nil {
-		p.bell, err = newBell()
+		p.bell, err = scheduling.NewBell()
 	}
 	return p, err
 }
@@ -83,7 +85,7 @@ func (p *Poller) Wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
 
 // Yield lets goroutines run that wait for a socket or for a processor. Go asks its poller for sockets with data only when
 // no goroutine is ready to run. With few processors, one that is always busy keeps them waiting for 50 ms and more.
-func (p *Poller) Yield() { p.bell.ring() }
+func (p *Poller) Yield() { p.bell.Ring() }
 
 // Sleep blocks the thread. Unlike time.Sleep it is late by about SleepLate only, and leaves no thread in Go's poller,
 // which each request would wake. A signal ends it early.
@@ -96,4 +98,4 @@ func Sleep(d time.Duration) {
 }
 
 // Close ends the poller. Nothing may be in Poll.
-func (p *Poller) Close() error { return errors.Join(p.file.Close(), p.bell.file.Close()) }
+func (p *Poller) Close() error { return errors.Join(p.file.Close(), p.bell.Close()) }

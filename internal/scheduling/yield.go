@@ -1,0 +1,31 @@
+package scheduling
+
+import (
+	"runtime"
+	"sync/atomic"
+)
+
+// stepsOfTurn is how many short steps, such as comparisons, take some hundred microseconds.
+const stepsOfTurn = 4096
+
+// awaitPoller is set by Start. It returns when Go has looked for sockets with data.
+var awaitPoller atomic.Pointer[func()]
+
+// Yield lets other goroutines run, also those that wait for a socket. Work that takes long calls it a few times in a millisecond.
+func Yield() {
+	if await := awaitPoller.Load(); await != nil && runtime.GOMAXPROCS(0) == 1 {
+		(*await)()
+		return
+	}
+	runtime.Gosched()
+}
+
+// Steps counts the short steps of long work. Its zero value is ready for use.
+type Steps int
+
+// Take counts one, and yields now and then.
+func (s *Steps) Take() {
+	if *s++; *s%stepsOfTurn == 0 {
+		Yield()
+	}
+}
