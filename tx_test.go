@@ -2,10 +2,12 @@ package redoubt_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt"
 )
@@ -143,6 +145,28 @@ func TestNewCommandsAreNotEnabledAtOnce(t *testing.T) {
 	}
 	if err := n.Do(background, "NONE").Err(); errors.Is(err, redoubt.ErrNotEnabled) {
 		t.Errorf("an unknown one: %v", err)
+	}
+}
+
+// TestGivenUpBeforeTheFounding: a write that has waited for the other founders is not executed if its caller has gone.
+func TestGivenUpBeforeTheFounding(t *testing.T) {
+	configs := configure(t, 3)
+	configs[0].RequestTimeout = 30 * time.Second
+	n := open(t, configs[0])
+	ctx, cancel := context.WithTimeout(background, 10*time.Millisecond)
+	defer cancel()
+	if err := n.Do(ctx, "INCR", "k").Err(); !errors.Is(err, context.DeadlineExceeded) {
+		t.Fatalf("without a leader: %v", err)
+	}
+	open(t, configs[1])
+	open(t, configs[2])
+	for range 10 {
+		if got := text(n, "SET", "other", "v"); got != "OK" {
+			t.Fatal(got)
+		}
+	}
+	if got := text(n, "EXISTS", "k"); got != "0" {
+		t.Errorf("EXISTS is %s", got)
 	}
 }
 

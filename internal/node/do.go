@@ -228,7 +228,7 @@ func (n *Node) logOrRead(req *fsm.Request) (logged bool, err error) {
 	if !hasWrite(req) {
 		return false, n.read(req)
 	}
-	if err := n.awaitFounded(); err != nil {
+	if err := n.awaitFounded(req); err != nil {
 		return false, err
 	}
 	return true, n.write(req)

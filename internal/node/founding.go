@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
@@ -30,9 +31,9 @@ func (n *Node) watchFounding() {
 	n.stopped.Go(func() {
 		defer close(f.over)
 		defer f.lasts.Store(false)
-		leaderless := n.clock()
+		leaderless, elected := n.clock(), false
 		for range n.every(settleLook) {
-			if n.group.View().Leader == 0 {
+			if elected = elected || n.group.View().Leader != 0; !elected {
 				leaderless = n.clock()
 			}
 			// A founder may be missing for long, and a majority works without it.
@@ -55,8 +56,8 @@ func (n *Node) hasFoundersVersion() bool {
 	return n.state.Version() >= known
 }
 
-// awaitFounded waits while a new cluster takes no writes, but no longer than a request may wait for a leader.
-func (n *Node) awaitFounded() error {
+// awaitFounded lets a write wait while a new cluster takes none. It fails as a proposal does that waits for a leader.
+func (n *Node) awaitFounded(req *fsm.Request) error {
 	if !n.founding.lasts.Load() {
 		return nil
 	}
@@ -68,6 +69,10 @@ func (n *Node) awaitFounded() error {
 		if n.group.View().Leader == 0 {
 			return command.ErrNoLeader
 		}
+		<-n.founding.over
+	}
+	if req.Abandoned != nil && req.Abandoned() {
+		return command.ErrNoLeader
 	}
 	return nil
 }
