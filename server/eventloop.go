@@ -90,7 +90,8 @@ type loopEvent struct {
 
 // newEventLoops starts the event loops of a server. There are none on platforms without a poller.
 func newEventLoops(s *Server) (loops []*eventLoop) {
-	for range max(1, runtime.GOMAXPROCS(0)/2) {
+	count := max(1, runtime.GOMAXPROCS(0)/2)
+	for range count {
 		p, err := poller.New()
 		if err != nil {
 			return loops
@@ -98,7 +99,7 @@ func newEventLoops(s *Server) (loops []*eventLoop) {
 		l := &eventLoop{server: s, poller: p, io: loopIO{batch: poller.NewBatch()}, conns: map[int32]*attachedConn{}}
 		loops = append(loops, l)
 		context.AfterFunc(s.ctx, func() { l.post(loopEvent{}) })
-		go l.run()
+		go l.run(count)
 	}
 	return loops
 }
@@ -106,9 +107,9 @@ func newEventLoops(s *Server) (loops []*eventLoop) {
 // nextLoop returns the event loops in turn.
 func (s *Server) nextLoop() *eventLoop { return s.loops[s.loopsGiven.Add(1)%uint32(len(s.loops))] }
 
-// run returns when the server is closed and no session is attached any more.
-func (l *eventLoop) run() {
-	l.turn = loopTurn{yield: l.poller.Yield, alone: func() bool { return len(l.server.engine.Members()) == 1 }, begun: time.Now()}
+// run returns when the server is closed and no session is attached any more. The server has so many loops.
+func (l *eventLoop) run(loops int) {
+	l.turn = loopTurn{yield: l.poller.Yield, alone: func() bool { return len(l.server.engine.Members()) == 1 }, loops: loops, begun: time.Now()}
 	l.nap = loopNap{awaited: l.server.engine.Awaited, processors: func() int { return runtime.GOMAXPROCS(0) }}
 	for l.takeEvents() {
 		for _, e := range l.taken {

@@ -32,14 +32,6 @@ func (s *testServer) isAttached(client *client) bool {
 	return false
 }
 
-// startWithoutTLS ignores the tests' flag -tls: event loops do not serve TLS.
-func startWithoutTLS(t *testing.T) *testServer {
-	before := *overTLS
-	*overTLS = false
-	t.Cleanup(func() { *overTLS = before })
-	return startServer(t, Config{})
-}
-
 // dialAttached returns a client that an event loop serves.
 func (s *testServer) dialAttached(t *testing.T) *client {
 	t.Helper()

@@ -23,6 +23,7 @@ const (
 type loopTurn struct {
 	yield func()
 	alone func() bool
+	loops int // how many there are. They share the time that is theirs, or each would lengthen the turns of the others
 
 	begun time.Time
 	took  time.Duration // the others, last time
@@ -46,6 +47,6 @@ func (t *loopTurn) handled(events int) {
 		t.yield()
 		t.begun = time.Now()
 		took := t.begun.Sub(end)
-		t.least, t.took = min(took, t.took, loopTurnMax), took
+		t.least, t.took = min(took, t.took, loopTurnMax)/time.Duration(t.loops), took
 	}
 }

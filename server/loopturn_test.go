@@ -22,7 +22,7 @@ func TestLoopTurn(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			yields := 0
-			turn := loopTurn{begun: time.Now(), alone: func() bool { return c.alone }, yield: func() {
+			turn := loopTurn{loops: 1, begun: time.Now(), alone: func() bool { return c.alone }, yield: func() {
 				time.Sleep(c.othersTake[yields%len(c.othersTake)])
 				yields++
 			}}
@@ -36,4 +36,22 @@ func TestLoopTurn(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestTurnsOfTwoLoops has two busy loops on one processor. The other one's turn is as long as this one's last, and a round.
+func TestTurnsOfTwoLoops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turn := loopTurn{loops: 2, begun: time.Now()}
+		turn.yield = func() {
+			took := time.Since(turn.begun)
+			if took > 4*time.Millisecond {
+				t.Fatalf("a turn has grown to %v", took)
+			}
+			time.Sleep(took + time.Millisecond)
+		}
+		for range 200 {
+			time.Sleep(time.Millisecond)
+			turn.handled(loopEventsMax)
+		}
+	})
 }

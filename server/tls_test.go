@@ -49,6 +49,14 @@ func testCerts(t testing.TB) *wire.Certs {
 // go test ./server -args -eventloops.
 var onEventLoops = flag.Bool("eventloops", false, "event loops serve sessions from the first call on")
 
+// startWithoutTLS ignores the tests' flag -tls: event loops do not serve TLS.
+func startWithoutTLS(t *testing.T) *testServer {
+	before := *overTLS
+	*overTLS = false
+	t.Cleanup(func() { *overTLS = before })
+	return startServer(t, Config{})
+}
+
 // asFlagged applies the flags -tls and -eventloops to a server and its listener.
 func (s *Server) asFlagged(t testing.TB, ln net.Listener) net.Listener {
 	if *onEventLoops {
