@@ -2,9 +2,10 @@ package fsm
 
 import (
 	"bytes"
-	"runtime"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/scheduling"
 )
 
 // After a start the cache is empty, and looking up a row in the engine takes several times as long as
@@ -26,7 +27,7 @@ func (m *Machine) WarmCache() {
 	next := []byte{tablePage}
 	for next != nil {
 		next = m.warm(next, warmBytes)
-		runtime.Gosched() // let other goroutines use the processor
+		scheduling.Yield()
 	}
 }
 

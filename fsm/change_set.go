@@ -9,8 +9,6 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
-
-	"redoubt/internal/scheduling"
 )
 
 // change is the change of one key since the last publish. If it is not dirty, it only records what was read.
@@ -237,7 +235,7 @@ func (d rangeDeletion) ranges() (out []keyRange) {
 
 // writeTo adds the changes to a batch. With parts, long rows are cut into parts.
 func (s *changeSet) writeTo(b *pebble.Batch, parts bool) error {
-	for places := range slices.Chunk(s.sorted(), callBatch) {
+	for places := range slices.Chunk(s.sorted(func() {}), callBatch) {
 		s.preload(places)
 		for _, at := range places {
 			c := s.list.at(at.number)
@@ -285,12 +283,11 @@ type engineOrder struct {
 }
 
 // sorted returns the dirty changes in the engine's order. Pebble sorts large batches, too, but
-// it would compare whole keys that are scattered over the memory.
-func (s *changeSet) sorted() []engineOrder {
+// it would compare whole keys that are scattered over the memory. It calls step for each short step of its work.
+func (s *changeSet) sorted(step func()) []engineOrder {
 	places := make([]engineOrder, 0, s.list.count)
-	var steps scheduling.Steps
 	for i := range s.list.count {
-		steps.Take()
+		step()
 		c := s.list.at(i)
 		if !c.dirty {
 			continue
@@ -304,7 +301,7 @@ func (s *changeSet) sorted() []engineOrder {
 		places = append(places, at)
 	}
 	slices.SortFunc(places, func(a, b engineOrder) int {
-		steps.Take()
+		step()
 		return cmp.Or(s.compareKeys(a, b), int(a.number-b.number))
 	})
 	return places

@@ -65,7 +65,8 @@ func (m *Machine) maxBatch(buf *writeBuffer, awaited bool) int64 {
 func (m *Machine) ingest(buf *writeBuffer) error {
 	meta := m.db.NewBatch()
 	defer meta.Close()
-	in, rows := m.ingester, buf.sorted()
+	in := m.ingester
+	rows := buf.sorted(in.steps.Take)
 	in.dropped = buf.droppedRanges()
 	for _, step := range []func() error{ // in the order of the engine's tables
 		func() error { return in.addParts(buf) },

@@ -129,7 +129,7 @@ func TestReadersDoNotWaitForTables(t *testing.T) {
 		t.Errorf("%d tables were written for a reader, and %d bytes are left", n, m.BufferedBytes())
 	}
 	fill(2*backgroundBatchBytes + 1<<20)
-	if err := m.awaitFull(); err != nil {
+	if err := m.awaitFull(true); err != nil {
 		t.Fatal(err)
 	}
 	if m.db.Metrics().Ingest.Count == 0 {

@@ -2,9 +2,10 @@ package fsm
 
 import (
 	"bytes"
-	"runtime"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/scheduling"
 )
 
 // The infoCache hears of a row when that changes or leaves the cache. To know all keys it has to see the others once.
@@ -25,7 +26,7 @@ func (m *Machine) WarmInfos() {
 		return
 	}
 	defer m.leave()
-	for w := m.beginInfoWalk(); w != nil; runtime.Gosched() { // let other goroutines use the processor
+	for w := m.beginInfoWalk(); w != nil; scheduling.Yield() {
 		if !w.read(warmInfos) {
 			m.unwalkable.Store(true)
 			return

@@ -142,7 +142,7 @@ func (m *Machine) rotate(awaited bool) {
 	go func() {
 		defer m.leave()
 		defer close(full.written)
-		if awaited || full.bytes >= m.bufferBytes { // otherwise there is time to take turns with the clients
+		if full.bytes >= m.bufferBytes { // otherwise there is time to take turns with the clients, unless one waits
 			scheduling.BeginLongWork()
 			defer scheduling.EndLongWork()
 		}
@@ -158,9 +158,13 @@ func (m *Machine) rotate(awaited bool) {
 	}()
 }
 
-// awaitFull waits until no buffer is being written.
-func (m *Machine) awaitFull() error {
+// awaitFull waits until no buffer is being written. If a client waits as well, the writing gets a processor of its own.
+func (m *Machine) awaitFull(awaited bool) error {
 	if full := m.full.Load(); full != nil {
+		if awaited {
+			scheduling.BeginLongWork()
+			defer scheduling.EndLongWork()
+		}
 		<-full.written
 	}
 	return m.Err()
@@ -171,7 +175,7 @@ func (m *Machine) makeRoom() error {
 	if m.active.Load().bytes < m.bufferBytes {
 		return nil
 	}
-	if err := m.awaitFull(); err != nil {
+	if err := m.awaitFull(true); err != nil {
 		return err
 	}
 	m.rotateFull()
@@ -208,7 +212,7 @@ func (m *Machine) writeBuffers() error { return m.writeBuffersFor(true) }
 // writeBuffersFor is writeBuffers for a caller that says whether a client waits for it.
 func (m *Machine) writeBuffersFor(awaited bool) error {
 	for {
-		if err := m.awaitFull(); err != nil {
+		if err := m.awaitFull(awaited); err != nil {
 			return err
 		}
 		m.mu.Lock()
@@ -218,7 +222,7 @@ func (m *Machine) writeBuffersFor(awaited bool) error {
 		}
 		m.mu.Unlock()
 		if free {
-			return m.awaitFull()
+			return m.awaitFull(awaited)
 		}
 	}
 }
@@ -226,7 +230,7 @@ func (m *Machine) writeBuffersFor(awaited bool) error {
 // writeActive writes the active buffer. The caller holds the lock, at least shared, so that nothing is
 // published and no buffer gets full meanwhile.
 func (m *Machine) writeActive() error {
-	if err := m.awaitFull(); err != nil {
+	if err := m.awaitFull(true); err != nil {
 		return err
 	}
 	m.writing.Lock()

@@ -17,8 +17,9 @@ const (
 	// bufferBytes is the size of a read or write. Four times as much gains next to nothing.
 	bufferBytes = 128 << 10
 	// writeBackBytes is how much of a table is passed on to the disk at a time. A sync of the log waits for what is on its way
-	// there, and would take milliseconds behind a whole table.
-	writeBackBytes = 2 * bufferBytes
+	// there, and would take milliseconds behind a whole table. Each piece waits for the last, so smaller ones would be slow on a
+	// distant disk.
+	writeBackBytes = 4 * bufferBytes
 	suffix         = ".sst"
 )
 
