@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -37,6 +38,7 @@ type batching struct {
 	full    bool // the last entry had batchEnough bytes
 	// missing is how many of the awaited proposals were not submitted yet. Any goroutine may use it.
 	missing atomic.Int64
+	took    [4]time.Duration // by the last commits, the latest first
 
 	// How many clients are prompt: their next request comes within limit. Entries are numbered from 1.
 	entry     uint32
@@ -73,6 +75,8 @@ func (b *batching) arrived(client uint64, size int, now time.Duration) {
 // of this node's clients, and waiting proposals are in the queue already.
 func (b *batching) entryCommitted(answered, waiting int, took, now time.Duration) {
 	b.committed[b.entry%uint32(len(b.committed))] = now
+	copy(b.took[1:], b.took[:])
+	b.took[0] = took
 	b.limit = min(batchWaitFactor*took, batchWaitMax)
 	if b.timer == nil || answered+waiting == 0 || b.prompt < promptMin {
 		return
@@ -80,10 +84,14 @@ func (b *batching) entryCommitted(answered, waiting int, took, now time.Duration
 	late := answered*(promptAll-b.prompt)/promptAll + (answered+waiting)/32
 	b.awaited, b.until = answered+waiting-late, now+b.limit
 	b.timer.Reset(b.limit)
-	if !b.full && took < paceMax {
+	if !b.full && b.quickest() < paceMax {
 		b.missing.Store(int64(b.awaited - waiting))
 	}
 }
+
+// quickest is the shortest time that a commit has taken lately. It tells how far apart the nodes are: large entries and busy
+// processors make only some of them slow.
+func (b *batching) quickest() time.Duration { return slices.Min(b.took[:]) }
 
 // expectsEntry says whether the next entry is expected soon.
 func (b *batching) expectsEntry(now time.Duration) bool { return now < b.until }

@@ -120,10 +120,13 @@ func TestMissingProposals(t *testing.T) {
 	if n := w.missing.Load(); n != 3 {
 		t.Errorf("%d proposals are missing after an entry of three prompt clients", n)
 	}
-	w.beginEntry()
-	if w.entryCommitted(3, 0, paceMax, w.now); w.missing.Load() != 0 {
-		t.Error("proposals are missing although commits are slow")
+	for slow := 1; slow <= len(w.took); slow++ {
+		w.beginEntry()
+		if w.entryCommitted(3, 0, paceMax, w.now); (w.missing.Load() == 0) != (slow == len(w.took)) {
+			t.Errorf("%d proposals are missing after %d slow commits", w.missing.Load(), slow)
+		}
 	}
+	w.entry(0, 1, 2, 3)
 	w.arrived(0, batchEnough, w.now)
 	if w.entry(0, 1, 2, 3); w.missing.Load() != 0 {
 		t.Error("proposals are missing after a full entry")

@@ -19,12 +19,12 @@ type loopState struct {
 	appending int              // appends with entries that the appender has not finished
 
 	// About the last entry: see waitsForMore.
-	lastIndex              uint64
-	lastCount              int           // this node's proposals in it
-	forwardedAt            time.Duration // when this leader last proposed something for a follower
-	proposedAt, commitTook time.Duration
-	batching               batching
-	draft                  []byte // buffer for the next entry; raft copies it
+	lastIndex   uint64
+	lastCount   int           // this node's proposals in it
+	forwardedAt time.Duration // when this leader last proposed something for a follower
+	proposedAt  time.Duration
+	batching    batching
+	draft       []byte // buffer for the next entry; raft copies it
 
 	commitNotices map[uint64]*pb.Message // by follower: see holdCommitNotice
 	nextSeq       uint64

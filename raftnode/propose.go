@@ -14,8 +14,8 @@ const (
 	// hardTimeoutFactor times the request timeout is the longest that a request waits, even while there is a
 	// leader.
 	hardTimeoutFactor = 6
-	// paceMax is how long an entry waits for the commit of the previous one, at most.
-	paceMax = 2 * time.Millisecond
+	// An entry waits for the commit of the previous one if commits can take less than paceMax, and for commitWaitMax at most.
+	paceMax, commitWaitMax = 2 * time.Millisecond, 4 * time.Millisecond
 	// forwardedLately is how long a follower counts as having clients after it has forwarded a proposal.
 	forwardedLately = 50 * time.Millisecond
 	// resendTicks is how long a follower waits for the acknowledgement of forwarded proposals, with a tick more for each
@@ -201,10 +201,10 @@ func (g *Group) proposeQueued() bool {
 func (g *Group) waitsForMore() bool {
 	l := &g.loop
 	switch {
-	case l.commitTook >= paceMax:
+	case l.batching.quickest() >= paceMax:
 		return false
 	case l.lastIndex > g.commit.Load():
-		return g.cfg.Clock()-l.proposedAt < paceMax
+		return g.cfg.Clock()-l.proposedAt < commitWaitMax
 	}
 	return l.batching.waits(len(l.queue), g.cfg.Clock())
 }

@@ -27,10 +27,9 @@ func (g *Group) handleReady() {
 		if g.loop.appending > 0 {
 			g.mail.expectAppend() // the committed entries may be part of it
 		}
-		if l := &g.loop; was < l.lastIndex && l.lastIndex <= is {
+		if l := &g.loop; was < l.lastIndex && l.lastIndex <= is && len(rd.Entries) == 0 { // otherwise it is not the last
 			now := g.cfg.Clock()
-			l.commitTook = now - l.proposedAt
-			l.batching.entryCommitted(l.lastCount, len(l.queue), l.commitTook, now)
+			l.batching.entryCommitted(l.lastCount, len(l.queue), now-l.proposedAt, now)
 		}
 	}
 	if n := len(rd.Entries); n > 0 {
