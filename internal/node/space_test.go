@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -215,13 +216,11 @@ func TestOneDiskFull(t *testing.T) {
 	if got := c.do(full, "GET", "ready"); got != command.ErrBehind.Error() {
 		t.Errorf("a read on the node without room: %q", got)
 	}
-	shown := false
-	for _, m := range c.nodes[c.leader()].Status().Members {
-		shown = shown || m.ID == uint64(full+1) && m.Space == "none"
-	}
-	if !shown {
-		t.Error("the leader does not show who is short of space")
-	}
+	c.eventually("the leader shows who is short of space", func() bool { // reports expire, and a new leader has none
+		return slices.ContainsFunc(c.nodes[c.leader()].Status().Members, func(m command.Member) bool {
+			return m.ID == uint64(full+1) && m.Space == "none"
+		})
+	})
 	c.disks[full].empty()
 	c.eventually("the node has caught up", func() bool { return c.nodes[full].Status().Applied >= last })
 }
