@@ -3,12 +3,14 @@ package scheduling
 import (
 	"os"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"testing"
 )
 
 // TestYieldToSockets: long work on the only processor lets others have their input within a few turns. With
-// runtime.Gosched they would wait for Go's monitor, which looks every 10 ms.
+// runtime.Gosched they would wait for Go's monitor, which looks every 10 ms. Single bytes take that long anyway,
+// when the kernel stops the reader's thread in a system call.
 func TestYieldToSockets(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer awaitPoller.Store(nil)
@@ -28,15 +30,19 @@ func TestYieldToSockets(t *testing.T) {
 		}
 	}()
 	var steps Steps
-	for sent := int32(1); sent <= 100; sent++ {
+	turns := make([]int, 100)
+	for i := range turns {
 		if _, err := w.WriteString("x"); err != nil {
 			t.Fatal(err)
 		}
-		for taken := 0; received.Load() < sent; taken++ {
-			if taken > 100*stepsOfTurn {
-				t.Fatalf("byte %d is not read", sent)
-			}
+		before := steps
+		for int(received.Load()) <= i {
 			steps.Take()
 		}
+		turns[i] = int(steps-before) / stepsOfTurn
+	}
+	slices.Sort(turns)
+	if median := turns[len(turns)/2]; median > 3 {
+		t.Errorf("a byte is read after %d turns", median)
 	}
 }
