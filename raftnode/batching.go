@@ -1,7 +1,6 @@
 package raftnode
 
 import (
-	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -30,7 +29,7 @@ const (
 // at their own pace are not waited for. A longer wait would collect more of their requests as well, but only
 // delay all replies.
 type batching struct {
-	timer   *time.Timer // wakes the loop at until; nil: entries never wait
+	timer   *time.Timer // wakes the loop when a wait is over; nil: entries never wait for clients
 	limit   time.Duration
 	awaited int // proposals to wait for; 0: don't wait
 	until   time.Duration
@@ -38,7 +37,7 @@ type batching struct {
 	full    bool // the last entry had batchEnough bytes
 	// missing is how many of the awaited proposals were not submitted yet. Any goroutine may use it.
 	missing atomic.Int64
-	took    [4]time.Duration // by the last commits, the latest first
+	pace    pace
 
 	// How many clients are prompt: their next request comes within limit. Entries are numbered from 1.
 	entry     uint32
@@ -50,6 +49,7 @@ type batching struct {
 // beginEntry starts a new entry. addClient notes that it has a proposal of a client.
 func (b *batching) beginEntry() {
 	b.entry, b.bytes, b.full = b.entry+1, 0, b.bytes >= batchEnough
+	b.until = 0 // the timer is free for the wait for this entry's commit
 	b.missing.Store(0)
 	if b.lastEntry == nil || len(b.lastEntry) > clientsKept {
 		b.lastEntry = make(map[uint64]uint32)
@@ -75,8 +75,6 @@ func (b *batching) arrived(client uint64, size int, now time.Duration) {
 // of this node's clients, and waiting proposals are in the queue already.
 func (b *batching) entryCommitted(answered, waiting int, took, now time.Duration) {
 	b.committed[b.entry%uint32(len(b.committed))] = now
-	copy(b.took[1:], b.took[:])
-	b.took[0] = took
 	b.limit = min(batchWaitFactor*took, batchWaitMax)
 	if b.timer == nil || answered+waiting == 0 || b.prompt < promptMin {
 		return
@@ -84,14 +82,10 @@ func (b *batching) entryCommitted(answered, waiting int, took, now time.Duration
 	late := answered*(promptAll-b.prompt)/promptAll + (answered+waiting)/32
 	b.awaited, b.until = answered+waiting-late, now+b.limit
 	b.timer.Reset(b.limit)
-	if !b.full && b.quickest() < paceMax {
+	if !b.full && b.pace.quick() {
 		b.missing.Store(int64(b.awaited - waiting))
 	}
 }
-
-// quickest is the shortest time that a commit has taken lately. It tells how far apart the nodes are: large entries and busy
-// processors make only some of them slow.
-func (b *batching) quickest() time.Duration { return slices.Min(b.took[:]) }
 
 // expectsEntry says whether the next entry is expected soon.
 func (b *batching) expectsEntry(now time.Duration) bool { return now < b.until }

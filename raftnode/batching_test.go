@@ -102,7 +102,7 @@ func TestBatchingEndsAtEnoughBytes(t *testing.T) {
 	for range 100 {
 		w.entry(tookTest, 1, 2, 3, 4)
 	}
-	w.beginEntry()
+	w.bytes = 0
 	if w.arrived(1, batchEnough-1, w.now); !w.waits(1, w.now) {
 		t.Error("an entry does not wait although it has room")
 	}
@@ -120,13 +120,14 @@ func TestMissingProposals(t *testing.T) {
 	if n := w.missing.Load(); n != 3 {
 		t.Errorf("%d proposals are missing after an entry of three prompt clients", n)
 	}
-	for slow := 1; slow <= len(w.took); slow++ {
-		w.beginEntry()
-		if w.entryCommitted(3, 0, paceMax, w.now); (w.missing.Load() == 0) != (slow == len(w.took)) {
+	for slow := 1; slow <= len(w.pace.took); slow++ {
+		w.pace.appended(1, 0)
+		w.pace.committed(1, paceMax)
+		if w.entry(0, 1, 2, 3); (w.missing.Load() == 0) != (slow == len(w.pace.took)) {
 			t.Errorf("%d proposals are missing after %d slow commits", w.missing.Load(), slow)
 		}
 	}
-	w.entry(0, 1, 2, 3)
+	w.pace = pace{}
 	w.arrived(0, batchEnough, w.now)
 	if w.entry(0, 1, 2, 3); w.missing.Load() != 0 {
 		t.Error("proposals are missing after a full entry")

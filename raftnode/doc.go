@@ -34,7 +34,7 @@
 //   - config.go: what a Group needs: StateMachine, Transport, Config
 //   - group.go, loop.go, mailbox.go: start, stop, and the loop
 //   - ready.go, long_message.go, appender.go, applier.go: the way of an entry from raft to the disk and to the state machine
-//   - entry.go, propose.go, batching.go, forward.go: proposals, entries made of them, the way to the leader
+//   - entry.go, propose.go, pace.go, batching.go, forward.go: proposals, entries made of them, the way to the leader
 //   - read.go: read barriers and the leader's lease
 //   - member.go, change.go, replace.go, version.go: members, changes of them, the version of the cluster
 //   - latesync.go, losttail.go: logs that are synced late, and nodes that have lost the end of theirs

@@ -14,8 +14,6 @@ const (
 	// hardTimeoutFactor times the request timeout is the longest that a request waits, even while there is a
 	// leader.
 	hardTimeoutFactor = 6
-	// An entry waits for the commit of the previous one if commits can take less than paceMax, and for commitWaitMax at most.
-	paceMax, commitWaitMax = 2 * time.Millisecond, 4 * time.Millisecond
 	// forwardedLately is how long a follower counts as having clients after it has forwarded a proposal.
 	forwardedLately = 50 * time.Millisecond
 	// resendTicks is how long a follower waits for the acknowledgement of forwarded proposals, with a tick more for each
@@ -193,20 +191,6 @@ func (g *Group) proposeQueued() bool {
 		l.queue = nil
 	}
 	return proposed
-}
-
-// waitsForMore says whether the next entry should wait, first for the commit of the previous entry, then
-// for more proposals. Waiting makes entries larger where commits are fast. Where they take long, since the
-// nodes are far apart, the next entry follows as soon as this node has written the previous one.
-func (g *Group) waitsForMore() bool {
-	l := &g.loop
-	switch {
-	case l.batching.quickest() >= paceMax:
-		return false
-	case l.lastIndex > g.commit.Load():
-		return g.cfg.Clock()-l.proposedAt < commitWaitMax
-	}
-	return l.batching.waits(len(l.queue), g.cfg.Clock())
 }
 
 // proposeEntry proposes one entry made from the front of the queue. It returns whether raft has accepted it.

@@ -27,13 +27,18 @@ func (g *Group) handleReady() {
 		if g.loop.appending > 0 {
 			g.mail.expectAppend() // the committed entries may be part of it
 		}
-		if l := &g.loop; was < l.lastIndex && l.lastIndex <= is && len(rd.Entries) == 0 { // otherwise it is not the last
+		if l := &g.loop; l.role == raft.StateLeader {
 			now := g.cfg.Clock()
-			l.batching.entryCommitted(l.lastCount, len(l.queue), now-l.proposedAt, now)
+			l.batching.pace.committed(is, now)
+			if was < l.lastIndex && l.lastIndex <= is && len(rd.Entries) == 0 { // otherwise it is not the last
+				l.batching.entryCommitted(l.lastCount, len(l.queue), now-l.proposedAt, now)
+			}
 		}
 	}
-	if n := len(rd.Entries); n > 0 {
-		g.loop.lastIndex = rd.Entries[n-1].GetIndex()
+	if l, n := &g.loop, len(rd.Entries); n > 0 {
+		if l.lastIndex = rd.Entries[n-1].GetIndex(); l.role == raft.StateLeader {
+			l.batching.pace.appended(l.lastIndex, g.cfg.Clock())
+		}
 	}
 	g.loop.locateChange(rd.Entries)
 	if term := g.loop.rn.BasicStatus().HardState.GetTerm(); rd.SoftState != nil || term != g.loop.term {
@@ -123,7 +128,7 @@ func (g *Group) updateRole(soft *raft.SoftState, term uint64) {
 	wasRole, wasLead, wasTerm := l.role, l.lead, l.term
 	if term != l.term {
 		l.term = term
-		l.origins, l.rounds = nil, 0
+		l.origins, l.rounds, l.batching.pace.index = nil, 0, 0
 		l.change.index, l.change.rounds = 0, nil
 		l.fwd = forwardState{}
 		l.space.reports, l.space.verdict = nil, spaceReport{}
