@@ -43,10 +43,10 @@ func (t *loopTurn) handled(events int) {
 		return
 	}
 	t.events = 0
-	if end := time.Now(); writeWaits || end.Sub(t.begun) >= t.least {
+	if end := time.Now(); writeWaits || end.Sub(t.begun) >= t.least/time.Duration(t.loops) {
 		t.yield()
 		t.begun = time.Now()
 		took := t.begun.Sub(end)
-		t.least, t.took = min(took, t.took, loopTurnMax)/time.Duration(t.loops), took
+		t.least, t.took = min(took, t.took, loopTurnMax), took
 	}
 }

@@ -55,3 +55,22 @@ func TestTurnsOfTwoLoops(t *testing.T) {
 		}
 	})
 }
+
+// Long work is told from short work however many loops there are.
+func TestManyLoopsBesideLongWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		yields := 0
+		turn := loopTurn{loops: 4, begun: time.Now(), alone: func() bool { return true }, yield: func() {
+			time.Sleep(2 * loopTurnShort)
+			yields++
+		}}
+		for range 64 {
+			time.Sleep(100 * time.Microsecond)
+			turn.wrote, turn.read = true, true
+			turn.handled(8)
+		}
+		if yields > 4 {
+			t.Errorf("the loop gives way %d times", yields)
+		}
+	})
+}
