@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// patience is how long that may take on a busy machine.
-const patience = 500 * time.Millisecond
+// patience is how long that may take on a busy machine, with a thread that waits for the disk.
+const patience = 2 * time.Second
 
 // Await calls open, and calls it again for a short while as long as it finds a port or a lock in use.
 func Await[T any](open func() (T, error)) (T, error) {
-	for end := time.Now().Add(patience); ; time.Sleep(patience / 50) {
+	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
 		opened, err := open()
 		if inUse := errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EAGAIN); !inUse || time.Now().After(end) {
 			return opened, err

@@ -6,6 +6,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"testing/synctest"
 )
 
 func TestPortThatComesFree(t *testing.T) {
@@ -30,13 +31,15 @@ func TestErrorsThatStay(t *testing.T) {
 		err     error
 		repeats bool
 	}{{syscall.EAGAIN, true}, {os.ErrPermission, false}} {
-		tries := 0
-		_, err := Await(func() (int, error) {
-			tries++
-			return 0, c.err
+		synctest.Test(t, func(t *testing.T) {
+			tries := 0
+			_, err := Await(func() (int, error) {
+				tries++
+				return 0, c.err
+			})
+			if !errors.Is(err, c.err) || (tries > 1) != c.repeats {
+				t.Errorf("%v: %v after %d tries", c.err, err, tries)
+			}
 		})
-		if !errors.Is(err, c.err) || (tries > 1) != c.repeats {
-			t.Errorf("%v: %v after %d tries", c.err, err, tries)
-		}
 	}
 }
