@@ -12,7 +12,7 @@ const paceMax, commitWaitMax = 2 * time.Millisecond, 4 * time.Millisecond
 type pace struct {
 	index uint64 // of the entry that is being timed; 0: none
 	since time.Duration
-	took  [4]time.Duration // the latest first
+	took  [32]time.Duration // the latest first
 }
 
 // appended notes that the log has grown to index.
@@ -31,7 +31,7 @@ func (p *pace) committed(index uint64, now time.Duration) {
 }
 
 // quick says whether the nodes are close together. The quickest of the last commits tells: large entries and busy processors
-// make only some of them slow.
+// make only some of them slow. Overlapping entries keep the processors busier, so a few slow ones must not be enough.
 func (p *pace) quick() bool { return slices.Min(p.took[:]) < paceMax }
 
 // waitsForMore says whether the next entry should wait, first for the commit of the previous entry, then

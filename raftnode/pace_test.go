@@ -19,9 +19,9 @@ func TestPaceFollowsTheDistance(t *testing.T) {
 	const step = paceMax / 8
 	s := newSteppedGroup(t)
 	s.elect()
-	for _, trip := range []time.Duration{paceMax / 2, 10 * paceMax, paceMax / 2} {
+	for _, trip := range []time.Duration{paceMax / 2, 3 * paceMax, paceMax / 2} {
 		var sent []uint64 // the end of the log after each step
-		for i := range 1000 {
+		for i := range 2000 {
 			s.now += step
 			s.proposeAny()
 			if then := i - int(trip/step); then >= 0 {
@@ -30,7 +30,7 @@ func TestPaceFollowsTheDistance(t *testing.T) {
 			s.run()
 			sent = append(sent, s.lastIndex())
 			underWay, queued := s.lastIndex()-s.commit.Load(), len(s.loop.queue)
-			if i > 500 && (trip < paceMax && underWay > 1 || trip > paceMax && queued > 0) {
+			if i > 1500 && (trip < paceMax && underWay > 1 || trip > paceMax && queued > 0) {
 				t.Fatalf("round trips of %v: %d entries are under way, and %d proposals wait", trip, underWay, queued)
 			}
 		}
