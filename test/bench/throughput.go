@@ -85,7 +85,9 @@ func values(b *bench, t *table) error {
 	}
 	trials := []trial{
 		benchmarkTrial("SET of 1 KB", b.count(50_000, 10_000), 1<<10, keyCount, "-t set -c 50"),
-		benchmarkTrial("SET of 16 KB", b.count(5000, 2000), 16<<10, 1000, "-t set -c 50"),
+		// A gigabyte each: snapshots and Redis's rewrites come every 64 MB or later, and both must be part of it.
+		benchmarkTrial("SET of 16 KB", b.count(64_000, 2000), 16<<10, 1000, "-t set -c 50"),
+		benchmarkTrial("SET of 64 KB", b.count(16_000, 500), 64<<10, 1000, "-t set -c 50"),
 		benchmarkTrial("SET of 1 MB", b.count(100, 50), 1<<20, 100, "-t set -c 50"),
 		{"MSET of 16 keys, 64 B each", func(ctx context.Context, addr string) (float64, error) {
 			result, err := load.Run(ctx, load.Load{Addr: addr, Conns: 50, Requests: b.count(20_000, 2000),
@@ -97,8 +99,9 @@ func values(b *bench, t *table) error {
 	if err != nil {
 		return err
 	}
+	marks := map[string]mark{"SET of 16 KB": atLeast(0.95), "SET of 64 KB": atLeast(0.95)}
 	for i, trial := range trials {
-		t.compared(trial.name, rates[i], mark{}, mark{})
+		t.compared(trial.name, rates[i], marks[trial.name], mark{})
 	}
 	return nil
 }
