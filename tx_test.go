@@ -170,6 +170,16 @@ func TestGivenUpBeforeTheFounding(t *testing.T) {
 	}
 }
 
+// TestFounderIsMissing: the first write of a cluster does not wait for good for the last founder.
+func TestFounderIsMissing(t *testing.T) {
+	configs := configure(t, 3)
+	n := open(t, configs[0])
+	open(t, configs[1])
+	ctx, cancel := context.WithTimeout(background, time.Minute)
+	defer cancel()
+	eventually(t, "two of three founders take a write", func() bool { return n.Do(ctx, "SET", "k", "v").Err() == nil })
+}
+
 // TestAloneWithoutAddresses: nodes that are alone don't compete for a port.
 func TestAloneWithoutAddresses(t *testing.T) {
 	for range 2 {
