@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/failpoint"
+	"redoubt/internal/scheduling"
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
@@ -24,7 +25,8 @@ type applyTask struct {
 func (g *Group) runApplier() {
 	defer g.stopped.Done()
 	var tasks []applyTask
-	for ok := true; ok; {
+	var turn scheduling.Turn // evictions, sweeps and long pipelines have the next entry ready when one is applied
+	for ok := true; ok; turn.Pass() {
 		if tasks, ok = g.applies.take(tasks); ok {
 			ok = g.applyAll(tasks)
 		}

@@ -3,6 +3,7 @@ package scheduling
 import (
 	"runtime"
 	"sync/atomic"
+	"time"
 )
 
 // stepsOfTurn is how many short steps, such as comparisons, take some hundred microseconds.
@@ -27,5 +28,20 @@ type Steps int
 func (s *Steps) Take() {
 	if *s++; *s%stepsOfTurn == 0 {
 		Yield()
+	}
+}
+
+// turnMax is how long a Turn lasts.
+const turnMax = 5 * time.Millisecond
+
+// Turn is for one of several goroutines that wake each other. They may keep the only processor busy for good, and Go then
+// hardly ever runs those that wait for a socket. Its zero value is ready for use.
+type Turn struct{ begun time.Time }
+
+// Pass is called between two pieces of work, and yields if the turn is over.
+func (t *Turn) Pass() {
+	if time.Since(t.begun) >= turnMax {
+		Yield()
+		t.begun = time.Now()
 	}
 }

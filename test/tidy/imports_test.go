@@ -59,7 +59,7 @@ var rules = map[string]rule{
 	".": {inside: []string{"fsm", "internal/command", "internal/glob", "internal/node", "internal/resp", "raftnode", "wire"}, outside: []string{"go.uber.org/zap"}},
 	"fsm": {inside: []string{"internal/engine", "internal/failpoint", "internal/resp", "internal/scheduling", "internal/tablefs"}, outside: anything,
 		denied: append([]string{"go.etcd.io/raft/v3", "github.com/tidwall/redcon"}, impure...)},
-	"raftnode": {inside: []string{"internal/atomicfile", "internal/clock", "internal/dial", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory", "internal/tablefs", "snapshot", "wire"}, outside: anything,
+	"raftnode": {inside: []string{"internal/atomicfile", "internal/clock", "internal/dial", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory", "internal/scheduling", "internal/tablefs", "snapshot", "wire"}, outside: anything,
 		denied: []string{"github.com/tidwall/redcon"}},
 	"snapshot": {inside: []string{"internal/atomicfile", "internal/failpoint"}, outside: []string{pebble + "/vfs"}},
 	"wire":     {outside: []string{"go.uber.org/zap"}},
