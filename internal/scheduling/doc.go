@@ -43,5 +43,5 @@
 // compactions get no processor of their own, and call Yield a few times in a millisecond. On a single processor that
 // also lets goroutines run which wait for a socket, as runtime.Gosched does not. The applier does so every 5 ms: with
 // a bulk load or much to evict, the goroutines of the log wake each other and the processor is never idle. Other clients then wait
-// for 0.1 s at most instead of seconds. See yield.go.
+// for some 0.1 s instead of seconds. See yield.go.
 package scheduling

@@ -38,9 +38,9 @@ const turnMax = 5 * time.Millisecond
 // hardly ever runs those that wait for a socket. Its zero value is ready for use.
 type Turn struct{ begun time.Time }
 
-// Pass is called between two pieces of work, and yields if the turn is over.
+// Pass is called between two pieces of work, and yields if the turn is over. Without Start that would not help the sockets.
 func (t *Turn) Pass() {
-	if time.Since(t.begun) >= turnMax {
+	if awaitPoller.Load() != nil && time.Since(t.begun) >= turnMax {
 		Yield()
 		t.begun = time.Now()
 	}
