@@ -77,6 +77,7 @@ func (b *batching) entryCommitted(answered, waiting int, took, now time.Duration
 	b.committed[b.entry%uint32(len(b.committed))] = now
 	b.limit = min(batchWaitFactor*took, batchWaitMax)
 	if b.timer == nil || answered+waiting == 0 || b.prompt < promptMin {
+		b.until = 0 // the timer may have served another wait since
 		return
 	}
 	late := answered*(promptAll-b.prompt)/promptAll + (answered+waiting)/32
