@@ -547,9 +547,13 @@ func TestFailedGroupAnswers(t *testing.T) {
 	if uncertain == 0 {
 		t.Error("no proposal was being applied")
 	}
-	if err := c.propose(1, "late"); !errors.Is(err, raftnode.ErrClosed) {
-		t.Errorf("a proposal to a group that has failed: %v", err)
-	}
+	c.eventually("proposals are refused", func() bool { // until the loop has ended, one may still get into the log
+		err := c.propose(1, "late")
+		if !errors.Is(err, raftnode.ErrClosed) && !errors.Is(err, raftnode.ErrUncertain) {
+			t.Fatalf("a proposal to a group that has failed: %v", err)
+		}
+		return errors.Is(err, raftnode.ErrClosed)
+	})
 	if n.Err() == nil {
 		t.Error("the group did not fail")
 	}
