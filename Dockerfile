@@ -9,15 +9,18 @@ ARG VERSION=dev
 ARG COMMIT=
 ARG DATE=
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION} -X main.commit=${COMMIT} -X main.date=${DATE}" -o /out/redoubt ./cmd/redoubt \
-    && mkdir /out/data
+    && mkdir /out/data /out/tmp
 
 FROM scratch
 COPY --from=build /out/redoubt /usr/local/bin/redoubt
 # The CAs of the web, for backups to https://
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY LICENSE NOTICE THIRD-PARTY.txt /usr/share/doc/redoubt/
-# A new named volume takes its owner from this directory.
+# A new named volume takes its owner from the directory that it covers.
 COPY --from=build --chown=65532:65532 /out/data /data
+COPY --from=build --chown=65532:65532 /out/data /archive
+# "redoubt backup verify" and "redoubt archive verify" unpack a state here.
+COPY --from=build --chown=65532:65532 /out/tmp /tmp
 USER 65532:65532
 # Clients never connect through the loopback interface of the container, so the protected mode would refuse
 # them all, as in the image of Redis. Set REDOUBT_REQUIREPASS before you publish the port to others.

@@ -9,9 +9,9 @@ DURATION   ?= 30m
 STATICCHECK = go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 REVIVE      = go run github.com/mgechev/revive@v1.17.1 -config $(CURDIR)/revive.toml
 # Packages in which goroutines share memory: these are worth the race detector's time.
-RACE = . ./internal/node ./fsm/... ./raftnode/... ./server/... ./snapshot/... ./web/...
+RACE = . ./internal/node/... ./fsm/... ./raftnode/... ./server/... ./snapshot/... ./web/...
 
-.PHONY: help build install uninstall install-test test test-long arm race macos lint fuzz soak soak-cluster torture partitions compat clients metrics damage container bench stages screenshots image release reproduce notices vuln man cli
+.PHONY: help build install uninstall install-test test test-long api arm race macos lint fuzz soak soak-cluster torture partitions compat clients metrics damage container helm bench stages screenshots image release reproduce notices vuln man cli
 
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z-]+:.*##/ { printf "make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -47,43 +47,40 @@ uninstall: ## Remove what make install has installed. It does not touch data.
 install-test: ## Install from a git address and from an archive, use the library elsewhere, and move the module.
 	test/install/run
 
-test: ## Run all tests; needs Go, and Chromium for the status page.
-	go test -timeout 30m ./...
-	go -C test/bench test ./...
-	go -C test/s3 test ./...
-	go -C test/web test ./...
+test: ## Run the tests of all modules but test/helm, also those that -short skips; needs Go, and Chromium for the status page.
+	@status=0; for module in . test/bench test/s3 test/web; do go -C $$module test ./... || status=1; done; exit $$status
 
 test-long: export REDOUBT_TEST_LONG = 1
-test-long: ## Run the tests that go test ./... leaves out, since each takes long.
-	go test -count=1 -timeout 30m -run '^TestLong' ./test/cluster ./test/failpoints ./test/torture ./test/soak
-	go test -count=1 -timeout 30m ./test/damage -damage.count 4
+test-long: ## Run the tests that make test leaves out, since each takes long.
+	go test -count=1 -run '^TestLong' ./test/cluster ./test/failpoints ./test/torture ./test/soak
+
+api: ## Check that all exported names, signatures and interfaces of the last release are still there.
+	go test -count=1 -v -run '^TestAPIOfLastRelease$$' ./test/oldprogram
 
 # Packages whose numbers must have the same digits on every processor. Where a compiler may fuse a product and a
 # sum into one operation, which rounds once, the product has to be converted to float64.
-PURE = ./fsm/... ./internal/command ./internal/detmath ./internal/rdb ./internal/resp ./internal/script
+PURE = ./fsm/... ./internal/command ./internal/datatype/... ./internal/detmath ./internal/rdb ./internal/resp ./internal/script
 
-arm: ## Repeat logs of the first release, and compute, as an arm64 processor does; needs qemu-user-static.
+arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; needs qemu-user-static.
 	@fused=$$(GOARCH=arm64 go build -gcflags=-S $(PURE) 2>&1 | grep -E 'FN?M(ADD|SUB)[SD]' | grep -v detmath/wide.go); \
 	if [ -n "$$fused" ]; then echo "fused operations:"; echo "$$fused"; exit 1; fi
 	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./test/firstrelease ./internal/detmath
 	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./internal/command ./internal/script -run 'TestDigits|NotANumber'
 
-# These work on one goroutine: the race detector would take minutes and find nothing.
-FSM_ALONE     = DamagedFiles|Fill|HugeValue|LargeIntset|List|LongList|ManyTablesStayOpen|PageSums|ReplacedRowsAreFreed|SessionRemembers|SweepsFindEverything|UnitsAreBounded
-ONE_GOROUTINE = Sim|SimIsReplayable|LogDamage|ArchiveDamage|$(FSM_ALONE)
-# This one measures what a leader sends at once. The race detector makes the nodes so slow that there are elections.
-MEASURES      = ReturnCostsNoElection
+# With -short the packages keep their tests of concurrency, and skip those that work on one goroutine for long.
 race: export CGO_ENABLED = 1
+race: export GORACE = atexit_sleep_ms=0
 race: ## Run the packages with concurrency under the race detector; needs a C compiler.
-	go test -race -timeout 30m -skip '^Test($(ONE_GOROUTINE)|$(MEASURES))$$' $(RACE)
-	go test -race ./internal/node -run '^TestSim$$' -sim.runs 20
-	go test -race ./server -args -eventloops
+	go test -race -short $(RACE)
+	go test -race -short ./server -args -eventloops
 
 # It checks the types of all packages from their sources. Compiling them for another system takes minutes.
+macos: export GOGC = 300
 macos: ## Check that the program can be compiled for macOS.
 	GOBIN=$(CURDIR)/bin go install golang.org/x/tools/cmd/deadcode@v0.50.0
 	GOOS=darwin bin/deadcode ./cmd/redoubt >/dev/null
 
+lint: export GOGC = 300
 lint: ## gofmt, go vet, staticcheck (staticcheck.conf) and revive (revive.toml), in all modules, with and without failpoints.
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not formatted:"; echo "$$files"; exit 1; fi
 	go vet ./... && go vet -tags failpoints ./internal/failpoint ./test/failpoints
@@ -92,6 +89,7 @@ lint: ## gofmt, go vet, staticcheck (staticcheck.conf) and revive (revive.toml),
 	@for module in test/clients/gored test/clients/apps test/bench test/s3 test/web; do \
 		(cd $$module && go vet ./... && $(STATICCHECK) ./... && $(REVIVE) ./...) || exit 1; \
 	done
+	cd test/helm && $(REVIVE) ./... # go vet and staticcheck would compile Kubernetes for minutes
 
 fuzz: ## Run every fuzz target for FUZZTIME (20s).
 	@for package in $$(go list ./...); do \
@@ -101,11 +99,12 @@ fuzz: ## Run every fuzz target for FUZZTIME (20s).
 		done; \
 	done
 
-soak: ## Simulated clusters, and replicas of random logs, for DURATION (30m), from a seed that is new each time.
+soak: ## Simulated clusters, replicas of random logs, and bounds at full size, for DURATION (30m), from a seed that is new each time.
 	@from=$$(date +%s)000; \
 	go test ./test/compat -run TestReplicasAgree -replicas.for $(DURATION) -replicas.from $$from -timeout 0 & replicas=$$!; \
+	go test ./test/bounds -run TestBounds -bounds.halvings 0 -bounds.for $(DURATION) -bounds.seed $$from -timeout 0 & bounds=$$!; \
 	go test ./internal/node -run 'TestSim$$' -sim.for $(DURATION) -sim.from $$from -timeout 0; simulated=$$?; \
-	wait $$replicas && exit $$simulated
+	wait $$replicas; agreed=$$?; wait $$bounds && exit $$((simulated | agreed))
 
 soak-cluster: export REDOUBT_TEST_LONG = 1
 soak-cluster: ## Real nodes under everyday load and faults for DURATION (30m); needs root. See test/soak/out meanwhile.
@@ -138,12 +137,19 @@ damage: ## Damage the files of stopped nodes at many more places than go test do
 container: ## Build the image, run the compose cluster, stop its leader; needs Docker.
 	test/container/run
 
+# Without optimisation and debug information, the packages of Kubernetes compile much faster.
+UNOPTIMISED = k8s.io sigs.k8s.io helm.sh github.com/prometheus-operator github.com/google/gnostic-models
+
+helm: export GOGC = 400
+helm: ## Lint, render and decode the Helm chart, and run its pods as processes; HELM=-write updates deploy/kubernetes.yaml.
+	go -C test/helm test -count=1 -vet=off $(foreach path,$(UNOPTIMISED),'-gcflags=$(path)/...=-N -l -dwarf=false') . $(HELM)
+
 bench: ## Compare nodes with one redis-server, as tables and docs/bench.svg; BENCH=--quick, BENCH=--help.
 	go -C test/bench build -o ../../bin/bench .
 	bin/bench --svg docs/bench.svg $(BENCH)
 
 stages: ## Benchmarks of each stage that a command goes through, with what it allocates.
-	go test -run '^$$' -bench . -benchmem ./internal/resp ./server ./fsm ./internal/command ./raftnode/... ./internal/node
+	go test -run '^$$' -bench . -benchmem ./internal/resp ./internal/scheduling ./server ./fsm ./internal/command ./raftnode/... ./internal/node
 
 screenshots: ## Take the pictures of the status page, docs/status-*.png, anew; needs Chromium.
 	go -C test/web test -count=1 -run TestScreenshots . -screenshots $(CURDIR)/docs

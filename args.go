@@ -6,12 +6,13 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
+
+	"redoubt/internal/command"
 )
 
-// argument converts a Go value into an argument of a command. Node.Do documents the types. The bytes are a
-// copy.
+// argument converts a Go value into an argument of a command, and always returns a copy. Node.Do documents the
+// supported types.
 func argument(v any) ([]byte, error) {
 	switch v := v.(type) {
 	case nil:
@@ -71,36 +72,48 @@ func arguments(values []any) ([][]byte, error) {
 	return args, nil
 }
 
-// expiryUnits has the commands whose third word is a time to live, with its unit.
-var expiryUnits = map[string]time.Duration{"EXPIRE": time.Second, "SETEX": time.Second,
-	"PEXPIRE": time.Millisecond, "PSETEX": time.Millisecond, "RESTORE": time.Millisecond}
-
-// expiryUnit returns the unit of a word of a command if it is a time to live, and 0 otherwise.
-func expiryUnit(cmd Cmd, at int) time.Duration {
-	word := func(i int) string { return strings.ToUpper(fmt.Sprintf("%s", cmd[i])) }
-	switch name := word(0); {
-	case at == 2:
-		return expiryUnits[name]
-	case name == "SET" && at > 3, name == "GETEX" && at > 2:
-		return map[string]time.Duration{"EX": time.Second, "PX": time.Millisecond}[word(at-1)]
+// encodeTimes rewrites the words of a call whose values are a time.Duration or a time.Time, in the units that unitsOf
+// returns for the call. values[i] is the value of args[i], which has the encoding of data.
+func encodeTimes(args [][]byte, values []any, unitsOf func(args [][]byte) []command.TimeUnit) error {
+	if !slices.ContainsFunc(values, isTime) {
+		return nil
 	}
-	return 0
+	for i, unit := range unitsOf(args) {
+		d, isPeriod := values[i].(time.Duration)
+		t, isMoment := values[i].(time.Time)
+		switch {
+		case !isPeriod && !isMoment, unit == command.AnyData:
+		case isMoment && unit == command.NoTime: // its text is no number, so the command cannot misread it
+		case isPeriod && unit == command.FractionalSeconds:
+			args[i] = strconv.AppendFloat(nil, d.Seconds(), 'f', -1, 64)
+		case isPeriod && unit == command.Seconds:
+			args[i] = roundUp(0, d, time.Second)
+		case isPeriod && unit == command.Milliseconds:
+			args[i] = roundUp(0, d, time.Millisecond)
+		case !t.IsZero() && unit == command.UnixSeconds:
+			args[i] = roundUp(t.Unix(), time.Duration(t.Nanosecond()), time.Second)
+		case !t.IsZero() && unit == command.UnixMilliseconds:
+			args[i] = roundUp(t.Unix()*1000, time.Duration(t.Nanosecond()), time.Millisecond)
+		default:
+			return fmt.Errorf("argument %d: %s does not take this %T here", i, args[0], values[i])
+		}
+	}
+	return nil
 }
 
-// withExpiry returns the command with each time to live that is a time.Duration in the unit of the command, rounded up.
-func withExpiry(cmd Cmd) Cmd {
-	converted := false
-	for i, v := range cmd {
-		d, isDuration := v.(time.Duration)
-		if !isDuration || i == 0 {
-			continue
-		}
-		if unit := expiryUnit(cmd, i); unit > 0 {
-			if !converted {
-				cmd, converted = slices.Clone(cmd), true // it is the caller's
-			}
-			cmd[i] = int64((d + unit - 1) / unit)
-		}
+func isTime(v any) bool {
+	switch v.(type) {
+	case time.Duration, time.Time:
+		return true
 	}
-	return cmd
+	return false
+}
+
+// roundUp adds d to a number of units. It rounds up, so that nothing expires early, and a short timeout does not
+// become 0.
+func roundUp(units int64, d, unit time.Duration) []byte {
+	if units += int64(d / unit); d%unit > 0 {
+		units++
+	}
+	return strconv.AppendInt(nil, units, 10)
 }

@@ -31,38 +31,41 @@ const (
 // ErrChanged means that a watched key has changed. Nothing of the transaction was executed.
 var ErrChanged = errors.New("a watched key has changed; nothing was executed")
 
-// Cmd is a command and its arguments, as Node.Do has them.
+// Cmd is a command and its arguments, in the form that Node.Do accepts.
 type Cmd []any
 
-// Do executes a command and returns its reply. What went wrong, if anything, is in Reply.Err.
+// Do executes a command and returns its reply. Reply.Err returns the error, if any.
 //
 // Arguments are strings, byte slices, numbers, true and false (1 and 0), nil (the empty string), and values
-// that marshal themselves as text or binary, as time.Time does. A time.Duration is a time to live where the
-// command expects one: after EX and PX, and in EXPIRE, PEXPIRE, SETEX, PSETEX and RESTORE. Elsewhere it is its
-// nanoseconds. An argument may have 64 MB, and a command 65 MB.
+// that marshal themselves as text or binary. An argument is limited to 64 MB, and a command to 65 MB.
+//
+// Where a command expects a period, such as after EX, a time.Duration is converted to the unit of that argument. Where
+// it expects a moment, such as after EXAT, a time.Time is. Both are rounded up, and one in the place of the other is
+// refused. As data, such as a value, a member or an argument of a script, a time.Duration is a number of nanoseconds and
+// a time.Time is text in RFC 3339 format. A time.Duration in any other place is refused.
 //
 // When a write is answered, it is on the disks of a majority. If ctx ends before that, the outcome of the
-// write is not known: the error is then both ErrUncertain and the error of ctx. A ctx that has ended before
-// the call prevents it.
+// write is not known: the error is then both ErrUncertain and the error of ctx. If ctx has already ended when Do is
+// called, the command is not executed.
 //
 // Commands that belong to a connection, such as SUBSCRIBE and CLIENT, are refused: see Node.Subscribe.
-// Commands that block answer at once, as in a transaction. No user's rights are checked.
+// Commands that block answer at once, as in a transaction. ACLs do not apply.
 func (n *Node) Do(ctx context.Context, args ...any) Reply { return n.DB(0).Do(ctx, args...) }
 
 // Pipeline executes commands one after the other and returns a reply to each. It is faster than Do in a loop:
-// the writes share places in the log. Other commands may run between them: see Atomic.
+// the writes share log entries. Other commands may run between them: see Atomic.
 func (n *Node) Pipeline(ctx context.Context, cmds ...Cmd) []Reply {
 	return n.DB(0).Pipeline(ctx, cmds...)
 }
 
-// Atomic executes commands as a transaction, as MULTI and EXEC do: nothing runs between them, and if one of
-// them is not valid or there is no room for their data, none is executed. A command that fails later fails
-// alone: its Reply says so.
+// Atomic executes commands as a transaction, as MULTI and EXEC do: no other command runs between them. If any command
+// is invalid, or is rejected because of maxmemory or a lack of disk space, none is executed. A command that fails
+// during execution does not affect the others, and its Reply holds the error.
 func (n *Node) Atomic(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	return n.DB(0).Atomic(ctx, cmds...)
 }
 
-// Watch notes the present versions of keys for Watched.Atomic:
+// Watch records the current versions of keys for Watched.Atomic:
 //
 //	stock, err := node.Watch(ctx, "stock")
 //	n, err := node.Do(ctx, "GET", "stock").Int()
@@ -73,13 +76,13 @@ func (n *Node) Watch(ctx context.Context, keys ...string) (*Watched, error) {
 	return n.DB(0).Watch(ctx, keys...)
 }
 
-// DB is one of the 16 databases of a node, as with SELECT.
+// DB is one of the 16 databases of a node, as chosen by SELECT.
 type DB struct {
 	node *Node
 	db   int
 }
 
-// DB returns a database by its number, from 0 to 15. All commands in another one fail.
+// DB returns a database by its number, from 0 to 15. With any other number, all commands fail.
 func (n *Node) DB(number int) *DB { return &DB{n, number} }
 
 // Do is Node.Do in this database.
@@ -94,7 +97,7 @@ func (d *DB) Pipeline(ctx context.Context, cmds ...Cmd) []Reply {
 		r = request{db: d}
 	}
 	for _, cmd := range cmds {
-		spec, args, err := d.resolve(cmd)
+		spec, args, err := d.resolve(ctx, cmd)
 		switch {
 		case err != nil:
 			flush()
@@ -126,7 +129,7 @@ func (d *DB) Atomic(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 func (d *DB) atomic(ctx context.Context, watched []fsm.Watched, cmds []Cmd) ([]Reply, error) {
 	r := request{db: d, req: fsm.Request{Atomic: true, Watched: watched}}
 	for _, cmd := range cmds {
-		spec, args, err := d.resolve(cmd)
+		spec, args, err := d.resolve(ctx, cmd)
 		switch {
 		case err != nil:
 			return nil, err
@@ -140,7 +143,7 @@ func (d *DB) atomic(ctx context.Context, watched []fsm.Watched, cmds []Cmd) ([]R
 	if len(r.req.Calls)+len(watched) == 0 {
 		return nil, nil
 	}
-	if err := d.node.node.DoContext(ctx, &r.req); err != nil {
+	if err := d.node.node.Requests().DoContext(ctx, &r.req); err != nil {
 		var refused command.Refusal
 		if errors.As(err, &refused) {
 			err = Error(refused.Reply.Text)
@@ -153,7 +156,7 @@ func (d *DB) atomic(ctx context.Context, watched []fsm.Watched, cmds []Cmd) ([]R
 	return repliesTo(&r.req), nil
 }
 
-// Watched has the versions of keys at the time of Watch.
+// Watched holds the versions that keys had at the time of Watch.
 type Watched struct {
 	db   *DB
 	seen []fsm.Watched
@@ -170,7 +173,7 @@ func (d *DB) Watch(ctx context.Context, keys ...string) (*Watched, error) {
 	}
 	call := command.WatchCall(d.db, names)
 	req := &fsm.Request{Calls: []fsm.Call{call}, NoTouch: true}
-	if err := d.node.node.DoContext(ctx, req); err != nil {
+	if err := d.node.node.Requests().DoContext(ctx, req); err != nil {
 		return nil, err
 	}
 	return &Watched{d, command.WatchedKeys(&call, &req.Replies[0])}, nil
@@ -190,9 +193,9 @@ func (d *DB) valid() error {
 	return nil
 }
 
-// resolve finds a command and converts its arguments, or returns why it can't be executed.
-func (d *DB) resolve(cmd Cmd) (*command.Spec, [][]byte, error) {
-	args, err := arguments(withExpiry(cmd))
+// resolve finds a command and converts its arguments, or returns why it cannot be executed.
+func (d *DB) resolve(ctx context.Context, cmd Cmd) (*command.Spec, [][]byte, error) {
+	args, err := arguments(cmd)
 	if err == nil {
 		err = d.valid()
 	}
@@ -206,10 +209,16 @@ func (d *DB) resolve(cmd Cmd) (*command.Spec, [][]byte, error) {
 		return nil, nil, err
 	}
 	spec, refusal := d.node.node.Table().Admit(args, d.node)
+	if command.IsNotYet(refusal) {
+		if err := d.node.node.AwaitVersions(ctx); err != nil {
+			return nil, nil, err
+		}
+		spec, refusal = d.node.node.Table().Admit(args, d.node)
+	}
 	if spec == nil {
 		return nil, nil, Error(refusal.Text)
 	}
-	return spec, args, nil
+	return spec, args, encodeTimes(args, cmd, spec.TimeUnits)
 }
 
 func checkSize(args [][]byte) error {
@@ -245,15 +254,14 @@ func (r *request) execute(ctx context.Context) []Reply {
 	if len(r.req.Calls) == 0 {
 		return nil
 	}
-	req := r.req // r is used again, and after ErrUncertain this request must not be
-	if err := r.db.node.node.DoContext(ctx, &req); err != nil {
+	req := r.req // a copy, because r is reused, and a request must not be reused after ErrUncertain
+	if err := r.db.node.node.Requests().DoContext(ctx, &req); err != nil {
 		return slices.Repeat([]Reply{failed(err)}, len(r.req.Calls))
 	}
 	return repliesTo(&req)
 }
 
-// repliesTo returns the replies to an executed request. Those that the server would send in pieces are made
-// whole.
+// repliesTo returns the replies to an executed request. Replies that the server would stream are collected in memory.
 func repliesTo(req *fsm.Request) []Reply {
 	replies := make([]Reply, len(req.Replies))
 	for i, r := range req.Replies {
@@ -305,7 +313,7 @@ func notOfCluster(name string) Reply {
 	return ReplyOf(Error("ERR '" + name + "' is no parameter of the cluster: only those can be used without a connection"))
 }
 
-// configGet returns parameters of the cluster. All others are the server's.
+// configGet returns cluster-wide settings. All other settings belong to package server.
 func (n *Node) configGet(names [][]byte) Reply {
 	var pairs []resp.Reply
 	for _, word := range names {
@@ -319,7 +327,7 @@ func (n *Node) configGet(names [][]byte) Reply {
 	return ReplyOf(resp.NewMap(pairs))
 }
 
-// configSet changes parameters of the cluster, which come with their values.
+// configSet changes cluster-wide settings, given as pairs of a name and a value.
 func (n *Node) configSet(ctx context.Context, pairs [][]byte) Reply {
 	var words []string
 	for i := 0; i < len(pairs); i += 2 {
@@ -330,7 +338,7 @@ func (n *Node) configSet(ctx context.Context, pairs [][]byte) Reply {
 		words = append(words, name, string(pairs[i+1]))
 	}
 	req := &fsm.Request{Calls: []fsm.Call{command.SetConfigCall(false, words...)}}
-	if err := n.node.DoContext(ctx, req); err != nil {
+	if err := n.node.Requests().DoContext(ctx, req); err != nil {
 		return failed(err)
 	}
 	return ReplyOf(req.Replies[0])

@@ -20,7 +20,8 @@ import (
 //		},
 //	}
 type Command struct {
-	// Name is in upper case. That of a subcommand begins with the name of its container: "TREE GET".
+	// Name is in upper case. That of a subcommand begins with the name of its container: "TREE GET". If a later
+	// release has a built-in command of the same name, the name continues to refer to this command.
 	Name string
 	// Arity is the number of words in a call, the name included. A negative arity -n means n or more.
 	Arity int
@@ -34,9 +35,8 @@ type Command struct {
 	// no state of its own, no files, no network. A call that returns an error reply or panics has written
 	// nothing.
 	Func func(tx *Tx, args [][]byte) Reply
-	// Added is the version of the program's commands that brought this one, 0 for the first version. Nodes
-	// refuse the command with ErrNotEnabled until all of them know it, so that an upgrade can replace them one
-	// by one.
+	// Added is the version of the program's commands that introduced this command, or 0 for the first version. Nodes
+	// refuse the command with ErrNotEnabled until all of them know it, which allows a rolling upgrade.
 	Added uint32
 	// Sub makes the command a container. Every call is then a call of one of these subcommands.
 	Sub []Command
@@ -55,7 +55,7 @@ type Command struct {
 // Flags say what a Command does, and where it may be called.
 type Flags uint32
 
-// The flags of a Command. Each needs one of Write, ReadOnly and AtNode.
+// The flags of a Command. Every Command needs one of Write, ReadOnly and AtNode.
 const (
 	Write    = Flags(command.Write)    // may change keys: the calls go through the log, and every node executes them
 	ReadOnly = Flags(command.ReadOnly) // only reads keys: runs on the node that was asked
@@ -67,17 +67,17 @@ const (
 	NoMulti  = Flags(command.NoMulti)  // can't be part of a transaction
 )
 
-// IsWrite says whether the calls of a command go through the log.
+// IsWrite reports whether the calls of a command go through the log.
 func (f Flags) IsWrite() bool { return command.Flags(f).IsWrite() }
 
 // Names returns the flags as COMMAND reports them.
 func (f Flags) Names() []string { return command.Flags(f).Names() }
 
-// Keys says which arguments of a Command are keys. KeyAt and KeysFrom make it.
+// Keys says which arguments of a Command are keys. Use KeyAt or KeysFrom to create it.
 type Keys command.Keys
 
 // KeyAt says that the arguments with these indexes are keys. The name of the command has index 0. Users need
-// the right to read these keys and, if the command has the flag Write, to write them.
+// permission to read these keys and, if the command has the flag Write, to write them.
 func KeyAt(indexes ...int) Keys {
 	var keys Keys
 	for _, index := range indexes {
@@ -93,29 +93,33 @@ func KeysFrom(index int) Keys {
 
 const keyFlags = command.KeyRW | command.KeyAccess | command.KeyUpdate
 
-// Tx is the transaction in which the Func of a Command runs: it sees the keyspace at one place of the log.
-// Only the goroutine that called Func may use it, and only until Func returns. After that Call answers with
-// ErrTxDone, and the other methods do nothing.
+// Tx is the transaction in which the Func of a Command runs: it sees the keyspace at one log position. Only the
+// goroutine that called Func may use it, and only until Func returns. After that Call answers with ErrTxDone, and the
+// other methods do nothing.
 type Tx struct{ tx *command.Tx }
 
-// Call executes another command, built-in or added by the program. What it writes is part of the calling
-// command. The arguments are as for Node.Do, but for a time.Duration: it is always its nanoseconds, since all
-// versions of a cluster have to write the same. The reply is an error for commands that scripts can't call
-// either, and for those that write if the calling command has the flag ReadOnly.
+// Call executes another command, built-in or added by the program. Its writes become part of the calling command. The
+// arguments are as for Node.Do, except that times are always passed as data before cluster version 3, because all builds
+// in a cluster have to write the same. The reply is an error for commands that scripts cannot call, and for writes if
+// the calling command has the flag ReadOnly.
 func (tx *Tx) Call(name string, args ...any) Reply {
 	words, err := arguments(args)
 	if err != nil {
 		return ReplyOf(err)
 	}
-	reply, err := tx.tx.Call(append([][]byte{[]byte(name)}, words...))
+	words = append([][]byte{[]byte(name)}, words...)
+	if err := encodeTimes(words, append([]any{nil}, args...), tx.tx.TimeUnits); err != nil {
+		return ReplyOf(err)
+	}
+	reply, err := tx.tx.Call(words)
 	if err != nil {
 		return failed(err)
 	}
 	return ReplyOf(reply)
 }
 
-// Now returns the time of the call in milliseconds since 1970. It is the same on all nodes, and never goes
-// back. So it differs from the time of day after the clocks of most nodes were set back; TIME has that.
+// Now returns the time of the call in milliseconds since 1970. It is the same on all nodes, and never decreases. It
+// therefore differs from the time of day after the clocks of a majority were set back. TIME returns the time of day.
 func (tx *Tx) Now() int64 { return tx.tx.Now() }
 
 // Rand returns the next random number of the call. In a command that writes it is the same on all nodes.
@@ -124,8 +128,8 @@ func (tx *Tx) Rand() uint64 { return tx.tx.Rand() }
 // DB returns the number of the client's database.
 func (tx *Tx) DB() int { return tx.tx.DB() }
 
-// Writes says whether this call may write. One of a command with the flag Write may not if a read-only script
-// made it.
+// Writes reports whether this call may write. A command with the flag Write may not write if a read-only script has
+// called it.
 func (tx *Tx) Writes() bool { return tx.tx.Writes() }
 
 // Notify publishes a keyspace notification for a key. Its class is d (module) in notify-keyspace-events.

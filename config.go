@@ -8,19 +8,21 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/node"
+	"redoubt/internal/node/datadir"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
 )
 
 // Config configures a Node. The zero value of each field stands for the default that its comment names.
 type Config struct {
-	// ID is the number of the node in Cluster. Default: the number of RaftAdvertise there; 1 without a Cluster.
+	// ID is the id of the node in Cluster. Default: the id under which Cluster lists RaftAdvertise, or 1 without a
+	// Cluster.
 	ID uint64
 	// DataDir is the directory for all data. Default: redoubt-data in the working directory.
 	DataDir string
-	// Cluster has the peer address of every node of a new cluster, by its number. Empty: the cluster begins
-	// with this node alone. Later the node uses the members that it has stored, and Cluster only says where they
-	// may be found.
+	// Cluster maps the id of every node of a new cluster to its Raft address. If it is empty, the cluster starts with
+	// this node alone. On later starts the node uses its stored membership, and Cluster only tells it where to look for
+	// the members.
 	Cluster map[uint64]string
 	// RaftListen is the address that the other nodes connect to. Default: this node's address in Cluster, or
 	// 127.0.0.1:16379.
@@ -28,19 +30,20 @@ type Config struct {
 	// RaftListener is used in place of RaftListen by a program that opens the port itself. The node closes it,
 	// also when Open fails.
 	RaftListener net.Listener
-	// RaftAdvertise is the address that the other nodes are told. Default: this node's address in Cluster, or
+	// RaftAdvertise is the address that is advertised to the other nodes. Default: this node's address in Cluster, or
 	// RaftListen.
 	RaftAdvertise string
-	// ClientAdvertise is the address that Redis clients are told, also by other nodes: that of the listener
-	// for package server. Default: ClientTLSAdvertise. Empty: clients are never sent to this node.
+	// ClientAdvertise is the address of this node that all nodes advertise to Redis clients, normally that of the
+	// server's listener. Default: ClientTLSAdvertise. Empty: clients are never sent to this node.
 	ClientAdvertise string
-	// ClientTLSAdvertise is the address that clients with TLS are told. Default: none.
+	// ClientTLSAdvertise is the address that is advertised to clients that use TLS. Default: none.
 	ClientTLSAdvertise string
-	// SentinelAdvertise and SentinelTLSAdvertise are the addresses of this node that clients of Redis Sentinel are told by
-	// other nodes, without and with TLS: those of listeners made by server.Server.Sentinel. Default: none.
+	// SentinelAdvertise and SentinelTLSAdvertise are the plaintext and TLS addresses of this node that other nodes
+	// advertise to Sentinel clients. They belong to listeners that were wrapped by server.Server.Sentinel. Default:
+	// none.
 	SentinelAdvertise, SentinelTLSAdvertise string
 
-	// PeerTLS says whether nodes use TLS among themselves. It needs PeerCerts then. Default: TLSOff.
+	// PeerTLS selects whether nodes use TLS among themselves. TLS requires PeerCerts. Default: TLSOff.
 	PeerTLS PeerTLS
 	// PeerCerts has the certificate of this node and the CA of all nodes: see wire.LoadCerts, and wire.Watch
 	// for renewed files. A certificate of that CA makes its owner a node, so the CA must sign nothing else.
@@ -50,58 +53,93 @@ type Config struct {
 	Secrets *wire.Secrets
 	// JoinTLS makes Join connect to the seeds by TLS. Default: without TLS.
 	JoinTLS *tls.Config
-	// JoinUser and JoinPassword log Join in at the seeds. Defaults: the user default, without a password.
+	// JoinUser and JoinPassword are the credentials with which Join authenticates at the seeds. Defaults: the user
+	// "default", and no password.
 	JoinUser, JoinPassword string
 
-	// Reads says what a read waits for. Default: ReadsLease.
+	// Learner makes Join add the node as a learner, which receives all writes but never votes or leads, until RAFT PROMOTE.
+	// It has no effect on a node that is a member already. Default: the node becomes a voter when it has caught up.
+	Learner bool
+	// ReplicaReadOnly makes the node refuse writes with the error READONLY while it is a learner. Default: it forwards
+	// them to the leader.
+	ReplicaReadOnly bool
+	// LeaderPriority says where the leader should be. Leadership moves to the voter with the highest priority among those
+	// that are healthy and up to date. Default: 0, the lowest.
+	LeaderPriority uint32
+
+	// Reads selects the read mode. Default: ReadsLease.
 	Reads Reads
-	// MaxStaleness bounds the age of what a local read returns. A read that can't keep to it fails with
+	// MaxStaleness bounds the age of what a local read returns. A read that would exceed the bound fails with
 	// ErrTooOld. Default: 10 s. Negative: no bound.
 	MaxStaleness time.Duration
 	// RequestTimeout is how long a command waits for a leader. Default: 5 s.
 	RequestTimeout time.Duration
 	// HeartbeatInterval and ElectionTimeout are those of Raft. The timeout must be at least four intervals,
-	// and each node adds a random part of up to as much again. Defaults: 100 ms and 600 ms.
+	// and each node randomizes it to between one and two times the configured value. Defaults: 100 ms and 600 ms.
 	HeartbeatInterval, ElectionTimeout time.Duration
+	// MaxClusterVersion keeps the cluster version from rising above this value while the node is a member, so that every
+	// node can still return to a build of that version. It has no effect on a cluster whose version is already higher. It
+	// does not hold back custom commands (see Command.Added). Default: the newest version that this build supports.
+	MaxClusterVersion uint32
 
-	// CacheBytes bounds the cache of hot keys. Pebble's block cache gets as much again, and at least 64 MiB.
-	// Default: a sixteenth of the memory that the process may use. MemoryBytes returns the sum of all buffers
-	// and caches.
+	// CacheBytes bounds the cache of hot keys. Pebble's block cache gets as much again, and at least 32 MiB. Default: a
+	// sixteenth of the memory that the process may use. MemoryBytes returns the sum of all buffers and caches.
 	CacheBytes int64
 	// SnapshotLogBytes is the growth of the log after which the node makes a snapshot and truncates the log.
-	// Each node does so up to a fourth earlier, so that not all do it at once. Default: 64 MiB, and up to 256 MiB
-	// within a second of the last snapshot.
+	// Each node lowers the threshold by up to a quarter, so that the nodes do not all take snapshots at once. Default:
+	// 64 MiB, and up to 256 MiB within a second of the last snapshot.
 	SnapshotLogBytes int64
 	// MinFreeDisk is the space to keep free on the file system of DataDir. Below it, writes that add data are
 	// refused. Default: 256 MiB. Negative: none.
 	MinFreeDisk int64
 	// DiskUsage measures the free space. Default: it asks the operating system.
 	DiskUsage DiskUsage
-	// MaxMemory, MaxMemoryPolicy and MaxMemorySamples are Redis's limit of the data set. The leader gives them
-	// to a cluster that has no limit yet; after that only CONFIG SET changes it. Defaults: 0 (no limit),
-	// noeviction and 5.
+	// MaxMemory, MaxMemoryPolicy and MaxMemorySamples are Redis's limit of the data set. They are cluster-wide
+	// settings. The cluster adopts them if it has never had a limit and all nodes were opened with the same values.
+	// Afterwards only CONFIG SET changes them. Defaults: 0 (no limit), noeviction and 5.
 	MaxMemory        int64
 	MaxMemoryPolicy  string
 	MaxMemorySamples int64
-	// LFULogFactor and LFUDecayTime are Redis's lfu-log-factor and lfu-decay-time (minutes), for the policies with lfu.
-	// The leader gives them to a cluster like MaxMemory. Defaults: 10 and 1. Negative: 0.
+	// LFULogFactor and LFUDecayTime are Redis's lfu-log-factor and lfu-decay-time (minutes), for the LFU policies. They
+	// are cluster-wide, like MaxMemory. Defaults: 10 and 1. A negative value selects 0.
 	LFULogFactor, LFUDecayTime int64
-	// AppendFsync says when the nodes sync their logs: always, before a write is acknowledged, or everysec. The leader gives
-	// it to a cluster like MaxMemory. Default: always.
+	// AppendFsync says when the nodes sync their logs: always, before a write is acknowledged, or everysec. It is
+	// cluster-wide, like MaxMemory. Default: always.
 	AppendFsync string
 	// RestoreAs names a restored cluster, for Restore. Two clusters that are restored from one backup with the same
 	// Cluster refuse each other's nodes only if their names differ.
 	RestoreAs string
-	// AcceptLoss lets a node that is alone start although its log has lost acknowledged writes. They are then
-	// gone for good. Such a node is refused otherwise, and always if it has other members to recover from. One
-	// that has lost power with AppendFsync everysec votes at once with it, and not when it has caught up.
+	// RestoreKeepTTL lets the keys of a restore keep the time to live that they had left at the restored moment, counted from
+	// the end of the restore. It needs an empty Cluster. Default: keys whose time has passed since that moment are gone.
+	RestoreKeepTTL bool
+	// AcceptLoss lets a single node start although its log has lost acknowledged writes, which are then permanently
+	// gone. It does not override damage if the node has other members to recover from. With AppendFsync everysec, it
+	// also lets a node that has lost power vote immediately, instead of after it has caught up.
 	AcceptLoss bool
 
-	// Commands are added to the built-in ones. All nodes need the same: nodes with different commands refuse
-	// to work together, except for commands that are newer than the program of the other node (Command.Added).
+	// Archive is where the cluster continuously archives its log and base backups: s3://bucket/prefix, or a directory. All
+	// nodes should name the same location. The keys for S3 come from the environment, as for the tools of AWS. Default: none.
+	Archive string
+	// ArchiveKeep is for how long every moment stays restorable. Default: 7 days. Negative: forever.
+	ArchiveKeep time.Duration
+	// ArchiveLogBytes is how much of the log the node keeps while it is not archived. Beyond that, the archive gets a gap.
+	// Default: 1 GiB.
+	ArchiveLogBytes int64
+	// ArchiveRecipients are public keys of age, to which the archive is encrypted. Default: no encryption.
+	ArchiveRecipients []string
+	// ArchiveNewLine lets a restored cluster begin its own line of history in the archive of its parent. Without it, such a
+	// cluster writes only to an empty location. It also lets any cluster begin again in a directory whose archive is gone. It
+	// is needed once, on one node.
+	ArchiveNewLine bool
+	// S3Endpoint is the URL of the S3-compatible storage, and S3Region the region of the bucket. Defaults: Amazon S3, and
+	// the region that the service reports.
+	S3Endpoint, S3Region string
+
+	// Commands are added to the built-in ones. All nodes must have the same commands, or they reject each other. The
+	// exception is a command that a later version of the program adds (see Command.Added).
 	Commands []Command
-	// CommandSet names the behaviour of Commands. Change it whenever a command writes something else than
-	// before: nodes with different names refuse to work together.
+	// CommandSet identifies the implementation of Commands. Change it whenever the effect of a command changes. Nodes
+	// with different values reject each other.
 	CommandSet string
 	// Hooks are called when the role of the node or the members of the cluster change.
 	Hooks Hooks
@@ -123,7 +161,8 @@ const (
 // DiskUsage returns the free bytes of the file system that has a directory.
 type DiskUsage func(dir string) (free uint64, err error)
 
-// Reads says what a read waits for. All modes but ReadsLocal are linearizable.
+// Reads is a read mode, which determines how a node makes sure that a read is current. All modes but ReadsLocal are
+// linearizable.
 type Reads string
 
 // The modes of reading.
@@ -140,7 +179,8 @@ const (
 // Check returns what is wrong with the configuration, as Open would. It opens nothing.
 func (c Config) Check() error { return c.resolve().Check() }
 
-// Founder says whether the node is one of Cluster. One that is not has to Join.
+// Founder reports whether the node founds the cluster that Cluster describes: Cluster is not empty, and either ID is
+// set or Cluster lists RaftAdvertise. Any other node has to Join in order to become a member of that cluster.
 func (c Config) Founder() bool { return c.resolve().Founder() }
 
 // MemoryBytes returns how much memory the caches and buffers of a node take at most. That does not include the
@@ -155,26 +195,30 @@ func (c Config) resolve() node.Config {
 		SentinelAdvertise: c.SentinelAdvertise, SentinelTLSAdvertise: c.SentinelTLSAdvertise,
 		PeerTLS: transport.TLSMode(c.PeerTLS), PeerCerts: c.PeerCerts, Secrets: c.Secrets,
 		JoinTLS: c.JoinTLS, JoinUser: c.JoinUser, JoinPassword: c.JoinPassword,
+		Learner: c.Learner, ReplicaReadOnly: c.ReplicaReadOnly, LeaderPriority: c.LeaderPriority,
 		Reads: node.Reads(c.Reads), MaxStaleness: c.MaxStaleness, RequestTimeout: c.RequestTimeout,
-		HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
+		HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout, MaxClusterVersion: c.MaxClusterVersion,
 		CacheBytes: c.CacheBytes, SnapshotLogBytes: c.SnapshotLogBytes, MinFreeDisk: c.MinFreeDisk, DiskUsage: c.DiskUsage,
 		MaxMemory: c.MaxMemory, MaxMemoryPolicy: c.MaxMemoryPolicy, MaxMemorySamples: c.MaxMemorySamples,
+		Archive: c.Archive, ArchiveKeep: c.ArchiveKeep, ArchiveLogBytes: c.ArchiveLogBytes, ArchiveRecipients: c.ArchiveRecipients,
+		ArchiveNewLine: c.ArchiveNewLine, S3Endpoint: c.S3Endpoint, S3Region: c.S3Region,
 		LFULogFactor: c.LFULogFactor, LFUDecayTime: c.LFUDecayTime,
-		AppendFsync: c.AppendFsync, AcceptLoss: c.AcceptLoss, RestoreAs: c.RestoreAs, Commands: specs(c.Commands), CommandSet: c.CommandSet, Logger: c.Logger}
+		AppendFsync: c.AppendFsync, AcceptLoss: c.AcceptLoss, RestoreAs: c.RestoreAs, RestoreKeepTTL: c.RestoreKeepTTL,
+		Commands: specs(c.Commands), CommandSet: c.CommandSet, Logger: c.Logger}
 }
 
-// HasData tells whether a directory belongs to a node, so that Open finds its data there.
-func HasData(dir string) bool { return node.HasData(dir) }
+// HasData reports whether a directory belongs to a node, so that Open finds its data there.
+func HasData(dir string) bool { return datadir.HasData(dir) }
 
-// NodeIn returns the number of the node that a directory belongs to, or 0 if it has yet to get one.
-func NodeIn(dir string) uint64 { return node.NodeIn(dir) }
+// NodeIn returns the id of the node that a directory belongs to, or 0 if it has yet to get one.
+func NodeIn(dir string) uint64 { return datadir.NodeIn(dir) }
 
-// ClientsPossible returns how many clients a server can have beside a node, as far as the process may open files. 0:
-// unknown.
+// ClientsPossible returns how many client connections the open-file limit of the process allows in addition to the
+// files of a node, or 0 if the limit is unknown.
 func ClientsPossible() int { return node.ClientsPossible() }
 
 // ParseCluster reads the nodes of a cluster from text of the form 1=host:port,2=host:port.
-func ParseCluster(s string) (map[uint64]string, error) { return node.ParseCluster(s) }
+func ParseCluster(s string) (map[uint64]string, error) { return datadir.ParseCluster(s) }
 
-// FormatCluster is the inverse of ParseCluster. The nodes are in the order of their numbers.
-func FormatCluster(cluster map[uint64]string) string { return node.FormatCluster(cluster) }
+// FormatCluster is the inverse of ParseCluster. The nodes are sorted by id.
+func FormatCluster(cluster map[uint64]string) string { return datadir.FormatCluster(cluster) }

@@ -2,6 +2,9 @@
 # Sentinel to 127.0.0.1:26379, :26380 and :26381. If you set NODE1_PORT and the like, make SENTINEL1_PORT larger by 20000.
 # REDOUBT_HOST publishes and announces them on another address of this machine: set REDOUBT_REQUIREPASS, too.
 #
+# The nodes archive their log in the volume "archive", from which "redoubt restore" returns to any moment. To survive the
+# loss of this machine, set REDOUBT_ARCHIVE=s3://bucket/prefix and the credentials below. REDOUBT_ARCHIVE= turns it off.
+#
 # The nodes have a network of their own. If other containers use it, too, give the nodes a secret: put the output of
 # "openssl rand -hex 32" into a file .env next to this one, as REDOUBT_CLUSTER_SECRET=...
 # docs/SECURITY.md explains this, and TLS.
@@ -14,6 +17,14 @@ x-node: &node
     REDOUBT_REQUIREPASS: "${REDOUBT_REQUIREPASS:-}"
     REDOUBT_JOIN_PASSWORD: "${REDOUBT_REQUIREPASS:-}" # of node4
     REDOUBT_CLUSTER_SECRET: "${REDOUBT_CLUSTER_SECRET:-}"
+    REDOUBT_ARCHIVE: "${REDOUBT_ARCHIVE-/archive}"
+    # These are passed on only if they are set.
+    REDOUBT_ARCHIVE_KEEP:
+    REDOUBT_ARCHIVE_RECIPIENT:
+    REDOUBT_S3_ENDPOINT:
+    REDOUBT_S3_REGION:
+    AWS_ACCESS_KEY_ID:
+    AWS_SECRET_ACCESS_KEY:
 
 services:
   node1:
@@ -24,7 +35,7 @@ services:
       - --raft-advertise=node1:16379
       - --advertise=${REDOUBT_HOST:-127.0.0.1}:${NODE1_PORT:-6379}
     ports: ["${REDOUBT_HOST:-127.0.0.1}:${NODE1_PORT:-6379}:6379", "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL1_PORT:-26379}:26379"]
-    volumes: ["node1:/data"]
+    volumes: ["node1:/data", "archive:/archive"]
   node2:
     <<: *node
     command:
@@ -33,7 +44,7 @@ services:
       - --raft-advertise=node2:16379
       - --advertise=${REDOUBT_HOST:-127.0.0.1}:${NODE2_PORT:-6380}
     ports: ["${REDOUBT_HOST:-127.0.0.1}:${NODE2_PORT:-6380}:6379", "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL2_PORT:-26380}:26379"]
-    volumes: ["node2:/data"]
+    volumes: ["node2:/data", "archive:/archive"]
   node3:
     <<: *node
     command:
@@ -42,7 +53,7 @@ services:
       - --raft-advertise=node3:16379
       - --advertise=${REDOUBT_HOST:-127.0.0.1}:${NODE3_PORT:-6381}
     ports: ["${REDOUBT_HOST:-127.0.0.1}:${NODE3_PORT:-6381}:6379", "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL3_PORT:-26381}:26379"]
-    volumes: ["node3:/data"]
+    volumes: ["node3:/data", "archive:/archive"]
   # A fourth node that joins the others: docker compose --profile join up. To remove it for good, send RAFT REMOVE 4 to
   # any node. Node 4 then stops, and its container and volume can be deleted.
   node4:
@@ -54,9 +65,10 @@ services:
       - --raft-advertise=node4:16379
       - --advertise=${REDOUBT_HOST:-127.0.0.1}:${NODE4_PORT:-6382}
     ports: ["${REDOUBT_HOST:-127.0.0.1}:${NODE4_PORT:-6382}:6379", "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL4_PORT:-26382}:26379"]
-    volumes: ["node4:/data"]
+    volumes: ["node4:/data", "archive:/archive"]
 
 volumes:
+  archive:
   node1:
   node2:
   node3:

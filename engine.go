@@ -8,6 +8,8 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/node"
+	"redoubt/internal/node/replica"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
 )
@@ -23,39 +25,46 @@ type Engine struct{ *Node }
 func (n *Node) Engine() Engine { return Engine{n} }
 
 // Do executes the calls of a request and fills in the replies: see server.Engine.
-func (e Engine) Do(req *fsm.Request) error { return e.node.Do(req) }
+func (e Engine) Do(req *fsm.Request) error { return e.node.Requests().Do(req) }
 
 // TryRead is Do for reads that can be answered from memory. It does not wait: see server.Engine.
-func (e Engine) TryRead(req *fsm.Request, passed bool, ready func(error)) command.Progress {
-	return e.node.TryRead(req, passed, ready)
+func (e Engine) TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
+	return e.node.Requests().TryRead(req, passed, ready)
 }
 
 // BeginWrite is Do for a request with a write. It does not wait: see server.Engine.
-func (e Engine) BeginWrite(req *fsm.Request, done func(error)) command.Progress {
-	return e.node.BeginWrite(req, done)
+func (e Engine) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
+	return e.node.Requests().BeginWrite(req, done)
 }
 
-// Awaited says how many more writes the next entry waits for: see server.Engine.
-func (e Engine) Awaited() int { return e.node.Awaited() }
+// AwaitVersions waits while the version of the cluster is about to be raised, for a call that would be refused until then.
+func (e Engine) AwaitVersions(ctx context.Context) error { return e.node.AwaitVersions(ctx) }
+
+// OfferSettings adds values of cluster-wide settings, as CONFIG GET shows them, to those of Config.
+func (e Engine) OfferSettings(values map[string]string) { e.node.OfferSettings(values) }
+
+// IsGuest reports whether the node has joined a cluster that other nodes had founded, and is not its only member.
+func (e Engine) IsGuest() bool { return e.node.IsGuest() }
+
+// Awaited returns 0. It remains for programs that were written against an earlier release.
+func (Engine) Awaited() int { return 0 }
 
 // Broadcast sends what a client has published to the other nodes, and to the subscribers in this program.
 func (e Engine) Broadcast(message []byte) { e.node.BroadcastFromClient(message) }
 
-// Opened, Started, Behind, Loading and Current say how far this node has caught up with its cluster: see server.Engine.
-
 // Opened is closed once Load has opened the data.
 func (e Engine) Opened() <-chan struct{} { return e.node.Opened() }
 
-// Started is closed once the node knows whether it is behind.
-func (e Engine) Started() <-chan struct{} { return e.node.Started() }
+// Started is closed once the node knows whether it is behind its cluster.
+func (e Engine) Started() <-chan struct{} { return e.node.CatchUp().Started() }
 
-// Behind says that another node should serve the clients.
-func (e Engine) Behind() bool { return e.node.Behind() }
+// Behind reports whether another node should serve the clients.
+func (e Engine) Behind() bool { return e.node.CatchUp().Behind() }
 
-// Loading is Behind of a node that was not up to date since its start.
-func (e Engine) Loading() bool { return e.node.Loading() }
+// Loading reports whether the node is behind and has not caught up since its start.
+func (e Engine) Loading() bool { return e.node.CatchUp().Loading() }
 
-// Current says that this node can serve the clients of others.
+// Current reports whether this node can serve the clients of others.
 func (e Engine) Current() bool { return e.node.Current() }
 
 // Relay has another node serve a client: see server.Engine.
@@ -63,38 +72,45 @@ func (e Engine) Relay(to uint64, about []byte, secret bool) (carry func(client n
 	return e.node.Relay(to, about, secret)
 }
 
-// CanRelay says whether Relay has anybody to ask.
+// CanRelay reports whether another node has accepted the latest client that this node tried to relay.
 func (e Engine) CanRelay() bool { return e.node.CanRelay() }
 
-// SetRelayed sets who serves the clients of other nodes.
+// SetRelayed sets the receiver of the clients that other nodes relay to this one.
 func (e Engine) SetRelayed(take func(from uint64, about []byte, client net.Conn) error) {
 	e.node.SetRelayed(take)
 }
 
-// HasSecret says whether the cluster has a secret that joining nodes prove.
+// Synced returns a function that reports whether this node has on disk the writes that it had acknowledged before the
+// call.
+func (e Engine) Synced() func() bool { return e.node.Synced() }
+
+// HasSecret reports whether the cluster has a secret that joining nodes prove.
 func (e Engine) HasSecret() bool { return e.node.HasSecret() }
 
+// ReplicaReadOnly returns the setting replica-read-only, and whether the node refuses writes because of it.
+func (e Engine) ReplicaReadOnly() (set, refuses bool) { return e.node.ReplicaReadOnly() }
+
 // View is Node.View.
-func (e Engine) View() command.View { return e.node.View() }
+func (e Engine) View() nodeinfo.View { return e.node.View() }
 
 // TimeOfDay returns the time that the cluster goes by, also if this node's clock is wrong.
 func (e Engine) TimeOfDay() time.Time { return e.node.TimeOfDay() }
 
 // Members is Node.Members.
-func (e Engine) Members() []command.Member { return e.node.Members() }
+func (e Engine) Members() []nodeinfo.Member { return e.node.Members() }
 
 // Progress is Node.Progress.
-func (e Engine) Progress(ctx context.Context) ([]command.Member, error) { return e.node.Progress(ctx) }
+func (e Engine) Progress(ctx context.Context) ([]nodeinfo.Member, error) { return e.node.Progress(ctx) }
 
-// What packages server and metrics ask of a node.
+// The following methods are for packages server and metrics.
 
 // Table returns all commands of the node, for server.New.
 func (n *Node) Table() *command.Table { return n.node.Table() }
 
-// Status returns what INFO, ROLE and RAFT STATUS report. Only the leader knows how far the other members are.
-func (n *Node) Status() command.Status { return n.node.Status() }
+// Status returns what INFO, ROLE and RAFT STATUS report. Only the leader knows the progress of the other members.
+func (n *Node) Status() nodeinfo.Status { return n.node.Status() }
 
-// Version returns the version of the cluster: what all nodes support.
+// Version returns the version of the cluster, which is the newest version that all nodes support.
 func (n *Node) Version() uint32 { return n.node.Version() }
 
 // Memory returns the size of the data set and its limit.
@@ -109,18 +125,18 @@ func (n *Node) Users() *fsm.Users { return n.node.Users() }
 // Raft executes a subcommand of RAFT. args[0] is RAFT itself.
 func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply { return n.node.Raft(ctx, args) }
 
-// Observe makes the node report what it applies. An observer replaces the one before.
+// Observe sets the observer of what the node applies, and replaces the previous observer.
 func (n *Node) Observe(o fsm.Observer) { n.node.Observe(o) }
 
 // Broadcast sends a message to all other nodes outside the log. Each receives it at most once, and the
 // messages of a node in their order. It does not wait.
 func (n *Node) Broadcast(message []byte) { n.node.Broadcast(message) }
 
-// Listen makes the node pass on what other nodes broadcast. A handler replaces the one before.
+// Listen sets the receiver of what other nodes broadcast, and replaces the previous receiver.
 func (n *Node) Listen(h command.BroadcastHandler) { n.node.Listen(h) }
 
-// Time makes the node report how long its background work takes. note must not wait, and may be called by
-// several goroutines at a time.
+// Time makes the node call note with the duration of each piece of background work. note must not block, and must be
+// safe for concurrent use.
 func (n *Node) Time(note func(event Event, took time.Duration)) { n.node.Time(note) }
 
 // Figures returns the counters and measurements of the node. It asks no other node.
@@ -130,10 +146,10 @@ func (n *Node) Figures() Figures { return n.node.Figures() }
 type (
 	// Figures are the counters and measurements of a node since it was opened.
 	Figures = node.Figures
-	// EngineFigures are those of one of its two Pebble databases.
-	EngineFigures = node.EngineFigures
+	// EngineFigures are the figures of one of the two Pebble databases of a node.
+	EngineFigures = replica.EngineFigures
 	// Event is a kind of background work that takes time.
-	Event = command.Event
+	Event = nodeinfo.Event
 	// Peer is the connection to another member.
 	Peer = raftnode.Peer
 )

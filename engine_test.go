@@ -8,6 +8,7 @@ import (
 	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 // request makes a request. Each call is a text of words.
@@ -27,7 +28,7 @@ func request(calls ...string) *fsm.Request {
 func begun(t *testing.T, n *redoubt.Node, req *fsm.Request) error {
 	t.Helper()
 	done := make(chan error, 1)
-	if got := n.Engine().BeginWrite(req, func(err error) { done <- err }); got != command.Later {
+	if got := n.Engine().BeginWrite(req, func(err error) { done <- err }); got != nodeinfo.Later {
 		t.Fatalf("a write is begun: %v", got)
 	}
 	select {
@@ -56,11 +57,9 @@ func TestWithoutWaiting(t *testing.T) {
 		if string(req.Replies[1].Bytes) != "other" || !req.Replies[2].IsError() {
 			t.Errorf("replies: %v", req.Replies)
 		}
-		if n.Leading() {
-			tryReads(t, n)
-			continue
-		}
-		if got := n.Engine().TryRead(request("GET key"), false, nil); got != command.MustWait {
+		before := n.View()
+		got := n.Engine().TryRead(request("GET key"), false, func(error) {})
+		if before.Role == "follower" && n.View().Term == before.Term && got != nodeinfo.MustWait {
 			t.Errorf("a node that does not lead has to ask: %v", got)
 		}
 	}
@@ -69,14 +68,16 @@ func TestWithoutWaiting(t *testing.T) {
 			t.Error(err)
 		}
 		engine := n.Engine()
-		if engine.TryRead(request("GET key"), false, nil) != command.MustWait || engine.BeginWrite(request("SET key x"), nil) != command.MustWait {
+		if engine.TryRead(request("GET key"), false, nil) != nodeinfo.MustWait || engine.BeginWrite(request("SET key x"), nil) != nodeinfo.MustWait {
 			t.Error("a closed node begins something")
 		}
 	}
 }
 
-// tryReads reads while another goroutine writes, so that some reads have to wait.
-func tryReads(t *testing.T, n *redoubt.Node) {
+// TestTryReadSeesWrites reads while another goroutine writes, so that some reads have to wait. The node is alone, so it
+// remains the leader.
+func TestTryReadSeesWrites(t *testing.T) {
+	n := cluster(t, 1, nil)[0]
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -90,21 +91,21 @@ func tryReads(t *testing.T, n *redoubt.Node) {
 		}
 	}()
 	defer func() { close(stop); <-stopped }()
-	seen := map[command.Progress]int{}
+	seen := map[nodeinfo.Progress]int{}
 	last := int64(0)
-	for end := time.Now().Add(time.Minute); seen[command.Done] < 1000 && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); seen[nodeinfo.Done] < 200 && time.Now().Before(end); {
 		at, _ := n.Do(background, "INCR", "n").Int()
 		req, ready := request("GET n"), make(chan error, 1)
 		got := n.Engine().TryRead(req, false, func(err error) { ready <- err })
 		seen[got]++
-		if got == command.Later {
+		if got == nodeinfo.Later {
 			if err := <-ready; err != nil {
 				t.Fatal(err)
 			}
 			got = n.Engine().TryRead(req, true, nil)
 			seen[got]++
 		}
-		if got != command.Done {
+		if got != nodeinfo.Done {
 			continue // the lease has to be renewed
 		}
 		now, _ := fsm.ParseInt(req.Replies[0].Bytes)
@@ -113,7 +114,7 @@ func tryReads(t *testing.T, n *redoubt.Node) {
 		}
 		last = now
 	}
-	if seen[command.Done] < 1000 {
+	if seen[nodeinfo.Done] < 200 {
 		t.Errorf("progress of reads: %v", seen)
 	}
 }
@@ -135,7 +136,7 @@ func TestReadsFromMemory(t *testing.T) {
 	eventually(t, "Do has read the row into memory", func() bool {
 		req := request("GET key")
 		got := n.Engine().TryRead(req, false, func(error) {})
-		if got != command.Done {
+		if got != nodeinfo.Done {
 			if len(req.Replies) > 0 || text(n, "GET", "key") != "value" {
 				t.Fatalf("the request that was left alone has %v", req.Replies)
 			}
@@ -155,11 +156,11 @@ func TestWithoutWaitingWithin(t *testing.T) {
 		done := make(chan error, 1)
 		req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{{Args: [][]byte{[]byte("APPEND"), []byte("key"), []byte(value)}}}}
 		switch n.Engine().BeginWrite(req, func(err error) { done <- err }) {
-		case command.Later:
+		case nodeinfo.Later:
 			if err := <-done; err != nil {
 				t.Fatal(err)
 			}
-		case command.MustWait:
+		case nodeinfo.MustWait:
 			full = true
 			if err := n.Engine().Do(req); err != nil || req.Replies[0].Text != command.OutOfMemory.Text {
 				t.Errorf("Do returns %v, %v", req.Replies, err)

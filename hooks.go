@@ -4,37 +4,36 @@ import (
 	"context"
 	"slices"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 // Hooks are functions that the node calls when something happens to it. One goroutine calls them, one after
-// the other, so that a slow one holds up nothing but the next. They may use the node but not close it. Changes
-// that happen while a hook runs are not queued: the next call reports the latest state, and no state is
-// reported twice.
+// the other, so a slow hook delays only the following hooks. They may use the node but not close it. Changes that
+// happen while a hook runs are not queued: the next call reports the latest state, and no state is reported twice.
 //
 //	redoubt.Hooks{Leader: func(n *redoubt.Node, v redoubt.View) { log.Print("leading in term ", v.Term) }}
 type Hooks struct {
-	// Start is called first, when the node takes commands.
+	// Start is called first, as soon as the node accepts commands.
 	Start func(n *Node)
 	// Leader, Follower and Candidate are called when the role of the node, the term or the leader has changed.
 	Leader, Follower, Candidate func(n *Node, v View)
 	// Members is called at the start and whenever the members of the cluster have changed.
 	Members func(n *Node, members []Member)
-	// Stop is called last. err is nil when the node is being closed, and says why when it has failed.
+	// Stop is called last. err is nil if the node is being closed, and is the cause if the node has failed.
 	Stop func(n *Node, err error)
 }
 
-// View says who leads, as far as a node knows.
+// View is a node's current knowledge of the leadership.
 type View struct {
 	Role          string // leader, follower, candidate or learner
 	Term, Leader  uint64 // Leader is 0 while none is known
 	LeaderAddr    string // for clients; empty if it is not known or the leader has none
 	LeaderTLSAddr string // for clients with TLS
-	// Live says that the leader has answered within the last few heartbeats. One that has not may have died.
+	// Live says that the leader has answered within the last few heartbeats. Otherwise the leader may have failed.
 	Live bool
 }
 
-// Member is a member of the cluster. Some fields are known to the leader only: Node.Progress asks it.
+// Member is a member of the cluster. Only the leader knows some of the fields; Node.Progress asks it.
 type Member struct {
 	ID          uint64
 	RaftAddr    string
@@ -45,11 +44,11 @@ type Member struct {
 	Self        bool
 	Match       uint64 // the last log index known to be on its disk; leader only
 	Lag         uint64 // log entries that it still has to receive; leader only
-	Active      bool   // it has answered lately; leader only
+	Active      bool   // it has answered recently; leader only
 	Incarnation uint64 // of its data directory
 	Corrupt     bool   // its state is damaged; known to the leader and the member
 	Version     uint32 // the newest cluster version that its build knows; 0 until it has said so
-	Space       string // room for data: ok, low or none; leader only
+	Space       string // free disk space: ok, low or none; leader only
 	// SentinelAddr and SentinelTLSAddr are for clients of Redis Sentinel; empty if there is none or it is not known yet.
 	SentinelAddr, SentinelTLSAddr string
 }
@@ -57,7 +56,7 @@ type Member struct {
 // View returns who leads. It does not wait.
 func (n *Node) View() View { return View(n.node.View()) }
 
-// Leading says whether this node leads, as far as it knows. A closed node does not.
+// Leading reports whether this node believes that it is the leader. It returns false after Close.
 func (n *Node) Leading() bool { return n.node.Leading() }
 
 // Members returns the members of the cluster, without the fields that only the leader knows. It does not wait.
@@ -69,7 +68,7 @@ func (n *Node) Progress(ctx context.Context) ([]Member, error) {
 	return membersOf(members), err
 }
 
-func membersOf(members []command.Member) []Member {
+func membersOf(members []nodeinfo.Member) []Member {
 	var all []Member
 	for _, m := range members {
 		all = append(all, Member(m))
@@ -77,7 +76,7 @@ func membersOf(members []command.Member) []Member {
 	return all
 }
 
-// reported is what the hooks were told last.
+// reported is the state that the hooks have last seen.
 type reported struct {
 	view    View
 	members []Member

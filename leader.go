@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// ErrNotLeader is the cause with which the context of WhileLeader's work ends when this node may not lead any
-// more.
+// ErrNotLeader is the cause with which the context of WhileLeader's work ends when this node may no longer be the
+// leader.
 var ErrNotLeader = errors.New("this node does not lead any more")
 
-// leaseRetry is how often a node that has become the leader looks whether its lease has begun.
+// leaseRetry is how often a node that has become the leader checks whether its lease has begun.
 const leaseRetry = 20 * time.Millisecond
 
 // WhileLeader runs work while this node leads. If every node of a cluster calls it, one of them works at a
@@ -25,15 +25,15 @@ const leaseRetry = 20 * time.Millisecond
 //		return nil
 //	})
 //
-// It returns the result of work if work returned while it was to go on. Otherwise it returns when ctx ends, or
-// with ErrClosed when the node is closed.
+// It returns the result of work if work returned before its context was cancelled. Otherwise it returns when ctx ends,
+// or with ErrClosed when the node is closed.
 //
-// Two nodes can work at the same time only if work ignores its context, if the process was suspended between a
-// look at the context and what work did next, or if the clocks of two machines differ in speed by more than a
-// tenth. Use a fence for what must not happen twice. For data in Redoubt: write a key, Watch it, and make all
-// writes with Watched.Atomic, which fails once another node has written that key. For anything else: write a
-// key, ask for its VERSION, which is higher than that of every leader before, and let the other side refuse a
-// version that is lower than one it has seen.
+// Two nodes can work at the same time only if work ignores its context, if the process was suspended after work last
+// checked the context, or if the clocks of two machines differ in speed by more than a tenth. Protect anything that
+// must not happen twice with a fencing token. For data in Redoubt: write a key, Watch it, and make all writes with
+// Watched.Atomic, which fails once another node has written that key. For anything else: write a key, ask for its
+// VERSION, which is higher than that of every leader before, and let the other side refuse a version that is lower than
+// one it has seen.
 func (n *Node) WhileLeader(ctx context.Context, work func(ctx context.Context) error) error {
 	for {
 		if err := n.awaitLease(ctx); err != nil {

@@ -68,6 +68,18 @@ func twoListeners(t *testing.T) (nodes []*redoubt.Node, conns []redis.Conn, port
 	return nodes, conns, ports
 }
 
+// sentinelMaster asks a node for the address of the master. It dials anew, because a connection for data does not answer as
+// a Sentinel.
+func sentinelMaster(t *testing.T, port string) string {
+	t.Helper()
+	conn, err := redis.Dial("tcp", "127.0.0.1:"+port)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	return flat(conn.Do("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"))
+}
+
 // TestNodeWithoutListener: clients are never sent to a node without a listener, not even while it leads.
 func TestNodeWithoutListener(t *testing.T) {
 	t.Parallel()
@@ -79,58 +91,78 @@ func TestNodeWithoutListener(t *testing.T) {
 		}
 		return nodes[i].Leading()
 	}
-	master := func(i int) string { // a connection for data does not answer as a Sentinel
-		conn, err := redis.Dial("tcp", "127.0.0.1:"+ports[i])
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		return flat(conn.Do("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"))
-	}
 	hosts := func(reply string) (n int) { return strings.Count(reply, "127.0.0.1") }
 
 	eventually(t, "all have announced themselves, and node 1 is the master", func() bool {
-		return leads(0) && hosts(ask(0, "CLUSTER", "SLOTS")) == 2 && hosts(ask(1, "CLUSTER", "SLOTS")) == 2 && master(1) == "[127.0.0.1 "+ports[0]+"]" &&
+		return leads(0) && hosts(ask(0, "CLUSTER", "SLOTS")) == 2 && hosts(ask(1, "CLUSTER", "SLOTS")) == 2 && sentinelMaster(t, ports[1]) == "[127.0.0.1 "+ports[0]+"]" &&
 			strings.HasPrefix(ask(1, "SET", "k", "v"), "(error) MOVED ")
 	})
-	eventually(t, "all follow node 3", func() bool { return leads(2) && nodes[0].View().Leader == 3 && nodes[1].View().Leader == 3 })
-	for i := range conns {
-		if got := ask(i, "ROLE"); !strings.HasPrefix(got, "[slave ? 0 connected ") {
-			t.Errorf("ROLE at node %d: %s", i+1, got)
+	allFollow := func() bool { return leads(2) && nodes[0].View().Leader == 3 && nodes[1].View().Leader == 3 }
+	leaderChanges := func() (sum uint64) {
+		for _, n := range nodes {
+			sum += n.Figures().Raft.LeaderChanges.Load()
 		}
-		if got := ask(i, "INFO", "replication"); !strings.Contains(got, "master_host:?\r\n") {
-			t.Errorf("INFO at node %d: %s", i+1, got)
+		return sum
+	}
+	var faults []string
+	fault := func(format string, args ...any) { faults = append(faults, fmt.Sprintf(format, args...)) }
+	// The answers count only if no election has come between them.
+	eventually(t, "all follow node 3 during one round of questions", func() bool {
+		before := leaderChanges()
+		if !allFollow() {
+			return false
 		}
-		for _, words := range [][]any{{"CLUSTER", "SLOTS"}, {"CLUSTER", "NODES"}, {"CLUSTER", "SHARDS"}} {
-			got := ask(i, words...)
-			for j := range ports {
-				if !strings.Contains(got, ports[j]) {
-					t.Errorf("%v at node %d lacks node %d: %s", words, i+1, j+1, got)
+		faults = nil
+		for i := range conns {
+			if got := ask(i, "ROLE"); !strings.HasPrefix(got, "[slave ? 0 ") {
+				fault("ROLE at node %d: %s", i+1, got)
+			}
+			if got := ask(i, "INFO", "replication"); !strings.Contains(got, "master_host:?\r\n") {
+				fault("INFO at node %d: %s", i+1, got)
+			}
+			for _, words := range [][]any{{"CLUSTER", "SLOTS"}, {"CLUSTER", "NODES"}, {"CLUSTER", "SHARDS"}} {
+				got := ask(i, words...)
+				for j := range ports {
+					if !strings.Contains(got, ports[j]) {
+						fault("%v at node %d lacks node %d: %s", words, i+1, j+1, got)
+					}
+				}
+				if strings.Contains(got, "6379") {
+					fault("%v at node %d: %s", words, i+1, got)
 				}
 			}
-			if strings.Contains(got, "6379") {
-				t.Errorf("%v at node %d: %s", words, i+1, got)
+			if got := sentinelMaster(t, ports[i]); got != "[127.0.0.1 "+ports[0]+"]" && got != "[127.0.0.1 "+ports[1]+"]" {
+				fault("who stands in for the leader at node %d: %s", i+1, got)
+			}
+			if got := ask(i, "SET", "k", "v"); got != "OK" {
+				fault("SET at node %d: %s", i+1, got)
 			}
 		}
-		if got := master(i); got != "[127.0.0.1 "+ports[0]+"]" && got != "[127.0.0.1 "+ports[1]+"]" {
-			t.Errorf("who stands in for the leader at node %d: %s", i+1, got)
-		}
-		if got := ask(i, "SET", "k", "v"); got != "OK" {
-			t.Errorf("SET at node %d: %s", i+1, got)
-		}
+		return allFollow() && leaderChanges() == before
+	})
+	for _, f := range faults {
+		t.Error(f)
+	}
+	for i := range conns {
+		eventually(t, "ROLE reports the link to node 3", func() bool { return allFollow() && strings.HasPrefix(ask(i, "ROLE"), "[slave ? 0 connected ") })
 	}
 	for _, m := range nodes[0].Members() {
 		if (m.ClientAddr == "") != (m.ID == 3) {
 			t.Errorf("node %d: %q", m.ID, m.ClientAddr)
 		}
 	}
-	// A node without a listener can join, too.
+	joinWithoutListener(t, ports[0])
+}
+
+// joinWithoutListener lets a node without a listener join through a port, and waits until it has the key k.
+func joinWithoutListener(t *testing.T, port string) {
+	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg := redoubt.Config{DataDir: t.TempDir(), RaftListener: ln, CacheBytes: 1 << 20}
-	if err := redoubt.Join(background, cfg, []string{"127.0.0.1:" + ports[0]}); err != nil {
+	if err := redoubt.Join(background, cfg, []string{"127.0.0.1:" + port}); err != nil {
 		t.Fatal(err)
 	}
 	joined := open(t, cfg)

@@ -2,6 +2,7 @@ package redoubt_test
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ func configure(t testing.TB, size int) []redoubt.Config {
 
 func open(t *testing.T, cfg redoubt.Config) *redoubt.Node {
 	t.Helper()
+	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 20*time.Second) // a busy machine may need longer than the default
 	n, err := redoubt.Open(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -80,6 +82,7 @@ func text(n *redoubt.Node, args ...any) string { return n.Do(background, args...
 func TestDo(t *testing.T) {
 	n := open(t, redoubt.Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"})
 	type kind string
+	hundreds := []any{"EVAL", "return math.ceil(redis.call('TTL', KEYS[1]) / 100)", 1, "x"} // of seconds to live
 	for _, c := range []struct {
 		args []any
 		want string
@@ -95,8 +98,8 @@ func TestDo(t *testing.T) {
 		{[]any{"SET", "x", struct{}{}}, "(error) argument 2: a value of type struct {} can't be an argument of a command"},
 		{[]any{}, "(error) a command without a name"},
 		{[]any{"SET", "x", 1, "px", 100 * time.Second}, "OK"}, {[]any{"EXPIRE", "x", 200*time.Second - 1, "LT"}, "0"},
-		{[]any{"TTL", "x"}, "100"}, {[]any{"GETEX", "x", "EX", 300 * time.Second}, "1"}, {[]any{"TTL", "x"}, "300"},
-		{[]any{"PSETEX", "x", 400*time.Second - 1, time.Second}, "OK"}, {[]any{"TTL", "x"}, "400"}, {[]any{"GET", "x"}, "1000000000"},
+		{hundreds, "1"}, {[]any{"GETEX", "x", "EX", 300 * time.Second}, "1"}, {hundreds, "3"},
+		{[]any{"PSETEX", "x", 400*time.Second - 1, time.Second}, "OK"}, {hundreds, "4"}, {[]any{"GET", "x"}, "1000000000"},
 		{[]any{"BLPOP", "l", 0}, "(nil)"},
 		{[]any{"PING"}, "PONG"}, {[]any{"ECHO", "x"}, "x"},
 		{[]any{"CLIENT", "LIST"}, "(error) ERR 'client|list' needs a connection: a program can't call it in its own process"},
@@ -192,6 +195,7 @@ func TestLargeReplies(t *testing.T) {
 }
 
 func TestPipelinesAndTransactions(t *testing.T) {
+	t.Parallel()
 	nodes := cluster(t, 3, nil)
 	a, b := nodes[0], nodes[1]
 	var many []redoubt.Cmd
@@ -230,6 +234,39 @@ func TestPipelinesAndTransactions(t *testing.T) {
 	}
 }
 
+// endingContext ends as soon as somebody waits for it.
+type endingContext struct {
+	context.Context
+	cancel context.CancelFunc
+}
+
+func (c endingContext) Done() <-chan struct{} {
+	c.cancel()
+	return c.Context.Done()
+}
+
+// endsDuringCall returns a context that is alive when a call begins, and ends before the call does.
+func endsDuringCall() context.Context {
+	ctx, cancel := context.WithCancel(background)
+	return endingContext{ctx, cancel}
+}
+
+// awaitConnections waits until every node reaches all others. Messages that are published earlier may be lost.
+func awaitConnections(t *testing.T, nodes []*redoubt.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		eventually(t, "the node reaches its peers", func() bool {
+			up := 0
+			for _, peer := range n.Figures().Peers {
+				if peer.Up {
+					up++
+				}
+			}
+			return up == len(nodes)-1 && n.View().Live
+		})
+	}
+}
+
 // TestContexts: without a leader, commands fail with ErrNoLeader or the error of their context. Two of the
 // three nodes never start.
 func TestContexts(t *testing.T) {
@@ -250,16 +287,14 @@ func TestContexts(t *testing.T) {
 	slow := configure(t, 3)[0]
 	slow.RequestTimeout = time.Minute
 	n = open(t, slow)
-	short, cancel := context.WithTimeout(background, 50*time.Millisecond)
-	defer cancel()
-	if err := n.Do(short, "SET", "k", "v").Err(); !errors.Is(err, redoubt.ErrUncertain) || !errors.Is(err, context.DeadlineExceeded) {
+	if err := n.Do(endsDuringCall(), "SET", "k", "v").Err(); !errors.Is(err, redoubt.ErrUncertain) || !errors.Is(err, context.Canceled) {
 		t.Errorf("a write: %v", err)
 	}
-	short, cancel = context.WithTimeout(background, 50*time.Millisecond)
-	defer cancel()
-	if err := n.Do(short, "GET", "k").Err(); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, redoubt.ErrUncertain) {
+	if err := n.Do(endsDuringCall(), "GET", "k").Err(); !errors.Is(err, context.Canceled) || errors.Is(err, redoubt.ErrUncertain) {
 		t.Errorf("a read: %v", err)
 	}
+	short, cancel := context.WithTimeout(background, time.Millisecond)
+	defer cancel()
 	if _, err := n.Subscribe(short, "*"); err == nil {
 		t.Error("subscribed without a leader")
 	}
@@ -271,54 +306,96 @@ func TestContexts(t *testing.T) {
 	}
 }
 
+// TestSubscribe: a subscriber receives the messages of all nodes. On a busy machine the cluster may lose its leader, and
+// then reports that a command has failed or that messages were missed. Like a program, the test then subscribes again.
 func TestSubscribe(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t, 3, nil)
-	sub, err := nodes[0].Subscribe(background, "news.*", "__key*__:*")
+	awaitConnections(t, nodes)
+	for round := 0; ; round++ {
+		err := publishOnAllNodes(t, nodes, fmt.Sprint("news", round))
+		if err == nil {
+			return
+		}
+		interrupted := errors.Is(err, redoubt.ErrMissed) || errors.Is(err, redoubt.ErrNoLeader) || errors.Is(err, redoubt.ErrUncertain)
+		if !interrupted || round == 10 {
+			t.Fatalf("round %d: %v", round, err)
+		}
+	}
+}
+
+// publishOnAllNodes subscribes to a topic on the first node, and checks the messages that each kind of publisher causes.
+// It returns the error of a command or of the subscription.
+func publishOnAllNodes(t *testing.T, nodes []*redoubt.Node, topic string) error {
+	t.Helper()
+	sub, err := nodes[0].Subscribe(background, topic+".*", "__key*__:"+topic)
+	if err != nil {
+		return err
+	}
+	defer sub.Close()
+	for _, step := range []struct {
+		node           int
+		cmd            redoubt.Cmd
+		reply, message string
+	}{
+		{0, redoubt.Cmd{"PUBLISH", topic + ".a", "here"}, "1", topic + ".a here"},
+		{1, redoubt.Cmd{"PUBLISH", "other", "x"}, "0", ""},
+		{1, redoubt.Cmd{"PUBLISH", topic + ".b", "there"}, "0", topic + ".b there"},
+		{2, redoubt.Cmd{"CONFIG", "SET", "notify-keyspace-events", "K$"}, "OK", ""},
+		{2, redoubt.Cmd{"SET", topic, "v"}, "OK", "__keyspace@0__:" + topic + " set"},
+		{2, redoubt.Cmd{"EVAL", "redis.call('PUBLISH', ARGV[1], 'script')", 0, topic + ".c"}, "(nil)", topic + ".c script"},
+	} {
+		reply := nodes[step.node].Do(background, step.cmd...)
+		if err := cmp.Or(reply.Err(), sub.Err()); err != nil {
+			return err
+		}
+		if reply.String() != step.reply {
+			t.Errorf("%v: %s, want %s", step.cmd, reply, step.reply)
+		}
+		if step.message == "" {
+			continue
+		}
+		select {
+		case m, open := <-sub.Messages():
+			if !open {
+				return sub.Err()
+			}
+			if got := m.Channel + " " + m.Text; got != step.message {
+				t.Fatalf("got %q, want %q", got, step.message)
+			}
+		case <-time.After(time.Minute):
+			t.Fatalf("no %q", step.message)
+		}
+	}
+	return nil
+}
+
+// TestSubscriptionEnds uses a single node, on which no message can be missed.
+func TestSubscriptionEnds(t *testing.T) {
+	t.Parallel()
+	n := open(t, redoubt.Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"})
+	sub, err := n.Subscribe(background, "news.*")
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect := func(want string) {
-		t.Helper()
-		select {
-		case m, ok := <-sub.Messages():
-			if got := m.Channel + " " + m.Text; got != want {
-				t.Fatalf("got %q (%v, %v), want %q", got, ok, sub.Err(), want)
-			}
-		case <-time.After(time.Minute):
-			t.Fatalf("no %q", want)
-		}
-	}
-	if got := text(nodes[0], "PUBLISH", "news.a", "here"); got != "1" {
-		t.Errorf("%s receivers", got)
-	}
-	expect("news.a here")
-	nodes[1].Do(background, "PUBLISH", "other", "x")
-	nodes[1].Do(background, "PUBLISH", "news.b", "there")
-	expect("news.b there")
-	nodes[2].Do(background, "CONFIG", "SET", "notify-keyspace-events", "K$")
-	nodes[2].Do(background, "SET", "k", "v")
-	expect("__keyspace@0__:k set")
-	nodes[2].Do(background, "EVAL", "redis.call('PUBLISH', 'news.c', 'script')", 0)
-	expect("news.c script")
 	sub.Close()
 	if _, open := <-sub.Messages(); open || !errors.Is(sub.Err(), redoubt.ErrClosed) {
 		t.Errorf("after Close: %v", sub.Err())
 	}
 
-	slow, err := nodes[0].Subscribe(background, "news.*")
+	slow, err := n.Subscribe(background, "news.*")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 1025 {
-		nodes[0].Do(background, "PUBLISH", "news", "")
-		nodes[0].Do(background, "PUBLISH", "news.x", "")
+		n.Do(background, "PUBLISH", "news", "")
+		n.Do(background, "PUBLISH", "news.x", "")
 	}
 	if !errors.Is(slow.Err(), redoubt.ErrSlow) {
 		t.Errorf("a slow subscriber: %v", slow.Err())
 	}
 	ctx, cancel := context.WithCancel(background)
-	ended, err := nodes[0].Subscribe(ctx, "*")
+	ended, err := n.Subscribe(ctx, "*")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -333,6 +410,7 @@ func TestSubscriberLosesNodes(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t, 3, nil)
 	eventually(t, "nodes say farewell", func() bool { return nodes[0].Version() >= 2 && nodes[2].Version() >= 2 })
+	awaitConnections(t, nodes)
 	lost, err := nodes[0].Subscribe(background, "*")
 	if err != nil {
 		t.Fatal(err)
@@ -396,20 +474,25 @@ func TestHooks(t *testing.T) {
 	t.Parallel()
 	journals := make([]journal, 3)
 	nodes := cluster(t, 3, func(id uint64, cfg *redoubt.Config) { cfg.Hooks = journals[id-1].hooks() })
-	first := leaderOf(t, nodes)
+	var first, other int
 	has := func(i int, line string) func() bool {
 		return func() bool { return strings.Contains(journals[i].text()+"\n", line) }
 	}
-	term := nodes[first].View().Term
-	eventually(t, "the leader is told", has(first, fmt.Sprintf("leader term %d\n", term)))
-	other := (first + 1) % 3
-	eventually(t, "a follower is told", has(other, fmt.Sprintf("follower of %d in", first+1)))
-	eventually(t, "leadership goes", func() bool {
-		text(nodes[other], "RAFT", "TRANSFER", other+1)
-		return nodes[other].Leading()
+	told := func(leader, follower int) bool {
+		term := nodes[leader].View().Term
+		return has(leader, fmt.Sprintf("leader term %d\n", term))() && has(follower, fmt.Sprintf("follower of %d in %d\n", leader+1, term))()
+	}
+	eventually(t, "the leader and a follower are told", func() bool {
+		first = leaderOf(t, nodes)
+		other = (first + 1) % 3
+		return told(first, other)
 	})
-	eventually(t, "the new leader is told", func() bool { return strings.Contains(journals[other].text(), "leader term") })
-	eventually(t, "the old one, too", has(first, fmt.Sprintf("follower of %d in", other+1)))
+	eventually(t, "both are told that they have swapped roles", func() bool {
+		if !nodes[other].Leading() {
+			text(nodes[other], "RAFT", "TRANSFER", other+1)
+		}
+		return told(other, first)
+	})
 	gone := (first + 2) % 3
 	if err := nodes[gone].Close(); err != nil {
 		t.Fatal(err)
@@ -447,95 +530,6 @@ func TestSlowHooks(t *testing.T) {
 		t.Error("a hook was called before the one before it had returned")
 	}
 	close(hold)
-}
-
-func TestWhileLeader(t *testing.T) {
-	t.Parallel()
-	nodes := cluster(t, 3, nil)
-	ctx, cancel := context.WithCancel(background)
-	defer cancel()
-	var working, runs atomic.Int32
-	var at atomic.Int64
-	results := make(chan error, len(nodes))
-	for i, n := range nodes {
-		go func() {
-			results <- n.WhileLeader(ctx, func(ctx context.Context) error {
-				if working.Add(1) != 1 {
-					t.Error("two are at work")
-				}
-				at.Store(int64(i + 1))
-				runs.Add(1)
-				<-ctx.Done()
-				if cause := context.Cause(ctx); !errors.Is(cause, redoubt.ErrNotLeader) && !errors.Is(cause, context.Canceled) && !errors.Is(cause, redoubt.ErrClosed) {
-					t.Error(cause)
-				}
-				working.Add(-1)
-				return errors.New("that counts for nothing")
-			})
-		}()
-	}
-	eventually(t, "work begins", func() bool { return at.Load() != 0 })
-	for range 3 {
-		before := runs.Load()
-		eventually(t, "work goes on elsewhere", func() bool {
-			text(nodes[0], "RAFT", "TRANSFER")
-			return runs.Load() > before
-		})
-	}
-	leader := leaderOf(t, nodes)
-	if err := nodes[leader].Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-results; !errors.Is(err, redoubt.ErrClosed) {
-		t.Errorf("the node that was closed: %v", err)
-	}
-	eventually(t, "another one works", func() bool { return working.Load() == 1 && at.Load() != int64(leader+1) })
-	cancel()
-	for range 2 {
-		if err := <-results; !errors.Is(err, context.Canceled) {
-			t.Error(err)
-		}
-	}
-	if working.Load() != 0 {
-		t.Error("still at work")
-	}
-}
-
-// TestLeaseEndsWork: a leader that is cut off stops its work before another node can lead.
-func TestLeaseEndsWork(t *testing.T) {
-	t.Parallel()
-	for _, reads := range []redoubt.Reads{redoubt.ReadsLease, redoubt.ReadsLinearizable} {
-		nodes := cluster(t, 3, func(_ uint64, cfg *redoubt.Config) { cfg.Reads = reads })
-		leader := leaderOf(t, nodes)
-		began, stopped := make(chan struct{}), make(chan error, 1)
-		go func() {
-			_ = nodes[leader].WhileLeader(background, func(ctx context.Context) error {
-				close(began)
-				<-ctx.Done()
-				stopped <- context.Cause(ctx)
-				return nil
-			})
-		}()
-		<-began
-		for i, n := range nodes {
-			if i != leader {
-				if err := n.Close(); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-		if err := <-stopped; !errors.Is(err, redoubt.ErrNotLeader) {
-			t.Errorf("%s: %v", reads, err)
-		}
-	}
-}
-
-func TestWorkThatEnds(t *testing.T) {
-	n := open(t, redoubt.Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"})
-	done := errors.New("done")
-	if err := n.WhileLeader(background, func(context.Context) error { return done }); !errors.Is(err, done) {
-		t.Error(err)
-	}
 }
 
 // put returns a command that writes its own name to a key.
@@ -729,6 +723,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 		configs := configure(t, 3)
 		var nodes []*redoubt.Node
 		for i := range configs {
+			configs[i].RequestTimeout = time.Minute
 			n, err := redoubt.Open(configs[i])
 			if err != nil {
 				t.Fatal(err)

@@ -28,12 +28,12 @@ import (
 	"redoubt/raftnode"
 )
 
-// Errors of Node.Do and its relatives, for errors.Is. A command that was executed and failed has an Error
-// instead.
+// These errors are returned by Node.Do and the other methods that execute commands. Test for them with errors.Is. A
+// command that was executed and failed returns an Error instead.
 var (
 	// ErrNoLeader means that no leader was found within Config.RequestTimeout. Nothing was executed.
 	ErrNoLeader = command.ErrNoLeader
-	// ErrUncertain means that a write was under way. It may have been executed, or may still be.
+	// ErrUncertain means that the outcome of a write is unknown. The write may have been executed, or may still be.
 	ErrUncertain = command.ErrUncertain
 	// ErrClosed means that the node is closing or has failed. Nothing was executed.
 	ErrClosed = command.ErrClosed
@@ -43,7 +43,7 @@ var (
 	// Config.MaxStaleness.
 	ErrTooOld = command.ErrStale
 	// ErrNotEnabled means that not all nodes are known to have the command yet: see Command.Added. It was not
-	// executed. Try again, also in the first moments of a new cluster.
+	// executed. The error can also occur briefly in a new cluster, so retry the command.
 	ErrNotEnabled = errors.New("the command is refused until every node knows it")
 	// ErrTxDone means that a Tx was used after its Command had returned, or by two goroutines at a time.
 	ErrTxDone = command.ErrTxDone
@@ -53,8 +53,8 @@ var (
 // with a *RemovedError.
 type RemovedError = raftnode.RemovedError
 
-// CopyError is what Open and Node.Err return for a node on a copy of a data directory whose original is in use,
-// or was used since. Use errors.As with a *CopyError.
+// CopyError is what Open and Node.Err return for a node that runs on a copy of a data directory, if the original is in
+// use or was used after the copy was made. Use errors.As with a *CopyError.
 type CopyError = raftnode.CopyError
 
 // Node is one replica. Its methods may be called by any number of goroutines.
@@ -76,9 +76,9 @@ func Open(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// Prepare is Open without its longest part, which Load does. In between, the program can give the node a server, which
-// then has other nodes serve its clients while this one opens much data. Only Load, Close and what package server
-// does may be called before Load returns.
+// Prepare performs the fast first part of Open, and leaves opening the data to Load. Between the two calls the program
+// can attach a server to the node, which relays its clients to other nodes while Load runs. Until Load returns, only
+// Load, Close and the methods that package server uses may be called.
 func Prepare(cfg Config) (*Node, error) {
 	inner, err := node.Prepare(cfg.resolve())
 	if err != nil {
@@ -96,26 +96,27 @@ func (n *Node) Load() error {
 	return nil
 }
 
-// Join creates the data directory of a node that joins a running cluster, for Open. It asks the members at
-// seeds, which are client addresses, until one of them admits the node or ctx ends. A host name may stand for
-// several addresses. If the directory already belongs to a node, Join does nothing. After an interrupted Join,
-// another one continues it.
+// Join creates the data directory of a node that joins a running cluster. Call Open afterwards. It asks the members at
+// seeds, which are client addresses, until one of them admits the node or ctx ends. A host name may stand for several
+// addresses. If the directory already belongs to a node, Join does nothing. An interrupted Join can be resumed by
+// calling it again.
 func Join(ctx context.Context, cfg Config, seeds []string) error {
 	return node.Join(ctx, cfg.resolve(), seeds)
 }
 
 // Close stops the node and makes its state durable, so that the next start has nothing to replay. Commands
-// under way fail with ErrClosed or ErrUncertain. Close does not wait for another leader: see HandOver. It may
-// be called again.
+// under way fail with ErrClosed or ErrUncertain. Close does not wait for another leader: see HandOver. Close is
+// idempotent.
 func (n *Node) Close() error { return n.node.Close() }
 
-// HandOver makes another node the leader if this one is, and waits for it for a short time. Called before
-// Close, it spares the others an election.
+// HandOver transfers leadership to another node if this node is the leader, and waits briefly for the transfer. Call it
+// before Close, so that the other nodes do not have to wait for an election timeout. For the next five minutes, the
+// node makes no use of its Config.LeaderPriority.
 func (n *Node) HandOver() { n.node.HandOver() }
 
-// Failed returns a channel that is closed when the node can't go on: after a disk error, when its data is
-// damaged, or when it was removed from the cluster. Err says why. Close the node then, and end the process or
-// open the node again.
+// Failed returns a channel that is closed when the node cannot continue: after a disk error, when its data is damaged,
+// or when it was removed from the cluster. Err says why. Close the node then, and end the process or open the node
+// again.
 func (n *Node) Failed() <-chan struct{} { return n.node.Failed() }
 
 // Err returns why the node has failed, or nil.
@@ -131,9 +132,16 @@ func (n *Node) WaitReplicas(ctx context.Context, count int) (int, error) {
 	return n.node.WaitReplicas(ctx, count)
 }
 
-// Staleness returns how old the state of this node may be: it has every write that was answered longer ago. It
-// is negative until the leader has confirmed the state for the first time.
-func (n *Node) Staleness() time.Duration { return n.node.Staleness() }
+// Staleness returns an upper bound on the age of this node's state: the state contains every write that was
+// acknowledged longer ago than that. The result is negative until the leader has confirmed the state for the first
+// time.
+func (n *Node) Staleness() time.Duration { return n.node.CatchUp().Staleness() }
 
-// SetMaxStaleness changes Config.MaxStaleness. 0 and less mean no bound.
-func (n *Node) SetMaxStaleness(limit time.Duration) { n.node.SetMaxStaleness(limit) }
+// SetMaxStaleness changes Config.MaxStaleness. Zero or a negative value removes the bound.
+func (n *Node) SetMaxStaleness(limit time.Duration) { n.node.CatchUp().SetMaxStaleness(limit) }
+
+// SetReplicaReadOnly changes Config.ReplicaReadOnly.
+func (n *Node) SetReplicaReadOnly(on bool) { n.node.SetReplicaReadOnly(on) }
+
+// SetLeaderPriority changes Config.LeaderPriority.
+func (n *Node) SetLeaderPriority(priority uint32) { n.node.SetLeaderPriority(priority) }

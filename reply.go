@@ -41,7 +41,7 @@ func (e Error) Is(target error) bool {
 	return target == ErrNotEnabled && strings.HasSuffix(string(e), command.NotYetText)
 }
 
-// OK is the reply of a command that has nothing else to say.
+// OK is the reply of a command that has no other result.
 var OK = ReplyOf(resp.OK)
 
 // Errorf makes an error reply. The text gets the code ERR unless it begins with a code in capitals.
@@ -139,7 +139,7 @@ func (r Reply) Err() error {
 	return nil
 }
 
-// IsNil says whether the reply is null.
+// IsNil reports whether the reply is null.
 func (r Reply) IsNil() bool { return r.err == nil && (r.reply.Kind == resp.None || r.reply.IsNull()) }
 
 // valueErr is Err, and ErrNil for null.
@@ -188,7 +188,7 @@ func (r Reply) Bytes() ([]byte, error) {
 	return []byte(text), nil
 }
 
-// Int returns an integer, also one that the reply has as text.
+// Int returns an integer. It also parses one from a text reply.
 func (r Reply) Int() (int64, error) {
 	if r.err == nil && (r.reply.Kind == resp.Integer || r.reply.Kind == resp.Boolean) {
 		return r.reply.Int, nil
@@ -204,7 +204,7 @@ func (r Reply) Int() (int64, error) {
 	return n, nil
 }
 
-// Float returns a number, also one that the reply has as text.
+// Float returns a number. It also parses one from a text reply.
 func (r Reply) Float() (float64, error) {
 	text, err := r.Text()
 	if err != nil {
@@ -229,7 +229,7 @@ func (r Reply) Bool() (bool, error) {
 	return n != 0, nil
 }
 
-// Slice returns the elements of a list or a set, and the keys and values of a map by turns.
+// Slice returns the elements of a list or a set. For a map it returns keys and values alternately.
 func (r Reply) Slice() ([]Reply, error) {
 	if err := r.valueErr(); err != nil {
 		return nil, err
@@ -263,7 +263,7 @@ func (r Reply) Texts() ([]string, error) {
 	return texts, nil
 }
 
-// Map returns a map, also one that the reply has as a list of keys and values by turns, as HGETALL answers.
+// Map returns a map. It also accepts a list of alternating keys and values, such as the reply to HGETALL.
 func (r Reply) Map() (map[string]Reply, error) {
 	elems, err := r.Slice()
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 	"redoubt/internal/node"
 )
 
-// subscriptionBuffer is how many messages wait for a subscriber.
+// subscriptionBuffer is how many messages can wait for a subscriber.
 const subscriptionBuffer = 1024
 
-// Why a Subscription has ended.
+// Reasons for the end of a Subscription.
 var (
 	// ErrMissed means that messages may have been lost, because the connection to another node broke.
-	// Subscribe again, and read again what the messages were about.
+	// Subscribe again, and reread the data that the messages refer to.
 	ErrMissed = node.ErrMissed
 	// ErrSlow means that 1024 messages were waiting for the subscriber.
 	ErrSlow = errors.New("the subscriber is too slow")
@@ -28,7 +28,7 @@ type Message struct {
 	Pattern       string // of the Subscription that matched the channel
 }
 
-// Subscription receives messages. It ends rather than skip one: see Err.
+// Subscription receives messages. It never skips a message, but ends instead: see Err.
 type Subscription struct {
 	node     *Node
 	patterns [][]byte

@@ -1,12 +1,12 @@
 package redoubt
 
 import (
-	"redoubt/internal/node"
+	"redoubt/internal/node/recovery"
 	"redoubt/raftnode"
 )
 
-// Survivor is the data directory of a stopped node whose cluster has lost its majority for good. It is locked
-// until Close.
+// Survivor is the data directory of a stopped node whose cluster has permanently lost its majority. It is locked until
+// Close.
 type Survivor struct {
 	ClusterID, NodeID uint64
 	// Members are all members that the cluster had, as far as this node knows.
@@ -18,44 +18,54 @@ type Survivor struct {
 	// Corrupt is why the state counts as corrupt, or "".
 	Corrupt string
 
-	survivor *node.Survivor
+	survivor *recovery.Survivor
 }
 
 // OpenSurvivor opens the directory that cfg.DataDir names. Its node must not be running. Nothing is changed
 // before Recover.
 func OpenSurvivor(cfg Config) (*Survivor, error) {
-	s, err := node.OpenSurvivor(cfg.resolve())
+	opts, err := cfg.resolve().RecoveryOptions()
+	if err != nil {
+		return nil, err
+	}
+	s, err := recovery.OpenSurvivor(opts)
 	if err != nil {
 		return nil, err
 	}
 	return &Survivor{s.ClusterID, s.NodeID, s.Members, s.Committed, s.Last, s.Corrupt, s}, nil
 }
 
-// Recover turns the directory into that of a new cluster, whose only node has the given number, and returns
-// the id of that cluster. All entries of the log are executed, also those that were never acknowledged. The
-// old files stay in the subdirectory before-recovery: until the new node is started UndoRecovery puts them back.
-// If it fails, the directory is as before, or the next use of it completes the recovery.
+// Recover turns the directory into that of a new cluster whose only node has the given id, and returns the id of that
+// cluster. It applies all entries of the log, including those that were never acknowledged. The old files remain in
+// the subdirectory before-recovery, and UndoRecovery can put them back until the new node is started. If Recover
+// fails, the directory is either unchanged, or the next process that uses it completes the recovery.
 func (s *Survivor) Recover(nodeID uint64) (clusterID uint64, err error) {
 	return s.survivor.Recover(nodeID)
 }
 
-// UndoRecovery makes the directory that cfg.DataDir names what it was before Survivor.Recover. It refuses to if the
-// node was started since.
-func UndoRecovery(cfg Config) error { return node.UndoRecovery(cfg.resolve()) }
+// UndoRecovery returns the directory cfg.DataDir to its state before Survivor.Recover. It fails if the node was
+// started in the meantime.
+func UndoRecovery(cfg Config) error {
+	opts, err := cfg.resolve().RecoveryOptions()
+	if err != nil {
+		return err
+	}
+	return recovery.Undo(opts)
+}
 
-// Trust lets Recover use a state that counts as corrupt. It is for a cluster whose nodes have different states,
-// when no majority can tell which is right.
+// Trust lets Recover use a state that is marked as corrupt. It is for a cluster whose nodes have diverged, when no
+// majority can tell which state is right.
 func (s *Survivor) Trust() { s.survivor.Trust() }
 
-// FirstFailing looks for a log entry that the node can't execute. It returns the index, 0 if there is none, and
-// the reason. Before each entry it calls begin: an entry may also end the process, for example if it takes too
-// much memory. The directory stays as it is.
+// FirstFailing searches the log for an entry that the node cannot execute. It returns the index of the entry and the
+// reason, or the index 0 if there is none. It calls begin before each entry, because an entry may also kill the
+// process, for example by exhausting its memory. The directory is left unchanged.
 func (s *Survivor) FirstFailing(begin func(index uint64)) (index uint64, why, err error) {
 	return s.survivor.FirstFailing(begin)
 }
 
-// Skip passes over a log entry that no node can execute. The same must be done on all nodes before one of them
-// starts again.
+// Skip replaces a log entry that no node can execute by an empty one. The same must be done on all nodes before any of
+// them starts again.
 func (s *Survivor) Skip(index uint64) error { return s.survivor.Skip(index) }
 
 // Close unlocks the directory.

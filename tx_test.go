@@ -136,10 +136,18 @@ func TestBackup(t *testing.T) {
 // TestNewCommandsAreNotEnabledAtOnce: a new cluster refuses a command with Added until it knows that all nodes
 // have it.
 func TestNewCommandsAreNotEnabledAtOnce(t *testing.T) {
-	cfg := configure(t, 3)[0] // no node leads, since the other two never start
-	cfg.Commands = []redoubt.Command{put("NEW", 2, 1)}
-	n := open(t, cfg)
-	err := n.Do(background, "NEW", "k").Err()
+	t.Parallel()
+	var n *redoubt.Node
+	for _, cfg := range configure(t, 3)[:2] { // the third founder never starts
+		cfg.Commands = []redoubt.Command{put("NEW", 2, 1)}
+		cfg.RequestTimeout = time.Second // the call waits half of it for that founder
+		n = open(t, cfg)
+	}
+	var err error
+	eventually(t, "there is a leader", func() bool {
+		err = n.Do(background, "NEW", "k").Err()
+		return !errors.Is(err, redoubt.ErrNoLeader)
+	})
 	if answer := redoubt.Error(""); !errors.Is(err, redoubt.ErrNotEnabled) || !errors.As(err, &answer) || answer.Code() != "ERR" {
 		t.Errorf("a new command: %v", err)
 	}
@@ -150,12 +158,11 @@ func TestNewCommandsAreNotEnabledAtOnce(t *testing.T) {
 
 // TestGivenUpBeforeTheFounding: a write that has waited for the other founders is not executed if its caller has gone.
 func TestGivenUpBeforeTheFounding(t *testing.T) {
+	t.Parallel()
 	configs := configure(t, 3)
 	configs[0].RequestTimeout = 30 * time.Second
 	n := open(t, configs[0])
-	ctx, cancel := context.WithTimeout(background, 10*time.Millisecond)
-	defer cancel()
-	if err := n.Do(ctx, "INCR", "k").Err(); !errors.Is(err, context.DeadlineExceeded) {
+	if err := n.Do(endsDuringCall(), "INCR", "k").Err(); !errors.Is(err, context.Canceled) {
 		t.Fatalf("without a leader: %v", err)
 	}
 	open(t, configs[1])
@@ -172,7 +179,9 @@ func TestGivenUpBeforeTheFounding(t *testing.T) {
 
 // TestFounderIsMissing: the first write of a cluster does not wait for good for the last founder.
 func TestFounderIsMissing(t *testing.T) {
+	t.Parallel()
 	configs := configure(t, 3)
+	configs[0].RequestTimeout, configs[1].RequestTimeout = time.Second, time.Second // they wait half of it
 	n := open(t, configs[0])
 	open(t, configs[1])
 	ctx, cancel := context.WithTimeout(background, time.Minute)
@@ -195,3 +204,33 @@ var errFull = errors.New("full")
 type failingWriter struct{}
 
 func (failingWriter) Write([]byte) (int, error) { return 0, errFull }
+
+// TestTimesAsArguments passes durations and times to commands, directly and from a custom command.
+func TestTimesAsArguments(t *testing.T) {
+	t.Parallel()
+	lease := redoubt.Command{Name: "LEASE", Arity: 2, Flags: redoubt.Write, Keys: redoubt.KeyAt(1),
+		Func: func(tx *redoubt.Tx, args [][]byte) redoubt.Reply { return tx.Call("SET", args[1], 1, "EX", time.Hour) }}
+	n := open(t, redoubt.Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0", Commands: []redoubt.Command{lease}})
+	at := time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
+	for _, reply := range n.Pipeline(t.Context(), redoubt.Cmd{"LEASE", "k"}, redoubt.Cmd{"HSET", "h", "f", 1, "g", 2},
+		redoubt.Cmd{"HEXPIRE", "h", time.Hour, "FIELDS", 1, "f"}, redoubt.Cmd{"PEXPIREAT", "h", at}) {
+		if reply.Err() != nil {
+			t.Fatal(reply.Err())
+		}
+	}
+	fields, err := n.Do(t.Context(), "HTTL", "h", "FIELDS", 1, "f").Slice()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, reply := range []redoubt.Reply{fields[0], n.Do(t.Context(), "TTL", "k")} {
+		if ttl, err := reply.Int(); err != nil || ttl <= 0 || ttl > 3600 {
+			t.Errorf("an hour has become %d seconds: %v", ttl, err)
+		}
+	}
+	if err := n.Do(t.Context(), "EXPIREAT", "h", time.Hour).Err(); err == nil {
+		t.Error("a duration was taken for a moment")
+	}
+	if got, err := n.Do(t.Context(), "EXPIRETIME", "h").Int(); err != nil || got != at.Unix() {
+		t.Errorf("the key expires at %d, %v", got, err)
+	}
+}

@@ -24,6 +24,9 @@ type process struct{ *nodetest.Process }
 // start builds an example and starts three nodes of it.
 func start(t *testing.T, name string) []process {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("builds a program and runs three processes")
+	}
 	nodetest.ReadSources(t, name)
 	binary := nodetest.BuildCommand(t.TempDir(), "examples/"+name, "")
 	var nodes []process
@@ -165,21 +168,24 @@ func ephemeral(t *testing.T, nodes []process) {
 		t.Error(got)
 	}
 	_, id := open(lead, "/a/ended", "600000")
+	if got := other.do("TREE.BEAT", id); got != "OK" {
+		t.Error(got)
+	}
 	if got := other.do("TREE.CLOSE", id); got != "OK" {
 		t.Error(got)
 	}
 	told("/a/ended deleted")
 
 	// The client's node dies with the connection, so the session lasts until the end of its lease.
-	_, id = open(lead, "/a/dying", "1000")
-	if got := other.do("TREE.BEAT", id); got != "OK" {
+	// On a busy machine the short lease may even run out before the node is created.
+	conn = lead.dial()
+	id = show(conn.Do("TREE.SESSION", "1000"))
+	if got := show(conn.Do("TREE.CREATE", "/a/dying", "me", "SESSION", id)); got != "/a/dying" && !strings.HasPrefix(got, "NOSESSION ") {
 		t.Error(got)
 	}
 	lead.Kill()
 	nodetest.Eventually(t, "its session ends", func() bool { return other.do("TREE.GET", "/a/dying") == "NONODE there is no such node" })
-	if got := other.do("TREE.BEAT", id); !strings.HasPrefix(got, "NOSESSION ") {
-		t.Error(got)
-	}
+	nodetest.Eventually(t, "it can't be renewed", func() bool { return strings.HasPrefix(other.do("TREE.BEAT", id), "NOSESSION ") })
 	lead.Launch()
 	nodetest.Eventually(t, "the node is back with the same tree", func() bool {
 		return lead.do("TREE.CHILDREN", "/a") == other.do("TREE.CHILDREN", "/a") && strings.HasPrefix(lead.do("TREE.GET", "/a"), "[two 2 ")

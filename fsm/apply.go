@@ -1,139 +1,226 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/payload"
+	"redoubt/fsm/internal/store"
 	"redoubt/internal/failpoint"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
-// publishBytes limits the changes that are published at once, and so the memory that many entries take when
-// they are applied together. A single entry may exceed it.
-const publishBytes = 8 << 20
+const (
+	// publishBytes limits the changes that are published at once, and so the memory that many entries take when they are
+	// applied together. A single entry may exceed it.
+	publishBytes = 8 << 20
+	// retainBytes is how much of the replaced rows the writer keeps: see changeset.New.
+	retainBytes = 16 << 20
+)
 
-// callBatch is for how many calls, or rows of a write buffer, memory is preloaded at once: see
-// infoCache.preload.
-const callBatch = 64
-
-// Apply runs committed entries in order. It makes their changes visible in one or several pieces, each together
+// Apply runs committed entries in order. It makes their changes visible in one or several steps, each together
 // with the position, time and Meta of its last entry. After an error the state is unreliable and Apply fails
 // forever: the replica must stop.
 func (m *Machine) Apply(entries []Entry) error {
-	if err := m.enter(); err != nil {
+	if err := m.store.Enter(); err != nil {
 		return err
 	}
-	defer m.leave()
-	m.applying.Lock()
-	defer m.applying.Unlock()
-	defer m.writer.decoder.release()
-	defer m.writer.release()
+	defer m.store.Leave()
+	m.store.LockWriter()
+	defer m.store.UnlockWriter()
 	if err := m.Err(); err != nil {
 		return err
 	}
-	tx, from := m.writer, m.applied
-	tx.wantsMessages = m.observer != nil && m.observer.Wants().Messages
-	defer tx.readAhead(entries)()
-	defer m.shrinkBlocks(entries)()
+	a := m.applier
+	defer a.beginBatch(entries)()
+	defer a.endBatch()
+	defer m.store.ShrinkBlockCache(payloadBytes(entries))()
 	for i := range entries {
 		e := &entries[i]
-		if e.Index <= from.Index {
-			return m.fail(fmt.Errorf("entry %d after entry %d", e.Index, from.Index))
+		if last := a.state.Applied.Index; e.Index <= last {
+			return m.store.Fail(fmt.Errorf("entry %d after entry %d", e.Index, last))
 		}
-		if e.Term > from.Term {
-			tx.ks.beginTerm()
+		err := a.apply(e)
+		if err == nil {
+			m.hashes.record(e.Index, a.state.Keyspace.Hash(a.state.Time))
 		}
-		from = e.Position
-		if err := tx.applyEntry(e); err != nil {
-			return m.fail(fmt.Errorf("apply entry %d: %w", e.Index, err))
+		if err == nil && (i == len(entries)-1 || a.tx.changes.Bytes() >= publishBytes) {
+			err = failpoint.PublishAfter.After(m.publish())
 		}
-		m.hashes.note(e.Index, tx.ks.hash(tx.now))
-		if i < len(entries)-1 && tx.changes.bytes < publishBytes {
-			continue
-		}
-		if err := failpoint.PublishAfter.After(m.publish(from)); err != nil {
-			return m.fail(fmt.Errorf("apply entry %d: %w", e.Index, err))
+		if err != nil {
+			return m.store.Fail(fmt.Errorf("apply entry %d: %w", e.Index, err))
 		}
 	}
 	return nil
 }
 
-// shrinkBlocks takes the memory that large entries need out of the block cache until done is called. On a node with little
-// memory there is no room for both.
-func (m *Machine) shrinkBlocks(entries []Entry) (done func()) {
-	const copies = 4 // of a large value, until it is in the engine
-	size := int64(0)
+func payloadBytes(entries []Entry) (size int64) {
 	for i := range entries {
 		for _, b := range entries[i].Batches {
 			size += int64(len(b.Payload))
 		}
 	}
-	if size < m.blockCacheBytes/8 {
-		return func() {}
-	}
-	return m.blocks.Reserve(int(min(copies*size, m.blockCacheBytes/4*3)))
+	return size
 }
 
-// applyEntry runs one entry. On the node that proposed a batch, the client's whole request runs instead of
-// the payload, which has the same writes.
-func (tx *Txn) applyEntry(e *Entry) error {
-	tx.index, tx.seed, tx.writes, tx.collections, tx.padding = e.Index, e.Seed, 0, 0, 0
-	tx.entryCost, tx.entryBytes = 0, 0
-	if tx.now = max(tx.now, e.Time); e.Time != 0 {
-		tx.ks.ahead = e.Ahead
+// publish makes all changes of the applier visible at once, and then tells the observer.
+func (m *Machine) publish() error {
+	if err := failpoint.PublishBefore.Err(); err != nil {
+		return err
 	}
-	tx.logTime = tx.now
-	if e.Meta != nil {
-		tx.meta, tx.ks.metaSum = e.Meta, xxhash.Sum64(e.Meta)
+	tx, next := m.applier.tx, &m.applier.state
+	err := m.store.Publish(tx.changes, next, func() {
+		tx.events.complete(tx.changes, tx.ks, &m.env.users)
+		m.env.expiry.Publish(&tx.cursors, tx.changes, &m.store.State().Keyspace, tx.ks)
+		m.holds.update(holdsKeys(tx.ks))
+		m.memory.update(tx.ks, m.store.Cache())
+	})
+	if err != nil {
+		return err
 	}
-	if e.Succeeds {
-		tx.ks.version = max(tx.ks.version, e.Index) + forgottenVersions
-		tx.forgetFollowing()
-	}
-	for i := range e.Batches {
-		if i%callBatch == 0 {
-			tx.preloadShort(e.Batches[i:min(i+callBatch, len(e.Batches))])
-		}
-		b := &e.Batches[i]
-		tx.lasting = b.lastingArgument(&tx.decoder)
-		var err error
-		if b.Local != nil {
-			b.Local.run(func() { err = tx.runRequest(b.Local, isTogether(b.Payload)) })
-		} else {
-			err = tx.runPayload(b.Payload)
-		}
-		if err == nil {
-			err = tx.err // a transaction that has panicked returns no error
-		}
-		if err != nil {
-			return err
-		}
-	}
-	tx.lasting = nil // the state may have dropped it when the next entry comes
-	tx.updatePageSums()
+	next.Meta = nil
+	tx.events.deliver()
+	tx.lookups.report(&m.env.counters)
 	return nil
 }
 
-// runRequest runs a request on the node that has proposed it. With together it is one unit.
-func (tx *Txn) runRequest(req *Request, together bool) error {
+// Executing returns the index of the entry whose calls Apply executes at this moment, or 0. It does not wait.
+func (m *Machine) Executing() uint64 { return m.applier.executing.Load() }
+
+// LastWork returns the Work of the last entry that was applied.
+func (m *Machine) LastWork() Work {
+	m.store.LockWriter()
+	defer m.store.UnlockWriter()
+	work := m.applier.tx.entry.work
+	work.LoadedBytes = m.applier.tx.rows.Stats.LoadedBytes
+	return work
+}
+
+// applier executes the calls of log entries on the one transaction that may write. It publishes nothing.
+type applier struct {
+	tx         *Txn
+	run        executor
+	preloader  preloader
+	state      store.State // after the last entry; Meta is nil unless it has changed since the last publish
+	decoder    payload.Decoder
+	prefetcher Prefetcher // may be nil
+	readAhead  *readAhead
+	executing  atomic.Uint64
+}
+
+func newApplier(env *environment, o *Options) *applier {
+	a := &applier{state: *env.store.State(), prefetcher: o.Prefetcher, readAhead: &env.readAhead}
+	a.state.Meta = nil
+	a.tx = &Txn{env: env, rows: env.store.NewWriterReader(), ks: &a.state.Keyspace, events: eventLog{observer: o.Observer},
+		changes: changeset.New(cmp.Or(o.retainBytes, env.scaled(retainBytes)))}
+	a.preloader = preloader{env.store.Cache(), env.store.Infos(), a.tx.ks, true}
+	a.run = executor{a.tx, new(savepoint)}
+	if o.Prefetcher != nil {
+		a.tx.rows.Clock = o.Clock
+	}
+	return a
+}
+
+// beginBatch prepares for entries, and starts reading their rows ahead if the disk is slow. wait waits for these reads.
+func (a *applier) beginBatch(entries []Entry) (wait func()) {
+	a.tx.replies.ofBatch = 0
+	a.tx.events.beginBatch()
+	if !a.readAhead.pays() {
+		return func() {}
+	}
+	return a.readAhead.start(a.prefetchesOf(entries))
+}
+
+// endBatch drops all references to the entries and to the engine.
+func (a *applier) endBatch() {
+	a.decoder.Release()
+	a.tx.rows.Idle()
+}
+
+// apply runs one entry. On the node that has proposed a batch, the client's whole request runs instead of the payload,
+// which has the same writes.
+func (a *applier) apply(e *Entry) error {
+	a.executing.Store(e.Index)
+	defer a.executing.Store(0)
+	a.beginEntry(e)
+	tx := a.tx
+	for i := range e.Batches {
+		if i%payload.BatchCalls == 0 {
+			a.preloader.preloadShort(e.Batches[i:min(i+payload.BatchCalls, len(e.Batches))])
+		}
+		b := &e.Batches[i]
+		tx.entry.lasting = b.lastingArgument(&a.decoder)
+		var err error
+		if tx.replies.unwanted = b.Local == nil; b.Local != nil {
+			b.Local.run(func() { err = a.runRequest(b.Local, payload.IsUnit(b.Payload, tx.Version())) })
+		} else {
+			err = a.runPayload(b.Payload)
+		}
+		if err = cmp.Or(err, tx.rows.Err()); err != nil { // a transaction that has panicked returns no error
+			return err
+		}
+	}
+	tx.entry.lasting = nil // the state may have dropped the value by the time of the next entry
+	tx.changes.UpdatePageSums(tx.ks)
+	a.readAhead.waited += tx.rows.Stats.DiskWait
+	return nil
+}
+
+// beginEntry applies everything in an entry but its calls.
+func (a *applier) beginEntry(e *Entry) {
+	tx, state := a.tx, &a.state
+	if e.Term > state.Applied.Term {
+		tx.ks.BeginTerm()
+	}
+	state.Applied, state.Time = e.Position, max(state.Time, e.Time)
+	tx.clock = callClock{now: state.Time, logTime: state.Time}
+	tx.entry, tx.rows.Stats = entryState{index: e.Index, seed: e.Seed, halvings: tx.env.halvings}, store.ReadStats{}
+	if e.Time != 0 {
+		tx.ks.Ahead = e.Ahead
+	}
+	if e.Meta != nil {
+		state.Meta, tx.ks.MetaSum = e.Meta, xxhash.Sum64(e.Meta)
+	}
+	if e.Succeeds {
+		tx.Succeed()
+		tx.DropStaged()
+		tx.ks.Settings.Following = Following{}
+	}
+}
+
+// entryIsFull reports whether the rest of the entry is postponed.
+func (a *applier) entryIsFull() bool {
+	return a.tx.entry.isFullWith(0, 0) && a.tx.Version() >= gate.Bounds
+}
+
+// runRequest runs a request on the node that has proposed it. If together is set, the request is one unit.
+func (a *applier) runRequest(req *Request, together bool) error {
+	tx := a.tx
 	req.Replies, req.Refusal, req.Held = req.Replies[:0], resp.Reply{}, false
-	if req.Postponed = tx.entryIsFull(); req.Postponed {
+	if req.Postponed = a.entryIsFull(); req.Postponed {
 		return nil
 	}
-	tx.requestContext, tx.changes.client, tx.heldByReads = contextOf(req), req.Client, 0
+	tx.setRequest(req)
+	tx.changes.SetClient(req.Client)
+	tx.replies.ofReads, tx.cost.ofReads = 0, 0
 	defer func() {
-		req.Denied = tx.denied
-		tx.requestContext, tx.changes.client = requestContext{}, 0
+		req.Denied = tx.request.denied
+		tx.setRequest(nil)
+		tx.changes.SetClient(0)
 	}()
 	if req.Outdated = !tx.usersAreCurrent(req.Users); req.Outdated {
 		return nil
 	}
-	if req.Stale = !tx.unchanged(req.Watched); req.Stale || tx.err != nil {
-		return tx.err
+	if req.Stale = tx.anyChanged(req.Watched); req.Stale || tx.failed() {
+		return nil
 	}
 	if together {
-		tx.beginUnit(true)
+		a.run.beginUnit(true)
 		defer func() {
 			if req.Refusal.IsError() {
 				req.Discard()
@@ -142,151 +229,75 @@ func (tx *Txn) runRequest(req *Request, together bool) error {
 				req.Postponed, req.Held, req.Refusal = true, true, resp.Reply{}
 			}
 		}()
-		defer tx.endUnit(&req.Refusal)
+		defer a.run.endUnit(&req.Refusal)
 	}
-	for i := range req.Calls {
-		if i%callBatch == 0 {
-			tx.preload(req.Calls[i:min(i+callBatch, len(req.Calls))])
+	for i := 0; i < len(req.Calls) && !tx.failed(); i++ {
+		if i%payload.BatchCalls == 0 {
+			a.preloader.preload(req.Calls[i:min(i+payload.BatchCalls, len(req.Calls))])
 		}
 		c := &req.Calls[i]
-		if !c.Read && !together && tx.entryIsFull() {
-			tx.postponeRest(req, false)
+		if !c.Read && !together && a.entryIsFull() {
+			req.postponeRest(false, tx.ks.Users)
 			return nil
 		}
-		tx.call = i
-		if err := tx.begin(c); err != nil {
+		tx.request.call = i
+		if err := a.begin(c); err != nil {
 			return err
 		}
-		reply := tx.execute(c.Args)
-		if !c.Read && tx.metHeldKey() && tx.err == nil {
-			tx.postponeRest(req, true)
+		reply := a.run.execute(c.Args)
+		if !c.Read && tx.metHeldKey() && !tx.failed() {
+			req.postponeRest(true, tx.ks.Users)
 			return nil
 		}
 		req.Replies = append(req.Replies, reply)
-		if tx.err != nil {
-			return tx.err
-		}
 	}
 	return nil
 }
 
-// postponeRest leaves the calls without a reply for another proposal.
-func (tx *Txn) postponeRest(req *Request, held bool) {
-	req.Postponed, req.Held = true, held
-	if req.Users != Unchecked {
-		req.Users = tx.ks.users // changed by the calls before, at most
-	}
-}
-
-func (tx *Txn) runPayload(payload []byte) error {
-	if err := tx.decoder.reset(payload); err != nil {
+// runPayload runs the writes of a request that another node answers.
+func (a *applier) runPayload(data []byte) error {
+	tx, d := a.tx, &a.decoder
+	if err := d.Reset(data); err != nil {
 		return err
 	}
-	if tx.entryIsFull() || !tx.usersAreCurrent(tx.decoder.users) {
+	users, caller, clustered := d.Header()
+	if a.entryIsFull() || !tx.usersAreCurrent(users) {
 		return nil
 	}
-	tx.requestContext = requestContext{caller: string(tx.decoder.caller), checked: tx.decoder.users}
-	if ok, err := tx.watchedUnchanged(); err != nil || !ok {
-		return err
+	tx.request = requestContext{caller: caller, checked: users, clustered: clustered}
+	for d.HasWatched() {
+		w, err := d.NextWatched()
+		if err != nil || tx.hasChanged(w) || tx.failed() {
+			return err
+		}
 	}
-	if isTogether(payload) {
+	if payload.IsUnit(data, tx.Version()) {
 		refusal := resp.Reply{}
-		tx.beginUnit(true)
-		defer tx.endUnit(&refusal)
+		a.run.beginUnit(true)
+		defer a.run.endUnit(&refusal)
 	}
 	for {
-		calls, err := tx.decoder.nextBatch()
+		calls, err := d.NextBatch()
 		if err != nil || len(calls) == 0 {
 			return err
 		}
-		tx.preload(calls)
+		a.preloader.preload(calls)
 		for i := range calls {
-			if !tx.unit.together && tx.entryIsFull() {
+			if !tx.InTransaction() && a.entryIsFull() {
 				return nil
 			}
-			if err := tx.begin(&calls[i]); err != nil {
+			if err := a.begin(&calls[i]); err != nil {
 				return err
 			}
-			reply := tx.execute(calls[i].Args)
-			reply.Drop()
-			if tx.err != nil || tx.metHeldKey() {
-				return tx.err
+			reply := a.run.execute(calls[i].Args)
+			if reply.Drop(); tx.failed() || tx.metHeldKey() {
+				return nil
 			}
 		}
 	}
 }
 
-// publish makes all changes visible at once, and leaves it to the write buffer to bring them into the
-// engine.
-func (m *Machine) publish(at Position) error {
-	if err := failpoint.PublishBefore.Err(); err != nil {
-		return err
-	}
-	if err := m.makeRoom(); err != nil {
-		return err
-	}
-	tx := m.writer
-	m.publishChanges(tx, at)
-	m.rotateFull()
-	m.notifyObserver(tx)
-	tx.reportLookups()
-	return nil
-}
-
-func (m *Machine) publishChanges(tx *Txn, at Position) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.cache.coverage.CompareAndSwap(coversFilled, coversAll) {
-		m.infos.clear() // no longer maintained while the cache is complete
-	}
-	m.publishRows(tx, at)
-	m.publishUsers(tx)
-	tx.collectChanged()
-	if len(tx.changes.dropped) > 0 && tx.ks.keys() == 0 {
-		m.cache.clear() // FLUSHALL frees the memory; rows of other dropped spaces are evicted over time
-		m.infos.clear()
-	}
-	m.lowerExpiryBounds(tx)
-	m.noteReleased(tx.ks)
-	m.ks, m.applied, m.time = *tx.ks, at, tx.now
-	m.updateMemory()
-	if tx.meta != nil {
-		m.meta, tx.meta = tx.meta, nil
-	}
-	tx.changes.reset()
-}
-
-// publishRows moves the changed rows into the cache and the active write buffer.
-func (m *Machine) publishRows(tx *Txn, at Position) {
-	buf, full := m.active.Load(), m.full.Load()
-	for i := range tx.changes.list.count {
-		c := tx.changes.list.at(i)
-		if !c.dirty {
-			continue
-		}
-		e := buf.claim(c, full)
-		e.sum = c.sum
-		if e.infoKnown = e.space&pageBit == 0 && !m.cache.complete(); e.infoKnown {
-			m.infos.note(e.space, e.key, c.info())
-		}
-		if c.row.Kind != 0 {
-			m.cache.put(e, c.row, m.rememberInfo)
-		} else {
-			m.cache.remove(e)
-			e.row = Row{}
-		}
-	}
-	buf.dropped = append(buf.dropped, tx.changes.dropped...)
-	buf.at, buf.time, buf.ks = at, tx.now, *tx.ks
-	if tx.meta != nil {
-		buf.meta = tx.meta
-	}
-}
-
-// rememberInfo keeps the rowInfo of an entry that leaves the cache, unless that was done when the row was
-// written. It was not while the cache was complete, because nobody needed it.
-func (m *Machine) rememberInfo(e *entry) {
-	if !e.infoKnown && e.space&pageBit == 0 {
-		m.infos.note(e.space, e.key, e.info())
-	}
+func (a *applier) begin(c *Call) error {
+	a.readAhead.calls++
+	return a.run.begin(c)
 }

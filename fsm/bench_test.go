@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/payload"
 	"redoubt/internal/resp"
 )
 
@@ -68,23 +70,23 @@ func BenchmarkPayload(b *testing.B) {
 		for i := range list {
 			list[i] = benchSet(i)
 		}
-		payload := AppendCalls(nil, list)
+		data := AppendCalls(nil, list)
 		b.Run(fmt.Sprintf("encode-%d", size), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				payload = AppendCalls(payload[:0], list)
+				data = AppendCalls(data[:0], list)
 			}
 		})
 		b.Run(fmt.Sprintf("decode-%d", size), func(b *testing.B) {
-			var d decoder
+			var d payload.Decoder
 			b.ReportAllocs()
 			for b.Loop() {
-				if err := d.reset(payload); err != nil {
+				if err := d.Reset(data); err != nil {
 					b.Fatal(err)
 				}
 				for ok := true; ok; {
 					var err error
-					if _, ok, err = d.next(); err != nil {
+					if _, ok, err = d.Next(); err != nil {
 						b.Fatal(err)
 					}
 				}
@@ -93,7 +95,7 @@ func BenchmarkPayload(b *testing.B) {
 		b.Run(fmt.Sprintf("check-%d", size), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if err := EachCall(payload, func(Call) error { return nil }); err != nil {
+				if err := EachCall(data, func(Call) error { return nil }); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -119,7 +121,7 @@ func BenchmarkApply(b *testing.B) {
 				for i := range list {
 					list[i] = benchSet(0)
 				}
-				var payload []byte
+				var data []byte
 				next := known
 				b.ReportAllocs()
 				b.ResetTimer()
@@ -131,9 +133,9 @@ func BenchmarkApply(b *testing.B) {
 						}
 						list[i].Args[1] = benchKey(list[i].Args[1][:0], key)
 					}
-					payload = AppendCalls(payload[:0], list)
-					e := Entry{Position: Position{m.applied.Index + 1, 1}, Time: 1}
-					e.Batches = []Batch{{Payload: payload}}
+					data = AppendCalls(data[:0], list)
+					e := Entry{Position: Position{Index: m.Applied().Index + 1, Term: 1}, Time: 1}
+					e.Batches = []Batch{{Payload: data}}
 					if err := m.Apply([]Entry{e}); err != nil {
 						b.Fatal(err)
 					}
@@ -156,7 +158,9 @@ func BenchmarkRead(b *testing.B) {
 		b.Run(test.name, func(b *testing.B) {
 			m := openBench(b, test.cache)
 			fill(b, m, keys)
-			m.cache.usage.lfu.Store(test.name == "cached-lfu")
+			if test.name == "cached-lfu" {
+				m.store.Cache().SetLimit(Limit{Policy: AllKeysLFU})
+			}
 			req := &Request{Calls: []Call{{Args: [][]byte{[]byte("GET"), nil}, Read: true}}}
 			rng := rand.New(rand.NewPCG(1, 2))
 			b.ReportAllocs()
@@ -199,7 +203,7 @@ func BenchmarkCatchUp(b *testing.B) {
 			now += 100
 			var list []Call
 			for i := range uint64(300) {
-				list = append(list, call(0, fmt.Sprintf("SET k%d %s %d", mix(index*300+i)%20000, value, now+2000)))
+				list = append(list, call(0, fmt.Sprintf("SET k%d %s %d", layout.Mix(index*300+i)%20000, value, now+2000)))
 			}
 			log = append(log, remoteEntry(index, now, append(list, call(0, "SWEEP 512"))...))
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/fsm/internal/cache"
 )
 
 // coldMachine returns a machine that was closed and opened again. It has the keys key0, key1... with the
@@ -32,11 +34,11 @@ func TestWarmCache(t *testing.T) {
 	m := coldMachine(t, o, n)
 	apply(t, m, 2, call(0, "DEL key1"), call(0, "INCR key2"), call(0, "SET new 1 0"))
 	m.WarmCache()
-	if m.cache.complete() {
+	if m.store.Cache().Complete() {
 		t.Fatal("the headers of rows are not up to date yet")
 	}
 	apply(t, m, 3, call(0, "DEL key3"), call(0, "INCR key4"))
-	if !m.cache.complete() {
+	if !m.store.Cache().Complete() {
 		t.Fatal("a row is missing")
 	}
 	if cached := m.Stats().CacheKeys; cached != n-1 {
@@ -58,7 +60,7 @@ func TestWarmCache(t *testing.T) {
 		more = append(more, call(0, fmt.Sprintf("SET more%d 1 0", i)))
 	}
 	apply(t, m, 5, more...)
-	if m.cache.complete() {
+	if m.store.Cache().Complete() {
 		t.Fatal("no row had to go")
 	}
 	apply(t, m, 6, call(0, "SET key2 1 0"))
@@ -68,13 +70,13 @@ func TestWarmCache(t *testing.T) {
 // TestWarmCacheWithoutRoom has a cache that is too small for all rows. Filling it must not evict any.
 func TestWarmCacheWithoutRoom(t *testing.T) {
 	o := testOptions(t, vfs.NewMem())
-	o.CacheBytes = 64 * (entryOverhead + 32) * 8
+	o.CacheBytes = 64 * (cache.EntryOverhead + 32) * 8
 	m := coldMachine(t, o, 5000)
 	wantRead(t, m, 0, 0, "GET key4999", "$1 1 ")
 	m.WarmCache()
 	apply(t, m, 2, call(0, "INCR key0"))
-	if st := m.Stats(); m.cache.complete() || st.CacheBytes > st.CacheCapacity || st.CacheKeys < 64 {
-		t.Fatalf("complete: %v, %+v", m.cache.complete(), st)
+	if st := m.Stats(); m.store.Cache().Complete() || st.CacheBytes > st.CacheCapacity || st.CacheKeys < 64 {
+		t.Fatalf("complete: %v, %+v", m.store.Cache().Complete(), st)
 	}
 	hits := m.Stats().CacheHits
 	wantRead(t, m, 0, 0, "GET key4999", "$1 1 ")
@@ -91,11 +93,7 @@ func TestWarmCacheWhileApplying(t *testing.T) {
 	o.CacheBytes, o.BufferBytes = 64<<20, 100<<10
 	m := coldMachine(t, o, n)
 	var others sync.WaitGroup
-	others.Go(func() {
-		for next := []byte{tablePage}; next != nil; {
-			next = m.warm(next, 1000)
-		}
-	})
+	others.Go(m.WarmCache)
 	for round := range rounds {
 		var list []Call
 		for i := range n {

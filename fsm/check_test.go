@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"math/rand/v2"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
+	"redoubt/fsm/internal/layout"
 	"redoubt/internal/resp"
 )
 
@@ -63,19 +65,19 @@ func wantHashes(r *rapid.T, m *Machine, hashes map[uint64]uint64) {
 // falsify changes the stored value of a key without the machine. Checksums of blocks cannot find that.
 func falsify(t *testing.T, db *pebble.DB, key, value string) {
 	t.Helper()
-	hash := keyHash([]byte(key))
-	k := appendRowKey(nil, 0, keyPosition([]byte(key), hash), []byte(key))
+	hash := layout.KeyHash([]byte(key))
+	k := layout.AppendRowKey(nil, 0, layout.KeyPosition([]byte(key), hash), []byte(key))
 	b, closer, err := db.Get(k)
 	if err != nil {
 		t.Fatal(err)
 	}
-	row, err := decodeRow(b)
+	row, err := layout.DecodeRow(b)
 	if err != nil {
 		t.Fatal(err)
 	}
 	row.Value = []byte(value)
-	v := make([]byte, row.encodedSize())
-	row.encode(v)
+	v := make([]byte, row.EncodedSize())
+	row.Encode(v)
 	if err := errors.Join(closer.Close(), db.Set(k, v, pebble.NoSync)); err != nil {
 		t.Fatal(err)
 	}
@@ -94,35 +96,35 @@ func TestCheckFindsFalsifiedRows(t *testing.T) {
 	at := int64(5000)
 	expiry := func(m *Machine, key string) []byte {
 		k := []byte(key)
-		return appendExpiryKey(nil, 0, at, keyPosition(k, keyHash(k)), k)
+		return layout.AppendExpiryKey(nil, 0, at, layout.KeyPosition(k, layout.KeyHash(k)), k)
 	}
 	for _, test := range []struct {
 		name, detail string
 		harm         func(t *testing.T, m *Machine) error
 	}{
 		{"value", "add up", func(t *testing.T, m *Machine) error {
-			falsify(t, m.db, "b", "9")
+			falsify(t, m.store.DB(), "b", "9")
 			return nil
 		}},
 		{"lost row", "1 rows, 1 of them", func(t *testing.T, m *Machine) error {
 			k := []byte("b")
-			return m.db.Delete(appendRowKey(nil, 0, keyPosition(k, keyHash(k)), k), pebble.NoSync)
+			return m.store.DB().Delete(layout.AppendRowKey(nil, 0, layout.KeyPosition(k, layout.KeyHash(k)), k), pebble.NoSync)
 		}},
 		{"lost expiry", "expiry table", func(t *testing.T, m *Machine) error {
-			return m.db.Delete(expiry(m, "a"), pebble.NoSync)
+			return m.store.DB().Delete(expiry(m, "a"), pebble.NoSync)
 		}},
 		{"misplaced row", "malformed row", func(t *testing.T, m *Machine) error {
 			row := Row{Kind: String}
-			v := make([]byte, row.encodedSize())
-			row.encode(v)
-			return m.db.Set(appendRowKey(nil, 0, 7, []byte("c")), v, pebble.NoSync)
+			v := make([]byte, row.EncodedSize())
+			row.Encode(v)
+			return m.store.DB().Set(layout.AppendRowKey(nil, 0, 7, []byte("c")), v, pebble.NoSync)
 		}},
 		{"other sum", "add up", func(t *testing.T, m *Machine) error {
-			m.ks.dbs[0].sum++
+			m.store.State().Keyspace.DBs[0].Sum++
 			return nil
 		}},
 		{"other bytes", "bytes", func(t *testing.T, m *Machine) error {
-			m.ks.dbs[0].bytes++
+			m.store.State().Keyspace.DBs[0].Bytes++
 			return nil
 		}},
 	} {
@@ -150,7 +152,7 @@ func TestVerifyFindsFalsifiedRow(t *testing.T) {
 	if err := Verify(fs, "good"); err != nil {
 		t.Fatal(err)
 	}
-	falsify(t, m.db, "b", "9")
+	falsify(t, m.store.DB(), "b", "9")
 	if err := m.Checkpoint("bad"); err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +163,7 @@ func TestVerifyFindsFalsifiedRow(t *testing.T) {
 func TestCheckCanBeStopped(t *testing.T) {
 	m := openMem(t)
 	for i := range 3 {
-		apply(t, m, 1000, call(0, "SET "+strconv.Itoa(i)+" "+strings.Repeat("x", checkChunk)+" 0"))
+		apply(t, m, 1000, call(0, "SET "+strconv.Itoa(i)+" "+strings.Repeat("x", 1<<20)+" 0"))
 	}
 	stop := errors.New("stop")
 	if _, err := m.Check(func() error { return stop }); !errors.Is(err, stop) {
@@ -169,10 +171,11 @@ func TestCheckCanBeStopped(t *testing.T) {
 	}
 	closed := make(chan error, 1)
 	_, err := m.Check(func() error {
-		if len(closed) == 0 && !m.isClosed() {
+		if m.EngineMetrics() != nil {
 			go func() { closed <- m.Close() }()
-			for !m.isClosed() {
-			}
+		}
+		for m.EngineMetrics() != nil { // until Close has begun
+			runtime.Gosched()
 		}
 		return nil
 	})
@@ -231,80 +234,6 @@ func TestHashesKept(t *testing.T) {
 	for index, want := range map[uint64]bool{0: false, 10: false, 11: true, hashesKept + 10: true, hashesKept + 11: false} {
 		if _, ok := m.Hash(index); ok != want {
 			t.Errorf("hash of %d: %v", index, ok)
-		}
-	}
-}
-
-// TestHashCoversEverything changes one property of a row or a database at a time. Each change must give
-// another hash.
-func TestHashCoversEverything(t *testing.T) {
-	base := Row{Kind: String, ExpireAt: 5, Version: 7, Value: []byte("v")}
-	sums := map[uint64]string{rowSum(1, &base): "base"}
-	for name, change := range map[string]func(r *Row){
-		"kind":    func(r *Row) { r.Kind++ },
-		"expiry":  func(r *Row) { r.ExpireAt++ },
-		"version": func(r *Row) { r.Version++ },
-		"value":   func(r *Row) { r.Value = []byte("w") },
-		"swapped": func(r *Row) { r.ExpireAt, r.Version = 7, 5 },
-	} {
-		row := base
-		change(&row)
-		sum := rowSum(1, &row)
-		if same := sums[sum]; same != "" {
-			t.Errorf("%s and %s have the same sum", name, same)
-		}
-		sums[sum] = name
-	}
-	if sums[rowSum(2, &base)] != "" {
-		t.Error("the key makes no difference")
-	}
-
-	hashes := map[uint64]string{}
-	for name, ks := range map[string]keyspace{
-		"empty":    freshKeyspace(),
-		"db 0":     {dbs: [allDatabases]database{0: {sum: 9, keys: 1}}},
-		"db 1":     {dbs: [allDatabases]database{1: {sum: 9, keys: 1}}},
-		"sum":      {dbs: [allDatabases]database{0: {sum: 8, keys: 1}}},
-		"keys":     {dbs: [allDatabases]database{0: {sum: 9, keys: 2}}},
-		"expires":  {dbs: [allDatabases]database{0: {sum: 9, keys: 1, expires: 1}}},
-		"bytes":    {dbs: [allDatabases]database{0: {sum: 9, keys: 1, bytes: 1}}},
-		"limit":    {dbs: [allDatabases]database{0: {sum: 9, keys: 1}}, settings: Settings{Limit: DefaultLimit}},
-		"both dbs": {dbs: [allDatabases]database{0: {sum: 9, keys: 1}, 1: {sum: 9, keys: 1}}},
-	} {
-		for _, time := range []int64{1, 2} {
-			hash := ks.hash(time)
-			if same := hashes[hash]; same != "" {
-				t.Errorf("%s at %d and %s have the same hash", name, time, same)
-			}
-			hashes[hash] = name
-		}
-	}
-}
-
-// TestHashOfVersion2: members and the numbers of spaces belong to the hash from cluster version 2 on. At version 1
-// the hash is that of the first release.
-func TestHashOfVersion2(t *testing.T) {
-	for cluster := range uint32(3) {
-		seen := map[uint64]string{}
-		for name, change := range map[string]func(*keyspace){
-			"nothing":      func(*keyspace) {},
-			"a space":      func(ks *keyspace) { ks.dbs[3].space = 77 },
-			"next space":   func(ks *keyspace) { ks.nextSpace = 99 },
-			"a swap":       func(ks *keyspace) { ks.dbs[0].space, ks.dbs[1].space = ks.dbs[1].space, ks.dbs[0].space },
-			"the members":  func(ks *keyspace) { ks.metaSum = 5 },
-			"other member": func(ks *keyspace) { ks.metaSum = 6 },
-		} {
-			ks := freshKeyspace()
-			ks.settings.Version = cluster
-			change(&ks)
-			hash := ks.hash(1)
-			if same := seen[hash]; same != "" && cluster > 1 {
-				t.Errorf("version %d: %s and %s give the same hash", cluster, name, same)
-			}
-			seen[hash] = name
-		}
-		if cluster <= 1 && len(seen) != 1 {
-			t.Errorf("version %d: %d different hashes", cluster, len(seen))
 		}
 	}
 }

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
@@ -177,6 +175,7 @@ func TestInspectRefusesOtherDirectories(t *testing.T) {
 // TestDamagedFiles damages one byte of a checkpoint at a time. Either the error names the file, or the
 // damage does not matter and the state is the same.
 func TestDamagedFiles(t *testing.T) {
+	skipIfShort(t)
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)
 	m := openMachine(t, o)
@@ -291,34 +290,12 @@ func TestDamageWhileRunning(t *testing.T) {
 				t.Fatalf("k%d: a wrong value", i)
 			}
 		}
-		if m.Apply([]Entry{{Position: Position{1000, 1}}}) == nil {
+		if m.Apply([]Entry{{Position: Position{Index: 1000, Term: 1}}}) == nil {
 			t.Error("the machine goes on")
 		}
 	}
 	if err == nil || !strings.Contains(err.Error(), strings.TrimSuffix(table, ".sst")) {
 		t.Fatalf("the error does not name %s: %v", table, err)
-	}
-}
-
-// TestCheckpointWithTwoReaders: two nodes may need the same snapshot at the same moment.
-func TestCheckpointWithTwoReaders(t *testing.T) {
-	o := testOptions(t, vfs.Default)
-	o.Dir = t.TempDir()
-	m := openMachine(t, o)
-	apply(t, m, 1, calls(0, "SET a v 0")...)
-	dir := filepath.Join(t.TempDir(), "copy")
-	if err := m.Checkpoint(dir); err != nil {
-		t.Fatal(err)
-	}
-	err := withEngine(o.FS, dir, func(*pebble.DB) error {
-		pos, _, err := Inspect(o.FS, dir)
-		if pos.Index != 1 {
-			t.Errorf("the second reader finds index %d, want 1", pos.Index)
-		}
-		return err
-	})
-	if err != nil {
-		t.Error(err)
 	}
 }
 

@@ -2,17 +2,18 @@ package fsm
 
 import "math"
 
-// Keys expire by the time of the log. It never goes back, and no clock that jumps moves it. So it may differ
-// from the time of day, and the difference is part of the state: see docs/adr/0002-log-entries-and-time.md.
-// Rows have times of the log. Commands convert what clients give or get as a time of day.
+// Keys expire by the time of the log, which never decreases and does not follow jumps of the system clock. So it may
+// differ from the time of day, and the difference is part of the state: see docs/adr/0002-log-entries-and-time.md.
+// Rows have times of the log. Commands convert the times of day that clients send and receive.
 
 // ToClock returns the time of day at a time of the log.
-func (tx *Txn) ToClock(at int64) int64 { return shift(at, -tx.ks.ahead) }
+func (tx *Txn) ToClock(at int64) int64 { return shift(at, -tx.ks.Ahead) }
 
 // FromClock returns the time of the log at a time of day.
-func (tx *Txn) FromClock(at int64) int64 { return shift(at, tx.ks.ahead) }
+func (tx *Txn) FromClock(at int64) int64 { return shift(at, tx.ks.Ahead) }
 
-// shift adds to a time. 0 and less stand for no time and stay as they are; a time stays a time.
+// shift adds an offset to a time. Values up to 0 mean no time and stay as they are, and a positive time stays
+// positive.
 func shift(at, by int64) int64 {
 	switch {
 	case at <= 0 || by == 0:
@@ -22,3 +23,37 @@ func shift(at, by int64) int64 {
 	}
 	return max(at+by, 1)
 }
+
+// callClock decides which keys have expired for a call.
+type callClock struct {
+	now int64 // the time of the call
+	// logTime is the time of the last entry. A key that expires after logTime must not be shown as missing before the log
+	// has reached its expiry time. needsLogTime is set when a read has met such a key.
+	logTime      int64
+	needsLogTime bool
+	// replays is set during the commands of a server that the cluster follows. No key has expired for them: they found the
+	// keys that they found, however late they arrive here.
+	replays bool
+}
+
+// expiredUntil returns the latest expiry time that has passed.
+func (c *callClock) expiredUntil() int64 {
+	if c.replays {
+		return 0
+	}
+	return c.now
+}
+
+// isPast reports whether an expiry time has passed.
+func (c *callClock) isPast(at int64) bool {
+	if at > c.now || c.replays {
+		return false
+	}
+	if at > c.logTime {
+		c.needsLogTime = true
+	}
+	return true
+}
+
+// hasExpired is isPast for the expiry time of a row, in which 0 means never.
+func (c *callClock) hasExpired(expireAt int64) bool { return expireAt != 0 && c.isPast(expireAt) }

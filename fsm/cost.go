@@ -1,8 +1,13 @@
 package fsm
 
-// While a script in the log runs, nodes do nothing else. So a script has a budget, and its commands have a
-// cost. The cost must be the same on every node. Therefore it counts what is requested, and not what takes
-// long on one node, such as whether a row is cached. One unit is about 100 ns.
+import (
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/gate"
+)
+
+// While a call in the log runs, the nodes apply nothing else. So every call has a cost, and units, entries and scripts
+// have limits on it. The cost must be the same on every node. It therefore counts what a call asks for, and not what is
+// slow on one node, such as a cache miss. One unit of cost is about 100 ns.
 
 // Costs in units, and numbers of bytes that cost one unit.
 const (
@@ -13,84 +18,143 @@ const (
 	walkCost             = 100
 	grownBytesPerUnit    = 16 // added to the data set
 	copiedBytesPerUnit   = 64 // read, or written in place of as many
+	loadedBytesPerUnit   = 64 // of a page that is longer than usual
 	searchedBytesPerUnit = 64 // searched one entry after the other
 )
 
-// Cost returns the cost of the call so far.
-func (tx *Txn) Cost() int64 { return tx.cost }
+// costMeter adds up the costs of calls. Its methods for operations return their price, which the caller passes to
+// Txn.AddCost.
+type costMeter struct {
+	ofCall  int64
+	limit   int64 // for ofCall; 0: none
+	ofUnit  int64 // of the earlier calls of the unit
+	ofReads int64 // of the earlier reads of a request that also writes
 
-// AddCost adds the cost of work on a value, besides its lookup and storage.
+	// An iteration that follows a write has to copy the changes into a batch: see changeset.Set.Overlay.
+	overlay      int64 // the price of that
+	overlayStale bool
+}
+
+func (m *costMeter) beginCall(limit int64) {
+	m.ofCall, m.limit, m.overlay, m.overlayStale = 0, limit, 0, false
+}
+
+// add adds to the cost of the call, and reports whether the cost exceeds the limit.
+func (m *costMeter) add(units int64) (exceeded bool) {
+	m.ofCall += units
+	return m.ofCall > m.limit && m.limit != 0
+}
+
+// setLimit changes the limit of the current call. 0 removes it.
+func (m *costMeter) setLimit(limit int64) { m.limit = limit }
+
+// endWrite ends a call of a unit that has several calls.
+func (m *costMeter) endWrite() { m.ofUnit, m.ofCall = m.ofUnit+m.ofCall, 0 }
+
+// endUnit ends a unit and returns its cost.
+func (m *costMeter) endUnit() (cost int64) {
+	cost, m.ofUnit, m.ofCall, m.limit = m.ofUnit+m.ofCall, 0, 0, 0
+	return cost
+}
+
+// endRead ends a call that only reads, and returns its cost.
+func (m *costMeter) endRead() (cost int64) {
+	cost, m.ofCall = m.ofCall, 0
+	m.ofReads += cost
+	return cost
+}
+
+// waive makes all work free until resume is called.
+func (m *costMeter) waive() (resume func()) {
+	cost, overlay, limit := m.ofCall, m.overlay, m.limit
+	m.limit = 0
+	return func() { m.ofCall, m.overlay, m.limit = cost, overlay, limit }
+}
+
+// lookup returns the price of finding a row, which may be nil.
+func (m *costMeter) lookup(row *Row) int64 {
+	m.overlay++
+	if row == nil || row.Kind == String {
+		return lookupCost
+	}
+	return lookupCost + int64(len(row.Value))/searchedBytesPerUnit
+}
+
+// page returns the price of reading a page, which may be nil, at a cluster version.
+func (m *costMeter) page(row *Row, version uint32) int64 {
+	m.overlay++
+	if row == nil || version < gate.BoundedCalls {
+		return pageCost
+	}
+	return pageCost + loadCost(int64(len(row.Value)))
+}
+
+// store returns the price of storing a row or page of a size, by which the data set grows by some bytes.
+func (m *costMeter) store(size int, growth int64) int64 {
+	cost := storeCost + int64(size)/copiedBytesPerUnit
+	m.overlay, m.overlayStale = m.overlay+cost, true
+	return cost + max(0, growth)/grownBytesPerUnit
+}
+
+// walk returns the price of beginning an iteration over keys.
+func (m *costMeter) walk() int64 {
+	if !m.overlayStale {
+		return walkCost
+	}
+	m.overlayStale = false
+	return walkCost + m.overlay
+}
+
+// loadCost returns the price of reading a row from the engine. Only what exceeds the size of a page counts.
+func loadCost(size int64) int64 { return max(size-btree.PageBytes, 0) / loadedBytesPerUnit }
+
+// Cost returns the cost of the call so far.
+func (tx *Txn) Cost() int64 { return tx.cost.ofCall }
+
+// AddCost adds the cost of work on a value, besides its lookup and storage. When the cost exceeds its limit, a call in the
+// log is refused, and a read continues on a snapshot.
 func (tx *Txn) AddCost(units int64) {
-	if tx.cost += units; tx.cost <= tx.costMax || tx.costMax == 0 {
+	if !tx.cost.add(units) {
 		return
 	}
-	if tx.draft != nil && tx.cost < draftCostMax && !tx.m.interrupted.Load() {
-		tx.costMax = tx.cost + attachedCostMax // to look at interrupted again
+	if tx.draft != nil && tx.Cost() < draftCostMax && tx.env.interrupted.Err() == nil {
+		tx.cost.setLimit(tx.Cost() + attachedCostMax) // to check for an interruption again
 		return
 	}
-	if tx.changes != nil {
-		tx.CutOff(errUnitCost)
+	if tx.InLog() {
+		tx.refuse(errUnitCost)
 	}
-	tx.costMax = 0
-	if tx.detach(); tx.retry {
-		panic(cutOff{}) // the read will run again
+	tx.cost.setLimit(0)
+	if tx.detach(); tx.rows.MustRetry() {
+		panic(cutOff{})
 	}
 }
 
 // AddByteCost adds the cost of reading a number of bytes.
 func (tx *Txn) AddByteCost(bytes int64) { tx.AddCost(bytes / copiedBytesPerUnit) }
 
-// WillVisit has to be called before a command looks at many elements: a read that takes long must not hold the lock. In the
-// log it adds no cost, which depends on lookups alone there.
+// WillVisit must be called before a command visits many elements, because a long read must not hold the lock. In the log it
+// adds no cost.
 func (tx *Txn) WillVisit(elements int64) {
-	if tx.changes == nil {
+	if !tx.InLog() {
 		tx.AddCost(elements)
 	}
 }
 
-// paddingMax is how many zero bytes one entry may add to values.
-const paddingMax = 1 << 30
-
-// Pad counts zero bytes that a command is about to add to a value, and reports whether it may. The changes
-// of an entry stay in memory until it ends, on every node and again at each start, and a short call can ask
-// for as many zeros as a value may have.
-func (tx *Txn) Pad(bytes int64) bool {
-	if tx.padding+bytes > paddingMax {
-		return false
+// AddWork is AddCost for work that counts only in the log, and only from gate.CostOfWork on.
+func (tx *Txn) AddWork(units int64) {
+	if tx.InLog() && tx.Version() >= gate.CostOfWork {
+		tx.AddCost(units)
 	}
-	tx.padding += max(0, bytes)
-	return true
 }
 
-func (tx *Txn) costLookup(row *Row) {
-	cost := int64(lookupCost)
-	if row != nil && row.Kind != String {
-		cost += int64(len(row.Value)) / searchedBytesPerUnit
-	}
-	tx.overlayCost++
-	tx.AddCost(cost)
-}
+func (tx *Txn) costStore(size int, growth int64) { tx.AddCost(tx.cost.store(size, growth)) }
 
-func (tx *Txn) costPage() {
-	tx.overlayCost++
-	tx.AddCost(pageCost)
-}
-
-// costStore adds the cost of storing a row or page of a size that has grown by some bytes. If the call
-// iterates over keys afterwards, its changes are written a second time: see changeSet.overlay.
-func (tx *Txn) costStore(size int, growth int64) {
-	cost := storeCost + int64(size)/copiedBytesPerUnit
-	tx.overlayCost += cost
-	tx.changedSinceWalk = true
-	tx.AddCost(cost + max(0, growth)/grownBytesPerUnit)
-}
-
-// costWalk adds the cost of beginning an iteration over keys.
 func (tx *Txn) costWalk() {
-	cost := int64(walkCost)
-	if tx.changedSinceWalk {
-		cost += tx.overlayCost
-	}
-	tx.changedSinceWalk = false
-	tx.AddCost(cost)
+	tx.replies.seen.open = true
+	tx.AddCost(tx.cost.walk())
 }
+
+// Pad counts zero bytes that a command is about to add to a value, and reports whether it may add them. A short call can
+// ask for as many zeros as a value may have, and the changes of an entry stay in memory until the entry ends.
+func (tx *Txn) Pad(bytes int64) bool { return tx.entry.pad(bytes) }

@@ -12,17 +12,17 @@
 //   - no decision depends on the iteration order of a map, and keys are visited in storage order;
 //   - reads of a node's own clients between writes leave no trace in the state;
 //   - the numbers of keyspaces come from a counter in the state;
-//   - what belongs to the node, such as the use of a key, is behind Txn.Node, which is nil.
+//   - node-local information, such as the last access to a key, is behind Txn.Node, which is nil.
 //
 // This package and the commands that it runs use no clock, no math/rand, no network, and only Pebble's file
-// system. Options.Clock measures how slow the disk is. That decides what is read ahead, not what is stored.
+// system. Options.Clock only measures the speed of the disk, which decides whether rows are read ahead.
 //
 // # Durability
 //
-// The engine has no write-ahead log, because the Raft log is one already. Changes and the position of the
+// The engine has no write-ahead log, because the Raft log serves as one. Changes and the position of the
 // entry that made them go into the engine in one batch. After a crash the engine therefore holds the exact
 // state of an earlier position, which Applied returns, and the later entries are applied again. Flush makes
-// the present state durable, and Durable returns the position that a crash cannot undo.
+// the current state durable, and Durable returns the position that a crash cannot undo.
 //
 // # Concurrency
 //
@@ -37,55 +37,47 @@
 // the replies. Errors that Pebble finds in the background are returned by the next Apply, Flush or
 // Checkpoint.
 //
-// # Where to find what
+// # Terms
 //
-// An entry is applied by:
+//   - A call is one command with its arguments. A request is a batch of calls from one client, such as a pipeline or a
+//     transaction. A log entry carries the writes of several requests.
+//   - A unit is what is executed as a whole or not at all: one call, or all calls of a transaction.
+//   - A row is the stored value of a key. The elements of a large collection are in pages, which are rows too.
+//   - A space is the physical keyspace of a logical database. FLUSHDB and SWAPDB only change which space a database has.
+//   - The writer is the transaction of Apply. It publishes its changes when it makes them visible to reads.
+//   - A draft is a large value that one node builds outside the log, and then logs in pieces. A key is held while it is
+//     locked against writes so that a draft can be built from it.
 //
-//	request.go       Request, Call, Entry: what goes in and comes out
-//	payload.go       the bytes of calls in the log
-//	machine.go       Machine: open, close, failure
-//	apply.go         run the calls of entries, then publish their changes all at once
-//	unit.go          what happens as a whole or not at all, and its bounds; cost.go counts what calls cost
-//	draft.go         large values that are made beside the log; draft_log.go and hold.go are their part of the log
-//	node.go          Node: what reads may know of their node
-//	txn.go           Txn: the keyspace as a command sees it
-//	lookup.go        find a row: in the changes, the cache, the write buffer, the engine
-//	store.go         change a row, FLUSHDB, SWAPDB
-//	change_set.go    the changes of a batch; savepoint.go undoes some of them
-//	watch.go         the condition of a transaction (WATCH)
-//	effects.go       what observers learn: changed keys, messages, waiting clients
-//	key_events.go    keyspace notifications
+// # Packages
 //
-// A read is answered by read.go, long_reply.go (replies too large for memory), long_text.go (all data, for an RDB
-// file) and scan.go (SCAN, RANDOMKEY).
+// The packages in fsm/internal know nothing of Machine and Txn. Each uses only packages that are listed before it:
 //
-// Rows are stored by:
+//	layout      the bytes of keys and rows in the engine, and the hashes of rows
+//	keyspace    the state besides the rows: databases with their counters, settings, position; checks of the rows
+//	cache       rows in memory, the sizes and hashes of evicted rows, and how recently keys were used
+//	changeset   changed rows, with savepoints; writes them as a batch or as tables
+//	store       the published state: engine, write buffers and caches, and the Reader of each transaction
+//	expiry      finds the keys that expire first
+//	eviction    chooses keys to evict
+//	randomkey   picks a random key
+//	catalog     the rows of scripts, libraries, users and sessions
+//	payload     the bytes of calls in the log
 //
-//	keys.go          the layout of engine keys
-//	row.go           the bytes of a row; row_info.go is what the bookkeeping needs of one
-//	keyspace.go      logical databases, their counters and sums
-//	version.go       the cluster version, on which the meaning of entries depends
-//	meta.go          position, format version and other single rows
-//	engine.go        Pebble's options
-//	write_buffer.go  rows that are published but not yet in the engine
-//	ingest.go        writes a large buffer as tables
-//	backlog.go       writers wait while the engine has too much to do
-//	cache.go         rows in memory (SIEVE); entry.go is one of them, id_table.go their hash table
-//	row_info_cache.go  sizes and hashes of rows that have left the cache
-//	cache_warm.go    fill the cache after a start; row_info_warm.go does that for sizes and hashes
-//	prefetch.go      read from a slow disk what the next calls need
+// The data types are in internal/datatype. They see a Txn through type_store.go.
 //
-// The data types are built on collection.go, pages.go and package btree: dict.go is the common part of
-// hash.go and set.go, then come list.go, zset.go, stream.go, stream_block.go, stream_group.go, stream_refs.go, stream_idle.go
-// and long_string.go.
-// listpack.go computes how large a value would be in Redis.
+// # Files
 //
-// expire.go finds and deletes expired keys. For the log, expiry_walk.go merges the engine's expiry table with
-// what the engine does not have yet; expiry_index.go has that in order.
+// A Machine (machine.go) connects a store with an applier (apply.go), which executes entries, and with a pool of
+// transactions for reads (read.go). A Txn (txn.go) is made of these parts:
 //
-// Other parts of the state are maxmemory.go, eviction.go and usage.go (LRU and LFU), settings.go,
-// scripts.go, users.go, session.go and follow.go (following a Redis server). clock.go converts between the time of the log and the time of day.
+//	lookup.go, write.go   find and change rows; savepoint.go undoes changes
+//	unit.go, cost.go      the limits of units and entries, and the cost of calls
+//	reply_list.go         the memory of replies; reply_quota.go enforces the server's budget for them
+//	event_log.go          messages and notifications for the Observer
+//	clock.go              the time of a call
 //
-// Replicas are compared by state_hash.go and digest.go. check.go compares the rows with their sums, and
-// checkpoint.go copies and verifies a whole state.
+// Replies that are too large for memory are streamed from a view (view.go) by long_reply.go,
+// long_string.go, long_text.go and deferred_read.go. expire.go and sweep.go find and delete expired keys. draft.go,
+// draft_log.go and hold.go implement drafts, follow.go supports replication from a Redis server, and prefetch.go reads
+// ahead from a slow disk.
 package fsm

@@ -1,25 +1,29 @@
 package fsm
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"iter"
 	"slices"
 
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
 	"redoubt/internal/resp"
 )
 
-// A call that makes a large value of others, such as SUNIONSTORE or COPY, would keep all nodes busy, and again at
-// each start. So the node that was asked executes it as a Draft, on a snapshot of its state and without effects.
-// The log gets the value in pieces, which have a name that clients do not see, and in the end one small call. It
-// takes effect if all keys are as the Draft has seen them: see draft_log.go.
+// A command that builds a large value from other keys, such as SUNIONSTORE or COPY, would keep all nodes busy, and
+// would do so again at every replay of the log. So only the client's node executes it, as a Draft: on a snapshot and
+// without effects. That node logs the value in pieces under a hidden key, and then one small call that commits it.
+// The commit takes effect only if the keys that the draft has read are unchanged: see draft_log.go.
 
-// Draft is what a call answers and changes.
+// Draft has the reply and the changes of a call that was executed outside of the log.
 type Draft struct {
 	Reply   resp.Reply
 	Watched []Watched // the keys that the call has looked up
 
-	watched map[string]bool // these keys: see watch
+	watched map[string]bool // the same keys, as a set
 	rows    []draftRow
 	events  []draftEvent
 	db      int // of the large value
@@ -27,21 +31,21 @@ type Draft struct {
 	pages   []draftPage
 	size    int64 // of the large value, which CommitDraft compares
 	// collection is the large value, or 0 if it is a string in one piece.
-	collection uint64
-	tooMuch    bool // a Draft can't describe what the call does
+	collection  uint64
+	unsupported bool // a Draft cannot express what the call does
 
 	// While the call runs, emit takes the pieces that are complete: see Machine.Draft. It may be nil.
 	emit   EmitPiece
 	failed error  // of emit
-	sent   uint64 // the collection whose pages it takes, or 0
-	unsent int64  // bytes of the pages that it has yet to take
-	again  bool   // the call needs a page that is gone: it has to run without emit
+	sent   uint64 // the collection whose pages emit takes, or 0
+	unsent int64  // bytes of the pages that emit has yet to take
+	again  bool   // the call needs a page that was emitted, so it must run again without emit
 }
 
 // EmitPiece takes a piece for AddToDraft, and the database of the value.
 type EmitPiece func(db int, piece [][]byte) error
 
-// ErrDraftPages says that a call has to run with all pages in memory: without emit.
+// ErrDraftPages means that a call must run again with a nil emit, so that all pages stay in memory.
 var ErrDraftPages = errors.New("the call changes what it has made")
 
 // draftRow is the new row of a key. Kind 0 deletes it.
@@ -66,11 +70,11 @@ type draftPage struct {
 }
 
 const (
-	// draftIndex takes the place of the log's index in a Draft. So its collections have ids of their own.
+	// draftIndex replaces the log index in a Draft, so that the draft's collections get distinct ids.
 	draftIndex = 1<<(64-collectionCounterBits) - 1
 	// draftWatchedMax is how many keys a Draft may look up. All of them are compared in one call of the log.
 	draftWatchedMax = 10_000
-	// draftCostMax is what a call may cost: a union of a hundred million members. Other large calls wait for it.
+	// draftCostMax is what a call may cost: a union of a hundred million members. Other large calls wait meanwhile.
 	draftCostMax = 10 * unitCostMax
 	// draftInlineMax is the size of a string that needs no pieces.
 	draftInlineMax = 64 << 10
@@ -79,36 +83,45 @@ const (
 )
 
 // Draft executes the only call of a request without effects. It returns nil if the call has to run in the log,
-// because it changes several large values or those that exist.
+// because it creates several large values or changes an existing one.
 //
 // A large value need not fit into memory: emit gets its pieces as soon as they are complete, and Pieces returns the others.
-// With a nil emit, Pieces returns all of them. An error of emit ends the call, and is returned. Emit may go on when the
-// machine was interrupted.
-func (m *Machine) Draft(req *Request, emit EmitPiece) (*Draft, error) {
-	if err := m.enter(); err != nil {
+// With a nil emit, Pieces returns all of them. An error of emit ends the call, and is returned. If the machine is
+// interrupted, Draft may return while emit is still running.
+//
+// The caller has to send the Reply of the result, or to drop it.
+func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
+	if err := m.store.Enter(); err != nil {
 		return nil, err
 	}
-	defer m.leave()
-	state, err := m.freeze()
+	defer m.store.Leave()
+	state, err := m.store.Freeze()
 	if err != nil {
 		return nil, err
 	}
-	defer state.Close()
 	d := &Draft{watched: map[string]bool{}, emit: emit}
-	tx := &Txn{m: m, ks: &state.ks, changes: newChangeSet(), snapshot: &sharedSnapshot{Snapshot: state.Snapshot}, now: state.time, logTime: state.time,
-		index: draftIndex, seed: m.ownSeed(state.time), draft: d, requestContext: contextOf(req)}
-	tx.onRead, tx.trace = nil, nil
-	defer tx.release()
-	if err := tx.begin(&req.Calls[0]); err != nil {
+	tx := &Txn{env: m.env, rows: m.store.NewSnapshotReader(state), ks: &state.Keyspace, changes: changeset.New(retainBytes),
+		clock: callClock{now: state.Time, logTime: state.Time}, draft: d,
+		entry: entryState{index: draftIndex, seed: m.env.localSeed(state.Time), halvings: m.env.halvings}}
+	defer tx.rows.Close()
+	tx.setRequest(req)
+	tx.request.onRead, tx.request.trace = nil, nil
+	x := executor{tx, new(savepoint)}
+	if err := x.begin(&req.Calls[0]); err != nil {
 		return nil, err
 	}
-	tx.costMax = attachedCostMax // see AddCost
-	d.Reply = tx.execute(req.Calls[0].Args)
+	tx.cost.setLimit(attachedCostMax) // see AddCost
+	d.Reply = x.execute(req.Calls[0].Args)
+	defer func() {
+		if made == nil {
+			d.Reply.Drop()
+		}
+	}()
 	switch {
-	case m.interrupted.Load():
+	case m.env.interrupted.Err() != nil:
 		return nil, ErrClosed
-	case tx.err != nil:
-		return nil, tx.err
+	case tx.failed():
+		return nil, tx.rows.Err()
 	case d.failed != nil:
 		return nil, d.failed
 	case d.again:
@@ -116,17 +129,20 @@ func (m *Machine) Draft(req *Request, emit EmitPiece) (*Draft, error) {
 	case tx.unit.failure.IsError():
 		d.events = nil
 	}
-	if d.tooMuch || !d.collect(tx) {
+	if d.unsupported || !d.collect(tx) {
 		return nil, nil
 	}
 	if d.size == 0 {
-		d.pages = nil // what was sent is deleted in the end
+		d.pages = nil // the commit deletes the pieces that were sent
 	} else if d.sent != 0 && d.sent != d.collection {
 		return nil, ErrDraftPages
 	}
-	tx.reportLookups()
+	tx.lookups.report(&m.env.counters)
 	return d, nil
 }
+
+// isAbandoned reports whether the call was ended although its unit has not failed.
+func (d *Draft) isAbandoned() bool { return d.unsupported || d.again || d.failed != nil }
 
 // send takes a page out of memory, and emits a piece when it is complete.
 func (d *Draft) send(tx *Txn, collection uint64, page draftPage) {
@@ -135,30 +151,31 @@ func (d *Draft) send(tx *Txn, collection uint64, page draftPage) {
 	}
 	d.sent, d.db = collection, tx.db
 	d.pages = append(d.pages, page)
-	if d.unsent += int64(len(page.node)); d.unsent < pieceBytes {
+	if d.unsent += int64(len(page.node)); d.unsent < tx.env.scaled(pieceBytes) {
 		return
 	}
 	for piece := range d.Pieces() {
-		if d.failed = tx.m.emit(d, piece); d.failed != nil {
+		if d.failed = d.emitPiece(tx.env.interrupted, piece); d.failed != nil {
 			panic(cutOff{})
 		}
 	}
 	d.pages, d.unsent = nil, 0
 }
 
-// emit waits until a piece was taken, or the machine is interrupted: to replace its state, the log waits for Draft.
-func (m *Machine) emit(d *Draft, piece [][]byte) error {
+// emitPiece waits until emit has taken a piece, or the machine is interrupted. Otherwise it could deadlock with the log,
+// which waits for all drafts before it replaces the state.
+func (d *Draft) emitPiece(interrupted context.Context, piece [][]byte) error {
 	done := make(chan error, 1)
 	go func() { done <- d.emit(d.db, piece) }()
 	select {
 	case err := <-done:
 		return err
-	case <-m.interruption:
+	case <-interrupted.Done():
 		return ErrClosed
 	}
 }
 
-// needPages ends a call that looks at the pages of a collection again, or drops them, if they were sent.
+// needPages ends the call if it reads or drops pages of a collection that were emitted already. d may be nil.
 func (d *Draft) needPages(collection uint64) {
 	if d != nil && d.sent != 0 && d.sent == collection {
 		d.again = true
@@ -166,67 +183,55 @@ func (d *Draft) needPages(collection uint64) {
 	}
 }
 
-// PageBytes returns how many bytes of pages the values at these keys have. Others are copied without reading them.
+// PageBytes returns the size of the pages of the values at these keys. Values without pages are cheap to copy.
 func (m *Machine) PageBytes(db int, keys iter.Seq[[]byte]) (size int64) {
-	tx := m.pool.Get().(*Txn)
-	defer m.pool.Put(tx)
-	m.mu.RLock()
-	defer tx.endRead()
-	if m.closed {
-		return 0
-	}
-	tx.ks, tx.db, tx.noTouch = &m.ks, db, true
-	for key := range keys {
-		if row := tx.find(tx.space(), keyHash(key), key); row != nil {
-			size += row.pageBytes()
+	_ = m.withReader(func(tx *Txn) error { // errors are left to the call that reads the keys
+		tx.db, tx.rows.NoTouch = db, true
+		for key := range keys {
+			if row := tx.findKey(key); row != nil {
+				size += row.PageBytes()
+			}
 		}
-	}
+		return nil
+	})
 	return size
 }
 
-// watchReplaced records a key whose row matters though the call does not look it up.
-func (tx *Txn) watchReplaced(key []byte) {
-	if tx.draft != nil {
-		tx.draft.watch(tx, key, tx.find(tx.space(), keyHash(key), key))
-	}
-}
-
-// watch records a key that the call looks up, as the state has it. Those of users are covered by Request.Users.
+// watch records the version of a key that the call looks up. The rows of ACL users are covered by Request.Users.
 func (d *Draft) watch(tx *Txn, key []byte, row *Row) {
 	id := string(append([]byte{byte(tx.db)}, key...))
 	if d.watched[id] || tx.db >= Databases {
 		return
 	}
-	if c := tx.changes.find(tx.space(), keyHash(key), key); c != nil && c.dirty {
+	if c := tx.changes.Find(tx.space(), layout.KeyHash(key), key); c != nil && c.Dirty {
 		return // the call has written it
 	}
 	if len(d.Watched) == draftWatchedMax {
-		d.tooMuch = true
+		d.unsupported = true
 		tx.CutOff(errUnitCost)
 	}
 	w := Watched{DB: tx.db, Key: slices.Clone(key)}
-	if row != nil && (row.ExpireAt == 0 || !tx.isPast(row.ExpireAt)) {
-		w.Space, w.Version = tx.space(), row.Version
+	if row != nil && !tx.clock.hasExpired(row.ExpireAt) {
+		w.Space, w.Version = tx.space(), tx.VersionOf(row)
 	}
 	d.watched[id] = true
 	d.Watched = append(d.Watched, w)
 }
 
-// collect takes over what the call has changed. It returns false if there is more than one large value.
+// collect takes over the changes of the call. It returns false if a Draft cannot express them.
 func (d *Draft) collect(tx *Txn) bool {
 	collection := uint64(0)
-	for i := range tx.changes.list.count {
-		c := tx.changes.list.at(i)
-		if !c.dirty || c.entry.space&pageBit != 0 {
+	for c := range tx.changes.Dirty {
+		if c.Entry.Space&layout.PageBit != 0 {
 			continue
 		}
-		db := slices.IndexFunc(tx.ks.dbs[:], func(d database) bool { return d.space == c.entry.space })
-		row := draftRow{db: db, key: c.entry.key, row: *c.row}
-		switch id := c.row.collectionID(); {
+		db := slices.IndexFunc(tx.ks.DBs[:], func(d keyspace.Database) bool { return d.Space == c.Entry.Space })
+		row := draftRow{db: db, key: c.Entry.Key, row: *c.Row}
+		switch id := c.Row.CollectionID(); {
 		case id != 0:
-			row.inPieces, collection, d.size = true, id, c.row.pageBytes()
-		case c.row.Kind == String && len(c.row.Value) > draftInlineMax:
-			row.inPieces, d.text, d.size = true, c.row.Value, int64(len(c.row.Value))
+			row.inPieces, collection, d.size = true, id, c.Row.PageBytes()
+		case c.Row.Kind == String && len(c.Row.Value) > draftInlineMax:
+			row.inPieces, d.text, d.size = true, c.Row.Value, int64(len(c.Row.Value))
 			row.row.Value = nil
 		}
 		if row.inPieces {
@@ -236,17 +241,16 @@ func (d *Draft) collect(tx *Txn) bool {
 		}
 		d.rows = append(d.rows, row)
 	}
-	for i := range tx.changes.list.count {
-		c := tx.changes.list.at(i)
-		if !c.dirty || c.entry.space&pageBit == 0 {
+	for c := range tx.changes.Dirty {
+		if c.Entry.Space&layout.PageBit == 0 {
 			continue
 		}
-		id, number := binary.BigEndian.Uint64(c.entry.key), binary.BigEndian.Uint64(c.entry.key[8:])
+		id, number := binary.BigEndian.Uint64(c.Entry.Key), binary.BigEndian.Uint64(c.Entry.Key[8:])
 		if !isDraftCollection(id) {
-			return false // the call changes a value in places
+			return false // the call changes an existing collection
 		}
-		if id == collection && c.row.Kind != 0 {
-			d.pages = append(d.pages, draftPage{number, c.row.Value})
+		if id == collection && c.Row.Kind != 0 {
+			d.pages = append(d.pages, draftPage{number, c.Row.Value})
 		}
 	}
 	d.collection = collection
@@ -279,5 +283,12 @@ func (d *Draft) Pieces() iter.Seq[[][]byte] {
 			}
 			piece, size = nil, 0
 		}
+	}
+}
+
+// watchReplaced records a key whose row matters although the call does not look it up. d may be nil.
+func (d *Draft) watchReplaced(tx *Txn, key []byte) {
+	if d != nil {
+		d.watch(tx, key, tx.findKey(key))
 	}
 }

@@ -3,17 +3,19 @@ package fsm
 import (
 	"bytes"
 	"encoding/binary"
-	"math"
 	"slices"
 
-	"redoubt/fsm/internal/btree"
+	"redoubt/fsm/internal/payload"
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/datatype/stringtype"
 )
 
-// The pieces of a Draft are collected at a key of the database that the value is for. So the hash, the limit of the
-// data set, FLUSHDB and the expiry of keys apply to it like to all others, and nothing remains of a node that is gone.
-// Its row is Unfinished: it does not count as a key, no iteration over keys returns it, and it is not evicted.
+// The pieces of a Draft are collected under a hidden key in the database of the value. So the state hash, maxmemory,
+// FLUSHDB and expiry apply to them as to any key, and the pieces of a node that has died expire. Their row is
+// Unfinished: it does not count as a key, iterations skip it, and it is not evicted.
 
-// draftLease is for how long a value stays after its last piece, in milliseconds.
+// draftLease is how long the pieces are kept after the last of them has arrived, in milliseconds.
 const draftLease = 60_000
 
 // draftPrefix begins the keys of Unfinished rows.
@@ -25,23 +27,23 @@ func draftKey(name []byte) []byte { return append([]byte(draftPrefix), name...) 
 // pages, each after its number.
 func (tx *Txn) AddToDraft(name []byte, piece [][]byte) {
 	key := draftKey(name)
-	s := LongStringValue{tx: tx, trees: tx.newTrees()}
+	var value, text []byte
 	if row := tx.Peek(key); row != nil && row.Kind == Unfinished {
-		s.trees = tx.openTrees(row.Value)
-		s.size = int64(binary.BigEndian.Uint64(s.trees.extra))
+		value = row.Value
 	}
 	if len(piece) == 1 {
-		s.Write(s.size, piece[0])
+		text = piece[0]
 	}
+	trees := datatype.OpenTrees(StoreOf(tx), stringtype.Append(StoreOf(tx), value, text))
 	for ; len(piece) > 1; piece = piece[2:] {
 		page := btree.Node(bytes.Clone(piece[1]))
 		if len(piece[0]) != 8 || !page.Valid() {
 			tx.Fail(btree.ErrDamaged)
 			return
 		}
-		s.trees.SetPage(binary.BigEndian.Uint64(piece[0]), page)
+		trees.Tree[0].SetPage(binary.BigEndian.Uint64(piece[0]), page)
 	}
-	tx.swapRow(key, Row{Kind: Unfinished, ExpireAt: tx.now + draftLease, Value: s.value()})
+	tx.swapRow(key, Row{Kind: Unfinished, ExpireAt: tx.clock.now + draftLease, Value: trees.Value(datatype.FormLarge)})
 }
 
 // Commit returns the changes for CommitDraft: the number of rows, for each its database, kind, expiry time, key and
@@ -57,61 +59,50 @@ func (d *Draft) Commit() []byte {
 		b = binary.AppendUvarint(b, uint64(r.row.Kind))
 		b = binary.AppendUvarint(b, uint64(r.row.ExpireAt))
 		b = binary.AppendUvarint(b, uint64(size))
-		b = appendText(appendText(b, r.key), r.row.Value)
+		b = payload.AppendText(payload.AppendText(b, r.key), r.row.Value)
 	}
 	for _, e := range d.events {
 		b = binary.AppendUvarint(b, uint64(e.db))
 		b = binary.AppendUvarint(b, uint64(e.class))
-		b = appendText(appendText(b, []byte(e.event)), e.key)
+		b = payload.AppendText(payload.AppendText(b, []byte(e.event)), e.key)
 	}
 	return b
 }
 
-func appendText(dst, text []byte) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
-}
-
 // decodeDraft is the reverse of Commit.
 func decodeDraft(b []byte) (*Draft, error) {
-	d, from := &Draft{}, decoder{rest: b}
-	rows, err := from.number(uint64(len(b)))
+	d, from := &Draft{}, payload.NewFieldDecoder(b)
+	rows, err := from.Number(uint64(len(b)))
 	for range rows {
 		var n [4]uint64 // database, kind, expiry time, size of the large value
 		var key, value []byte
-		if err = from.fields(n[:], &key, &value); err != nil {
+		if err = from.Fields(n[:], &key, &value); err != nil {
 			return nil, err
 		}
 		d.rows = append(d.rows, draftRow{int(n[0]), key, Row{Kind: Kind(n[1]), ExpireAt: int64(n[2]), Value: value}, n[3] != 0})
 		d.size += int64(n[3])
 	}
-	for err == nil && len(from.rest) > 0 {
+	for err == nil && from.More() {
 		var n [2]uint64 // database, class
 		var event, key []byte
-		err = from.fields(n[:], &event, &key)
+		err = from.Fields(n[:], &event, &key)
 		d.events = append(d.events, draftEvent{int(n[0]), EventClass(n[1]), string(event), key})
 	}
 	return d, err
 }
 
-// fields reads numbers, of which the first one is a database, and then texts.
-func (d *decoder) fields(numbers []uint64, texts ...*[]byte) (err error) {
-	limit := uint64(Databases - 1)
-	for i := range numbers {
-		if numbers[i], err = d.number(limit); err != nil {
-			return err
-		}
-		limit = math.MaxInt64
-	}
-	for _, text := range texts {
-		if *text, err = d.text(); err != nil {
-			return err
+// DraftKeys returns the keys that the result of Draft.Commit changes. It is for tools that search a log.
+func DraftKeys(changes []byte) (keys [][]byte) {
+	if d, err := decodeDraft(changes); err == nil {
+		for _, r := range d.rows {
+			keys = append(keys, r.key)
 		}
 	}
-	return nil
+	return keys
 }
 
 // CommitDraft makes the changes of a Draft, whose pieces have this name. Without changes it deletes the pieces. It
-// does nothing and returns false if pieces are missing: their time has run out, or the database was emptied.
+// does nothing and returns false if pieces are missing: they have expired, or the database was flushed.
 func (tx *Txn) CommitDraft(name, changes []byte) bool {
 	d, err := decodeDraft(changes)
 	if err != nil {
@@ -147,17 +138,17 @@ func (tx *Txn) CommitDraft(name, changes []byte) bool {
 	return true
 }
 
-// adopt gives the row of the large value what its pieces have become. It returns false if pieces are missing.
+// adopt points the row of the large value to the pages that its pieces have become. It returns false if pieces are missing.
 func (d *Draft) adopt(pieces *Row) bool {
 	i := slices.IndexFunc(d.rows, func(r draftRow) bool { return r.inPieces })
 	row, head := &d.rows[i].row, pieces.Value
 	if row.Kind == String {
 		row.Kind, row.Value = LongString, head
-		return d.size == int64(binary.BigEndian.Uint64(head[collectionHead:]))
+		return d.size == int64(binary.BigEndian.Uint64(head[datatype.TreesHead:]))
 	}
-	if len(row.Value) < collectionHead {
+	if len(row.Value) < datatype.TreesHead {
 		return false
 	}
-	row.Value = slices.Concat(row.Value[:1], head[1:pagesEnd], row.Value[pagesEnd:])
-	return d.size == pieces.pageBytes()
+	row.Value = slices.Concat(row.Value[:1], head[1:datatype.PagesEnd], row.Value[datatype.PagesEnd:])
+	return d.size == pieces.PageBytes()
 }

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"iter"
 
 	"redoubt/internal/resp"
@@ -37,7 +38,7 @@ type Effects struct {
 }
 
 // WaitEvent is the outcome of a blocking call at some node: it was served, or it waits. It is not part of
-// the state. All nodes learn from it, at the same place in the log, which clients wait for which keys.
+// the state. All nodes learn from it, at the same log position, which clients wait for which keys.
 type WaitEvent struct {
 	Node, Number uint64 // the waiting client: a number that its node has assigned
 	Index, Turn  uint64 // the entry of the log, and the call in it
@@ -45,16 +46,13 @@ type WaitEvent struct {
 	DB           int
 	Keys         [][]byte
 	Kind         Kind   // the type that one of the keys must get
-	Takes        int64  // the most elements that the call takes
+	Takes        int64  // the maximum number of elements that the call takes
 	Group        []byte // the consumer group of XREADGROUP; nil for other calls
 }
 
-// NoteWait reports a WaitEvent to all nodes. It sets the place in the log and the database.
+// NoteWait reports a WaitEvent to all nodes. It sets the log position and the database.
 func (tx *Txn) NoteWait(e WaitEvent) {
-	if tx.write && tx.m.observer != nil {
-		e.Index, e.Turn, e.DB = tx.index, tx.writes, tx.db
-		tx.effects.Waits = append(tx.effects.Waits, e)
-	}
+	tx.events.wait(tx.write, e, tx.entry.index, tx.entry.writes, tx.db)
 }
 
 // Changed is a key that was written, deleted, evicted, or found expired.
@@ -85,87 +83,87 @@ type Tracer interface {
 
 // TraceScript reports that the call starts a script.
 func (tx *Txn) TraceScript() {
-	if tx.trace != nil {
-		tx.trace.Begin(tx.call)
+	tx.replies.seen.open = true
+	if tx.request.trace != nil {
+		tx.request.trace.Begin(tx.request.call)
 	}
 }
 
 // TraceCall reports a command that the script has called.
 func (tx *Txn) TraceCall(args [][]byte, reply *resp.Reply) {
-	if tx.trace != nil {
-		tx.trace.Called(tx.call, tx.db, args, reply)
+	if tx.request.trace != nil {
+		tx.request.trace.Called(tx.request.call, tx.db, args, reply)
 	}
 }
 
-// TrackReads reports that a script is about to read keys, for client-side caching. It asks for the keys only
-// where the client wants that. The client may cache a key until the Observer reports its next change. If the
-// read sees an older state (see detach), that change may have been reported already: the client is told.
+// TrackReads reports that a script is about to read keys, for client-side caching. It iterates over keys only if the
+// client tracks them. The client may cache a key until the Observer reports its next change. If the read sees an
+// older state, that change may have been reported already, and Request.OnRead is told so.
 func (tx *Txn) TrackReads(keys iter.Seq[[]byte]) {
-	if tx.onRead == nil {
-		return
-	}
-	for key := range keys {
-		tx.onRead(key, tx.snapshot != nil)
+	if onRead, late := tx.request.onRead, tx.rows.Detached(); onRead != nil {
+		for key := range keys {
+			onRead(key, late)
+		}
 	}
 }
 
 // Publish sends a message to the subscribers on all nodes.
 func (tx *Txn) Publish(channel, text []byte) {
-	if tx.write && tx.wantsMessages {
-		tx.effects.Messages = append(tx.effects.Messages, Message{Channel: channel, Text: text})
-	}
+	tx.events.publish(tx.write, Message{Channel: channel, Text: text})
 }
 
 // PublishShard is Publish for a shard channel.
 func (tx *Txn) PublishShard(channel, text []byte) {
-	if tx.write && tx.wantsMessages {
-		tx.effects.Messages = append(tx.effects.Messages, Message{Channel: channel, Text: text, Shard: true})
+	tx.events.publish(tx.write, Message{Channel: channel, Text: text, Shard: true})
+}
+
+// noteReplaced records that a database was flushed or swapped.
+func (tx *Txn) noteReplaced(db int) { tx.events.replaced(db, tx.request.client) }
+
+// The classes of notify-keyspace-events, with Redis's letters. The numbers are part of the stored format.
+const (
+	EventKeyspace EventClass = 1 << iota // K
+	EventKeyevent                        // E
+	EventGeneric                         // g
+	EventString                          // $
+	EventList                            // l
+	EventSet                             // s
+	EventHash                            // h
+	EventZSet                            // z
+	EventExpired                         // x
+	EventEvicted                         // e
+	EventStream                          // t
+	EventKeyMiss                         // m, not part of A
+	EventModule                          // d
+	EventNew                             // n, not part of A
+)
+
+// Notify publishes an event of a key if the settings of the cluster include its class.
+func (tx *Txn) Notify(class EventClass, event string, key []byte) {
+	if tx.draft != nil {
+		tx.draft.events = append(tx.draft.events, draftEvent{tx.db, class, event, bytes.Clone(key)})
+	} else if wanted := tx.ks.Settings.Events; wanted&class != 0 && tx.write {
+		tx.events.notify(keyEvent{wanted, tx.db, event, key})
 	}
 }
 
-// noteReplaced records that a database has other keys as a whole.
-func (tx *Txn) noteReplaced(db int) {
-	e := &tx.effects
-	if e.Replaced == [Databases]bool{} {
-		e.ReplacedBy = tx.changes.client
-	} else if e.ReplacedBy != tx.changes.client {
-		e.ReplacedBy = 0
-	}
-	e.Replaced[db] = true
-}
-
-// collectChanged collects the changed keys if the observer wants them. It asks while the lock excludes all
-// reads. So an observer that wanted changes before a read gets all that come after it.
-func (tx *Txn) collectChanged() {
-	if tx.m.observer == nil || !tx.m.observer.Wants().Keys {
+// noteExpired counts and publishes the deletion of an expired key, unless clients have never seen the key.
+func (tx *Txn) noteExpired(key []byte) {
+	if tx.draft != nil || isInternal(key) {
 		return
 	}
-	db := map[uint32]int{}
-	for i := range Databases {
-		db[tx.ks.dbs[i].space] = i
-	}
-	for i := range tx.changes.list.count {
-		c := tx.changes.list.at(i)
-		hidden := c.row.Kind == Unfinished || c.row.Kind == 0 && c.stored.unfinished
-		if at, current := db[c.entry.space]; current && c.dirty && !hidden {
-			kind := c.row.Kind
-			if kind == LongString {
-				kind = String
-			}
-			tx.effects.Changed = append(tx.effects.Changed, Changed{at, c.entry.key, kind, c.client})
-		}
-	}
+	tx.env.counters.expired.Add(1)
+	tx.Notify(EventExpired, "expired", key)
 }
 
-// notifyObserver passes the effects of what was published to the observer.
-func (m *Machine) notifyObserver(tx *Txn) {
-	e := &tx.effects
-	if m.observer != nil && (len(e.Changed) > 0 || len(e.Messages) > 0 || len(e.Waits) > 0 || e.Users != nil ||
-		e.Replaced != [Databases]bool{}) {
-		m.observer.Applied(e)
+// NotifyKeyMiss publishes that a key to be read is missing. A write does so on every node, as with other events. A
+// read runs on one node only, so its caller has to publish the event on the other nodes.
+func (tx *Txn) NotifyKeyMiss(key []byte) {
+	switch wanted := tx.ks.Settings.Events; {
+	case wanted&EventKeyMiss == 0:
+	case tx.write:
+		tx.Notify(EventKeyMiss, "keymiss", key)
+	default:
+		tx.events.missedInRead(keyEvent{wanted, tx.db, "keymiss", key}, tx.InLog())
 	}
-	clear(e.Changed)
-	clear(e.Messages)
-	clear(e.Waits)
-	*e = Effects{Changed: e.Changed[:0], Messages: e.Messages[:0], Waits: e.Waits[:0]}
 }

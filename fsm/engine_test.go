@@ -1,11 +1,16 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 // TestMemTablesLeaveTheBlockCache: blocks keep their part of the memory when there are memtables.
@@ -28,6 +33,7 @@ func TestMemTablesLeaveTheBlockCache(t *testing.T) {
 
 // TestManyTablesStayOpen: a state with more tables than Pebble has open by default can have all of them open.
 func TestManyTablesStayOpen(t *testing.T) {
+	skipIfShort(t)
 	const tables = 1100
 	o := testOptions(t, vfs.NewMem())
 	o.OpenTables, o.NoCompactions = 2*tables, true
@@ -67,5 +73,68 @@ func TestLastLevelIsCompressed(t *testing.T) {
 	}
 	if bytes := m.EngineMetrics().Total().TablesSize; bytes > rows*each/2 {
 		t.Errorf("%d rows of %d equal bytes take %d", rows, each, bytes)
+	}
+}
+
+// TestFlushNeverEnds has a disk that hangs, and then fails for good. Whoever waits for the engine must learn
+// that, and Close must return.
+func TestFlushNeverEnds(t *testing.T) {
+	var broken atomic.Bool
+	repaired := make(chan struct{})
+	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if broken.Load() && op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
+			<-repaired
+			return errorfs.ErrInjected
+		}
+		return nil
+	}))
+	o := testOptions(t, fs)
+	o.BufferBytes = 64 << 10
+	stalled := make(chan struct{}, 1)
+	o.Events = &pebble.EventListener{WriteStallBegin: func(pebble.WriteStallBeginInfo) { stalled <- struct{}{} }}
+	m, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	broken.Store(true)
+	ended := make(chan error, 1)
+	go func() {
+		value := strings.Repeat("v", 8<<10)
+		for i := uint64(1); ; i++ {
+			e := remoteEntry(i, 0, call(0, fmt.Sprintf("SET k%d %s 0", i, value)))
+			if err := m.Apply([]Entry{e}); err != nil {
+				ended <- err
+				return
+			}
+		}
+	}()
+	<-stalled
+	close(repaired)
+	if err := <-ended; !errors.Is(err, errorfs.ErrInjected) {
+		t.Error(err)
+	}
+	if err := m.Close(); !errors.Is(err, errorfs.ErrInjected) {
+		t.Error(err)
+	}
+}
+
+// TestFlushedBuffersAreFreed checks that Pebble does not keep what it has flushed.
+func TestFlushedBuffersAreFreed(t *testing.T) {
+	skipIfShort(t)
+	const values, size = 24, 1 << 20
+	o := testOptions(t, vfs.Default)
+	o.Dir, o.BufferBytes = t.TempDir(), 2*values*size
+	m := openMachine(t, o)
+	before := liveHeap()
+	for i := range values {
+		apply(t, m, 1, call(0, fmt.Sprintf("SET key%d %s 0", i, strings.Repeat("v", size))))
+	}
+	if err := m.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	for end := time.Now().Add(time.Minute); liveHeap()-before > values*size/2; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("%d MB are still in memory", (liveHeap()-before)>>20)
+		}
 	}
 }

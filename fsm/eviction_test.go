@@ -6,6 +6,11 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
 )
 
 // limited returns a machine with a memory limit.
@@ -70,10 +75,10 @@ func TestEvict(t *testing.T) {
 	}
 }
 
-// searches has both ways to find keys to evict: in the cache, which has every row, and in the engine.
-var searches = map[string]func(*Machine){"in the cache": func(*Machine) {}, "in the engine": func(m *Machine) { m.cache.markIncomplete() }}
+// searches has both ways to find keys to evict: in the cache, which has every row, and with a walk through the engine.
+var searches = map[string]func(*Machine){"in the cache": func(*Machine) {}, "with a walk": func(m *Machine) { m.store.Cache().MarkIncomplete() }}
 
-// TestEvictionOrder evicts by LRU and LFU policies: keys that are not cached first, then the coldest ones.
+// TestEvictionOrder evicts by LRU and LFU policies: the coldest keys go first.
 // Volatile policies evict only keys with an expiry time.
 func TestEvictionOrder(t *testing.T) {
 	for name, choose := range searches {
@@ -113,7 +118,7 @@ func testEvictionOrder(t *testing.T, choose func(*Machine)) {
 			choose(tm.m)
 			var cursor EvictionCursor
 			var gone []string
-			for range 4 { // a search keeps a pool of 16
+			for range 4 {
 				gone = append(gone, tm.evict(&cursor, 1<<20, 5)...)
 			}
 			slices.Sort(gone)
@@ -243,13 +248,13 @@ func TestEvictionOfLongRows(t *testing.T) {
 	if err := tm.m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	tm.o.FS, tm.o.Version = vfs.NewMem(), versionOfParts
+	tm.o.FS, tm.o.Version = vfs.NewMem(), gate.RowsInParts
 	tm.m = tm.open()
 	tm.do(func(tx *Txn) {
 		s := tx.Settings()
 		s.Limit = Limit{MaxMemory: 1, Policy: AllKeysLRU, Samples: 5}
 		tx.SetSettings(s)
-		tx.Put([]byte("long"), Row{Kind: String, Value: make([]byte, 3*longRow)})
+		tx.Put([]byte("long"), Row{Kind: String, Value: make([]byte, 3*layout.LongRow)})
 	})
 	tm.reopen()
 	picked, err := tm.m.EvictionCandidates(&EvictionCursor{}, 1, 1, 1)
@@ -264,10 +269,11 @@ func BenchmarkEvictionCandidates(b *testing.B) {
 		b.Run(policy.String(), func(b *testing.B) {
 			m := openBench(b, 256<<20)
 			fill(b, m, 100_000)
-			m.mu.Lock()
-			m.ks.settings.Limit = DefaultLimit
-			m.ks.settings.Limit.Policy = policy
-			m.mu.Unlock()
+			m.env.exec = func(tx *Txn, _ [][]byte) resp.Reply {
+				tx.SetSettings(Settings{Limit: Limit{Policy: policy, Samples: 5}, Packing: DefaultPacking})
+				return resp.OK
+			}
+			apply(b, m, 1, call(0, "LIMIT"))
 			var cursor EvictionCursor
 			b.ReportAllocs()
 			for b.Loop() {
@@ -280,29 +286,105 @@ func BenchmarkEvictionCandidates(b *testing.B) {
 	}
 }
 
-// TestEvictionWhileRowsGo: a search in the cache ends though the rows that it has yet to visit were deleted, and does not offer
-// what an earlier search has left if it was written since.
-func TestEvictionWhileRowsGo(t *testing.T) {
+// TestEvictionChecksItsPool: what an earlier search has left in the pool is not evicted if it was used since, or is gone.
+func TestEvictionChecksItsPool(t *testing.T) {
 	tm := limited(t, Limit{MaxMemory: 1, Policy: AllKeysLRU, Samples: 5})
 	for i := range 100 {
+		tm.m.SetClock(int64(1+i) * usageTick)
 		tm.set(fmt.Sprint("key", i), 0)
 	}
 	var cursor EvictionCursor
-	if picked := tm.m.sampleCached(&cursor, 7, 1, 1); len(picked) != 1 || len(cursor.pool) == 0 {
-		t.Fatalf("picked %v, left %v", picked, cursor.pool)
+	got := tm.evict(&cursor, 1, 1)
+	tm.m.SetClock(1000 * usageTick)
+	tm.do(func(tx *Txn) {
+		tx.Lookup([]byte("key1"))
+		tx.Delete([]byte("key2"))
+	})
+	if got = append(got, tm.evict(&cursor, 1, 1)...); fmt.Sprint(got) != "[key0 key3]" {
+		t.Errorf("evicted %v", got)
 	}
-	left := cursor.pool[0].EvictionCandidate
-	tm.set(string(left.Key), 0)
-	tm.m.mu.RLock()
-	s := &evictionSearch{m: tm.m, ks: tm.m.ks, limit: tm.m.ks.settings.Limit, cursor: &cursor, unseen: 1000}
-	tm.m.mu.RUnlock()
-	s.reviewPool()
-	if slices.ContainsFunc(s.pool, func(c scoredCandidate) bool { return string(c.Key) == string(left.Key) }) {
-		t.Errorf("%s was written since", left.Key)
-	}
-	for n := 0; s.nextCached() != nil; n++ {
-		if n > 200 {
-			t.Fatal("the search does not end")
+}
+
+// TestEvictionOfUnknownKeys: after a start, keys that nobody has used go first, and among them those that were written first.
+// Of volatile-ttl, the order is exact.
+func TestEvictionOfUnknownKeys(t *testing.T) {
+	for _, policy := range []Policy{AllKeysLRU, VolatileLFU, VolatileTTL} {
+		tm := limited(t, Limit{MaxMemory: 1, Policy: policy, Samples: 5})
+		for i := range 100 {
+			tm.set(fmt.Sprint("key", i), 1<<40+int64(i))
 		}
+		tm.reopen()
+		tm.do(func(tx *Txn) { tx.Lookup([]byte("key1")) })
+		want := map[bool]string{false: "[key0 key2 key3]", true: "[key0 key1 key2]"}[policy == VolatileTTL]
+		if got := tm.evict(&EvictionCursor{}, 1<<20, 3); fmt.Sprint(got) != want {
+			t.Errorf("%v has evicted %v", policy, got)
+		}
+	}
+}
+
+// TestUsageOfLongRows: a row that is too large for the cache, and is read in parts, is spared while it is in use.
+func TestUsageOfLongRows(t *testing.T) {
+	tm := limited(t, Limit{MaxMemory: 1, Policy: AllKeysLRU, Samples: 5})
+	tm.do(func(tx *Txn) {
+		tx.SetVersion(gate.RowsInParts)
+		tx.Put([]byte("long"), Row{Kind: String, Value: make([]byte, 2*layout.LongRow)})
+	})
+	tm.set("short", 0)
+	tm.reopen()
+	tm.read(func(tx *Txn) { tx.LookupLazy([]byte("long")) })
+	if got := tm.evict(&EvictionCursor{}, 1, 1); fmt.Sprint(got) != "[short]" || tm.m.Stats().CacheKeys != 0 {
+		t.Errorf("evicted %v, and %d rows are cached", got, tm.m.Stats().CacheKeys)
+	}
+}
+
+// TestHistoryForgets: no record remains of keys that were deleted, or whose database was flushed.
+func TestHistoryForgets(t *testing.T) {
+	tm := limited(t, Limit{MaxMemory: 1, Policy: AllKeysLRU, Samples: 5})
+	records := func() (n int) {
+		c := tm.m.store.Cache()
+		var all []cache.UsageRecord
+		for from, visited := 0, 0; from < c.Strata(); from += visited {
+			all, visited = c.AppendStrata(all, from, AllKeysLRU)
+		}
+		return len(all)
+	}
+	tm.do(func(tx *Txn) {
+		for i := range 100 {
+			tx.Use(i % 2)
+			tx.Put(fmt.Append(nil, i), Row{Kind: String, Value: make([]byte, 10<<10)})
+		}
+	})
+	all := records()
+	tm.do(func(tx *Txn) {
+		tx.Delete([]byte("0"))
+		tx.FlushDB(1)
+	})
+	picked, err := tm.m.EvictionCandidates(&EvictionCursor{}, 1, 1, 1)
+	if err != nil || len(picked) != 1 || picked[0].DB != 0 || all != 100 || records() != 49 {
+		t.Errorf("picked %v, %v; %d of %d records are left", picked, err, records(), all)
+	}
+}
+
+// TestEvictionOfLongNames: the names of one search fit into an entry of the log, and a key goes even if its name is more than
+// a unit may change.
+func TestEvictionOfLongNames(t *testing.T) {
+	const size = 300 << 10
+	tm := limited(t, Limit{MaxMemory: 1, Policy: AllKeysLRU, Samples: 5})
+	tm.do(func(tx *Txn) {
+		tx.SetVersion(gate.BoundedChores)
+		for i := range 10 {
+			tx.Put(append(make([]byte, size), byte(i)), Row{Kind: String})
+		}
+	})
+	picked, err := tm.m.EvictionCandidates(&EvictionCursor{}, 1, 1<<40, 512)
+	if err != nil || len(picked) != (1<<20)/size+1 {
+		t.Fatalf("%d keys were picked, %v", len(picked), err)
+	}
+	tm.do(func(tx *Txn) {
+		tx.unit.bytesMax = size / 2
+		tx.Evict(picked[0].Key, picked[0].Version)
+	})
+	if left := tm.m.Stats().DB[0].Keys; left != 9 {
+		t.Errorf("%d keys are left", left)
 	}
 }

@@ -2,266 +2,152 @@ package fsm
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
+
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/expiry"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/engine"
+	"redoubt/internal/gate"
 )
 
 // Count returns the number of keys in a logical database that have not expired.
-func (tx *Txn) Count(db int) int64 {
-	keys, _ := tx.ks.dbs[db].visible()
-	return keys - tx.dueCount(db)
-}
+func (tx *Txn) Count(db int) int64 { return tx.ks.DBs[db].Keys - tx.hiddenRows(db) }
 
-// Expires returns how many of these keys have an expiry time.
-func (tx *Txn) Expires(db int) int64 {
-	_, expires := tx.ks.dbs[db].visible()
-	return expires - tx.dueCount(db)
-}
+// Expires returns the number of keys in a logical database that have an expiry time and have not expired.
+func (tx *Txn) Expires(db int) int64 { return tx.ks.DBs[db].Expires - tx.hiddenRows(db) }
 
 // maxExpiry is later than the expiry time of any key.
 const maxExpiry = math.MaxInt64 - 1
 
-// dueCount returns the number of expired rows that no sweep has deleted yet, without those that clients never saw.
-func (tx *Txn) dueCount(db int) (n int64) {
-	tx.walkDue(db, func(at int64, key []byte) bool {
+// hiddenRows returns how many rows of a database clients do not see: Unfinished rows, and expired rows that no sweep has
+// deleted yet. All of them have an expiry time.
+func (tx *Txn) hiddenRows(db int) int64 {
+	n := tx.ks.DBs[db].Unfinished
+	tx.walkExpiring(db, tx.ExpiredUntil(), func(at int64, key []byte) bool {
 		if !isInternal(key) {
 			n++
 		}
-		tx.isPast(at)
-		return !tx.needsLogTime // the reply will be discarded
+		tx.AddWork(lookupCost + int64(len(key))/loadedBytesPerUnit)
+		tx.clock.isPast(at)
+		return !tx.clock.needsLogTime // the reply will be discarded
 	})
 	return n
 }
 
-// walkDue calls fn with the expired keys of a database, oldest first, until it returns false. key is valid
-// until fn returns.
-func (tx *Txn) walkDue(db int, fn func(at int64, key []byte) bool) {
-	tx.walkExpiring(db, tx.ExpiredUntil(), fn)
-}
-
-// walkExpiring is walkDue with the keys that expire up to a time.
+// walkExpiring calls fn with the keys of a database that expire up to a time, oldest first, until fn returns false. key is
+// valid until fn returns.
 func (tx *Txn) walkExpiring(db int, at int64, fn func(at int64, key []byte) bool) {
-	d := &tx.ks.dbs[db]
-	if d.expires == 0 {
+	d := &tx.ks.DBs[db]
+	if d.Expires == 0 {
 		return
 	}
-	from := tx.expiryFrom(db)
+	from := int64(0) // not later than the first expiry time
+	switch {
+	case tx.rows.Detached(): // the bounds belong to a later state
+	case !tx.InLog():
+		from = tx.env.expiry.Earliest(db)
+	case d.Space == tx.env.store.State().Keyspace.DBs[db].Space:
+		from = min(tx.env.expiry.Earliest(db), tx.changes.EarliestExpiry())
+	}
 	if from > at {
-		if tx.Version() >= 2 {
-			tx.costWalk() // on other nodes, the bound may be lower
+		if tx.Version() >= gate.EqualExpiryCost {
+			tx.costWalk() // other nodes may have a lower bound, and so must walk
 		}
 		return
 	}
-	if tx.changes != nil {
+	if tx.InLog() {
 		tx.costWalk()
 		tx.walkPending(db, at, fn)
 		return
 	}
-	it := tx.walkIter(appendExpiryBound(nil, d.space, from), appendExpiryBound(nil, d.space, at+1))
+	it := tx.iterate(layout.AppendExpiryBound(nil, d.Space, from), layout.AppendExpiryBound(nil, d.Space, at+1))
 	if it == nil {
 		return
 	}
-	defer tx.closeWalk(it)
+	defer it.close()
 	for ok := it.First(); ok; ok = it.Next() {
-		at, key, err := splitExpiryKey(it.Key())
+		row, err := layout.SplitExpiryRow(it.Key())
 		if err != nil {
-			tx.Fail(fmt.Errorf("%w %q in the expiry table", err, shorten(it.Key())))
+			tx.Fail(fmt.Errorf("%w %q in the expiry table", err, layout.Shorten(it.Key())))
 			return
 		}
-		if !fn(at, key) {
+		if !fn(row.At, row.Key) {
 			return
 		}
 	}
 }
 
-// expiryFrom returns a time that is not later than the first expiry time in a database.
-func (tx *Txn) expiryFrom(db int) int64 {
-	switch {
-	case tx.snapshot != nil: // the bounds belong to a later state
-		return 0
-	case tx.changes == nil:
-		return tx.m.expiryBound[db].Load()
-	case tx.ks.dbs[db].space != tx.m.ks.dbs[db].space:
-		return 0
+// beginChore exempts a maintenance call of the leader, such as a sweep or an eviction, from the limits of a unit, and
+// reports whether the cluster version allows that. Such a call limits its own size. It must be able to delete a key
+// of any size, because the key may have been written under a higher limit.
+func (tx *Txn) beginChore() bool {
+	if tx.Version() < gate.BoundedChores {
+		return false
 	}
-	return min(tx.m.expiryBound[db].Load(), tx.changes.minExpire)
+	tx.unit.bytesMax = 0
+	tx.cost.setLimit(0)
+	return true
 }
 
-// expiringKey is a key in the expiry table.
-type expiringKey struct {
-	at  int64
-	db  int
-	key []byte
-}
-
-// Sweep deletes up to limit expired keys and fields of hashes in all databases, oldest first, and returns how many. Those
-// with the same time are deleted in the order of databases and storage, so that all nodes delete the same ones.
-func (tx *Txn) Sweep(limit int) int {
-	if !tx.write {
-		tx.Fail(errWriteInRead)
-		return 0
-	}
-	var found []expiringKey
-	for db := range allDatabases {
-		if tx.ks.keepsExpired(db) {
-			continue
-		}
-		left := limit
-		tx.walkDue(db, func(at int64, key []byte) bool {
-			if left == 0 {
-				return false
-			}
-			found = append(found, expiringKey{at, db, bytes.Clone(key)})
-			left--
-			return true
-		})
-	}
-	slices.SortStableFunc(found, func(a, b expiringKey) int { return cmp.Compare(a.at, b.at) })
-	found = found[:min(len(found), max(limit, 0))]
-	tx.readExpired(found)
-	back := tx.db
-	swept := [allDatabases]bool{}
-	keys, fields := 0, 0
-	for i := range found {
-		if keys+fields >= limit {
-			break
-		}
-		d := &found[i]
-		if tx.db = d.db; tx.isTimes(d.key) {
-			fields += tx.sweepFields(d, limit-keys-fields)
-		} else {
-			tx.sweepKey(d)
-			keys++
-		}
-		swept[found[i].db] = true
-	}
-	tx.db = back
-	for db := range swept {
-		if swept[db] { // find out when the next key expires: see ExpireDue
-			tx.walkPending(db, tx.now, func(int64, []byte) bool { return false })
-		}
-	}
-	if tx.err != nil {
-		return 0
-	}
-	tx.m.expired.Add(uint64(keys))
-	return keys + fields
-}
-
-// readExpired reads what sweepKey needs to know of these keys, if calls have to wait for the disk.
-func (tx *Txn) readExpired(keys []expiringKey) {
-	if !tx.slowDisk {
-		return
-	}
-	lookups := make([]Prefetch, len(keys))
-	for i := range keys {
-		lookups[i] = func(tx *Txn) {
-			tx.db = keys[i].db
-			tx.PrefetchReplaced(keys[i].key)
-		}
-	}
-	tx.readTogether(lookups)()
-}
-
-// sweepKey deletes a key that the expiry table lists.
-func (tx *Txn) sweepKey(d *expiringKey) {
-	tx.db = d.db
-	before := tx.putRow(d.key, Row{})
-	if before.expireAt != d.at {
-		tx.Fail(fmt.Errorf("the expiry table has key %q at %d, its row at %d", shorten(d.key), d.at, before.expireAt))
-	}
-	if !before.unfinished {
-		tx.Notify(EventExpired, "expired", d.key)
+// walkPending is walkExpiring for calls in the log, which must see the unpublished changes.
+func (tx *Txn) walkPending(db int, until int64, fn func(at int64, key []byte) bool) {
+	tx.cursors.Lower(tx.changes.EarliestNewExpiry())
+	sets := slices.AppendSeq([]*changeset.Set{tx.changes}, tx.env.store.Buffers)
+	if err := expiry.Walk(engine.NewReader(tx.env.store.DB()), sets, tx.ks.DBs[db].Space, &tx.cursors[db], until, fn); err != nil {
+		tx.Fail(errWalk(err))
 	}
 }
 
 // ExpireDue reports whether a key has expired at now, in milliseconds since 1970, so that a sweep would find
 // something. It usually needs no lookup.
 func (m *Machine) ExpireDue(now int64) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if m.closed {
+	state := m.store.RLock()
+	defer m.store.RUnlock()
+	if m.store.Closed() {
 		return false
 	}
-	for db := range m.expiryBound {
-		bound := m.expiryBound[db].Load()
-		if m.ks.dbs[db].expires == 0 || bound > now || m.ks.keepsExpired(db) {
-			continue
-		}
-		// Ask the buffers first, because their rows may reach the engine at any time.
-		buffered := m.bufferedExpiry()
-		// The earliest row in the buffers may have been replaced since. The sweep that follows then finds
-		// nothing but the next time.
-		if f := &m.firstExpiries[db]; f.space == m.ks.dbs[db].space {
-			buffered = max(buffered, f.at)
-		}
-		first, err := m.firstExpiry(db, bound, min(buffered, now+1))
-		if err != nil {
-			m.fail(fmt.Errorf("read the expiry table: %w", located(err)))
-			return false
-		}
-		at := min(first.at, buffered)
-		// Nothing is published while the lock is held, so the table is still the one that first was read
-		// from.
-		m.expiryBound[db].CompareAndSwap(bound, at)
-		if at <= now {
-			return true
-		}
-	}
-	return false
-}
-
-// firstExpiry returns the first row of a database's expiry table that is valid in the engine and not changed by
-// the buffers, or one with the highest time. Starting at the bound from avoids walking over deleted rows. From the time
-// enough on any row will do: the buffers may have changed all that follow.
-func (m *Machine) firstExpiry(db int, from, enough int64) (expiryRow, error) {
-	space := m.ks.dbs[db].space
-	it, err := m.db.NewIter(m.firstExpiries.after(db, space, from).options())
+	due, err := m.env.expiry.Due(m.store, &state.Keyspace, now)
 	if err != nil {
-		return expiryRow{}, err
+		_ = m.store.Fail(fmt.Errorf("read the expiry table: %w", layout.WithPath(err))) // the next Apply returns it
 	}
-	for ok := it.First(); ok; ok = it.Next() {
-		row, err := splitExpiryRow(it.Key())
-		if err != nil {
-			it.Close()
-			return expiryRow{}, err
-		}
-		if e := m.buffered(space, keyHash(row.key), row.key); e == nil || e.row.ExpireAt == row.at || row.at >= enough {
-			return row.clone(), it.Close()
-		}
-	}
-	return expiryRow{space: space, at: math.MaxInt64}, it.Close()
+	return due
 }
 
-// raiseExpiryBounds finds the beginning of each expiry table, so that a search does not walk over deleted
-// rows. The caller holds the lock, and the buffers are empty.
-func (m *Machine) raiseExpiryBounds() (from firstExpiries, err error) {
-	for db := range m.expiryBound {
-		bound := m.expiryBound[db].Load()
-		if m.ks.dbs[db].expires == 0 {
-			continue
-		}
-		first, err := m.firstExpiry(db, bound, math.MaxInt64)
-		if err != nil {
-			return from, err
-		}
-		m.expiryBound[db].CompareAndSwap(bound, first.at)
-		from[db] = first
-	}
-	return from, nil
+// Elements of a value, such as the fields of a hash, may expire. To let sweeps find such a value, its key has a companion row
+// that expires with the first element. The companion is Unfinished, so clients do not see it. swapRow keeps it up to date.
+
+// timesPrefix begins the key of a companion row. The key of the value follows.
+const timesPrefix = "\x00redoubt: fields of "
+
+func timesKey(key []byte) []byte { return append([]byte(timesPrefix), key...) }
+
+// isInternal reports whether a key is hidden from clients.
+func isInternal(key []byte) bool {
+	return bytes.HasPrefix(key, []byte(draftPrefix)) || bytes.HasPrefix(key, []byte(timesPrefix))
 }
 
-// lowerExpiryBounds keeps the bounds valid for the expiry times that are about to become visible.
-func (m *Machine) lowerExpiryBounds(tx *Txn) {
-	tx.firstExpiries.lower(tx.changes.expiring.unsorted())
-	m.firstExpiries = tx.firstExpiries
-	for db := range m.expiryBound {
-		if tx.ks.dbs[db].space != m.ks.dbs[db].space {
-			m.expiryBound[db].Store(0)
-		} else if at := tx.changes.minExpire; at != math.MaxInt64 {
-			m.expiryBound[db].Store(min(at, m.expiryBound[db].Load()))
-		}
+// updateTimes updates the companion row of a key whose first expiry time changes. A time of 0 means that no element expires.
+func (tx *Txn) updateTimes(key []byte, before, after int64) {
+	if before == after || tx.draft != nil {
+		return
 	}
+	row := Row{}
+	if after != 0 {
+		row = Row{Kind: Unfinished, ExpireAt: after}
+	}
+	tx.storeTimes(timesKey(key), row)
+}
+
+// storeTimes stores or deletes a companion row.
+func (tx *Txn) storeTimes(key []byte, row Row) {
+	if present := tx.findKey(key); present != nil && present.Kind != Unfinished {
+		return // a client has created a key of this name, so expired elements stay until the value changes
+	}
+	before, after := tx.storeRow(tx.space(), layout.KeyHash(key), key, row)
+	tx.costStore(0, after.Bytes-before.Bytes)
+	tx.ks.DBs[tx.db].Count(before, -1)
+	tx.ks.DBs[tx.db].Count(after, +1)
 }

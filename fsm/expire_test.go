@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/gate"
 )
 
 func TestExpiredKeysAreGone(t *testing.T) {
@@ -144,5 +146,75 @@ func TestAverageTTL(t *testing.T) {
 	})
 	if dbs := tm.m.Stats().DB; dbs[0].AverageTTL < 1900 || dbs[0].AverageTTL > 2100 || dbs[1].AverageTTL != 0 {
 		t.Errorf("averages of %d and %d ms, want about 2000 and 0", dbs[0].AverageTTL, dbs[1].AverageTTL)
+	}
+}
+
+// TestSweepsAlwaysGetOn has more expired than a unit may change, in each way that takes bytes. Every sweep deletes
+// something, and ends soon after it has changed enough.
+func TestSweepsAlwaysGetOn(t *testing.T) {
+	skipIfShort(t)
+	const count, size, due = 100, 100 << 10, 2000
+	long := func(i int) []byte { return append(fmt.Append(nil, i), make([]byte, size)...) }
+	expiringField := func(tx *Txn, key string, field, value []byte) {
+		h := openHash(tx, key)
+		h.Set([]byte("stays"), nil)
+		h.Set(field, value)
+		h.SetExpiry(field, due)
+		h.Save()
+	}
+	for name, add := range map[string]func(tx *Txn, i int){
+		"names of keys": func(tx *Txn, i int) { tx.Put(long(i), Row{Kind: String, ExpireAt: due}) },
+		"databases": func(tx *Txn, i int) {
+			tx.Use(i % Databases)
+			tx.Put(long(i), Row{Kind: String, ExpireAt: due})
+		},
+		"names of hashes": func(tx *Txn, i int) { expiringField(tx, string(long(i)), []byte("f"), nil) },
+		"names of fields": func(tx *Txn, i int) { expiringField(tx, "h", long(i), nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tm := newTxnMachine(t, 64<<20)
+			tm.doAt(1000, func(tx *Txn) {
+				tx.SetVersion(gate.BoundedChores)
+				for i := range count {
+					add(tx, i)
+				}
+			})
+			for left := count; left > 0; {
+				swept := 0
+				tm.doAt(due, func(tx *Txn) {
+					tx.unit.bytesMax = size / 2 // as if the keys were written under a larger bound
+					swept = tx.Sweep(512)
+					if held := tx.changes.Held(); held > sweepBytesMax*3/2 {
+						t.Errorf("a sweep has changed %d bytes", held)
+					}
+				})
+				if swept == 0 || swept*size > sweepBytesMax+size {
+					t.Fatalf("a sweep has deleted %d of %d", swept, left)
+				}
+				left -= swept
+			}
+			tm.check()
+			if tm.m.ExpireDue(due) {
+				t.Error("something is still due")
+			}
+		})
+	}
+}
+
+// TestBufferKnowsFirstExpiry checks that the first expiry time is known, whether its row is in a buffer or
+// in the engine.
+func TestBufferKnowsFirstExpiry(t *testing.T) {
+	o := testOptions(t, vfs.NewMem())
+	m := openMachine(t, o)
+	apply(t, m, 1, calls(0, "SET late v 5000")...)
+	if err := m.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if m.ExpireDue(100) || !m.ExpireDue(5000) {
+		t.Fatal("the engine's only key is due at 5000")
+	}
+	apply(t, m, 1, calls(0, "SET early v 50")...)
+	if m.ExpireDue(49) || !m.ExpireDue(50) {
+		t.Fatal("the buffer's only key is due at 50")
 	}
 }

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -8,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/fsm/internal/layout"
 	"redoubt/internal/resp"
 )
 
@@ -18,7 +21,7 @@ func undoExec(tx *Txn, args [][]byte) resp.Reply {
 	case "EXTEND":
 		tx.Attempt(func() bool {
 			tx.SetExpire(args[1], 0)
-			for i := range int64(2 * indexSlack) {
+			for i := range int64(10_000) {
 				tx.SetExpire(args[2], 1000+i)
 			}
 			return false
@@ -41,6 +44,7 @@ func undoExec(tx *Txn, args [][]byte) resp.Reply {
 // in calls that are undone. Sweeps must delete the same keys wherever the rows are: in the batch that is being
 // applied, in a buffer or in the engine.
 func TestSweepsFindEverything(t *testing.T) {
+	skipIfShort(t)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	now := int64(1000)
 	entry := func(i int) Entry {
@@ -95,7 +99,7 @@ func TestSweepsFindEverything(t *testing.T) {
 		for db := range 2 { // the last entry has swept everything
 			shown, _ := read(t, merged, 0, db, "KEYS")
 			live := strings.Count(shown, "$")
-			if keys := merged.ks.dbs[db].keys; keys != int64(live) {
+			if keys := merged.store.State().Keyspace.DBs[db].Keys; keys != int64(live) {
 				t.Fatalf("%d keys, but %d that have not expired, after entry %d", keys, live, i)
 			}
 		}
@@ -125,11 +129,11 @@ func wantDue(t *testing.T, now, later int64, machines ...*Machine) {
 func TestSweepWritesNothing(t *testing.T) {
 	m := openMem(t)
 	apply(t, m, 1, calls(0, "SET a v 100", "SET b v 0", "SET c v 300")...)
-	before := m.engineWrites.Load()
+	before := m.store.Writes()
 	if got := show(apply(t, m, 200, calls(0, "SWEEP 10", "COUNT")...)...); got != ":1 *2 :2 :1 " {
 		t.Errorf("got %q", got)
 	}
-	if after := m.engineWrites.Load(); after != before {
+	if after := m.store.Writes(); after != before {
 		t.Errorf("%d writes to the engine", after-before)
 	}
 }
@@ -148,11 +152,18 @@ func TestSweepGoesOn(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		first, err := m.firstExpiry(0, 0, maxExpiry)
+		it, err := m.store.DB().NewIter(layout.SpaceOptions(layout.TableExpiry, 0))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := m.firstExpiries[0]; got.compare(first) != 0 && left%20 == 0 {
+		var first layout.ExpiryRow
+		if it.First() {
+			first, err = layout.SplitExpiryRow(bytes.Clone(it.Key()))
+		}
+		if err := errors.Join(err, it.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got := m.env.expiry.Cursors()[0]; got.Compare(first) != 0 && left%20 == 0 {
 			t.Fatalf("with %d keys left, the next sweep begins at %+v, the first row is %+v", left, got, first)
 		}
 		if !m.ExpireDue(10) {
@@ -168,7 +179,8 @@ func TestSweepGoesOn(t *testing.T) {
 // TestOutdatedRowsAreNotAllPassed: the engine has many expiry times that the buffer has changed. A key with a short life leads
 // neither the sweep nor ExpireDue over all of them, and the one true row among them is still found in time.
 func TestOutdatedRowsAreNotAllPassed(t *testing.T) {
-	const keys, old, kept = 5 * outdatedMax, 1000, 1000 + 4*outdatedMax
+	const staleMax = 512 // see expiry.Walk
+	const keys, old, kept = 5 * staleMax, 1000, 1000 + 4*staleMax
 	o := testOptions(t, vfs.NewMem())
 	o.BufferBytes = 64 << 20
 	m := openMachine(t, o)
@@ -183,12 +195,12 @@ func TestOutdatedRowsAreNotAllPassed(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply(t, m, 2, calls(0, after...)...)
-	if m.ExpireDue(old) || m.expiryBound[0].Load() > old+1 {
-		t.Errorf("ExpireDue has gone as far as %d", m.expiryBound[0].Load())
+	if m.ExpireDue(old) || m.env.expiry.Earliest(0) > old+1 {
+		t.Errorf("ExpireDue has gone as far as %d", m.env.expiry.Earliest(0))
 	}
 	apply(t, m, old, call(0, fmt.Sprint("SET lock v ", old+5)))
-	if got := show(apply(t, m, old+5, call(0, "SWEEP 10"))...); got != ":1 " || m.firstExpiries[0].at >= kept {
-		t.Errorf("the sweep answers %q, and has gone as far as %d", got, m.firstExpiries[0].at)
+	if got := show(apply(t, m, old+5, call(0, "SWEEP 10"))...); got != ":1 " || m.env.expiry.Cursors()[0].At >= kept {
+		t.Errorf("the sweep answers %q, and has gone as far as %d", got, m.env.expiry.Cursors()[0].At)
 	}
 	for now, sweeps := int64(old+6), 0; now < old+keys; now++ {
 		due, got := m.ExpireDue(now), ":0 "
@@ -196,7 +208,7 @@ func TestOutdatedRowsAreNotAllPassed(t *testing.T) {
 			sweeps++
 			got = show(apply(t, m, now, call(0, "SWEEP 10"))...)
 		}
-		if (got == ":1 ") != (now == kept) || m.ExpireDue(now) || sweeps > 2*keys/outdatedMax {
+		if (got == ":1 ") != (now == kept) || m.ExpireDue(now) || sweeps > 2*keys/staleMax {
 			t.Fatalf("at %d: due %v, sweep %d answers %q", now, due, sweeps, got)
 		}
 	}

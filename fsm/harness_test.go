@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"pgregory.net/rapid"
 
+	"redoubt/fsm/internal/layout"
 	"redoubt/internal/resp"
 )
 
@@ -218,54 +219,6 @@ func digest(t failer, m *Machine) uint64 {
 	return d
 }
 
-// rowEntry returns an entry with a row, as it is read from the engine.
-func rowEntry(space uint32, hash uint64, key []byte, row Row) *entry {
-	e := newEntry(space, hash, key)
-	e.row = row
-	return e
-}
-
-// drawPacking sometimes changes the Packing, to sizes so small or large that most values get another
-// encoding.
-func drawPacking(rt *rapid.T, tx *Txn) {
-	if rapid.IntRange(0, 3).Draw(rt, "packing") > 0 {
-		return
-	}
-	some := func(name string, from ...int64) int64 { return rapid.SampledFrom(from).Draw(rt, name) }
-	tx.SetSettings(Settings{Packing: Packing{
-		HashEntries: some("hash", 0, 3, 512, 1<<40), HashValue: some("hash value", 0, 5, 64, 1<<40),
-		IntsetEntries: some("ints", 0, 3, 512, 1<<40),
-		SetEntries:    some("set", 0, 3, 128, 1<<40), SetValue: some("set value", 0, 2, 64, 1<<40),
-		ZSetEntries: some("zset", 0, 3, 128, 1<<40), ZSetValue: some("zset value", 0, 5, 64, 1<<40),
-		ListSize:    some("list", 0, 1, 10, -1, -2, -5, -9),
-		StreamBytes: some("bytes", 0, 1, 200, 4096, 1<<40), StreamEntries: some("entries", 1, 10, streamEntriesMost),
-	}})
-}
-
-const streamEntriesMost = 100
-
-// changeKey deletes a key (op 0), renames it (op 1) or copies it (op 2), in a machine and in what it should
-// contain. It returns false if it did none of this.
-func changeKey[V any](tx *Txn, op int, want map[string]V, key, to string, clone func(V) V) bool {
-	_, exists := want[key]
-	switch {
-	case op == 0:
-		tx.Delete([]byte(key))
-		delete(want, key)
-	case op == 1 && key != to:
-		if tx.Rename([]byte(key), []byte(to)) {
-			want[to] = want[key]
-			delete(want, key)
-		}
-	case op == 2 && key != to && exists:
-		tx.CopyTo(tx.DB(), []byte(to), *tx.Lookup([]byte(key)))
-		want[to] = clone(want[key])
-	default:
-		return false
-	}
-	return true
-}
-
 // txnMachine runs functions as commands.
 type txnMachine struct {
 	t    failer
@@ -334,16 +287,35 @@ func (tm *txnMachine) check() {
 // pages returns how many pages of collections the engine has.
 func (tm *txnMachine) pages() (n int) {
 	tm.t.Helper()
-	if err := tm.m.writeBuffers(); err != nil {
+	if err := tm.m.store.WriteBuffers(true); err != nil {
 		tm.t.Fatal(err)
 	}
-	it, err := tm.m.db.NewIter(nil)
+	it, err := tm.m.store.DB().NewIter(nil)
 	if err != nil {
 		tm.t.Fatal(err)
 	}
 	defer it.Close()
-	for ok := it.SeekGE([]byte{tablePage}); ok && it.Key()[0] == tablePage; ok = it.Next() {
+	for ok := it.SeekGE([]byte{layout.TablePage}); ok && it.Key()[0] == layout.TablePage; ok = it.Next() {
 		n++
 	}
 	return n
+}
+
+// usageTick is the resolution of Machine.SetClock, in milliseconds.
+const usageTick = 100
+
+// liveHeap returns the bytes of the reachable objects.
+func liveHeap() int64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+// skipIfShort skips a long test that runs on one goroutine.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("slow, and not about concurrency")
+	}
 }

@@ -6,31 +6,42 @@ import (
 	"slices"
 	"sort"
 
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
 	"redoubt/internal/resp"
 )
 
-// A Draft is of no use once another client has written to a key that it is made of. Where that happens all the time, the
-// node holds these keys while it makes the next one: the log postpones what writes to them, and the nodes that have
-// proposed it wait. Reads go on. Keys still expire and are evicted, which happens once and not all the time.
+// A Draft cannot be committed once another client has written to a key that it has read. If that keeps happening, the
+// node holds (locks) these keys while it computes the next draft: the log postpones writes to them, and the proposing
+// nodes wait. Reads continue. A held key may still expire or be evicted. That invalidates the draft only once, and so
+// cannot starve it.
 //
-// One node at a time can hold keys. It does so in a row of usersDB, the only Unfinished one there, so that the counter
-// of these rows tells whether keys are held. The row expires if the node is gone.
+// Only one node at a time can hold keys. The hold is a row of keyspace.UsersDB, and the only Unfinished row there, so
+// that the counter of such rows tells whether keys are held. The row expires if the node dies.
 //
 //	'h' -> name of the holder, heldName bytes | hashes of the spaces and keys, 8 bytes each, in order
 var heldKey = []byte{'h'}
 
 const (
-	// heldName is the length of the name of a holder, which is that of its Draft.
+	// heldName is the length of a holder's name. A holder is identified by the name of its Draft.
 	heldName = 26
-	// holdLease is for how long keys are held after the last Hold, in milliseconds.
+	// holdLease is how long keys are held after the last Hold, in milliseconds.
 	holdLease = 15_000
 )
 
-// errHeld is why a unit was undone that has written to a held key. No client sees it.
+// DraftName returns the name for a Draft, under which it may also hold keys. random has at least 25 bytes. The name
+// becomes the start of the value of the hold's row, and the first byte of a value is read as its form (see package
+// datatype). That byte therefore lacks the bit datatype.FormTree, so that the row is not mistaken for a collection.
+func DraftName(random string) []byte {
+	return append([]byte{'@' &^ datatype.FormTree}, random[:heldName-1]...)
+}
+
+// errHeld is the failure of a unit that has written to a held key. No client sees it.
 var errHeld = resp.NewError("ERR this key is held")
 
-// Hold holds keys, and no others any more, or lets go of all if there are none. It returns false if another node holds
-// keys.
+// Hold replaces the held keys with these keys, or releases the hold if there are none. It returns false if another
+// name holds keys.
 func (tx *Txn) Hold(name []byte, keys []Watched) bool {
 	row := tx.held()
 	if row != nil && !isHolder(row, name) {
@@ -38,16 +49,16 @@ func (tx *Txn) Hold(name []byte, keys []Watched) bool {
 	}
 	hashes := make([]uint64, len(keys))
 	for i := range keys {
-		hashes[i] = heldHash(tx.ks.dbs[keys[i].DB].space, keys[i].Key)
+		hashes[i] = heldHash(tx.ks.DBs[keys[i].DB].Space, keys[i].Key)
 	}
 	slices.Sort(hashes)
 	value := slices.Grow(slices.Clone(name), 8*len(hashes))
 	for _, h := range hashes {
 		value = binary.BigEndian.AppendUint64(value, h)
 	}
-	defer tx.Use(tx.Use(usersDB))
+	defer tx.Use(tx.Use(keyspace.UsersDB))
 	if len(keys) > 0 {
-		tx.PutShared(heldKey, Row{Kind: Unfinished, ExpireAt: tx.now + holdLease, Value: value})
+		tx.PutShared(heldKey, Row{Kind: Unfinished, ExpireAt: tx.clock.now + holdLease, Value: value})
 	} else if row != nil {
 		tx.Delete(heldKey)
 	}
@@ -56,27 +67,29 @@ func (tx *Txn) Hold(name []byte, keys []Watched) bool {
 
 // held returns the row with the keys that are held, or nil.
 func (tx *Txn) held() *Row {
-	if tx.ks.dbs[usersDB].unfinished == 0 {
+	if !holdsKeys(tx.ks) {
 		return nil
 	}
-	row := tx.find(tx.ks.dbs[usersDB].space, keyHash(heldKey), heldKey)
-	if row == nil || len(row.Value) < heldName || tx.isPast(row.ExpireAt) {
+	row := tx.find(tx.ks.DBs[keyspace.UsersDB].Space, layout.KeyHash(heldKey), heldKey)
+	if row == nil || len(row.Value) < heldName || tx.clock.isPast(row.ExpireAt) {
 		return nil
 	}
 	return row
 }
 
-// isHolder says whether this is the name of the holder.
+// isHolder reports whether this is the name of the holder.
 func isHolder(held *Row, name []byte) bool { return bytes.Equal(name, held.Value[:heldName]) }
 
-func heldHash(space uint32, key []byte) uint64 { return mix(keyHash(key) + uint64(space)*golden) }
+func heldHash(space uint32, key []byte) uint64 {
+	return layout.Mix(layout.KeyHash(key) + uint64(space)*layout.Golden)
+}
 
-// respectHold ends the unit if it has changed a held key.
-func (tx *Txn) respectHold(key []byte, before, after rowInfo) {
-	if tx.ks.dbs[usersDB].unfinished == 0 || tx.passesHold || tx.draft != nil || tx.db >= Databases {
+// respectHold aborts the unit if it has changed a held key.
+func (tx *Txn) respectHold(key []byte, before, after layout.RowInfo) {
+	if !holdsKeys(tx.ks) || tx.passesHold || tx.draft != nil || tx.db >= Databases {
 		return
 	}
-	if !after.exists && (!before.exists || before.expireAt != 0 && tx.isPast(before.expireAt)) {
+	if !after.Exists && (!before.Exists || tx.clock.hasExpired(before.ExpireAt)) {
 		return
 	}
 	row := tx.held()
@@ -94,29 +107,35 @@ func (tx *Txn) respectHold(key []byte, before, after rowInfo) {
 // metHeldKey reports whether the last unit was undone because it has written to a held key.
 func (tx *Txn) metHeldKey() bool { return tx.unit.failure.Text == errHeld.Text }
 
+// holdsKeys reports whether the row of a hold exists. It may have expired.
+func holdsKeys(ks *keyspace.State) bool { return ks.DBs[keyspace.UsersDB].Unfinished != 0 }
+
 // Released returns a channel that is closed when no keys are held.
 func (m *Machine) Released() <-chan struct{} {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if m.ks.dbs[usersDB].unfinished == 0 || m.released == nil {
-		return closedChannel
-	}
-	return m.released
+	m.store.RLock()
+	defer m.store.RUnlock()
+	return m.holds.wait()
 }
 
-var closedChannel = func() chan struct{} {
-	c := make(chan struct{})
-	close(c)
-	return c
-}()
+// holdSignal tells waiters when held keys are released. The lock of the store guards it.
+type holdSignal struct {
+	released chan struct{} // nil while no keys are held
+}
 
-// noteReleased is called with the keyspace that is about to be published.
-func (m *Machine) noteReleased(next *keyspace) {
-	switch held := next.dbs[usersDB].unfinished != 0; {
-	case held && m.released == nil:
-		m.released = make(chan struct{})
-	case !held && m.released != nil:
-		close(m.released)
-		m.released = nil
+func (s *holdSignal) wait() <-chan struct{} {
+	if s.released != nil {
+		return s.released
+	}
+	closed := make(chan struct{})
+	close(closed)
+	return closed
+}
+
+func (s *holdSignal) update(held bool) {
+	if held && s.released == nil {
+		s.released = make(chan struct{})
+	} else if !held && s.released != nil {
+		close(s.released)
+		s.released = nil
 	}
 }

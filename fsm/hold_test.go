@@ -1,11 +1,15 @@
 package fsm
 
 import (
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/fsm/internal/payload"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -89,4 +93,44 @@ func TestHold(t *testing.T) {
 	now += holdLease
 	want(run(false, "INCR a", "HOLD two b"), false, ":3 :1 ")
 	want(run(false, "FLUSHDB", "INCR b"), false, "+OK :1 ")
+}
+
+// TestTransactionOfAnOlderVersion has a transaction that was proposed at version 1 and is applied after the version has risen. Its
+// second write fills the entry, and its third one meets a held key or not.
+func TestTransactionOfAnOlderVersion(t *testing.T) {
+	for _, c := range []struct {
+		hold, replies string
+		conditions    Request
+	}{
+		{"HOLD one c", "", Request{}},
+		{"HOLD one other", "+OK +OK +OK ", Request{}},
+		{"HOLD one c", "", Request{Watched: []Watched{{Key: []byte("missing")}}}},
+		{"HOLD one other", "+OK +OK +OK ", Request{Users: Unchecked}},
+		{"HOLD one c", "", Request{Clustered: true}},
+	} {
+		req := c.conditions
+		req.Calls, req.Atomic = calls(0, "SET a 1 0", "SET b "+strings.Repeat("v", 2*payload.LongArgMin)+" 0", "SET c 1 0"), true
+		payload, rest := SplitRequest(nil, &req, false)
+		payload = slices.Concat(append([][]byte{payload}, rest...)...)
+		if decoded, err := DecodeCalls(payload); err != nil || !reflect.DeepEqual(decoded, req.Calls) {
+			t.Fatalf("the payload has other calls: %v", err)
+		}
+		var machines []*Machine
+		for _, local := range []*Request{&req, nil} {
+			o := testOptions(t, vfs.NewMem())
+			o.Exec, o.Version, o.Halvings = holdExec, gate.WholeTransactions, 4
+			m := openMachine(t, o)
+			apply(t, m, 1, call(0, c.hold))
+			e := remoteEntry(m.Applied().Index+1, 1)
+			e.Batches = []Batch{{Payload: payload, Local: local}}
+			if err := m.Apply([]Entry{e}); err != nil {
+				t.Fatal(err)
+			}
+			machines = append(machines, m)
+		}
+		if got := show(req.Replies...); got != c.replies || req.Postponed != (got == "") {
+			t.Errorf("%s: got %q, postponed %v", c.hold, got, req.Postponed)
+		}
+		sameState(t, machines[0], machines[1])
+	}
 }

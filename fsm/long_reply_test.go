@@ -25,9 +25,9 @@ func longHash(t *testing.T, fields int) *txnMachine {
 // readLong reads the whole hash by a LongReply.
 func (tm *txnMachine) readLong(kind resp.Kind) resp.Reply {
 	tm.t.Helper()
-	exec := tm.m.exec
-	defer func() { tm.m.exec = exec }()
-	tm.m.exec = func(tx *Txn, _ [][]byte) resp.Reply {
+	exec := tm.m.env.exec
+	defer func() { tm.m.env.exec = exec }()
+	tm.m.env.exec = func(tx *Txn, _ [][]byte) resp.Reply {
 		return tx.LongReply(kind, openHash(tx, "h").Len(), func(tx *Txn, from int64, yield func(resp.Reply) bool) {
 			openHash(tx, "h").From(from, &HashPlace{}, func(field, value []byte) bool {
 				more := yield(resp.NewBulk(field))
@@ -142,8 +142,8 @@ func TestCloseEndsStreamedReplies(t *testing.T) {
 func TestPanicInLongReply(t *testing.T) {
 	tm := longHash(t, 30_000)
 	reported := 0
-	tm.m.panicked = func(any, []byte) { reported++ }
-	tm.m.exec = func(tx *Txn, _ [][]byte) resp.Reply {
+	tm.m.env.panicked = func(any, []byte) { reported++ }
+	tm.m.env.exec = func(tx *Txn, _ [][]byte) resp.Reply {
 		return tx.LongReply(resp.Array, 30_000, func(at *Txn, from int64, yield func(resp.Reply) bool) {
 			if at != tx {
 				panic("on purpose")

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"testing"
 
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -14,21 +17,21 @@ const textKeys = 3000
 // textMachine has more rows than Rows reads at a time, and one in parts.
 func textMachine(t *testing.T) *txnMachine {
 	tm := newTxnMachine(t, 64<<10)
-	tm.do(func(tx *Txn) { tx.SetVersion(versionOfParts) })
+	tm.do(func(tx *Txn) { tx.SetVersion(gate.RowsInParts) })
 	tm.do(func(tx *Txn) {
 		for i := range textKeys {
 			tx.PutShared(fmt.Append(nil, i), Row{Kind: String, Value: bytes.Repeat([]byte{'a'}, 200)})
 		}
-		tx.PutShared([]byte("long"), Row{Kind: String, Value: bytes.Repeat([]byte{'b'}, 2*longRow)})
+		tx.PutShared([]byte("long"), Row{Kind: String, Value: bytes.Repeat([]byte{'b'}, 2*layout.LongRow)})
 	})
 	return tm
 }
 
 func (tm *txnMachine) longText(write func(tx *Txn, out func([]byte))) *resp.Stream {
 	tm.t.Helper()
-	exec := tm.m.exec
-	defer func() { tm.m.exec = exec }()
-	tm.m.exec = func(tx *Txn, _ [][]byte) resp.Reply { return tx.LongText(write) }
+	exec := tm.m.env.exec
+	defer func() { tm.m.env.exec = exec }()
+	tm.m.env.exec = func(tx *Txn, _ [][]byte) resp.Reply { return tx.LongText(write) }
 	req := &Request{Calls: []Call{{Args: [][]byte{[]byte("F")}, Read: true}}}
 	if _, err := tm.m.Read(req, 0); err != nil {
 		tm.t.Fatal(err)
@@ -53,21 +56,21 @@ func TestLongText(t *testing.T) {
 	err := s.EachPart(func(parts []resp.Reply) error {
 		text := parts[0].Bytes
 		a, b = a+bytes.Count(text, []byte{'a'}), b+bytes.Count(text, []byte{'b'})
-		if len(text) > partBytes {
+		if len(text) > layout.PartBytes {
 			return fmt.Errorf("a part of %d bytes", len(text))
 		}
 		return nil
 	})
-	if err != nil || a != 200*textKeys || b != 2*longRow {
+	if err != nil || a != 200*textKeys || b != 2*layout.LongRow {
 		t.Errorf("%d and %d bytes, %v", a, b, err)
 	}
 	s.Close()
-	if n := tm.m.db.Metrics().Snapshots.Count; n != 0 {
+	if n := tm.m.store.DB().Metrics().Snapshots.Count; n != 0 {
 		t.Errorf("%d snapshots are left", n)
 	}
 }
 
-// TestCloseEndsLongTexts closes a machine while texts are at their beginning, between rows, and inside of a string.
+// TestCloseEndsLongTexts closes a machine while texts are at their beginning, between rows, and inside a string.
 func TestCloseEndsLongTexts(t *testing.T) {
 	tm := textMachine(t)
 	var all []*resp.Stream
@@ -97,7 +100,7 @@ func TestCloseEndsLongTexts(t *testing.T) {
 func TestFailedLongText(t *testing.T) {
 	tm := newTxnMachine(t, 64<<10)
 	for name, fail := range map[string]func(*Txn){
-		"error": func(tx *Txn) { tx.Fail(errRow) },
+		"error": func(tx *Txn) { tx.Fail(datatype.ErrRow) },
 		"panic": func(*Txn) { panic("on purpose") },
 	} {
 		s := tm.longText(func(tx *Txn, out func([]byte)) {

@@ -2,46 +2,45 @@ package fsm
 
 import (
 	"bytes"
-	"fmt"
-	"io"
+	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/layout"
 )
 
 // Lookup returns the row of a key, or nil if there is none or it has expired. A write deletes an expired
 // row.
 func (tx *Txn) Lookup(key []byte) *Row {
-	row := tx.find(tx.space(), keyHash(key), key)
+	row := tx.findKey(key)
 	if row != nil && row.Kind == Unfinished && bytes.HasPrefix(key, []byte(timesPrefix)) {
 		row = nil // no client may change it
 	}
 	if tx.draft != nil {
 		tx.draft.watch(tx, key, row)
 	}
-	tx.costLookup(row)
-	if row == nil {
-		tx.countLookup(key, 0)
-		return nil
+	tx.AddCost(tx.cost.lookup(row))
+	if row != nil && (row.Kind == String || row.IsInParts()) {
+		size := int64(row.ValueSize())
+		if tx.rows.Lazy {
+			size = min(size, layout.LongRow)
+		}
+		tx.AddWork(loadCost(size))
 	}
-	if row.ExpireAt != 0 && tx.isPast(row.ExpireAt) {
-		if tx.write && !tx.ks.keepsExpired(tx.db) {
+	if row != nil && tx.clock.hasExpired(row.ExpireAt) {
+		if row = nil; tx.write && !tx.ks.KeepsExpired(tx.db) {
 			tx.putRow(key, Row{})
 			tx.noteExpired(key)
 		}
-		tx.countLookup(key, 0)
-		return nil
 	}
-	tx.countLookup(key, 1)
+	if tx.lookups.count(row != nil) {
+		tx.NotifyKeyMiss(key)
+	}
 	return row
 }
 
 // LookupLazy is Lookup for commands that need no value, or get at the bytes of a string by LongString. It does not load a
 // String that is in parts, and too large for the cache: the row has Kind LongString then, and the length as its value.
-func (tx *Txn) LookupLazy(key []byte) *Row {
-	tx.leavesParts = true
-	defer func() { tx.leavesParts = false }()
-	return tx.Lookup(key)
-}
+func (tx *Txn) LookupLazy(key []byte) *Row { return tx.lookupAs(key, tx.rows.NoTouch) }
 
 // Peek is a LookupLazy that does not count as a use of the key.
 func (tx *Txn) Peek(key []byte) *Row { return tx.lookupAs(key, true) }
@@ -50,231 +49,111 @@ func (tx *Txn) Peek(key []byte) *Row { return tx.lookupAs(key, true) }
 func (tx *Txn) Touch(key []byte) *Row { return tx.lookupAs(key, false) }
 
 func (tx *Txn) lookupAs(key []byte, noTouch bool) *Row {
-	before := tx.noTouch
-	tx.noTouch = noTouch
-	row := tx.LookupLazy(key)
-	tx.noTouch = before
-	return row
+	defer func(noTouch bool) { tx.rows.Lazy, tx.rows.NoTouch = false, noTouch }(tx.rows.NoTouch)
+	tx.rows.Lazy, tx.rows.NoTouch = true, noTouch
+	return tx.Lookup(key)
 }
 
-// isPast reports whether a key with this expiry time has expired.
-func (tx *Txn) isPast(expireAt int64) bool {
-	if expireAt > tx.now || tx.replays {
-		return false
-	}
-	if expireAt > tx.logTime {
-		tx.needsLogTime = true
-	}
-	return true
-}
+// cleanMax limits the rows that the writer keeps although it has only read them. A call may read a whole collection.
+const cleanMax = 16 << 20
 
 // find returns the row of a key, expired or not, or nil.
 func (tx *Txn) find(space uint32, hash uint64, key []byte) *Row {
-	if tx.changes != nil {
-		if c := tx.changes.find(space, hash, key); c != nil {
-			return c.row.orNil()
+	tx.entry.work.Rows++
+	if !tx.InLog() {
+		return tx.rows.Row(space, hash, key)
+	}
+	if c := tx.changes.Find(space, hash, key); c != nil {
+		if !tx.write && tx.request.quota.ask != nil {
+			tx.replies.seen.add(c)
 		}
+		return c.Row.OrNil()
 	}
-	if tx.snapshot != nil {
-		return tx.findStored(space, hash, key).found()
+	if tx.rows.Detached() {
+		return tx.rows.Row(space, hash, key)
 	}
-	e := tx.m.cache.get(space, hash, key, tx.noTouch)
-	if e == nil {
-		e = tx.findUncached(space, hash, key)
-	}
-	if tx.changes == nil {
-		return tx.keepRow(e.found())
-	}
-	// A write usually changes the row next: save it a second lookup.
-	if tx.write && tx.err == nil && tx.changes.clean < cleanMax && (e == nil || !e.row.isInParts()) {
+	e := tx.rows.Entry(space, hash, key)
+	// A write usually changes the row next, so keep the entry to save a second lookup.
+	if tx.write && !tx.failed() && tx.changes.CleanBytes() < tx.env.scaled(cleanMax) && (e == nil || !e.Row.IsInParts()) {
 		if e == nil {
-			e = newEntry(space, hash, key)
+			e = cache.NewEntry(space, hash, key)
 		}
-		tx.changes.add(e, e.info())
+		tx.changes.Add(e, e.Info())
 	}
-	return e.found()
+	return e.Found()
 }
 
-// keepRow returns a copy of a row that a read has found. The read may go on without the lock (see detach), and
-// publishing gives an entry another row.
-func (tx *Txn) keepRow(row *Row) *Row {
-	if row == nil {
-		return nil
-	}
-	if len(tx.rows) == cap(tx.rows) {
-		tx.rows = make([]Row, 0, min(max(2*cap(tx.rows), 8), rowsKeepMax)) // rows in use must not move
-	}
-	tx.rows = append(tx.rows, *row)
-	return &tx.rows[len(tx.rows)-1]
+// findKey is find for a key of the current database.
+func (tx *Txn) findKey(key []byte) *Row { return tx.find(tx.space(), layout.KeyHash(key), key) }
+
+// CountLookups sets whether the lookups of the current call count as keyspace hits and misses, and whether a
+// missing key causes a keymiss event, if the settings include that event.
+func (tx *Txn) CountLookups(count, notify bool) {
+	tx.lookups.enable(count, notify && tx.ks.Settings.Events&EventKeyMiss != 0)
 }
 
-// findUncached returns the entry of a key that is not in the cache, and caches it. It may return nil for a
-// key without a row, because clients ask for missing keys often.
-func (tx *Txn) findUncached(space uint32, hash uint64, key []byte) *entry {
-	if tx.m.cache.complete() {
-		return nil
-	}
-	e := tx.m.buffered(space, hash, key)
-	if e == nil && tx.m.infos.lacks(space, key) {
-		return nil
-	}
-	if e == nil && tx.nonBlocking {
-		tx.retry = true
-		return nil
-	}
-	if e == nil {
-		e = tx.load(space, hash, key)
-	}
-	if e.found() != nil && tx.err == nil && !e.row.isInParts() { // damaged pages must not get into the cache, where nobody checks them
-		tx.m.cache.offer(e, tx.noTouch)
-	}
-	return e
+// lookupCounter counts the keyspace hits and misses of a transaction, which are reported together.
+type lookupCounter struct {
+	hits, misses uint64
+	counts       bool // lookups are counted
+	notifies     bool // a counted miss causes a keymiss event
+	aside        bool // see Call.Aside
 }
 
-// storedEntries are the last entries that were read from a snapshot. Searches in a tree read its upper pages each time.
-type storedEntries struct {
-	byID  map[uint64]*entry
-	bytes int64
+func (c *lookupCounter) beginCall(aside bool) { c.counts, c.notifies, c.aside = false, false, aside }
+
+func (c *lookupCounter) enable(count, notify bool) { c.counts, c.notifies = count && !c.aside, notify }
+
+// count counts a lookup, and reports whether it causes a keymiss event.
+func (c *lookupCounter) count(hit bool) (notify bool) {
+	switch {
+	case !c.counts:
+	case hit:
+		c.hits++
+	default:
+		c.misses++
+		return c.notifies
+	}
+	return false
 }
 
-// storedBytesMax is how much of a snapshot is kept: more than what a tree of a million elements has above its leaves.
-const storedBytesMax = 1 << 20
-
-// findStored returns the entry of a key in the snapshot, or nil.
-func (tx *Txn) findStored(space uint32, hash uint64, key []byte) *entry {
-	s, id := &tx.stored, cacheID(space, hash)
-	if e := s.byID[id]; e != nil && e.is(space, hash, key) {
-		return e
-	}
-	e := tx.load(space, hash, key)
-	if e == nil || e.row.isInParts() {
-		return e
-	}
-	if s.bytes += e.cost(); s.bytes > storedBytesMax || s.byID == nil {
-		s.byID, s.bytes = map[uint64]*entry{}, e.cost()
-	}
-	s.byID[id] = e
-	return e
+// suspend stops counting. It returns the argument for resume.
+func (c *lookupCounter) suspend() (counted bool) {
+	counted, c.counts = c.counts, false
+	return counted
 }
 
-// load reads a row from the engine. It returns nil if there is none.
-func (tx *Txn) load(space uint32, hash uint64, key []byte) *entry {
-	row, closer := tx.readRow(space, hash, key)
-	if closer == nil {
-		return nil
+func (c *lookupCounter) resume(counted bool) { c.counts = counted }
+
+func (c *lookupCounter) discard() { c.hits, c.misses = 0, 0 }
+
+// report moves the counts to the statistics of the machine.
+func (c *lookupCounter) report(to *counters) {
+	if c.hits > 0 {
+		to.hits.Add(c.hits)
 	}
-	if closer != (ownRow{}) {
-		row.Value = bytes.Clone(row.Value)
+	if c.misses > 0 {
+		to.misses.Add(c.misses)
 	}
-	e, err := storedEntry(space, hash, key, row)
-	tx.loadedBytes += e.cost()
-	e.visited = tx.prefetching // keeps it cached until the call needs it
-	tx.Fail(err)
-	tx.Fail(closer.Close())
-	return e
+	c.discard()
 }
 
-// readRow returns a row of the engine. Value is valid until closer is closed. closer is nil if there is no
-// row.
-func (tx *Txn) readRow(space uint32, hash uint64, key []byte) (row Row, closer io.Closer) {
-	if tx.err != nil {
-		return Row{}, nil
+// Watch returns the current version of a key in the current database.
+func (tx *Txn) Watch(key []byte) Watched {
+	w := Watched{DB: tx.db, Key: key}
+	if row := tx.LookupLazy(key); row != nil {
+		w.Space, w.Version = tx.space(), tx.VersionOf(row)
 	}
-	if tx.m.prefetcher != nil && (tx.changes != nil || tx.prefetching) {
-		defer tx.waits.note(tx.m.clock(), tx.m.clock)
-	}
-	tx.scratch = appendEntryKey(tx.scratch[:0], space, hash, key)
-	b, closer, err := tx.engineGet(tx.scratch)
-	if err == nil && closer == nil {
-		return Row{}, nil
-	}
-	if err == nil && isInParts(b) {
-		if row, err = tx.withoutParts(tx.scratch, partsSize(b)); row.Kind == 0 && err == nil {
-			if tx.m.onLongRow != nil {
-				tx.m.onLongRow(int(partsSize(b)))
-			}
-			b, err = wholeRow(tx.engine(), tx.scratch, b)
-		}
-		closer.Close() // can only fail with the error of the seek
-		if closer = (ownRow{}); row.Kind != 0 {
-			return row, closer
-		}
-	}
-	if err == nil {
-		if row, err = decodeRow(b); err == nil {
-			return row, closer
-		}
-		closer.Close()
-	}
-	tx.Fail(fmt.Errorf("read key %q: %w", shorten(key), located(err)))
-	return Row{}, nil
+	return w
 }
 
-// engineGet returns the engine's value for a key, which is valid until closer is closed. closer is nil if
-// there is none.
-//
-// Pebble's Get does not use the bloom filters of the last level, which has nearly all keys. For a missing
-// key it would read a block there for nothing.
-func (tx *Txn) engineGet(key []byte) (value []byte, closer io.Closer, err error) {
-	it, closer, err := tx.iterator()
-	if err != nil {
-		return nil, nil, err
-	}
-	if !it.SeekPrefixGE(key) {
-		err = it.Error()
-	} else if value, err = it.ValueAndErr(); err == nil {
-		return value, closer, nil
-	}
-	closer.Close() // can only fail with the same error
-	return nil, nil, err
+// hasChanged reports whether a watched key has another version now. It changes nothing, and does not even delete an
+// expired key.
+func (tx *Txn) hasChanged(w Watched) bool {
+	tx.write, tx.db = false, w.DB
+	tx.lookups.suspend()
+	now := tx.Watch(w.Key)
+	return now.Version != w.Version || now.Space != w.Space
 }
 
-// iterator returns an iterator over the present state of the engine, and the closer to call after use.
-func (tx *Txn) iterator() (*pebble.Iterator, io.Closer, error) {
-	if tx.changes == nil && tx.snapshot == nil {
-		it, err := tx.newIterator()
-		return it, it, err
-	}
-	if writes := tx.m.engineWrites.Load(); tx.iter == nil || tx.iterWrites != writes && tx.snapshot == nil {
-		tx.release()
-		it, err := tx.newIterator()
-		if err != nil {
-			return nil, nil, err
-		}
-		tx.iter, tx.iterWrites = it, writes
-	}
-	return tx.iter, keepOpen{}, nil
-}
-
-// engine returns what the transaction sees of the engine.
-func (tx *Txn) engine() pebble.Reader {
-	if tx.snapshot != nil {
-		return tx.snapshot
-	}
-	return tx.m.db
-}
-
-func (tx *Txn) newIterator() (*pebble.Iterator, error) {
-	// The filters may take half of the block cache. If they are larger, they would evict each other.
-	fit := tx.ks.keys()*bloomBitsPerKey/8 <= tx.m.blockCacheBytes/2
-	return tx.engine().NewIter(&pebble.IterOptions{UseL6Filters: fit})
-}
-
-// release closes the iterator that Apply and long reads reuse for many keys. Pebble cannot delete obsolete tables while it
-// is open.
-func (tx *Txn) release() {
-	if tx.iter != nil {
-		tx.iter.Close() // can only fail with the error of a seek
-		tx.iter = nil
-	}
-}
-
-// keepOpen is the closer of an iterator that will be reused.
-type keepOpen struct{}
-
-func (keepOpen) Close() error { return nil }
-
-// ownRow is the closer of a row that belongs to the caller.
-type ownRow struct{}
-
-func (ownRow) Close() error { return nil }
+func (tx *Txn) anyChanged(watched []Watched) bool { return slices.ContainsFunc(watched, tx.hasChanged) }

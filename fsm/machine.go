@@ -1,29 +1,31 @@
 package fsm
 
 import (
-	"cmp"
-	"encoding/binary"
+	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"redoubt/internal/scheduling"
+	"redoubt/fsm/internal/catalog"
+	"redoubt/fsm/internal/expiry"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/randomkey"
+	"redoubt/fsm/internal/store"
+	"redoubt/internal/resp"
 )
-
-// ErrClosed is returned by all methods of a closed machine.
-var ErrClosed = errors.New("state machine is closed")
 
 // Options configure a machine. Exec is required. FS and Logger have Pebble's defaults.
 type Options struct {
 	FS              vfs.FS
 	Dir             string
-	CacheBytes      int64                   // for hot rows; 0: no cache
-	RowInfoBytes    int64                   // for the sizes and hashes of rows that have left the cache; 0: not kept
+	CacheBytes      int64                   // for the cache of rows; 0: no cache
+	RowInfoBytes    int64                   // for the sizes and hashes of rows that have left the cache, and as much again for their usage
 	BlockCacheBytes int64                   // for Pebble's blocks; 0: 8 MB
 	BufferBytes     int64                   // of the write buffer; 0: 32 MB
 	MemTableBytes   uint64                  // of each of up to four memtables; 0: 64 MB
@@ -36,259 +38,146 @@ type Options struct {
 	Prefetcher      Prefetcher   // nil: nothing is read ahead
 	Clock           func() int64 // monotonic, in nanoseconds; measures whether reading ahead pays
 	Observer        Observer     // may be nil
-	// Panicked is told of commands that have panicked. They were undone and answered with an error. It may be nil.
+	// Panicked is called when a command has panicked. The command is undone and answered with an error. It may be nil.
 	Panicked func(cause any, stack []byte)
 	// LongRow is called with the size of a long row before that is read into memory. It may be nil.
 	LongRow func(bytes int)
 	// Failed is called with the first error that makes the state unreliable, of Apply or of Pebble in the
 	// background. The replica must stop. It must not block, and may be nil.
 	Failed func(error)
-	// Events gets the engine's flushes, and when writes have to wait for the engine. It may be nil.
+	// Events gets the engine's flushes and write stalls. It may be nil.
 	Events    *pebble.EventListener
 	MustExist bool // the state exists: fail if its files are missing
 	// Logger gets Pebble's messages. Fatalf is called when the engine cannot continue. It must not return.
 	Logger pebble.Logger
+	// Halvings is how often the limits of units and entries are halved, so that tests reach them with little data. The
+	// results of commands depend on it.
+	Halvings uint8
 
-	batchBytes int64 // for tests: see maxBatch
-	letGoBytes int64
-	sortBytes  int
+	// For tests.
+	ingestBytes int64 // see store.Options
+	retainBytes int64 // see changeset.New
 }
 
 // Machine is the state of one replica. Apply and Close are called by one goroutine, all other methods by any
 // number of them.
 type Machine struct {
-	db         *pebble.DB
-	exec       Exec
-	prefetcher Prefetcher
-	clock      func() int64
-	observer   Observer
-	panicked   func(cause any, stack []byte)
-	onLongRow  func(bytes int) // see Options.LongRow
-	onFailure  func(error)     // see Options.Failed
-	cache      *cache
-	infos      infoCache
-	unwalkable atomic.Bool // WarmInfos has met damage
-	writer     *Txn        // used by Apply
-	sortBytes  int         // see CollectMembers
-	pool       sync.Pool
+	store   *store.Store
+	env     *environment
+	applier *applier
+	readers sync.Pool // of *Txn
+	hashes  hashRing
+	memory  memoryGauge
+	holds   holdSignal
+}
 
-	applying sync.Mutex // held by Apply; it is taken before mu
+// environment is what the transactions of one machine share.
+type environment struct {
+	store     *store.Store
+	exec      Exec
+	panicked  func(cause any, stack []byte)
+	halvings  uint8
+	expiry    expiry.Bounds
+	censuses  randomkey.Censuses
+	users     atomic.Pointer[Users]
+	counters  counters
+	readAhead readAhead // only the writer uses it
+	views     viewSet
+	seeds     atomic.Uint64 // see localSeed
+	largeRead chan struct{} // a semaphore: see Txn.awaitTurn
+	// interrupted is done once Machine.Interrupt was called.
+	interrupted context.Context
+	interrupt   context.CancelFunc
+}
 
-	// mu is held exclusively while changes are published. Readers share it to see the fields below, the
-	// cache, the write buffers and the engine as one state.
-	mu      sync.RWMutex
-	closed  bool
-	applied Position
-	time    int64
-	meta    []byte
-	ks      keyspace
-	// expiryBound[db] is not greater than the first expiry time in the database. It answers most questions
-	// whether a key has expired without a lookup. Readers raise it, publishing lowers it.
-	expiryBound [allDatabases]atomic.Int64
-	// firstExpiries is what the walks of the writer have found. It also covers the write buffers.
-	firstExpiries firstExpiries
+// scaled returns a limit, or an amount of memory that is proportional to a limit, after Options.Halvings.
+func (env *environment) scaled(limit int64) int64 { return limit >> env.halvings }
 
-	// Rows that are applied but not yet in the engine: see writeBuffer. writing is held while one of the
-	// buffers is written.
-	active, full atomic.Pointer[writeBuffer]
-	bufferBytes  int64
-	batchBytes   int64    // see maxBatch
-	ingester     ingester // without tables
-	writing      sync.Mutex
-	writtenKS    keyspace      // as stored in the engine; guarded by writing
-	backlog      backlog       // guarded by writing
-	engineWrites atomic.Uint64 // number of batches written to the engine
+// localSeed returns a random seed for a call that only this node executes.
+func (env *environment) localSeed(time int64) uint64 {
+	return layout.Mix(uint64(time) + layout.Mix(env.seeds.Add(1)))
+}
 
-	hashes hashRing // see Hash
-	users  atomic.Pointer[Users]
-
-	blocks          *pebble.Cache
-	blockCacheBytes int64
-
-	released chan struct{} // see Released; guarded by mu
-
-	interrupted  atomic.Bool // see Interrupt
-	interruption chan struct{}
-
-	views    sync.Map       // the *view of each streamed reply
-	entered  sync.WaitGroup // goroutines that use the engine without the lock; incremented under mu
-	failed   chan struct{}  // closed when failErr is set
-	failErr  error
-	failOnce sync.Once
-	expired  atomic.Uint64
-
-	expiredFields atomic.Uint64
-	evicted       atomic.Uint64
-	lookups       [2]atomic.Uint64 // keys looked up by reads: missing, existing
-	memory        memoryFigures
-	clockStart    atomic.Int64  // the first time passed to SetClock
-	ownSeeds      atomic.Uint64 // number of calls of ownSeed
+// reportPanic reports the panic of a command and returns the reply to it. Panics of the engine never get here: see
+// engine.Reader.
+func (env *environment) reportPanic(cause any) resp.Reply {
+	if env.panicked != nil {
+		env.panicked(cause, debug.Stack())
+	}
+	return errUnitPanic
 }
 
 // Open opens the state in a directory, or creates it.
 func Open(o Options) (*Machine, error) {
-	m := &Machine{exec: o.Exec, prefetcher: o.Prefetcher, clock: o.Clock, observer: o.Observer, panicked: o.Panicked, onLongRow: o.LongRow,
-		onFailure: o.Failed, bufferBytes: cmp.Or(o.BufferBytes, defaultBufferBytes),
-		batchBytes: o.batchBytes, cache: newCache(o.CacheBytes), infos: newInfoCache(o.RowInfoBytes), failed: make(chan struct{}),
-		interruption: make(chan struct{}), backlog: newBacklog(o)}
-	m.pool.New = func() any { return &Txn{m: m} }
-	options := engineOptions(o)
-	events := pebble.EventListener{
-		FlushBegin:      func(pebble.FlushInfo) { scheduling.BeginLongWork() },
-		FlushEnd:        m.flushEnded,
-		CompactionEnd:   m.backlog.compactionEnded,
-		BackgroundError: func(err error) { m.fail(fmt.Errorf("state engine: %w", err)) },
-		DataCorruption: func(info pebble.DataCorruptionInfo) {
-			m.fail(fmt.Errorf("state engine: %s: %w", info.Path, info.Details))
-		},
+	s, err := store.Open(store.Options{FS: o.FS, Dir: o.Dir, CacheBytes: o.CacheBytes, RowInfoBytes: o.RowInfoBytes,
+		BlockCacheBytes: o.BlockCacheBytes, BufferBytes: o.BufferBytes, MemTableBytes: o.MemTableBytes, OpenTables: o.OpenTables,
+		NoCompactions: o.NoCompactions, MustExist: o.MustExist, Version: o.Version, UnitMB: o.UnitMB, CheckMeta: o.CheckMeta,
+		LongRow: o.LongRow, Failed: o.Failed, Events: o.Events, Logger: o.Logger, IngestBytes: o.ingestBytes})
+	if err != nil {
+		return nil, err
 	}
-	if o.Events != nil {
-		events = pebble.TeeEventListener(events, *o.Events)
+	env := &environment{store: s, exec: o.Exec, panicked: o.Panicked, halvings: o.Halvings, largeRead: make(chan struct{}, 1)}
+	env.interrupted, env.interrupt = context.WithCancel(context.Background())
+	m := &Machine{store: s, env: env}
+	m.readers.New = func() any { return &Txn{env: env, rows: s.NewReader()} }
+	if err := m.loadUsers(); err != nil {
+		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), s.Close(func() {}))
 	}
-	options.EventListener = &events
-	// Pebble takes memtables out of the cache: the one being filled, and one that is flushed or kept for reuse.
-	cache := pebble.NewCache(options.CacheSize + 2*int64(options.MemTableSize))
-	defer cache.Unref()
-	options.Cache = cache
-	m.blocks, m.blockCacheBytes = cache, options.CacheSize
-	var err error
-	if m.db, err = openEngine(o.Dir, options, o.MustExist); err != nil {
-		return nil, fmt.Errorf("open state in %s: %w", o.Dir, located(err))
-	}
-	options.EnsureDefaults()
-	m.ingester = ingester{fs: options.FS, dir: o.Dir, options: options.MakeWriterOptions(0, m.db.TableFormat())}
-	if err = errors.Join(m.ingester.removeTables(), m.load(&o)); err != nil {
-		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), m.db.Close())
-	}
-	m.users.Store(NewUsers(0))
-	m.active.Store(newWriteBuffer(1))
-	if err = m.loadUsers(); err != nil {
-		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), m.db.Close())
-	}
-	m.writer = &Txn{m: m, ks: &keyspace{}, changes: newChangeSet()}
-	*m.writer.ks, m.writer.now = m.ks, m.time
-	m.sortBytes = cmp.Or(o.sortBytes, sortBytes)
-	m.writer.changes.letGo = cmp.Or(o.letGoBytes, letGoBytes)
-	m.hashes.note(m.applied.Index, m.ks.hash(m.time))
-	m.writtenKS = m.ks
-	if m.ks.keys() == 0 {
-		m.cache.coverage.Store(coversAll)
-	} else {
-		m.cache.coverage.Store(coversChanged)
-	}
-	m.updateMemory()
+	env.readAhead = readAhead{budget: s.Cache().Capacity() / prefetchCacheShare,
+		lookup: func(p Prefetch) store.ReadStats { return m.prefetch(p, o.Clock) }}
+	m.applier = newApplier(env, &o)
+	state := s.State()
+	m.hashes.record(state.Applied.Index, state.Keyspace.Hash(state.Time))
+	m.memory.update(&state.Keyspace, s.Cache())
 	return m, nil
 }
 
-// load reads what is kept in memory.
-func (m *Machine) load(o *Options) error {
-	fresh, err := isFresh(m.db)
-	if err != nil {
-		return err
-	}
-	if fresh {
-		if err = m.db.Set(metaFormat, []byte{formatVersion}, pebble.NoSync); err != nil {
-			return err
-		}
-		if o.Version > 1 {
-			err = errors.Join(m.db.Set(metaCluster, binary.BigEndian.AppendUint32(nil, o.Version), pebble.NoSync),
-				m.db.Set(metaUnitMB, binary.BigEndian.AppendUint32(nil, o.UnitMB), pebble.NoSync))
-			if err != nil {
-				return err
-			}
-		}
-	}
-	if err = checkFormat(m.db); err != nil {
-		return err
-	}
-	if m.applied, m.time, err = readApplied(m.db); err != nil {
-		return err
-	}
-	if m.meta, err = readMeta(m.db, metaCaller); err != nil {
-		return err
-	}
-	if o.CheckMeta != nil && m.meta != nil {
-		if err = o.CheckMeta(m.meta); err != nil {
-			return err
-		}
-	}
-	m.ks, err = readKeyspace(m.db)
-	m.ks.metaSum = xxhash.Sum64(m.meta)
-	return err
+// loadUsers reads the ACL users of a state that was just opened.
+func (m *Machine) loadUsers() error {
+	return m.withReader(func(tx *Txn) error {
+		tx.db = keyspace.UsersDB
+		users := catalog.LoadUsers(tx, tx.Rows())
+		m.store.State().Keyspace.Users = users.Version
+		m.env.users.Store(users)
+		return tx.rows.Err()
+	})
 }
 
 // Applied returns the position of the last entry whose effects are visible.
 func (m *Machine) Applied() Position {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return m.applied
+	state := m.store.RLock()
+	defer m.store.RUnlock()
+	return state.Applied
 }
 
 // Meta returns the last Entry.Meta. It must not be changed.
 func (m *Machine) Meta() []byte {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return m.meta
+	state := m.store.RLock()
+	defer m.store.RUnlock()
+	return state.Meta
 }
 
 // Time returns the time of the log after the last applied entry, in milliseconds since 1970, and by how much
 // that is ahead of the time of day.
 func (m *Machine) Time() (now, ahead int64) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return m.time, m.ks.ahead
-}
-
-// enter lets the caller use the engine without the lock until it calls leave.
-func (m *Machine) enter() error {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if m.closed {
-		return ErrClosed
-	}
-	m.entered.Add(1)
-	return nil
-}
-
-func (m *Machine) leave() { m.entered.Done() }
-
-// fail records the first error that makes the state unreliable, and returns it.
-func (m *Machine) fail(err error) error {
-	m.failOnce.Do(func() {
-		m.failErr = err
-		close(m.failed)
-		if m.onFailure != nil {
-			m.onFailure(err)
-		}
-	})
-	return m.failErr
+	state := m.store.RLock()
+	defer m.store.RUnlock()
+	return state.Time, state.Keyspace.Ahead
 }
 
 // Err returns the error for which the machine has failed, or nil.
-func (m *Machine) Err() error {
-	select {
-	case <-m.failed:
-		return m.failErr
-	default:
-		return nil
-	}
-}
+func (m *Machine) Err() error { return m.store.Err() }
+
+// SetClock sets the clock by which uses of keys are recorded for eviction, in milliseconds.
+func (m *Machine) SetClock(now int64) { m.store.Cache().SetClock(now) }
+
+// Interrupt makes Node.Yield end all long reads, because the machine is about to be closed.
+func (m *Machine) Interrupt() { m.env.interrupt() }
 
 // Close waits for running calls, makes the state durable and closes the engine.
 func (m *Machine) Close() error {
-	m.mu.Lock()
-	if m.closed {
-		m.mu.Unlock()
-		return ErrClosed
-	}
-	m.closed = true
-	m.mu.Unlock()
-	m.entered.Wait()
-	m.closeViews()
-	m.writer.changes.reset()
-	err := m.writeActive()
-	if err == nil {
-		err = m.flush()
-	}
-	return errors.Join(err, m.db.Close())
+	return m.store.Close(func() {
+		m.env.views.closeAll()
+		m.applier.tx.changes.Reset()
+	})
 }

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -98,15 +97,4 @@ func TestDataSize(t *testing.T) {
 			}
 		})
 	})
-}
-
-func TestPolicyNames(t *testing.T) {
-	for p := range policies {
-		if got, ok := ParsePolicy(p.String()); !ok || got != p || p.Volatile() != strings.HasPrefix(p.String(), "volatile") {
-			t.Errorf("policy %d is %s", p, p)
-		}
-	}
-	if _, ok := ParsePolicy("lru"); ok {
-		t.Error("there is a policy lru")
-	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
+
+	"redoubt/fsm/internal/cache"
 )
 
 // model is the expected keyspace, as maps.
@@ -210,11 +212,11 @@ func TestModel(t *testing.T) {
 // drawOptions chooses sizes by which rows are found in the cache, a buffer or the engine.
 func drawOptions(r *rapid.T, t *testing.T, fs vfs.FS) Options {
 	o := testOptions(t, fs)
-	o.CacheBytes = rapid.SampledFrom([]int64{0, cacheShards * (cacheRowShare*entryOverhead + 32), 1 << 20}).Draw(r, "cache")
-	o.RowInfoBytes = rapid.SampledFrom([]int64{0, infoSetBytes, 1 << 20}).Draw(r, "headers")
-	o.BufferBytes = rapid.SampledFrom([]int64{1, 3 * entryOverhead, 0}).Draw(r, "buffer")
-	o.letGoBytes = rapid.SampledFrom([]int64{0, 1}).Draw(r, "previous pages")
-	o.batchBytes = rapid.SampledFrom([]int64{0, 1, entryOverhead}).Draw(r, "batch size")
+	o.CacheBytes = rapid.SampledFrom([]int64{0, 64 * (4*cache.EntryOverhead + 32), 1 << 20}).Draw(r, "cache")
+	o.RowInfoBytes = rapid.SampledFrom([]int64{0, 8192, 1 << 20}).Draw(r, "headers")
+	o.BufferBytes = rapid.SampledFrom([]int64{1, 3 * cache.EntryOverhead, 0}).Draw(r, "buffer")
+	o.retainBytes = rapid.SampledFrom([]int64{0, 1}).Draw(r, "previous pages")
+	o.ingestBytes = rapid.SampledFrom([]int64{0, 1, cache.EntryOverhead}).Draw(r, "batch size")
 	return o
 }
 
@@ -235,22 +237,10 @@ func applyWithCrashes(r *rapid.T, t *testing.T, entries []Entry, hashes map[uint
 	fs := vfs.NewCrashableMem()
 	m := openMachine(t, drawOptions(r, t, fs))
 	crashes := rapid.IntRange(0, 3).Draw(r, "crashes")
-	var cold []byte // where WarmCache continues
-	var walk *infoWalk
 	for {
-		if walk != nil && !walk.add() {
-			walk = nil
-		}
-		if walk == nil && rapid.Bool().Draw(r, "walk") {
-			walk = m.beginInfoWalk()
-		}
-		for walk != nil && walk.read(rapid.IntRange(1, 20).Draw(r, "rows")) && rapid.Bool().Draw(r, "add") {
-			if !walk.add() {
-				walk = nil
-			}
-		}
-		for cold != nil && rapid.Bool().Draw(r, "warm") {
-			cold = m.warm(cold, 1)
+		if rapid.Bool().Draw(r, "warm") {
+			m.WarmCache()
+			m.WarmInfos()
 		}
 		done := int(m.Applied().Index)
 		if done == len(entries) && crashes == 0 {
@@ -282,7 +272,6 @@ func applyWithCrashes(r *rapid.T, t *testing.T, entries []Entry, hashes map[uint
 			r.Fatal(err)
 		}
 		m = openMachine(t, drawOptions(r, t, fs))
-		cold, walk = []byte{tablePage}, nil
 		if m.Applied().Index < durable.Index {
 			r.Fatalf("at %d after a crash, %d was durable", m.Applied().Index, durable.Index)
 		}

@@ -8,24 +8,25 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
-	"redoubt/fsm/internal/btree"
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
 	"redoubt/internal/resp"
 )
 
 // checkPages fails unless the engine has exactly the pages that the trees of the only collection use, and the
 // trees have as many entries as their row says.
-func checkPages(t failer, tm *txnMachine, all *trees) {
+func checkPages(t failer, tm *txnMachine, all *datatype.Trees) {
 	t.Helper()
 	pages := 0
-	for i := range all.tree {
-		all.tree[i].EachPage(func(uint64, btree.Node) { pages++ })
+	for i := range all.Tree {
+		all.Tree[i].EachPage(func(uint64, btree.Node) { pages++ })
 		entries := uint64(0)
 		var c btree.Cursor
-		for all.tree[i].SeekRank(&c, 0); c.Valid(); c.Forward() {
+		for all.Tree[i].SeekRank(&c, 0); c.Valid(); c.Forward() {
 			entries++
 		}
-		if entries != all.tree[i].Count {
-			t.Fatalf("%d entries in pages, the row has %d", entries, all.tree[i].Count)
+		if entries != all.Tree[i].Count {
+			t.Fatalf("%d entries in pages, the row has %d", entries, all.Tree[i].Count)
 		}
 	}
 	if stored := tm.pages(); stored != pages {
@@ -40,16 +41,16 @@ func TestTreePages(t *testing.T) {
 		tm := newTxnMachine(t, 32<<10)
 		tm.t = rt
 		key := []byte("k")
-		tm.do(func(tx *Txn) { tx.Put(key, Row{Kind: Hash, Value: tx.newTrees().value(0)}) })
+		tm.do(func(tx *Txn) { tx.Put(key, Row{Kind: Hash, Value: datatype.NewTrees(StoreOf(tx)).Value(0)}) })
 		width := rapid.SampledFrom([]int{1, 30, 700, 5000}).Draw(rt, "width")
 		for range rapid.IntRange(1, 12).Draw(rt, "entries") {
 			tm.do(func(tx *Txn) {
-				all := tx.openTrees(tx.Lookup(key).Value)
-				changeTree(rt, &all.tree[rapid.IntRange(0, collectionTrees-1).Draw(rt, "tree")], width)
-				tx.Put(key, Row{Kind: Hash, Value: all.value(0)})
+				all := datatype.OpenTrees(StoreOf(tx), tx.Lookup(key).Value)
+				changeTree(rt, &all.Tree[rapid.IntRange(0, len(all.Tree)-1).Draw(rt, "tree")], width)
+				tx.Put(key, Row{Kind: Hash, Value: all.Value(0)})
 			})
 		}
-		tm.do(func(tx *Txn) { checkPages(rt, tm, tx.openTrees(tx.Lookup(key).Value)) })
+		tm.do(func(tx *Txn) { checkPages(rt, tm, datatype.OpenTrees(StoreOf(tx), tx.Lookup(key).Value)) })
 		tm.check()
 		tm.do(func(tx *Txn) { tx.Delete(key) })
 		if stored := tm.pages(); stored != 0 {
@@ -88,7 +89,7 @@ func pagesExec(tx *Txn, args [][]byte) resp.Reply {
 		for i := range number {
 			field := fmt.Appendf(nil, "field %d", (number*31+i)%1500)
 			if args[0][0] == 'S' {
-				h.Set(field, fmt.Appendf(nil, "%d", tx.index))
+				h.Set(field, fmt.Appendf(nil, "%d", tx.entry.index))
 			} else {
 				h.Delete(field)
 			}
@@ -119,6 +120,7 @@ func pagesExec(tx *Txn, args [][]byte) resp.Reply {
 // TestPageSums applies entries one by one and in batches. The sums must be the same after every entry, and
 // the rows in the engine must add up to them.
 func TestPageSums(t *testing.T) {
+	skipIfShort(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		call := rapid.Custom(func(rt *rapid.T) Call {
 			name := rapid.SampledFrom([]string{"SET", "SET", "SET", "SET", "DEL", "DROP", "RENAME", "COPY", "FLUSHDB", "SWAPDB",

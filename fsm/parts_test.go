@@ -5,6 +5,9 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/gate"
 )
 
 // storedParts counts the parts in the engine, and fails if any row there is long.
@@ -13,17 +16,17 @@ func storedParts(t *testing.T, m *Machine) (n int) {
 	if err := m.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	it, err := m.db.NewIter(&pebble.IterOptions{})
+	it, err := m.store.DB().NewIter(&pebble.IterOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
-		if it.Key()[0] == tablePart {
+		if it.Key()[0] == layout.TablePart {
 			n++
 		}
-		if len(it.Value()) > partSize(it.Key()) && m.Version() >= versionOfParts {
-			t.Errorf("%q has %d bytes in the engine", shorten(it.Key()), len(it.Value()))
+		if len(it.Value()) > layout.PartSize(it.Key()) && m.Version() >= gate.RowsInParts {
+			t.Errorf("%q has %d bytes in the engine", layout.Shorten(it.Key()), len(it.Value()))
 		}
 	}
 	return n
@@ -31,24 +34,25 @@ func storedParts(t *testing.T, m *Machine) (n int) {
 
 // TestLongRows: long rows and pages are in parts in the engine, and whole everywhere else.
 func TestLongRows(t *testing.T) {
+	skipIfShort(t)
 	t.Run("as batches", func(t *testing.T) { testLongRows(t, 0) })
 	t.Run("as tables", func(t *testing.T) { testLongRows(t, 1) })
 }
 
 func testLongRows(t *testing.T, batchBytes int64) {
 	tm := newTxnMachine(t, 1<<20)
-	tm.o.batchBytes = batchBytes
+	tm.o.ingestBytes = batchBytes
 	tm.reopen()
-	tm.do(func(tx *Txn) { tx.SetVersion(versionOfParts) })
+	tm.do(func(tx *Txn) { tx.SetVersion(gate.RowsInParts) })
 	long := bytes.Repeat([]byte("0123456789"), 300_001)
-	for _, size := range []int{len(long), longRow - headerSize, longRow - headerSize - 1, 10, 2 * longRow, longRow + 1} {
+	for _, size := range []int{len(long), layout.LongRow - new(Row).HeaderSize(), layout.LongRow - new(Row).HeaderSize() - 1, 10, 2 * layout.LongRow, layout.LongRow + 1} {
 		tm.do(func(tx *Txn) {
 			tx.Put([]byte("k"), Row{Kind: String, Value: long[:size], ExpireAt: 1 << 50})
 			h := openHash(tx, "h")
 			h.Set([]byte("f"), long[:size])
 			h.Save()
 		})
-		if n := storedParts(t, tm.m); (n > 0) != (size >= longRow-headerSizeMax) {
+		if n := storedParts(t, tm.m); (n > 0) != (size >= layout.LongRow-(&Row{ExpireAt: 1}).HeaderSize()) {
 			t.Errorf("%d bytes: %d parts", size, n)
 		}
 		tm.check()
@@ -88,8 +92,9 @@ func testLongRows(t *testing.T, batchBytes int64) {
 
 // TestLongRowOfLongKey: the parts of a row repeat its key, which may be as long as the value.
 func TestLongRowOfLongKey(t *testing.T) {
+	skipIfShort(t)
 	tm := newTxnMachine(t, 0)
-	tm.do(func(tx *Txn) { tx.SetVersion(versionOfParts) })
+	tm.do(func(tx *Txn) { tx.SetVersion(gate.RowsInParts) })
 	key, value := bytes.Repeat([]byte("k"), 1<<20), bytes.Repeat([]byte("v"), 5<<19)
 	tm.do(func(tx *Txn) { tx.Put(key, Row{Kind: String, Value: value}) })
 	if n := storedParts(t, tm.m); n != 3 {
@@ -109,25 +114,25 @@ func TestLongRowOfLongKey(t *testing.T) {
 // TestStoredInfo compares what is computed of the parts of a long string with that of the whole row.
 func TestStoredInfo(t *testing.T) {
 	tm := newTxnMachine(t, 1<<20)
-	tm.do(func(tx *Txn) { tx.SetVersion(versionOfParts) })
+	tm.do(func(tx *Txn) { tx.SetVersion(gate.RowsInParts) })
 	name, text := []byte("k"), bytes.Repeat([]byte("0123456789"), 300_001)
 	tm.do(func(tx *Txn) { tx.Put(name, Row{Kind: String, Value: text, ExpireAt: 1 << 50}) })
 	if err := tm.m.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	space, hash := tm.m.ks.dbs[0].space, keyHash(name)
-	key := appendEntryKey(nil, space, hash, name)
-	stored, closer, err := tm.m.db.Get(key)
+	space, hash := tm.m.store.State().Keyspace.DBs[0].Space, layout.KeyHash(name)
+	key := layout.AppendEntryKey(nil, space, hash, name)
+	stored, closer, err := tm.m.store.DB().Get(key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer closer.Close()
-	row, info, err := storedInfo(tm.m.db, space, key, name, stored)
-	if err != nil || len(row.Value) > partBytes {
+	row, info, err := layout.StoredInfo(tm.m.store.DB(), space, hash, key, len(name), stored)
+	if err != nil || len(row.Value) > layout.PartBytes {
 		t.Fatalf("%d bytes in memory: %v", len(row.Value), err)
 	}
 	row.Value = text
-	if want := infoOf(space, hash, len(name), &row); info != want {
+	if want := layout.InfoOf(space, hash, len(name), &row); info != want {
 		t.Errorf("got %+v, want %+v", info, want)
 	}
 }

@@ -9,7 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"redoubt/fsm/internal/btree"
+	"redoubt/fsm/internal/store"
+	"redoubt/internal/datatype/btree"
 	"redoubt/internal/resp"
 )
 
@@ -77,7 +78,7 @@ func TestReadAhead(t *testing.T) {
 		t.Fatal("rows were read ahead though the disk was fast")
 	}
 	// As on a node that has started: many keys are new, and few of the others are in the page cache.
-	m.writer.waits = diskWaits{calls: together, waited: together / 4 * slowReadNS}
+	m.env.readAhead.calls, m.env.readAhead.waited = together, together/4*store.SlowRead
 	ahead.Store(true)
 	increase(together) // returns only if all are read at the same time
 	if reading.Load() != together {
@@ -114,7 +115,7 @@ func TestExpiredKeysAreReadTogether(t *testing.T) {
 		return 0
 	}
 	m = openMachine(t, o)
-	m.writer.slowDisk = true
+	m.env.readAhead.slowDisk = true
 	if got := show(apply(t, m, 2000, call(0, "SWEEP 1000"))...); got != ":200 " {
 		t.Errorf("swept %s", got)
 	}
@@ -124,11 +125,11 @@ func TestExpiredKeysAreReadTogether(t *testing.T) {
 func TestReadAheadOfDamage(t *testing.T) {
 	o := testOptions(t, vfs.NewMem())
 	o.Clock = func() int64 { return 0 }
-	look := func(tx *Txn) { tx.page(1, 1) }
+	look := func(tx *Txn) { StoreOf(tx).Page(1, 1) }
 	o.Prefetcher = func([][]byte) []Prefetch { return []Prefetch{look, look} }
 	o.Exec = func(tx *Txn, args [][]byte) resp.Reply {
 		if string(args[0]) == "DAMAGE" {
-			tx.setPage(1, 1, btree.Node("damaged"))
+			typeStore{tx}.setPage(1, 1, btree.Node("damaged"))
 			tx.Put(args[0], Row{Kind: String}) // a machine without keys makes no lookups
 		} else {
 			look(tx)
@@ -142,7 +143,7 @@ func TestReadAheadOfDamage(t *testing.T) {
 	}
 	o.MustExist = true
 	m = openMachine(t, o)
-	m.writer.waits = diskWaits{calls: slowCalls, waited: slowCalls * slowCallNS}
+	m.env.readAhead.calls, m.env.readAhead.waited = sampleCalls, sampleCalls*slowCallNS
 	e, _ := localEntry(m.Applied().Index+1, 1, call(0, "LOOK"))
 	if err := m.Apply([]Entry{e}); !errors.Is(err, btree.ErrDamaged) {
 		t.Fatalf("a damaged page was used: %v", err)

@@ -1,65 +1,81 @@
 package fsm
 
-import "runtime"
+import (
+	"runtime"
 
-// Most keys are missing in the processor's caches. If each call of a pipeline reads its own, it waits for memory each
-// time. What follows reads those of the next calls first, so that the processor fetches them at the same time. It takes
-// the first argument of each command for its key. That is nearly always right, and only time depends on it.
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/payload"
+)
 
-// preloadLeast is how many calls have to follow each other for preloadRows to pay.
-const preloadLeast = 4
+// Most rows are not in the processor's caches, so each call of a pipeline would wait for memory in turn. A preloader
+// touches the rows of the next calls first, so that the processor fetches them in parallel. It assumes that the first
+// argument of a command is its key. That is nearly always right, and a wrong guess only costs time.
 
-// preload prepares the lookups of calls that write. There are at most callBatch.
-func (tx *Txn) preload(calls []Call) {
-	tx.preloadRows(calls)
-	if len(calls) > 1 && !tx.m.cache.complete() {
-		tx.preloadInfos(calls)
+// preloadMin is how many calls have to follow each other for preloadRows to pay.
+const preloadMin = 4
+
+// preloader touches the memory that the next calls will read. It is for the writer, or for a read that holds the lock.
+type preloader struct {
+	cache    *cache.Cache
+	infos    *cache.Infos
+	ks       *keyspace.State
+	isWriter bool
+}
+
+// preload prepares the lookups of calls that write. There are at most payload.BatchCalls.
+func (p preloader) preload(calls []Call) {
+	p.preloadRows(calls)
+	if len(calls) > 1 && !p.cache.Complete() {
+		p.preloadInfos(calls)
 	}
 }
 
-// preloadShort is preload for the requests of this node that are too short for their own. There are at most callBatch.
-func (tx *Txn) preloadShort(batches []Batch) {
-	if len(batches) < preloadLeast {
+// preloadShort is preload across the requests of this node that have too few calls to be preloaded alone. There are at
+// most payload.BatchCalls batches.
+func (p preloader) preloadShort(batches []Batch) {
+	if len(batches) < preloadMin {
 		return
 	}
-	var room [callBatch]Call
-	calls := room[:0]
+	var buffer [payload.BatchCalls]Call
+	calls := buffer[:0]
 	for i := range batches {
-		if req := batches[i].Local; req != nil && len(req.Calls) > 0 && len(req.Calls) < preloadLeast {
+		if req := batches[i].Local; req != nil && len(req.Calls) > 0 && len(req.Calls) < preloadMin {
 			calls = append(calls, req.Calls[0])
 		}
 	}
-	tx.preload(calls)
+	p.preload(calls)
 }
 
-// preloadRows reads the cached rows. A detached read has no lock, without which they may change.
-func (tx *Txn) preloadRows(calls []Call) {
-	if len(calls) < preloadLeast || tx.snapshot != nil {
+// preloadRows reads the cached rows.
+func (p preloader) preloadRows(calls []Call) {
+	if len(calls) < preloadMin {
 		return
 	}
-	var idRoom [callBatch]uint64
-	var room [callBatch]*entry
-	ids, entries := idRoom[:0], room[:0]
+	var idBuffer [payload.BatchCalls]uint64
+	var buffer [payload.BatchCalls]*cache.Entry
+	ids, entries := idBuffer[:0], buffer[:0]
 	for i := range calls {
-		if space, key, ok := tx.likelyKey(&calls[i]); ok {
-			ids = append(ids, cacheID(space, keyHash(key)))
+		if space, key, ok := p.likelyKey(&calls[i]); ok {
+			ids = append(ids, cache.ID(space, layout.KeyHash(key)))
 		}
 	}
-	if tx == tx.m.writer {
-		entries = tx.m.cache.peekAll(entries, ids)
+	if p.isWriter {
+		entries = p.cache.PeekAll(entries, ids)
 	} else {
 		for _, id := range ids {
-			if e := tx.m.cache.peek(id); e != nil {
+			if e := p.cache.Peek(id); e != nil {
 				entries = append(entries, e)
 			}
 		}
 	}
 	read := byte(0)
 	for _, e := range entries {
-		read |= byte(e.hash) | byte(len(e.row.Value)) // it takes two cache lines
+		read |= byte(e.Hash) | byte(len(e.Row.Value)) // it takes two cache lines
 	}
 	for _, e := range entries {
-		if v := e.row.Value; len(v) > 0 {
+		if v := e.Row.Value; len(v) > 0 {
 			read |= v[0]
 		}
 	}
@@ -67,20 +83,20 @@ func (tx *Txn) preloadRows(calls []Call) {
 }
 
 // preloadInfos reads what is known of rows that have left the cache.
-func (tx *Txn) preloadInfos(calls []Call) {
-	var room [callBatch]fingerprint
-	prints := room[:0]
+func (p preloader) preloadInfos(calls []Call) {
+	var buffer [payload.BatchCalls]cache.Fingerprint
+	prints := buffer[:0]
 	for i := range calls {
-		if space, key, ok := tx.likelyKey(&calls[i]); ok {
-			prints = append(prints, tx.m.infos.fingerprint(space, key))
+		if space, key, ok := p.likelyKey(&calls[i]); ok {
+			prints = append(prints, p.infos.Fingerprint(space, key))
 		}
 	}
-	tx.m.infos.preload(prints)
+	p.infos.Preload(prints)
 }
 
-func (tx *Txn) likelyKey(c *Call) (space uint32, key []byte, ok bool) {
+func (p preloader) likelyKey(c *Call) (space uint32, key []byte, ok bool) {
 	if len(c.Args) < 2 || c.DB < 0 || c.DB >= Databases {
 		return 0, nil, false
 	}
-	return tx.ks.dbs[c.DB].space, c.Args[1], true
+	return p.ks.DBs[c.DB].Space, c.Args[1], true
 }

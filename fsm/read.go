@@ -1,8 +1,18 @@
 package fsm
 
-import "errors"
+import (
+	"cmp"
 
-var errWriteInRead = errors.New("a command that writes ran as a read")
+	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/store"
+)
+
+// readTries is how often a read steps back to let the write buffers be written, before it writes them itself under the
+// lock. Fewer rows are left each time, even under many writes.
+const readTries = 4
+
+// attachedCostMax is what a read may cost before it is detached: some tens of milliseconds.
+const attachedCostMax = 300_000
 
 // Read answers read calls from one state. now is the local time in milliseconds since 1970, or 0. The calls
 // see keys as of the later of now and Time.
@@ -11,138 +21,100 @@ var errWriteInRead = errors.New("a command that writes ran as a read")
 // other replicas may still see that key. The caller then has to apply an entry with a later time and to read
 // again. With now = 0 that never happens.
 func (m *Machine) Read(req *Request, now int64) (agree bool, err error) {
-	tx := m.pool.Get().(*Txn)
-	defer m.pool.Put(tx)
 	for tries := 0; ; tries++ {
-		req.Discard() // of the previous try
-		tx.lastTry = tries == readTries
-		var agree, again bool
-		req.run(func() { agree, again, err = m.read(tx, req, now) })
+		req.Discard() // the replies of the previous try
+		agree, again, err := m.read(req, now, store.ReadOptions{LastTry: tries == readTries})
 		if !again || err != nil {
 			return agree, err
 		}
-		if err := m.enter(); err != nil {
-			return false, err
-		}
-		err = m.writeBuffers()
-		m.leave()
-		if err != nil {
+		if err := m.store.WriteBuffers(true); err != nil {
 			return false, err
 		}
 	}
 }
 
-// TryRead is a non-blocking form of Read. It returns false if it would have to wait: for a row that is not
-// in memory, for a reply that is streamed, or for the log to reach an expiry time. The request is unchanged
-// then.
+// TryRead is a non-blocking form of Read. It returns false, and leaves the request unchanged, if it would have to wait:
+// for a row that is not in memory, for a reply that is streamed, or for the log to reach an expiry time.
 func (m *Machine) TryRead(req *Request, now int64) (done bool, err error) {
-	tx := m.pool.Get().(*Txn)
-	defer m.pool.Put(tx)
-	tx.nonBlocking = true
-	var agree, again bool
-	req.run(func() { agree, again, err = m.read(tx, req, now) })
-	if tx.nonBlocking = false; agree || again {
+	agree, again, err := m.read(req, now, store.ReadOptions{NonBlocking: true})
+	if agree || again {
 		req.Discard()
 	}
 	return !agree && !again, err
 }
 
-// readTries is how often a read gives way because too many rows are unwritten. Each time, fewer rows are
-// left, even under many writes.
-const readTries = 4
+// read runs the calls once. again means that they must run again because they have avoided waiting for the engine.
+func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agree, again bool, err error) {
+	req.run(func() {
+		err = m.withReader(func(tx *Txn) error {
+			tx.rows.ReadOptions, tx.clock.now = options, max(now, tx.clock.now)
+			tx.setRequest(req)
+			if req.Outdated = !tx.usersAreCurrent(req.Users); req.Outdated {
+				return nil
+			}
+			err := executor{tx: tx}.runReads(req)
+			req.Denied, req.KeyMisses = tx.request.denied, tx.events.takeKeyMisses()
+			if agree, again = tx.clock.needsLogTime, tx.rows.MustRetry(); agree || again {
+				tx.lookups.discard() // the next run counts them
+			}
+			tx.lookups.report(&m.env.counters)
+			return cmp.Or(err, tx.rows.Err())
+		})
+	})
+	return agree, again, err
+}
 
-// read runs the calls once and returns whether they have to run again.
-func (m *Machine) read(tx *Txn, req *Request, now int64) (agree, again bool, err error) {
-	m.mu.RLock()
-	defer tx.endRead()
-	if m.closed {
-		return false, false, ErrClosed
-	}
-	tx.ks, tx.logTime = &m.ks, m.time
-	tx.now, tx.requestContext = max(now, m.time), contextOf(req)
-	if req.Outdated = !tx.usersAreCurrent(req.Users); req.Outdated {
-		return false, false, nil
-	}
-	tx.countsLookups = false
+// withReader calls fn with a transaction on the published state. The transaction holds the read lock until it detaches.
+func (m *Machine) withReader(fn func(tx *Txn) error) error {
+	tx := m.readers.Get().(*Txn)
+	state, err := tx.rows.Begin()
 	defer func() {
-		req.Denied = tx.denied
-		req.KeyMisses, tx.keyMisses = tx.keyMisses, nil
-		if agree || again {
-			tx.lookups = [2]uint64{} // the next run counts them
-		}
-		tx.reportLookups()
+		tx.rows.End()
+		tx.setRequest(nil)
+		tx.ks, tx.cost, tx.lookups, tx.replies.inScript = nil, costMeter{}, lookupCounter{}, false
+		m.readers.Put(tx)
 	}()
-	req.Stale = !tx.unchanged(req.Watched)
-	if req.Stale || tx.err != nil || tx.needsLogTime || tx.retry {
-		return tx.needsLogTime, tx.retry, tx.err
+	if err != nil {
+		return err
 	}
-	for i := range req.Calls {
-		if i%callBatch == 0 {
-			tx.preloadRows(req.Calls[i:min(i+callBatch, len(req.Calls))])
-		}
-		c := &req.Calls[i]
-		tx.call = i
-		if !c.Read {
-			return false, false, errWriteInRead
-		}
-		if err := tx.begin(c); err != nil {
-			return false, false, err
-		}
-		req.Replies = append(req.Replies, tx.executeRead(c.Args))
-		if tx.err != nil || tx.needsLogTime || tx.retry {
-			return tx.needsLogTime, tx.retry, tx.err
-		}
-	}
-	return false, false, nil
+	tx.ks, tx.clock = &state.Keyspace, callClock{now: state.Time, logTime: state.Time}
+	return fn(tx)
 }
 
-// scratchKeepMax is the largest key buffer that a pooled transaction keeps.
-const scratchKeepMax = 64 << 10
-
-// rowsKeepMax is how many rows a pooled transaction has room for.
-const rowsKeepMax = 256
-
-// attachedCostMax is what a read may cost before it is detached: some tens of milliseconds.
-const attachedCostMax = 300_000
-
-// detach releases the lock in the middle of a read. The read continues with the same state in a snapshot of
-// the engine, so that a walk over many keys does not block Apply.
+// detach releases the lock in the middle of a read. The read continues on a snapshot of the same state, so that a walk
+// over many keys does not block Apply.
 func (tx *Txn) detach() {
-	if tx.changes != nil || tx.snapshot != nil || !tx.ensureWritten() {
-		return
-	}
-	m := tx.m
-	tx.snapshot = m.newSnapshot()
-	tx.frozen = m.ks
-	tx.ks = &tx.frozen
-	m.entered.Add(1)
-	m.mu.RUnlock()
-}
-
-// endRead releases what a read holds.
-func (tx *Txn) endRead() {
-	m := tx.m
-	if tx.snapshot == nil {
-		m.mu.RUnlock()
-	} else {
-		tx.release()
-		tx.snapshot.release()
-		tx.snapshot, tx.stored = nil, storedEntries{}
-		m.leave()
-	}
-	tx.ks, tx.err, tx.requestContext = nil, nil, requestContext{}
-	tx.needsLogTime, tx.retry, tx.inScript = false, false, false
-	tx.cost, tx.costMax = 0, 0
-	clear(tx.rows)
-	tx.rows = tx.rows[:0]
-	if cap(tx.scratch) > scratchKeepMax {
-		tx.scratch = nil
+	if state := tx.rows.Detach(); state != nil {
+		tx.ks = &state.Keyspace
 	}
 }
 
-// Interrupt makes Node.Yield end all long reads, because the machine is about to be closed.
-func (m *Machine) Interrupt() {
-	if !m.interrupted.Swap(true) {
-		close(m.interruption)
+// Node is what a call can learn of the node that executes it, besides the state. A call that all nodes execute has no
+// Node, since its results would differ between them.
+type Node Txn
+
+// Node returns nil in a call that all nodes execute.
+func (tx *Txn) Node() *Node {
+	if tx.write {
+		return nil
 	}
+	return (*Node)(tx)
 }
+
+// Usage returns what this node knows about the use of a key. An unknown key counts as unused since the machine was opened.
+func (n *Node) Usage(key []byte) Usage {
+	return n.env.store.Cache().UsageOf((*Txn)(n).space(), layout.KeyHash(key))
+}
+
+// Yield stops a long read from blocking Apply. The read continues with the same state. If Yield returns
+// false, the read must end at once: it will run again, or the machine is closing.
+func (n *Node) Yield() bool {
+	(*Txn)(n).detach()
+	return !n.rows.MustRetry() && n.rows.Err() == nil && n.env.interrupted.Err() == nil
+}
+
+// IsReadOnly reports whether this node refuses writes: see Request.NoWrites.
+func (n *Node) IsReadOnly() bool { return n.request.noWrites }
+
+// Abandoned reports whether the client of the call has gone.
+func (n *Node) Abandoned() bool { return n.request.abandoned != nil && n.request.abandoned() }

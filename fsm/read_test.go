@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -13,8 +15,8 @@ import (
 // readWith executes a function as a read, and returns its reply. From then on the machine runs it for all reads.
 func readWith(t *testing.T, m *Machine, run func(tx *Txn) resp.Reply) resp.Reply {
 	t.Helper()
-	exec := m.exec
-	m.exec = func(tx *Txn, args [][]byte) resp.Reply {
+	exec := m.env.exec
+	m.env.exec = func(tx *Txn, args [][]byte) resp.Reply {
 		if tx.InLog() {
 			return exec(tx, args)
 		}
@@ -63,11 +65,11 @@ func TestStreamShowsTheStateOfItsRead(t *testing.T) {
 				go func() {
 					defer close(written)
 					apply(t, m, 1, calls(0, "SET a new 0")...)
-					if err := m.writeBuffers(); err != nil {
+					if err := m.store.WriteBuffers(true); err != nil {
 						t.Error(err)
 					}
 				}()
-				if tx.snapshot != nil { // otherwise the write waits for the read
+				if tx.rows.Detached() { // otherwise the write waits for the read
 					<-written
 				}
 			}
@@ -101,7 +103,7 @@ func TestStreamShowsTheStateOfItsRead(t *testing.T) {
 func TestManyWatchedKeysInRead(t *testing.T) {
 	m := openMem(t)
 	apply(t, m, 1, calls(0, "SET a 1 0")...)
-	for i := range 2 * readerWriteMax >> 16 {
+	for i := range 8 {
 		apply(t, m, 1, call(0, fmt.Sprintf("SET fill%d %s 0", i, bytes.Repeat([]byte("v"), 1<<16))))
 	}
 	req := &Request{Calls: calls(0, "GET a"), Watched: make([]Watched, attachedCostMax/lookupCost+1)}
@@ -111,5 +113,40 @@ func TestManyWatchedKeysInRead(t *testing.T) {
 	wantRead(t, m, 0, 0, "GET a", "$1 1 ") // leaves its transaction to the next read
 	if _, err := m.Read(req, 0); err != nil || req.Stale || show(req.Replies...) != "$1 1 " {
 		t.Errorf("got %q, stale %v, %v", show(req.Replies...), req.Stale, err)
+	}
+}
+
+// TestReusedIterator writes the buffer to the engine in the middle of an entry, after Apply has created its
+// iterator. The iterator must be replaced, because it does not show the rows from the buffer.
+func TestReusedIterator(t *testing.T) {
+	o := testOptions(t, vfs.NewMem())
+	o.CacheBytes, o.RowInfoBytes = 0, 0
+	m := openMachine(t, o)
+	apply(t, m, 1, calls(0, "SET a old 0", "SET b kept 0")...)
+	replies := apply(t, m, 1, calls(0, "GET absent", "KEYS", "SET a new 0", "GET b")...)
+	if got := show(replies[3]); got != "$4 kept " {
+		t.Errorf("b is %q", got)
+	}
+	wantRead(t, m, 0, 0, "COUNT", "*2 :2 :0 ")
+	if m.EngineMetrics().TableIters != 0 {
+		t.Error("an iterator is left")
+	}
+}
+
+// TestDetachedReadBesideWriter: under the race detector, a read that has released the lock must not touch cached rows.
+func TestDetachedReadBesideWriter(t *testing.T) {
+	m := openMem(t)
+	apply(t, m, 1, calls(0, "SET a 0 0")...)
+	var writer sync.WaitGroup
+	m.env.exec = func(tx *Txn, args [][]byte) resp.Reply {
+		if string(args[0]) == "NOW" && tx.Node().Yield() {
+			writer.Go(func() { apply(t, m, 1, calls(0, "INCR a")...) })
+		}
+		return testExec(tx, args)
+	}
+	req := &Request{Calls: append(calls(0, "NOW"), slices.Repeat(calls(0, "GET a"), 1000)...)}
+	_, err := m.Read(req, 0)
+	if writer.Wait(); err != nil || show(req.Replies[1000]) != "$1 0 " {
+		t.Errorf("the last read answers %q, %v", show(req.Replies[1000]), err)
 	}
 }

@@ -1,16 +1,12 @@
 package fsm
 
-import "redoubt/internal/resp"
+import (
+	"bytes"
+	"slices"
 
-// Call is one command.
-type Call struct {
-	DB     int      // 0 to Databases-1
-	Args   [][]byte // the name of the command and its arguments
-	Read   bool     // changes nothing; runs on the proposing node only and is not logged
-	Script bool     // runs a script, which may turn out to change nothing; the Machine ignores this
-	Makes  bool     // makes a value of others, so that Machine.Draft can execute it; Apply ignores this
-	Aside  bool     // a read that no client has asked for: its lookups are neither hits nor misses
-}
+	"redoubt/fsm/internal/payload"
+	"redoubt/internal/resp"
+)
 
 // Request is what a client has sent at once. Replies[i] answers Calls[i] and may share memory with stored
 // rows.
@@ -21,16 +17,21 @@ type Request struct {
 	Latest  bool   // reads see every acknowledged write, also on a node that is set to read locally
 	NoTouch bool   // lookups do not count as uses of the keys (CLIENT NO-TOUCH)
 	Client  uint64 // the client, for the Observer of this node; 0: none
+	// Clustered means that the client speaks Redis Cluster, and its calls have the restrictions of one. A logged request may say so from
+	// cluster version 3 on.
+	Clustered bool
+	// NoWrites means that this node refuses writes, so a script that runs as a read cannot be logged instead.
+	NoWrites bool
 
-	// For transactions. Atomic: no call runs unless there is memory for all of them. If a Watched key has
-	// changed, no call runs and Stale is set.
+	// For transactions. If Atomic is set, no call runs unless there is memory for all of them. If a Watched key
+	// has changed, no call runs and Stale is set.
 	Atomic  bool
 	Watched []Watched
 	Stale   bool
-	// Postponed: the calls from len(Replies) on have not run and never will, since their log entry was full. They
-	// can be proposed again. Held: the first of them writes to a held key, so that this has to wait for Machine.Released.
+	// Postponed means that the calls from len(Replies) on have not run, because their log entry was full. They can be
+	// proposed again. Held means that the first of them writes to a held key, and has to wait for Machine.Released.
 	Postponed, Held bool
-	// SkipHeld: a call that writes to a held key does not wait. It has no effect, its reply is Nil, and Held is set.
+	// SkipHeld means that a call that writes to a held key does not wait. It has no effect, its reply is Nil, and Held is set.
 	SkipHeld bool
 	// Refusal is the error for a transaction that was undone: see Txn.CutOff. Replies are meaningless then.
 	Refusal resp.Reply
@@ -46,20 +47,23 @@ type Request struct {
 	// The empty user may do everything. Denied are the refused attempts.
 	Caller string
 	Denied []Denied
-	// OnRead is called with each key that a script is about to read: see Txn.TrackRead. It must not block.
+	// OnRead is called with each key that a script is about to read: see Txn.TrackReads. It must not block.
 	// It may be nil.
 	OnRead func(key []byte, late bool)
 	Trace  Tracer // learns what scripts in the calls do; may be nil
-	// Abandoned says that the client has gone. A request that had to wait is not executed then, since the client may send
-	// the same again. It must not block. It may be nil.
+	// Abandoned reports whether the client has gone. A request that had to wait is not executed then, since the client may send
+	// it again. It must not block. It may be nil.
 	Abandoned func() bool
-	// Clock returns a time in nanoseconds, for Ran: how long the calls have run here, without what they had to wait for.
+	// Room reports whether the replies to the reads may grow from before bytes to after bytes. If
+	// not, this read and all later reads get an error: see LackedRoom. It must not block. It may be nil.
+	Room func(before, after int64) bool
+	// Clock returns a time in nanoseconds, to measure Ran: how long the calls have run on this node, without waiting.
 	// It may be nil.
 	Clock func() int64
 	Ran   int64
 }
 
-// run measures what it calls: see Ran.
+// run runs calls and adds their duration to Ran.
 func (r *Request) run(calls func()) {
 	if r.Clock == nil {
 		calls()
@@ -72,11 +76,6 @@ func (r *Request) run(calls func()) {
 
 // Exec runs one command on tx. Its reply is discarded if the command met an I/O error.
 type Exec func(tx *Txn, args [][]byte) resp.Reply
-
-// Position is a place in the Raft log.
-type Position struct {
-	Index, Term uint64
-}
 
 // Batch has the writes of one Request. Local is set on the node that proposed it: there the whole Request
 // runs, with its reads, and gets its Replies.
@@ -94,8 +93,8 @@ type Entry struct {
 	Batches []Batch
 	// Meta is what Machine.Meta returns from this entry on; nil: as before. The caller must not change it.
 	Meta []byte
-	// Succeeds says that this is the first entry of a cluster that succeeds another one, and may have forgotten changes which
-	// that one has acknowledged. Their versions are not given to others. It follows no server.
+	// Succeeds marks the first entry of a cluster that succeeds another cluster, and may lack changes which that cluster has
+	// acknowledged. The versions of those changes are not assigned again, and the new cluster follows no server.
 	Succeeds bool
 }
 
@@ -106,4 +105,87 @@ func (r *Request) Discard() {
 	}
 	clear(r.Replies)
 	r.Replies = r.Replies[:0]
+}
+
+// lastingArgument returns the argument that takes most of a long payload, or nil. The memory of an entry is
+// immutable, so the state can keep that argument without a copy. The argument also replaces its equal in a local
+// request, whose memory belongs to a connection.
+func (b *Batch) lastingArgument(d *payload.Decoder) []byte {
+	if len(b.Payload) < payload.LongArgMin || d.Reset(b.Payload) != nil {
+		return nil
+	}
+	for {
+		c, ok, err := d.Next()
+		if !ok || err != nil {
+			return nil // execution reports the error
+		}
+		for _, arg := range c.Args {
+			if len(arg) > len(b.Payload)/2 {
+				if b.Local != nil {
+					b.Local.replaceArgument(arg)
+				}
+				return arg
+			}
+		}
+	}
+}
+
+// replaceArgument puts arg in the place of an equal argument.
+func (r *Request) replaceArgument(arg []byte) {
+	for i := range r.Calls {
+		for j, own := range r.Calls[i].Args {
+			if len(own) == len(arg) && bytes.Equal(own, arg) {
+				r.Calls[i].Args[j] = arg
+				return
+			}
+		}
+	}
+}
+
+// content returns the part of the request that goes into the log.
+func (r *Request) content() *payload.Content {
+	return &payload.Content{Calls: r.Calls, Watched: r.Watched, Users: r.Users, Caller: r.Caller, Clustered: r.Clustered, Atomic: r.Atomic}
+}
+
+// AppendCalls appends a payload with the calls that are not reads.
+func AppendCalls(dst []byte, calls []Call) []byte {
+	return payload.Append(dst, &payload.Content{Calls: calls}, false)
+}
+
+// AppendRequest appends a payload with the writes of a request and their conditions. Without conditions it
+// is the payload of AppendCalls.
+func AppendRequest(dst []byte, req *Request) []byte { return payload.Append(dst, req.content(), false) }
+
+// AppendTransaction is AppendRequest for calls that are one unit. All nodes must be at cluster version 2.
+func AppendTransaction(dst []byte, req *Request) []byte {
+	return payload.Append(dst, req.content(), true)
+}
+
+// SplitRequest is AppendRequest, or AppendTransaction if together is set, without copying long arguments. The payload is
+// head followed by all of rest. Before cluster version 2, together must not be set.
+func SplitRequest(dst []byte, req *Request, together bool) (head []byte, rest [][]byte) {
+	return payload.Split(dst, req.content(), together)
+}
+
+// EachCall calls f with each call of a payload until f returns an error. The arguments share the payload's memory, and
+// Args is valid until f returns.
+func EachCall(data []byte, f func(c Call) error) error { return payload.EachCall(data, f) }
+
+// DecodeCalls returns the calls of a payload, which share its memory. It is for tools that print a log.
+func DecodeCalls(data []byte) (calls []Call, err error) {
+	err = EachCall(data, func(c Call) error {
+		c.Args = slices.Clone(c.Args)
+		calls = append(calls, c)
+		return nil
+	})
+	return calls, err
+}
+
+// postponeRest leaves the calls without a reply for another proposal. users is the current version of the users, which
+// only the earlier calls of the request can have changed.
+func (r *Request) postponeRest(held bool, users uint64) {
+	r.Postponed, r.Held = true, held
+	if r.Users != Unchecked {
+		r.Users = users
+	}
 }

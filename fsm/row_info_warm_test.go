@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/fsm/internal/cache"
 )
 
 // machineWithoutInfos has so many keys, none of which it remembers.
@@ -24,11 +26,11 @@ func machineWithoutInfos(t *testing.T, keys int, infoBytes int64) *Machine {
 	return m
 }
 
-// readsEngine says whether the engine is searched while f runs.
+// readsEngine reports whether the engine is searched while f runs.
 func readsEngine(m *Machine, f func()) bool {
-	before := m.db.Metrics()
+	before := m.store.DB().Metrics()
 	f()
-	after := m.db.Metrics()
+	after := m.store.DB().Metrics()
 	return after.Filter.Hits+after.Filter.Misses > before.Filter.Hits+before.Filter.Misses
 }
 
@@ -61,11 +63,11 @@ func TestAllKeysKnown(t *testing.T) {
 
 // A key for which there is no room must not be taken for missing, whether the walk meets it or it comes later.
 func TestNoRoomForAllKeys(t *testing.T) {
-	const keys = 2 * infoSlots
-	for _, before := range []int{infoSlots / 2, keys} {
-		m := machineWithoutInfos(t, before, infoSetBytes)
-		if m.WarmInfos(); m.infos.complete != (before < infoSlots) {
-			t.Fatalf("%d keys are all known: %t", before, m.infos.complete)
+	const keys = 2 * 341
+	for _, before := range []int{341 / 2, keys} {
+		m := machineWithoutInfos(t, before, 8192)
+		if m.WarmInfos(); knowsAllKeys(m) != (before < 341) {
+			t.Fatalf("%d keys are all known: %t", before, knowsAllKeys(m))
 		}
 		for range 2 {
 			for i := range keys {
@@ -79,48 +81,25 @@ func TestNoRoomForAllKeys(t *testing.T) {
 	}
 }
 
-// Rows change after the walk has read them. What it has read must not come back, wherever the changes are by then.
-func TestRowsChangeDuringWalk(t *testing.T) {
-	for _, written := range []bool{false, true} {
-		m := machineWithoutInfos(t, 10, 1<<20)
-		w := m.beginInfoWalk()
-		if w == nil || !w.read(warmInfos) {
-			t.Fatal("there is no walk")
-		}
-		apply(t, m, 1, calls(0, "DEL key1", "SET key2 longer-than-before 0")...)
-		if written {
-			if err := m.Flush(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if w.add(); !m.infos.complete {
-			t.Fatal("not all keys are known")
-		}
-		if err := m.Flush(); err != nil {
-			t.Fatal(err)
-		}
-		apply(t, m, 1, calls(0, "SET key1 again 0", "SET key2 again 0", "SET key3 again 0")...)
-		wantCount(t, m, 10)
-	}
-}
-
 // Keys that were written while the cache had all rows are known, too.
 func TestKeysOutgrowTheCache(t *testing.T) {
 	o := testOptions(t, vfs.NewMem())
-	o.CacheBytes = cacheShards * (entryOverhead + 32) * 8
+	o.CacheBytes = 64 * (cache.EntryOverhead + 32) * 8
 	m := openMachine(t, o)
 	for range 2 {
 		for i := range 1000 {
 			apply(t, m, 1, call(0, fmt.Sprintf("SET key%d value 0", i)))
 		}
-		if m.WarmInfos(); !m.infos.complete {
+		if m.WarmInfos(); !knowsAllKeys(m) {
 			t.Fatal("not all keys are known")
 		}
 		for i := range 1000 {
-			if key := fmt.Append(nil, "key", i); m.infos.lacks(m.ks.dbs[0].space, key) {
+			if key := fmt.Append(nil, "key", i); m.store.Infos().Lacks(m.store.State().Keyspace.DBs[0].Space, key) {
 				t.Fatalf("%s is taken for missing", key)
 			}
 		}
 		apply(t, m, 1, call(0, "FLUSHDB"))
 	}
 }
+
+func knowsAllKeys(m *Machine) bool { return m.store.Infos().Lacks(0, []byte("never written")) }

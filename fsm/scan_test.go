@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/fsm/internal/layout"
 	"redoubt/internal/resp"
 )
 
@@ -45,23 +46,23 @@ func TestScanReturnsEveryKeyThatStays(t *testing.T) {
 			t.Errorf("%s was missed", key)
 		}
 	}
-	wantRead(t, m, 0, 0, fmt.Sprintf("SCAN %d 7", uint64(positionEnd)), "*2 :0 *0 ")
+	wantRead(t, m, 0, 0, fmt.Sprintf("SCAN %d 7", uint64(layout.PositionEnd)), "*2 :0 *0 ")
 }
 
 // TestScanKeepsCollidingKeysTogether has keys with the same slot and hash. A cursor cannot separate them, so
 // they must be returned together.
 func TestScanKeepsCollidingKeysTogether(t *testing.T) {
 	m := openMem(t)
-	b := m.db.NewBatch()
+	b := m.store.DB().NewBatch()
 	row := Row{Kind: String, Value: []byte("v")}
-	value := make([]byte, row.encodedSize())
-	row.encode(value)
+	value := make([]byte, row.EncodedSize())
+	row.Encode(value)
 	for _, key := range []string{"a", "b", "c"} {
-		if err := b.Set(appendRowKey(nil, 0, 42, []byte(key)), value, nil); err != nil {
+		if err := b.Set(layout.AppendRowKey(nil, 0, 42, []byte(key)), value, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	err := b.Set(appendRowKey(nil, 0, 43, []byte("d")), value, nil)
+	err := b.Set(layout.AppendRowKey(nil, 0, 43, []byte("d")), value, nil)
 	if err := errors.Join(err, b.Commit(pebble.NoSync)); err != nil {
 		t.Fatal(err)
 	}
@@ -106,25 +107,4 @@ func TestScanIsDetachedFromApply(t *testing.T) {
 		t.Fatalf("got %q, want %q", got, want)
 	}
 	wantRead(t, m, 0, 0, "GET a", "$3 new ")
-}
-
-func TestRandomKey(t *testing.T) {
-	m := openMem(t)
-	wantRead(t, m, 0, 0, "RANDOMKEY", "$0  ")
-	apply(t, m, 1, calls(0,
-		"SET {t}1 v 0", "SET {t}2 v 0", "SET {t}3 v 0", "SET {t}4 v 0", "SET gone v 5")...)
-	apply(t, m, 10)
-	seen := map[string]int{}
-	for range 400 {
-		text, _ := read(t, m, 0, 0, "RANDOMKEY")
-		seen[text]++
-	}
-	for i := range 4 {
-		if n := seen[fmt.Sprintf("$4 {t}%d ", i+1)]; n < 10 {
-			t.Errorf("key %d came %d times of 400: %v", i+1, n, seen)
-		}
-	}
-	if len(seen) != 4 {
-		t.Errorf("unexpected keys: %v", seen)
-	}
 }

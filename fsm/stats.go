@@ -2,8 +2,13 @@ package fsm
 
 import (
 	"math"
+	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/store"
 )
 
 // DBStats has the number of keys in a logical database, including expired ones that are not deleted yet.
@@ -38,53 +43,51 @@ type Stats struct {
 	ReadAmp             int64 // tables that a lookup may have to search, without bloom filters
 }
 
-// Stats returns the present statistics. Those of a closed machine are zero.
+// counters are the statistics that transactions add to.
+type counters struct {
+	hits, misses                    atomic.Uint64
+	expired, expiredFields, evicted atomic.Uint64
+	evictedBytes                    atomic.Int64
+}
+
+// Stats returns the current statistics. Those of a closed machine are zero.
 func (m *Machine) Stats() Stats {
-	var st Stats
-	if m.enter() != nil {
-		return st
+	p := m.store.Metrics()
+	if p == nil {
+		return Stats{}
 	}
-	defer m.leave()
-	m.mu.RLock()
+	c, rows := &m.env.counters, m.store.Cache().Stats()
+	st := Stats{ExpiredKeys: c.expired.Load(), ExpiredFields: c.expiredFields.Load(), EvictedKeys: c.evicted.Load(),
+		KeyHits: c.hits.Load(), KeyMisses: c.misses.Load(), Memory: m.Memory(),
+		CacheKeys: rows.Keys, CacheBytes: rows.Bytes, CacheCapacity: rows.Capacity, CacheHits: rows.Hits, CacheMisses: rows.Misses,
+		DiskBytes: int64(p.DiskSpaceUsage()), MemTableBytes: int64(p.MemTable.Size), BlockCacheBytes: p.BlockCache.Size,
+		Flushes: p.Flush.Count, Compactions: p.Compact.Count, CompactionDebtBytes: int64(p.Compact.EstimatedDebt),
+		ReadAmp: int64(p.ReadAmp())}
+	state := m.store.RLock()
+	defer m.store.RUnlock()
 	for i := range st.DB {
-		st.DB[i].Keys, st.DB[i].Expires = m.ks.dbs[i].visible()
-		st.DB[i].FieldsExpire = m.ks.dbs[i].timed
+		st.DB[i].Keys, st.DB[i].Expires = state.Keyspace.DBs[i].Visible()
+		st.DB[i].FieldsExpire = state.Keyspace.DBs[i].Timed
 	}
-	m.sampleTTLs(&st.DB)
-	st.Sessions = m.ks.dbs[SessionDB].keys
-	m.mu.RUnlock()
-	st.ExpiredKeys, st.EvictedKeys, st.Memory = m.expired.Load(), m.evicted.Load(), m.Memory()
-	st.ExpiredFields = m.expiredFields.Load()
-	st.KeyMisses, st.KeyHits = m.lookups[0].Load(), m.lookups[1].Load()
-	m.cache.addStats(&st)
-	p := m.db.Metrics()
-	st.DiskBytes = int64(p.DiskSpaceUsage())
-	st.MemTableBytes = int64(p.MemTable.Size)
-	st.BlockCacheBytes = p.BlockCache.Size
-	st.Flushes = p.Flush.Count
-	st.Compactions = p.Compact.Count
-	st.CompactionDebtBytes = int64(p.Compact.EstimatedDebt)
-	st.ReadAmp = int64(p.ReadAmp())
+	st.Sessions = state.Keyspace.DBs[SessionDB].Keys
+	sampleTTLs(&st.DB, m.store.Cache(), state)
 	return st
 }
 
-// ttlSample is how many cached rows are looked at for the average times to live.
+// ttlSample is how many cached rows are sampled for the average times to live.
 const ttlSample = 2048
 
 // sampleTTLs estimates AverageTTL. The cache is in the order of hashes, so its first rows are as good as random ones. The caller
 // holds the lock.
-func (m *Machine) sampleTTLs(dbs *[Databases]DBStats) {
+func sampleTTLs(dbs *[Databases]DBStats, c *cache.Cache, state *store.State) {
 	var sums, counts [Databases]float64
-	var place cachePlace
-	for rows, shards := 0, 0; rows < ttlSample && shards < cacheShards; {
-		e := m.cache.next(&place)
-		if e == nil {
-			shards++
-			continue
+	rows := 0
+	for e := range c.All {
+		if rows++; rows > ttlSample {
+			break
 		}
-		rows++
-		if db := m.ks.numberOf(e.space); db >= 0 && e.row.Kind != Unfinished && e.row.ExpireAt > m.time {
-			sums[db] += float64(e.row.ExpireAt - m.time)
+		if db := state.Keyspace.NumberOf(e.Space); db >= 0 && e.Row.Kind != Unfinished && e.Row.ExpireAt > state.Time {
+			sums[db] += float64(e.Row.ExpireAt - state.Time)
 			counts[db]++
 		}
 	}
@@ -107,10 +110,34 @@ func (st *Stats) Add(before *Stats) {
 }
 
 // EngineMetrics returns the metrics of Pebble, or nil if the machine is closed.
-func (m *Machine) EngineMetrics() *pebble.Metrics {
-	if m.enter() != nil {
-		return nil
-	}
-	defer m.leave()
-	return m.db.Metrics()
+func (m *Machine) EngineMetrics() *pebble.Metrics { return m.store.Metrics() }
+
+// hashesKept is the number of entries whose hashes are remembered. Replicas that keep up with each other are
+// less far apart.
+const hashesKept = 4096
+
+// hashRing remembers the hashes of the state after the latest entries.
+type hashRing struct {
+	mu sync.Mutex
+	at [hashesKept]stateHash
 }
+
+type stateHash struct{ index, hash uint64 }
+
+func (r *hashRing) record(index, hash uint64) {
+	r.mu.Lock()
+	r.at[index%hashesKept] = stateHash{index, hash}
+	r.mu.Unlock()
+}
+
+func (r *hashRing) find(index uint64) (uint64, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.at[index%hashesKept]
+	return s.hash, s.index == index && index != 0
+}
+
+// Hash returns the hash of the logical state right after an entry. It covers keys, values, expiry times, versions and
+// the time of the log, and from cluster version 2 on also Meta and the numbers of spaces. It is the same on all
+// replicas. ok is false if the entry was not applied yet, or too long ago.
+func (m *Machine) Hash(index uint64) (hash uint64, ok bool) { return m.hashes.find(index) }

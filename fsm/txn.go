@@ -1,9 +1,13 @@
 package fsm
 
 import (
-	"fmt"
+	"errors"
 
-	"github.com/cockroachdb/pebble/v2"
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/expiry"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/store"
 )
 
 // Txn is the keyspace as one command sees it. A command must not use it after it has returned, nor in
@@ -12,121 +16,57 @@ import (
 // Methods return no errors. The first error is recorded, lookups find nothing from then on, and the machine
 // discards the replies.
 type Txn struct {
-	m       *Machine
-	ks      *keyspace
-	changes *changeSet // nil in a read
+	env     *environment
+	rows    store.Reader    // the published rows, and the first error
+	changes *changeset.Set  // the unpublished rows; nil outside of the log
+	ks      *keyspace.State // includes the changes
+	cursors expiry.Cursors  // include the changes
+	clock   callClock
+	events  eventLog
+	draft   *Draft // what the transaction computes, or nil
 
-	db    int
-	write bool // the call may change the state
-	now   int64
-	// logTime is the time of the last entry. A key that expires later must not be shown as missing before
-	// the log has reached its expiry time. needsLogTime is set when a read has met such a key.
-	logTime      int64
-	needsLogTime bool
-	err          error
+	// The entry, the request and the unit that the current call belongs to.
+	entry   entryState
+	request requestContext
+	unit    unit
 
-	// The entry that is being applied.
-	index, seed   uint64
-	collections   uint64 // collections that got an id
-	writes        uint64 // writing calls so far, including this one
-	decoder       decoder
-	lasting       []byte  // see lastingArgument
-	meta          []byte  // Entry.Meta since the last publish; nil: unchanged
-	effects       Effects // since the last publish
-	wantsMessages bool    // the observer wants messages
+	// The current call.
+	db         int
+	write      bool // the call may change the state
+	passesHold bool // the call may write to held keys
+	attempts   int  // see Attempt
+	cost       costMeter
+	replies    replyBudget
+	lookups    lookupCounter
+	random     randomSource
 
-	countsLookups  bool      // see CountLookups
-	notifiesMisses bool      // see CountLookups
-	aside          bool      // see Call
-	keyMisses      []Message // see Request.KeyMisses
-	lookups        [2]uint64 // see Machine.lookups
-
-	unit                  unit
-	entryCost, entryBytes int64 // of the entry's units so far: see entryIsFull
-	heldByReads           int64 // bytes of strings in the replies to reads of a request with writes: see holdText
-
-	cost, overlayCost int64 // see Cost
-	costMax           int64 // what the call may cost; 0: there is no bound
-	padding           int64 // zero bytes that the entry has added: see Pad
-	changedSinceWalk  bool  // see costWalk
-
-	random        uint64 // state of Rand
-	seeded        bool
-	scratch       []byte // for engine keys
-	rows          []Row  // see keepRow
-	pageKeyBuffer [pageKeySize]byte
-
-	firstExpiries firstExpiries // as the writer sees it
-
-	snapshot   *sharedSnapshot // see detach
-	frozen     keyspace
-	stored     storedEntries    // of the snapshot
-	draft      *Draft           // what the transaction is for, or nil
-	passesHold bool             // see respectHold
-	replays    bool             // see Replay
-	iter       *pebble.Iterator // of Apply or of the snapshot: see iterator
-	iterWrites uint64           // Machine.engineWrites when iter was created
-
-	requestContext
-	userChanges []UserRow // since the last publish
-
-	retry       bool // a read that must run again: see ensureWritten
-	lastTry     bool // the read must not ask for another run
-	nonBlocking bool // a read that asks for another run instead of waiting for the engine
-	inScript    bool // see SetInScript
-	leavesParts bool // see LookupLazy
-	attempts    int  // see Attempt
-
-	// See readAhead.
-	waits       diskWaits
-	slowDisk    bool  // calls of earlier entries had to wait for the disk
-	prefetching bool  // the transaction reads ahead
-	loadedBytes int64 // bytes of rows read from the engine
+	pageKeyBuffer [layout.PageKeySize]byte
 }
 
-// requestContext is what the calls of a Request have in common. See the fields of Request.
-type requestContext struct {
-	caller  string
-	checked uint64 // Request.Users
-	client  uint64
-	denied  []Denied
-	noTouch bool
-	onRead  func(key []byte, late bool)
-	trace   Tracer
-	call    int // index of the present call
-	// abandoned is that of the Request.
-	abandoned func() bool
+// setRequest prepares the transaction for the calls of a request. A nil request ends the previous one.
+func (tx *Txn) setRequest(req *Request) {
+	r := &tx.request
+	if req == nil {
+		*r, tx.rows.NoTouch = requestContext{}, false
+		return
+	}
+	r.caller, r.checked, r.client, r.clustered, r.denied = req.Caller, req.Users, req.Client, req.Clustered, nil
+	r.onRead, r.trace, r.abandoned, r.quota = req.OnRead, req.Trace, req.Abandoned, replyQuota{ask: req.Room}
+	r.noWrites, tx.rows.NoTouch = req.NoWrites, req.NoTouch
 }
 
-func contextOf(req *Request) requestContext {
-	return requestContext{caller: req.Caller, checked: req.Users, client: req.Client, noTouch: req.NoTouch,
-		onRead: req.OnRead, trace: req.Trace, abandoned: req.Abandoned}
-}
-
-// begin prepares the transaction for a call.
-func (tx *Txn) begin(c *Call) error {
-	if c.DB < 0 || c.DB >= Databases || len(c.Args) == 0 {
-		return fmt.Errorf("call of %d arguments on database %d", len(c.Args), c.DB)
+// NextCommand prepares for a command of the current call, of which a script may have many. For count and notify
+// see CountLookups.
+func (tx *Txn) NextCommand(count, notify bool) {
+	if tx.InLog() {
+		tx.changes.FreeReplaced()
 	}
-	tx.db, tx.seeded, tx.countsLookups, tx.notifiesMisses = c.DB, false, false, false
-	tx.write, tx.aside = tx.changes != nil && !c.Read, c.Aside
-	tx.cost, tx.overlayCost, tx.changedSinceWalk = 0, 0, false
-	tx.costMax, tx.passesHold = 0, false
-	if tx.changes == nil && !tx.prefetching {
-		tx.costMax = attachedCostMax
-	}
-	if tx.write {
-		tx.writes++
-		if tx.Version() >= 2 {
-			tx.costMax = max(1, unitCostMax-tx.unit.cost)
-		}
-	}
-	tx.waits.calls++
-	return nil
+	tx.replies.beginCommand()
+	tx.CountLookups(count, notify)
 }
 
 // Now returns the time of the call in milliseconds since 1970.
-func (tx *Txn) Now() int64 { return tx.now }
+func (tx *Txn) Now() int64 { return tx.clock.now }
 
 // DB returns the logical database that the methods for keys use.
 func (tx *Txn) DB() int { return tx.db }
@@ -138,46 +78,8 @@ func (tx *Txn) Use(db int) int {
 	return old
 }
 
-// Fail makes the machine discard the replies and return err. It is for errors that must never become a
-// reply.
-func (tx *Txn) Fail(err error) {
-	if tx.err == nil {
-		tx.err = err
-	}
-}
-
-// Rand returns the next random number of a call. In a write it is the same on every node.
-func (tx *Txn) Rand() uint64 {
-	if !tx.seeded {
-		if tx.write {
-			tx.random = mix(tx.seed + mix(tx.index+mix(tx.writes)))
-		} else {
-			tx.random = tx.m.ownSeed(tx.logTime)
-		}
-		tx.seeded = true
-	}
-	tx.random += golden
-	return mix(tx.random)
-}
-
-// ownSeed returns a seed for a call that only this node executes.
-func (m *Machine) ownSeed(time int64) uint64 { return mix(uint64(time) + mix(m.ownSeeds.Add(1))) }
-
-// golden is the step of SplitMix64: 2^64 divided by the golden ratio, rounded to an odd number.
-const golden = 0x9e3779b97f4a7c15
-
-// mix is the finisher of SplitMix64: every bit of x changes half of the bits of the result.
-func mix(x uint64) uint64 {
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return x ^ x>>31
-}
-
-// shorten limits the length of keys in error messages.
-func shorten(key []byte) []byte { return key[:min(len(key), 64)] }
-
 // space returns the space of the current database.
-func (tx *Txn) space() uint32 { return tx.ks.dbs[tx.db].space }
+func (tx *Txn) space() uint32 { return tx.ks.DBs[tx.db].Space }
 
 // CanWrite reports whether the call may change the state. Otherwise it is a read.
 func (tx *Txn) CanWrite() bool { return tx.write }
@@ -185,12 +87,51 @@ func (tx *Txn) CanWrite() bool { return tx.write }
 // InLog reports whether the call runs as part of a log entry, as a write or as a read between writes.
 func (tx *Txn) InLog() bool { return tx.changes != nil }
 
+// Clustered reports whether the call has the restrictions of a Redis Cluster.
+func (tx *Txn) Clustered() bool { return tx.request.clustered }
+
 // SetInScript marks the following calls as those of a script, which needs whole replies from LongReply.
-func (tx *Txn) SetInScript(inScript bool) { tx.inScript = inScript }
+func (tx *Txn) SetInScript(inScript bool) { tx.replies.setInScript(inScript) }
 
 // InScript reports whether a script has made the call.
-func (tx *Txn) InScript() bool { return tx.inScript }
+func (tx *Txn) InScript() bool { return tx.replies.inScript }
+
+// Fail makes the machine discard the replies and return err. It is for errors that must never become a reply.
+func (tx *Txn) Fail(err error) { tx.rows.Fail(err) }
+
+func (tx *Txn) failed() bool { return tx.rows.Err() != nil }
 
 // Aborted reports whether the reply of the call will be discarded, because something has failed or the read
 // will run again.
-func (tx *Txn) Aborted() bool { return tx.err != nil || tx.needsLogTime || tx.retry }
+func (tx *Txn) Aborted() bool { return tx.failed() || tx.clock.needsLogTime || tx.rows.MustRetry() }
+
+var errWriteInRead = errors.New("a command that writes ran as a read")
+
+// mayChange reports whether the state may be changed. It makes a read fail.
+func (tx *Txn) mayChange() bool {
+	if !tx.write {
+		tx.Fail(errWriteInRead)
+	}
+	return !tx.failed()
+}
+
+// Rand returns the next random number of a call. In a write it is the same on every node.
+func (tx *Txn) Rand() uint64 {
+	if !tx.random.seeded && tx.write {
+		tx.random = randomSource{state: tx.entry.callSeed(), seeded: true}
+	} else if !tx.random.seeded {
+		tx.random = randomSource{state: tx.env.localSeed(tx.clock.logTime), seeded: true}
+	}
+	return tx.random.next()
+}
+
+// randomSource is a SplitMix64 generator.
+type randomSource struct {
+	state  uint64
+	seeded bool
+}
+
+func (r *randomSource) next() uint64 {
+	r.state += layout.Golden
+	return layout.Mix(r.state)
+}

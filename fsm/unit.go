@@ -1,25 +1,26 @@
 package fsm
 
 import (
-	"bytes"
 	"fmt"
-	"runtime/debug"
 
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
 // A unit is what the log executes as a whole or not at all: one call, or all calls of a transaction. Every node
-// executes it, and executes it again after a restart, so none may take a node down. A unit that panics, or that
-// exceeds its bounds, is undone and answered with the same error on all nodes.
+// executes it, and executes it again after a restart, so no unit may take a node down. A unit that panics or exceeds
+// its limits is undone, and gets the same error on all nodes.
 //
-// An entry has bounds, too. Once its units have reached them, the rest of the entry is postponed: the nodes that
-// have proposed it propose it again. So clients do not notice, and no entry takes much longer than its largest unit.
+// An entry has limits, too. Once its units have reached them, the rest of the entry is postponed, and the nodes that
+// have proposed those requests propose them again. Clients do not notice that, and no entry takes much longer than
+// its largest unit.
 //
-// The bounds begin with cluster version 2. They count what the calls ask for, which is the same on all nodes, and
-// not what a node needs for it.
+// The limits apply from cluster version 2 on. Cost and bytes are computed from what the calls request, which is the
+// same on all nodes. They do not depend on the actual effort, which varies with the contents of a node's caches.
 const (
-	// unitCostMax and unitBytesMin bound the cost of a unit (see cost.go), and the bytes of the rows that it
-	// changes: Settings.UnitMB can raise that.
+	// unitCostMax and unitBytesMin limit the cost of a unit (see cost.go) and the bytes of the rows that it changes.
+	// Settings.UnitMB can raise the second limit.
 	unitCostMax  = 200_000_000
 	unitBytesMin = 128 << 20
 	// entryCostMax and entryBytesMax are what the units of an entry may reach before the rest is postponed.
@@ -27,15 +28,53 @@ const (
 	entryBytesMax = 16 << 20
 )
 
+// paddingMax is how many zero bytes one entry may add to values.
+const paddingMax = 1 << 30
+
+// entryState is what the calls of one log entry share.
+type entryState struct {
+	index, seed uint64
+	halvings    uint8  // scales the limits down in tests: see Options.Halvings
+	writes      uint64 // calls that write so far, including the current one
+	collections uint64 // collections that got an id
+	bytes       int64  // changed or returned by the finished units
+	padding     int64  // zero bytes added to values: see Txn.Pad
+	work        Work
+	lasting     []byte // a long argument that the state may keep without a copy: see Batch.lastingArgument
+}
+
+// callSeed returns the random seed of the current call.
+func (e *entryState) callSeed() uint64 {
+	return layout.Mix(e.seed + layout.Mix(e.index+layout.Mix(e.writes)))
+}
+
+// isFullWith reports whether the entry reaches one of its limits with this much more cost and bytes.
+func (e *entryState) isFullWith(cost, bytes int64) bool {
+	return e.work.Cost+cost >= entryCostMax>>e.halvings || e.bytes+bytes >= entryBytesMax>>e.halvings
+}
+
+func (e *entryState) pad(bytes int64) bool {
+	if e.padding+bytes > paddingMax>>e.halvings {
+		return false
+	}
+	e.padding += max(0, bytes)
+	return true
+}
+
+// Work is what an entry has cost, and what this node has done for it. Tests compare the two.
+type Work struct {
+	Cost        int64 // of the units of the entry, the same on all nodes: see cost.go
+	ReadCost    int64 // of the reads between its writes
+	Rows        int64 // how often a row or a page was looked up or stored
+	LoadedBytes int64 // of the rows and pages that were read from the engine
+}
+
 // unit is the state of the unit that is being executed.
 type unit struct {
-	savepoint
-	together bool       // it is a transaction
-	cost     int64      // of its earlier calls
-	returned int64      // bytes of strings in its replies: see holdText
-	bytesMax int64      // of the rows that it may change; 0: there is no bound
-	failure  resp.Reply // the error with which it will be undone
-	views    []*view    // of strings in its replies, which nobody gets if it is undone
+	together bool       // the unit is a transaction
+	bytesMax int64      // of the rows that the unit may change; 0: no limit
+	failure  resp.Reply // the error with which the unit will be undone
+	views    openViews  // of its replies, which nobody receives if it is undone
 }
 
 // cutOff is the panic that ends a unit.
@@ -48,131 +87,53 @@ var (
 		"The log of the server says more")
 )
 
-func errUnitBytes(most int64) resp.Reply {
+func errUnitBytes(limit int64) resp.Reply {
 	return resp.NewError(fmt.Sprintf("ERR this would change more than %d MB at once, and was not executed: "+
-		"do it in several steps, or give all nodes larger caches (cache-bytes)", most>>20))
+		"do it in several steps, or give all nodes larger caches (cache-bytes)", limit>>20))
 }
 
-// CutOff ends a call that writes, and the transaction that it belongs to, with an error. Nothing that they have
-// written remains, even if a function of the program catches the panic.
-func (tx *Txn) CutOff(reply resp.Reply) {
-	tx.unit.failure = reply
+// CutOff ends a call that writes, and the transaction that it belongs to, with an error. It panics. None of their
+// writes remain, even if the caller recovers.
+func (tx *Txn) CutOff(reply resp.Reply) { tx.unit.abort(reply) }
+
+func (u *unit) abort(reply resp.Reply) {
+	u.failure = reply
 	panic(cutOff{})
 }
 
-// NotePanic has the unit undone after a panic that was caught.
+// checkBytes aborts the unit if it takes more bytes than it may change.
+func (u *unit) checkBytes(bytes int64) {
+	if u.bytesMax > 0 && bytes > u.bytesMax {
+		u.abort(errUnitBytes(u.bytesMax))
+	}
+}
+
+// NotePanic reports a panic that the caller has recovered, and makes sure that the unit is undone.
 func (tx *Txn) NotePanic(cause any) {
 	if _, ok := cause.(cutOff); ok {
 		return
 	}
-	if reply := tx.panicReply(cause); tx.write {
+	if reply := tx.env.reportPanic(cause); tx.write {
 		tx.unit.failure = reply
 	}
 }
 
-// unitBytesMax returns how many bytes of rows a unit may change, or 0.
-func (s *Settings) unitBytesMax() int64 {
-	if s.Version < 2 {
+// UnitBytes returns how many bytes of rows a unit may change, or 0 if there is no limit. The same limit applies to
+// the memory of a script in the log, even if the script only reads.
+func (tx *Txn) UnitBytes() int64 {
+	if tx.ks.Settings.Version < gate.Bounds {
 		return 0
 	}
-	return max(int64(s.UnitMB)<<20, unitBytesMin)
+	return tx.env.scaled(max(int64(tx.ks.Settings.UnitMB)<<20, unitBytesMin))
 }
 
-// UnitBytes returns how many bytes of rows a unit may change, and how much memory a script in the log may take, also one that
-// reads between writes; 0: there is no bound.
-func (tx *Txn) UnitBytes() int64 { return tx.ks.settings.unitBytesMax() }
+// boundBytes aborts the unit if it has changed more bytes than it may.
+func (tx *Txn) boundBytes() { tx.unit.checkBytes(tx.changes.Held()) }
 
-// boundBytes ends the unit if it has changed too much.
-func (tx *Txn) boundBytes() { tx.boundTaken(tx.changes.held) }
-
-// boundTaken ends the unit if it takes more bytes than it may change.
-func (tx *Txn) boundTaken(bytes int64) {
-	if most := tx.unit.bytesMax; most > 0 && bytes > most {
-		tx.CutOff(errUnitBytes(most))
-	}
-}
-
-// AddScriptCost adds what a script has cost besides its commands to the cost of the entry. The cost of the call has
-// another bound: see Settings.Instructions.
+// AddScriptCost adds what a script has cost besides its commands to the cost of the entry. The script itself is limited
+// by Settings.Instructions instead of unitCostMax.
 func (tx *Txn) AddScriptCost(units int64) {
 	if tx.write {
-		tx.entryCost += max(units, 0)
+		tx.entry.work.Cost += max(units, 0)
 	}
-}
-
-// entryIsFull reports whether the rest of the entry is postponed.
-func (tx *Txn) entryIsFull() bool {
-	return (tx.entryCost >= entryCostMax || tx.entryBytes >= entryBytesMax) && tx.Version() >= 2
-}
-
-// execute runs a call that begin has prepared.
-func (tx *Txn) execute(args [][]byte) (reply resp.Reply) {
-	switch {
-	case !tx.write:
-		return tx.executeRead(args)
-	case tx.unit.together:
-		reply = tx.m.exec(tx, args)
-		tx.unit.cost += tx.cost
-		tx.cost = 0
-		return reply
-	default:
-		tx.beginUnit(false)
-		defer tx.endUnit(&reply)
-	}
-	return tx.m.exec(tx, args)
-}
-
-// beginUnit begins a call or, with together, a transaction.
-func (tx *Txn) beginUnit(together bool) {
-	u := &tx.unit
-	tx.save(&u.savepoint)
-	tx.changes.held, u.changes.held = 0, 0
-	u.together, u.cost, u.bytesMax, u.failure = together, 0, tx.ks.settings.unitBytesMax(), resp.Reply{}
-	u.returned = 0
-}
-
-// endUnit is deferred after beginUnit. It catches a panic and undoes the unit.
-func (tx *Txn) endUnit(reply *resp.Reply) {
-	u := &tx.unit
-	if cause := recover(); cause != nil {
-		tx.NotePanic(cause)
-	}
-	tx.entryCost += u.cost + tx.cost
-	tx.entryBytes += tx.changes.held
-	if u.failure.IsError() {
-		tx.rollback(&u.savepoint)
-		reply.Drop()
-		*reply = u.failure
-		for _, v := range u.views {
-			v.close()
-		}
-	} else {
-		tx.changes.keep(&u.changes)
-	}
-	clear(u.views)
-	u.views = u.views[:0]
-	tx.cost, tx.costMax, u.cost, u.together, u.bytesMax = 0, 0, 0, false, 0
-}
-
-// executeRead runs a call that reads, on this node only. There is nothing to undo after a panic.
-func (tx *Txn) executeRead(args [][]byte) (reply resp.Reply) {
-	defer func() {
-		cause := recover()
-		if _, again := cause.(cutOff); cause != nil && !again {
-			reply = tx.panicReply(cause)
-		}
-		tx.cost = 0
-	}()
-	return tx.m.exec(tx, args)
-}
-
-// panicReply reports a panic and returns the reply to the call.
-func (tx *Txn) panicReply(cause any) resp.Reply {
-	stack := debug.Stack()
-	if bytes.Contains(stack, []byte("cockroachdb/pebble")) { // it is about the files of this node
-		tx.Fail(fmt.Errorf("the engine has panicked: %v\n%s", cause, stack))
-	} else if tx.m.panicked != nil {
-		tx.m.panicked(cause, stack)
-	}
-	return errUnitPanic
 }

@@ -3,14 +3,12 @@ package fsm
 import (
 	"bytes"
 	"fmt"
-	"math"
-	"runtime"
 	"strings"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/datatype"
 	"redoubt/internal/resp"
 )
 
@@ -31,16 +29,12 @@ func unitExec(tx *Txn, args [][]byte) resp.Reply {
 			tx.Put(fmt.Appendf(nil, "fill%d", i), Row{Kind: String, Value: make([]byte, 1<<20)})
 		}
 		return resp.OK
-	case "REPEAT": // stores the same value of 1 MB again and again
-		for i := range 500 {
+	case "REPEAT": // stores the same value of 1 MB again and again, and returns the live heap
+		for i := range 64 {
 			tx.NextCommand(false, false)
 			tx.PutShared(args[1], Row{Kind: String, Value: append(make([]byte, 1<<20), byte(i))})
 		}
-		return resp.OK
-	case "ENGINE": // panics below a function of the engine
-		tx.Put(args[1], Row{Kind: String, Value: []byte("engine")})
-		var none *pebble.DB
-		return resp.NewBool(none.NewSnapshot() != nil)
+		return resp.NewInt(liveHeap())
 	case "PAD": // adds zeros in an attempt that fails, and then again
 		padded := false
 		tx.Attempt(func() bool { return !tx.Pad(paddingMax) })
@@ -54,10 +48,10 @@ func unitExec(tx *Txn, args [][]byte) resp.Reply {
 		s.Save()
 		return resp.OK
 	case "COUNT1": // changes nothing but a number in the top page of the set, which is more than it may
-		t := tx.openTrees(tx.Lookup(args[1]).Value)
-		top := t.Page(t.tree[0].Top)
+		t := datatype.OpenTrees(StoreOf(tx), tx.Lookup(args[1]).Value)
+		top := t.Tree[0].Page(t.Tree[0].Top)
 		tx.unit.bytesMax = 1
-		t.SetCount(t.tree[0].Top, top, 0, top.Count(0))
+		t.Tree[0].SetCount(t.Tree[0].Top, top, 0, top.Count(0))
 		return resp.OK
 	case "READ": // returns what it costs to read a string
 		text := tx.LongString(args[1], tx.LookupLazy(args[1]))
@@ -135,38 +129,6 @@ func TestTransactionIsUndoneAsAWhole(t *testing.T) {
 	}
 }
 
-// TestEnginePanicStopsTheNode checks that a panic that is about the files of one node is never an answer.
-func TestEnginePanicStopsTheNode(t *testing.T) {
-	for _, together := range []bool{false, true} {
-		for _, local := range []bool{false, true} {
-			m := openUnits(t, 2)
-			req := &Request{Calls: calls(0, "ENGINE a")}
-			e := remoteEntry(1, 1)
-			e.Batches = []Batch{{Payload: AppendRequest(nil, req)}}
-			if together {
-				e.Batches[0].Payload = AppendTransaction(nil, req)
-			}
-			if local {
-				e.Batches[0].Local = req
-			}
-			if err := m.Apply([]Entry{e}); err == nil {
-				t.Errorf("together %v, local %v: the node goes on", together, local)
-			}
-			_ = m.Close() // returns the same error
-		}
-	}
-}
-
-// TestUnitsAfterManyOthers checks that a unit is undone however many there were before.
-func TestUnitsAfterManyOthers(t *testing.T) {
-	m := openUnits(t, 2)
-	m.writer.changes.serials = math.MaxUint32 - 1
-	for range 3 {
-		apply(t, m, 1, calls(0, "SET a 1 0", "PANIC a")...)
-		wantRead(t, m, 0, 0, "GET a", "$1 1 ")
-	}
-}
-
 // TestZerosOfAttemptsCount checks that the zeros of an attempt that has failed count until the end of the entry, as in
 // the first release.
 func TestZerosOfAttemptsCount(t *testing.T) {
@@ -195,6 +157,7 @@ func sameState(t *testing.T, a, b *Machine) {
 
 // TestUnitsAreBounded checks that a call that changes too much, or never ends, is undone.
 func TestUnitsAreBounded(t *testing.T) {
+	skipIfShort(t)
 	m := openUnits(t, 2)
 	for _, c := range []struct{ line, want string }{
 		{"FILL 100", "+OK "},
@@ -233,6 +196,7 @@ func TestBoundOfPages(t *testing.T) {
 
 // TestFullEntriesArePostponed checks that all nodes leave out the same calls.
 func TestFullEntriesArePostponed(t *testing.T) {
+	skipIfShort(t)
 	m, other := openUnits(t, 2), openUnits(t, 2)
 	value := strings.Repeat("v", 5<<20)
 	var list []Call
@@ -262,15 +226,11 @@ func TestFullEntriesArePostponed(t *testing.T) {
 // TestReplacedRowsAreFreed checks that a value that is written many times takes memory once.
 func TestReplacedRowsAreFreed(t *testing.T) {
 	m := openUnits(t, 1)
-	var before, after runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&before)
-	apply(t, m, 1, calls(0, "REPEAT a")...)
-	runtime.ReadMemStats(&after)
-	if grown := int64(after.HeapSys) - int64(before.HeapSys); grown > 250<<20 {
+	before := liveHeap()
+	if grown := apply(t, m, 1, calls(0, "REPEAT a")...)[0].Int - before; grown > 32<<20 {
 		t.Errorf("the heap has grown by %d MB", grown>>20)
 	}
-	if row := readRowOf(t, m, "a"); !bytes.HasSuffix(row, []byte{byte(499 % 256)}) {
+	if row := readRowOf(t, m, "a"); !bytes.HasSuffix(row, []byte{63}) {
 		t.Error("the last value is not there")
 	}
 }
@@ -329,7 +289,7 @@ func TestStringsCostAlike(t *testing.T) {
 			t.Errorf("%s: %.100q from the engine, %.100q from memory", line, got, want)
 		}
 	}
-	inEngine.views.Range(func(any, any) bool {
+	inEngine.env.views.open.Range(func(any, any) bool {
 		t.Error("a reply that was undone is still open")
 		return true
 	})

@@ -12,7 +12,7 @@ func TestUsage(t *testing.T) {
 		tm.read(func(tx *Txn) { u = tx.Node().Usage([]byte("key")) })
 		return u
 	}
-	if u := usage(); u != (Usage{0, lfuInitial}) {
+	if u := usage(); u != (Usage{Idle: 0, Frequency: 5}) {
 		t.Errorf("new: %+v", u)
 	}
 	for range 1000 {
@@ -23,7 +23,7 @@ func TestUsage(t *testing.T) {
 		t.Errorf("after a thousand uses: %+v", u)
 	}
 	tm.m.SetClock(1_000_000 + 3*minute)
-	if later := usage(); later != (Usage{1800, u.Frequency - 3}) {
+	if later := usage(); later != (Usage{Idle: 1800, Frequency: u.Frequency - 3}) {
 		t.Errorf("three minutes after %+v: %+v", u, later)
 	}
 	tm.m.SetClock(1_000_000 + 1000*minute)

@@ -1,10 +1,14 @@
 package fsm
 
 import (
+	"bytes"
+	"errors"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -39,12 +43,12 @@ func TestUsersVersionGrows(t *testing.T) {
 		if local {
 			batch.Local = req
 		}
-		if err := m.Apply([]Entry{{Position: Position{index, 1}, Time: 1, Batches: []Batch{batch}}}); err != nil {
+		if err := m.Apply([]Entry{{Position: Position{Index: index, Term: 1}, Time: 1, Batches: []Batch{batch}}}); err != nil {
 			t.Fatal(err)
 		}
 		return req
 	}
-	keys := func() int64 { m.mu.RLock(); defer m.mu.RUnlock(); return m.ks.dbs[0].keys }
+	keys := func() int64 { m.store.RLock(); defer m.store.RUnlock(); return m.store.State().Keyspace.DBs[0].Keys }
 	last := uint64(0)
 	for i, change := range [][]string{{"SETUSER", "a", "r"}, {"DELUSER", "a"}, {"SETUSER", "a", "r"}, {"SETUSER", "b", "s"},
 		{"DELUSER", "a"}, {"DELUSER", "b"}} {
@@ -68,5 +72,30 @@ func TestUsersVersionGrows(t *testing.T) {
 	}
 	if left := m.Users().Rows(); len(left) != 0 {
 		t.Errorf("users that are left: %v", left)
+	}
+}
+
+// TestLongUserIsLoadedWhole reopens a state with a user whose row is stored in parts and is too large for the cache.
+func TestLongUserIsLoadedWhole(t *testing.T) {
+	rules := bytes.Repeat([]byte("r"), layout.LongRow)
+	o := Options{FS: vfs.NewMem(), Dir: "state", Version: gate.RowsInParts, Exec: func(tx *Txn, _ [][]byte) resp.Reply {
+		tx.SetUser("a", rules, true)
+		return resp.OK
+	}}
+	m, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	batch := Batch{Payload: AppendCalls(nil, []Call{{Args: [][]byte{[]byte("SETUSER")}}})}
+	if err := errors.Join(m.Apply([]Entry{{Position: Position{Index: 1, Term: 1}, Time: 1, Batches: []Batch{batch}}}), m.Close()); err != nil {
+		t.Fatal(err)
+	}
+	want := m.Users().Rows()[0]
+	if m, err = Open(o); err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	if got := m.Users().Rows()[0]; got.Born != want.Born || !bytes.Equal(got.Rules, rules) {
+		t.Errorf("user of version %d with %d bytes of rules, want %d and %d", got.Born, len(got.Rules), want.Born, len(rules))
 	}
 }

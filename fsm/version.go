@@ -5,21 +5,28 @@ package fsm
 // hash of a logged command begins with a cluster version, and that version is part of the state: see
 // docs/adr/0013-versions.md.
 
-// Version returns the cluster version at this place of the log, from 1 on.
-func (tx *Txn) Version() uint32 { return max(tx.ks.settings.Version, 1) }
+// Version returns the cluster version at the current log position. The lowest version is 1.
+func (tx *Txn) Version() uint32 { return max(tx.ks.Settings.Version, 1) }
 
 // Version returns the cluster version as of the last applied entry.
 func (m *Machine) Version() uint32 { return max(m.memory.settings.Load().Version, 1) }
 
-// ProgramVersion returns the version of the program's own commands at this place of the log.
-func (tx *Txn) ProgramVersion() uint32 { return uint32(tx.ks.settings.Commands) }
+// ProgramVersion returns the version of the embedding program's custom commands at the current log position.
+func (tx *Txn) ProgramVersion() uint32 { return uint32(tx.ks.Settings.Commands) }
 
 // SetVersion raises the cluster version. It does nothing if the version is not higher.
 func (tx *Txn) SetVersion(version uint32) {
-	if !tx.write {
-		tx.Fail(errWriteInRead)
-	}
-	if tx.err == nil && version > tx.Version() {
-		tx.ks.settings.Version = version
+	if tx.mayChange() && version > tx.Version() {
+		tx.ks.Settings.Version = version
 	}
 }
+
+// Succeed records that the cluster succeeds another cluster, whose last changes it may lack. The versions of those
+// changes are not assigned again.
+func (tx *Txn) Succeed() { tx.ks.Succeed(tx.entry.index) }
+
+// VersionOf returns the version that clients see of a row of the current database.
+func (tx *Txn) VersionOf(row *Row) uint64 { return max(row.Version, tx.ks.DBs[tx.db].Arrived) }
+
+// noteArrival gives all keys of a database a new version, because they have come from another database as a whole.
+func (tx *Txn) noteArrival(db int) { tx.ks.BumpVersions(db, tx.entry.index, tx.clock.now) }

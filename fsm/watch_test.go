@@ -222,13 +222,13 @@ func TestWatchedTextIsNotLoaded(t *testing.T) {
 	if err := m.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	before, req := m.writer.loadedBytes, &Request{Calls: calls(0, "SET b 1 0"), Watched: []Watched{{Key: []byte("a"), Version: 1}}}
+	req := &Request{Calls: calls(0, "SET b 1 0"), Watched: []Watched{{Key: []byte("a"), Version: 1}}}
 	e := remoteEntry(2, 1)
 	e.Batches[0] = Batch{Payload: AppendRequest(nil, req), Local: req}
 	if err := m.Apply([]Entry{e}); err != nil {
 		t.Fatal(err)
 	}
-	if loaded := m.writer.loadedBytes - before; req.Stale || loaded > 1<<20 {
+	if loaded := m.LastWork().LoadedBytes; req.Stale || loaded > 1<<20 {
 		t.Errorf("stale %v, %d bytes were loaded", req.Stale, loaded)
 	}
 }

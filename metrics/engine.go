@@ -6,11 +6,11 @@ import (
 	"redoubt"
 )
 
-// engineFamilies are about the two Pebble engines, of the state and of the log.
+// engineFamilies describe the two Pebble engines, of the state and of the log.
 var engineFamilies = []family{
 	perEngine(gauge, "redoubt_engine_disk_bytes", "Disk space used by the engine.", func(e *redoubt.EngineFigures) uint64 { return e.DiskBytes }),
 	perEngine(gauge, "redoubt_engine_tables", "Tables on disk.", func(e *redoubt.EngineFigures) uint64 { return e.Tables }),
-	perEngine(gauge, "redoubt_engine_memtables", "Memtables.", func(e *redoubt.EngineFigures) uint64 { return e.MemTables }),
+	perEngine(gauge, "redoubt_engine_memtables", "Number of memtables.", func(e *redoubt.EngineFigures) uint64 { return e.MemTables }),
 	perEngine(gauge, "redoubt_engine_memtable_bytes", "Size of the memtables.", func(e *redoubt.EngineFigures) uint64 { return e.MemTableBytes }),
 	perEngine(gauge, "redoubt_engine_l0_tables", "Tables in level 0.", func(e *redoubt.EngineFigures) uint64 { return e.L0Tables }),
 	perEngine(gauge, "redoubt_engine_l0_sublevels", "Sublevels of level 0. If there are too many, writes are stalled.", func(e *redoubt.EngineFigures) uint64 { return e.L0Sublevels }),
@@ -32,10 +32,10 @@ var engineFamilies = []family{
 	perEngine(gauge, "redoubt_engine_block_cache_bytes", "Memory used by the block cache.", func(e *redoubt.EngineFigures) uint64 { return e.BlockCacheBytes }),
 	perEngine(counter, "redoubt_engine_block_cache_hits_total", "Blocks found in the cache.", func(e *redoubt.EngineFigures) uint64 { return e.BlockCacheHits }),
 	perEngine(counter, "redoubt_engine_block_cache_misses_total", "Blocks read from disk.", func(e *redoubt.EngineFigures) uint64 { return e.BlockCacheMisses }),
-	perEngine(counter, "redoubt_engine_filter_hits_total", "Lookups in a table that its filter has avoided.", func(e *redoubt.EngineFigures) uint64 { return e.FilterHits }),
-	perEngine(counter, "redoubt_engine_filter_misses_total", "Lookups in a table that its filter has not avoided.", func(e *redoubt.EngineFigures) uint64 { return e.FilterMisses }),
+	perEngine(counter, "redoubt_engine_filter_hits_total", "Table lookups that a Bloom filter avoided.", func(e *redoubt.EngineFigures) uint64 { return e.FilterHits }),
+	perEngine(counter, "redoubt_engine_filter_misses_total", "Table lookups that a Bloom filter did not avoid.", func(e *redoubt.EngineFigures) uint64 { return e.FilterMisses }),
 	perEngine(gauge, "redoubt_engine_iterators", "Open table iterators.", func(e *redoubt.EngineFigures) uint64 { return e.TableIterators }),
-	perEngine(gauge, "redoubt_engine_wal_files", "Files of the write-ahead log. The engine of the state has none.", func(e *redoubt.EngineFigures) uint64 { return e.WALFiles }),
+	perEngine(gauge, "redoubt_engine_wal_files", "Files of the write-ahead log. The state engine has none.", func(e *redoubt.EngineFigures) uint64 { return e.WALFiles }),
 	perEngine(gauge, "redoubt_engine_wal_bytes", "Size of the write-ahead log.", func(e *redoubt.EngineFigures) uint64 { return e.WALBytes }),
 	perEngine(counter, "redoubt_engine_wal_written_bytes_total", "Bytes written to the write-ahead log.", func(e *redoubt.EngineFigures) uint64 { return e.WALWritten }),
 	labelled(buckets, "redoubt_engine_stall_duration_seconds", "engine", "Duration of write stalls, in which writes wait for flushes or compactions.", func(s *sample, to *out) {
@@ -54,9 +54,9 @@ func (s *sample) eachEngine(do func(name string, e *redoubt.EngineFigures)) {
 	do("log", &s.node.Log)
 }
 
-// workFamilies are about background work.
+// workFamilies describe background work.
 var workFamilies = []family{
-	histogramOf("redoubt_flush_duration_seconds", "Time of writing a memtable of the state to disk.", longTimes, durations("flush")),
-	histogramOf("redoubt_expire_cycle_duration_seconds", "Time of one run of the leader that deletes expired keys.", shortTimes, durations("expire-cycle")),
-	histogramOf("redoubt_eviction_cycle_duration_seconds", "Time of one run of the leader that evicts keys.", shortTimes, durations("eviction-cycle")),
+	histogramOf("redoubt_flush_duration_seconds", "Duration of flushing a memtable of the state.", longTimes, durations("flush")),
+	histogramOf("redoubt_expire_cycle_duration_seconds", "Duration of one round of active expiry on the leader.", shortTimes, durations("expire-cycle")),
+	histogramOf("redoubt_eviction_cycle_duration_seconds", "Duration of one round of eviction on the leader.", shortTimes, durations("eviction-cycle")),
 }

@@ -17,6 +17,7 @@ type sample struct {
 	node   redoubt.Figures
 	server server.Figures
 	stats  server.Statistics
+	expiry map[string]time.Time // of certificates, by file
 }
 
 // kind is the kind of a family, named as in Prometheus.
@@ -38,7 +39,7 @@ type family struct {
 
 // allFamilies has all metrics, except those of the Go runtime and the process.
 var allFamilies = slices.Concat(nodeFamilies, commandFamilies, clientFamilies, keyFamilies, raftFamilies, readFamilies, peerFamilies,
-	snapshotFamilies, engineFamilies, workFamilies)
+	snapshotFamilies, archiveFamilies, engineFamilies, workFamilies)
 
 // out receives the metrics of a family.
 type out struct {
@@ -64,8 +65,8 @@ func (o *out) send(m prometheus.Metric, err error) {
 	o.to <- m
 }
 
-// bucketRange selects the buckets of a histogram to show: those with the limits 1<<first to 1<<last. unit is
-// the number of the histogram's units in one unit of the metric.
+// bucketRange selects the buckets of a histogram to export: those with upper bounds from 1<<first to 1<<last. Values
+// are divided by unit, for example by 1e9 to convert nanoseconds to seconds.
 type bucketRange struct {
 	first, last int
 	unit        float64
@@ -112,17 +113,17 @@ func valid(labels []string) []string {
 	return labels
 }
 
-// single is a family without labels.
+// single returns a family without labels.
 func single[N int | int64 | uint64 | float64](k kind, name, help string, read func(s *sample) N) family {
 	return family{name: name, help: help, kind: k, read: func(s *sample, to *out) { to.add(float64(read(s))) }}
 }
 
-// labelled is a family with labels, which are separated by spaces.
+// labelled returns a family with labels. The label names are separated by spaces.
 func labelled(k kind, name, labels, help string, read func(s *sample, to *out)) family {
 	return family{name: name, help: help, kind: k, labels: strings.Fields(labels), read: read}
 }
 
-// histogramOf is a family of a single histogram.
+// histogramOf returns a family that consists of one histogram.
 func histogramOf(name, help string, in bucketRange, read func(s *sample) histogram.Counts) family {
 	return family{name: name, help: help, kind: buckets, read: func(s *sample, to *out) { to.histogram(read(s), in) }}
 }

@@ -19,24 +19,31 @@ import (
 )
 
 const (
-	// scrapesMax is how many scrapes may wait. They are served one after the other.
+	// scrapesMax is the maximum number of pending scrapes. Scrapes are served one at a time.
 	scrapesMax = 4
 	// scrapeTimeout ends a scrape if the node does not respond, for example while its state is replaced.
 	scrapeTimeout = 9 * time.Second
-	// errorInterval is how often the same error of scrapes is logged.
+	// errorInterval is the minimum interval between two log lines for the same scrape error.
 	errorInterval = 10 * time.Second
 )
 
-// Node is the part of redoubt.Node that has metrics.
+// Node is the part of redoubt.Node that provides metrics.
 type Node interface {
 	Figures() redoubt.Figures
 }
 
-// Server is the part of server.Server that has metrics.
+// Server is the part of server.Server that provides metrics.
 type Server interface {
 	Figures() server.Figures
 	Statistics() server.Statistics
 }
+
+// certificateHolder is a Server that knows the certificates in use, as server.Server does.
+type certificateHolder interface {
+	CertificateExpiry() map[string]time.Time
+}
+
+var _ certificateHolder = (*server.Server)(nil)
 
 // Handler returns the HTTP handler for scrapes. It supports Prometheus's text format and OpenMetrics.
 func Handler(node Node, srv Server, logger *zap.Logger) http.Handler {
@@ -46,7 +53,7 @@ func Handler(node Node, srv Server, logger *zap.Logger) http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(newCollector(node, srv), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	// A client that leaves during a scrape causes an error for each metric.
+	// A client that disconnects during a scrape causes one error per metric, so the log is sampled.
 	sampled := logger.Named("metrics").WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(core, errorInterval, 1, 0)
 	}))
@@ -55,8 +62,8 @@ func Handler(node Node, srv Server, logger *zap.Logger) http.Handler {
 		MaxRequestsInFlight: scrapesMax, Timeout: scrapeTimeout, EnableOpenMetrics: true})
 }
 
-// serialGatherer serves one scrape at a time, so that many of them use no more memory and processors than
-// one.
+// serialGatherer serves one scrape at a time, so that concurrent scrapes use no more memory and CPU than a
+// single one.
 type serialGatherer struct {
 	mu sync.Mutex
 	of prometheus.Gatherer
@@ -73,7 +80,7 @@ func (g *serialGatherer) Gather() ([]*dto.MetricFamily, error) {
 type collector struct {
 	node  Node
 	srv   Server
-	descs []*prometheus.Desc // of allFamilies
+	descs []*prometheus.Desc // in the order of allFamilies
 }
 
 func newCollector(node Node, srv Server) *collector {
@@ -94,6 +101,9 @@ func (c *collector) Describe(to chan<- *prometheus.Desc) {
 // Collect is part of prometheus.Collector.
 func (c *collector) Collect(to chan<- prometheus.Metric) {
 	s := sample{node: c.node.Figures(), server: c.srv.Figures(), stats: c.srv.Statistics()}
+	if secured, ok := c.srv.(certificateHolder); ok {
+		s.expiry = secured.CertificateExpiry()
+	}
 	for i, f := range allFamilies {
 		f.read(&s, &out{desc: c.descs[i], kind: f.kind, to: to})
 	}

@@ -10,12 +10,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/zap"
 
 	"redoubt"
 	"redoubt/internal/histogram"
+	"redoubt/internal/nodeinfo"
 	"redoubt/raftnode"
 	"redoubt/server"
 )
@@ -161,7 +163,7 @@ func TestDocs(t *testing.T) {
 }
 
 func docTable() []byte {
-	b := []byte("| Metric | |\n|---|---|\n")
+	b := []byte("| Metric | Meaning |\n|---|---|\n")
 	for _, f := range allFamilies {
 		name := f.name
 		if len(f.labels) > 0 {
@@ -192,5 +194,20 @@ func TestAlertsAreExplained(t *testing.T) {
 	alerts, explained := names(`(?m)- alert: (\w+)`, rules), names("(?m)^\\| `(Redoubt\\w+)` \\|", text)
 	if alerts == "" || alerts != explained {
 		t.Errorf("alerts:\n%s\nexplained in %s:\n%s", alerts, docFile, explained)
+	}
+}
+
+// A node without an archive must not report one that is stopped and has no base backup.
+func TestArchive(t *testing.T) {
+	for state, want := range map[nodeinfo.ArchiveState]int{"": 0, nodeinfo.ArchiveFailing: 1} {
+		f := newFake()
+		f.node.Status.Archive = nodeinfo.Archive{State: state, Lag: 1500 * time.Millisecond}
+		answer := httptest.NewRecorder()
+		Handler(f, fakeServer{f}, nil).ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		for _, line := range []string{"lag_seconds 1.5", "base_timestamp_seconds 0", `state{state="failing"} 1`} {
+			if got := strings.Count(answer.Body.String(), "\nredoubt_archive_"+line+"\n"); got != want {
+				t.Errorf("in the state %q, %s appears %d times", state, line, got)
+			}
+		}
 	}
 }

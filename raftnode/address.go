@@ -10,31 +10,41 @@ import (
 	"time"
 
 	"redoubt/raftnode/transport"
-
-	"go.etcd.io/raft/v3"
 )
 
-// addressBook has the addresses of the other nodes. They come from the log, unless a node has connected since
-// with another address. So nodes find a member that has moved before the log has its new address, and a new
-// node can answer a leader that its log does not know yet.
+// addressBook has the addresses of the other nodes, and keeps the transport informed of them. It is safe for
+// concurrent use.
+//
+// Addresses come from the log, unless a node has connected with another address since. So nodes find a member that has
+// moved before the log has its new address, and a new node can answer a leader that its log does not know yet.
 type addressBook struct {
-	clients atomic.Pointer[map[uint64]clientAddrs] // from the last handshakes
-	mu      sync.Mutex
-	heard   map[uint64]string // from handshakes, where they differ from the log
-	// gone has former members. They stay reachable for a while, so that they learn of their removal. That is
-	// longer than it takes to detect a dead connection, after which they have to shake hands again.
-	gone map[uint64]formerMember
-	// listens is where nodes listen that have connected: not always where they say that they are.
-	listens map[uint64]string
-	// elsewhere has the members that are tried at another address, by its place in othersOf, from 1 on. switched is when that
-	// was decided.
-	elsewhere map[uint64]int
-	switched  map[uint64]time.Duration
+	peers *peerSet
+	time  *timing
+	hints map[uint64]string // see Config.Hints
+	own   clientAddrs
 
-	reportAt time.Duration // when to report what was heard again; for the loop only
+	clients atomic.Pointer[map[uint64]clientAddrs] // from the last handshakes
+
+	mu    sync.Mutex
+	moved map[uint64]string // addresses from handshakes that differ from those in the log
+	// gone has former members. They stay reachable for a while, so that they learn of their removal. That is
+	// longer than it takes to detect a dead connection, after which they have to repeat the handshake.
+	gone map[uint64]formerMember
+	// listens has the addresses on which connected nodes listen, which may differ from those that they advertise.
+	listens map[uint64]string
+	// fallback has the members that are being tried at an alternative address: 1 stands for the first result of
+	// alternatives. switchAt is when the next address may be tried.
+	fallback map[uint64]int
+	switchAt map[uint64]time.Duration
 }
 
-// clientAddrs are the addresses of a node for clients that the log does not have. "" is none.
+func (b *addressBook) init() {
+	b.moved, b.gone, b.listens = map[uint64]string{}, map[uint64]formerMember{}, map[uint64]string{}
+	b.fallback, b.switchAt = map[uint64]int{}, map[uint64]time.Duration{}
+	b.clients.Store(&map[uint64]clientAddrs{})
+}
+
+// clientAddrs are the addresses of a node for clients that the log does not have. Each may be empty.
 type clientAddrs struct{ tls, sentinel, sentinelTLS string }
 
 type formerMember struct {
@@ -48,9 +58,9 @@ const (
 	switchEvery = time.Second
 )
 
-// othersOf returns where a member may be found beside the address that it has told. The caller holds the lock of g.addresses.
-func (g *Group) othersOf(id uint64) (addrs []string) {
-	for _, addr := range []string{g.cfg.Hints[id], g.addresses.listens[id]} {
+// alternatives returns where a member may be found besides its advertised address. The caller holds b.mu.
+func (b *addressBook) alternatives(id uint64) (addrs []string) {
+	for _, addr := range []string{b.hints[id], b.listens[id]} {
 		if addr != "" {
 			addrs = append(addrs, addr)
 		}
@@ -58,94 +68,59 @@ func (g *Group) othersOf(id uint64) (addrs []string) {
 	return addrs
 }
 
-// tryElsewhere has the next attempts to reach a member go to another of its addresses, if there is one.
-func (g *Group) tryElsewhere(id uint64) {
-	b, now := &g.addresses, g.cfg.Clock()
+// tryAlternative directs the next attempts to reach a member to another of its addresses, if there is one.
+func (b *addressBook) tryAlternative(id uint64) {
+	now := b.time.now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	others := g.othersOf(id)
-	if len(others) == 0 || now < b.switched[id] {
+	others := b.alternatives(id)
+	if len(others) == 0 || now < b.switchAt[id] {
 		return
 	}
-	if b.elsewhere == nil {
-		b.elsewhere, b.switched = make(map[uint64]int), make(map[uint64]time.Duration)
-	}
-	b.elsewhere[id], b.switched[id] = (b.elsewhere[id]+1)%(len(others)+1), now+switchEvery
-	g.setPeers()
+	b.fallback[id], b.switchAt[id] = (b.fallback[id]+1)%(len(others)+1), now+switchEvery
+	b.setPeers()
 }
 
-// noteAddress records the addresses in a node's hello.
-func (g *Group) noteAddress(h transport.Hello) {
-	b := &g.addresses
+// noteHello records the addresses in a node's hello.
+func (b *addressBook) noteHello(h transport.Hello) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.noteClientAddrs(h)
 	if host, _, err := net.SplitHostPort(h.Listen); err == nil && host != "" {
-		if b.listens == nil {
-			b.listens = make(map[uint64]string)
-		}
 		b.listens[h.From] = h.Listen
 	}
-	m, _ := g.members.Load().find(h.From)
+	m, _ := b.peers.members().find(h.From)
 	at := m.RaftAddr
-	if heard := b.heard[h.From]; heard != "" {
+	if heard := b.moved[h.From]; heard != "" {
 		at = heard
 	}
 	if h.Addr == at || !dialable(h.Addr) {
 		return
 	}
-	if b.heard == nil {
-		b.heard = make(map[uint64]string)
-	}
-	b.heard[h.From] = h.Addr
-	delete(b.elsewhere, h.From) // an earlier process may be frozen there, and keep its streams
-	g.setPeers()
+	b.moved[h.From] = h.Addr
+	delete(b.fallback, h.From) // an earlier process may be frozen at the alternative address, with its streams open
+	b.setPeers()
 }
 
-// of returns the address that a node has last connected from, if the log has another one.
-func (b *addressBook) of(id uint64) string {
+// movedTo returns the address that a node has last connected from, if the log has another one.
+func (b *addressBook) movedTo(id uint64) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.heard[id]
+	return b.moved[id]
 }
 
-// reportAddresses tells the leader where members are that have connected from another address than the log has.
-// Two members that moved at the same time do not find each other: a third one, which both have found, helps.
-func (g *Group) reportAddresses() {
-	b, lead := &g.addresses, g.loop.lead
-	if lead == raft.None || lead == g.cfg.NodeID || g.cfg.Clock() < b.reportAt {
-		return
-	}
-	b.reportAt = g.cfg.Clock() + g.cfg.RequestTimeout/4
-	b.mu.Lock()
-	heard := maps.Clone(b.heard)
-	b.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(heard)) {
-		if id != lead {
-			g.cfg.Transport.Send(lead, transport.Control, encodeJSON(frameAnnounce, Member{ID: id, RaftAddr: heard[id]}))
-		}
-	}
-}
-
-// noteReport has this leader try an address that another member has reported for a member that does not answer.
-// The log gets the address from the member itself.
-func (g *Group) noteReport(m Member) {
-	known, ok := g.members.Load().find(m.ID)
-	if !ok || m.ID == g.cfg.NodeID || m.RaftAddr == known.RaftAddr || !dialable(m.RaftAddr) {
-		return
-	}
-	if progress, leads := g.loop.rn.Status().Progress[m.ID]; !leads || progress.RecentActive {
-		return
-	}
-	b := &g.addresses
+func (b *addressBook) allMoved() map[uint64]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.heard[m.ID] != m.RaftAddr {
-		if b.heard == nil {
-			b.heard = make(map[uint64]string)
-		}
-		b.heard[m.ID] = m.RaftAddr
-		g.setPeers()
+	return maps.Clone(b.moved)
+}
+
+func (b *addressBook) noteMoved(id uint64, addr string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.moved[id] != addr {
+		b.moved[id] = addr
+		b.setPeers()
 	}
 }
 
@@ -153,19 +128,14 @@ func (g *Group) noteReport(m Member) {
 // reach clients. The caller holds b.mu.
 func (b *addressBook) noteClientAddrs(h transport.Hello) {
 	said := clientAddrs{presentable(h.ClientTLSAddr), presentable(h.SentinelAddr), presentable(h.SentinelTLSAddr)}
-	known := b.clients.Load()
-	if known != nil && (*known)[h.From] == said || known == nil && said == (clientAddrs{}) {
-		return
+	if known := *b.clients.Load(); known[h.From] != said {
+		next := maps.Clone(known)
+		next[h.From] = said
+		b.clients.Store(&next)
 	}
-	next := make(map[uint64]clientAddrs)
-	if known != nil {
-		maps.Copy(next, *known)
-	}
-	next[h.From] = said
-	b.clients.Store(&next)
 }
 
-// presentable returns an address that clients may be told, "" for one that is none.
+// presentable returns addr if it is safe to send to clients, and "" otherwise.
 func presentable(addr string) string {
 	if !dialable(addr) || strings.ContainsFunc(addr, func(r rune) bool { return r <= ' ' || r == 0x7f }) {
 		return ""
@@ -173,61 +143,48 @@ func presentable(addr string) string {
 	return addr
 }
 
-// clientAddrs returns what a member has said of itself. There is nothing if it has not connected since this node started.
-func (g *Group) clientAddrs(id uint64) clientAddrs {
-	if id == g.cfg.NodeID {
-		return clientAddrs{g.cfg.ClientTLSAddr, g.cfg.SentinelAddr, g.cfg.SentinelTLSAddr}
+// clientAddrsOf returns the addresses that a member has advertised. They are empty if the member has not connected
+// since this node started.
+func (b *addressBook) clientAddrsOf(id uint64) clientAddrs {
+	if id == b.peers.self {
+		return b.own
 	}
-	if known := g.addresses.clients.Load(); known != nil {
-		return (*known)[id]
-	}
-	return clientAddrs{}
+	return (*b.clients.Load())[id]
 }
 
-// ClientTLSAddr returns the address of a member for clients with TLS, "" if none is known.
-func (g *Group) ClientTLSAddr(id uint64) string { return g.clientAddrs(id).tls }
-
-// SentinelAddrs returns the addresses at which a member answers as a Sentinel, without and with TLS, "" if none is known.
-func (g *Group) SentinelAddrs(id uint64) (plain, tls string) {
-	addrs := g.clientAddrs(id)
-	return addrs.sentinel, addrs.sentinelTLS
-}
-
-// updatePeers gives the transport the addresses of the present members; before has the previous ones. An
-// address that is new in the log replaces one from a handshake.
-func (g *Group) updatePeers(before *membership) {
-	b := &g.addresses
+// membersChanged gives the transport the addresses of the current members. before has the previous members, or is nil
+// at the start. An address that is new in the log replaces one from a handshake.
+func (b *addressBook) membersChanged(before *membership) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	ms := g.members.Load()
-	for id := range b.heard {
+	ms := b.peers.members()
+	for id := range b.moved {
 		m, is := ms.find(id)
 		moved := false
 		if before != nil {
 			old, was := before.find(id)
 			moved = was && old.RaftAddr != m.RaftAddr
 		}
-		if ms.removed(id) || is && (moved || m.RaftAddr == b.heard[id]) {
-			delete(b.heard, id)
+		if ms.removed(id) || is && (moved || m.RaftAddr == b.moved[id]) {
+			delete(b.moved, id)
 		}
 	}
-	g.keepFormerMembers(before, ms)
-	g.leaveReplaced(before, ms)
-	g.setPeers()
+	if before != nil {
+		b.keepFormerMembers(before, ms)
+		// End the streams to the former processes of replaced members. New streams begin with a handshake, which
+		// refuses those processes.
+		for _, m := range ms.replacedSince(before) {
+			b.setPeers(m.ID)
+		}
+	}
+	b.setPeers()
 }
 
 // keepFormerMembers records the members that were removed.
-func (g *Group) keepFormerMembers(before, now *membership) {
-	b := &g.addresses
-	if before == nil {
-		return
-	}
+func (b *addressBook) keepFormerMembers(before, now *membership) {
 	for _, m := range before.Members {
-		if now.removed(m.ID) && m.ID != g.cfg.NodeID {
-			if b.gone == nil {
-				b.gone = make(map[uint64]formerMember)
-			}
-			b.gone[m.ID] = formerMember{m.RaftAddr, g.cfg.Clock() + formerMemberTime}
+		if now.removed(m.ID) && m.ID != b.peers.self {
+			b.gone[m.ID] = formerMember{m.RaftAddr, b.time.now() + formerMemberTime}
 		}
 	}
 	for id, f := range b.gone { // another node may use the address now
@@ -238,36 +195,32 @@ func (g *Group) keepFormerMembers(before, now *membership) {
 }
 
 // expireFormerMembers forgets former members after formerMemberTime.
-func (g *Group) expireFormerMembers() {
-	b := &g.addresses
+func (b *addressBook) expireFormerMembers() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	n := len(b.gone)
-	maps.DeleteFunc(b.gone, func(_ uint64, f formerMember) bool { return g.cfg.Clock() > f.until })
+	maps.DeleteFunc(b.gone, func(_ uint64, f formerMember) bool { return b.time.now() > f.until })
 	if len(b.gone) != n {
-		g.setPeers()
+		b.setPeers()
 	}
 }
 
-// setPeers gives the transport all addresses, except those of some nodes. The caller holds the lock of g.addresses, which keeps updates
-// in order.
-func (g *Group) setPeers(except ...uint64) {
-	peers := maps.Clone(g.addresses.heard)
-	if peers == nil {
-		peers = make(map[uint64]string)
-	}
-	for _, m := range g.members.Load().Members {
-		if at := g.addresses.elsewhere[m.ID]; at > 0 {
-			peers[m.ID] = g.othersOf(m.ID)[at-1]
+// setPeers gives the transport all addresses but those of the given nodes. The caller holds b.mu, which keeps updates in
+// order.
+func (b *addressBook) setPeers(except ...uint64) {
+	peers := maps.Clone(b.moved)
+	for _, m := range b.peers.members().Members {
+		if at := b.fallback[m.ID]; at > 0 {
+			peers[m.ID] = b.alternatives(m.ID)[at-1]
 		} else if peers[m.ID] == "" {
 			peers[m.ID] = m.RaftAddr
 		}
 	}
-	for id, f := range g.addresses.gone {
+	for id, f := range b.gone {
 		peers[id] = f.addr
 	}
-	for _, id := range append(except, g.cfg.NodeID) {
+	for _, id := range append(except, b.peers.self) {
 		delete(peers, id)
 	}
-	g.cfg.Transport.SetPeers(peers)
+	b.peers.transport.SetPeers(peers)
 }

@@ -30,7 +30,7 @@ func TestTLSAddresses(t *testing.T) {
 	if got := s.ClientTLSAddr(3); got != "" {
 		t.Errorf("of a node that has said nothing: %q", got)
 	}
-	s.cfg.ClientTLSAddr = "self:1"
+	s.addresses.own.tls = "self:1"
 	if got := s.ClientTLSAddr(1); got != "self:1" {
 		t.Errorf("its own: %q", got)
 	}
@@ -55,7 +55,7 @@ func TestReportedAddresses(t *testing.T) {
 	report := encodeJSON(frameAnnounce, Member{ID: 3, RaftAddr: "new:3"})
 
 	follower, sent := newSteppedGroup(t), &recorder{sent: map[uint64][]string{}}
-	follower.cfg.Transport = sent
+	follower.peers.transport = sent
 	if err := follower.Admit(moved); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestReportedAddresses(t *testing.T) {
 	}
 
 	leader, dialed := newSteppedGroup(t), &recorder{sent: map[uint64][]string{}}
-	leader.cfg.Transport = dialed
+	leader.peers.transport = dialed
 	leader.elect()
 	leader.receive(2, encodeJSON(frameAnnounce, Member{ID: 3, RaftAddr: "nonsense"}))
 	leader.receive(2, encodeJSON(frameAnnounce, Member{ID: 9, RaftAddr: "new:9"}))
@@ -79,7 +79,7 @@ func TestReportedAddresses(t *testing.T) {
 	if dialed.peers[3] != "new:3" || dialed.peers[2] != "b:1" {
 		t.Errorf("peers after the report: %v", dialed.peers)
 	}
-	leader.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(leader.loop.term), Index: new(leader.lastIndex())})
+	leader.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(leader.loop.state.term), Index: new(leader.lastIndex())})
 	leader.receive(2, encodeJSON(frameAnnounce, Member{ID: 3, RaftAddr: "late:3"}))
 	leader.run()
 	if dialed.peers[3] != "new:3" {
@@ -91,7 +91,7 @@ func TestReportedAddresses(t *testing.T) {
 // stream to its former address may last, if its former machine is frozen.
 func TestHintOfFormerAddress(t *testing.T) {
 	s, dialed := newSteppedGroup(t), &recorder{sent: map[uint64][]string{}}
-	s.cfg.Transport, s.cfg.Hints = dialed, map[uint64]string{2: "b:1"}
+	s.peers.transport, s.addresses.hints = dialed, map[uint64]string{2: "b:1"}
 	s.Unreached(2, "b:1", errors.New("not started yet"))
 	if err := s.Admit(transport.Hello{Version: VersionMax, VersionMin: VersionMin, ClusterID: 7, From: 2, To: 1, Incarnation: 12, Addr: "new:1"}); err != nil {
 		t.Fatal(err)

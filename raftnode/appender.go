@@ -4,51 +4,84 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
 
 	"redoubt/internal/failpoint"
 	"redoubt/raftnode/raftlog"
 )
 
-// runAppender makes log entries and votes durable, and then sends the messages that depend on them.
-func (g *Group) runAppender() {
-	defer g.stopped.Done()
+// appender makes log entries, votes and received snapshots durable, and then sends the messages that depend on them.
+// It is raft's append thread, and has its own goroutine. The loop calls submit.
+type appender struct {
+	peers    *peerSet
+	time     *timing
+	logger   *zap.Logger
+	log      *raftlog.Log
+	life     *lifecycle
+	mail     *mailbox
+	index    *logIndexes
+	view     *roleView
+	stats    *Stats
+	onSync   func(took time.Duration)
+	incoming *incomingDir
+	restore  func(dir string, pos Position) error // replaces the state, on the applier
+
+	queue    fifo[*pb.Message]
+	syncer   syncer
+	hard     *pb.HardState // the last hard state that raft has provided
+	ownEntry uint64        // the last entry in the log that is not from clients: see loop.mark
+}
+
+func (a *appender) submit(m *pb.Message) { a.queue.put(m) }
+
+// run executes the queued messages until the queue is closed or the group fails.
+func (a *appender) run() {
 	defer func() {
-		if p := recover(); p != nil { // Pebble panics when it can't create a log file
-			g.fail(fmt.Errorf("log: %v", p))
+		if p := recover(); p != nil { // Pebble panics when it cannot create a log file
+			a.life.fail(fmt.Errorf("log: %v", p))
 		}
 	}()
 	var batch []*pb.Message
 	for ok := true; ok; {
-		if batch, ok = g.appends.take(batch); ok {
-			ok = g.appendAll(batch)
+		if batch, ok = a.queue.take(batch); ok {
+			ok = a.appendAll(batch)
 		}
 	}
 }
 
+// step executes what is queued, and reports whether there was anything.
+func (a *appender) step() bool {
+	messages := a.queue.tryTake()
+	a.appendAll(messages)
+	return len(messages) > 0
+}
+
 // appendAll executes the storage messages in order, with as few syncs as possible. It returns false when the
 // group has failed.
-func (g *Group) appendAll(messages []*pb.Message) bool {
+func (a *appender) appendAll(messages []*pb.Message) bool {
 	for rest := messages; len(rest) > 0; {
 		n, err := 1, error(nil)
 		if rest[0].GetSnapshot() != nil {
-			err = g.install(rest[0])
+			err = a.install(rest[0])
 		} else {
 			var entries []*pb.Entry
 			n, entries = mergeAppends(rest)
-			err = g.append(rest[:n], entries)
+			err = a.append(rest[:n], entries)
 		}
 		if errors.Is(err, errStopping) {
 			return false
 		}
 		if err != nil {
-			g.fail(err)
+			a.life.fail(err)
 			return false
 		}
 		for _, m := range rest[:n] {
-			g.deliver(m.GetResponses(), len(m.GetEntries()) > 0)
+			a.deliver(m.GetResponses(), len(m.GetEntries()) > 0)
 		}
 		rest = rest[n:]
 	}
@@ -81,83 +114,185 @@ func mergeAppends(messages []*pb.Message) (n int, entries []*pb.Entry) {
 // A new commit index alone is not written: the leader will send it again, and after a restart it is at least
 // the applied index. But a change of members is written together with a commit index that covers the change
 // before it. After a restart with an older state, raft then knows that it must apply that change before it
-// may call an election. Otherwise the members of two changes ago could elect a leader that lacks committed
-// entries.
+// may campaign. Otherwise the members of two changes ago could elect a leader that lacks committed entries.
 //
-// If the log is synced late, only terms, votes, and entries of the group itself are synced at once. Then a power failure may
-// take entries that count as committed, so their index is not written but with a change of members.
-func (g *Group) append(messages []*pb.Message, entries []*pb.Entry) error {
+// If syncs are deferred, only terms, votes, and the group's own entries (those without client proposals) are synced
+// immediately. A power failure may then lose entries that count as committed, so the commit index is written only with
+// a change of members.
+func (a *appender) append(messages []*pb.Message, entries []*pb.Entry) error {
 	var hard *pb.HardState
 	for _, m := range messages {
 		if m.GetTerm() != 0 {
-			hard = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit} // nobody modifies these fields
-			g.hard = hard
+			hard = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit} // these fields are never modified
+			a.hard = hard
 		}
 	}
 	if hard == nil && slices.ContainsFunc(entries, isChange) {
-		hard = g.hard
+		hard = a.hard
 	}
-	stored, _, _ := g.cfg.Log.InitialState()
+	stored, _, _ := a.log.InitialState()
 	promise := !raft.IsEmptyHardState(hard) &&
 		(hard.GetTerm() != stored.GetTerm() || hard.GetVote() != stored.GetVote())
 	if len(entries) == 0 && !promise {
 		return nil
 	}
-	size := int64(0)
-	for _, e := range entries {
-		size += raftlog.EntrySize(e)
-	}
-	g.stats.appended(len(entries), size)
-	start := g.cfg.Clock()
-	defer func() { g.cfg.Timings.LogSync(g.cfg.Clock() - start) }()
+	a.stats.AppendedEntries.Add(uint64(len(entries)))
+	a.stats.AppendedBytes.Add(uint64(entriesSize(entries)))
+	start := a.time.now()
+	defer func() { a.onSync(a.time.now() - start) }()
 	for _, e := range entries {
 		if isOwn(e) {
-			g.ownEntry = e.GetIndex()
+			a.ownEntry = e.GetIndex()
 		}
 	}
-	late := g.cfg.Log.SyncsLate()
-	if late && !promise && g.unsyncedFor() < unsyncedMax && g.applied.Load() >= g.ownEntry {
-		err := g.cfg.Log.Append(nil, entries, false)
-		g.noteUnsynced()
+	late := a.log.SyncsLate()
+	if late && !promise && a.syncer.unsyncedFor() < unsyncedMax && a.index.applied() >= a.ownEntry {
+		err := a.log.Append(nil, entries, false)
+		a.syncer.noteUnsynced()
 		return err
 	}
 	if late && hard != nil && !slices.ContainsFunc(entries, isChange) {
 		hard = &pb.HardState{Term: hard.Term, Vote: hard.Vote, Commit: new(stored.GetCommit())}
 	}
 	if !promise {
-		return g.cfg.Log.Append(hard, entries, true)
+		return a.log.Append(hard, entries, true)
 	}
 	if err := failpoint.HardStateBefore.Err(); err != nil {
 		return err
 	}
-	return failpoint.HardStateAfter.After(g.cfg.Log.Append(hard, entries, true))
+	return failpoint.HardStateAfter.After(a.log.Append(hard, entries, true))
+}
+
+func entriesSize(entries []*pb.Entry) (size int64) {
+	for _, e := range entries {
+		size += raftlog.EntrySize(e)
+	}
+	return size
 }
 
 func isChange(e *pb.Entry) bool { return e.GetType() == pb.EntryConfChange }
 
-// isOwn says whether an entry is of the group itself, and not of its clients.
+// isOwn reports whether an entry is of the group itself, and not of its clients.
 func isOwn(e *pb.Entry) bool { return isChange(e) || len(e.GetData()) == 0 || !isBatch(e.GetData()) }
 
 // deliver hands the responses of a finished write to this node's raft and to other nodes. On a follower the
 // local ones are not urgent: only the leader waits for an answer.
-func (g *Group) deliver(responses []*pb.Message, appended bool) {
-	put := g.mail.put
-	if appended && g.view.Load().Role == roleFollower {
-		put = g.mail.putNoWake
+func (a *appender) deliver(responses []*pb.Message, appended bool) {
+	put := a.mail.put
+	if appended && a.view.get().Role == roleFollower {
+		put = a.mail.putNoWake
 	}
 	put(func(in *mail) {
 		if appended {
 			in.appended++
 		}
 		for _, m := range responses {
-			if m.GetTo() == g.cfg.NodeID {
+			if m.GetTo() == a.peers.self {
 				in.messages = append(in.messages, m)
 			}
 		}
 	})
 	for _, m := range responses {
-		if m.GetTo() != g.cfg.NodeID {
-			g.sendRaft(m)
+		if m.GetTo() != a.peers.self {
+			a.peers.sendRaft(m)
 		}
 	}
+}
+
+// install replaces the state by the snapshot that raft has accepted. A crash before the state machine's
+// atomic switch leaves the old state and the old log. After a later crash, Log.Recover finds the note of
+// BeginInstall and completes the installation.
+func (a *appender) install(m *pb.Message) (err error) {
+	pos := snapshotPosition(m)
+	if err := a.incoming.claim(pos); err != nil {
+		return err
+	}
+	defer func() {
+		if !errors.Is(err, errStopping) { // the applier may still be using the directory
+			a.incoming.end()
+		}
+	}()
+	hard := &pb.HardState{}
+	if m.GetTerm() != 0 {
+		hard = &pb.HardState{Term: new(m.GetTerm()), Vote: new(m.GetVote()), Commit: new(m.GetCommit())}
+	}
+	if err := failpoint.InstallBefore.Err(); err != nil {
+		return err
+	}
+	if err := failpoint.InstallNoted.After(a.log.BeginInstall(hard, pos)); err != nil {
+		return err
+	}
+	if err := a.restore(a.incoming.path(), pos); err != nil {
+		return err
+	}
+	if err := failpoint.InstallRestored.Err(); err != nil {
+		return err
+	}
+	if err := failpoint.InstallReset.After(a.log.Reset(pos)); err != nil {
+		return err
+	}
+	if entries := m.GetEntries(); len(entries) > 0 {
+		if err := a.log.Append(nil, entries, true); err != nil {
+			return err
+		}
+	}
+	a.logger.Info("snapshot installed", zap.Uint64("index", pos.Index), zap.Uint64("term", pos.Term))
+	return nil
+}
+
+const (
+	// syncAfter is how long an entry waits for the background sync to begin.
+	syncAfter = 500 * time.Millisecond
+	// unsyncedMax is the age of the oldest unsynced entry from which appends wait for the disk, which is falling behind.
+	unsyncedMax = time.Second
+)
+
+// syncer performs the deferred syncs of the log (raftlog.Log.SyncLate) within a second of each append. It has its own
+// goroutine, which the loop wakes. The appender reports the appends.
+type syncer struct {
+	time *timing
+	log  *raftlog.Log
+	life *lifecycle
+
+	due      signal
+	unsynced atomic.Int64 // when the oldest unsynced entry was written, on the monotonic clock, in ns; 0 if there is none
+}
+
+// noteUnsynced records that the log has entries that are not synced.
+func (s *syncer) noteUnsynced() { s.unsynced.CompareAndSwap(0, max(1, int64(s.time.now()))) }
+
+// unsyncedFor returns for how long the log has had entries that are not synced.
+func (s *syncer) unsyncedFor() time.Duration {
+	if since := s.unsynced.Load(); since != 0 {
+		return s.time.now() - time.Duration(since)
+	}
+	return 0
+}
+
+func (s *syncer) tick() {
+	if s.unsyncedFor() >= syncAfter {
+		s.due.notify()
+	}
+}
+
+func (s *syncer) run() { s.due.serve(s.life.ctx, s.sync) }
+
+func (s *syncer) sync() {
+	began := max(1, int64(s.time.now()))
+	if err := s.log.Sync(); err != nil {
+		s.life.fail(fmt.Errorf("sync log: %w", err))
+		return
+	}
+	s.unsynced.Store(0)
+	if s.log.Unsynced() {
+		s.unsynced.CompareAndSwap(0, began)
+	}
+}
+
+// SyncAll returns when a majority has on disk what this node had applied before the call. Members with a match of at
+// least index have it on disk, too. Errors: see Transfer.
+func (g *Group) SyncAll(timeout time.Duration) (index uint64, err error) {
+	before := g.index.applied()
+	_, err = g.requests.ask(request{Sync: true}, timeout, func() bool { return g.index.marked() > before })
+	return g.index.marked(), err
 }

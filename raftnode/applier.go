@@ -11,7 +11,6 @@ import (
 	"redoubt/internal/failpoint"
 	"redoubt/internal/scheduling"
 	"redoubt/raftnode/raftlog"
-	"redoubt/raftnode/transport"
 )
 
 // applyTask is one task of the applier: the entries of a message, or a function that has to run between
@@ -21,20 +20,56 @@ type applyTask struct {
 	run     func()
 }
 
-// runApplier applies committed entries in order.
-func (g *Group) runApplier() {
-	defer g.stopped.Done()
+// promptBytes is the size of applied entries above which the loop is woken at once.
+const promptBytes = 64 << 10
+
+// applier applies committed entries to the state machine and to the membership, in order. It is raft's apply
+// thread, and has its own goroutine. The loop calls submit, and the appender calls restoreInOrder.
+type applier struct {
+	peers     *peerSet
+	log       *raftlog.Log
+	machine   StateMachine
+	life      *lifecycle
+	mail      *mailbox
+	index     *logIndexes
+	stats     *Stats
+	pending   *pendingSet
+	clock     *logClock
+	snapshots *snapshotter
+	addresses *addressBook
+	hasReader bool // see Config.KeepLog
+	changed   func()
+	// These two must run on the loop.
+	applyChange   func(appliedChange)
+	awaitReplaced func(...Member)
+
+	queue fifo[applyTask]
+	batch applyBatch
+	term  uint64 // of the last applied entry
+}
+
+func (a *applier) submit(m *pb.Message) { a.queue.put(applyTask{message: m}) }
+
+// run executes the queued tasks until the queue is closed or the group fails.
+func (a *applier) run() {
 	var tasks []applyTask
 	var turn scheduling.Turn // evictions, sweeps and long pipelines have the next entry ready when one is applied
 	for ok := true; ok; turn.Pass() {
-		if tasks, ok = g.applies.take(tasks); ok {
-			ok = g.applyAll(tasks)
+		if tasks, ok = a.queue.take(tasks); ok {
+			ok = a.applyAll(tasks)
 		}
 	}
 }
 
+// step executes what is queued, and reports whether there was anything.
+func (a *applier) step() bool {
+	tasks := a.queue.tryTake()
+	a.applyAll(tasks)
+	return len(tasks) > 0
+}
+
 // applyAll executes the tasks. It returns false when the group has failed.
-func (g *Group) applyAll(tasks []applyTask) bool {
+func (a *applier) applyAll(tasks []applyTask) bool {
 	for len(tasks) > 0 {
 		if run := tasks[0].run; run != nil {
 			run()
@@ -42,11 +77,11 @@ func (g *Group) applyAll(tasks []applyTask) bool {
 			continue
 		}
 		n, entries, responses := mergeApplies(tasks)
-		if err := g.applier.apply(entries, responses); errors.Is(err, errStopping) {
+		if err := a.apply(entries, responses); errors.Is(err, errStopping) {
 			return false
 		} else if err != nil {
-			g.applier.finish(ErrUncertain)
-			g.fail(err)
+			a.batch.finish(ErrUncertain)
+			a.life.fail(err)
 			return false
 		}
 		tasks = tasks[n:]
@@ -54,7 +89,7 @@ func (g *Group) applyAll(tasks []applyTask) bool {
 	return true
 }
 
-// mergeApplies returns how many of the tasks can be applied as one, with their entries and responses. Entries
+// mergeApplies returns how many of the tasks can be applied together, with their entries and responses. Entries
 // that arrived while the applier was busy thereby become visible at once, and the state machine can read
 // ahead for all of them. Raft limits their size.
 func mergeApplies(tasks []applyTask) (n int, entries []*pb.Entry, responses []*pb.Message) {
@@ -67,113 +102,175 @@ func mergeApplies(tasks []applyTask) (n int, entries []*pb.Entry, responses []*p
 	return n, entries, responses
 }
 
-// promptBytes is the size of an apply from which on the loop is woken at once.
-const promptBytes = 64 << 10
-
-// applier is the state of the applier's goroutine.
-type applier struct {
-	g       *Group
-	entries []Entry
-	props   []Committed
-	local   []*Proposal
-	term    uint64   // of the last entry
-	changes []func() // changes of members, among the entries being applied, for raft
-	mark    uint64   // the last empty entry among them
-}
-
 func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
-	g := a.g
-	a.entries, a.props, a.local = a.entries[:0], a.props[:0], a.local[:0]
-	ms := *g.members.Load()
-	changed, size := false, int64(0)
-	a.changes = a.changes[:0]
-	for _, e := range entries {
-		size += raftlog.EntrySize(e)
-		next, is, err := a.add(e, ms)
-		if err != nil {
-			return fmt.Errorf("log entry %d: %w", e.GetIndex(), err)
-		}
-		if is { // the state machine may store its state between any two entries
-			if a.entries[len(a.entries)-1].Meta, err = json.Marshal(next); err != nil {
-				return err
-			}
-		}
-		ms, changed = next, changed || is
+	b := &a.batch
+	ms, changed, err := b.decode(entries, *a.peers.members())
+	if err != nil {
+		return err
 	}
+	last, size := b.entries[len(b.entries)-1], entriesSize(entries)
 	if err := failpoint.ApplyBefore.Err(); err != nil {
 		return err
 	}
-	if err := failpoint.ApplyAfter.After(g.cfg.Machine.Apply(a.entries)); err != nil {
-		return fmt.Errorf("apply log entries up to %d: %w", a.entries[len(a.entries)-1].Index, err)
+	if err := failpoint.ApplyAfter.After(a.machine.Apply(b.entries)); err != nil {
+		return fmt.Errorf("apply log entries up to %d: %w", last.Index, err)
 	}
-	g.noteStateTime()
-	if err := a.applyChanges(); err != nil {
-		a.finish(nil)
+	a.clock.noteApplied(a.machine.Time())
+	if err := a.applyChanges(b.changes, last.Index); err != nil {
+		b.finish(nil)
 		return err
 	}
 	if changed {
-		g.setMembers(ms) // from here on a replaced member is admitted
+		a.setMembers(ms) // from here on a replaced member is admitted
 	}
-	last := a.entries[len(a.entries)-1]
-	if len(ms.Members) == 1 { // no follower will ask for them
-		g.cfg.Log.Release(last.Index)
+	if len(ms.Members) == 1 && !a.hasReader { // nobody will ask for the entries
+		a.log.Release(last.Index)
 	}
 	if size > promptBytes {
-		g.cfg.Log.Applied(last.Index)
+		a.log.Applied(last.Index)
 	}
-	g.advance(Position{Index: last.Index, Term: last.Term})
-	g.marked.Store(a.mark)
-	a.finish(nil)
-	g.stats.Batches.Note(int64(len(a.props)))
-	put := g.mail.putNoWake
+	a.index.setApplied(last.Index)
+	a.index.setMarked(b.mark)
+	b.finish(nil)
+	a.stats.Batches.Note(int64(len(b.proposals)))
+	put := a.mail.putNoWake
 	if last.Term != a.term || size > promptBytes {
-		put = g.mail.put // the loop resolves proposals of earlier terms, and raft limits what is being applied
+		put = a.mail.put // the loop resolves proposals of earlier terms, and raft limits what is being applied
 	}
 	a.term = last.Term
 	put(func(in *mail) {
 		in.messages = append(in.messages, responses...)
 		in.appliedTerm = last.Term
 	})
-	g.countLog(size)
-	clear(a.entries)
-	clear(a.props)
-	if ms.removed(g.cfg.NodeID) {
-		return g.removed("according to the log")
+	a.snapshots.countLog(size)
+	clear(b.entries)
+	clear(b.proposals)
+	if ms.removed(a.peers.self) {
+		return markRemoved(a.log, a.peers.self, "according to the log")
 	}
 	return nil
 }
 
-// applyChanges tells raft of the changes of members among the entries.
+// applyChanges tells raft of the changes of members among the entries up to last.
 //
-// It first makes durable that they are committed. If a crash made this node forget that, it would ask the
-// former members for their votes, and a member that has lost its vote would neither grant one nor call an
-// election.
-func (a *applier) applyChanges() error {
-	if len(a.changes) == 0 {
+// It first records durably that they are committed. If a crash made this node forget that, it would ask the
+// former members for their votes, and a member that has lost its vote would neither grant one nor campaign.
+func (a *applier) applyChanges(changes []appliedChange, last uint64) error {
+	if len(changes) == 0 {
 		return nil
 	}
-	if err := a.g.cfg.Log.NoteCommit(a.entries[len(a.entries)-1].Index); err != nil {
+	if err := a.log.NoteCommit(last); err != nil {
 		return err
 	}
-	for _, change := range a.changes {
-		if !a.g.call(change) {
+	for _, c := range changes {
+		if !a.life.onLoop(func() { a.applyChange(c) }) {
 			return errStopping
 		}
 	}
 	return nil
 }
 
-// finish completes the proposals of this node among the entries.
-func (a *applier) finish(err error) {
-	for _, p := range a.local {
-		p.finish(err)
+// setMembers publishes a new membership, and tells removed members of their removal.
+func (a *applier) setMembers(ms membership) {
+	before := a.peers.setMembers(ms)
+	applyVersion(a.log, ms)
+	own := a.peers.process
+	if m, _ := ms.find(a.peers.self); m.Incarnation == own.incarnation && m.outdates(own.run, own.starts) {
+		a.life.fail(markCopy(a.log, a.peers.self, "another process has become this node, according to the log"))
 	}
-	clear(a.local)
-	a.local = a.local[:0]
+	a.addresses.membersChanged(before)
+	a.changed()
+	for _, m := range before.Members {
+		if ms.removed(m.ID) && m.ID != a.peers.self {
+			a.peers.send(m.ID, []byte{frameRemoved})
+		}
+	}
+}
+
+// restoreInOrder replaces the state by the snapshot in dir, after everything that was committed before is applied.
+// It waits for the result.
+func (a *applier) restoreInOrder(dir string, pos Position) error {
+	done := make(chan error, 1)
+	a.queue.put(applyTask{run: func() { done <- a.restore(dir, pos) }})
+	if a.life.stepped {
+		a.step()
+	}
+	select {
+	case err := <-done:
+		if err != nil {
+			return fmt.Errorf("install snapshot at index %d: %w", pos.Index, err)
+		}
+		return nil
+	case <-a.life.ctx.Done():
+		return errStopping
+	}
+}
+
+// restore runs on the applier.
+func (a *applier) restore(dir string, pos Position) error {
+	if err := a.machine.Restore(dir); err != nil {
+		return err
+	}
+	got, meta := a.machine.State()
+	if got != pos {
+		return fmt.Errorf("the state is at index %d after it was restored", got.Index)
+	}
+	ms, err := decodeMembership(meta)
+	if err != nil {
+		return err
+	}
+	// Members may have been replaced in the entries that the snapshot skips.
+	replaced := ms.replacedSince(a.peers.members())
+	if len(replaced) > 0 && !a.life.onLoop(func() { a.awaitReplaced(replaced...) }) {
+		return errStopping
+	}
+	a.setMembers(ms)
+	a.pending.abort() // the skipped entries may contain proposals of this node
+	a.snapshots.resetLogCount()
+	a.clock.noteApplied(a.machine.Time())
+	a.index.setApplied(pos.Index)
+	return nil
+}
+
+// applyBatch decodes the entries that are applied together. Its slices are reused for the next batch.
+type applyBatch struct {
+	origin  uint64 // of this node's proposals
+	pending *pendingSet
+
+	entries   []Entry
+	proposals []Committed
+	local     []*Proposal // the proposals of this node among them
+	changes   []appliedChange
+	mark      uint64 // the last empty entry so far
+}
+
+// appliedChange is a change of members that has taken effect, in the forms for the group and for raft.
+type appliedChange struct {
+	Change
+	index uint64
+	conf  *pb.ConfChange
+}
+
+// decode starts a new batch. It returns the membership after the entries, and whether that has changed.
+func (b *applyBatch) decode(entries []*pb.Entry, ms membership) (_ membership, changed bool, _ error) {
+	b.entries, b.proposals, b.local, b.changes = b.entries[:0], b.proposals[:0], b.local[:0], b.changes[:0]
+	for _, e := range entries {
+		next, differs, err := b.add(e, ms)
+		if err != nil {
+			return ms, false, fmt.Errorf("log entry %d: %w", e.GetIndex(), err)
+		}
+		if differs { // the state machine may store its state between any two entries
+			if b.entries[len(b.entries)-1].Meta, err = json.Marshal(next); err != nil {
+				return ms, false, err
+			}
+		}
+		ms, changed = next, changed || differs
+	}
+	return ms, changed, nil
 }
 
 // add decodes one entry. It returns the membership after the entry, and whether that has changed.
-func (a *applier) add(e *pb.Entry, ms membership) (membership, bool, error) {
+func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 	out := Entry{Index: e.GetIndex(), Term: e.GetTerm()}
 	data := e.GetData()
 	changed := false
@@ -184,28 +281,28 @@ func (a *applier) add(e *pb.Entry, ms membership) (membership, bool, error) {
 			return ms, false, err
 		}
 		if ms, changed = ms.change(c); changed {
-			a.changes = append(a.changes, func() { a.g.applyChange(e.GetIndex(), c, cc) })
+			b.changes = append(b.changes, appliedChange{c, e.GetIndex(), cc})
 		}
 	case e.GetType() != pb.EntryNormal:
 		return ms, false, newerEntry(fmt.Sprint("type ", e.GetType()))
 	case len(data) == 0: // the first entry of a new leader, or that of SyncAll
-		a.mark = e.GetIndex()
+		b.mark = e.GetIndex()
 	case isBatch(data):
-		first := len(a.props)
+		first := len(b.proposals)
 		batch, err := decodeBatch(data, func(origin, seq uint64, payload []byte) {
 			c := Committed{Payload: payload}
-			if origin == a.g.origin {
-				if c.Local = a.g.pending.take(seq); c.Local != nil {
-					a.local = append(a.local, c.Local)
+			if origin == b.origin {
+				if c.Local = b.pending.take(seq); c.Local != nil {
+					b.local = append(b.local, c.Local)
 				}
 			}
-			a.props = append(a.props, c)
+			b.proposals = append(b.proposals, c)
 		})
 		if err != nil {
 			return ms, false, err
 		}
 		out.Time, out.Ahead, out.Seed = batch.Time, batch.Ahead, batch.Seed
-		out.Proposals = a.props[first:len(a.props):len(a.props)]
+		out.Proposals = b.proposals[first:len(b.proposals):len(b.proposals)]
 	case data[0] == entryMember:
 		m, err := decodeMember(data)
 		if err = failpoint.MemberApply.After(err); err != nil {
@@ -220,39 +317,15 @@ func (a *applier) add(e *pb.Entry, ms membership) (membership, bool, error) {
 	default:
 		return ms, false, newerEntry(fmt.Sprint("kind ", data[0]))
 	}
-	a.entries = append(a.entries, out)
+	b.entries = append(b.entries, out)
 	return ms, changed, nil
 }
 
-// advance publishes the applied index and wakes the reads that wait for it.
-func (g *Group) advance(pos Position) {
-	g.applied.Store(pos.Index)
-	g.waiting.reached(pos.Index)
-}
-
-func (g *Group) setMembers(ms membership) {
-	before := g.members.Swap(&ms)
-	g.applyVersion(ms)
-	g.checkOwnRun(ms)
-	g.updatePeers(before)
-	g.changed()
-	for _, m := range before.Members {
-		if ms.removed(m.ID) && m.ID != g.cfg.NodeID {
-			g.cfg.Transport.Send(m.ID, transport.Control, []byte{frameRemoved})
-		}
+// finish completes the proposals of this node among the entries.
+func (b *applyBatch) finish(err error) {
+	for _, p := range b.local {
+		p.finish(err)
 	}
-}
-
-// countLog counts applied log bytes towards the next snapshot.
-func (g *Group) countLog(bytes int64) {
-	if g.logSinceSnapshot.Add(bytes) >= g.cfg.SnapshotLogBytes {
-		g.wakeSnapshotter()
-	}
-}
-
-func (g *Group) wakeSnapshotter() {
-	select {
-	case g.snapshotDue <- struct{}{}:
-	default:
-	}
+	clear(b.local)
+	b.local = b.local[:0]
 }

@@ -66,9 +66,9 @@ func TestMembersWithTheirEntry(t *testing.T) {
 	s.elect()
 	s.run()
 	m := &metaRecorder{StateMachine: s.cfg.Machine, members: make(map[uint64]int)}
-	s.cfg.Machine = m
+	s.applier.machine = m
 	change := s.lastIndex() + 1
-	if a := s.handleChange([2]uint64{2, 1}, Change{Op: OpAdd, Member: Member{RaftAddr: "d:1"}}); !a.Wait {
+	if a := s.loop.changes.propose(requestID{2, 1}, Change{Op: OpAdd, Member: Member{RaftAddr: "d:1"}}); !a.Wait {
 		t.Fatalf("%+v", a)
 	}
 	s.run()

@@ -3,8 +3,8 @@ package raftnode
 import (
 	"encoding/binary"
 	"sync"
-	"time"
 
+	"redoubt/internal/gate"
 	"redoubt/raftnode/transport"
 )
 
@@ -12,10 +12,14 @@ import (
 // Each receives it at most once, in the order in which its sender sent it, and lost messages are not
 // repeated.
 //
-// But receivers notice losses. The sender numbers its messages. Every frame has the number of its first
+// Receivers do notice losses. The sender numbers its messages. Every frame has the number of its first
 // message, and the run of the sender, which changes with a restart. A frame without messages, the pulse, goes
 // out with every heartbeat. So the receiver notices what a full queue, a broken stream or a restart has lost.
-// It reports a member that stays silent, too, since that one may have sent anything.
+// It also reports a member that stays silent, since that member may have sent anything.
+//
+// A node that is stopped, for example for an upgrade, sends a farewell with the number of its messages. A receiver that
+// has all of them has missed nothing, however long the node is away, and reports no loss. There is no farewell after a
+// crash. A farewell does not count either if the receiver misses the whole next run of the node.
 
 const (
 	// broadcastQueueMax is how many bytes may wait for the next frame. Further messages are lost.
@@ -35,37 +39,29 @@ type BroadcastHandler interface {
 	Lost(from uint64)
 }
 
-// broadcasts is the state of sending and receiving broadcasts.
-type broadcasts struct {
+// broadcaster sends broadcasts. It has its own goroutine, so that messages that arrive while it sends one frame go into
+// the next. The loop calls tick; add and notify may be called from any goroutine.
+type broadcaster struct {
+	peers    *peerSet
+	time     *timing
+	life     *lifecycle
+	receiver *broadcastReceiver
+
+	wake  signal
+	ticks int // since the last pulse
+
 	mu    sync.Mutex
-	frame []byte // room for the header, then messages with their lengths; nil: no messages
-	next  uint64 // number of the next message
-	first uint64 // number of the first message in frame
+	frame []byte // space for the header, then messages with their lengths; nil if there are no messages
+	next  uint64 // the number of the next message
+	first uint64 // the number of the first message in frame
 	pulse bool   // send a frame even if there are no messages
-	wake  chan struct{}
 
-	unsure bool // the group has ended before it knew what became of a proposal, which may have messages
-
-	delivering sync.Mutex // held while the handler is called
-	sources    map[uint64]*broadcastSource
-	leader     broadcastSource          // when this node last knew a leader
-	detours    map[detour]time.Duration // until when this node passes broadcasts on
+	// uncertain means that the group has ended without knowing the outcome of a proposal, which may have had messages.
+	uncertain bool
 }
 
-// broadcastSource is what this node knows about the messages of another member.
-type broadcastSource struct {
-	run, before uint64 // the member's present run and the previous one; 0: unknown
-	next        uint64 // number of the next message
-	heard       time.Duration
-	direct      time.Duration // when the last frame came from the member itself
-	passedOn    time.Duration // and through the leader; 0: never
-	silent      bool          // its silence was reported, or needs no report
-	left        processID     // has sent a farewell, and all before that was heard; zero: none
-}
-
-// Broadcast sends a message to all other members. It does not block and does not retain message.
-func (g *Group) Broadcast(message []byte) {
-	b := &g.broadcasts
+// add implements Group.Broadcast.
+func (b *broadcaster) add(message []byte) {
 	b.mu.Lock()
 	switch {
 	case b.frame == nil:
@@ -80,68 +76,32 @@ func (g *Group) Broadcast(message []byte) {
 	}
 	b.next++
 	b.mu.Unlock()
-	b.signal()
+	b.wake.notify()
 }
 
-// Notify is Broadcast for a message that may be lost without a report. It may pass others or be passed by them.
-func (g *Group) Notify(message []byte) {
-	frame := append([]byte{frameNotice}, message...)
-	for _, m := range g.members.Load().Members {
-		if m.ID != g.cfg.NodeID {
-			g.cfg.Transport.Send(m.ID, transport.Broadcast, frame)
-		}
-	}
+func (b *broadcaster) notify(message []byte) {
+	b.peers.sendAll(transport.Broadcast, append([]byte{frameNotice}, message...))
 }
 
-func (g *Group) receiveNotice(from uint64, message []byte) {
-	if g.cfg.Broadcasts == nil {
+func (b *broadcaster) run() { b.wake.serve(b.life.ctx, b.flush) }
+
+// tick sends a pulse with every heartbeat.
+func (b *broadcaster) tick() {
+	if !b.receiver.isEnabled() || !b.time.heartbeatDue(&b.ticks) {
 		return
 	}
-	g.broadcasts.delivering.Lock()
-	defer g.broadcasts.delivering.Unlock()
-	g.cfg.Broadcasts.Heard(from, [][]byte{message})
-}
-
-func (b *broadcasts) signal() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
-
-// runBroadcaster sends broadcasts. Messages that arrive while it sends one frame go into the next.
-func (g *Group) runBroadcaster() {
-	defer g.stopped.Done()
-	for {
-		select {
-		case <-g.stop:
-			return
-		case <-g.broadcasts.wake:
-			g.sendBroadcast()
-		}
-	}
-}
-
-// tickBroadcast sends a pulse with every heartbeat.
-func (g *Group) tickBroadcast() {
-	b := &g.broadcasts
-	if g.loop.broadcastTicks++; g.cfg.Broadcasts == nil || g.loop.broadcastTicks < g.cfg.HeartbeatTicks {
-		return
-	}
-	g.loop.broadcastTicks = 0
 	b.mu.Lock()
 	b.pulse = true
 	b.mu.Unlock()
-	if g.steps != nil {
-		g.sendBroadcast()
+	if b.life.stepped {
+		b.flush()
 	} else {
-		b.signal()
+		b.wake.notify()
 	}
 }
 
-// sendBroadcast sends all waiting messages to all members.
-func (g *Group) sendBroadcast() {
-	b := &g.broadcasts
+// flush sends all waiting messages to all members.
+func (b *broadcaster) flush() {
 	b.mu.Lock()
 	frame, first, pulse := b.frame, b.first, b.pulse
 	if frame == nil {
@@ -150,119 +110,29 @@ func (g *Group) sendBroadcast() {
 	b.frame, b.pulse = nil, false
 	b.mu.Unlock()
 	if pulse {
-		g.reportSilence()
+		b.receiver.reportSilence()
 	}
 	if len(frame) == broadcastHeader && !pulse {
 		return
 	}
 	frame[0] = frameBroadcast
-	binary.BigEndian.PutUint64(frame[1:], g.origin)
+	binary.BigEndian.PutUint64(frame[1:], b.peers.process.run)
 	binary.BigEndian.PutUint64(frame[9:], first)
-	for _, m := range g.members.Load().Members {
-		if m.ID != g.cfg.NodeID {
-			g.cfg.Transport.Send(m.ID, transport.Broadcast, frame)
-		}
-	}
+	b.peers.sendAll(transport.Broadcast, frame)
 }
 
-// receiveBroadcast handles a frame of another member. Frames of a broken stream may arrive after the first
-// ones of its successor.
-func (g *Group) receiveBroadcast(from uint64, body []byte) { g.hearBroadcast(from, body, false) }
+// withholdFarewell is called if the outcome of a proposal is unknown when the group ends.
+func (b *broadcaster) withholdFarewell() { b.uncertain = true }
 
-// hearBroadcast is receiveBroadcast, also for frames that the leader has passed on.
-func (g *Group) hearBroadcast(from uint64, body []byte, passedOn bool) {
-	r := reader{b: body}
-	run, first := r.uint64(), r.uint64()
-	var messages [][]byte
-	for len(r.b) > 0 && !r.bad {
-		messages = append(messages, r.bytes())
-	}
-	if r.bad || run == 0 || g.cfg.Broadcasts == nil {
+// sendFarewell is called when nothing else of the group runs any more.
+func (b *broadcaster) sendFarewell() {
+	if !b.receiver.isEnabled() || b.peers.version() < gate.Farewell || b.life.err() != nil || b.uncertain {
 		return
 	}
-	g.broadcasts.delivering.Lock()
-	defer g.broadcasts.delivering.Unlock()
-	now := g.cfg.Clock()
-	s := g.broadcasts.source(from, now)
-	if passedOn {
-		s.passedOn = now
-	} else {
-		s.direct = now
-		g.passOn(from, body)
-	}
-	if run == s.before {
-		return
-	}
-	if !passedOn && run == s.run && first > s.next && s.passedOn > 0 && now-s.passedOn < g.electionTimeout() {
-		return // what is missing, and this, still come through the leader
-	}
-	lost := first > s.next
-	if run != s.run {
-		// Messages from before the first contact, or from the end of the previous run, may be missing.
-		lost = s.run != 0 && !g.runs.isNext(from, run, s.left) || first > 0
-		s.run, s.before, s.next = run, s.run, first
-	}
-	if first < s.next {
-		messages = messages[min(s.next-first, uint64(len(messages))):]
-		first = s.next
-	}
-	s.next = first + uint64(len(messages))
-	s.heard, s.silent, s.left = now, false, processID{}
-	if lost {
-		g.cfg.Broadcasts.Lost(from)
-	}
-	if len(messages) > 0 {
-		g.cfg.Broadcasts.Heard(from, messages)
-	}
-}
-
-// source returns what is known about a member. The caller holds b.delivering.
-func (b *broadcasts) source(id uint64, now time.Duration) *broadcastSource {
-	s := b.sources[id]
-	if s == nil {
-		s = &broadcastSource{heard: now, direct: now}
-		b.sources[id] = s
-	}
-	return s
-}
-
-// reportSilence reports members that have been silent for long. Their messages may not reach this node, and a
-// member that has crashed may have lost its last ones.
-func (g *Group) reportSilence() {
-	b := &g.broadcasts
-	b.delivering.Lock()
-	defer b.delivering.Unlock()
-	now, members := g.cfg.Clock(), g.members.Load()
-	for id, s := range b.sources {
-		if _, ok := members.find(id); !ok {
-			delete(b.sources, id)
-			if !s.silent { // nobody hears it any more, so its last messages may be missing
-				g.cfg.Broadcasts.Lost(id)
-			}
-		}
-	}
-	if g.View().Leader != 0 {
-		b.leader = broadcastSource{heard: now}
-	}
-	if g.silent(&b.leader, now) {
-		g.cfg.Broadcasts.Lost(0)
-	}
-	for _, m := range members.Members {
-		if m.ID == g.cfg.NodeID {
-			continue
-		}
-		g.askForDetour(m.ID, b.source(m.ID, now), now)
-		if g.silent(b.source(m.ID, now), now) {
-			g.cfg.Broadcasts.Lost(m.ID)
-		}
-	}
-}
-
-// silent says whether a source has become silent. It returns true once for each silence.
-func (g *Group) silent(s *broadcastSource, now time.Duration) bool {
-	if s.silent || now-s.heard <= silenceElections*g.electionTimeout() {
-		return false
-	}
-	s.silent = true
-	return true
+	b.flush() // what is left
+	frame := binary.BigEndian.AppendUint64([]byte{frameFarewell}, b.peers.process.run)
+	b.mu.Lock()
+	frame = binary.BigEndian.AppendUint64(frame, b.next) // a message that was added since the flush counts as lost
+	b.mu.Unlock()
+	b.peers.sendAll(transport.Broadcast, frame)
 }

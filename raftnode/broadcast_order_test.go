@@ -3,7 +3,6 @@ package raftnode
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 )
@@ -40,16 +39,15 @@ func TestHear(t *testing.T) {
 		{"no run", []frame{{0, 0, "a"}}, "[]"},
 	} {
 		h := &hearer{}
-		g := &Group{cfg: Config{Broadcasts: h, Clock: func() time.Duration { return 0 }}}
-		g.broadcasts.sources = map[uint64]*broadcastSource{}
+		b := newTestBroadcaster(nowhere{}, h).receiver
 		for _, f := range test.frames {
 			body := binary.BigEndian.AppendUint64(nil, f.run)
 			body = binary.BigEndian.AppendUint64(body, f.first)
 			for _, m := range f.messages {
 				body = appendBytes(body, []byte(string(m)))
 			}
-			g.receiveBroadcast(2, body)
-			g.receiveBroadcast(2, body[:len(body)-1]) // truncated frames are ignored
+			b.receive(2, frameBroadcast, body)
+			b.receive(2, frameBroadcast, body[:len(body)-1]) // truncated frames are ignored
 		}
 		if got := fmt.Sprint(h.got); got != test.want {
 			t.Errorf("%s: heard %s, want %s", test.name, got, test.want)
@@ -59,17 +57,33 @@ func TestHear(t *testing.T) {
 
 // The queue of messages is limited, and receivers see the lost ones as a gap.
 func TestBroadcastIsBounded(t *testing.T) {
-	g := &Group{}
-	g.broadcasts.wake = make(chan struct{}, 1)
+	c := newTestBroadcaster(nowhere{}, nil)
 	message := make([]byte, 1<<20)
-	for range 3 * broadcastQueueMax >> 20 {
-		g.Broadcast(message)
+	for range broadcastQueueMax>>20 + 2 {
+		c.add(message)
 	}
-	c := &g.broadcasts
-	if len(c.frame) > broadcastQueueMax+len(message) || c.first == 0 || c.next != 3*broadcastQueueMax>>20 {
+	if len(c.frame) > broadcastQueueMax+len(message) || c.first == 0 || c.next != broadcastQueueMax>>20+2 || c.first > c.next {
 		t.Errorf("%d bytes wait, from message %d to %d", len(c.frame), c.first, c.next)
 	}
-	if !slices.IsSorted([]uint64{c.first, c.next}) {
-		t.Error("the first number is higher than the last")
-	}
+}
+
+// newTestBroadcaster returns the broadcaster of node 1 of three, on a clock that stands still.
+func newTestBroadcaster(out Transport, handler BroadcastHandler) *broadcaster {
+	peers, clock := testPeers(out), testTiming(new(time.Duration))
+	return &broadcaster{peers: peers, time: clock, life: &lifecycle{stepped: true}, wake: newSignal(),
+		receiver: &broadcastReceiver{peers: peers, time: clock, handler: handler, process: new(runs).current,
+			leader: func() uint64 { return 1 }, sources: map[uint64]*broadcastSource{}, detours: map[detour]time.Duration{}}}
+}
+
+// testPeers returns the peers of node 1 of three voters.
+func testPeers(out Transport) *peerSet {
+	p := &peerSet{self: 1, transport: out, process: processID{run: 1 << 62}}
+	p.setMembers(membership{Members: []Member{{ID: 1}, {ID: 2}, {ID: 3}}, Version: VersionMax})
+	return p
+}
+
+// testTiming has a tick of 100 ms, a heartbeat with every tick, and an election timeout of a second.
+func testTiming(now *time.Duration) *timing {
+	return &timing{now: func() time.Duration { return *now }, tick: 100 * time.Millisecond, heartbeatTicks: 1, electionTicks: 10,
+		requestTimeout: 5 * time.Second}
 }

@@ -17,7 +17,7 @@ import (
 // acknowledge acknowledges the leader's whole log in the name of node 2.
 func (s *steppedGroup) acknowledge() {
 	last := s.lastIndex()
-	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.term), Index: new(last)})
+	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.state.term), Index: new(last)})
 	s.run()
 }
 
@@ -29,28 +29,28 @@ func TestChangeUnderWay(t *testing.T) {
 	s.run()
 	first := Change{Op: OpAdd, Member: Member{RaftAddr: "d:1"}}
 	second := Change{Op: OpAdd, Member: Member{RaftAddr: "e:1"}}
-	if a := s.handleChange([2]uint64{2, 1}, first); !a.Wait {
+	if a := s.loop.changes.propose(requestID{2, 1}, first); !a.Wait {
 		t.Fatalf("the first change: %+v", a)
 	}
 	for range 2 { // before raft has assigned the index, and after
-		if a := s.handleChange([2]uint64{3, 1}, second); !strings.Contains(a.Refused, "under way") {
+		if a := s.loop.changes.propose(requestID{3, 1}, second); !strings.Contains(a.Refused, "under way") {
 			t.Errorf("the second change: %+v", a)
 		}
-		if a := s.handleChange([2]uint64{2, 1}, first); !a.Wait {
+		if a := s.loop.changes.propose(requestID{2, 1}, first); !a.Wait {
 			t.Errorf("the first change again: %+v", a)
 		}
 		s.run()
 	}
 	s.acknowledge()
-	if _, is := s.members.Load().find(4); !is {
+	if _, is := s.peers.members().find(4); !is {
 		t.Fatal("the first change was not applied")
 	}
-	if a := s.handleChange([2]uint64{3, 1}, second); !a.Wait {
+	if a := s.loop.changes.propose(requestID{3, 1}, second); !a.Wait {
 		t.Errorf("the second change after the first: %+v", a)
 	}
 	s.run()
 	s.acknowledge()
-	if m, _ := s.members.Load().find(5); m.RaftAddr != "e:1" || !m.Learner {
+	if m, _ := s.peers.members().find(5); m.RaftAddr != "e:1" || !m.Learner {
 		t.Errorf("node 5 is %+v", m)
 	}
 }
@@ -60,17 +60,17 @@ func TestLeaseEndsWithMembers(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.elect()
 	s.run()
-	s.leaseUntil.Store(int64(s.now + time.Hour))
-	s.beginRound()
+	s.lease.until.Store(int64(s.now + time.Hour))
+	s.loop.reads.beginRound()
 	old := s.loop.reads.round
 	s.now += time.Millisecond
-	s.handleChange([2]uint64{2, 1}, Change{Op: OpAdd, Member: Member{RaftAddr: "d:1"}})
+	s.loop.changes.propose(requestID{2, 1}, Change{Op: OpAdd, Member: Member{RaftAddr: "d:1"}})
 	s.run()
 	s.acknowledge()
-	if _, ok := s.leaseIndex(); ok {
+	if _, ok := s.lease.readIndex(); ok {
 		t.Error("the lease outlives a change of members")
 	}
-	if old.start >= s.loop.change.at {
+	if old.start >= s.lease.notBefore {
 		t.Error("a round from before the change can renew the lease")
 	}
 }
@@ -82,10 +82,10 @@ func TestReadsOfTheLastMember(t *testing.T) {
 	s.elect()
 	s.run()
 	s.acknowledge()
-	s.handleChange([2]uint64{1, 1}, Change{Op: OpRemove, Member: Member{ID: 3}})
+	s.loop.changes.propose(requestID{1, 1}, Change{Op: OpRemove, Member: Member{ID: 3}})
 	s.run()
 	s.acknowledge()
-	s.handleChange([2]uint64{1, 2}, Change{Op: OpRemove, Member: Member{ID: 2}})
+	s.loop.changes.propose(requestID{1, 2}, Change{Op: OpRemove, Member: Member{ID: 2}})
 	s.run()
 	read := s.steps.Read()
 	s.run()
@@ -93,7 +93,7 @@ func TestReadsOfTheLastMember(t *testing.T) {
 		t.Fatal("the read does not wait for the other member")
 	}
 	s.acknowledge()
-	if n := len(s.members.Load().Members); n != 1 {
+	if n := len(s.peers.members().Members); n != 1 {
 		t.Fatalf("there are %d members", n)
 	}
 	if done, err := read.Finished(); !done || err != nil {
@@ -122,13 +122,13 @@ func (l *leaving) SetPeers(peers map[uint64]string) {
 func TestReplacedMemberIsLeft(t *testing.T) {
 	s := newSteppedGroup(t)
 	streams := &leaving{}
-	s.cfg.Transport = streams
+	s.peers.transport = streams
 	s.elect()
-	ms, _ := s.members.Load().with(Member{ID: 3, RaftAddr: "c:1", Incarnation: 13})
-	s.setMembers(ms)
+	ms, _ := s.peers.members().with(Member{ID: 3, RaftAddr: "c:1", Incarnation: 13})
+	s.applier.setMembers(ms)
 	s.now += time.Minute
 	s.acknowledge() // node 2 is there, node 3 is not
-	if a := s.handleChange([2]uint64{2, 1}, Change{Op: OpReplace, Member: Member{ID: 3, Incarnation: 14}}); !a.Wait {
+	if a := s.loop.changes.propose(requestID{2, 1}, Change{Op: OpReplace, Member: Member{ID: 3, Incarnation: 14}}); !a.Wait {
 		t.Fatalf("%+v", a)
 	}
 	s.run()
@@ -151,13 +151,13 @@ func TestSnapshotBeforeOldChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	meta := &pb.SnapshotMetadata{Index: new(uint64(9)), Term: new(uint64(2)), ConfState: &pb.ConfState{Voters: []uint64{1, 2, 3, 4}}}
-	s.incoming.offer(Position{Index: 9, Term: 2})
+	s.incoming.dir.offer(Position{Index: 9, Term: 2})
 	s.mail.put(func(in *mail) {
 		in.messages = append(in.messages, &pb.Message{Type: pb.MsgSnap.Enum(), From: new(uint64(2)), To: new(uint64(1)),
 			Term: new(uint64(2)), Snapshot: &pb.Snapshot{Metadata: meta}})
-		in.calls = append(in.calls, func() { s.applyChange(5, change, cc) })
+		in.calls = append(in.calls, func() { s.loop.applyChange(appliedChange{change, 5, cc}) })
 	})
-	s.handleMail()
+	s.loop.handleMail()
 	if voters, learners := s.steps.Counted(); len(voters) != 4 || len(learners) != 0 {
 		t.Errorf("raft counts %v, and %v as learners", voters, learners)
 	}
@@ -251,11 +251,11 @@ func TestCommitStaysWithChanges(t *testing.T) {
 	s.elect()
 	s.run()
 	for i, addr := range []string{"d:1", "e:1"} {
-		a := s.handleChange([2]uint64{2, uint64(i)}, Change{Op: OpAdd, Member: Member{RaftAddr: addr}})
+		a := s.loop.changes.propose(requestID{2, uint64(i)}, Change{Op: OpAdd, Member: Member{RaftAddr: addr}})
 		if !a.Wait {
 			t.Fatalf("%+v", a)
 		}
-		before := s.commit.Load()
+		before := s.index.committed()
 		s.run()
 		if stored, _, err := s.cfg.Log.InitialState(); err != nil {
 			t.Fatal(err)

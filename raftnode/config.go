@@ -2,11 +2,14 @@ package raftnode
 
 import (
 	"errors"
+	"math"
+	"math/rand/v2"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
 
+	"redoubt/internal/clock"
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 	"redoubt/snapshot"
@@ -14,16 +17,16 @@ import (
 
 // Errors of a Group.
 var (
-	// ErrNoLeader: no leader was found in the time that the request may wait. The request was not executed
+	// ErrNoLeader means that no leader was found in the time that the request may wait. The request was not executed
 	// and never will be.
 	ErrNoLeader = errors.New("no leader: the request was not executed")
-	// ErrBehind: this node has not applied in time what the read has to see. It may catch up soon, or never.
+	// ErrBehind means that this node has not applied in time what the read has to see. It may catch up soon, or never.
 	ErrBehind = errors.New("this node does not catch up with the leader")
-	// ErrUncertain: the proposal may have been applied, or may still be. This node can't tell.
+	// ErrUncertain means that the proposal may have been applied, or may still be. This node cannot tell.
 	ErrUncertain = errors.New("outcome unknown: the proposal may or may not be applied")
-	// ErrTimeout: the request has not taken effect in time. It still may.
+	// ErrTimeout means that the request has not taken effect in time. It still may.
 	ErrTimeout = errors.New("timed out: the request may still take effect")
-	// ErrClosed: the group is stopping. The request had no effect.
+	// ErrClosed means that the group is stopping. The request had no effect.
 	ErrClosed = errors.New("the raft group is closed")
 )
 
@@ -33,7 +36,7 @@ type StateMachine interface {
 	// State returns the position of the last applied entry, and the group's own data stored with it.
 	State() (pos Position, meta []byte)
 	// Apply applies entries in order, in one or several pieces. The effects of a piece, the position of its
-	// last entry, and the last Entry.Meta up to there become visible, and later durable, as one. An error
+	// last entry, and the last Entry.Meta up to there become visible, and later durable, atomically. An error
 	// stops the node.
 	Apply(entries []Entry) error
 	// Time returns the latest time of the applied entries, and Ahead of the last entry with a time.
@@ -52,16 +55,16 @@ type StateMachine interface {
 	Restore(dir string) error
 }
 
-// Position is a place in the log.
+// Position identifies a log entry by its index and term.
 type Position = raftlog.Position
 
-// Transport carries frames between the nodes of a group. transport.TCP is the one of real clusters.
+// Transport carries frames between the nodes of a group. transport.TCP is the implementation for real clusters.
 type Transport interface {
 	// Start begins to receive and to call handler.
 	Start(handler transport.Handler) error
 	// SetPeers sets the addresses of all other nodes.
 	SetPeers(addrs map[uint64]string)
-	// Send queues a frame, which may come in parts. It never blocks, and drops the frame if the peer can't
+	// Send queues a frame, which may come in parts. It never blocks, and drops the frame if the peer cannot
 	// take it. The caller must not change the parts afterwards, but may send them to other nodes as well.
 	Send(to uint64, class transport.Class, frame ...[]byte)
 	// SendSnapshot opens a stream of its own to a peer and calls write with a function that sends one chunk;
@@ -84,7 +87,7 @@ type Config struct {
 	// ClientTLSAddr is the address for clients that use TLS, "" if there is none. Other nodes learn it from
 	// the handshake.
 	ClientTLSAddr string
-	// SentinelAddr and SentinelTLSAddr are such addresses, too, for clients of Redis Sentinel.
+	// SentinelAddr and SentinelTLSAddr are the addresses for clients of Redis Sentinel, without and with TLS.
 	SentinelAddr, SentinelTLSAddr string
 
 	Log       *raftlog.Log
@@ -104,24 +107,35 @@ type Config struct {
 	RequestTimeout time.Duration
 	// SnapshotLogBytes is how much the log grows between two snapshots.
 	SnapshotLogBytes int64
-	// SnapshotBurstBytes is how much it may grow instead within a second of the last snapshot. 0: no more than that.
+	// SnapshotBurstBytes is a higher limit that applies within a second of the last snapshot. 0 means no higher limit.
 	SnapshotBurstBytes int64
 	// Lease lets the leader answer reads without a round of messages while its lease holds.
 	Lease bool
-	// Space returns how much room this node has for data. It is called often and must not block. nil means
-	// enough.
+	// Priority is this node's claim to leadership: see priority.go.
+	Priority uint32
+	// Space returns the level of free disk space on this node. It is called often and must not block. nil means
+	// SpaceOK.
 	Space func() Space
-	// Room returns how many more bytes the disk of this node can take. nil means no limit.
+	// Room returns the free space on the disk of this node, in bytes. nil means no limit.
 	Room func() int64
+	// KeepLog is for a reader of the log on this node, such as an archiver. It returns the last entry that the reader is
+	// done with. Later entries are not truncated while they take at most limit bytes and the disk has room for them. It
+	// must not block, and may be nil.
+	KeepLog func() (after uint64, limit int64)
+	// Gossip receives what other members pass to Group.Gossip. It must not block or retain message, and may be nil.
+	Gossip func(from uint64, message []byte)
 	// Check refuses payloads, forwarded by another node, that Machine could not apply: in the log they would
 	// stop every node. nil accepts all.
 	Check func(payload []byte) error
+	// VersionLimit is the highest cluster version that this node agrees to rise to. It has no effect on a cluster that
+	// is past it. Default: VersionMax.
+	VersionLimit uint32
 	// Program describes the program around the StateMachine to other nodes.
 	Program Program
-	// Begin gets the group before it hears, applies or calls anything, for functions that are called before Open
-	// returns. It may be nil.
+	// Begin receives the group before the group handles any message or entry, so that callbacks that run before Open
+	// returns can use it. It may be nil.
 	Begin func(*Group)
-	// Changed is called after View or Members have changed, and when LeaderLease has become 0 before its time. It must not
+	// Changed is called after View or Members have changed, and when LeaderLease has ended early. It must not
 	// block, and may be nil.
 	Changed func()
 	// Broadcasts receives what other members broadcast. If it is nil, this node ignores broadcasts and sends
@@ -137,20 +151,44 @@ type Config struct {
 	Timings Timings
 }
 
+func (c *Config) setDefaults() {
+	if c.VersionLimit == 0 || c.VersionLimit > VersionMax {
+		c.VersionLimit = VersionMax
+	}
+	if c.Clock == nil {
+		c.Clock = clock.Steady()
+	}
+	if c.Wall == nil {
+		c.Wall = clock.Wall
+	}
+	if c.Rand == nil {
+		c.Rand = rand.Uint64
+	}
+	if c.Space == nil {
+		c.Space = func() Space { return SpaceOK }
+	}
+	if c.Room == nil {
+		c.Room = func() int64 { return math.MaxInt64 }
+	}
+	if c.Gossip == nil {
+		c.Gossip = func(uint64, []byte) {}
+	}
+	if c.Changed == nil {
+		c.Changed = func() {}
+	}
+	for _, f := range []*func(time.Duration){&c.Timings.LogSync, &c.Timings.Snapshot, &c.Timings.Leaderless} {
+		if *f == nil {
+			*f = func(time.Duration) {}
+		}
+	}
+}
+
 // Timings has functions that are called with the duration of each operation as it ends. They must not block,
 // and may be called concurrently.
 type Timings struct {
 	LogSync    func(took time.Duration) // one append to the log, with its sync
 	Snapshot   func(took time.Duration) // one snapshot of the state
 	Leaderless func(took time.Duration) // a time without a known leader that has ended
-}
-
-func (t *Timings) fill() {
-	for _, to := range []*func(took time.Duration){&t.LogSync, &t.Snapshot, &t.Leaderless} {
-		if *to == nil {
-			*to = func(time.Duration) {}
-		}
-	}
 }
 
 // Program describes what the StateMachine of a node can do. State machines that differ would apply the same
@@ -161,7 +199,7 @@ type Program struct {
 	// Admit returns why this node must not work with a node of that description, or nil. Both sides of a
 	// connection call it, and the leader when a node asks to join; then from is 0 if the node has no id yet.
 	// If Admit is nil, every program is accepted.
-	Admit func(from uint64, says []byte) error
+	Admit func(from uint64, description []byte) error
 	// Version is announced to all members, which find it in Member. It may differ from one start to the next.
 	Version uint32
 }

@@ -6,21 +6,23 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
 
-// Two processes must not be the same member: each would acknowledge entries that the other one lacks. They can
-// be if a data directory was copied, or replaced by an older copy. Both then have the right id and incarnation.
-// What tells them apart:
+// Two processes must not be the same member: each would acknowledge entries that the other one lacks. This can happen
+// if a data directory was copied, or replaced by an older copy. Both processes then have the right id and incarnation.
+// Four things tell them apart:
 //
-//   - Run, a random number of each process.
-//   - Starts, which a data directory counts. The log has the run and the starts of each member, so all nodes
-//     remember them. A run that comes later and has not been started more often continues an older copy.
-//   - The address of the earlier run. If that run still answers there, the later one has a copy.
-//   - The end of the log. The leader knows how far the member's log was.
+//   - The run id, a random number that each process draws when it starts.
+//   - The start count, which the data directory increments on each start. The log records the run id and the start
+//     count of each member, so all nodes know them. A new run whose start count is not higher than the recorded one
+//     must have been started from an older copy.
+//   - The address of the earlier run. If that run still answers there, the later one uses a copy.
+//   - The end of the log. The leader knows how far the member's log reached.
 //
-// One such proof is enough for a peer to refuse the later run, which then stops for good. An ordinary restart
-// gives none: the earlier run has ended, on whatever machine.
+// Any one of these proofs is enough for a peer to refuse the later run, which then stops permanently. An ordinary
+// restart gives no such proof, because the earlier run has ended, on whatever machine.
 
 const (
 	// askMax is how long a peer waits for an earlier run of a node to answer. An address that is no longer in
@@ -36,29 +38,29 @@ type asker interface {
 	Ask(id uint64, addr string, limit time.Duration) (transport.Hello, error)
 }
 
-// runs has the runs of other nodes that this one has admitted.
+// runs has the processes of other nodes that this node has admitted. It is safe for concurrent use.
 type runs struct {
 	mu    sync.Mutex
 	peers map[uint64]*admitted
-	// last has the process of each node that was admitted last. Only that one is heard: an earlier one may have been
-	// frozen, and thaw with its streams. The lock is held for reading while a frame is handled, so that none of an
-	// earlier process comes after the first one of its successor.
+	// last has the process of each node that was admitted last. Only its frames are accepted, because an earlier
+	// process may have been frozen and resume with its streams open. switching is held for reading while a frame is
+	// handled, so that no frame of an earlier process follows the first frame of its successor.
 	last      map[uint64]processID
 	switching sync.RWMutex
 }
 
-// processID tells the processes apart that are or were one node. Those of the first release have only the incarnation.
+// processID distinguishes the processes that have been one node. Those of the first release have only the incarnation.
 type processID struct{ incarnation, run, starts uint64 }
 
 func processOf(h transport.Hello) processID { return processID{h.Incarnation, h.Run, h.Starts} }
 
-// follows says whether a process is the next one on the data directory of another.
+// follows reports whether a process is the next one on the data directory of another.
 func (p processID) follows(last processID) bool {
 	return p.incarnation == last.incarnation && p.starts == last.starts+1
 }
 
-// hear has this node hear only the process that was admitted now.
-func (r *runs) hear(h transport.Hello) {
+// setCurrent makes the sender of a hello the only process of its node whose frames are accepted.
+func (r *runs) setCurrent(h transport.Hello) {
 	r.switching.RLock()
 	known := r.last[h.From] == processOf(h)
 	r.switching.RUnlock()
@@ -67,21 +69,25 @@ func (r *runs) hear(h transport.Hello) {
 	}
 	r.switching.Lock()
 	defer r.switching.Unlock()
-	if r.last == nil {
-		r.last = make(map[uint64]processID)
-	}
 	r.last[h.From] = processOf(h)
 }
 
-// isNext says whether a run of a node is known to be the next one after a process, with none in between. The caller
-// holds switching, as whoever handles a frame does.
-func (r *runs) isNext(id, run uint64, after processID) bool {
-	now := r.last[id]
-	return now.run == run && now.follows(after)
+// ifCurrent calls handle, unless another process of the same node has been admitted since the hello.
+func (r *runs) ifCurrent(from transport.Hello, handle func()) bool {
+	r.switching.RLock()
+	defer r.switching.RUnlock()
+	if last, ok := r.last[from.From]; ok && last != processOf(from) {
+		return false
+	}
+	handle()
+	return true
 }
 
-// hears says whether a member is heard in its present incarnation.
-func (r *runs) hears(m Member) bool {
+// current returns the process of a node that was admitted last. It may be called only from within ifCurrent.
+func (r *runs) current(id uint64) processID { return r.last[id] }
+
+// isConnected reports whether a member has connected with its current incarnation.
+func (r *runs) isConnected(m Member) bool {
 	r.switching.RLock()
 	defer r.switching.RUnlock()
 	return r.last[m.ID].incarnation == m.Incarnation
@@ -91,53 +97,50 @@ func (r *runs) hears(m Member) bool {
 type admitted struct {
 	mu     sync.Mutex
 	run    uint64
-	doubt  uint64 // a run that has to wait
+	doubt  uint64 // a new run that is not admitted yet, because an earlier run may be alive
 	waited time.Duration
 }
 
 func (r *runs) of(id uint64) *admitted {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.peers == nil {
-		r.peers = make(map[uint64]*admitted)
-	}
 	if r.peers[id] == nil {
 		r.peers[id] = &admitted{}
 	}
 	return r.peers[id]
 }
 
-// outdates says whether a run of the member can't be the one that follows the run in the log, nor that itself.
+// outdates reports whether the run that the log has for the member supersedes the given run.
 func (m Member) outdates(run, starts uint64) bool {
 	return run != m.Run && starts <= m.Starts && m.Starts > 0
 }
 
-// admitRun refuses a process that continues a copy of the member's data directory. m is the member as this
-// node knows it, which may be empty.
-func (g *Group) admitRun(h transport.Hello, m Member) error {
-	if h.Run == 0 || h.Run == m.Run { // 0: the first release
+// admitRun refuses a process that runs on a copy of the member's data directory. m is the member as this node knows it,
+// which may be empty.
+func (a *admission) admitRun(h transport.Hello, m Member) error {
+	if h.Run == 0 || h.Run == m.Run { // the first release sends no run
 		return nil
 	}
 	if m.outdates(h.Run, h.Starts) {
 		return transport.Refuse(transport.RefusedCopy, h.From, "node %d comes with a copy of its data directory, and has run on "+
 			"another one since (start %d there, %d here)", h.From, m.Starts, h.Starts)
 	}
-	last := g.runs.of(h.From)
+	last := a.runs.of(h.From)
 	last.mu.Lock()
 	defer last.mu.Unlock()
 	if h.Run == last.run {
 		return nil
 	}
-	if match := g.matchOf(h.From, h.Term); match > h.Last {
+	if match := a.matchOf(h.From, h.Term); match > h.Last {
 		return transport.Refuse(transport.RefusedCopy, h.From, "node %d has acknowledged log entries up to %d, and comes with an "+
 			"older copy of its data directory, which ends at %d", h.From, match, h.Last)
 	}
-	addr, silent := g.otherRun(h, m)
+	addr, silent := a.otherRun(h, m)
 	if addr != "" {
 		return transport.Refuse(transport.RefusedCopy, h.From, "node %d runs at %s, and comes a second time, with a copy of its "+
 			"data directory", h.From, addr)
 	}
-	now := g.cfg.Clock()
+	now := a.time.now()
 	if last.doubt != h.Run {
 		last.doubt, last.waited = h.Run, now
 	}
@@ -149,31 +152,16 @@ func (g *Group) admitRun(h transport.Hello, m Member) error {
 	return nil
 }
 
-// matchOf returns how far the log of a member must reach, as the leader; otherwise 0. If the member knows a later term,
-// another leader may have replaced entries that were not committed.
-func (g *Group) matchOf(id, term uint64) uint64 {
-	var found uint64
-	asked := g.call(func() {
-		if term <= g.loop.term {
-			found = g.loop.rn.Status().Progress[id].Match
-		}
-	})
-	if !asked { // the group ends, and the loop may still be at it
-		return 0
-	}
-	return found
-}
-
-// otherRun asks at the known addresses of a node for another process than the one that h is from. It returns
-// its address, or "" if there is none. silent means that somebody may be there and does not answer.
-func (g *Group) otherRun(h transport.Hello, m Member) (at string, silent bool) {
-	ask, can := g.cfg.Transport.(asker)
+// otherRun looks at the known addresses of a node for another process than the sender of h. It returns the address of
+// that process, or "" if there is none. silent means that a process may be there but does not answer.
+func (a *admission) otherRun(h transport.Hello, m Member) (at string, silent bool) {
+	ask, can := a.peers.transport.(asker)
 	if !can {
 		return "", false
 	}
 	var asked sync.WaitGroup
 	var mu sync.Mutex
-	for _, addr := range []string{m.RaftAddr, g.addresses.of(h.From)} {
+	for _, addr := range []string{m.RaftAddr, a.addresses.movedTo(h.From)} {
 		if addr == "" {
 			continue
 		}
@@ -191,21 +179,12 @@ func (g *Group) otherRun(h transport.Hello, m Member) (at string, silent bool) {
 	return at, silent
 }
 
-// checkOwnRun stops this process if another one has become the member, according to the log.
-func (g *Group) checkOwnRun(ms membership) {
-	m, _ := ms.find(g.cfg.NodeID)
-	if m.Incarnation == g.cfg.Incarnation && m.outdates(g.origin, g.starts) {
-		g.failAsCopy("another process has become this node, according to the log")
+// markCopy records durably that this data directory must not be used again, and returns the error to stop with.
+func markCopy(log *raftlog.Log, id uint64, why string) error {
+	if err := log.MarkCopy(why); err != nil {
+		return err
 	}
-}
-
-// failAsCopy notes that this data directory must not be used again, and stops the group.
-func (g *Group) failAsCopy(why string) {
-	if err := g.cfg.Log.MarkCopy(why); err != nil {
-		g.fail(err)
-		return
-	}
-	g.fail(&CopyError{NodeID: g.cfg.NodeID, Detail: why})
+	return &CopyError{NodeID: id, Detail: why}
 }
 
 // CopyError reports that a node has a copy of a data directory whose original is in use, or was used since.

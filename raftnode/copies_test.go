@@ -52,14 +52,14 @@ func TestAdmitRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSteppedGroup(t)
-			s.cfg.Transport = answering{at: c.at}
+			s.peers.transport = answering{at: c.at}
 			s.elect()
-			ms, changed := s.members.Load().with(Member{ID: 2, RaftAddr: "b:1", Incarnation: 12, Run: 70, Starts: 3})
+			ms, changed := s.peers.members().with(Member{ID: 2, RaftAddr: "b:1", Incarnation: 12, Run: 70, Starts: 3})
 			if !changed {
 				t.Fatal("the member does not change")
 			}
-			s.members.Store(&ms)
-			s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.term), Index: new(s.lastIndex())})
+			s.peers.setMembers(ms)
+			s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.state.term), Index: new(s.lastIndex())})
 			err := s.Admit(c.hello)
 			refused := (*transport.RefusedError)(nil)
 			if errors.As(err, &refused) != c.refuse || c.refuse && (refused.Code != transport.RefusedCopy || refused.Node != 2) {
@@ -72,7 +72,7 @@ func TestAdmitRun(t *testing.T) {
 // TestSilentAddress: a new run waits while somebody at the node's address accepts connections and says nothing, but not for ever.
 func TestSilentAddress(t *testing.T) {
 	s := newSteppedGroup(t)
-	s.cfg.Transport = answering{at: map[string]transport.Hello{"b:1": {}}}
+	s.peers.transport = answering{at: map[string]transport.Hello{"b:1": {}}}
 	hello := transport.Hello{Version: VersionMax, VersionMin: VersionMin, ClusterID: 7, From: 2, To: 1, Incarnation: 12, Run: 70, Starts: 1}
 	for range 2 {
 		if err := s.Admit(hello); err == nil || errors.As(err, new(*transport.RefusedError)) {
@@ -88,13 +88,13 @@ func TestSilentAddress(t *testing.T) {
 // TestOwnRun: a process stops when the log says that another one is this node, and its directory is not used again.
 func TestOwnRun(t *testing.T) {
 	s := newSteppedGroup(t)
-	s.checkOwnRun(membership{Members: []Member{{ID: 1, Incarnation: 11, Run: s.origin, Starts: s.starts}}})
-	s.checkOwnRun(membership{Members: []Member{{ID: 1, Incarnation: 11, Run: 99, Starts: s.starts - 1}}})
-	s.checkOwnRun(membership{Members: []Member{{ID: 1, Incarnation: 10, Run: 99, Starts: 9}}})
+	s.applier.setMembers(membership{Members: []Member{{ID: 1, Incarnation: 11, Run: s.peers.process.run, Starts: s.peers.process.starts}}})
+	s.applier.setMembers(membership{Members: []Member{{ID: 1, Incarnation: 11, Run: 99, Starts: s.peers.process.starts - 1}}})
+	s.applier.setMembers(membership{Members: []Member{{ID: 1, Incarnation: 10, Run: 99, Starts: 9}}})
 	if err := s.Err(); err != nil {
 		t.Fatal(err)
 	}
-	s.checkOwnRun(membership{Members: []Member{{ID: 1, Incarnation: 11, Run: 99, Starts: s.starts}}})
+	s.applier.setMembers(membership{Members: []Member{{ID: 1, Incarnation: 11, Run: 99, Starts: s.peers.process.starts}}})
 	if copied := (*CopyError)(nil); !errors.As(s.Err(), &copied) || s.cfg.Log.Copied() == "" {
 		t.Errorf("the node has the error %v, and its log the note %q", s.Err(), s.cfg.Log.Copied())
 	}

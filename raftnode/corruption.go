@@ -3,9 +3,9 @@ package raftnode
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"go.etcd.io/raft/v3"
 	"go.uber.org/zap"
 
 	"redoubt/raftnode/transport"
@@ -17,8 +17,8 @@ import (
 // there is no majority after several rounds, all nodes that have answered count as corrupt.
 //
 // A corrupt node records that durably, and its state is no longer served. Its log is still good, so it stores
-// and acknowledges entries and votes. But it calls no elections, hands over leadership, and sends no
-// snapshots.
+// and acknowledges entries and votes. But it campaigns only if no other node is elected (see mayStand),
+// transfers leadership, and sends no snapshots.
 
 const (
 	// checkElections is the time between two rounds, in election timeouts.
@@ -28,7 +28,7 @@ const (
 	undecidedMax = 3
 )
 
-// undecidedWhy begins the reason of nodes that are corrupt without a majority.
+// undecidedWhy is the prefix of the reason for which nodes are corrupt if there is no majority.
 const undecidedWhy = "the states of the nodes differ"
 
 // The kinds of answers in a frameCheckResp.
@@ -43,257 +43,243 @@ const (
 	verdictDoubt  = 1 // states differ, and there is no majority
 )
 
-// corruptionCheck is the part of the loop's state that concerns the comparison.
-type corruptionCheck struct {
-	// As leader: the current round.
-	index     uint64 // states are compared after this entry; 0: no round
+// stateCheck compares the states of the nodes, and knows which are corrupt. The loop owns it; corruptReason, isCorrupt
+// and lastChecked may be called from any goroutine.
+type stateCheck struct {
+	state         *raftState
+	peers         *peerSet
+	time          *timing
+	logger        *zap.Logger
+	applied       func() uint64
+	hash          func(index uint64) (uint64, bool)
+	persist       func(why string) bool // records the corruption durably; false means that the group has failed
+	transfer      func(to uint64) error
+	sharesHistory func() bool // see lostTail.sharesHistory
+
+	corrupt atomic.Pointer[string] // why this node's state is corrupt; nil if it is not
+	checked atomic.Uint64          // see Status.Checked
+
+	round     hashRound // on the leader
 	since     time.Duration
-	answers   map[uint64]uint64 // member -> its hash
-	undecided int               // rounds in a row without a majority
-	bad       map[uint64]bool   // corrupt members
+	undecided int             // rounds in a row without a majority
+	bad       map[uint64]bool // corrupt members
 
-	// As follower: the leader's request that this node can't answer yet; 0: none.
-	askedBy, asked uint64
+	askedBy, asked uint64 // on a follower: the sender and the index of a request that it cannot answer yet
 
-	// Members that were found corrupt together with this node, without a majority, and the entry that showed
-	// it. This node repeats the verdict until they confirm it, since no other node may know.
+	// doubtful has the members that were found corrupt together with this node, without a majority, and the entry that
+	// showed it. This node repeats the verdict until they confirm it, since no other node may know.
 	doubtful map[uint64]uint64
 	repeated time.Duration
 }
 
-// Corrupt returns why this node's state is corrupt, or "".
-func (g *Group) Corrupt() string {
-	if why := g.corrupt.Load(); why != nil {
+// hashRound is one comparison of the states.
+type hashRound struct {
+	index   uint64            // states are compared after this entry; 0 means no round
+	answers map[uint64]uint64 // the hash of each member
+}
+
+// corruptReason returns why this node's state is corrupt, or "".
+func (c *stateCheck) corruptReason() string {
+	if why := c.corrupt.Load(); why != nil {
 		return *why
 	}
 	return ""
 }
 
-// MarkCorrupt declares this node's state corrupt. That is permanent: the data directory has to be replaced.
-func (g *Group) MarkCorrupt(why string) {
-	g.call(func() { g.markCorrupt(why) })
+func (c *stateCheck) isCorrupt() bool                { return c.corruptReason() != "" }
+func (c *stateCheck) isCorruptMember(id uint64) bool { return c.bad[id] }
+func (c *stateCheck) lastChecked() uint64            { return c.checked.Load() }
+func (c *stateCheck) interval() time.Duration        { return checkElections * c.time.election() }
+
+func (c *stateCheck) forget(id uint64) {
+	delete(c.bad, id)
+	delete(c.round.answers, id)
+	delete(c.doubtful, id)
 }
 
-func (g *Group) markCorrupt(why string) {
-	if !g.corrupt.CompareAndSwap(nil, &why) {
-		return
+// markCorrupt declares this node corrupt, permanently.
+func (c *stateCheck) markCorrupt(why string) {
+	if c.setCorrupt(why) && c.persist(why) {
+		_ = c.transfer(0) // without another candidate this node remains the leader, and tries again later
 	}
-	g.logCorrupt(why)
-	if err := g.cfg.Log.MarkCorrupt(why); err != nil {
-		g.fail(err)
-		return
+}
+
+// setCorrupt publishes and logs that this node is corrupt. It returns false if that was known already.
+func (c *stateCheck) setCorrupt(why string) bool {
+	if !c.corrupt.CompareAndSwap(nil, &why) {
+		return false
 	}
-	_ = g.transfer(0) // without another candidate this node goes on leading, and tries again later
+	c.logger.Error("CORRUPT: this node no longer serves its state; "+c.advice(), zap.Uint64("node", c.peers.self), zap.String("why", why))
+	return true
 }
 
-func (g *Group) logCorrupt(why string) {
-	g.logger.Error("CORRUPT: this node no longer serves its state; "+g.corruptAdvice(),
-		zap.Uint64("node", g.cfg.NodeID), zap.String("why", why))
-}
-
-// corruptAdvice says what to do about a corrupt node. If no majority can tell which state is right, the data may
-// be nowhere else.
-func (g *Group) corruptAdvice() string {
-	if len(g.loop.check.doubtful) > 0 || strings.HasPrefix(g.Corrupt(), undecidedWhy) {
+// advice tells the operator what to do about a corrupt node. If no majority can tell which state is right, that node
+// may hold the only correct copy.
+func (c *stateCheck) advice() string {
+	if len(c.doubtful) > 0 || strings.HasPrefix(c.corruptReason(), undecidedWhy) {
 		return "keep all data directories: RECOVERY.md says how to choose the state that counts"
 	}
 	return "replace its data directory"
 }
 
-// tickChecks starts and ends rounds, as the leader, and answers requests that had to wait.
-func (g *Group) tickChecks() {
-	l := &g.loop
-	c := &l.check
-	g.answerCheck()
-	g.repeatUndecided()
-	if l.role != raft.StateLeader {
-		c.index, c.answers, c.undecided, c.bad = 0, nil, 0, nil
+// tick ends and begins rounds on the leader, and answers requests that had to wait.
+func (c *stateCheck) tick() {
+	c.answerRequest()
+	c.repeatUndecided()
+	if !c.state.isLeader() {
+		c.round, c.undecided = hashRound{}, 0
+		clear(c.bad)
 		return
 	}
-	if g.cfg.Clock()-c.since < g.checkEvery() {
+	if c.time.now()-c.since < c.interval() {
 		return
 	}
-	c.since = g.cfg.Clock()
-	if g.Corrupt() != "" { // there was no other candidate before
-		_ = g.transfer(0)
+	c.since = c.time.now()
+	if c.corruptReason() != "" { // there was no other candidate before
+		_ = c.transfer(0)
 		return
 	}
-	g.endCheck()
-	g.beginCheck()
+	c.endRound()
+	c.beginRound()
 }
 
-func (g *Group) checkEvery() time.Duration {
-	return time.Duration(checkElections*g.cfg.ElectionTicks) * g.cfg.TickInterval
-}
-
-func (g *Group) beginCheck() {
-	c := &g.loop.check
-	ms := g.members.Load()
-	index := g.applied.Load()
-	hash, ok := g.cfg.Machine.Hash(index)
+func (c *stateCheck) beginRound() {
+	ms := c.peers.members()
+	index := c.applied()
+	hash, ok := c.hash(index)
 	if !ok || len(ms.Members) == 1 {
 		return
 	}
-	c.index, c.answers = index, map[uint64]uint64{g.cfg.NodeID: hash}
-	for _, m := range ms.Members {
-		if m.ID != g.cfg.NodeID {
-			g.cfg.Transport.Send(m.ID, transport.Control, encodeNumbers(frameCheck, index))
-		}
-	}
+	c.round = hashRound{index, map[uint64]uint64{c.peers.self: hash}}
+	c.peers.sendAll(transport.Control, encodeNumbers(frameCheck, index))
 }
 
-// decodeCheck returns the function with which the loop handles a frame of a round, or nil.
-func (g *Group) decodeCheck(from uint64, kind byte, body []byte) func() {
-	var index, hash, third uint64
-	switch {
-	case kind == frameCheck && decodeNumbers(body, &index):
-		return func() { g.handleCheck(from, index) }
-	case kind == frameCheckResp && decodeNumbers(body, &index, &hash, &third):
-		return func() { g.handleCheckResp(from, index, hash, third) }
-	case kind == frameVerdict && decodeNumbers(body, &index, &hash, &third):
-		return func() { g.handleVerdict(from, index, hash, third) }
-	}
-	return nil
-}
-
-// handleCheck handles the leader's request for a hash.
-func (g *Group) handleCheck(from, index uint64) {
-	c := &g.loop.check
+// handleRequest handles the leader's request for a hash.
+func (c *stateCheck) handleRequest(from, index uint64) {
 	c.askedBy, c.asked = from, index
-	g.answerCheck()
+	c.answerRequest()
 }
 
-// answerCheck answers the leader's last request once this node has applied the entry. If the hash is no
+// answerRequest answers the leader's last request once this node has applied the entry. If the hash is no
 // longer known there is no answer.
-func (g *Group) answerCheck() {
-	c := &g.loop.check
+func (c *stateCheck) answerRequest() {
 	if c.askedBy == 0 {
 		return
 	}
-	applied := g.applied.Load() // read before the hash is looked up
-	if g.Corrupt() != "" {
-		g.cfg.Transport.Send(c.askedBy, transport.Control, encodeNumbers(frameCheckResp, c.asked, 0, checkCorrupt))
-	} else if !g.sharesHistory() {
+	applied := c.applied() // read before the hash is looked up
+	if c.corruptReason() != "" {
+		c.peers.send(c.askedBy, encodeNumbers(frameCheckResp, c.asked, 0, checkCorrupt))
+	} else if !c.sharesHistory() {
 		return // this node may be about to stop
-	} else if hash, ok := g.cfg.Machine.Hash(c.asked); ok {
-		g.cfg.Transport.Send(c.askedBy, transport.Control, encodeNumbers(frameCheckResp, c.asked, hash, checkAnswer))
+	} else if hash, ok := c.hash(c.asked); ok {
+		c.peers.send(c.askedBy, encodeNumbers(frameCheckResp, c.asked, hash, checkAnswer))
 	} else if applied < c.asked {
 		return
 	}
 	c.askedBy, c.asked = 0, 0
 }
 
-// handleCheckResp handles a member's answer.
-func (g *Group) handleCheckResp(from, index, hash, kind uint64) {
-	c := &g.loop.check
+// handleAnswer handles a member's answer.
+func (c *stateCheck) handleAnswer(from, index, hash, kind uint64) {
 	if kind == checkCorrupt {
 		delete(c.doubtful, from)
 	}
-	if g.loop.role != raft.StateLeader {
+	if !c.state.isLeader() {
 		return
 	}
 	if kind == checkCorrupt {
-		g.noteCorruptMember(from)
+		c.noteCorruptMember(from)
 		return
 	}
-	if index != c.index || c.answers == nil {
+	if index != c.round.index || c.round.answers == nil {
 		return
 	}
 	delete(c.bad, from) // it was replaced
-	c.answers[from] = hash
-	g.compareHashes()
+	c.round.answers[from] = hash
+	c.compareHashes()
 }
 
-func (g *Group) noteCorruptMember(id uint64) {
-	c := &g.loop.check
-	if c.bad == nil {
-		c.bad = make(map[uint64]bool)
-	}
+func (c *stateCheck) noteCorruptMember(id uint64) {
 	if !c.bad[id] {
 		c.bad[id] = true
-		g.logger.Error("a member is corrupt: "+g.corruptAdvice(), zap.Uint64("node", id))
+		c.logger.Error("a member is corrupt: "+c.advice(), zap.Uint64("node", id))
 	}
 }
 
 // compareHashes looks for a majority, and reports the members that differ from it.
-func (g *Group) compareHashes() {
-	c := &g.loop.check
-	right, ok := majority(g.members.Load().Members, c.answers)
+func (c *stateCheck) compareHashes() {
+	right, ok := majority(c.peers.members().Members, c.round.answers)
 	if !ok {
 		return
 	}
 	c.undecided = 0
-	if c.answers[g.cfg.NodeID] == right {
-		g.checked.Store(c.index)
+	if c.round.answers[c.peers.self] == right {
+		c.checked.Store(c.round.index)
 	}
-	for id, hash := range c.answers {
+	for id, hash := range c.round.answers {
 		if hash != right {
-			g.reportCorrupt(id, right)
+			c.reportCorrupt(id, right)
 		}
 	}
 }
 
-// endCheck ends a round. It counts rounds that found different states but no majority.
-func (g *Group) endCheck() {
-	c := &g.loop.check
-	if _, ok := majority(g.members.Load().Members, c.answers); !ok && differ(c.answers) {
+// endRound ends a round. It counts rounds that found different states but no majority.
+func (c *stateCheck) endRound() {
+	if _, ok := majority(c.peers.members().Members, c.round.answers); !ok && differ(c.round.answers) {
 		if c.undecided++; c.undecided >= undecidedMax {
-			g.reportUndecided()
+			c.reportUndecided()
 		}
 	} else {
 		c.undecided = 0
 	}
-	c.index, c.answers = 0, nil
+	c.round = hashRound{}
 }
 
 // reportCorrupt tells a member, or this node itself, that its state differs from that of a majority. If the
 // message is lost the next round repeats it.
-func (g *Group) reportCorrupt(id, right uint64) {
-	c := &g.loop.check
-	if id == g.cfg.NodeID {
-		g.handleVerdict(id, c.index, right, verdictProven)
+func (c *stateCheck) reportCorrupt(id, right uint64) {
+	if id == c.peers.self {
+		c.handleVerdict(id, c.round.index, right, verdictProven)
 		return
 	}
-	g.noteCorruptMember(id)
-	g.cfg.Transport.Send(id, transport.Control, encodeNumbers(frameVerdict, c.index, right, verdictProven))
+	c.noteCorruptMember(id)
+	c.peers.send(id, encodeNumbers(frameVerdict, c.round.index, right, verdictProven))
 }
 
 // reportUndecided declares all members that have answered corrupt, this node last.
-func (g *Group) reportUndecided() {
-	c := &g.loop.check
+func (c *stateCheck) reportUndecided() {
 	c.doubtful = make(map[uint64]uint64)
-	for id := range c.answers {
-		if id != g.cfg.NodeID {
-			c.doubtful[id] = c.index
-			g.noteCorruptMember(id)
+	for id := range c.round.answers {
+		if id != c.peers.self {
+			c.doubtful[id] = c.round.index
+			c.noteCorruptMember(id)
 		}
 	}
-	c.repeated = g.cfg.Clock() - g.checkEvery()
-	g.repeatUndecided()
-	g.handleVerdict(g.cfg.NodeID, c.index, 0, verdictDoubt)
+	c.repeated = c.time.now() - c.interval()
+	c.repeatUndecided()
+	c.handleVerdict(c.peers.self, c.round.index, 0, verdictDoubt)
 }
 
-func (g *Group) repeatUndecided() {
-	c := &g.loop.check
-	if len(c.doubtful) == 0 || g.cfg.Clock()-c.repeated < g.checkEvery() {
+func (c *stateCheck) repeatUndecided() {
+	if len(c.doubtful) == 0 || c.time.now()-c.repeated < c.interval() {
 		return
 	}
-	c.repeated = g.cfg.Clock()
+	c.repeated = c.time.now()
 	for id, index := range c.doubtful {
-		g.cfg.Transport.Send(id, transport.Control, encodeNumbers(frameVerdict, index, 0, verdictDoubt))
+		c.peers.send(id, encodeNumbers(frameVerdict, index, 0, verdictDoubt))
 	}
 }
 
 // handleVerdict handles the verdict that this node is corrupt.
-func (g *Group) handleVerdict(from, index, right, kind uint64) {
-	hash, ok := g.cfg.Machine.Hash(index)
+func (c *stateCheck) handleVerdict(from, index, right, kind uint64) {
+	hash, ok := c.hash(index)
 	if kind == verdictDoubt {
-		g.markCorrupt(fmt.Sprintf("%s after log entry %d, and no majority shows which is right", undecidedWhy, index))
-		if from != g.cfg.NodeID {
-			g.cfg.Transport.Send(from, transport.Control, encodeNumbers(frameCheckResp, index, 0, checkCorrupt))
+		c.markCorrupt(fmt.Sprintf("%s after log entry %d, and no majority shows which is right", undecidedWhy, index))
+		if from != c.peers.self {
+			c.peers.send(from, encodeNumbers(frameCheckResp, index, 0, checkCorrupt))
 		}
 	} else if ok && hash != right {
-		g.markCorrupt(fmt.Sprintf("after log entry %d the state has hash %016x, and %016x on a majority of the nodes",
+		c.markCorrupt(fmt.Sprintf("after log entry %d the state has hash %016x, and %016x on a majority of the nodes",
 			index, hash, right))
 	}
 }
@@ -318,7 +304,7 @@ func majority(members []Member, answers map[uint64]uint64) (uint64, bool) {
 	return 0, false
 }
 
-// differ says whether there are different answers.
+// differ reports whether there are different answers.
 func differ(answers map[uint64]uint64) bool {
 	distinct := make(map[uint64]bool)
 	for _, hash := range answers {

@@ -72,110 +72,119 @@ func (c *cluster) wantAlone(bad uint64) (leader uint64) {
 }
 
 func TestCheckFindsAFollower(t *testing.T) {
-	c, leader := checkedCluster(t, 3)
-	bad := c.other(leader)
-	c.nodes[bad].machine.falsify()
-	if err := c.propose(leader, "second"); err != nil {
-		t.Fatal(err)
-	}
-	c.wantAlone(bad)
+	onFakeClock(t, func(t *testing.T) {
+		c, leader := checkedCluster(t, 3)
+		bad := c.other(leader)
+		c.nodes[bad].machine.falsify()
+		if err := c.propose(leader, "second"); err != nil {
+			t.Fatal(err)
+		}
+		c.wantAlone(bad)
 
-	// It is still corrupt after a restart, although replaying the log from the last checkpoint has repaired
-	// its state.
-	c.stop(bad)
-	if n := c.start(bad); n.Corrupt() == "" {
-		t.Fatal("the node has forgotten after a restart that it is corrupt")
-	}
-	leader = c.wantAlone(bad)
+		// It is still corrupt after a restart, although replaying the log from the last checkpoint has repaired
+		// its state.
+		c.stop(bad)
+		if n := c.start(bad); n.Corrupt() == "" {
+			t.Fatal("the node has forgotten after a restart that it is corrupt")
+		}
+		leader = c.wantAlone(bad)
 
-	// It calls no elections, but its vote counts.
-	third := c.other(leader, bad)
-	c.stop(leader)
-	c.eventually("the third node leads", func() bool { return c.nodes[third].View().Leader == third })
-	if err := c.propose(third, "with two"); err != nil {
-		t.Fatal(err)
-	}
-	c.start(leader)
-	leader = c.wantAlone(bad)
-	if err := c.nodes[leader].Transfer(bad, 20*tick); err == nil {
-		t.Fatal("leadership was transferred to the corrupt node")
-	}
+		// It leaves elections to others, but its vote counts.
+		third := c.other(leader, bad)
+		c.stop(leader)
+		c.eventually("the third node leads", func() bool { return c.nodes[third].View().Leader == third })
+		if err := c.propose(third, "with two"); err != nil {
+			t.Fatal(err)
+		}
+		c.start(leader)
+		leader = c.wantAlone(bad)
+		if err := c.nodes[leader].Transfer(bad, 20*tick); err == nil {
+			t.Fatal("leadership was transferred to the corrupt node")
+		}
 
-	// It returns without its data.
-	c.stop(bad)
-	c.fs[bad] = newFS()
-	c.inc[bad]++
-	c.eventually("it is replaced", func() bool {
-		leader = c.leader()
-		return c.change(leader, raftnode.OpReplace, raftnode.Member{ID: bad, Incarnation: c.inc[bad]}) == nil
-	})
-	c.start(bad)
-	c.agree()
-	c.eventually("the leader no longer considers it corrupt", func() bool {
-		_, progress, err := c.nodes[c.leader()].Progress(timeout)
-		return err == nil && progress[bad].Active && !progress[bad].Corrupt
+		// It returns without its data.
+		c.stop(bad)
+		c.fs[bad] = newFS()
+		c.inc[bad]++
+		c.eventually("it is replaced", func() bool {
+			leader = c.leader()
+			return c.change(leader, raftnode.OpReplace, raftnode.Member{ID: bad, Incarnation: c.inc[bad]}) == nil
+		})
+		c.start(bad)
+		c.agree()
+		c.eventually("the leader no longer considers it corrupt", func() bool {
+			_, progress, err := c.nodes[c.leader()].Progress(timeout)
+			return err == nil && progress[bad].Active && !progress[bad].Corrupt
+		})
 	})
 }
 
 func TestCheckFindsTheLeader(t *testing.T) {
-	c, leader := checkedCluster(t, 3)
-	c.nodes[leader].machine.falsify() // found without another write
-	c.wantAlone(leader)
+	onFakeClock(t, func(t *testing.T) {
+		c, leader := checkedCluster(t, 3)
+		c.nodes[leader].machine.falsify() // found without another write
+		c.wantAlone(leader)
+	})
 }
 
 // With two nodes there is no majority for either state.
 func TestCheckWithoutMajority(t *testing.T) {
-	c, leader := checkedCluster(t, 2)
-	c.nodes[leader].machine.falsify()
-	c.eventually("both nodes are corrupt", func() bool { return len(c.corrupt()) == 2 })
+	onFakeClock(t, func(t *testing.T) {
+		c, leader := checkedCluster(t, 2)
+		c.nodes[leader].machine.falsify()
+		c.eventually("both nodes are corrupt", func() bool { return len(c.corrupt()) == 2 })
+	})
 }
 
 // With one of three nodes away there is no majority either. The third node is not affected when it returns.
 func TestCheckWithOneAway(t *testing.T) {
-	c, leader := checkedCluster(t, 3)
-	away := c.other(leader)
-	c.net.isolate(away, true)
-	c.nodes[leader].machine.falsify()
-	c.eventually("both nodes are corrupt", func() bool { return len(c.corrupt()) == 2 })
-	c.net.isolate(away, false)
-	c.eventually("the third leads", func() bool { return c.nodes[away].View().Leader == away })
-	if c.nodes[away].Corrupt() != "" {
-		t.Fatal("the third node is corrupt")
-	}
+	onFakeClock(t, func(t *testing.T) {
+		c, leader := checkedCluster(t, 3)
+		away := c.other(leader)
+		c.net.isolate(away, true)
+		c.nodes[leader].machine.falsify()
+		c.eventually("both nodes are corrupt", func() bool { return len(c.corrupt()) == 2 })
+		c.net.isolate(away, false)
+		c.eventually("the third leads", func() bool { return c.nodes[away].View().Leader == away })
+		if c.nodes[away].Corrupt() != "" {
+			t.Fatal("the third node is corrupt")
+		}
+	})
 }
 
 // A corrupt leader that can't hand over leadership sends no snapshots.
 func TestCorruptSnapshotStays(t *testing.T) {
-	t.Parallel()
-	c, leader := checkedCluster(t, 3)
-	away := c.other(leader)
-	last := c.nodes[away].Status().LastIndex
-	c.stop(away)
-	for _, id := range []uint64{c.other(leader, away), leader} { // the leader finds no successor
-		c.nodes[id].MarkCorrupt("for a test")
-	}
-	for range 10 {
-		if err := c.propose(leader, "after"); err != nil { // its log is still good
-			t.Fatal(err)
+	onFakeClock(t, func(t *testing.T) {
+		c, leader := checkedCluster(t, 3)
+		away := c.other(leader)
+		last := c.nodes[away].Status().LastIndex
+		c.stop(away)
+		for _, id := range []uint64{c.other(leader, away), leader} { // the leader finds no successor
+			c.nodes[id].MarkCorrupt("for a test")
 		}
-	}
-	c.eventually("the log is truncated", func() bool { // it is kept for followers that were heard of lately
-		if _, err := c.nodes[leader].MakeSnapshot(); err != nil {
-			t.Fatal(err)
+		for range 10 {
+			if err := c.propose(leader, "after"); err != nil { // its log is still good
+				t.Fatal(err)
+			}
 		}
-		return c.nodes[leader].Status().FirstIndex > last+1
+		c.eventually("the log is truncated", func() bool { // it is kept for followers that were heard of lately
+			if _, err := c.nodes[leader].MakeSnapshot(); err != nil {
+				t.Fatal(err)
+			}
+			return c.nodes[leader].Status().FirstIndex > last+1
+		})
+		c.start(away)
+		state := func() string {
+			_, progress, err := c.nodes[leader].Progress(timeout)
+			if err != nil {
+				return ""
+			}
+			return progress[away].State
+		}
+		c.eventually("the follower needs a snapshot", func() bool { return state() == "StateSnapshot" })
+		c.eventually("the transfer fails", func() bool { return state() == "StateProbe" })
+		if n := c.nodes[away].Status().Stats.SnapshotsReceived.Load(); n != 0 {
+			t.Fatal("a corrupt node has sent a snapshot")
+		}
 	})
-	c.start(away)
-	state := func() string {
-		_, progress, err := c.nodes[leader].Progress(timeout)
-		if err != nil {
-			return ""
-		}
-		return progress[away].State
-	}
-	c.eventually("the follower needs a snapshot", func() bool { return state() == "StateSnapshot" })
-	c.eventually("the transfer fails", func() bool { return state() == "StateProbe" })
-	if n := c.nodes[away].Status().Stats.SnapshotsReceived.Load(); n != 0 {
-		t.Fatal("a corrupt node has sent a snapshot")
-	}
 }

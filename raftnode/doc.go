@@ -1,27 +1,28 @@
 // Package raftnode runs one Raft group on one node: bytes are proposed on any node, and the same bytes are
 // applied in the same order on all of them. The package does not know what the bytes mean.
 //
-// A Group drives a RawNode of etcd-io/raft with three goroutines. The loop is the only one that touches the
+// A Group drives a RawNode of etcd-io/raft with three main goroutines. The loop is the only one that touches the
 // RawNode. The appender makes log entries and votes durable. The applier hands committed entries to the
 // StateMachine. The appender and the applier are the two storage threads of raft's AsyncStorageWrites:
 // messages to each are handled in order, and none is lost.
 //
 // # Durable before sent
 //
-// Raft is safe only if a node never says more than its disk remembers. Every message that speaks for durable
+// Raft is safe only if a node never claims more than its disk holds. Every message that vouches for durable
 // state (an acknowledgement of entries, a vote) is attached to the write that it depends on. The appender
-// sends it after the sync of that write: see handleReady and appendAll. Messages that promise nothing, such as
-// new entries on their way from the leader to its followers, leave at once, so that the leader and its
-// followers write at the same time. After a failed write or sync nothing is sent any more, and the node stops.
+// sends it after the sync of that write: see loop.handleReady and appender.appendAll. Messages that promise
+// nothing, such as new entries on their way from the leader to its followers, leave at once, so that the leader
+// and its followers write at the same time. After a failed write or sync nothing is sent, and the node stops.
 //
-// If the log is synced late, entries are acknowledged when the operating system has them: see losttail.go.
+// A log may be "synced late" (appendfsync everysec), which means that its syncs are deferred. Entries are then
+// acknowledged as soon as the operating system has them: see losttail.go.
 //
 // # The outcome of a proposal
 //
 // The leader of a term T writes a proposal into the log together with the identity (origin, sequence) that the
-// proposing node gave it. The proposing node applies the log like every node, so it meets its own proposal
+// proposing node gave it. The proposing node applies the log like every node, so it finds its own proposal
 // there and answers the client from its own apply. Terms never decrease along the log. So once the proposing
-// node has applied an entry of a term later than T without having met the proposal, the proposal is not in the
+// node has applied an entry of a term later than T without having found the proposal, the proposal is not in the
 // log, never will be, and can be proposed again. Until then its outcome is unknown. A new leader begins with an
 // entry of its own term, which resolves all proposals of earlier terms.
 //
@@ -29,26 +30,65 @@
 //
 // See Group.ReadBarrier.
 //
-// # Files, in reading order
+// # Parts
 //
-//   - config.go: what a Group needs: StateMachine, Transport, Config
-//   - group.go, loop.go, mailbox.go: start, stop, and the loop
-//   - ready.go, long_message.go, appender.go, applier.go: the way of an entry from raft to the disk and to the state machine
-//   - entry.go, propose.go, pace.go, batching.go, forward.go: proposals, entries made of them, the way to the leader
-//   - read.go: read barriers and the leader's lease
-//   - member.go, change.go, replace.go, version.go: members, changes of them, the version of the cluster
-//   - latesync.go, losttail.go: logs that are synced late, and nodes that have lost the end of theirs
-//   - copies.go: two processes that are the same member; unreached.go: peers that are away
-//   - logtime.go: the time of the log, which no single clock moves
-//   - request.go, transfer.go, status.go: what the leader is asked for; transfer of leadership; status
-//   - snapshot.go, install.go: snapshots made and sent, received and installed
-//   - frame.go, message.go, receive.go, validate.go, address.go: the messages between nodes, and what is
-//     checked before raft sees them
-//   - broadcast.go, detour.go: messages between members that are not in the log
-//   - corruption.go, space.go, slowdisk.go: nodes with a wrong state, a full disk or a slow one
-//   - stats.go, logger.go: counters for metrics, and what raft itself logs
-//   - stepper.go: a Group without goroutines, for simulations and for the stories below testdata
-//   - replay.go: the log of a group that lost its majority
+// A Group consists of parts that own their state. The first block of fields in each part lists what the part may use,
+// and assemble.go connects the parts. Begin with config.go (what a Group needs), group.go (start and stop), and
+// loop.go and ready.go (the order in which the loop calls its parts).
 //
-// Package raftlog is raft's log on Pebble, package transport carries frames between nodes by TCP.
+// The loop owns these parts, and no other goroutine changes them:
+//
+//	raftState      state.go       the RawNode, the role, and when each peer was last heard
+//	outbox         outbox.go      raft's messages to peers
+//	validator      validate.go    what is checked before raft sees a message
+//	elections      elections.go   when this node votes and campaigns
+//	lostTail       losttail.go    elections after a power failure, by the rules of ballot.go
+//	handover       transfer.go    transfers of leadership, with priority.go
+//	proposer       propose.go     the queue of proposals, and the entries that are made of them
+//	forwarder      forward.go     a follower's proposals on their way to the leader
+//	reads          read.go        read indexes, and the renewal of the lease
+//	memberChanges  change.go      changes of members, with learners.go and replace.go
+//	announcer      announce.go    the addresses and versions in the log
+//	logRetention   retention.go   how much of the log is kept for followers
+//	durability     durable.go     which entries a majority has synced
+//	diskMonitor    slowdisk.go    a disk that is slow or hangs
+//	spaceMonitor   space.go       free disk space
+//	stateCheck     corruption.go  the comparison of state hashes
+//
+// These parts have goroutines of their own:
+//
+//	appender        appender.go       writes the log, and installs snapshots
+//	syncer          appender.go       performs the deferred syncs of the log
+//	applier         applier.go        applies committed entries
+//	snapshotter     snapshot.go       makes snapshots, and truncates the log
+//	snapshotSender  snapshot_send.go  sends snapshots, with one goroutine for each
+//	broadcaster     broadcast.go      sends messages that are not in the log
+//
+// The goroutines of the transport call these, through receive.go:
+//
+//	admission          admission.go          the handshake, with copies.go
+//	links              links.go              peers that are connected, unreachable or refused
+//	founding           founding.go           the wait before a new cluster is founded
+//	snapshotReceiver   snapshot_receive.go   receives and verifies snapshots
+//	broadcastReceiver  broadcast_receive.go  delivers broadcasts, and detects losses
+//
+// All goroutines share these:
+//
+//	lifecycle    lifecycle.go  stopping and failing
+//	mailbox      mailbox.go    the input of the loop
+//	peerSet      peers.go      the members, and sending frames to them
+//	addressBook  address.go    where the members are
+//	logIndexes   index.go      the commit index and the applied index
+//	roleView     view.go       the published role and leader
+//	lease        lease.go      the leader's lease
+//	logClock     logtime.go    the time of the log
+//	pendingSet   proposal.go   this node's proposals that may be in the log
+//	requests     request.go    requests that only the leader can serve
+//
+// The formats are in entry.go, member.go, membership.go and version.go (log entries), and in frame.go and message.go
+// (frames between nodes). A Stepper runs a Group without goroutines, for simulations and for the data-driven tests in
+// testdata.
+//
+// Package raftlog is raft's log on Pebble, package transport carries frames between nodes over TCP, and package
+// internal/batching decides how long an entry waits for more proposals.
 package raftnode

@@ -18,11 +18,11 @@ const (
 	entryBatch   = 1 // proposals: a header, then each proposal with its identity
 	entryMember  = 2 // a Member, as JSON: the address and incarnation that a node announces
 	entryVersion = 4 // a versionEntry, as JSON
-	// entryAhead is an entryBatch whose time is not the time of day. That follows the time.
+	// entryAhead is an entryBatch whose time differs from the time of day, which follows it in the header.
 	entryAhead = 5
 )
 
-// Room in an entry with proposals for its head, and for what precedes each payload.
+// The largest sizes of the header of an entry with proposals, and of the header of each proposal.
 const (
 	batchHeadMax    = 32 // kind, times and seed take 29 bytes at most
 	proposalHeadMax = 8 + 2*binary.MaxVarintLen64
@@ -39,7 +39,7 @@ type Entry struct {
 	// Seed is a random number that the leader chose.
 	Seed      uint64
 	Proposals []Committed
-	// Meta is the group's own data from this entry on, for StateMachine.State; nil: as before.
+	// Meta is the group's own data from this entry on, for StateMachine.State. nil means no change.
 	Meta []byte
 }
 
@@ -60,19 +60,14 @@ func entryHead(dst []byte, timeMS, aheadMS int64, seed uint64) []byte {
 	return binary.BigEndian.AppendUint64(dst, seed)
 }
 
-// isBatch says whether the data of an entry, which are not empty, are proposals.
+// isBatch reports whether the data of an entry, which are not empty, are proposals.
 func isBatch(data []byte) bool { return data[0] == entryBatch || data[0] == entryAhead }
 
 // appendProposal adds one proposal to the data of an entry. rest belongs to the payload.
 func appendProposal(dst []byte, origin, seq uint64, payload []byte, rest ...[]byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, origin)
 	dst = binary.AppendUvarint(dst, seq)
-	dst = binary.AppendUvarint(dst, uint64(len(payload)+sizeOf(rest)))
-	dst = append(dst, payload...)
-	for _, part := range rest {
-		dst = append(dst, part...)
-	}
-	return dst
+	return appendBytes(dst, payload, rest...)
 }
 
 // decodeBatch decodes an entry with proposals and calls each for every one. The payloads alias data.

@@ -14,12 +14,15 @@ import (
 	"redoubt/test/firstrelease"
 )
 
-// Nodes of the first release read what this build sends, and the other way round, while a cluster is upgraded. So the same values
+// Nodes of all releases read what this build sends, and the other way round, while a cluster is upgraded. So the same values
 // must be the same bytes. A field that is new in JSON is left out while it has no value.
 
 var releasedMember = Member{ID: 3, RaftAddr: "c:1", ClientAddr: "c:2", Incarnation: 77, Version: 1, Program: 5}
 
-func TestFirstReleaseMessages(t *testing.T) {
+// runningMember has the fields that came with gate.MemberRuns.
+var runningMember = Member{ID: 3, RaftAddr: "c:1", ClientAddr: "c:2", Incarnation: 77, Version: 2, Program: 5, Run: 1 << 60, Starts: 9}
+
+func TestReleasedMessages(t *testing.T) {
 	for name, m := range map[string]*pb.Message{
 		"append": {Type: pb.MsgApp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(uint64(8)),
 			LogTerm: new(uint64(7)), Index: new(uint64(300)), Commit: new(uint64(299)), Entries: []*pb.Entry{
@@ -34,7 +37,7 @@ func TestFirstReleaseMessages(t *testing.T) {
 	} {
 		released := firstrelease.Frame(t, name)
 		if got := raftFrame(m); !bytes.Equal(got, released) {
-			t.Errorf("%s is sent as %x, the first release sends %x", name, got, released)
+			t.Errorf("%s is sent as %x, releases send %x", name, got, released)
 		}
 		got, ok := decodeRaft(released[1:], 2, 1)
 		if !ok || !slices.Equal(raftFrame(got), released) {
@@ -43,13 +46,16 @@ func TestFirstReleaseMessages(t *testing.T) {
 	}
 }
 
-func TestFirstReleaseFrames(t *testing.T) {
+func TestReleasedFrames(t *testing.T) {
 	out := &lastFrame{}
-	g := &Group{cfg: Config{NodeID: 1, Transport: out}, origin: 1 << 62}
-	g.members.Store(&membership{Members: []Member{{ID: 1}, {ID: 2}}})
-	g.Broadcast([]byte("hello"))
-	g.Broadcast([]byte("world"))
-	g.sendBroadcast()
+	g, b := newSteppedGroup(t), newTestBroadcaster(out, &hearer{})
+	b.add([]byte("hello"))
+	b.add([]byte("world"))
+	b.flush()
+	broadcast := out.frame
+	b.sendFarewell()
+	farewell := out.frame
+	b.notify([]byte("hello"))
 	for name, frame := range map[string][]byte{
 		"forward":     encodeForward(forward{term: 8, origin: 1 << 63, base: 3, first: 4, payloads: [][]byte{[]byte("x"), []byte("why")}}, 4),
 		"forward-ack": encodeNumbers(frameForwardAck, 8, 1<<63, 6),
@@ -69,15 +75,38 @@ func TestFirstReleaseFrames(t *testing.T) {
 		"verdict":       encodeNumbers(frameVerdict, 300, 1<<63, verdictProven),
 		"doubt":         encodeNumbers(frameVerdict, 300, 0, verdictDoubt),
 		"space":         encodeNumbers(frameSpace, 8, uint64(SpaceLow)),
-		"broadcast":     out.frame,
+		"broadcast":     broadcast,
+		"farewell":      farewell,
+		"notice":        out.frame,
+		"announce-run":  encodeJSON(frameAnnounce, runningMember),
+		"ask-sync":      encodeJSON(frameRequest, request{ID: 4, Sync: true}),
+		"wall":          encodeNumbers(frameWall, 8, 1<<60),
+		"time":          encodeNumbers(frameTime, 8, 1<<60, 1<<59),
+		"receiver":      encodeNumbers(frameReceiver, 8, 3, 302),
+		"tail":          encodeNumbers(frameTail, 1, 1, 302, 8, 7),
 	} {
 		released := firstrelease.Frame(t, name)
 		if !bytes.Equal(frame, released) {
-			t.Errorf("%s is sent as %q, the first release sends %q", name, frame, released)
+			t.Errorf("%s is sent as %q, releases send %q", name, frame, released)
 		}
-		if released[0] != frameBroadcast && g.decodeCall(2, released[0], released[1:]) == nil {
+		if !slices.Contains([]byte{frameBroadcast, frameFarewell, frameNotice}, released[0]) && g.decodeCall(2, released[0], released[1:]) == nil {
 			t.Errorf("%s is dropped", name)
 		}
+	}
+}
+
+// TestReleasedDetour lets a leader of this build pass on a broadcast.
+func TestReleasedDetour(t *testing.T) {
+	out := &lastFrame{}
+	b := newTestBroadcaster(out, &hearer{}).receiver
+	detour := firstrelease.Frame(t, "detour")
+	if frame := encodeNumbers(frameDetour, 3); !bytes.Equal(frame, detour) {
+		t.Errorf("a detour is asked for with %q, by releases with %q", frame, detour)
+	}
+	b.receive(2, frameDetour, detour[1:])
+	b.receive(3, frameBroadcast, firstrelease.Frame(t, "broadcast")[1:])
+	if released := firstrelease.Frame(t, "passed-on"); !bytes.Equal(out.frame, released) {
+		t.Errorf("a broadcast is passed on as %q, by releases as %q", out.frame, released)
 	}
 }
 
@@ -91,14 +120,16 @@ func (l *lastFrame) Send(_ uint64, _ transport.Class, frame ...[]byte) {
 	l.frame = slices.Concat(frame...)
 }
 
-func TestFirstReleaseEntries(t *testing.T) {
+func TestReleasedEntries(t *testing.T) {
 	m := releasedMember
 	m.Learner, m.Promote = true, true
 	batch := appendProposal(entryHead(nil, 1_700_000_000_000, 0, 1<<63), 1<<62, 9, []byte("payload"))
 	entries := map[string][]byte{
-		"entry-batch":   appendProposal(batch, 1<<62, 10, nil),
-		"entry-member":  encodeJSON(entryMember, m),
-		"entry-version": encodeJSON(entryVersion, versionEntry{1}),
+		"entry-batch":      appendProposal(batch, 1<<62, 10, nil),
+		"entry-member":     encodeJSON(entryMember, m),
+		"entry-version":    encodeJSON(entryVersion, versionEntry{1}),
+		"entry-ahead":      appendProposal(entryHead(nil, 1_700_000_000_000, 5000, 1<<63), 1<<62, 9, []byte("payload")),
+		"entry-member-run": encodeJSON(entryMember, runningMember),
 	}
 	for _, op := range []Op{OpAdd, OpRemove, OpPromote, OpDemote, OpReplace} {
 		change := Change{Op: op, Member: m}
@@ -116,20 +147,24 @@ func TestFirstReleaseEntries(t *testing.T) {
 	}
 	for name, data := range entries {
 		if released := firstrelease.Frame(t, name); !bytes.Equal(data, released) {
-			t.Errorf("%s is logged as %q, in the first release as %q", name, data, released)
+			t.Errorf("%s is logged as %q, in releases as %q", name, data, released)
 		}
 	}
 }
 
-func TestFirstReleaseMembership(t *testing.T) {
+func TestReleasedMembership(t *testing.T) {
 	learner := releasedMember
 	learner.Learner, learner.Promote = true, true
-	want := membership{ClusterID: 5, Members: []Member{{ID: 1, RaftAddr: "a:1"}, learner}, LastID: 4, Gone: []uint64{66}}
-	released := firstrelease.Frame(t, "membership")
-	if got, err := decodeMembership(released); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("read as %+v, %v", got, err)
-	}
-	if got, err := json.Marshal(want); err != nil || !bytes.Equal(got, released) {
-		t.Errorf("stored as %s, in the first release as %s", got, released)
+	for name, want := range map[string]membership{
+		"membership":         {ClusterID: 5, Members: []Member{{ID: 1, RaftAddr: "a:1"}, learner}, LastID: 4, Gone: []uint64{66}},
+		"membership-version": {ClusterID: 5, Members: []Member{runningMember}, LastID: 3, Version: 2},
+	} {
+		released := firstrelease.Frame(t, name)
+		if got, err := decodeMembership(released); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("read as %+v, %v", got, err)
+		}
+		if got, err := json.Marshal(want); err != nil || !bytes.Equal(got, released) {
+			t.Errorf("stored as %s, in releases as %s", got, released)
+		}
 	}
 }

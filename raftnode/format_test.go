@@ -85,6 +85,7 @@ func TestMessage(t *testing.T) {
 }
 
 func FuzzFrame(f *testing.F) {
+	group := newSteppedGroup(f)
 	f.Add(raftFrame(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(uint64(2)), To: new(uint64(1)),
 		Term: new(uint64(5)), Context: []byte("12345678")}))
 	f.Add(encodeForward(forward{term: 1, origin: 2, base: 3, first: 4, payloads: [][]byte{[]byte("x")}}, 1))
@@ -110,6 +111,14 @@ func FuzzFrame(f *testing.F) {
 				t.Fatal("a forward does not survive its encoding")
 			}
 		}
-		new(Group).decodeCall(2, frame[0], frame[1:])
+		group.decodeCall(2, frame[0], frame[1:])
 	})
+}
+
+func encodeForward(f forward, size int) []byte {
+	b := f.head(size + 8*len(f.payloads))
+	for _, p := range f.payloads {
+		b = appendBytes(b, p)
+	}
+	return b
 }

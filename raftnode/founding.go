@@ -6,57 +6,55 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"go.etcd.io/raft/v3"
-
-	"redoubt/raftnode/raftlog"
 )
 
-// A cluster must not be founded in the place of an older one: it would be empty, take writes and seem healthy. So a node
-// with an empty log neither calls elections nor votes before it knows that no other founder is of another cluster, and
-// that no member of another one looks for it.
+// A cluster must not be founded in the place of an older one: it would be empty, accept writes and seem healthy. So a
+// node with an empty log neither campaigns nor votes until it knows that no other founder belongs to another cluster,
+// and that no member of another cluster is trying to reach it.
 
 const (
-	// foundingWait is how long a founder listens for members of another cluster, and for founders that can't be reached.
+	// foundingWait is how long a founder listens for members of another cluster, and for founders that cannot be reached.
 	// Nodes look for each other every second. If a machine was away, they may need two more to notice that it is back.
 	foundingWait      = 3500 * time.Millisecond
 	foundingWaitLocal = 1500 * time.Millisecond // if all nodes are on one machine
-	// foundingMax is how long it waits for a founder whose program is there and does not answer. It may be opening the data
-	// of another cluster.
+	// foundingMax is how long a founder waits for another founder that accepts connections but does not answer. That
+	// process may be opening the data of another cluster.
 	foundingMax = 15 * time.Second
 )
 
-// founding is what a founder knows of the others.
+// founding is what a founder knows about the other founders. It is safe for concurrent use.
 type founding struct {
-	mu     sync.Mutex
-	asking bool
-	since  time.Duration
-	wait   time.Duration
-	peers  map[uint64]founder
+	peers *peerSet
+	time  *timing
+	life  *lifecycle
+
+	mu      sync.Mutex
+	waiting bool
+	since   time.Duration
+	wait    time.Duration
+	others  map[uint64]founder
 }
 
+// founder is the state of another founder.
 type founder uint8
 
 const (
-	founderSilent founder = iota
-	founderAbsent
-	founderAgrees
+	founderSilent founder = iota // has not answered
+	founderAbsent                // does not accept connections
+	founderAgrees                // founds the same cluster
 )
 
-// begin starts the questions if this node is a founder that has nothing yet.
-func (f *founding) begin(cfg *Config, ms *membership, last uint64) {
-	if !cfg.Founder || last != raftlog.InitialPosition.Index {
-		return
-	}
+// begin starts the wait, on a founder with an empty log. addr is this node's address.
+func (f *founding) begin(addr string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asking, f.since, f.wait, f.peers = true, cfg.Clock(), foundingWait, make(map[uint64]founder)
-	if host, _, err := net.SplitHostPort(cfg.RaftAddr); err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
+	f.waiting, f.since, f.wait, f.others = true, f.time.now(), foundingWait, make(map[uint64]founder)
+	if host, _, err := net.SplitHostPort(addr); err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback()) {
 		f.wait = foundingWaitLocal
 	}
-	for _, m := range ms.Members {
-		if m.ID != cfg.NodeID {
-			f.peers[m.ID] = founderSilent
+	for _, m := range f.peers.members().Members {
+		if m.ID != f.peers.self {
+			f.others[m.ID] = founderSilent
 		}
 	}
 }
@@ -64,70 +62,53 @@ func (f *founding) begin(cfg *Config, ms *membership, last uint64) {
 func (f *founding) note(id uint64, is founder) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, listed := f.peers[id]; listed {
-		f.peers[id] = is
+	if _, listed := f.others[id]; listed {
+		f.others[id] = is
 	}
 }
 
-// asks says whether it is too early for an election.
-func (f *founding) asks(now time.Duration) bool {
+// isWaiting reports whether it is too early for an election.
+func (f *founding) isWaiting() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.asking {
+	if !f.waiting {
 		return false
 	}
 	count := make(map[founder]int)
-	for _, is := range f.peers {
+	for _, is := range f.others {
 		count[is]++
 	}
-	took := now - f.since
-	f.asking = took < foundingMax && (count[founderSilent] > 0 || took < f.wait && (count[founderAbsent] > 0 || len(f.peers) == 0))
-	return f.asking
+	took := f.time.now() - f.since
+	f.waiting = took < foundingMax && (count[founderSilent] > 0 || took < f.wait && (count[founderAbsent] > 0 || len(f.others) == 0))
+	return f.waiting
 }
 
 // end is called when the others have founded the cluster. They may need this node to elect the next leader.
 func (f *founding) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.asking = false
+	f.waiting = false
 }
 
-// tickRaft advances raft's clock, by which it calls elections.
-func (g *Group) tickRaft() {
-	l := &g.loop
-	asked := l.founding
-	if asked && l.lead != raft.None {
-		g.founding.end()
-	}
-	l.founding = g.founding.asks(g.cfg.Clock())
-	switch {
-	case l.founding:
-	case asked && g.isOnlyVoter():
-		_ = l.rn.Campaign() // raft says why not in its log
-	default:
-		l.rn.Tick()
-	}
-}
-
-// noteAbsent notes why a founder was not reached: nobody is there, or nobody answers.
+// noteAbsent records that a founder is absent, if the error says that nothing listens at its address.
 func (f *founding) noteAbsent(id uint64, err error) {
 	if dialled := (*net.OpError)(nil); errors.As(err, &dialled) && dialled.Op == "dial" {
 		f.note(id, founderAbsent)
 	}
 }
 
-// meetForeign stops a founder that a node of another cluster refuses, or has connected to, looking for the member id.
-func (g *Group) meetForeign(from, id uint64, why error) {
-	if !g.founding.asks(g.cfg.Clock()) {
+// meetForeign stops a founder that has met a node of another cluster. id is the member that the other node looks for.
+func (f *founding) meetForeign(from, id uint64, why error) {
+	if !f.isWaiting() {
 		return
 	}
-	if !g.isOnlyVoter() {
-		g.fail(fmt.Errorf("nothing was founded: node %d has a cluster already (%w). If that was restored from a backup, restore this "+
+	if !f.peers.isOnlyVoter() {
+		f.life.fail(fmt.Errorf("nothing was founded: node %d has a cluster already (%w). If that was restored from a backup, restore this "+
 			"node from the same one. Otherwise start this node with redoubt.Join and without Config.Cluster, on an empty data "+
 			"directory", from, why))
 		return
 	}
-	g.fail(fmt.Errorf("nothing was founded: node %d looks for a member at the address of this one (%w), whose data directory was lost "+
+	f.life.fail(fmt.Errorf("nothing was founded: node %d looks for a member at the address of this one (%w), whose data directory was lost "+
 		"or replaced. Put the old one back. If it is gone for good, send RAFT REMOVE %d to another node, and start this one with "+
 		"redoubt.Join on an empty data directory", from, why, id))
 }

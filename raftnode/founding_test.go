@@ -10,15 +10,14 @@ import (
 // elections, as everybody does when the leader is gone.
 func TestFounderThatIsLate(t *testing.T) {
 	s := newSteppedGroup(t)
-	s.cfg.Founder = true
-	s.founding.begin(&s.cfg, s.members.Load(), s.lastIndex())
+	s.admission.founding.begin(s.cfg.RaftAddr)
 	s.ticks(25)
-	if s.loop.role != raft.StateFollower {
-		t.Fatalf("it is %v before it knows of the others", s.loop.role)
+	if s.loop.state.role != raft.StateFollower {
+		t.Fatalf("it is %v before it knows of the others", s.loop.state.role)
 	}
 	s.follow()
 	s.ticks(25)
-	if s.loop.role != raft.StatePreCandidate {
-		t.Errorf("it is %v after the leader was gone", s.loop.role)
+	if s.loop.state.role != raft.StatePreCandidate {
+		t.Errorf("it is %v after the leader was gone", s.loop.state.role)
 	}
 }

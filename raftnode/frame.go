@@ -12,23 +12,27 @@ const (
 	frameForwardAck = 3 // the leader has received them
 	frameRead       = 4 // a follower asks the leader for a read index
 	frameReadResp   = 5
-	frameAnnounce   = 6  // a Member, as JSON: the sender, for the leader to log; or another one with its address
+	frameAnnounce   = 6  // a Member, as JSON: the sender, to be logged, or a member that has moved
 	frameRequest    = 7  // a request for the leader, as JSON: see request.go
 	frameAnswer     = 8  // an answer, as JSON
 	frameRemoved    = 9  // tells a node that it was removed
 	frameCheck      = 11 // asks a member for the hash of its state after an entry: see corruption.go
 	frameCheckResp  = 12
 	frameVerdict    = 13 // tells a member that its state is corrupt
-	frameSpace      = 14 // room for data: of a follower, or, from the leader, of the whole group
+	frameSpace      = 14 // a level of free space: a follower's own, or the group's from the leader
 	frameBroadcast  = 15 // messages outside the log: see broadcast.go
 	frameWall       = 16 // the wall clock of a follower, for the leader: see logtime.go
-	frameTime       = 17 // the time of the log and the time of day, from the leader
-	frameReceiver   = 18 // a node to which the leader sends a snapshot: see receivers.go
-	frameTail       = 19 // how far a node's log goes: see losttail.go
-	frameDetour     = 20 // asks the leader for the broadcasts of a member: see detour.go
-	framePassedOn   = 21 // one of these
-	frameFarewell   = 22 // the end of a node's broadcasts: see farewell.go
+	frameTime       = 17 // the time of the log and the time of day, from the leader, or for a new one
+	frameReceiver   = 18 // a node to which the leader sends a snapshot: see retention.go
+	frameTail       = 19 // a report about a node's log: see losttail.go
+	frameDetour     = 20 // asks the leader for the broadcasts of a member: see broadcast_receive.go
+	framePassedOn   = 21 // a broadcast that the leader relays on such a detour
+	frameFarewell   = 22 // the end of a node's broadcasts: see broadcast.go
 	frameNotice     = 23 // a message outside the log that may be lost: see Group.Notify
+	frameBid        = 30 // a voter asks for leadership: see priority.go
+	frameChosen     = 31 // an operator has chosen the receiver to lead
+	frameSynced     = 24 // how far a node has synced its log: see durable.go
+	frameGossip     = 25 // see Group.Gossip
 )
 
 // forward is the body of a frameForward. The leader accepts the proposals of an origin in the order of their
@@ -39,31 +43,13 @@ type forward struct {
 	payloads                  [][]byte
 }
 
-func encodeForward(f forward, size int) []byte {
-	b := f.head(size + 8*len(f.payloads))
-	for _, p := range f.payloads {
-		b = appendForwarded(b, p)
-	}
-	return b
-}
-
-// head begins a frame with room for so many bytes of proposals.
+// head begins a frame with capacity for size bytes of proposals.
 func (f forward) head(size int) []byte {
 	b := append(make([]byte, 0, size+64), frameForward)
 	b = binary.AppendUvarint(b, f.term)
 	b = binary.BigEndian.AppendUint64(b, f.origin)
 	b = binary.AppendUvarint(b, f.base)
 	return binary.AppendUvarint(b, f.first)
-}
-
-// appendForwarded adds a proposal to a frame. rest belongs to the payload.
-func appendForwarded(b, payload []byte, rest ...[]byte) []byte {
-	b = binary.AppendUvarint(b, uint64(len(payload)+sizeOf(rest)))
-	b = append(b, payload...)
-	for _, part := range rest {
-		b = append(b, part...)
-	}
-	return b
 }
 
 func decodeForward(body []byte) (forward, bool) {

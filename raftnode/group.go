@@ -3,144 +3,78 @@ package raftnode
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"redoubt/internal/clock"
+	"redoubt/raftnode/raftlog"
+	"redoubt/raftnode/transport"
 )
 
-// Group is one node's replica of a Raft group.
+// Group is one node's replica of a Raft group. It starts and stops its parts, and forwards calls and frames to them.
+// The package comment lists the parts.
 type Group struct {
-	cfg    Config
-	logger *zap.Logger
-	origin uint64 // identifies this run of this node, in proposals and to its peers
-	starts uint64 // of the data directory, with this one
+	cfg   Config
+	stats Stats
 
-	mail    mailbox
-	appends fifo[*pb.Message]
-	applies fifo[applyTask]
-	pending pendingSet
-	waiting appliedWaiters
+	// What all goroutines share.
+	life      lifecycle
+	mail      mailbox
+	peers     peerSet
+	addresses addressBook
+	index     logIndexes
+	view      roleView
+	lease     lease
+	clock     logClock
+	pending   pendingSet
+	requests  requests
 
-	// Written by the loop, read by all goroutines.
-	commit      atomic.Uint64
-	space       atomic.Uint32 // a Space: see Group.Space
-	leaseUntil  atomic.Int64  // when the lease for reads ends, on cfg.Clock in ns; 0: no lease
-	leaderUntil atomic.Int64  // like leaseUntil, but also set if reads do not use the lease: see LeaderLease
-	view        atomic.Pointer[View]
-	checked     atomic.Uint64          // see Status
-	corrupt     atomic.Pointer[string] // why this node's state is corrupt; nil: it is not
-	hard        *pb.HardState          // the last hard state that raft gave; for the appender only
-	ownEntry    uint64                 // the last one in the log that is not from clients; for the appender only: see mark
-	// Written by the applier, read by all goroutines.
-	applied          atomic.Uint64
-	marked           atomic.Uint64 // the last empty entry: see SyncAll
-	members          atomic.Pointer[membership]
-	logSinceSnapshot atomic.Int64 // bytes of log applied since the last snapshot
-	stats            Stats
-	roundTrips       roundTrips
-	clock            logClock
-	// leaderlessSince is on cfg.Clock, in ns; 0: a leader is known. The loop writes it.
-	leaderlessSince atomic.Int64
-	announceAt      time.Duration // when to announce this node again; for the loop only
+	// The parts with goroutines of their own.
+	loop        loop
+	appender    appender
+	applier     applier
+	snapshots   snapshotter
+	broadcaster broadcaster
 
-	loop    loopState
-	applier applier
-	steps   *Stepper // nil unless the group runs without goroutines
-
-	snapshotMu     sync.Mutex // held while a snapshot is made
-	makingSnapshot atomic.Bool
-	snapshotDue    chan struct{}
-	syncDue        chan struct{}
-	unsynced       atomic.Int64                     // since when the log has entries that are not synced, on cfg.Clock in ns; 0: it has none
-	results        atomic.Pointer[[]SnapshotResult] // the newest is the last
-	incoming       incoming
-	refusals       refusals
-	founding       founding
-	runs           runs
-	unreached      unreached
-	broadcasts     broadcasts
-
-	addresses   addressBook
-	lastRequest atomic.Uint64
-	requests    sync.Map // id -> chan answer: see askLeader
-
-	stop    chan struct{}
-	looping chan struct{} // closed when the loop has ended
-	stopped sync.WaitGroup
-	sending sync.WaitGroup // goroutines that send snapshots: the end of the transport ends them
-	closing sync.Once
-	ended   chan struct{} // closed when every waiting request has been answered
-	failed  chan struct{}
-	failure atomic.Pointer[error]
+	// The parts that the transport's goroutines call.
+	admission admission
+	links     links
+	incoming  snapshotReceiver
 }
 
-// inflightMax bounds the bytes of entries that are under way to a follower. The leader's loop reads as much from the disk
-// at once when a follower returns. With 8 MB that took longer than an election timeout on a machine with 40 threads that
-// wanted two processors: each return cost an election.
+// inflightMax limits the bytes of entries in flight to a follower. When a follower returns, the leader's loop reads
+// that much from the disk at once. On an overloaded machine 8 MB take longer than an election timeout, so that each
+// return would cost an election.
 const inflightMax = 2 << 20
-
-// transferContext marks the vote requests of an election that the old leader asked for. That leader gave up
-// its lease before.
-const transferContext = "CampaignTransfer"
 
 // Open starts the group. Log and state machine must hold the data of the same node.
 func Open(cfg Config) (*Group, error) {
-	g, err := open(cfg)
+	g, err := open(cfg, false)
 	if err != nil {
 		return nil, err
 	}
-	g.stopped.Add(6)
-	go g.runLoop()
-	go g.runBroadcaster()
-	go g.runAppender()
-	go g.runApplier()
-	go g.runSyncer()
-	go g.runSnapshotter()
-	go g.end()
+	for _, run := range []func(){g.broadcaster.run, g.appender.run, g.applier.run, g.appender.syncer.run, g.snapshots.run} {
+		g.life.running.Go(run)
+	}
+	loopEnded := make(chan struct{})
+	g.life.running.Go(func() {
+		defer close(loopEnded)
+		g.loop.run()
+	})
+	go g.end(loopEnded)
 	return g, nil
 }
 
 // open returns a group whose goroutines are not started yet.
-func open(cfg Config) (*Group, error) {
-	if cfg.Clock == nil {
-		cfg.Clock = clock.Steady()
-	}
-	cfg.Timings.fill()
-	if cfg.Wall == nil {
-		cfg.Wall = clock.Wall
-	}
-	if cfg.Rand == nil {
-		cfg.Rand = rand.Uint64
-	}
-	g := &Group{cfg: cfg, logger: cfg.Logger, origin: cfg.Rand(), snapshotDue: make(chan struct{}, 1),
-		syncDue: make(chan struct{}, 1),
-		stop:    make(chan struct{}), looping: make(chan struct{}), ended: make(chan struct{}), failed: make(chan struct{})}
-	g.mail.wake = make(chan struct{}, 1)
-	g.broadcasts.wake = make(chan struct{}, 1)
-	g.broadcasts.sources = make(map[uint64]*broadcastSource)
-	g.appends.init()
-	g.applies.init()
-	g.applier.g = g
-	g.loop.nextSeq = 1
-	// An answer to the last run of this node may still come. Its numbers must mean nothing to this run.
-	g.loop.reads.nextID = g.origin
-	g.lastRequest.Store(g.origin)
-	g.loop.commitNotices = make(map[uint64]*pb.Message)
-	g.loop.change.heard = make(map[uint64]time.Duration)
-	g.loop.receivers = make(receivers)
+func open(cfg Config, stepped bool) (*Group, error) {
+	cfg.setDefaults()
+	g := assemble(cfg, stepped)
 	if err := g.recover(); err != nil {
 		return nil, err
 	}
 	if why := cfg.Log.Corrupt(); why != "" {
-		g.corrupt.Store(&why)
-		g.logCorrupt(why)
+		g.loop.check.setCorrupt(why)
 	}
 	if err := g.startRaft(); err != nil {
 		return nil, err
@@ -151,7 +85,7 @@ func open(cfg Config) (*Group, error) {
 	if err := cfg.Transport.Start(g); err != nil {
 		return nil, fmt.Errorf("listen for peers: %w", err)
 	}
-	g.updatePeers(nil)
+	g.addresses.membersChanged(nil)
 	return g, nil
 }
 
@@ -177,31 +111,29 @@ func (g *Group) recover() error {
 	if err := g.cfg.Log.Recover(pos, g.cfg.StateDir); err != nil {
 		return err
 	}
-	if g.starts, err = g.cfg.Log.CountStart(); err != nil {
+	if g.peers.process.starts, err = g.cfg.Log.CountStart(); err != nil {
 		return err
 	}
-	g.members.Store(&ms)
-	g.applyVersion(ms)
-	g.applied.Store(pos.Index)
-	g.noteStateTime()
-	g.cfg.Log.Attach(ms.confState(), g.latestSnapshot)
-	g.incoming.init(g.cfg.FS, g.cfg.IncomingDir, g.cfg.Clock)
-	return g.incoming.clear()
+	g.peers.setMembers(ms)
+	applyVersion(g.cfg.Log, ms)
+	g.index.setApplied(pos.Index)
+	g.clock.noteApplied(g.cfg.Machine.Time())
+	g.cfg.Log.Attach(ms.confState(), func() (*pb.Snapshot, error) { return g.snapshots.latest(g.peers.members()) })
+	return g.incoming.dir.clear()
 }
 
 func (g *Group) startRaft() (err error) {
-	defer func() { // as in runOnce
+	defer func() { // as in loop.runOnce
 		if p := recover(); p != nil {
 			err = fmt.Errorf("start raft: %v", p)
 		}
 	}()
-	g.loop.long.Log = g.cfg.Log
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID:                        g.cfg.NodeID,
 		ElectionTick:              g.cfg.ElectionTicks,
 		HeartbeatTick:             g.cfg.HeartbeatTicks,
-		Storage:                   &g.loop.long,
-		Applied:                   g.applied.Load(),
+		Storage:                   &g.loop.outbox.long,
+		Applied:                   g.index.applied(),
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             1 << 20,
 		MaxCommittedSizePerReady:  8 << 20,
@@ -212,95 +144,89 @@ func (g *Group) startRaft() (err error) {
 		ReadOnlyOption:            raft.ReadOnlySafe,
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
-		Logger:                    raftLogger{g.logger.Sugar()},
+		Logger:                    raftLogger{g.cfg.Logger.Sugar()},
 	})
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	g.loop.rn = rn
-	hard := rn.BasicStatus().HardState
-	g.loop.term = hard.GetTerm()
-	g.commit.Store(hard.GetCommit())
-	g.ownEntry = g.lastIndex()
-	g.loop.role = raft.StateFollower
-	g.leaderlessSince.Store(max(1, int64(g.cfg.Clock())))
-	g.publishView()
-	// This node may have answered a heartbeat just before it was restarted: see promisedTime.
-	g.loop.noVotesUntil = g.cfg.Clock() + g.electionTimeout()
-	g.founding.begin(&g.cfg, g.members.Load(), g.lastIndex())
-	if g.isOnlyVoter() && !g.founding.asks(g.cfg.Clock()) {
-		return rn.Campaign()
+	last := lastIndex(g.cfg.Log)
+	g.appender.ownEntry = last
+	if g.cfg.Founder && last == raftlog.InitialPosition.Index {
+		g.admission.founding.begin(g.cfg.RaftAddr)
 	}
-	if g.cfg.Log.Incomplete() != 0 {
-		g.logger.Warn("this machine has lost power, and may have lost the last writes: this node does not vote until it has them again. " +
-			"If too many others are gone for good, start it once with --accept-loss")
-	}
-	return nil
-}
-
-// isOnlyVoter says whether there is no other voter to wait for.
-func (g *Group) isOnlyVoter() bool {
-	ms := g.members.Load()
-	self, _ := ms.find(g.cfg.NodeID)
-	return !self.Learner && ms.voters(everyMember) == 1
+	return g.loop.start(rn)
 }
 
 // Close stops the group. Afterwards it proposes, sends and applies nothing.
 func (g *Group) Close() error {
-	g.closing.Do(func() { close(g.stop) })
-	if g.steps != nil {
-		close(g.looping)
-		g.end()
+	g.life.beginStop()
+	if g.life.stepped {
+		g.end(g.life.ctx.Done()) // there is no loop to wait for
 	}
-	<-g.ended
-	g.stopped.Wait()
-	g.sendFarewell()
-	err := g.cfg.Transport.Close()
-	g.sending.Wait()
-	g.snapshotMu.Lock() // a caller of MakeSnapshot may still be at it
-	defer g.snapshotMu.Unlock()
+	<-g.life.ended
+	g.life.running.Wait()
+	g.broadcaster.sendFarewell()
+	err := g.peers.transport.Close()
+	g.life.sending.Wait()
+	g.snapshots.wait() // for callers of MakeSnapshot
 	return err
 }
 
-// end waits until the group is told to stop or fails, and then answers all waiting requests.
-func (g *Group) end() {
-	<-g.stop
-	g.appends.close()
-	g.applies.close()
-	<-g.looping
-	g.failAll()
-	close(g.ended)
-}
-
-// awaitStop waits for the end of all goroutines, but no longer than limit.
-func (g *Group) awaitStop(limit time.Duration) {
-	stopped := make(chan struct{})
-	go func() { g.stopped.Wait(); close(stopped) }()
-	select {
-	case <-stopped:
-	case <-time.After(limit):
+// end waits until the group is closed or fails, and then fails all waiting requests. It waits for the appender and the
+// applier only for a limited time, because they may hang on a broken disk.
+func (g *Group) end(loopEnded <-chan struct{}) {
+	<-g.life.ctx.Done()
+	g.appender.queue.close()
+	g.applier.queue.close()
+	<-loopEnded
+	g.loop.failQueued()
+	g.index.close()
+	g.life.awaitStop(g.cfg.RequestTimeout)
+	if g.pending.abort() {
+		g.broadcaster.withholdFarewell()
 	}
+	close(g.life.ended)
 }
 
-// Failed is closed when the group can't go on; Err returns the reason. The process should exit then: a
-// replica that failed to write or to apply can't know what it holds.
-func (g *Group) Failed() <-chan struct{} { return g.failed }
+// Failed is closed when the group cannot continue; Err returns the reason. The process should exit then: a replica that
+// failed to write or to apply cannot know what it holds.
+func (g *Group) Failed() <-chan struct{} { return g.life.failed }
 
 // Err returns why the group failed, or nil.
-func (g *Group) Err() error {
-	if e := g.failure.Load(); e != nil {
-		return *e
-	}
-	return nil
-}
+func (g *Group) Err() error { return g.life.err() }
 
 // Fail stops the group because of an error outside of it, for example in the storage of the state.
-func (g *Group) Fail(err error) { g.fail(err) }
+func (g *Group) Fail(err error) { g.life.fail(err) }
 
-func (g *Group) fail(err error) {
-	if g.failure.CompareAndSwap(nil, &err) {
-		g.logger.Error("replica stops", zap.Error(err))
-		close(g.failed)
-		g.closing.Do(func() { close(g.stop) })
-	}
+// MarkCorrupt declares this node's state corrupt. That is permanent: the data directory has to be replaced.
+func (g *Group) MarkCorrupt(why string) { g.life.onLoop(func() { g.loop.check.markCorrupt(why) }) }
+
+// MakeSnapshot makes a snapshot of the applied state, and truncates the log as far as the snapshot and the
+// followers allow. Entries are applied meanwhile.
+func (g *Group) MakeSnapshot() (Position, error) { return g.snapshots.create() }
+
+// Broadcast sends a message to all other members. It does not block and does not retain message.
+func (g *Group) Broadcast(message []byte) { g.broadcaster.add(message) }
+
+// Notify is Broadcast for a message that may be lost without a report, and may be reordered with other messages.
+func (g *Group) Notify(message []byte) { g.broadcaster.notify(message) }
+
+// Gossip sends a short message to Config.Gossip of all other members. It may be lost, and builds that do not know such
+// messages ignore it. Gossip does not block and does not retain message.
+func (g *Group) Gossip(message []byte) {
+	g.peers.sendAll(transport.Control, append([]byte{frameGossip}, message...))
 }
+
+// raftLogger passes raft's messages to zap. Raft reports every vote, while Group logs what matters to
+// operators, so raft's info messages are logged at debug level.
+type raftLogger struct{ *zap.SugaredLogger }
+
+func (l raftLogger) Info(v ...any)                 { l.Debug(v...) }
+func (l raftLogger) Infof(format string, v ...any) { l.Debugf(format, v...) }
+func (l raftLogger) Warning(v ...any)              { l.Warn(v...) }
+
+// Panic and Panicf report broken invariants. The loop recovers from the panic and stops the node.
+func (l raftLogger) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }
+func (l raftLogger) Panicf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
+
+func (l raftLogger) Warningf(format string, v ...any) { l.Warnf(format, v...) }

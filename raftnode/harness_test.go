@@ -7,9 +7,11 @@ import (
 	"hash/crc64"
 	"io"
 	"math/rand"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -193,10 +195,6 @@ type network struct {
 	rnd   *rand.Rand
 	drop  float64
 	twice float64
-
-	watched    uint64         // a node
-	unanswered map[uint64]int // bytes that each node has sent to it since its last frame to that node
-	most       int            // the most of them
 }
 
 func newNetwork(seed int64) *network {
@@ -221,21 +219,6 @@ func (n *network) lossy(drop, twice float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.drop, n.twice = drop, twice
-}
-
-// count notes the size of a frame to the watched node, or that it has sent one.
-func (n *network) count(from, to uint64, frame [][]byte) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	switch n.watched {
-	case from:
-		n.unanswered[to] = 0
-	case to:
-		for _, part := range frame {
-			n.unanswered[from] += len(part)
-		}
-		n.most = max(n.most, n.unanswered[from])
-	}
 }
 
 // to returns the receiver of a frame and how many copies arrive.
@@ -307,11 +290,16 @@ func (t *memTransport) admitted(other *memTransport) bool {
 }
 
 func (t *memTransport) Send(to uint64, _ transport.Class, frame ...[]byte) {
-	t.net.count(t.id, to, frame)
 	other, times := t.net.to(t.id, to)
+	arrival := time.Now().Add(latency)
 	for range times {
 		select {
 		case other.inbox <- func() {
+			select {
+			case <-time.After(time.Until(arrival)):
+			case <-other.done:
+				return
+			}
 			if t.admitted(other) {
 				other.handler.Receive(t.handler.Hello(other.id), slices.Concat(frame...))
 			}
@@ -353,6 +341,7 @@ func (t *memTransport) Close() error {
 // cluster is a cluster of nodes in memory.
 type cluster struct {
 	t     testing.TB
+	began time.Time // the zero of the monotonic clocks
 	net   *network
 	ids   []uint64
 	fs    map[uint64]*vfs.MemFS
@@ -379,13 +368,25 @@ type node struct {
 }
 
 const (
+	latency = 200 * time.Microsecond // of every frame
 	tick    = 4 * time.Millisecond
 	timeout = 20 * time.Second // for conditions that should be met much sooner
 )
 
+// onFakeClock runs a test whose clock advances only while all goroutines wait. Timeouts of nodes then do not depend on
+// how busy the machine is, while the goroutines still run concurrently.
+func onFakeClock(t *testing.T, test func(*testing.T)) {
+	// Pebble pools objects with channels, which must not pass from one bubble to another. Two collections empty all pools.
+	emptyPools := func() { runtime.GC(); runtime.GC() }
+	emptyPools()
+	defer emptyPools()
+	synctest.Test(t, test)
+}
+
+// newCluster starts a cluster. It must be called within onFakeClock.
 func newCluster(t testing.TB, size int, seed int64, configure func(*cluster)) *cluster {
 	t.Helper()
-	c := &cluster{t: t, net: newNetwork(seed), fs: make(map[uint64]*vfs.MemFS), inc: make(map[uint64]uint64),
+	c := &cluster{t: t, began: time.Now().Add(-time.Hour), net: newNetwork(seed), fs: make(map[uint64]*vfs.MemFS), inc: make(map[uint64]uint64),
 		nodes: make(map[uint64]*node), snap: 1 << 30, lease: true, joined: make(map[uint64][]byte),
 		boots: make(map[uint64]int)}
 	if configure != nil {
@@ -457,7 +458,8 @@ func (c *cluster) open(id uint64) (*node, error) {
 		ClientAddr: fmt.Sprint("client-", id), Log: log, Machine: machine, Snapshots: snaps,
 		IncomingDir: "/incoming", FS: fs, Transport: c.net.transport(id), Logger: zap.NewNop(),
 		TickInterval: tick, HeartbeatTicks: 2, ElectionTicks: 12, RequestTimeout: 2 * time.Second,
-		SnapshotLogBytes: c.snap, Lease: c.lease})
+		SnapshotLogBytes: c.snap, Lease: c.lease,
+		Clock: func() time.Duration { return time.Since(c.began) }, Wall: time.Now})
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}

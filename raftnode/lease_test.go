@@ -10,8 +10,7 @@ func leasedGroup(t *testing.T) *steppedGroup {
 	s := newSteppedGroup(t)
 	s.elect()
 	until := int64(s.now + time.Second)
-	s.leaseUntil.Store(until)
-	s.leaderUntil.Store(until)
+	s.lease.until.Store(until)
 	return s
 }
 
@@ -19,14 +18,14 @@ func leasedGroup(t *testing.T) *steppedGroup {
 // that it has seen before. The new leader may have acknowledged a write.
 func TestLeaseEndsDuringRead(t *testing.T) {
 	s := leasedGroup(t)
-	if _, ok := s.leaseIndex(); !ok {
+	if _, ok := s.lease.readIndex(); !ok {
 		t.Fatal("there is no lease")
 	}
-	s.cfg.Clock = func() time.Duration {
-		s.endLease()
+	s.lease.time.now = func() time.Duration {
+		s.lease.end()
 		return s.now
 	}
-	if index, ok := s.leaseIndex(); ok {
+	if index, ok := s.lease.readIndex(); ok {
 		t.Errorf("the read is answered as of index %d", index)
 	}
 }
@@ -36,11 +35,11 @@ func TestLeaseEndsDuringRead(t *testing.T) {
 func TestTransferEndsWork(t *testing.T) {
 	s := leasedGroup(t)
 	told := false
-	s.cfg.Changed = func() {
+	s.lease.changed = func() {
 		_, left := s.LeaderLease()
 		told = left <= 0
 	}
-	if err := s.transfer(2); err != nil {
+	if err := s.loop.handover.start(2); err != nil {
 		t.Fatal(err)
 	}
 	if !told {

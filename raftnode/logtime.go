@@ -5,120 +5,111 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.etcd.io/raft/v3"
 	"go.uber.org/zap"
 
+	"redoubt/internal/gate"
 	"redoubt/raftnode/transport"
 )
 
 // The time of the log decides which keys have expired. The leader chooses it for each entry. It advances with the
-// leader's steady clock, and wall clocks correct it slowly, each node having one vote: see
-// docs/adr/0002-log-entries-and-time.md. With cluster version 1 it is the leader's wall clock.
-
-// versionOfTime is the cluster version with which the time of the log begins to differ from the wall clock.
-const versionOfTime = 2
+// leader's monotonic clock, and the wall clocks of the voters correct it slowly: see
+// docs/adr/0002-log-entries-and-time.md. At cluster version 1 it is the leader's wall clock.
 
 const (
-	// clockErrorMax is by how much a clock may be wrong without anybody having to know. A greater error of most
-	// clocks is not corrected, but becomes a part of logClock.ahead.
+	// clockErrorMax is the tolerance for wall clocks. If a majority of them is further from the time of the log, the
+	// difference is not corrected, but added to logClock.ahead.
 	clockErrorMax = time.Second
-	// clockSlew limits what wall clocks correct: the log gains or loses at most one part in clockSlew of the time
-	// that passes. clockDrift limits it for a follower, whose steady clock may run faster than the leader's. What
-	// comes late shows an earlier time, and a node that follows it keeps keys for too long when it leads.
+	// clockSlew limits corrections by wall clocks: the log gains or loses at most one part in clockSlew of the elapsed
+	// time. clockDrift limits how fast a follower slows down, whose monotonic clock may run faster than the leader's. A
+	// delayed frame shows an earlier time, and a node that adopted it would keep keys for too long when it leads.
 	clockSlew  = 1000
 	clockDrift = 100
-	// clockErrorBeats is for how many heartbeats most clocks must differ before ahead changes. A node that was
-	// suspended sends old times. After twice as many a node calls its own clock wrong.
+	// clockErrorBeats is for how many heartbeats a majority of clocks must differ before ahead changes, because a node
+	// that was suspended sends old times. After twice as many heartbeats a node reports that its own clock is wrong.
 	clockErrorBeats = 10
-	// longPause is how long a cluster may have been down before that is worth a warning.
+	// longPause is the downtime of a cluster above which a warning is logged.
 	longPause = 24 * time.Hour
 )
 
-// logClock is this node's reckoning of the time of the log. All times are in nanoseconds since 1970.
+// logClock is this node's estimate of the time of the log. Times are durations since the Unix epoch. The methods up to
+// noteApplied use only the atomic fields, and may be called from any goroutine. The others belong to the loop.
 type logClock struct {
-	offset atomic.Int64 // time of the log less Config.Clock
-	ahead  atomic.Int64 // time of the log less the time of day: see Entry.Ahead
-	// known says that offset holds for the time that has passed since the last entry. After a start a node
-	// learns that time from the leader, or, as leader, from the wall clocks of most nodes.
-	known atomic.Bool
-	skew  atomic.Int64 // this node's wall clock less the time of day, at the last heartbeat
+	state  *raftState
+	peers  *peerSet
+	time   *timing
+	logger *zap.Logger
+	wall   func() time.Time
+	rand   func() uint64
 
-	// For the loop only.
-	ticks   int
-	asks    time.Duration // since when this leader has been waiting for other clocks; 0: it has not
-	reports map[uint64]clockReport
-	heard   time.Duration // when this follower got the leader's time last
-	differ  int           // heartbeats in a row in which most clocks have differed by more than clockErrorMax
-	wrong   int           // the same for this node's own clock
+	offset atomic.Int64 // the time of the log minus the monotonic clock
+	ahead  atomic.Int64 // the time of the log minus the time of day: see Entry.Ahead
+	// known means that offset includes the time since the last entry. After a start, a follower learns that time from
+	// the leader. A leader learns it from a follower that knows it, or else from the wall clocks of a majority.
+	known atomic.Bool
+	skew  atomic.Int64 // this node's wall clock minus the time of day, at the last heartbeat
+
+	ticks        int
+	waitingSince time.Duration // since when this leader has had a majority of clocks and waits for the rest, or 0
+	warned       bool          // this leader has logged that it has too few clocks
+	reports      map[uint64]clockReport
+	borrowed     *estimate     // the latest estimate that a follower has sent to this leader, or nil
+	heard        time.Duration // when this follower last received the leader's time
+	synced       bool          // this follower has received the time of the current leader
+	differ       int           // heartbeats in a row in which a majority of clocks was off by more than clockErrorMax
+	wrong        int           // the same for this node's own clock
 }
 
 // clockReport is what a leader knows of a follower's wall clock.
 type clockReport struct {
-	wall time.Duration // less this node's Config.Clock
+	wall time.Duration // minus this node's monotonic clock
 	at   time.Duration
 }
+
+// estimate is the time of the log according to another node: see the fields of logClock.
+type estimate struct{ offset, ahead time.Duration }
 
 // sinceEpoch is the time since 1970.
 func sinceEpoch(t time.Time) time.Duration { return time.Duration(t.UnixNano()) }
 
-// LogTime returns the time of the log, as this node reckons it, in milliseconds since 1970. If known is false, the
-// node has just started: only the log itself can tell what has expired.
-func (g *Group) LogTime() (ms int64, known bool) {
-	if !g.hasTime() {
-		return g.cfg.Wall().UnixMilli(), true
+// logTime implements Group.LogTime.
+func (c *logClock) logTime() (ms int64, known bool) {
+	if !c.hasOwnTime() {
+		return c.wall().UnixMilli(), true
 	}
-	now, _ := g.bothTimes()
-	return now.Milliseconds(), g.clock.known.Load()
+	now, _ := c.bothTimes()
+	return now.Milliseconds(), c.known.Load()
 }
 
-// hasTime says whether the cluster's version gives the log a time of its own. A node may hear it from the leader
-// before it applies the entry that raises the version.
-func (g *Group) hasTime() bool { return g.clock.known.Load() || g.Version() >= versionOfTime }
+// hasOwnTime reports whether the cluster version gives the log a time of its own. A node may receive that time from the
+// leader before it applies the entry that raises the version.
+func (c *logClock) hasOwnTime() bool { return c.known.Load() || c.peers.version() >= gate.LogTime }
 
-// bothTimes returns the time of the log and the time of day, as this node reckons them.
-func (g *Group) bothTimes() (now, day time.Duration) {
-	now = time.Duration(g.clock.offset.Load()) + g.cfg.Clock()
-	return now, now - time.Duration(g.clock.ahead.Load())
+// bothTimes returns this node's estimates of the time of the log and of the time of day.
+func (c *logClock) bothTimes() (now, day time.Duration) {
+	now = time.Duration(c.offset.Load()) + c.time.now()
+	return now, now - time.Duration(c.ahead.Load())
 }
 
-// TimeOfDay returns the time of day that the cluster goes by. This node's wall clock is more precise, so it counts
-// unless it is wrong.
-func (g *Group) TimeOfDay() time.Time {
-	wall := g.cfg.Wall()
-	if skew := g.clockSkew(wall); skew.Abs() > clockErrorMax {
+// timeOfDay implements Group.TimeOfDay.
+func (c *logClock) timeOfDay() time.Time {
+	wall := c.wall()
+	if skew := c.skewOf(wall); skew.Abs() > clockErrorMax {
 		return wall.Add(-skew)
 	}
 	return wall
 }
 
-// ClockSkew returns by how much this node's wall clock is ahead of the time of day that the cluster goes by.
-func (g *Group) ClockSkew() time.Duration { return time.Duration(g.clock.skew.Load()) }
+func (c *logClock) lastSkew() time.Duration { return time.Duration(c.skew.Load()) }
 
-func (g *Group) clockSkew(wall time.Time) time.Duration {
-	if !g.clock.known.Load() {
+func (c *logClock) skewOf(wall time.Time) time.Duration {
+	if !c.known.Load() {
 		return 0
 	}
-	_, day := g.bothTimes()
+	_, day := c.bothTimes()
 	return sinceEpoch(wall) - day
 }
 
-// entryHead starts the data of an entry with proposals, as the leader.
-func (g *Group) entryHead(dst []byte) []byte {
-	now, _ := g.LogTime()
-	ahead := time.Duration(g.clock.ahead.Load()).Milliseconds() // 0 without a time of its own
-	return entryHead(dst, max(now, 0), ahead, g.cfg.Rand())
-}
-
-// noteStateTime takes over the time of the state after entries were applied.
-func (g *Group) noteStateTime() {
-	now, ahead := g.cfg.Machine.Time()
-	g.clock.raise(time.Duration(now)*time.Millisecond - g.cfg.Clock())
-	if !g.clock.known.Load() {
-		g.clock.ahead.Store(int64(time.Duration(ahead) * time.Millisecond))
-	}
-}
-
-// raise raises the offset. It is called by the loop and by the applier.
+// raise sets the offset, unless it is higher already.
 func (c *logClock) raise(offset time.Duration) {
 	for old := c.offset.Load(); old < int64(offset); old = c.offset.Load() {
 		if c.offset.CompareAndSwap(old, int64(offset)) {
@@ -127,7 +118,22 @@ func (c *logClock) raise(offset time.Duration) {
 	}
 }
 
-// moveDay moves the time of day against that of the log.
+// noteApplied adopts the time of the state, in ms, after entries were applied.
+func (c *logClock) noteApplied(now, ahead int64) {
+	c.raise(time.Duration(now)*time.Millisecond - c.time.now())
+	if !c.known.Load() {
+		c.ahead.Store(int64(time.Duration(ahead) * time.Millisecond))
+	}
+}
+
+// entryHead starts the data of an entry with proposals, on the leader.
+func (c *logClock) entryHead(dst []byte) []byte {
+	now, _ := c.logTime()
+	ahead := time.Duration(c.ahead.Load()).Milliseconds() // 0 without a time of its own
+	return entryHead(dst, max(now, 0), ahead, c.rand())
+}
+
+// moveDay moves the time of day relative to the time of the log.
 func (c *logClock) moveDay(by time.Duration) {
 	ahead := (time.Duration(c.ahead.Load()) - by).Round(time.Millisecond)
 	if ahead.Abs() <= clockErrorMax {
@@ -136,58 +142,62 @@ func (c *logClock) moveDay(by time.Duration) {
 	c.ahead.Store(int64(ahead))
 }
 
-// tickClock exchanges times with the other nodes in every heartbeat interval.
-func (g *Group) tickClock() {
-	c, l := &g.clock, &g.loop
-	if !g.hasTime() {
+// tick exchanges times with the other nodes once per heartbeat interval. A follower does so at any cluster version,
+// because the leader may have applied a newer one and wait for its clock. Older builds drop these frames.
+func (c *logClock) tick() {
+	if !c.time.heartbeatDue(&c.ticks) {
 		return
 	}
-	if c.ticks++; c.ticks < g.cfg.HeartbeatTicks {
-		return
-	}
-	c.ticks = 0
-	if l.role == raft.StateLeader && g.knowsTime() {
-		g.correctTime()
-		now, day := g.bothTimes()
-		for _, m := range g.members.Load().Members {
-			if m.ID != g.cfg.NodeID {
-				g.cfg.Transport.Send(m.ID, transport.Control, encodeNumbers(frameTime, l.term, uint64(now), uint64(day)))
-			}
+	if c.state.isLeader() && c.hasOwnTime() && c.canStamp() {
+		c.correctTime()
+		c.peers.sendAll(transport.Control, c.timeFrame())
+	} else if c.state.followsLeader() {
+		if c.known.Load() && !c.synced { // the leader may have just started
+			c.peers.send(c.state.lead, c.timeFrame())
 		}
-	} else if l.lead != raft.None && l.lead != g.cfg.NodeID {
-		g.cfg.Transport.Send(l.lead, transport.Control, encodeNumbers(frameWall, l.term, uint64(sinceEpoch(g.cfg.Wall()))))
+		c.peers.send(c.state.lead, encodeNumbers(frameWall, c.state.term, uint64(sinceEpoch(c.wall()))))
 	}
-	g.watchOwnClock()
+	c.watchOwnClock()
 }
 
-// restart begins a term.
-func (c *logClock) restart(heartbeatTicks int) {
-	c.reports, c.asks, c.differ = nil, 0, 0
-	c.ticks = heartbeatTicks // the new leader may need to know this node's clock at once
+func (c *logClock) timeFrame() []byte {
+	now, day := c.bothTimes()
+	return encodeNumbers(frameTime, c.state.term, uint64(now), uint64(day))
+}
+
+// leaderChanged resets what concerns one leader in one term.
+func (c *logClock) leaderChanged() {
+	clear(c.reports)
+	c.borrowed, c.waitingSince, c.differ = nil, 0, 0
+	c.warned, c.synced = false, false
+	c.ticks = c.time.heartbeatTicks // the new leader may need to know this node's clock at once
 }
 
 // handleWall records the wall clock of a follower.
-func (g *Group) handleWall(from, term, wall uint64) {
-	if l := &g.loop; l.role != raft.StateLeader || term != l.term {
+func (c *logClock) handleWall(from, term, wall uint64) {
+	if !c.state.isLeader() || term != c.state.term {
 		return
 	}
-	if g.clock.reports == nil {
-		g.clock.reports = make(map[uint64]clockReport)
-	}
-	now := g.cfg.Clock()
-	g.clock.reports[from] = clockReport{time.Duration(wall) - now, now}
+	now := c.time.now()
+	c.reports[from] = clockReport{time.Duration(wall) - now, now}
 }
 
-// handleTime follows the leader's reckoning. Frames come late, and many at once when a network is back. So an earlier
-// time than expected counts little, and by the time that has passed.
-func (g *Group) handleTime(from, term uint64, now, day time.Duration) {
-	c, l := &g.clock, &g.loop
-	if from != l.lead || term != l.term || l.role == raft.StateLeader || now < 0 || day < 0 {
+// handleTime adopts the leader's estimate. Frames can be delayed, and arrive in a burst when the network recovers. So
+// a time that is earlier than expected slows the clock only a little, in proportion to the elapsed time. A leader
+// records the estimate of a follower instead.
+func (c *logClock) handleTime(from, term uint64, now, day time.Duration) {
+	if from != c.state.lead && !c.state.isLeader() || term != c.state.term || now < 0 || day < 0 {
 		return
 	}
-	local := g.cfg.Clock()
-	offset, passed := now-local, min(local-c.heard, g.heartbeat())
-	c.heard = local
+	local := c.time.now()
+	offset, passed := now-local, min(local-c.heard, c.time.heartbeat())
+	if c.state.isLeader() {
+		if c.borrowed == nil || c.borrowed.offset < offset {
+			c.borrowed = &estimate{offset: offset, ahead: now - day}
+		}
+		return
+	}
+	c.heard, c.synced = local, true
 	if over := time.Duration(c.offset.Load()) - offset; over > 0 {
 		c.offset.Add(-int64(min(over, passed/clockDrift)))
 	}
@@ -196,22 +206,17 @@ func (g *Group) handleTime(from, term uint64, now, day time.Duration) {
 	c.known.Store(true)
 }
 
-func (g *Group) heartbeat() time.Duration {
-	return time.Duration(g.cfg.HeartbeatTicks) * g.cfg.TickInterval
-}
-
-// wallClocks returns the wall clocks of the voters that this leader has heard from lately, and how many voters
-// there are.
-func (g *Group) wallClocks() (clocks []time.Duration, voters int) {
-	now := g.cfg.Clock()
-	for _, m := range g.members.Load().Members {
+// wallClocks returns the wall clocks of the voters that this leader has heard from recently, and the number of voters.
+func (c *logClock) wallClocks() (clocks []time.Duration, voters int) {
+	now := c.time.now()
+	for _, m := range c.peers.members().Members {
 		if m.Learner {
 			continue
 		}
 		voters++
-		if m.ID == g.cfg.NodeID {
-			clocks = append(clocks, sinceEpoch(g.cfg.Wall()))
-		} else if r, ok := g.clock.reports[m.ID]; ok && now-r.at <= g.electionTimeout() {
+		if m.ID == c.peers.self {
+			clocks = append(clocks, sinceEpoch(c.wall()))
+		} else if r, ok := c.reports[m.ID]; ok && now-r.at <= c.time.election() {
 			clocks = append(clocks, r.wall+now)
 		}
 	}
@@ -233,73 +238,100 @@ func majorityTime(clocks []time.Duration, voters int, now time.Duration) (t time
 
 // ownIfRight returns this node's wall clock if it is about right. The clocks of others are known only with the delay of
 // their messages.
-func (g *Group) ownIfRight(right time.Duration) time.Duration {
-	if own := sinceEpoch(g.cfg.Wall()); (own - right).Abs() <= clockErrorMax {
+func (c *logClock) ownIfRight(right time.Duration) time.Duration {
+	if own := sinceEpoch(c.wall()); (own - right).Abs() <= clockErrorMax {
 		return own
 	}
 	return right
 }
 
-// knowsTime says whether this leader can stamp entries. After a start of all nodes it first has to find out how
-// much time has passed since the last entry, which only wall clocks can tell.
-func (g *Group) knowsTime() bool {
-	c := &g.clock
+// canStamp reports whether this leader can stamp entries. After a start it first has to find out how much time has passed since
+// the last entry.
+func (c *logClock) canStamp() bool {
 	switch {
 	case c.known.Load():
 		return true
-	case !g.ownTermApplied():
+	case !c.state.ownTermApplied():
 		return false // earlier entries may have a later time, or raise the version
-	case !g.hasTime():
+	case !c.hasOwnTime():
 		return true
-	}
-	_, now := g.bothTimes()
-	clocks, voters := g.wallClocks()
-	right, agree, ok := majorityTime(clocks, voters, now)
-	if right = g.ownIfRight(right); !ok && now < longPause { // the log is new, and any clock is better than none
-		right = sinceEpoch(g.cfg.Wall())
-	}
-	if c.asks == 0 {
-		c.asks = g.cfg.Clock()
-	}
-	if !agree && g.cfg.Clock()-c.asks < g.electionTimeout() {
+	case c.borrowed != nil:
+		c.raise(c.borrowed.offset)
+		c.ahead.Store(int64(c.borrowed.ahead))
+	case !c.catchUpWithClocks():
 		return false
-	}
-	switch passed := right - now; {
-	case passed >= 0:
-		c.offset.Add(int64(passed))
-		g.logPause(passed, now)
-	case passed < -clockErrorMax:
-		c.moveDay(passed)
-		g.logger.Warn("the log is ahead of the clocks: they are wrong, or were. Keys keep their times to live",
-			zap.Duration("by", -passed))
 	}
 	c.known.Store(true)
 	return true
 }
 
+// catchUpWithClocks adds the time that has passed since the last entry according to wall clocks, on the leader after a start
+// of all nodes. It returns false while it waits for more of them.
+func (c *logClock) catchUpWithClocks() bool {
+	_, now := c.bothTimes()
+	clocks, voters := c.wallClocks()
+	right, agree, ok := majorityTime(clocks, voters, now)
+	switch {
+	case ok:
+		right = c.ownIfRight(right)
+	case now < longPause: // the log is new, and any clock is better than none
+		right = sinceEpoch(c.wall())
+	default:
+		if !c.warned && c.time.now()-c.state.leadsSince > c.time.election() {
+			c.warned = true
+			c.logger.Warn("writes wait for the clocks of a majority, which tell how much time has passed since the last entry",
+				zap.Int("clocks", len(clocks)), zap.Int("voters", voters))
+		}
+		return false
+	}
+	if c.waitingSince == 0 {
+		c.waitingSince = c.time.now()
+	}
+	if (!agree || c.expectsClock()) && c.time.now()-c.waitingSince < c.time.election() {
+		return false
+	}
+	switch passed := right - now; {
+	case passed >= 0:
+		c.offset.Add(int64(passed))
+		c.logPause(passed, now)
+	case passed < -clockErrorMax:
+		c.moveDay(passed)
+		c.logger.Warn("the log is ahead of the clocks: they are wrong, or were. Keys keep their times to live",
+			zap.Duration("by", -passed))
+	}
+	return true
+}
+
+// expectsClock reports whether an active member has yet to send its clock. That member may know the time of the log.
+func (c *logClock) expectsClock() bool {
+	return slices.ContainsFunc(c.peers.members().Members, func(m Member) bool {
+		_, told := c.reports[m.ID]
+		return !told && m.ID != c.peers.self && c.state.isActive(m.ID)
+	})
+}
+
 // logPause logs how long there was no leader. last is the time of day of the last entry.
-func (g *Group) logPause(passed, last time.Duration) {
+func (c *logClock) logPause(passed, last time.Duration) {
 	switch {
 	case last < longPause: // the log is new
 	case passed < longPause:
-		g.logger.Info("time since the last entry counts", zap.Duration("passed", passed))
+		c.logger.Info("advancing the log's time by the time elapsed since the last entry", zap.Duration("passed", passed))
 	default:
-		g.logger.Warn("according to the clocks there was no leader for long: if that is wrong, keys have expired too early",
+		c.logger.Warn("according to the clocks there was no leader for long: if that is wrong, keys have expired too early",
 			zap.Duration("passed", passed))
 	}
 }
 
-// correctTime lets the time of the log drift towards the time of day, as the leader. If most clocks were set, the
-// time of the log stays, and so do the times to live of all keys.
-func (g *Group) correctTime() {
-	c := &g.clock
-	_, now := g.bothTimes()
-	clocks, voters := g.wallClocks()
+// correctTime lets the time of the log drift towards the time of day, on the leader. If a majority of the clocks was
+// set, the time of the log stays the same, and so do the times to live of all keys.
+func (c *logClock) correctTime() {
+	_, now := c.bothTimes()
+	clocks, voters := c.wallClocks()
 	right, _, _ := majorityTime(clocks, voters, now)
-	wrong := g.ownIfRight(right) - now
+	wrong := c.ownIfRight(right) - now
 	if wrong.Abs() <= clockErrorMax {
 		c.differ = 0
-		limit := g.heartbeat() / clockSlew
+		limit := c.time.heartbeat() / clockSlew
 		c.offset.Add(int64(min(max(wrong, -limit), limit)))
 		return
 	}
@@ -308,27 +340,26 @@ func (g *Group) correctTime() {
 	}
 	c.differ = 0
 	c.moveDay(wrong)
-	g.logger.Warn("the clocks were set. Keys keep their times to live", zap.Duration("by", wrong))
-	if err := g.loop.rn.Propose(g.entryHead(nil)); err != nil { // the next entry has the same
-		g.logger.Debug("time not logged", zap.Error(err))
+	c.logger.Warn("the clocks were set. Keys keep their times to live", zap.Duration("by", wrong))
+	if err := c.state.rn.Propose(c.entryHead(nil)); err != nil { // the next entry carries the same times
+		c.logger.Debug("failed to propose the current time", zap.Error(err))
 	}
 }
 
 // watchOwnClock logs when this node's wall clock becomes wrong, and when it is right again.
-func (g *Group) watchOwnClock() {
+func (c *logClock) watchOwnClock() {
 	const limit = 2 * clockErrorBeats
-	c := &g.clock
-	skew := g.clockSkew(g.cfg.Wall())
+	skew := c.skewOf(c.wall())
 	c.skew.Store(int64(skew))
 	switch off := skew.Abs() > clockErrorMax; {
 	case !off && c.wrong >= limit:
-		g.logger.Info("the clock of this node is right again")
+		c.logger.Info("the clock of this node is right again")
 		fallthrough
 	case !off:
 		c.wrong = 0
 	case c.wrong < limit:
 		if c.wrong++; c.wrong == limit {
-			g.logger.Warn("the clock of this node is wrong: the other nodes have another time", zap.Duration("ahead", skew))
+			c.logger.Warn("the clock of this node is wrong: it differs from the clocks of the other nodes", zap.Duration("ahead", skew))
 		}
 	}
 }

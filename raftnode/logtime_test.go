@@ -6,6 +6,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/raftnode/transport"
 )
 
 func TestMajorityTime(t *testing.T) {
@@ -52,12 +54,12 @@ const testDay = 20_000 * 24 * time.Hour // since 1970
 func newTimedGroup(t *testing.T, last, ahead int64) *timedGroup {
 	s := &timedGroup{steppedGroup: newSteppedGroup(t)}
 	s.wall = time.Unix(0, int64(testDay))
-	ms := *s.members.Load()
+	ms := *s.peers.members()
 	ms.Version = 2
-	s.members.Store(&ms)
+	s.peers.setMembers(ms)
 	machine := s.cfg.Machine.(*nullMachine)
 	machine.now, machine.ahead = last, ahead
-	s.noteStateTime()
+	s.clock.noteApplied(machine.Time())
 	s.elect()
 	return s
 }
@@ -68,22 +70,22 @@ func (s *timedGroup) pass(d time.Duration) {
 		s.wall = s.wall.Add(time.Millisecond)
 		for i, less := range s.others {
 			if less != -1 {
-				s.receive(uint64(2+i), encodeNumbers(frameWall, s.loop.term, uint64(sinceEpoch(s.wall)+less)))
+				s.receive(uint64(2+i), encodeNumbers(frameWall, s.loop.state.term, uint64(sinceEpoch(s.wall)+less)))
 			}
 		}
-		s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.term), Index: new(s.lastIndex())})
+		s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.state.term), Index: new(s.lastIndex())})
 		s.ticks(1)
 	}
 }
 
-// near says whether a difference is as small as what an election takes in these tests.
+// near reports whether a difference is as small as what an election takes in these tests.
 func near(d time.Duration) bool { return d.Abs() < 50*time.Millisecond }
 
 // expect checks the time of the log, and by how much it is ahead of the time of day.
 func (s *timedGroup) expect(want, ahead time.Duration) {
 	s.t.Helper()
 	ms, known := s.LogTime()
-	now, day := s.bothTimes()
+	now, day := s.clock.bothTimes()
 	if !known || !near(now-want) || !near(now-day-ahead) || ms != now.Milliseconds() {
 		s.t.Fatalf("known %v, off by %v, ahead by %v, want %v", known, now-want, now-day, ahead)
 	}
@@ -177,6 +179,68 @@ func TestLeaderWithTwoClocks(t *testing.T) {
 	}
 }
 
+// TestLeaderWaitsForClocks: the followers send their clocks long after the election. The advancing the log's time by the time elapsed since the last entry all
+// the same, and is not taken for clocks that were set.
+func TestLeaderWaitsForClocks(t *testing.T) {
+	s := newTimedGroup(t, (testDay - time.Hour).Milliseconds(), 0)
+	s.others = [2]time.Duration{-1, -1}
+	wait := 10 * s.electionTimeout()
+	s.pass(wait)
+	if _, known := s.LogTime(); known {
+		t.Error("the leader knows the time with one clock of three")
+	}
+	s.others[0] = -2 * time.Hour // the third clock has an election timeout from now on to decide
+	s.pass(s.electionTimeout() / 2)
+	s.others[1] = 0
+	s.pass(wait)
+	s.expect(testDay+2*wait, 0)
+}
+
+// TestLeaderAsksWhoKnows restarts two nodes, whose clocks are a day ahead. The third has gone on, and knows the time of the log.
+// It answers raft first, and tells its time last.
+func TestLeaderAsksWhoKnows(t *testing.T) {
+	s := newTimedGroup(t, (testDay - time.Hour).Milliseconds(), 0)
+	s.wall, s.others = s.wall.Add(24*time.Hour), [2]time.Duration{0, -1}
+	s.fromPeer(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(uint64(3)), Term: new(s.loop.state.term)})
+	s.pass(3 * time.Millisecond)
+	s.receive(3, encodeNumbers(frameTime, s.loop.state.term, uint64(testDay), uint64(testDay)))
+	s.pass(3 * time.Millisecond)
+	s.expect(testDay, 0)
+}
+
+// sentKinds is a Transport that counts frames by their kinds.
+type sentKinds struct {
+	nowhere
+	count map[byte]int
+}
+
+func (s sentKinds) Send(_ uint64, _ transport.Class, frame ...[]byte) { s.count[frame[0][0]]++ }
+
+// TestFollowerTellsClocks: a follower tells its wall clock before it has applied the entry that gives the log a time. It tells
+// the time of the log to a new leader, until that one sends its own.
+func TestFollowerTellsClocks(t *testing.T) {
+	s := newSteppedGroup(t)
+	sent := sentKinds{count: make(map[byte]int)}
+	s.peers.transport = sent
+	expect := func(when string, wall, logTime bool) {
+		t.Helper()
+		s.run()
+		clear(sent.count)
+		s.ticks(s.cfg.HeartbeatTicks)
+		if sent.count[frameWall] > 0 != wall || sent.count[frameTime] > 0 != logTime {
+			t.Errorf("%s: the frames sent are %v", when, sent.count)
+		}
+	}
+	s.follow()
+	expect("after a start", true, false)
+	s.receive(2, encodeNumbers(frameTime, s.loop.state.term, uint64(testDay), uint64(testDay)))
+	expect("with the time of the leader", true, false)
+	s.fromPeer(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(3)), Term: new(s.loop.state.term + 1)})
+	expect("with a new leader", true, true)
+	s.receive(3, encodeNumbers(frameTime, s.loop.state.term, uint64(testDay), uint64(testDay)))
+	expect("with the time of the new leader", true, false)
+}
+
 // follow makes node 2 the leader.
 func (s *steppedGroup) follow() {
 	s.fromPeer(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(2)), Term: new(uint64(5))})
@@ -195,7 +259,7 @@ func TestFollowerReckons(t *testing.T) {
 		s.fromPeer(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(2)), Term: new(uint64(5))})
 		for _, late := range []time.Duration{0, 3 * time.Millisecond} {
 			at := uint64(testDay + s.now - late)
-			s.receive(2, encodeNumbers(frameTime, s.loop.term, at, at-uint64(time.Hour)))
+			s.receive(2, encodeNumbers(frameTime, s.loop.state.term, at, at-uint64(time.Hour)))
 		}
 		s.ticks(1)
 	}
@@ -204,7 +268,7 @@ func TestFollowerReckons(t *testing.T) {
 	if want := (testDay + s.now).Milliseconds(); !known || ms > want || ms < want-5 {
 		t.Fatalf("%d ms off, known %v", ms-want, known)
 	}
-	if _, day := s.bothTimes(); !near(day - testDay - s.now + time.Hour) {
+	if _, day := s.clock.bothTimes(); !near(day - testDay - s.now + time.Hour) {
 		t.Fatalf("the time of day is off by %v", day-testDay-s.now+time.Hour)
 	}
 }
@@ -215,7 +279,7 @@ func TestLateTimes(t *testing.T) {
 	hear := func(late time.Duration) {
 		s.follow()
 		at := uint64(testDay + s.now - late)
-		s.receive(2, encodeNumbers(frameTime, s.loop.term, at, at))
+		s.receive(2, encodeNumbers(frameTime, s.loop.state.term, at, at))
 		s.run()
 	}
 	for range 20 {
@@ -226,7 +290,7 @@ func TestLateTimes(t *testing.T) {
 	for late := 4 * time.Second; late > 0; late -= 10 * time.Millisecond {
 		hear(late)
 	}
-	if now, _ := s.bothTimes(); (testDay + s.now - now).Abs() > time.Millisecond {
+	if now, _ := s.clock.bothTimes(); (testDay + s.now - now).Abs() > time.Millisecond {
 		t.Fatalf("behind by %v", testDay+s.now-now)
 	}
 }

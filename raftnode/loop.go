@@ -2,239 +2,211 @@ package raftnode
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// loopState belongs to the loop; no other goroutine touches it.
-type loopState struct {
-	rn        *raft.RawNode
-	term      uint64
-	lead      uint64
-	role      raft.StateType
-	queue     []queuedProposal // neither in the log nor on their way to the leader yet
-	appending int              // appends with entries that the appender has not finished
+// loop is the goroutine that drives the RawNode. It decides nothing by itself: it passes messages, ticks and
+// raft's Ready to its parts, in a fixed order.
+type loop struct {
+	// Parts that the loop shares with other goroutines.
+	life        *lifecycle
+	mail        *mailbox
+	index       *logIndexes
+	view        *roleView
+	clock       *logClock
+	incoming    *snapshotReceiver
+	appender    *appender
+	applier     *applier
+	broadcaster *broadcaster
 
-	// About the last entry: see waitsForMore.
-	lastIndex   uint64
-	lastCount   int           // this node's proposals in it
-	forwardedAt time.Duration // when this leader last proposed something for a follower
-	proposedAt  time.Duration
-	batching    batching
-	draft       []byte // buffer for the next entry; raft copies it
-
-	commitNotices map[uint64]*pb.Message // by follower: see holdCommitNotice
-	nextSeq       uint64
-	fwd           forwardState
-	long          longMessages
-	origins       map[uint64]uint64 // as leader: origin -> the sequence number expected next
-	resolved      uint64            // proposals of terms below this one are resolved
-
-	reads          readState
-	leaseBarred    uint64        // the term in which this node takes no lease, since it began to transfer leadership
-	offered        uint64        // the member to which this node has last tried to hand over leadership
-	offerAgain     time.Duration // when to try another one
-	noVotesUntil   time.Duration // no vote is given before, as promised to a leader: see promisedTime
-	restored       uint64        // index of the last snapshot whose members raft has taken over
-	heartbeat      int           // ticks since the last renewal of the lease
-	rounds         uint64        // ReadIndex rounds begun in this term
-	contradicted   contradiction
-	space          spaceState
-	receivers      receivers
-	early          *pb.Message // see takeSnapshot
-	check          corruptionCheck
-	change         changeState
-	slow           slowDisk
-	leaderless     time.Duration // since when no leader is known; 0 before the first one
-	ledSince       time.Duration // when the present leader became known
-	leadsSince     time.Duration // when this node became leader
-	ledFrom        uint64        // the entry before its log at that time
-	awayTold       time.Duration // when others were last told of members that are away
-	raiseAt        time.Duration // when the cluster version may be proposed again
-	broadcastTicks int           // ticks since the last pulse: see broadcast.go
-	tail           tailState
-	founding       bool // it was too early for an election at the last tick
+	// Parts that the loop owns.
+	state     raftState
+	outbox    outbox
+	validator validator
+	elections elections
+	handover  handover
+	proposer  proposer
+	reads     reads
+	changes   memberChanges
+	announcer announcer
+	retention logRetention
+	disk      diskMonitor
+	space     spaceMonitor
+	check     stateCheck
 }
 
-// runLoop drives the RawNode.
-func (g *Group) runLoop() {
-	defer g.stopped.Done()
-	defer close(g.looping)
-	ticker := time.NewTicker(g.cfg.TickInterval)
+// start hands the RawNode to the loop, before the loop runs.
+func (l *loop) start(rn *raft.RawNode) error {
+	hard := rn.BasicStatus().HardState
+	l.state.rn, l.state.term, l.state.role = rn, hard.GetTerm(), raft.StateFollower
+	l.index.setCommitted(hard.GetCommit())
+	l.view.start(hard.GetTerm())
+	return l.elections.start()
+}
+
+func (l *loop) run() {
+	ticker := time.NewTicker(l.state.time.tick)
 	defer ticker.Stop()
 	batchTimer := time.NewTimer(0)
 	defer batchTimer.Stop()
-	g.loop.batching.timer = batchTimer
+	l.proposer.useTimer(batchTimer)
 	for ok := true; ok; {
 		tick := false
 		select {
-		case <-g.stop:
+		case <-l.life.ctx.Done():
 			return
 		case <-batchTimer.C:
 		case <-ticker.C:
 			tick = true
-		case <-g.mail.wake:
+		case <-l.mail.wake:
 		}
-		ok = g.runOnce(tick)
+		ok = l.runOnce(tick)
 	}
 }
 
 // runOnce handles the mail and, if tick is set, a tick, and then everything that raft has ready. It returns
 // false when the group has failed.
-func (g *Group) runOnce(tick bool) (ok bool) {
+func (l *loop) runOnce(tick bool) (ok bool) {
 	defer func() {
 		// Raft panics when a message contradicts its state. That means that this node or another one lost
 		// durable data.
 		if p := recover(); p != nil {
-			g.fail(fmt.Errorf("raft: %v", p))
+			l.life.fail(fmt.Errorf("raft: %v", p))
 		}
 	}()
-	// Messages come before the tick. Otherwise a node that was suspended would call an election while
+	// Messages come before the tick. Otherwise a node that was suspended would campaign while
 	// heartbeats of the leader wait in its mailbox.
-	g.handleMail()
+	l.handleMail()
 	if tick {
-		g.tick()
+		l.tick()
 	}
 	for {
-		g.processQueues()
-		if !g.loop.rn.HasReady() {
+		l.processQueues()
+		if !l.state.rn.HasReady() {
 			return true
 		}
-		g.handleReady()
+		l.handleReady()
 	}
 }
 
 // handleMail hands everything that has arrived to raft and to the queues.
-func (g *Group) handleMail() {
-	in, now := g.mail.take(), g.cfg.Clock()
-	l := &g.loop
+func (l *loop) handleMail() {
+	s := &l.state
+	in, now := l.mail.take(), s.time.now()
 	if in.appended > 0 {
-		l.appending -= in.appended
-		l.slow.appended(now, g.electionTimeout()/slowPart, g.commit.Load())
+		s.appending -= in.appended
+		l.disk.appendFinished(now)
 	}
 	for i, m := range in.messages {
 		in.messages[i] = nil // the mailbox would keep large entries until the next mail
-		if t := m.GetType(); (t == pb.MsgVote || t == pb.MsgPreVote) && (now < l.noVotesUntil &&
-			string(m.GetContext()) != transferContext || g.founding.asks(now) || !g.mayElect(Position{Index: m.GetIndex(), Term: m.GetLogTerm()})) {
+		from := m.GetFrom()
+		if !l.elections.accepts(m, now) || l.changes.fromReplacedProcess(from) || !l.validator.plausible(m) || !l.space.canStore(m) {
 			continue
 		}
-		if m.GetType() == pb.MsgTimeoutNow && (g.Corrupt() != "" || g.farBehind() || !g.mayElect(g.ownEnd())) {
-			continue // such a node must not lead
+		if from != s.self && !raft.IsLocalMsgTarget(from) {
+			s.heard[from] = now
 		}
-		if l.change.awaited[m.GetFrom()] != 0 || !g.plausible(m) || !g.hasRoomFor(m) {
-			continue
-		}
-		if from := m.GetFrom(); from != g.cfg.NodeID && !raft.IsLocalMsgTarget(from) {
-			l.change.heard[from] = now
-		}
-		if m.GetType() == pb.MsgHeartbeatResp {
-			g.roundTrips.end(m.GetFrom(), now)
-		}
-		g.step(m, now)
+		l.step(m, now)
 	}
 	for i, f := range in.calls {
 		f()
 		in.calls[i] = nil
 	}
-	l.queue = slices.Grow(l.queue, len(in.proposals))
-	for _, p := range in.proposals {
-		p.since = now
-		l.batching.arrived(p.Client, p.Size(), now)
-		l.queue = append(l.queue, queuedProposal{local: p, payload: p.Payload, rest: p.Rest})
-	}
-	for _, w := range in.reads {
-		w.since = now
-		l.reads.queue = append(l.reads.queue, w)
-	}
-	if in.appliedTerm > l.resolved {
-		g.resolve(in.appliedTerm)
+	l.proposer.enqueue(in.proposals, now)
+	l.reads.enqueue(in.reads, now)
+	if in.appliedTerm > s.appliedTerm {
+		s.appliedTerm = in.appliedTerm
+		l.proposer.resolve(in.appliedTerm)
 	}
 }
 
 // step hands a message to raft.
-func (g *Group) step(m *pb.Message, now time.Duration) {
-	l := &g.loop
-	if m.GetType() == pb.MsgSnap && !g.takeSnapshot(m) {
+func (l *loop) step(m *pb.Message, now time.Duration) {
+	rn := l.state.rn
+	if m.GetType() == pb.MsgSnap && !l.incoming.admit(m, rn.BasicStatus()) {
 		return
 	}
-	// Step returns an error for messages that raft ignores: from nodes that are not members, and late responses.
-	l.long.hear(m, now)
-	_ = l.rn.Step(m)
-	l.long.repeated = 0
+	l.outbox.beforeStep(m, now)
+	_ = rn.Step(m) // it fails for messages that raft ignores: those of non-members, and late responses
+	l.outbox.afterStep()
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
-		if m.GetTerm() == l.rn.BasicStatus().HardState.GetTerm() { // raft has answered it
-			l.noVotesUntil = max(l.noVotesUntil, now+g.promisedTime())
+		if m.GetTerm() == rn.BasicStatus().HardState.GetTerm() { // raft has answered it
+			l.elections.heartbeatAnswered(now)
 		}
 	case pb.MsgSnap:
-		// Raft may have taken over the members of the snapshot. A change of members that the applier reports next
-		// must find that noted: see applyChange.
-		if l.rn.HasReady() {
-			g.handleReady()
+		// Raft may have adopted the members of the snapshot. That must be recorded before the applier reports the
+		// next change of members: see memberChanges.apply.
+		if rn.HasReady() {
+			l.handleReady()
 		}
 	}
 }
 
-// tick advances raft's clock, and handles timeouts, renewals and repeats of this package.
-func (g *Group) tick() {
-	g.tickRaft()
-	g.expire()
-	g.resendForwards()
-	g.tickReads()
-	g.announce()
-	g.reportAddresses()
-	g.expireFormerMembers()
-	g.tickLearners()
-	g.tickReceivers()
-	g.tickSnapshot()
-	g.tickVersion()
-	g.watchDisk()
-	g.tickSlow()
-	g.tickTransfer()
-	g.tickChecks()
-	g.tickSpace()
-	g.tickBroadcast()
-	g.tickClock()
-	g.tickSync()
-	g.tickTail()
+// tick advances raft's clock, and lets each part handle its timeouts, renewals and retries.
+func (l *loop) tick() {
+	l.elections.tickRaft()
+	l.proposer.tick()
+	l.reads.tick()
+	l.announcer.tickAddresses()
+	l.changes.tick()
+	l.retention.tick()
+	if m := l.incoming.takeDeferred(); m != nil {
+		l.step(m, l.state.time.now())
+	}
+	l.announcer.tickVersion()
+	l.disk.tick()
+	l.handover.tick()
+	l.handover.priorities.tick()
+	l.check.tick()
+	l.space.tick()
+	l.broadcaster.tick()
+	l.clock.tick()
+	l.appender.syncer.tick()
+	l.retention.durability.tick()
+	l.elections.tail.tick()
 }
 
-// processQueues proposes what is queued, as the leader, or forwards it to the leader, and does the same for reads.
-func (g *Group) processQueues() {
-	switch {
-	case g.loop.role == raft.StateLeader && !g.knowsTime():
-		g.sendCommitNotices()
-	case g.loop.role == raft.StateLeader:
-		if !g.proposeQueued() && !g.loop.nextEntrySoon(g.cfg.Clock()) {
-			g.sendCommitNotices()
+// processQueues proposes the queued proposals or forwards them to the leader, and does the same for reads.
+func (l *loop) processQueues() {
+	switch s := &l.state; {
+	case s.isLeader() && !l.clock.canStamp():
+		l.outbox.flushCommitNotices()
+	case s.isLeader():
+		if !l.proposer.proposeQueued() && !l.proposer.nextEntrySoon() {
+			l.outbox.flushCommitNotices()
 		}
-	case g.loop.lead != raft.None && g.applied.Load() > 0: // a node that has just joined needs a snapshot first
-		g.forwardQueued()
+	case s.lead != raft.None && l.index.applied() > 0: // a node that has just joined needs a snapshot first
+		l.proposer.forwardQueued()
 	}
-	g.processReads()
+	l.reads.process()
 }
 
-// call runs f on the loop and waits for it. It returns false when the group is closed.
-func (g *Group) call(f func()) bool {
-	if g.steps != nil {
-		f() // no goroutine competes
-		return true
-	}
-	done := make(chan struct{})
-	g.mail.put(func(m *mail) { m.calls = append(m.calls, func() { f(); close(done) }) })
-	select {
-	case <-done:
-		return true
-	case <-g.stop:
-		return false
+// applyChange tells raft and the parts of a change of members that the applier has applied.
+func (l *loop) applyChange(c appliedChange) {
+	l.changes.apply(c)
+	l.reads.membersChanged()
+	if id := c.Member.ID; c.Op == OpRemove || c.Op == OpReplace {
+		delete(l.state.heard, id)
+		l.outbox.forget(id)
+		l.check.forget(id)
+		l.space.forget(id)
+		l.retention.forget(id)
+		l.handover.forget(id)
+		l.handover.priorities.forget(id)
+		l.retention.durability.forget(id)
 	}
 }
 
-// lastIndex returns the index of the last entry in this node's log.
-func (g *Group) lastIndex() uint64 {
-	last, _ := g.cfg.Log.LastIndex() // it never fails
-	return last
+// failQueued fails the requests that have not reached raft, after the loop has ended.
+func (l *loop) failQueued() {
+	l.proposer.failQueued()
+	rest := l.mail.close()
+	for _, p := range rest.proposals {
+		p.finish(ErrClosed)
+	}
+	l.reads.failAll(rest.reads)
 }

@@ -28,7 +28,7 @@ func (s *sentFrames) Send(to uint64, class transport.Class, frame ...[]byte) {
 
 func watchFrames(s *steppedGroup) *sentFrames {
 	sent := &sentFrames{count: make(map[pb.MessageType]int), first: make(map[pb.MessageType]transport.Class)}
-	s.cfg.Transport = sent
+	s.peers.transport = sent
 	return sent
 }
 
@@ -40,7 +40,7 @@ func TestLostWindow(t *testing.T) {
 	s.elect()
 	s.run()
 	last := s.lastIndex()
-	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.term), Index: new(last)})
+	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.state.term), Index: new(last)})
 	for !s.windowIsFull() {
 		s.now += time.Second // no entry waits for the commit of the previous one
 		s.steps.Propose(NewProposal())
@@ -49,15 +49,15 @@ func TestLostWindow(t *testing.T) {
 	}
 	s.now += time.Second
 	s.steps.Propose(NewProposal())
-	s.runOnce(false) // the entry is being written, and the next one will follow at once
-	if s.loop.appending == 0 {
+	s.loop.runOnce(false) // the entry is being written, and the next one will follow at once
+	if s.loop.state.appending == 0 {
 		t.Fatal("the leader is not busy")
 	}
 	sent := watchFrames(s)
 	for range 2 {
-		heard := &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(s.loop.term)}
+		heard := &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(s.loop.state.term)}
 		s.receive(3, raftFrame(heard))
-		s.runOnce(false)
+		s.loop.runOnce(false)
 	}
 	if n := sent.count[pb.MsgApp]; n != 1 {
 		t.Errorf("after two heartbeats node 3 got %d notices, want one", n)
@@ -67,7 +67,9 @@ func TestLostWindow(t *testing.T) {
 	}
 }
 
-func (s *steppedGroup) windowIsFull() bool { return s.loop.rn.Status().Progress[3].Inflights.Full() }
+func (s *steppedGroup) windowIsFull() bool {
+	return s.loop.state.rn.Status().Progress[3].Inflights.Full()
+}
 
 // TestLongMessageIsNotRepeated: a follower that is still receiving a long entry does not get it again with each heartbeat,
 // but it does when the entry must have been lost.
@@ -75,21 +77,21 @@ func TestLongMessageIsNotRepeated(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.elect()
 	s.run()
-	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.term), Index: new(s.lastIndex())})
+	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.state.term), Index: new(s.lastIndex())})
 	p := NewProposal()
 	p.Payload = make([]byte, 2*longMessage)
 	s.steps.Propose(p)
 	s.run()
 	s.acknowledge()
 	s.now += time.Second
-	s.loop.rn.ReportUnreachable(3) // its stream broke
+	s.loop.state.rn.ReportUnreachable(3) // its stream broke
 	sent := watchFrames(s)
 	heartbeats := func() int {
 		clear(sent.count)
 		for range 3 {
-			heard := &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(s.loop.term)}
+			heard := &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(s.loop.state.term)}
 			s.receive(3, raftFrame(heard))
-			s.runOnce(false)
+			s.loop.runOnce(false)
 			s.steps.Propose(NewProposal()) // others go on
 			s.run()
 			s.acknowledge()
@@ -109,19 +111,19 @@ func TestLongMessageOfSlowDisk(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.elect()
 	s.run()
-	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.term), Index: new(s.lastIndex())})
-	s.loop.rn.ReportUnreachable(3)
+	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.state.term), Index: new(s.lastIndex())})
+	s.loop.state.rn.ReportUnreachable(3)
 	sent := watchFrames(s)
 	p := NewProposal()
 	p.Payload = make([]byte, 2*longMessage)
 	s.steps.Propose(p)
 	for range 3 {
-		s.runOnce(false)
-		heard := &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(s.loop.term)}
+		s.loop.runOnce(false)
+		heard := &pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: new(uint64(3)), To: new(uint64(1)), Term: new(s.loop.state.term)}
 		s.receive(3, raftFrame(heard))
 	}
-	if n := sent.count[pb.MsgApp]; s.loop.appending != 1 || n != 1 {
-		t.Errorf("the entry was sent %d times, with %d writes", n, s.loop.appending)
+	if n := sent.count[pb.MsgApp]; s.loop.state.appending != 1 || n != 1 {
+		t.Errorf("the entry was sent %d times, with %d writes", n, s.loop.state.appending)
 	}
 }
 
@@ -142,9 +144,9 @@ func TestRepeatedWhileReplaced(t *testing.T) {
 	s.fromPeer(appends(2, 5, 1, 1, 1, 5, 5))
 	for _, m := range []*pb.Message{appends(3, 6, 2, 5, 3, 6), appends(3, 6, 1, 1, 3, 5, 6)} {
 		s.receive(3, raftFrame(m))
-		s.runOnce(false)
+		s.loop.runOnce(false)
 	}
-	if s.loop.appending == 0 {
+	if s.loop.state.appending == 0 {
 		t.Fatal("the entry is written already")
 	}
 	s.run()
@@ -155,7 +157,7 @@ func TestLostForward(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.follow()
 	sent := 0
-	s.cfg.Transport = heardBy{to: func(_ uint64, frame []byte) {
+	s.peers.transport = heardBy{to: func(_ uint64, frame []byte) {
 		if frame[0] == frameForward {
 			sent++
 		}
@@ -165,7 +167,7 @@ func TestLostForward(t *testing.T) {
 		p.Payload = make([]byte, resendBytes/2)
 		s.steps.Propose(p)
 		s.run()
-		s.receive(2, encodeNumbers(frameForwardAck, s.loop.term, s.origin, s.loop.nextSeq-1)) // all but the last one
+		s.receive(2, encodeNumbers(frameForwardAck, s.loop.state.term, s.peers.process.run, s.loop.proposer.nextSeq-1)) // all but the last one
 		s.run()
 	}
 	before := sent
@@ -185,11 +187,11 @@ func TestRaftCopiesEntries(t *testing.T) {
 		p := NewProposal()
 		p.Payload = []byte(payload)
 		s.steps.Propose(p)
-		s.runOnce(false)
-		if data := s.loop.draft[:cap(s.loop.draft)]; !bytes.Contains(data, p.Payload) {
+		s.loop.runOnce(false)
+		if data := s.loop.proposer.buffer[:cap(s.loop.proposer.buffer)]; !bytes.Contains(data, p.Payload) {
 			t.Fatalf("the entry with %q was not made in the buffer", payload)
 		}
-		s.loop.appending = 0 // the next entry does not wait for the disk
+		s.loop.state.appending = 0 // the next entry does not wait for the disk
 	}
 	for s.steps.Append() {
 	}
@@ -209,13 +211,13 @@ func TestStopWhileInstalling(t *testing.T) {
 	s := newSteppedGroup(t)
 	sent := watchFrames(s)
 	pos := Position{Index: 9, Term: 2}
-	if err := s.incoming.begin(); err != nil {
+	if err := s.incoming.dir.begin(); err != nil {
 		t.Fatal(err)
 	}
-	s.incoming.offer(pos)
-	s.Group.steps = nil // the applier is a goroutine of its own, and does not get to the snapshot
-	close(s.stop)
-	ok := s.appendAll([]*pb.Message{{
+	s.incoming.dir.offer(pos)
+	s.life.stepped = false // the applier is a goroutine of its own, and does not get to the snapshot
+	s.life.beginStop()
+	ok := s.appender.appendAll([]*pb.Message{{
 		Snapshot:  &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &pos.Index, Term: &pos.Term}},
 		Responses: []*pb.Message{{Type: pb.MsgAppResp.Enum(), From: new(uint64(1)), To: new(uint64(3)), Index: &pos.Index}},
 	}})
@@ -225,7 +227,7 @@ func TestStopWhileInstalling(t *testing.T) {
 	if err := s.Err(); err != nil {
 		t.Errorf("the node takes that for a failure: %v", err)
 	}
-	if s.incoming.begin() == nil {
+	if s.incoming.dir.begin() == nil {
 		t.Error("another snapshot takes the place of the one that the applier may be installing")
 	}
 }
@@ -236,12 +238,12 @@ func TestNoRequestAfterItsEffect(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.follow()
 	sent, looks := 0, 0
-	s.cfg.Transport = heardBy{to: func(_ uint64, frame []byte) {
+	s.peers.transport = heardBy{to: func(_ uint64, frame []byte) {
 		if frame[0] == frameRequest {
 			sent++
 		}
 	}}
-	_, err := s.askLeader(request{Transfer: new(uint64)}, time.Minute, func() bool {
+	_, err := s.requests.ask(request{Transfer: new(uint64)}, time.Minute, func() bool {
 		if looks++; looks == 1 {
 			time.Sleep(s.electionTimeout()) // the time to ask again comes
 		}
@@ -256,10 +258,10 @@ func TestNoRequestAfterItsEffect(t *testing.T) {
 func TestReadsThatGiveUp(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.cfg.RequestTimeout = time.Millisecond
-	if err := s.WaitApplied(s.applied.Load() + 1); !errors.Is(err, ErrBehind) {
+	if err := s.WaitApplied(s.index.applied() + 1); !errors.Is(err, ErrBehind) {
 		t.Errorf("got %v", err)
 	}
-	if n := len(s.waiting.list); n != 0 {
+	if n := len(s.index.waiters); n != 0 {
 		t.Errorf("%d reads are remembered", n)
 	}
 }
@@ -284,5 +286,30 @@ func TestAnswerToLastRun(t *testing.T) {
 	s.run()
 	if done, err := read.Finished(); !done || err != nil {
 		t.Errorf("after the answer: %v, %v", done, err)
+	}
+}
+
+// TestReturnCostsNoElection: a leader does not send all that a follower lacks at once. Its loop reads those entries
+// from the disk, and sends no heartbeats meanwhile.
+func TestReturnCostsNoElection(t *testing.T) {
+	s := newSteppedGroup(t)
+	s.elect()
+	had := s.lastIndex()
+	for range 24 {
+		p := NewProposal()
+		p.Payload = make([]byte, 256<<10)
+		s.steps.Propose(p)
+		s.run()
+		s.acknowledge()
+	}
+	sent := 0
+	s.peers.transport = heardBy{to: func(to uint64, frame []byte) {
+		if to == 3 {
+			sent += len(frame)
+		}
+	}}
+	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.state.term), Index: &had})
+	if sent < 1<<20 || sent > 4<<20 {
+		t.Errorf("%d KB of 6 MB were sent at once", sent>>10)
 	}
 }

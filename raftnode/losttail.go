@@ -1,189 +1,265 @@
 package raftnode
 
 import (
-	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
 
-	"redoubt/raftnode/transport"
+	"redoubt/internal/gate"
+	"redoubt/raftnode/raftlog"
 )
 
-// If logs are synced late, a power failure may take the end of a node's log, and with it entries that the node has
-// acknowledged. With its vote, a node could come to lead that lacks them as well. So the node gives none, and asks for none,
-// until its log is complete again: see raftlog.Log.Incomplete. As long as others can elect a leader, that is soon.
+// If syncs are deferred, a power failure may cut off the tail of a node's log, including entries that the node has
+// acknowledged. Its vote could then elect a leader that lacks those entries as well. So the node neither votes nor
+// campaigns until its log is complete again: see raftlog.Log.Incomplete. That happens soon if the other nodes can elect
+// a leader.
 //
-// If they can't, the node asks all voters how far their logs go. It then helps to elect the one with the longest log, if it
-// knows that nobody can have more, or that a majority has lost power.
+// If they cannot, the node asks all members where their logs end. It then helps to elect the voter with the longest
+// log, provided that no other node can have more, or that a majority has lost power: see ballot.go.
+//
+// Only a leader tells raft what is committed. So a node without a leader also asks for reports while its log has a
+// change of members that may be in force: the node may be a voter by now, and the only one that can be elected.
 
-// tailPatience is for how many election timeouts a node waits for the other voters when a majority has lost power. One of them
-// may have more than those that are back.
-const tailPatience = 50
+const (
+	// tailWaitElections is for how many election timeouts a node waits for the other voters after a majority has lost
+	// power, since an absent voter may have the longest log. A voter that has the longest log but fails to be elected is
+	// waited for twice as long.
+	tailWaitElections = 50
+	// explainAfter is the number of election timeouts without a leader after which a node logs what it waits for.
+	explainAfter = 5
+)
 
-type tailState struct {
-	led   uint64            // the last term that this process has led
-	since time.Duration     // when this node began to ask
-	ticks int               // since it asked last
-	told  map[uint64]logEnd // the last answer of each other member
+// lostTail exchanges reports about logs with the other members, and decides whom a node with an incomplete log may
+// help to elect. The loop owns it.
+type lostTail struct {
+	state  *raftState
+	peers  *peerSet
+	time   *timing
+	logger *zap.Logger
+	log    *raftlog.Log
+	index  *logIndexes
+
+	led       uint64        // the last term in which this process was the leader
+	started   time.Duration // when this process started
+	committed uint64        // the commit index at that time
+	ticks     int           // since this node last asked for reports
+	reports   map[uint64]heardReport
+	ledAt     time.Duration // when this node last had a leader, or started
+	explained string        // what has been logged since then
 }
 
-// logEnd is what a member says of its log.
-type logEnd struct {
-	Position
-	incomplete bool
-	led        uint64
-	at         time.Duration // when this node heard it
+// heardReport is the last report of another member.
+type heardReport struct {
+	logReport
+	at    time.Duration // when this node heard it
+	since time.Duration // since when the member has answered without interruption
 }
 
-// ownEnd returns the end of this node's log. That of a leader includes what is yet to be written: others may have it.
-func (g *Group) ownEnd() Position {
-	end := Position{Index: g.lastIndex()}
-	if l := &g.loop; l.role == raft.StateLeader && l.lastIndex > end.Index {
-		return Position{Index: l.lastIndex, Term: l.term}
+// start is called once, when raft has started.
+func (t *lostTail) start() {
+	t.started, t.ledAt, t.committed = t.time.now(), t.time.now(), t.index.committed()
+	t.reports = make(map[uint64]heardReport)
+}
+
+func (t *lostTail) warnIfIncomplete() {
+	if t.log.Incomplete() != 0 {
+		t.logger.Warn("this machine has lost power, and may have lost the last writes: this node does not vote until it has them again. " +
+			"If too many others are gone for good, start it once with --accept-loss")
 	}
-	end.Term, _ = g.cfg.Log.Term(end.Index) // an error is one of the disk, and the next append fails
-	return end
 }
 
-// tickTail asks the other voters for the ends of their logs, while this node's may be incomplete.
-func (g *Group) tickTail() {
-	t := &g.loop.tail
-	if g.cfg.Log.Incomplete() == 0 {
-		t.told = nil
+func (t *lostTail) noteLed(term uint64) { t.led = term }
+
+// termAt returns the term of an entry on the disk, or 0. It can ignore a disk error, because the next append fails too.
+func (t *lostTail) termAt(index uint64) uint64 {
+	term, _ := t.log.Term(index)
+	return term
+}
+
+// ownEnd returns the end of this node's log. On a leader that includes entries that are yet to be written, because
+// followers may have them.
+func (t *lostTail) ownEnd() Position { return t.describeLog().end }
+
+// describeLog returns this node's report, without what concerns the members.
+func (t *lostTail) describeLog() logReport {
+	last := lastIndex(t.log)
+	written := Position{Index: last, Term: t.termAt(last)}
+	inMemory := written
+	if t.state.appending > 0 {
+		inMemory = Position{Index: t.state.lastIndex, Term: t.state.term} // exact for a leader
+	}
+	r := logReport{id: t.peers.self, incomplete: t.log.Incomplete() != 0}
+	r.vouch(written, inMemory, t.state.isLeader(), t.led)
+	return r
+}
+
+// ownReport returns this node's report, and the voters after all entries of its log. A change of members counts as soon as it
+// is known to be committed: after a start the node may need long to apply again what it had applied before.
+func (t *lostTail) ownReport() (r logReport, next []uint64) {
+	applied := t.index.applied() // first: the members may then be newer, and a change has no effect the second time
+	ms := *t.peers.members()
+	r = t.describeLog()
+	r.commit.Index = max(applied, t.committed)
+	r.commit.Term, r.voters = t.termAt(r.commit.Index), ms.confState().Voters
+	for _, index := range t.log.Changes(applied) {
+		entries, err := t.log.Entries(index, index+1, replayBytes)
+		if err != nil { // a leader has just replaced it, or the applier fails, too
+			break
+		}
+		if c, _, err := decodeChange(entries[0].GetData()); err == nil {
+			ms, _ = ms.change(c)
+		}
+		if index <= r.commit.Index {
+			r.voters = ms.confState().Voters
+		}
+	}
+	return r, ms.confState().Voters
+}
+
+// ballot returns what this node knows of the logs of all members.
+func (t *lostTail) ballot() *ballot {
+	now, timeout := t.time.now(), tailWaitElections*t.time.election()
+	b := &ballot{until: t.log.Incomplete(), waited: now-t.started > timeout}
+	b.own, b.next = t.ownReport()
+	returned := t.started // an election may have been impossible until the last member returned
+	for _, heard := range t.reports {
+		returned = max(returned, heard.since)
+	}
+	for _, id := range slices.Sorted(maps.Keys(t.reports)) {
+		if heard := t.reports[id]; t.isFresh(heard) {
+			heard.unelected = now-returned > 2*timeout
+			b.others = append(b.others, heard.logReport)
+		}
+	}
+	return b
+}
+
+// isFresh reports whether a report is recent enough to count. The sender of an older one may be gone.
+func (t *lostTail) isFresh(r heardReport) bool {
+	return r.id != 0 && t.time.now()-r.at <= t.time.election()
+}
+
+// mayElect reports whether this node may help to elect a leader whose log ends at the given position.
+func (t *lostTail) mayElect(end Position) bool {
+	return t.log.Incomplete() == 0 || t.ballot().objectTo(end).none()
+}
+
+// tick asks the other members for their reports, while this node needs them.
+func (t *lostTail) tick() {
+	led := t.state.hasLeader()
+	if led {
+		t.ledAt, t.explained = t.time.now(), ""
+	}
+	if !t.time.heartbeatDue(&t.ticks) {
 		return
 	}
-	if t.told == nil {
-		t.told, t.since = make(map[uint64]logEnd), g.cfg.Clock()
+	maps.DeleteFunc(t.reports, func(_ uint64, r heardReport) bool { return !t.isFresh(r) })
+	if t.time.now()-t.ledAt > explainAfter*t.time.election() {
+		t.explainWait()
 	}
-	if t.ticks++; t.ticks < g.cfg.HeartbeatTicks {
+	if t.log.Incomplete() == 0 && (led || len(t.log.Changes(t.index.committed())) == 0) {
 		return
 	}
-	t.ticks = 0
-	for _, m := range g.members.Load().Members {
-		if m.ID != g.cfg.NodeID {
-			g.tellEnd(m.ID, 1)
+	for _, m := range t.peers.members().Members {
+		if m.ID != t.peers.self {
+			t.sendReport(m.ID, true)
 		}
 	}
 }
 
-// tellEnd tells a member how far this node's log goes. With ask = 1 it also asks for the same.
-func (g *Group) tellEnd(to, ask uint64) {
-	incomplete, end := uint64(0), g.ownEnd()
-	if g.cfg.Log.Incomplete() != 0 {
-		incomplete = 1
-	}
-	g.cfg.Transport.Send(to, transport.Control, encodeNumbers(frameTail, ask, incomplete, end.Index, end.Term, g.loop.tail.led))
-}
-
-// decodeTail returns the function with which the loop handles what a member says of its log.
-func (g *Group) decodeTail(from uint64, body []byte) func() {
-	var ask, incomplete uint64
-	var end logEnd
-	if !decodeNumbers(body, &ask, &incomplete, &end.Index, &end.Term, &end.led) {
-		return nil
-	}
-	end.incomplete = incomplete != 0
-	return func() {
-		if told := g.loop.tail.told; told != nil {
-			end.at = g.cfg.Clock()
-			told[from] = end
-		}
-		if ask != 0 {
-			g.tellEnd(from, 0)
+// explainWait logs why there is no leader, if a power failure is the reason, and again when the reason changes.
+func (t *lostTail) explainWait() {
+	b := t.ballot()
+	var lost []uint64
+	for _, r := range b.others {
+		if r.incomplete {
+			lost = append(lost, r.id)
 		}
 	}
+	why, nodes := "", lost
+	switch o := b.objectTo(b.own.end); {
+	case len(o.silent) > 0:
+		why, nodes = "this node has lost power, and waits for nodes that may have the writes that it has lost. Start them. If they "+
+			"are gone for good, start this node once with --accept-loss", o.silent
+	case o.longer != 0:
+		why, nodes = "this node has lost power, and waits until the node with the longest log is elected",
+			[]uint64{o.longer}
+	case len(lost) > 0:
+		why = "this node waits for the votes of nodes that have lost power. Their logs say what they wait for"
+	default:
+		return
+	}
+	if now := fmt.Sprint(why, nodes); now != t.explained {
+		t.explained = now
+		t.logger.Warn("no leader: "+why, zap.Uint64s("nodes", nodes))
+	}
 }
 
-// mayElect says whether this node may help to elect a leader whose log ends there.
-func (g *Group) mayElect(end Position) bool {
-	until := g.cfg.Log.Incomplete()
-	if until == 0 {
-		return true
+// sendReport sends this node's report to a member, and asks for the member's report if ask is set. Older builds drop a
+// frame with more than the first five numbers, so these are also sent alone while such builds may be members.
+func (t *lostTail) sendReport(to uint64, ask bool) {
+	r, _ := t.ownReport()
+	short := []uint64{uint64(boolBit(ask)), uint64(boolBit(r.incomplete)), r.end.Index, r.end.Term, r.led}
+	t.peers.send(to, encodeNumbers(frameTail, slices.Concat(short, []uint64{r.commit.Index, r.commit.Term}, r.voters)...))
+	if t.peers.version() < gate.ReportedVoters {
+		t.peers.send(to, encodeNumbers(frameTail, short...))
 	}
-	t, now := &g.loop.tail, g.cfg.Clock()
-	voters, told, incomplete, complete := 0, 0, 0, false
-	for _, m := range g.members.Load().Members {
-		if m.Learner {
-			continue
+}
+
+// decodeReport decodes the body of a frameTail.
+func decodeReport(from uint64, body []byte) (r logReport, ask, ok bool) {
+	in := reader{b: body}
+	ask = in.uvarint() != 0
+	r = logReport{id: from, incomplete: in.uvarint() != 0, end: Position{Index: in.uvarint(), Term: in.uvarint()}, led: in.uvarint()}
+	if len(in.b) > 0 {
+		r.commit = Position{Index: in.uvarint(), Term: in.uvarint()}
+		r.voters = []uint64{in.uvarint()}
+	}
+	for len(in.b) > 0 && !in.bad {
+		r.voters = append(r.voters, in.uvarint())
+	}
+	return r, ask, !in.bad
+}
+
+// handleReport records the report of a member, and answers it if the member asks for that.
+func (t *lostTail) handleReport(r logReport, ask bool) {
+	now := t.time.now()
+	heard := heardReport{logReport: r, at: now, since: now}
+	if before := t.reports[r.id]; t.isFresh(before) {
+		if r.voters == nil && before.voters != nil {
+			return // the short form of what has just come
 		}
-		voters++
-		other, ok := t.told[m.ID]
-		switch {
-		case m.ID == g.cfg.NodeID:
-			told, incomplete = told+1, incomplete+1
-		case !ok || now-other.at > g.electionTimeout(): // it may be gone
-		case end.Before(other.Position):
-			return false
-		default:
-			told++
-			if other.incomplete {
-				incomplete++
-			}
-			// This node has lost entries of one leader only, and that one has them.
-			complete = complete || !other.incomplete && other.led+1 >= until
+		heard.since = before.since
+	}
+	t.reports[r.id] = heard
+	t.learnChanges(&r)
+	if ask {
+		t.sendReport(r.id, false)
+	}
+}
+
+// learnChanges lets a node without a leader commit the changes of members that a report confirms. It commits no later
+// entry: a majority has synced a change, but may have lost what came after it.
+func (t *lostTail) learnChanges(r *logReport) {
+	if t.state.hasLeader() || t.state.appending > 0 || t.state.restored > t.index.applied() || t.state.rn.HasReady() {
+		return // raft's log may not be that on the disk; the report comes again
+	}
+	for _, index := range slices.Backward(t.log.Changes(t.index.committed())) {
+		if r.confirms(index, t.termAt) {
+			// Raft takes a commit index only from a leader, so the member is one for a moment. It ignores the response.
+			_ = t.state.rn.Step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(r.id), To: new(t.peers.self), Term: new(t.state.term), Commit: new(index)})
+			_ = t.state.rn.ForgetLeader() // neither fails on a node that does not lead
+			return
 		}
 	}
-	return told == voters || complete || incomplete > voters/2 && now-t.since > tailPatience*g.electionTimeout()
 }
 
-// plausibleAppend rejects entries of a leader that lacks what this node knows to be committed. A majority has lost it in a
-// power failure while this node was away. Raft takes that for impossible, and would acknowledge entries that differ.
-func (g *Group) plausibleAppend(m *pb.Message) bool {
-	commit, l := g.commit.Load(), &g.loop
-	if m.GetIndex() >= commit || m.GetTerm() < l.term || !g.cfg.Log.EverLate() {
-		return true
-	}
-	if l.appending > 0 { // the log may still have what raft has replaced; the leader repeats itself
-		return false
-	}
-	at, term := m.GetIndex(), m.GetLogTerm()
-	if n := min(uint64(len(m.GetEntries())), commit-at); n > 0 {
-		e := m.GetEntries()[n-1]
-		at, term = e.GetIndex(), e.GetTerm()
-	}
-	if !g.agrees(Position{Index: at, Term: term}, m.GetFrom()) {
-		return false
-	}
-	if at == commit {
-		return true
-	}
-	// Raft would acknowledge everything up to the commit index, also what was not compared.
-	if m.GetTerm() == l.term {
-		g.sendRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(g.cfg.NodeID), To: new(m.GetFrom()), Term: new(l.term), Index: new(at)})
-	}
-	return false
-}
-
-// plausibleSnapshot is plausibleAppend for a snapshot. Raft would acknowledge one that this node has executed already.
-func (g *Group) plausibleSnapshot(m *pb.Message) bool {
-	meta := m.GetSnapshot().GetMetadata()
-	return meta.GetIndex() > g.commit.Load() || m.GetTerm() < g.loop.term || !g.cfg.Log.EverLate() ||
-		g.agrees(Position{Index: meta.GetIndex(), Term: meta.GetTerm()}, m.GetFrom())
-}
-
-// agrees says whether this node has the same committed entry as the leader. If not, the node stops.
-func (g *Group) agrees(at Position, leader uint64) bool {
-	own, err := g.cfg.Log.Term(at.Index)
-	if errors.Is(err, raft.ErrCompacted) { // terms never fall along a log
-		first, _ := g.cfg.Log.FirstIndex() // it never fails
-		own, err = g.cfg.Log.Term(first - 1)
-		own = min(own, at.Term)
-	}
-	if err != nil { // the next append fails, too
-		return false
-	}
-	if own != at.Term {
-		g.fail(fmt.Errorf("log entry %d is of term %d here, and of term %d on leader %d: a majority of the nodes has lost power, and "+
-			"with it entries that this node has executed. Start this node again. If it says the same, remove its data directory and "+
-			"start it once more: it says how to replace its old self", at.Index, own, at.Term, leader))
-	}
-	return own == at.Term
-}
-
-// sharesHistory says whether this follower's log is known to agree with that of the leader. Until then its state may have
-// what the cluster has lost.
-func (g *Group) sharesHistory() bool {
-	return !g.cfg.Log.EverLate() || g.ownEnd().Term == g.loop.term
+// sharesHistory reports whether this follower's log is known to agree with the leader's. Until then its state may
+// contain writes that the cluster has lost.
+func (t *lostTail) sharesHistory() bool {
+	return !t.log.EverLate() || t.ownEnd().Term == t.state.term
 }

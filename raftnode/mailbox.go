@@ -9,16 +9,16 @@ import (
 // mail is what has arrived for the loop.
 type mail struct {
 	messages    []*pb.Message // from peers, the appender and the applier
-	calls       []func()
+	calls       []func()      // functions to run on the loop
 	proposals   []*Proposal
 	reads       []*readWaiter
 	appended    int    // finished appends
 	appliedTerm uint64 // term of the last applied entry
 }
 
-// mailbox collects mail until the loop takes it all at once.
+// mailbox collects mail from any goroutine until the loop takes it all at once.
 type mailbox struct {
-	wake chan struct{} // holds one element when the loop should look into the mailbox
+	wake signal
 	mu   sync.Mutex
 	in   mail
 	out  mail // the mail taken last, whose slices are reused
@@ -29,6 +29,14 @@ type mailbox struct {
 
 // put adds mail and wakes the loop. It returns false when the mailbox is closed.
 func (b *mailbox) put(add func(*mail)) bool { return b.add(add, true) }
+
+// call queues f to run on the loop, and does not wait for it.
+func (b *mailbox) call(f func()) { b.put(func(in *mail) { in.calls = append(in.calls, f) }) }
+
+// deliver queues a message for raft.
+func (b *mailbox) deliver(m *pb.Message) {
+	b.put(func(in *mail) { in.messages = append(in.messages, m) })
+}
 
 // putNoWake adds mail that is not urgent: the loop finds it when something else wakes it, at the latest with
 // the next tick. Wakeups are a large part of what a small entry costs. A finished append that the loop
@@ -45,26 +53,19 @@ func (b *mailbox) add(add func(*mail), wake bool) bool {
 	wake = wake || b.expecting && b.in.appended > 0
 	b.mu.Unlock()
 	if wake {
-		b.wakeUp()
+		b.wake.notify()
 	}
 	return true
 }
 
-func (b *mailbox) wakeUp() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
-
-// expectAppend has the next finished append wake the loop, even if that append is in the mailbox already.
+// expectAppend makes the next finished append wake the loop, even if that append is in the mailbox already.
 func (b *mailbox) expectAppend() {
 	b.mu.Lock()
 	b.expecting = true
 	wake := b.in.appended > 0
 	b.mu.Unlock()
 	if wake {
-		b.wakeUp()
+		b.wake.notify()
 	}
 }
 

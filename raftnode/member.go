@@ -7,9 +7,6 @@ import (
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-	"go.uber.org/zap"
-
-	"redoubt/raftnode/transport"
 )
 
 // Member is one node of the group, as recorded in the log.
@@ -26,7 +23,7 @@ type Member struct {
 	Learner bool `json:"learner,omitempty"`
 	// Promote tells the leader to make this learner a voter once it has caught up.
 	Promote bool `json:"promote,omitempty"`
-	// Version is the newest cluster version that the member's build knows: see version.go. 0 until it has
+	// Version is the newest cluster version that the member agrees to: see version.go. 0 until it has
 	// announced itself.
 	Version uint32 `json:"version,omitempty"`
 	// Program is the version of the program on the member: see Program. 0 until it has announced itself.
@@ -51,16 +48,21 @@ type membership struct {
 }
 
 // removedMax is how many removed incarnations are remembered. They are needed only while a request to join
-// may still be under way.
+// may still be in progress.
 const removedMax = 64
 
 // InitialMembership encodes the membership of a new cluster: the group's data in the state at
 // raftlog.InitialPosition, before any entry.
 func InitialMembership(clusterID uint64, members []Member) ([]byte, error) {
+	return InitialMembershipUpTo(VersionMax, clusterID, members)
+}
+
+// InitialMembershipUpTo is InitialMembership for a founder with the given Config.VersionLimit.
+func InitialMembershipUpTo(versionLimit uint32, clusterID uint64, members []Member) ([]byte, error) {
 	ms := membership{ClusterID: clusterID, Members: sorted(members)}
 	ms.LastID = ms.Members[len(ms.Members)-1].ID
 	if len(members) == 1 { // there is no member whose build could be older
-		ms.Version = VersionMax
+		ms.Version = versionLimit
 	}
 	return json.Marshal(ms)
 }
@@ -77,6 +79,20 @@ func SucceedingMembership(old []byte, clusterID uint64, members []Member) ([]byt
 	return json.Marshal(ms)
 }
 
+// MembershipFrom returns the membership meta with a cluster version of at least version. Replay raises the version of the
+// state, but not that of the membership, which is what keeps older builds out.
+func MembershipFrom(version uint32, meta []byte) ([]byte, error) {
+	ms, err := decodeMembership(meta)
+	if err != nil || version <= ms.version() {
+		return meta, err
+	}
+	if err := checkVersion(version); err != nil {
+		return nil, err
+	}
+	ms.Version = version
+	return json.Marshal(ms)
+}
+
 func sorted(members []Member) []Member {
 	return slices.SortedFunc(slices.Values(members), func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 }
@@ -85,6 +101,12 @@ func sorted(members []Member) []Member {
 func StateVersion(meta []byte) (uint32, error) {
 	ms, err := decodeMembership(meta)
 	return ms.version(), err
+}
+
+// StateCluster returns the id of the cluster in the group's own data of a state.
+func StateCluster(meta []byte) (uint64, error) {
+	ms, err := decodeMembership(meta)
+	return ms.ClusterID, err
 }
 
 // Members returns the members in the group's own data of a state.
@@ -123,6 +145,18 @@ func FindMember(meta []byte, incarnation uint64) (clusterID, id uint64, err erro
 		}
 	}
 	return 0, 0, fmt.Errorf("no member has the incarnation %016x", incarnation)
+}
+
+// GetsVote reports whether the member with this incarnation is a voter or is to become one, according to what
+// Group.Membership has returned. It also returns the id of the member.
+func GetsVote(meta []byte, incarnation uint64) (id uint64, votes bool) {
+	ms, _ := decodeMembership(meta) // FindMember reports the error
+	for _, m := range ms.Members {
+		if m.Incarnation == incarnation {
+			return m.ID, !m.Learner || m.Promote
+		}
+	}
+	return 0, false
 }
 
 // PeersOf returns where the group's own data of a state has the other members than the node itself.
@@ -166,7 +200,7 @@ func (ms membership) with(m Member) (membership, bool) {
 	return ms, true
 }
 
-// removed says whether id belonged to a former member.
+// removed reports whether id belonged to a former member.
 func (ms membership) removed(id uint64) bool {
 	_, is := ms.find(id)
 	return !is && id <= ms.LastID
@@ -195,41 +229,4 @@ func (ms membership) confState() *pb.ConfState {
 		}
 	}
 	return cs
-}
-
-// Membership encodes the members for a node that joins.
-func (g *Group) Membership() ([]byte, error) { return json.Marshal(g.members.Load()) }
-
-// announce sends this node's addresses, incarnation and versions to the leader until the log has them.
-func (g *Group) announce() {
-	ms := g.members.Load()
-	m, ok := ms.find(g.cfg.NodeID)
-	if !ok {
-		return
-	}
-	want := m
-	want.RaftAddr, want.ClientAddr, want.Incarnation = g.cfg.RaftAddr, g.cfg.ClientAddr, g.cfg.Incarnation
-	want.Version, want.Program = VersionMax, g.cfg.Program.Version
-	if ms.version() >= 2 && len(ms.Members) > 1 {
-		want.Run, want.Starts = g.origin, g.starts
-	}
-	if m == want || g.loop.lead == 0 || g.cfg.Clock() < g.announceAt {
-		return
-	}
-	g.announceAt = g.cfg.Clock() + g.cfg.RequestTimeout/4
-	if g.loop.lead == g.cfg.NodeID {
-		g.logMember(want)
-		return
-	}
-	g.cfg.Transport.Send(g.loop.lead, transport.Control, encodeJSON(frameAnnounce, want))
-}
-
-// logMember proposes a member's announcement, as the leader.
-func (g *Group) logMember(m Member) {
-	if _, changes := g.members.Load().with(m); !changes || !dialable(m.RaftAddr) {
-		return
-	}
-	if err := g.loop.rn.Propose(encodeJSON(entryMember, m)); err != nil { // the member repeats its announcement
-		g.logger.Debug("announcement not logged", zap.Uint64("node", m.ID), zap.Error(err))
-	}
 }

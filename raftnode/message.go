@@ -48,11 +48,17 @@ func boolBit(b bool) uint8 {
 	return 0
 }
 
-func appendBytes(dst, value []byte) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(value))), value...)
+// appendBytes appends the length of a value and then the value, whose further parts may be in rest.
+func appendBytes(dst, value []byte, rest ...[]byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(value)+sizeOf(rest)))
+	dst = append(dst, value...)
+	for _, part := range rest {
+		dst = append(dst, part...)
+	}
+	return dst
 }
 
-// receivedMessage is a message with room for everything that its fields point to, so that it takes one
+// receivedMessage is a message together with everything that its fields point to, so that it takes one
 // allocation.
 type receivedMessage struct {
 	pb.Message

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/raftnode/internal/batching"
 )
 
 func (s *steppedGroup) proposeAny() {
@@ -16,21 +18,21 @@ func (s *steppedGroup) proposeAny() {
 
 // Under a load that never lets the queue run empty, entries wait for commits as long as the follower is near, and only then.
 func TestPaceFollowsTheDistance(t *testing.T) {
-	const step = paceMax / 8
+	const step = batching.FastCommit / 8
 	s := newSteppedGroup(t)
 	s.elect()
-	for _, trip := range []time.Duration{paceMax / 2, 3 * paceMax, paceMax / 2} {
+	for _, trip := range []time.Duration{batching.FastCommit / 2, 3 * batching.FastCommit, batching.FastCommit / 2} {
 		var sent []uint64 // the end of the log after each step
 		for i := range 2000 {
 			s.now += step
 			s.proposeAny()
 			if then := i - int(trip/step); then >= 0 {
-				s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.term), Index: new(sent[then])})
+				s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.state.term), Index: new(sent[then])})
 			}
 			s.run()
 			sent = append(sent, s.lastIndex())
-			underWay, queued := s.lastIndex()-s.commit.Load(), len(s.loop.queue)
-			if i > 1500 && (trip < paceMax && underWay > 1 || trip > paceMax && queued > 0) {
+			underWay, queued := s.lastIndex()-s.index.committed(), len(s.loop.proposer.queue)
+			if i > 1500 && (trip < batching.FastCommit && underWay > 1 || trip > batching.FastCommit && queued > 0) {
 				t.Fatalf("round trips of %v: %d entries are under way, and %d proposals wait", trip, underWay, queued)
 			}
 		}
@@ -42,16 +44,17 @@ func TestWaitForCommitEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSteppedGroup(t)
 		s.elect()
-		s.loop.batching.timer = time.NewTimer(time.Hour)
+		timer := time.NewTimer(time.Hour)
+		s.loop.proposer.useTimer(timer)
 		for range 2 {
 			s.proposeAny()
 			s.run()
 		}
-		start, waiting := time.Now(), len(s.loop.queue)
-		<-s.loop.batching.timer.C
+		start, waiting := time.Now(), len(s.loop.proposer.queue)
+		<-timer.C
 		s.now += time.Since(start)
-		if s.run(); waiting != 1 || len(s.loop.queue) > 0 || time.Since(start) != commitWaitMax {
-			t.Errorf("%d proposals have waited for %v, and %d still do", waiting, time.Since(start), len(s.loop.queue))
+		if s.run(); waiting != 1 || len(s.loop.proposer.queue) > 0 || time.Since(start) != batching.CommitWaitMax {
+			t.Errorf("%d proposals have waited for %v, and %d still do", waiting, time.Since(start), len(s.loop.proposer.queue))
 		}
 	})
 }

@@ -43,14 +43,14 @@ var peerTypes = []pb.MessageType{pb.MsgApp, pb.MsgAppResp, pb.MsgHeartbeat, pb.M
 	pb.MsgStorageAppendResp, pb.MsgStorageApplyResp, pb.MsgTransferLeader, pb.MsgHup}
 
 func (f *script) message(s *steppedGroup) *pb.Message {
-	last, term := s.lastIndex(), s.loop.rn.BasicStatus().HardState.GetTerm()
+	last, term := s.lastIndex(), s.loop.state.rn.BasicStatus().HardState.GetTerm()
 	kind := f.byte()
 	m := &pb.Message{Type: peerTypes[int(kind)%len(peerTypes)].Enum(), From: new(uint64(2 + kind>>7)),
 		Term: new(f.near(term)), LogTerm: new(f.near(term)), Index: new(f.near(last)), Commit: new(f.near(last))}
 	flags := f.byte()
 	m.Reject, m.RejectHint = new(flags&1 != 0), new(f.near(last))
 	if flags&2 != 0 {
-		m.Context = binary.LittleEndian.AppendUint64(nil, f.near(s.loop.rounds))
+		m.Context = binary.LittleEndian.AppendUint64(nil, f.near(s.loop.reads.rounds))
 	} else if flags&4 != 0 {
 		m.Context = []byte(transferContext)
 	}
@@ -129,7 +129,7 @@ func TestPeersCanNotBreakRaft(t *testing.T) {
 			s.submit(p)
 			s.run()
 			s.fromPeer(at(&pb.Message{Term: new(term), Index: new(last + 1)}, pb.MsgAppResp, 2))
-			if s.commit.Load() != last+1 {
+			if s.index.committed() != last+1 {
 				s.t.Error("nothing is committed any more")
 			}
 		},
@@ -153,7 +153,7 @@ func TestPeersCanNotBreakRaft(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newSteppedGroup(t)
 			s.elect()
-			send(s, s.loop.term, s.lastIndex())
+			send(s, s.loop.state.term, s.lastIndex())
 			s.ticks(50)
 		})
 	}
@@ -171,7 +171,7 @@ func TestLeaderThatInsists(t *testing.T) {
 	s.now += 2 * s.cfg.RequestTimeout
 	beat.To = new(uint64(1))
 	s.receive(2, raftFrame(beat))
-	s.handleMail()
+	s.loop.handleMail()
 	if s.Err() == nil {
 		t.Error("the node goes on without acknowledged entries")
 	}
@@ -193,11 +193,11 @@ func FuzzSnapshotHeader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header []byte) {
 		s := newSteppedGroup(t)
 		m := &pb.Message{}
-		if proto.Unmarshal(header, m) != nil || !s.validSnapshotHeader(m, 2) {
+		if proto.Unmarshal(header, m) != nil || !validSnapshotHeader(m, 2, 1) {
 			return
 		}
 		s.mail.put(func(in *mail) { in.messages = append(in.messages, m) })
-		s.handleMail()
-		s.loop.rn.Ready()
+		s.loop.handleMail()
+		s.loop.state.rn.Ready()
 	})
 }

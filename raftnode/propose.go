@@ -2,76 +2,22 @@ package raftnode
 
 import (
 	"slices"
-	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"redoubt/internal/failpoint"
+	"redoubt/raftnode/internal/batching"
 )
 
 const (
 	// entryMax limits the proposals in one entry, in bytes. A larger proposal gets an entry of its own.
 	entryMax = 1 << 20
-	// hardTimeoutFactor times the request timeout is the longest that a request waits, even while there is a
-	// leader.
-	hardTimeoutFactor = 6
-	// forwardedLately is how long a follower counts as having clients after it has forwarded a proposal.
+	// forwardedLately is how long a follower is assumed to have clients after it has forwarded a proposal.
 	forwardedLately = 50 * time.Millisecond
-	// resendTicks is how long a follower waits for the acknowledgement of forwarded proposals, with a tick more for each
-	// resendBytes of them: they must not be sent again while they are on their way.
-	resendTicks = 6
-	resendBytes = 1 << 20
-	// abandonedAfter is how long a proposal waits before its proposer is asked whether it still wants it, if there was a
-	// leader all the time.
+	// abandonedAfter is how long a proposal is queued under one leader before Proposal.Abandoned is consulted.
 	abandonedAfter = time.Second
 )
-
-// Proposal is something to be logged. It may be reused after Propose has returned, unless Propose returned
-// ErrUncertain.
-type Proposal struct {
-	// Payload is logged as it is, with Rest behind it. Long parts are in Rest, so that they need not be copied.
-	Payload []byte
-	Rest    [][]byte
-	// Context belongs to the proposer. This node's StateMachine finds it in Committed.Local.
-	Context any
-	// Client identifies the client that waits for the answer; 0 means none. Entries wait for clients that are
-	// known to send their next request immediately: see batching.
-	Client uint64
-	// Abandoned says that nobody waits for the outcome any more: whoever did may propose the same again. A proposal that
-	// had to wait for its place in the log is not logged then. It must not block. Nil: somebody always waits.
-	Abandoned func() bool
-
-	seq, term uint64        // identity in the log, once the proposal may be there
-	since     time.Duration // when it was first queued
-	err       error
-	done      chan struct{}
-	then      func(error) // receives the outcome instead of done: see ProposeAsync
-	stats     *Stats      // counts the outcome
-}
-
-// NewProposal returns an empty proposal.
-func NewProposal() *Proposal {
-	return &Proposal{done: make(chan struct{}, 1)}
-}
-
-// Size returns how many bytes are logged.
-func (p *Proposal) Size() int {
-	size := len(p.Payload)
-	for _, part := range p.Rest {
-		size += len(part)
-	}
-	return size
-}
-
-func (p *Proposal) finish(err error) {
-	p.stats.proposed(err)
-	if then := p.then; then != nil {
-		p.then = nil
-		then(err) // it may reuse p
-		return
-	}
-	p.err = err
-	p.done <- struct{}{}
-}
 
 // queuedProposal is a proposal of this node, or one that another node has forwarded.
 type queuedProposal struct {
@@ -83,243 +29,239 @@ type queuedProposal struct {
 
 func (q *queuedProposal) size() int { return len(q.payload) + sizeOf(q.rest) }
 
-func sizeOf(parts [][]byte) (n int) {
-	for _, part := range parts {
-		n += len(part)
-	}
-	return n
+// proposer queues proposals. On the leader it makes log entries of them, and on a follower it forwards them to the
+// leader. The loop owns it.
+type proposer struct {
+	state     *raftState
+	peers     *peerSet
+	time      *timing
+	index     *logIndexes
+	pending   *pendingSet
+	entryHead func(dst []byte) []byte // starts an entry with the time of the log and a random seed
+	timedOut  func(since time.Duration) bool
+
+	queue     []queuedProposal // neither in the log nor on their way to the leader yet
+	nextSeq   uint64
+	buffer    []byte // for the next entry; raft copies it
+	batching  batching.Policy
+	forwarder forwarder
+	origins   map[uint64]uint64 // on the leader: the next sequence number that is expected of each origin
+
+	forwardedAt time.Duration // when this leader last proposed something for a follower
 }
 
-// pendingSet holds this node's proposals that may be in the log, ordered by sequence number. The goroutine
-// that takes a proposal out owns it.
-type pendingSet struct {
-	mu    sync.Mutex
-	first uint64      // sequence number of list[0]
-	list  []*Proposal // nil: taken out, or of another node
-}
+// useTimer lets entries wait for more proposals. The timer has to wake the loop.
+func (p *proposer) useTimer(timer *time.Timer) { p.batching.UseTimer(timer) }
 
-// add adds a proposal. Its sequence number must be higher than all before.
-func (s *pendingSet) add(p *Proposal) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.list) == 0 {
-		s.first = p.seq
-	}
-	for s.first+uint64(len(s.list)) < p.seq {
-		s.list = append(s.list, nil)
-	}
-	s.list = append(s.list, p)
-}
-
-func (s *pendingSet) take(seq uint64) *Proposal {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	i := seq - s.first
-	if i >= uint64(len(s.list)) {
-		return nil
-	}
-	p := s.list[i]
-	s.list[i] = nil
-	s.trim()
-	return p
-}
-
-// takeAll takes out all proposals that match, ordered by sequence number.
-func (s *pendingSet) takeAll(match func(*Proposal) bool) []*Proposal {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var out []*Proposal
-	for i, p := range s.list {
-		if p != nil && match(p) {
-			out = append(out, p)
-			s.list[i] = nil
-		}
-	}
-	s.trim()
-	return out
-}
-
-func (s *pendingSet) trim() {
-	for len(s.list) > 0 && s.list[0] == nil {
-		s.list = s.list[1:]
-		s.first++
+func (p *proposer) enqueue(proposals []*Proposal, now time.Duration) {
+	p.queue = slices.Grow(p.queue, len(proposals))
+	for _, one := range proposals {
+		one.since = now
+		p.batching.Arrived(one.Client, one.Size(), now)
+		p.queue = append(p.queue, queuedProposal{local: one, payload: one.Payload, rest: one.Rest})
 	}
 }
 
-// Propose logs a proposal, through whichever node leads, and returns when this node's StateMachine has
-// applied it. If there is no leader it waits for one.
-//
-// Errors: ErrNoLeader and ErrClosed if the proposal had no effect and never will; ErrUncertain.
-func (g *Group) Propose(p *Proposal) error {
-	g.submit(p)
-	<-p.done
-	return p.err
-}
-
-// ProposeAsync is Propose without waiting: it returns at once, and then is called once with the outcome. then
-// must not block.
-func (g *Group) ProposeAsync(p *Proposal, then func(error)) {
-	p.then = then
-	g.submit(p)
-}
-
-// submit hands a proposal to the loop. Every proposal is finished in the end: see failAll.
-func (g *Group) submit(p *Proposal) {
-	p.stats = &g.stats
-	g.loop.batching.missing.Add(-1)
-	if !g.mail.put(func(in *mail) { in.proposals = append(in.proposals, p) }) {
-		p.finish(ErrClosed)
-	}
-}
-
-// proposeQueued makes log entries of the queued proposals, as the leader. All proposals that arrive while an
+// proposeQueued makes log entries of the queued proposals, on the leader. All proposals that arrive while an
 // entry is being written go into the next one, so that one sync and one round of messages serve many
-// proposals. It returns whether it has proposed an entry, or will soon.
-func (g *Group) proposeQueued() bool {
-	l := &g.loop
-	if len(l.queue) > 0 && g.waitsForMore() {
+// proposals. It reports whether it has proposed an entry, or will soon.
+func (p *proposer) proposeQueued() bool {
+	if len(p.queue) > 0 && p.batching.ShouldWait(len(p.queue), p.state.lastIndex > p.index.committed(), p.time.now()) {
 		return true
 	}
-	if l.appending == 0 {
-		g.dropAbandoned()
+	if p.state.appending == 0 {
+		p.dropAbandoned()
 	}
 	proposed := false
-	for len(l.queue) > 0 && l.appending == 0 && g.proposeEntry() {
+	for len(p.queue) > 0 && p.state.appending == 0 && p.proposeEntry() {
 		proposed = true
 	}
-	if len(l.queue) == 0 {
-		l.queue = nil
+	if len(p.queue) == 0 {
+		p.queue = nil
 	}
 	return proposed
 }
 
 // proposeEntry proposes one entry made from the front of the queue. It returns whether raft has accepted it.
-func (g *Group) proposeEntry() bool {
-	l := &g.loop
+func (p *proposer) proposeEntry() bool {
 	size, n := batchHeadMax, 0
-	for n < len(l.queue) && (n == 0 || size+l.queue[n].size()+proposalHeadMax <= entryMax) {
-		size += l.queue[n].size() + proposalHeadMax
+	for n < len(p.queue) && (n == 0 || size+p.queue[n].size()+proposalHeadMax <= entryMax) {
+		size += p.queue[n].size() + proposalHeadMax
 		n++
 	}
-	data := g.entryHead(slices.Grow(l.draft[:0], size))
-	if l.draft = data; size > 2*entryMax {
-		l.draft = nil
+	data := p.entryHead(slices.Grow(p.buffer[:0], size))
+	if p.buffer = data; size > 2*entryMax {
+		p.buffer = nil
 	}
-	first := l.nextSeq
-	l.batching.beginEntry()
+	first := p.nextSeq
+	p.batching.BeginEntry()
 	local := 0
-	for i, it := range l.queue[:n] {
+	for i, it := range p.queue[:n] {
 		origin, seq := it.origin, it.seq
 		if it.local != nil {
 			local++
-			l.batching.addClient(it.local.Client)
-			origin, seq = g.origin, first+uint64(i)
+			p.batching.AddClient(it.local.Client)
+			origin, seq = p.peers.process.run, first+uint64(i)
 		}
 		data = appendProposal(data, origin, seq, it.payload, it.rest...)
 	}
 	if n == 1 && size > 2*entryMax {
-		// Raft copies the entry. The first copy serves if the proposal has to wait, and the memory of a follower's
-		// frame is free already.
-		it := &l.queue[0]
+		// Raft copies the entry. Let the queued proposal refer to our copy in case it has to wait, so that the
+		// frame in which a follower sent it can be freed now.
+		it := &p.queue[0]
 		it.payload, it.rest = data[len(data)-it.size():], nil
 	}
-	if l.rn.Propose(data) != nil {
+	if p.state.rn.Propose(data) != nil {
 		return false // leadership is being transferred: the queue waits until that has ended
 	}
 	// No part of the entry can be applied before the loop handles the next Ready, so the proposals are
 	// registered in time.
-	for i, it := range l.queue[:n] {
+	for i, it := range p.queue[:n] {
 		if it.local != nil {
-			it.local.seq, it.local.term = first+uint64(i), l.term
-			g.pending.add(it.local)
+			it.local.seq, it.local.term = first+uint64(i), p.state.term
+			p.pending.add(it.local)
 		}
 	}
-	l.nextSeq += uint64(n)
-	if l.proposedAt, l.lastCount = g.cfg.Clock(), local; local < n {
-		l.forwardedAt = l.proposedAt
+	p.nextSeq += uint64(n)
+	now := p.time.now()
+	if p.batching.Proposed(local, now); local < n {
+		p.forwardedAt = now
 	}
-	l.queue = l.queue[n:]
+	p.queue = p.queue[n:]
 	return true
 }
 
-// dropForwarded forgets proposals of other nodes that were not proposed. Those nodes find out by themselves
-// when they apply an entry of a later term.
-func (g *Group) dropForwarded() {
-	g.loop.queue = slices.DeleteFunc(g.loop.queue, func(it queuedProposal) bool { return it.local == nil })
+// nextEntrySoon reports whether the next entry follows immediately, or soon enough for the followers to wait.
+// Followers with clients of their own cannot wait long, because they answer those clients after the commit.
+func (p *proposer) nextEntrySoon() bool {
+	now := p.time.now()
+	if p.forwardedAt > 0 && now-p.forwardedAt < forwardedLately {
+		return p.state.appending > 0 || len(p.queue) > 0 && !p.batching.WaitsForClients(len(p.queue), now)
+	}
+	return p.state.appending > 0 || len(p.queue) > 0 || p.batching.ExpectsEntry(now)
 }
 
-// dropAbandoned fails the queued proposals that nobody waits for any more. Most proposals wait for a moment only, so it
-// asks about those that have waited for a leader, or for long.
-func (g *Group) dropAbandoned() {
-	l, now := &g.loop, g.cfg.Clock()
-	l.queue = slices.DeleteFunc(l.queue, func(it queuedProposal) bool {
-		p := it.local
-		if p == nil || p.Abandoned == nil || l.lead != raft.None && p.since >= l.ledSince && now-p.since < abandonedAfter ||
-			!p.Abandoned() {
+// appended is called on the leader when the log has grown to index.
+func (p *proposer) appended(index uint64) { p.batching.Appended(index, p.time.now()) }
+
+// committed is called on the leader when the commit index has advanced. isLast means that it has just reached the
+// last entry of the log.
+func (p *proposer) committed(index uint64, isLast bool) {
+	now := p.time.now()
+	p.batching.Committed(index, now)
+	if isLast {
+		p.batching.LastCommitted(len(p.queue), now)
+	}
+}
+
+// forwardQueued sends the queued proposals to the leader. They stay pending until this node applies them, or an
+// entry of a later term.
+func (p *proposer) forwardQueued() {
+	p.dropAbandoned()
+	if len(p.queue) == 0 {
+		return
+	}
+	batch := make([]*Proposal, 0, len(p.queue))
+	for _, it := range p.queue {
+		one := it.local // a follower queues only its own proposals: see dropForwarded
+		one.seq, one.term = p.nextSeq, p.state.term
+		p.nextSeq++
+		p.pending.add(one)
+		batch = append(batch, one)
+	}
+	p.queue = nil
+	p.forwarder.forward(batch)
+}
+
+// handleForward queues proposals that a follower has forwarded, if this node leads in the term that the
+// follower means.
+func (p *proposer) handleForward(from uint64, f forward) {
+	if !p.state.isLeader() || f.term != p.state.term {
+		return // raft tells the follower of the new term
+	}
+	next := max(p.origins[f.origin], f.base)
+	// Frames of one class arrive in order or not at all, so a gap means a loss. The follower then repeats
+	// everything from the number that this acknowledgement names.
+	if f.first <= next {
+		for i, payload := range f.payloads {
+			if f.first+uint64(i) == next {
+				p.queue = append(p.queue, queuedProposal{origin: f.origin, seq: next, payload: payload})
+				next++
+			}
+		}
+		p.origins[f.origin] = next
+	}
+	failpoint.ForwardTaken.Hit()
+	if failpoint.ForwardAck.Err() != nil {
+		return
+	}
+	p.peers.send(from, encodeNumbers(frameForwardAck, f.term, f.origin, next))
+}
+
+// dropForwarded forgets the queued proposals of other nodes. Those nodes notice the loss when they apply an entry
+// of a later term.
+func (p *proposer) dropForwarded() {
+	p.queue = slices.DeleteFunc(p.queue, func(it queuedProposal) bool { return it.local == nil })
+}
+
+// dropAbandoned fails the queued proposals whose clients have left. Most proposals are queued for a moment only, so
+// it checks only those that have waited for a leader, or for a long time.
+func (p *proposer) dropAbandoned() {
+	now := p.time.now()
+	p.queue = slices.DeleteFunc(p.queue, func(it queuedProposal) bool {
+		one := it.local
+		if one == nil || one.Abandoned == nil || p.state.lead != raft.None && one.since >= p.state.ledSince && now-one.since < abandonedAfter ||
+			!one.Abandoned() {
 			return false
 		}
-		p.finish(ErrNoLeader)
+		one.finish(ErrNoLeader)
 		return true
 	})
 }
 
-// resolve settles this node's proposals of earlier terms, after an entry of this term was applied here. Those
-// that were in the log have been met; the others are not in it and never will be, and are proposed again.
-func (g *Group) resolve(term uint64) {
-	g.loop.resolved = term
-	dead := g.pending.takeAll(func(p *Proposal) bool { return p.term < term })
-	if len(dead) == 0 {
+// resolve settles this node's proposals of earlier terms, after an entry of the given term was applied. Those that
+// were in the log have been applied by now. The others never will be, so they are proposed again.
+func (p *proposer) resolve(term uint64) {
+	lost := p.pending.takeAll(func(one *Proposal) bool { return one.term < term })
+	if len(lost) == 0 {
 		return
 	}
-	queue := make([]queuedProposal, 0, len(dead)+len(g.loop.queue))
-	for _, p := range dead {
-		queue = append(queue, queuedProposal{local: p, payload: p.Payload, rest: p.Rest})
+	queue := make([]queuedProposal, 0, len(lost)+len(p.queue))
+	for _, one := range lost {
+		queue = append(queue, queuedProposal{local: one, payload: one.Payload, rest: one.Rest})
 	}
-	g.loop.queue = append(queue, g.loop.queue...)
+	p.queue = append(queue, p.queue...)
 }
 
-// expire fails proposals that have waited too long.
-func (g *Group) expire() {
-	l := &g.loop
-	g.dropAbandoned()
-	l.queue = slices.DeleteFunc(l.queue, func(it queuedProposal) bool {
-		if it.local == nil || !g.timedOut(it.local.since) {
+// tick fails the proposals that have waited too long, and repeats forwarded ones that the leader lacks.
+func (p *proposer) tick() {
+	p.dropAbandoned()
+	p.queue = slices.DeleteFunc(p.queue, func(it queuedProposal) bool {
+		if it.local == nil || !p.timedOut(it.local.since) {
 			return false
 		}
 		it.local.finish(ErrNoLeader)
 		return true
 	})
-	for _, p := range g.pending.takeAll(func(p *Proposal) bool { return g.timedOut(p.since) }) {
-		p.finish(ErrUncertain)
+	for _, one := range p.pending.takeAll(func(one *Proposal) bool { return p.timedOut(one.since) }) {
+		one.finish(ErrUncertain)
 	}
+	p.forwarder.tick()
 }
 
-// timedOut says whether a request that has waited since then must fail.
-func (g *Group) timedOut(since time.Duration) bool {
-	waited := g.cfg.Clock() - since
-	return waited > g.cfg.RequestTimeout && (!g.hasLeader() || g.loop.slow.hangs) ||
-		waited > hardTimeoutFactor*g.cfg.RequestTimeout
+func (p *proposer) newTerm() {
+	clear(p.origins)
+	p.batching.NewTerm()
+	p.forwarder.newTerm()
 }
 
-// failAll fails everything that waits, after the group was closed or has failed. The loop has ended by then.
+// failQueued fails everything that waits, after the group was closed or has failed. The loop has ended by then.
 // The appender and the applier may still hang on a broken disk.
-func (g *Group) failAll() {
-	for _, it := range g.loop.queue {
+func (p *proposer) failQueued() {
+	for _, it := range p.queue {
 		if it.local != nil {
 			it.local.finish(ErrClosed)
 		}
 	}
-	g.loop.queue = nil
-	rest := g.mail.close()
-	for _, p := range rest.proposals {
-		p.finish(ErrClosed)
-	}
-	g.loop.reads.queue = append(g.loop.reads.queue, rest.reads...)
-	g.failReads()
-	g.waiting.end()
-	g.awaitStop(g.cfg.RequestTimeout)
-	for _, p := range g.pending.takeAll(func(*Proposal) bool { return true }) {
-		g.broadcasts.unsure = true
-		p.finish(ErrUncertain)
-	}
+	p.queue = nil
 }

@@ -14,7 +14,7 @@ import (
 const replayBytes = 16 << 20
 
 // Replay applies all entries of the log that the state machine lacks, committed or not, and leaves the
-// membership unchanged. It is for the survivor of a group that has lost its majority for good, when no other
+// membership unchanged. It is for the survivor of a group that has lost its majority permanently, when no other
 // node can tell what was committed. Afterwards log and state may only serve as the origin of a new cluster.
 func Replay(l *raftlog.Log, m StateMachine) error {
 	for {
@@ -29,7 +29,7 @@ func Replay(l *raftlog.Log, m StateMachine) error {
 		}
 		entries := make([]Entry, 0, len(logged))
 		for _, e := range logged {
-			entry, err := effects(e)
+			entry, err := Effects(e)
 			if err != nil {
 				return fmt.Errorf("log entry %d: %w", e.GetIndex(), err)
 			}
@@ -41,8 +41,8 @@ func Replay(l *raftlog.Log, m StateMachine) error {
 	}
 }
 
-// effects returns what an entry does to the state machine, apart from the membership.
-func effects(e *pb.Entry) (Entry, error) {
+// Effects returns what an entry does to the state machine, apart from the membership.
+func Effects(e *pb.Entry) (Entry, error) {
 	out := Entry{Index: e.GetIndex(), Term: e.GetTerm()}
 	data := e.GetData()
 	switch {
@@ -57,6 +57,39 @@ func effects(e *pb.Entry) (Entry, error) {
 	})
 	batch.Index, batch.Term, batch.Proposals = out.Index, out.Term, proposals
 	return batch, err
+}
+
+// Decoder turns the committed entries of a log into those of the state machine, including the changes of the membership
+// and of the cluster version. A state machine that applies them has the same state hashes as the members had.
+type Decoder struct {
+	members membership
+	batch   applyBatch
+}
+
+// NewDecoder returns a decoder for the entries that follow a state with the given Meta.
+func NewDecoder(meta []byte) (*Decoder, error) {
+	ms, err := decodeMembership(meta)
+	return &Decoder{members: ms, batch: applyBatch{pending: &pendingSet{}}}, err
+}
+
+// Decode decodes the next entries. The result is valid until the next call.
+func (d *Decoder) Decode(entries []*pb.Entry) (_ []Entry, err error) {
+	clear(d.batch.proposals)
+	d.members, _, err = d.batch.decode(entries, d.members)
+	return d.batch.entries, err
+}
+
+// TimeOfDay returns the cluster's time of day at an entry, in ms since the epoch. It is 0 for an entry without proposals.
+func TimeOfDay(e *pb.Entry) int64 {
+	data := e.GetData()
+	if e.GetType() != pb.EntryNormal || len(data) == 0 || !isBatch(data) {
+		return 0
+	}
+	r := reader{b: data[1:]}
+	if data[0] == entryAhead {
+		r.uvarint() // the log time
+	}
+	return int64(r.uvarint())
 }
 
 // Skip replaces an entry with proposals by an empty one, as a new leader makes it. No group may be open on the

@@ -1,14 +1,14 @@
 package raftnode
 
 import (
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
-
-	"redoubt/raftnode/transport"
 )
 
-// Some requests only the leader can serve. A node sends them to the current leader, which may be itself, and
+// Some requests can be served only by the leader. A node sends them to the current leader, which may be itself, and
 // repeats them until there is an answer. So every request must be idempotent.
 
 // request asks the leader for one of these things: a change of members, a transfer of leadership, its status, or that a
@@ -16,16 +16,19 @@ import (
 type request struct {
 	ID       uint64  `json:"id"` // identifies the request, together with the node that sends it
 	Change   *Change `json:"change,omitempty"`
-	Transfer *uint64 `json:"transfer,omitempty"` // the new leader; 0: the leader chooses
+	Transfer *uint64 `json:"transfer,omitempty"` // the new leader; 0 lets the leader choose
 	Status   bool    `json:"status,omitempty"`
 	Sync     bool    `json:"sync,omitempty"`
 }
+
+// requestID identifies a request in the whole group.
+type requestID struct{ node, id uint64 }
 
 // answer is the leader's answer to a request.
 type answer struct {
 	ID      uint64        `json:"id"`
 	Refused string        `json:"refused,omitempty"` // why the request is refused
-	Again   string        `json:"again,omitempty"`   // why it can't be served right now; the node asks again
+	Again   string        `json:"again,omitempty"`   // why it cannot be served right now; the node asks again
 	Wait    bool          `json:"wait,omitempty"`    // it was started: the log, or the new leader, shows when it is done
 	Status  *leaderStatus `json:"status,omitempty"`
 }
@@ -35,28 +38,47 @@ type RefusalError struct{ Reason string }
 
 func (e *RefusalError) Error() string { return e.Reason }
 
-// askLeader sends a request to the leader and returns the answer. If done is not nil, it waits until done
+// requests carries requests to the leader and their answers back. ask may be called from any goroutine, and the other
+// methods run on the loop.
+type requests struct {
+	state *raftState
+	peers *peerSet
+	time  *timing
+	life  *lifecycle
+	serve func(from uint64, r request) answer
+
+	lastID  atomic.Uint64
+	waiting sync.Map // a chan answer by request id
+}
+
+// register gives a request its id. The caller must call release when it no longer waits for answers.
+func (q *requests) register(r *request) (answers <-chan answer, release func()) {
+	id, c := q.lastID.Add(1), make(chan answer, 1)
+	r.ID = id
+	q.waiting.Store(id, c)
+	return c, func() { q.waiting.Delete(id) }
+}
+
+// ask sends a request to the leader and returns the answer. If done is not nil, it waits until done
 // returns true on this node.
 //
 // Errors: *RefusalError; ErrNoLeader if there was no leader within timeout; ErrTimeout if the request may
 // still take effect; ErrClosed.
-func (g *Group) askLeader(r request, timeout time.Duration, done func() bool) (answer, error) {
-	answers := make(chan answer, 1)
-	r.ID = g.lastRequest.Add(1)
-	g.requests.Store(r.ID, answers)
-	defer g.requests.Delete(r.ID)
+func (q *requests) ask(r request, timeout time.Duration, done func() bool) (answer, error) {
+	answers, release := q.register(&r)
+	defer release()
 	limit := time.NewTimer(timeout)
 	defer limit.Stop()
-	ticker := time.NewTicker(g.cfg.TickInterval / 4)
+	ticker := time.NewTicker(q.time.tick / 4)
 	defer ticker.Stop()
 	asked := false // a leader may have received the request
 	var sent time.Time
 	for {
-		if now := time.Now(); now.Sub(sent) > g.electionTimeout()/2 {
+		if now := time.Now(); now.Sub(sent) > q.time.election()/2 {
 			sent = now
-			if !g.call(func() {
+			if !q.life.onLoop(func() {
 				if done == nil || !asked || !done() { // a new leader would hand leadership over once more
-					asked = g.send(r) || asked
+					asked = q.send(r) || asked
 				}
 			}) {
 				return answer{}, ErrClosed
@@ -79,7 +101,7 @@ func (g *Group) askLeader(r request, timeout time.Duration, done func() bool) (a
 				return answer{}, ErrTimeout
 			}
 			return answer{}, ErrNoLeader
-		case <-g.stop:
+		case <-q.life.ctx.Done():
 			if done != nil && asked && done() {
 				return answer{}, nil
 			}
@@ -89,60 +111,88 @@ func (g *Group) askLeader(r request, timeout time.Duration, done func() bool) (a
 }
 
 // send sends a request to the leader. It returns false if there is none.
-func (g *Group) send(r request) bool {
-	switch l := &g.loop; {
-	case l.role == raft.StateLeader:
-		g.handleAnswer(g.serve(g.cfg.NodeID, r))
+func (q *requests) send(r request) bool {
+	switch {
+	case q.state.isLeader():
+		q.handleAnswer(q.serve(q.peers.self, r))
 		return true
-	case l.lead != raft.None:
-		g.cfg.Transport.Send(l.lead, transport.Control, encodeJSON(frameRequest, r))
+	case q.state.lead != raft.None:
+		q.peers.send(q.state.lead, encodeJSON(frameRequest, r))
 		return true
 	}
 	return false
 }
 
 // handleRequest answers the request of another node.
-func (g *Group) handleRequest(from uint64, r request) {
-	g.cfg.Transport.Send(from, transport.Control, encodeJSON(frameAnswer, g.serve(from, r)))
-}
-
-// serve executes a request, as the leader.
-func (g *Group) serve(from uint64, r request) answer {
-	var a answer
-	switch {
-	case g.loop.role != raft.StateLeader:
-		a.Again = "this node does not lead"
-	case r.Change != nil:
-		a = g.handleChange([2]uint64{from, r.ID}, *r.Change)
-	case r.Transfer != nil:
-		a.Wait = true
-		if err := g.transfer(*r.Transfer); err != nil {
-			a = g.refusal(err)
-		}
-	case r.Status:
-		a.Status = g.leaderStatus()
-	case r.Sync:
-		a = g.mark()
-	}
-	a.ID = r.ID
-	return a
-}
-
-// refusal returns the answer if a check against the active nodes has failed. A new leader has not heard from
-// every node yet, and is asked again.
-func (g *Group) refusal(err error) answer {
-	if g.cfg.Clock()-g.loop.leadsSince < g.electionTimeout() {
-		return answer{Again: err.Error()}
-	}
-	return answer{Refused: err.Error()}
+func (q *requests) handleRequest(from uint64, r request) {
+	q.peers.send(from, encodeJSON(frameAnswer, q.serve(from, r)))
 }
 
 // handleAnswer hands an answer to the goroutine that waits for it.
-func (g *Group) handleAnswer(a answer) {
-	if waiting, ok := g.requests.Load(a.ID); ok {
+func (q *requests) handleAnswer(a answer) {
+	if waiting, ok := q.waiting.Load(a.ID); ok {
 		select {
 		case waiting.(chan answer) <- a:
 		default: // it has an answer already
 		}
 	}
+}
+
+// serve executes a request, on the leader.
+func (l *loop) serve(from uint64, r request) answer {
+	var a answer
+	switch {
+	case !l.state.isLeader():
+		a.Again = "this node does not lead"
+	case r.Change != nil:
+		a = l.changes.propose(requestID{from, r.ID}, *r.Change)
+	case r.Transfer != nil:
+		a.Wait = true
+		if err := l.transferFor(from, *r.Transfer); err != nil {
+			a = refusal(&l.state, err)
+		}
+	case r.Status:
+		a.Status = l.leaderStatus()
+	case r.Sync:
+		a = l.mark()
+	}
+	a.ID = r.ID
+	return a
+}
+
+// transferFor begins a transfer of leadership that a node has requested.
+func (l *loop) transferFor(requester, to uint64) error {
+	err := l.handover.start(to)
+	if next := l.state.rn.BasicStatus().LeadTransferee; err == nil && next != raft.None && (to == 0 || to == next) {
+		l.handover.priorities.chosen(next, requester)
+	}
+	return err
+}
+
+func (l *loop) leaderStatus() *leaderStatus {
+	st := l.state.rn.Status()
+	s := &leaderStatus{Commit: st.HardState.GetCommit(), Progress: make(map[uint64]Progress)}
+	for node, pr := range st.Progress {
+		s.Progress[node] = Progress{Match: pr.Match, Active: l.state.isActive(node), State: pr.State.String(),
+			Space: l.space.levelOf(node), Corrupt: l.check.isCorruptMember(node) || node == l.state.self && l.check.isCorrupt()}
+	}
+	return s
+}
+
+// mark logs an empty entry. Nodes sync an entry that is not from clients at once, and with it everything before it.
+// They sync every append until they have applied that entry, because it may follow a change of the sync setting.
+func (l *loop) mark() answer {
+	if err := l.state.rn.Propose(nil); err != nil {
+		return answer{Again: "leadership is being handed over"}
+	}
+	return answer{Wait: true}
+}
+
+// refusal returns the answer if a check against the active nodes has failed. A new leader has not heard from
+// every node yet, and is asked again.
+func refusal(s *raftState, err error) answer {
+	if s.time.now()-s.leadsSince < s.time.election() {
+		return answer{Again: err.Error()}
+	}
+	return answer{Refused: err.Error()}
 }

@@ -19,8 +19,8 @@ import (
 
 // TestSnapshotResults: the last eight attempts are kept in order, and lists returned earlier do not change.
 func TestSnapshotResults(t *testing.T) {
-	g := &Group{}
-	if got := g.snapshotResults(); len(got) != 0 {
+	g := &snapshotter{}
+	if got := g.recentResults(); len(got) != 0 {
 		t.Errorf("before the first: %v", got)
 	}
 	failed := errors.New("for a test")
@@ -32,7 +32,7 @@ func TestSnapshotResults(t *testing.T) {
 		}
 		g.addResult(r)
 		if i == 10 {
-			before = g.snapshotResults()
+			before = g.recentResults()
 		}
 	}
 	check := func(list []SnapshotResult, first uint64) {
@@ -46,7 +46,7 @@ func TestSnapshotResults(t *testing.T) {
 			}
 		}
 	}
-	check(g.snapshotResults(), 4)
+	check(g.recentResults(), 4)
 	check(before, 3)
 }
 
@@ -60,8 +60,8 @@ type slowCheckpoint struct {
 
 func (m *slowCheckpoint) Checkpoint(string) (Position, error) {
 	close(m.begun)
-	<-m.group.ended
-	time.Sleep(10 * time.Millisecond) // Close would end here
+	<-m.group.life.ended
+	time.Sleep(10 * time.Millisecond) // lets a Close that does not wait return; a correct one passes at any speed
 	m.done.Store(true)
 	return m.pos, nil
 }
@@ -70,7 +70,7 @@ func (m *slowCheckpoint) Checkpoint(string) (Position, error) {
 func TestCloseDuringSnapshot(t *testing.T) {
 	s := newSteppedGroup(t)
 	m := &slowCheckpoint{nullMachine: s.cfg.Machine.(*nullMachine), group: s.Group, begun: make(chan struct{})}
-	s.cfg.Machine = m
+	s.snapshots.machine = m
 	go func() { _, _ = s.MakeSnapshot() }() // it fails or not
 	<-m.begun
 	if err := s.Close(); err != nil {
@@ -89,10 +89,9 @@ func TestSnapshotsInBursts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSteppedGroup(t)
 		var space atomic.Uint32
-		s.cfg.SnapshotLogBytes, s.cfg.SnapshotBurstBytes = 100, 400
-		s.cfg.Space = func() Space { return Space(space.Load()) }
-		s.stopped.Add(1)
-		go s.runSnapshotter()
+		s.snapshots.logBytes, s.snapshots.burstBytes = 100, 400
+		s.snapshots.ownSpace = func() Space { return Space(space.Load()) }
+		s.life.running.Go(s.snapshots.run)
 		defer s.Close()
 		for i, step := range []struct {
 			grown int64
@@ -107,12 +106,12 @@ func TestSnapshotsInBursts(t *testing.T) {
 			{0, snapshotPause, SpaceOK, 4}, {100, 0, SpaceOK, 5},
 		} {
 			if space.Store(uint32(step.space)); step.grown >= 0 {
-				s.logSinceSnapshot.Store(0)
-				s.countLog(step.grown)
+				s.snapshots.logSinceSnapshot.Store(0)
+				s.snapshots.countLog(step.grown)
 			}
 			time.Sleep(step.after)
-			if synctest.Wait(); len(s.snapshotResults()) != step.want {
-				t.Fatalf("step %d: %d snapshots, want %d", i, len(s.snapshotResults()), step.want)
+			if synctest.Wait(); len(s.snapshots.recentResults()) != step.want {
+				t.Fatalf("step %d: %d snapshots, want %d", i, len(s.snapshots.recentResults()), step.want)
 			}
 		}
 	})
@@ -124,11 +123,11 @@ func TestLogForReceivers(t *testing.T) {
 	const stateBytes = 1000 // a quarter of it is less than the log
 	s := newSteppedGroup(t)
 	s.elect()
-	s.cfg.SnapshotLogBytes = 10
+	s.loop.retention.logBytes = 10
 	room := int64(1 << 20)
-	s.cfg.Room = func() int64 { return room }
+	s.loop.retention.freeBytes = func() int64 { return room }
 	from := func(id uint64, kind pb.MessageType, index uint64) {
-		s.fromPeer(&pb.Message{Type: kind.Enum(), From: new(id), Term: new(s.loop.term), Index: new(index)})
+		s.fromPeer(&pb.Message{Type: kind.Enum(), From: new(id), Term: new(s.loop.state.term), Index: new(index)})
 	}
 	write := func() {
 		for range 10 {
@@ -141,17 +140,14 @@ func TestLogForReceivers(t *testing.T) {
 	}
 	check := func(when string, want uint64) {
 		t.Helper()
-		if got := s.truncationPoint(s.applied.Load(), stateBytes); got != want {
+		if got := s.loop.retention.truncationPoint(s.index.applied(), stateBytes); got != want {
 			t.Errorf("%s: the log is truncated up to %d, want %d", when, got, want)
 		}
 	}
 	write()
 	from(3, pb.MsgHeartbeatResp, 0)
-	sent := s.applied.Load()
-	begin := func() {
-		s.sendRaft(&pb.Message{Type: pb.MsgSnap.Enum(), To: new(uint64(3)),
-			Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(sent)}}})
-	}
+	sent := s.index.applied()
+	begin := func() { s.sendSnapshot(3, sent) }
 	begin()
 	check("at the start of the transfer", sent)
 	write()
@@ -159,24 +155,24 @@ func TestLogForReceivers(t *testing.T) {
 	s.now += receiverAway
 	check("while the receiver starts again", sent)
 	s.now++
-	check("without the receiver", s.applied.Load())
+	check("without the receiver", s.index.applied())
 	from(3, pb.MsgHeartbeatResp, 0)
 	begin()
 	room = s.cfg.Log.Bytes() - 1
-	check("when the log takes more than is left", s.applied.Load())
+	check("when the log takes more than is left", s.index.applied())
 	room = 1 << 20
 	begin()
 	from(3, pb.MsgAppResp, sent+3)
 	check("while the receiver catches up", sent+3)
 	s.now += s.electionTimeout()
-	s.tickReceivers()
-	if got := s.loop.receivers[3].index; got != sent+3 {
+	s.loop.retention.tick()
+	if got := s.loop.retention.receivers[3].index; got != sent+3 {
 		t.Errorf("the other nodes keep the log after %d, want %d, which the receiver has", got, sent+3)
 	}
 	from(3, pb.MsgAppResp, s.lastIndex())
 	s.steps.Tick()
 	write()
-	check("when it has caught up, and has gone since", s.applied.Load())
+	check("when it has caught up, and has gone since", s.index.applied())
 }
 
 // haveSnapshot creates a snapshot that can be sent.
@@ -193,15 +189,17 @@ func (s *steppedGroup) haveSnapshot() {
 type slowPeer struct {
 	nowhere
 	begun, closed chan struct{}
+	interrupted   bool
 }
 
 func (p *slowPeer) SendSnapshot(uint64, func(func([]byte) error) error) error {
 	close(p.begun)
 	select {
 	case <-p.closed:
+		p.interrupted = true
 		return net.ErrClosed
-	case <-time.After(5 * time.Second):
-		return errors.New("Close waits for the snapshot")
+	case <-time.After(time.Minute):
+		return os.ErrDeadlineExceeded
 	}
 }
 
@@ -215,21 +213,16 @@ func TestCloseWhileSending(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.haveSnapshot()
 	peer := &slowPeer{begun: make(chan struct{}), closed: make(chan struct{})}
-	s.cfg.Transport = peer
-	s.Group.steps = nil // a goroutine sends the snapshot
-	close(s.looping)
-	go s.end()
-	sent := make(chan error, 1)
-	s.spawn(func() {
-		_, err := s.streamSnapshot(&pb.Message{Type: pb.MsgSnap.Enum(), To: new(uint64(3)), Snapshot: &pb.Snapshot{}})
-		sent <- err
-	})
+	s.peers.transport = peer
+	s.life.stepped = false // a goroutine sends the snapshot
+	go s.end(s.life.ctx.Done())
+	s.sendSnapshot(3, 5)
 	<-peer.begun
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
-	if err := <-sent; !errors.Is(err, net.ErrClosed) {
-		t.Error(err)
+	if !peer.interrupted {
+		t.Error("Close has waited for the transfer")
 	}
 }
 
@@ -255,10 +248,10 @@ func TestLogAfterRefusedSnapshots(t *testing.T) {
 		{transport.SnapshotRefusal(errBusy.Error()), true},
 		{os.ErrDeadlineExceeded, true},
 	} {
-		s.loop.receivers.begin(3, 5, 2)
-		s.cfg.Transport = refusing{why: c.why}
-		s.sendSnapshot(&pb.Message{Type: pb.MsgSnap.Enum(), To: new(uint64(3)), Snapshot: &pb.Snapshot{}})
-		if _, kept := s.loop.receivers[3]; kept != c.kept {
+		s.peers.transport = refusing{why: c.why}
+		s.sendSnapshot(3, 5)
+		s.steps.Send()
+		if _, kept := s.loop.retention.receivers[3]; kept != c.kept {
 			t.Errorf("after %q the log is kept: %v", c.why, kept)
 		}
 	}
@@ -268,27 +261,27 @@ func TestLogAfterRefusedSnapshots(t *testing.T) {
 func TestLogForLostFollowers(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.elect()
-	s.cfg.SnapshotLogBytes = 1 << 20
+	s.loop.retention.logBytes = 1 << 20
 	write := func() (last uint64) {
 		p := NewProposal()
 		p.Payload = make([]byte, 100)
 		s.steps.Propose(p)
 		s.run()
 		last = s.lastIndex()
-		s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.term), Index: new(last)})
+		s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.state.term), Index: new(last)})
 		return last
 	}
 	had := write()
-	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.term), Index: new(had)})
+	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(s.loop.state.term), Index: new(had)})
 	write()
-	if got := s.truncationPoint(s.applied.Load(), 1<<30); got != had {
+	if got := s.loop.retention.truncationPoint(s.index.applied(), 1<<30); got != had {
 		t.Errorf("the log is truncated up to %d, want %d, which node 3 has", got, had)
 	}
-	if err := s.cfg.Log.Truncate(s.applied.Load()); err != nil {
+	if err := s.cfg.Log.Truncate(s.index.applied()); err != nil {
 		t.Fatal(err)
 	}
 	write()
-	if got, want := s.truncationPoint(s.applied.Load(), 1<<30), s.applied.Load(); got != want {
+	if got, want := s.loop.retention.truncationPoint(s.index.applied(), 1<<30), s.index.applied(); got != want {
 		t.Errorf("the log is truncated up to %d, want %d: node 3 needs a snapshot", got, want)
 	}
 }
@@ -298,39 +291,39 @@ func TestLogForLostFollowers(t *testing.T) {
 func TestLogForTheFormerLeader(t *testing.T) {
 	s := newSteppedGroup(t)
 	told := make(map[uint64][]byte)
-	s.cfg.Transport = heardBy{to: func(to uint64, frame []byte) {
+	s.peers.transport = heardBy{to: func(to uint64, frame []byte) {
 		if frame[0] == frameReceiver {
 			told[to] = frame
 		}
 	}}
 	s.elect()
-	had := s.loop.ledFrom
+	had := s.loop.retention.ledFrom
 	for range 3 {
 		p := NewProposal()
 		p.Payload = make([]byte, 100)
 		s.steps.Propose(p)
 		s.run()
-		s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.term), Index: new(s.lastIndex())})
+		s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.state.term), Index: new(s.lastIndex())})
 	}
-	if got := s.truncationPoint(s.applied.Load(), 1<<30); got != had {
+	if got := s.loop.retention.truncationPoint(s.index.applied(), 1<<30); got != had {
 		t.Errorf("the log is truncated up to %d, want %d", got, had)
 	}
 	s.now += s.electionTimeout()
-	s.loop.change.heard[2] = s.now
-	s.tickReceivers()
-	if want := encodeNumbers(frameReceiver, s.loop.term, 3, had); len(told) != 1 || !bytes.Equal(told[2], want) {
+	s.loop.state.heard[2] = s.now
+	s.loop.retention.tick()
+	if want := encodeNumbers(frameReceiver, s.loop.state.term, 3, had); len(told) != 1 || !bytes.Equal(told[2], want) {
 		t.Errorf("others were told %v, want node 2 to be told %v", told, want)
 	}
-	if got := s.loop.lastOf(4, tracker.Progress{IsLearner: true}); got != 0 {
+	if got := s.loop.retention.lastOf(4, tracker.Progress{IsLearner: true}); got != 0 {
 		t.Errorf("a new member is taken to have entry %d", got)
 	}
-	if err := s.cfg.Log.Truncate(s.applied.Load()); err != nil { // it has become too long
+	if err := s.cfg.Log.Truncate(s.index.applied()); err != nil { // it has become too long
 		t.Fatal(err)
 	}
 	clear(told)
 	s.now += s.electionTimeout()
-	s.loop.change.heard[2] = s.now
-	s.tickReceivers()
+	s.loop.state.heard[2] = s.now
+	s.loop.retention.tick()
 	if len(told) != 0 {
 		t.Errorf("nothing can be kept any more, but others are told %v", told)
 	}
@@ -350,28 +343,28 @@ func (h heardBy) Send(to uint64, _ transport.Class, frame ...[]byte) {
 // them and has that log.
 func TestReceiversOfOthers(t *testing.T) {
 	s := newSteppedGroup(t)
-	s.loop.term, s.loop.lead = 3, 2
-	s.handleReceiver(2, 3, 3, 5)
-	s.handleReceiver(2, 2, 1, 4) // of an earlier term
-	s.handleReceiver(3, 3, 1, 4) // not from the leader
+	s.loop.state.term, s.loop.state.lead = 3, 2
+	s.loop.retention.handleReport(2, 3, 3, 5)
+	s.loop.retention.handleReport(2, 2, 1, 4) // of an earlier term
+	s.loop.retention.handleReport(3, 3, 1, 4) // not from the leader
 	for _, c := range []struct{ first, want uint64 }{{2, 5}, {6, 5}, {7, 9}} {
-		if got := s.loop.receivers.unneeded(c.first, 9); got != c.want {
+		if got := s.loop.retention.unneeded(c.first, 9); got != c.want {
 			t.Errorf("of a log from %d on, the entries up to %d are not needed, want %d", c.first, got, c.want)
 		}
 	}
-	s.now += receiverUntold * s.electionTimeout()
-	s.tickReceivers()
-	if len(s.loop.receivers) != 1 {
-		t.Errorf("after ten election timeouts there are the receivers %v", s.loop.receivers)
+	s.now += receiverExpiry * s.electionTimeout()
+	s.loop.retention.tick()
+	if len(s.loop.retention.receivers) != 1 {
+		t.Errorf("after ten election timeouts there are the receivers %v", s.loop.retention.receivers)
 	}
 	s.now++
-	s.tickReceivers()
-	if len(s.loop.receivers) != 0 {
-		t.Errorf("after more than that there are still the receivers %v", s.loop.receivers)
+	s.loop.retention.tick()
+	if len(s.loop.retention.receivers) != 0 {
+		t.Errorf("after more than that there are still the receivers %v", s.loop.retention.receivers)
 	}
-	s.handleReceiver(2, 3, 3, 5)
-	s.handleReceiver(2, 3, 3, 0)
-	if len(s.loop.receivers) != 0 {
-		t.Errorf("when all have caught up there are still the receivers %v", s.loop.receivers)
+	s.loop.retention.handleReport(2, 3, 3, 5)
+	s.loop.retention.handleReport(2, 3, 3, 0)
+	if len(s.loop.retention.receivers) != 0 {
+		t.Errorf("when all have caught up there are still the receivers %v", s.loop.retention.receivers)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
@@ -42,22 +43,25 @@ type stage struct {
 // process is a node with its disk. Two processes may have the same id: one of them was replaced.
 type process struct {
 	*raftnode.Group
-	stage   *stage
-	name    string
-	id      uint64
-	inc     uint64
-	joined  []byte // the members that a joining node was told
-	fs      *vfs.MemFS
-	log     *raftlog.Log
-	machine *listMachine
-	steps   *raftnode.Stepper
-	boots   int
-	outages int               // of its power
-	accepts bool              // its operator accepts that the end of its log may be missing
-	peers   map[uint64]string // the names of the processes that it sends to
-	dials   bool              // it has new peers, and connects to them
-	streams map[string][2]int // to other processes, with the boots of both ends
-	still   map[string]bool   // the parts of the node that stand still
+	stage    *stage
+	name     string
+	id       uint64
+	inc      uint64
+	joined   []byte // the members that a joining node was told
+	fs       *vfs.MemFS
+	log      *raftlog.Log
+	machine  *listMachine
+	steps    *raftnode.Stepper
+	logged   *observer.ObservedLogs // the warnings since its start
+	boots    int
+	outages  int  // of its power
+	accepts  bool // its operator accepts that the end of its log may be missing
+	priority uint32
+	space    raftnode.Space
+	peers    map[uint64]string // the names of the processes that it sends to
+	dials    bool              // it has new peers, and connects to them
+	streams  map[string][2]int // to other processes, with the boots of both ends
+	still    map[string]bool   // the parts of the node that stand still
 }
 
 // stageFrame is a frame on its way.
@@ -136,13 +140,16 @@ func (p *process) start() {
 		s.t.Fatal(err)
 	}
 	p.machine = openMachine(s.t, p.fs, pos, meta)
+	warnings, logged := observer.New(zap.WarnLevel)
+	p.logged = logged
 	p.boots++
 	p.peers, p.streams, p.still = nil, make(map[string][2]int), make(map[string]bool)
 	p.Group, p.steps, err = raftnode.OpenStepped(raftnode.Config{
 		NodeID: p.id, ClusterID: 77, Incarnation: p.inc, RaftAddr: p.name + ":1", Log: p.log, Machine: p.machine,
-		Snapshots: snaps, IncomingDir: "/incoming", FS: p.fs, Transport: p, Logger: zap.NewNop(),
+		Snapshots: snaps, IncomingDir: "/incoming", FS: p.fs, Transport: p, Logger: zap.New(warnings),
 		TickInterval: stageTick, HeartbeatTicks: stageHeartbeatTicks, ElectionTicks: stageElectionTicks,
 		RequestTimeout: time.Minute, SnapshotLogBytes: 1 << 30, Lease: true,
+		Priority: p.priority, Space: func() raftnode.Space { return p.space },
 		Clock: func() time.Duration { return s.now }, Wall: func() time.Time { return time.Unix(0, 0).Add(s.now) },
 		Rand: func() uint64 { s.random++; return s.random }})
 	if err != nil {

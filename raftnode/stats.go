@@ -23,7 +23,7 @@ type Stats struct {
 	AppendedEntries, AppendedBytes atomic.Uint64       // written to this node's log
 	Batches                        histogram.Histogram // proposals per apply
 
-	lastSnapshot atomic.Int64 // ns since 1970; 0: none
+	lastSnapshot atomic.Int64 // ns since the Unix epoch, or 0
 
 	SnapshotsMade, SnapshotsFailed       atomic.Uint64
 	SnapshotsSent, SnapshotsUndelivered  atomic.Uint64
@@ -41,12 +41,6 @@ func (s *Stats) proposed(err error) {
 	default:
 		s.Failed.Add(1)
 	}
-}
-
-// appended counts log entries.
-func (s *Stats) appended(entries int, bytes int64) {
-	s.AppendedEntries.Add(uint64(entries))
-	s.AppendedBytes.Add(uint64(bytes))
 }
 
 // SnapshotTime returns when the last snapshot was made, in seconds since 1970. 0 means that none was.
@@ -67,40 +61,6 @@ type Peer struct {
 	Unreached string
 }
 
-// Peers describes the other members, by id. It does not block.
-func (g *Group) Peers() map[uint64]Peer {
-	known := map[uint64]transport.PeerStats{}
-	if t, ok := g.cfg.Transport.(TransportStats); ok {
-		known = t.Peers()
-	}
-	peers := make(map[uint64]Peer, len(known))
-	for _, m := range g.Members() {
-		if m.ID != g.cfg.NodeID {
-			peers[m.ID] = Peer{known[m.ID], g.roundTrips.read(m.ID), g.unreached.why(m.ID)}
-		}
-	}
-	return peers
-}
-
-// Leaderless returns for how long this node has known no leader; 0 if it knows one.
-func (g *Group) Leaderless() time.Duration {
-	since := g.leaderlessSince.Load()
-	if since == 0 {
-		return 0
-	}
-	return max(1, g.cfg.Clock()-time.Duration(since))
-}
-
-// Stats returns the group's counters.
-func (g *Group) Stats() *Stats { return &g.stats }
-
-// Pending returns how many proposals of this node are in the log or on their way there, but not applied.
-func (g *Group) Pending() int {
-	g.pending.mu.Lock()
-	defer g.pending.mu.Unlock()
-	return len(g.pending.list)
-}
-
 // roundTrips measures how long peers take to answer heartbeats.
 type roundTrips struct {
 	mu   sync.Mutex
@@ -108,7 +68,7 @@ type roundTrips struct {
 	took map[uint64]*histogram.Histogram
 }
 
-// begin notes that a heartbeat is sent. Without an answer within limit the previous one counts as lost.
+// begin records that a heartbeat is sent. Without an answer within limit the previous one counts as lost.
 func (t *roundTrips) begin(peer uint64, now, limit time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -21,7 +22,7 @@ type Progress struct {
 	State  string `json:"state"`
 	// Corrupt says that the member's state was found to be wrong.
 	Corrupt bool `json:"corrupt,omitempty"`
-	// Space is how much room the member has for data, as it last reported; empty if it has not.
+	// Space is the member's level of free disk space, as it last reported; empty if it has not.
 	Space string `json:"space,omitempty"`
 }
 
@@ -34,59 +35,95 @@ type Status struct {
 	Snapshots                              []SnapshotResult // the last attempts since the start, the newest last; read-only
 	MakingSnapshot                         bool
 	// Checked is the last entry after which this node, as leader, and a majority had the same state.
-	Checked uint64
-	Corrupt string // why this node's state is corrupt, or ""
-	Members []Member
-	Stats   *Stats
-}
-
-func (g *Group) snapshotResults() []SnapshotResult {
-	if list := g.results.Load(); list != nil {
-		return *list
-	}
-	return nil
+	Checked  uint64
+	Corrupt  string // why this node's state is corrupt, or ""
+	Priority uint32 // see Config.Priority
+	Members  []Member
+	Stats    *Stats
 }
 
 // View returns this node's role and the leader that it knows.
-func (g *Group) View() View { return *g.view.Load() }
+func (g *Group) View() View { return g.view.get() }
 
-// Lag returns how many entries up to an index, or of those that are known to be committed, this node has yet to apply.
-func (g *Group) Lag(index uint64) uint64 {
-	applied := g.applied.Load()
-	return max(index, g.commit.Load(), applied) - applied
-}
+// Leaderless returns for how long this node has known no leader; 0 if it knows one.
+func (g *Group) Leaderless() time.Duration { return g.view.leaderless() }
 
-// Lacks says whether this node has yet to apply entries up to an index, or others that it knows to be committed. A
+// Lag returns how many entries this node has yet to apply, up to index or the commit index, whichever is higher.
+func (g *Group) Lag(index uint64) uint64 { return g.index.lag(index) }
+
+// Lacks reports whether this node has yet to apply entries up to an index, or others that it knows to be committed. A
 // new member has nothing until it gets a snapshot.
 func (g *Group) Lacks(index uint64) bool {
-	return g.applied.Load() == 0 || g.Lag(index) > 0
+	return g.index.applied() == 0 || g.Lag(index) > 0
 }
 
 // Members returns the members, ordered by id. The caller must not change them.
-func (g *Group) Members() []Member { return g.members.Load().Members }
+func (g *Group) Members() []Member { return g.peers.members().Members }
+
+// Incarnations returns the known incarnations of the members, and of the members that were removed or replaced last.
+// Unlike the id of the cluster, they are random, so no other cluster has any of them.
+func (g *Group) Incarnations() []uint64 {
+	ms := g.peers.members()
+	all := slices.Clone(ms.Gone)
+	for _, m := range ms.Members {
+		if m.Incarnation != 0 {
+			all = append(all, m.Incarnation)
+		}
+	}
+	return all
+}
+
+// Membership encodes the members for a node that joins.
+func (g *Group) Membership() ([]byte, error) { return json.Marshal(g.peers.members()) }
+
+// Version returns the cluster version, as of the last applied entry.
+func (g *Group) Version() uint32 { return g.peers.version() }
+
+// Peers describes the other members, by id. It does not block.
+func (g *Group) Peers() map[uint64]Peer { return g.links.describe() }
+
+// ClientTLSAddr returns the address of a member for clients with TLS, or "" if none is known.
+func (g *Group) ClientTLSAddr(id uint64) string { return g.addresses.clientAddrsOf(id).tls }
+
+// SentinelAddrs returns the addresses at which a member answers as a Sentinel, without and with TLS. An unknown address
+// is "".
+func (g *Group) SentinelAddrs(id uint64) (plain, tls string) {
+	addrs := g.addresses.clientAddrsOf(id)
+	return addrs.sentinel, addrs.sentinelTLS
+}
+
+// Space returns the level of free disk space of the whole group, on the leader has reported it. It does not block.
+func (g *Group) Space() Space { return g.loop.space.groupLevel() }
+
+// Corrupt returns why this node's state is corrupt, or "".
+func (g *Group) Corrupt() string { return g.loop.check.corruptReason() }
+
+// LogTime returns this node's estimate of the time of the log, in milliseconds since the Unix epoch. If known is false,
+// the node has just started, and only the log itself can tell what has expired.
+func (g *Group) LogTime() (ms int64, known bool) { return g.clock.logTime() }
+
+// TimeOfDay returns the time of day that the cluster uses. That is this node's wall clock, which is more precise than
+// the estimate, unless the wall clock is wrong.
+func (g *Group) TimeOfDay() time.Time { return g.clock.timeOfDay() }
+
+// ClockSkew returns by how much this node's wall clock is ahead of the time of day that the cluster uses.
+func (g *Group) ClockSkew() time.Duration { return g.clock.lastSkew() }
+
+// Stats returns the group's counters.
+func (g *Group) Stats() *Stats { return &g.stats }
+
+// Pending returns how many proposals of this node are in the log or on their way there, but not applied.
+func (g *Group) Pending() int { return g.pending.len() }
 
 // Status returns a description of the group, which may be slightly out of date. It does not block.
 func (g *Group) Status() Status {
-	first, _ := g.cfg.Log.FirstIndex()
-	last, _ := g.cfg.Log.LastIndex()
+	log := g.cfg.Log
+	first, last := firstIndex(log), lastIndex(log)
 	id, _ := g.cfg.Snapshots.Latest()
-	return Status{View: *g.view.Load(), Commit: g.commit.Load(), Applied: g.applied.Load(), FirstIndex: first,
-		LastIndex: last, LogBytes: g.cfg.Log.Bytes(), Snapshot: Position(id), Snapshots: g.snapshotResults(),
-		MakingSnapshot: g.makingSnapshot.Load(), Checked: g.checked.Load(), Corrupt: g.Corrupt(),
-		Members: slices.Clone(g.members.Load().Members), Stats: &g.stats}
-}
-
-func (g *Group) publishView() {
-	view := View{Role: roleName(g.loop.role), Term: g.loop.term, Leader: g.loop.lead}
-	if before := g.view.Swap(&view); before != nil && *before != view {
-		g.changed()
-	}
-}
-
-func (g *Group) changed() {
-	if g.cfg.Changed != nil {
-		g.cfg.Changed()
-	}
+	return Status{View: g.View(), Commit: g.index.committed(), Applied: g.index.applied(), FirstIndex: first,
+		LastIndex: last, LogBytes: log.Bytes(), Snapshot: Position(id), Snapshots: g.snapshots.recentResults(),
+		MakingSnapshot: g.snapshots.isMaking(), Checked: g.loop.check.lastChecked(), Corrupt: g.Corrupt(),
+		Priority: g.loop.handover.priorities.own.Load(), Members: slices.Clone(g.Members()), Stats: &g.stats}
 }
 
 // leaderStatus is the part of the status that only the leader knows.
@@ -98,7 +135,7 @@ type leaderStatus struct {
 // Progress asks the leader for the progress of all members. Errors: ErrNoLeader if no leader answers within
 // timeout; ErrClosed.
 func (g *Group) Progress(timeout time.Duration) (commit uint64, members map[uint64]Progress, err error) {
-	a, err := g.askLeader(request{Status: true}, timeout, nil)
+	a, err := g.requests.ask(request{Status: true}, timeout, nil)
 	switch {
 	case errors.Is(err, ErrTimeout), err == nil && a.Status == nil:
 		return 0, nil, ErrNoLeader
@@ -106,16 +143,6 @@ func (g *Group) Progress(timeout time.Duration) (commit uint64, members map[uint
 		return 0, nil, err
 	}
 	return a.Status.Commit, a.Status.Progress, nil
-}
-
-func (g *Group) leaderStatus() *leaderStatus {
-	st := g.loop.rn.Status()
-	s := &leaderStatus{Commit: st.HardState.GetCommit(), Progress: make(map[uint64]Progress)}
-	for node, pr := range st.Progress {
-		s.Progress[node] = Progress{Match: pr.Match, Active: g.isActive(node), State: pr.State.String(),
-			Space: g.spaceOf(node), Corrupt: g.loop.check.bad[node] || node == g.cfg.NodeID && g.Corrupt() != ""}
-	}
-	return s
 }
 
 // LoggedEntry describes one log entry, for operators.
@@ -129,9 +156,7 @@ type LoggedEntry struct {
 
 // LogEntries returns the entries from index lo to hi, inclusive, as far as the log still has them.
 func (g *Group) LogEntries(lo, hi uint64, maxBytes uint64) ([]LoggedEntry, error) {
-	first, _ := g.cfg.Log.FirstIndex()
-	last, _ := g.cfg.Log.LastIndex()
-	lo, hi = max(lo, first), min(hi, last)
+	lo, hi = max(lo, firstIndex(g.cfg.Log)), min(hi, lastIndex(g.cfg.Log))
 	if lo > hi {
 		return nil, nil
 	}

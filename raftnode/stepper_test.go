@@ -95,7 +95,7 @@ func newSteppedGroup(t testing.TB) *steppedGroup {
 
 // run does the work of a Group's goroutines until nothing is left.
 func (s *steppedGroup) run() {
-	s.runOnce(false)
+	s.loop.runOnce(false)
 	for s.steps.Append() || s.steps.Apply() || s.steps.Loop() {
 	}
 	if err := s.Err(); err != nil {
@@ -106,7 +106,7 @@ func (s *steppedGroup) run() {
 func (s *steppedGroup) ticks(n int) {
 	for range n {
 		s.now += time.Millisecond
-		s.tick()
+		s.loop.tick()
 		s.run()
 	}
 }
@@ -115,16 +115,16 @@ func (s *steppedGroup) ticks(n int) {
 func (s *steppedGroup) elect() {
 	s.ticks(25)
 	for _, answer := range []pb.MessageType{pb.MsgPreVoteResp, pb.MsgVoteResp} {
-		term := s.loop.rn.BasicStatus().HardState.GetTerm()
+		term := s.loop.state.rn.BasicStatus().HardState.GetTerm()
 		if answer == pb.MsgPreVoteResp {
 			term++
 		}
 		s.fromPeer(&pb.Message{Type: answer.Enum(), From: new(uint64(2)), Term: new(term)})
 	}
 	last := s.lastIndex()
-	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.term), Index: new(last)})
-	if s.loop.role.String() != "StateLeader" || s.commit.Load() != last {
-		s.t.Fatalf("the node is %v, commit %d of %d", s.loop.role, s.commit.Load(), last)
+	s.fromPeer(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), Term: new(s.loop.state.term), Index: new(last)})
+	if s.loop.state.role.String() != "StateLeader" || s.index.committed() != last {
+		s.t.Fatalf("the node is %v, commit %d of %d", s.loop.state.role, s.index.committed(), last)
 	}
 }
 
@@ -132,4 +132,12 @@ func (s *steppedGroup) fromPeer(m *pb.Message) {
 	m.To = new(uint64(1))
 	s.receive(m.GetFrom(), raftFrame(m))
 	s.run()
+}
+
+func (s *steppedGroup) lastIndex() uint64              { return lastIndex(s.cfg.Log) }
+func (s *steppedGroup) electionTimeout() time.Duration { return s.loop.state.time.election() }
+
+// sendSnapshot does what raft does when a follower needs a snapshot.
+func (s *steppedGroup) sendSnapshot(to, index uint64) {
+	s.loop.outbox.submit(&pb.Message{Type: pb.MsgSnap.Enum(), To: &to, Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: &index}}})
 }

@@ -1,6 +1,7 @@
 package raftnode_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,9 @@ import (
 // writes down what it sees.
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
+		if testing.Short() && strings.Contains(path, "late_") {
+			t.Skip("a long story on one goroutine")
+		}
 		cryptotest.SetGlobalRandom(t, 1) // raft's election timeouts
 		s := &story{stage: stage{t: t}, seen: make(map[string]string)}
 		defer s.end()
@@ -109,6 +113,26 @@ var verbs = map[string]verb{
 	"campaign": {1, func(s *story, args []string) { s.process(args[0]).steps.Campaign() }},
 	// transfer 1 2: node 1 hands leadership over to node 2.
 	"transfer": {2, func(s *story, args []string) { s.process(args[0]).steps.Transfer(s.process(args[1]).id) }},
+	// priority 1 5: node 1 has the priority 5 from now on.
+	"priority": {2, func(s *story, args []string) {
+		p := s.process(args[0])
+		if _, err := fmt.Sscan(args[1], &p.priority); err != nil {
+			s.t.Fatal(err)
+		}
+		p.SetPriority(p.priority)
+	}},
+	// resign 1: node 1 prepares to stop.
+	"resign": {1, func(s *story, args []string) { s.process(args[0]).steps.Resign() }},
+	// space 1 low: node 1 is short of disk space. With ok it has enough.
+	"space": {2, func(s *story, args []string) {
+		s.process(args[0]).space = map[string]raftnode.Space{"low": raftnode.SpaceLow}[args[1]]
+	}},
+	// unreached 1 2 3: node 1 fails to connect to the nodes 2 and 3.
+	"unreached": {2, func(s *story, args []string) {
+		for _, name := range args[1:] {
+			s.process(args[0]).Unreached(s.process(name).id, name+":1", errors.New("no route"))
+		}
+	}},
 	// propose 1 x: a client writes x through node 1.
 	"propose": {2, (*story).propose},
 	// read 1: a client reads everything from node 1.
@@ -135,6 +159,10 @@ var verbs = map[string]verb{
 		s.process(args[0]).accepts = true
 		s.process(args[0]).start()
 	}},
+	// corrupt 1: node 1 finds that its state is corrupt.
+	"corrupt": {1, func(s *story, args []string) { s.process(args[0]).MarkCorrupt("in a story") }},
+	// says 1: shows the last reason that node 1 has logged for which there is no leader.
+	"says": {1, (*story).says},
 	// compact 1: node 1 makes a snapshot, and removes the log before it.
 	"compact": {1, (*story).compact},
 	// snapshot 1: node 1 makes a snapshot, and keeps the log that other nodes need.
@@ -235,6 +263,14 @@ func (s *story) heal(args []string) {
 		return
 	}
 	s.obstacles = append([]obstacle{{from: args[0], to: args[1], passes: true}}, s.obstacles...)
+}
+
+func (s *story) says(args []string) {
+	said := "nothing"
+	for _, e := range s.process(args[0]).logged.FilterMessageSnippet("no leader").All() {
+		said = fmt.Sprint(e.Message, " ", e.ContextMap()["nodes"])
+	}
+	s.waiting = append(s.waiting, request{args[0] + " says", func() (bool, string) { return true, said }})
 }
 
 // compact makes a snapshot and removes the log before it.

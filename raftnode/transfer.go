@@ -1,54 +1,76 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.uber.org/zap"
 )
 
-// transferPause is how many election timeouts pass after a transfer that has failed before leadership is offered to
-// another member. Nothing can be proposed during a transfer.
+// transferPause is how many election timeouts pass after a failed transfer before leadership is offered to another
+// member. Nothing can be proposed during a transfer.
 const transferPause = 10
 
-// Transfer hands leadership to a member, or with 0 to the follower with the longest log. It waits until that
-// has happened. Errors: see askLeader.
+// Transfer hands leadership to a member, or with 0 to the best follower. It waits until that has happened. The new
+// leader keeps leadership for a while, whatever the priorities say.
+//
+// Errors: *RefusalError; ErrNoLeader if there was no leader within timeout; ErrTimeout if the transfer may still
+// happen; ErrClosed.
 func (g *Group) Transfer(to uint64, timeout time.Duration) error {
-	before := g.view.Load()
+	before := g.View()
 	done := func() bool {
-		v := g.view.Load()
+		v := g.View()
 		return v.Leader != raft.None && (to == 0 && v.Term > before.Term && v.Leader != before.Leader || to != 0 && v.Leader == to)
 	}
-	_, err := g.askLeader(request{Transfer: &to}, timeout, done)
+	_, err := g.requests.ask(request{Transfer: &to}, timeout, done)
 	return err
 }
 
-// transfer starts a transfer of leadership, as the leader, or returns why it can't. The lease ends first, for
-// the rest of the term: the message that makes the other node call an election may arrive late.
-func (g *Group) transfer(to uint64) error {
-	l := &g.loop
-	if l.role != raft.StateLeader || to == g.cfg.NodeID || l.rn.BasicStatus().LeadTransferee != raft.None {
-		return nil // that node leads already, or a transfer is under way
+// handover transfers leadership to another member. The loop owns it.
+type handover struct {
+	state           *raftState
+	peers           *peerSet
+	time            *timing
+	logger          *zap.Logger
+	lease           *lease
+	links           *linkStates
+	isCorruptMember func(id uint64) bool
+
+	priorities priorities
+	offered    uint64        // the member to which leadership was last offered
+	offerAgain time.Duration // when to try another member
+}
+
+// start begins a transfer of leadership, or returns why it cannot. If to is 0, it chooses the active voter with
+// the highest priority, and among equals the one with the longest log. The lease ends first, for the rest of the term,
+// because the message that makes the other node campaign may arrive late.
+func (h *handover) start(to uint64) error {
+	if !h.state.isLeader() || to == h.peers.self || h.state.rn.BasicStatus().LeadTransferee != raft.None {
+		return nil // that node leads already, or a transfer is in progress
 	}
 	failed := uint64(0) // the member that did not take leadership in this term
-	if l.leaseBarred == l.term {
-		failed = l.offered
+	if h.lease.isBarred(h.state.term) {
+		failed = h.offered
 	}
-	progress, best := l.rn.Status().Progress, uint64(0)
-	for _, m := range g.members.Load().Members {
+	progress, best := h.state.rn.Status().Progress, uint64(0)
+	for _, m := range h.peers.members().Members {
 		why := ""
 		switch {
-		case m.ID == g.cfg.NodeID, to != 0 && m.ID != to:
+		case m.ID == h.peers.self, to != 0 && m.ID != to:
 			continue
 		case m.Learner:
 			why = "is a learner"
-		case l.check.bad[m.ID]:
+		case h.isCorruptMember(m.ID):
 			why = "is corrupt"
-		case !g.isActive(m.ID):
+		case !h.state.isActive(m.ID):
 			why = "is not active"
 		}
-		better := best == 0 || best == failed || m.ID != failed && progress[m.ID].Match > progress[best].Match
+		order := cmp.Or(cmp.Compare(h.priorities.priorityOf(m.ID), h.priorities.priorityOf(best)),
+			cmp.Compare(progress[m.ID].Match, progress[best].Match))
+		better := best == 0 || best == failed || m.ID != failed && order > 0
 		if why == "" && better {
 			best = m.ID
 		} else if why != "" && to != 0 {
@@ -61,22 +83,43 @@ func (g *Group) transfer(to uint64) error {
 	case best == 0:
 		return errors.New("no other voter is there to lead")
 	}
-	l.leaseBarred, l.offered = l.term, best
-	l.offerAgain = g.cfg.Clock() + transferPause*g.electionTimeout()
-	g.endLease()
-	l.rn.TransferLeader(best)
+	h.offered = best
+	h.offerAgain = h.time.now() + transferPause*h.time.election()
+	h.lease.bar(h.state.term)
+	h.state.rn.TransferLeader(best)
 	return nil
 }
 
-// tickTransfer hands leadership to another member if the last transfer has failed. This leader would have no lease until
-// the next election, however far away that is.
-func (g *Group) tickTransfer() {
-	l := &g.loop
-	if l.role != raft.StateLeader || l.leaseBarred != l.term || g.cfg.Clock() < l.offerAgain {
+// tick offers leadership to another member if the last transfer has failed. Otherwise this leader would have no
+// lease until the next election, however far away that is.
+func (h *handover) tick() {
+	if !h.state.isLeader() || !h.lease.isBarred(h.state.term) || h.time.now() < h.offerAgain {
 		return
 	}
-	l.offerAgain = g.cfg.Clock() + transferPause*g.electionTimeout()
-	if err := g.transfer(0); err == nil {
-		g.logger.Warn("leadership is handed over: an earlier transfer has failed, which has cost this node its lease")
+	h.offerAgain = h.time.now() + transferPause*h.time.election()
+	if err := h.start(0); err == nil {
+		h.logger.Warn("leadership is handed over: an earlier transfer has failed, which has cost this node its lease")
 	}
 }
+
+// yieldTo transfers leadership because a member refuses the incarnation of this leader. That member was away when
+// this node replaced a former process, and can learn of the replacement only from another leader. The next leader
+// may be refused as well, so each leader picks the voter with the next higher id, and does so only once: there may
+// be no leader that the member accepts.
+func (h *handover) yieldTo(id uint64) {
+	if !h.peers.isMember(id) || !h.state.isLeader() || h.links.hasYielded(id) {
+		return
+	}
+	next := uint64(0)
+	for _, m := range h.peers.members().Members {
+		if m.ID != h.peers.self && m.ID != id && !m.Learner && h.state.isActive(m.ID) && (next == 0 || next < h.peers.self && m.ID > h.peers.self) {
+			next = m.ID
+		}
+	}
+	if next != 0 && h.start(next) == nil {
+		h.links.noteYielded(id)
+		h.logger.Info("leadership is handed over: a member does not know yet that this node was replaced", zap.Uint64("member", id))
+	}
+}
+
+func (h *handover) forget(id uint64) { h.links.forget(id) }

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -10,12 +11,14 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+
+	"redoubt/raftnode/raftlog"
 )
 
 // termMax is more elections than there will ever be. Raft increments terms and panics when one overflows.
 const termMax = 1 << 56
 
-// wellFormed says whether a peer's raft message is valid in itself.
+// wellFormed reports whether a peer's raft message is valid in itself.
 func wellFormed(m *pb.Message) bool {
 	if m.GetTerm() == 0 || m.GetTerm() > termMax {
 		return false
@@ -34,7 +37,7 @@ func wellFormed(m *pb.Message) bool {
 	return true
 }
 
-// validEntry says whether an entry has a type that nodes log. A change of members must also be one that raft
+// validEntry reports whether an entry has a type that nodes log. A change of members must also be one that raft
 // can apply.
 func validEntry(e *pb.Entry) bool {
 	if e.GetType() == pb.EntryConfChange {
@@ -44,8 +47,7 @@ func validEntry(e *pb.Entry) bool {
 	return e.GetType() == pb.EntryNormal
 }
 
-// validConfState says whether raft can take over the members that come with a snapshot. It panics on invalid
-// ones.
+// validConfState reports whether raft can adopt the members that come with a snapshot. It panics on invalid ones.
 func validConfState(cs *pb.ConfState, self uint64) bool {
 	if len(cs.GetVotersOutgoing()) > 0 || len(cs.GetLearnersNext()) > 0 || cs.GetAutoLeave() || len(cs.GetVoters()) == 0 {
 		return false // this package uses no joint changes
@@ -55,41 +57,57 @@ func validConfState(cs *pb.ConfState, self uint64) bool {
 	return len(slices.Compact(slices.Clone(all))) == len(all) && all[0] != 0 && slices.Contains(all, self)
 }
 
-// validSnapshotHeader says whether m can be the header of a snapshot from a peer. It removes unknown fields
+// validSnapshotHeader reports whether m can be the header of a snapshot from a peer. It removes unknown fields
 // from the members in it, since raft panics on those.
-func (g *Group) validSnapshotHeader(m *pb.Message, from uint64) bool {
+func validSnapshotHeader(m *pb.Message, from, self uint64) bool {
 	meta := m.GetSnapshot().GetMetadata()
 	if cs := meta.GetConfState(); len(cs.GetVotersOutgoing())+len(cs.GetLearnersNext()) == 0 && cs != nil {
 		meta.ConfState = &pb.ConfState{Voters: cs.GetVoters(), Learners: cs.GetLearners()}
 	}
-	return m.GetType() == pb.MsgSnap && m.GetFrom() == from && m.GetTo() == g.cfg.NodeID && wellFormed(m) &&
+	return m.GetType() == pb.MsgSnap && m.GetFrom() == from && m.GetTo() == self && wellFormed(m) &&
 		meta.GetIndex() != 0 && meta.GetTerm() != 0 && meta.GetTerm() <= m.GetTerm() && len(m.GetEntries()) == 0 &&
-		validConfState(meta.GetConfState(), g.cfg.NodeID)
+		validConfState(meta.GetConfState(), self)
 }
 
-// contradiction records since when a leader has been sending commit indexes beyond this node's log.
-type contradiction struct {
-	since time.Duration
-	on    bool
+// dialable reports whether an announced address has the form of one. An invalid address would stay in every
+// node's log.
+func dialable(addr string) bool {
+	_, port, err := net.SplitHostPort(addr)
+	return err == nil && port != ""
 }
 
-// plausible says whether a peer's message agrees with this node's state. Raft does not check that, and panics
-// or waits forever if it does not.
-func (g *Group) plausible(m *pb.Message) bool {
-	l := &g.loop
+// validator checks the messages of peers against the state of this node. Raft trusts its peers, and panics or waits
+// forever if a message contradicts its state. The loop owns it.
+type validator struct {
+	state       *raftState
+	peers       *peerSet
+	time        *timing
+	logger      *zap.Logger
+	log         *raftlog.Log
+	life        *lifecycle
+	index       *logIndexes
+	roundsBegun func() uint64 // the number of ReadIndex rounds in this term
+
+	// The leader has been sending commit indexes beyond this node's log since contradictedSince.
+	contradicted      bool
+	contradictedSince time.Duration
+}
+
+// plausible reports whether a message may go to raft.
+func (v *validator) plausible(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
-		return g.plausibleHeartbeat(m)
+		return v.plausibleHeartbeat(m)
 	case pb.MsgApp:
-		return g.plausibleAppend(m)
+		return v.plausibleAppend(m)
 	case pb.MsgSnap:
-		return g.plausibleSnapshot(m)
+		return v.plausibleSnapshot(m)
 	case pb.MsgAppResp: // it acknowledges entries that this node has sent, and so has in its log
-		return l.role != raft.StateLeader || m.GetTerm() != l.term || m.GetReject() ||
-			m.GetIndex() <= max(l.lastIndex, g.lastIndex())
+		return !v.state.isLeader() || m.GetTerm() != v.state.term || m.GetReject() ||
+			m.GetIndex() <= max(v.state.lastIndex, lastIndex(v.log))
 	case pb.MsgHeartbeatResp: // its context is the number of a ReadIndex round
-		return len(m.GetContext()) == 0 || m.GetTerm() != l.term ||
-			binary.LittleEndian.Uint64(m.GetContext()) <= l.rounds
+		return len(m.GetContext()) == 0 || m.GetTerm() != v.state.term ||
+			binary.LittleEndian.Uint64(m.GetContext()) <= v.roundsBegun()
 	}
 	return true
 }
@@ -97,42 +115,75 @@ func (g *Group) plausible(m *pb.Message) bool {
 // plausibleHeartbeat rejects a commit index beyond this node's log. A leader sends only indexes that this
 // node has acknowledged in this term and so has on disk. If the leader insists, this node has lost
 // acknowledged entries, and stops.
-func (g *Group) plausibleHeartbeat(m *pb.Message) bool {
-	last := g.lastIndex()
-	if m.GetCommit() <= last || m.GetTerm() < g.loop.rn.BasicStatus().HardState.GetTerm() {
-		g.loop.contradicted.on = false
+func (v *validator) plausibleHeartbeat(m *pb.Message) bool {
+	last := lastIndex(v.log)
+	if m.GetCommit() <= last || m.GetTerm() < v.state.rn.BasicStatus().HardState.GetTerm() {
+		v.contradicted = false
 		return true
 	}
-	c, now := &g.loop.contradicted, g.cfg.Clock()
-	if !c.on {
-		*c = contradiction{since: now, on: true}
-		g.logger.Error("heartbeat refused: its commit index is beyond this node's log", zap.Uint64("from", m.GetFrom()),
+	now := v.time.now()
+	if !v.contradicted {
+		v.contradicted, v.contradictedSince = true, now
+		v.logger.Error("heartbeat refused: its commit index is beyond this node's log", zap.Uint64("from", m.GetFrom()),
 			zap.Uint64("commit", m.GetCommit()), zap.Uint64("last", last))
 	}
-	if now-c.since > g.cfg.RequestTimeout {
-		g.fail(fmt.Errorf("leader %d expects log index %d on this node, which must have acknowledged it, but the log ends at %d: "+
+	if now-v.contradictedSince > v.time.requestTimeout {
+		v.life.fail(fmt.Errorf("leader %d expects log index %d on this node, which must have acknowledged it, but the log ends at %d: "+
 			"the log was damaged, truncated or lost", m.GetFrom(), m.GetCommit(), last))
 	}
 	return false
 }
 
-// dialable says whether an announced address has the form of one. An invalid address would stay in every
-// node's log.
-func dialable(addr string) bool {
-	_, port, err := net.SplitHostPort(addr)
-	return err == nil && port != ""
+// plausibleAppend rejects the entries of a leader that lacks an entry that this node knows to be committed. A majority
+// has lost that entry in a power failure while this node was away. Raft considers this impossible, and would
+// acknowledge entries that differ from its own.
+func (v *validator) plausibleAppend(m *pb.Message) bool {
+	commit := v.index.committed()
+	if m.GetIndex() >= commit || m.GetTerm() < v.state.term || !v.log.EverLate() {
+		return true
+	}
+	if v.state.appending > 0 { // the log may still have what raft has replaced; the leader repeats itself
+		return false
+	}
+	at, term := m.GetIndex(), m.GetLogTerm()
+	if n := min(uint64(len(m.GetEntries())), commit-at); n > 0 {
+		e := m.GetEntries()[n-1]
+		at, term = e.GetIndex(), e.GetTerm()
+	}
+	if !v.agrees(Position{Index: at, Term: term}, m.GetFrom()) {
+		return false
+	}
+	if at == commit {
+		return true
+	}
+	// Raft would acknowledge everything up to the commit index, also what was not compared.
+	if m.GetTerm() == v.state.term {
+		v.peers.sendRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(v.peers.self), To: new(m.GetFrom()), Term: new(v.state.term), Index: new(at)})
+	}
+	return false
 }
 
-// validForward says whether the state machine can apply all forwarded proposals.
-func (g *Group) validForward(from uint64, f forward) bool {
-	for _, payload := range f.payloads {
-		if g.cfg.Check == nil {
-			break
-		}
-		if err := g.cfg.Check(payload); err != nil {
-			g.logger.Error("forwarded proposals refused", zap.Uint64("from", from), zap.Error(err))
-			return false
-		}
+// plausibleSnapshot is plausibleAppend for a snapshot. Raft would acknowledge one that this node has applied already.
+func (v *validator) plausibleSnapshot(m *pb.Message) bool {
+	pos := snapshotPosition(m)
+	return pos.Index > v.index.committed() || m.GetTerm() < v.state.term || !v.log.EverLate() ||
+		v.agrees(pos, m.GetFrom())
+}
+
+// agrees reports whether this node has the same committed entry as the leader. If not, the node stops.
+func (v *validator) agrees(at Position, leader uint64) bool {
+	own, err := v.log.Term(at.Index)
+	if errors.Is(err, raft.ErrCompacted) { // terms never fall along a log
+		own, err = v.log.Term(firstIndex(v.log) - 1)
+		own = min(own, at.Term)
 	}
-	return true
+	if err != nil { // the next append fails, too
+		return false
+	}
+	if own != at.Term {
+		v.life.fail(fmt.Errorf("log entry %d is of term %d here, and of term %d on leader %d: a majority of the nodes has lost power, and "+
+			"with it entries that this node has executed. Start this node again. If it says the same, remove its data directory and "+
+			"start it once more: it says how to replace its old self", at.Index, own, at.Term, leader))
+	}
+	return own == at.Term
 }

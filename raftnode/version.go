@@ -4,23 +4,24 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"go.etcd.io/raft/v3"
-	"go.uber.org/zap"
-
-	"redoubt/raftnode/transport"
+	"redoubt/internal/gate"
+	"redoubt/raftnode/raftlog"
 )
 
 // The cluster version covers everything that nodes exchange and write: frames, log entries, state. A build
-// knows the versions from VersionMin to VersionMax, and announces VersionMax. As soon as all members know a
-// newer version, the leader raises the cluster version by a log entry. Features of a version are used from
-// that entry on, so that nodes can be upgraded one at a time. The version never goes back: a build that does
-// not know the version of its cluster refuses to work.
+// knows the versions from VersionMin to VersionMax, and announces VersionMax or a lower Config.VersionLimit. As soon
+// as all members have announced a newer version, the leader raises the cluster version by a log entry. Features of a
+// version are used from that entry on, so that nodes can be upgraded one at a time. The version never goes back: a
+// build that does not know the version of its cluster refuses to work.
+//
+// The handshake always has VersionMax, because it only decides whether two processes understand each other. Whatever
+// outlives a process must depend on the cluster version, since an older build may take that process's place.
 
 // VersionMin and VersionMax are the oldest and the newest cluster version that this build supports. Version 1 is
 // that of the first release.
 const (
-	VersionMin = 1
-	VersionMax = 2 + upgradeTest
+	VersionMin = gate.First
+	VersionMax = gate.Next + upgradeTest
 )
 
 // VersionError reports that a build does not know the version of its cluster.
@@ -40,22 +41,16 @@ func checkVersion(version uint32) error {
 	return nil
 }
 
-// Version returns the cluster version, as of the last applied entry.
-func (g *Group) Version() uint32 { return g.members.Load().version() }
-
-// versionOfPieces is the version from which on logs keep the data of entries in their write-ahead logs.
-const versionOfPieces = 2
-
 // applyVersion tells the log of the cluster version.
-func (g *Group) applyVersion(ms membership) {
-	if ms.version() >= versionOfPieces {
-		g.cfg.Log.AllowPieces()
+func applyVersion(log *raftlog.Log, ms membership) {
+	if ms.version() >= gate.LogPieces {
+		log.AllowPieces()
 	}
 }
 
 func (ms membership) version() uint32 { return max(ms.Version, 1) }
 
-// common returns the newest version that all members know. A member that has not announced itself
+// commonVersion returns the newest version that all members know. A member that has not announced itself
 // counts as version 1.
 func (ms membership) commonVersion() uint32 {
 	version := ms.Members[0].version()
@@ -84,36 +79,4 @@ func (ms membership) withVersion(data []byte) (membership, bool, error) {
 	}
 	ms.Version = e.Version
 	return ms, true, checkVersion(e.Version)
-}
-
-// tickVersion raises the version when all members know a newer one, as the leader.
-func (g *Group) tickVersion() {
-	l := &g.loop
-	if l.role != raft.StateLeader || g.cfg.Clock() < l.raiseAt {
-		return
-	}
-	ms := g.members.Load()
-	common := ms.commonVersion()
-	if common <= ms.version() || !g.ownTermApplied() {
-		return
-	}
-	l.raiseAt = g.cfg.Clock() + g.cfg.RequestTimeout/4
-	if err := l.rn.Propose(encodeJSON(entryVersion, versionEntry{common})); err != nil { // the next tick tries again
-		g.logger.Debug("version not raised", zap.Error(err))
-	}
-}
-
-// admitVersion refuses a node whose build has no version in common with this build, or does not know the
-// cluster's.
-func (g *Group) admitVersion(h transport.Hello) error {
-	switch version := g.Version(); {
-	case h.Version < VersionMin || h.VersionMin > VersionMax:
-		return transport.Refuse(transport.RefusedVersion, h.From, "node %d knows versions %d to %d, node %d versions %d to %d",
-			h.From, h.VersionMin, h.Version, g.cfg.NodeID, VersionMin, VersionMax)
-	case h.Version < version:
-		return transport.Refuse(transport.RefusedVersion, h.From,
-			"the cluster is at version %d, and the build of node %d knows versions up to %d",
-			version, h.From, h.Version)
-	}
-	return nil
 }

@@ -1,22 +1,32 @@
 package server
 
 import (
-	"crypto/rand"
-	"encoding/hex"
-	"errors"
 	"io/fs"
-	"os"
 	"strings"
-	"syscall"
 
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
-	"redoubt/internal/acl"
 	"redoubt/internal/atomicfile"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
+	"redoubt/server/internal/syntax"
 )
+
+// aclCommands implements the subcommands of ACL that concern this node or its files. The subcommands that read and
+// change users are executed by the log.
+type aclCommands struct {
+	users *access.Users
+	table *command.Table
+	file  string // the ACL file; empty if there is none
+	log   *zap.Logger
+}
+
+func (h *aclCommands) handlers() map[string]handler {
+	return map[string]handler{"ACL CAT": h.cat, "ACL GENPASS": aclGenPass, "ACL LOAD": h.load, "ACL LOG": h.showLog,
+		"ACL SAVE": h.save, "ACL WHOAMI": aclWhoAmI}
+}
 
 // genPassMax is the size in bits of the longest password that ACL GENPASS makes.
 const genPassMax = 4096
@@ -32,15 +42,14 @@ var (
 )
 
 func aclWhoAmI(s *session, _ [][]byte) resp.Reply {
-	name, _ := s.userName()
-	return resp.NewBulkString(name)
+	return resp.NewBulkString(s.who.Name())
 }
 
-func aclCat(s *session, args [][]byte) resp.Reply {
+func (h *aclCommands) cat(_ *session, args [][]byte) resp.Reply {
 	if len(args) > 3 {
 		return unknownSubcommand("ACL", args[1])
 	}
-	return s.server.table.Categories(args)
+	return h.table.Categories(args)
 }
 
 func aclGenPass(_ *session, args [][]byte) resp.Reply {
@@ -50,84 +59,45 @@ func aclGenPass(_ *session, args [][]byte) resp.Reply {
 	}
 	if len(args) == 3 {
 		var ok bool
-		if bits, ok = parseInt(args[2]); !ok {
-			return errNotInteger
+		if bits, ok = fsm.ParseInt(args[2]); !ok {
+			return syntax.ErrNotInteger
 		}
 	}
 	if bits <= 0 || bits > genPassMax {
 		return errGenPass
 	}
 	digits := (bits + 3) / 4
-	random := make([]byte, (digits+1)/2)
-	_, _ = rand.Read(random) // never fails
-	return resp.NewBulkString(hex.EncodeToString(random)[:digits])
+	return resp.NewBulkString(randomHex((digits + 1) / 2)[:digits])
 }
 
-// aclLoad is ACL LOAD. It replaces all users of the cluster by those in this node's file.
-func aclLoad(s *session, _ [][]byte) resp.Reply {
-	name := s.server.cfg.ACLFile
-	if name == "" {
+// load implements ACL LOAD. It replaces all users of the cluster by those in this node's file.
+func (h *aclCommands) load(s *session, _ [][]byte) resp.Reply {
+	if h.file == "" {
 		return errNoACLFile
 	}
-	all, err := s.server.readACLFile()
+	all, err := h.users.ReadFile()
 	if err != nil {
-		return errorf("%s", err)
+		return syntax.Errorf("%s", err)
 	}
-	req := &fsm.Request{Calls: []fsm.Call{command.SetUsersCall(all)}, Client: uint64(s.id)}
-	if err := s.executeForHandler(req); err != nil {
-		return s.server.engineError(err)
-	}
-	return req.Replies[0]
+	return s.replyTo(&fsm.Request{Calls: []fsm.Call{command.SetUsersCall(all)}, Client: uint64(s.id)})
 }
 
-func (s *Server) readACLFile() ([]*acl.User, error) {
-	name := s.cfg.ACLFile
-	text, err := os.ReadFile(name)
-	if err != nil {
-		return nil, aclFileError{name, err}
-	}
-	return s.table.LoadUsers(name, text)
-}
-
-// aclFileError has Redis's text.
-type aclFileError struct {
-	name string
-	err  error
-}
-
-func (e aclFileError) Error() string {
-	return "Error loading ACLs, opening file '" + e.name + "': " + reason(e.err)
-}
-
-func (e aclFileError) Unwrap() error { return e.err }
-
-// reason returns the text of a file error as Redis prints it, by C's strerror.
-func reason(err error) string {
-	var number syscall.Errno
-	if !errors.As(err, &number) {
-		return err.Error()
-	}
-	text := number.Error()
-	return strings.ToUpper(text[:1]) + text[1:]
-}
-
-// aclSave is ACL SAVE. It writes all users of the cluster to this node's file.
-func aclSave(s *session, _ [][]byte) resp.Reply {
-	name := s.server.cfg.ACLFile
-	if name == "" {
+// save implements ACL SAVE. It writes all users of the cluster to this node's file.
+func (h *aclCommands) save(s *session, _ [][]byte) resp.Reply {
+	if h.file == "" {
 		return errNoACLFile
 	}
 	req := &fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte("ACL"), []byte("LIST")}, Read: true}}}
 	if err := s.executeForHandler(req); err != nil {
-		return s.server.engineError(err)
+		return s.gateway.failures.reply(err)
 	}
 	var text strings.Builder
 	for i := range req.Replies[0].Elems {
 		line := &req.Replies[0].Elems[i]
 		text.WriteString(line.Text + string(line.Bytes) + "\n")
 	}
-	if err := atomicfile.Write(name, aclFileMode, strings.NewReader(text.String())); err != nil {
-		s.server.log.Error("the ACL file was not written", zap.Error(err))
+	if err := atomicfile.Write(h.file, aclFileMode, strings.NewReader(text.String())); err != nil {
+		h.log.Error("failed to write the ACL file", zap.Error(err))
 		return errACLSave
 	}
 	return resp.OK
@@ -135,3 +105,21 @@ func aclSave(s *session, _ [][]byte) resp.Reply {
 
 // aclFileMode hides the hashes of passwords from other users of the machine.
 const aclFileMode fs.FileMode = 0o600
+
+// showLog implements ACL LOG [count | RESET].
+func (h *aclCommands) showLog(_ *session, args [][]byte) resp.Reply {
+	count := int64(10)
+	switch {
+	case len(args) > 3:
+		return unknownSubcommand("ACL", args[1])
+	case len(args) == 3 && syntax.Is(args[2], "RESET"):
+		h.users.Denials.Reset()
+		return resp.OK
+	case len(args) == 3:
+		var ok bool
+		if count, ok = fsm.ParseInt(args[2]); !ok {
+			return syntax.ErrNotInteger
+		}
+	}
+	return h.users.Denials.Show(count)
+}

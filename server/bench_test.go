@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tidwall/redcon"
+	"go.uber.org/zap"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
@@ -58,7 +59,7 @@ var pipelines = []struct{ name, request string }{
 }
 
 func testLimits() *connection.Limits {
-	l := &connection.Limits{Budget: connection.NewBudget(connection.BudgetDefault)}
+	l := &connection.Limits{Budget: newResources(&Config{}, nil, zap.NewNop()).limits.Budget}
 	l.BulkMax.Store(1 << 20)
 	return l
 }
@@ -92,14 +93,15 @@ func dispatch(t testing.TB, raw string, depth int) func() {
 	if err != nil || len(commands) != depth {
 		t.Fatal(len(commands), err)
 	}
-	session := newSession(s, connection.New(nil, testLimits(), &connection.Traffic{}), 1)
-	session.workspace = &workspace{request: &fsm.Request{}}
-	s.attention.Store(math.MaxInt64) // off: it would need the address of a connection
+	s.state.hasStarted()
+	session := s.newSession(connection.New(nil, testLimits(), &connection.Traffic{}), 1)
+	session.acquirePipeline()
+	s.recorder.reportThreshold.Store(math.MaxInt64) // off: it would need the address of a connection
 	return func() {
 		for rest := commands; len(rest) > 0; {
 			rest = rest[session.dispatch(rest):]
 		}
-		session.out = session.out[:0]
+		session.out.Sent(false)
 	}
 }
 

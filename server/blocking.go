@@ -1,84 +1,114 @@
 package server
 
 import (
+	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/pause"
+	"redoubt/server/internal/syntax"
 )
 
-// blockedKeysMax is how many keys a call may wait for. Each takes some 300 bytes on all nodes.
+// blockedKeysMax is how many keys a call may wait for. Each key takes about 300 bytes on every node.
 const blockedKeysMax = 100_000
 
-var errBlockedKeys = errorf("a call can wait for %d keys", blockedKeysMax)
+var errBlockedKeys = syntax.Errorf("a call can wait for %d keys", blockedKeysMax)
 
-// blockOn executes a call that waits if it finds nothing, such as BLPOP. It is alone in its segment, and its
-// session's goroutine stays here until there is a reply.
-func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
-	s.flush()
-	call := fsm.Call{DB: int(s.db.Load()), Args: args, Read: !r.write}
-	begun := time.Now()
-	s.handling = args
-	defer s.setArgs(args)()
-	if s.tracker != nil {
-		s.track(&fsm.Request{Calls: []fsm.Call{call}})
-		defer s.tracked(nil)
+// waitState tells other clients whether a session is blocked in a command, and lets them end the wait. All its
+// methods are shared.
+type waitState struct {
+	total *atomic.Int64 // the blocked clients of the server
+	depth atomic.Int32  // waits may nest
+
+	mu      sync.Mutex
+	unblock func(reply resp.Reply) bool // nil unless CLIENT UNBLOCK can end the wait
+}
+
+// begin counts the client as blocked until end is called.
+func (w *waitState) begin() (end func()) {
+	w.total.Add(1)
+	w.depth.Add(1)
+	return func() {
+		w.total.Add(-1)
+		w.depth.Add(-1)
 	}
-	w := s.server.queues.Enter(s.newBlockedCall(), connection.NewParking(s.ctx, s.conn), call.DB, what)
+}
+
+// beginInterruptible is begin for a wait that CLIENT UNBLOCK can end by calling unblock. That works as soon as the
+// client shows as blocked.
+func (w *waitState) beginInterruptible(unblock func(reply resp.Reply) bool) (end func()) {
+	w.setUnblock(unblock)
+	done := w.begin()
+	return func() {
+		w.setUnblock(nil)
+		done()
+	}
+}
+
+func (w *waitState) setUnblock(unblock func(reply resp.Reply) bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unblock = unblock
+}
+
+func (w *waitState) blocked() bool { return w.depth.Load() > 0 }
+
+// interrupt ends the wait with a reply, and reports whether there was a wait to end.
+func (w *waitState) interrupt(reply resp.Reply) bool {
+	w.mu.Lock()
+	unblock := w.unblock
+	w.mu.Unlock()
+	return unblock != nil && unblock(reply)
+}
+
+// blockOn executes a call that waits if it finds nothing, such as BLPOP. The call is alone in its segment, and the
+// goroutine of the session stays here until there is a reply.
+func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
+	g := s.gateway
+	s.out.Flush()
+	call := fsm.Call{DB: int(s.options.db.Load()), Args: args, Read: !r.write}
+	var deadline time.Time
+	if what.Timeout > 0 {
+		deadline = time.Now().Add(milliseconds(what.Timeout))
+	}
+	s.work.handling = args
+	defer s.profile.showArgs(args)()
+	s.cache.begin(&fsm.Request{Calls: []fsm.Call{call}})
+	defer s.cache.end(nil)
+	client := &blockedCall{s, s.who.Users(), s.who.Name(), s.who.Born()}
+	w := g.queues.Enter(client, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
 	reply := w.Start(call)
 	waits := reply.IsNull()
 	if waits {
-		s.showWaiting(r, args)
-		until := time.Time{}
-		if what.Timeout > 0 {
-			until = begun.Add(milliseconds(what.Timeout))
-		}
-		reply = s.awaitReply(w, until)
+		g.recorder.showWaiting(s, call.DB, r, args)
+		reply = s.awaitReply(w, deadline)
 	}
-	failed := reply.IsError()
-	if failed {
-		s.server.stats.countError(errorCode(reply.Text))
-	}
-	s.noteRun(r, &args, failed)
-	s.ran[len(s.ran)-1].shown, s.ran[len(s.ran)-1].refused = waits, w.Refused()
-	s.emit(&reply)
+	ran := s.noteRun(r, &args, &reply)
+	ran.shown, ran.refused = waits, w.Refused()
+	s.out.Emit(&reply)
 }
 
-func (s *session) awaitReply(w *blocking.Waiter, until time.Time) resp.Reply {
-	defer s.markBlocked()()
-	s.setUnblock(w.Unblock)
-	defer s.setUnblock(nil)
-	asleep := s.server.clock()
-	reply, gone := w.Await(until)
-	s.mark += s.server.clock() - asleep // the statistics do not count the time
+func (s *session) awaitReply(w *blocking.Waiter, deadline time.Time) resp.Reply {
+	defer s.wait.beginInterruptible(w.Unblock)()
+	asleep := s.gateway.clock.now()
+	reply, gone := w.Await(deadline)
+	s.work.mark += s.gateway.clock.now() - asleep // the statistics do not count the time spent waiting
 	s.leaving = s.leaving || gone
 	return reply
 }
 
-// markBlocked counts this client as blocked until the returned function is called.
-func (s *session) markBlocked() func() {
-	s.server.stats.blocked.Add(1)
-	s.blocked.Add(1)
-	return func() {
-		s.server.stats.blocked.Add(-1)
-		s.blocked.Add(-1)
-	}
-}
-
-// yieldToWaiters gives way to clients that wait for what the last calls of this one have written.
-func (s *session) yieldToWaiters() {
-	if s.server.queues.AnyProducers() {
-		s.server.queues.Yield(s.ctx, uint64(s.id), s.flush)
-	}
-}
-
-// blockedCall is the blocking.Client of a session, with the user that was found to be allowed to make the
-// call.
+// blockedCall presents a session to the wait queues. It remembers the user that was allowed to make the call,
+// because other goroutines check the call again while the session sleeps.
 type blockedCall struct {
 	session *session
 	users   *acl.Users
@@ -86,16 +116,11 @@ type blockedCall struct {
 	born    uint64 // see acl.User
 }
 
-func (s *session) newBlockedCall() *blockedCall {
-	user, born := s.userName()
-	return &blockedCall{s, s.who.users, user, born}
-}
-
 // ID is part of blocking.Client.
 func (c *blockedCall) ID() uint64 { return uint64(c.session.id) }
 
 // NoTouch is part of blocking.Client.
-func (c *blockedCall) NoTouch() bool { return c.session.doesNotTouch() }
+func (c *blockedCall) NoTouch() bool { return c.session.profile.get().noTouch }
 
 // Attempt is part of blocking.Client. The goroutine of the session calls it.
 func (c *blockedCall) Attempt(calls ...fsm.Call) ([]resp.Reply, error) {
@@ -107,42 +132,49 @@ func (c *blockedCall) Attempt(calls ...fsm.Call) ([]resp.Reply, error) {
 	return req.Replies, nil
 }
 
-// Refusal is part of blocking.Client. It checks the call again if users have changed.
+// Refusal is part of blocking.Client. It checks the call again if the users have changed.
 func (c *blockedCall) Refusal(call fsm.Call, now *acl.Users) resp.Reply {
 	if c.users == now {
 		return resp.Reply{}
 	}
-	table := c.session.server.table
-	user := now.Find(c.user)
-	if !isStill(c.users.Find(c.user), user, c.born) {
-		return errNoAuth
+	g, user := c.session.gateway, now.Find(c.user)
+	if !access.IsSameUser(c.users.Find(c.user), user, c.born) {
+		return access.ErrNoAuth
 	}
 	args := call.Args
 	if !call.Read {
 		args = command.WaitingCall(call).Args
 	}
-	spec := table.Find(args)
-	d := table.Permits(&acl.Checker{}, user, spec, args)
-	if d.Reason == acl.NotDenied {
-		c.users, c.born = now, user.Born
-		return resp.Reply{}
+	spec := g.table.Find(args)
+	if d := g.users.Recheck(&acl.Checker{}, user, spec, args, access.TopLevel, c.session.clientInfo); d.Reason != acl.NotDenied {
+		return g.table.NoPermission(user.Name, spec, args, d)
 	}
-	c.session.server.users.log.add(denied{reason: d.Reason, context: deniedTopLevel, object: table.DeniedObject(spec, args, d),
-		user: user.Name, client: c.session.clientInfo()})
-	return table.NoPermission(user.Name, spec, args, d)
+	c.users, c.born = now, user.Born
+	return resp.Reply{}
 }
 
-// queuesNode is the blocking.Node of a server.
+// queuesEngine is the part of Engine that the wait queues need.
+type queuesEngine interface {
+	Do(req *fsm.Request) error
+	View() nodeinfo.View
+	Members() []nodeinfo.Member
+	Broadcast(message []byte)
+}
+
+// queuesNode implements blocking.Node.
 type queuesNode struct {
-	Engine
-	server *Server
+	queuesEngine
+	ctx      context.Context // done when the server closes
+	users    *access.Users
+	pause    *pause.State
+	failures errorReplies
 }
 
 // Execute is part of blocking.Node.
 func (n queuesNode) Execute(req *fsm.Request) ([]resp.Reply, error) {
-	if err := n.server.engine.Do(req); err != nil {
+	if err := n.Do(req); err != nil {
 		if errors.Is(err, command.ErrUsersChanged) {
-			n.server.users.refresh()
+			n.users.Refresh()
 		}
 		return nil, err
 	}
@@ -154,13 +186,13 @@ func (n queuesNode) Execute(req *fsm.Request) ([]resp.Reply, error) {
 }
 
 // ErrorReply is part of blocking.Node.
-func (n queuesNode) ErrorReply(err error) resp.Reply { return n.server.engineError(err) }
+func (n queuesNode) ErrorReply(err error) resp.Reply { return n.failures.reply(err) }
 
 // Paused is part of blocking.Node.
-func (n queuesNode) Paused() bool { return n.server.pause.mode.Load() != pauseNone }
+func (n queuesNode) Paused() bool { return n.pause.Mode() != pause.None }
 
 // AwaitUnpaused is part of blocking.Node.
-func (n queuesNode) AwaitUnpaused() { n.server.pause.awaitEnd(n.server.ctx) }
+func (n queuesNode) AwaitUnpaused() { n.pause.AwaitEnd(n.ctx) }
 
 // CurrentUsers is part of blocking.Node.
-func (n queuesNode) CurrentUsers() *acl.Users { return n.server.users.current.Load() }
+func (n queuesNode) CurrentUsers() *acl.Users { return n.users.Current() }

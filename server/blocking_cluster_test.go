@@ -8,6 +8,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 // logFromNode2 writes a call to the log as node 2 does for a client that waits there.
@@ -30,12 +31,12 @@ func (s *blockServer) receive(words ...string) {
 	for _, w := range words {
 		messages = append(messages, append([]byte{command.MessageAboutQueue}, w...))
 	}
-	broadcasts{s.Server}.Heard(2, messages)
+	s.engine.broadcastHandler.Heard(2, messages)
 }
 
 // takeBroadcasts returns the broadcasts of this node about its waiters since the last call.
 func (s *blockServer) takeBroadcasts() (words []string) {
-	s.engine.set(func(*command.Status) {
+	s.engine.set(func(*nodeinfo.Status) {
 		for _, m := range s.engine.sent {
 			if m[0] == command.MessageAboutQueue {
 				words = append(words, string(m[1:]))
@@ -49,7 +50,7 @@ func (s *blockServer) takeBroadcasts() (words []string) {
 // waiting lists the waiters in the queue of a key, in order.
 func (s *blockServer) waiting(key string) string {
 	var all []string
-	waiters, _ := s.queues.Waiters(0, key)
+	waiters, _ := s.gateway.queues.Waiters(0, key)
 	for _, w := range waiters {
 		if w.Node != 0 {
 			all = append(all, fmt.Sprint(w.Node, ":", w.Number))
@@ -69,7 +70,7 @@ func (s *blockServer) wantWaiting(key, want string) {
 
 // yields reports whether the clients at a key leave an element to another node.
 func (s *blockServer) yields(key string) bool {
-	_, yielding := s.queues.Waiters(0, key)
+	_, yielding := s.gateway.queues.Waiters(0, key)
 	return yielding
 }
 
@@ -130,7 +131,7 @@ func TestNextWaiterIsServedAfterDeparture(t *testing.T) {
 func TestDepartureIsBroadcast(t *testing.T) {
 	s := startBlockServer(t)
 	c := s.waiter("BLPOP q 0")
-	own := s.queues.LastNumber
+	own := s.gateway.queues.LastNumber
 	if got := s.takeBroadcasts(); !slices.Equal(got, []string{`{"Ask":2}`}) {
 		t.Errorf("first broadcasts: %q", got)
 	}
@@ -162,6 +163,7 @@ func TestDepartureIsBroadcast(t *testing.T) {
 
 // A node that has lost broadcasts asks other nodes for their waiters, and restores the order of the queues.
 func TestQueueIsRestoredAfterLoss(t *testing.T) {
+	t.Parallel()
 	s := startBlockServer(t)
 	s.logFromNode2(command.TryCall, 1, "BLPOP q 0")
 	c := s.waiter("BLPOP q 0")
@@ -169,8 +171,8 @@ func TestQueueIsRestoredAfterLoss(t *testing.T) {
 	s.wantWaiting("q", "2:1 here 2:2")
 	s.takeBroadcasts()
 	for name, lose := range map[string]func(){
-		"a gap":      func() { broadcasts{s.Server}.Lost(2) },
-		"a snapshot": func() { effects{s.Server}.Skipped() },
+		"a gap":      func() { s.engine.broadcastHandler.Lost(2) },
+		"a snapshot": func() { s.machine.observer.Skipped() },
 	} {
 		lose()
 		eventually(t, "it asks for the waiters after "+name, func() bool { return slices.Contains(s.takeBroadcasts(), `{"Ask":2}`) })

@@ -14,6 +14,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 )
 
@@ -49,19 +50,19 @@ func (e *machineEngine) Do(req *fsm.Request) error {
 	return err
 }
 
-func (e *machineEngine) TryRead(req *fsm.Request, _ bool, _ func(error)) command.Progress {
+func (e *machineEngine) TryRead(req *fsm.Request, _ bool, _ func(error)) nodeinfo.Progress {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if done, err := e.machine.TryRead(req, 0); !done || err != nil || e.refusal != nil {
 		req.Discard()
-		return command.MustWait
+		return nodeinfo.MustWait
 	}
-	return command.Done
+	return nodeinfo.Done
 }
 
-func (e *machineEngine) BeginWrite(req *fsm.Request, done func(error)) command.Progress {
+func (e *machineEngine) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	go func() { done(e.Do(req)) }()
-	return command.Later
+	return nodeinfo.Later
 }
 
 func (e *machineEngine) refuse(err error) {
@@ -76,18 +77,18 @@ func (e *machineEngine) logged() int {
 	return e.writes
 }
 
-// relay forwards to the server's observer, which does not exist yet when the machine is opened.
-type relay struct{ engine *machineEngine }
+// forwarder forwards to the server's observer, which does not exist yet when the machine is opened.
+type forwarder struct{ engine *machineEngine }
 
-func (r relay) Wants() fsm.Wants {
+func (r forwarder) Wants() fsm.Wants {
 	if r.engine.observer == nil {
 		return fsm.Wants{}
 	}
 	return r.engine.observer.Wants()
 }
 
-func (r relay) Applied(e *fsm.Effects) { r.engine.observer.Applied(e) }
-func (r relay) Skipped()               { r.engine.observer.Skipped() }
+func (r forwarder) Applied(e *fsm.Effects) { r.engine.observer.Applied(e) }
+func (r forwarder) Skipped()               { r.engine.observer.Skipped() }
 
 type noLog struct{}
 
@@ -110,7 +111,7 @@ func startBlockServer(t *testing.T) *blockServer {
 	}
 	engine := &machineEngine{fakeEngine: newFakeEngine()}
 	engine.machine, err = fsm.Open(fsm.Options{FS: vfs.NewMem(), Dir: "state", Exec: table.Exec, CacheBytes: 1 << 20,
-		Observer: relay{engine}, Logger: noLog{}})
+		Observer: forwarder{engine}, Logger: noLog{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,14 +123,15 @@ func startBlockServer(t *testing.T) *blockServer {
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(s.asFlagged(t, ln)) }()
 	t.Cleanup(func() {
+		awaitServing(t, s.acceptor)
 		if err := s.Close(); err != nil {
 			t.Error("close:", err)
 		}
 		if err := <-served; err != nil {
 			t.Error("serve:", err)
 		}
-		eventually(t, "all sessions end", func() bool { return s.count() == 0 })
-		eventually(t, "the queues are idle", func() bool { return !s.queues.IsServing() })
+		eventually(t, "all sessions end", func() bool { return s.clients.count() == 0 })
+		eventually(t, "the queues are idle", func() bool { return !s.gateway.queues.IsServing() })
 		if err := engine.machine.Close(); err != nil {
 			t.Error("close the machine:", err)
 		}
@@ -140,10 +142,10 @@ func startBlockServer(t *testing.T) *blockServer {
 // waiter connects a client and sends a call that blocks.
 func (s *blockServer) waiter(call string) *client {
 	s.t.Helper()
-	before := s.stats.blocked.Load()
+	before := s.recorder.stats.Blocked.Load()
 	c := s.dial(s.t)
 	c.send(request(strings.Fields(call)...))
-	eventually(s.t, call+" waits", func() bool { return s.stats.blocked.Load() == before+1 })
+	eventually(s.t, call+" waits", func() bool { return s.recorder.stats.Blocked.Load() == before+1 })
 	return c
 }
 
@@ -181,7 +183,7 @@ func TestBlockServesInOrder(t *testing.T) {
 	if got := s.do("EXISTS q"); got != ":0\r\n" {
 		t.Errorf("EXISTS: %q", got)
 	}
-	if n := s.queues.Count(); n != 0 {
+	if n := s.gateway.queues.Count(); n != 0 {
 		t.Errorf("%d waiters are left", n)
 	}
 }
@@ -300,7 +302,7 @@ func TestBlockTimeouts(t *testing.T) {
 	if got := c.call("PING"); got != "+PONG\r\n" { // the deadlines of the waits are cleared
 		t.Errorf("%q", got)
 	}
-	if s.queues.Count() != 0 || s.stats.blocked.Load() != 0 {
+	if s.gateway.queues.Count() != 0 || s.recorder.stats.Blocked.Load() != 0 {
 		t.Error("there are still waiters")
 	}
 }
@@ -310,11 +312,11 @@ func TestBlockClientGone(t *testing.T) {
 	s := startBlockServer(t)
 	gone, stays := s.dial(t), (*client)(nil)
 	gone.send(request("BLPOP", "q", "0") + strings.Repeat(request("PING"), 2000))
-	eventually(t, "the call waits", func() bool { return s.stats.blocked.Load() == 1 })
+	eventually(t, "the call waits", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 	stays = s.waiter("BLPOP q 0")
 	gone.send(request("PING"))
 	gone.Close()
-	eventually(t, "the server notices the disconnect", func() bool { return s.stats.blocked.Load() == 1 })
+	eventually(t, "the server notices the disconnect", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 	s.do("RPUSH q 1")
 	stays.want(array("q", "1"))
 
@@ -323,7 +325,7 @@ func TestBlockClientGone(t *testing.T) {
 		t.Errorf("CLIENT KILL: %q", got)
 	}
 	killed.wantClosed()
-	eventually(t, "the wait ends", func() bool { return s.stats.blocked.Load() == 0 })
+	eventually(t, "the wait ends", func() bool { return s.recorder.stats.Blocked.Load() == 0 })
 }
 
 func TestClientUnblock(t *testing.T) {
@@ -405,7 +407,7 @@ func TestBlockWithoutLeader(t *testing.T) {
 	list, stream := s.waiter("BLPOP q 0"), s.waiter("XREAD BLOCK 0 STREAMS s 0")
 	late := s.waiter("BLPOP other 0.2")
 	s.machine.refuse(command.ErrNoLeader)
-	s.queues.Skipped()
+	s.gateway.queues.Skipped()
 	late.want(nothing)
 	if got := s.do("BLPOP q 0"); !strings.HasPrefix(got, "-CLUSTERDOWN") {
 		t.Errorf("a new call without a leader: %q", got)
@@ -418,7 +420,7 @@ func TestBlockWithoutLeader(t *testing.T) {
 
 	list = s.waiter("BLPOP q 0")
 	s.machine.refuse(command.ErrUncertain)
-	s.queues.Skipped()
+	s.gateway.queues.Skipped()
 	list.want("-UNCERTAIN outcome unknown: the write may or may not take effect\r\n")
 	s.machine.refuse(nil)
 }
@@ -516,7 +518,7 @@ func TestBlockOnTooManyKeys(t *testing.T) {
 	if got := c.call(append(call, "0")...); got != "-ERR a call can wait for 100000 keys\r\n" {
 		t.Errorf("got %q", got)
 	}
-	if got := c.call("PING"); got != "+PONG\r\n" || s.queues.Count() != 0 {
-		t.Errorf("got %q with %d waiting clients", got, s.queues.Count())
+	if got := c.call("PING"); got != "+PONG\r\n" || s.gateway.queues.Count() != 0 {
+		t.Errorf("got %q with %d waiting clients", got, s.gateway.queues.Count())
 	}
 }

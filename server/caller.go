@@ -1,34 +1,41 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/quota"
 )
 
-// Caller makes calls for a client of another listener than the server's own, such as HTTP. They pass the same
-// checks as those of a connection, and count in the same statistics, SLOWLOG and ACL LOG. Only one goroutine
-// at a time may use a Caller. It costs little: make one for each request.
+// Caller makes calls for a client of another listener, such as HTTP. The calls pass the same checks as those of a
+// connection, and count in the same statistics, SLOWLOG and ACL LOG. A Caller is not safe for concurrent use. It is
+// cheap, so create one for each request.
 type Caller struct {
-	server *Server
-	addr   net.Addr
-	who    identity
-	ctx    context.Context // see Until
+	gateway *gateway
+	addr    net.Addr
+	who     access.Identity
+	ctx     context.Context   // see Until
+	account *quota.Account    // see Hold
+	share   *connection.Share // see Hold
+	served  atomic.Bool       // the engine is executing a request of the caller
 }
 
 // Errors of Login and Guest, with Redis's texts.
 var (
 	ErrWrongPass = errors.New(errWrongPass.Text)
-	ErrNoAuth    = errors.New(errNoAuth.Text)
+	ErrNoAuth    = errors.New(access.ErrNoAuth.Text)
 	ErrProtected = errors.New("DENIED protected mode: the default user has no password, and only this machine is let in")
 )
 
@@ -36,85 +43,64 @@ var (
 // default user. The error is ErrWrongPass, or ErrProtected if the default user has no password and the
 // address is not of this machine.
 func (s *Server) Login(name, password string, from net.Addr) (*Caller, error) {
-	if s.isProtectedFrom(from) {
+	g := s.gateway
+	if g.protection.refusesAddr(from) {
 		return nil, ErrProtected
 	}
-	if name == "" {
-		name = acl.DefaultName
-	}
-	proof := acl.HashPassword([]byte(password))
-	c := &Caller{server: s, addr: from, who: identity{name: name, proof: &proof}, ctx: context.Background()}
-	users, user := s.users.authenticate(name, proof)
+	name, hash := cmp.Or(name, acl.DefaultName), acl.HashPassword([]byte(password))
+	users, user := g.users.Authenticate(name, hash)
 	if user == nil {
-		s.users.log.add(denied{reason: acl.DeniedAuth, context: deniedTopLevel, object: "AUTH", user: name,
-			client: c.clientInfo()})
+		g.users.Denials.Add(acl.DeniedAuth, access.TopLevel, "AUTH", name, callerInfo(from, name))
 		return nil, ErrWrongPass
 	}
-	c.become(users, user)
+	c := &Caller{gateway: g, addr: from, ctx: context.Background()}
+	c.who.LogIn(users, user, &hash, false)
 	return c, nil
 }
 
 // Guest returns a Caller for the default user, without a password. The error is ErrNoAuth if that user has
 // one, or ErrProtected.
 func (s *Server) Guest(from net.Addr) (*Caller, error) {
-	if s.isProtectedFrom(from) {
+	if s.gateway.protection.refusesAddr(from) {
 		return nil, ErrProtected
 	}
-	c := &Caller{server: s, addr: from, ctx: context.Background()}
-	users := s.users.current.Load()
+	c := &Caller{gateway: s.gateway, addr: from, ctx: context.Background()}
+	users := s.gateway.users.Current()
 	if !users.Default().NeedsNoAuth() {
 		return nil, ErrNoAuth
 	}
-	c.become(users, users.Default())
+	c.who.BeDefault(users)
 	return c, nil
 }
 
-// Until tells the caller that its client waits no longer than ctx lasts. A call that had to wait is not executed afterwards:
-// the client may make it again.
+// Until sets the context of the client's request. A call that is still waiting when ctx is done is not executed,
+// because the client may repeat it.
 func (c *Caller) Until(ctx context.Context) { c.ctx = ctx }
 
-// become sets the user of the caller. Without a user, nil, every call is refused.
-func (c *Caller) become(users *acl.Users, user *acl.User) {
-	w := &c.who
-	w.users, w.user, w.mustLogIn = users, user, user == nil
-	w.limited = user == nil || !user.Unlimited()
-	if user != nil {
-		w.name = user.Name
-	}
-}
-
-// renew finds the user among users that have changed. The caller has none if that could not log in any more.
+// renew looks up the user again if the users have changed.
 func (c *Caller) renew() {
-	w, now := &c.who, c.server.users.current.Load()
-	if now == w.users {
-		return
+	if now := c.gateway.users.Current(); now != c.who.Users() {
+		c.who.Reauthenticate(now)
 	}
-	u := now.Find(w.name)
-	switch {
-	case u == nil:
-	case w.user == nil || u.Born != w.user.Born, w.proof != nil && !u.Accepts(*w.proof), w.proof == nil && !u.NeedsNoAuth():
-		u = nil
-	}
-	c.become(now, u)
 }
 
 // Name returns the name of the user.
-func (c *Caller) Name() string { return c.who.name }
+func (c *Caller) Name() string { return c.who.Name() }
 
-// Proven says whether the user has given a password, and needs one.
-func (c *Caller) Proven() bool {
-	return c.who.proof != nil && c.who.user != nil && !c.who.user.NoPass()
-}
+// Proven reports whether the user has given a password, and needs one.
+func (c *Caller) Proven() bool { return c.who.GavePassword() }
 
-// IsLocal says whether the client is on this machine.
+// IsLocal reports whether the client is on this machine.
 func (c *Caller) IsLocal() bool { return isLocal(c.addr) }
 
 // shownAs is part of origin.
 func (c *Caller) shownAs() (addr, name string) { return c.addr.String(), "" }
 
 // clientInfo is part of origin.
-func (c *Caller) clientInfo() string {
-	return fmt.Sprintf("id=0 addr=%s name= db=0 user=%s", c.addr, c.who.name)
+func (c *Caller) clientInfo() string { return callerInfo(c.addr, c.who.Name()) }
+
+func callerInfo(addr net.Addr, user string) string {
+	return fmt.Sprintf("id=0 addr=%s name= db=0 user=%s", addr, user)
 }
 
 // May returns the error with which Redis would refuse a call, of any command: NOPERM, an unknown command, a
@@ -124,25 +110,25 @@ func (c *Caller) May(args ...[]byte) resp.Reply {
 	return refusal
 }
 
-// Sees says whether the user may make a call, for parts of a page that are left out otherwise. A refusal is
-// neither counted nor in ACL LOG.
+// Sees reports whether the user may make a call. It is for deciding which parts of a page to show, so a refusal is
+// neither counted nor added to ACL LOG.
 func (c *Caller) Sees(args ...[]byte) bool {
 	c.renew()
-	spec, _ := c.server.table.Resolve(args)
-	return spec != nil && !c.server.permits(&c.who, spec, args).IsError()
+	spec, _ := c.gateway.table.Resolve(args)
+	return spec != nil && !c.gateway.users.Permits(&c.who, spec, args).IsError()
 }
 
 // admit finds the route of a call, or the error that it is refused with, which is counted.
 func (c *Caller) admit(args [][]byte) (*route, resp.Reply) {
 	c.renew()
-	r, refusal := c.server.admit(&c.who, nil, args)
-	if refusal.IsError() && c.server.users.refreshAfterDenial(&c.who) {
+	r, refusal := c.gateway.admit(&c.who, nil, args)
+	if refusal.IsError() && (c.gateway.users.RefreshAfterDenial(&c.who) || c.gateway.awaitVersionAfter(c.ctx, &refusal)) {
 		c.renew()
-		r, refusal = c.server.admit(&c.who, nil, args)
+		r, refusal = c.gateway.admit(&c.who, nil, args)
 	}
 	if refusal.IsError() {
-		c.server.logDenial(&c.who, c, deniedTopLevel, args)
-		c.server.countRefusal(args, refusal.Text)
+		c.gateway.users.LogDenial(&c.who, access.TopLevel, args, c.clientInfo)
+		c.gateway.recorder.countRefusal(args, refusal.Text)
 		return nil, refusal
 	}
 	return r, refusal
@@ -179,7 +165,7 @@ func (c *Caller) Watch(db int, key []byte) (fsm.Watched, resp.Reply) {
 		}
 		call := command.WatchCall(db, [][]byte{key})
 		req := &fsm.Request{Calls: []fsm.Call{call}}
-		c.who.sign(req)
+		c.who.Sign(req)
 		replies, again := c.run(req, &executed{from: c, ran: []ranCall{{route: r, args: &args, db: int32(db)}}})
 		switch {
 		case again:
@@ -195,10 +181,10 @@ func (c *Caller) execute(db int, atomic bool, watched []fsm.Watched, calls [][][
 	replies []resp.Reply, stale bool) {
 	for {
 		c.renew()
-		users := c.who.users
+		users := c.who.Users()
 		req := &fsm.Request{Atomic: atomic, Watched: watched, Abandoned: func() bool { return c.ctx.Err() != nil },
-			Clock: c.server.nanoseconds}
-		c.who.sign(req)
+			Clock: c.gateway.nanoseconds}
+		c.who.Sign(req)
 		e := &executed{from: c}
 		replies = make([]resp.Reply, len(calls))
 		for i := range calls {
@@ -206,7 +192,7 @@ func (c *Caller) execute(db int, atomic bool, watched []fsm.Watched, calls [][][
 				return slices.Repeat(replies[i:i+1], len(calls)), false
 			}
 		}
-		if c.who.users != users {
+		if c.who.Users() != users {
 			continue // some calls were checked with other users
 		}
 		if len(req.Calls) == 0 {
@@ -228,7 +214,7 @@ func (c *Caller) execute(db int, atomic bool, watched []fsm.Watched, calls [][][
 	}
 }
 
-// asides are the calls that a face adds to that of its client, to describe the key.
+// asides are the calls that a front end adds to the call of its client, to describe the key.
 var asides = map[string]bool{"VERSION": true, "PTTL": true}
 
 // add puts a call into a request, or returns the error that it is refused with.
@@ -236,7 +222,7 @@ func (c *Caller) add(req *fsm.Request, e *executed, db int, args *[][]byte) resp
 	r, refusal := c.admit(*args)
 	if r != nil && (r.handler != nil || r.users) {
 		refusal = errNotHere
-		c.server.countRefusal(*args, refusal.Text)
+		c.gateway.recorder.countRefusal(*args, refusal.Text)
 	}
 	if refusal.IsError() {
 		return refusal
@@ -246,7 +232,7 @@ func (c *Caller) add(req *fsm.Request, e *executed, db int, args *[][]byte) resp
 	call.Aside = asides[r.spec.Name]
 	req.Calls = append(req.Calls, call)
 	if r.script && e.scripts == nil {
-		e.scripts = c.server.newScriptCalls()
+		e.scripts = c.gateway.recorder.newScriptCalls()
 		req.Trace = e.scripts
 	}
 	return refusal
@@ -256,48 +242,85 @@ func (c *Caller) add(req *fsm.Request, e *executed, db int, args *[][]byte) resp
 // nothing was executed and the calls have to be checked again. There are no replies if a watched key has
 // changed.
 func (c *Caller) run(req *fsm.Request, e *executed) (replies []resp.Reply, again bool) {
-	s := c.server
+	g := c.gateway
 	var err error
-	defer s.pause.enter(s.ctx, slices.ContainsFunc(e.ran, isWrite))()
+	defer g.pause.Enter(g.ctx, slices.ContainsFunc(e.ran, isWrite))()
 	if c.ctx.Err() != nil { // as Until promises
 		err = command.ErrNoLeader
 	}
-	begun := s.clock()
+	begun := g.clock.now()
 	if err == nil {
-		err = s.engine.Do(req)
+		err = c.do(req)
 	}
-	err = s.finishRequest(&c.who, c, req, err)
+	err = g.finishRequest(&c.who, c, req, err)
 	switch {
 	case errors.Is(err, command.ErrUsersChanged):
-		s.users.refresh()
+		g.users.Refresh()
 		return nil, true
 	case err == nil && req.Stale:
 		return nil, false
 	}
-	replies = s.repliesTo(req, err, e.ran, e.scripts)
+	replies = g.repliesTo(req, err, e.ran, e.scripts)
 	if err != nil {
-		e.scripts = nil // what they have called does not count, and after ErrUncertain the engine may still write to it
+		e.scripts = nil // their calls do not count, and after ErrUncertain the engine may still write to it
 	}
-	if e.took = s.clock() - begun; err == nil {
+	if e.took = g.clock.now() - begun; err == nil {
 		e.busy = time.Duration(req.Ran)
 	}
-	s.account(e)
+	g.recorder.record(e)
 	return replies, false
 }
 
-// Reserve takes memory for a large request or reply of another listener out of the budget that all clients
-// share. It waits a little for it. ok: there was enough, and free has to be called once to give it back.
-func (s *Server) Reserve(n int64) (free func(), ok bool) {
-	if n <= connection.SmallBuffer {
-		return func() {}, true
+// Hold charges the replies that the caller gets, and what it reserves, to maxmemory-clients until release is
+// called. If other clients wait for that memory and Moved has not been called for a while, disconnect is called,
+// and has to end the transfer.
+func (c *Caller) Hold(disconnect func()) (release func()) {
+	var evict func(error, int64)
+	if disconnect != nil {
+		evict = func(reason error, bytes int64) {
+			c.gateway.resources.noteEviction(c.addr, reason, bytes)
+			disconnect()
+		}
 	}
-	b := s.limits.Budget
-	n = min(n, b.Size())
-	if !b.Take(n) {
-		return nil, false
+	share := c.gateway.resources.limits.Budget.NewShare(evict)
+	share.IsServed, c.share, c.account = c.served.Load, share, &quota.Account{}
+	c.account.Init(share)
+	stop := context.AfterFunc(c.ctx, share.Interrupt)
+	return func() {
+		stop()
+		share.Close()
+		c.share, c.account = nil, nil
 	}
-	return func() { b.Give(n) }, true
 }
 
-// BodyMax returns the most bytes that a value may have: proto-max-bulk-len.
-func (s *Server) BodyMax() int64 { return s.limits.BulkMax.Load() }
+// Reserve waits for n more bytes for a request that is being received. It returns false if the memory is not
+// available. Hold has to be called first, as for ReserveReply and Moved.
+func (c *Caller) Reserve(n int64) bool {
+	return n <= connection.SmallBuffer || c.share.Take(connection.Requests, n)
+}
+
+// ReserveReply waits for n bytes in which a reply with a Stream is gathered. It is false if the client has gone.
+func (c *Caller) ReserveReply(n int64) bool { return c.account.Await(n) }
+
+// Moved notes that the client has sent or received bytes.
+func (c *Caller) Moved() { c.share.Moved() }
+
+// do has the engine execute a request as a whole, and repeats it after waiting for memory for its replies.
+func (c *Caller) do(req *fsm.Request) error {
+	if c.account == nil {
+		defer c.Hold(nil)()
+	}
+	c.served.Store(true)
+	defer c.served.Store(false)
+	defer c.Moved()
+	for {
+		err := c.account.Do(c.gateway.engine, req, true)
+		bytes := quota.Shortfall(err)
+		if bytes == 0 {
+			return err
+		}
+		if req.Discard(); !c.account.Await(bytes) {
+			return command.ErrClosed
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/pause"
 )
 
 // newGuest returns a server, and a guest on this machine.
@@ -186,7 +187,7 @@ func TestDenialIsForgotten(t *testing.T) {
 		if !strings.Contains(reply, "ERR unknown command") {
 			t.Errorf("reply to an unknown command: %q", reply)
 		}
-		if denials := s.users.log.show(10); len(denials.Elems) > 0 {
+		if denials := s.gateway.users.Denials.Show(10); len(denials.Elems) > 0 {
 			t.Errorf("ACL LOG: %v", denials)
 		}
 	}
@@ -247,14 +248,14 @@ func TestCallerThatLeavesPause(t *testing.T) {
 	s, c := newGuest(t, newFakeEngine())
 	ctx, leave := context.WithCancel(t.Context())
 	c.Until(ctx)
-	s.pause.set(pauseWrites, time.Now().Add(50*time.Millisecond))
+	s.gateway.pause.Set(pause.Writes, time.Now().Add(50*time.Millisecond))
 	leave()
 	if reply := c.Do(0, []byte("SET"), []byte("k"), []byte("v")); !strings.HasPrefix(reply.Text, "CLUSTERDOWN") {
 		t.Errorf("the call was executed after the pause: %q", reply.Text)
 	}
 }
 
-// TestPauseAwaitsCallers: when CLIENT PAUSE is answered, no write of another face is under way.
+// TestPauseAwaitsCallers: when CLIENT PAUSE is answered, no write of a Caller is in progress.
 func TestPauseAwaitsCallers(t *testing.T) {
 	e := newFakeEngine()
 	e.entered, e.hold = make(chan struct{}), make(chan struct{})
@@ -265,19 +266,12 @@ func TestPauseAwaitsCallers(t *testing.T) {
 		close(written)
 	}()
 	<-e.entered
-	s.pause.set(pauseWrites, time.Now().Add(time.Hour))
-	settled := make(chan struct{})
-	client := newSession(s, s.newConn(arrival{Conn: &relayedConn{}}), 1)
-	go func() {
-		client.awaitSettled()
-		close(settled)
-	}()
-	select {
-	case <-settled:
-		t.Error("the pause has begun during a write")
-	case <-time.After(10 * settleEvery):
+	if !s.gateway.pause.Writing() {
+		t.Error("CLIENT PAUSE would not wait for the write")
 	}
 	close(e.hold)
 	<-written
-	<-settled
+	if s.gateway.pause.Writing() {
+		t.Error("CLIENT PAUSE would wait for a write that has ended")
+	}
 }

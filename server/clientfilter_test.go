@@ -38,7 +38,7 @@ func TestClientFilters(t *testing.T) {
 			t.Errorf("%s: %q, want %q", test.options, got, test.want)
 		}
 	}
-	for options, want := range map[string]string{"ID 0": "-" + errKillID.Text, "ID x": "-" + errKillID.Text, "ID 5 x": "-ERR syntax error",
+	for options, want := range map[string]string{"ID 0": "-" + "ERR client-id should be greater than 0", "ID x": "-" + "ERR client-id should be greater than 0", "ID 5 x": "-ERR syntax error",
 		"ID 5 6 7": ":0", "NOT-DB 3": ":0", "FLAGS T": ":1"} {
 		if got := b.call(append([]string{"CLIENT", "KILL"}, strings.Fields(options)...)...); got != want+"\r\n" {
 			t.Errorf("CLIENT KILL %s: %q, want %q", options, got, want)

@@ -1,360 +1,235 @@
 package server
 
 import (
-	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/tidwall/redcon"
+
+	"redoubt/fsm"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
-	"redoubt/server/internal/pubsub"
+	"redoubt/server/internal/clientlist"
+	"redoubt/server/internal/pause"
+	"redoubt/server/internal/syntax"
 )
+
+// clientCommands implements the subcommands of CLIENT, except those of tracking.go.
+type clientCommands struct {
+	clients *registry
+	peers   peers
+	users   *access.Users
+	pause   *pause.State
+	queues  *blocking.Queues
+	clock   clock
+}
+
+func (h *clientCommands) handlers() map[string]handler {
+	return map[string]handler{
+		"CLIENT ID": clientID, "CLIENT INFO": clientInfo, "CLIENT GETNAME": clientGetName, "CLIENT SETNAME": clientSetName,
+		"CLIENT SETINFO": clientSetInfo, "CLIENT REPLY": clientReply,
+		"CLIENT NO-EVICT": clientSwitch(func(l *labels, on bool) { l.noEvict = on }),
+		"CLIENT NO-TOUCH": clientSwitch(func(l *labels, on bool) { l.noTouch = on }),
+		"CLIENT LIST":     h.list, "CLIENT KILL": h.kill, "CLIENT UNBLOCK": h.unblock,
+		"CLIENT PAUSE": h.beginPause, "CLIENT UNPAUSE": h.endPause,
+	}
+}
 
 func clientID(s *session, _ [][]byte) resp.Reply { return resp.NewInt(s.id) }
 
 func clientInfo(s *session, args [][]byte) resp.Reply {
-	defer s.setArgs(args)()
-	return resp.NewVerbatim("txt", string(s.describe(nil, time.Now())))
+	defer s.profile.showArgs(args)()
+	return resp.NewVerbatim("txt", s.clientInfo()+"\n")
 }
 
 func clientGetName(s *session, _ [][]byte) resp.Reply {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.profile.name == "" {
-		return resp.Nil
+	if name := s.profile.get().name; name != "" {
+		return resp.NewBulkString(name)
 	}
-	return resp.NewBulkString(s.profile.name)
+	return resp.Nil
 }
 
 func clientSetName(s *session, args [][]byte) resp.Reply {
 	if !isPrintable(args[2]) {
 		return errName
 	}
-	s.setName(args[2])
+	s.profile.update(func(l *labels) { l.name = string(args[2]) })
 	return resp.OK
 }
 
 func clientSetInfo(s *session, args [][]byte) resp.Reply {
-	var field *string
-	switch {
-	case is(args[2], "LIB-NAME"):
-		field = &s.profile.libName
-	case is(args[2], "LIB-VER"):
-		field = &s.profile.libVersion
+	switch isName := syntax.Is(args[2], "LIB-NAME"); {
+	case !isName && !syntax.Is(args[2], "LIB-VER"):
+		return syntax.Errorf("Unrecognized option '%s'", args[2])
+	case !isPrintable(args[3]):
+		return syntax.Errorf("%s cannot contain spaces, newlines or special characters.", args[2])
+	case isName:
+		s.profile.update(func(l *labels) { l.libName = string(args[3]) })
 	default:
-		return errorf("Unrecognized option '%s'", args[2])
+		s.profile.update(func(l *labels) { l.libVersion = string(args[3]) })
 	}
-	if !isPrintable(args[3]) {
-		return errorf("%s cannot contain spaces, newlines or special characters.", args[2])
-	}
-	s.mu.Lock()
-	*field = string(args[3])
-	s.mu.Unlock()
 	return resp.OK
 }
 
-func clientNoEvict(s *session, args [][]byte) resp.Reply {
-	return s.setFlag(&s.profile.noEvict, args[2])
-}
-
-func clientNoTouch(s *session, args [][]byte) resp.Reply {
-	return s.setFlag(&s.profile.noTouch, args[2])
-}
-
-func (s *session) setFlag(flag *bool, value []byte) resp.Reply {
-	on := is(value, "ON")
-	if !on && !is(value, "OFF") {
-		return errSyntax
+// clientSwitch returns the handler of a subcommand that takes ON or OFF.
+func clientSwitch(set func(l *labels, on bool)) handler {
+	return func(s *session, args [][]byte) resp.Reply {
+		on := syntax.Is(args[2], "ON")
+		if !on && !syntax.Is(args[2], "OFF") {
+			return syntax.ErrSyntax
+		}
+		s.profile.update(func(l *labels) { set(l, on) })
+		return resp.OK
 	}
-	s.mu.Lock()
-	*flag = on
-	s.mu.Unlock()
-	return resp.OK
 }
 
 func clientReply(s *session, args [][]byte) resp.Reply {
-	switch {
-	case is(args[2], "ON"):
-		s.setReplies(repliesOn)
-		return resp.OK
-	case is(args[2], "OFF"):
-		s.setReplies(repliesOff)
-	case is(args[2], "SKIP"):
-		s.skip = s.replies == repliesOn
-	default:
-		return errSyntax
+	switch off := syntax.Is(args[2], "OFF"); {
+	case off || syntax.Is(args[2], "ON"):
+		s.out.Mute(off)
+		s.conn.Silent = off
+		return resp.OK // dropped after OFF
+	case syntax.Is(args[2], "SKIP"):
+		s.out.SkipNext()
+		return resp.Reply{}
 	}
-	return resp.Reply{}
+	return syntax.ErrSyntax
 }
 
-func (s *session) setReplies(mode replyMode) {
-	s.replies, s.skip = mode, false
-	s.conn.Silent = mode == repliesOff
-}
-
-// clientUnblock ends the wait of another client for keys or for replicas.
-func clientUnblock(s *session, args [][]byte) resp.Reply {
+// unblock implements CLIENT UNBLOCK, which ends the wait of another client for keys or for replicas.
+func (h *clientCommands) unblock(s *session, args [][]byte) resp.Reply {
 	reply := blocking.TimedOut
 	if len(args) == 4 {
 		switch {
-		case is(args[3], "ERROR"):
+		case syntax.Is(args[3], "ERROR"):
 			reply = errUnblocked
-		case !is(args[3], "TIMEOUT"):
+		case !syntax.Is(args[3], "TIMEOUT"):
 			return errUnblock
 		}
 	}
-	id, ok := parseInt(args[2])
+	id, ok := fsm.ParseInt(args[2])
 	if !ok {
-		return errNotInteger
+		return syntax.ErrNotInteger
 	}
-	if c := s.server.find(id); c != nil && c.endWait(reply) {
+	if c := h.clients.find(id); c != nil && c.wait.interrupt(reply) ||
+		slices.ContainsFunc(h.peers.ask(s, args, []int64{id}), func(answer redcon.RESP) bool { return answer.Int() == 1 }) {
 		return resp.NewInt(1)
-	}
-	for _, answer := range s.askOthers(args, []int64{id}) {
-		if answer.Int() == 1 {
-			return resp.NewInt(1)
-		}
 	}
 	return resp.NewInt(0)
 }
 
-// setUnblock registers the function that CLIENT UNBLOCK calls; nil if the session does not wait.
-func (s *session) setUnblock(unblock func(reply resp.Reply) bool) {
-	s.mu.Lock()
-	s.unblock = unblock
-	s.mu.Unlock()
-}
-
-// endWait ends the wait of the session, and reports whether it was waiting.
-func (s *session) endWait(reply resp.Reply) bool {
-	s.mu.Lock()
-	unblock := s.unblock
-	s.mu.Unlock()
-	return unblock != nil && unblock(reply)
-}
-
-func (s *session) doesNotTouch() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.profile.noTouch
-}
-
-func clientPause(s *session, args [][]byte) resp.Reply {
-	mode := pauseAll
-	if len(args) > 4 {
-		return errorf("wrong number of arguments for 'client|pause' command")
+// beginPause implements CLIENT PAUSE. It answers when the calls that began before the pause have ended, since in
+// Redis no call is in progress then either.
+func (h *clientCommands) beginPause(s *session, args [][]byte) resp.Reply {
+	mode := pause.All
+	switch {
+	case len(args) > 4:
+		return syntax.Errorf("wrong number of arguments for 'client|pause' command")
+	case len(args) == 4 && syntax.Is(args[3], "WRITE"):
+		mode = pause.Writes
+	case len(args) == 4 && !syntax.Is(args[3], "ALL"):
+		return errPauseMode
 	}
-	if len(args) == 4 {
-		switch {
-		case is(args[3], "WRITE"):
-			mode = pauseWrites
-		case !is(args[3], "ALL"):
-			return errPauseMode
-		}
-	}
-	wait, refusal := parseTimeout(args[2])
+	duration, refusal := parseTimeout(args[2])
 	if refusal.IsError() {
 		return refusal
 	}
-	s.server.pause.set(mode, time.Now().Add(wait))
-	s.awaitSettled()
+	defer s.wait.begin()() // a client that begins another pause must not wait for this call
+	h.pause.Set(mode, time.Now().Add(duration))
+	begun := h.clock.now()
+	for _, c := range h.clients.all() {
+		h.pause.Drain(s.life.ctx, func() bool { return c.isExecutingSince(begun) })
+	}
+	h.pause.Drain(s.life.ctx, h.pause.Writing)
+	h.pause.Drain(s.life.ctx, h.queues.Attempting)
 	return resp.OK
 }
 
-func clientUnpause(s *session, _ [][]byte) resp.Reply {
-	s.server.pause.end()
+// isExecutingSince reports whether the session is executing calls that it began before t. A session that is waiting,
+// for whatever reason, does not count, because it checks the pause afterwards. Any goroutine may call this method.
+func (s *session) isExecutingSince(t time.Duration) bool {
+	if !s.conn.Executing() || s.wait.blocked() || time.Duration(s.profile.lastUse.Load()) > t {
+		return false
+	}
+	if r := s.profile.last.Load(); r != nil && r.alone && r.handler != nil && !r.write && r.spec.Name != "EXEC" {
+		return false // commands such as SAVE take long, and do not write to the keyspace
+	}
+	return !s.conn.Out.AwaitsClient()
+}
+
+func (h *clientCommands) endPause(*session, [][]byte) resp.Reply {
+	h.pause.End()
 	return resp.OK
 }
 
-// sorted returns all clients in the order in which they have connected.
-func (s *Server) sorted() []*session {
-	all := slices.DeleteFunc(s.all(), func(c *session) bool { return c.gone() || c.relayed.isCall() })
-	slices.SortFunc(all, func(a, b *session) int { return cmp.Compare(a.id, b.id) })
-	return all
-}
-
-// clientList is CLIENT LIST. It lists the clients of all nodes in the order in which they have connected, or in that of
-// the ids that are asked for.
-func clientList(s *session, args [][]byte) resp.Reply {
-	defer s.setArgs(args)()
-	f, refusal := s.server.parseClientFilter(args[2:], true)
+// list implements CLIENT LIST. It lists the clients of all nodes in the order in which they have connected, or in
+// the order of the given IDs.
+func (h *clientCommands) list(s *session, args [][]byte) resp.Reply {
+	defer s.profile.showArgs(args)()
+	filter, refusal := clientlist.ParseFilter(h.users.Current(), args[2:], true)
 	if refusal.IsError() {
 		return refusal
 	}
 	lines := map[int64]string{}
-	for _, answer := range s.askOthers(args, f.ids) {
+	for _, answer := range h.peers.ask(s, args, filter.IDs) {
 		for line := range strings.Lines(answer.String()) {
 			first, _, _ := strings.Cut(strings.TrimPrefix(line, "id="), " ")
-			if id, ok := parseInt([]byte(first)); ok {
+			if id, ok := fsm.ParseInt([]byte(first)); ok {
 				lines[id] = line
 			}
 		}
 	}
-	now := time.Now()
-	for _, c := range s.server.sorted() {
-		if f.matches(c, s) {
-			lines[c.id] = string(c.describe(nil, now))
-		}
+	for _, c := range h.selected(&filter, s.id) {
+		lines[c.id] = c.clientInfo() + "\n"
 	}
-	if f.ids == nil {
-		f.ids = slices.Sorted(maps.Keys(lines))
+	ids := filter.IDs
+	if ids == nil {
+		ids = slices.Sorted(maps.Keys(lines))
 	}
-	var text []byte
-	for _, id := range f.ids {
-		text = append(text, lines[id]...)
+	var text strings.Builder
+	for _, id := range ids {
+		text.WriteString(lines[id])
 	}
-	return resp.NewVerbatim("txt", string(text))
+	return resp.NewVerbatim("txt", text.String())
 }
 
-// isClientType reports whether Redis has such a type of clients. Of the last three there are none here.
-func isClientType(name []byte) bool {
-	return slices.ContainsFunc([]string{typeNormal, typePubSub, "REPLICA", "SLAVE", "MASTER"},
-		func(word string) bool { return is(name, word) })
+// selected returns the clients of this node that a filter selects. self is the calling client.
+func (h *clientCommands) selected(filter *clientlist.Filter, self int64) []*session {
+	return slices.DeleteFunc(h.clients.listed(), func(c *session) bool { return !filter.Matches(c.id, self, c.entry) })
 }
 
-const (
-	typeNormal = "NORMAL"
-	typePubSub = "PUBSUB"
-)
-
-func (s *session) clientType() string {
-	if s.subscriber.Subscribed() {
-		return typePubSub
-	}
-	return typeNormal
-}
-
-// setArgs makes CLIENT LIST show the size of the arguments of a call, until the returned function is called.
-func (s *session) setArgs(args [][]byte) (unset func()) {
-	size := 0
-	for _, arg := range args {
-		size += len(arg)
-	}
-	s.argBytes.Store(int64(size))
-	return func() { s.argBytes.Store(0) }
-}
-
-// flags are the letters that CLIENT LIST shows for the state of the client.
-func (s *session) flags() (flags string) {
-	s.mu.Lock()
-	noEvict, noTouch := s.profile.noEvict, s.profile.noTouch
-	s.mu.Unlock()
-	if s.monitoring.Load() {
-		flags += "O"
-	}
-	if s.subscriber.Subscribed() {
-		flags += "P"
-	}
-	if s.multi.calls.Load() > 0 {
-		flags += "x"
-	}
-	if s.blocked.Load() > 0 {
-		flags += "b"
-	}
-	tracks, _ := s.server.tracking.Flags(s.id)
-	flags += tracks
-	if s.conn.Ending() {
-		flags += "A"
-	}
-	if s.readOnly.Load() {
-		flags += "r"
-	}
-	if noEvict {
-		flags += "e"
-	}
-	if noTouch {
-		flags += "T"
-	}
-	return cmp.Or(flags, "N")
-}
-
-// describe appends a line of CLIENT LIST. A connection has buffers only while a pipeline is executed, so qbuf
-// shows the size of the pipeline, and qbuf-free, rbs, rbp and obl are always 0.
-func (s *session) describe(dst []byte, now time.Time) []byte {
-	s.mu.Lock()
-	p := s.profile
-	s.mu.Unlock()
-	events, last := "r", "NULL"
-	pieces, waiting := s.conn.Queued()
-	if pieces > 0 {
-		events = "rw"
-	}
-	if r := s.last.Load(); r != nil {
-		last = r.spec.FullName()
-	}
-	idle := s.server.clock() - time.Duration(s.lastUse.Load())
-	_, redirect := s.server.tracking.Flags(s.id)
-	return fmt.Appendf(dst, "id=%d addr=%s laddr=%s fd=%d name=%s age=%d idle=%d flags=%s db=%d "+
-		"sub=%d psub=%d ssub=%d multi=%d qbuf=%d qbuf-free=0 argv-mem=%d multi-mem=%d rbs=0 rbp=0 obl=0 "+
-		"oll=%d omem=%d tot-mem=%d events=%s cmd=%s user=%s redir=%d resp=%d lib-name=%s "+
-		"lib-ver=%s\n",
-		s.id, s.conn.RemoteAddr(), s.conn.LocalAddr(), s.fd, p.name,
-		int64(now.Sub(s.opened).Seconds()), max(0, int64(idle.Seconds())), s.flags(),
-		s.db.Load(), s.subscriber.Count(pubsub.Channels), s.subscriber.Count(pubsub.Patterns),
-		s.subscriber.Count(pubsub.ShardChannels), s.multi.calls.Load()-1, s.queryBytes(), s.argBytes.Load(), s.multi.held.Load(),
-		pieces, waiting, s.memory(waiting), events, last, p.user, redirect, s.proto.Load(), p.libName,
-		p.libVersion)
-}
-
-// sessionBytes is about what an idle connection takes: mostly redcon's buffers and the stack of its
-// goroutine.
-const sessionBytes = 22 << 10
-
-// queryBytes returns the size of the pipeline that is being executed.
-func (s *session) queryBytes() int64 {
-	if !s.conn.Executing() {
-		return 0
-	}
-	return s.pipeline.Load()
-}
-
-// memory returns about how many bytes the client takes. waiting is the size of the replies that it has yet to
-// read.
-func (s *session) memory(waiting int) int64 {
-	return sessionBytes + int64(waiting) + s.multi.held.Load() + s.queryBytes() + s.argBytes.Load()
-}
-
-// clientKill is CLIENT KILL, for the clients of all nodes.
-func clientKill(s *session, args [][]byte) resp.Reply {
-	old := len(args) == 3 // the form of the first releases of Redis: it has one address, and spares nobody
-	if old {
+// kill implements CLIENT KILL, for the clients of all nodes.
+func (h *clientCommands) kill(s *session, args [][]byte) resp.Reply {
+	oldForm := len(args) == 3 // CLIENT KILL address, which does not skip the caller
+	if oldForm {
 		args = [][]byte{args[0], args[1], []byte("ADDR"), args[2], []byte("SKIPME"), []byte("NO")}
 	}
-	f, refusal := s.server.parseClientFilter(args[2:], false)
+	filter, refusal := clientlist.ParseFilter(h.users.Current(), args[2:], false)
 	if refusal.IsError() {
 		return refusal
 	}
-	if s.profile.strays {
+	if s.options.foreignSentinel {
 		return resp.NewInt(0)
 	}
 	killed := int64(0)
-	for _, answer := range s.askOthers(args, f.ids) {
+	for _, answer := range h.peers.ask(s, args, filter.IDs) {
 		killed += answer.Int()
 	}
-	for _, c := range s.server.sorted() {
-		if !f.matches(c, s) {
-			continue
-		}
-		killed++
-		if c == s {
+	for _, c := range h.selected(&filter, s.id) {
+		if killed++; c == s {
 			s.leaving = true
 		} else {
-			c.kill()
+			c.life.kill()
 		}
 	}
 	switch {
-	case !old:
+	case !oldForm:
 		return resp.NewInt(killed)
 	case killed == 0:
 		return errNoClient
 	}
 	return resp.OK
-}
-
-func (s *session) isUser(name []byte) bool {
-	own, _ := s.userName()
-	return own == string(name)
 }

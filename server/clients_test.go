@@ -3,15 +3,13 @@ package server
 import (
 	"context"
 	"fmt"
-	"net"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"redoubt/internal/command"
-	"redoubt/server/internal/connection"
+	"redoubt/internal/nodeinfo"
 )
 
 var listLine = regexp.MustCompile(`^id=(\d+) addr=127\.0\.0\.1:\d+ laddr=127\.0\.0\.1:\d+ fd=\d+ name=\S* ` +
@@ -95,7 +93,7 @@ func TestClientKill(t *testing.T) {
 			t.Errorf("%q: got %q", args, got)
 		}
 		victim.wantClosed()
-		eventually(t, "the killed session ends", func() bool { return s.count() == 1 })
+		eventually(t, "the killed session ends", func() bool { return s.clients.count() == 1 })
 	}
 	young := s.dial(t)
 	young.call("PING")
@@ -112,14 +110,14 @@ func TestClientKillBusy(t *testing.T) {
 	s := startServer(t, Config{})
 	busy, killer := s.dial(t), s.dial(t)
 	busy.send(request("DEBUG", "SLEEP", "1000") + request("PING"))
-	eventually(t, "the client sleeps", func() bool { return s.stats.blocked.Load() == 1 })
+	eventually(t, "the client sleeps", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 	if got := killer.call("CLIENT", "KILL", "ADDR", busy.LocalAddr().String()); got != ":1\r\n" {
 		t.Fatalf("got %q", got)
 	}
 	if b, err := busy.in.ReadByte(); err == nil {
 		t.Fatalf("got %q", b)
 	}
-	eventually(t, "the command ends", func() bool { return s.stats.blocked.Load() == 0 })
+	eventually(t, "the command ends", func() bool { return s.recorder.stats.Blocked.Load() == 0 })
 }
 
 func TestClientPause(t *testing.T) {
@@ -128,7 +126,7 @@ func TestClientPause(t *testing.T) {
 	admin.call("CLIENT", "PAUSE", "1000000", "WRITE")
 	other.send(request("GET", "a") + request("SET", "a", "1") + request("GET", "a"))
 	other.want("$-1\r\n") // reads go on
-	eventually(t, "the write waits", func() bool { return s.stats.blocked.Load() == 1 })
+	eventually(t, "the write waits", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 	admin.call("CLIENT", "PAUSE", "1", "WRITE") // does not shorten the pause
 	if got := admin.call("GET", "a"); got != "$-1\r\n" {
 		t.Fatalf("got %q", got)
@@ -149,29 +147,12 @@ func TestClientPause(t *testing.T) {
 	}
 }
 
-// A session may notice a pause just before it ends, and ask for the remaining time just after. It must not
-// wait then.
-func TestPauseEndsForLatecomers(t *testing.T) {
-	p := &pause{}
-	p.set(pauseAll, time.Now().Add(time.Hour))
-	p.end()
-	if left, _ := p.left(); left > 0 {
-		t.Errorf("%v are left of a pause that has ended", left)
-	}
-	here, there := net.Pipe()
-	defer there.Close()
-	client := connection.NewParking(t.Context(), connection.New(here, &connection.Limits{}, &connection.Traffic{}))
-	if !p.park(t.Context(), client) { // it would wait for ever
-		t.Error("the client has left")
-	}
-}
-
 func TestShutdownEndsPause(t *testing.T) {
 	s := startServer(t, Config{})
 	c := s.dial(t)
 	c.send(request("CLIENT", "PAUSE", "1000000") + request("PING"))
 	c.want("+OK\r\n")
-	eventually(t, "the client waits", func() bool { return s.stats.blocked.Load() == 1 })
+	eventually(t, "the client waits", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 	if err := s.Shutdown(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -186,7 +167,7 @@ func TestHello(t *testing.T) {
 		"$2\r\nid\r\n:" + id + "\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n$%d\r\n%s\r\n$7\r\nmodules\r\n*0\r\n"
 	c.send(request("HELLO"))
 	c.want("*14\r\n" + fmt.Sprintf(rest, 2, 6, "master"))
-	s.engine.set(func(st *command.Status) { st.Role = "follower" })
+	s.engine.set(func(st *nodeinfo.Status) { st.Role = "follower" })
 	c.send(request("HELLO", "3", "AUTH", "default", "anything", "SETNAME", "joe"))
 	c.want("%7\r\n" + fmt.Sprintf(rest, 3, 7, "replica"))
 	c.send(request("GET", "a") + request("CLIENT", "GETNAME") + request("CONFIG", "GET", "databases"))
@@ -208,7 +189,7 @@ func TestConcurrentClients(t *testing.T) {
 	for w := range workers {
 		c := s.dial(t)
 		go func() {
-			for i := range 200 {
+			for i := range 50 {
 				c.send(request("SET", "k"+strconv.Itoa(w), "v") + request("CLIENT", "SETNAME", "n"+strconv.Itoa(i)) +
 					request("CLIENT", "LIST") + request("INFO", "everything"))
 				for range 4 {

@@ -1,50 +1,17 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"redoubt/internal/command"
+	"redoubt/internal/histogram"
+	"redoubt/server/internal/params"
 )
-
-// commandStats counts the calls of one command.
-type commandStats struct {
-	calls, nanoseconds atomic.Int64
-	rejected           atomic.Int64 // refused before they were executed
-	failed             atomic.Int64 // answered with an error
-	took               atomic.Pointer[histogram]
-}
-
-func (c *commandStats) reset() {
-	c.calls.Store(0)
-	c.nanoseconds.Store(0)
-	c.rejected.Store(0)
-	c.failed.Store(0)
-	c.took.Store(nil)
-}
-
-// add counts calls that were executed together. share is the time that each of them is charged with, and took
-// the time of all, which is their latency. A negative one is not counted.
-func (c *commandStats) add(calls, failed int64, share, took time.Duration) {
-	c.calls.Add(calls)
-	c.nanoseconds.Add(calls * int64(share))
-	if failed > 0 {
-		c.failed.Add(failed)
-	}
-	if took < 0 {
-		return
-	}
-	h := c.took.Load()
-	for h == nil {
-		c.took.CompareAndSwap(nil, new(histogram))
-		h = c.took.Load()
-	}
-	h.note(took, calls)
-}
 
 // CommandStat has the counters of a command or subcommand since the start of the server, or the last CONFIG
 // RESETSTAT.
@@ -75,53 +42,33 @@ type Statistics struct {
 // Statistics returns the counters of commands and errors. Any goroutine may call it. It takes a few
 // microseconds for each command that was called.
 func (s *Server) Statistics() Statistics {
-	st := Statistics{Errors: s.stats.errorCounts()}
-	for r := range s.counted() {
-		st.Commands = append(st.Commands, CommandStat{Name: r.spec.FullName(), Group: r.spec.Category, Calls: r.stats.calls.Load(),
-			Failed: r.stats.failed.Load(), Rejected: r.stats.rejected.Load(), Busy: time.Duration(r.stats.nanoseconds.Load()),
-			Took: r.stats.took.Load().read()})
+	st := Statistics{Errors: s.recorder.stats.Errors()}
+	for _, r := range s.recorder.routes.called() {
+		c := r.stats.Totals()
+		st.Commands = append(st.Commands, CommandStat{Name: r.spec.FullName(), Group: r.spec.Category, Calls: c.Calls,
+			Failed: c.Failed, Rejected: c.Rejected, Busy: c.Busy,
+			Took: r.stats.Latencies()})
 	}
 	return st
 }
 
-// counted yields the routes of the commands that were called, ordered by name, subcommands after their
-// containers.
-func (s *Server) counted() func(yield func(*route) bool) {
-	return func(yield func(*route) bool) {
-		visit := func(spec *command.Spec) bool {
-			r := s.routes[spec]
-			c := &r.stats
-			return c.calls.Load() == 0 && c.rejected.Load() == 0 && c.failed.Load() == 0 || yield(r)
-		}
-		for _, spec := range s.table.All() {
-			if !visit(spec) {
-				return
-			}
-			for i := range spec.Sub {
-				if !visit(&spec.Sub[i]) {
-					return
-				}
-			}
-		}
-	}
-}
-
 func infoCommandStats(t *infoText) {
-	for r := range t.server.counted() {
-		calls, micros := r.stats.calls.Load(), float64(r.stats.nanoseconds.Load())/1e3
+	for _, r := range t.recorder.routes.called() {
+		c := r.stats.Totals()
+		calls, micros := c.Calls, float64(c.Busy)/1e3
 		t.line("cmdstat_"+r.spec.FullName(), fmt.Sprintf(
 			"calls=%d,usec=%d,usec_per_call=%.2f,rejected_calls=%d,failed_calls=%d",
-			calls, int64(micros), micros/float64(max(calls, 1)), r.stats.rejected.Load(), r.stats.failed.Load()))
+			calls, int64(micros), micros/float64(max(calls, 1)), c.Rejected, c.Failed))
 	}
 }
 
 func infoLatencyStats(t *infoText) {
-	if !t.server.latencyTracking.Load() {
+	if !t.recorder.latencyTracking.Load() {
 		return
 	}
-	wanted := *t.server.percentiles.Load()
-	for r := range t.server.counted() {
-		took := r.stats.took.Load().read()
+	wanted := *t.recorder.percentiles.Load()
+	for _, r := range t.recorder.routes.called() {
+		took := r.stats.Latencies()
 		if took.Count == 0 {
 			continue
 		}
@@ -138,8 +85,8 @@ func decimal(f float64) string {
 	return strings.TrimSuffix(strings.TrimRight(strconv.FormatFloat(f, 'f', 6, 64), "0"), ".")
 }
 
-// percentiles parses the value of latency-tracking-info-percentiles.
-func percentiles(value string) ([]float64, error) {
+// parsePercentiles parses the value of latency-tracking-info-percentiles.
+func parsePercentiles(value string) ([]float64, error) {
 	list := []float64{}
 	for _, word := range strings.Fields(value) {
 		p, err := strconv.ParseFloat(word, 64)
@@ -155,7 +102,7 @@ func percentiles(value string) ([]float64, error) {
 }
 
 func checkPercentiles(value string) (string, error) {
-	list, err := percentiles(value)
+	list, err := parsePercentiles(value)
 	words := make([]string, len(list))
 	for i, p := range list {
 		words[i] = decimal(p)
@@ -163,8 +110,13 @@ func checkPercentiles(value string) (string, error) {
 	return strings.Join(words, " "), err
 }
 
-func (s *Server) setPercentiles(checked string) {
-	if list, err := percentiles(checked); err == nil {
-		s.percentiles.Store(&list)
-	}
-}
+// Distribution describes the latencies of the calls of a command.
+type Distribution = histogram.Distribution
+
+// Bucket is a part of a Distribution.
+type Bucket = histogram.Bucket
+
+var (
+	errPercentile      = params.RedisError("Invalid latency-tracking-info-percentiles parameters")
+	errPercentileRange = errors.New("latency-tracking-info-percentiles parameters should sit between [0.0,100.0]")
+)

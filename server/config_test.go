@@ -5,19 +5,23 @@ import (
 	"testing"
 	"time"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
-// A new timeout holds for clients that are idle already, and for no client once it is off.
+// A new timeout also applies to clients that are idle already, but never to subscribers.
 func TestTimeoutChanges(t *testing.T) {
+	t.Parallel()
 	s := startServer(t, Config{})
 	idle, subscriber, admin := s.dial(t), s.dial(t), s.dial(t)
 	idle.call("PING")
 	subscriber.call("SUBSCRIBE", "c")
+	start := time.Now()
 	admin.call("CONFIG", "SET", "timeout", "1")
 	idle.wantClosed()
-	admin = s.dial(t)
-	admin.call("CONFIG", "SET", "timeout", "0")
+	admin.wantClosed()
+	if took := time.Since(start); took < time.Second {
+		t.Errorf("a client was closed after %v", took)
+	}
 	if got := subscriber.call("PING"); got != "*2\r\n$4\r\npong\r\n$0\r\n\r\n" {
 		t.Errorf("the subscriber gets %q", got)
 	}
@@ -26,11 +30,12 @@ func TestTimeoutChanges(t *testing.T) {
 // A client that has sent nothing yet is idle since it has connected, not since the server has started.
 func TestIdleSinceConnection(t *testing.T) {
 	s := startServer(t, Config{})
+	dialed := s.clock.now()
 	s.dial(t)
-	eventually(t, "the server waits for the client", func() bool { return len(s.all()) == 1 && !s.all()[0].conn.Executing() })
-	c := s.all()[0]
-	if idle := c.idleFor(); idle > time.Since(c.opened) {
-		t.Errorf("idle for %v, connected for %v", idle, time.Since(c.opened))
+	eventually(t, "the server waits for the client", func() bool { return len(s.clients.all()) == 1 && !s.clients.all()[0].conn.Executing() })
+	c, now := s.clients.all()[0], s.clock.now()
+	if idle := c.profile.idleFor(c.conn, now); idle > now-dialed {
+		t.Errorf("idle for %v, connected for at most %v", idle, now-dialed)
 	}
 }
 
@@ -38,12 +43,12 @@ func TestIdleSinceConnection(t *testing.T) {
 func TestParametersOfRedis(t *testing.T) {
 	c := startServer(t, Config{}).dial(t)
 	for _, set := range []struct{ name, value, why string }{
-		{"repl-backlog-size", "1mb", ""}, {"slave-read-only", "yes", ""}, {"min-slaves-to-write", "1", ""},
+		{"repl-backlog-size", "1mb", ""}, {"slave-lazy-flush", "yes", ""}, {"min-slaves-to-write", "1", ""},
 		{"min-replicas-to-write", "2", "a write is answered when a majority has it: 1 nodes beside the leader, of 2 in all"},
 		{"client-output-buffer-limit", "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", ""},
 		{"client-output-buffer-limit", "normal 1mb 0 0", "The limit of normal clients is 256 MB: their commands wait while more replies are queued."},
 		{"replica-priority", "100", ""},
-		{"replica-priority", "0", "this server works with the present value only: a leader is elected by the log, and any node may lead"},
+		{"replica-priority", "0", "this server works with the present value only: any voter may lead, and leader-priority says which one should"},
 		{"slaveof", "", "can't set immutable config"}, {"repl-diskless-load", "x", "argument(s) must be one of the following: disabled, on-empty-db, swapdb"},
 	} {
 		want := "+OK\r\n"
@@ -60,7 +65,7 @@ func TestResetStat(t *testing.T) {
 	s := startServer(t, Config{})
 	c := s.dial(t)
 	count := func(hits uint64) {
-		s.engine.set(func(st *command.Status) { st.FSM.KeyHits, st.FSM.ExpiredKeys = hits, hits })
+		s.engine.set(func(st *nodeinfo.Status) { st.FSM.KeyHits, st.FSM.ExpiredKeys = hits, hits })
 	}
 	count(5)
 	c.call("CONFIG", "RESETSTAT")

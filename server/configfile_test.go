@@ -3,6 +3,7 @@ package server
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -48,7 +49,9 @@ func TestConfigRewrite(t *testing.T) {
 }
 
 func TestCheckParameter(t *testing.T) {
-	for name := range startServer(t, Config{}).config.byName { // there is no node yet that could be asked for a value
+	all := startServer(t, Config{}).params.Get([][]byte{[]byte("*")})
+	for pair := range slices.Chunk(all.Elems, 2) { // CheckParameter has no node that it could ask for a value
+		name := pair[0].Text
 		for _, value := range []string{"", "1", "a b"} {
 			if known, _ := CheckParameter(name, value); !known {
 				t.Errorf("%s is unknown", name)

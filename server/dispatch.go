@@ -3,18 +3,18 @@ package server
 import (
 	"bytes"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tidwall/redcon"
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
-	"redoubt/internal/acl"
 	"redoubt/internal/command"
 	"redoubt/internal/failpoint"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
+	"redoubt/server/internal/connection"
+	"redoubt/server/internal/quota"
 )
 
 // Bounds of a request to the engine, which keep log entries small. A single call may be larger.
@@ -23,21 +23,27 @@ const (
 	requestBytesMax = 1 << 20
 )
 
-// dispatch executes the first segment of a pipeline: the calls at its start that can be executed together. These
-// are calls of the keyspace up to a bound, or short commands of the connection, or one command that may take
-// long. Between MULTI and EXEC it queues calls. It returns how many calls it has dealt with: none if the ACL users
-// have changed meanwhile, so that the calls have to be checked again.
+// dispatch executes the first segment of a pipeline, which is the calls at its start that can be executed together:
+// a bounded number of calls on the keyspace, or short commands with handlers, or one command that may take long.
+// Between MULTI and EXEC it queues calls instead. It returns how many calls it has dealt with. That is 0 if the users
+// have changed, or the session has waited for memory, so that the calls have to be checked again.
 func (s *session) dispatch(commands []redcon.Command) int {
-	args := commands[0].Args
-	if s.joinOnly && !s.mayJoin(args) {
-		s.denyOther()
-		return 1
+	g, args := s.gateway, commands[0].Args
+	if s.login.joinOnly {
+		if spec, _ := g.table.Resolve(args); spec == nil || !command.ProvesSecret(spec, args) || s.profile.received > joiningCalls {
+			s.deny()
+			return 1
+		}
 	}
 	first, refusal := s.admit(args)
-	if first == nil && s.server.users.refreshAfterDenial(&s.who) {
+	if first == nil && !s.early && g.users.RefreshAfterDenial(&s.who) {
 		first, refusal = s.admit(args)
 	}
-	if s.leaving { // its user was deleted
+	if first == nil && g.awaitVersionAfter(s.life.ctx, &refusal) {
+		first, refusal = s.admit(args)
+		s.leaving = s.leaving || first != nil && s.life.hasGivenUp()
+	}
+	if s.leaving { // the user was deleted, or the client has disconnected
 		return 1
 	}
 	if first == nil {
@@ -45,8 +51,10 @@ func (s *session) dispatch(commands []redcon.Command) int {
 		s.refuse(args, refusal)
 		return 1
 	}
-	s.yieldToWaiters()
-	if s.held(first) && !s.awaitPause(first) {
+	if g.queues.AnyProducers() { // clients that wait for what this one has just written go first
+		g.queues.Yield(s.life.ctx, uint64(s.id), s.out.Flush)
+	}
+	if s.isPaused(first) && !s.awaitUnpaused(first) {
 		s.leaving = true
 		return 1
 	}
@@ -54,48 +62,58 @@ func (s *session) dispatch(commands []redcon.Command) int {
 		return s.enqueue(first, commands)
 	}
 	n := 1
-	what, waits := first.waits(args)
-	if len(what.Keys) > blockedKeysMax {
+	switch what, waits := first.waits(args); {
+	case len(what.Keys) > blockedKeysMax:
 		s.refuse(args, errBlockedKeys)
 		return 1
-	}
-	if waits {
+	case waits:
 		s.blockOn(first, args, what)
-	} else {
+	default:
 		n = s.dispatchNow(first, commands)
 	}
 	if n > 0 {
-		s.account()
+		s.record()
 	}
 	return n
 }
 
-// admit finds the route of a call. It is nil if the call is refused, with the error as the reply.
+// admit returns the route of a call. If the call is refused, it returns nil and the error. It adds to gateway.admit
+// the checks that depend on the state of the connection.
 func (s *session) admit(args [][]byte) (*route, resp.Reply) {
-	if s.who.users != s.server.users.current.Load() {
-		s.renew()
+	if s.who.Users() != s.gateway.users.Current() {
+		s.renewIdentity()
 	}
-	last := s.last.Load()
-	r, refusal := s.server.admit(&s.who, last, args)
+	last := s.profile.last.Load()
+	r, refusal := s.gateway.admit(&s.who, last, args)
 	if r != nil && r != last {
-		s.last.Store(r)
+		s.profile.last.Store(r)
 	}
 	switch {
-	case refusal.IsError():
-	case (s.face != faceData || r.use == useSentinel) && !s.meets(r):
-		refusal = command.Unknown(args)
-	case s.relayed.isCall() && !r.ofNode && !aboutAll[r.spec.Name]:
-		refusal = errNotHere
-	case s.relayed == nil && s.server.engine.Loading() && !s.worksLoading(r):
+	case s.early && r != nil && !s.worksLoading(r): // whatever the initial users allow: the cluster may have others
 		refusal, s.misplaced = errLoading, true
-	case s.debugs && r.script:
+		s.who.ForgetDenial()
+	case refusal.IsError():
+		if (command.IsNotYet(refusal) || s.who.Premature()) && s.isLoading() {
+			refusal, s.misplaced = errLoading, true
+		}
+	case (s.options.kind != kindData || r.audience == forSentinel) && !s.options.kind.observe(r, &s.subs.subscriber):
+		refusal = command.Unknown(args)
+	case s.relayed.IsCall() && !r.ofNode && !aboutAllNodes[r.spec.Name]:
+		refusal = errNotHere
+	case s.relayed == nil && s.isLoading() && !s.worksLoading(r):
+		refusal, s.misplaced = errLoading, true
+	case s.options.expectsSelect && r.write:
+		refusal = errNotSelected
+	case s.options.debugs && r.script:
 		refusal = errNotDebugged
-	case s.subscriber.Active():
-		refusal = s.subscribedOnly(r)
-	case s.monitoring.Load() && r.needsData():
-		refusal = errMonitorData
-	case s.server.clusterFace.Load() && r.handler == nil:
-		refusal = s.redirect(r, args)
+	case s.subs.active():
+		refusal = s.subs.restrict(r)
+	}
+	if s.gateway.modes.cluster.Load() && !refusal.IsError() {
+		refusal = s.gateway.checkSlots(s.slotClient(), r, args)
+	}
+	if !refusal.IsError() {
+		refusal = s.gateway.checkReadOnly(r, args)
 	}
 	if refusal.IsError() {
 		return nil, refusal
@@ -103,62 +121,45 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 	return r, refusal
 }
 
-// worksLoading says whether a node that lacks a part of the log executes a command. If it knows no users, it may just have
-// joined a cluster that has some, so nobody may change it yet.
-func (s *session) worksLoading(r *route) bool {
-	users := s.who.users
-	return r.worksLoading() && (!r.guarded || r.showsNode() || users.Version != 0 || !users.Default().NoPass())
+func (s *session) slotClient() slotClient {
+	return slotClient{s.conn.IsTLS(), s.options.readOnly.Load()}
 }
 
-// admit is the check that every call of a client passes, whether it came by a connection or by a Caller. It
-// returns the route, nil if there is no such command, and the error if the call is refused. last is the route
-// of the client's previous call: most calls are of the same command.
-func (s *Server) admit(who *identity, last *route, args [][]byte) (*route, resp.Reply) {
-	who.denial = acl.Denial{} // permits is not asked about every call
-	r := last
-	if !last.fits(args) {
-		if args[0] == nil { // the connection has refused the call, for this reason
-			return nil, resp.NewError(string(args[1]))
-		}
-		spec, refusal := s.table.Admit(args, s.engine)
-		if spec == nil {
-			return nil, refusal
-		}
-		r = s.routes[spec]
-	}
-	if who.limited {
-		if refusal := s.permits(who, r.spec, args); refusal.IsError() {
-			return r, refusal
+// isPaused reports whether CLIENT PAUSE makes a call wait.
+func (s *session) isPaused(r *route) bool {
+	return s.gateway.pause.Holds(r.write || r.spec.Name == "EXEC" && s.multi.writes)
+}
+
+// awaitUnpaused waits until a call may be executed. It returns false if the client has disconnected.
+func (s *session) awaitUnpaused(r *route) bool {
+	s.out.Flush()
+	defer s.wait.begin()()
+	client := connection.NewParking(s.life.ctx, s.conn)
+	for s.isPaused(r) {
+		if !s.gateway.pause.Park(s.life.ctx, client) || s.life.ctx.Err() != nil {
+			return false
 		}
 	}
-	return r, s.refusedAsBusy(r)
+	s.work.mark = s.gateway.clock.now()
+	return true
 }
 
-// fits says whether a call is a correct one of this route. It may be false for a correct call.
-func (r *route) fits(args [][]byte) bool {
-	return r != nil && r.upper != "" && (string(args[0]) == r.upper || string(args[0]) == r.lower) &&
-		(len(args) == r.spec.Arity || r.spec.Arity < 0 && len(args) >= -r.spec.Arity)
-}
-
-// dispatchNow is dispatch of calls that are neither queued nor wait for keys.
+// dispatchNow is the part of dispatch for calls that are not queued and do not wait for keys.
 func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
-	if (s.subscriber.Active() || s.monitoring.Load()) && !first.alone {
-		s.holdMessages()
-		defer s.releaseMessages()
+	if s.subs.active() && !first.alone {
+		s.out.HoldPushes()
+		defer s.releasePushes()
 	}
 	if first.handler == nil {
-		n := s.makeRequest(first, commands)
-		if !s.writeReplies(s.execute(s.request)) {
-			return 0
-		}
-		return n
+		s.makeRequest(first, commands)
+		return s.writeReplies(s.execute())
 	}
 	n := 1
 	s.runHandler(first, &commands[0].Args)
-	alone := first.alone || s.monitoring.Load() // MONITOR shows each call after its reply
+	alone := first.alone || s.subs.monitoring.Load() // MONITOR shows each call after its reply
 	for ; !alone && n < len(commands) && !s.leaving && !s.multi.open; n++ {
 		next, _ := s.admit(commands[n].Args)
-		if next == nil || next.handler == nil || next.alone || s.held(next) {
+		if next == nil || next.handler == nil || next.alone || s.isPaused(next) {
 			break
 		}
 		s.runHandler(next, &commands[n].Args)
@@ -166,219 +167,232 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 	return n
 }
 
-// makeRequest makes the session's request of the calls at the start of a pipeline, as many as may go to the
-// engine together.
+// makeRequest fills the request of the pipeline with as many of the first commands as may go to the engine
+// together, and returns their number.
 func (s *session) makeRequest(first *route, commands []redcon.Command) (n int) {
-	db := int(s.db.Load())
-	req := s.request
-	size := 0
-	users := s.who.users
-	s.who.sign(req)
+	db, p, req := int(s.options.db.Load()), s.work, s.work.request
+	size, users := 0, s.who.Users()
+	s.who.Sign(req)
 	for r := first; ; {
 		args := commands[n].Args
 		req.Calls = append(req.Calls, r.spec.CallOf(db, args))
-		s.ran = append(s.ran, ranCall{route: r, args: &commands[n].Args, db: int32(db), call: int32(len(req.Calls) - 1)})
+		p.ran = append(p.ran, ranCall{route: r, args: &commands[n].Args, db: int32(db), call: int32(len(req.Calls) - 1)})
 		if r.script {
-			req.Trace = s.traceScripts()
+			p.trace(s.gateway.recorder)
 		}
 		size += len(commands[n].Raw)
-		if n++; n == len(commands) || n == requestCallsMax || first.alone && !s.setsOther(first, args) {
+		if n++; n == len(commands) || n == requestCallsMax || first.alone && !first.setsOtherUser(args, &s.who) {
 			return n
 		}
-		next, _ := s.admit(commands[n].Args)
-		if next == nil || next.handler != nil || next.alone != first.alone || next.alone && !s.setsOther(next, commands[n].Args) || s.held(next) || next.mayWait(commands[n].Args) ||
-			s.who.users != users || size+len(commands[n].Raw) > requestBytesMax {
+		args = commands[n].Args
+		next, _ := s.admit(args)
+		if next == nil || next.handler != nil || next.alone != first.alone || next.alone && !next.setsOtherUser(args, &s.who) ||
+			s.isPaused(next) || next.mayWait(args) || s.who.Users() != users || size+len(commands[n].Raw) > requestBytesMax {
 			return n
 		}
 		r = next
 	}
 }
 
-// setsOther says whether a call changes a user other than that of the session. Such calls share requests with each other,
-// since a pipeline may make thousands of users. A call on data after them would have to be checked by the new rules.
-func (s *session) setsOther(r *route, args [][]byte) bool {
-	return r.spec.Name == "ACL SETUSER" && string(args[2]) != s.who.name
-}
-
-// execute has the engine execute a request of this session: its own, or that of a transaction.
-func (s *session) execute(req *fsm.Request) error {
+// execute has the engine execute the request of the pipeline, and waits for it. An event loop calls
+// Engine.BeginWrite or Engine.TryRead instead.
+func (s *session) execute() error {
+	req := s.work.request
 	s.describeClient(req)
-	if s.tracker != nil {
-		s.track(req)
+	caching := s.cache.begin(req)
+	err := s.finishRequest(s.account.Do(s.gateway.engine, req, req.Atomic))
+	if errors.Is(err, quota.ErrDisconnected) {
+		s.leaving = true // later calls of the pipeline must not be executed without this one
 	}
-	return s.finishRequest(req, s.server.engine.Do(req)) // an event loop: BeginWrite or TryRead
+	if caching && mustRepeat(err) {
+		s.cache.tracker.Caching = true
+	}
+	return err
 }
 
-// describeClient puts into a request what the engine needs to know of the client.
+// mustRepeat reports whether a request with this error was not executed, and has to be made again after
+// prepareRepeat.
+func mustRepeat(err error) bool {
+	return errors.Is(err, command.ErrUsersChanged) || quota.Shortfall(err) > 0
+}
+
+// prepareRepeat drops the request, and obtains what it lacked: memory for its replies, or the current users.
+func (s *session) prepareRepeat(err error) {
+	s.resetRequest(err)
+	if bytes := quota.Shortfall(err); bytes == 0 {
+		s.gateway.users.Refresh()
+	} else if !s.out.AwaitMemory(bytes) {
+		s.life.kill()
+	}
+}
+
+// describeClient puts into a request what the engine needs to know about the client.
 func (s *session) describeClient(req *fsm.Request) {
-	req.Local, req.NoTouch, req.Client = s.readsLocally(), s.profile.noTouch, uint64(s.id)
-	req.Abandoned, req.Clock = s.abandoned, s.server.nanoseconds
+	req.Local, req.NoTouch, req.Client = s.readsLocally(), s.profile.labels.noTouch, uint64(s.id)
+	req.Abandoned, req.Clock = s.life.abandoned, s.gateway.nanoseconds
+	req.Clustered = s.gateway.modes.cluster.Load()
 }
 
-func (s *session) finishRequest(req *fsm.Request, err error) error {
+// readsLocally reports whether reads may be answered from the state of this node as it is. The leader has no need
+// for that.
+func (s *session) readsLocally() bool {
+	return s.options.readOnly.Load() && s.gateway.engine.View().Role != roleLeader
+}
+
+// finishRequest is gateway.finishRequest for the request of the pipeline.
+func (s *session) finishRequest(err error) error {
 	if err == nil {
-		s.busy += time.Duration(req.Ran)
+		s.work.busy += time.Duration(s.work.request.Ran)
 	}
-	err = s.server.finishRequest(&s.who, s, req, err)
+	err = s.gateway.finishRequest(&s.who, s, s.work.request, err)
 	failpoint.ReplyBefore.Hit()
 	return err
 }
 
-// finishRequest looks at a request that the engine gives back with this error, and returns the error that the
-// client gets.
-func (s *Server) finishRequest(who *identity, from origin, req *fsm.Request, err error) error {
-	if err == nil {
-		who.confirmed = who.confirmed || !req.Local && req.Users == who.users.Version
-		if len(req.Denied) > 0 {
-			s.logScriptDenials(req, from)
-		}
-		if !req.Stale {
-			err = checkReplies(req)
-		}
-	}
-	if err != nil && !errors.Is(err, command.ErrUncertain) { // after ErrUncertain the engine may still use the request
-		req.Discard()
-	}
-	return err
-}
-
-// checkReplies returns an error unless the engine has answered each call.
-func checkReplies(req *fsm.Request) error {
-	if len(req.Replies) != len(req.Calls) {
-		return fmt.Errorf("the engine answered %d of %d calls", len(req.Replies), len(req.Calls))
-	}
-	return nil
-}
-
-// writeReplies writes the replies to the session's request. It is false if nothing was executed, since the
-// ACL users have changed.
-func (s *session) writeReplies(err error) bool {
-	req := s.request
+// writeReplies writes the replies to the request of the pipeline, and returns how many calls it has answered. The
+// other calls were not executed, and have to be dispatched again.
+func (s *session) writeReplies(err error) (n int) {
+	p, req := s.work, s.work.request
 	s.misplaced = s.misplaced || errors.Is(err, command.ErrBehind)
-	if errors.Is(err, command.ErrUsersChanged) {
-		s.resetRequest(req, err)
-		s.ran = s.ran[:0]
-		s.server.users.refresh()
-		return false
+	if mustRepeat(err) {
+		p.ran = p.ran[:0]
+		s.prepareRepeat(err)
+		return 0
 	}
-	replies := s.server.repliesTo(req, err, s.ran, s.scripts)
+	if err == nil {
+		n, _ = quota.AnsweredCalls(req)
+		clear(p.ran[n:])
+		req.Replies, p.ran = req.Replies[:n], p.ran[:n]
+		s.account.Keep(req.Replies...)
+	}
+	replies := s.gateway.repliesTo(req, err, p.ran, p.scripts)
 	for i := range replies {
-		s.emit(&replies[i])
+		s.out.Emit(&replies[i])
 	}
-	s.resetRequest(req, err)
-	return true
+	n = len(replies)
+	s.resetRequest(err)
+	return n
 }
 
-// repliesTo returns the reply to each call of a request, and counts the errors among them. After an error of
-// the engine all calls have the same reply.
-func (s *Server) repliesTo(req *fsm.Request, err error, ran []ranCall, scripts *scriptCalls) []resp.Reply {
-	if err != nil {
-		reply := s.engineError(err)
-		s.failedAll(ran, reply.Text, !errors.Is(err, command.ErrUncertain))
-		return slices.Repeat([]resp.Reply{reply}, len(ran))
-	}
-	for i := range req.Replies {
-		if req.Replies[i].IsError() {
-			s.failed(&ran[i], scripts, &req.Replies[i])
-		}
-	}
-	return req.Replies
-}
-
-// resetRequest makes the session's request ready for its next use, after its replies were written.
-func (s *session) resetRequest(req *fsm.Request, err error) {
-	if s.tracker != nil {
-		s.tracked(err)
-	}
-	if err != nil {
-		s.scripts = nil // what they have called does not count, and after ErrUncertain the engine may still write to it
-	}
-	if errors.Is(err, command.ErrUncertain) || cap(req.Calls) > keptCalls {
-		s.request = &fsm.Request{} // after ErrUncertain the engine may still use the other one
-		return
-	}
-	clear(req.Calls)
-	clear(req.Replies)
-	*req = fsm.Request{Calls: req.Calls[:0], Replies: req.Replies[:0]}
+// resetRequest prepares the request of the pipeline for reuse, after its replies were written.
+func (s *session) resetRequest(err error) {
+	s.cache.end(err)
+	s.work.resetRequest(err)
 }
 
 // runHandler executes a command of the connection or of the node, and writes its reply.
 func (s *session) runHandler(r *route, args *[][]byte) {
 	if r.alone {
-		s.flush() // it may take long
+		s.out.Flush() // the command may take long
 	}
-	s.handling = *args
-	reply := s.handle(r, *args)
-	failed := reply.IsError()
-	if failed {
-		s.server.stats.countError(errorCode(reply.Text))
+	s.work.handling = *args
+	// The engine does not see such a call, so nothing else notices if it was checked against outdated users.
+	var reply resp.Reply
+	if r.guarded && !(r.showsNode() && s.isLoading()) {
+		timeout := time.Duration(0)
+		if s.options.kind.asksForLeader(r, *args) {
+			timeout = access.LoginTimeout
+		}
+		reply = s.checkLatest(timeout)
 	}
-	s.noteRun(r, args, failed)
-	if s.tracker != nil {
-		s.endCaching(r.spec.Name)
+	if !reply.IsError() {
+		reply = s.callHandler(r, *args)
 	}
-	s.emit(&reply)
+	s.noteRun(r, args, &reply)
+	s.cache.afterHandler(r.spec.Name)
+	s.out.Emit(&reply)
 }
 
-// handle calls the handler. The engine does not check the users of such a call, so that of a guarded one is
-// checked again if this node's users were not the latest.
-func (s *session) handle(r *route, args [][]byte) resp.Reply {
-	if r.guarded && !(r.showsNode() && s.server.engine.Loading()) {
-		patience := time.Duration(0)
-		if s.asksWhoLeads(r, args) {
-			patience = askingPatience
+// callHandler calls the handler of a command. If the command is about a node and the client is relayed, the node
+// that the client has connected to executes it instead.
+func (s *session) callHandler(r *route, args [][]byte) (reply resp.Reply) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			s.gateway.table.NotePanic(r.spec.Name, cause)
+			reply = errPanicked
 		}
-		if refusal := s.checkLatest(args, patience); refusal.IsError() {
-			return refusal
-		}
+	}()
+	if r.ofNode && s.relayed.IsClient() && !relaysItself[r.spec.Name] {
+		return s.askOwnNode(args)
 	}
-	return s.callHandler(r, args)
+	return r.handler(s, args)
 }
 
-// executeForHandler has the engine execute a request that a handler has made for its call. It does so again
-// after ACL users were changed, if the user may still make the call.
+// noteRun adds a call that is not part of the pipeline's request to the current segment, and counts its error.
+func (s *session) noteRun(r *route, args *[][]byte, reply *resp.Reply) *ranCall {
+	if reply.IsError() {
+		s.gateway.recorder.stats.CountError(reply.Text)
+	}
+	s.work.ran = append(s.work.ran, ranCall{route: r, args: args, db: s.options.db.Load(), call: noCall, failed: reply.IsError()})
+	return &s.work.ran[len(s.work.ran)-1]
+}
+
+// executeForHandler has the engine execute a request that a handler has made for its call. If the users have
+// changed, it repeats the request, provided that the user may still make the call.
 func (s *session) executeForHandler(req *fsm.Request) error {
+	g := s.gateway
 	for {
-		if s.server.engine.Loading() && !s.who.trusted {
+		if s.isLoading() && !s.who.Trusted() {
 			return command.Refusal{Reply: errLoading}
 		}
-		s.who.sign(req)
-		err := s.server.finishRequest(&s.who, s, req, s.server.engine.Do(req))
+		if err := g.users.ProposeInitial(); err != nil {
+			return err
+		}
+		s.who.Sign(req)
+		err := g.finishRequest(&s.who, s, req, g.engine.Do(req))
 		if !errors.Is(err, command.ErrUsersChanged) {
 			return err
 		}
-		if refusal := s.checkAgain(s.handling); refusal.IsError() {
+		if refusal := s.checkAgain(); refusal.IsError() {
 			return command.Refusal{Reply: refusal}
 		}
 	}
 }
 
-// refuse answers a call that is not executed.
-func (s *session) refuse(args [][]byte, refusal resp.Reply) {
-	if isWebRequest(args[0]) {
-		s.server.log.Warn("a web browser was disconnected: its page sends requests to this port",
-			zap.Stringer("client", s.conn.RemoteAddr()))
-		s.out = s.out[:0]
-		s.leaving = true
-		return
+// replyTo is executeForHandler for a request of one call. It returns the reply to the call, or the engine's error.
+func (s *session) replyTo(req *fsm.Request) resp.Reply {
+	if err := s.executeForHandler(req); err != nil {
+		return s.gateway.failures.reply(err)
 	}
-	refusal = s.flagTransaction(args, refusal)
-	s.server.countRefusal(args, refusal.Text)
-	s.emit(&refusal)
+	return req.Replies[0]
 }
 
-// isWebRequest recognises the start of an HTTP request. A web page could make the browser of somebody inside
-// the network send commands this way.
+// refuse answers a call that is not executed. That makes the next EXEC fail, or ends the transaction if the call is
+// EXEC itself.
+func (s *session) refuse(args [][]byte, refusal resp.Reply) {
+	if isWebRequest(args[0]) {
+		s.gateway.log.Warn("a web browser was disconnected: its page sends requests to this port",
+			zap.Stringer("client", s.conn.RemoteAddr()))
+		s.out.Buffer, s.leaving = s.out.Buffer[:0], true
+		return
+	}
+	if spec := s.gateway.table.Lookup(args[0]); spec != nil && spec.Name == "EXEC" {
+		s.multi.end()
+		refusal = aborted(refusal)
+	} else if s.multi.open {
+		s.multi.fail()
+	}
+	s.gateway.recorder.countRefusal(args, refusal.Text)
+	s.out.Emit(&refusal)
+}
+
+// isWebRequest recognises the start of an HTTP request. A web page could otherwise make a browser inside the
+// network send commands.
 func isWebRequest(name []byte) bool {
 	return bytes.EqualFold(name, []byte("POST")) || bytes.EqualFold(name, []byte("Host:"))
 }
 
-// account adds the calls of a dispatch to the statistics.
-func (s *session) account() {
-	end := s.server.clock()
-	s.server.account(&executed{from: s, ran: s.ran, scripts: s.scripts, took: end - s.mark, busy: s.busy})
-	s.mark, s.busy = end, 0
-	clear(s.ran)
-	s.ran = s.ran[:0]
-	s.scripts = nil
+// deny ends a session that protected mode excludes.
+func (s *session) deny() {
+	s.gateway.recorder.stats.Rejected.Add(1)
+	s.out.Emit(&errDenied)
+	s.leaving = true
+}
+
+// record adds the calls of the current segment to the statistics, and ends the segment.
+func (s *session) record() {
+	p, now := s.work, s.gateway.clock.now()
+	s.gateway.recorder.record(&executed{from: s, ran: p.ran, scripts: p.scripts, took: now - p.mark, busy: p.busy, forPeer: s.relayed.IsCall()})
+	p.endSegment(now)
+	s.account.Release()
 }

@@ -1,61 +1,64 @@
 // Package server is the front end for Redis clients. It speaks RESP2, RESP3 and the inline protocol, executes
-// the commands of connections and of the node, and passes the commands of the keyspace to an Engine. It knows
+// the commands of connections and of the node, and passes the commands on the keyspace to an Engine. It knows
 // nothing of Raft.
 //
-// The way of a call, such as a SET:
+// # The path of a call
 //
-//  1. connection.Conn.Read takes input from the socket and checks it by Redis's protocol rules. redcon parses
-//     it.
-//  2. serveCommands collects a whole pipeline. session.executePipeline calls session.dispatch until all of it
-//     is executed.
-//  3. session.admit, with Server.admit, finds the route of each call, and checks arguments, rights and the
-//     state of the connection.
-//  4. session.makeRequest puts as many calls as possible into one request for the engine, and Engine.Do
-//     executes it. A command without a function on the keyspace has a handler instead (routes.go), which
-//     session.runHandler calls. BLPOP and the like go to session.blockOn.
-//  5. session.writeReplies appends the replies to the output, and session.flush sends it in one write.
+//  1. connection.Conn.Read takes input from the socket and validates it by the protocol rules of Redis. redcon
+//     parses it.
+//  2. serveCommands collects a whole pipeline. session.executePipeline calls session.dispatch until all of it is
+//     executed. Each dispatch executes one segment: the calls that can be executed together.
+//  3. session.admit, with gateway.admit, finds the route of each call, and checks its arguments, the rights of
+//     the user, and the state of the connection.
+//  4. session.makeRequest puts as many calls as possible into one request, and Engine.Do executes it. A command
+//     without a function on the keyspace has a handler instead (commands.go), which session.runHandler calls.
+//     Blocking commands such as BLPOP go to session.blockOn.
+//  5. session.writeReplies encodes the replies with an output.Writer, which sends them in one write.
 //
-// Three other ways lead to the same functions. An eventLoop serves connections that send quick calls only: it
-// makes their requests with session.makeRequest, too, but executes them by Engine.TryRead and
-// Engine.BeginWrite, which do not block. A Caller makes calls for HTTP: they pass Server.admit and Engine.Do.
-// Between MULTI and EXEC, calls wait in a transaction, and execQueued makes one request of them.
+// Three other paths share these functions. An eventLoop serves connections that send only quick calls. It also
+// builds their requests with session.makeRequest, but executes them with Engine.TryRead and Engine.BeginWrite,
+// which do not block. A Caller makes calls for HTTP, which pass gateway.admit and Engine.Do. Between MULTI and
+// EXEC, calls wait in a transaction, and execQueued turns them into one request.
 //
-// The packages below internal know no session. connection has the socket, TLS and the queue of replies;
-// blocking has the clients that wait for keys; pubsub the subscriptions; tracking what clients cache; slowlog
-// and latency the calls and events that took long.
+// # The parts of a Server
 //
-// # Where to find what
+// New builds the parts and gives each the other parts that it uses. Each declares the methods of Engine that it
+// needs, and none refers to the Server.
 //
-// The way of a call:
+//	acceptor      accept.go, relay.go  the listeners; refuses, relays or admits new connections
+//	registry      registry.go          the clients, their IDs, maxclients and the idle timeout
+//	resources     budget.go            the memory and file descriptors that all clients share
+//	protection    protected.go         protected mode
+//	nodeState     loading.go           whether the node has started, and the version of the cluster
+//	gateway       gateway.go           the checks that every call passes
+//	routeTable    routes.go            how each command is executed
+//	recorder      recorder.go          statistics, SLOWLOG, LATENCY and MONITOR
+//	broker        pubsub.go            published messages
+//	source        follow.go            the Redis server that the cluster follows
+//	loopPool      looppool.go          the event loops (eventloop.go)
+//	effects       effects.go           passes changes of the log, and broadcasts, to the other parts
 //
-//	server.go        Server: listeners, sessions, shutdown
-//	session.go       session: a client's connection, its pipelines and replies
-//	routes.go        which function executes which command
-//	dispatch.go      checks, requests to the engine, replies
-//	eventloop.go     one goroutine for many connections; loopio.go: their sockets
-//	loopturn.go      when it gives way; loopnap.go: when it sleeps
-//	caller.go        calls that came by HTTP
-//	engine.go        Engine: what the server needs of the node
-//	relay.go         clients that another node serves, while this one is behind
-//	effects.go       what the log has changed; broadcasts.go is what other nodes broadcast
+// The remaining parts are packages below internal, which know neither Server nor session: access (users and ACL
+// LOG), params (CONFIG), pause, stats, topology (CLUSTER and SENTINEL), relay, monitor, migrate, clientlist,
+// blocking (the clients that wait for keys), pubsub, tracking, absentkeys, slowlog and latency.
 //
-// Commands that have code here:
+// # The parts of a session
 //
-//	hello.go         HELLO, AUTH, PING, SELECT, RESET; clients.go is CLIENT
-//	multi.go         MULTI and EXEC; transaction.go is what a session keeps for them
-//	blocking.go      BLPOP and the like; wait.go is WAIT, pause.go is CLIENT PAUSE
-//	pubsub.go        SUBSCRIBE and PUBLISH; tracking.go is CLIENT TRACKING
-//	cluster.go       CLUSTER; sentinel.go is SENTINEL, and topology.go the nodes that both show
-//	config.go        CONFIG; bufferlimit.go is one of its parameters
-//	node.go          ROLE, SAVE, SHUTDOWN, DEBUG
-//	program.go       commands of the embedding program
+//	lifetime         session.go        whether the connection is still wanted
+//	profile          profile.go        what CLIENT LIST shows
+//	pipeline         pipeline.go       the commands being executed
+//	transaction      transaction.go    MULTI and WATCH
+//	subscriptions    subscriptions.go  channels, patterns and MONITOR
+//	clientCache      tracking.go       CLIENT TRACKING
+//	waitState        blocking.go       whether the client is blocked
+//	access.Identity                    the user
+//	output.Writer                      the replies
+//	quota.Account                      the memory for replies
+//	connection.Conn                    the socket and TLS; its Input has the buffers, and its Output the queue
 //
-// INFO, LATENCY, MEMORY, MIGRATE, MONITOR, SCRIPT, SLOWLOG and SYNC have files of their names.
+// # Adding a command of the server
 //
-// Users are in users.go (all of them), identity.go (the user of one client), acl.go, acllog.go and
-// protected.go (clients without a password).
-//
-// Executed calls are counted by account.go, commandstats.go with histogram.go, and scriptcalls.go; redact.go
-// hides their passwords. stats.go counts for the server as a whole. figures.go and report.go have all this for
-// metrics and the status page.
+// Declare the command in internal/command without a Run function. Write its handler as a method of the family
+// that has the parts it needs, such as clientCommands in clients.go, and add it to the handlers method of that
+// family. If the command may take long, or is about one node, add it to the lists in commands.go.
 package server

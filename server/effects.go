@@ -1,37 +1,86 @@
 package server
 
-import "redoubt/fsm"
+import (
+	"go.uber.org/zap"
 
-// effects is the node's fsm.Observer. It passes what the log has changed on to the parts of the server that
-// wait for it.
-type effects struct{ server *Server }
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/server/internal/absentkeys"
+	"redoubt/server/internal/access"
+	"redoubt/server/internal/blocking"
+	"redoubt/server/internal/tracking"
+)
 
-var _ fsm.Observer = effects{}
+// effects is the node's fsm.Observer. It passes the changes that the log makes to the parts that wait for them.
+type effects struct {
+	queues     *blocking.Queues
+	tracking   *tracking.Table
+	absentKeys *absentkeys.Table
+	broker     *broker
+	users      *access.Users
+	clients    *registry
+	log        *zap.Logger
+}
 
 // Wants is part of fsm.Observer.
-func (e effects) Wants() fsm.Wants {
-	return fsm.Wants{Keys: e.server.queues.Count() > 0 || e.server.tracking.Clients() > 0 || e.server.absentKeys.Count() > 0,
-		Messages: e.server.subscriptions.Any()}
+func (e *effects) Wants() fsm.Wants {
+	return fsm.Wants{Keys: e.queues.Count() > 0 || e.tracking.Clients() > 0 || e.absentKeys.Count() > 0,
+		Messages: e.broker.local.Any()}
 }
 
 // Applied is part of fsm.Observer.
-func (e effects) Applied(done *fsm.Effects) {
+func (e *effects) Applied(done *fsm.Effects) {
 	for _, m := range done.Messages {
-		e.server.deliver(m)
+		e.broker.deliver(m)
 	}
 	if done.Users != nil {
-		e.server.users.applied(done.Users, done.UsersBy)
+		e.users.Applied(done.Users, done.UsersBy)
 	}
-	e.server.queues.Applied(done)
-	e.server.tracking.Applied(done)
-	e.server.absentKeys.Applied(done)
+	e.queues.Applied(done)
+	e.tracking.Applied(done)
+	e.absentKeys.Applied(done)
 }
 
 // Skipped is part of fsm.Observer.
-func (e effects) Skipped() {
-	e.server.queues.Skipped()
-	e.server.tracking.Skipped()
-	e.server.absentKeys.Skipped()
-	e.server.disconnectSubscribers(0)
-	go e.server.users.refresh() // the engine is being replaced as this is called
+func (e *effects) Skipped() {
+	e.queues.Skipped()
+	e.tracking.Skipped()
+	e.absentKeys.Skipped()
+	e.clients.disconnectSubscribers(0, e.log)
+	go e.users.Refresh() // the state is being replaced during this call, so it cannot be read yet
+}
+
+// broadcasts is the node's command.BroadcastHandler. It passes the messages of other nodes to the parts that they
+// are meant for.
+type broadcasts struct {
+	queues  *blocking.Queues
+	broker  *broker
+	clients *registry
+	log     *zap.Logger
+}
+
+// Heard is part of command.BroadcastHandler.
+func (b *broadcasts) Heard(from uint64, messages [][]byte) {
+	var waits [][]byte
+	for _, data := range messages {
+		switch {
+		case len(data) > 0 && data[0] == command.MessageAboutQueue:
+			waits = append(waits, data[1:])
+		case len(data) > 0 && data[0] == command.MessageAboutSubscriptions:
+			b.broker.remote.Heard(from, data[1:])
+		default:
+			if m, ok := command.DecodeMessage(data); ok {
+				b.broker.deliver(m)
+			}
+		}
+	}
+	if waits != nil {
+		b.queues.Heard(from, waits)
+	}
+}
+
+// Lost is part of command.BroadcastHandler.
+func (b *broadcasts) Lost(from uint64) {
+	b.queues.Lost(from)
+	b.clients.disconnectSubscribers(from, b.log)
 }

@@ -3,33 +3,28 @@ package server
 import (
 	"bytes"
 	"context"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/tidwall/redcon"
-
 	"redoubt/fsm"
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/connection"
 	"redoubt/server/internal/poller"
+	"redoubt/server/internal/quota"
 )
 
 const (
-	// attachAfterDefault is the number of quick pipelines in a row after which an event loop serves a session.
-	attachAfterDefault = 32
-	// attachPenalty is added to that after a call that the engine could not begin at once. Such calls tend to
-	// come again, and switching between goroutine and loop costs more than the loop saves.
-	attachPenalty = 1024
-	// loopReadMax is the most bytes that a loop reads from a socket at once: see loopIO.read. The session's goroutine
-	// handles longer input.
+	// loopReadMax bounds the bytes that a loop reads from a socket at once: see eventLoop.read. The goroutine of the
+	// session handles longer input.
 	loopReadMax = 32 << 10
-	// loopReplyMax bounds, roughly, the bytes of a reply that a loop writes. A longer reply may have to wait
-	// for the client, so the session's goroutine writes it.
+	// loopReplyMax is the approximate size of the longest reply that a loop writes. A longer reply may have to wait
+	// for the client, so the goroutine of the session writes it.
 	loopReplyMax = 64 << 10
+	// loopBatchMax is the number of connections that a loop serves before it sends their replies.
+	loopBatchMax = 64
 )
 
 // An eventLoop serves many sessions with one goroutine while their clients send quick calls only (see
@@ -38,25 +33,24 @@ const (
 //
 // While a session is attached to a loop, its own goroutine sits in connection.Conn.Read, and everything that
 // belongs to that goroutine belongs to the loop. A loop waits for nothing but sockets: a session with a
-// request that may have to wait is detached and goes on in its own goroutine.
+// request that may have to wait is detached and continues in its own goroutine.
 type eventLoop struct {
-	server *Server
+	ctx    context.Context // done when the server closes
+	engine loopEngine
 	poller *poller.Poller
-	io     loopIO
+	input  []byte // the buffer for reads
 	turn   loopTurn
-	nap    loopNap
 
-	found    []*attachedConn // with input, in this round
-	held     []*attachedConn // with reads that let the writes of their round go first
-	answered []*attachedConn // with replies that were not sent yet
+	found    []*attachedConn // the connections with input in this round
+	answered []*attachedConn // the connections whose replies have not been sent yet
 
 	mu      sync.Mutex
-	conns   map[int32]*attachedConn // the attached ones, by number
-	last    int32                   // the number given out last
+	conns   map[int32]*attachedConn // the attached connections, by number
+	last    int32                   // the last number that was assigned
 	posted  []loopEvent
-	closed  bool // accepts no sessions any more
+	closed  bool // the loop accepts no more sessions
 	taken   []loopEvent
-	waiting atomic.Bool // the poller waits: post has to wake it
+	waiting atomic.Bool // the loop is blocked in the poller, so post has to wake it
 }
 
 // attachedConn is a session's connection as an event loop sees it.
@@ -68,15 +62,15 @@ type attachedConn struct {
 
 	// The rest belongs to the goroutine of the loop while the session is attached.
 	input     []byte // the request being executed
-	busy      bool   // the engine has the request, or the loop holds it or its reply
+	busy      bool   // the engine has the request, or its reply is not sent yet
 	passed    bool   // the read barrier was passed: see Engine.TryRead
-	readable  bool   // more input arrived while it was busy
+	readable  bool   // more input arrived while busy was set
 	ended     bool   // the client has closed its side
-	closed    bool   // the server closed the connection while it was busy
+	closed    bool   // the server closed the connection while busy was set
 	write     bool   // the request has a write
 	served    int    // requests since the session was attached
 	replyOwed bool   // the session's goroutine has to write the reply
-	large     bool   // the last input was more than a small buffer holds
+	large     bool   // the last input exceeded connection.SmallBuffer
 	done      func(error)
 }
 
@@ -88,36 +82,15 @@ type loopEvent struct {
 	closed bool
 }
 
-// newEventLoops starts the event loops of a server. There are none on platforms without a poller.
-func newEventLoops(s *Server) (loops []*eventLoop) {
-	count := max(1, runtime.GOMAXPROCS(0)/2)
-	for range count {
-		p, err := poller.New()
-		if err != nil {
-			return loops
-		}
-		l := &eventLoop{server: s, poller: p, io: loopIO{batch: poller.NewBatch()}, conns: map[int32]*attachedConn{}}
-		loops = append(loops, l)
-		context.AfterFunc(s.ctx, func() { l.post(loopEvent{}) })
-		go l.run(count)
-	}
-	return loops
-}
-
-// nextLoop returns the event loops in turn.
-func (s *Server) nextLoop() *eventLoop { return s.loops[s.loopsGiven.Add(1)%uint32(len(s.loops))] }
-
-// run returns when the server is closed and no session is attached any more. The server has so many loops.
+// run serves the attached sessions until the server is closed and none is left. loops is the number of event loops.
 func (l *eventLoop) run(loops int) {
-	l.turn = loopTurn{yield: l.poller.Yield, alone: func() bool { return len(l.server.engine.Members()) == 1 }, loops: loops, begun: time.Now()}
-	l.nap = loopNap{awaited: l.server.engine.Awaited, processors: func() int { return runtime.GOMAXPROCS(0) }}
+	l.turn = loopTurn{yield: l.poller.Yield, loops: loops, begun: time.Now()}
 	for l.takeEvents() {
 		for _, e := range l.taken {
 			l.handle(e)
 		}
-		l.answerHeld()
 		l.sendReplies()
-		found := l.poll()
+		found := l.poller.Poll(len(l.taken) == 0) // wait for input only if there was no other work
 		l.waiting.Store(false)
 		for i := range found {
 			l.noteInput(l.poller.Event(i))
@@ -127,24 +100,15 @@ func (l *eventLoop) run(loops int) {
 		clear(l.taken)
 	}
 	_ = l.poller.Close()
-	l.io.batch.Close()
 }
 
-// poll returns how many sockets have input. It waits for some unless the loop has just had other work.
-func (l *eventLoop) poll() int {
-	if len(l.taken) > 0 {
-		return l.poller.Poll(false)
-	}
-	return l.nap.wait(poller.Sleep, l.poller.Poll)
-}
-
-// takeEvents takes what was posted. It is false when nothing can be posted any more.
+// takeEvents moves the posted events to l.taken. It returns false when the loop has to end.
 func (l *eventLoop) takeEvents() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.taken, l.posted = l.posted, l.taken[:0]
 	l.waiting.Store(len(l.taken) == 0)
-	l.closed = len(l.conns) == 0 && l.server.ctx.Err() != nil
+	l.closed = len(l.conns) == 0 && l.ctx.Err() != nil
 	return !l.closed
 }
 
@@ -171,8 +135,7 @@ func (l *eventLoop) handle(e loopEvent) {
 	}
 }
 
-// noteInput is called with what the poller found: a socket with input, or one whose client has closed its
-// side.
+// noteInput handles an event of the poller: a socket has input, or its client has closed its side.
 func (l *eventLoop) noteInput(number int32, ended bool) {
 	l.mu.Lock()
 	c := l.conns[number]
@@ -188,52 +151,65 @@ func (l *eventLoop) noteInput(number int32, ended bool) {
 
 // serveFound serves the connections that have input.
 func (l *eventLoop) serveFound() {
-	for conns := range slices.Chunk(l.found, poller.BatchMax) {
-		l.serve(conns, l.turn.mixed)
+	for conns := range slices.Chunk(l.found, loopBatchMax) {
+		for _, c := range conns {
+			l.serve(c)
+		}
 		l.sendReplies()
 	}
 	clear(l.found)
 	l.found = l.found[:0]
 }
 
-// serve reads what clients have sent, and begins to execute it. With hold, it leaves reads to answerHeld.
-func (l *eventLoop) serve(conns []*attachedConn, hold bool) {
-	for i, r := range l.io.read(conns) {
-		c, input := conns[i], r.Bytes[:r.Done]
-		if r.Blocked {
-			continue
-		}
-		if r.Done == 0 || r.Done == len(r.Bytes) {
-			l.detach(c, input)
-			continue
-		}
-		c.input = bytes.Clone(input) // the engine may keep it
-		if !c.session.prepareQuick(c) {
-			l.detach(c, c.input)
-			continue
-		}
-		if l.nap.received(c.write); hold && !c.write {
-			c.busy, l.turn.read, l.held = true, true, append(l.held, c)
-		} else {
-			c.execute()
-		}
+// serve reads a client's input and begins to execute it.
+func (l *eventLoop) serve(c *attachedConn) {
+	input, complete, blocked := l.read(c)
+	if blocked {
+		return
+	}
+	if !complete {
+		l.detach(c, input)
+		return
+	}
+	c.input = bytes.Clone(input) // the engine may keep it
+	if c.prepare() {
+		c.execute()
+	} else {
+		l.detach(c, c.input)
 	}
 }
 
-// execute has the engine begin or continue the request, and makes the reply if that was all.
+// read reads from a client's socket. The input is valid until the next read. complete is false if the connection has ended,
+// or if the buffer was filled and more input may follow.
+//
+// Input beyond a small buffer counts towards maxmemory-clients. The loop therefore reads that much only from a client whose
+// previous input was large, and only if the budget allows it.
+func (l *eventLoop) read(c *attachedConn) (input []byte, complete, blocked bool) {
+	conn, limit := c.session.conn, connection.SmallBuffer
+	if c.large && conn.In.TryCharge(loopReadMax) {
+		limit = loopReadMax
+	}
+	n, blocked := l.poller.Read(conn.Socket(), l.input[:limit])
+	if complete = 0 < n && n < limit; !complete {
+		conn.In.Executed() // release the charge, for which the session's goroutine might otherwise wait
+	}
+	c.large = n >= connection.SmallBuffer || c.large && blocked
+	conn.CountRead(n)
+	return l.input[:n], complete, blocked
+}
+
+// execute has the engine begin or continue the request, and builds the reply if the request is done.
 func (c *attachedConn) execute() {
-	s, engine, progress := c.session, c.session.server.engine, command.MustWait
+	s, engine, progress := c.session, c.loop.engine, nodeinfo.MustWait
 	if c.write {
-		progress = engine.BeginWrite(s.request, c.done)
+		progress = engine.BeginWrite(s.work.request, c.done)
 	} else {
-		progress = engine.TryRead(s.request, c.passed, c.done)
+		progress = engine.TryRead(s.work.request, c.passed, c.done)
 	}
 	switch progress {
-	case command.Later:
+	case nodeinfo.Later:
 		c.busy = true
-		c.loop.turn.wrote = c.loop.turn.wrote || c.write
-	case command.Done:
-		c.loop.turn.read = true
+	case nodeinfo.Done:
 		c.answer(nil)
 	default:
 		c.leaveToGoroutine()
@@ -243,16 +219,15 @@ func (c *attachedConn) execute() {
 // leaveToGoroutine detaches a session whose request would have to wait. Its goroutine executes the request
 // from the start.
 func (c *attachedConn) leaveToGoroutine() {
-	c.session.forgetRequest()
-	c.session.streak = -attachPenalty
+	c.dropRequest()
+	c.session.loop.streak = -attachPenalty
 	c.loop.detach(c, c.input)
 }
 
-// engineDone continues with a request that the engine gives back.
+// engineDone continues a request after the engine has called back.
 func (l *eventLoop) engineDone(c *attachedConn, err error) {
 	switch {
 	case c.write:
-		l.nap.replied()
 		c.answer(err)
 	case err != nil:
 		c.leaveToGoroutine()
@@ -262,37 +237,31 @@ func (l *eventLoop) engineDone(c *attachedConn, err error) {
 	}
 }
 
-// answerHeld executes the reads that serve has held.
-func (l *eventLoop) answerHeld() {
-	for _, c := range l.held {
-		c.execute()
-	}
-	clear(l.held)
-	l.held = l.held[:0]
-}
-
-// answer makes the reply, for sendReplies.
+// answer builds the reply, which sendReplies sends later.
 func (c *attachedConn) answer(err error) {
-	switch s, l := c.session, c.loop; {
-	case err == nil && replyBytes(s.request.Replies) > loopReplyMax:
+	s, l := c.session, c.loop
+	switch {
+	case err == nil && replyBytes(s.work.request.Replies) > loopReplyMax:
 		c.replyOwed = true
 		l.detach(c, nil)
-	case s.answerQuick(err):
+	case s.writeReplies(s.finishRequest(err)) > 0:
+		s.record()
 		c.busy, l.answered = true, append(l.answered, c)
-	default:
-		l.detach(c, c.input) // the users have changed: the calls have to be checked again
+	default: // the request was not executed, and the goroutine of the session has to check the calls again
+		c.dropRequest()
+		l.detach(c, c.input)
 	}
 }
 
-// sendReplies sends the replies that were made. Serving what their clients have sent meanwhile may add to them.
+// sendReplies sends the replies that were built. Serving the input that their clients have sent in the meantime may
+// append to l.answered.
 func (l *eventLoop) sendReplies() {
-	for sent := 0; sent < len(l.answered); {
-		conns := l.answered[sent:min(sent+poller.BatchMax, len(l.answered))]
-		l.io.write(conns)
-		for _, c := range conns {
-			c.replied()
-		}
-		sent += len(conns)
+	for i := 0; i < len(l.answered); i++ {
+		c := l.answered[i]
+		s := c.session
+		kept, _ := s.conn.Out.Queue(s.out.Buffer) // never blocks
+		s.out.Sent(kept)
+		c.replied()
 	}
 	clear(l.answered)
 	l.answered = l.answered[:0]
@@ -301,7 +270,7 @@ func (l *eventLoop) sendReplies() {
 // replied ends a request whose reply was sent, and serves what has arrived since it began.
 func (c *attachedConn) replied() {
 	s := c.session
-	s.releaseWorkspace()
+	s.releasePipeline()
 	c.input, c.passed, c.busy = nil, false, false
 	c.served++
 	s.conn.EndExecuting()
@@ -310,7 +279,7 @@ func (c *attachedConn) replied() {
 		c.loop.detach(c, nil)
 	case c.readable || c.ended: // the end of the stream is still to be read, behind the data
 		c.readable = false
-		c.loop.serve([]*attachedConn{c}, false)
+		c.loop.serve(c)
 	}
 }
 
@@ -326,13 +295,13 @@ func (l *eventLoop) detach(c *attachedConn, rest []byte) {
 		return
 	}
 	conn := c.session.conn
-	_ = l.poller.Remove(conn.Socket()) // fails when it is closed
-	conn.Unread(rest)
+	_ = l.poller.Remove(conn.Socket()) // fails if the socket is closed
+	conn.In.Unread(rest)
 	c.input, c.busy, c.passed, c.readable, c.ended, c.closed = nil, false, false, false, false, false
 	c.detached <- struct{}{}
 }
 
-// attach is false if the loop can't serve the connection.
+// attach adds a connection to the loop. It returns false if the loop cannot serve it.
 func (l *eventLoop) attach(c *attachedConn) bool {
 	l.mu.Lock()
 	if l.closed {
@@ -354,128 +323,68 @@ func (l *eventLoop) attach(c *attachedConn) bool {
 	return false
 }
 
-// serveByLoop attaches the session to an event loop if that pays. It returns when there is input for the
-// session's goroutine, which the connection hands on then.
-func (s *session) serveByLoop() {
-	if s.streak < s.server.attachAfter || !s.fitsLoop() {
-		return
-	}
-	c := s.attachedConn.Load()
-	if c == nil {
-		c = &attachedConn{session: s, loop: s.server.nextLoop(), detached: make(chan struct{}, 1)}
-		c.done = func(err error) { c.loop.post(loopEvent{conn: c, err: err}) }
-		s.attachedConn.Store(c)
-	}
-	s.streak, c.served = 0, 0
-	if c.loop.attach(c) {
-		<-c.detached
-	}
-	if c.served >= attachAfterDefault { // what the loop could not do is rare with this client, as a large value among small ones
-		s.streak = s.server.attachAfter - 1
-	}
-	if c.replyOwed {
-		c.replyOwed = false
-		defer s.survivePanic()
-		if s.answerQuick(nil) {
-			s.flush()
-			s.releaseWorkspace()
-		}
-	}
-}
-
-// replyBytes is roughly the size of replies. One that is made while it is written counts as too long for a loop, since the
-// client may take it slowly.
+// replyBytes returns the approximate size of replies. A streamed reply counts as too long for a loop, since the
+// client may read it slowly. So does a reply that has to wait for memory.
 func replyBytes(replies []resp.Reply) (size int) {
 	for i := range replies {
 		size += len(replies[i].Bytes) + replyBytes(replies[i].Elems)
-		if replies[i].Stream != nil {
+		if replies[i].Stream != nil || fsm.LackedRoom(&replies[i]) > 0 {
 			size += loopReplyMax + 1
 		}
 	}
 	return size
 }
 
-// connectionClosed has the event loop detach the session.
-func (s *session) connectionClosed() {
-	if c := s.attachedConn.Load(); c != nil {
-		c.loop.post(loopEvent{conn: c, closed: true})
-	}
-}
+func isSlow(c ranCall) bool  { return !c.route.quick }
+func isWrite(c ranCall) bool { return c.route.write }
 
-// fitsLoop is false while the session has state that asks for a goroutine of its own.
-func (s *session) fitsLoop() bool {
-	c := s.conn
-	return len(s.server.loops) > 0 && c.Socket() != nil && !c.IsTLS() && !c.Unauthenticated && !s.joinOnly &&
-		!s.multi.open && s.multi.watched == nil && !s.subscriber.Active() && s.tracker == nil && !s.monitoring.Load() &&
-		s.replies == repliesOn && !s.skip
-}
-
-// prepareQuick makes the engine's request of a client's input. It is false if that has anything but whole
+// prepare turns the input of the client into a request. It returns false unless the input consists of complete
 // quick calls.
-func (s *session) prepareQuick(c *attachedConn) (ok bool) {
+func (c *attachedConn) prepare() (ok bool) {
+	s := c.session
 	defer func() {
-		if recover() != nil { // the session's goroutine meets it again, and reports it: see survivePanic
-			s.workspace, ok = &workspace{request: &fsm.Request{}}, false
+		if recover() != nil { // the goroutine of the session will panic again, and report it: see survivePanic
+			s.work, s.out.Buffer, ok = nil, nil, false
 		}
 	}()
 	if !s.conn.BeginExecuting() {
 		return false
 	}
-	s.workspace = workspaces.Get().(*workspace)
-	if s.parse(c.input) && !s.conn.IsWriting() && !s.server.queues.MustYield(uint64(s.id)) {
-		s.beginPipeline(s.commands)
-		first, _ := s.admit(s.commands[0].Args)
-		if first != nil && first.quick && !s.held(first) && !s.leaving && !s.killed.Load() &&
-			s.makeRequest(first, s.commands) == len(s.commands) && !slices.ContainsFunc(s.ran, isSlow) {
-			s.describeClient(s.request)
-			c.write = slices.ContainsFunc(s.ran, isWrite)
-			return true
+	s.acquirePipeline()
+	if p := s.work; p.parse(c.input) && !s.conn.Out.IsWriting() && !s.gateway.queues.MustYield(uint64(s.id)) {
+		s.beginPipeline(p.commands)
+		first, _ := s.admit(p.commands[0].Args)
+		if first != nil && first.quick && !s.isPaused(first) && !s.leaving && !s.life.killed.Load() &&
+			s.makeRequest(first, p.commands) == len(p.commands) && !slices.ContainsFunc(p.ran, isSlow) {
+			s.describeClient(p.request)
+			c.write = slices.ContainsFunc(p.ran, isWrite)
+			s.account.Offer(p.request, c.write, false)
+			if !c.write || !s.account.ExpectsReplies(p.request) && s.conn.In.TryChargeCopies(quota.WriteCharge(len(c.input))) {
+				return true
+			}
 		}
 	}
-	s.forgetRequest()
+	c.dropRequest()
 	return false
 }
 
-func isSlow(c ranCall) bool  { return !c.route.quick }
-func isWrite(c ranCall) bool { return c.route.write }
-
-// parse splits input into commands. It is false, with the input unchanged, if that has anything but whole
-// requests in the usual form.
-func (s *session) parse(input []byte) bool {
-	words := make([][]byte, 0, min(bytes.Count(input, []byte("$")), len(input)/8+1)) // is enough for most
-	for len(input) > 0 {
-		size := connection.UsualRequest(input)
-		if input[0] != '*' || size == 0 {
-			return false
-		}
-		_, args, _, _, err := redcon.ReadNextCommand(input[:size], words[len(words):])
-		if err != nil || len(args) == 0 {
-			return false
-		}
-		if len(words)+len(args) <= cap(words) {
-			words = words[:len(words)+len(args)]
-		}
-		s.commands = append(s.commands, redcon.Command{Raw: input[:size], Args: args[:len(args):len(args)]})
-		input = input[size:]
-	}
-	return true
+// dropRequest forgets a request that was not executed.
+func (c *attachedConn) dropRequest() {
+	s := c.session
+	s.resetRequest(nil)
+	s.work.endSegment(0)
+	s.releasePipeline()
 }
 
-// forgetRequest drops a request that was not executed.
-func (s *session) forgetRequest() {
-	s.resetRequest(s.request, nil)
-	clear(s.ran)
-	s.ran, s.scripts = s.ran[:0], nil
-	s.releaseWorkspace()
-}
-
-// answerQuick makes the replies of a request that the engine has executed or failed. It is false when the
-// request has to be made again, since users were changed.
-func (s *session) answerQuick(err error) bool {
-	if !s.writeReplies(s.finishRequest(s.request, err)) {
-		s.forgetRequest()
-		return false
+// writeOwedReply writes, in the goroutine of the session, a reply that was too long for the loop.
+func (c *attachedConn) writeOwedReply() {
+	s := c.session
+	c.replyOwed = false
+	defer s.survivePanic()
+	n := s.writeReplies(s.finishRequest(nil))
+	if n > 0 {
+		s.record()
 	}
-	s.account()
-	return true
+	s.executePipeline(s.work.commands[n:]) // the reads that got no memory for their replies
+	s.releasePipeline()
 }

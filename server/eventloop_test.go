@@ -14,14 +14,13 @@ import (
 	"time"
 
 	"redoubt/internal/resp"
-
 	"redoubt/server/internal/connection"
 )
 
 // isAttached reports whether an event loop serves a client's session.
 func (s *testServer) isAttached(client *client) bool {
-	for _, session := range s.all() {
-		c := session.attachedConn.Load()
+	for _, session := range s.clients.all() {
+		c := session.loop.conn.Load()
 		if c == nil || session.conn.RemoteAddr().String() != client.LocalAddr().String() {
 			continue
 		}
@@ -51,8 +50,8 @@ func TestClientsShareLoopsEvenly(t *testing.T) {
 		s.dialAttached(t)
 	}
 	served := make(map[*eventLoop]int)
-	for _, session := range s.all() {
-		if c := session.attachedConn.Load(); c != nil {
+	for _, session := range s.clients.all() {
+		if c := session.loop.conn.Load(); c != nil {
 			served[c.loop]++
 		}
 	}
@@ -102,28 +101,27 @@ func TestRareLongRequest(t *testing.T) {
 // TestLoopKeepsToTheBudget: a large request that a loop could read at once counts towards maxmemory-clients like any other.
 func TestLoopKeepsToTheBudget(t *testing.T) {
 	s := startWithoutTLS(t)
-	c, budget, value := s.dialAttached(t), s.limits.Budget, strings.Repeat("x", loopReadMax*3/4)
-	budget.SetWait(time.Millisecond)
+	c, budget, value := s.dialAttached(t), s.resources.limits.Budget, strings.Repeat("x", loopReadMax*3/4)
+	budget.SetStallTimeout(time.Millisecond)
 	eventually(t, "the loop serves large requests", func() bool {
 		before := s.isAttached(c)
 		return c.call("SET", "key", value) == "+OK\r\n" && before && s.isAttached(c)
 	})
 	c.send(request("SET", "key", value) + request("PING") + request("GET", "none")) // the loop reads it, and hands it back
 	c.want("+OK\r\n+PONG\r\n$-1\r\n")
-	eventually(t, "the memory is released", func() bool { return budget.TryTake(budget.Size()) })
-	defer budget.Give(budget.Size())
+	eventually(t, "the memory is released", func() bool { return budget.Taken(connection.Requests, connection.Copies) == 0 })
+	other := budget.NewShare(nil)
+	defer other.Close()
+	other.Force(connection.Requests, budget.Size())
 	if got := c.call("SET", "key", value); got != "-"+connection.TooBusy+"\r\n" {
 		t.Fatalf("without memory: %q", got)
 	}
 }
 
-// TestReadsBesideWrites: a loop holds reads while it begins writes. Each client still gets its own replies in order, also if
+// TestReadsBesideWrites: a loop answers reads while writes are in progress. Each client gets its own replies in order, also if
 // it sends more meanwhile, and a killed one ends.
 func TestReadsBesideWrites(t *testing.T) {
 	s := startWithoutTLS(t)
-	s.engine.mu.Lock()
-	s.engine.status.Members = s.engine.status.Members[:1]
-	s.engine.mu.Unlock()
 	clients := make([]*client, 8)
 	for i := range clients {
 		clients[i] = s.dialAttached(t)
@@ -146,7 +144,7 @@ func TestReadsBesideWrites(t *testing.T) {
 		c.send([]string{request("SET", "other", "value"), request("GET", "key")}[i%2])
 	}
 	s.dial(t).call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
-	eventually(t, "the sessions are gone", func() bool { return s.count() <= 1 })
+	eventually(t, "the sessions are gone", func() bool { return s.clients.count() <= 1 })
 }
 
 // TestRequestInPieces: the part of a request that an event loop has read is not lost when the session's
@@ -192,20 +190,20 @@ func TestFullSocketsAmongOthers(t *testing.T) {
 		clients[i], replies[i] = s.dialAttached(t), fmt.Sprintf("$%d\r\n%s\r\n", len(value), value)
 	}
 	writing := func() (n int) {
-		for _, session := range s.all() {
-			if session.conn.IsWriting() {
+		for _, session := range s.clients.all() {
+			if session.conn.Out.IsWriting() {
 				n++
 			}
 		}
 		return n
 	}
 	for writing() < len(clients) {
-		want := s.stats.traffic.Writes.Load() + int64(len(clients))
+		want := s.recorder.stats.Traffic.Writes.Load() + int64(len(clients))
 		for i, c := range clients {
 			c.send(request("GET", fmt.Sprint("key", i)))
 			calls[i]++
 		}
-		eventually(t, "all are answered", func() bool { return s.stats.traffic.Writes.Load() >= want })
+		eventually(t, "all are answered", func() bool { return s.recorder.stats.Traffic.Writes.Load() >= want })
 	}
 	for i, c := range clients {
 		for range calls[i] {
@@ -229,8 +227,8 @@ func TestAttachedConnectionEnds(t *testing.T) {
 			c.wantClosed()
 		},
 		"the connection breaks": func(s *testServer, _ *client) {
-			for _, session := range s.all() {
-				session.conn.Fail(io.ErrClosedPipe)
+			for _, session := range s.clients.all() {
+				session.conn.Out.Fail(io.ErrClosedPipe)
 			}
 		},
 	} {
@@ -238,7 +236,7 @@ func TestAttachedConnectionEnds(t *testing.T) {
 			s := startWithoutTLS(t)
 			c := s.dialAttached(t)
 			end(s, c)
-			eventually(t, "the session is gone", func() bool { return !s.isAttached(c) && s.count() <= 1 })
+			eventually(t, "the session is gone", func() bool { return !s.isAttached(c) && s.clients.count() <= 1 })
 		})
 	}
 }
@@ -247,7 +245,7 @@ func TestAttachedConnectionEnds(t *testing.T) {
 func TestEndBehindRequests(t *testing.T) {
 	s := startWithoutTLS(t)
 	c := s.dialAttached(t)
-	session := s.all()[0]
+	session := s.clients.all()[0]
 	s.engine.mu.Lock() // blocks writes
 	c.send(request("SET", "key", "last"))
 	eventually(t, "the write is in progress", session.conn.Executing)
@@ -271,7 +269,7 @@ func TestShutdownAnswersAttached(t *testing.T) {
 	killed.send(request("SET", "other", "thing"))
 	eventually(t, "both writes are in progress", func() bool {
 		busy := 0
-		for _, session := range s.all() {
+		for _, session := range s.clients.all() {
 			if session.conn.Executing() {
 				busy++
 			}
@@ -279,9 +277,9 @@ func TestShutdownAnswersAttached(t *testing.T) {
 		return busy == 2
 	})
 	stopped := make(chan error, 1)
-	for _, session := range s.all() {
+	for _, session := range s.clients.all() {
 		if session.conn.RemoteAddr().String() == killed.LocalAddr().String() {
-			session.kill()
+			session.life.kill()
 		}
 	}
 	go func() { stopped <- s.Shutdown(t.Context()) }()
@@ -293,7 +291,7 @@ func TestShutdownAnswersAttached(t *testing.T) {
 		t.Error(err)
 	}
 	eventually(t, "the event loops end", func() bool {
-		for _, l := range s.loops {
+		for _, l := range s.loops.loops {
 			l.mu.Lock()
 			closed := l.closed
 			l.mu.Unlock()

@@ -5,7 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+	"redoubt/server/internal/topology"
 )
 
 // leaderIs2 makes the fake engine a follower of node 2.
@@ -13,7 +14,7 @@ func (e *fakeEngine) leaderIs2() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.status.Role, e.status.Leader, e.status.LeaderClientAddr = "follower", 2, "127.0.0.1:7002"
-	e.status.Members = []command.Member{{ID: 1, Self: true, Voter: true, Active: true, ClientAddr: "127.0.0.1:7001"},
+	e.status.Members = []nodeinfo.Member{{ID: 1, Self: true, Voter: true, Active: true, ClientAddr: "127.0.0.1:7001"},
 		{ID: 2, ClientAddr: "127.0.0.1:7002", RaftAddr: "127.0.0.1:8002", Voter: true, Leader: true, Active: true}}
 }
 
@@ -47,6 +48,8 @@ func TestClusterFaceRedirects(t *testing.T) {
 		{"GET foo", "-MOVED 12182 127.0.0.1:7002\r\n"},
 		{"SELECT 1", "-ERR SELECT is not allowed in cluster mode\r\n"},
 		{"SWAPDB 0 1", "-ERR SWAPDB is not allowed in cluster mode\r\n"},
+		{"ONCE s 1 0 SWAPDB 0 1", "-ERR SWAPDB is not allowed in cluster mode\r\n"},
+		{"SSUBSCRIBE a b", "-CROSSSLOT Keys in request don't hash to the same slot\r\n"},
 		{"CLUSTER KEYSLOT {a}b", ":15495\r\n"},
 		{"CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid slot\r\n"},
 		{"CLUSTER GETKEYSINSLOT 1 -1", "-ERR Invalid slot or number of keys\r\n"},
@@ -69,12 +72,10 @@ func TestClusterFaceWithoutLeader(t *testing.T) {
 	s.engine.leaderIs2()
 	c := s.dial(t)
 	eventually(t, "the leader is noticed", func() bool {
-		s.topology.mu.Lock()
-		defer s.topology.mu.Unlock()
-		return s.topology.leader.ID == 2
+		return s.topology.LastLeader() == 2
 	})
 	before := c.call("CLUSTER", "SLOTS")
-	s.engine.set(func(st *command.Status) { st.Leader, st.LeaderClientAddr = 0, "" })
+	s.engine.set(func(st *nodeinfo.Status) { st.Leader, st.LeaderClientAddr = 0, "" })
 	if got := c.call("SET", "foo", "1"); got != "+OK\r\n" {
 		t.Errorf("SET without a leader: got %q", got)
 	}
@@ -82,6 +83,31 @@ func TestClusterFaceWithoutLeader(t *testing.T) {
 		t.Errorf("topology was %q, is %q", before, got)
 	}
 	if got := c.call("CLUSTER", "INFO"); !strings.Contains(got, "cluster_state:fail\r\n") {
+		t.Errorf("got %q", got)
+	}
+	if got := c.call("CLUSTER", "SHARDS"); !strings.Contains(got, "$6\r\nhealth\r\n$4\r\nfail\r\n") {
+		t.Errorf("got %q", got)
+	}
+}
+
+// As in Redis, CLUSTER SHARDS has both ports of a node, whichever the client uses.
+func TestClusterShardsHasPortsForTLS(t *testing.T) {
+	s := startServer(t, Config{ClusterFace: true})
+	s.engine.leaderIs2()
+	want := topology.NodeName(0, 2) + "\r\n$8\r\ntls-port\r\n:7002\r\n" // the nodes of the fake engine have no other port
+	if got := s.dial(t).call("CLUSTER", "SHARDS"); !strings.Contains(got, want) {
+		t.Errorf("got %q, want a part %q", got, want)
+	}
+}
+
+// A subscriber that speaks RESP3 may call every command, and is redirected as others are.
+func TestClusterFaceRedirectsSubscribers(t *testing.T) {
+	s := startServer(t, Config{ClusterFace: true})
+	s.engine.leaderIs2()
+	c := s.dial(t)
+	c.call("HELLO", "3")
+	c.call("SUBSCRIBE", "news")
+	if got := c.call("SET", "foo", "1"); got != "-MOVED 12182 127.0.0.1:7002\r\n" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -104,13 +130,11 @@ func TestSentinelFace(t *testing.T) {
 	}
 	// Every node publishes a change of leader.
 	eventually(t, "the leader is noticed", func() bool {
-		s.topology.mu.Lock()
-		defer s.topology.mu.Unlock()
-		return s.topology.leader.ID == 2
+		return s.topology.LastLeader() == 2
 	})
 	c.send(request("SUBSCRIBE", "+switch-master"))
 	c.want("*3\r\n$9\r\nsubscribe\r\n$14\r\n+switch-master\r\n:1\r\n")
-	s.engine.set(func(st *command.Status) {
+	s.engine.set(func(st *nodeinfo.Status) {
 		st.Role, st.Leader, st.LeaderClientAddr = roleLeader, 1, "127.0.0.1:7001"
 	})
 	message := "mymaster 127.0.0.1 7002 127.0.0.1 7001"

@@ -18,8 +18,10 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/syntax"
 )
 
 // fakeEngine is an engine on a map. It knows a few commands and can be made to fail.
@@ -31,7 +33,7 @@ type fakeEngine struct {
 	err              error         // if set, Do returns it
 	hold             chan struct{} // if set, Do waits until it is closed
 	entered          chan struct{} // receives a value when Do starts to wait
-	status           command.Status
+	status           nodeinfo.Status
 	secret           bool // result of HasSecret
 	packing          fsm.Packing
 	asked            func()                   // called by WaitReplicas
@@ -50,11 +52,12 @@ type fakeEngine struct {
 	observer  fsm.Observer
 	staleness atomic.Int64
 	tries     atomic.Int64 // calls of TryRead
+	unsynced  atomic.Bool  // see Synced
 }
 
 func newFakeEngine() *fakeEngine {
-	e := &fakeEngine{packing: fsm.DefaultPacking, status: command.Status{NodeID: 1, Leader: 1, Role: roleLeader, Applied: 7,
-		Members: []command.Member{{ID: 1, Self: true, Leader: true, Voter: true, Active: true},
+	e := &fakeEngine{packing: fsm.DefaultPacking, status: nodeinfo.Status{NodeID: 1, Leader: 1, Role: roleLeader, Applied: 7,
+		Members: []nodeinfo.Member{{ID: 1, Self: true, Leader: true, Voter: true, Active: true},
 			{ID: 2, ClientAddr: "127.0.0.1:7002", Voter: true, Active: true, Match: 6}}}}
 	for i := range e.dbs {
 		e.dbs[i] = map[string][]byte{}
@@ -76,14 +79,17 @@ func (e *fakeEngine) Do(req *fsm.Request) error {
 	for i := range req.Calls {
 		write = write || !req.Calls[i].Read
 	}
-	if write || e.record {
+	e.mu.RLock()
+	record := e.record
+	e.mu.RUnlock()
+	if write || record {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 	} else {
 		e.mu.RLock()
 		defer e.mu.RUnlock()
 	}
-	if e.record {
+	if record {
 		e.requests = append(e.requests, append([]fsm.Call(nil), req.Calls...))
 	}
 	if e.err != nil {
@@ -101,22 +107,22 @@ func (e *fakeEngine) Do(req *fsm.Request) error {
 }
 
 // TryRead completes half of the requests later, in another goroutine.
-func (e *fakeEngine) TryRead(req *fsm.Request, passed bool, ready func(error)) command.Progress {
+func (e *fakeEngine) TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
 	switch {
 	case e.hold != nil:
-		return command.MustWait
+		return nodeinfo.MustWait
 	case !passed && e.tries.Add(1)%2 == 0:
 		go ready(e.err)
-		return command.Later
+		return nodeinfo.Later
 	case e.Do(req) != nil:
-		return command.MustWait
+		return nodeinfo.MustWait
 	}
-	return command.Done
+	return nodeinfo.Done
 }
 
-func (e *fakeEngine) BeginWrite(req *fsm.Request, done func(error)) command.Progress {
+func (e *fakeEngine) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	go func() { done(e.Do(req)) }()
-	return command.Later
+	return nodeinfo.Later
 }
 
 // stale reports whether a watched key has changed. The version of a key is a hash of its value.
@@ -163,7 +169,7 @@ func (e *fakeEngine) call(db map[string][]byte, args [][]byte) resp.Reply {
 	case "INCR":
 		n, err := strconv.ParseInt(string(db[string(args[1])])+"", 10, 64)
 		if err != nil && db[string(args[1])] != nil {
-			return errNotInteger
+			return syntax.ErrNotInteger
 		}
 		db[string(args[1])] = strconv.AppendInt(nil, n+1, 10)
 		return resp.NewInt(n + 1)
@@ -193,13 +199,13 @@ func (e *fakeEngine) call(db map[string][]byte, args [][]byte) resp.Reply {
 		return resp.NewInt(int64(len(db)))
 	case "KEYS":
 		return resp.NewArray(nil)
-	case "FOLLOWEND":
-		return resp.Nil
+	case "FOLLOWREPORT":
+		return command.ErrTurnOver
 	}
-	return errorf("the fake engine has no %q", args[0])
+	return syntax.Errorf("the fake engine has no %q", args[0])
 }
 
-func (e *fakeEngine) Status() command.Status {
+func (e *fakeEngine) Status() nodeinfo.Status {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.status
@@ -269,20 +275,20 @@ func (e *fakeEngine) Settings() fsm.Settings {
 }
 
 // set changes the status under the lock, as the server may be reading it.
-func (e *fakeEngine) set(change func(st *command.Status)) {
+func (e *fakeEngine) set(change func(st *nodeinfo.Status)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	change(&e.status)
 }
 
-func (e *fakeEngine) View() command.View {
+func (e *fakeEngine) View() nodeinfo.View {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	return command.View{Role: e.status.Role, Term: e.status.Term, Leader: e.status.Leader,
+	return nodeinfo.View{Role: e.status.Role, Term: e.status.Term, Leader: e.status.Leader,
 		LeaderAddr: e.status.LeaderClientAddr, LeaderTLSAddr: e.status.LeaderClientAddr, Live: true}
 }
 
-func (e *fakeEngine) Members() []command.Member {
+func (e *fakeEngine) Members() []nodeinfo.Member {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	members := slices.Clone(e.status.Members)
@@ -292,9 +298,9 @@ func (e *fakeEngine) Members() []command.Member {
 	return members
 }
 
-func (e *fakeEngine) Progress(context.Context) ([]command.Member, error) { return e.Members(), nil }
+func (e *fakeEngine) Progress(context.Context) ([]nodeinfo.Member, error) { return e.Members(), nil }
 
-func (e *fakeEngine) Time(func(command.Event, time.Duration)) {}
+func (e *fakeEngine) Time(func(nodeinfo.Event, time.Duration)) {}
 
 func (e *fakeEngine) SetMaxStaleness(limit time.Duration) {
 	e.mu.Lock()
@@ -340,8 +346,8 @@ func startServer(t testing.TB, cfg Config) *testServer {
 	return startNode(t, 1, cfg)
 }
 
-// startNode is startServer for the server of the node with this id.
-func startNode(t testing.TB, id uint64, cfg Config) *testServer {
+// startNode is startServer for the server of the node with this id. prepare may change the engine before the server sees it.
+func startNode(t testing.TB, id uint64, cfg Config, prepare ...func(*fakeEngine)) *testServer {
 	t.Helper()
 	table, err := command.NewTable()
 	if err != nil {
@@ -353,6 +359,9 @@ func startNode(t testing.TB, id uint64, cfg Config) *testServer {
 	}
 	engine := newFakeEngine()
 	engine.status.NodeID = id
+	for _, change := range prepare {
+		change(engine)
+	}
 	cfg.Listen = ln.Addr().String()
 	sentinel, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -363,6 +372,7 @@ func startNode(t testing.TB, id uint64, cfg Config) *testServer {
 	ln, sentinel = s.asFlagged(t, ln), s.Sentinel(s.asFlagged(t, sentinel))
 	go func() { served <- s.Serve(ln, sentinel) }()
 	t.Cleanup(func() {
+		awaitServing(t, s.acceptor)
 		if err := s.Close(); err != nil {
 			t.Error("close:", err)
 		}
@@ -371,6 +381,12 @@ func startNode(t testing.TB, id uint64, cfg Config) *testServer {
 		}
 	})
 	return s
+}
+
+// awaitServing waits until Serve has begun. Serve fails if Close comes first.
+func awaitServing(t testing.TB, a *acceptor) {
+	t.Helper()
+	eventually(t, "the server takes clients", func() bool { return a.registered() != nil })
 }
 
 // client is a connection for raw requests and replies.

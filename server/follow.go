@@ -2,13 +2,14 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
-	"net"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -16,157 +17,92 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/follow"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/params"
+	"redoubt/server/internal/syntax"
 )
 
-// REPLICAOF with the address of another server makes the cluster follow that. Package follow has the connection.
+// sourceEngine is the part of Engine that a source needs.
+type sourceEngine interface {
+	follow.Engine
+	TimeOfDay() time.Time
+}
 
-var (
-	errSentinelFollows = resp.NewError("ERR REPLICAOF: a Sentinel can neither make this cluster follow a server nor end that, and neither can a transaction")
-	alreadyFollows     = resp.NewSimple("OK Already connected to specified master")
-)
+// source is the server's view of the foreign Redis server that the cluster follows after REPLICAOF. Package follow has
+// the connection to that server.
+type source struct {
+	engine   sourceEngine
+	modes    *modes
+	follower *follow.Follower
+	log      *zap.Logger
 
-// sourceLogin has the parameters with which this node connects to a source.
-type sourceLogin struct {
+	advertise, advertiseTLS string
+	tlsConfig               *tls.Config // see TLSConfig.Source
+
+	// The credentials are parameters of the node and not of the cluster, because the log must not contain passwords.
+	secure         atomic.Bool
 	mu             sync.Mutex
 	user, password string
-	secure         bool
 }
 
-// sourceParameters are those of sourceLogin. They belong to the node, since the log must not have a password.
-func sourceParameters(s *Server) []parameter {
-	l := &s.sourceLogin
-	locked := func(set func(value string)) func(string) {
-		return func(value string) {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			set(value)
-		}
-	}
-	return []parameter{
-		{name: "masterauth", value: l.password, check: anyText, apply: locked(func(v string) { l.password = v })},
-		{name: "masteruser", value: l.user, check: anyText, apply: locked(func(v string) { l.user = v })},
-		{name: "tls-replication", value: yesOrNo(l.secure), check: boolean, apply: locked(func(v string) { l.secure = v == "yes" })},
-	}
+func newSource(cfg *Config, nodeID uint64, table *command.Table, engine sourceEngine, modes *modes, log *zap.Logger) *source {
+	s := &source{engine: engine, modes: modes, log: log, advertise: cfg.Advertise, advertiseTLS: cfg.TLS.Advertise,
+		tlsConfig: cfg.TLS.Source, user: cfg.MasterUser, password: cfg.MasterAuth}
+	s.secure.Store(cfg.TLS.Replication)
+	s.follower = &follow.Follower{Node: nodeID, Engine: engine, Table: table, Login: s.login, Log: log.Named("follow")}
+	return s
 }
 
-func (s *Server) newFollower() *follow.Follower {
-	s.sourceLogin = sourceLogin{user: s.cfg.MasterUser, password: s.cfg.MasterAuth, secure: s.cfg.TLS.Replication}
-	return &follow.Follower{Node: s.nodeID, Engine: s.engine, Table: s.table, Login: s.loginAtSource, Log: s.log.Named("follow")}
+func (s *source) parameters() []params.Parameter {
+	text := func(name string, value *string) params.Parameter {
+		return params.Parameter{Name: name, Value: *value, Check: params.AnyText, Apply: func(v string) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			*value = v
+		}}
+	}
+	return []params.Parameter{text("masterauth", &s.password), text("masteruser", &s.user), params.Switch("tls-replication", &s.secure)}
 }
 
-func (s *Server) loginAtSource() follow.Login {
-	l := &s.sourceLogin
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	login, addr := follow.Login{User: l.user, Password: l.password}, s.cfg.Advertise
-	if l.secure {
-		login.TLS, addr = cmp.Or(s.cfg.TLS.Source, &tls.Config{MinVersion: tls.VersionTLS12}), s.cfg.TLS.Advertise
+// login returns how this node connects to the source.
+func (s *source) login() follow.Login {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	login, addr := follow.Login{User: s.user, Password: s.password}, s.advertise
+	if s.secure.Load() {
+		login.TLS, addr = cmp.Or(s.tlsConfig, &tls.Config{MinVersion: tls.VersionTLS12}), s.advertiseTLS
 	}
-	if !s.hidesFollowing() { // a Sentinel would try for ever to make it a replica
-		_, login.Port = splitAddr(addr)
+	if !s.hidden() { // a Sentinel that knew the port would keep trying to make this node a replica
+		_, login.Port = syntax.SplitAddr(addr)
 	}
 	return login
 }
 
-// following returns whom the cluster follows or has followed.
-func (s *Server) following() *command.Following {
+// status returns which server the cluster follows or has followed, and how far it has come.
+func (s *source) status() *command.Following {
 	return command.FollowingOf(s.engine.Settings().Following).AsOf(s.engine.TimeOfDay().UnixMilli())
 }
 
-// follows says whether the cluster follows a server.
-func (s *Server) follows() bool { return s.engine.Settings().Following.Active }
+// active reports whether the cluster follows a server.
+func (s *source) active() bool { return s.engine.Settings().Following.Active }
 
-// hidesFollowing says whether nodes keep their roles while the cluster follows, because clients depend on them.
-func (s *Server) hidesFollowing() bool { return s.masterFace.Load() || s.clusterFace.Load() }
+// hidden reports whether the nodes keep their roles while the cluster follows, because clients depend on the roles.
+func (s *source) hidden() bool { return s.modes.master.Load() || s.modes.cluster.Load() }
 
-// saysFollowing says whether ROLE, HELLO and INFO call this node a replica of the source.
-func (s *Server) saysFollowing() bool { return s.follows() && !s.hidesFollowing() }
+// shown reports whether ROLE, HELLO and INFO call this node a replica of the source.
+func (s *source) shown() bool { return s.active() && !s.hidden() }
 
-// isSentinel says whether the client has the name that Sentinels give their connections, or sends REPLICAOF in a transaction, as they
-// do also where they may have no name. Those of a source remember its replicas, and would have the cluster follow again after it
-// has taken over.
-func (s *session) isSentinel() bool {
-	return len(s.multi.queue) > 0 || strings.HasPrefix(s.profile.name, "sentinel-") && strings.HasSuffix(s.profile.name, "-cmd")
+// replicaOf returns the value of the parameter replicaof.
+func (s *source) replicaOf() string {
+	if f := s.status(); f.Active {
+		host, port := syntax.SplitAddr(f.Addr)
+		return host + " " + strconv.Itoa(port)
+	}
+	return ""
 }
 
-// refuseSentinel refuses REPLICAOF of a Sentinel. The CLIENT KILL that comes with it has no effect either: it would come again every
-// few seconds.
-func (s *session) refuseSentinel() resp.Reply {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.profile.strays = true
-	return errSentinelFollows
-}
-
-// isMember says whether some member of the cluster has an address, for whatever purpose.
-func (s *session) isMember(host string, port int64) bool {
-	addrs := []string{s.server.cfg.Listen, s.server.cfg.TLS.Listen}
-	for _, m := range s.server.engine.Members() {
-		addrs = append(addrs, m.ClientAddr, m.TLSAddr, m.RaftAddr, m.SentinelAddr, m.SentinelTLSAddr)
-	}
-	return slices.ContainsFunc(addrs, func(addr string) bool {
-		var p peer
-		p.host, p.port = splitAddr(addr)
-		return p.host != "" && s.isAt(&p, host, port)
-	})
-}
-
-// beginFollowing makes the cluster follow a server, if this node can. Otherwise a wrong address would stop all writes.
-func (s *session) beginFollowing(host string, port int64) resp.Reply {
-	server, addr := s.server, net.JoinHostPort(host, strconv.FormatInt(port, 10))
-	if s.isSentinel() && !server.follows() {
-		return s.refuseSentinel()
-	}
-	if err := server.follower.Check(s.ctx, addr); err != nil {
-		return errorf("REPLICAOF: %s", command.Printable(err.Error()))
-	}
-	reply := s.logFollowing(command.FollowBeginCall(addr, server.nodeID, s.isSentinel()))
-	switch {
-	case reply.IsError():
-		return reply
-	case reply.IsNull():
-		return s.refuseSentinel()
-	case reply.Int == 0:
-		return alreadyFollows
-	}
-	server.log.Warn("the cluster follows a server: it refuses writes, and that server's keys will replace its own", zap.String("source", addr))
-	return resp.OK
-}
-
-// endFollowing ends following. The reply is null if the cluster follows nobody.
-func (s *session) endFollowing() resp.Reply {
-	if s.isSentinel() && s.server.follows() {
-		return s.refuseSentinel()
-	} else if s.isSentinel() {
-		return resp.Nil
-	}
-	var goal follow.Goal
-	if s.server.follows() {
-		goal = s.server.follower.CatchUp(s.ctx)
-	}
-	reply := s.logFollowing(command.FollowEndCall()) // this node may not know yet that it does
-	if reply.IsError() || reply.IsNull() {
-		return reply
-	}
-	result := reply.Text
-	switch taken := &s.server.following().Copy; {
-	case len(taken.Masters) == 0:
-	case goal.Missing(taken) < 0:
-		result += "; the source has not said how far it is: its last writes may be missing"
-	case goal.Missing(taken) > 0:
-		result += fmt.Sprintf("; %d bytes of its last writes are missing", goal.Missing(taken))
-	default:
-		result += "; none of its writes is missing"
-	}
-	if above := s.server.aboveMaxMemory(); above > 0 {
-		result += fmt.Sprintf("; the data is %d bytes above maxmemory, which applies from now on", above)
-	}
-	s.server.log.Warn("the cluster follows no server any more, and takes writes", zap.String("result", result))
-	return resp.NewSimple("OK " + result)
-}
-
-// aboveMaxMemory returns by how many bytes the data set exceeds the limit, which does not apply while the cluster follows.
-func (s *Server) aboveMaxMemory() int64 {
+// aboveMaxMemory returns by how many bytes the data set exceeds maxmemory, which is not enforced while the cluster
+// follows.
+func (s *source) aboveMaxMemory() int64 {
 	limit := s.engine.Settings().Limit.MaxMemory
 	if limit == 0 {
 		return 0
@@ -174,81 +110,49 @@ func (s *Server) aboveMaxMemory() int64 {
 	return max(s.engine.Status().FSM.Memory.DataBytes-limit, 0)
 }
 
-func (s *session) logFollowing(call fsm.Call) resp.Reply {
-	req := &fsm.Request{Calls: []fsm.Call{call}}
-	if err := s.executeForHandler(req); err != nil {
-		return s.server.engineError(err)
+// end catches up with the source and stops following it. Without force it fails if writes of the source would be lost.
+// execute writes a call to the log. The reply says whether writes are missing. It is null if the cluster follows no server.
+func (s *source) end(ctx context.Context, force bool, execute func(fsm.Call) resp.Reply) resp.Reply {
+	// No node has turn 0, so the call has no effect but to bring this node's state up to date.
+	if reply := execute(command.FollowReportCall(0, command.Link{})); reply.IsError() && reply.Text != command.ErrTurnOver.Text {
+		return reply
 	}
-	return req.Replies[0]
+	var goal follow.Goal
+	var risk error
+	switch f := s.status(); {
+	case !f.Active:
+		return resp.Nil
+	case f.Halted:
+		risk = errors.New("following had halted")
+	case len(f.Copy.Masters) > 0:
+		if goal, risk = s.follower.CatchUp(ctx); risk != nil && !force {
+			return syntax.Errorf("REPLICAOF NO ONE: %s. The cluster goes on following. REPLICAOF NO ONE FORCE cuts over "+
+				"in any case, and may lose writes", command.Printable(risk.Error()))
+		}
+	}
+	reply := execute(command.FollowEndCall())
+	if reply.IsError() || reply.IsNull() {
+		return reply
+	}
+	result := reply.Text
+	switch copied := &s.status().Copy; {
+	case len(copied.Masters) == 0:
+	case goal.Missing(copied) > 0:
+		result += fmt.Sprintf("; %d bytes of its last writes are missing", goal.Missing(copied))
+	case risk != nil:
+		result += "; its last writes may be missing: " + command.Printable(risk.Error())
+	case goal.Missing(copied) < 0:
+		result += "; its last writes may be missing: a full sync has ended meanwhile"
+	case goal.Unfenced() != "":
+		result += "; any later write to it will be missing: " + command.Printable(goal.Unfenced())
+	case copied.Lost > 0:
+		result += "; none of its other writes is missing"
+	default:
+		result += "; none of its writes is missing"
+	}
+	if above := s.aboveMaxMemory(); above > 0 {
+		result += fmt.Sprintf("; the data is %d bytes above maxmemory, which applies from now on", above)
+	}
+	s.log.Warn("the cluster has stopped following, and accepts writes", zap.String("result", result))
+	return resp.NewSimple("OK " + result)
 }
-
-// roleFollowing is the reply to ROLE of a replica of the source.
-func roleFollowing(f *command.Following) resp.Reply {
-	host, port := splitAddr(f.Addr)
-	state := cmp.Or(map[string]string{command.FollowingUp: "connected", command.FollowingLoads: "sync"}[f.State()], "connect")
-	return resp.ArrayOf(resp.NewBulkString("slave"), resp.NewBulkString(host), resp.NewInt(int64(port)), resp.NewBulkString(state),
-		resp.NewInt(f.Copy.Offset()))
-}
-
-// infoSource has Redis's fields of a replica.
-func infoSource(t *infoText, f *command.Following) {
-	host, port := splitAddr(f.Addr)
-	up, silent := f.State() == command.FollowingUp, int64(-1)
-	if f.Link.HeardAt != 0 {
-		silent = max(t.server.engine.TimeOfDay().UnixMilli()-f.Link.HeardAt, 0) / 1000
-	}
-	t.line("role", "slave")
-	t.line("master_host", host)
-	t.line("master_port", port)
-	if up {
-		t.line("master_link_status", "up")
-		t.line("master_last_io_seconds_ago", silent)
-	} else {
-		t.line("master_link_status", "down")
-		t.line("master_last_io_seconds_ago", -1)
-		t.line("master_link_down_since_seconds", silent)
-	}
-	t.line("master_sync_in_progress", oneIf(f.State() == command.FollowingLoads))
-	t.lines(f.Copy.Offset(), "slave_read_repl_offset", "slave_repl_offset")
-	if l := &f.Link; f.State() == command.FollowingLoads {
-		t.line("master_sync_total_bytes", l.Total)
-		t.line("master_sync_read_bytes", l.Read)
-		t.line("master_sync_left_bytes", max(l.Total-l.Read, 0))
-		t.line("master_sync_perc", fmt.Sprintf("%.2f", 100*float64(min(l.Read, l.Total))/float64(max(l.Total, 1))))
-		t.line("master_sync_last_io_seconds_ago", silent)
-	}
-	t.line("slave_priority", 0) // no Sentinel promotes it
-	t.lines(1, "slave_read_only", "replica_announced")
-	t.line("connected_slaves", 0)
-}
-
-// infoFollowing has the fields that Redis lacks. They stay when following has ended.
-func infoFollowing(t *infoText, f *command.Following) {
-	if f.Addr == "" {
-		return
-	}
-	latest := f.Latest()
-	t.line("follow_source", f.Addr)
-	t.line("follow_state", f.State())
-	t.line("follow_problem", noFields.Replace(f.Link.Problem))
-	t.line("follow_node", f.Node)
-	t.line("follow_has_copy", oneIf(len(f.Copy.Masters) > 0))
-	t.line("follow_loaded_keys", latest.Keys)
-	t.line("follow_loaded_bytes", f.Link.Read)
-	t.line("follow_offset", f.Copy.Offset())
-	t.line("follow_behind_bytes", f.Behind())
-	t.line("follow_lag_ms", f.LagMS())
-	t.line("follow_above_maxmemory", t.server.aboveMaxMemory())
-	t.line("follow_full_syncs", f.Loads)
-	t.line("follow_partial_syncs", f.Resumed)
-	for i, m := range latest.Masters {
-		t.line("follow_master"+strconv.Itoa(i), fmt.Sprintf("addr=%s,replid=%s,offset=%d,slots=%s", m.Addr, m.ID, max(m.Offset, 0), m.Slots))
-	}
-	t.line("follow_left_out", latest.Lost)
-	for i, what := range latest.Named {
-		t.line("follow_left_out"+strconv.Itoa(i), noFields.Replace(what))
-	}
-}
-
-// noFields keeps clients from taking a text for a list of fields, which some fail to parse.
-var noFields = strings.NewReplacer("=", `\x3d`)

@@ -2,31 +2,32 @@ package server
 
 import (
 	"math"
+	"slices"
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
+	"redoubt/server/internal/syntax"
 )
 
-// Versions of Redis that the server is compatible with. Clients use them to find out which commands they can use. From 8.4
-// on, .NET's locks would need DELEX.
-const (
-	redisVersion  = "8.0.6"
-	redisVersion1 = "7.2.6" // in a cluster of version 1, which lacks the commands of Redis 8
-)
-
-func (s *Server) redisVersion() string {
-	if s.engine.Settings().Version < 2 {
-		return redisVersion1
-	}
-	return redisVersion
+// connectionCommands implements the commands that set up, probe and end a connection.
+type connectionCommands struct {
+	state  *nodeState
+	modes  *modes
+	users  *access.Users
+	source *source
 }
 
-// ping is PING. The reply to a subscribed RESP2 client has the form of a message.
+func (h *connectionCommands) handlers() map[string]handler {
+	return map[string]handler{"PING": ping, "ECHO": echo, "QUIT": quit, "AUTH": auth, "SELECT": h.selectDB, "HELLO": h.hello, "RESET": h.reset}
+}
+
+// ping implements PING. The reply to a subscribed RESP2 client has the form of a message.
 func ping(s *session, args [][]byte) resp.Reply {
 	reply := command.Ping(args)
-	if reply.IsError() || !s.subscriber.Active() || s.proto.Load() != 2 {
+	if reply.IsError() || !s.subs.subscriber.Active() || s.out.Protocol() != 2 {
 		return reply
 	}
 	if len(args) == 1 {
@@ -35,23 +36,13 @@ func ping(s *session, args [][]byte) resp.Reply {
 	return resp.ArrayOf(resp.NewBulkString("pong"), reply)
 }
 
-func echo(_ *session, args [][]byte) resp.Reply { return resp.NewBulk(args[1]) }
+var errNotSelected = resp.NewError("ERR the write is meant for a database that this connection could not select")
 
-func selectDB(s *session, args [][]byte) resp.Reply {
-	db, ok := parseInt(args[1])
-	switch {
-	case !ok:
-		return errNotInteger
-	case db < math.MinInt32 || db > math.MaxInt32:
-		return errorf("value is out of range, value must between %d and %d",
-			math.MinInt32, math.MaxInt32)
-	case db != 0 && s.server.clusterFace.Load():
-		return notInCluster("SELECT is")
-	case db < 0 || db >= fsm.Databases:
-		return errDBRange
+func echo(s *session, args [][]byte) resp.Reply {
+	if string(args[1]) == command.ExpectSelect {
+		s.options.expectsSelect = true
 	}
-	s.db.Store(int32(db))
-	return resp.OK
+	return resp.NewBulk(args[1])
 }
 
 func quit(s *session, _ [][]byte) resp.Reply {
@@ -59,24 +50,47 @@ func quit(s *session, _ [][]byte) resp.Reply {
 	return resp.OK
 }
 
-func reset(s *session, _ [][]byte) resp.Reply {
-	s.unsubscribeAll()
-	s.endMonitoring()
-	s.flush()
-	s.conn.PassPushes() // after the reply, the client would take messages for other replies
-	s.db.Store(0)
-	s.proto.Store(2)
-	s.setReplies(repliesOn)
-	s.readOnly.Store(false)
-	s.debugs = false
+func (h *connectionCommands) selectDB(s *session, args [][]byte) resp.Reply {
+	db, reply := parseSelect(args[1], h.modes.cluster.Load())
+	if !reply.IsError() {
+		s.options.db.Store(int32(db))
+		s.options.expectsSelect = false
+	}
+	return reply
+}
+
+// parseSelect returns the database that SELECT names, and the reply to SELECT.
+func parseSelect(arg []byte, clustered bool) (int, resp.Reply) {
+	db, ok := fsm.ParseInt(arg)
+	switch {
+	case !ok:
+		return 0, syntax.ErrNotInteger
+	case db < math.MinInt32 || db > math.MaxInt32:
+		return 0, syntax.Errorf("value is out of range, value must between %d and %d", math.MinInt32, math.MaxInt32)
+	case db != 0 && clustered:
+		return 0, command.NotInCluster("SELECT is")
+	case db < 0 || db >= fsm.Databases:
+		return 0, errDBRange
+	}
+	return int(db), resp.OK
+}
+
+func (h *connectionCommands) reset(s *session, _ [][]byte) resp.Reply {
+	s.subs.end()
+	s.out.Flush()
+	s.conn.Out.PassPushes() // the client would mistake messages that follow the reply for other replies
+	s.out.SetProtocol(2)
+	s.out.Mute(false)
+	s.conn.Silent = false
+	s.options.db.Store(0)
+	s.options.expectsSelect = false
+	s.options.readOnly.Store(false)
+	s.options.debugs, s.options.kind = false, initialKind(s.conn.Sentinel, h.modes)
 	s.multi.end()
-	s.face = s.server.newFace(s.conn.Sentinel)
-	s.server.tracking.Disable(s.tracker)
-	s.mu.Lock()
-	s.profile.name = ""
-	s.profile.noEvict, s.profile.noTouch = false, false
-	s.mu.Unlock()
-	s.beDefaultUser()
+	s.cache.disable()
+	s.profile.update(func(l *labels) { l.name, l.noEvict, l.noTouch = "", false, false })
+	s.who.BeDefault(h.users.Current())
+	s.identityChanged()
 	return resp.NewSimple("RESET")
 }
 
@@ -89,11 +103,11 @@ type greeting struct {
 
 // parseHello reads HELLO [protocol [AUTH user password] [SETNAME name]]. If an option is repeated, the last
 // one counts.
-func (s *session) parseHello(args [][]byte) (g greeting, refusal resp.Reply) {
-	g.proto = int64(s.proto.Load())
+func parseHello(args [][]byte, proto int) (g greeting, refusal resp.Reply) {
+	g.proto = int64(proto)
 	if len(args) > 1 {
 		var ok bool
-		if g.proto, ok = parseInt(args[1]); !ok {
+		if g.proto, ok = fsm.ParseInt(args[1]); !ok {
 			return g, errProtoParse
 		}
 		if g.proto < 2 || g.proto > 3 {
@@ -102,104 +116,80 @@ func (s *session) parseHello(args [][]byte) (g greeting, refusal resp.Reply) {
 	}
 	for i := 2; i < len(args); {
 		switch {
-		case is(args[i], "AUTH") && i+2 < len(args):
+		case syntax.Is(args[i], "AUTH") && i+2 < len(args):
 			g.claim = credentials{args[i+1], args[i+2]}
 			i += 3
-		case is(args[i], "SETNAME") && i+1 < len(args):
+		case syntax.Is(args[i], "SETNAME") && i+1 < len(args):
 			if g.name = args[i+1]; !isPrintable(g.name) {
 				return g, errName
 			}
 			i += 2
 		default:
-			return g, errorf("Syntax error in HELLO option '%s'", args[i])
+			return g, syntax.Errorf("Syntax error in HELLO option '%s'", args[i])
 		}
 	}
 	return g, resp.Reply{}
 }
 
-func hello(s *session, args [][]byte) resp.Reply {
-	g, refusal := s.parseHello(args)
-	if refusal.IsError() {
-		return refusal
+// isPrintable reports whether a name can be shown by CLIENT LIST, which separates its fields by spaces.
+func isPrintable(name []byte) bool {
+	return !slices.ContainsFunc(name, func(c byte) bool { return c < '!' || c > '~' })
+}
+
+var errHelloNoAuth = resp.NewError("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO " +
+	"<proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+
+func (h *connectionCommands) hello(s *session, args [][]byte) resp.Reply {
+	g, reply := parseHello(args, s.out.Protocol())
+	if !reply.IsError() && g.claim.user != nil {
+		reply = s.logIn(args[0], g.claim)
 	}
-	if g.claim.user != nil && !s.login(args[0], g.claim) {
-		return s.refusedLogin()
-	}
-	if !s.who.authenticated {
+	switch {
+	case reply.IsError():
+		return reply
+	case !s.who.Authenticated():
 		return errHelloNoAuth
+	case g.name != nil:
+		s.profile.update(func(l *labels) { l.name = string(g.name) })
 	}
-	if g.name != nil {
-		s.setName(g.name)
-	}
-	s.proto.Store(int32(g.proto))
+	s.out.SetProtocol(int(g.proto))
 	about := []resp.Reply{
 		resp.NewBulkString("server"), resp.NewBulkString("redis"),
-		resp.NewBulkString("version"), resp.NewBulkString(s.server.redisVersion()),
+		resp.NewBulkString("version"), resp.NewBulkString(h.state.redisVersion()),
 		resp.NewBulkString("proto"), resp.NewInt(g.proto),
 		resp.NewBulkString("id"), resp.NewInt(s.id),
-		resp.NewBulkString("mode"), resp.NewBulkString(s.mode()),
+		resp.NewBulkString("mode"), resp.NewBulkString(s.options.kind.mode(h.modes)),
 	}
-	if s.face != facePort {
-		about = append(about, resp.NewBulkString("role"), resp.NewBulkString(s.helloRole()))
+	if s.options.kind != kindSentinelPort {
+		// The role is that of the node that the client has connected to. A node that relays clients does not lead.
+		role := "replica"
+		if h.modes.master.Load() || s.relayed == nil && !s.early && !h.source.shown() && s.gateway.engine.View().Role == roleLeader {
+			role = "master"
+		}
+		about = append(about, resp.NewBulkString("role"), resp.NewBulkString(role))
 	}
 	return resp.NewMap(append(about, resp.NewBulkString("modules"), resp.NewArray(nil)))
 }
 
-// parseAuth reads AUTH [user] password.
-func (s *session) parseAuth(args [][]byte) (claim credentials, refusal resp.Reply) {
+// parseAuth parses AUTH [user] password.
+func parseAuth(args [][]byte, users *acl.Users, loading bool) (claim credentials, refusal resp.Reply) {
 	switch {
 	case len(args) > 3:
-		return claim, errSyntax
+		return claim, syntax.ErrSyntax
 	case len(args) == 3:
 		return credentials{args[1], args[2]}, refusal
-	case s.server.users.current.Load().Default().NoPass():
-		if s.server.engine.Loading() { // it may have users that this node does not know yet
-			return claim, errLoading
-		}
-		return claim, errNoPassword
+	case !users.Default().NoPass():
+		return credentials{[]byte(acl.DefaultName), args[1]}, refusal
+	case loading: // the cluster may have a password that this node does not know yet
+		return claim, errLoading
 	}
-	return credentials{[]byte(acl.DefaultName), args[1]}, refusal
+	return claim, errNoPassword
 }
 
 func auth(s *session, args [][]byte) resp.Reply {
-	claim, refusal := s.parseAuth(args)
-	switch {
-	case refusal.IsError():
+	claim, refusal := parseAuth(args, s.gateway.users.Current(), s.isLoading())
+	if refusal.IsError() {
 		return refusal
-	case !s.login(args[0], claim):
-		return s.refusedLogin()
 	}
-	return resp.OK
-}
-
-// refusedLogin is the reply to a wrong password. A node that lacks a part of the log may not know the right one yet.
-func (s *session) refusedLogin() resp.Reply {
-	if s.server.engine.Loading() {
-		return errLoading
-	}
-	return errWrongPass
-}
-
-// helloRole is the role of the node that the client has connected to. One whose clients are relayed does not lead.
-func (s *session) helloRole() string {
-	if s.server.masterFace.Load() || s.relayed == nil && !s.server.saysFollowing() && s.server.engine.View().Role == roleLeader {
-		return "master"
-	}
-	return "replica"
-}
-
-// isPrintable says whether a name can be shown by CLIENT LIST, which separates its fields by spaces.
-func isPrintable(name []byte) bool {
-	for _, c := range name {
-		if c < '!' || c > '~' {
-			return false
-		}
-	}
-	return true
-}
-
-func (s *session) setName(name []byte) {
-	s.mu.Lock()
-	s.profile.name = string(name)
-	s.mu.Unlock()
+	return s.logIn(args[0], claim)
 }

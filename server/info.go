@@ -2,6 +2,8 @@ package server
 
 import (
 	"cmp"
+	"crypto/rand"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"os"
@@ -12,11 +14,62 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
+	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/pubsub"
+	"redoubt/server/internal/quota"
+	"redoubt/server/internal/syntax"
+	"redoubt/server/internal/topology"
+	"redoubt/server/internal/tracking"
 )
+
+// infoCommands implements INFO and MEMORY. They describe the whole server, so they read from many parts, but they
+// change none.
+type infoCommands struct {
+	engine interface {
+		quota.Engine
+		Status() nodeinfo.Status
+		Memory() fsm.Memory
+		Behind() bool
+		Staleness() time.Duration
+		TimeOfDay() time.Time
+	}
+	cfg       *Config
+	runID     string
+	clock     clock
+	state     *nodeState
+	modes     *modes
+	clients   *registry
+	resources *resources
+	recorder  *recorder
+	denials   *access.Log
+	broker    *broker
+	tracking  *tracking.Table
+	queues    *blocking.Queues
+	topology  *topology.Tracker
+	source    *source
+	saver     *saver
+}
+
+func (h *infoCommands) handlers() map[string]handler {
+	return map[string]handler{"INFO": h.info, "MEMORY STATS": h.memoryStats, "MEMORY DOCTOR": h.memoryDoctor,
+		"MEMORY MALLOC-STATS": memoryMallocStats, "MEMORY PURGE": memoryPurge}
+}
+
+// runIDBytes is the size of the random number that identifies one run of a server.
+const runIDBytes = 20
+
+// randomHex returns n random bytes in hexadecimal.
+func randomHex(n int64) string {
+	b := make([]byte, n)
+	_, _ = rand.Read(b) // never fails, see crypto/rand
+	return hex.EncodeToString(b)
+}
 
 // section is a part of INFO.
 type section struct {
@@ -30,17 +83,25 @@ type section struct {
 
 // infoText is the text of INFO while it is being written.
 type infoText struct {
+	*infoCommands
 	session *session
-	server  *Server
-	status  command.Status
+	status  nodeinfo.Status
 	text    []byte
+}
+
+func (t *infoText) beginSection(title string) {
+	if len(t.text) > 0 {
+		t.text = append(t.text, "\r\n"...)
+	}
+	t.text = fmt.Appendf(t.text, "# %s\r\n", title)
 }
 
 func (t *infoText) line(name string, value any) {
 	t.text = fmt.Appendf(t.text, "%s:%v\r\n", name, value)
 }
 
-// lines writes fields whose value never changes here, because Redoubt has nothing that they count.
+// lines writes several fields with the same value. Most are constants, because Redoubt lacks what Redis counts in
+// them.
 func (t *infoText) lines(value any, names ...string) {
 	for _, name := range names {
 		t.line(name, value)
@@ -55,6 +116,7 @@ var sections = []section{
 	{title: "Stats", ofSentinel: true, write: infoStats},
 	{title: "Replication", write: infoReplication},
 	{title: "Raft", write: infoRaft},
+	{title: "Archive", write: infoArchive},
 	{title: "CPU", ofSentinel: true, write: infoCPU},
 	{title: "Commandstats", extra: true, write: infoCommandStats},
 	{title: "Errorstats", write: infoErrorStats},
@@ -64,30 +126,30 @@ var sections = []section{
 	{title: "Keyspace", write: infoKeyspace},
 }
 
-// info is INFO [section ...]. The names default, all and everything stand for several sections.
-func info(s *session, args [][]byte) resp.Reply {
+// info implements INFO [section ...]. The names default, all and everything stand for several sections.
+func (h *infoCommands) info(s *session, args [][]byte) resp.Reply {
+	if s.early {
+		return h.earlyInfo(s, args)
+	}
 	wanted := map[string]bool{"default": len(args) == 1}
 	for _, arg := range args[1:] {
 		wanted[strings.ToLower(string(arg))] = true
 	}
-	t := infoText{session: s, server: s.server, status: s.server.engine.Status()}
+	t := infoText{session: s, infoCommands: h, status: h.engine.Status()}
 	for _, sec := range sections {
-		if !sec.isWanted(wanted, s.face == facePort) {
-			continue
+		if sec.isWanted(wanted, s.options.kind == kindSentinelPort) {
+			t.beginSection(sec.title)
+			sec.write(&t)
 		}
-		if len(t.text) > 0 {
-			t.text = append(t.text, "\r\n"...)
-		}
-		t.text = fmt.Appendf(t.text, "# %s\r\n", sec.title)
-		sec.write(&t)
 	}
 	return resp.NewVerbatim("txt", string(t.text))
 }
 
-// sentinelSection is by which tools recognise a Sentinel. So a port for data shows it only to those that name it.
+// sentinelSection is the section by which tools recognise a Sentinel. A data port therefore shows it only to
+// clients that ask for it by name.
 const sentinelSection = "Sentinel"
 
-// isWanted says whether INFO shows the section, at the port of a Sentinel or at one for data.
+// isWanted reports whether INFO shows the section. atSentinel says that the client is on a Sentinel port.
 func (sec *section) isWanted(wanted map[string]bool, atSentinel bool) bool {
 	all := wanted["all"] || wanted["everything"] || wanted["default"] && !sec.extra
 	if atSentinel || sec.title != sentinelSection {
@@ -97,26 +159,25 @@ func (sec *section) isWanted(wanted map[string]bool, atSentinel bool) bool {
 }
 
 func infoServer(t *infoText) {
-	s := t.server
-	uptime := int64(time.Since(s.started).Seconds())
-	_, port := splitAddr(cmp.Or(s.cfg.Listen, s.cfg.TLS.Listen))
-	if t.session.face == facePort {
-		_, port = splitAddr(t.session.conn.LocalAddr().String())
+	uptime := int64(t.clock.now().Seconds())
+	_, port := syntax.SplitAddr(cmp.Or(t.cfg.Listen, t.cfg.TLS.Listen))
+	if t.session.options.kind == kindSentinelPort {
+		_, port = syntax.SplitAddr(t.session.conn.LocalAddr().String())
 	}
-	t.line("redis_version", s.redisVersion())
+	t.line("redis_version", t.state.redisVersion())
 	t.line("redis_git_sha1", "00000000")
 	t.line("redis_git_dirty", 0)
-	t.line("redis_build_id", s.cfg.Version)
-	t.line("redoubt_version", numbersOf(s.cfg.Version))
-	t.line("redoubt_build", s.cfg.Version)
-	t.line("redis_mode", t.session.mode())
+	t.line("redis_build_id", t.cfg.Version)
+	t.line("redoubt_version", numbersOf(t.cfg.Version))
+	t.line("redoubt_build", t.cfg.Version)
+	t.line("redis_mode", t.session.options.kind.mode(t.modes))
 	t.line("os", runtime.GOOS+" "+runtime.GOARCH)
 	t.line("arch_bits", strconv.IntSize)
 	t.line("go_version", numbersOf(runtime.Version()))
 	t.line("go_build", runtime.Version())
 	t.line("process_id", os.Getpid())
 	t.line("process_supervised", "no")
-	t.line("run_id", s.runID)
+	t.line("run_id", t.runID)
 	t.line("tcp_port", port)
 	t.line("server_time_usec", time.Now().UnixMicro())
 	t.line("uptime_in_seconds", uptime)
@@ -125,28 +186,29 @@ func infoServer(t *infoText) {
 	t.line("lru_clock", time.Now().Unix()&(1<<24-1))
 	executable, _ := os.Executable()
 	t.line("executable", executable)
-	t.line("config_file", t.server.cfg.File)
+	t.line("config_file", t.cfg.File)
 	t.line("io_threads_active", 0)
 }
 
 // versionNumbers finds the numbers of a version, such as those of "v1.2.3-rc1" or "go1.26".
 var versionNumbers = regexp.MustCompile(`\d+(\.\d+)*`)
 
-// numbersOf returns the part of a version that programs can compare. They expect it of every field "..._version".
+// numbersOf returns the numeric part of a version. Programs expect that form in every field whose name ends in
+// _version.
 func numbersOf(version string) string { return cmp.Or(versionNumbers.FindString(version), "0.0.0") }
 
-// ticksPerSecond is how often a leader looks for expired keys.
+// ticksPerSecond is how often the leader checks for expired keys.
 const ticksPerSecond = 10
 
 func infoClients(t *infoText) {
-	t.line("connected_clients", t.server.count())
+	t.line("connected_clients", t.clients.count())
 	t.line("cluster_connections", 0)
-	t.line("relayed_clients", t.server.stats.relayed.Load())
-	t.line("maxclients", t.server.maxClients.Load())
-	t.line("blocked_clients", t.server.stats.blocked.Load())
-	t.line("tracking_clients", t.server.tracking.Clients())
+	t.line("relayed_clients", t.recorder.stats.Relayed.Load())
+	t.line("maxclients", t.clients.max.Load())
+	t.line("blocked_clients", t.recorder.stats.Blocked.Load())
+	t.line("tracking_clients", t.tracking.Clients())
 	t.line("clients_in_timeout_table", 0) // each waiting client has a deadline of its own
-	keys, ends := t.server.queues.Keys()
+	keys, ends := t.queues.Keys()
 	t.line("total_blocking_keys", keys)
 	t.line("total_blocking_keys_on_nokey", ends)
 }
@@ -155,14 +217,13 @@ func infoClients(t *infoText) {
 // for its append-only file.
 func infoPersistence(t *infoText) {
 	st := &t.status
-	engine := t.server.engine
-	t.line("loading", oneIf(t.session.relayed == nil && (engine.Behind() || engine.Staleness() < 0)))
+	t.line("loading", oneIf(t.session.relayed == nil && (t.engine.Behind() || t.engine.Staleness() < 0)))
 	t.lines(0, "async_loading", "current_cow_peak", "current_cow_size", "current_cow_size_age")
 	t.line("current_fork_perc", "0.00")
 	t.lines(0, "current_save_keys_processed", "current_save_keys_total")
 	t.line("rdb_changes_since_last_save", st.Applied-min(st.SnapshotIndex, st.Applied))
-	t.line("rdb_bgsave_in_progress", oneIf(st.SnapshotInProgress || t.server.saving.Load()))
-	t.line("rdb_last_save_time", t.server.lastSave())
+	t.line("rdb_bgsave_in_progress", oneIf(st.SnapshotInProgress || t.saver.running.Load()))
+	t.line("rdb_last_save_time", t.saver.lastSave())
 	t.line("rdb_last_bgsave_status", okOrErr(st.LastSnapshotOK))
 	t.lines(-1, "rdb_last_bgsave_time_sec", "rdb_current_bgsave_time_sec") // not measured
 	t.lines(0, "rdb_last_cow_size", "rdb_last_load_keys_expired", "rdb_last_load_keys_loaded")
@@ -192,63 +253,62 @@ func okOrErr(ok bool) string {
 }
 
 func infoStats(t *infoText) {
-	s := &t.server.stats
+	s := t.recorder.stats
 	total := int64(0)
-	for _, n := range s.errorCounts() {
+	for _, n := range s.Errors() {
 		total += n
 	}
-	t.line("total_connections_received", s.connections.Load())
-	t.line("total_commands_processed", s.commands.Load())
-	t.line("instantaneous_ops_per_sec", s.commandRate.Load())
-	t.line("total_net_input_bytes", s.traffic.In.Load())
-	t.line("total_net_output_bytes", s.traffic.Out.Load())
-	t.line("instantaneous_input_kbps", kib(s.inRate.Load()))
-	t.line("instantaneous_output_kbps", kib(s.outRate.Load()))
-	t.line("rejected_connections", s.rejected.Load())
+	t.line("total_connections_received", s.Connections.Load())
+	t.line("total_commands_processed", s.Commands.Load())
+	t.line("instantaneous_ops_per_sec", s.CommandRate.Load())
+	t.line("total_net_input_bytes", s.Traffic.In.Load())
+	t.line("total_net_output_bytes", s.Traffic.Out.Load())
+	t.line("instantaneous_input_kbps", kib(s.InRate.Load()))
+	t.line("instantaneous_output_kbps", kib(s.OutRate.Load()))
+	t.line("rejected_connections", s.Rejected.Load())
 	t.line("sync_full", t.status.SnapshotsSent)
 	t.lines(0, "sync_partial_ok", "sync_partial_err")
 	infoStoreStats(t)
-	t.line("pubsub_channels", t.server.subscriptions.Count(pubsub.Channels))
-	t.line("pubsub_patterns", t.server.subscriptions.Count(pubsub.Patterns))
-	t.line("pubsubshard_channels", t.server.subscriptions.Count(pubsub.ShardChannels))
-	keys, items, prefixes := t.server.tracking.Counts()
+	t.line("pubsub_channels", t.broker.local.Count(pubsub.Channels))
+	t.line("pubsub_patterns", t.broker.local.Count(pubsub.Patterns))
+	t.line("pubsubshard_channels", t.broker.local.Count(pubsub.ShardChannels))
+	keys, items, prefixes := t.tracking.Counts()
 	t.line("tracking_total_keys", keys)
 	t.line("tracking_total_items", items)
 	t.line("tracking_total_prefixes", prefixes)
 	t.lines(0, "latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys", "active_defrag_hits",
 		"active_defrag_misses", "active_defrag_key_hits", "active_defrag_key_misses", "total_active_defrag_time",
 		"current_active_defrag_time", "unexpected_error_replies")
-	denied := &t.server.users.log.counts
-	t.line("acl_access_denied_auth", denied[acl.DeniedAuth].Load())
-	t.line("acl_access_denied_cmd", denied[acl.DeniedCommand].Load())
-	t.line("acl_access_denied_key", denied[acl.DeniedKey].Load())
-	t.line("acl_access_denied_channel", denied[acl.DeniedChannel].Load())
+	t.line("acl_access_denied_auth", t.denials.Count(acl.DeniedAuth))
+	t.line("acl_access_denied_cmd", t.denials.Count(acl.DeniedCommand))
+	t.line("acl_access_denied_key", t.denials.Count(acl.DeniedKey))
+	t.line("acl_access_denied_channel", t.denials.Count(acl.DeniedChannel))
 	t.line("total_error_replies", total)
 	t.lines(0, "dump_payload_sanitizations")
-	t.line("total_reads_processed", s.traffic.Reads.Load())
-	t.line("total_writes_processed", s.traffic.Writes.Load())
+	t.line("total_reads_processed", s.Traffic.Reads.Load())
+	t.line("total_writes_processed", s.Traffic.Writes.Load())
 	t.lines(0, "io_threaded_reads_processed", "io_threaded_writes_processed")
 }
 
 func kib(bytes int64) string { return fmt.Sprintf("%.2f", float64(bytes)/1024) }
 
-// infoReplication shows the leader as the master of the other nodes. Offsets are log indexes. While the cluster follows a server,
-// all nodes are replicas of that.
+// infoReplication shows the leader as the master of the other nodes, with log indexes as offsets. While the cluster
+// follows a server, all nodes are shown as replicas of that server.
 func infoReplication(t *infoText) {
 	st := &t.status
-	nodes, view := t.session.cluster()
-	following := t.server.following()
+	c := t.topology.Cluster(t.session.conn.IsTLS())
+	following := t.source.status()
 	id, offset := fmt.Sprintf("%040x", st.ClusterID), int64(st.Applied)
 	switch {
-	case following.Active && !t.server.hidesFollowing():
+	case following.Active && !t.source.hidden():
 		infoSource(t, following)
 		if offset = following.Copy.Offset(); len(following.Copy.Masters) == 1 {
 			id = cmp.Or(following.Copy.Masters[0].ID, id)
 		}
-	case t.session.saysMaster(view):
-		infoReplicas(t, withoutSelf(nodes))
+	case c.View.Role == roleLeader || t.modes.master.Load():
+		infoReplicas(t, c.Nodes.Others())
 	default:
-		infoMaster(t, view)
+		infoMaster(t, c.View)
 	}
 	infoFollowing(t, following)
 	t.line("master_failover_state", "no-failover")
@@ -263,17 +323,17 @@ func infoReplication(t *infoText) {
 }
 
 // infoReplicas has a line for each follower that is up. The lag is in seconds.
-func infoReplicas(t *infoText, followers []peer) {
-	followers = slices.DeleteFunc(followers, func(p peer) bool { return p.down })
+func infoReplicas(t *infoText, followers topology.Nodes) {
+	followers = slices.DeleteFunc(followers, func(p topology.Node) bool { return p.Down })
 	t.line("role", "master")
 	t.line("connected_slaves", len(followers))
 	for i, p := range followers {
 		t.line("slave"+strconv.Itoa(i), fmt.Sprintf("ip=%s,port=%d,state=online,offset=%d,lag=%d",
-			p.host, p.port, p.Match, int64(p.heard.Seconds())))
+			p.Host, p.Port, p.Match, int64(p.Heard.Seconds())))
 	}
 }
 
-func infoMaster(t *infoText, view command.View) {
+func infoMaster(t *infoText, view nodeinfo.View) {
 	st := &t.status
 	host, port := leaderAddr(view)
 	age := st.StalenessMS
@@ -295,8 +355,8 @@ func infoMaster(t *infoText, view command.View) {
 	if view.Leader == 0 {
 		t.line("master_link_down_since_seconds", age)
 	}
-	t.line("slave_priority", 100)
-	t.line("slave_read_only", 0) // writes are forwarded
+	t.line("slave_priority", topology.ReplicaPriority(st.Role != "learner"))
+	t.line("slave_read_only", oneIf(st.ReadOnly)) // otherwise writes are forwarded
 	t.line("replica_announced", 1)
 	t.line("connected_slaves", 0)
 }
@@ -310,6 +370,7 @@ func infoRaft(t *infoText) {
 	t.line("raft_term", st.Term)
 	t.line("raft_leader_id", st.Leader)
 	t.line("raft_leader_addr", st.LeaderClientAddr)
+	t.line("raft_leader_priority", st.LeaderPriority)
 	t.line("raft_commit_index", st.Commit)
 	t.line("raft_applied_index", st.Applied)
 	t.line("raft_applied_term", st.AppliedTerm)
@@ -320,6 +381,8 @@ func infoRaft(t *infoText) {
 	t.line("raft_checked_index", st.CheckedIndex)
 	t.line("raft_version", st.Version)
 	t.line("raft_version_max", st.VersionMax)
+	t.line("raft_version_limit", st.VersionLimit)
+	t.line("raft_version_held_by", st.VersionHeldBy)
 	t.line("raft_corrupt", oneIf(st.Corrupt != ""))
 	t.line("raft_corrupt_reason", st.Corrupt)
 	t.line("raft_log_bytes", st.LogBytes)
@@ -343,6 +406,27 @@ func infoRaft(t *infoText) {
 	}
 }
 
+func infoArchive(t *infoText) {
+	a := &t.status.Archive
+	t.line("archive_enabled", oneIf(a.State != ""))
+	if a.State == "" {
+		return
+	}
+	t.line("archive_location", noFields.Replace(a.Location))
+	t.line("archive_state", a.State)
+	t.line("archive_error", noFields.Replace(strings.Join(strings.Fields(a.Error), " ")))
+	t.line("archive_gaps", a.Gaps)
+	t.line("archive_index", a.Index)
+	t.line("archive_lag_ms", a.Lag.Milliseconds())
+	t.line("archive_pending_bytes", a.PendingBytes)
+	t.line("archive_base_index", a.BaseIndex)
+	if a.BaseAt.IsZero() {
+		t.line("archive_base_age_seconds", -1)
+	} else {
+		t.line("archive_base_age_seconds", max(int64(t.engine.TimeOfDay().Sub(a.BaseAt).Seconds()), 0))
+	}
+}
+
 func infoCPU(t *infoText) {
 	user, system := cpuTimes()
 	t.line("used_cpu_sys", fmt.Sprintf("%.6f", system.Seconds()))
@@ -351,24 +435,25 @@ func infoCPU(t *infoText) {
 }
 
 func infoErrorStats(t *infoText) {
-	counts := t.server.stats.errorCounts()
+	counts := t.recorder.stats.Errors()
 	for _, code := range slices.Sorted(maps.Keys(counts)) {
 		t.line("errorstat_"+code, fmt.Sprintf("count=%d", counts[code]))
 	}
 }
 
-func infoCluster(t *infoText) { t.line("cluster_enabled", oneIf(t.server.clusterFace.Load())) }
+func infoCluster(t *infoText) { t.line("cluster_enabled", oneIf(t.modes.cluster.Load())) }
 
 // infoStoreStats writes the lines of Stats that the store counts.
 func infoStoreStats(t *infoText) {
 	st := &t.status.FSM
-	before := t.server.stats.before.Load()
+	before := t.recorder.stats.StoreBaseline()
 	t.line("expired_keys", st.ExpiredKeys-before.ExpiredKeys)
 	t.line("expired_subkeys", st.ExpiredFields-before.ExpiredFields)
 	t.line("expired_stale_perc", "0.00")
 	t.lines(0, "expired_time_cap_reached_count", "expire_cycle_cpu_milliseconds")
 	t.line("evicted_keys", st.EvictedKeys-before.EvictedKeys)
-	t.lines(0, "evicted_clients", "total_eviction_exceeded_time", "current_eviction_exceeded_time")
+	t.line("evicted_clients", t.recorder.stats.Evicted.Load())
+	t.lines(0, "total_eviction_exceeded_time", "current_eviction_exceeded_time")
 	t.line("keyspace_hits", st.KeyHits-before.KeyHits)
 	t.line("keyspace_misses", st.KeyMisses-before.KeyMisses)
 	t.line("cache_keys", st.CacheKeys)
@@ -393,3 +478,110 @@ func infoKeyspace(t *infoText) {
 		}
 	}
 }
+
+// earlyInfo is INFO in an early session. Clients poll it to wait for the end of loading. It describes the process,
+// and says nothing about the cluster.
+func (h *infoCommands) earlyInfo(s *session, args [][]byte) resp.Reply {
+	wanted := func(section string) bool {
+		return len(args) == 1 || slices.ContainsFunc(args[1:], func(arg []byte) bool {
+			return syntax.Is(arg, section) || syntax.Is(arg, "DEFAULT") || syntax.Is(arg, "ALL") || syntax.Is(arg, "EVERYTHING")
+		})
+	}
+	t := infoText{session: s, infoCommands: h}
+	if wanted("SERVER") {
+		t.beginSection("Server")
+		infoServer(&t)
+	}
+	if wanted("PERSISTENCE") {
+		t.beginSection("Persistence")
+		t.line("loading", 1)
+	}
+	if len(t.text) == 0 {
+		return errLoading
+	}
+	return resp.NewVerbatim("txt", string(t.text))
+}
+
+// infoSentinel writes the section that INFO of a Sentinel has.
+func infoSentinel(t *infoText) {
+	c := t.topology.Cluster(t.session.conn.IsTLS())
+	status := "ok"
+	if c.View.Leader == 0 {
+		status = "odown"
+	}
+	t.line("sentinel_masters", 1)
+	t.line("sentinel_tilt", 0)
+	t.line("sentinel_tilt_since_seconds", -1)
+	t.line("sentinel_running_scripts", 0)
+	t.line("sentinel_scripts_queue_length", 0)
+	t.line("sentinel_simulate_failure_flags", 0)
+	if master := c.Nodes.Master(); master != nil {
+		t.line("master0", fmt.Sprintf("name=%s,status=%s,address=%s,slaves=%d,sentinels=%d",
+			t.cfg.SentinelMaster, status, master.Addr(), len(c.Nodes.Replicas()), len(c.Nodes)))
+	}
+}
+
+// infoSource writes the fields of a Redis replica, while the cluster follows a server.
+func infoSource(t *infoText, f *command.Following) {
+	host, port := syntax.SplitAddr(f.Addr)
+	up, idle := f.State() == command.FollowingUp, int64(-1)
+	if f.Link.HeardAt != 0 {
+		idle = max(t.engine.TimeOfDay().UnixMilli()-f.Link.HeardAt, 0) / 1000
+	}
+	t.line("role", "slave")
+	t.line("master_host", host)
+	t.line("master_port", port)
+	if up {
+		t.line("master_link_status", "up")
+		t.line("master_last_io_seconds_ago", idle)
+	} else {
+		t.line("master_link_status", "down")
+		t.line("master_last_io_seconds_ago", -1)
+		t.line("master_link_down_since_seconds", idle)
+	}
+	t.line("master_sync_in_progress", oneIf(f.State() == command.FollowingLoads))
+	t.lines(f.Copy.Offset(), "slave_read_repl_offset", "slave_repl_offset")
+	if l := &f.Link; f.State() == command.FollowingLoads {
+		t.line("master_sync_total_bytes", l.Total)
+		t.line("master_sync_read_bytes", l.Read)
+		t.line("master_sync_left_bytes", max(l.Total-l.Read, 0))
+		t.line("master_sync_perc", fmt.Sprintf("%.2f", 100*float64(min(l.Read, l.Total))/float64(max(l.Total, 1))))
+		t.line("master_sync_last_io_seconds_ago", idle)
+	}
+	t.line("slave_priority", 0) // no Sentinel may promote this node
+	t.line("slave_read_only", 1)
+	t.line("replica_announced", oneIf(len(f.Copy.Masters) > 0 && !f.Asked)) // Sentinels name only announced replicas to readers
+	t.line("connected_slaves", 0)
+}
+
+// infoFollowing writes the fields about following that Redis lacks. They remain after following has ended.
+func infoFollowing(t *infoText, f *command.Following) {
+	if f.Addr == "" {
+		return
+	}
+	latest := f.Latest()
+	t.line("follow_source", f.Addr)
+	t.line("follow_state", f.State())
+	t.line("follow_problem", noFields.Replace(f.Link.Problem))
+	t.line("follow_node", f.Node)
+	t.line("follow_has_copy", oneIf(len(f.Copy.Masters) > 0))
+	t.line("follow_loaded_keys", latest.Keys)
+	t.line("follow_loaded_bytes", f.Link.Read)
+	t.line("follow_offset", f.Copy.Offset())
+	t.line("follow_behind_bytes", f.Behind())
+	t.line("follow_lag_ms", f.LagMS())
+	t.line("follow_above_maxmemory", t.source.aboveMaxMemory())
+	t.line("follow_full_syncs", f.Loads)
+	t.line("follow_partial_syncs", f.Resumed)
+	for i, m := range latest.Masters {
+		t.line("follow_master"+strconv.Itoa(i), fmt.Sprintf("addr=%s,replid=%s,offset=%d,slots=%s", m.Addr, m.ID, max(m.Offset, 0), m.Slots))
+	}
+	t.line("follow_left_out", latest.Lost)
+	for i, what := range latest.Named {
+		t.line("follow_left_out"+strconv.Itoa(i), noFields.Replace(what))
+	}
+}
+
+// noFields escapes equals signs. Some clients take a value that contains one for a list of fields, and fail to
+// parse it.
+var noFields = strings.NewReplacer("=", `\x3d`)

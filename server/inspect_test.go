@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/slowlog"
 )
@@ -93,7 +94,7 @@ func TestPercentiles(t *testing.T) {
 
 // slowWords returns the commands in SLOWLOG, newest first.
 func (s *testServer) slowWords() (all []string) {
-	for _, e := range s.Server.slowLog.Newest(1000) {
+	for _, e := range s.recorder.slowLog.Newest(1000) {
 		var words []string
 		for _, arg := range e.Args {
 			words = append(words, string(arg))
@@ -147,15 +148,13 @@ func TestSlowLog(t *testing.T) {
 func TestSlowPipeline(t *testing.T) {
 	s := startServer(t, Config{})
 	s.dial(t).call("PING")
-	c := &session{server: s.Server, conn: s.sorted()[0].conn} // a new session, as the client's own belongs to its goroutine
-	route := func(name string) *route { return s.routes[s.table.Lookup([]byte(name))] }
-	ran := func(names ...string) {
-		c.workspace = &workspace{}
+	ran := func(names ...string) (calls []ranCall) {
 		for _, name := range names {
-			c.noteRun(route(name), &[][]byte{[]byte(name)}, false)
+			calls = append(calls, ranCall{route: s.gateway.routes.of(s.gateway.table.Lookup([]byte(name))), args: &[][]byte{[]byte(name)}})
 		}
+		return calls
 	}
-	s.Server.slowLog.SetThreshold(1000)
+	s.recorder.slowLog.SetThreshold(1000)
 	for _, step := range []struct {
 		names []string
 		took  time.Duration
@@ -167,12 +166,11 @@ func TestSlowPipeline(t *testing.T) {
 		{[]string{"GET", "INCR"}, 2 * time.Millisecond, []string{"INCR", "GET"}},
 		{[]string{"EXEC"}, time.Second, nil},
 	} {
-		ran(step.names...)
-		s.noteSlow(&executed{from: c, ran: c.ran, took: time.Hour, busy: step.took})
+		s.recorder.noteSlow(&executed{from: s.clients.listed()[0], ran: ran(step.names...), took: time.Hour, busy: step.took})
 		if got := s.slowWords(); !slices.Equal(got, step.want) {
 			t.Errorf("%q that took %v: noted %q, want %q", step.names, step.took, got, step.want)
 		}
-		s.Server.slowLog.Reset()
+		s.recorder.slowLog.Reset()
 	}
 }
 
@@ -212,10 +210,10 @@ func TestMonitor(t *testing.T) {
 		t.Errorf("MONITOR shows its client's own call as %s", got)
 	}
 	m.want("+RESET\r\n$" + fmt.Sprint(len("\x00\a\b\t\n\v\r\"\\\x7f\xffé")) + "\r\n")
-	if n := s.monitors.count.Load(); n != 0 {
+	if n := s.recorder.monitors.Count(); n != 0 {
 		t.Errorf("%d clients monitor after RESET", n)
 	}
-	if got := s.attention.Load(); got != slowlog.ThresholdDefault*1000 {
+	if got := s.recorder.reportThreshold.Load(); got != slowlog.ThresholdDefault*1000 {
 		t.Errorf("the threshold is %d ns after the last MONITOR has ended", got)
 	}
 }
@@ -226,7 +224,7 @@ func TestMonitorEndsWithItsConnection(t *testing.T) {
 		m := s.dial(t)
 		m.call("MONITOR")
 		end(m)
-		eventually(t, "MONITOR ends", func() bool { return s.monitors.count.Load() == 0 })
+		eventually(t, "MONITOR ends", func() bool { return s.recorder.monitors.Count() == 0 })
 	}
 	c := s.dial(t)
 	c.send(request("MULTI") + request("MONITOR") + request("EXEC"))
@@ -241,19 +239,19 @@ func TestMonitorThatDoesNotRead(t *testing.T) {
 	m.call("MONITOR")
 	value := strings.Repeat("v", 100_000)
 	for range 1000 {
-		if s.monitors.count.Load() == 0 {
+		if s.recorder.monitors.Count() == 0 {
 			return
 		}
 		c.call("SET", "a", value)
 	}
-	eventually(t, "the client is disconnected", func() bool { return s.monitors.count.Load() == 0 })
+	eventually(t, "the client is disconnected", func() bool { return s.recorder.monitors.Count() == 0 })
 }
 
 // If a script runs again, the calls of its discarded run are neither counted nor shown.
 func TestCallsOfDiscardedScripts(t *testing.T) {
 	s := startServer(t, Config{})
 	s.dial(t).call("PING")
-	n := &scriptCalls{server: s.Server, shown: true}
+	n := &scriptCalls{routes: s.gateway.routes, shown: true}
 	bad, ok := resp.NewError("WRONGTYPE no"), resp.OK
 	called := func(call int, word string, reply *resp.Reply) {
 		n.Called(call, 2, [][]byte{[]byte("set"), []byte(word)}, reply)
@@ -271,9 +269,9 @@ func TestCallsOfDiscardedScripts(t *testing.T) {
 		"+1.000002 [2 lua] \"set\" \"c\"\r\n"; got != want {
 		t.Errorf("lines %q, want %q", got, want)
 	}
-	s.accountScripts(n)
-	s.countFailure(n, 0, "WRONGTYPE no script: abc") // the script returned an error of its command, which is counted already
-	s.countFailure(n, 3, "WRONGTYPE no")
+	s.recorder.recordScripts(n)
+	s.recorder.countFailure(n, 0, "WRONGTYPE no script: abc") // the script returned an error of its command, which is counted already
+	s.recorder.countFailure(n, 3, "WRONGTYPE no")
 	s.wantStat(t, "set", 4, 2, 0)
 	if got := s.Statistics().Errors["WRONGTYPE"]; got != 3 {
 		t.Errorf("%d errors, want 3", got)
@@ -283,8 +281,8 @@ func TestCallsOfDiscardedScripts(t *testing.T) {
 func TestLatencyEvents(t *testing.T) {
 	s := startServer(t, Config{})
 	c := s.dial(t)
-	l := &s.Server.latency
-	l.Note(command.EventApply, time.Hour)
+	l := &s.recorder.latency
+	l.Note(nodeinfo.EventApply, time.Hour)
 	if got := c.call("LATENCY", "LATEST"); got != "*0\r\n" {
 		t.Errorf("events are recorded although the threshold is 0: %q", got)
 	}
@@ -292,8 +290,8 @@ func TestLatencyEvents(t *testing.T) {
 		t.Errorf("DOCTOR: %q", got)
 	}
 	c.call("CONFIG", "SET", "latency-monitor-threshold", "20")
-	l.Note(command.EventLogSync, 19*time.Millisecond)
-	l.Note(command.EventApply, 30*time.Millisecond)
+	l.Note(nodeinfo.EventLogSync, 19*time.Millisecond)
+	l.Note(nodeinfo.EventApply, 30*time.Millisecond)
 	c.call("DEBUG", "SLEEP", "0.02")
 	if got := c.call("LATENCY", "LATEST"); !regexp.MustCompile(`^\*2\r\n\*4\r\n\$5\r\napply\r\n:\d+\r\n:30\r\n:30\r\n\*4\r\n\$7\r\ncommand\r\n`).MatchString(got) {
 		t.Errorf("LATEST: %q", got)

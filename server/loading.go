@@ -1,97 +1,119 @@
 package server
 
 import (
-	"bytes"
-	"errors"
-	"net"
-	"os"
-	"time"
+	"context"
+	"sync/atomic"
 
-	"redoubt/server/internal/connection"
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/gate"
 )
 
-const (
-	// loadingLook is how often a client's connection notices that the node has started.
-	loadingLook = 50 * time.Millisecond
-	// loadingRead is how much of a call is read before the node has started. A longer one waits.
-	loadingRead = 16 << 10
-)
+// A starting node that finds no other node to serve its clients gives them sessions, and refuses most calls with
+// LOADING. There are two stages. Until the node has started, the engine must not be asked anything and the users of
+// the cluster are unknown. A session is then "early": it executes only INFO and commands about its own connection.
+// Afterwards the node may still lack a part of the log, and executes what Redis executes while it loads its file.
 
-// IsOpen says whether this node has opened its data. Before, it only knows that it is alive.
-func (s *Server) IsOpen() bool {
-	select {
-	case <-s.engine.Opened():
-		return true
-	default:
-		return false
-	}
+// stateEngine is the part of Engine that nodeState needs.
+type stateEngine interface {
+	Opened() <-chan struct{}
+	Started() <-chan struct{}
+	Behind() bool
+	Loading() bool
+	Version() uint32
+	Settings() fsm.Settings
 }
 
-// answerLoading answers every call of a client by LOADING until this node has started, as Redis does while it reads its
-// file. It returns the connection with what was not answered, or nil if it has ended.
-func (s *Server) answerLoading(conn net.Conn) net.Conn {
-	input := make([]byte, 0, loadingRead)
-	for s.ctx.Err() == nil {
-		if s.hasStarted() {
-			_ = conn.SetDeadline(time.Time{})
-			if len(input) == 0 {
-				return conn
-			}
-			return &rewoundConn{conn, bytes.NewReader(input)}
-		}
-		if len(input) == cap(input) {
-			s.awaitDone(s.engine.Started(), 0)
-			continue
-		}
-		_ = conn.SetReadDeadline(time.Now().Add(loadingLook))
-		n, err := conn.Read(input[len(input):cap(input)])
-		input = input[:len(input)+n]
-		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			break
-		}
-		if n > 0 && !s.hasStarted() && (!refuseLoading(conn, &input) || s.engine.CanRelay()) { // another node serves its next connection
-			break
-		}
+// nodeState tells how far the node has come since its start, and at which version its cluster is.
+type nodeState struct {
+	engine    stateEngine
+	placement placement
+	// loadUsers adopts the users of the node once its data is open. Only the first call has an effect.
+	loadUsers func()
+	started   atomic.Bool // hasStarted has returned true
+}
+
+func (n *nodeState) isOpen() bool  { return await.IsClosed(n.engine.Opened()) }
+func (n *nodeState) isReady() bool { return n.hasStarted() && !n.engine.Behind() }
+
+// isLoading reports whether the node has not been up to date since it started.
+func (n *nodeState) isLoading() bool { return !n.hasStarted() || n.engine.Loading() }
+
+// hasStarted reports whether the node has its data and knows whether it is behind. If so, the server has its users.
+func (n *nodeState) hasStarted() bool {
+	if !n.started.Load() && await.IsClosed(n.engine.Started()) {
+		n.loadUsers()
+		n.started.Store(true)
 	}
-	_ = conn.Close()
+	return n.started.Load()
+}
+
+// Version returns the version of the cluster as far as it is known, for command.Table.Admit.
+func (n *nodeState) Version() uint32 {
+	if !n.isOpen() {
+		return gate.First
+	}
+	return n.engine.Version()
+}
+
+// isGuest reports whether the node has joined a cluster of other nodes. The node must have opened its data.
+func (n *nodeState) isGuest() bool {
+	engine, ok := n.engine.(interface{ IsGuest() bool })
+	return ok && engine.IsGuest()
+}
+
+// versionWaiter is an Engine that knows when the version of its cluster is about to be raised. That happens in the
+// first moments of a cluster, and at the end of an upgrade.
+type versionWaiter interface {
+	// AwaitVersions waits until the version has been raised. Its errors are those of Engine.Do after which nothing
+	// was executed.
+	AwaitVersions(ctx context.Context) error
+}
+
+func (n *nodeState) awaitVersions(ctx context.Context) error {
+	if engine, ok := n.engine.(versionWaiter); ok {
+		return engine.AwaitVersions(ctx)
+	}
 	return nil
 }
 
-// refuseLoading answers the whole calls at the start of input, and removes them. It is false if the client takes no reply.
-func refuseLoading(conn net.Conn, input *[]byte) bool {
-	var replies []byte
-	rest := *input
-	for n := callLength(rest); n > 0; n = callLength(rest) {
-		rest = rest[n:]
-		replies = errLoading.Append(replies, 2)
+// reaches reports whether the cluster is at a version. It waits if the version is about to be raised.
+func (n *nodeState) reaches(ctx context.Context, version uint32) bool {
+	return n.engine.Settings().Version >= version || n.awaitVersions(ctx) == nil && n.engine.Settings().Version >= version
+}
+
+// The versions of Redis that the server reports, from which clients infer the commands that they can use. From 8.4
+// on, the locks of the .NET client would need DELEX.
+const (
+	redisVersion  = "8.0.6"
+	redisVersion1 = "7.2.6" // in a cluster of version 1, which lacks the commands of Redis 8
+)
+
+func (n *nodeState) redisVersion() string {
+	if !n.isOpen() || n.engine.Settings().Version < gate.Redis8 {
+		return redisVersion1
 	}
-	*input = append((*input)[:0], rest...)
-	_ = conn.SetWriteDeadline(time.Now().Add(farewellTime))
-	_, err := conn.Write(replies)
-	return err == nil
+	return redisVersion
 }
 
-// callLength returns the length of the call at the start of b, or 0 if a part of it is missing or wrong: the session that
-// follows says what.
-func callLength(b []byte) int {
-	if len(b) > 0 && b[0] == '*' {
-		return connection.UsualRequest(b)
+// isLoading reports whether the session has to treat the node as loading.
+func (s *session) isLoading() bool { return s.early || s.gateway.engine.Loading() }
+
+// noteStart ends the early stage if the node has started. Protected mode has admitted the client by the initial
+// users, and the users of the cluster may now exclude it.
+func (s *session) noteStart() {
+	s.early = !s.gateway.state.hasStarted()
+	if !s.early && !s.login.joinOnly && s.gateway.protection.refuses(s.conn.Conn) {
+		s.deny()
 	}
-	return bytes.IndexByte(b, '\n') + 1
 }
 
-// rewoundConn is a connection of which a part was read already.
-type rewoundConn struct {
-	net.Conn
-	unread *bytes.Reader
-}
-
-func (c *rewoundConn) Read(b []byte) (int, error) {
-	if c.unread.Len() > 0 {
-		return c.unread.Read(b)
+// worksLoading reports whether a loading node executes a command for this session. A node that knows no users may
+// just have joined a cluster that has some, so nobody may change that node yet.
+func (s *session) worksLoading(r *route) bool {
+	if s.early {
+		return r.worksLoading() && !r.guarded && !r.alone && r.concernsConnection() || r.spec.Name == "INFO" && s.options.kind != kindSentinelPort
 	}
-	return c.Conn.Read(b)
+	users := s.who.Users()
+	return r.worksLoading() && (!r.guarded || r.showsNode() || users.Version != 0 || !users.Default().NoPass())
 }
-
-// IsTLS is for package connection.
-func (c *rewoundConn) IsTLS() bool { return connection.IsTLS(c.Conn) }

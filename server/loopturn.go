@@ -3,50 +3,41 @@ package server
 import "time"
 
 const (
-	// loopEventsMax is how many events a loop handles before it lets other goroutines run, if it never waits. That
-	// takes about a millisecond.
+	// loopEventsMax is the number of events that a busy loop handles before it considers yielding. Handling them takes
+	// about a millisecond.
 	loopEventsMax = 64
-	// loopTurnMax is for how long it goes on at most, beside goroutines that take long.
+	// loopTurnMax bounds the time for which a loop keeps the processor when other goroutines run for long.
 	loopTurnMax = 50 * time.Millisecond
-	// loopTurnShort is how long other goroutines may take, if the loop is to let them log a write at once. The
-	// garbage collector takes less.
-	loopTurnShort = 5 * time.Millisecond
 )
 
-// loopTurn is the time for which an event loop handles events before it lets other goroutines run.
+// loopTurn decides when a busy event loop yields the processor.
 //
-// Clients that read keep a loop busy, and on a single processor a write would not get into the log meanwhile. So a round
-// with reads and writes ends the turn. The loop then holds the reads of the next round until its writes are on their way:
-// receiving a read takes little time, and sending its reply most of it.
-//
-// That is for a node without others. With them a write takes several rounds anyway, and more entries would cost all nodes more.
+// Go polls the network only when no goroutine is runnable. On a single processor, a loop that always finds input would
+// therefore starve all other connections, including those between nodes. The loop yields after loopEventsMax events, but
+// not before it has run for as long as the other goroutines did, so that a compaction cannot starve the loop in turn.
 type loopTurn struct {
 	yield func()
-	alone func() bool
-	loops int // how many there are. They share the time that is theirs, or each would lengthen the turns of the others
+	// loops is the number of event loops. They divide their share of the time among themselves; otherwise each loop would
+	// lengthen the turns of the others.
+	loops int
 
-	begun time.Time
-	took  time.Duration // the others, last time
-	// least is the shorter of their last two times. Long ones would leave the loop little time, but one slow sync says nothing.
-	least  time.Duration
-	events int
-
-	wrote, read bool // in this round
-	mixed       bool // the last round had both
+	begun             time.Time // the start of the current turn
+	events            int       // handled since the last check
+	lastYieldDuration time.Duration
+	// minTurn is the shorter of the last two yields, so that a single slow sync does not lengthen the next turn.
+	minTurn time.Duration
 }
 
-// handled is called after each round.
+// handled is called after each round of the loop, and yields if the turn is over.
 func (t *loopTurn) handled(events int) {
-	t.mixed, t.wrote, t.read = t.wrote && t.read && t.alone(), false, false
-	writeWaits := t.mixed && t.least < loopTurnShort
-	if t.events += events; t.events < loopEventsMax && !writeWaits {
+	if t.events += events; t.events < loopEventsMax {
 		return
 	}
 	t.events = 0
-	if end := time.Now(); writeWaits || end.Sub(t.begun) >= t.least/time.Duration(t.loops) {
+	if end := time.Now(); end.Sub(t.begun) >= t.minTurn/time.Duration(t.loops) {
 		t.yield()
 		t.begun = time.Now()
-		took := t.begun.Sub(end)
-		t.least, t.took = min(took, t.took, loopTurnMax), took
+		duration := t.begun.Sub(end)
+		t.minTurn, t.lastYieldDuration = min(duration, t.lastYieldDuration, loopTurnMax), duration
 	}
 }

@@ -9,13 +9,14 @@ import (
 	"sync"
 
 	"redoubt/internal/resp"
+	"redoubt/server/internal/connection"
 )
 
 // heapUsed returns the bytes of objects on the heap, including garbage that was not collected yet.
 func heapUsed() int64 { return metric("/memory/classes/heap/objects:bytes") }
 
-// memoryHeld returns the bytes that the process has from the operating system.
-func memoryHeld() int64 {
+// residentBytes returns the memory that the process has obtained from the operating system and not released.
+func residentBytes() int64 {
 	return metric("/memory/classes/total:bytes") - metric("/memory/classes/heap/released:bytes")
 }
 
@@ -28,18 +29,17 @@ func metric(name string) int64 {
 	return int64(sample[0].Value.Uint64())
 }
 
-// infoMemory shows the data set in the fields that Redis has for its used memory. maxmemory limits the data
-// set, and it is the same on all nodes. Other fields are about the memory of this process. docs/SETTINGS.md
-// has a table of them.
+// infoMemory reports the size of the data set in the fields that Redis has for its used memory. That size is what
+// maxmemory limits, and it is the same on all nodes. The other fields describe the memory of this process.
+// docs/SETTINGS.md has a table of them.
 func infoMemory(t *infoText) {
-	m := t.server.engine.Memory()
-	used, heap, held := m.DataBytes, heapUsed(), memoryHeld()
-	t.server.stats.notePeak(used)
-	peak := t.server.stats.memoryPeak.Load()
+	m := t.engine.Memory()
+	used, heap, resident := m.DataBytes, heapUsed(), residentBytes()
+	peak := t.recorder.stats.NotePeak(used)
 	t.line("used_memory", used)
 	t.line("used_memory_human", human(used))
-	t.line("used_memory_rss", held)
-	t.line("used_memory_rss_human", human(held))
+	t.line("used_memory_rss", resident)
+	t.line("used_memory_rss_human", human(resident))
 	t.line("used_memory_peak", peak)
 	t.line("used_memory_peak_human", human(peak))
 	t.line("used_memory_peak_perc", percent(used, peak))
@@ -48,16 +48,17 @@ func infoMemory(t *infoText) {
 	t.line("used_memory_dataset_perc", "100.00%")
 	t.line("allocator_allocated", heap)
 	t.line("allocator_active", heapSpans())
-	t.line("allocator_resident", held)
+	t.line("allocator_resident", resident)
 	t.line("total_system_memory", systemMemory())
 	t.line("total_system_memory_human", human(systemMemory()))
 	t.lines(0, "used_memory_lua", "used_memory_vm_eval", "used_memory_vm_functions", "used_memory_vm_total")
 	t.lines("0B", "used_memory_lua_human", "used_memory_vm_total_human")
 	t.line("used_memory_heap", heap)
 	t.line("used_memory_heap_human", human(heap))
-	t.line("mem_clients_requests", t.server.limits.Budget.Taken())
-	t.line("mem_clients_normal", t.server.limits.Budget.Taken())
-	if p, err := t.server.programs(true); err == nil {
+	t.line("mem_clients_requests", t.resources.requestBytes())
+	t.line("mem_clients_replies", t.resources.limits.Budget.Taken(connection.Replies))
+	t.line("mem_clients_normal", t.resources.clientBytes())
+	if p, err := countPrograms(t.engine, true); err == nil {
 		t.line("number_of_cached_scripts", p.Scripts)
 		t.line("number_of_functions", p.Functions)
 		t.line("number_of_libraries", p.Libraries)
@@ -71,12 +72,12 @@ func infoMemory(t *infoText) {
 	t.line("maxmemory_policy", m.Policy)
 	t.line("allocator_frag_ratio", ratio(heapSpans(), heap))
 	t.line("allocator_frag_bytes", heapSpans()-heap)
-	t.line("allocator_rss_ratio", ratio(held, heapSpans()))
-	t.line("allocator_rss_bytes", held-heapSpans())
+	t.line("allocator_rss_ratio", ratio(resident, heapSpans()))
+	t.line("allocator_rss_bytes", resident-heapSpans())
 	t.line("rss_overhead_ratio", "1.00")
 	t.line("rss_overhead_bytes", 0)
-	t.line("mem_fragmentation_ratio", ratio(held, heap))
-	t.line("mem_fragmentation_bytes", held-heap)
+	t.line("mem_fragmentation_ratio", ratio(resident, heap))
+	t.line("mem_fragmentation_bytes", resident-heap)
 	t.lines(0, "mem_not_counted_for_evict", "mem_replication_backlog", "mem_total_replication_buffers", "mem_clients_slaves",
 		"mem_cluster_links", "mem_aof_buffer")
 	t.line("mem_allocator", "go")
@@ -131,15 +132,14 @@ const (
 
 // memoryStats returns Redis's fields. Those of the allocator are about the memory of this process, the others
 // about the data set.
-func memoryStats(s *session, _ [][]byte) resp.Reply {
-	m := s.server.engine.Memory()
-	s.server.stats.notePeak(m.DataBytes)
-	peak := s.server.stats.memoryPeak.Load()
-	programs, _ := s.server.programs(true)
-	keys, clients := int64(0), s.server.clientBytes()
+func (h *infoCommands) memoryStats(*session, [][]byte) resp.Reply {
+	m := h.engine.Memory()
+	peak := h.recorder.stats.NotePeak(m.DataBytes)
+	programs, _ := countPrograms(h.engine, true)
+	keys, clients := int64(0), h.resources.clientBytes()
 	overhead := clients + programs.ScriptBytes + programs.LibraryBytes
 	var pairs, dbs []resp.Reply
-	for db, count := range s.server.engine.Status().FSM.DB {
+	for db, count := range h.engine.Status().FSM.DB {
 		if count.Keys == 0 {
 			continue
 		}
@@ -169,7 +169,7 @@ func memoryStats(s *session, _ [][]byte) resp.Reply {
 	number("dataset.bytes", m.DataBytes)
 	float("dataset.percentage", 100*part(m.DataBytes, m.DataBytes))
 	float("peak.percentage", 100*part(m.DataBytes, peak))
-	used, active, held := heapUsed(), heapUsed()+metric("/memory/classes/heap/unused:bytes"), memoryHeld()
+	used, active, resident := heapUsed(), heapSpans(), residentBytes()
 	heap := active + metric("/memory/classes/heap/free:bytes") // what Go has from the system for objects
 	number("allocator.allocated", used)
 	number("allocator.active", active)
@@ -178,20 +178,11 @@ func memoryStats(s *session, _ [][]byte) resp.Reply {
 	number("allocator-fragmentation.bytes", active-used)
 	float("allocator-rss.ratio", part(heap, active))
 	number("allocator-rss.bytes", heap-active)
-	float("rss-overhead.ratio", part(held, heap))
-	number("rss-overhead.bytes", held-heap)
-	float("fragmentation", part(held, used))
-	number("fragmentation.bytes", held-used)
+	float("rss-overhead.ratio", part(resident, heap))
+	number("rss-overhead.bytes", resident-heap)
+	float("fragmentation", part(resident, used))
+	number("fragmentation.bytes", resident-used)
 	return resp.NewMap(pairs)
-}
-
-// clientBytes returns about how many bytes all clients take.
-func (s *Server) clientBytes() (sum int64) {
-	for _, c := range s.all() {
-		_, waiting := c.conn.Queued()
-		sum += c.memory(waiting)
-	}
-	return sum
 }
 
 // Limits above which MEMORY DOCTOR reports something.
@@ -203,10 +194,9 @@ const (
 )
 
 // memoryDoctor reports what is unusual about the use of memory, and what can be done about it.
-func memoryDoctor(s *session, _ [][]byte) resp.Reply {
-	m := s.server.engine.Memory()
-	s.server.stats.notePeak(m.DataBytes)
-	peak, clients, used := s.server.stats.memoryPeak.Load(), s.server.clientBytes(), heapUsed()
+func (h *infoCommands) memoryDoctor(*session, [][]byte) resp.Reply {
+	m := h.engine.Memory()
+	peak, clients, used := h.recorder.stats.NotePeak(m.DataBytes), h.resources.clientBytes(), heapUsed()
 	var text strings.Builder
 	say := func(when bool, format string, args ...any) {
 		if when {
@@ -218,15 +208,15 @@ func memoryDoctor(s *session, _ [][]byte) resp.Reply {
 	say(m.Over() && m.Evictable, "The data set has %d bytes, which is more than maxmemory: keys are being evicted.", m.DataBytes)
 	say(peak > doctorSmall && float64(peak) > doctorPeak*float64(m.DataBytes), "The data set had %s once, and has %s now. The space on disk comes "+
 		"back as the storage is compacted.", human(peak), human(m.DataBytes))
-	count := max(int64(s.server.count()), 1)
+	count := max(int64(h.clients.count()), 1)
 	say(clients/count > doctorClient, "%d clients take %s. Some send large requests or do not read their replies: see tot-mem and omem in "+
 		"CLIENT LIST.", count, human(clients))
-	say(s.server.limits.Budget.Taken() > s.server.limits.Budget.Size()/2, "Large requests of clients take more than half of "+
-		"maxmemory-clients: further ones will have to wait.")
-	held := memoryHeld()
-	say(used > doctorSmall && held-used > held/2, "More than half of the %s that this process has from the system are not in use. They are "+
-		"for what comes; MEMORY PURGE gives them back.", human(held))
-	if p, err := s.server.programs(true); err == nil {
+	waiting := h.resources.limits.Budget.Waiting()
+	say(waiting > 0, "%d clients wait for memory. Raise maxmemory-clients if the machine has room for it.", waiting)
+	resident := residentBytes()
+	say(used > doctorSmall && resident-used > resident/2, "More than half of the %s that this process has from the system are not in use. They are "+
+		"for what comes; MEMORY PURGE gives them back.", human(resident))
+	if p, err := countPrograms(h.engine, true); err == nil {
 		say(p.Scripts > doctorScripts, "%d scripts are stored, on all nodes. Programs that make a new text for each call should give what differs "+
 			"as KEYS and ARGV. SCRIPT FLUSH deletes them.", p.Scripts)
 	}

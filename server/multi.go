@@ -13,10 +13,6 @@ import (
 	"redoubt/server/internal/connection"
 )
 
-// neverQueued are the commands that are executed at once between MULTI and EXEC.
-var neverQueued = map[string]bool{"MULTI": true, "EXEC": true, "DISCARD": true, "WATCH": true, "QUIT": true,
-	"RESET": true}
-
 var (
 	queuedReply = resp.NewSimple("QUEUED")
 
@@ -46,40 +42,9 @@ func discard(s *session, _ [][]byte) resp.Reply {
 	return resp.OK
 }
 
-func watchKeys(s *session, args [][]byte) resp.Reply {
-	if s.multi.open {
-		return errWatchInMulti
-	}
-	if s.server.clusterFace.Load() {
-		if refusal := s.redirect(s.server.routes[s.server.table.Lookup(args[0])], args); refusal.IsError() {
-			return refusal
-		}
-	}
-	return s.multi.watch(int(s.db.Load()), args[1:], func(call fsm.Call) (resp.Reply, error) {
-		req := &fsm.Request{Calls: []fsm.Call{call}, Local: s.readsLocally(), NoTouch: true}
-		if err := s.executeForHandler(req); err != nil {
-			return resp.Reply{}, err
-		}
-		return req.Replies[0], nil
-	})
-}
-
 func unwatch(s *session, _ [][]byte) resp.Reply {
 	s.multi.unwatch()
 	return resp.OK
-}
-
-// flagTransaction makes EXEC fail after a call was refused, and returns the reply. If the refused call is
-// EXEC itself, the transaction ends.
-func (s *session) flagTransaction(args [][]byte, refusal resp.Reply) resp.Reply {
-	if spec := s.server.table.Lookup(args[0]); spec != nil && spec.Name == "EXEC" {
-		s.multi.end()
-		return aborted(refusal)
-	}
-	if s.multi.open {
-		s.multi.fail()
-	}
-	return refusal
 }
 
 // aborted is the reply of an EXEC that executes nothing.
@@ -87,29 +52,46 @@ func aborted(why resp.Reply) resp.Reply {
 	return resp.NewError("EXECABORT Transaction discarded because of: " + strings.TrimPrefix(why.Text, "ERR "))
 }
 
-// enqueue queues the first calls of a pipeline, up to one that is executed at once, and returns how many
-// these were.
+func watchKeys(s *session, args [][]byte) resp.Reply {
+	if s.multi.open {
+		return errWatchInMulti
+	}
+	if g := s.gateway; g.modes.cluster.Load() && !s.early {
+		if refusal := g.redirect(s.slotClient(), g.routes.of(g.table.Lookup(args[0])), args); refusal.IsError() {
+			return refusal
+		}
+	}
+	return s.multi.watch(int(s.options.db.Load()), args[1:], func(call fsm.Call) resp.Reply {
+		return s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Local: s.readsLocally(), NoTouch: true})
+	})
+}
+
+// enqueue queues the first commands of a pipeline, up to one that is executed at once, and returns their number.
 func (s *session) enqueue(first *route, commands []redcon.Command) (n int) {
 	for r := first; ; {
+		var memory fsm.Memory
+		if s.gateway.state.hasStarted() {
+			memory = s.gateway.engine.Memory()
+		}
 		args := commands[n].Args
-		if refusal := s.multi.add(r, args, len(commands[n].Raw)); refusal.IsError() {
+		if refusal := s.multi.add(r, args, len(commands[n].Raw), &memory); refusal.IsError() {
 			s.refuse(args, refusal)
 		} else {
-			s.emit(&queuedReply)
+			s.out.Emit(&queuedReply)
 		}
 		if n++; n == len(commands) {
 			return n
 		}
-		if r, _ = s.admit(commands[n].Args); r == nil || r.atOnce || s.held(r) {
+		if r, _ = s.admit(commands[n].Args); r == nil || r.atOnce || s.isPaused(r) {
 			return n
 		}
 	}
 }
 
-// execQueued is EXEC. The queued calls of the keyspace go to the engine as one request. The handlers of the
-// others run after that, so that none has run if the engine refuses the request.
+// execQueued implements EXEC. The queued calls on the keyspace go to the engine as one request. The handlers of the
+// other calls run afterwards, so that none of them has run if the engine refuses the request.
 func execQueued(s *session, _ [][]byte) resp.Reply {
-	t := &s.multi
+	t, g := &s.multi, s.gateway
 	if !t.open {
 		return errExecAlone
 	}
@@ -117,240 +99,105 @@ func execQueued(s *session, _ [][]byte) resp.Reply {
 	if t.failed {
 		return errExecAborted
 	}
-	if refusal := s.redirectTransaction(); refusal.IsError() {
-		return refusal
+	if g.modes.cluster.Load() {
+		refusal := t.checkSlots(func(r *route, args [][]byte) resp.Reply { return g.checkSlots(s.slotClient(), r, args) })
+		if refusal.IsError() {
+			return refusal
+		}
 	}
 	if t.watchedAppeared() {
 		return resp.NilArray
 	}
 	t.executing = true
-	req, err := s.executeTransaction()
-	stale := err == nil && req.Stale
+	err := s.executeTransaction()
+	stale := err == nil && s.work.request.Stale
 	if err == nil && !stale {
-		s.writeTransaction(req.Replies)
+		s.writeTransaction(s.work.request.Replies)
 	}
-	s.resetRequest(req, err)
+	s.resetRequest(err)
 	switch refused := (command.Refusal{}); {
 	case errors.As(err, &refused):
 		return aborted(refused.Reply)
 	case err != nil:
-		return s.server.engineError(err)
+		return g.failures.reply(err)
 	case stale:
 		return resp.NilArray
 	}
 	return resp.Reply{}
 }
 
-// executeTransaction has the engine execute the calls of the keyspace. It starts again when ACL users have
-// changed meanwhile.
-func (s *session) executeTransaction() (req *fsm.Request, err error) {
+// executeTransaction has the engine execute the queued calls on the keyspace, as the request of the pipeline. It
+// starts again if the users have changed, or after it has waited for memory.
+func (s *session) executeTransaction() error {
+	g := s.gateway
 	for {
-		s.renew()
-		s.checkQueue()
-		req = s.request
-		s.makeTransaction(req)
+		s.renewIdentity()
+		s.multi.recheck(&s.who, g.users, s.isLoading(), s.clientInfo)
+		req := s.work.request
+		if hasScripts := s.multi.fill(req, &s.who, int(s.options.db.Load()), g.modes.cluster.Load(), &s.cache); hasScripts {
+			s.work.trace(g.recorder)
+		}
 		if len(req.Calls)+len(req.Watched) == 0 {
-			return req, nil
+			return nil
 		}
-		if err = s.execute(req); !errors.Is(err, command.ErrUsersChanged) {
-			return req, err
+		err := s.execute()
+		if !mustRepeat(err) || s.life.killed.Load() {
+			return err
 		}
-		s.resetRequest(req, err)
-		s.server.users.refresh()
-	}
-}
-
-// checkQueue checks the rights to the calls of the keyspace once more: ACL users may have changed since the
-// calls were queued, and the session may log in as another user in the middle.
-func (s *session) checkQueue() {
-	user, next := s.who.user, ""
-	unknown := false // the log finds out which user it is
-	for i := range s.multi.queue {
-		q := &s.multi.queue[i]
-		q.denied, q.login, q.actAs = resp.Reply{}, nil, ""
-		if claim, ok := s.claimOf(q); ok && s.multi.users {
-			call := command.LoginCall(string(claim.user), acl.HashPassword(claim.password))
-			q.login, unknown = &call, true
-		} else if ok {
-			if u := s.userAfter(user, claim); u != user {
-				user, next = u, u.Name
-			}
-		}
-		if q.route.handler != nil {
-			continue
-		}
-		if !unknown && (user == nil || !user.Unlimited()) {
-			s.checkQueued(q, user)
-		}
-		if !q.denied.IsError() {
-			q.actAs, next = next, ""
+		if s.prepareRepeat(err); s.life.killed.Load() {
+			return command.ErrClosed
 		}
 	}
 }
 
-// checkQueued sets the reply of a queued call that a user must not make.
-func (s *session) checkQueued(q *queuedCall, user *acl.User) {
-	if user == nil {
-		q.denied = errNoAuth
-		return
-	}
-	table := s.server.table
-	if d := table.Permits(&s.who.checker, user, q.route.spec, q.args); d.Reason != acl.NotDenied {
-		q.denied = command.RulesChanged(d)
-		s.server.users.log.add(denied{reason: d.Reason, context: s.denialContext(),
-			object: table.DeniedObject(q.route.spec, q.args, d), user: user.Name, client: s.clientInfo()})
-	}
-}
-
-// claimOf returns the credentials of a queued call that logs in.
-func (s *session) claimOf(q *queuedCall) (claim credentials, ok bool) {
-	var refusal resp.Reply
-	switch q.route.spec.Name {
-	case "AUTH":
-		claim, refusal = s.parseAuth(q.args)
-	case "HELLO":
-		var greeting greeting
-		greeting, refusal = s.parseHello(q.args)
-		claim = greeting.claim
-	}
-	return claim, claim.user != nil && !refusal.IsError()
-}
-
-// userAfter returns the session's user after a login, which changes nothing if the password is wrong.
-func (s *session) userAfter(user *acl.User, claim credentials) *acl.User {
-	if u := s.who.users.Find(string(claim.user)); u != nil && u.Accepts(acl.HashPassword(claim.password)) {
-		return u
-	}
-	return user
-}
-
-// makeTransaction makes the request of the queued calls of the keyspace. SELECT takes effect here, too, so
-// that each call gets its database. Its handler runs again with the others.
-func (s *session) makeTransaction(req *fsm.Request) {
-	db := s.db.Load()
-	s.who.sign(req)
-	for i := range s.multi.queue {
-		switch q := &s.multi.queue[i]; {
-		case q.denied.IsError():
-		case q.login != nil:
-			req.Calls = append(req.Calls, *q.login)
-		case q.route.handler == nil:
-			if q.actAs != "" {
-				req.Calls = append(req.Calls, command.ActAsCall(q.actAs, !s.multi.writes))
-			}
-			if q.route.users && req.Caller == "" { // see fsm.Txn.UsersChanged
-				req.Caller = s.who.name
-			}
-			req.Calls = append(req.Calls, q.route.spec.CallOf(int(s.db.Load()), q.args))
-			if q.route.script {
-				req.Trace = s.traceScripts()
-			}
-		case q.route.spec.Name == "SELECT":
-			selectDB(s, q.args)
-		case q.route.spec.Name == "CLIENT CACHING":
-			s.cacheTransaction(q.args)
-		}
-	}
-	s.db.Store(db)
-	req.Atomic, req.Watched = true, s.multi.watched
-}
-
-// writeTransaction writes the reply of EXEC, an array with the replies of all queued calls. replies are those
-// of the engine. The handlers run here. As in Redis, a handler that writes messages, or no reply, confuses
-// clients that count elements.
+// writeTransaction writes the reply to EXEC, an array with the replies to all queued calls. replies are those of the
+// engine, and the handlers run here. As in Redis, a handler that writes messages, or no reply, confuses clients that
+// count the elements.
 func (s *session) writeTransaction(replies []resp.Reply) {
-	quiet := s.skip // CLIENT REPLY SKIP came before EXEC: it holds for the whole reply
-	s.skip = false
-	s.beginReply()
-	defer s.endReply()
-	if !quiet && s.replies == repliesOn {
-		head := resp.Stream{Kind: resp.Array, Len: int64(len(s.multi.queue))}
-		s.out = head.AppendHead(s.out, int(s.proto.Load()))
-	}
-	next := 0 // of replies
+	s.account.Keep(replies...)
+	skipped := s.out.BeginArray(len(s.multi.queue))
+	defer s.out.End()
+	next := 0 // the index in replies
 	for i := range s.multi.queue {
 		q := &s.multi.queue[i]
-		var reply resp.Reply
-		call := noCall
+		args := q.args // a copy, because the queue is cleared before the call is recorded
+		reply := q.denied
 		switch {
-		case q.denied.IsError():
-			reply = q.denied
-			s.server.stats.countError(errorCode(reply.Text))
+		case reply.IsError():
+			s.noteRun(q.route, &args, &reply)
 		case q.route.handler != nil:
 			if q.login != nil {
 				s.multi.login = loginResultOf(&replies[next])
 				next++
 			}
-			if reply = s.handleQueued(q); reply.IsError() {
-				s.server.stats.countError(errorCode(reply.Text))
-			}
+			reply = s.handleQueued(q)
 			s.multi.login = notChecked
+			s.noteRun(q.route, &args, &reply)
 		default:
 			if q.actAs != "" {
-				next++ // the reply of command.ActAsCall
+				next++ // skips the reply to command.ActAsCall
 			}
-			call = next
 			if reply = replies[next]; reply.IsError() {
-				s.server.countFailure(s.scripts, next, reply.Text)
+				s.gateway.recorder.countFailure(s.work.scripts, next, reply.Text)
 			}
+			s.work.ran = append(s.work.ran, ranCall{route: q.route, args: &args, db: s.options.db.Load(), call: int32(next), failed: reply.IsError()})
 			next++
 		}
-		args := q.args // the queue is cleared before the call is accounted for
-		s.noteRun(q.route, &args, reply.IsError())
-		s.ran[len(s.ran)-1].call = int32(call)
-		s.writeElement(&reply, quiet)
-	}
-}
-
-// writeElement writes one reply of a transaction. quiet: the client does not want it.
-func (s *session) writeElement(reply *resp.Reply, quiet bool) {
-	switch {
-	case quiet || s.replies == repliesOff:
-		reply.Drop()
-	case reply.Kind != resp.None:
-		s.write(reply)
+		s.out.Element(&reply, skipped)
 	}
 }
 
 // handleQueued calls the handler of a queued call, if the user may still make the call.
 func (s *session) handleQueued(q *queuedCall) resp.Reply {
-	s.handling = q.args
-	s.renew()
-	if !s.who.limited {
-		return s.callHandler(q.route, q.args)
-	}
-	refusal := s.server.permits(&s.who, q.route.spec, q.args)
+	s.work.handling = q.args
+	s.renewIdentity()
+	refusal := s.gateway.users.Permits(&s.who, q.route.spec, q.args)
 	if !refusal.IsError() {
 		return s.callHandler(q.route, q.args)
 	}
-	if d := s.who.denial; d.Reason != acl.NotDenied {
+	if d := s.who.Denial(); d.Reason != acl.NotDenied {
 		refusal = command.RulesChanged(d)
 		s.logDenial(q.args)
 	}
 	return refusal
-}
-
-// redirectTransaction is redirect of all queued calls. As in Redis, their keys must have the same slot.
-func (s *session) redirectTransaction() resp.Reply {
-	if !s.server.clusterFace.Load() {
-		return resp.Reply{}
-	}
-	var first uint16
-	any := false
-	for i := range s.multi.queue {
-		q := &s.multi.queue[i]
-		if q.route.handler != nil {
-			continue
-		}
-		if refusal := s.redirect(q.route, q.args); refusal.IsError() {
-			return refusal
-		}
-		if slot, keyed, _ := q.route.spec.CallSlot(q.args); keyed {
-			if any && slot != first {
-				return errCrossSlot
-			}
-			first, any = slot, true
-		}
-	}
-	return resp.Reply{}
 }

@@ -7,6 +7,8 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+	"redoubt/server/internal/connection"
 )
 
 const queuedLine = "+QUEUED\r\n"
@@ -42,7 +44,7 @@ func TestLargeTransactionIsOneRequest(t *testing.T) {
 	if n := len(s.engine.requests); n != 1 {
 		t.Errorf("%d requests", n)
 	}
-	eventually(t, "the memory is released", func() bool { return s.limits.Budget.Taken() == 0 })
+	eventually(t, "the memory is released", func() bool { return s.resources.limits.Budget.Taken(connection.Requests) == 0 })
 }
 
 func TestTransactionHasBounds(t *testing.T) {
@@ -53,16 +55,16 @@ func TestTransactionHasBounds(t *testing.T) {
 		request("PING") + request("EXEC") + request("GET", "a"))
 	c.want("+OK\r\n" + queuedLine + queuedLine + "-ERR the transaction is larger than a request may be\r\n" + queuedLine +
 		"-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n")
-	eventually(t, "the memory is released", func() bool { return s.limits.Budget.Taken() == 0 })
+	eventually(t, "the memory is released", func() bool { return s.resources.limits.Budget.Taken(connection.Requests) == 0 })
 
 	// Queued commands count towards the memory of all clients until the connection ends.
 	c.send(request("MULTI") + request("SET", "a", value))
 	c.want("+OK\r\n" + queuedLine)
-	if s.limits.Budget.Taken() == 0 {
+	if s.resources.limits.Budget.Taken(connection.Requests) == 0 {
 		t.Error("queued commands are not counted in the budget")
 	}
 	c.Close()
-	eventually(t, "the memory is released", func() bool { return s.limits.Budget.Taken() == 0 })
+	eventually(t, "the memory is released", func() bool { return s.resources.limits.Budget.Taken(connection.Requests) == 0 })
 }
 
 // If the engine fails, the transaction ends, and commands that the server executes itself have no effect.
@@ -221,7 +223,7 @@ func TestPausedTransactions(t *testing.T) {
 	writer.send(request("EXEC"))
 	reader.send(request("EXEC"))
 	reader.want("*1\r\n$-1\r\n")
-	eventually(t, "the writer waits", func() bool { return s.stats.blocked.Load() == 1 })
+	eventually(t, "the writer waits", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 	other.call("CLIENT", "UNPAUSE")
 	writer.want("*2\r\n$-1\r\n+OK\r\n")
 }
@@ -232,7 +234,7 @@ func TestTransactionWithoutMemory(t *testing.T) {
 	c := s.dial(t)
 	c.send(request("MULTI") + request("GET", "a"))
 	c.want("+OK\r\n" + queuedLine)
-	s.engine.set(func(st *command.Status) {
+	s.engine.set(func(st *nodeinfo.Status) {
 		st.FSM.Memory = fsm.Memory{DataBytes: 2, Limit: fsm.Limit{MaxMemory: 1}}
 	})
 	c.send(request("GET", "a") + request("EXEC") + request("MULTI") + request("EXEC") + request("MULTI") + request("DISCARD"))
@@ -247,7 +249,7 @@ func TestTransactionsOfTheClusterFace(t *testing.T) {
 	c.want("+OK\r\n" + queuedLine + queuedLine + "-CROSSSLOT Keys in request don't hash to the same slot\r\n")
 	c.send(request("WATCH", "{x}a") + request("MULTI") + request("SET", "{x}a", "1") + request("SET", "{x}b", "1"))
 	c.want("+OK\r\n+OK\r\n" + queuedLine + queuedLine)
-	s.engine.set(func(st *command.Status) {
+	s.engine.set(func(st *nodeinfo.Status) {
 		st.Role, st.Leader, st.LeaderClientAddr = "follower", 2, "127.0.0.1:7002"
 	})
 	c.send(request("EXEC") + request("WATCH", "{x}a") + request("EXEC"))

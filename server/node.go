@@ -3,101 +3,116 @@ package server
 import (
 	"bytes"
 	"cmp"
+	"context"
+	"crypto/tls"
 	"math"
-	"net"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"redoubt/fsm"
+	"redoubt/internal/await"
 	"redoubt/internal/command"
 	"redoubt/internal/failpoint"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/migrate"
+	"redoubt/server/internal/syntax"
 )
 
-// roleLeader is the value of command.Status.Role on the leader.
+// nodeCommands implements the commands that act on the node or wait for it.
+type nodeCommands struct {
+	engine interface {
+		replicaWaiter
+		raftAdmin
+		TimeOfDay() time.Time
+	}
+	state      *nodeState
+	saver      *saver
+	source     *source
+	migrateTLS *tls.Config // see TLSConfig.Migrate
+	stop       func()      // see Config.Shutdown
+	log        *zap.Logger
+}
+
+// raftAdmin is the part of Engine that executes RAFT.
+type raftAdmin interface {
+	Raft(ctx context.Context, args [][]byte) resp.Reply
+}
+
+func (h *nodeCommands) handlers() map[string]handler {
+	return map[string]handler{
+		"TIME": h.serverTime, "WAIT": h.wait, "WAITAOF": h.waitAOF, "MIGRATE": h.migrate, "RAFT *": h.raft,
+		"SAVE": h.save, "BGSAVE": h.backgroundSave, "BGREWRITEAOF": h.rewriteLog, "LASTSAVE": h.lastSave,
+		"SHUTDOWN": h.shutdown, "DEBUG": debug, "LOLWUT": h.lolwut, "MODULE LIST": emptyList,
+	}
+}
+
+// saver takes the snapshots that clients ask for, one at a time.
+type saver struct {
+	ctx    context.Context // done when the server closes
+	engine interface {
+		Snapshot(ctx context.Context) error
+		Status() nodeinfo.Status
+	}
+	log     *zap.Logger
+	started time.Time // when the server started
+	running atomic.Bool
+}
+
+// run takes a snapshot. The caller has set running.
+func (v *saver) run(ctx context.Context) error {
+	defer v.running.Store(false)
+	return v.engine.Snapshot(ctx)
+}
+
+// start takes a snapshot in the background. It returns false if one is already being taken.
+func (v *saver) start() bool {
+	if !v.running.CompareAndSwap(false, true) {
+		return false
+	}
+	go func() {
+		if err := v.run(v.ctx); err != nil && v.ctx.Err() == nil {
+			v.log.Error("a snapshot requested by a client has failed", zap.Error(err))
+		}
+	}()
+	return true
+}
+
+// lastSave returns the Unix time of the last snapshot. As in Redis, the start of the server counts as one.
+func (v *saver) lastSave() int64 { return cmp.Or(v.engine.Status().LastSave, v.started.Unix()) }
+
+// roleLeader is the value of nodeinfo.Status.Role on the leader.
 const roleLeader = "leader"
 
-// role answers as Redis does: the leader is the master, all other nodes are its replicas, unless master-face is on.
-func role(s *session, _ [][]byte) resp.Reply {
-	if s.face == facePort {
-		return resp.ArrayOf(resp.NewBulkString("sentinel"), resp.BulkArray([]string{s.server.cfg.SentinelMaster}))
-	}
-	if s.server.saysFollowing() {
-		return roleFollowing(s.server.following())
-	}
-	nodes, view := s.cluster()
-	applied := resp.NewInt(int64(s.server.engine.Status().Applied))
-	if s.saysMaster(view) {
-		list := []resp.Reply{}
-		for _, p := range withoutSelf(nodes) {
-			if !p.down {
-				list = append(list, resp.BulkArray([]string{p.host, strconv.Itoa(p.port),
-					strconv.FormatUint(p.Match, 10)}))
-			}
-		}
-		return resp.ArrayOf(resp.NewBulkString("master"), applied, resp.NewArray(list))
-	}
-	host, port := leaderAddr(view)
-	state := "connected"
-	if view.Leader == 0 {
-		state = "connect"
-	}
-	return resp.ArrayOf(resp.NewBulkString("slave"), resp.NewBulkString(host), resp.NewInt(int64(port)),
-		resp.NewBulkString(state), applied)
-}
-
-// leaderAddr returns the address of the leader for clients. The host is "?" if there is a leader that they
-// can't reach.
-func leaderAddr(view command.View) (host string, port int) {
-	host, port = splitAddr(view.LeaderAddr)
-	if host == "" && view.Leader != 0 {
-		host = "?"
-	}
-	return host, port
-}
-
-// splitAddr returns the parts of host:port, or zero values if addr has another form.
-func splitAddr(addr string) (host string, port int) {
-	host, portText, err := net.SplitHostPort(addr)
-	if err != nil {
-		return "", 0
-	}
-	port, _ = strconv.Atoi(portText)
-	return host, port
-}
-
-func serverTime(s *session, _ [][]byte) resp.Reply {
-	us := s.server.engine.TimeOfDay().UnixMicro()
+func (h *nodeCommands) serverTime(_ *session, _ [][]byte) resp.Reply {
+	us := h.engine.TimeOfDay().UnixMicro()
 	return resp.BulkArray([]string{strconv.FormatInt(us/1e6, 10), strconv.FormatInt(us%1e6, 10)})
 }
 
-func lastSave(s *session, _ [][]byte) resp.Reply {
-	return resp.NewInt(s.server.lastSave())
+func (h *nodeCommands) lastSave(_ *session, _ [][]byte) resp.Reply {
+	return resp.NewInt(h.saver.lastSave())
 }
 
-// lastSave returns when the last snapshot was made, in seconds since 1970. As in Redis, the start counts as
-// one.
-func (s *Server) lastSave() int64 { return cmp.Or(s.engine.Status().LastSave, s.started.Unix()) }
-
-func save(s *session, _ [][]byte) resp.Reply {
-	if !s.server.saving.CompareAndSwap(false, true) {
+func (h *nodeCommands) save(s *session, _ [][]byte) resp.Reply {
+	if !h.saver.running.CompareAndSwap(false, true) {
 		return errSaving
 	}
-	defer s.server.saving.Store(false)
-	defer s.markBlocked()()
-	if err := s.server.engine.Snapshot(s.ctx); err != nil {
-		return s.server.engineError(err)
+	defer s.wait.begin()()
+	if err := h.saver.run(s.life.ctx); err != nil {
+		return s.gateway.failures.reply(err)
 	}
 	return resp.OK
 }
 
-func backgroundSave(s *session, args [][]byte) resp.Reply {
-	if len(args) > 2 || len(args) == 2 && !is(args[1], "SCHEDULE") {
-		return errSyntax
+func (h *nodeCommands) backgroundSave(s *session, args [][]byte) resp.Reply {
+	if len(args) > 2 || len(args) == 2 && !syntax.Is(args[1], "SCHEDULE") {
+		return syntax.ErrSyntax
 	}
 	switch {
-	case !s.server.startSaving():
+	case !h.saver.start():
 		return errSaving
 	case s.multi.executing:
 		return resp.NewSimple("Background saving scheduled")
@@ -105,10 +120,10 @@ func backgroundSave(s *session, args [][]byte) resp.Reply {
 	return resp.NewSimple("Background saving started")
 }
 
-// rewriteLog is BGREWRITEAOF. The log before a snapshot is not needed any more.
-func rewriteLog(s *session, _ [][]byte) resp.Reply {
+// rewriteLog implements BGREWRITEAOF by taking a snapshot, after which the earlier log can be truncated.
+func (h *nodeCommands) rewriteLog(s *session, _ [][]byte) resp.Reply {
 	switch {
-	case !s.server.startSaving():
+	case !h.saver.start():
 		return errRewriting
 	case s.multi.executing:
 		return resp.NewSimple("Background append only file rewriting scheduled")
@@ -116,21 +131,7 @@ func rewriteLog(s *session, _ [][]byte) resp.Reply {
 	return resp.NewSimple("Background append only file rewriting started")
 }
 
-// startSaving makes a snapshot in the background, unless one is being made.
-func (s *Server) startSaving() bool {
-	if !s.saving.CompareAndSwap(false, true) {
-		return false
-	}
-	go func() {
-		defer s.saving.Store(false)
-		if err := s.engine.Snapshot(s.ctx); err != nil && s.ctx.Err() == nil {
-			s.log.Error("a snapshot that a client has asked for has failed", zap.Error(err))
-		}
-	}()
-	return true
-}
-
-func moduleList(*session, [][]byte) resp.Reply { return resp.NewArray(nil) }
+func emptyList(*session, [][]byte) resp.Reply { return resp.NewArray(nil) }
 
 // fort is what LOLWUT draws: a redoubt, seen from above.
 const fort = `
@@ -146,45 +147,45 @@ const fort = `
 
 `
 
-// lolwut accepts the options of all versions, but that of the version must be a number.
-func lolwut(s *session, args [][]byte) resp.Reply {
-	if len(args) > 2 && is(args[1], "VERSION") {
-		if _, ok := parseInt(args[2]); !ok {
-			return errNotInteger
+// lolwut ignores all options except VERSION, which has to be a number.
+func (h *nodeCommands) lolwut(_ *session, args [][]byte) resp.Reply {
+	if len(args) > 2 && syntax.Is(args[1], "VERSION") {
+		if _, ok := fsm.ParseInt(args[2]); !ok {
+			return syntax.ErrNotInteger
 		}
 	}
-	return resp.NewVerbatim("txt", fort+"Redis ver. "+s.server.redisVersion()+"\n")
+	return resp.NewVerbatim("txt", fort+"Redis ver. "+h.state.redisVersion()+"\n")
 }
 
 // shutdown stops the process and does not answer. SAVE and NOSAVE make no difference: no acknowledged write
 // is lost either way.
-func shutdown(s *session, args [][]byte) resp.Reply {
+func (h *nodeCommands) shutdown(s *session, args [][]byte) resp.Reply {
 	var save, nosave, abort, other bool
 	for _, arg := range args[1:] {
 		switch {
-		case is(arg, "NOSAVE"):
+		case syntax.Is(arg, "NOSAVE"):
 			nosave = true
-		case is(arg, "SAVE"):
+		case syntax.Is(arg, "SAVE"):
 			save = true
-		case is(arg, "NOW"), is(arg, "FORCE"):
+		case syntax.Is(arg, "NOW"), syntax.Is(arg, "FORCE"):
 			other = true
-		case is(arg, "ABORT"):
+		case syntax.Is(arg, "ABORT"):
 			abort = true
 		default:
-			return errSyntax
+			return syntax.ErrSyntax
 		}
 	}
 	if abort && (save || nosave || other) || save && nosave {
-		return errSyntax
+		return syntax.ErrSyntax
 	}
 	if abort {
 		return errNoShutdown
 	}
 	s.leaving = true
-	s.server.log.Info("a client asks this node to shut down",
+	h.log.Info("a client asks this node to shut down",
 		zap.Stringer("client", s.conn.RemoteAddr()))
-	if s.server.cfg.Shutdown != nil {
-		go s.server.cfg.Shutdown()
+	if h.stop != nil {
+		go h.stop()
 	}
 	return resp.Reply{}
 }
@@ -192,7 +193,7 @@ func shutdown(s *session, args [][]byte) resp.Reply {
 // debug supports SLEEP, which stops only this connection, and subcommands that need no access to the store.
 func debug(s *session, args [][]byte) resp.Reply {
 	switch {
-	case is(args[1], "HELP") && len(args) == 2:
+	case syntax.Is(args[1], "HELP") && len(args) == 2:
 		return resp.NewArray([]resp.Reply{
 			resp.NewSimple("DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"),
 			resp.NewSimple("ERROR <string>"),
@@ -201,40 +202,32 @@ func debug(s *session, args [][]byte) resp.Reply {
 			resp.NewSimple("    Stops this connection for <seconds>. Decimals allowed."),
 			resp.NewSimple("HELP"), resp.NewSimple("    Prints this help."),
 		})
-	case is(args[1], "ERROR") && len(args) == 3:
+	case syntax.Is(args[1], "ERROR") && len(args) == 3:
 		return resp.NewError(string(args[2]))
-	case failpoint.Enabled && is(args[1], "FAILPOINT"):
+	case failpoint.Enabled && syntax.Is(args[1], "FAILPOINT"):
 		return failpoints(args[2:])
-	case is(args[1], "SLEEP") && len(args) == 3:
+	case syntax.Is(args[1], "SLEEP") && len(args) == 3:
 		seconds, err := strconv.ParseFloat(string(args[2]), 64)
 		if err != nil || math.IsNaN(seconds) {
 			seconds = 0 // as in Redis
 		}
-		return s.sleep(seconds)
+		defer s.wait.begin()()
+		if !await.Sleep(s.life.ctx, time.Duration(min(max(seconds, 0), math.MaxInt32)*float64(time.Second))) {
+			return command.ErrorReply(command.ErrClosed)
+		}
+		return resp.OK
 	}
-	return errorf("unknown subcommand or wrong number of arguments for '%.128s'. Try DEBUG HELP.",
+	return syntax.Errorf("unknown subcommand or wrong number of arguments for '%.128s'. Try DEBUG HELP.",
 		args[1])
 }
 
-func (s *session) sleep(seconds float64) resp.Reply {
-	defer s.markBlocked()()
-	timer := time.NewTimer(time.Duration(min(max(seconds, 0), math.MaxInt32) * float64(time.Second)))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return resp.OK
-	case <-s.ctx.Done():
-		return command.ErrorReply(command.ErrClosed)
-	}
+func (h *nodeCommands) raft(s *session, args [][]byte) resp.Reply {
+	defer s.wait.begin()()
+	return h.engine.Raft(s.life.ctx, args)
 }
 
-func raft(s *session, args [][]byte) resp.Reply {
-	defer s.markBlocked()()
-	return s.server.engine.Raft(s.ctx, args)
-}
-
-// failpoints is DEBUG FAILPOINT [name action...], which only programs with failpoints have: it arms a
-// point, or lists all with how often each was passed.
+// failpoints implements DEBUG FAILPOINT [name action...], which exists only in builds with failpoints. It arms a
+// failpoint, or lists all failpoints with their hit counts.
 func failpoints(args [][]byte) resp.Reply {
 	if len(args) > 0 {
 		if err := failpoint.Arm(string(args[0]), string(bytes.Join(args[1:], []byte(" ")))); err != nil {
@@ -244,12 +237,27 @@ func failpoints(args [][]byte) resp.Reply {
 	}
 	var out []resp.Reply
 	for _, p := range failpoint.List() {
-		fallible := int64(0)
-		if p.Fallible {
-			fallible = 1
-		}
-		out = append(out, resp.NewArray([]resp.Reply{resp.NewBulkString(p.Name), resp.NewInt(fallible),
+		out = append(out, resp.NewArray([]resp.Reply{resp.NewBulkString(p.Name), resp.NewInt(int64(oneIf(p.Fallible))),
 			resp.NewInt(int64(p.Hits)), resp.NewBulkString(p.Action)}))
 	}
 	return resp.NewArray(out)
+}
+
+// migrate implements MIGRATE.
+func (h *nodeCommands) migrate(s *session, args [][]byte) resp.Reply {
+	m, refusal := command.ParseMigrate(args)
+	if refusal.IsError() {
+		return refusal
+	}
+	if h.source.active() && !m.Copy { // the log would refuse to delete the keys that the target has received
+		return command.ErrFollowing
+	}
+	source := migrate.Source{TLS: h.migrateTLS, Call: func(read bool, args ...[]byte) (reply, failure resp.Reply) {
+		req := &fsm.Request{Calls: []fsm.Call{{DB: int(s.options.db.Load()), Args: args, Read: read}}}
+		if err := s.executeForHandler(req); err != nil {
+			return reply, s.gateway.failures.reply(err)
+		}
+		return req.Replies[0], failure
+	}}
+	return source.Migrate(s.life.ctx, m)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,23 +15,15 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 // Every command without a Run function has a handler in this package, and every handler belongs to a command.
 func TestEveryCommandHasAHandler(t *testing.T) {
-	table, err := command.NewTable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	unused := map[string]bool{}
-	for name, h := range handlers {
-		if h == nil {
-			t.Error(name, "has no function")
-		}
-		unused[name] = true
-	}
 	s := startServer(t, Config{})
-	for spec, r := range newRoutes(table, nil) {
+	unused := s.handlers(nodeinfo.Status{})
+	maps.DeleteFunc(unused, func(name string, _ handler) bool { return strings.HasSuffix(name, " *") })
+	for spec, r := range s.gateway.routes.bySpec {
 		delete(unused, spec.Name)
 		if (r.handler == nil) != (spec.Run != nil) && spec.Sub == nil {
 			t.Errorf("%s must have either a handler or a Run function", spec.Name)
@@ -51,12 +44,12 @@ func TestRole(t *testing.T) {
 	c := s.dial(t)
 	c.send(request("ROLE"))
 	c.want("*3\r\n$6\r\nmaster\r\n:7\r\n*1\r\n*3\r\n$9\r\n127.0.0.1\r\n$4\r\n7002\r\n$1\r\n6\r\n")
-	s.engine.set(func(st *command.Status) {
-		*st = command.Status{Role: "follower", Leader: 2, LeaderClientAddr: "[::1]:7002", Applied: 5}
+	s.engine.set(func(st *nodeinfo.Status) {
+		*st = nodeinfo.Status{Role: "follower", Leader: 2, LeaderClientAddr: "[::1]:7002", Applied: 5}
 	})
 	c.send(request("ROLE"))
 	c.want("*5\r\n$5\r\nslave\r\n$3\r\n::1\r\n:7002\r\n$9\r\nconnected\r\n:5\r\n")
-	s.engine.set(func(st *command.Status) { *st = command.Status{Role: "candidate"} })
+	s.engine.set(func(st *nodeinfo.Status) { *st = nodeinfo.Status{Role: "candidate"} })
 	c.send(request("ROLE"))
 	c.want("*5\r\n$5\r\nslave\r\n$0\r\n\r\n:0\r\n$7\r\nconnect\r\n:0\r\n")
 }
@@ -92,7 +85,7 @@ func TestSave(t *testing.T) {
 		entered <- struct{}{}
 		return <-release
 	}
-	if got, want := c.call("LASTSAVE"), fmt.Sprintf(":%d\r\n", s.started.Unix()); got != want {
+	if got, want := c.call("LASTSAVE"), fmt.Sprintf(":%d\r\n", s.clock.started.Unix()); got != want {
 		t.Errorf("after the start: got %q, want %q", got, want)
 	}
 	if got := c.call("BGSAVE"); got != "+Background saving started\r\n" {
@@ -108,12 +101,12 @@ func TestSave(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	release <- nil
-	eventually(t, "the save ends", func() bool { return !s.saving.Load() })
+	eventually(t, "the save ends", func() bool { return strings.Contains(c.call("INFO", "persistence"), "rdb_bgsave_in_progress:0") })
 	c.send(request("SAVE"))
 	<-entered
 	release <- errors.New("disk full")
 	c.want("-ERR disk full\r\n")
-	s.engine.set(func(st *command.Status) { st.LastSave = 1234 })
+	s.engine.set(func(st *nodeinfo.Status) { st.LastSave = 1234 })
 	if got := c.call("LASTSAVE"); got != ":1234\r\n" {
 		t.Errorf("got %q", got)
 	}
@@ -142,13 +135,13 @@ func TestRaftCommand(t *testing.T) {
 
 func TestInfo(t *testing.T) {
 	s := startServer(t, Config{Version: "1.2.3"})
-	s.engine.set(func(st *command.Status) { st.FSM.DB[3] = fsm.DBStats{Keys: 10, Expires: 4, AverageTTL: 70} })
+	s.engine.set(func(st *nodeinfo.Status) { st.FSM.DB[3] = fsm.DBStats{Keys: 10, Expires: 4, AverageTTL: 70} })
 	c := s.dial(t)
 	c.call("GET", "a")
 	c.call("SET", "a", "b")
 	c.call("GET")
 	c.call("NOSUCH")
-	s.stats.countError(errorCode("A\r\nloading:1#" + strings.Repeat("x", 1000) + " chosen by a script"))
+	s.recorder.stats.CountError("A\r\nloading:1#" + strings.Repeat("x", 1000) + " chosen by a script")
 	text := c.call("INFO")
 	for _, want := range []string{"# Server\r\nredis_version:" + redisVersion1 + "\r\n", "\r\nredoubt_version:1.2.3\r\n",
 		"\r\n\r\n# Clients\r\nconnected_clients:1\r\n", "# Memory\r\nused_memory:", "# Persistence\r\n", "# Stats\r\ntotal_connections_received:1\r\n",
@@ -179,8 +172,8 @@ func TestInfo(t *testing.T) {
 	if got := c.call("INFO", "commandstats", "errorstats"); strings.Contains(got, "cmdstat_get") || strings.Contains(got, "errorstat_") {
 		t.Errorf("after RESETSTAT: %q", got)
 	}
-	s.engine.set(func(st *command.Status) {
-		*st = command.Status{Role: "follower", Leader: 2, LeaderClientAddr: "10.0.0.1:7002"}
+	s.engine.set(func(st *nodeinfo.Status) {
+		*st = nodeinfo.Status{Role: "follower", Leader: 2, LeaderClientAddr: "10.0.0.1:7002"}
 	})
 	if got := c.call("INFO", "replication"); !strings.Contains(got, "role:slave\r\nmaster_host:10.0.0.1\r\nmaster_port:7002\r\nmaster_link_status:up\r\n") {
 		t.Errorf("got %q", got)
@@ -213,8 +206,8 @@ func TestConfig(t *testing.T) {
 		}
 		get(set.name, set.then)
 	}
-	if level.Level() != zapcore.DebugLevel || s.maxClients.Load() != 77 || s.limits.BulkMax.Load() != 2<<20 ||
-		s.idleMax.Load() != 100 || s.keepAlive.Load() != 0 {
+	if level.Level() != zapcore.DebugLevel || s.clients.max.Load() != 77 || s.resources.limits.BulkMax.Load() != 2<<20 ||
+		s.clients.idleTimeout.Load() != 100 || s.acceptor.keepAlive.Load() != 0 {
 		t.Error("a setting has no effect")
 	}
 	level.SetLevel(zapcore.WarnLevel)

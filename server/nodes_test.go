@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 // startPair returns the servers of two nodes that hear each other.
@@ -14,19 +14,19 @@ func startPair(t *testing.T) (one, two *testServer) {
 	one.relayTo(t, two)
 	for from, to := range map[*testServer]*testServer{one: two, two: one} {
 		messages := make(chan []byte, 1<<16)
-		from.engine.set(func(*command.Status) { from.engine.toOther = messages })
+		from.engine.set(func(*nodeinfo.Status) { from.engine.toOther = messages })
 		go func() {
 			for {
 				select {
 				case m := <-messages:
-					broadcasts{to.Server}.Heard(from.nodeID, [][]byte{m})
+					to.engine.broadcastHandler.Heard(from.engine.Status().NodeID, [][]byte{m})
 				case <-t.Context().Done():
 					return
 				}
 			}
 		}()
 	}
-	eventually(t, "the nodes know each other", func() bool { return len(one.remote.Nodes())+len(two.remote.Nodes()) == 2 })
+	eventually(t, "the nodes know each other", func() bool { return len(one.broker.remote.Nodes())+len(two.broker.remote.Nodes()) == 2 })
 	return one, two
 }
 
@@ -117,5 +117,5 @@ func TestMonitorOfAllNodes(t *testing.T) {
 	if got := m.call("RESET"); got != "+RESET\r\n" {
 		t.Errorf("RESET: %q", got)
 	}
-	eventually(t, "the other node shows its calls to nobody", func() bool { return two.monitors.count.Load() == 0 })
+	eventually(t, "the other node shows its calls to nobody", func() bool { return two.recorder.monitors.Count() == 0 })
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/server/internal/pause"
 	"redoubt/test/nodetest"
 )
 
@@ -16,8 +17,8 @@ func TestPauseAwaitsWrites(t *testing.T) {
 	writer.send(request("SET", "a", "1"))
 	<-s.engine.entered
 	operator.send(request("CLIENT", "PAUSE", "100000", "WRITE"))
-	eventually(t, "the pause has begun", func() bool { return s.pause.mode.Load() == pauseWrites })
-	if s.stats.blocked.Load() != 1 {
+	eventually(t, "the pause has begun", func() bool { return s.gateway.pause.Mode() == pause.Writes })
+	if s.recorder.stats.Blocked.Load() != 1 {
 		t.Error("the pause does not wait for the write")
 	}
 	close(s.engine.hold)
@@ -41,9 +42,9 @@ func TestPausedClientsThatLeave(t *testing.T) {
 	if err := c.Send("SET", "a", "1"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the write waits", func() bool { return s.stats.blocked.Load() == 1 })
+	eventually(t, "the write waits", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 	c.Close()
-	eventually(t, "the client has gone", func() bool { return len(s.all()) == 1 })
+	eventually(t, "the client has gone", func() bool { return len(s.clients.all()) == 1 })
 	operator.call("CLIENT", "UNPAUSE")
 	if got := operator.call("GET", "a"); got != "$-1\r\n" {
 		t.Errorf("the write of a client that has gone: GET answers %q", got)
@@ -58,7 +59,7 @@ func TestShutdownBeforePausedCall(t *testing.T) {
 	s.engine.hold, s.engine.entered = make(chan struct{}), make(chan struct{}, 1)
 	writer.send(request("GET", "a") + request("SET", "a", "1"))
 	<-s.engine.entered
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- s.Shutdown(ctx) }()

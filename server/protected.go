@@ -1,16 +1,14 @@
 package server
 
 import (
-	"fmt"
-	"math"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
-
-	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
+	"redoubt/server/internal/relay"
 	"redoubt/wire"
 )
 
@@ -25,96 +23,75 @@ var errDenied = resp.NewError("DENIED Redis is running in protected mode because
 	"3) Set up an authentication password for the default user (--requirepass, or ACL SETUSER). " +
 	"NOTE: You only need to do one of the above things in order for the server to start accepting connections from the outside.")
 
-// isProtectedFrom reports whether protected mode keeps out clients with this address: those of other
-// machines, while the default user has no password.
-func (s *Server) isProtectedFrom(from net.Addr) bool {
-	return s.protected.Load() && s.users.current.Load().Default().NoPass() && !isLocal(from)
+// protection implements protected mode, which refuses clients on other machines while the default user has no
+// password.
+type protection struct {
+	on    atomic.Bool
+	users *access.Users
 }
 
-// keepsOut is isProtectedFrom for a connection. That of a relayed client is protected by the settings of the node
-// that it has connected to.
-func (s *Server) keepsOut(conn net.Conn) bool {
-	if c, ok := conn.(*relayedConn); ok {
-		return c.Foreign && s.users.current.Load().Default().NoPass()
+// isForeign reports whether protected mode applies to an address.
+func (p *protection) isForeign(from net.Addr) bool { return p.on.Load() && !isLocal(from) }
+
+// needsPassword reports whether another node must refuse a client of this node while the default user has no password.
+// That keeps a lock in force at the nodes of releases that ignore relay.Client.Locked. A default user that is off needs
+// no password to keep clients out.
+func (p *protection) needsPassword(from net.Addr) bool {
+	return p.isForeign(from) || p.users.IsLocked() && !p.users.Current().Default().NoPass()
+}
+
+// refusesAddr reports whether protected mode refuses the clients at an address.
+func (p *protection) refusesAddr(from net.Addr) bool {
+	return p.isForeign(from) && p.users.Current().Default().NoPass()
+}
+
+// refuses is refusesAddr for a connection. For a relayed client, the setting of the relaying node counts.
+func (p *protection) refuses(conn net.Conn) bool {
+	if c, ok := conn.(*relay.Conn); ok {
+		return c.Foreign && p.users.Current().Default().NoPass()
 	}
-	return s.isProtectedFrom(conn.RemoteAddr())
+	return p.refusesAddr(conn.RemoteAddr())
 }
 
 func isLocal(from net.Addr) bool {
 	tcp, ok := from.(*net.TCPAddr)
 	if !ok {
-		return true // a socket of this machine
+		return true // a Unix socket
 	}
 	addr, ok := netip.AddrFromSlice(tcp.IP)
 	return ok && addr.Unmap().IsLoopback()
 }
 
-// A cluster with a secret lets connections in that protected mode would keep out, but only to join the
-// cluster, for which they have to prove the secret. Any other call ends them.
+// A cluster with a secret accepts connections that protected mode would refuse, but only so that a node can join
+// by proving the secret. Any other call ends such a connection.
 const (
-	joiningMax     = 128 // connections at once
+	joiningMax     = 128 // concurrent connections
 	joiningTimeout = 10 * time.Second
-	joiningCalls   = 2 // one to get a challenge, one to join
+	joiningCalls   = 2 // one to get a challenge, and one to join
 )
 
-// Connections that have yet to log in must not take the places of those that have.
-const (
-	loginTimeout = time.Minute
-	// One in loginShare of maxclients may be without login.
-	loginShare = 2
-)
-
-// restrictToJoining lets a new session do nothing but join the cluster. The server's lock is held.
-func (s *Server) restrictToJoining(c *session) {
-	s.joining++
-	c.joinOnly = true
-	c.conn.ViolationReply = errDenied.Text
-	c.updateLimits()
-	c.expireAfter(joiningTimeout, s.joiningGate)
+// loginDeadline ends a connection that does not log in or join in time.
+type loginDeadline struct {
+	joinOnly bool   // the client may only join the cluster, so the deadline is never lifted
+	cancel   func() // nil if no deadline is set
 }
 
-// expireAfter ends the session after a time, or when the gate is full and it is the oldest, unless stopExpiry
-// is called before.
-func (s *session) expireAfter(timeout time.Duration, gate *wire.Gate) {
-	leave := gate.Enter(closerFunc(s.kill))
-	end := time.AfterFunc(timeout, func() { _ = s.conn.Close() }) // its last call is answered
-	s.expiry = func() {
+// start sets the deadline. The connection also ends if the gate is full and this is its oldest connection.
+func (d *loginDeadline) start(life *lifetime, timeout time.Duration, gate *wire.Gate) {
+	leave := gate.Enter(closerFunc(life.kill))
+	timer := time.AfterFunc(timeout, func() { _ = life.conn.Close() }) // a call in progress is still answered
+	d.cancel = func() {
 		leave()
-		end.Stop()
+		timer.Stop()
 	}
 }
 
-func (s *session) stopExpiry() {
-	if s.expiry != nil {
-		s.expiry()
-		s.expiry = nil
+// stop lifts the deadline, if there is one.
+func (d *loginDeadline) stop() {
+	if d.cancel != nil {
+		d.cancel()
+		d.cancel = nil
 	}
-}
-
-// clientsFor returns how many clients there may be if wanted are asked for.
-func (s *Server) clientsFor(wanted int) int {
-	possible := s.cfg.ClientsPossible
-	if possible == 0 || wanted <= possible {
-		return wanted
-	}
-	s.log.Warn("maxclients is lowered, since the process may open too few files: raise the limit (ulimit -n, LimitNOFILE=)",
-		zap.Int("wanted", wanted), zap.Int("maxclients", possible))
-	return possible
-}
-
-// checkMaxClients checks a new maxclients.
-func (s *Server) checkMaxClients(value string) (string, error) {
-	n, err := integer(1, math.MaxUint32)(value)
-	if possible := s.cfg.ClientsPossible; err == nil && possible > 0 && mustInt(n) > int64(possible) {
-		return "", redisText(fmt.Sprintf("The operating system is not able to handle the specified number of clients, try with %d", possible))
-	}
-	return n, err
-}
-
-// setMaxClients changes how many clients there may be.
-func (s *Server) setMaxClients(n int64) {
-	s.maxClients.Store(n)
-	s.loginGate.SetMost(int(n / loginShare))
 }
 
 type closerFunc func()
@@ -122,17 +99,4 @@ type closerFunc func()
 func (f closerFunc) Close() error {
 	f()
 	return nil
-}
-
-// mayJoin reports whether a call is one of those with which a node joins.
-func (s *session) mayJoin(args [][]byte) bool {
-	spec, _ := s.server.table.Resolve(args)
-	return spec != nil && command.ProvesSecret(spec, args) && s.received <= joiningCalls
-}
-
-// denyOther ends a session that may only join and has called something else.
-func (s *session) denyOther() {
-	s.server.stats.rejected.Add(1)
-	s.emit(&errDenied)
-	s.leaving = true
 }

@@ -48,6 +48,7 @@ func startFar(t *testing.T, cfg Config, secret bool) (*testServer, string) {
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(s.asFlagged(t, listeners[0]), farListener{listeners[1]}) }()
 	t.Cleanup(func() {
+		awaitServing(t, s.acceptor)
 		_ = s.Close()
 		<-served
 	})
@@ -140,7 +141,7 @@ func TestProtectedModeCountsWhenConnecting(t *testing.T) {
 	c := dialFar(t, far)
 	c.send(challengeCall)
 	c.reply()
-	s.protected.Store(false)
+	s.gateway.protection.on.Store(false)
 	c.send(request("PING"))
 	c.want(deniedReply)
 	c = dialFar(t, far)
@@ -153,14 +154,17 @@ func startWithPassword(t *testing.T, cfg Config, timeout time.Duration) *testSer
 	t.Helper()
 	cfg.RequirePass = "sesame"
 	s := startServer(t, cfg)
-	s.mu.Lock()
-	s.loginTimeout = timeout
-	s.mu.Unlock()
+	s.clients.mu.Lock()
+	s.acceptor.loginTimeout = timeout
+	s.clients.mu.Unlock()
 	return s
 }
 
 // A client that does not log in within the timeout is disconnected, even if it sends other commands.
 func TestLoginTimeout(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the timeout of logins")
+	}
 	t.Parallel()
 	s := startWithPassword(t, Config{}, 5*time.Second) // longer than one call takes on a busy machine
 	known, idle, busy := s.dial(t), s.dial(t), s.dial(t)

@@ -1,184 +1,186 @@
 package server
 
 import (
+	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/tidwall/redcon"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/pubsub"
+	"redoubt/server/internal/quota"
+	"redoubt/server/internal/syntax"
 )
 
-// subscriber returns the handler of a command that subscribes. Its confirmations begin with word.
-func subscriber(kind pubsub.Kind, word string) handler {
-	return func(s *session, args [][]byte) resp.Reply { return s.subscribe(kind, word, args[1:]) }
+// broker routes published messages to the subscribers of all nodes. Messages bypass the log: see ADR 16.
+type broker struct {
+	local  *pubsub.Subscriptions // of the clients on data ports
+	events *pubsub.Subscriptions // of the clients on Sentinel ports, who get Sentinel events and nothing else
+	remote *pubsub.Remote        // the subscriptions on other nodes
+
+	broadcast    func(message []byte)
+	sentinelFace *atomic.Bool // clients on data ports get Sentinel events too
 }
 
-func unsubscriber(kind pubsub.Kind, word string) handler {
-	return func(s *session, args [][]byte) resp.Reply { return s.unsubscribe(kind, word, args[1:]) }
-}
-
-// awaitLeader waits for a leader, as long as any other request does, and returns an error reply if there is
-// none, or if the user has lost the right to the call meanwhile. A node without a leader may be cut off from the
-// others, and messages with it.
-func (s *session) awaitLeader() resp.Reply {
-	engine := s.server.engine
-	if engine.View().Leader != 0 {
-		return resp.Reply{}
-	}
-	s.flush()
-	if _, err := engine.WaitReplicas(s.server.ctx, 0); err != nil { // waiting for no replicas still asks the leader
-		return s.server.engineError(err)
-	}
-	if engine.View().Leader == 0 {
-		return command.ErrorReply(command.ErrNoLeader)
-	}
-	return s.checkLatest(s.handling, 0)
-}
-
-// awaitCurrent is awaitLeader, and also waits until this node has applied what was acknowledged before. Otherwise the
-// client would hear of changes that are long past, perhaps for the second time.
-func (s *session) awaitCurrent() resp.Reply {
-	if refusal := s.awaitLeader(); refusal.IsError() {
-		return refusal
-	}
-	req := &fsm.Request{Calls: []fsm.Call{command.CountProgramsCall()}, Users: fsm.Unchecked} // any linearizable read
-	if err := s.server.engine.Do(req); err != nil {
-		return s.server.engineError(err)
-	}
-	return resp.Reply{}
-}
-
-// subscribe is SUBSCRIBE and its variants. A client whose subscription is refused is disconnected, too:
-// libraries that subscribe again by themselves after a reconnection do not look at the reply, and would wait
-// for messages for ever.
-func (s *session) subscribe(kind pubsub.Kind, word string, names [][]byte) resp.Reply {
-	if !s.subscriber.HasRoom(len(names)) {
-		s.leaving = true
-		return errorf("a client may have %d subscriptions", pubsub.Max)
-	}
-	for _, name := range names {
-		if s.face == facePort || pubsub.IsSentinelEvent(kind, string(name)) {
-			continue
-		}
-		if refusal := s.awaitCurrent(); refusal.IsError() {
-			s.leaving = true
-			return refusal
-		}
-		break
-	}
-	s.changeSubscriptions(word, func(confirm pubsub.Confirm) {
-		s.subscriptions().Subscribe(&s.subscriber, kind, names, confirm)
+func newBroker(broadcast func(message []byte), sentinelFace *atomic.Bool) *broker {
+	b := &broker{local: pubsub.New(), events: pubsub.New(), broadcast: broadcast, sentinelFace: sentinelFace}
+	b.remote = pubsub.NewRemote(b.local, func(message []byte) {
+		broadcast(append([]byte{command.MessageAboutSubscriptions}, message...))
 	})
-	s.conn.SetListening(true)
-	if s.who.users == s.server.users.current.Load() {
-		return resp.Reply{} // whoever changes the users from now on finds this subscription
+	return b
+}
+
+func (b *broker) subscriptionsFor(sentinelPort bool) *pubsub.Subscriptions {
+	if sentinelPort {
+		return b.events
 	}
-	refusal := s.checkAgain(s.handling)
-	s.leaving = s.leaving || refusal.IsError()
-	return refusal
+	return b.local
 }
 
-// unsubscribe is UNSUBSCRIBE and its variants. Without names it ends all subscriptions of the kind.
-func (s *session) unsubscribe(kind pubsub.Kind, word string, names [][]byte) resp.Reply {
-	s.changeSubscriptions(word, func(confirm pubsub.Confirm) {
-		s.subscriptions().Unsubscribe(&s.subscriber, kind, names, confirm)
-	})
-	s.conn.SetListening(s.subscriber.Active() || s.monitoring.Load())
-	return resp.Reply{}
-}
-
-// unsubscribeAll ends all subscriptions without telling the client.
-func (s *session) unsubscribeAll() {
-	if s.subscriber.Active() {
-		s.subscriptions().UnsubscribeAll(&s.subscriber)
-		s.conn.SetListening(s.monitoring.Load())
-	}
-}
-
-// changeSubscriptions confirms a change when the other nodes know it, so that they count right from then on. Messages from
-// before the change precede the confirmations, and those that come meanwhile follow.
-func (s *session) changeSubscriptions(word string, change func(confirm pubsub.Confirm)) {
-	s.flush()
-	s.conn.EnablePush()
-	s.holdMessages()
-	defer s.releaseMessages()
-	var confirmed []byte
-	change(func(name []byte, count int) {
-		if confirmed == nil && !s.multi.executing { // nothing is published while this runs
-			s.conn.PassPushes()
-		}
-		channel := resp.Nil
-		if name != nil {
-			channel = resp.NewBulk(name)
-		}
-		push := resp.NewPush([]resp.Reply{resp.NewBulkString(word), channel, resp.NewInt(int64(count))})
-		confirmed = push.Append(confirmed, s.Protocol())
-	})
-	s.server.remote.Await()
-	s.conn.PushReply(confirmed)
-}
-
-// Protocol is part of pubsub.Client.
-func (s *session) Protocol() int { return int(s.proto.Load()) }
-
-// Push is part of pubsub.Client.
-func (s *session) Push(message []byte) { s.conn.Push(message) }
-
-// whileSubscribed are the commands that subscribers with RESP2 may call. Replies to others could be taken for
-// messages.
-var whileSubscribed = map[string]bool{"SUBSCRIBE": true, "PSUBSCRIBE": true, "SSUBSCRIBE": true, "UNSUBSCRIBE": true,
-	"PUNSUBSCRIBE": true, "SUNSUBSCRIBE": true, "PING": true, "QUIT": true, "RESET": true}
-
-// subscribedOnly refuses a call that a subscriber may not make.
-func (s *session) subscribedOnly(r *route) resp.Reply {
-	if s.proto.Load() > 2 || whileSubscribed[r.spec.Name] {
-		return resp.Reply{}
-	}
-	return errorf("Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are "+
-		"allowed in this context", r.spec.FullName())
-}
-
-func publish(s *session, args [][]byte) resp.Reply {
-	if s.face == facePort {
-		return publishToSentinel(args)
-	}
-	return s.publish(fsm.Message{Channel: args[1], Text: args[2]})
-}
-
-func shardPublish(s *session, args [][]byte) resp.Reply {
-	return s.publish(fsm.Message{Channel: args[1], Text: args[2], Shard: true})
-}
-
-func (s *session) publish(m fsm.Message) resp.Reply {
-	if refusal := s.awaitLeader(); refusal.IsError() {
-		return refusal
-	}
-	return resp.NewInt(int64(s.server.publish(m)))
-}
-
-// publish sends a message to the subscribers of all nodes and returns how many there are.
-func (s *Server) publish(m fsm.Message) (receivers int) {
+// publish sends a message to the subscribers of all nodes, and returns how many there are.
+func (b *broker) publish(m fsm.Message) (receivers int) {
 	kind := pubsub.Channels
 	if m.Shard {
 		kind = pubsub.ShardChannels
 	}
-	receivers = s.deliver(m) + s.remote.Receivers(kind, string(m.Channel))
-	s.engine.Broadcast(command.EncodeMessage(m))
+	receivers = b.deliver(m) + b.remote.Receivers(kind, string(m.Channel))
+	b.broadcast(command.EncodeMessage(m))
 	return receivers
 }
 
 // deliver sends a message to the subscribers of this node.
-func (s *Server) deliver(m fsm.Message) (receivers int) {
+func (b *broker) deliver(m fsm.Message) (receivers int) {
 	if m.Shard {
-		return s.subscriptions.PublishShard(string(m.Channel), string(m.Text))
+		return b.local.PublishShard(string(m.Channel), string(m.Text))
 	}
-	return s.subscriptions.Publish(string(m.Channel), string(m.Text))
+	return b.local.Publish(string(m.Channel), string(m.Text))
 }
 
-func pubSubChannels(kind pubsub.Kind) handler {
+// publishEvent publishes an event of Redis Sentinel to the clients of this node.
+func (b *broker) publishEvent(event, text string) {
+	b.events.Publish(event, text)
+	if b.sentinelFace.Load() {
+		b.local.PublishEvent(event, text)
+	}
+}
+
+// pubsubCommands implements SUBSCRIBE, PUBLISH, PUBSUB and their variants.
+type pubsubCommands struct {
+	ctx    context.Context // done when the server closes
+	engine interface {
+		quota.Engine
+		replicaWaiter
+		View() nodeinfo.View
+	}
+	broker *broker
+	peers  peers
+}
+
+func (h *pubsubCommands) handlers() map[string]handler {
+	return map[string]handler{
+		"SUBSCRIBE": h.subscribe(pubsub.Channels, "subscribe"), "UNSUBSCRIBE": h.unsubscribe(pubsub.Channels, "unsubscribe"),
+		"PSUBSCRIBE": h.subscribe(pubsub.Patterns, "psubscribe"), "PUNSUBSCRIBE": h.unsubscribe(pubsub.Patterns, "punsubscribe"),
+		"SSUBSCRIBE": h.subscribe(pubsub.ShardChannels, "ssubscribe"), "SUNSUBSCRIBE": h.unsubscribe(pubsub.ShardChannels, "sunsubscribe"),
+		"PUBLISH": h.publish(false), "SPUBLISH": h.publish(true),
+		"PUBSUB CHANNELS": h.channels(pubsub.Channels), "PUBSUB SHARDCHANNELS": h.channels(pubsub.ShardChannels),
+		"PUBSUB NUMSUB": h.countSubscribers(pubsub.Channels), "PUBSUB SHARDNUMSUB": h.countSubscribers(pubsub.ShardChannels),
+		"PUBSUB NUMPAT": h.countPatterns,
+	}
+}
+
+// awaitLeader waits for a leader as long as any other request does, because a node without a leader may be cut off
+// from the messages of the others. It returns an error if there is no leader, or if the user has lost the right to
+// the call in the meantime.
+func (h *pubsubCommands) awaitLeader(s *session) resp.Reply {
+	if h.engine.View().Leader != 0 {
+		return resp.Reply{}
+	}
+	s.out.Flush()
+	if _, err := h.engine.WaitReplicas(h.ctx, 0); err != nil { // waiting for 0 replicas still asks the leader
+		return s.gateway.failures.reply(err)
+	}
+	if h.engine.View().Leader == 0 {
+		return command.ErrorReply(command.ErrNoLeader)
+	}
+	return s.checkLatest(0)
+}
+
+// awaitCurrent is awaitLeader, and also waits until this node has applied all acknowledged writes. A new subscriber
+// would otherwise be notified of old changes, perhaps for the second time.
+func (h *pubsubCommands) awaitCurrent(s *session) resp.Reply {
+	if refusal := h.awaitLeader(s); refusal.IsError() {
+		return refusal
+	}
+	if _, err := countPrograms(h.engine, false); err != nil { // any linearizable read will do
+		return s.gateway.failures.reply(err)
+	}
+	return resp.Reply{}
+}
+
+// subscribe returns the handler of SUBSCRIBE or a variant. A client whose subscription is refused is also
+// disconnected: libraries that resubscribe after a reconnection ignore the reply, and would wait for messages forever.
+func (h *pubsubCommands) subscribe(kind pubsub.Kind, word string) handler {
+	return func(s *session, args [][]byte) (refusal resp.Reply) {
+		defer func() { s.leaving = s.leaving || refusal.IsError() }()
+		if !s.subs.subscriber.CanAdd(len(args) - 1) {
+			return syntax.Errorf("a client may have %d subscriptions", pubsub.Max)
+		}
+		if s.options.kind != kindSentinelPort && !pubsub.AreSentinelEvents(kind, args[1:]) {
+			if refusal = h.awaitCurrent(s); refusal.IsError() {
+				return refusal
+			}
+		}
+		h.change(s, true, kind, word, args[1:])
+		if s.who.Users() == s.gateway.users.Current() {
+			return resp.Reply{} // any later change of users finds this subscription
+		}
+		return s.checkAgain()
+	}
+}
+
+// unsubscribe returns the handler of UNSUBSCRIBE or a variant. Without names it ends all subscriptions of the kind.
+func (h *pubsubCommands) unsubscribe(kind pubsub.Kind, word string) handler {
+	return func(s *session, args [][]byte) resp.Reply {
+		h.change(s, false, kind, word, args[1:])
+		return resp.Reply{}
+	}
+}
+
+// change confirms a change of subscriptions only when the other nodes know of it, so that they count the subscribers
+// correctly from then on. Messages that arrive in the meantime follow the confirmations.
+func (h *pubsubCommands) change(s *session, subscribe bool, kind pubsub.Kind, word string, names [][]byte) {
+	s.subs.beginChange()
+	confirmations := s.subs.change(subscribe, kind, word, names, s.multi.executing)
+	h.broker.remote.Await()
+	s.conn.Out.PushReply(confirmations)
+	s.releasePushes()
+	s.subs.updateListening()
+}
+
+// sentinelHello is the channel on which real Sentinels find each other. A Sentinel port accepts and ignores it.
+const sentinelHello = "__sentinel__:hello"
+
+// publish returns the handler of PUBLISH or SPUBLISH.
+func (h *pubsubCommands) publish(shard bool) handler {
+	return func(s *session, args [][]byte) resp.Reply {
+		if s.options.kind == kindSentinelPort {
+			if string(args[1]) != sentinelHello {
+				return syntax.Errorf("Only HELLO messages are accepted by Sentinel instances.")
+			}
+			return resp.NewInt(1)
+		}
+		if refusal := h.awaitLeader(s); refusal.IsError() {
+			return refusal
+		}
+		return resp.NewInt(int64(h.broker.publish(fsm.Message{Channel: args[1], Text: args[2], Shard: shard})))
+	}
+}
+
+func (h *pubsubCommands) channels(kind pubsub.Kind) handler {
 	return func(s *session, args [][]byte) resp.Reply {
 		if len(args) > 3 {
 			return unknownSubcommand("PUBSUB", args[1])
@@ -187,8 +189,8 @@ func pubSubChannels(kind pubsub.Kind) handler {
 		if len(args) == 3 {
 			pattern = args[2]
 		}
-		names := s.server.subscriptions.Names(kind, pattern)
-		for _, answer := range s.askOthers(args, nil) {
+		names := h.broker.local.Names(kind, pattern)
+		for _, answer := range h.peers.ask(s, args, nil) {
 			answer.ForEach(func(name redcon.RESP) bool {
 				names = append(names, name.String())
 				return true
@@ -199,21 +201,21 @@ func pubSubChannels(kind pubsub.Kind) handler {
 	}
 }
 
-func pubSubSubscribers(kind pubsub.Kind) handler {
-	return func(s *session, args [][]byte) resp.Reply {
+func (h *pubsubCommands) countSubscribers(kind pubsub.Kind) handler {
+	return func(_ *session, args [][]byte) resp.Reply {
 		counts := []resp.Reply{}
 		for _, name := range args[2:] {
-			count := s.server.subscriptions.Subscribers(kind, string(name)) + s.server.remote.Subscribers(kind, string(name))
+			count := h.broker.local.Subscribers(kind, string(name)) + h.broker.remote.Subscribers(kind, string(name))
 			counts = append(counts, resp.NewBulk(name), resp.NewInt(int64(count)))
 		}
 		return resp.NewArray(counts)
 	}
 }
 
-func pubSubPatterns(s *session, _ [][]byte) resp.Reply {
-	count := s.server.subscriptions.Count(pubsub.Patterns)
-	for _, pattern := range s.server.remote.Patterns() {
-		if s.server.subscriptions.Subscribers(pubsub.Patterns, pattern) == 0 {
+func (h *pubsubCommands) countPatterns(_ *session, _ [][]byte) resp.Reply {
+	count := h.broker.local.Count(pubsub.Patterns)
+	for _, pattern := range h.broker.remote.Patterns() {
+		if h.broker.local.Subscribers(pubsub.Patterns, pattern) == 0 {
 			count++
 		}
 	}

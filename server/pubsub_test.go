@@ -8,6 +8,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/server/internal/pubsub"
 )
 
@@ -31,7 +32,7 @@ func TestSubscriptions(t *testing.T) {
 	three.call("HELLO", "3")
 	three.send(request("SUBSCRIBE", "a"))
 	three.want(">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
-	if n := s.subscriptions.Publish("a", "hello"); n != 3 {
+	if n := s.broker.local.Publish("a", "hello"); n != 3 {
 		t.Errorf("%d receivers, want 3", n)
 	}
 	c.want("*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$5\r\nhello\r\n*4\r\n$8\r\npmessage\r\n$5\r\n[ab]*\r\n$1\r\na\r\n$5\r\nhello\r\n")
@@ -45,7 +46,7 @@ func TestSubscriptions(t *testing.T) {
 	c.want("+RESET\r\n+PONG\r\n")
 	three.Close()
 	eventually(t, "the subscriptions of the client end", func() bool {
-		return s.subscriptions.Count(pubsub.Channels)+s.subscriptions.Count(pubsub.Patterns) == 0
+		return s.broker.local.Count(pubsub.Channels)+s.broker.local.Count(pubsub.Patterns) == 0
 	})
 }
 
@@ -60,7 +61,7 @@ func TestSlowSubscriberIsDropped(t *testing.T) {
 		c.send(request("SUBSCRIBE", "a"))
 		c.want(subscribed("subscribe", "a", 1))
 		text := strings.Repeat("x", 1<<20)
-		eventually(t, "the subscriber is dropped", func() bool { return s.subscriptions.Publish("a", text) == 0 })
+		eventually(t, "the subscriber is dropped", func() bool { return s.broker.local.Publish("a", text) == 0 })
 	}
 }
 
@@ -77,12 +78,12 @@ func TestBufferLimits(t *testing.T) {
 	for value, want := range map[string]string{
 		"PubSub 1mb 2k 3":                     "",
 		"pubsub 1mb 2k 3 replica 0 0 0":       "",
-		"pubsub 1 2":                          errLimitWords.Error(),
-		"":                                    errLimitWords.Error(),
-		"other 1 2 3":                         errLimitClass.Error(),
-		"pubsub x 2 3":                        errLimitValue.Error(),
-		"pubsub 1 2 -3":                       errLimitValue.Error(),
-		"normal 1 0 0":                        errNormalLimit.Error(),
+		"pubsub 1 2":                          "Wrong number of arguments in buffer limit",
+		"":                                    "Wrong number of arguments in buffer limit",
+		"other 1 2 3":                         "Invalid client class",
+		"pubsub x 2 3":                        "Error in hard, soft or soft_seconds",
+		"pubsub 1 2 -3":                       "Error in hard, soft or soft_seconds",
+		"normal 1 0 0":                        "The limit of normal clients is 256 MB",
 		"normal 256mb 0 0 pubsub 32mb 8mb 60": "",
 	} {
 		got := c.call("CONFIG", "SET", "client-output-buffer-limit", value)
@@ -98,7 +99,7 @@ func TestBufferLimits(t *testing.T) {
 
 // published returns the messages that this node has sent to the subscribers at others.
 func (s *testServer) published() (sent [][]byte) {
-	s.engine.set(func(*command.Status) { sent = slices.Clone(s.engine.sent) })
+	s.engine.set(func(*nodeinfo.Status) { sent = slices.Clone(s.engine.sent) })
 	return slices.DeleteFunc(sent, func(m []byte) bool { return m[0] == command.MessageAboutSubscriptions })
 }
 
@@ -123,7 +124,7 @@ func TestPublish(t *testing.T) {
 	if len(sent) != 2 {
 		t.Fatalf("%d messages were broadcast", len(sent))
 	}
-	broadcasts{s.Server}.Heard(2, append(sent, nil, []byte{9}, []byte{1, 200}, []byte{1, 5, 'a'}))
+	s.engine.broadcastHandler.Heard(2, append(sent, nil, []byte{9}, []byte{1, 200}, []byte{1, 5, 'a'}))
 	sub.want(message("message", "a", "1") + pmessage + message("smessage", "b", "2"))
 	for call, want := range map[string]string{
 		"PUBSUB CHANNELS": "*1\r\n$1\r\na\r\n", "PUBSUB CHANNELS x*": "*0\r\n", "PUBSUB NUMPAT": ":1\r\n",
@@ -149,8 +150,8 @@ func TestPublish(t *testing.T) {
 // Clients that may have missed a message are disconnected, except those that subscribe only to Sentinel events.
 func TestCutOff(t *testing.T) {
 	for name, lose := range map[string]func(s *testServer){
-		"a gap":      func(s *testServer) { broadcasts{s.Server}.Lost(2) },
-		"a snapshot": func(s *testServer) { effects{s.Server}.Skipped() },
+		"a gap":      func(s *testServer) { s.engine.broadcastHandler.Lost(2) },
+		"a snapshot": func(s *testServer) { s.engine.observer.Skipped() },
 	} {
 		s := startServer(t, Config{})
 		sentinel, user, shard, other := s.dial(t), s.dial(t), s.dial(t), s.dial(t)
@@ -178,7 +179,7 @@ func TestCutOff(t *testing.T) {
 // events, and can't publish. A client whose subscription is refused is disconnected.
 func TestPubSubWithoutLeader(t *testing.T) {
 	s := startServer(t, Config{})
-	s.engine.set(func(st *command.Status) { st.Leader = 0 })
+	s.engine.set(func(st *nodeinfo.Status) { st.Leader = 0 })
 	for _, call := range []string{"SUBSCRIBE a", "PSUBSCRIBE *", "SSUBSCRIBE +sdown", "SUBSCRIBE +sdown a", "PUBLISH a b", "SPUBLISH a b"} {
 		c := s.dial(t)
 		if got := c.call(strings.Fields(call)...); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
@@ -203,11 +204,11 @@ func TestPubSubWaitsForLeader(t *testing.T) {
 	s := startServer(t, Config{})
 	c, other := s.dial(t), s.dial(t)
 	leader := s.engine.View().Leader
-	s.engine.asked = func() { s.engine.set(func(st *command.Status) { st.Leader = leader }) }
-	s.engine.set(func(st *command.Status) { st.Leader = 0 })
+	s.engine.asked = func() { s.engine.set(func(st *nodeinfo.Status) { st.Leader = leader }) }
+	s.engine.set(func(st *nodeinfo.Status) { st.Leader = 0 })
 	c.send(request("SUBSCRIBE", "a"))
 	c.want(subscribed("subscribe", "a", 1))
-	s.engine.set(func(st *command.Status) { st.Leader = 0 })
+	s.engine.set(func(st *nodeinfo.Status) { st.Leader = 0 })
 	if got := other.call("PUBLISH", "a", "b"); got != ":1\r\n" {
 		t.Errorf("PUBLISH: %q", got)
 	}
@@ -219,7 +220,7 @@ func TestPubSubWaitsForLeader(t *testing.T) {
 // Messages that applied entries publish reach subscribers. Without subscribers they are not collected.
 func TestEffectsReachSubscribers(t *testing.T) {
 	s := startServer(t, Config{})
-	o := effects{s.Server}
+	o := s.engine.observer
 	if o.Wants().Messages {
 		t.Error("messages are collected without a subscriber")
 	}
@@ -270,7 +271,7 @@ func TestSubscribeAwaitsTheLog(t *testing.T) {
 	s.engine.hold, s.engine.entered = make(chan struct{}), make(chan struct{}, 1)
 	c.send(request("SUBSCRIBE", "__keyevent@0__:set"))
 	<-s.engine.entered
-	if got := s.subscriptions.Count(pubsub.Channels); got != 0 {
+	if got := s.broker.local.Count(pubsub.Channels); got != 0 {
 		t.Errorf("%d subscriptions while the node lacks a part of the log", got)
 	}
 	close(s.engine.hold)

@@ -3,13 +3,15 @@ package server
 import (
 	"math"
 	"slices"
+
+	"redoubt/server/internal/syntax"
 )
 
-// secret are the parameters whose values Redis does not show.
-var secret = []string{"MASTERAUTH", "MASTERUSER", "REQUIREPASS", "TLS-CLIENT-KEY-FILE-PASS", "TLS-KEY-FILE-PASS"}
+// secretParameters are the parameters whose values Redis does not show.
+var secretParameters = []string{"MASTERAUTH", "MASTERUSER", "REQUIREPASS", "TLS-CLIENT-KEY-FILE-PASS", "TLS-KEY-FILE-PASS"}
 
-// redacted returns the words of a call without passwords and names of users. Commands that may have some are
-// copied.
+// redacted returns the words of a call without passwords and names of users. It copies the words of commands
+// that may contain any.
 func redacted(r *route, args [][]byte) [][]byte {
 	hide := func(from, count int) {
 		for i := from; i < min(from+count, len(args)); i++ {
@@ -27,14 +29,14 @@ func redacted(r *route, args [][]byte) [][]byte {
 		hide(2, math.MaxInt32)
 	case "HELLO":
 		for i := 2; i < len(args); i++ {
-			if is(args[i], "AUTH") {
+			if syntax.Is(args[i], "AUTH") {
 				hide(i+1, 2)
 				i += 2
 			}
 		}
 	case "CONFIG SET":
 		for i := 2; i < len(args); i += 2 {
-			if slices.ContainsFunc(secret, func(name string) bool { return is(args[i], name) }) {
+			if slices.ContainsFunc(secretParameters, func(name string) bool { return syntax.Is(args[i], name) }) {
 				hide(i+1, 1)
 			}
 		}
@@ -48,12 +50,12 @@ func redacted(r *route, args [][]byte) [][]byte {
 func redactMigrate(args [][]byte, hide func(from, count int)) {
 	for i := 6; i < len(args); i++ {
 		switch {
-		case is(args[i], "KEYS"):
+		case syntax.Is(args[i], "KEYS"):
 			return
-		case is(args[i], "AUTH"):
+		case syntax.Is(args[i], "AUTH"):
 			hide(i+1, 1)
 			i++
-		case is(args[i], "AUTH2"):
+		case syntax.Is(args[i], "AUTH2"):
 			hide(i+1, 2)
 			i += 2
 		}

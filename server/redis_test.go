@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"redoubt/server/internal/syntax"
 )
 
 var record = flag.Bool("record", false, "write testdata/redis.txt with the replies of a live redis-server")
@@ -197,7 +199,7 @@ func startRedis(t *testing.T) string {
 	}
 	addr := ln.Addr().String()
 	ln.Close()
-	_, port := splitAddr(addr)
+	_, port := syntax.SplitAddr(addr)
 	cmd := exec.Command(path, "--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--save", "", "--dir", t.TempDir(),
 		"--enable-debug-command", "yes")
 	if err := cmd.Start(); err != nil {

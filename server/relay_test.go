@@ -4,22 +4,19 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 // relayTo waits until both servers serve, and makes the engine of a server relay its clients to another one, and that one ask it
 // about itself.
 func (s *testServer) relayTo(t *testing.T, other *testServer) {
-	for _, server := range []*testServer{s, other} {
-		eventually(t, "the server takes clients", func() bool {
-			server.mu.Lock()
-			defer server.mu.Unlock()
-			return server.listeners != nil
-		})
-	}
+	awaitServing(t, s.acceptor)
+	awaitServing(t, other.acceptor)
 	carryTo := func(from uint64, target *testServer) func(uint64, []byte) (func(net.Conn), error) {
 		return func(_ uint64, about []byte) (func(net.Conn), error) {
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -38,8 +35,8 @@ func (s *testServer) relayTo(t *testing.T, other *testServer) {
 			return func(client net.Conn) { carry(client, near.(*net.TCPConn)) }, err
 		}
 	}
-	s.engine.set(func(*command.Status) { s.engine.relay = carryTo(1, other) })
-	other.engine.set(func(*command.Status) { other.engine.relay = carryTo(2, s) })
+	s.engine.set(func(*nodeinfo.Status) { s.engine.relay = carryTo(1, other) })
+	other.engine.set(func(*nodeinfo.Status) { other.engine.relay = carryTo(2, s) })
 }
 
 // carry does what a transport.Relay does.
@@ -74,7 +71,7 @@ func TestRelayedSession(t *testing.T) {
 	}
 	c.send(request("MULTI") + request("CONFIG", "GET", "maxclients") + request("GET", "k") + request("EXEC"))
 	c.want("+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n$1\r\nv\r\n")
-	if got := c.call("CONFIG", "SET", "maxmemory", "0", "maxclients", "55"); got != "-"+errMixedOwners.Text+"\r\n" {
+	if got := c.call("CONFIG", "SET", "maxmemory", "0", "maxclients", "55"); got != "-"+errMixedScopes.Text+"\r\n" {
 		t.Errorf("parameters of two owners: %q", got)
 	}
 	if got := c.call("CONFIG", "SET", "maxclients", "none"); !strings.HasPrefix(got, "-ERR CONFIG SET failed") {
@@ -122,22 +119,22 @@ func TestStartingNode(t *testing.T) {
 	s := startServer(t, Config{})
 	s.engine.record = true
 	started := make(chan struct{})
-	s.engine.set(func(*command.Status) { s.engine.started = started })
+	s.engine.set(func(*nodeinfo.Status) { s.engine.started = started })
 	patient, gone := s.dial(t), s.dial(t)
 	patient.send(request("SET", "k", "patient"))
 	gone.send(request("SET", "k", "gone"))
 	gone.Close()
 	eventually(t, "both are there", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return len(s.unplaced) == 2
+		s.clients.mu.Lock()
+		defer s.clients.mu.Unlock()
+		return len(s.clients.unplaced) == 2
 	})
 	close(started)
 	patient.want("+OK\r\n")
 	eventually(t, "both are placed", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return len(s.unplaced) == 0
+		s.clients.mu.Lock()
+		defer s.clients.mu.Unlock()
+		return len(s.clients.unplaced) == 0
 	})
 	if n := len(s.engine.requests); n != 1 {
 		t.Errorf("%d requests were executed", n)
@@ -148,7 +145,7 @@ func TestStartingNode(t *testing.T) {
 func TestOpeningNode(t *testing.T) {
 	opening, current := startServer(t, Config{}), startServer(t, Config{})
 	opened, started := make(chan struct{}), make(chan struct{})
-	opening.engine.set(func(*command.Status) { opening.engine.opened, opening.engine.started = opened, started })
+	opening.engine.set(func(*nodeinfo.Status) { opening.engine.opened, opening.engine.started = opened, started })
 	waits := opening.dial(t)
 	waits.send(request("SET", "k", "own"))
 	eventually(t, "no other node was found", func() bool { return opening.engine.relays.Load() > 0 })
@@ -212,4 +209,51 @@ func TestRelayedClientThatReadsNothing(t *testing.T) {
 		t.Fatalf("CLIENT KILL: %q", got)
 	}
 	eventually(t, "nobody is relayed", func() bool { return behind.Figures().Relayed == 0 })
+}
+
+// A client gets the same demand for a login from the node that serves it as from the node that it has connected to.
+func TestRelayBetweenLockedAndOpenNodes(t *testing.T) {
+	const open, off = "user default on nopass ~* &* +@all", "user default off nopass\nuser ann on >secret ~* &* +@all"
+	file := filepath.Join(t.TempDir(), "users.acl")
+	if err := os.WriteFile(file, []byte(off+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		own, other  Config
+		users, want string
+		relayed     int64
+	}{
+		"the own node is locked":   {Config{RequirePass: "sesame"}, Config{}, open, "-NOAUTH", 0},
+		"by a file":                {Config{ACLFile: file}, Config{}, open, "-NOAUTH", 0},
+		"the other node is locked": {Config{}, Config{RequirePass: "sesame"}, open, "-LOADING", 0},
+		"both are locked":          {Config{RequirePass: "sesame"}, Config{RequirePass: "sesame"}, open, "-NOAUTH", 1},
+		"the default user is off":  {Config{ACLFile: file}, Config{}, off, "-NOAUTH", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			noLeader := func(e *fakeEngine) { e.status.Leader = 0 } // so that the locks remain
+			own, other := startNode(t, 1, c.own, noLeader), startNode(t, 2, c.other, noLeader)
+			own.setUsers(t, 1, c.users)
+			other.setUsers(t, 1, c.users)
+			own.relayTo(t, other)
+			own.engine.behind.Store(true)
+			if got := own.dial(t).call("GET", "k"); !strings.HasPrefix(got, c.want) || int64(own.Figures().Relayed) != c.relayed {
+				t.Errorf("%d clients are relayed, and the reply is %.40q", own.Figures().Relayed, got)
+			}
+		})
+	}
+}
+
+// readOnlyVoter is a voter with replica-read-only yes, as in most settings files of Redis.
+type readOnlyVoter struct{ noPlacement }
+
+func (readOnlyVoter) ReplicaReadOnly() (set, refuses bool) { return true, false }
+
+func TestVoterRelaysDespiteReplicaReadOnly(t *testing.T) {
+	behind, current := startServer(t, Config{}), startServer(t, Config{})
+	behind.state.placement = readOnlyVoter{}
+	behind.relayTo(t, current)
+	behind.engine.behind.Store(true)
+	if got := behind.dial(t).call("SET", "k", "v"); got != "+OK\r\n" {
+		t.Errorf("got %q", got)
+	}
 }

@@ -1,22 +1,26 @@
 package server
 
 import (
-	"slices"
+	"maps"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+	"redoubt/server/internal/pubsub"
 )
 
 // Report describes a node and its cluster. All of it is of about the same moment.
 type Report struct {
-	View      command.View
-	Status    command.Status
+	View      nodeinfo.View
+	Status    nodeinfo.Status
 	Staleness time.Duration // see Engine
 	// Members are those of Status with the leader's last report about them, which is MembersAge old. That is
 	// negative if there was none yet.
-	Members    []MemberReport
-	MembersAge time.Duration
-	Following  *command.Following // nil before the node has opened its data
+	Members           []MemberReport
+	MembersAge        time.Duration
+	Following         *command.Following   // nil before the node has opened its data
+	CertificateExpiry map[string]time.Time // see Server.CertificateExpiry
 
 	Version      string // of Redoubt
 	Uptime       time.Duration
@@ -24,54 +28,112 @@ type Report struct {
 	MaxClients   int64
 	Blocked      int64 // clients that wait in a command
 	Commands     int64 // executed since the start, or since CONFIG RESETSTAT
-	CommandRate  int64 // a second, over the last one
-	InRate       int64 // bytes a second
+	CommandRate  int64 // commands per second, over the last second
+	InRate       int64 // bytes per second
 	OutRate      int64
 	DataBytes    int64 // of the data set
 	ProcessBytes int64 // of memory that the process holds
 }
 
-// MemberReport is a member of the cluster.
-type MemberReport struct {
-	command.Member
-	Heard time.Duration // how long ago the leader heard from it
-	Down  bool          // that is too long
-}
-
-// Report returns the present report. It does not wait for other nodes. Before the node has opened its data, there is
-// little to say.
+// Report returns the current report. It does not wait for other nodes. Before the node has opened its data, the report
+// has only the version and the uptime.
 func (s *Server) Report() Report {
 	if !s.IsOpen() {
-		return Report{Staleness: -1, MembersAge: -1, Version: s.cfg.Version, Uptime: s.clock()}
+		return Report{Staleness: -1, MembersAge: -1, Version: s.cfg.Version, Uptime: s.clock.now()}
 	}
 	r := Report{View: s.engine.View(), Status: s.engine.Status(), Staleness: s.engine.Staleness(),
-		Version: s.cfg.Version, Uptime: s.clock(), Clients: s.count(), MaxClients: s.maxClients.Load(), Blocked: s.stats.blocked.Load(),
-		Commands: s.stats.commands.Load(), CommandRate: s.stats.commandRate.Load(), InRate: s.stats.inRate.Load(),
-		OutRate: s.stats.outRate.Load(), DataBytes: s.engine.Memory().DataBytes, ProcessBytes: memoryHeld()}
-	r.Following = s.following()
-	r.Members, r.MembersAge = s.topology.report(r.Status.Members, s.clock())
+		Version: s.cfg.Version, Uptime: s.clock.now(), Clients: s.clients.count(), MaxClients: s.clients.max.Load(), Blocked: s.recorder.stats.Blocked.Load(),
+		Commands: s.recorder.stats.Commands.Load(), CommandRate: s.recorder.stats.CommandRate.Load(), InRate: s.recorder.stats.InRate.Load(),
+		OutRate: s.recorder.stats.OutRate.Load(), DataBytes: s.engine.Memory().DataBytes, ProcessBytes: residentBytes()}
+	r.Following, r.CertificateExpiry = s.source.status(), s.CertificateExpiry()
+	members, age := s.topology.Report(r.Status.Members)
+	r.MembersAge = age
+	for _, m := range members {
+		r.Members = append(r.Members, MemberReport{m.Member, m.Heard, m.Down})
+	}
 	return r
 }
 
-// report returns the members with the leader's last report about them.
-func (t *topology) report(members []command.Member, now time.Duration) (all []MemberReport, age time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	age = -1
-	if t.progress != nil {
-		age = now - t.progressAt
+// CertificateExpiry returns when the first of the certificates in use expires, for each file of Config.Certificates.
+func (s *Server) CertificateExpiry() map[string]time.Time {
+	ends := map[string]time.Time{}
+	for _, certs := range s.cfg.Certificates {
+		maps.Copy(ends, certs.Expiry())
 	}
-	for _, m := range members {
-		r := MemberReport{Member: m}
-		if i := slices.IndexFunc(t.progress, func(p command.Member) bool { return p.ID == m.ID }); i >= 0 {
-			p := t.progress[i]
-			r.Match, r.Lag, r.Active, r.Corrupt, r.Version, r.Space = p.Match, p.Lag, p.Active, m.Corrupt || p.Corrupt, p.Version, p.Space
-			r.Leader = p.Leader
-		}
-		if at := t.seen[m.ID]; at != nil {
-			r.Heard, r.Down = now-at.heard, at.down
-		}
-		all = append(all, r)
+	return ends
+}
+
+// MemberReport is a member of the cluster.
+type MemberReport struct {
+	nodeinfo.Member
+	Heard time.Duration // how long ago the leader heard from it
+	Down  bool          // Heard is so long that the member counts as down
+}
+
+// Figures has the gauges and counters of a server, for monitoring. Statistics has those of single commands.
+// Counters begin at 0 when the server starts. CONFIG RESETSTAT resets the counters that INFO of Redis also has.
+type Figures struct {
+	Version string // of Redoubt
+	Uptime  time.Duration
+
+	Clients, MaxClients        int64
+	Blocked, Tracking, Monitor int64 // of the clients
+	Relayed                    int64 // clients that another node serves, since this one was behind
+
+	Connections int64 // counter: accepted, refused ones included
+	Rejected    int64 // counter: refused because of MaxClients or protected mode
+	Stalled     int64 // counter: disconnected for the memory that they held
+	Commands    int64 // counter
+	In, Out     int64 // counters: bytes
+
+	Channels, Patterns, ShardChannels int64 // with subscribers
+	TrackedKeys, TrackedItems         int64 // keys that clients may have cached, and how many clients have them in all
+	SlowCalls                         int64 // counter: entries added to SLOWLOG
+
+	// ClientBytes is the memory of all clients. RequestBytes is the part of it for requests and the copies of writes.
+	// RequestBytesMax is maxmemory-clients, the limit of both.
+	ClientBytes, RequestBytes, RequestBytesMax int64
+	WaitingForMemory                           int64 // clients
+	// Programs are the scripts and libraries of the cluster. They are unknown unless HasPrograms.
+	Programs    fsm.Programs
+	HasPrograms bool
+}
+
+// Figures returns the current figures. It does not wait for other nodes.
+func (s *Server) Figures() Figures {
+	st := s.recorder.stats
+	f := Figures{Version: s.cfg.Version, Uptime: s.clock.now(), Clients: int64(s.clients.count()), MaxClients: s.clients.max.Load(),
+		Relayed: st.Relayed.Load(), Blocked: st.Blocked.Load(), Tracking: s.tracking.Clients(), Monitor: s.recorder.monitors.Count(),
+		Connections: st.Connections.Load(), Rejected: st.Rejected.Load(), Stalled: st.Evicted.Load(), Commands: st.Commands.Load(),
+		In: st.Traffic.In.Load(), Out: st.Traffic.Out.Load(), Channels: s.broker.local.Count(pubsub.Channels), Patterns: s.broker.local.Count(pubsub.Patterns),
+		ShardChannels: s.broker.local.Count(pubsub.ShardChannels), SlowCalls: s.recorder.slowLog.Added(), RequestBytes: s.resources.requestBytes(),
+		RequestBytesMax: s.resources.limits.Budget.Size(), ClientBytes: s.resources.clientBytes(), WaitingForMemory: int64(s.resources.limits.Budget.Waiting())}
+	keys, items, _ := s.tracking.Counts()
+	f.TrackedKeys, f.TrackedItems = int64(keys), int64(items)
+	p, err := countPrograms(s.engine, true)
+	f.Programs, f.HasPrograms = p, err == nil
+	return f
+}
+
+// SlowCall is an entry of SLOWLOG.
+type SlowCall struct {
+	ID   int64     // entries are numbered from 0
+	At   time.Time // when it was answered, to a second
+	Took time.Duration
+	// Args are the words of the call without passwords. Long ones are shortened: an entry has at most 32
+	// words of 128 bytes each, and a remark about what is missing. They may be any bytes, and must not be
+	// changed.
+	Args [][]byte
+	Addr string // of the client
+	Name string // that the client has given itself, or ""
+}
+
+// SlowCalls returns the last entries of SLOWLOG, at most count, the newest first, and the threshold in
+// microseconds, which is negative if SLOWLOG is disabled. The words may be any user's data, so show them
+// only to users that may call SLOWLOG.
+func (s *Server) SlowCalls(count int) (calls []SlowCall, above int64) {
+	for _, e := range s.recorder.slowLog.Newest(int64(count)) {
+		calls = append(calls, SlowCall(e))
 	}
-	return all, age
+	return calls, s.recorder.slowLog.Threshold()
 }

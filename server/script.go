@@ -12,20 +12,21 @@ import (
 	"redoubt/internal/memory"
 	"redoubt/internal/resp"
 	"redoubt/internal/script"
+	"redoubt/server/internal/quota"
+	"redoubt/server/internal/syntax"
 )
 
 // busyDefault is Redis's busy-reply-threshold, in milliseconds.
 const busyDefault = 5000
 
-// connectScripts gives scripts what is not part of the state: a clock, the size of the memory and the log of
-// the node.
-func (s *Server) connectScripts() {
-	s.busyAfter.Store(busyDefault)
-	levels := map[int]func(string, ...zap.Field){script.LogDebug: s.log.Debug, script.LogVerbose: s.log.Debug,
-		script.LogNotice: s.log.Info, script.LogWarning: s.log.Warn}
-	s.table.Scripts().SetOutside(command.Outside{
-		Now:         func() int64 { return int64(s.clock() / time.Millisecond) },
-		Memory:      func() int64 { return metric("/memory/classes/heap/objects:bytes") },
+// connectScripts gives scripts what is not part of the replicated state: a clock, the memory of the process, and
+// the logger of the node.
+func connectScripts(table *command.Table, clock clock, log *zap.Logger) {
+	levels := map[int]func(string, ...zap.Field){script.LogDebug: log.Debug, script.LogVerbose: log.Debug,
+		script.LogNotice: log.Info, script.LogWarning: log.Warn}
+	table.Scripts().SetOutside(command.Outside{
+		Now:         func() int64 { return int64(clock.now() / time.Millisecond) },
+		Memory:      heapUsed,
 		Collect:     runtime.GC,
 		Available:   memory.Available(),
 		MemoryLimit: func() int64 { return godebug.SetMemoryLimit(-1) },
@@ -37,19 +38,9 @@ func (s *Server) connectScripts() {
 	})
 }
 
-// refusedAsBusy returns the error BUSY while a logged script has been running for longer than
-// busy-reply-threshold. It is of kind None for commands that are allowed then.
-func (s *Server) refusedAsBusy(r *route) resp.Reply {
-	busy := s.table.Scripts().Busy(s.busyAfter.Load())
-	if busy.IsError() && r.spec.Flags&command.AllowBusy != 0 {
-		return resp.Reply{}
-	}
-	return busy
-}
+func scriptKill(s *session, _ [][]byte) resp.Reply { return s.gateway.table.Scripts().Kill(true) }
 
-func scriptKill(s *session, _ [][]byte) resp.Reply { return s.server.table.Scripts().Kill(true) }
-
-func functionKill(s *session, _ [][]byte) resp.Reply { return s.server.table.Scripts().Kill(false) }
+func functionKill(s *session, _ [][]byte) resp.Reply { return s.gateway.table.Scripts().Kill(false) }
 
 var (
 	errNoDebugger  = resp.NewError("ERR there is no debugger of scripts")
@@ -57,32 +48,33 @@ var (
 		"SCRIPT DEBUG NO, and scripts run without it")
 )
 
-// scriptDebug is SCRIPT DEBUG. There is no debugger, so it can only be turned off. redis-cli ignores the error, and says
-// that all changes will be undone. So the scripts of a client that wants to debug them are not run.
+// scriptDebug implements SCRIPT DEBUG. Redoubt has no debugger, so only NO is accepted. redis-cli ignores the error
+// and promises its user that all changes will be rolled back, so the scripts of such a client are refused.
 func scriptDebug(s *session, args [][]byte) resp.Reply {
 	switch {
-	case is(args[2], "NO"):
-		s.debugs = false
+	case syntax.Is(args[2], "NO"):
+		s.options.debugs = false
 		return resp.OK
-	case is(args[2], "YES"), is(args[2], "SYNC"):
-		s.debugs = true
+	case syntax.Is(args[2], "YES"), syntax.Is(args[2], "SYNC"):
+		s.options.debugs = true
 		return errNoDebugger
 	}
-	return errorf("Use SCRIPT DEBUG YES/SYNC/NO")
+	return syntax.Errorf("Use SCRIPT DEBUG YES/SYNC/NO")
 }
 
 func functionStats(s *session, _ [][]byte) resp.Reply {
-	p, err := s.server.programs(s.readsLocally())
+	p, err := countPrograms(s.gateway.engine, s.readsLocally())
 	if err != nil {
-		return s.server.engineError(err)
+		return s.gateway.failures.reply(err)
 	}
-	return s.server.table.Scripts().Stats(p.Libraries, p.Functions)
+	return s.gateway.table.Scripts().Stats(p.Libraries, p.Functions)
 }
 
-// programs counts the scripts and libraries.
-func (s *Server) programs(local bool) (fsm.Programs, error) {
+// countPrograms counts the scripts and libraries of the cluster. With local it reads the state of this node as it
+// is.
+func countPrograms(engine quota.Engine, local bool) (fsm.Programs, error) {
 	req := &fsm.Request{Calls: []fsm.Call{command.CountProgramsCall()}, Local: local, Users: fsm.Unchecked}
-	if err := s.engine.Do(req); err != nil || len(req.Replies) == 0 {
+	if err := engine.Do(req); err != nil || len(req.Replies) == 0 {
 		return fsm.Programs{}, err
 	}
 	return command.ReadPrograms(req.Replies[0]), nil

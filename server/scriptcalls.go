@@ -1,12 +1,13 @@
 package server
 
 import (
-	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
 	"redoubt/internal/resp"
+	"redoubt/server/internal/monitor"
+	"redoubt/server/internal/stats"
 )
 
 // scriptTextMax bounds the bytes that a request keeps for MONITOR of the commands that its scripts call.
@@ -15,8 +16,8 @@ const scriptTextMax = 16 << 20
 // scriptCalls notes which commands the scripts of a request call, for the statistics and MONITOR. It is the
 // request's fsm.Tracer.
 type scriptCalls struct {
-	server *Server
-	shown  bool // there are clients with MONITOR
+	routes *routeTable
+	shown  bool // some client has called MONITOR
 	counts []scriptCount
 	lines  []scriptLine
 	bytes  int             // of the lines
@@ -29,7 +30,7 @@ type scriptCalls struct {
 type scriptCount struct {
 	call  int
 	route *route
-	code  string // of the error; empty: none
+	code  string // of the error, if there was one
 	calls int64
 }
 
@@ -44,19 +45,7 @@ type scriptFailure struct {
 	text string
 }
 
-func (s *Server) newScriptCalls() *scriptCalls {
-	return &scriptCalls{server: s, shown: s.monitors.count.Load() > 0}
-}
-
-// traceScripts returns the scriptCalls of the session's request.
-func (s *session) traceScripts() *scriptCalls {
-	if s.scripts == nil {
-		s.scripts = s.server.newScriptCalls()
-	}
-	return s.scripts
-}
-
-// Begin is part of fsm.Tracer. A request may run again: what it has called before does not count.
+// Begin is part of fsm.Tracer. A request may run again: the calls of an earlier run are forgotten.
 func (c *scriptCalls) Begin(call int) {
 	for len(c.counts) > 0 && c.counts[len(c.counts)-1].call >= call {
 		c.counts = c.counts[:len(c.counts)-1]
@@ -72,9 +61,9 @@ func (c *scriptCalls) Begin(call int) {
 
 // Called is part of fsm.Tracer.
 func (c *scriptCalls) Called(call, db int, args [][]byte, reply *resp.Reply) {
-	r, code := c.server.routes[c.server.table.Find(args)], ""
+	r, code := c.routes.of(c.routes.table.Find(args)), ""
 	if reply.IsError() {
-		code = errorCode(reply.Text)
+		code = stats.ErrorCode(reply.Text)
 		if last := len(c.failed) - 1; last >= 0 && c.failed[last].call == call {
 			c.failed[last].text = reply.Text
 		} else {
@@ -83,7 +72,7 @@ func (c *scriptCalls) Called(call, db int, args [][]byte, reply *resp.Reply) {
 	}
 	c.count(scriptCount{call: call, route: r, code: code, calls: 1})
 	if c.shown && !r.hidden && c.bytes < scriptTextMax {
-		words := string(appendWords(nil, redacted(r, args)))
+		words := string(monitor.AppendWords(nil, redacted(r, args)))
 		c.bytes += len(words)
 		c.lines = append(c.lines, scriptLine{call, db, words})
 	}
@@ -106,45 +95,13 @@ func (c *scriptCalls) appendShown(dst []byte, at time.Time, call int) []byte {
 	}
 	for _, line := range c.lines {
 		if line.call == call {
-			dst = append(dst, '+')
-			dst = strconv.AppendInt(dst, at.Unix(), 10)
-			dst = fmt.Appendf(dst, ".%06d [%d lua]%s", at.Nanosecond()/1000, line.db, line.words)
+			dst = append(monitor.AppendHead(dst, at, line.db, "lua"), line.words...)
 		}
 	}
 	return dst
 }
 
-// passesOn says whether the error of a script is one that a command has returned to it.
+// passesOn reports whether the error of a script is one that a command has returned to the script.
 func (c *scriptCalls) passesOn(call int, text string) bool {
-	if c == nil {
-		return false
-	}
-	for _, f := range c.failed {
-		if f.call == call && strings.HasPrefix(text, f.text) {
-			return true
-		}
-	}
-	return false
-}
-
-// accountScripts adds the commands that scripts have called to the statistics. The time that they took is
-// that of the script.
-func (s *Server) accountScripts(scripts *scriptCalls) {
-	for i := range scripts.counts {
-		c := &scripts.counts[i]
-		c.route.stats.calls.Add(c.calls)
-		s.stats.commands.Add(c.calls)
-		if c.code != "" {
-			c.route.stats.failed.Add(c.calls)
-			s.stats.countErrors(c.code, c.calls)
-		}
-	}
-}
-
-// countFailure counts the error reply to a call, unless accountScripts counts it as that of a command in a
-// script.
-func (s *Server) countFailure(scripts *scriptCalls, call int, text string) {
-	if !scripts.passesOn(call, text) {
-		s.stats.countError(errorCode(text))
-	}
+	return c != nil && slices.ContainsFunc(c.failed, func(f scriptFailure) bool { return f.call == call && strings.HasPrefix(text, f.text) })
 }

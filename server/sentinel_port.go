@@ -1,150 +1,107 @@
 package server
 
 import (
-	"net"
 	"strings"
 
-	"redoubt/internal/resp"
 	"redoubt/server/internal/pubsub"
 )
 
-// Clients of Redis Sentinel are answered at ports of their own, which are like those of a real Sentinel, and at the ports
-// for data, where many programs ask. There a client of data must not find a Sentinel: tools that try SENTINEL MASTERS
-// first would not take the node for a database.
+// Clients of Redis Sentinel are answered on dedicated ports, which behave like those of a real Sentinel, and on the
+// data ports, where many programs ask. On a data port, a client that wants a database must not find a Sentinel:
+// tools that try SENTINEL MASTERS first would not treat the node as a database. So the server infers from the first
+// calls of a connection which kind of client it has.
 
-// face is what the client of a connection takes the node for.
-type face uint8
-
-const (
-	faceOpen  face = iota // not known: both kinds of clients make the calls that have come
-	faceInfo              // the same, and it has asked INFO
-	faceData              // a database
-	faceAsked             // a Sentinel, at a port for data
-	facePort              // a Sentinel, at its own port
-)
-
-// sentinelListener marks a listener for clients of Redis Sentinel.
-type sentinelListener struct{ net.Listener }
-
-// Sentinel returns a listener for Serve whose clients find a Redis Sentinel and no data. Passwords, protected mode and the
-// limit of clients are those of all listeners.
-func (s *Server) Sentinel(ln net.Listener) net.Listener { return sentinelListener{ln} }
-
-// arrival is a new connection.
-type arrival struct {
-	net.Conn
-	sentinel bool // to a port for clients of Redis Sentinel
-}
-
-// sentinelCommands are those that a real Sentinel has, and QUIT, which libraries send. SHUTDOWN is left out, since it
-// would stop the whole node.
-var sentinelCommands = map[string]bool{"ACL": true, "AUTH": true, "CLIENT": true, "COMMAND": true, "HELLO": true, "INFO": true,
-	"PING": true, "PSUBSCRIBE": true, "PUBLISH": true, "PUNSUBSCRIBE": true, "QUIT": true, "ROLE": true, "SENTINEL": true,
-	"SUBSCRIBE": true, "UNSUBSCRIBE": true}
-
-// sentinelUse is what a command says about the face that a client expects.
-type sentinelUse uint8
+// clientKind is what the client of a connection takes the node for.
+type clientKind uint8
 
 const (
-	useData sentinelUse = iota // no Sentinel has it
-	useBoth                    // INFO is apart, since tools begin with it
-	useInfo
-	useSentinel
+	kindUnknown      clientKind = iota // the calls so far are made by both kinds of clients
+	kindUnknownInfo                    // likewise, and one of the calls was INFO
+	kindData                           // a database
+	kindSentinel                       // a Sentinel, on a data port
+	kindSentinelPort                   // a Sentinel, on a Sentinel port
 )
 
-func sentinelUseOf(name string) sentinelUse {
-	switch first, _, _ := strings.Cut(name, " "); {
-	case first == "SENTINEL":
-		return useSentinel
-	case first == "INFO":
-		return useInfo
-	case sentinelCommands[first]:
-		return useBoth
-	}
-	return useData
-}
-
-// meets says whether a call finds its command, by the face that the client has met so far, and decides which one it meets
-// from now on. The first call that only one kind of clients makes decides. After INFO, SENTINEL MASTERS is a question of tools that
-// look at a database, while libraries that begin with INFO ask for the address of their master.
-func (s *session) meets(r *route) bool {
+// initialKind returns the kind of a client that has just connected.
+func initialKind(sentinelPort bool, modes *modes) clientKind {
 	switch {
-	case s.face == facePort:
-		return r.use != useData
-	case r.use == useSentinel && (s.face == faceData || s.face == faceInfo && r.spec.Name == "SENTINEL MASTERS"):
-		s.face = faceData
+	case sentinelPort:
+		return kindSentinelPort
+	case modes.sentinel.Load():
+		return kindUnknown
+	}
+	return kindData
+}
+
+// audience is the kind of clients that call a command.
+type audience uint8
+
+const (
+	forData audience = iota
+	forBoth
+	forInfo // both kinds call INFO, but tools that inspect a database begin with it
+	forSentinel
+)
+
+// sentinelCommands has the commands of a real Sentinel, and QUIT, which client libraries send. SHUTDOWN is left out,
+// since it would stop the whole node.
+var sentinelCommands = nameSet("ACL", "AUTH", "CLIENT", "COMMAND", "HELLO", "INFO", "PING", "PSUBSCRIBE", "PUBLISH",
+	"PUNSUBSCRIBE", "QUIT", "ROLE", "SENTINEL", "SUBSCRIBE", "UNSUBSCRIBE")
+
+func audienceOf(name string) audience {
+	switch container, _, _ := strings.Cut(name, " "); {
+	case container == "SENTINEL":
+		return forSentinel
+	case container == "INFO":
+		return forInfo
+	case sentinelCommands[container]:
+		return forBoth
+	}
+	return forData
+}
+
+// observe updates the kind with a call, and reports whether the command exists for this kind of client. The first
+// call that only one kind of client makes decides. SENTINEL MASTERS after INFO comes from tools that inspect a
+// database, whereas Sentinel libraries that begin with INFO then ask for the address of their master.
+func (k *clientKind) observe(r *route, subscriber *pubsub.Subscriber) bool {
+	switch {
+	case *k == kindSentinelPort:
+		return r.audience != forData
+	case r.audience == forSentinel && (*k == kindData || *k == kindUnknownInfo && r.spec.Name == "SENTINEL MASTERS"):
+		*k = kindData
 		return false
-	case r.use == useSentinel:
-		s.face = faceAsked
-		s.subscriber.TakeEvents()
-	case s.face == faceAsked:
-	case r.use == useData:
-		s.face = faceData
-	case r.use == useInfo:
-		s.face = faceInfo
+	case r.audience == forSentinel:
+		*k = kindSentinel
+		subscriber.TakeEvents()
+	case *k == kindSentinel:
+	case r.audience == forData:
+		*k = kindData
+	case r.audience == forInfo:
+		*k = kindUnknownInfo
 	}
 	return true
 }
 
-// newFace returns the face for a client that connects.
-func (s *Server) newFace(sentinel bool) face {
+// mode returns the mode that HELLO and INFO report.
+func (k *clientKind) mode(modes *modes) string {
 	switch {
-	case sentinel:
-		return facePort
-	case s.sentinelFace.Load():
-		return faceOpen
-	}
-	return faceData
-}
-
-// subscriptions returns those that the session's client takes part in. Those at the port of a Sentinel get its events, and
-// nothing that clients publish.
-func (s *session) subscriptions() *pubsub.Subscriptions {
-	if s.conn.Sentinel {
-		return s.server.events
-	}
-	return s.server.subscriptions
-}
-
-// publishEvent publishes an event of this Sentinel.
-func (s *Server) publishEvent(event, text string) {
-	s.events.Publish(event, text)
-	if s.sentinelFace.Load() {
-		s.subscriptions.PublishEvent(event, text)
-	}
-}
-
-// sentinelHello is the channel on which real Sentinels find each other.
-const sentinelHello = "__sentinel__:hello"
-
-// publishToSentinel is PUBLISH at the port of a Sentinel. It has no use for what other Sentinels say.
-func publishToSentinel(args [][]byte) resp.Reply {
-	if string(args[1]) != sentinelHello {
-		return errorf("Only HELLO messages are accepted by Sentinel instances.")
-	}
-	return resp.NewInt(1)
-}
-
-// mode returns the mode in HELLO and INFO.
-func (s *session) mode() string {
-	switch {
-	case s.face == facePort:
+	case *k == kindSentinelPort:
 		return "sentinel"
-	case s.server.clusterFace.Load():
+	case modes.cluster.Load():
 		return "cluster"
 	}
 	return "standalone"
 }
 
-// asksWhoLeads says whether a call is one of those with which clients find the leader.
-func (s *session) asksWhoLeads(r *route, args [][]byte) bool {
+// asksForLeader reports whether a call is one of those with which clients find the leader.
+func (k *clientKind) asksForLeader(r *route, args [][]byte) bool {
 	switch r.spec.Name {
 	case "INFO", "ROLE":
 		return true
 	case "SUBSCRIBE":
-		return s.face == facePort || pubsub.AreSentinelEvents(pubsub.Channels, args[1:])
+		return *k == kindSentinelPort || pubsub.AreSentinelEvents(pubsub.Channels, args[1:])
 	case "PSUBSCRIBE":
-		return s.face == facePort || pubsub.AreSentinelEvents(pubsub.Patterns, args[1:])
+		return *k == kindSentinelPort || pubsub.AreSentinelEvents(pubsub.Patterns, args[1:])
 	}
-	return r.use == useSentinel && !r.alone
+	return r.audience == forSentinel && !r.alone
 }

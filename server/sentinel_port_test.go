@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 const (
@@ -68,7 +68,7 @@ func TestLibrariesAskThePortForData(t *testing.T) {
 func TestSentinelPort(t *testing.T) {
 	s := startServer(t, Config{})
 	s.engine.leaderIs2()
-	s.engine.set(func(st *command.Status) { st.Members[1].SentinelAddr = "127.0.0.1:27002" })
+	s.engine.set(func(st *nodeinfo.Status) { st.Members[1].SentinelAddr = "127.0.0.1:27002" })
 	c := dialAddr(t, s.sentinel)
 	c.play(t, []step{{"ROLE", "*2\r\n$8\r\nsentinel\r\n*1\r\n$8\r\nmymaster\r\n"}, {"SENTINEL MASTERS", "7002"}, {"INFO server", "redis_mode:sentinel"},
 		{"INFO", "# Sentinel\r\nsentinel_masters:1\r\n"}, {"INFO", "name=mymaster,status=ok,address=127.0.0.1:7002,slaves=1,sentinels=2\r\n"},
@@ -87,9 +87,9 @@ func TestWhoGetsSentinelEvents(t *testing.T) {
 	for _, c := range []*client{data, asked, port} {
 		c.play(t, []step{{"PSUBSCRIBE *", ":1"}})
 	}
-	s.publishEvent("+switch-master", "x")
+	s.broker.publishEvent("+switch-master", "x")
 	s.dial(t).play(t, []step{{"PUBLISH news y", ":2"}})
-	s.publishEvent("+sdown", "z")
+	s.broker.publishEvent("+sdown", "z")
 	news := "*4\r\n$8\r\npmessage\r\n$1\r\n*\r\n$4\r\nnews\r\n$1\r\ny\r\n"
 	switched, down := "*4\r\n$8\r\npmessage\r\n$1\r\n*\r\n$14\r\n+switch-master\r\n$1\r\nx\r\n", "*4\r\n$8\r\npmessage\r\n$1\r\n*\r\n$6\r\n+sdown\r\n$1\r\nz\r\n"
 	data.want(news)
@@ -101,20 +101,16 @@ func TestWhoGetsSentinelEvents(t *testing.T) {
 // TestAskingOthersWhoLeads: a node that does not know the leader asks another one, and names none if that one does not know
 // either.
 func TestAskingOthersWhoLeads(t *testing.T) {
-	s := startServer(t, Config{SentinelMaster: "m"})
 	status := "*6\r\n$4\r\nterm\r\n:5\r\n$6\r\nleader\r\n:0\r\n$14\r\nleader_address\r\n$0\r\n\r\n"
-	s.engine.set(func(st *command.Status) {
-		st.Leader, st.Role, st.Term = 0, "follower", 4
-		s.engine.relay = func(to uint64, _ []byte) (func(net.Conn), error) {
+	s := startNode(t, 1, Config{SentinelMaster: "m"}, func(e *fakeEngine) {
+		e.status.Leader, e.status.Role, e.status.Term = 0, "follower", 4
+		e.relay = func(to uint64, _ []byte) (func(net.Conn), error) {
 			return func(c net.Conn) { _, _ = c.Write([]byte(status)) }, nil
 		}
 	})
-	s.topology.mu.Lock()
-	s.topology.leader = peer{} // it has just started
-	s.topology.mu.Unlock()
 	c := s.dial(t)
 	c.play(t, []step{{"SENTINEL get-master-addr-by-name m", "*-1\r\n"}, {"SENTINEL MASTERS", "*0\r\n"}, {"ROLE", "slave\r\n$0"}})
-	s.engine.set(func(*command.Status) {
+	s.engine.set(func(*nodeinfo.Status) {
 		status = strings.Replace(strings.Replace(status, ":0", ":3", 1), "$0\r\n", "$6\r\nnode:3", 1)
 	})
 	c.play(t, []step{{"SENTINEL get-master-addr-by-name m", "*2\r\n$4\r\nnode\r\n$1\r\n3\r\n"}, {"ROLE", "*5\r\n$5\r\nslave\r\n$4\r\nnode\r\n:3\r\n$9\r\nconnected"},

@@ -3,443 +3,204 @@ package server
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/tidwall/redcon"
 	"go.uber.org/zap"
 
-	"redoubt"
-	"redoubt/fsm"
 	"redoubt/internal/command"
-	"redoubt/internal/follow"
 	"redoubt/server/internal/absentkeys"
+	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/connection"
-	"redoubt/server/internal/latency"
-	"redoubt/server/internal/pubsub"
-	"redoubt/server/internal/slowlog"
+	"redoubt/server/internal/params"
+	"redoubt/server/internal/pause"
+	"redoubt/server/internal/relay"
+	"redoubt/server/internal/stats"
+	"redoubt/server/internal/topology"
 	"redoubt/server/internal/tracking"
 	"redoubt/wire"
 )
 
-// Config is what a server is started with. Zero values stand for the defaults.
-type Config struct {
-	Listen    string // host:port, for CONFIG GET and INFO; empty if there is only a TLS listener
-	Advertise string // host:port that clients can connect to; Listen if empty, or TLS.Listen
-	TLS       TLSConfig
-
-	MaxClients int // connections at once, 10000 if 0
-	// ClientsPossible is for how many the process may open files: see redoubt.ClientsPossible. 0: there is no limit.
-	ClientsPossible int
-	// ProtoMaxBulkLen is the largest size of an argument in bytes: 64 MiB if 0, at least 1 MiB. A whole
-	// request may have 1 MiB more.
-	ProtoMaxBulkLen int64
-	// MaxMemoryClients bounds the bytes of all large requests that are received or executed at the same time:
-	// 512 MiB if 0.
-	MaxMemoryClients int64
-	// MaxMemoryReplies bounds the bytes of replies that wait for all clients together, beyond 4 MiB each. Commands then wait for
-	// their clients, and one that reads nothing for a minute is disconnected. 0 is no bound.
-	MaxMemoryReplies int64
-
-	ClusterFace bool // speak Redis Cluster; changed by CONFIG SET cluster-face
-	// MasterFace makes ROLE and INFO call this node a master whoever leads; changed by CONFIG SET master-face.
-	MasterFace bool
-	// NoSentinelFace leaves clients of Redis Sentinel to the listeners of Server.Sentinel; changed by CONFIG SET sentinel-face.
-	NoSentinelFace bool
-	SentinelMaster string // name of the leader in SENTINEL commands, mymaster if empty
-
-	// TrackingMaxLag is the age of this node's state from which on clients must empty their caches (CLIENT
-	// TRACKING): 1.2 s if 0. CONFIG SET tracking-max-lag changes it.
-	TrackingMaxLag time.Duration
-
-	// RequirePass is the password of the default user of a cluster that has no users yet; empty: none. See
-	// Users.
-	RequirePass string
-	// UnixSocket and UnixSocketPerm are what CONFIG GET shows of a socket that the program listens on.
-	UnixSocket, UnixSocketPerm string
-	ACLFile                    string // of ACL LOAD and ACL SAVE, and the users of a cluster that has none; empty: there is none
-	// Unprotected accepts connections from other machines although the default user has no password.
-	Unprotected bool
-
-	// MasterUser and MasterAuth log this node in at a server that the cluster follows; changed by CONFIG SET.
-	MasterUser, MasterAuth string
-
-	// Parameters are those of CONFIG SET that the server starts with: see CheckParameter. Those of the whole cluster
-	// count while it has their defaults.
-	Parameters map[string]string
-	File       string // that CONFIG REWRITE changes; empty: there is none
-
-	LogLevel zap.AtomicLevel // changed by CONFIG SET loglevel
-	Logger   *zap.Logger
-	DataDir  string
-	Version  string // of Redoubt
-
-	// Handlers execute commands of the program that have no function on the keyspace (redoubt.AtNode), by
-	// their names in the table. They run on the node that serves the client, and may block.
-	Handlers map[string]func(c *Client, args [][]byte) redoubt.Reply
-
-	// Shutdown is called by SHUTDOWN, in a goroutine of its own. It should stop the process.
-	Shutdown func()
-}
-
-const (
-	maxClientsDefault = 10000
-	bulkMaxDefault    = 64 << 20
-	keepAliveDefault  = 300 // seconds
-	acceptRetryMin    = 5 * time.Millisecond
-	acceptRetryMax    = time.Second
-
-	percentilesDefault = "50 99 99.9" // as in Redis
-)
-
-// Server serves clients.
+// Server serves Redis clients from an Engine. It builds its parts, connects them, and starts and stops them. No
+// part refers back to the Server.
 type Server struct {
-	cfg     Config
-	table   *command.Table
-	engine  Engine
-	routes  map[*command.Spec]*route
-	log     *zap.Logger
-	started time.Time
-	// nanoseconds is clock for the engine.
-	nanoseconds func() int64
-	runID       string
-	// clusterID and nodeID never change while the process runs.
-	clusterID, nodeID uint64
-
-	limits     connection.Limits
-	maxClients atomic.Int64
-	keepAlive  atomic.Int64 // seconds, 0 is off
-	idleMax    atomic.Int64 // seconds that a client may be idle: timeout; 0 is for ever
-	config     *parameters
-	busyAfter  atomic.Int64 // milliseconds, busy-reply-threshold
-	stats      stats
-	slowLog    slowlog.Log
-	latency    latency.Monitor
-	monitors   monitors
-	// attention is the time in nanoseconds from which on executed calls are reported to SLOWLOG, LATENCY or
-	// MONITOR: see setAttention.
-	attention atomic.Int64
-	// latencyTracking: the latency of commands is measured. INFO shows these percentiles of it, from 0 to 100.
-	latencyTracking atomic.Bool
-	percentiles     atomic.Pointer[[]float64]
-	pause           pause
-	saving          atomic.Bool // BGSAVE or SAVE is running
-
-	clusterFace, masterFace, sentinelFace atomic.Bool
-
-	subscriptions *pubsub.Subscriptions
-	events        *pubsub.Subscriptions // see session.subscriptions
-	remote        *pubsub.Remote        // those at other nodes
-	queues        *blocking.Queues      // of clients that wait for keys
-	absentKeys    absentkeys.Table
-	tracking      *tracking.Table
-	topology      topology
-	follower      *follow.Follower
-	sourceLogin   sourceLogin
-	users         *users
-	loadUsers     func()       // takes over the users of a node that was not open yet when New was called
-	protected     atomic.Bool  // protected-mode
-	handed        chan arrival // see serveHere
-	joiningGate   *wire.Gate
-	loginGate     *wire.Gate
-	loginTimeout  time.Duration // tests change it
-	// loadingPatience is its constant; tests change it.
-	loadingPatience time.Duration
-
-	ctx    context.Context // ends when the server closes
+	cfg    Config
+	engine Engine
+	log    *zap.Logger
+	clock  clock
+	ctx    context.Context // done when the server closes
 	cancel context.CancelFunc
 
-	mu        sync.Mutex
-	listeners []net.Listener
-	sessions  map[int64]*session
-	unplaced  map[net.Conn]struct{} // clients without a session: see place
-	joining   int                   // how many sessions may only join the cluster: they do not count as clients
-	// lastConnected is the time of the last connection: see nextClientID.
-	lastConnected int64
-	loops         []*eventLoop  // set by Serve
-	loopsGiven    atomic.Uint32 // see nextLoop
-	attachAfter   int           // quick pipelines in a row until an event loop serves a session
-	idle          chan struct{} // closed when the last session has ended; nil until Shutdown waits for that
+	state      *nodeState
+	resources  *resources
+	clients    *registry
+	acceptor   *acceptor
+	gateway    *gateway
+	loops      *loopPool
+	recorder   *recorder
+	broker     *broker
+	tracking   *tracking.Table
+	absentKeys *absentkeys.Table
+	topology   *topology.Tracker
+	source     *source
+	params     *params.Table
 }
+
+// clock measures the time since the server started, which is cheaper than time.Now.
+type clock struct{ started time.Time }
+
+func (c clock) now() time.Duration { return time.Since(c.started) }
 
 // New returns a server that is not listening yet.
 func New(cfg Config, table *command.Table, engine Engine) *Server {
-	if cfg.MaxClients == 0 {
-		cfg.MaxClients = maxClientsDefault
-	}
-	if cfg.ProtoMaxBulkLen == 0 {
-		cfg.ProtoMaxBulkLen = bulkMaxDefault
-	}
-	cfg.ProtoMaxBulkLen = max(cfg.ProtoMaxBulkLen, BulkMaxMin)
-	cfg.TLS.Advertise = cmp.Or(cfg.TLS.Advertise, cfg.TLS.Listen)
-	cfg.Advertise = cmp.Or(cfg.Advertise, cfg.Listen, cfg.TLS.Advertise)
-	cfg.SentinelMaster = cmp.Or(cfg.SentinelMaster, sentinelMasterDefault)
-	if cfg.Logger == nil {
-		cfg.Logger = zap.NewNop()
-	}
-	if cfg.LogLevel == (zap.AtomicLevel{}) {
-		cfg.LogLevel = zap.NewAtomicLevel()
-	}
-	s := &Server{cfg: cfg, table: table, engine: engine, log: cfg.Logger.Named("server"),
-		started: time.Now(), runID: newRunID(), sessions: map[int64]*session{}, unplaced: map[net.Conn]struct{}{},
-		handed: make(chan arrival), subscriptions: pubsub.New(), events: pubsub.New(),
-		joiningGate: wire.NewGate(joiningMax), loginGate: wire.NewGate(1), loginTimeout: loginTimeout, loadingPatience: loadingPatience, attachAfter: attachAfterDefault}
-	s.nanoseconds = func() int64 { return int64(s.clock()) }
-	st := engine.Status()
-	s.clusterID, s.nodeID = st.ClusterID, st.NodeID
-	s.clusterFace.Store(cfg.ClusterFace)
-	s.masterFace.Store(cfg.MasterFace)
-	s.sentinelFace.Store(!cfg.NoSentinelFace)
+	cfg = cfg.withDefaults()
+	status := engine.Status()
+	s := &Server{cfg: cfg, engine: engine, log: cfg.Logger.Named("server"), clock: clock{time.Now()}, absentKeys: &absentkeys.Table{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	context.AfterFunc(s.ctx, s.pause.wake)
-	s.stats.traffic.QueuedMost = cfg.MaxMemoryReplies
-	s.limits.Budget = connection.NewBudget(cmp.Or(cfg.MaxMemoryClients, connection.BudgetDefault))
-	s.limits.BulkMax.Store(cfg.ProtoMaxBulkLen)
-	s.setMaxClients(int64(s.clientsFor(cfg.MaxClients)))
-	s.keepAlive.Store(keepAliveDefault)
-	setPushLimit(&s.limits.Pushed, pushLimitDefault)
-	s.stats.reset(&fsm.Stats{})
-	s.latencyTracking.Store(true)
-	s.setPercentiles(percentilesDefault)
-	s.slowLog.SetThreshold(slowlog.ThresholdDefault)
-	s.slowLog.SetMax(slowlog.MaxDefault)
-	s.setAttention()
-	s.tracking = tracking.New(cmp.Or(cfg.TrackingMaxLag, tracking.MaxLagDefault), engine.Staleness, s.trackingClient)
-	s.users = newUsers(s)
-	s.loadUsers = sync.OnceFunc(s.users.refresh)
-	s.protected.Store(!cfg.Unprotected)
-	s.follower = s.newFollower()
-	s.config = newParameters(s)
-	s.routes = newRoutes(table, cfg.Handlers)
-	s.remote = pubsub.NewRemote(s.subscriptions, func(message []byte) {
-		engine.Broadcast(append([]byte{command.MessageAboutSubscriptions}, message...))
-	})
-	s.queues = blocking.New(s.ctx, queuesNode{engine, s}, s.nodeID, s.log)
-	s.useParameters()
-	s.connectScripts()
-	engine.Observe(effects{s})
-	engine.Listen(broadcasts{s})
-	engine.SetRelayed(s.takeRelayed)
-	engine.Time(s.latency.Note)
+	routes, modes, paused := &routeTable{table: table}, &modes{}, &pause.State{}
+	modes.cluster.Store(cfg.ClusterFace)
+	modes.master.Store(cfg.MasterFace)
+	modes.sentinel.Store(!cfg.NoSentinelFace)
+	context.AfterFunc(s.ctx, paused.Wake)
+
+	s.state = &nodeState{engine: engine, placement: placementOf(engine)}
+	s.clients = newRegistry(status.NodeID, s.clock)
+	users := access.New(access.Config{Table: table, Password: cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]), File: cfg.ACLFile,
+		Logger: s.log, IsGuest: s.state.isGuest, Loading: s.state.isLoading, Changed: s.clients.usersChanged, Done: s.ctx.Done()}, engine)
+	s.state.loadUsers = sync.OnceFunc(users.Refresh)
+	protection := &protection{users: users}
+	protection.on.Store(!cfg.Unprotected)
+
+	counters := &stats.Server{}
+	s.resources = newResources(&cfg, counters, s.log)
+	s.recorder = newRecorder(counters, routes, &s.resources.limits)
+	s.broker = newBroker(engine.Broadcast, &modes.sentinel)
+	s.tracking = tracking.New(cmp.Or(cfg.TrackingMaxLag, tracking.MaxLagDefault), engine.Staleness, s.clients.trackingClient)
+	s.topology = topology.New(topology.Config{ClusterID: status.ClusterID, Advertise: cfg.Advertise, AdvertiseTLS: cfg.TLS.Advertise,
+		MasterName: cfg.SentinelMaster, Started: s.clock.started, Publish: s.broker.publishEvent}, engine)
+	s.source = newSource(&cfg, status.NodeID, table, engine, modes, s.log)
+	s.loops = &loopPool{ctx: s.ctx, engine: engine, attachAfter: attachAfterDefault}
+
+	failures := errorReplies{s.ctx, s.log}
+	queues := blocking.New(s.ctx, queuesNode{engine, s.ctx, users, paused, failures}, status.NodeID, s.log)
+	clock := s.clock
+	s.gateway = &gateway{ctx: s.ctx, engine: engine, log: s.log, clock: clock, nanoseconds: func() int64 { return int64(clock.now()) },
+		table: table, routes: routes, state: s.state, modes: modes, users: users, protection: protection, pause: paused,
+		queues: queues, resources: s.resources, recorder: s.recorder, failures: failures}
+	s.gateway.busyAfter.Store(busyDefault)
+	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, clients: s.clients, resources: s.resources,
+		protection: protection, stats: counters, newSession: s.newSession, handed: make(chan arrival),
+		joiningGate: wire.NewGate(joiningMax), loginTimeout: loginTimeout, loadingTimeout: loadingTimeout}
+	s.acceptor.keepAlive.Store(keepAliveDefault)
+	s.clients.setMax(int64(limitClients(cfg.MaxClients, cfg.ClientsPossible, s.log)))
+
+	s.params = s.newParameters()
+	s.params.Load(cfg.Parameters, s.log)
+	offerSettings(engine, s.params.SettingsIn(cfg.Parameters, s.log), s.log)
+	routes.build(s.handlers(status), cfg.Handlers)
+	connectScripts(table, clock, s.log)
+	engine.Observe(&effects{queues, s.tracking, s.absentKeys, s.broker, users, s.clients, s.log})
+	engine.Listen(&broadcasts{queues, s.broker, s.clients, s.log})
+	engine.SetRelayed(s.acceptor.takeRelayed)
+	engine.Time(s.recorder.latency.Note)
 	return s
 }
 
-// Serve accepts clients on all listeners until Close or Shutdown, or until a listener fails. It may be called
-// once.
-func (s *Server) Serve(listeners ...net.Listener) error {
-	s.mu.Lock()
-	if s.listeners != nil || s.ctx.Err() != nil {
-		s.mu.Unlock()
-		return errors.New("the server was started or closed before")
+// newSession builds the session of a new connection from the parts of the server.
+func (s *Server) newSession(conn *connection.Conn, id int64) *session {
+	c := &session{gateway: s.gateway, conn: conn, id: id}
+	c.relayed, _ = conn.Conn.(*relay.Conn)
+	c.early = c.relayed == nil && !s.state.started.Load()
+	c.life.init(s.ctx, conn)
+	c.profile.init(conn, s.clock.now())
+	c.account.Init(conn.Share())
+	c.out.Init(&conn.Out, &c.account, c.abortReply)
+	c.subs.init(s.broker.subscriptionsFor(conn.Sentinel), conn, &c.out, &c.life)
+	c.cache = clientCache{table: s.tracking, commands: s.gateway.table}
+	c.multi = transaction{limits: &s.resources.limits, share: conn.Share(), absentKeys: s.absentKeys}
+	c.wait.total = &s.recorder.stats.Blocked
+	c.options.kind = initialKind(conn.Sentinel, s.gateway.modes)
+	c.who.BeDefault(s.gateway.users.Current())
+	if c.relayed.IsCall() {
+		c.who.Trust()
+		c.out.SetProtocol(int(c.relayed.Proto))
 	}
-	s.listeners, s.loops = listeners, newEventLoops(s)
-	s.mu.Unlock()
-	go s.begin()
-	go s.endIdle()
-	ended := make(chan error, len(listeners)+1)
-	serve := func(ln net.Listener) { ended <- redcon.Serve(ln, serveCommands, s.accept, s.closed) }
-	go serve(handedListener{s})
-	for _, ln := range listeners {
-		_, sentinel := ln.(sentinelListener)
-		go serve(&clientListener{Listener: ln, server: s, sentinel: sentinel})
-	}
-	return <-ended
+	c.identityChanged()
+	s.loops.adopt(c)
+	return c
 }
 
-// begin starts what needs the data of the node, once they are open.
-func (s *Server) begin() {
+// Serve accepts clients on all listeners until Close or Shutdown is called, or a listener fails. It may be called
+// once.
+func (s *Server) Serve(listeners ...net.Listener) error {
+	if !s.acceptor.register(listeners) {
+		return errors.New("the server was started or closed before")
+	}
+	s.loops.start()
+	go s.startWhenOpen()
+	go s.clients.closeIdle(s.ctx)
+	return s.acceptor.serve(listeners)
+}
+
+// startWhenOpen starts the background work that needs the data of the node, once the node has opened it.
+func (s *Server) startWhenOpen() {
 	select {
 	case <-s.engine.Opened():
 	case <-s.ctx.Done():
 		return
 	}
-	s.loadUsers()
-	go s.stats.sampleUntil(s.ctx, func() int64 { return s.engine.Memory().DataBytes })
-	go s.remote.Run(s.ctx)
-	go s.watchLeader()
-	go s.users.offerFirst()
-	go s.offerSettings()
-	go s.watchMembers()
-	go s.follower.Run(s.ctx)
+	s.state.loadUsers()
+	go s.recorder.stats.Sample(s.ctx, func() int64 { return s.engine.Memory().DataBytes })
+	go s.broker.remote.Run(s.ctx)
+	go s.topology.Run(s.ctx)
+	go s.gateway.users.OfferInitial(s.ctx)
+	go s.source.follower.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
 }
 
 // Close ends all connections at once.
 func (s *Server) Close() error {
-	err := s.stopListening()
-	s.endUnplaced(true)
-	for _, c := range s.all() {
-		c.kill()
-	}
+	s.cancel()
+	err := s.acceptor.closeListeners()
+	s.clients.killAll()
 	return err
 }
 
 // Shutdown stops accepting clients and ends the connections. Commands that are being executed are answered
-// first. If the context ends before that, Shutdown ends all connections at once and returns the error of the
+// first. If the context is done before that, Shutdown ends all connections at once and returns the error of the
 // context.
 func (s *Server) Shutdown(ctx context.Context) error {
-	idle := make(chan struct{})
-	s.mu.Lock()
-	s.idle = idle
-	s.noteIdle()
-	s.mu.Unlock()
-	err := s.stopListening()
-	s.endUnplaced(false)
-	for _, c := range s.all() {
-		_ = c.conn.Close()
-	}
+	empty := s.clients.whenEmpty()
+	s.cancel()
+	err := s.acceptor.closeListeners()
+	s.clients.closeAll()
 	select {
-	case <-idle:
+	case <-empty:
 		return err
 	case <-ctx.Done():
 		return errors.Join(ctx.Err(), s.Close())
 	}
 }
 
-func (s *Server) stopListening() error {
-	s.cancel()
-	s.mu.Lock()
-	listeners := s.listeners
-	s.mu.Unlock()
-	var errs []error
-	for _, ln := range listeners {
-		if err := ln.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
+// Secure returns a listener for Serve whose clients speak TLS. Connections that fail the TLS handshake are
+// not counted as clients.
+func (s *Server) Secure(ln net.Listener, cfg *tls.Config) net.Listener {
+	return connection.NewTLSListener(s.ctx, ln, cfg, s.resources.limits.Budget, s.log)
 }
 
-// accept gives a new connection its session, or refuses it.
-func (s *Server) accept(conn redcon.Conn) bool {
-	client := conn.NetConn().(*connection.Conn)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stats.connections.Add(1)
-	about, _ := client.Conn.(*relayedConn)
-	if s.isFull() && !about.isCall() {
-		s.stats.rejected.Add(1)
-		client.Refuse([]byte("-ERR max number of clients reached\r\n"))
-		return false
-	}
-	joinOnly := s.keepsOut(client.Conn)
-	if joinOnly && !s.engine.HasSecret() {
-		s.stats.rejected.Add(1)
-		client.Refuse(errDenied.Append(nil, 2))
-		return false
-	}
-	c := newSession(s, client, s.nextClientID())
-	if joinOnly {
-		s.restrictToJoining(c)
-	} else if c.conn.Unauthenticated {
-		c.expireAfter(s.loginTimeout, s.loginGate)
-	}
-	s.sessions[c.id] = c
-	conn.SetContext(c)
-	return true
-}
+// Sentinel returns a listener for Serve whose clients find a Redis Sentinel and no data. Passwords, protected mode
+// and the limit on clients apply to it as to all listeners.
+func (s *Server) Sentinel(ln net.Listener) net.Listener { return sentinelListener{ln} }
 
-// closed removes a session. redcon calls it when the goroutine of the connection ends.
-func (s *Server) closed(conn redcon.Conn, _ error) {
-	c, ok := conn.Context().(*session)
-	if !ok {
-		return
-	}
-	c.end()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.sessions, c.id)
-	if c.joinOnly {
-		s.joining--
-	}
-	s.noteIdle()
-}
+// IsOpen reports whether this node has opened its data. Until then the node can only say that it is alive.
+func (s *Server) IsOpen() bool { return s.state.isOpen() }
 
-// noteIdle tells Shutdown that the last client has gone. The server's lock is held.
-func (s *Server) noteIdle() {
-	if len(s.sessions)+len(s.unplaced) == 0 && s.idle != nil {
-		close(s.idle)
-		s.idle = nil
-	}
-}
+// IsReady reports whether this node may serve a client that connects now: it has started, and is not behind.
+func (s *Server) IsReady() bool { return s.state.isReady() }
 
-// isFull says whether there are as many clients as there may be. The server's lock is held.
-func (s *Server) isFull() bool {
-	return int64(len(s.sessions)-s.joining+len(s.unplaced)) >= s.maxClients.Load()
-}
-
-// clock returns the time since the start of the server. It is cheaper than time.Now.
-func (s *Server) clock() time.Duration { return time.Since(s.started) }
-
-// all returns the present sessions, in no order.
-func (s *Server) all() []*session {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	all := make([]*session, 0, len(s.sessions))
-	for _, c := range s.sessions {
-		all = append(all, c)
-	}
-	return all
-}
-
-// find returns the session with this id, or nil.
-func (s *Server) find(id int64) *session {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.sessions[id]
-}
-
-// count returns the number of clients.
-func (s *Server) count() (n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, c := range s.sessions {
-		if !c.gone() && !c.relayed.isCall() {
-			n++
-		}
-	}
-	return n
-}
-
-// newConn returns the connection from which redcon reads.
-func (s *Server) newConn(a arrival) *connection.Conn {
-	c := connection.New(a.Conn, &s.limits, &s.stats.traffic)
-	c.Sentinel = a.sentinel
-	c.OnViolation = func(string) { s.stats.countError("ERR") }
-	return c
-}
-
-// clientListener makes a connection.Conn of each connection that this node can serve.
-type clientListener struct {
-	net.Listener
-	server   *Server
-	sentinel bool // see Server.Sentinel
-}
-
-// Accept waits a little after errors such as "too many open files", since redcon tries again at once.
-func (l *clientListener) Accept() (net.Conn, error) {
-	for wait := acceptRetryMin; ; wait = min(max(2*wait, acceptRetryMin), acceptRetryMax) {
-		conn, err := l.Listener.Accept()
-		if err == nil {
-			connection.SetKeepAlive(conn, l.server.keepAlive.Load())
-			if l.server.IsReady() {
-				return l.server.newConn(arrival{conn, l.sentinel}), nil
-			}
-			go l.server.place(arrival{conn, l.sentinel})
-			wait = 0
-			continue
-		}
-		if errors.Is(err, net.ErrClosed) || l.server.ctx.Err() != nil {
-			return nil, net.ErrClosed
-		}
-		l.server.log.Warn("a client could not be accepted", zap.Error(err))
-		select {
-		case <-time.After(wait):
-		case <-l.server.ctx.Done():
-		}
-	}
-}
+// BodyMax returns the maximum size of a value in bytes, which is proto-max-bulk-len.
+func (s *Server) BodyMax() int64 { return s.resources.limits.BulkMax.Load() }

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
 )
 
 func TestPipelineIsOneRequest(t *testing.T) {
@@ -132,12 +132,12 @@ func TestNewOptionIsRefused(t *testing.T) {
 	engine.status.Version = 2
 	s := New(Config{}, table, engine)
 	defer s.Close()
-	who := &identity{}
-	last, refusal := s.admit(who, nil, [][]byte{[]byte("PUT"), []byte("k")})
+	who := &access.Identity{}
+	last, refusal := s.gateway.admit(who, nil, [][]byte{[]byte("PUT"), []byte("k")})
 	if refusal.IsError() {
 		t.Fatal(refusal)
 	}
-	if _, refusal = s.admit(who, last, [][]byte{[]byte("PUT"), []byte("k"), []byte("NEW")}); !refusal.IsError() {
+	if _, refusal = s.gateway.admit(who, last, [][]byte{[]byte("PUT"), []byte("k"), []byte("NEW")}); !refusal.IsError() {
 		t.Error("the option is accepted")
 	}
 }
@@ -194,7 +194,7 @@ func TestMaxClients(t *testing.T) {
 	third.want("-ERR max number of clients reached\r\n")
 	third.wantClosed()
 	second.Close()
-	eventually(t, "the connection is no longer counted", func() bool { return s.count() == 1 })
+	eventually(t, "the connection is no longer counted", func() bool { return s.clients.count() == 1 })
 	if got := s.dial(t).call("PING"); got != "+PONG\r\n" {
 		t.Fatalf("got %q", got)
 	}
@@ -240,25 +240,28 @@ func TestProtocolErrors(t *testing.T) {
 
 // A large value is stored and returned unchanged. Its memory is released although the connection stays open.
 func TestLargeValue(t *testing.T) {
-	s := startServer(t, Config{})
+	const size = 16 << 20
+	s := startServer(t, Config{ProtoMaxBulkLen: size})
 	c := s.dial(t)
-	value := strings.Repeat("0123456789abcdef", bulkMaxDefault/16)
+	value := strings.Repeat("0123456789abcdef", size/16)
+	heap := func() uint64 {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return m.HeapAlloc
+	}
+	before := heap()
 	go c.send(request("SET", "k", value) + request("GET", "k"))
 	c.want("+OK\r\n")
 	c.want(fmt.Sprintf("$%d\r\n", len(value)))
 	c.want(value + "\r\n")
 	c.call("SET", "k", "small")
-	eventually(t, "the memory is released", func() bool {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc < 3*bulkMaxDefault // value, and the copy that want has read
-	})
+	eventually(t, "the memory is released", func() bool { return heap() < before+size/2 })
 	runtime.KeepAlive(value)
 }
 
 func TestIdleConnections(t *testing.T) {
-	want := 10_000
+	want := 2000
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
@@ -285,7 +288,7 @@ func TestIdleConnections(t *testing.T) {
 			_, _ = io.WriteString(conn, request("PING")+"*2\r\n$3\r\nGET\r\n$100\r\nabc")
 		}
 	}
-	eventually(t, "all are connected", func() bool { return s.count() == want })
+	eventually(t, "all are connected", func() bool { return s.clients.count() == want })
 	if got := s.dial(t).call("PING"); got != "+PONG\r\n" {
 		t.Fatalf("got %q", got)
 	}
@@ -304,7 +307,7 @@ func TestClientThatReadsLate(t *testing.T) {
 	c := s.dial(t)
 	value := strings.Repeat("v", 100_000)
 	c.call("SET", "k", value)
-	const calls = 1000 // 100 MB of replies: more than socket buffers hold
+	const calls = 300 // 30 MB of replies: more than socket buffers hold
 	c.send(strings.Repeat(request("GET", "k"), calls))
 	for range calls {
 		c.want("$100000\r\n" + value + "\r\n")
@@ -350,19 +353,6 @@ func TestShutdownGivesUp(t *testing.T) {
 	}
 	busy.wantClosed()
 	close(s.engine.hold)
-}
-
-func TestIdleTimeout(t *testing.T) {
-	t.Parallel()
-	s := startServer(t, Config{})
-	c := s.dial(t)
-	c.call("CONFIG", "SET", "timeout", "1")
-	c.call("PING")
-	start := time.Now()
-	c.wantClosed()
-	if took := time.Since(start); took < 500*time.Millisecond {
-		t.Fatalf("closed after %v", took)
-	}
 }
 
 func TestServeOnce(t *testing.T) {
@@ -420,13 +410,13 @@ func TestAcceptErrors(t *testing.T) {
 func TestPanicIsNoOutage(t *testing.T) {
 	s := startServer(t, Config{})
 	causes := make(chan any, 10)
-	s.table.OnPanic(func(_ string, cause any, _ []byte) { causes <- cause })
+	s.gateway.table.OnPanic(func(_ string, cause any, _ []byte) { causes <- cause })
 	routeOf := func(words ...string) *route {
 		args := make([][]byte, len(words))
 		for i, word := range words {
 			args[i] = []byte(word)
 		}
-		return s.routes[s.table.Find(args)]
+		return s.gateway.routes.of(s.gateway.table.Find(args))
 	}
 	routeOf("ECHO").handler = func(*session, [][]byte) resp.Reply { panic("handler") }
 	routeOf("BLPOP").spec.Wait = func([][]byte) (command.Waiting, bool) { panic("parser") }

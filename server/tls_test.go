@@ -60,7 +60,7 @@ func startWithoutTLS(t *testing.T) *testServer {
 // asFlagged applies the flags -tls and -eventloops to a server and its listener.
 func (s *Server) asFlagged(t testing.TB, ln net.Listener) net.Listener {
 	if *onEventLoops {
-		s.attachAfter = 0
+		s.loops.attachAfter = 0
 	}
 	if *overTLS {
 		return s.Secure(ln, testCerts(t).Server(wire.AuthYes, tls.VersionTLS12))
@@ -90,6 +90,7 @@ func startSecureServer(t *testing.T, cfg Config) (*testServer, string) {
 		served <- s.Serve(listeners[0], s.Secure(listeners[1], testCerts(t).Server(wire.AuthYes, tls.VersionTLS12)))
 	}()
 	t.Cleanup(func() {
+		awaitServing(t, s.acceptor)
 		if err := s.Close(); err != nil {
 			t.Error("close:", err)
 		}
@@ -173,17 +174,17 @@ func TestTLSClientWhoLeaves(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := dialSecure(t, addr)
 			c.send(request("WAIT", "2", "0") + request("PING"))
-			eventually(t, "the call waits", func() bool { return s.stats.blocked.Load() == 1 })
+			eventually(t, "the call waits", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 			c.send(request("PING"))
 			leave(c)
-			eventually(t, "the server notices the disconnect", func() bool { return s.stats.blocked.Load() == 0 && s.count() == 0 })
+			eventually(t, "the server notices the disconnect", func() bool { return s.recorder.stats.Blocked.Load() == 0 && s.clients.count() == 0 })
 		})
 	}
 	c := dialSecure(t, addr)
 	c.send(request("WAIT", "2", "50") + request("PING"))
 	c.want(":1\r\n+PONG\r\n")
 	c.send(request("WAIT", "2", "0"))
-	eventually(t, "the call waits", func() bool { return s.stats.blocked.Load() == 1 })
+	eventually(t, "the call waits", func() bool { return s.recorder.stats.Blocked.Load() == 1 })
 	other := dialSecure(t, addr)
 	if got := other.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"); got != ":1\r\n" {
 		t.Errorf("CLIENT KILL: %q", got)
@@ -198,7 +199,7 @@ func TestTLSPushes(t *testing.T) {
 	c.call("HELLO", "3")
 	c.call("SUBSCRIBE", "news")
 	for i := range 200 {
-		s.subscriptions.Publish("news", strconv.Itoa(i))
+		s.broker.local.Publish("news", strconv.Itoa(i))
 	}
 	for i := range 200 {
 		text := strconv.Itoa(i)
@@ -265,7 +266,7 @@ func TestTLSIntruders(t *testing.T) {
 			t.Errorf("%s: the connection is accepted", name)
 		}
 	}
-	if s.count() != 0 || s.stats.connections.Load() != 0 {
+	if s.clients.count() != 0 || s.recorder.stats.Connections.Load() != 0 {
 		t.Error("failed connections are counted as clients")
 	}
 	if n := logged.Len(); n == 0 || n > 20 {
@@ -275,6 +276,9 @@ func TestTLSIntruders(t *testing.T) {
 
 // TestTLSSlowHandshakes: clients can connect while more handshakes hang than may run at once. Those are closed.
 func TestTLSSlowHandshakes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the timeout of handshakes")
+	}
 	t.Parallel()
 	s, addr := startSecureServer(t, Config{})
 	var ended atomic.Int32
@@ -306,8 +310,8 @@ func TestTLSSlowHandshakes(t *testing.T) {
 	if ended.Load() != 3*connection.HandshakesMax {
 		t.Errorf("%d of %d hanging connections were closed", ended.Load(), 3*connection.HandshakesMax)
 	}
-	if s.count() > 1 {
-		t.Errorf("%d clients are counted, want at most 1", s.count())
+	if s.clients.count() > 1 {
+		t.Errorf("%d clients are counted, want at most 1", s.clients.count())
 	}
 }
 

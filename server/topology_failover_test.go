@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 func TestReplicaOfAndFailover(t *testing.T) {
 	s := startServer(t, Config{})
-	s.engine.set(func(st *command.Status) { st.Version = 2 })
+	s.engine.set(func(st *nodeinfo.Status) { st.Version = 2 })
 	leading := s.dial(t)
 	leading.play(t, []step{
 		{"FAILOVER ABORT", "-ERR No failover in progress.\r\n"}, {"FAILOVER ABORT TIMEOUT 5", "-ERR syntax error"}, {"FAILOVER TIMEOUT 0", "-ERR FAILOVER timeout must be greater than 0"},
@@ -22,6 +22,8 @@ func TestReplicaOfAndFailover(t *testing.T) {
 	s.dial(t).play(t, []step{
 		{"FAILOVER", "-ERR FAILOVER is not valid when server is a replica.\r\n"},
 		{"REPLICAOF no one", `["RAFT" "TRANSFER" "1"]`}, {"SLAVEOF NO ONE", `["RAFT" "TRANSFER" "1"]`},
+		{"REPLICAOF no one force", `["RAFT" "TRANSFER" "1"]`},
+		{"MULTI", "+OK"}, {"REPLICAOF NO ONE NOW", "-ERR wrong number of arguments for 'replicaof' command"}, {"EXEC", "-EXECABORT"},
 		{"REPLICAOF 127.0.0.1 7002", "+OK"}, {"REPLICAOF a b", "-ERR Invalid master port"}, {"REPLICAOF 127.0.0.1 70000", "-ERR Invalid master port"},
 		{"REPLICAOF " + strings.Replace(s.cfg.Listen, ":", " ", 1),
 			"-ERR REPLICAOF: this node replicates the leader of its cluster, 127.0.0.1:7002, and no other member\r\n"},
@@ -33,13 +35,13 @@ func TestReplicaOfAndFailover(t *testing.T) {
 func TestRelayedSentinel(t *testing.T) {
 	behind, current := startServer(t, Config{}), startServer(t, Config{})
 	for _, s := range []*testServer{behind, current} {
-		s.engine.set(func(st *command.Status) { st.Version = 2 })
+		s.engine.set(func(st *nodeinfo.Status) { st.Version = 2 })
 	}
 	behind.relayTo(t, current)
 	behind.engine.behind.Store(true)
 	other := current.dial(t)
 	other.play(t, []step{{"PING", "+PONG"}})
 	behind.dial(t).play(t, []step{{"CLIENT SETNAME sentinel-0123abcd-cmd", "+OK"},
-		{"SLAVEOF 127.0.0.1 0", "-" + errSentinelFollows.Text}, {"CLIENT KILL TYPE normal", ":0"}})
+		{"SLAVEOF 127.0.0.1 0", "-ERR REPLICAOF: a Sentinel can neither"}, {"CLIENT KILL TYPE normal", ":0"}})
 	other.play(t, []step{{"PING", "+PONG"}})
 }

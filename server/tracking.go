@@ -7,9 +7,112 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
-	"redoubt/server/internal/connection"
+	"redoubt/server/internal/syntax"
 	"redoubt/server/internal/tracking"
 )
+
+// clientCache is the state of CLIENT TRACKING for one client. It registers the keys that the client reads, so that
+// the tracking table can invalidate them.
+type clientCache struct {
+	table    *tracking.Table
+	commands *command.Table
+	tracker  *tracking.Tracker // nil until the first CLIENT TRACKING ON
+}
+
+func (c *clientCache) enable(id int64, client tracking.Client, mode tracking.Mode, prefixes []string) {
+	if c.tracker == nil {
+		c.tracker = tracking.NewTracker(id, client)
+	}
+	c.table.Enable(c.tracker, mode, prefixes)
+}
+
+func (c *clientCache) disable() { c.table.Disable(c.tracker) }
+
+// settle sends the invalidations that had to wait for the replies that were just flushed.
+func (c *clientCache) settle() { c.table.Settle(c.tracker) }
+
+// redirection returns the ID of the client that gets the invalidations: 0 for the same client, or -1 if tracking is
+// off.
+func (c *clientCache) redirection() int64 {
+	if !c.tracker.On() {
+		return -1
+	}
+	return c.tracker.Mode().Redirect
+}
+
+// begin registers the keys that a request is about to read. It has to be called before the engine gets the request,
+// and end after the replies are written. It returns whether CLIENT CACHING was in effect.
+func (c *clientCache) begin(req *fsm.Request) (caching bool) {
+	tr := c.tracker
+	if tr == nil {
+		return false
+	}
+	if caching, req.OnRead = tr.Caching, nil; !tr.On() {
+		return caching
+	}
+	var keys [][]byte
+	for i := range req.Calls {
+		if tr.Wants() {
+			keys = c.appendReadKeys(keys, req, req.Calls[i].Args)
+		}
+		if !req.Atomic { // CLIENT CACHING applies to the next call, or to a whole transaction
+			tr.Caching = false
+		}
+	}
+	c.table.Begin(tr, keys)
+	return caching
+}
+
+// appendReadKeys appends the keys of a read-only call. Scripts and commands of the embedding program may read keys
+// that are not among their arguments, so those are registered as they are read.
+func (c *clientCache) appendReadKeys(keys [][]byte, req *fsm.Request, args [][]byte) [][]byte {
+	spec := c.commands.Find(args)
+	if spec == nil || spec.Flags&command.PubSub != 0 {
+		return keys
+	}
+	scripted := spec.Flags&command.RunsScript != 0
+	reads := spec.Flags&command.ReadOnly != 0 && !scripted
+	if scripted || reads && spec.Func != nil {
+		tr := c.tracker
+		req.OnRead = func(key []byte, late bool) { c.table.ReadInside(tr, key, late) }
+	}
+	if reads {
+		for _, key := range spec.CallKeys(args) {
+			keys = append(keys, args[key.Index])
+		}
+	}
+	return keys
+}
+
+// end completes begin. err is the error of the engine.
+func (c *clientCache) end(err error) {
+	if c.tracker != nil {
+		c.table.End(c.tracker, errors.Is(err, command.ErrUncertain))
+	}
+}
+
+// afterHandler ends the effect of CLIENT CACHING after a command that the session has executed itself.
+func (c *clientCache) afterHandler(name string) {
+	if c.tracker != nil && !strings.HasPrefix(name, "CLIENT") && name != "MULTI" {
+		c.tracker.Caching = false
+	}
+}
+
+// queuedCaching handles a CLIENT CACHING inside a transaction. A transaction is one request, so YES tracks everything
+// that the transaction reads, also in earlier calls.
+func (c *clientCache) queuedCaching(args [][]byte) {
+	if c.tracker.Mode().OptIn && syntax.Is(args[2], "YES") {
+		c.tracker.Caching = true
+	}
+}
+
+// trackingCommands implements the subcommands of CLIENT for client-side caching.
+type trackingCommands struct{ clients *registry }
+
+func (h *trackingCommands) handlers() map[string]handler {
+	return map[string]handler{"CLIENT TRACKING": h.tracking, "CLIENT TRACKINGINFO": clientTrackingInfo,
+		"CLIENT CACHING": clientCaching, "CLIENT GETREDIR": clientGetRedir}
+}
 
 var (
 	errRedirectTwice = resp.NewError("ERR A client can only redirect to a single other client")
@@ -27,75 +130,73 @@ var (
 	errCachingNo  = resp.NewError("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
 )
 
-// clientTracking is CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT]
+// tracking implements CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT]
 // [NOLOOP].
-func clientTracking(s *session, args [][]byte) resp.Reply {
-	mode, prefixes, refusal := parseTracking(s, args[3:])
+func (h *trackingCommands) tracking(s *session, args [][]byte) resp.Reply {
+	mode, prefixes, refusal := h.parseTracking(args[3:])
 	if refusal.IsError() {
 		return refusal
 	}
 	switch {
-	case is(args[2], "OFF"):
-		s.server.tracking.Disable(s.tracker)
+	case syntax.Is(args[2], "OFF"):
+		s.cache.disable()
 		return resp.OK
-	case !is(args[2], "ON"):
-		return errSyntax
+	case !syntax.Is(args[2], "ON"):
+		return syntax.ErrSyntax
 	}
-	if refusal := s.checkTracking(mode, prefixes); refusal.IsError() {
+	if refusal := checkTracking(s.cache.tracker, mode, prefixes); refusal.IsError() {
 		return refusal
 	}
-	s.conn.EnablePush()
-	if to := s.server.find(mode.Redirect); to != nil {
-		to.conn.EnablePush()
+	s.conn.Out.EnablePush()
+	if to := h.clients.find(mode.Redirect); to != nil {
+		to.conn.Out.EnablePush()
 	}
-	if s.tracker == nil {
-		s.tracker = tracking.NewTracker(s.id, s)
-	}
-	s.server.tracking.Enable(s.tracker, mode, prefixes)
+	s.cache.enable(s.id, &s.subs, mode, prefixes)
+	s.out.AfterFlush = s.cache.settle
 	return resp.OK
 }
 
-func parseTracking(s *session, args [][]byte) (mode tracking.Mode, prefixes []string, refusal resp.Reply) {
+func (h *trackingCommands) parseTracking(args [][]byte) (mode tracking.Mode, prefixes []string, refusal resp.Reply) {
 	for ; len(args) > 0; args = args[1:] {
 		switch {
-		case is(args[0], "REDIRECT") && len(args) > 1:
+		case syntax.Is(args[0], "REDIRECT") && len(args) > 1:
 			args = args[1:]
 			if mode.Redirect != 0 {
 				return mode, nil, errRedirectTwice
 			}
-			id, ok := parseInt(args[0])
+			id, ok := fsm.ParseInt(args[0])
 			if !ok {
-				return mode, nil, errNotInteger
+				return mode, nil, syntax.ErrNotInteger
 			}
-			if s.server.find(id) == nil {
+			if h.clients.find(id) == nil {
 				return mode, nil, errRedirectWhere
 			}
 			mode.Redirect = id
-		case is(args[0], "BCAST"):
+		case syntax.Is(args[0], "BCAST"):
 			mode.Broadcast = true
-		case is(args[0], "OPTIN"):
+		case syntax.Is(args[0], "OPTIN"):
 			mode.OptIn = true
-		case is(args[0], "OPTOUT"):
+		case syntax.Is(args[0], "OPTOUT"):
 			mode.OptOut = true
-		case is(args[0], "NOLOOP"):
+		case syntax.Is(args[0], "NOLOOP"):
 			mode.NoLoop = true
-		case is(args[0], "PREFIX") && len(args) > 1:
+		case syntax.Is(args[0], "PREFIX") && len(args) > 1:
 			args = args[1:]
 			prefixes = append(prefixes, string(args[0]))
 		default:
-			return mode, nil, errSyntax
+			return mode, nil, syntax.ErrSyntax
 		}
 	}
 	return mode, prefixes, resp.Reply{}
 }
 
 // checkTracking finds options that do not go together, or not with those in force.
-func (s *session) checkTracking(mode tracking.Mode, prefixes []string) resp.Reply {
-	old := s.tracker.Mode()
+func checkTracking(tracker *tracking.Tracker, mode tracking.Mode, prefixes []string) resp.Reply {
+	old := tracker.Mode()
 	switch {
 	case !mode.Broadcast && len(prefixes) > 0:
 		return errPrefixBcast
-	case s.tracker.On() && old.Broadcast != mode.Broadcast:
+	case tracker.On() && old.Broadcast != mode.Broadcast:
 		return errBcastSwitch
 	case mode.Broadcast && (mode.OptIn || mode.OptOut):
 		return errBcastOpt
@@ -104,9 +205,9 @@ func (s *session) checkTracking(mode tracking.Mode, prefixes []string) resp.Repl
 	case mode.OptIn && old.OptOut, mode.OptOut && old.OptIn:
 		return errOptSwitch
 	}
-	present := s.tracker.Prefixes()
+	existing := tracker.Prefixes()
 	for i, p := range prefixes {
-		for _, other := range present {
+		for _, other := range existing {
 			if overlap(p, other) {
 				return prefixRefusal(p, "an existing prefix", other)
 			}
@@ -123,47 +224,30 @@ func (s *session) checkTracking(mode tracking.Mode, prefixes []string) resp.Repl
 func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }
 
 func prefixRefusal(p, what, other string) resp.Reply {
-	return errorf("Prefix '%s' overlaps with %s '%s'. Prefixes for a single client must not overlap.", p, what, other)
+	return syntax.Errorf("Prefix '%s' overlaps with %s '%s'. Prefixes for a single client must not overlap.", p, what, other)
 }
 
 func clientCaching(s *session, args [][]byte) resp.Reply {
-	mode := s.tracker.Mode()
+	mode := s.cache.tracker.Mode()
 	switch {
-	case !s.tracker.On():
+	case !s.cache.tracker.On():
 		return errCachingOff
-	case is(args[2], "YES") && !mode.OptIn:
+	case syntax.Is(args[2], "YES") && !mode.OptIn:
 		return errCachingYes
-	case is(args[2], "NO") && !mode.OptOut:
+	case syntax.Is(args[2], "NO") && !mode.OptOut:
 		return errCachingNo
-	case !is(args[2], "YES") && !is(args[2], "NO"):
-		return errSyntax
+	case !syntax.Is(args[2], "YES") && !syntax.Is(args[2], "NO"):
+		return syntax.ErrSyntax
 	}
-	s.tracker.Caching = true
+	s.cache.tracker.Caching = true
 	return resp.OK
 }
 
-// cacheTransaction is called for a queued CLIENT CACHING YES. A transaction is one request, so everything
-// that it reads is tracked then, also by earlier calls.
-func (s *session) cacheTransaction(args [][]byte) {
-	if s.tracker.Mode().OptIn && is(args[2], "YES") {
-		s.tracker.Caching = true
-	}
-}
-
-func clientGetRedir(s *session, _ [][]byte) resp.Reply { return resp.NewInt(s.redirection()) }
-
-// redirection returns the id of the client that gets the messages: 0 for the same client, -1 if it does not
-// track.
-func (s *session) redirection() int64 {
-	if !s.tracker.On() {
-		return -1
-	}
-	return s.tracker.Mode().Redirect
-}
+func clientGetRedir(s *session, _ [][]byte) resp.Reply { return resp.NewInt(s.cache.redirection()) }
 
 func clientTrackingInfo(s *session, _ [][]byte) resp.Reply {
-	mode, flags := s.tracker.Mode(), []string{"off"}
-	if s.tracker.On() {
+	mode, flags := s.cache.tracker.Mode(), []string{"off"}
+	if s.cache.tracker.On() {
 		flags = []string{"on"}
 	}
 	add := func(on bool, name string) {
@@ -173,95 +257,15 @@ func clientTrackingInfo(s *session, _ [][]byte) resp.Reply {
 	}
 	add(mode.Broadcast, "bcast")
 	add(mode.OptIn, "optin")
-	add(mode.OptIn && s.tracker.Caching, "caching-yes")
+	add(mode.OptIn && s.cache.tracker.Caching, "caching-yes")
 	add(mode.OptOut, "optout")
-	add(mode.OptOut && s.tracker.Caching, "caching-no")
+	add(mode.OptOut && s.cache.tracker.Caching, "caching-no")
 	add(mode.NoLoop, "noloop")
-	letters, _ := s.server.tracking.Flags(s.id)
+	letters, _ := s.cache.table.Flags(s.id)
 	add(strings.Contains(letters, "R"), "broken_redirect")
 	return resp.NewMap([]resp.Reply{
 		resp.NewBulkString("flags"), resp.NewSet(resp.BulkArray(flags).Elems),
-		resp.NewBulkString("redirect"), resp.NewInt(s.redirection()),
-		resp.NewBulkString("prefixes"), resp.BulkArray(s.tracker.Prefixes()),
+		resp.NewBulkString("redirect"), resp.NewInt(s.cache.redirection()),
+		resp.NewBulkString("prefixes"), resp.BulkArray(s.cache.tracker.Prefixes()),
 	})
-}
-
-// track registers what calls are about to read. It has to be called before the engine gets them, and tracked
-// when their replies have been written.
-func (s *session) track(req *fsm.Request) {
-	tr := s.tracker
-	if req.OnRead = nil; !tr.On() {
-		return
-	}
-	var keys [][]byte
-	for i := range req.Calls {
-		if tr.Wants() {
-			keys = s.appendReadKeys(keys, req, req.Calls[i].Args)
-		}
-		if !req.Atomic { // CLIENT CACHING is for the next call, or for all of a transaction
-			tr.Caching = false
-		}
-	}
-	s.server.tracking.Begin(tr, keys)
-}
-
-// appendReadKeys appends the keys of a call if it only reads. The keys that a script reads are registered as
-// it reads them, and so are those of a command that the program has added: they may not be among its
-// arguments.
-func (s *session) appendReadKeys(keys [][]byte, req *fsm.Request, args [][]byte) [][]byte {
-	spec := s.server.table.Find(args)
-	if spec == nil || spec.Flags&command.PubSub != 0 {
-		return keys
-	}
-	scripted := spec.Flags&command.RunsScript != 0
-	reads := spec.Flags&command.ReadOnly != 0 && !scripted
-	if scripted || reads && spec.Func != nil {
-		tr := s.tracker
-		req.OnRead = func(key []byte, late bool) { s.server.tracking.ReadInside(tr, key, late) }
-	}
-	if !reads {
-		return keys
-	}
-	for _, key := range spec.CallKeys(args) {
-		keys = append(keys, args[key.Index])
-	}
-	return keys
-}
-
-// tracked is called when the replies to the calls of track have been written. err is the engine's error.
-func (s *session) tracked(err error) {
-	s.server.tracking.End(s.tracker, errors.Is(err, command.ErrUncertain))
-}
-
-// endCaching ends the effect of CLIENT CACHING after a call that the session has executed itself.
-func (s *session) endCaching(command string) {
-	if !strings.HasPrefix(command, "CLIENT") && command != "MULTI" {
-		s.tracker.Caching = false
-	}
-}
-
-// invalidationsMax is how many bytes may wait for a client when an invalidation comes: its replies, and the
-// invalidations on top of them. Clients that only get messages have a lower limit, see connection.PushLimit. Those that
-// track also read, and may be sent much.
-const invalidationsMax = connection.QueuedMax + 32<<20
-
-// PushInvalidation is part of tracking.Client.
-func (s *session) PushInvalidation(message []byte) {
-	s.conn.PushWithin(message, invalidationsMax)
-}
-
-// Subscribed is part of tracking.Client.
-func (s *session) Subscribed() bool { return s.subscriber.Subscribed() }
-
-// Closing is part of tracking.Client.
-func (s *session) Closing() bool {
-	return s.killed.Load() || s.conn.Ending() || s.conn.Ended()
-}
-
-// trackingClient returns the client with an id to the tracking table, nil if there is none.
-func (s *Server) trackingClient(id int64) tracking.Client {
-	if c := s.find(id); c != nil {
-		return c
-	}
-	return nil
 }

@@ -4,16 +4,20 @@ import (
 	"sync/atomic"
 
 	"redoubt/fsm"
+	"redoubt/internal/acl"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/absentkeys"
+	"redoubt/server/internal/access"
 	"redoubt/server/internal/connection"
 )
 
-// transaction is what a session keeps for EXEC: the calls since MULTI, and the keys of WATCH. Its methods do
-// not use the session. All of it belongs to the session's goroutine, but for what is marked as shared.
+// transaction is what a session keeps for EXEC: the calls since MULTI, and the keys of WATCH. It belongs to the
+// goroutine of the session, except for the fields that are marked as shared.
 type transaction struct {
-	server *Server
+	limits     *connection.Limits
+	absentKeys *absentkeys.Table
+	share      *connection.Share
 
 	open      bool // MULTI was called: calls are queued
 	failed    bool // a call was refused: EXEC will execute none
@@ -22,31 +26,31 @@ type transaction struct {
 	writes    bool // the queue has a write
 	users     bool // the queue changes ACL users
 	bytes     int64
-	charged   int64 // bytes that the server's budget has given
+	charged   int64 // bytes that were taken from the budget
 
 	watched     []fsm.Watched
 	watchedKeys map[watchedKey]bool
-	absent      absentkeys.Watch // those that did not exist
+	absent      absentkeys.Watch // the watched keys that did not exist
 
-	// login is what the log has found out about the AUTH or HELLO that EXEC is executing.
+	// login is the verdict of the log on the AUTH or HELLO that EXEC is executing.
 	login loginResult
 
 	// Shared.
-	calls atomic.Int32 // one more than the queue has; 0: MULTI was not called
-	held  atomic.Int64 // bytes
+	calls atomic.Int32 // the length of the queue plus 1; 0 outside a transaction
+	held  atomic.Int64 // a copy of bytes
 }
 
 // queuedCall is a call that waits for EXEC.
 type queuedCall struct {
 	route *route
 	args  [][]byte
-	// The rest is set by EXEC: see session.checkQueue.
+	// The rest is set by EXEC: see recheck.
 	denied resp.Reply // the reply, if the call is not allowed any more
-	login  *fsm.Call  // what checks the password of this AUTH or HELLO in the log (command.LoginCall); nil: nothing does
-	actAs  string     // the user from this call on; empty: the same as before
+	login  *fsm.Call  // the call with which the log checks the password of this AUTH or HELLO, or nil
+	actAs  string     // the user from this call on; empty if the user stays the same
 }
 
-// loginResult is what the log says of a queued AUTH or HELLO.
+// loginResult is the verdict of the log on a queued AUTH or HELLO.
 type loginResult uint8
 
 const (
@@ -71,15 +75,14 @@ type watchedKey struct {
 const (
 	queuedCallBytes = 160 // of a queued call, without its arguments
 	argumentBytes   = 32  // of an argument, without its text
-	// freeQueueBytes do not count in the budget for large requests, of which a longer queue takes budgetStep
-	// at a time.
-	freeQueueBytes = 64 << 10
-	budgetStep     = 1 << 20
-	// keptQueue is the number of calls that a session keeps room for.
+	// A queue of up to freeQueueBytes is not charged to the budget. A longer one is charged in steps of budgetStep.
+	freeQueueBytes = 4 << 10
+	budgetStep     = 32 << 10
+	// keptQueue is the capacity, in calls, that a session keeps for its next transaction.
 	keptQueue = 64
 )
 
-// begin is MULTI.
+// begin implements MULTI.
 func (t *transaction) begin() {
 	t.open = true
 	t.calls.Store(1)
@@ -93,26 +96,27 @@ func (t *transaction) end() {
 	t.unwatch()
 }
 
-// fail has EXEC refuse the transaction. The calls are not needed any more.
+// fail makes EXEC refuse the transaction, and drops the queued calls.
 func (t *transaction) fail() {
 	t.failed = true
 	t.dropQueue()
 }
 
-// dropQueue forgets the calls, and gives back their memory and that of the watched keys.
+// dropQueue forgets the calls, and releases their memory and that of the watched keys.
 func (t *transaction) dropQueue() {
 	clear(t.queue)
 	if t.queue = t.queue[:0]; cap(t.queue) > keptQueue {
 		t.queue = nil
 	}
-	t.server.limits.Budget.Give(t.charged)
+	t.share.Give(connection.Requests, t.charged)
 	t.writes, t.users, t.bytes, t.charged = false, false, 0, 0
 	t.held.Store(0)
 }
 
-// add queues a call of size bytes, or returns the error that it is refused with.
-func (t *transaction) add(r *route, args [][]byte, size int) resp.Reply {
-	switch memory := t.server.engine.Memory(); {
+// add queues a call of size bytes, or returns the error with which the call is refused. memory is the size of the
+// data set.
+func (t *transaction) add(r *route, args [][]byte, size int, memory *fsm.Memory) resp.Reply {
+	switch {
 	case r.spec.Flags&command.NoMulti != 0, r.handler != nil && r.spec.Flags&command.AtNode != 0:
 		return errNoMulti
 	case memory.Over() && !memory.Evictable:
@@ -132,15 +136,13 @@ func (t *transaction) add(r *route, args [][]byte, size int) resp.Reply {
 
 // reserve takes memory from the server's budget for what the transaction keeps.
 func (t *transaction) reserve(size int64) resp.Reply {
-	limits := &t.server.limits
 	t.bytes += size
 	t.held.Store(t.bytes)
-	if t.bytes > limits.BulkMax.Load()+connection.RequestSlack {
+	if t.bytes > t.limits.BulkMax.Load()+connection.RequestSlack {
 		return errQueueTooLong
 	}
-	if need := min(t.bytes, limits.Budget.Size()) - t.charged; t.bytes > freeQueueBytes && need > 0 {
-		need = min(max(need, budgetStep), limits.Budget.Size()-t.charged)
-		if !limits.Budget.Take(need) {
+	if need := t.bytes - t.charged; t.bytes > freeQueueBytes && need > 0 {
+		if need = max(need, budgetStep); !t.share.Take(connection.Requests, need) {
 			return errQueueBudget
 		}
 		t.charged += need
@@ -148,9 +150,9 @@ func (t *transaction) reserve(size int64) resp.Reply {
 	return resp.Reply{}
 }
 
-// watch is WATCH of keys in a database. look has the engine execute a request of the client. A key that is
-// watched already keeps the version that was seen first.
-func (t *transaction) watch(db int, keys [][]byte, look func(call fsm.Call) (resp.Reply, error)) resp.Reply {
+// watch implements WATCH. read has the engine execute a call. A key that is already watched keeps the version that
+// was seen first.
+func (t *transaction) watch(db int, keys [][]byte, read func(call fsm.Call) resp.Reply) resp.Reply {
 	size := int64(0)
 	var added [][]byte
 	for _, key := range keys {
@@ -168,7 +170,7 @@ func (t *transaction) watch(db int, keys [][]byte, look func(call fsm.Call) (res
 	}
 	refusal := t.reserve(size)
 	if !refusal.IsError() {
-		refusal = t.readVersions(db, added, look)
+		refusal = t.readVersions(db, added, read)
 	}
 	if refusal.IsError() {
 		t.bytes -= size
@@ -181,14 +183,11 @@ func (t *transaction) watch(db int, keys [][]byte, look func(call fsm.Call) (res
 }
 
 // readVersions notes the versions of keys.
-func (t *transaction) readVersions(db int, keys [][]byte, look func(call fsm.Call) (resp.Reply, error)) resp.Reply {
-	absent := &t.server.absentKeys
+func (t *transaction) readVersions(db int, keys [][]byte, read func(call fsm.Call) resp.Reply) resp.Reply {
+	absent := t.absentKeys
 	absent.Add(&t.absent, db, keys)
 	call := command.WatchCall(db, keys)
-	reply, err := look(call)
-	if err != nil {
-		reply = t.server.engineError(err)
-	}
+	reply := read(call)
 	if reply.IsError() {
 		for _, key := range keys {
 			absent.Remove(&t.absent, db, key)
@@ -204,14 +203,120 @@ func (t *transaction) readVersions(db int, keys [][]byte, look func(call fsm.Cal
 	return resp.Reply{}
 }
 
-// unwatch is UNWATCH.
+// unwatch implements UNWATCH.
 func (t *transaction) unwatch() {
 	t.watched, t.watchedKeys = nil, nil
-	t.server.absentKeys.Clear(&t.absent)
+	t.absentKeys.Clear(&t.absent)
 	if len(t.queue) == 0 {
 		t.dropQueue() // which gives back the memory of the keys
 	}
 }
 
-// watchedAppeared says whether a watched key that did not exist has been made since. It may be gone again.
-func (t *transaction) watchedAppeared() bool { return t.server.absentKeys.Made(&t.absent) }
+// watchedAppeared reports whether a watched key that did not exist has been created since, even if it was deleted
+// again.
+func (t *transaction) watchedAppeared() bool { return t.absentKeys.Made(&t.absent) }
+
+// denialContext returns the context that ACL LOG shows for the calls of the client.
+func (t *transaction) denialContext() string {
+	if t.open {
+		return access.InTransaction
+	}
+	return access.TopLevel
+}
+
+// checkSlots applies the check of Redis Cluster to each queued call. As in Redis, the keys of all calls must belong
+// to the same slot.
+func (t *transaction) checkSlots(check func(r *route, args [][]byte) resp.Reply) resp.Reply {
+	first := -1
+	for i := range t.queue {
+		q := &t.queue[i]
+		if refusal := check(q.route, q.args); refusal.IsError() {
+			return refusal
+		}
+		if slot, keyed, _ := q.route.spec.CallSlot(q.args); keyed {
+			if first >= 0 && int(slot) != first {
+				return errCrossSlot
+			}
+			first = int(slot)
+		}
+	}
+	return resp.Reply{}
+}
+
+// recheck checks the rights to the queued calls on the keyspace again. The users may have changed since the calls
+// were queued, and the client may log in as another user in the middle of the transaction.
+func (t *transaction) recheck(who *access.Identity, users *access.Users, loading bool, client func() string) {
+	user, switched := who.User(), ""
+	unknown := false // the transaction changes users and logs in, so only the log knows the user
+	for i := range t.queue {
+		q := &t.queue[i]
+		q.denied, q.login, q.actAs = resp.Reply{}, nil, ""
+		if claim, ok := q.credentials(users.Current(), loading); ok {
+			password := acl.HashPassword(claim.password)
+			if t.users {
+				call := command.LoginCall(string(claim.user), password)
+				q.login, unknown = &call, true
+			} else if u := who.Users().Find(string(claim.user)); u != nil && u != user && u.Accepts(password) {
+				user, switched = u, u.Name
+			}
+		}
+		switch {
+		case q.route.handler != nil:
+			continue
+		case unknown:
+		case user == nil:
+			q.denied = access.ErrNoAuth
+		case !user.Unlimited():
+			if d := users.Recheck(who.Checker(), user, q.route.spec, q.args, access.InTransaction, client); d.Reason != acl.NotDenied {
+				q.denied = command.RulesChanged(d)
+			}
+		}
+		if !q.denied.IsError() {
+			q.actAs, switched = switched, ""
+		}
+	}
+}
+
+// credentials returns what a queued AUTH or HELLO logs in with.
+func (q *queuedCall) credentials(users *acl.Users, loading bool) (claim credentials, ok bool) {
+	var refusal resp.Reply
+	switch q.route.spec.Name {
+	case "AUTH":
+		claim, refusal = parseAuth(q.args, users, loading)
+	case "HELLO":
+		var g greeting
+		g, refusal = parseHello(q.args, 2)
+		claim = g.claim
+	}
+	return claim, claim.user != nil && !refusal.IsError()
+}
+
+// fill puts the queued calls on the keyspace into a request, and reports whether one of them runs a script. db is
+// the database at the start. A queued SELECT changes it for the following calls; its handler runs later.
+func (t *transaction) fill(req *fsm.Request, who *access.Identity, db int, clustered bool, cache *clientCache) (hasScripts bool) {
+	who.Sign(req)
+	for i := range t.queue {
+		switch q := &t.queue[i]; {
+		case q.denied.IsError():
+		case q.login != nil:
+			req.Calls = append(req.Calls, *q.login)
+		case q.route.handler == nil:
+			if q.actAs != "" {
+				req.Calls = append(req.Calls, command.ActAsCall(q.actAs, !t.writes))
+			}
+			if q.route.users && req.Caller == "" { // see fsm.Txn.UsersChanged
+				req.Caller = who.Name()
+			}
+			req.Calls = append(req.Calls, q.route.spec.CallOf(db, q.args))
+			hasScripts = hasScripts || q.route.script
+		case q.route.spec.Name == "SELECT":
+			if selected, reply := parseSelect(q.args[1], clustered); !reply.IsError() {
+				db = selected
+			}
+		case q.route.spec.Name == "CLIENT CACHING":
+			cache.queuedCaching(q.args)
+		}
+	}
+	req.Atomic, req.Watched = true, t.watched
+	return hasScripts
+}

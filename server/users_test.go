@@ -4,10 +4,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/server/internal/pubsub"
 )
 
@@ -19,7 +21,7 @@ func (s *testServer) setUsers(t *testing.T, version uint64, file string) {
 
 func (s *testServer) setUsersBorn(t *testing.T, version, born uint64, file string) {
 	t.Helper()
-	all, err := s.table.LoadUsers("file", []byte(file))
+	all, err := s.gateway.table.LoadUsers("file", []byte(file))
 	if err != nil {
 		t.Error(err)
 	}
@@ -27,7 +29,7 @@ func (s *testServer) setUsersBorn(t *testing.T, version, born uint64, file strin
 	for _, u := range all {
 		rows = append(rows, fsm.UserRow{Name: u.Name, Born: born, Rules: u.Encode()})
 	}
-	s.users.applied(fsm.NewUsers(version, rows...), 0)
+	s.gateway.users.Applied(fsm.NewUsers(version, rows...), 0)
 }
 
 // TestUsersOfTheFileBecomeThoseOfTheCluster: their connections stay, until their user is another one.
@@ -69,15 +71,15 @@ func TestLimitedUsersLetNodesJoin(t *testing.T) {
 func TestRightsAreCheckedAfterWaiting(t *testing.T) {
 	for _, call := range [][]string{{"SUBSCRIBE", "news"}, {"PUBLISH", "news", "x"}} {
 		s := startServer(t, Config{})
-		s.engine.set(func(st *command.Status) { st.Leader = 0 })
+		s.engine.set(func(st *nodeinfo.Status) { st.Leader = 0 })
 		s.engine.asked = func() {
 			s.setUsers(t, 1, "user default on nopass +@all ~* resetchannels")
-			s.engine.set(func(st *command.Status) { st.Leader = 1 })
+			s.engine.set(func(st *nodeinfo.Status) { st.Leader = 1 })
 		}
 		c := s.dial(t)
 		c.send(request(call...))
 		c.want("-NOPERM No permissions to access a channel\r\n")
-		if n := s.subscriptions.Count(pubsub.Channels); n != 0 {
+		if n := s.broker.local.Count(pubsub.Channels); n != 0 {
 			t.Errorf("%v: %d subscriptions", call, n)
 		}
 	}
@@ -102,5 +104,43 @@ func TestChangesOfUsersShareRequests(t *testing.T) {
 	}
 	if want := []int{2, 1, 1, 1, 1, 1}; !slices.Equal(sizes, want) {
 		t.Errorf("requests of %d calls, want %d", sizes, want)
+	}
+}
+
+// TestCallsWaitForTheUsersOfTheFile: the node does not offer them by itself without a leader, and a call comes first.
+func TestCallsWaitForTheUsersOfTheFile(t *testing.T) {
+	for _, c := range []struct{ rights, call string }{
+		{"-flushall", "EVAL script 0"}, {"-flushall", "ONCE s 1 0 SET a 1"}, {"", "ACL SETUSER new"}, {"", "CONFIG SET requirepass new"},
+	} {
+		file := filepath.Join(t.TempDir(), "users.acl")
+		if err := os.WriteFile(file, []byte("user default on nopass ~* &* +@all "+c.rights+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s := startNode(t, 1, Config{ACLFile: file}, func(e *fakeEngine) { e.status.Leader, e.record, e.err = 0, true, command.ErrUncertain })
+		engine := s.engine
+		if got := s.dial(t).call(strings.Fields(c.call)...); !strings.HasPrefix(got, "-CLUSTERDOWN") {
+			t.Errorf("%s: got %q", c.call, got)
+		}
+		engine.mu.Lock()
+		if len(engine.requests) != 1 || string(engine.requests[0][0].Args[0]) != "SETUSERS" {
+			t.Errorf("%s: the engine got %v", c.call, engine.requests)
+		}
+		engine.mu.Unlock()
+	}
+}
+
+// TestPasswordIsStoredBeforeItIsRemoved: a command at a node that has just started is newer than the node's configuration.
+func TestPasswordIsStoredBeforeItIsRemoved(t *testing.T) {
+	s := startNode(t, 1, Config{RequirePass: "sesame"}, func(e *fakeEngine) { e.status.Leader, e.record = 0, true })
+	s.setUsers(t, 1, "user default on nopass ~* &* +@all")
+	c := s.dial(t)
+	c.send(request("AUTH", "sesame"))
+	c.want("+OK\r\n")
+	c.call("CONFIG", "SET", "requirepass", "")
+	s.engine.mu.Lock()
+	defer s.engine.mu.Unlock()
+	at := slices.IndexFunc(s.engine.requests, func(calls []fsm.Call) bool { return string(calls[0].Args[0]) == "SETPASSWORD" })
+	if at < 0 || len(s.engine.requests[at][0].Args[2]) == 0 {
+		t.Errorf("the engine got %v", s.engine.requests)
 	}
 }

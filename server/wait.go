@@ -6,101 +6,114 @@ import (
 	"math"
 	"time"
 
+	"redoubt/fsm"
+	"redoubt/internal/command"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/syntax"
 )
 
 // wait is WAIT numreplicas timeout.
-func wait(s *session, args [][]byte) resp.Reply {
-	n, ok := parseInt(args[1])
+func (h *nodeCommands) wait(s *session, args [][]byte) resp.Reply {
+	n, ok := fsm.ParseInt(args[1])
 	if !ok {
-		return errNotInteger
+		return syntax.ErrNotInteger
 	}
-	return s.awaitReplicas(n, args[2])
+	return h.awaitReplicas(s, n, args[2])
 }
 
-// waitAOF is WAITAOF numlocal numreplicas timeout. The local part never waits, since a node answers a write
-// only when its own log has it on disk.
-func waitAOF(s *session, args [][]byte) resp.Reply {
-	local, localOK := parseInt(args[1])
-	n, ok := parseInt(args[2])
+// lateSyncer is an Engine that may answer a write before it is on disk. Other engines never do.
+type lateSyncer interface {
+	// Synced returns a function that says whether this node has on disk what it had answered before the call.
+	// WaitReplicas waits for that, too.
+	Synced() func() bool
+}
+
+// waitAOF is WAITAOF numlocal numreplicas timeout.
+func (h *nodeCommands) waitAOF(s *session, args [][]byte) resp.Reply {
+	local, localOK := fsm.ParseInt(args[1])
+	n, ok := fsm.ParseInt(args[2])
 	switch {
 	case !localOK:
-		return errNotInteger
+		return syntax.ErrNotInteger
 	case local < 0 || local > 1:
 		return errLocalRange
 	case !ok:
-		return errNotInteger
+		return syntax.ErrNotInteger
 	case n < 0:
 		return errNegative
 	}
-	others := s.awaitReplicas(n, args[3])
+	synced := func() bool { return true }
+	if e, ok := h.engine.(lateSyncer); ok {
+		synced = e.Synced()
+	}
+	others := h.awaitReplicas(s, n, args[3])
 	if others.IsError() {
 		return others
 	}
-	return resp.ArrayOf(resp.NewInt(1), others)
+	return resp.ArrayOf(resp.NewInt(int64(oneIf(synced()))), others)
 }
 
-// awaitReplicas waits until n other nodes have on disk what was acknowledged so far, and returns how many
-// have it. The timeout is in milliseconds, 0 is none.
-func (s *session) awaitReplicas(n int64, timeout []byte) resp.Reply {
-	limit, refusal := parseTimeout(timeout)
+// unblocked is the cause of a context that CLIENT UNBLOCK has cancelled.
+type unblocked struct{ reply resp.Reply }
+
+func (unblocked) Error() string { return "unblocked by another client" }
+
+// replicaWaiter is the part of Engine that waits for replication.
+type replicaWaiter interface {
+	WaitReplicas(ctx context.Context, n int) (int, error)
+}
+
+// awaitReplicas waits until n other nodes have all acknowledged writes on disk, and returns how many nodes have them.
+// The timeout is in milliseconds, and 0 means none. CLIENT UNBLOCK and a disconnect also end the wait.
+func (h *nodeCommands) awaitReplicas(s *session, n int64, timeoutArg []byte) resp.Reply {
+	timeout, refusal := parseTimeout(timeoutArg)
 	if refusal.IsError() {
 		return refusal
 	}
-	ctx := s.ctx
 	if s.multi.executing {
-		limit = time.Millisecond // a transaction does not wait
+		timeout = time.Millisecond // a transaction does not wait
 	}
-	if limit > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, limit)
-		defer cancel()
+	ctx, cancel := context.WithCancelCause(s.life.ctx)
+	defer cancel(nil)
+	if timeout > 0 {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeout(ctx, timeout)
+		defer stop()
 	}
-	ctx, end := s.whileWanted(ctx)
-	defer s.markBlocked()() // after whileWanted: CLIENT UNBLOCK has to work as soon as the client shows as blocked
-	have, err := s.server.engine.WaitReplicas(ctx, int(max(0, min(n, math.MaxInt32))))
-	failed := err != nil && ctx.Err() == nil
-	switch refusal := end(); {
-	case refusal.IsError():
-		return refusal
-	case failed:
-		return s.server.engineError(err)
-	}
-	return resp.NewInt(int64(have))
-}
-
-// whileWanted returns a context for a command that waits. It also ends when the client goes, or when CLIENT
-// UNBLOCK names the client. The command has to call end before it returns: if that is an error, it is the
-// reply.
-func (s *session) whileWanted(ctx context.Context) (wanted context.Context, end func() resp.Reply) {
-	wanted, cancel := context.WithCancelCause(ctx)
-	p := connection.NewParking(s.ctx, s.conn)
-	left := make(chan bool)
+	parking, left := connection.NewParking(s.life.ctx, s.conn), make(chan bool)
 	go func() {
-		gone := p.Park(time.Time{}) == connection.ClientGone
+		gone := parking.Park(time.Time{}) == connection.ClientGone
 		if gone {
 			cancel(nil)
 		}
 		left <- gone
 	}()
-	s.setUnblock(func(reply resp.Reply) bool {
+	end := s.wait.beginInterruptible(func(reply resp.Reply) bool {
 		cancel(unblocked{reply})
 		return true
 	})
-	return wanted, func() resp.Reply {
-		s.setUnblock(nil)
-		p.Wake()
-		s.leaving = <-left || s.leaving
-		if u := (unblocked{}); errors.As(context.Cause(wanted), &u) && u.reply.IsError() {
-			return u.reply
-		}
-		cancel(nil)
-		return resp.Reply{}
+	have, err := h.engine.WaitReplicas(ctx, int(max(0, min(n, math.MaxInt32))))
+	failed := err != nil && ctx.Err() == nil
+	end()
+	parking.Wake()
+	s.leaving = <-left || s.leaving
+	switch u := (unblocked{}); {
+	case errors.As(context.Cause(ctx), &u) && u.reply.IsError():
+		return u.reply
+	case failed:
+		return s.gateway.failures.reply(err)
 	}
+	return resp.NewInt(int64(have))
 }
 
-// unblocked is why a context ended.
-type unblocked struct{ reply resp.Reply }
+// parseTimeout parses a number of milliseconds. Times beyond what a Go duration can hold are shortened.
+func parseTimeout(arg []byte) (time.Duration, resp.Reply) {
+	ms, bad := command.ParseTimeout(time.Now().UnixMilli(), arg)
+	return milliseconds(ms), bad
+}
 
-func (unblocked) Error() string { return "unblocked by another client" }
+// milliseconds converts a time to a Go duration, of at most about 150 years.
+func milliseconds(ms int64) time.Duration {
+	return time.Duration(min(ms, math.MaxInt64/int64(2*time.Millisecond))) * time.Millisecond
+}

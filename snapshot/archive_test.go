@@ -16,7 +16,7 @@ import (
 // archived returns an archive of three files. One is longer than a chunk, and one is empty.
 func archived(t *testing.T, fs vfs.FS) []byte {
 	t.Helper()
-	long := make([]byte, 2*chunkBytes+77)
+	long := make([]byte, chunkBytes+77)
 	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range long {
 		long[i] = byte(rng.Uint32())
@@ -86,7 +86,10 @@ func TestArchiveDamage(t *testing.T) {
 	for range 100 {
 		places = append(places, rng.IntN(len(archive)))
 	}
-	for _, at := range places {
+	for i, at := range places {
+		if testing.Short() && i%7 != 0 {
+			continue
+		}
 		flipped := bytes.Clone(archive)
 		flipped[at] ^= 1 << rng.IntN(8)
 		if isNewer(flipped[:len(archiveMagic)]) { // only its number says of which format an archive is

@@ -65,7 +65,7 @@ func (s *Store) Latest() (ID, bool) {
 
 // Create creates a snapshot. Calls must not overlap. fill writes it to a directory, which does not exist
 // yet, and returns its position. After a sync, a rename gives the snapshot its final name. Older ones are
-// deleted when nobody reads them.
+// deleted once they are no longer being read.
 func (s *Store) Create(fill func(dir string) (ID, error)) (ID, error) {
 	s.setMaking(true)
 	defer s.setMaking(false)
@@ -90,7 +90,7 @@ func (s *Store) Create(fill func(dir string) (ID, error)) (ID, error) {
 	release := s.keep(id)
 	s.mu.Unlock()
 	defer release()
-	if id.Index < latest.Index || id.Index == latest.Index && !s.outdate(id) {
+	if id.Index < latest.Index || id.Index == latest.Index && !s.removeSuperseded(id) {
 		return latest, s.fs.RemoveAll(tmp)
 	}
 	if err := failpoint.SnapshotRenameBefore.Err(); err != nil {
@@ -111,13 +111,13 @@ func (s *Store) Create(fill func(dir string) (ID, error)) (ID, error) {
 	return id, s.prune()
 }
 
-// outdate removes the newest snapshot, unless somebody reads it: another one of the same position takes its place. The state
-// may have fewer files by now, which the old one would keep. After a crash in between there is no snapshot until the next
-// one is made.
-func (s *Store) outdate(id ID) (done bool) {
+// removeSuperseded removes the newest snapshot, unless it is being read, so that a new snapshot of the same position can
+// replace it. The state may have fewer files by now, and the old snapshot would keep the deleted ones on the disk. After a
+// crash in between there is no snapshot until the next one is made.
+func (s *Store) removeSuperseded(id ID) (done bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.held[id] > 1 { // one is Create's
+	if s.held[id] > 1 { // Create itself holds it once
 		return false
 	}
 	s.latest = ID{}

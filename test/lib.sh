@@ -32,11 +32,11 @@ say() { printf '%s\n' "$*"; }
 # check NAME COMMAND... runs a command and counts it as passed if it exits with 0. It shows the output only of a failed
 # command.
 check() {
-	local name=$1 out=$work/check.out
+	local name=$1 out=$work/check.out begun=$SECONDS
 	shift
 	if "$@" >"$out" 2>&1 </dev/null; then
 		passed=$((passed + 1))
-		say "ok   $name"
+		say "ok   $name ($((SECONDS - begun)) s)"
 		return 0
 	fi
 	failed=$((failed + 1))
@@ -61,10 +61,10 @@ summary() {
 	((failed == 0))
 }
 
-# wait_until SECONDS COMMAND... repeats the command until it succeeds or the time is over.
+# wait_until COMMAND... repeats the command until it succeeds. It gives up after two minutes, which is meant to end a
+# hang and says nothing about speed.
 wait_until() {
-	local deadline=$((SECONDS + $1))
-	shift
+	local deadline=$((SECONDS + 120))
 	until "$@" >/dev/null 2>&1 </dev/null; do
 		if ((SECONDS >= deadline)); then
 			say "timed out waiting for: $*"
@@ -144,7 +144,7 @@ start_cluster() {
 	plan_cluster "$1"
 	for ((id = 1; id <= $1; id++)); do start_node "$id"; done
 	for ((id = 1; id <= $1; id++)); do
-		wait_until 30 accepts_write "$id" || {
+		wait_until accepts_write "$id" || {
 			tail -n 30 "$work/node$id.log"
 			return 1
 		}

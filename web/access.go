@@ -12,8 +12,8 @@ import (
 	"redoubt/server"
 )
 
-// admit returns the caller of a request if it has the right to a call, which is not executed. Otherwise it
-// sends an error and returns nil.
+// admit authenticates a request and checks that its user may call the command in needs, without executing that
+// command. If either step fails, admit sends an error and returns nil.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request, needs []string) *server.Caller {
 	c := s.caller(w, r)
 	if c == nil {
@@ -30,7 +30,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, needs []string) *
 	return c
 }
 
-// caller logs in the user of a request. If that fails, it sends an error and returns nil.
+// caller authenticates the user of a request. If authentication fails, caller sends an error and returns nil.
 func (s *Server) caller(w http.ResponseWriter, r *http.Request) *server.Caller {
 	var c *server.Caller
 	name, password, given := credentials(r)
@@ -66,7 +66,7 @@ func credentials(r *http.Request) (name, password string, ok bool) {
 	if ok && strings.EqualFold(scheme, "Bearer") {
 		return "", strings.TrimSpace(token), true
 	}
-	// A header that is not understood does not make the client a guest.
+	// A malformed header counts as wrong credentials, and not as an anonymous request.
 	return "", "", r.Header.Get("Authorization") != ""
 }
 
@@ -78,8 +78,8 @@ func remote(r *http.Request) (net.Addr, error) {
 	return net.TCPAddrFromAddrPort(at), nil
 }
 
-// isOwnName says whether the Host of a request is an address, or a name that belongs to this node by its
-// settings. Browsers always send a Host.
+// isOwnName reports whether the Host of a request is an IP address, or a name that is configured for this
+// cluster. Browsers always send a Host.
 func (s *Server) isOwnName(host string) bool {
 	name := hostOf(host)
 	isName := func(own string) bool { return strings.EqualFold(own, name) }

@@ -10,24 +10,24 @@ import (
 // etag returns the ETag for a version of a key.
 func etag(version uint64) string { return `"` + strconv.FormatUint(version, 10) + `"` }
 
-// conditions are the headers If-Match and If-None-Match of a write. They are about the version of its key.
+// conditions are the headers If-Match and If-None-Match of a write. They refer to the version of the key.
 type conditions struct{ match, noneMatch tags }
 
-// tags are the ETags in such a header. There are none if the header is missing.
+// tags are the ETags of one conditional header. The zero value means that the header is absent.
 type tags struct {
 	any  bool // *
 	list []string
 }
 
-// takeConditions reads the two headers. ok is false if they have a syntax error.
-func takeConditions(h http.Header) (c conditions, ok bool) {
+// parseConditions parses If-Match and If-None-Match. ok is false if either header is malformed.
+func parseConditions(h http.Header) (c conditions, ok bool) {
 	var matchOK, noneOK bool
-	c.match, matchOK = takeTags(h.Values("If-Match"))
-	c.noneMatch, noneOK = takeTags(h.Values("If-None-Match"))
+	c.match, matchOK = parseTags(h.Values("If-Match"))
+	c.noneMatch, noneOK = parseTags(h.Values("If-None-Match"))
 	return c, matchOK && noneOK
 }
 
-func takeTags(values []string) (t tags, ok bool) {
+func parseTags(values []string) (t tags, ok bool) {
 	if len(values) == 0 {
 		return t, true
 	}
@@ -51,7 +51,7 @@ func (t *tags) given() bool { return t.any || len(t.list) > 0 }
 
 func (c *conditions) none() bool { return !c.match.given() && !c.noneMatch.given() }
 
-// hold says whether the conditions are met by a key with this version, which is 0 if the key does not exist.
+// hold reports whether the conditions are met by a key with this version, which is 0 if the key does not exist.
 // A weak tag never matches in If-Match, but does in If-None-Match.
 func (c *conditions) hold(version uint64) bool {
 	if c.match.given() && (version == 0 || !c.match.any && !slices.Contains(c.match.list, etag(version))) {

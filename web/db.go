@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"redoubt/fsm"
@@ -21,33 +22,32 @@ const dbPath = "/db/"
 
 const errLoading = "LOADING this node lacks a part of the data; nothing was executed"
 
-// ttlHeader is the time until a key expires, in milliseconds. It is missing if the key does not expire.
+// ttlHeader is the response header with the key's TTL in milliseconds. It is absent if the key does not expire.
 const ttlHeader = "Redoubt-Ttl-Ms"
 
 const (
-	// A body may take transferTimeout, and longer if it has more bytes than rateMin sends in that time.
-	// rateMin is in bytes per second.
+	// A transfer may take transferTimeout, plus the time that its bytes need at rateMin bytes per second.
 	rateMin         = 64 << 10
 	transferTimeout = 30 * time.Second
-	// attemptsMax is how often a conditional write is tried while other clients change its key.
+	// attemptsMax limits the retries of a conditional write whose key other clients keep changing.
 	attemptsMax = 100
 )
 
-// words returns a call of a command.
+// words returns the argument list of a command, starting with its name.
 func words(name string, args ...[]byte) [][]byte { return append([][]byte{[]byte(name)}, args...) }
 
-// entry is a request for a key, or for a list of keys.
-type entry struct {
+// keyRequest is a request for a key, or for a list of keys.
+type keyRequest struct {
 	caller *server.Caller
 	db     int
 	key    []byte
 	query  url.Values
 }
 
-// serveDB answers requests for keys: /db/ and the key, in which any byte may be percent-encoded.
+// serveDB serves requests for keys. The path is /db/ followed by the key, in which any byte may be percent-encoded.
 func (s *Server) serveDB(w http.ResponseWriter, r *http.Request) {
 	allowed := []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodDelete}
-	e := entry{key: []byte(strings.TrimPrefix(r.URL.Path, dbPath))}
+	e := keyRequest{key: []byte(strings.TrimPrefix(r.URL.Path, dbPath))}
 	if len(e.key) == 0 {
 		allowed = allowed[:2]
 	}
@@ -56,17 +56,18 @@ func (s *Server) serveDB(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusMethodNotAllowed, "METHOD this method is not allowed for "+dbPath+" and its keys")
 		return
 	}
-	if !s.node.IsReady() { // connections of Redis's protocol are relayed: see docs/CLUSTER.md
+	if !s.node.IsReady() { // unlike RESP connections, HTTP requests are not relayed to another node
 		fail(w, http.StatusServiceUnavailable, errLoading)
 		return
 	}
 	if e.caller = s.caller(w, r); e.caller == nil {
 		return
 	}
-	if problem := e.takeQuery(r); problem != "" {
+	if problem := e.parseQuery(r); problem != "" {
 		fail(w, http.StatusBadRequest, "ERR "+problem)
 		return
 	}
+	defer e.chargeMemory(w)()
 	switch {
 	case len(e.key) == 0:
 		e.list(w)
@@ -79,9 +80,40 @@ func (s *Server) serveDB(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// takeQuery reads the parameters. problem says what is wrong with them. Unknown parameters are an error, as
-// somebody may have misspelled ttl.
-func (e *entry) takeQuery(r *http.Request) (problem string) {
+// chargeMemory charges the request to the client memory budget until release is called. If the server evicts the
+// client, the transfer is aborted by moving its deadlines into the past.
+func (e *keyRequest) chargeMemory(w http.ResponseWriter) (release func()) {
+	var mu sync.Mutex // w must not be used after the handler has returned
+	control := http.NewResponseController(w)
+	free := e.caller.Hold(func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if past := time.Unix(1, 0); control != nil {
+			_, _ = control.SetReadDeadline(past), control.SetWriteDeadline(past)
+		}
+	})
+	return func() {
+		free()
+		mu.Lock()
+		defer mu.Unlock()
+		control = nil
+	}
+}
+
+// progressReader reports each read to the server as progress, so that the client is not evicted as stalled.
+type progressReader struct {
+	io.Reader
+	caller *server.Caller
+}
+
+func (r progressReader) Read(p []byte) (int, error) {
+	r.caller.Moved()
+	return r.Reader.Read(p)
+}
+
+// parseQuery parses the query parameters, and returns a description of the first problem or "". Unknown parameters
+// are rejected, because a misspelled ttl would otherwise silently store a key that never expires.
+func (e *keyRequest) parseQuery(r *http.Request) (problem string) {
 	known := []string{"db"}
 	switch {
 	case len(e.key) == 0:
@@ -107,7 +139,7 @@ func (e *entry) takeQuery(r *http.Request) (problem string) {
 }
 
 // get sends the string at a key, or a range of its bytes.
-func (s *Server) get(w http.ResponseWriter, r *http.Request, e *entry) {
+func (s *Server) get(w http.ResponseWriter, r *http.Request, e *keyRequest) {
 	replies := e.caller.DoAll(e.db, true, words("GET", e.key), words("VERSION", e.key), words("PTTL", e.key))
 	value := &replies[0]
 	switch {
@@ -118,17 +150,11 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, e *entry) {
 		fail(w, http.StatusNotFound, "NOTFOUND no such key")
 		return
 	}
-	size := int64(len(value.Bytes) + len(value.Text))
-	if value.Stream != nil {
-		size = value.Stream.Len
-	}
-	free, ok := s.node.Reserve(size)
-	if !ok {
+	if value.Stream != nil && !e.caller.ReserveReply(value.Stream.Len) {
 		value.Drop()
 		busy(w)
 		return
 	}
-	defer free()
 	whole, err := value.Whole()
 	if err != nil {
 		refuse(w, command.ErrorReply(command.ErrClosed))
@@ -145,20 +171,26 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, e *entry) {
 	if left := replies[2].Int; left >= 0 {
 		h.Set(ttlHeader, strconv.FormatInt(left, 10))
 	}
-	// If the deadline can't be set, writeTimeout holds.
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeFor(int64(len(body)))))
-	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
+	// If the deadline can't be set, writeTimeout applies.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(transferTime(int64(len(body)))))
+	content := bytes.NewReader(body)
+	http.ServeContent(w, r, "", time.Time{}, struct {
+		io.Reader
+		io.Seeker
+	}{progressReader{content, e.caller}, content})
 }
 
-// timeFor returns how long the transfer of n bytes may take.
-func timeFor(n int64) time.Duration { return transferTimeout + time.Duration(n)*time.Second/rateMin }
+// transferTime returns how long the transfer of n bytes may take.
+func transferTime(n int64) time.Duration {
+	return transferTimeout + time.Duration(n)*time.Second/rateMin
+}
 
 func busy(w http.ResponseWriter) {
 	fail(w, http.StatusServiceUnavailable, "BUSY the requests of other clients use all of maxmemory-clients; nothing was executed")
 }
 
 // put stores the body of a request.
-func (s *Server) put(w http.ResponseWriter, r *http.Request, e *entry) {
+func (s *Server) put(w http.ResponseWriter, r *http.Request, e *keyRequest) {
 	for _, name := range []string{"Content-Encoding", "Content-Range"} {
 		if r.Header.Get(name) != "" {
 			fail(w, http.StatusUnsupportedMediaType, "ERR "+name+" is not supported: the body is stored as it is")
@@ -171,12 +203,11 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, e *entry) {
 		return
 	}
 	call := append(words("SET", e.key, nil), options...)
-	if refusal := e.caller.May(call...); refusal.IsError() { // before anything is read
+	if refusal := e.caller.May(call...); refusal.IsError() { // check permissions before reading the body
 		refuse(w, refusal)
 		return
 	}
-	value, free, problem := s.body(w, r)
-	defer free()
+	value, problem := s.body(w, r, e.caller)
 	switch problem {
 	case bodyTooLarge:
 		fail(w, http.StatusRequestEntityTooLarge, "ERR the value is larger than proto-max-bulk-len")
@@ -209,10 +240,9 @@ func ttlOptions(query url.Values) (options [][]byte, ok bool) {
 	return words("PX", strconv.AppendInt(nil, d.Milliseconds(), 10)), true
 }
 
-// write executes a call that changes a key if the conditions of the request are met. set: it is a SET, and
-// not a DEL.
-func (e *entry) write(w http.ResponseWriter, r *http.Request, set bool, call [][]byte) {
-	conditions, ok := takeConditions(r.Header)
+// write executes call if the conditions of the request are met. call is a SET if set is true, and otherwise a DEL.
+func (e *keyRequest) write(w http.ResponseWriter, r *http.Request, set bool, call [][]byte) {
+	conditions, ok := parseConditions(r.Header)
 	if !ok {
 		fail(w, http.StatusBadRequest, "ERR If-Match and If-None-Match must be * or versions in quotes")
 		return
@@ -263,7 +293,7 @@ func (e *entry) write(w http.ResponseWriter, r *http.Request, set bool, call [][
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// bodyProblem is what can go wrong with a body.
+// bodyProblem is the outcome of reading a request body.
 type bodyProblem int
 
 const (
@@ -271,49 +301,41 @@ const (
 	bodyTooLarge
 	bodyBusy
 	bodyBroken
-	bodyNotEnded // the buffer was too small for the rest
+	bodyNotEnded // the buffer is full, and the body may have more data
 )
 
 // bodyStart is the size of the first buffer for a body of unknown length. It needs no reservation.
 const bodyStart = 16 << 10
 
-// body reads the body of a request into memory from the budget of all clients. free returns that memory.
-func (s *Server) body(w http.ResponseWriter, r *http.Request) (value []byte, free func(), problem bodyProblem) {
-	most := s.node.BodyMax()
-	var all []func()
-	free = func() {
-		for _, f := range all {
-			f()
-		}
-	}
-	if r.ContentLength > most {
+// body reads the body of a request into memory that the caller reserves.
+func (s *Server) body(w http.ResponseWriter, r *http.Request, caller *server.Caller) (value []byte, problem bodyProblem) {
+	limit := s.node.BodyMax()
+	if r.ContentLength > limit {
 		w.Header().Set("Connection", "close") // otherwise net/http would read the body to its end
-		return nil, free, bodyTooLarge
+		return nil, bodyTooLarge
 	}
 	control := http.NewResponseController(w)
 	defer func() { _ = control.SetReadDeadline(time.Time{}) }()
-	room := int64(bodyStart)
+	capacity := int64(bodyStart)
 	if r.ContentLength >= 0 {
-		room = r.ContentLength
+		capacity = r.ContentLength
 	}
-	body := http.MaxBytesReader(w, r.Body, most)
+	body := progressReader{http.MaxBytesReader(w, r.Body, limit), caller}
 	for {
-		_ = control.SetReadDeadline(time.Now().Add(timeFor(room))) // if this fails, readTimeout holds
-		more, ok := s.node.Reserve(room - int64(len(value)))
-		if !ok {
+		if !caller.Reserve(capacity - int64(len(value))) {
 			w.Header().Set("Connection", "close")
-			return nil, free, bodyBusy
+			return nil, bodyBusy
 		}
-		all = append(all, more)
-		value = append(make([]byte, 0, room), value...)
+		_ = control.SetReadDeadline(time.Now().Add(transferTime(capacity))) // if this fails, readTimeout applies
+		value = append(make([]byte, 0, capacity), value...)
 		value, problem = fill(body, value)
 		switch {
 		case problem == bodyNotEnded && int64(len(value)) == r.ContentLength:
-			return value, free, bodyOK
+			return value, bodyOK
 		case problem != bodyNotEnded:
-			return value, free, problem
+			return value, problem
 		}
-		room *= 2
+		capacity = min(2*capacity, limit+1) // one extra byte detects a body that exceeds the limit
 	}
 }
 
@@ -324,7 +346,7 @@ func fill(body io.Reader, value []byte) ([]byte, bodyProblem) {
 		value = value[:len(value)+n]
 		tooLarge := (*http.MaxBytesError)(nil)
 		switch {
-		case err == io.EOF: // a body that was cut short has another error
+		case err == io.EOF: // a truncated body yields io.ErrUnexpectedEOF instead
 			return value, bodyOK
 		case errors.As(err, &tooLarge):
 			return value, bodyTooLarge

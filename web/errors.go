@@ -8,11 +8,11 @@ import (
 	"redoubt/internal/resp"
 )
 
-// statusUncertain is for a write that may have been executed, or may still be: it depended on a leader that was lost.
-// Nobody repeats a request by itself after this status, as many clients and proxies do after any from 500 on.
+// statusUncertain reports a write whose outcome is unknown, for example because the leader was lost. It is not a 5xx
+// status, because many clients and proxies retry those automatically, which could execute the write twice.
 const statusUncertain = http.StatusFailedDependency
 
-// errorHeader is the code of an error: its first word, as in Redis.
+// errorHeader is the response header that carries the error code, which is the first word of the error, as in Redis.
 const errorHeader = "Redoubt-Error"
 
 // statusOf maps the codes of errors to HTTP statuses. Other codes are internal server errors.
@@ -26,12 +26,12 @@ var statusOf = map[string]int{
 	"UNCERTAIN": statusUncertain,
 }
 
-// retrySeconds is how long a client should wait before it repeats a request that was not executed.
+// retrySeconds is how long a client should wait before it retries a request that was not executed.
 const retrySeconds = "1"
 
 var closing = command.ErrorReply(command.ErrClosed).Text
 
-// refuse sends an error reply of the server.
+// refuse sends a Redis error reply as an HTTP error.
 func refuse(w http.ResponseWriter, reply resp.Reply) {
 	text := reply.Text
 	if text == closing {
@@ -60,5 +60,5 @@ func fail(w http.ResponseWriter, status int, text string) {
 		}
 	}
 	w.WriteHeader(status)
-	_, _ = w.Write([]byte(text + "\n")) // fails only if the client has gone
+	_, _ = w.Write([]byte(text + "\n")) // fails only if the client has disconnected
 }

@@ -2,7 +2,7 @@ package web
 
 import "redoubt/internal/command"
 
-// followStatus says how far the cluster has got with following a Redis server.
+// followStatus reports the progress of replication from a Redis server.
 type followStatus struct {
 	Source      string   `json:"source"`
 	State       string   `json:"state"` // connecting, loading, following or halted
@@ -10,10 +10,10 @@ type followStatus struct {
 	Node        uint64   `json:"node"`
 	LoadedKeys  int64    `json:"loaded_keys"`
 	LoadedBytes int64    `json:"loaded_bytes"`
-	TotalBytes  int64    `json:"total_bytes"` // 0: not known
+	TotalBytes  int64    `json:"total_bytes"` // 0: unknown
 	Offset      int64    `json:"offset"`
-	BehindBytes int64    `json:"behind_bytes"` // negative: not known
-	LagMS       int64    `json:"lag_ms"`       // negative: not known
+	BehindBytes int64    `json:"behind_bytes"` // negative: unknown
+	LagMS       int64    `json:"lag_ms"`       // negative: unknown
 	LeftOut     int64    `json:"left_out"`
 	Named       []string `json:"left_out_named"`
 }

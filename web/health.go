@@ -10,21 +10,21 @@ import (
 	"redoubt/server"
 )
 
-// The paths of the probes. They answer before the node has opened its data.
+// The paths of the probes. The probes respond even before the node has opened its data.
 const livePath, readyPath = "/healthz", "/readyz"
 
-// staleAfter is the greatest age of the state of a ready node. The state gets older while the node is cut
-// off, or still receives a snapshot.
+// staleAfter is the maximum staleness of a ready node. Staleness grows while the node is partitioned or is
+// receiving a snapshot.
 const staleAfter = 5 * time.Second
 
-// probe checks one aspect of a node. ask returns "" if it is well, and otherwise the reason in a few words.
+// probe checks one aspect of a node. check returns "" if the node passes, and otherwise a short reason.
 type probe struct {
-	name string
-	ask  func(r *server.Report) string
+	name  string
+	check func(r *server.Report) string
 }
 
-// liveProbes fail if the process should be restarted. They do not look for problems that only time or other
-// nodes can solve: a restart because there is no leader would make things worse.
+// liveProbes fail if the process should be restarted. They ignore problems that only time or other nodes can
+// solve, because restarting a node for lack of a leader would make things worse.
 var liveProbes = []probe{{"state", probeState}}
 
 // readyProbes fail if the node can't execute writes.
@@ -58,7 +58,7 @@ func probeFresh(r *server.Report) string {
 }
 
 func probeSpace(r *server.Report) string {
-	if r.Status.Space != "ok" && r.Status.Space != "" { // it is not known yet
+	if r.Status.Space != "ok" && r.Status.Space != "" { // empty until the first measurement
 		return "too little disk space for writes"
 	}
 	return ""
@@ -69,7 +69,7 @@ func (s *Server) healthz(w http.ResponseWriter, r *http.Request) { s.runProbes(w
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) { s.runProbes(w, r, readyProbes) }
 
 // runProbes sends 200 if all probes succeed, and otherwise 503 with their reasons. The parameter "verbose"
-// lists all probes, and "exclude" names one that does not count.
+// lists all probes, and "exclude" names a probe to ignore.
 func (s *Server) runProbes(w http.ResponseWriter, r *http.Request, probes []probe) {
 	query := r.URL.Query()
 	report := s.report.get()
@@ -77,7 +77,7 @@ func (s *Server) runProbes(w http.ResponseWriter, r *http.Request, probes []prob
 	var list strings.Builder
 	var reasons []string
 	for _, p := range probes {
-		reason := p.ask(&report)
+		reason := p.check(&report)
 		switch {
 		case reason == "":
 			fmt.Fprintf(&list, "[+] %s: ok\n", p.name)

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -8,27 +9,21 @@ import (
 	"redoubt/internal/resp"
 )
 
-// cursorHeader is the cursor for the next part of a list. It is missing at the end of the list.
+// cursorHeader is the response header with the cursor for the next page of keys. It is absent on the last page.
 const cursorHeader = "Redoubt-Cursor"
 
-// countDefault and countMax bound how many keys one request looks at.
+// countDefault and countMax are the default and the maximum number of keys that one request examines.
 const (
 	countDefault = "1000"
 	countMax     = 10000
 )
 
 // list sends keys, one per line, escaped as in paths.
-func (e *entry) list(w http.ResponseWriter) {
-	cursor, count := "0", countDefault
-	if text := e.query.Get("cursor"); text != "" {
-		cursor = text
-	}
-	if text := e.query.Get("count"); text != "" {
-		if n, err := strconv.Atoi(text); err != nil || n < 1 || n > countMax {
-			fail(w, http.StatusBadRequest, "ERR count must be a number from 1 to "+strconv.Itoa(countMax))
-			return
-		}
-		count = text
+func (e *keyRequest) list(w http.ResponseWriter) {
+	cursor, count := cmp.Or(e.query.Get("cursor"), "0"), cmp.Or(e.query.Get("count"), countDefault)
+	if n, err := strconv.Atoi(count); err != nil || n < 1 || n > countMax {
+		fail(w, http.StatusBadRequest, "ERR count must be a number from 1 to "+strconv.Itoa(countMax))
+		return
 	}
 	if _, err := strconv.ParseUint(cursor, 10, 64); err != nil {
 		fail(w, http.StatusBadRequest, "ERR invalid cursor")
@@ -43,7 +38,7 @@ func (e *entry) list(w http.ResponseWriter) {
 		refuse(w, reply)
 		return
 	}
-	reply, _ = reply.Whole() // one of SCAN is in memory
+	reply, _ = reply.Whole() // cannot fail: a SCAN reply is never streamed
 	h := w.Header()
 	if next := text(&reply.Elems[0]); next != "0" {
 		h.Set(cursorHeader, next)
@@ -65,7 +60,7 @@ func text(r *resp.Reply) string {
 	return r.Text
 }
 
-// literal returns a pattern that matches only this text.
+// literal escapes text so that it matches only itself as a glob pattern.
 func literal(text string) []byte {
 	out := make([]byte, 0, len(text)+1)
 	for i := range len(text) {

@@ -5,37 +5,54 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"time"
 
 	"redoubt/wire"
 )
 
-// limited bounds the number of connections. Further ones wait in the system's queue until one has ended. Half
-// of the connections may be idle, without a request in progress. If there are more, the oldest is closed, so
-// that idle connections can't keep others out.
+// admitRetry is the interval at which a new connection retries for a slot in the node-wide connection limit.
+const admitRetry = 5 * time.Millisecond
+
+// limited is a listener that bounds the number of open connections. Further connections wait in the kernel's accept
+// backlog. At most half of the limit may be used by idle connections, which have no request in progress. Beyond that,
+// the oldest idle connection is closed, so that idle clients cannot lock out others. Each connection also needs a slot
+// in the node-wide limit that all ports share.
 type limited struct {
 	net.Listener
-	free   chan struct{}
+	slots  chan struct{}                  // a semaphore: holds one element per open connection
+	admit  func() (leave func(), ok bool) // see server.Server.AdmitConnection
 	idle   *wire.Gate
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newLimited(ln net.Listener, most int) *limited {
-	return &limited{Listener: ln, free: make(chan struct{}, most), idle: wire.NewGate(most / 2), closed: make(chan struct{})}
+func newLimited(ln net.Listener, limit int, admit func() (func(), bool)) *limited {
+	return &limited{Listener: ln, admit: admit, slots: make(chan struct{}, limit), idle: wire.NewGate(limit / 2), closed: make(chan struct{})}
 }
 
 func (l *limited) Accept() (net.Conn, error) {
 	select {
-	case l.free <- struct{}{}:
+	case l.slots <- struct{}{}:
 	case <-l.closed:
 		return nil, net.ErrClosed
 	}
 	conn, err := l.Listener.Accept()
 	if err != nil {
-		<-l.free
+		<-l.slots
 		return nil, err
 	}
-	return &limitedConn{Conn: conn, ln: l, leave: l.idle.Enter(conn)}, nil
+	for {
+		if dismiss, ok := l.admit(); ok {
+			return &limitedConn{Conn: conn, ln: l, dismiss: dismiss, leave: l.idle.Enter(conn)}, nil
+		}
+		l.idle.CloseOldest()
+		select {
+		case <-time.After(admitRetry):
+		case <-l.closed:
+			_ = conn.Close()
+			return nil, net.ErrClosed
+		}
+	}
 }
 
 func (l *limited) Close() error {
@@ -45,11 +62,12 @@ func (l *limited) Close() error {
 
 type limitedConn struct {
 	net.Conn
-	ln *limited
+	ln      *limited
+	dismiss func() // releases the slot in the node-wide limit
 
 	mu       sync.Mutex
 	requests int    // in progress: HTTP/2 allows several
-	leave    func() // takes the connection out of the idle ones; nil if it is not idle
+	leave    func() // removes the connection from the idle set; nil while it is not idle
 	ended    bool
 }
 
@@ -58,14 +76,15 @@ func (c *limitedConn) Close() error {
 	defer c.mu.Unlock()
 	if !c.ended {
 		c.ended = true
-		c.notIdle()
-		<-c.ln.free
+		c.markBusy()
+		<-c.ln.slots
+		defer c.dismiss()
 	}
 	return c.Conn.Close()
 }
 
-// notIdle takes the connection out of the idle ones.
-func (c *limitedConn) notIdle() {
+// markBusy removes the connection from the idle set.
+func (c *limitedConn) markBusy() {
 	if c.leave != nil {
 		c.leave()
 		c.leave = nil
@@ -76,7 +95,7 @@ func (c *limitedConn) begin() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.requests++
-	c.notIdle()
+	c.markBusy()
 }
 
 func (c *limitedConn) end() {
@@ -97,7 +116,7 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, conn)
 }
 
-// beginRequest notes that a request is in progress, until done is called.
+// beginRequest marks the request's connection as busy until done is called.
 func beginRequest(ctx context.Context) (done func()) {
 	c, ok := ctx.Value(connKey{}).(*limitedConn)
 	if !ok {

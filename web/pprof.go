@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// profilesNeed is the call that a user must have the right to for profiles.
+// profilesNeed is the command that a user must be permitted to call in order to fetch profiles.
 var profilesNeed = []string{"DEBUG", "SLEEP", "0"}
 
 const pprofPath = "/debug/pprof/"

@@ -11,13 +11,14 @@ import (
 	"redoubt/server"
 )
 
-// statusNeeds is the call that a user must have the right to for the status page.
+// statusNeeds is the command that a user must be permitted to call in order to see the status page.
 var statusNeeds = []string{"INFO"}
 
-// slowNeeds is the call that a user must have the right to for slow commands, whose arguments may be data.
+// slowNeeds is the command that a user must be permitted to call in order to see slow commands, whose arguments may
+// contain stored data.
 var slowNeeds = [][]byte{[]byte("SLOWLOG"), []byte("GET")}
 
-// How many slow calls and commands the page shows.
+// The maximum numbers of slow log entries and of command statistics that the page shows.
 const (
 	slowCallsMax = 10
 	commandsMax  = 10
@@ -36,11 +37,12 @@ type status struct {
 	Snapshot snapshotStatus `json:"snapshot"`
 	Keys     []keyStatus    `json:"keys"`
 
-	Snapshots []madeStatus    `json:"snapshots"`      // the newest first
-	Commands  []commandStatus `json:"commands"`       // by their total time, longest first
-	Slow      *slowStatus     `json:"slow,omitempty"` // missing if the user must not see it
+	Snapshots []snapshotAttempt `json:"snapshots"`      // the newest first
+	Commands  []commandStatus   `json:"commands"`       // by their total time, longest first
+	Slow      *slowStatus       `json:"slow,omitempty"` // omitted if the user may not call SLOWLOG GET
 
-	Following *followStatus `json:"following,omitempty"` // missing if the cluster follows nobody
+	Following *followStatus  `json:"following,omitempty"` // omitted unless the cluster follows a Redis
+	Archive   *archiveStatus `json:"archive,omitempty"`   // omitted unless the node has an archive
 }
 
 type nodeStatus struct {
@@ -48,7 +50,7 @@ type nodeStatus struct {
 	Version     string `json:"version"`
 	Role        string `json:"role"`
 	UptimeMS    int64  `json:"uptime_ms"`
-	StalenessMS int64  `json:"staleness_ms"` // negative: not known
+	StalenessMS int64  `json:"staleness_ms"` // negative: unknown
 	ClockSkewMS int64  `json:"clock_skew_ms"`
 	Applied     uint64 `json:"applied"`
 	Elections   uint64 `json:"elections_won"`
@@ -65,7 +67,8 @@ type clusterStatus struct {
 	Space        string `json:"space"`
 }
 
-// memberStatus has what the leader knows of a member. Without a leader the figures are missing.
+// memberStatus describes a member. Match, LagEntries and HeardMS come from the leader, and are omitted if there is
+// no leader.
 type memberStatus struct {
 	ID         uint64  `json:"id"`
 	Role       string  `json:"role"` // leader, follower or learner
@@ -108,16 +111,16 @@ type diskStatus struct {
 
 type snapshotStatus struct {
 	Index      uint64 `json:"index"`
-	AtMS       int64  `json:"at_ms"` // since 1970; 0: none was made
+	AtMS       int64  `json:"at_ms"` // Unix time; 0: no snapshot yet
 	OK         bool   `json:"ok"`
 	InProgress bool   `json:"in_progress"`
 }
 
-type madeStatus struct {
+type snapshotAttempt struct {
 	Index  uint64 `json:"index"`
-	AtMS   int64  `json:"at_ms"` // since 1970
+	AtMS   int64  `json:"at_ms"` // Unix time
 	TookMS int64  `json:"took_ms"`
-	Bytes  int64  `json:"bytes"` // 0: not known
+	Bytes  int64  `json:"bytes"` // 0: unknown
 	OK     bool   `json:"ok"`
 }
 
@@ -139,7 +142,7 @@ type slowStatus struct {
 
 type slowCall struct {
 	ID     int64    `json:"id"`
-	AtMS   int64    `json:"at_ms"` // since 1970
+	AtMS   int64    `json:"at_ms"` // Unix time
 	TookUS int64    `json:"took_us"`
 	Args   []string `json:"args"` // invalid UTF-8 is replaced
 	Addr   string   `json:"addr"`
@@ -152,17 +155,8 @@ type keyStatus struct {
 	Expires int64 `json:"expires"`
 }
 
-// alarm is a problem that somebody should look at.
-type alarm struct {
-	Level string `json:"level"` // critical: something does not work; warning: it still does
-	Text  string `json:"text"`
-}
-
-// clockSkewMax is by how much the clock of a node may be wrong without an alarm.
-const clockSkewMax = 2 * time.Second
-
-// knownFor is how long the page shows what the leader has reported of the members.
-const knownFor = 2 * time.Second
+// memberReportMaxAge is the age at which the leader's report on the members is too old to be shown.
+const memberReportMaxAge = 2 * time.Second
 
 func (s *Server) statusJSON(w http.ResponseWriter, r *http.Request) {
 	c := s.admit(w, r, statusNeeds)
@@ -198,10 +192,10 @@ func newStatus(r *server.Report) status {
 		Disk: diskStatus{Free: st.FreeDisk, MinFree: st.MinFreeDisk, State: st.FSM.DiskBytes, Log: st.LogBytes},
 		Snapshot: snapshotStatus{Index: st.SnapshotIndex, AtMS: st.LastSave * 1000, OK: st.LastSnapshotOK,
 			InProgress: st.SnapshotInProgress},
-		Members: []memberStatus{}, Keys: []keyStatus{}, Snapshots: []madeStatus{}, Commands: []commandStatus{},
+		Members: []memberStatus{}, Keys: []keyStatus{}, Snapshots: []snapshotAttempt{}, Commands: []commandStatus{},
 	}
 	for _, made := range slices.Backward(st.Snapshots) {
-		out.Snapshots = append(out.Snapshots, madeStatus{made.Index, made.AtMS, made.TookMS, made.Bytes, made.OK})
+		out.Snapshots = append(out.Snapshots, snapshotAttempt{made.Index, made.AtMS, made.TookMS, made.Bytes, made.OK})
 	}
 	for _, m := range r.Members {
 		out.Members = append(out.Members, newMember(&m, r))
@@ -211,7 +205,7 @@ func newStatus(r *server.Report) status {
 			out.Keys = append(out.Keys, keyStatus{db, n.Keys, n.Expires})
 		}
 	}
-	out.Following = newFollow(r.Following)
+	out.Following, out.Archive = newFollow(r.Following), newArchive(&st.Archive)
 	out.Alarms = findAlarms(&out, r)
 	return out
 }
@@ -252,7 +246,7 @@ func newMember(m *server.MemberReport, r *server.Report) memberStatus {
 	case !m.Voter:
 		out.Role = "learner"
 	}
-	if r.View.Leader != 0 && r.MembersAge >= 0 && r.MembersAge < knownFor {
+	if r.View.Leader != 0 && r.MembersAge >= 0 && r.MembersAge < memberReportMaxAge {
 		heard := m.Heard.Milliseconds()
 		out.Match, out.LagEntries = &m.Match, &m.Lag
 		if out.State = "up"; !m.Active && !m.Self && out.Role != "leader" {
@@ -264,52 +258,8 @@ func newMember(m *server.MemberReport, r *server.Report) memberStatus {
 		out.State = "corrupt"
 	case m.Self, out.Role == "leader" && r.View.Live:
 		out.State = "up"
+	case out.State == "unknown" && slices.Contains(r.Status.Unreached, m.ID): // without a report of the leader, the connections of this node tell
+		out.State = "down"
 	}
 	return out
-}
-
-// findAlarms lists the problems, critical ones first.
-func findAlarms(s *status, r *server.Report) []alarm {
-	list := []alarm{}
-	add := func(when bool, level, format string, args ...any) {
-		if when {
-			list = append(list, alarm{level, fmt.Sprintf(format, args...)})
-		}
-	}
-	const critical, warning = "critical", "warning"
-	add(r.Status.Corrupt != "", critical, "This node's state is corrupt: it serves nothing. Replace its data directory.")
-	add(r.View.Leader == 0, critical, "There is no leader, as far as this node knows: nothing can be written or read.")
-	add(r.View.Leader != 0 && !r.View.Live, critical, "The leader, node %d, does not answer this node.", r.View.Leader)
-	add(s.Cluster.Space == "low", critical, "Too many nodes have too little disk space: writes that need room are refused.")
-	add(s.Cluster.Space == "none", critical, "Too many nodes have no disk space left: writes are refused.")
-	if f := s.Following; f != nil {
-		add(f.Problem != "", critical, "The cluster does not get on with following %s: %s", f.Source, f.Problem)
-		add(true, warning, "The cluster follows %s and refuses writes, until REPLICAOF NO ONE.", f.Source)
-		add(f.LeftOut > 0, warning, "%d keys or commands of the source were left out.", f.LeftOut)
-	}
-	voters, up, oldest, newest := 0, 0, uint32(0), uint32(0)
-	for i, m := range s.Members {
-		if r.Members[i].Voter {
-			if voters++; m.State == "up" {
-				up++
-			}
-		}
-		add(m.State == "corrupt" && !m.Self, critical, "Node %d is corrupt. Replace its data directory.", m.ID)
-		add(m.State == "down", warning, "Node %d is down: the leader does not hear from it.", m.ID)
-		add(m.Space == "low" || m.Space == "none", warning, "Node %d has little disk space.", m.ID)
-		if v := m.Version; v != 0 {
-			newest = max(newest, v)
-			if oldest == 0 || v < oldest {
-				oldest = v
-			}
-		}
-	}
-	add(r.View.Leader != 0 && voters > 1 && up == voters/2+1 && up < voters, warning,
-		"%d of %d nodes that vote are up: if one more fails, nothing can be written.", up, voters)
-	add(oldest != newest, warning, "Nodes run builds of different versions, %d to %d.", oldest, newest)
-	skew := time.Duration(s.Node.ClockSkewMS) * time.Millisecond
-	add(skew.Abs() >= clockSkewMax, warning, "The clock of this node is wrong by %v.", skew.Round(time.Second))
-	add(!s.Snapshot.OK, warning, "The last snapshot of this node failed.")
-	add(s.Memory.Max > 0 && s.Memory.Data > s.Memory.Max, warning, "The data set is above maxmemory.")
-	return list
 }

@@ -1,5 +1,6 @@
-// Package web is the HTTP front end of a node: keys as resources, probes, the status page. Every request
-// becomes a call that the same user could make by RESP, and that server.Caller checks by the same rules.
+// Package web is the HTTP front end of a node. It serves keys as resources, health probes and the status page.
+// Every request is translated into Redis commands, which server.Caller authorises by the same rules as on a RESP
+// connection.
 package web
 
 import (
@@ -18,43 +19,53 @@ import (
 	"redoubt/server"
 )
 
-// Limits for connections, so that slow or idle ones end.
+// These limits keep slow or idle connections from holding resources indefinitely.
 const (
 	headerTimeout  = 10 * time.Second
-	readTimeout    = time.Minute      // longer for a long body: see timeFor
-	writeTimeout   = 10 * time.Minute // from the end of the header on; profiles take long
+	readTimeout    = time.Minute      // extended for a large body: see transferTime
+	writeTimeout   = 10 * time.Minute // counted from the end of the header; long enough for profiles
 	idleTimeout    = 2 * time.Minute
-	headerBytesMax = 64 << 10 // an escaped key has up to three bytes for each byte
+	headerBytesMax = 64 << 10 // percent-encoding can triple the length of a key
 	connectionsMax = 1000
+	// HTTP may use 1/connectionsDivisor of the connections that the node's memory and open-file limit allow.
+	connectionsDivisor = 2
+)
+
+// The estimated memory use of a connection, in bytes.
+const (
+	plainBytes = 32 << 10
+	// receiveWindow is the HTTP/2 flow-control window, which bounds the request data that is buffered for handlers.
+	receiveWindow = 128 << 10
+	secureBytes   = 2*plainBytes + receiveWindow/2
 )
 
 // Config has the settings of the HTTP listener.
 type Config struct {
-	// Hosts are further host names of this node, without ports. Requests that no password protects must use one of
-	// them, an IP address, localhost, or the host of a member's client address.
+	// Hosts are further host names of this node, without ports. Requests without a password must use one of
+	// these names, an IP address, localhost, or the host of a member's client address.
 	Hosts []string
 	// TLS is nil for plain HTTP. With TLS, clients may use HTTP/2.
 	TLS    *tls.Config
 	Logger *zap.Logger
 }
 
-// Server answers HTTP requests by calls of a server.Server.
+// Server serves HTTP requests by executing commands on a server.Server.
 type Server struct {
 	cfg    Config
 	node   *server.Server
 	log    *zap.Logger
 	http   *http.Server
-	guard  *http.CrossOriginProtection // refuses writes by pages of other sites
+	guard  *http.CrossOriginProtection // rejects cross-origin writes
 	pages  map[string]page             // by path
-	groups []group                     // by the beginning of the path
+	groups []group                     // by path prefix
 	report cached[server.Report]
-	// busiest is apart from the report since it costs more, and few requests need it.
+	// busiest is cached separately from report, because it is more expensive to compute and few requests need it.
 	busiest cached[[]commandStatus]
 }
 
 // page answers the requests for a path.
 type page struct {
-	needs   []string // a call that the user must have the right to; none: everybody may see the page
+	needs   []string // a command that the user must be permitted to call; empty for a public page
 	handler http.Handler
 }
 
@@ -69,16 +80,17 @@ func New(cfg Config, node *server.Server) *Server {
 		cfg.Logger = zap.NewNop()
 	}
 	s := &Server{cfg: cfg, node: node, log: cfg.Logger.Named("web"), pages: map[string]page{}}
-	s.report.make = node.Report
-	s.busiest.make = func() []commandStatus { return newCommands(node.Statistics().Commands) }
+	s.report.compute = node.Report
+	s.busiest.compute = func() []commandStatus { return newCommands(node.Statistics().Commands) }
 	quiet, _ := zap.NewStdLogAt(s.log, zap.DebugLevel) // fails only for unknown levels
 	s.http = &http.Server{Handler: s, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout,
 		WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: headerBytesMax, ConnContext: withConn,
+		HTTP2:     &http.HTTP2Config{MaxReceiveBufferPerConnection: receiveWindow, MaxReceiveBufferPerStream: receiveWindow},
 		TLSConfig: cfg.TLS, ErrorLog: quiet}
 	s.guard = http.NewCrossOriginProtection()
 	s.Handle("/", statusNeeds, http.HandlerFunc(s.statusPage))
-	s.Handle("/status.json", nil, http.HandlerFunc(s.statusJSON)) // checks the user itself
+	s.Handle("/status.json", nil, http.HandlerFunc(s.statusJSON)) // the handler authorises the user
 	s.Handle(pprofPath, nil, http.HandlerFunc(s.profiles))
 	s.Handle(livePath, nil, http.HandlerFunc(s.healthz))
 	s.Handle(readyPath, nil, http.HandlerFunc(s.readyz))
@@ -86,9 +98,9 @@ func New(cfg Config, node *server.Server) *Server {
 }
 
 // Handle registers the handler for GET and HEAD requests for a path. If the path ends with a slash, and is
-// not "/" itself, the handler also gets the requests for all paths below it. needs is a call that the user
-// must have the right to make. Without it everybody may see the page, also without a password. Handle must
-// not be called once the server serves.
+// not "/" itself, the handler also gets the requests for all paths below it. needs is a command that the user
+// must be permitted to call. If needs is empty, the page is public and requires no password. Handle must not
+// be called after Serve.
 func (s *Server) Handle(path string, needs []string, h http.Handler) {
 	p := page{needs, h}
 	if len(path) > 1 && strings.HasSuffix(path, "/") {
@@ -99,7 +111,14 @@ func (s *Server) Handle(path string, needs []string, h http.Handler) {
 }
 
 // Serve answers requests until Shutdown, and then returns nil.
-func (s *Server) Serve(ln net.Listener) error { return s.serve(newLimited(ln, connectionsMax)) }
+func (s *Server) Serve(ln net.Listener) error {
+	bytes := int64(plainBytes)
+	if s.cfg.TLS != nil {
+		bytes = secureBytes
+	}
+	limit := min(max(s.node.ConnectionsPossible(bytes)/connectionsDivisor, 1), connectionsMax)
+	return s.serve(newLimited(ln, limit, func() (func(), bool) { return s.node.AdmitConnection(bytes) }))
+}
 
 func (s *Server) serve(ln *limited) error {
 	var err error
@@ -170,12 +189,12 @@ func (s *Server) find(u *url.URL) (page, bool) {
 	return page{}, false
 }
 
-// reportAge is the greatest age of the figures on the pages. It bounds what frequent requests cost.
-const reportAge = 200 * time.Millisecond
+// reportMaxAge is how long statistics are cached. Caching bounds the cost of frequent requests.
+const reportMaxAge = 200 * time.Millisecond
 
-// cached is a value that is computed again when it is needed and older than reportAge.
+// cached is a value that is recomputed on access when it is older than reportMaxAge.
 type cached[T any] struct {
-	make func() T
+	compute func() T
 
 	mu    sync.Mutex
 	value T
@@ -185,8 +204,8 @@ type cached[T any] struct {
 func (c *cached[T]) get() T {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.at) > reportAge {
-		c.value = c.make()
+	if time.Since(c.at) > reportMaxAge {
+		c.value = c.compute()
 		c.at = time.Now()
 	}
 	return c.value

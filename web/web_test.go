@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"redoubt"
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/server"
 )
 
@@ -155,13 +155,15 @@ func TestHTTP2ByTLS(t *testing.T) {
 	}
 }
 
+func admitAll() (leave func(), ok bool) { return func() {}, true }
+
 // TestLimitedConnections: a connection above the limit is accepted when another one has closed.
 func TestLimitedConnections(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	few := newLimited(ln, 2)
+	few := newLimited(ln, 2, admitAll)
 	defer few.Close()
 	for range 3 {
 		conn, err := net.Dial("tcp", ln.Addr().String())
@@ -185,8 +187,8 @@ func TestLimitedConnections(t *testing.T) {
 		t.Fatal("a connection above the limit was accepted")
 	default:
 	}
-	if len(few.free) != 2 {
-		t.Errorf("%d connections are counted, want 2", len(few.free))
+	if len(few.slots) != 2 {
+		t.Errorf("%d connections are counted, want 2", len(few.slots))
 	}
 	for range 2 { // the second Close must not free another place
 		_ = first.Close()
@@ -203,7 +205,7 @@ func TestSilentConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	served := make(chan error, 1)
-	go func() { served <- s.serve(newLimited(ln, 4)) }()
+	go func() { served <- s.serve(newLimited(ln, 4, admitAll)) }()
 	for range 9 {
 		conn, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
@@ -277,7 +279,7 @@ func TestConditions(t *testing.T) {
 		if c.none != "" {
 			h.Set("If-None-Match", c.none)
 		}
-		got, ok := takeConditions(h)
+		got, ok := parseConditions(h)
 		if ok == c.bad {
 			t.Errorf("%v: accepted: %v", h, ok)
 		}
@@ -319,7 +321,11 @@ func (brokenReader) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 
 func TestAlarms(t *testing.T) {
 	member := func(id uint64, active bool) server.MemberReport {
-		return server.MemberReport{Member: command.Member{ID: id, Voter: true, Active: active, Self: id == 1, Version: 1, Space: "ok"}}
+		return server.MemberReport{Member: nodeinfo.Member{ID: id, Voter: true, Active: active, Self: id == 1, Version: 1, Space: "ok"}}
+	}
+	archive := func(a nodeinfo.Archive) func(*server.Report) { return func(r *server.Report) { r.Status.Archive = a } }
+	certificate := func(left time.Duration) func(*server.Report) {
+		return func(r *server.Report) { r.CertificateExpiry = map[string]time.Time{"node.pem": time.Now().Add(left)} }
 	}
 	for _, c := range []struct {
 		name   string
@@ -328,18 +334,28 @@ func TestAlarms(t *testing.T) {
 		level  string
 	}{
 		{"well", func(*server.Report) {}, "", ""},
-		{"no leader", func(r *server.Report) { r.View = command.View{} }, "no leader", "critical"},
-		{"silent leader", func(r *server.Report) { r.View.Live = false }, "node 2, does not answer", "critical"},
+		{"no leader", func(r *server.Report) { r.View = nodeinfo.View{} }, "no leader", "critical"},
+		{"silent leader", func(r *server.Report) { r.View.Live = false }, "node 2, is not responding", "critical"},
 		{"corrupt", func(r *server.Report) { r.Status.Corrupt = "why" }, "This node's state is corrupt", "critical"},
 		{"other corrupt", func(r *server.Report) { r.Members[2].Corrupt = true }, "Node 3 is corrupt", "critical"},
 		{"down", func(r *server.Report) { r.Members[2].Active = false }, "Node 3 is down", "warning"},
 		{"one left", func(r *server.Report) { r.Members[2].Active = false }, "2 of 3", "warning"},
 		{"full", func(r *server.Report) { r.Status.Space = "none" }, "no disk space left", "critical"},
-		{"nearly full", func(r *server.Report) { r.Members[1].Space = "low" }, "Node 2 has little disk space", "warning"},
-		{"versions", func(r *server.Report) { r.Members[1].Version = 2 }, "different versions", "warning"},
+		{"nearly full", func(r *server.Report) { r.Members[1].Space = "low" }, "Node 2 is low on disk space", "warning"},
+		{"versions", func(r *server.Report) { r.Members[1].Version = 2 }, "different cluster versions", "warning"},
 		{"snapshot", func(r *server.Report) { r.Status.LastSnapshotOK = false }, "snapshot", "warning"},
+		{"no majority", func(r *server.Report) { r.View, r.Status.Unreached = nodeinfo.View{}, []uint64{3} }, "Node 3 is down", "warning"},
+		{"only the leader reaches a node", func(r *server.Report) { r.Status.Unreached = []uint64{3} }, "", ""},
+		{"idle archive", archive(nodeinfo.Archive{State: nodeinfo.ArchiveShipping, BaseAt: time.Unix(1, 0)}), "", ""},
+		{"archive behind", archive(nodeinfo.Archive{State: nodeinfo.ArchiveShipping, Lag: time.Hour}), "last 1h0m0s are not archived", "warning"},
+		{"archive fails", archive(nodeinfo.Archive{State: nodeinfo.ArchiveFailing, Error: "why"}), "archive fails: why", "warning"},
+		{"archive refuses", archive(nodeinfo.Archive{State: nodeinfo.ArchiveRefused, Error: "why"}), "Nothing is archived: why", "warning"},
+		{"restored", archive(nodeinfo.Archive{State: nodeinfo.ArchiveWaiting, Error: "why"}), "Nothing is archived: why", "warning"},
+		{"gap", archive(nodeinfo.Archive{State: nodeinfo.ArchiveShipping, Gaps: 1}), "has a gap", "warning"},
+		{"new certificate", certificate(30 * 24 * time.Hour), "", ""},
+		{"old certificate", certificate(time.Hour), "certificate in node.pem", "warning"},
 	} {
-		r := server.Report{View: command.View{Leader: 2, Live: true}, Members: []server.MemberReport{member(1, true), member(2, true), member(3, true)}}
+		r := server.Report{View: nodeinfo.View{Leader: 2, Live: true}, Members: []server.MemberReport{member(1, true), member(2, true), member(3, true)}}
 		r.Status.Space, r.Status.LastSnapshotOK, r.Status.LastSave = "ok", true, 1
 		c.change(&r)
 		st := newStatus(&r)
@@ -392,9 +408,9 @@ func dial(t *testing.T, addr string) (call func(line string, want ...string)) {
 
 // TestSnapshotsOfStatus: the status lists snapshots from newest to oldest, including failed ones.
 func TestSnapshotsOfStatus(t *testing.T) {
-	r := server.Report{View: command.View{Leader: 1, Live: true}}
+	r := server.Report{View: nodeinfo.View{Leader: 1, Live: true}}
 	r.Status.Space, r.Status.LastSave, r.Status.SnapshotIndex = "ok", 1000, 7
-	r.Status.Snapshots = []command.Snapshot{{Index: 7, AtMS: 1_000_001, TookMS: 12, Bytes: 345, OK: true}, {AtMS: 2_000_000, TookMS: 3}}
+	r.Status.Snapshots = []nodeinfo.Snapshot{{Index: 7, AtMS: 1_000_001, TookMS: 12, Bytes: 345, OK: true}, {AtMS: 2_000_000, TookMS: 3}}
 	text, err := json.Marshal(newStatus(&r))
 	if err != nil {
 		t.Fatal(err)

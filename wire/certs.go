@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -29,7 +30,9 @@ type Certs struct {
 type material struct {
 	certs []tls.Certificate // one, or none
 	roots *x509.CertPool
-	ends  [3]time.Time // when certificates expire, by the file of source: see firstEnd
+	// end is when the presented certificate or an intermediate one expires, and rootEnds is when each of the CAs does.
+	end      time.Time
+	rootEnds []time.Time
 }
 
 const (
@@ -50,29 +53,47 @@ func (c *Certs) Reload() {
 	if time.Since(c.warned) < warnEvery {
 		return
 	}
-	for i, end := range c.current.Load().ends {
-		if !end.IsZero() && time.Until(end) < expiresSoon {
+	for file, end := range c.Expiry() {
+		if time.Until(end) < expiresSoon {
 			c.warned = time.Now()
 			c.source.log.Warn("a certificate expires soon: replace its file",
-				zap.String("file", c.source.names[i]), zap.Time("expires", end))
+				zap.String("file", file), zap.Time("expires", end))
 		}
 	}
 }
 
-// firstEnd returns when the first of the certificates in a file expires, and the zero time without any. One that has
-// expired already counts only if there is no other: a new CA may stand beside the old one.
-func firstEnd(text []byte) (first time.Time) {
-	now := time.Now()
+// Expiry returns when the first of the certificates in use expires, by the name of the file that they were read from.
+func (c *Certs) Expiry() map[string]time.Time {
+	m, ends := c.current.Load(), map[string]time.Time{}
+	if len(m.rootEnds) > 0 {
+		ends[c.source.names[2]] = firstEnd(m.rootEnds)
+	}
+	if len(m.certs) > 0 { // if both are the same file, end covers the CAs as well
+		ends[c.source.names[0]] = m.end
+	}
+	return ends
+}
+
+// endsIn returns when the certificates in a file expire, in ascending order.
+func endsIn(text []byte) (ends []time.Time) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil { // a key may be in the same file
-			continue
-		}
-		if end := cert.NotAfter; first.IsZero() || end.After(now) && (end.Before(first) || first.Before(now)) {
-			first = end
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil { // a key may be in the same file
+			ends = append(ends, cert.NotAfter)
 		}
 	}
-	return first
+	slices.SortFunc(ends, time.Time.Compare)
+	return ends
+}
+
+// firstEnd returns the first of some ascending times that has not passed, or else the last one. An expired certificate
+// thus counts only if there is no other: a new CA may stand beside the old one.
+func firstEnd(ends []time.Time) (end time.Time) {
+	for _, end = range ends {
+		if end.After(time.Now()) {
+			break
+		}
+	}
+	return end
 }
 
 func (c *Certs) take(texts [][]byte) error {
@@ -86,14 +107,14 @@ func (c *Certs) take(texts [][]byte) error {
 		if err := checkValidity(cert.Leaf, time.Now()); err != nil {
 			return fmt.Errorf("certificate %s: %w", names[0], err)
 		}
-		m.certs, m.ends[0] = []tls.Certificate{cert}, firstEnd(texts[0])
+		m.certs, m.end = []tls.Certificate{cert}, firstEnd(endsIn(texts[0]))
 	}
 	if names[2] != "" {
 		m.roots = x509.NewCertPool()
 		if !m.roots.AppendCertsFromPEM(texts[2]) {
 			return fmt.Errorf("%s contains no CA certificate", names[2])
 		}
-		m.ends[2] = firstEnd(texts[2])
+		m.rootEnds = endsIn(texts[2])
 	}
 	c.current.Store(m)
 	return nil

@@ -10,27 +10,26 @@ import (
 // handshakes take milliseconds, so an old one has most likely stalled.
 type Gate struct {
 	mu      sync.Mutex
-	most    int
+	maximum int
 	pending list.List // of io.Closer, the oldest first
 }
 
 // NewGate returns a gate for most handshakes at a time, at least one.
-func NewGate(most int) *Gate { return &Gate{most: max(most, 1)} }
+func NewGate(maximum int) *Gate { return &Gate{maximum: max(maximum, 1)} }
 
-// SetMost changes the limit, at least one. It applies to new handshakes.
-func (g *Gate) SetMost(most int) {
+// SetMost sets the maximum number of handshakes, which is at least one. It applies to new handshakes.
+func (g *Gate) SetMost(maximum int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.most = max(most, 1)
+	g.maximum = max(maximum, 1)
 }
 
 // Enter registers a handshake on c until leave is called.
 func (g *Gate) Enter(c io.Closer) (leave func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for g.pending.Len() >= g.most {
-		oldest := g.pending.Front()
-		_ = g.pending.Remove(oldest).(io.Closer).Close() // its goroutine reports the error
+	for g.pending.Len() >= g.maximum {
+		g.closeOldest()
 	}
 	e := g.pending.PushBack(c)
 	return func() {
@@ -40,11 +39,24 @@ func (g *Gate) Enter(c io.Closer) (leave func()) {
 	}
 }
 
+// CloseOldest closes the connection that has been in the handshake for the longest time, if there is one.
+func (g *Gate) CloseOldest() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.pending.Len() > 0 {
+		g.closeOldest()
+	}
+}
+
+func (g *Gate) closeOldest() {
+	_ = g.pending.Remove(g.pending.Front()).(io.Closer).Close() // its goroutine reports the error
+}
+
 // Close closes all connections that are still in the handshake.
 func (g *Gate) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for e := g.pending.Front(); e != nil; e = g.pending.Front() {
-		_ = g.pending.Remove(e).(io.Closer).Close()
+	for g.pending.Len() > 0 {
+		g.closeOldest()
 	}
 }

@@ -121,7 +121,7 @@ func (m *MAC) next() []byte {
 // Tag returns the tag of the next record. It is valid until the next call.
 func (m *MAC) Tag(body []byte) []byte { return m.aead.Seal(m.tag[:0], m.next(), nil, body) }
 
-// Check says whether tag belongs to the next record. After a wrong tag all further checks fail.
+// Check reports whether tag belongs to the next record. After a wrong tag all further checks fail.
 func (m *MAC) Check(tag, body []byte) bool {
 	_, err := m.aead.Open(m.tag[:0], m.next(), tag, body)
 	return err == nil

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"redoubt/internal/await"
 )
 
 // ReloadEvery is how often files are checked for changes. They are small, and comparing their content works
@@ -26,16 +28,9 @@ type Reloader interface {
 
 // Watch calls Reload on all of them regularly, until ctx ends.
 func Watch(ctx context.Context, all ...Reloader) {
-	ticker := time.NewTicker(ReloadEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			for _, r := range all {
-				r.Reload()
-			}
-		case <-ctx.Done():
-			return
+	for range await.Every(ctx, ReloadEvery) {
+		for _, r := range all {
+			r.Reload()
 		}
 	}
 }
@@ -56,8 +51,8 @@ func newSource(log *zap.Logger, names ...string) source {
 	return source{names: names, log: log}
 }
 
-// load reads the files and passes their content to take, unless it is in use already. What take refuses it gets
-// again the next time: a certificate may become valid by itself.
+// load reads the files and passes their content to take, unless that content is already in use. Content that take refuses is
+// offered again the next time, because a certificate may become valid later.
 func (s *source) load(take func(texts [][]byte) error) (changed bool, err error) {
 	var all [][]byte
 	h := sha256.New()
@@ -101,11 +96,11 @@ func (s *source) reload(what string, take func(texts [][]byte) error) {
 	case err == nil:
 		s.lastError = ""
 		if changed {
-			s.log.Info("read again: new connections use the new content", zap.String("what", what), zap.Strings("files", s.names))
+			s.log.Info("reloaded changed files; new connections use the new content", zap.String("what", what), zap.Strings("files", s.names))
 		}
 	case err.Error() != s.lastError:
 		s.lastError = err.Error()
-		s.log.Error("can't be used: the previous content stays in use; correct the files, they are read again automatically",
+		s.log.Error("changed files can't be used, so their previous content stays in use; they are reloaded once corrected",
 			zap.String("what", what), zap.Error(err))
 	}
 }

@@ -81,7 +81,7 @@ func (s *Secrets) take(texts [][]byte) error {
 	return nil
 }
 
-// Optional says whether nodes without a proof are admitted.
+// Optional reports whether nodes without a proof are admitted.
 func (s *Secrets) Optional() bool { return s.current.Load().none }
 
 // Keys returns the keys with which this node proves its secret in an exchange.

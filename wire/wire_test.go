@@ -294,16 +294,14 @@ func TestClientChecksTheServer(t *testing.T) {
 	if _, err := shake(t, stranger.Server(wire.AuthNo, tls.VersionTLS13), node.Client(tls.VersionTLS13)); err == nil {
 		t.Error("a server with a certificate of another CA is accepted")
 	}
-	short := ca.Issue("short", time.Now().Add(3*time.Second))
-	ending := load(ca, short)
-	for deadline := time.Now().Add(time.Minute); ; {
-		_, err := shake(t, ending.Server(wire.AuthNo, tls.VersionTLS13), node.Client(tls.VersionTLS13))
-		if err != nil && strings.Contains(err.Error(), "expired") {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("an expired certificate is accepted: %v", err)
-		}
+	expired := ca.Issue("expired", time.Now().Add(-time.Minute))
+	pair, err := tls.LoadX509KeyPair(expired.Cert, expired.Key) // LoadCerts would refuse it
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = shake(t, &tls.Config{Certificates: []tls.Certificate{pair}}, node.Client(tls.VersionTLS13))
+	if err == nil || !strings.Contains(err.Error(), "expired") {
+		t.Errorf("an expired certificate is accepted: %v", err)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestAdvice(t *testing.T) {
 		{syscall.EADDRINUSE, "--listen"},
 		{redis.Error("NOAUTH Authentication required."), "REDOUBT_PASSWORD"},
 		{errors.New("log/1.log is damaged"), "redoubt help damage"},
-		{errors.New("the backup has format 9: it was made by a newer version"), "use the redoubt that made it"},
+		{errors.New("the backup has format 9: it was made by a newer version"), "use the version of redoubt that made it"},
 		{fmt.Errorf("header: %w", snapshot.ErrCorrupt), "redoubt backup verify"},
 		{stoppedError{errors.New("raft: it has failed")}, "start it again"},
 		{stoppedError{&redoubt.CopyError{}}, ""},

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/term"
 
 	"redoubt"
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
-// announce reports that the node takes commands: to the log, to a terminal and to systemd.
-func (s *nodeFlags) announce(status command.Status, cfg redoubt.Config, logger *zap.Logger) {
+// announce reports to the log, the terminal and systemd that the node accepts commands.
+func (s *nodeFlags) announce(status nodeinfo.Status, cfg redoubt.Config, logger *zap.Logger) {
 	data, peers := s.DataDir, cmp.Or(cfg.RaftListen, cfg.Cluster[status.NodeID])
 	if abs, err := filepath.Abs(data); err == nil {
 		data = abs
@@ -35,14 +35,14 @@ func (s *nodeFlags) announce(status command.Status, cfg redoubt.Config, logger *
 }
 
 // greet tells a person at a terminal how to reach the node.
-func (s *nodeFlags) greet(w io.Writer, status command.Status, peers, data string) {
+func (s *nodeFlags) greet(w io.Writer, status nodeinfo.Status, peers, data string) {
 	clients, tls := s.Listen, ""
 	if clients == "" {
 		clients, tls = s.TLSListen, " --tls"
 	}
 	leader := "no leader is elected yet"
 	if status.Leader != 0 {
-		leader = fmt.Sprintf("node %d leads", status.Leader)
+		leader = fmt.Sprintf("node %d is the leader", status.Leader)
 	}
 	fmt.Fprintf(w, "\n  Redoubt %s is ready.\n", builtAs().Version)
 	fmt.Fprintf(w, "  cluster   %016x, this is node %d of %d, %s\n", status.ClusterID, status.NodeID, len(status.Members), leader)

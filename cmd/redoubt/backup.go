@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,29 +11,33 @@ import (
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt"
+	"redoubt/internal/archive"
+	"redoubt/internal/redisreply"
 )
 
 // backupCmd makes backups and checks them.
 type backupCmd struct {
 	Make   makeBackupCmd  `cmd:"" default:"withargs" help:"Write a backup of a running cluster. This is the default."`
-	Verify checkBackupCmd `cmd:"" help:"Read a whole backup and check it."`
+	Verify checkBackupCmd `cmd:"" help:"Read a backup completely and verify it."`
 }
 
 // makeBackupCmd writes a backup of the state of one node.
 type makeBackupCmd struct {
 	nodeAddr   `embed:""`
 	storeFlags `embed:""`
-	Out        string `placeholder:"FILE" help:"File to write, - for standard output, or s3://bucket/key." required:""`
+	Out        string   `placeholder:"FILE" help:"File to write, - for standard output, or s3://bucket/key." required:""`
+	Recipient  []string `placeholder:"KEY" help:"Encrypt the backup to these public keys of age: age1...,... Default: no encryption."`
 }
 
 // checkBackupCmd checks a backup.
 type checkBackupCmd struct {
-	storeFlags `embed:""`
-	From       string `arg:"" help:"File, - for standard input, or s3://bucket/key."`
+	storeFlags    `embed:""`
+	identityFlags `embed:""`
+	From          string `arg:"" help:"File, - for standard input, or s3://bucket/key."`
 }
 
-// untilSignal returns a context that SIGINT, SIGTERM and the end of the terminal cancel, so that commands remove
-// half-written files. Under nohup the terminal may end.
+// untilSignal returns a context that is canceled by SIGINT, SIGTERM and SIGHUP, so that commands can remove partial
+// files. SIGHUP remains ignored under nohup.
 func untilSignal() (context.Context, context.CancelFunc) {
 	signals := []os.Signal{syscall.SIGINT, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -47,29 +50,36 @@ func untilSignal() (context.Context, context.CancelFunc) {
 func (b *makeBackupCmd) Run(flags *nodeFlags) error {
 	ctx, cancel := untilSignal()
 	defer cancel()
+	recipients, err := archive.ParseRecipients(b.Recipient)
+	if err != nil {
+		return fmt.Errorf("--recipient: %w", err)
+	}
 	conn, err := b.dial(flags)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	begun, err := askFields(conn, "RAFT", "BACKUP", "BEGIN")
+	begun, err := redisreply.ToFields(conn.Do("RAFT", "BACKUP", "BEGIN"))
 	if err != nil {
 		return err
 	}
-	handle, size := begun.text("handle"), begun.number("bytes")
-	defer func() { _, _ = conn.Do("RAFT", "BACKUP", "END", handle) }() // the node also ends it after a while
+	handle, size := begun.Text("handle"), begun.Number("bytes")
+	defer func() { _, _ = conn.Do("RAFT", "BACKUP", "END", handle) }() // if this fails, the backup times out on the node
 	bar := newProgress(size, "backup")
 	source := &backupReader{ctx: ctx, conn: conn, handle: handle, seen: func(n int) { _ = bar.Add(n) }}
 	checked, ended := checkWhileRead(source)
-	err = b.put(ctx, b.Out, checked, size)
+	sealed, err := recipients.EncryptReader(checked)
+	if err == nil {
+		err = b.put(ctx, b.Out, sealed, size)
+	}
 	_ = checked.Close() // ends the check, too
 	<-ended
 	if err != nil {
 		return err
 	}
 	_ = bar.Finish()
-	fmt.Fprintf(os.Stderr, "%s holds log index %d of cluster %s, %d bytes\n", b.Out, begun.number("index"),
-		begun.text("cluster"), size)
+	fmt.Fprintf(os.Stderr, "%s holds log index %d of cluster %s, %d bytes\n", b.Out, begun.Number("index"),
+		begun.Text("cluster"), size)
 	return nil
 }
 
@@ -87,7 +97,7 @@ type backupReader struct {
 func (r *backupReader) Read(b []byte) (int, error) {
 	if len(r.piece) == 0 {
 		if err := r.ctx.Err(); err != nil {
-			return 0, errors.New("interrupted")
+			return 0, errInterrupted
 		}
 		piece, err := redis.Bytes(r.conn.Do("RAFT", "BACKUP", "READ", r.handle, r.offset))
 		if err != nil {
@@ -105,7 +115,7 @@ func (r *backupReader) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// checkWhileRead returns a reader of source that ends in an error unless source is a whole backup. ended is
+// checkWhileRead returns a reader of source that ends in an error unless source is a complete backup. ended is
 // closed when source is no longer read.
 func checkWhileRead(source io.Reader) (checked *io.PipeReader, ended <-chan struct{}) {
 	in, out := io.Pipe()
@@ -128,15 +138,23 @@ func (c *checkBackupCmd) Run() error {
 	}
 	defer r.Close()
 	bar := newProgress(size, "verify")
-	h, whole, err := redoubt.VerifyBackup(io.TeeReader(&interruptible{ctx.Err, r}, bar), size)
+	plain, err := c.decrypt(io.TeeReader(&interruptible{ctx.Err, r}, bar))
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.From, err)
+	}
+	h, whole, err := redoubt.VerifyBackup(plain, size)
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.From, err)
 	}
 	_ = bar.Finish()
-	fmt.Printf("%s is whole: log index %d of cluster %016x, made by node %d at %s\n", c.From, h.Index, h.ClusterID,
+	verdict := "is whole"
+	if !whole {
+		verdict = "has the right checksums, but its content was not checked"
+	}
+	fmt.Printf("%s %s: log index %d of cluster %016x, made by node %d at %s\n", c.From, verdict, h.Index, h.ClusterID,
 		h.NodeID, h.Time.Format("2006-01-02 15:04:05 MST"))
 	if !whole {
-		fmt.Fprintf(os.Stderr, "Only its checksums were checked: %s has no room to unpack it. Set TMPDIR.\n", os.TempDir())
+		fmt.Fprintf(os.Stderr, "Only its checksums were checked: %s is not writable, or has too little free space to unpack it. Set TMPDIR.\n", os.TempDir())
 	}
 	return nil
 }

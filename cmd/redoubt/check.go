@@ -7,9 +7,9 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// checkConfigCmd checks the settings of a node as a start does, and touches nothing.
+// checkConfigCmd checks the settings of a node as a start would, without changing anything.
 type checkConfigCmd struct {
-	File checkedFile `arg:"" optional:"" help:"A settings file, as with --config; or a redis.conf or valkey.conf, to learn what becomes of its lines."`
+	File checkedFile `arg:"" optional:"" help:"A settings file, as with --config; or a redis.conf or valkey.conf, to see how each of its lines is converted."`
 }
 
 // checkedFile is the name of a settings file of a node or of Redis.
@@ -27,13 +27,16 @@ func (checkedFile) BeforeResolve(ctx *kong.Context, trace *kong.Path, file *sett
 	return err
 }
 
-// Run is called by kong, which has checked each setting by itself.
+// Run is called by kong, which has already validated the individual settings.
 func (*checkConfigCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) error {
 	if file.IsOfRedis {
-		return checkOfRedis(parsed.Stdout, file.Name)
+		return checkRedisConf(parsed.Stdout, file.Name)
 	}
 	cfg, err := s.config()
 	if err != nil {
+		return err
+	}
+	if _, err := s.parameters(parsed, file); err != nil {
 		return err
 	}
 	if s.joins(&cfg) {

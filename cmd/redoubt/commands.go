@@ -14,7 +14,7 @@ type commandDoc struct {
 	Name     string       // with its parents: "backup verify"; "" for the program
 	Help     string       // a sentence
 	Commands []*kong.Node // subcommands
-	Flags    []*kong.Flag // that it uses
+	Flags    []*kong.Flag // the flags that the command uses
 }
 
 // commandDocs returns the program and all commands, in the order of their definition.
@@ -32,12 +32,15 @@ func commandDocs(app *kong.Application) (all []commandDoc) {
 		s := commandDoc{Name: nameOf(node), Help: node.Help, Commands: node.Children}
 		for at := node; at != nil; at = at.Parent {
 			for _, flag := range at.Flags {
+				if s.Name == "archive find" && flag.Name == "key" {
+					flag = keyToFind(flag)
+				}
 				if flag.Group == nil || usesSetting(s.Name, flag) {
 					s.Flags = append(s.Flags, flag)
 				}
 			}
 		}
-		if node.DefaultCmd != nil && node.Parent != nil { // its flags work without its name
+		if node.DefaultCmd != nil && node.Parent != nil { // the flags of a default subcommand work without its name
 			s.Flags = append(s.Flags, node.DefaultCmd.Flags...)
 		}
 		all = append(all, s)
@@ -58,28 +61,34 @@ func nameOf(node *kong.Node) string {
 // settings, and commands that connect to a node use none. Every command accepts all of them, so that one file
 // serves all commands.
 var usedSettings = map[string][]string{
-	"restore": {"config", "id", "data-dir", "cluster", "raft-listen", "raft-advertise"},
-	"recover": {"config", "id", "data-dir", "raft-listen", "raft-advertise"},
-	"skip":    {"config", "data-dir"},
+	"restore":        {"config", "id", "data-dir", "cluster", "raft-listen", "raft-advertise", "cache-bytes"},
+	"archive list":   {"config", "archive"},
+	"archive verify": {"config", "archive", "cache-bytes"},
+	"archive find":   {"config", "archive"},
+	"recover":        {"config", "id", "data-dir", "raft-listen", "raft-advertise"},
+	"skip":           {"config", "data-dir"},
 }
 
-// usesSetting tells whether a command uses a setting of a node.
+// usesSetting reports whether a command uses a setting of a node.
 func usesSetting(command string, setting *kong.Flag) bool {
 	switch command {
 	case "", "serve", "check-config":
 		return true
 	}
+	if top, _, _ := strings.Cut(command, " "); strings.HasPrefix(setting.Name, "s3-") {
+		return top == "backup" || top == "restore" || top == "archive"
+	}
 	return slices.Contains(usedSettings[command], setting.Name)
 }
 
-// takesFile tells whether the value of a flag is a file or a directory.
+// takesFile reports whether the value of a flag is a file or a directory.
 func takesFile(flag *kong.Flag) bool {
-	return slices.Contains([]string{"config", "data-dir", "out", "from", "rdb"}, flag.Name)
+	return slices.Contains([]string{"config", "data-dir", "out", "from", "identity", "rdb"}, flag.Name)
 }
 
-// choices returns the values that a flag may have; nil stands for any.
+// choices returns the valid values of a flag, or nil if any value is valid.
 func choices(flag *kong.Flag) []string {
-	if flag.Name == "maxmemory-policy" { // no enum, since it may be empty
+	if flag.Name == "maxmemory-policy" { // not declared as an enum, since it may be empty
 		return server.EvictionPolicies
 	}
 	if flag.Enum == "" {

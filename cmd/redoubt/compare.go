@@ -9,30 +9,31 @@ import (
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt/internal/compare"
+	"redoubt/internal/remote"
 )
 
 // compareCmd compares the keys of a running cluster with those of another server.
 type compareCmd struct {
 	nodeAddr `embed:""`
 
-	With             string `required:"" placeholder:"HOST:PORT" help:"The other side: a Redis, a Valkey, any node of a Redis Cluster, or a node of another Redoubt."`
-	WithUser         string `help:"User to log in as there."`
-	WithPassword     string `help:"Its password; REDOUBT_WITH_PASSWORD or --with-password-file hide it from other users of this machine."`
-	WithPasswordFile string `help:"File with that password in its first line."`
-	WithTLS          bool   `name:"with-tls" help:"Connect to the other side with TLS. For this side it is --tls."`
-	WithCacert       string `help:"CA certificates that sign its certificate, PEM. Default: those of the system."`
-	WithCert         string `help:"Certificate to present there, PEM."`
-	WithKey          string `help:"Its private key, PEM."`
-	WithSNI          string `name:"with-sni" help:"Name that its certificate must have. Default: the host of the address."`
-	WithInsecure     bool   `help:"Do not check its certificate."`
+	With             string `required:"" placeholder:"HOST:PORT" help:"The other server: Redis, Valkey, any node of a Redis Cluster, or a node of another Redoubt cluster."`
+	WithUser         string `help:"User to log in as on the other server."`
+	WithPassword     string `help:"Password of --with-user; REDOUBT_WITH_PASSWORD or --with-password-file hide it from other users of this machine."`
+	WithPasswordFile string `help:"File with the password of --with-user in its first line."`
+	WithTLS          bool   `name:"with-tls" help:"Connect to the other server with TLS. Use --tls for the connection to --addr."`
+	WithCacert       string `help:"CA certificates that sign the other server's certificate, PEM. Default: those of the system."`
+	WithCert         string `help:"Certificate to present to the other server, PEM."`
+	WithKey          string `help:"Private key of --with-cert, PEM."`
+	WithSNI          string `name:"with-sni" help:"Name that the other server's certificate must have. Default: the host of the address."`
+	WithInsecure     bool   `help:"Do not verify the other server's certificate."`
 
-	MoveDB    map[int]int   `placeholder:"FROM=TO" help:"Compare a database there with another one here, as import has moved it. May be repeated."`
-	Tolerance time.Duration `default:"1s" help:"By how much expiry times may differ."`
-	Settle    time.Duration `default:"2s" help:"How long a difference has to last: more than writes need to get from one side to the other."`
-	Show      int           `default:"100" help:"How many differences are listed. All are counted."`
+	MoveDB    map[int]int   `placeholder:"FROM=TO" help:"Compare database FROM of the other server with database TO of this cluster, as after import --move-db. May be repeated."`
+	Tolerance time.Duration `default:"1s" help:"Maximum difference between two expiry times that count as equal."`
+	Settle    time.Duration `default:"2s" help:"How long a difference must persist to be reported. Set it above the replication lag between the two sides."`
+	Show      int           `default:"100" help:"Maximum number of differences to list. All are counted."`
 }
 
-// errUndecided is the end of a comparison that has found no difference, but could not compare all keys.
+// errUndecided is returned by a comparison that found no difference but could not compare all keys.
 var errUndecided = errors.New("no difference was found, but some keys kept changing: compare again when nothing writes")
 
 // Run is called by kong.
@@ -45,7 +46,7 @@ func (c *compareCmd) Run(flags *nodeFlags) error {
 	bar := newCounter("compare")
 	differ, change := 0, 0
 	counts, err := compare.Compare(ctx, compare.Options{
-		Here: compare.Server{Addr: c.Addr, Dial: c.dialer(flags)}, There: compare.Server{Addr: c.With, Dial: c.dialOther},
+		Here: remote.Server{Addr: c.Addr, Dial: c.dialer(flags)}, There: remote.Server{Addr: c.With, Dial: c.dialOther},
 		Moved: c.MoveDB, Tolerance: c.Tolerance, Settle: c.Settle, Progress: func(keys int) { _ = bar.Add(keys) },
 		Report: func(d compare.Difference) {
 			count := &differ
@@ -66,6 +67,9 @@ func (c *compareCmd) Run(flags *nodeFlags) error {
 		return err
 	}
 	fmt.Printf("%d keys and %d libraries compared: %d differ, %d kept changing\n", counts.Keys, counts.Libraries, differ, change)
+	if counts.Unread > 0 {
+		fmt.Printf("%d keys have types that can't be read: their values were not compared\n", counts.Unread)
+	}
 	switch {
 	case differ > 0:
 		return fmt.Errorf("%s (here) and %s (there) differ", c.Addr, c.With)
@@ -94,10 +98,10 @@ func (a nodeAddr) dialer(flags *nodeFlags) func(addr string) (redis.Conn, error)
 	}
 }
 
-// withFlags turns the names of flags in messages into those for the other side.
+// withFlags replaces the flag names in a message with their --with- counterparts.
 var withFlags = strings.NewReplacer("--password", "--with-password", "--cacert", "--with-cacert", "--cert", "--with-cert", "--key", "--with-key")
 
-// dialOther connects to the other side. It gets nothing of the passwords and certificates of this side.
+// dialOther connects to the other server. The passwords and certificates for --addr are never sent to it.
 func (c *compareCmd) dialOther(addr string) (redis.Conn, error) {
 	other := nodeAddr{Addr: addr, Timeout: c.Timeout, loginFlags: loginFlags{c.WithUser, c.WithPassword, c.WithPasswordFile}}
 	conn, err := other.dial(&nodeFlags{clientFlags: clientFlags{TLS: c.WithTLS, Cacert: c.WithCacert, Cert: c.WithCert, Key: c.WithKey,
@@ -107,7 +111,7 @@ func (c *compareCmd) dialOther(addr string) (redis.Conn, error) {
 	}
 	if _, err := conn.Do("PING"); err != nil && !strings.HasPrefix(err.Error(), "NOPERM") {
 		_ = conn.Close()
-		return nil, fmt.Errorf("%v; REDOUBT_WITH_PASSWORD, --with-user and --with-tls say how to get in there", err)
+		return nil, fmt.Errorf("%v; REDOUBT_WITH_PASSWORD, --with-user and --with-tls configure access to the other server", err)
 	}
 	return conn, nil
 }

@@ -15,15 +15,16 @@ import (
 	"redoubt/internal/redisconf"
 )
 
-// settingsFile is the file that --config names. It has the settings of a node and the flags of commands, by their names,
-// and what CONFIG SET knows.
+// settingsFile is the file that --config names. It may contain the settings of a node, the flags of commands, and the
+// parameters of CONFIG SET.
 type settingsFile struct {
 	Name       string            // "" without a file
-	Parameters map[string]string // of CONFIG SET
-	Notes      []string          // what the user should know about lines that count
-	IsOfRedis  bool              // it can't be used, and is that of a Redis
+	Parameters map[string]string // parameters of CONFIG SET, by name
+	Notes      []string          // warnings about lines that were accepted
+	IsOfRedis  bool              // the file is invalid, and appears to be a redis.conf
 
-	values map[string]string // of flags
+	values   map[string]string // values of flags, by name
+	fallback string            // see redisconf.FallbackPassword
 }
 
 // configFlag is the name of the settings file.
@@ -32,7 +33,7 @@ type configFlag string
 // BeforeResolve is called by kong, also if the name comes from the environment.
 func (configFlag) BeforeResolve(ctx *kong.Context, trace *kong.Path, file *settingsFile) error {
 	if slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Positional != nil && nameOf(ctx.Selected()) == "check-config" }) {
-		return nil // it checks the file that it is given
+		return nil // check-config loads its argument instead
 	}
 	err := file.load(ctx, string(ctx.FlagValue(trace.Flag).(configFlag)))
 	if file.IsOfRedis {
@@ -46,11 +47,11 @@ func (configFlag) BeforeResolve(ctx *kong.Context, trace *kong.Path, file *setti
 
 // adviceForRedis says what to do with the settings file of a Redis.
 func adviceForRedis(file string) string {
-	return fmt.Sprintf(`If this is a file of Redis or Valkey: "redoubt check-config %s" says what becomes of each line, `+
+	return fmt.Sprintf(`If this is a Redis or Valkey configuration: "redoubt check-config %s" shows how each line is converted, `+
 		`and "redoubt convert-config %[1]s" writes one for --config`, file)
 }
 
-// load reads the file, whose values then count for the flags.
+// load reads the file and registers it with kong as a source of flag values.
 func (f *settingsFile) load(ctx *kong.Context, name string) error {
 	f.Name = kong.ExpandPath(name)
 	text, err := os.ReadFile(f.Name)
@@ -85,7 +86,7 @@ func inEnvironment(flag *kong.Flag) bool {
 	return false
 }
 
-// faults are what is wrong with a file, with the numbers of the lines. They never contain values, which may be secret.
+// faults lists the errors in a file, with their line numbers. It never contains values, which may be secret.
 type faults []string
 
 func (f faults) Error() string {
@@ -95,17 +96,20 @@ func (f faults) Error() string {
 	return fmt.Sprintf("%d lines are wrong:\n  %s", len(f), strings.Join(f, "\n  "))
 }
 
-// read takes the settings from the text of the file, or returns all that is wrong with it.
+// read parses the text of the file. It reports all invalid lines, not only the first.
 func (f *settingsFile) read(ctx *kong.Context, text []byte) error {
 	lines, err := conffile.Parse(text)
 	if err != nil {
 		return err
 	}
 	f.values, f.Parameters = make(map[string]string), make(map[string]string)
+	f.fallback = redisconf.FallbackPassword(text)
 	r := fileReader{settingsFile: f, flags: flagsOf(ctx.Model), first: make(map[string]int)}
 	r.hasData = r.findsData(ctx, lines)
 	var wrong faults
-	theirs, ours := false, false // a wrong line has a name of Redis; any line has one that only a node knows
+	// The file is taken for a redis.conf if an invalid line is a Redis directive (theirs) and no line is a setting that
+	// only Redoubt has (ours).
+	theirs, ours := false, false
 	for i := range lines {
 		l := &lines[i]
 		if err := r.take(l); err != nil {
@@ -132,7 +136,7 @@ func flagsOf(app *kong.Application) map[string]*kong.Flag {
 	return flags
 }
 
-// findsData tells whether the data directory belongs to a node.
+// findsData reports whether the configured data directory already holds the data of a node.
 func (r *fileReader) findsData(ctx *kong.Context, lines []conffile.Line) bool {
 	flag := r.flags["data-dir"]
 	isGiven := inEnvironment(flag)

@@ -15,7 +15,7 @@ import (
 	"redoubt/internal/redisconf"
 )
 
-// convertConfigCmd writes the settings of a node that takes the place of a Redis.
+// convertConfigCmd writes the settings of a node that replaces a Redis server.
 type convertConfigCmd struct {
 	Out  string `placeholder:"FILE" help:"File to write, - for standard output. Users go to FILE.acl." default:"-"`
 	File string `arg:"" help:"The redis.conf or valkey.conf." type:"path"`
@@ -32,7 +32,7 @@ func (c *convertConfigCmd) Run() error {
 	}
 	if c.Out == "-" {
 		if converted.Users != "" {
-			return errors.New("users and renamed commands need a second file: name the first with --out")
+			return errors.New("users and renamed commands need a second file: name the settings file with --out")
 		}
 		_, err := fmt.Print(converted.File(""))
 		return err
@@ -65,8 +65,8 @@ func isSameFile(a, b string) bool {
 
 var errUnsettled = errors.New("some lines have to be changed first")
 
-// checkOfRedis says what becomes of each line of a file of Redis.
-func checkOfRedis(out io.Writer, file string) error {
+// checkRedisConf prints how each line of a redis.conf is converted.
+func checkRedisConf(out io.Writer, file string) error {
 	converted, err := redisconf.Convert(file)
 	if err != nil {
 		return err
@@ -86,10 +86,10 @@ var headings = map[redisconf.Verdict]string{
 	redisconf.Same:         "The same meaning here:",
 	redisconf.NotNeeded:    "Not needed here:",
 	redisconf.NoEquivalent: "No equivalent here:",
-	redisconf.Blocks:       "To be changed first, or the node would be more open or not start:",
+	redisconf.Blocks:       "To be changed first, or the node would be less protected or fail to start:",
 }
 
-// printFindings prints the findings with these verdicts, and returns the last verdict that there is one for.
+// printFindings prints the findings with these verdicts, and returns the last of the verdicts that had any finding.
 func printFindings(out io.Writer, all []redisconf.Finding, verdicts ...redisconf.Verdict) (last redisconf.Verdict) {
 	for _, v := range verdicts {
 		findings := slices.DeleteFunc(slices.Clone(all), func(f redisconf.Finding) bool { return f.Verdict != v })
@@ -122,7 +122,7 @@ func printEach(out io.Writer, findings []redisconf.Finding) {
 	_ = table.Flush()
 }
 
-// printByRemark prints each reason once, with the names that it holds for: most lines of a redis.conf are of this kind.
+// printByRemark prints each reason once, followed by the settings to which it applies. Most lines of a redis.conf share a few reasons.
 func printByRemark(out io.Writer, findings []redisconf.Finding) {
 	var remarks []string
 	names := make(map[string][]string)

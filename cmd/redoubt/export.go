@@ -1,284 +1,182 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/gomodule/redigo/redis"
+	"golang.org/x/term"
+
+	"redoubt/internal/export"
+	"redoubt/internal/rdb"
+	"redoubt/internal/redisreply"
+	"redoubt/internal/remote"
 )
 
 // exportCmd writes the keys of a running cluster as commands for any Redis, or as an RDB file.
 type exportCmd struct {
 	nodeAddr `embed:""`
-	Out      string `help:"File to write, - for standard output." default:"-"`
-	DB       int    `name:"db" help:"Only this database. Default: all." default:"-1"`
-	Dump     bool   `help:"Write values as DUMP returns them, for RESTORE: exact, but only for Redis 7.2 and later."`
-	RDB      string `name:"rdb" placeholder:"FILE" help:"Write an RDB file of one moment instead of commands; - for standard output."`
-	For      string `help:"Who is to load the RDB file: redis (7.0), redis-7.2, redis-8.6 or valkey. Later versions load it, too." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
+	Out      string      `help:"File to write, - for standard output." default:"-"`
+	DB       int         `name:"db" help:"Only this database. Default: all." default:"-1"`
+	Match    *string     `placeholder:"PATTERN" help:"Only the keys that match this pattern, as for SCAN. Loading the output replaces these keys and changes nothing else."`
+	MoveDB   map[int]int `placeholder:"FROM=TO" help:"Write database FROM as database TO, which must have no keys of its own. May be repeated."`
+	Users    string      `placeholder:"FILE" help:"Also write the users, with the hashes of their passwords, to this file for --aclfile of the target."`
+	Dump     bool        `help:"Write values as DUMP returns them, for RESTORE: exact, but only for Redis 7.2 and later."`
+	RDB      string      `name:"rdb" placeholder:"FILE" help:"Write a point-in-time RDB file instead of commands; - for standard output."`
+	For      string      `help:"Server that will load the RDB file: redis (7.0), redis-7.2, redis-8.6 or valkey. Later versions can load it as well." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
 }
-
-const (
-	exportPage  = 500     // keys in one request
-	exportBytes = 4 << 20 // of values in one request, unless a single one is larger
-)
-
-// noKey is the answer of PEXPIRETIME for a key that is gone.
-const noKey = -2
 
 var errInterrupted = errors.New("interrupted")
 
 // Validate is called by kong.
 func (e *exportCmd) Validate() error {
 	switch {
-	case e.RDB != "" && (e.Out != "-" || e.DB >= 0 || e.Dump):
-		return errors.New("--rdb writes all databases to the file that it names: it goes without --out, --db and --dump")
+	case e.RDB != "" && (e.Out != "-" || e.DB >= 0 || e.Dump || len(e.MoveDB) > 0):
+		return errors.New("--rdb writes all databases to the file that it names: it cannot be combined with --out, --db, --move-db or --dump")
+	case e.Match != nil && *e.Match == "": // such as an unset variable of a script, which must not select all keys
+		return errors.New("--match needs a pattern")
+	case e.Users != "" && (e.Users == e.Out || e.Users == e.RDB):
+		return errors.New("--users needs a file of its own")
 	case e.RDB == "" && e.For != "redis":
 		return errors.New("--for needs --rdb")
 	}
 	return nil
 }
 
+// incomplete is an unknown command that ends the standard output of an export that has failed. A shell reports only the status of
+// the last program of a pipeline, so redis-cli --pipe has to fail, too.
+const incomplete = "*1\r\n$24\r\nTHE-EXPORT-IS-INCOMPLETE\r\n"
+
 // Run is called by kong.
 func (e *exportCmd) Run(flags *nodeFlags) error {
 	ctx, cancel := untilSignal()
 	defer cancel()
+	aboutUsers, err := e.users(ctx, flags)
+	switch {
+	case err != nil:
+	case e.RDB != "":
+		err = e.writeRDB(ctx, flags)
+	default:
+		err = e.writeCommands(ctx, flags)
+	}
+	if err != nil && e.RDB == "" && e.Out == "-" && !term.IsTerminal(int(os.Stdout.Fd())) {
+		fmt.Print(incomplete)
+	}
+	if err == nil && e.isWhole() { // no command lists them
+		fmt.Fprintln(os.Stderr, "scripts for EVALSHA, if there are any, were left out: clients have to load them again")
+	}
+	if err == nil && aboutUsers != "" {
+		fmt.Fprintln(os.Stderr, aboutUsers)
+	}
+	return err
+}
+
+// isWhole reports whether the export is meant to carry all that the server has.
+func (e *exportCmd) isWhole() bool { return e.DB < 0 && e.Match == nil }
+
+// users writes the file of --users, and returns what the summary has to say about the users.
+func (e *exportCmd) users(ctx context.Context, flags *nodeFlags) (summary string, err error) {
+	if e.Users == "" && !e.isWhole() {
+		return "", nil
+	}
 	conn, err := e.dial(flags)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer conn.Close()
-	if e.RDB != "" {
-		return e.writeRDB(ctx, conn)
-	}
-	x := exporter{ctx: ctx, conn: conn, dump: e.Dump, bar: newProgress(-1, "export").Add}
-	in, out := io.Pipe()
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		x.out = bufio.NewWriterSize(out, 1<<20)
-		err := x.libraries(e.DB < 0)
-		if err == nil {
-			err = x.databases(e.DB)
-		}
-		_ = out.CloseWithError(errors.Join(err, x.out.Flush()))
-	}()
-	err = storeFlags{}.put(ctx, e.Out, in, 0)
-	_ = in.Close()
-	<-ended
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(os.Stderr, "%d keys written\n", x.keys)
-	if x.aboutLibraries != "" {
-		fmt.Fprintln(os.Stderr, x.aboutLibraries)
-	}
-	if x.unknown > 0 {
-		return fmt.Errorf("%d keys of types that can't be exported were left out", x.unknown)
-	}
-	return nil
-}
-
-// exporter writes the keys of one database after the other.
-type exporter struct {
-	ctx           context.Context
-	conn          redis.Conn
-	out           *bufio.Writer
-	bar           func(bytes int) error
-	dump          bool
-	keys, unknown int
-	noFieldTimes  bool // the server does not know that fields of hashes can expire
-
-	aboutLibraries string // what became of the libraries of functions
-}
-
-// libraries exports the libraries of functions if they are wanted. A user who may only read keys still gets those.
-func (x *exporter) libraries(wanted bool) error {
-	all, err := redis.Values(x.conn.Do("FUNCTION", "LIST", "WITHCODE"))
-	var refusal redis.Error
+	users, err := redis.Strings(conn.Do("ACL", "LIST"))
 	switch {
-	case errors.As(err, &refusal) && (strings.HasPrefix(string(refusal), "NOPERM") || strings.HasPrefix(string(refusal), "ERR unknown")):
-		x.aboutLibraries = "libraries of functions, if there are any, were left out: " + string(refusal)
-		return nil
-	case err != nil || len(all) == 0:
+	case e.Users != "" && err != nil:
+		return "", fmt.Errorf("--users: %w", err)
+	case e.Users != "":
+		file := strings.NewReader(strings.Join(users, "\n") + "\n")
+		return fmt.Sprintf("%d users written to %s", len(users), e.Users), storeFlags{}.put(ctx, e.Users, file, 0)
+	case redisreply.IsError(err, ""):
+		return "users and passwords, if there are any, were left out: protect the target yourself", nil
+	case len(users) == 1 && isOpen(strings.Fields(users[0])):
+		return "", nil
+	}
+	return "users and passwords were left out: protect the target yourself, or write a file for its --aclfile with --users FILE", err
+}
+
+// isOpen reports whether the rules of a user let anybody do anything.
+func isOpen(rules []string) bool {
+	return slices.Contains(rules, "on") && slices.Contains(rules, "nopass") && slices.Contains(rules, "~*") && rules[len(rules)-1] == "+@all"
+}
+
+func (e *exportCmd) writeCommands(ctx context.Context, flags *nodeFlags) error {
+	bar, left := newProgress(-1, "export"), &leftOut{counts: make(map[string]int)}
+	o := export.Options{From: remote.Server{Addr: e.Addr, Dial: e.dialer(flags)}, DB: e.DB, Dump: e.Dump, WithLibraries: e.isWhole(),
+		Targets: e.targets, Progress: func(bytes int) { _ = bar.Add(bytes) },
+		Unknown: func(db int, key []byte, kind string) {
+			left.unknown++
+			left.key(db, key, "of type "+kind, "")
+		}}
+	if e.Match != nil {
+		o.Match = *e.Match
+	}
+	var result export.Result
+	err := putFrom(ctx, e.Out, func(out io.Writer) (err error) {
+		result, err = export.Write(ctx, out, o)
 		return err
-	case !wanted:
-		x.aboutLibraries = fmt.Sprintf("%d libraries of functions were left out: they belong to no database", len(all))
-		return nil
-	}
-	for _, one := range all {
-		values, err := redis.Values(one, nil)
-		if err != nil {
-			return err
-		}
-		library, err := toFields(values)
-		if err != nil {
-			return err
-		}
-		_ = x.write([]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), []byte(library.text("library_code")))
-	}
-	x.aboutLibraries = fmt.Sprintf("%d libraries of functions written", len(all))
-	return nil
-}
-
-// databases exports one database, or all when only is negative.
-func (x *exporter) databases(only int) error {
-	count := 16
-	if config, err := askFields(x.conn, "CONFIG", "GET", "databases"); err == nil && config.number("databases") > 0 {
-		count = int(config.number("databases"))
-	}
-	first, end := 0, count
-	if only >= 0 {
-		first, end = only, only+1
-	}
-	for db := first; db < end; db++ {
-		if err := x.database(db); err != nil {
-			return fmt.Errorf("database %d: %w", db, err)
-		}
-	}
-	return nil
-}
-
-func (x *exporter) database(db int) error {
-	if _, err := x.conn.Do("SELECT", db); err != nil {
+	})
+	if _ = bar.Clear(); err != nil && ctx.Err() != nil {
+		return errInterrupted
+	} else if err != nil {
 		return err
 	}
-	selected := false
-	for cursor := "0"; ; {
-		if x.ctx.Err() != nil {
-			return errInterrupted
-		}
-		page, err := redis.Values(x.conn.Do("SCAN", cursor, "COUNT", exportPage))
-		if err == nil && len(page) != 2 {
-			err = fmt.Errorf("SCAN answered %d values", len(page))
-		}
-		if err != nil {
-			return err
-		}
-		keys, err := redis.ByteSlices(page[1], nil)
-		if err != nil {
-			return err
-		}
-		if len(keys) > 0 && !selected {
-			selected = true
-			_ = x.write([]byte("SELECT"), decimal(int64(db)))
-		}
-		if err := x.page(keys); err != nil {
-			return err
-		}
-		if cursor, err = redis.String(page[0], nil); err != nil || cursor == "0" {
-			return err
-		}
-	}
-}
-
-// page exports keys. Keys that were deleted in the meantime are left out.
-func (x *exporter) page(keys [][]byte) error {
-	if x.dump {
-		return x.values(keys, []string{"MEMORY", "USAGE"}, "DUMP", x.restore)
-	}
-	kinds, err := redis.Strings(x.each(keys, "TYPE"))
-	if err != nil {
-		return err
-	}
-	var texts [][]byte
-	for i, kind := range kinds {
-		if kind == "string" {
-			texts = append(texts, keys[i])
-		} else if err := x.collection(kind, keys[i]); err != nil {
-			return fmt.Errorf("key %.100q: %w", keys[i], err)
-		}
-	}
-	return x.values(texts, []string{"STRLEN"}, "GET", x.set)
-}
-
-// each sends a command for every key and returns the replies.
-func (x *exporter) each(keys [][]byte, command ...string) ([]any, error) {
-	if len(keys) == 0 {
-		return []any{}, nil
-	}
-	for _, key := range keys {
-		args := redis.Args{}.AddFlat(command[1:]).Add(key)
-		if err := x.conn.Send(command[0], args...); err != nil {
-			return nil, err
-		}
-	}
-	return redis.Values(x.conn.Do(""))
-}
-
-// values exports keys whose values are the replies to the command get. The command size tells how large a
-// value is: one request asks for as many values as fit in exportBytes.
-func (x *exporter) values(keys [][]byte, size []string, get string, write func(key, value []byte, at int64)) error {
-	sizes, err := x.each(keys, size...)
-	if err != nil {
-		return err
-	}
-	for len(keys) > 0 {
-		n, total := 0, int64(0)
-		for ; n < len(keys); n++ {
-			size, _ := redis.Int64(sizes[n], nil) // 0 for a key that is gone
-			if total += size; n > 0 && total > exportBytes {
-				break
-			}
-		}
-		if err := x.some(keys[:n], get, write); err != nil {
-			return err
-		}
-		keys, sizes = keys[n:], sizes[n:]
+	e.summarise(result)
+	if left.unknown > 0 {
+		return fmt.Errorf("%d keys of types that can't be exported were left out", left.unknown)
 	}
 	return nil
 }
 
-// some exports the value and the expiry time of each key. It reads both in one pipeline, so that they match.
-func (x *exporter) some(keys [][]byte, get string, write func(key, value []byte, at int64)) error {
-	for _, key := range keys {
-		if err := errors.Join(x.conn.Send(get, key), x.conn.Send("PEXPIRETIME", key)); err != nil {
-			return err
+// targets applies --move-db. A database that a node does not have needs that flag, so that the export fails before anything is
+// loaded.
+func (e *exportCmd) targets(dbs []int) (map[int]int, error) {
+	for _, db := range dbs {
+		if _, named := e.MoveDB[db]; db >= export.Databases && !named {
+			return nil, fmt.Errorf("%s has keys in database %d, but a node has only %d databases: --move-db %[2]d=N writes them as database N",
+				e.Addr, db, export.Databases)
 		}
 	}
-	if err := x.conn.Flush(); err != nil {
-		return err
-	}
-	for _, key := range keys {
-		value, err := redis.Bytes(x.conn.Receive())
-		gone := errors.Is(err, redis.ErrNil) || isWrongType(err)
-		if err != nil && !gone {
-			return err
-		}
-		at, err := redis.Int64(x.conn.Receive())
-		if err != nil {
-			return err
-		}
-		if gone || at == noKey {
-			continue
-		}
-		write(key, value, max(at, 0))
-		x.keys++
-		_ = x.bar(len(key) + len(value))
-	}
-	return nil
+	return moveDatabases(e.MoveDB, dbs, e.Addr)
 }
 
-func (x *exporter) set(key, value []byte, at int64) {
-	_ = x.write([]byte("SET"), key, value)
-	_ = expireAt(x.write, key, at)
-}
-
-func (x *exporter) restore(key, payload []byte, at int64) {
-	_ = x.write([]byte("RESTORE"), key, decimal(at), payload, []byte("REPLACE"), []byte("ABSTTL"))
-}
-
-// write writes a command as a client sends it. Flush returns the errors.
-func (x *exporter) write(args ...[]byte) error {
-	fmt.Fprintf(x.out, "*%d\r\n", len(args))
-	for _, arg := range args {
-		fmt.Fprintf(x.out, "$%d\r\n", len(arg))
-		_, _ = x.out.Write(arg)
-		_, _ = x.out.WriteString("\r\n")
+// summarise says what was written, and what the target will lack.
+func (e *exportCmd) summarise(r export.Result) {
+	say := func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+	if r.Masters > 1 {
+		say("%d keys written, from %d masters", r.Keys, r.Masters)
+	} else {
+		say("%d keys written", r.Keys)
 	}
-	return nil
+	switch {
+	case r.LibrariesErr != nil:
+		say("libraries of functions, if there are any, were left out: %v", r.LibrariesErr)
+	case r.Libraries > 0 && e.isWhole():
+		say("%d libraries of functions written", r.Libraries)
+	case r.Libraries > 0:
+		say("%d libraries of functions were left out: --db and --match select only keys", r.Libraries)
+	}
+	if r.Longest > rdb.StringBytesMax {
+		say("a key or an element has %d bytes: proto-max-bulk-len of the target must allow that", r.Longest)
+	}
+}
+
+// putFrom stores the output of write under a name. A file appears only if write succeeds.
+func putFrom(ctx context.Context, name string, write func(io.Writer) error) error {
+	in, out := io.Pipe()
+	var writer sync.WaitGroup
+	writer.Go(func() { _ = out.CloseWithError(write(out)) })
+	defer writer.Wait()
+	defer in.Close()
+	return storeFlags{}.put(ctx, name, in, 0)
 }

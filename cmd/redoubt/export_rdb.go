@@ -1,17 +1,27 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/gomodule/redigo/redis"
+
+	"redoubt/internal/glob"
+	"redoubt/internal/rdb"
 )
 
 // writeRDB writes the RDB file that a node makes.
-func (e *exportCmd) writeRDB(ctx context.Context, conn redis.Conn) error {
+func (e *exportCmd) writeRDB(ctx context.Context, flags *nodeFlags) error {
+	conn, err := e.dial(flags)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
 	if _, err := conn.Do("REPLCONF", "rdb-only", 1, "rdb-for", e.For, "capa", "bulks"); err != nil {
 		return fmt.Errorf("%s sends no RDB file: %w", e.Addr, err)
 	}
@@ -20,18 +30,33 @@ func (e *exportCmd) writeRDB(ctx context.Context, conn redis.Conn) error {
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	file, bar := &syncReader{conn: conn}, newProgress(-1, "export")
-	if err := (storeFlags{}).put(ctx, e.RDB, io.TeeReader(file, bar), 0); err != nil {
+	keys := 0
+	err = putFrom(ctx, e.RDB, func(out io.Writer) (err error) {
+		if e.Match == nil {
+			_, err = io.Copy(out, io.TeeReader(file, bar))
+			return err
+		}
+		pattern := []byte(*e.Match)
+		matches := func(key []byte) bool { return glob.Match(pattern, key, false) }
+		keys, err = rdb.Filter(out, io.TeeReader(file, bar), time.Now().UnixMilli(), matches)
+		return cmp.Or(file.err, err)
+	})
+	if err != nil {
 		if ctx.Err() != nil {
 			return errInterrupted
 		}
 		return err
 	}
 	_ = bar.Finish()
-	fmt.Fprintf(os.Stderr, "%d bytes written, for %s\n", file.size, loadedBy[file.head])
+	written := fmt.Sprintf("%d bytes", file.size)
+	if e.Match != nil {
+		written = fmt.Sprintf("%d keys", keys)
+	}
+	fmt.Fprintf(os.Stderr, "%s written, for %s\n", written, loadedBy[file.head])
 	return nil
 }
 
-// loadedBy says who loads a file that begins so.
+// loadedBy maps the header of an RDB file to the servers that can load the file.
 var loadedBy = map[string]string{
 	"REDIS0010": "Redis 7.0 and later, and Valkey",
 	"REDIS0011": "Redis 7.2 and later, and Valkey",
@@ -40,12 +65,13 @@ var loadedBy = map[string]string{
 	"VALKEY080": "Valkey 9 and later: fields of hashes expire",
 }
 
-// syncReader reads the replies to SYNC: the parts of the file, and then OK. It ends in an error unless the file is whole.
+// syncReader reads the replies to SYNC: the parts of the file, and then OK. It ends in an error unless the file is complete.
 type syncReader struct {
 	conn redis.Conn
 	part []byte
 	head string // the first bytes, with the version of the format
 	size int64
+	err  error // why the file is not complete
 }
 
 func (r *syncReader) Read(b []byte) (int, error) {
@@ -55,9 +81,12 @@ func (r *syncReader) Read(b []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if r.part, err = redis.Bytes(reply, err); err != nil && r.size > 0 {
-			return 0, fmt.Errorf("the node has sent only a part of the file, %d bytes: %w", r.size, err)
+			r.err = fmt.Errorf("the node has sent only a part of the file, %d bytes: %w", r.size, err)
 		} else if err != nil {
-			return 0, fmt.Errorf("the node has sent no file: %w", err)
+			r.err = fmt.Errorf("the node has sent no file: %w", err)
+		}
+		if r.err != nil {
+			return 0, r.err
 		}
 		if r.size == 0 {
 			r.head = fmt.Sprintf("%.9s", r.part)

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/gomodule/redigo/redis"
+
+	"redoubt/internal/redisreply"
 )
 
 // healthCmd checks that a node answers and that its state is not corrupt.
 type healthCmd struct {
-	Addr       string        `help:"Client address of the node. Default: that of the node with these settings, on this machine."`
+	Addr       string        `help:"Client address of the node. Default: the local node that these settings describe."`
 	Timeout    time.Duration `help:"How long to wait." default:"10s"`
 	loginFlags `embed:""`
 }
@@ -47,21 +49,25 @@ func (h *healthCmd) Run(flags *nodeFlags) error {
 	if answer != "PONG" {
 		return fmt.Errorf("%s answered %q", h.Addr, answer)
 	}
-	status, err := askFields(conn, "RAFT", "STATUS")
+	status, err := redisreply.ToFields(conn.Do("RAFT", "STATUS"))
 	if isLoading(err) { // another node has answered the PING
+		return nil
+	}
+	if err != nil && strings.HasPrefix(err.Error(), "NOPERM ") {
+		fmt.Println("ok, as far as the node tells a user who may not call RAFT STATUS")
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if why := status.text("corrupt"); why != "" {
+	if why := status.Text("corrupt"); why != "" {
 		return fmt.Errorf(`%s is corrupt: %s; "redoubt help corrupt" says what to do`, h.Addr, why)
 	}
 	fmt.Println("ok")
 	return nil
 }
 
-// isLoading says whether a node lives, but does not have its data yet, and tells the user.
+// isLoading reports whether err comes from a node that is alive but still loading its data. If so, it prints a message.
 func isLoading(err error) bool {
 	if err == nil || !strings.HasPrefix(err.Error(), "LOADING ") {
 		return false
@@ -70,8 +76,8 @@ func isLoading(err error) bool {
 	return true
 }
 
-// useOwnAddress returns where clients on this machine reach the node with these settings, and switches TLS on if that
-// is the only way. Nobody else can listen there, so its certificate need not have the name.
+// useOwnAddress returns the local address of the node that these settings describe. It enables TLS if the node has no
+// plain listener. The certificate is not verified, because no other program can listen at that address.
 func (s *nodeFlags) useOwnAddress() string {
 	listen := s.Listen
 	if listen == "" {

@@ -9,15 +9,16 @@ import (
 // flagGroups are the headings of the help for the settings of a node. The tag of a flag has the key of its
 // group.
 var flagGroups = []kong.Group{
-	{Key: "start", Title: "To begin with:"},
+	{Key: "start", Title: "Getting started:"},
 	{Key: "network", Title: "Network:"},
 	{Key: "security", Title: "Security:"},
 	{Key: "clients", Title: "Clients:"},
 	{Key: "storage", Title: "Storage:"},
+	{Key: "archive", Title: "Archive:"},
 	{Key: "memory", Title: "Memory:"},
 	{Key: "processors", Title: "Processors:"},
 	{Key: "cluster", Title: "Cluster:"},
-	{Key: "logging", Title: "Log:"},
+	{Key: "logging", Title: "Logging:"},
 }
 
 // examples are shown below the help of a command; "" is the program.
@@ -59,6 +60,15 @@ the file that --config names (log-level debug): "redoubt help settings".
 `,
 	"restore": `The first node of a new cluster; others join it later:
   redoubt restore --from /backups/monday --data-dir /var/lib/redoubt
+  redoubt restore --from s3://bucket/archive --at "10m ago" --data-dir /var/lib/redoubt
+`,
+	"archive list": `  redoubt archive list s3://bucket/archive
+`,
+	"archive verify": `  redoubt archive verify s3://bucket/archive --identity key.txt
+`,
+	"archive find": `Find a mistake, and restore the state before it:
+  redoubt archive find s3://bucket/archive --command FLUSHALL
+  redoubt restore --from s3://bucket/archive --before INDEX --data-dir /var/lib/redoubt
 `,
 	"recover": `  redoubt recover --data-dir /var/lib/redoubt
 `,
@@ -69,6 +79,7 @@ the file that --config names (log-level debug): "redoubt help settings".
   REDOUBT_WITH_PASSWORD=... redoubt compare --with redis.example:6380 --with-tls
 `,
 	"export": `  redoubt export --addr 127.0.0.1:6379 | redis-cli -h other --pipe
+  redoubt export --addr 127.0.0.1:7101 --match 'cart:*' | redis-cli -h live --pipe
   redoubt export --addr 127.0.0.1:6379 --rdb dump.rdb
 `,
 	"completion": `  source <(redoubt completion bash)
@@ -81,17 +92,17 @@ the file that --config names (log-level debug): "redoubt help settings".
 `,
 }
 
-// topicNames are the topics in the order of reading.
+// topicNames lists the topics in the order of the manual page.
 var topicNames = []string{"cluster", "settings", "damage", "corrupt", "exit"}
 
 // topics are what "redoubt help" explains besides the commands.
 var topics = map[string]string{
 	"cluster": `Several nodes as one cluster
 
-The first nodes all get the same --cluster: the number of each node, and its address for
-the others. --id says which of them a node is. Of three nodes one may fail, of five two.
-After the first start, the cluster's own list of members counts. The addresses in --cluster
-then only say where to look for them.
+Start the initial nodes with the same --cluster, which lists the id and the Raft address of
+every node. --id selects a node's own entry. A cluster of three nodes tolerates one failed
+node, and a cluster of five tolerates two. After the first start, the cluster's own member
+list is authoritative, and the addresses in --cluster only help a node find the others.
 
   redoubt --id 1 --listen 10.0.0.1:6379 --data-dir /var/lib/redoubt \
     --cluster 1=10.0.0.1:16379,2=10.0.0.2:16379,3=10.0.0.3:16379
@@ -106,41 +117,42 @@ RAFT REPLACE lets a node that lost its disk join again. "redoubt status" shows a
 `,
 	"settings": `Settings of a node
 
-A setting is a flag, an environment variable or a line of a file. Flags win over the
-environment, and the environment over the file.
+A setting is a flag, an environment variable or a line of a file. Flags take
+precedence over the environment, and the environment takes precedence over the file.
 
   --log-level debug            flag
   REDOUBT_LOG_LEVEL=debug      environment
   log-level debug              line of the file that --config or REDOUBT_CONFIG names
 
-The file has the syntax of redis.conf, and may have all that CONFIG SET knows. Flags without
-a value are written "cluster-face yes". Sizes look like 67108864, 64mb and 1gb, times like
-500ms, 10s and 2m.
+The file has the syntax of redis.conf, and may contain every parameter of CONFIG SET.
+A flag without a value is written as "cluster-face yes". Sizes are written as 67108864,
+64mb or 1gb, and durations as 500ms, 10s or 2m.
 "redoubt check-config" checks the settings, "redoubt serve --help" lists them all.
 `,
 	"damage": `When a node refuses to start because of damaged files
 
 The node has changed nothing. Check the disk and the system log first.
 
-A node of several: the others go on. Move its data directory away, and start it on an empty
-one with its --cluster, or with --join and the address of another node. It prints a RAFT
-REPLACE or RAFT REMOVE command: send that to another node. After RAFT REPLACE start this
-one again. It gets all data from the leader.
+A node of a cluster: the other nodes keep serving. Move the node's data directory away,
+and start the node on an empty directory with its --cluster, or with --join and the address
+of another node. The node prints a RAFT REPLACE or RAFT REMOVE command; send that command
+to another node. After RAFT REPLACE, start the node again. It receives all data from the
+leader.
 
-Without --cluster and --join it would begin a new, empty cluster. Never start it with an
-older copy of its directory.
+Without --cluster and --join, the node would create a new, empty cluster. Never start a
+node on an older copy of its directory.
 
 A single node: restore a backup ("redoubt help restore"). Or keep a copy of the directory
-and start the node once with --accept-loss. It then has all writes in its log up to the
-damage; later ones are gone for good.
+and start the node once with --accept-loss. The node then keeps the writes that precede
+the damage in its log. Later writes are lost permanently.
 `,
 	"corrupt": `When nodes are corrupt
 
-A corrupt node has another state than the majority, or damaged rows, and answers CORRUPT.
-Replace it ("redoubt help damage"): the others have everything.
+A node is corrupt if its state differs from that of the majority or has damaged rows. It
+replies with CORRUPT. Replace the node ("redoubt help damage"); the others have all data.
 
-If all nodes are corrupt, they differ and no majority can tell which one is right. Stop them
-all, choose the node whose state is to count, and make a new cluster of it:
+If all nodes are corrupt, their states differ and no majority can decide which is right.
+Stop all nodes, choose the one whose state you trust, and make a new cluster from it:
 
   redoubt recover --data-dir /var/lib/redoubt --trust-state
 
@@ -160,8 +172,12 @@ docs/RECOVERY.md says how to compare the states first.
 // printHelp prints the help of the chosen command, without the settings that it ignores.
 func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	name := nameOf(ctx.Selected())
-	for _, flag := range ctx.Model.Flags {
-		first := flag.Group == nil || flag.Group.Key == "start" // all settings would hide the commands
+	for i, flag := range ctx.Model.Flags {
+		if name == "archive find" && flag.Name == "key" {
+			ctx.Model.Flags[i] = keyToFind(flag)
+			continue
+		}
+		first := flag.Group == nil || flag.Group.Key == "start" // listing all settings would bury the commands
 		if flag.Group != nil && !usesSetting(name, flag) || name == "" && !first {
 			flag.Hidden = true
 		}

@@ -70,7 +70,7 @@ func TestSettingsHaveGroups(t *testing.T) {
 
 func TestHelp(t *testing.T) {
 	serve := output(t, "serve", "--help")
-	for _, want := range []string{"To begin with:", "--listen", "Memory:", "--maxmemory", "Log:", "Examples:"} {
+	for _, want := range []string{"Getting started:", "--listen", "Memory:", "--maxmemory", "Logging:", "Examples:"} {
 		if !strings.Contains(serve, want) {
 			t.Errorf("the help of serve has no %q", want)
 		}

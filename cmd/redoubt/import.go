@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,13 +14,14 @@ import (
 
 	"redoubt/internal/aof"
 	"redoubt/internal/rdb"
+	"redoubt/internal/remote"
 )
 
-// importCmd writes the keys and functions in the files of a Redis into a running cluster.
+// importCmd writes the keys and functions in Redis's data files into a running cluster.
 type importCmd struct {
 	nodeAddr    `embed:""`
 	SkipUnknown bool        `help:"Leave out keys and commands that are not known here, such as those of modules, and exit with 0."`
-	MoveDB      map[int]int `placeholder:"FROM=TO" help:"Write a database of the file to another one, which the file does not use. May be repeated."`
+	MoveDB      map[int]int `placeholder:"FROM=TO" help:"Import database FROM of the file into database TO, which the file must not use. May be repeated."`
 	File        string      `arg:"" help:"An RDB file, an append-only file, or the directory of such files (appendonlydir)." type:"path"`
 }
 
@@ -31,7 +33,7 @@ func (i *importCmd) Run(flags *nodeFlags) error {
 	if err != nil {
 		return err
 	}
-	found := survey{dbs: make(map[int]bool)} // reads all first, so that nothing of a damaged file is imported
+	found := survey{dbs: make(map[int]bool)} // a first pass, so that nothing is imported from a damaged file
 	ignored, err := readFiles(ctx, files, &found, "check")
 	if err != nil {
 		return nothingWritten(err)
@@ -53,7 +55,7 @@ func (i *importCmd) Run(flags *nodeFlags) error {
 
 func nothingWritten(err error) error { return fmt.Errorf("%w: nothing was written", err) }
 
-// survey finds out what files have.
+// survey is an aof.Handler that records which databases the files use and whether they contain commands.
 type survey struct {
 	dbs         map[int]bool
 	hasCommands bool
@@ -96,13 +98,13 @@ type progressUntil struct {
 }
 
 func (w progressUntil) Write(b []byte) (int, error) {
-	_, _ = w.bar.Write(b) // it complains when a file has grown
+	_, _ = w.bar.Write(b) // the bar returns an error if a file has grown
 	return len(b), w.ctx.Err()
 }
 
-// replay executes the commands of the files in a temporary directory, and writes the keys that they leave.
+// replay executes the commands of the files in a temporary directory, and writes the resulting keys.
 func (i *importCmd) replay(ctx context.Context, flags *nodeFlags, files []string, left *leftOut) (err error) {
-	conn, err := i.connect(flags, nil) // a wrong address or password should not show after an hour
+	conn, err := i.connect(flags, nil) // report a wrong address or password before the long replay
 	if err != nil {
 		return err
 	}
@@ -127,7 +129,7 @@ func (i *importCmd) replay(ctx context.Context, flags *nodeFlags, files []string
 	return i.write(ctx, flags, dbs, left, replay.Result)
 }
 
-// usableKeys keeps keys from a handler that can't be imported.
+// usableKeys wraps a handler, and filters out the keys that cannot be imported.
 type usableKeys struct {
 	aof.Handler
 	left *leftOut
@@ -140,7 +142,7 @@ func (u usableKeys) Key(e *rdb.Entry) error {
 	return u.Handler.Key(e)
 }
 
-// write writes what a source has, whose keys are in these databases.
+// write sends everything that source produces to the node. dbs lists the databases that the source uses.
 func (i *importCmd) write(ctx context.Context, flags *nodeFlags, dbs []int, left *leftOut, source func(aof.Handler) error) error {
 	conn, err := i.connect(flags, dbs)
 	if err != nil {
@@ -148,11 +150,12 @@ func (i *importCmd) write(ctx context.Context, flags *nodeFlags, dbs []int, left
 	}
 	defer conn.Close()
 	im := importer{ctx: ctx, conn: conn, db: -1, moved: i.MoveDB, left: left}
-	if err = source(&im); err == nil {
-		err = im.flush()
-	}
-	if err != nil {
-		return fmt.Errorf("%w (up to %d keys were written; the import can be repeated)", err, im.written)
+	if err := cmp.Or(source(&im), im.flush()); err != nil {
+		partly := ""
+		if im.unsure > 0 {
+			partly = fmt.Sprintf(", and %d more may have been, wholly or in part", im.unsure)
+		}
+		return fmt.Errorf("%w (%d keys were written%s; the import can be repeated)", err, im.written, partly)
 	}
 	fmt.Printf("%d keys written\n", im.written)
 	if im.libraries > 0 {
@@ -161,22 +164,17 @@ func (i *importCmd) write(ctx context.Context, flags *nodeFlags, dbs []int, left
 	return nil
 }
 
-// connect connects to a node that has a database for each of these.
+// connect connects to the node, and checks that each of dbs maps to a distinct database that exists there.
 func (i *importCmd) connect(flags *nodeFlags, dbs []int) (redis.Conn, error) {
-	last, from := 0, make(map[int]int) // databases of the file, by where their keys go
-	for _, db := range dbs {
-		to := target(i.MoveDB, db)
-		if other, used := from[to]; to < 0 {
-			return nil, fmt.Errorf("--move-db: there is no database %d", to)
-		} else if used {
-			return nil, fmt.Errorf("the databases %d and %d of %s would both go to database %d", other, db, i.File, to)
-		}
-		from[to], last = db, max(last, to)
-	}
-	conn, err := i.dial(flags)
+	targets, err := moveDatabases(i.MoveDB, dbs, i.File)
 	if err != nil {
 		return nil, err
 	}
+	conn, err := i.dialMaster(flags)
+	if err != nil {
+		return nil, err
+	}
+	last := slices.Max(append(slices.Collect(maps.Values(targets)), 0))
 	if _, err = conn.Do("SELECT", last); err == nil {
 		return conn, nil
 	}
@@ -187,7 +185,39 @@ func (i *importCmd) connect(flags *nodeFlags, dbs []int) (redis.Conn, error) {
 	return nil, err
 }
 
-// target returns where the keys of a database go.
+// dialMaster connects to the node, or to its leader if the node would redirect writes there.
+func (i *importCmd) dialMaster(flags *nodeFlags) (redis.Conn, error) {
+	conn, err := i.dial(flags)
+	if err != nil {
+		return nil, err
+	}
+	slots, _ := remote.ReadSlots(conn, i.Addr) // if the node does not tell, the first write shows whether it is the leader
+	masters := slots.Masters(i.Addr)
+	if len(masters) == 1 && masters[0] == i.Addr {
+		return conn, nil
+	}
+	if _ = conn.Close(); len(masters) > 1 {
+		return nil, fmt.Errorf("%s is a node of a Redis Cluster with %d masters, and import writes to only one server", i.Addr, len(masters))
+	}
+	return i.dialer(flags)(masters[0])
+}
+
+// moveDatabases returns the target of each of the databases of a source. No two of them may have the same target.
+func moveDatabases(moved map[int]int, dbs []int, source string) (targets map[int]int, err error) {
+	targets, from := make(map[int]int), make(map[int]int)
+	for _, db := range dbs {
+		to := target(moved, db)
+		if other, used := from[to]; to < 0 {
+			return nil, fmt.Errorf("--move-db: there is no database %d", to)
+		} else if used {
+			return nil, fmt.Errorf("the databases %d and %d of %s would both go to database %d", other, db, source, to)
+		}
+		targets[db], from[to] = to, db
+	}
+	return targets, nil
+}
+
+// target returns the database to which the keys of db are written.
 func target(moved map[int]int, db int) int {
 	if to, is := moved[db]; is {
 		return to

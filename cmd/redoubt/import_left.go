@@ -15,11 +15,11 @@ import (
 // leftOut names and counts what an import leaves out.
 type leftOut struct {
 	counts  map[string]int // by kind
-	unknown int            // those of them that --skip-unknown accepts
-	failed  int            // those that are damaged, too large or refused
+	unknown int            // items that --skip-unknown accepts
+	failed  int            // items that are damaged, too large or refused
 }
 
-// namedKeys is how many things of a kind are named.
+// namedKeys is the maximum number of items of one kind that are reported individually.
 const namedKeys = 20
 
 func newLeftOut(ignored aof.Ignored) *leftOut {
@@ -30,7 +30,7 @@ func newLeftOut(ignored aof.Ignored) *leftOut {
 	}}
 }
 
-// name counts a thing, and describes the first ones of its kind.
+// name counts an omitted item, and prints a line for it unless namedKeys of its kind were printed already.
 func (l *leftOut) name(kind, format string, args ...any) {
 	if l.counts[kind]++; l.counts[kind] <= namedKeys {
 		fmt.Fprintf(os.Stderr, format+"\n", args...)
@@ -48,7 +48,7 @@ func (l *leftOut) library(source []byte, why string) {
 }
 
 func (l *leftOut) command(r aof.Refusal) {
-	call := r.Args[:min(len(r.Args), 2)] // most have their key there
+	call := r.Args[:min(len(r.Args), 2)] // for most commands, the name and the key
 	switch {
 	case r.Unknown:
 		l.unknown++
@@ -85,7 +85,7 @@ func (l *leftOut) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
 	return v, true
 }
 
-// report lists what was left out, and returns an error if something is missing, unless skip accepts that.
+// report lists what was left out, and returns an error if the import is incomplete. With skip, unknown items are no error.
 func (l *leftOut) report(skip bool) error {
 	for _, what := range slices.Sorted(maps.Keys(l.counts)) {
 		if l.counts[what] > 0 {

@@ -1,17 +1,19 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt/internal/rdb"
+	"redoubt/internal/rebuild"
+	"redoubt/internal/redisreply"
 )
 
-// Limits of what is sent before the replies are read.
+// These limits bound a pipeline: the replies are read when either is reached.
 const (
 	pipelineCommands = 1000
 	pipelineBytes    = 4 << 20
@@ -25,50 +27,57 @@ const importPayload = 1 << 20
 type importer struct {
 	ctx   context.Context
 	conn  redis.Conn
-	moved map[int]int // databases whose keys go to others
+	moved map[int]int // see importCmd.MoveDB
 	left  *leftOut
 
 	db      int
-	key     *sentKey   // that is being written
-	pending []*sentKey // keys that the commands without a reply so far belong to
+	key     *sentKey   // the key that is being written
+	pending []*sentKey // the key of each command whose reply is outstanding
 	bytes   int
 
 	written, libraries int
+	unsure             int // keys that are not counted as written, although commands may have changed them
 }
 
 // sentKey is a key whose commands were sent.
 type sentKey struct {
 	db      int
 	name    []byte
-	counted bool // as written
+	expired bool // the key is counted as left out
+	waiting int  // replies that are outstanding, plus one until the last command was sent
+	unsure  bool // included in importer.unsure
+	failed  bool
 }
 
 // Key is part of aof.Handler.
-func (i *importer) Key(e *rdb.Entry) error {
+func (i *importer) Key(e *rdb.Entry) (err error) {
 	v, ok := i.left.valueOf(e)
 	if !ok {
 		return nil
 	}
 	if to := target(i.moved, e.DB); to != i.db {
 		i.db, i.key = to, nil
-		if err := i.send([]byte("SELECT"), decimal(int64(to))); err != nil {
+		if err := i.send([]byte("SELECT"), rebuild.Decimal(int64(to))); err != nil {
 			return err
 		}
 	}
-	i.key = &sentKey{db: e.DB, name: e.Key, counted: e.ExpireAt == 0 || e.ExpireAt > time.Now().UnixMilli()}
-	if i.key.counted {
-		i.written++
-	} else {
+	i.key = &sentKey{db: e.DB, name: e.Key, waiting: 1, expired: e.ExpireAt != 0 && e.ExpireAt <= time.Now().UnixMilli()}
+	if i.key.expired {
 		i.left.counts["keys that had expired"]++ // the cluster decides that by its own clock
 	}
 	switch {
 	case v != nil && len(e.Value) <= importPayload:
-		return i.send([]byte("RESTORE"), e.Key, decimal(e.ExpireAt), rdb.Seal(e.Value), []byte("REPLACE"), []byte("ABSTTL"))
+		err = i.send([]byte("RESTORE"), e.Key, rebuild.Decimal(e.ExpireAt), rdb.Seal(e.Value), []byte("REPLACE"), []byte("ABSTTL"))
 	case rdb.KindOf(e.Value) == rdb.String:
 		text, _ := rdb.AnyString(e.Value)
-		return writeString(i.send, e.Key, text, e.ExpireAt)
+		err = rebuild.String(i.send, e.Key, text, e.ExpireAt)
+	default:
+		err = rebuild.Value(i.send, e.Key, v, e.ExpireAt)
 	}
-	return writeValue(i.send, e.Key, v, e.ExpireAt)
+	if err == nil {
+		i.key.waiting--
+	}
+	return err
 }
 
 // Library is part of aof.Handler.
@@ -85,54 +94,67 @@ func (i *importer) Library(source []byte) error {
 	return err
 }
 
-// Command is part of aof.Handler. The file had none when it was checked.
+// Command is part of aof.Handler. It fails, because the file had no commands in the first pass.
 func (i *importer) Command(int, [][]byte) error {
-	return errors.New("it has changed while it was read")
+	return errors.New("the file has changed while it was read")
 }
 
-// send sends a command, and reads the replies when enough are pending.
+// send sends a command. It first reads the replies to the earlier ones if enough are pending.
 func (i *importer) send(args ...[]byte) error {
+	if len(i.pending) >= pipelineCommands || i.bytes >= pipelineBytes {
+		if err := i.flush(); err != nil {
+			return err
+		}
+	}
+	if i.ctx.Err() != nil {
+		return errInterrupted
+	}
 	list := make([]any, len(args)-1)
 	for k, arg := range args[1:] {
 		list[k] = arg
 		i.bytes += len(arg)
 	}
-	if err := i.conn.Send(string(args[0]), list...); err != nil {
-		return err
+	if i.pending = append(i.pending, i.key); i.key != nil {
+		i.key.waiting++
 	}
-	i.pending = append(i.pending, i.key)
-	if len(i.pending) >= pipelineCommands || i.bytes >= pipelineBytes {
-		return i.flush()
-	}
-	return nil
+	return i.conn.Send(string(args[0]), list...)
 }
 
-// flush reads all replies.
+// flush reads all replies, also after an error, because the node may have executed the later commands.
 func (i *importer) flush() error {
-	if i.ctx.Err() != nil {
-		return errInterrupted
-	}
-	if err := i.conn.Flush(); err != nil {
-		return err
-	}
+	first := i.conn.Flush()
 	for _, key := range i.pending {
-		switch _, err := i.conn.Receive(); {
-		case err == nil:
-		case key == nil || !isRefusal(err):
-			return err
-		case key.counted:
-			key.counted = false
-			i.written--
-			i.left.failed++
-			i.left.key(key.db, key.name, "refused by the node", ": "+err.Error())
+		_, err := i.conn.Receive()
+		if key == nil || !isRefusal(err) {
+			first = cmp.Or(first, err)
+		}
+		if key != nil && !key.expired {
+			i.count(key, err)
 		}
 	}
 	i.pending, i.bytes = i.pending[:0], 0
-	return nil
+	return first
 }
 
-// isRefusal tells whether an error is a node's answer to what one command asks for, and says nothing about the next.
+// count accounts for the outcome of a command for a key.
+func (i *importer) count(key *sentKey, err error) {
+	if isRefusal(err) && !key.failed {
+		i.left.failed++
+		i.left.key(key.db, key.name, "refused by the node", ": "+err.Error())
+	}
+	key.failed = key.failed || err != nil
+	executed := !redisreply.IsError(err, "") || redisreply.IsError(err, "UNCERTAIN") // or it may have been
+	if executed && !key.unsure {
+		key.unsure = true
+		i.unsure++
+	}
+	if key.waiting--; key.waiting == 0 && !key.failed {
+		i.unsure--
+		i.written++
+	}
+}
+
+// isRefusal reports whether err rejects only a single command, so that later commands may still succeed.
 func isRefusal(err error) bool {
-	var reply redis.Error
-	return errors.As(err, &reply) && strings.HasPrefix(string(reply), "ERR ") && !strings.HasPrefix(string(reply), "ERR Protocol error")
+	return redisreply.IsError(err, "ERR ") && !redisreply.IsError(err, "ERR Protocol error")
 }

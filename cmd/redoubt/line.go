@@ -21,7 +21,7 @@ import (
 type fileReader struct {
 	*settingsFile
 	flags   map[string]*kong.Flag
-	first   map[string]int // the line that has a setting, by conffile.Key
+	first   map[string]int // the line number of each setting, by conffile.Key
 	hasData bool           // the node was started before
 }
 
@@ -30,7 +30,7 @@ func (r *fileReader) take(l *conffile.Line) error {
 	flag := r.flags[l.Name]
 	isParameter, err := server.CheckParameter(l.Name, l.Value())
 	switch {
-	case flag != nil && (flag.Group != nil || !isParameter || err != nil): // "timeout 5s" is of commands, "timeout 300" of CONFIG
+	case flag != nil && (flag.Group != nil || !isParameter || err != nil): // "timeout 5s" is a flag, "timeout 300" a parameter
 		if err := r.once(l); err != nil {
 			return err
 		}
@@ -54,15 +54,15 @@ func (r *fileReader) take(l *conffile.Line) error {
 	return r.once(l)
 }
 
-// logLevels has the values of log-level for those of loglevel.
+// logLevels maps the values of Redis's loglevel to those of log-level.
 var logLevels = map[string]string{"debug": "debug", "verbose": "debug", "notice": "info", "warning": "warn", "nothing": "error"}
 
-// unknown returns what is wrong with a line whose name is no setting. What stands alone in a line may be a password.
+// unknown returns the error for an unknown setting. A single word on a line is not quoted, since it may be a password.
 func unknown(l *conffile.Line) error {
 	if l.Name == "" || l.Plain == "" {
-		return errors.New(`this is no setting: a line has a name, a space and a value; "redoubt serve --help" lists the names, without the --`)
+		return errors.New(`unknown setting: a line has a name, a space and a value; "redoubt serve --help" lists the names, without the --`)
 	}
-	return fmt.Errorf(`%s is no setting; "redoubt serve --help" lists them, without the --`, l.Name)
+	return fmt.Errorf(`unknown setting %s; "redoubt serve --help" lists the names, without the --`, l.Name)
 }
 
 // once refuses a second line for a setting.
@@ -91,7 +91,7 @@ func (r *fileReader) takeFlag(flag *kong.Flag, l *conffile.Line) error {
 	if fault == "" && len(l.Words) > 1 && strings.Contains(value, " ") {
 		fault = "a value with spaces needs quotes, and a comment a line of its own"
 	}
-	if (value != l.Plain || fault != "") && r.meansPlain(flag, l, value, fault) {
+	if (value != l.Plain || fault != "") && r.isLiteral(flag, l, value, fault) {
 		value, fault = l.Plain, ""
 	}
 	if fault == "" {
@@ -110,16 +110,16 @@ func (r *fileReader) takeFlag(flag *kong.Flag, l *conffile.Line) error {
 	switch {
 	case flag.Group != nil:
 	case strings.HasPrefix(flag.Name, "password"):
-		r.note(l, forCommands+": requirepass protects that")
+		r.note(l, forCommands+": use requirepass to protect the node")
 	default:
 		r.note(l, forCommands)
 	}
 	return nil
 }
 
-// meansPlain tells whether a value is meant with its quotes and comments as they stand there. The first release read
-// all lines so, and the node's data and files have to be found again.
-func (r *fileReader) meansPlain(flag *kong.Flag, l *conffile.Line, value, fault string) bool {
+// isLiteral reports whether a value must be taken literally, including its quotes and comments. The first release read
+// all lines that way, and an upgraded node must still find its data and files.
+func (r *fileReader) isLiteral(flag *kong.Flag, l *conffile.Line, value, fault string) bool {
 	isThere := exists(l.Plain) && (fault != "" || !exists(value))
 	if flag.Name == "data-dir" {
 		isThere = redoubt.HasData(l.Plain)
@@ -130,7 +130,7 @@ func (r *fileReader) meansPlain(flag *kong.Flag, l *conffile.Line, value, fault 
 	case isFile(flag) && isThere:
 		r.note(l, "quotes and all that follows them count as a part of the name, since the file is there; to keep it, write "+flag.Name+" "+words.Quote(l.Plain))
 		return true
-	case isFile(flag) && flag.Name != "aclfile" || fault == "" || !r.hasData && flag.Group != nil: // ACL SAVE makes its file
+	case isFile(flag) && flag.Name != "aclfile" || fault == "" || !r.hasData && flag.Group != nil: // ACL SAVE creates the aclfile
 		return false
 	}
 	r.note(l, "the value is all that follows the name, as when the node was started first; put it in quotes")
@@ -145,10 +145,10 @@ func (r *fileReader) note(l *conffile.Line, text string) {
 	r.Notes = append(r.Notes, fmt.Sprintf("%s: line %d: %s: %s", r.Name, l.Number, l.Name, text))
 }
 
-// switches are the ways to write yes and no.
+// switches maps the accepted spellings of a boolean to yes or no.
 var switches = map[string]string{"yes": "yes", "on": "yes", "true": "yes", "1": "yes", "no": "no", "off": "no", "false": "no", "0": "no"}
 
-// check returns the value as the flag wants it, or what is wrong.
+// check validates the value of a flag. It returns either the normalized value or a description of the error.
 func check(flag *kong.Flag, value string) (as, fault string) {
 	word := strings.ToLower(value)
 	if flag.IsBool() {

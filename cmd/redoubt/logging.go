@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// logJSON is the log format for programs.
+// logJSON is the machine-readable log format.
 const logJSON = "json"
 
 // newLogger returns the logger of the process, and a function that writes out queued lines.

@@ -15,24 +15,25 @@ import (
 )
 
 // cli is the command line. Every flag is also an environment variable (--log-level is REDOUBT_LOG_LEVEL) and
-// a line of the file that --config names (log-level debug). Flags win over the environment, and the
-// environment over the file.
+// a line of the file that --config names (log-level debug). Flags take precedence over the environment, and
+// the environment over the file.
 type cli struct {
 	Version kong.VersionFlag `env:"-" help:"Print the version and exit."`
-	Config  configFlag       `group:"start" placeholder:"FILE" help:"Read settings from this file, one a line: name value."`
-	File    settingsFile     `kong:"-"` // that Config names
+	Config  configFlag       `group:"start" placeholder:"FILE" help:"Read settings from this file, one per line: name value."`
+	File    settingsFile     `kong:"-"` // the file that Config names
 	Node    nodeFlags        `embed:""`
 
 	Serve         serveCmd         `cmd:"" default:"1" help:"Run a node. This is the default command."`
-	CheckConfig   checkConfigCmd   `cmd:"" help:"Check the settings of a node without starting it, or a redis.conf; exit with 0 if they are good."`
-	ConvertConfig convertConfigCmd `cmd:"" help:"Write the settings of a node that takes the place of the Redis with this redis.conf."`
+	CheckConfig   checkConfigCmd   `cmd:"" help:"Check the settings of a node, or a redis.conf, without starting the node; exit with 0 if they are valid."`
+	ConvertConfig convertConfigCmd `cmd:"" help:"Convert a redis.conf into the settings of a node."`
 
 	Health  healthCmd  `cmd:"" help:"Check that a node answers and is not corrupt; exit with 0 if so."`
 	Status  statusCmd  `cmd:"" help:"Show the nodes of a cluster; exit with 0 if it has a leader."`
 	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or check a backup."`
-	Restore restoreCmd `cmd:"" help:"Make the data directory of a new cluster's node from a backup (--data-dir, --id, --cluster)."`
-	Recover recoverCmd `cmd:"" help:"Give up a cluster that has lost its majority for good, and make a new one from a stopped node's --data-dir."`
-	Skip    skipCmd    `cmd:"" help:"Find a log entry that stops every node, and pass it over (--data-dir of each stopped node)."`
+	Restore restoreCmd `cmd:"" help:"Create the data directory of a new cluster's node from a backup or an archive (--data-dir, --id, --cluster)."`
+	Archive archiveCmd `cmd:"" help:"List, verify or search a continuous archive."`
+	Recover recoverCmd `cmd:"" help:"Abandon a cluster that has permanently lost its majority, and create a new one from a stopped node's --data-dir."`
+	Skip    skipCmd    `cmd:"" help:"Find a log entry that stops every node, and skip it (--data-dir of each stopped node)."`
 	Import  importCmd  `cmd:"" help:"Write the keys of an RDB or append-only file of Redis or Valkey into a running cluster."`
 	Export  exportCmd  `cmd:"" help:"Write the keys of a running cluster as commands for redis-cli --pipe, or as an RDB file."`
 	Compare compareCmd `cmd:"" help:"Compare the keys of a running cluster with those of a Redis; exit with 0 if they are the same."`
@@ -50,7 +51,7 @@ func newParser(c *cli) *kong.Kong {
 		kong.ExplicitGroups(flagGroups), kong.Help(printHelp), kong.ValueFormatter(withoutEnv),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true}),
 		kong.Vars{"version": "redoubt " + builtAs().String()},
-		kong.DefaultEnvars("REDOUBT"), kong.Bind(&c.File))
+		kong.DefaultEnvars("REDOUBT"), kong.Bind(&c.File, &c.Node))
 	if err != nil {
 		panic(err) // the definition above is wrong
 	}
@@ -63,7 +64,7 @@ func main() {
 	if errors.As(err, new(faults)) {
 		fail(err)
 	}
-	if err != nil && len(os.Args) > 1 && strings.HasSuffix(os.Args[1], ".conf") && exists(os.Args[1]) { // as redis-server is started
+	if err != nil && len(os.Args) > 1 && strings.HasSuffix(os.Args[1], ".conf") && exists(os.Args[1]) { // redis-server takes its file as the first argument
 		fail(fmt.Errorf("a node takes its settings by --config %s\n%s", os.Args[1], adviceForRedis(os.Args[1])))
 	}
 	if err != nil { // kong would print a page of usage before it
@@ -86,8 +87,7 @@ var movingTools = []string{"import", "export", "compare", "convert-config"}
 
 // failedCommand returns the command whose flags were wrong.
 func failedCommand(err error) string {
-	var parse *kong.ParseError
-	if errors.As(err, &parse) && parse.Context != nil && parse.Context.Selected() != nil {
+	if parse, ok := errors.AsType[*kong.ParseError](err); ok && parse.Context != nil && parse.Context.Selected() != nil {
 		return parse.Context.Selected().FullPath()
 	}
 	return "redoubt"
@@ -95,8 +95,8 @@ func failedCommand(err error) string {
 
 // Exit codes besides 0 and 1.
 const (
-	exitUndecided = 2 // of a comparison
-	exitForGood   = 3 // of a node that must not be started again on its directory
+	exitUndecided = 2 // a comparison could not compare all keys
+	exitPermanent = 3 // the node must not be started again on its directory
 )
 
 func fail(err error) {
@@ -114,7 +114,7 @@ func failJSON(err error) {
 
 func exit(err error) {
 	if errors.As(err, new(*redoubt.RemovedError)) || errors.As(err, new(*redoubt.CopyError)) {
-		os.Exit(exitForGood)
+		os.Exit(exitPermanent)
 	}
 	if errors.Is(err, errUndecided) {
 		os.Exit(exitUndecided)

@@ -50,7 +50,7 @@ func (m manual) Groups() (groups []settingGroup) {
 	return groups
 }
 
-// Topics returns the texts that the help has besides those of commands.
+// Topics returns the texts of the help topics.
 func (m manual) Topics() (texts []string) {
 	for _, name := range topicNames {
 		texts = append(texts, topics[name])

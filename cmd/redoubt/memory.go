@@ -9,36 +9,38 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"redoubt/internal/await"
 	"redoubt/internal/memory"
 )
 
 const (
-	// The heap may grow by GOGC percent of what is in use before garbage is collected: up to gcPercentMax here,
-	// gcPercentDefault in Go.
+	// gcPercentMax is the highest GOGC that tuneGC sets, and gcPercentDefault is Go's default.
 	gcPercentMax, gcPercentDefault = 1000, 100
-	// It may always grow by gcMinGrowth bytes, and by a part of what is in use beyond gcExempt.
+	// Between collections the heap may grow by gcMinGrowth bytes, or by 1/gcGrowthPart of the live bytes above gcExempt
+	// if that is more.
 	gcMinGrowth, gcGrowthPart, gcExempt = 64 << 20, 3, 320 << 20
-	// While it stays within gcSmallHeap, and within a part of the machine's memory, it may double, but by gcSmallGrowth at most.
+	// A small heap may double, by at most gcSmallGrowth bytes, as long as it stays within both gcSmallHeap and
+	// 1/gcSmallPart of the machine's memory.
 	gcSmallHeap, gcSmallPart, gcSmallGrowth = 384 << 20, 8, 128 << 20
 
 	gcInterval = 100 * time.Millisecond
 	liveHeap   = "/gc/heap/live:bytes"
 	allocated  = "/gc/heap/allocs:bytes"
 
-	// A process is at rest when it has allocated less than restBytes in restLooks intervals.
-	restBytes, restLooks = 4 << 20, 20
-	// With a heap of less than smallHeap bytes it takes smallHeapLooks intervals. There is little to give back, and taking it
-	// again would slow down each burst of requests after a short pause.
-	smallHeap, smallHeapLooks = 256 << 20, 150
+	// A process is idle when it has allocated less than idleBytes in idleSamples intervals.
+	idleBytes, idleSamples = 4 << 20, 20
+	// With a heap below smallHeap bytes, the period is smallHeapSamples intervals. There is little memory to release, and
+	// faulting it in again would slow down every burst of requests that follows a short pause.
+	smallHeap, smallHeapSamples = 256 << 20, 150
 )
 
-// memoryLeast is what a node needs under load, with the smallest caches.
-const memoryLeast = 480 << 20
+// minMemory is the memory that a node needs under load, with the smallest caches.
+const minMemory = 480 << 20
 
-// lowMemory returns a warning if the system may end the process under load: if less memory is available (0: unknown)
-// than caches and buffers may take, or any node.
-func lowMemory(available, most int64) string {
-	need := max(most, memoryLeast)
+// lowMemory returns a warning if the process risks an OOM kill under load, or "" if it does not. available is 0 if
+// unknown, and budget is the maximum size of the caches and buffers.
+func lowMemory(available, budget int64) string {
+	need := max(budget, minMemory)
 	if available == 0 || available >= need {
 		return ""
 	}
@@ -46,17 +48,18 @@ func lowMemory(available, most int64) string {
 		available>>20, need>>20)
 }
 
-// tuneGC sets how far the heap may grow before garbage is collected, as long as ctx lasts. By default Go
-// collects when the heap has doubled. That is too often for a node with little data, several times a second,
-// and too late for one with much: its heap may grow by an eighth to a third. More room gains little, because the kernel provides
-// fresh memory page by page, which costs nearly as much as the collections that it saves. It also sets memoryLimit by the
-// most bytes that caches and buffers take. GOGC and GOMEMLIMIT in the environment take precedence.
+// tuneGC adjusts GOGC and the memory limit to the live heap until ctx is done. budget is the maximum size of the caches
+// and buffers. GOGC and GOMEMLIMIT in the environment take precedence.
 //
-// Go would keep that room for good. When the node comes to rest, the system gets it back.
-func tuneGC(ctx context.Context, most int64) {
+// By default Go collects when the heap has doubled. A node with little data would then collect several times a second,
+// and a node with much data would need twice its size; a large heap may grow by an eighth to a third instead. More
+// headroom gains little, because the page faults of fresh memory cost nearly as much as the collections that they save.
+//
+// Go would keep the headroom indefinitely, so tuneGC returns it to the operating system when the node becomes idle.
+func tuneGC(ctx context.Context, budget int64) {
 	percentIsSet, limitIsSet := os.Getenv("GOGC") != "", os.Getenv("GOMEMLIMIT") != ""
 	sample := []metrics.Sample{{Name: liveHeap}, {Name: allocated}}
-	var rest rest
+	var idle idleDetector
 	ticker := time.NewTicker(gcInterval)
 	defer ticker.Stop()
 	percent, limit, available := gcPercentDefault, int64(math.MaxInt64), memory.Available()
@@ -68,54 +71,51 @@ func tuneGC(ctx context.Context, most int64) {
 			debug.SetGCPercent(p)
 			percent = p
 		}
-		if l := memoryLimit(most, live, available); !limitIsSet && l != limit {
+		if l := memoryLimit(budget, live, available); !limitIsSet && l != limit {
 			debug.SetMemoryLimit(l)
 			limit = l
 		}
-		if rest.begins(sample[1].Value.Uint64(), live) {
+		if idle.becameIdle(sample[1].Value.Uint64(), live) {
 			debug.FreeOSMemory()
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !await.Receive(ctx, ticker.C) {
 			return
 		}
 	}
 }
 
-// rest notices when a process stops allocating.
-type rest struct {
-	looks int
-	// What had been allocated when these looks began, and when the last rest did.
-	lately, rested uint64
+// idleDetector notices when a process stops allocating.
+type idleDetector struct {
+	samples int
+	// The total bytes allocated at the start of the current period, and at the start of the last idle phase.
+	periodStart, idleStart uint64
 }
 
-// begins is called in each interval, with the bytes allocated so far and those in use. It is true once when the process has
-// come to rest after work that may have left much garbage.
-func (r *rest) begins(allocated, live uint64) bool {
-	if r.looks++; r.looks < restLooks || live < smallHeap && r.looks < smallHeapLooks {
+// becameIdle is called once per interval with the total bytes allocated and the live bytes. It returns true once when the
+// process has become idle after work that may have left much garbage.
+func (r *idleDetector) becameIdle(allocated, live uint64) bool {
+	if r.samples++; r.samples < idleSamples || live < smallHeap && r.samples < smallHeapSamples {
 		return false
 	}
-	begins := allocated-r.lately < restBytes*uint64(r.looks)/restLooks && allocated-r.rested > gcMinGrowth
-	if r.looks, r.lately = 0, allocated; begins {
-		r.rested = allocated
+	idle := allocated-r.periodStart < idleBytes*uint64(r.samples)/idleSamples && allocated-r.idleStart > gcMinGrowth
+	if r.samples, r.periodStart = 0, allocated; idle {
+		r.idleStart = allocated
 	}
-	return begins
+	return idle
 }
 
-// gcPercent returns by how many percent a heap with live bytes in use may grow. available is the memory there is; 0: unknown.
+// gcPercent returns the GOGC value for a heap with the given live bytes. available is the usable memory, or 0 if unknown.
 func gcPercent(live uint64, available int64) int {
 	small := min(gcSmallHeap, uint64(available)/gcSmallPart)
 	growth := max((live-min(live, gcExempt))/gcGrowthPart, gcMinGrowth, min(live, gcSmallGrowth, small-min(live, small)))
 	return int(min(100*growth/max(live, 1), gcPercentMax)) // live is 0 before the first collection
 }
 
-// memoryLimit returns the memory at which the garbage collector works harder, and gives back what is free: a fourth
-// more than most, so that the copies of a large request do not add up. If large requests take more than that, the limit
-// is above them, since the collector would never stop otherwise. But it stays below what is available (0: unknown), where
-// the system would end the process.
-func memoryLimit(most int64, live uint64, available int64) int64 {
-	limit := max(most+most/4, int64(live+live/8))
+// memoryLimit returns Go's soft memory limit. It is a quarter above the budget, so that the copies of a large request do
+// not accumulate. If the live heap exceeds that, the limit rises with it, or the collector would run continuously. The
+// limit always stays below the available memory (0 if unknown), to avoid an OOM kill.
+func memoryLimit(budget int64, live uint64, available int64) int64 {
+	limit := max(budget+budget/4, int64(live+live/8))
 	if available > 0 {
 		limit = min(limit, available/5*4)
 	}

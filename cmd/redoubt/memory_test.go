@@ -41,7 +41,7 @@ func TestLowMemory(t *testing.T) {
 }
 
 func TestRest(t *testing.T) {
-	var r rest
+	var r idleDetector
 	total := uint64(0)
 	for _, phase := range []struct {
 		name    string
@@ -50,16 +50,16 @@ func TestRest(t *testing.T) {
 		live    uint64
 		want    int
 	}{
-		{"idle from the start", 10 * restLooks, 1 << 10, smallHeap, 0},
-		{"busy", 10 * restLooks, 1 << 20, smallHeap, 0},
-		{"at rest", 10 * restLooks, 1 << 10, smallHeap, 1},
-		{"busy with a small heap", smallHeapLooks, 1 << 20, smallHeap / 2, 0},
-		{"a pause", smallHeapLooks - 1, 0, smallHeap / 2, 0},
-		{"at rest again", 3 * smallHeapLooks, 50 << 10, smallHeap / 2, 1},
+		{"idle from the start", 10 * idleSamples, 1 << 10, smallHeap, 0},
+		{"busy", 10 * idleSamples, 1 << 20, smallHeap, 0},
+		{"at rest", 10 * idleSamples, 1 << 10, smallHeap, 1},
+		{"busy with a small heap", smallHeapSamples, 1 << 20, smallHeap / 2, 0},
+		{"a pause", smallHeapSamples - 1, 0, smallHeap / 2, 0},
+		{"at rest again", 3 * smallHeapSamples, 50 << 10, smallHeap / 2, 1},
 	} {
 		got := 0
 		for range phase.looks {
-			if total += phase.perLook; r.begins(total, phase.live) {
+			if total += phase.perLook; r.becameIdle(total, phase.live) {
 				got++
 			}
 		}

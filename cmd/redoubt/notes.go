@@ -15,11 +15,11 @@ import (
 	"redoubt/internal/memory"
 )
 
-// notes returns what the user should know about settings that are good: which have no effect, and what the node lacks.
+// notes returns warnings about valid settings, such as those that have no effect or leave the node short of memory.
 func (s *nodeFlags) notes(app *kong.Application, file *settingsFile, cfg *redoubt.Config) []string {
 	notes := slices.Concat(file.Notes, strayVariables(app, os.Environ()))
 	notes = append(notes, s.unused()...)
-	if len(s.Join) == 0 { // others have the data
+	if len(s.Join) == 0 { // a joining node gets its data from the cluster
 		notes = append(notes, redisFiles(s.DataDir))
 	}
 	if told := cfg.Cluster[cfg.ID]; s.RaftAdvertise == "" && hasMoved(told, s.RaftListen) {
@@ -29,7 +29,7 @@ func (s *nodeFlags) notes(app *kong.Application, file *settingsFile, cfg *redoub
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }
 
-// unused finds settings that protect nothing without another one.
+// unused returns warnings about settings that have no effect because a setting that they depend on is missing.
 func (s *nodeFlags) unused() (notes []string) {
 	for _, c := range []struct {
 		isUnused bool
@@ -50,7 +50,7 @@ func (s *nodeFlags) unused() (notes []string) {
 	return notes
 }
 
-// hasMoved tells whether a node that listens on one address of its own may be out of reach at the one that others are told.
+// hasMoved reports whether the node listens on a specific address that differs from its advertised address.
 func hasMoved(told, listen string) bool {
 	at, err := netip.ParseAddrPort(listen)
 	said, toldErr := netip.ParseAddrPort(told)
@@ -60,7 +60,7 @@ func hasMoved(told, listen string) bool {
 // linkVariable matches variables that Kubernetes and Docker set for a service with the name redoubt.
 var linkVariable = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_|$)`)
 
-// strayVariables finds environment variables that look like settings and are none.
+// strayVariables finds environment variables that look like settings but match none.
 func strayVariables(app *kong.Application, environ []string) (notes []string) {
 	known := []string{secretVariable, "REDOUBT_FAILPOINTS", "REDOUBT_HOST"} // the last one is for docker-compose.yml
 	for _, flag := range flagsOf(app) {
@@ -75,8 +75,8 @@ func strayVariables(app *kong.Application, environ []string) (notes []string) {
 	return notes
 }
 
-// redisFiles returns what to do about files of Redis in or beside the directory of a new node, "" if there are none. The
-// node does not read them, and would surprise their owner by being empty.
+// redisFiles returns a warning if Redis's data files are in or beside the directory of a new node, and "" otherwise.
+// The node does not read those files, and their owner may not expect it to start empty.
 func redisFiles(dataDir string) string {
 	if redoubt.HasData(dataDir) {
 		return ""

@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// keepOwner does work that writes into a data directory. If root does it, the files then belong to the owner of the
-// directory, or of the one that it was made in: the user of the service has to open them.
+// keepOwner runs work, which writes into a data directory. When running as root, it then gives the files to the owner of
+// the directory (or of its parent, if the directory is new), so that the service's user can open them.
 func keepOwner(dir string, work func() error) error {
 	if os.Geteuid() != 0 {
 		return work()
@@ -21,7 +21,7 @@ func keepOwner(dir string, work func() error) error {
 		info, err = os.Stat(filepath.Dir(filepath.Clean(dir)))
 	}
 	if err != nil {
-		return work() // which says what is wrong with the directory
+		return work() // work reports what is wrong with the directory
 	}
 	owner := info.Sys().(*syscall.Stat_t)
 	err = work()

@@ -23,3 +23,24 @@ func newCounter(what string) *progressbar.ProgressBar {
 	}
 	return progressbar.Default(-1, what)
 }
+
+// growingProgress is a progress bar whose total is known only when the work has begun.
+type growingProgress struct {
+	what string
+	bar  *progressbar.ProgressBar
+}
+
+func (g *growingProgress) report(done, total int64) {
+	if g.bar == nil || g.bar.GetMax64() != total {
+		g.clear()
+		g.bar = newProgress(total, g.what)
+	}
+	_ = g.bar.Set64(done)
+}
+
+// clear removes the bar from the terminal, so that a line can be printed.
+func (g *growingProgress) clear() {
+	if g.bar != nil {
+		_ = g.bar.Clear()
+	}
+}

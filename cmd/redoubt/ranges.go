@@ -10,8 +10,8 @@ import (
 	"redoubt/server"
 )
 
-// bounds are the lowest and the highest value of settings. The packages below take 0 for the default, which a user who
-// writes 0 does not mean.
+// bounds holds the valid range of each numeric setting. The library interprets 0 as the default value, so an explicit 0
+// must be rejected here.
 var bounds = map[string]struct{ low, high int64 }{
 	"maxclients":         {1, math.MaxUint32},
 	"maxmemory-samples":  {1, math.MaxInt32},
@@ -20,6 +20,7 @@ var bounds = map[string]struct{ low, high int64 }{
 	"proto-max-bulk-len": {server.BulkMaxMin, server.BulkMaxMax},
 	"snapshot-log-bytes": {1, math.MaxInt64},
 	"maxmemory-clients":  {1, math.MaxInt64},
+	"archive-log-bytes":  {1, math.MaxInt64},
 	"cache-bytes":        {1, math.MaxInt64},
 	"election-timeout":   {1, math.MaxInt64},
 	"heartbeat-interval": {1, math.MaxInt64},
@@ -27,7 +28,7 @@ var bounds = map[string]struct{ low, high int64 }{
 	"max-staleness":      {0, math.MaxInt64},
 }
 
-// checkRange returns what is wrong with the value of a setting.
+// checkRange returns an error if the value of a setting is out of range.
 func checkRange(name string, value int64) error {
 	b, isBounded := bounds[name]
 	switch {
@@ -41,15 +42,19 @@ func checkRange(name string, value int64) error {
 	return errors.New("it must be more than 0")
 }
 
-// checkRanges returns what is wrong with settings that are out of range.
+// checkRanges returns an error for all settings that are out of range.
 func (s *nodeFlags) checkRanges() error {
 	values := map[string]int64{"maxclients": int64(s.Maxclients), "maxmemory-samples": s.MaxmemorySamples,
 		"proto-max-bulk-len": int64(s.ProtoMaxBulkLen),
-		"maxmemory-clients":  int64(s.MaxmemoryClients), "election-timeout": int64(s.ElectionTimeout),
+		"election-timeout":   int64(s.ElectionTimeout),
 		"heartbeat-interval": int64(s.HeartbeatInterval), "request-timeout": int64(s.RequestTimeout), "max-staleness": int64(s.MaxStaleness)}
+	values["archive-log-bytes"] = int64(s.ArchiveLogBytes)
 	values["lfu-log-factor"], values["lfu-decay-time"] = s.LFULogFactor, s.LFUDecayTime
 	if s.SnapshotLogBytes != nil {
 		values["snapshot-log-bytes"] = int64(*s.SnapshotLogBytes)
+	}
+	if s.MaxmemoryClients != nil {
+		values["maxmemory-clients"] = int64(*s.MaxmemoryClients)
 	}
 	if s.CacheBytes != nil {
 		values["cache-bytes"] = int64(*s.CacheBytes)

@@ -17,10 +17,10 @@ import (
 
 // recoverCmd makes a new cluster of one node from the directory of a stopped node. It is the last resort.
 type recoverCmd struct {
-	LoseWhatWasNotCopied string   `placeholder:"CLUSTER-ID" help:"Do not ask for confirmation: the id of the cluster to give up."`
-	OtherLogEnd          []string `placeholder:"TERM/INDEX" help:"Where the log of another survivor ends, as recover says there. If that is later, nothing is changed."`
-	Undo                 bool     `help:"Make the directory what it was before it was recovered. The node must not have been started since."`
-	TrustState           bool     `help:"Use the state although it counts as corrupt, when the nodes differ and no majority can tell which is right."`
+	LoseWhatWasNotCopied string   `placeholder:"CLUSTER-ID" help:"Do not ask for confirmation: the id of the cluster to abandon."`
+	OtherLogEnd          []string `placeholder:"TERM/INDEX" help:"End of the log of another surviving node, as recover prints it there. If that log is more recent, nothing is changed."`
+	Undo                 bool     `help:"Restore the directory to its state before the recovery. The node must not have been started since."`
+	TrustState           bool     `help:"Use the state although it is marked as corrupt, when the nodes differ and no majority can tell which is right."`
 }
 
 // Run is called by kong.
@@ -31,7 +31,7 @@ func (r *recoverCmd) Run(s *nodeFlags) error {
 	return s.withStoppedNode(func(node *redoubt.Survivor) error { return r.recover(node, s) })
 }
 
-// withStoppedNode opens the data directory of a node that is not running, for as long as do lasts.
+// withStoppedNode opens the data directory of a stopped node, calls do, and closes the directory.
 func (s *nodeFlags) withStoppedNode(do func(*redoubt.Survivor) error) error {
 	cfg, err := s.config()
 	if err != nil {
@@ -81,7 +81,7 @@ func (r *recoverCmd) recover(survivor *redoubt.Survivor, s *nodeFlags) error {
 			return err
 		}
 	}
-	if err := isLast(survivor, others); err != nil {
+	if err := checkMostRecent(survivor, others); err != nil {
 		return err
 	}
 	if typed != old {
@@ -108,8 +108,8 @@ func ask(in *bufio.Reader, question string) (string, error) {
 	return strings.TrimSpace(line), err
 }
 
-// isLast returns an error if the log of another survivor, of which each of ends is TERM/INDEX, has what this one may lack.
-func isLast(survivor *redoubt.Survivor, ends []string) error {
+// checkMostRecent returns an error if another survivor has a more recent log. ends holds the TERM/INDEX at which each other log ends.
+func checkMostRecent(survivor *redoubt.Survivor, ends []string) error {
 	for _, end := range ends {
 		own, other := survivor.Last, survivor.Last
 		if n, err := fmt.Sscanf(end+" ", "%d/%d ", &other.Term, &other.Index); n != 2 || err != nil {
@@ -122,8 +122,9 @@ func isLast(survivor *redoubt.Survivor, ends []string) error {
 	return nil
 }
 
-// stillThere warns of a member that may still serve: then nothing has to be recovered, or it has to be stopped first.
-func stillThere(addr string) string {
+// reachableWarning returns a warning if a member still accepts connections. Either no recovery is needed then, or that member
+// has to be stopped first.
+func reachableWarning(addr string) string {
 	conn, err := dialer.Dial(context.Background(), addr, time.Second)
 	if err != nil {
 		return ""
@@ -137,7 +138,7 @@ func describe(survivor *redoubt.Survivor, dir string) {
 	fmt.Fprintf(os.Stderr, `%s is of node %d of cluster %016x, which has these nodes:
 `, dir, survivor.NodeID, survivor.ClusterID)
 	for _, m := range survivor.Members {
-		fmt.Fprintf(os.Stderr, "  %d  %s  %s%s\n", m.ID, m.RaftAddr, m.ClientAddr, stillThere(m.RaftAddr))
+		fmt.Fprintf(os.Stderr, "  %d  %s  %s%s\n", m.ID, m.RaftAddr, m.ClientAddr, reachableWarning(m.RaftAddr))
 	}
 	executed := ""
 	if survivor.Last.Index > survivor.Committed {
@@ -147,10 +148,10 @@ func describe(survivor *redoubt.Survivor, dir string) {
 Its log ends at index %d, in term %d. In short that is %d/%d. If the log of another survivor ends in a higher term, or in this
 term at a higher index, recover that one.
 
-This makes a new cluster of this node alone. Do it only if a majority of the nodes above is gone for good, or if
-all of them are corrupt and the state of this one is to count.
+This makes a new cluster of this node alone. Do it only if a majority of the nodes above is permanently lost, or if
+all of them are corrupt and you trust the state of this one.
   - All writes in the log stay.%s
-  - Acknowledged writes that this log lacks, if there are any, are LOST. Nobody can say how many.
+  - Acknowledged writes that this log lacks, if there are any, are LOST. Their number cannot be determined.
   - The other nodes of the old cluster must never be started again. Their ids are free for new ones.
 
 `, survivor.Last.Index, survivor.Last.Term, survivor.Last.Term, survivor.Last.Index, executed)

@@ -1,19 +1,35 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"os"
+	"strings"
+	"time"
 
 	"redoubt"
+	"redoubt/internal/archive"
+	"redoubt/internal/objectstore"
 )
 
-// restoreCmd makes the data directory of a new cluster's node from a backup.
+// restoreCmd makes the data directory of a new cluster's node from a backup or an archive.
 type restoreCmd struct {
-	storeFlags `embed:""`
-	From       string `placeholder:"FILE" help:"Backup: a file, - for standard input, or s3://bucket/key." required:""`
-	As         string `placeholder:"NAME" help:"Name of the new cluster, the same on all its nodes, if another one was made of this backup with this --cluster: they then refuse each other."`
+	storeFlags    `embed:""`
+	From          string  `placeholder:"SOURCE" help:"Backup or archive: a file, a directory, s3://bucket/key, or - for standard input." required:""`
+	At            *string `placeholder:"TIME" help:"Restore the state of an archive at this time: 2026-12-24T18:00:00Z, \"2026-12-24 18:00\", 18:00:05 or \"10m ago\". Default: the newest state."`
+	Before        *uint64 `placeholder:"INDEX" help:"Restore the state of an archive before this log entry, as \"archive find\" shows it."`
+	lineFlag      `embed:""`
+	identityFlags `embed:""`
+	KeepTTL       bool   `name:"keep-ttl" help:"Let keys keep the time to live that they had left at the restored moment. Default: keys whose time has passed since then are gone."`
+	As            string `placeholder:"NAME" help:"Name of the new cluster, the same on all its nodes. Set it if another cluster was restored from the same state with the same --cluster, so that the two refuse each other."`
 }
+
+var errRestoreJoin = errors.New("restore does not take --join, which may also come from REDOUBT_JOIN or the file of --config: the " +
+	"restored node would be a cluster of its own. Restore one node without --join (--join= overrides the setting), and start the " +
+	"others with --join on empty directories")
 
 // Run is called by kong.
 func (r *restoreCmd) Run(s *nodeFlags) error {
@@ -21,28 +37,115 @@ func (r *restoreCmd) Run(s *nodeFlags) error {
 	if err != nil {
 		return err
 	}
-	cfg.RestoreAs = r.As
+	if s.joins(&cfg) {
+		return errRestoreJoin
+	}
+	cfg.RestoreAs, cfg.RestoreKeepTTL = r.As, r.KeepTTL
 	ctx, cancel := untilSignal()
 	defer cancel()
+	target, err := r.target()
+	if err != nil {
+		return err
+	}
+	if info, err := os.Stat(r.From); err == nil && info.IsDir() && r.From != "-" || isS3Prefix(r.From) {
+		return r.fromArchive(ctx, cfg, target)
+	}
 	from, size, err := r.get(ctx, r.From)
+	if err != nil && objectstore.IsS3(r.From) && ctx.Err() == nil && !errors.As(err, new(*net.OpError)) {
+		// The name may be a prefix. Depending on its permissions, a user is denied a missing object or told that it is missing.
+		archiveErr := r.fromArchive(ctx, cfg, target)
+		if !errors.Is(archiveErr, redoubt.ErrNoArchive) {
+			return archiveErr
+		}
+	}
 	if err != nil {
 		return err
 	}
 	defer from.Close()
+	if target != (redoubt.RestoreTarget{}) {
+		return fmt.Errorf("%s is a backup, which holds one moment: --at, --before and --line need an archive", r.From)
+	}
+	return r.fromBackup(cfg, &interruptible{ctx.Err, from}, size)
+}
+
+// isS3Prefix reports whether a location in S3 can't be the name of an object.
+func isS3Prefix(location string) bool {
+	return objectstore.IsS3(location) && (strings.HasSuffix(location, "/") || strings.Count(location, "/") == len("//"))
+}
+
+// target returns the moment that the flags select. An empty --at, such as an unset variable of a script, is an error.
+func (r *restoreCmd) target() (t redoubt.RestoreTarget, err error) {
+	t.Line = uint64(r.Line)
+	switch {
+	case r.At != nil && r.Before != nil:
+		err = errors.New("--at and --before exclude each other")
+	case r.At != nil:
+		if t.At, err = parseMoment(*r.At, time.Now()); err != nil {
+			err = fmt.Errorf("--at: %w", err)
+		}
+	case r.Before != nil:
+		if t.Before = *r.Before; t.Before == 0 {
+			err = errors.New("--before: the first log entry has the index 1")
+		}
+	}
+	return t, err
+}
+
+func (r *restoreCmd) fromBackup(cfg redoubt.Config, from io.Reader, size int64) error {
 	bar := newProgress(size, "restore")
 	var h redoubt.BackupHeader
 	var cluster uint64
-	err = keepOwner(s.DataDir, func() error {
-		h, cluster, err = redoubt.Restore(cfg, io.TeeReader(&interruptible{ctx.Err, from}, bar))
-		return err
-	})
+	plain, err := r.decrypt(io.TeeReader(from, bar))
+	if err == nil {
+		err = keepOwner(cfg.DataDir, func() error {
+			h, cluster, err = redoubt.Restore(cfg, plain)
+			return err
+		})
+	}
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", r.From, err)
 	}
 	_ = bar.Finish()
-	fmt.Printf("%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", s.DataDir, h.Index,
+	fmt.Printf("%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", cfg.DataDir, h.Index,
 		h.ClusterID, cluster)
+	adviseFounders(cfg, "from the same backup")
 	return nil
+}
+
+func (r *restoreCmd) fromArchive(ctx context.Context, cfg redoubt.Config, target redoubt.RestoreTarget) error {
+	go tuneGC(ctx, cfg.MemoryBytes())
+	bar := &growingProgress{what: "restore"}
+	var restored redoubt.Restored
+	a, err := openArchive(ctx, r.From, r.storeFlags, r.identityFlags, bar)
+	if err == nil {
+		err = keepOwner(cfg.DataDir, func() error {
+			restored, err = a.Restore(ctx, cfg, target)
+			return err
+		})
+	}
+	bar.clear()
+	for _, bad := range restored.BadBases {
+		fmt.Fprintf(os.Stderr, "Warning: %v. An earlier base was used instead.\n", bad)
+	}
+	if err != nil {
+		return archiveError(ctx, "restore "+r.From, err)
+	}
+	fmt.Printf("%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", cfg.DataDir, restored.Moment.Index,
+		restored.Line, restored.ClusterID)
+	if at := restored.Moment.Time; !at.IsZero() && restored.Newest {
+		fmt.Printf("Its last write is of %s. The archive has no later one.\n", archive.FormatTime(at))
+	} else if !at.IsZero() {
+		fmt.Printf("Its last write is of %s.\n", archive.FormatTime(at))
+	}
+	adviseFounders(cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
+	return nil
+}
+
+// adviseFounders says how to restore the other nodes of --cluster.
+func adviseFounders(cfg redoubt.Config, how string) {
+	if len(cfg.Cluster) > 1 {
+		fmt.Printf("First restore all other nodes of --cluster %s: nodes that start on empty directories may found an empty cluster.\n", how)
+	}
 }
 
 // interruptible is a reader that fails after a signal to stop.
@@ -53,7 +156,7 @@ type interruptible struct {
 
 func (i *interruptible) Read(b []byte) (int, error) {
 	if i.stopped() != nil {
-		return 0, errors.New("interrupted")
+		return 0, errInterrupted
 	}
 	return i.r.Read(b)
 }

@@ -21,6 +21,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"redoubt"
+	"redoubt/internal/memory"
 	"redoubt/internal/scheduling"
 	"redoubt/metrics"
 	"redoubt/server"
@@ -30,27 +31,29 @@ import (
 
 // nodeFlags are the settings of a node. The help shows them in groups: see flagGroups.
 type nodeFlags struct {
-	ID            uint64   `group:"start" placeholder:"N" name:"id" help:"Number of this node in --cluster. Default: that of --raft-advertise."`
+	ID            uint64   `group:"start" placeholder:"N" name:"id" help:"Id of this node in --cluster. Default: the id whose address is --raft-advertise."`
 	Listen        string   `group:"start" help:"Address for clients. Empty: clients connect to --tls-listen only." default:"127.0.0.1:6379"`
 	RaftListen    string   `group:"network" placeholder:"HOST:PORT" help:"Address for the other nodes. Default: this node's address in --cluster, or the client port + 10000."`
-	Advertise     string   `group:"network" placeholder:"HOST:PORT" help:"Address that clients are told. Default: --listen."`
-	RaftAdvertise string   `group:"network" placeholder:"HOST:PORT" help:"Address that other nodes are told. Default: this node's address in --cluster, or --raft-listen."`
+	Advertise     string   `group:"network" placeholder:"HOST:PORT" help:"Address advertised to clients. Default: --listen."`
+	RaftAdvertise string   `group:"network" placeholder:"HOST:PORT" help:"Address advertised to the other nodes. Default: this node's address in --cluster, or --raft-listen."`
 	DataDir       string   `group:"start" help:"Directory for all data." default:"./redoubt-data"`
-	Cluster       string   `group:"start" placeholder:"ID=HOST:PORT,..." help:"All nodes of a new cluster: 1=host:port,2=host:port,... (their addresses for each other)."`
-	Join          []string `group:"start" placeholder:"HOST:PORT" help:"Join the cluster of the nodes at these client addresses: host:port,... It has an effect on the first start only, and none on a node in --cluster."`
+	Cluster       string   `group:"start" placeholder:"ID=HOST:PORT,..." help:"All nodes of a new cluster: 1=host:port,2=host:port,... (their ids and Raft addresses)."`
+	Join          []string `group:"start" placeholder:"HOST:PORT" help:"Join the cluster of the nodes at these client addresses: host:port,... Used on the first start only, and ignored by a node that is listed in --cluster."`
 
-	SentinelPort    *uint16 `group:"network" placeholder:"PORT" name:"sentinel-port" help:"Port for clients of Redis Sentinel, on the host of --listen; 0 is none. Default: the port of --listen + 20000, if it is free."`
-	TLSSentinelPort *uint16 `group:"network" placeholder:"PORT" name:"tls-sentinel-port" help:"The same beside --tls-listen, with TLS."`
+	ListenAlso []string `group:"network" placeholder:"HOST" help:"Further addresses of this machine on which the ports of --listen and --tls-listen are opened: host,... One that begins with - is skipped if the machine lacks it."`
 
-	UnixSocket     string `group:"network" placeholder:"PATH" name:"unixsocket" help:"Unix socket for clients on this machine. Protected mode lets them in. Default: none."`
-	UnixSocketPerm string `group:"network" placeholder:"MODE" name:"unixsocketperm" help:"Rights to the Unix socket, such as 770; 0 leaves them as the system sets them." default:"0"`
+	SentinelPort    *uint16 `group:"network" placeholder:"PORT" name:"sentinel-port" help:"Port for clients of Redis Sentinel, on the host of --listen; 0 disables it. Default: the port of --listen + 20000, if it is free."`
+	TLSSentinelPort *uint16 `group:"network" placeholder:"PORT" name:"tls-sentinel-port" help:"Like --sentinel-port, but with TLS and on the host of --tls-listen."`
+
+	UnixSocket     string `group:"network" placeholder:"PATH" name:"unixsocket" help:"Unix socket for clients on this machine. Protected mode admits them. Default: none."`
+	UnixSocketPerm string `group:"network" placeholder:"MODE" name:"unixsocketperm" help:"Permissions of the Unix socket, such as 770; 0 keeps the system's default." default:"0"`
 
 	HTTPListen string   `group:"network" placeholder:"HOST:PORT" name:"http-listen" help:"Address for HTTP: keys, probes and the status page. Default: none."`
 	HTTPTLS    bool     `group:"security" name:"http-tls" help:"Use TLS for HTTP, with --tls-cert-file and --tls-key-file."`
 	HTTPHosts  []string `group:"network" placeholder:"NAME" name:"http-hosts" help:"Host names under which the node answers HTTP requests without a password: name,... Addresses, localhost and the hosts of --advertise always work."`
 
-	Requirepass      string `group:"security" placeholder:"PASSWORD" help:"Password of the default user, for a cluster without users. Later CONFIG SET and ACL SETUSER change it."`
-	Aclfile          string `group:"security" placeholder:"FILE" help:"File of ACL LOAD and ACL SAVE. Its users are also those of a cluster that has none."`
+	Requirepass      string `group:"security" placeholder:"PASSWORD" help:"Password of the default user, if that user has none yet. Use CONFIG SET or ACL SETUSER to change it later."`
+	Aclfile          string `group:"security" placeholder:"FILE" help:"File for ACL LOAD and ACL SAVE. A cluster without users loads its initial users from it."`
 	ProtectedMode    string `group:"security" help:"Accept only clients of this machine while the default user has no password: yes or no." default:"yes" enum:"yes,no"`
 	JoinUser         string `group:"security" placeholder:"NAME" help:"User to log in as at --join. Default: default."`
 	JoinPassword     string `group:"security" placeholder:"PASSWORD" help:"Password of --join-user; REDOUBT_JOIN_PASSWORD or --join-password-file hide it from other users of this machine."`
@@ -58,34 +61,41 @@ type nodeFlags struct {
 	Masteruser       string `group:"security" placeholder:"NAME" help:"User to log in as at a Redis that the cluster follows. Default: default."`
 	Masterauth       string `group:"security" placeholder:"PASSWORD" help:"Password of --masteruser; REDOUBT_MASTERAUTH hides it from other users of this machine."`
 
-	Reads             string        `group:"clients" help:"What reads wait for: linearizable, lease or local." default:"lease" enum:"linearizable,lease,local"`
-	MaxStaleness      time.Duration `group:"clients" help:"How old the data of a local read may be; 0 is no limit." default:"10s"`
+	Reads             string        `group:"clients" help:"Consistency of reads: linearizable, lease or local." default:"lease" enum:"linearizable,lease,local"`
+	MaxStaleness      time.Duration `group:"clients" help:"Maximum age of the data that a local read returns; 0 means no limit." default:"10s"`
 	ClusterFace       bool          `group:"clients" help:"Speak the Redis Cluster protocol: slots, MOVED, one shard with the leader as its master."`
-	MasterFace        bool          `group:"clients" help:"ROLE and INFO call every node a master, for clients that refuse a replica."`
-	SentinelFace      string        `group:"clients" help:"Answer clients of Redis Sentinel at the ports for data, too: yes or no." default:"yes" enum:"yes,no"`
+	MasterFace        bool          `group:"clients" help:"ROLE and INFO report every node as a master, for clients that refuse a replica."`
+	SentinelFace      string        `group:"clients" help:"Answer clients of Redis Sentinel on the regular client ports as well: yes or no." default:"yes" enum:"yes,no"`
 	SentinelMaster    string        `group:"clients" help:"Name of the leader in SENTINEL commands." default:"mymaster"`
 	SnapshotLogBytes  *size         `group:"storage" placeholder:"SIZE" help:"Make a snapshot and truncate the log after it has grown by this much. Default: 64mb, and up to 256mb within a second of the last snapshot."`
-	CacheBytes        *size         `group:"memory" placeholder:"SIZE" help:"Memory for hot keys. The block cache gets as much again, and at least 64mb. Default: a sixteenth of the memory that the process may use."`
-	Appendfsync       string        `group:"storage" help:"When writes are synced: always, before they are answered, or everysec. For a cluster where it was never set; later CONFIG SET changes it." default:"always" enum:"always,everysec"`
+	CacheBytes        *size         `group:"memory" placeholder:"SIZE" help:"Memory for hot keys. The block cache gets the same amount in addition, and at least 64mb. Default: a sixteenth of the memory that the process may use."`
+	Appendfsync       string        `group:"storage" help:"When writes are synced: always (before the reply) or everysec. Applies under the same rule as --maxmemory." default:"always" enum:"always,everysec"`
 	MinFreeDisk       size          `group:"storage" help:"Disk space to keep free. With less, the node refuses writes that make the data grow." default:"256mb"`
 	ElectionTimeout   time.Duration `group:"cluster" help:"Time without a heartbeat after which the leader is replaced." default:"600ms"`
 	HeartbeatInterval time.Duration `group:"cluster" help:"How often the leader sends heartbeats." default:"100ms"`
+	MaxClusterVersion uint32        `group:"cluster" placeholder:"N" help:"Keep the cluster version from rising above N, so that nodes can return to the release with that version. Default: no limit."`
 	RequestTimeout    time.Duration `group:"clients" help:"How long a command waits for a leader." default:"5s"`
-	Maxclients        int           `group:"clients" help:"Limit of client connections." default:"10000"`
-	Maxmemory         size          `group:"memory" help:"Limit of the data, above which keys are evicted or writes refused; 0 is none. For a cluster without a limit; later CONFIG SET changes it." default:"0"`
-	MaxmemoryPolicy   string        `group:"memory" help:"Which keys are evicted: allkeys-lru, volatile-ttl... or noeviction. As --maxmemory." default:"noeviction"`
-	MaxmemorySamples  int64         `group:"memory" help:"Number of keys that are compared for each that is evicted. As --maxmemory." default:"5"`
-	LFULogFactor      int64         `group:"memory" name:"lfu-log-factor" help:"How slowly the counters of the lfu policies grow. As --maxmemory." default:"10"`
-	LFUDecayTime      int64         `group:"memory" name:"lfu-decay-time" help:"Minutes after which such a counter loses one; 0 is never. As --maxmemory." default:"1"`
-	MaxmemoryClients  size          `group:"memory" help:"Memory for the large requests of all clients together." default:"512mb"`
+	Maxclients        int           `group:"clients" help:"Maximum number of client connections." default:"10000"`
+	Maxmemory         size          `group:"memory" help:"Size of the data above which keys are evicted or writes are refused; 0 means no limit. Applies if it was never set and all nodes have the same value; use CONFIG SET to change it later." default:"0"`
+	MaxmemoryPolicy   string        `group:"memory" help:"Which keys are evicted: allkeys-lru, volatile-ttl... or noeviction. Applies under the same rule as --maxmemory." default:"noeviction"`
+	MaxmemorySamples  int64         `group:"memory" help:"Number of keys sampled for each eviction. Applies under the same rule as --maxmemory." default:"5"`
+	LFULogFactor      int64         `group:"memory" name:"lfu-log-factor" help:"How slowly the counters of the lfu policies grow. Applies under the same rule as --maxmemory." default:"10"`
+	LFUDecayTime      int64         `group:"memory" name:"lfu-decay-time" help:"Minutes after which an lfu counter is decremented; 0 means never. Applies under the same rule as --maxmemory." default:"1"`
+	MaxmemoryClients  *size         `group:"memory" placeholder:"SIZE" help:"Memory for the connections, requests and replies of all clients together. Default: a quarter of the memory that the process may use."`
 	ProtoMaxBulkLen   size          `group:"clients" help:"Largest value or argument." default:"64mb"`
 	Scheduling        string        `group:"processors" help:"Adapt Go's scheduler to slow disks and to other programs on this machine: yes or no." default:"yes" enum:"yes,no"`
+
+	Learner         bool   `group:"cluster" help:"With --join: join as a learner, which receives all writes but never votes or leads, until RAFT PROMOTE."`
+	ReplicaReadOnly string `group:"cluster" help:"Refuse writes with READONLY while this node is a learner: yes or no." default:"no" enum:"yes,no"`
+	LeaderPriority  uint32 `group:"cluster" help:"Leadership moves to the healthy voter with the highest priority." default:"0"`
+
+	archiveFlags `embed:"" group:"archive"`
 
 	tlsFlags    `embed:"" group:"security"`
 	peerFlags   `embed:"" group:"security"`
 	clientFlags `embed:"" group:"security"`
 
-	AcceptLoss bool `group:"storage" help:"Start a single node although its log has lost acknowledged writes. They are then gone for good."`
+	AcceptLoss bool `group:"storage" help:"Start a single node although its log has lost acknowledged writes. Those writes are then lost permanently."`
 
 	LogLevel  string `group:"logging" help:"debug, info, warn or error." default:"info" enum:"debug,info,warn,error"`
 	LogFormat string `group:"logging" help:"console or json." default:"console" enum:"console,json"`
@@ -99,7 +109,7 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	if s.Scheduling == "yes" {
-		scheduling.Start(ctx, canReadAgain(file.Name))
+		scheduling.Start(ctx)
 	}
 	level := zap.NewAtomicLevel()
 	if l, err := zapcore.ParseLevel(s.LogLevel); err == nil { // kong has checked it
@@ -109,6 +119,9 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	defer flush()
 	cfg, err := s.config()
 	if err != nil {
+		return err
+	}
+	if file.Parameters, err = s.parameters(parsed, file); err != nil {
 		return err
 	}
 	cfg.Logger = logger
@@ -139,7 +152,7 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	}
 	r := running{node: node, logger: logger, served: make(chan error, 2), shutdown: make(chan struct{})}
 	serving := s.serverConfig(&r, level, protect.clients, file)
-	serving.MaxMemoryReplies = cfg.MemoryBytes() / 3
+	serving.MaxMemoryClients, serving.Certificates = s.clientsMemory(&cfg), protect.certificates()
 	r.server = server.New(serving, node.Table(), node.Engine())
 	var secure *tls.Config
 	if listeners.tls != nil {
@@ -149,23 +162,13 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	if err := s.serveHTTP(&r, protect.clients); err != nil {
 		return errors.Join(err, r.server.Close(), node.Close())
 	}
-	if err := node.Load(); err != nil { // meanwhile other nodes serve the clients, and the probes know that this one lives
+	if err := node.Load(); err != nil { // during the load, other nodes serve this node's clients, and its probes succeed
 		return errors.Join(err, r.server.Close())
 	}
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT) // before the node is announced: a signal may follow at once
 	s.announce(node.Status(), cfg, logger)
 	return r.wait(signals)
-}
-
-// canReadAgain tells whether the program finds its settings again when it executes itself. A pipe is empty by
-// then.
-func canReadAgain(config string) bool {
-	if config == "" {
-		return true
-	}
-	info, err := os.Stat(config)
-	return err == nil && info.Mode().IsRegular()
 }
 
 // running is a node with its servers.
@@ -182,12 +185,20 @@ type running struct {
 func (s *nodeFlags) serverConfig(r *running, level zap.AtomicLevel, certs *wire.Certs, file *settingsFile) server.Config {
 	return server.Config{
 		Listen: s.Listen, Advertise: s.Advertise, TLS: s.tlsConfig(certs), DataDir: s.DataDir, Version: builtAs().Version,
-		MaxClients: s.Maxclients, ClientsPossible: redoubt.ClientsPossible(), ProtoMaxBulkLen: int64(s.ProtoMaxBulkLen), MaxMemoryClients: int64(s.MaxmemoryClients),
-		UnixSocket: s.UnixSocket, UnixSocketPerm: s.UnixSocketPerm, RequirePass: s.Requirepass, ACLFile: s.Aclfile, Unprotected: s.ProtectedMode == "no",
+		MaxClients: s.Maxclients, ClientsPossible: redoubt.ClientsPossible(), ProtoMaxBulkLen: int64(s.ProtoMaxBulkLen),
+		UnixSocket: s.UnixSocket, UnixSocketPerm: s.UnixSocketPerm, RequirePass: s.defaultPassword(file), ACLFile: s.Aclfile, Unprotected: s.ProtectedMode == "no",
 		MasterUser: s.Masteruser, MasterAuth: s.Masterauth, Parameters: file.Parameters, File: file.Name,
 		ClusterFace: s.ClusterFace, MasterFace: s.MasterFace, NoSentinelFace: s.SentinelFace == "no", SentinelMaster: s.SentinelMaster, TrackingMaxLag: 2 * s.ElectionTimeout,
 		Logger: r.logger, LogLevel: level, Shutdown: sync.OnceFunc(func() { close(r.shutdown) }),
 	}
+}
+
+// clientsMemory returns maxmemory-clients. The default leaves enough memory for the caches and buffers of the node.
+func (s *nodeFlags) clientsMemory(cfg *redoubt.Config) int64 {
+	if s.MaxmemoryClients != nil {
+		return int64(*s.MaxmemoryClients)
+	}
+	return memory.ForClients(cfg.MemoryBytes())
 }
 
 // serveHTTP makes the HTTP server, and listens if the flags say so.
@@ -214,7 +225,7 @@ func (s *nodeFlags) serveHTTP(r *running, certs *wire.Certs) error {
 	return nil
 }
 
-// joins tells whether the node joins a cluster on its first start instead of founding one. If so it clears
+// joins reports whether the node joins a cluster on its first start instead of founding one. If so it clears
 // cfg.Cluster.
 func (s *nodeFlags) joins(cfg *redoubt.Config) bool {
 	if len(s.Join) == 0 || cfg.Founder() {
@@ -243,7 +254,7 @@ func (s *nodeFlags) join(cfg redoubt.Config) error {
 	return redoubt.Join(ctx, cfg, s.Join)
 }
 
-// checkJoin returns what is wrong with the settings of a node that joins. Later starts do not use the addresses.
+// checkJoin validates the settings of a joining node. The addresses are checked on the first start only.
 func (s *nodeFlags) checkJoin() error {
 	if s.ID != 0 {
 		return errors.New("--join and --id exclude each other: the cluster gives the id; leave --id out")
@@ -262,7 +273,7 @@ func (s *nodeFlags) checkJoin() error {
 // drainTimeout is how long a stopping node waits for clients to receive their replies.
 const drainTimeout = 3 * time.Second
 
-// wait returns when the node has stopped, with an error if it was not told to.
+// wait returns when the node has stopped, with an error unless the stop was requested.
 func (r *running) wait(signals chan os.Signal) error {
 	var failure error
 	select {
@@ -285,7 +296,7 @@ func (r *running) wait(signals chan os.Signal) error {
 	pagesClosed := make(chan error, 1)
 	go func() { pagesClosed <- r.pages.Shutdown(ctx) }()
 	if err := errors.Join(r.server.Shutdown(ctx), <-pagesClosed); err != nil {
-		r.logger.Warn("clients did not finish in time", zap.Error(err))
+		r.logger.Warn("clients did not finish before the shutdown timeout", zap.Error(err))
 	}
 	if err := r.node.Close(); err != nil {
 		return err
@@ -304,12 +315,11 @@ func (s *nodeFlags) config() (redoubt.Config, error) {
 		ID: s.ID, DataDir: s.DataDir, RaftListen: s.RaftListen, RaftAdvertise: s.RaftAdvertise,
 		ClientAdvertise: s.Advertise, ClientTLSAdvertise: cmp.Or(s.TLSAdvertise, s.TLSListen),
 		Reads: redoubt.Reads(s.Reads), MaxStaleness: orNone(s.MaxStaleness), RequestTimeout: s.RequestTimeout,
-		HeartbeatInterval: s.HeartbeatInterval, ElectionTimeout: s.ElectionTimeout,
+		HeartbeatInterval: s.HeartbeatInterval, ElectionTimeout: s.ElectionTimeout, MaxClusterVersion: s.MaxClusterVersion,
+		Learner: s.Learner, ReplicaReadOnly: s.ReplicaReadOnly == "yes", LeaderPriority: s.LeaderPriority,
 		MinFreeDisk: int64(orNone(s.MinFreeDisk)), AcceptLoss: s.AcceptLoss,
-		MaxMemory: int64(s.Maxmemory), MaxMemoryPolicy: s.MaxmemoryPolicy, MaxMemorySamples: s.MaxmemorySamples,
-		LFULogFactor: orNone(s.LFULogFactor), LFUDecayTime: orNone(s.LFUDecayTime),
-		AppendFsync: s.Appendfsync,
 	}
+	s.archiveFlags.configure(&cfg)
 	if s.SnapshotLogBytes != nil {
 		cfg.SnapshotLogBytes = int64(*s.SnapshotLogBytes)
 	}
@@ -345,7 +355,7 @@ func (s *nodeFlags) addresses(cfg *redoubt.Config) error {
 		}
 	}
 	cfg.ClientAdvertise = cmp.Or(cfg.ClientAdvertise, s.Listen, cfg.ClientTLSAdvertise)
-	isNamed := s.ID == 0 && s.RaftAdvertise != "" // by an address at which it may not be able to listen
+	isNamed := s.ID == 0 && s.RaftAdvertise != "" // identified by its advertised address, which may not be local
 	if cfg.RaftListen == "" && (isNamed || cfg.Cluster[cfg.ID] == "") {
 		host, port, _ := net.SplitHostPort(cmp.Or(s.Listen, s.TLSListen))
 		n, _ := strconv.ParseUint(port, 10, 16)

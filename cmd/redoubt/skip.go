@@ -7,10 +7,10 @@ import (
 	"redoubt"
 )
 
-// skipCmd passes over a log entry that no node can execute.
+// skipCmd skips a log entry that no node can execute.
 type skipCmd struct {
-	Entry   uint64 `placeholder:"INDEX" help:"The entry to pass over, the same on all nodes. Default: find the first one that fails, and change nothing."`
-	Untried bool   `help:"Do not execute the entry first, to see that it fails: for one that ends the process."`
+	Entry   uint64 `placeholder:"INDEX" help:"The entry to skip, the same on all nodes. Default: find the first one that fails, and change nothing."`
+	Untried bool   `help:"Do not execute the entry first to confirm that it fails. Use this for an entry that crashes the process."`
 }
 
 // Run is called by kong.
@@ -30,7 +30,7 @@ func (c *skipCmd) skip(node *redoubt.Survivor, dir string) error {
 			fmt.Println("This node can execute all entries of its log.")
 			return nil
 		case c.Entry == 0:
-			fmt.Printf("Log entry %d fails: %v\nIf it fails on all nodes, stop them and pass it over on each: "+
+			fmt.Printf("Log entry %d fails: %v\nIf it fails on all nodes, stop them and skip it on each: "+
 				"redoubt skip --data-dir DIR --entry %d\n", index, why, index)
 			return nil
 		}
@@ -38,7 +38,7 @@ func (c *skipCmd) skip(node *redoubt.Survivor, dir string) error {
 	if err := node.Skip(c.Entry); err != nil {
 		return err
 	}
-	fmt.Printf("%s passes over log entry %d. Do the same on all other nodes before you start any.\n", dir, c.Entry)
+	fmt.Printf("%s skips log entry %d. Do the same on all other nodes before you start any.\n", dir, c.Entry)
 	return nil
 }
 
@@ -49,8 +49,8 @@ func orNoEntry(index uint64) string {
 	return fmt.Sprint(index)
 }
 
-// firstFailing looks for an entry that can't be executed. Each is named before it is executed: if one ends this process,
-// it is the last that was named.
+// firstFailing finds the first entry that cannot be executed. It prints each index before executing the entry, so that the
+// last index printed identifies an entry that crashes this process.
 func firstFailing(node *redoubt.Survivor) (index uint64, why, err error) {
 	named := false
 	index, why, err = node.FirstFailing(func(at uint64) {

@@ -1,24 +1,29 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/netip"
 	"os"
-	"strconv"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
-	"github.com/gomodule/redigo/redis"
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 	"golang.org/x/term"
+
+	"redoubt/internal/redisreply"
 )
 
-// statusCmd shows the nodes of a cluster. It asks each of them.
+// statusCmd shows the nodes of a cluster. It queries every node.
 type statusCmd struct {
 	Addr       string        `help:"Client address of any node." default:"127.0.0.1:6379"`
 	Timeout    time.Duration `help:"How long to wait for each node." default:"2s"`
@@ -29,14 +34,19 @@ type statusCmd struct {
 // clusterStatus is what status --json prints.
 type clusterStatus struct {
 	Cluster string       `json:"cluster"`
+	Version int64        `json:"cluster_version"`
 	Leader  int64        `json:"leader"` // 0: there is none
 	Term    int64        `json:"term"`
 	Nodes   []nodeStatus `json:"nodes"`
 
-	Following *followStatus `json:"following,omitempty"`
+	// OtherClusters has the ids of other clusters whose nodes answer at the addresses of members.
+	OtherClusters []string `json:"other_clusters,omitempty"`
+
+	Following *followStatus  `json:"following,omitempty"`
+	Archive   *archiveStatus `json:"archive,omitempty"`
 }
 
-// nodeStatus is the state of one node. If the node does not answer, it is what the first node knows of it.
+// nodeStatus is the state of one node. If the node does not reply, the fields hold what the node at --addr knows.
 type nodeStatus struct {
 	ID          int64  `json:"id"`
 	Address     string `json:"address"`
@@ -45,14 +55,20 @@ type nodeStatus struct {
 	Active      bool   `json:"active"` // the leader hears from it
 	Term        int64  `json:"term"`
 	Index       int64  `json:"index"` // applied
-	Lag         int64  `json:"lag"`   // log entries that it lacks, as the leader knows it
+	Lag         int64  `json:"lag"`   // log entries that it lacks, as the leader knows it; -1 without a leader
 	DiskBytes   int64  `json:"disk_bytes"`
 	Uptime      int64  `json:"uptime_seconds"`
-	Version     string `json:"version"`
+	Version     string `json:"version"`         // of the build
+	Supports    int64  `json:"cluster_version"` // the newest cluster version that it has announced; 0: none yet
+	Priority    int64  `json:"leader_priority,omitempty"`
+	ReadOnly    bool   `json:"read_only,omitempty"`
 	Corrupt     string `json:"corrupt,omitempty"`
 	Error       string `json:"error,omitempty"` // why it did not answer
-	// Unreached is why the first node does not reach it.
+	// Unreached is the reason why the node at --addr cannot reach this node.
 	Unreached string `json:"unreached,omitempty"`
+
+	cluster string // the id that the node at this address reports
+	archive *archiveStatus
 }
 
 const roleDown = "down"
@@ -70,10 +86,19 @@ func (s *statusCmd) Run(flags *nodeFlags) error {
 	} else {
 		err = cluster.print(os.Stdout, term.IsTerminal(int(os.Stdout.Fd())))
 	}
-	if err == nil && cluster.Leader == 0 {
-		err = errors.New("the cluster has no leader: start the nodes that are down, and see whether they reach each other")
+	return cmp.Or(err, cluster.fault())
+}
+
+// fault returns the reason why status fails, if there is one.
+func (c *clusterStatus) fault() error {
+	switch {
+	case len(c.OtherClusters) > 0:
+		return fmt.Errorf("the nodes belong to different clusters, %s and %s, which do not share their writes: decide which one to keep, "+
+			"and start the nodes of the others with --join on empty directories", c.Cluster, strings.Join(c.OtherClusters, " and "))
+	case c.Leader == 0:
+		return errors.New("the cluster has no leader: start the nodes that are down, and check that they can reach each other")
 	}
-	return err
+	return nil
 }
 
 // ask gets the list of members from one node, and then the state of each member.
@@ -83,100 +108,149 @@ func (s *statusCmd) ask(flags *nodeFlags) (*clusterStatus, error) {
 		return nil, err
 	}
 	defer conn.Close()
-	members, err := redis.Values(conn.Do("RAFT", "NODES"))
+	members, err := redisreply.ToFieldsList(conn.Do("RAFT", "NODES"))
 	if err != nil {
 		return nil, fmt.Errorf("RAFT NODES: %w", err)
 	}
-	c := &clusterStatus{Nodes: make([]nodeStatus, len(members))}
+	status, err := redisreply.ToFields(conn.Do("RAFT", "STATUS"))
+	if err != nil {
+		return nil, fmt.Errorf("RAFT STATUS: %w", err)
+	}
+	c := &clusterStatus{Cluster: status.Text("cluster"), Version: status.Number("version"), Nodes: make([]nodeStatus, len(members))}
 	var asked sync.WaitGroup
-	for i := range members {
-		values, err := redis.Values(members[i], nil)
-		if err != nil {
-			return nil, fmt.Errorf("RAFT NODES: %w", err)
-		}
-		m, err := toFields(values)
-		if err != nil {
-			return nil, fmt.Errorf("RAFT NODES: %w", err)
-		}
-		n := &c.Nodes[i]
-		*n = nodeStatus{ID: m.number("id"), Address: m.text("address"), RaftAddress: m.text("raft_address"),
-			Role: roleDown, Active: m.number("active") == 1, Lag: m.number("lag"),
-			Unreached: m.text("unreached")}
-		addr := n.Address
-		if secure := m.text("tls_address"); flags.clientFlags.TLS && secure != "" {
-			addr = secure
-		}
-		if m.number("self") == 1 {
-			addr = s.Addr // this address is known to work from here
-		}
-		if addr == "" { // it can't be asked
-			n.Error = "it has no address for clients"
-			if role := m.text("role"); n.Active {
-				n.Role = strings.Replace(role, "voter", "follower", 1)
-			}
-			continue
-		}
-		asked.Go(func() {
-			if err := n.ask(nodeAddr{addr, s.Timeout, s.loginFlags}, flags); err != nil {
-				n.Error = err.Error()
-			}
-		})
+	for i, m := range members {
+		asked.Go(func() { c.Nodes[i] = s.askMember(m, c.Cluster, flags) })
 	}
 	asked.Wait()
+	c.summarize(status.Number("term"))
+	c.Following = askFollowing(conn)
+	return c, nil
+}
+
+// askMember completes what RAFT NODES says about a member with what the member says itself.
+func (s *statusCmd) askMember(m redisreply.Fields, cluster string, flags *nodeFlags) nodeStatus {
+	n := nodeStatus{ID: m.Number("id"), Address: m.Text("address"), RaftAddress: m.Text("raft_address"), Role: roleDown,
+		Active: m.Number("active") == 1, Lag: m.Number("lag"), Supports: m.Number("version"), Unreached: m.Text("unreached"),
+		Error: "it has no address for clients"}
+	for _, addr := range s.addressesOf(m, flags.clientFlags.TLS) {
+		err := n.ask(nodeAddr{addr, s.Timeout, s.loginFlags}, cluster, flags)
+		if err == nil {
+			n.Error = ""
+			return n
+		}
+		n.Error = err.Error()
+	}
+	if n.Active { // it is only out of reach from here
+		n.Role = strings.Replace(m.Text("role"), "voter", "follower", 1)
+	}
+	return n
+}
+
+// addressesOf returns the addresses at which a member may answer.
+func (s *statusCmd) addressesOf(m redisreply.Fields, secure bool) []string {
+	addr := m.Text("address")
+	if secure {
+		addr = cmp.Or(m.Text("tls_address"), addr)
+	}
+	switch {
+	case m.Number("self") == 1:
+		return []string{s.Addr} // this address is known to work from here
+	case addr == "":
+		return nil
+	case isLoopback(addr) && !isLoopback(m.Text("raft_address")) && m.Text("unreached") == "":
+		// A node in a container advertises a port that is published on the loopback interface of the host. Other containers
+		// find the node under its own name, and at the same port as their own node.
+		host, _, _ := net.SplitHostPort(m.Text("raft_address"))
+		_, port, _ := net.SplitHostPort(s.Addr)
+		return []string{addr, net.JoinHostPort(host, port)}
+	}
+	return []string{addr}
+}
+
+func isLoopback(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr)
+	ip, _ := netip.ParseAddr(host)
+	return host == "localhost" || ip.IsLoopback()
+}
+
+// refusedCluster finds the ids in the reason that a node gives for refusing a peer of another cluster.
+var refusedCluster = regexp.MustCompile(`of cluster ([0-9a-f]{16})`)
+
+// summarize derives the state of the cluster from those of its nodes. term is that of the node at --addr.
+func (c *clusterStatus) summarize(term int64) {
+	var ids []string
 	for _, n := range c.Nodes {
-		if n.Role == "leader" && n.Term >= c.Term { // a former leader may not know its successor yet
-			c.Leader, c.Term = n.ID, n.Term
+		if leads := cmp.Or(n.Term, term); n.Role == "leader" && leads >= c.Term { // a former leader may not know its successor yet
+			c.Leader, c.Term = n.ID, leads
+		}
+		ids = append(ids, n.cluster)
+		for _, match := range refusedCluster.FindAllStringSubmatch(n.Unreached, -1) {
+			ids = append(ids, match[1])
 		}
 	}
-	c.Following = askFollowing(conn)
-	status, err := askFields(conn, "RAFT", "STATUS")
-	c.Cluster = status.text("cluster")
-	return c, err
+	slices.Sort(ids)
+	c.OtherClusters = slices.DeleteFunc(slices.Compact(ids), func(id string) bool { return id == "" || id == c.Cluster })
+	reported := slices.ContainsFunc(c.Nodes, func(n nodeStatus) bool { return n.Active })
+	for i, n := range c.Nodes {
+		if !reported {
+			c.Nodes[i].Lag = -1
+		}
+		if n.archive.rank() > c.Archive.rank() {
+			c.Archive = n.archive
+		}
+	}
 }
 
 // ask gets the state of a node from the node itself.
-func (n *nodeStatus) ask(addr nodeAddr, flags *nodeFlags) error {
+func (n *nodeStatus) ask(addr nodeAddr, cluster string, flags *nodeFlags) error {
 	conn, err := addr.dial(flags)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	raft, err := askFields(conn, "RAFT", "STATUS")
+	raft, err := redisreply.ToFields(conn.Do("RAFT", "STATUS"))
 	if err != nil {
 		return err
 	}
-	if id := raft.number("id"); id != n.ID {
+	if n.cluster = raft.Text("cluster"); n.cluster != cluster {
+		return fmt.Errorf("a node of cluster %s answers at %s", n.cluster, addr.Addr)
+	}
+	if id := raft.Number("id"); id != n.ID {
 		return fmt.Errorf("node %d answers at this address", id)
 	}
-	info, err := redis.String(conn.Do("INFO", "server", "stats"))
+	info, err := redisreply.ToInfo(conn.Do("INFO", "server", "stats", "archive"))
 	if err != nil {
 		return err
 	}
-	n.Role, n.Term, n.Index = raft.text("role"), raft.number("term"), raft.number("applied")
-	n.Corrupt = raft.text("corrupt")
-	for line := range strings.Lines(info) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		switch name {
-		case "redoubt_version", "redoubt_build": // the latter comes later, and has more than numbers
-			n.Version = value
-		case "uptime_in_seconds":
-			n.Uptime, _ = strconv.ParseInt(value, 10, 64)
-		case "disk_bytes":
-			n.DiskBytes, _ = strconv.ParseInt(value, 10, 64)
-		}
-	}
+	n.Role, n.Term, n.Index = raft.Text("role"), raft.Number("term"), raft.Number("applied")
+	n.Corrupt = raft.Text("corrupt")
+	n.Priority, n.ReadOnly = raft.Number("leader_priority"), raft.Number("read_only") == 1
+	n.Version = cmp.Or(info.Text("redoubt_build"), info.Text("redoubt_version")) // redoubt_build is more detailed
+	n.Uptime, n.DiskBytes = info.Number("uptime_in_seconds"), info.Number("disk_bytes")
+	n.archive = newArchiveStatus(n.ID, info)
 	return nil
 }
 
 var roleColors = map[string]text.Colors{"leader": {text.FgGreen, text.Bold}, "candidate": {text.FgYellow}}
+
+// placement returns what the table shows after the role.
+func (n *nodeStatus) placement() string {
+	switch {
+	case n.ReadOnly:
+		return " (read-only)"
+	case n.Priority > 0:
+		return fmt.Sprintf(" (priority %d)", n.Priority)
+	}
+	return ""
+}
 
 // state returns the last column of the table, and its colour.
 func (n *nodeStatus) state() (string, text.Colors) {
 	switch {
 	case n.Corrupt != "":
 		return "corrupt", text.Colors{text.FgRed, text.Bold}
-	case n.Role == roleDown && n.Active:
-		return "down, but the leader hears it", text.Colors{text.FgYellow}
+	case n.Error != "" && n.Active:
+		return "active, but not asked", text.Colors{text.FgYellow}
 	case n.Role == roleDown:
 		return "down", text.Colors{text.FgRed}
 	case !n.Active:
@@ -193,14 +267,24 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 	if colour {
 		paint = func(colors text.Colors, s string) string { return colors.Sprint(s) }
 	}
-	t.AppendHeader(table.Row{"id", "address", "raft address", "role", "term", "index", "lag", "data", "uptime", "version", "state"})
+	t.AppendHeader(table.Row{"id", "address", "raft address", "role", "term", "index", "lag", "data", "uptime", "build", "supports", "state"})
 	for _, n := range c.Nodes {
+		lag, supports := "", ""
+		if n.Active { // a node that the leader does not hear falls behind with the next write
+			lag = fmt.Sprint(n.Lag)
+		}
+		if n.Supports != 0 {
+			supports = fmt.Sprint(n.Supports)
+		}
 		row := table.Row{n.ID, n.Address, n.RaftAddress}
-		if n.Role == roleDown {
-			row = append(row, "", "", "", n.Lag, "", "", "")
-		} else {
-			row = append(row, paint(roleColors[n.Role], n.Role), n.Term, n.Index, n.Lag, humanize.IBytes(uint64(n.DiskBytes)),
-				(time.Duration(n.Uptime) * time.Second).String(), n.Version)
+		switch role := paint(roleColors[n.Role], n.Role) + n.placement(); {
+		case n.Role == roleDown:
+			row = append(row, "", "", "", lag, "", "", "", supports)
+		case n.Error != "":
+			row = append(row, role, "", "", lag, "", "", "", supports)
+		default:
+			row = append(row, role, n.Term, n.Index, lag, humanize.IBytes(uint64(n.DiskBytes)),
+				(time.Duration(n.Uptime) * time.Second).String(), n.Version, supports)
 		}
 		state, colors := n.state()
 		t.AppendRow(append(row, paint(colors, state)))
@@ -209,12 +293,22 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 	if c.Leader != 0 {
 		leader = fmt.Sprintf("led by node %d in term %d", c.Leader, c.Term)
 	}
-	_, err := fmt.Fprintf(w, "cluster %s, %s\n%s\n%s", c.Cluster, leader, t.Render(), c.Following.lines())
+	_, err := fmt.Fprintf(w, "cluster %s, version %d, %s\n%s\n%s%s%s", c.Cluster, c.Version, leader, t.Render(),
+		c.Archive.lines(), c.Following.lines(), c.remarks())
+	return err
+}
+
+// remarks returns the lines that explain the gaps in the table.
+func (c *clusterStatus) remarks() (lines string) {
 	for _, n := range c.Nodes {
-		if n.Unreached != "" {
-			_, failed := fmt.Fprintf(w, "the asked node does not reach node %d: %s\n", n.ID, n.Unreached)
-			err = errors.Join(err, failed)
+		switch {
+		case n.Unreached != "":
+			lines += fmt.Sprintf("the asked node does not reach node %d: %s\n", n.ID, n.Unreached)
+		case n.Error != "":
+			lines += fmt.Sprintf("node %d could not be asked: %s\n", n.ID, n.Error)
+		case n.archive != nil && n.archive != c.Archive && n.archive.Error != "" && n.archive.Error != c.Archive.Error:
+			lines += n.archive.errorLine()
 		}
 	}
-	return err
+	return lines
 }

@@ -8,14 +8,16 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/gomodule/redigo/redis"
+
+	"redoubt/internal/redisreply"
 )
 
-// followStatus says how far the cluster has got with following a Redis server.
+// followStatus is the progress of a cluster that follows a Redis server.
 type followStatus struct {
 	Source      string   `json:"source"`
 	State       string   `json:"state"` // connecting, loading, following or halted
 	Problem     string   `json:"problem,omitempty"`
-	Node        int64    `json:"node"` // that has the connection
+	Node        int64    `json:"node"` // the node that holds the connection
 	LoadedKeys  int64    `json:"loaded_keys"`
 	LoadedBytes int64    `json:"loaded_bytes"`
 	Offset      int64    `json:"offset"`
@@ -27,26 +29,19 @@ type followStatus struct {
 	AboveMaxMemory int64 `json:"above_maxmemory,omitempty"`
 }
 
-// askFollowing returns nil unless the cluster follows a server, and the user may know.
+// askFollowing returns nil unless the cluster follows a server, and the user may run INFO.
 func askFollowing(conn redis.Conn) *followStatus {
-	text, _ := redis.String(conn.Do("INFO", "replication"))
-	info := map[string]string{}
-	for line := range strings.Lines(text) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		info[strings.TrimPrefix(name, "follow_")] = value
-	}
-	if info["state"] == "" || info["state"] == "ended" {
+	info, _ := redisreply.ToInfo(conn.Do("INFO", "replication"))
+	text := func(name string) string { return info.Text("follow_" + name) }
+	number := func(name string) int64 { return info.Number("follow_" + name) }
+	if text("state") == "" || text("state") == "ended" {
 		return nil
 	}
-	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(info[name], 10, 64)
-		return n
-	}
-	f := &followStatus{Source: info["source"], State: info["state"], Problem: info["problem"], Node: number("node"),
+	f := &followStatus{Source: text("source"), State: text("state"), Problem: text("problem"), Node: number("node"),
 		LoadedKeys: number("loaded_keys"), LoadedBytes: number("loaded_bytes"), Offset: number("offset"),
 		BehindBytes: number("behind_bytes"), LagMS: number("lag_ms"), LeftOut: number("left_out"), AboveMaxMemory: number("above_maxmemory")}
-	for i := 0; info["left_out"+strconv.Itoa(i)] != ""; i++ {
-		f.Named = append(f.Named, info["left_out"+strconv.Itoa(i)])
+	for i := 0; text("left_out"+strconv.Itoa(i)) != ""; i++ {
+		f.Named = append(f.Named, text("left_out"+strconv.Itoa(i)))
 	}
 	return f
 }

@@ -8,36 +8,59 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"redoubt/internal/atomicfile"
+	"redoubt/internal/objectstore"
 )
 
-// storeFlags say which storage s3:// is. The access keys come from AWS_ACCESS_KEY_ID and
+// storeFlags selects the service behind s3:// names. The access keys come from AWS_ACCESS_KEY_ID and
 // AWS_SECRET_ACCESS_KEY, from the variables of MinIO, or from the files and services that the tools of AWS
 // use.
 type storeFlags struct {
-	S3Endpoint string `name:"s3-endpoint" help:"URL of the S3-compatible storage." default:"https://s3.amazonaws.com" env:"REDOUBT_S3_ENDPOINT,AWS_ENDPOINT_URL_S3,AWS_ENDPOINT_URL"`
-	S3Region   string `name:"s3-region" help:"Region of the bucket. Default: what the storage says, or else AWS_REGION." env:"REDOUBT_S3_REGION"`
+	S3Endpoint, S3Region string `kong:"-"`
 }
 
+// AfterApply is called by kong. The two flags are settings of a node, which all commands accept.
+func (s *storeFlags) AfterApply(node *nodeFlags) error {
+	s.S3Endpoint, s.S3Region = node.S3Endpoint, node.S3Region
+	return nil
+}
+
+// object returns the bucket and the key that a name of the form s3://bucket/key stands for.
+func (s storeFlags) object(name string) (objectstore.Store, string, error) {
+	bucket, key, _ := strings.Cut(strings.TrimPrefix(name, "s3://"), "/")
+	if bucket == "" || key == "" {
+		return nil, "", fmt.Errorf("%q is not of the form s3://bucket/key", name)
+	}
+	store, err := objectstore.NewS3(bucket, "", objectstore.S3Options{Endpoint: s.S3Endpoint, Region: s.S3Region})
+	return store, key, err
+}
+
+// sweepTimeout bounds the time that an upload spends on removing abandoned uploads.
+const sweepTimeout = 10 * time.Second
+
 // put copies r to a file, to an object, or to standard output if the name is "-". The file or object appears
-// only when it is complete: after an error it is what it was before. size is about the number of bytes.
+// only when it is complete: an error leaves the previous content in place. size is an estimate.
 func (s storeFlags) put(ctx context.Context, name string, r io.Reader, size int64) error {
 	switch {
 	case name == "-":
 		_, err := io.Copy(os.Stdout, r)
 		return err
-	case strings.HasPrefix(name, s3Scheme):
-		object, err := s.object(ctx, name)
+	case objectstore.IsS3(name):
+		bucket, key, err := s.object(name)
 		if err != nil {
 			return err
 		}
-		return object.put(ctx, r, size)
+		sweeping, cancel := context.WithTimeout(ctx, sweepTimeout)
+		_ = bucket.Sweep(sweeping, key) // the next upload tries it again
+		cancel()
+		return bucket.Put(ctx, key, r, size)
 	}
 	return putFile(name, r)
 }
 
-// putFile replaces a file, or writes into what else has that name, such as a FIFO or a device.
+// putFile atomically replaces a regular file. It writes directly into anything else, such as a FIFO or a device.
 func putFile(name string, r io.Reader) error {
 	switch info, err := os.Stat(name); {
 	case err == nil && info.Mode().IsRegular():
@@ -64,12 +87,12 @@ func (s storeFlags) get(ctx context.Context, name string) (r io.ReadCloser, size
 	switch {
 	case name == "-":
 		return os.Stdin, -1, nil
-	case strings.HasPrefix(name, s3Scheme):
-		object, err := s.object(ctx, name)
+	case objectstore.IsS3(name):
+		bucket, key, err := s.object(name)
 		if err != nil {
 			return nil, 0, err
 		}
-		r, size, err := object.get(ctx)
+		r, size, err := bucket.Get(ctx, key)
 		if err != nil {
 			return nil, 0, fmt.Errorf("%s: %w", name, err)
 		}

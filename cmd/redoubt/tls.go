@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
 
 	"go.uber.org/zap"
 
@@ -22,23 +23,23 @@ import (
 type tlsFlags struct {
 	onlyIPv4 bool // see resolveStars
 
-	TLSListen      string `name:"tls-listen" help:"Another address for clients, with TLS. An empty --listen leaves only this one."`
-	TLSAdvertise   string `name:"tls-advertise" help:"Address that clients with TLS are told. Default: --tls-listen."`
+	TLSListen      string `name:"tls-listen" help:"Address for clients that use TLS. With an empty --listen, this is the only client address."`
+	TLSAdvertise   string `name:"tls-advertise" help:"Address advertised to clients that use TLS. Default: --tls-listen."`
 	TLSCertFile    string `name:"tls-cert-file" help:"Certificate for clients, PEM."`
-	TLSKeyFile     string `name:"tls-key-file" help:"Its private key, PEM."`
+	TLSKeyFile     string `name:"tls-key-file" help:"Private key of --tls-cert-file, PEM."`
 	TLSCACertFile  string `name:"tls-ca-cert-file" help:"CA certificates that sign the certificates of clients, PEM."`
 	TLSAuthClients string `name:"tls-auth-clients" help:"Whether clients must present a certificate: yes, no or optional." default:"yes" enum:"yes,no,optional"`
 	TLSCluster     bool   `name:"tls-cluster" help:"MIGRATE uses TLS, with the certificate for clients."`
-	TLSReplication string `name:"tls-replication" help:"Connect with TLS to a Redis that the cluster follows: yes or no. It needs a certificate of --tls-ca-cert-file, or without that one for its name that the system trusts." default:"no" enum:"yes,no"`
+	TLSReplication string `name:"tls-replication" help:"Connect with TLS to a Redis that the cluster follows: yes or no. Its certificate must be signed by --tls-ca-cert-file; without that setting, it must match the host name and be trusted by the system." default:"no" enum:"yes,no"`
 }
 
 // peerFlags are the settings that protect connections between nodes.
 type peerFlags struct {
 	PeerTLS           string `name:"peer-tls" help:"TLS between nodes: off, allow (with nodes that support it) or require." default:"off" enum:"off,allow,require"`
 	PeerTLSCertFile   string `name:"peer-tls-cert-file" help:"Certificate of this node for the other nodes, PEM."`
-	PeerTLSKeyFile    string `name:"peer-tls-key-file" help:"Its private key, PEM."`
+	PeerTLSKeyFile    string `name:"peer-tls-key-file" help:"Private key of --peer-tls-cert-file, PEM."`
 	PeerTLSCACertFile string `name:"peer-tls-ca-cert-file" help:"CA certificate that signs the certificates of all nodes, and nothing else, PEM."`
-	ClusterSecretFile string `name:"cluster-secret-file" help:"File with the secrets of the cluster, one a line. A node proves the first to other nodes, and accepts all."`
+	ClusterSecretFile string `name:"cluster-secret-file" help:"File with the secrets of the cluster, one per line. A node authenticates itself with the first secret, and accepts any of them."`
 }
 
 // clientFlags are the settings of TLS for --join and for commands that connect to nodes. Their names are
@@ -47,7 +48,7 @@ type clientFlags struct {
 	TLS      bool   `name:"tls" help:"Connect to nodes with TLS: status, health, backup, import, export and --join."`
 	Cacert   string `name:"cacert" help:"CA certificates that sign the nodes' certificates, PEM. Default: --tls-ca-cert-file, or those of the system."`
 	Cert     string `name:"cert" help:"Certificate to present, PEM. Default: --tls-cert-file."`
-	Key      string `name:"key" help:"Its private key, PEM. Default: --tls-key-file."`
+	Key      string `name:"key" help:"Private key of --cert, PEM. Default: --tls-key-file."`
 	SNI      string `name:"sni" help:"Name that the nodes' certificates must have. Default: the host of the address."`
 	Insecure bool   `name:"insecure" help:"Do not check the nodes' certificates."`
 }
@@ -84,13 +85,23 @@ type protection struct {
 	reload  []wire.Reloader
 }
 
+// certificates returns all certificates in use.
+func (p protection) certificates() (all []*wire.Certs) {
+	for _, r := range p.reload {
+		if certs, ok := r.(*wire.Certs); ok {
+			all = append(all, certs)
+		}
+	}
+	return all
+}
+
 // secretVariable is the environment variable that holds the secret itself, in place of a file.
 const secretVariable = "REDOUBT_CLUSTER_SECRET"
 
 // protect reads certificates and secrets. It puts those that protect connections between nodes into cfg.
 func (s *nodeFlags) protect(cfg *redoubt.Config, log *zap.Logger) (p protection, err error) {
 	log = log.Named("wire")
-	if s.needsCertificate() || s.TLSCACertFile != "" { // CONFIG SET may turn on tls-replication
+	if s.needsCertificate() || s.TLSCACertFile != "" { // CONFIG SET may enable tls-replication later
 		switch certs, err := s.clientCerts(log); {
 		case err == nil:
 			p.clients, p.reload = certs, append(p.reload, certs)
@@ -126,7 +137,7 @@ func (s *nodeFlags) protect(cfg *redoubt.Config, log *zap.Logger) (p protection,
 	return p, err
 }
 
-// needsCertificate says whether the node can't do without a certificate for clients.
+// needsCertificate reports whether the settings require a certificate for clients.
 func (s *nodeFlags) needsCertificate() bool { return s.TLSListen != "" || s.TLSCluster || s.HTTPTLS }
 
 func (s *nodeFlags) clientCerts(log *zap.Logger) (*wire.Certs, error) {
@@ -160,15 +171,22 @@ func (s *nodeFlags) tlsConfig(certs *wire.Certs) server.TLSConfig {
 }
 
 // clientListeners are the listeners for clients, and those for clients of Redis Sentinel; nil without such an address.
-type clientListeners struct{ plain, tls, local, sentinel, sentinelTLS net.Listener }
+type clientListeners struct {
+	plain, tls, local, sentinel, sentinelTLS net.Listener
+	morePlain, moreTLS                       []net.Listener // on the hosts of --listen-also
+}
 
-// prepare returns the listeners that there are, for Serve.
+// prepare wraps the open listeners for Serve.
 func (l clientListeners) prepare(s *server.Server, secure *tls.Config) (all []net.Listener) {
 	if l.plain != nil {
 		all = append(all, l.plain)
 	}
 	if l.tls != nil {
 		all = append(all, s.Secure(l.tls, secure))
+	}
+	all = append(all, l.morePlain...)
+	for _, ln := range l.moreTLS {
+		all = append(all, s.Secure(ln, secure))
 	}
 	if l.local != nil {
 		all = append(all, l.local)
@@ -182,7 +200,7 @@ func (l clientListeners) prepare(s *server.Server, secure *tls.Config) (all []ne
 	return all
 }
 
-// listen opens the listeners for clients. That with TLS is still to be secured.
+// listen opens the listeners for clients. The TLS listener is a plain TCP listener until prepare wraps it.
 func (s *nodeFlags) listen() (l clientListeners, err error) {
 	if s.Listen == "" && s.TLSListen == "" {
 		return l, errors.New("--listen is empty and there is no --tls-listen: clients need one of them")
@@ -197,14 +215,42 @@ func (s *nodeFlags) listen() (l clientListeners, err error) {
 			return l, fmt.Errorf("listen for clients with TLS: %w", err)
 		}
 	}
+	if l.morePlain, err = s.listenAlso(l.plain); err != nil {
+		return l, err
+	}
+	if l.moreTLS, err = s.listenAlso(l.tls); err != nil {
+		return l, err
+	}
 	if s.UnixSocket != "" {
 		l.local, err = listenLocally(s.UnixSocket, s.UnixSocketPerm)
 	}
 	return l, err
 }
 
-// resolveStars takes the host * in an address for clients as Redis does, for all addresses of IPv4. 0.0.0.0 has those of IPv6,
-// too.
+// listenAlso opens the port of a listener, which may be nil, on the hosts of --listen-also. As in Redis's bind, a host that
+// begins with - is optional.
+func (s *nodeFlags) listenAlso(like net.Listener) (more []net.Listener, err error) {
+	if like == nil {
+		return nil, nil
+	}
+	_, port, _ := net.SplitHostPort(like.Addr().String())
+	for _, host := range s.ListenAlso {
+		host, isOptional := strings.CutPrefix(strings.TrimSpace(host), "-")
+		if host == "" { // it would mean all addresses
+			continue
+		}
+		switch ln, err := s.listenWhenFree(net.JoinHostPort(host, port)); {
+		case err == nil:
+			more = append(more, ln)
+		case !isOptional || !errors.Is(err, syscall.EADDRNOTAVAIL) && !errors.Is(err, syscall.EAFNOSUPPORT):
+			return nil, fmt.Errorf("--listen-also: %w", err)
+		}
+	}
+	return more, nil
+}
+
+// resolveStars interprets the host * in a client address as Redis does: it means all IPv4 addresses. In Go, 0.0.0.0
+// includes the IPv6 addresses as well.
 func (s *nodeFlags) resolveStars() {
 	for _, addr := range []*string{&s.Listen, &s.TLSListen} {
 		if port, isStar := strings.CutPrefix(*addr, "*:"); isStar {
@@ -213,7 +259,7 @@ func (s *nodeFlags) resolveStars() {
 	}
 }
 
-// listenWhenFree is listenAt that waits for a node that was just killed.
+// listenWhenFree is like listenAt, but waits briefly for a process that was just killed to release the port.
 func (s *nodeFlags) listenWhenFree(addr string) (net.Listener, error) {
 	return predecessor.Await(func() (net.Listener, error) { return s.listenAt(addr) })
 }

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// listenLocally opens the Unix socket for clients of this machine. As with Redis, one that a stopped node has left is
-// replaced, and perm is octal; 0 leaves the rights as they are.
+// listenLocally opens the Unix socket for clients of this machine. As in Redis, a stale socket is replaced, and perm
+// is an octal mode; 0 leaves the permissions unchanged.
 func listenLocally(path, perm string) (net.Listener, error) {
 	mode, err := strconv.ParseUint(perm, 8, 32)
 	if err != nil || mode > 0o777 {
@@ -46,7 +46,7 @@ func (l localListener) Accept() (net.Conn, error) {
 
 type localConn struct{ *net.UnixConn }
 
-// RemoteAddr returns what Redis shows: the path and a port that is none.
+// RemoteAddr returns what Redis shows: the path of the socket with port 0.
 func (c localConn) RemoteAddr() net.Addr {
 	return &net.UnixAddr{Name: c.LocalAddr().String() + ":0", Net: "unix"}
 }

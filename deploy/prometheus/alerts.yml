@@ -1,10 +1,11 @@
-# Alerts of a Redoubt cluster. docs/OPERATING.md says what to do about each. The nodes of a cluster are one job whose name
-# begins with "redoubt".
+# Alerting rules for a Redoubt cluster. docs/OPERATING.md says what to do about each alert. All nodes of a cluster must
+# be in one job whose name begins with "redoubt".
 groups:
   - name: redoubt
     rules:
       - alert: RedoubtNoLeader
-        # Without any node that answers there is no first series, and where targets are discovered no second one.
+        # If no node responds, redoubt_raft_is_leader is absent, so the second term checks "up". With service discovery,
+        # "up" may be absent too, which the third term covers.
         expr: >
           max by (job) (redoubt_raft_is_leader) < 1
           or max by (job) (up{job=~"redoubt.*"}) < 1
@@ -98,3 +99,45 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "The nodes of {{ $labels.job }} run {{ $value }} versions"
+      - alert: RedoubtCertificateExpiring
+        expr: redoubt_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate in {{ $labels.file }} of {{ $labels.instance }} expires in less than 7 days"
+      # The node that ships the log changes with the leader, so most rules for the archive aggregate over the job.
+      - alert: RedoubtArchiveBehind
+        # A node that cannot read the archive does not learn of its progress, so a node that ships knows better.
+        expr: >
+          (max by (job) (redoubt_archive_lag_seconds and ignoring (state) redoubt_archive_state{state="shipping"} == 1)
+          or max by (job) (redoubt_archive_lag_seconds)) > 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The writes of the last {{ $value | humanizeDuration }} of {{ $labels.job }} are not archived"
+      - alert: RedoubtArchiveStopped
+        expr: max by (job) (redoubt_archive_state{state="shipping"}) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} ships the log to the archive"
+      - alert: RedoubtArchiveError
+        expr: redoubt_archive_last_ok == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot do its part for the archive"
+      - alert: RedoubtArchiveGap
+        expr: max by (job) (increase(redoubt_archive_gaps_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.job }} has a new gap: some moments cannot be restored"
+      - alert: RedoubtArchiveBaseOld
+        # A base backup is replaced after a day, but only if there were writes.
+        expr: >
+          max by (job) (redoubt_archive_base_timestamp_seconds) == 0
+          or time() - max by (job) (redoubt_archive_base_timestamp_seconds) > 2 * 86400
+          and max by (job) (redoubt_archive_index - redoubt_archive_base_index) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.job }} has no recent base backup: a restore is slow or impossible"

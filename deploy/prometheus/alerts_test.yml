@@ -307,3 +307,142 @@ tests:
           - exp_labels: {severity: info, job: redoubt}
             exp_annotations:
               summary: "The nodes of redoubt run 2 versions"
+  - name: RedoubtCertificateExpiring
+    interval: 1m
+    input_series:
+      - series: 'redoubt_certificate_expiry_timestamp_seconds{job="redoubt", instance="n1", file="node.pem"}'
+        values: '605100x10'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RedoubtCertificateExpiring
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: RedoubtCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt, instance: n1, file: node.pem}
+            exp_annotations:
+              summary: "A certificate in node.pem of n1 expires in less than 7 days"
+  - name: RedoubtArchiveBehind, across a change of leader
+    interval: 15s
+    input_series:
+      - series: 'redoubt_archive_lag_seconds{job="redoubt", instance="n1"}'
+        values: '0 1 90 90 stale'
+      - series: 'redoubt_archive_lag_seconds{job="redoubt", instance="n2"}'
+        values: '_ _ _ _ 120x8'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RedoubtArchiveBehind
+        exp_alerts: []
+      - eval_time: 90s
+        alertname: RedoubtArchiveBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, job: redoubt}
+            exp_annotations:
+              summary: "The writes of the last 2m 0s of redoubt are not archived"
+  - name: RedoubtArchiveBehind, not while another node ships
+    interval: 1m
+    input_series:
+      - series: 'redoubt_archive_lag_seconds{job="redoubt", instance="n1"}'
+        values: '100x5'
+      - series: 'redoubt_archive_lag_seconds{job="redoubt", instance="n2"}'
+        values: '1x5'
+      - series: 'redoubt_archive_state{job="redoubt", instance="n2", state="shipping"}'
+        values: '1x5'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RedoubtArchiveBehind
+        exp_alerts: []
+  - name: RedoubtArchiveStopped
+    interval: 1m
+    input_series:
+      - series: 'redoubt_archive_state{job="redoubt", instance="n1", state="shipping"}'
+        values: '1x9 0x10'
+      - series: 'redoubt_archive_state{job="redoubt", instance="n2", state="shipping"}'
+        values: '0x20'
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: RedoubtArchiveStopped
+        exp_alerts: []
+      - eval_time: 16m
+        alertname: RedoubtArchiveStopped
+        exp_alerts:
+          - exp_labels: {severity: critical, job: redoubt}
+            exp_annotations:
+              summary: "No node of redoubt ships the log to the archive"
+  - name: RedoubtArchiveError
+    interval: 1m
+    input_series:
+      - series: 'redoubt_archive_last_ok{job="redoubt", instance="n1"}'
+        values: '1 0x20'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: RedoubtArchiveError
+        exp_alerts: []
+      - eval_time: 17m
+        alertname: RedoubtArchiveError
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt, instance: n1}
+            exp_annotations:
+              summary: "n1 cannot do its part for the archive"
+  - name: RedoubtArchiveGap
+    interval: 1m
+    input_series:
+      - series: 'redoubt_archive_gaps_total{job="redoubt", instance="n1"}'
+        values: '0x5 1x5'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RedoubtArchiveGap
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: RedoubtArchiveGap
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt}
+            exp_annotations:
+              summary: "The archive of redoubt has a new gap: some moments cannot be restored"
+  - name: RedoubtArchiveBaseOld
+    interval: 4m
+    input_series:
+      - series: 'redoubt_archive_base_timestamp_seconds{job="redoubt", instance="n1"}'
+        values: '-171000x30' # two days before the 30th minute
+      - series: 'redoubt_archive_base_index{job="redoubt", instance="n1"}'
+        values: '10x30'
+      - series: 'redoubt_archive_index{job="redoubt", instance="n1"}'
+        values: '11x30'
+    alert_rule_test:
+      - eval_time: 80m
+        alertname: RedoubtArchiveBaseOld
+        exp_alerts: []
+      - eval_time: 100m
+        alertname: RedoubtArchiveBaseOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt}
+            exp_annotations:
+              summary: "The archive of redoubt has no recent base backup: a restore is slow or impossible"
+  - name: RedoubtArchiveBaseOld, not for an idle cluster
+    interval: 4m
+    input_series:
+      - series: 'redoubt_archive_base_timestamp_seconds{job="redoubt", instance="n1"}'
+        values: '-171000x30' # two days before the 30th minute
+      - series: 'redoubt_archive_base_index{job="redoubt", instance="n1"}'
+        values: '10x30'
+      - series: 'redoubt_archive_index{job="redoubt", instance="n1"}'
+        values: '10x30'
+    alert_rule_test:
+      - eval_time: 100m
+        alertname: RedoubtArchiveBaseOld
+        exp_alerts: []
+  - name: RedoubtArchiveBaseOld, without any base
+    interval: 4m
+    input_series:
+      - series: 'redoubt_archive_base_timestamp_seconds{job="redoubt", instance="n1"}'
+        values: '0x30'
+    alert_rule_test:
+      - eval_time: 50m
+        alertname: RedoubtArchiveBaseOld
+        exp_alerts: []
+      - eval_time: 70m
+        alertname: RedoubtArchiveBaseOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt}
+            exp_annotations:
+              summary: "The archive of redoubt has no recent base backup: a restore is slow or impossible"

@@ -1,4 +1,5 @@
-# An example: three nodes that were started with --http-listen :8379. docs/OPERATING.md has more about metrics and alerts.
+# An example configuration for three nodes that were started with --http-listen :8379. docs/OPERATING.md describes the
+# metrics and alerts.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -7,9 +8,10 @@ rule_files:
   - alerts.yml
 
 scrape_configs:
-  - job_name: redoubt # one job for each cluster: the alerts look at all nodes of a job together
+  - job_name: redoubt # use one job per cluster, because the alerts aggregate over the nodes of a job
     metrics_path: /metrics
-    # With users, one that may call INFO and nothing else: ACL SETUSER prometheus on >secret -@all +info
+    # If the cluster requires authentication, create a user that may only call INFO, and uncomment basic_auth:
+    #   ACL SETUSER prometheus on >secret -@all +info
     # basic_auth:
     #   username: prometheus
     #   password_file: /etc/prometheus/redoubt-password

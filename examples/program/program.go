@@ -1,5 +1,5 @@
-// Package program has what the examples share: flags for a cluster, a node with a listener for Redis clients,
-// work beside it, and an orderly stop.
+// Package program has the code that the examples share: flags for a cluster, a node with a listener for Redis clients,
+// background work, and an orderly stop.
 package program
 
 import (
@@ -19,7 +19,7 @@ import (
 	"redoubt/server"
 )
 
-// drain bounds how long clients get their last replies when the program stops.
+// drain limits how long clients may take to receive their last replies when the program stops.
 const drain = 3 * time.Second
 
 // Program is what an example adds to a plain node.

@@ -11,7 +11,7 @@ import (
 	"redoubt/examples/program"
 )
 
-// reapEvery is how often the leader looks for expired sessions.
+// reapEvery is how often the leader checks for expired sessions.
 const reapEvery = 100 * time.Millisecond
 
 func main() {

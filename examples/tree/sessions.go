@@ -70,7 +70,7 @@ func openSession(tx *redoubt.Tx, args [][]byte) redoubt.Reply {
 	return redoubt.ReplyOf(id)
 }
 
-// alive says whether a session has not ended.
+// alive reports whether a session has not ended.
 func alive(tx *redoubt.Tx, id string) bool {
 	until, err := tx.Call("ZSCORE", leases, id).Float()
 	return err == nil && int64(until) > tx.Now()

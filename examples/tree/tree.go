@@ -57,7 +57,7 @@ func parse(arg []byte) (p, parent, name string, ok bool) {
 	return p, parent, name, true
 }
 
-// exists says whether there is a node. The root always exists.
+// exists reports whether there is a node. The root always exists.
 func exists(tx *redoubt.Tx, p string) bool {
 	found, _ := tx.Call("HEXISTS", p, fieldVersion).Bool()
 	return found || p == "/"

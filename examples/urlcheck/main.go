@@ -28,8 +28,8 @@ func main() {
 	os.Exit(program.Program{Work: work}.Main())
 }
 
-// work checks URLs while this node leads. If another node has begun before this one noticed, the fence of this
-// one is down: it begins again if it still leads.
+// work checks URLs while this node leads. If another node has taken over before this node noticed, the fence of this
+// node is no longer valid, and work starts over if the node still leads.
 func work(ctx context.Context, n *redoubt.Node) error {
 	for {
 		err := n.WhileLeader(ctx, func(ctx context.Context) error { return check(ctx, n) })
@@ -43,7 +43,7 @@ func work(ctx context.Context, n *redoubt.Node) error {
 	}
 }
 
-// check makes a fence, and checks all URLs again and again until ctx ends.
+// check acquires a fencing token, and checks all URLs repeatedly until ctx ends.
 func check(ctx context.Context, n *redoubt.Node) error {
 	if err := n.Do(ctx, "SET", checker, n.Status().NodeID).Err(); err != nil {
 		return err

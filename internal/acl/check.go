@@ -37,7 +37,7 @@ type Checker struct {
 	known bool  // keys has been filled
 }
 
-// Check says whether a user may make a call. The number of arguments must be right.
+// Check reports whether a user may make a call. The number of arguments must be right.
 func (c *Checker) Check(u *User, command *Command, args [][]byte) Denial {
 	c.known = false
 	worst := Denial{Reason: DeniedCommand}
@@ -53,7 +53,7 @@ func (c *Checker) Check(u *User, command *Command, args [][]byte) Denial {
 	return worst
 }
 
-// ReadsAll says whether a user may make a call and read all keys.
+// ReadsAll reports whether a user may make a call and read all keys.
 func (c *Checker) ReadsAll(u *User, command *Command, args [][]byte) bool {
 	c.known = false
 	return slices.ContainsFunc(u.selectors, func(s *selector) bool {
@@ -117,7 +117,7 @@ func (s *selector) allowsKey(key []byte, access Access) bool {
 	return false
 }
 
-// allowsChannel says whether one of the patterns allows a channel. A pattern to subscribe to has to be equal
+// allowsChannel reports whether one of the patterns allows a channel. A pattern to subscribe to has to be equal
 // to one of them.
 func allowsChannel(patterns [][]byte, channel []byte, isPattern bool) bool {
 	for _, p := range patterns {
@@ -128,8 +128,8 @@ func allowsChannel(patterns [][]byte, channel []byte, isPattern bool) bool {
 	return false
 }
 
-// KeepsChannels says whether a change of its rules leaves a user all channels. If not, patterns are those
-// that the user has now, and the subscriptions of its connections have to be checked with AllowsChannel.
+// KeepsChannels reports whether a user can still access all channels after a change of rules. If not, patterns holds the
+// user's new patterns, and the subscriptions of its connections have to be checked with AllowsChannel.
 func KeepsChannels(before, now *User) (patterns [][]byte, keeps bool) {
 	for _, s := range now.selectors {
 		if s.allChannels {
@@ -150,7 +150,7 @@ func KeepsChannels(before, now *User) (patterns [][]byte, keeps bool) {
 	return patterns, true
 }
 
-// AllowsChannel says whether these patterns of a user allow a subscription to a channel or a pattern.
+// AllowsChannel reports whether these patterns of a user allow a subscription to a channel or a pattern.
 func AllowsChannel(patterns [][]byte, name string, isPattern bool) bool {
 	return allowsChannel(patterns, []byte(name), isPattern)
 }

@@ -228,7 +228,7 @@ func splitWords(text string) (words []string, ok bool) {
 
 func isSpace(c byte) bool { return c == ' ' || '\t' <= c && c <= '\r' }
 
-// hasSpaces says whether s contains white space or NUL bytes, which names and patterns must not have.
+// hasSpaces reports whether s contains white space or NUL bytes, which names and patterns must not have.
 func hasSpaces(s string) bool {
 	for i := range len(s) {
 		if isSpace(s[i]) || s[i] == 0 {
@@ -238,7 +238,7 @@ func hasSpaces(s string) bool {
 	return false
 }
 
-// ValidName says whether a user may have this name.
+// ValidName reports whether a user may have this name.
 func ValidName(name string) bool { return !hasSpaces(name) }
 
 // apply applies one rule.
@@ -310,11 +310,12 @@ func (s *selector) addPattern(rule string) error {
 	return nil
 }
 
-// places has the place of each text in a list that only grows, or begins anew. A user may have many thousand patterns.
+// places maps each string of an append-only list to its index. It avoids linear searches, since a user may have thousands of
+// patterns.
 type places map[string]int
 
-// of returns the place of a text in a list with so many others. If the text is new, that is the end of the list, where
-// the caller adds it.
+// of returns the index of a string in a list of the given length. For a new string that is the end of the list, where the
+// caller appends it.
 func (p *places) of(wanted string, length int, text func(i int) []byte) int {
 	if len(*p) != length || length == 0 {
 		*p = make(places, length+1)
@@ -464,8 +465,8 @@ func (s *selector) note(name string, allowed bool) {
 	s.count(sign+name, 1)
 }
 
-// isNoted says whether there is a rule for a command or a category, or for a part of the command. A user may have many
-// thousand rules, which are therefore not searched for each new one.
+// isNoted reports whether there is a rule for a command, a subcommand of it, or a category. It uses counters, since a user may
+// have thousands of rules.
 func (s *selector) isNoted(name string) bool {
 	if s.noted == nil {
 		s.noted = make(map[string]int, len(s.rules)+1)

@@ -86,16 +86,16 @@ func (u *User) clone() *User {
 	return &c
 }
 
-// On says whether the user may log in.
+// On reports whether the user may log in.
 func (u *User) On() bool { return u.on }
 
-// NoPass says whether the user accepts any password.
+// NoPass reports whether the user accepts any password.
 func (u *User) NoPass() bool { return u.noPass }
 
-// NeedsNoAuth says whether connections have this user without authenticating, if it is the default user.
+// NeedsNoAuth reports whether connections have this user without authenticating, if it is the default user.
 func (u *User) NeedsNoAuth() bool { return u.noPass && u.on }
 
-// Unlimited says whether the user may do everything.
+// Unlimited reports whether the user may do everything.
 func (u *User) Unlimited() bool {
 	return slices.ContainsFunc(u.selectors, func(s *selector) bool { return s.allCommands && s.allKeys && s.allChannels })
 }
@@ -109,7 +109,7 @@ func HashPassword(password []byte) PasswordHash { return sha256.Sum256(password)
 // Hex returns the hash as rules have it.
 func (p PasswordHash) Hex() string { return hex.EncodeToString(p[:]) }
 
-// Accepts says whether the user may log in with this password. The comparison takes constant time.
+// Accepts reports whether the user may log in with this password. The comparison takes constant time.
 func (u *User) Accepts(p PasswordHash) bool {
 	if !u.on {
 		return false

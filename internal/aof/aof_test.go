@@ -140,15 +140,19 @@ func replayed(t *testing.T, content string) (left notes) {
 // TestReplay has times long past, at which nothing may expire before the end.
 func TestReplay(t *testing.T) {
 	for calls, want := range map[string]string{
-		"INCR d; PERSIST d":                                                                         "0 d@0 2",
-		"EVAL redis.call('incr','d') 0":                                                             "0 d@1000 2",
-		"INCR d; RENAME d e":                                                                        "0 e@1000 2",
-		"SET d 5 PXAT 7; XADD x 1 f v; INCR d; PEXPIREAT d 9 GT":                                    "0 d@9 6, 0 x@0 1",
-		"SELECT 40; SET a 1; MOVE a 50; SWAPDB 0 60; FLUSHDB":                                       "50 a@0 1, 60 d@1000 1",
-		"PING; JSON.SET d $ 1; LPUSH d a":                                                           "0 d@1000 1, JSON.SET unknown=true, LPUSH unknown=false",
-		"DEL d; HSET h a 1 b 2; HPEXPIREAT h 5 FIELDS 2 a b; HPERSIST h FIELDS 1 b":                 "0 h@0 a@5 b@0",
-		"DEL d; XADD x MAXLEN = 5 IDMP p i 1 f v; XADD x IDMPAUTO p 2 IDMP v; XIDMPRECORD x p i 1":  "0 x@0 2",
-		"DEL d; XADD x 1 f v; XGROUP CREATE x g 0; PEXPIREAT x 5; XCLAIM x g c 0 1 TIME 4000 FORCE": "0 x@5 1 delivered@4000",
+		"INCR d; PERSIST d":             "0 d@0 2",
+		"EVAL redis.call('incr','d') 0": "0 d@1000 2",
+		"SET d 1 PXAT 9223372036854775807; SET e 1 PXAT 9223372036854775000":                            "0 d@9223372036854775807 1, 0 e@9223372036854775000 1",
+		"DEL d; XADD x 1 f v; XADD x MAXLEN = 2 LIMIT 1 2 f v; XADD x 3 f v; XTRIM x MINID = 3 LIMIT 1": "0 x@0 1",
+		"SELECT 3; EVAL redis.call('set','a',3)redis.call('select',5)redis.call('set','a',5) 0":         "0 d@1000 1, 3 a@0 3, 5 a@0 5",
+		"SELECT 20; SET a 20; SELECT 1; SET a 1":                                                        "0 d@1000 1, 1 a@0 1, 20 a@0 20",
+		"INCR d; RENAME d e":                                                                            "0 e@1000 2",
+		"SET d 5 PXAT 7; XADD x 1 f v; INCR d; PEXPIREAT d 9 GT":                                        "0 d@9 6, 0 x@0 1",
+		"SELECT 40; SET a 1; MOVE a 50; SWAPDB 0 60; FLUSHDB":                                           "50 a@0 1, 60 d@1000 1",
+		"PING; JSON.SET d $ 1; LPUSH d a":                                                               "0 d@1000 1, JSON.SET unknown=true, LPUSH unknown=false",
+		"DEL d; HSET h a 1 b 2; HPEXPIREAT h 5 FIELDS 2 a b; HPERSIST h FIELDS 1 b":                     "0 h@0 a@5 b@0",
+		"DEL d; XADD x MAXLEN = 5 IDMP p i 1 f v; XADD x IDMPAUTO p 2 IDMP v; XIDMPRECORD x p i 1":      "0 x@0 2",
+		"DEL d; XADD x 1 f v; XGROUP CREATE x g 0; PEXPIREAT x 5; XCLAIM x g c 0 1 TIME 4000 FORCE":     "0 x@5 1 delivered@4000",
 	} {
 		if got := strings.Join(replayed(t, dump+commands(calls)), ", "); got != want {
 			t.Errorf("%s: %s, want %s", calls, got, want)
@@ -164,5 +168,16 @@ func TestReplayOfDurations(t *testing.T) {
 	if _, err := fmt.Sscanf(strings.Join(left, ", "), "0 a@%d v, 0 h@0 f@%d", &key, &field); err != nil ||
 		key != field || key < before+100_000 || key > time.Now().UnixMilli()+100_000 {
 		t.Errorf("%v: %v", left, err)
+	}
+}
+
+// TestScriptSelectsBorrowedDatabase: database 20 is replayed in database 1, into which the script must not write.
+func TestScriptSelectsBorrowedDatabase(t *testing.T) {
+	d := newDatabases()
+	if _, err := d.place(20, [][]byte{[]byte("EVAL"), []byte("redis.call('set','a',1)"), []byte("0")}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.place(0, [][]byte{[]byte("EVAL"), []byte("redis.call('SELECT',1)"), []byte("0")}); err != errScriptSelects {
+		t.Error(err)
 	}
 }

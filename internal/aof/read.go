@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/rdb"
 )
 
-// Handler takes what files have, in their order. It may keep what it gets.
+// Handler receives the keys, libraries and commands of the files, in their order. It may retain its arguments.
 type Handler interface {
 	Key(e *rdb.Entry) error
 	Library(source []byte) error
@@ -21,7 +21,7 @@ type Handler interface {
 	Command(db int, args [][]byte) error
 }
 
-// Ignored is what files have that Redis would not load either.
+// Ignored counts the content of the files that Redis would not load either.
 type Ignored struct {
 	Modules int   // pieces of data of modules beside the keys
 	CutOff  int64 // bytes of a last command or transaction that was not written completely
@@ -72,7 +72,7 @@ func (r *reader) file(name string) error {
 	if err != nil {
 		return err
 	}
-	r.size = info.Size() // a Redis that runs goes on writing
+	r.size = info.Size() // a running Redis keeps appending
 	r.in = bufio.NewReaderSize(io.TeeReader(io.LimitReader(f, r.size), r), rdb.BufferSize)
 	if err := r.content(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)

@@ -1,9 +1,7 @@
 package aof
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
@@ -11,26 +9,26 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/engine"
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
 )
 
-// Replay is a Handler that executes commands on a keyspace of its own, on disk. They must not run in a cluster: FLUSHALL and
-// INCR would meet its other keys, and keys would expire that later commands of the file still use or give more time.
+// Replay is a Handler that executes commands on a private keyspace on disk. The commands must not run in a cluster: FLUSHALL
+// and INCR would affect its other keys, and keys would expire that later commands of the file still use or extend.
 //
-// Nothing expires here, as in a Redis that loads its files. The time of the log stands still, and is said to be so far ahead
-// of the time of day that every expiry time lies in the future.
+// The commands run like those of a server that a cluster follows: nothing expires, as in a Redis that loads its files, and the
+// forms that Redis writes only to files and replicas are accepted.
 type Replay struct {
 	refused func(Refusal)
 	table   *command.Table
 	state   *fsm.Machine
 	now     int64
 	index   uint64
-	dbs     []int // the databases of the files, by those that they have here
+	dbs     databases
 
 	calls []fsm.Call // that wait to be executed
-	ahead int64      // for all of them
 	bytes int
 }
 
@@ -41,9 +39,6 @@ type Refusal struct {
 	Unknown bool   // there is no such command here
 	Error   string // of the others
 }
-
-// farAhead is added to times of day. It is 2,230 years, which fields of hashes have room for.
-const farAhead = 1 << 46
 
 // Limits of the commands that are executed together.
 const (
@@ -57,20 +52,17 @@ func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	state, err := fsm.Open(fsm.Options{FS: vfs.Default, Dir: dir, Exec: table.Exec, Version: raftnode.VersionMax, UnitMB: 1 << 20,
-		CacheBytes: 32 << 20, BlockCacheBytes: 64 << 20, MemTableBytes: 32 << 20, Logger: quiet{}})
+	exec := func(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
+		tx.Replay(func() { reply = table.Exec(tx, args) })
+		return reply
+	}
+	state, err := fsm.Open(fsm.Options{FS: vfs.Default, Dir: dir, Exec: exec, Version: raftnode.VersionMax, UnitMB: 1 << 20,
+		CacheBytes: 32 << 20, BlockCacheBytes: 64 << 20, MemTableBytes: 32 << 20, Logger: engine.Quiet{}})
 	if err != nil {
 		return nil, err
 	}
-	return &Replay{refused: refused, table: table, state: state, now: time.Now().UnixMilli()}, nil
+	return &Replay{refused: refused, table: table, state: state, now: time.Now().UnixMilli(), dbs: newDatabases()}, nil
 }
-
-// quiet is a logger for the storage engine, whose failures are returned as errors.
-type quiet struct{}
-
-func (quiet) Infof(string, ...any)              {}
-func (quiet) Errorf(string, ...any)             {}
-func (quiet) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
 // Close closes the keyspace. The caller removes the directory.
 func (r *Replay) Close() error { return r.state.Close() }
@@ -95,70 +87,43 @@ func (r *Replay) Library(source []byte) error {
 
 // Command is part of Handler.
 func (r *Replay) Command(db int, args [][]byte) error {
-	for _, args := range translate(args) {
-		spec, refusal := r.table.Resolve(args)
-		switch {
-		case spec == nil:
-			r.refused(Refusal{DB: db, Args: args, Unknown: r.table.Lookup(args[0]) == nil, Error: refusal.Text})
-		case spec.Run == nil && !spec.Flags.IsWrite(): // such as PING
-		case spec.Run == nil:
-			r.refused(Refusal{DB: db, Args: args, Unknown: true})
-		default:
-			if err := r.queue(db, args); err != nil {
-				return err
-			}
-		}
+	if args = translate(args); args == nil {
+		return nil
+	}
+	spec, refusal := r.table.Resolve(args)
+	switch {
+	case spec == nil:
+		r.refused(Refusal{DB: db, Args: args, Unknown: r.table.Lookup(args[0]) == nil, Error: refusal.Text})
+	case spec.Run == nil && !spec.Flags.IsWrite(): // such as PING
+	case spec.Run == nil:
+		r.refused(Refusal{DB: db, Args: args, Unknown: true})
+	default:
+		return r.queue(db, args)
 	}
 	return nil
 }
 
 func (r *Replay) queue(db int, args [][]byte) (err error) {
-	for _, i := range databaseArgs(args) {
-		n, err := strconv.Atoi(string(args[i]))
-		if err != nil {
-			continue // the command says so
-		}
-		if n, err = r.own(n); err != nil {
-			return err
-		}
-		args[i] = strconv.AppendInt(nil, int64(n), 10)
-	}
-	if db, err = r.own(db); err != nil {
+	if db, err = r.dbs.place(db, args); err != nil {
 		return err
 	}
-	ahead := int64(farAhead)
-	if isOnStream(args) { // the time of a delivery must not lie in the future
-		ahead = 0
-	}
-	if ahead != r.ahead || len(r.calls) >= batchCalls || r.bytes >= batchBytes {
+	if len(r.calls) >= batchCalls || r.bytes >= batchBytes {
 		if err := r.execute(); err != nil {
 			return err
 		}
 	}
-	r.calls, r.ahead = append(r.calls, fsm.Call{DB: db, Args: args}), ahead
+	r.calls = append(r.calls, fsm.Call{DB: db, Args: args})
 	for _, arg := range args {
 		r.bytes += len(arg)
 	}
 	return nil
 }
 
-// own returns the number that a database of the files has here.
-func (r *Replay) own(db int) (int, error) {
-	if i := slices.Index(r.dbs, db); i >= 0 {
-		return i, nil
-	}
-	if len(r.dbs) == fsm.Databases {
-		return 0, fmt.Errorf("it uses more than %d databases", fsm.Databases)
-	}
-	r.dbs = append(r.dbs, db)
-	return len(r.dbs) - 1, nil
-}
-
-// execute executes the calls that wait. An entry may have no room for all of them.
+// execute executes the queued calls, in several entries if one is not enough.
 func (r *Replay) execute() error {
 	for calls := r.calls; len(calls) > 0; {
 		req := fsm.Request{Calls: calls, Users: fsm.Unchecked}
-		if err := r.apply(r.ahead, fsm.Batch{Local: &req}); err != nil {
+		if err := r.apply(&req); err != nil {
 			return err
 		}
 		if len(req.Replies) == 0 {
@@ -166,7 +131,7 @@ func (r *Replay) execute() error {
 		}
 		for i := range req.Replies {
 			if req.Replies[i].IsError() {
-				r.refused(Refusal{DB: r.dbs[calls[i].DB], Args: calls[i].Args, Error: req.Replies[i].Text})
+				r.refused(Refusal{DB: r.dbs.ofFiles[calls[i].DB], Args: calls[i].Args, Error: req.Replies[i].Text})
 			}
 		}
 		calls = calls[len(req.Replies):]
@@ -177,17 +142,18 @@ func (r *Replay) execute() error {
 	return nil
 }
 
-func (r *Replay) apply(ahead int64, batches ...fsm.Batch) error {
+func (r *Replay) apply(req *fsm.Request) error {
 	r.index++
-	return r.state.Apply([]fsm.Entry{{Position: fsm.Position{Index: r.index, Term: 1}, Time: r.now, Ahead: ahead, Seed: r.index, Batches: batches}})
+	return r.state.Apply([]fsm.Entry{{Position: fsm.Position{Index: r.index, Term: 1}, Time: r.now, Seed: r.index,
+		Batches: []fsm.Batch{{Local: req}}}})
 }
 
 // End executes the last commands, and returns the databases that have keys.
 func (r *Replay) End() (dbs []int, err error) {
-	if err := errors.Join(r.execute(), r.apply(0)); err != nil { // reads then show times as they are stored
+	if err := r.execute(); err != nil {
 		return nil, err
 	}
-	for own, db := range r.dbs {
+	for own, db := range r.dbs.ofFiles {
 		keys, err := r.read(own, "DBSIZE")
 		if err != nil {
 			return nil, err

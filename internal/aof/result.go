@@ -2,7 +2,6 @@ package aof
 
 import (
 	"bytes"
-	"slices"
 
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
@@ -10,7 +9,7 @@ import (
 
 // Result gives the keys and libraries that the commands have left to a handler, as a dump would. End comes first.
 func (r *Replay) Result(h Handler) error {
-	for db := range r.dbs {
+	for db := range r.dbs.ofFiles {
 		if err := r.keys(db, h); err != nil {
 			return err
 		}
@@ -54,42 +53,15 @@ func (r *Replay) entry(db int, key []byte) (*rdb.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &rdb.Entry{DB: r.dbs[db], Key: key, ExpireAt: timeOfDay(max(at.Int, 0))}
+	e := &rdb.Entry{DB: r.dbs.ofFiles[db], Key: key, ExpireAt: max(at.Int, 0)}
 	dump, err := r.read(db, "DUMP", key)
 	if err != nil && r.state.Err() == nil { // it is too large; without a value it is left out
 		return e, nil
 	}
 	if payload := text(&dump); err == nil {
-		e.Value = withTimesOfDay(payload[:len(payload)-rdb.TailSize])
+		e.Value = payload[:len(payload)-rdb.TailSize]
 	}
 	return e, err
-}
-
-// timeOfDay takes farAhead from an expiry time. One that a command has given as a duration does not have it.
-func timeOfDay(at int64) int64 {
-	if at > farAhead {
-		return at - farAhead
-	}
-	return at
-}
-
-// withTimesOfDay does that for the fields of a hash.
-func withTimesOfDay(value []byte) []byte {
-	if rdb.KindOf(value) != rdb.Hash {
-		return value
-	}
-	v, err := rdb.Parse(value)
-	if err != nil || !v.Expires() {
-		return value
-	}
-	fields, first := slices.Collect(v.Expiring()), int64(0)
-	for i := range fields {
-		at := timeOfDay(fields[i].ExpireAt)
-		if fields[i].ExpireAt = at; at != 0 && (first == 0 || at < first) {
-			first = at
-		}
-	}
-	return rdb.AppendExpiringHash(nil, v.Packed, len(fields), first, slices.Values(fields))
 }
 
 // text returns a copy of a string in a reply.

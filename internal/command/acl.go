@@ -1,10 +1,7 @@
 package command
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"slices"
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
@@ -44,17 +41,19 @@ func (t *versionTable) aclCommands() []Spec {
 				"WHOAMI", "    Returns the user of this connection.",
 			},
 			Sub: []Spec{
-				aclSpec("CAT", -2, aclFlags, "Lists the categories, or the commands of one.", nil),
-				aclSpec("DELUSER", -3, aclAdminFlags|WriteSystem, "Deletes users and closes their connections.", cmdDelUser),
-				aclSpec("DRYRUN", -4, aclAdminFlags|ReadSystem, "Tells whether a user may make a call.", t.cmdDryRun),
-				aclSpec("GENPASS", -2, aclFlags, "Returns a random password.", nil),
-				aclSpec("GETUSER", 3, aclAdminFlags|ReadSystem, "Describes a user.", t.cmdGetUser),
+				aclSpec("CAT", -2, aclFlags, "Lists the categories, or the commands of one.", nil).withSyntax("[category]"),
+				aclSpec("DELUSER", -3, aclAdminFlags|WriteSystem, "Deletes users and closes their connections.", cmdDelUser).
+					withSyntax("username..."),
+				aclSpec("DRYRUN", -4, aclAdminFlags|ReadSystem, "Tells whether a user may make a call.", t.cmdDryRun).
+					withSyntax("username command [arg...]"),
+				aclSpec("GENPASS", -2, aclFlags, "Returns a random password.", nil).withSyntax("[bits]"),
+				aclSpec("GETUSER", 3, aclAdminFlags|ReadSystem, "Describes a user.", t.cmdGetUser).withSyntax("username"),
 				aclSpec("HELP", 2, Loading|Stale, "Lists the subcommands.", nil),
 				aclSpec("LIST", 2, aclAdminFlags|ReadSystem, "Describes all users as rules.", t.cmdListUsers),
 				aclSpec("LOAD", 2, aclAdminFlags, "Replaces all users by those of the ACL file.", nil),
-				aclSpec("LOG", -2, aclAdminFlags, "Shows what was denied.", nil),
+				aclSpec("LOG", -2, aclAdminFlags, "Shows what was denied.", nil).withSyntax("[operation: count | RESET]"),
 				aclSpec("SAVE", 2, aclAdminFlags, "Writes all users to the ACL file.", nil),
-				aclSpec("SETUSER", -3, aclAdminFlags|WriteSystem, "Makes or changes a user.", t.cmdSetUser),
+				aclSpec("SETUSER", -3, aclAdminFlags|WriteSystem, "Makes or changes a user.", t.cmdSetUser).withSyntax("username [rule...]"),
 				aclSpec("USERS", 2, aclAdminFlags|ReadSystem, "Lists the names of all users.", t.cmdUsers),
 				aclSpec("WHOAMI", 2, aclFlags, "Returns the user of the connection.", nil),
 			}},
@@ -73,7 +72,7 @@ func aclSpec(name string, arity int, flags Flags, summary string, run func(*fsm.
 		s.Differs = "The file belongs to this node, the users to the whole cluster."
 	}
 	if name == "DELUSER" || name == "SAVE" || name == "SETUSER" {
-		s.Tips = scriptTips // the same, though one node would do
+		s.Tips = tipsNodes // the same, though one node would do
 	}
 	return s
 }
@@ -82,22 +81,6 @@ func aclSpec(name string, arity int, flags Flags, summary string, run func(*fsm.
 var channelsOf = map[string]acl.Channels{
 	"SUBSCRIBE": {All: true}, "SSUBSCRIBE": {All: true}, "PSUBSCRIBE": {All: true, Patterns: true},
 	"PUBLISH": {First: true}, "SPUBLISH": {First: true},
-}
-
-// addToRules adds a command and its subcommands to those that rules of users can refer to.
-func (t *versionTable) addToRules(spec *Spec) {
-	add := func(s *Spec, parent *acl.Command) *acl.Command {
-		s.rule = &acl.Command{Name: s.fullName, Categories: uint32(s.aclCategories()), Free: s.Flags&NoAuth != 0, Channels: channelsOf[s.Name]}
-		if s.KeysOf != nil || slices.ContainsFunc(s.Keys, func(k KeySpec) bool { return k.Flags&NotKey == 0 }) {
-			s.rule.Keys = s.ruleKeys
-		}
-		t.rules.Add(s.rule, parent)
-		return s.rule
-	}
-	parent := add(spec, nil)
-	for i := range spec.Sub {
-		add(&spec.Sub[i], parent)
-	}
 }
 
 // ruleKeys appends the keys of a call to dst, as rules of users distinguish them.
@@ -132,89 +115,9 @@ func (s *Spec) ruleKeys(dst []acl.Key, args [][]byte) []acl.Key {
 	return dst
 }
 
-// Users compiles the users of the state. before are those that the caller has, or nil: after a change, only the changed
-// ones are looked at. first are the users until one is set in the cluster. A user that can't be decoded gets no
-// permissions, and is reported by the error.
+// Users compiles the users of the state: see userCompiler.update.
 func (t *versionTable) Users(stored *fsm.Users, before *acl.Users, first []*acl.User) (*acl.Users, error) {
-	if before != nil && stored.Before != 0 && stored.Before == before.Version {
-		changed, gone, err := t.compileUsers(stored.Changes)
-		return before.Next(stored.Version, changed, gone), err
-	}
-	t.users.Range(func(name, _ any) bool {
-		if !stored.Has(name.(string)) {
-			t.users.Delete(name)
-		}
-		return true
-	})
-	all, _, errs := t.compileUsers(stored.Rows())
-	if stored.Version == 0 {
-		all = first
-	}
-	return acl.NewUsers(t.rules, stored.Version, all), errs
-}
-
-// compileUsers compiles users, or changes of users, of which the last one for a name counts.
-func (t *versionTable) compileUsers(rows []fsm.UserRow) (all []*acl.User, gone []string, err error) {
-	last := make(map[string]int, len(rows))
-	for i := range rows {
-		last[rows[i].Name] = i
-	}
-	var errs []error
-	for i := range rows {
-		row := &rows[i]
-		switch {
-		case last[row.Name] != i:
-			continue
-		case row.Rules == nil:
-			t.users.Delete(row.Name)
-			gone = append(gone, row.Name)
-			continue
-		}
-		u, err := t.compileUser(row)
-		if err != nil {
-			u, errs = acl.New(t.rules, row.Name, row.Born), append(errs, err)
-		}
-		all = append(all, u)
-	}
-	return all, gone, errors.Join(errs...)
-}
-
-// compiledUser is a cached user and the stored form that it was made of.
-type compiledUser struct {
-	*acl.User
-	rules []byte
-}
-
-// compileUser decodes a user of the state. It returns the same User as before if the stored form has not changed.
-func (t *versionTable) compileUser(row *fsm.UserRow) (*acl.User, error) {
-	if found, ok := t.users.Load(row.Name); ok {
-		if k := found.(*compiledUser); k.Born == row.Born && bytes.Equal(k.rules, row.Rules) {
-			return k.User, nil
-		}
-	}
-	u, err := acl.Decode(t.rules, row.Name, row.Born, row.Rules)
-	if err != nil {
-		return nil, fmt.Errorf("user %q: %w", row.Name, err)
-	}
-	t.users.Store(row.Name, &compiledUser{u, bytes.Clone(row.Rules)})
-	return u, nil
-}
-
-// userOf returns the user with this name in the state of the transaction, or nil.
-func (t *versionTable) userOf(tx *fsm.Txn, name string) *acl.User {
-	row, ok := tx.User(name)
-	if !ok {
-		if name == acl.DefaultName {
-			return acl.NewDefault(t.rules)
-		}
-		return nil
-	}
-	u, err := t.compileUser(&row)
-	if err != nil {
-		tx.Fail(err)
-		return acl.New(t.rules, name, 0)
-	}
-	return u
+	return t.users.update(stored, before, first)
 }
 
 // Permits checks whether a user may make a call.
@@ -236,19 +139,19 @@ func (t *versionTable) denies(tx *fsm.Txn, spec *Spec, args [][]byte) acl.Denial
 	if tx.Caller() == "" {
 		return acl.Denial{}
 	}
-	u := t.userOf(tx, tx.Caller())
+	u := t.users.lookup(tx, tx.Caller())
 	if u == nil {
 		return acl.Denial{Reason: acl.DeniedCommand}
 	}
 	return t.Permits(&acl.Checker{}, u, spec, args)
 }
 
-// readsAll says whether the user of a transaction may make a call and read all keys.
+// readsAll reports whether the user of a transaction may make a call and read all keys.
 func (t *versionTable) readsAll(tx *fsm.Txn, args [][]byte) bool {
 	if tx.Caller() == "" {
 		return true
 	}
-	u := t.userOf(tx, tx.Caller())
+	u := t.users.lookup(tx, tx.Caller())
 	return u != nil && (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, args)
 }
 

@@ -34,12 +34,12 @@ func (t *versionTable) cmdSetUser(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if !acl.ValidName(name) {
 		return errUserName
 	}
-	before := t.userOf(tx, name)
+	before := t.users.lookup(tx, name)
 	fresh := before == nil
 	if fresh {
-		before = acl.New(t.rules, name, 0)
+		before = acl.New(t.users.rules, name, 0)
 	}
-	changed, err := before.With(t.rules, wordsOf(args[3:]))
+	changed, err := before.With(t.users.rules, wordsOf(args[3:]))
 	if err != nil {
 		return errorf("%s", err)
 	}
@@ -53,57 +53,29 @@ func cmdDelUser(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return errDropDefault
 		}
 	}
-	deleted := int64(0)
-	for _, name := range args[2:] {
-		if tx.DropUser(string(name)) {
-			deleted++
-		}
-	}
-	return resp.NewInt(deleted)
-}
-
-// allUsers returns all users of the state, by name.
-func (t *versionTable) allUsers(tx *fsm.Txn) []*acl.User {
-	var all []*acl.User
-	for _, name := range tx.UserNames() {
-		if u := t.userOf(tx, name); u != nil {
-			all = append(all, u)
-		}
-	}
-	return acl.NewUsers(t.rules, 0, all).All()
+	return resp.NewInt(countTrue(args[2:], func(name []byte) bool { return tx.DropUser(string(name)) }))
 }
 
 func (t *versionTable) cmdUsers(tx *fsm.Txn, _ [][]byte) resp.Reply {
-	list := []string{}
-	for _, u := range t.allUsers(tx) {
-		list = append(list, u.Name)
-	}
-	return resp.BulkArray(list)
+	return resp.ArrayFrom(t.users.all(tx), func(u *acl.User) resp.Reply { return resp.NewBulkString(u.Name) })
 }
 
 func (t *versionTable) cmdListUsers(tx *fsm.Txn, _ [][]byte) resp.Reply {
-	list := []string{}
-	for _, u := range t.allUsers(tx) {
-		list = append(list, u.String())
-	}
-	return resp.BulkArray(list)
+	return resp.ArrayFrom(t.users.all(tx), func(u *acl.User) resp.Reply { return resp.NewBulkString(u.String()) })
 }
 
 func (t *versionTable) cmdGetUser(tx *fsm.Txn, args [][]byte) resp.Reply {
-	u := t.userOf(tx, string(args[2]))
+	u := t.users.lookup(tx, string(args[2]))
 	if u == nil {
 		return resp.Nil
 	}
 	parts := u.Selectors()
-	selectors := []resp.Reply{}
-	for _, p := range parts[1:] {
-		selectors = append(selectors, resp.NewMap(selectorFields(p)))
-	}
+	selectors := resp.ArrayFrom(parts[1:], func(p acl.Selector) resp.Reply { return resp.NewMap(selectorFields(p)) })
 	fields := []resp.Reply{
 		resp.NewBulkString("flags"), resp.NewSet(resp.BulkArray(u.Flags()).Elems),
 		resp.NewBulkString("passwords"), resp.BulkArray(u.Passwords())}
 	fields = append(fields, selectorFields(parts[0])...)
-	return resp.NewMap(append(fields, resp.NewBulkString("selectors"), resp.NewArray(selectors)))
+	return resp.NewMap(append(fields, resp.NewBulkString("selectors"), selectors))
 }
 
 func selectorFields(p acl.Selector) []resp.Reply {
@@ -115,7 +87,7 @@ func selectorFields(p acl.Selector) []resp.Reply {
 
 func (t *versionTable) cmdDryRun(tx *fsm.Txn, args [][]byte) resp.Reply {
 	name, call := string(args[2]), args[3:]
-	u := t.userOf(tx, name)
+	u := t.users.lookup(tx, name)
 	if u == nil {
 		return errorf("User '%s' not found", cString(args[2]))
 	}
@@ -149,7 +121,7 @@ func (t *versionTable) cmdSetUsers(tx *fsm.Txn, args [][]byte) resp.Reply {
 		if i+1 == len(pairs) || named[name] || !acl.ValidName(name) {
 			return errSyntax
 		}
-		if _, err := acl.Decode(t.rules, name, 0, pairs[i+1]); err != nil {
+		if _, err := acl.Decode(t.users.rules, name, 0, pairs[i+1]); err != nil {
 			return errSyntax
 		}
 		named[name] = true
@@ -160,7 +132,7 @@ func (t *versionTable) cmdSetUsers(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 	}
 	if !named[acl.DefaultName] {
-		tx.SetUser(acl.DefaultName, acl.NewDefault(t.rules).Encode(), false)
+		tx.SetUser(acl.DefaultName, acl.NewDefault(t.users.rules).Encode(), false)
 	}
 	for ; len(pairs) > 0; pairs = pairs[2:] {
 		name := string(pairs[0])
@@ -186,7 +158,7 @@ func (t *versionTable) cmdSetPassword(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if isOption(args[1], "ONCE") && tx.UserVersion() != 0 {
 		return resp.NewInt(0)
 	}
-	changed, err := withPassword(t.rules, t.userOf(tx, acl.DefaultName), string(args[2]))
+	changed, err := withPassword(t.users.rules, t.users.lookup(tx, acl.DefaultName), string(args[2]))
 	if err != nil {
 		return errorf("%s", err)
 	}
@@ -213,7 +185,7 @@ func LoginCall(user string, proof acl.PasswordHash) fsm.Call {
 }
 
 func (t *versionTable) cmdLogin(tx *fsm.Txn, args [][]byte) resp.Reply {
-	u := t.userOf(tx, string(args[1]))
+	u := t.users.lookup(tx, string(args[1]))
 	if len(args[2]) != len(acl.PasswordHash{}) || u == nil || !u.Accepts(acl.PasswordHash(args[2])) {
 		return resp.NewInt(0)
 	}
@@ -231,26 +203,42 @@ func withPassword(index *acl.Index, u *acl.User, hash string) (*acl.User, error)
 
 // DefaultUser returns the default user with a password.
 func (t *versionTable) DefaultUser(password acl.PasswordHash) *acl.User {
-	u, err := withPassword(t.rules, acl.NewDefault(t.rules), password.Hex())
+	u, err := withPassword(t.users.rules, acl.NewDefault(t.users.rules), password.Hex())
 	if err != nil {
 		panic(err) // the rules do not depend on anything
 	}
 	return u
 }
 
-// NobodyLogsIn returns the default user, switched off.
-func (t *versionTable) NobodyLogsIn() *acl.User { return acl.New(t.rules, acl.DefaultName, 0) }
+// WithLogin returns a user with the permissions of u that logs in like another user, which needs a password or is off.
+func (t *versionTable) WithLogin(u, like *acl.User) *acl.User {
+	rules := []string{"resetpass"}
+	if !like.On() {
+		rules = append(rules, "off")
+	}
+	for _, hash := range like.Passwords() {
+		rules = append(rules, "#"+hash)
+	}
+	changed, err := u.With(t.users.rules, rules)
+	if err != nil {
+		panic(err) // the hashes of a user are valid
+	}
+	return changed
+}
+
+// NobodyLogsIn returns a disabled default user, with which no connection can authenticate.
+func (t *versionTable) NobodyLogsIn() *acl.User { return acl.New(t.users.rules, acl.DefaultName, 0) }
 
 // Categories returns the reply of ACL CAT.
 func (t *versionTable) Categories(args [][]byte) resp.Reply {
 	if len(args) == 2 {
 		return resp.BulkArray(aclCategoryNames)
 	}
-	category := t.rules.Category(string(cString(args[2])))
+	category := t.users.rules.Category(string(cString(args[2])))
 	if category == 0 {
 		return errorf("Unknown category '%.128s'", cString(args[2]))
 	}
-	return resp.BulkArray(t.rules.In(category))
+	return resp.BulkArray(t.users.rules.In(category))
 }
 
 // LoadUsers parses an ACL file, which has a user per line in the form of ACL LIST. The error lists all
@@ -294,7 +282,7 @@ func (t *versionTable) loadUser(problems *strings.Builder, name string, line int
 	for i := range rules {
 		rules[i] = strings.Trim(rules[i], "\t\r\n")
 	}
-	u, wrong := acl.New(t.rules, words[1], 0).Check(t.rules, rules)
+	u, wrong := acl.New(t.users.rules, words[1], 0).Check(t.users.rules, rules)
 	reported := false
 	for _, p := range wrong {
 		if p.Err == acl.ErrUnknown {

@@ -2,6 +2,7 @@ package command
 
 import (
 	"slices"
+	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/resp"
@@ -20,18 +21,21 @@ func (t *Table) Admit(args [][]byte, cluster interface{ Version() uint32 }) (*Sp
 	return spec, refusal
 }
 
+// IsNotYet reports whether a call was refused because the cluster has not reached the version of its command.
+func IsNotYet(refusal resp.Reply) bool { return strings.HasSuffix(refusal.Text, NotYetText) }
+
 // CallOf converts a call that Admit has accepted to one for the state machine.
 func (s *Spec) CallOf(db int, args [][]byte) fsm.Call {
 	if s.Name == "ACL SETUSER" {
 		args = hashPasswords(args)
 	}
-	makes := s.Makes || s.MakesIf != nil && s.MakesIf(args)
-	return fsm.Call{DB: db, Args: args, Read: !s.mayWrite(args), Script: s.Flags&RunsScript != 0, Makes: makes}
+	makes := s.BuildsLargeValue || s.BuildsLargeValueIf != nil && s.BuildsLargeValueIf(args)
+	return fsm.Call{DB: db, Args: args, Read: !s.MayWrite(args), Script: s.Flags&RunsScript != 0, Makes: makes}
 }
 
-// mayWrite reports whether a call may write. It looks for the options anywhere, so a key or a value of such a name
-// makes it a write, too.
-func (s *Spec) mayWrite(args [][]byte) bool {
+// MayWrite reports whether a call may write. It searches all arguments for the options in WritesWith, so a key or a value with
+// the name of such an option also makes the call a write.
+func (s *Spec) MayWrite(args [][]byte) bool {
 	if s.WritesWith == nil || !s.Flags.IsWrite() {
 		return s.Flags.IsWrite()
 	}

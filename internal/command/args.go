@@ -19,7 +19,7 @@ func cString(arg []byte) []byte {
 	return arg
 }
 
-// isOption says whether arg is the option with this name, in any case. The name is given in upper case.
+// isOption reports whether arg is the option with this name, in any case. The name is given in upper case.
 func isOption(arg []byte, name string) bool {
 	if len(arg) < len(name) || len(arg) > len(name) && arg[len(name)] != 0 {
 		return false
@@ -51,7 +51,7 @@ func addInts(a, b int64) (sum int64, ok bool) {
 	return a + b, true
 }
 
-// numKeysProblem says why splitKeys refuses a call. The commands answer differently to it.
+// numKeysProblem is the reason for which splitKeys refuses a call. Each command maps it to its own error text.
 type numKeysProblem uint8
 
 const (
@@ -118,18 +118,11 @@ func parseFloat(b []byte) (*big.Float, bool) {
 	if len(b) == 0 || len(b) > floatBytesMax {
 		return nil, false
 	}
-	text := b
-	negative := text[0] == '-'
-	if negative || text[0] == '+' {
-		text = text[1:]
-	}
-	if bytes.EqualFold(text, []byte("inf")) || bytes.EqualFold(text, []byte("infinity")) {
+	text, negative := cutSign(b)
+	if isInfinity(text) {
 		return new(big.Float).SetInf(negative), true
 	}
-	base := 10
-	if len(text) > 2 && text[0] == '0' && text[1]|0x20 == 'x' {
-		base, text = 16, text[2:]
-	}
+	text, base := cutBase(text)
 	digits, exponent, ok := splitFloat(text, base)
 	if !ok {
 		return nil, false
@@ -184,10 +177,7 @@ func splitFloat(text []byte, base int) (digits []byte, exponent int, ok bool) {
 // out of range.
 func parseExponent(text []byte) (int, bool) {
 	const enough = 1 << 20
-	negative := len(text) > 0 && text[0] == '-'
-	if negative || len(text) > 0 && text[0] == '+' {
-		text = text[1:]
-	}
+	text, negative := cutSign(text)
 	n := 0
 	for _, c := range text {
 		if !isDigit(c, 10) {
@@ -262,4 +252,53 @@ func formatFloat(f *big.Float) []byte {
 		return []byte("0")
 	}
 	return text
+}
+
+// parseIntPair parses the first two of args as integers.
+func parseIntPair(args [][]byte) (first, second int64, bad resp.Reply) {
+	first, firstOK := parseInt(args[0])
+	second, secondOK := parseInt(args[1])
+	if !firstOK || !secondOK {
+		return 0, 0, errNotInteger
+	}
+	return first, second, resp.Reply{}
+}
+
+// parsePopCount parses the optional count of LPOP, SPOP and the like, which is args[2]. The default is 1.
+func parsePopCount(args [][]byte) (int64, resp.Reply) {
+	if len(args) < 3 {
+		return 1, resp.Reply{}
+	}
+	count, ok := parseInt(args[2])
+	return count, unless(ok && count >= 0, errNotPositive)
+}
+
+// cutSign removes a leading + or - from the text of a number.
+func cutSign(text []byte) (unsigned []byte, negative bool) {
+	if len(text) > 0 && (text[0] == '-' || text[0] == '+') {
+		return text[1:], text[0] == '-'
+	}
+	return text, false
+}
+
+// cutBase removes the prefix 0x from the text of a hexadecimal number.
+func cutBase(text []byte) (digits []byte, base int) {
+	if len(text) > 2 && text[0] == '0' && text[1]|0x20 == 'x' {
+		return text[2:], 16
+	}
+	return text, 10
+}
+
+func isInfinity(text []byte) bool {
+	return bytes.EqualFold(text, []byte("inf")) || bytes.EqualFold(text, []byte("infinity"))
+}
+
+// strtoull parses a decimal number as the C function does: a minus sign negates the number modulo 2^64.
+func strtoull(text []byte) (uint64, bool) {
+	digits, negative := cutSign(text)
+	n, err := strconv.ParseUint(string(digits), 10, 64)
+	if negative {
+		n = -n
+	}
+	return n, err == nil
 }

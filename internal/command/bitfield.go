@@ -106,7 +106,7 @@ func bitField(tx *fsm.Txn, args [][]byte, readOnly bool) resp.Reply {
 	return resp.NewArray(replies)
 }
 
-func parseFieldOps(args [][]byte, most int64) (ops []fieldOp, bad resp.Reply) {
+func parseFieldOps(args [][]byte, maximum int64) (ops []fieldOp, bad resp.Reply) {
 	overflow := fieldWrap
 	for len(args) > 0 {
 		op, words := fieldOp{overflow: overflow}, 4
@@ -126,7 +126,7 @@ func parseFieldOps(args [][]byte, most int64) (ops []fieldOp, bad resp.Reply) {
 		default:
 			return nil, errSyntax
 		}
-		if bad = op.parse(args[1:words], most); bad.IsError() {
+		if bad = op.parse(args[1:words], maximum); bad.IsError() {
 			return nil, bad
 		}
 		ops, args = append(ops, op), args[words:]
@@ -146,8 +146,9 @@ func parseFieldOverflow(arg []byte) (fieldOverflow, resp.Reply) {
 	return 0, errFieldOverflow
 }
 
-// parse parses the type, the offset and, except for GET, the number. most is as in parseBitOffset.
-func (o *fieldOp) parse(args [][]byte, most int64) resp.Reply {
+// parse parses the type, the offset and, except for GET, the number. maximum is the longest string that the offset may
+// address.
+func (o *fieldOp) parse(args [][]byte, maximum int64) resp.Reply {
 	name := cString(args[0])
 	if len(name) == 0 || name[0] != 'i' && name[0] != 'u' {
 		return errFieldType
@@ -159,7 +160,7 @@ func (o *fieldOp) parse(args [][]byte, most int64) resp.Reply {
 	}
 	o.width = width
 	var bad resp.Reply
-	if o.offset, bad = parseBitOffset(args[1], width, most); bad.IsError() {
+	if o.offset, bad = parseBitOffset(args[1], width, maximum); bad.IsError() {
 		return bad
 	}
 	if o.kind != fieldGet {
@@ -202,30 +203,30 @@ func (o *fieldOp) signExtend(bits uint64) int64 {
 
 // add returns the sum. If it does not fit into the field, it returns the number that OVERFLOW asks for.
 func (o *fieldOp) add(base int64) (next int64, fits bool) {
-	least, most := int64(0), int64(math.MaxInt64)
+	minimum, maximum := int64(0), int64(math.MaxInt64)
 	if o.signed {
-		most >>= 64 - o.width
-		least = -most - 1
+		maximum >>= 64 - o.width
+		minimum = -maximum - 1
 	} else {
-		most >>= 63 - o.width
+		maximum >>= 63 - o.width
 	}
 	sum, ok := addInts(base, o.by)
 	switch {
-	case ok && least <= sum && sum <= most:
+	case ok && minimum <= sum && sum <= maximum:
 		return sum, true
-	case o.overflow == fieldSat && o.isAbove(most):
-		return most, false
+	case o.overflow == fieldSat && o.isAbove(maximum):
+		return maximum, false
 	case o.overflow == fieldSat:
-		return least, false
+		return minimum, false
 	}
 	mask := ^uint64(0) >> (64 - o.width)
 	return o.signExtend(uint64(base+o.by) & mask), false
 }
 
-// isAbove says whether a number that does not fit is too large, rather than too small. As in Redis, a
-// negative number counts as large for SET of an unsigned field, and of a signed one if most-by overflows.
-func (o *fieldOp) isAbove(most int64) bool {
-	return o.by > 0 || o.kind == fieldSet && (!o.signed || most-o.by < 0)
+// isAbove reports whether a number that does not fit is too large, rather than too small. As in Redis, a negative number
+// counts as too large in a SET of an unsigned field, and in a SET of a signed field if its distance to the maximum overflows.
+func (o *fieldOp) isAbove(maximum int64) bool {
+	return o.by > 0 || o.kind == fieldSet && (!o.signed || maximum-o.by < 0)
 }
 
 // readField returns the bits of a field. Bits after the end of the string are zeros.

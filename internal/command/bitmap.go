@@ -9,37 +9,44 @@ import (
 )
 
 var bitmapCommands = []Spec{
-	{Name: "SETBIT", Arity: 4, Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
+	{Name: "SETBIT", Arity: 4, Syntax: "key offset value:integer", Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
 		Category: CategoryBitmap, Since: "2.2.0",
 		Complexity: "O(N), N bytes of the resulting string",
 		Summary: "Sets or clears one bit of the string at a key, which grows with zero bytes if need be, and " +
 			"returns what it was.",
 		Run: cmdSetBit},
-	{Name: "GETBIT", Arity: 3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GETBIT", Arity: 3, Syntax: "key offset", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryBitmap, Since: "2.2.0", Complexity: "O(1)",
 		Summary: "Returns one bit of the string at a key.", Run: cmdGetBit},
-	{Name: "BITCOUNT", Arity: -2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "BITCOUNT", Arity: -2, Syntax: "key [range: start:integer end:integer [unit: BYTE | BIT]]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryBitmap, Since: "2.6.0", Complexity: "O(N), N bytes of the range",
 		Summary: "Counts the bits that are set in a string, or in a range of its bytes or bits.", Run: cmdBitCount},
-	{Name: "BITPOS", Arity: -3, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "BITPOS", Arity: -3, Syntax: "key bit [range: start:integer [end-unit-block: end:integer [unit: BYTE | BIT]]]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryBitmap, Since: "2.8.7", Complexity: "O(N), N bytes of the range",
 		Summary: "Finds the first bit that is set, or the first that is not, in a string or in a range of it.",
 		Run:     cmdBitPos},
-	{Name: "BITOP", Arity: -4, Flags: Write | DenyOOM | KeyMisses,
+	{Name: "BITOP", Arity: -4, Syntax: "(operation: AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE) destkey key...",
+		Flags: Write | DenyOOM | KeyMisses,
 		Keys: Keys{{Flags: KeyOW | KeyUpdate, First: 2, Step: 1},
 			{Flags: KeyRO | KeyAccess, First: 3, Last: -1, Step: 1}},
 		Category: CategoryBitmap, Since: "2.6.0",
 		Complexity: "O(N), N bytes of all strings together",
 		Summary: "Combines strings bit by bit (AND, OR, XOR, NOT; since 8.2.0 also DIFF, DIFF1, ANDOR and ONE) and stores " +
 			"the result.",
-		Run: cmdBitOp, Makes: true, VersionOf: versionOfBITOP, Differs: "Also has the operations of Redis 8.2."},
-	{Name: "BITFIELD", Arity: -2, Flags: Write | DenyOOM,
+		Run: cmdBitOp, BuildsLargeValue: true, VersionOf: versionOfBITOP, Differs: "Also has the operations of Redis 8.2."},
+	{Name: "BITFIELD", Arity: -2, Syntax: "key [operation: GET (get-block: encoding offset) | (write: " +
+		"[OVERFLOW (overflow-block: WRAP | SAT | FAIL)] (write-operation: SET (set-block: encoding offset value:integer) | " +
+		"INCRBY (incrby-block: encoding offset increment)))]...",
+		Flags: Write | DenyOOM,
 		Keys: Keys{{Flags: KeyRW | KeyAccess | KeyUpdate | KeyVariable, First: 1, Step: 1,
 			Notes: "This command allows both access and modification of the key"}},
 		Category: CategoryBitmap, Since: "3.2.0", Complexity: "O(N), N bytes of the resulting string",
 		Summary: "Reads, sets and increments integers of 1 to 64 bits anywhere in a string.", Run: cmdBitField, KeysOf: bitFieldKeys,
 		WritesWith: []string{"SET", "INCRBY"}},
-	{Name: "BITFIELD_RO", Arity: -2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "BITFIELD_RO", Arity: -2, Syntax: "key [GET (get-block: encoding offset)]...",
+		Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryBitmap, Since: "6.0.0", Complexity: "O(N), N integers",
 		Summary: "Reads integers of 1 to 64 bits anywhere in a string.", Run: cmdBitFieldRO},
 }
@@ -56,14 +63,14 @@ var (
 
 // parseBitOffset parses the index of a bit in a string of at most this length. With a width above 0 it also
 // accepts "#n", the n-th field of this width.
-func parseBitOffset(arg []byte, width, most int64) (int64, resp.Reply) {
+func parseBitOffset(arg []byte, width, maximum int64) (int64, resp.Reply) {
 	unit := int64(1)
 	if width > 0 && len(arg) > 0 && arg[0] == '#' {
 		arg, unit = arg[1:], width
 	}
 	offset, ok := parseInt(arg)
 	offset *= unit // may overflow, as in Redis
-	if !ok || offset < 0 || offset>>3 >= most {
+	if !ok || offset < 0 || offset>>3 >= maximum {
 		return 0, errBitOffset
 	}
 	return offset, resp.Reply{}
@@ -86,7 +93,7 @@ func grown(tx *fsm.Txn, row *fsm.Row, lastBit int64) []byte {
 	return value
 }
 
-// hasGrown says whether a value is longer than the one in the row.
+// hasGrown reports whether a value is longer than the one in the row.
 func hasGrown(row *fsm.Row, value []byte) bool { return row == nil || len(value) > len(row.Value) }
 
 func cmdSetBit(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -175,19 +182,16 @@ func cmdBitCount(tx *fsm.Txn, args [][]byte) resp.Reply {
 	case len(args) < 4 || len(args) > 5:
 		return errSyntax
 	}
-	start, ok := parseInt(args[2])
-	if !ok {
-		return errNotInteger
-	}
-	last, ok := parseInt(args[3])
-	if !ok {
-		return errNotInteger
+	start, last, bad := parseIntPair(args[2:])
+	if bad.IsError() {
+		return bad
 	}
 	if start < 0 && last < 0 && start > last {
 		return resp.NewInt(0)
 	}
 	unit := int64(8)
 	if len(args) == 5 {
+		var ok bool
 		if unit, ok = parseBitUnit(args[4]); !ok {
 			return errSyntax
 		}

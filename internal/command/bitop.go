@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -18,7 +19,7 @@ type bitOperation struct {
 	version uint32 // see Spec.Version
 	// word combines the first string with the second one, the result with the third one, and so on. It is nil for NOT.
 	word wordFunc
-	// last, if there is one, combines the first string with what word has made of the others.
+	// last, if not nil, combines the first string with the result of applying word to all the other strings.
 	last wordFunc
 	once bool // bits that are set in several strings are cleared at the end
 }
@@ -33,10 +34,10 @@ var bitOperations = []bitOperation{
 	{name: "OR", word: bitOr},
 	{name: "XOR", word: bitXor},
 	{name: "NOT"},
-	{name: "DIFF", version: 2, word: bitOr, last: func(others, first uint64) uint64 { return first &^ others }},
-	{name: "DIFF1", version: 2, word: bitOr, last: bitAndNot},
-	{name: "ANDOR", version: 2, word: bitOr, last: bitAnd},
-	{name: "ONE", version: 2, word: bitOr, once: true},
+	{name: "DIFF", version: gate.Redis8, word: bitOr, last: func(others, first uint64) uint64 { return first &^ others }},
+	{name: "DIFF1", version: gate.Redis8, word: bitOr, last: bitAndNot},
+	{name: "ANDOR", version: gate.Redis8, word: bitOr, last: bitAnd},
+	{name: "ONE", version: gate.Redis8, word: bitOr, once: true},
 }
 
 func findBitOperation(arg []byte) *bitOperation {
@@ -85,7 +86,7 @@ func cmdBitOp(tx *fsm.Txn, args [][]byte) resp.Reply {
 	case longest == 0:
 		remove(tx, args[2])
 		return resp.NewInt(0)
-	case longest >= longBitOpMin && tx.Version() >= 2:
+	case longest >= longBitOpMin && tx.Version() >= gate.LongStrings:
 		s := tx.LongString(args[2], nil)
 		s.Fill(longest, result)
 		s.Save()
@@ -98,10 +99,10 @@ func cmdBitOp(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(longest)
 }
 
-// longBitOpMin is the length from which on BITOP stores its result in chunks, one after the other.
+// longBitOpMin is the smallest result that BITOP computes and stores chunk by chunk.
 const longBitOpMin = 1 << 20
 
-// combineStrings makes a part of the result of BITOP, which begins at an offset, out of zeros.
+// combineStrings computes the part of BITOP's result that begins at an offset. out must be zeroed.
 func combineStrings(out []byte, from int64, sources []*fsm.LongStringValue, op *bitOperation) {
 	var repeated []byte // bits that are set in several strings
 	if op.once {

@@ -7,40 +7,41 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype/registry"
 	"redoubt/internal/resp"
 )
 
-// Blocking commands never block here: in the log, in a transaction and in a script they take what there is or
-// return null. The server blocks the client, and makes the call again when one of its keys may have
-// something: see Spec.Wait.
+// Blocking commands never block in this package: in the log, in a transaction and in a script they take what is available or
+// return null. The server blocks the client, and repeats the call when one of its keys may have an element: see Spec.Wait.
 
 // lastKeyBeforeTimeout is the KeySpec.Last of keys that are followed by a timeout.
 const lastKeyBeforeTimeout = -2
 
 var blockingListCommands = []Spec{
-	{Name: "BLPOP", Arity: -3, Flags: Write | Blocking,
+	{Name: "BLPOP", Arity: -3, Syntax: "key... timeout:double", Flags: Write | Blocking,
 		Keys:     Keys{{Flags: KeyRW | KeyAccess | KeyDelete, First: 1, Last: lastKeyBeforeTimeout, Step: 1}},
 		Category: CategoryList, Since: "2.0.0", Complexity: "O(N + log M), N keys, M elements of the list",
 		Summary: "Takes the first element out of the first list of several that has some, and waits until one has.",
 		Run:     cmdBLPop, Wait: waitBeforeLast(fsm.List)},
-	{Name: "BRPOP", Arity: -3, Flags: Write | Blocking,
+	{Name: "BRPOP", Arity: -3, Syntax: "key... timeout:double", Flags: Write | Blocking,
 		Keys:     Keys{{Flags: KeyRW | KeyAccess | KeyDelete, First: 1, Last: lastKeyBeforeTimeout, Step: 1}},
 		Category: CategoryList, Since: "2.0.0", Complexity: "O(N + log M), N keys, M elements of the list",
 		Summary: "Takes the last element out of the first list of several that has some, and waits until one has.",
 		Run:     cmdBRPop, Wait: waitBeforeLast(fsm.List)},
-	{Name: "BLMOVE", Arity: 6, Flags: Write | DenyOOM | Blocking,
+	{Name: "BLMOVE", Arity: 6, Syntax: "source destination (wherefrom: LEFT | RIGHT) (whereto: LEFT | RIGHT) timeout:double",
+		Flags:    Write | DenyOOM | Blocking,
 		Keys:     twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
 		Category: CategoryList, Since: "6.2.0", Complexity: "O(log N), N elements",
 		Summary: "Takes an element out at an end of a list, adds it at an end of another one, and returns it; waits for one.",
 		Run:     cmdBLMove, Wait: waitForSource},
-	{Name: "BRPOPLPUSH", Arity: 4, Flags: Write | DenyOOM | Blocking,
+	{Name: "BRPOPLPUSH", Arity: 4, Syntax: "source destination timeout:double", Flags: Write | DenyOOM | Blocking,
 		Keys:     twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
 		Category: CategoryList, Since: "2.2.0", Complexity: "O(log N), N elements",
 		Summary: "Takes the last element out of a list, adds it before the first one of another list, and returns it; " +
 			"waits for one.",
 		DeprecatedSince: "6.2.0", ReplacedBy: "`BLMOVE` with the `RIGHT` and `LEFT` arguments",
 		Run: cmdBRPopLPush, Wait: waitForSource},
-	{Name: "BLMPOP", Arity: -5, Flags: Write | Blocking,
+	{Name: "BLMPOP", Arity: -5, Syntax: "timeout:double numkeys key... (where: LEFT | RIGHT) [COUNT count]", Flags: Write | Blocking,
 		Keys:     countedKeys(2, KeyRW|KeyAccess|KeyDelete),
 		Category: CategoryList, Since: "7.0.0",
 		Complexity: "O(N + M + log L), N keys, M elements, L of the list",
@@ -49,19 +50,19 @@ var blockingListCommands = []Spec{
 }
 
 var blockingZSetCommands = []Spec{
-	{Name: "BZPOPMIN", Arity: -3, Flags: Write | Blocking | Fast,
+	{Name: "BZPOPMIN", Arity: -3, Syntax: "key... timeout:double", Flags: Write | Blocking | Fast,
 		Keys:     Keys{{Flags: KeyRW | KeyAccess | KeyDelete, First: 1, Last: lastKeyBeforeTimeout, Step: 1}},
 		Category: CategoryZSet, Since: "5.0.0", Complexity: "O(log N), N members",
 		Summary: "Removes the member with the lowest score from the first sorted set of several that there is, and waits " +
 			"until there is one.",
 		Run: cmdBZPopMin, Wait: waitBeforeLast(fsm.ZSet)},
-	{Name: "BZPOPMAX", Arity: -3, Flags: Write | Blocking | Fast,
+	{Name: "BZPOPMAX", Arity: -3, Syntax: "key... timeout:double", Flags: Write | Blocking | Fast,
 		Keys:     Keys{{Flags: KeyRW | KeyAccess | KeyDelete, First: 1, Last: lastKeyBeforeTimeout, Step: 1}},
 		Category: CategoryZSet, Since: "5.0.0", Complexity: "O(log N), N members",
 		Summary: "Removes the member with the highest score from the first sorted set of several that there is, and waits " +
 			"until there is one.",
 		Run: cmdBZPopMax, Wait: waitBeforeLast(fsm.ZSet)},
-	{Name: "BZMPOP", Arity: -5, Flags: Write | Blocking,
+	{Name: "BZMPOP", Arity: -5, Syntax: "timeout:double numkeys key... (where: MIN | MAX) [COUNT count]", Flags: Write | Blocking,
 		Keys:     countedKeys(2, KeyRW|KeyAccess|KeyDelete),
 		Category: CategoryZSet, Since: "7.0.0",
 		Complexity: "O(K + M log N), K keys, M members that are removed, N of the sorted set",
@@ -82,7 +83,7 @@ var internalBlockingCommands = []Spec{
 type Waiting struct {
 	Keys [][]byte
 	Kind fsm.Kind // the type that one of the keys must have
-	// Takes is the highest number of elements that the call removes; 0: it only reads, as XREAD does.
+	// Takes is the maximum number of elements that the call removes. It is 0 for a call that only reads, such as XREAD.
 	Takes int64
 	// Group is the consumer group of XREADGROUP, which also returns when the group is deleted. It is nil for
 	// other commands.
@@ -167,8 +168,8 @@ func waitXRead(args [][]byte) (Waiting, bool) {
 	return w, o.blocks && !bad.IsError()
 }
 
-// AsksForLast says whether a call of XREAD has the id $. It stands for the last entry at the time of the
-// call: when the call is made again, it has to be replaced by the id that it had then.
+// AsksForLast reports whether a call of XREAD has the id $, which stands for the last entry at the time of the first attempt.
+// Before the call is repeated, $ has to be replaced by the id of that entry.
 func AsksForLast(args [][]byte) bool {
 	w, ok := waitXRead(args)
 	if !ok || w.Group != nil {
@@ -196,11 +197,7 @@ func cmdXReadFrom(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad := o.resolve(tx); bad.IsError() {
 		return bad
 	}
-	ids := make([]resp.Reply, len(o.ids))
-	for i, id := range o.ids {
-		ids[i] = idReply(id)
-	}
-	return resp.NewArray(ids)
+	return resp.ArrayFrom(o.ids, idReply)
 }
 
 // States of a consumer group in the reply to PeekCall.
@@ -224,11 +221,8 @@ func cmdPeek(tx *fsm.Txn, args [][]byte) resp.Reply {
 	kind, count := fsm.Kind(0), int64(0)
 	if row := tx.Lookup(args[1]); row != nil {
 		kind = row.Kind
-		switch kind {
-		case fsm.List:
-			count = tx.List(args[1], row).Len()
-		case fsm.ZSet:
-			count = tx.ZSet(args[1], row).Len()
+		if length := registry.Of(kind).Len; length != nil {
+			count = length(fsm.StoreOf(tx), args[1], row)
 		}
 	}
 	if len(args) > 2 {
@@ -252,16 +246,9 @@ func blockingPop(tx *fsm.Txn, args [][]byte, head bool) resp.Reply {
 	if _, bad := parseSeconds(args[last], tx.Now()); bad.IsError() {
 		return bad
 	}
-	for _, key := range args[1:last] {
-		l, bad := lookupList(tx, key)
-		switch {
-		case bad.IsError():
-			return bad
-		case l.Len() > 0:
-			return resp.ArrayOf(resp.NewBulk(key), popOne(tx, key, l, head))
-		}
-	}
-	return resp.NilArray
+	return popFromFirst(tx, args[1:last], lookupList, func(key []byte, l *fsm.ListValue) resp.Reply {
+		return resp.ArrayOf(resp.NewBulk(key), popOne(tx, key, l, head))
+	})
 }
 
 func cmdBLMove(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -301,15 +288,10 @@ func blockingZPop(tx *fsm.Txn, args [][]byte, highest bool) resp.Reply {
 	if _, bad := parseSeconds(args[last], tx.Now()); bad.IsError() {
 		return bad
 	}
-	z, key, bad := firstZSet(tx, args[1:last])
-	switch {
-	case bad.IsError():
-		return bad
-	case z == nil:
-		return resp.NilArray
-	}
-	m := popScored(tx, key, z, highest, 1).At(0)
-	return resp.ArrayOf(resp.NewBulk(key), resp.NewBulk(m.Member), resp.NewDouble(m.Score))
+	return popFromFirst(tx, args[1:last], lookupZSet, func(key []byte, z *fsm.ZSetValue) resp.Reply {
+		m := popScored(tx, key, z, highest)
+		return resp.ArrayOf(resp.NewBulk(key), resp.NewBulk(m.Member), resp.NewDouble(m.Score))
+	})
 }
 
 func cmdBZMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -324,7 +306,7 @@ func cmdBZMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 // Blocked clients are served in the order of the log, whatever their nodes. To make that order known to all
-// nodes, a blocking call is logged inside of TRY or, if other clients wait for the same key, of LINEUP. See
+// nodes, a blocking call is logged inside TRY or, if other clients wait for the same key, of LINEUP. See
 // docs/adr/0019-wait-queue.md.
 
 // queueArgs is the index of the blocking call in a call of TRY or LINEUP.
@@ -342,8 +324,8 @@ func queueCommands(t *versionTable) []Spec {
 	}
 }
 
-// TryCall returns the call to log in place of a blocking one. The client is identified by its node and a
-// number of that node.
+// TryCall returns the call to log in place of a blocking one. The client is identified by its node and by a client
+// number that is unique on that node.
 func TryCall(call fsm.Call, node, number uint64) fsm.Call {
 	return queueCall("TRY", call, node, number)
 }
@@ -353,7 +335,7 @@ func LineUpCall(call fsm.Call, node, number uint64) fsm.Call {
 	return queueCall("LINEUP", call, node, number)
 }
 
-// WaitingCall returns the blocking call inside of one that TryCall or LineUpCall has returned.
+// WaitingCall returns the blocking call inside one that TryCall or LineUpCall has returned.
 func WaitingCall(call fsm.Call) fsm.Call {
 	call.Args = call.Args[queueArgs:]
 	return call
@@ -366,7 +348,7 @@ func queueCall(name string, call fsm.Call, node, number uint64) fsm.Call {
 	return call
 }
 
-// blockingCall finds the command inside of a call of TRY or LINEUP. The reply is the error if it does not
+// blockingCall finds the command inside a call of TRY or LINEUP. The reply is the error if it does not
 // write or does not block.
 func (t *versionTable) blockingCall(args [][]byte) (*Spec, resp.Reply) {
 	spec, bad := t.Resolve(args[queueArgs:])
@@ -417,7 +399,7 @@ func reportQueue(tx *fsm.Txn, spec *Spec, args [][]byte, waits bool) {
 		if w, l.Waiting = spec.Wait(args[queueArgs:]); !l.Waiting {
 			return // a wrong call, which is answered with an error
 		}
-		// The arguments stay valid, the slice of them does not.
+		// The arguments stay valid after the call, but the slice that holds them is reused.
 		l.Keys, l.Kind, l.Takes, l.Group = slices.Clone(w.Keys), w.Kind, w.Takes, w.Group
 	}
 	tx.NoteWait(l)

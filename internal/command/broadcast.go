@@ -6,7 +6,7 @@ import (
 	"redoubt/fsm"
 )
 
-// BroadcastHandler receives what other nodes broadcast, outside of the log. One goroutine at a time calls its
+// BroadcastHandler receives what other nodes broadcast, outside the log. One goroutine at a time calls its
 // methods, which must not block.
 type BroadcastHandler interface {
 	// Heard receives messages of a node, in their order.
@@ -23,6 +23,8 @@ const (
 	MessageAboutQueue = 3
 	// MessageAboutSubscriptions says how many subscribers there are. Package server defines the rest of its bytes.
 	MessageAboutSubscriptions = 4
+	// MessageAboutSettings has the values that a node was started with. Package settings defines the rest of its bytes.
+	MessageAboutSettings = 5
 )
 
 // EncodeMessage encodes a published message for the other nodes.

@@ -3,8 +3,8 @@ package command
 import (
 	"bytes"
 	"slices"
-	"strings"
 
+	"redoubt/internal/gate"
 	"redoubt/internal/glob"
 	"redoubt/internal/resp"
 )
@@ -25,13 +25,14 @@ var commandCommands = []Spec{
 		},
 		Sub: []Spec{
 			commandSpec("COUNT", 2, "2.8.13", nil, "Returns the number of commands."),
-			commandSpec("DOCS", -2, "7.0.0", tipsUnordered, "Returns documentation of commands."),
-			commandSpec("GETKEYS", -3, "2.8.13", nil, "Returns the keys of a call."),
+			commandSpec("DOCS", -2, "7.0.0", tipsUnordered, "Returns documentation of commands.").withSyntax("[command-name...]"),
+			commandSpec("GETKEYS", -3, "2.8.13", nil, "Returns the keys of a call.").withSyntax("command [arg...]"),
 			commandSpec("GETKEYSANDFLAGS", -3, "7.0.0", nil,
-				"Returns the keys of a call, and what is done to them."),
+				"Returns the keys of a call, and what is done to them.").withSyntax("command [arg...]"),
 			commandSpec("HELP", 2, "5.0.0", nil, "Lists the subcommands."),
-			commandSpec("INFO", -2, "2.8.13", tipsUnordered, "Describes commands."),
-			commandSpec("LIST", -2, "7.0.0", tipsUnordered, "Lists the names of commands."),
+			commandSpec("INFO", -2, "2.8.13", tipsUnordered, "Describes commands.").withSyntax("[command-name...]"),
+			commandSpec("LIST", -2, "7.0.0", tipsUnordered, "Lists the names of commands.").
+				withSyntax("[FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]"),
 		}},
 }
 
@@ -49,13 +50,8 @@ func commandSpec(name string, arity int, since string, tips []string, summary st
 
 // HelpReply returns the reply of the HELP subcommand.
 func (s *Spec) HelpReply() resp.Reply {
-	lines := []resp.Reply{resp.NewSimple(s.Name +
-		" <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")}
-	for _, line := range s.Help {
-		lines = append(lines, resp.NewSimple(line))
-	}
-	lines = append(lines, resp.NewSimple("HELP"), resp.NewSimple("    Prints this help."))
-	return resp.NewArray(lines)
+	heading := s.Name + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
+	return resp.ArrayFrom(slices.Concat([]string{heading}, s.Help, []string{"HELP", "    Prints this help."}), resp.NewSimple)
 }
 
 // CommandReply executes COMMAND and its subcommands. The call must have passed Resolve.
@@ -99,58 +95,38 @@ func (t *versionTable) info(wanted [][]byte) resp.Reply {
 	if len(wanted) == 0 {
 		return t.infoAll()
 	}
-	replies := make([]resp.Reply, len(wanted))
-	for i, name := range wanted {
-		replies[i] = resp.Nil
+	return resp.ArrayFrom(wanted, func(name []byte) resp.Reply {
 		if spec := t.Named(name); spec != nil {
-			replies[i] = spec.InfoReply()
+			return spec.InfoReply()
 		}
-	}
-	return resp.NewArray(replies)
+		return resp.Nil
+	})
 }
 
 func (t *versionTable) infoAll() resp.Reply {
-	replies := make([]resp.Reply, len(t.public))
-	for i, spec := range t.public {
-		replies[i] = spec.InfoReply()
-	}
-	return resp.NewArray(replies)
+	return resp.ArrayFrom(t.public, (*Spec).InfoReply)
 }
 
 // InfoReply returns the command's element in the reply of COMMAND INFO.
 func (s *Spec) InfoReply() resp.Reply {
 	legacy, _ := s.Keys.legacyRange()
-	keys := make([]resp.Reply, len(s.Keys))
-	for i, k := range s.Keys {
-		keys[i] = k.reply()
-	}
+	keys := resp.ArrayFrom(s.Keys, KeySpec.reply).Elems
 	subs := resp.NewSet(nil)
 	if s.Sub != nil {
-		rows := make([]resp.Reply, len(s.Sub))
-		for i := range s.Sub {
-			rows[i] = s.Sub[i].InfoReply()
-		}
-		subs = resp.NewArray(rows)
+		subs = resp.ArrayFrom(pointers(s.Sub), (*Spec).InfoReply)
 	}
 	categories := s.aclCategories().Names()
 	for i, name := range categories {
 		categories[i] = "@" + name
 	}
-	tips := make([]resp.Reply, len(s.Tips))
-	for i, tip := range s.Tips {
-		tips[i] = resp.NewBulkString(tip)
-	}
+	tips := resp.BulkArray(s.Tips).Elems
 	return resp.ArrayOf(resp.NewBulkString(s.fullName), resp.NewInt(int64(s.Arity)),
 		simpleSet(s.Flags.Names()), resp.NewInt(legacy[0]), resp.NewInt(legacy[1]), resp.NewInt(legacy[2]),
 		simpleSet(categories), resp.NewSet(tips), resp.NewSet(keys), subs)
 }
 
 func simpleSet(names []string) resp.Reply {
-	elems := make([]resp.Reply, len(names))
-	for i, name := range names {
-		elems[i] = resp.NewSimple(name)
-	}
-	return resp.NewSet(elems)
+	return resp.NewSet(resp.ArrayFrom(names, resp.NewSimple).Elems)
 }
 
 // field returns a key and a value of a map reply.
@@ -158,13 +134,7 @@ func field(name string, value resp.Reply) []resp.Reply {
 	return []resp.Reply{resp.NewBulkString(name), value}
 }
 
-func fields(all ...[]resp.Reply) resp.Reply {
-	var elems []resp.Reply
-	for _, f := range all {
-		elems = append(elems, f...)
-	}
-	return resp.NewMap(elems)
-}
+func fields(all ...[]resp.Reply) resp.Reply { return resp.NewMap(slices.Concat(all...)) }
 
 func (k KeySpec) reply() resp.Reply {
 	var notes []resp.Reply
@@ -209,7 +179,7 @@ func specReply(kind string, spec ...[]resp.Reply) resp.Reply {
 func (t *versionTable) docs(wanted [][]byte) resp.Reply {
 	elems := []resp.Reply{}
 	add := func(spec *Spec) {
-		elems = append(elems, resp.NewBulkString(spec.fullName), spec.DocsReply(t.versions.cluster >= argumentsSince))
+		elems = append(elems, resp.NewBulkString(spec.fullName), spec.DocsReply(t.versions.cluster >= gate.ArgumentDocs))
 	}
 	for _, name := range wanted {
 		if spec := t.Named(name); spec != nil {
@@ -237,8 +207,8 @@ func (s *Spec) DocsReply(withArguments bool) resp.Reply {
 			field("deprecated_since", resp.NewBulkString(s.DeprecatedSince)),
 			field("replaced_by", resp.NewBulkString(s.ReplacedBy)))
 	}
-	if args, _ := s.arguments(); withArguments && len(args) > 0 {
-		all = append(all, field("arguments", argumentsReply(args)))
+	if args, _ := s.Arguments(); withArguments && len(args) > 0 {
+		all = append(all, field("arguments", resp.ArrayFrom(args, Argument.reply)))
 	}
 	if s.Sub != nil {
 		var subs []resp.Reply
@@ -257,7 +227,7 @@ func (t *versionTable) list(args [][]byte) resp.Reply {
 		if len(args) != 3 || !isOption(args[0], "FILTERBY") {
 			return errSyntax
 		}
-		if accept = listFilter(args[1], args[2]); accept == nil {
+		if accept = t.listFilter(args[1], args[2]); accept == nil {
 			return errSyntax
 		}
 	}
@@ -276,27 +246,17 @@ func (t *versionTable) list(args [][]byte) resp.Reply {
 }
 
 // listFilter returns the function for a filter, or nil if there is no such filter.
-func listFilter(kind, value []byte) func(*Spec) bool {
+func (t *versionTable) listFilter(kind, value []byte) func(*Spec) bool {
 	switch {
 	case isOption(kind, "MODULE"):
 		return func(*Spec) bool { return false } // there are no modules
 	case isOption(kind, "ACLCAT"):
-		wanted := categoryByName(string(cString(value)))
+		wanted := ACLCategories(t.users.rules.Category(string(cString(value))))
 		return func(s *Spec) bool { return s.aclCategories()&wanted != 0 }
 	case isOption(kind, "PATTERN"):
 		return func(s *Spec) bool { return glob.Match(value, []byte(s.fullName), true) }
 	}
 	return nil
-}
-
-// categoryByName returns an ACL category, or 0 if there is none of this name.
-func categoryByName(name string) ACLCategories {
-	for i, known := range aclCategoryNames {
-		if strings.EqualFold(name, known) {
-			return 1 << i
-		}
-	}
-	return 0
 }
 
 func (t *versionTable) getKeys(call [][]byte, withFlags bool) resp.Reply {
@@ -321,4 +281,10 @@ func (t *versionTable) getKeys(call [][]byte, withFlags bool) resp.Reply {
 		}
 	}
 	return resp.NewArray(replies)
+}
+
+// helpSpec returns the subcommand HELP of a container.
+func helpSpec(container string, category Category, since string) Spec {
+	return Spec{Name: container + " HELP", Arity: 2, Flags: Loading | Stale, Category: category, Since: since, Complexity: "O(1)",
+		Summary: "Lists the subcommands."}
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 
 	"github.com/zeebo/xxh3"
@@ -11,27 +12,28 @@ import (
 )
 
 var compareCommands = []Spec{
-	{Name: "DELEX", Arity: -2, Flags: Write | Fast,
+	{Name: "DELEX", Arity: -2, Syntax: "key [condition: IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]",
+		Flags:    Write | Fast,
 		Keys:     Keys{{Flags: KeyRW | KeyDelete | KeyVariable, First: 1, Step: 1}},
 		Category: CategoryString, Since: "8.4.0",
 		Complexity: "O(1) for IFEQ and IFNE, O(N) for IFDEQ and IFDNE, N bytes of the string",
 		Summary: "Deletes a key, with a condition (IFEQ, IFNE) on the string at it or (IFDEQ, IFDNE) on the " +
 			"digest of that.",
-		Run: cmdDelEx, KeysOf: keysOfDELEX, NotInRedis: true},
-	{Name: "DELIFEQ", Arity: 3, Flags: Write | Fast, Keys: oneKey(KeyRM | KeyDelete),
+		Run: cmdDelEx, KeysOf: keysOfDELEX, Origin: LaterRedis},
+	{Name: "DELIFEQ", Arity: 3, Syntax: "key value", Flags: Write | Fast, Keys: oneKey(KeyRM | KeyDelete),
 		Category: CategoryString, Since: "9.0.0", Complexity: "O(1)",
 		Summary: "Deletes a key only when it has this string.", Run: cmdDelIfEq,
-		NotInRedis: true, Differs: "Valkey 9.0.0 has it."},
-	{Name: "DIGEST", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+		Origin: OtherServer, Differs: "Valkey 9.0.0 has it."},
+	{Name: "DIGEST", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryString, Since: "8.4.0", Complexity: "O(N), N bytes of the string",
-		Summary: "Returns the XXH3 hash of the string at a key, as 16 hexadecimal digits.", Run: cmdDigest,
-		NotInRedis: true},
-	{Name: "VERSION", Arity: -2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+		Summary: "Returns the XXH3 hash of the string at a key, as 16 hexadecimal digits.", Run: onKey(lookupString, cmdDigest),
+		Origin: LaterRedis},
+	{Name: "VERSION", Arity: -2, Syntax: "key [IFEQ value]", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "0.4.0", Complexity: "O(1)",
 		Summary: "Returns the version of a key, a number that is higher than that of every change before, also of one of another key " +
 			"or of a key that was deleted since; null when there is no key or, with IFEQ, when the key has another string. " +
 			"It is a fencing token.",
-		Run: cmdVersion, NotInRedis: true},
+		Run: cmdVersion, Origin: RedoubtOnly},
 }
 
 // condition is an option of SET or DELEX that compares the string at the key, such as IFEQ. The zero value
@@ -61,7 +63,7 @@ func takeCondition(args [][]byte) (c condition, ok bool) {
 	return c, true
 }
 
-// holds says whether the condition holds for a row, which is nil if there is no such key. The reply is the
+// holds reports whether the condition holds for a row, which is nil if there is no such key. The reply is the
 // error if the value can't be compared, and of kind None otherwise.
 func (c *condition) holds(row *fsm.Row) (bool, resp.Reply) {
 	switch {
@@ -89,12 +91,7 @@ var (
 
 // digestOf returns the XXH3 hash of a string in hexadecimal digits.
 func digestOf(value []byte) []byte {
-	sum := xxh3.Hash(value)
-	var b [digestDigits / 2]byte
-	for i := range b {
-		b[i] = byte(sum >> (56 - 8*i))
-	}
-	return hex.AppendEncode(nil, b[:])
+	return hex.AppendEncode(nil, binary.BigEndian.AppendUint64(nil, xxh3.Hash(value)))
 }
 
 // keysOfDELEX returns the key of a call of DELEX, which is read only with a condition.
@@ -153,12 +150,8 @@ func deleteIf(tx *fsm.Txn, key []byte, row *fsm.Row, c *condition) resp.Reply {
 	return cmdDel(tx, [][]byte{nil, key})
 }
 
-func cmdDigest(tx *fsm.Txn, args [][]byte) resp.Reply {
-	row, bad := lookupString(tx, args[1])
-	switch {
-	case bad.IsError():
-		return bad
-	case row == nil:
+func cmdDigest(_ *fsm.Txn, _ [][]byte, row *fsm.Row) resp.Reply {
+	if row == nil {
 		return resp.Nil
 	}
 	return resp.NewBulk(digestOf(row.Value))
@@ -185,5 +178,5 @@ func cmdVersion(tx *fsm.Txn, args [][]byte) resp.Reply {
 	case !holds:
 		return resp.Nil
 	}
-	return resp.NewInt(int64(row.Version))
+	return resp.NewInt(int64(tx.VersionOf(row)))
 }

@@ -70,7 +70,7 @@ func TestKeysOfConditions(t *testing.T) {
 }
 
 func TestVersion(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	last := int64(0)
 	higher := func(line string) {
 		t.Helper()
@@ -103,7 +103,7 @@ func TestVersion(t *testing.T) {
 
 // Clients that hold a lock one after the other in the same log entry must get increasing tokens.
 func TestVersionsInOneEntry(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	var req fsm.Request
 	for range 3 {
 		for _, line := range []string{"SET lock me NX", "VERSION lock", "DEL lock"} {

@@ -5,22 +5,27 @@ import "redoubt/internal/resp"
 // Package server executes these commands, which are about the connection or the node. They have no Run and
 // are never logged.
 
+// ExpectSelect is an argument of ECHO after which a node refuses writes of the connection until a SELECT succeeds. An export
+// needs it because redis-cli --pipe goes on after an error. The form is an ECHO since every target of that program accepts one.
+const ExpectSelect = "redoubt: refuse writes until SELECT succeeds"
+
 var tipsNodes = []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
 
 var connectionCommands = []Spec{
-	{Name: "PING", Arity: -1, Flags: Fast, Category: CategoryConnection,
+	{Name: "PING", Arity: -1, Syntax: "[message]", Flags: Fast, Category: CategoryConnection,
 		Since: "1.0.0", Complexity: "O(1)", Tips: tipsFlush,
 		Summary: "Answers PONG, or with its argument."},
-	{Name: "ECHO", Arity: 2, Flags: Loading | Stale | Fast, Category: CategoryConnection,
+	{Name: "ECHO", Arity: 2, Syntax: "message", Flags: Loading | Stale | Fast, Category: CategoryConnection,
 		Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Answers with its argument."},
-	{Name: "SELECT", Arity: 2, Flags: Loading | Stale | Fast, Category: CategoryConnection,
+	{Name: "SELECT", Arity: 2, Syntax: "index", Flags: Loading | Stale | Fast, Category: CategoryConnection,
 		Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Changes the database of the connection."},
-	{Name: "HELLO", Arity: -1, Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy,
+	{Name: "HELLO", Arity: -1, Syntax: "[arguments: protover [AUTH (username password)] [SETNAME clientname]]",
+		Flags:    NoScript | Loading | Stale | Fast | NoAuth | AllowBusy,
 		Category: CategoryConnection, Since: "6.0.0", Complexity: "O(1)",
 		Summary: "Greets the server and chooses the protocol, RESP2 or RESP3."},
-	{Name: "AUTH", Arity: -2, Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy,
+	{Name: "AUTH", Arity: -2, Syntax: "[username] password", Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy,
 		Category: CategoryConnection, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Tells who the client is."},
 	{Name: "QUIT", Arity: -1, Flags: NoScript | Loading | Stale | Fast | NoAuth | AllowBusy,
@@ -66,7 +71,7 @@ var clientCommands = []Spec{
 		},
 		Sub: []Spec{
 			clientSpec("CACHING", 3, clientFlags, "6.0.0", nil,
-				"Says whether what the next call reads is going to be cached."),
+				"Says whether what the next call reads is going to be cached.").withSyntax("(mode: YES | NO)"),
 			clientSpec("GETNAME", 2, clientFlags, "2.6.9", nil,
 				"Returns the name of the connection."),
 			clientSpec("GETREDIR", 2, clientFlags, "6.0.0", nil,
@@ -74,35 +79,40 @@ var clientCommands = []Spec{
 			clientSpec("HELP", 2, Loading|Stale, "5.0.0", nil, "Lists the subcommands."),
 			clientSpec("ID", 2, clientFlags, "5.0.0", nil, "Returns the number of the connection."),
 			clientSpec("INFO", 2, clientFlags, "6.2.0", tipsTime, "Describes the connection."),
-			differing(clientSpec("KILL", -3, clientAdminFlags, "2.4.0", nil, "Closes connections."), allClients),
-			differing(clientSpec("LIST", -2, clientAdminFlags, "2.4.0", tipsTime, "Lists the connections."), allClients),
+			differing(clientSpec("KILL", -3, clientAdminFlags, "2.4.0", nil, "Closes connections."), allClients).
+				withSyntax("(filter: old-format=ip:port | (new-format: [ID client-id] | " +
+					"[TYPE (client-type: NORMAL | MASTER | SLAVE | REPLICA | PUBSUB)] | [USER username] | [ADDR addr=ip:port] | " +
+					"[LADDR laddr=ip:port] | [SKIPME (YES | NO)] | [MAXAGE maxage])...)"),
+			differing(clientSpec("LIST", -2, clientAdminFlags, "2.4.0", tipsTime, "Lists the connections."), allClients).
+				withSyntax("[TYPE (client-type: NORMAL | MASTER | REPLICA | PUBSUB)] [ID client-id...]"),
 			clientSpec("NO-EVICT", 3, clientAdminFlags, "7.0.0", nil,
-				"Protects the connection from eviction."),
+				"Protects the connection from eviction.").withSyntax("(enabled: ON | OFF)"),
 			clientSpec("NO-TOUCH", 3, clientFlags, "7.2.0", nil,
-				"Does not count what the connection does as use of the keys."),
+				"Does not count what the connection does as use of the keys.").withSyntax("(enabled: ON | OFF)"),
 			differing(clientSpec("PAUSE", -3, clientAdminFlags, "3.0.0", nil, "Stops the calls of all clients for a time."),
-				"Only clients of this node."),
+				"Only clients of this node.").withSyntax("timeout:integer [mode: WRITE | ALL]"),
 			clientSpec("REPLY", 3, clientFlags, "3.2.0", nil,
-				"Turns the replies to the connection on or off."),
+				"Turns the replies to the connection on or off.").withSyntax("(action: ON | OFF | SKIP)"),
 			clientSpec("SETINFO", 4, clientFlags, "7.2.0", tipsNodes,
-				"Tells the server about the client library."),
-			clientSpec("SETNAME", 3, clientFlags, "2.6.9", tipsNodes, "Names the connection."),
+				"Tells the server about the client library.").withSyntax("(attr: LIB-NAME libname | LIB-VER libver)"),
+			clientSpec("SETNAME", 3, clientFlags, "2.6.9", tipsNodes, "Names the connection.").withSyntax("connection-name"),
 			trackingSpec,
 			clientSpec("TRACKINGINFO", 2, clientFlags, "6.2.0", nil, "Describes how the connection tracks keys."),
 			clientSpec("UNBLOCK", -3, clientAdminFlags, "5.0.0", nil,
-				"Ends the waiting of a blocked client."),
+				"Ends the waiting of a blocked client.").withSyntax("client-id [unblock-type: TIMEOUT | ERROR]"),
 			clientSpec("UNPAUSE", 2, clientAdminFlags, "6.2.0", nil, "Ends a pause."),
 		}},
 }
 
-var trackingSpec = Spec{Name: "CLIENT TRACKING", Arity: -3, Flags: clientFlags, Category: CategoryConnection,
+var trackingSpec = Spec{Name: "CLIENT TRACKING", Arity: -3, Syntax: "(status: ON | OFF) [REDIRECT client-id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
+	Flags: clientFlags, Category: CategoryConnection,
 	Since: "6.0.0", Complexity: "O(1), and O(N) for N prefixes",
 	Summary: "Has the connection told which of the keys that it has read must be dropped from its cache.",
 	Differs: "Clients are told to empty their caches when this node loses its cluster (tracking-max-lag), and after SWAPDB. With NOLOOP a key " +
 		"stays tracked after the client itself has written it.",
 }
 
-// differing says how a command differs from Redis's.
+// differing sets Spec.Differs of a Spec that a helper function has built.
 func differing(s Spec, how string) Spec {
 	s.Differs = how
 	return s

@@ -30,9 +30,8 @@ const callsMax = 16
 // ErrTxDone is the error of a call by a Tx that has ended, or that another goroutine is using.
 var ErrTxDone = errors.New("the command's transaction has ended, or another goroutine is using it")
 
-// Tx is the transaction in which the Func of a command runs: the keyspace at one place of the log. It ends
-// when Func returns. A program may keep it or hand it to a goroutine, so every use checks that it has not
-// ended.
+// Tx is the transaction in which the Func of a command runs: the keyspace at one log position. It ends when Func
+// returns. A program may keep it or hand it to a goroutine, so every use checks that it has not ended.
 type Tx struct {
 	now int64
 	db  int
@@ -92,7 +91,7 @@ func (tx *Tx) call(args [][]byte) resp.Reply {
 	spec.trackReads(tx.txn, args)
 	tx.builtin = !spec.custom // see guarded
 	db := tx.txn.DB()
-	reply, err := spec.Run(tx.txn, args).Whole() // Func may look at the elements, or return them when txn has ended
+	reply, err := tx.txn.Whole(spec.Run(tx.txn, args)) // Func may look at the elements, or return them when txn has ended
 	if err != nil {
 		tx.txn.Fail(err)
 	}
@@ -117,7 +116,7 @@ func (tx *Tx) Rand() uint64 {
 	return tx.txn.Rand()
 }
 
-// Writes says whether the command may write here.
+// Writes reports whether the command may write here.
 func (tx *Tx) Writes() bool {
 	if !tx.acquire() {
 		return false
@@ -232,8 +231,8 @@ func (t *versionTable) guarded(spec Spec) func(tx *fsm.Txn, args [][]byte) resp.
 	}
 }
 
-// run calls the function of the command. That may change its arguments, so it gets copies: args belong to an entry of
-// the log, which other nodes may still get from this one.
+// run calls the function of the command with copies of the arguments. The function may modify its arguments, and args belong
+// to a log entry that this node may still send to its peers.
 func (tx *Tx) run(args [][]byte) resp.Reply {
 	defer tx.end()
 	own := make([][]byte, len(args))
@@ -254,8 +253,8 @@ func (t *Table) OnPanic(report func(who string, cause any, stack []byte)) {
 	t.onPanic.Store(&report)
 }
 
-// NotePanic has a panic logged and counted that was caught outside of the state machine. Call it on the goroutine
-// that has panicked, before the deferred function returns.
+// NotePanic logs and counts a panic that was recovered outside the state machine. Call it on the goroutine that panicked,
+// before the deferred function returns.
 func (t *versionTable) NotePanic(who string, cause any) {
 	if report := t.onPanic.Load(); report != nil {
 		(*report)(who, cause, debug.Stack())
@@ -273,8 +272,8 @@ func NotYet(spec *Spec) resp.Reply {
 // Newest returns the highest Added of the program's commands.
 func (t *Table) Newest() uint32 { return t.program }
 
-// Known says whether all nodes know the command of a call, if the cluster uses this version of the program's
-// commands. If not, refusal is the reply.
+// Known reports whether all nodes know the command of a call, given the version of the program's commands that the cluster
+// uses. If they do not, refusal is the error reply.
 func (t *Table) Known(args [][]byte, version int64) (refusal resp.Reply, ok bool) {
 	spec := t.Find(args)
 	if spec != nil && spec.Wrapped != nil && spec.arityFits(len(args)) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -205,8 +206,8 @@ func (m *machine) docs(name string) []byte {
 
 // TestPanicsOfBuiltInCommandsAreUndone checks that a mistake in a command is an error, wherever it is called.
 func TestPanicsOfBuiltInCommandsAreUndone(t *testing.T) {
-	m := newMachine(t, ownCommands()...)
-	m.do("SETVERSION 2")
+	m := newFirstMachine(t, ownCommands()...)
+	m.do(fmt.Sprint("SETVERSION ", gate.Next))
 	m.do("SETCOMMANDS 2")
 	m.table.byName["set"].Run = func(*fsm.Txn, [][]byte) resp.Reply { panic("a mistake of ours") }
 	for _, call := range [][]string{

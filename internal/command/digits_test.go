@@ -11,7 +11,7 @@ import (
 // TestDigits computes with random numbers. The sums over all replies and over the state were made on amd64, and have
 // to be the same on every processor: see make arm.
 func TestDigits(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	rnd := rand.New(rand.NewPCG(7, 7))
 	number := func(most float64) string {
 		return strconv.FormatFloat((rnd.Float64()*2-1)*most*math.Ldexp(1, rnd.IntN(40)-20), 'g', -1, 64)

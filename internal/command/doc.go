@@ -1,124 +1,112 @@
-// Package command implements Redis's commands: a table with a Spec for each command, which the dispatcher,
-// COMMAND and docs/COMMANDS.md read, and a function for each command that works on the keyspace. It knows
-// nothing of connections, of the log and of storage engines.
+// Package command implements the commands of Redis. A table has a Spec for each command, which the dispatcher, COMMAND and
+// docs/COMMANDS.md read. Each command that works on the keyspace has a function. The package knows nothing of
+// connections, the log or storage engines.
 //
-// # What a command's function may do
+// # Adding a command
 //
-// Every node executes the logged calls and has to come to the same state and the same reply. So a function
-// depends on its transaction and its arguments alone:
+// A command on an existing type touches five files. The example adds HINCRBYMAX.
 //
-//   - Time and random numbers come from the transaction (tx.Now, tx.Rand). Output never has the order of a map.
-//   - What only this node knows comes from tx.Node, which is nil if all nodes execute the call.
-//   - It checks everything first and then writes: a call that is answered with an error has changed nothing.
-//   - It does not modify a row that the transaction has returned, nor the bytes of its value.
-//   - It ignores I/O errors. The transaction remembers them and returns zero values, and the node stops.
-//
-// # How to add a command
-//
-// For a command on an existing type, here strings, these files are enough:
-//
-//  1. string.go: add a Spec to stringCommands, and the function below. keyspec.go says how to describe the keys,
-//     args.go has what parses arguments, option.go the options that SET has, errors.go the errors that exist.
-//  2. syntax.txt: describe the arguments to clients. syntax.go explains the notation.
-//  3. A test: see below.
+//  1. internal/gate/gate.go: add a gate with the value Next. Nodes of older builds can't execute the command, so it is
+//     refused until the whole cluster has been upgraded. Commands that only read need a gate, too: scripts can call them.
+//  2. The file of the type, here hash.go: add the Spec to the list at the top, and the function below it.
+//  3. The test file of the type, here hash_test.go (create it if there is none): write down the replies, in RESP3.
+//     A score, for example, is ",1.5".
 //  4. docs/COMMANDS.md: run go test ./internal/command -run Docs -write
-//  5. CHANGELOG.md: add a line.
+//  5. CHANGELOG.md: add a line to the section of the unreleased version.
 //
-// A command that reads:
+// The Spec, the function and the test:
 //
-//	{Name: "GETLAST", Arity: 3, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
-//		Category: CategoryString, Since: "0.6.0", Version: 2, NotInRedis: true,
-//		Complexity: "O(N), N bytes of the reply",
-//		Summary: "Returns the last bytes of the string at a key.", Run: cmdGetLast},
+//	{Name: "HINCRBYMAX", Arity: 5, Syntax: "key field increment max:integer", Flags: Write | DenyOOM | Fast,
+//		Keys: oneKey(KeyRW | KeyAccess | KeyUpdate), Elements: elementArgs{first: 2},
+//		Category: CategoryHash, Origin: RedoubtOnly, Since: sinceNextRelease, Version: gate.HIncrByMax,
+//		Complexity: "O(log N), N fields",
+//		Summary: "Increments a field of a hash, but not beyond a maximum.", Run: cmdHIncrByMax},
 //
-//	func cmdGetLast(tx *fsm.Txn, args [][]byte) resp.Reply {
-//		count, ok := parseInt(args[2])
-//		if !ok || count < 0 {
-//			return errNotPositive
-//		}
-//		row, bad := lookupString(tx, args[1])
-//		switch {
-//		case bad.IsError():
+//	func cmdHIncrByMax(tx *fsm.Txn, args [][]byte) resp.Reply {
+//		... // parse with parseInt, and return errNotInteger
+//		h, bad := lookupHash(tx, args[1])
+//		if bad.IsError() {
 //			return bad
-//		case row == nil:
-//			return resp.Nil
 //		}
-//		return resp.NewBulk(row.Value[max(int64(len(row.Value))-count, 0):])
+//		... // check everything before the first write
+//		h.Update(args[2], formatInt(sum))
+//		h.Save()
+//		tx.Notify(fsm.EventHash, "hincrby", args[1])
+//		return resp.NewInt(sum)
 //	}
 //
-// A command that writes has the flag Write, DenyOOM if it can make the data grow, and KeyMisses if it also
-// returns what it finds. Its keys say what happens to them: oneKey(KeyRW | KeyUpdate). Its function notifies
-// subscribers of each change:
+//	func TestHIncrByMax(t *testing.T) {
+//		newMachine(t).expect("HINCRBYMAX h f 7 5", ":5", "HGET h f", "$1\r\n5")
+//	}
 //
-//	putString(tx, args[1], value, keepExpiry(row))
-//	tx.Notify(fsm.EventString, "setlast", args[1])
+// Flags has Write or ReadOnly, DenyOOM if the command can make the data grow, and KeyMisses if a write should report missing
+// keys as a read does. syntax.go explains the notation of Syntax, and keyspec.go that of Keys. args.go has the parsers of
+// arguments, errors.go the common errors, and shared.go the adapters onKey and variant, which some Specs use for Run.
+// Elements is optional, and says which arguments name elements whose pages are worth prefetching: see prefetch.go.
 //
-// If Redis has the command, copy flags, keys, ACL categories and tips from COMMAND INFO and COMMAND DOCS,
-// replies from its behaviour, and explain in Differs what is different here.
+// No list needs an entry. These tests generate calls from Syntax, and so cover the new command by themselves:
 //
-// # How to test it
+//	go test -short ./internal/command                   arity, keys and options agree with Syntax
+//	go test ./test/compat -run TestReplicasAgree        replicas reach the same state
+//	go test ./test/bounds -run TestBounds/HINCRBYMAX    memory and work stay within the bounds and the cost
 //
-//   - Redis 7.2 has the command: add calls to test/compat/testdata/string.txt, add a template for random calls
-//     to testdata/random/string.txt, and record the replies of a redis-server 7.2:
-//     go test ./test/compat -record -redis PATH
-//   - Redis 7.2 does not have the command, because it is newer or exists only here: set NotInRedis, so that
-//     test/compat skips it, and add a random call to testdata/replicas only. Test it in this package, with the
-//     replies written down: see machine.expect in compare_test.go. There the cluster has version 1, until
-//     the test calls SETVERSION 2.
+// If Redis has the command, copy flags, keys, ACL categories and tips from its COMMAND INFO and COMMAND DOCS, set Origin and
+// Since, and explain any difference in Differs. If Redis 7.2 has it, step 3 is replaced by recorded replies: add calls to
+// test/compat/testdata/hash.txt and a template to testdata/random/hash.txt, and run go test ./test/compat -record -redis PATH.
 //
-// Every command also needs a template in test/compat/testdata/random or replicas, so that TestReplicasAgree has
-// several nodes execute it.
+// # What the function of a command may do
 //
-// The model of test/torture checks what clients rely on to coordinate, such as SET IFEQ, MULTI and BLPOP.
-// Other commands do not need to be there.
+// Every node executes the logged calls, and must reach the same state and the same reply. A function therefore depends on
+// its transaction and its arguments alone:
+//
+//   - Time and random numbers come from the transaction (tx.Now, tx.Rand). Output never depends on the order of a map.
+//   - Facts that only this node knows come from tx.Node, which is nil if all nodes execute the call.
+//   - The function validates first and then writes: a call that is answered with an error has changed nothing.
+//   - It does not modify a row that the transaction has returned, nor the bytes of its value.
+//   - It ignores I/O errors. The transaction records them and returns zero values, and the node stops.
+//
+// The data types charge the cost of their own work. A function that loops or allocates beyond that charges the rest itself;
+// test/bounds fails if it does not. lookupString returns any string as a whole, so a command on strings needs a second
+// path only if it has to work on a part of a long string (long_string.go).
 //
 // # Cluster versions
 //
-// While a cluster is upgraded, old nodes execute the same log. They do not know a new command, so no node may
-// log it before all run the new build. Spec.Version is the cluster version that introduced the command; calls
-// are refused until the cluster has reached it. Scripts, rules of users, ONCE and COMMAND do not find the
-// command before, and answer as an old build does: there is a table for each version, and what runs in the log
-// gets that of the state (Table.Exec). 0 is for the commands that cluster version 1, the first one,
-// has. Every command that is added later has the next version: one more than raftnode.VersionMax in the last
-// release. The first change after a release that needs it raises VersionMax in raftnode/version.go and, by one
-// as well, Version in nextversion.go.
+// During an upgrade, old and new builds execute the same log (docs/adr/0013-versions.md). Spec.Version is the cluster version
+// that introduced a command; 0 stands for the first release. Until the cluster has reached that version, clients are refused,
+// and scripts, ACL rules, ONCE and COMMAND do not find the command: there is a table for each version, and Table.Exec picks
+// the one of the state. A new call that only nodes make has a name that begins with NODE|: see shadow.go.
 //
-// A change of what a command does to the state, answers or costs begins with a cluster version, too. Its
-// function asks tx.Version. That holds for the repair of a panic: a panic is undone and answered with an error, and a
-// node that replays its log has to come to the same. So before that version the function goes on to panic.
+// A change to the effect, the reply or the cost of an existing command needs a gate, too, which its function compares with
+// tx.Version. That includes the repair of a panic. A panic is undone and answered with an error, and a node that replays
+// its log must reach the same result, so the function continues to panic before that version.
 //
-// # How to add an option to a command
+// # Adding an option
 //
-// An old node would answer a new option with a syntax error where a new node writes. So the option needs the
-// next cluster version, too, which the command's VersionOf returns for calls that have it. Before that, clients
-// are told so, and scripts get the syntax error on all nodes. For an option of SET:
-//
-//  1. option.go: add it to stringOptions and to addOptionOfSET.
-//  2. string.go: use it in cmdSet, name it in the Summary, and return its version from VersionOf. If it makes
-//     SET read the old value, say so in keysOfSET.
-//  3. syntax.txt, test, docs/COMMANDS.md and CHANGELOG.md as above.
+// An old node would answer a new option with a syntax error where a new node writes. So the option needs a gate, which
+// Spec.VersionOf returns for calls that use the option. Parse the option in the command's function (option.go has those of
+// SET), extend Syntax, and follow steps 3 to 5. If the option changes how keys are used, update Spec.KeysOf.
 //
 // # Other kinds of commands
 //
-// A command that blocks has a Wait, which says what for: see block.go. A command of the connection or the
-// node has a Spec without Run in connection.go or node.go, and its code in package server. A new type has a file
-// here with its commands, a line in NewTable, and a file for its bytes in package fsm. A command that reads or
-// changes single elements of large collections is faster with an entry in elementArgs (prefetch.go). A command
-// whose arguments are channels needs one in channelsOf (acl.go).
+//   - A command that blocks has a Wait, which says what it waits for: see block.go.
+//   - A command that builds a value from whole other keys sets BuildsLargeValue.
+//   - A command of the connection or the node has a Spec without Run in connection.go or node.go, and its code in package
+//     server. If its arguments are channels, it also needs an entry in channelsOf (acl.go).
+//   - The commands of a new data type have a file of their own, and a place in the list of newVersionTable.
+//     internal/datatype/doc.go has the checklist for the type itself.
 //
 // # Where to find what
 //
-// spec.go describes one command, table.go has all of them, and admit.go checks the calls of clients. Each type has
+// spec.go describes one command, table.go holds all of them, and admit.go checks the calls of clients. Each type has
 // a file of its name. The other commands are in:
 //
 //	key.go              DEL, RENAME, COPY and other commands for keys of any type; expire.go, scan.go, sort.go
-//	compare.go          DIGEST, DELEX, VERSION, and the conditions of SET; once.go is ONCE and SESSION
+//	compare.go          DIGEST, DELEX, VERSION, and the conditions of SET; once.go has ONCE and SESSION
 //	eval.go             EVAL and SCRIPT; scripts.go has the compiled scripts, script_host.go what they may call
+//	acl.go              ACL and the checks of permissions; acl_compile.go compiles the stored users
 //	custom.go           commands of the embedding program
 //	notify.go           keyspace notifications
 //	settings.go         what CONFIG SET stores in the state
 //	command_info.go     COMMAND
 //	inspect.go          MONITOR, SLOWLOG, LATENCY, whose code is in package server
-//
-// status.go and broadcast.go have what packages server and node tell each other.
 package command

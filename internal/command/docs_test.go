@@ -180,16 +180,19 @@ func docsRows(out *bytes.Buffer, s *Spec, whole bool, remarks map[string]string)
 	} else {
 		remarks[differs] = s.Name
 	}
-	if s.NotInRedis {
+	if s.Origin != Redis72 {
 		differs = strings.TrimSpace(origin(s) + " " + differs)
 	}
-	if whole = whole || s.NotInRedis; whole || differs != "" {
+	if whole = whole || s.Origin != Redis72; whole || differs != "" {
 		fmt.Fprintf(out, "| %s | %s | %s |\n", s.Name, s.Summary, differs)
 	} else {
 		same = append(same, s.Name)
 	}
 	for _, sub := range s.Sub {
-		if sub.NotInRedis = sub.NotInRedis && !s.NotInRedis; !strings.HasSuffix(sub.Name, " HELP") && sub.Summary != notSupported {
+		if sub.Origin == s.Origin {
+			sub.Origin = Redis72 // the row of the container names the origin
+		}
+		if !strings.HasSuffix(sub.Name, " HELP") && sub.Summary != notSupported {
 			same = append(same, docsRows(out, &sub, whole, remarks)...)
 		}
 	}
@@ -199,9 +202,9 @@ func docsRows(out *bytes.Buffer, s *Spec, whole bool, remarks map[string]string)
 // origin says where a command comes from that Redis 7.2 does not have.
 func origin(s *Spec) string {
 	switch {
-	case s.Differs != "": // it says so
+	case s.Origin == OtherServer: // Differs names it
 		return "Not in Redis 7.2."
-	case s.Since > "1":
+	case s.Origin == LaterRedis:
 		return "Since Redis " + s.Since + "."
 	}
 	return "Only in Redoubt."

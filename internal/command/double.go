@@ -28,21 +28,14 @@ func parseScoreBound(arg []byte) (bound float64, open, ok bool) {
 
 // strtod parses a number. inRange is false if it was too large, or so small that it became zero.
 func strtod(text []byte) (f float64, inRange, ok bool) {
-	unsigned := text
-	negative := len(text) > 0 && text[0] == '-'
-	if negative || len(text) > 0 && text[0] == '+' {
-		unsigned = text[1:]
-	}
-	if bytes.EqualFold(unsigned, []byte("inf")) || bytes.EqualFold(unsigned, []byte("infinity")) {
+	unsigned, negative := cutSign(text)
+	if isInfinity(unsigned) {
 		if negative {
 			return math.Inf(-1), true, true
 		}
 		return math.Inf(1), true, true
 	}
-	base, digits := 10, unsigned
-	if len(digits) > 2 && digits[0] == '0' && digits[1]|0x20 == 'x' {
-		base, digits = 16, digits[2:]
-	}
+	digits, base := cutBase(unsigned)
 	significant, _, ok := splitFloat(digits, base)
 	if !ok {
 		return 0, false, false

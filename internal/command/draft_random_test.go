@@ -30,9 +30,10 @@ type draftScene struct {
 // TestRandomDrafts logs the pieces of several drafts in random order, with other calls between them. A draft that is
 // committed must have done what the call does in the log at that moment; one that is not must leave nothing behind.
 func TestRandomDrafts(t *testing.T) {
+	skipIfShort(t)
 	committed := 0
 	for seed := range uint64(12) {
-		s := &draftScene{t: t, r: rand.New(rand.NewPCG(seed, 1)), beside: newMachine(t), inLog: newMachine(t)}
+		s := &draftScene{t: t, r: rand.New(rand.NewPCG(seed, 1)), beside: newFirstMachine(t), inLog: newFirstMachine(t)}
 		s.both("SETVERSION", "2")
 		storeSources(s.both)
 		for range 100 {

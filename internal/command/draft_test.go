@@ -94,7 +94,8 @@ var draftedCalls = []string{
 
 // TestDrafts executes calls in the log and beside it: replies, values and events have to be the same.
 func TestDrafts(t *testing.T) {
-	inLog, beside := newMachine(t), newMachine(t)
+	skipIfShort(t)
+	inLog, beside := newFirstMachine(t), newFirstMachine(t)
 	both := func(args ...string) {
 		t.Helper()
 		for _, m := range []*machine{inLog, beside} {
@@ -140,7 +141,8 @@ func TestDrafts(t *testing.T) {
 
 // TestDraftsInPieces makes values of several pieces, most of which are logged while the call runs.
 func TestDraftsInPieces(t *testing.T) {
-	inLog, beside := newMachine(t), newMachine(t)
+	skipIfShort(t)
+	inLog, beside := newFirstMachine(t), newFirstMachine(t)
 	members, scores := []string{"SADD", "s"}, []string{"ZADD", "z"}
 	for i := range 25_000 {
 		member := fmt.Sprintf("%090d", i)
@@ -212,7 +214,7 @@ func TestDraftsAreStale(t *testing.T) {
 		{"SUNIONSTORE out s1 s2", "SWAPDB 0 1"}, {"SUNIONSTORE out s1 s2", "SUNIONSTORE s1 s1"},
 		{"SDIFFSTORE out s1 s1", "SADD out member"}, {"COPY s1 out REPLACE", "SADD out member"},
 	} {
-		m := newMachine(t)
+		m := newFirstMachine(t)
 		m.expect("SETVERSION 2", "+OK")
 		storeSources(func(args ...string) { _, _ = m.try(bytesOf(args...)) })
 		_, taken := m.draft(words(test.call), func() { m.do(test.change) })
@@ -228,7 +230,7 @@ func TestDraftsAreStale(t *testing.T) {
 
 // TestDraftsAreHidden leaves a value that has no key yet, as a node does that is killed.
 func TestDraftsAreHidden(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK")
 	storeSources(func(args ...string) { _, _ = m.try(bytesOf(args...)) })
 	keys := len(m.content())
@@ -261,7 +263,7 @@ func TestDraftsAreHidden(t *testing.T) {
 
 // TestDraftsPopOthersEachTime: what SPOP takes beside the log is random.
 func TestDraftsPopOthersEachTime(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK")
 	members := []string{"SADD", "s"}
 	for i := range 2 * (manyRanks + 1) {
@@ -284,7 +286,7 @@ func TestDraftsPopOthersEachTime(t *testing.T) {
 
 // TestLatePieces: if a piece comes so late that the ones before have expired, clients do not learn of it.
 func TestLatePieces(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK", "SETCONFIG ALWAYS notify-keyspace-events KEA", "+OK")
 	m.observed.listens = true
 	for range 2 {

@@ -4,28 +4,33 @@ import (
 	"errors"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/registry"
+	"redoubt/internal/gate"
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
 )
 
 var dumpCommands = []Spec{
-	{Name: "DUMP", Arity: 2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "DUMP", Arity: 2, Syntax: "key", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.6.0", Complexity: "O(N), N bytes of the value",
 		Tips:    []string{"nondeterministic_output"},
 		Summary: "Returns the value of a key in Redis's serialised form.", Run: cmdDump},
-	{Name: "RESTORE", Arity: -4, Flags: Write | DenyOOM, Keys: oneKey(KeyOW | KeyUpdate),
+	{Name: "RESTORE", Arity: -4, Syntax: "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+		Flags: Write | DenyOOM, Keys: oneKey(KeyOW | KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace | ACLDangerous, Since: "2.6.0",
 		Complexity: "O(N*log(N)), N elements of the value",
 		Summary: "Makes a key of a serialised value, with a time to live (0: none, ABSTTL: a point in time) and " +
 			"over what is there (REPLACE).",
-		Run: cmdRestore, Makes: true,
+		Run: cmdRestore, BuildsLargeValue: true,
 		Differs: "IDLETIME and FREQ have no effect. Values are always checked, as with sanitize-dump-payload, and may have up to 512 MB " +
 			"when decompressed."},
-	{Name: "RESTORE-ASKING", Arity: -4, Flags: Write | DenyOOM, Keys: oneKey(KeyOW | KeyUpdate),
-		Category: CategoryGeneric, ACLCategories: ACLKeyspace | ACLDangerous, Since: "3.0.0", Version: 2,
+	{Name: "RESTORE-ASKING", Arity: -4, Syntax: "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",
+		Flags: Write | DenyOOM, Keys: oneKey(KeyOW | KeyUpdate),
+		Category: CategoryGeneric, ACLCategories: ACLKeyspace | ACLDangerous, Since: "3.0.0", Version: gate.Redis8,
 		Complexity: "O(N*log(N)), N elements of the value",
 		Summary:    "RESTORE, as MIGRATE of a node of Redis Cluster calls it.",
-		Run:        cmdRestore, Makes: true},
+		Run:        cmdRestore, BuildsLargeValue: true},
 }
 
 var (
@@ -37,75 +42,14 @@ var (
 	errDumpFreq     = resp.NewError("ERR Invalid FREQ value, must be >= 0 and <= 255")
 )
 
-// serialised has the functions that convert each type to a payload and back.
-var serialised = map[rdb.Kind]struct {
-	kind fsm.Kind
-	dump func(tx *fsm.Txn, key []byte, row *fsm.Row) []byte
-	// restore stores a value. The key must not exist.
-	restore func(tx *fsm.Txn, key []byte, v *rdb.Value)
-}{
-	rdb.String: {fsm.String, dumpString, restoreString},
-	rdb.Hash:   {fsm.Hash, dumpHash, restoreHash},
-	rdb.List:   {fsm.List, dumpList, restoreList},
-	rdb.Set:    {fsm.Set, dumpSet, restoreSet},
-	rdb.ZSet:   {fsm.ZSet, dumpZSet, restoreZSet},
-	rdb.Stream: {fsm.Stream, dumpStream, restoreStream},
-}
-
-func dumpString(_ *fsm.Txn, _ []byte, row *fsm.Row) []byte { return rdb.AppendString(nil, row.Value) }
-
-func restoreString(tx *fsm.Txn, key []byte, v *rdb.Value) { putString(tx, key, v.String(), 0) }
-
-func dumpHash(tx *fsm.Txn, key []byte, row *fsm.Row) []byte {
-	h := tx.Hash(key, row)
-	if h.Expires() {
-		return dumpExpiringHash(tx, h)
-	}
-	return rdb.AppendHash(nil, !h.Large(), int(h.Len()), func(yield func(field, value []byte) bool) { h.All(yield) })
-}
-
-// dumpExpiringHash is dumpHash for fields that expire. A payload has times of day.
-func dumpExpiringHash(tx *fsm.Txn, h *fsm.HashValue) []byte {
-	first := tx.ToClock(h.FirstExpiry())
-	if first == 0 && h.Large() {
-		return rdb.AppendHash(nil, false, int(h.Len()), func(yield func(field, value []byte) bool) { h.All(yield) })
-	}
-	return rdb.AppendExpiringHash(nil, !h.Large(), int(h.Len()), first, func(yield func(rdb.HashField) bool) {
-		for f := range h.Expiring() {
-			if !yield(rdb.HashField{Name: f.Name, Value: f.Value, ExpireAt: tx.ToClock(f.ExpireAt)}) {
-				return
-			}
-		}
-	})
-}
-
-func restoreHash(tx *fsm.Txn, key []byte, v *rdb.Value) {
-	h := tx.Hash(key, nil)
-	if h.Expect(v.Len); v.Packed {
-		h.AnyLength()
-	}
-	if !v.Expires() {
-		h.Fill(v.Fields())
-	} else {
-		h.FillExpiring(func(yield func(fsm.HashField) bool) {
-			for f := range v.Expiring() {
-				if !yield(fsm.HashField{Name: f.Name, Value: f.Value, ExpireAt: tx.FromClock(f.ExpireAt)}) {
-					return
-				}
-			}
-		})
-	}
-	h.Save()
-}
-
 func cmdDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 	row := tx.LookupLazy(args[1])
 	if row == nil {
 		return resp.Nil
 	}
 	if row.Kind == fsm.String || row.Kind == fsm.LongString {
-		tx.WillVisit(stringLen(tx, row) / dumpedBytesPerUnit)
-		if s := tx.LongString(args[1], row); s.Streams() && isDumpedPlain(s) {
+		tx.WillVisit(stringLen(tx, row) / datatype.DumpedBytesPerUnit)
+		if s := tx.LongString(args[1], row); s.Streams() && isDumpedPlain(tx, s) {
 			return dumpPlain(s)
 		}
 	}
@@ -117,18 +61,18 @@ func cmdDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 const (
-	// dumpedBytesPerUnit is how many bytes are compressed for one unit of cost.
-	dumpedBytesPerUnit = 16
-	// dumpSample is how much of a longer string decides whether it is compressed.
+	// openedBytesPerUnit is how many bytes of a payload are decompressed and checked for one unit.
+	openedBytesPerUnit = 4
+	// dumpSample is the length of the prefix of a long string that decides whether DUMP compresses the string.
 	dumpSample = 1 << 20
 )
 
-// isDumpedPlain says whether DUMP does not compress a string, which would take its size in memory twice.
-func isDumpedPlain(s *fsm.LongStringValue) bool {
-	return s.Len() > MaxStringBytes || s.Len() > dumpSample && !rdb.IsCompressible(s.Read(0, dumpSample))
+// isDumpedPlain reports whether DUMP leaves a string uncompressed. Compressing needs twice the size of the string in memory.
+func isDumpedPlain(tx *fsm.Txn, s *fsm.LongStringValue) bool {
+	return s.Len() > wholeMax(tx) || s.Len() > dumpSample && !rdb.IsCompressible(s.Read(0, dumpSample))
 }
 
-// dumpPlain returns the payload of a string, which is made while it is sent.
+// dumpPlain returns the payload of a string as a streamed reply.
 func dumpPlain(s *fsm.LongStringValue) resp.Reply {
 	var payload rdb.PlainString
 	head, text := payload.Head(s.Len()), s.Reply(0, s.Len())
@@ -156,13 +100,7 @@ func dumpPlain(s *fsm.LongStringValue) resp.Reply {
 
 // dump returns the value of a row in Redis's serialised form, without version and checksum.
 func dump(tx *fsm.Txn, key []byte, row *fsm.Row) []byte {
-	for _, s := range serialised {
-		if s.kind == row.Kind {
-			return s.dump(tx, key, row)
-		}
-	}
-	tx.Fail(errors.New("a type that has no serialised form"))
-	return nil
+	return registry.Of(row.Kind).Dump(fsm.StoreOf(tx), key, row)
 }
 
 // restoreOptions are the options of RESTORE.
@@ -201,11 +139,12 @@ func parseRestoreOptions(args [][]byte) (o restoreOptions, bad resp.Reply) {
 
 // openPayload checks a payload and returns its value. With cluster version 1, those of Redis 7.4 and later are refused.
 func openPayload(tx *fsm.Txn, payload []byte) (*rdb.Value, resp.Reply) {
+	tx.AddWork(int64(len(payload)) / openedBytesPerUnit)
 	v, err := rdb.Open(payload)
 	switch {
-	case errors.Is(err, rdb.ErrFooter), tx.Version() < 2 && rdb.IsLater(payload):
+	case errors.Is(err, rdb.ErrFooter), tx.Version() < gate.Redis8 && rdb.IsLater(payload):
 		return nil, errDumpFooter
-	case err != nil, tx.Version() < 2 && (v.Expires() || v.Stream != nil && (v.Stream.Producers != nil || v.Stream.Miscounted)):
+	case err != nil, tx.Version() < gate.Redis8 && (v.Expires() || v.Stream != nil && (v.Stream.Producers != nil || v.Stream.Miscounted)):
 		return nil, errDumpFormat
 	}
 	return v, resp.Reply{}
@@ -238,8 +177,8 @@ func cmdRestore(tx *fsm.Txn, args [][]byte) resp.Reply {
 			at = 1
 		}
 	}
-	kind, known := serialised[v.Kind]
-	if !known {
+	t := registry.OfPayload(v, tx.Version())
+	if t == nil {
 		return errDumpFormat
 	}
 	deleted := tx.Delete(key)
@@ -249,7 +188,7 @@ func cmdRestore(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 		return resp.OK
 	}
-	kind.restore(tx, key, v)
+	t.Restore(fsm.StoreOf(tx), key, v)
 	if at != 0 {
 		tx.SetExpire(key, at)
 	}

@@ -13,7 +13,7 @@ import (
 var (
 	// ErrNoLeader means that the request was not executed and may be sent again.
 	ErrNoLeader = errors.New("no leader was found in time")
-	// ErrBehind is an ErrNoLeader. There is a leader, but this node does not catch up with it.
+	// ErrBehind wraps ErrNoLeader: there is a leader, but this node fails to catch up with it.
 	ErrBehind = fmt.Errorf("%w that this node keeps up with", ErrNoLeader)
 	// ErrHeld means that calls had no effect because they would write to held keys: see fsm.Request.SkipHeld.
 	ErrHeld = errors.New("keys are held")
@@ -67,7 +67,8 @@ func ErrorReply(err error) resp.Reply {
 var NoRoom = resp.NewError("MISCONF Not enough free disk space for this write, which was not executed; " +
 	"reads and deletes go on")
 
-// NoRoomToDelete is the error for every write while too many nodes have so little disk space that the log has none.
+// NoRoomToDelete is the error for every write, deletions included, while too many nodes lack the disk space even for their
+// logs.
 var NoRoomToDelete = resp.NewError("MISCONF Not enough free disk space for any write, not even a delete; nothing was executed. " +
 	"Make room on the disks; reads go on")
 

@@ -19,9 +19,7 @@ const (
 )
 
 var (
-	scriptTips = []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
-	shardTips  = []string{"request_policy:all_shards", "response_policy:all_succeeded"}
-	killTips   = []string{"request_policy:all_shards", "response_policy:one_succeeded"}
+	killTips = []string{"request_policy:all_shards", "response_policy:one_succeeded"}
 )
 
 const (
@@ -43,11 +41,14 @@ func scriptCallSpec(name string, flags Flags, notes, since, summary string, run 
 func (t *versionTable) scriptCommands() []Spec {
 	s := t.scripts
 	return []Spec{
-		scriptCallSpec("EVAL", WriteSystem|RunsScript, worstCase, "2.6.0", "Runs a Lua script.", t.eval(false, false)),
-		scriptCallSpec("EVAL_RO", ReadOnly|RunsScript, worstCaseRO, "7.0.0", "Runs a Lua script that does not write.", t.eval(false, true)),
-		scriptCallSpec("EVALSHA", WriteSystem|RunsScript, "", "2.6.0", "Runs a Lua script that the server knows, by its SHA-1.", t.eval(true, false)),
+		scriptCallSpec("EVAL", WriteSystem|RunsScript, worstCase, "2.6.0", "Runs a Lua script.", t.eval(false, false)).
+			withSyntax("script numkeys [key...] [arg...]"),
+		scriptCallSpec("EVAL_RO", ReadOnly|RunsScript, worstCaseRO, "7.0.0", "Runs a Lua script that does not write.", t.eval(false, true)).
+			withSyntax("script numkeys [key...] [arg...]"),
+		scriptCallSpec("EVALSHA", WriteSystem|RunsScript, "", "2.6.0", "Runs a Lua script that the server knows, by its SHA-1.", t.eval(true, false)).
+			withSyntax("sha1 numkeys [key...] [arg...]"),
 		scriptCallSpec("EVALSHA_RO", ReadOnly|RunsScript, "", "7.0.0", "Runs a Lua script that the server knows, by its SHA-1, and that does not write.",
-			t.eval(true, true)),
+			t.eval(true, true)).withSyntax("sha1 numkeys [key...] [arg...]"),
 		{Name: "REMEMBERSCRIPT", Arity: 2, Flags: Write | Internal | WhileFollowing, Category: CategoryScripting, Since: "0.1.0",
 			Summary: "Stores a script that was run as a read.", Run: s.cmdRemember},
 		{Name: "COUNTPROGRAMS", Arity: 1, Flags: ReadOnly | Internal, Category: CategoryScripting, Since: "0.1.0",
@@ -62,13 +63,16 @@ func (t *versionTable) scriptCommands() []Spec {
 				"LOAD <script>", "    Makes a script known to all nodes without running it.",
 			},
 			Sub: []Spec{
-				scriptSub("DEBUG", 3, NoScript, "3.2.0", "O(1)", nil, "Would set the debug mode.", nil),
+				scriptSub("DEBUG", 3, NoScript, "3.2.0", "O(1)", nil, "Would set the debug mode.", nil).withSyntax("(mode: YES | SYNC | NO)"),
 				scriptSub("EXISTS", -3, NoScript|ReadSystem, "2.6.0", "O(N), N scripts",
-					[]string{"request_policy:all_shards", "response_policy:agg_logical_and"}, "Tells which scripts are known.", cmdScriptExists),
-				scriptSub("FLUSH", -2, NoScript|WriteSystem, "2.6.0", "O(1)", scriptTips, "Forgets all scripts.", cmdScriptFlush),
+					[]string{"request_policy:all_shards", "response_policy:agg_logical_and"}, "Tells which scripts are known.", cmdScriptExists).
+					withSyntax("sha1..."),
+				scriptSub("FLUSH", -2, NoScript|WriteSystem, "2.6.0", "O(1)", tipsNodes, "Forgets all scripts.", cmdScriptFlush).
+					withSyntax("[flush-type: ASYNC | SYNC]"),
 				scriptSub("HELP", 2, Loading|Stale, "5.0.0", "O(1)", nil, "Lists the subcommands.", nil),
 				scriptSub("KILL", 2, NoScript|AllowBusy, "2.6.0", "O(1)", killTips, "Ends a script that has not written.", nil),
-				scriptSub("LOAD", 3, NoScript|Stale|WriteSystem, "2.6.0", "O(N), N bytes", scriptTips, "Makes a script known.", s.cmdScriptLoad),
+				scriptSub("LOAD", 3, NoScript|Stale|WriteSystem, "2.6.0", "O(N), N bytes", tipsNodes, "Makes a script known.", s.cmdScriptLoad).
+					withSyntax("script"),
 			}},
 	}
 }
@@ -141,7 +145,7 @@ func (t *versionTable) eval(bySHA, ro bool) func(tx *fsm.Txn, args [][]byte) res
 			return bad
 		}
 		c := scriptCall{table: t, tx: tx, flags: p.Flags, run: running.Run{Eval: true, Name: p.name, Args: args}}
-		reply := c.start(ro, func(o script.Options) resp.Reply { return p.Run(&c, keys, argv, o) })
+		reply := c.start(ro, keys, func(o script.Options) resp.Reply { return p.Run(&c, keys, argv, o) })
 		if !ro && p.writes.Load() != (c.wrote || c.needsLog) {
 			p.writes.Store(c.wrote || c.needsLog)
 		}
@@ -159,12 +163,9 @@ func (s *Scripts) find(tx *fsm.Txn, digits []byte) (*program, resp.Reply) {
 	if !ok {
 		return nil, errNoScript
 	}
-	p := s.known(nil, &sha)
-	if p == nil {
-		var err error
-		if p, err = s.compile(text, sha); err != nil {
-			return nil, errorf("%s", err)
-		}
+	p, err := s.compiled(text, sha)
+	if err != nil {
+		return nil, errorf("%s", err)
 	}
 	p.note(true)
 	return p, resp.Reply{}
@@ -175,7 +176,7 @@ func (s *Scripts) add(tx *fsm.Txn, text []byte) (*program, resp.Reply) {
 	p := s.known(text, nil)
 	if p == nil {
 		var err error
-		if p, err = s.compile(text, sha1.Sum(text)); err != nil {
+		if p, err = s.compiled(text, sha1.Sum(text)); err != nil {
 			return nil, errorf("%s", err)
 		}
 	}
@@ -188,7 +189,7 @@ func (s *Scripts) add(tx *fsm.Txn, text []byte) (*program, resp.Reply) {
 	return p, resp.Reply{}
 }
 
-// note remembers whether the script is in the state.
+// note records whether the script is stored in the state.
 func (p *program) note(stored bool) {
 	if p.stored.Load() != stored {
 		p.stored.Store(stored)
@@ -205,12 +206,9 @@ func (s *Scripts) cmdRemember(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func (s *Scripts) cmdScriptLoad(tx *fsm.Txn, args [][]byte) resp.Reply {
 	sha := sha1.Sum(args[2])
-	p := s.known(nil, &sha)
-	if p == nil {
-		var err error
-		if p, err = s.compile(args[2], sha); err != nil {
-			return errorf("%s", err)
-		}
+	p, err := s.compiled(args[2], sha)
+	if err != nil {
+		return errorf("%s", err)
 	}
 	tx.AddScript(sha[:], args[2], true)
 	p.note(true)
@@ -218,17 +216,13 @@ func (s *Scripts) cmdScriptLoad(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func cmdScriptExists(tx *fsm.Txn, args [][]byte) resp.Reply {
-	found := make([]resp.Reply, len(args)-2)
-	for i, digits := range args[2:] {
-		n := int64(0)
-		if sha, ok := parseSHA(digits); ok {
-			if _, ok := tx.Script(sha[:]); ok {
-				n = 1
-			}
+	return resp.ArrayFrom(args[2:], func(digits []byte) resp.Reply {
+		sha, found := parseSHA(digits)
+		if found {
+			_, found = tx.Script(sha[:])
 		}
-		found[i] = resp.NewInt(n)
-	}
-	return resp.NewArray(found)
+		return boolReply(found)
+	})
 }
 
 func cmdScriptFlush(tx *fsm.Txn, args [][]byte) resp.Reply {

@@ -10,44 +10,48 @@ import (
 var tipsTime = []string{"nondeterministic_output"}
 
 var expireCommands = []Spec{
-	{Name: "EXPIRE", Arity: -3, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+	{Name: "EXPIRE", Arity: -3, Syntax: "key seconds [condition: NX | XX | GT | LT]",
+		Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Lets a key expire in so many seconds, on a condition (NX, XX, GT, LT).",
-		Run:     cmdExpire},
-	{Name: "PEXPIRE", Arity: -3, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+		Run:     variant(expire, timeArgument{"expire", expireIn, 1000})},
+	{Name: "PEXPIRE", Arity: -3, Syntax: "key milliseconds [condition: NX | XX | GT | LT]",
+		Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.6.0", Complexity: "O(1)",
 		Summary: "Lets a key expire in so many milliseconds, on a condition (NX, XX, GT, LT).",
-		Run:     cmdPExpire},
-	{Name: "EXPIREAT", Arity: -3, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+		Run:     variant(expire, timeArgument{"pexpire", expireIn, 1})},
+	{Name: "EXPIREAT", Arity: -3, Syntax: "key unix-time-seconds [condition: NX | XX | GT | LT]",
+		Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.2.0", Complexity: "O(1)",
 		Summary: "Lets a key expire at a Unix time in seconds, on a condition (NX, XX, GT, LT).",
-		Run:     cmdExpireAt},
-	{Name: "PEXPIREAT", Arity: -3, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+		Run:     variant(expire, timeArgument{"expireat", expireAtTime, 1000})},
+	{Name: "PEXPIREAT", Arity: -3, Syntax: "key unix-time-milliseconds [condition: NX | XX | GT | LT]",
+		Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.6.0", Complexity: "O(1)",
 		Summary: "Lets a key expire at a Unix time in milliseconds, on a condition " +
 			"(NX, XX, GT, LT).",
-		Run: cmdPExpireAt},
-	{Name: "TTL", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+		Run: variant(expire, timeArgument{"pexpireat", expireAtTime, 1})},
+	{Name: "TTL", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(1)",
 		Tips:    tipsTime,
 		Summary: "Returns the seconds until a key expires, -1 without expiry, -2 without key.",
 		Run:     cmdTTL},
-	{Name: "PTTL", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "PTTL", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.6.0", Complexity: "O(1)",
 		Tips:    tipsTime,
 		Summary: "Returns the milliseconds until a key expires, -1 without expiry, -2 without key.",
 		Run:     cmdPTTL},
-	{Name: "EXPIRETIME", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "EXPIRETIME", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "7.0.0", Complexity: "O(1)",
 		Summary: "Returns the Unix time in seconds when a key expires, -1 without expiry, " +
 			"-2 without key.",
 		Run: cmdExpireTime},
-	{Name: "PEXPIRETIME", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "PEXPIRETIME", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "7.0.0", Complexity: "O(1)",
 		Summary: "Returns the Unix time in milliseconds when a key expires, -1 without expiry, " +
 			"-2 without key.",
 		Run: cmdPExpireTime},
-	{Name: "PERSIST", Arity: 2, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+	{Name: "PERSIST", Arity: 2, Syntax: "key", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.2.0", Complexity: "O(1)",
 		Summary: "Removes the expiry of a key.", Run: cmdPersist},
 	{Name: "SWEEPEXPIRED", Arity: 2, Flags: Write | Internal | WhileFollowing,
@@ -56,25 +60,12 @@ var expireCommands = []Spec{
 		Run:     cmdSweepExpired},
 }
 
-func cmdExpire(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return expire(tx, args, "expire", 1000, tx.Now())
-}
-
-func cmdPExpire(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return expire(tx, args, "pexpire", 1, tx.Now())
-}
-
-func cmdExpireAt(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return expire(tx, args, "expireat", 1000, 0)
-}
-
-func cmdPExpireAt(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return expire(tx, args, "pexpireat", 1, 0)
-}
-
-// expire executes EXPIRE and the like. The argument counts from base on, which is 0 for a time of day; unit is
-// how many milliseconds its unit has. A time in the past deletes the key.
-func expire(tx *fsm.Txn, args [][]byte, name string, unit, base int64) resp.Reply {
+// expire executes EXPIRE and its variants. A time in the past deletes the key.
+func expire(tx *fsm.Txn, args [][]byte, t timeArgument) resp.Reply {
+	unit, base := t.unit, int64(0)
+	if t.mode == expireIn {
+		base = tx.Now()
+	}
 	when, bad := parseExpireConditions(args[3:])
 	if bad.IsError() {
 		return bad
@@ -84,7 +75,7 @@ func expire(tx *fsm.Txn, args [][]byte, name string, unit, base int64) resp.Repl
 		return errNotInteger
 	}
 	if at > math.MaxInt64/unit || at < math.MinInt64/unit || at*unit > math.MaxInt64-base {
-		return invalidExpire(name)
+		return invalidExpire(t.command)
 	}
 	if at = at*unit + base; base == 0 {
 		at = tx.FromClock(at)
@@ -135,7 +126,7 @@ func parseExpireConditions(args [][]byte) (expireConditions, resp.Reply) {
 	return c, resp.Reply{}
 }
 
-// allow says whether the expiry may change from current to at. 0 stands for no expiry, which is later than
+// allow reports whether the expiry may change from current to at. 0 stands for no expiry, which is later than
 // any time.
 func (c expireConditions) allow(current, at int64) bool {
 	switch {
@@ -165,7 +156,7 @@ func cmdPExpireTime(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func untilExpiry(tx *fsm.Txn, at int64) int64 { return at - tx.Now() }
 
-// expiryOf returns what show makes of the expiry of a key, rounded to a unit of this many milliseconds.
+// expiryOf converts the expiry of a key with show, and rounds the result to unit, which is in milliseconds.
 func expiryOf(tx *fsm.Txn, key []byte, unit int64, show func(tx *fsm.Txn, at int64) int64) resp.Reply {
 	row := tx.Peek(key)
 	switch {

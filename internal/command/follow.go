@@ -8,17 +8,19 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
-// A cluster can follow a Redis server, its source. One node at a time has the connection, and logs what it gets. It does so in
-// a turn, which ends when another node claims the connection: the log ignores the calls of earlier turns. See
-// docs/adr/0026-following.md.
+// A cluster can follow a Redis server, its source. One node at a time owns the connection and logs what it receives. The
+// period of ownership is a turn, which works like a Raft term: it ends when another node claims the connection, and the state
+// machine ignores calls of earlier turns. See docs/adr/0026-following.md.
 
-// followCommands are the commands that nodes log about that. follow_steps.go has the one that brings data.
+// followCommands returns the commands with which nodes log the progress of following. follow_steps.go has the command that
+// carries the data.
 func (t *versionTable) followCommands() []Spec {
 	spec := func(name string, arity int, flags Flags, summary string, run func(*fsm.Txn, [][]byte) resp.Reply) Spec {
-		return Spec{Name: name, Arity: arity, Flags: flags | Internal | WhileFollowing, Version: 2, Category: CategoryServer,
+		return Spec{Name: name, Arity: arity, Flags: flags | Internal | WhileFollowing, Version: gate.Following, Category: CategoryServer,
 			Since: "0.7.0", Summary: summary, Run: run}
 	}
 	return []Spec{
@@ -27,7 +29,7 @@ func (t *versionTable) followCommands() []Spec {
 		spec("FOLLOWCLAIM", 3, Write, "Gives a node a turn, unless the one that has it was heard meanwhile.", cmdFollowClaim),
 		spec("FOLLOWREPORT", 3, Write, "Says how the connection to the source is doing.", inTurn(cmdFollowReport)),
 		spec("FOLLOWLOAD", 3, Write, "Begins to load a copy of some masters.", inTurn(cmdFollowLoad)),
-		// WriteSystem: it needs room on the disks, but maxmemory does not apply.
+		// With WriteSystem the command needs free disk space, but maxmemory does not apply.
 		spec("FOLLOWSTEPS", -4, WriteSystem, "Executes what a master has sent from an offset on.", inTurn(t.followSteps)),
 	}
 }
@@ -39,8 +41,8 @@ var (
 	ErrTurnOver = resp.NewError("ERR the cluster does not follow by this connection any more")
 )
 
-// Following says whom a cluster follows, or has followed, and how far. It is the record of fsm.Following, as JSON. Its texts are
-// printable ASCII, which all builds encode alike. Later fields have to be left out while they are zero.
+// Following records which server the cluster follows or has followed, and how far. It is stored as JSON in fsm.Following. Its
+// strings are printable ASCII, which all builds encode alike. A field that is added later must be omitted while it is zero.
 type Following struct {
 	Active bool   `json:"-"`
 	Addr   string // as REPLICAOF gave it; empty: the cluster has never followed
@@ -50,12 +52,13 @@ type Following struct {
 	Calls uint64 // grows with each call of a node in its turn
 
 	Link Link
-	// Copy is what clients see. It has no masters until the first one is complete. Load is the next one, while it is loaded.
+	// Copy is the data set that clients see. It has no masters until the first full copy is complete. Load is the next full
+	// copy while it is being loaded.
 	Copy Copy
 	Load *Copy
 
-	// Halted: a copy was refused, and nobody connects until an operator asks for that. Asked: one has, so that the next copy
-	// counts whatever it has.
+	// Halted is set when a full copy was refused; no node connects again until an operator asks for it. Asked is set when an
+	// operator has done so; the next full copy is then accepted even if it is empty.
 	Halted, Asked bool
 
 	Loads       int64 // begun
@@ -63,12 +66,12 @@ type Following struct {
 	Resumed     int64 // how often a master has gone on where the cluster was
 }
 
-// Link is what the node with the connection reports of it.
+// Link is the status of the connection, as its owner reports it.
 type Link struct {
 	Up      bool   // the source sends its commands
-	Problem string // why the cluster does not go on
+	Problem string // why replication is not making progress
 	HeardAt int64  // when the source has last sent something, in milliseconds since 1970
-	// Offset is the sum of those that the masters had, and LagMS how old the first command was that the cluster lacked.
+	// Offset is the sum of the masters' replication offsets. LagMS is the age of the oldest command that the cluster lacked.
 	Offset, LagMS int64
 	Mute          bool // a master does not answer how far it is
 	// Read and Total are bytes of the copy that is being loaded. Total is 0 if the source does not tell.
@@ -82,7 +85,7 @@ type Link struct {
 type Copy struct {
 	Masters []Master
 	Keys    int64    // that it had when it was loaded
-	Lost    int64    // keys, libraries and commands that could not be taken over
+	Lost    int64    // keys, libraries and commands that were skipped
 	Named   []string // the first of them
 }
 
@@ -90,12 +93,15 @@ type Copy struct {
 type Master struct {
 	Addr  string
 	Slots string   // as CLUSTER NODES lists them; empty if it is no node of a cluster
-	Peers []string // addresses of its replicas, by which the cluster is found when it is gone
-	// ID and Offset are its replication id, and how much of its commands was executed. DB is the database that it has selected
-	// there. Without an ID it can't go on. While its keys are loaded, Offset counts their pieces downwards from -1.
+	Peers []string // addresses of its replicas, which may take its place
+	// ID is the master's replication id, and Offset the replication offset up to which its commands were executed. DB is the
+	// database selected at that offset. Without an ID replication can't resume. While the master's keys are being loaded,
+	// Offset counts their pieces downwards from -1.
 	ID     string
 	Offset int64
 	DB     int
+	// FormerID is the ID that the master had until a new full copy was needed.
+	FormerID string `json:",omitempty"`
 }
 
 // Offset returns the sum of the offsets of all masters.
@@ -106,10 +112,10 @@ func (c *Copy) Offset() (sum int64) {
 	return sum
 }
 
-// LossesNamed is how many losses of a copy are named.
+// LossesNamed is the number of lost keys and commands that a Copy lists by name.
 const LossesNamed = 20
 
-// lose counts something that could not be taken over.
+// lose counts a key or a command of the source that could not be replicated.
 func (c *Copy) lose(what string) {
 	if c.Lost++; len(c.Named) < LossesNamed {
 		c.Named = append(c.Named, Printable(what))
@@ -119,7 +125,7 @@ func (c *Copy) lose(what string) {
 // printableMax bounds the texts of a record.
 const printableMax = 300
 
-// Printable returns a text as a record may have it.
+// Printable shortens a text and restricts it to printable ASCII, so that Following can store it.
 func Printable(text string) string {
 	b := []byte(text[:min(len(text), printableMax)])
 	for i, c := range b {
@@ -171,12 +177,13 @@ func (f *Following) State() string {
 	return FollowingDown
 }
 
-// reportLasts is for how many milliseconds a report counts.
-const reportLasts = 3000
+// reportTTL is the time in milliseconds for which a report of the link stays valid.
+const reportTTL = 3000
 
-// AsOf takes a link for down whose last report is too old at a time of day. No report gets into a log that stands still.
+// AsOf marks the link as down if its last report has expired at the given time. The owner of the link can't report a failure
+// while the log is unavailable.
 func (f *Following) AsOf(now int64) *Following {
-	if f.Active && f.Link.Up && now-f.Link.At > reportLasts {
+	if f.Active && f.Link.Up && now-f.Link.At > reportTTL {
 		f.Link.Up = false
 		f.Link.Problem = fmt.Sprintf("node %d has not been heard for %d s: is there a leader, and free disk space?", f.Node, (now-f.Link.At)/1000)
 	}
@@ -195,7 +202,7 @@ func (f *Following) Behind() int64 {
 	return max(f.Link.Offset-f.Copy.Offset(), 0)
 }
 
-// LagMS returns how old the first of these commands was, or -1 if that is not known.
+// LagMS returns the age of the oldest command that the cluster lacks, or -1 if that is unknown.
 func (f *Following) LagMS() int64 {
 	if behind := f.Behind(); behind <= 0 {
 		return behind
@@ -203,7 +210,7 @@ func (f *Following) LagMS() int64 {
 	return f.Link.LagMS
 }
 
-// Summary says how far the cluster has got.
+// Summary describes the progress of following in one line.
 func (f *Following) Summary() string {
 	if len(f.Copy.Masters) == 0 {
 		return fmt.Sprintf("no copy of %s was complete: the keys are those from before", f.Addr)
@@ -211,15 +218,16 @@ func (f *Following) Summary() string {
 	return fmt.Sprintf("followed %s up to offset %d, %d keys or commands left out", f.Addr, f.Copy.Offset(), f.Copy.Lost)
 }
 
-// takeLoad replaces all keys by the copy that was loaded, unless the source seems to have lost its own. That happens when it
-// restarts without its files, often before anybody can cut over, and then the cluster has the only copy. It returns false if it
-// has halted.
+// takeLoad replaces all keys by the copy that was loaded, unless the source seems to have lost its data. A source that
+// restarts without its files comes back empty, often before anybody can cut over, and the cluster then has the only copy. In
+// that case takeLoad halts following and returns false.
 func (f *Following) takeLoad(tx *fsm.Txn) bool {
 	restarted := slices.ContainsFunc(f.Copy.Masters, func(had Master) bool {
-		return had.ID != "" && !slices.ContainsFunc(f.Load.Masters, func(m Master) bool { return m.ID == had.ID })
+		id := cmp.Or(had.ID, had.FormerID)
+		return id != "" && !slices.ContainsFunc(f.Load.Masters, func(m Master) bool { return m.ID == id })
 	})
 	staged, present := tx.StagedKeys()
-	if half := present / int64(2*len(f.Load.Masters)); restarted && !f.Asked && staged < present-half { // of one master's keys
+	if restarted && !f.Asked && HasLostKeys(staged, present, len(f.Load.Masters)) {
 		f.endTurn(tx, 0)
 		f.Halted, f.Link = true, Link{HeardAt: f.Link.HeardAt, Problem: fmt.Sprintf("the source has restarted with %d keys instead of %d, "+
 			"so the cluster keeps its own: REPLICAOF NO ONE takes over with these, REPLICAOF with the address replaces them", staged, present)}
@@ -229,6 +237,9 @@ func (f *Following) takeLoad(tx *fsm.Txn) bool {
 	f.Copy, f.Load, f.Asked = *f.Load, nil, false
 	return true
 }
+
+// HasLostKeys reports whether a source with that many masters lacks more than half of one master's share of the keys that it had.
+func HasLostKeys(has, had int64, masters int) bool { return has < had-had/int64(2*masters) }
 
 // endTurn ends the present turn, and with it a copy that is not complete.
 func (f *Following) endTurn(tx *fsm.Txn, next uint64) {
@@ -244,9 +255,9 @@ func followCall(name string, args ...[]byte) fsm.Call {
 
 func formatUint(n uint64) []byte { return strconv.AppendUint(nil, n, 10) }
 
-// FollowBeginCall returns the call that makes the cluster follow a server. The node gets the first turn. The reply is 0 if the
-// cluster follows this address already. For a Sentinel it is null, and nothing happens, unless the cluster follows some server
-// and has not halted.
+// FollowBeginCall returns the call that makes the cluster follow a server. The given node gets the first turn. The reply is 0
+// if the cluster already follows this address. A call by a Sentinel only redirects a cluster that follows some server and has
+// not halted; otherwise it has no effect and the reply is null.
 func FollowBeginCall(addr string, node uint64, bySentinel bool) fsm.Call {
 	return followCall("FOLLOWBEGIN", []byte(addr), formatUint(node), strconv.AppendBool(nil, bySentinel))
 }
@@ -256,7 +267,7 @@ func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if !ok {
 		return errSyntax
 	}
-	if tx.Version() < 2 { // the nodes know of it a moment before the state
+	if tx.Version() < gate.Following { // the nodes know of it a moment before the state
 		return errorf("the cluster is being upgraded: try again")
 	}
 	f, addr, bySentinel := FollowingOf(tx.Following()), Printable(string(args[1])), isOption(args[3], "TRUE")
@@ -310,7 +321,8 @@ func cmdFollowClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(int64(f.Turn))
 }
 
-// inTurn returns the Run of a command whose first argument is a turn. run gets the other ones, and may change the record.
+// inTurn returns the Run of a command whose first argument is the number of a turn. run receives the remaining arguments, and
+// may change the record.
 func inTurn(run func(tx *fsm.Txn, f *Following, args [][]byte) resp.Reply) func(*fsm.Txn, [][]byte) resp.Reply {
 	return func(tx *fsm.Txn, args [][]byte) resp.Reply {
 		f := FollowingOf(tx.Following())

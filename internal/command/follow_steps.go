@@ -10,15 +10,18 @@ import (
 	"strings"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype/registry"
+	"redoubt/internal/gate"
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
 )
 
-// Step is something that a master has sent, as the log has it: a head with the fields in their order, as varints, and the
-// arguments.
+// Step is one item of the replication stream of a Redis master that the cluster follows: a key of a full sync (a
+// "copy"), a command, or a change of the replication state. In the log, a step is a head, which holds the fields in
+// order as varints, followed by the arguments.
 type Step struct {
 	Kind StepKind
-	// Joined says that the step happens together with the next one or not at all. Otherwise the master is at Offset afterwards.
+	// Joined makes the step atomic with the next one. If Joined is false, Offset is the master's offset after the step.
 	Joined   bool
 	Offset   int64
 	DB       int   // that the master has selected, which may be one that does not exist here
@@ -31,17 +34,18 @@ type StepKind uint8
 
 // The kinds.
 const (
-	StepNothing StepKind = iota // the offset moves on
-	StepCommand                 // the words of a call
+	StepNothing StepKind = iota // only advances the offset
+	StepCommand                 // the arguments of a command
 	StepKey                     // a key and its serialised value, or the first piece of that
-	StepNewKey                  // as StepKey, of a key that the copy certainly does not have yet
+	StepNewKey                  // as StepKey, for a key that the full sync has certainly not stored yet
 	StepMore                    // a key and the next piece of its value
-	StepLoss                    // a text about something that can't be taken over
-	StepGoOn                    // a Master, as JSON: its keys are loaded, or it goes on where the cluster is
-	StepRestart                 // only a new copy can go on from here
+	StepLoss                    // the description of an item that was skipped
+	StepGoOn                    // a Master, as JSON: its full sync is complete, or it resumes at the cluster's offset
+	StepRestart                 // replication can continue only with a new full sync
 )
 
-// ErrNewCopy is the reply to steps after which only a new copy can go on. The reason follows it.
+// ErrNewCopy is the reply to steps after which replication can continue only with a new full copy. The reason is appended to
+// it.
 var ErrNewCopy = resp.NewError("ERR a new copy is needed")
 
 // AppendHead appends the argument that comes before those of the step.
@@ -80,9 +84,9 @@ func nextStep(args [][]byte) (s Step, rest [][]byte, ok bool) {
 	return Step{StepKind(kind), n[1] != 0, n[2], int(db), n[4], args[1 : 1+count : 1+count]}, args[1+count:], true
 }
 
-// FollowStepsCall returns the call that executes steps of the master with this index, if it is at the offset from. steps has the
-// head and the arguments of each. The reply is the offset that the master is at afterwards: the call leaves the rest when the
-// entry is full.
+// FollowStepsCall returns the call that executes steps of the master with this index, provided that its offset is from. steps
+// holds the head and the arguments of each step. The reply is the master's new offset; the call stops early when the log entry
+// is full.
 func FollowStepsCall(turn uint64, master int, from int64, steps [][]byte) fsm.Call {
 	return fsm.Call{Args: slices.Concat(followCall("FOLLOWSTEPS", formatUint(turn), formatInt(int64(master)), formatInt(from)).Args, steps)}
 }
@@ -94,7 +98,7 @@ type replay struct {
 	tx     *fsm.Txn
 	master *Master
 	goesOn bool       // there was a StepGoOn
-	stop   resp.Reply // why only a new copy can go on
+	stop   resp.Reply // why a new full sync is needed
 }
 
 func (t *versionTable) followSteps(tx *fsm.Txn, f *Following, args [][]byte) resp.Reply {
@@ -112,6 +116,9 @@ func (t *versionTable) followSteps(tx *fsm.Txn, f *Following, args [][]byte) res
 	}
 	switch {
 	case r.stop.IsError():
+		if tx.Version() >= gate.FormerMasterID {
+			r.master.FormerID = r.master.ID
+		}
 		r.master.ID = ""
 		f.Link.Up = false
 		return r.stop
@@ -150,7 +157,7 @@ func (r *replay) run(steps [][]byte) {
 			return
 		case failure.IsError() && isKey:
 			r.loseKey(&last, failure.Text)
-		case failure.IsError(): // a copy brings the result in pieces
+		case failure.IsError(): // a full sync will deliver the result in pieces
 			r.restart("a command of the source has failed here: " + failure.Text)
 			return
 		}
@@ -181,13 +188,13 @@ func (r *replay) execute(s *Step) {
 	}
 }
 
-// GoOnStep returns the step with which a master is at the place that it describes.
+// GoOnStep returns the step that sets the replication id, the offset and the database of a master.
 func GoOnStep(m Master) Step {
 	return Step{Kind: StepGoOn, Offset: m.Offset, DB: m.DB, Args: [][]byte{asJSON(m)}}
 }
 
-// Replayed returns the Spec of a call that a master has sent, or nil and why it can't be executed. A master may change data and
-// nothing else, such as users.
+// Replayed returns the Spec of a call that a master has sent, or nil and the reason why it can't be executed. A master may
+// change keys and libraries only; it may not change users, for example.
 func (t *versionTable) Replayed(args [][]byte) (*Spec, resp.Reply) {
 	spec, bad := t.Resolve(args)
 	switch {
@@ -202,7 +209,7 @@ func (t *versionTable) Replayed(args [][]byte) (*Spec, resp.Reply) {
 	return spec, bad
 }
 
-// CommandLoss describes a call that could not be taken over, by its name and what is usually its key.
+// CommandLoss describes a call that was skipped, by its name and what is usually its key.
 func CommandLoss(db int, args [][]byte, why string) string {
 	if len(args) > 1 {
 		return fmt.Sprintf("%.40s %+.100q in database %d: %s", bytes.ToUpper(clip(args[0], 40)), clip(args[1], 100), db, why)
@@ -210,7 +217,7 @@ func CommandLoss(db int, args [][]byte, why string) string {
 	return fmt.Sprintf("%.40s in database %d: %s", bytes.ToUpper(clip(args[0], 40)), db, why)
 }
 
-// KeyLoss describes a key that could not be taken over.
+// KeyLoss describes a key that was skipped.
 func KeyLoss(db int, key []byte, why string) string {
 	return fmt.Sprintf("key %+q in database %d: %s", clip(key, 100), db, why)
 }
@@ -242,17 +249,17 @@ func (r *replay) command(s *Step) {
 	reply.Drop()
 }
 
-// dropReplaced deletes the keys whose values are gone at the master after a call that has failed here, such as the RENAME of a key
-// that was left out. Clients would go on reading the old values.
+// dropReplaced handles a call that succeeded at the master but failed here, such as the RENAME of a key that was skipped. It
+// deletes the keys that the call has replaced at the master, because clients would otherwise keep reading the old values.
 func (r *replay) dropReplaced(spec *Spec, args [][]byte) {
 	for _, key := range spec.CallKeys(args) {
-		if (key.Flags&KeyOW != 0 || spec.Name == "MOVE") && r.tx.Delete(args[key.Index]) && key.Index != 1 { // the first one is named with the call
+		if (key.Flags&KeyOW != 0 || spec.Name == "MOVE") && r.tx.Delete(args[key.Index]) && key.Index != 1 { // CommandLoss already names the first key
 			r.lose(KeyLoss(r.tx.DB(), args[key.Index], "its new value was left out"))
 		}
 	}
 }
 
-// loseKey leaves out a key, of which earlier pieces may have been stored.
+// loseKey skips a key, and deletes any pieces of it that were already stored.
 func (r *replay) loseKey(s *Step, why string) {
 	r.tx.Use(s.DB % fsm.Databases)
 	if s.Kind == StepMore && r.tx.Delete(s.Args[0]) {
@@ -274,11 +281,12 @@ func (r *replay) key(s *Step) {
 			return // an earlier piece was lost
 		}
 	}
+	tx.AddWork(int64(len(s.Args[1])) / openedBytesPerUnit)
 	v, err := rdb.Parse(s.Args[1])
 	switch {
 	case errors.Is(err, rdb.ErrEmpty):
 		return
-	case err != nil:
+	case err != nil, registry.OfPayload(v, tx.Version()) == nil:
 		r.loseKey(s, "its value is damaged or too large")
 		return
 	case row != nil:
@@ -293,7 +301,7 @@ func (r *replay) key(s *Step) {
 	}
 	if at := tx.FromClock(s.ExpireAt); v.Kind == rdb.String {
 		putString(tx, key, v.String(), at)
-	} else if serialised[v.Kind].restore(tx, key, v); at != 0 {
+	} else if registry.OfPayload(v, tx.Version()).Restore(fsm.StoreOf(tx), key, v); at != 0 {
 		tx.SetExpire(key, at)
 	}
 	r.Keys++
@@ -301,59 +309,11 @@ func (r *replay) key(s *Step) {
 
 // extend adds a piece to the value of a key.
 func extend(tx *fsm.Txn, key []byte, row *fsm.Row, v *rdb.Value) resp.Reply {
-	switch {
-	case v.Kind == rdb.String:
+	if v.Kind == rdb.String {
 		return cmdAppend(tx, [][]byte{nil, key, v.String()})
-	case serialised[v.Kind].kind != row.Kind:
-		return errDumpFormat
-	case v.Kind == rdb.List:
-		l := tx.List(key, row)
-		l.Push(false, slices.Collect(v.Elements())...)
-		l.Save()
-	case v.Kind == rdb.Set:
-		s := tx.Set(key, row)
-		for member := range v.Elements() {
-			s.Add(member)
-		}
-		s.Save()
-	case v.Kind == rdb.ZSet:
-		z := tx.ZSet(key, row)
-		for member, score := range v.Members() {
-			z.Set(member, score)
-		}
-		z.Save()
-	case v.Kind == rdb.Hash:
-		h := tx.Hash(key, row)
-		for f := range v.Expiring() {
-			h.Set(f.Name, f.Value)
-			h.SetExpiry(f.Name, tx.FromClock(f.ExpireAt))
-		}
-		h.Save()
-	default:
-		return extendStream(tx, tx.Stream(key, row), v)
 	}
-	return resp.OK
-}
-
-func extendStream(tx *fsm.Txn, s *fsm.StreamValue, v *rdb.Value) resp.Reply {
-	for id := range v.Entries() {
-		if s.Len() > 0 && fsm.StreamID(id).Compare(s.Last()) <= 0 {
-			return errDumpFormat
-		}
-		break // Parse has checked the order of the others
-	}
-	if s.GroupCount() > 0 {
+	if t := registry.Of(row.Kind); t.Serialised != v.Kind || t.Extend == nil || !t.Extend(fsm.StoreOf(tx), key, row, v) {
 		return errDumpFormat
 	}
-	for id, fields := range v.Entries() {
-		s.Add(fsm.StreamID(id), fields)
-	}
-	if info := v.Stream; info.EntriesAdded < uint64(s.Len()) { // before Redis 7, they are estimated from the entries in the piece
-		info.EntriesAdded = uint64(s.Len())
-		for i := range info.Groups {
-			info.Groups[i].EntriesRead = -1
-		}
-	}
-	restoreStreamInfo(tx, s, v.Stream)
 	return resp.OK
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
 )
@@ -17,7 +18,7 @@ type follower struct{ *machine }
 
 func newFollower(t *testing.T) follower {
 	t.Helper()
-	m := follower{newMachine(t)}
+	m := follower{newFirstMachine(t)}
 	m.expect("SETVERSION 2", "+OK", "SET own 1", "+OK")
 	m.log(FollowBeginCall("source:6379", 1, false))
 	m.log(FollowLoadCall(m.state().Turn, []Master{{Addr: "source:6379"}}))
@@ -203,7 +204,7 @@ func TestLagIsOfFreshReports(t *testing.T) {
 		link    Link
 		silence int64
 		want    int64
-	}{{Link{Up: true, Offset: 110}, 0, 9}, {Link{Up: true, Offset: 110}, reportLasts + 1, -1}, {Link{Up: true, Offset: 101, Mute: true}, 0, -1}} {
+	}{{Link{Up: true, Offset: 110}, 0, 9}, {Link{Up: true, Offset: 110}, reportTTL + 1, -1}, {Link{Up: true, Offset: 101, Mute: true}, 0, -1}} {
 		m := newFollower(t)
 		m.loaded()
 		m.log(FollowReportCall(m.state().Turn, c.link))
@@ -288,5 +289,18 @@ func TestCopyOfRestartedSource(t *testing.T) {
 			load()
 		}
 		m.expect("DBSIZE", ":"+strconv.Itoa(len(c.keys)))
+	}
+}
+
+func TestRestartIsNoticedAfterNewCopyWasNeeded(t *testing.T) {
+	for id, halts := range map[string]bool{"id": false, "new": true} {
+		m := newFollower(t)
+		m.expect("SETVERSION "+strconv.Itoa(gate.FormerMasterID), "+OK")
+		m.loaded()
+		m.steps(append(sent("MSET a 1 b 2 c 3"), Step{Kind: StepRestart, Args: words("why")})...)
+		m.log(FollowLoadCall(m.state().Turn, []Master{{Addr: "source:6379"}}))
+		if m.steps(GoOnStep(Master{ID: id})); m.state().Halted != halts {
+			t.Errorf("an empty copy with the id %q: %+v", id, m.state())
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command/running"
+	"redoubt/internal/gate"
 	"redoubt/internal/glob"
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
@@ -17,8 +18,10 @@ import (
 func (t *versionTable) functionCommands() []Spec {
 	s := t.scripts
 	return []Spec{
-		scriptCallSpec("FCALL", WriteSystem|RunsScript, worstCase, "7.0.0", "Calls a function of a library.", t.fcall(false)),
-		scriptCallSpec("FCALL_RO", ReadOnly|RunsScript, worstCaseRO, "7.0.0", "Calls a function of a library that does not write.", t.fcall(true)),
+		scriptCallSpec("FCALL", WriteSystem|RunsScript, worstCase, "7.0.0", "Calls a function of a library.", t.fcall(false)).
+			withSyntax("function numkeys [key...] [arg...]"),
+		scriptCallSpec("FCALL_RO", ReadOnly|RunsScript, worstCaseRO, "7.0.0", "Calls a function of a library that does not write.", t.fcall(true)).
+			withSyntax("function numkeys [key...] [arg...]"),
 		{Name: "FUNCTION", Arity: -2, Category: CategoryScripting, Since: "7.0.0", Complexity: "as the subcommand",
 			Summary: "Looks after the libraries of functions.",
 			Help: []string{
@@ -34,14 +37,17 @@ func (t *versionTable) functionCommands() []Spec {
 				"    with the same names. APPEND is the default, and fails if there is one with the same name.",
 			},
 			Sub: []Spec{
-				functionSub("DELETE", 3, Write, shardTips, "Removes a library.", cmdFunctionDelete),
+				functionSub("DELETE", 3, Write, tipsFlush, "Removes a library.", cmdFunctionDelete).withSyntax("library-name"),
 				functionSub("DUMP", 2, ReadSystem, nil, "Returns all libraries in a serialised form.", cmdFunctionDump),
-				functionSub("FLUSH", -2, Write, shardTips, "Removes all libraries.", cmdFunctionFlush),
+				functionSub("FLUSH", -2, Write, tipsFlush, "Removes all libraries.", cmdFunctionFlush).withSyntax("[flush-type: ASYNC | SYNC]"),
 				functionSub("HELP", 2, Loading|Stale, nil, "Lists the subcommands.", nil),
 				functionSub("KILL", 2, AllowBusy, killTips, "Ends a function that has not written.", nil),
-				functionSub("LIST", -2, ReadSystem, []string{"nondeterministic_output_order"}, "Describes the libraries.", s.cmdFunctionList),
-				functionSub("LOAD", -3, Write|DenyOOM, shardTips, "Makes a library known.", s.cmdFunctionLoad),
-				functionSub("RESTORE", -3, Write|DenyOOM, shardTips, "Makes libraries of what DUMP returned.", s.cmdFunctionRestore),
+				functionSub("LIST", -2, ReadSystem, []string{"nondeterministic_output_order"}, "Describes the libraries.", s.cmdFunctionList).
+					withSyntax("[LIBRARYNAME library-name-pattern] [WITHCODE]"),
+				functionSub("LOAD", -3, Write|DenyOOM, tipsFlush, "Makes a library known.", s.cmdFunctionLoad).
+					withSyntax("[REPLACE] function-code"),
+				functionSub("RESTORE", -3, Write|DenyOOM, tipsFlush, "Makes libraries of what DUMP returned.", s.cmdFunctionRestore).
+					withSyntax("serialized-value [policy: FLUSH | APPEND | REPLACE]"),
 				functionSub("STATS", 2, AllowBusy, []string{"nondeterministic_output", "request_policy:all_shards",
 					"response_policy:special"}, "Returns what is running, and how many functions there are.", nil),
 			}},
@@ -86,7 +92,7 @@ func (t *versionTable) fcall(ro bool) func(tx *fsm.Txn, args [][]byte) resp.Repl
 			return errNoMoreFunction
 		}
 		c := scriptCall{table: t, tx: tx, flags: f.Flags, run: running.Run{Name: f.Name, Args: args}}
-		reply := c.start(ro, func(o script.Options) resp.Reply { return l.Call(f.Name, &c, keys, rest, o) })
+		reply := c.start(ro, keys, func(o script.Options) resp.Reply { return l.Call(f.Name, &c, keys, rest, o) })
 		if !ro {
 			s.noteWriter(strings.ToLower(f.Name), c.wrote || c.needsLog)
 		}
@@ -228,12 +234,8 @@ func (l *library) describe(withCode bool) resp.Reply {
 		if f.HasDesc {
 			description = resp.NewBulkString(f.Description)
 		}
-		flags := []resp.Reply{}
-		for _, name := range f.Flags.Names() {
-			flags = append(flags, resp.NewSimple(name))
-		}
 		functions[i] = resp.NewMap([]resp.Reply{resp.NewBulkString("name"), resp.NewBulkString(f.Name),
-			resp.NewBulkString("description"), description, resp.NewBulkString("flags"), resp.NewSet(flags)})
+			resp.NewBulkString("description"), description, resp.NewBulkString("flags"), simpleSet(f.Flags.Names())})
 	}
 	fields := []resp.Reply{resp.NewBulkString("library_name"), resp.NewBulkString(l.Name),
 		resp.NewBulkString("engine"), resp.NewBulkString("LUA"), resp.NewBulkString("functions"), resp.NewArray(functions)}
@@ -285,7 +287,7 @@ func (s *Scripts) cmdFunctionRestore(tx *fsm.Txn, args [][]byte) resp.Reply {
 // the same name.
 func (s *Scripts) parsePayload(payload []byte, version uint32) (all []*library, bad resp.Reply) {
 	read := rdb.Functions
-	if version >= 2 {
+	if version >= gate.Redis8 {
 		read = rdb.LaterFunctions
 	}
 	texts, err := read(payload)

@@ -14,54 +14,70 @@ import (
 var geoStores = []string{"STORE", "STOREDIST"}
 
 var geoCommands = []Spec{
-	{Name: "GEOADD", Arity: -5, Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyUpdate),
-		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(N log M), N members, M of the set",
+	{Name: "GEOADD", Arity: -5, Syntax: "key [condition: NX | XX] [change=CH] (data: longitude latitude member)...",
+		Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyUpdate),
+		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(N log M), N members, M of the set", Elements: elementArgs{first: -1, step: -3},
 		Summary: "Adds members with a longitude and a latitude to a geo set, or moves them.",
 		Run:     cmdGeoAdd},
-	{Name: "GEODIST", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GEODIST", Arity: -4, Syntax: "key member1 member2 [unit: M | KM | FT | MI]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(log N), N members",
 		Summary: "Returns the distance of two members of a geo set.",
 		Run:     cmdGeoDist},
-	{Name: "GEOHASH", Arity: -2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GEOHASH", Arity: -2, Syntax: "key [member...]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(N log M), N members, M of the set",
 		Summary: "Returns the geohashes of members of a geo set, as text.",
 		Run:     cmdGeoHash},
-	{Name: "GEOPOS", Arity: -2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GEOPOS", Arity: -2, Syntax: "key [member...]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(N log M), N members, M of the set",
 		Summary: "Returns the longitudes and latitudes of members of a geo set.",
 		Run:     cmdGeoPos},
-	{Name: "GEORADIUS", Arity: -6, Flags: Write | DenyOOM | KeyMisses, Keys: geoStoreKeys(6), KeysOf: geoRadiusKeys(6),
+	{Name: "GEORADIUS", Arity: -6, Syntax: "key longitude latitude radius (unit: M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] " +
+		"[count-block: COUNT count [ANY]] [order: ASC | DESC] [store: STORE storekey=key | STOREDIST storedistkey=key]",
+		Flags: Write | DenyOOM | KeyMisses, Keys: geoStoreKeys(6), KeysOf: geoRadiusKeys(6),
 		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary: "Returns or stores the members of a geo set within a distance of a point.",
-		Run:     cmdGeoRadius, Makes: true,
+		Run:     variant(georadius, geoSearch{mayStore: true}), BuildsLargeValue: true,
 		WritesWith:      geoStores,
 		Differs:         differsStoredDistance,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"},
-	{Name: "GEORADIUS_RO", Arity: -6, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GEORADIUS_RO", Arity: -6, Syntax: "key longitude latitude radius (unit: M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] " +
+		"[count-block: COUNT count [ANY]] [order: ASC | DESC]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeo, Since: "3.2.10", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary:         "Returns the members of a geo set within a distance of a point.",
-		Run:             cmdGeoRadiusRO,
+		Run:             variant(georadius, geoSearch{}),
 		DeprecatedSince: "6.2.0", ReplacedBy: "`GEOSEARCH` with the `BYRADIUS` argument"},
-	{Name: "GEORADIUSBYMEMBER", Arity: -5, Flags: Write | DenyOOM | KeyMisses, Keys: geoStoreKeys(5), KeysOf: geoRadiusKeys(5),
+	{Name: "GEORADIUSBYMEMBER", Arity: -5, Syntax: "key member radius (unit: M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [count-block: COUNT count [ANY]] " +
+		"[order: ASC | DESC] [store: STORE storekey=key | STOREDIST storedistkey=key]",
+		Flags: Write | DenyOOM | KeyMisses, Keys: geoStoreKeys(5), KeysOf: geoRadiusKeys(5),
 		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary: "Returns or stores the members of a geo set within a distance of a member.",
-		Run:     cmdGeoRadiusByMember, Makes: true,
+		Run:     variant(georadiusByMember, geoSearch{mayStore: true}), BuildsLargeValue: true,
 		WritesWith:      geoStores,
 		Differs:         differsStoredDistance,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"},
-	{Name: "GEORADIUSBYMEMBER_RO", Arity: -5, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GEORADIUSBYMEMBER_RO", Arity: -5, Syntax: "key member radius (unit: M | KM | FT | MI) [WITHCOORD] [WITHDIST] [WITHHASH] [count-block: COUNT count [ANY]] " +
+		"[order: ASC | DESC]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeo, Since: "3.2.10", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary:         "Returns the members of a geo set within a distance of a member.",
-		Run:             cmdGeoRadiusByMemberRO,
+		Run:             variant(georadiusByMember, geoSearch{}),
 		DeprecatedSince: "6.2.0", ReplacedBy: "`GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments"},
-	{Name: "GEOSEARCH", Arity: -7, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GEOSEARCH", Arity: -7, Syntax: "key (from: FROMMEMBER member | FROMLONLAT (longitude latitude)) (by: (circle: BYRADIUS radius (unit: M | KM | FT | " +
+		"MI)) | (box: BYBOX width height (unit: M | KM | FT | MI))) [order: ASC | DESC] [count-block: COUNT count [ANY]] " +
+		"[WITHCOORD] [WITHDIST] [WITHHASH]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryGeo, Since: "6.2.0", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary: "Returns the members of a geo set within a circle or a rectangle.",
 		Run:     cmdGeoSearch},
-	{Name: "GEOSEARCHSTORE", Arity: -8, Flags: Write | DenyOOM | KeyMisses, Keys: twoKeys(KeyOW|KeyUpdate, KeyRO|KeyAccess),
+	{Name: "GEOSEARCHSTORE", Arity: -8, Syntax: "destination source (from: FROMMEMBER member | FROMLONLAT (longitude latitude)) (by: (circle: BYRADIUS radius " +
+		"(unit: M | KM | FT | MI)) | (box: BYBOX width height (unit: M | KM | FT | MI))) [order: ASC | DESC] " +
+		"[count-block: COUNT count [ANY]] [STOREDIST]",
+		Flags: Write | DenyOOM | KeyMisses, Keys: twoKeys(KeyOW|KeyUpdate, KeyRO|KeyAccess),
 		Category: CategoryGeo, Since: "6.2.0", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary: "Stores the members of a geo set within a circle or a rectangle.",
-		Run:     cmdGeoSearchStore, Makes: true, Differs: differsStoredDistance},
+		Run:     cmdGeoSearchStore, BuildsLargeValue: true, Differs: differsStoredDistance},
 }
 
 const differsStoredDistance = "The last digit of a stored distance may differ: it is rounded correctly, so that all nodes store the same."
@@ -191,21 +207,19 @@ func cmdGeoPos(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return eachPosition(tx, args, resp.NilArray, positionReply)
 }
 
-// eachPosition returns the replies of show for the positions of members, and none for members that do not exist.
+// eachPosition returns an array with the reply of show for each member's position, or the reply none for a member that does
+// not exist.
 func eachPosition(tx *fsm.Txn, args [][]byte, none resp.Reply, show func(lon, lat float64) resp.Reply) resp.Reply {
 	z, bad := lookupZSet(tx, args[1])
 	if bad.IsError() {
 		return bad
 	}
-	elems := make([]resp.Reply, 0, len(args)-2)
-	for _, member := range args[2:] {
+	return resp.ArrayFrom(args[2:], func(member []byte) resp.Reply {
 		if score, found := z.Score(member); found {
-			elems = append(elems, show(geoPosition(score)))
-		} else {
-			elems = append(elems, none)
+			return show(geoPosition(score))
 		}
-	}
-	return resp.NewArray(elems)
+		return none
+	})
 }
 
 // positionReply returns a position with 17 digits after the point, without trailing zeros.

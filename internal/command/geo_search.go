@@ -35,19 +35,10 @@ type geoPoint struct {
 	distance float64
 }
 
-func cmdGeoRadius(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return georadius(tx, args, geoSearch{mayStore: true})
-}
-
-func cmdGeoRadiusRO(tx *fsm.Txn, args [][]byte) resp.Reply { return georadius(tx, args, geoSearch{}) }
-
-func cmdGeoRadiusByMember(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return georadiusByMember(tx, args, geoSearch{mayStore: true})
-}
-
-func cmdGeoRadiusByMemberRO(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return georadiusByMember(tx, args, geoSearch{})
-}
+const (
+	geoPointBytes = 16
+	distanceCost  = 5 // see fsm.Txn.AddCost
+)
 
 func cmdGeoSearch(tx *fsm.Txn, args [][]byte) resp.Reply {
 	s := geoSearch{modern: true}
@@ -157,11 +148,12 @@ func (s *geoSearch) run(tx *fsm.Txn, args [][]byte, first int) resp.Reply {
 		return bad
 	}
 	var points []geoPoint
+	gathered := tx.Gather()
 	if s.z.Len() > 0 {
-		points = s.sorted(s.find())
+		points = s.sorted(s.find(tx, &gathered))
 	}
 	if !s.stores {
-		return s.reply(points)
+		return gathered.Holding(s.reply(points))
 	}
 	members := s.found.Pick(len(points), func(i int) (index int, score float64) {
 		p := points[i]
@@ -281,7 +273,7 @@ func (s *geoSearch) check() resp.Reply {
 }
 
 // find returns the members within the shape, box by box. With ANY it stops as soon as there are enough.
-func (s *geoSearch) find() (points []geoPoint) {
+func (s *geoSearch) find(tx *fsm.Txn, gathered *fsm.Gathered) (points []geoPoint) {
 	enough := func() bool { return s.any && int64(len(points)) >= s.count }
 	for _, box := range s.shape.boxes() {
 		if enough() {
@@ -293,7 +285,9 @@ func (s *geoSearch) find() (points []geoPoint) {
 			if m.Score >= to {
 				return false
 			}
+			tx.AddWork(distanceCost)
 			if distance, within := s.shape.distance(geoPosition(m.Score)); within {
+				gathered.Add(geoPointBytes + scoredBytes + int64(len(m.Member)))
 				points = append(points, geoPoint{s.found.Len(), distance})
 				s.found.Add(m)
 			}

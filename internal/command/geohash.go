@@ -207,7 +207,7 @@ func (s *geoShape) step() uint {
 }
 
 // boxes returns the boxes that contain the shape, in the order in which Redis searches them: the one of the
-// centre, then north, south, east, west, and the corners. Boxes outside of the shape are omitted.
+// centre, then north, south, east, west, and the corners. Boxes outside the shape are omitted.
 func (s *geoShape) boxes() []geoBox {
 	need, step := s.bounds(), s.step()
 	centre := worldArea.box(s.lon, s.lat, step)

@@ -6,59 +6,63 @@ import (
 	"slices"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
 var hashCommands = []Spec{
-	{Name: "HSET", Arity: -4, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyUpdate),
-		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N log M), N fields, M of the hash",
+	{Name: "HSET", Arity: -4, Syntax: "key (data: field value)...", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N log M), N fields, M of the hash", Elements: elementArgs{first: 2, step: 2},
 		Summary: "Sets fields of a hash and returns how many of them are new.", Run: cmdHSet},
-	{Name: "HMSET", Arity: -4, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyUpdate),
-		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N log M), N fields, M of the hash",
+	{Name: "HMSET", Arity: -4, Syntax: "key (data: field value)...", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N log M), N fields, M of the hash", Elements: elementArgs{first: 2, step: 2},
 		Summary: "Sets fields of a hash.", Run: cmdHSet,
 		DeprecatedSince: "4.0.0", ReplacedBy: "`HSET` with multiple field-value pairs"},
-	{Name: "HSETNX", Arity: 4, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
+	{Name: "HSETNX", Arity: 4, Syntax: "key field value", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
+		Category: CategoryHash, Since: "2.0.0", Complexity: "O(log N), N fields", Elements: elementArgs{first: 2},
+		Summary: "Sets a field of a hash only when it does not exist.", Run: onKey(lookupHash, cmdHSetNX)},
+	{Name: "HGET", Arity: 3, Syntax: "key field", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryHash, Since: "2.0.0", Complexity: "O(log N), N fields",
-		Summary: "Sets a field of a hash only when it does not exist.", Run: cmdHSetNX},
-	{Name: "HGET", Arity: 3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
-		Category: CategoryHash, Since: "2.0.0", Complexity: "O(log N), N fields",
-		Summary: "Returns the value of a field of a hash.", Run: cmdHGet},
-	{Name: "HMGET", Arity: -3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+		Summary: "Returns the value of a field of a hash.", Run: onKey(lookupHash, cmdHGet)},
+	{Name: "HMGET", Arity: -3, Syntax: "key field...", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N log M), N fields, M of the hash",
-		Summary: "Returns the values of several fields of a hash.", Run: cmdHMGet},
-	{Name: "HDEL", Arity: -3, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyDelete),
-		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N log M), N fields, M of the hash",
-		Summary: "Deletes fields of a hash, and the hash with the last one, and returns how many there were.", Run: cmdHDel},
-	{Name: "HLEN", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+		Summary: "Returns the values of several fields of a hash.", Run: onKey(lookupHash, cmdHMGet)},
+	{Name: "HDEL", Arity: -3, Syntax: "key field...", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyDelete),
+		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N log M), N fields, M of the hash", Elements: elementArgs{first: 2, step: 1},
+		Summary: "Deletes fields of a hash, and the hash with the last one, and returns how many there were.", Run: onKey(lookupHash, cmdHDel)},
+	{Name: "HLEN", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryHash, Since: "2.0.0", Complexity: "O(1)",
-		Summary: "Counts the fields of a hash.", Run: cmdHLen},
-	{Name: "HSTRLEN", Arity: 3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+		Summary: "Counts the fields of a hash.", Run: onKey(lookupHash, cmdLen)},
+	{Name: "HSTRLEN", Arity: 3, Syntax: "key field", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryHash, Since: "3.2.0", Complexity: "O(log N), N fields",
-		Summary: "Returns the length of the value of a field of a hash, in bytes.", Run: cmdHStrLen},
-	{Name: "HEXISTS", Arity: 3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+		Summary: "Returns the length of the value of a field of a hash, in bytes.", Run: onKey(lookupHash, cmdHStrLen)},
+	{Name: "HEXISTS", Arity: 3, Syntax: "key field", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryHash, Since: "2.0.0", Complexity: "O(log N), N fields",
-		Summary: "Tells whether a hash has a field.", Run: cmdHExists},
-	{Name: "HKEYS", Arity: 2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+		Summary: "Tells whether a hash has a field.", Run: onKey(lookupHash, cmdHExists)},
+	{Name: "HKEYS", Arity: 2, Syntax: "key", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N), N fields",
 		Tips: []string{"nondeterministic_output_order"}, Summary: "Returns all fields of a hash.", Run: cmdHKeys},
-	{Name: "HVALS", Arity: 2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "HVALS", Arity: 2, Syntax: "key", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N), N fields",
 		Tips: []string{"nondeterministic_output_order"}, Summary: "Returns all values of a hash.", Run: cmdHVals},
-	{Name: "HGETALL", Arity: 2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "HGETALL", Arity: 2, Syntax: "key", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryHash, Since: "2.0.0", Complexity: "O(N), N fields",
 		Tips: []string{"nondeterministic_output_order"}, Summary: "Returns all fields and values of a hash.", Run: cmdHGetAll},
-	{Name: "HINCRBY", Arity: 4, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
-		Category: CategoryHash, Since: "2.0.0", Complexity: "O(log N), N fields",
+	{Name: "HINCRBY", Arity: 4, Syntax: "key field increment",
+		Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
+		Category: CategoryHash, Since: "2.0.0", Complexity: "O(log N), N fields", Elements: elementArgs{first: 2},
 		Summary: "Adds an integer to that of a field of a hash, which is 0 when the field does not exist.", Run: cmdHIncrBy},
-	{Name: "HINCRBYFLOAT", Arity: 4, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
-		Category: CategoryHash, Since: "2.6.0", Complexity: "O(log N), N fields",
+	{Name: "HINCRBYFLOAT", Arity: 4, Syntax: "key field increment:double",
+		Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
+		Category: CategoryHash, Since: "2.6.0", Complexity: "O(log N), N fields", Elements: elementArgs{first: 2},
 		Summary: "Adds a number to that of a field of a hash, which is 0 when the field does not exist.",
 		Run:     cmdHIncrByFloat},
-	{Name: "HRANDFIELD", Arity: -2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "HRANDFIELD", Arity: -2, Syntax: "key [options: count [WITHVALUES]]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryHash, Since: "6.2.0", Complexity: "O(N log M), N fields, M of the hash",
 		Tips: []string{"nondeterministic_output"}, Summary: "Returns random fields of a hash.", Run: cmdHRandField,
 		Differs: "A call returns at most a million fields with repetitions."},
-	{Name: "HSCAN", Arity: -3, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "HSCAN", Arity: -3, Syntax: "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryHash, Since: "2.8.0", Complexity: "O(1) a call, O(N) for all, N fields",
 		Tips:    []string{"nondeterministic_output"},
 		Summary: "Returns some fields and values of a hash, and the cursor to get the next ones with.", Run: cmdHScan,
@@ -102,11 +106,7 @@ func cmdHSet(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(created)
 }
 
-func cmdHSetNX(tx *fsm.Txn, args [][]byte) resp.Reply {
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdHSetNX(tx *fsm.Txn, args [][]byte, h *fsm.HashValue) resp.Reply {
 	if _, found := h.Get(args[2]); found {
 		return resp.NewInt(0)
 	}
@@ -124,60 +124,50 @@ func bulkOrNil(value []byte, found bool) resp.Reply {
 	return resp.NewBulk(value)
 }
 
-func cmdHGet(tx *fsm.Txn, args [][]byte) resp.Reply {
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdHGet(_ *fsm.Txn, args [][]byte, h *fsm.HashValue) resp.Reply {
 	return bulkOrNil(h.Get(args[2]))
 }
 
-func cmdHMGet(tx *fsm.Txn, args [][]byte) resp.Reply {
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
-	values := make([]resp.Reply, 0, len(args)-2)
-	for _, field := range args[2:] {
-		values = append(values, bulkOrNil(h.Get(field)))
-	}
-	return resp.NewArray(values)
+func cmdHMGet(tx *fsm.Txn, args [][]byte, h *fsm.HashValue) resp.Reply {
+	return fieldValues(tx, args[1], h, args[2:], nil)
 }
 
-func cmdHDel(tx *fsm.Txn, args [][]byte) resp.Reply {
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
+// fieldValues returns the values of fields of the hash at a key, and null for those whose index is in without.
+func fieldValues(tx *fsm.Txn, key []byte, h *fsm.HashValue, fields [][]byte, without map[int]bool) resp.Reply {
+	value := func(h *fsm.HashValue, i int, field []byte) resp.Reply {
+		if without[i] {
+			return resp.Nil
+		}
+		return bulkOrNil(h.Get(field))
 	}
+	values := tx.NewList()
+	values.Expect(len(fields))
+	for i := 0; i < len(fields) && !values.IsLong(); i++ {
+		values.Add(value(h, i, fields[i]))
+	}
+	if values.Len() == int64(len(fields)) {
+		return values.Reply(resp.Array)
+	}
+	name, names := bytes.Clone(key), collect(slices.Values(fields)) // the caller may reuse the arguments
+	return tx.LongReplyOf(name, resp.Array, int64(len(names)), func(tx *fsm.Txn, from int64, yield func(resp.Reply) bool) {
+		h, _ := lookupHash(tx, name)
+		for i := int(from); i < len(names) && yield(value(h, i, names[i])); i++ {
+		}
+	})
+}
+
+func cmdHDel(tx *fsm.Txn, args [][]byte, h *fsm.HashValue) resp.Reply {
 	return deleteElements(tx, fsm.EventHash, "hdel", args[1], h, args[2:])
 }
 
-func cmdHLen(tx *fsm.Txn, args [][]byte) resp.Reply {
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
-	return resp.NewInt(h.Len())
-}
-
-func cmdHStrLen(tx *fsm.Txn, args [][]byte) resp.Reply {
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdHStrLen(_ *fsm.Txn, args [][]byte, h *fsm.HashValue) resp.Reply {
 	value, _ := h.Get(args[2])
 	return resp.NewInt(int64(len(value)))
 }
 
-func cmdHExists(tx *fsm.Txn, args [][]byte) resp.Reply {
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
-	if _, found := h.Get(args[2]); !found {
-		return resp.NewInt(0)
-	}
-	return resp.NewInt(1)
+func cmdHExists(_ *fsm.Txn, args [][]byte, h *fsm.HashValue) resp.Reply {
+	_, found := h.Get(args[2])
+	return boolReply(found)
 }
 
 func cmdHKeys(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -200,19 +190,29 @@ func hashReply(tx *fsm.Txn, key []byte, kind resp.Kind, fields, values bool) res
 	}
 	key = bytes.Clone(key)
 	var place fsm.HashPlace
-	return tx.LongReply(kind, h.Len(), func(tx *fsm.Txn, from int64, yield func(resp.Reply) bool) {
+	return tx.LongReplyOf(key, kind, h.Len(), func(tx *fsm.Txn, from int64, yield func(resp.Reply) bool) {
 		h, _ := lookupHash(tx, key)
 		h.From(from, &place, func(field, value []byte) bool {
-			more := true
-			if fields {
-				more = yield(resp.NewBulk(field))
+			switch {
+			case !values:
+				return yield(bulkWithout(field, value))
+			case !fields:
+				return yield(bulkWithout(value, field))
 			}
-			if values {
-				more = yield(resp.NewBulk(value))
-			}
-			return more
+			yield(resp.NewBulk(field))
+			return yield(resp.NewBulk(value))
 		})
 	})
+}
+
+// bulkWithout replies with a field without its value, or the reverse. Field and value share the memory of a page, which a
+// short reply must not pin.
+func bulkWithout(text, other []byte) resp.Reply {
+	const short = 256
+	if len(other) > len(text)+short {
+		text = bytes.Clone(text)
+	}
+	return resp.NewBulk(text)
 }
 
 func cmdHIncrBy(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -276,32 +276,39 @@ func cmdHIncrByFloat(tx *fsm.Txn, args [][]byte) resp.Reply {
 const randomRepeatsMax = 1 << 20
 
 func cmdHRandField(tx *fsm.Txn, args [][]byte) resp.Reply {
+	count, bad := parseRandomCount(args, "WITHVALUES")
+	if bad.IsError() {
+		return bad
+	}
+	h, bad := lookupHash(tx, args[1])
+	switch {
+	case bad.IsError():
+		return bad
+	case len(args) > 2:
+		return randomFields(tx, args[1], h, count, len(args) == 4)
+	case h.Len() == 0:
+		return resp.Nil
+	}
+	return resp.NewBulk(h.Random())
+}
+
+// parseRandomCount parses the optional count of HRANDFIELD, SRANDMEMBER and ZRANDMEMBER, and checks the option that may follow it.
+func parseRandomCount(args [][]byte, option string) (int64, resp.Reply) {
 	if len(args) == 2 {
-		h, bad := lookupHash(tx, args[1])
-		switch {
-		case bad.IsError():
-			return bad
-		case h.Len() == 0:
-			return resp.Nil
-		}
-		return resp.NewBulk(h.Random())
+		return 1, resp.Reply{}
 	}
 	count, ok := parseInt(args[2])
 	switch {
 	case !ok:
-		return errNotInteger
+		return 0, errNotInteger
 	case count == math.MinInt64:
-		return errCountRange
-	case len(args) > 4 || len(args) == 4 && !isOption(args[3], "WITHVALUES"):
-		return errSyntax
+		return 0, errCountRange
+	case len(args) > 4 || len(args) == 4 && !isOption(args[3], option):
+		return 0, errSyntax
 	case len(args) == 4 && (count < -math.MaxInt64/2 || count > math.MaxInt64/2):
-		return errRange
+		return 0, errRange
 	}
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
-	return randomFields(tx, args[1], h, count, len(args) == 4)
+	return count, resp.Reply{}
 }
 
 // randomFields returns random fields: count different ones or, if count is negative, -count with repetitions.
@@ -317,17 +324,17 @@ func randomFields(tx *fsm.Txn, key []byte, h *fsm.HashValue, count int64, values
 	key = bytes.Clone(key)
 	var place fsm.HashPlace
 	places := h.RandomPlaces(ranks, count > 0)
-	return tx.LongReply(kind, total, func(at *fsm.Txn, from int64, yield func(resp.Reply) bool) {
+	return tx.LongReplyOf(key, kind, total, func(at *fsm.Txn, from int64, yield func(resp.Reply) bool) {
 		h := h
 		if at != tx {
 			h, _ = lookupHash(at, key)
 		}
 		show := func(field, value []byte) bool {
-			more := yield(resp.NewBulk(field))
-			if values {
-				more = yield(resp.NewBulk(value))
+			if !values {
+				return yield(bulkWithout(field, value))
 			}
-			return more
+			yield(resp.NewBulk(field))
+			return yield(resp.NewBulk(value))
 		}
 		if ranks == nil {
 			h.From(from, &place, show)
@@ -337,8 +344,8 @@ func randomFields(tx *fsm.Txn, key []byte, h *fsm.HashValue, count int64, values
 	})
 }
 
-// pickRanks returns the ranks that a call with this count asks for in a collection of n elements, and how many they are.
-// For all elements ranks is nil.
+// pickRanks returns the ranks that a call with this count selects in a collection of n elements, and their number. ranks is
+// nil if all elements are selected.
 func pickRanks(tx *fsm.Txn, n, count int64) (ranks []int64, total int64, bad resp.Reply) {
 	switch {
 	case n == 0 || count == 0:
@@ -348,27 +355,36 @@ func pickRanks(tx *fsm.Txn, n, count int64) (ranks []int64, total int64, bad res
 	case count >= n:
 		return nil, n, bad
 	case count > 0:
-		return randomRanks(tx, n, count), count, bad
+		return shownRanks(tx, n, count), count, bad
 	}
 	ranks = make([]int64, -count)
 	for i := range ranks {
 		ranks[i] = int64(tx.Rand() % uint64(n))
 	}
-	if -count > manyRanks && tx.Version() >= 2 {
+	if -count > manyRanks && tx.Version() >= gate.RandomInOrder {
 		slices.Sort(ranks)
 	}
 	return ranks, -count, bad
 }
 
-// manyRanks is how many random elements are answered in the order of their collection. Then each page is read once, and not
-// for each element, which took minutes in a collection larger than the cache. Redis shuffles a large part of one neither.
+// manyRanks is the size from which a random sample is returned in the order of its collection. Each page is then read once
+// instead of once per element, which takes minutes in a collection larger than the cache. Redis does not shuffle large samples
+// either.
 const manyRanks = 4096
+
+// shownRanks is randomRanks for a call that returns the elements. It enforces the memory bound of the reply.
+func shownRanks(tx *fsm.Txn, n, k int64) []int64 {
+	const rankBytes = 8
+	gathered := tx.Gather()
+	gathered.Add(k * rankBytes)
+	return randomRanks(tx, n, k)
+}
 
 // randomRanks returns k different numbers below n, in random order if they are few.
 func randomRanks(tx *fsm.Txn, n, k int64) []int64 {
 	const denseShare = 16
 	switch {
-	case k <= manyRanks || tx.Version() < 2:
+	case k <= manyRanks || tx.Version() < gate.RandomInOrder:
 		return sample(tx, n, k)
 	case k < n/denseShare:
 		ranks := sample(tx, n, k)
@@ -407,15 +423,4 @@ func cmdHScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return elementScan(tx, args, lookupHash, func(h *fsm.HashValue, from uint64, show showElement) uint64 {
 		return h.Scan(from, func(field, value []byte) bool { return show(field, resp.NewBulk(value)) })
 	})
-}
-
-// hashEncoding returns the encoding that Redis would give to a hash.
-func hashEncoding(h *fsm.HashValue) string {
-	switch {
-	case h.Large():
-		return "hashtable"
-	case h.Expires():
-		return "listpackex"
-	}
-	return "listpack"
 }

@@ -1,45 +1,60 @@
 package command
 
 import (
+	"bytes"
+	"cmp"
+	"slices"
+
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
 var hashExpireCommands = []Spec{
 	fieldsSpec("HEXPIRE", -6, Write|Fast, KeyRW|KeyUpdate, "7.4.0", nil,
-		"Lets fields of a hash expire in so many seconds.", cmdHExpire),
+		"Lets fields of a hash expire in so many seconds.", variant(expireFields, timeArgument{"hexpire", expireIn, 1000})).
+		withSyntax("key seconds [condition: NX | XX | GT | LT] FIELDS (numfields field...)"),
 	fieldsSpec("HPEXPIRE", -6, Write|Fast, KeyRW|KeyUpdate, "7.4.0", nil,
-		"Lets fields of a hash expire in so many milliseconds.", cmdHPExpire),
+		"Lets fields of a hash expire in so many milliseconds.", variant(expireFields, timeArgument{"hpexpire", expireIn, 1})).
+		withSyntax("key milliseconds [condition: NX | XX | GT | LT] FIELDS (numfields field...)"),
 	fieldsSpec("HEXPIREAT", -6, Write|Fast, KeyRW|KeyUpdate, "7.4.0", nil,
-		"Lets fields of a hash expire at a Unix time in seconds.", cmdHExpireAt),
+		"Lets fields of a hash expire at a Unix time in seconds.", variant(expireFields, timeArgument{"hexpireat", expireAtTime, 1000})).
+		withSyntax("key unix-time-seconds [condition: NX | XX | GT | LT] FIELDS (numfields field...)"),
 	fieldsSpec("HPEXPIREAT", -6, Write|Fast, KeyRW|KeyUpdate, "7.4.0", nil,
-		"Lets fields of a hash expire at a Unix time in milliseconds.", cmdHPExpireAt),
+		"Lets fields of a hash expire at a Unix time in milliseconds.", variant(expireFields, timeArgument{"hpexpireat", expireAtTime, 1})).
+		withSyntax("key unix-time-milliseconds [condition: NX | XX | GT | LT] FIELDS (numfields field...)"),
 	fieldsSpec("HPERSIST", -5, Write|Fast, KeyRW|KeyUpdate, "7.4.0", nil,
-		"Removes the expiry of fields of a hash.", cmdHPersist),
+		"Removes the expiry of fields of a hash.", cmdHPersist).withSyntax("key FIELDS (numfields field...)"),
 	fieldsSpec("HTTL", -5, ReadOnly|Fast, KeyRO|KeyAccess, "7.4.0", tipsTime,
-		"Returns the seconds until fields of a hash expire, -1 without expiry, -2 without field.", cmdHTTL),
+		"Returns the seconds until fields of a hash expire, -1 without expiry, -2 without field.", cmdHTTL).
+		withSyntax("key FIELDS (numfields field...)"),
 	fieldsSpec("HPTTL", -5, ReadOnly|Fast, KeyRO|KeyAccess, "7.4.0", tipsTime,
-		"HTTL in milliseconds.", cmdHPTTL),
+		"HTTL in milliseconds.", cmdHPTTL).withSyntax("key FIELDS (numfields field...)"),
 	fieldsSpec("HEXPIRETIME", -5, ReadOnly|Fast, KeyRO|KeyAccess, "7.4.0", nil,
-		"Returns the Unix times in seconds when fields of a hash expire; -1 and -2 as in HTTL.", cmdHExpireTime),
+		"Returns the Unix times in seconds when fields of a hash expire; -1 and -2 as in HTTL.", cmdHExpireTime).
+		withSyntax("key FIELDS (numfields field...)"),
 	fieldsSpec("HPEXPIRETIME", -5, ReadOnly|Fast, KeyRO|KeyAccess, "7.4.0", nil,
-		"HEXPIRETIME in milliseconds.", cmdHPExpireTime),
+		"HEXPIRETIME in milliseconds.", cmdHPExpireTime).withSyntax("key FIELDS (numfields field...)"),
 	fieldsSpec("HGETEX", -5, Write|Fast, KeyRW|KeyAccess|KeyUpdate, "8.0.0", nil,
-		"Returns the values of fields of a hash, and changes when they expire.", cmdHGetEx),
+		"Returns the values of fields of a hash, and changes when they expire.", onKey(lookupHash, cmdHGetEx)).
+		withSyntax("key [expiration: EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] " +
+			"FIELDS (numfields field...)"),
 	fieldsSpec("HSETEX", -6, Write|DenyOOM|Fast, KeyRW|KeyUpdate, "8.0.0", nil,
-		"Sets fields of a hash, perhaps only if all or none exist, and when they expire.", cmdHSetEx),
+		"Sets fields of a hash, perhaps only if all or none exist, and when they expire.", cmdHSetEx).
+		withSyntax("key [condition: FNX | FXX] [expiration: EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT " +
+			"unix-time-milliseconds | KEEPTTL] FIELDS (numfields (data: field value)...)"),
 	fieldsSpec("HGETDEL", -5, Write|Fast, KeyRW|KeyAccess|KeyDelete, "8.0.0", nil,
-		"Deletes fields of a hash and returns their values.", cmdHGetDel),
+		"Deletes fields of a hash and returns their values.", cmdHGetDel).withSyntax("key FIELDS (numfields field...)"),
 }
 
 // fieldsSpec describes a command on fields of a hash that may expire.
 func fieldsSpec(name string, arity int, flags Flags, key KeyFlags, since string, tips []string, summary string,
 	run func(tx *fsm.Txn, args [][]byte) resp.Reply) Spec {
-	return Spec{Name: name, Arity: arity, Flags: flags, Keys: oneKey(key), Category: CategoryHash, Since: since, Version: 2,
-		NotInRedis: true, Complexity: "O(N log M), N fields, M of the hash", Tips: tips, Summary: summary, Run: run}
+	return Spec{Name: name, Arity: arity, Flags: flags, Keys: oneKey(key), Category: CategoryHash, Since: since, Version: gate.FieldExpiry,
+		Origin: LaterRedis, Complexity: "O(N log M), N fields, M of the hash", Tips: tips, Summary: summary, Run: run}
 }
 
-// What the commands answer for each field.
+// The replies for a single field.
 const (
 	fieldMissing  = -2
 	fieldForever  = -1 // it has no expiry time
@@ -111,6 +126,46 @@ func (u *fieldUpdate) persist(field []byte) (result int64) {
 	return fieldChanged
 }
 
+// getAndChange calls change for each field in turn, and returns the value that each had just before. deletes is set if change
+// deletes the field.
+func (u *fieldUpdate) getAndChange(fields [][]byte, deletes bool, change func(field []byte, found bool)) resp.Reply {
+	if u.tx.Version() < gate.BoundedCalls {
+		values := u.tx.NewList()
+		for _, field := range fields {
+			value, found := u.h.Get(field)
+			values.Add(bulkOrNil(value, found))
+			change(field, found)
+		}
+		return values.Reply(resp.Array)
+	}
+	var gone map[int]bool
+	if deletes {
+		gone = repetitions(fields)
+	}
+	values := fieldValues(u.tx, u.key, u.h, fields, gone)
+	for _, field := range fields {
+		_, found := u.h.Get(field)
+		change(field, found)
+	}
+	return values
+}
+
+// repetitions returns the indexes of the names that are equal to an earlier one.
+func repetitions(names [][]byte) map[int]bool {
+	order := make([]int, len(names))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Or(bytes.Compare(names[a], names[b]), a-b) })
+	again := map[int]bool{}
+	for i := 1; i < len(order); i++ {
+		if bytes.Equal(names[order[i-1]], names[order[i]]) {
+			again[order[i]] = true
+		}
+	}
+	return again
+}
+
 // save stores the hash and notifies subscribers. event is for fields that were not deleted.
 func (u *fieldUpdate) save(event string) {
 	u.h.Save()
@@ -126,28 +181,12 @@ func (u *fieldUpdate) notify(event string) {
 	}
 }
 
-func cmdHExpire(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return expireFields(tx, args, "hexpire", expiry{expireIn, 1000, args[2]})
-}
-
-func cmdHPExpire(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return expireFields(tx, args, "hpexpire", expiry{expireIn, 1, args[2]})
-}
-
-func cmdHExpireAt(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return expireFields(tx, args, "hexpireat", expiry{expireAtTime, 1000, args[2]})
-}
-
-func cmdHPExpireAt(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return expireFields(tx, args, "hpexpireat", expiry{expireAtTime, 1, args[2]})
-}
-
-func expireFields(tx *fsm.Txn, args [][]byte, name string, e expiry) resp.Reply {
+func expireFields(tx *fsm.Txn, args [][]byte, t timeArgument) resp.Reply {
 	h, bad := lookupHash(tx, args[1])
 	if bad.IsError() {
 		return bad
 	}
-	at, bad := e.fieldTime(tx, name)
+	at, bad := expiry{t.mode, t.unit, args[2]}.fieldTime(tx, t.command)
 	if bad.IsError() {
 		return bad
 	}
@@ -187,12 +226,9 @@ func cmdHPersist(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	}
 	u := fieldUpdate{tx: tx, key: args[1], h: h}
-	results := make([]resp.Reply, 0, len(fields))
-	for _, field := range fields {
-		results = append(results, resp.NewInt(u.persist(field)))
-	}
+	results := resp.ArrayFrom(fields, func(field []byte) resp.Reply { return resp.NewInt(u.persist(field)) })
 	u.save("hpersist")
-	return resp.NewArray(results)
+	return results
 }
 
 func cmdHTTL(tx *fsm.Txn, args [][]byte) resp.Reply { return fieldTimes(tx, args, 1000, untilExpiry) }
@@ -207,7 +243,7 @@ func cmdHPExpireTime(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return fieldTimes(tx, args, 1, (*fsm.Txn).ToClock)
 }
 
-// fieldTimes returns what show makes of the expiry of fields, rounded up to a unit of this many milliseconds.
+// fieldTimes converts the expiry of each field with show, and rounds the results up to unit, which is in milliseconds.
 func fieldTimes(tx *fsm.Txn, args [][]byte, unit int64, show func(tx *fsm.Txn, at int64) int64) resp.Reply {
 	h, fields, bad := lookupFields(tx, args)
 	if bad.IsError() {
@@ -229,21 +265,15 @@ func fieldTimes(tx *fsm.Txn, args [][]byte, unit int64, show func(tx *fsm.Txn, a
 	return resp.NewArray(times)
 }
 
-func cmdHGetEx(tx *fsm.Txn, args [][]byte) resp.Reply {
-	h, bad := lookupHash(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdHGetEx(tx *fsm.Txn, args [][]byte, h *fsm.HashValue) resp.Reply {
 	o := fieldOptions{keep: "PERSIST", contradiction: errHGetExOptions}
 	fields, bad := syntaxOfHGETEX.parse(args[2:], func(args [][]byte) (int, resp.Reply) { return o.take(tx, args, "hgetex") })
 	if bad.IsError() {
 		return bad
 	}
 	u := fieldUpdate{tx: tx, key: args[1], h: h}
-	values, event := make([]resp.Reply, 0, len(fields)), "hexpire"
-	for _, field := range fields {
-		value, found := h.Get(field)
-		values = append(values, bulkOrNil(value, found))
+	event := "hexpire"
+	values := u.getAndChange(fields, o.timed && o.at <= tx.ExpiredUntil(), func(field []byte, found bool) {
 		switch {
 		case o.kept:
 			u.persist(field)
@@ -251,9 +281,9 @@ func cmdHGetEx(tx *fsm.Txn, args [][]byte) resp.Reply {
 		case found && o.timed:
 			u.expire(field, o.at)
 		}
-	}
+	})
 	u.save(event)
-	return resp.NewArray(values)
+	return values
 }
 
 func cmdHSetEx(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -299,13 +329,11 @@ func cmdHGetDel(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	}
 	u := fieldUpdate{tx: tx, key: args[1], h: h}
-	values := make([]resp.Reply, 0, len(fields))
-	for _, field := range fields {
-		values = append(values, bulkOrNil(h.Get(field)))
+	values := u.getAndChange(fields, true, func(field []byte, _ bool) {
 		if h.Delete(field) {
 			u.deleted++
 		}
-	}
+	})
 	u.save("")
-	return resp.NewArray(values)
+	return values
 }

@@ -9,7 +9,7 @@ import (
 
 func TestFieldsExpireToTheMillisecond(t *testing.T) {
 	for _, entries := range []string{"512", "0"} {
-		m := newMachine(t)
+		m := newFirstMachine(t)
 		m.expect("SETVERSION 2", "+OK", "SETCONFIG ALWAYS hash-max-listpack-entries "+entries, "+OK",
 			"HSET h a 1 b 2 c 3", ":3", "HPEXPIRE h 1500 FIELDS 3 a b x", "*3\r\n:1\r\n:1\r\n:-2", "HTTL h FIELDS 3 a c x", "*3\r\n:2\r\n:-1\r\n:-2",
 			"HPEXPIRE h 1500 GT FIELDS 2 a c", "*2\r\n:0\r\n:0", "HPEXPIRE h 1499 LT FIELDS 1 a", "*1\r\n:1")
@@ -25,7 +25,7 @@ func TestFieldsExpireToTheMillisecond(t *testing.T) {
 
 // TestSweepDeletesFields deletes a few fields at a time, and the rest at once when no other field is left.
 func TestSweepDeletesFields(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK", "SETCONFIG ALWAYS notify-keyspace-events KEA", "+OK")
 	var fields, values []string
 	for i := range 1000 {
@@ -49,7 +49,7 @@ func TestSweepDeletesFields(t *testing.T) {
 
 // TestPayloadsHaveTimesOfFields restores hashes while the log and the time of day differ.
 func TestPayloadsHaveTimesOfFields(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK")
 	m.ahead = 5000
 	for _, entries := range []string{"512", "0"} {
@@ -63,7 +63,7 @@ func TestPayloadsHaveTimesOfFields(t *testing.T) {
 			t.Fatal(reply, err)
 		}
 		m.expect("HPEXPIRETIME g FIELDS 2 a b", "*2\r\n:2000000000123\r\n:-1", "HGET g a", "$1\r\n1")
-		old := newMachine(t) // of the first release's version
+		old := newFirstMachine(t) // of the first release's version
 		reply, err := old.try([][]byte{[]byte("RESTORE"), []byte("g"), []byte("0"), payload.Bytes})
 		if err != nil || encoded(reply) != encoded(errDumpFooter) {
 			t.Errorf("cluster version 1 answers %q %v", encoded(reply), err)
@@ -72,7 +72,7 @@ func TestPayloadsHaveTimesOfFields(t *testing.T) {
 }
 
 func TestFieldOptions(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK", "HSET h a 1", ":1", "SET s 1", "+OK")
 	for line, want := range map[string]string{
 		"HEXPIRE h 10 FIELDS 2 a":                "ERR The `numfields` parameter must match the number of arguments",

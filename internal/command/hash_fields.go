@@ -30,8 +30,8 @@ var (
 	syntaxOfHSETEX  = fieldSyntax{2, resp.NewError("ERR invalid number of fields"), resp.NewError("ERR wrong number of arguments")}
 )
 
-// parse returns the fields, with their values if the command has them. option takes an option with its words, and returns
-// how many they are, or 0 if it does not know it.
+// parse returns the fields, with their values if the command has them. option consumes one option and returns the number of
+// its words, or 0 for an unknown option.
 func (s fieldSyntax) parse(args [][]byte, option func(args [][]byte) (words int, bad resp.Reply)) (fields [][]byte, bad resp.Reply) {
 	for len(args) > 0 {
 		if fields == nil && isOption(args[0], "FIELDS") {

@@ -9,22 +9,22 @@ import (
 )
 
 var hyperLogLogCommands = []Spec{
-	{Name: "PFADD", Arity: -2, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
+	{Name: "PFADD", Arity: -2, Syntax: "key [element...]", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
 		Category: CategoryHLL, Since: "2.8.9", Complexity: "O(N), N elements",
-		Summary: "Adds elements to a HyperLogLog and says whether its estimate may have changed.", Run: cmdPFAdd},
-	{Name: "PFCOUNT", Arity: -2, Flags: ReadOnly,
+		Summary: "Adds elements to a HyperLogLog and says whether its estimate may have changed.", Run: onKey(lookupHLL, cmdPFAdd)},
+	{Name: "PFCOUNT", Arity: -2, Syntax: "key...", Flags: ReadOnly,
 		Keys: Keys{{Flags: KeyRW | KeyAccess, First: 1, Last: -1, Step: 1,
 			Notes: "RW because it may change the internal representation of the key, and propagate to replicas"}},
 		Category: CategoryHLL, Since: "2.8.9", Complexity: "O(N), N keys",
 		Summary: "Estimates how many different elements were added to a HyperLogLog, or to several of them together.",
 		Run:     cmdPFCount,
 		Differs: "Never changes the key: Redis caches the count in the string."},
-	{Name: "PFMERGE", Arity: -2, Flags: Write | DenyOOM | KeyMisses,
+	{Name: "PFMERGE", Arity: -2, Syntax: "destkey [sourcekey...]", Flags: Write | DenyOOM | KeyMisses,
 		Keys: Keys{{Flags: KeyRW | KeyAccess | KeyInsert, First: 1, Step: 1},
 			{Flags: KeyRO | KeyAccess, First: 2, Last: -1, Step: 1}},
 		Category: CategoryHLL, Since: "2.8.9", Complexity: "O(N), N keys",
 		Summary: "Adds the elements of HyperLogLogs to another one.", Run: cmdPFMerge},
-	{Name: "PFDEBUG", Arity: 3, Flags: Write | DenyOOM | Admin,
+	{Name: "PFDEBUG", Arity: 3, Syntax: "subcommand key", Flags: Write | DenyOOM | Admin,
 		Keys:     Keys{{Flags: KeyRW | KeyAccess, First: 2, Step: 1}},
 		Category: CategoryHLL, Since: "2.8.9", Complexity: "O(1)",
 		Summary: "Shows the registers of a HyperLogLog (GETREG, DECODE, ENCODING) or makes it dense (TODENSE).",
@@ -70,11 +70,7 @@ func keepHLL(tx *fsm.Txn, key, value []byte, row *fsm.Row) {
 	tx.Notify(fsm.EventString, "pfadd", key)
 }
 
-func cmdPFAdd(tx *fsm.Txn, args [][]byte) resp.Reply {
-	row, bad := lookupHLL(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdPFAdd(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 	value, updated := copyHLL(row), row == nil
 	for _, element := range args[2:] {
 		register, run := hllHash(element)
@@ -200,10 +196,7 @@ func cmdPFDebug(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 		return resp.NewArray(registers)
 	}
-	if sparse {
-		return resp.NewInt(1)
-	}
-	return resp.NewInt(0)
+	return boolReply(sparse)
 }
 
 // HLLSelfTest executes PFSELFTEST: it adds elements to a HyperLogLog, and returns an error if an estimate is

@@ -1,9 +1,8 @@
 package command
 
 var (
-	tipsNodesSum  = []string{"request_policy:all_nodes", "response_policy:agg_sum"}
-	tipsNodesDone = []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
-	tipsLatency   = []string{"nondeterministic_output", "request_policy:all_nodes", "response_policy:special"}
+	tipsNodesSum = []string{"request_policy:all_nodes", "response_policy:agg_sum"}
+	tipsLatency  = []string{"nondeterministic_output", "request_policy:all_nodes", "response_policy:special"}
 )
 
 const (
@@ -24,15 +23,15 @@ var inspectCommands = []Spec{
 			"RESET", "    Deletes all entries.",
 		},
 		Sub: []Spec{
-			{Name: "SLOWLOG GET", Arity: -2, Flags: slowLogFlags, Category: CategoryServer, Since: "2.2.12", Complexity: "O(N), N entries",
+			{Name: "SLOWLOG GET", Arity: -2, Syntax: "[count]",
+				Flags: slowLogFlags, Category: CategoryServer, Since: "2.2.12", Complexity: "O(N), N entries",
 				Tips: []string{"request_policy:all_nodes", "nondeterministic_output"}, Summary: "Returns the calls that took long.",
 				Differs: "For a slow pipeline, only one of its calls is listed."},
-			{Name: "SLOWLOG HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryServer, Since: "6.2.0", Complexity: "O(1)",
-				Summary: "Lists the subcommands."},
+			helpSpec("SLOWLOG", CategoryServer, "6.2.0"),
 			{Name: "SLOWLOG LEN", Arity: 2, Flags: slowLogFlags, Category: CategoryServer, Since: "2.2.12", Complexity: "O(1)",
 				Tips: append(tipsNodesSum[:2:2], "nondeterministic_output"), Summary: "Returns how many entries there are."},
 			{Name: "SLOWLOG RESET", Arity: 2, Flags: slowLogFlags, Category: CategoryServer, Since: "2.2.12", Complexity: "O(N), N entries",
-				Tips: tipsNodesDone, Summary: "Deletes all entries."},
+				Tips: tipsNodes, Summary: "Deletes all entries."},
 		}},
 	{Name: "LATENCY", Arity: -2, Category: CategoryServer, Since: "2.8.13", Complexity: "as the subcommand",
 		Summary: "Looks at what took long.",
@@ -47,13 +46,13 @@ var inspectCommands = []Spec{
 		Sub: []Spec{
 			latencySpec("DOCTOR", 2, "2.8.13", tipsLatency, "Returns what took long, and advice.",
 				"The text and the events are other ones: see [OPERATING.md](OPERATING.md)."),
-			latencySpec("GRAPH", 3, "2.8.13", tipsLatency, "Returns the samples of an event as a drawing.", ""),
-			{Name: "LATENCY HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryServer, Since: "2.8.13", Complexity: "O(1)",
-				Summary: "Lists the subcommands."},
-			latencySpec("HISTOGRAM", -2, "7.0.0", tipsLatency, "Returns how long the calls of commands took.", differsTime),
-			latencySpec("HISTORY", 3, "2.8.13", tipsLatency, "Returns the samples of an event.", ""),
+			latencySpec("GRAPH", 3, "2.8.13", tipsLatency, "Returns the samples of an event as a drawing.", "").withSyntax("event"),
+			helpSpec("LATENCY", CategoryServer, "2.8.13"),
+			latencySpec("HISTOGRAM", -2, "7.0.0", tipsLatency, "Returns how long the calls of commands took.", differsTime).
+				withSyntax("[command...]"),
+			latencySpec("HISTORY", 3, "2.8.13", tipsLatency, "Returns the samples of an event.", "").withSyntax("event"),
 			latencySpec("LATEST", 2, "2.8.13", tipsLatency, "Returns the newest samples of all events.", ""),
-			latencySpec("RESET", -2, "2.8.13", tipsNodesSum, "Forgets the samples of events.", ""),
+			latencySpec("RESET", -2, "2.8.13", tipsNodesSum, "Forgets the samples of events.", "").withSyntax("[event...]"),
 		}},
 	{Name: "MONITOR", Arity: 1, Flags: Admin | NoScript | Loading | Stale, Category: CategoryServer, Since: "1.0.0",
 		Complexity: "O(N), N clients that monitor, for each call", Summary: "Shows all calls that clients make, as they are executed.",

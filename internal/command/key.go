@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype/registry"
 	"redoubt/internal/resp"
 )
 
@@ -15,86 +16,68 @@ var (
 )
 
 var keyCommands = []Spec{
-	{Name: "DEL", Arity: -2, Flags: Write, Keys: allKeys(KeyRM|KeyDelete, 1),
+	{Name: "DEL", Arity: -2, Syntax: "key...", Flags: Write, Keys: allKeys(KeyRM|KeyDelete, 1),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(N), N keys",
 		Tips: tipsSum, Summary: "Deletes keys and returns how many there were.", Run: cmdDel},
-	{Name: "UNLINK", Arity: -2, Flags: Write | Fast, Keys: allKeys(KeyRM|KeyDelete, 1),
+	{Name: "UNLINK", Arity: -2, Syntax: "key...", Flags: Write | Fast, Keys: allKeys(KeyRM|KeyDelete, 1),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "4.0.0", Complexity: "O(N), N keys",
 		Tips: tipsSum, Summary: "Deletes keys and returns how many there were, as DEL does.",
 		Run: cmdDel},
-	{Name: "EXISTS", Arity: -2, Flags: ReadOnly | Fast, Keys: allKeys(KeyRO, 1),
+	{Name: "EXISTS", Arity: -2, Syntax: "key...", Flags: ReadOnly | Fast, Keys: allKeys(KeyRO, 1),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(N), N keys",
 		Tips: tipsSum, Summary: "Counts those of the keys that exist.", Run: cmdExists},
-	{Name: "TOUCH", Arity: -2, Flags: ReadOnly | Fast, Keys: allKeys(KeyRO, 1),
+	{Name: "TOUCH", Arity: -2, Syntax: "key...", Flags: ReadOnly | Fast, Keys: allKeys(KeyRO, 1),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "3.2.1", Complexity: "O(N), N keys",
 		Tips: tipsSum, Summary: "Counts those of the keys that exist, and counts as a use of them.",
 		Run: cmdTouch},
-	{Name: "TYPE", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+	{Name: "TYPE", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Names the type of the value at a key.", Run: cmdType},
-	{Name: "RENAME", Arity: 3, Flags: Write,
+	{Name: "RENAME", Arity: 3, Syntax: "key newkey", Flags: Write,
 		Keys:     twoKeys(KeyRW|KeyAccess|KeyDelete, KeyOW|KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Gives a key another name, over what had that name before.", Run: cmdRename},
-	{Name: "RENAMENX", Arity: 3, Flags: Write | Fast,
+	{Name: "RENAMENX", Arity: 3, Syntax: "key newkey", Flags: Write | Fast,
 		Keys:     twoKeys(KeyRW|KeyAccess|KeyDelete, KeyOW|KeyInsert),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Gives a key another name, unless there is a key of that name.",
 		Run:     cmdRenameNX},
-	{Name: "COPY", Arity: -3, Flags: Write | DenyOOM,
+	{Name: "COPY", Arity: -3, Syntax: "source destination [DB destination-db] [REPLACE]", Flags: Write | DenyOOM,
 		Keys:     twoKeys(KeyRO|KeyAccess, KeyOW|KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "6.2.0", Complexity: "O(N), N bytes",
-		Summary: "Copies a key to another name or database.", Run: cmdCopy, Makes: true},
-	{Name: "MOVE", Arity: 3, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
+		Summary: "Copies a key to another name or database.", Run: cmdCopy, BuildsLargeValue: true},
+	{Name: "MOVE", Arity: 3, Syntax: "key db", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(1)",
-		Summary: "Moves a key to another database, unless it has such a key.", Run: cmdMove, Makes: true},
+		Summary: "Moves a key to another database, unless it has such a key.", Run: cmdMove, BuildsLargeValue: true},
 	{Name: "DBSIZE", Arity: 1, Flags: ReadOnly | Fast,
 		Category: CategoryServer, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(1)",
 		Tips: tipsAllSum, Summary: "Counts the keys of the database.", Run: cmdDBSize,
 		Differs: "Does not count expired keys."},
-	{Name: "FLUSHDB", Arity: -1, Flags: Write,
+	{Name: "FLUSHDB", Arity: -1, Syntax: "[flush-type: ASYNC | SYNC]", Flags: Write,
 		Category: CategoryServer, ACLCategories: ACLKeyspace | ACLDangerous, Since: "1.0.0",
 		Complexity: "O(1)", Tips: tipsFlush,
 		Summary: "Deletes all the keys of the database.", Run: cmdFlushDB,
 		Differs: "SYNC and ASYNC have no effect: the space is always freed in the background."},
-	{Name: "FLUSHALL", Arity: -1, Flags: Write,
+	{Name: "FLUSHALL", Arity: -1, Syntax: "[flush-type: ASYNC | SYNC]", Flags: Write,
 		Category: CategoryServer, ACLCategories: ACLKeyspace | ACLDangerous, Since: "1.0.0",
 		Complexity: "O(1)", Tips: tipsFlush,
 		Summary: "Deletes all the keys of all the databases.", Run: cmdFlushAll,
 		Differs: "SYNC and ASYNC have no effect: the space is always freed in the background."},
-	{Name: "SWAPDB", Arity: 3, Flags: Write | Fast,
+	{Name: "SWAPDB", Arity: 3, Syntax: "index1 index2", Flags: Write | Fast,
 		Category: CategoryServer, ACLCategories: ACLKeyspace | ACLDangerous, Since: "4.0.0",
 		Complexity: "O(1)", Summary: "Exchanges the contents of two databases.", Run: cmdSwapDB},
 }
 
 func cmdDel(tx *fsm.Txn, args [][]byte) resp.Reply {
-	var deleted int64
-	for _, key := range args[1:] {
-		if remove(tx, key) {
-			deleted++
-		}
-	}
-	return resp.NewInt(deleted)
+	return resp.NewInt(countTrue(args[1:], func(key []byte) bool { return remove(tx, key) }))
 }
 
 func cmdExists(tx *fsm.Txn, args [][]byte) resp.Reply {
-	var found int64
-	for _, key := range args[1:] {
-		if tx.Peek(key) != nil {
-			found++
-		}
-	}
-	return resp.NewInt(found)
+	return resp.NewInt(countTrue(args[1:], func(key []byte) bool { return tx.Peek(key) != nil }))
 }
 
 func cmdTouch(tx *fsm.Txn, args [][]byte) resp.Reply {
-	var found int64
-	for _, key := range args[1:] {
-		if tx.Touch(key) != nil {
-			found++
-		}
-	}
-	return resp.NewInt(found)
+	return resp.NewInt(countTrue(args[1:], func(key []byte) bool { return tx.Touch(key) != nil }))
 }
 
 func cmdType(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -102,26 +85,7 @@ func cmdType(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if row == nil {
 		return resp.NewSimple("none")
 	}
-	return resp.NewSimple(typeName(row.Kind))
-}
-
-// typeName returns Redis's name of a type.
-func typeName(kind fsm.Kind) string {
-	switch kind {
-	case fsm.String, fsm.LongString:
-		return "string"
-	case fsm.Hash:
-		return "hash"
-	case fsm.List:
-		return "list"
-	case fsm.Set:
-		return "set"
-	case fsm.ZSet:
-		return "zset"
-	case fsm.Stream:
-		return "stream"
-	}
-	return "unknown"
+	return resp.NewSimple(registry.Of(row.Kind).Name)
 }
 
 func cmdRename(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -163,9 +127,15 @@ func cmdCopy(tx *fsm.Txn, args [][]byte) resp.Reply {
 			if db, bad = ParseDB(args[i]); bad.IsError() {
 				return bad
 			}
+			if db != 0 && tx.Clustered() { // a Redis Cluster has one database
+				return errDBRange
+			}
 		default:
 			return errSyntax
 		}
+	}
+	if tx.DB() != 0 && tx.Clustered() {
+		return NotInCluster("Copying to another database is")
 	}
 	if db == tx.DB() && bytes.Equal(args[1], args[2]) {
 		return errSameObject
@@ -184,6 +154,9 @@ func cmdCopy(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func cmdMove(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if tx.Clustered() {
+		return NotInCluster("MOVE is")
+	}
 	db, bad := ParseDB(args[2])
 	switch {
 	case bad.IsError():
@@ -240,6 +213,9 @@ func validFlush(args [][]byte) bool {
 }
 
 func cmdSwapDB(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if tx.Clustered() {
+		return NotInCluster("SWAPDB is")
+	}
 	first, bad := parseInt32(args[1])
 	if bad.IsError() {
 		return errFirstDB

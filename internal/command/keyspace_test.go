@@ -70,7 +70,7 @@ func TestRandomKeyFindsEveryKey(t *testing.T) {
 
 // TestScanPages scans with cursors that went through floating-point numbers, as JavaScript and Lua keep them.
 func TestScanPages(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("SETVERSION 2")
 	const elements = 1000
 	for i := range elements {

@@ -76,7 +76,7 @@ func twoKeys(from, to KeyFlags) Keys {
 }
 
 // legacyRange describes the keys by one range, as old clients expect: first index, last index (a negative one
-// counts from the end) and step. movable says that there are keys outside of the range.
+// counts from the end) and step. movable says that there are keys outside the range.
 func (k Keys) legacyRange() (legacy [3]int64, movable bool) {
 	single := len(k) == 1
 	for _, spec := range k {
@@ -212,11 +212,8 @@ func (s *Spec) CallSlot(args [][]byte) (slot uint16, keyed, same bool) {
 	return slot, keyed, same
 }
 
-// newKeys is the first cluster version without keysOfVersion1.
-const newKeys = 2
-
-// keysOfVersion1 returns the KeysOf of cluster version 1. What scripts call is checked in the log, so that nodes
-// have to find the same keys, if wrong ones, until all of them are new.
+// keysOfVersion1 returns the KeysOf of cluster version 1. The calls of scripts are checked while the log is applied, so all
+// nodes must find the same keys, even wrong ones, until the cluster has been upgraded.
 func (s *Spec) keysOfVersion1() func(args [][]byte) []Key {
 	switch s.Name {
 	case "SORT":

@@ -100,7 +100,7 @@ func TestKeysOfMigrate(t *testing.T) {
 func TestKeysInScriptsChangeWithTheVersion(t *testing.T) {
 	for _, call := range []string{"'PFMERGE','secret'", "'XREADGROUP','COUNT','1','GROUP','g','streams','streams','zz','0'",
 		"'GEORADIUS','app:g','1','1','1','m','STORE','app:x','STORE','secret'"} {
-		m := newMachine(t)
+		m := newFirstMachine(t)
 		m.do("ACL SETUSER limited +@all ~app:* ~streams")
 		for version, denied := range []bool{false, true} {
 			m.caller = ""

@@ -9,60 +9,64 @@ import (
 )
 
 var listCommands = []Spec{
-	{Name: "LPUSH", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
+	{Name: "LPUSH", Arity: -3, Syntax: "key element...", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(N + log M), N elements, M of the list",
 		Summary: "Adds elements before the first one of a list, one after the other, and returns the length.", Run: cmdLPush},
-	{Name: "RPUSH", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
+	{Name: "RPUSH", Arity: -3, Syntax: "key element...", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(N + log M), N elements, M of the list",
 		Summary: "Adds elements after the last one of a list and returns the length.", Run: cmdRPush},
-	{Name: "LPUSHX", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
+	{Name: "LPUSHX", Arity: -3, Syntax: "key element...", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
 		Category: CategoryList, Since: "2.2.0", Complexity: "O(N + log M), N elements, M of the list",
 		Summary: "Adds elements before the first one of a list only when the list exists.", Run: cmdLPushX},
-	{Name: "RPUSHX", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
+	{Name: "RPUSHX", Arity: -3, Syntax: "key element...", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
 		Category: CategoryList, Since: "2.2.0", Complexity: "O(N + log M), N elements, M of the list",
 		Summary: "Adds elements after the last one of a list only when the list exists.", Run: cmdRPushX},
-	{Name: "LPOP", Arity: -2, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
+	{Name: "LPOP", Arity: -2, Syntax: "key [count]", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(N + log M), N elements, M of the list",
 		Summary: "Takes the first elements out of a list and returns them.", Run: cmdLPop},
-	{Name: "RPOP", Arity: -2, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
+	{Name: "RPOP", Arity: -2, Syntax: "key [count]", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(N + log M), N elements, M of the list",
 		Summary: "Takes the last elements out of a list and returns them.", Run: cmdRPop},
-	{Name: "LMPOP", Arity: -4, Flags: Write,
+	{Name: "LMPOP", Arity: -4, Syntax: "numkeys key... (where: LEFT | RIGHT) [COUNT count]", Flags: Write,
 		Keys:     countedKeys(1, KeyRW|KeyAccess|KeyDelete),
 		Category: CategoryList, Since: "7.0.0",
 		Complexity: "O(N + M + log L), N keys, M elements, L of the list",
 		Summary:    "Takes elements out of the first list of several that has some and returns them.", Run: cmdLMPop},
-	{Name: "LMOVE", Arity: 5, Flags: Write | DenyOOM, Keys: twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
+	{Name: "LMOVE", Arity: 5, Syntax: "source destination (wherefrom: LEFT | RIGHT) (whereto: LEFT | RIGHT)",
+		Flags: Write | DenyOOM, Keys: twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
 		Category: CategoryList, Since: "6.2.0", Complexity: "O(log N), N elements",
 		Summary: "Takes an element out at an end of a list, adds it at an end of another one, and returns it.",
 		Run:     cmdLMove},
-	{Name: "RPOPLPUSH", Arity: 3, Flags: Write | DenyOOM, Keys: twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
+	{Name: "RPOPLPUSH", Arity: 3, Syntax: "source destination",
+		Flags: Write | DenyOOM, Keys: twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
 		Category: CategoryList, Since: "1.2.0", Complexity: "O(log N), N elements",
 		Summary:         "Takes the last element out of a list, adds it before the first one of another list, and returns it.",
 		DeprecatedSince: "6.2.0", ReplacedBy: "`LMOVE` with the `RIGHT` and `LEFT` arguments", Run: cmdRPopLPush},
-	{Name: "LLEN", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+	{Name: "LLEN", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(1)",
-		Summary: "Counts the elements of a list.", Run: cmdLLen},
-	{Name: "LRANGE", Arity: 4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+		Summary: "Counts the elements of a list.", Run: onKey(lookupList, cmdLen)},
+	{Name: "LRANGE", Arity: 4, Syntax: "key start:integer stop:integer", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(N + log M), N elements, M of the list",
 		Summary: "Returns the elements from one index of a list to another.", Run: cmdLRange},
-	{Name: "LINDEX", Arity: 3, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "LINDEX", Arity: 3, Syntax: "key index", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(log N), N elements",
-		Summary: "Returns the element at an index of a list.", Run: cmdLIndex},
-	{Name: "LPOS", Arity: -3, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+		Summary: "Returns the element at an index of a list.", Run: onKey(lookupList, cmdLIndex)},
+	{Name: "LPOS", Arity: -3, Syntax: "key element [RANK rank] [COUNT num-matches] [MAXLEN len]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryList, Since: "6.0.6", Complexity: "O(N), N elements that are looked at",
 		Summary: "Returns the indexes at which a list has an element.", Run: cmdLPos},
-	{Name: "LSET", Arity: 4, Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyUpdate),
+	{Name: "LSET", Arity: 4, Syntax: "key index element", Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(log N), N elements",
-		Summary: "Replaces the element at an index of a list.", Run: cmdLSet,
+		Summary: "Replaces the element at an index of a list.", Run: onKey(lookupList, cmdLSet),
 		Differs: "An index beyond 32 bits is out of range. Redis uses its lower 32 bits."},
-	{Name: "LINSERT", Arity: 5, Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyInsert),
+	{Name: "LINSERT", Arity: 5, Syntax: "key (where: BEFORE | AFTER) pivot element",
+		Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyInsert),
 		Category: CategoryList, Since: "2.2.0", Complexity: "O(N), N elements before the other one",
 		Summary: "Adds an element before or after another one of a list.", Run: cmdLInsert},
-	{Name: "LREM", Arity: 4, Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
+	{Name: "LREM", Arity: 4, Syntax: "key count element", Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
 		Category: CategoryList, Since: "1.0.0", Complexity: "O(N), N elements",
 		Summary: "Takes the elements that are equal to one out of a list and returns how many there were.", Run: cmdLRem},
-	{Name: "LTRIM", Arity: 4, Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
+	{Name: "LTRIM", Arity: 4, Syntax: "key start:integer stop:integer", Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
 		Category: CategoryList, Since: "1.0.0",
 		Complexity: "O(N log M), N elements that go or that stay, M of the list",
 		Summary:    "Leaves only the elements from one index of a list to another.", Run: cmdLTrim},
@@ -125,20 +129,18 @@ func pop(tx *fsm.Txn, args [][]byte, head bool) resp.Reply {
 	if len(args) > 3 {
 		return wrongArity(popEvent(head))
 	}
-	count, none := int64(1), resp.Nil
-	if len(args) == 3 {
-		var ok bool
-		if count, ok = parseInt(args[2]); !ok || count < 0 {
-			return errNotPositive
-		}
-		none = resp.NilArray
+	count, bad := parsePopCount(args)
+	if bad.IsError() {
+		return bad
 	}
 	l, bad := lookupList(tx, args[1])
 	switch {
 	case bad.IsError():
 		return bad
+	case l.Len() == 0 && len(args) == 3:
+		return resp.NilArray
 	case l.Len() == 0:
-		return none
+		return resp.Nil
 	case len(args) == 3:
 		return popSome(tx, args[1], l, head, count)
 	}
@@ -160,7 +162,7 @@ func popSome(tx *fsm.Txn, key []byte, l *fsm.ListValue, head bool, count int64) 
 	if !head {
 		first = l.Len() - 1
 	}
-	values := elementsOf(l, first, count, !head)
+	values := elementsOf(tx, key, l, first, count, !head)
 	if head {
 		l.Trim(count, l.Len())
 	} else {
@@ -173,28 +175,26 @@ func popSome(tx *fsm.Txn, key []byte, l *fsm.ListValue, head bool, count int64) 
 	return values
 }
 
-// elementsOf returns count elements from an index on, or backwards from there.
-func elementsOf(l *fsm.ListValue, from, count int64, back bool) resp.Reply {
-	var many resp.List // takes less memory than as many replies
-	if count > elementsAtOnce {
-		l.Each(from, back, func(_ int64, value []byte) bool {
-			many.Add(resp.NewBulk(value))
-			return many.Len() < count
+// elementsOf returns count elements of the list at a key from an index on, or backwards from there.
+func elementsOf(tx *fsm.Txn, key []byte, l *fsm.ListValue, from, count int64, back bool) resp.Reply {
+	key = bytes.Clone(key)
+	return tx.LongReplyOf(key, resp.Array, count, func(at *fsm.Txn, rank int64, yield func(resp.Reply) bool) {
+		if rank == count {
+			return
+		}
+		l, index := l, from+rank
+		if at != tx {
+			l, _ = lookupList(at, key)
+		}
+		if back {
+			index = from - rank
+		}
+		l.Each(index, back, func(_ int64, value []byte) bool {
+			rank++
+			return yield(resp.NewBulk(value)) && rank < count
 		})
-		return many.Reply(resp.Array)
-	}
-	values := make([]resp.Reply, 0, count)
-	if count > 0 {
-		l.Each(from, back, func(_ int64, value []byte) bool {
-			values = append(values, resp.NewBulk(value))
-			return int64(len(values)) < count
-		})
-	}
-	return resp.NewArray(values)
+	})
 }
-
-// elementsAtOnce is the most elements for which room is made at once.
-const elementsAtOnce = 1000
 
 func cmdLMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
 	keys, head, count, bad := parseMPop(args[1:], "LEFT", "RIGHT")
@@ -253,16 +253,9 @@ func parseEnds(from, to []byte) (fromHead, toHead bool, bad resp.Reply) {
 
 // popFirst removes elements from the first list that is not empty, and returns its key and the elements.
 func popFirst(tx *fsm.Txn, keys [][]byte, head bool, count int64) resp.Reply {
-	for _, key := range keys {
-		l, bad := lookupList(tx, key)
-		switch {
-		case bad.IsError():
-			return bad
-		case l.Len() > 0:
-			return resp.ArrayOf(resp.NewBulk(key), popSome(tx, key, l, head, count))
-		}
-	}
-	return resp.NilArray
+	return popFromFirst(tx, keys, lookupList, func(key []byte, l *fsm.ListValue) resp.Reply {
+		return resp.ArrayOf(resp.NewBulk(key), popSome(tx, key, l, head, count))
+	})
 }
 
 func cmdLMove(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -307,26 +300,6 @@ func moveElement(tx *fsm.Txn, source, destination []byte, fromHead, toHead bool)
 	return resp.NewBulk(value)
 }
 
-func cmdLLen(tx *fsm.Txn, args [][]byte) resp.Reply {
-	l, bad := lookupList(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
-	return resp.NewInt(l.Len())
-}
-
-// parseRange parses two indexes.
-func parseRange(args [][]byte) (from, to int64, bad resp.Reply) {
-	from, ok := parseInt(args[0])
-	if ok {
-		to, ok = parseInt(args[1])
-	}
-	if !ok {
-		return 0, 0, errNotInteger
-	}
-	return from, to, resp.Reply{}
-}
-
 // within converts the indexes of the first and the last element, which count from the end if they are
 // negative, to a range [from, to) of a list of this length.
 func within(first, last, length int64) (from, to int64) {
@@ -344,7 +317,7 @@ func within(first, last, length int64) (from, to int64) {
 
 // lookupRange returns the list of a call with two indexes, and the range [from, to) that they stand for.
 func lookupRange(tx *fsm.Txn, args [][]byte) (l *fsm.ListValue, from, to int64, bad resp.Reply) {
-	first, last, bad := parseRange(args[2:])
+	first, last, bad := parseIntPair(args[2:])
 	if bad.IsError() {
 		return nil, 0, 0, bad
 	}
@@ -360,22 +333,7 @@ func cmdLRange(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	if !l.Large() {
-		return elementsOf(l, from, to-from, false)
-	}
-	key := bytes.Clone(args[1])
-	return tx.LongReply(resp.Array, to-from, func(at *fsm.Txn, rank int64, yield func(resp.Reply) bool) {
-		if rank == to-from {
-			return
-		}
-		l := l
-		if at != tx {
-			l, _ = lookupList(at, key)
-		}
-		l.Each(from+rank, false, func(index int64, value []byte) bool {
-			return yield(resp.NewBulk(value)) && index < to-1
-		})
-	})
+	return elementsOf(tx, args[1], l, from, to-from, false)
 }
 
 func cmdLTrim(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -405,12 +363,8 @@ func parseIndex(l *fsm.ListValue, arg []byte) (index int64, found bool, bad resp
 	return index, index >= 0 && index < l.Len(), resp.Reply{}
 }
 
-func cmdLIndex(tx *fsm.Txn, args [][]byte) resp.Reply {
-	l, bad := lookupList(tx, args[1])
-	switch {
-	case bad.IsError():
-		return bad
-	case l.Len() == 0:
+func cmdLIndex(_ *fsm.Txn, args [][]byte, l *fsm.ListValue) resp.Reply {
+	if l.Len() == 0 {
 		return resp.Nil
 	}
 	index, found, bad := parseIndex(l, args[2])
@@ -423,12 +377,8 @@ func cmdLIndex(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewBulk(l.At(index))
 }
 
-func cmdLSet(tx *fsm.Txn, args [][]byte) resp.Reply {
-	l, bad := lookupList(tx, args[1])
-	switch {
-	case bad.IsError():
-		return bad
-	case l.Len() == 0:
+func cmdLSet(tx *fsm.Txn, args [][]byte, l *fsm.ListValue) resp.Reply {
+	if l.Len() == 0 {
 		return errNoSuchKey
 	}
 	index, found, bad := parseIndex(l, args[2])
@@ -588,12 +538,4 @@ func positions(l *fsm.ListValue, value []byte, o posOptions) (found []int64) {
 		return looked != o.maxLen
 	})
 	return found
-}
-
-// listEncoding returns the encoding that Redis would give to a list.
-func listEncoding(l *fsm.ListValue) string {
-	if l.Large() {
-		return "quicklist"
-	}
-	return "listpack"
 }

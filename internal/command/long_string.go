@@ -2,6 +2,7 @@ package command
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -17,7 +18,7 @@ const (
 
 // stringMax returns the length of the longest string that a command may build.
 func stringMax(tx *fsm.Txn) int64 {
-	if tx.Version() >= 2 {
+	if tx.Version() >= gate.LongStrings {
 		return longStringMax
 	}
 	return MaxStringBytes
@@ -45,17 +46,27 @@ func stringLen(tx *fsm.Txn, row *fsm.Row) int64 {
 
 // inChunks reports whether a string is changed in chunks if it will have this length.
 func inChunks(tx *fsm.Txn, row *fsm.Row, size int64) bool {
-	return row != nil && row.Kind == fsm.LongString || size >= longStringMin && tx.Version() >= 2
+	return row != nil && row.Kind == fsm.LongString || size >= longStringMin && tx.Version() >= gate.LongStrings
 }
 
-// whole returns the row of a chunked string as one of Kind String, and all other rows as they are. The reply is the
-// error if the string is too long for a reply. A String never is, wherever a node has it: proto-max-bulk-len may be higher.
+// wholeMax returns the length of the longest chunked string that a command assembles in memory. That is MaxStringBytes, which
+// is half of the smallest bound on a unit, unless a test has scaled the bounds down.
+func wholeMax(tx *fsm.Txn) int64 {
+	if maximum := tx.UnitBytes(); maximum > 0 {
+		return min(maximum/2, MaxStringBytes)
+	}
+	return MaxStringBytes
+}
+
+// whole assembles a chunked string into a row of Kind String, and returns all other rows unchanged. The reply is an error if
+// the string is too long to assemble. A row of Kind String is never refused, however this node stores it, because
+// proto-max-bulk-len may allow longer values.
 func whole(tx *fsm.Txn, key []byte, row *fsm.Row) (*fsm.Row, resp.Reply) {
 	if row == nil || row.Kind != fsm.LongString {
 		return row, resp.Reply{}
 	}
 	s := tx.LongString(key, row)
-	if s.Len() > MaxStringBytes && s.InChunks() {
+	if s.Len() > wholeMax(tx) && s.InChunks() {
 		return nil, errTooLong
 	}
 	return &fsm.Row{Kind: fsm.String, Value: s.Read(0, s.Len()), ExpireAt: row.ExpireAt, Version: row.Version}, resp.Reply{}
@@ -67,13 +78,13 @@ func textReply(tx *fsm.Txn, key []byte, row *fsm.Row) resp.Reply {
 		return resp.NewBulk(row.Value)
 	}
 	s := tx.LongString(key, row)
-	return rangeReply(s, 0, s.Len())
+	return rangeReply(tx, s, 0, s.Len())
 }
 
-// rangeReply answers with the bytes from to to-1 of a string, or with an error if they are too many to be held in memory and
-// can't be read while the reply is written. As in whole, that is only about strings in chunks.
-func rangeReply(s *fsm.LongStringValue, from, to int64) resp.Reply {
-	if to-from > MaxStringBytes && s.InChunks() && !s.Streams() {
+// rangeReply replies with the bytes [from, to) of a string. It returns an error if the range is too long to hold in memory and
+// can't be streamed. As in whole, the limit applies to chunked strings only.
+func rangeReply(tx *fsm.Txn, s *fsm.LongStringValue, from, to int64) resp.Reply {
+	if to-from > wholeMax(tx) && s.InChunks() && !s.Streams() {
 		return errTooLong
 	}
 	return s.Reply(from, to)
@@ -121,8 +132,8 @@ func longBitField(tx *fsm.Txn, key []byte, row *fsm.Row, ops []fieldOp, lastBit 
 	return resp.NewArray(replies)
 }
 
-// eachBits calls fn with the parts of a string that have the bits from to end-1, and with the first and the last bit
-// of them in each part, until it returns false.
+// eachBits calls fn for each chunk of a string that overlaps the bits [from, end), with the range of those bits inside the
+// chunk, until fn returns false.
 func eachBits(s *fsm.LongStringValue, from, end int64, fn func(part []byte, from, end int64) bool) {
 	if from >= end {
 		return

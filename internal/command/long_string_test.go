@@ -72,7 +72,7 @@ func longStringCalls(rnd *rand.Rand) []func() []string {
 // version 1, where they are in one piece.
 func TestLongStringsAnswerAsShortOnes(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 8))
-	whole, chunked := newMachine(t), newMachine(t)
+	whole, chunked := newFirstMachine(t), newFirstMachine(t)
 	chunked.do("SETVERSION 2")
 	calls := longStringCalls(rnd)
 	for _, m := range []*machine{whole, chunked} {
@@ -97,7 +97,7 @@ func TestLongStringsAnswerAsShortOnes(t *testing.T) {
 
 // TestLongStringLimits checks the lengths up to which strings grow from version 2 on.
 func TestLongStringLimits(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("SETVERSION 2")
 	m.expect(
 		"SETBIT s 4294967295 1", ":0",
@@ -117,7 +117,7 @@ func TestLongStringLimits(t *testing.T) {
 // TestLongStringsAreReadWhileTheyAreSent compares replies that are made while they are sent with the strings. These change
 // meanwhile.
 func TestLongStringsAreReadWhileTheyAreSent(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("SETVERSION 2")
 	text := func(n int) string {
 		b := make([]byte, n)
@@ -166,7 +166,7 @@ func bulk(s string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(s), s) }
 
 // TestLongStringsInTransactions: reads between writes see the writes before them, and hold only what is in memory anyway.
 func TestLongStringsInTransactions(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("SETVERSION 2")
 	old, fresh := strings.Repeat("o", 2<<20), strings.Repeat("n", 2<<20)
 	m.write("SET", "a", old)
@@ -194,7 +194,7 @@ func TestLongBitOp(t *testing.T) {
 		}
 		return string(b)
 	}
-	whole, chunked := newMachine(t), newMachine(t)
+	whole, chunked := newFirstMachine(t), newFirstMachine(t)
 	chunked.do("SETVERSION 2")
 	a, b := text(3<<19+5), text(5<<18+2)
 	for _, m := range []*machine{whole, chunked} {
@@ -213,7 +213,7 @@ func TestLongBitOp(t *testing.T) {
 
 // TestBitOpLimit makes a string that is longer than an argument may be.
 func TestBitOpLimit(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("SETVERSION 2")
 	m.expect(
 		"SETBIT a 800000000 1", ":0",
@@ -226,7 +226,7 @@ func TestBitOpLimit(t *testing.T) {
 
 // TestDumpOfLongStrings restores what DUMP makes of strings while it sends them, and of one that it compresses.
 func TestDumpOfLongStrings(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("SETVERSION 2")
 	rnd := rand.New(rand.NewPCG(3, 3))
 	noise := make([]byte, 3<<20)
@@ -261,7 +261,7 @@ func TestDumpOfLongStrings(t *testing.T) {
 
 // TestLargeOldValues: a transaction that replaces large strings holds none of them, and answers with all.
 func TestLargeOldValues(t *testing.T) {
-	m, other := newMachine(t), newMachine(t)
+	m, other := newFirstMachine(t), newFirstMachine(t)
 	text := strings.Repeat("old", 1<<20)
 	calls := []string{"GETDEL a", "GETSET b new", "SET c new GET", "APPEND d x", "SETBIT e 7 0", "SET f new XX", "EXPIRE g 100"}
 	for _, m := range []*machine{m, other} {
@@ -302,7 +302,7 @@ func TestLargeOldValues(t *testing.T) {
 
 // TestReturnedStringsHaveABound: strings in chunks are held in memory by replies that come with writes.
 func TestReturnedStringsHaveABound(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("SETVERSION 2")
 	m.do("SETBIT s 480000000 1")
 	execute := func(lines ...string) *fsm.Request {

@@ -43,7 +43,7 @@ func longMachine(t *testing.T) *machine {
 	return m
 }
 
-// isStreamed says whether a reply, or one inside of it, is made while it is sent.
+// isStreamed reports whether a reply, or one inside of it, is made while it is sent.
 func isStreamed(r *resp.Reply) bool {
 	return r.Stream != nil || slices.ContainsFunc(r.Elems, func(e resp.Reply) bool { return isStreamed(&e) })
 }
@@ -51,6 +51,7 @@ func isStreamed(r *resp.Reply) bool {
 // TestLongReplies compares replies that are created while they are sent with those that are created as a
 // whole, as in a transaction that writes.
 func TestLongReplies(t *testing.T) {
+	skipIfShort(t)
 	m := longMachine(t)
 	for _, line := range []string{
 		"MGET s0 s1 none l s2 s0", "LRANGE l 0 -1", "LRANGE l 7 -9",

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -32,15 +33,28 @@ type machine struct {
 	failed bool // an entry could not be applied: the state machine has stopped
 }
 
+// newMachine returns a machine of the newest cluster version, which has all commands.
 func newMachine(t testing.TB, custom ...Spec) *machine {
+	t.Helper()
+	return newMachineWith(t, fsm.Options{Version: gate.Next}, custom...)
+}
+
+// newFirstMachine returns a machine of the first cluster version, which a test can raise with SETVERSION.
+func newFirstMachine(t testing.TB, custom ...Spec) *machine {
+	t.Helper()
+	return newMachineWith(t, fsm.Options{}, custom...)
+}
+
+// newMachineWith is newMachine with sizes, bounds or a version of its own.
+func newMachineWith(t testing.TB, o fsm.Options, custom ...Spec) *machine {
 	t.Helper()
 	table, err := NewTable(custom...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := &machine{t: t, table: table, now: startTime}
-	state, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Dir: "state", Exec: table.Exec, Observer: &m.observed,
-		Logger: quiet{}})
+	o.FS, o.Dir, o.Exec, o.Observer, o.Logger = vfs.NewMem(), "state", table.Exec, &m.observed, quiet{}
+	state, err := fsm.Open(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,6 +65,14 @@ func newMachine(t testing.TB, custom ...Spec) *machine {
 		}
 	})
 	return m
+}
+
+// skipIfShort skips a test that takes seconds to build its large values.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("builds large values")
+	}
 }
 
 // quiet is a logger that panics on errors and drops everything else.

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// copier copies short texts into common memory. A member of a collection is part of a page, of which it would keep
-// all bytes in use.
+// copier copies short strings into shared blocks. A member of a collection points into a page, and would otherwise pin the
+// whole page.
 type copier struct{ free []byte }
 
 const (
@@ -29,7 +29,7 @@ func (c *copier) clone(b []byte) []byte {
 	return c.free[start:len(c.free):len(c.free)]
 }
 
-// members are different members in the order in which they were added. A map of strings would take twice the memory.
+// members is a set of strings in insertion order. A map of strings would take twice the memory.
 type members struct {
 	all    [][]byte
 	slots  []uint32 // hash table of indexes in all, plus one; the length is a power of two

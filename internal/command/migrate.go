@@ -7,7 +7,9 @@ import (
 )
 
 var migrateCommands = []Spec{
-	{Name: "MIGRATE", Arity: -6, Flags: Write | AtNode,
+	{Name: "MIGRATE", Arity: -6, Syntax: "host port (key-selector: key | empty-string=\"\") destination-db timeout:integer [COPY] [REPLACE] " +
+		"[authentication: AUTH auth=password | AUTH2 (username password)] [KEYS keys=key...]",
+		Flags: Write | AtNode,
 		Keys: Keys{{Flags: KeyRW | KeyAccess | KeyDelete, First: 3, Step: 1},
 			{Flags: KeyRW | KeyAccess | KeyDelete | KeyIncomplete, Keyword: "KEYS", First: -2, Last: -1, Step: 1}},
 		KeysOf:   migrateKeys,
@@ -63,11 +65,8 @@ func ParseMigrate(args [][]byte) (m Migration, bad resp.Reply) {
 			return m, errSyntax
 		}
 	}
-	var ok [2]bool
-	m.Timeout, ok[0] = parseInt(args[5])
-	m.DB, ok[1] = parseInt(args[4])
-	if !ok[0] || !ok[1] {
-		return m, errNotInteger
+	if m.DB, m.Timeout, bad = parseIntPair(args[4:]); bad.IsError() {
+		return m, bad
 	}
 	if m.Timeout <= 0 {
 		m.Timeout = defaultTimeout

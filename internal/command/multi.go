@@ -18,7 +18,7 @@ var transactionCommands = []Spec{
 			"The size of a transaction is limited to that of one request (proto-max-bulk-len plus 1 MB)."},
 	{Name: "DISCARD", Arity: 1, Flags: multiFlags, Category: CategoryTransactions, Since: "2.0.0",
 		Complexity: "O(N), N queued calls", Summary: "Forgets the queued calls and the watched keys."},
-	{Name: "WATCH", Arity: -2, Flags: multiFlags, Keys: Keys{{Flags: KeyRO, First: 1, Last: -1, Step: 1}},
+	{Name: "WATCH", Arity: -2, Syntax: "key...", Flags: multiFlags, Keys: Keys{{Flags: KeyRO, First: 1, Last: -1, Step: 1}},
 		Category: CategoryTransactions, Since: "2.2.0", Complexity: "O(N), N keys",
 		Summary: "Has the next EXEC do nothing if one of the keys has changed by then.",
 		Differs: "Misses two changes: a key that did not exist and was created and deleted again in one step of this node, and a " +

@@ -4,14 +4,14 @@ package command
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
-// A build of the next version has one command that came with it, to try an upgrade before there is one: see
-// test/cluster.
+// A build with the tag nextversion has one command of a future cluster version, so that test/cluster can try an upgrade to it.
 func init() {
 	stringCommands = append(stringCommands, Spec{Name: "NEXTSET", Arity: 3, Flags: Write, Category: CategoryString,
-		Keys: Keys{{First: 1, Step: 1}}, Since: "next", Summary: "Sets a key, in the next version.", Version: 3, Run: nextSet})
+		Keys: Keys{{First: 1, Step: 1}}, Since: "next", Summary: "Sets a key, in the next version.", Version: gate.Next + 1, Run: nextSet})
 }
 
 func nextSet(tx *fsm.Txn, args [][]byte) resp.Reply {

@@ -1,5 +1,7 @@
 package command
 
+import "redoubt/internal/gate"
+
 // serverCommands are commands for the node as a whole.
 var serverCommands = []Spec{
 	{Name: "CONFIG", Arity: -2, Category: CategoryServer, Since: "2.0.0",
@@ -10,11 +12,10 @@ var serverCommands = []Spec{
 			"SET <parameter> <value> [<parameter> <value> ...]", "    Changes parameters.",
 		},
 		Sub: []Spec{
-			{Name: "CONFIG GET", Arity: -3, Flags: clientAdminFlags, Category: CategoryServer,
+			{Name: "CONFIG GET", Arity: -3, Syntax: "parameter...", Flags: clientAdminFlags, Category: CategoryServer,
 				Since: "2.0.0", Complexity: "O(N), N parameters",
 				Summary: "Returns configuration parameters."},
-			{Name: "CONFIG HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryServer,
-				Since: "5.0.0", Complexity: "O(1)", Summary: "Lists the subcommands."},
+			helpSpec("CONFIG", CategoryServer, "5.0.0"),
 			{Name: "CONFIG RESETSTAT", Arity: 2, Flags: clientAdminFlags, Category: CategoryServer,
 				Since: "2.0.0", Complexity: "O(1)", Tips: tipsNodes,
 				Summary: "Sets the counters of INFO to zero."},
@@ -22,14 +23,14 @@ var serverCommands = []Spec{
 				Since: "2.8.0", Complexity: "O(1)", Tips: tipsNodes,
 				Summary: "Stores changes by CONFIG SET in the settings file.",
 				Differs: "Writes no passwords."},
-			{Name: "CONFIG SET", Arity: -4, Flags: clientAdminFlags, Category: CategoryServer,
+			{Name: "CONFIG SET", Arity: -4, Syntax: "(data: parameter value)...", Flags: clientAdminFlags, Category: CategoryServer,
 				Since: "2.0.0", Complexity: "O(N), N parameters", Tips: tipsNodes,
 				Summary: "Changes configuration parameters.",
 				Differs: "Changes this node until it stops. These parameters are changed for all nodes and for good: `requirepass`, `appendfsync`, `maxmemory`, " +
 					"`maxmemory-policy`, `maxmemory-samples`, `lfu-*`, `lua-instruction-limit`, `notify-keyspace-events`, and the limits of " +
 					"encodings (`*-max-listpack-*`, `set-max-intset-entries`, `stream-node-max-*`, `hll-sparse-max-bytes`)."},
 		}},
-	{Name: "INFO", Arity: -1, Flags: Loading | Stale, Category: CategoryServer,
+	{Name: "INFO", Arity: -1, Syntax: "[section...]", Flags: Loading | Stale, Category: CategoryServer,
 		ACLCategories: ACLDangerous, Since: "1.0.0", Complexity: "O(1)",
 		Tips: []string{"nondeterministic_output", "request_policy:all_shards",
 			"response_policy:special"},
@@ -41,11 +42,13 @@ var serverCommands = []Spec{
 		Summary: "Returns the role of the node in its cluster."},
 	{Name: "TIME", Arity: 1, Flags: Loading | Stale | Fast, Category: CategoryServer,
 		Since: "2.6.0", Complexity: "O(1)", Tips: tipsTime, Summary: "Returns the node's time."},
-	{Name: "WAIT", Arity: 3, Category: CategoryGeneric, ACLCategories: ACLConnection, Since: "3.0.0",
+	{Name: "WAIT", Arity: 3, Syntax: "numreplicas timeout:integer",
+		Category: CategoryGeneric, ACLCategories: ACLConnection, Since: "3.0.0",
 		Complexity: "O(1)", Tips: []string{"request_policy:all_shards", "response_policy:agg_min"},
 		Summary: "Waits until so many other nodes have the connection's writes.",
 		Differs: "Works on every node. It is not needed for safety: a write is answered when a majority has it."},
-	{Name: "WAITAOF", Arity: 4, Flags: NoScript, Category: CategoryGeneric, ACLCategories: ACLConnection, Since: "7.2.0",
+	{Name: "WAITAOF", Arity: 4, Syntax: "numlocal numreplicas timeout:integer",
+		Flags: NoScript, Category: CategoryGeneric, ACLCategories: ACLConnection, Since: "7.2.0",
 		Complexity: "O(1)", Tips: []string{"request_policy:all_shards", "response_policy:agg_min"},
 		Summary: "Waits until so many nodes have the connection's writes on disk.",
 		Differs: "Works on every node. Only with `appendfsync everysec` it makes a write safer."},
@@ -56,30 +59,31 @@ var serverCommands = []Spec{
 		Category: CategoryServer, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Takes a snapshot and waits for it.",
 		Differs: "Other calls are served meanwhile. Durability does not depend on snapshots."},
-	{Name: "BGSAVE", Arity: -1, Flags: Admin | NoScript | NoAsyncLoading, Category: CategoryServer,
+	{Name: "BGSAVE", Arity: -1, Syntax: "[SCHEDULE]", Flags: Admin | NoScript | NoAsyncLoading, Category: CategoryServer,
 		Since: "1.0.0", Complexity: "O(1)", Summary: "Takes a snapshot in the background."},
-	{Name: "BGREWRITEAOF", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading, Version: 2, Category: CategoryServer,
+	{Name: "BGREWRITEAOF", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading, Version: gate.Redis8, Category: CategoryServer,
 		Since: "1.0.0", Complexity: "O(1)", Summary: "Takes a snapshot in the background, so that the log may become shorter."},
-	{Name: "LOLWUT", Arity: -1, Flags: Fast, Version: 2, Category: CategoryServer, ACLCategories: ACLRead, Since: "5.0.0",
+	{Name: "LOLWUT", Arity: -1, Syntax: "[VERSION version:integer]",
+		Flags: Fast, Version: gate.Redis8, Category: CategoryServer, ACLCategories: ACLRead, Since: "5.0.0",
 		Complexity: "O(1)", Summary: "Draws something, and tells the version of Redis.", Differs: "The picture is another one."},
-	{Name: "MODULE", Arity: -2, Version: 2, Category: CategoryServer, Since: "4.0.0", Complexity: "as the subcommand",
+	{Name: "MODULE", Arity: -2, Version: gate.Redis8, Category: CategoryServer, Since: "4.0.0", Complexity: "as the subcommand",
 		Summary: "Is about modules, of which there are none.",
 		Help:    []string{"LIST", "    Lists no modules: this server can't load any."},
 		Sub: []Spec{
-			{Name: "MODULE HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryServer, Since: "5.0.0", Complexity: "O(1)",
-				Summary: "Lists the subcommands."},
+			helpSpec("MODULE", CategoryServer, "5.0.0"),
 			{Name: "MODULE LIST", Arity: 2, Flags: Admin | NoScript, Category: CategoryServer, Since: "4.0.0", Complexity: "O(1)",
 				Tips: []string{"nondeterministic_output_order"}, Summary: "Lists the modules: none."},
 		}},
-	{Name: "SHUTDOWN", Arity: -1, Flags: Admin | NoScript | Loading | Stale | NoMulti | AllowBusy,
+	{Name: "SHUTDOWN", Arity: -1, Syntax: "[save-selector: NOSAVE | SAVE] [NOW] [FORCE] [ABORT]",
+		Flags:    Admin | NoScript | Loading | Stale | NoMulti | AllowBusy,
 		Category: CategoryServer, Since: "1.0.0", Complexity: "O(1)", Summary: "Stops this node.",
 		Differs: "SAVE and NOSAVE have no effect: no acknowledged write is lost."},
-	{Name: "DEBUG", Arity: -2, Flags: Admin | NoScript | Loading | Stale, Category: CategoryServer,
+	{Name: "DEBUG", Arity: -2, Syntax: "subcommand [arg...]", Flags: Admin | NoScript | Loading | Stale, Category: CategoryServer,
 		Since: "1.0.0", Complexity: "as the subcommand", Summary: "Helps with tests.",
 		Differs: "Has only a few subcommands."},
 	{Name: "RAFT", Arity: -2, Category: CategoryServer, Since: "0.1.0",
 		Complexity: "as the subcommand", Summary: "Looks at the cluster and administers it.",
-		NotInRedis: true,
+		Origin: RedoubtOnly,
 		Help: []string{
 			"ADD <id|*> <raft-address> [<client-address>] [LEARNER|VOTER]",
 			"    Adds a member, under that id or the next one, and returns the id. Start its node with --join.",
@@ -102,20 +106,22 @@ var serverCommands = []Spec{
 			"VERIFY", "    Compares all rows of this node with their sums, and returns the log index of what it read.",
 		},
 		Sub: []Spec{
-			raftSpec("ADD", -4, "Adds a member to the cluster."),
-			raftSpec("DEMOTE", 3, "Takes a member's vote."),
-			raftSpec("BACKUP", -3, "Reads a backup of the state in pieces."),
-			raftSpec("CHALLENGE", 3, "Begins the proof of the cluster secret by a new node."),
+			raftSpec("ADD", -4, "Adds a member to the cluster.").withSyntax("id raft-address [client-address] [role: LEARNER | VOTER]"),
+			raftSpec("DEMOTE", 3, "Takes a member's vote.").withSyntax("id"),
+			raftSpec("BACKUP", -3, "Reads a backup of the state in pieces.").
+				withSyntax("(operation: BEGIN | (read: READ handle offset) | END handle)"),
+			raftSpec("CHALLENGE", 3, "Begins the proof of the cluster secret by a new node.").withSyntax("nonce"),
 			raftSpec("HELP", 2, "Lists the subcommands."),
-			raftSpec("JOIN", -6, "Lets a new node join the cluster."),
-			raftSpec("LOG", 4, "Returns entries of this node's log."),
+			raftSpec("JOIN", -6, "Lets a new node join the cluster.").
+				withSyntax("raft-address client-address incarnation version:string [program] [proof: nonce challenge proof]"),
+			raftSpec("LOG", 4, "Returns entries of this node's log.").withSyntax("start:integer end:integer"),
 			raftSpec("NODES", 2, "Returns the members of the cluster."),
-			raftSpec("PROMOTE", 3, "Gives a learner a vote."),
-			raftSpec("REMOVE", 3, "Removes a member from the cluster."),
-			raftSpec("REPLACE", 4, "Lets a node that lost its data take its old place."),
+			raftSpec("PROMOTE", 3, "Gives a learner a vote.").withSyntax("id"),
+			raftSpec("REMOVE", 3, "Removes a member from the cluster.").withSyntax("id"),
+			raftSpec("REPLACE", 4, "Lets a node that lost its data take its old place.").withSyntax("id incarnation"),
 			raftSpec("SNAPSHOT", 2, "Takes a snapshot."),
 			raftSpec("STATUS", 2, "Returns the state of this node."),
-			raftSpec("TRANSFER", -2, "Hands leadership to another member."),
+			raftSpec("TRANSFER", -2, "Hands leadership to another member.").withSyntax("[id]"),
 			raftSpec("VERIFY", 2, "Compares all rows of this node with their sums."),
 		}},
 }
@@ -123,7 +129,7 @@ var serverCommands = []Spec{
 // joinWords is the lowest number of words of a RAFT JOIN with a proof.
 const joinWords = 9
 
-// ProvesSecret says whether a call is part of the proof of the cluster secret, with which a new node
+// ProvesSecret reports whether a call is part of the proof of the cluster secret, with which a new node
 // authenticates instead of with a password. A node without a secret refuses it.
 func ProvesSecret(spec *Spec, args [][]byte) bool {
 	return spec.Name == "RAFT CHALLENGE" || spec.Name == "RAFT JOIN" && len(args) >= joinWords

@@ -18,7 +18,7 @@ type nodes struct {
 
 // newNodes returns nodes at the newest cluster version, whose programs have different commands.
 func newNodes(t *testing.T, version uint32, asked, other []Spec) *nodes {
-	n := &nodes{t: t, asked: newMachine(t, asked...), other: newMachine(t, other...)}
+	n := &nodes{t: t, asked: newFirstMachine(t, asked...), other: newFirstMachine(t, other...)}
 	if version > 1 {
 		n.do(&fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{SetVersionCall(version)}})
 	}
@@ -120,7 +120,7 @@ func TestNewerCommandsAreUnknown(t *testing.T) {
 // TestNewerOptionsAreUnknown calls a command with an option that came with a later version than the command.
 func TestNewerOptionsAreUnknown(t *testing.T) {
 	versionOf := func(args [][]byte) uint32 { return map[bool]uint32{true: 3}[len(args) > 1] }
-	m := newMachine(t, Spec{Name: "OWN.PUT", Arity: -1, Flags: Write, VersionOf: versionOf,
+	m := newFirstMachine(t, Spec{Name: "OWN.PUT", Arity: -1, Flags: Write, VersionOf: versionOf,
 		Func: func(*Tx, [][]byte) resp.Reply { return resp.OK }})
 	m.expect("OWN.PUT", "+OK", "OWN.PUT NEW", "-ERR syntax error", "SETVERSION 3", "+OK", "OWN.PUT NEW", "+OK")
 }
@@ -146,7 +146,7 @@ func TestUseOfKeysIsNoState(t *testing.T) {
 // TestDescriptionsOfFirstVersion: scripts can store what COMMAND returns, also while nodes of the first release execute
 // the same log. The sums are those of that release. A change of a command's description needs a version.
 func TestDescriptionsOfFirstVersion(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	for call, want := range map[string]string{
 		"'command'":          "eff46e38e2929a1735e1bb74335d89c4ea17ea43",
 		"'command', 'count'": "d1c879f9a5f161de4aaa887f5d6791cc137fc1bf",
@@ -177,6 +177,7 @@ func TestStringsThatOneNodeHasInTheEngine(t *testing.T) {
 // TestStringsAboveTheDefaultLimit: with a higher proto-max-bulk-len, SET stores strings that commands could not build. All nodes
 // have to read them, also one that has them in the engine alone.
 func TestStringsAboveTheDefaultLimit(t *testing.T) {
+	skipIfShort(t)
 	n := newNodes(t, 2, nil, nil)
 	n.write([]string{"SET", "k", strings.Repeat("t", MaxStringBytes+1)})
 	if err := n.asked.fsm.Flush(); err != nil {
@@ -197,7 +198,7 @@ func TestCallsCostAlike(t *testing.T) {
 		inMemory.table.Find(args[1:]).Run(tx, args[1:])
 		return resp.NewInt(tx.Cost() - before)
 	}}
-	inMemory, inEngine = newMachine(t, cost), newMachine(t, cost)
+	inMemory, inEngine = newFirstMachine(t, cost), newFirstMachine(t, cost)
 	for _, m := range []*machine{inMemory, inEngine} {
 		m.expect("SETVERSION 2", "+OK")
 		storeSources(func(args ...string) { m.write(args...) })

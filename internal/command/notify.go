@@ -34,12 +34,7 @@ type collection interface {
 
 // deleteElements deletes elements of a collection, and returns the number of those that existed.
 func deleteElements(tx *fsm.Txn, class fsm.EventClass, event string, key []byte, from collection, elements [][]byte) resp.Reply {
-	deleted := int64(0)
-	for _, element := range elements {
-		if from.Delete(element) {
-			deleted++
-		}
-	}
+	deleted := countTrue(elements, from.Delete)
 	from.Save()
 	if deleted > 0 {
 		notifyRemoval(tx, class, event, key, from.Len())

@@ -48,7 +48,7 @@ func TestEventSettings(t *testing.T) {
 
 // TestEvents in test/compat omits the events of expired and evicted keys, whose time Redis does not define.
 func TestExpiredAndEvicted(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.observed.listens = true
 	for _, step := range []struct {
 		call, want string

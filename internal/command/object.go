@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype/registry"
 	"redoubt/internal/resp"
 )
 
@@ -17,27 +18,27 @@ var objectCommands = []Spec{
 			"REFCOUNT <key>", "    Returns the number of references to the value.",
 		},
 		Sub: []Spec{
-			{Name: "OBJECT ENCODING", Arity: 3, Flags: ReadOnly | NoKeyMisses, Keys: objectKey,
+			{Name: "OBJECT ENCODING", Arity: 3, Syntax: "key", Flags: ReadOnly | NoKeyMisses, Keys: objectKey,
 				Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.2.3", Complexity: "O(1)",
 				Tips:    tipsTime,
 				Summary: "Names the representation that Redis gives to such a value.",
 				Run:     cmdObjectEncoding,
 				Differs: "Depends on the value, not on the commands that made it: a string has the encoding that it gets from SET, and a " +
 					"list that has become small is a listpack again."},
-			{Name: "OBJECT FREQ", Arity: 3, Flags: ReadOnly | NoKeyMisses, Keys: objectKey,
+			{Name: "OBJECT FREQ", Arity: 3, Syntax: "key", Flags: ReadOnly | NoKeyMisses, Keys: objectKey,
 				Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "4.0.0", Complexity: "O(1)",
 				Tips:    tipsTime,
 				Summary: "Returns how often a key is used.", Run: cmdObjectFreq,
-				Differs: "Each node has its own count: of all writes, and of the reads that it has answered. It is 0 for a key that is " +
-					"not in the node's cache. Scripts and commands that write can't use it."},
-			{Name: "OBJECT IDLETIME", Arity: 3, Flags: ReadOnly | NoKeyMisses, Keys: objectKey,
+				Differs: "Each node has its own count: of all writes, and of the reads that it has answered. It is 0 for a key whose " +
+					"uses the node does not remember. Scripts and commands that write can't use it."},
+			{Name: "OBJECT IDLETIME", Arity: 3, Syntax: "key", Flags: ReadOnly | NoKeyMisses, Keys: objectKey,
 				Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.2.3", Complexity: "O(1)",
 				Tips:    tipsTime,
 				Summary: "Returns the seconds since a key was last used.",
 				Run:     cmdObjectIdleTime,
-				Differs: "Each node has its own time: since the last write, or the last read that it has answered. For a key that is " +
-					"not in the node's cache it is the time since the start of the node. Scripts and commands that write can't use it."},
-			{Name: "OBJECT REFCOUNT", Arity: 3, Flags: ReadOnly | NoKeyMisses, Keys: objectKey,
+				Differs: "Each node has its own time: since the last write, or the last read that it has answered. For a key whose " +
+					"uses the node does not remember it is the time since the start of the node. Scripts and commands that write can't use it."},
+			{Name: "OBJECT REFCOUNT", Arity: 3, Syntax: "key", Flags: ReadOnly | NoKeyMisses, Keys: objectKey,
 				Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.2.3", Complexity: "O(1)",
 				Tips:    tipsTime,
 				Summary: "Returns the number of references to a value.",
@@ -53,27 +54,11 @@ var objectCommands = []Spec{
 var objectKey = Keys{{Flags: KeyRO, First: 2, Step: 1}}
 
 const (
-	encodingInt    = "int"    // the decimal digits of an integer
-	encodingEmbStr = "embstr" // a string in one allocation with its header
-	encodingRaw    = "raw"
-
-	embStrBytesMax  = 44
 	sharedInts      = 10000 // Redis shares the objects of integers below this one
 	sharedRefCount  = math.MaxInt32
 	privateRefCount = 1
 	idlePerSecond   = 10 // of fsm.Usage
 )
-
-// encoding returns the encoding that Redis gives to a string that was set as a whole.
-func encoding(value []byte) string {
-	if _, ok := parseInt(value); ok {
-		return encodingInt
-	}
-	if len(value) <= embStrBytesMax {
-		return encodingEmbStr
-	}
-	return encodingRaw
-}
 
 // inspect returns the reply of f for the row of a key, or null if there is no such key.
 func inspect(tx *fsm.Txn, key []byte, f func(row *fsm.Row) resp.Reply) resp.Reply {
@@ -86,21 +71,7 @@ func inspect(tx *fsm.Txn, key []byte, f func(row *fsm.Row) resp.Reply) resp.Repl
 
 func cmdObjectEncoding(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return inspect(tx, args[2], func(row *fsm.Row) resp.Reply {
-		switch row.Kind {
-		case fsm.Hash:
-			return resp.NewBulkString(hashEncoding(tx.Hash(args[2], row)))
-		case fsm.List:
-			return resp.NewBulkString(listEncoding(tx.List(args[2], row)))
-		case fsm.Set:
-			return resp.NewBulkString(setEncoding(tx.Set(args[2], row)))
-		case fsm.ZSet:
-			return resp.NewBulkString(zsetEncoding(tx.ZSet(args[2], row)))
-		case fsm.Stream:
-			return resp.NewBulkString("stream")
-		case fsm.LongString:
-			return resp.NewBulkString(encodingRaw)
-		}
-		return resp.NewBulkString(encoding(row.Value))
+		return resp.NewBulkString(registry.Of(row.Kind).Encoding(fsm.StoreOf(tx), args[2], row))
 	})
 }
 

@@ -36,13 +36,14 @@ const onceArgs = 4
 // onceCommands let clients repeat a write without executing it twice. See docs/adr/0018-sessions.md.
 func onceCommands(t *versionTable) []Spec {
 	return []Spec{
-		{Name: "ONCE", Arity: -onceArgs - 1, Flags: Write | NoScript, Keys: Keys{{Unknown: true}},
+		{Name: "ONCE", Arity: -onceArgs - 1, Syntax: "session sequence acknowledged command [arg...]",
+			Flags: Write | NoScript, Keys: Keys{{Unknown: true}},
 			Category: CategoryGeneric, Since: "0.4.0", Complexity: "as the command, and O(N) in the replies that the session keeps",
 			Summary: "Executes a command that writes for a session, under a sequence number, and forgets the replies up to an " +
 				"acknowledged one. If that number was executed before, it returns the reply from then.",
-			Run: t.once, KeysOf: t.keysOfONCE, Wrapped: t.wrappedInONCE, wrappedAt: onceArgs, NotInRedis: true},
+			Run: t.once, KeysOf: t.keysOfONCE, Wrapped: t.wrappedInONCE, wrappedAt: onceArgs, Origin: RedoubtOnly},
 		{Name: "SESSION", Arity: -2, Category: CategoryGeneric, Since: "0.4.0",
-			Complexity: "as the subcommand", Summary: "Manages the sessions of ONCE.", NotInRedis: true,
+			Complexity: "as the subcommand", Summary: "Manages the sessions of ONCE.", Origin: RedoubtOnly,
 			Help: []string{
 				"OPEN <name> [TTL <milliseconds>]", "    Opens a session, or goes on with it. Returns the highest number executed.",
 				"CLOSE <name>", "    Forgets a session.",
@@ -50,18 +51,18 @@ func onceCommands(t *versionTable) []Spec {
 				"COUNT", "    Returns the number of sessions.",
 			},
 			Sub: []Spec{
-				{Name: "SESSION OPEN", Arity: -3, Flags: Write | DenyOOM | Fast, Category: CategoryGeneric, Since: "0.4.0",
+				{Name: "SESSION OPEN", Arity: -3, Syntax: "session [TTL milliseconds]",
+					Flags: Write | DenyOOM | Fast, Category: CategoryGeneric, Since: "0.4.0",
 					Complexity: "O(1), mostly", Run: t.sessionOpen,
 					Summary: "Opens a session, which expires when it is not used for its time to live, or goes on with one, and returns " +
 						"the highest sequence number that it has executed."},
-				{Name: "SESSION CLOSE", Arity: 3, Flags: Write | Fast, Category: CategoryGeneric, Since: "0.4.0",
+				{Name: "SESSION CLOSE", Arity: 3, Syntax: "session", Flags: Write | Fast, Category: CategoryGeneric, Since: "0.4.0",
 					Complexity: "O(1)", Run: t.sessionClose, Summary: "Forgets a session."},
-				{Name: "SESSION INFO", Arity: 3, Flags: ReadOnly | Fast, Category: CategoryGeneric, Since: "0.4.0",
+				{Name: "SESSION INFO", Arity: 3, Syntax: "session", Flags: ReadOnly | Fast, Category: CategoryGeneric, Since: "0.4.0",
 					Complexity: "O(N) in the replies that are kept", Run: t.sessionInfo, Summary: "Describes a session."},
 				{Name: "SESSION COUNT", Arity: 2, Flags: ReadOnly | Fast, Category: CategoryGeneric, Since: "0.4.0",
 					Complexity: "O(1)", Run: cmdSessionCount, Summary: "Returns the number of sessions."},
-				{Name: "SESSION HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryGeneric, Since: "0.4.0",
-					Complexity: "O(1)", Summary: "Lists the subcommands."},
+				helpSpec("SESSION", CategoryGeneric, "0.4.0"),
 			}},
 	}
 }
@@ -139,7 +140,7 @@ func (t *versionTable) sessionKey(tx *fsm.Txn, name []byte) []byte {
 	owner := tx.Caller()
 	var born uint64
 	if owner != "" {
-		if u := t.userOf(tx, owner); u != nil && u.Unlimited() {
+		if u := t.users.lookup(tx, owner); u != nil && u.Unlimited() {
 			owner = ""
 		} else if u != nil {
 			born = u.Born
@@ -214,10 +215,7 @@ func (t *versionTable) sessionOpen(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func (t *versionTable) sessionClose(tx *fsm.Txn, args [][]byte) resp.Reply {
-	if tx.DropSession(t.sessionKey(tx, args[2])) {
-		return resp.NewInt(1)
-	}
-	return resp.NewInt(0)
+	return boolReply(tx.DropSession(t.sessionKey(tx, args[2])))
 }
 
 func (t *versionTable) sessionInfo(tx *fsm.Txn, args [][]byte) resp.Reply {

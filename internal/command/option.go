@@ -138,3 +138,10 @@ func (o *stringOptions) addOptionOfGETEX(arg []byte) bool {
 	o.persist = true
 	return true
 }
+
+// timeArgument describes the time that a command such as EXPIRE or HPEXPIREAT takes as its second argument.
+type timeArgument struct {
+	command string // in lower case, for error messages
+	mode    expiryMode
+	unit    int64 // in milliseconds
+}

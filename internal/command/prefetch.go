@@ -1,13 +1,14 @@
 package command
 
-import "redoubt/fsm"
+import (
+	"redoubt/fsm"
+	"redoubt/internal/datatype/registry"
+)
 
-// elementArgs says which arguments of a command are names of elements: the index of the first one, which
-// counts from the end of the call if it is negative, and the distance to the next one; 0: there is only one.
-var elementArgs = map[string][2]int{
-	"HDEL": {2, 1}, "HINCRBY": {2, 0}, "HINCRBYFLOAT": {2, 0}, "HMSET": {2, 2}, "HSET": {2, 2}, "HSETNX": {2, 0},
-	"SADD": {2, 1}, "SREM": {2, 1},
-	"GEOADD": {-1, -3}, "ZADD": {-1, -2}, "ZINCRBY": {3, 0}, "ZREM": {2, 1},
+// elementArgs locates the arguments of a call that name elements. The zero value means that there are none.
+type elementArgs struct {
+	first int // the index of the first one; a negative index counts from the end of the call
+	step  int // the distance to the next one, or 0 if there is only one
 }
 
 // Prefetches returns functions that read what a call will need from disk into the cache. It is the Prefetcher
@@ -17,8 +18,8 @@ func (t *Table) Prefetches(args [][]byte) (reads []fsm.Prefetch) {
 	if spec == nil || spec.CheckArity(args).IsError() {
 		return nil
 	}
-	if at, ok := elementArgs[spec.Name]; ok {
-		return prefetchElements(args, at[0], at[1])
+	if spec.Elements.first != 0 {
+		return prefetchElements(args, spec.Elements.first, spec.Elements.step)
 	}
 	for _, k := range spec.CallKeys(args) {
 		key, replaced := args[k.Index], k.Flags&(KeyOW|KeyRM) != 0 && k.Flags&KeyInsert == 0
@@ -52,17 +53,8 @@ func prefetchElements(args [][]byte, at, step int) (reads []fsm.Prefetch) {
 
 // prefetchElement reads the page that has an element.
 func prefetchElement(tx *fsm.Txn, key, name []byte) {
-	row := tx.Peek(key)
-	if !row.InPages() {
-		return
-	}
-	switch row.Kind {
-	case fsm.Hash:
-		tx.Hash(key, row).Get(name)
-	case fsm.Set:
-		tx.Set(key, row).Has(name)
-	case fsm.ZSet:
-		tx.ZSet(key, row).Rank(name)
+	if row := tx.Peek(key); row.InPages() && registry.Of(row.Kind).Prefetch != nil {
+		registry.Of(row.Kind).Prefetch(fsm.StoreOf(tx), key, row, name)
 	}
 }
 

@@ -8,16 +8,21 @@ const (
 )
 
 var pubSubCommands = []Spec{
-	pubSubSpec("PSUBSCRIBE", -2, "2.0.0", "Subscribes the connection to the channels that match patterns.", cutOff),
-	pubSubSpec("PUNSUBSCRIBE", -1, "2.0.0", "Ends subscriptions to patterns, or all of them.", ""),
-	pubSubSpec("SUBSCRIBE", -2, "2.0.0", "Subscribes the connection to channels.", cutOff),
-	pubSubSpec("UNSUBSCRIBE", -1, "2.0.0", "Ends subscriptions to channels, or all of them.", ""),
-	shardSpec(pubSubSpec("SSUBSCRIBE", -2, "7.0.0", "Subscribes the connection to shard channels.", cutOff)),
-	shardSpec(pubSubSpec("SUNSUBSCRIBE", -1, "7.0.0", "Ends subscriptions to shard channels, or all of them.", "")),
+	pubSubSpec("PSUBSCRIBE", -2, "2.0.0", "Subscribes the connection to the channels that match patterns.", cutOff).
+		withSyntax("pattern..."),
+	pubSubSpec("PUNSUBSCRIBE", -1, "2.0.0", "Ends subscriptions to patterns, or all of them.", "").withSyntax("[pattern...]"),
+	pubSubSpec("SUBSCRIBE", -2, "2.0.0", "Subscribes the connection to channels.", cutOff).withSyntax("channel..."),
+	pubSubSpec("UNSUBSCRIBE", -1, "2.0.0", "Ends subscriptions to channels, or all of them.", "").withSyntax("[channel...]"),
+	shardSpec(pubSubSpec("SSUBSCRIBE", -2, "7.0.0", "Subscribes the connection to shard channels.", cutOff)).
+		withSyntax("shardchannel..."),
+	shardSpec(pubSubSpec("SUNSUBSCRIBE", -1, "7.0.0", "Ends subscriptions to shard channels, or all of them.", "")).
+		withSyntax("[shardchannel...]"),
 
-	{Name: "PUBLISH", Arity: 3, Flags: PubSub | Loading | Stale | Fast, Category: CategoryPubSub, Since: "2.0.0",
+	{Name: "PUBLISH", Arity: 3, Syntax: "channel message",
+		Flags: PubSub | Loading | Stale | Fast, Category: CategoryPubSub, Since: "2.0.0",
 		Complexity: "O(N+M), N subscribers of the channel, M patterns", Summary: "Sends a message to the subscribers of a channel."},
-	{Name: "SPUBLISH", Arity: 3, Flags: PubSub | Loading | Stale | Fast, Category: CategoryPubSub, Since: "7.0.0",
+	{Name: "SPUBLISH", Arity: 3, Syntax: "shardchannel message",
+		Flags: PubSub | Loading | Stale | Fast, Category: CategoryPubSub, Since: "7.0.0",
 		Keys:       oneKey(NotKey),
 		Complexity: "O(N), N subscribers of the channel", Summary: "Sends a message to the subscribers of a shard channel."},
 	{Name: "PUBSUB", Arity: -2, Category: CategoryPubSub, Since: "2.8.0", Complexity: "as the subcommand",
@@ -36,13 +41,12 @@ var pubSubCommands = []Spec{
 			"    Return the number of subscribers for the specified shard level channel(s)",
 		},
 		Sub: []Spec{
-			pubSubLook("CHANNELS", -2, "2.8.0", "Lists the channels that have subscribers."),
-			{Name: "PUBSUB HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryPubSub, Since: "6.2.0", Complexity: "O(1)",
-				Summary: "Lists the subcommands."},
+			pubSubLook("CHANNELS", -2, "2.8.0", "Lists the channels that have subscribers.").withSyntax("[pattern]"),
+			helpSpec("PUBSUB", CategoryPubSub, "6.2.0"),
 			pubSubLook("NUMPAT", 2, "2.8.0", "Counts the patterns that have subscribers."),
-			pubSubLook("NUMSUB", -2, "2.8.0", "Counts the subscribers of channels."),
-			pubSubLook("SHARDCHANNELS", -2, "7.0.0", "Lists the shard channels that have subscribers."),
-			pubSubLook("SHARDNUMSUB", -2, "7.0.0", "Counts the subscribers of shard channels."),
+			pubSubLook("NUMSUB", -2, "2.8.0", "Counts the subscribers of channels.").withSyntax("[channel...]"),
+			pubSubLook("SHARDCHANNELS", -2, "7.0.0", "Lists the shard channels that have subscribers.").withSyntax("[pattern]"),
+			pubSubLook("SHARDNUMSUB", -2, "7.0.0", "Counts the subscribers of shard channels.").withSyntax("[shardchannel...]"),
 		}},
 }
 

@@ -5,7 +5,7 @@ import "testing"
 // The replies are those of Redis 8.6.
 
 func TestMSetEX(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK",
 		"MSETEX 2 a 1 b 2", ":1", "MSETEX 2 a 1 c 2 NX", ":0", "MSETEX 2 a 1 c 2 XX", ":0", "EXISTS c", ":0",
 		"MSETEX 2 a 3 b 4 EX 100 XX", ":1", "TTL a", ":100", "MSETEX 2 a 1 b 2 KEEPTTL", ":1", "TTL b", ":100",
@@ -20,7 +20,7 @@ func TestMSetEX(t *testing.T) {
 }
 
 func TestBitOpOfRedis8(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	set := func(key string, value ...byte) {
 		t.Helper()
 		if reply, err := m.try([][]byte{[]byte("SET"), []byte(key), value}); err != nil || reply.IsError() {

@@ -2,22 +2,23 @@ package command
 
 import (
 	"bytes"
-	"math"
 	"strconv"
 	"strings"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype/registry"
+	"redoubt/internal/gate"
 	"redoubt/internal/glob"
 	"redoubt/internal/resp"
 )
 
 var scanCommands = []Spec{
-	{Name: "KEYS", Arity: 2, Flags: ReadOnly | Scan,
+	{Name: "KEYS", Arity: 2, Syntax: "pattern", Flags: ReadOnly | Scan,
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace | ACLDangerous, Since: "1.0.0",
 		Complexity: "O(N), N keys of the database",
 		Tips:       []string{"request_policy:all_shards", "nondeterministic_output_order"},
 		Summary:    "Returns all keys that match a pattern.", Run: cmdKeys},
-	{Name: "SCAN", Arity: -2, Flags: ReadOnly | Scan,
+	{Name: "SCAN", Arity: -2, Syntax: "cursor [MATCH pattern] [COUNT count] [TYPE type]", Flags: ReadOnly | Scan,
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "2.8.0",
 		Complexity: "O(1) a call, O(N) for all, N keys of the database",
 		Tips: []string{"nondeterministic_output", "request_policy:special",
@@ -32,7 +33,7 @@ var scanCommands = []Spec{
 }
 
 func cmdKeys(tx *fsm.Txn, args [][]byte) resp.Reply {
-	var keys resp.List
+	keys := tx.NewList()
 	tx.Scan(0, func(key []byte, _ *fsm.Row) bool {
 		if glob.Match(args[1], key, false) {
 			keys.Add(resp.NewBulk(bytes.Clone(key)))
@@ -53,7 +54,7 @@ type scanOptions struct {
 // takeFlag reports whether an argument is one of the options that came with cluster version 2. They have no argument.
 func (o *scanOptions) takeFlag(tx *fsm.Txn, arg []byte) bool {
 	switch {
-	case tx.Version() < 2:
+	case tx.Version() < gate.Redis8:
 		return false
 	case isOption(arg, "NOVALUES"):
 		o.noValues = true
@@ -113,8 +114,8 @@ type showElement func(name []byte, rest ...resp.Reply) bool
 
 // elementScan executes HSCAN, SSCAN and ZSCAN. walk calls show for the elements from a cursor on, and returns
 // the next cursor.
-func elementScan[C interface{ Len() int64 }](tx *fsm.Txn, args [][]byte,
-	lookup func(tx *fsm.Txn, key []byte) (C, resp.Reply), walk func(c C, from uint64, show showElement) uint64) resp.Reply {
+func elementScan[C sized](tx *fsm.Txn, args [][]byte, lookup lookupFunc[C],
+	walk func(c C, from uint64, show showElement) uint64) resp.Reply {
 	cursor, ok := parseCursor(cString(args[2]))
 	if !ok {
 		return errCursor
@@ -135,11 +136,15 @@ func elementScan[C interface{ Len() int64 }](tx *fsm.Txn, args [][]byte,
 	case o.noScores && !isOption(args[0], "ZSCAN"):
 		return errSyntax
 	}
-	var elems resp.List
+	elems := tx.NewList()
 	var seen int64
 	next := walk(c, cursor, func(name []byte, rest ...resp.Reply) bool {
 		if o.pattern == nil || glob.Match(o.pattern, name, false) {
-			elems.Add(resp.NewBulk(name))
+			if o.noValues {
+				elems.Add(bulkWithout(name, rest[0].Bytes))
+			} else {
+				elems.Add(resp.NewBulk(name))
+			}
 			for _, r := range rest {
 				if !o.noValues && !o.noScores {
 					elems.Add(r)
@@ -147,7 +152,7 @@ func elementScan[C interface{ Len() int64 }](tx *fsm.Txn, args [][]byte,
 			}
 		}
 		seen++
-		return seen < o.count
+		return seen < o.count && !elems.HasEnough()
 	})
 	return resp.ArrayOf(resp.NewBulkString(strconv.FormatUint(next, 10)), elems.Reply(resp.Array))
 }
@@ -157,9 +162,9 @@ func (o *scanOptions) match(key []byte, row *fsm.Row) bool {
 		(o.typeName == nil || isType(o.typeName, row.Kind))
 }
 
-// isType says whether this is the name of a type, in any case.
+// isType reports whether this is the name of a type, in any case.
 func isType(name []byte, kind fsm.Kind) bool {
-	return strings.EqualFold(typeName(kind), string(cString(name)))
+	return strings.EqualFold(registry.Of(kind).Name, string(cString(name)))
 }
 
 func cmdScan(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -176,14 +181,14 @@ func cmdScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 	case o.noScores:
 		return errSyntax
 	}
-	var keys resp.List
+	keys := tx.NewList()
 	var seen int64
 	next := tx.Scan(cursor, func(key []byte, row *fsm.Row) bool {
 		if o.match(key, row) {
 			keys.Add(resp.NewBulk(bytes.Clone(key)))
 		}
 		seen++
-		return seen < o.count
+		return seen < o.count && !keys.HasEnough()
 	})
 	return resp.ArrayOf(resp.NewBulkString(strconv.FormatUint(next, 10)), keys.Reply(resp.Array))
 }
@@ -193,21 +198,7 @@ func parseCursor(b []byte) (uint64, bool) {
 	if len(b) == 0 {
 		return 0, true
 	}
-	digits := b
-	if b[0] == '-' || b[0] == '+' {
-		digits = b[1:]
-	}
-	var n uint64
-	for _, c := range digits {
-		if c < '0' || c > '9' || n > (math.MaxUint64-uint64(c-'0'))/10 {
-			return 0, false
-		}
-		n = n*10 + uint64(c-'0')
-	}
-	if b[0] == '-' {
-		n = -n
-	}
-	return n, len(digits) > 0
+	return strtoull(b)
 }
 
 func cmdRandomKey(tx *fsm.Txn, _ [][]byte) resp.Reply {

@@ -9,6 +9,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/command/running"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 	"redoubt/internal/script"
 )
@@ -34,8 +35,8 @@ const (
 	// stopsAttached is the number of calls of stop after which a read-only script releases the lock that
 	// delays the log's entries.
 	stopsAttached = 4
-	// leftAfter is from how many milliseconds on a read-only script ends if its client has left. One that has only ended its
-	// side of the connection still gets the replies to quicker ones.
+	// leftAfter is the run time in milliseconds after which a read-only script is stopped if its client has disconnected. A
+	// client that has only closed its sending side still gets the replies of quicker scripts.
 	leftAfter = 5000
 )
 
@@ -45,6 +46,7 @@ type scriptCall struct {
 	tx    *fsm.Txn
 	flags script.Flags
 	run   running.Run
+	slot  scriptSlot
 
 	readOnly bool // commands that write are refused
 	full     bool // commands with DenyOOM are refused until one has written
@@ -58,12 +60,14 @@ type scriptCall struct {
 var errScriptEnds = errors.New("the script has to end")
 
 // start runs a script or a function. c.flags must be set.
-func (c *scriptCall) start(ro bool, do func(o script.Options) resp.Reply) resp.Reply {
+func (c *scriptCall) start(ro bool, keys [][]byte, do func(o script.Options) resp.Reply) resp.Reply {
 	compat := c.flags&script.Compat != 0
 	c.readOnly = ro || !compat && c.flags&script.NoWrites != 0
 	full := c.tx.OverMemoryLimit()
 	switch {
 	case compat:
+	case c.tx.Clustered() && c.flags&script.NoCluster != 0:
+		return errScriptNoCluster
 	case ro && c.flags&script.NoWrites == 0:
 		return errScriptRO
 	case c.tx.RefusesWrites() && c.flags&script.NoWrites == 0:
@@ -72,9 +76,12 @@ func (c *scriptCall) start(ro bool, do func(o script.Options) resp.Reply) resp.R
 		return errScriptOOM
 	}
 	c.full = full && (compat || c.flags&script.AllowOOM == 0)
+	if c.tx.Clustered() {
+		c.slot = slotOfKeys(keys)
+	}
 	before := c.tx.Cost()
-	o := script.Options{Name: c.run.Name, Seed: c.tx.Rand(), Stop: c.stop, CountLoading: c.tx.Version() >= 2,
-		WrapInts: c.tx.Version() >= 2, Used: &c.used,
+	o := script.Options{Name: c.run.Name, Seed: c.tx.Rand(), Stop: c.stop, CountLoading: c.tx.Version() >= gate.ScriptRules,
+		WrapInts: c.tx.Version() >= gate.ScriptRules, Used: &c.used,
 		Limits: script.Limits{Instructions: math.MaxInt64}}
 	if c.tx.Replays() {
 		o.Seed = 0 // as in the versions of Redis that send scripts to their replicas
@@ -94,13 +101,13 @@ func (c *scriptCall) start(ro bool, do func(o script.Options) resp.Reply) resp.R
 	switch {
 	case c.needsLog:
 		return NeedsLog
-	case c.tx.CanWrite() && c.tx.Version() >= 2 && strings.HasPrefix(reply.Text, script.LimitText):
+	case c.tx.CanWrite() && c.tx.Version() >= gate.Bounds && strings.HasPrefix(reply.Text, script.LimitText):
 		c.tx.CutOff(errorf("%s, and has written nothing: see %s", reply.Text[len("ERR "):], raises(reply.Text)))
 	}
 	return reply
 }
 
-// raises returns the setting that raises the limit of an error.
+// raises returns the name of the setting that raises the limit named in an error.
 func raises(limit string) string {
 	if strings.HasSuffix(limit, "of memory") {
 		return "cache-bytes"
@@ -108,8 +115,8 @@ func raises(limit string) string {
 	return "lua-instruction-limit"
 }
 
-// guarded runs the script. A panic of the interpreter is a bug that occurs on all nodes alike: it becomes an
-// error reply. That of a command goes on: see runCommand.
+// guarded runs the script. A panic of the interpreter is a bug that occurs on all nodes alike, and becomes an error reply. A
+// panic of a command is passed on: see runCommand.
 func (c *scriptCall) guarded(do func() resp.Reply) (reply resp.Reply) {
 	defer func() {
 		if c.calling {
@@ -124,7 +131,7 @@ func (c *scriptCall) guarded(do func() resp.Reply) (reply resp.Reply) {
 
 func instructionLimit(s fsm.Settings) int64 {
 	switch {
-	case s.Instructions == 0 && s.Version >= 2:
+	case s.Instructions == 0 && s.Version >= gate.Bounds:
 		return defaultInstructions
 	case s.Instructions == 0:
 		return defaultInstructions1
@@ -132,8 +139,8 @@ func instructionLimit(s fsm.Settings) int64 {
 	return s.Instructions
 }
 
-// stop returns an error if the script takes too much, or was killed. The interpreter calls it regularly, and before the script
-// takes many more bytes. A script in the log never has to end, since nodes would end it at different instructions.
+// stop returns an error if the script uses too much memory or was killed. The interpreter calls it regularly, and before large
+// allocations. It never stops a script in the log, since the nodes would stop it at different instructions.
 func (c *scriptCall) stop(more int64) error {
 	c.stops++
 	switch {
@@ -183,6 +190,9 @@ func (c *scriptCall) answer(args [][]byte) resp.Reply {
 	case c.readOnly && (writes || mayReplicate[spec.Name]):
 		return errScriptReadOnly
 	case !c.tx.CanWrite() && (writes || spec.Name == "PUBLISH" || spec.Name == "SPUBLISH"):
+		if c.tx.Node().IsReadOnly() {
+			return ErrFollowing
+		}
 		c.needsLog = true
 		return NeedsLog
 	case blocks(spec, args):
@@ -191,6 +201,11 @@ func (c *scriptCall) answer(args [][]byte) resp.Reply {
 		return OutOfMemory
 	}
 	c.wrote = c.wrote || writes
+	if c.tx.Clustered() {
+		if refusal := c.checkSlot(spec, args); refusal.IsError() {
+			return refusal
+		}
+	}
 	reply := c.do(spec, args)
 	c.tx.TraceCall(args, &reply)
 	return reply
@@ -210,7 +225,7 @@ func (c *scriptCall) do(spec *Spec, args [][]byte) resp.Reply {
 func (c *scriptCall) runCommand(spec *Spec, args [][]byte) resp.Reply {
 	c.calling = true
 	defer func() {
-		if c.calling && c.tx.Version() >= 2 {
+		if c.calling && c.tx.Version() >= gate.Bounds {
 			cause := recover()
 			c.tx.NotePanic(cause)
 			panic(cause)
@@ -218,10 +233,11 @@ func (c *scriptCall) runCommand(spec *Spec, args [][]byte) resp.Reply {
 	}()
 	reply := spec.run(c.tx, args)
 	c.calling = false
+	c.tx.EndTurn()
 	return reply
 }
 
-// blocks says whether a call of XREAD or XREADGROUP has the option BLOCK.
+// blocks reports whether a call of XREAD or XREADGROUP has the option BLOCK.
 func blocks(spec *Spec, args [][]byte) bool {
 	if spec.Name != "XREAD" && spec.Name != "XREADGROUP" {
 		return false
@@ -241,12 +257,19 @@ func blocks(spec *Spec, args [][]byte) bool {
 func (c *scriptCall) atNode(spec *Spec, args [][]byte) resp.Reply {
 	switch spec.Name {
 	case "SELECT":
+		if db, bad := parseInt32(args[1]); c.tx.Clustered() && !bad.IsError() && db != 0 {
+			return NotInCluster("SELECT is")
+		}
 		db, bad := ParseDB(args[1])
 		if bad.IsError() {
 			return bad
 		}
 		c.tx.Use(db)
 		return resp.OK
+	case "CLUSTER KEYSLOT":
+		if c.tx.Clustered() {
+			return resp.NewInt(int64(fsm.Slot(args[2])))
+		}
 	case "PING":
 		return Ping(args)
 	case "PUBLISH": // returns 0: the number of subscribers is not part of the state
@@ -261,7 +284,7 @@ func (c *scriptCall) atNode(spec *Spec, args [][]byte) resp.Reply {
 		us := c.microseconds()
 		return resp.ArrayOf(resp.NewBulk(formatInt(us/1e6)), resp.NewBulk(formatInt(us%1e6)))
 	case "COMMAND DOCS":
-		if c.tx.Node() == nil && c.tx.Version() >= 2 {
+		if c.tx.Node() == nil && c.tx.Version() >= gate.ArgumentDocs {
 			return errScriptDocs
 		}
 		return c.table.CommandReply(args)
@@ -276,14 +299,14 @@ func (c *scriptCall) atNode(spec *Spec, args [][]byte) resp.Reply {
 // instructionsPerMicrosecond is about how fast a script runs.
 const instructionsPerMicrosecond = 10
 
-// microseconds returns the time of day for scripts. It passes while a script runs, since some wait in a loop for a time. In
-// the log it passes with the instructions, which are the same on all nodes.
+// microseconds returns the time of day for scripts. Time advances while a script runs, since some scripts busy-wait. In the
+// log it advances with the count of instructions, which is the same on all nodes.
 func (c *scriptCall) microseconds() int64 {
 	us := c.tx.ToClock(c.tx.Now()) * 1000
 	switch {
 	case !c.tx.InLog():
 		us += c.run.Elapsed() * 1000
-	case c.tx.Version() >= 2:
+	case c.tx.Version() >= gate.ScriptRules:
 		us += c.used / instructionsPerMicrosecond
 	}
 	return us

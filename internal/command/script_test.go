@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/resp"
 )
 
-// read runs a call as a read, outside of the log.
+// read runs a call as a read, outside the log.
 func (m *machine) read(args ...string) resp.Reply {
 	m.t.Helper()
 	words := make([][]byte, len(args))
@@ -218,7 +218,7 @@ func TestScriptsAboveMaxMemory(t *testing.T) {
 }
 
 func TestScriptsInTheLogAreBounded(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.write("SETCONFIG", "ALWAYS", "lua-instruction-limit", "5000")
 	got := encoded(m.write("EVAL", "redis.call('set', 'a', 1) while true do end", "0"))
 	if !strings.Contains(got, "5000") {
@@ -257,7 +257,7 @@ func (m *machine) heavyEntries() (entries []fsm.Entry) {
 // A script in the log delays all clients, so the work of its commands must count for its limit. The count
 // must be the same on all nodes, whether they apply entries one by one or together.
 func TestScriptsPayForWhatCommandsDo(t *testing.T) {
-	one, other := newMachine(t), newMachine(t)
+	one, other := newFirstMachine(t), newFirstMachine(t)
 	entries := one.heavyEntries()
 	if err := other.fsm.Apply(entries); err != nil {
 		t.Fatal(err)
@@ -307,7 +307,7 @@ func (t *traced) Called(call, db int, args [][]byte, reply *resp.Reply) {
 }
 
 func TestScriptsTellWhatTheyCall(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	script := "redis.call('get', 'a') redis.call('select', '3') redis.pcall('incr', 'b') return redis.call('nope')"
 	tr := &traced{}
 	req := &fsm.Request{Trace: tr, Calls: []fsm.Call{{Args: bytesOf("SET", "a", "x")}, {Args: bytesOf("EVAL", script, "0")}}}
@@ -329,7 +329,7 @@ func TestScriptsTellWhatTheyCall(t *testing.T) {
 // TestLoadingIsInTheBudget checks that the code of a library around its functions counts from cluster version 2 on,
 // since each call runs it.
 func TestLoadingIsInTheBudget(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.write("FUNCTION", "LOAD", "#!lua name=slow\nlocal n = 0 for i = 1, 500000 do n = n + i end\n"+
 		"redis.register_function('put', function(keys) return redis.call('set', keys[1], n) end)")
 	m.write("SETCONFIG", "ALWAYS", "lua-instruction-limit", "100000")
@@ -349,7 +349,7 @@ func TestLoadingIsInTheBudget(t *testing.T) {
 // TestCostOfXRead: until cluster version 2, XREAD costs a script what it does in the first release, whose nodes may execute
 // the same entry and have to end the script at the same call.
 func TestCostOfXRead(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.write("EVAL", "for i = 1, 20000 do redis.call('xadd', 'x', '1-' .. i, 'field', 'value') end", "0")
 	m.write("SETCONFIG", "ALWAYS", "lua-instruction-limit", "100000")
 	m.write("EVAL", "while true do redis.call('incr', 'n') redis.call('xread', 'COUNT', '1', 'STREAMS', 'x', '0') end", "0")
@@ -358,7 +358,7 @@ func TestCostOfXRead(t *testing.T) {
 
 // TestLongScriptsFillAnEntry checks that scripts without commands count for the bound of an entry, too.
 func TestLongScriptsFillAnEntry(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK")
 	script := [][]byte{[]byte("EVAL"), []byte("for i = 1, 11000000 do end"), []byte("0")}
 	e, long := m.entry(script, false)

@@ -9,7 +9,7 @@ import (
 
 // Scripts that wait for a time in a loop end, in the log and outside of it.
 func TestTimePassesInScripts(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	entry, _ := m.entry(SetVersionCall(2).Args, false)
 	if err := m.fsm.Apply([]fsm.Entry{entry}); err != nil {
 		t.Fatal(err)

@@ -76,8 +76,11 @@ func (s *Scripts) known(text []byte, sha *[shaBytes]byte) *program {
 	return s.byText[string(text)]
 }
 
-// compile compiles a script and adds it to the cache.
-func (s *Scripts) compile(text []byte, sha [shaBytes]byte) (*program, error) {
+// compiled returns the program for a script from the cache, or compiles the script and adds it to the cache.
+func (s *Scripts) compiled(text []byte, sha [shaBytes]byte) (*program, error) {
+	if p := s.known(nil, &sha); p != nil {
+		return p, nil
+	}
 	compiled, err := compileScript(text)
 	if err != nil {
 		return nil, err
@@ -116,7 +119,7 @@ func (s *Scripts) load(name string, text []byte) (*library, error) {
 	return l, nil
 }
 
-// MayRead says whether to try a call of a script as a read: it did not write in its last run, or never ran.
+// MayRead reports whether to try a call of a script as a read: it did not write in its last run, or never ran.
 // If it does write, the reply is NeedsLog.
 func (s *Scripts) MayRead(args [][]byte) bool {
 	if len(args) < 2 {

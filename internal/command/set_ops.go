@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -25,7 +26,7 @@ func lookupSets(tx *fsm.Txn, keys [][]byte) ([]*fsm.SetValue, resp.Reply) {
 // intsFirst iterates over members as Redis returns them from a set to which they were added one by one: the set is an
 // intset, which is sorted, until the first member that is not an integer.
 func intsFirst(tx *fsm.Txn, all iter.Seq[[]byte]) iter.Seq[[]byte] {
-	most := tx.Packing().IntsetEntries // larger sets are hash tables
+	maximum := tx.Packing().IntsetEntries // larger sets are hash tables
 	return func(yield func([]byte) bool) {
 		var ints [][]byte
 		more, intset := true, true
@@ -44,7 +45,7 @@ func intsFirst(tx *fsm.Txn, all iter.Seq[[]byte]) iter.Seq[[]byte] {
 			}
 			if !intset {
 				more = more && yield(member)
-			} else if ints = append(ints, member); int64(len(ints)) > most {
+			} else if ints = append(ints, member); int64(len(ints)) > maximum {
 				end(false)
 			}
 			if !more {
@@ -72,9 +73,10 @@ func smallest(sets []*fsm.SetValue) *fsm.SetValue {
 }
 
 // merges reports whether a set is combined with others in its own order: see fsm.SetValue.Long.
-func merges(tx *fsm.Txn, s *fsm.SetValue) bool { return tx.Version() >= 2 && s.Long() }
+func merges(tx *fsm.Txn, s *fsm.SetValue) bool { return tx.Version() >= gate.PagesOnce && s.Long() }
 
-// lookups returns for each set but the first one whether it has a member, which must come in the order of the first one.
+// lookups returns a membership test for each set but the first. The tests must be called with members in the order of the
+// first set.
 func lookups(tx *fsm.Txn, sets []*fsm.SetValue) (has []func(member []byte) bool) {
 	for _, s := range sets[1:] {
 		if merges(tx, sets[0]) {
@@ -91,26 +93,21 @@ func lookups(tx *fsm.Txn, sets []*fsm.SetValue) (has []func(member []byte) bool)
 func intersection(tx *fsm.Txn, sets []*fsm.SetValue) iter.Seq[[]byte] {
 	sets = slices.Clone(sets)
 	slices.SortStableFunc(sets, func(a, b *fsm.SetValue) int { return cmp.Compare(a.Len(), b.Len()) })
-	return func(yield func([]byte) bool) {
-		others := lookups(tx, sets)
-		sets[0].All(func(member []byte) bool {
-			for _, has := range others {
-				if !has(member) {
-					return true
-				}
-			}
-			return yield(member)
-		})
-	}
+	return filterFirst(tx, sets, true)
 }
 
 // difference iterates over the members of the first set that are in no other one.
 func difference(tx *fsm.Txn, sets []*fsm.SetValue) iter.Seq[[]byte] {
+	return filterFirst(tx, sets, false)
+}
+
+// filterFirst yields the members of the first set that all other sets have (inOthers), or that none of them has.
+func filterFirst(tx *fsm.Txn, sets []*fsm.SetValue, inOthers bool) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		others := lookups(tx, sets)
 		sets[0].All(func(member []byte) bool {
 			for _, has := range others {
-				if has(member) {
+				if has(member) != inOthers {
 					return true
 				}
 			}
@@ -129,6 +126,18 @@ func union(sets []*fsm.SetValue) iter.Seq[[]byte] {
 				return more
 			})
 			if !more {
+				return
+			}
+		}
+	}
+}
+
+// gathering iterates over members that the caller keeps, and ends the call if they are too many.
+func gathering(tx *fsm.Txn, all iter.Seq[[]byte]) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		gathered := tx.Gather()
+		for member := range all {
+			if gathered.Add(sliceBytes + int64(len(member))); !yield(member) {
 				return
 			}
 		}
@@ -158,7 +167,7 @@ func cmdSInter(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	}
 	tx.WillVisit(smallest(sets).Len())
-	return membersReply(resp.Set, intersection(tx, sets))
+	return membersReply(tx, resp.Set, intersection(tx, sets))
 }
 
 func cmdSInterCard(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -205,7 +214,7 @@ func cmdSInterStore(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	// As in Redis, the result has the encoding of the smallest set at first, and becomes an intset if it has
 	// only a few integers.
-	members := collect(intersection(tx, sets))
+	members := collect(gathering(tx, intersection(tx, sets)))
 	if !smallest(sets).Intset() {
 		out.KeepOrder()
 	}
@@ -213,7 +222,7 @@ func cmdSInterStore(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if !slices.ContainsFunc(members, isNoInt) {
 		out.ToIntset()
 	}
-	if tx.Version() < 2 { // it makes the same pages again, under another number
+	if tx.Version() < gate.PagesOnce { // it makes the same pages again, under another number
 		out.Fill(slices.Values(members))
 	}
 	return storeSet(tx, out, "sinterstore")
@@ -239,13 +248,16 @@ func cmdSUnion(tx *fsm.Txn, args [][]byte) resp.Reply {
 		tx.WillVisit(s.Len())
 	}
 	if mergesAny(tx, sets) {
-		return membersReply(resp.Set, fsm.Union(sets))
+		return membersReply(tx, resp.Set, fsm.Union(sets))
 	}
 	var all members
+	gathered := tx.Gather()
 	for member := range union(sets) {
-		all.add(member)
+		if _, added := all.add(member); added {
+			gathered.Add(sliceBytes + int64(len(member)))
+		}
 	}
-	return membersReply(resp.Set, intsFirst(tx, slices.Values(all.all)))
+	return membersReply(tx, resp.Set, intsFirst(tx, slices.Values(all.all)))
 }
 
 func mergesAny(tx *fsm.Txn, sets []*fsm.SetValue) bool {
@@ -273,13 +285,13 @@ func cmdSDiff(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	tx.WillVisit(sets[0].Len())
 	if !diffByRemoval(sets) || merges(tx, sets[0]) {
-		return membersReply(resp.Set, intsFirst(tx, difference(tx, sets)))
+		return membersReply(tx, resp.Set, intsFirst(tx, difference(tx, sets)))
 	}
 	var taken members
-	for member := range union(sets[1:]) {
+	for member := range gathering(tx, union(sets[1:])) {
 		taken.add(member)
 	}
-	return membersReply(resp.Set, func(yield func([]byte) bool) {
+	return membersReply(tx, resp.Set, func(yield func([]byte) bool) {
 		for member := range intsFirst(tx, sets[0].All) {
 			if !taken.has(member) && !yield(member) {
 				return

@@ -103,7 +103,7 @@ func TestLargeSetOperations(t *testing.T) {
 }
 
 func largeSetOperations(t *testing.T, version string) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION "+version, "+OK")
 	m.do("SADD a" + numbered("m", 0, 3000))
 	m.do("SADD b" + numbered("m", 2000, 5000))
@@ -159,7 +159,7 @@ func TestSortScore(t *testing.T) {
 
 // TestRemoveMany removes many elements of large collections at once: none twice, and no other ones.
 func TestRemoveMany(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK")
 	const all, some = 30_000, 3*manyRanks + 100
 	members, scores := []string{"SADD", "s"}, []string{"ZADD", "z"}
@@ -196,6 +196,7 @@ func TestRemoveMany(t *testing.T) {
 
 // TestPopMany pops large parts of a set, in the log and beside it.
 func TestPopMany(t *testing.T) {
+	skipIfShort(t)
 	const all = 70_000
 	for _, c := range []struct {
 		count  int
@@ -205,7 +206,7 @@ func TestPopMany(t *testing.T) {
 		{manyRanks + 1, false, "hashtable"}, {all / 10, false, "hashtable"}, {all / 10, true, "hashtable"}, {all - 1000, true, "hashtable"},
 		{all - 9, true, "listpack"}, {all, true, ""}, {all, false, ""},
 	} {
-		m := newMachine(t)
+		m := newFirstMachine(t)
 		m.expect("SETVERSION 2", "+OK", "SADD s"+numbered("m", 0, all), fmt.Sprint(":", all), "COPY s popped", ":1", "EXPIRE s 1000", ":1")
 		args := words(fmt.Sprint("SPOP s ", c.count))
 		popped, err := resp.Reply{}, error(nil)
@@ -239,7 +240,7 @@ func TestPopMany(t *testing.T) {
 // notices at once.
 func TestSPopInPlaces(t *testing.T) {
 	const all, some = popShare*manyRanks + 1000, manyRanks + 1
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK", "SADD s"+numbered("", 0, all), fmt.Sprint(":", all))
 	for line, makes := range map[string]bool{"SPOP s": false, "SPOP s 10": false, "SPOP s x": false, fmt.Sprint("SPOP s ", some): true} {
 		req := &fsm.Request{Calls: []fsm.Call{m.table.Find(words(line)).CallOf(0, words(line))}, Users: fsm.Unchecked}
@@ -265,7 +266,7 @@ func TestSPopInPlaces(t *testing.T) {
 
 // TestManyRandomMembers: many random members come in the order of the set from cluster version 2 on, and all are different.
 func TestManyRandomMembers(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	args := bytesOf("SADD", "s")
 	for i := range 6000 {
 		args = append(args, fmt.Appendf(nil, "member%d", i))

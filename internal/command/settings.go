@@ -1,9 +1,11 @@
 package command
 
 import (
+	"slices"
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -33,6 +35,46 @@ const (
 	fsyncName  = "appendfsync"
 )
 
+// limitNames are the settings of the limit of the data set. They are stored together, and so count as set together.
+var limitNames = []string{"maxmemory", policyName, "maxmemory-samples", "lfu-log-factor", "lfu-decay-time"}
+
+// chosenNames are the settings that have a bit in fsm.Settings.Chosen, in the order of the bits. New names go to the end.
+var chosenNames = []string{eventsName, "lua-instruction-limit", "hash-max-listpack-entries", "hash-max-listpack-value",
+	"set-max-intset-entries", "set-max-listpack-entries", "set-max-listpack-value", "zset-max-listpack-entries",
+	"zset-max-listpack-value", "list-max-listpack-size", "stream-node-max-bytes", "stream-node-max-entries", "hll-sparse-max-bytes"}
+
+// chosenBit returns the bit of a setting in fsm.Settings.Chosen, or 0.
+func chosenBit(name string) uint32 {
+	if i := slices.Index(chosenNames, name); i >= 0 {
+		return 1 << i
+	}
+	return 0
+}
+
+// SettingGroups returns the names of all cluster-wide settings. WasSet is the same for all names in a group.
+func SettingGroups() [][]string {
+	return slices.AppendSeq([][]string{limitNames, {fsyncName}}, slices.Chunk(chosenNames, 1))
+}
+
+// HasSetting reports whether the version of the cluster allows changes of a cluster-wide setting.
+func HasSetting(s fsm.Settings, name string) bool {
+	return name != fsyncName || s.Version >= gate.AppendFsync
+}
+
+// WasSet reports whether a cluster-wide setting was ever set. Before gate.ChosenSettings, most settings left no trace of
+// being set to their defaults.
+func WasSet(s fsm.Settings, name string) bool {
+	switch {
+	case name == fsyncName:
+		return s.Fsync != fsm.FsyncDefault
+	case slices.Contains(limitNames, name):
+		return s.Limit != fsm.Limit{}
+	}
+	current, _ := SettingValue(s, name)
+	standard, _ := SettingValue(fsm.Settings{Version: s.Version, Packing: fsm.DefaultPacking}, name)
+	return s.Chosen&chosenBit(name) != 0 || current != standard
+}
+
 // fsyncValues are the values of appendfsync that clients can set.
 var fsyncValues = map[string]fsm.Fsync{"always": fsm.FsyncAlways, "everysec": fsm.FsyncEverySec}
 
@@ -46,18 +88,16 @@ func limitOf(s *fsm.Settings) *fsm.Limit {
 // SettingValue returns the value of a parameter of CONFIG that is valid for the whole cluster. ok is false
 // for other parameters.
 func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
-	if name == policyName {
+	switch {
+	case name == policyName:
 		return limitOf(&s).Policy.String(), true
-	}
-	if name == eventsName {
+	case name == eventsName:
 		return FormatEvents(s.Events), true
-	}
-	if name == fsyncName && s.Fsync == fsm.FsyncEverySec {
+	case name == fsyncName && s.Fsync == fsm.FsyncEverySec:
 		return "everysec", true
-	} else if name == fsyncName {
+	case name == fsyncName:
 		return "always", true
-	}
-	if name == "lua-instruction-limit" {
+	case name == "lua-instruction-limit":
 		return strconv.FormatInt(instructionLimit(s), 10), true
 	}
 	number := settings[name]
@@ -69,6 +109,9 @@ func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
 
 // setSetting sets a parameter. It returns false if the parameter is unknown or the value is invalid.
 func setSetting(s *fsm.Settings, name, value string) bool {
+	if s.Version >= gate.ChosenSettings {
+		s.Chosen |= chosenBit(name)
+	}
 	if name == policyName {
 		policy, ok := fsm.ParsePolicy(value)
 		limitOf(s).Policy = policy
@@ -79,7 +122,7 @@ func setSetting(s *fsm.Settings, name, value string) bool {
 		s.Events = events
 		return ok
 	}
-	if name == fsyncName && s.Version >= 2 {
+	if name == fsyncName && HasSetting(*s, name) {
 		s.Fsync = fsyncValues[value]
 		return s.Fsync != fsm.FsyncDefault
 	}
@@ -92,8 +135,9 @@ func setSetting(s *fsm.Settings, name, value string) bool {
 	return s.Valid()
 }
 
-// SetConfigCall returns the call that sets parameters of the whole cluster, given as names and values. With
-// once it has no effect if the limit of the data set was ever set, or, if the first one is appendfsync, that.
+// SetConfigCall returns the call that sets cluster-wide parameters, given as names and values. With once, the call only sets a
+// default: it has no effect if the first parameter was ever set. Before gate.ChosenSettings, that is checked only for
+// appendfsync, and the limit of the data set stands for all other parameters.
 func SetConfigCall(once bool, pairs ...string) fsm.Call {
 	args := [][]byte{[]byte("SETCONFIG"), []byte("ALWAYS")}
 	if once {
@@ -108,8 +152,8 @@ func SetConfigCall(once bool, pairs ...string) fsm.Call {
 func cmdSetConfig(tx *fsm.Txn, args [][]byte) resp.Reply {
 	s := tx.Settings()
 	wasSet := s.Limit != (fsm.Limit{})
-	if s.Version >= 2 && len(args) > 2 && string(args[2]) == fsyncName {
-		wasSet = s.Fsync != fsm.FsyncDefault
+	if len(args) > 2 && (s.Version >= gate.ChosenSettings || s.Version >= gate.AppendFsync && string(args[2]) == fsyncName) {
+		wasSet = WasSet(s, string(args[2]))
 	}
 	if wasSet && isOption(args[1], "ONCE") {
 		return resp.NewInt(0)

@@ -16,7 +16,7 @@ import (
 const (
 	sortComplexity = "O(N log N), N elements"
 	sortDiffers    = "Equal elements keep their order. A sorted set keeps its encoding. An earlier command with a number out of range " +
-		"can't make SORT fail. BY and GET work in cluster mode, too."
+		"can't make SORT fail."
 )
 
 var sortPatterns = KeySpec{Flags: KeyRO | KeyAccess, Unknown: true,
@@ -25,14 +25,18 @@ var sortPatterns = KeySpec{Flags: KeyRO | KeyAccess, Unknown: true,
 // sortCommands returns SORT and SORT_RO.
 func (t *versionTable) sortCommands() []Spec {
 	return []Spec{
-		{Name: "SORT", Arity: -2, Flags: Write | DenyOOM | KeyMisses,
+		{Name: "SORT", Arity: -2, Syntax: "key [BY by-pattern=pattern#1] [LIMIT (offset count)] [GET get-pattern=pattern#1]... [order: ASC | DESC] " +
+			"[sorting=ALPHA] [STORE destination]",
+			Flags: Write | DenyOOM | KeyMisses,
 			Keys: Keys{{Flags: KeyRO | KeyAccess, First: 1, Step: 1}, sortPatterns, {Flags: KeyOW | KeyUpdate, Unknown: true,
 				Notes: "For the optional STORE keyword. It is marked 'unknown' because the keyword can appear anywhere in the argument array"}},
 			Category: CategoryGeneric, ACLCategories: ACLSet | ACLSortedSet | ACLList | ACLDangerous, Since: "1.0.0", Complexity: sortComplexity,
 			Summary: "Sorts the elements of a list, a set or a sorted set, by themselves or by the values of other keys (BY), and " +
 				"returns or stores them (STORE) or the values of other keys (GET).",
-			Run: t.sort, Makes: true, WritesWith: []string{"STORE"}, KeysOf: sortKeys, Differs: sortDiffers},
-		{Name: "SORT_RO", Arity: -2, Flags: ReadOnly,
+			Run: t.sort, BuildsLargeValue: true, WritesWith: []string{"STORE"}, KeysOf: sortKeys, Differs: sortDiffers},
+		{Name: "SORT_RO", Arity: -2, Syntax: "key [BY by-pattern=pattern#1] [LIMIT (offset count)] [GET get-pattern=pattern#1]... [order: ASC | DESC] " +
+			"[sorting=ALPHA]",
+			Flags:    ReadOnly,
 			Keys:     Keys{{Flags: KeyRO | KeyAccess, First: 1, Step: 1}, sortPatterns},
 			Category: CategoryGeneric, ACLCategories: ACLSet | ACLSortedSet | ACLList | ACLDangerous, Since: "7.0.0", Complexity: sortComplexity,
 			Summary: "Sorts the elements of a list, a set or a sorted set as SORT does, without STORE.", Run: t.sort,
@@ -50,7 +54,7 @@ var errSortScore = resp.NewError("ERR One or more scores can't be converted into
 // sortKeys returns the key and the last STORE of a call of SORT. The keys of BY and GET are known only when
 // it runs.
 func sortKeys(args [][]byte) []Key {
-	o, bad := parseSortOptions(args, true, false)
+	o, bad := parseSortOptions(args, true, sortLimits{})
 	if bad.IsError() {
 		return sortKeysOfRedis(args)
 	}
@@ -61,7 +65,7 @@ func sortKeys(args [][]byte) []Key {
 	return keys
 }
 
-// sortKeysOfRedis returns what Redis takes for the keys of SORT: also a key STORE counts as the option.
+// sortKeysOfRedis returns the keys of SORT as Redis finds them, which treats any argument STORE as the option.
 func sortKeysOfRedis(args [][]byte) []Key {
 	keys := []Key{{Index: 1, Flags: KeyRO | KeyAccess}}
 	for i := 2; i < len(args); i++ {
@@ -86,8 +90,14 @@ type sortOptions struct {
 	get          [][]byte
 }
 
-// parseSortOptions parses the options of a call. limited says that the user must not read all keys, which BY and GET need.
-func parseSortOptions(call [][]byte, mayStore, limited bool) (o sortOptions, bad resp.Reply) {
+// sortLimits say which keys BY and GET must not read.
+type sortLimits struct {
+	user      bool // the user must not read all keys
+	clustered bool // only those in the slot of the sorted key may be read
+}
+
+// parseSortOptions parses the options of a call.
+func parseSortOptions(call [][]byte, mayStore bool, limits sortLimits) (o sortOptions, bad resp.Reply) {
 	o.count = -1
 	for at, words := 2, 0; at < len(call); at += words {
 		args := call[at:]
@@ -100,11 +110,8 @@ func parseSortOptions(call [][]byte, mayStore, limited bool) (o sortOptions, bad
 		case isOption(args[0], "ALPHA"):
 			o.alpha, words = true, 1
 		case isOption(args[0], "LIMIT") && len(args) > 2:
-			var startOK, countOK bool
-			o.start, startOK = parseInt(args[1])
-			o.count, countOK = parseInt(args[2])
-			if !startOK || !countOK {
-				return o, errNotInteger
+			if o.start, o.count, bad = parseIntPair(args[1:]); bad.IsError() {
+				return o, bad
 			}
 			words = 3
 		case len(args) == 1:
@@ -114,12 +121,22 @@ func parseSortOptions(call [][]byte, mayStore, limited bool) (o sortOptions, bad
 		case isOption(args[0], "BY"):
 			o.by = args[1]
 			constant := bytes.IndexByte(cString(o.by), '*') < 0
-			if limited && !constant {
+			if limits.clustered && !constant {
+				if bad = checkSortPattern("BY", o.by, call[1]); bad.IsError() {
+					return o, bad
+				}
+			}
+			if limits.user && !constant {
 				return o, errSortBy
 			}
 			o.unsorted = o.unsorted || constant
 		case isOption(args[0], "GET"):
-			if limited {
+			if limits.clustered && string(cString(args[1])) != "#" {
+				if bad = checkSortPattern("GET", args[1], call[1]); bad.IsError() {
+					return o, bad
+				}
+			}
+			if limits.user {
 				return o, errSortGet
 			}
 			o.get = append(o.get, args[1])
@@ -140,7 +157,7 @@ func (o *sortOptions) limit(elements int64) (from, to int64) {
 }
 
 func (t *versionTable) sort(tx *fsm.Txn, args [][]byte) resp.Reply {
-	o, bad := parseSortOptions(args, isOption(args[0], "SORT"), !t.readsAll(tx, args))
+	o, bad := parseSortOptions(args, isOption(args[0], "SORT"), sortLimits{user: !t.readsAll(tx, args), clustered: tx.Clustered()})
 	if bad.IsError() {
 		return bad
 	}
@@ -154,11 +171,12 @@ func (t *versionTable) sort(tx *fsm.Txn, args [][]byte) resp.Reply {
 	first, end := o.limit(from.count)
 	tx.WillVisit(from.count)
 	var elements [][]byte
+	gathered := tx.Gather()
 	if o.unsorted {
-		elements = from.slice(first, end, o.desc && from.ordered)
+		elements = from.slice(first, end, o.desc && from.ordered, &gathered)
 	} else {
-		all := from.slice(0, from.count, false)
-		order, ok := o.sort(tx, all)
+		all := from.slice(0, from.count, false, &gathered)
+		order, ok := o.sort(tx, all, &gathered)
 		if !ok {
 			return errSortScore
 		}
@@ -168,10 +186,16 @@ func (t *versionTable) sort(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 	}
 	if o.store == 0 {
-		return o.show(tx, elements)
+		return gathered.Holding(o.show(tx, elements))
 	}
 	if len(o.get) > 0 {
-		elements = slices.Collect(o.values(tx, elements)) // missing values are stored as empty strings
+		var values [][]byte // missing ones are stored as empty strings
+		var copies copier
+		for value := range o.values(tx, elements) {
+			gathered.Add(sliceBytes + int64(len(value)))
+			values = append(values, copies.clone(value))
+		}
+		elements = values
 	}
 	storeList(tx, args[o.store], elements)
 	return resp.NewInt(int64(len(elements)))
@@ -182,7 +206,7 @@ func (o *sortOptions) show(tx *fsm.Txn, elements [][]byte) resp.Reply {
 	if len(o.get) == 0 {
 		return resp.Sequence(resp.Array, len(elements), func(i int) resp.Reply { return resp.NewBulk(elements[i]) })
 	}
-	var out resp.List
+	out := tx.NewList()
 	for value := range o.values(tx, elements) {
 		out.Add(bulkOrNil(value, value != nil))
 	}
@@ -234,8 +258,7 @@ func referred(tx *fsm.Txn, pattern, element []byte) (value []byte, found bool) {
 	return nil, false
 }
 
-// sorting is what elements are sorted by. An index stands for an element, since a million of them have to fit into
-// memory.
+// sorting holds the sort keys of the elements. Elements are represented by indexes, so that a million of them fit into memory.
 type sorting struct {
 	options  *sortOptions
 	elements [][]byte
@@ -244,7 +267,9 @@ type sorting struct {
 }
 
 // sort returns the indexes of elements in their new order, or false if a weight should be a number and is none.
-func (o *sortOptions) sort(tx *fsm.Txn, elements [][]byte) (order []uint32, ok bool) {
+func (o *sortOptions) sort(tx *fsm.Txn, elements [][]byte, gathered *fsm.Gathered) (order []uint32, ok bool) {
+	const placeBytes = 4 + sliceBytes // its index, and its weight or its place in the result
+	gathered.Add(int64(len(elements)) * placeBytes)
 	s := sorting{options: o, elements: elements, weights: elements}
 	if !o.alpha {
 		s.scores = make([]float64, len(elements))
@@ -266,6 +291,7 @@ func (o *sortOptions) sort(tx *fsm.Txn, elements [][]byte) (order []uint32, ok b
 				return nil, false
 			}
 		case o.by != nil:
+			gathered.Add(int64(len(weight)))
 			s.weights[i] = copies.clone(weight)
 		}
 	}

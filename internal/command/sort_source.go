@@ -48,12 +48,17 @@ func lookupSortable(tx *fsm.Txn, key []byte) (sortable, resp.Reply) {
 	return sortable{}, errWrongType
 }
 
+// sliceBytes is what a slice takes besides its elements.
+const sliceBytes = 24
+
 // slice returns copies of the elements [from, to).
-func (s *sortable) slice(from, to int64, back bool) [][]byte {
+func (s *sortable) slice(from, to int64, back bool, gathered *fsm.Gathered) [][]byte {
+	gathered.Add((to - from) * sliceBytes)
 	out := make([][]byte, 0, to-from)
 	var copies copier
 	if from < to {
 		s.each(from, back, func(element []byte) bool {
+			gathered.Add(int64(len(element)))
 			out = append(out, copies.clone(element))
 			return int64(len(out)) < to-from
 		})

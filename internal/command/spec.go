@@ -16,14 +16,15 @@ type Spec struct {
 	// Arity is the number of words of a call, including the name (and the subcommand's name).
 	// A negative arity -n means n or more.
 	Arity int
-	// Syntax describes the arguments to clients: see syntax.go. That of a built-in command is in syntax.txt.
+	// Syntax describes the arguments, for example "key field [NX | XX]": see syntax.go. COMMAND DOCS shows it, and tests
+	// generate calls from it.
 	Syntax string
 	Flags  Flags
 	Keys   Keys
 	// Category is the chapter of docs/COMMANDS.md. It implies the ACL category of the same name, if there is one.
 	Category      Category
 	ACLCategories ACLCategories // those that neither Category nor Flags imply
-	Since         string        // version of Redis (or of Redoubt) that introduced the command
+	Since         string        // the release of Origin that introduced the command; sinceNextRelease for a new one of Redoubt
 	// Version is the cluster version that introduced the command. Until all nodes run a build that knows it,
 	// calls are refused, and scripts and rules of users do not find it. 0 means that the first release has the
 	// command. See docs/adr/0013-versions.md.
@@ -39,9 +40,8 @@ type Spec struct {
 	DeprecatedSince string
 	ReplacedBy      string // what the documentation recommends instead
 
-	// NotInRedis says that the recorded Redis 7.2 does not have the command: test/compat does not compare it, and
-	// docs/COMMANDS.md says so. It holds for subcommands, too.
-	NotInRedis bool
+	// Origin says which server defines the command. Subcommands inherit it.
+	Origin Origin
 	// Differs says in one sentence how the command differs from Redis's; empty for most.
 	Differs string
 	// Help has the lines of the HELP subcommand: "NAME <args>" and, indented, what it does.
@@ -53,18 +53,24 @@ type Spec struct {
 	// that package server executes.
 	Run func(tx *fsm.Txn, args [][]byte) resp.Reply
 
-	// Wait parses what a call blocks on when Run has answered with null outside of a transaction. ok is false
+	// Wait parses what a call blocks on when Run has answered with null outside a transaction. ok is false
 	// for a call that does not block. Wait is nil for commands that never block.
 	Wait func(args [][]byte) (w Waiting, ok bool)
 
-	// WritesWith are options without which a call of a writing command only reads. It is then no part of the log.
+	// WritesWith lists the options that make the command write, such as STORE. A call without any of them only reads, and is
+	// not logged.
 	WritesWith []string
 
-	// Makes says that the command makes one value of others, or of a payload. A large one is made beside the log: see
-	// fsm.Draft.
-	Makes bool
-	// MakesIf says which calls do that, if not all.
-	MakesIf func(args [][]byte) bool
+	// BuildsLargeValue marks a command that builds a value from other keys or from a payload. If the value is large, the
+	// node builds it outside the log: see fsm.Draft.
+	BuildsLargeValue bool
+	// BuildsLargeValueIf selects the calls that do so, if not all do.
+	BuildsLargeValueIf func(args [][]byte) bool
+	// BuildsLargeValueUntil is the cluster version from which the command works in place instead, or 0.
+	BuildsLargeValueUntil uint32
+
+	// Elements locates the arguments that name elements of a collection, so that their pages are prefetched. It is optional.
+	Elements elementArgs
 
 	// KeysOf finds the keys of a call, where Keys can't describe their places or how they are used.
 	KeysOf func(args [][]byte) []Key
@@ -74,17 +80,37 @@ type Spec struct {
 	Wrapped   func(args [][]byte) (*Spec, resp.Reply)
 	wrappedAt int // index of the name of the wrapped command
 
-	// Func is the Run of a command that a program adds: see Tx. An error or a panic undoes everything that
-	// the call has written. Calls of a writing command never run at the same time; those of a reading one do.
+	// Func is the Run of a command that a program adds: see Tx. An error or a panic undoes everything that the call has
+	// written. Calls of a writing command run one at a time; calls of a reading command may run concurrently.
 	Func func(tx *Tx, args [][]byte) resp.Reply
-	// Added is the version of the program's commands that introduced this one, from 1 on; 0: the first one. It
-	// has the effect of Version, so that nodes can be upgraded one by one.
+	// Added is the version of the program's command set that introduced this command; 0 stands for the first set. It has the
+	// same effect as Version, so that nodes can be upgraded one by one.
 	Added uint32
 
 	custom   bool   // a program has added it
 	fullName string // as Redis prints it: "object|freq"
 	rule     *acl.Command
 }
+
+// Origin is the server that defines a command.
+type Origin uint8
+
+// The origins of commands.
+const (
+	// Redis72 is Redis 7.2 or earlier. test/compat compares these commands with recorded replies of that server.
+	Redis72 Origin = iota
+	// LaterRedis is a release of Redis after 7.2.
+	LaterRedis
+	// OtherServer is a relative of Redis, such as Valkey or redis-sentinel. Spec.Differs names it.
+	OtherServer
+	// RedoubtOnly marks commands that no other server has.
+	RedoubtOnly
+)
+
+// sinceNextRelease is the Since of the commands that Redoubt adds in its next release.
+//
+//lint:ignore U1000 a release may have no new command
+const sinceNextRelease = "0.8.0"
 
 // FullName returns the name as Redis prints it: in lower case, with a bar before the subcommand ("object|freq").
 func (s *Spec) FullName() string { return s.fullName }
@@ -170,10 +196,10 @@ var flagNames = []string{"write", "readonly", "denyoom", "admin", "pubsub", "nos
 	"loading", "stale", "skip_monitor", "skip_slowlog", "fast", "no_auth", "no_mandatory_keys", "no_async_loading", "no_multi",
 	"movablekeys", "allow_busy"}
 
-// IsWrite says whether calls may be in the log.
+// IsWrite reports whether calls may be in the log.
 func (f Flags) IsWrite() bool { return f&(Write|WriteSystem) != 0 }
 
-// readsKeys says whether lookups count as reads of the keys (INFO's keyspace_hits), and whether missing keys
+// readsKeys reports whether lookups count as reads of the keys (INFO's keyspace_hits), and whether missing keys
 // are reported.
 func (f Flags) readsKeys() (count, report bool) {
 	count = f&KeyMisses != 0 || f&(ReadOnly|Internal) == ReadOnly
@@ -243,7 +269,7 @@ var aclCategoryNames = []string{"keyspace", "read", "write", "set", "sortedset",
 // Names returns the names of the categories, without the "@".
 func (c ACLCategories) Names() []string { return names(uint32(c), aclCategoryNames) }
 
-// impliedACL maps categories to the ACL category that all their commands have, but for containers.
+// impliedACL maps a category to the ACL category that all its commands have, except for containers of subcommands.
 var impliedACL = map[Category]ACLCategories{
 	CategoryString: ACLString, CategoryBitmap: ACLBitmap, CategoryHLL: ACLHyperLogLog, CategoryHash: ACLHash, CategoryList: ACLList,
 	CategorySet: ACLSet, CategoryZSet: ACLSortedSet, CategoryGeo: ACLGeo, CategoryStream: ACLStream,

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"iter"
 	"math"
 	"strconv"
 
@@ -10,41 +11,46 @@ import (
 )
 
 var streamCommands = []Spec{
-	{Name: "XADD", Arity: -5, Flags: Write | DenyOOM | Fast,
+	{Name: "XADD", Arity: -5, Syntax: "key [NOMKSTREAM] [condition: KEEPREF | DELREF | ACKED] " +
+		"[idmp: (idmpauto-with-pid: idmpauto-token=IDMPAUTO pid:string) | (idmp-with-pid-iid: idmp-token=IDMP pid:string " +
+		"iid:string)] [trim: (strategy: MAXLEN | MINID) [operator: equal== | approximately=~] threshold " +
+		"[LIMIT count]] (id-selector: auto-id=* | id) (data: field value)...",
+		Flags: Write | DenyOOM | Fast,
 		Keys: Keys{{Flags: KeyRW | KeyUpdate, First: 1, Step: 1,
 			Notes: "UPDATE instead of INSERT because of the optional trimming feature"}},
 		Category: CategoryStream, Since: "5.0.0",
-		Complexity: "O(log N + M), N entries of the stream, M that are trimmed", Tips: tipsRandom,
+		Complexity: "O(log N + M), N entries of the stream, M that are trimmed", Tips: tipsTime,
 		Summary: "Appends an entry to a stream and returns its id.", Run: cmdXAdd,
 		Differs: "Also has the options of Redis 8.6. With ACKED, a call passes over 1,000 needed entries, and the next one goes on there."},
-	{Name: "XLEN", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+	{Name: "XLEN", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryStream, Since: "5.0.0", Complexity: "O(1)",
-		Summary: "Counts the entries of a stream.", Run: cmdXLen},
-	{Name: "XRANGE", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+		Summary: "Counts the entries of a stream.", Run: onKey(lookupStream, cmdXLen)},
+	{Name: "XRANGE", Arity: -4, Syntax: "key start end [COUNT count]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryStream, Since: "5.0.0",
 		Complexity: "O(log N + M), N entries of the stream, M returned",
 		Summary:    "Returns the entries of a stream from an id to another one.", Run: cmdXRange},
-	{Name: "XREVRANGE", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "XREVRANGE", Arity: -4, Syntax: "key end start [COUNT count]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryStream, Since: "5.0.0",
 		Complexity: "O(log N + M), N entries of the stream, M returned",
 		Summary:    "Returns the entries of a stream from an id to another one, last ones first.", Run: cmdXRevRange},
-	{Name: "XDEL", Arity: -3, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyDelete),
+	{Name: "XDEL", Arity: -3, Syntax: "key id...", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyDelete),
 		Category: CategoryStream, Since: "5.0.0", Complexity: "O(M log N), M ids, N entries",
-		Summary: "Deletes entries of a stream and returns how many there were.", Run: cmdXDel},
-	{Name: "XTRIM", Arity: -4, Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
+		Summary: "Deletes entries of a stream and returns how many there were.", Run: onKey(lookupStream, cmdXDel)},
+	{Name: "XTRIM", Arity: -4, Syntax: "key (trim: (strategy: MAXLEN | MINID) [operator: equal== | approximately=~] threshold [LIMIT count] " +
+		"[condition: KEEPREF | DELREF | ACKED])",
+		Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
 		Category: CategoryStream, Since: "5.0.0",
-		Complexity: "O(log N + M), N entries of the stream, M removed", Tips: tipsRandom,
+		Complexity: "O(log N + M), N entries of the stream, M removed", Tips: tipsTime,
 		Summary: "Deletes entries from the beginning of a stream and returns how many.", Run: cmdXTrim,
 		Differs: "MINID ~ ignores entries that XDEL has deleted at the end of a block. Also has the options of Redis 8.2. With them, a " +
 			"call deletes, or passes over, at most 100,000 entries."},
-	{Name: "XSETID", Arity: -3, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+	{Name: "XSETID", Arity: -3, Syntax: "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]",
+		Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryStream, Since: "5.0.0", Complexity: "O(log N), N entries",
 		Summary: "Sets the last id of a stream, and its counters.", Run: cmdXSetID},
 	xreadSpec, xreadGroupSpec, xgroupSpec, xackSpec, xpendingSpec, xclaimSpec, xautoClaimSpec, xinfoSpec, xdelexSpec, xackdelSpec,
 	xcfgsetSpec,
 }
-
-var tipsRandom = []string{"nondeterministic_output"}
 
 var (
 	errStreamID    = resp.NewError("ERR Invalid stream ID specified as stream command argument")
@@ -143,21 +149,7 @@ func parseUnsigned(b []byte) (uint64, bool) {
 	if n, ok := parseInt(b); ok {
 		return uint64(n), n >= 0
 	}
-	b = bytes.TrimLeft(b, " \t\n\v\f\r")
-	negative := len(b) > 0 && b[0] == '-'
-	if negative || len(b) > 0 && b[0] == '+' {
-		b = b[1:]
-	}
-	for _, c := range b {
-		if !isDigit(c, 10) {
-			return 0, false
-		}
-	}
-	n, err := strconv.ParseUint(string(b), 10, 64)
-	if negative {
-		n = -n
-	}
-	return n, err == nil
+	return strtoull(bytes.TrimLeft(b, " \t\n\v\f\r"))
 }
 
 // parseInterval parses the limits of an interval of ids. A limit after "(" is exclusive; the result is always
@@ -203,11 +195,7 @@ func idReply(id fsm.StreamID) resp.Reply {
 
 // entryReply returns an entry as a reply: its id, and its fields and values.
 func entryReply(e fsm.StreamEntry) resp.Reply {
-	fields := make([]resp.Reply, len(e.Fields))
-	for i, f := range e.Fields {
-		fields[i] = resp.NewBulk(f)
-	}
-	return resp.ArrayOf(idReply(e.ID), resp.NewArray(fields))
+	return resp.ArrayOf(idReply(e.ID), resp.ArrayFrom(e.Fields, resp.NewBulk))
 }
 
 func cmdXAdd(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -272,12 +260,8 @@ func (o *xaddArgs) newID(tx *fsm.Txn, s *fsm.StreamValue) fsm.StreamID {
 	return next
 }
 
-func cmdXLen(tx *fsm.Txn, args [][]byte) resp.Reply {
-	s, bad := lookupStream(tx, args[1])
-	switch {
-	case bad.IsError():
-		return bad
-	case s == nil:
+func cmdXLen(_ *fsm.Txn, _ [][]byte, s *fsm.StreamValue) resp.Reply {
+	if s == nil {
 		return resp.NewInt(0)
 	}
 	return resp.NewInt(s.Len())
@@ -317,7 +301,13 @@ func xrange(tx *fsm.Txn, args [][]byte, from, to []byte, reverse bool) resp.Repl
 		return resp.NilArray
 	}
 	if count > 0 && count <= xrangeAtOnce {
-		return resp.NewArray(someEntries(s, first, last, count, reverse))
+		entries := s.Range(first, last)
+		if reverse {
+			entries = s.Backward(first, last)
+		}
+		if list, whole := someEntries(tx, entries, count); whole {
+			return list.Reply(resp.Array)
+		}
 	}
 	begin, end := s.Ranks(first, last)
 	if count >= 0 && count < end-begin {
@@ -330,28 +320,27 @@ func xrange(tx *fsm.Txn, args [][]byte, from, to []byte, reverse bool) resp.Repl
 	return entriesReply(tx, bytes.Clone(args[1]), begin, end, reverse)
 }
 
-// xrangeAtOnce is the highest COUNT for which the reply is created as a whole. A larger reply is created
-// while it is sent, which first needs the number of entries.
+// xrangeAtOnce is the highest COUNT for which the reply is built in memory, if it fits. A larger reply is streamed, which
+// requires counting the entries first.
 const xrangeAtOnce = 1000
 
-// someEntries returns up to count entries between two ids, from the first or from the last one on.
-func someEntries(s *fsm.StreamValue, first, last fsm.StreamID, count int64, reverse bool) []resp.Reply {
-	elems := []resp.Reply{}
-	entries := s.Range(first, last)
-	if reverse {
-		entries = s.Backward(first, last)
-	}
+// someEntries returns up to count entries, or all if count is 0. whole is false if entriesReply has to stream them.
+func someEntries(tx *fsm.Txn, entries iter.Seq[fsm.StreamEntry], count int64) (list fsm.ReplyList, whole bool) {
+	list = tx.NewList()
 	for e := range entries {
-		if elems = append(elems, entryReply(e)); int64(len(elems)) == count {
+		if list.IsLong() {
+			return list, false
+		}
+		if list.Add(entryReply(e)); list.Len() == count {
 			break
 		}
 	}
-	return elems
+	return list, true
 }
 
 // entriesReply returns the entries with ranks [from, to), in reverse order if so wanted.
 func entriesReply(tx *fsm.Txn, key []byte, from, to int64, reverse bool) resp.Reply {
-	return tx.LongReply(resp.Array, to-from, func(tx *fsm.Txn, rank int64, yield func(resp.Reply) bool) {
+	return tx.LongReplyOf(key, resp.Array, to-from, func(tx *fsm.Txn, rank int64, yield func(resp.Reply) bool) {
 		left := to - from - rank
 		if left == 0 {
 			return
@@ -369,24 +358,15 @@ func entriesReply(tx *fsm.Txn, key []byte, from, to int64, reverse bool) resp.Re
 	})
 }
 
-func cmdXDel(tx *fsm.Txn, args [][]byte) resp.Reply {
-	s, bad := lookupStream(tx, args[1])
-	switch {
-	case bad.IsError():
-		return bad
-	case s == nil:
+func cmdXDel(tx *fsm.Txn, args [][]byte, s *fsm.StreamValue) resp.Reply {
+	if s == nil {
 		return resp.NewInt(0)
 	}
 	ids, bad := parseIDs(args[2:])
 	if bad.IsError() {
 		return bad
 	}
-	deleted := int64(0)
-	for _, id := range ids {
-		if s.Delete(id) {
-			deleted++
-		}
-	}
+	deleted := countTrue(ids, s.Delete)
 	if deleted > 0 {
 		s.Save()
 		tx.Notify(fsm.EventStream, "xdel", args[1])

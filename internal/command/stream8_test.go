@@ -16,7 +16,7 @@ func TestStreamsOfRedis8(t *testing.T) {
 	for _, chapter := range strings.Split(string(text), "\n# ")[1:] {
 		title, lines, _ := strings.Cut(chapter, "\n")
 		t.Run(title, func(t *testing.T) {
-			m := newMachine(t)
+			m := newFirstMachine(t)
 			m.expect("SETVERSION 2", "+OK")
 			for line := range strings.Lines(lines) {
 				call, want, isCall := strings.Cut(strings.TrimSpace(line), " => ")
@@ -38,7 +38,7 @@ func TestStreamsOfRedis8(t *testing.T) {
 
 // Before version 2 the options are what they are to older builds, in the words that scripts may have stored.
 func TestOptionsOfStreamsBeforeVersion2(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("XADD s 1-0 f v", "$3\r\n1-0",
 		"XADD s DELREF 2-0 f v", "-ERR Invalid stream ID specified as stream command argument",
 		"XTRIM s DELREF MAXLEN x", "-ERR syntax error", "XTRIM s MAXLEN x DELREF", "-ERR value is not an integer or out of range")
@@ -46,7 +46,7 @@ func TestOptionsOfStreamsBeforeVersion2(t *testing.T) {
 
 // TestRestoreProducers: a producer may repeat itself after its stream has moved.
 func TestRestoreProducers(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.expect("SETVERSION 2", "+OK", "XADD s IDMP p1 k1 * f 1", "$15\r\n1700000000000-0", "XADD s IDMPAUTO p2 * f 1", "$15\r\n1700000000000-1")
 	payload, err := m.try(words("DUMP s"))
 	if err != nil {
@@ -60,7 +60,7 @@ func TestRestoreProducers(t *testing.T) {
 		t.Errorf("restored is %q, of %q", is, was)
 	}
 	m.expect("XADD other IDMP p1 k1 * f 2", "$15\r\n1700000000000-0", "XADD other IDMPAUTO p2 * f 1", "$15\r\n1700000000000-1")
-	older := newMachine(t)
+	older := newFirstMachine(t)
 	if reply, err := older.try(restore); err != nil || reply.Text != errDumpFooter.Text {
 		t.Errorf("the first release would refuse the payload, and version 1 answers %v %v", reply, err)
 	}

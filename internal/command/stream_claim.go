@@ -1,23 +1,28 @@
 package command
 
 import (
+	"bytes"
 	"math"
 
 	"redoubt/fsm"
 	"redoubt/internal/resp"
 )
 
-var xpendingSpec = Spec{Name: "XPENDING", Arity: -3, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+var xpendingSpec = Spec{Name: "XPENDING", Arity: -3, Syntax: "key group [filters: [IDLE min-idle-time:integer] start end count [consumer]]",
+	Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 	Category: CategoryStream, Since: "5.0.0",
-	Complexity: "O(log N + M), N pending, M of them or of the consumers looked at", Tips: tipsRandom,
+	Complexity: "O(log N + M), N pending, M of them or of the consumers looked at", Tips: tipsTime,
 	Summary: "Describes what is pending in a consumer group.", Run: cmdXPending}
 
-var xclaimSpec = Spec{Name: "XCLAIM", Arity: -6, Flags: Write | Fast | KeyMisses, Keys: oneKey(KeyRW | KeyUpdate),
-	Category: CategoryStream, Since: "5.0.0", Complexity: "O(M log N), M ids, N pending", Tips: tipsRandom,
+var xclaimSpec = Spec{Name: "XCLAIM", Arity: -6, Syntax: "key group consumer min-idle-time id... [IDLE ms] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] " +
+	"[JUSTID] [LASTID lastid]",
+	Flags: Write | Fast | KeyMisses, Keys: oneKey(KeyRW | KeyUpdate),
+	Category: CategoryStream, Since: "5.0.0", Complexity: "O(M log N), M ids, N pending", Tips: tipsTime,
 	Summary: "Gives entries that are pending too long to another consumer, and returns them.", Run: cmdXClaim}
 
-var xautoClaimSpec = Spec{Name: "XAUTOCLAIM", Arity: -6, Flags: Write | Fast | KeyMisses, Keys: oneKey(KeyRW | KeyDelete),
-	Category: CategoryStream, Since: "6.2.0", Complexity: "O(M log N), M looked at, N pending", Tips: tipsRandom,
+var xautoClaimSpec = Spec{Name: "XAUTOCLAIM", Arity: -6, Syntax: "key group consumer min-idle-time start [COUNT count] [JUSTID]",
+	Flags: Write | Fast | KeyMisses, Keys: oneKey(KeyRW | KeyDelete),
+	Category: CategoryStream, Since: "6.2.0", Complexity: "O(M log N), M looked at, N pending", Tips: tipsTime,
 	Summary: "Looks for entries that are pending too long, gives them to another consumer, and returns them.", Run: cmdXAutoClaim}
 
 var (
@@ -88,7 +93,7 @@ func cmdXPending(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 		pending = c.Pending(o.first)
 	}
-	var elems resp.List
+	elems := tx.NewList()
 	for p := range pending {
 		if elems.Len() >= o.count || p.ID.Compare(o.last) > 0 {
 			break
@@ -203,7 +208,8 @@ func cmdXClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 		g.Save()
 	}
 	c := seenConsumer(tx, args[1], g, args[3])
-	var elems resp.List
+	elems := tx.NewList()
+	var claimed []fsm.StreamID
 	for _, id := range o.ids {
 		p, pending := g.FindPending(id)
 		e, found := s.Get(id)
@@ -226,11 +232,24 @@ func cmdXClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 		c.Give(p)
 		c.Active = tx.Now()
-		elems.Add(claimedReply(e, o.justID))
+		if claimed = append(claimed, id); o.justID || !elems.IsLong() {
+			elems.Add(claimedReply(e, o.justID))
+		}
 	}
 	c.Save()
 	s.Save()
-	return elems.Reply(resp.Array)
+	if elems.Len() == int64(len(claimed)) {
+		return elems.Reply(resp.Array)
+	}
+	key := bytes.Clone(args[1])
+	return tx.LongReplyOf(key, resp.Array, int64(len(claimed)), func(tx *fsm.Txn, from int64, yield func(resp.Reply) bool) {
+		s, _ := lookupStream(tx, key)
+		for _, id := range claimed[from:] {
+			if e, _ := s.Get(id); !yield(entryReply(e)) {
+				return
+			}
+		}
+	})
 }
 
 func claimedReply(e fsm.StreamEntry, justID bool) resp.Reply {
@@ -302,12 +321,13 @@ func cmdXAutoClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 // ones those that were deleted from the stream. It returns both, and the id from which the next call has to
 // continue: 0-0 at the end.
 func (o *xautoClaimArgs) claim(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup,
-	c *fsm.StreamConsumer) (claimed, deleted resp.List, next fsm.StreamID) {
+	c *fsm.StreamConsumer) (claimed, deleted fsm.ReplyList, next fsm.StreamID) {
+	claimed, deleted = tx.NewList(), tx.NewList()
 	attempts := o.count * autoClaimAttempts
 	var give []fsm.StreamPending
 	var forget []fsm.StreamID
 	for p := range g.Pending(o.from) {
-		if attempts == 0 || o.count == 0 {
+		if attempts == 0 || o.count == 0 || claimed.HasEnough() || deleted.HasEnough() {
 			next = p.ID
 			break
 		}

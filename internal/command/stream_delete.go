@@ -2,18 +2,21 @@ package command
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
-var xdelexSpec = Spec{Name: "XDELEX", Arity: -5, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyDelete),
-	Category: CategoryStream, Since: "8.2.0", Version: 2, Complexity: "O(M G log N), M ids, G groups, N entries",
+var xdelexSpec = Spec{Name: "XDELEX", Arity: -5, Syntax: "key [condition: KEEPREF | DELREF | ACKED] IDS (numids id...)",
+	Flags: Write | Fast, Keys: oneKey(KeyRW | KeyDelete),
+	Category: CategoryStream, Since: "8.2.0", Version: gate.Redis8, Complexity: "O(M G log N), M ids, G groups, N entries",
 	Summary: "Deletes entries of a stream, also from what is pending (DELREF), or only those that no group needs (ACKED), and says " +
 		"for each what became of it.",
-	Run: cmdXDelEx, NotInRedis: true}
+	Run: onKey(lookupStream, cmdXDelEx), Origin: LaterRedis}
 
-var xackdelSpec = Spec{Name: "XACKDEL", Arity: -6, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate | KeyDelete),
-	Category: CategoryStream, Since: "8.2.0", Version: 2, Complexity: "O(M G log N), M ids, G groups, N entries",
-	Summary: "Acknowledges entries and deletes them, as XDELEX does.", Run: cmdXAckDel, NotInRedis: true}
+var xackdelSpec = Spec{Name: "XACKDEL", Arity: -6, Syntax: "key group [condition: KEEPREF | DELREF | ACKED] IDS (numids id...)",
+	Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate | KeyDelete),
+	Category: CategoryStream, Since: "8.2.0", Version: gate.Redis8, Complexity: "O(M G log N), M ids, G groups, N entries",
+	Summary: "Acknowledges entries and deletes them, as XDELEX does.", Run: cmdXAckDel, Origin: LaterRedis}
 
 var (
 	errIDsCount   = resp.NewError("ERR Number of IDs must be a positive integer")
@@ -31,7 +34,7 @@ const (
 	refsAcked                     // entries that a group needs are not deleted
 )
 
-// take reports whether an argument is an option that says it, and the only one.
+// take consumes an argument if it is KEEPREF, DELREF or ACKED and the call has had none of them so far.
 func (r *references) take(arg []byte) bool {
 	if *r != refsDefault {
 		return false
@@ -47,7 +50,7 @@ func (r *references) take(arg []byte) bool {
 	return *r != refsDefault
 }
 
-// matter reports whether the groups have to be looked at.
+// matter reports whether a deletion has to examine the consumer groups.
 func (r references) matter() bool { return r == refsDelete || r == refsAcked }
 
 // parseDeletion parses the arguments of XDELEX and XACKDEL behind the keys and groups. If there are several lists of ids,
@@ -75,18 +78,14 @@ func parseDeletion(args [][]byte) (ids [][]byte, refs references, bad resp.Reply
 	return ids, refs, resp.Reply{}
 }
 
-// What XDELEX and XACKDEL answer for each id.
+// The replies of XDELEX and XACKDEL for a single id.
 const (
 	entryMissing = -1
 	entryDeleted = 1
 	entryNeeded  = 2
 )
 
-func cmdXDelEx(tx *fsm.Txn, args [][]byte) resp.Reply {
-	s, bad := lookupStream(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdXDelEx(tx *fsm.Txn, args [][]byte, s *fsm.StreamValue) resp.Reply {
 	return deleteEntries(tx, s, nil, args[1], args[2:])
 }
 

@@ -19,17 +19,18 @@ var xgroupSpec = Spec{Name: "XGROUP", Arity: -2, Category: CategoryStream, Since
 	},
 	Sub: []Spec{
 		xgroupSub("CREATE", -5, DenyOOM, KeyInsert, "5.0.0", "O(log N), N groups",
-			"Makes a consumer group.", cmdXGroupCreate),
+			"Makes a consumer group.", cmdXGroupCreate).
+			withSyntax("key group (id-selector: id | new-id=$) [MKSTREAM] [ENTRIESREAD entriesread=entries-read]"),
 		xgroupSub("SETID", -5, 0, KeyUpdate, "5.0.0", "O(log N), N groups",
-			"Sets the id that a consumer group has read up to.", cmdXGroupSetID),
+			"Sets the id that a consumer group has read up to.", cmdXGroupSetID).
+			withSyntax("key group (id-selector: id | new-id=$) [ENTRIESREAD entriesread=entries-read]"),
 		xgroupSub("DESTROY", 4, 0, KeyDelete, "5.0.0", "O(N), N entries that are pending in the group",
-			"Deletes a consumer group.", cmdXGroupDestroy),
+			"Deletes a consumer group.", cmdXGroupDestroy).withSyntax("key group"),
 		xgroupSub("CREATECONSUMER", 5, DenyOOM, KeyInsert, "6.2.0", "O(log N), N consumers",
-			"Makes a consumer in a consumer group.", cmdXGroupCreateConsumer),
+			"Makes a consumer in a consumer group.", cmdXGroupCreateConsumer).withSyntax("key group consumer"),
 		xgroupSub("DELCONSUMER", 5, 0, KeyDelete, "5.0.0", "O(N log M), N entries pending with the consumer, M in the group",
-			"Deletes a consumer, and returns how many entries were pending with it.", cmdXGroupDelConsumer),
-		{Name: "XGROUP HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryStream, Since: "5.0.0",
-			Complexity: "O(1)", Summary: "Lists the subcommands."},
+			"Deletes a consumer, and returns how many entries were pending with it.", cmdXGroupDelConsumer).withSyntax("key group consumer"),
+		helpSpec("XGROUP", CategoryStream, "5.0.0"),
 	}}
 
 func xgroupSub(name string, arity int, flags Flags, key KeyFlags, since, complexity, summary string,
@@ -38,7 +39,8 @@ func xgroupSub(name string, arity int, flags Flags, key KeyFlags, since, complex
 		Category: CategoryStream, Since: since, Complexity: complexity, Summary: summary, Run: run}
 }
 
-var xackSpec = Spec{Name: "XACK", Arity: -4, Flags: Write | Fast | KeyMisses, Keys: oneKey(KeyRW | KeyUpdate),
+var xackSpec = Spec{Name: "XACK", Arity: -4, Syntax: "key group id...",
+	Flags: Write | Fast | KeyMisses, Keys: oneKey(KeyRW | KeyUpdate),
 	Category: CategoryStream, Since: "5.0.0", Complexity: "O(M log N), M ids, N pending",
 	Summary: "Acknowledges entries, which are not pending any more, and returns how many were.", Run: cmdXAck}
 
@@ -57,12 +59,6 @@ func noGroup(key, group []byte) resp.Reply {
 // noKeyOrGroup is the error of other commands for a missing stream or consumer group.
 func noKeyOrGroup(key, group []byte) resp.Reply {
 	return resp.NewError(fmt.Sprintf("NOGROUP No such key '%s' or consumer group '%s'", cString(key), cString(group)))
-}
-
-// subcommandSyntax is the error of XGROUP and XINFO for invalid arguments.
-func subcommandSyntax(args [][]byte, container string) resp.Reply {
-	return errorf("unknown subcommand or wrong number of arguments for '%s'. Try %s HELP.",
-		clip(cString(args[1]), quotedMax), container)
 }
 
 // xgroupOptions are the options of XGROUP CREATE and SETID.
@@ -87,7 +83,7 @@ func parseXGroup(args [][]byte, create bool) (o xgroupOptions, bad resp.Reply) {
 				return o, errXGroupRead
 			}
 		default:
-			return o, subcommandSyntax(args, "XGROUP")
+			return o, badSubcommand(args)
 		}
 	}
 	return o, resp.Reply{}
@@ -116,7 +112,7 @@ func needXGroup(tx *fsm.Txn, args [][]byte) (*fsm.StreamValue, *fsm.StreamGroup,
 }
 
 func cmdXGroupCreate(tx *fsm.Txn, args [][]byte) resp.Reply {
-	const most = 8 // words
+	const maximum = 8 // words
 	o, bad := parseXGroup(args, true)
 	if bad.IsError() {
 		return bad
@@ -127,8 +123,8 @@ func cmdXGroupCreate(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	case s == nil && !o.mkStream:
 		return errXGroupKey
-	case len(args) > most:
-		return subcommandSyntax(args, "XGROUP")
+	case len(args) > maximum:
+		return badSubcommand(args)
 	case s == nil:
 		s = tx.Stream(args[2], nil)
 	}
@@ -148,7 +144,7 @@ func cmdXGroupCreate(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func cmdXGroupSetID(tx *fsm.Txn, args [][]byte) resp.Reply {
-	const most = 7 // words
+	const maximum = 7 // words
 	o, bad := parseXGroup(args, false)
 	if bad.IsError() {
 		return bad
@@ -157,8 +153,8 @@ func cmdXGroupSetID(tx *fsm.Txn, args [][]byte) resp.Reply {
 	switch {
 	case bad.IsError():
 		return bad
-	case len(args) > most:
-		return subcommandSyntax(args, "XGROUP")
+	case len(args) > maximum:
+		return badSubcommand(args)
 	}
 	last := s.LastID
 	if string(cString(args[4])) != "$" {
@@ -239,12 +235,7 @@ func cmdXAck(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	acknowledged := int64(0)
-	for _, id := range ids {
-		if g.Forget(id) {
-			acknowledged++
-		}
-	}
+	acknowledged := countTrue(ids, g.Forget)
 	if acknowledged > 0 {
 		s.Save()
 	}

@@ -5,7 +5,8 @@ import (
 	"redoubt/internal/resp"
 )
 
-// XREADGROUP with CLAIM first returns what has been pending in the group for too long, whoever got it.
+// XREADGROUP with CLAIM first returns the entries that have been pending in the group for too long, whichever consumer they
+// were delivered to.
 
 var (
 	errXReadClaim   = resp.NewError("ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.")
@@ -34,12 +35,12 @@ func (o *xreadArgs) parseClaim(arg []byte, grouped bool) resp.Reply {
 }
 
 // claimIdle gives a consumer what has been pending for too long, and adds it to the reply.
-func (o *xreadArgs) claimIdle(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup, c *fsm.StreamConsumer, entries *resp.List) {
+func (o *xreadArgs) claimIdle(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup, c *fsm.StreamConsumer, entries *fsm.ReplyList) {
 	g.Index()
 	var claimed, deleted []fsm.StreamPending
 	for p := range g.Idle() {
 		idle := tx.Now() - p.Time
-		if idle < o.minIdle || entries.Len() == o.count || len(deleted) == deliveredMax {
+		if idle < o.minIdle || o.hasEnough(entries) || len(deleted) == deliveredMax {
 			break
 		}
 		e, found := s.Get(p.ID)

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -17,18 +18,17 @@ var xinfoSpec = Spec{Name: "XINFO", Arity: -2, Category: CategoryStream, Since: 
 		"STREAM <key> [FULL [COUNT <count>]]", "    Describes a stream; in full, with its entries and groups.",
 	},
 	Sub: []Spec{
-		{Name: "XINFO STREAM", Arity: -3, Flags: ReadOnly, Keys: xinfoKey,
+		{Name: "XINFO STREAM", Arity: -3, Syntax: "key [full-block: FULL [COUNT count]]", Flags: ReadOnly, Keys: xinfoKey,
 			Category: CategoryStream, Since: "5.0.0", Complexity: "O(log N), O(N) in full, N entries",
 			Summary: "Describes a stream.", Run: cmdXInfoStream,
 			Differs: "radix-tree-keys also counts blocks that XDEL has emptied, and radix-tree-nodes is that number plus 1."},
-		{Name: "XINFO GROUPS", Arity: 3, Flags: ReadOnly, Keys: xinfoKey,
+		{Name: "XINFO GROUPS", Arity: 3, Syntax: "key", Flags: ReadOnly, Keys: xinfoKey,
 			Category: CategoryStream, Since: "5.0.0", Complexity: "O(N), N groups",
 			Summary: "Describes the consumer groups of a stream.", Run: cmdXInfoGroups},
-		{Name: "XINFO CONSUMERS", Arity: 4, Flags: ReadOnly, Keys: xinfoKey,
-			Category: CategoryStream, Since: "5.0.0", Complexity: "O(N), N consumers", Tips: tipsRandom,
+		{Name: "XINFO CONSUMERS", Arity: 4, Syntax: "key group", Flags: ReadOnly, Keys: xinfoKey,
+			Category: CategoryStream, Since: "5.0.0", Complexity: "O(N), N consumers", Tips: tipsTime,
 			Summary: "Describes the consumers of a consumer group.", Run: cmdXInfoConsumers},
-		{Name: "XINFO HELP", Arity: 2, Flags: Loading | Stale, Category: CategoryStream, Since: "5.0.0",
-			Complexity: "O(1)", Summary: "Lists the subcommands."},
+		helpSpec("XINFO", CategoryStream, "5.0.0"),
 	}}
 
 // xinfoCount is the default COUNT of XINFO STREAM FULL.
@@ -55,7 +55,7 @@ func cmdXInfoStream(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return streamInfo(tx, s)
 	case len(options) != 1 && len(options) != 3 || !isOption(options[0], "FULL"),
 		len(options) == 3 && !isOption(options[1], "COUNT"):
-		return subcommandSyntax(args, "XINFO")
+		return badSubcommand(args)
 	case len(options) == 3:
 		n, ok := parseInt(options[2])
 		if !ok {
@@ -79,7 +79,7 @@ func streamFields(tx *fsm.Txn, s *fsm.StreamValue) [][]resp.Reply {
 		field("entries-added", resp.NewInt(int64(s.Added))),
 		field("recorded-first-entry-id", idReply(s.First())),
 	}
-	if tx.Version() < 2 { // a script may store the reply
+	if tx.Version() < gate.Redis8 { // a script may store the reply
 		return all
 	}
 	return append(all, producerFields(s)...)
@@ -112,7 +112,7 @@ func streamInfoFull(tx *fsm.Txn, s *fsm.StreamValue, count int64) resp.Reply {
 				field("seen-time", resp.NewInt(tx.ToClock(c.Seen))),
 				field("active-time", resp.NewInt(tx.ToClock(c.Active))),
 				field("pel-count", resp.NewInt(c.PendingCount())),
-				field("pending", firstReplies(c.Pending(fsm.StreamID{}), count, func(p fsm.StreamPending) resp.Reply {
+				field("pending", firstReplies(tx, c.Pending(fsm.StreamID{}), count, func(p fsm.StreamPending) resp.Reply {
 					return resp.ArrayOf(idReply(p.ID), resp.NewInt(tx.ToClock(p.Time)), resp.NewInt(int64(p.Count)))
 				}))))
 		}
@@ -120,21 +120,21 @@ func streamInfoFull(tx *fsm.Txn, s *fsm.StreamValue, count int64) resp.Reply {
 			field("name", resp.NewBulk(g.Name)),
 			field("last-delivered-id", idReply(g.LastID)),
 			field("entries-read", readReply(g)),
-			field("lag", lagReply(s, g)),
+			field("lag", newReadCounter(tx, s).lagReply(g)),
 			field("pel-count", resp.NewInt(g.PendingCount())),
-			field("pending", firstReplies(g.Pending(fsm.StreamID{}), count, func(p fsm.StreamPending) resp.Reply {
+			field("pending", firstReplies(tx, g.Pending(fsm.StreamID{}), count, func(p fsm.StreamPending) resp.Reply {
 				return resp.ArrayOf(idReply(p.ID), resp.NewBulk(g.Owner(p)), resp.NewInt(tx.ToClock(p.Time)), resp.NewInt(int64(p.Count)))
 			})),
 			field("consumers", resp.NewArray(consumers))))
 	}
 	return fields(append(streamFields(tx, s),
-		field("entries", firstReplies(s.From(0, false), count, entryReply)),
+		field("entries", firstReplies(tx, s.From(0, false), count, entryReply)),
 		field("groups", resp.NewArray(groups)))...)
 }
 
 // firstReplies converts up to count elements to replies; all of them if count is 0.
-func firstReplies[T any](all iter.Seq[T], count int64, show func(T) resp.Reply) resp.Reply {
-	var elems resp.List
+func firstReplies[T any](tx *fsm.Txn, all iter.Seq[T], count int64, show func(T) resp.Reply) resp.Reply {
+	elems := tx.NewList()
 	for one := range all {
 		elems.Add(show(one))
 		if elems.Len() == count {
@@ -165,7 +165,7 @@ func cmdXInfoGroups(tx *fsm.Txn, args [][]byte) resp.Reply {
 			field("pending", resp.NewInt(g.PendingCount())),
 			field("last-delivered-id", idReply(g.LastID)),
 			field("entries-read", readReply(g)),
-			field("lag", lagReply(s, g))))
+			field("lag", newReadCounter(tx, s).lagReply(g))))
 	}
 	return resp.NewArray(groups)
 }

@@ -7,17 +7,20 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
-// A producer that does not know whether its XADD has worked repeats it, with the same id (IDMP) or the same fields
-// (IDMPAUTO), and gets the id of the first entry.
+// XADD can be idempotent. A producer that does not know whether its XADD has succeeded repeats it with the same idempotency id
+// (IDMP) or the same fields (IDMPAUTO), and gets the id of the original entry.
 
-var xcfgsetSpec = Spec{Name: "XCFGSET", Arity: -2, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
-	Category: CategoryStream, Since: "8.6.0", Version: 2, Complexity: "O(1)",
+var xcfgsetSpec = Spec{Name: "XCFGSET", Arity: -2, Syntax: "key [idmp-duration-block: idmp-duration-token=IDMP-DURATION duration:integer] " +
+	"[idmp-maxsize-block: idmp-maxsize-token=IDMP-MAXSIZE maxsize:integer]",
+	Flags: Write | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+	Category: CategoryStream, Since: "8.6.0", Version: gate.Redis8, Complexity: "O(1)",
 	Summary: "Sets for how long (IDMP-DURATION, in seconds) a stream remembers the ids that producers have given to their entries, " +
 		"and how many of each producer (IDMP-MAXSIZE).",
-	Run: cmdXCfgSet, NotInRedis: true}
+	Run: onKey(lookupStream, cmdXCfgSet), Origin: LaterRedis}
 
 var (
 	errIDMPTwice     = resp.NewError("ERR syntax error, IDMP/IDMPAUTO specified multiple times")
@@ -54,7 +57,8 @@ func (o *xaddArgs) addProducer(args [][]byte) (taken int, bad resp.Reply) {
 	return 2, resp.Reply{}
 }
 
-// nameOf returns the id that IDMPAUTO gives to an entry. It is that of Redis, whatever the order of the fields.
+// nameOf returns the idempotency id that IDMPAUTO derives from an entry. It equals that of Redis, and does not depend on the
+// order of the fields.
 func nameOf(fields [][]byte) []byte {
 	var sum, xor xxh3.Uint128
 	for i := 0; i+1 < len(fields); i += 2 {
@@ -95,17 +99,14 @@ func (o *xaddArgs) noteProduced(s *fsm.StreamValue, id fsm.StreamID) {
 	p.Save()
 }
 
-func cmdXCfgSet(tx *fsm.Txn, args [][]byte) resp.Reply {
-	s, bad := lookupStream(tx, args[1])
-	switch {
-	case bad.IsError():
-		return bad
-	case s == nil:
+func cmdXCfgSet(_ *fsm.Txn, args [][]byte, s *fsm.StreamValue) resp.Reply {
+	if s == nil {
 		return errNoSuchKey
 	}
 	p := s.Producers()
 	seconds, size := uint64(0), uint64(0)
 	for i := 2; i < len(args); i += 2 {
+		var bad resp.Reply
 		switch more := i+1 < len(args); {
 		case isOption(args[i], "IDMP-DURATION") && more:
 			bad = parseProducerLimit(args[i+1], &seconds, "IDMP-DURATION", idmpSecondsMax, "seconds")
@@ -137,7 +138,7 @@ func cmdXCfgSet(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 // parseProducerLimit parses the number of an option that may be given once. 0 stands for none.
-func parseProducerLimit(arg []byte, limit *uint64, name string, most int64, unit string) resp.Reply {
+func parseProducerLimit(arg []byte, limit *uint64, name string, maximum int64, unit string) resp.Reply {
 	if *limit != 0 {
 		return errorf("%s specified multiple times", name)
 	}
@@ -145,8 +146,8 @@ func parseProducerLimit(arg []byte, limit *uint64, name string, most int64, unit
 	switch {
 	case !ok:
 		return errNotInteger
-	case n < 1 || n > most:
-		return errorf("%s must be between 1 and %d %s", name, most, unit)
+	case n < 1 || n > maximum:
+		return errorf("%s must be between 1 and %d %s", name, maximum, unit)
 	}
 	*limit = uint64(n)
 	return resp.Reply{}

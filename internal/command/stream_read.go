@@ -6,22 +6,26 @@ import (
 	"math"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
-var xreadSpec = Spec{Name: "XREAD", Arity: -4, Flags: ReadOnly | Blocking,
-	Keys: streamKeys(1), KeysOf: xreadKeys(1, false),
+var xreadSpec = Spec{Name: "XREAD", Arity: -4, Syntax: "[COUNT count] [BLOCK milliseconds] STREAMS (key... id...)",
+	Flags: ReadOnly | Blocking,
+	Keys:  streamKeys(1), KeysOf: xreadKeys(1, false),
 	Category: CategoryStream, Since: "5.0.0",
 	Complexity: "O(log N + M), N entries of a stream, M returned",
 	Summary:    "Returns the entries of streams after an id each.", Run: cmdXRead, Wait: waitXRead}
 
-var xreadGroupSpec = Spec{Name: "XREADGROUP", Arity: -7, Flags: Write | Blocking | KeyMisses,
-	Keys: streamKeys(4), KeysOf: xreadKeys(4, true),
+var xreadGroupSpec = Spec{Name: "XREADGROUP", Arity: -7, Syntax: "GROUP (group-block: group consumer) [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time:integer] " +
+	"[NOACK] STREAMS (key... id...)",
+	Flags: Write | Blocking | KeyMisses,
+	Keys:  streamKeys(4), KeysOf: xreadKeys(4, true),
 	Category: CategoryStream, Since: "5.0.0",
 	Complexity: "O(M log N), N entries of a stream, M returned",
 	Summary:    "Returns entries of streams that no consumer of the group got before, or what is pending with the consumer.",
-	Differs: "Returns at most 100,000 entries of a stream. The next call returns those that follow. Also has the option CLAIM of Redis " +
-		"8.4.",
+	Differs: "Returns at most 100,000 entries of a stream, and one entry of each further stream once the reply has 8 MB. The next call " +
+		"returns those that follow. Also has the option CLAIM of Redis 8.4.",
 	Run: cmdXReadGroup, Wait: waitXRead}
 
 var (
@@ -67,13 +71,13 @@ func parseXRead(now int64, version uint32, args [][]byte, grouped bool) (o xread
 	for i := 1; i < len(args) && o.keys == nil; i++ {
 		more := len(args) - 1 - i
 		switch opt := args[i]; {
-		case version >= 2 && isOption(opt, "CLAIM") && more > 0:
+		case version >= gate.Redis8 && isOption(opt, "CLAIM") && more > 0:
 			i++
 			bad = o.parseClaim(args[i], grouped)
 		case isOption(opt, "BLOCK") && more > 0:
 			i++
 			o.blocks = true
-			o.timeout, bad = parseTimeout(now, args[i])
+			o.timeout, bad = ParseTimeout(now, args[i])
 		case isOption(opt, "COUNT") && more > 0:
 			i++
 			n, ok := parseInt(args[i])
@@ -135,12 +139,12 @@ func xreadKeys(options int, grouped bool) func(args [][]byte) []Key {
 	}
 }
 
-// deliveredMax is how many entries of a stream XREADGROUP returns at most. All nodes hold them in memory, with what
-// they change in the group.
+// deliveredMax is the maximum number of entries that XREADGROUP returns from one stream. All nodes hold the resulting changes
+// of the group in memory.
 const deliveredMax = 100_000
 
-// parseTimeout parses a timeout in milliseconds.
-func parseTimeout(now int64, arg []byte) (ms int64, bad resp.Reply) {
+// ParseTimeout parses a timeout in milliseconds that begins at the Unix time now.
+func ParseTimeout(now int64, arg []byte) (ms int64, bad resp.Reply) {
 	ms, ok := parseInt(arg)
 	switch {
 	case !ok:
@@ -172,9 +176,9 @@ func (o *xreadArgs) resolve(tx *fsm.Txn) resp.Reply {
 			if s != nil {
 				o.ids[i] = s.LastID
 			}
-		case arg == "+" && tx.Version() >= 2 && o.group != nil:
+		case arg == "+" && tx.Version() >= gate.Redis8 && o.group != nil:
 			return errXGroupFinal
-		case arg == "+" && tx.Version() >= 2:
+		case arg == "+" && tx.Version() >= gate.Redis8:
 			o.ids[i] = beforeFinal(s)
 		case arg == ">" && o.group == nil:
 			return errXReadNew
@@ -189,7 +193,7 @@ func (o *xreadArgs) resolve(tx *fsm.Txn) resp.Reply {
 	return resp.Reply{}
 }
 
-// beforeFinal returns the id after which a stream has its last entry only. The stream may be nil.
+// beforeFinal returns the id just before the last entry of a stream, which may be nil.
 func beforeFinal(s *fsm.StreamValue) (id fsm.StreamID) {
 	if s == nil {
 		return id
@@ -216,7 +220,7 @@ func xread(tx *fsm.Txn, args [][]byte, grouped bool,
 	if bad.IsError() {
 		return bad
 	}
-	if grouped && tx.Version() >= 2 && (o.count == 0 || o.count > deliveredMax) {
+	if grouped && tx.Version() >= gate.DeliveryLimit && (o.count == 0 || o.count > deliveredMax) {
 		o.count = deliveredMax
 	}
 	if bad := o.resolve(tx); bad.IsError() {
@@ -244,27 +248,28 @@ func (o *xreadArgs) read(tx *fsm.Txn, s *fsm.StreamValue, after fsm.StreamID) re
 	if !ok {
 		return resp.Reply{}
 	}
-	if tx.Streams() && (o.count == 0 || o.count > xrangeAtOnce) {
-		if s.Last().Compare(after) <= 0 {
-			return resp.Reply{}
-		}
-		begin, end := s.Ranks(from, fsm.MaxStreamID)
-		if o.count > 0 {
-			end = min(end, begin+min(o.count, end-begin))
-		}
-		return entriesReply(tx, bytes.Clone(s.Key()), begin, end, false)
-	}
-	var entries resp.List
-	for e := range s.Range(from, fsm.MaxStreamID) {
-		if entries.Add(entryReply(e)); entries.Len() == o.count {
-			break
+	if !tx.Streams() || o.count > 0 && o.count <= xrangeAtOnce {
+		if list, whole := someEntries(tx, s.Range(from, fsm.MaxStreamID), o.count); whole {
+			return someReply(&list)
 		}
 	}
-	return someReply(&entries)
+	if s.Last().Compare(after) <= 0 {
+		return resp.Reply{}
+	}
+	begin, end := s.Ranks(from, fsm.MaxStreamID)
+	if o.count > 0 {
+		end = min(end, begin+min(o.count, end-begin))
+	}
+	return entriesReply(tx, bytes.Clone(s.Key()), begin, end, false)
+}
+
+// hasEnough reports whether XREADGROUP returns no more entries of a stream.
+func (o *xreadArgs) hasEnough(entries *fsm.ReplyList) bool {
+	return o.count > 0 && entries.Len() >= o.count || entries.HasEnough()
 }
 
 // someReply returns the entries of a list, or nothing if there are none.
-func someReply(entries *resp.List) resp.Reply {
+func someReply(entries *fsm.ReplyList) resp.Reply {
 	if entries.Len() == 0 {
 		return resp.Reply{}
 	}
@@ -279,11 +284,11 @@ func (o *xreadArgs) readGroup(tx *fsm.Txn, s *fsm.StreamValue, after fsm.StreamI
 	case after != newEntries:
 		entries = o.history(tx, s, g, c, after)
 	default:
-		var list resp.List
+		list := tx.NewList()
 		if o.claims {
 			o.claimIdle(tx, s, g, c, &list)
 		}
-		if s.Last().Compare(g.LastID) > 0 && (o.count == 0 || list.Len() < o.count) {
+		if s.Last().Compare(g.LastID) > 0 && !o.hasEnough(&list) {
 			o.deliver(tx, s, g, c, &list)
 		}
 		entries = someReply(&list)
@@ -306,22 +311,16 @@ func seenConsumer(tx *fsm.Txn, key []byte, g *fsm.StreamGroup, name []byte) *fsm
 }
 
 // deliver delivers new entries to a consumer, and adds them to the reply.
-func (o *xreadArgs) deliver(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup, c *fsm.StreamConsumer, entries *resp.List) {
+func (o *xreadArgs) deliver(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup, c *fsm.StreamConsumer, entries *fsm.ReplyList) {
 	from, _ := g.LastID.Next()
-	first := s.First()
+	counter := newReadCounter(tx, s)
 	for e := range s.Range(from, fsm.MaxStreamID) {
-		switch {
-		case g.Read != readUnknown && !hasTombstone(s, first, e.ID):
-			g.Read++
-		case s.Added > 0:
-			g.Read = readUpTo(s, first, e.ID)
-		}
-		g.LastID = e.ID
+		counter.advance(g, e.ID)
 		if !o.noAck {
 			c.Give(fsm.StreamPending{ID: e.ID, Time: tx.Now(), Count: 1})
 			c.Active = tx.Now()
 		}
-		if entries.Add(o.deliveredReply(e, 0, 0)); entries.Len() == o.count {
+		if entries.Add(o.deliveredReply(e, 0, 0)); o.hasEnough(entries) {
 			break
 		}
 	}
@@ -332,7 +331,7 @@ func (o *xreadArgs) deliver(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup,
 // in the stream.
 func (o *xreadArgs) history(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup, c *fsm.StreamConsumer,
 	after fsm.StreamID) resp.Reply {
-	var entries resp.List
+	entries := tx.NewList()
 	var shown []fsm.StreamPending
 	from, _ := after.Next()
 	for p := range c.Pending(from) {
@@ -345,7 +344,7 @@ func (o *xreadArgs) history(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup,
 		} else {
 			entries.Add(resp.ArrayOf(idReply(p.ID), resp.NilArray))
 		}
-		if entries.Len() == o.count {
+		if o.hasEnough(&entries) {
 			break
 		}
 	}
@@ -353,53 +352,4 @@ func (o *xreadArgs) history(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup,
 		c.Give(p)
 	}
 	return entries.Reply(resp.Array)
-}
-
-// hasTombstone says whether an entry after an id may have been deleted from the middle of the stream. first
-// is the id of its first entry.
-func hasTombstone(s *fsm.StreamValue, first, after fsm.StreamID) bool {
-	if s.Len() == 0 || s.MaxDeleted == (fsm.StreamID{}) || first.Compare(s.MaxDeleted) > 0 {
-		return false
-	}
-	return after.Compare(s.MaxDeleted) <= 0
-}
-
-// readUnknown stands for an unknown number of read entries, as in Redis.
-const readUnknown = -1
-
-// readUpTo returns how many of all entries that were ever added have an id up to this one, or readUnknown.
-func readUpTo(s *fsm.StreamValue, first, id fsm.StreamID) int64 {
-	added, atEnd := int64(s.Added), id.Compare(s.LastID)
-	switch {
-	case added == 0:
-		return 0
-	case s.Len() == 0 && atEnd <= 0, atEnd == 0:
-		return added
-	case atEnd > 0:
-		return readUnknown
-	}
-	if s.MaxDeleted == (fsm.StreamID{}) || s.MaxDeleted.Compare(first) < 0 {
-		switch at := id.Compare(first); {
-		case at < 0:
-			return added - s.Len()
-		case at == 0:
-			return added - s.Len() + 1
-		}
-	}
-	return readUnknown
-}
-
-// lagReply returns the number of entries that a group has not read yet, or null if it is unknown.
-func lagReply(s *fsm.StreamValue, g *fsm.StreamGroup) resp.Reply {
-	first := s.First()
-	read := g.Read
-	switch {
-	case s.Added == 0:
-		return resp.NewInt(0)
-	case read == readUnknown || hasTombstone(s, first, g.LastID):
-		if read = readUpTo(s, first, g.LastID); read == readUnknown {
-			return resp.Nil
-		}
-	}
-	return resp.NewInt(int64(s.Added) - read)
 }

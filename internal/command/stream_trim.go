@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -46,12 +47,12 @@ type xaddArgs struct {
 
 // trimLimit returns the default of LIMIT with "~": a hundred blocks.
 func trimLimit(p *fsm.Packing) int64 {
-	const least, most = 10_000, 1_000_000
+	const minimum, maximum = 10_000, 1_000_000
 	limit := 100 * p.StreamEntries // may overflow, as in Redis
 	if limit <= 0 {
-		return least
+		return minimum
 	}
-	return min(limit, most)
+	return min(limit, maximum)
 }
 
 // parseXAdd parses the options of XADD or XTRIM that the cluster has, and the id and the fields of XADD.
@@ -78,10 +79,10 @@ options:
 				return o, errTrimLimit
 			}
 			o.limit, o.limited = n, true
-		case version >= 2 && o.refs.take(opt):
+		case version >= gate.Redis8 && o.refs.take(opt):
 		case xadd && isOption(opt, "NOMKSTREAM"):
 			o.noMkStream = true
-		case xadd && version >= 2 && (isOption(opt, "IDMPAUTO") && more > 0 || isOption(opt, "IDMP") && more > 1):
+		case xadd && version >= gate.Redis8 && (isOption(opt, "IDMPAUTO") && more > 0 || isOption(opt, "IDMP") && more > 1):
 			if taken, bad = o.addProducer(args[i:]); bad.IsError() {
 				return o, bad
 			}
@@ -148,7 +149,8 @@ func (o *xaddArgs) check(xadd bool) resp.Reply {
 	return resp.Reply{}
 }
 
-// With ACKED, a call looks at this many entries that groups need, at most. XADD is called for each entry and has to be quick.
+// With ACKED, a trim examines at most this many entries that groups still need. The limit is lower for XADD, which runs for
+// every entry.
 const (
 	xaddKeptMax  = 1000
 	xtrimKeptMax = 100_000

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -15,10 +16,12 @@ import (
 const MaxStringBytes = 64 << 20
 
 var stringCommands = []Spec{
-	{Name: "GET", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GET", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Returns the string at a key.", Run: cmdGet},
-	{Name: "SET", Arity: -3, Flags: Write | DenyOOM,
+	{Name: "SET", Arity: -3, Syntax: "key value [condition: NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest] " +
+		"[GET] [expiration: EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+		Flags: Write | DenyOOM,
 		Keys: Keys{{Flags: KeyRW | KeyAccess | KeyUpdate | KeyVariable, First: 1, Step: 1,
 			Notes: "RW and ACCESS due to the optional `GET` argument"}},
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(1)",
@@ -26,98 +29,101 @@ var stringCommands = []Spec{
 			"(EX, PX, EXAT, PXAT, KEEPTTL), conditions (NX, XX; IFEQ, IFNE, IFDEQ and IFDNE since 8.4.0) and the old " +
 			"value (GET).",
 		Run: cmdSet, KeysOf: keysOfSET, Differs: "Also has the conditions of Redis 8.4."},
-	{Name: "SETNX", Arity: 3, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyOW | KeyInsert),
+	{Name: "SETNX", Arity: 3, Syntax: "key value", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyOW | KeyInsert),
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Sets a key to a string only when the key does not exist.", Run: cmdSetNX,
 		DeprecatedSince: "2.6.12", ReplacedBy: "`SET` with the `NX` argument"},
-	{Name: "SETEX", Arity: 4, Flags: Write | DenyOOM, Keys: oneKey(KeyOW | KeyUpdate),
+	{Name: "SETEX", Arity: 4, Syntax: "key seconds value", Flags: Write | DenyOOM, Keys: oneKey(KeyOW | KeyUpdate),
 		Category: CategoryString, Since: "2.0.0", Complexity: "O(1)",
-		Summary: "Sets a key to a string that expires in so many seconds.", Run: cmdSetEX,
+		Summary: "Sets a key to a string that expires in so many seconds.", Run: variant(setStringExpiring, timeArgument{"setex", expireIn, 1000}),
 		DeprecatedSince: "2.6.12", ReplacedBy: "`SET` with the `EX` argument"},
-	{Name: "PSETEX", Arity: 4, Flags: Write | DenyOOM, Keys: oneKey(KeyOW | KeyUpdate),
+	{Name: "PSETEX", Arity: 4, Syntax: "key milliseconds value", Flags: Write | DenyOOM, Keys: oneKey(KeyOW | KeyUpdate),
 		Category: CategoryString, Since: "2.6.0", Complexity: "O(1)",
-		Summary: "Sets a key to a string that expires in so many milliseconds.", Run: cmdPSetEX,
+		Summary: "Sets a key to a string that expires in so many milliseconds.", Run: variant(setStringExpiring, timeArgument{"psetex", expireIn, 1}),
 		DeprecatedSince: "2.6.12", ReplacedBy: "`SET` with the `PX` argument"},
-	{Name: "GETSET", Arity: 3, Flags: Write | DenyOOM | Fast | KeyMisses,
+	{Name: "GETSET", Arity: 3, Syntax: "key value", Flags: Write | DenyOOM | Fast | KeyMisses,
 		Keys:     oneKey(KeyRW | KeyAccess | KeyUpdate),
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Sets a key to a string and returns the old one.", Run: cmdGetSet,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`SET` with the `!GET` argument"},
-	{Name: "GETDEL", Arity: 2, Flags: Write | Fast | KeyMisses, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
+	{Name: "GETDEL", Arity: 2, Syntax: "key", Flags: Write | Fast | KeyMisses, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
 		Category: CategoryString, Since: "6.2.0", Complexity: "O(1)",
 		Summary: "Returns the string at a key and deletes the key.", Run: cmdGetDel},
-	{Name: "GETEX", Arity: -2, Flags: Write | Fast | KeyMisses,
+	{Name: "GETEX", Arity: -2, Syntax: "key [expiration: EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]",
+		Flags: Write | Fast | KeyMisses,
 		Keys: Keys{{Flags: KeyRW | KeyAccess | KeyUpdate, First: 1, Step: 1,
 			Notes: "RW and UPDATE because it changes the TTL"}},
 		Category: CategoryString, Since: "6.2.0", Complexity: "O(1)",
 		Summary: "Returns the string at a key and sets or removes its expiry.", Run: cmdGetEX,
 		WritesWith: []string{"EX", "PX", "EXAT", "PXAT", "PERSIST"}},
-	{Name: "MGET", Arity: -2, Flags: ReadOnly | Fast, Keys: allKeys(KeyRO|KeyAccess, 1),
+	{Name: "MGET", Arity: -2, Syntax: "key...", Flags: ReadOnly | Fast, Keys: allKeys(KeyRO|KeyAccess, 1),
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(N), N keys",
 		Tips:    []string{"request_policy:multi_shard"},
 		Summary: "Returns the strings at several keys.", Run: cmdMGet},
-	{Name: "MSET", Arity: -3, Flags: Write | DenyOOM, Keys: allKeys(KeyOW|KeyUpdate, 2),
+	{Name: "MSET", Arity: -3, Syntax: "(data: key value)...", Flags: Write | DenyOOM, Keys: allKeys(KeyOW|KeyUpdate, 2),
 		Category: CategoryString, Since: "1.0.1", Complexity: "O(N), N keys",
 		Tips:    []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 		Summary: "Sets several keys to strings, all at once.", Run: cmdMSet},
-	{Name: "MSETNX", Arity: -3, Flags: Write | DenyOOM, Keys: allKeys(KeyOW|KeyInsert, 2),
+	{Name: "MSETNX", Arity: -3, Syntax: "(data: key value)...", Flags: Write | DenyOOM, Keys: allKeys(KeyOW|KeyInsert, 2),
 		Category: CategoryString, Since: "1.0.1", Complexity: "O(N), N keys",
 		Summary: "Sets several keys to strings only when none of them exists.", Run: cmdMSetNX},
-	{Name: "MSETEX", Arity: -4, Flags: Write | DenyOOM,
+	{Name: "MSETEX", Arity: -4, Syntax: "numkeys (data: key value)... [condition: NX | XX] " +
+		"[expiration: EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+		Flags:    Write | DenyOOM,
 		Keys:     Keys{{Flags: KeyOW | KeyUpdate, First: 2, Step: 2, KeyNum: 1}},
-		Category: CategoryString, Since: "8.4.0", Version: 2, Complexity: "O(N), N keys",
+		Category: CategoryString, Since: "8.4.0", Version: gate.Redis8, Complexity: "O(N), N keys",
 		Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 		Summary: "Sets several keys to strings, all at once, with one expiry (EX, PX, EXAT, PXAT, KEEPTTL), and only when none " +
 			"(NX) or all (XX) of them exist.",
-		Run: cmdMSetEX, NotInRedis: true},
-	{Name: "APPEND", Arity: 3, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
+		Run: cmdMSetEX, Origin: LaterRedis},
+	{Name: "APPEND", Arity: 3, Syntax: "key value", Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyInsert),
 		Category: CategoryString, Since: "2.0.0",
 		Complexity: "O(N), N bytes of the resulting string",
 		Summary:    "Adds bytes to the end of the string at a key and returns its length.",
 		Run:        cmdAppend},
-	{Name: "STRLEN", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+	{Name: "STRLEN", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryString, Since: "2.2.0", Complexity: "O(1)",
-		Summary: "Returns the length of the string at a key, in bytes.", Run: cmdStrLen},
-	{Name: "SETRANGE", Arity: 4, Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyUpdate),
+		Summary: "Returns the length of the string at a key, in bytes.", Run: onKey(anyString, cmdStrLen)},
+	{Name: "SETRANGE", Arity: 4, Syntax: "key offset value", Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryString, Since: "2.2.0",
 		Complexity: "O(N), N bytes of the resulting string",
 		Summary:    "Overwrites a part of the string at a key, which grows with zero bytes if need be.",
 		Run:        cmdSetRange},
-	{Name: "GETRANGE", Arity: 4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "GETRANGE", Arity: 4, Syntax: "key start:integer end:integer", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryString, Since: "2.4.0",
 		Complexity: "O(N), N bytes of the reply",
 		Summary:    "Returns a part of the string at a key.", Run: cmdGetRange},
-	{Name: "SUBSTR", Arity: 4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "SUBSTR", Arity: 4, Syntax: "key start:integer end:integer", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryString, Since: "1.0.0",
 		Complexity: "O(N), N bytes of the reply",
 		Summary:    "Returns a part of the string at a key.", Run: cmdGetRange,
 		DeprecatedSince: "2.0.0", ReplacedBy: "`GETRANGE`"},
-	{Name: "INCR", Arity: 2, Flags: Write | DenyOOM | Fast,
+	{Name: "INCR", Arity: 2, Syntax: "key", Flags: Write | DenyOOM | Fast,
 		Keys:     oneKey(KeyRW | KeyAccess | KeyUpdate),
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Adds one to the integer at a key, which is 0 when the key does not exist.",
 		Run:     cmdIncr},
-	{Name: "DECR", Arity: 2, Flags: Write | DenyOOM | Fast,
+	{Name: "DECR", Arity: 2, Syntax: "key", Flags: Write | DenyOOM | Fast,
 		Keys:     oneKey(KeyRW | KeyAccess | KeyUpdate),
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Takes one from the integer at a key, which is 0 when the key does not exist.",
 		Run:     cmdDecr},
-	{Name: "INCRBY", Arity: 3, Flags: Write | DenyOOM | Fast,
+	{Name: "INCRBY", Arity: 3, Syntax: "key increment", Flags: Write | DenyOOM | Fast,
 		Keys:     oneKey(KeyRW | KeyAccess | KeyUpdate),
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Adds an integer to the one at a key, which is 0 when the key does not exist.",
 		Run:     cmdIncrBy},
-	{Name: "DECRBY", Arity: 3, Flags: Write | DenyOOM | Fast,
+	{Name: "DECRBY", Arity: 3, Syntax: "key decrement", Flags: Write | DenyOOM | Fast,
 		Keys:     oneKey(KeyRW | KeyAccess | KeyUpdate),
 		Category: CategoryString, Since: "1.0.0", Complexity: "O(1)",
 		Summary: "Takes an integer from the one at a key, which is 0 when the key does not exist.",
 		Run:     cmdDecrBy},
-	{Name: "INCRBYFLOAT", Arity: 3, Flags: Write | DenyOOM | Fast,
+	{Name: "INCRBYFLOAT", Arity: 3, Syntax: "key increment:double", Flags: Write | DenyOOM | Fast,
 		Keys:     oneKey(KeyRW | KeyAccess | KeyUpdate),
 		Category: CategoryString, Since: "2.6.0", Complexity: "O(1)",
 		Summary: "Adds a number to the one at a key, which is 0 when the key does not exist.",
-		Run:     cmdIncrByFloat},
-	{Name: "LCS", Arity: -3, Flags: ReadOnly,
+		Run:     onKey(lookupString, cmdIncrByFloat)},
+	{Name: "LCS", Arity: -3, Syntax: "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]", Flags: ReadOnly,
 		Keys:     Keys{{Flags: KeyRO | KeyAccess, First: 1, Last: 1, Step: 1}},
 		Category: CategoryString, Since: "7.0.0",
 		Complexity: "O(N*M), N and M bytes of the two strings",
@@ -264,17 +270,8 @@ func cmdSetNX(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(1)
 }
 
-func cmdSetEX(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return setStringExpiring(tx, args, expiry{mode: expireIn, unit: 1000}, "setex")
-}
-
-func cmdPSetEX(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return setStringExpiring(tx, args, expiry{mode: expireIn, unit: 1}, "psetex")
-}
-
-func setStringExpiring(tx *fsm.Txn, args [][]byte, e expiry, name string) resp.Reply {
-	e.amount = args[2]
-	expireAt, bad := e.expireAt(tx, name)
+func setStringExpiring(tx *fsm.Txn, args [][]byte, t timeArgument) resp.Reply {
+	expireAt, bad := expiry{t.mode, t.unit, args[2]}.expireAt(tx, t.command)
 	if bad.IsError() {
 		return bad
 	}
@@ -322,21 +319,22 @@ func cmdGetEX(tx *fsm.Txn, args [][]byte) resp.Reply {
 func cmdMGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 	keys := args[1:]
 	reply := resp.NewArray(make([]resp.Reply, len(keys)))
-	size, most := int64(0), int64(math.MaxInt64)
-	if tx.Streams() {
-		most = mgetWholeMax
-	}
+	size, held, fits := int64(0), int64(0), true
 	for i, key := range keys {
 		row, _ := anyString(tx, key)
-		if size += stringLen(tx, row); size <= most {
+		size += stringLen(tx, row)
+		if fits = fits && (!tx.Streams() || size <= mgetWholeMax && tx.HasRoom(size)); fits {
 			reply.Elems[i] = valueOrNil(tx, key, row)
 		}
 		if refusal := reply.Elems[i]; refusal.IsError() {
 			reply.Drop()
 			return refusal
 		}
+		if held += int64(len(reply.Elems[i].Bytes)); held > fsm.RepliesFree && !tx.Streams() {
+			boundReply(tx, &reply, held)
+		}
 	}
-	if size <= most {
+	if fits {
 		return reply
 	}
 	reply.Drop()
@@ -351,6 +349,18 @@ func cmdMGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 			}
 		}
 	})
+}
+
+// boundReply is fsm.Txn.BoundReply for a reply with streamed elements, which have to be dropped if the call ends.
+func boundReply(tx *fsm.Txn, reply *resp.Reply, bytes int64) {
+	ended := true
+	defer func() {
+		if ended {
+			reply.Drop()
+		}
+	}()
+	tx.BoundReply(bytes)
+	ended = false
 }
 
 // mgetWholeMax is how many bytes of values MGET holds at once. It streams more than that, which is slower: the values
@@ -384,9 +394,7 @@ func cmdMSetNX(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return resp.NewInt(0)
 		}
 	}
-	for i := 1; i < len(args); i += 2 {
-		setString(tx, args[i], args[i+1], 0)
-	}
+	cmdMSet(tx, args)
 	return resp.NewInt(1)
 }
 
@@ -454,11 +462,7 @@ func cmdAppend(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(int64(len(value)))
 }
 
-func cmdStrLen(tx *fsm.Txn, args [][]byte) resp.Reply {
-	row, bad := anyString(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdStrLen(tx *fsm.Txn, _ [][]byte, row *fsm.Row) resp.Reply {
 	return resp.NewInt(stringLen(tx, row))
 }
 
@@ -498,13 +502,9 @@ func cmdSetRange(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func cmdGetRange(tx *fsm.Txn, args [][]byte) resp.Reply {
-	start, ok := parseInt(args[2])
-	if !ok {
-		return errNotInteger
-	}
-	end, ok := parseInt(args[3])
-	if !ok {
-		return errNotInteger
+	start, end, bad := parseIntPair(args[2:])
+	if bad.IsError() {
+		return bad
 	}
 	row, bad := anyString(tx, args[1])
 	switch {
@@ -518,7 +518,7 @@ func cmdGetRange(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if start > end {
 		return resp.NewBulk(nil)
 	}
-	return rangeReply(s, start, end+1)
+	return rangeReply(tx, s, start, end+1)
 }
 
 // fromEnd converts an index, which counts from the end if it is negative, to one from the start. It returns
@@ -573,11 +573,7 @@ func increment(tx *fsm.Txn, key []byte, by int64) resp.Reply {
 	return resp.NewInt(sum)
 }
 
-func cmdIncrByFloat(tx *fsm.Txn, args [][]byte) resp.Reply {
-	row, bad := lookupString(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdIncrByFloat(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 	old := []byte("0")
 	if row != nil {
 		old = row.Value

@@ -6,18 +6,21 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
+	"redoubt/internal/gate"
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
 )
 
 // syncCommands are those with which replicas of Redis, and redis-cli --rdb, ask for all data.
 var syncCommands = []Spec{
-	{Name: "SYNC", Arity: 1, Flags: syncFlags, Category: CategoryServer, Since: "1.0.0", Version: 2, Complexity: "O(N), N bytes of all data",
+	{Name: "SYNC", Arity: 1, Flags: syncFlags, Category: CategoryServer, Since: "1.0.0", Version: gate.Following, Complexity: "O(N), N bytes of all data",
 		Summary: "Sends all data as an RDB file, for `redis-cli --rdb`.",
 		Differs: "Needs `REPLCONF rdb-only 1`, and a user who may read all keys. No writes follow the file, so Redis can't be a replica of a node."},
-	{Name: "PSYNC", Arity: -3, Flags: syncFlags, Category: CategoryServer, Since: "2.8.0", Version: 2, Complexity: "O(1)",
+	{Name: "PSYNC", Arity: -3, Syntax: "replicationid offset [FAILOVER]",
+		Flags: syncFlags, Category: CategoryServer, Since: "2.8.0", Version: gate.Following, Complexity: "O(1)",
 		Summary: "Is refused: nodes replicate by Raft."},
-	{Name: "REPLCONF", Arity: -1, Flags: Admin | NoScript | Loading | Stale | AllowBusy, Category: CategoryServer, Since: "3.0.0", Version: 2,
+	{Name: "REPLCONF", Arity: -1, Syntax: "[(setting: option value)...]",
+		Flags: Admin | NoScript | Loading | Stale | AllowBusy, Category: CategoryServer, Since: "3.0.0", Version: gate.Following,
 		Complexity: "O(1)", Summary: "Says what the following SYNC is to send.",
 		Differs: "Takes `capa`, `rdb-only` and `rdb-filter-only`, and `rdb-for` with the values of `redoubt export --for`."},
 	{Name: "SYNCDUMP", Arity: 3, Flags: ReadOnly | Internal | Scan, Category: CategoryServer, Since: "0.6.0",
@@ -27,8 +30,8 @@ var syncCommands = []Spec{
 
 const syncFlags = Admin | NoScript | NoAsyncLoading | NoMulti
 
-// loaders are the servers that a file can be made for, with the oldest formats that they get. Whether fields expire is known
-// before the file begins. What its streams need is not.
+// loaders lists the servers for which an RDB file can be written, each with the oldest format that it gets. Whether any hash
+// field expires is known before the file begins, and selects the format. What the streams need is not known in advance.
 var loaders = map[string]struct{ usual, withFieldTimes rdb.Format }{
 	"redis":     {rdb.Redis70, rdb.Redis74},
 	"redis-7.2": {rdb.Redis72, rdb.Redis74},
@@ -39,7 +42,7 @@ var loaders = map[string]struct{ usual, withFieldTimes rdb.Format }{
 // Loaders returns the names of the servers that SYNCDUMP makes files for.
 func Loaders() []string { return slices.Sorted(maps.Keys(loaders)) }
 
-// cmdSyncDump replies as fsm.Txn.LongText does.
+// cmdSyncDump streams all data as an RDB file: see fsm.Txn.LongText.
 func cmdSyncDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 	loader, now := loaders[string(args[1])], tx.ToClock(tx.Now())
 	format, keys := loader.usual, isOption(args[2], "ALL")
@@ -47,16 +50,16 @@ func cmdSyncDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 		format = loader.withFieldTimes
 	}
 	return tx.LongText(func(tx *fsm.Txn, out func(part []byte)) {
-		d := fileDump{tx, rdb.NewWriter(out, format, now), format}
-		d.libraries()
+		w := rdb.NewWriter(out, format, now)
+		exportLibraries(tx, w)
 		if keys {
-			d.databases()
+			exportDatabases(tx, w)
 		}
-		d.w.End()
+		w.End()
 	})
 }
 
-// ReadsAll says whether a user may make a call and read all keys.
+// ReadsAll reports whether a user may make a call and read all keys.
 func (t *versionTable) ReadsAll(u *acl.User, args [][]byte) bool {
 	return (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, args)
 }

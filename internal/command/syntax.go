@@ -2,7 +2,6 @@ package command
 
 import (
 	"cmp"
-	_ "embed" // for syntax.txt
 	"errors"
 	"slices"
 	"strconv"
@@ -12,7 +11,7 @@ import (
 	"redoubt/internal/resp"
 )
 
-// syntaxText has a line for each built-in command that takes arguments: its full name and its Spec.Syntax.
+// Spec.Syntax describes the arguments of a command in this notation:
 //
 //	key               an argument. Its name implies its type: see namesOfTypes
 //	start:integer     an argument of another type than its name implies
@@ -29,36 +28,21 @@ import (
 //	pattern#1         an argument that Spec.Keys[1] describes. Those of type key have the next one each
 //
 // The names are those of Redis's COMMAND DOCS, from which clients and tools derive theirs.
-//
-//go:embed syntax.txt
-var syntaxText string
 
-// argumentsSince is the cluster version from which on COMMAND DOCS describes arguments in scripts, which may store that.
-const argumentsSince = 2
-
-// syntaxByName has the lines of syntaxText by the full names of the commands.
-var syntaxByName = sync.OnceValue(func() map[string]string {
-	all := map[string]string{}
-	for line := range strings.Lines(syntaxText) {
-		name, syntax, _ := strings.Cut(strings.TrimSpace(line), " ")
-		all[name] = syntax
-	}
-	return all
-})
-
-// argument is an argument of a command, or a group of them, in the terms of COMMAND DOCS.
-type argument struct {
-	name, shown string
-	kind        string
-	token       string // the word before it or, of a pureToken, the argument itself
-	optional    bool
-	multiple    bool
-	tokenEach   bool // the word is repeated, too
-	keySpec     int  // index in Spec.Keys, or -1
-	members     []argument
+// Argument is an argument of a command, or a group of arguments, in the terms of COMMAND DOCS.
+type Argument struct {
+	Name         string
+	shown        string
+	Kind         string
+	Token        string // the word before it or, of a pureToken, the argument itself
+	Optional     bool
+	Multiple     bool
+	RepeatsToken bool // the word is repeated, too
+	keySpec      int  // index in Spec.Keys, or -1
+	Members      []Argument
 }
 
-// Kinds of arguments. The others are types that only clients need.
+// Values of Argument.Kind. All other values are types of plain arguments, which matter only to clients.
 const (
 	pureToken = "pure-token" // a word that stands for itself
 	oneOf     = "oneof"
@@ -93,10 +77,15 @@ var errNotation = errors.New("a bracket or a bar of the syntax is in a wrong pla
 
 var syntaxMarks = strings.NewReplacer("[", " [ ", "]", " ] ", "(", " ( ", ")", " ) ", "|", " | ", "...", " ... ")
 
-// arguments parses the syntax of the command.
-func (s *Spec) arguments() ([]argument, error) {
-	syntax := cmp.Or(s.Syntax, syntaxByName()[s.fullName])
-	p := syntaxParser{words: strings.Fields(syntaxMarks.Replace(syntax)), keySpecs: len(s.Keys)}
+// withSyntax sets the syntax of a Spec that a helper function has built.
+func (s Spec) withSyntax(syntax string) Spec {
+	s.Syntax = syntax
+	return s
+}
+
+// Arguments parses the syntax of the command.
+func (s *Spec) Arguments() ([]Argument, error) {
+	p := syntaxParser{words: strings.Fields(syntaxMarks.Replace(s.Syntax)), keySpecs: len(s.Keys)}
 	all := p.sequence()
 	if p.failed || len(p.words) > 0 {
 		return nil, errNotation
@@ -129,55 +118,55 @@ func (p *syntaxParser) take(word string) bool {
 }
 
 // sequence parses arguments up to a bar or the end of the group.
-func (p *syntaxParser) sequence() (all []argument) {
+func (p *syntaxParser) sequence() (all []Argument) {
 	for !slices.Contains([]string{"", "|", ")", "]", "..."}, p.next()) {
 		a := p.argument()
-		if a.name == "" && len(a.members) > 0 {
-			a.name = a.members[0].name
+		if a.Name == "" && len(a.Members) > 0 {
+			a.Name = a.Members[0].Name
 		}
 		all = append(all, a)
 	}
 	return all
 }
 
-func (p *syntaxParser) argument() (a argument) {
+func (p *syntaxParser) argument() (a Argument) {
 	switch {
 	case p.take("["):
 		a = p.group("]")
-		a.optional = true
+		a.Optional = true
 	case p.take("("):
 		a = p.group(")")
 	default:
 		a = p.word()
 	}
 	if p.take("...") {
-		a.tokenEach = a.token != "" && !a.multiple
-		a.multiple = true
+		a.RepeatsToken = a.Token != "" && !a.Multiple
+		a.Multiple = true
 	}
 	return a
 }
 
 // group parses what follows an opening bracket. A single argument in brackets without a name is no group.
-func (p *syntaxParser) group(end string) argument {
-	g := argument{kind: block, keySpec: -1}
+func (p *syntaxParser) group(end string) Argument {
+	g := Argument{Kind: block, keySpec: -1}
 	if name, ok := strings.CutSuffix(p.next(), ":"); ok {
-		g.name, p.words = name, p.words[1:]
+		g.Name, p.words = name, p.words[1:]
 	}
-	g.members = p.sequence()
+	g.Members = p.sequence()
 	for choices := 2; p.take("|"); choices++ {
-		g.kind = oneOf
-		g.members = append(g.members, p.sequence()...)
-		p.failed = p.failed || len(g.members) != choices
+		g.Kind = oneOf
+		g.Members = append(g.Members, p.sequence()...)
+		p.failed = p.failed || len(g.Members) != choices
 	}
-	p.failed = p.failed || !p.take(end) || len(g.members) == 0
-	if g.name == "" && len(g.members) == 1 {
-		return g.members[0]
+	p.failed = p.failed || !p.take(end) || len(g.Members) == 0
+	if g.Name == "" && len(g.Members) == 1 {
+		return g.Members[0]
 	}
 	return g
 }
 
 // word parses an argument, or a word that stands for itself and the argument that belongs to it.
-func (p *syntaxParser) word() argument {
+func (p *syntaxParser) word() Argument {
 	word := p.words[0]
 	p.words = p.words[1:]
 	if !isToken(word) {
@@ -189,24 +178,24 @@ func (p *syntaxParser) word() argument {
 	}
 	token = strings.Trim(token, `"`)
 	if next := p.next(); next != "(" && (next == "" || isToken(next)) {
-		return argument{name: name, shown: name, kind: pureToken, token: token, keySpec: -1}
+		return Argument{Name: name, shown: name, Kind: pureToken, Token: token, keySpec: -1}
 	}
 	a := p.argument()
-	a.token = token
-	if a.name == "" {
-		a.name = name
+	a.Token = token
+	if a.Name == "" {
+		a.Name = name
 	}
 	return a
 }
 
-// isToken says whether a word has no letter in lower case, apart from a name for it.
+// isToken reports whether a word has no letter in lower case, apart from a name for it.
 func isToken(word string) bool {
 	word = word[strings.IndexByte(word, '=')+1:]
 	return word == strings.ToUpper(word)
 }
 
 // value parses the description of an argument that clients fill in.
-func (p *syntaxParser) value(word string) argument {
+func (p *syntaxParser) value(word string) Argument {
 	word, keySpec, described := strings.Cut(word, "#")
 	kind := ""
 	if i := strings.LastIndexByte(word, ':'); i > 0 {
@@ -214,18 +203,18 @@ func (p *syntaxParser) value(word string) argument {
 			word, kind = word[:i], word[i+1:]
 		}
 	}
-	a := argument{name: word, shown: word, kind: kind, keySpec: -1}
+	a := Argument{Name: word, shown: word, Kind: kind, keySpec: -1}
 	if name, shown, renamed := strings.Cut(word, "="); renamed {
-		a.name, a.shown = name, shown
+		a.Name, a.shown = name, shown
 	}
 	if kind == "" {
-		a.kind = cmp.Or(typeByName()[a.shown], "string")
+		a.Kind = cmp.Or(typeByName()[a.shown], "string")
 	}
 	switch {
 	case described:
 		n, err := strconv.Atoi(keySpec)
 		a.keySpec, p.failed = n, p.failed || err != nil
-	case a.kind == keyType:
+	case a.Kind == keyType:
 		a.keySpec = min(p.keySpec, p.keySpecs-1)
 	}
 	p.keySpec = max(p.keySpec, a.keySpec+1)
@@ -233,22 +222,22 @@ func (p *syntaxParser) value(word string) argument {
 }
 
 // reply returns the argument's element in the reply of COMMAND DOCS.
-func (a *argument) reply() resp.Reply {
-	all := [][]resp.Reply{field("name", resp.NewBulkString(a.name)), field("type", resp.NewBulkString(a.kind))}
+func (a Argument) reply() resp.Reply {
+	all := [][]resp.Reply{field("name", resp.NewBulkString(a.Name)), field("type", resp.NewBulkString(a.Kind))}
 	if a.shown != "" {
 		all = append(all, field("display_text", resp.NewBulkString(a.shown)))
 	}
 	if a.keySpec >= 0 {
 		all = append(all, field("key_spec_index", resp.NewInt(int64(a.keySpec))))
 	}
-	if a.token != "" || a.kind == pureToken {
-		all = append(all, field("token", resp.NewBulkString(a.token)))
+	if a.Token != "" || a.Kind == pureToken {
+		all = append(all, field("token", resp.NewBulkString(a.Token)))
 	}
 	var flags []string
 	for _, flag := range []struct {
 		name string
 		set  bool
-	}{{"optional", a.optional}, {"multiple", a.multiple}, {"multiple_token", a.tokenEach}} {
+	}{{"optional", a.Optional}, {"multiple", a.Multiple}, {"multiple_token", a.RepeatsToken}} {
 		if flag.set {
 			flags = append(flags, flag.name)
 		}
@@ -256,16 +245,8 @@ func (a *argument) reply() resp.Reply {
 	if flags != nil {
 		all = append(all, field("flags", simpleSet(flags)))
 	}
-	if a.members != nil {
-		all = append(all, field("arguments", argumentsReply(a.members)))
+	if a.Members != nil {
+		all = append(all, field("arguments", resp.ArrayFrom(a.Members, Argument.reply)))
 	}
 	return fields(all...)
-}
-
-func argumentsReply(all []argument) resp.Reply {
-	replies := make([]resp.Reply, len(all))
-	for i := range all {
-		replies[i] = all[i].reply()
-	}
-	return resp.NewArray(replies)
 }

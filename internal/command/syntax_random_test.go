@@ -17,49 +17,46 @@ type randomCall struct {
 	times  int // everything that may be repeated: counts, keys and their weights have to match
 	words  []string
 	keys   []string
-	tokens []int // indexes of the words that stand for themselves
+	tokens []int          // indexes of the words that stand for themselves
+	names  map[int]string // of the arguments that other words stand for
 }
 
-func newRandomCall(r *rand.Rand, s *Spec, args []argument) *randomCall {
-	c := &randomCall{Rand: r, spec: s, times: 1 + r.IntN(3), words: strings.Split(s.Name, " ")}
+func newRandomCall(r *rand.Rand, s *Spec, args []Argument) *randomCall {
+	c := &randomCall{Rand: r, spec: s, names: map[int]string{}, times: 1 + r.IntN(3), words: strings.Split(s.Name, " ")}
 	c.sequence(args)
 	return c
 }
 
-func (c *randomCall) sequence(all []argument) {
+func (c *randomCall) sequence(all []Argument) {
 	for i := range all {
-		counted := i > 0 && isCount(&all[i-1])
-		if !all[i].optional || counted || c.IntN(2) == 0 {
+		counted := i > 0 && all[i-1].isCount()
+		if !all[i].Optional || counted || c.IntN(2) == 0 {
 			c.add(&all[i])
 		}
 	}
 }
 
-// isCount says whether an argument is the number of those that follow.
-func isCount(a *argument) bool {
-	return slices.Contains([]string{"numkeys", "numfields", "numids"}, a.name)
-}
-
-func (c *randomCall) add(a *argument) {
+func (c *randomCall) add(a *Argument) {
 	times := 1
-	if a.multiple {
+	if a.Multiple {
 		times = c.times
 	}
 	for i := range times {
-		if a.kind == pureToken || a.token != "" && (i == 0 || a.tokenEach) {
+		if a.Kind == pureToken || a.Token != "" && (i == 0 || a.RepeatsToken) {
 			c.tokens = append(c.tokens, len(c.words))
-			c.words = append(c.words, a.token)
+			c.words = append(c.words, a.Token)
 		}
-		switch a.kind {
+		switch a.Kind {
 		case pureToken:
 		case block:
-			c.sequence(a.members)
+			c.sequence(a.Members)
 		case oneOf:
-			c.add(&a.members[c.IntN(len(a.members))])
+			c.add(&a.Members[c.IntN(len(a.Members))])
 		case keyType:
 			key := string(c.spec.Category) + strconv.Itoa(c.IntN(4))
 			c.keys, c.words = append(c.keys, key), append(c.words, key)
 		default:
+			c.names[len(c.words)] = a.shown
 			c.words = append(c.words, c.value(a))
 		}
 	}
@@ -72,18 +69,18 @@ var valuesByName = map[string]string{
 	"threshold": "5 6-1", "value": "1 x",
 }
 
-func (c *randomCall) value(a *argument) string {
-	switch values := strings.Fields(valuesByName[a.name]); {
-	case isCount(a):
+func (c *randomCall) value(a *Argument) string {
+	switch values := strings.Fields(valuesByName[a.Name]); {
+	case a.isCount():
 		return strconv.Itoa(c.times)
-	case a.kind == "unix-time":
+	case a.Kind == "unix-time":
 		return "7000000000"
-	case a.kind != "string":
+	case a.Kind != "string":
 		return strconv.Itoa(1 + c.IntN(9))
 	case len(values) > 0:
 		return values[c.IntN(len(values))]
 	}
-	return a.name
+	return a.Name
 }
 
 // looseSyntax has the commands whose calls follow more rules than their syntax can say.
@@ -101,14 +98,13 @@ var looksFirst = []string{"BITCOUNT", "DELEX", "GEORADIUSBYMEMBER", "GEORADIUSBY
 func TestRandomCallsOfSyntax(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	m := newMachine(t)
-	m.expect("SETVERSION 2", "+OK")
 	done := 0
 	for _, container := range m.table.All() {
 		for _, s := range append(pointers(container.Sub), container) {
 			if looseSyntax[s.Name] != "" || s.Sub != nil {
 				continue
 			}
-			args, err := s.arguments()
+			args, err := s.Arguments()
 			if err != nil {
 				t.Fatalf("%s: %v", s.Name, err)
 			}

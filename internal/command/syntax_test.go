@@ -3,43 +3,43 @@ package command
 import (
 	"strings"
 	"testing"
+
+	"redoubt/internal/resp"
 )
 
 // lengthOf returns how many words arguments have at least, and whether there can be more.
-func lengthOf(all []argument) (least int, more bool) {
+func lengthOf(all []Argument) (least int, more bool) {
 	for _, a := range all {
 		words, longer := 1, false
-		switch a.kind {
+		switch a.Kind {
 		case block:
-			words, longer = lengthOf(a.members)
+			words, longer = lengthOf(a.Members)
 		case oneOf:
-			words, longer = lengthOf(a.members[:1])
-			for i := range a.members {
-				n, l := lengthOf(a.members[i : i+1])
+			words, longer = lengthOf(a.Members[:1])
+			for i := range a.Members {
+				n, l := lengthOf(a.Members[i : i+1])
 				longer = longer || l || n != words
 				words = min(words, n)
 			}
 			words = max(words, 1) // a choice of options has one of them
 		}
-		if a.token != "" && a.kind != pureToken {
+		if a.Token != "" && a.Kind != pureToken {
 			words++
 		}
-		if a.optional {
+		if a.Optional {
 			words, longer = 0, true
 		}
 		least += words
-		more = more || longer || a.multiple
+		more = more || longer || a.Multiple
 	}
 	return least, more
 }
 
-// TestSyntaxOfEveryCommand: a command without a line in syntax.txt takes no arguments.
+// TestSyntaxOfEveryCommand checks that the syntax of each command agrees with its arity.
 func TestSyntaxOfEveryCommand(t *testing.T) {
-	named := map[string]bool{}
 	for _, spec := range newTable(t).All() {
 		for _, s := range append(pointers(spec.Sub), spec) {
-			named[s.fullName] = true
-			args, err := s.arguments()
+			args, err := s.Arguments()
 			if err != nil {
 				t.Errorf("%s: %v", s.fullName, err)
 			}
@@ -48,13 +48,8 @@ func TestSyntaxOfEveryCommand(t *testing.T) {
 			}
 			least, more := lengthOf(args)
 			if least += len(words(s.Name)); least != max(s.Arity, -s.Arity) || more != (s.Arity < 0) && s.Name != "QUIT" { // which ignores its arguments
-				t.Errorf("%s %s: %d words, can be more: %v, but the arity is %d", s.fullName, syntaxByName()[s.fullName], least, more, s.Arity)
+				t.Errorf("%s has the Syntax %q with %d words, can be more: %v, but the arity is %d", s.fullName, s.Syntax, least, more, s.Arity)
 			}
-		}
-	}
-	for name := range syntaxByName() {
-		if !named[name] {
-			t.Errorf("syntax.txt has %s, which is no command", name)
 		}
 	}
 }
@@ -76,14 +71,14 @@ func TestSyntaxNotation(t *testing.T) {
 			"%3 $4 name $5 count $4 type $7 integer $12 display_text $5 count ",
 	} {
 		spec := Spec{Syntax: syntax, Keys: Keys{{First: 1, Step: 1}}}
-		args, err := spec.arguments()
-		if got := text(argumentsReply(args)); err != nil || got != want {
+		args, err := spec.Arguments()
+		if got := text(resp.ArrayFrom(args, Argument.reply)); err != nil || got != want {
 			t.Errorf("%s: got\n%s %v, want\n%s", syntax, got, err, want)
 		}
 	}
 	for _, syntax := range strings.Split("[;];[];key];[key;(a | );(a b | c);a | b;...;(a|b;x (;[x: ];a... ...;pattern#x", ";") {
-		if args, err := (&Spec{Syntax: syntax}).arguments(); err == nil {
-			t.Errorf("%s is accepted: %s", syntax, text(argumentsReply(args)))
+		if args, err := (&Spec{Syntax: syntax}).Arguments(); err == nil {
+			t.Errorf("%s is accepted: %s", syntax, text(resp.ArrayFrom(args, Argument.reply)))
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -20,24 +22,24 @@ const nameBytesMax = 48
 
 // Table has all commands that a node knows. It does not change and is safe for concurrent use.
 //
-// While a cluster is upgraded, nodes with other tables execute the same log. So a call in the log runs with the
-// commands of the versions that the state has at this place, as if this build knew no others: see Exec. The
-// functions of commands belong to one versionTable and can't reach another one.
+// During an upgrade, nodes with different tables execute the same log. A logged call therefore sees only the commands of the
+// versions that the state has at its position in the log: see Exec. The functions of commands belong to one versionTable and
+// can't reach another one.
 type Table struct {
-	*versionTable // the commands of the newest versions, for what only this node does
+	*versionTable // the commands of the newest versions, for use outside the log
 	custom        []Spec
 	newest        versions
 	older         sync.Map // versions -> *versionTable
 }
 
-// versions are those by which the nodes of a cluster agree on commands.
+// versions selects a set of commands on which all nodes of a cluster agree.
 type versions struct {
 	cluster uint32 // see Spec.Version
 	program uint32 // see Spec.Added
 }
 
-// has says whether a cluster of these versions knows a command. The nodes' own calls are no part of what
-// clients, scripts and rules can name.
+// has reports whether a cluster of these versions knows a command. Internal commands are always included, because clients,
+// scripts and ACL rules can't name them.
 func (v versions) has(s *Spec) bool {
 	return s.Flags&Internal != 0 || s.Version <= v.cluster && s.Added <= v.program
 }
@@ -47,27 +49,26 @@ type versionTable struct {
 	versions versions
 	byName   map[string]*Spec // by name in lower case, including Internal commands
 	public   []*Spec          // the commands for clients, ordered by name
-	rules    *acl.Index       // the public commands and their subcommands, for the rules of users
-	users    sync.Map         // name -> *compiledUser
+	users    userCompiler
 	*process
 }
 
-// process is what all tables of a node share. It has no influence on results.
+// process holds the state that all tables of a node share. It has no influence on results.
 type process struct {
 	scripts *Scripts
-	program uint32 // the newest version of the program's commands
+	program uint32 // the newest version of the embedding program's commands
 	onPanic atomic.Pointer[func(who string, cause any, stack []byte)]
 }
 
 // NewTable returns a table of the built-in commands and those that a program adds. It refuses a Spec that
-// contradicts itself or has the name of another command.
+// contradicts itself or has the name of another command that it can't shadow: see shadow.go.
 func NewTable(custom ...Spec) (*Table, error) {
 	all := versions{math.MaxUint32, math.MaxUint32}
 	table, err := newVersionTable(all, custom, &process{scripts: newScripts()})
 	if err != nil {
 		return nil, err
 	}
-	t := &Table{versionTable: table, custom: custom, newest: versions{cluster: newKeys, program: table.program}}
+	t := &Table{versionTable: table, custom: custom, newest: versions{cluster: gate.Next, program: table.program}}
 	for _, spec := range t.public {
 		for _, s := range append(pointers(spec.Sub), spec) {
 			t.newest.cluster = max(t.newest.cluster, s.Version)
@@ -76,9 +77,13 @@ func NewTable(custom ...Spec) (*Table, error) {
 	return t, nil
 }
 
-// at returns the commands that the cluster has at the transaction's place of the log.
+// at returns the commands that the cluster has at the transaction's log position.
 func (t *Table) at(tx *fsm.Txn) *versionTable {
-	v := versions{min(tx.Version(), t.newest.cluster), min(tx.ProgramVersion(), t.newest.program)}
+	return t.of(versions{min(tx.Version(), t.newest.cluster), min(tx.ProgramVersion(), t.newest.program)})
+}
+
+// of returns the commands of versions that are not above the newest ones.
+func (t *Table) of(v versions) *versionTable {
 	if v == t.newest {
 		return t.versionTable
 	}
@@ -93,14 +98,15 @@ func (t *Table) at(tx *fsm.Txn) *versionTable {
 	return table
 }
 
-// summariesOfVersion1 has those that have changed since the first release: scripts may store what COMMAND DOCS returns.
+// summariesOfVersion1 has the original text of summaries that have changed since the first release. Scripts may have stored
+// the reply of COMMAND DOCS, so a replayed log needs the same text.
 var summariesOfVersion1 = map[string]string{
 	"BITOP":          "Combines strings bit by bit (AND, OR, XOR, NOT) and stores the result.",
 	"CONFIG REWRITE": "Would write the configuration to its file.",
 }
 
 func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, error) {
-	t := &versionTable{versions: v, byName: map[string]*Spec{}, rules: acl.NewIndex(aclCategoryNames), process: p}
+	t := &versionTable{versions: v, byName: map[string]*Spec{}, users: userCompiler{rules: acl.NewIndex(aclCategoryNames)}, process: p}
 	families := [][]Spec{stringCommands, compareCommands, bitmapCommands, hyperLogLogCommands, hashCommands, hashExpireCommands, listCommands,
 		setCommands, zsetCommands, geoCommands, streamCommands, keyCommands, expireCommands, scanCommands, t.sortCommands(), dumpCommands,
 		migrateCommands, objectCommands, memoryCommands, connectionCommands, clientCommands, serverCommands, replicationCommands, syncCommands,
@@ -117,7 +123,7 @@ func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, erro
 	}
 	for _, family := range families {
 		for _, spec := range family {
-			if !v.has(&spec) {
+			if !v.has(&spec) || v.shadows(custom, &spec) {
 				continue
 			}
 			if err := t.add(spec); err != nil {
@@ -138,9 +144,13 @@ func (t *versionTable) add(spec Spec) error {
 		spec.Flags |= MovableKeys
 	}
 	spec.Sub = slices.DeleteFunc(slices.Clone(spec.Sub), func(sub Spec) bool { return !t.versions.has(&sub) })
-	if t.versions.cluster < newKeys {
+	if t.versions.cluster < gate.UsedKeys {
 		for _, s := range append(pointers(spec.Sub), &spec) {
 			s.KeysOf = s.keysOfVersion1()
+		}
+	}
+	if t.versions.cluster < gate.ArgumentDocs {
+		for _, s := range append(pointers(spec.Sub), &spec) {
 			s.Summary = cmp.Or(summariesOfVersion1[s.Name], s.Summary)
 		}
 	}
@@ -156,7 +166,7 @@ func (t *versionTable) add(spec Spec) error {
 			return fmt.Errorf("command %q: %w", sub.Name, err)
 		}
 		sub.fullName = spec.fullName + "|" + strings.ToLower(own)
-		sub.NotInRedis = sub.NotInRedis || spec.NotInRedis
+		sub.Origin = cmp.Or(sub.Origin, spec.Origin)
 		sub.limitOptions()
 		if spec.sub([]byte(own)) != sub {
 			return fmt.Errorf("command %q: there are two of this name", sub.Name)
@@ -170,7 +180,7 @@ func (t *versionTable) add(spec Spec) error {
 	t.byName[spec.fullName] = &spec
 	if spec.Flags&Internal == 0 {
 		t.public = append(t.public, &spec)
-		t.addToRules(&spec)
+		t.users.addCommand(&spec)
 	}
 	return nil
 }
@@ -194,7 +204,7 @@ func (s *Spec) validate() error {
 	case s.Run != nil && s.Sub != nil:
 		return errors.New("a container with a Run of its own")
 	}
-	if _, err := s.arguments(); err != nil {
+	if _, err := s.Arguments(); err != nil {
 		return err
 	}
 	for i := range s.Keys {
@@ -261,7 +271,7 @@ func (t *versionTable) Resolve(args [][]byte) (*Spec, resp.Reply) {
 	return spec, resp.Reply{}
 }
 
-// HasFlag says whether the command of a call, or the one that it wraps, has one of the flags. Unknown
+// HasFlag reports whether the command of a call, or the one that it wraps, has one of the flags. Unknown
 // commands have all.
 func (t *versionTable) HasFlag(args [][]byte, flags Flags) bool {
 	spec := t.Find(args)
@@ -269,6 +279,22 @@ func (t *versionTable) HasFlag(args [][]byte, flags Flags) bool {
 		spec, _ = spec.Wrapped(args)
 	}
 	return spec == nil || spec.Flags&flags != 0
+}
+
+// IsClientWrite reports whether a logged call writes on behalf of a client, as opposed to administration and the work
+// of the nodes themselves. A replica refuses such calls.
+func (t *versionTable) IsClientWrite(args [][]byte) bool {
+	spec := t.Find(args)
+	return spec != nil && (spec.Wrapped != nil || spec.Flags&(Write|WhileFollowing) == Write)
+}
+
+// Unwrap returns the call that a call of ONCE executes, and any other call as it is. Table.Admit must have accepted it.
+func (s *Spec) Unwrap(args [][]byte) (*Spec, [][]byte) {
+	if s.Wrapped == nil {
+		return s, args
+	}
+	wrapped, _ := s.Wrapped(args)
+	return wrapped, args[s.wrappedAt:]
 }
 
 // NeedsVersion returns the cluster version that is needed to log a call, whose number of words must be right.
@@ -285,9 +311,8 @@ func (s *Spec) NeedsVersion(args [][]byte) uint32 {
 	return version
 }
 
-// Exec executes one call on the keyspace; it is the fsm.Exec of a node's state machine. A call that this node
-// would not have logged stops the node: with any answer its state could differ from that of a node that knows
-// the command.
+// Exec executes one call on the keyspace; it is the fsm.Exec of a node's state machine. An unknown command stops the node,
+// because with any reply its state could diverge from that of a node that knows the command.
 func (t *Table) Exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 	table := t.at(tx)
 	spec := table.Find(args)
@@ -315,7 +340,7 @@ func (t *Table) Exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return spec.run(tx, args)
 }
 
-// isRefused says whether a call must not run because the cluster follows a server.
+// isRefused reports whether a call must not run because the cluster follows a server.
 func (s *Spec) isRefused(tx *fsm.Txn) bool {
 	return tx.RefusesWrites() && s.Flags&(Write|WhileFollowing) == Write && tx.CanWrite()
 }
@@ -345,7 +370,9 @@ func (s *Spec) trackReads(tx *fsm.Txn, args [][]byte) {
 
 // CheckWrite returns an error if this node can't execute a call that another node has logged.
 func (t *Table) CheckWrite(args [][]byte) error {
-	if spec := t.Find(args); spec == nil || spec.Run == nil || !spec.Flags.IsWrite() {
+	writes := func(spec *Spec) bool { return spec != nil && spec.Run != nil && spec.Flags.IsWrite() }
+	// A node with an older program may call a built-in command that the program of this one shadows.
+	if !writes(t.Find(args)) && !writes(t.of(versions{cluster: t.newest.cluster}).Find(args)) {
 		return fmt.Errorf("%.100q: not a command that writes to the keyspace", args)
 	}
 	return nil
@@ -353,3 +380,10 @@ func (t *Table) CheckWrite(args [][]byte) error {
 
 // All returns the commands for clients, ordered by name. The caller must not change the slice.
 func (t *versionTable) All() []*Spec { return t.public }
+
+// Internal returns the commands that only nodes call, ordered by name.
+func (t *versionTable) Internal() []*Spec {
+	all := slices.DeleteFunc(slices.Collect(maps.Values(t.byName)), func(s *Spec) bool { return s.Flags&Internal == 0 })
+	slices.SortFunc(all, func(a, b *Spec) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}

@@ -2,6 +2,7 @@ package command
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -11,6 +12,8 @@ var versionCommands = []Spec{
 		Summary: "Makes all nodes execute what follows as this cluster version demands.", Run: cmdSetVersion},
 	{Name: "SETUNITMB", Arity: 2, Flags: Write | Internal | WhileFollowing, Category: CategoryServer, Since: "0.7.0",
 		Summary: "Sets how many megabytes a call or a transaction may change.", Run: cmdSetUnitMB},
+	{Name: "NODE|SUCCEED", Arity: 1, Flags: Write | Internal | WhileFollowing, Version: gate.ClockVersions, Category: CategoryServer, Since: "0.7.0",
+		Summary: "Notes that the cluster was restored, if its state does not say so.", Run: cmdSucceed},
 }
 
 // SetVersionCall returns the call that raises the cluster version in the state. All members must know it.
@@ -20,10 +23,18 @@ func SetVersionCall(version uint32) fsm.Call {
 
 func cmdSetVersion(tx *fsm.Txn, args [][]byte) resp.Reply {
 	version, ok := parseInt(args[1])
-	if !ok || version < 1 || version > versionMost {
+	if !ok || version < gate.First || version > versionLimit {
 		return errNotInteger
 	}
 	tx.SetVersion(uint32(version))
+	return resp.OK
+}
+
+// SucceedCall returns the call that a restored or recovered cluster logs first: see fsm.Txn.Succeed.
+func SucceedCall() fsm.Call { return fsm.Call{Args: [][]byte{[]byte("NODE|SUCCEED")}} }
+
+func cmdSucceed(tx *fsm.Txn, _ [][]byte) resp.Reply {
+	tx.Succeed()
 	return resp.OK
 }
 
@@ -43,5 +54,5 @@ func cmdSetUnitMB(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.OK
 }
 
-// versionMost is above every version that there will be.
-const versionMost = 1 << 16
+// versionLimit is an upper bound on all future cluster versions.
+const versionLimit = 1 << 16

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -13,148 +14,161 @@ import (
 var zstoreKeys = append(oneKey(KeyOW|KeyUpdate), countedKeys(2, KeyRO|KeyAccess)...)
 
 var zsetCommands = []Spec{
-	{Name: "ZADD", Arity: -4, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyUpdate),
-		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(N log M), N members, M of the set",
+	{Name: "ZADD", Arity: -4, Syntax: "key [condition: NX | XX] [comparison: GT | LT] [change=CH] [increment=INCR] (data: score member)...",
+		Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyUpdate),
+		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(N log M), N members, M of the set", Elements: elementArgs{first: -1, step: -2},
 		Summary: "Adds members to a sorted set, or gives them other scores.",
-		Run:     cmdZAdd},
-	{Name: "ZINCRBY", Arity: 4, Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
-		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(log N), N members",
+		Run:     variant(zaddArgs, zaddOptions{})},
+	{Name: "ZINCRBY", Arity: 4, Syntax: "key increment member",
+		Flags: Write | DenyOOM | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyUpdate),
+		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(log N), N members", Elements: elementArgs{first: 3},
 		Summary: "Adds a number to the score of a member of a sorted set, which is 0 when it does not exist.",
-		Run:     cmdZIncrBy},
-	{Name: "ZREM", Arity: -3, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyDelete),
-		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(N log M), N members, M of the set",
+		Run:     variant(zaddArgs, zaddOptions{incr: true})},
+	{Name: "ZREM", Arity: -3, Syntax: "key member...", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyDelete),
+		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(N log M), N members, M of the set", Elements: elementArgs{first: 2, step: 1},
 		Summary: "Removes members of a sorted set, and the set with the last one, and returns how many there were.",
-		Run:     cmdZRem},
-	{Name: "ZCARD", Arity: 2, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
+		Run:     onKey(lookupZSet, cmdZRem)},
+	{Name: "ZCARD", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(1)",
 		Summary: "Counts the members of a sorted set.",
-		Run:     cmdZCard},
-	{Name: "ZSCORE", Arity: 3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+		Run:     onKey(lookupZSet, cmdLen)},
+	{Name: "ZSCORE", Arity: 3, Syntax: "key member", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(log N), N members",
 		Summary: "Returns the score of a member of a sorted set.",
-		Run:     cmdZScore},
-	{Name: "ZMSCORE", Arity: -3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+		Run:     onKey(lookupZSet, cmdZScore)},
+	{Name: "ZMSCORE", Arity: -3, Syntax: "key member...", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "6.2.0", Complexity: "O(N log M), N members, M of the set",
 		Summary: "Returns the scores of several members of a sorted set.",
-		Run:     cmdZMScore},
-	{Name: "ZRANK", Arity: -3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+		Run:     onKey(lookupZSet, cmdZMScore)},
+	{Name: "ZRANK", Arity: -3, Syntax: "key member [WITHSCORE]", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "2.0.0", Complexity: "O(log N), N members",
 		Summary: "Returns the rank of a member of a sorted set, lowest score first.",
 		Run:     cmdZRank},
-	{Name: "ZREVRANK", Arity: -3, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "ZREVRANK", Arity: -3, Syntax: "key member [WITHSCORE]", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "2.0.0", Complexity: "O(log N), N members",
 		Summary: "Returns the rank of a member of a sorted set, highest score first.",
 		Run:     cmdZRevRank},
-	{Name: "ZCOUNT", Arity: 4, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "ZCOUNT", Arity: 4, Syntax: "key min:double max:double", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "2.0.0", Complexity: "O(log N), N members",
 		Summary: "Counts the members of a sorted set with scores in a range.",
-		Run:     cmdZCount},
-	{Name: "ZLEXCOUNT", Arity: 4, Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
+		Run:     variant(zcount, byScore)},
+	{Name: "ZLEXCOUNT", Arity: 4, Syntax: "key min max", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "2.8.9", Complexity: "O(log N), N members",
 		Summary: "Counts the members of a sorted set, all of one score, in a range of names.",
-		Run:     cmdZLexCount, Differs: differsLex},
-	{Name: "ZRANGE", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+		Run:     variant(zcount, byLex), Differs: differsLex},
+	{Name: "ZRANGE", Arity: -4, Syntax: "key start stop [sortby: BYSCORE | BYLEX] [REV] [LIMIT (offset count)] [WITHSCORES]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(log N + M), M members of N",
 		Summary: "Returns the members of a sorted set in a range of ranks, scores or names.",
-		Run:     cmdZRange},
-	{Name: "ZRANGESTORE", Arity: -5, Flags: Write | DenyOOM | KeyMisses, Keys: twoKeys(KeyOW|KeyUpdate, KeyRO|KeyAccess),
+		Run:     variant(zrangeReply, zrangeCall{auto: true})},
+	{Name: "ZRANGESTORE", Arity: -5, Syntax: "dst src min max [sortby: BYSCORE | BYLEX] [REV] [LIMIT (offset count)]",
+		Flags: Write | DenyOOM | KeyMisses, Keys: twoKeys(KeyOW|KeyUpdate, KeyRO|KeyAccess),
 		Category: CategoryZSet, Since: "6.2.0", Complexity: "O(log N + M log M), M members of N",
 		Summary: "Stores the members of a sorted set in a range of ranks, scores or names as another one.",
-		Run:     cmdZRangeStore, Makes: true},
-	{Name: "ZRANGEBYSCORE", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+		Run:     cmdZRangeStore, BuildsLargeValue: true},
+	{Name: "ZRANGEBYSCORE", Arity: -4, Syntax: "key min:double max:double [WITHSCORES] [LIMIT (offset count)]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "1.0.5", Complexity: "O(log N + M), M members of N",
 		Summary:         "Returns the members of a sorted set with scores in a range.",
-		Run:             cmdZRangeByScore,
+		Run:             variant(zrangeReply, zrangeCall{zrange: zrange{by: byScore}}),
 		DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with the `BYSCORE` argument"},
-	{Name: "ZREVRANGEBYSCORE", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "ZREVRANGEBYSCORE", Arity: -4, Syntax: "key max:double min:double [WITHSCORES] [LIMIT (offset count)]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "2.2.0", Complexity: "O(log N + M), M members of N",
 		Summary:         "Returns the members of a sorted set with scores in a range, highest first.",
-		Run:             cmdZRevRangeByScore,
+		Run:             variant(zrangeReply, zrangeCall{zrange: zrange{by: byScore}, reverse: true}),
 		DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with the `REV` and `BYSCORE` arguments"},
-	{Name: "ZRANGEBYLEX", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "ZRANGEBYLEX", Arity: -4, Syntax: "key min max [LIMIT (offset count)]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "2.8.9", Complexity: "O(log N + M), M members of N",
 		Summary:         "Returns the members of a sorted set, all of one score, in a range of names.",
-		Run:             cmdZRangeByLex,
+		Run:             variant(zrangeReply, zrangeCall{zrange: zrange{by: byLex}}),
 		Differs:         differsLex,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with the `BYLEX` argument"},
-	{Name: "ZREVRANGEBYLEX", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "ZREVRANGEBYLEX", Arity: -4, Syntax: "key max min [LIMIT (offset count)]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "2.8.9", Complexity: "O(log N + M), M members of N",
 		Summary:         "Returns the members of a sorted set, all of one score, in a range of names, last first.",
-		Run:             cmdZRevRangeByLex,
+		Run:             variant(zrangeReply, zrangeCall{zrange: zrange{by: byLex}, reverse: true}),
 		Differs:         differsLex,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with the `REV` and `BYLEX` arguments"},
-	{Name: "ZREVRANGE", Arity: -4, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "ZREVRANGE", Arity: -4, Syntax: "key start:integer stop:integer [WITHSCORES]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(log N + M), M members of N",
 		Summary:         "Returns the members of a sorted set in a range of ranks, highest score first.",
-		Run:             cmdZRevRange,
+		Run:             variant(zrangeReply, zrangeCall{zrange: zrange{by: byRank}, reverse: true}),
 		DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with the `REV` argument"},
-	{Name: "ZREMRANGEBYRANK", Arity: 4, Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
+	{Name: "ZREMRANGEBYRANK", Arity: 4, Syntax: "key start:integer stop:integer", Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
 		Category: CategoryZSet, Since: "2.0.0", Complexity: "O(M log N), M members of N",
 		Summary: "Removes the members of a sorted set in a range of ranks.",
-		Run:     cmdZRemRangeByRank, MakesIf: removesManyRanks},
-	{Name: "ZREMRANGEBYSCORE", Arity: 4, Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
+		Run:     variant(zremRange, byRank), BuildsLargeValueIf: removesManyRanks, BuildsLargeValueUntil: gate.BoundedCalls},
+	{Name: "ZREMRANGEBYSCORE", Arity: 4, Syntax: "key min:double max:double", Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
 		Category: CategoryZSet, Since: "1.2.0", Complexity: "O(M log N), M members of N",
 		Summary: "Removes the members of a sorted set with scores in a range.",
-		Run:     cmdZRemRangeByScore},
-	{Name: "ZREMRANGEBYLEX", Arity: 4, Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
+		Run:     variant(zremRange, byScore)},
+	{Name: "ZREMRANGEBYLEX", Arity: 4, Syntax: "key min max", Flags: Write, Keys: oneKey(KeyRW | KeyDelete),
 		Category: CategoryZSet, Since: "2.8.9", Complexity: "O(M log N), M members of N",
 		Summary: "Removes the members of a sorted set, all of one score, in a range of names.",
-		Run:     cmdZRemRangeByLex, Differs: differsLex},
-	{Name: "ZPOPMIN", Arity: -2, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
+		Run:     variant(zremRange, byLex), Differs: differsLex},
+	{Name: "ZPOPMIN", Arity: -2, Syntax: "key [count]", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
 		Category: CategoryZSet, Since: "5.0.0", Complexity: "O(M log N), M members of N",
 		Summary: "Removes and returns the members of a sorted set with the lowest scores.",
-		Run:     cmdZPopMin, MakesIf: popsMany},
-	{Name: "ZPOPMAX", Arity: -2, Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
+		Run:     cmdZPopMin, BuildsLargeValueIf: popsMany, BuildsLargeValueUntil: gate.BoundedCalls},
+	{Name: "ZPOPMAX", Arity: -2, Syntax: "key [count]", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
 		Category: CategoryZSet, Since: "5.0.0", Complexity: "O(M log N), M members of N",
 		Summary: "Removes and returns the members of a sorted set with the highest scores.",
-		Run:     cmdZPopMax, MakesIf: popsMany},
-	{Name: "ZMPOP", Arity: -4, Flags: Write, Keys: countedKeys(1, KeyRW|KeyAccess|KeyDelete),
+		Run:     cmdZPopMax, BuildsLargeValueIf: popsMany, BuildsLargeValueUntil: gate.BoundedCalls},
+	{Name: "ZMPOP", Arity: -4, Syntax: "numkeys key... (where: MIN | MAX) [COUNT count]",
+		Flags: Write, Keys: countedKeys(1, KeyRW|KeyAccess|KeyDelete),
 		Category: CategoryZSet, Since: "7.0.0", Complexity: "O(K + M log N), K keys, M members of N",
 		Summary: "Removes and returns members of the first of several sorted sets that is not empty.",
 		Run:     cmdZMPop},
-	{Name: "ZRANDMEMBER", Arity: -2, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "ZRANDMEMBER", Arity: -2, Syntax: "key [options: count [WITHSCORES]]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "6.2.0", Complexity: "O(N log M), N members, M of the set",
 		Tips:    []string{"nondeterministic_output"},
 		Summary: "Returns random members of a sorted set.",
 		Run:     cmdZRandMember,
 		Differs: "A call returns at most a million members with repetitions."},
-	{Name: "ZSCAN", Arity: -3, Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
+	{Name: "ZSCAN", Arity: -3, Syntax: "key cursor [MATCH pattern] [COUNT count] [NOSCORES]",
+		Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryZSet, Since: "2.8.0", Complexity: "O(1) a call, O(N) for all, N members",
 		Tips:    []string{"nondeterministic_output"},
 		Summary: "Returns some members and scores of a sorted set, and the cursor to get the next ones with.",
 		Run:     cmdZScan,
 		Differs: "A cursor stays valid, on all nodes, and no member is returned twice. Also has the option NOSCORES of Valkey 9."},
-	{Name: "ZUNION", Arity: -3, Flags: ReadOnly, Keys: countedKeys(1, KeyRO|KeyAccess),
+	{Name: "ZUNION", Arity: -3, Syntax: "numkeys key... [WEIGHTS weight:integer...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]",
+		Flags: ReadOnly, Keys: countedKeys(1, KeyRO|KeyAccess),
 		Category: CategoryZSet, Since: "6.2.0", Complexity: "O(N + M log M), N members in all, M of the result",
 		Summary: "Returns all members of several sorted sets, with their scores combined.",
-		Run:     cmdZUnion},
-	{Name: "ZINTER", Arity: -3, Flags: ReadOnly, Keys: countedKeys(1, KeyRO|KeyAccess),
+		Run:     variant(combine, combination{name: "zunion", op: opUnion})},
+	{Name: "ZINTER", Arity: -3, Syntax: "numkeys key... [WEIGHTS weight:integer...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]",
+		Flags: ReadOnly, Keys: countedKeys(1, KeyRO|KeyAccess),
 		Category: CategoryZSet, Since: "6.2.0", Complexity: "O(N K log N), N members of the smallest set, K sets",
 		Summary: "Returns the members that several sorted sets have in common, with their scores combined.",
-		Run:     cmdZInter},
-	{Name: "ZDIFF", Arity: -3, Flags: ReadOnly, Keys: countedKeys(1, KeyRO|KeyAccess),
+		Run:     variant(combine, combination{name: "zinter", op: opInter})},
+	{Name: "ZDIFF", Arity: -3, Syntax: "numkeys key... [WITHSCORES]", Flags: ReadOnly, Keys: countedKeys(1, KeyRO|KeyAccess),
 		Category: CategoryZSet, Since: "6.2.0", Complexity: "O(N K log N), N members of the first set, K sets",
 		Summary: "Returns the members of a sorted set that several others do not have.",
-		Run:     cmdZDiff},
-	{Name: "ZUNIONSTORE", Arity: -4, Flags: Write | DenyOOM | KeyMisses, Keys: zstoreKeys,
+		Run:     variant(combine, combination{name: "zdiff", op: opDiff})},
+	{Name: "ZUNIONSTORE", Arity: -4, Syntax: "destination numkeys key... [WEIGHTS weight:integer...] [AGGREGATE (SUM | MIN | MAX)]",
+		Flags: Write | DenyOOM | KeyMisses, Keys: zstoreKeys,
 		Category: CategoryZSet, Since: "2.0.0", Complexity: "O(N + M log M), N members in all, M of the result",
 		Summary: "Stores all members of several sorted sets, with their scores combined.",
-		Run:     cmdZUnionStore, Makes: true},
-	{Name: "ZINTERSTORE", Arity: -4, Flags: Write | DenyOOM | KeyMisses, Keys: zstoreKeys,
+		Run:     variant(combineStore, combination{name: "zunionstore", op: opUnion}), BuildsLargeValue: true},
+	{Name: "ZINTERSTORE", Arity: -4, Syntax: "destination numkeys key... [WEIGHTS weight:integer...] [AGGREGATE (SUM | MIN | MAX)]",
+		Flags: Write | DenyOOM | KeyMisses, Keys: zstoreKeys,
 		Category: CategoryZSet, Since: "2.0.0", Complexity: "O(N K log N), N members of the smallest set, K sets",
 		Summary: "Stores the members that several sorted sets have in common, with their scores combined.",
-		Run:     cmdZInterStore, Makes: true},
-	{Name: "ZDIFFSTORE", Arity: -4, Flags: Write | DenyOOM | KeyMisses, Keys: zstoreKeys,
+		Run:     variant(combineStore, combination{name: "zinterstore", op: opInter}), BuildsLargeValue: true},
+	{Name: "ZDIFFSTORE", Arity: -4, Syntax: "destination numkeys key...", Flags: Write | DenyOOM | KeyMisses, Keys: zstoreKeys,
 		Category: CategoryZSet, Since: "6.2.0", Complexity: "O(N K log N), N members of the first set, K sets",
 		Summary: "Stores the members of a sorted set that several others do not have.",
-		Run:     cmdZDiffStore, Makes: true},
-	{Name: "ZINTERCARD", Arity: -3, Flags: ReadOnly, Keys: countedKeys(1, KeyRO|KeyAccess),
+		Run:     variant(combineStore, combination{name: "zdiffstore", op: opDiff}), BuildsLargeValue: true},
+	{Name: "ZINTERCARD", Arity: -3, Syntax: "numkeys key... [LIMIT limit]", Flags: ReadOnly, Keys: countedKeys(1, KeyRO|KeyAccess),
 		Category: CategoryZSet, Since: "7.0.0", Complexity: "O(N K log N), N members of the smallest set, K sets",
 		Summary: "Counts the members that several sorted sets have in common.",
 		Run:     cmdZInterCard},
 }
 
-const differsLex = "Redis leaves the result undefined if the members do not all have the same score. In a large set it is another one here."
+const differsLex = "Redis leaves the result undefined if the members do not all have the same score. For a large set, Redoubt's result then differs."
 
 // Errors of sorted sets.
 var (
@@ -193,12 +207,6 @@ func (o *zaddOptions) add(arg []byte) bool {
 		}
 	}
 	return false
-}
-
-func cmdZAdd(tx *fsm.Txn, args [][]byte) resp.Reply { return zaddArgs(tx, args, zaddOptions{}) }
-
-func cmdZIncrBy(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zaddArgs(tx, args, zaddOptions{incr: true})
 }
 
 // zaddArgs parses the options, scores and members of ZADD, and executes it. Like Redis, it accepts the
@@ -285,20 +293,8 @@ func zadd(tx *fsm.Txn, key []byte, members []fsm.ScoredMember, o zaddOptions) re
 	return resp.NewInt(added)
 }
 
-func cmdZRem(tx *fsm.Txn, args [][]byte) resp.Reply {
-	z, bad := lookupZSet(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdZRem(tx *fsm.Txn, args [][]byte, z *fsm.ZSetValue) resp.Reply {
 	return deleteElements(tx, fsm.EventZSet, "zrem", args[1], z, args[2:])
-}
-
-func cmdZCard(tx *fsm.Txn, args [][]byte) resp.Reply {
-	z, bad := lookupZSet(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
-	return resp.NewInt(z.Len())
 }
 
 // scoreOrNil returns a score, or null if it was not found.
@@ -309,24 +305,12 @@ func scoreOrNil(score float64, found bool) resp.Reply {
 	return resp.NewDouble(score)
 }
 
-func cmdZScore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	z, bad := lookupZSet(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
+func cmdZScore(_ *fsm.Txn, args [][]byte, z *fsm.ZSetValue) resp.Reply {
 	return scoreOrNil(z.Score(args[2]))
 }
 
-func cmdZMScore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	z, bad := lookupZSet(tx, args[1])
-	if bad.IsError() {
-		return bad
-	}
-	scores := make([]resp.Reply, 0, len(args)-2)
-	for _, member := range args[2:] {
-		scores = append(scores, scoreOrNil(z.Score(member)))
-	}
-	return resp.NewArray(scores)
+func cmdZMScore(_ *fsm.Txn, args [][]byte, z *fsm.ZSetValue) resp.Reply {
+	return resp.ArrayFrom(args[2:], func(member []byte) resp.Reply { return scoreOrNil(z.Score(member)) })
 }
 
 func cmdZRank(tx *fsm.Txn, args [][]byte) resp.Reply { return zrank(tx, args, "zrank", false) }
@@ -374,32 +358,20 @@ func scoredReply(members *fsm.ScoredMembers, scores bool) resp.Reply {
 }
 
 func cmdZRandMember(tx *fsm.Txn, args [][]byte) resp.Reply {
-	if len(args) == 2 {
-		z, bad := lookupZSet(tx, args[1])
-		switch {
-		case bad.IsError():
-			return bad
-		case z.Len() == 0:
-			return resp.Nil
-		}
-		return resp.NewBulk(scoredAt(z, int64(tx.Rand()%uint64(z.Len()))).Member)
-	}
-	count, ok := parseInt(args[2])
-	switch {
-	case !ok:
-		return errNotInteger
-	case count == math.MinInt64:
-		return errCountRange
-	case len(args) > 4 || len(args) == 4 && !isOption(args[3], "WITHSCORES"):
-		return errSyntax
-	case len(args) == 4 && (count < -math.MaxInt64/2 || count > math.MaxInt64/2):
-		return errRange
-	}
-	z, bad := lookupZSet(tx, args[1])
+	count, bad := parseRandomCount(args, "WITHSCORES")
 	if bad.IsError() {
 		return bad
 	}
-	return randomMembers(tx, args[1], z, count, len(args) == 4)
+	z, bad := lookupZSet(tx, args[1])
+	switch {
+	case bad.IsError():
+		return bad
+	case len(args) > 2:
+		return randomMembers(tx, args[1], z, count, len(args) == 4)
+	case z.Len() == 0:
+		return resp.Nil
+	}
+	return resp.NewBulk(scoredAt(z, int64(tx.Rand()%uint64(z.Len()))).Member)
 }
 
 // scoredAt returns the member with a rank, which must exist.
@@ -430,8 +402,8 @@ func randomMembers(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, count int64, score
 	})
 }
 
-// longScoredReply is scoredReply for elements of the sorted set at a key. each calls show with those from an index on, until
-// show returns false.
+// longScoredReply is scoredReply for a reply that may be streamed from the sorted set at a key. each calls show for the
+// elements from an index on, until show returns false.
 func longScoredReply(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, members int64, scores bool,
 	each func(z *fsm.ZSetValue, from int64, show func(m fsm.ScoredMember) bool)) resp.Reply {
 	kind := resp.Array
@@ -439,7 +411,7 @@ func longScoredReply(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, members int64, s
 		kind = resp.Pairs
 	}
 	key = bytes.Clone(key)
-	return tx.LongReply(kind, members, func(at *fsm.Txn, from int64, yield func(resp.Reply) bool) {
+	return tx.LongReplyOf(key, kind, members, func(at *fsm.Txn, from int64, yield func(resp.Reply) bool) {
 		z := z
 		if at != tx {
 			z, _ = lookupZSet(at, key)
@@ -466,12 +438,4 @@ func scannedScore(z *fsm.ZSetValue, score float64) resp.Reply {
 		return resp.NewBulk(strconv.AppendFloat(nil, score, 'g', 17, 64))
 	}
 	return resp.NewBulk(resp.AppendDouble(nil, score))
-}
-
-// zsetEncoding returns the encoding that Redis would give to a sorted set.
-func zsetEncoding(z *fsm.ZSetValue) string {
-	if z.Large() {
-		return "skiplist"
-	}
-	return "listpack"
 }

@@ -1,43 +1,38 @@
 package command
 
 import (
+	"bytes"
+
 	"redoubt/fsm"
 	"redoubt/internal/resp"
 )
 
-// firstZSet returns the first sorted set that is not empty and its key, or nil if all are empty. The reply is
-// the error if an earlier key has another type, and of kind None otherwise.
-func firstZSet(tx *fsm.Txn, keys [][]byte) (*fsm.ZSetValue, []byte, resp.Reply) {
-	for _, key := range keys {
-		z, bad := lookupZSet(tx, key)
-		if bad.IsError() {
-			return nil, nil, bad
-		}
-		if z.Len() > 0 {
-			return z, key, bad
-		}
-	}
-	return nil, nil, resp.Reply{}
+// popScored removes and returns the member with the lowest or the highest score of a set that is not empty.
+func popScored(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, highest bool) (popped fsm.ScoredMember) {
+	eachAtEnd(z, highest, 0, 1, func(m fsm.ScoredMember) bool {
+		popped = m
+		return true
+	})
+	removeAtEnd(tx, key, z, highest, 1)
+	return popped
 }
 
-// popScored removes up to count members with the lowest or the highest scores, and returns them with their
-// scores.
-func popScored(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, highest bool, count int64) *fsm.ScoredMembers {
-	n := z.Len()
-	count = min(count, n)
-	popped := &fsm.ScoredMembers{}
-	next := func(m fsm.ScoredMember) bool {
-		popped.Add(m)
-		return int64(popped.Len()) < count
+// eachAtEnd calls fn with the members from to to-1, counted from the lowest or the highest score, until fn returns false.
+func eachAtEnd(z *fsm.ZSetValue, highest bool, from, to int64, fn func(m fsm.ScoredMember) bool) {
+	if highest {
+		from, to = z.Len()-to, z.Len()-from
 	}
-	switch {
-	case count <= 0:
-		return popped
+	eachRank(z, from, to, highest, fn)
+}
+
+// removeAtEnd removes the count members with the lowest or the highest scores. The set must have at least that many.
+func removeAtEnd(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, highest bool, count int64) {
+	switch n := z.Len(); {
+	case count == 0:
+		return
 	case highest:
-		z.Descend(n-1, next)
 		z.DeleteRange(n-count, n)
 	default:
-		z.Ascend(0, next)
 		z.DeleteRange(0, count)
 	}
 	z.Save()
@@ -46,7 +41,6 @@ func popScored(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, highest bool, count in
 		event = "zpopmax"
 	}
 	notifyRemoval(tx, fsm.EventZSet, event, key, z.Len())
-	return popped
 }
 
 func cmdZPopMin(tx *fsm.Txn, args [][]byte) resp.Reply { return zpop(tx, args, false) }
@@ -54,25 +48,30 @@ func cmdZPopMin(tx *fsm.Txn, args [][]byte) resp.Reply { return zpop(tx, args, f
 func cmdZPopMax(tx *fsm.Txn, args [][]byte) resp.Reply { return zpop(tx, args, true) }
 
 func zpop(tx *fsm.Txn, args [][]byte, highest bool) resp.Reply {
-	count, single := int64(1), len(args) == 2
 	if len(args) > 3 {
 		return errSyntax
 	}
-	if !single {
-		var ok bool
-		if count, ok = parseInt(args[2]); !ok || count < 0 {
-			return errNotPositive
-		}
+	count, bad := parsePopCount(args)
+	if bad.IsError() {
+		return bad
 	}
+	single := len(args) == 2
 	z, bad := lookupZSet(tx, args[1])
 	if bad.IsError() {
 		return bad
 	}
-	popped := popScored(tx, args[1], z, highest, count)
-	if single { // one array in RESP3, too
-		return resp.NewArray(scoredReply(popped, true).Elems)
+	switch count = min(count, z.Len()); {
+	case single && count == 0:
+		return resp.NewArray([]resp.Reply{})
+	case single: // one array in RESP3, too
+		m := popScored(tx, args[1], z, highest)
+		return resp.ArrayOf(resp.NewBulk(m.Member), resp.NewDouble(m.Score))
 	}
-	return scoredReply(popped, true)
+	reply := longScoredReply(tx, args[1], z, count, true, func(z *fsm.ZSetValue, from int64, show func(m fsm.ScoredMember) bool) {
+		eachAtEnd(z, highest, from, count, show)
+	})
+	removeAtEnd(tx, args[1], z, highest, count)
+	return reply
 }
 
 func cmdZMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -85,20 +84,23 @@ func cmdZMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 // zpopFirst executes ZMPOP and BZMPOP: it pops from the first sorted set that is not empty.
 func zpopFirst(tx *fsm.Txn, keys [][]byte, highest bool, count int64) resp.Reply {
-	z, key, bad := firstZSet(tx, keys)
-	switch {
-	case bad.IsError():
-		return bad
-	case z == nil:
-		return resp.NilArray
-	}
-	return zmpopReply(key, popScored(tx, key, z, highest, count))
+	return popFromFirst(tx, keys, lookupZSet, func(key []byte, z *fsm.ZSetValue) resp.Reply {
+		return zpopPairs(tx, key, z, highest, count)
+	})
 }
 
-// zmpopReply returns the reply of ZMPOP, which has pairs of member and score in RESP2, too.
-func zmpopReply(key []byte, popped *fsm.ScoredMembers) resp.Reply {
-	return resp.ArrayOf(resp.NewBulk(key), resp.Sequence(resp.Array, popped.Len(), func(i int) resp.Reply {
-		m := popped.At(i)
-		return resp.ArrayOf(resp.NewBulk(m.Member), resp.NewDouble(m.Score))
-	}))
+// zpopPairs removes up to count members from one end of z, and returns the key and the members with their scores.
+func zpopPairs(tx *fsm.Txn, key []byte, z *fsm.ZSetValue, highest bool, count int64) resp.Reply {
+	key, count = bytes.Clone(key), min(count, z.Len())
+	pairs := tx.LongReplyOf(key, resp.Array, count, func(at *fsm.Txn, from int64, yield func(resp.Reply) bool) {
+		z := z
+		if at != tx {
+			z, _ = lookupZSet(at, key)
+		}
+		eachAtEnd(z, highest, from, count, func(m fsm.ScoredMember) bool { // pairs in RESP2, too
+			return yield(resp.ArrayOf(resp.NewBulk(m.Member), resp.NewDouble(m.Score)))
+		})
+	})
+	removeAtEnd(tx, key, z, highest, count)
+	return resp.ArrayOf(resp.NewBulk(key), pairs)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -150,21 +151,11 @@ func (r *zrange) ranks(z *fsm.ZSetValue, reverse bool) (from, to int64) {
 
 // byRank is ranks for a range of ranks, in which negative ones count from the end.
 func (r *zrange) byRank(n int64, reverse bool) (from, to int64) {
-	start, stop := r.start, r.stop
-	if start < 0 {
-		start = max(start+n, 0)
+	from, to = within(r.start, r.stop, n)
+	if reverse && from < to {
+		return n - to, n - from
 	}
-	if stop < 0 {
-		stop += n
-	}
-	stop = min(stop, n-1)
-	switch {
-	case start > stop:
-		return 0, 0
-	case reverse:
-		return n - 1 - stop, n - start
-	}
-	return start, stop + 1
+	return from, to
 }
 
 // zrangeCall is a call of ZRANGE, ZREVRANGE, ZRANGEBYSCORE and the like.
@@ -208,12 +199,9 @@ func (c *zrangeCall) parseOptions(args [][]byte) resp.Reply {
 		case !c.store && isOption(args[i], "WITHSCORES"):
 			c.withScores = true
 		case isOption(args[i], "LIMIT") && i+2 < len(args):
-			var ok bool
-			if c.offset, ok = parseInt(args[i+1]); !ok {
-				return errNotInteger
-			}
-			if c.limit, ok = parseInt(args[i+2]); !ok {
-				return errNotInteger
+			var bad resp.Reply
+			if c.offset, c.limit, bad = parseIntPair(args[i+1:]); bad.IsError() {
+				return bad
 			}
 			i += 2
 		case c.auto && !c.reverse && isOption(args[i], "REV"):
@@ -271,30 +259,6 @@ func (c *zrangeCall) limited(from, to int64) (int64, int64) {
 	return from, from + size
 }
 
-func cmdZRange(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zrangeReply(tx, args, zrangeCall{auto: true})
-}
-
-func cmdZRevRange(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zrangeReply(tx, args, zrangeCall{zrange: zrange{by: byRank}, reverse: true})
-}
-
-func cmdZRangeByScore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zrangeReply(tx, args, zrangeCall{zrange: zrange{by: byScore}})
-}
-
-func cmdZRevRangeByScore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zrangeReply(tx, args, zrangeCall{zrange: zrange{by: byScore}, reverse: true})
-}
-
-func cmdZRangeByLex(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zrangeReply(tx, args, zrangeCall{zrange: zrange{by: byLex}})
-}
-
-func cmdZRevRangeByLex(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zrangeReply(tx, args, zrangeCall{zrange: zrange{by: byLex}, reverse: true})
-}
-
 func zrangeReply(tx *fsm.Txn, args [][]byte, c zrangeCall) resp.Reply {
 	if bad := c.parse(args[2:]); bad.IsError() {
 		return bad
@@ -328,7 +292,7 @@ func cmdZRangeStore(tx *fsm.Txn, args [][]byte) resp.Reply {
 		remove(tx, args[1])
 		return resp.NewInt(0)
 	}
-	if c.by == byRank && int64(members.Len()) > tx.Packing().ZSetEntries && tx.Version() >= 2 { // each page is written once
+	if c.by == byRank && int64(members.Len()) > tx.Packing().ZSetEntries && tx.Version() >= gate.PagesOnce { // each page is written once
 		return storeZSet(tx, args[1], members, "zrangestore")
 	}
 	out := tx.ZSet(args[1], nil)
@@ -342,10 +306,6 @@ func cmdZRangeStore(tx *fsm.Txn, args [][]byte) resp.Reply {
 	tx.Notify(fsm.EventZSet, "zrangestore", args[1])
 	return resp.NewInt(int64(members.Len()))
 }
-
-func cmdZCount(tx *fsm.Txn, args [][]byte) resp.Reply { return zcount(tx, args, byScore) }
-
-func cmdZLexCount(tx *fsm.Txn, args [][]byte) resp.Reply { return zcount(tx, args, byLex) }
 
 func zcount(tx *fsm.Txn, args [][]byte, by rangeBy) resp.Reply {
 	_, from, to, bad := findZRange(tx, args, by)
@@ -368,7 +328,7 @@ func findZRange(tx *fsm.Txn, args [][]byte, by rangeBy) (z *fsm.ZSetValue, from,
 	return z, from, to, bad
 }
 
-// removesManyRanks reports whether a ZREMRANGEBYRANK may move what it leaves to new pages.
+// removesManyRanks reports whether a ZREMRANGEBYRANK may move the remaining members to new pages.
 func removesManyRanks(args [][]byte) bool {
 	if len(args) != 4 {
 		return false
@@ -377,19 +337,9 @@ func removesManyRanks(args [][]byte) bool {
 	return !bad.IsError() && (r.start < 0) == (r.stop < 0) && r.stop-r.start > manyRanks
 }
 
-func cmdZRemRangeByRank(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zremRange(tx, args, byRank, "zremrangebyrank")
-}
+var zremRangeEvents = [...]string{byRank: "zremrangebyrank", byScore: "zremrangebyscore", byLex: "zremrangebylex"}
 
-func cmdZRemRangeByScore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zremRange(tx, args, byScore, "zremrangebyscore")
-}
-
-func cmdZRemRangeByLex(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return zremRange(tx, args, byLex, "zremrangebylex")
-}
-
-func zremRange(tx *fsm.Txn, args [][]byte, by rangeBy, event string) resp.Reply {
+func zremRange(tx *fsm.Txn, args [][]byte, by rangeBy) resp.Reply {
 	z, from, to, bad := findZRange(tx, args, by)
 	if bad.IsError() {
 		return bad
@@ -397,7 +347,7 @@ func zremRange(tx *fsm.Txn, args [][]byte, by rangeBy, event string) resp.Reply 
 	z.DeleteRange(from, to)
 	z.Save()
 	if to > from {
-		notifyRemoval(tx, fsm.EventZSet, event, args[1], z.Len())
+		notifyRemoval(tx, fsm.EventZSet, zremRangeEvents[by], args[1], z.Len())
 	}
 	return resp.NewInt(to - from)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -194,10 +195,10 @@ func (c *combination) largeInputs() bool {
 	for _, in := range c.inputs[1:] {
 		others += in.Len()
 	}
-	return first >= mergedMin && others < mergedFactor*first && (!c.tx.InLog() || c.tx.Version() >= 2)
+	return first >= mergedMin && others < mergedFactor*first && (!c.tx.InLog() || c.tx.Version() >= gate.PagesOnce)
 }
 
-// merge is each for an operation of any kind. It reads all inputs.
+// merge implements each for any operation, by reading all inputs in order.
 func (c *combination) merge(fn func(m fsm.ScoredMember) bool) {
 	walks := make([]*fsm.HashWalk, len(c.inputs))
 	for i, in := range c.inputs {
@@ -259,17 +260,8 @@ func (c *combination) diff(fn func(m fsm.ScoredMember) bool) {
 	})
 }
 
-func cmdZUnion(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return combine(tx, args, combination{name: "zunion", op: opUnion})
-}
-
-func cmdZInter(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return combine(tx, args, combination{name: "zinter", op: opInter})
-}
-
-func cmdZDiff(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return combine(tx, args, combination{name: "zdiff", op: opDiff})
-}
+// scoredBytes is what an element of fsm.ScoredMembers takes besides its member.
+const scoredBytes = 25
 
 // combine returns the result of a combination.
 func combine(tx *fsm.Txn, args [][]byte, c combination) resp.Reply {
@@ -280,24 +272,14 @@ func combine(tx *fsm.Txn, args [][]byte, c combination) resp.Reply {
 		tx.WillVisit(in.Len())
 	}
 	var members fsm.ScoredMembers
+	gathered := tx.Gather()
 	c.each(func(m fsm.ScoredMember) bool {
+		gathered.Add(scoredBytes + int64(len(m.Member)))
 		members.Add(m)
 		return true
 	})
 	members.Sort()
-	return scoredReply(&members, c.withScores)
-}
-
-func cmdZUnionStore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return combineStore(tx, args, combination{name: "zunionstore", op: opUnion})
-}
-
-func cmdZInterStore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return combineStore(tx, args, combination{name: "zinterstore", op: opInter})
-}
-
-func cmdZDiffStore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	return combineStore(tx, args, combination{name: "zdiffstore", op: opDiff})
+	return gathered.Holding(scoredReply(&members, c.withScores))
 }
 
 // storeZSet stores a sorted set, or deletes the key if there are no members. It returns the number of members.

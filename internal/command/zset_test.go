@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -21,7 +22,7 @@ func scored(factor float64, from, to int) string {
 
 // TestCombineLargeSortedSets: with cluster version 2 large sets are merged. With version 1 members are looked up.
 func TestCombineLargeSortedSets(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("ZADD a" + scored(0.1, 0, 3000))
 	m.do("ZADD b" + scored(0.7, 2000, 5000))
 	m.do("ZADD c inf m0 -inf m2001 -0 m2002" + scored(1, 2003, 4000))
@@ -60,6 +61,7 @@ func TestCombineLargeSortedSets(t *testing.T) {
 			t.Errorf("%s differs between the versions", calls[i].line)
 		}
 	}
+	m.do(fmt.Sprint("SETVERSION ", gate.Next))
 	cost := int64(0)
 	spec := m.table.byName["zinterstore"]
 	run := spec.Run
@@ -74,7 +76,7 @@ func TestCombineLargeSortedSets(t *testing.T) {
 
 // TestRandomElements asks for different elements, and for elements that may be repeated.
 func TestRandomElements(t *testing.T) {
-	m := newMachine(t)
+	m := newFirstMachine(t)
 	m.do("SETVERSION 2")
 	const size = 20_000
 	for from := 0; from < size; from += 1000 {

@@ -10,14 +10,17 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"redoubt/internal/remote"
 )
 
 // Options say what is compared.
 type Options struct {
-	Here, There Server
+	Here, There remote.Server
 	Moved       map[int]int   // the databases here, by those there, unless they are the same
 	Tolerance   time.Duration // by which expiry times may differ
-	// Settle is how long a side has to stand still before its difference counts: writes take time to get to the other.
+	// Settle is the time for which a key must stay unchanged before a difference counts, because writes take time to
+	// replicate.
 	Settle   time.Duration
 	Report   func(Difference)
 	Progress func(keys int)
@@ -32,7 +35,10 @@ type Difference struct {
 }
 
 // Counts are what has been compared.
-type Counts struct{ Keys, Libraries int }
+type Counts struct {
+	Keys, Libraries int
+	Unread          int // keys of an unknown type, which agree in type and expiry time but may have different values
+}
 
 // comparison is a run of Compare.
 type comparison struct {
@@ -79,7 +85,8 @@ func (c *comparison) both(do func(*side) error) error {
 	return errors.Join(here, there)
 }
 
-// databases returns the databases there by those here, of which at least one has keys. none stands for an empty one.
+// databases maps each local database to its counterpart on the other side, if at least one of the two has keys. none stands
+// for a missing counterpart.
 func (c *comparison) databases() (map[int]int, error) {
 	pairs := make(map[int]int)
 	for _, db := range c.there.dbs {
@@ -104,7 +111,7 @@ func (c *comparison) databases() (map[int]int, error) {
 	return pairs, nil
 }
 
-// database compares the keys that are here, and then looks for those that are only there.
+// database compares the keys of the first side, and then searches for keys that only the second side has.
 func (c *comparison) database(ctx context.Context, here, there int) error {
 	c.db = here
 	if err := errors.Join(c.here.named(c.here.use(here)), c.there.named(c.there.use(there))); err != nil {
@@ -113,7 +120,7 @@ func (c *comparison) database(ctx context.Context, here, there int) error {
 	err := c.here.scan(func(keys []string) error {
 		c.Keys += len(keys)
 		c.Progress(len(keys))
-		return c.firstLook(ctx, keys)
+		return c.firstCheck(ctx, keys)
 	})
 	if err != nil {
 		return err
@@ -124,7 +131,7 @@ func (c *comparison) database(ctx context.Context, here, there int) error {
 			return c.here.named(err)
 		}
 		c.Keys += len(missing)
-		return c.firstLook(ctx, missing)
+		return c.firstCheck(ctx, missing)
 	})
 	if err != nil {
 		return err

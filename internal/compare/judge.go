@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"redoubt/internal/await"
 )
 
 const (
@@ -13,32 +15,33 @@ const (
 	changed   = "has changed while it was read"
 )
 
-// suspect is a key that has differed at each look so far.
+// suspect is a key that has differed in every check so far.
 type suspect struct {
 	key         string
 	here, there seen
 }
 
-// seen is what a side has had since a time.
+// seen is the summary that a side has had since a certain time.
 type seen struct {
 	summary
 	since time.Time
 }
 
-// Limits of the suspects that wait to be looked at again.
+// Limits on the suspects that wait for another check.
 const (
 	suspectsMax     = 50_000
 	suspectBytesMax = 16 << 20
 )
 
-// While keys settle they are looked at looksPerSettle times, and for at most patience times as long if they keep changing.
+// Suspects are checked checksPerSettle times per Options.Settle. A key that keeps changing is reported after maxSettles times
+// that period.
 const (
-	looksPerSettle = 4
-	patience       = 3
+	checksPerSettle = 4
+	maxSettles      = 3
 )
 
-// look reads keys on both sides, and says what differs for each: "" if nothing does.
-func (c *comparison) look(keys []string) (here, there []summary, what []string, err error) {
+// check reads keys on both sides, and describes the difference of each key, or returns "" for an equal one.
+func (c *comparison) check(keys []string) (here, there []summary, what []string, err error) {
 	err = c.both(func(s *side) (err error) {
 		if s == c.here {
 			here, err = s.summarise(keys)
@@ -56,13 +59,13 @@ func (c *comparison) look(keys []string) (here, there []summary, what []string, 
 	return here, there, what, err
 }
 
-// firstLook compares keys, and keeps those that differ for later.
-func (c *comparison) firstLook(ctx context.Context, keys []string) error {
+// firstCheck compares keys, and keeps those that differ as suspects.
+func (c *comparison) firstCheck(ctx context.Context, keys []string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	now := time.Now()
-	here, there, what, err := c.look(keys)
+	here, there, what, err := c.check(keys)
 	if err != nil {
 		return err
 	}
@@ -70,6 +73,8 @@ func (c *comparison) firstLook(ctx context.Context, keys []string) error {
 		if what[i] != "" {
 			c.suspects = append(c.suspects, suspect{key, seen{here[i], now}, seen{there[i], now}})
 			c.suspectBytes += len(key)
+		} else if here[i].unread {
+			c.Unread++
 		}
 	}
 	if len(c.suspects) < suspectsMax && c.suspectBytes < suspectBytesMax {
@@ -78,13 +83,13 @@ func (c *comparison) firstLook(ctx context.Context, keys []string) error {
 	return c.settle(ctx)
 }
 
-// settle looks at the suspects again until each is the same, or reported.
+// settle checks the suspects again until each is equal or reported.
 func (c *comparison) settle(ctx context.Context) error {
 	for looks := 1; len(c.suspects) > 0; looks++ {
-		next := time.After(c.Settle / looksPerSettle)
+		next := time.After(c.Settle / checksPerSettle)
 		var left []suspect
 		for page := range slices.Chunk(c.suspects, pageKeys) {
-			still, err := c.lookAgain(page, looks > patience*looksPerSettle)
+			still, err := c.recheck(page, looks > maxSettles*checksPerSettle)
 			if err != nil {
 				return err
 			}
@@ -93,9 +98,7 @@ func (c *comparison) settle(ctx context.Context) error {
 		if c.suspects = left; left == nil {
 			break
 		}
-		select {
-		case <-next:
-		case <-ctx.Done():
+		if !await.Receive(ctx, next) {
 			return ctx.Err()
 		}
 	}
@@ -103,14 +106,14 @@ func (c *comparison) settle(ctx context.Context) error {
 	return nil
 }
 
-// lookAgain returns the suspects that are neither cleared nor reported.
-func (c *comparison) lookAgain(suspects []suspect, isLast bool) (left []suspect, err error) {
+// recheck returns the suspects that are neither cleared nor reported.
+func (c *comparison) recheck(suspects []suspect, isLast bool) (left []suspect, err error) {
 	keys := make([]string, len(suspects))
 	for i := range suspects {
 		keys[i] = suspects[i].key
 	}
 	now := time.Now()
-	here, there, what, err := c.look(keys)
+	here, there, what, err := c.check(keys)
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +121,8 @@ func (c *comparison) lookAgain(suspects []suspect, isLast bool) (left []suspect,
 		stands := max(c.standsFor(&s.here, &here[i], now), c.standsFor(&s.there, &there[i], now))
 		settled := stands >= c.Settle && !here[i].torn && !there[i].torn
 		switch {
+		case what[i] == "" && here[i].unread:
+			c.Unread++
 		case what[i] == "":
 		case settled || isLast:
 			c.Report(Difference{DB: c.db, Name: s.key, What: what[i], Changes: !settled})
@@ -128,7 +133,7 @@ func (c *comparison) lookAgain(suspects []suspect, isLast bool) (left []suspect,
 	return left, nil
 }
 
-// standsFor notes what a side has now, and returns for how long it has not changed.
+// standsFor records the current summary of a side, and returns for how long it has been unchanged.
 func (c *comparison) standsFor(before *seen, has *summary, now time.Time) time.Duration {
 	if c.difference(&before.summary, has) != "" || before.parts != has.parts {
 		*before = seen{*has, now}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/gomodule/redigo/redis"
+
+	"redoubt/internal/redisreply"
 )
 
 // call is a command on a key, with what is done with its reply.
@@ -80,9 +82,9 @@ func (p *pipeline) receive(conn redis.Conn, c *call) error {
 	switch {
 	case err == nil:
 		return c.then(reply)
-	case hasCode(err, "MOVED", "ASK", "TRYAGAIN"):
+	case redisreply.IsError(err, "MOVED", "ASK", "TRYAGAIN"):
 		p.moved = true
-	case !hasCode(err, "WRONGTYPE", "NOGROUP", "ERR no such key"):
+	case !redisreply.IsError(err, "WRONGTYPE", "NOGROUP", "ERR no such key"):
 		return err
 	}
 	c.torn()
@@ -109,7 +111,7 @@ const (
 // firstPage is small: it shows how large the elements are. Most values end in it.
 var firstPage = page{count: 16, bytes: 16 << 10}
 
-// next returns the page after one that has had so many bytes.
+// next returns the page that follows a page of the given size in bytes.
 func (p page) next(bytes int) page {
 	each := bytes/p.count + 1
 	count := max(1, min(pageBytes/each, 8*p.count, pageMax))
@@ -126,7 +128,7 @@ func bytesOf(items [][]byte) (n int) {
 // scanned returns cursor and items of a page of HSCAN, SSCAN or ZSCAN, where group items are an element.
 func scanned(reply any, group int) (cursor string, items [][]byte, err error) {
 	var list []any
-	err = unpack(reply, &cursor, &list)
+	err = redisreply.Unpack(reply, &cursor, &list)
 	if items, err = redis.ByteSlices(list, err); err == nil && len(items)%group != 0 {
 		err = errors.New("half an element")
 	}

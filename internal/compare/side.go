@@ -2,33 +2,23 @@ package compare
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"maps"
-	"net"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt/fsm"
+	"redoubt/internal/redisreply"
+	"redoubt/internal/remote"
 )
 
-// Server is a single server, or any node of a Redis Cluster.
-type Server struct {
-	Addr string
-	Dial func(addr string) (redis.Conn, error) // also connects to the other nodes of the cluster
-}
-
-// side is a Server with connections to all its masters.
+// side is a server with connections to all its masters.
 type side struct {
-	Server
+	remote.Server
 	conns   map[string]redis.Conn // by address
 	masters []string
-	slots   []string // the master of each slot; nil without a cluster
-	moved   bool     // slots is out of date
+	slots   remote.Slots
+	moved   bool // slots is out of date
 
 	runID         string
 	dbs           []int // that have keys
@@ -44,7 +34,7 @@ const none = -1
 // pageKeys is how many keys are read together.
 const pageKeys = 500
 
-func newSide(s Server) *side {
+func newSide(s remote.Server) *side {
 	return &side{Server: s, conns: make(map[string]redis.Conn), masters: []string{s.Addr}}
 }
 
@@ -86,88 +76,44 @@ func (s *side) do(addr, command string, args ...any) (any, error) {
 	return conn.Do(command, args...)
 }
 
-var (
-	runIDLine    = regexp.MustCompile(`(?m)^run_id:(\w+)`)
-	databaseLine = regexp.MustCompile(`(?m)^db(\d+):keys=`)
-)
-
 // open finds the masters, their databases and what commands they have.
 func (s *side) open() error {
-	info, err := redis.String(s.do(s.Addr, "INFO"))
+	conn, err := s.conn(s.Addr)
 	if err != nil {
 		return err
 	}
-	if id := runIDLine.FindStringSubmatch(info); id != nil {
-		s.runID = id[1]
-	}
-	if strings.Contains(info, "cluster_enabled:1") {
-		if err := s.findMasters(); err != nil {
-			return err
-		}
+	info, _ := redisreply.ToInfo(conn.Do("INFO")) // a server may refuse it
+	s.runID = info.Text("run_id")
+	if err := s.findMasters(); err != nil {
+		return err
 	}
 	for _, addr := range s.masters {
-		if info, err = redis.String(s.do(addr, "INFO", "keyspace")); err != nil {
+		master, err := s.conn(addr)
+		if err != nil {
 			return err
 		}
-		for _, line := range databaseLine.FindAllStringSubmatch(info, -1) {
-			db, _ := strconv.Atoi(line[1]) // it is digits
-			s.dbs = append(s.dbs, db)
+		dbs, err := remote.Databases(master)
+		if err != nil {
+			return err
 		}
+		s.dbs = append(s.dbs, dbs...)
 	}
 	slices.Sort(s.dbs)
 	s.dbs = slices.Compact(s.dbs)
-	if s.hasExpireTime, err = s.knows("PEXPIRETIME"); err != nil {
+	if s.hasExpireTime, err = remote.Knows(conn, "PEXPIRETIME"); err != nil {
 		return err
 	}
-	s.hasFieldTimes, err = s.knows("HPEXPIRETIME")
+	s.hasFieldTimes, err = remote.Knows(conn, "HPEXPIRETIME")
 	return err
 }
 
-// knows tells whether there is a command, by the error for a call without arguments.
-func (s *side) knows(command string) (bool, error) {
-	_, err := s.do(s.Addr, command)
-	if !errors.As(err, new(redis.Error)) {
-		return false, err
-	}
-	return strings.Contains(err.Error(), "wrong number of arguments"), nil
-}
-
-// findMasters asks a cluster who has which slots.
+// findMasters asks the server who has which slots.
 func (s *side) findMasters() error {
-	ranges, err := redis.Values(s.do(s.Addr, "CLUSTER", "SLOTS"))
-	if err != nil {
-		return err
-	}
-	s.slots, s.moved = make([]string, fsm.Slots), false
-	masters := make(map[string]bool)
-	for _, reply := range ranges {
-		var first, last uint16
-		var master []any
-		var host string
-		var port int
-		if unpack(reply, &first, &last, &master) != nil || unpack(master, &host, &port) != nil || last >= fsm.Slots {
-			return errors.New("CLUSTER SLOTS has an unexpected answer")
-		}
-		asked, _, _ := net.SplitHostPort(s.Addr) // a node that does not know its address names none
-		addr := net.JoinHostPort(cmp.Or(host, asked), strconv.Itoa(port))
-		for slot := first; slot <= last; slot++ {
-			s.slots[slot] = addr
-		}
-		masters[addr] = true
-	}
-	if slices.Contains(s.slots, "") {
-		return errors.New("some slots of the cluster have no master")
-	}
-	s.masters = slices.Sorted(maps.Keys(masters))
-	return nil
-}
-
-// unpack takes the first elements of a reply.
-func unpack(reply any, into ...any) error {
-	values, err := redis.Values(reply, nil)
+	conn, err := s.conn(s.Addr)
 	if err == nil {
-		_, err = redis.Scan(values, into...)
+		s.slots, err = remote.ReadSlots(conn, s.Addr)
 	}
+	s.masters, s.moved = s.slots.Masters(s.Addr), false
 	return err
 }
 
@@ -185,7 +131,7 @@ func (s *side) use(db int) error {
 	}
 	for _, conn := range s.conns {
 		_, err := conn.Do("SELECT", db)
-		if s.isEmpty = hasCode(err, "ERR") && !slices.Contains(s.dbs, db); s.isEmpty { // it has no such database
+		if s.isEmpty = redisreply.IsError(err, "ERR") && !slices.Contains(s.dbs, db); s.isEmpty { // it has no such database
 			return nil
 		} else if err != nil {
 			return err
@@ -193,12 +139,6 @@ func (s *side) use(db int) error {
 	}
 	s.db = db
 	return nil
-}
-
-// hasCode tells whether an error is a reply that begins with one of these texts.
-func hasCode(err error, codes ...string) bool {
-	var reply redis.Error
-	return errors.As(err, &reply) && slices.ContainsFunc(codes, func(code string) bool { return strings.HasPrefix(string(reply), code) })
 }
 
 // scan calls take with all keys of the database. Redis may name a key twice.
@@ -211,7 +151,7 @@ func (s *side) scan(take func(keys []string) error) error {
 			var names []any
 			reply, err := s.do(addr, "SCAN", cmp.Or(cursor, "0"), "COUNT", pageKeys)
 			if err == nil {
-				err = unpack(reply, &cursor, &names)
+				err = redisreply.Unpack(reply, &cursor, &names)
 			}
 			keys, err := redis.Strings(names, err)
 			if err != nil {
@@ -249,28 +189,16 @@ func (s *side) missing(keys []string) (missing []string, err error) {
 func (s *side) libraries() (map[string]string, error) {
 	sources := make(map[string]string)
 	for _, addr := range s.masters {
-		list, err := redis.Values(s.do(addr, "FUNCTION", "LIST", "WITHCODE"))
-		if hasCode(err, "ERR unknown command") {
+		list, err := redisreply.ToFieldsList(s.do(addr, "FUNCTION", "LIST", "WITHCODE"))
+		if redisreply.IsError(err, "ERR unknown command") {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
 		for _, library := range list {
-			described := pairs(library)
-			sources[described["library_name"]] = described["library_code"]
+			sources[library.Text("library_name")] = library.Text("library_code")
 		}
 	}
 	return sources, nil
-}
-
-// pairs returns the strings in a reply that lists names and values.
-func pairs(reply any) map[string]string {
-	found := make(map[string]string)
-	values, _ := reply.([]any)
-	for ; len(values) >= 2; values = values[2:] {
-		name, _ := redis.String(values[0], nil)
-		found[name], _ = redis.String(values[1], nil)
-	}
-	return found
 }

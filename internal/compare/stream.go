@@ -5,22 +5,24 @@ import (
 	"math"
 
 	"github.com/gomodule/redigo/redis"
+
+	"redoubt/internal/redisreply"
 )
 
-// stream reads a stream with its groups. Times of deliveries, consumers without pending entries and the counters of XINFO are
-// left out: they differ between a Redis and its own replicas or files.
+// stream reads a stream with its groups. Times and counts of deliveries, consumers without pending entries and the counters of
+// XINFO are left out: they differ between a Redis and its own replicas or files.
 func (r *reading) stream() {
 	r.entries("-", firstPage)
 	r.call(firstPage.bytes, func(reply any) error {
-		r.add(lastID, 0, []byte(pairs(reply)["last-generated-id"]))
-		return nil
+		info, err := redisreply.ToFields(reply, nil)
+		r.add(lastID, 0, []byte(info.Text("last-generated-id")))
+		return err
 	}, "XINFO", "STREAM", r.key)
 	r.call(0, func(reply any) error {
-		all, err := redis.Values(reply, nil)
+		all, err := redisreply.ToFieldsList(reply, nil)
 		for _, group := range all {
-			described := pairs(group)
-			r.add(groups, 0, []byte(described["name"]), []byte(described["last-delivered-id"]))
-			r.pending(described["name"], "-")
+			r.add(groups, 0, []byte(group.Text("name")), []byte(group.Text("last-delivered-id")))
+			r.pending(group.Text("name"), "-")
 		}
 		return err
 	}, "XINFO", "GROUPS", r.key)
@@ -32,7 +34,7 @@ func (r *reading) entries(from string, p page) {
 		id, size := []byte(nil), 0
 		for _, entry := range entries {
 			var list []any
-			err := unpack(entry, &id, &list)
+			err := redisreply.Unpack(entry, &id, &list)
 			items, err := redis.ByteSlices(list, err)
 			if err != nil {
 				return err
@@ -52,11 +54,10 @@ func (r *reading) pending(group, from string) {
 		entries, err := redis.Values(reply, nil)
 		var id, consumer []byte
 		for _, entry := range entries {
-			var idle, deliveries int64
-			if err := unpack(entry, &id, &consumer, &idle, &deliveries); err != nil {
+			if err := redisreply.Unpack(entry, &id, &consumer); err != nil {
 				return err
 			}
-			r.add(pending, deliveries, []byte(group), id, consumer)
+			r.add(pending, 0, []byte(group), id, consumer)
 		}
 		if next, ok := after(id); ok && len(entries) == pageMax {
 			r.pending(group, next)

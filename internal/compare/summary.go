@@ -13,13 +13,15 @@ import (
 	"github.com/gomodule/redigo/redis"
 )
 
-// summary stands for a key. It does not depend on encodings, nor on the order in which a server returns elements that have none.
+// summary is a digest of a key. It does not depend on encodings, nor on the order in which a server returns unordered
+// elements.
 type summary struct {
 	kind     string
 	length   int64
 	expireAt int64 // -1: never
 	parts    [fieldTimes + 1]uint64
 	torn     bool // the key has changed while it was read
+	unread   bool // the type is unknown, so the value is not in the digest
 }
 
 // The parts of a value, each of which has a digest.
@@ -75,7 +77,7 @@ func (r *reading) add(part int, place int64, items ...[]byte) {
 	r.parts[part] += h.Sum64()
 }
 
-// begin takes the type of the key. Values of modules can't be read: their type has to do.
+// begin receives the type of the key. Values of modules can't be read, so only their types are compared.
 func (r *reading) begin(reply any) (err error) {
 	if r.kind, err = redis.String(reply, nil); err != nil || r.kind == "none" {
 		return err
@@ -94,6 +96,8 @@ func (r *reading) begin(reply any) (err error) {
 		r.scan("HSCAN", "0", firstPage, 2, r.fields)
 	case "stream":
 		r.stream()
+	default:
+		r.unread = true
 	}
 	return nil
 }

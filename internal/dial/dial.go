@@ -98,7 +98,7 @@ func (d *Dialer) lookup(ctx context.Context, name string) ([]string, error) {
 	return nil, late(name)
 }
 
-// late is the error of a look-up that takes too long. It goes on, for the next attempt.
+// late is the error of a lookup that has timed out. The lookup continues in the background, for the next attempt.
 func late(name string) error {
 	return &net.DNSError{Err: os.ErrDeadlineExceeded.Error(), Name: name, IsTimeout: true}
 }

@@ -16,7 +16,7 @@ import (
 func TestSlowNameServer(t *testing.T) {
 	names := nodetest.UseNameServer(t)
 	names.Set("node.test", "127.0.0.1")
-	names.Delay(time.Second)
+	names.Delay(3 * time.Second)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -26,7 +26,7 @@ func TestSlowNameServer(t *testing.T) {
 	var d dial.Dialer
 	connect := func() {
 		t.Helper()
-		conn, err := d.Dial(t.Context(), "node.test:"+port, 500*time.Millisecond)
+		conn, err := d.Dial(t.Context(), "node.test:"+port, 2*time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}

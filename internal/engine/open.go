@@ -1,5 +1,6 @@
-// Package engine opens a Pebble engine. Pebble itself panics on some kinds of damage. On a full disk it ends the process
-// if it can't write a manifest, and never returns if it can't write what it recovers from its write-ahead log.
+// Package engine opens and reads a Pebble engine, with errors where Pebble has none. Pebble itself panics on some kinds of
+// damage. On a full disk it ends the process if it can't write a manifest, and never returns if it can't write what it
+// recovers from its write-ahead log.
 package engine
 
 import (
@@ -7,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/await"
 )
 
 // Open is pebble.Open with an error for every failure. After an error in the background the engine stays locked
@@ -63,7 +66,7 @@ type logger struct {
 // Fatalf is part of pebble.Logger.
 func (l logger) Fatalf(format string, args ...any) {
 	for _, arg := range args {
-		if err, ok := arg.(error); ok && !l.isOpen() {
+		if err, ok := arg.(error); ok && !await.IsClosed(l.opened) {
 			text := strings.TrimSuffix(fmt.Sprintf(format, args...), err.Error())
 			l.fail(fmt.Errorf("%s%w", text, err))
 		}
@@ -71,11 +74,14 @@ func (l logger) Fatalf(format string, args ...any) {
 	l.Logger.Fatalf(format, args...)
 }
 
-func (l logger) isOpen() bool {
-	select {
-	case <-l.opened:
-		return true
-	default:
-		return false
-	}
-}
+// Quiet is a pebble.Logger that drops messages. It suits tools, to which all that matters is also returned as an error.
+type Quiet struct{}
+
+// Infof is part of pebble.Logger.
+func (Quiet) Infof(string, ...any) {}
+
+// Errorf is part of pebble.Logger.
+func (Quiet) Errorf(string, ...any) {}
+
+// Fatalf is part of pebble.Logger.
+func (Quiet) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }

@@ -193,7 +193,7 @@ type action struct {
 	random *rand.Rand
 }
 
-// due says whether this hit has an effect.
+// due reports whether this hit has an effect.
 func (a *action) due() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -18,14 +18,16 @@ const (
 	chunkBytes = 16 << 10
 )
 
-// batch has steps for one call of the log. Nothing in it changes once it is logged: the engine may use it for ever.
+// batch holds the steps of one logged call. It must not change once it is logged, because the engine may retain its memory.
 type batch struct {
 	args  [][]byte
 	stops []stop
 	bytes int
+	// mayMigrate is set if a step may be a part of the migration of a key to another master, or of a key that has migrated.
+	mayMigrate bool
 }
 
-// stop is a place between steps that are not joined.
+// stop is a boundary between two steps that are not joined.
 type stop struct {
 	offset int64
 	args   int
@@ -39,8 +41,8 @@ type batcher struct {
 	chunk []byte
 }
 
-// room returns memory for an argument.
-func (b *batcher) room(size int) []byte {
+// room allocates memory for an argument.
+func (b *batcher) alloc(size int) []byte {
 	if b.bytes += size + 1; size > chunkBytes/4 {
 		return make([]byte, size)
 	}
@@ -53,7 +55,7 @@ func (b *batcher) room(size int) []byte {
 }
 
 // keep returns a copy.
-func (b *batcher) keep(arg []byte) []byte { return append(b.room(len(arg))[:0], arg...) }
+func (b *batcher) keep(arg []byte) []byte { return append(b.alloc(len(arg))[:0], arg...) }
 
 // add adds a step, whose arguments then belong to the batch.
 func (b *batcher) add(s command.Step) {
@@ -64,12 +66,12 @@ func (b *batcher) add(s command.Step) {
 	}
 }
 
-// loss returns the step for something that can't be taken over.
+// loss returns the step that records a key or a command that can't be replicated.
 func (b *batcher) loss(what string) command.Step {
 	return command.Step{Kind: command.StepLoss, Args: [][]byte{b.keep([]byte(what))}}
 }
 
-// dropJoined removes the steps that wait for others.
+// dropJoined removes the trailing steps of an incomplete transaction.
 func (b *batcher) dropJoined() {
 	end := 0
 	if n := len(b.stops); n > 0 {
@@ -86,7 +88,7 @@ func (b *batcher) flushFull() error {
 	return b.flush()
 }
 
-// flush hands over the steps, but for those that wait for others. It waits until the batch before is logged.
+// flush hands over all steps except those of an incomplete transaction. It waits until the previous batch is logged.
 func (b *batcher) flush() error {
 	if b.dropJoined(); len(b.args) == 0 {
 		return nil
@@ -101,11 +103,13 @@ func (b *batcher) flush() error {
 	}
 }
 
-// logBatch logs all steps of a batch. The reply to each call says where the next one has to begin, whether it has executed all
-// steps, some of them, or none since an earlier attempt did.
+// logBatch logs all steps of a batch. The reply to each call is the offset at which the next call has to begin. That holds
+// whether the call has executed all steps, some of them, or none because an earlier attempt did.
 func (l *link) logBatch(ctx context.Context, b *batch) error {
-	if err := l.checkSlots(ctx); err != nil {
-		return err
+	if b.mayMigrate {
+		if err := l.checkSlots(ctx); err != nil {
+			return err
+		}
 	}
 	for done := 0; done < len(b.args); {
 		from := l.applied.Load()

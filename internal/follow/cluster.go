@@ -2,12 +2,14 @@ package follow
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/gomodule/redigo/redis"
 
@@ -15,11 +17,30 @@ import (
 	"redoubt/internal/command"
 )
 
-// Each master of a Redis Cluster gives the keys of its slots, and no others. Keys that move from one to another are deleted by the
-// first and written by the second, and nothing orders the two connections. So nothing is logged of a master that has other
-// slots than at the beginning, or gives or takes one. The cluster loads a new copy when that is over.
+// Each master of a Redis Cluster sends the keys of its own slots. A key that migrates is deleted by one master and written by
+// another, and nothing orders the two connections. A batch that may hold a part of a migration is therefore logged only if the
+// master's slots have not changed and are not migrating. The cluster loads a new full copy when the migration is over.
 
 var errSlotsMove = errors.New("slots of the Redis Cluster are moving: following goes on when they have stopped")
+
+// settleTime is how long the slots must have stayed in place before a migration counts as over. Tools move one slot after
+// another, and no slot is migrating in between.
+const settleTime = 3 * time.Second
+
+// awaitSettled delays the full copy after slots have moved, and returns an error if they move on meanwhile.
+func (t *turn) awaitSettled(ctx context.Context, before *command.Following, masters []command.Master) error {
+	same := slices.EqualFunc(masters, before.Copy.Masters, func(a, b command.Master) bool { return a.Slots == b.Slots })
+	if isFirst := len(before.Copy.Masters) == 0 && before.Link.Problem == ""; masters[0].Slots == "" || same || isFirst {
+		return nil
+	}
+	sleep(ctx, settleTime)
+	for i := range masters {
+		if err := t.visit(ctx, masters[i].Addr, func(s *source) error { return s.checkSlots(masters[i].Slots) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // clusterNode is a line of CLUSTER NODES.
 type clusterNode struct {
@@ -123,5 +144,5 @@ func (set *slotSet) add(slots string) error {
 	return nil
 }
 
-// has says whether a key is in one of the slots. The nil set has all.
+// has reports whether a key is in one of the slots. The nil set has all.
 func (set *slotSet) has(key []byte) bool { return set == nil || set[fsm.Slot(key)] }

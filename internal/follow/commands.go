@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -12,15 +13,20 @@ import (
 	"redoubt/internal/rdb"
 )
 
-// transactionMax bounds the memory of a command, or of a transaction, that a master sends. The log could not execute more at once
-// with the least that nodes may have.
+// transactionMax bounds the size of a command or a transaction from a master. With the smallest allowed settings, a log entry
+// could not execute more than that atomically.
 const transactionMax = 128 << 20
 
 var errTooLarge = fmt.Errorf("a command or a transaction of the source has more than %d MB", transactionMax>>20)
 
 // stream turns the commands of a master into steps.
 type stream struct {
-	*link
+	in    *bufio.Reader
+	table *command.Table
+	// index is that of this master among all masters, and slots are its slots; nil if the source is no Redis Cluster.
+	index, masters int
+	slots          *slotSet
+
 	out    *batcher
 	offset int64
 	db     int
@@ -31,7 +37,8 @@ type stream struct {
 
 // commands reads the commands of the master until that fails.
 func (l *link) commands(out *batcher) error {
-	s := stream{link: l, out: out, offset: l.master.Offset, db: l.master.DB}
+	s := stream{in: l.in, table: l.Table, index: l.index, masters: l.masters, slots: l.slots,
+		out: out, offset: l.master.Offset, db: l.master.DB}
 	for {
 		if !s.multi {
 			s.left = transactionMax
@@ -76,7 +83,7 @@ func (s *stream) next() ([][]byte, error) {
 		if s.left -= size + 2*argBytes; s.left < 0 {
 			return nil, errTooLarge
 		}
-		arg := s.out.room(size + 2)
+		arg := s.out.alloc(size + 2)
 		if _, err = io.ReadFull(s.in, arg); err == nil && string(arg[size:]) != "\r\n" {
 			err = errors.New("it sends an argument that is longer than it has announced")
 		}
@@ -104,7 +111,8 @@ func (s *stream) length(sign byte) (int, error) {
 	}
 }
 
-// errFlushed is why a new copy follows when one master of several is emptied: the log would have to find its keys.
+// errFlushed triggers a new full copy when one of several masters is flushed. The log can't cheaply find the keys of that one
+// master.
 var errFlushed = errors.New("a master of the Redis Cluster was flushed")
 
 func is(arg []byte, word string) bool {
@@ -134,7 +142,10 @@ func (s *stream) step(args [][]byte) (step command.Step, err error) {
 
 // dataStep is step for a command that changes data.
 func (s *stream) dataStep(args [][]byte) command.Step {
-	spec, refusal := s.Table.Replayed(args)
+	spec, refusal := s.table.Replayed(args)
+	if spec == nil || spec.Name == "DEL" || spec.Name == "UNLINK" { // later versions have commands that drop whole slots
+		s.out.mayMigrate = true
+	}
 	if spec == nil {
 		return s.out.loss(command.CommandLoss(s.db, args, refusal.Text))
 	}
@@ -144,6 +155,7 @@ func (s *stream) dataStep(args [][]byte) command.Step {
 	if s.slots != nil {
 		for _, key := range spec.CallKeys(args) {
 			if !s.slots.has(args[key.Index]) {
+				s.out.mayMigrate = true
 				return command.Step{}
 			}
 		}

@@ -1,72 +1,120 @@
 package follow
 
 import (
+	"cmp"
 	"context"
-	"strconv"
-	"sync"
+	"errors"
+	"fmt"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"redoubt/internal/command"
 )
 
 const (
-	// cutOverTime is how long a cut-over waits for the answers of the masters, and then for what they had at that moment.
-	cutOverTime = 2 * time.Second
+	// cutOverPatience is how long a cut-over waits for an answer of a server, and for any progress of the cluster.
+	cutOverPatience = 10 * time.Second
+	// cutOverLook is the interval at which a cut-over checks the progress.
 	cutOverLook = 5 * time.Millisecond
+	// quietFor is the least time for which a cut-over watches a source without a fence for writes.
+	quietFor = 500 * time.Millisecond
 )
 
-// Goal has the offsets at which the masters were, in the order of the cluster's copy. It is nil if one has not told.
-type Goal []int64
+// Goal is the state of the source's masters at a cut-over, in the order of Copy.Masters.
+type Goal []standing
 
 // Missing returns how many bytes of commands a copy lacks, or -1 if that is not known.
 func (g Goal) Missing(c *command.Copy) (bytes int64) {
 	if len(g) == 0 || len(g) != len(c.Masters) {
 		return -1
 	}
-	for i, offset := range g {
-		bytes += max(offset-c.Masters[i].Offset, 0)
+	for i := range g {
+		if g[i].id != c.Masters[i].ID {
+			return -1
+		}
+		bytes += max(g[i].offset-c.Masters[i].Offset, 0)
 	}
 	return bytes
 }
 
-// CatchUp asks the masters how far they are, and waits a moment for the cluster to get there. Without that, a cut-over would
-// lose the last writes even if all writers have stopped: a master answers them before its replicas have them.
-func (f *Follower) CatchUp(ctx context.Context) Goal {
-	goal := f.askGoal(ctx, f.state().Copy.Masters)
-	ctx, cancel := context.WithTimeout(ctx, cutOverTime)
-	defer cancel()
-	for goal.Missing(&f.state().Copy) > 0 && sleep(ctx, cutOverLook) {
+// Unfenced returns why the source may acknowledge writes beyond the goal, or "" if the source is known to refuse them.
+func (g Goal) Unfenced() (why string) {
+	for i := range g {
+		why = cmp.Or(why, g[i].unfenced)
 	}
-	return goal
+	return why
 }
 
-func (f *Follower) askGoal(ctx context.Context, masters []command.Master) Goal {
-	ctx, hangUp := context.WithTimeout(ctx, cutOverTime)
-	defer hangUp()
-	goal := make(Goal, len(masters))
-	var asking sync.WaitGroup
-	for i := range masters {
-		asking.Go(func() { goal[i] = f.askOffset(ctx, &masters[i]) })
+// CatchUp waits until the cluster has all writes of the source, for as long as the cluster makes progress. A master
+// acknowledges writes before its replicas have them, so a cut-over without this wait would lose the last ones. After an error, a
+// cut-over would or might lose writes, and the goal is the last one that was known.
+func (f *Follower) CatchUp(ctx context.Context) (Goal, error) {
+	begun := time.Now()
+	first, err := f.reach(ctx, f.inspect)
+	if err != nil {
+		return first, err
 	}
-	asking.Wait()
-	for _, offset := range goal {
-		if offset < 0 {
-			return nil
+	if first.Unfenced() != "" {
+		sleep(ctx, quietFor-time.Since(begun))
+	}
+	// The source may have changed during the wait, so only a second inspection counts.
+	last, err := f.reach(ctx, f.inspectWithReplicas)
+	if err != nil {
+		return last, err
+	}
+	for i := range min(len(first), len(last)) {
+		// The offset also grows by pings, and the count of changes also falls when the server saves.
+		if last[i].unfenced != "" && last[i].offset != first[i].offset && last[i].changes != first[i].changes {
+			return last, fmt.Errorf("clients still write to the source, and %s", last[i].unfenced)
 		}
 	}
-	return goal
+	return last, nil
 }
 
-// askOffset returns the offset of a master, or -1 if it does not tell, or has another history than the cluster.
-func (f *Follower) askOffset(ctx context.Context, m *command.Master) int64 {
-	s, err := f.open(ctx, m.Addr)
-	if err != nil {
-		return -1
+// reach inspects all masters, and waits until the cluster is at their offsets. It also waits if an inspection fails, so that a
+// forced cut-over loses no write that the source can still send.
+func (f *Follower) reach(ctx context.Context, inspect func(context.Context, command.Master) (standing, error)) (Goal, error) {
+	now := f.state()
+	switch masters := now.Copy.Masters; {
+	case now.Load != nil:
+		return nil, errors.New("a full sync is in progress")
+	case now.Asked, len(masters) == 1 && masters[0].Slots == "" && masters[0].Addr != now.Addr:
+		return nil, fmt.Errorf("the cluster has not synchronised with its new source %s yet", now.Addr)
 	}
-	info, _ := s.info("replication") // there are no fields after an error
-	offset, err := strconv.ParseInt(info["master_repl_offset"], 10, 64)
-	if err != nil || info["master_replid"] != m.ID {
-		return -1
+	goal := make(Goal, len(now.Copy.Masters))
+	var asking errgroup.Group
+	for i, m := range now.Copy.Masters {
+		asking.Go(func() (err error) {
+			if goal[i], err = inspect(ctx, m); goal[i].id != m.ID { // the offset is unknown, or in another stream
+				goal[i] = standing{id: m.ID, offset: m.Offset}
+			}
+			return err
+		})
 	}
-	return offset
+	err := asking.Wait()
+	return goal, cmp.Or(err, f.await(ctx, goal))
+}
+
+// await waits until the cluster has reached a goal, or has stopped approaching the goal.
+func (f *Follower) await(ctx context.Context, goal Goal) error {
+	for before, since := int64(0), time.Now(); ; {
+		now := f.state()
+		switch missing := goal.Missing(&now.Copy); {
+		case missing == 0:
+			return nil
+		case missing < 0, now.Load != nil:
+			return errors.New("the cluster needs a new full sync")
+		case !now.Active:
+			return errors.New("another client has ended following")
+		case missing != before:
+			before, since = missing, time.Now()
+		case time.Since(since) > cutOverPatience:
+			return fmt.Errorf("the cluster lacks %d bytes of the source's writes, and has made no progress for %v (%s)",
+				missing, cutOverPatience, cmp.Or(now.Link.Problem, "nothing arrives"))
+		}
+		if !sleep(ctx, cutOverLook) {
+			return context.Cause(ctx)
+		}
+	}
 }

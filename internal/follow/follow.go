@@ -7,7 +7,8 @@
 //	link.go      the connection to one master: PSYNC, acknowledgements, lag
 //	load.go      the copy of its keys
 //	commands.go  the commands that follow
-//	cutover.go   the last commands before following ends
+//	cutover.go   the last commands before following ends; fence.go finds out whether more may follow
+//	guard.go     no copy of a source that has lost its keys
 //	batch.go     steps on their way into the log
 package follow
 
@@ -21,8 +22,10 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/await"
 	"redoubt/internal/command"
 	"redoubt/internal/dial"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 )
 
@@ -30,17 +33,18 @@ import (
 type Engine interface {
 	Do(req *fsm.Request) error
 	Settings() fsm.Settings
-	View() command.View
+	Status() nodeinfo.Status
+	View() nodeinfo.View
 }
 
-// Login is how a node presents itself to a source.
+// Login holds the credentials and options with which a node connects to a source.
 type Login struct {
 	User, Password string
 	TLS            *tls.Config // nil: without TLS
 	Port           int         // at which the source's Sentinels find this node; 0: they must not
 }
 
-// Follower takes part for one node in following a source. The fields have to be set before a method is called.
+// Follower is one node's part in following a source. Its fields must be set before any method is called.
 type Follower struct {
 	Node   uint64
 	Engine Engine
@@ -48,19 +52,20 @@ type Follower struct {
 	Login  func() Login // is asked for each connection
 	Log    *zap.Logger
 
-	dialer dial.Dialer
-	logged string // the last problem in the log of this node
+	dialer    dial.Dialer
+	logged    string   // the last problem in the log of this node
+	masterIDs []string // the replication ids that this node was last connected to
 }
 
 const (
-	// watchEvery is how often a node looks whether it should connect.
-	watchEvery = 50 * time.Millisecond
-	// silenceMax is how long the node with the connection may log nothing, though there is a leader. While it loads a copy it gets
-	// more time, since another node would have to begin again.
+	// watchInterval is the interval at which a node checks whether it should take over the connection.
+	watchInterval = 50 * time.Millisecond
+	// silenceMax is the time for which the owner of the connection may log nothing while there is a leader. The timeout is
+	// longer during a full copy, since another node would have to start over.
 	silenceMax, silenceMaxLoading = time.Second, 10 * time.Second
-	// spreadMax is the random part of the time that a node waits, so that each gets a turn in the end. Only one of them may
-	// know the password, or reach the source.
-	spreadMax = 250 * time.Millisecond
+	// takeoverJitter is the jitter of that timeout, so that every node eventually gets a turn. It may be that only one node knows
+	// the password or can reach the source.
+	takeoverJitter = 250 * time.Millisecond
 )
 
 // Run connects to the source whenever the cluster has one and no other node does, until ctx ends.
@@ -68,7 +73,7 @@ func (f *Follower) Run(ctx context.Context) {
 	var calls, term uint64
 	var since time.Time // nothing was logged about following since then
 	var spread time.Duration
-	for sleep(ctx, watchEvery) {
+	for sleep(ctx, watchInterval) {
 		state := f.Engine.Settings().Following
 		if !state.Active {
 			continue
@@ -82,9 +87,9 @@ func (f *Follower) Run(ctx context.Context) {
 			continue
 		}
 		if now.Calls != calls || view.Term != term || !view.Live {
-			calls, term, since, spread = now.Calls, view.Term, time.Now(), rand.N(spreadMax)
+			calls, term, since, spread = now.Calls, view.Term, time.Now(), rand.N(takeoverJitter)
 		}
-		if now.Node != f.Node && time.Since(since) < patience(now)+spread {
+		if now.Node != f.Node && time.Since(since) < takeoverTimeout(now)+spread {
 			continue
 		}
 		if reply, err := f.do(command.FollowClaimCall(f.Node, now.Calls)); err == nil && !reply.IsError() {
@@ -94,8 +99,8 @@ func (f *Follower) Run(ctx context.Context) {
 	}
 }
 
-// patience returns how long a node leaves the connection to another one that is silent.
-func patience(now *command.Following) time.Duration {
+// takeoverTimeout returns the time after which this node takes the connection from a silent owner.
+func takeoverTimeout(now *command.Following) time.Duration {
 	switch {
 	case now.Node == 0:
 		return 0
@@ -123,11 +128,4 @@ func (f *Follower) do(call fsm.Call) (resp.Reply, error) {
 }
 
 // sleep waits for some time. It returns false if ctx ends before.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
-}
+func sleep(ctx context.Context, d time.Duration) bool { return await.Sleep(ctx, d) && ctx.Err() == nil }

@@ -18,18 +18,19 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/command"
+	"redoubt/internal/redisreply"
 )
 
 const (
-	// silentMax is how long a master may send nothing, as Redis's repl-timeout. It sends a PING every ten seconds.
-	silentMax = time.Minute
+	// readTimeout is the read timeout of the connection, like Redis's repl-timeout. A master sends a PING every ten seconds.
+	readTimeout = time.Minute
 	// readBytes is the size of the buffer for what it sends.
 	readBytes = 256 << 10
 	// valkeyVersion tells Valkey which files the replica can read. Without it, it refuses to send hashes whose fields expire.
 	valkeyVersion = "9.0.0"
-	// samplesMax bounds how many offsets of a master are remembered that the cluster has not reached.
+	// samplesMax bounds the number of remembered offsets of a master that the cluster has not reached yet.
 	samplesMax = 1024
-	// muteAfter is how long a master may take to say how far it is, before the lag counts as unknown.
+	// muteAfter is the time that a master may take to report its offset before the lag counts as unknown.
 	muteAfter = 2 * time.Second
 )
 
@@ -39,7 +40,8 @@ type link struct {
 	index, masters int
 	slots          *slotSet
 
-	// master has the place from which it goes on. With whole it sends all keys first. Only run uses them after connect.
+	// master holds the position from which replication continues. If whole is set, the master sends all keys first. After
+	// connect, only run uses these fields.
 	master command.Master
 	whole  bool
 	conn   net.Conn
@@ -63,7 +65,7 @@ type sample struct {
 	at     time.Time
 }
 
-// named says in an error which master it is about.
+// named adds the address of the master to an error.
 func (l *link) named(err error) error {
 	switch {
 	case err == nil:
@@ -76,9 +78,9 @@ func (l *link) named(err error) error {
 	return fmt.Errorf("%s: %w", l.master.Addr, err)
 }
 
-// Read is what in reads from.
+// Read reads from the connection for the buffered reader in.
 func (l *link) Read(p []byte) (int, error) {
-	_ = l.conn.SetReadDeadline(time.Now().Add(silentMax)) // fails only if the connection is closed
+	_ = l.conn.SetReadDeadline(time.Now().Add(readTimeout)) // fails only if the connection is closed
 	n, err := l.conn.Read(p)
 	if n > 0 {
 		l.heardAt.Store(time.Now().UnixMilli())
@@ -87,7 +89,7 @@ func (l *link) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// write sends words to the master, or an empty line without any. That shows it that the replica lives.
+// write sends words to the master. Without words it sends an empty line, which serves as a keepalive.
 func (l *link) write(words ...string) error {
 	b := []byte("\n")
 	if len(words) > 0 {
@@ -96,7 +98,7 @@ func (l *link) write(words ...string) error {
 	for _, word := range words {
 		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(word), word)
 	}
-	_ = l.conn.SetWriteDeadline(time.Now().Add(askTime))
+	_ = l.conn.SetWriteDeadline(time.Now().Add(commandTimeout))
 	_, err := l.conn.Write(b)
 	return err
 }
@@ -127,7 +129,7 @@ func (l *link) connect(ctx context.Context, whole bool) error {
 		}
 	}
 	for _, options := range [][]any{{"listening-port", l.Login().Port}, {"capa", "eof", "capa", "psync2"}, {"version", valkeyVersion}} {
-		if _, err := s.ask("REPLCONF", options...); err != nil && !isRefusal(err, "ERR Unrecognized") {
+		if _, err := s.ask("REPLCONF", options...); err != nil && !redisreply.IsError(err, "ERR Unrecognized") {
 			return err
 		}
 	}
@@ -146,7 +148,7 @@ func (l *link) connect(ctx context.Context, whole bool) error {
 	return l.takeAnswer(answer, id != "?")
 }
 
-// takeAnswer takes the answer to PSYNC.
+// takeAnswer parses the reply to PSYNC.
 func (l *link) takeAnswer(answer string, mayGoOn bool) error {
 	words, m := strings.Fields(command.Printable(answer)), &l.master
 	if words[0] == "+CONTINUE" && mayGoOn {
@@ -196,14 +198,15 @@ func (l *link) readAll(out *batcher) error {
 		l.Log.Info("a master has sent all its keys", zap.String("master", l.master.Addr), zap.Int64("bytes", l.read.Load()))
 	}
 	out.add(command.GoOnStep(l.master))
+	out.mayMigrate = true // the file may lack keys that have migrated
 	if err := out.flush(); err != nil {
 		return err
 	}
 	return l.commands(out)
 }
 
-// acknowledge tells the master how much is durable here, so that its WAIT counts the cluster as a replica. If that fails,
-// reading will, too.
+// acknowledge tells the master the offset that is durable in the cluster, so that the master's WAIT counts the cluster as a
+// replica. It ignores errors, since the next read fails as well.
 func (l *link) acknowledge() {
 	if applied := l.applied.Load(); applied >= 0 {
 		_ = l.write("REPLCONF", "ACK", strconv.FormatInt(applied, 10))
@@ -212,15 +215,15 @@ func (l *link) acknowledge() {
 	}
 }
 
-// keepAlive acknowledges regularly until ctx ends, also while the cluster takes nothing.
+// keepAlive acknowledges regularly until ctx ends, even while the cluster accepts no writes.
 func (l *link) keepAlive(ctx context.Context) error {
-	for sleep(ctx, reportEvery) {
+	for sleep(ctx, reportInterval) {
 		l.acknowledge()
 	}
 	return nil
 }
 
-// ask calls question with the connection for questions, which it opens if there is none.
+// ask calls question with a second connection to the master, which it opens on first use.
 func (l *link) ask(ctx context.Context, question func(s *source) error) (err error) {
 	l.asking.Lock()
 	defer l.asking.Unlock()
@@ -246,18 +249,19 @@ func (l *link) checkSlots(ctx context.Context) error {
 	return l.ask(ctx, func(s *source) error { return s.checkSlots(l.master.Slots) })
 }
 
-// watch notes regularly how far the master is, until ctx ends. If it does not tell, what it has sent stands in for that.
+// watch samples the master's offset regularly until ctx ends. If the master does not report it, the received offset is used
+// instead.
 func (l *link) watch(ctx context.Context) error {
 	var askAgain time.Time
-	for sleep(ctx, reportEvery) {
+	for sleep(ctx, reportInterval) {
 		if err := l.checkSlots(ctx); err != nil {
 			return err
 		}
 		now := sample{l.received.Load(), time.Now()}
 		if now.at.After(askAgain) {
 			offset, err := l.askOffset(ctx)
-			if now.offset = max(now.offset, offset); isRefusal(err, "") {
-				askAgain = now.at.Add(silentMax)
+			if now.offset = max(now.offset, offset); redisreply.IsError(err, "") {
+				askAgain = now.at.Add(readTimeout)
 			}
 		}
 		l.mu.Lock()
@@ -270,17 +274,17 @@ func (l *link) watch(ctx context.Context) error {
 	return nil
 }
 
-// askOffset asks the master how far it is.
+// askOffset asks the master for its replication offset.
 func (l *link) askOffset(ctx context.Context) (offset int64, err error) {
 	l.mu.Lock()
 	l.waiting = cmp.Or(l.waiting, time.Now())
 	l.mu.Unlock()
 	err = l.ask(ctx, func(s *source) error {
-		info, err := s.info("replication")
-		offset, _ = strconv.ParseInt(info["master_repl_offset"], 10, 64)
+		info, err := redisreply.ToInfo(s.ask("INFO", "replication"))
+		offset = info.Number("master_repl_offset")
 		return err
 	})
-	if err == nil || isRefusal(err, "") {
+	if err == nil || redisreply.IsError(err, "") {
 		l.mu.Lock()
 		l.waiting = time.Time{}
 		l.mu.Unlock()

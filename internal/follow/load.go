@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/rdb"
 )
 
-// pieceBytesMax is more than a piece has whose elements can be stored.
+// pieceBytesMax is an upper bound on the size of a piece whose elements can be stored.
 const pieceBytesMax = 2*rdb.StringBytesMax + 2<<20
 
 // loader turns the file of a master into steps.
@@ -24,8 +24,8 @@ type loader struct {
 	seen   keyFilter
 }
 
-// load reads the file with which a master begins. Its length comes before it or, if the master sends it while it makes it, a mark
-// that is repeated behind it.
+// load reads the RDB file that a master sends first. The file is preceded by its length or, in a diskless transfer, by a mark
+// that is repeated at its end.
 func (l *link) load(out *batcher) error {
 	head, err := l.line()
 	if err != nil {
@@ -65,6 +65,10 @@ func (l *loader) add(p *rdb.Piece) error {
 		s = l.keyStep(p)
 	case p.Library != nil && l.index == 0:
 		s.Args = [][]byte{[]byte("FUNCTION"), []byte("LOAD"), l.out.keep(p.Library)}
+	case p.Module != "":
+		s = l.out.loss("data of the module type " + p.Module + " outside of keys, such as search indexes")
+	case p.HasMeta:
+		s = l.out.loss("data that a module has attached to a key")
 	case name == "lua": // before Redis 7
 		s.Args = [][]byte{[]byte("SCRIPT"), []byte("LOAD"), l.out.keep(p.Aux)}
 	case name == "repl-stream-db": // a source that is a replica passes on commands without a SELECT of its own
@@ -109,8 +113,8 @@ func (l *loader) keyStep(p *rdb.Piece) command.Step {
 // filterBytes is the size of the filters of all masters. With ten million keys, one in a hundred is looked up.
 const filterBytes = 16 << 20
 
-// keyFilter is a Bloom filter. A file should have each key once, but the state would be wrong for good if the log relied on that
-// and it were not so.
+// keyFilter is a Bloom filter that proves keys to be new, which saves a lookup. An RDB file should contain each key once, but
+// if the log relied on that, a file with a duplicate would corrupt the state.
 type keyFilter struct {
 	seed  maphash.Seed
 	words []uint64

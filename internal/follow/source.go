@@ -6,18 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt/internal/command"
+	"redoubt/internal/redisreply"
 )
 
 const (
-	// connectTime is how long a connection may take, and askTime the answer to a question.
-	connectTime, askTime = 3 * time.Second, 15 * time.Second
+	// dialTimeout is the timeout of a connection attempt, and commandTimeout that of a command.
+	dialTimeout, commandTimeout = 3 * time.Second, 15 * time.Second
 )
 
 // ErrRedoubt is why a node of Redoubt is not followed: it may be one of this cluster, under another address.
@@ -29,49 +30,67 @@ type source struct {
 	client   redis.Conn
 	password string
 	cluster  bool // it is a node of a Redis Cluster
+	major    int  // the first number of its version; 0: not known
 }
 
 // Check returns why the server at an address can't be followed by this node.
 func (f *Follower) Check(ctx context.Context, addr string) error {
-	if _, err := f.masters(ctx, addr); err != nil {
-		return err
+	masters, err := f.masters(ctx, addr)
+	for i := 0; err == nil && i < len(masters); i++ {
+		err = f.visit(ctx, masters[i].Addr, (*source).checkTakesReplica)
 	}
-	ctx, hangUp := context.WithCancel(ctx)
-	defer hangUp()
-	s, err := f.open(ctx, addr)
-	if err != nil {
-		return err
+	return err
+}
+
+// checkTakesReplica returns an error if the server would refuse the commands of a replica, as managed services do. It sends
+// them with arguments that have no effect.
+func (s *source) checkTakesReplica() error {
+	var psync []any
+	if s.major >= 7 { // a server checks the rights only if the number of arguments is right, but older ones would start a full sync
+		psync = []any{"?", "no-offset"}
 	}
-	// Without their arguments these do nothing. Managed services take them away.
-	for _, name := range []string{"REPLCONF", "PSYNC"} {
-		if _, err := s.ask(name); isRefusal(err, "NOPERM", unknownCommand) {
-			return fmt.Errorf("%s does not take this node as a replica: %w", addr, err)
-		}
+	refusals := []string{"NOPERM", "NOMASTERLINK", unknownCommand}
+	_, err := s.ask("REPLCONF")
+	if !redisreply.IsError(err, refusals...) {
+		_, err = s.ask("PSYNC", psync...)
+	}
+	if redisreply.IsError(err, refusals...) {
+		return fmt.Errorf("it does not take this node as a replica: %w", err)
 	}
 	return nil
 }
 
 // masters returns the server at an address, or all masters of its cluster.
-func (f *Follower) masters(ctx context.Context, addr string) ([]command.Master, error) {
+func (f *Follower) masters(ctx context.Context, addr string) (masters []command.Master, err error) {
+	err = f.visit(ctx, addr, func(s *source) (err error) {
+		if s.cluster {
+			masters, err = s.clusterMasters(addr)
+			return err
+		}
+		info, _ := redisreply.ToInfo(s.ask("INFO", "replication")) // there are no fields after an error
+		masters = []command.Master{{Addr: addr, Peers: replicasOf(info)}}
+		return nil
+	})
+	return masters, err
+}
+
+// visit calls use with a connection to a server, and adds the address to an error.
+func (f *Follower) visit(ctx context.Context, addr string, use func(s *source) error) error {
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	s, err := f.open(ctx, addr)
+	if err == nil {
+		err = use(s)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", addr, err)
+		return fmt.Errorf("%s: %w", addr, err)
 	}
-	if !s.cluster {
-		return []command.Master{{Addr: addr}}, nil
-	}
-	masters, err := s.clusterMasters(addr)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", addr, err)
-	}
-	return masters, nil
+	return nil
 }
 
 // open connects to a server that can be followed. The connection is closed when ctx ends.
 func (f *Follower) open(ctx context.Context, addr string) (*source, error) {
-	conn, err := f.dialer.Dial(ctx, addr, connectTime)
+	conn, err := f.dialer.Dial(ctx, addr, dialTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +104,8 @@ func (f *Follower) open(ctx context.Context, addr string) (*source, error) {
 		}
 		s.Conn = tls.Client(conn, cfg)
 	}
-	s.client = redis.NewConn(s.Conn, askTime, askTime)
-	_ = conn.SetDeadline(time.Now().Add(askTime)) // for the handshake of TLS; it fails only if the connection is closed
+	s.client = redis.NewConn(s.Conn, commandTimeout, commandTimeout)
+	_ = conn.SetDeadline(time.Now().Add(commandTimeout)) // for the handshake of TLS; it fails only if the connection is closed
 	if err = s.logIn(login); err == nil {
 		err = s.identify()
 	}
@@ -110,12 +129,6 @@ func (s *source) ask(name string, args ...any) (any, error) {
 	return reply, err
 }
 
-// isRefusal says whether the server has answered with an error that begins with one of these texts.
-func isRefusal(err error, texts ...string) bool {
-	var refusal redis.Error
-	return errors.As(err, &refusal) && slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(string(refusal), text) })
-}
-
 const unknownCommand = "ERR unknown command"
 
 func (s *source) logIn(login Login) (err error) {
@@ -125,10 +138,10 @@ func (s *source) logIn(login Login) (err error) {
 	case login.Password != "":
 		_, err = s.ask("AUTH", login.Password)
 	}
-	if isRefusal(err, unknownCommand) { // it quotes a part of the password
+	if redisreply.IsError(err, unknownCommand) { // it quotes a part of the password
 		err = redis.Error(unknownCommand)
 	}
-	if isRefusal(err, "") {
+	if redisreply.IsError(err, "") {
 		return fmt.Errorf("it refuses masteruser and masterauth of this node: %w", err)
 	}
 	return err
@@ -136,41 +149,28 @@ func (s *source) logIn(login Login) (err error) {
 
 // identify finds out what kind of server it is.
 func (s *source) identify() error {
-	info, err := s.info("server")
-	mode := info["redis_mode"] + info["server_mode"]
-	if isRefusal(err, "NOPERM", unknownCommand) { // a user for replicas need not have the right to INFO
-		if _, err = s.ask("RAFT"); !isRefusal(err, unknownCommand) && isRefusal(err, "") {
+	info, err := redisreply.ToInfo(s.ask("INFO", "server"))
+	mode, version := info.Text("redis_mode")+info.Text("server_mode"), info.Text("redis_version")
+	if redisreply.IsError(err, "NOPERM", unknownCommand) { // a user for replicas need not have the right to INFO
+		if _, err = s.ask("RAFT"); !redisreply.IsError(err, unknownCommand) && redisreply.IsError(err, "") {
 			return ErrRedoubt
 		}
-		var hello []any
-		hello, err = redis.Values(s.ask("HELLO", 2))
-		for i := 0; i+1 < len(hello); i += 2 {
-			if name, _ := redis.String(hello[i], nil); name == "mode" {
-				mode, _ = redis.String(hello[i+1], nil)
-			}
-		}
+		var hello redisreply.Fields
+		hello, err = redisreply.ToFields(s.ask("HELLO", 2))
+		mode, version = hello.Text("mode"), hello.Text("version")
 	}
 	switch {
-	case isRefusal(err, "NOAUTH"):
+	case redisreply.IsError(err, "NOAUTH"):
 		return errors.New("it wants a password: set masterauth on all nodes")
 	case err != nil:
 		return err
-	case info["redoubt_version"] != "":
+	case info.Text("redoubt_version") != "":
 		return ErrRedoubt
 	case mode == "sentinel":
 		return errors.New("it is a Sentinel: give the address of its master")
 	}
 	s.cluster = strings.Contains(mode, "cluster")
+	major, _, _ := strings.Cut(version, ".")
+	s.major, _ = strconv.Atoi(major)
 	return nil
-}
-
-// info returns the fields of a section of INFO.
-func (s *source) info(section string) (map[string]string, error) {
-	text, err := redis.String(s.ask("INFO", section))
-	fields := map[string]string{}
-	for line := range strings.Lines(text) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		fields[name] = value
-	}
-	return fields, err
 }

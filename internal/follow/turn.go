@@ -19,16 +19,17 @@ import (
 )
 
 const (
-	// reportEvery is how often a node reports to the cluster and to the source, and asks how far that is.
-	reportEvery = 200 * time.Millisecond
-	// retryAfter is how long a node waits after a failure. After copies that have not brought the cluster up to date it doubles, up
-	// to retryAfterMax: each costs the source much.
+	// reportInterval is the interval at which a node reports to the cluster and to the source, and asks the source for its
+	// offset.
+	reportInterval = 200 * time.Millisecond
+	// retryAfter is the backoff after a failure. It doubles up to retryAfterMax after each full copy that has not brought the
+	// cluster up to date, because a full copy is expensive for the source.
 	retryAfter, retryAfterMax = 250 * time.Millisecond, time.Minute
 )
 
 var errTurnOver = errors.New("another node has the connection, or following has ended")
 
-// turn is the time from the claim of a node to the first failure of its connections.
+// turn is one node's ownership of the connections, from its claim to the first failure.
 type turn struct {
 	*Follower
 	number uint64
@@ -51,7 +52,7 @@ func (f *Follower) takeTurn(ctx context.Context, number uint64) {
 	ctx, t.end = context.WithCancelCause(ctx)
 	defer t.end(nil)
 	reporting.Go(func() {
-		for sleep(ctx, reportEvery) {
+		for sleep(ctx, reportInterval) {
 			t.report(false)
 		}
 	})
@@ -67,7 +68,7 @@ func (f *Follower) takeTurn(ctx context.Context, number uint64) {
 	t.setProblem(err.Error())
 	if text := err.Error(); text != f.logged || wasConnected {
 		f.logged = text
-		f.Log.Warn("the cluster does not get on with following", zap.String("source", before.Addr), zap.Error(err))
+		f.Log.Warn("following the source makes no progress", zap.String("source", before.Addr), zap.Error(err))
 	}
 	switch {
 	case now.Load != nil, wasConnected && now.FailedLoads > 1:
@@ -102,7 +103,7 @@ func (t *turn) report(release bool) {
 	}
 }
 
-// log logs a call that may be repeated, as often as it takes.
+// log logs an idempotent call, and retries until it succeeds or ctx ends.
 func (t *turn) log(ctx context.Context, call func() fsm.Call) (resp.Reply, error) {
 	for waited := false; ; {
 		reply, err := t.do(call())
@@ -126,7 +127,7 @@ func (t *turn) log(ctx context.Context, call func() fsm.Call) (resp.Reply, error
 			}
 			return reply, nil
 		}
-		if !sleep(ctx, watchEvery) {
+		if !sleep(ctx, watchInterval) {
 			return reply, context.Cause(ctx)
 		}
 	}
@@ -138,6 +139,12 @@ func (t *turn) follow(ctx context.Context, before *command.Following) error {
 	defer hangUp()
 	masters, err := t.discover(ctx, before)
 	if err != nil {
+		return err
+	}
+	if err := t.awaitSettled(ctx, before, masters); err != nil {
+		return err
+	}
+	if err := t.checkRestart(ctx, before, masters); err != nil {
 		return err
 	}
 	links := make([]*link, len(masters))
@@ -154,13 +161,15 @@ func (t *turn) follow(ctx context.Context, before *command.Following) error {
 			return err
 		}
 	} else {
-		t.Log.Info("the source goes on where the cluster is", zap.String("source", before.Addr), zap.Int64("offset", before.Copy.Offset()))
+		t.Log.Info("the source has accepted a partial resynchronisation", zap.String("source", before.Addr), zap.Int64("offset", before.Copy.Offset()))
 	}
 	t.setProblem("")
 	t.links.Store(&links)
 	running, runCtx := errgroup.WithContext(ctx)
 	context.AfterFunc(runCtx, hangUp)
+	t.masterIDs = nil
 	for _, l := range links {
+		t.masterIDs = append(t.masterIDs, l.master.ID)
 		running.Go(func() error { return l.named(l.run(runCtx)) })
 		running.Go(func() error { return l.named(l.watch(runCtx)) })
 		running.Go(func() error { return l.keepAlive(runCtx) })
@@ -168,12 +177,12 @@ func (t *turn) follow(ctx context.Context, before *command.Following) error {
 	return running.Wait()
 }
 
-// discover returns the masters of the source. If they are those of the cluster's copy, they have its place.
+// discover returns the masters of the source. If they are the masters of the cluster's copy, they carry its offsets.
 func (t *turn) discover(ctx context.Context, before *command.Following) ([]command.Master, error) {
 	var others []string // nodes of a Redis Cluster
 	known := before.Copy.Masters
 	for i := range known {
-		if known[i].Peers != nil {
+		if known[i].Slots != "" && known[i].Peers != nil {
 			others = slices.Concat(others, []string{known[i].Addr}, known[i].Peers)
 		}
 	}
@@ -191,10 +200,14 @@ func (t *turn) discover(ctx context.Context, before *command.Following) ([]comma
 			masters[i].ID, masters[i].Offset, masters[i].DB = known[i].ID, known[i].Offset, known[i].DB
 		}
 	}
+	if len(known) == 1 && known[0].Slots == "" && masters[0].Slots == "" { // a replica that was promoted is no longer listed
+		masters[0].Peers = union(masters[0].Peers, known[0].Peers)
+	}
 	return masters, nil
 }
 
-// connect asks all masters to go on where the cluster is. Unless all can, all send their keys, and whole is true.
+// connect asks all masters for a partial resynchronisation. Unless all of them grant it, all send a full copy, and whole is
+// true.
 func (t *turn) connect(ctx context.Context, links []*link) (whole bool, err error) {
 	for {
 		var connecting errgroup.Group

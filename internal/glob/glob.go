@@ -4,8 +4,8 @@ package glob
 // depthMax bounds the stars in a pattern, as in Redis. A pattern with more of them matches nothing.
 const depthMax = 1000
 
-// Match says whether s matches a pattern: * stands for any bytes, ? for one byte, [ab-z] for one byte of a
-// set, [^ab] for one outside of a set, and \ escapes the next byte. fold ignores the case of ASCII letters.
+// Match reports whether s matches a pattern: * stands for any bytes, ? for one byte, [ab-z] for one byte of a
+// set, [^ab] for one outside a set, and \ escapes the next byte. fold ignores the case of ASCII letters.
 // No pattern is invalid: an unclosed set ends with the pattern.
 func Match(pattern, s []byte, fold bool) bool {
 	if len(s) == 0 { // as in Redis, "**" does not match an empty string

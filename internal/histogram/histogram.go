@@ -1,11 +1,18 @@
-// Package histogram counts sizes and durations in powers of two, for Prometheus. Counting a value costs two
-// atomic additions. The latencies of commands are known to 1 %: see histogram.go in package server.
+// Package histogram counts values in log-linear buckets. Histogram has one bucket for each power of two and an
+// exact sum, which suits Prometheus. Precise divides each power of two into 128 buckets, which suits the
+// percentiles of INFO.
 package histogram
 
 import (
 	"math/bits"
 	"sync/atomic"
 )
+
+// bucket returns the index of the bucket for v, if each power of two is divided into 1<<stepBits buckets.
+func bucket(v uint64, stepBits int) int {
+	shift := max(0, bits.Len64(v)-stepBits-1)
+	return shift<<stepBits + int(v>>shift)
+}
 
 // Buckets is the number of buckets of a Histogram.
 const Buckets = 48
@@ -20,7 +27,7 @@ type Histogram struct {
 // Note counts a value. Negative values count as 0.
 func (h *Histogram) Note(v int64) {
 	v = max(v, 0)
-	h.counts[min(bits.Len64(uint64(max(v, 1)-1)), Buckets-1)].Add(1)
+	h.counts[min(bucket(uint64(max(v, 1)-1), 0), Buckets-1)].Add(1)
 	h.sum.Add(uint64(v))
 }
 

@@ -2,7 +2,9 @@
 package memory
 
 import (
+	"math"
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -18,14 +20,38 @@ func Available() int64 {
 	return int64(machine)
 }
 
+const (
+	// clientsPart is the part of the memory that clients get by default.
+	clientsPart = 4
+	// clientsMin is the smallest default, and clientsUnknown the one where the system does not say how much memory it has.
+	clientsMin, clientsUnknown = 32 << 20, 512 << 20
+)
+
+// limitAtStart is GOMEMLIMIT. The program changes Go's limit later.
+var limitAtStart = debug.SetMemoryLimit(-1)
+
+// ForClients returns the default for the memory of all clients of a node whose caches and buffers take planned bytes. GOMEMLIMIT
+// counts as four fifths of the memory, as the limit that a node chooses does.
+func ForClients(planned int64) int64 { return forClients(Available(), limitAtStart, planned) }
+
+func forClients(available, limit, planned int64) int64 {
+	if limit < math.MaxInt64/2 && (available == 0 || limit/4*5 < available) {
+		available = limit / 4 * 5
+	}
+	if available == 0 {
+		return clientsUnknown
+	}
+	return max(min(available/clientsPart, available/5*4-planned), clientsMin)
+}
+
 // large is the size of a request for which MakeRoom may be worth a collection.
 const large = 8 << 20
 
 // inUse is what the process has, with garbage, and without what it has returned to the system.
 var inUse = [2]string{"/memory/classes/total:bytes", "/memory/classes/heap/released:bytes"}
 
-// MakeRoom collects garbage if a request of this size could take more memory than there is. It is copied several times:
-// from the connection, into the log and into the state. On its own the collector begins too late for that.
+// MakeRoom collects garbage if a request of this size could exceed the available memory. A request is copied several times:
+// from the connection, into the log and into the state. The collector would otherwise start too late.
 func MakeRoom(size int) {
 	const copies = 4
 	if size < large {

@@ -8,10 +8,15 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/node/backup"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/recovery"
 	"redoubt/internal/resp"
 	"redoubt/snapshot"
 )
@@ -66,7 +71,7 @@ func (c *trio) fill(round, keys int) {
 }
 
 func (c *trio) backupDirs(node int) int {
-	names, _ := os.ReadDir(filepath.Join(c.nodes[node].cfg.DataDir, backupDir))
+	names, _ := os.ReadDir(filepath.Join(c.nodes[node].cfg.DataDir, datadir.BackupDir))
 	return len(names)
 }
 
@@ -76,13 +81,13 @@ func TestBackup(t *testing.T) {
 	t.Parallel()
 	c := startTrio(t)
 	follower := (c.leader() + 1) % 3
-	c.fill(1, 100)
+	c.fill(1, 60) // more than one chunk
 	if got := c.do(0, "SET", "soon", "1", "PX", "3600000"); got != "OK" {
 		t.Fatal(got)
 	}
 	handle, size := c.begin(follower)
 	first := c.raft(follower, "BACKUP", "READ", handle, "0").Bytes
-	c.fill(2, 100)
+	c.fill(2, 60)
 	c.do(0, "DEL", "soon")
 	for range 2 {
 		if reply := c.raft(follower, "SNAPSHOT"); reply.IsError() {
@@ -94,100 +99,70 @@ func TestBackup(t *testing.T) {
 		t.Fatalf("%d bytes, %d were promised", len(data), size)
 	}
 	c.eventually("the backup's files are gone", func() bool { return c.backupDirs(follower) == 0 })
-	h, err := CheckBackup(bytes.NewReader(data))
-	if err != nil || h.NodeID != uint64(follower+1) || h.ClusterID != c.nodes[0].dir.id.ClusterID {
+	h, err := backup.Check(bytes.NewReader(data))
+	if err != nil || h.NodeID != uint64(follower+1) || h.ClusterID != c.nodes[0].id.ClusterID {
 		t.Fatalf("header %+v, %v", h, err)
 	}
 	for i := range c.nodes {
 		c.stop(i)
 	}
-	r := restoreTrio(t, c, data)
-	r.eventually("the restored cluster takes a write", func() bool { return r.do(0, "SET", "new", "1") == "OK" })
+	r := startTrioWith(t, time.Minute, func(cfg *Config) {
+		if _, _, err := recovery.Restore(offline(t, *cfg), bytes.NewReader(data)); err != nil {
+			t.Fatal(err)
+		}
+	})
 	for node := range r.nodes {
-		if got := r.do(node, "GET", "key99"); !strings.HasPrefix(got, "1 ") {
+		if got := r.do(node, "GET", "key59"); !strings.HasPrefix(got, "1 ") {
 			t.Errorf("node %d has %.10q", node+1, got)
 		}
 	}
-	if ttl := r.do(1, "PTTL", "soon"); len(ttl) < 6 {
-		t.Errorf("a key with an hour to live has %s ms", ttl)
+	if ttl, err := strconv.Atoi(r.do(1, "PTTL", "soon")); err != nil || ttl <= 0 || ttl > 3600000 {
+		t.Errorf("a key with an hour to live has %d ms: %v", ttl, err)
 	}
 	if got := r.nodes[0].Status().ClusterID; got == h.ClusterID || got != r.nodes[2].Status().ClusterID {
 		t.Errorf("the clusters' ids are %x and %x, the old one is %x", got, r.nodes[2].Status().ClusterID, h.ClusterID)
 	}
-	named := c.config(0)
+	named := r.config(0)
 	named.DataDir, named.RestoreAs = t.TempDir(), "staging"
-	if _, id, err := Restore(named, bytes.NewReader(data)); err != nil || id == r.nodes[0].Status().ClusterID {
+	if _, id, err := recovery.Restore(offline(t, named), bytes.NewReader(data)); err != nil || id == r.nodes[0].Status().ClusterID {
 		t.Errorf("a cluster with another name has the id %x, %v", id, err)
 	}
 }
 
-// restoreTrio restores new nodes with the configurations of old ones.
-func restoreTrio(t *testing.T, old *trio, data []byte) *trio {
-	t.Helper()
-	r := &trio{t: t}
-	for i := range r.nodes {
-		cfg := old.config(i)
-		cfg.DataDir = filepath.Join(t.TempDir(), "new")
-		if _, _, err := Restore(cfg, bytes.NewReader(data)); err != nil {
-			t.Fatal(err)
-		}
-		n, err := Open(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.nodes[i] = n
-		t.Cleanup(func() { r.stop(i) })
-	}
-	return r
-}
-
-// TestBackupRefusals reads backups out of order, too many at a time, and after they have ended.
-func TestBackupRefusals(t *testing.T) {
+// TestBackupEndsWithItsNode also sends the forms of RAFT BACKUP that are not valid.
+func TestBackupEndsWithItsNode(t *testing.T) {
 	t.Parallel()
-	c := startTrio(t)
+	c := &trio{t: t, nodes: [3]*Node{openAlone(t)}}
 	handle, _ := c.begin(0)
-	for _, wrong := range [][]string{
-		{"READ", handle, "1"}, {"READ", handle, "-1"}, {"READ", handle, "x"}, {"READ", "none", "0"}, {"READ", handle},
-		{"END", "none"}, {"END"}, {"BEGIN", "x"}, {"READ"}, {"x"},
-	} {
+	for _, wrong := range [][]string{{"READ", handle}, {"END", "none"}, {"END"}, {"BEGIN", "x"}, {"READ"}, {"x"}} {
 		if reply := c.raft(0, append([]string{"BACKUP"}, wrong...)...); !reply.IsError() {
 			t.Errorf("%q is answered with %+v", wrong, reply)
 		}
 	}
-	for range backupsMax - 1 {
-		c.begin(0)
-	}
-	if reply := c.raft(0, "BACKUP", "BEGIN"); !reply.IsError() {
-		t.Error("one backup too many was begun")
-	}
-	if reply := c.raft(0, "BACKUP", "END", handle); reply.IsError() {
-		t.Error(reply.Text)
-	}
-	if reply := c.raft(0, "BACKUP", "READ", handle, "0"); !reply.IsError() {
-		t.Error("a backup that has ended is read")
-	}
-	c.eventually("there is room for another", func() bool { return !c.raft(0, "BACKUP", "BEGIN").IsError() })
-	c.nodes[0].backups.mu.Lock()
-	for _, b := range c.nodes[0].backups.open {
-		b.idle.Reset(0) // nobody reads
-	}
-	c.nodes[0].backups.mu.Unlock()
-	c.eventually("backups that nobody reads end", func() bool { return c.backupDirs(0) == 0 })
-	c.begin(0)
 	c.stop(0)
 	if n := c.backupDirs(0); n != 0 {
 		t.Errorf("%d backups outlive their node", n)
 	}
 }
 
+// offline returns the options of package recovery for a configuration.
+func offline(t *testing.T, cfg Config) recovery.Options {
+	t.Helper()
+	opts, err := cfg.RecoveryOptions()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return opts
+}
+
 // TestRestoreRefusals: a damaged backup leaves nothing behind, and a directory with files in it stays as it
 // is.
 func TestRestoreRefusals(t *testing.T) {
 	t.Parallel()
-	c := startTrio(t)
+	c := &trio{t: t, nodes: [3]*Node{openAlone(t)}}
 	c.fill(1, 20)
-	handle, _ := c.begin(1)
-	data := c.rest(1, handle, 0)
+	handle, _ := c.begin(0)
+	data := c.rest(0, handle, 0)
 	root := t.TempDir()
 	rng := rand.New(rand.NewPCG(5, 6))
 	for i := range 40 {
@@ -204,7 +179,7 @@ func TestRestoreRefusals(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		_, _, err := Restore(Config{DataDir: dir}, bytes.NewReader(damaged))
+		_, _, err := recovery.Restore(offline(t, Config{DataDir: dir}), bytes.NewReader(damaged))
 		if !errors.Is(err, snapshot.ErrCorrupt) || !strings.Contains(err.Error(), "at offset ") {
 			t.Errorf("damaged at %d of %d: %v", at, len(data), err)
 		}
@@ -216,7 +191,7 @@ func TestRestoreRefusals(t *testing.T) {
 	if err := os.WriteFile(kept, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := Restore(Config{DataDir: root}, bytes.NewReader(data)); err == nil || !strings.Contains(err.Error(), "not empty") {
+	if _, _, err := recovery.Restore(offline(t, Config{DataDir: root}), bytes.NewReader(data)); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("a directory that is not empty: %v", err)
 	}
 	if _, err := os.Stat(kept); err != nil {
@@ -234,14 +209,14 @@ func TestRecover(t *testing.T) {
 	}
 	c.fill(2, 50)
 	cfg := c.config(2)
-	if _, err := OpenSurvivor(cfg); err == nil || !strings.Contains(err.Error(), "in use") {
+	if _, err := recovery.OpenSurvivor(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("the directory of a running node: %v", err)
 	}
 	c.stop(0)
 	c.stop(1)
 	last := c.nodes[2].Status()
 	c.stop(2)
-	s, err := OpenSurvivor(cfg)
+	s, err := recovery.OpenSurvivor(offline(t, cfg))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,15 +227,15 @@ func TestRecover(t *testing.T) {
 	if err = errors.Join(err, s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenSurvivor(cfg); err == nil || !strings.Contains(err.Error(), beforeRecovery) {
+	if _, err := recovery.OpenSurvivor(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), datadir.BeforeRecovery) {
 		t.Errorf("a second recovery: %v", err)
 	}
-	if _, err := Open(cfg); err == nil {
+	if _, err := open(cfg); err == nil {
 		t.Error("it starts as a node of the old cluster")
 	}
 	cfg.Cluster = nil
 	r := &trio{t: t}
-	if r.nodes[2], err = Open(cfg); err != nil {
+	if r.nodes[2], err = open(cfg); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { r.stop(2) })
@@ -285,17 +260,17 @@ func TestRecoverUndone(t *testing.T) {
 	c.fill(1, 20)
 	cfg := c.config(2)
 	c.stop(2)
-	s, err := OpenSurvivor(cfg)
+	s, err := recovery.OpenSurvivor(offline(t, cfg))
 	if err == nil {
 		_, err = s.Recover(9)
 	}
 	if err = errors.Join(err, s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if err := UndoRecovery(cfg); err != nil {
+	if err := recovery.Undo(offline(t, cfg)); err != nil {
 		t.Fatal(err)
 	}
-	if c.nodes[2], err = Open(cfg); err != nil {
+	if c.nodes[2], err = open(cfg); err != nil {
 		t.Fatal(err)
 	}
 	c.gone[2] = false
@@ -318,6 +293,26 @@ func TestBackupEndsWithoutRoom(t *testing.T) {
 	}
 }
 
+// TestBackupSurvivesLowDisk: a backup that is being read ends only when the disk is full.
+func TestBackupSurvivesLowDisk(t *testing.T) {
+	t.Parallel()
+	c := startTrio(t)
+	handle, size := c.begin(0)
+	c.raft(0, "BACKUP", "READ", handle, "0")
+	offset := fmt.Sprint(size)
+	c.begin(0)
+	c.disks[0].low()
+	c.eventually("the backup that nobody reads has ended", func() bool {
+		running, _ := c.nodes[0].backups.Counts()
+		return running == 0 // the other one has no more bytes to send
+	})
+	if reply := c.raft(0, "BACKUP", "READ", handle, offset); reply.IsError() {
+		t.Fatalf("a read says %q", reply.Text)
+	}
+	c.disks[0].full()
+	c.eventually("the backup has ended", func() bool { return c.raft(0, "BACKUP", "READ", handle, offset).IsError() })
+}
+
 // TestVerifyFindsWhatRestoreRefuses: the checksums of a backup are right, and a table in it is damaged.
 func TestVerifyFindsWhatRestoreRefuses(t *testing.T) {
 	t.Parallel()
@@ -327,7 +322,7 @@ func TestVerifyFindsWhatRestoreRefuses(t *testing.T) {
 	for i := range value {
 		value[i] = byte(rng.Uint32()) // it does not compress, so the middle of the table is in it
 	}
-	if err := n.Do(&fsm.Request{Calls: []fsm.Call{call("SET", "key", string(value))}}); err != nil {
+	if err := n.requests.Do(&fsm.Request{Calls: []fsm.Call{call("SET", "key", string(value))}}); err != nil {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "state")
@@ -342,7 +337,7 @@ func TestVerifyFindsWhatRestoreRefuses(t *testing.T) {
 		return b.Bytes()
 	}
 	good := archive()
-	if _, whole, err := VerifyBackup(bytes.NewReader(good), int64(len(good))); err != nil || !whole {
+	if _, whole, err := backup.Verify(bytes.NewReader(good), int64(len(good))); err != nil || !whole {
 		t.Errorf("a good backup: %v, whole: %v", err, whole)
 	}
 	tables, err := filepath.Glob(filepath.Join(dir, "*.sst"))
@@ -360,10 +355,10 @@ func TestVerifyFindsWhatRestoreRefuses(t *testing.T) {
 		t.Fatalf("%d tables damaged: %v", damaged, err)
 	}
 	bad := archive()
-	if _, err := CheckBackup(bytes.NewReader(bad)); err != nil {
+	if _, err := backup.Check(bytes.NewReader(bad)); err != nil {
 		t.Fatalf("the damage shows in the checksums of the archive: %v", err)
 	}
-	if _, _, err := VerifyBackup(bytes.NewReader(bad), int64(len(bad))); err == nil || !strings.Contains(err.Error(), "checksum mismatch") {
+	if _, _, err := backup.Verify(bytes.NewReader(bad), int64(len(bad))); err == nil || !strings.Contains(err.Error(), "checksum mismatch") {
 		t.Errorf("verify says %v", err)
 	}
 }

@@ -7,15 +7,38 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm"
-	"redoubt/internal/command"
 )
 
+// open opens and starts a node.
+func open(cfg Config) (*Node, error) {
+	n, err := Prepare(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return n, n.Load()
+}
+
+// openOn opens a node on a platform, without its background tasks.
+func openOn(p platform, cfg Config) (*Node, error) {
+	n, err := prepareOn(p, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := n.load(); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
+	return n, nil
+}
+
 // openAlone starts a node without others on a real directory.
-func openAlone(t testing.TB, own ...command.Spec) *Node {
+func openAlone(t testing.TB) *Node {
 	t.Helper()
-	n, err := Open(Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0", MinFreeDisk: -1, Commands: own})
+	n, err := open(Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0", MinFreeDisk: -1, RequestTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,21 +71,22 @@ func benchRequests(kind string, count, depth int) []*fsm.Request {
 // with its part of what each entry costs.
 func TestNodeAllocations(t *testing.T) {
 	const depth = 256
-	n := openAlone(t)
+	n := openOnDisk(t, vfs.NewMem()) // without background tasks, whose allocations depend on the time that passes
+	defer n.Close()
 	for _, test := range []struct {
-		kind string
-		most float64
+		kind  string
+		limit float64
 	}{
 		{"set", 1.5}, // the value, which is kept
 		{"get", 0.5}, // nothing, but the node does other things meanwhile
 	} {
 		req := benchRequests(test.kind, 1, depth)[0]
 		got := testing.AllocsPerRun(50, func() {
-			if err := n.Do(req); err != nil {
+			if err := n.requests.Do(req); err != nil {
 				t.Fatal(err)
 			}
 		}) / depth
-		if got > test.most {
+		if got > test.limit {
 			t.Errorf("%s: %v allocations a command", test.kind, got)
 		}
 		t.Logf("%s: %v allocations a command", test.kind, got)
@@ -82,7 +106,7 @@ func BenchmarkNode(b *testing.B) {
 		n := openAlone(b)
 		count := benchClients * runtime.GOMAXPROCS(0)
 		for _, req := range benchRequests("set", count, bench.depth) {
-			if err := n.Do(req); err != nil {
+			if err := n.requests.Do(req); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -90,7 +114,7 @@ func BenchmarkNode(b *testing.B) {
 			requests := benchRequests(bench.kind, count, bench.depth)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				if err := n.Do(requests[i%count]); err != nil {
+				if err := n.requests.Do(requests[i%count]); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -104,7 +128,7 @@ func BenchmarkNode(b *testing.B) {
 			b.RunParallel(func(p *testing.PB) {
 				req := requests[next.Add(1)-1]
 				for p.Next() {
-					if err := n.Do(req); err != nil {
+					if err := n.requests.Do(req); err != nil {
 						b.Error(err)
 						return
 					}

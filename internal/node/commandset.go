@@ -4,8 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"go.uber.org/zap"
-
+	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/raftnode"
 )
@@ -27,30 +26,30 @@ func commandSetOf(t *command.Table, name string) commandSet {
 func (p commandSet) encode() ([]byte, error) { return json.Marshal(p) }
 
 // describeCommands returns what the raft group needs to compare the commands of nodes.
-func (n *Node) describeCommands() (raftnode.Program, error) {
-	own := commandSetOf(n.table, n.cfg.CommandSet)
-	says, err := own.encode()
-	return raftnode.Program{Description: says, Version: n.table.Newest(), Admit: func(from uint64, says []byte) error {
-		return own.admit(n.dir.id.NodeID, from, says, n.state.Settings().Commands)
+func describeCommands(table *command.Table, name string, self uint64, settings func() fsm.Settings) (raftnode.Program, error) {
+	own := commandSetOf(table, name)
+	description, err := own.encode()
+	return raftnode.Program{Description: description, Version: table.Newest(), Admit: func(from uint64, description []byte) error {
+		return own.admit(self, from, description, settings().Commands)
 	}}, err
 }
 
-// admit returns why this node must not work with another one, whose number is 0 if it has yet to join. Both
-// must have the same commands up to the older one's version, and that version must not be older than what the
-// cluster uses.
-func (p commandSet) admit(self, from uint64, says []byte, used int64) error {
+// admit returns why this node must not work with a peer. from is 0 if the peer has yet to join. Both nodes must have
+// the same commands up to the older of their versions, and the version of the peer must not be older than the one that
+// the cluster uses.
+func (p commandSet) admit(self, from uint64, description []byte, used int64) error {
 	var other commandSet
 	peer := fmt.Sprintf("node %d", from)
 	if from == 0 {
 		peer = "the node that joins"
 	}
-	if len(says) == 0 { // its program has added none
+	if len(description) == 0 { // the peer's program has added no commands
 		table, err := command.NewTable()
 		if err != nil {
 			return err
 		}
 		other = commandSetOf(table, "")
-	} else if err := json.Unmarshal(says, &other); err != nil || len(other.Prints) == 0 {
+	} else if err := json.Unmarshal(description, &other); err != nil || len(other.Prints) == 0 {
 		return fmt.Errorf("%s sends no valid description of its commands", peer)
 	}
 	v := min(len(p.Prints), len(other.Prints)) - 1
@@ -63,11 +62,4 @@ func (p commandSet) admit(self, from uint64, says []byte, used int64) error {
 		return fmt.Errorf("%s: %w", peer, command.CommandsTooNew(used, uint32(len(other.Prints)-1)))
 	}
 	return nil
-}
-
-// notePanic logs and counts a panic of a command. In the log, what the command has written was undone.
-func (n *Node) notePanic(who string, cause any, stack []byte) {
-	n.panics.Add(1)
-	n.logger.Error(who+" panicked: its call has failed", zap.String("panic", fmt.Sprint(cause)),
-		zap.ByteString("stack", stack))
 }

@@ -2,9 +2,7 @@ package node
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"crypto/tls"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,13 +10,14 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/disk"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
@@ -44,10 +43,14 @@ type Config struct {
 	JoinTLS                *tls.Config
 	JoinUser, JoinPassword string
 
+	Learner, ReplicaReadOnly bool
+	LeaderPriority           uint32
+
 	Reads                              Reads
 	MaxStaleness                       time.Duration
 	RequestTimeout                     time.Duration
 	HeartbeatInterval, ElectionTimeout time.Duration
+	MaxClusterVersion                  uint32
 
 	CacheBytes       int64
 	SnapshotLogBytes int64
@@ -61,13 +64,20 @@ type Config struct {
 	AppendFsync      string
 	AcceptLoss       bool
 	RestoreAs        string
+	RestoreKeepTTL   bool
+
+	Archive              string
+	ArchiveKeep          time.Duration
+	ArchiveLogBytes      int64
+	ArchiveRecipients    []string
+	ArchiveNewLine       bool
+	S3Endpoint, S3Region string
 
 	Commands   []command.Spec
 	CommandSet string
 	Logger     *zap.Logger
 
-	joining    bool // the cluster has yet to give the node its id
-	listenLate bool // RaftListen is the default, which a node that is alone does not use
+	listenLate bool // RaftListen is the default, which a single node does not open
 
 	snapshotBurstBytes int64 // see raftnode.Config
 }
@@ -82,7 +92,12 @@ const (
 	ReadsLocal        Reads = "local"
 )
 
-// closeListener closes RaftListener when the node does not use it.
+// dirOptions says which node is expected in the data directory.
+func (c Config) dirOptions() datadir.Options {
+	return datadir.Options{Root: c.DataDir, NodeID: c.ID, Cluster: c.Cluster}
+}
+
+// closeListener closes RaftListener after a failed start.
 func (c Config) closeListener() error {
 	if c.RaftListener == nil {
 		return nil
@@ -98,16 +113,16 @@ const dataDirDefault = "redoubt-data"
 // ticksPerHeartbeat is the resolution of raft's clock.
 const ticksPerHeartbeat = 2
 
-// Check returns what is wrong with the configuration, as Open would. It opens nothing.
+// Check returns the error that Prepare would find in the configuration. It opens nothing.
 func (c Config) Check() error {
-	_, err := c.remember().withDefaults()
+	_, err := c.withStoredID().withDefaults()
 	return err
 }
 
-// remember completes Cluster for a node that was started before, which may have another address by now: its directory
-// says which one it is, and Cluster only where the others may be found.
-func (c Config) remember() Config {
-	id := NodeIn(cmp.Or(c.DataDir, dataDirDefault))
+// withStoredID completes ID and Cluster for a node that was started before, and whose address may have changed since.
+// The data directory identifies the node. Cluster only says where the other nodes may be found.
+func (c Config) withStoredID() Config {
+	id := datadir.NodeIn(cmp.Or(c.DataDir, dataDirDefault))
 	if len(c.Cluster) == 0 || id == 0 || c.ID != 0 && c.ID != id {
 		return c
 	}
@@ -121,11 +136,7 @@ func (c Config) remember() Config {
 
 // withDefaults returns the configuration with all defaults filled in, or what is wrong with it.
 func (c Config) withDefaults() (Config, error) {
-	def := func(s *string, value string) {
-		if *s == "" {
-			*s = value
-		}
-	}
+	def := func(s *string, value string) { *s = cmp.Or(*s, value) }
 	switch {
 	case c.ID != 0:
 	case len(c.Cluster) == 0:
@@ -134,10 +145,10 @@ func (c Config) withDefaults() (Config, error) {
 		c.ID = c.founderID()
 	}
 	if len(c.Cluster) > 0 && c.ID == 0 {
-		return c, fmt.Errorf("the node has no id (Config.ID), and its address for other nodes (%q) is not in the cluster %s: set Config.ID", c.RaftAdvertise, FormatCluster(c.Cluster))
+		return c, fmt.Errorf("the node has no id (Config.ID), and its address for other nodes (%q) is not in the cluster %s: set Config.ID", c.RaftAdvertise, datadir.FormatCluster(c.Cluster))
 	}
 	if len(c.Cluster) > 0 && c.Cluster[c.ID] == "" {
-		return c, fmt.Errorf("node id %d is not in the cluster %s: add it there, or start the node with redoubt.Join", c.ID, FormatCluster(c.Cluster))
+		return c, fmt.Errorf("node id %d is not in the cluster %s: add it there, or start the node with redoubt.Join", c.ID, datadir.FormatCluster(c.Cluster))
 	}
 	def(&c.DataDir, dataDirDefault)
 	if c.RaftListener != nil {
@@ -154,40 +165,32 @@ func (c Config) withDefaults() (Config, error) {
 	for _, addr := range []*string{&c.ClientAdvertise, &c.ClientTLSAdvertise, &c.SentinelAdvertise, &c.SentinelTLSAdvertise} {
 		*addr = reachable(*addr)
 	}
-	if c.MaxStaleness == 0 {
-		c.MaxStaleness = 10 * time.Second
-	}
+	c.MaxStaleness = cmp.Or(c.MaxStaleness, 10*time.Second)
 	if c.SnapshotLogBytes == 0 {
 		c.SnapshotLogBytes, c.snapshotBurstBytes = 64<<20, 256<<20
 	}
 	if c.CacheBytes == 0 {
 		c.CacheBytes = defaultCacheBytes()
 	}
-	if c.MinFreeDisk == 0 {
-		c.MinFreeDisk = 256 << 20
-	}
+	c.ArchiveKeep, c.ArchiveLogBytes = cmp.Or(c.ArchiveKeep, 7*24*time.Hour), cmp.Or(c.ArchiveLogBytes, 1<<30)
+	c.MinFreeDisk = cmp.Or(c.MinFreeDisk, 256<<20)
 	if c.DiskUsage == nil {
-		c.DiskUsage = freeBytes
+		c.DiskUsage = disk.FreeBytes
 	}
-	if c.HeartbeatInterval == 0 {
-		c.HeartbeatInterval = 100 * time.Millisecond
-	}
-	if c.ElectionTimeout == 0 {
-		c.ElectionTimeout = 600 * time.Millisecond
-	}
-	if c.RequestTimeout == 0 {
-		c.RequestTimeout = 5 * time.Second
-	}
+	c.HeartbeatInterval = cmp.Or(c.HeartbeatInterval, 100*time.Millisecond)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, 600*time.Millisecond)
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, 5*time.Second)
+	c.MaxClusterVersion = cmp.Or(c.MaxClusterVersion, raftnode.VersionMax)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
 	return c, c.validate()
 }
 
-// Founder says whether the node is one of Cluster. One that is not has to Join.
+// Founder reports whether the node is listed in Cluster. Any other node has to Join.
 func (c Config) Founder() bool { return len(c.Cluster) > 0 && (c.ID != 0 || c.founderID() != 0) }
 
-// founderID finds the node's number in Cluster by its address. 0: it is not there.
+// founderID looks up the node's id in Cluster by its address. It returns 0 if the address is not listed.
 func (c Config) founderID() uint64 {
 	for id, addr := range c.Cluster {
 		if addr == c.RaftAdvertise {
@@ -201,11 +204,16 @@ func (c Config) validate() error {
 	if err := c.validateAddresses(); err != nil {
 		return err
 	}
+	if _, err := c.archiveConfig(); err != nil {
+		return err
+	}
 	switch {
 	case c.ID > raftnode.IDMax:
 		return fmt.Errorf("node id %d is too large: the largest is %d", c.ID, uint64(raftnode.IDMax))
 	case !slices.Contains([]Reads{ReadsLease, ReadsLinearizable, ReadsLocal}, c.Reads):
 		return fmt.Errorf("reads must be linearizable, lease or local, not %q", c.Reads)
+	case c.MaxClusterVersion > raftnode.VersionMax:
+		return fmt.Errorf("max cluster version must be from %d to %d, not %d", raftnode.VersionMin, raftnode.VersionMax, c.MaxClusterVersion)
 	case c.SnapshotLogBytes < 64<<10:
 		return fmt.Errorf("snapshot log bytes must be at least 64 KiB, not %d", c.SnapshotLogBytes)
 	case c.CacheBytes < 1<<20:
@@ -275,8 +283,8 @@ func (c Config) limit() fsm.Limit {
 	return l
 }
 
-// reachable replaces a host that means all interfaces by the name of this machine, because others can't
-// connect to it. Text that is no address stays as it is.
+// reachable replaces a wildcard host by the name of this machine, because other nodes cannot connect to a wildcard.
+// Text that is not an address is returned unchanged.
 func reachable(addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -289,51 +297,4 @@ func reachable(addr string) string {
 		return net.JoinHostPort(name, port)
 	}
 	return addr
-}
-
-// ParseCluster reads nodes in the form 1=host:port,2=host:port.
-func ParseCluster(s string) (map[uint64]string, error) {
-	cluster := make(map[uint64]string)
-	for part := range strings.SplitSeq(s, ",") {
-		id, addr, ok := strings.Cut(strings.TrimSpace(part), "=")
-		n, err := strconv.ParseUint(id, 10, 64)
-		if !ok || err != nil || n == 0 {
-			return nil, fmt.Errorf("%q is not of the form id=host:port, with an id from 1 on", part)
-		}
-		if _, port, err := net.SplitHostPort(addr); err != nil || port == "" {
-			return nil, fmt.Errorf("%q has no valid host:port", part)
-		}
-		if cluster[n] != "" {
-			return nil, fmt.Errorf("node id %d is there twice", n)
-		}
-		for other, a := range cluster {
-			if a == addr {
-				return nil, fmt.Errorf("nodes %d and %d have the same address %s", other, n, addr)
-			}
-		}
-		cluster[n] = addr
-	}
-	if len(cluster) == 0 {
-		return nil, errors.New("it names no node")
-	}
-	return cluster, nil
-}
-
-// FormatCluster is the inverse of ParseCluster. The ids ascend.
-func FormatCluster(cluster map[uint64]string) string {
-	var b strings.Builder
-	for _, id := range slices.Sorted(maps.Keys(cluster)) {
-		if b.Len() > 0 {
-			b.WriteByte(',')
-		}
-		fmt.Fprintf(&b, "%d=%s", id, cluster[id])
-	}
-	return b.String()
-}
-
-// clusterID derives the id of a new cluster from its nodes, so that all of them get the same without asking
-// each other.
-func clusterID(cluster map[uint64]string) uint64 {
-	sum := sha256.Sum256([]byte(FormatCluster(cluster)))
-	return binary.BigEndian.Uint64(sum[:]) | 1 // never 0
 }

@@ -11,7 +11,7 @@ func TestClusterSaysOnlyWhereTheOthersAre(t *testing.T) {
 	first := Config{ID: 2, DataDir: t.TempDir(), Cluster: map[uint64]string{1: "127.0.0.1:1", 2: "127.0.0.1:2", 3: "127.0.0.1:3"},
 		RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20, MinFreeDisk: -1, ElectionTimeout: time.Second}
 	start := func(cfg Config) error {
-		n, err := Open(cfg)
+		n, err := open(cfg)
 		if err != nil {
 			return err
 		}

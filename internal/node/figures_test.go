@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"redoubt/fsm"
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 )
 
 // What a node counts goes on growing when a snapshot takes the place of its state, and with it of the engine.
 func TestFiguresOutliveTheState(t *testing.T) {
-	n, err := Open(Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"})
+	n, err := open(Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func TestFiguresOutliveTheState(t *testing.T) {
 			args[i] = []byte(w)
 		}
 		req := fsm.Request{Calls: []fsm.Call{{Args: args, Read: read}}, Replies: make([]resp.Reply, 1)}
-		if err := n.Do(&req); err != nil || req.Replies[0].IsError() {
+		if err := n.requests.Do(&req); err != nil || req.Replies[0].IsError() {
 			t.Fatalf("%v: %v %v", words, err, req.Replies)
 		}
 	}
@@ -35,7 +35,7 @@ func TestFiguresOutliveTheState(t *testing.T) {
 	if err := n.group.Close(); err != nil { // which applies entries of its own otherwise, while the state is replaced
 		t.Fatal(err)
 	}
-	dir := filepath.Join(n.dir.path(""), "copy")
+	dir := filepath.Join(n.dir.Path(""), "copy")
 	if _, err := n.state.Checkpoint(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestFiguresOutliveTheState(t *testing.T) {
 	if committed := after.Raft.Committed.Load(); committed != 1 {
 		t.Errorf("%d committed proposals, want 1", committed)
 	}
-	if syncs := after.Took[command.EventLogSync]; syncs.Count == 0 || after.Raft.SnapshotsMade.Load() != 1 || after.Leaderless != 0 {
+	if syncs := after.Took[nodeinfo.EventLogSync]; syncs.Count == 0 || after.Raft.SnapshotsMade.Load() != 1 || after.Leaderless != 0 {
 		t.Errorf("%d syncs, %d snapshots, leaderless for %v", syncs.Count, after.Raft.SnapshotsMade.Load(), after.Leaderless)
 	}
 	if batches := after.Raft.Batches.Read(); batches.Sum != 1 {

@@ -39,8 +39,9 @@ func TestAlwaysOnceAcknowledged(t *testing.T) {
 		}
 	}
 	until := func(what string, done func() bool) {
+		deadline := time.Now().Add(time.Minute)
 		for i := 0; !done(); i++ {
-			if i > 20000 {
+			if time.Now().After(deadline) {
 				t.Fatal("never: ", what)
 			}
 			for w.net.deliver() {
@@ -52,7 +53,7 @@ func TestAlwaysOnceAcknowledged(t *testing.T) {
 					n.step.Apply()
 				}
 			}
-			if i%20 == 19 {
+			if i%20 == 19 && i < 20000 { // a second passes at most
 				w.now += time.Millisecond
 				for _, n := range w.nodes {
 					n.tick(time.Millisecond)

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"net"
+	"strconv"
 	"sync"
 
 	"redoubt/internal/predecessor"
@@ -10,7 +11,7 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// defaultRaftListen is where a node listens for others that was given no address.
+// defaultRaftListen is the address for peers of a node that was configured without one.
 var defaultRaftListen = net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 16379}
 
 // listenTCP is the transport of real nodes.
@@ -26,18 +27,33 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 		Logger: cfg.Logger.Named("raft")}), nil
 }
 
-// isKnown says whether other nodes may know the address at which this one listens, from an earlier time.
-func (n *Node) isKnown() bool {
-	_, tcp := n.peers.(*transport.TCP)
-	_, port, err := net.SplitHostPort(n.cfg.RaftListen)
-	return tcp && n.late == nil && err == nil && port != "0"
+// listen opens the transport, and updates cfg with the listener and with the port that the system has chosen, if any.
+func listen(p platform, cfg *Config, hasPeers bool) (raftnode.Transport, error) {
+	if cfg.listenLate && !hasPeers {
+		cfg.RaftListener = newLateListener(defaultRaftListen)
+	}
+	peers, err := p.listen(*cfg)
+	if tcp, ok := peers.(*transport.TCP); ok {
+		if host, port, err := net.SplitHostPort(cfg.RaftAdvertise); err == nil && port == "0" {
+			cfg.RaftAdvertise = net.JoinHostPort(host, strconv.Itoa(tcp.Addr().(*net.TCPAddr).Port))
+		}
+	}
+	return peers, err
 }
 
-// lateListener opens its port when the first other node is about to become a member. Until then a node that is
-// alone takes no port, so that several programs can have one each on a machine.
+// hasFixedAddress reports whether the node listens at an address that other nodes may remember from an earlier run.
+func hasFixedAddress(peers raftnode.Transport, cfg *Config) bool {
+	_, tcp := peers.(*transport.TCP)
+	_, late := cfg.RaftListener.(*lateListener)
+	_, port, err := net.SplitHostPort(cfg.RaftListen)
+	return tcp && !late && err == nil && port != "0"
+}
+
+// lateListener opens its port when the first other node is about to become a member. Until then a single node takes no
+// port, so that several programs on one machine can each embed a node.
 type lateListener struct {
 	addr  net.TCPAddr
-	ready chan struct{} // closed when ln is there, and by Close
+	ready chan struct{} // closed by open or Close
 
 	mu     sync.Mutex
 	ln     net.Listener // nil: not open yet

@@ -26,7 +26,7 @@ func TestLateListener(t *testing.T) {
 	defaultRaftListen = *port.Addr().(*net.TCPAddr)
 
 	cfg := Config{DataDir: t.TempDir(), CacheBytes: 1 << 20}
-	n, err := Open(cfg) // although another program has the port
+	n, err := open(cfg) // although another program has the port
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestLateListener(t *testing.T) {
 	if connects() == nil {
 		t.Error("the port of a closed node is open")
 	}
-	if n, err = Open(cfg); err != nil {
+	if n, err = open(cfg); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(connects(), n.Close()); err != nil {

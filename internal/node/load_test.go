@@ -39,7 +39,7 @@ func TestCloseWhileLoading(t *testing.T) {
 	if err := n.Load(); err == nil {
 		t.Error("a closed node has opened its data")
 	}
-	again, err := Open(Config{DataDir: dir, RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20})
+	again, err := open(Config{DataDir: dir, RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20})
 	if err != nil {
 		t.Fatalf("after Close: %v", err)
 	}

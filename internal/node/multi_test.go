@@ -15,7 +15,7 @@ func TestAtomicRefusal(t *testing.T) {
 	t.Parallel()
 	c := startTrio(t)
 	atomic := func(node int, calls ...fsm.Call) error {
-		return c.nodes[node].Do(&fsm.Request{Atomic: true, Calls: calls})
+		return c.nodes[node].requests.Do(&fsm.Request{Atomic: true, Calls: calls})
 	}
 	var refusal command.Refusal
 	for i := range c.disks {
@@ -35,7 +35,7 @@ func TestAtomicRefusal(t *testing.T) {
 	c.spaces(raftnode.SpaceOK)
 
 	limit := command.SetConfigCall(false, "maxmemory", "1")
-	if err := c.nodes[0].Do(&fsm.Request{Calls: []fsm.Call{limit}}); err != nil {
+	if err := c.nodes[0].requests.Do(&fsm.Request{Calls: []fsm.Call{limit}}); err != nil {
 		t.Fatal(err)
 	}
 	c.eventually("the limit is known", func() bool { return c.nodes[2].Memory().Over() })
@@ -59,13 +59,13 @@ func TestWatchThroughAnyNode(t *testing.T) {
 	for watcher := range c.nodes {
 		look := command.WatchCall(0, [][]byte{[]byte("ready"), []byte("none")})
 		seen := &fsm.Request{Calls: []fsm.Call{look}}
-		if err := c.nodes[watcher].Do(seen); err != nil {
+		if err := c.nodes[watcher].requests.Do(seen); err != nil {
 			t.Fatal(err)
 		}
 		watched := command.WatchedKeys(&look, &seen.Replies[0])
 		exec := func(node int) bool {
 			req := &fsm.Request{Atomic: true, Watched: watched, Calls: []fsm.Call{call("INCR", "ran"), call("GET", "ran")}}
-			if err := c.nodes[node].Do(req); err != nil {
+			if err := c.nodes[node].requests.Do(req); err != nil {
 				t.Fatal(err)
 			}
 			if req.Stale == (len(req.Replies) == 2) {

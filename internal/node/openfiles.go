@@ -7,30 +7,30 @@ import "math"
 const (
 	openTablesMin = 1000
 	openTablesMax = 50_000
-	// openTablesPart is the part of the files that the process may open. Clients need most of them.
-	openTablesPart = 8
-	// openTablesMost is the largest part for openTablesMin.
-	openTablesMost = 4
-	// ownFiles is for logs, listeners and connections between nodes: a part of the files if there are few.
-	ownFiles, ownFilesPart = 100, 4
+	// openTablesDivisor gives tables an eighth of the open file limit. Clients need most of the files.
+	openTablesDivisor = 8
+	// openTablesMinDivisor keeps openTablesMin within a quarter of the open file limit.
+	openTablesMinDivisor = 4
+	// ownFiles are reserved for logs, listeners and connections between nodes, but no more than a quarter of the
+	// limit.
+	ownFiles, ownFilesDivisor = 100, 4
 )
 
-// openTables returns how many tables may be open if the process may open this number of files, or 0 if that is
-// unknown.
+// openTables returns how many tables may be open under an open file limit. files is 0 if the limit is unknown.
 func openTables(files uint64) int {
 	if files == 0 {
 		return openTablesMin
 	}
-	return int(min(max(files/openTablesPart, min(openTablesMin, files/openTablesMost)), openTablesMax))
+	return int(min(max(files/openTablesDivisor, min(openTablesMin, files/openTablesMinDivisor)), openTablesMax))
 }
 
-// ClientsPossible returns for how many clients the process may open files, besides those that the node needs. 0:
-// unknown.
+// ClientsPossible returns how many clients fit into the open file limit beside the files of the node, or 0 if the
+// limit is unknown.
 func ClientsPossible() int { return clientsPossible(openFilesMax()) }
 
 func clientsPossible(files uint64) int {
 	if files == 0 || files > math.MaxInt32 {
 		return 0
 	}
-	return int(files) - openTables(files) - int(min(ownFiles, files/ownFilesPart))
+	return int(files) - openTables(files) - int(min(ownFiles, files/ownFilesDivisor))
 }

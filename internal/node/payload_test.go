@@ -15,7 +15,7 @@ func TestForwardedNonsense(t *testing.T) {
 	c := startTrio(t)
 	n := c.nodes[c.leader()]
 	const frameForward = 2
-	from := c.nodes[n.dir.id.NodeID%3].group.Hello(n.dir.id.NodeID)
+	from := c.nodes[n.id.NodeID%3].group.Hello(n.id.NodeID)
 	for i, payload := range [][]byte{{}, []byte("nonsense"), fsm.AppendCalls(nil, []fsm.Call{call("NOSUCH", "a")}),
 		fsm.AppendRequest(nil, &fsm.Request{Watched: []fsm.Watched{{Key: []byte("k")}}, Calls: []fsm.Call{call("PING")}}),
 		{2, 1, 16, 0, 0, 0}, {2, 200}, {3, 0},

@@ -4,10 +4,11 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"time"
 
+	"redoubt/internal/node/join"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
-	"redoubt/wire"
 )
 
 var (
@@ -15,8 +16,18 @@ var (
 	errSyntax = resp.NewError("ERR syntax error")
 )
 
-// raftMembers executes the subcommands of RAFT that change the members.
-func (n *Node) raftMembers(sub string, args [][]byte) resp.Reply {
+// memberCommands executes the subcommands of RAFT that change the membership.
+type memberCommands struct {
+	group interface {
+		Change(c raftnode.Change, timeout time.Duration) (raftnode.Member, error)
+		Membership() ([]byte, error)
+	}
+	gate    *join.Gate
+	late    *lateListener // nil if the node has listened from its start
+	timeout time.Duration
+}
+
+func (c *memberCommands) execute(sub string, args [][]byte) resp.Reply {
 	simple := map[string]raftnode.Op{"REMOVE": raftnode.OpRemove, "PROMOTE": raftnode.OpPromote, "DEMOTE": raftnode.OpDemote}
 	switch op := simple[sub]; {
 	case op != "" && len(args) == 1:
@@ -24,41 +35,41 @@ func (n *Node) raftMembers(sub string, args [][]byte) resp.Reply {
 		if !ok {
 			return errNodeID
 		}
-		return okOr(n.change(op, raftnode.Member{ID: id}))
+		return okOr(c.change(op, raftnode.Member{ID: id}))
 	case sub == "REPLACE" && len(args) == 2:
 		id, ok := nodeID(args[0])
 		incarnation, valid := parseIncarnation(args[1])
 		if !ok || !valid {
 			return resp.NewError("ERR invalid node id or incarnation")
 		}
-		return okOr(n.change(raftnode.OpReplace, raftnode.Member{ID: id, Incarnation: incarnation}))
+		return okOr(c.change(raftnode.OpReplace, raftnode.Member{ID: id, Incarnation: incarnation}))
 	case sub == "ADD" && len(args) >= 2:
-		return n.raftAdd(args[0], args[1:])
+		return c.addCommand(args[0], args[1:])
 	case sub == "CHALLENGE" && len(args) == 1:
-		return n.raftChallenge(args[0])
+		return c.gate.Challenge(args[0])
 	case sub == "JOIN":
-		return n.raftJoin(args)
+		return c.joinCommand(args)
 	}
-	return errSyntax // of a known subcommand
+	return errSyntax // the server has already refused unknown subcommands
 }
 
-func (n *Node) change(op raftnode.Op, m raftnode.Member) error {
-	_, err := n.group.Change(raftnode.Change{Op: op, Member: m}, n.cfg.RequestTimeout)
+func (c *memberCommands) change(op raftnode.Op, m raftnode.Member) error {
+	_, err := c.group.Change(raftnode.Change{Op: op, Member: m}, c.timeout)
 	return err
 }
 
 // add adds a member, which must be able to connect to this node.
-func (n *Node) add(c raftnode.Change) (raftnode.Member, error) {
-	if n.late != nil {
-		if err := n.late.open(); err != nil {
+func (c *memberCommands) add(change raftnode.Change) (raftnode.Member, error) {
+	if c.late != nil {
+		if err := c.late.open(); err != nil {
 			return raftnode.Member{}, err
 		}
 	}
-	return n.group.Change(c, n.cfg.RequestTimeout)
+	return c.group.Change(change, c.timeout)
 }
 
-// raftAdd is ADD id|* raft-address [client-address] [LEARNER|VOTER].
-func (n *Node) raftAdd(id []byte, args [][]byte) resp.Reply {
+// addCommand is ADD id|* raft-address [client-address] [LEARNER|VOTER].
+func (c *memberCommands) addCommand(id []byte, args [][]byte) resp.Reply {
 	m := raftnode.Member{RaftAddr: string(args[0]), Promote: true}
 	if string(id) != "*" {
 		var ok bool
@@ -83,45 +94,47 @@ func (n *Node) raftAdd(id []byte, args [][]byte) resp.Reply {
 	if !isAddress(m.RaftAddr) || m.ClientAddr != "" && !isAddress(m.ClientAddr) {
 		return resp.NewError("ERR invalid address: it is host:port")
 	}
-	added, err := n.add(raftnode.Change{Op: raftnode.OpAdd, Member: m})
+	added, err := c.add(raftnode.Change{Op: raftnode.OpAdd, Member: m})
 	if err != nil {
 		return okOr(err)
 	}
 	return resp.NewInt(int64(added.ID))
 }
 
-// raftJoin is JOIN raft-address client-address incarnation version [commands] [nonce challenge proof]. A node
-// that joins sends it, and gets the same id each time.
-func (n *Node) raftJoin(args [][]byte) resp.Reply {
-	says, ok := commandsIn(args)
+// joinCommand is JOIN raft-address client-address incarnation version [commands] [nonce challenge proof]. A joining
+// node sends it, and gets the same id if it repeats the call.
+func (c *memberCommands) joinCommand(args [][]byte) resp.Reply {
+	description, ok := join.CommandsIn(args)
 	if !ok {
 		return errSyntax
 	}
-	keys, refusal := n.checkProof(args)
+	keys, refusal := c.gate.CheckProof(args)
 	if refusal.IsError() {
 		return refusal
 	}
-	m := raftnode.Member{RaftAddr: string(args[0]), ClientAddr: string(args[1]), Promote: true}
+	digits, learner := strings.CutSuffix(string(args[3]), join.LearnerSuffix)
+	m := raftnode.Member{RaftAddr: string(args[0]), ClientAddr: string(args[1]), Promote: !learner}
 	if m.Incarnation, ok = parseIncarnation(args[2]); !ok || !isAddress(m.RaftAddr) || m.ClientAddr != "" && !isAddress(m.ClientAddr) {
 		return resp.NewError("ERR invalid address or incarnation")
 	}
-	version, err := strconv.ParseUint(string(args[3]), 10, 32)
+	version, err := strconv.ParseUint(digits, 10, 32)
 	if err != nil || version == 0 {
 		return resp.NewError("ERR invalid version")
 	}
 	m.Version = uint32(version)
-	add := raftnode.Change{Op: raftnode.OpAdd, Member: m, Description: says}
-	if _, err := n.add(add); err != nil {
-		return okOr(err)
+	add := raftnode.Change{Op: raftnode.OpAdd, Member: m, Description: description}
+	added, err := c.add(add)
+	if err == nil && learner && added.Promote { // an operator has added the member as a voter
+		err = c.change(raftnode.OpDemote, raftnode.Member{ID: added.ID})
 	}
-	members, err := n.group.Membership()
 	if err != nil {
 		return okOr(err)
 	}
-	if keys != nil {
-		members = append(encodeHex(keys.MAC(wire.Accepter).Tag(members)), members...)
+	members, err := c.group.Membership()
+	if err != nil {
+		return okOr(err)
 	}
-	return resp.NewBulk(members)
+	return join.Answer(keys, members)
 }
 
 func nodeID(arg []byte) (uint64, bool) {

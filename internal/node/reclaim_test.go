@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/disk"
 )
 
 // stateBytes returns the size on disk of a node's state and its snapshots. Files that they share count once.
@@ -17,7 +19,7 @@ func stateBytes(t *testing.T, dir string) (bytes int64) {
 	t.Helper()
 	var seen []os.FileInfo
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if path == filepath.Join(dir, logDir) {
+		if path == filepath.Join(dir, datadir.LogDir) {
 			return fs.SkipDir
 		}
 		if err != nil || d.IsDir() {
@@ -53,27 +55,30 @@ func ignoreMissing(err error) error {
 // TestDeletedSpaceComesBack: the files of deleted data are removed soon, without new writes. That includes
 // files that a snapshot shares, and also works if the node was closed in between.
 func TestDeletedSpaceComesBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes 200 MB")
+	}
 	t.Parallel()
 	dir := t.TempDir()
-	open := func() *Node {
-		n, err := Open(Config{DataDir: dir, RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20})
+	start := func() *Node {
+		n, err := open(Config{DataDir: dir, RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return n
 	}
-	n := open()
+	n := start()
 	defer func() { n.Close() }()
 	run := func(words ...string) {
 		t.Helper()
 		req := &fsm.Request{Calls: []fsm.Call{call(words...)}}
-		if err := n.Do(req); err != nil || req.Replies[0].IsError() {
+		if err := n.requests.Do(req); err != nil || req.Replies[0].IsError() {
 			t.Fatal(words[0], err, req.Replies)
 		}
 	}
 	value := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{1}).Read(value) // so that it can't be compressed
-	const filled = reclaimMin * 3 / 2
+	const filled = disk.ReclaimMin * 3 / 2
 	fill := func() {
 		for i := range filled >> 20 {
 			run("HSET", "hash", "field:"+strconv.Itoa(i), string(value))
@@ -89,7 +94,7 @@ func TestDeletedSpaceComesBack(t *testing.T) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 			bytes := stateBytes(t, dir)
-			if bytes < reclaimMin { // some files have other rows, too
+			if bytes < disk.ReclaimMin { // some files have other rows, too
 				return
 			}
 			if time.Now().After(deadline) {
@@ -100,7 +105,7 @@ func TestDeletedSpaceComesBack(t *testing.T) {
 	fill()
 	run("DEL", "hash")
 	gone()
-	for deadline := time.Now().Add(time.Minute); n.log.Engine().Total().TablesSize > reclaimMin; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); n.log.Engine().Total().TablesSize > disk.ReclaimMin; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the tables of the log still take %d bytes", n.log.Engine().Total().TablesSize)
 		}
@@ -110,6 +115,6 @@ func TestDeletedSpaceComesBack(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	n = open()
+	n = start()
 	gone()
 }

@@ -7,11 +7,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"redoubt/fsm"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/recovery"
 	"redoubt/internal/resp"
 	"redoubt/test/memfs"
 )
@@ -40,7 +43,7 @@ func openOnDisk(t *testing.T, disk vfs.FS) *Node {
 	t.Helper()
 	p := system
 	p.fs = disk
-	cfg, err := Config{DataDir: "data", RaftListen: "127.0.0.1:0", MinFreeDisk: -1, CacheBytes: 1 << 20}.withDefaults()
+	cfg, err := Config{DataDir: "data", RaftListen: "127.0.0.1:0", MinFreeDisk: -1, CacheBytes: 1 << 20, RequestTimeout: time.Minute}.withDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,10 +59,10 @@ func aloneOn(t *testing.T, disk vfs.FS, words ...string) (resp.Reply, uint64) {
 	t.Helper()
 	n := openOnDisk(t, disk)
 	req := &fsm.Request{Calls: []fsm.Call{call(words...)}}
-	if err := errors.Join(n.Do(req), n.Close()); err != nil {
+	if err := errors.Join(n.requests.Do(req), n.Close()); err != nil {
 		t.Fatal(err)
 	}
-	return req.Replies[0], n.dir.id.ClusterID
+	return req.Replies[0], n.id.ClusterID
 }
 
 // TestRecoverIsWholeOrNotThere cuts the power at each step of a recovery. The next start finds the old node or the new
@@ -69,13 +72,9 @@ func TestRecoverIsWholeOrNotThere(t *testing.T) {
 	disk := vfs.NewCrashableMem()
 	_, old := aloneOn(t, disk, "SET", "key", "value")
 	cuts := &crashes{disk: disk}
-	p := system
-	p.fs = errorfs.Wrap(memfs.AtomicRenames(disk), cuts)
-	cfg, err := Config{DataDir: "data", RaftListen: "127.0.0.1:0"}.withDefaults()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := openSurvivor(p, cfg)
+	opts := offline(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
+	opts.FS = errorfs.Wrap(memfs.AtomicRenames(disk), cuts)
+	s, err := recovery.OpenSurvivor(opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,23 +82,27 @@ func TestRecoverIsWholeOrNotThere(t *testing.T) {
 	if err = errors.Join(err, s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	decided := 0
-	for i := 0; i < len(cuts.after); i += 4 {
+	decided, tried, stride := 0, 0, 4
+	if testing.Short() {
+		stride = 16
+	}
+	for i := 0; i < len(cuts.after); i += stride {
+		tried++
 		after := cuts.after[i]
 		got, cluster := aloneOn(t, after, "GET", "key")
 		if string(got.Bytes)+got.Text != "value" || cluster != id && (cluster != old || decided > 0) {
 			t.Fatalf("cut %d of %d: the value is %q, in cluster %x; the old one was %x, the new one is %x", i, len(cuts.after),
 				got.Bytes, cluster, old, id)
 		}
-		if _, err := after.Stat("data/" + replacementDir); err == nil {
+		if _, err := after.Stat("data/replacement"); err == nil {
 			t.Fatalf("cut %d of %d: the start has left an unfinished recovery", i, len(cuts.after))
 		}
 		if cluster == id {
 			decided++
 		}
 	}
-	if decided == 0 || decided == (len(cuts.after)+3)/4 {
-		t.Errorf("%d of %d cuts, of which a quarter was tried, were after the decision", decided, len(cuts.after))
+	if decided == 0 || decided == tried {
+		t.Errorf("%d of %d cuts were after the decision", decided, tried)
 	}
 }
 
@@ -108,19 +111,19 @@ func TestUndoOfUsedRecovery(t *testing.T) {
 	t.Parallel()
 	cfg := Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"}
 	for range 2 {
-		n, err := Open(cfg)
+		n, err := open(cfg)
 		if err == nil {
-			err = errors.Join(n.Do(&fsm.Request{Calls: []fsm.Call{call("SET", "key", "value")}}), n.Close())
+			err = errors.Join(n.requests.Do(&fsm.Request{Calls: []fsm.Call{call("SET", "key", "value")}}), n.Close())
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := UndoRecovery(cfg); err == nil || !strings.Contains(err.Error(), "no recovery to undo") &&
+		if err := recovery.Undo(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), "no recovery to undo") &&
 			!strings.Contains(err.Error(), "has run since") {
 			t.Errorf("undo: %v", err)
 		}
-		s, err := OpenSurvivor(cfg)
-		if err != nil && strings.Contains(err.Error(), beforeRecovery) {
+		s, err := recovery.OpenSurvivor(offline(t, cfg))
+		if err != nil && strings.Contains(err.Error(), datadir.BeforeRecovery) {
 			return
 		}
 		if err == nil {
@@ -139,16 +142,16 @@ func TestUndoAfterPowerFailure(t *testing.T) {
 	t.Parallel()
 	cfg := Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"}
 	run := func() {
-		n, err := Open(cfg)
+		n, err := open(cfg)
 		if err == nil {
-			err = errors.Join(n.Do(&fsm.Request{Calls: []fsm.Call{call("SET", "key", "value")}}), n.Close())
+			err = errors.Join(n.requests.Do(&fsm.Request{Calls: []fsm.Call{call("SET", "key", "value")}}), n.Close())
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	run()
-	s, err := OpenSurvivor(cfg)
+	s, err := recovery.OpenSurvivor(offline(t, cfg))
 	if err == nil {
 		_, err = s.Recover(1)
 		err = errors.Join(err, s.Close())
@@ -157,10 +160,10 @@ func TestUndoAfterPowerFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	run()
-	if err := os.WriteFile(filepath.Join(cfg.DataDir, logDir, "UNSYNCED"), []byte("an earlier start"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(cfg.DataDir, datadir.LogDir, "UNSYNCED"), []byte("an earlier start"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := UndoRecovery(cfg); err == nil || !strings.Contains(err.Error(), "has run since") {
+	if err := recovery.Undo(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), "has run since") {
 		t.Errorf("undo: %v", err)
 	}
 }
@@ -173,18 +176,14 @@ func TestRecoverWithLogOnDisk(t *testing.T) {
 	if err := disk.MkdirAll("data/log/lost+found", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	p := system
-	p.fs = errorfs.Wrap(memfs.AtomicRenames(disk), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	opts := offline(t, Config{DataDir: "data", RaftListen: "127.0.0.1:0"})
+	opts.FS = errorfs.Wrap(memfs.AtomicRenames(disk), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpOpen && strings.HasSuffix(op.Path, "lost+found") {
 			return os.ErrPermission
 		}
 		return nil
 	}))
-	cfg, err := Config{DataDir: "data", RaftListen: "127.0.0.1:0"}.withDefaults()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := openSurvivor(p, cfg)
+	s, err := recovery.OpenSurvivor(opts)
 	if err == nil {
 		_, err = s.Recover(1)
 		err = errors.Join(err, s.Close())

@@ -9,9 +9,11 @@ import (
 	"os"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/node/datadir"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 )
@@ -19,78 +21,82 @@ import (
 // relayer is a raftnode.Transport that also carries the connections of clients between nodes.
 type relayer interface {
 	SetRelayed(take transport.TakeRelayed)
-	LimitRelays(most int)
+	LimitRelays(limit int)
 	RelayAs(self transport.Hello, peers map[uint64]string)
 	Relay(ctx context.Context, to uint64, about []byte, secret bool) (*transport.Relay, error)
 }
 
-// relays connects clients to another node while this one is behind.
+// relays connects clients to another node while this node is behind.
 type relays struct {
-	peers relayer       // nil: the transport can't
-	known []uint64      // the other members before Load, as far as this node remembers them
-	last  atomic.Uint64 // the node that has served the last client; 0: none
-	// opening bounds how many clients ask at once. All clients of a node come back when it does, and the others close
-	// the oldest handshakes if there are too many, those of nodes included.
-	opening chan struct{}
+	transport relayer // nil if the transport cannot relay
+	self      uint64
+	known     []uint64                        // the other members as the data directory remembers them, for use before Load
+	members   func() map[uint64]raftnode.Peer // the other members after Load
+	opened    context.Context                 // ends when Load has opened the data
+	closing   context.Context
+	clock     func() time.Duration
+	timeout   time.Duration
+	logger    *zap.Logger
+
+	last       atomic.Uint64 // the node that served the latest client; 0: none
+	handshakes chan struct{} // a semaphore
 }
 
 const (
-	openingMax = 32
-	// relayFilesPart: there may be one relay for so many files that the process may open. Other clients need most of them.
-	relayFilesPart = 8
+	// handshakesMax limits the concurrent handshakes. All clients of a node reconnect when it restarts, and a peer with too many
+	// handshakes closes the oldest ones, including those of Raft connections.
+	handshakesMax = 32
+	// filesPerRelay limits the relays to a fraction of the open file limit. Other clients need most of the files.
+	filesPerRelay = 8
 )
 
 var errNoRelay = errors.New("no other node can serve clients at the moment")
 
-// prepareRelays lets the node relay clients before it has opened its data. The members that it remembers need not be the
-// newest: the node that serves a client is the one that must be a current member, and it knows whether it is.
-func (n *Node) prepareRelays() {
-	id := n.dir.id
-	if n.relays.peers, _ = n.peers.(relayer); n.relays.peers == nil {
-		return
+// newRelays lets a node relay clients even before it has opened its data. The members that it remembers may be outdated. That is
+// safe, because the node that serves a client knows whether it is a current member.
+func newRelays(t raftnode.Transport, id datadir.Identity, cfg *Config, clock func() time.Duration, life *lifecycle) *relays {
+	r := &relays{self: id.NodeID, opened: life.opened, closing: life.ctx, clock: clock, timeout: cfg.RequestTimeout, logger: cfg.Logger,
+		handshakes: make(chan struct{}, handshakesMax)}
+	if r.transport, _ = t.(relayer); r.transport == nil {
+		return r
 	}
-	peers := maps.Clone(n.cfg.Cluster)
-	if peers == nil {
-		peers = make(map[uint64]string)
-	}
+	peers := map[uint64]string{}
+	maps.Copy(peers, cfg.Cluster)
 	maps.Copy(peers, id.Peers)
 	delete(peers, id.NodeID)
-	n.relays.known = slices.Collect(maps.Keys(peers))
-	n.relays.peers.RelayAs(transport.Hello{Version: raftnode.VersionMax, VersionMin: raftnode.VersionMin, ClusterID: id.ClusterID,
+	r.known = slices.Collect(maps.Keys(peers))
+	r.transport.RelayAs(transport.Hello{Version: raftnode.VersionMax, VersionMin: raftnode.VersionMin, ClusterID: id.ClusterID,
 		From: id.NodeID, Incarnation: id.Incarnation}, peers)
+	return r
 }
 
-// SetRelayed sets who takes the clients that other nodes relay: the server of this node.
-func (n *Node) SetRelayed(take func(from uint64, about []byte, client net.Conn) error) {
-	if n.relays.peers != nil {
-		n.relays.peers.LimitRelays(int(openFilesMax() / relayFilesPart))
-		n.relays.peers.SetRelayed(take)
+func (r *relays) setReceiver(take transport.TakeRelayed) {
+	if r.transport != nil {
+		r.transport.LimitRelays(int(openFilesMax() / filesPerRelay))
+		r.transport.SetRelayed(take)
 	}
 }
 
-// Relay has another node serve a client, as long as carry runs. about describes the client for the server there. If
-// to is 0, any node will do that is up to date. With secret, what the client sends may only travel by TLS. A node that
-// has opened its data meanwhile gives up, since it may be able to serve the client itself.
-func (n *Node) Relay(to uint64, about []byte, secret bool) (carry func(client net.Conn), err error) {
-	r := &n.relays
-	if r.peers == nil {
+// relay is Node.Relay.
+func (r *relays) relay(to uint64, about []byte, secret bool) (carry func(client net.Conn), err error) {
+	if r.transport == nil {
 		return nil, errNoRelay
 	}
-	r.opening <- struct{}{}
-	defer func() { <-r.opening }()
-	ctx := n.ctx
-	if n.opened.Err() == nil {
-		ctx = n.opened
+	r.handshakes <- struct{}{}
+	defer func() { <-r.handshakes }()
+	ctx := r.closing
+	if r.opened.Err() == nil {
+		ctx = r.opened
 	}
 	if to != 0 {
-		return n.relayTo(ctx, to, about, secret)
+		return r.relayTo(ctx, to, about, secret)
 	}
 	errs := []error{errNoRelay}
-	for _, id := range n.substitutes() {
-		relay, err := r.peers.Relay(ctx, id, about, secret)
+	for _, id := range r.substitutes() {
+		relay, err := r.transport.Relay(ctx, id, about, secret)
 		if err == nil {
 			if r.last.Swap(id) != id {
-				n.logger.Info("this node is behind: another one serves clients that connect", zap.Uint64("node", id))
+				r.logger.Info("this node is behind: new clients are relayed to another node", zap.Uint64("node", id))
 			}
 			return relay.Carry, nil
 		}
@@ -100,42 +106,55 @@ func (n *Node) Relay(to uint64, about []byte, secret bool) (carry func(client ne
 	return nil, errors.Join(errs...)
 }
 
-// relayTo is Relay for one node. That one accepts connections before it has opened its data, but does not answer yet.
-func (n *Node) relayTo(ctx context.Context, to uint64, about []byte, secret bool) (carry func(client net.Conn), err error) {
-	for begun := n.clock(); ; {
-		relay, err := n.relays.peers.Relay(ctx, to, about, secret)
+// relayTo is relay for a given node. It retries after a timeout, because a node that is opening its data accepts
+// connections but does not answer yet.
+func (r *relays) relayTo(ctx context.Context, to uint64, about []byte, secret bool) (carry func(client net.Conn), err error) {
+	for begun := r.clock(); ; {
+		relay, err := r.transport.Relay(ctx, to, about, secret)
 		if err == nil {
 			return relay.Carry, nil
 		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) || n.clock()-begun > n.cfg.RequestTimeout {
+		if !errors.Is(err, os.ErrDeadlineExceeded) || r.clock()-begun > r.timeout {
 			return nil, err
 		}
 	}
 }
 
-// substitutes returns the other members that can be reached, those with higher ids first. So each node has another
-// favourite. The last one that has served a client comes before all: the connections of a program belong together, for
-// instance when one gets what another one tracks.
-func (n *Node) substitutes() (ids []uint64) {
-	if n.opened.Err() == nil {
-		ids = slices.Clone(n.relays.known)
+// substitutes returns the reachable members in the order in which to ask them. The node that served the latest client
+// comes first, because the connections of one program belong together, for example for client-side caching. The others
+// follow in the cyclic order of their ids, so that each node prefers a different substitute.
+func (r *relays) substitutes() (ids []uint64) {
+	if r.opened.Err() == nil {
+		ids = slices.Clone(r.known)
 	} else {
-		for id, p := range n.group.Peers() {
+		for id, p := range r.members() {
 			if p.Up {
 				ids = append(ids, id)
 			}
 		}
 	}
-	last, self := n.relays.last.Load(), n.dir.id.NodeID
+	last, self := r.last.Load(), r.self
 	rank := func(id uint64) uint64 {
 		if id == last {
 			return 0
 		}
-		return id - self // for lower ids this is a huge number
+		return id - self // wraps around for lower ids
 	}
 	slices.SortFunc(ids, func(a, b uint64) int { return cmp.Compare(rank(a), rank(b)) })
 	return ids
 }
 
-// CanRelay says whether another node serves clients in place of this one: it has taken the last one that came.
+// Relay has another node serve a client for as long as carry runs. about describes the client to the server there. If to is 0,
+// any node that is up to date will do. If secret is set, the client's bytes may only travel over TLS. A call made before Load
+// fails when Load has opened the data, since this node may then serve the client itself.
+func (n *Node) Relay(to uint64, about []byte, secret bool) (carry func(client net.Conn), err error) {
+	return n.relays.relay(to, about, secret)
+}
+
+// SetRelayed sets the receiver of the clients that other nodes relay to this one.
+func (n *Node) SetRelayed(take func(from uint64, about []byte, client net.Conn) error) {
+	n.relays.setReceiver(take)
+}
+
+// CanRelay reports whether another node has accepted the latest client that this node tried to relay.
 func (n *Node) CanRelay() bool { return n.relays.last.Load() != 0 }

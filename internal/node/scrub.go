@@ -9,54 +9,59 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/await"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
 )
 
-// Replicas compare hashes that they update with each entry. Damage to rows on the disk shows only when the
-// rows are read and their hashes added up again. That happens once after each start, in the background, and
-// with RAFT VERIFY.
+// scrubber verifies the checksums of all rows. Replicas compare hashes that they update with each entry, so damage to rows on
+// disk shows only when the rows are read and hashed again. That happens once after each start, and on RAFT VERIFY.
+type scrubber struct {
+	check func(pause func() error) (fsm.Position, error)
+	group interface {
+		MarkCorrupt(why string)
+		Fail(err error)
+	}
+	closing context.Context
+	logger  *zap.Logger
+}
 
-// scrub checks the state that this node was started with. It pauses for as long as it works. A node that is behind
-// catches up first, and may get another state.
-func (n *Node) scrub() {
-	defer n.stopped.Done()
-	n.awaitCaughtUp()
+// runOnce verifies the state in the background. It pauses for as long as it works, and so takes at most half of a
+// processor.
+func (s *scrubber) runOnce() {
 	start := time.Now()
 	worked := start
-	pos, err := n.verify(func() error {
-		select {
-		case <-time.After(time.Since(worked)):
-		case <-n.ctx.Done():
-			return n.ctx.Err()
+	pos, err := s.verify(func() error {
+		if !await.Sleep(s.closing, time.Since(worked)) {
+			return s.closing.Err()
 		}
 		worked = time.Now()
 		return nil
 	})
 	if err == nil {
-		n.logger.Info("state checked", zap.Uint64("index", pos.Index), zap.Duration("took", time.Since(start)))
+		s.logger.Info("state checked", zap.Uint64("index", pos.Index), zap.Duration("took", time.Since(start)))
 	}
 }
 
-// verify compares all rows with their checksums. A wrong row stops this node from serving, and an unreadable
-// one stops the node. A state that a snapshot replaces meanwhile is not checked: the new one was, when it was
+// verify compares all rows with their checksums. A wrong row stops the node from serving, and an unreadable row stops
+// the node. If a snapshot replaces the state meanwhile, verify ends early; the new state was verified when it was
 // received.
-func (n *Node) verify(pause func() error) (fsm.Position, error) {
-	pos, err := n.state.Check(pause)
+func (s *scrubber) verify(pause func() error) (fsm.Position, error) {
+	pos, err := s.check(pause)
 	var corrupt *fsm.CorruptError
 	switch {
 	case errors.As(err, &corrupt):
-		n.group.MarkCorrupt(fmt.Sprintf("at log index %d, %v", pos.Index, corrupt))
+		s.group.MarkCorrupt(fmt.Sprintf("at log index %d, %v", pos.Index, corrupt))
 	case err == nil, errors.Is(err, fsm.ErrClosed), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 	default:
-		n.group.Fail(fmt.Errorf("check the state: %w", err))
+		s.group.Fail(fmt.Errorf("check the state: %w", err))
 	}
 	return pos, err
 }
 
-// raftVerify is RAFT VERIFY: it checks the state without pauses.
-func (n *Node) raftVerify(ctx context.Context) resp.Reply {
-	pos, err := n.verify(func() error { return errors.Join(ctx.Err(), n.ctx.Err()) })
+// command answers RAFT VERIFY, which verifies the state without pauses.
+func (s *scrubber) command(ctx context.Context) resp.Reply {
+	pos, err := s.verify(func() error { return errors.Join(ctx.Err(), s.closing.Err()) })
 	var corrupt *fsm.CorruptError
 	switch {
 	case errors.As(err, &corrupt):

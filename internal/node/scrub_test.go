@@ -1,34 +1,42 @@
 package node
 
 import (
-	"bytes"
+	"cmp"
 	"context"
+	"io"
 	"testing"
 	"time"
 
 	"redoubt/fsm"
 )
 
-// TestVerifyWithADeadline: a program that does not wait for the end of RAFT VERIFY learns nothing, and does not end the node.
-func TestVerifyWithADeadline(t *testing.T) {
-	n, err := Open(Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
-	large := fsm.Call{Args: [][]byte{[]byte("SET"), []byte("k"), bytes.Repeat([]byte("v"), 2*checkedAtOnce)}}
-	if err := n.Do(&fsm.Request{Calls: []fsm.Call{large}}); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithDeadline(t.Context(), time.Now())
+// verdict records what a scrubber does to its node.
+type verdict string
+
+func (v *verdict) MarkCorrupt(string) { *v = "corrupt" }
+func (v *verdict) Fail(error)         { *v = "failed" }
+
+// TestVerify checks that only damage stops a node, and not a caller that gives up on RAFT VERIFY.
+func TestVerify(t *testing.T) {
+	expired, cancel := context.WithDeadline(t.Context(), time.Time{}.Add(1))
 	defer cancel()
-	if reply := n.raftVerify(ctx); !reply.IsError() {
-		t.Errorf("got %v", reply)
-	}
-	if err := n.Err(); err != nil {
-		t.Errorf("the node has stopped: %v", err)
+	for _, c := range []struct {
+		ctx   context.Context
+		found error
+		want  verdict
+	}{
+		{t.Context(), nil, ""},
+		{expired, nil, ""},
+		{t.Context(), fsm.ErrClosed, ""},
+		{t.Context(), new(fsm.CorruptError), "corrupt"},
+		{t.Context(), io.ErrUnexpectedEOF, "failed"},
+	} {
+		var got verdict
+		s := scrubber{group: &got, closing: t.Context(), check: func(pause func() error) (fsm.Position, error) {
+			return fsm.Position{}, cmp.Or(pause(), c.found)
+		}}
+		if reply := s.command(c.ctx); got != c.want || reply.IsError() != (c.found != nil || c.ctx == expired) {
+			t.Errorf("%v: the node is %q, the reply %v", c.found, got, reply)
+		}
 	}
 }
-
-// checkedAtOnce is how many bytes are checked before the context is looked at.
-const checkedAtOnce = 1 << 20

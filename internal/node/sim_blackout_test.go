@@ -17,12 +17,18 @@ const simUnsynced = 1500 * time.Millisecond
 // TestSimBlackout lets all nodes lose power at once while their logs are synced late. Afterwards they agree, and only the last
 // writes may be missing.
 func TestSimBlackout(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs thirty schedules on one goroutine")
+	}
 	lost, kept := 0, 0
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWorld(t, seed, *simSeed != 0)
-			w.late, w.timing, w.faults, w.changes, w.healed = true, false, 0, 0, true
+			w.late, w.timing, w.strained, w.faults, w.changes, w.healed = true, false, false, 0, 0, true
 			w.snapshotBytes = 1 << 20 // snapshots sync the log
+			if w.varied != nil && seed != 9 {
+				w.varied.sentLong = true // the long entry costs as much as twenty schedules
+			}
 			for _, n := range w.nodes {
 				n.start()
 			}
@@ -39,11 +45,17 @@ func TestSimBlackout(t *testing.T) {
 				w.anyNode().work()
 				w.net.deliver()
 			}
+			if w.archive != nil {
+				w.archive.hurry()
+			}
 			at := w.darken()
 			w.heal()
 			w.settle()
 			l, k := w.countTransfers(at)
 			lost, kept = lost+l, kept+k
+			if w.archive != nil {
+				w.archive.check()
+			}
 		})
 	}
 	if t.Logf("%d transfers lost, %d kept", lost, kept); lost < 10 || kept < 10 {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -13,22 +14,17 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
-	"redoubt/raftnode"
 )
 
 // simOp is one request of a client, from the time when it was sent.
 type simOp struct {
-	node   *simNode
+	simTask
 	client int
 	input  simInput
 	req    *fsm.Request
 	begun  int64         // event number
 	at     time.Duration // real time when it was begun
-
-	// What it waits for: a proposal, or a read barrier and what follows it.
-	proposal *raftnode.Proposal
-	barrier  *raftnode.SteppedRead
-	agreeing bool // the proposal is the sweep that a read has to wait for
+	writes bool          // it may have an effect on the model
 }
 
 // simInput is the input of porcupine's model.
@@ -39,9 +35,12 @@ type simInput struct {
 
 // begin sends a request to a node.
 func (w *world) begin(client int, n *simNode, in simInput) *simOp {
-	op := &simOp{node: n, client: client, input: in, begun: w.events, at: w.now}
+	op := &simOp{client: client, input: in, begun: w.events, at: w.now}
 	if op.req = w.transaction(client, &in); op.req == nil {
 		op.req = w.other(client, &in)
+	}
+	if op.req == nil {
+		op.req = w.straining(n, &in)
 	}
 	if op.req == nil {
 		op.req = in.plain()
@@ -49,15 +48,11 @@ func (w *world) begin(client int, n *simNode, in simInput) *simOp {
 	if w.varied != nil { // the users change
 		op.req.Users = fsm.Unchecked
 	}
-	op.req.Replies = make([]resp.Reply, len(op.req.Calls))
-	if slices.ContainsFunc(op.req.Calls, func(c fsm.Call) bool { return !c.Read }) {
-		op.proposal = n.propose(op.req)
-	} else {
-		op.barrier = n.step.Read()
-	}
+	op.writes = slices.ContainsFunc(op.req.Calls, func(c fsm.Call) bool { return !c.Read }) && in.kind != "copy" && in.kind != "union" // no other request looks at what these make
 	n.pending = append(n.pending, op)
 	w.busy[client] = true
 	w.note("begin %d at %d: %v", client, n.id, in)
+	op.start(n, op.req)
 	return op
 }
 
@@ -94,49 +89,22 @@ func (in *simInput) plain() *fsm.Request {
 // simTTL is the life of a volatile key, in ms.
 const simTTL = 400
 
-// advance looks how far the request is. It returns true when it has ended.
-func (op *simOp) advance() bool {
-	if op.proposal != nil {
-		done, err := op.node.step.Finished(op.proposal)
-		if !done {
-			return false
+// finish records the outcome of a request that has ended.
+func (op *simOp) finish() {
+	w, err := op.node.w, op.err
+	if errors.Is(err, command.ErrUncertain) {
+		op.unknown()
+		return
+	}
+	if err == nil && !op.req.Stale {
+		op.dropBallast()
+		// What the model knows of a pipeline takes effect with its last call. A read-only learner refuses all writes of a
+		// pipeline, but answers the reads after them.
+		readOnly := slices.ContainsFunc(op.req.Replies, func(r resp.Reply) bool { return strings.HasPrefix(r.Text, "READONLY") })
+		if last := op.req.Replies[len(op.req.Replies)-1]; (readOnly || isSimRefusal(last.Text)) && !op.req.Atomic {
+			err = command.ErrNoLeader
 		}
-		if op.agreeing {
-			if err == nil {
-				_, err = op.node.node.state.Read(op.req, 0)
-			}
-			return op.read(err)
-		}
-		op.finish(engineError(err), false)
-		return true
 	}
-	done, err := op.barrier.Finished()
-	if !done {
-		return false
-	}
-	agree := false
-	if err == nil {
-		agree, err = op.node.node.readNow(op.req)
-	}
-	if err == nil && agree {
-		op.proposal, op.agreeing = op.node.propose(simSweep()), true
-		return false
-	}
-	return op.read(err)
-}
-
-// read ends a read, unless it was a script that has to be logged.
-func (op *simOp) read(err error) (end bool) {
-	if err == nil && op.needsLog() {
-		return false
-	}
-	op.finish(err, true)
-	return true
-}
-
-// finish records the outcome. A failed read has none.
-func (op *simOp) finish(err error, read bool) {
-	w := op.node.w
 	switch {
 	case err == nil:
 		out := ""
@@ -148,26 +116,27 @@ func (op *simOp) finish(err error, read bool) {
 		}
 		w.record(op, out, w.events)
 		w.seen.done++
-	case read || errors.Is(err, command.ErrNoLeader) || errors.Is(err, command.ErrClosed):
-		if w.settled {
-			w.fail("client %d: %s was refused by node %d of a healed cluster: %v", op.client, op.input.kind, op.node.id, err)
-		}
+	case !isSimRefusal(command.ErrorReply(err).Text) || w.settled:
+		w.fail("client %d: %s was refused by node %d (cluster healed: %v): %v", op.client, op.input.kind, op.node.id, w.settled, err)
+	default:
 		w.note("end %d: not executed", op.client)
 		w.seen.refused++
-	default:
-		op.unknown()
-		return
 	}
 	w.busy[op.client] = false
+}
+
+// isSimRefusal reports whether an error reply is one by which faults, or the role of a node, make it refuse a call.
+func isSimRefusal(text string) bool {
+	return strings.HasPrefix(text, "READONLY") || strings.HasPrefix(text, "CLUSTERDOWN") || text == command.ErrorReply(command.ErrClosed).Text
 }
 
 // unknown records that the request may have been executed, or may still be.
 func (op *simOp) unknown() {
 	w := op.node.w
-	if op.barrier == nil {
+	if op.writes {
 		w.seen.unknown++
 	}
-	if op.barrier == nil && op.input.kind != "once" { // the client sends it again
+	if op.writes && op.input.kind != "once" { // the client sends it again
 		w.record(op, "", math.MaxInt64)
 	}
 	w.busy[op.client] = false
@@ -211,6 +180,9 @@ var simModel = porcupine.Model{
 		case "queue":
 			q, _ := state.(simQueue)
 			next, want = q.apply(&in)
+		case "crowd":
+			members, _ := state.(int)
+			next, want = applyToCrowd(members, &in)
 		default:
 			s, _ := state.(simState)
 			next, want = simApply(s, in)
@@ -241,7 +213,7 @@ func simApply(s simState, in simInput) (simState, string) {
 	case "append":
 		written.value = s.value + in.value
 		return written, number(len(written.value))
-	case "incr":
+	case "incr", "lateincr":
 		n, _ := strconv.Atoi(s.value)
 		return simState{true, strconv.Itoa(n + 1)}, number(n + 1)
 	case "del":
@@ -299,7 +271,7 @@ func (w *world) checkExpiry() {
 	w.seen.expired += len(gone)
 }
 
-// seenVolatile says whether a request has shown if a volatile key exists. A stale transaction that watches the
+// seenVolatile reports whether a request has shown if a volatile key exists. A stale transaction that watches the
 // key shows that it is gone; one that was executed must find it.
 func seenVolatile(op *porcupine.Operation) (key string, alive, ok bool) {
 	in, out := op.Input.(simInput), op.Output.(string)
@@ -310,4 +282,18 @@ func seenVolatile(op *porcupine.Operation) (key string, alive, ok bool) {
 		return in.key, out != simStale, true
 	}
 	return in.key, out != simBulk("", false), in.key != "" && in.key[0] == 'x' && (in.kind == "get" || in.kind == "guard")
+}
+
+// clientCall is a call as clients make it.
+func clientCall(n *Node, line string) fsm.Call {
+	args := call(strings.Fields(line)...).Args
+	return n.table.Find(args).CallOf(0, args)
+}
+
+func clientRequest(n *Node, lines ...string) *fsm.Request {
+	req := &fsm.Request{Users: fsm.Unchecked}
+	for _, line := range lines {
+		req.Calls = append(req.Calls, clientCall(n, line))
+	}
+	return req
 }

@@ -84,7 +84,7 @@ func (l *simLedger) total() (sum int) {
 	return sum
 }
 
-// unchanged says whether an account is as it was seen. For WATCH, a key that was missing and is missing has
+// unchanged reports whether an account is as it was seen. For WATCH, a key that was missing and is missing has
 // not changed: see docs/GUARANTEES.md.
 func (l *simLedger) unchanged(seen *simLedger, i int) bool {
 	return l.stamp[i] == seen.stamp[i] || !l.open[i] && !seen.open[i]
@@ -142,6 +142,11 @@ func (l simLedger) apply(in *simInput) (after simLedger, out string) {
 		return l, l.balances() + l.stamps()
 	case "total", "lookagain":
 		return l, l.balances() + l.stamps() + simBulk(l.journal, l.journal != "")
+	case "copy":
+		if l.journal == "" {
+			return l, ":0\r\n" + simBulk("", false)
+		}
+		return l, ":1\r\n" + simBulk(l.journal, true)
 	case "move":
 		out = l.balances()
 		l.put(in.from, from-in.amount)
@@ -176,7 +181,7 @@ func (l simLedger) applyScript(in *simInput) (after simLedger, out string) {
 	return l, fmt.Sprintf("*3\r\n:%d\r\n%s:%d\r\n", from, simBulk(strconv.Itoa(from-in.amount), true), len(l.journal))
 }
 
-// watches says whether the transaction depends on what was seen before.
+// watches reports whether the transaction depends on what was seen before.
 func (in *simInput) watches() bool {
 	return in.kind == "exec" || in.kind == "close" || in.kind == "lookagain"
 }
@@ -230,7 +235,7 @@ func (w *world) checkJournal() {
 	}
 }
 
-// transfers says whether the request leaves a token in the journal.
+// transfers reports whether the request leaves a token in the journal.
 func (in *simInput) transfers() bool {
 	switch in.kind {
 	case "move", "exec", "close", "script", "once":

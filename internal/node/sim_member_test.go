@@ -3,9 +3,11 @@ package node
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/node/datadir"
 	"redoubt/raftnode"
 )
 
@@ -19,6 +21,35 @@ type simJoiner struct {
 func simAddr(id uint64) string { return fmt.Sprintf("127.0.0.1:%d", 10000+id) }
 
 func (w *world) anyNode() *simNode { return w.nodes[w.rnd.IntN(len(w.nodes))] }
+
+// placed reports whether the nodes of this run have priorities, and some join as learners that refuse writes.
+func (w *world) placed() bool { return w.seed%3 == 2 }
+
+// awaitPreferred runs a healed cluster until a voter with the highest priority leads.
+func (w *world) awaitPreferred() {
+	for start := w.now; ; w.quiesce() {
+		var leader, best *simNode
+		for _, n := range w.present() {
+			if n.node.Leading() {
+				leader = n
+			}
+			if !n.node.isLearner() && (best == nil || n.node.cfg.LeaderPriority > best.node.cfg.LeaderPriority) {
+				best = n
+			}
+		}
+		if leader != nil && leader.node.cfg.LeaderPriority == best.node.cfg.LeaderPriority {
+			return
+		}
+		if w.now-start > time.Minute {
+			w.fail("node %d does not get leadership: %s", best.id, w.describe())
+		}
+		w.pass(50 * time.Millisecond)
+		for range 100 {
+			w.net.deliver()
+			w.anyNode().work()
+		}
+	}
+}
 
 // present returns the nodes that run.
 func (w *world) present() []*simNode {
@@ -121,14 +152,14 @@ func (w *world) beginJoin() {
 	}
 	w.joiner = &simJoiner{disk: vfs.NewCrashableMem()}
 	dir := w.joiner.dir(w)
-	w.joiner.incarnation = dir.id.Incarnation
-	if err := dir.lock.Close(); err != nil {
+	w.joiner.incarnation = dir.Identity().Incarnation
+	if err := dir.Close(); err != nil {
 		w.fail("%v", err)
 	}
 }
 
-func (j *simJoiner) dir(w *world) *dataDir {
-	dir, err := openDataDir(j.disk, w.rnd.Uint64, Config{DataDir: "data", joining: true})
+func (j *simJoiner) dir(w *world) *datadir.Dir {
+	dir, err := datadir.Open(j.disk, w.rnd.Uint64, datadir.Options{Root: "data", Joining: true})
 	if err != nil {
 		w.fail("%v", err)
 	}
@@ -142,13 +173,16 @@ func (w *world) pollJoiner() {
 		return
 	}
 	for _, n := range w.present() {
+		if !slices.ContainsFunc(n.node.group.Members(), func(m raftnode.Member) bool { return m.Incarnation == j.incarnation }) {
+			continue
+		}
 		members := []byte(n.members())
 		if _, id, err := raftnode.FindMember(members, j.incarnation); err == nil {
 			w.startJoiner(id, members)
 			return
 		}
 	}
-	join := raftnode.Change{Op: raftnode.OpAdd, Member: raftnode.Member{Promote: true, Incarnation: j.incarnation,
+	join := raftnode.Change{Op: raftnode.OpAdd, Member: raftnode.Member{Promote: !w.placed() || j.incarnation%2 == 0, Incarnation: j.incarnation,
 		RaftAddr: simAddr(uint64(len(w.nodes) + 1)), ClientAddr: "127.0.0.1:6379"}}
 	if w.events-j.asked > simRepeat && w.ask(join) {
 		j.asked = w.events
@@ -160,10 +194,10 @@ func (w *world) startJoiner(id uint64, members []byte) {
 		w.fail("a node that joined got the id %d, not %d", id, want)
 	}
 	dir := w.joiner.dir(w)
-	if err := dir.adopt(members); err != nil {
+	if err := dir.Adopt(members); err != nil {
 		w.fail("%v", err)
 	}
-	if err := dir.lock.Close(); err != nil {
+	if err := dir.Close(); err != nil {
 		w.fail("%v", err)
 	}
 	n := &simNode{w: w, id: id, joined: true, disk: w.joiner.disk, rate: 0.97 + 0.06*w.rnd.Float64()}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"hash/crc32"
 	"io"
 	"slices"
 
@@ -75,7 +76,7 @@ func (n *simNet) deliver() bool {
 	if n.cut[[2]uint64{l.from, l.to}] || !to.up() || !n.connected(l, from, to) {
 		return true
 	}
-	n.w.note("deliver %d->%d/%d %x", l.from, l.to, l.class, frame)
+	n.w.note("deliver %d->%d/%d %.64x, %d bytes, checksum %08x", l.from, l.to, l.class, frame, len(frame), crc32.ChecksumIEEE(frame))
 	if !to.node.group.Receive(l.hello, frame) {
 		l.boots = [2]int{}
 	}

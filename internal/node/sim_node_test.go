@@ -17,6 +17,9 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/atomicfile"
 	"redoubt/internal/command"
+	"redoubt/internal/node/archiver"
+	"redoubt/internal/node/chore"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
 	"redoubt/test/memfs"
@@ -31,6 +34,7 @@ type simNode struct {
 	step  *raftnode.Stepper
 	boots int
 
+	stepped bool // it has started or worked since it was last observed
 	joined  bool // it was not a founder
 	gone    bool // it was removed, and has stopped for good
 	paused  bool // suspended: nothing runs, and messages wait
@@ -46,6 +50,12 @@ type simNode struct {
 	wall  simWall
 	ticks float64 // ticks that it has yet to get
 
+	slowUntil time.Duration // until then its disk is slow
+	diskFree  time.Duration // when that takes the next piece of work
+
+	archiveAt time.Duration // when its archiver takes the next step
+	recorded  uint64        // see simArchive.record
+
 	pending []*simOp
 	sweeps  []*raftnode.Proposal
 }
@@ -60,17 +70,41 @@ func simDiskUsage(string) (uint64, error) { return 1 << 40, nil }
 // simTimeout is how long requests wait for a leader.
 const simTimeout = 700 * time.Millisecond
 
+// A slow disk takes simSlowWrite for each piece of work, in the first simSlowStart of its node.
+const simSlowStart, simSlowWrite = 1500 * time.Millisecond, 100 * time.Millisecond
+
+// onDisk makes a step wait for the node's disk.
+func (n *simNode) onDisk(step func() bool) func() bool {
+	if n.w.now >= n.slowUntil {
+		return step
+	}
+	return func() bool {
+		if n.w.now < n.diskFree || !step() {
+			return false
+		}
+		n.diskFree = n.w.now + simSlowWrite
+		return true
+	}
+}
+
 // start opens the node on the files of its disk.
 func (n *simNode) start() {
 	n.boots++
+	n.stepped = true
 	n.fuse, n.erred, n.doomed, n.after, n.paused = 0, false, false, nil, false
 	cfg := n.config()
 	p := platform{fs: errorfs.Wrap(memfs.AtomicRenames(n.disk), n), rand: n.w.rnd.Uint64, wall: n.timeOfDay, clock: n.clock,
 		listen: func(Config) (raftnode.Transport, error) { return &simTransport{n, n.boots}, nil },
-		boot:   func() string { return strconv.Itoa(n.outages) }, still: true, group: func(cfg raftnode.Config) (g *raftnode.Group, err error) {
+		boot:   func() string { return strconv.Itoa(n.outages) }, deterministic: true, waits: simWaits{n.w}, group: func(cfg raftnode.Config) (g *raftnode.Group, err error) {
 			g, n.step, err = raftnode.OpenStepped(cfg)
 			return g, err
 		}}
+	if n.recorded = 0; n.w.archive != nil {
+		p.archive = func(cfg *archiver.Config) { n.w.archive.configure(n, cfg) }
+	}
+	if n.w.strained {
+		p.halvings, p.draftBytes = simHalvings, 1
+	}
 	if n.w.faults > 0 && n.w.rnd.IntN(3) == 0 {
 		n.armCrash() // perhaps while it starts
 	}
@@ -93,10 +127,14 @@ func (n *simNode) start() {
 		return
 	}
 	n.fuse = 0
+	if n.slowUntil = 0; n.boots > 1 && !n.w.healed && n.w.rnd.IntN(2) == 0 {
+		n.slowUntil = n.w.now + simSlowStart
+		n.w.seen.slowStarts++
+	}
 	if n.lacks = n.node.log.Incomplete() != 0; n.lacks {
 		n.w.seen.forgetful++
 	}
-	n.w.note("start %d at %v", n.id, n.node.state.machine.Applied())
+	n.w.note("start %d at %v", n.id, n.node.state.Machine().Applied())
 }
 
 func (n *simNode) config() Config {
@@ -104,6 +142,9 @@ func (n *simNode) config() Config {
 		Reads: n.w.reads, DiskUsage: simDiskUsage}
 	if n.joined {
 		cfg.Cluster, cfg.RaftListen = nil, simAddr(n.id)
+	}
+	if n.w.placed() {
+		cfg.LeaderPriority, cfg.ReplicaReadOnly = uint32((n.id+n.w.seed)%4), n.id%2 == 0
 	}
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -123,8 +164,7 @@ func (n *simNode) crash() {
 	for _, op := range n.pending {
 		op.unknown()
 	}
-	n.pending, n.sweeps = nil, nil
-	_ = n.node.Close() // has no effect on the disk that is kept
+	n.close() // has no effect on the disk that is kept
 	n.node, n.disk, n.after = nil, n.after, nil
 	n.w.net.lose(n.id)
 	for _, other := range n.w.nodes {
@@ -133,6 +173,17 @@ func (n *simNode) crash() {
 		}
 	}
 	n.w.seen.crashes++
+}
+
+// close ends the requests of the node, and then closes it. In the other order, the interruption of a draft would let its task
+// run at the same time as the world.
+func (n *simNode) close() {
+	n.node.life.cancel()
+	for _, op := range n.pending {
+		op.abort()
+	}
+	_ = n.node.Close()
+	n.pending, n.sweeps = nil, nil
 }
 
 // crashDisk returns the disk after a power cut or a kill -9. The number of draws depends on what Pebble does
@@ -160,7 +211,7 @@ func (n *simNode) crashDisk() *vfs.MemFS {
 	return lost
 }
 
-// mayLosePower says whether there are other voters, and all nodes have what they have acknowledged. If logs are synced late,
+// mayLosePower reports whether there are other voters, and all nodes have what they have acknowledged. If logs are synced late,
 // only power failures of a majority may lose writes.
 func (n *simNode) mayLosePower() bool {
 	if n.node != nil && n.node.group != nil {
@@ -180,7 +231,7 @@ func (n *simNode) mayLosePower() bool {
 // tear writes some of the blocks that were not synced into the raft log of a disk that lost them.
 func (n *simNode) tear(lost, kept *vfs.MemFS, own uint64) {
 	const block = 4096
-	dir := "data/" + logDir
+	dir := "data/" + datadir.LogDir
 	names, _ := lost.List(dir)
 	slices.Sort(names)
 	for _, name := range names {
@@ -232,13 +283,13 @@ func (n *simNode) MaybeError(op errorfs.Op) error {
 	return nil
 }
 
-// inStep says whether a file operation is part of a step. The others are Pebble's background work, whose order
+// inStep reports whether a file operation is part of a step. The others are Pebble's background work, whose order
 // varies.
 func inStep(op errorfs.Op) bool {
 	switch path := strings.TrimPrefix(op.Path, "data"); {
-	case strings.HasPrefix(path, "/"+logDir):
+	case strings.HasPrefix(path, "/"+datadir.LogDir):
 		return strings.HasSuffix(path, ".log") && op.Kind == errorfs.OpFileSyncData // how many writes come before varies
-	case strings.HasPrefix(path, "/"+statePrefix):
+	case strings.HasPrefix(path, "/state-"):
 		return op.Kind == errorfs.OpRename // a new state takes the place of the old one
 	}
 	return true
@@ -268,12 +319,12 @@ func (n *simNode) reap() {
 		n.w.fail("node %d failed: %v", n.id, err)
 	}
 	select {
-	case err := <-n.node.state.failed:
+	case err := <-n.node.life.failure:
 		if n.erred {
 			n.crash()
 			return
 		}
-		n.w.fail("node %d: its state failed: %v", n.id, err)
+		n.w.fail("node %d: its storage failed: %v", n.id, err)
 	default:
 	}
 }
@@ -283,7 +334,7 @@ func (n *simNode) work() bool {
 	if !n.up() || n.paused {
 		return false
 	}
-	steps := []func() bool{n.step.Loop, n.step.Append, n.step.Apply, n.step.Snapshot, n.step.Send}
+	steps := []func() bool{n.step.Loop, n.onDisk(n.step.Append), n.onDisk(n.step.Apply), n.step.Snapshot, n.step.Send}
 	names := []string{"loop", "append", "apply", "snapshot", "send"}
 	if n.w.late {
 		steps, names = append(steps, n.step.Sync), append(names, "sync")
@@ -291,6 +342,7 @@ func (n *simNode) work() bool {
 	first := n.w.rnd.IntN(len(steps))
 	for i := range steps {
 		if k := (first + i) % len(steps); steps[k]() {
+			n.stepped = true
 			n.w.note("%s %d", names[k], n.id)
 			n.reap()
 			n.poll()
@@ -311,7 +363,7 @@ func (n *simNode) tick(passed time.Duration) {
 	}
 }
 
-// sweep does what Node.expire and Node.raiseVersions do.
+// sweep does what Node.expire and versions.raise do.
 func (n *simNode) sweep() {
 	keep := n.sweeps[:0]
 	for _, p := range n.sweeps {
@@ -337,11 +389,10 @@ func (n *simNode) sweep() {
 }
 
 func simSweep() *fsm.Request {
-	return &fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte("SWEEPEXPIRED"), []byte(sweepMax)}}},
-		Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}
+	return &fsm.Request{Calls: []fsm.Call{chore.SweepCall(chore.SweepMax)}, Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}
 }
 
-// propose begins what Node.write does.
+// propose makes one attempt at a request.
 func (n *simNode) propose(req *fsm.Request) *raftnode.Proposal {
 	p := raftnode.NewProposal()
 	p.Payload, p.Context = fsm.AppendRequest(nil, req), req
@@ -355,6 +406,8 @@ func (n *simNode) poll() {
 	for _, op := range n.pending {
 		if n.doomed || !op.advance() {
 			keep = append(keep, op)
+		} else {
+			op.finish()
 		}
 	}
 	n.pending = keep

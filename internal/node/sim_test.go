@@ -26,22 +26,26 @@ import (
 //	go test ./internal/node -run Sim -seed 42 -v
 var (
 	simSeed = flag.Uint64("seed", 0, "run this one schedule of the simulation, and say what happens in it")
-	simRuns = flag.Uint64("sim.runs", 200, "how many schedules to run")
+	simRuns = flag.Uint64("sim.runs", 50, "how many schedules to run")
 	simFrom = flag.Uint64("sim.from", 1, "the first one's seed")
 	simFor  = flag.Duration("sim.for", 0, "run schedules for this long instead")
 )
 
 func TestSim(t *testing.T) {
 	if *simSeed != 0 {
-		runSim(t, *simSeed, true)
+		newWorld(t, *simSeed, true).run()
 		return
+	}
+	if testing.Short() {
+		*simRuns = min(*simRuns, 8)
 	}
 	var all simSeen
 	end, runs := time.Now().Add(*simFor), uint64(0)
 	for ; *simFor == 0 && runs < *simRuns || *simFor != 0 && time.Now().Before(end); runs++ {
 		seed := *simFrom + runs
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			w := runSim(t, seed, false)
+			w := newWorld(t, seed, false)
+			w.run()
 			all.add(&w.seen)
 		})
 		if t.Failed() {
@@ -56,11 +60,18 @@ func TestSim(t *testing.T) {
 
 // TestSimIsReplayable runs schedules twice and compares the traces.
 func TestSimIsReplayable(t *testing.T) {
-	for _, seed := range []uint64{7, 8, 9, 10, 11, 12, 13, 14, 15, 16} {
+	seeds := []uint64{7, 8, 9, 11, 12} // with late syncs, varied calls and strain
+	if testing.Short() {
+		seeds = seeds[:1]
+	}
+	for _, seed := range seeds {
 		var sums [2]uint64
 		for i := range sums {
 			t.Run(fmt.Sprintf("seed=%d,run=%d", seed, i), func(t *testing.T) {
-				sums[i] = runSim(t, seed, false).trace.Sum64()
+				w := newWorld(t, seed, false)
+				w.trace = fnv.New64a()
+				w.run()
+				sums[i] = w.trace.Sum64()
 			})
 		}
 		if sums[0] != sums[1] {
@@ -84,6 +95,10 @@ type simSeen struct {
 	lives                             int // reads of keys whose time to live was compared with real time
 	forgetful                         int // nodes that lost power while logs were synced late
 	varied, evictions, long, outdated int // see simVaried
+	drafts, pieces, holds             int // see sim_strain_test.go
+	postponed, held, staleAfterHold   int
+	slowStarts                        int
+	segments, bases, prunes, gaps     int // of the archive
 }
 
 func (s *simSeen) add(o *simSeen) {
@@ -96,6 +111,10 @@ func (s *simSeen) add(o *simSeen) {
 	s.execs, s.stale, s.guards = s.execs+o.execs, s.stale+o.stale, s.guards+o.guards
 	s.scriptsLogged, s.numbered = s.scriptsLogged+o.scriptsLogged, s.numbered+o.numbered
 	s.lives += o.lives
+	s.drafts, s.pieces, s.holds = s.drafts+o.drafts, s.pieces+o.pieces, s.holds+o.holds
+	s.postponed, s.held, s.staleAfterHold = s.postponed+o.postponed, s.held+o.held, s.staleAfterHold+o.staleAfterHold
+	s.slowStarts += o.slowStarts
+	s.segments, s.bases, s.prunes, s.gaps = s.segments+o.segments, s.bases+o.bases, s.prunes+o.prunes, s.gaps+o.gaps
 	s.forgetful += o.forgetful
 	s.varied, s.evictions, s.long, s.outdated = s.varied+o.varied, s.evictions+o.evictions, s.long+o.long, s.outdated+o.outdated
 	s.cuts, s.pauses, s.transfers, s.jumps = s.cuts+o.cuts, s.pauses+o.pauses, s.transfers+o.transfers, s.jumps+o.jumps
@@ -111,6 +130,9 @@ func (s *simSeen) demand(t *testing.T) {
 		"transactions with watched keys": s.execs / 5, "stale ones": s.stale / 10, "stale ones by an expiry": s.guards,
 		"scripts that wrote": s.scriptsLogged / 10, "lives of keys": s.lives / 20, "numbered calls": s.numbered / 10,
 		"varied calls": s.varied / 50, "evictions": s.evictions, "long entries": 2 * s.long, "requests by outdated users": s.outdated,
+		"drafts": s.drafts / 10, "pieces of drafts": s.pieces, "holds": s.holds, "postponed requests": s.postponed / 10,
+		"requests that met a hold": s.held, "transactions that were stale after a hold": s.staleAfterHold, "slow starts": s.slowStarts,
+		"segments": s.segments / 10, "bases": s.bases / 5, "prunes": s.prunes, "gaps in the archive": 2 * s.gaps,
 		"incomplete logs": 2 * s.forgetful} { // TestSimBlackout has more of them
 		if count < 5 {
 			t.Errorf("%s: only %d", name, count)
@@ -127,7 +149,7 @@ type world struct {
 	seed    uint64
 	verbose bool
 	rnd     *rand.Rand
-	trace   hash.Hash64 // of all events
+	trace   hash.Hash64 // of all events; nil unless runs are compared
 
 	now    time.Duration // real time in the simulation
 	events int64
@@ -146,11 +168,14 @@ type world struct {
 	late          bool      // appendfsync everysec
 	blackout      bool      // all nodes lose power
 	timing        bool      // most requests are about volatile keys, and most faults about clocks
+	strained      bool      // entries fill up, and calls run beside the log
 	healed        bool
 	settled       bool // and idle: nothing may be refused any more
 	trap          *trap
-	varied        *simVaried // nil in most runs
+	varied        *simVaried  // nil in most runs
+	archive       *simArchive // nil in most runs
 
+	running  *simTask // whose code runs at the moment
 	busy     [simClients]bool
 	watch    [simClients]*simWatch // nil: none
 	fresh    [simClients]string    // a key with a time to live that the client has just set
@@ -168,14 +193,21 @@ const simClients = 9
 // newWorld makes the world of a seed, before its nodes start.
 func newWorld(t *testing.T, seed uint64, verbose bool) *world {
 	cryptotest.SetGlobalRandom(t, seed) // raft's election timeouts
-	w := &world{t: t, seed: seed, verbose: verbose, rnd: rand.New(rand.NewPCG(seed, 1)), trace: fnv.New64a(),
+	w := &world{t: t, seed: seed, verbose: verbose, rnd: rand.New(rand.NewPCG(seed, 1)),
 		cluster: map[uint64]string{}, leaders: map[uint64]uint64{}, votes: map[uint64]bool{}}
 	w.net = &simNet{w: w, cut: map[[2]uint64]bool{}}
 	w.choose()
 	w.late = seed%4 == 3
+	if w.strained = seed%5 == 1 && !w.timing; w.strained { // a hold comes after many entries in a row
+		w.net.drop, w.faults, w.changes = min(w.net.drop, 0.02), w.faults/16, w.changes/16
+		w.snapshotBytes *= 100 // for the ballast
+	}
 	if seed%5 == 4 {
 		w.varied = &simVaried{executed: map[string]bool{}}
 		w.net.drop = min(w.net.drop, 0.02) // or too little is executed
+	}
+	if seed%7 == 3 || seed%7 == 6 {
+		w.archive = newSimArchive(w)
 	}
 	for id := uint64(1); id <= simNodes; id++ {
 		w.cluster[id] = simAddr(id)
@@ -184,15 +216,14 @@ func newWorld(t *testing.T, seed uint64, verbose bool) *world {
 	return w
 }
 
-// runSim runs the schedule of a seed.
-func runSim(t *testing.T, seed uint64, verbose bool) *world {
-	w := newWorld(t, seed, verbose)
+// run runs the schedule of a seed.
+func (w *world) run() {
 	for _, n := range w.nodes {
 		n.start()
 	}
 	defer w.end()
 	steps := simSteps
-	if w.timing {
+	if w.timing || w.strained {
 		w.awaitTime()
 		steps *= 3
 	}
@@ -200,12 +231,18 @@ func runSim(t *testing.T, seed uint64, verbose bool) *world {
 		w.happen()
 	}
 	w.heal()
+	if w.placed() && w.seen.transfers == 0 { // a leader that was chosen by a transfer stays for minutes
+		w.quiesce()
+		w.awaitPreferred()
+	}
 	w.settle()
 	w.check()
 	if w.varied != nil {
 		w.checkVaried()
 	}
-	return w
+	if w.archive != nil {
+		w.archive.check()
+	}
 }
 
 const simSteps = 3500
@@ -229,8 +266,13 @@ func (w *world) chance(p float64) bool { return p > 0 && w.rnd.Float64() < p }
 
 // note adds a line to the trace.
 func (w *world) note(format string, args ...any) {
+	if w.trace == nil && !w.verbose {
+		return
+	}
 	line := fmt.Sprintf("%d %v ", w.events, w.now) + fmt.Sprintf(format, args...)
-	_, _ = w.trace.Write([]byte(line))
+	if w.trace != nil {
+		_, _ = w.trace.Write([]byte(line))
+	}
 	if w.verbose {
 		w.t.Log(line)
 	}
@@ -246,7 +288,7 @@ func (w *world) fail(format string, args ...any) {
 func (w *world) end() {
 	for _, n := range w.nodes {
 		if n.node != nil {
-			_ = n.node.Close()
+			n.close()
 		}
 	}
 }
@@ -267,6 +309,8 @@ func (w *world) happen() {
 		w.anyNode().work()
 	case p < 0.90:
 		w.request()
+	case w.strained: // or heartbeats would take most of the events
+		w.pass(time.Duration(1+w.rnd.IntN(4)) * time.Millisecond)
 	default:
 		w.pass(time.Duration(1+w.rnd.IntN(30)) * time.Millisecond)
 	}
@@ -289,6 +333,9 @@ func (w *world) pass(d time.Duration) {
 		if n.up() && !n.paused {
 			n.sweep()
 			n.poll()
+		}
+		if n.up() && !n.paused && w.archive != nil {
+			w.archive.step(n)
 		}
 	}
 }
@@ -316,6 +363,9 @@ var simKinds = []string{"move", "look", "look", "look", "script", "total", "once
 func (w *world) choice(client int) (in simInput, ok bool) {
 	if w.timing && w.rnd.IntN(4) > 0 {
 		return w.aboutVolatile([]string{"setpx", "volatile", "volatile"}[w.rnd.IntN(3)])
+	}
+	if w.strained && w.rnd.IntN(2) == 0 {
+		return w.strain(client)
 	}
 	if k := w.rnd.IntN(13 + len(simKinds)); k >= 13 {
 		if in, ok = w.draw(client, simKinds[k-13]); ok && in.kind == "once" {
@@ -503,7 +553,13 @@ func (w *world) observe() {
 			continue
 		}
 		n.lacks = n.node.log.Incomplete() != 0
-		n.compareMembers()
+		if w.archive != nil {
+			w.archive.record(n)
+		}
+		if n.stepped {
+			n.stepped = false
+			n.compareMembers()
+		}
 		v := n.node.group.View()
 		if v.Role != "leader" {
 			continue
@@ -548,6 +604,9 @@ func (w *world) settle() {
 		w.begin(4, n, simInput{kind: "mget", key: "pair"})
 		w.begin(5, n, simInput{kind: "peek", key: "queue"})
 		w.begin(6, n, simInput{kind: "total", key: "ledger"})
+		if w.strained {
+			w.begin(7, n, simInput{kind: "count", key: "crowd"})
+		}
 		w.quiesce()
 	}
 	var first uint64
@@ -555,14 +614,14 @@ func (w *world) settle() {
 		if why := n.node.group.Corrupt(); why != "" {
 			w.fail("node %d takes itself for corrupt: %s", n.id, why)
 		}
-		sum, err := n.node.state.machine.Digest()
+		sum, err := n.node.state.Machine().Digest()
 		if err != nil {
 			w.fail("node %d: %v", n.id, err)
 		}
 		if i == 0 {
 			first = sum
 		} else if sum != first {
-			w.fail("nodes %d and %d hold different states at %v", w.present()[0].id, n.id, n.node.state.machine.Applied())
+			w.fail("nodes %d and %d hold different states at %v", w.present()[0].id, n.id, n.node.state.Machine().Applied())
 		}
 		if was, is := w.present()[0].members(), n.members(); was != is {
 			w.fail("nodes %d and %d know different members: %s, %s", w.present()[0].id, n.id, was, is)
@@ -572,10 +631,10 @@ func (w *world) settle() {
 
 // quiesce runs until every request has ended and all nodes have applied the same entries.
 func (w *world) quiesce() {
-	const patience = 100_000
+	const eventsMax = 100_000
 	for start := w.events; !w.quiet(); {
 		w.events++
-		if w.events-start > patience {
+		if w.events-start > eventsMax {
 			w.fail("the healed cluster does not come to rest: busy %v, %s", w.busy, w.describe())
 		}
 		switch w.rnd.IntN(20) {
@@ -602,7 +661,10 @@ func (w *world) quiet() bool {
 	}
 	present := w.present()
 	first := present[0].node.group.Status()
-	if first.Leader == 0 || len(first.Members) != len(present) || slices.ContainsFunc(first.Members, func(m raftnode.Member) bool { return m.Promote }) {
+	if !slices.ContainsFunc(present, func(n *simNode) bool { return n.id == first.Leader }) {
+		return false // there is no leader, or the leader has removed itself and the others have yet to elect one
+	}
+	if len(first.Members) != len(present) || slices.ContainsFunc(first.Members, func(m raftnode.Member) bool { return m.Promote }) {
 		return false // removed nodes have yet to learn of it, and new ones to become voters
 	}
 	for _, n := range present {

@@ -105,6 +105,9 @@ func (w *world) transaction(client int, in *simInput) *fsm.Request {
 		read(accounts...)
 		write("DECRBY", simAccount(in.from), amount)
 		read(accounts...)
+		if w.strained && w.rnd.IntN(2) == 0 {
+			write(simBallast...)
+		}
 		write("INCRBY", simAccount(in.to), amount)
 	case "exec":
 		write("SET", simAccount(in.from), strconv.Itoa(in.seen.balance[in.from]-in.amount))
@@ -146,7 +149,9 @@ func (w *world) other(client int, in *simInput) *fsm.Request {
 	}
 	switch in.kind {
 	case "script":
-		return one(true, in.script()...) // first without the log, as Node.Do does
+		req := one(false, in.script()...)
+		req.Calls[0].Script = true // Node.Do tries it without the log first
+		return req
 	case "once":
 		return one(false, append([]string{"ONCE", simSessionName(client), strconv.Itoa(s.number), strconv.Itoa(s.number - 1)},
 			in.script()...)...)
@@ -170,23 +175,14 @@ func (w *world) other(client int, in *simInput) *fsm.Request {
 	return nil
 }
 
-// needsLog says whether a script that ran as a read turned out to write. It then proposes the script.
-func (op *simOp) needsLog() bool {
-	if op.input.kind != "script" || op.req.Replies[0].Text != command.NeedsLog.Text {
-		return false
-	}
-	op.req.Discard()
-	op.req.Calls[0].Read = false
-	op.proposal, op.barrier, op.agreeing = op.node.propose(op.req), nil, false
-	op.node.w.seen.scriptsLogged++
-	return true
-}
-
 // answered does what a client does with an answer, and returns the answer for the history.
 func (op *simOp) answered(out string) string {
 	w, in := op.node.w, &op.input
 	s := &w.sessions[op.client]
 	if op.req.Stale {
+		if op.waited {
+			w.seen.staleAfterHold++
+		}
 		if w.seen.stale++; in.kind == "guarded" {
 			w.seen.guards++
 		}
@@ -196,6 +192,10 @@ func (op *simOp) answered(out string) string {
 	case "guarded":
 		if strings.HasPrefix(out, simBulk("", false)) {
 			w.fail("client %d: a transaction that depends on %s was executed, and did not find it", op.client, in.key)
+		}
+	case "script":
+		if !strings.HasPrefix(out, "*1\r\n") {
+			w.seen.scriptsLogged++
 		}
 	case "once":
 		op.begun = s.begun

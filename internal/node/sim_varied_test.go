@@ -71,8 +71,13 @@ func (w *world) variedCalls(n *simNode, number string) []fsm.Call {
 	if n.node.Leading() && n.node.state.Memory().MaxMemory == 0 {
 		return []fsm.Call{command.SetConfigCall(false, "maxmemory", "15000", "maxmemory-policy", "allkeys-lru")}
 	}
-	wanted, _ := n.node.excess(0)
-	victims := n.node.victims(&w.varied.cursor, wanted, false)
+	var victims []fsm.EvictionCandidate
+	if m := n.node.Memory(); n.node.Leading() && m.Over() && m.Evictable {
+		var err error
+		if victims, err = n.node.state.EvictionCandidates(&w.varied.cursor, w.rnd.Uint64(), m.DataBytes-m.MaxMemory, 512); err != nil {
+			w.fail("%v", err)
+		}
+	}
 	if victims = slices.DeleteFunc(victims, func(c fsm.EvictionCandidate) bool { return c.DB != simVariedDB }); len(victims) > 0 {
 		return command.EvictCalls(victims) // the model knows nothing of eviction
 	}

@@ -5,35 +5,36 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/node/datadir"
 )
 
 // TestSnapshotsThatFail: the node remembers the last eight attempts, and the time of the last success.
 func TestSnapshotsThatFail(t *testing.T) {
-	n, err := Open(Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"})
+	n, err := open(Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer n.Close()
 	make := func(ok bool) {
 		t.Helper()
-		if err := n.Do(&fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte("INCR"), []byte("n")}}}}); err != nil {
+		if err := n.requests.Do(&fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte("INCR"), []byte("n")}}}}); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.Snapshot(t.Context()); (err == nil) != ok {
 			t.Fatalf("a snapshot: %v", err)
 		}
 	}
-	if st := n.status(); st.LastSave != 0 || !st.LastSnapshotOK || len(st.Snapshots) != 0 {
+	if st := n.reporter.localStatus(); st.LastSave != 0 || !st.LastSnapshotOK || len(st.Snapshots) != 0 {
 		t.Errorf("before the first: %+v", st)
 	}
 	make(true)
-	st := n.status()
+	st := n.reporter.localStatus()
 	if st.LastSave == 0 || !st.LastSnapshotOK || len(st.Snapshots) != 1 || !st.Snapshots[0].OK || st.Snapshots[0].Bytes == 0 ||
 		st.Snapshots[0].AtMS/1000 != st.LastSave || st.Snapshots[0].Index != st.SnapshotIndex {
 		t.Errorf("the first: %+v", st)
 	}
 	first := st.Snapshots[0]
-	dir := n.dir.path(snapshotDir)
+	dir := n.dir.Path(datadir.SnapshotDir)
 	if err := os.Rename(dir, dir+".away"); err != nil {
 		t.Fatal(err)
 	}
@@ -43,11 +44,11 @@ func TestSnapshotsThatFail(t *testing.T) {
 	for range 7 {
 		make(false)
 	}
-	if st = n.status(); len(st.Snapshots) != 8 || st.Snapshots[0] != first || st.LastSnapshotOK {
+	if st = n.reporter.localStatus(); len(st.Snapshots) != 8 || st.Snapshots[0] != first || st.LastSnapshotOK {
 		t.Errorf("after 7 that failed: %+v", st.Snapshots)
 	}
 	make(false)
-	st = n.status()
+	st = n.reporter.localStatus()
 	if len(st.Snapshots) != 8 || st.LastSnapshotOK || st.LastSave != first.AtMS/1000 || st.SnapshotIndex != first.Index {
 		t.Errorf("after 8: %+v", st)
 	}
@@ -63,7 +64,7 @@ func TestSnapshotsThatFail(t *testing.T) {
 		t.Fatal(err)
 	}
 	make(true)
-	if st = n.status(); !st.LastSnapshotOK || st.LastSave*1000 < first.AtMS/1000*1000 || len(st.Snapshots) != 8 || !st.Snapshots[7].OK ||
+	if st = n.reporter.localStatus(); !st.LastSnapshotOK || st.LastSave*1000 < first.AtMS/1000*1000 || len(st.Snapshots) != 8 || !st.Snapshots[7].OK ||
 		st.Snapshots[7].Index <= first.Index {
 		t.Errorf("when it works again: %+v", st)
 	}

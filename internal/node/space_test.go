@@ -12,29 +12,37 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
 )
 
 const testReserve = 1 << 20
 
-// disk is a file system that reports any free space.
-type disk struct{ free atomic.Uint64 }
+// fakeDisk is a file system that reports any free space.
+type fakeDisk struct{ free atomic.Uint64 }
 
-func (d *disk) usage(string) (uint64, error) { return d.free.Load(), nil }
-func (d *disk) empty()                       { d.free.Store(100 * testReserve) }
-func (d *disk) low()                         { d.free.Store(testReserve / 2) }
-func (d *disk) full()                        { d.free.Store(testReserve / 8) }
+func (d *fakeDisk) usage(string) (uint64, error) { return d.free.Load(), nil }
+func (d *fakeDisk) empty()                       { d.free.Store(100 * testReserve) }
+func (d *fakeDisk) low()                         { d.free.Store(testReserve / 2) }
+func (d *fakeDisk) full()                        { d.free.Store(testReserve / 8) }
 
 // trio is a cluster in this process.
 type trio struct {
 	t     *testing.T
 	nodes [3]*Node
-	disks [3]disk
+	disks [3]fakeDisk
 	gone  [3]bool // closed before the test ends
 }
 
+// startTrio starts a cluster whose requests wait long enough for a busy machine.
 func startTrio(t *testing.T) *trio {
+	t.Helper()
+	return startTrioWith(t, time.Minute, func(*Config) {})
+}
+
+// startTrioWith calls prepare before each node is opened.
+func startTrioWith(t *testing.T, requestTimeout time.Duration, prepare func(*Config)) *trio {
 	t.Helper()
 	c := &trio{t: t}
 	cluster := make(map[uint64]string)
@@ -48,8 +56,10 @@ func startTrio(t *testing.T) *trio {
 	}
 	for i := range c.nodes {
 		c.disks[i].empty()
-		n, err := Open(Config{ID: uint64(i + 1), Cluster: cluster, RaftListener: listeners[i], DataDir: t.TempDir(),
-			MinFreeDisk: testReserve, DiskUsage: c.disks[i].usage, CacheBytes: 1 << 20})
+		cfg := Config{ID: uint64(i + 1), Cluster: cluster, RaftListener: listeners[i], DataDir: t.TempDir(),
+			MinFreeDisk: testReserve, DiskUsage: c.disks[i].usage, CacheBytes: 1 << 20, RequestTimeout: requestTimeout}
+		prepare(&cfg)
+		n, err := open(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +89,7 @@ func (c *trio) stop(node int) {
 
 func (c *trio) eventually(what string, ok func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !ok(); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			c.t.Fatal("never: ", what)
 		}
@@ -87,7 +97,7 @@ func (c *trio) eventually(what string, ok func() bool) {
 }
 
 func call(words ...string) fsm.Call {
-	c := fsm.Call{Read: words[0] == "GET" || words[0] == "EXISTS"}
+	c := fsm.Call{Read: slices.Contains([]string{"GET", "EXISTS", "PTTL"}, words[0])}
 	for _, w := range words {
 		c.Args = append(c.Args, []byte(w))
 	}
@@ -101,7 +111,7 @@ func (c *trio) do(node int, words ...string) string {
 
 func (c *trio) pipeline(node int, calls ...fsm.Call) []string {
 	req := &fsm.Request{Calls: calls}
-	if err := c.nodes[node].Do(req); err != nil {
+	if err := c.nodes[node].requests.Do(req); err != nil {
 		return []string{err.Error()}
 	}
 	var out []string
@@ -199,7 +209,7 @@ func TestDisksFull(t *testing.T) {
 // catches up later.
 func TestOneDiskFull(t *testing.T) {
 	t.Parallel()
-	c := startTrio(t)
+	c := startTrioWith(t, time.Second, func(*Config) {}) // a read has to time out
 	full := c.leader()
 	c.disks[full].full()
 	c.eventually("another node leads", func() bool { return !c.nodes[full].Leading() && c.nodes[full].group.View().Leader != 0 })
@@ -213,37 +223,18 @@ func TestOneDiskFull(t *testing.T) {
 	if got := c.nodes[full].Status().Applied; got+9 > last { // ten large entries came since
 		t.Errorf("the node without room applied %d of %d", got, last)
 	}
-	if got := c.do(full, "GET", "ready"); got != command.ErrBehind.Error() {
-		t.Errorf("a read on the node without room: %q", got)
-	}
+	c.eventually("the node without space says that it is behind", func() bool {
+		got := c.do(full, "GET", "ready")
+		if got == "1" {
+			t.Fatal("the node without space answers a read")
+		}
+		return got == command.ErrBehind.Error() // or there is no leader at the moment
+	})
 	c.eventually("the leader shows who is short of space", func() bool { // reports expire, and a new leader has none
-		return slices.ContainsFunc(c.nodes[c.leader()].Status().Members, func(m command.Member) bool {
+		return slices.ContainsFunc(c.nodes[c.leader()].Status().Members, func(m nodeinfo.Member) bool {
 			return m.ID == uint64(full+1) && m.Space == "none"
 		})
 	})
 	c.disks[full].empty()
 	c.eventually("the node has caught up", func() bool { return c.nodes[full].Status().Applied >= last })
-}
-
-// TestSpaceLevels: a level ends only when there is more free space than when it began.
-func TestSpaceLevels(t *testing.T) {
-	w := &diskSpace{reserve: 800}
-	level := raftnode.SpaceOK
-	for _, step := range []struct {
-		free uint64
-		want raftnode.Space
-	}{{800, raftnode.SpaceOK}, {799, raftnode.SpaceLow}, {800, raftnode.SpaceLow}, {899, raftnode.SpaceLow}, {900, raftnode.SpaceOK},
-		{200, raftnode.SpaceLow}, {199, raftnode.SpaceNone}, {224, raftnode.SpaceNone}, {225, raftnode.SpaceLow}, {1 << 40, raftnode.SpaceOK}} {
-		if level = w.levelOf(step.free, level); level != step.want {
-			t.Errorf("with %d free: %v, want %v", step.free, level, step.want)
-		}
-	}
-	w.unwritten.Store(100)
-	if level = w.levelOf(899, level); level != raftnode.SpaceLow {
-		t.Errorf("with 899 free, of which 100 are spoken for: %v", level)
-	}
-	w.reserve = 0
-	if level = w.levelOf(0, raftnode.SpaceOK); level != raftnode.SpaceOK {
-		t.Errorf("without a reserve: %v", level)
-	}
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"sync"
@@ -23,69 +22,16 @@ type Subscriber interface {
 	End(why error)
 }
 
-// Subscribe passes messages to a subscriber until ctx ends, the node closes, or messages may have been missed.
-func (n *Node) Subscribe(ctx context.Context, s Subscriber) error {
-	if err := n.awaitLeader(ctx); err != nil {
-		return err
-	}
-	stop := context.AfterFunc(ctx, func() { n.subscribers.end(s, context.Cause(ctx)) })
-	if !n.subscribers.add(s, stop) {
-		stop()
-		return command.ErrClosed
-	}
-	if ctx.Err() != nil { // perhaps before it was added
-		n.subscribers.end(s, context.Cause(ctx))
-	}
-	return nil
-}
-
-// Unsubscribe ends a subscription with ErrClosed, unless it has ended.
-func (n *Node) Unsubscribe(s Subscriber) { n.subscribers.end(s, command.ErrClosed) }
-
-// Publish sends a message to the subscribers at all nodes. It returns how many subscribers in this program
-// received it.
-func (n *Node) Publish(ctx context.Context, m fsm.Message) (received int, err error) {
-	if err := n.awaitLeader(ctx); err != nil {
-		return 0, err
-	}
-	m.Channel, m.Text = bytes.Clone(m.Channel), bytes.Clone(m.Text)
-	return n.publish(m), nil
-}
-
-// publish is Publish without waiting for a leader. The bytes of the message must not change any more.
-func (n *Node) publish(m fsm.Message) (received int) {
-	message := command.EncodeMessage(m)
-	received = n.subscribers.publish(m)
-	if h := n.broadcastHandler.Load(); h != nil { // the server of this node
-		(*h).Heard(n.dir.id.NodeID, [][]byte{message})
-	}
-	n.group.Broadcast(message)
-	return received
-}
-
-// awaitLeader waits for a leader. Without one, messages may not reach the other nodes.
-func (n *Node) awaitLeader(ctx context.Context) error {
-	if n.View().Leader != 0 {
-		return nil
-	}
-	if _, err := n.WaitReplicas(ctx, 0); err != nil {
-		return err
-	}
-	if n.View().Leader == 0 {
-		return command.ErrNoLeader
-	}
-	return ctx.Err()
-}
-
-// subscribers are the subscribers in this program. Those of clients are the server's.
+// subscribers are the subscribers in the embedding program. The server keeps the subscriptions of its clients itself.
 type subscribers struct {
 	count  atomic.Int32
 	mu     sync.Mutex
-	stops  map[Subscriber]func() bool // each stops waiting for the end of the subscriber's context
+	stops  map[Subscriber]func() bool // each stops watching the context of its subscriber
 	closed bool
 }
 
-func (l *subscribers) add(s Subscriber, stop func() bool) bool {
+// add subscribes s until ctx ends. It returns false after close.
+func (l *subscribers) add(ctx context.Context, s Subscriber) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -94,8 +40,11 @@ func (l *subscribers) add(s Subscriber, stop func() bool) bool {
 	if l.stops == nil {
 		l.stops = map[Subscriber]func() bool{}
 	}
-	l.stops[s] = stop
+	l.stops[s] = context.AfterFunc(ctx, func() { l.end(s, context.Cause(ctx)) })
 	l.count.Store(int32(len(l.stops)))
+	if ctx.Err() != nil {
+		l.remove(s, context.Cause(ctx))
+	}
 	return true
 }
 
@@ -105,7 +54,7 @@ func (l *subscribers) end(s Subscriber, why error) {
 	l.remove(s, why)
 }
 
-// remove ends a subscription unless it has ended. mu is held.
+// remove ends a subscription unless it has ended. mu must be held.
 func (l *subscribers) remove(s Subscriber, why error) {
 	stop := l.stops[s]
 	if stop == nil {
@@ -150,7 +99,7 @@ func (l *subscribers) publish(m fsm.Message) (received int) {
 	return received
 }
 
-// publishEncoded is publish of a message in the form in which nodes send it.
+// publishEncoded is publish for a message in the encoding that nodes exchange.
 func (l *subscribers) publishEncoded(message []byte) {
 	if l.count.Load() == 0 {
 		return

@@ -1,42 +1,48 @@
 package node
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"go.uber.org/zap"
 
-	"redoubt/internal/command"
 	"redoubt/internal/histogram"
+	"redoubt/internal/nodeinfo"
 	"redoubt/raftnode"
 )
 
 // timedEvents are the kinds of background work that are timed.
-var timedEvents = []command.Event{command.EventLogSync, command.EventApply, command.EventFlush, command.EventWriteStall,
-	command.EventSnapshot, command.EventEvict, command.EventExpire, command.EventElection}
+var timedEvents = []nodeinfo.Event{nodeinfo.EventLogSync, nodeinfo.EventApply, nodeinfo.EventFlush, nodeinfo.EventWriteStall,
+	nodeinfo.EventSnapshot, nodeinfo.EventEvict, nodeinfo.EventExpire, nodeinfo.EventElection}
 
-// timings has histograms of how long background work takes, and passes each duration on to the server.
+// timings keeps histograms of the durations of background work, and passes each duration on to the server. It also
+// counts panics.
 type timings struct {
-	to    atomic.Pointer[func(event command.Event, took time.Duration)] // nil: nowhere
+	to    atomic.Pointer[func(event nodeinfo.Event, took time.Duration)] // the server; nil: none
 	start time.Time
-	took  map[command.Event]*histogram.Histogram // in ns, for each of timedEvents
+	took  map[nodeinfo.Event]*histogram.Histogram // in ns, for each of timedEvents
 
 	stateStall stall
 	logStall   stall
 	logStalls  histogram.Histogram // ns
+
+	panics atomic.Uint64
+	logger *zap.Logger
 }
 
-func newTimings() *timings {
-	t := &timings{start: time.Now(), took: map[command.Event]*histogram.Histogram{}}
+func newTimings(logger *zap.Logger) *timings {
+	t := &timings{logger: logger, start: time.Now(), took: map[nodeinfo.Event]*histogram.Histogram{}}
 	for _, event := range timedEvents {
 		t.took[event] = new(histogram.Histogram)
 	}
 	return t
 }
 
-// stall measures how long an engine makes its writers wait.
+// stall measures a write stall of a Pebble database.
 type stall struct {
-	began atomic.Int64 // ns after the start; 0: writers do not wait
+	began atomic.Int64 // ns after the start; 0: no stall
 }
 
 func (s *stall) begin(now time.Duration) { s.began.Store(max(1, int64(now))) }
@@ -49,51 +55,51 @@ func (s *stall) end(now time.Duration) time.Duration {
 	return 0
 }
 
-// Time sets a function that is called with the duration of each piece of background work. It must not wait,
-// and may be called by several goroutines at a time.
-func (n *Node) Time(note func(event command.Event, took time.Duration)) { n.timings.to.Store(&note) }
+// Time sets a function that is called with the duration of each piece of background work. The function must not block,
+// and must be safe for concurrent use.
+func (n *Node) Time(note func(event nodeinfo.Event, took time.Duration)) { n.timings.to.Store(&note) }
 
-// record does nothing for a replica without a node: see recover.go.
-func (t *timings) record(event command.Event, took time.Duration) {
-	if t == nil {
-		return
-	}
+func (t *timings) record(event nodeinfo.Event, took time.Duration) {
 	t.took[event].Note(int64(took))
 	if to := t.to.Load(); to != nil {
 		(*to)(event, took)
 	}
 }
 
-func (t *timings) since(event command.Event, start time.Time) { t.record(event, time.Since(start)) }
-
 // recorder returns a function that records durations of one event.
-func (t *timings) recorder(event command.Event) func(time.Duration) {
+func (t *timings) recorder(event nodeinfo.Event) func(time.Duration) {
 	return func(took time.Duration) { t.record(event, took) }
 }
 
 func (t *timings) group() raftnode.Timings {
-	return raftnode.Timings{LogSync: t.recorder(command.EventLogSync), Snapshot: t.recorder(command.EventSnapshot),
-		Leaderless: t.recorder(command.EventElection)}
+	return raftnode.Timings{LogSync: t.recorder(nodeinfo.EventLogSync), Snapshot: t.recorder(nodeinfo.EventSnapshot),
+		Leaderless: t.recorder(nodeinfo.EventElection)}
 }
 
 // engine returns the listener for the events of the state's engine.
 func (t *timings) engine() *pebble.EventListener {
 	return &pebble.EventListener{
-		FlushEnd:        func(info pebble.FlushInfo) { t.record(command.EventFlush, info.TotalDuration) },
+		FlushEnd:        func(info pebble.FlushInfo) { t.record(nodeinfo.EventFlush, info.TotalDuration) },
 		WriteStallBegin: func(pebble.WriteStallBeginInfo) { t.stateStall.begin(time.Since(t.start)) },
 		WriteStallEnd: func() {
 			if took := t.stateStall.end(time.Since(t.start)); took > 0 {
-				t.record(command.EventWriteStall, took)
+				t.record(nodeinfo.EventWriteStall, took)
 			}
 		},
 	}
 }
 
-// noteLogStall is called when the log's engine begins and stops to make its writers wait.
-func (t *timings) noteLogStall(begins bool) {
+// recordLogStall is called when a write stall of the log's database begins or ends.
+func (t *timings) recordLogStall(begins bool) {
 	if begins {
 		t.logStall.begin(time.Since(t.start))
 	} else if took := t.logStall.end(time.Since(t.start)); took > 0 {
 		t.logStalls.Note(int64(took))
 	}
+}
+
+// recordPanic logs and counts a panic of a command. If the command ran in the log, its writes were undone.
+func (t *timings) recordPanic(who string, cause any, stack []byte) {
+	t.panics.Add(1)
+	t.logger.Error(who+" panicked: its call has failed", zap.String("panic", fmt.Sprint(cause)), zap.ByteString("stack", stack))
 }

@@ -13,8 +13,8 @@ import (
 // Format is a version of the format of files.
 type Format int
 
-// The formats that a Writer writes, by the first server that loads them. Each holds what those before it do, but for the last
-// one: that is Redis72 with times of fields.
+// The formats that a Writer writes, named after the first server that loads them. Each can hold everything that the earlier
+// ones can, except for the last, which is Redis72 plus the expiry of hash fields.
 const (
 	Redis70 Format = 10
 	Redis72 Format = version          // when consumers were active
@@ -63,13 +63,16 @@ func NewWriter(out func(part []byte), format Format, now int64) *Writer {
 	return w
 }
 
+// Format returns the format of the file.
+func (w *Writer) Format() Format { return w.format }
+
 // Library writes the source of a library of functions.
 func (w *Writer) Library(text []byte) {
 	w.b = append(w.b, opFunction)
 	w.string(text)
 }
 
-// Database begins a database with about so many keys, and keys that expire.
+// Database begins a database. The numbers of keys and of expiring keys are size hints.
 func (w *Writer) Database(db int, keys, expiring int64) {
 	w.b = appendLength(append(w.b, opSelect), uint64(db))
 	w.b = appendLength(appendLength(append(w.b, opResize), uint64(keys)), uint64(expiring))
@@ -141,6 +144,12 @@ func (w *Writer) Hash(key Key, first int64, fields Counted[HashField]) {
 	}
 }
 
+// Serialised writes a key whose value is serialised already, as one of the Append functions returns it.
+func (w *Writer) Serialised(key Key, value []byte) {
+	w.begin(key, value[0])
+	w.raw(value[1:])
+}
+
 // End ends the file.
 func (w *Writer) End() {
 	w.b = append(w.b, opEnd)
@@ -150,12 +159,17 @@ func (w *Writer) End() {
 
 // begin writes what stands before a value.
 func (w *Writer) begin(key Key, form byte) {
-	if key.ExpireAt != 0 {
-		w.b = append(w.b, opExpireMillis)
-		w.uint64(uint64(key.ExpireAt))
-	}
+	w.expiry(key.ExpireAt)
 	w.b = append(w.b, form)
 	w.string(key.Name)
+}
+
+// expiry writes the expiry time of the next key, unless the time is 0.
+func (w *Writer) expiry(at int64) {
+	if at != 0 {
+		w.b = append(w.b, opExpireMillis)
+		w.uint64(uint64(at))
+	}
 }
 
 // writeAll writes the number of elements, and each of them.
@@ -170,7 +184,7 @@ func writeAll[T any](w *Writer, elements Counted[T], write func(T)) {
 	mustBeUsedUp(left)
 }
 
-// mustBeUsedUp keeps a file from getting its end if a value has another length than was written before it.
+// mustBeUsedUp fails the file if a value turns out to have another length than its header announced.
 func mustBeUsedUp(left int64) {
 	if left != 0 {
 		panic(fmt.Sprintf("rdb: the length of a value is off by %d", left))

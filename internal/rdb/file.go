@@ -59,7 +59,7 @@ const (
 	opEnd          = 255
 )
 
-// Types that this package can only skip.
+// Types that are skipped in files.
 const (
 	typeModule = 7
 	typeArray  = 28
@@ -120,11 +120,8 @@ func (f *File) Next() (*Entry, error) {
 	for {
 		f.sum = ^crc64.Update(^f.sum, crcTable, f.raw.Bytes())
 		f.raw.Reset()
-		op := int(f.byte())
-		if f.valkey && op >= ownFirst && op <= ownLast {
-			op += valkey
-		}
-		if op == valkeyHashTimes || unknownTypes[op] != "" || op < valkey && kinds[byte(op)] != 0 {
+		op, isKey := f.nextOp()
+		if isKey {
 			return f.value(e, op)
 		}
 		layout, known := layouts[op]
@@ -154,7 +151,16 @@ func (f *File) Next() (*Entry, error) {
 	}
 }
 
-// expiry returns when a key expires that a file says to expire at a time. Only -1 means never.
+// nextOp reads the byte that begins an item of the file: an opcode, or the type of a key. Valkey's own numbers are offset by valkey.
+func (f *File) nextOp() (op int, isKey bool) {
+	op = int(f.byte())
+	if f.valkey && op >= ownFirst && op <= ownLast {
+		op += valkey
+	}
+	return op, op == valkeyHashTimes || unknownTypes[op] != "" || op < valkey && kinds[byte(op)] != 0
+}
+
+// expiry converts an expiry time of a file, in which only -1 means that the key never expires.
 func expiry(at int64) int64 {
 	if at == -1 {
 		return 0

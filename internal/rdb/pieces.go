@@ -24,10 +24,12 @@ type Piece struct {
 	// A piece without a key has one of these.
 	Library   []byte // the source of a library of functions
 	Name, Aux []byte // a property of the file
+	Module    string // the type of data that a module stores outside of keys, which is skipped
+	HasMeta   bool   // a module has attached data to the next key, which is skipped
 }
 
-// A piece ends when it has reached these bounds. A value is stored at once much faster than it is added to, and each element
-// that is added to a large collection may change pages of its own.
+// A piece ends at these bounds. They are large because storing a value at once is much faster than appending to it: each
+// element that is added to a large collection may change a page of its own.
 const (
 	firstPieceBytes = 1 << 20
 	pieceBytes      = 256 << 10
@@ -47,13 +49,10 @@ func ReadPieces(in *bufio.Reader, yield func(p *Piece) error) error {
 	r := pieceReader{File: f, yield: yield}
 	for f.err == nil {
 		r.forget()
-		op := int(f.byte())
-		if f.valkey && op >= ownFirst && op <= ownLast {
-			op += valkey
-		}
+		op, isKey := f.nextOp()
 		switch layout, known := layouts[op]; {
 		case f.err != nil:
-		case op == valkeyHashTimes || unknownTypes[op] != "" || op < valkey && kinds[byte(op)] != 0:
+		case isKey:
 			r.key(op)
 			r.piece = Piece{}
 		case op == opEnd:
@@ -82,7 +81,7 @@ type pieceReader struct {
 	parts []byte // and for their elements
 }
 
-// forget lets go of the bytes that were read.
+// forget releases the bytes that were read.
 func (r *pieceReader) forget() {
 	r.sum = ^crc64.Update(^r.sum, crcTable, r.raw.Bytes())
 	if r.raw.Reset(); r.raw.Cap() > 4*firstPieceBytes {
@@ -119,8 +118,15 @@ func (r *pieceReader) opcode(op int) {
 		r.piece.ExpireAt = expiry(1000 * int64(int32(binary.LittleEndian.Uint32(data.b))))
 	case opExpireMillis:
 		r.piece.ExpireAt = expiry(int64(data.uint64()))
-	case opFunction:
-		r.emit(&Piece{Library: data.string()})
+	case opFunction, opcodeFunctionOld:
+		r.emit(&Piece{Library: data.library(op)})
+	case opModuleAux:
+		id, _, _ := data.length(), data.length(), data.length() // the others say whether it comes before the keys
+		if data.moduleHasData() {
+			r.emit(&Piece{Module: moduleName(id)})
+		}
+	case opKeyMeta:
+		r.emit(&Piece{HasMeta: true})
 	case opAux:
 		r.emit(&Piece{Name: data.string(), Aux: data.string()})
 	}
@@ -213,10 +219,10 @@ func (r *pieceReader) collection(form int, layout string) {
 	r.walk(before)
 	head := bytes.Clone(r.raw.Bytes())
 	left := r.length()
-	for most, bytesMax := uint64(math.MaxUint64), firstPieceBytes; r.err == nil; most, bytesMax = pieceElements, pieceBytes {
+	for maximum, bytesMax := uint64(math.MaxUint64), firstPieceBytes; r.err == nil; maximum, bytesMax = pieceElements, pieceBytes {
 		count := uint64(0)
 		r.parts = r.parts[:0]
-		for size := 0; count < min(left, most) && size < bytesMax && r.err == nil; count++ {
+		for size := 0; count < min(left, maximum) && size < bytesMax && r.err == nil; count++ {
 			size += r.element(element)
 		}
 		r.forget()

@@ -1,7 +1,7 @@
 package rdb
 
-// Producers is what a stream remembers of those who add to it, so that they can repeat what they do not know to have
-// worked.
+// Producers holds the idempotency ids that a stream remembers, so that a producer can repeat an XADD whose outcome it does not
+// know.
 type Producers struct {
 	Seconds, MostOfEach uint64
 	Added, Repeated     uint64
@@ -20,7 +20,7 @@ type Produced struct {
 	ID   StreamID
 }
 
-// What Redis allows for the first fields.
+// The limits that Redis sets on the first fields of Producers.
 const (
 	producedSecondsMax = 86_400
 	producedMostMax    = 10_000

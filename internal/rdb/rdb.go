@@ -22,6 +22,7 @@ const (
 	ZSet
 	Hash
 	Stream
+	Module // a type that is not one of Redis's own
 )
 
 // Errors of invalid payloads.
@@ -121,7 +122,7 @@ func (p *PlainString) Tail() []byte {
 // TailSize is the length of what Tail returns.
 const TailSize = footerSize
 
-// IsCompressible says whether AppendString would compress a string.
+// IsCompressible reports whether AppendString would compress a string.
 func IsCompressible(value []byte) bool { return len(value) > worthwhile && compress(value) != nil }
 
 // IsLater reports whether a payload is of a later version than that of Redis 7.2.

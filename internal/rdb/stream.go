@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"strconv"
@@ -9,9 +10,12 @@ import (
 // StreamID is the id of an entry of a stream.
 type StreamID struct{ MS, Seq uint64 }
 
-func (id StreamID) less(other StreamID) bool {
-	return id.MS < other.MS || id.MS == other.MS && id.Seq < other.Seq
+// Compare orders ids as a stream does.
+func (id StreamID) Compare(other StreamID) int {
+	return cmp.Or(cmp.Compare(id.MS, other.MS), cmp.Compare(id.Seq, other.Seq))
 }
+
+func (id StreamID) less(other StreamID) bool { return id.Compare(other) < 0 }
 
 // StreamInfo has everything about a stream but its entries.
 type StreamInfo struct {
@@ -236,17 +240,22 @@ func (r *reader) group(form byte, s *StreamInfo) Group {
 
 // owned reads the ids of a consumer's pending entries, which are sorted as those of the group are.
 func (r *reader) owned(g *Group, consumer int) {
-	at := 0
+	rest := g.Pending // a consumer lists its ids in order
 	for n := r.length(); n > 0 && !r.bad; n-- {
-		id := r.rawID()
-		at += find(g.Pending[at:], id)
-		if at == len(g.Pending) || g.Pending[at].ID != id || g.Pending[at].Consumer >= 0 {
-			r.fail()
-			return
-		}
-		g.Pending[at].Consumer = consumer
-		at++
+		rest = r.assign(rest, consumer)
 	}
+}
+
+// assign reads an id, gives its entry in pending to a consumer, and returns the entries that follow it. The entry must exist, and
+// must not have a consumer yet.
+func (r *reader) assign(pending []Pending, consumer int) (rest []Pending) {
+	at, found := slices.BinarySearchFunc(pending, r.rawID(), func(p Pending, id StreamID) int { return p.ID.Compare(id) })
+	if !found || pending[at].Consumer >= 0 {
+		r.fail()
+		return nil
+	}
+	pending[at].Consumer = consumer
+	return pending[at+1:]
 }
 
 // givenBack reads the ids of pending entries that consumers have given back. A consumer without a name gets them: XPENDING
@@ -259,27 +268,8 @@ func (r *reader) givenBack(g *Group) {
 		g.Consumers = append(g.Consumers, Consumer{ActiveTime: -1})
 	}
 	for ; n > 0 && !r.bad; n-- {
-		id := r.rawID()
-		at := find(g.Pending, id)
-		if at == len(g.Pending) || g.Pending[at].ID != id || g.Pending[at].Consumer >= 0 {
-			r.fail()
-			return
-		}
-		g.Pending[at].Consumer = nobody
+		r.assign(g.Pending, nobody)
 	}
-}
-
-// find returns the index of the first entry with this or a higher id.
-func find(pending []Pending, id StreamID) int {
-	low, high := 0, len(pending)
-	for low < high {
-		if mid := (low + high) / 2; pending[mid].ID.less(id) {
-			low = mid + 1
-		} else {
-			high = mid
-		}
-	}
-	return low
 }
 
 // readBefore returns the number of entries that a group has read, for a stream of a version without such a

@@ -14,6 +14,7 @@ type Value struct {
 	Packed bool        // it is a single listpack, ziplist or zipmap
 	Nodes  int         // number of nodes of a quicklist
 	Stream *StreamInfo // of a stream
+	Module uint64      // the ModuleID of a value of Kind Module
 
 	form byte
 	body []byte
@@ -63,6 +64,9 @@ func AnyString(b []byte) (s []byte, ok bool) {
 
 // Parse checks a serialised value completely. The error is ErrFormat or ErrEmpty.
 func Parse(b []byte) (*Value, error) {
+	if len(b) > 0 && b[0] == typeModule {
+		return parseModule(b[1:])
+	}
 	if KindOf(b) == 0 {
 		return nil, ErrFormat
 	}
@@ -126,7 +130,7 @@ func hash(b []byte) uint64 {
 // String returns the bytes of a string.
 func (v *Value) String() []byte { return (&reader{b: v.body}).string() }
 
-// Elements returns the elements of a list, in their order, or of a set.
+// Elements returns the elements of a list, in their order, of a set, or of a module's value.
 func (v *Value) Elements() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		v.walk(&reader{b: v.body}, func(p part) bool { return yield(p.element) })
@@ -169,6 +173,8 @@ func (v *Value) walk(r *reader, yield func(p part) bool) {
 		return
 	}
 	switch v.form {
+	case typeModule:
+		r.moduleItems(yield)
 	case typeZSet, typeZSet2:
 		more := true
 		for n := r.length(); n > 0 && more && !r.bad; n-- {

@@ -34,6 +34,11 @@ func (c *converter) network() {
 		c.same(setting("tls-listen", address(tlsPort)), remark, c.last["bind"], c.last["tls-port"])
 		c.checkTLS(c.last["tls-port"])
 	}
+	if more := c.moreHosts(host); more != nil {
+		ours := setting("listen-also", strings.Join(more, ","))
+		c.settings = append(c.settings, ours)
+		c.last["bind"].Ours += "; " + ours
+	}
 	c.advertise(port)
 	raft := cmp.Or(port, tlsPort) + raftOffset
 	if raft > math.MaxUint16 || raft == tlsPort {
@@ -57,7 +62,7 @@ func (c *converter) port(key string, otherwise int) int {
 	return int(n)
 }
 
-// host returns the one of Redis's addresses at which the node listens, "" if there is none.
+// host returns the one of Redis's addresses that the node listens at and advertises, "" if there is none.
 func (c *converter) host() (host, remark string) {
 	l := c.last["bind"]
 	if l == nil {
@@ -76,18 +81,31 @@ func (c *converter) host() (host, remark string) {
 		return "::1", ""
 	case len(l.Words) == 0:
 		return "", ""
-	case len(l.Words) > 1:
-		remark = "a node listens at one of these addresses only"
 	}
 	// Clients of this machine can use any address, unless protected mode keeps them out. One with - may not exist.
 	onlyLocal := c.isYes("protected-mode", "yes") && c.value("requirepass", "") == "" && !c.hasUsers()
 	for _, word := range l.Words {
 		addr, _ := netip.ParseAddr(word)
 		if isLocal := addr.IsLoopback() || word == "localhost"; isLocal == onlyLocal && !strings.HasPrefix(word, "-") {
-			return word, remark
+			return word, ""
 		}
 	}
-	return strings.TrimPrefix(l.Words[0], "-"), remark
+	return strings.TrimPrefix(l.Words[0], "-"), ""
+}
+
+// moreHosts returns the addresses of bind that a listener on host does not cover.
+func (c *converter) moreHosts(host string) (more []string) {
+	l := c.last["bind"]
+	if l == nil || l.Verdict == Blocks || host == "0.0.0.0" {
+		return nil
+	}
+	for _, word := range l.Words {
+		name := strings.TrimPrefix(word, "-")
+		if isCovered := name == host || host == "*" && !strings.Contains(name, ":"); !isCovered && !slices.Contains(more, word) {
+			more = append(more, word)
+		}
+	}
+	return more
 }
 
 func (c *converter) isYes(key, otherwise string) bool {

@@ -11,7 +11,7 @@ import (
 	"redoubt/server"
 )
 
-// line is a line of the file, or of one that it includes, with what becomes of it.
+// line is a line of the file or of an included file, together with its verdict.
 type line struct {
 	conffile.Line
 	Finding
@@ -73,13 +73,13 @@ func setOf(names string) map[string]bool {
 	return set
 }
 
-// isKnown tells whether a name is that of a setting of Redis for sure.
+// isKnown reports whether a name is that of a setting of Redis for sure.
 func isKnown(name string) bool {
 	present, _, _ := server.DescribeParameter(name)
 	return present != "" || isSingle[name] || isRepeated[name] || name == "unixsocketgroup"
 }
 
-// IsOfRedis tells whether a name is that of a setting of Redis or Valkey.
+// IsOfRedis reports whether a name is that of a setting of Redis or Valkey.
 func IsOfRedis(name string) bool { return isKnown(name) || whyNotNeeded(name) != "" }
 
 // ofValkey has the names of Redis for settings that Valkey has renamed.
@@ -108,8 +108,8 @@ func (c *converter) path(name string) string {
 	return filepath.Join(c.dir, name)
 }
 
-// include reads the files that a line names. Redis looks for them in the directory in which it was started. That is not known
-// here, and most often that of the file.
+// include reads the files that a line names. Redis resolves them relative to its working directory. That directory is unknown
+// here, so the directory of the including file is used, which is most often the same.
 func (c *converter) include(l *line, from string) {
 	name := l.Words[0]
 	files, _ := filepath.Glob(c.path(name)) // a bad pattern matches nothing

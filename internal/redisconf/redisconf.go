@@ -1,5 +1,5 @@
-// Package redisconf translates the settings file of a Redis or a Valkey into that of a single node, and says what becomes of each
-// line. The node lets nobody in whom that server kept out.
+// Package redisconf translates the configuration file of a Redis or Valkey server into that of a single node, and reports the
+// result for each line. The node admits no client that the original server would have refused.
 package redisconf
 
 import (
@@ -9,7 +9,7 @@ import (
 	"redoubt/internal/words"
 )
 
-// Verdict is what becomes of a line.
+// Verdict is the result of translating a line.
 type Verdict int
 
 // The verdicts.
@@ -20,7 +20,7 @@ const (
 	Blocks                          // without it the node would be more open or not start; or Redis would not take it either
 )
 
-// Finding is what becomes of a line. It has no secrets.
+// Finding reports the translation of a line. It contains no secrets.
 type Finding struct {
 	Place   string // "" for a setting that Redis has no line for
 	Setting string // its name in the file
@@ -108,7 +108,8 @@ func (c *converter) value(key, otherwise string) string {
 	return otherwise
 }
 
-// same writes a line of our file for the lines of theirs that there are. Without any it is listed as an addition.
+// same writes one line of the new file as the translation of the given original lines. If none of them exists, the line is
+// reported as an addition.
 func (c *converter) same(ours, remark string, theirs ...*line) {
 	c.settings = append(c.settings, ours)
 	if strings.HasPrefix(ours, "requirepass ") {

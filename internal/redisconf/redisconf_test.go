@@ -32,11 +32,14 @@ const hashOfSecret = "#2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf
 
 func TestLinesThatAreWritten(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                        "listen 0.0.0.0:6379;raft-listen 127.0.0.1:16379;sentinel-port 0;data-dir redoubt-data",
-		"bind 0.0.0.0;port 60000": "listen *:60000;raft-listen 127.0.0.1:9465",
-		"bind * -::*":             "listen 0.0.0.0:6379",
-		"bind 10.0.0.1 127.0.0.1": "listen 127.0.0.1:6379",
-		"bind ::1 10.0.0.1;requirepass 'secret '":                                           `listen 10.0.0.1:6379;requirepass "secret "`,
+		"":                           "listen 0.0.0.0:6379;raft-listen 127.0.0.1:16379;sentinel-port 0;data-dir redoubt-data",
+		"bind 0.0.0.0;port 60000":    "listen *:60000;raft-listen 127.0.0.1:9465",
+		"bind * -::*":                "listen 0.0.0.0:6379",
+		"bind 10.0.0.1 127.0.0.1":    "listen 127.0.0.1:6379;listen-also 10.0.0.1",
+		"bind 127.0.0.1 -::1":        "listen 127.0.0.1:6379;listen-also -::1",
+		"bind * 10.0.0.1 ::1":        "listen *:6379;listen-also ::1",
+		`rename-command SHUTDOWN ""`: "user default on nopass ~* &* +@all -shutdown -acl|setuser -raft|remove -raft|replace",
+		"bind ::1 10.0.0.1;requirepass 'secret '":                                           `listen 10.0.0.1:6379;listen-also ::1;requirepass "secret "`,
 		"port 1;include more-*.conf":                                                        "listen 0.0.0.0:7002;requirepass secret",
 		"include more-1.conf;PORT 1":                                                        "listen 0.0.0.0:1",
 		"dir /a;dir b;unixsocket s":                                                         "data-dir /a/b/redoubt-data;unixsocket /a/b/s",
@@ -46,7 +49,7 @@ func TestLinesThatAreWritten(t *testing.T) {
 		"client-output-buffer-limit pubsub 1mb 0 0;client-output-buffer-limit normal 0 0 0": "client-output-buffer-limit pubsub 1mb 0 0",
 
 		"aclfile users.acl;requirepass secret":                         "aclfile ACL;user default off;user app on " + hashOfSecret + " ~* +get",
-		"requirepass secret;user a on +@all -sync":                     "user a on +@all -sync -raft;user default on " + hashOfSecret + " ~* &* +@all",
+		"requirepass secret;user a on +@all -sync":                     "user a on +@all -sync -raft|add -raft|backup -raft|join -raft|log -raft|replace;user default on " + hashOfSecret + " ~* &* +@all",
 		"rename-command KEYS secret;user a (+@all)":                    "user a -keys -acl|setuser (+@all -keys -acl|setuser)",
 		"acl-pubsub-default allchannels;user a +get +json.get -@bloom": "user a allchannels +get",
 	} {
@@ -76,6 +79,25 @@ func TestVerdicts(t *testing.T) {
 			if got := convert(t, text).Findings[0]; got.Verdict != want {
 				t.Errorf("%s: %+v, want verdict %d", text, got, want)
 			}
+		}
+	}
+}
+
+// TestRemarks checks what is said about the first line.
+func TestRemarks(t *testing.T) {
+	for text, want := range map[string]string{
+		"user a on nopass ~* bogus +get":  `user "a": rule 4, "bogus",`,
+		"user a on >secret %X~a":          `rule 3, "%X~a",`,
+		"user a on (+get ~* ~a)":          `rule 2, "(+get ~* ~a)",`,
+		"user a on secret":                "rule 2, which is not shown",
+		"user a on >my secret":            "rule 3, which is not shown",
+		"user a on #secret":               "rule 2, which is not shown",
+		"user a on (>secret)":             "rule 2, which is not shown",
+		"user a on nopass +@all -flushal": "not known here: -flushal",
+		`rename-command PSYNC ""`:         `"redoubt backup" fails`,
+	} {
+		if got := convert(t, text).Findings[0].Remark; !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}
 }

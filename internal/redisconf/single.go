@@ -15,7 +15,7 @@ const (
 	tunes       = "it tunes what a node does not have, or asks for what it does anyway"
 )
 
-// unneeded has patterns of the names of settings that are not missed, whatever their value.
+// unneeded has patterns for the names of settings that a node does not need, whatever their value.
 var unneeded = []struct{ why, patterns string }{
 	{"every write is in the log of the node before it is answered",
 		"save append* aof* auto-aof-* no-appendfsync-* rdb* dbfilename stop-writes-on-bgsave-error shutdown-* key-load-delay"},
@@ -39,12 +39,12 @@ func whyNotNeeded(name string) string {
 	return ""
 }
 
-// missing says what to do without a setting.
+// missing has advice for each setting that a node lacks.
 var missing = map[string]string{
 	"loadmodule":        "there are no modules",
 	"replicaof":         "further nodes start with join; REPLICAOF follows a Redis until the move is done",
 	"sentinel":          "the nodes elect their leader, and answer clients of Sentinel themselves",
-	"maxmemory-clients": "here this name limits the large requests of all clients, and disconnects nobody",
+	"maxmemory-clients": "here this name also counts the copies of writes, and has a default that fits the machine",
 	"unixsocketgroup":   "the socket gets the group of the node",
 	"tls-ciphers":       "a node takes the ciphers that Go regards as safe",
 	"tls-ciphersuites":  "a node takes the ciphers that Go regards as safe",
@@ -62,6 +62,8 @@ func (c *converter) single(l *line) {
 	present, hasEffect, whyFixed := server.DescribeParameter(name)
 	_, wrong := server.CheckParameter(name, l.Value())
 	switch why := whyNotNeeded(name); {
+	case name == "replica-read-only": // nearly every redis.conf has it, and the converted file is that of a voter
+		l.notNeeded("followers forward writes to the leader; only a learner can refuse them")
 	case hasEffect && wrong != nil:
 		l.noEquivalent(wrong.Error())
 	case name == bufferLimit && class != "" && class != "pubsub":

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -64,9 +65,23 @@ func (c *converter) users() {
 	if l := c.last["acl-pubsub-default"]; l != nil {
 		l.judge(Same, "rules in the ACL file", "users that are made later begin without channels")
 	}
-	const why = "it keeps everybody out if the ACL file is missing at the first start"
-	c.settings = append(c.settings, "# The users have their passwords in the ACL file. This one is random: "+why+".")
-	c.same("requirepass "+rand.Text(), "random: "+why)
+	c.settings = append(c.settings, fallbackComment)
+	c.same("requirepass "+rand.Text(), "random: "+whyFallback)
+}
+
+const (
+	whyFallback     = "it keeps everybody out if the ACL file is missing at the first start"
+	fallbackComment = "# The users have their passwords in the ACL file. This one is random: " + whyFallback + "."
+)
+
+var fallbackLines = regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(fallbackComment) + `\r?\nrequirepass ([A-Z2-7]{26})\r?$`)
+
+// FallbackPassword returns the random password in a settings file that Convert has made, or "" if there is none.
+func FallbackPassword(file []byte) string {
+	if found := fallbackLines.FindSubmatch(file); found != nil {
+		return string(found[1])
+	}
+	return ""
 }
 
 func inACLFile(name string) string { return fmt.Sprintf("user %.50s in the ACL file", name) }
@@ -106,7 +121,8 @@ func (c *converter) definedUsers() (users []user) {
 	return users
 }
 
-// deniedCommands returns rules against the commands that Redis has renamed. Nobody may give them back to themselves.
+// deniedCommands returns ACL rules that deny the commands which the original file renames. The rules also keep users from
+// granting those commands to themselves.
 func deniedCommands(table *command.Table, renames []*line) (rules []string) {
 	for _, l := range renames {
 		switch {
@@ -117,9 +133,17 @@ func deniedCommands(table *command.Table, renames []*line) (rules []string) {
 		default:
 			rule := "-" + strings.ToLower(l.Words[0])
 			rules = append(rules, rule)
-			l.judge(Same, rule+" for all users in the ACL file", "and -acl|setuser: change that file, then ACL LOAD")
+			ours := strings.Join(append([]string{rule}, likeRaft[rule]...), " ")
+			l.judge(Same, ours+" for all users in the ACL file", "and -acl|setuser: change that file, then ACL LOAD")
+			var lost []string
 			if l.Words[1] != "" {
-				l.noEquivalent("commands have one name: " + rule + " in the ACL file takes this one from all users")
+				lost = append(lost, "commands have one name: "+ours+" in the ACL file takes this one from all users")
+			}
+			if tool := neededBy[rule]; tool != "" {
+				lost = append(lost, fmt.Sprintf(`with %s for all users, "redoubt %s" fails until the ACL file allows one user more`, ours, tool))
+			}
+			if lost != nil {
+				l.noEquivalent(strings.Join(lost, "; "))
 			}
 		}
 	}
@@ -129,11 +153,26 @@ func deniedCommands(table *command.Table, renames []*line) (rules []string) {
 	return rules
 }
 
-// likeRaft has rules against commands that copy all data or change which server does what. RAFT does both.
-var likeRaft = setOf("-sync -psync -replicaof -slaveof -cluster -failover -shutdown")
+// The subcommands of RAFT that hand out all data, which a new member gets too, and those that stop nodes or change their roles.
+var (
+	raftCopies = strings.Fields("-raft|backup -raft|log -raft|add -raft|join -raft|replace")
+	raftStops  = strings.Fields("-raft|remove -raft|replace")
+	raftRoles  = strings.Fields("-raft|add -raft|join -raft|remove -raft|replace -raft|promote -raft|demote -raft|transfer")
+)
+
+// likeRaft has, for a rule that denies a command of Redis, the rules that deny the subcommands of RAFT with the same power.
+var likeRaft = map[string][]string{"-sync": raftCopies, "-psync": raftCopies, "-shutdown": raftStops,
+	"-replicaof": raftRoles, "-slaveof": raftRoles, "-cluster": raftRoles, "-failover": raftRoles}
+
+// neededBy has the subcommands of redoubt that fail if no user may call a command.
+var neededBy = map[string]string{"-sync": "backup", "-psync": "backup", "-ping": "health", "-raft": "status"}
 
 // addUser adds the line of a user to the ACL file.
 func (c *converter) addUser(table *command.Table, u user, denied []string) {
+	if why := firstFault(table, u.rules); why != "" {
+		u.from.blocks(fmt.Sprintf("user %.50q: %s", u.name, why))
+		return
+	}
 	var words [][]byte
 	for _, rule := range u.rules {
 		words = append(words, []byte(rule))
@@ -142,11 +181,7 @@ func (c *converter) addUser(table *command.Table, u user, denied []string) {
 	for _, rule := range acl.HashPasswords(words) {
 		hashed = append(hashed, string(rule))
 	}
-	merged, err := acl.MergeSelectors(hashed)
-	if err != nil {
-		u.from.blocks("a parenthesis is not closed")
-		return
-	}
+	merged, _ := acl.MergeSelectors(hashed) // firstFault has checked the parentheses
 	var channels, own, selectors []string
 	if strings.EqualFold(c.value("acl-pubsub-default", ""), "allchannels") && !slices.Contains(u.rules, "&*") {
 		channels = []string{"allchannels"}
@@ -163,26 +198,77 @@ func (c *converter) addUser(table *command.Table, u user, denied []string) {
 		}
 	}
 	text := strings.Join(slices.Concat([]string{"user", u.name}, ownRules(table, slices.Concat(channels, own, denied)), selectors), " ")
-	_, err = table.LoadUsers("", []byte(c.Users+text))
-	if err != nil || !acl.ValidName(u.name) || strings.ContainsAny(text, "\r\n") ||
-		slices.ContainsFunc(own, func(rule string) bool { return strings.Contains(rule, " ") }) {
-		u.from.blocks(fmt.Sprintf("the user %.50q is there twice, or has a rule that is not known here", u.name))
+	if _, err := table.LoadUsers("", []byte(c.Users+text)); err != nil || !acl.ValidName(u.name) {
+		u.from.blocks(fmt.Sprintf("user %.50q: it is there twice, its name is not valid, or its rules contradict each other", u.name))
 		return
 	}
 	c.Users += text + "\n"
-	u.from.judge(Same, inACLFile(u.name), "")
+	remark := ""
+	if unknown := slices.DeleteFunc(own, func(rule string) bool { return !isUnknownCommand(table, rule) }); len(unknown) > 0 {
+		remark = "without the rules for commands that are not known here: " + strings.Join(unknown, " ")
+	}
+	u.from.judge(Same, inACLFile(u.name), remark)
 }
 
-// ownRules returns rules without those about commands that do not exist here, and takes RAFT away with commands like it.
-func ownRules(table *command.Table, rules []string) []string {
-	if slices.ContainsFunc(rules, func(rule string) bool { return likeRaft[strings.ToLower(rule)] }) {
-		rules = append(rules, "-raft")
+// firstFault describes the first rule that can't be converted, or returns "".
+func firstFault(table *command.Table, rules []string) string {
+	merged, err := acl.MergeSelectors(rules)
+	if err != nil {
+		return "a parenthesis is not closed"
 	}
-	return slices.DeleteFunc(rules, func(rule string) bool {
-		if !strings.HasPrefix(rule, "+") && !strings.HasPrefix(rule, "-") {
-			return rule == "" || strings.EqualFold(rule, "alldbs") // of Valkey
+	hasLogin := slices.ContainsFunc(merged, func(rule string) bool { return isPassword(rule) || strings.EqualFold(rule, "nopass") })
+	for i, rule := range merged {
+		why := faultOf(table, rule)
+		if why == "" {
+			continue
 		}
-		_, err := table.LoadUsers("", []byte("user any "+rule))
-		return err != nil && strings.Contains(err.Error(), acl.ErrUnknown.Error())
-	})
+		// A word may be a password that lacks its > or its quotes. Only its position is safe to show then.
+		isPermission := strings.IndexAny(rule, "+-~%&(") == 0 && !strings.ContainsAny(rule, "><#!")
+		if !isPermission && (!hasLogin || isPassword(rule) || rule[0] == '(' || i > 0 && isPassword(merged[i-1])) {
+			return fmt.Sprintf("rule %d, which is not shown because it may be a password, %s", i+1, why)
+		}
+		return fmt.Sprintf("rule %d, %.80q, %s", i+1, rule, why)
+	}
+	return ""
+}
+
+func isPassword(rule string) bool { return strings.IndexAny(rule, "><#!") == 0 }
+
+// faultOf says what is wrong with one rule or selector by itself, or returns "".
+func faultOf(table *command.Table, rule string) string {
+	text := strings.Join(ownRules(table, []string{rule}), " ")
+	switch inner, isSelector := strings.CutPrefix(rule, "("); {
+	case strings.IndexAny(rule, "><!") == 0: // any text is a password, and a removal depends on the rules before it
+		return ""
+	case isSelector:
+		text = "(" + strings.Join(ownRules(table, strings.Fields(strings.TrimSuffix(inner, ")"))), " ") + ")"
+	case strings.ContainsAny(rule, " \r\n"):
+		return "has a space or a line break"
+	}
+	if _, err := table.LoadUsers("", []byte("user any "+text)); err != nil {
+		return "is not a valid rule here"
+	}
+	return ""
+}
+
+// ownRules drops the rules for commands that Redoubt does not have, and adds those of likeRaft.
+func ownRules(table *command.Table, rules []string) (own []string) {
+	var raft []string
+	for _, rule := range rules {
+		raft = append(raft, likeRaft[strings.ToLower(rule)]...)
+		if rule != "" && !strings.EqualFold(rule, "alldbs") && !isUnknownCommand(table, rule) { // alldbs is of Valkey
+			own = append(own, rule)
+		}
+	}
+	slices.Sort(raft)
+	return append(own, slices.Compact(raft)...)
+}
+
+// isUnknownCommand reports whether a rule allows or denies a command or a category that Redoubt does not have.
+func isUnknownCommand(table *command.Table, rule string) bool {
+	if strings.IndexAny(rule, "+-") != 0 {
+		return false
+	}
+	_, err := table.LoadUsers("", []byte("user any "+rule))
+	return err != nil && strings.Contains(err.Error(), acl.ErrUnknown.Error())
 }

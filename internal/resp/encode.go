@@ -206,7 +206,7 @@ func AppendDouble(dst []byte, f float64) []byte {
 	return strconv.AppendInt(dst, int64(exponent), 10)
 }
 
-// isNested says whether each two elements of an aggregate are an array of their own.
+// isNested reports whether each two elements of an aggregate are an array of their own.
 func isNested(kind Kind, proto int) bool {
 	return kind == Pairs && proto == 3 || kind == PairMap && proto != 3
 }

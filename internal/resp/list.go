@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// listFewBytes is about how much of a List are ordinary elements.
+	// listFewBytes is the approximate size up to which a List keeps its elements as ordinary replies.
 	listFewBytes = 1 << 20
 	// listPieceBytes is about the size of a piece of packed elements.
 	listPieceBytes = 64 << 10
@@ -14,9 +14,9 @@ const (
 	replyBytes = 128
 )
 
-// List gathers the elements of a reply whose number is not known in advance. A Reply takes a hundred bytes besides
-// its text, and often holds on to much more of the value that the text is from. So the elements of a long list are
-// kept in their stored form, until the reply is written.
+// List collects the elements of a reply whose length is not known in advance. A Reply takes a hundred bytes besides its text,
+// and often pins the much larger value that the text points into. A long list therefore keeps its elements in their compact
+// stored form until the reply is written.
 type List struct {
 	few    []Reply
 	packed []pack // the elements before few
@@ -41,7 +41,11 @@ func (l *List) Add(r Reply) {
 	}
 }
 
-// sizedDepth is how deeply a reply is looked at to estimate its size. Scripts may nest theirs thousands of times.
+// Expect preallocates for up to n further elements.
+func (l *List) Expect(n int) { l.few = slices.Grow(l.few, min(n, listPieceBytes/replyBytes)) }
+
+// sizedDepth is the depth to which a reply is examined to estimate its size. Scripts may nest replies thousands of levels
+// deep.
 const sizedDepth = 4
 
 // size is about how much memory a reply takes.
@@ -87,7 +91,11 @@ func (l *List) Reply(kind Kind) Reply {
 	}
 	l.pack()
 	l.buffer = nil
-	return NewStream(&Stream{Kind: kind, Len: l.count, Next: l.next, Close: l.drop})
+	s := &Stream{Kind: kind, Len: l.count, Next: l.next, Close: l.drop}
+	for _, p := range l.packed {
+		s.Held += int64(len(p.stored)) + (&Reply{Elems: p.elems}).Memory()
+	}
+	return NewStream(s)
 }
 
 // next returns the elements of a pack, and forgets it.
@@ -113,13 +121,13 @@ func (l *List) drop() {
 	l.packed = nil
 }
 
-// Sequence answers with n elements. Those of a long reply are made by at while it is written, so what at needs must
-// not change.
+// Sequence replies with n elements. The elements of a long reply are produced by at while the reply is written, so the data
+// that at reads must not change.
 func Sequence(kind Kind, n int, at func(i int) Reply) Reply {
 	const atOnce = 512
 	made := 0
-	next := func(most int) []Reply {
-		elems := make([]Reply, min(n-made, most))
+	next := func(maximum int) []Reply {
+		elems := make([]Reply, min(n-made, maximum))
 		for i := range elems {
 			elems[i] = at(made + i)
 		}
@@ -130,4 +138,16 @@ func Sequence(kind Kind, n int, at func(i int) Reply) Reply {
 		return Reply{Kind: kind, Elems: next(n)}
 	}
 	return NewStream(&Stream{Kind: kind, Len: int64(n), Next: func() ([]Reply, error) { return next(atOnce), nil }, Close: func() {}})
+}
+
+// Texts answers with an array of strings, which it does not copy.
+func Texts(texts []string) Reply {
+	r := Sequence(Array, len(texts), func(i int) Reply { return NewBulkString(texts[i]) })
+	if r.Stream != nil {
+		const stringBytes = 16
+		for _, text := range texts {
+			r.Stream.Held += stringBytes + int64(len(text))
+		}
+	}
+	return r
 }

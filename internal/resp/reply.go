@@ -2,7 +2,7 @@
 // for byte as Redis 7.2 does. It reads nothing: requests are parsed by the listener.
 package resp
 
-// Kind says which of a Reply's fields count and how it is written.
+// Kind is the RESP type of a Reply. It determines which fields are used.
 type Kind uint8
 
 // The kinds, each with the fields that it uses.
@@ -36,7 +36,7 @@ type Reply struct {
 	Text  string
 	Bytes []byte
 	Elems []Reply
-	// Stream is not nil for an aggregate or a Bulk that is made while it is written: it stands for Elems or Bytes.
+	// Stream is set for an aggregate or a Bulk that is produced while it is written. It replaces Elems or Bytes.
 	Stream *Stream
 }
 
@@ -69,10 +69,13 @@ func NewArray(elems []Reply) Reply { return Reply{Kind: Array, Elems: elems} }
 func ArrayOf(elems ...Reply) Reply { return NewArray(elems) }
 
 // BulkArray answers with a list of strings.
-func BulkArray(items []string) Reply {
+func BulkArray(items []string) Reply { return ArrayFrom(items, NewBulkString) }
+
+// ArrayFrom returns an array with one reply for each item. It calls reply for the items in order.
+func ArrayFrom[T any](items []T, reply func(T) Reply) Reply {
 	elems := make([]Reply, len(items))
-	for i, s := range items {
-		elems[i] = NewBulkString(s)
+	for i, item := range items {
+		elems[i] = reply(item)
 	}
 	return NewArray(elems)
 }
@@ -118,8 +121,8 @@ func NewVerbatim(format, text string) Reply {
 // NewEncoded answers with what another server has answered.
 func NewEncoded(b []byte) Reply { return Reply{Kind: Encoded, Bytes: b} }
 
-// IsNull says whether the reply is null, of either kind: of a command, that it has found nothing.
+// IsNull reports whether the reply is null, of either kind: of a command, that it has found nothing.
 func (r Reply) IsNull() bool { return r.Kind == Null || r.Kind == NullArray }
 
-// IsError says whether the reply is an error.
+// IsError reports whether the reply is an error.
 func (r Reply) IsError() bool { return r.Kind == Error }

@@ -1,6 +1,6 @@
 package resp
 
-// Stream is an aggregate, or a string, that is too large to be held in memory. It is made while it is written.
+// Stream is an aggregate or a string that is too large to hold in memory, and is produced while it is written.
 type Stream struct {
 	Kind Kind  // Array, Set, Map, Pairs, PairMap or Bulk
 	Len  int64 // of elements, as in Reply.Elems; of a Bulk, in bytes
@@ -10,6 +10,11 @@ type Stream struct {
 	Next func() ([]Reply, error)
 	// Close releases the source of the elements. It may be called more than once.
 	Close func()
+	// Held is the size of elements that are in memory already. It counts against the bounds of the log, so it must not
+	// change within a cluster version.
+	Held int64
+	// Deferred is set if the reply takes almost no memory until its first part is requested.
+	Deferred bool
 }
 
 // NewStream answers with an aggregate, or a string, that is made while it is written.
@@ -28,6 +33,22 @@ func (r *Reply) Parts() *Stream {
 	return &Stream{Kind: Bulk, Len: int64(len(r.Bytes)), Next: next, Close: func() {}}
 }
 
+// AsStream returns the elements of an aggregate, or the text of a Bulk with Bytes, as a Stream. It returns nil for other replies.
+func (r *Reply) AsStream() *Stream {
+	switch {
+	case r.Stream != nil || r.Kind == Bulk && len(r.Bytes) > 0:
+		return r.Parts()
+	case len(r.Elems) == 0:
+		return nil
+	}
+	whole, rest := *r, r.Elems
+	next := func() (part []Reply, _ error) {
+		part, rest = rest, nil
+		return part, nil
+	}
+	return &Stream{Kind: r.Kind, Len: int64(len(rest)), Next: next, Close: whole.Drop}
+}
+
 // AppendHead appends what stands before the elements.
 func (s *Stream) AppendHead(dst []byte, proto int) []byte {
 	mark, count := aggregateMark(s.Kind, int(s.Len), proto)
@@ -39,8 +60,8 @@ const PartBytes = 256 << 10
 
 // Sink takes long replies in parts.
 type Sink interface {
-	// TakePart takes what has been encoded, and returns the buffer for what follows. With wait it first waits until
-	// the client has taken most of what it got. After an error nobody wants the rest.
+	// TakePart receives encoded bytes, and returns the buffer for the following ones. With wait, it first blocks until the
+	// client has read most of the earlier parts. An error means that the rest of the reply is not wanted.
 	TakePart(part []byte, wait bool) (next []byte, err error)
 }
 
@@ -85,7 +106,7 @@ func (w *partWriter) write(r *Reply) error {
 	return w.flush()
 }
 
-// flush gives the sink what there is, if that is enough.
+// flush passes the buffer to the sink if it holds at least a part.
 func (w *partWriter) flush() (err error) {
 	if len(w.dst) >= PartBytes {
 		w.dst, err = w.sink.TakePart(w.dst, w.streams > 0)
@@ -153,7 +174,7 @@ func (w *partWriter) writeText(b []byte) error {
 	return nil
 }
 
-// Drop closes the streams of a reply that nobody wants.
+// Drop closes the streams of a reply that will not be written.
 func (r *Reply) Drop() {
 	if r.Stream != nil {
 		r.Stream.Close()
@@ -172,8 +193,8 @@ func (r Reply) Whole() (Reply, error) {
 	return r, err
 }
 
-// gather puts the elements of streams in their place. It writes to nothing else: a program may give the same reply to many
-// callers at a time.
+// gather replaces streams by their elements. It modifies nothing else, because a program may give the same reply to many
+// concurrent callers.
 func (r *Reply) gather() error {
 	if s := r.Stream; s != nil && s.Kind == Bulk {
 		defer s.Close()

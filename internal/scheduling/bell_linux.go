@@ -7,12 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Bell is an eventfd that a goroutine rings for itself, and waits to hear through Go's poller. Only one may use it at a time.
+// Bell makes a goroutine wait until Go has polled the network. The goroutine signals an eventfd and then waits for that event
+// in Go's poller. Only one goroutine may use a Bell at a time.
 type Bell struct {
 	file *os.File
 	raw  syscall.RawConn
 	rung bool
-	hear func(fd uintptr) bool // made once, so as not to allocate
+	hear func(fd uintptr) bool // created once, so that Ring does not allocate
 }
 
 // NewBell returns a Bell, which has to be closed.
@@ -25,19 +26,19 @@ func NewBell() (*Bell, error) {
 	b.hear = func(fd uintptr) bool {
 		count := [8]byte{1}
 		if b.rung {
-			_, _ = unix.Read(int(fd), count[:]) // silences it
+			_, _ = unix.Read(int(fd), count[:]) // resets the eventfd
 			return true
 		}
 		b.rung = true
 		_, err := unix.Write(int(fd), count[:])
-		return err != nil // then nothing would be heard
+		return err != nil // do not wait for an event that was not signaled
 	}
 	b.raw, err = b.file.SyscallConn()
 	return b, err
 }
 
-// Ring returns when Go's poller has looked for events. It does that only when no goroutine is ready to run, so runtime.Gosched
-// does nothing for those that wait for a socket.
+// Ring returns after Go has polled the network. Go does that only when no goroutine is runnable, so runtime.Gosched does
+// not help goroutines that wait for a socket.
 func (b *Bell) Ring() {
 	b.rung = false
 	_ = b.raw.Read(b.hear) // fails when the file is closed

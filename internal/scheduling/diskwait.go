@@ -8,22 +8,22 @@ import (
 )
 
 const (
-	// minDiskWait is the shortest read or sync that counts as waiting. The kernel answers from memory in less, and shorter waits
-	// are not worth another processor.
+	// minDiskWait is the shortest read or sync that counts as a disk wait. Reads from the page cache are faster, and shorter
+	// waits do not justify another processor.
 	minDiskWait = 200 * time.Microsecond
-	// minSmallSyncWait is that for a sync of less than smallSync bytes. With another processor for it, its thread has to wait
-	// for a core when the disk is done, which makes a fast sync look slow for good.
+	// minSmallSyncWait is the threshold for a sync of less than smallSync bytes. It is higher to avoid a feedback loop: with
+	// an added processor, the syncing thread must wait for a core afterwards, which makes a fast sync look slow.
 	minSmallSyncWait, smallSync = time.Millisecond, 64 << 10
 )
 
 var (
 	countsDiskWaits atomic.Bool  // set by Start
 	diskWaits       atomic.Int64 // nanoseconds that all goroutines together have waited
-	largeSyncs      atomic.Int64 // those of them in syncs of smallSync bytes or more
+	largeSyncs      atomic.Int64 // the part of diskWaits spent in syncs of at least smallSync bytes
 )
 
-// CountDiskWaits returns fs with files whose reads and syncs count as waits for the disk. Writes do not: they
-// end in the kernel's memory. Files that are opened before Start are left as they are.
+// CountDiskWaits wraps fs so that the reads and syncs of its files count as disk waits. Writes do not count, because they
+// only reach the page cache. Files that are opened before Start are not wrapped.
 func CountDiskWaits(fs vfs.FS) vfs.FS { return countingFS{fs} }
 
 type countingFS struct{ vfs.FS }
@@ -66,10 +66,10 @@ func (f *countingFile) Write(p []byte) (int, error) {
 	return f.File.Write(p)
 }
 
-// addDiskWait counts the time since start if that is not too short, and returns what it has counted.
-func addDiskWait(start time.Time, least time.Duration) time.Duration {
+// addDiskWait counts the time since start if it reaches the threshold, and returns the time counted.
+func addDiskWait(start time.Time, threshold time.Duration) time.Duration {
 	waited := time.Since(start)
-	if waited < least {
+	if waited < threshold {
 		return 0
 	}
 	diskWaits.Add(int64(waited))

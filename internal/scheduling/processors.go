@@ -3,40 +3,39 @@ package scheduling
 import "math"
 
 const (
-	// maxSharedCPUs is the largest machine on which processors are left to other programs. On larger ones the
-	// kernel takes long to count CPU time, and they are rarely all busy.
+	// maxSharedCPUs is the size of the largest machine on which cores are left to other programs. On larger machines,
+	// reading the CPU times is slow, and the cores are rarely all busy.
 	maxSharedCPUs = 16
-	// minChange is the difference, in processors, that is worth a change of their number.
+	// minChange is the hysteresis, in cores: a smaller difference does not change the number of processors.
 	minChange = 0.6
-	// growAfter is in how many samples in a row more processors have to be free before the program takes
-	// them: they may be free only until the next burst of the clients.
+	// growAfter is the number of consecutive samples in which more cores must be idle before the program uses them. They
+	// may be idle only until the clients' next burst.
 	growAfter = 25
-	// saturatedWeight is how many samples one counts for in which the program has used all its processors but
-	// for saturatedMargin.
+	// A sample counts saturatedWeight times if the program has used all its processors, within saturatedMargin.
 	saturatedWeight = 8
 	saturatedMargin = 0.1
-	// maxDiskWaits bounds the processors for goroutines that wait for the disk. Garbage is collected on a
-	// fourth of all processors, so that too many of them would slow the clients down.
+	// maxDiskWaits bounds the processors that are added for disk waits. The garbage collector runs on a quarter of all
+	// processors, so too many of them would slow the clients down.
 	maxDiskWaits = 32
-	// diskWaitDecay is what remains of their number in the next sample when fewer goroutines wait.
+	// diskWaitDecay is the factor by which the added processors shrink per sample when fewer goroutines wait.
 	diskWaitDecay = 0.9
-	// largeSyncsMin is the part of the time from which on large syncs are worth a processor, if the machine has time left for
-	// the work that they hold up.
+	// largeSyncsMin is the fraction of time spent in large syncs from which they earn a processor, provided that the machine
+	// has idle time for the work that they block.
 	largeSyncsMin = 0.15
 )
 
-// processors decides on how many processors the program runs goroutines.
+// processors computes GOMAXPROCS from periodic samples.
 type processors struct {
-	max         int     // those of the machine
-	free        int     // of them, those that other programs do not use
-	freeSamples int     // samples in a row in which there were more; saturated ones count more
-	available   float64 // in the last sample; 0: unknown
-	largeSyncs  float64 // the part of the last sample that they have taken
-	diskWaits   float64 // goroutines that wait for the disk
+	max         int     // the cores of the machine
+	free        int     // the cores that other programs leave to this one
+	freeSamples int     // the weighted number of consecutive samples in which more cores were available
+	available   float64 // the cores that were available in the last sample; 0 if unknown
+	largeSyncs  float64 // the fraction of the last sample that was spent in large syncs
+	diskWaits   float64 // the average number of goroutines that wait for the disk
 }
 
-// sampleCPU takes the number of processors that the program has used since the last sample, and of those that
-// it could have used: its own and the idle ones.
+// sampleCPU records the number of cores that the program has used since the last sample, and the number that it could have
+// used: its own plus the idle ones.
 func (p *processors) sampleCPU(used, available float64) {
 	p.available = available
 	target := min(max(int(math.Round(available)), 1), p.max)
@@ -56,18 +55,15 @@ func (p *processors) sampleCPU(used, available float64) {
 	}
 }
 
-// sampleDiskWaits takes how many goroutines have waited for the disk on average since the last sample.
+// sampleDiskWaits records how many goroutines have waited for the disk on average since the last sample.
 func (p *processors) sampleDiskWaits(waiting float64) {
 	p.diskWaits = min(max(waiting, p.diskWaits*diskWaitDecay), maxDiskWaits)
 }
 
-// count is the number for GOMAXPROCS.
-func (p *processors) count(longWork bool) int {
+// count returns the value for GOMAXPROCS.
+func (p *processors) count() int {
 	n := p.free + int(math.Round(p.diskWaits))
 	if n == p.free && p.largeSyncs >= largeSyncsMin && p.available > float64(p.free)-saturatedMargin {
-		n++
-	}
-	if longWork {
 		n++
 	}
 	return n

@@ -50,11 +50,8 @@ func TestSampleDiskWaits(t *testing.T) {
 		for range step.times {
 			p.sampleDiskWaits(step.waiting)
 		}
-		if n := p.count(false); n != step.want {
+		if n := p.count(); n != step.want {
 			t.Fatalf("step %d, %g waiting: %d processors, want %d", i, step.waiting, n, step.want)
-		}
-		if n := p.count(true); n != step.want+1 {
-			t.Fatalf("step %d, with long work: %d processors, want %d", i, n, step.want+1)
 		}
 	}
 }
@@ -69,7 +66,7 @@ func TestLargeSyncs(t *testing.T) {
 		p := processors{max: 2, free: 2, largeSyncs: c.large}
 		p.sampleCPU(0.6, c.available)
 		p.sampleDiskWaits(c.waiting)
-		if n := p.count(false); n != c.want {
+		if n := p.count(); n != c.want {
 			t.Errorf("%+v: %d processors", c, n)
 		}
 	}

@@ -9,22 +9,22 @@ import (
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"redoubt/internal/await"
 )
 
 const sampleInterval = 200 * time.Millisecond
 
-// Start adapts the scheduler as long as ctx lasts. Call it before a node is opened. Unless restart is false
-// it executes the program once more, with the same arguments and environment, and does not return: nothing
-// may be open or begun yet. A GOMAXPROCS in the environment stays the number of processors for all that does
-// not wait for the disk and is no long work.
-func Start(ctx context.Context, restart bool) {
-	coarsenMonitor(restart)
+// Start adapts the scheduler until ctx is done. Call it before a node is opened. If the environment sets GOMAXPROCS, that
+// number is not lowered for other programs, but processors are still added for disk waits.
+func Start(ctx context.Context) {
+	slowMonitor()
 	countsDiskWaits.Store(true)
 	yieldToSockets()
 	go adjustProcessors(ctx)
 }
 
-// yieldToSockets gives Yield a bell for as long as the process lives. Without one it works, too.
+// yieldToSockets gives Yield a Bell for the life of the process. If that fails, Yield falls back to runtime.Gosched.
 func yieldToSockets() {
 	bell, err := NewBell()
 	if err != nil {
@@ -38,41 +38,34 @@ func yieldToSockets() {
 	}))
 }
 
-// adjustProcessors sets GOMAXPROCS as long as ctx lasts.
+// adjustProcessors sets GOMAXPROCS until ctx is done.
 func adjustProcessors(ctx context.Context) {
 	current := runtime.GOMAXPROCS(0)
 	p := processors{max: current, free: current}
-	shares := os.Getenv("GOMAXPROCS") == "" && current > 1 && runtime.NumCPU() <= maxSharedCPUs
-	ticker := time.NewTicker(sampleInterval)
-	defer ticker.Stop()
-	for last := readTimes(shares); ; {
-		select {
-		case <-ticker.C:
-			now := readTimes(shares)
-			p.sample(last, now)
-			last = now
-		case <-longWorkChanged:
-		case <-ctx.Done():
-			return
-		}
-		if n := p.count(longWork.Load() > 0); n != current {
+	sharesCores := os.Getenv("GOMAXPROCS") == "" && current > 1 && runtime.NumCPU() <= maxSharedCPUs
+	last := readTimes(sharesCores)
+	for range await.Every(ctx, sampleInterval) {
+		now := readTimes(sharesCores)
+		p.sample(last, now)
+		last = now
+		if n := p.count(); n != current {
 			current = n
 			runtime.GOMAXPROCS(n)
 		}
 	}
 }
 
-// times are sums since the start, over all goroutines and processors.
+// times holds cumulative durations, summed over all goroutines and cores.
 type times struct {
 	at         time.Time
 	diskWait   time.Duration
 	largeSyncs time.Duration // a part of diskWait
-	hasCPU     bool          // the next two are known
-	used       time.Duration // by this program
-	idle       time.Duration // by no program
+	hasCPU     bool          // used and idle are valid
+	used       time.Duration // CPU time of this process
+	idle       time.Duration // idle time of the machine
 }
 
-// sample takes what has happened between two readings.
+// sample records the interval between two readings.
 func (p *processors) sample(last, now times) {
 	average := func(since, until time.Duration) float64 { return float64(until-since) / float64(now.at.Sub(last.at)) }
 	if last.hasCPU && now.hasCPU {
@@ -83,10 +76,10 @@ func (p *processors) sample(last, now times) {
 	p.largeSyncs = average(last.largeSyncs, now.largeSyncs)
 }
 
-// readTimes reads the use of the processors only if they are shared: large machines take long to count it.
-func readTimes(shares bool) times {
+// readTimes returns the current times. It reads the CPU times only with withCPU, since that is slow on large machines.
+func readTimes(withCPU bool) times {
 	t := times{at: time.Now(), diskWait: time.Duration(diskWaits.Load()), largeSyncs: time.Duration(largeSyncs.Load())}
-	if shares {
+	if withCPU {
 		var err error
 		t.used, t.idle, err = readCPU()
 		t.hasCPU = err == nil
@@ -94,7 +87,7 @@ func readTimes(shares bool) times {
 	return t
 }
 
-// readCPU fails where /proc shows nothing but processes, as in some sandboxes.
+// readCPU fails where /proc has no stat file, as in some sandboxes.
 func readCPU() (used, idle time.Duration, err error) {
 	var usage unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &usage); err != nil {

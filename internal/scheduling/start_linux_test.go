@@ -11,7 +11,7 @@ func TestSample(t *testing.T) {
 	next := times{at: start.at.Add(sampleInterval), diskWait: 2 * sampleInterval}
 	p := processors{max: 4, free: 4}
 	p.sample(start, next)
-	if n := p.count(false); n != 4+2 {
+	if n := p.count(); n != 4+2 {
 		t.Errorf("%d processors while two goroutines wait, want 6", n)
 	}
 	busy := times{at: next.at.Add(sampleInterval), diskWait: next.diskWait, hasCPU: true, used: sampleInterval, idle: sampleInterval}

@@ -4,5 +4,5 @@ package scheduling
 
 import "context"
 
-// Start does nothing here: only Linux tells what the adaptations need to know.
-func Start(context.Context, bool) {}
+// Start does nothing on this platform. The adaptations need statistics that only Linux provides.
+func Start(context.Context) {}

@@ -9,66 +9,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The timer slack of a thread is by how many nanoseconds the kernel may prolong its sleeps, to wake several
-// threads at once.
+// The timer slack of a thread is the number of nanoseconds by which the kernel may prolong its sleeps.
 const (
 	monitorSlack = 10_000_000
 	workerSlack  = 50_000 // the kernel's default
 )
 
-// coarsenMonitor raises the timer slack of the runtime's monitor thread. A thread inherits its slack, and the
-// monitor runs before main. So the program raises its own slack and executes itself once more, in the same
-// process. Then all threads have the slack of the monitor, and those that run goroutines get the default
-// back: they sleep for microseconds while they look for work. If any of this fails the program is only
-// slower.
-func coarsenMonitor(restart bool) {
-	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	switch {
-	case err != nil:
-	case slack == monitorSlack:
-		resetWorkers()
-	case slack < monitorSlack && restart:
-		executeAgain()
-	}
-}
-
-// executeAgain returns only if it fails.
-func executeAgain() {
-	runtime.LockOSThread() // the new program has the slack of the thread that executes it
-	defer runtime.UnlockOSThread()
-	self, err := os.Executable()
-	if err != nil || setSlack(monitorSlack) != nil {
-		return
-	}
-	_ = syscall.Exec(self, os.Args, os.Environ())
-	_ = setSlack(workerSlack)
-}
-
-// setSlack sets the timer slack of the calling thread and of those that it will start.
-func setSlack(nanoseconds uintptr) error {
-	return unix.Prctl(unix.PR_SET_TIMERSLACK, nanoseconds, 0, 0, 0)
-}
-
-// resetWorkers gives the default slack to threads that run goroutines. It starts as many goroutines as there
-// are threads, and each keeps a thread to itself until all have set theirs. A thread that stays idle
-// meanwhile is missed, which makes no measurable difference.
-func resetWorkers() {
+// slowMonitor raises the timer slack of the runtime's monitor thread. An unprivileged thread can set only its own slack, and
+// the monitor runs no goroutines. So slowMonitor raises the slack of all threads, and then restores that of the threads that
+// run goroutines. It does nothing in a build with cgo, where the runtime does not know all threads.
+func slowMonitor() {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return
 	}
-	_ = setSlack(workerSlack)
-	runtime.LockOSThread() // for the first time: the runtime starts a thread that starts others
-	runtime.UnlockOSThread()
-	var all, done sync.WaitGroup
-	all.Add(len(threads))
+	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, monitorSlack, 0); errno != 0 {
+		return
+	}
+	// A failure only makes the program slower. New threads inherit the slack of their creator, so this thread comes first.
+	restore := func() { _ = unix.Prctl(unix.PR_SET_TIMERSLACK, workerSlack, 0, 0, 0) }
+	restore()
+	// Each goroutine occupies a thread until all have run. A thread that stays idle is missed, which has no measurable effect.
+	var occupied, done sync.WaitGroup
+	occupied.Add(len(threads))
 	for range threads {
 		done.Go(func() {
+			restore() // the first LockOSThread starts the thread that creates other threads
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
-			_ = setSlack(workerSlack)
-			all.Done()
-			all.Wait()
+			restore()
+			occupied.Done()
+			occupied.Wait()
 		})
 	}
 	done.Wait()

@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// stepsOfTurn is how many short steps, such as comparisons, take some hundred microseconds.
-const stepsOfTurn = 4096
+// stepsPerYield is the number of short steps, such as comparisons, that take a few hundred microseconds.
+const stepsPerYield = 4096
 
-// awaitPoller is set by Start. It returns when Go has looked for sockets with data.
+// awaitPoller is set by Start. It returns after Go has polled the network.
 var awaitPoller atomic.Pointer[func()]
 
-// Yield lets other goroutines run, also those that wait for a socket. Work that takes long calls it a few times in a millisecond.
+// Yield lets other goroutines run, including those that wait for a socket. Long-running work should call it a few times per
+// millisecond.
 func Yield() {
 	if await := awaitPoller.Load(); await != nil && runtime.GOMAXPROCS(0) == 1 {
 		(*await)()
@@ -24,21 +25,22 @@ func Yield() {
 // Steps counts the short steps of long work. Its zero value is ready for use.
 type Steps int
 
-// Take counts one, and yields now and then.
+// Take counts one step, and yields after every stepsPerYield steps.
 func (s *Steps) Take() {
-	if *s++; *s%stepsOfTurn == 0 {
+	if *s++; *s%stepsPerYield == 0 {
 		Yield()
 	}
 }
 
-// turnMax is how long a Turn lasts.
+// turnMax is the time after which a Turn yields.
 const turnMax = 5 * time.Millisecond
 
-// Turn is for one of several goroutines that wake each other. They may keep the only processor busy for good, and Go then
-// hardly ever runs those that wait for a socket. Its zero value is ready for use.
+// Turn yields periodically. It is meant for one of several goroutines that keep waking each other: a single processor is then
+// never idle, and Go rarely runs the goroutines that wait for a socket. The zero value is ready for use.
 type Turn struct{ begun time.Time }
 
-// Pass is called between two pieces of work, and yields if the turn is over. Without Start that would not help the sockets.
+// Pass is called between two pieces of work, and yields if the turn is over. It does nothing without Start, because
+// runtime.Gosched would not help the sockets.
 func (t *Turn) Pass() {
 	if awaitPoller.Load() != nil && time.Since(t.begun) >= turnMax {
 		Yield()

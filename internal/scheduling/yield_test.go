@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// A Turn has the sockets looked at once in turnMax, however short the pieces of work are, and after each long one.
+// A Turn polls the network once per turnMax, however short the pieces of work are, and after each long one.
 func TestTurn(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer awaitPoller.Store(nil)
 	for piece, want := range map[time.Duration]int{turnMax / 10: 10, 2 * turnMax: 100} {
 		synctest.Test(t, func(t *testing.T) {
-			looks := 0
+			polls := 0
 			awaitPoller.Store(new(func() {
-				looks++
+				polls++
 				time.Sleep(turnMax) // the time of the others is no part of the turn
 			}))
 			var turn Turn
@@ -23,8 +23,8 @@ func TestTurn(t *testing.T) {
 				time.Sleep(piece)
 				turn.Pass()
 			}
-			if looks != want {
-				t.Errorf("%d looks among 100 pieces of %v, want %d", looks, piece, want)
+			if polls != want {
+				t.Errorf("%d polls among 100 pieces of %v, want %d", polls, piece, want)
 			}
 		})
 	}

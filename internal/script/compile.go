@@ -343,7 +343,7 @@ func (c *compiler) numericFor(s *forStmt) execute {
 		n, ok := toNumber(v)
 		if !ok {
 			f.site = where
-			f.th.throw("'for' %s must be a number", what)
+			f.th.fail("'for' %s must be a number", what)
 		}
 		return n
 	}

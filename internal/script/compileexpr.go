@@ -360,7 +360,7 @@ func (c *compiler) keyed(item tableItem, where *site) func(*frame, *table, []val
 		v := val(f)
 		f.site = where
 		f.r.pay(k)
-		f.th.checkKey(k, (*thread).throw)
+		f.th.checkKey(k, (*thread).fail)
 		t.set(f.r, k, v)
 		return pending
 	}

@@ -209,7 +209,7 @@ func (r *run) tableReply(t *table, depth int) resp.Reply {
 	}
 	if len(t.array) >= manyTexts {
 		if texts := r.textsOf(t); texts != nil {
-			return resp.Sequence(resp.Array, len(texts), func(i int) resp.Reply { return resp.NewBulkString(texts[i]) })
+			return resp.Texts(texts)
 		}
 	}
 	var elems resp.List

@@ -32,12 +32,7 @@ func (f *frame) place() string {
 	return fmt.Sprintf("%s:%d: ", f.cl.proto.chunk, f.line())
 }
 
-// throw raises an error in a Lua function.
-func (th *thread) throw(format string, args ...any) {
-	th.raise(th.message(th.frame.place() + fmt.Sprintf(format, args...)))
-}
-
-// fail raises an error in a Go function, with the position of its caller.
+// fail raises an error with the current position in the Lua source. In a Go function, that is the position of its caller.
 func (th *thread) fail(format string, args ...any) {
 	th.raise(th.message(th.frame.place() + fmt.Sprintf(format, args...)))
 }
@@ -72,7 +67,7 @@ func (th *thread) argType(args []value, i int, want string) {
 	th.argError(i, want+" expected, got "+got)
 }
 
-// describe says whether a value comes from a variable, a field or a method, and returns the name of that, for
+// describe reports whether a value comes from a variable, a field or a method, and returns the name of that, for
 // errors.
 func describe(e expr) (kind, name string) {
 	switch x := e.(type) {
@@ -102,12 +97,12 @@ type methodName struct{ name *str }
 
 func (th *thread) typeError(operation string, v value, e expr) {
 	if kind, name := describe(e); kind != "" {
-		th.throw("attempt to %s %s '%s' (a %s value)", operation, kind, cString(name), typeName(v))
+		th.fail("attempt to %s %s '%s' (a %s value)", operation, kind, cString(name), typeName(v))
 	}
-	th.throw("attempt to %s a %s value", operation, typeName(v))
+	th.fail("attempt to %s a %s value", operation, typeName(v))
 }
 
-func (th *thread) compareError(a, b value) { th.throw("%s", incomparable(a, b)) }
+func (th *thread) compareError(a, b value) { th.fail("%s", incomparable(a, b)) }
 
 func incomparable(a, b value) string {
 	x, y := typeName(a), typeName(b)
@@ -134,10 +129,7 @@ func chunkID(source string) string {
 		line = source[:i]
 	}
 	limit := size - len(` [string "..."] `) - 1
-	if len(line) > limit {
-		return `[string "` + line[:limit] + `..."]`
-	}
-	if line != source {
+	if line = line[:min(len(line), limit)]; line != source {
 		return `[string "` + line + `..."]`
 	}
 	return `[string "` + line + `"]`

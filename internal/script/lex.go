@@ -143,7 +143,7 @@ func (l *lexer) failHere(message string) {
 	l.failNear(message, near)
 }
 
-// failScan fails inside of an unfinished token.
+// failScan fails inside an unfinished token.
 func (l *lexer) failScan(message string) { l.failNear(message, l.src[l.begin:l.pos]) }
 
 // cString returns s up to its first NUL byte.

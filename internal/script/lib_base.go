@@ -54,6 +54,13 @@ func (th *thread) checkInt(args []value, i int) int {
 // checkLong returns an argument as an integer of 64 bits, for lengths and positions.
 func (th *thread) checkLong(args []value, i int) int { return int(toInt64(th.checkNumber(args, i))) }
 
+func (th *thread) optInt(args []value, i, otherwise int) int {
+	if at(args, i).isNil() {
+		return otherwise
+	}
+	return th.checkInt(args, i)
+}
+
 func (th *thread) optLong(args []value, i, otherwise int) int {
 	if at(args, i).isNil() {
 		return otherwise
@@ -132,10 +139,7 @@ func (th *thread) level(n int) *frame {
 }
 
 func luaError_(th *thread, args []value) []value {
-	level := 1
-	if len(args) > 1 && !args[1].isNil() {
-		level = th.checkInt(args, 1)
-	}
+	level := th.optInt(args, 1, 1)
 	v := at(args, 0)
 	if s, ok := toText(v); ok && level > 0 {
 		v = th.r.newString(th.level(level).place() + s)
@@ -319,20 +323,15 @@ func luaSelect(th *thread, args []value) []value {
 	i := th.checkInt(args, 0)
 	if i < 0 {
 		i += len(args)
-	} else if i > len(args) {
-		i = len(args)
 	}
 	if i < 1 {
 		th.argError(0, "index out of range")
 	}
-	return th.ret(args[i:]...)
+	return th.ret(args[min(i, len(args)):]...)
 }
 
 func luaToNumber(th *thread, args []value) []value {
-	radix := 10
-	if !at(args, 1).isNil() {
-		radix = th.checkInt(args, 1)
-	}
+	radix := th.optInt(args, 1, 10)
 	if radix == 10 {
 		if n, ok := toNumber(th.checkAny(args, 0)); ok {
 			th.r.payNumeral(args[0], n)

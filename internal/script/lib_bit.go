@@ -1,9 +1,9 @@
 package script
 
 import (
+	"fmt"
 	"math"
 	"math/bits"
-	"strings"
 )
 
 var bitFunctions = map[string]func(*thread, []value) []value{
@@ -58,19 +58,9 @@ func bitToHex(th *thread, args []value) []value {
 	if len(args) > 1 {
 		n = int32(th.checkBits(args, 1))
 	}
-	digits := "0123456789abcdef"
-	if n == math.MinInt32 {
-		n++
+	format, width := "%08x", int64(n)
+	if width < 0 {
+		format, width = "%08X", -width
 	}
-	if n < 0 {
-		n = -n
-		digits = strings.ToUpper(digits)
-	}
-	n = min(n, 8)
-	out := make([]byte, n)
-	for i := int(n) - 1; i >= 0; i-- {
-		out[i] = digits[b&15]
-		b >>= 4
-	}
-	return th.ret(text(string(out)))
+	return th.ret(text(fmt.Sprintf(format, b)[8-min(width, 8):]))
 }

@@ -28,6 +28,9 @@ const coroutineCost = 5000
 type stopped struct{}
 
 func (th *thread) newCoroutine(fn value) *thread {
+	if _, ok := fn.o.(*closure); !ok {
+		th.argError(0, "Lua function expected")
+	}
 	th.r.charge(coroutineCost)
 	co := th.r.newThread()
 	co.co = &coroutine{fn: fn, status: "suspended"}
@@ -114,10 +117,7 @@ func (th *thread) status(from *thread) string {
 }
 
 func coCreate(th *thread, args []value) []value {
-	if _, ok := at(args, 0).o.(*closure); !ok {
-		th.argError(0, "Lua function expected")
-	}
-	return th.ret(value{o: th.newCoroutine(args[0])})
+	return th.ret(value{o: th.newCoroutine(at(args, 0))})
 }
 
 func (th *thread) checkThread(args []value) *thread {
@@ -138,10 +138,7 @@ func coResume(th *thread, args []value) []value {
 }
 
 func coWrap(th *thread, args []value) []value {
-	if _, ok := at(args, 0).o.(*closure); !ok {
-		th.argError(0, "Lua function expected")
-	}
-	co := th.newCoroutine(args[0])
+	co := th.newCoroutine(at(args, 0))
 	return th.ret(value{o: &native{name: "wrap", id: th.r.id(), lean: true, fn: func(th *thread, args []value) []value {
 		ret, failure, ok := th.resume(co, args)
 		if !ok {

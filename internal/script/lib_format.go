@@ -141,9 +141,7 @@ func (d directive) pad(s string) string {
 // signed pads a number. Zeros go between the sign and the digits.
 func (d directive) signed(sign, prefix, digits string, zeros bool) string {
 	if zeros && d.has("0") && !d.has("-") {
-		if missing := d.width - len(sign) - len(prefix) - len(digits); missing > 0 {
-			digits = strings.Repeat("0", missing) + digits
-		}
+		digits = withZeros(digits, d.width-len(sign)-len(prefix))
 	}
 	return d.pad(sign + prefix + digits)
 }
@@ -164,10 +162,12 @@ func (d directive) digits(s string) string {
 	if d.precision == 0 && s == "0" {
 		return ""
 	}
-	if missing := d.precision - len(s); missing > 0 {
-		s = strings.Repeat("0", missing) + s
-	}
-	return s
+	return withZeros(s, d.precision)
+}
+
+// withZeros pads digits with leading zeros to a width.
+func withZeros(digits string, width int) string {
+	return strings.Repeat("0", max(0, width-len(digits))) + digits
 }
 
 func (d directive) integer(s string) string {
@@ -231,22 +231,6 @@ func (d directive) float(n float64) string {
 }
 
 // quote prints a string as a literal of Lua.
-func quote(s string) string {
-	var b strings.Builder
-	b.WriteByte('"')
-	for _, c := range []byte(s) {
-		switch c {
-		case '"', '\\', '\n':
-			b.WriteByte('\\')
-			b.WriteByte(c)
-		case '\r':
-			b.WriteString("\\r")
-		case 0:
-			b.WriteString("\\000")
-		default:
-			b.WriteByte(c)
-		}
-	}
-	b.WriteByte('"')
-	return b.String()
-}
+func quote(s string) string { return `"` + quoteEscapes.Replace(s) + `"` }
+
+var quoteEscapes = strings.NewReplacer(`"`, `\"`, `\`, `\\`, "\n", "\\\n", "\r", `\r`, "\x00", `\000`)

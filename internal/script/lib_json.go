@@ -3,6 +3,7 @@ package script
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -46,27 +47,27 @@ func jsonFor(own *jsonConfig) map[string]func(*thread, []value) []value {
 	return map[string]func(*thread, []value) []value{
 		"encode": with(jsonEncode), "decode": with(jsonDecode), "encode_sparse_array": with(jsonSparseArray),
 		"encode_max_depth": with(func(th *thread, c *jsonConfig, args []value) []value {
-			th.most(args, 1)
+			th.maximum(args, 1)
 			return th.ret(th.intOption(args, 0, &c.encodeDepth, 1, math.MaxInt32))
 		}),
 		"decode_max_depth": with(func(th *thread, c *jsonConfig, args []value) []value {
-			th.most(args, 1)
+			th.maximum(args, 1)
 			return th.ret(th.intOption(args, 0, &c.decodeDepth, 1, math.MaxInt32))
 		}),
 		"encode_number_precision": with(func(th *thread, c *jsonConfig, args []value) []value {
-			th.most(args, 1)
+			th.maximum(args, 1)
 			return th.ret(th.intOption(args, 0, &c.precision, 1, 14))
 		}),
 		"encode_keep_buffer": with(func(th *thread, c *jsonConfig, args []value) []value {
-			th.most(args, 1)
+			th.maximum(args, 1)
 			return th.ret(th.boolOption(args, 0, &c.keepBuffer))
 		}),
 		"encode_invalid_numbers": with(func(th *thread, c *jsonConfig, args []value) []value {
-			th.most(args, 1)
+			th.maximum(args, 1)
 			return th.ret(th.enumOption(args, 0, &c.encodeInvalid, "off", "on", "null"))
 		}),
 		"decode_invalid_numbers": with(func(th *thread, c *jsonConfig, args []value) []value {
-			th.most(args, 1)
+			th.maximum(args, 1)
 			return th.ret(th.enumOption(args, 0, &c.decodeInvalid, "off", "on"))
 		}),
 		"new": jsonNew,
@@ -86,7 +87,7 @@ func jsonNew(th *thread, _ []value) []value {
 	return th.ret(value{o: t})
 }
 
-func (th *thread) most(args []value, n int) {
+func (th *thread) maximum(args []value, n int) {
 	if len(args) > n {
 		th.argError(n, "found too many arguments")
 	}
@@ -119,15 +120,11 @@ func (th *thread) enumOption(args []value, i int, setting *int, options ...strin
 			*setting = int(v.n)
 		} else {
 			s := th.checkString(args, i)
-			found := false
-			for n, option := range options {
-				if option == s {
-					*setting, found = n, true
-				}
-			}
-			if !found {
+			n := slices.Index(options, s)
+			if n < 0 {
 				th.argError(i, "invalid option '"+cString(s)+"'")
 			}
+			*setting = n
 		}
 	}
 	if *setting < 2 {
@@ -137,7 +134,7 @@ func (th *thread) enumOption(args []value, i int, setting *int, options ...strin
 }
 
 func jsonSparseArray(th *thread, c *jsonConfig, args []value) []value {
-	th.most(args, 3)
+	th.maximum(args, 3)
 	a := th.boolOption(args, 0, &c.convertSparse)
 	b := th.intOption(args, 1, &c.sparseRatio, 0, math.MaxInt32)
 	return th.ret(a, b, th.intOption(args, 2, &c.sparseSafe, 0, math.MaxInt32))
@@ -192,9 +189,8 @@ func (w *jsonWriter) value(v value, depth int) {
 
 // arrayLength returns the highest index of a table, or -1 if it has other keys.
 func (w *jsonWriter) arrayLength(t *table) int {
-	most, items := 0, 0
-	var last value
-	for k, v, more, _ := t.next(w.th.r, nilValue); more; k, v, more, _ = t.next(w.th.r, k) {
+	maximum, items := 0, 0
+	for k, _, more, _ := t.next(w.th.r, nilValue); more; k, _, more, _ = t.next(w.th.r, k) {
 		w.th.r.charge(2)
 		if !k.isNumber() || k.n < 1 || k.n != math.Floor(k.n) {
 			return -1
@@ -202,18 +198,16 @@ func (w *jsonWriter) arrayLength(t *table) int {
 		if w.th.r.wrapInts && k.n > math.MaxInt32 {
 			return -1
 		}
-		most = max(most, toInt32(k.n))
+		maximum = max(maximum, toInt32(k.n))
 		items++
-		last = v
 	}
-	if w.c.sparseRatio > 0 && most > items*w.c.sparseRatio && most > w.c.sparseSafe {
+	if w.c.sparseRatio > 0 && maximum > items*w.c.sparseRatio && maximum > w.c.sparseSafe {
 		if !w.c.convertSparse {
-			_ = last
 			w.refuse(value{o: t}, "excessively sparse array")
 		}
 		return -1
 	}
-	return most
+	return maximum
 }
 
 func (w *jsonWriter) array(t *table, n, depth int) {

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -109,7 +110,7 @@ func (r *jsonReader) number() {
 	r.literal("T_NUMBER", number(n), used)
 }
 
-// strictlyInvalid says whether C accepts a number that is not valid in JSON.
+// strictlyInvalid reports whether C accepts a number that is not valid in JSON.
 func (r *jsonReader) strictlyInvalid() bool {
 	p := r.pos
 	if r.byte(p) == '+' {
@@ -169,19 +170,14 @@ func (r *jsonReader) string() {
 }
 
 func (r *jsonReader) hex4(p int) int {
-	n := 0
-	for i := range 4 {
-		c := r.byte(p + i)
-		switch {
-		case '0' <= c && c <= '9':
-			n = n<<4 | int(c-'0')
-		case 'a' <= c|0x20 && c|0x20 <= 'f':
-			n = n<<4 | int(c|0x20-'a'+10)
-		default:
-			return -1
-		}
+	if p+4 > len(r.src) {
+		return -1
 	}
-	return n
+	n, err := strconv.ParseUint(r.src[p:p+4], 16, 16)
+	if err != nil {
+		return -1
+	}
+	return int(n)
 }
 
 func (r *jsonReader) unicode(b *strings.Builder) bool {

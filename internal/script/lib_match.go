@@ -82,7 +82,7 @@ func isClass(c, class byte) bool {
 	return in == (class == lower)
 }
 
-// inSet says whether c is in a set. p is the index of its '[', end that of its ']'.
+// inSet reports whether c is in a set. p is the index of its '[', end that of its ']'.
 func (m *matcher) inSet(c byte, p, end int) bool {
 	found := true
 	p++
@@ -177,14 +177,14 @@ func (m *matcher) match(s, p int) int {
 			}
 			p = end + 1
 		case '*':
-			return m.most(s, p, end)
+			return m.maximum(s, p, end)
 		case '+':
 			if !m.single(s, p, end) {
 				return -1
 			}
-			return m.most(s+1, p, end)
+			return m.maximum(s+1, p, end)
 		case '-':
-			return m.least(s, p, end)
+			return m.minimum(s, p, end)
 		default:
 			if !m.single(s, p, end) {
 				return -1
@@ -215,7 +215,7 @@ func (m *matcher) special(s, p int) (next, end int, ok bool) {
 	return 0, 0, false
 }
 
-func (m *matcher) most(s, p, end int) int {
+func (m *matcher) maximum(s, p, end int) int {
 	i := 0
 	for m.single(s+i, p, end) {
 		i++
@@ -228,7 +228,7 @@ func (m *matcher) most(s, p, end int) int {
 	return -1
 }
 
-func (m *matcher) least(s, p, end int) int {
+func (m *matcher) minimum(s, p, end int) int {
 	for {
 		if r := m.match(s, end+1); r >= 0 {
 			return r

@@ -14,7 +14,8 @@ var mathFunctions = map[string]func(*thread, []value) []value{
 	"deg":   oneArg(func(x float64) float64 { return x / (math.Pi / 180) }),
 	"rad":   oneArg(func(x float64) float64 { return x * (math.Pi / 180) }),
 	"atan2": twoArgs(detmath.Atan2), "fmod": mathFmod, "pow": twoArgs(detmath.Pow),
-	"frexp": mathFrexp, "ldexp": mathLdexp, "modf": mathModf, "max": mathMax, "min": mathMin,
+	"frexp": mathFrexp, "ldexp": mathLdexp, "modf": mathModf,
+	"max": extreme(func(a, b float64) bool { return a > b }), "min": extreme(func(a, b float64) bool { return a < b }),
 	"random": mathRandom, "randomseed": mathRandomSeed,
 }
 
@@ -82,24 +83,17 @@ func mathModf(th *thread, args []value) []value {
 	return th.ret(number(whole), number(part))
 }
 
-func mathMax(th *thread, args []value) []value {
-	most := th.checkNumber(args, 0)
-	for i := range args {
-		if n := th.checkNumber(args, i); n > most {
-			most = n
+// extreme returns math.max or math.min. The comparison decides, and not Go's max and min, which treat NaN and -0 differently.
+func extreme(isBeyond func(a, b float64) bool) func(*thread, []value) []value {
+	return func(th *thread, args []value) []value {
+		best := th.checkNumber(args, 0)
+		for i := range args {
+			if n := th.checkNumber(args, i); isBeyond(n, best) {
+				best = n
+			}
 		}
+		return th.ret(number(best))
 	}
-	return th.ret(number(most))
-}
-
-func mathMin(th *thread, args []value) []value {
-	least := th.checkNumber(args, 0)
-	for i := range args {
-		if n := th.checkNumber(args, i); n < least {
-			least = n
-		}
-	}
-	return th.ret(number(least))
 }
 
 // The random numbers are those of drand48, as in Redis: a linear congruential generator with 48 bits.

@@ -88,6 +88,15 @@ func (p *packer) size(n int, code byte) {
 	p.out = binary.BigEndian.AppendUint32(append(p.out, code+1), uint32(n))
 }
 
+// count writes the head of an array or a map. Up to 15 elements are counted in the code itself.
+func (p *packer) count(n int, shortCode, code byte) {
+	if n <= 15 {
+		p.out = append(p.out, shortCode|byte(n))
+		return
+	}
+	p.size(n, code)
+}
+
 func (p *packer) int(n int64) {
 	switch {
 	case n >= -32 && n <= 127:
@@ -112,7 +121,7 @@ func (p *packer) int(n int64) {
 }
 
 func (p *packer) table(t *table, depth int) {
-	count, most, list := 0, 0.0, true
+	count, maximum, list := 0, 0.0, true
 	for k, _, more, _ := t.next(p.th.r, nilValue); more; k, _, more, _ = t.next(p.th.r, k) {
 		p.th.r.charge(1)
 		count++
@@ -120,24 +129,16 @@ func (p *packer) table(t *table, depth int) {
 			list = false
 			continue
 		}
-		most = max(most, k.n)
+		maximum = max(maximum, k.n)
 	}
-	if list && most == float64(count) {
-		if count <= 15 {
-			p.out = append(p.out, 0x90|byte(count))
-		} else {
-			p.size(count, 0xdc)
-		}
+	if list && maximum == float64(count) {
+		p.count(count, 0x90, 0xdc)
 		for i := 1; i <= count; i++ {
 			p.value(p.th.index(value{o: t}, number(float64(i)), nil), depth+1)
 		}
 		return
 	}
-	if count <= 15 {
-		p.out = append(p.out, 0x80|byte(count))
-	} else {
-		p.size(count, 0xde)
-	}
+	p.count(count, 0x80, 0xde)
 	for k, v, more, _ := t.next(p.th.r, nilValue); more; k, v, more, _ = t.next(p.th.r, k) {
 		p.value(k, depth+1)
 		p.value(v, depth+1)
@@ -263,20 +264,12 @@ func (u *unpacker) coded(c byte) value {
 		return number(float64(math.Float32frombits(uint32(u.uint(4)))))
 	case 0xcb:
 		return number(math.Float64frombits(u.uint(8)))
-	case 0xd9:
-		return u.string(0, int(u.uint(1)))
-	case 0xda:
-		return u.string(0, int(u.uint(2)))
-	case 0xdb:
-		return u.string(0, int(u.uint(4)))
-	case 0xdc:
-		return u.list(int(u.uint(2)))
-	case 0xdd:
-		return u.list(int(u.uint(4)))
-	case 0xde:
-		return u.hash(int(u.uint(2)))
-	case 0xdf:
-		return u.hash(int(u.uint(4)))
+	case 0xd9, 0xda, 0xdb:
+		return u.string(0, int(u.uint(1<<(c-0xd9))))
+	case 0xdc, 0xdd:
+		return u.list(int(u.uint(2 << (c - 0xdc))))
+	case 0xde, 0xdf:
+		return u.hash(int(u.uint(2 << (c - 0xde))))
 	}
 	u.problem = "Bad data format in input."
 	return nilValue

@@ -87,11 +87,8 @@ func stringUpper(th *thread, args []value) []value {
 }
 
 func stringReverse(th *thread, args []value) []value {
-	s := th.checkString(args, 0)
-	b := make([]byte, len(s))
-	for i := range len(s) {
-		b[len(s)-1-i] = s[i]
-	}
+	b := []byte(th.checkString(args, 0))
+	slices.Reverse(b)
 	return th.ret(th.r.newString(string(b)))
 }
 
@@ -179,10 +176,7 @@ func stringGsub(th *thread, args []value) []value {
 	if _, ok := toText(with); !ok && with.table() == nil && !with.isFunction() {
 		th.argError(2, "string/function/table expected")
 	}
-	most := len(s) + 1
-	if !at(args, 3).isNil() {
-		most = th.checkInt(args, 3)
-	}
+	maximum := th.optInt(args, 3, len(s)+1)
 	m := &matcher{th: th, src: s, pat: pattern}
 	p := 0
 	anchor := strings.HasPrefix(pattern, "^")
@@ -191,7 +185,7 @@ func stringGsub(th *thread, args []value) []value {
 	}
 	var b strings.Builder
 	n, pos := 0, 0
-	for n < most {
+	for n < maximum {
 		m.level = 0
 		e := m.match(pos, p)
 		if e >= 0 {

@@ -12,10 +12,7 @@ func (th *thread) setAt(t *table, i int, v value) { th.rawSet(t, number(float64(
 // optSpan returns the optional arguments for the first and the last index, from argument i on. The default is
 // the whole table.
 func (th *thread) optSpan(t *table, args []value, i int) (from, to int) {
-	from = 1
-	if !at(args, i).isNil() {
-		from = th.checkInt(args, i)
-	}
+	from = th.optInt(args, i, 1)
 	if at(args, i+1).isNil() {
 		return from, t.length(th.r)
 	}
@@ -89,15 +86,15 @@ func tableSetN(th *thread, args []value) []value {
 }
 
 func tableMaxN(th *thread, args []value) []value {
-	most := 0.0
+	maximum := 0.0
 	t := th.checkTable(args, 0)
 	for k, _, more, _ := t.next(th.r, nilValue); more; k, _, more, _ = t.next(th.r, k) {
 		th.r.charge(1)
-		if k.isNumber() && k.n > most {
-			most = k.n
+		if k.isNumber() && k.n > maximum {
+			maximum = k.n
 		}
 	}
-	return th.ret(number(most))
+	return th.ret(number(maximum))
 }
 
 func tableInsert(th *thread, args []value) []value {
@@ -125,10 +122,7 @@ func tableInsert(th *thread, args []value) []value {
 func tableRemove(th *thread, args []value) []value {
 	t := th.checkTable(args, 0)
 	e := t.length(th.r)
-	pos := e
-	if !at(args, 1).isNil() {
-		pos = th.checkInt(args, 1)
-	}
+	pos := th.optInt(args, 1, e)
 	if pos < 1 || pos > e {
 		return nil
 	}

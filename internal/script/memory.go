@@ -2,11 +2,11 @@ package script
 
 import "fmt"
 
-// A script in the log that takes too much memory has to end at the same instruction on all nodes. So what counts is not the
-// memory of the process: now and then the run adds up what the script can still reach. What is counted, and when, must be
-// the same in all builds that know a version of the cluster.
+// A logged script that uses too much memory must end at the same instruction on all nodes. The memory of the process therefore
+// can't be the measure. Instead, the run periodically adds up the values that the script can still reach. What is counted, and
+// when, must be the same in all builds that support a cluster version.
 
-// What values take, in bytes. A string has its text besides, and a table its places.
+// The sizes of values in bytes, without the text of a string and the slots of a table.
 const (
 	textBytes    = 40
 	placeBytes   = 24
@@ -17,43 +17,43 @@ const (
 
 	// unitBytes is about what a script may take for one instruction.
 	unitBytes = 48
-	// markedText is the length from which on a string counts once, however many places it has.
+	// markedText is the length from which a string is counted only once, however many references it has.
 	markedText = 64
 )
 
 // memory is what a run knows of its memory.
 type memory struct {
-	most  int64 // what the script may take; 0: there is no bound
-	kept  int64 // what it could reach when that was counted last
-	since int64 // the instructions until then
-	round uint16
+	maximum int64 // what the script may take; 0: there is no bound
+	kept    int64 // what it could reach when that was counted last
+	since   int64 // the instructions until then
+	round   uint16
 	// building are tables that Go functions fill: nothing else refers to them yet.
 	building []*table
 }
 
 // watchMemory makes the run count its memory, from here on.
-func (r *run) watchMemory() { r.memory = memory{most: r.limits.Memory, since: r.spent()} }
+func (r *run) watchMemory() { r.memory = memory{maximum: r.limits.Memory, since: r.spent()} }
 
 // spent returns the number of instructions so far, with the cost of calls.
 func (r *run) spent() int64 { return r.limits.Instructions - r.left - r.fuel }
 
-// boundMemory ends the run if it has taken too much memory. It is about to take so many bytes more.
+// boundMemory ends the run if it uses too much memory, including an upcoming allocation of more bytes.
 func (r *run) boundMemory(more int64) {
 	m := &r.memory
-	if m.most == 0 || m.kept+(r.spent()-m.since)*unitBytes+more <= m.most {
+	if m.maximum == 0 || m.kept+(r.spent()-m.since)*unitBytes+more <= m.maximum {
 		return
 	}
 	m.round++
 	c := counter{round: m.round}
 	c.run(r)
 	m.kept, m.since = c.bytes, r.spent()
-	if c.bytes+more > m.most-m.most/4 { // otherwise it would count again and again
+	if c.bytes+more > m.maximum-m.maximum/4 { // otherwise it would count again and again
 		r.abortForMemory()
 	}
 }
 
 func (r *run) abortForMemory() {
-	r.abort(fmt.Sprintf("%s of %d MB of memory", LimitText, r.memory.most>>20))
+	r.abort(fmt.Sprintf("%s of %d MB of memory", LimitText, r.memory.maximum>>20))
 }
 
 // boundArguments ends the run if the copies of a command's arguments alone take more than the script may keep: it may pass
@@ -62,8 +62,8 @@ func (r *run) boundArguments(bytes int) {
 	if bytes < reserveMin {
 		return
 	}
-	r.mayGoOn(int64(bytes))
-	if m := &r.memory; m.most > 0 && int64(bytes) > m.most {
+	r.checkStop(int64(bytes))
+	if m := &r.memory; m.maximum > 0 && int64(bytes) > m.maximum {
 		r.abortForMemory()
 	}
 }

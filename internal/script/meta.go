@@ -34,6 +34,14 @@ func (th *thread) metamethod(v value, event string) value {
 	return nilValue
 }
 
+// binaryMetamethod returns the handler of the left operand, or else that of the right one.
+func (th *thread) binaryMetamethod(a, b value, event string) value {
+	if handler := th.metamethod(a, event); !handler.isNil() {
+		return handler
+	}
+	return th.metamethod(b, event)
+}
+
 // index returns v[key]. e is the expression of v, for errors.
 func (th *thread) index(v, key value, e expr) value {
 	for range maxChainMeta {
@@ -41,11 +49,11 @@ func (th *thread) index(v, key value, e expr) value {
 		th.r.pay(key)
 		var handler value
 		if t := v.table(); t != nil {
-			if p := t.find(key); p != nil && !p.isNil() || t.meta == nil {
-				if p == nil {
-					return nilValue
-				}
+			if p := t.find(key); p != nil && !p.isNil() {
 				return *p
+			}
+			if t.meta == nil {
+				return nilValue
 			}
 			if handler = t.meta.getStr(keyIndex); handler.isNil() {
 				return nilValue
@@ -64,7 +72,7 @@ func (th *thread) index(v, key value, e expr) value {
 		}
 		v, e = handler, nil
 	}
-	th.throw("loop in gettable")
+	th.fail("loop in gettable")
 	return nilValue
 }
 
@@ -76,18 +84,17 @@ func (th *thread) setIndex(v, key, val value, e expr) {
 		var handler value
 		if t := v.table(); t != nil {
 			if t.readonly {
-				th.throw("Attempt to modify a readonly table")
+				th.fail("Attempt to modify a readonly table")
 			}
 			p := t.find(key)
 			if p == nil {
-				th.checkKey(key, (*thread).throw)
+				th.checkKey(key, (*thread).fail)
 				p = t.insert(th.r, key)
 			}
-			if !p.isNil() || t.meta == nil {
-				*p = val
-				return
+			if p.isNil() && t.meta != nil {
+				handler = t.meta.getStr(keyNewIndex)
 			}
-			if handler = t.meta.getStr(keyNewIndex); handler.isNil() {
+			if handler.isNil() {
 				*p = val
 				return
 			}
@@ -100,7 +107,7 @@ func (th *thread) setIndex(v, key, val value, e expr) {
 		}
 		v, e = handler, nil
 	}
-	th.throw("loop in settable")
+	th.fail("loop in settable")
 }
 
 func (th *thread) checkKey(key value, fail func(*thread, string, ...any)) {
@@ -161,11 +168,7 @@ func (th *thread) arithmetic(op token, a, b value, left, right expr) value {
 	if xOK && yOK {
 		return number(th.r.calculate(op, x, y))
 	}
-	handler := th.metamethod(a, events[op])
-	if handler.isNil() {
-		handler = th.metamethod(b, events[op])
-	}
-	if !handler.isNil() {
+	if handler := th.binaryMetamethod(a, b, events[op]); !handler.isNil() {
 		return th.handle(handler, a, b)
 	}
 	if !xOK {
@@ -214,11 +217,7 @@ func (th *thread) concat(a, b value, left, right expr) value {
 		th.r.reserve(len(x) + len(y))
 		return th.r.newString(x + y)
 	}
-	handler := th.metamethod(a, "__concat")
-	if handler.isNil() {
-		handler = th.metamethod(b, "__concat")
-	}
-	if !handler.isNil() {
+	if handler := th.binaryMetamethod(a, b, "__concat"); !handler.isNil() {
 		return th.handle(handler, a, b)
 	}
 	if xOK {
@@ -234,22 +233,11 @@ func (th *thread) equal(a, b value) bool {
 		return true
 	}
 	switch a.o.(type) {
-	case *table:
-		if b.table() == nil {
-			return false
-		}
-	case *userdata:
-		if _, ok := b.o.(*userdata); !ok {
-			return false
-		}
-	default:
-		return false
+	case *table, *userdata:
+		equal, _ := th.compareBy("__eq", a, b)
+		return equal
 	}
-	handler := th.metamethod(a, "__eq")
-	if handler.isNil() || !rawEqual(handler, th.metamethod(b, "__eq")) {
-		return false
-	}
-	return th.handle(handler, a, b).truth()
+	return false
 }
 
 func (th *thread) less(a, b value) bool {

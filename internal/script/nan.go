@@ -2,9 +2,8 @@ package script
 
 import "math"
 
-// notNumber returns the result of an operation that is no number, with the bits that amd64 processors give it:
-// those of the first operand that is none, or else a negative NaN. Others have a positive one, or take the second
-// operand, and scripts can store the bits.
+// notNumber returns the NaN that amd64 processors produce for an operation: the first operand that is a NaN, or else a
+// negative NaN. Other processors produce a positive NaN or take the second operand, and scripts can store those bits.
 func notNumber(first, second float64) float64 {
 	const quiet, negative = 1 << 51, 0xfff8 << 48
 	switch {
@@ -46,7 +45,7 @@ func squareRoot(a float64) float64 {
 	return notNumber(a, a)
 }
 
-// numberOr returns f without its effect on what is no number, of which some processors change a bit.
+// numberOr returns a version of f that passes a NaN through unchanged. Some processors would change one of its bits.
 func numberOr(f func(float64) float64) func(float64) float64 {
 	return func(a float64) float64 {
 		if a != a {

@@ -104,14 +104,14 @@ func (p *parser) close() {
 	p.fn.active, p.fn.used = p.fn.active[:s.active], s.used
 }
 
-func (p *parser) limit(n, most int, what string) {
-	if n <= most {
+func (p *parser) limit(n, maximum int, what string) {
+	if n <= maximum {
 		return
 	}
 	if p.fn.line == 0 {
-		p.fail(fmt.Sprintf("main function has more than %d %s", most, what))
+		p.fail(fmt.Sprintf("main function has more than %d %s", maximum, what))
 	}
-	p.fail(fmt.Sprintf("function at line %d has more than %d %s", p.fn.line, most, what))
+	p.fail(fmt.Sprintf("function at line %d has more than %d %s", p.fn.line, maximum, what))
 }
 
 // reserve reserves slots of the frame until the end of the scope.

@@ -120,10 +120,8 @@ func (p *parser) primary() expr {
 		e := p.expr()
 		p.expectClosing(')', '(', line)
 		switch e.(type) {
-		case *callExpr, *dotsExpr:
-			return &parenExpr{e}
-		case *localExpr, *upExpr, *globalExpr, *indexExpr:
-			return &parenExpr{e} // so that nothing can be assigned to it
+		case *callExpr, *dotsExpr, *localExpr, *upExpr, *globalExpr, *indexExpr:
+			return &parenExpr{e} // it has a single value, and nothing can be assigned to it
 		}
 		return e
 	case tokName:

@@ -68,8 +68,8 @@ func (r *run) charge(n int64) {
 // chargeBytes charges for reading or copying n bytes.
 func (r *run) chargeBytes(n int) { r.charge(int64(n) / bytesPerUnit) }
 
-// chargeLook charges for reading or copying n positions of a table.
-func (r *run) chargeLook(n int) { r.charge(int64(n) / placesPerUnit) }
+// chargeSlots charges for reading or copying n slots of a table.
+func (r *run) chargeSlots(n int) { r.charge(int64(n) / placesPerUnit) }
 
 // longText is the length from which on a run is charged for comparing or reading a string, and not only for
 // creating it.
@@ -118,7 +118,7 @@ func (r *run) refuel() {
 	if r.aborted != nil {
 		panic(r.aborted)
 	}
-	r.mayGoOn(0)
+	r.checkStop(0)
 	r.boundMemory(0)
 	need := -r.fuel
 	if r.left < need {
@@ -129,8 +129,8 @@ func (r *run) refuel() {
 	r.fuel += step
 }
 
-// mayGoOn ends the run if its host wants that. The run is about to take so many bytes more.
-func (r *run) mayGoOn(more int64) {
+// checkStop ends the run if Options.Stop returns an error. more is the size of an upcoming allocation.
+func (r *run) checkStop(more int64) {
 	if r.stop != nil {
 		if err := r.stop(more); err != nil {
 			r.abort(err.Error())
@@ -144,7 +144,7 @@ const reserveMin = 4 << 20
 // reserve asks for the memory of a large string or table.
 func (r *run) reserve(bytes int) {
 	if bytes >= reserveMin {
-		r.mayGoOn(int64(bytes))
+		r.checkStop(int64(bytes))
 		r.boundMemory(int64(bytes))
 	}
 }
@@ -270,7 +270,7 @@ func (th *thread) callLua(cl *closure, args []value) []value {
 	for {
 		p := cl.proto
 		if th.r.depth+p.weight > maxDepth {
-			th.throw("stack overflow")
+			th.fail("stack overflow")
 		}
 		th.r.depth += p.weight
 		th.depth += p.weight
@@ -347,7 +347,7 @@ func (th *thread) callback(fn value, args ...value) []value {
 
 func (th *thread) enterGo() {
 	if th.r.nested >= maxNested {
-		th.throw("C stack overflow")
+		th.fail("C stack overflow")
 	}
 	th.r.charge(callbackCost)
 	th.r.nested++
@@ -364,7 +364,7 @@ func (th *thread) leaveGo() {
 // handle calls a metamethod and returns its first result.
 func (th *thread) handle(fn value, args ...value) value {
 	if th.r.nested >= maxNested {
-		th.throw("C stack overflow")
+		th.fail("C stack overflow")
 	}
 	th.r.nested++
 	th.nested++

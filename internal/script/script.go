@@ -15,7 +15,7 @@ type Host interface {
 	// Call runs a command. redis.call raises an error reply, redis.pcall returns it. cost is the price of the
 	// call in instructions, without that of arguments and reply.
 	Call(args [][]byte) (reply resp.Reply, cost int64)
-	// Allowed says whether the user of the script may run a command, and whether the command exists.
+	// Allowed reports whether the user of the script may run a command, and whether the command exists.
 	Allowed(args [][]byte) (allowed, known bool)
 	// Log writes a message of redis.log. The level is LogDebug or higher.
 	Log(level int, text string)
@@ -88,10 +88,10 @@ type Options struct {
 	// Stop is called regularly, and before the script takes much memory: more bytes. Its error ends the script, which
 	// can't catch it. It may be nil.
 	Stop func(more int64) error
-	// CountLoading: what a library does before its function is called is a part of the budget of each call.
+	// CountLoading charges each call of a function for the instructions that loading its library took.
 	CountLoading bool
-	// WrapInts: where Lua wants an int, it takes the lowest 32 bits of a number, as C does by way of a long. Otherwise all
-	// numbers that do not fit count as the lowest int.
+	// WrapInts converts a number to an int by taking its lowest 32 bits, as C does by way of a long. Without it, every number
+	// that does not fit becomes the smallest int.
 	WrapInts bool
 	// Used gets the number of instructions that the run has taken, with the cost of its calls: before each call, and at the
 	// end. It may be nil.

@@ -205,7 +205,7 @@ func (s *powers) count(key value) int {
 // rehash chooses new sizes of both parts. The array part gets the largest size at which it is more than half
 // full.
 func (t *table) rehash(r *run, extra value) {
-	r.chargeLook(len(t.array) + len(t.nodes))
+	r.chargeSlots(len(t.array) + len(t.nodes))
 	var nums powers
 	integers, total := 0, 1
 	for i := range t.array {
@@ -243,7 +243,7 @@ func (t *table) resize(r *run, array, hash int) {
 	}
 	r.charge(int64(max(0, array-len(t.array)) + (hash+len(t.nodes))*nodeCost))
 	if array != len(t.array) {
-		r.chargeLook(min(array, len(t.array)))
+		r.chargeSlots(min(array, len(t.array)))
 	}
 	if array > len(t.array) || hash > 0 {
 		r.reserve(array*placeBytes + hash*nodeBytes)
@@ -289,17 +289,17 @@ func (t *table) next(r *run, key value) (k, v value, more, found bool) {
 	start := i
 	for ; i < len(t.array); i++ {
 		if !t.array[i].isNil() {
-			r.chargeLook(i - start)
+			r.chargeSlots(i - start)
 			return number(float64(i + 1)), t.array[i], true, true
 		}
 	}
 	for i -= len(t.array); i < len(t.nodes); i++ {
 		if n := &t.nodes[i]; !n.val.isNil() {
-			r.chargeLook(i + len(t.array) - start)
+			r.chargeSlots(i + len(t.array) - start)
 			return n.key, n.val, true, true
 		}
 	}
-	r.chargeLook(i + len(t.array) - start)
+	r.chargeSlots(i + len(t.array) - start)
 	return nilValue, nilValue, false, true
 }
 

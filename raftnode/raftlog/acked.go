@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/atomicfile"
 )
@@ -18,10 +20,10 @@ const (
 	ackedFile = "ACKED" // in the log's directory
 	// The file has two records, which are written in turn. They share no sector and no page, so that the
 	// older one survives a write that a crash interrupts.
-	ackedPlace = 4096
-	ackedBytes = 2 * ackedPlace
-	// ackedSyncEvery is how often the file is synced, and so how much of it a power failure may take back.
-	ackedSyncEvery = 200 * time.Millisecond
+	ackedSlotBytes = 4096
+	ackedBytes     = 2 * ackedSlotBytes
+	// ackedSyncInterval is how often the file is synced, and so bounds the age of the records that a power failure may lose.
+	ackedSyncInterval = 200 * time.Millisecond
 )
 
 // acknowledgement says how far the log is durable, and thus what may have been acknowledged.
@@ -32,19 +34,21 @@ type acknowledgement struct {
 	walBytes   int64  // how much of it is durable
 }
 
-// acked is a file that records what is durable before the acknowledgement is sent. A write-ahead log alone
+// ackFile is a file that records what is durable before the acknowledgement is sent. A write-ahead log alone
 // can't show that its last record is missing: a record that was cut off, overwritten or damaged looks like
 // one that was never completed.
 //
 // The file is not synced with each record, which would cost as much as the sync of the log. It loses nothing
-// if the process is killed, and at most the records of ackedSyncEvery in a power failure. It never claims
+// if the process is killed, and at most the records of ackedSyncInterval in a power failure. It never claims
 // more than the log has on disk. See ADR 10.
-type acked struct {
+type ackFile struct {
+	synced func() (wal uint64, bytes int64) // returns how far the write-ahead log is durable
+
 	mu    sync.Mutex
 	file  vfs.File
 	seq   uint64
 	now   acknowledgement
-	room  []byte // buffer for the record
+	buf   []byte // for encoding a record
 	dirty bool
 	err   error // the first failure; afterwards the content of the file is unknown
 	stop  chan struct{}
@@ -65,12 +69,12 @@ func readAcked(fs vfs.FS, dir string) (a acknowledgement, seq uint64, ok bool, e
 		return a, 0, false, &DamageError{Path: path, Offset: int64(min(len(data), ackedBytes)),
 			Detail: fmt.Sprintf("it has %d bytes instead of %d", len(data), ackedBytes)}
 	}
-	for place := 0; place < ackedBytes; place += ackedPlace {
-		if b, n, valid := decodeAcked(data[place:]); valid && n >= seq {
+	for slot := 0; slot < ackedBytes; slot += ackedSlotBytes {
+		if b, n, valid := decodeAcked(data[slot:]); valid && n >= seq {
 			a, seq, ok = b, n, true
 		}
 	}
-	if !ok && (isNewerAcked(data) || isNewerAcked(data[ackedPlace:])) {
+	if !ok && (isNewerAcked(data) || isNewerAcked(data[ackedSlotBytes:])) {
 		return a, 0, false, fmt.Errorf("%s was written by a newer version", path)
 	}
 	if !ok {
@@ -91,18 +95,40 @@ func createAcked(fs vfs.FS, dir string, now acknowledgement) error {
 }
 
 // openAcked continues an existing file.
-func openAcked(fs vfs.FS, dir string, now acknowledgement, seq uint64) (*acked, error) {
+func openAcked(fs vfs.FS, dir string, now acknowledgement, seq uint64, synced func() (uint64, int64)) (*ackFile, error) {
 	f, err := fs.OpenReadWrite(fs.PathJoin(dir, ackedFile), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, err
 	}
-	a := &acked{file: f, seq: seq, now: now, stop: make(chan struct{}), done: make(chan struct{})}
+	a := &ackFile{synced: synced, file: f, seq: seq, now: now, stop: make(chan struct{}), done: make(chan struct{})}
 	go a.runSync()
 	return a, nil
 }
 
-// note changes the last acknowledgement and writes it. If sync is true, it is durable afterwards.
-func (a *acked) note(sync bool, change func(*acknowledgement)) error {
+// advance records what the log now has on disk. A zero end, and an empty or nil hard state, mean no change.
+func (a *ackFile) advance(end Position, hard *pb.HardState) error {
+	return a.write(false, func(now *acknowledgement) {
+		if !end.Before(now.last) {
+			now.last = end
+		}
+		if hard != nil && !raft.IsEmptyHardState(hard) {
+			now.term, now.vote = hard.GetTerm(), hard.GetVote()
+		}
+		now.wal, now.walBytes = a.synced()
+	})
+}
+
+// retreat prepares a write that moves the end of the log to end; zero means that the end does not move. If raft replaces the
+// end of the log by older entries, the record must be lowered durably before they are written.
+func (a *ackFile) retreat(end Position) error {
+	if end == (Position{}) || !end.Before(a.last()) {
+		return nil
+	}
+	return a.write(true, func(now *acknowledgement) { now.last = end })
+}
+
+// write changes the last acknowledgement and writes a record of it. If sync is true, the record is durable afterwards.
+func (a *ackFile) write(sync bool, change func(*acknowledgement)) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.err != nil {
@@ -110,8 +136,8 @@ func (a *acked) note(sync bool, change func(*acknowledgement)) error {
 	}
 	change(&a.now)
 	a.seq++
-	a.room = appendAcked(a.room[:0], a.now, a.seq)
-	_, err := a.file.WriteAt(a.room, int64(a.seq%2)*ackedPlace)
+	a.buf = appendAcked(a.buf[:0], a.now, a.seq)
+	_, err := a.file.WriteAt(a.buf, int64(a.seq%2)*ackedSlotBytes)
 	if err == nil && sync {
 		err = a.file.SyncData()
 	}
@@ -120,7 +146,7 @@ func (a *acked) note(sync bool, change func(*acknowledgement)) error {
 }
 
 // failed remembers an error. The caller holds a.mu.
-func (a *acked) failed(err error) error {
+func (a *ackFile) failed(err error) error {
 	if err != nil && a.err == nil {
 		a.err = fmt.Errorf("note what is acknowledged: %w", err)
 	}
@@ -128,16 +154,16 @@ func (a *acked) failed(err error) error {
 }
 
 // last returns the recorded position.
-func (a *acked) last() Position {
+func (a *ackFile) last() Position {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.now.last
 }
 
 // runSync syncs the file regularly.
-func (a *acked) runSync() {
+func (a *ackFile) runSync() {
 	defer close(a.done)
-	ticker := time.NewTicker(ackedSyncEvery)
+	ticker := time.NewTicker(ackedSyncInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -161,7 +187,7 @@ func (a *acked) runSync() {
 	}
 }
 
-func (a *acked) close() error {
+func (a *ackFile) close() error {
 	close(a.stop)
 	<-a.done
 	return errors.Join(a.file.Sync(), a.file.Close())
@@ -181,7 +207,7 @@ func appendAcked(dst []byte, a acknowledgement, seq uint64) []byte {
 	return b
 }
 
-// isNewerAcked says whether a record begins as one of this version does, but with a higher number.
+// isNewerAcked reports whether a record begins as one of this version does, but with a higher number.
 func isNewerAcked(b []byte) bool {
 	last := len(ackedMagic) - 1
 	return string(b[:last]) == ackedMagic[:last] && b[last] > ackedMagic[last] && b[last] <= '9'
@@ -198,7 +224,7 @@ func decodeAcked(b []byte) (a acknowledgement, seq uint64, ok bool) {
 	return a, seq, ok
 }
 
-// Before says whether a log that ends at p is older than one that ends at q, in raft's order of logs.
+// Before reports whether a log that ends at p is older than one that ends at q, in raft's order of logs.
 func (p Position) Before(q Position) bool {
 	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
 }

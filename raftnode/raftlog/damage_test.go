@@ -20,6 +20,7 @@ var damageCount = flag.Int("log.damage", 5, "places that are damaged in each fil
 // TestLogDamage damages one file at a time of a log whose process was killed after rotations, reuse of files,
 // and flushes. Open must refuse the log, or the log must have everything that was acknowledged.
 func TestLogDamage(t *testing.T) {
+	skipIfShort(t)
 	rng := newRand(t)
 	fs := vfs.NewCrashableMem()
 	var terms []uint64
@@ -150,4 +151,12 @@ func overwrite(fs vfs.FS, path string, data []byte) error {
 	}
 	_, err = f.Write(data)
 	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// skipIfShort keeps a test out of the runs with the race detector, which slows the copying of files twentyfold.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("slow, and not about concurrency")
+	}
 }

@@ -15,7 +15,7 @@ import (
 //	                            -> term varint | type 1 + inParts | length varint
 //	group | keyEntry | index 8 | part 4  -> a part of the data
 //
-// For inWAL see pieces.go. Entries in parts are only read.
+// For inWAL see pieces.go. Entries in parts come from older releases, and are no longer written.
 const (
 	entryKeyLen = 10
 	partKeyLen  = entryKeyLen + 4
@@ -38,11 +38,11 @@ func putEntryKey(dst []byte, index uint64) []byte {
 	return dst
 }
 
-// addEntry adds the row of an entry to a batch. The row has the data, unless they were written from a place on.
-func addEntry(b *pebble.Batch, e *pb.Entry, from walPlace) error {
-	var room [1 + 4*binary.MaxVarintLen64]byte
-	head, data := binary.AppendUvarint(room[:0], e.GetTerm()), e.GetData()
-	if from == (walPlace{}) {
+// addEntry adds the row of an entry to a batch. The row has the data, unless from says where they are in the write-ahead log.
+func addEntry(b *pebble.Batch, e *pb.Entry, from walPosition) error {
+	var buf [1 + 4*binary.MaxVarintLen64]byte
+	head, data := binary.AppendUvarint(buf[:0], e.GetTerm()), e.GetData()
+	if from == (walPosition{}) {
 		head = append(head, byte(e.GetType()))
 	} else {
 		head = binary.AppendUvarint(append(head, byte(e.GetType())|inWAL), uint64(len(data)))
@@ -55,8 +55,8 @@ func addEntry(b *pebble.Batch, e *pb.Entry, from walPlace) error {
 }
 
 // readEntry returns a copy of the entry at which an iterator stands, and moves it to the entry's last row. If the data are
-// in a write-ahead log, it also returns from where on.
-func readEntry(it *pebble.Iterator, pieces *pieceReader) (e *pb.Entry, from walPlace, err error) {
+// in a write-ahead log, it also returns their position.
+func readEntry(it *pebble.Iterator, pieces *pieceReader) (e *pb.Entry, from walPosition, err error) {
 	key, value := it.Key(), it.Value()
 	term, n := binary.Uvarint(value)
 	if len(key) != entryKeyLen || n <= 0 || len(value) <= n {
@@ -100,7 +100,7 @@ func (l *Log) removeParts(it *pebble.Iterator) error {
 	if !it.SeekGE(end) {
 		return it.Error()
 	}
-	return l.db.DeleteRange(end, logKey(keyEntry+1), pebble.NoSync)
+	return l.store.db.DeleteRange(end, logKey(keyEntry+1), pebble.NoSync)
 }
 
 // decodeVarints decodes numbers from the front of b. It returns false if b is too short.

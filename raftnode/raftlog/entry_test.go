@@ -92,9 +92,9 @@ func TestParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	index := InitialPosition.Index + 1
-	err = errors.Join(log.Bootstrap(), log.set(entryKey(index), []byte{1, inParts, 6}),
-		log.set(append(entryKey(index), 0, 0, 0, 0), []byte("abc")), log.set(append(entryKey(index), 0, 0, 0, 1), []byte("def")),
-		log.set(append(entryKey(index+1), 0, 0, 0, 0), []byte("lost")))
+	err = errors.Join(log.Bootstrap(), log.store.set(entryKey(index), []byte{1, inParts, 6}),
+		log.store.set(append(entryKey(index), 0, 0, 0, 0), []byte("abc")), log.store.set(append(entryKey(index), 0, 0, 0, 1), []byte("def")),
+		log.store.set(append(entryKey(index+1), 0, 0, 0, 0), []byte("lost")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,12 +129,12 @@ func TestAppliedEntriesLeaveTheMemory(t *testing.T) {
 		if err := log.Append(nil, []*pb.Entry{long}, true); err != nil {
 			t.Fatal(err)
 		}
-		if len(log.tail) != 1 {
-			t.Fatalf("%d entries are in memory before the last one is applied", len(log.tail))
+		if len(log.tail.entries) != 1 {
+			t.Fatalf("%d entries are in memory before the last one is applied", len(log.tail.entries))
 		}
 		log.Applied(index + i)
-		if len(log.tail) != 0 || log.tailBytes != 0 {
-			t.Errorf("%d entries with %d bytes are in memory", len(log.tail), log.tailBytes)
+		if len(log.tail.entries) != 0 || log.tail.bytes != 0 {
+			t.Errorf("%d entries with %d bytes are in memory", len(log.tail.entries), log.tail.bytes)
 		}
 	}
 	if got, err := log.Entries(index, index+2, math.MaxUint64); err != nil || len(got) != 2 || len(got[1].GetData()) != 2<<20 {

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// A write-ahead log that Pebble is done with gets another suffix if entries have their data in it. Pebble ignores
-	// such files. The change need not be durable, since both names are looked for.
+	// When Pebble no longer needs a write-ahead log that still holds entry data, the file is renamed to keptSuffix.
+	// Pebble ignores such files. The rename need not be durable, because open tries both names.
 	walSuffix, keptSuffix = ".log", ".kept"
-	// Files whose entries are truncated wait to be overwritten, which costs less than growing a file: as many as were filled
-	// between the last two snapshots, within these limits.
+	// Files whose entries are truncated are recycled, because overwriting a file costs less than growing one. The log keeps
+	// as many as it has filled between the last two snapshots, within these limits.
 	spareWALs, spareWALsMax = 5, 17
 )
 
@@ -33,7 +33,7 @@ type keptWALs struct {
 	files  []uint64 // the numbers of those with keptSuffix, ascending
 }
 
-// walUse says that the data of entries up to an index begin in a write-ahead log.
+// walUse pairs the number of a write-ahead log with the highest index of an entry whose data begins in that file.
 type walUse struct {
 	number, last uint64
 }
@@ -61,8 +61,8 @@ func (k *keptWALs) path(number uint64, suffix string) string {
 	return k.fs.PathJoin(k.dir, fmt.Sprintf("%06d%s", number, suffix))
 }
 
-// begun notes the file that Pebble writes from now on.
-func (k *keptWALs) begun(f *walFile) {
+// setNewest records the file that Pebble writes from now on.
+func (k *keptWALs) setNewest(f *walFile) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.newest = f
@@ -74,16 +74,16 @@ func (k *keptWALs) newestBytes() int64 {
 	return k.newest.written.Load()
 }
 
-// use is called before the data of an entry are written. It returns a place that is not after them.
-func (k *keptWALs) use(index uint64) walPlace {
+// use is called before the data of an entry are written. It returns a position at or before those data.
+func (k *keptWALs) use(index uint64) walPosition {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.addUse(k.newest.number, index)
-	return walPlace{k.newest.number, uint64(max(k.newest.written.Load()-1, 0) / walBlock)}
+	return walPosition{k.newest.number, uint64(max(k.newest.written.Load()-1, 0) / walBlock)}
 }
 
-// found is use for an entry that the log had when it was opened.
-func (k *keptWALs) found(from walPlace, index uint64) {
+// found records the location of an existing entry's data while the log is being opened.
+func (k *keptWALs) found(from walPosition, index uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.addUse(from.number, index)
@@ -97,7 +97,7 @@ func (k *keptWALs) addUse(number, index uint64) {
 	}
 }
 
-// firstNeeded returns the number from which on files must be kept.
+// firstNeeded returns the number of the oldest file that must be kept.
 func (k *keptWALs) firstNeeded() uint64 {
 	switch {
 	case !k.known:
@@ -108,7 +108,7 @@ func (k *keptWALs) firstNeeded() uint64 {
 	return k.uses[0].number
 }
 
-// frees returns how many files release would let go of.
+// frees returns how many files release would free.
 func (k *keptWALs) frees(truncated uint64) (files int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -118,7 +118,7 @@ func (k *keptWALs) frees(truncated uint64) (files int) {
 	return files
 }
 
-// release lets go of the files of entries that are durably truncated, and removes all but some spare ones.
+// release frees the files of entries that are durably truncated. It keeps up to spare of them for recycling, and removes the rest.
 func (k *keptWALs) release(truncated uint64, spare int) (err error) {
 	k.mu.Lock()
 	for k.known = true; len(k.uses) > 0 && k.uses[0].last <= truncated; {
@@ -134,8 +134,8 @@ func (k *keptWALs) release(truncated uint64, spare int) (err error) {
 	return err
 }
 
-// keep is called before Pebble removes or overwrites a write-ahead log. It returns true if the file is needed, and has
-// another name now.
+// keep is called before Pebble removes or overwrites a write-ahead log. It returns true if the file is still needed, in
+// which case keep has renamed it.
 func (k *keptWALs) keep(number uint64) (bool, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -163,9 +163,9 @@ func (k *keptWALs) takeSpare() string {
 	return k.path(number, keptSuffix)
 }
 
-// open opens a write-ahead log under the name that it has.
+// open opens a write-ahead log under whichever suffix it has.
 func (k *keptWALs) open(number uint64) (f vfs.File, path string, err error) {
-	for _, suffix := range []string{walSuffix, keptSuffix} { // in the order of the change
+	for _, suffix := range []string{walSuffix, keptSuffix} { // this order cannot miss a file that is being renamed
 		path = k.path(number, suffix)
 		if f, err = k.fs.Open(path); !errors.Is(err, os.ErrNotExist) {
 			return f, path, err

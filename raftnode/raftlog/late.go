@@ -5,73 +5,101 @@ import (
 	"errors"
 	"os"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/atomicfile"
 )
 
-// A log may be synced late. Append then returns when the operating system has the entries, so that the end of the
-// process loses nothing, and a power failure what came after the last Sync. While that may happen, a file beside the
-// log says since which start of the machine. If it is there after another one, the end of the log may be missing. See
-// ADR 25.
+// A log may be synced late, which means that its syncs are deferred (appendfsync everysec). Append then returns as soon
+// as the operating system has the entries. A crash of the process loses nothing, but a power failure may lose
+// everything after the last Sync. See ADR 25.
 
-// unsyncedFile is the name of that file in the log's directory.
-const unsyncedFile = "UNSYNCED"
+// unsyncedMarker is a file that exists while the log is synced late, and holds the boot id of the machine. If Open
+// finds the marker of an earlier boot, the end of the log may be missing.
+type unsyncedMarker struct {
+	fs   vfs.FS
+	dir  string
+	boot string
+}
 
-// SyncLate says whether Append may leave syncs to Sync. When it returns without an error after late = false, everything
-// that was written is durable.
+func (m unsyncedMarker) path() string { return m.fs.PathJoin(m.dir, "UNSYNCED") }
+
+// write durably creates the marker. An empty boot id matches no boot.
+func (m unsyncedMarker) write(boot string) error {
+	return atomicfile.WriteIn(m.fs, m.path(), []byte(boot), func() error { return nil })
+}
+
+// read reports whether the marker exists, and whether a power failure may have cut off the end of the log.
+func (m unsyncedMarker) read() (exists, lost bool, err error) {
+	boot, err := atomicfile.ReadIn(m.fs, m.path())
+	if errors.Is(err, os.ErrNotExist) {
+		return false, false, nil
+	}
+	return err == nil, m.boot == "" || string(boot) != m.boot, err
+}
+
+func (m unsyncedMarker) remove() error {
+	if err := m.fs.Remove(m.path()); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(m.fs, m.dir)
+}
+
+// SyncLate sets whether Append may leave syncs to Sync. After SyncLate(false) has succeeded, all earlier writes are durable.
 func (l *Log) SyncLate(late bool) error {
 	switch {
-	case late == l.syncs.late.Load():
+	case late == l.store.syncs.late.Load():
 		return nil
 	case late:
-		if err := noteBoot(l.fs, l.dir, l.boot); err != nil {
+		if err := l.unsynced.write(l.unsynced.boot); err != nil {
 			return err
 		}
 		l.NoteLate()
-		l.syncs.late.Store(true)
+		l.store.syncs.late.Store(true)
 		return nil
 	}
-	l.syncs.urgent.Add(1) // from now on nothing is late; a failure still counts as one
-	defer l.syncs.urgent.Add(-1)
+	l.store.syncs.urgent.Add(1) // new writes are synced at once, but a failed sync still marks earlier ones as lost
+	defer l.store.syncs.urgent.Add(-1)
 	if err := l.Sync(); err != nil {
 		return err
 	}
-	l.syncs.late.Store(false)
-	return l.removeBoot()
+	l.store.syncs.late.Store(false)
+	return l.unsynced.remove()
 }
 
-// NoteLate says that nodes of the cluster may have synced their logs late once. See EverLate.
-func (l *Log) NoteLate() { l.syncs.ever.Store(true) }
+// NoteLate records that nodes of the cluster may have synced their logs late at some time. See EverLate.
+func (l *Log) NoteLate() { l.store.syncs.ever.Store(true) }
 
-// EverLate says whether the nodes may have synced their logs late, so that a majority may have lost what this one has.
-func (l *Log) EverLate() bool { return l.syncs.ever.Load() }
+// EverLate reports whether the nodes may have synced their logs late, so that a majority may have lost entries that this log has.
+func (l *Log) EverLate() bool { return l.store.syncs.ever.Load() }
 
-// SyncsLate says whether Append may leave syncs to Sync.
-func (l *Log) SyncsLate() bool { return l.syncs.late.Load() }
+// SyncsLate reports whether Append may leave syncs to Sync.
+func (l *Log) SyncsLate() bool { return l.store.syncs.late.Load() }
 
-// Unsynced says whether there is anything for Sync to do.
-func (l *Log) Unsynced() bool { return l.syncs.pending() }
+// Unsynced reports whether any write waits for Sync.
+func (l *Log) Unsynced() bool { return l.store.syncs.pending() }
+
+// Synced returns the index of the last entry whose sync is known to have ended.
+func (l *Log) Synced() uint64 { return l.acked.last().Index }
 
 // Sync makes durable what was written before the call. It is safe to call concurrently with all other methods but Close.
 func (l *Log) Sync() error {
-	l.noting.Lock()
-	defer l.noting.Unlock()
+	l.ackMu.Lock()
+	defer l.ackMu.Unlock()
 	end := Position{Index: l.lastIndex()}
 	var err error
 	if end.Term, err = l.Term(end.Index); err != nil {
 		return err
 	}
-	if err := l.syncs.sync(); err != nil {
+	if err := l.store.syncs.sync(); err != nil {
 		return err
 	}
-	return l.acknowledge(end, nil)
+	return l.acked.advance(end, nil)
 }
 
-// Incomplete returns 0 if the log has everything that this node has acknowledged. Otherwise a power failure may have taken
-// its end, and the log is complete as soon as it has an entry of the returned term or a later one.
+// Incomplete returns 0 if the log has everything that this node has acknowledged. Otherwise a power failure may have
+// cut off its end, and the log is complete as soon as it has an entry of the returned term or a later one.
 //
 // The lost entries came from the leader of the term in which the power failed, since a new term is always synced, and with
 // it all that was written before. A later leader has what was committed until then.
@@ -91,9 +119,9 @@ func (l *Log) Incomplete() (until uint64) {
 	return 0
 }
 
-// AcceptEnd durably takes the log for complete, whatever a power failure has taken.
+// AcceptEnd durably declares the log complete, even if a power failure has cut off its end.
 func (l *Log) AcceptEnd() error {
-	if err := l.set(logKey(keyLost), binary.BigEndian.AppendUint64(nil, 0)); err != nil {
+	if err := l.store.set(logKey(keyLost), binary.BigEndian.AppendUint64(nil, 0)); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -102,17 +130,8 @@ func (l *Log) AcceptEnd() error {
 	return nil
 }
 
-// lateSyncs says whether the log was synced late and not closed, and whether a power failure may have taken its end.
-func (opts *Options) lateSyncs() (late, lost bool, err error) {
-	boot, err := atomicfile.ReadIn(opts.FS, opts.FS.PathJoin(opts.Dir, unsyncedFile))
-	if errors.Is(err, os.ErrNotExist) {
-		return false, false, nil
-	}
-	return err == nil, opts.Boot == "" || string(boot) != opts.Boot, err
-}
-
 // cutEnd removes what follows the end of the newest write-ahead log. A power failure may have kept a later part of it and
-// lost an earlier one. Pebble would take that for damage, since it has noted more as synced than there was.
+// lost an earlier one. Pebble would report that as damage, since its chunks claim syncs that were skipped.
 func cutEnd(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -134,60 +153,24 @@ func cutEnd(fs vfs.FS, dir string) error {
 	return cut(fs, path, end)
 }
 
-// resume continues a log that was synced late and not closed. Pebble has made durable what it has read.
-func (l *Log) resume(lost bool) error {
-	if lost {
-		if err := l.forget(); err != nil {
-			return err
-		}
-	}
-	return l.removeBoot()
-}
-
-// forget notes that the end of the log may be missing. It also begins another term. The leader of the present one believes
-// that this node has entries which are lost, and would never send them again.
-func (l *Log) forget() error {
+// markIncomplete records that the end of the log may be missing. It also begins a new term, because the leader of the current
+// term believes that this node has the lost entries, and would never send them again.
+func (l *Log) markIncomplete() error {
 	hard, _, _ := l.InitialState() // it never fails
 	hard = &pb.HardState{Term: new(hard.GetTerm() + 1), Vote: new(uint64(0)), Commit: new(hard.GetCommit())}
 	until := l.Incomplete()
-	if until == 0 { // otherwise nothing was added since the last time: the beginning of a term would be there
+	if until == 0 { // otherwise the log is still incomplete from an earlier failure, and that bound holds
 		until = hard.GetTerm()
 	}
-	b := l.db.NewBatch()
+	b := l.store.db.NewBatch()
 	defer b.Close()
 	err := errors.Join(b.Set(logKey(keyHardState), encodeHardState(hard), nil),
-		b.Set(logKey(keyLost), binary.BigEndian.AppendUint64(nil, until), nil), l.commit(b))
+		b.Set(logKey(keyLost), binary.BigEndian.AppendUint64(nil, until), nil), l.store.commit(b))
 	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	l.hard, l.lostUntil = hard, until
 	l.mu.Unlock()
-	return l.acknowledge(Position{}, hard)
-}
-
-// noteBoot durably notes since which start of the machine the log is synced late.
-func noteBoot(fs vfs.FS, dir, boot string) error {
-	return atomicfile.WriteIn(fs, fs.PathJoin(dir, unsyncedFile), []byte(boot), func() error { return nil })
-}
-
-func (l *Log) removeBoot() error {
-	if err := l.fs.Remove(l.fs.PathJoin(l.dir, unsyncedFile)); err != nil {
-		return err
-	}
-	return atomicfile.SyncDir(l.fs, l.dir)
-}
-
-// commit makes a batch durable, and with it everything that was written before.
-func (l *Log) commit(b *pebble.Batch) error {
-	l.syncs.urgent.Add(1)
-	defer l.syncs.urgent.Add(-1)
-	return b.Commit(pebble.Sync)
-}
-
-// set is commit for a single row.
-func (l *Log) set(key, value []byte) error {
-	l.syncs.urgent.Add(1)
-	defer l.syncs.urgent.Add(-1)
-	return l.db.Set(key, value, pebble.Sync)
+	return l.acked.advance(Position{}, hard)
 }

@@ -43,7 +43,11 @@ func TestLateSyncs(t *testing.T) {
 	rng := newRand(t)
 	fs, boot, powerCuts := vfs.NewCrashableMem(), 1, 0
 	want := lateLog{terms: []uint64{raftlog.InitialPosition.Term}, synced: 1, term: raftlog.InitialPosition.Term}
-	for run := range 80 {
+	runs := 80
+	if testing.Short() {
+		runs = 15
+	}
+	for run := range runs {
 		log := openOnBoot(t, fs, fmt.Sprint(boot))
 		if run == 0 {
 			if err := log.Bootstrap(); err != nil {

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -36,7 +36,7 @@ const (
 // engine and one sync.
 const logGroup = 1
 
-// Position is a place in the log.
+// Position identifies a log entry by its index and term.
 type Position struct {
 	Index, Term uint64
 }
@@ -48,43 +48,30 @@ var InitialPosition = Position{Index: 1, Term: 1}
 // Log is the durable log of one Raft group: raft.Storage on a Pebble engine of its own. The newest entries
 // are also in memory, for followers and the applier. The appender writes the log while the loop reads it.
 type Log struct {
-	db       *pebble.DB
-	dir      string
-	tailMax  int64
-	deadMax  int64 // bytes of truncated entries on the disk from which on Compact frees them
-	walMax   int64 // bytes from which on a write-ahead log is full
-	snapshot func() (*pb.Snapshot, error)
+	store    *store
+	acked    *ackFile
 	kept     *keptWALs
-	acked    *acked
-	syncs    *walSyncs
-	fs       vfs.FS
-	boot     string
+	pieces   pieceWriter
+	notes    *notes
+	unsynced unsyncedMarker
 
-	allowPieces  atomic.Bool  // see AllowPieces
-	beforePieces func() error // nil once it was called
+	compactAt int64 // Compact always frees truncated entries that take this many bytes on disk
+	snapshot  func() (*pb.Snapshot, error)
+	conf      *pb.ConfState
 
 	acceptLoss bool
-	damaged    []uint64 // entries without their data, if that loss is accepted: see Recover
-	conf       *pb.ConfState
+	damaged    []uint64 // indexes of entries that have lost their data, if acceptLoss is set: see Recover
 
-	noting sync.Mutex // held while the end of the log is noted as durable, and while it may retreat
-
-	metering sync.Mutex // held while the engine's metrics are read, and while it is closed
-	gone     bool
+	ackMu sync.Mutex // orders writes that move the durable end of the log with their records in acked
 
 	mu        sync.Mutex
 	hard      *pb.HardState
 	truncated Position // the entry before the first one
 	last      uint64   // truncated.Index if the log is empty
-	tail      []*pb.Entry
-	tailBytes int64
+	tail      tailCache
 	size      logSize
-	peers     map[uint64]uint64
-	corrupt   string
-	copied    string
-	lostUntil uint64 // see Incomplete
-	removed   bool
-	closed    bool
+	changes   []uint64 // see Changes; it may include indexes that were removed from either end of the log
+	lostUntil uint64   // see Incomplete
 }
 
 var _ raft.Storage = (*Log)(nil)
@@ -103,14 +90,14 @@ type Options struct {
 	Expect Expect
 	// AcceptLoss lets Open accept a log that has lost acknowledged entries.
 	AcceptLoss bool
-	// Boot identifies the time since the machine has started. "" means that nothing does. See SyncLate.
+	// Boot is the boot id of the machine, or "" if there is none. See SyncLate.
 	Boot string
 	// Failed is called when Pebble meets damage or an error in the background. It may be nil.
 	Failed func(error)
 	// Stall is called when Pebble begins to block writers, and when it stops. It may be nil.
 	Stall func(begins bool)
-	// BeforePieces is called by Append before it may write pieces for the first time: see AllowPieces. It has to keep builds
-	// away that know none. They would remove the files with the data, even if they then refuse to start. It may be nil.
+	// BeforePieces is called by Append before it first writes pieces: see AllowPieces. It must keep older builds from opening
+	// the directory, because they would remove the files with the pieces even if they then refused to start. It may be nil.
 	BeforePieces func() error
 }
 
@@ -120,11 +107,11 @@ type Expect int
 // The values of Expect.
 const (
 	ExpectNothing Expect = iota // if there is no log, a new one is created
-	ExpectLog                   // a log, even one from before acknowledgements were noted
-	ExpectNote                  // a log with a note of the acknowledged position
+	ExpectLog                   // a log, with or without the file ACKED
+	ExpectNote                  // a log with the file ACKED
 )
 
-// Empty says whether the log was never bootstrapped.
+// Empty reports whether the log was never bootstrapped.
 func (l *Log) Empty() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,7 +121,7 @@ func (l *Log) Empty() bool {
 // Bootstrap writes the initial log of every node of a new cluster.
 func (l *Log) Bootstrap() error { return l.Reset(InitialPosition) }
 
-// BootstrapEmpty writes the initial log of a node that joins a cluster. It ends before every other log, so
+// BootstrapEmpty writes the initial log of a node that joins a cluster. This log is shorter than any other, so
 // that the node gets a snapshot first.
 func (l *Log) BootstrapEmpty() error {
 	return l.Append(&pb.HardState{Term: new(InitialPosition.Term), Vote: new(uint64(0)), Commit: new(uint64(0))}, nil, true)
@@ -145,25 +132,25 @@ func (l *Log) Attach(conf *pb.ConfState, snapshot func() (*pb.Snapshot, error)) 
 	l.conf, l.snapshot = conf, snapshot
 }
 
-// Clear durably replaces an entry by an empty one of the same term. It is for a log that nobody reads yet.
+// Clear durably replaces an entry by an empty one of the same term. It must be called before raft uses the log.
 func (l *Log) Clear(index uint64) error {
 	term, err := l.Term(index)
 	if err != nil {
 		return err
 	}
-	b := l.db.NewBatch()
+	b := l.store.db.NewBatch()
 	defer b.Close()
 	err = errors.Join(b.DeleteRange(entryKey(index), entryKey(index+1), nil),
-		addEntry(b, &pb.Entry{Term: &term, Index: &index, Type: pb.EntryNormal.Enum()}, walPlace{}),
-		l.commit(b))
+		addEntry(b, &pb.Entry{Term: &term, Index: &index, Type: pb.EntryNormal.Enum()}, walPosition{}),
+		l.store.commit(b))
 	if err != nil {
 		return fmt.Errorf("clear log entry %d: %w", index, err)
 	}
-	return l.acknowledge(Position{}, nil)
+	return l.acked.advance(Position{}, nil)
 }
 
 // AllowPieces lets the data of entries stay in the write-ahead log: see pieces.go. The first release can't read them there.
-func (l *Log) AllowPieces() { l.allowPieces.Store(true) }
+func (l *Log) AllowPieces() { l.pieces.allowed.Store(true) }
 
 // Append writes entries, and the hard state unless it is empty. The entries replace those with the same and
 // with higher indexes. Without sync, a log that is synced late is durable only after the next Sync.
@@ -173,9 +160,9 @@ func (l *Log) Append(hard *pb.HardState, entries []*pb.Entry, sync bool) error {
 		size += EntrySize(e)
 	}
 	replaces := len(entries) > 0 && entries[0].GetIndex() <= last // a new leader replaces uncommitted entries
-	b := l.db.NewBatch(pebble.WithMaxRetainedSizeBytes(batchBytes))
+	b := l.store.db.NewBatch(pebble.WithMaxRetainedSizeBytes(batchBytes))
 	defer b.Close()
-	places, err := l.addPieces(b, entries)
+	places, err := l.pieces.write(b, entries)
 	if err != nil {
 		return fmt.Errorf("append to log: %w", err)
 	}
@@ -201,9 +188,9 @@ func (l *Log) Append(hard *pb.HardState, entries []*pb.Entry, sync bool) error {
 	if n := len(entries); n > 0 {
 		end = Position{entries[n-1].GetIndex(), entries[n-1].GetTerm()}
 	}
-	if sync = sync || replaces || !l.syncs.late.Load(); sync {
-		l.noting.Lock()
-		defer l.noting.Unlock()
+	if sync = sync || replaces || !l.store.syncs.late.Load(); sync {
+		l.ackMu.Lock()
+		defer l.ackMu.Unlock()
 	}
 	if err := l.write(b, end, hard, sync); err != nil {
 		return err
@@ -218,12 +205,31 @@ func (l *Log) Append(hard *pb.HardState, entries []*pb.Entry, sync bool) error {
 			l.size.cutEnd(first - 1)
 		}
 		l.size.add(entries[n-1].GetIndex(), size)
+		l.trackChanges(entries)
+		l.tail.append(entries)
+		l.last = end.Index
 	}
-	l.extendTail(entries)
 	return nil
 }
 
-// write writes a batch after which the log ends at end, or where it did if that is zero. With sync, the caller holds noting.
+// trackChanges records which of the appended entries change the membership. The caller holds mu.
+func (l *Log) trackChanges(entries []*pb.Entry) {
+	l.changes = slices.DeleteFunc(l.changes, func(i uint64) bool { return i <= l.truncated.Index || i >= entries[0].GetIndex() })
+	for _, e := range entries {
+		if e.GetType() == pb.EntryConfChange {
+			l.changes = append(l.changes, e.GetIndex())
+		}
+	}
+}
+
+// Changes returns the indexes of the entries after an index that change the members, in ascending order.
+func (l *Log) Changes(after uint64) []uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(l.changes), func(i uint64) bool { return i <= max(after, l.truncated.Index) || i > l.last })
+}
+
+// write commits a batch. end is the new end of the log, or zero if the end does not move. If sync is set, the caller holds ackMu.
 func (l *Log) write(b *pebble.Batch, end Position, hard *pb.HardState, sync bool) error {
 	if !sync {
 		if err := failpoint.LogAppendAfter.After(b.Commit(pebble.Sync)); err != nil { // see walSyncs
@@ -231,85 +237,31 @@ func (l *Log) write(b *pebble.Batch, end Position, hard *pb.HardState, sync bool
 		}
 		return nil
 	}
-	if err := l.retreat(end); err != nil {
+	if err := l.acked.retreat(end); err != nil {
 		return err
 	}
-	if err := failpoint.LogAppendAfter.After(l.commit(b)); err != nil {
+	if err := failpoint.LogAppendAfter.After(l.store.commit(b)); err != nil {
 		return fmt.Errorf("append to log: %w", err)
 	}
-	return l.acknowledge(end, hard)
+	return l.acked.advance(end, hard)
 }
 
-// extendTail adds written entries to those in memory.
-func (l *Log) extendTail(entries []*pb.Entry) {
-	if len(entries) == 0 {
-		return
-	}
-	first := entries[0].GetIndex()
-	if n := len(l.tail); n > 0 {
-		if start := l.tail[0].GetIndex(); first <= start {
-			l.tail, l.tailBytes = nil, 0
-		} else if first <= l.last { // a new leader replaces uncommitted entries
-			for _, e := range l.tail[first-start:] {
-				l.tailBytes -= EntrySize(e)
-			}
-			l.tail = l.tail[: first-start : first-start]
-		}
-	}
-	l.tail = append(l.tail, entries...)
-	l.last = entries[len(entries)-1].GetIndex()
-	for _, e := range entries {
-		l.tailBytes += EntrySize(e)
-	}
-	l.boundTail(len(l.tail) - 1)
-}
-
-// boundTail removes entries from memory until the others keep to the limit, but at most so many.
-func (l *Log) boundTail(most int) {
-	drop := 0
-	for l.tailBytes > l.tailMax && drop < most {
-		l.tailBytes -= EntrySize(l.tail[drop])
-		drop++
-	}
-	l.dropTail(drop)
-}
-
-// Applied says that the entries up to an index are applied here. A long one then leaves the memory.
+// Applied reports that the entries up to an index are applied on this node, so that an oversized one can leave the cache.
 func (l *Log) Applied(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.tailBytes > l.tailMax && len(l.tail) > 0 && l.tail[0].GetIndex() <= index {
-		l.boundTail(min(int(index-l.tail[0].GetIndex())+1, len(l.tail)))
-	}
+	l.tail.evict(index+1, l.tail.limit)
 }
 
-// Release removes the entries before an index from memory, since nobody is expected to read them again.
+// Release drops the entries before an index from the cache, since nobody is expected to read them again.
 func (l *Log) Release(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cutTail(index)
+	l.tail.evict(index, 0)
 }
 
-func (l *Log) cutTail(index uint64) {
-	drop := 0
-	for ; drop < len(l.tail) && l.tail[drop].GetIndex() < index; drop++ {
-		l.tailBytes -= EntrySize(l.tail[drop])
-	}
-	l.dropTail(drop)
-}
-
-// dropTail removes the first n entries from memory. It also replaces the array once most of it is unused, so
-// that removed entries can be collected.
-func (l *Log) dropTail(n int) {
-	clear(l.tail[:n])
-	l.tail = l.tail[n:]
-	if cap(l.tail) > 2*len(l.tail)+1024 {
-		l.tail = append(make([]*pb.Entry, 0, len(l.tail)+256), l.tail...)
-	}
-}
-
-// Truncate removes the entries up to and including index. After a crash the log may be longer than needed, which does no
-// harm as long as their data are there. So the write is synced only before files are let go.
+// Truncate removes the entries up to and including index. A crash may undo the truncation, which is harmless as long as
+// the data of the entries still exist. The truncation is therefore synced only before files with such data are released.
 func (l *Log) Truncate(index uint64) error {
 	if err := l.removeFront(index); err != nil {
 		return err
@@ -318,9 +270,9 @@ func (l *Log) Truncate(index uint64) error {
 	if freed == 0 {
 		return nil
 	}
-	b := l.db.NewBatch()
+	b := l.store.db.NewBatch()
 	defer b.Close()
-	err := errors.Join(b.LogData(nil, nil), l.commit(b)) // Pebble does not sync for an empty batch
+	err := errors.Join(b.LogData(nil, nil), l.store.commit(b)) // Pebble does not sync for an empty batch
 	if err == nil {
 		err = l.kept.release(index, min(max(freed, spareWALs), spareWALsMax))
 	}
@@ -340,7 +292,7 @@ func (l *Log) removeFront(index uint64) error {
 	if index <= l.truncated.Index {
 		return nil
 	}
-	b := l.db.NewBatch()
+	b := l.store.db.NewBatch()
 	defer b.Close()
 	if err := failpoint.LogTruncateBefore.Err(); err != nil {
 		return fmt.Errorf("truncate log: %w", err)
@@ -351,7 +303,7 @@ func (l *Log) removeFront(index uint64) error {
 	if err = failpoint.LogTruncateAfter.After(err); err != nil {
 		return fmt.Errorf("truncate log: %w", err)
 	}
-	l.cutTail(index + 1)
+	l.tail.evict(index+1, 0)
 	l.truncated = Position{index, term}
 	if index >= l.last {
 		l.size.reset(index)
@@ -361,7 +313,7 @@ func (l *Log) removeFront(index uint64) error {
 	return nil
 }
 
-// DropSpares removes the files that wait to be overwritten: all, or those that only a very busy log needs.
+// DropSpares removes write-ahead logs that wait to be recycled: all of them, or those that only a very busy log needs.
 func (l *Log) DropSpares(all bool) error {
 	if all {
 		return l.kept.release(0, 0)
@@ -369,19 +321,19 @@ func (l *Log) DropSpares(all bool) error {
 	return l.kept.release(0, spareWALs)
 }
 
-// Compact frees the disk space of truncated entries if that is more than most bytes, and in any case if it is as much as
-// a busy log may have. Pebble leaves tables alone that hardly overlap others, as most tables of a log do.
-func (l *Log) Compact(ctx context.Context, most int64) error {
-	if most < spareWALsMax*l.walMax {
+// Compact frees the disk space of truncated entries if they take more than threshold bytes, or more than a busy log
+// accumulates between Pebble's own compactions. Pebble does not compact tables that hardly overlap, as most tables of a log do.
+func (l *Log) Compact(ctx context.Context, threshold int64) error {
+	if threshold < spareWALsMax*l.pieces.walBytes {
 		if err := l.DropSpares(true); err != nil {
 			return fmt.Errorf("compact log: %w", err)
 		}
 	}
-	tables := l.db.Metrics().Total().TablesSize
-	if tables-l.Bytes() < min(most, l.deadMax) {
+	tables := l.store.db.Metrics().Total().TablesSize
+	if tables-l.Bytes() < min(threshold, l.compactAt) {
 		return nil
 	}
-	if err := l.db.Compact(ctx, logKey(0), logKey(math.MaxUint8), false); err != nil {
+	if err := l.store.db.Compact(ctx, logKey(0), logKey(math.MaxUint8), false); err != nil {
 		return fmt.Errorf("compact log: %w", err)
 	}
 	return nil
@@ -394,61 +346,35 @@ func (l *Log) Bytes() int64 {
 	return l.size.bytes()
 }
 
+// BytesAfter is Bytes for the entries after an index.
+func (l *Log) BytesAfter(index uint64) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.size.after(index)
+}
+
 // KeptBytes returns the size of the log's files that Pebble's metrics leave out.
 func (l *Log) KeptBytes() int64 { return l.kept.bytes() }
 
 // Engine returns Pebble's metrics, or nil after Close.
-func (l *Log) Engine() *pebble.Metrics {
-	l.metering.Lock()
-	defer l.metering.Unlock()
-	if l.gone {
-		return nil
-	}
-	return l.db.Metrics()
-}
+func (l *Log) Engine() *pebble.Metrics { return l.store.metrics() }
 
 // Close closes the log. Afterwards only AdmitPeer and MarkRemoved may be called; they fail.
 func (l *Log) Close() error {
-	l.metering.Lock()
-	defer l.metering.Unlock()
-	l.gone = true
+	l.notes.close()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed = true
-	err := l.db.Close()
-	if err == nil && l.syncs.late.Load() {
-		err = l.removeBoot()
+	err := l.store.close()
+	if err == nil && l.SyncsLate() {
+		err = l.unsynced.remove()
 	}
-	return errors.Join(err, l.acknowledge(Position{}, nil), l.acked.close())
+	return errors.Join(err, l.acked.advance(Position{}, nil), l.acked.close())
 }
 
 func (l *Log) lastIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.last
-}
-
-func (l *Log) get(key []byte) ([]byte, error) {
-	v, closer, err := l.db.Get(key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	return append([]byte{}, v...), closer.Close()
-}
-
-func (l *Log) position(kind byte) (Position, error) {
-	v, err := l.get(logKey(kind))
-	if err != nil || v == nil {
-		return Position{}, err
-	}
-	var pos Position
-	if !decodeNumbers(v, &pos.Index, &pos.Term) {
-		return pos, fmt.Errorf("malformed position %q", kind)
-	}
-	return pos, nil
 }
 
 // decodeNumbers decodes big-endian numbers from the front of b. It returns false if b is too short.

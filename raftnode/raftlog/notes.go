@@ -4,118 +4,139 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Facts that a node has to remember beside its entries, each under a key of its own.
+// notes holds the facts that a node has to remember beside its entries, each in a row of its own. It is safe for concurrent
+// use, also with Log.Close, because the transport admits peers until the process ends.
+type notes struct {
+	store *store
 
-// NoteCommit durably notes that index is committed. It is safe to call concurrently with all other methods.
-func (l *Log) NoteCommit(index uint64) error {
-	if err := l.set(logKey(keyCommit), binary.BigEndian.AppendUint64(nil, index)); err != nil {
-		return fmt.Errorf("note that log entry %d is committed: %w", index, err)
-	}
-	return nil
+	mu     sync.Mutex
+	peers  map[uint64]uint64 // node id -> incarnation
+	marks  map[byte]string   // the permanent marks, by the kind of their row
+	closed bool
 }
 
-// AdmitPeer durably notes the incarnation of a node at the first contact. Later calls return that
-// incarnation.
-func (l *Log) AdmitPeer(id, incarnation uint64) (uint64, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if known, ok := l.peers[id]; ok {
+func loadNotes(s *store) (*notes, error) {
+	n := &notes{store: s, peers: map[uint64]uint64{}, marks: map[byte]string{}}
+	for _, kind := range []byte{keyCorrupt, keyCopy, keyRemoved} {
+		v, err := s.get(logKey(kind))
+		if err != nil {
+			return nil, err
+		}
+		n.marks[kind] = string(v)
+	}
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: logKey(keyPeer), UpperBound: logKey(keyPeer + 1)})
+	if err != nil {
+		return nil, err
+	}
+	for ok := it.First(); ok; ok = it.Next() {
+		var id, incarnation uint64
+		if !decodeNumbers(it.Key()[2:], &id) || !decodeNumbers(it.Value(), &incarnation) {
+			err = errors.New("malformed incarnation of a peer")
+		}
+		n.peers[id] = incarnation
+	}
+	return n, errors.Join(err, it.Error(), it.Close())
+}
+
+func (n *notes) admitPeer(id, incarnation uint64, acked *ackFile) (uint64, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if known, ok := n.peers[id]; ok {
 		return known, nil
 	}
-	if l.closed {
+	if n.closed {
 		return 0, pebble.ErrClosed
 	}
-	if err := l.set(peerKey(id), binary.BigEndian.AppendUint64(nil, incarnation)); err != nil {
-		return 0, fmt.Errorf("note incarnation of node %d: %w", id, err)
+	if err := n.store.set(peerKey(id), binary.BigEndian.AppendUint64(nil, incarnation)); err != nil {
+		return 0, fmt.Errorf("record the incarnation of node %d: %w", id, err)
 	}
-	if err := l.acknowledge(Position{}, nil); err != nil {
+	if err := acked.advance(Position{}, nil); err != nil {
 		return 0, err
 	}
-	l.peers[id] = incarnation
+	n.peers[id] = incarnation
 	return incarnation, nil
 }
 
-// MarkCorrupt durably notes that the state beside this log is corrupt, and why. The note is permanent: the
-// log has to be replaced together with the state.
-func (l *Log) MarkCorrupt(why string) error {
-	if err := l.noteReason(keyCorrupt, &l.corrupt, why); err != nil {
-		return fmt.Errorf("note that this node is corrupt: %w", err)
-	}
-	return nil
-}
-
-// noteReason durably stores a reason under a key, and then in the field for it.
-func (l *Log) noteReason(key byte, field *string, why string) error {
-	if err := l.set(logKey(key), []byte(why)); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	*field = why
-	return nil
-}
-
-// MarkRemoved durably notes that this node was removed from its group. The note is permanent.
-func (l *Log) MarkRemoved() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
+// setMark durably stores a mark. fact describes it in an error.
+func (n *notes) setMark(kind byte, value, fact string) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
 		return pebble.ErrClosed
 	}
-	if err := l.set(logKey(keyRemoved), []byte{1}); err != nil {
-		return fmt.Errorf("note that this node was removed: %w", err)
+	if err := n.store.set(logKey(kind), []byte(value)); err != nil {
+		return fmt.Errorf("record that %s: %w", fact, err)
 	}
-	l.removed = true
+	n.marks[kind] = value
 	return nil
 }
 
-// Removed says whether MarkRemoved was called.
-func (l *Log) Removed() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.removed
+func (n *notes) mark(kind byte) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.marks[kind]
 }
 
-// Corrupt returns the reason that MarkCorrupt has noted, or "".
-func (l *Log) Corrupt() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.corrupt
-}
-
-// CountStart durably counts a start of the node, and returns how many there were.
-func (l *Log) CountStart() (uint64, error) {
-	v, err := l.get(logKey(keyStarts))
-	if err != nil {
+func (n *notes) countStart(acked *ackFile) (starts uint64, err error) {
+	if err := n.store.getNumbers(keyStarts, "number of starts", &starts); err != nil {
 		return 0, err
 	}
-	var starts uint64
-	if v != nil && !decodeNumbers(v, &starts) {
-		return 0, errors.New("malformed number of starts")
-	}
 	starts++
-	if err := l.set(logKey(keyStarts), binary.BigEndian.AppendUint64(nil, starts)); err != nil {
+	if err := n.store.set(logKey(keyStarts), binary.BigEndian.AppendUint64(nil, starts)); err != nil {
 		return 0, fmt.Errorf("count the start: %w", err)
 	}
-	return starts, l.acknowledge(Position{}, nil)
+	return starts, acked.advance(Position{}, nil)
 }
 
-// MarkCopy durably notes that this log belongs to a copy of a data directory, and how that was found. The note
-// is permanent.
-func (l *Log) MarkCopy(why string) error {
-	if err := l.noteReason(keyCopy, &l.copied, why); err != nil {
-		return fmt.Errorf("note that the data directory is a copy: %w", err)
+// close waits for writes in progress and makes later ones fail.
+func (n *notes) close() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.closed = true
+}
+
+// NoteCommit durably records that index is committed. It is safe to call concurrently with all other methods.
+func (l *Log) NoteCommit(index uint64) error {
+	if err := l.store.set(logKey(keyCommit), binary.BigEndian.AppendUint64(nil, index)); err != nil {
+		return fmt.Errorf("record that log entry %d is committed: %w", index, err)
 	}
 	return nil
 }
 
-// Copied returns the reason that MarkCopy has noted, or "".
-func (l *Log) Copied() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.copied
+// AdmitPeer durably records the incarnation that a node has at the first contact. Later calls return that incarnation.
+func (l *Log) AdmitPeer(id, incarnation uint64) (uint64, error) {
+	return l.notes.admitPeer(id, incarnation, l.acked)
 }
+
+// CountStart durably counts a start of the node, and returns the number of starts so far.
+func (l *Log) CountStart() (uint64, error) { return l.notes.countStart(l.acked) }
+
+// MarkCorrupt durably records why the state beside this log is corrupt. The mark is permanent: the log has to be replaced
+// together with the state.
+func (l *Log) MarkCorrupt(why string) error {
+	return l.notes.setMark(keyCorrupt, why, "this node is corrupt")
+}
+
+// Corrupt returns the reason that MarkCorrupt has recorded, or "".
+func (l *Log) Corrupt() string { return l.notes.mark(keyCorrupt) }
+
+// MarkRemoved durably records that this node was removed from its group. The mark is permanent.
+func (l *Log) MarkRemoved() error {
+	return l.notes.setMark(keyRemoved, "\x01", "this node was removed")
+}
+
+// Removed reports whether MarkRemoved was called.
+func (l *Log) Removed() bool { return l.notes.mark(keyRemoved) != "" }
+
+// MarkCopy durably records that this log belongs to a copy of a data directory, and how that was detected. The mark is permanent.
+func (l *Log) MarkCopy(why string) error {
+	return l.notes.setMark(keyCopy, why, "the data directory is a copy")
+}
+
+// Copied returns the reason that MarkCopy has recorded, or "".
+func (l *Log) Copied() string { return l.notes.mark(keyCopy) }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/engine"
@@ -25,7 +24,8 @@ func Open(opts Options) (*Log, error) {
 	if err == nil {
 		err = opts.checkFiles(note, noted)
 	}
-	late, lost, lateErr := opts.lateSyncs()
+	unsynced := unsyncedMarker{opts.FS, opts.Dir, opts.Boot}
+	late, lost, lateErr := unsynced.read()
 	if err = errors.Join(err, lateErr); err == nil && lost {
 		err = cutEnd(opts.FS, opts.Dir)
 	}
@@ -36,20 +36,26 @@ func Open(opts Options) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	// The operating system may have dropped what it could not write, and forget the error with this process.
-	syncs := &walSyncs{lost: func() { _ = noteBoot(opts.FS, opts.Dir, "") }} // the disk has failed already
+	// After a failed sync the kernel may drop the data, and it does not report the error to the next process.
+	syncs := &walSyncs{lost: func() { _ = unsynced.write("") }} // the disk has failed already
 	db, err := openEngine(opts, walFS{FS: tablefs.New(opts.FS), syncs: syncs, kept: kept})
 	if err != nil {
 		return nil, fmt.Errorf("open log in %s: %w", opts.Dir, located(err))
 	}
-	l := &Log{db: db, fs: opts.FS, dir: opts.Dir, boot: opts.Boot, syncs: syncs, kept: kept, tailMax: opts.TailBytes,
-		walMax: MemTables * int64(opts.MemTableBytes), deadMax: l0Tables * int64(opts.MemTableBytes),
-		beforePieces: opts.BeforePieces, acceptLoss: opts.AcceptLoss, hard: &pb.HardState{}, conf: &pb.ConfState{}}
-	if err = l.load(); err == nil {
-		err = l.openNote(opts, note, seq, noted)
+	l := &Log{store: &store{db: db, syncs: syncs}, kept: kept, unsynced: unsynced, tail: tailCache{limit: opts.TailBytes},
+		pieces:    pieceWriter{db: db, kept: kept, walBytes: MemTables * int64(opts.MemTableBytes), beforeFirst: opts.BeforePieces},
+		compactAt: l0Tables * int64(opts.MemTableBytes), acceptLoss: opts.AcceptLoss, conf: &pb.ConfState{}}
+	if l.notes, err = loadNotes(l.store); err == nil {
+		err = l.load()
 	}
-	if err == nil && late {
-		err = l.resume(lost)
+	if err == nil {
+		err = l.openAcked(opts, note, seq, noted)
+	}
+	if err == nil && late && lost {
+		err = l.markIncomplete()
+	}
+	if err == nil && late { // Pebble has made everything durable that it has replayed
+		err = unsynced.remove()
 	}
 	if err == nil {
 		err = kept.release(l.truncated.Index, 0)
@@ -60,7 +66,7 @@ func Open(opts Options) (*Log, error) {
 	return l, nil
 }
 
-// checkFiles looks for damage before Pebble opens the directory and removes files.
+// checkFiles checks for damage before Pebble opens the directory and removes files.
 func (opts *Options) checkFiles(note acknowledgement, noted bool) error {
 	files, err := pebble.Peek(opts.Dir, opts.FS)
 	switch {
@@ -84,9 +90,9 @@ func (opts *Options) checkFiles(note acknowledgement, noted bool) error {
 	return err
 }
 
-// l0Tables is how many tables there are before Pebble merges them. All of them overlap, since each has raft's
-// hard state, but most of their entries are truncated by then. With Pebble's default of four, two thirds of
-// the log were written a second time.
+// l0Tables is the number of level 0 tables that triggers a compaction. All of them overlap, since each has raft's
+// hard state. The threshold is high so that most entries are truncated first: with Pebble's default of four, two thirds of
+// the log would be written a second time.
 const l0Tables = 16
 
 // MemTables is the maximum number of memtables. More than one lets writes continue during a flush.
@@ -126,41 +132,17 @@ func openEngine(opts Options, fs walFS) (*pebble.DB, error) {
 
 // load reads the state of the log from Pebble.
 func (l *Log) load() error {
-	if v, err := l.get(logKey(keyHardState)); err != nil {
-		return err
-	} else if v != nil {
-		l.hard = &pb.HardState{Term: new(uint64), Vote: new(uint64), Commit: new(uint64)}
-		if !decodeNumbers(v, l.hard.Term, l.hard.Vote, l.hard.Commit) {
-			return errors.New("malformed hard state")
-		}
-	}
-	why, err := l.get(logKey(keyCorrupt))
+	var term, vote, commit, notedCommit uint64
+	err := errors.Join(l.store.getNumbers(keyHardState, "hard state", &term, &vote, &commit),
+		l.store.getNumbers(keyCommit, "commit index", &notedCommit),
+		l.store.getNumbers(keyLost, "term of a loss", &l.lostUntil),
+		l.store.getNumbers(keyTruncated, "position of the truncation", &l.truncated.Index, &l.truncated.Term))
 	if err != nil {
 		return err
 	}
-	l.corrupt = string(why)
-	copied, err := l.get(logKey(keyCopy))
-	if err != nil {
-		return err
-	}
-	l.copied = string(copied)
-	if v, err := l.get(logKey(keyLost)); err != nil {
-		return err
-	} else if v != nil && !decodeNumbers(v, &l.lostUntil) {
-		return errors.New("malformed term of a loss")
-	}
-	removed, err := l.get(logKey(keyRemoved))
-	if err != nil {
-		return err
-	}
-	l.removed = removed != nil
-	pos, err := l.position(keyTruncated)
-	if err != nil {
-		return err
-	}
-	l.truncated, l.last = pos, pos.Index
-	it, err := l.db.NewIter(&pebble.IterOptions{
-		LowerBound: entryKey(pos.Index + 1), UpperBound: logKey(keyEntry + 1)})
+	l.last = l.truncated.Index
+	it, err := l.store.db.NewIter(&pebble.IterOptions{
+		LowerBound: entryKey(l.last + 1), UpperBound: logKey(keyEntry + 1)})
 	if err != nil {
 		return err
 	}
@@ -173,44 +155,8 @@ func (l *Log) load() error {
 	if err := errors.Join(it.Error(), l.removeParts(it), it.Close()); err != nil {
 		return err
 	}
-	if err := l.check(); err != nil {
-		return err
-	}
-	if err := l.loadCommit(); err != nil {
-		return err
-	}
-	return l.loadPeers()
-}
-
-func (l *Log) loadCommit() error {
-	v, err := l.get(logKey(keyCommit))
-	if err != nil || v == nil {
-		return err
-	}
-	var commit uint64
-	if !decodeNumbers(v, &commit) {
-		return errors.New("malformed commit index")
-	}
-	if commit = min(commit, l.last); commit > l.hard.GetCommit() {
-		l.hard.Commit = new(commit)
-	}
-	return nil
-}
-
-func (l *Log) loadPeers() error {
-	l.peers = make(map[uint64]uint64)
-	it, err := l.db.NewIter(&pebble.IterOptions{LowerBound: logKey(keyPeer), UpperBound: logKey(keyPeer + 1)})
-	if err != nil {
-		return err
-	}
-	for ok := it.First(); ok; ok = it.Next() {
-		var id, incarnation uint64
-		if !decodeNumbers(it.Key()[2:], &id) || !decodeNumbers(it.Value(), &incarnation) {
-			err = errors.New("malformed incarnation of a peer")
-		}
-		l.peers[id] = incarnation
-	}
-	return errors.Join(err, it.Error(), it.Close())
+	l.hard = &pb.HardState{Term: &term, Vote: &vote, Commit: new(max(commit, min(notedCommit, l.last)))}
+	return l.check()
 }
 
 // located adds the path of the damaged file to an error that reports damage.
@@ -224,26 +170,26 @@ func located(err error) error {
 // check reads all entries and counts their size. None may be missing between the first and the last, and terms
 // must not decrease. If a loss is accepted, entries whose data are damaged are left to Recover.
 func (l *Log) check() error {
-	it, err := l.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(0), UpperBound: logKey(keyEntry + 1)})
+	it, err := l.store.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(0), UpperBound: logKey(keyEntry + 1)})
 	if err != nil {
 		return err
 	}
 	at := l.truncated
 	l.size.reset(at.Index)
-	pieces := l.newPieceReader()
+	pieces := newPieceReader(l.kept)
 	defer pieces.close()
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var e *pb.Entry
-		var from walPlace
+		var from walPosition
 		e, from, err = readEntry(it, pieces)
 		if damage := (*DamageError)(nil); l.acceptLoss && errors.As(err, &damage) {
 			l.damaged, err = append(l.damaged, e.GetIndex()), nil
-			pieces.forget() // it may have searched beyond the next entries
+			pieces.reset() // it may have searched beyond the next entries
 		}
 		if err != nil {
 			continue
 		}
-		if from != (walPlace{}) {
+		if from != (walPosition{}) {
 			l.kept.found(from, e.GetIndex())
 		}
 		switch {
@@ -254,18 +200,21 @@ func (l *Log) check() error {
 		}
 		at = Position{e.GetIndex(), e.GetTerm()}
 		l.size.add(at.Index, EntrySize(e))
+		if e.GetType() == pb.EntryConfChange {
+			l.changes = append(l.changes, at.Index)
+		}
 	}
 	return errors.Join(err, it.Error(), it.Close())
 }
 
-// openNote compares the log with the note of the acknowledged position, and continues the note.
-func (l *Log) openNote(opts Options, note acknowledgement, seq uint64, noted bool) error {
+// openAcked verifies that the log has everything that was acknowledged, and opens the file ACKED for further records.
+func (l *Log) openAcked(opts Options, note acknowledgement, seq uint64, noted bool) error {
 	term, err := l.Term(l.last)
 	if err != nil {
 		return err
 	}
 	now := acknowledgement{last: Position{l.last, term}, term: l.hard.GetTerm(), vote: l.hard.GetVote()}
-	now.wal, now.walBytes = l.syncs.get()
+	now.wal, now.walBytes = l.store.syncs.get()
 	if noted {
 		if err := note.lost(now); err != nil && !opts.AcceptLoss {
 			return fmt.Errorf("%w (the log's end was in %s)", err, l.kept.path(note.wal, walSuffix))
@@ -277,7 +226,7 @@ func (l *Log) openNote(opts Options, note acknowledgement, seq uint64, noted boo
 			return err
 		}
 	}
-	l.acked, err = openAcked(opts.FS, opts.Dir, now, seq)
+	l.acked, err = openAcked(opts.FS, opts.Dir, now, seq, l.store.syncs.get)
 	return err
 }
 
@@ -292,26 +241,4 @@ func (a acknowledgement) lost(now acknowledgement) error {
 			now.term, now.vote, a.term, a.vote)
 	}
 	return nil
-}
-
-// retreat prepares a write after which the log ends at end, or where it did if that is zero. If raft replaces the end of
-// the log by an older one, the note must be lowered durably before the entries are written.
-func (l *Log) retreat(end Position) error {
-	if end == (Position{}) || !end.Before(l.acked.last()) {
-		return nil
-	}
-	return l.acked.note(true, func(a *acknowledgement) { a.last = end })
-}
-
-// acknowledge notes what the log now has on disk. A zero end, and an empty or nil hard state, mean no change.
-func (l *Log) acknowledge(end Position, hard *pb.HardState) error {
-	return l.acked.note(false, func(a *acknowledgement) {
-		if !end.Before(a.last) {
-			a.last = end
-		}
-		if hard != nil && !raft.IsEmptyHardState(hard) {
-			a.term, a.vote = hard.GetTerm(), hard.GetVote()
-		}
-		a.wal, a.walBytes = l.syncs.get()
-	})
 }

@@ -3,10 +3,13 @@ package raftlog
 import (
 	"encoding/binary"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/internal/memory"
 )
 
 // The data of an entry are written once, to Pebble's write-ahead log (WAL), and stay there until the entry is truncated.
@@ -16,52 +19,61 @@ import (
 // term and offset, and the bytes. The entry's row follows them, and alone says that the entry exists. Entries with the same
 // index and term have the same data, so pieces that a crash or another leader has left behind mislead nobody.
 const (
-	// piecesFrom is the size from which data are written in pieces. Smaller ones cost little in tables.
-	piecesFrom = 512
-	pieceBytes = 256 << 10
-	// piecesAtOnce is how many bytes of them are written together. Each write is synced, since Pebble would keep in memory
-	// what the disk has yet to take.
-	piecesAtOnce = 4<<20 - 2*pieceBytes
-	// batchBytes is the largest batch whose memory is used again.
+	// minPiecesBytes is the smallest entry whose data are written in pieces. Smaller entries cost little in tables.
+	minPiecesBytes = 512
+	pieceBytes     = 256 << 10
+	// pieceBatchBytes bounds a batch of pieces. Each batch is synced, since Pebble would otherwise buffer whatever
+	// the disk has not yet written.
+	pieceBatchBytes = 4<<20 - 2*pieceBytes
+	// batchBytes is the largest batch whose memory is reused.
 	batchBytes = 4 << 20
 )
 
-// walPlace is a block of a write-ahead log. The zero value is no place.
-type walPlace struct {
+// walPosition is a block of a write-ahead log. The zero value means none.
+type walPosition struct {
 	number, block uint64
 }
 
-func (p walPlace) after(q walPlace) bool {
+func (p walPosition) after(q walPosition) bool {
 	return p.number > q.number || p.number == q.number && p.block > q.block
 }
 
-// addPieces adds the data of entries to an empty batch, which it writes and empties whenever it is full. For each entry it
-// returns a place that is not after its first piece, or none if its row is to have the data.
-func (l *Log) addPieces(b *pebble.Batch, entries []*pb.Entry) ([]walPlace, error) {
-	places := make([]walPlace, len(entries))
-	if !l.allowPieces.Load() {
+// pieceWriter writes the data of entries to the write-ahead log. Only Log.Append uses it, apart from allowed.
+type pieceWriter struct {
+	db          *pebble.DB
+	kept        *keptWALs
+	walBytes    int64        // the size at which a write-ahead log is rotated
+	allowed     atomic.Bool  // see Log.AllowPieces
+	beforeFirst func() error // Options.BeforePieces; nil once it has succeeded
+}
+
+// write adds the data of entries to an empty batch, which it commits and resets whenever it is full. For each entry it
+// returns a position at or before the entry's first piece, or the zero position if the entry's row is to hold the data.
+func (w *pieceWriter) write(b *pebble.Batch, entries []*pb.Entry) ([]walPosition, error) {
+	places := make([]walPosition, len(entries))
+	if !w.allowed.Load() {
 		return places, nil
 	}
-	if l.beforePieces != nil {
-		if err := l.beforePieces(); err != nil {
+	if w.beforeFirst != nil {
+		if err := w.beforeFirst(); err != nil {
 			return nil, err
 		}
-		l.beforePieces = nil
+		w.beforeFirst = nil
 	}
 	for i, e := range entries {
 		data := e.GetData()
-		if len(data) < piecesFrom {
+		if len(data) < minPiecesBytes {
 			continue
 		}
 		for at := 0; at < len(data); at += pieceBytes {
-			if err := l.makeRoom(b); err != nil {
+			if err := w.flushIfFull(b); err != nil {
 				return nil, err
 			}
 			if at == 0 {
-				places[i] = l.kept.use(e.GetIndex())
+				places[i] = w.kept.use(e.GetIndex())
 			}
-			var room [3 * binary.MaxVarintLen64]byte
-			head := binary.AppendUvarint(binary.AppendUvarint(room[:0], e.GetIndex()), e.GetTerm())
+			var buf [3 * binary.MaxVarintLen64]byte
+			head := binary.AppendUvarint(binary.AppendUvarint(buf[:0], e.GetIndex()), e.GetTerm())
 			_ = b.LogData(binary.AppendUvarint(head, uint64(at)), nil) // it never fails
 			_ = b.LogData(data[at:min(at+pieceBytes, len(data))], nil)
 		}
@@ -69,19 +81,19 @@ func (l *Log) addPieces(b *pebble.Batch, entries []*pb.Entry) ([]walPlace, error
 	return places, nil
 }
 
-// makeRoom writes a batch of pieces that is full, and begins another write-ahead log if the present one is. Pebble would do
-// so only when its memtable is full, which pieces do not fill.
-func (l *Log) makeRoom(b *pebble.Batch) error {
-	if b.Len() >= piecesAtOnce {
+// flushIfFull commits the batch if it is full, and rotates the write-ahead log if that is full. Pebble would rotate it
+// only when its memtable is full, which pieces do not fill.
+func (w *pieceWriter) flushIfFull(b *pebble.Batch) error {
+	if b.Len() >= pieceBatchBytes {
 		if err := b.Commit(pebble.Sync); err != nil {
 			return err
 		}
 		b.Reset()
 	}
-	if l.kept.newestBytes() < l.walMax {
+	if w.kept.newestBytes() < w.walBytes {
 		return nil
 	}
-	_, err := l.db.AsyncFlush()
+	_, err := w.db.AsyncFlush()
 	return err
 }
 
@@ -91,24 +103,27 @@ type pieceReader struct {
 	batch   batchrepr.Reader // what is left of the last record
 }
 
-func (l *Log) newPieceReader() *pieceReader { return &pieceReader{records: walReader{files: l.kept}} }
+func newPieceReader(files *keptWALs) *pieceReader {
+	return &pieceReader{records: walReader{files: files}}
+}
 
 func (r *pieceReader) close() { r.records.close() }
 
-// forget makes the next read begin at its own place.
-func (r *pieceReader) forget() {
+// reset makes the next read seek to its own position.
+func (r *pieceReader) reset() {
 	r.close()
-	r.records.at = walPlace{}
+	r.records.at = walPosition{}
 }
 
-// read returns the data of an entry, whose pieces are at a place or after it.
-func (r *pieceReader) read(entry Position, size uint64, from walPlace) ([]byte, error) {
+// read returns the data of an entry, whose pieces begin at or after from.
+func (r *pieceReader) read(entry Position, size uint64, from walPosition) ([]byte, error) {
 	if from.after(r.records.at) {
 		r.batch = nil
 		if err := r.records.seek(from); err != nil {
 			return nil, fmt.Errorf("log entry %d: %w", entry.Index, err)
 		}
 	}
+	memory.MakeRoom(int(size))
 	data := make([]byte, 0, size)
 	for uint64(len(data)) < size {
 		head, piece, err := r.next()

@@ -141,6 +141,7 @@ func TestRelease(t *testing.T) {
 
 // The power fails before any operation on a file, while files are put aside, overwritten and removed.
 func TestPowerFailsAmongKeptFiles(t *testing.T) {
+	skipIfShort(t)
 	type crash struct {
 		fs           *vfs.MemFS
 		acknowledged uint64
@@ -155,7 +156,7 @@ func TestPowerFailsAmongKeptFiles(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		chance := 60
-		if op.Kind == errorfs.OpRename || op.Kind == errorfs.OpRemove || op.Kind == errorfs.OpReuseForWrite || op.Kind == errorfs.OpFileSync {
+		if op.Kind == errorfs.OpRename || op.Kind == errorfs.OpRemove || op.Kind == errorfs.OpFileSync {
 			chance = 3
 		}
 		if index := acknowledged.Load(); index > 0 && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && rng.IntN(chance) == 0 {

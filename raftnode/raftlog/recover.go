@@ -11,7 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// BeginInstall durably notes that a snapshot at pos is about to replace the state machine, together with
+// BeginInstall durably records that a snapshot at pos is about to replace the state machine, together with
 // raft's new hard state. The new commit index is that of the snapshot, beyond the end of the log, so the old
 // one is kept until Reset. Otherwise raft would refuse to start on this log after a crash in between.
 func (l *Log) BeginInstall(hard *pb.HardState, pos Position) error {
@@ -19,17 +19,17 @@ func (l *Log) BeginInstall(hard *pb.HardState, pos Position) error {
 		stored, _, _ := l.InitialState()
 		hard = &pb.HardState{Term: new(hard.GetTerm()), Vote: new(hard.GetVote()), Commit: new(stored.GetCommit())}
 	}
-	b := l.db.NewBatch()
+	b := l.store.db.NewBatch()
 	defer b.Close()
 	var err error
 	if !raft.IsEmptyHardState(hard) {
 		err = b.Set(logKey(keyHardState), encodeHardState(hard), nil)
 	}
-	err = errors.Join(err, b.Set(logKey(keyInstall), encodePosition(pos), nil), l.commit(b))
+	err = errors.Join(err, b.Set(logKey(keyInstall), encodePosition(pos), nil), l.store.commit(b))
 	if err != nil {
 		return fmt.Errorf("note snapshot installation: %w", err)
 	}
-	if err := l.acknowledge(Position{}, hard); err != nil {
+	if err := l.acked.advance(Position{}, hard); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -43,47 +43,47 @@ func (l *Log) BeginInstall(hard *pb.HardState, pos Position) error {
 // Reset removes all entries and lets the log continue after pos, which the state machine now holds. It
 // completes an installation that BeginInstall started.
 func (l *Log) Reset(pos Position) error {
-	l.noting.Lock()
-	defer l.noting.Unlock()
+	l.ackMu.Lock()
+	defer l.ackMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	hard := &pb.HardState{Term: new(max(l.hard.GetTerm(), pos.Term)), Vote: new(l.hard.GetVote()),
 		Commit: new(max(l.hard.GetCommit(), pos.Index))}
-	if err := l.retreat(pos); err != nil {
+	if err := l.acked.retreat(pos); err != nil {
 		return err
 	}
-	b := l.db.NewBatch()
+	b := l.store.db.NewBatch()
 	defer b.Close()
 	err := errors.Join(
 		b.DeleteRange(logKey(keyEntry), logKey(keyEntry+1), nil),
 		b.Set(logKey(keyTruncated), encodePosition(pos), nil),
 		b.Set(logKey(keyHardState), encodeHardState(hard), nil),
 		b.Delete(logKey(keyInstall), nil),
-		l.commit(b))
+		l.store.commit(b))
 	if err != nil {
 		return fmt.Errorf("reset log: %w", err)
 	}
-	if err := l.acknowledge(pos, hard); err != nil {
+	if err := l.acked.advance(pos, hard); err != nil {
 		return err
 	}
 	l.hard, l.truncated, l.last = hard, pos, pos.Index
-	l.tail, l.tailBytes = nil, 0
+	l.tail.evict(math.MaxUint64, 0)
 	l.size.reset(pos.Index)
 	return l.kept.release(math.MaxUint64, 0)
 }
 
 // Recover makes the log and the state machine agree after a start. applied is the position of the state
 // machine, stateDir its directory, for errors. The state machine may be ahead of the log only if a snapshot
-// was being installed, or if a power failure has taken the end of a log that was synced late. Otherwise entries are missing
-// that this node may have acknowledged, and Recover fails.
+// was being installed, or if a power failure has cut off the end of a log whose syncs were deferred. Otherwise entries
+// are missing that this node may have acknowledged, and Recover fails.
 func (l *Log) Recover(applied Position, stateDir string) error {
-	if err := l.agree(applied); err != nil { // either of them may be damaged
-		return fmt.Errorf("log in %s, state in %s: %w", l.dir, stateDir, err)
+	if err := l.reconcile(applied); err != nil { // either of them may be damaged
+		return fmt.Errorf("log in %s, state in %s: %w", l.unsynced.dir, stateDir, err)
 	}
 	return nil
 }
 
-// dropDamaged removes the entries whose data are damaged. One that the state does not hold takes all later ones with it.
+// dropDamaged removes the entries whose data are damaged. If the state has not applied such an entry, all later entries go, too.
 func (l *Log) dropDamaged(applied uint64) error {
 	held, _ := slices.BinarySearch(l.damaged, applied+1)
 	if held < len(l.damaged) {
@@ -97,36 +97,36 @@ func (l *Log) dropDamaged(applied uint64) error {
 	return l.Truncate(l.damaged[held-1])
 }
 
-// cutAfter durably removes the entries after an index, from a log that nobody reads yet.
+// cutAfter durably removes the entries after an index, before raft uses the log.
 func (l *Log) cutAfter(index uint64) error {
 	term, err := l.Term(index)
 	if err == nil {
-		err = l.retreat(Position{index, term})
+		err = l.acked.retreat(Position{index, term})
 	}
 	if err != nil {
 		return err
 	}
 	l.last, l.hard.Commit = index, new(min(l.hard.GetCommit(), index))
 	l.size.cutEnd(index)
-	b := l.db.NewBatch()
+	b := l.store.db.NewBatch()
 	defer b.Close()
 	return errors.Join(b.DeleteRange(entryKey(index+1), logKey(keyEntry+1), nil),
-		b.Set(logKey(keyHardState), encodeHardState(l.hard), nil), b.Delete(logKey(keyCommit), nil), l.commit(b))
+		b.Set(logKey(keyHardState), encodeHardState(l.hard), nil), b.Delete(logKey(keyCommit), nil), l.store.commit(b))
 }
 
-func (l *Log) agree(applied Position) error {
+func (l *Log) reconcile(applied Position) error {
 	if err := l.dropDamaged(applied.Index); err != nil {
 		return err
 	}
-	pos, err := l.position(keyInstall)
-	if err != nil {
+	var pos Position
+	if err := l.store.getNumbers(keyInstall, "position of a snapshot", &pos.Index, &pos.Term); err != nil {
 		return err
 	}
 	if pos.Index != 0 && applied.Index >= pos.Index {
 		return l.Reset(applied)
 	}
 	if pos.Index != 0 { // a crash before the switch: the old state and log are complete
-		if err := l.db.Delete(logKey(keyInstall), pebble.Sync); err != nil {
+		if err := l.store.db.Delete(logKey(keyInstall), pebble.Sync); err != nil {
 			return err
 		}
 	}

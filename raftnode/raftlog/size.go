@@ -5,11 +5,11 @@ import (
 	"sort"
 )
 
-// sizeStep is how exactly the size of the log is known, in bytes.
+// sizeStep is the precision with which the size of the log is known, in bytes.
 const sizeStep = 64 << 10
 
-// logSize is the size of the log. It notes sums at some indexes, so that entries are subtracted with the size
-// with which they were added. Pebble could only estimate the size of its compressed tables.
+// logSize is the size of the log. It records running sums at some indexes, so that truncation subtracts exactly
+// what was added. Pebble could only estimate the size of its compressed tables.
 type logSize struct {
 	sum   int64     // of all entries so far
 	marks []sizeSum // ascending; the first is at or before the beginning of the log
@@ -45,5 +45,8 @@ func (s *logSize) cutEnd(index uint64) {
 
 // cutFront subtracts the entries up to and including an index.
 func (s *logSize) cutFront(index uint64) { s.marks = slices.Delete(s.marks, 0, s.until(index)-1) }
+
+// after returns the size of the entries after an index.
+func (s *logSize) after(index uint64) int64 { return s.sum - s.marks[s.until(index)-1].sum }
 
 func (s *logSize) bytes() int64 { return s.sum - s.marks[0].sum }

@@ -3,6 +3,7 @@ package raftlog
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3"
@@ -40,10 +41,10 @@ func (l *Log) Term(index uint64) (uint64, error) {
 	case index > l.last:
 		return 0, raft.ErrUnavailable
 	}
-	if len(l.tail) > 0 && index >= l.tail[0].GetIndex() {
-		return l.tail[index-l.tail[0].GetIndex()].GetTerm(), nil
+	if cached := l.tail.from(index); cached != nil {
+		return cached[0].GetTerm(), nil
 	}
-	v, closer, err := l.db.Get(entryKey(index))
+	v, closer, err := l.store.db.Get(entryKey(index))
 	if err != nil {
 		return 0, fmt.Errorf("term of log entry %d: %w", index, err)
 	}
@@ -61,21 +62,20 @@ func (l *Log) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	if hi > l.last+1 {
 		return nil, raft.ErrUnavailable
 	}
-	if len(l.tail) > 0 && lo >= l.tail[0].GetIndex() {
-		start := l.tail[0].GetIndex()
-		return limitEntries(append([]*pb.Entry{}, l.tail[lo-start:hi-start]...), maxSize), nil
+	if cached := l.tail.from(lo); cached != nil {
+		return slices.Clone(limitEntries(cached[:hi-lo], maxSize)), nil
 	}
 	return l.read(lo, hi, maxSize)
 }
 
 // read reads entries from Pebble: for a follower that is far behind, and for replay after a start.
 func (l *Log) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
-	it, err := l.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(lo), UpperBound: entryKey(hi)})
+	it, err := l.store.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(lo), UpperBound: entryKey(hi)})
 	if err != nil {
 		return nil, fmt.Errorf("read log entries: %w", err)
 	}
 	defer it.Close()
-	pieces := l.newPieceReader()
+	pieces := newPieceReader(l.kept)
 	defer pieces.close()
 	var out []*pb.Entry
 	size := uint64(0)

@@ -16,7 +16,7 @@ const (
 	// walFillBytes is how far a log file is filled with zeroes at a time. It is small enough not to delay the
 	// sync that writes them.
 	walFillBytes = 256 << 10
-	// walFillBelow is the size of syncs up to which that pays. Larger ones would write as many zeroes as bytes, to save little.
+	// walFillBelow is the size of a sync below which filling pays. For larger syncs it would double the bytes written and save little.
 	walFillBelow = 16 << 10
 )
 
@@ -32,7 +32,7 @@ type walFS struct {
 	kept  *keptWALs
 }
 
-// walSyncs says when write-ahead logs are synced, and how far the newest one is durable.
+// walSyncs decides when write-ahead logs are synced, and how far the newest one is durable.
 //
 // Pebble syncs after each write. With late set, such a sync returns as soon as the operating system has the
 // bytes, unless a write is urgent, and Log.Sync does the rest. A log that is closed is always synced: Pebble
@@ -66,7 +66,7 @@ func (s *walSyncs) get() (number uint64, bytes int64) {
 	return s.number, s.bytes
 }
 
-// failure returns the first error of a late sync. err is the outcome of another one.
+// failure returns the first error of a late sync. It first records err, the result of the latest sync, if that is the first error.
 func (s *walSyncs) failure(err error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,7 +76,7 @@ func (s *walSyncs) failure(err error) error {
 	return s.err
 }
 
-// pending says whether anything was written and not synced.
+// pending reports whether anything was written and not synced.
 func (s *walSyncs) pending() bool {
 	f := s.newest.Load()
 	return f != nil && f.durable.Load() < f.written.Load()
@@ -145,7 +145,7 @@ func (fs walFS) overwrite(from, name string, category vfs.DiskWriteCategory) (vf
 func (fs walFS) begin(name string, f vfs.File, filled int64) *walFile {
 	w := &walFile{File: f, number: walNumber(fs.PathBase(name)), syncs: fs.syncs, filled: filled}
 	fs.syncs.newest.Store(w)
-	fs.kept.begun(w)
+	fs.kept.setNewest(w)
 	return w
 }
 
@@ -165,7 +165,7 @@ type walFile struct {
 	syncs            *walSyncs
 	filled           int64        // bytes
 	written, durable atomic.Int64 // bytes
-	lastSync         atomic.Int64 // bytes that it has made durable
+	lastSync         atomic.Int64 // bytes that the last sync made durable
 }
 
 // Write is part of vfs.File.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -25,9 +26,11 @@ func (e *DamageError) Error() string {
 // The format of Pebble's write-ahead log, as far as it is needed here. It consists of blocks of 32 KiB, and
 // they of chunks. A chunk has a CRC (4 bytes), a length (2), a type (1), the number of the log (4), with some
 // types a sync offset (8), and data. A remainder of a block that is too short for a header stays empty. A log
-// that was closed ends with a header without data.
+// that was closed ends with a header without data, which has the number of the next log. Behind the end of any other
+// log is what the file had before it was reused: values of clients, which can be any bytes.
 const (
 	walBlock        = 32 << 10
+	walLegacyHeader = 7  // of chunks of types 1 to 4, which have no number. Pebble reads them, but writes none here.
 	walHeader       = 11 // of chunks of types 5 to 8, as in the first log of a directory
 	walSyncHeader   = 19 // of chunks of types 9 to 12
 	walTypeFirst    = 5
@@ -60,6 +63,9 @@ func checkWALs(fs vfs.FS, dir string, a acknowledgement) error {
 		if err == nil && number >= a.wal && end > synced {
 			err = writeAgain(fs, path, synced, end)
 		}
+		if err == nil {
+			err = eraseLegacyChunk(fs, path, end)
+		}
 		if err != nil {
 			return err
 		}
@@ -68,7 +74,7 @@ func checkWALs(fs vfs.FS, dir string, a acknowledgement) error {
 }
 
 // writeAgain makes a part of a file durable. A sync alone would not do after one that has failed: Linux then keeps the bytes
-// in its cache, and takes them for written.
+// in its cache, and treats them as written.
 func writeAgain(fs vfs.FS, path string, from, to int64) error {
 	f, err := fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -78,7 +84,29 @@ func writeAgain(fs vfs.FS, path string, from, to int64) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// checkWAL reads a log to its end, which must not come before synced, and returns that.
+// eraseLegacyChunk erases the header of a legacy chunk at the end of a log. Such a chunk is part of an old value, and Pebble
+// would replay it. Other bytes stay, since they may show Pebble that the log is damaged.
+func eraseLegacyChunk(fs vfs.FS, path string, end int64) error {
+	f, err := fs.Open(path)
+	if err != nil {
+		return err
+	}
+	rest := make([]byte, walBlock-end%walBlock)
+	n, err := f.ReadAt(rest, end)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	if err = errors.Join(err, f.Close()); err != nil || !isLegacyChunk(rest[:n]) {
+		return err
+	}
+	if f, err = fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified); err != nil {
+		return err
+	}
+	_, err = f.WriteAt(make([]byte, walLegacyHeader), end)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// checkWAL reads a log to its end, which must not come before synced, and returns the offset of the end.
 func checkWAL(fs vfs.FS, path string, number uint32, synced int64) (end int64, err error) {
 	f, err := fs.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
@@ -91,14 +119,14 @@ func checkWAL(fs vfs.FS, path string, number uint32, synced int64) (end int64, e
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return 0, fmt.Errorf("read %s at offset %d: %w", path, base, err)
 		}
-		used, goesOn, detail := walkBlock(block[:n], number)
-		if end = base + int64(used); detail != "" || !goesOn && end < synced {
+		used, continues, detail := walkBlock(block[:n], number)
+		if end = base + int64(used); detail != "" || !continues && end < synced {
 			if detail == "" {
 				detail = fmt.Sprintf("it ends here, but %d bytes of it were acknowledged", synced)
 			}
 			return end, &DamageError{Path: path, Offset: end, Detail: detail}
 		}
-		if !goesOn {
+		if !continues {
 			return end, nil
 		}
 	}
@@ -106,15 +134,15 @@ func checkWAL(fs vfs.FS, path string, number uint32, synced int64) (end int64, e
 
 // walkBlock returns how much of a block belongs to the log, whether the log continues in the next block, and
 // a description of the damage if what follows can't be the end of the log.
-func walkBlock(b []byte, number uint32) (used int, goesOn bool, damage string) {
+func walkBlock(b []byte, number uint32) (used int, continues bool, damage string) {
 	for len(b)-used >= walHeader {
 		h := b[used:]
 		found := binary.LittleEndian.Uint32(h[walNumberOffset:])
-		if found == number+1 {
-			if isTrailer(h) {
-				return used + walHeader, false, ""
-			}
-			return used, false, "it has a chunk of a later log" // Pebble checks only the number
+		if found == number+1 && isTrailer(h) {
+			return used + walHeader, false, ""
+		}
+		if found == number+1 && isChunkOf(h, number) { // Pebble looks only at the number, and takes it for the trailer
+			return used, false, "a chunk has the number of the next log"
 		}
 		size, ok := chunkSize(h)
 		if !ok || found != number {
@@ -148,7 +176,25 @@ func chunkSize(b []byte) (int, bool) {
 	return size, size <= len(b) && maskedCRC(b[6:size]) == binary.LittleEndian.Uint32(b)
 }
 
-// isTrailer says whether a header with the number of the next log is the end of a closed log.
+// isChunkOf reports whether b begins with a chunk that would be valid if it had this number. The checksum covers the number, so
+// it tells a damaged chunk from old bytes.
+func isChunkOf(b []byte, number uint32) bool {
+	b = slices.Clone(b)
+	binary.LittleEndian.PutUint32(b[walNumberOffset:], number)
+	_, ok := chunkSize(b)
+	return ok
+}
+
+// isLegacyChunk reports whether b begins with a valid chunk of the format without a number.
+func isLegacyChunk(b []byte) bool {
+	if len(b) < walLegacyHeader || b[6] == 0 || b[6] >= walTypeFirst {
+		return false
+	}
+	size := walLegacyHeader + int(binary.LittleEndian.Uint16(b[4:]))
+	return size <= len(b) && maskedCRC(b[6:size]) == binary.LittleEndian.Uint32(b)
+}
+
+// isTrailer reports whether a header with the number of the next log is the end of a closed log.
 func isTrailer(h []byte) bool {
 	return binary.LittleEndian.Uint32(h) == 0 && binary.LittleEndian.Uint16(h[4:]) == 0 && h[6] == walTypeFirst
 }

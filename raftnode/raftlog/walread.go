@@ -10,12 +10,12 @@ import (
 )
 
 // walReader reads the records of write-ahead logs, from a block on and from one file into the next. walcheck.go has their
-// format. Its caller looks for a record that was written, so any end is damage.
+// format. The caller searches for a record that is known to exist, so reaching the end means damage.
 type walReader struct {
 	files  *keptWALs
 	file   vfs.File
 	path   string
-	at     walPlace // of block
+	at     walPosition // of block
 	block  []byte
 	used   int // bytes of block
 	record []byte
@@ -31,7 +31,7 @@ const (
 )
 
 // seek goes to the beginning of a block.
-func (r *walReader) seek(to walPlace) (err error) {
+func (r *walReader) seek(to walPosition) (err error) {
 	if r.file == nil || to.number != r.at.number {
 		r.close()
 		if r.file, r.path, err = r.files.open(to.number); err != nil {
@@ -86,7 +86,7 @@ func (r *walReader) chunk() (part int, data []byte, err error) {
 		if len(r.block) < walBlock || len(rest) >= walSyncHeader {
 			return 0, nil, r.damage("it ends here, but has to have more")
 		}
-		err = r.seek(walPlace{r.at.number, r.at.block + 1})
+		err = r.seek(walPosition{r.at.number, r.at.block + 1})
 	}
 	return 0, nil, err
 }
@@ -99,7 +99,7 @@ func (r *walReader) nextFile() error {
 	if number == 0 {
 		return r.damage("it ends here, and a write-ahead log before or after it is missing")
 	}
-	return r.seek(walPlace{number: number})
+	return r.seek(walPosition{number: number})
 }
 
 func (r *walReader) damage(detail string) error {

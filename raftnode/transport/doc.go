@@ -1,6 +1,6 @@
 // Package transport carries frames and snapshots between the nodes of a Raft group by TCP.
 //
-// It delivers frames at most once and, within a class, in order. It drops what it can't send at once, since
+// It delivers frames at most once and, within a class, in order. It drops what it cannot send at once, since
 // raft repeats what matters. Before any frame, both sides exchange a handshake, by which a Handler decides
 // whether they may work together, and which proves the cluster secret if there is one.
 //

@@ -11,17 +11,22 @@ import (
 	"redoubt/wire"
 )
 
-// releasedHello is the hello in testdata/frames.txt of package firstrelease.
+// releasedHello is the hello in the files frames.txt of package firstrelease.
 var releasedHello = Hello{Version: 1, VersionMin: 1, ClusterID: 5, From: 3, To: 1, Incarnation: 77, Addr: "c:1",
 	Program: []byte("program"), ClientTLSAddr: "c:3"}
 
-// TestFirstReleaseHandshake reads the first records of streams as the first release sends them, and compares them with those of
+// TestReleasedHandshake reads the first records of streams as releases send them, and compares them with those of
 // this build: nodes of both work together while a cluster is upgraded.
-func TestFirstReleaseHandshake(t *testing.T) {
+func TestReleasedHandshake(t *testing.T) {
 	nonce := bytes.Repeat([]byte{7}, wire.NonceBytes)
+	full := releasedHello
+	full.Version, full.Listen, full.SentinelAddr, full.SentinelTLSAddr = 2, ":1", "c:4", "c:5"
+	full.Run, full.Starts, full.Last, full.Term = 1<<60, 9, 302, 8
 	for name, want := range map[string]any{
 		"opening":          &opening{Hello: releasedHello, Nonce: nonce},
 		"opening-snapshot": &opening{Hello: releasedHello, Snapshot: true},
+		"opening-ask":      &opening{Hello: full, Ask: true},
+		"opening-relay":    &opening{Hello: full, Relay: true},
 		"challenge":        &greeting{Nonce: nonce},
 		"greeting":         &greeting{Hello: releasedHello},
 		"refusal":          &greeting{Refused: &RefusedError{RefusedVersion, 3, "too old"}},
@@ -38,22 +43,22 @@ func TestFirstReleaseHandshake(t *testing.T) {
 	}
 }
 
-// TestFirstReleaseSecret compares the proofs and the sealed records of a cluster with a secret.
-func TestFirstReleaseSecret(t *testing.T) {
+// TestReleasedSecret compares the proofs and the sealed records of a cluster with a secret.
+func TestReleasedSecret(t *testing.T) {
 	secrets, err := wire.ParseSecrets("a secret of more than thirty-two bytes\n")
 	if err != nil {
 		t.Fatal(err)
 	}
 	keys := secrets.Keys(wire.Exchange{[]byte("peer"), body(t, "opening"), body(t, "challenge"), nil})
 	if !keys.Proves(wire.Opener, firstrelease.Frame(t, "proof")) || !keys.Proves(wire.Accepter, firstrelease.Frame(t, "proof-accepter")) {
-		t.Error("a proof of the first release is not accepted")
+		t.Error("a proof of a release is not accepted")
 	}
 	mac := keys.MAC(wire.Opener)
 	compare(t, "sealed", func(w *bufio.Writer) error { return writeSealed(w, mac, []byte("first")) })
 	compare(t, "sealed-second", func(w *bufio.Writer) error { return writeSealed(w, mac, []byte("second")) })
 }
 
-// body returns what a record of the first release holds.
+// body returns what a record of a release holds.
 func body(t *testing.T, name string) []byte {
 	t.Helper()
 	data, err := readRecord(bufio.NewReader(bytes.NewReader(firstrelease.Frame(t, name))), helloMax)
@@ -63,7 +68,7 @@ func body(t *testing.T, name string) []byte {
 	return data
 }
 
-// compare compares what write writes with a record of the first release.
+// compare compares what write writes with a record of a release.
 func compare(t *testing.T, name string, write func(w *bufio.Writer) error) {
 	t.Helper()
 	var out bytes.Buffer
@@ -75,6 +80,6 @@ func compare(t *testing.T, name string, write func(w *bufio.Writer) error) {
 		t.Fatal(err)
 	}
 	if released := firstrelease.Frame(t, name); !bytes.Equal(out.Bytes(), released) {
-		t.Errorf("%s is sent as %q, the first release sends %q", name, out.Bytes(), released)
+		t.Errorf("%s is sent as %q, releases send %q", name, out.Bytes(), released)
 	}
 }

@@ -24,18 +24,18 @@ type Handler interface {
 	// Admit decides whether to accept a node, given its hello. Both sides of a connection call it, before any
 	// frame is sent.
 	Admit(hello Hello) error
-	// AdmitRelay decides whether to serve clients of another node. That one may not know yet what its log has: its hello
-	// has no Run, Starts, Last and Term.
+	// AdmitRelay decides whether to serve clients of another node. That node may not have opened its log yet, so its
+	// hello has no Run, Starts, Last and Term.
 	AdmitRelay(hello Hello) error
 	// Receive handles a frame of the process that sent the hello. The handler owns the frame. It returns false if
-	// another process has taken the place of that one. The stream then ends.
+	// another process has replaced the sender. The stream then ends.
 	Receive(from Hello, frame []byte) bool
 	// ReceiveSnapshot handles a snapshot. next returns its chunks, and io.EOF after the last one.
 	ReceiveSnapshot(from uint64, next func() ([]byte, error)) error
-	// PeerUp and PeerDown report that a peer can be reached, or why it can't be any more.
+	// PeerUp and PeerDown report that a peer can be reached, or why it cannot be any more.
 	PeerUp(id uint64)
 	PeerDown(id uint64, err error)
-	// Unreached reports why an attempt to reach a peer at an address has failed. It is called after each one.
+	// Unreached reports why an attempt to reach a peer at an address has failed. It is called after each attempt.
 	Unreached(id uint64, addr string, err error)
 	// Refused reports that this node or the peer refuses the other, and why. It is called after each attempt.
 	Refused(id uint64, err *RefusedError)
@@ -50,8 +50,8 @@ type Hello struct {
 	Incarnation uint64 // of From
 	// Addr is the address of From. The receiver's log may have an old one, or may not have From yet.
 	Addr string `json:",omitempty"`
-	// Listen is where From listens: it may have moved, and not know that Addr is its former address. From sends no host
-	// if it listens on all; then the receiver takes that from which From connects.
+	// Listen is the address on which From listens. It helps to find a node that has moved but still advertises its former
+	// Addr. The host is empty if From listens on all interfaces; the receiver then fills in the source of the connection.
 	Listen string `json:",omitempty"`
 	// Program is the description of the program on From: see raftnode.Program.
 	Program []byte `json:",omitempty"`

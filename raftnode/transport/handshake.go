@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -24,8 +25,8 @@ import (
 //	                        <-   proof, greeting
 //
 // The proofs, and the MAC keys of all later records, are derived from the secret, the opening, the challenge,
-// and with TLS from key material that only the two ends of the connection know. A node believes nothing
-// before the other side's proof, not even a refusal: a forged one could make it stop as if it had been
+// and with TLS from key material that only the two ends of the connection know. A node trusts nothing
+// before the other side's proof, not even a refusal: a forged refusal could make it stop as if it had been
 // removed.
 
 // opening is the first record of a stream, from the opener.
@@ -51,11 +52,10 @@ func exchange(s *stream, opening, challenge []byte) (wire.Exchange, error) {
 	return wire.Exchange{[]byte("peer"), opening, challenge, binding}, err
 }
 
-// acceptHandshake reads an opening and answers it with a greeting or a refusal. The caller must close the
-// returned stream in any case.
-func (t *TCP) acceptHandshake(s *stream) (*stream, opening, error) {
-	var first opening
-	err := s.setTimeout(helloTimeout)
+// acceptHandshake reads an opening and answers it with a greeting or a refusal. The caller must close
+// the stream in any case.
+func (t *TCP) acceptHandshake(s *stream) (first opening, err error) {
+	err = s.setTimeout(helloTimeout)
 	if err == nil {
 		err = t.secureAccepted(s)
 	}
@@ -75,7 +75,7 @@ func (t *TCP) acceptHandshake(s *stream) (*stream, opening, error) {
 	} else if refused := (*RefusedError)(nil); errors.As(err, &refused) {
 		err = t.answer(s, greeting{}, err)
 	}
-	return s, first, err
+	return first, err
 }
 
 // listensAt returns Hello.Listen for the address of a listener.
@@ -112,7 +112,7 @@ func (t *TCP) answer(s *stream, reply greeting, err error) error {
 	return errors.Join(s.send(body), err, s.setTimeout(0))
 }
 
-// readOpening reads the opening and has its sender prove the secret.
+// readOpening reads the opening and makes its sender prove the secret.
 func (t *TCP) readOpening(s *stream, first *opening) error {
 	msg, err := s.read(helloMax)
 	if err != nil {
@@ -142,11 +142,11 @@ func (t *TCP) readOpening(s *stream, first *opening) error {
 	if err != nil {
 		return err
 	}
-	said, err := exchange(s, msg, challenge)
+	transcript, err := exchange(s, msg, challenge)
 	if err != nil {
 		return err
 	}
-	keys := secrets.Check(said, proof)
+	keys := secrets.Check(transcript, proof)
 	if keys == nil {
 		return Refuse(RefusedSecret, from, "the cluster secret of node %d does not match: the first line of its "+
 			"Config.Secrets must also be in that of this node", from)
@@ -158,7 +158,7 @@ func (t *TCP) readOpening(s *stream, first *opening) error {
 	return nil
 }
 
-// open connects to the peer, performs the handshake, and returns how the peer introduces itself.
+// open connects to the peer, performs the handshake, and returns the peer's hello.
 func (p *peer) open(ctx context.Context, first opening) (*stream, Hello, error) {
 	s, hello, err := p.connect(ctx, first)
 	if err != nil {
@@ -174,7 +174,7 @@ func (p *peer) open(ctx context.Context, first opening) (*stream, Hello, error) 
 	return s, hello, nil
 }
 
-// connect opens a stream, and returns how the other side introduces itself.
+// connect opens a stream, and returns the other side's hello.
 func (p *peer) connect(ctx context.Context, first opening) (*stream, Hello, error) {
 	mode := p.t.protect.TLS
 	if mode == TLSOff {
@@ -283,11 +283,11 @@ func (p *peer) prove(s *stream, first opening, hello, msg []byte, reply greeting
 		return reply, Refuse(RefusedSecret, p.id, "node %d has no cluster secret, and this node requires it: set "+
 			"Config.Secrets on all nodes", p.id)
 	}
-	said, err := exchange(s, hello, msg)
+	transcript, err := exchange(s, hello, msg)
 	if err != nil {
 		return reply, err
 	}
-	keys := secrets.Keys(said)
+	keys := secrets.Keys(transcript)
 	if err := s.send(keys.Proof(wire.Opener)); err != nil {
 		return reply, err
 	}
@@ -302,4 +302,38 @@ func (p *peer) prove(s *stream, first opening, hello, msg []byte, reply greeting
 	s.authenticate(keys, wire.Opener, wire.Accepter)
 	reply, _, err = p.readGreeting(s)
 	return reply, err
+}
+
+// ErrSilent means that it is not known yet which node is at an address: the program there accepts connections and does not
+// answer, or no name server does.
+var ErrSilent = errors.New("the program at this address, or the name server, does not answer")
+
+// Ask connects to an address and returns the hello of the node there. Neither side reports the connection
+// to its handler, so that a handler may call it while it decides whether to admit a node. If neither that node
+// nor the name server answers within limit, the error is ErrSilent.
+func (t *TCP) Ask(id uint64, addr string, limit time.Duration) (Hello, error) {
+	ctx, cancel := context.WithTimeout(t.ctx, limit)
+	defer cancel()
+	s, hello, err := (&peer{t: t, id: id, addr: addr}).connect(ctx, opening{Ask: true})
+	if err == nil {
+		s.close()
+		return hello, nil
+	}
+	dialled, named := (*net.OpError)(nil), (*net.DNSError)(nil)
+	silent := ctx.Err() != nil && (!errors.As(err, &dialled) || dialled.Op != "dial")
+	if silent || errors.As(err, &named) && !named.IsNotFound {
+		err = ErrSilent
+	}
+	return hello, err
+}
+
+// answerAsk answers Ask, for members of this cluster.
+func (t *TCP) answerAsk(s *stream, h Hello) error {
+	own := t.handler.Hello(h.From)
+	var refused error
+	if h.ClusterID != own.ClusterID {
+		refused = Refuse(RefusedCluster, h.From, "node %d is of cluster %016x, this node of cluster %016x", h.From,
+			h.ClusterID, own.ClusterID)
+	}
+	return t.answer(s, greeting{Hello: own}, refused)
 }

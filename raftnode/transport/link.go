@@ -6,17 +6,18 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"redoubt/internal/await"
 )
 
 const (
 	// QueueMax limits the bytes that wait to be sent to a peer in one class. Further frames are dropped. A
 	// single larger frame is accepted if the queue is empty.
 	QueueMax = 64 << 20
-	// directWriteMax is the size of the largest frame, in bytes, that the caller of send writes to the socket
-	// itself.
-	directWriteMax = streamBuffer
-	linkRetryMin   = 50 * time.Millisecond
-	linkRetryMax   = time.Second
+	// drainTimeout bounds how long Close waits for queued frames to be written.
+	drainTimeout = time.Second
+	linkRetryMin = 50 * time.Millisecond
+	linkRetryMax = time.Second
 )
 
 // link sends the frames of one class to one peer. Frames that arrive while one is being sent go out together.
@@ -27,27 +28,19 @@ type link struct {
 	class Class
 
 	mu     sync.Mutex
-	open   *openStream // nil if there is no stream
-	queue  [][][]byte  // frames, each in parts
+	open   *stream    // nil if there is no stream
+	queue  [][][]byte // frames, each in parts
 	bytes  int
+	unsent bool      // a frame is queued or being written
 	stats  PeerStats // of this class
 	wakeup chan struct{}
-	again  chan struct{} // the peer can be reached, as it seems: there is no need to wait before the next attempt
+	again  chan struct{} // the peer seems reachable, so the next attempt need not wait
 	spare  [][][]byte    // an empty queue for reuse by run
-}
-
-// openStream is an open stream. A caller of send writes to an idle stream itself instead of waking another
-// goroutine. This matters most with a single processor, where this node would otherwise sync its log before
-// the followers receive the entry.
-type openStream struct {
-	*stream
-	writing bool // a goroutine is writing, and owns the stream
 }
 
 func newLink(p *peer, class Class) *link {
 	l := &link{peer: p, class: class, wakeup: make(chan struct{}, 1), again: make(chan struct{}, 1)}
-	p.t.running.Add(1)
-	go l.run()
+	p.t.running.Go(l.run)
 	return l
 }
 
@@ -58,42 +51,23 @@ func (l *link) send(frame [][]byte) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	o := l.open
-	if o == nil || l.bytes > 0 && l.bytes+size > QueueMax {
+	if l.open == nil || l.bytes > 0 && l.bytes+size > QueueMax {
 		l.stats.DroppedFrames++
 		return
 	}
 	l.stats.SentFrames++
 	l.stats.SentBytes += uint64(size)
-	if o.nonblocking == nil || o.writing || o.hasRest() || len(l.queue) > 0 || size > directWriteMax {
-		l.queue = append(l.queue, frame)
-		l.bytes += size
-	} else {
-		o.writing = true
-		l.mu.Unlock()
-		o.sendNow(frame...)
-		l.mu.Lock()
-		o.writing = false
-	}
-	if len(l.queue) > 0 || o.hasRest() {
-		select {
-		case l.wakeup <- struct{}{}:
-		default:
-		}
-	}
+	l.queue = append(l.queue, frame)
+	l.bytes, l.unsent = l.bytes+size, true
+	await.Notify(l.wakeup)
 }
 
 // run keeps a stream open until the peer is removed.
 func (l *link) run() {
-	defer l.peer.t.running.Done()
 	handler := l.peer.t.handler
 	for retry := linkRetryMin; ; retry = min(2*retry, linkRetryMax) {
 		began := time.Now()
-		err := l.serve(func() {
-			if l.class == Control {
-				handler.PeerUp(l.peer.id)
-			}
-		})
+		err := l.serve()
 		if l.peer.ctx.Err() != nil {
 			return
 		}
@@ -127,17 +101,16 @@ func (l *link) run() {
 func (l *link) use(s *stream) (was bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was, l.open = l.open != nil, nil
+	was, l.open = l.open != nil, s
 	if s != nil {
-		l.open = &openStream{stream: s}
 		l.stats.Connects++
 	}
-	l.queue, l.bytes = nil, 0
+	l.queue, l.bytes, l.unsent = nil, 0, false
 	return was
 }
 
 // serve opens a stream and sends frames on it until it breaks.
-func (l *link) serve(opened func()) error {
+func (l *link) serve() error {
 	ctx, cancel := context.WithCancel(l.peer.ctx)
 	defer cancel()
 	s, _, err := l.peer.open(ctx, opening{})
@@ -145,7 +118,9 @@ func (l *link) serve(opened func()) error {
 		return err
 	}
 	defer s.close()
-	opened()
+	if l.class == Control {
+		l.peer.t.handler.PeerUp(l.peer.id)
+	}
 	l.use(s)
 	broken := make(chan error, 1)
 	go func() { // the peer sends nothing on this stream, so reading returns only when it ends
@@ -161,38 +136,35 @@ func (l *link) serve(opened func()) error {
 			return err
 		case <-l.wakeup:
 		}
-		if err := l.flush(); err != nil {
+		if err := l.flush(s); err != nil {
 			return err
 		}
 	}
 }
 
-// flush sends all queued frames in as few writes as possible. If a caller of send is writing, flush returns:
-// that caller wakes run when it is done.
-func (l *link) flush() error {
-	o := l.open // only run changes it
-	for {
+// flush sends the queued frames.
+func (l *link) flush(s *stream) error {
+	l.mu.Lock()
+	queue := l.queue
+	l.queue, l.bytes = l.spare, 0
+	l.mu.Unlock()
+	err := s.sendAll(queue)
+	clear(queue)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.spare, l.unsent = queue[:0], len(l.queue) > 0
+	return err
+}
+
+// drain waits until all frames were written to the socket or dropped, or until the deadline. It does not wait
+// for a link that has stopped, because nothing writes its frames.
+func (l *link) drain(deadline time.Time) {
+	for ; l.peer.ctx.Err() == nil && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		l.mu.Lock()
-		if o.writing {
-			l.mu.Unlock()
-			return nil
-		}
-		queue := l.queue
-		l.queue, l.bytes = l.spare, 0
-		more := len(queue) > 0 || o.hasRest()
-		o.writing = more
+		unsent := l.unsent
 		l.mu.Unlock()
-		if !more {
-			l.spare = queue
-			return nil
+		if !unsent {
+			return
 		}
-		if err := o.sendAll(queue); err != nil {
-			return err
-		}
-		clear(queue)
-		l.spare = queue[:0]
-		l.mu.Lock()
-		o.writing = false
-		l.mu.Unlock()
 	}
 }

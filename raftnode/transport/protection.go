@@ -13,7 +13,7 @@ import (
 	"redoubt/wire"
 )
 
-// TLSMode says whether nodes use TLS between them. To change it, all nodes must first reach the next mode,
+// TLSMode reports whether nodes use TLS between them. To change it, all nodes must first reach the next mode,
 // off to allow to require or back, before any goes further.
 type TLSMode string
 

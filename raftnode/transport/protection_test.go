@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
@@ -216,9 +217,13 @@ func TestPeerCertificates(t *testing.T) {
 	ca, other := certs.NewCA(t, "nodes"), certs.NewCA(t, "clients")
 	later := time.Now().Add(time.Hour)
 	mine, foreign := loadCerts(t, ca, ca.Issue("node", later)), loadCerts(t, other, other.Issue("node", later))
-	end := time.Now().Truncate(time.Second).Add(3 * time.Second) // certificates have whole seconds, and an expired one can't be loaded
-	ending := loadCerts(t, ca, ca.Issue("node", end))
-	time.Sleep(time.Until(end) + 10*time.Millisecond)
+	// An expired certificate cannot be loaded, so it is loaded on a fake clock, which starts in the year 2000.
+	files := ca.Issue("node", later)
+	var ending *wire.Certs
+	synctest.Test(t, func(t *testing.T) {
+		ca.RenewFrom(files, "node", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+		ending = loadCerts(t, ca, files)
+	})
 	for name, pair := range map[string][2]*wire.Certs{"ended opener": {ending, mine}, "ended accepter": {mine, ending},
 		"foreign opener": {foreign, mine}, "foreign accepter": {mine, foreign}} {
 		t.Run(name, func(t *testing.T) {

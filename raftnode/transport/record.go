@@ -18,7 +18,7 @@ import (
 // the CRC: see wire.MAC.
 const (
 	recordHeader = 8
-	// recordMax limits a body. It has room for an entry with the largest request.
+	// recordMax limits a body. It is large enough for an entry with the largest request.
 	recordMax = 512 << 20
 	// recordBufferMax is the largest body for which a buffer is allocated before any of it has arrived.
 	recordBufferMax = 1 << 20
@@ -62,17 +62,13 @@ func writeSealed(w *bufio.Writer, mac *wire.MAC, body []byte) error {
 }
 
 // readSealed is readRecord with a MAC.
-func readSealed(r *bufio.Reader, mac *wire.MAC, most int) ([]byte, error) {
+func readSealed(r *bufio.Reader, mac *wire.MAC, limit int) ([]byte, error) {
 	header, err := r.Peek(4 + wire.TagBytes)
 	if err != nil {
 		return nil, err
 	}
-	size, tag := int(binary.BigEndian.Uint32(header)), [wire.TagBytes]byte(header[4:])
-	if size > most {
-		return nil, tooLarge(size, most)
-	}
-	_, _ = r.Discard(len(header)) // Peek has returned it
-	body, err := readBody(r, size)
+	tag := [wire.TagBytes]byte(header[4:])
+	body, err := readBody(r, header, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -82,22 +78,14 @@ func readSealed(r *bufio.Reader, mac *wire.MAC, most int) ([]byte, error) {
 	return body, nil
 }
 
-func tooLarge(size, most int) error {
-	return fmt.Errorf("a record of %d bytes exceeds the limit of %d", size, most)
-}
-
-// readRecord returns the body of the next record, of at most most bytes. The caller owns it.
-func readRecord(r *bufio.Reader, most int) ([]byte, error) {
+// readRecord returns the body of the next record, of at most limit bytes. The caller owns it.
+func readRecord(r *bufio.Reader, limit int) ([]byte, error) {
 	header, err := r.Peek(recordHeader)
 	if err != nil {
 		return nil, err
 	}
-	size, sum := int(binary.BigEndian.Uint32(header)), binary.BigEndian.Uint32(header[4:])
-	if size > most {
-		return nil, tooLarge(size, most)
-	}
-	_, _ = r.Discard(recordHeader) // Peek has returned it
-	body, err := readBody(r, size)
+	sum := binary.BigEndian.Uint32(header[4:])
+	body, err := readBody(r, header, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -107,9 +95,15 @@ func readRecord(r *bufio.Reader, most int) ([]byte, error) {
 	return body, nil
 }
 
-// readBody reads a body of that size. A peer could announce more than it sends, so a large buffer is not allocated
-// before a part of the body is here. Growing it by appending would take up to three times the memory.
-func readBody(r *bufio.Reader, size int) ([]byte, error) {
+// readBody consumes a header that Peek has returned, and reads the body whose size it announces. A peer could announce
+// more than it sends, so a large buffer is not allocated before a part of the body has arrived. Growing the buffer by
+// appending would take up to three times the memory.
+func readBody(r *bufio.Reader, header []byte, limit int) ([]byte, error) {
+	size := int(binary.BigEndian.Uint32(header))
+	if size > limit {
+		return nil, fmt.Errorf("a record of %d bytes exceeds the limit of %d", size, limit)
+	}
+	_, _ = r.Discard(len(header)) // it is in the buffer
 	first := make([]byte, min(size, max(recordBufferMax, size/16)))
 	if _, err := io.ReadFull(r, first); err != nil || len(first) == size {
 		return first, err

@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"redoubt/internal/gate"
 )
 
-// A node that can't serve a client at the moment may relay the client's connection: it opens a stream to a peer,
-// says who the client is, and from then on both nodes pass on bytes. A record of a stream carries some of them; an
-// empty one says that its sender has no more.
+// A node that cannot serve a client at the moment may relay the client's connection: it opens a stream to a peer,
+// describes the client, and from then on both nodes copy bytes. Each record of the stream carries some of those bytes,
+// and an empty record marks the end of one direction.
 //
 //	opener                       accepter
 //	opening                 ->
@@ -30,12 +32,10 @@ import (
 type TakeRelayed func(from uint64, about []byte, client net.Conn) error
 
 const (
-	// relayVersion is the cluster version from which on builds know relays.
-	relayVersion = 2
 	// relayBuffer is the size of the buffers of an idle relay, relayPiece that of a busy one. There may be as many
 	// relays as clients.
 	relayBuffer, relayPiece = 4 << 10, 64 << 10
-	// relayLinger is how long a client may go on sending after it was told that nothing more comes.
+	// relayLinger is how long a client may keep sending after the other direction has ended.
 	relayLinger = 5 * time.Second
 	// relayLostAfter is lostAfter for a relay. The other node stops reading while the client does not take its replies, or
 	// while a command waits, which looks the same. Most relays end sooner: see relays.
@@ -52,19 +52,20 @@ type Relay struct {
 	cancel  func() // ends the relay
 }
 
-// SetRelayed sets who takes the clients that other nodes relay. Without it they are refused.
+// SetRelayed sets the function that serves the clients that other nodes relay. Without it they are refused.
 func (t *TCP) SetRelayed(take TakeRelayed) { t.takeRelayed.Store(&take) }
 
 // LimitRelays sets how many relays there may be, from and to this node. Each takes up to three open files.
-func (t *TCP) LimitRelays(most int) { t.relays.most.Store(int64(most)) }
+func (t *TCP) LimitRelays(limit int) { t.relays.limit.Store(int64(limit)) }
 
-// RelayAs says who this node is, and where its peers were last. It must come before Relay, which then works before Start.
+// RelayAs sets the hello of this node and the last known addresses of its peers. It must be called before Relay, which
+// then works even before Start.
 func (t *TCP) RelayAs(self Hello, peers map[uint64]string) {
 	t.relays.self, t.relays.known = self, peers
 }
 
-// Relay asks a peer to serve a client, until ctx ends. With secret, what the client sends is only for a connection by
-// TLS. The caller must call Carry if there is no error.
+// Relay asks a peer to serve a client, until ctx ends. If secret is set, the client's data may be sent only
+// over TLS. The caller must call Carry if there is no error.
 func (t *TCP) Relay(ctx context.Context, to uint64, about []byte, secret bool) (*Relay, error) {
 	if t.relays.full() {
 		return nil, errRelaysMax
@@ -103,18 +104,12 @@ func (t *TCP) askPeer(ctx context.Context, to uint64, about []byte, secret bool)
 	switch {
 	case theirs.From != to || theirs.ClusterID != hello.ClusterID:
 		err = fmt.Errorf("another node answers at the address of node %d", to)
-	case theirs.Version < relayVersion:
+	case theirs.Version < gate.Relay:
 		err = fmt.Errorf("the build of node %d does not serve the clients of others", to)
 	case secret && s.tls == nil:
 		err = fmt.Errorf("there is no TLS with node %d, and the client uses it", to)
-	}
-	if err != nil {
-		s.close()
-		return nil, err
-	}
-	reply, err := askToServe(s, about)
-	if err == nil && len(reply) > 0 {
-		err = fmt.Errorf("node %d refuses: %s", to, reply)
+	default:
+		err = askToServe(s, to, about)
 	}
 	if err != nil {
 		s.close()
@@ -123,12 +118,16 @@ func (t *TCP) askPeer(ctx context.Context, to uint64, about []byte, secret bool)
 	return &Relay{t: t, s: s, peer: to}, nil
 }
 
-func askToServe(s *stream, about []byte) (reply []byte, err error) {
+// askToServe describes a client to the node at the other end of s, and returns nil if that node will serve it.
+func askToServe(s *stream, to uint64, about []byte) error {
 	if err := errors.Join(s.shrink(relayBuffer), s.setTimeout(helloTimeout), s.send(about)); err != nil {
-		return nil, err
+		return err
 	}
-	reply, err = s.read(helloMax)
-	return reply, errors.Join(err, s.setTimeout(0))
+	refusal, err := s.read(helloMax)
+	if err = errors.Join(err, s.setTimeout(0)); err == nil && len(refusal) > 0 {
+		return fmt.Errorf("node %d refuses: %s", to, refusal)
+	}
+	return err
 }
 
 // serveRelay hands a client of another node over, and carries its connection until it ends.
@@ -155,7 +154,7 @@ func (t *TCP) serveRelay(s *stream, from uint64) {
 	r.Carry(client)
 }
 
-// handOver returns this node's end of the connection whose other end takeRelayed has got.
+// handOver creates a local connection, passes one end to takeRelayed, and returns the other end.
 func (t *TCP) handOver(s *stream, from uint64) (client net.Conn, err error) {
 	if err := s.setTimeout(helloTimeout); err != nil {
 		return nil, err
@@ -183,8 +182,8 @@ func (t *TCP) handOver(s *stream, from uint64) (client net.Conn, err error) {
 	return client, nil
 }
 
-// Carry passes on bytes between the client and the other node until both have ended, or the connection to one of
-// them breaks: then that to the other one breaks, too. It closes client.
+// Carry copies bytes between the client and the other node until both directions have ended. If either connection breaks,
+// it closes the other one too. It closes client.
 func (r *Relay) Carry(client net.Conn) {
 	end := func() {
 		_ = client.Close()
@@ -234,7 +233,7 @@ func (r *Relay) sendFrom(client net.Conn) error {
 	}
 }
 
-// receiveFor writes what the other node sends to the client, and then tells it that nothing more comes.
+// receiveFor writes what the other node sends to the client, and then closes the client's connection for writing.
 func (r *Relay) receiveFor(client net.Conn) error {
 	var gone error
 	for {
@@ -258,13 +257,13 @@ func (r *Relay) receiveFor(client net.Conn) error {
 	return nil
 }
 
-// relays are the present relays. They end when the node loses the peer: TCP alone may take a quarter of an hour to
-// notice that a machine is gone. Before the node has opened its data there is no other connection that it could lose, and
-// relayLostAfter counts.
+// relays is the set of open relays. They end when the node loses its control stream to the peer, because TCP alone may take
+// a quarter of an hour to notice that a machine is gone. Before the node has opened its data there is no control stream,
+// and only relayLostAfter applies.
 type relays struct {
 	self  Hello // see RelayAs
 	known map[uint64]string
-	most  atomic.Int64 // 0: there is no limit
+	limit atomic.Int64 // 0 means no limit
 	mu    sync.Mutex
 	all   map[*Relay]struct{}
 }
@@ -274,16 +273,13 @@ var errRelaysMax = errors.New("a node relays as many clients as its open files a
 func (l *relays) full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	most := l.most.Load()
-	return most != 0 && int64(len(l.all)) >= most
+	limit := l.limit.Load()
+	return limit != 0 && int64(len(l.all)) >= limit
 }
 
 func (l *relays) add(r *Relay) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.all == nil {
-		l.all = make(map[*Relay]struct{})
-	}
 	l.all[r] = struct{}{}
 }
 

@@ -137,8 +137,11 @@ func TestCloseWithAStuckClient(t *testing.T) {
 	}
 	go relay.Carry(accepted)
 	_ = client.SetWriteDeadline(time.Now().Add(500 * time.Millisecond))
-	if _, err := client.Write(make([]byte, 128<<20)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("somebody reads: %v", err)
+	for chunk := make([]byte, 1<<20); err == nil; {
+		_, err = client.Write(chunk)
+	}
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("the connection has ended: %v", err)
 	}
 	closed := make(chan error, 1)
 	go func() { closed <- far.TCP.Close() }()
@@ -152,17 +155,17 @@ func TestCloseWithAStuckClient(t *testing.T) {
 	}
 }
 
-// patient is a context that counts who waits for its end.
-type patient struct {
+// countingContext is a context that counts who waits for its end.
+type countingContext struct {
 	context.Context
 	end     chan struct{}
 	waiting atomic.Int32
 }
 
-func (c *patient) Done() <-chan struct{} { return c.end }
+func (c *countingContext) Done() <-chan struct{} { return c.end }
 
 // AfterFunc is for context.AfterFunc.
-func (c *patient) AfterFunc(func()) (stop func() bool) {
+func (c *countingContext) AfterFunc(func()) (stop func() bool) {
 	c.waiting.Add(1)
 	return func() bool {
 		c.waiting.Add(-1)
@@ -174,7 +177,7 @@ func (c *patient) AfterFunc(func()) (stop func() bool) {
 // the node.
 func TestRelayLeavesNothing(t *testing.T) {
 	near := startNode(t, 1, transport.Protection{})
-	ctx := &patient{Context: t.Context(), end: make(chan struct{})}
+	ctx := &countingContext{Context: t.Context(), end: make(chan struct{})}
 	if _, err := near.Relay(ctx, 2, nil, false); err == nil {
 		t.Fatal("there is no node 2")
 	}

@@ -13,14 +13,13 @@ import (
 
 // stream is a connection that carries records.
 type stream struct {
-	socket      net.Conn
-	conn        net.Conn  // socket, or TLS on it
-	tls         *tls.Conn // nil without TLS
-	r           *bufio.Reader
-	w           *bufio.Writer
-	nonblocking *nonblockingConn // below w; nil with TLS
-	in, out     *wire.MAC        // nil: records have only a checksum
-	stop        func() bool
+	socket  net.Conn
+	conn    net.Conn  // socket, or TLS on it
+	tls     *tls.Conn // nil without TLS
+	r       *bufio.Reader
+	w       *bufio.Writer
+	in, out *wire.MAC // nil: records have only a checksum
+	stop    func() bool
 }
 
 // newStream returns a stream on conn. It closes conn when ctx ends.
@@ -28,55 +27,14 @@ func newStream(ctx context.Context, conn net.Conn) *stream {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive) // without it dead peers are only detected later
 	}
-	below := &nonblockingConn{Conn: conn}
-	below.socket.Init(conn)
-	return &stream{socket: conn, conn: conn, r: bufio.NewReaderSize(conn, streamBuffer), w: bufio.NewWriterSize(below, streamBuffer),
-		nonblocking: below, stop: context.AfterFunc(ctx, func() { conn.Close() })}
+	return &stream{socket: conn, conn: conn, r: bufio.NewReaderSize(conn, streamBuffer), w: bufio.NewWriterSize(conn, streamBuffer),
+		stop: context.AfterFunc(ctx, func() { conn.Close() })}
 }
 
-// nonblockingConn is a connection that keeps what the socket does not accept immediately, while writes must
-// not block.
-type nonblockingConn struct {
-	net.Conn
-	socket       wire.Instant
-	mustNotBlock bool // writes must not block
-	rest         []byte
-}
-
-func (s *nonblockingConn) Write(b []byte) (int, error) {
-	if !s.mustNotBlock {
-		return s.Conn.Write(b)
-	}
-	n := 0
-	if len(s.rest) == 0 {
-		n = s.socket.Write(b)
-	}
-	s.rest = append(s.rest, b[n:]...)
-	return len(b), nil
-}
-
-// sendNow sends a record without blocking. sendAll later sends what the socket does not accept. After an
-// expired deadline that is everything; sendAll sets a new deadline.
-func (s *stream) sendNow(body ...[]byte) {
-	s.nonblocking.mustNotBlock = true
-	_ = s.write(body...) // without blocking there are no errors: see nonblockingConn
-	_ = s.w.Flush()
-	s.nonblocking.mustNotBlock = false
-}
-
-// hasRest says whether sendNow has left something to send.
-func (s *stream) hasRest() bool { return s.nonblocking != nil && len(s.nonblocking.rest) > 0 }
-
-// sendAll sends what sendNow has left, and then these records.
+// sendAll sends records with as few writes as possible.
 func (s *stream) sendAll(bodies [][][]byte) error {
 	if err := s.conn.SetWriteDeadline(time.Now().Add(streamIdle)); err != nil {
 		return err
-	}
-	if s.hasRest() {
-		if _, err := s.conn.Write(s.nonblocking.rest); err != nil {
-			return err
-		}
-		s.nonblocking.rest = nil
 	}
 	for _, body := range bodies {
 		if err := s.write(body...); err != nil {
@@ -104,16 +62,16 @@ func (s *stream) startTLS(ctx context.Context, secure func(net.Conn) *tls.Conn) 
 	if err := s.setTimeout(helloTimeout); err != nil {
 		return err
 	}
-	s.r, s.w, s.nonblocking = bufio.NewReaderSize(s.tls, streamBuffer), bufio.NewWriterSize(s.tls, streamBuffer), nil
+	s.r, s.w = bufio.NewReaderSize(s.tls, streamBuffer), bufio.NewWriterSize(s.tls, streamBuffer)
 	return nil
 }
 
-// shrink replaces the buffers by small ones. The peer must have nothing to send before it hears from this node.
+// shrink replaces the buffers by small ones. The peer must not have sent anything that is still unread.
 func (s *stream) shrink(size int) error {
 	if err := s.w.Flush(); err != nil {
 		return err
 	}
-	s.r, s.w, s.nonblocking = bufio.NewReaderSize(s.conn, size), bufio.NewWriterSize(s.conn, size), nil
+	s.r, s.w = bufio.NewReaderSize(s.conn, size), bufio.NewWriterSize(s.conn, size)
 	return nil
 }
 
@@ -164,10 +122,10 @@ func (s *stream) send(body []byte) error {
 	return s.w.Flush()
 }
 
-// read returns the body of the next record, of at most most bytes. The caller owns it.
-func (s *stream) read(most int) ([]byte, error) {
+// read returns the body of the next record, of at most limit bytes. The caller owns it.
+func (s *stream) read(limit int) ([]byte, error) {
 	if s.in != nil {
-		return readSealed(s.r, s.in, most)
+		return readSealed(s.r, s.in, limit)
 	}
-	return readRecord(s.r, most)
+	return readRecord(s.r, limit)
 }

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/await"
 	"redoubt/internal/dial"
 	"redoubt/wire"
 )
@@ -27,7 +28,7 @@ const (
 	// verifyTimeout is how long the receiver of a snapshot may take to verify it.
 	verifyTimeout = 10 * streamIdle
 	streamBuffer  = 64 << 10
-	// lostAfter closes a stream of frames if the peer acknowledges nothing for so long. TCP alone would
+	// lostAfter closes a stream of frames if the peer acknowledges nothing for this long. TCP alone would
 	// retransmit for a quarter of an hour, at doubling intervals: after a network failure of one minute, a
 	// connection might take another minute to recover.
 	lostAfter = 2 * time.Second
@@ -61,6 +62,7 @@ type TCP struct {
 // NewTCP returns a transport that listens on ln once it is started.
 func NewTCP(ln net.Listener, protect Protection) *TCP {
 	t := &TCP{ln: ln, protect: protect.withDefaults(), gate: wire.NewGate(handshakesMax), peers: make(map[uint64]*peer)}
+	t.relays.all = make(map[*Relay]struct{})
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
@@ -68,8 +70,7 @@ func NewTCP(ln net.Listener, protect Protection) *TCP {
 // Start is part of raftnode.Transport.
 func (t *TCP) Start(handler Handler) error {
 	t.handler = handler
-	t.running.Add(1)
-	go t.accept()
+	t.running.Go(t.accept)
 	return nil
 }
 
@@ -78,7 +79,6 @@ func (t *TCP) Addr() net.Addr { return t.ln.Addr() }
 
 // accept serves incoming connections.
 func (t *TCP) accept() {
-	defer t.running.Done()
 	for wait := linkRetryMin; ; {
 		conn, err := t.ln.Accept()
 		if errors.Is(err, net.ErrClosed) || t.ctx.Err() != nil {
@@ -86,19 +86,12 @@ func (t *TCP) accept() {
 		}
 		if err != nil { // such as too many open files
 			t.protect.Logger.Warn("a connection of another node could not be accepted", zap.Error(err))
-			select {
-			case <-time.After(wait):
-			case <-t.ctx.Done():
-			}
+			await.Sleep(t.ctx, wait)
 			wait = min(2*wait, linkRetryMax)
 			continue
 		}
 		wait = linkRetryMin
-		t.running.Add(1)
-		go func() {
-			defer t.running.Done()
-			t.serve(conn)
-		}()
+		t.running.Go(func() { t.serve(conn) })
 	}
 }
 
@@ -146,9 +139,15 @@ func (t *TCP) Peers() map[uint64]PeerStats {
 	return all
 }
 
-// Close is part of raftnode.Transport.
+// Close is part of raftnode.Transport. It first writes the queued frames, such as a farewell.
 func (t *TCP) Close() error {
 	t.mu.Lock() // SetPeers adds no more peers
+	deadline := time.Now().Add(drainTimeout)
+	for _, p := range t.peers {
+		for _, l := range p.links {
+			l.drain(deadline)
+		}
+	}
 	t.cancel()
 	t.mu.Unlock()
 	err := t.ln.Close()
@@ -160,7 +159,8 @@ func (t *TCP) Close() error {
 // opens a new stream.
 func (t *TCP) serve(conn net.Conn) {
 	leave := t.gate.Enter(conn)
-	s, first, err := t.acceptHandshake(newStream(t.ctx, conn))
+	s := newStream(t.ctx, conn)
+	first, err := t.acceptHandshake(s)
 	leave()
 	defer s.close()
 	if err != nil {
@@ -259,7 +259,7 @@ func (t *TCP) SendSnapshot(to uint64, write func(emit func([]byte) error) error)
 type PeerStats struct {
 	Up          bool   // frames can be sent
 	QueuedBytes uint64 // waiting to be sent
-	// Since this node knows the peer's present address.
+	// Since this node knows the peer's current address.
 	SentFrames, SentBytes uint64
 	DroppedFrames         uint64 // the peer could not be reached, or too many frames were waiting
 	Connects              uint64 // streams opened
@@ -284,8 +284,8 @@ func (t *TCP) newPeer(id uint64, addr string) *peer {
 	return p
 }
 
-// retry has the links that wait for the next attempt make it now, since the peer has connected. A node that comes
-// back would otherwise hear from the leader up to a second later.
+// retry makes the links that are backing off reconnect now, because the peer has connected. Otherwise a node that comes
+// back would hear from the leader up to a second later.
 func (p *peer) retry() {
 	if p == nil {
 		return
@@ -293,10 +293,7 @@ func (p *peer) retry() {
 	for _, l := range p.links {
 		l.mu.Lock()
 		if l.open == nil {
-			select {
-			case l.again <- struct{}{}:
-			default:
-			}
+			await.Notify(l.again)
 		}
 		l.mu.Unlock()
 	}

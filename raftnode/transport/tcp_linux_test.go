@@ -48,6 +48,9 @@ func listenIn(t *testing.T, id int) net.Listener {
 // A peer that is cut off closes nothing. Its stream ends anyway, and a new one opens when it can be reached
 // again.
 func TestTCPCutOff(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the kernel to give up a connection")
+	}
 	t.Parallel()
 	if !partition.Inside(t) {
 		return

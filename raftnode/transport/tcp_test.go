@@ -2,6 +2,7 @@ package transport_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -120,6 +121,19 @@ func until(t *testing.T, what string, ok func() bool) {
 	}
 }
 
+func TestCloseSendsQueuedFrames(t *testing.T) {
+	a, b := &endpoint{id: 1, cluster: 9}, &endpoint{id: 2, cluster: 9}
+	ta, _ := startTCP(t, "127.0.0.1:0", a)
+	_, addr := startTCP(t, "127.0.0.1:0", b)
+	ta.SetPeers(map[uint64]string{2: addr})
+	until(t, "the stream is open", func() bool { return ta.Peers()[2].Up })
+	ta.Send(2, transport.Control, []byte("farewell"))
+	if err := ta.Close(); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "the frame arrives", func() bool { return b.received() == 1 })
+}
+
 func TestTCPFrames(t *testing.T) {
 	a, b := &endpoint{id: 1, cluster: 9}, &endpoint{id: 2, cluster: 9}
 	ta, _ := startTCP(t, "127.0.0.1:0", a)
@@ -130,7 +144,7 @@ func TestTCPFrames(t *testing.T) {
 		return b.received() > 0
 	})
 	const n = 500
-	big := bytes.Repeat([]byte("x"), 20<<20)
+	big := bytes.Repeat([]byte("x"), 3<<20)
 	round := 0
 	sendAll := func() {
 		round++
@@ -139,12 +153,11 @@ func TestTCPFrames(t *testing.T) {
 		}
 		ta.Send(2, transport.Bulk, append(fmt.Appendf(nil, "%d", round), big...))
 	}
-	sendAll()
-	sent, patience := time.Now(), timeout/10
+	var connects uint64
 	nodetest.Eventually(t, "the last frame", func() bool {
-		if time.Since(sent) > patience { // on a busy machine the stream may break, and its frames are lost
+		if now := ta.Peers()[2].Connects; now != connects { // a stream that breaks loses its frames
+			connects = now
 			sendAll()
-			sent, patience = time.Now(), 2*patience // a round that is only slow must be able to end
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -285,6 +298,9 @@ func (f *flipper) Write(p []byte) (int, error) {
 // TestSlowNameServer: frames and snapshots reach a peer whose name takes longer to look up than a connection
 // may take.
 func TestSlowNameServer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for longer than a handshake may take")
+	}
 	names := nodetest.UseNameServer(t)
 	names.Set("peer.test", "127.0.0.1")
 	names.Delay(2500 * time.Millisecond)
@@ -301,6 +317,7 @@ func TestSlowNameServer(t *testing.T) {
 
 // TestAskForIdentity: a node learns who is at an address, and nobody is connected by that.
 func TestAskForIdentity(t *testing.T) {
+	t.Parallel()
 	a, b := &endpoint{id: 1, cluster: 9}, &endpoint{id: 2, cluster: 9}
 	ta, _ := startTCP(t, "127.0.0.1:0", a)
 	_, addr := startTCP(t, "127.0.0.1:0", b)
@@ -312,7 +329,15 @@ func TestAskForIdentity(t *testing.T) {
 		t.Errorf("a node of another cluster answers %+v, %v", h, err)
 	}
 	silent := listen(t, "127.0.0.1:0")
-	if _, err := ta.Ask(2, silent.Addr().String(), 100*time.Millisecond); !errors.Is(err, transport.ErrSilent) {
+	var err error
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); {
+		// On a busy machine the limit may end before the connection is made. The listener was then not asked.
+		_, err = ta.Ask(2, silent.Addr().String(), 50*time.Millisecond)
+		if dialled := (*net.OpError)(nil); !errors.As(err, &dialled) || dialled.Op != "dial" || !dialled.Timeout() {
+			break
+		}
+	}
+	if !errors.Is(err, transport.ErrSilent) {
 		t.Errorf("a listener that says nothing: %v", err)
 	}
 	silent.Close()
@@ -324,18 +349,22 @@ func TestAskForIdentity(t *testing.T) {
 	}
 }
 
-// TestAskByName: while a name is being looked up, nobody knows whether a node is there. The look-up goes on after
-// the question.
+// TestAskByName: while a name is being looked up, nobody knows whether a node is there. The lookup continues after
+// Ask has returned.
 func TestAskByName(t *testing.T) {
-	names := nodetest.UseNameServer(t)
-	names.Set("peer.test", "127.0.0.1")
-	names.Delay(time.Second)
+	nodetest.UseNameServer(t).Set("peer.test", "127.0.0.1")
+	reachable, dial := make(chan struct{}), net.DefaultResolver.Dial
+	net.DefaultResolver.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		<-reachable
+		return dial(ctx, network, addr)
+	}
 	ta, _ := startTCP(t, "127.0.0.1:0", &endpoint{id: 1, cluster: 9})
 	_, addr := startTCP(t, "127.0.0.1:0", &endpoint{id: 2, cluster: 9})
 	_, port, _ := net.SplitHostPort(addr)
 	if _, err := ta.Ask(2, "peer.test:"+port, 10*time.Millisecond); !errors.Is(err, transport.ErrSilent) {
 		t.Errorf("before the name server answers: %v", err)
 	}
+	close(reachable)
 	if h, err := ta.Ask(2, "peer.test:"+port, timeout); err != nil || h.From != 2 {
 		t.Errorf("after its answer: %+v, %v", h, err)
 	}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limitUnacknowledged has the kernel close a connection if sent data is not acknowledged within d. If that
+// limitUnacknowledged makes the kernel close a connection if sent data is not acknowledged within d. If that
 // fails, a dead connection is only detected later.
 func limitUnacknowledged(conn net.Conn, d time.Duration) {
 	tcp, ok := conn.(*net.TCPConn)

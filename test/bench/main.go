@@ -56,6 +56,7 @@ var sections = []section{
 	{name: "latency", run: latency},
 	{name: "pubsub", run: pubSub},
 	{name: "cache", run: cache, alone: true},
+	{name: "eviction", run: eviction, alone: true},
 	{name: "large", run: large, alone: true},
 	{name: "collections", run: collections, alone: true},
 	{name: "failover", run: failover, alone: true},

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Programs that use well-known libraries with their state in Redis. They run against a redis-server for comparison,
-# and then against three nodes while the leader is killed and restarted. Their source is in apps/.
+# Programs that use well-known libraries with their state in Redis. They run against three nodes while the leader is
+# killed and restarted. Their source is in apps/.
 # The ones in Python are rq_app.py with rq_jobs.py, celery_app.py with celery_tasks.py, django_app.py and channels_app.py.
 # They share application.py.
 
@@ -53,7 +53,7 @@ apps_go_on() {
 		want[$name]=$(($(wc -l <"$file") + $1))
 	done
 	for name in "${app_names[@]}"; do
-		wait_until 60 app_has "$work/$app_round.$name" "${want[$name]}" || {
+		wait_until app_has "$work/$app_round.$name" "${want[$name]}" || {
 			cat "$work/$app_round.$name.out"
 			return 1
 		}
@@ -62,7 +62,7 @@ apps_go_on() {
 
 apps_lose_the_leader() {
 	apps_go_on 30 && find_leader && stop_node "$leader" KILL && apps_go_on 30 &&
-		start_node "$leader" && wait_until 30 accepts_write "$leader" && apps_go_on 30
+		start_node "$leader" && wait_until accepts_write "$leader" && apps_go_on 30
 }
 
 # app_ends NAME waits until a program exits, prints its report, and returns its exit status.
@@ -91,20 +91,24 @@ apps_run() {
 # redis_answers succeeds when the redis-server for comparison is ready.
 redis_answers() { [[ $(redis-cli -p "$app_redis_port" PING) == PONG ]]; }
 
-apps_checks() {
-	local name redis
+# apps_on_redis runs the programs against a redis-server. A program that fails there has a fault of its own.
+apps_on_redis() {
+	local redis
 	app_names=("${all_apps[@]}")
-
 	free_port && app_redis_port=$free_port_result
 	mkdir "$work/redis"
 	redis-server --port "$app_redis_port" --save '' --dir "$work/redis" >"$work/redis/log" 2>&1 </dev/null &
 	redis=$!
 	app_addrs=127.0.0.1:$app_redis_port
-	wait_until 10 redis_answers
+	wait_until redis_answers
 	apps_run redis plain 1 "on redis-server" apps_go_on 60
 	kill -s KILL "$redis"
 	wait "$redis" 2>/dev/null || true
+}
 
+apps_checks() {
+	local name
+	app_names=("${all_apps[@]}")
 	followers_first
 	app_addrs=$followers,127.0.0.1:${client_port[leader]}
 	apps_run plain plain 0 "after kill -9 of the leader" apps_lose_the_leader

@@ -66,13 +66,13 @@ local_reads_have_a_bound() {
 	expect OK cli "$leader" SET face:local 1 || return 1
 	for id in 1 2 3; do [[ $id == "$leader" ]] || alone=$id; done
 	expect OK cli "$alone" CONFIG SET max-staleness 500ms || return 1
-	wait_until 10 is_read "$alone" || return 1
+	wait_until is_read "$alone" || return 1
 	for id in 1 2 3; do [[ $id == "$alone" ]] || kill -s STOP "${node_pid[$id]}"; done
 	local status=0
-	wait_until 10 is_stale "$alone" || status=1
+	wait_until is_stale "$alone" || status=1
 	expect 1 cli "$alone" WAIT 2 100 || status=1 # what was acknowledged is on another node, at least
 	for id in 1 2 3; do [[ $id == "$alone" ]] || kill -s CONT "${node_pid[$id]}"; done
-	wait_until 30 is_read "$alone" && expect OK cli "$alone" CONFIG SET max-staleness 10s && ((status == 0))
+	wait_until is_read "$alone" && expect OK cli "$alone" CONFIG SET max-staleness 10s && ((status == 0))
 }
 
 faces_checks() {

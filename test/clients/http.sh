@@ -83,7 +83,7 @@ http_times() {
 	((left > 90000 && left <= 100000)) &&
 		expect 204 status 1 '/db/http:ttl?ttl=keep' -X PUT -d v && left=$(cli 2 PTTL http:ttl) && ((left > 80000)) &&
 		expect 204 status 1 /db/http:ttl -X PUT -d v && expect '' header redoubt-ttl-ms 2 /db/http:ttl &&
-		expect 204 status 1 '/db/http:ttl?ttl=1ms' -X PUT -d v && wait_until 10 eval '[[ $(status 3 /db/http:ttl) == 404 ]]'
+		expect 204 status 1 '/db/http:ttl?ttl=1ms' -X PUT -d v && wait_until eval '[[ $(status 3 /db/http:ttl) == 404 ]]'
 }
 
 http_conditions() {
@@ -197,7 +197,7 @@ http_browsers() {
 http_probes() {
 	local id
 	for id in 1 2 3; do
-		expect ok web "$id" /healthz && wait_until 10 eval "[[ \$(web $id /readyz) == ok ]]" || return 1
+		expect ok web "$id" /healthz && wait_until eval "[[ \$(web $id /readyz) == ok ]]" || return 1
 	done
 	web 1 '/readyz?verbose' | grep -qF '[+] leader: ok' && expect 200 status 1 /readyz -H 'Host: anything'
 }
@@ -217,7 +217,7 @@ http_users() {
 }
 
 http_users_checks() {
-	wait_until 10 eval '[[ $(status 2 /db/http:u) == 401 && $(status 3 /db/http:u) == 401 ]]' &&
+	wait_until eval '[[ $(status 2 /db/http:u) == 401 && $(status 3 /db/http:u) == 401 ]]' &&
 		expect "401 NOAUTH" error 2 /db/http:u &&
 		expect 'Basic realm="redoubt", charset="UTF-8"' header www-authenticate 3 /db/http:u &&
 		expect "401 WRONGPASS" error 2 /db/http:u -u web:wrong && expect "401 WRONGPASS" error 2 /db/http:u -u nobody:word &&
@@ -255,10 +255,10 @@ http_leader_killed() {
 	: >"$file"
 	http_writer "$file" &
 	writer=$!
-	wait_until 60 acknowledged 50 && find_leader && stop_node "$leader" KILL &&
-		n=$(wc -l <"$file") && wait_until 60 acknowledged $((n + 50)) &&
-		start_node "$leader" && wait_until 30 accepts_write "$leader" &&
-		n=$(wc -l <"$file") && wait_until 60 acknowledged $((n + 30))
+	wait_until acknowledged 50 && find_leader && stop_node "$leader" KILL &&
+		n=$(wc -l <"$file") && wait_until acknowledged $((n + 50)) &&
+		start_node "$leader" && wait_until accepts_write "$leader" &&
+		n=$(wc -l <"$file") && wait_until acknowledged $((n + 30))
 	n=$?
 	touch "$work/http.stop"
 	wait "$writer"
@@ -286,7 +286,7 @@ http_cut_off() {
 	http_uncertain_checks
 	result=$?
 	for id in 1 2 3; do [[ $id == "$leader" ]] || kill -s CONT "${node_pid[$id]}"; done
-	for id in 1 2 3; do wait_until 30 accepts_write "$id" || return 1; done
+	for id in 1 2 3; do wait_until accepts_write "$id" || return 1; done
 	return $result
 }
 

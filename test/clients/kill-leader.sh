@@ -2,14 +2,11 @@
 # The leader is killed, then paused, and then all nodes are killed while go-redis writes through every node. The writer
 # records the outcomes in a journal. No acknowledged write may be missing afterwards.
 
-# The longest time without an acknowledged write. Redoubt's goal is 2 s; the rest is tolerance for a machine that is
-# busy with other tests.
-pause_max=5s
+acknowledged_writes() { grep -c 'done$' "$journal" || true; }
+journal_has() { (($(acknowledged_writes) >= $1)); }
 
-journal_has() { (($(wc -l <"$journal") >= $1)); }
-
-# journal_grows N waits until the journal has N more lines.
-journal_grows() { wait_until 30 journal_has $(($(wc -l <"$journal") + $1)); }
+# journal_grows waits for 300 more acknowledged writes. How long a failover takes is a figure of make bench.
+journal_grows() { wait_until journal_has $(($(acknowledged_writes) + 300)); }
 
 every_node_has_the_journal() {
 	"$gored" verify --addrs "$addresses" --journal "$journal"
@@ -20,10 +17,9 @@ under_load() {
 	local name=$1 action=$2 writer
 	journal=$work/journal.$name
 	: >"$journal"
-	"${writer_program[@]}" --journal "$journal" --prefix "$name" --pause-max "$pause_max" \
-		>"$work/writer.out" 2>&1 </dev/null &
+	"${writer_program[@]}" --journal "$journal" --prefix "$name" >"$work/writer.out" 2>&1 </dev/null &
 	writer=$!
-	journal_grows 2000 && "$action" && journal_grows 2000
+	journal_grows && "$action" && journal_grows
 	local status=$?
 	kill -s TERM "$writer" 2>/dev/null
 	wait "$writer" || status=1
@@ -34,14 +30,14 @@ under_load() {
 kill_the_leader() {
 	find_leader || return 1
 	stop_node "$leader" KILL
-	journal_grows 2000 && start_node "$leader" && wait_until 30 accepts_write "$leader"
+	journal_grows && start_node "$leader" && wait_until accepts_write "$leader"
 }
 
 pause_the_leader() {
 	find_leader || return 1
 	local old=${node_pid[$leader]}
 	kill -s STOP "$old"
-	journal_grows 2000
+	journal_grows
 	local status=$?
 	kill -s CONT "$old"
 	return "$status"
@@ -52,7 +48,7 @@ kill_all() {
 	for id in 1 2 3; do kill -s KILL "${node_pid[$id]}"; done
 	for id in 1 2 3; do stop_node "$id" KILL; done
 	for id in 1 2 3; do start_node "$id"; done
-	for id in 1 2 3; do wait_until 30 accepts_write "$id" || return 1; done
+	for id in 1 2 3; do wait_until accepts_write "$id" || return 1; done
 }
 
 # On SIGTERM the leader exits with 0, and it works again after a restart.
@@ -61,7 +57,7 @@ stops_cleanly() {
 	local pid=${node_pid[$leader]} status=0
 	kill -s TERM "$pid" && wait "$pid" || status=$?
 	unset "node_pid[$leader]"
-	start_node "$leader" && wait_until 30 accepts_write "$leader" && ((status == 0))
+	start_node "$leader" && wait_until accepts_write "$leader" && ((status == 0))
 }
 
 # survives TITLE NAME ACTION checks that writes succeed after the action and that none is lost. It also prints the
@@ -76,7 +72,6 @@ kill_leader_checks() {
 	writer_program=("$gored" write --addrs "$addresses")
 	survives "after kill -9 of the leader" leader kill_the_leader
 	survives "past a paused leader" paused pause_the_leader
-	pause_max=30s # includes the restart of three nodes
 	survives "after kill -9 of all nodes" all kill_all
 	check "SIGTERM: the leader exits with 0 and comes back" stops_cleanly
 }

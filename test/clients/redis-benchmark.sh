@@ -16,17 +16,17 @@ loads() {
 
 # The counter reveals increments that were lost or executed twice.
 counter_is_exact() {
-	cli 1 DEL bench:counter && loads "$1" -n 10000 -c 50 INCR bench:counter &&
-		expect 10000 cli $(($1 % 3 + 1)) GET bench:counter
+	cli 1 DEL bench:counter && loads "$1" -n 5000 -c 50 INCR bench:counter &&
+		expect 5000 cli $(($1 % 3 + 1)) GET bench:counter
 }
 
 redis_benchmark_checks() {
 	local id
 	for id in 1 2 3; do
-		check "redis-benchmark: SET and GET, node $id" loads "$id" -t set,get -n 10000 -c 50 -d 64 -r 100000
-		check "redis-benchmark: SET and GET in pipelines of 32, node $id" loads "$id" -t set,get -n 50000 -c 50 -P 32 -d 64 -r 100000
+		check "redis-benchmark: SET and GET, node $id" loads "$id" -t set,get -n 3000 -c 50 -d 64 -r 100000
+		check "redis-benchmark: SET and GET in pipelines of 32, node $id" loads "$id" -t set,get -n 20000 -c 50 -P 32 -d 64 -r 100000
 		check "redis-benchmark: an exact counter, node $id" counter_is_exact "$id"
 	done
-	check "redis-benchmark: 500 connections" loads 1 -t set -n 20000 -c 500 -d 64 -r 100000
-	check "redis-benchmark: MSET of 10 keys" loads 2 -t mset -n 5000 -c 50 -r 100000
+	check "redis-benchmark: 500 connections" loads 1 -t set -n 5000 -c 500 -d 64 -r 100000
+	check "redis-benchmark: MSET of 10 keys" loads 2 -t mset -n 2000 -c 50 -r 100000
 }

@@ -29,7 +29,7 @@ binary_value_survives() {
 
 expiry_is_seen_by_all() {
 	expect OK cli 1 SET cli:short x PX 300 &&
-		wait_until 5 expect "" cli 2 GET cli:short &&
+		wait_until expect "" cli 2 GET cli:short &&
 		expect "" cli 3 GET cli:short &&
 		expect -2 cli 1 TTL cli:short
 }

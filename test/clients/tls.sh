@@ -19,7 +19,7 @@ tls_start() {
 		--data-dir "$work/tls/data" --tls-cert-file "$work/tls/server.crt" --tls-key-file "$work/tls/server.key" \
 		--tls-ca-cert-file "$work/tls/ca.crt" >>"$work/tls/log" 2>&1 </dev/null &
 	node_pid[99]=$!
-	wait_until 20 tls_cli PING
+	wait_until tls_cli PING
 }
 
 tls_cli() {
@@ -44,11 +44,11 @@ tls_redis_py() {
 		p = a.pipeline(transaction=True)
 		for _ in range(2000): p.incr("n")
 		assert p.execute()[-1] == 2000
-		s = a.pubsub(); s.subscribe("news"); s.get_message(timeout=5)
+		s = a.pubsub(); s.subscribe("news"); s.get_message(timeout=120)
 		b.publish("news", "hello")
-		assert s.get_message(timeout=5)["data"] == b"hello"
+		assert s.get_message(timeout=120)["data"] == b"hello"
 		threading.Timer(0.2, lambda: b.rpush("queue", "v")).start()
-		assert a.blpop("queue", 10) == (b"queue", b"v")
+		assert a.blpop("queue", 120) == (b"queue", b"v")
 	END
 }
 

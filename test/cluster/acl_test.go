@@ -29,6 +29,7 @@ func login(t *testing.T, p *process, user, password string) *nodetest.Conn {
 // TestUsersAreThoseOfTheCluster changes users through one node: the change holds on all nodes at once, and
 // still after kills and snapshots.
 func TestUsersAreThoseOfTheCluster(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t)

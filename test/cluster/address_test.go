@@ -24,6 +24,7 @@ func (p *process) setList(list string) {
 // TestNewAddresses: nodes start again with other addresses in --cluster: another spelling, one node more, and at last new ones for
 // all of them at once.
 func TestNewAddresses(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c[0].MustDo("SET", "key", "value")

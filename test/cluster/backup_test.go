@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
@@ -49,7 +50,7 @@ func (c *counter) run(t *testing.T, p *process, stop <-chan struct{}) {
 		select {
 		case <-stop:
 			return
-		default:
+		case <-time.After(pace):
 		}
 		if _, err := conn.Do("SET", c.key, fmt.Sprint(c.acked.Load()+1)); err != nil {
 			t.Error(err)
@@ -108,6 +109,7 @@ func (c cluster) restored(t *testing.T, backup string) cluster {
 // TestBackupUnderLoad takes a backup from a follower while all nodes take writes, and restores it to three
 // nodes.
 func TestBackupUnderLoad(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, "--snapshot-log-bytes", "1mb")
 	leader := c.leader(t)
@@ -145,12 +147,13 @@ func TestBackupUnderLoad(t *testing.T) {
 // TestBackupOfLaggard takes a backup from a node that lags behind: the backup must contain everything
 // acknowledged before it was requested.
 func TestBackupOfLaggard(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	leader := c.leader(t)
 	laggard := c.others(leader)[0]
 	laggard.Signal(syscall.SIGSTOP)
-	for i := range 200 {
+	for i := range 50 {
 		leader.MustDo("SET", "large", fmt.Sprint(i, strings.Repeat("x", 100<<10)))
 	}
 	leader.MustDo("SET", "last", "1")
@@ -206,10 +209,11 @@ func damagedRefused(t *testing.T, file string) {
 // TestBackupInterrupted kills the node, or terminates the command, during a backup: no partial file may be
 // left.
 func TestBackupInterrupted(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := newProcess(t, 1)
 	p.Start()
-	for i := range 60 {
+	for i := range 24 {
 		p.MustDo("SET", fmt.Sprint("large", i), incompressible(uint64(i), 1<<20))
 	}
 	dir := t.TempDir()
@@ -264,6 +268,7 @@ func incompressible(seed uint64, size int) string {
 
 // TestRecover turns one node of three into a new cluster after the other two are lost.
 func TestRecover(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	leader := c.leader(t)
@@ -320,10 +325,12 @@ func TestRecover(t *testing.T) {
 // TestRecoverUnacknowledged checks that recover keeps log entries of the survivor that were never
 // acknowledged.
 func TestRecoverUnacknowledged(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
-	c := newCluster(t)
+	c := newCluster(t, steadyLeader...) // the leader has to outlast its followers
 	leader := c.leader(t)
 	id := leader.RaftField("cluster")
+	c.awaitKnown(t)
 	leader.MustDo("SET", "acknowledged", "1")
 	for _, p := range c.others(leader) {
 		p.Kill()

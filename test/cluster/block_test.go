@@ -121,6 +121,7 @@ func ended(stop <-chan struct{}) bool {
 // TestBlockingConsumers runs producers and blocked consumers on all nodes while leaders are killed and
 // consumers disconnect during their waits. Every job must be moved exactly once.
 func TestBlockingConsumers(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	var pushed, consumed atomic.Int64
@@ -130,7 +131,7 @@ func TestBlockingConsumers(t *testing.T) {
 	var consumers []*consumer
 	for _, p := range c {
 		for i := range 2 {
-			from := &producer{}
+			from := &producer{pause: pace}
 			producers = append(producers, from)
 			producing.Add(1)
 			go func() {

@@ -30,7 +30,7 @@ func copyOf(t *testing.T, p *process) *process {
 	t.Helper()
 	c, _ := p.elsewhere(t)
 	if p.Running() {
-		p.Signal(syscall.SIGSTOP)
+		p.stop()
 		defer p.Signal(syscall.SIGCONT)
 	}
 	if err := os.CopyFS(c.Dir, os.DirFS(p.Dir)); err != nil {
@@ -50,6 +50,8 @@ func (p *process) refusedAsCopy(t *testing.T) {
 
 // TestCopiedDirectory: a node on a copy of another one's directory takes no part in the cluster, whatever has stopped in between.
 func TestCopiedDirectory(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
 	c := newCluster(t)
 	c[0].MustDo("SET", "n", "0")
 	c.awaitNewestVersion(t)

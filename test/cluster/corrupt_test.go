@@ -59,7 +59,7 @@ func (silent) Infof(string, ...any)                {}
 func (silent) Errorf(string, ...any)               {}
 func (silent) Fatalf(format string, values ...any) { panic(fmt.Sprintf(format, values...)) }
 
-// refusesAll says whether a node behaves as a corrupt one: it refuses all access to keys with CORRUPT, but
+// refusesAll reports whether a node behaves as a corrupt one: it refuses all access to keys with CORRUPT, but
 // answers PING.
 func (p *process) refusesAll() bool {
 	c, err := nodetest.Dial(p.Addr)
@@ -102,7 +102,7 @@ func (p *process) members() map[int]string {
 	return out
 }
 
-// unhealthy says whether redoubt health reports the node as corrupt.
+// unhealthy reports whether redoubt health reports the node as corrupt.
 func (p *process) unhealthy() bool {
 	out, err := run("health", "--addr", p.Addr)
 	return err != nil && strings.Contains(out, "is corrupt")
@@ -111,6 +111,7 @@ func (p *process) unhealthy() bool {
 // TestFalsifiedState changes a row of a stopped node and keeps all checksums in its files right. The node must
 // not serve the row and must still refuse after restarts. It comes back by the documented procedure.
 func TestFalsifiedState(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	p := c.others(c.leader(t))[0]

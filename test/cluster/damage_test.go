@@ -13,9 +13,13 @@ import (
 	"redoubt/test/ports"
 )
 
-// damageLog flips a bit near the end of a stopped node's log and returns the file's name.
+// damageLog writes the key "damaged", kills the node, flips a bit of that write in its log, and returns the file's name.
+// The write need not be the last entry, since nodes add entries of their own.
 func damageLog(t *testing.T, p *process) string {
 	t.Helper()
+	const mark = "to be damaged"
+	p.MustDo("SET", "damaged", mark+mark) // the border of a block can divide only one of them
+	p.Kill()
 	logs, err := filepath.Glob(filepath.Join(p.Dir, "log", "*.log"))
 	if err != nil || len(logs) == 0 {
 		t.Fatalf("no log: %v", err)
@@ -25,8 +29,11 @@ func damageLog(t *testing.T, p *process) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	end := len(bytes.TrimRight(data, "\x00"))
-	data[end-20] ^= 1
+	at := bytes.Index(data, []byte(mark))
+	if at < 0 {
+		t.Fatalf("%s does not have the write", path)
+	}
+	data[at] ^= 1
 	if err := os.WriteFile(path, data, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -51,13 +58,13 @@ func advice(t *testing.T, p *process) []string {
 // TestDamagedNode damages the end of a killed node's log, which holds acknowledged entries. The node must not
 // rejoin by itself. The recovery follows docs/CLUSTER.md.
 func TestDamagedNode(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	p := c.others(c.leader(t))[0]
 	for i := range 50 {
 		p.MustDo("SET", fmt.Sprint("key", i), fmt.Sprint("value", i))
 	}
-	p.Kill()
 	path := damageLog(t, p)
 	refused(t, p, path+" is damaged at offset ")
 	c.others(p)[0].MustDo("SET", "meanwhile", "yes")
@@ -84,23 +91,23 @@ func TestDamagedNode(t *testing.T) {
 
 // TestAcceptLoss damages the log of a single node. The node starts only after the operator accepts the loss.
 func TestAcceptLoss(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t))
 	p.Start()
 	for i := range 50 {
 		p.MustDo("SET", fmt.Sprint("key", i), fmt.Sprint("value", i))
 	}
-	p.Kill()
 	path := damageLog(t, p)
 	refused(t, p, path+" is damaged at offset ")
 	refused(t, p, path+" is damaged at offset ") // the first refusal must not change anything
 	args := p.Args
 	p.Args = append(p.Args[:len(args):len(args)], "--accept-loss")
 	p.Start()
-	if got := p.MustDo("GET", "key48"); got != "value48" {
+	if got := p.MustDo("GET", "key49"); got != "value49" {
 		t.Errorf("before the damage: %v", got)
 	}
-	if got := p.MustDo("GET", "key49"); got != nil {
+	if got := p.MustDo("GET", "damaged"); got != nil {
 		t.Errorf("after the damage: %v", got)
 	}
 	p.MustDo("SET", "later", "x")

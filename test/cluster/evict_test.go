@@ -83,6 +83,7 @@ func flood(p *process, prefix string, stop <-chan struct{}, written *atomic.Int6
 // TestEviction writes many times maxmemory through all nodes at full speed and kills the leader meanwhile. No
 // node may exceed maxmemory by more than the documented margin, and in the end all nodes hold the same data.
 func TestEviction(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	const maxMemory = 2 << 20
 	c := newCluster(t, "--maxmemory", "2mb", "--maxmemory-policy", "allkeys-lru")
@@ -102,7 +103,7 @@ func TestEviction(t *testing.T) {
 		wg.Add(1)
 		go func() {
 			defer wg.Done()
-			for ; !ended(stop); time.Sleep(5 * time.Millisecond) {
+			for ; !ended(stop); time.Sleep(20 * time.Millisecond) {
 				if n := int64(p.info("used_memory")); n > highest.Load() {
 					highest.Store(n)
 				}
@@ -174,46 +175,32 @@ func TestEvictionsShareEntries(t *testing.T) {
 	nodetest.Eventually(t, "the data set is within its limit", within)
 }
 
-// TestLongEvictionSparesHotKeys reads some keys again and again while writes of other keys exceed maxmemory
-// several times.
-func TestLongEvictionSparesHotKeys(t *testing.T) {
-	nodetest.Long(t)
+// TestEvictionSparesHotKeys reads some keys again and again while writes of other keys exceed maxmemory several times.
+func TestEvictionSparesHotKeys(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	for _, policy := range []string{"allkeys-lru", "allkeys-lfu"} {
 		t.Run(policy, func(t *testing.T) {
-			const maxMemory, hot = 1 << 20, 50
-			c := newCluster(t)
-			c.others(c.leader(t))[0].MustDo("CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", policy)
-			conn, err := nodetest.Dial(c.leader(t).Addr)
-			if err != nil {
-				t.Fatal(err)
+			t.Parallel()
+			const maxMemory, coldPerRound = 1 << 20, 100
+			p := startedNode(t)
+			p.MustDo("CONFIG", "SET", "maxmemory", strconv.Itoa(maxMemory), "maxmemory-policy", policy)
+			conn, value := dialOrFail(t, p.Addr), strings.Repeat("v", 1000)
+			hot := numbered(50, func(i int) []string { return []string{fmt.Sprint("hot", i)} })
+			for _, key := range hot {
+				doAll(t, conn, []string{"SET", key, value})
 			}
-			defer conn.Close()
-			do := func(args ...string) any {
-				reply, err := conn.Do(args...)
-				if err != nil {
-					t.Fatal(err)
+			for round := range 3 * maxMemory / len(value) / coldPerRound {
+				for i := range coldPerRound {
+					doAll(t, conn, []string{"SET", fmt.Sprint("cold", round, ":", i), value})
 				}
-				return reply
+				// A node notes uses in ticks of 100 ms. Within one tick, all keys are equally recent.
+				time.Sleep(100 * time.Millisecond)
+				doAll(t, conn, append([]string{"MGET"}, hot...))
 			}
-			value := strings.Repeat("v", 1000)
-			for i := range hot {
-				do("SET", fmt.Sprint("hot", i), value)
-			}
-			for i := range 4000 { // four times maxmemory
-				do("SET", fmt.Sprint("cold", i), value)
-				do("GET", fmt.Sprint("hot", i%hot))
-			}
-			c.settled(t, maxMemory)
-			left := 0
-			for i := range hot {
-				if do("GET", fmt.Sprint("hot", i)) != nil {
-					left++
-				}
-			}
-			t.Logf("%d of %d hot keys are left, %v keys in all", left, hot, do("DBSIZE"))
-			if left < hot*8/10 {
-				t.Errorf("%d of %d hot keys are left", left, hot)
+			nodetest.Eventually(t, "the node is within maxmemory", func() bool { return p.info("used_memory") <= maxMemory })
+			if left := p.MustDo(append([]string{"EXISTS"}, hot...)...).(int); left < len(hot)*8/10 {
+				t.Errorf("%d of %d hot keys are left, and %v keys in all", left, len(hot), p.MustDo("DBSIZE"))
 			}
 		})
 	}

@@ -100,6 +100,7 @@ func awaitReplConf(t *testing.T, p *process) {
 
 // TestExportRDB has real servers and another node load the files of redoubt export and of redis-cli.
 func TestExportRDB(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := startOfVersion2(t)
 	loadKeys(t, p.Addr)
@@ -150,6 +151,7 @@ func TestExportRDB(t *testing.T) {
 
 // TestExportRDBOfNewerTypes: what Redis 7.0 does not have goes to the servers that have it.
 func TestExportRDBOfNewerTypes(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := startOfVersion2(t)
 	c := typesConn(t, p.Addr)
@@ -218,8 +220,9 @@ func rdbStrings(file io.Reader) (map[string]string, error) {
 // TestExportRDBIsOneMoment exports at all nodes while transactions count in two databases, between which lies much data. The
 // nodes read locally, which an export must not do.
 func TestExportRDBIsOneMoment(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
-	c := newCluster(t, "--reads", "local")
+	c := newCluster(t, "--reads", "local", "--request-timeout", "3s")
 	leader := c.leader(t)
 	conn := typesConn(t, leader.Addr)
 	nodetest.Eventually(t, "the data is written", func() bool {
@@ -231,6 +234,7 @@ func TestExportRDBIsOneMoment(t *testing.T) {
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		for n := int64(1); !stop.Load(); n++ {
+			time.Sleep(pace)
 			set := []string{"SET", "n", fmt.Sprint(n)}
 			if _, err := conn.Transaction([]string{"SELECT", "0"}, set, []string{"SELECT", "15"}, set); err == nil {
 				acked.Store(n)

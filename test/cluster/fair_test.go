@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"redoubt/test/nodetest"
 )
@@ -31,8 +30,8 @@ type blockedClient struct {
 	id   string // as CLIENT ID returns it
 }
 
-// wait sends a blocking call to a node and returns once the client is blocked.
-func wait(t *testing.T, p *process, call ...string) *blockedClient {
+// send sends a blocking call to a node from a new client.
+func send(t *testing.T, p *process, call ...string) *blockedClient {
 	t.Helper()
 	c, err := nodetest.Dial(p.Addr)
 	if err != nil {
@@ -46,12 +45,18 @@ func wait(t *testing.T, p *process, call ...string) *blockedClient {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id := fmt.Sprint(n)
+	return &blockedClient{c, p, fmt.Sprint(n)}
+}
+
+// wait is send, and returns once the client is blocked.
+func wait(t *testing.T, p *process, call ...string) *blockedClient {
+	t.Helper()
+	c := send(t, p, call...)
 	nodetest.Eventually(t, strings.Join(call, " ")+" waits", func() bool {
-		list, err := p.Do("CLIENT", "LIST", "ID", id)
+		list, err := p.Do("CLIENT", "LIST", "ID", c.id)
 		return err == nil && strings.Contains(list.(string), " flags=b ")
 	})
-	return &blockedClient{c, p, id}
+	return c
 }
 
 // waitInTurn blocks n clients with the same call, one after the other, spread over the nodes.
@@ -154,7 +159,7 @@ func TestQueueWithManyElements(t *testing.T) {
 func TestQueueSkipsDepartedClients(t *testing.T) {
 	t.Parallel()
 	c := newFairCluster(t)
-	impatient := wait(t, c[0], "BLPOP", "q", "2")
+	impatient := send(t, c[0], "BLPOP", "q", "1") // it may time out before wait could see it blocked
 	line := waitInTurn(t, c, 12, "BLPOP", "q", "0")
 	impatient.want(t, "<nil>")
 	gone := map[int]bool{0: true, 4: true, 5: true, 9: true}
@@ -218,6 +223,7 @@ func TestQueueWithMovesAndErrors(t *testing.T) {
 // TestQueueThroughFailover kills the leader: clients of the other nodes are served in order, and clients of
 // all nodes again after it restarts.
 func TestQueueThroughFailover(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newFairCluster(t)
 	leader := c.leader(t)
@@ -251,6 +257,7 @@ func TestQueueThroughFailover(t *testing.T) {
 // TestQueuePassesStoppedNode stops the node of the first clients in the queue. The other clients are still
 // served, and the stopped node takes none of their elements when it continues.
 func TestQueuePassesStoppedNode(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newFairCluster(t)
 	leader := c.leader(t)
@@ -260,10 +267,8 @@ func TestQueuePassesStoppedNode(t *testing.T) {
 	line := waitInTurn(t, cluster{leader, goes}, 6, "BLPOP", "q", "0")
 	stopped.stop()
 	for i, w := range line[:3] {
-		begun := time.Now()
 		leader.MustDo("RPUSH", "q", strconv.Itoa(i))
 		w.want(t, fmt.Sprintf("[q %d]", i))
-		t.Log("served after", time.Since(begun))
 	}
 	stopped.Signal(syscall.SIGCONT)
 	nodetest.Eventually(t, "the stopped node continues", func() bool { return blockedAt(stopped) == 2 })

@@ -20,8 +20,9 @@ func upgrade(p *process) {
 // TestSubscribersStay: a subscriber keeps its connection while another node is stopped and started again. The long election
 // timeout allows for pauses of a busy machine, after which messages may have been lost.
 func TestSubscribersStay(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
-	c := newCluster(t, "--election-timeout", "4s")
+	c := newCluster(t, steadyLeader...)
 	leader := c.leader(t)
 	others := c.others(leader)
 	nodetest.Eventually(t, "all nodes use the newest version", func() bool {
@@ -51,6 +52,7 @@ func TestSubscribersStay(t *testing.T) {
 
 // TestPubSubStop is TestPubSub with nodes that are stopped in order: they must not say that all was heard if it was not.
 func TestPubSubStop(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t)

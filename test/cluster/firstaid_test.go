@@ -22,6 +22,8 @@ const firstAid = "../../docs/FIRST-AID.md"
 // TestFirstAid provokes what docs/FIRST-AID.md lists. A node that ends has to name the next step itself, as the page
 // does.
 func TestFirstAid(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
 	page, err := os.ReadFile(firstAid)
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +54,7 @@ func TestFirstAid(t *testing.T) {
 	}
 }
 
-// namesStep says whether a message has any command, flag or step of an advice.
+// namesStep reports whether a message has any command, flag or step of an advice.
 func namesStep(message, advice string) bool {
 	steps := regexp.MustCompile("`(?:--[a-z-]+|redoubt [a-z]+)|[^`,:]+").FindAllString(advice, -1)
 	return slices.ContainsFunc(steps, func(step string) bool {
@@ -85,7 +87,7 @@ var symptoms = map[string]func(t *testing.T) string{
 		return lastWords(newProcess(t, 1, "--data-dir", p.Dir))
 	},
 	"is not writable": func(t *testing.T) string { return lastWords(newProcess(t, 1, "--data-dir", "/sys/kernel")) },
-	"is no setting": func(t *testing.T) string {
+	"unknown setting": func(t *testing.T) string {
 		return lastWords(newProcess(t, 1, "--config", writeFile(t, t.TempDir(), "redoubt.conf", "cache-byte 64mb\n")))
 	},
 	"belongs to node": func(t *testing.T) string {
@@ -142,7 +144,7 @@ var symptoms = map[string]func(t *testing.T) string{
 
 	"CLUSTERDOWN": func(t *testing.T) string { return refusal(loneMember(t), "SET", "k", "v") },
 	"LOADING": func(t *testing.T) string {
-		p := newProcess(t, 1)
+		p := newProcess(t, 1, "--request-timeout", "1s")
 		p.Program = nodetest.Build(t.TempDir(), "failpoints")
 		p.Env = []string{"REDOUBT_FAILPOINTS=open-before=delay 10m"}
 		p.Launch()

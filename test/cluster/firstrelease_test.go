@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/raftnode"
 	"redoubt/test/firstrelease"
 	"redoubt/test/nodetest"
@@ -25,11 +26,15 @@ import (
 // newestVersion is the cluster version that a cluster of this build comes to.
 var newestVersion = fmt.Sprint(raftnode.VersionMax)
 
-// TestFirstReleaseDirectory starts a node on a data directory of the first release, which has ended by kill -9. The node answers as
+// TestReleasedDirectory starts a node on a data directory of each release, which has ended by kill -9. The node answers as
 // the old one did, comes to the newest cluster version by itself, and starts again.
-func TestFirstReleaseDirectory(t *testing.T) {
+func TestReleasedDirectory(t *testing.T) {
 	t.Parallel()
-	dir, found := firstrelease.Directory(t)
+	firstrelease.Each(t, testReleasedDirectory)
+}
+
+func testReleasedDirectory(t *testing.T, r firstrelease.Release) {
+	dir, found := r.Directory(t)
 	p := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t))
 	if err := os.Rename(dir, p.Dir); err != nil {
 		t.Fatal(err)
@@ -54,31 +59,32 @@ func TestFirstReleaseDirectory(t *testing.T) {
 	}
 }
 
-// awaitNewestVersion waits until all nodes are at the newest cluster version, and have it in their states.
+// awaitNewestVersion waits until the states of all nodes are at the newest cluster version.
 func (c cluster) awaitNewestVersion(t *testing.T) {
 	t.Helper()
 	c.awaitVersion(t, newestVersion)
-	nodetest.Eventually(t, "the states are at that version", func() bool {
-		// From version 2 on, a script that writes is refused this.
-		_, err := c[0].Do("EVAL", "redis.call('DEL', KEYS[1]) return redis.call('COMMAND', 'DOCS', 'get')", "1", "none")
-		var refusal nodetest.ReplyError
-		return errors.As(err, &refusal) && strings.Contains(string(refusal), "COMMAND DOCS")
-	})
 }
 
-// TestLongNoWayBack starts the first release on a directory of this build. It must refuse before it touches the log.
+// TestLongNoWayBack starts each release on a directory of this build. It must refuse before it touches the log.
 func TestLongNoWayBack(t *testing.T) {
 	nodetest.Long(t)
 	t.Parallel()
+	firstrelease.Each(t, testNoWayBack)
+}
+
+func testNoWayBack(t *testing.T, r firstrelease.Release) {
+	if r.Version == raftnode.VersionMax {
+		t.Skip("this build has the version of the release")
+	}
 	p, value := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t)), strings.Repeat("v", 10_000)
 	p.Start()
 	cluster{p}.awaitNewestVersion(t)
 	p.MustDo("SET", "key", value)
 	p.Kill()
-	p.Program = firstrelease.Program(t)
+	p.Program = r.Program(t)
 	p.Launch()
 	if code := p.AwaitExit(nodetest.Patience); code == 0 || !strings.Contains(p.Output(), "newer") {
-		t.Errorf("the first release ends with %d: %s", code, p.Output())
+		t.Errorf("the release ends with %d: %s", code, p.Output())
 	}
 	p.Program = binary
 	p.Start()
@@ -87,12 +93,17 @@ func TestLongNoWayBack(t *testing.T) {
 	}
 }
 
-// TestLongFirstReleaseUpgrade exchanges three nodes of the first release one by one, under load. Both builds lead meanwhile, send
-// snapshots to each other, and execute the same random calls of all types.
-func TestLongFirstReleaseUpgrade(t *testing.T) {
+// TestLongReleaseUpgrade exchanges three nodes of each release one by one, under load. Both builds lead meanwhile, send
+// snapshots to each other, and execute the calls that the release has recorded: random ones of all types, and trims, pops and
+// scripts on large collections.
+func TestLongReleaseUpgrade(t *testing.T) {
 	nodetest.Long(t)
 	t.Parallel()
-	old := firstrelease.Program(t)
+	firstrelease.Each(t, testReleaseUpgrade)
+}
+
+func testReleaseUpgrade(t *testing.T, r firstrelease.Release) {
+	old := r.Program(t)
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("what all nodes of the cluster know\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -105,21 +116,31 @@ func TestLongFirstReleaseUpgrade(t *testing.T) {
 		c, raft = append(c, p), append(raft, ports.Cluster.Free(t))
 	}
 	c.launch(raft)
-	load := startUpgradeLoad(t, c)
+	c.awaitVersion(t, fmt.Sprint(r.Version))
+	load := startUpgradeLoad(t, c, r.Logs(t))
+	stop := func(p *process) { p.Signal(syscall.SIGTERM) }
 
-	load.exchange(c[0], func() { c[0].Signal(syscall.SIGTERM) })
+	load.exchange(c[0], stop, binary)
+	load.lead(c[0])
+	load.compare()
+	load.exchange(c[0], stop, old) // the way back is open until the last node is upgraded
+	load.exchange(c[0], stop, binary)
 	load.lead(c[0])
 	load.miss(c[2]) // an old node gets a snapshot of a new one
 	load.lead(c[1])
 	load.miss(c[0]) // and the other way round
 
-	load.exchange(c[1], func() { load.kill(c[1]) }) // which leads
+	load.exchange(c[1], load.kill, binary) // which leads
 	load.calm()
-	if c.undoesEndlessScripts(t) {
-		t.Error("with a node of the first release, a script is not executed as there")
+	if got := c[0].RaftField("version"); got != fmt.Sprint(r.Version) {
+		t.Errorf("with a node of the release, the cluster is at version %s", got)
+	}
+	if c.undoesEndlessScripts(t) != (r.Version >= gate.Bounds) {
+		t.Error("with a node of the release, a script is not executed as there")
 	}
 	load.lead(c[2])
-	load.exchange(c[2], func() { c[2].Signal(syscall.SIGTERM) })
+	load.compare()
+	load.exchange(c[2], stop, binary)
 	c.awaitNewestVersion(t)
 	if !c.undoesEndlessScripts(t) {
 		t.Error("after the upgrade, a script is still executed as in the first release")
@@ -131,18 +152,10 @@ func TestLongFirstReleaseUpgrade(t *testing.T) {
 		p.MustDo("RAFT", "VERIFY")
 		check(t, p, load.writers)
 	}
-	nodetest.Eventually(t, "the states of all nodes are equal", func() bool {
-		leader := c.leader(t)
-		return leader.RaftField("checked") == leader.RaftField("applied")
-	})
-	for _, p := range c {
-		if why := p.RaftField("corrupt"); why != "" {
-			t.Errorf("node %d is corrupt: %s", p.ID, why)
-		}
-	}
+	load.compare()
 }
 
-// undoesEndlessScripts says whether nothing is left of a script that was ended. So it is from cluster version 2 on.
+// undoesEndlessScripts reports whether nothing is left of a script that was ended. So it is from cluster version 2 on.
 func (c cluster) undoesEndlessScripts(t *testing.T) bool {
 	t.Helper()
 	const limit = "lua-instruction-limit"
@@ -156,7 +169,7 @@ func (c cluster) undoesEndlessScripts(t *testing.T) bool {
 	return c[0].MustDo("GET", "endless") == nil
 }
 
-// upgradeLoad writes through all nodes while they are exchanged: keys that are checked in the end, and the random calls of the
+// upgradeLoad writes through all nodes while they are exchanged: keys that are checked in the end, and the calls of
 // recorded logs, in other databases.
 type upgradeLoad struct {
 	t        *testing.T
@@ -164,26 +177,38 @@ type upgradeLoad struct {
 	stop     chan struct{}
 	done     sync.WaitGroup
 	progress atomic.Int64 // of the writers
-	random   atomic.Int64 // calls
+	repeated atomic.Int64 // requests of the logs
 	killing  atomic.Bool  // see kill
 	writers  []*writer
 }
 
-func startUpgradeLoad(t *testing.T, c cluster) *upgradeLoad {
+func startUpgradeLoad(t *testing.T, c cluster, logs []firstrelease.Log) *upgradeLoad {
 	l := &upgradeLoad{t: t, nodes: c, stop: make(chan struct{})}
+	t.Cleanup(l.end)
 	l.done.Go(func() { l.writers = writeUntil(c, 1, "k", l.stop, &l.progress) })
-	logs := firstrelease.Logs(t)
 	codes := errorCodes(logs)
-	for i, p := range c {
-		l.done.Go(func() { l.runRandom(p.Addr, slices.Concat(logs[i*5:], logs[:i*5]), codes) })
+	byName := map[string][]firstrelease.Log{}
+	for _, log := range logs {
+		if !log.Admin {
+			byName[log.Name] = append(byName[log.Name], log)
+		}
+	}
+	// Each kind of log has up to one client at each node, and each client a database of its own.
+	for kind, name := range slices.Sorted(maps.Keys(byName)) {
+		all := byName[name]
+		for i := range min(len(c), len(all)) {
+			p, from := c[(kind+i)%len(c)], i*len(all)/len(c)
+			l.done.Go(func() { l.repeat(p.Addr, 3+kind*4+i, slices.Concat(all[from:], all[:from]), codes) })
+		}
 	}
 	l.goOn(200)
 	return l
 }
 
-// errorCodes returns the first words of all errors that the recorded calls were answered with.
+// errorCodes returns the first words of all errors that the recorded calls were answered with. It adds those for calls that come
+// while a script or a start takes long, and for calls of a session whose opening was lost.
 func errorCodes(logs []firstrelease.Log) map[string]bool {
-	codes := map[string]bool{}
+	codes := map[string]bool{"BUSY": true, "LOADING": true, "EXECABORT": true, "NOSESSION": true}
 	for _, log := range logs {
 		for _, e := range log.Entries {
 			for _, b := range e.Batches {
@@ -199,12 +224,12 @@ func errorCodes(logs []firstrelease.Log) map[string]bool {
 	return codes
 }
 
-// runRandom sends the calls of logs to a node. Their errors must be ones that the calls explain, but while a node is killed there may
+// repeat sends the requests of logs to a node. Their errors must be ones that the calls explain, but while a node is killed there may
 // be no leader, and no certainty.
-func (l *upgradeLoad) runRandom(addr string, logs []firstrelease.Log, codes map[string]bool) {
+func (l *upgradeLoad) repeat(addr string, db int, logs []firstrelease.Log, codes map[string]bool) {
 	var conn *nodetest.Conn
 	defer func() { conn.Close() }()
-	for call := range randomCalls(logs) {
+	for calls := range requests(logs) {
 		if ended(l.stop) {
 			return
 		}
@@ -213,12 +238,15 @@ func (l *upgradeLoad) runRandom(addr string, logs []firstrelease.Log, codes map[
 				return
 			}
 		}
+		time.Sleep(5 * pace) // a node that falls behind the log would answer UNCERTAIN
 		killing := l.killing.Load()
-		_, err := conn.Do("SELECT", fmt.Sprint(8+call.DB))
-		if err == nil {
-			_, err = conn.Do(words(call.Args)...)
+		_, err := conn.Do("SELECT", fmt.Sprint(db))
+		if err == nil && len(calls) > 1 {
+			_, err = conn.Transaction(calls...)
+		} else if err == nil {
+			_, err = conn.Do(calls[0]...)
 		}
-		l.random.Add(1)
+		l.repeated.Add(1)
 		var reply nodetest.ReplyError
 		switch {
 		case err == nil:
@@ -228,31 +256,50 @@ func (l *upgradeLoad) runRandom(addr string, logs []firstrelease.Log, codes map[
 		default:
 			code, _, _ := strings.Cut(string(reply), " ")
 			killing = killing || l.killing.Load()
-			if !codes[code] && !(killing && (code == "CLUSTERDOWN" || code == "LOADING" || code == "UNCERTAIN")) {
-				l.t.Errorf("%s: %s answers %.200q with %s", time.Now().Format(time.StampMilli), addr, call.Args, reply)
+			if !codes[code] && !(killing && (code == "CLUSTERDOWN" || code == "UNCERTAIN")) {
+				l.t.Errorf("%s: %s answers %.200q with %s", time.Now().Format(time.StampMilli), addr, calls, reply)
 			}
 		}
 	}
 }
 
-// randomCalls repeats the calls of logs, without those that empty all databases or exchange them.
-func randomCalls(logs []firstrelease.Log) iter.Seq[fsm.Call] {
-	return func(yield func(fsm.Call) bool) {
-		for {
-			for _, log := range logs {
-				for _, e := range log.Entries {
-					for _, b := range e.Batches {
-						calls, _ := fsm.DecodeCalls(b.Payload)
-						for _, call := range calls {
-							if !slices.ContainsFunc(call.Args, func(arg []byte) bool { return strings.EqualFold(string(arg), "SWAPDB") }) && !yield(call) {
-								return
-							}
-						}
-					}
+// requests repeats the transactions and the other calls of logs, without those that exchange databases.
+func requests(logs []firstrelease.Log) iter.Seq[[][]string] {
+	return func(yield func([][]string) bool) {
+		for round := 0; ; round++ {
+			for _, calls := range requestsOfRound(logs, round) {
+				if !yield(calls) {
+					return
 				}
 			}
 		}
 	}
+}
+
+func requestsOfRound(logs []firstrelease.Log, round int) (all [][][]string) {
+	for _, log := range logs {
+		for _, e := range log.Entries {
+			for _, b := range e.Batches {
+				var calls [][]string
+				req, _ := b.Request()
+				for _, call := range req.Calls {
+					args := words(call.Args)
+					if i := slices.Index(args, "session"); i >= 0 { // whose sequence numbers begin again
+						args[i] += strconv.Itoa(round)
+					}
+					if !slices.ContainsFunc(args, func(arg string) bool { return strings.EqualFold(arg, "SWAPDB") }) {
+						calls = append(calls, args)
+					}
+				}
+				if b.Atomic {
+					all = append(all, calls)
+				} else {
+					all = slices.AppendSeq(all, slices.Chunk(calls, 1))
+				}
+			}
+		}
+	}
+	return all
 }
 
 func words(args [][]byte) (words []string) {
@@ -272,21 +319,44 @@ func (l *upgradeLoad) goOn(n int64) {
 }
 
 func (l *upgradeLoad) end() {
+	if ended(l.stop) {
+		return
+	}
 	close(l.stop)
 	l.done.Wait()
-	l.t.Logf("%d writes and %d random calls", l.progress.Load(), l.random.Load())
+	l.t.Logf("%d writes and %d requests of logs", l.progress.Load(), l.repeated.Load())
 }
 
-// exchange ends a node and starts this build on its data directory.
-func (l *upgradeLoad) exchange(p *process, end func()) {
+// compare waits until the leader has compared the hashes of the nodes twice. A majority ends a round, so the last node may learn
+// of a difference only while the next one begins.
+func (l *upgradeLoad) compare() {
 	l.t.Helper()
-	end()
+	number := func(field string) int {
+		n, _ := strconv.Atoi(l.nodes.leader(l.t).RaftField(field))
+		return n
+	}
+	for range 2 {
+		l.nodes[0].MustDo("SET", "compared", "")
+		applied := number("applied")
+		nodetest.Eventually(l.t, "the states of all nodes are compared", func() bool {
+			for _, p := range l.nodes {
+				if why := p.RaftField("corrupt"); why != "" {
+					l.t.Fatalf("node %d is corrupt: %s", p.ID, why)
+				}
+			}
+			return number("checked") >= applied
+		})
+	}
+}
+
+// exchange ends a node and starts a program on its data directory.
+func (l *upgradeLoad) exchange(p *process, end func(*process), program string) {
+	l.t.Helper()
+	end(p)
 	p.AwaitExit(nodetest.Patience)
-	p.Program = binary
+	p.Program = program
 	p.Start()
-	nodetest.Eventually(l.t, "the new build follows", func() bool {
-		return p.RaftField("leader") != "0" && p.RaftField("version_max") == newestVersion
-	})
+	nodetest.Eventually(l.t, "the other build follows", func() bool { return p.RaftField("leader") != "0" })
 	l.goOn(100)
 }
 

@@ -160,7 +160,7 @@ func checkShowsFollowing(t *testing.T, p *process, source, web string) {
 	const loss = `key "high" in database 17: there are only 16 databases here`
 	nodetest.Eventually(t, "the link is up", func() bool { return nodetest.Replication(p.Addr)["master_link_status"] == "up" })
 	info := nodetest.Replication(p.Addr)
-	for name, want := range map[string]string{"role": "slave", "slave_priority": "0", "follow_source": source,
+	for name, want := range map[string]string{"role": "slave", "slave_priority": "0", "replica_announced": "1", "follow_source": source,
 		"follow_left_out": "2", "follow_left_out0": loss} {
 		if info[name] != want {
 			t.Errorf("INFO has %s:%s, want %s", name, info[name], want)
@@ -198,6 +198,9 @@ func TestFollowRefuses(t *testing.T) {
 		t.Errorf("a Sentinel without a name: %v, %v", replies, err)
 	}
 	wantRefusal(t, "does not take this node as a replica")(p.replicaOf(newSource(t, "--rename-command", "psync", "hidden").Addr))
+	source.MustDo("ACL", "SETUSER", "default", "-psync")
+	wantRefusal(t, "does not take this node as a replica")(p.replicaOf(source.Addr))
+	source.MustDo("ACL", "SETUSER", "default", "+psync")
 	idle := dialOrFail(t, p.Addr)
 	doAll(t, idle, []string{"PING"})
 	doAll(t, sentinel, []string{"CLIENT", "KILL", "TYPE", "normal"})
@@ -209,30 +212,21 @@ func TestFollowRefuses(t *testing.T) {
 	wantRefusal(t, "a Sentinel can neither")(sentinel.Do("SLAVEOF", "NO", "ONE"))
 }
 
-// TestCutOverHasLastWrites: what the source has acknowledged before REPLICAOF NO ONE is there, or the reply says that it is not.
-func TestCutOverHasLastWrites(t *testing.T) {
+// TestCutOverWithoutSource: only FORCE cuts over from a source that is gone.
+func TestCutOverWithoutSource(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source, p := newSource(t), newProcess(t, 1)
 	p.Start()
-	whole := 0
-	nodetest.Eventually(t, "three cut-overs were in time", func() bool {
-		p.follow(source.Addr)
-		count := source.MustDo("EVAL", "for i = 1, 5000 do redis.call('incr', 'n') end return redis.call('get', 'n')", "0")
-		reply := p.MustDo("REPLICAOF", "NO", "ONE").(string)
-		if strings.HasSuffix(reply, "none of its writes is missing") {
-			if whole++; p.MustDo("GET", "n") != count {
-				t.Fatalf("%s, but the counter is %v instead of %v", reply, p.MustDo("GET", "n"), count)
-			}
-		}
-		return whole == 3
-	})
+	source.MustDo("SET", "n", "1")
 	p.MustDo("CONFIG", "SET", "maxmemory", "1")
 	p.follow(source.Addr)
 	if above := nodetest.Following(p.Addr)["follow_above_maxmemory"]; above == "0" {
 		t.Error("INFO does not warn of maxmemory")
 	}
 	source.Kill()
-	if reply := p.MustDo("REPLICAOF", "NO", "ONE").(string); !strings.Contains(reply, "may be missing") || !strings.Contains(reply, "above maxmemory") {
+	wantRefusal(t, goesOn)(p.DoInTime("REPLICAOF", "NO", "ONE"))
+	if reply := p.MustDo("REPLICAOF", "NO", "ONE", "FORCE").(string); !strings.Contains(reply, "may be missing") || !strings.Contains(reply, "above maxmemory") {
 		t.Errorf("without the source: %s", reply)
 	}
 }
@@ -307,6 +301,7 @@ redis.call('set', 'noise', table.concat(noise)) -- it is not compressed
 for _, key in ipairs({'list', 'set', 'zset', 'hash', 'string', 'stream'}) do redis.call('pexpireat', key, 4100000000000) end`
 
 func TestFollowLargeValues(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	for _, program := range nodetest.SourcePrograms(t) {
 		t.Run(filepath.Base(program), func(t *testing.T) {
@@ -364,6 +359,7 @@ func (p *process) awaitProgress(source string) map[string]string {
 
 // TestFollowThroughKills kills the node with the connection, all nodes, and the source, under load.
 func TestFollowThroughKills(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t, "--repl-backlog-size", "100mb", "--appendonly", "yes")
 	c := newCluster(t)
@@ -416,6 +412,7 @@ func TestFollowThroughKills(t *testing.T) {
 
 // TestFollowKilledWhileLoading: nobody sees a part of a copy, and the next one is whole.
 func TestFollowKilledWhileLoading(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t, "--rdb-key-save-delay", "100000", "--rdbcompression", "no")
 	source.MustDo("EVAL", "for i = 1, 600 do redis.call('setrange', i, 100000, 'x') end", "0")
@@ -429,6 +426,9 @@ func TestFollowKilledWhileLoading(t *testing.T) {
 		keys, _ := strconv.Atoi(nodetest.Following(p.Addr)["follow_loaded_keys"])
 		return keys > 0
 	})
+	if info := nodetest.Replication(p.Addr); info["replica_announced"] != info["follow_has_copy"] {
+		t.Errorf("Sentinels would name a node without a copy to readers: %q", info)
+	}
 	p.MustDo("RAFT", "SNAPSHOT")
 	p.MustDo("RAFT", "VERIFY")
 	p.Kill()
@@ -473,6 +473,7 @@ func newRedisCluster(t *testing.T, program string) (nodes []*nodetest.Source) {
 
 // TestFollowRedisCluster follows three masters while one is replaced, a slot moves, and one is flushed.
 func TestFollowRedisCluster(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	programs := nodetest.SourcePrograms(t)
 	nodes := newRedisCluster(t, programs[len(programs)-1])

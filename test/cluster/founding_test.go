@@ -24,6 +24,7 @@ func (p *process) refusesToFound(t *testing.T, advice string) {
 // TestFoundersMeetRestoredNode: only one node of three was restored. The others are a majority of the list, and must not
 // become an empty cluster.
 func TestFoundersMeetRestoredNode(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t).MustDo("SET", "key", "value")
@@ -67,7 +68,9 @@ func TestLostFounder(t *testing.T) {
 		p.Start()
 		c = append(c, p)
 	}
-	first.awaitVoters(1, 2, 3)
+	for _, p := range c { // a node that does not know of the last promotion would wait for the vote of node 1
+		p.awaitVoters(1, 2, 3)
+	}
 	first.Kill()
 	if err := os.RemoveAll(first.Dir); err != nil {
 		t.Fatal(err)
@@ -88,6 +91,7 @@ func TestLostFounder(t *testing.T) {
 // TestLostMajority: two nodes of three have lost their data. They must not become an empty cluster, which the third one could
 // never join.
 func TestLostMajority(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t).MustDo("SET", "key", "value")

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	_ "redoubt"
 	_ "redoubt/server"
@@ -17,11 +18,12 @@ import (
 	"redoubt/test/ports"
 )
 
-// binary is the program under test; nextBinary is the same program built as the next version.
-var binary, nextBinary string
+// binary is the program under test.
+var binary string
 
-// binaryVariable passes the path of the binary to a test process inside namespaces, see partition.Inside.
-const binaryVariable = "REDOUBT_TEST_BINARY"
+// pace is the pause of a background client between its calls. Without it the clients would take all processor time
+// while a test waits for an election or a restart.
+const pace = 2 * time.Millisecond
 
 func TestMain(m *testing.M) {
 	if addrs := os.Getenv(holderVariable); addrs != "" {
@@ -29,15 +31,15 @@ func TestMain(m *testing.M) {
 		return
 	}
 	nodetest.MostlyWaiting()
-	if binary = os.Getenv(binaryVariable); binary != "" {
-		os.Exit(m.Run())
-	}
+	// On a busy machine a node may be without a leader, or lag, for longer than the default. Tests that are about the
+	// request timeout set the flag, which takes precedence.
+	os.Setenv("REDOUBT_REQUEST_TIMEOUT", "30s")
 	dir, err := os.MkdirTemp("", "redoubt-test")
 	if err != nil {
 		panic(err)
 	}
-	binary, nextBinary = nodetest.Build(dir, ""), nodetest.Build(dir, "nextversion")
-	os.Setenv(binaryVariable, binary)
+	binary = nodetest.Build(dir, "")
+	os.Setenv("REDOUBT_BIN", binary) // for the test processes that partition.Inside starts
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
@@ -75,6 +77,10 @@ func newCluster(t *testing.T, args ...string) cluster {
 	c.launch(raft)
 	return c
 }
+
+// steadyLeader has the flags for tests that rely on one leader throughout. With the default election timeout, a pause of a
+// busy machine would cause an election.
+var steadyLeader = []string{"--election-timeout", "5s"}
 
 // launch starts the nodes as a new cluster with the given Raft addresses and waits until all answer.
 func (c cluster) launch(raft []string) {

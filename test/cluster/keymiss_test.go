@@ -11,7 +11,7 @@ import (
 // must receive each keymiss event exactly once.
 func TestKeyMiss(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
+	c := newCluster(t, steadyLeader...)
 	c.leader(t)
 	c[0].MustDo("CONFIG", "SET", "notify-keyspace-events", "Em$")
 	var heard []*nodetest.Conn

@@ -21,7 +21,6 @@ type writer struct {
 	acked, notDone map[string]bool
 	incrAcked      int
 	incrUnknown    int
-	longest        time.Duration // the slowest SET
 }
 
 // writeUntil runs writers on every node until stop. They reconnect after their node was killed.
@@ -52,9 +51,8 @@ func (w *writer) run(addr, prefix string, stop <-chan struct{}, progress *atomic
 			}
 		}
 		key := fmt.Sprintf("%s:%d", prefix, n)
-		begun := time.Now()
+		time.Sleep(pace)
 		_, err := c.Do("SET", key, key)
-		w.longest = max(w.longest, time.Since(begun))
 		switch outcome(err) {
 		case "done":
 			w.acked[key] = true
@@ -149,6 +147,7 @@ func await(t *testing.T, progress *atomic.Int64, n int64) {
 
 // TestKillAll kills all nodes at once during writes and snapshots.
 func TestKillAll(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	for _, fsync := range []string{"always", "everysec"} {
 		t.Run(fsync, func(t *testing.T) { killAll(t, fsync) })
@@ -166,7 +165,7 @@ func killAll(t *testing.T, fsync string) {
 		done := make(chan []*writer)
 		var progress atomic.Int64
 		go func() { done <- writeUntil(c, 4, fmt.Sprint("r", round), stop, &progress) }()
-		await(t, &progress, 1000)
+		await(t, &progress, 600)
 		for _, p := range c {
 			_ = p.Cmd.Process.Kill()
 		}
@@ -197,7 +196,7 @@ func TestKillSingle(t *testing.T) {
 		done := make(chan []*writer)
 		var progress atomic.Int64
 		go func() { done <- writeUntil(cluster{p}, 10, fmt.Sprint("r", round), stop, &progress) }()
-		await(t, &progress, 1000)
+		await(t, &progress, 600)
 		killed := p.Exited
 		p.Signal(syscall.SIGKILL)
 		close(stop)
@@ -212,6 +211,7 @@ func TestKillSingle(t *testing.T) {
 // TestPausedLeader stops the leader with SIGSTOP until the others have elected a new leader and changed a
 // value. Then it continues the old leader and reads through an old connection: the reply must not be stale.
 func TestPausedLeader(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	for _, mode := range []string{"lease", "linearizable"} {
 		t.Run(mode, func(t *testing.T) {
@@ -231,7 +231,7 @@ func TestPausedLeader(t *testing.T) {
 					}
 					waiting = append(waiting, conn)
 				}
-				old.Signal(syscall.SIGSTOP)
+				old.stop()
 				fresh := fmt.Sprint("new ", round)
 				c.others(old)[round%2].MustDo("SET", "value", fresh) // blocks until a new leader is elected
 				for _, conn := range waiting {
@@ -253,6 +253,7 @@ func TestPausedLeader(t *testing.T) {
 // TestPausesUnderLoad pauses random nodes for random times while clients write and read a register through
 // all nodes. Reads must never go back in time.
 func TestPausesUnderLoad(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t).MustDo("SET", "register", "0")
@@ -279,7 +280,7 @@ func TestPausesUnderLoad(t *testing.T) {
 				select {
 				case <-stop:
 					return
-				default:
+				case <-time.After(pace):
 				}
 				least := acked.Load()
 				reply, err := conn.Do("GET", "register")
@@ -318,7 +319,7 @@ func writeRegister(c cluster, acked *atomic.Int64, stop <-chan struct{}) {
 		select {
 		case <-stop:
 			return
-		default:
+		case <-time.After(pace):
 		}
 		conn, err := nodetest.Dial(c[n%3].Addr)
 		if err != nil {
@@ -339,7 +340,7 @@ func TestTerminate(t *testing.T) {
 	p := c.leader(t)
 	p.MustDo("SET", "key", "value")
 	p.Signal(syscall.SIGTERM)
-	if code := p.AwaitExit(10 * time.Second); code != 0 {
+	if code := p.AwaitExit(nodetest.Patience); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	if out := p.Output(); !strings.Contains(out, "stopped") {

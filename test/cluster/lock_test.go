@@ -221,6 +221,7 @@ func (h *holderProcess) isFenced(token int) bool {
 // TestFencedLock pauses each lock holder until another has taken the lock, and kills leaders meanwhile.
 // Writes of the paused holder must be refused when it continues.
 func TestFencedLock(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	var all holders

@@ -40,11 +40,11 @@ func TestMigrate(t *testing.T) {
 	expect(from, "OK", "SET", "number", "17", "PX", "10000000")
 	expect(from, "2", "HSET", "hash", "a", "1", "b", "2")
 	migrate("NOKEY", "none", "0", "1000")
-	migrate("OK", "", "3", "1000", "COPY", "KEYS", "text", "number", "none", "hash")
+	migrate("OK", "", "3", "60000", "COPY", "KEYS", "text", "number", "none", "hash")
 	expect(from, "3", "EXISTS", "text", "number", "hash")
-	migrate("ERR Target instance replied with error: BUSYKEY", "number", "3", "1000")
+	migrate("ERR Target instance replied with error: BUSYKEY", "number", "3", "60000")
 	expect(from, "1", "EXISTS", "number")
-	migrate("OK", "", "3", "1000", "REPLACE", "KEYS", "text", "number", "none", "hash")
+	migrate("OK", "", "3", "60000", "REPLACE", "KEYS", "text", "number", "none", "hash")
 	expect(from, "0", "EXISTS", "text", "number", "hash")
 	expect(to, "OK", "SELECT", "3")
 	expect(to, "400000", "STRLEN", "text")
@@ -79,7 +79,7 @@ func migrateBusy(t *testing.T, addr string, from, to *nodetest.Conn, host, port 
 	}()
 	moved := 0
 	for range 50 {
-		reply, err := from.Do("MIGRATE", host, port, "busy", "3", "1000")
+		reply, err := from.Do("MIGRATE", host, port, "busy", "3", "60000")
 		if err == nil && fmt.Sprint(reply) == "OK" {
 			moved += length(t, to, "busy")
 		}

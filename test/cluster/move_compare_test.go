@@ -31,10 +31,12 @@ var comparedKeys = []struct{ both, change, says string }{
 	{"XADD K 1 f v", "XSETID K 2", "has another last id"},
 	{"XADD K 1 f v; XGROUP CREATE K g 0", "XGROUP SETID K g 1", "has other groups"},
 	{"XADD K 1 f v; XGROUP CREATE K g 0; XREADGROUP GROUP g c STREAMS K >", "XCLAIM K g d 0 1 JUSTID", "has other pending entries"},
+	{"XADD K 1 f v; XGROUP CREATE K g 0; XREADGROUP GROUP g c STREAMS K >", "XREADGROUP GROUP g c STREAMS K 0", ""}, // Redis does not replicate it
 }
 
 // TestCompare finds each kind of difference, and no others.
 func TestCompare(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	withEachRedis(t, func(t *testing.T, program string) {
 		p := newProcess(t, 1)
@@ -146,14 +148,9 @@ func TestCompareChanges(t *testing.T) {
 	}
 }
 
-// TestCompareWithRedisCluster reads all masters, though it is told of one.
-func TestCompareWithRedisCluster(t *testing.T) {
-	t.Parallel()
-	program, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Skip("no redis-server")
-	}
-	var masters []*process
+// startRedisCluster starts two masters, which have the keys b and a.
+func startRedisCluster(t *testing.T) (masters []*process) {
+	program := nodetest.SourcePrograms(t)[0]
 	var bus string
 	for _, slots := range [][]string{{"0", "8000"}, {"8001", "16383"}} {
 		_, bus, _ = net.SplitHostPort(ports.Cluster.Free(t))
@@ -163,15 +160,21 @@ func TestCompareWithRedisCluster(t *testing.T) {
 	}
 	host, port, _ := net.SplitHostPort(masters[1].Addr)
 	masters[0].MustDo("CLUSTER", "MEET", host, port, bus)
-	p := newProcess(t, 1)
-	p.Start()
 	for i, key := range []string{"b", "a"} { // of the slots 3300 and 15495
 		nodetest.Eventually(t, "the cluster serves", func() bool {
 			_, err := masters[i].Do("SET", key, "v")
 			return err == nil
 		})
-		p.MustDo("SET", key, "v")
 	}
+	return masters
+}
+
+// TestCompareWithRedisCluster reads all masters, though it is told of one.
+func TestCompareWithRedisCluster(t *testing.T) {
+	t.Parallel()
+	masters, p := startRedisCluster(t), newProcess(t, 1)
+	p.Start()
+	p.MustDo("MSET", "a", "v", "b", "v")
 	mustBeSame(t, p.Addr, masters[0].Addr)
 	p.MustDo("MOVE", "a", "1")
 	out, _ := run("compare", "--addr", p.Addr, "--with", masters[0].Addr, "--settle", "0s")

@@ -25,6 +25,7 @@ func TestConvertConfig(t *testing.T) {
 		requirepass "top secret"
 		user reader on >secret2 ~r:* +@read -json.get (~w:* +@all)
 		rename-command FLUSHALL ""
+		rename-command SHUTDOWN ""
 		maxmemory 100mb`, port, dir)
 	if err := os.WriteFile(theirs, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -51,11 +52,42 @@ func TestConvertConfig(t *testing.T) {
 	for _, step := range [][]string{
 		{"NOAUTH", "GET", "r:1"},
 		{"OK", "AUTH", "top secret"}, {"NOPERM", "FLUSHALL"}, {"NOPERM", "ACL", "SETUSER", "default", "+flushall"},
-		{"OK", "SET", "r:1", "v"},
+		{"OK", "SET", "r:1", "v"}, {"NOPERM", "RAFT", "REMOVE", "1"},
 		{"OK", "AUTH", "reader", "secret2"}, {"v", "GET", "r:1"}, {"NOPERM", "DEL", "r:1"}, {"OK", "SET", "w:1", "v"}, {"NOPERM", "FLUSHALL"},
 	} {
 		if reply, err := c.DoInTime(step[1:]...); reply != step[0] && !strings.HasPrefix(fmt.Sprint(err), step[0]) {
 			t.Errorf("%q: %v, %v", step[1:], reply, err)
 		}
+	}
+	login := []string{"--addr", addr, "--password-file", writeFile(t, dir, "password", "top secret")}
+	for _, tool := range [][]string{{"health"}, {"status"}, {"backup", "--out", filepath.Join(dir, "backup")}} {
+		mustRun(t, append(tool, login...)...)
+	}
+}
+
+// TestConvertedConfigWithoutPassword: the node listens on all addresses of bind, and does not demand the random password
+// that stands in for a missing ACL file.
+func TestConvertedConfigWithoutPassword(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	dir, addr := t.TempDir(), ports.Cluster.Free(t)
+	_, port, _ := net.SplitHostPort(addr)
+	second := net.JoinHostPort("127.0.0.2", port)
+	ln, err := net.Listen("tcp", second)
+	if err != nil {
+		t.Skipf("there is no second loopback address: %v", err)
+	}
+	ln.Close()
+	ours := filepath.Join(dir, "redoubt.conf")
+	text := fmt.Sprintf("bind 127.0.0.1 127.0.0.2\nport %s\ndir %q\nrename-command KEYS ''\n", port, dir)
+	mustRun(t, "convert-config", writeFile(t, dir, "redis.conf", text), "--out", ours)
+	p := newProcessAt(t, 1, addr)
+	p.Args = []string{"--config", ours, "--raft-listen", ports.Cluster.Free(t)}
+	p.Launch()
+	for _, at := range []string{addr, second} {
+		nodetest.Eventually(t, "a write at "+at, func() bool {
+			reply, _ := nodetest.Do(at, nodetest.Patience, "SET", "k", "v")
+			return reply == "OK"
+		})
 	}
 }

@@ -31,6 +31,7 @@ func mustBeSame(t *testing.T, addr, with string, flags ...string) {
 
 // TestImportAppendOnly imports the directory of a server that runs, with a dump as its base and with commands.
 func TestImportAppendOnly(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	withEachRedis(t, func(t *testing.T, program string) {
 		p := newProcess(t, 1)

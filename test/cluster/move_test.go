@@ -153,6 +153,7 @@ func TestDumps(t *testing.T) {
 
 // TestImport imports dumps of a redis-server.
 func TestImport(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := newProcess(t, 1)
 	p.Start()
@@ -203,6 +204,7 @@ func refusedDumps(t *testing.T, p *process) {
 
 // TestExport loads an export into another node, and with redis-cli into a redis-server if both are installed.
 func TestExport(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	from, to := newProcess(t, 1), newProcess(t, 1)
 	from.Start()

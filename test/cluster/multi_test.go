@@ -241,7 +241,7 @@ func openBank(t *testing.T, c cluster) *bank {
 		set = append(set, key, fmt.Sprint(balance))
 	}
 	c.leader(t).MustDo(set...)
-	return &bank{t: t}
+	return &bank{t: t, pause: pace}
 }
 
 // TestLongTransfers moves money through all nodes while leaders are killed and paused.
@@ -282,6 +282,7 @@ func TestLongTransfers(t *testing.T) {
 // transactions. A transaction must abort if the next leader has changed its key meanwhile, and must run if
 // not.
 func TestWatchAcrossFailover(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	for round := range 3 {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"redoubt/test/nodetest"
 )
@@ -47,7 +48,7 @@ func (r *retrier) ask(args ...string) (any, error) {
 // insist retries a call until it has a reply. It returns an error only if the reply is one that retries can't
 // resolve.
 func (r *retrier) insist(args ...string) (int, error) {
-	for {
+	for ; ; time.Sleep(pace) {
 		reply, err := r.ask(args...)
 		if err == nil {
 			n, ok := reply.(int)
@@ -75,7 +76,7 @@ func (r *retrier) run(stop <-chan struct{}, progress *atomic.Int64) error {
 		select {
 		case <-stop:
 			return nil
-		default:
+		case <-time.After(2 * pace):
 		}
 		n, err := r.once(len(r.replies) + 1)
 		if err != nil {
@@ -94,6 +95,7 @@ func (r *retrier) run(stop <-chan struct{}, progress *atomic.Int64) error {
 // TestOnce sends every increment several times, through all nodes, while leaders are killed. Each must be
 // executed exactly once.
 func TestOnce(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	var progress atomic.Int64

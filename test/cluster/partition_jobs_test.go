@@ -29,7 +29,7 @@ func startJobs(t *testing.T, c cluster) *jobs {
 	j := &jobs{t: t, c: c, noMore: make(chan struct{}), enough: make(chan struct{})}
 	c.leader(t).MustDo("XGROUP", "CREATE", "work", "group", "0", "MKSTREAM")
 	produce := func(kind *[]*producer, p *process, push ...string) {
-		from := &producer{push: push, pause: 10 * time.Millisecond}
+		from := &producer{push: push, pause: 30 * time.Millisecond}
 		*kind = append(*kind, from)
 		j.producing.Go(func() { from.run(p.Addr, fmt.Sprint("p", p.ID), j.noMore, &j.pushed) })
 	}

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"fmt"
 	"math/rand"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -58,6 +59,9 @@ func (s *split) injectFaults(hold func(f partition.Fault, alone []int)) {
 		s.t.Logf("%7v %s, node %d leads", time.Since(start).Round(time.Millisecond), f.Name, leader.ID)
 		alone, heal := s.net.Begin(f, s.rnd, leader.ID)
 		hold(f, alone)
+		if slices.Contains(alone, leader.ID) && len(alone) <= len(s.c)/2 {
+			nodetest.Leader(s.t, s.c, leader) // on a busy machine the election may outlast hold
+		}
 		s.dropped += s.net.Dropped()
 		heal()
 		s.recovered()
@@ -73,7 +77,7 @@ func (s *split) recovered() {
 	s.t.Helper()
 	healed := time.Now()
 	for _, p := range s.c {
-		eventuallyWithin(s.t, 20*time.Second, fmt.Sprintf("node %d takes a write", p.ID), func() bool {
+		nodetest.Eventually(s.t, fmt.Sprintf("node %d takes a write", p.ID), func() bool {
 			_, err := p.Do("INCR", fmt.Sprint("healed:", p.ID))
 			age := p.info("raft_staleness_ms")
 			return err == nil && age >= 0 && age < int(splitElection.Milliseconds())
@@ -99,7 +103,7 @@ func TestLongPartitionedData(t *testing.T) {
 	}
 	s := newSplit(t, 5)
 	b := openBank(t, s.c)
-	b.pause = 5 * time.Millisecond
+	b.pause = 20 * time.Millisecond
 	stop := make(chan struct{})
 	moving := b.run(s.c, stop)
 	j := startJobs(t, s.c)
@@ -115,11 +119,12 @@ func TestLongPartitionedData(t *testing.T) {
 		})
 	}
 	locks := holders{startHolder(t, s.c, "a"), startHolder(t, s.c, "b"), startHolder(t, s.c, "c")}
+	faults := 0
 	s.injectFaults(func(partition.Fault, []int) {
-		// Sometimes the lock holder is paused during the fault. If another takes the lock meanwhile, the
+		faults++
+		// The lock holder is paused during every second fault. If another takes the lock meanwhile, the
 		// paused holder must be fenced when it continues.
-		var h *holderProcess
-		if h, _ = locks.latest(); h != nil && s.rnd.Intn(2) == 0 {
+		if h, _ := locks.latest(); h != nil && faults%2 == 0 {
 			_ = h.cmd.Process.Signal(syscall.SIGSTOP)
 			defer func() { _ = h.cmd.Process.Signal(syscall.SIGCONT) }()
 		}
@@ -177,15 +182,15 @@ func TestLongPartitionedMessages(t *testing.T) {
 			time.Sleep(s.moment())
 			return
 		}
-		// These 10 seconds are far above the actual limits: lag, four election timeouts, and raftnode's limit
-		// for unanswered packets.
 		for _, id := range alone {
-			eventuallyWithin(t, 10*time.Second, fmt.Sprintf("%s: node %d drops its connections", f.Name, id), func() bool {
+			nodetest.Eventually(t, fmt.Sprintf("%s: node %d drops its connections", f.Name, id), func() bool {
 				return strings.Count(s.c[id-1].Output(), "peer lost") > lost[id]
 			})
-			what := fmt.Sprintf("%s: node %d empties the caches of its clients, and disconnects its subscribers", f.Name, id)
-			eventuallyWithin(t, 10*time.Second, what, func() bool {
-				return caches.flushes()[id] > flushes[id] && messages.endings()[id] > endings[id]
+			nodetest.Eventually(t, fmt.Sprintf("%s: node %d empties the caches of its clients", f.Name, id), func() bool {
+				return caches.flushes()[id] > flushes[id]
+			})
+			nodetest.Eventually(t, fmt.Sprintf("%s: node %d disconnects its subscribers", f.Name, id), func() bool {
+				return messages.endings()[id] > endings[id]
 			})
 		}
 		time.Sleep(time.Until(begun.Add(longFault)))
@@ -193,14 +198,4 @@ func TestLongPartitionedMessages(t *testing.T) {
 	messages.finish()
 	caches.finish()
 	s.c.agree(t)
-}
-
-// eventuallyWithin is nodetest.Eventually with its own time limit.
-func eventuallyWithin(t *testing.T, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(limit); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", limit, what)
-		}
-	}
 }

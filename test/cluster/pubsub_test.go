@@ -157,7 +157,7 @@ func (s *subscriber) take(channel, text string) {
 	s.run[i], s.n[i] = run, n
 }
 
-// caughtUp says whether the current connection has received the latest messages of all publishers.
+// caughtUp reports whether the current connection has received the latest messages of all publishers.
 func (s *subscriber) caughtUp() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -227,6 +227,7 @@ func (m *messages) finish() {
 
 // TestPubSub publishes and subscribes through all nodes while nodes are killed and paused.
 func TestPubSub(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t)
@@ -291,6 +292,7 @@ func (s *subscriber) awaitLast() {
 // TestMessagesThroughLeader cuts the network between two followers that both hear the leader. Their subscribers must go on
 // to hear what is published at the other one.
 func TestMessagesThroughLeader(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	if !partition.Inside(t) {
 		return

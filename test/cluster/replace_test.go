@@ -49,8 +49,9 @@ func (p *process) replaceAsAdvised(t *testing.T, other *process) {
 
 // TestWipedNode restarts a node without its data.
 func TestWipedNode(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
-	c := newCluster(t)
+	c := newCluster(t, steadyLeader...) // a node counts as running if it was heard within the election timeout
 	p := c.others(c.leader(t))[0]
 	p.MustDo("SET", "key", "value")
 	c.awaitKnown(t)
@@ -73,6 +74,7 @@ func TestWipedNode(t *testing.T) {
 // TestThawedMember: the process of a member stands still, is replaced on another machine, and goes on, with its data and
 // its connections. It ends, and counts for nothing until then.
 func TestThawedMember(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	old := c.others(c.leader(t))[0]
@@ -87,9 +89,11 @@ func TestThawedMember(t *testing.T) {
 	})
 	old.Signal(syscall.SIGCONT)
 	n := 0
-	for ; old.Running(); n++ {
+	nodetest.Eventually(t, "the old process ends", func() bool {
 		rest[n%2].MustDo("INCR", "n")
-	}
+		n++
+		return !old.Running()
+	})
 	if !strings.Contains(old.LastOutput(), "must not return under its old id") {
 		t.Error("the old process has ended without the reason")
 	}

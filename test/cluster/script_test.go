@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"redoubt/raftnode"
 	"redoubt/test/nodetest"
@@ -66,6 +67,7 @@ func (w *transfers) run(addr, sha, counter string, stop <-chan struct{}, progres
 		if from == to {
 			continue
 		}
+		time.Sleep(pace)
 		reply, err := c.Do("EVALSHA", sha, "3", from, to, counter, "1")
 		var refused nodetest.ReplyError
 		switch {
@@ -91,6 +93,7 @@ func (w *transfers) run(addr, sha, counter string, stop <-chan struct{}, progres
 // the same in every read, every acknowledged transfer must be executed exactly once, and the script must stay
 // loaded.
 func TestScriptsAndKills(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	const accounts, each = 5, 100
 	c := newCluster(t)
@@ -152,6 +155,7 @@ func TestScriptsAndKills(t *testing.T) {
 // TestScriptsSurvive restarts all nodes: every node must still know the scripts and functions, and no scripts
 // after SCRIPT FLUSH.
 func TestScriptsSurvive(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	sha := scriptSHA(t, c[0], "return redis.call('incr', KEYS[1])")
@@ -192,6 +196,7 @@ func TestScriptsSurvive(t *testing.T) {
 // TestRunawayScripts runs endless scripts on the leader and on a follower. SCRIPT KILL or the instruction
 // limit must end them, other clients must be served meanwhile, and the nodes must agree afterwards.
 func TestRunawayScripts(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	leader := c.leader(t)

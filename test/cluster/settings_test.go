@@ -55,7 +55,7 @@ func TestSettingsFile(t *testing.T) {
 
 	write("other", "maxmemory 50mb\nset-max-intset-entries 97\n")
 	restart()
-	for _, want := range []string{"requirepass has no effect", "maxmemory and its companions", `no effect: the cluster has others; CONFIG SET changes them	{"settings": ["set-max-intset-entries"]}`} {
+	for _, want := range []string{"requirepass has no effect", ignored("maxmemory"), ignored("set-max-intset-entries")} {
 		nodetest.Eventually(t, want, func() bool { return strings.Contains(p.LastOutput(), want) })
 	}
 	is("set-max-intset-entries", "98")

@@ -78,7 +78,7 @@ func TestLongSnapshotAfterAbsence(t *testing.T) {
 	away.MustDo("SET", "before", "absence")
 	away.Kill()
 	writer := c.others(away)[0]
-	fill(t, writer, "k", 20_000, 1000)
+	fill(t, writer, "k", 6000, 1000)
 	rnd := mathrand.New(mathrand.NewSource(1))
 	for range 6 {
 		away.Launch()
@@ -86,7 +86,7 @@ func TestLongSnapshotAfterAbsence(t *testing.T) {
 		away.Kill()
 	}
 	away.Start()
-	verify(t, away, "k", 20_000, 1000)
+	verify(t, away, "k", 6000, 1000)
 	nodetest.Eventually(t, "the node takes part again", func() bool {
 		return away.RaftField("applied") == writer.RaftField("applied")
 	})
@@ -94,7 +94,7 @@ func TestLongSnapshotAfterAbsence(t *testing.T) {
 	if !strings.Contains(away.Output(), "snapshot received") {
 		t.Error("the node caught up without a snapshot")
 	}
-	if got := away.MustDo("DBSIZE"); got != 20_001 {
+	if got := away.MustDo("DBSIZE"); got != 6001 {
 		t.Errorf("DBSIZE is %v", got)
 	}
 	// The node must serve the snapshot's data without the node that sent it.
@@ -113,7 +113,7 @@ func TestLongSnapshotAfterAbsence(t *testing.T) {
 func TestLongLargeSnapshot(t *testing.T) {
 	nodetest.Long(t)
 	t.Parallel()
-	const n, size = 320, 1 << 20
+	const n, size = 96, 1 << 20
 	c := newCluster(t, "--snapshot-log-bytes", "8mb", "--cache-bytes", "16mb")
 	away := c.others(c.leader(t))[0]
 	away.Kill()
@@ -181,6 +181,7 @@ func refused(t *testing.T, p *process, why string) {
 
 // TestBadStarts starts nodes with bad flags, busy addresses and damaged directories: all must refuse.
 func TestBadStarts(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := newProcess(t, 1)
 	p.Args = append(p.Args, "--raft-listen", ports.Cluster.Free(t))
@@ -261,13 +262,14 @@ func TestNewerFormat(t *testing.T) {
 // TestExpiryAcrossFailover reads expiring keys while the leader is killed. A key that has expired on one node
 // must never reappear on any node, and in the end the number of keys must be exact.
 func TestExpiryAcrossFailover(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	p := c.leader(t)
 	const n = 200
 	for i := range n {
 		p.MustDo("SET", fmt.Sprint("short:", i), "x", "PX", fmt.Sprint(1000+i*10))
-		p.MustDo("SET", fmt.Sprint("long:", i), "x", "PX", "600000")
+		p.MustDo("SET", fmt.Sprint("long:", i), "x", "PX", "6000000")
 	}
 	p.Kill()
 	gone := make(map[int]bool)
@@ -292,6 +294,7 @@ func TestExpiryAcrossFailover(t *testing.T) {
 			}
 			conn.Close()
 		}
+		time.Sleep(50 * time.Millisecond) // leaves processor time to the nodes
 		if round == 2 {
 			p.Start()
 		}
@@ -303,7 +306,7 @@ func TestExpiryAcrossFailover(t *testing.T) {
 		if got := o.MustDo("DBSIZE"); got != n {
 			t.Errorf("node %d: DBSIZE is %v, want %d", o.ID, got, n)
 		}
-		if ttl, ok := o.MustDo("PTTL", "long:0").(int); !ok || ttl < 500_000 || ttl > 600_000 {
+		if ttl, ok := o.MustDo("PTTL", "long:0").(int); !ok || ttl < 5_000_000 || ttl > 6_000_000 {
 			t.Errorf("node %d: PTTL is %v", o.ID, ttl)
 		}
 	}

@@ -23,7 +23,7 @@ type cachingClient struct {
 	mu     sync.Mutex
 	values map[string]int // 0 for missing keys
 	conn   *nodetest.Conn
-	flush  int // invalidations of the whole cache
+	flush  int // how often the whole cache was emptied, by an invalidation or for a new connection
 
 	kept, asked int
 }
@@ -72,6 +72,7 @@ func (c *cachingClient) invalidate() error {
 func (c *cachingClient) connect() (err error) {
 	c.mu.Lock()
 	c.values = map[string]int{}
+	c.flush++
 	c.mu.Unlock()
 	if c.conn != nil {
 		c.conn.Close()
@@ -88,7 +89,7 @@ func (c *cachingClient) connect() (err error) {
 			return err
 		}
 	}
-	return nil
+	return c.conn.SetDeadline(time.Now().Add(nodetest.Patience))
 }
 
 // get returns a value from the cache, or from the node if it is not cached. First it handles the
@@ -213,6 +214,7 @@ func (all *caches) finish() {
 
 // TestCachesAreRight runs caching clients while nodes are killed and paused.
 func TestCachesAreRight(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t)
@@ -323,7 +325,7 @@ func (c *cachingClient) read(t *testing.T, all []*written, bound time.Duration, 
 		select {
 		case <-stop:
 			return
-		default:
+		case <-time.After(2 * pace):
 		}
 		now := time.Now()
 		if len(marks) == 0 || now.Sub(marks[len(marks)-1].at) > 100*time.Millisecond {
@@ -358,7 +360,7 @@ func (c *cachingClient) read(t *testing.T, all []*written, bound time.Duration, 
 	}
 }
 
-// isRight says whether all cached values are the stored ones.
+// isRight reports whether all cached values are the stored ones.
 func (c *cachingClient) isRight(nodes cluster, all []*written) bool {
 	if c.conn == nil {
 		return true

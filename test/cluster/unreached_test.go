@@ -11,6 +11,7 @@ import (
 
 // TestUnreachedPeer: a node tells the address and the reason when it does not find the others, in its log and to those who ask.
 func TestUnreachedPeer(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	own, wrong := ports.Cluster.Free(t), ports.Cluster.Free(t)
 	p := newProcess(t, 1, "--id", "1", "--cluster", "1="+own+",2="+wrong)

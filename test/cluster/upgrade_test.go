@@ -39,12 +39,11 @@ type failoverClient struct {
 func (w *failoverClient) run(prefix string, at int) {
 	var c *nodetest.Conn
 	began := time.Now()
-	for key := 0; !w.stop.Load(); {
+	for key := 0; !w.stop.Load(); time.Sleep(pace) {
 		if c == nil {
 			at = (at + 1) % len(w.nodes)
 			var err error
 			if c, err = nodetest.Dial(w.nodes[at].Addr); err != nil {
-				time.Sleep(time.Millisecond)
 				continue
 			}
 		}
@@ -68,7 +67,9 @@ func (w *failoverClient) run(prefix string, at int) {
 // TestRollingUpgrade upgrades one node after the other under load. Commands of the next version must be
 // refused until all nodes have it, clients must not see an error, and a downgrade must be refused.
 func TestRollingUpgrade(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
+	next := nodetest.Build(t.TempDir(), "nextversion")
 	c := newCluster(t)
 	c.leader(t)
 	writers := make([]failoverClient, len(c))
@@ -77,7 +78,7 @@ func TestRollingUpgrade(t *testing.T) {
 		writers[i].nodes = c
 		wg.Go(func() { writers[i].run(fmt.Sprintf("w%d:", i), i) })
 	}
-	upgradeNodes(t, c)
+	upgradeNodes(t, c, next)
 	c.awaitVersion(t, nextVersion)
 	for _, p := range c {
 		p.MustDo("NEXTSET", fmt.Sprint("next", p.ID), "v")
@@ -92,8 +93,8 @@ func TestRollingUpgrade(t *testing.T) {
 	checkNoDowngrade(t, c)
 }
 
-// upgradeNodes upgrades one node after the other.
-func upgradeNodes(t *testing.T, c cluster) {
+// upgradeNodes upgrades one node after the other to the program next.
+func upgradeNodes(t *testing.T, c cluster, next string) {
 	t.Helper()
 	for i, p := range c {
 		if _, err := p.Do("NEXTSET", "k", "v"); err == nil || !strings.HasPrefix(err.Error(), "ERR unknown command") {
@@ -103,7 +104,7 @@ func upgradeNodes(t *testing.T, c cluster) {
 		if code := p.AwaitExit(nodetest.Patience); code != 0 {
 			t.Fatalf("node %d ends with %d", p.ID, code)
 		}
-		p.Program = nextBinary
+		p.Program = next
 		p.Start()
 		nodetest.Eventually(t, "the new build follows", func() bool { return p.RaftField("leader") != "0" && p.RaftField("version_max") == nextVersion })
 		if i == len(c)-1 {

@@ -43,7 +43,7 @@ func (c cluster) stopTogether(t *testing.T) (last uint64) {
 			c[0].RaftField("last") == c[0].RaftField("applied")
 	})
 	leader := c.leader(t)
-	leader.Signal(syscall.SIGSTOP) // now no entries are added
+	leader.stop() // now no entries are added
 	nodetest.Eventually(t, "the others have the same entries", func() bool {
 		others := c.others(leader)
 		end := others[0].RaftField("last")
@@ -76,11 +76,13 @@ func appendNonsense(log *raftlog.Log, after uint64) error {
 
 // TestSkipEntry: an entry that no node can apply ends all of them at each start. They go on without it after "redoubt skip".
 func TestSkipEntry(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
-	c := newCluster(t)
+	c := newCluster(t, steadyLeader...) // a new leader would add an entry while the nodes stop
 	c[0].MustDo("SET", "before", "1")
 	last := c.stopTogether(t)
 	for _, p := range c {
+		p.Args = append(p.Args, "--election-timeout", "600ms")
 		p.editLog(t, func(log *raftlog.Log) error { return appendNonsense(log, last) })
 	}
 	entry := fmt.Sprint(last + 1)
@@ -124,6 +126,7 @@ func TestSkipEntry(t *testing.T) {
 
 // TestTrustState: all nodes of a cluster are corrupt. One of them becomes a new cluster with its data, and the others join it.
 func TestTrustState(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	id := c[0].RaftField("cluster")

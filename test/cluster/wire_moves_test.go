@@ -18,6 +18,7 @@ import (
 // TestSnapshotOnTheWire sends a snapshot to a node that was down, with a cluster secret and with TLS between
 // the nodes.
 func TestSnapshotOnTheWire(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	const n, size = 600, 10_000
 	ca := certs.NewCA(t, "nodes")
@@ -75,6 +76,7 @@ func (s *secureOnly) dial(t *testing.T) *nodetest.Conn {
 
 // TestMigrateToSecurePort migrates keys to a node that accepts clients only by TLS.
 func TestMigrateToSecurePort(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	target := startSecureOnly(t)
 	host, port, _ := net.SplitHostPort(target.Addr)
@@ -89,7 +91,7 @@ func TestMigrateToSecurePort(t *testing.T) {
 		p.Start()
 		p.MustDo("SET", "text", large)
 		p.MustDo("HSET", "hash", "a", "1")
-		got, err := p.Do("MIGRATE", host, port, "", "3", "5000", "REPLACE", "KEYS", "text", "none", "hash")
+		got, err := p.Do("MIGRATE", host, port, "", "3", "60000", "REPLACE", "KEYS", "text", "none", "hash")
 		if err != nil && !strings.HasPrefix(err.Error(), want) || err == nil && got != want {
 			t.Errorf("MIGRATE: %v %v, want %s", got, err, want)
 		}
@@ -111,6 +113,7 @@ func TestMigrateToSecurePort(t *testing.T) {
 
 // TestMoveBySecurePort imports a dump into a node that accepts clients only by TLS, and exports it again.
 func TestMoveBySecurePort(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := startSecureOnly(t)
 	if out, err := run("import", "--addr", p.Addr, "--timeout", "5s", stringsDump); err == nil {

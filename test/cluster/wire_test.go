@@ -70,6 +70,7 @@ func (c cluster) awaitAll(t *testing.T) {
 // TestRollingProtection adds TLS and a cluster secret to an unprotected cluster, one node at a time and under
 // load. Afterwards a node without them must be refused.
 func TestRollingProtection(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t)
@@ -94,7 +95,7 @@ func TestRollingProtection(t *testing.T) {
 	}
 	writeSecret(t, file, clusterSecret) // connections without a secret are now refused, without a restart
 	for _, p := range c {
-		nodetest.Eventually(t, "the new file is read", func() bool { return strings.Contains(p.Output(), "read again") })
+		nodetest.Eventually(t, "the new file is read", func() bool { return strings.Contains(p.Output(), "reloaded changed files") })
 	}
 	await(t, &progress, 20)
 	close(stop)
@@ -127,6 +128,7 @@ func TestRollingProtection(t *testing.T) {
 // TestSecretIsReplaced changes the cluster secret by editing the secret file only. A node that restarts
 // afterwards must reconnect to the others.
 func TestSecretIsReplaced(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
 	file := secretFile(t, clusterSecret)
 	c := newCluster(t, "--cluster-secret-file", file)
@@ -134,7 +136,7 @@ func TestSecretIsReplaced(t *testing.T) {
 	for i, lines := range [][]string{{clusterSecret, nextSecret}, {nextSecret, clusterSecret}, {nextSecret}} {
 		writeSecret(t, file, lines...)
 		for _, p := range c {
-			nodetest.Eventually(t, "the new file is read", func() bool { return strings.Count(p.Output(), "read again") > i || p == c[0] && i > 0 })
+			nodetest.Eventually(t, "the new file is read", func() bool { return strings.Count(p.Output(), "reloaded changed files") > i || p == c[0] && i > 0 })
 		}
 		if i < 2 {
 			continue
@@ -195,53 +197,53 @@ func TestJoinWithSecret(t *testing.T) {
 	}
 }
 
-// TestCertificatesAreReplaced replaces all certificates of a running cluster and waits until the old ones
-// have expired.
+// TestCertificatesAreReplaced gives a running cluster new certificates from a new CA. A node that starts afterwards trusts
+// only the new CA, so it finds the others only if they have read their files again.
 func TestCertificatesAreReplaced(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	t.Parallel()
-	nodes, clients := certs.NewCA(t, "nodes"), certs.NewCA(t, "clients")
-	ends := time.Now().Add(15 * time.Second)
+	nodes, clients, ends := certs.NewCA(t, "nodes"), certs.NewCA(t, "clients"), time.Now().Add(time.Hour)
 	peer, server := nodes.Issue("node", ends), clients.Issue("server one", ends)
+	var c cluster
+	var raft []string
 	secure := make(map[*process]string)
-	c := newCluster(t, append(peerTLS("require", nodes, peer), "--tls-cert-file", server.Cert, "--tls-key-file", server.Key,
-		"--tls-auth-clients", "no")...)
-	c.leader(t)
-	for _, p := range c {
-		secure[p] = ports.Cluster.Free(t)
-		p.restart(append(p.Args, "--tls-listen", secure[p]))
-		c.awaitAll(t)
+	for id := 1; id <= 3; id++ {
+		addr := ports.Cluster.Free(t)
+		p := newProcess(t, id, append(peerTLS("require", nodes, peer), "--tls-listen", addr, "--tls-cert-file", server.Cert,
+			"--tls-key-file", server.Key, "--tls-auth-clients", "no")...)
+		c, raft, secure[p] = append(c, p), append(raft, ports.Cluster.Free(t)), addr
 	}
-	shown := func(p *process) string {
-		conn, err := tls.Dial("tcp", secure[p], clients.Client(certs.Pair{}))
-		if err != nil {
-			return err.Error()
+	c.launch(raft)
+	c.awaitAll(t)
+	awaitShown := func(name string) {
+		t.Helper()
+		for _, p := range c {
+			nodetest.Eventually(t, fmt.Sprintf("node %d shows the certificate %q", p.ID, name), func() bool {
+				conn, err := tls.Dial("tcp", secure[p], clients.Client(certs.Pair{}))
+				if err != nil {
+					return false
+				}
+				defer conn.Close()
+				return conn.ConnectionState().PeerCertificates[0].Subject.CommonName == name
+			})
 		}
-		defer conn.Close()
-		return conn.ConnectionState().PeerCertificates[0].Subject.CommonName
 	}
-	later := time.Now().Add(time.Hour)
-	nodes.Renew(peer, "node", later)
-	clients.Renew(server, "server two", later)
-	for _, p := range c {
-		nodetest.Eventually(t, "the new certificate is shown", func() bool { return shown(p) == "server two" })
-	}
-	if err := os.WriteFile(server.Cert, []byte("no certificate"), 0o600); err != nil {
+	awaitShown("server one")
+	writeFile(t, filepath.Dir(server.Cert), filepath.Base(server.Cert), "no certificate")
+	awaitLine(c[0], "can't be used")
+	awaitShown("server one")
+
+	next := certs.NewCA(t, "next nodes")
+	next.Renew(peer, "node", ends)
+	if err := os.Rename(next.File, nodes.File); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Eventually(t, "the broken file is reported", func() bool { return strings.Contains(c[0].Output(), "can't be used") })
-	clients.Renew(server, "server three", later)
-	nodetest.Eventually(t, "the old certificates have ended", func() bool { return time.Now().After(ends) })
-	for _, p := range c {
-		p.Kill()
-		p.Start()
-		c.awaitAll(t) // the others open new connections to the node and accept those from it
-	}
-	if got, err := c[0].Do("SET", "k", "v"); err != nil || got != "OK" {
-		t.Errorf("SET: %v %v", got, err)
-	}
-	if got := shown(c[1]); got != "server three" {
-		t.Errorf("shown: %s", got)
-	}
+	clients.Renew(server, "server two", ends)
+	awaitShown("server two")
+	c[0].Kill()
+	c[0].Start()
+	c.awaitAll(t)
+	c[0].MustDo("SET", "k", "v")
 }
 
 // TestRaftPortTellsStrangersNothing sends unauthenticated requests to the Raft port: the node must close the

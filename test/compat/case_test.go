@@ -159,7 +159,7 @@ func newStep(args ...string) step {
 // casesOf generates the cases for a command: calls with one word too few and too many, and COMMAND INFO.
 // There are none for commands that Redis does not have.
 func casesOf(spec *command.Spec) []testCase {
-	if spec.NotInRedis {
+	if spec.Origin != command.Redis72 {
 		return nil
 	}
 	name := strings.ToLower(spec.Name)

@@ -86,7 +86,7 @@ var differences = []difference{
 	{cases: "info: wait", onlyOld: true, why: "7.2 allows it in scripts"},
 }
 
-// expected says whether a case may differ. old says that the other server is a Redis before 7.2.
+// expected reports whether a case may differ. old says that the other server is a Redis before 7.2.
 func expected(name string, old bool) bool {
 	for _, d := range differences {
 		prefix, isPrefix := strings.CutSuffix(d.cases, "*")

@@ -20,7 +20,15 @@ func fakeMaster(t *testing.T, sync string) (host, port string) {
 	t.Cleanup(func() { _ = ln.Close() })
 	serve := func(conn net.Conn) {
 		defer conn.Close()
+		bare := false // the command has no arguments, as when the node finds out whether it may use it
 		for lines := bufio.NewScanner(conn); lines.Scan(); {
+			if strings.HasPrefix(lines.Text(), "*") {
+				bare = lines.Text() == "*1"
+			}
+			if bare && (lines.Text() == "REPLCONF" || lines.Text() == "PSYNC") {
+				fmt.Fprint(conn, "-ERR wrong number of arguments\r\n")
+				continue
+			}
 			fmt.Fprint(conn, map[string]string{"INFO": "$0\r\n\r\n", "listening-port": "+OK\r\n", "eof": "+OK\r\n",
 				"version": "-ERR Unrecognized REPLCONF option\r\n", "PSYNC": sync}[lines.Text()])
 		}
@@ -50,6 +58,8 @@ func TestFollowOddMasters(t *testing.T) {
 		{"mark", begin + "$EOF:" + mark + "\r\nREDIS0009" + key + noSum + strings.ToUpper(mark), "follow_problem", "its mark", own},
 		{"type", file(key + "\x63\x01x" + noSum), "follow_problem", `the key "x" of type 99`, own},
 		{"module", file("\x07\x01m\x05\x02\x05\x00" + key + noSum), "follow_left_out0", `key "m" in database 0: there is no type module`, "[k]"},
+		{"index", file("\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0\x00\x02\x02\x02\x01\x05\x01i\x00" + key + noSum), "follow_left_out0", "ft_index0", "[k]"},
+		{"no index", file("\xf7\x05\x02\x02\x02\x00\x00" + "\x07\x01m\x05\x00" + key + noSum), "follow_left_out0", `key "m"`, "[k]"},
 		{"twice", file(key + strings.Repeat("\x00\x01k\x80\x00\x04\x00\x00"+strings.Repeat("v", 1<<18), 8) + noSum), "follow_state", "following", "[k]"},
 		{"command", file(key+noSum) + "*2\r\n$8\r\nJSON.DEL\r\n$1\r\nk\r\n", "follow_left_out0", `JSON.DEL "k"`, "[k]"},
 		{"no command", file(key+noSum) + "*1\r\n$5\r\nMULTI\r\n*1\r\n$8\r\nFLUSHALL\r\nnonsense\r\n", "follow_problem", "nonsense", "[k]"},

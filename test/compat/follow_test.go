@@ -22,6 +22,7 @@ var followRuns = flag.Uint64("follow.runs", 16, "cases that TestFollowRandomCall
 // TestFollowRandomCalls has a node follow real servers that execute random calls, and compares all keys: after the commands that
 // the server has sent for them, and now and then after a new copy.
 func TestFollowRandomCalls(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	random := readGrammar(t, "random", "replicas")
 	for _, program := range nodetest.SourcePrograms(t) {
 		t.Run(filepath.Base(program), func(t *testing.T) {
@@ -31,7 +32,7 @@ func TestFollowRandomCalls(t *testing.T) {
 			for seed := range *followRuns {
 				if seed%4 == 0 {
 					source.MustDo("CONFIG", "SET", "repl-diskless-sync", []string{"yes", "no"}[seed/4%2])
-					mustDo(t, node, "REPLICAOF", "NO", "ONE")
+					mustDo(t, node, "REPLICAOF", "NO", "ONE", "FORCE")
 					mustDo(t, node, "REPLICAOF", host, port)
 					nodetest.Eventually(t, "the node has a copy", func() bool { return nodetest.Replication(node)["master_link_status"] == "up" })
 					nodetest.AwaitSameKeys(t, node, source.Addr)

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"redoubt/test/nodetest"
 )
 
 var record = flag.Bool("record", false, "write the replies of redis-server to testdata")
@@ -163,6 +165,9 @@ func TestGolden(t *testing.T) {
 		tested := openTarget(t)
 		for _, c := range casesFor(tested, cases) {
 			t.Run(fmt.Sprintf("RESP%d/%s", proto, c.name), func(t *testing.T) {
+				if c.name == "string: the longest string" {
+					nodetest.SkipIfShort(t)
+				}
 				compareGolden(t, tested, proto, c, golden[c.name])
 			})
 		}
@@ -191,7 +196,7 @@ func compareGolden(t *testing.T, tested target, proto int, c testCase, lines []s
 	}
 }
 
-// alike says whether two replies may differ, since time has passed between them or since Redis does not
+// alike reports whether two replies may differ, since time has passed between them or since Redis does not
 // define them. recorded says that the expected reply was recorded on another day.
 func alike(c testCase, i int, got, want []byte, recorded bool) bool {
 	if c.random && bytes.Equal(withoutSigns(got), withoutSigns(want)) {
@@ -223,7 +228,7 @@ func withoutSigns(reply []byte) []byte {
 	return bytes.ReplaceAll(reply, []byte(",-0\r\n"), []byte(",0\r\n"))
 }
 
-// isStringEncoding says whether a reply is an encoding of a string, which depends on earlier commands in
+// isStringEncoding reports whether a reply is an encoding of a string, which depends on earlier commands in
 // Redis only.
 func isStringEncoding(reply []byte) bool {
 	return bytes.Contains(reply, []byte("\r\nint\r\n")) || bytes.Contains(reply, []byte("embstr")) || bytes.Contains(reply, []byte("\r\nraw\r\n"))

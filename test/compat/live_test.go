@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"redoubt/test/nodetest"
 )
 
 // recordedSeeds is how many random cases are recorded, liveSeeds how many more are run against a
@@ -21,16 +23,22 @@ var (
 	firstSeed = flag.Uint64("seed", recordedSeeds, "the first of them")
 )
 
-// TestLive compares all cases, and more random ones, with a running Redis. Without a redis-server it does
-// nothing, since TestGolden has the same cases.
-func TestLive(t *testing.T) {
+// openLive starts a redis-server and the tested target, and says whether the former is old. Without a redis-server it
+// skips the test.
+func openLive(t *testing.T) (redis, tested target, old bool) {
+	t.Helper()
+	nodetest.SkipIfShort(t)
 	addr, ok := startRedis(t)
 	if !ok {
-		t.Log("no redis-server: see TestGolden")
-		return
+		t.Skip("no redis-server: TestGolden compares with recorded replies")
 	}
-	redis, tested := dialRedis(t, addr), openTarget(t)
-	old := isOld(redisVersion(t, redis))
+	redis = dialRedis(t, addr)
+	return redis, openTarget(t), isOld(redisVersion(t, redis))
+}
+
+// TestLive compares all cases with a running Redis.
+func TestLive(t *testing.T) {
+	redis, tested, old := openLive(t)
 	for _, proto := range protocols {
 		for _, c := range casesFor(tested, allCases(t)) {
 			if old && c.random {
@@ -42,6 +50,11 @@ func TestLive(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestLiveRandomCalls compares further random cases with a running Redis.
+func TestLiveRandomCalls(t *testing.T) {
+	redis, tested, old := openLive(t)
 	random := readGrammar(t, "random")
 	for i := range *seeds {
 		seed, proto := *firstSeed+uint64(i), protocols[i%len(protocols)]

@@ -126,7 +126,7 @@ func (g *grammar) randomCase(seed uint64) testCase {
 // packingFamily changes the limits of encodings, so that small sets may have no order.
 const packingFamily = "packing"
 
-// isSetInOrder says whether a call returns members of sets, which are sorted only in small sets.
+// isSetInOrder reports whether a call returns members of sets, which are sorted only in small sets.
 func isSetInOrder(words []string) bool {
 	return slices.Contains([]string{"SMEMBERS", "SUNION", "SINTER", "SDIFF"}, strings.ToUpper(words[0]))
 }

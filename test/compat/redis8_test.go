@@ -8,10 +8,11 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
-// TestRedis8 compares replies and events of random calls with Redis 8.0, for commands that older versions lack.
+// TestRedis8 compares replies and events of random calls with Redis 8.0, for commands that older versions lack or answer otherwise.
 func TestRedis8(t *testing.T) {
 	addr, ok := startServer(t, filepath.Join(os.Getenv("REDOUBT_TEST_SERVERS"), "redis-8.0"))
 	if !ok {
@@ -20,11 +21,11 @@ func TestRedis8(t *testing.T) {
 	}
 	redis, tested := dialRedis(t, addr), newLocal(t)
 	t.Cleanup(func() { _ = tested.close() })
-	if _, err := tested.apply(&fsm.Request{Calls: []fsm.Call{command.SetVersionCall(2)}, Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}); err != nil {
+	if _, err := tested.apply(&fsm.Request{Calls: []fsm.Call{command.SetVersionCall(gate.Next)}, Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}); err != nil {
 		t.Fatal(err)
 	}
 	random := readGrammar(t, "random", "redis8")
-	random.families = []string{"fields"}
+	random.families = []string{"fields", "lag"}
 	for i := range *seeds {
 		compareRandom(t, codesOnly{redis}, codesOnly{tested}, protocols[i%len(protocols)], random.randomCase(*firstSeed+uint64(i)))
 	}

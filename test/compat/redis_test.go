@@ -96,7 +96,7 @@ func redisVersion(t *testing.T, redis target) string {
 	return ""
 }
 
-// isOld says whether a version is older than 7.2, which Redoubt follows.
+// isOld reports whether a version is older than 7.2, which Redoubt follows.
 func isOld(version string) bool {
 	var major, minor int
 	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
 )
@@ -110,6 +111,7 @@ func (l *replicaLog) request() *fsm.Request {
 	if l.gen.IntN(2) == 0 {
 		req.Trace, req.OnRead = ignored{}, func([]byte, bool) {}
 	}
+	req.Clustered = l.asked.machine.Version() >= gate.ClusterRules && l.gen.IntN(4) == 0
 	if l.gen.IntN(10) == 0 {
 		req.Atomic, req.Watched = true, l.watch(pick(l.gen, keysOf(l.gen.family)))
 	}

@@ -22,45 +22,30 @@ var (
 	replicasFor  = flag.Duration("replicas.for", 0, "apply logs for this long instead")
 )
 
+// replicaLogs returns how many logs to apply.
+func replicaLogs() uint64 {
+	if testing.Short() {
+		return min(*replicasRuns, 4)
+	}
+	return *replicasRuns
+}
+
 // TestReplicasAgree applies random logs to state machines that differ in everything that may differ between the
 // nodes of a cluster, and compares their states after each entry.
 func TestReplicasAgree(t *testing.T) {
+	table, err := command.NewTable()
+	if err != nil {
+		t.Fatal(err)
+	}
 	random := readGrammar(t, "random", "replicas")
+	random.deriveMissing(t, "replicas", table)
 	end := time.Now().Add(*replicasFor)
-	for i := uint64(0); *replicasFor == 0 && i < *replicasRuns || *replicasFor != 0 && time.Now().Before(end); i++ {
+	for i := uint64(0); *replicasFor == 0 && i < replicaLogs() || *replicasFor != 0 && time.Now().Before(end); i++ {
 		seed := *replicasFrom + i
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { newReplicaLog(t, random, seed).run() })
 		if t.Failed() {
 			t.Logf("again: go test ./test/compat -run TestReplicasAgree -replicas.runs 1 -replicas.from %d", seed)
 			return
-		}
-	}
-}
-
-// TestReplicasRunEveryCommand demands a template for each command that the log or a script can execute.
-func TestReplicasRunEveryCommand(t *testing.T) {
-	table, err := command.NewTable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	named := map[string]bool{}
-	random := readGrammar(t, "random", "replicas")
-	for _, templates := range random.templates {
-		for _, words := range templates {
-			if spec := table.Find(bytesOf(plain(words))); spec != nil {
-				named[spec.Name] = true
-			}
-		}
-	}
-	check := func(s *command.Spec) {
-		if s.Run != nil && !named[s.Name] {
-			t.Errorf("%s: add a call to testdata/replicas", s.Name)
-		}
-	}
-	for _, spec := range table.All() {
-		check(spec)
-		for i := range spec.Sub {
-			check(&spec.Sub[i])
 		}
 	}
 }

@@ -16,7 +16,7 @@ ensure_base_image() {
 	mkdir -p "$dir"/{bin,tmp,go,modules,usr/local,etc/ssl/certs}
 	cp -L /etc/ssl/certs/ca-certificates.crt "$dir/etc/ssl/certs/"
 	chmod 1777 "$dir/tmp"
-	cp -a "$(go env GOROOT)" "$dir/usr/local/go"
+	add_toolchain "$dir/usr/local/go"
 	add_program "$dir" sh
 	add_program "$dir" mkdir
 	add_modules "$dir" "$1"
@@ -27,6 +27,14 @@ ensure_base_image() {
 	rm -rf "$dir"
 	base_image_made=$2
 	build_options=(--network none)
+}
+
+# add_toolchain DIR copies those parts of the Go toolchain that a build needs. Some storage drivers of Docker copy the
+# whole image for each step of a build.
+add_toolchain() {
+	mkdir "$1"
+	tar -C "$(go env GOROOT)" -c --exclude='*_test.go' --exclude=testdata --exclude=src/cmd \
+		VERSION go.env bin/go lib src pkg/include "pkg/tool/$(go env GOOS)_$(go env GOARCH)"/{asm,compile,link} | tar -C "$1" -x
 }
 
 # add_program DIR NAME copies a program and its shared libraries.
@@ -43,11 +51,13 @@ add_program() {
 # add_modules DIR SOURCE copies the modules of go.mod in the layout of a module proxy. It downloads the modules that
 # are not in the machine's module cache.
 add_modules() {
-	local cache=$1/module-cache here
-	here=$(go env GOMODCACHE)/cache/download
-	(cd "$2" && GOMODCACHE=$cache GOFLAGS=-modcacherw GOPROXY="file://$here,$(go env GOPROXY)" go mod download)
-	cp -a "$cache/cache/download/." "$1/modules/"
-	rm -rf "$cache"
+	local cache file
+	cache=$(go env GOMODCACHE)/cache/download
+	go -C "$2" mod download
+	# A proxy writes a capital letter of a path as "!" and the small letter.
+	sed -E 's|[A-Z]|!\l&|g; s|^(\S+) (\S+)/go.mod .*|\1/@v/\2.mod\n\1/@v/\2.info|; s|^(\S+) (\S+) .*|\1/@v/\2.zip|' "$2/go.sum" |
+		while read -r file; do [[ ! -e $cache/$file ]] || printf '%s\n' "$file"; done |
+		tar -C "$cache" -c --files-from - | tar -C "$1/modules" -x
 }
 
 # add_compiled DIR SOURCE copies the program's packages from the machine's build cache. It has a file for each package

@@ -23,6 +23,7 @@ import (
 	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/resp"
+	"redoubt/test/nodetest"
 )
 
 var (
@@ -35,7 +36,7 @@ type model map[string]string
 
 // open starts a single node on a directory.
 func open(dir string, change ...func(*redoubt.Config)) (*redoubt.Node, error) {
-	cfg := redoubt.Config{DataDir: dir, RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20,
+	cfg := redoubt.Config{DataDir: dir, RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20, RequestTimeout: nodetest.Patience,
 		HeartbeatInterval: 50 * time.Millisecond, ElectionTimeout: 200 * time.Millisecond,
 		Logger: zap.New(zapcore.NewNopCore(), zap.WithFatalHook(fatalHook{}))}
 	for _, f := range change {
@@ -55,9 +56,11 @@ func do(n *redoubt.Node, read bool, args ...string) (resp.Reply, error) {
 	for _, a := range args {
 		call.Args = append(call.Args, []byte(a))
 	}
-	req := &fsm.Request{Calls: []fsm.Call{call}, Replies: make([]resp.Reply, 1)}
-	err := n.Engine().Do(req)
-	return req.Replies[0], err
+	req := &fsm.Request{Calls: []fsm.Call{call}}
+	if err := n.Engine().Do(req); err != nil {
+		return resp.Reply{}, err
+	}
+	return req.Replies[0], nil
 }
 
 // write sets random keys, some of them repeatedly, to values of many sizes.
@@ -205,6 +208,7 @@ func damages(data []byte, rng *rand.Rand, count int) []damage {
 
 // TestDamage damages one file at a time.
 func TestDamage(t *testing.T) {
+	nodetest.SkipIfShort(t)
 	s := *seed
 	if s == 0 {
 		s = rand.Uint64()

@@ -14,6 +14,7 @@ import (
 
 	"redoubt"
 	"redoubt/server"
+	"redoubt/test/nodetest"
 )
 
 const missEvents = "__keyevent@0__:keymiss"
@@ -29,6 +30,7 @@ type fixture struct {
 	addr   string
 	misses *redoubt.Subscription
 	heard  *conn // has subscribed, too
+	admin  *conn
 }
 
 func start(t *testing.T) *fixture {
@@ -55,7 +57,7 @@ func start(t *testing.T) *fixture {
 	if f.misses, err = node.Subscribe(t.Context(), missEvents); err != nil {
 		t.Fatal(err)
 	}
-	f.heard = f.dial()
+	f.heard, f.admin = f.dial(), f.dial()
 	f.heard.call("SUBSCRIBE", missEvents)
 	return f
 }
@@ -67,16 +69,10 @@ func (f *fixture) must(args ...any) {
 	}
 }
 
-// logged waits until the log of the node rests, and returns its last index.
-func (f *fixture) logged() uint64 {
-	for last := f.node.Status().LastIndex; ; {
-		time.Sleep(20 * time.Millisecond)
-		now := f.node.Status().LastIndex
-		if now == last {
-			return now
-		}
-		last = now
-	}
+// logged counts the calls of a command in the log. The last index would not tell whether a call was logged, since the
+// node adds entries of its own.
+func (f *fixture) logged(name string) int {
+	return strings.Count(f.admin.call("RAFT", "LOG", "1", "1000000"), " "+name+" ")
 }
 
 // missed returns the keys of the keymiss events since it was called last, as a program and a client have
@@ -117,7 +113,7 @@ func (f *fixture) dial() *conn {
 		f.Fatal(err)
 	}
 	f.Cleanup(func() { _ = c.Close() })
-	_ = c.SetDeadline(time.Now().Add(time.Minute))
+	_ = c.SetDeadline(time.Now().Add(2 * nodetest.Patience))
 	return &conn{f, c, bufio.NewReader(c)}
 }
 
@@ -242,11 +238,11 @@ func TestSameCalls(t *testing.T) {
 				args = append([]string{args[0], args[1] + "," + args[2]}, args[3:]...)
 			}
 			f.missed()
-			index, calls := f.logged(), f.calls(args[0])
+			before, calls := f.logged(args[0]), f.calls(args[0])
 			if got := call(args...); got != test.reply {
 				t.Errorf("%s: %s: %q, want %q", name, test.args, got, test.reply)
 			}
-			if logged := f.logged() > index; logged != test.logged {
+			if logged := f.logged(args[0]) > before; logged != test.logged {
 				t.Errorf("%s: %s: logged: %v, want %v", name, test.args, logged, test.logged)
 			}
 			if got := f.missed(); got != test.missed {
@@ -272,9 +268,8 @@ func (f *fixture) calls(name string) int64 {
 // TestReadsWhileWritesArePaused: CLIENT PAUSE WRITE stops no reads, whatever way they come.
 func TestReadsWhileWritesArePaused(t *testing.T) {
 	f := start(t)
-	admin := f.dial()
 	for name, call := range f.entryPoints() {
-		admin.call("CLIENT", "PAUSE", "60000", "WRITE")
+		f.admin.call("CLIENT", "PAUSE", "600000", "WRITE")
 		answered := make(chan string, 1)
 		go func() { answered <- call("GET", "there") }()
 		select {
@@ -282,10 +277,10 @@ func TestReadsWhileWritesArePaused(t *testing.T) {
 			if got != "value" {
 				t.Errorf("%s: %q", name, got)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(nodetest.Patience):
 			t.Errorf("%s: the read waits", name)
 		}
-		admin.call("CLIENT", "UNPAUSE")
+		f.admin.call("CLIENT", "UNPAUSE")
 	}
 }
 

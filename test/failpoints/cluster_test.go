@@ -19,10 +19,10 @@ type cluster struct {
 }
 
 // newCluster starts three nodes that take snapshots all the time, and two writers on each node.
-func newCluster(t *testing.T) *cluster {
+func newCluster(t *testing.T, args ...string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, stop: make(chan struct{}), nodes: launchNodes(t, "--snapshot-log-bytes", "64kb",
-		"--election-timeout", "500ms", "--heartbeat-interval", "50ms")}
+	args = append([]string{"--snapshot-log-bytes", "64kb", "--election-timeout", "500ms", "--heartbeat-interval", "50ms"}, args...)
+	c := &cluster{t: t, stop: make(chan struct{}), nodes: launchNodes(t, args...)}
 	for i := range 2 * len(c.nodes) {
 		c.writers = append(c.writers, newWriter(i, c.nodes[i%3].Addr, c.nodes[(i+1)%3].Addr))
 	}
@@ -150,7 +150,7 @@ func (c *cluster) killAt(p *process) (last int) {
 	return last
 }
 
-// lacksLog says whether the other nodes have truncated the entry after last.
+// lacksLog reports whether the other nodes have truncated the entry after last.
 func (c *cluster) lacksLog(p *process, last int) bool {
 	for _, o := range c.others(p) {
 		if o.field("first") <= last+1 {

@@ -22,6 +22,9 @@ var binary string
 
 func TestMain(m *testing.M) {
 	nodetest.MostlyWaiting()
+	if testing.Short() {
+		return // all tests need a second build of the whole program
+	}
 	dir, err := os.MkdirTemp("", "redoubt-failpoints")
 	if err != nil {
 		panic(err)

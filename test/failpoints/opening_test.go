@@ -21,7 +21,7 @@ func TestOpeningNode(t *testing.T) {
 	}
 	back := nodes[2]
 	back.Kill()
-	web := ports.Cluster.Free(t)
+	web := ports.Failpoints.Free(t)
 	back.Args = append(back.Args, "--http-listen", web)
 	back.launch("open-before=delay 10m")
 	nodetest.Eventually(t, "the node lives", func() bool { return probe(web, "/healthz") == "200 ok" })

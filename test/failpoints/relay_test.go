@@ -20,7 +20,7 @@ func TestRelay(t *testing.T) {
 	must(t, other, "OK", "SET", "k", "before")
 	back.Kill()
 	must(t, other, "OK", "SET", "k", "while away")
-	back.launch("apply-before=delay 1500ms")
+	back.launch("apply-before=delay 10s") // far longer than a busy machine needs for the next lines
 	back.AwaitAnswer()
 
 	c := dial(t, back)
@@ -93,7 +93,7 @@ func must(t *testing.T, c *nodetest.Conn, want any, args ...string) {
 	}
 }
 
-// relays says whether another node serves clients of the node that c has connected to.
+// relays reports whether another node serves clients of the node that c has connected to.
 func relays(c *nodetest.Conn) bool {
 	info, err := c.Do("INFO", "clients")
 	return err == nil && !strings.Contains(fmt.Sprint(info), "relayed_clients:0")

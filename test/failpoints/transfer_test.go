@@ -11,7 +11,7 @@ import (
 // TestTransferOnce: a node that joins gets the state once, however much is written while it arrives.
 func TestTransferOnce(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
+	c := newCluster(t, "--election-timeout", "5s") // another leader would send the state again
 	leader := c.leader()
 	snapshots := func() int { return strings.Count(leader.Output(), "snapshot made") }
 	joining := newProcess(t, 4, "--raft-listen", ports.Failpoints.Free(t), "--join", leader.Addr)

@@ -88,7 +88,7 @@ func (w *writer) run(stop <-chan struct{}) {
 			w.conn.Close()
 			w.other.Close()
 			return
-		case <-time.After(time.Millisecond): // leaves CPU time for the nodes
+		case <-time.After(5 * time.Millisecond): // leaves CPU time for the nodes
 		}
 		if w.conn == nil {
 			w.conn, _ = nodetest.Dial(w.addr) // on failure the next round tries again
@@ -110,7 +110,7 @@ func (w *writer) run(stop <-chan struct{}) {
 func (w *writer) append() {
 	n := len(w.writes)
 	w.writes = append(w.writes, write{during: *w.now.Load()})
-	value := token(n) + strings.Repeat("x", 600)
+	value := token(n) + strings.Repeat("x", 1500)
 	_, err := w.conn.Write(append(nodetest.Command("APPEND", w.key(n), token(n)), nodetest.Command("SET", w.lastKey(), value)...))
 	var length any
 	if err == nil {

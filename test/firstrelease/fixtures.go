@@ -1,6 +1,6 @@
-// Package firstrelease keeps data of the first release (commit ac8bc2b) readable, and its logs repeatable, for every later build.
+// Package firstrelease keeps the data of all releases from the first one on readable, and their logs repeatable, for every later build.
 //
-// That release itself made the files of testdata: make.sh runs it. They are never adapted to a change.
+// Each release has made the files of its folder in testdata itself: make.sh runs it. They are never adapted to a change.
 package firstrelease
 
 import (
@@ -15,46 +15,68 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"redoubt/fsm"
 	"redoubt/test/nodetest"
 )
 
-//go:embed testdata/*.gz testdata/frames.txt
+//go:embed testdata/*/*.gz testdata/*/frames.txt
 var files embed.FS
 
-// Log is a log of random calls of all types.
+// Log is a log that a release has applied to an empty state.
 type Log struct {
+	Name    string // what it is about
 	Seed    uint64
+	Admin   bool // it has calls that would disturb other clients of a cluster, such as changes of users
 	Entries []Entry
 }
 
 // Entry is an entry of a Log. Its index is its place, from 1 on.
 type Entry struct {
-	Time    int64
-	Seed    uint64
-	Batches []Batch
-	Hash    uint64 // of the state after the entry
+	Time, Ahead int64
+	Seed        uint64
+	Succeeds    bool
+	Batches     []Batch
+	Hash        uint64 // of the state after the entry
 }
 
-// Batch has the calls of one request, and the replies to them by RESP3.
+// Batch is one request, and what became of it.
 type Batch struct {
 	Payload []byte
-	Replies [][]byte
+	Calls   []fsm.Call // if there are reads, which the payload lacks
+	// These are the fields of fsm.Request.
+	Atomic  bool
+	Watched []fsm.Watched
+	Users   uint64
+	Caller  string
+
+	Replies [][]byte // by RESP3; long ones may be abridged
+	Outcome string   // why not all calls were executed
+}
+
+// Request returns the request as the node had it that proposed the batch.
+func (b *Batch) Request() (*fsm.Request, error) {
+	calls, err := fsm.DecodeCalls(b.Payload)
+	if b.Calls != nil {
+		calls = slices.Clone(b.Calls)
+	}
+	return &fsm.Request{Calls: calls, Atomic: b.Atomic, Watched: b.Watched, Users: b.Users, Caller: b.Caller}, err
 }
 
 // Logs returns the recorded logs.
-func Logs(t testing.TB) []Log {
+func (r Release) Logs(t testing.TB) []Log {
 	t.Helper()
-	logs := decode[[]Log](t, "logs.gob.gz")
+	logs := decode[[]Log](t, r.Name+"/logs.gob.gz")
 	if len(logs) == 0 {
 		t.Fatal("no logs")
 	}
 	return logs
 }
 
-// State is what the first release found in a data directory.
+// State is what a release found in a data directory.
 type State struct {
 	Hashes   map[uint64]uint64 // of the state after the entries of the log
 	Reads    []Read
@@ -66,7 +88,7 @@ type State struct {
 type Read struct {
 	DB    int
 	Args  [][]byte
-	Reply []byte // by RESP3
+	Reply []byte // by RESP3; a long one may be abridged
 }
 
 // Call is a call that a node has answered.
@@ -75,7 +97,7 @@ type Call struct {
 	Reply string // what %#v prints
 }
 
-// Compare calls a node, and compares its reply with that of the first release.
+// Compare calls a node, and compares its reply with that of the release.
 func (c *Call) Compare(t *testing.T, conn *nodetest.Conn) {
 	t.Helper()
 	reply, err := conn.DoInTime(c.Args...)
@@ -83,20 +105,20 @@ func (c *Call) Compare(t *testing.T, conn *nodetest.Conn) {
 		reply = err.Error()
 	}
 	if got := fmt.Sprintf("%#v", reply); got != c.Reply {
-		t.Errorf("%q is answered with\n%s, in the first release with\n%s", c.Args, got, c.Reply)
+		t.Errorf("%q is answered with\n%s, in the release with\n%s", c.Args, got, c.Reply)
 	}
 }
 
 // Directory makes a copy of the data directory of a node, and returns what was in it. It was the first of three nodes and the only
 // one that was left in the end. It ended by kill -9.
-func Directory(t testing.TB) (dir string, found State) {
+func (r Release) Directory(t testing.TB) (dir string, found State) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
-	archive := tar.NewReader(bytes.NewReader(unpack(t, "directory.tar.gz")))
+	archive := tar.NewReader(bytes.NewReader(unpack(t, r.Name+"/directory.tar.gz")))
 	for {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
-			return dir, decode[State](t, "directory.gob.gz")
+			return dir, decode[State](t, r.Name+"/directory.gob.gz")
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -110,29 +132,36 @@ func Directory(t testing.TB) (dir string, found State) {
 }
 
 // Backup returns a backup and what is in it. It is that of a program whose command TAKEMAX came with version 7 of its commands.
-func Backup(t testing.TB) (backup []byte, found State) {
+func (r Release) Backup(t testing.TB) (backup []byte, found State) {
 	t.Helper()
-	return unpack(t, "backup.gz"), decode[State](t, "backup.gob.gz")
+	return unpack(t, r.Name+"/backup.gz"), decode[State](t, r.Name+"/backup.gob.gz")
 }
 
-// Frame returns the bytes of a name in testdata/frames.txt: what nodes send to each other, and what is in their log.
-func Frame(t testing.TB, name string) []byte {
+// Frame returns the bytes of a name in frames.txt: what nodes send to each other, and what is in their log. A name stands for the
+// same values in all releases that have it, so these have to agree.
+func Frame(t testing.TB, name string) (frame []byte) {
 	t.Helper()
-	frames, err := files.ReadFile("testdata/frames.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(frames)) {
-		if digits, ok := strings.CutPrefix(line, name+" "); ok {
-			data, err := hex.DecodeString(strings.TrimSpace(digits))
-			if err != nil {
-				t.Fatalf("%s: %v", name, err)
+	for _, r := range All {
+		frames, err := files.ReadFile("testdata/" + r.Name + "/frames.txt")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(frames)) {
+			digits, ok := strings.CutPrefix(line, name+" ")
+			if !ok {
+				continue
 			}
-			return data
+			data, err := hex.DecodeString(strings.TrimSpace(digits))
+			if err != nil || frame != nil && !bytes.Equal(data, frame) {
+				t.Fatalf("%s is %x in release %s, and %x before: %v", name, data, r.Name, frame, err)
+			}
+			frame = data
 		}
 	}
-	t.Fatalf("no frame %q", name)
-	return nil
+	if frame == nil {
+		t.Fatalf("no frame %q", name)
+	}
+	return frame
 }
 
 func decode[T any](t testing.TB, name string) (v T) {

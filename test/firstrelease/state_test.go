@@ -16,6 +16,7 @@ import (
 	"redoubt"
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
@@ -23,10 +24,12 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// TestDirectory opens the log and the state of a node of the first release that has ended by kill -9, and repeats the part of the
+// TestDirectory opens the log and the state of a node of each release that has ended by kill -9, and repeats the part of the
 // log that the state lacks. It has all kinds of entries.
-func TestDirectory(t *testing.T) {
-	dir, want := Directory(t)
+func TestDirectory(t *testing.T) { Each(t, testDirectory) }
+
+func testDirectory(t *testing.T, r Release) {
+	dir, want := r.Directory(t)
 	m := openState(t, dir)
 	l := openLog(t, dir)
 	defer l.Close()
@@ -43,8 +46,10 @@ func TestDirectory(t *testing.T) {
 }
 
 // TestBackup restores a backup of a program with commands of its own.
-func TestBackup(t *testing.T) {
-	backup, want := Backup(t)
+func TestBackup(t *testing.T) { Each(t, testBackup) }
+
+func testBackup(t *testing.T, r Release) {
+	backup, want := r.Backup(t)
 	header, err := redoubt.CheckBackup(bytes.NewReader(backup))
 	if err != nil || header.Index < 700 || header.NodeID != 1 {
 		t.Errorf("the backup is described by %+v, %v", header, err)
@@ -110,7 +115,7 @@ func (want *State) compare(t *testing.T, m *fsm.Machine) {
 			got = fmt.Sprint(settings.Commands)
 		}
 		if got != value {
-			t.Errorf("%s is %s, in the first release it was %s", name, got, value)
+			t.Errorf("%s is %s, in the release it was %s", name, got, value)
 		}
 	}
 	if _, err := m.Check(func() error { return nil }); err != nil {
@@ -160,7 +165,7 @@ func (s stateMachine) State() (raftnode.Position, []byte) {
 func (s stateMachine) Apply(entries []raftnode.Entry) error {
 	var all []fsm.Entry
 	for _, e := range entries {
-		entry := fsm.Entry{Position: fsm.Position{Index: e.Index, Term: e.Term}, Time: e.Time, Seed: e.Seed, Meta: e.Meta}
+		entry := fsm.Entry{Position: fsm.Position{Index: e.Index, Term: e.Term}, Time: e.Time, Ahead: e.Ahead, Seed: e.Seed, Meta: e.Meta}
 		for _, p := range e.Proposals {
 			if s.payload != nil {
 				s.payload(p.Payload)
@@ -173,8 +178,10 @@ func (s stateMachine) Apply(entries []raftnode.Entry) error {
 }
 
 // TestDirectoryEntries checks that the log of the data directory has all kinds of entries, so that TestDirectory reads them.
-func TestDirectoryEntries(t *testing.T) {
-	dir, _ := Directory(t)
+func TestDirectoryEntries(t *testing.T) { Each(t, testDirectoryEntries) }
+
+func testDirectoryEntries(t *testing.T, r Release) {
+	dir, _ := r.Directory(t)
 	l := openLog(t, dir)
 	defer l.Close()
 	first, err := l.FirstIndex()
@@ -203,7 +210,11 @@ func TestDirectoryEntries(t *testing.T) {
 	if err := raftnode.Replay(l, stateMachine{state: openState(t, dir), payload: func(p []byte) { found[fmt.Sprintf("payload %d", p[0])]++ }}); err != nil {
 		t.Fatal(err)
 	}
-	for _, kind := range []string{"kind 0", "kind 1", "kind 2", "kind 4", "payload 1", "payload 2", "payload 3",
+	transaction := "payload 2"
+	if r.Version >= gate.Bounds {
+		transaction = "payload 4"
+	}
+	for _, kind := range []string{"kind 0", "kind 1", "kind 2", "kind 4", "payload 1", transaction, "payload 3",
 		"add", "promote", "demote", "replace", "remove"} {
 		if found[kind] == 0 {
 			t.Errorf("no entry of the kind %q, but %v", kind, found)

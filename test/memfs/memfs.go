@@ -24,6 +24,14 @@ func (fs *atomicRenames) Rename(from, to string) error {
 	return fs.FS.Rename(from, to)
 }
 
+// ReuseForWrite avoids the method of vfs.MemFS, which takes a read lock twice and so deadlocks with a concurrent CrashClone.
+func (fs *atomicRenames) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if err := fs.Rename(from, to); err != nil {
+		return nil, err
+	}
+	return fs.FS.OpenReadWrite(to, category)
+}
+
 func (fs *atomicRenames) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	fs.renaming.RLock()
 	defer fs.renaming.RUnlock()

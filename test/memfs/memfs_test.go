@@ -3,10 +3,13 @@ package memfs
 import (
 	"errors"
 	"runtime"
+	"strconv"
 	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/atomicfile"
 )
 
 // slowRenames calls a function while a file has neither name.
@@ -57,4 +60,34 @@ func TestNobodySeesHalfOfARename(t *testing.T) {
 		t.Error(err)
 	}
 	others.Wait()
+}
+
+// TestCrashWhileFileIsReused copies the disk while another goroutine reuses a file. Neither may wait for the other forever.
+func TestCrashWhileFileIsReused(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	fs := AtomicRenames(mem)
+	if err := atomicfile.WriteIn(fs, "0", []byte("old bytes"), func() error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	const reuses = 20_000
+	var crashes sync.WaitGroup
+	crashes.Go(func() {
+		for range reuses {
+			mem.CrashClone(vfs.CrashCloneCfg{})
+		}
+	})
+	for i := range reuses {
+		f, err := fs.ReuseForWrite(strconv.Itoa(i), strconv.Itoa(i+1), vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.Write([]byte("new"))
+		if err := errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	crashes.Wait()
+	if got, err := atomicfile.ReadIn(fs, strconv.Itoa(reuses)); string(got) != "new bytes" {
+		t.Errorf("the reused file holds %q: %v", got, err)
+	}
 }

@@ -24,7 +24,7 @@ type ReplyError string
 
 func (e ReplyError) Error() string { return string(e) }
 
-// NotExecuted says whether the error is one after which a call may be sent again: there was no leader, or the node lacked
+// NotExecuted reports whether the error is one after which a call may be sent again: there was no leader, or the node lacked
 // a part of the log.
 func (e ReplyError) NotExecuted() bool {
 	return strings.HasPrefix(string(e), "CLUSTERDOWN") || strings.HasPrefix(string(e), "LOADING")

@@ -110,7 +110,7 @@ func (p *Process) AwaitAnswer() {
 	})
 }
 
-// Running says whether the process was started and has not ended.
+// Running reports whether the process was started and has not ended.
 func (p *Process) Running() bool {
 	if p.Cmd == nil {
 		return false

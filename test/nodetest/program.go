@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -25,8 +26,14 @@ func patience() time.Duration {
 	return 90 * time.Second
 }
 
-// Build builds the program with build tags into a directory and returns its path.
-func Build(dir, tags string) string { return BuildCommand(dir, "cmd/redoubt", tags) }
+// Build builds the program with build tags into a directory and returns its path. If the variable REDOUBT_BIN names a
+// program, that one serves as the build without tags.
+func Build(dir, tags string) string {
+	if binary := os.Getenv("REDOUBT_BIN"); binary != "" && tags == "" {
+		return binary
+	}
+	return BuildCommand(dir, "cmd/redoubt", tags)
+}
 
 // binaryVariable has the path of the program under test in the nested test run that partition.Inside starts.
 const binaryVariable = "REDOUBT_TEST_BINARY"
@@ -53,6 +60,11 @@ func BuildCommand(dir, command, tags string) string {
 	// Unlike go build, go run links only what no test has linked before. It "runs" the program by copying it.
 	build := exec.Command("go", "run", "-tags", tags, "-exec", "cp", "./"+command, binary)
 	build.Dir = strings.TrimSpace(string(root))
+	// Builds that run at the same time would each compile the packages that the cache lacks.
+	if lock, err := os.Open(build.Dir); err == nil {
+		defer lock.Close()
+		_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+	}
 	if out, err := build.CombinedOutput(); err != nil {
 		panic(fmt.Sprintf("build: %v\n%s", err, out))
 	}
@@ -95,12 +107,23 @@ func Long(t *testing.T) {
 	}
 }
 
-// Eventually polls until a condition holds.
+// SkipIfShort skips a test that takes seconds if go test runs with -short.
+func SkipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes seconds: run go test without -short")
+	}
+}
+
+// Eventually polls until a condition holds. The interval grows with the wait, since most conditions ask a node, and
+// frequent polls would compete with the work that they wait for.
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(Patience); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
+	for start := time.Now(); !ok(); {
+		waited := time.Since(start)
+		if waited > Patience {
 			t.Fatalf("never: %s", what)
 		}
+		time.Sleep(min(5*time.Millisecond+waited/8, 100*time.Millisecond))
 	}
 }

@@ -32,7 +32,7 @@ func (s *Service) Launch() {
 	}(s.Exited)
 }
 
-// Ended says whether the test has ended the last process, which may still be exiting.
+// Ended reports whether the test has ended the last process, which may still be exiting.
 func (s *Service) Ended() bool { return s.ending == nil || s.ending.Load() }
 
 // ExpectExit says that the process may exit by itself.

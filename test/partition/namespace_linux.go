@@ -22,7 +22,7 @@ const (
 	RequiredVariable = "REDOUBT_TEST_NAMESPACE_REQUIRED"
 )
 
-// Inside says whether the test runs in its own namespaces. If not, it runs the test again inside new
+// Inside reports whether the test runs in its own namespaces. If not, it runs the test again inside new
 // namespaces, as a process with the given additional arguments, and reports the result; the caller then just
 // returns. If the machine can't create namespaces, the test is skipped with the reason, or fails if
 // RequiredVariable is set.

@@ -32,6 +32,7 @@ var (
 	S3         = newRange(4)
 	Web        = newRange(5)
 	Bench      = newRange(6)
+	Helm       = S3 // Free reserves its ports, so two small packages can share a range
 )
 
 func newRange(i int) *Range {
@@ -40,24 +41,40 @@ func newRange(i int) *Range {
 	return r
 }
 
-// Free is Next for a test, which fails if there is no such address.
+// Free is Next for a test, which fails if there is no such address. The address is reserved until the test ends.
 func (r *Range) Free(t testing.TB) string {
 	t.Helper()
-	addr, err := r.Next()
+	reservation, err := r.reserve()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return addr
+	t.Cleanup(func() { _ = reservation.Close() })
+	return reservation.LocalAddr().String()
 }
 
 // Next returns a loopback address that is not in use and that it has not returned before.
 func (r *Range) Next() (addr string, err error) {
-	for range width {
-		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", r.first+int(r.given.Add(1))%width))
-		if err == nil {
-			defer ln.Close()
-			return ln.Addr().String(), nil
-		}
+	reservation, err := r.reserve()
+	if err != nil {
+		return "", err
 	}
-	return "", errors.New("no port is free")
+	defer reservation.Close()
+	return reservation.LocalAddr().String(), nil
+}
+
+// reserve finds a free TCP port and binds the UDP port of the same number. That keeps another run of the same tests from
+// taking the port while its node is down.
+func (r *Range) reserve() (net.PacketConn, error) {
+	for range width {
+		addr := fmt.Sprintf("127.0.0.1:%d", r.first+int(r.given.Add(1))%width)
+		reservation, err := net.ListenPacket("udp", addr)
+		if err != nil {
+			continue
+		}
+		if ln, err := net.Listen("tcp", addr); err == nil {
+			return reservation, ln.Close()
+		}
+		_ = reservation.Close()
+	}
+	return nil, errors.New("no port is free")
 }

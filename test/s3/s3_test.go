@@ -73,9 +73,22 @@ type program struct {
 	env  []string
 }
 
+// binary is the path of the program under test.
+var binary string
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "redoubt-s3-*")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	binary = nodetest.Build(dir, "")
+	m.Run()
+}
+
 func build(t *testing.T, s storage) program {
 	t.Helper()
-	return program{path: nodetest.Build(t.TempDir(), ""), env: []string{"AWS_ACCESS_KEY_ID=key",
+	return program{path: binary, env: []string{"AWS_ACCESS_KEY_ID=key",
 		"AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=us-east-1", "AWS_ENDPOINT_URL_S3=" + s.url}}
 }
 

@@ -20,8 +20,7 @@ import (
 
 const (
 	// machines is one more than there are members, so that a new one can take the place of another.
-	machines = 4
-	// The log preallocates up to four files of about 140 MB each.
+	machines              = 4
 	diskSize, diskReserve = "1200m", "200mb"
 	// certificateLife is short, so that a renewed certificate that is not used soon cuts its node off.
 	certificateLife = 2 * time.Minute

@@ -34,6 +34,9 @@ type rule struct {
 
 const pebble = "github.com/cockroachdb/pebble/v2"
 
+// everywhere is the package that all others may import. It has constants only.
+const everywhere = "internal/gate"
+
 // impure lists packages that are not allowed in code whose results must be the same on every replica.
 var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"}
 
@@ -42,53 +45,75 @@ var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"
 var rules = map[string]rule{
 	"cmd":      {inside: []string{".", "internal", "metrics", "server", "web", "wire"}, outside: anything, denied: []string{pebble, "redoubt/internal/node"}},
 	"examples": {inside: []string{".", "server"}, outside: []string{"go.uber.org/zap"}},
-	"metrics":  {inside: []string{".", "internal/histogram", "server"}, outside: []string{"github.com/prometheus", "go.uber.org/zap"}},
-	"web":      {inside: []string{"fsm", "internal/command", "internal/resp", "server", "wire"}, outside: []string{"go.uber.org/zap"}},
-	"server": {inside: []string{".", "fsm", "internal/acl", "internal/atomicfile", "internal/command", "internal/conffile", "internal/dial", "internal/failpoint", "internal/follow", "internal/glob",
-		"internal/memory", "internal/resp", "internal/script", "internal/words", "wire"},
+	"metrics":  {inside: []string{".", "internal/histogram", "internal/nodeinfo", "server"}, outside: []string{"github.com/prometheus", "go.uber.org/zap"}},
+	"web":      {inside: []string{"fsm", "internal/command", "internal/nodeinfo", "internal/resp", "server", "wire"}, outside: []string{"go.uber.org/zap"}},
+	"server": {inside: []string{".", "fsm", "internal/acl", "internal/atomicfile", "internal/await", "internal/command", "internal/failpoint", "internal/follow", "internal/glob", "internal/histogram",
+		"internal/memory", "internal/nodeinfo", "internal/resp", "internal/script", "wire"},
 		outside: anything, denied: []string{pebble, "go.etcd.io/raft/v3"}},
+	"server/internal/access":     {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/nodeinfo", "internal/resp"}, outside: []string{"go.uber.org/zap"}},
+	"server/internal/clientlist": {inside: []string{"fsm", "internal/acl", "internal/resp", "server/internal/syntax"}},
+	"server/internal/migrate":    {inside: []string{"internal/command", "internal/dial", "internal/resp", "server/internal/syntax"}},
+	"server/internal/monitor":    {inside: []string{"internal/await", "server/internal/connection", "server/internal/relay"}},
+	"server/internal/output":     {inside: []string{"internal/command", "internal/resp", "server/internal/quota"}},
+	"server/internal/params":     {inside: []string{"fsm", "internal/atomicfile", "internal/command", "internal/conffile", "internal/glob", "internal/nodeinfo", "internal/resp", "internal/words", "server/internal/connection", "server/internal/syntax"}, outside: []string{"go.uber.org/zap"}},
+	"server/internal/pause":      {inside: []string{"server/internal/connection"}},
+	"server/internal/quota":      {inside: []string{"fsm", "internal/command", "internal/resp", "server/internal/connection"}},
+	"server/internal/relay":      {inside: []string{"server/internal/connection"}, outside: []string{"github.com/tidwall/redcon"}},
+	"server/internal/stats":      {inside: []string{"fsm", "internal/await", "internal/histogram", "server/internal/connection"}},
+	"server/internal/syntax":     {inside: []string{"internal/resp"}},
+	"server/internal/topology":   {inside: []string{"fsm", "internal/await", "internal/nodeinfo", "internal/resp", "server/internal/relay", "server/internal/syntax"}, outside: []string{"github.com/tidwall/redcon"}},
 	"server/internal/absentkeys": {inside: []string{"fsm"}},
-	"server/internal/blocking":   {inside: []string{"fsm", "internal/acl", "internal/command", "internal/resp", "server/internal/connection"}, outside: []string{"go.uber.org/zap"}},
-	"server/internal/connection": {inside: []string{"internal/words", "wire"}, outside: []string{"golang.org/x/sync", "golang.org/x/sys", "go.uber.org/zap"}},
-	"server/internal/latency":    {inside: []string{"internal/command"}},
+	"server/internal/blocking":   {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/nodeinfo", "internal/resp", "server/internal/connection"}, outside: []string{"go.uber.org/zap"}},
+	"server/internal/connection": {inside: []string{"internal/words", "wire"}, outside: []string{"golang.org/x/sys", "go.uber.org/zap"}},
+	"server/internal/latency":    {inside: []string{"internal/nodeinfo"}},
 	"server/internal/slowlog":    {},
 	"server/internal/poller":     {inside: []string{"internal/scheduling"}, outside: []string{"golang.org/x/sys"}},
 	"server/internal/pubsub":     {inside: []string{"internal/glob", "internal/resp"}, outside: []string{"github.com/cespare/xxhash/v2"}},
-	"server/internal/tracking":   {inside: []string{"fsm", "internal/resp"}},
+	"server/internal/tracking":   {inside: []string{"fsm", "internal/await", "internal/resp"}},
 
-	".": {inside: []string{"fsm", "internal/command", "internal/glob", "internal/node", "internal/resp", "raftnode", "wire"}, outside: []string{"go.uber.org/zap"}},
-	"fsm": {inside: []string{"internal/engine", "internal/failpoint", "internal/resp", "internal/scheduling", "internal/tablefs"}, outside: anything,
+	".": {inside: []string{"fsm", "internal/archive", "internal/objectstore", "internal/command", "internal/glob", "internal/node", "internal/nodeinfo", "internal/resp", "raftnode", "wire"}, outside: []string{"go.uber.org/zap"}},
+	"fsm": {inside: []string{"internal/datatype", "internal/engine", "internal/failpoint", "internal/resp", "internal/scheduling", "internal/tablefs"}, outside: anything,
 		denied: append([]string{"go.etcd.io/raft/v3", "github.com/tidwall/redcon"}, impure...)},
-	"raftnode": {inside: []string{"internal/atomicfile", "internal/clock", "internal/dial", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory", "internal/scheduling", "internal/tablefs", "snapshot", "wire"}, outside: anything,
+	"raftnode": {inside: []string{"internal/atomicfile", "internal/await", "internal/clock", "internal/dial", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory", "internal/scheduling", "internal/tablefs", "snapshot", "wire"}, outside: anything,
 		denied: []string{"github.com/tidwall/redcon"}},
 	"snapshot": {inside: []string{"internal/atomicfile", "internal/failpoint"}, outside: []string{pebble + "/vfs"}},
-	"wire":     {outside: []string{"go.uber.org/zap"}},
+	"wire":     {inside: []string{"internal/await"}, outside: []string{"go.uber.org/zap"}},
 
-	"internal/node": {inside: []string{"fsm", "internal/atomicfile", "internal/clock", "internal/command", "internal/failpoint", "internal/histogram", "internal/memory",
-		"internal/predecessor", "internal/resp", "internal/scheduling", "raftnode", "snapshot", "wire"}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
-	"internal/command": {inside: []string{"fsm", "internal/acl", "internal/detmath", "internal/glob", "internal/rdb", "internal/resp", "internal/script"},
+	"internal/node": {inside: []string{"fsm", "internal/archive", "internal/objectstore", "internal/atomicfile", "internal/await", "internal/clock", "internal/command", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory",
+		"internal/nodeinfo", "internal/predecessor", "internal/resp", "internal/scheduling", "raftnode", "snapshot", "wire"}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
+	"internal/command": {inside: []string{"fsm", "internal/acl", "internal/datatype", "internal/detmath", "internal/glob", "internal/rdb", "internal/resp", "internal/script"},
 		outside: anything, denied: append([]string{pebble, "github.com/tidwall/redcon"}, impure...)},
 	"internal/acl":         {inside: []string{"internal/glob"}, outside: []string{"github.com/tidwall/btree"}, denied: impure},
-	"internal/aof":         {inside: []string{"fsm", "internal/command", "internal/rdb", "internal/resp", "internal/words", "raftnode"}, outside: []string{pebble + "/vfs"}},
-	"internal/compare":     {inside: []string{"fsm"}, outside: []string{"github.com/cespare/xxhash/v2", "github.com/gomodule/redigo"}},
+	"internal/aof":         {inside: []string{"fsm", "internal/command", "internal/engine", "internal/rdb", "internal/resp", "internal/words", "raftnode"}, outside: []string{pebble + "/vfs"}},
+	"internal/archive":     {inside: []string{"internal/atomicfile", "internal/objectstore", "raftnode"}, outside: []string{"filippo.io/age", "github.com/klauspost/compress", pebble + "/vfs", "go.etcd.io/raft/v3/raftpb", "golang.org/x/sync"}},
+	"internal/objectstore": {inside: []string{"internal/atomicfile", "internal/await"}, outside: []string{"github.com/minio/minio-go/v7", pebble + "/vfs"}},
+	"internal/redisreply":  {outside: []string{"github.com/gomodule/redigo"}},
+	"internal/compare":     {inside: []string{"fsm", "internal/await", "internal/redisreply", "internal/remote"}, outside: []string{"github.com/cespare/xxhash/v2", "github.com/gomodule/redigo"}},
+	"internal/export":      {inside: []string{"fsm", "internal/command", "internal/rdb", "internal/rebuild", "internal/redisreply", "internal/remote"}, outside: []string{"github.com/gomodule/redigo"}},
+	"internal/rebuild":     {inside: []string{"internal/rdb"}},
+	"internal/remote":      {inside: []string{"fsm", "internal/redisreply"}, outside: []string{"github.com/gomodule/redigo"}},
 	"internal/redisconf":   {inside: []string{"internal/acl", "internal/command", "internal/conffile", "internal/words", "server"}},
 	"internal/atomicfile":  {outside: []string{pebble + "/vfs"}},
+	"internal/await":       {},
 	"internal/clock":       {inside: []string{"internal/failpoint"}, outside: []string{"golang.org/x/sys"}},
 	"internal/conffile":    {inside: []string{"internal/words"}, outside: []string{"golang.org/x/text"}},
+	"internal/datatype":    {inside: []string{"internal/rdb", "internal/resp"}, outside: []string{"github.com/cespare/xxhash/v2"}, denied: impure},
 	"internal/detmath":     {denied: impure},
 	"internal/dial":        {},
 	"internal/predecessor": {},
-	"internal/engine":      {outside: []string{pebble}},
+	"internal/engine":      {inside: []string{"internal/await"}, outside: []string{pebble}},
 	"internal/failpoint":   {},
-	"internal/follow": {inside: []string{"fsm", "internal/command", "internal/dial", "internal/rdb", "internal/resp"},
+	"internal/follow": {inside: []string{"fsm", "internal/await", "internal/command", "internal/dial", "internal/nodeinfo", "internal/rdb", "internal/redisreply", "internal/resp"},
 		outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap", "golang.org/x/sync"}},
+	"internal/gate":       {},
 	"internal/glob":       {},
 	"internal/histogram":  {},
 	"internal/memory":     {outside: []string{"github.com/KimMachineGun/automemlimit"}},
+	"internal/nodeinfo":   {inside: []string{"fsm"}},
 	"internal/rdb":        {denied: impure},
 	"internal/release":    {},
 	"internal/resp":       {},
-	"internal/scheduling": {outside: []string{pebble + "/vfs", "github.com/prometheus/procfs", "golang.org/x/sys"}},
+	"internal/scheduling": {inside: []string{"internal/await"}, outside: []string{pebble + "/vfs", "github.com/prometheus/procfs", "golang.org/x/sys"}},
 	"internal/script":     {inside: []string{"internal/detmath", "internal/resp"}, denied: impure},
 	"internal/tablefs":    {inside: []string{"internal/scheduling"}, outside: []string{pebble + "/vfs"}},
 	"internal/words":      {},
@@ -193,7 +218,7 @@ func (r rule) allows(top, name string) bool {
 		return under(".", append([]string{top}, r.inside...))
 	}
 	if dir, ok := strings.CutPrefix(name, module+"/"); ok {
-		return under(dir, append([]string{top}, r.inside...))
+		return under(dir, append([]string{top, everywhere}, r.inside...))
 	}
 	first, _, _ := strings.Cut(name, "/")
 	return !strings.Contains(first, ".") || under(name, r.outside)

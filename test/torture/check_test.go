@@ -25,7 +25,7 @@ const keptMax = 10
 
 // checkTimeout is the checker's time limit for one group of keys. A linearizable history takes milliseconds; any other
 // may take unlimited time and memory.
-const checkTimeout = 15 * time.Second
+const checkTimeout = time.Minute
 
 // linearizable checks whether the history of a group is linearizable.
 func linearizable(history []*operation) porcupine.CheckResult {

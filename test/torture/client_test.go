@@ -122,17 +122,21 @@ func (op *operation) String() string {
 	return fmt.Sprintf("node %d: %s", op.Node, b.String())
 }
 
-// readOnly says whether the operation changes nothing.
+// readOnly reports whether the operation changes nothing.
 func (op *operation) readOnly() bool {
-	return !slices.ContainsFunc(op.Commands, func(args []string) bool {
+	return op.isCopy() || !slices.ContainsFunc(op.Commands, func(args []string) bool {
 		return !slices.Contains([]string{"GET", "MGET", "STRLEN", "EXISTS", "PTTL", "LRANGE", "MULTI", "EXEC"}, args[0])
 	})
 }
 
-// outcome returns the replies that show whether the operation was executed. For a transaction that is EXEC's alone.
+// outcome returns the replies that show whether the operation was executed. For a transaction that is EXEC's alone. Of
+// requests that take several attempts, a part may be refused.
 func (op *operation) outcome() []string {
-	if op.Commands[0][0] == "MULTI" {
+	switch {
+	case op.Commands[0][0] == "MULTI", isBurn(op.Commands[0]):
 		return op.Replies[len(op.Replies)-1:]
+	case op.isCopy():
+		return op.Replies[1:2]
 	}
 	return op.Replies
 }
@@ -149,6 +153,7 @@ func uncertain(reply string) bool { return strings.HasPrefix(reply, "!UNCERTAIN 
 type outcomeCounts struct {
 	done, failed, unknown, forgotten atomic.Int64
 	aborted                          atomic.Int64 // transactions aborted by WATCH
+	torn                             atomic.Int64 // transactions whose first half was refused
 	retried                          atomic.Int64 // retries of ONCE calls
 	taken                            atomic.Int64 // list elements taken by blocking calls
 	wrong                            atomic.Int64 // wrong replies to SESSION OPEN, which is in no history
@@ -178,7 +183,7 @@ func (c *client) run(stop <-chan struct{}) {
 		select {
 		case <-stop:
 			return
-		case <-time.After(time.Duration(c.rnd.Intn(30)) * time.Millisecond): // limits the load on the machine
+		case <-time.After(time.Duration(c.rnd.Intn(50)) * time.Millisecond): // limits the load on the machine
 		}
 		if c.reads {
 			c.perform(c.load.recent(c.rnd))
@@ -232,7 +237,7 @@ func (c *client) attempt(op *operation) {
 	}
 	c.begin(op)
 	var err error
-	op.Replies, err = c.conn.pipeline(op.Commands)
+	op.Replies, err = c.send(op.Commands)
 	c.end(op)
 	switch {
 	case err != nil:

@@ -2,6 +2,7 @@ package torture_test
 
 import (
 	"math/rand"
+	"slices"
 	"sync"
 	"time"
 )
@@ -25,6 +26,11 @@ func (a *clientPool) add(n *node, w *workload) *client {
 	return c
 }
 
+// load returns the workload with this name.
+func (a *clientPool) load(name string) *workload {
+	return a.loads[slices.IndexFunc(a.loads, func(w *workload) bool { return w.name == name })]
+}
+
 // startClients starts three clients of a node for each workload: two that read and write, and one that only reads.
 func (a *clientPool) startClients(n *node) {
 	for _, w := range a.loads {
@@ -34,14 +40,6 @@ func (a *clientPool) startClients(n *node) {
 			a.running.Go(func() { c.run(a.stop) })
 		}
 	}
-}
-
-// retried counts the retries of ONCE calls.
-func (a *clientPool) retried() (n int64) {
-	for _, w := range a.loads {
-		n += w.counts.retried.Load()
-	}
-	return n
 }
 
 // stopClients stops the clients started by startClients. Each waits for its last reply first.

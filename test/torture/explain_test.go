@@ -57,6 +57,8 @@ func TestExplained(t *testing.T) {
 		{"pipeline apart", "1 | 5 | INCRBY k:0 1; GET k:0 | :1; $2\n 1 | 5 | INCRBY k:0 1 | :2", false},
 		{"pipeline", "1 | 5 | INCRBY k:0 1; GET k:0 | :1; $1\n 1 | 5 | INCRBY k:0 1 | :2", true},
 		{"refusal as a reply", "1 | 5 | SET k:0 a; GET k:0 | +OK; !CLUSTERDOWN no", false},
+		{"copy", "1 | 2 | MSET k:0 a k:1 a | +OK\n 3 | 4 | SORT slots; LRANGE made | :4; [$a $a $ $]", true},
+		{"copy of half an MSET", "1 | 5 | MSET k:0 a k:1 a | +OK\n 3 | 4 | SORT slots; LRANGE made | :4; [$a $ $ $]", false},
 		{"expired", "1 | 2 | SET k:0 a PX 50 | +OK\n 40 | 41 | GET k:0 | $a\n 60 | 61 | GET k:0 | (nil)", true},
 		{"expired early", "1 | 2 | SET k:0 a PX 50 | +OK\n 30 | 40 | GET k:0 | (nil)", false},
 		{"expired late", "1 | 2 | SET k:0 a PX 50 | +OK\n 60 | 61 | GET k:0 | $a", false},

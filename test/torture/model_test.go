@@ -91,6 +91,9 @@ func (op *operation) explain(k keys) (keys, bool) {
 	if op.Commands[0][0] == "MULTI" {
 		return op.explainMulti(k)
 	}
+	if op.isCopy() {
+		return k, op.explainsCopy(k)
+	}
 	for i, args := range op.Commands {
 		if !op.Unknown && timedOut(args, op.Replies[i]) {
 			continue
@@ -136,6 +139,9 @@ func (k *keys) execute(args []string, op *operation) expected {
 	case "ONCE":
 		return k.execute(args[4:], op)
 	case "EVAL":
+		if isBurn(args) {
+			return number(0)
+		}
 		return k.script(args, op)
 	}
 	names := args[1:]

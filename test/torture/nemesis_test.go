@@ -25,11 +25,14 @@ type nemesis struct {
 	// last is the leader and term seen last. changes counts how often they changed.
 	last    [2]int
 	changes int
+	// holds counts the calls that hold or release keys in the log, up to the entry counted.
+	holds, counted int
 }
 
 // newNemesis starts the clients of all nodes.
 func newNemesis(t *testing.T, c *cluster, rnd *rand.Rand, dir string) *nemesis {
 	t.Helper()
+	c.storeSlotList()
 	all := &clientPool{start: time.Now(), rnd: rand.New(rand.NewSource(rnd.Int63())), stop: make(chan struct{}),
 		loads: workloads(), nodes: c.nodes}
 	t.Cleanup(func() {
@@ -72,6 +75,8 @@ func faults() []fault {
 		{"lossy network", func(m *nemesis) { m.network(trouble{loss: 0.05, reset: 0.005}) }},
 		{"the leader's disk is slow", func(m *nemesis) { m.slowDisks(m.leader()) }},
 		{"all disks are slow", func(m *nemesis) { m.slowDisks(m.c.nodes...) }},
+		{"all nodes start on slow disks", (*nemesis).slowStart},
+		{"entries of the log are full", (*nemesis).fillEntries},
 		{"transfers of leadership", (*nemesis).transfers},
 		{"SIGTERM for the leader", func(m *nemesis) { m.depose(m.leader(), (*node).Terminate) }},
 		{"snapshots", (*nemesis).snapshots},
@@ -92,22 +97,27 @@ func faults() []fault {
 // shaky is a slow network with some loss, on which the cluster still works.
 var shaky = trouble{delay: 3 * time.Millisecond, loss: 0.01}
 
-// injectAll injects every fault once, in random order, about a third of them on a shaky network.
-func (m *nemesis) injectAll(start time.Time) {
+// injectAll injects every fault once, in random order.
+func (m *nemesis) injectAll() {
 	m.c.t.Helper()
 	all := faults()
 	m.rnd.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	for _, f := range all {
-		name := f.name
-		if m.rnd.Intn(3) == 0 {
-			name += ", on a shaky network"
-			m.c.net.set(shaky, ways(m.c.ids(nil), m.c.ids(nil))...)
-		}
-		m.c.t.Logf("%7v %s", time.Since(start).Round(time.Millisecond), name)
-		f.do(m)
-		m.heal()
+		m.inject(f)
 	}
-	m.c.t.Logf("%7v all faults are healed", time.Since(start).Round(time.Millisecond))
+}
+
+// inject injects a fault and heals it. About a third of the faults happen on a shaky network.
+func (m *nemesis) inject(f fault) {
+	m.c.t.Helper()
+	if m.rnd.Intn(3) == 0 {
+		f.name += ", on a shaky network"
+		m.c.net.set(shaky, ways(m.c.ids(nil), m.c.ids(nil))...)
+	}
+	m.c.t.Logf("%7v %s", time.Since(m.all.start).Round(time.Millisecond), f.name)
+	f.do(m)
+	m.heal()
+	m.countHolds()
 }
 
 // hold waits for 0.5 to 2.5 seconds, so that most faults outlast an election.

@@ -83,7 +83,7 @@ func (n *node) resume() {
 	n.Signal(syscall.SIGCONT)
 }
 
-// Running says whether the process can answer.
+// Running reports whether the process can answer.
 func (n *node) Running() bool { return !n.Ended() && !n.stopped }
 
 // killAll kills all processes at once and starts them again.

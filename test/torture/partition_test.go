@@ -50,9 +50,7 @@ func TestLongPartitions(t *testing.T) {
 	for _, f := range faults {
 		inject(f)
 	}
-	for m.all.retried() < leastRetried { // few faults of this network interrupt a ONCE call
-		inject(faults[rnd.Intn(len(faults))])
-	}
+	m.cover(m.trafficCoverage, func() { inject(faults[rnd.Intn(len(faults))]) })
 	t.Logf("%7v all faults are healed", time.Since(m.all.start).Round(time.Millisecond))
 	m.finish(dir)
 	checkEqual(t, c, nil, "in the end")

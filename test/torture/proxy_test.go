@@ -36,7 +36,7 @@ type network struct {
 	conns    map[*relay]bool
 	rnd      *rand.Rand
 
-	held, resets atomic.Int64 // chunks affected by a trouble; connections broken
+	held atomic.Int64 // chunks affected by a trouble
 }
 
 // relay is one connection through a proxy.
@@ -150,7 +150,6 @@ func (r *relay) pass(forward bool) bool {
 			<-healed
 			continue
 		case chance < tr.reset:
-			n.resets.Add(1)
 			return false
 		case chance < tr.reset+tr.loss:
 			time.Sleep(lossDelay)
@@ -188,7 +187,6 @@ func (n *network) heal(reset bool) {
 	n.changed()
 	n.mu.Unlock()
 	for _, r := range broken {
-		n.resets.Add(1)
 		r.close()
 	}
 }

@@ -74,10 +74,17 @@ func round(t *testing.T, seed int64, reads string) {
 	c := newCluster(t, dir, rnd.Int63(), "--reads", reads, "--appendfsync", []string{"always", "everysec"}[seed%2])
 	m := newNemesis(t, c, rnd, dir)
 	m.serve(100)
-	m.injectAll(m.all.start)
+	m.injectAll()
+	m.cover(m.faultCoverage, func() {
+		if m.all.load(strained).counts.torn.Load() == 0 {
+			m.inject(fault{"all nodes start on slow disks", (*nemesis).slowStart})
+		}
+		all := faults()
+		m.inject(all[rnd.Intn(len(all))])
+	})
 	m.finish(dir)
 	settle(t, c)
-	assertTraffic(t, m)
+	assertAnswers(t, m)
 }
 
 // settle kills and restarts all nodes twice. Each time, all nodes must recover the same data from their disks.
@@ -94,38 +101,70 @@ func settle(t *testing.T, c *cluster) {
 	}
 }
 
-// assertTraffic checks that the round was a real test: enough requests, faults, elections and snapshots.
-func assertTraffic(t *testing.T, m *nemesis) {
-	t.Helper()
-	assertAnswers(t, m)
-	held, resets := m.c.net.held.Load(), m.c.net.resets.Load()
-	t.Logf("the proxies delayed %d chunks of data and broke %d connections", held, resets)
-	made, installed := m.c.countLogged("snapshot made"), m.c.countLogged("snapshot installed")
-	t.Logf("%d snapshots made, %d installed", made, installed)
-	switch {
-	case made < 5 || installed < 1:
-		t.Error("too few snapshots were made or installed")
-	case m.changes < 6:
-		t.Errorf("the leader changed only %d times", m.changes)
-	case held < 20:
-		t.Errorf("the proxies delayed only %d chunks of data", held)
+// extraFaultsMax bounds the faults that cover adds to a round.
+const extraFaultsMax = 40
+
+// cover injects further faults as long as missing names a situation that the round has not met yet. Which situations
+// a fault brings about depends on the scheduling of the processes.
+func (m *nemesis) cover(missing func() string, inject func()) {
+	m.c.t.Helper()
+	for extra := 0; missing() != ""; extra++ {
+		if extra == extraFaultsMax {
+			m.c.t.Errorf("after %d additional faults the round still lacks %s", extra, missing())
+			return
+		}
+		inject()
 	}
 }
 
-// leastRetried is how many ONCE calls a round must interrupt at least.
-const leastRetried = 5
+// faultCoverage returns what a round with all kinds of faults lacks to be a real test, or "".
+func (m *nemesis) faultCoverage() string {
+	switch {
+	case m.holds == 0:
+		return "a large call that holds keys"
+	case m.all.load(strained).counts.torn.Load() == 0:
+		return "a transaction that meets the start of a node"
+	case m.c.countLogged("snapshot made") < 5 || m.c.countLogged("snapshot installed") < 1:
+		return "snapshots"
+	case m.changes < 6:
+		return "changes of the leader"
+	case m.c.net.held.Load() < 20:
+		return "data that the proxies delay"
+	}
+	return m.trafficCoverage()
+}
 
-// assertAnswers checks that every workload got many replies, that no request was left without a reply on an open
-// connection, and that faults interrupted some requests.
+// trafficCoverage returns what the requests of a round lack to be a real test, or "".
+func (m *nemesis) trafficCoverage() string {
+	var unknown, aborted, taken, retried int64
+	for _, w := range m.all.loads {
+		if w.counts.done.Load() < 300 {
+			return "replies to the workload " + w.name
+		}
+		unknown, aborted = unknown+w.counts.unknown.Load(), aborted+w.counts.aborted.Load()
+		taken, retried = taken+w.counts.taken.Load(), retried+w.counts.retried.Load()
+	}
+	switch {
+	case unknown < 10:
+		return "requests with an unknown outcome"
+	case m.changes < 4:
+		return "changes of the leader"
+	case aborted < 5:
+		return "transactions that WATCH aborts"
+	case retried < 5:
+		return "retries of ONCE calls"
+	case taken < 20:
+		return "elements that blocking calls take"
+	}
+	return ""
+}
+
+// assertAnswers checks that no request was left without a reply on an open connection.
 func assertAnswers(t *testing.T, m *nemesis) {
 	t.Helper()
-	var unknown, aborted, taken int64
 	for _, w := range m.all.loads {
 		done, failed, lost := w.counts.done.Load(), w.counts.failed.Load(), w.counts.unknown.Load()
 		t.Logf("%-9s %6d done, %4d not executed, %4d unknown, %4d groups of keys", w.name, done, failed, lost, w.groups())
-		if done < 300 {
-			t.Errorf("the workload %s got only %d replies", w.name, done)
-		}
 		if n := w.counts.forgotten.Load(); n > 0 {
 			t.Errorf("%d requests of the workload %s got no reply within %v, although their connections stayed open",
 				n, w.name, replyTimeout)
@@ -133,19 +172,6 @@ func assertAnswers(t *testing.T, m *nemesis) {
 		if n := w.counts.wrong.Load(); n > 0 {
 			t.Errorf("SESSION OPEN gave %d wrong replies to the workload %s", n, w.name)
 		}
-		aborted, taken = aborted+w.counts.aborted.Load(), taken+w.counts.taken.Load()
-		unknown += lost
 	}
-	retried := m.all.retried()
-	t.Logf("%d transactions aborted by WATCH, %d ONCE calls retried, %d elements taken by blocking calls", aborted, retried, taken)
 	t.Logf("%d changes of the leader", m.changes)
-	if unknown < 10 {
-		t.Errorf("the outcome of only %d requests is unknown: the faults interrupted too little traffic", unknown)
-	}
-	if m.changes < 4 {
-		t.Errorf("the leader changed only %d times", m.changes)
-	}
-	if aborted < 5 || retried < leastRetried || taken < 20 {
-		t.Error("too few transactions were aborted by WATCH, ONCE calls retried, or elements taken by blocking calls")
-	}
 }

@@ -101,6 +101,7 @@ func workloads() []*workload {
 		}},
 		{name: "pipeline", request: pipeline},
 		{name: "ledger", request: ledgerRequest, steps: ledgerSteps, all: ledgerTotal},
+		{name: strained, request: strainedRequest, steps: ledgerSteps, all: ledgerTotal},
 		{name: "queue", request: queueRequest, all: queueAll},
 	}
 }

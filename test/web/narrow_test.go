@@ -40,7 +40,7 @@ func TestNarrowPage(t *testing.T) {
 		return err
 	}), chromedp.Navigate("http://"+members[0].web+"/"))
 	b.await("slow commands", `document.getElementById("slow-calls").textContent.includes("`+name+`")`)
-	b.await("a snapshot", `document.getElementById("made").textContent.includes("made")`)
+	b.await("a snapshot", `document.getElementById("made").textContent.includes("succeeded")`)
 	for _, scheme := range []string{"light", "dark"} {
 		b.do(emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}))
 		for _, width := range []int64{320, 390, 600, 760, 800, 1200} {

@@ -151,7 +151,7 @@ func TestPage(t *testing.T) {
 	}
 	b := openBrowser(t)
 	b.do(chromedp.Navigate("http://" + members[0].web + "/"))
-	b.await("a healthy cluster", state+` === "All is well"`)
+	b.await("a healthy cluster", state+` === "Healthy"`)
 	for _, role := range []string{"leader", "follower"} {
 		b.await("roles", fmt.Sprintf(`%s.split(": %s, up").length === %d`, label, role, map[string]int{"leader": 2, "follower": 3}[role]))
 	}
@@ -159,7 +159,7 @@ func TestPage(t *testing.T) {
 	b.await("keys", `document.getElementById("databases").textContent.includes("300")`)
 	b.await("a curve", `document.querySelectorAll(".curve").length >= 6`)
 	b.times(members[0])
-	b.looks()
+	b.checkLayouts()
 	b.keyboard()
 	first := b.leader(members)
 	b.clean(members[0].web)
@@ -167,18 +167,19 @@ func TestPage(t *testing.T) {
 	viewer := (first + 1) % 3
 	b = openBrowser(t)
 	b.do(chromedp.Navigate("http://" + members[viewer].web + "/"))
-	b.await("a healthy cluster", state+` === "All is well"`)
+	b.await("a healthy cluster", state+` === "Healthy"`)
 	members[first].Kill()
 	b.await("a node that is down", fmt.Sprintf(`%s.includes("Node %d: follower, down")`, label, first+1))
 	b.await("another leader", fmt.Sprintf(`%s.includes(": leader, up") && document.getElementById("alarms").textContent.includes("Node %d is down")`, label, first+1))
-	b.await("a warning", state+` === "Works, with warnings"`)
+	b.await("a warning", state+` === "Operational, with warnings"`)
 	b.shoot("down")
 	b.clean(members[viewer].web)
 	members[(first+2)%3].Kill()
-	b.await("no leader", state+` === "Needs attention now" && document.getElementById("alarms").textContent.includes("no leader")`)
+	b.await("no leader", state+` === "Critical problems" && document.getElementById("alarms").textContent.includes("no leader")`)
+	b.await("two nodes that are down", label+`.split(", down").length === 3`)
 	b.shoot("no-leader")
 	members[viewer].Kill()
-	b.await("no answer", state+` === "This node does not answer"`)
+	b.await("no answer", state+` === "This node is not responding"`)
 	b.shoot("no-answer")
 }
 
@@ -194,13 +195,13 @@ func (b *browser) times(m *member) {
 	b.await("their client", text("slow-calls")+`.includes(", shop") && `+text("slow-calls")+`.includes("ago")`)
 	b.await("a long one", text("slow-calls")+`.includes("(4872 more bytes)") && `+text("slow-calls")+`.includes("…") && !`+text("slow-calls")+`.includes("xxxxx".repeat(30))`)
 	b.await("no password", text("slow-calls")+`.includes("requirepass (redacted)")`)
-	b.await("that none are noted", text("slow-above")+`.includes("None are noted")`)
+	b.await("a disabled slow log", text("slow-above")+`.includes("The slow log is disabled")`)
 	b.await("times of commands", `[...document.querySelectorAll("#commands tr")].some(r => r.cells[0].textContent === "SET" && /[µm]?s$/.test(r.cells[3].textContent) && /[µm]?s$/.test(r.cells[4].textContent))`)
-	b.await("a snapshot", `[...document.querySelectorAll("#made tr")].some(r => r.cells[1].textContent === "made" && /B$/.test(r.cells[3].textContent))`)
+	b.await("a snapshot", `[...document.querySelectorAll("#made tr")].some(r => r.cells[1].textContent === "succeeded" && /B$/.test(r.cells[3].textContent))`)
 }
 
-// looks checks the page in light and dark colours and at several widths.
-func (b *browser) looks() {
+// checkLayouts checks the page in light and dark colours and at several widths.
+func (b *browser) checkLayouts() {
 	b.t.Helper()
 	b.shoot("desktop")
 	b.contrast()
@@ -276,7 +277,7 @@ func TestPageWithPassword(t *testing.T) {
 	members := startCluster(t, 1, "--requirepass", "secret")
 	b := openBrowser(t)
 	b.do(chromedp.Navigate("http://default:secret@" + members[0].web + "/"))
-	b.await("a healthy node", state+` === "All is well"`)
+	b.await("a healthy node", state+` === "Healthy"`)
 	b.await("slow commands, for one who may do everything", `!document.getElementById("slow-part").hidden`)
 	b.clean(members[0].web)
 	for path, want := range map[string]int{"/": 401, "/status.json": 401, "/healthz": 200} {
@@ -297,7 +298,7 @@ func TestPageOfARestrictedUser(t *testing.T) {
 	members[0].call(t, "ACL SETUSER guard on >word +info", "ACL SETUSER default +@all >secret")
 	b := openBrowser(t)
 	b.do(chromedp.Navigate("http://guard:word@" + members[0].web + "/"))
-	b.await("a healthy node", state+` === "All is well"`)
+	b.await("a healthy node", state+` === "Healthy"`)
 	b.await("figures of commands", `document.querySelectorAll("#commands tr").length > 0`)
 	if !b.is(`document.getElementById("slow-part").hidden && document.getElementById("slow-part").clientHeight === 0`) {
 		t.Error("the page shows slow commands to a user without the right to see them")
@@ -317,7 +318,7 @@ func TestPageOfFailedSnapshots(t *testing.T) {
 	}
 	last := `[...document.querySelectorAll("#list div")].find(d => d.firstChild.textContent === "Last snapshot").textContent`
 	warned := `document.getElementById("alarms").textContent.includes("The last snapshot of this node failed")`
-	b.await("one that was made", shown("made")+" && !"+warned)
+	b.await("one that was made", shown("succeeded")+" && !"+warned)
 	dir := filepath.Join(m.Dir, "snapshots")
 	if err := os.Rename(dir, dir+".away"); err != nil {
 		t.Fatal(err)
@@ -329,8 +330,8 @@ func TestPageOfFailedSnapshots(t *testing.T) {
 	if reply := m.ask(t, "RAFT SNAPSHOT")[0]; !strings.HasPrefix(reply, "-") {
 		t.Fatalf("a snapshot succeeded without its directory: %q", reply)
 	}
-	b.await("one that failed", shown("failed", "made")+" && "+warned+" && "+state+` === "Works, with warnings"`)
-	b.await("when the last one was made", last+`.endsWith("ago, failed since")`)
+	b.await("one that failed", shown("failed", "succeeded")+" && "+warned+" && "+state+` === "Operational, with warnings"`)
+	b.await("when the last one was made", last+`.endsWith("ago, last attempt failed")`)
 	if !b.is(`(([row]) => row.cells[1].className === "bad" && row.cells[3].textContent === "" && row.cells[4].textContent === "")(document.querySelectorAll("#made tr"))`) {
 		t.Error("the failed snapshot is not marked as bad, or has a size or an index")
 	}
@@ -339,7 +340,7 @@ func TestPageOfFailedSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.call(t, "RAFT SNAPSHOT")
-	b.await("that it works again", shown("made", "failed", "made")+" && !"+warned+" && "+state+` === "All is well"`)
+	b.await("that it works again", shown("succeeded", "failed", "succeeded")+" && !"+warned+" && "+state+` === "Healthy"`)
 	b.clean(m.web)
 }
 

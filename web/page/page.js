@@ -1,17 +1,17 @@
 
-const every = 2000, span = 5 * 60 * 1000, spanMin = 60 * 1000; // milliseconds
+const pollInterval = 2000, span = 5 * 60 * 1000, spanMin = 60 * 1000; // milliseconds
 const byId = id => document.getElementById(id);
 const count = new Intl.NumberFormat("en");
 const samples = [];
 let last = null, paused = false, timer = 0;
 
 const series = [
-  { title: "Commands a second, this node", of: s => s.clients.commands_per_second, show: n => count.format(n) },
-  { title: "Received a second", of: s => s.clients.in_bytes_per_second, show: size },
-  { title: "Sent a second", of: s => s.clients.out_bytes_per_second, show: size },
-  { title: "Furthest behind the leader, entries", of: s => Math.max(0, ...s.members.filter(m => m.state === "up").map(m => m.lag_entries || 0)), show: n => count.format(n) },
-  { title: "Data set", of: s => s.memory.data, show: size },
-  { title: "Clients, this node", of: s => s.clients.connected, show: n => count.format(n) },
+  { title: "Commands per second, this node", of: s => s.clients.commands_per_second, show: n => count.format(n) },
+  { title: "Bytes received per second", of: s => s.clients.in_bytes_per_second, show: size },
+  { title: "Bytes sent per second", of: s => s.clients.out_bytes_per_second, show: size },
+  { title: "Maximum replication lag (entries)", of: s => Math.max(0, ...s.members.filter(m => m.state === "up").map(m => m.lag_entries || 0)), show: n => count.format(n) },
+  { title: "Data set size", of: s => s.memory.data, show: size },
+  { title: "Connected clients, this node", of: s => s.clients.connected, show: n => count.format(n) },
 ];
 
 function size(n) {
@@ -29,27 +29,27 @@ function duration(ms) {
   return first + " " + parts[i][1] + (rest ? " " + rest + " " + parts[i + 1][1] : "");
 }
 
-// short prints microseconds.
-function short(us) {
+// formatMicros formats a duration that is given in microseconds.
+function formatMicros(us) {
   const [n, unit] = us < 1000 ? [us, "µs"] : us < 1e6 ? [us / 1000, "ms"] : [us / 1e6, "s"];
   return (us < 1000 || n >= 100 ? Math.round(n) : n.toPrecision(3)) + " " + unit;
 }
 
-// ago says when something was, by this machine's clock.
+// ago returns an element that shows the time elapsed since ms, by the browser's clock.
 function ago(ms) {
   return make("time", { datetime: new Date(ms).toISOString() }, duration(Math.max(0, Date.now() - ms)) + " ago");
 }
 
-const wordsMost = 300;
+const maxCommandLength = 300;
 
-// words prints a call on a line, as far as it has room, with nothing in it that is not seen.
-function words(args) {
+// formatCommand formats a command as one line. It escapes invisible characters and truncates long commands.
+function formatCommand(args) {
   const shown = args.map(a => (/^$|[\s"]/u.test(a) ? JSON.stringify(a) : a).replace(/(?! )[\p{C}\p{Z}]/gu, c => "\\u{" + c.codePointAt(0).toString(16) + "}"));
   const all = Array.from(shown.join(" "));
-  return all.length <= wordsMost ? all.join("") : all.slice(0, wordsMost - 1).join("") + "…";
+  return all.length <= maxCommandLength ? all.join("") : all.slice(0, maxCommandLength - 1).join("") + "…";
 }
 
-// make builds an element; of SVG if its name says so.
+// make builds an element. A name with the prefix "svg:" denotes an SVG element.
 function make(name, attributes, ...children) {
   const svg = name.startsWith("svg:");
   const e = svg ? document.createElementNS("http://www.w3.org/2000/svg", name.slice(4)) : document.createElement(name);
@@ -58,7 +58,7 @@ function make(name, attributes, ...children) {
   return e;
 }
 
-// change sets text only if it is another one, so that screen readers are not told the same again.
+// change sets the text only if it differs, so that screen readers do not announce it again.
 function change(e, text) { if (e.textContent !== text) e.textContent = text; }
 
 function fill(e, children) {
@@ -76,10 +76,10 @@ function behind(m) {
   return m.lag_entries ? count.format(m.lag_entries) + " entries behind" : "up to date";
 }
 
-// fitted shortens a text that has no room.
-function fitted(text, width) {
-  const most = Math.floor(width / 7.6);
-  return text.length <= most ? text : text.slice(0, most - 1) + "…";
+// truncate shortens a text to fit into a width in pixels.
+function truncate(text, width) {
+  const limit = Math.floor(width / 7.6);
+  return text.length <= limit ? text : text.slice(0, limit - 1) + "…";
 }
 
 function node(m, x, y, w, h) {
@@ -87,14 +87,14 @@ function node(m, x, y, w, h) {
   const line = (dy, kind, text, right) => make("svg:text", { class: kind, x: right ? x + w - 14 : x + 14, y: y + dy, "text-anchor": right ? "end" : "start" }, text);
   return make("svg:g", {},
     make("svg:rect", { class: "box " + m.role + (bad ? " down" : ""), x: x + 1, y: y + 1, width: w - 2, height: h - 2, rx: 6 }),
-    line(26, "name", "Node " + m.id + (m.self ? " (this one)" : "")),
+    line(26, "name", "Node " + m.id + (m.self ? " (this node)" : "")),
     line(26, "role " + m.role, m.role, true),
-    line(50, "faint", fitted(m.client_addr || m.raft_addr, w - 28)),
+    line(50, "faint", truncate(m.client_addr || m.raft_addr, w - 28)),
     line(74, bad ? "bad" : "", stateOf(m)),
     line(74, "faint", behind(m), true));
 }
 
-// draw has the leader above the others; one below the other where there is little room.
+// draw places the leader above the other members. On a narrow screen it stacks all members vertically.
 function draw(s) {
   const width = Math.floor(byId("picture").clientWidth) || 640, h = 90;
   const top = s.members.find(m => m.role === "leader"), others = s.members.filter(m => m !== top);
@@ -121,8 +121,8 @@ function draw(s) {
 function chart(one, i) {
   const now = samples.length ? samples[samples.length - 1].at : 0, w = 300, h = 56;
   const shown = samples.length ? Math.min(span, Math.max(spanMin, now - samples[0].at)) : span;
-  const most = Math.max(1, ...samples.map(p => p.values[i]));
-  const points = samples.map(p => [w - (now - p.at) / shown * w, h - 1 - p.values[i] / most * (h - 4)].map(n => n.toFixed(1)).join(" "));
+  const peak = Math.max(1, ...samples.map(p => p.values[i]));
+  const points = samples.map(p => [w - (now - p.at) / shown * w, h - 1 - p.values[i] / peak * (h - 4)].map(n => n.toFixed(1)).join(" "));
   const svg = make("svg:svg", { viewBox: `0 0 ${w} ${h}`, height: h, preserveAspectRatio: "none", "aria-hidden": "true" },
     make("svg:path", { class: "axis", d: `M0 ${h - .5}H${w}` }));
   if (points.length > 1) {
@@ -130,27 +130,28 @@ function chart(one, i) {
     svg.append(make("svg:path", { class: "area", d: line + `L${w} ${h}L${points[0].split(" ")[0]} ${h}Z` }), make("svg:path", { class: "curve", d: line }));
   }
   const value = samples.length ? samples[samples.length - 1].values[i] : 0;
-  return make("div", { class: "chart" }, make("h3", {}, one.title), make("p", {}, one.show(value), make("small", {}, "most " + one.show(Math.max(0, ...samples.map(p => p.values[i]))))), svg);
+  return make("div", { class: "chart" }, make("h3", {}, one.title), make("p", {}, one.show(value), make("small", {}, "peak " + one.show(Math.max(0, ...samples.map(p => p.values[i]))))), svg);
 }
 
 function figures(s) {
-  const looked = s.memory.cache_hits + s.memory.cache_misses;
+  const lookups = s.memory.cache_hits + s.memory.cache_misses;
   return [
-    ["Up for", duration(s.node.uptime_ms)],
+    ["Uptime", duration(s.node.uptime_ms)],
     ["Build", s.node.version],
+    ["Cluster version", s.cluster.version],
     ["Term", count.format(s.cluster.term)],
-    ["Log, applied", count.format(s.node.applied) + " of " + count.format(s.cluster.commit)],
-    ["State compared up to", s.cluster.checked_index ? count.format(s.cluster.checked_index) : "not yet"],
-    ["Clients", count.format(s.clients.connected) + " of " + count.format(s.clients.max)],
-    ["Clients that wait", count.format(s.clients.blocked)],
-    ["Commands since the start", count.format(s.clients.commands)],
-    ["Data set", size(s.memory.data) + (s.memory.max ? " of " + size(s.memory.max) : "")],
-    ["Memory of the process", size(s.memory.process)],
-    ["Found in the cache", looked ? (100 * s.memory.cache_hits / looked).toFixed(1) + " %" : "none asked"],
-    ["Free disk", size(s.disk.free)],
+    ["Applied index", count.format(s.node.applied) + " of " + count.format(s.cluster.commit)],
+    ["State verified up to index", s.cluster.checked_index ? count.format(s.cluster.checked_index) : "not yet"],
+    ["Connected clients", count.format(s.clients.connected) + " of " + count.format(s.clients.max)],
+    ["Blocked clients", count.format(s.clients.blocked)],
+    ["Commands processed", count.format(s.clients.commands)],
+    ["Data set size", size(s.memory.data) + (s.memory.max ? " of " + size(s.memory.max) : "")],
+    ["Process memory", size(s.memory.process)],
+    ["Cache hit rate", lookups ? (100 * s.memory.cache_hits / lookups).toFixed(1) + " %" : "no lookups yet"],
+    ["Free disk space", size(s.disk.free)],
     ["State on disk", size(s.disk.state)],
     ["Log on disk", size(s.disk.log)],
-    ["Last snapshot", s.snapshot.in_progress ? "being made" : s.snapshot.at_ms ? duration(Math.max(0, Date.now() - s.snapshot.at_ms)) + " ago" + (s.snapshot.ok ? "" : ", failed since") : "none yet"],
+    ["Last snapshot", s.snapshot.in_progress ? "in progress" : s.snapshot.at_ms ? duration(Math.max(0, Date.now() - s.snapshot.at_ms)) + " ago" + (s.snapshot.ok ? "" : ", last attempt failed") : "none yet"],
   ];
 }
 
@@ -159,17 +160,18 @@ function show(s) {
   byId("main").classList.remove("old");
   change(byId("where"), "Node " + s.node.id + ", cluster " + s.cluster.id);
   const critical = s.alarms.filter(a => a.level === "critical").length;
-  const title = critical ? "Needs attention now" : s.alarms.length ? "Works, with warnings" : "All is well";
+  const title = critical ? "Critical problems" : s.alarms.length ? "Operational, with warnings" : "Healthy";
   change(byId("state"), title);
   document.title = (s.alarms.length ? "(" + s.alarms.length + ") " : "") + "Redoubt: " + title;
   fill(byId("alarms"), s.alarms.map(a => make("li", { class: a.level }, make("b", {}, a.level === "critical" ? "Critical. " : "Warning. "), a.text)));
-  if (!s.alarms.length && leader) fill(byId("alarms"), [make("li", { class: "calm" }, "Node " + leader.id + " leads " + s.members.length + (s.members.length === 1 ? " node." : " nodes."))]);
+  if (!s.alarms.length && leader) fill(byId("alarms"), [make("li", { class: "calm" }, "Node " + leader.id + " is the leader. The cluster has " + s.members.length + (s.members.length === 1 ? " node." : " nodes."))]);
   draw(s);
-  rows("members", s.members.map(m => [head(m.id + (m.self ? " (this one)" : "")), cell(m.role), cell(stateOf(m), m.state === "up" ? "" : "bad"),
-    cell(m.client_addr, "addr"), cell(m.raft_addr, "addr"), cell(m.lag_entries === undefined ? "" : count.format(m.lag_entries), "n")]), "None is known");
+  rows("members", s.members.map(m => [head(m.id + (m.self ? " (this node)" : "")), cell(m.role), cell(stateOf(m), m.state === "up" ? "" : "bad"),
+    cell(m.client_addr, "addr"), cell(m.raft_addr, "addr"), cell(m.lag_entries === undefined ? "" : count.format(m.lag_entries), "n")]), "No known members");
   fill(byId("charts"), series.map(chart));
   terms("list", figures(s));
   showFollowing(s.following);
+  showArchive(s.archive);
   showTimes(s);
   rows("databases", s.keys.map(k => [head(k.db), cell(count.format(k.keys), "n"), cell(count.format(k.expires), "n")]), "No keys");
 }
@@ -181,59 +183,73 @@ function showFollowing(f) {
   if (!f) return;
   terms("follow-list", [
     ["Source", f.source],
-    ["State", f.state + (f.node ? ", by node " + f.node : "")],
-    ["Copy", count.format(f.loaded_keys) + " keys" + (f.state === "loading" ? ", " + size(f.loaded_bytes) + (f.total_bytes ? " of " + size(f.total_bytes) : " so far") : "")],
-    ["Behind the source", f.behind_bytes < 0 ? "not known" : size(f.behind_bytes) + ", " + (f.lag_ms ? short(f.lag_ms * 1000) : "0 ms")],
-    ["Offset", count.format(f.offset)],
-    ["Left out", count.format(f.left_out)],
+    ["State", f.state + (f.node ? ", connected through node " + f.node : "")],
+    ["Full sync", count.format(f.loaded_keys) + " keys" + (f.state === "loading" ? ", " + size(f.loaded_bytes) + (f.total_bytes ? " of " + size(f.total_bytes) : " so far") : "")],
+    ["Replication lag", f.behind_bytes < 0 ? "unknown" : size(f.behind_bytes) + ", " + (f.lag_ms ? formatMicros(f.lag_ms * 1000) : "0 ms")],
+    ["Replication offset", count.format(f.offset)],
+    ["Skipped", count.format(f.left_out)],
   ]);
-  rows("left-out", f.left_out_named.map(what => [cell(what, "words")]), "Nothing");
+  rows("left-out", f.left_out_named.map(what => [cell(what, "words")]), "None");
+}
+
+function showArchive(a) {
+  byId("archive-part").hidden = !a;
+  if (!a) return;
+  terms("archive-list", [
+    ["Location", a.location],
+    ["This node", a.state],
+    ["Archived up to index", count.format(a.index)],
+    ["Oldest unarchived write", a.lag_ms ? duration(a.lag_ms) + " ago" : "none"],
+    ["Waiting to be archived", size(a.pending_bytes)],
+    ["Last base backup", a.base_at_ms ? ago(a.base_at_ms) : "none yet"],
+  ]);
 }
 
 const cell = (value, kind) => make("td", kind ? { class: kind } : {}, value);
 const head = value => make("th", { scope: "row" }, value);
 
-// rows fills the body of a table, which says so if there is nothing. Its cells know the names of their columns, for narrow pages.
-function rows(id, list, nothing) {
+// rows fills the body of a table, or shows emptyText if there are no rows. Each cell carries the name of its column,
+// which the layout for narrow screens displays.
+function rows(id, list, emptyText) {
   const columns = [...byId(id).parentElement.tHead.rows[0].cells];
   for (const cells of list) cells.forEach((c, i) => c.setAttribute("data-label", columns[i].textContent));
-  fill(byId(id), list.length ? list.map(cells => make("tr", {}, ...cells)) : [make("tr", {}, make("td", { colspan: columns.length }, nothing))]);
+  fill(byId(id), list.length ? list.map(cells => make("tr", {}, ...cells)) : [make("tr", {}, make("td", { colspan: columns.length }, emptyText))]);
 }
 
 function showTimes(s) {
-  const measured = us => cell(us === undefined ? "not measured" : short(us), "n");
+  const measured = us => cell(us === undefined ? "not measured" : formatMicros(us), "n");
   rows("commands", s.commands.map(c => [head(c.name.replace("|", " ").toUpperCase()), cell(count.format(c.calls), "n"),
     cell(count.format(c.failed), c.failed ? "n bad" : "n"), measured(c.p50_us), measured(c.p99_us)]), "None yet");
   byId("slow-part").hidden = !s.slow;
   if (s.slow) {
-    change(byId("slow-above"), s.slow.above_us < 0 ? "None are noted: slowlog-log-slower-than is negative." : "Those that took " + short(s.slow.above_us) + " or more. SLOWLOG GET has more of them.");
-    rows("slow-calls", s.slow.calls.map(c => [cell(ago(c.at_ms)), cell(short(c.took_us), "n"), cell(words(c.args), "words"), cell(c.name ? c.addr + ", " + words([c.name]) : c.addr, "addr")]), "None");
+    change(byId("slow-above"), s.slow.above_us < 0 ? "The slow log is disabled: slowlog-log-slower-than is negative." : "Commands that took " + formatMicros(s.slow.above_us) + " or more. SLOWLOG GET lists older entries.");
+    rows("slow-calls", s.slow.calls.map(c => [cell(ago(c.at_ms)), cell(formatMicros(c.took_us), "n"), cell(formatCommand(c.args), "words"), cell(c.name ? c.addr + ", " + formatCommand([c.name]) : c.addr, "addr")]), "None");
   }
-  rows("made", s.snapshots.map(m => [cell(ago(m.at_ms)), m.ok ? cell("made") : cell("failed", "bad"), cell(m.took_ms ? short(m.took_ms * 1000) : "under 1 ms", "n"),
+  rows("made", s.snapshots.map(m => [cell(ago(m.at_ms)), m.ok ? cell("succeeded") : cell("failed", "bad"), cell(m.took_ms ? formatMicros(m.took_ms * 1000) : "under 1 ms", "n"),
     cell(m.bytes ? size(m.bytes) : "", "n"), cell(m.index ? count.format(m.index) : "", "n")]), "None yet");
 }
 
 function lost(reason) {
   byId("main").classList.add("old");
-  change(byId("state"), "This node does not answer");
-  fill(byId("alarms"), [make("li", { class: "critical" }, make("b", {}, "Critical. "), reason + " What is below is old.")]);
-  document.title = "(1) Redoubt: no answer";
+  change(byId("state"), "This node is not responding");
+  fill(byId("alarms"), [make("li", { class: "critical" }, make("b", {}, "Critical. "), reason + " The data below is stale.")]);
+  document.title = "(1) Redoubt: not responding";
 }
 
 async function update() {
   clearTimeout(timer);
   try {
     const answer = await fetch(location.origin + "/status.json", { cache: "no-store", signal: AbortSignal.timeout(5000) });
-    if (!answer.ok) throw new Error("It answered " + answer.status + ".");
+    if (!answer.ok) throw new Error("The node responded with status " + answer.status + ".");
     last = await answer.json();
     const at = performance.now();
     samples.push({ at, values: series.map(one => one.of(last)) });
     while (samples[0].at < at - span) samples.shift();
     show(last);
   } catch (e) {
-    lost(e.message.startsWith("It answered") ? e.message : "It can't be reached.");
+    lost(e.message.startsWith("The node responded") ? e.message : "The node is unreachable.");
   }
-  if (!paused) timer = setTimeout(update, every);
+  if (!paused) timer = setTimeout(update, pollInterval);
 }
 
 byId("pause").addEventListener("click", () => {

@@ -1,5 +1,6 @@
-// Package running knows which scripts and functions run on a node, for how long, and which have to end. It has
-// the clock and the memory of the process, so that nothing that the log executes can reach them.
+// Package running tracks the scripts and functions that run on a node: for how long they have run, and which of them must be
+// stopped. The clock and the memory of the process are confined to this package, so that code executed from the log can't
+// reach them.
 package running
 
 import (
@@ -18,7 +19,7 @@ const (
 	// readMemory bounds the growth of the process while a read-only script runs, which has no limit of instructions. On a
 	// node with little memory the bound is five sixths of its MemoryLimit.
 	readMemory = 512 << 20
-	// availablePart is up to which part of the available memory the process may grow meanwhile, in percent.
+	// availablePart is the percentage of the available memory up to which the process may grow while such a script runs.
 	availablePart = 85
 )
 
@@ -82,8 +83,8 @@ func (s *Scripts) available() int64 {
 	return math.MaxInt64
 }
 
-// outgrown returns an error if the process has grown too much, or will with so many bytes more. Garbage does not count. But
-// a part must be free without it, or else it would be collected again and again.
+// outgrown returns an error if the process has grown too much, or would after allocating more bytes. Garbage does not count,
+// but some headroom must remain after a collection, or the collector would run continuously.
 func (r *Run) outgrown(more int64) error {
 	most, available := r.most, r.scripts.available()
 	if used := r.scripts.memory() + more; used-r.memory <= most && used <= available {
@@ -136,8 +137,8 @@ func (r *Run) End() {
 	}
 }
 
-// MustEnd returns an error if the script has to end: somebody has killed it, or it takes too much memory. Never for
-// one in the log, which other nodes would go on executing. It is about to take so many bytes more.
+// MustEnd returns an error if the script was killed or uses too much memory. more is the size of an allocation that it is
+// about to make. A script in the log is never stopped, because other nodes would continue to execute it.
 func (r *Run) MustEnd(more int64) error {
 	switch {
 	case r.logged:

@@ -1,7 +1,7 @@
 // Package absentkeys finds out whether a key that did not exist when a client watched it (WATCH) has existed
 // since. The log can't tell: a key that was made and deleted again has the same version as one that never
 // was, but the client may have read it in between. What a client reads at this node was applied here, so it
-// is enough to look at what this node applies.
+// is enough to observe what this node applies.
 package absentkeys
 
 import (
@@ -19,8 +19,8 @@ type Table struct {
 	watches [fsm.Databases]map[string]map[*Watch]bool // by key
 }
 
-// Watch has the absent keys of one transaction, and whether each has been made since. The zero Watch has
-// none. The lock of the Table guards it, but its own session may look whether it is empty.
+// Watch has the absent keys of one transaction, and whether each has been created since. The zero Watch has
+// none. The lock of the Table guards it, but its own session may check whether it is empty.
 type Watch struct {
 	made map[key]bool
 }
@@ -33,7 +33,7 @@ type key struct {
 // Count returns how many keys are watched. Entries need to be reported to Applied only if it is not 0.
 func (t *Table) Count() int64 { return t.count.Load() }
 
-// Add puts keys on a watch. It has to be called before the client looks whether they exist.
+// Add puts keys on a watch. It has to be called before the client checks whether they exist.
 func (t *Table) Add(w *Watch, db int, names [][]byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,7 +90,7 @@ func (t *Table) remove(w *Watch, k key) {
 	t.count.Add(-1)
 }
 
-// Made says whether one of the keys of a watch has been made since.
+// Made reports whether one of the keys of a watch has been created since.
 func (t *Table) Made(w *Watch) bool {
 	if len(w.made) == 0 {
 		return false

@@ -1,8 +1,8 @@
 package blocking
 
-// WaiterInfo describes a waiter. Tests of the server look at queues with it.
+// WaiterInfo describes a waiter. Tests of the server inspect queues with it.
 type WaiterInfo struct {
-	Node   uint64 // 0: this node
+	Node   uint64 // 0 for this node
 	Number uint64
 }
 

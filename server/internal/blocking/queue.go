@@ -28,6 +28,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/connection"
 )
@@ -44,8 +45,8 @@ type Node interface {
 	// CurrentUsers returns the users that calls are checked against.
 	CurrentUsers() *acl.Users
 	// View, Members and Broadcast are those of the engine.
-	View() command.View
-	Members() []command.Member
+	View() nodeinfo.View
+	Members() []nodeinfo.Member
 	Broadcast(message []byte)
 }
 
@@ -76,7 +77,7 @@ type Queues struct {
 	mu      sync.Mutex
 	queues  [fsm.Databases]map[string]*queue
 	cluster cluster
-	changed []*queue // to be looked at by serve, in this order
+	changed []*queue // to be examined by serve, in this order
 	serving bool     // serve is running
 	closed  bool
 	// producers are clients whose writes have made keys ready, with the number of rounds of serve that they
@@ -200,8 +201,8 @@ func (k *queue) count(w *Waiter, n int) {
 	}
 }
 
-// remove takes a waiter out of its queues. What it did not take may be for those behind it, so these are
-// looked at again.
+// remove takes a waiter out of its queues. Elements that it did not take may be due to the waiters behind it, so
+// those queues are examined again.
 func (q *Queues) remove(w *Waiter) {
 	if w.state == done {
 		return
@@ -218,7 +219,7 @@ func (q *Queues) remove(w *Waiter) {
 		if k.waiters.Len() == 0 {
 			delete(q.queues[k.db], k.key)
 		} else if w.what.Takes > 0 {
-			q.look(k)
+			q.schedule(k)
 		}
 	}
 	w.places = nil
@@ -231,8 +232,8 @@ func (q *Queues) finish(w *Waiter, reply resp.Reply) {
 	w.parking.Wake()
 }
 
-// look has serve look at a queue.
-func (q *Queues) look(k *queue) {
+// schedule makes serve examine a queue.
+func (q *Queues) schedule(k *queue) {
 	if k.changed || q.closed || k.own == 0 {
 		return
 	}
@@ -244,16 +245,17 @@ func (q *Queues) look(k *queue) {
 	}
 }
 
-// lookAtAll has serve look at all queues of a waiter.
-func (q *Queues) lookAtAll(w *Waiter) {
+// scheduleAll makes serve examine all queues of a waiter.
+func (q *Queues) scheduleAll(w *Waiter) {
 	for _, p := range w.places {
-		q.look(p.queue)
+		q.schedule(p.queue)
 	}
 }
 
-func (q *Queues) lookAtDB(db int) {
+// scheduleDB makes serve examine all queues of a database.
+func (q *Queues) scheduleDB(db int) {
 	for _, k := range q.queues[db] {
-		q.look(k)
+		q.schedule(k)
 	}
 }
 
@@ -271,7 +273,7 @@ func (q *Queues) Applied(e *fsm.Effects) {
 		c := &e.Changed[i]
 		k := q.queues[c.DB][string(c.Key)]
 		if k != nil && k.own > 0 && (k.groups > 0 || int(c.Kind) < len(k.kinds) && k.kinds[c.Kind] > 0) {
-			q.look(k)
+			q.schedule(k)
 			if c.Client != 0 {
 				q.producers[c.Client] = yieldRounds
 				q.producing.Store(int64(len(q.producers)))
@@ -280,7 +282,7 @@ func (q *Queues) Applied(e *fsm.Effects) {
 	}
 	for db, replaced := range e.Replaced {
 		if replaced {
-			q.lookAtDB(db)
+			q.scheduleDB(db)
 		}
 	}
 }
@@ -291,7 +293,7 @@ func (q *Queues) Skipped() {
 	defer q.mu.Unlock()
 	q.askAll()
 	for db := range q.queues {
-		q.lookAtDB(db)
+		q.scheduleDB(db)
 	}
 }
 
@@ -314,24 +316,22 @@ func (q *Queues) MustYield(client uint64) bool {
 	return q.producers[client] > 0
 }
 
-// Yield delays the next call of a client for a moment if MustYield. In Redis the waiting clients are served
-// before any other call is executed; here they are, as a rule, before the next one of the same client. Before
-// it waits, Yield calls flush.
+// Yield briefly delays the next call of a client if MustYield is true. Redis serves the waiting clients before it
+// executes any other call. Redoubt normally serves them before the next call of the client that has written. Yield
+// calls flush before it waits.
 func (q *Queues) Yield(ctx context.Context, client uint64, flush func()) {
 	var end <-chan time.Time
 	for {
 		q.mu.Lock()
-		must := q.producers[client] > 0
+		mustYield := q.producers[client] > 0
 		round := q.round
 		q.mu.Unlock()
-		if !must {
+		if !mustYield {
 			return
 		}
 		if end == nil {
 			flush()
-			timer := time.NewTimer(yieldMax)
-			defer timer.Stop()
-			end = timer.C
+			end = time.After(yieldMax)
 		}
 		select {
 		case <-round:

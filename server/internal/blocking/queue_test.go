@@ -13,6 +13,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/connection"
 )
@@ -80,9 +81,9 @@ func (n *lists) ErrorReply(err error) resp.Reply { return command.ErrorReply(err
 func (n *lists) Paused() bool                    { return false }
 func (n *lists) AwaitUnpaused()                  {}
 func (n *lists) CurrentUsers() *acl.Users        { return &acl.Users{} }
-func (n *lists) View() command.View              { return command.View{} }
-func (n *lists) Members() []command.Member {
-	return []command.Member{{ID: 1, Self: true}, {ID: n.peer}}
+func (n *lists) View() nodeinfo.View             { return nodeinfo.View{} }
+func (n *lists) Members() []nodeinfo.Member {
+	return []nodeinfo.Member{{ID: 1, Self: true}, {ID: n.peer}}
 }
 func (n *lists) Broadcast(m []byte) { n.sent = append(n.sent, string(m[1:])) }
 
@@ -107,7 +108,7 @@ func (n *lists) enter(t *testing.T, c Client, takes int64, words ...string) (*Wa
 	t.Helper()
 	here, there := net.Pipe()
 	t.Cleanup(func() { here.Close(); there.Close() })
-	conn := connection.New(here, &connection.Limits{}, &connection.Traffic{})
+	conn := connection.New(here, &connection.Limits{Budget: connection.NewBudget(connection.BudgetConfig{})}, &connection.Traffic{})
 	args := make([][]byte, len(words))
 	for i, word := range words {
 		args[i] = []byte(word)

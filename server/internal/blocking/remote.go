@@ -9,15 +9,16 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
-// GraceDefault is how long another node has to serve a client whose turn it is, before this node serves its
-// own clients: the setting turn-grace. A node that is alive needs one round through the log, some
-// milliseconds; the rest is for a busy processor or disk. Afterwards a round of this node's own has to come
-// back first, so that a slow log is not taken for a dead node.
+// GraceDefault is the default of turn-grace: how long another node has to serve the client whose turn it is, before
+// this node serves its own clients. A live node needs one round trip through the log, which takes a few
+// milliseconds; the rest is a margin for a busy processor or disk. After the grace period this node first completes
+// a round trip of its own, so that a slow log is not mistaken for a dead node.
 const GraceDefault = 100 * time.Millisecond
 
-// SetGrace changes that.
+// SetGrace sets turn-grace: see GraceDefault.
 func (q *Queues) SetGrace(d time.Duration) { q.grace.Store(int64(d)) }
 
 const (
@@ -31,11 +32,11 @@ const (
 	departedMax = 1 << 14
 )
 
-// cluster is what puts the waiters of all nodes into one order. It is no part of the state: every node
-// derives it from the log, which records each call that found nothing and each that was answered, and from
-// the messages in which nodes report clients that have left otherwise. It only decides whose call is
-// attempted next. If it is wrong, a call is attempted out of turn or without result, but what a call takes is
-// decided by the log. The lock of Queues guards it.
+// cluster puts the waiters of all nodes into one order. The order is not part of the replicated state. Every node
+// derives it from the log, which records each call that found nothing and each call that was answered, and from the
+// messages in which nodes report clients that have left for other reasons. The order only decides whose call is
+// attempted next. If it is wrong, a call is attempted out of turn or finds nothing, but the log alone decides what a
+// call takes. The lock of Queues guards it.
 type cluster struct {
 	own        map[uint64]*Waiter // of this node, by number
 	lastNumber uint64
@@ -50,13 +51,13 @@ type remoteNode struct {
 	id       uint64
 	waiters  map[uint64]*Waiter // by number
 	departed map[uint64]bool    // numbers of clients that left before the log had their calls
-	listed   uint64             // index at which it has last listed its waiters
-	run      uint64             // its present one: see runBits
+	listed   uint64             // the log index of its last list of waiters
+	run      uint64             // its current run: see runBits
 	stale    bool               // its waiters may have changed without this node knowing: it is asked
 	doubted  uint64             // waiters up to this index may be gone
 	asks     int                // questions without an answer
-	// unresponsive: it did not serve a client in time, and the log has had nothing of its clients since. No
-	// other client waits for it.
+	// unresponsive is set if the node did not serve a client in time, and has logged no call since. No
+	// other client waits for such a node.
 	unresponsive bool
 }
 
@@ -65,14 +66,14 @@ type remoteNode struct {
 type position struct{ index, turn uint64 }
 
 func (p position) compare(o position) int {
-	if p.index == 0 || o.index == 0 { // a position that is still to come is behind all others
+	if p.index == 0 || o.index == 0 { // an unassigned position sorts after all others
 		return -cmp.Compare(p.index, o.index)
 	}
 	return cmp.Or(cmp.Compare(p.index, o.index), cmp.Compare(p.turn, o.turn))
 }
 
-// runBits: the numbers that a node gives to its waiters begin, above this bit, with the time of its start, in
-// seconds since 1970. The waiters of its earlier runs are gone.
+// runBits is the number of low bits of a waiter's number that are a counter. The bits above have the start time of
+// the node's process, in Unix seconds, which identifies its run. Waiters of earlier runs are gone.
 const runBits = 32
 
 func newCluster() cluster {
@@ -159,8 +160,8 @@ func (q *Queues) forget(w *Waiter) {
 	}
 }
 
-// yieldTo notes that clients of this node have to wait until another node has served its waiter w, which is
-// in front of them. Nil: they do not.
+// yieldTo notes that the clients of this node have to wait until another node has served w, which is ahead of them.
+// A nil w means that they need not wait.
 func (q *Queues) yieldTo(k *queue, w *Waiter) {
 	if k.remote == w {
 		return
@@ -192,7 +193,7 @@ func (q *Queues) startGrace(k *queue, w *Waiter) {
 			k.remote, w.node.unresponsive = nil, true
 			q.ask(w.node) // its clients may be gone
 			for _, other := range w.node.waiters {
-				q.lookAtAll(other)
+				q.scheduleAll(other)
 			}
 		}
 	})
@@ -249,8 +250,8 @@ func (q *Queues) Lost(id uint64) {
 	}
 }
 
-// askOnce asks all other nodes when the first client begins to wait here. What this node knows may come from
-// a log that it caught up with long after the fact.
+// askOnce asks all other nodes for their waiters when the first client begins to wait on this node. What this node
+// knows may be outdated, because it may have replayed the log long after the fact.
 func (q *Queues) askOnce() {
 	if !q.cluster.asked {
 		q.cluster.asked = true
@@ -289,13 +290,13 @@ func (q *Queues) askStale() {
 	}
 	members := q.node.Members()
 	for id, n := range q.cluster.nodes {
-		isMember := slices.ContainsFunc(members, func(m command.Member) bool { return m.ID == id })
+		isMember := slices.ContainsFunc(members, func(m nodeinfo.Member) bool { return m.ID == id })
 		if !isMember {
 			n.doubt(q.cluster.index) // it will never say that its clients have left
 		}
 		if !isMember || n.asks == asksMax {
 			q.drop(n, n.isDoubted)
-			n.doubt(q.cluster.index) // those that came since are dropped after as many questions
+			n.doubt(q.cluster.index) // later waiters are dropped after another asksMax requests
 		}
 		switch {
 		case !isMember:

@@ -4,16 +4,16 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
+	"redoubt/internal/await"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
 )
 
 // serve attempts the calls of waiters as long as there are queues whose keys have changed. Only one goroutine
-// runs it. What changes while a request of it is under way is collected for the next round.
+// runs it. What changes while a request of it is in progress is collected for the next round.
 func (q *Queues) serve() {
 	for {
 		q.attempts.Store(false)
@@ -36,7 +36,8 @@ func (q *Queues) serve() {
 	}
 }
 
-// awaitUnpaused waits for the end of CLIENT PAUSE. One that begins from then on waits until attempts is false again.
+// awaitUnpaused waits for the end of CLIENT PAUSE. A pause that begins afterwards waits until Attempting is false
+// again.
 func (q *Queues) awaitUnpaused() {
 	for q.attempts.Store(true); q.node.Paused() && q.ctx.Err() == nil; q.attempts.Store(true) {
 		q.attempts.Store(false)
@@ -44,7 +45,7 @@ func (q *Queues) awaitUnpaused() {
 	}
 }
 
-// nextRound takes the queues that are to be looked at. Nil ends serve.
+// nextRound takes the queues that have to be examined. A nil result ends serve.
 func (q *Queues) nextRound() []*queue {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -70,25 +71,21 @@ func (q *Queues) nextRound() []*queue {
 	return queues
 }
 
-// retryLater has queues looked at once more after a moment, or ends the waits in them if the error is not
-// temporary.
+// retryLater examines queues again after retryDelay, or ends the waits in them if the error is not temporary.
 func (q *Queues) retryLater(queues []*queue, err error) {
 	q.mu.Lock()
 	for _, k := range queues {
 		if isTemporary(err) {
-			q.look(k)
+			q.schedule(k)
 		} else {
 			q.finishAll(k, q.node.ErrorReply(err))
 		}
 	}
 	q.mu.Unlock()
-	select {
-	case <-time.After(retryDelay):
-	case <-q.ctx.Done():
-	}
+	await.Sleep(q.ctx, retryDelay)
 }
 
-// content is what there is at a key.
+// content describes the value at a key.
 type content struct {
 	kind   fsm.Kind
 	count  int64            // elements of a list or a sorted set
@@ -103,9 +100,9 @@ func (c *content) has(w *Waiter, remaining int64) bool {
 	return c.kind == w.what.Kind && remaining > 0
 }
 
-// peek reads what there is at the keys of the queues, from this node's state, which has the changes that
-// Applied was told of. Something else may have been taken meanwhile. Only the attempt in the log decides
-// that.
+// peek reads the contents of the keys of the queues from the state of this node, which includes all changes
+// reported to Applied. The result is a hint: another client may take an element first, and only the attempt in the
+// log decides.
 func (q *Queues) peek(queues []*queue) ([]content, error) {
 	req := &fsm.Request{Local: true, NoTouch: true, Users: fsm.Unchecked}
 	groups := q.groupsOf(queues)
@@ -157,7 +154,7 @@ func (q *Queues) groupsOf(queues []*queue) [][]string {
 }
 
 const (
-	// inTurnMax is up to how many elements of a key go strictly to the first waiters when these are at
+	// inTurnMax is the largest number of elements that are handed out in strict order when the waiters are on
 	// several nodes, so that the first gets the first element. Each change of nodes then takes a round
 	// through the log. With more elements, the calls of as many waiters are attempted at once. They all get
 	// one, but which one depends on whose request is first in the log.
@@ -212,7 +209,7 @@ func (b *batch) addFrom(k *queue, c *content) (first *Waiter) {
 			w.missedTurn = true
 			remaining = 0 // its first attempt decides what those behind it get
 		case len(b.waiters) == batchCallsMax || b.bytes > batchBytesMax:
-			b.queues.look(k)
+			b.queues.schedule(k)
 		default:
 			remaining -= w.what.Takes
 			w.state, w.claimable = attempting, false
@@ -261,11 +258,11 @@ func (q *Queues) attempt(batch []*Waiter) error {
 	}
 	replies, err := q.node.Execute(req)
 	again := err != nil && isTemporary(err)
-	if errors.Is(err, command.ErrHeld) {
-		// The others have replies.
-	} else if again {
+	switch {
+	case errors.Is(err, command.ErrHeld): // the calls that were not held have replies
+	case again:
 		replies = slices.Repeat([]resp.Reply{resp.Nil}, len(batch))
-	} else if err != nil {
+	case err != nil:
 		replies = slices.Repeat([]resp.Reply{q.node.ErrorReply(err)}, len(batch))
 	}
 	q.mu.Lock()
@@ -289,7 +286,7 @@ func (q *Queues) attempt(batch []*Waiter) error {
 	return nil
 }
 
-// isOver says that the call must not be logged any more, so that those who are still there have to try anew.
+// isOver says that the call must not be logged any more, so the remaining waiters have to be attempted again.
 func (w *Waiter) isOver() bool { return w.over.Load() }
 
 // refuse answers the waiters that may not make their calls any more, and returns the others.

@@ -17,26 +17,26 @@ import (
 // lock of Queues guards the others.
 type Waiter struct {
 	queues  *Queues
-	client  Client // nil: the client is one of node
+	client  Client // nil if the client belongs to another node
 	parking *connection.Parking
-	node    *remoteNode // nil: the client is one of this node
-	number  uint64      // that its node has given it
-	behind  bool        // when it came, others were waiting for the same
+	node    *remoteNode // nil if the client belongs to this node
+	number  uint64      // assigned by the node of the client
+	behind  bool        // others were already waiting for the same kind of value
 
 	state    state
 	what     command.Waiting
 	places   []place
 	position position
 	call     fsm.Call // a copy, to be attempted again
-	answered bool     // the log has the call with a reply, so all nodes know that it waits no more
+	answered bool     // an applied entry has served the call, so all nodes know that the client has stopped waiting
 
 	missedTurn bool        // its turn came during the first attempt
-	newEntries bool        // of a stream that it reads with XREAD
-	claimable  bool        // it may find something that has been pending for too long: see nextClaim
-	claimAt    time.Time   // when that will be, if it is known
-	expired    bool        // it gets reply unless the present attempt finds something
+	newEntries bool        // a stream that the client reads with XREAD has new entries
+	claimable  bool        // a pending stream entry may have become claimable: see nextClaim
+	claimAt    time.Time   // when the next pending entry becomes claimable, if that is known
+	expired    bool        // the wait has ended during an attempt; reply is used if that attempt finds nothing
 	over       atomic.Bool // the client has gone, or is expired: its call must not be logged any more
-	reply      resp.Reply  // when it is done
+	reply      resp.Reply  // the final reply, once state is done
 	refused    bool        // the reply says that the client may not make the call any more
 }
 
@@ -99,7 +99,7 @@ func (w *Waiter) attempt(call fsm.Call) resp.Reply {
 	}
 	w.state = waiting
 	if w.missedTurn {
-		q.lookAtAll(w)
+		q.scheduleAll(w)
 	}
 	if q.closed {
 		q.finish(w, command.ErrorReply(command.ErrClosed))
@@ -107,8 +107,9 @@ func (w *Waiter) attempt(call fsm.Call) resp.Reply {
 	return reply
 }
 
-// lineUp replaces the first attempt when others wait for the same. The client must not take what is for them,
-// and only gets its place in the log. But a key with a value of another type has to be reported at once.
+// lineUp replaces the first attempt if other clients already wait for the same kind of value. The client must not
+// take elements that are due to them, so it only gets its position in the log. A key of the wrong type is still
+// reported at once.
 func (w *Waiter) lineUp(call fsm.Call) resp.Reply {
 	q := w.queues
 	calls := []fsm.Call{command.LineUpCall(command.WaitingCall(call), q.nodeID, w.number)}
@@ -141,14 +142,14 @@ func (w *Waiter) lineUp(call fsm.Call) resp.Reply {
 	}
 	w.keep(call)
 	w.state = waiting
-	q.lookAtAll(w)
+	q.scheduleAll(w)
 	if q.closed {
 		q.finish(w, command.ErrorReply(command.ErrClosed))
 	}
 	return TimedOut
 }
 
-// keep copies the call: its buffer is used again if the client leaves while serve attempts the call.
+// keep copies the call, because its buffer is reused if the client disconnects while serve attempts the call.
 func (w *Waiter) keep(call fsm.Call) {
 	args := make([][]byte, len(call.Args))
 	for i, arg := range call.Args {
@@ -169,7 +170,8 @@ func (w *Waiter) keepIDs(ids []resp.Reply) {
 	}
 }
 
-// Await waits until there is a reply, or until a time; the zero time is no limit. gone: the client has left.
+// Await waits for a reply until a deadline; the zero time means no deadline. gone reports that the client has
+// disconnected.
 func (w *Waiter) Await(until time.Time) (reply resp.Reply, gone bool) {
 	q := w.queues
 	var retry time.Time
@@ -236,8 +238,8 @@ func (w *Waiter) readAgain() bool {
 	return true
 }
 
-// Unblock ends the wait with a reply. If the call is being attempted, the reply counts only if that finds
-// nothing. The result is false when the wait has ended already, or is about to.
+// Unblock ends the wait with a reply. If an attempt is in flight, the reply is used only if that attempt finds no
+// element. The result is false when the wait has ended already, or is about to.
 func (w *Waiter) Unblock(reply resp.Reply) bool {
 	q := w.queues
 	q.mu.Lock()
@@ -269,11 +271,60 @@ func (w *Waiter) abandon() {
 // Refused reports whether the reply says that the client may not make the call any more.
 func (w *Waiter) Refused() bool { return w.refused }
 
-// retryDelay is how long waiters are left alone after an attempt that could not be executed.
+// retryDelay is the backoff after an attempt that could not be executed.
 const retryDelay = 50 * time.Millisecond
 
-// isTemporary reports whether an error says that nothing was executed, and that it may be different a little
-// later.
+// isTemporary reports whether an error means that nothing was executed and that a retry may succeed.
 func isTemporary(err error) bool {
 	return errors.Is(err, command.ErrHeld) || errors.Is(err, command.ErrUsersChanged) || errors.Is(err, command.ErrNoLeader) || errors.Is(err, command.ErrStale)
+}
+
+// claimDelay is the minimum interval between two calls of nextClaim. Entries that are delivered or deleted in the
+// meantime may change its answer.
+const claimDelay = 10 * time.Millisecond
+
+// nextClaim schedules an attempt of an XREADGROUP with CLAIM if an entry of its groups has been pending for long
+// enough. It returns when to check again, since the passing of time causes no entry in the log.
+func (w *Waiter) nextClaim() time.Time {
+	if !w.claimAt.IsZero() && !time.Now().Before(w.claimAt) {
+		return w.claim()
+	}
+	q := w.queues
+	q.mu.Lock()
+	var calls []fsm.Call
+	for _, p := range w.places {
+		calls = append(calls, command.ClaimableInCall(p.queue.db, p.queue.key, w.what.Group, w.what.MinIdle))
+	}
+	q.mu.Unlock()
+	replies, err := w.client.Attempt(calls...)
+	if err != nil {
+		return time.Now().Add(retryDelay)
+	}
+	next, found := min(w.what.MinIdle, int64(time.Hour/time.Millisecond)), false
+	for i := range replies {
+		if in := replies[i].Int; in != command.NothingPending {
+			next, found = min(next, in), true
+		}
+	}
+	if found && next == 0 {
+		return w.claim()
+	}
+	at := time.Now().Add(max(claimDelay, time.Duration(next)*time.Millisecond))
+	if found {
+		w.claimAt = at
+	}
+	return at
+}
+
+// claim has serve attempt the call.
+func (w *Waiter) claim() time.Time {
+	q := w.queues
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	w.claimAt = time.Time{}
+	if w.state == waiting {
+		w.claimable = true
+		q.scheduleAll(w)
+	}
+	return time.Now().Add(retryDelay)
 }

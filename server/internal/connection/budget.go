@@ -1,71 +1,311 @@
 package connection
 
 import (
-	"context"
+	"cmp"
+	"math"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
+)
 
-	"golang.org/x/sync/semaphore"
+// TooBusy is the error for a request that found no memory. It was not executed.
+const TooBusy = "OOM the requests of other clients take all of maxmemory-clients, try again later"
+
+// Use is what a client needs memory for. A client takes memory in this order, so that no two clients wait for each other
+// across uses.
+type Use int
+
+// The uses of a Budget.
+const (
+	Connections Use = iota // the buffers and the goroutine that an idle connection has
+	Requests               // from their first bytes until they are answered, with the calls that wait for EXEC
+	Copies                 // of a write on its way through the log
+	Replies                // from when they are built until the socket has them, with the messages that are pushed
+	uses
 )
 
 const (
-	// BudgetDefault is the size of the budget for large requests, in bytes, unless maxmemory-clients says
-	// otherwise.
-	BudgetDefault = 512 << 20
-	// budgetWait is how long a large request waits for memory, unread, before it is refused.
-	budgetWait = 5 * time.Second
-	// TooBusy is the error for a request that found no memory. It was not executed.
-	TooBusy = "OOM the requests of other clients take all of maxmemory-clients, try again later"
+	// stallTimeoutDefault is how long a client may hold memory without moving a byte while others wait for that memory.
+	stallTimeoutDefault = 5 * time.Second
+	// overflowBase is the minimum size from which the limits of replies that can't wait are derived. Within a smaller one,
+	// clients that do read would be disconnected.
+	overflowBase = 32 << 20
 )
 
-// Budget limits the memory of all large requests together, from their first bytes until they are executed. A
-// request that finds no room is not read any further, so that it waits in the socket and in its client. Small
-// requests do not count: there are no more of them than connections.
+// Budget accounts for the memory of all clients of a node. Each client has a Share of it. The same rules apply
+// to requests, copies and replies, which are called uses:
+//
+//   - A use gets at most half of the budget, and is guaranteed an eighth. Clients that find no free memory wait in
+//     FIFO order.
+//   - One client at a time may overdraw a use, if the clients that are not waiting hold almost none of it. So a
+//     request may be larger than the budget, and half-read requests cannot deadlock.
+//   - If no waiter is served for the stall timeout, clients that hold memory and have stalled are disconnected, the
+//     largest first. If there are none, and the memory is not held by requests that are being executed, the requests
+//     that have yet to be received are refused.
+//
+// Connections do not wait. They have a limit of their own, and reduce what is left for the other uses. Pushed messages
+// cannot wait either: if they overflow the budget, the client with the largest queue is disconnected at once.
 type Budget struct {
-	size  int64
-	free  *semaphore.Weighted // first come, first served, so that large requests do not starve
-	taken atomic.Int64
-	wait  time.Duration
+	cfg          BudgetConfig
+	begun        time.Time
+	stallTimeout atomic.Int64 // a time.Duration
+	crowded      atomic.Bool  // see Share.MayQueue
+
+	mu     sync.Mutex
+	pools  [uses]pool
+	files  int
+	shares map[*Share]struct{} // that have held something, and are not closed
 }
 
-// NewBudget returns a budget of size bytes.
-func NewBudget(size int64) *Budget {
-	return &Budget{size: size, free: semaphore.NewWeighted(size), wait: budgetWait}
+// BudgetConfig has the limits of a Budget.
+type BudgetConfig struct {
+	Size int64
+	// Connections is how many bytes connections may take, and Files how many files they may have open. 0 is any number.
+	Connections int64
+	Files       int
+	// Queued is how many bytes of replies may wait for clients before commands wait for them. 0 is a fourth of Size.
+	Queued int64
+}
+
+// pool is the state of one use.
+type pool struct {
+	used      int64
+	waiters   []*waiter // in their order
+	overdrawn *Share    // nil: no client may overdraw at the moment
+	servedAt  time.Time // when a waiter was last served
+}
+
+// waiter is a client that waits for memory.
+type waiter struct {
+	share   *Share
+	bytes   int64
+	granted chan bool
+}
+
+// NewBudget returns a budget of which nothing is taken.
+func NewBudget(cfg BudgetConfig) *Budget {
+	cfg.Queued = cmp.Or(cfg.Queued, cfg.Size/4)
+	b := &Budget{cfg: cfg, begun: time.Now(), shares: map[*Share]struct{}{}}
+	b.SetStallTimeout(stallTimeoutDefault)
+	return b
 }
 
 // Size returns all bytes of the budget.
-func (b *Budget) Size() int64 { return b.size }
+func (b *Budget) Size() int64 { return b.cfg.Size }
 
-// Taken returns how many bytes are in use.
-func (b *Budget) Taken() int64 { return b.taken.Load() }
-
-// SetWait changes how long Take waits.
-func (b *Budget) SetWait(d time.Duration) { b.wait = d }
-
-// Take waits a little for n bytes, and reports whether it got them.
-func (b *Budget) Take(n int64) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), b.wait)
-	defer cancel()
-	if b.free.Acquire(ctx, n) != nil {
-		return false
+// Taken returns how many bytes these uses have.
+func (b *Budget) Taken(of ...Use) (bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, use := range of {
+		bytes += b.pools[use].used
 	}
-	b.taken.Add(n)
-	return true
+	return bytes
 }
 
-// TryTake is Take without waiting. It fails while others wait.
-func (b *Budget) TryTake(n int64) bool {
-	if !b.free.TryAcquire(n) {
-		return false
+// Waiting returns how many clients wait for memory.
+func (b *Budget) Waiting() (clients int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range b.pools {
+		clients += len(b.pools[i].waiters)
 	}
-	b.taken.Add(n)
-	return true
+	return clients
 }
 
-// Give gives back bytes that were taken.
-func (b *Budget) Give(n int64) {
-	if n > 0 {
-		b.taken.Add(-n)
-		b.free.Release(n)
+// ConnectionsPossible returns how many connections the limits allow, if each takes one file and the given bytes.
+func (b *Budget) ConnectionsPossible(bytes int64) int {
+	return int(min(cmp.Or(b.cfg.Connections/bytes, math.MaxInt32), int64(cmp.Or(b.cfg.Files, math.MaxInt32))))
+}
+
+// SetStallTimeout changes how long a client may hold memory without progress while others wait.
+func (b *Budget) SetStallTimeout(d time.Duration) { b.stallTimeout.Store(int64(d)) }
+
+// The methods below are called with b.mu held.
+
+// total returns the bytes of all uses. Connections count for half of the budget at most, since their limit may be higher.
+func (b *Budget) total() int64 {
+	return min(b.pools[Connections].used, b.cfg.Size/2) + b.pools[Requests].used + b.pools[Copies].used + b.pools[Replies].used
+}
+
+// regular returns the bytes of a use without those of the client that overdraws it.
+func (b *Budget) regular(use Use) int64 {
+	p := &b.pools[use]
+	if p.overdrawn == nil {
+		return p.used
 	}
+	return p.used - p.overdrawn.held[use]
+}
+
+// isGuaranteed reports whether n more bytes are within the guaranteed part of a use.
+func (b *Budget) isGuaranteed(use Use, n int64) bool { return b.regular(use)+n <= b.cfg.Size/8 }
+
+// fits reports whether a use may take n more bytes.
+func (b *Budget) fits(use Use, n int64) bool {
+	return b.isGuaranteed(use, n) || b.pools[use].used+n <= b.cfg.Size/2 && b.total()+n <= b.cfg.Size
+}
+
+// isFree reports whether a client may take n bytes without waiting. It may overtake waiting clients only within the
+// guaranteed part, which never delays them.
+func (b *Budget) isFree(use Use, n int64) bool {
+	return b.isGuaranteed(use, n) || len(b.pools[use].waiters) == 0 && b.fits(use, n)
+}
+
+// running returns the bytes of a use that belong to clients which do not wait for more of it.
+func (b *Budget) running(use Use) int64 {
+	p := &b.pools[use]
+	bytes := p.used
+	for _, w := range p.waiters {
+		bytes -= w.share.held[use]
+	}
+	return bytes
+}
+
+// add changes what a client holds.
+func (b *Budget) add(s *Share, use Use, n int64) {
+	if !s.known {
+		s.known, b.shares[s] = true, struct{}{}
+	}
+	p := &b.pools[use]
+	s.held[use] += n
+	p.used += n
+	if n < 0 && p.overdrawn == s && (s.held[use] == 0 || p.used <= b.cfg.Size/2) {
+		p.overdrawn = nil
+	}
+}
+
+// serve gives memory to the waiting clients that may have it now. It has to be called after each change.
+func (b *Budget) serve() {
+	for use := Requests; use < uses; use++ {
+		for p := &b.pools[use]; len(p.waiters) > 0; {
+			next := 0
+			if !b.fits(use, p.waiters[0].bytes) {
+				if p.overdrawn != nil || b.running(use) > b.cfg.Size/8 {
+					break
+				}
+				next = p.furthest(use)
+				p.overdrawn = p.waiters[next].share
+			}
+			w := p.waiters[next]
+			p.waiters, p.servedAt = slices.Delete(p.waiters, next, next+1), time.Now()
+			b.add(w.share, use, w.bytes)
+			w.end(true)
+		}
+	}
+	replies := &b.pools[Replies]
+	b.crowded.Store(replies.used > b.cfg.Queued || len(replies.waiters) > 0)
+}
+
+// furthest returns the index of the first waiter among those that hold the most. That one frees the most by finishing.
+func (p *pool) furthest(use Use) (index int) {
+	for i, w := range p.waiters {
+		if w.share.held[use] > p.waiters[index].share.held[use] {
+			index = i
+		}
+	}
+	return index
+}
+
+// end tells the client whether it has got its memory.
+func (w *waiter) end(granted bool) {
+	w.share.waiter = nil
+	w.share.Moved()
+	w.granted <- granted
+}
+
+// cancelWait ends the wait of a client, if it waits.
+func (b *Budget) cancelWait(s *Share) {
+	w := s.waiter
+	if w == nil {
+		return
+	}
+	for use := range b.pools {
+		p := &b.pools[use]
+		p.waiters = slices.DeleteFunc(p.waiters, func(other *waiter) bool { return other == w })
+	}
+	w.end(false)
+}
+
+// review is called when a client has waited for a while. It returns when to call it again.
+func (b *Budget) review(s *Share, use Use) time.Duration {
+	p, timeout := &b.pools[use], time.Duration(b.stallTimeout.Load())
+	if left := timeout - time.Since(p.servedAt); left > 0 || s.waiter == nil {
+		return max(left, timeout/8)
+	}
+	if !b.evictStalled(use, timeout) && use == Requests && !b.executesRequests() {
+		b.cancelWait(s)
+	}
+	b.serve()
+	return timeout / 2
+}
+
+// executesRequests reports whether large requests are being executed, so that their memory will be free.
+func (b *Budget) executesRequests() bool {
+	for s := range b.shares {
+		if s.held[Requests] > 0 && s.waiter == nil && s.isServed() {
+			return true
+		}
+	}
+	return len(b.pools[Copies].waiters) > 0
+}
+
+// evictStalled disconnects as many stalled clients as block the waiters of a use, and reports whether there were
+// any.
+func (b *Budget) evictStalled(use Use, timeout time.Duration) (evicted bool) {
+	p, now := &b.pools[use], time.Since(b.begun)
+	var stalled []*Share
+	for s := range b.shares {
+		if s.held[use] > 0 && s.disconnect != nil && s.waiter == nil && now-time.Duration(s.movedAt.Load()) >= timeout && !s.isServed() {
+			stalled = append(stalled, s)
+		}
+	}
+	slices.SortFunc(stalled, func(x, y *Share) int { return cmp.Compare(y.held[use], x.held[use]) })
+	wanted := int64(0)
+	for _, w := range p.waiters {
+		wanted += w.bytes
+	}
+	for _, s := range stalled {
+		if !b.fits(use, wanted) && (s == p.overdrawn || b.running(use) > b.cfg.Size/8) {
+			b.evict(s, ErrInTheWay)
+			evicted, p.servedAt = true, time.Now()
+		}
+	}
+	return evicted
+}
+
+// evictOverflow disconnects the clients with the most replies while these overflow the budget.
+func (b *Budget) evictOverflow() {
+	for b.regular(Replies) > max(b.cfg.Size, overflowBase)/4*3 && b.total() > b.cfg.Size {
+		var largest *Share
+		for s := range b.shares {
+			if s.disconnect != nil && (largest == nil || s.held[Replies] > largest.held[Replies]) {
+				largest = s
+			}
+		}
+		if largest == nil || largest.held[Replies] == 0 {
+			return
+		}
+		b.evict(largest, ErrLargest)
+	}
+}
+
+// evict disconnects a client. Its memory counts as free at once, so that no second client is disconnected for the
+// same shortage.
+func (b *Budget) evict(s *Share, reason error) {
+	go s.disconnect(reason, s.held[Requests]+s.held[Replies]) // the caller may hold locks of other clients
+	b.close(s)
+}
+
+// close releases all that a client holds.
+func (b *Budget) close(s *Share) {
+	b.cancelWait(s)
+	for use, n := range s.held {
+		if n > 0 {
+			b.add(s, Use(use), -n)
+		}
+	}
+	b.files -= s.files
+	s.files, s.closed = 0, true
+	delete(b.shares, s)
 }

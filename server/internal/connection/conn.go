@@ -1,9 +1,9 @@
 // Package connection is the socket of a client, with Redis's rules for what may come in and for how long
 // replies may wait. A Conn stands between the socket and redcon:
 //
-//	socket -> Conn.Read (input.go, scanner.go) -> redcon -> the session -> Conn.Send (output.go) -> socket
+//	socket -> Conn.Read (input.go, scanner.go) -> redcon -> the session -> Output.Send (output.go, backlog.go) -> socket
 //
-// It parses requests, but knows no commands.
+// The memory for all of that comes from the Budget of the node. The package parses requests, but knows no commands.
 package connection
 
 import (
@@ -14,32 +14,31 @@ import (
 	"time"
 )
 
-// Conn is the connection that redcon reads from. One goroutine, redcon's, reads and calls Send. Close,
-// Kill and the Push methods may be called by others.
+// lingerMax is how long a refused client may keep sending before it is cut off.
+const lingerMax = 5 * time.Second
+
+// Conn is the connection that redcon reads from. It connects an Input and an Output, and decides when the
+// connection ends. One goroutine, redcon's, reads and sends. Close and Kill may be called by others.
 type Conn struct {
 	net.Conn
-	output
-	input
+	In  Input
+	Out Output
 
-	limits    *Limits
+	parked    atomic.Bool // see Parking
 	phase     atomic.Int32
-	ending    atomic.Bool  // the next Read ends the connection
-	listening atomic.Bool  // the client waits for messages
-	received  atomic.Int64 // bytes
+	ending    atomic.Bool // the next Read ends the connection
+	listening atomic.Bool // the client waits for messages
 
 	// OnViolation is called with the text of each violation of the protocol.
 	OnViolation func(text string)
 	// BeforeWait is called when everything received has been executed and Read is about to wait for more.
-	// It may serve the client itself for a while. Nil does nothing.
+	// It may serve the client itself for a while. It may be nil.
 	BeforeWait func()
-	// Unauthenticated: the client has yet to log in. Its requests are handed on one at a time, since each
-	// may be the login, and have lower limits.
-	Unauthenticated bool
-	// ViolationReply replaces the errors about violations of the protocol; empty does not.
+	// ViolationReply replaces the errors about violations of the protocol, unless it is empty.
 	ViolationReply string
-	// Sentinel: the client has connected to a port for clients of Redis Sentinel.
+	// Sentinel is set if the client has connected to a port for clients of Redis Sentinel.
 	Sentinel bool
-	// Silent: the client wants no replies, so it gets no errors about the protocol either.
+	// Silent is set if the client wants no replies, so it gets no errors about the protocol either.
 	Silent bool
 }
 
@@ -56,6 +55,8 @@ type Limits struct {
 	Budget  *Budget
 	BulkMax atomic.Int64 // bytes of one argument: proto-max-bulk-len
 	Pushed  PushLimit
+	// OnDisconnect is told of each client that is disconnected for the bytes that it holds. It may be nil.
+	OnDisconnect func(client net.Addr, reason error, bytes int64)
 
 	writers writers
 }
@@ -64,19 +65,29 @@ type Limits struct {
 type Traffic struct {
 	In, Out       atomic.Int64 // bytes
 	Reads, Writes atomic.Int64
-	Stalled       atomic.Int64 // clients that were disconnected because they did not read what was sent to them
-
-	// QueuedMost is how many bytes may wait for all clients together, beyond a small share of each; 0: any number.
-	QueuedMost int64
-	queued     atomic.Int64
 }
 
 // New returns a connection that is in use, so that Close waits for its first Read.
 func New(conn net.Conn, l *Limits, t *Traffic) *Conn {
-	c := &Conn{Conn: conn, limits: l}
-	c.output.init(conn, t)
-	c.pushLimit, c.writers = &l.Pushed, &l.writers
+	c := &Conn{Conn: conn}
+	share := l.Budget.NewShare(c.Out.evict)
+	share.IsServed = c.isServed
+	c.Out = Output{conn: conn, traffic: t, share: share, limits: l, receiveAhead: c.In.source.receiveAhead,
+		stallTimeout: stalledMax, drained: make(chan struct{}, 1)}
+	c.Out.instant.Init(conn)
+	c.Out.secure, _ = conn.(*secureConn)
+	c.In = Input{share: share, limits: l,
+		source: source{conn: conn, raw: c.Socket(), share: share, traffic: t, writeFailed: c.Out.HasFailed}}
 	return c
+}
+
+// isServed reports whether the client is waiting for the node, and not the other way round: the node is executing
+// its requests, or has yet to read what it has sent, as after a pause of the process.
+func (c *Conn) isServed() bool {
+	if c.Executing() {
+		return !c.Out.AwaitsClient() && !c.parked.Load()
+	}
+	return knowsInput && c.Socket() != nil && !c.Ended() && c.In.source.clientSends()
 }
 
 // Read returns one or more whole requests, or a part of a long one.
@@ -97,16 +108,54 @@ func (c *Conn) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
+func (c *Conn) read(p []byte) (int, error) {
+	if c.In.expectsWait() {
+		c.In.release()
+		if c.BeforeWait != nil && !c.In.source.hasBacklog() {
+			c.BeforeWait()
+		}
+		if c.phase.Store(reading); c.ending.Load() {
+			return 0, net.ErrClosed
+		}
+	}
+	n, err := c.In.read(p)
+	if violation, ok := err.(protocolError); ok {
+		return 0, c.reject(string(violation), p)
+	}
+	return n, err
+}
+
+// reject answers a violation of the protocol and ends the connection. It reads on for a while without storing
+// anything: closing a socket that has unread bytes resets the connection, and the client would lose the
+// error.
+func (c *Conn) reject(violation string, scratch []byte) error {
+	c.OnViolation(violation)
+	text := "ERR Protocol error: " + violation
+	if c.ViolationReply != "" {
+		text = c.ViolationReply
+	}
+	if !c.Silent {
+		c.Out.Queue([]byte("-" + text + "\r\n"))
+	}
+	c.Out.halfClose()
+	_ = c.Conn.SetReadDeadline(time.Now().Add(lingerMax))
+	for {
+		if _, err := c.Conn.Read(scratch); err != nil {
+			return net.ErrClosed
+		}
+	}
+}
+
 // BeginExecuting has to be called when requests were read, before they are executed. It is false if Close came first:
 // their client would get no reply.
 func (c *Conn) BeginExecuting() bool { return c.phase.CompareAndSwap(reading, executing) }
 
-// EndExecuting says that the client has no requests under way. Read does so by itself.
+// EndExecuting says that the client has no requests in progress. Read does so by itself.
 func (c *Conn) EndExecuting() { c.phase.Store(reading) }
 
-// Write is for redcon, which has nothing to write: replies go through Send.
+// Write is for redcon, which has nothing to write: replies go through Output.Send.
 func (c *Conn) Write(b []byte) (int, error) {
-	c.Send(bytes.Clone(b))
+	c.Out.Queue(bytes.Clone(b))
 	return len(b), nil
 }
 
@@ -116,19 +165,20 @@ func (c *Conn) Close() error {
 	if !c.phase.CompareAndSwap(reading, ended) && c.phase.Load() == executing {
 		return nil // the next Read fails, and redcon closes again
 	}
-	return c.finish()
+	return c.Out.finish()
 }
 
 // Kill ends the connection at once.
 func (c *Conn) Kill() {
 	c.ending.Store(true)
-	_ = c.hangUp()
+	_ = c.Out.hangUp()
 }
 
 // Refuse sends a last reply to a client that will not be served.
 func (c *Conn) Refuse(reply []byte) {
-	c.Send(reply)
+	c.Out.Queue(reply)
 	c.phase.Store(ended)
+	c.Out.closeShare()
 }
 
 // EndAfterReply marks the connection as ending before its last reply is sent, so that a client that has the
@@ -144,25 +194,26 @@ func (c *Conn) Ended() bool { return c.phase.Load() == ended }
 // Executing reports whether the session has requests that it did not finish.
 func (c *Conn) Executing() bool { return c.phase.Load() == executing }
 
-// SetListening says whether the client waits for messages.
+// SetListening sets whether the client waits for messages.
 func (c *Conn) SetListening(on bool) { c.listening.Store(on) }
 
 // IsListening reports whether the client waits for messages.
 func (c *Conn) IsListening() bool { return c.listening.Load() }
 
-// Moved returns a number that changes when the client sends or takes something.
+// Moved returns a number that changes whenever the client sends or reads bytes.
 func (c *Conn) Moved() int64 {
-	_, queued := c.Queued()
-	return c.received.Load() - int64(queued)
+	_, queued := c.Out.Queued()
+	return c.In.source.received.Load() - int64(queued)
 }
 
 // Socket returns the socket below the connection; nil if there is none. Below TLS it carries records.
-func (c *Conn) Socket() syscall.RawConn { return c.instant.Raw }
+func (c *Conn) Socket() syscall.RawConn { return c.Out.instant.Raw }
 
 // IsTLS reports whether the client has connected by TLS.
 func (c *Conn) IsTLS() bool { return IsTLS(c.Conn) }
 
-// IsTLS reports whether the client of a connection has connected by TLS, be it to another node.
+// IsTLS reports whether the client of a connection has connected with TLS, to this node or to the node that relays
+// it.
 func IsTLS(conn net.Conn) bool {
 	if c, ok := conn.(interface{ IsTLS() bool }); ok {
 		return c.IsTLS()
@@ -172,19 +223,16 @@ func IsTLS(conn net.Conn) bool {
 }
 
 // CountRead adds bytes to the traffic that were read from Socket.
-func (c *Conn) CountRead(n int) {
-	c.received.Add(int64(n))
-	c.traffic.In.Add(int64(n))
-	c.traffic.Reads.Add(1)
+func (c *Conn) CountRead(n int) { c.In.source.count(n) }
+
+// Free releases all memory when nothing will be read any more.
+func (c *Conn) Free() {
+	c.In.free()
+	c.Out.closeShare()
 }
 
-// Free gives back all memory when nothing will be read any more.
-func (c *Conn) Free() {
-	c.release()
-	c.Executed()
-	c.limits.Budget.Give(c.charged)
-	c.charged = 0
-}
+// Share returns what the client holds of the budget.
+func (c *Conn) Share() *Share { return c.Out.share }
 
 // SetKeepAlive sets how often, in seconds, the system checks that the other end of a connection is there. 0
 // turns that off.

@@ -25,10 +25,10 @@ func (c *closingConn) Close() error {
 }
 
 // TestCloseAsRequestArrives: a request that is executed gets a reply. If the connection was closed before that, the
-// request must not be handed on.
+// request must not be delivered.
 func TestCloseAsRequestArrives(t *testing.T) {
 	socket := &closingConn{input: request("LPOP", "jobs")}
-	c := New(socket, &Limits{Budget: NewBudget(BudgetDefault)}, &Traffic{})
+	c := New(socket, &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}, &Traffic{})
 	socket.onRead = func() { _ = c.Close() }
 	n, err := c.Read(make([]byte, 4096))
 	if socket.closed && err == nil {

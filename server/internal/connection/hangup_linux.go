@@ -6,6 +6,9 @@ import "golang.org/x/sys/unix"
 // there is something left to read.
 func hungUp(fd uintptr) bool { return hasEvent(fd, unix.POLLRDHUP) }
 
+// knowsInput reports whether hasInput can tell.
+const knowsInput = true
+
 // hasInput reports whether a socket has something to read.
 func hasInput(fd uintptr) bool { return hasEvent(fd, unix.POLLIN) }
 

@@ -48,7 +48,7 @@ type parsed struct {
 func parse(t testing.TB, input []byte, sizes func() int, bulkMax int64) parsed {
 	t.Helper()
 	conn := &scriptConn{input: bytes.Clone(input), sizes: sizes}
-	l := &Limits{Budget: NewBudget(BudgetDefault)}
+	l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 	l.BulkMax.Store(bulkMax)
 	g := New(conn, l, &Traffic{})
 	var p parsed
@@ -57,7 +57,7 @@ func parse(t testing.TB, input []byte, sizes func() int, bulkMax int64) parsed {
 	for {
 		commands, err := reader.ReadCommands()
 		for _, c := range commands {
-			if long := g.TakeLong(c.Raw); long != nil {
+			if long := g.In.TakeLong(c.Raw); long != nil {
 				if long[0] != '*' {
 					c = redcon.Command{Args: [][]byte{long}}
 				} else if c, err = redcon.Parse(long); err != nil {
@@ -69,8 +69,8 @@ func parse(t testing.TB, input []byte, sizes func() int, bulkMax int64) parsed {
 			}
 			p.commands = append(p.commands, fmt.Sprintf("%q", c.Args))
 		}
-		if len(p.commands) > g.requests {
-			t.Fatalf("redcon has %d commands, the connection has handed on %d", len(p.commands), g.requests)
+		if len(p.commands) > g.In.requests {
+			t.Fatalf("redcon has %d commands, the connection has handed on %d", len(p.commands), g.In.requests)
 		}
 		if err == nil {
 			continue
@@ -78,10 +78,10 @@ func parse(t testing.TB, input []byte, sizes func() int, bulkMax int64) parsed {
 		if strings.HasPrefix(err.Error(), "Protocol error") {
 			t.Fatal("the connection passed on input that redcon rejects:", err)
 		}
-		if len(p.commands) != g.requests {
-			t.Fatalf("redcon has %d commands, the connection has handed on %d", len(p.commands), g.requests)
+		if len(p.commands) != g.In.requests {
+			t.Fatalf("redcon has %d commands, the connection has handed on %d", len(p.commands), g.In.requests)
 		}
-		g.release()
+		g.In.release()
 		return p
 	}
 }
@@ -159,7 +159,11 @@ var inputCases = []struct {
 func TestInputCommands(t *testing.T) {
 	for _, c := range inputCases {
 		t.Run(c.name, func(t *testing.T) {
-			for seed := range uint64(20) {
+			seeds := uint64(20)
+			if len(c.input) > 10_000 { // each run of a long input has many cuts already
+				seeds = 4
+			}
+			for seed := range seeds {
 				sizes := randomly(seed)
 				switch seed {
 				case 0:
@@ -196,7 +200,7 @@ func TestInputCommands(t *testing.T) {
 func TestInputGathersLongRequests(t *testing.T) {
 	words := make([]string, 100_000)
 	conn := &scriptConn{input: []byte(request(words...)), sizes: func() int { return 7 }}
-	l := &Limits{Budget: NewBudget(BudgetDefault)}
+	l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 	l.BulkMax.Store(testBulkMax)
 	input := New(conn, l, &Traffic{})
 	counter := &countingReader{r: input}
@@ -204,7 +208,7 @@ func TestInputGathersLongRequests(t *testing.T) {
 	if err != nil || len(commands) != 1 || counter.reads > 1 {
 		t.Fatalf("%d commands after %d reads, %v", len(commands), counter.reads, err)
 	}
-	long, err := redcon.Parse(input.TakeLong(commands[0].Raw))
+	long, err := redcon.Parse(input.In.TakeLong(commands[0].Raw))
 	if err != nil || len(long.Args) != len(words) {
 		t.Fatalf("%d words, %v", len(long.Args), err)
 	}
@@ -246,7 +250,7 @@ func BenchmarkInput(b *testing.B) {
 		{"get-1000", strings.Repeat(request("GET", "key:000000000001"), 1000)},
 	} {
 		b.Run(bench.name, func(b *testing.B) {
-			l := &Limits{Budget: NewBudget(BudgetDefault)}
+			l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 			l.BulkMax.Store(testBulkMax)
 			conn := &loopConn{input: []byte(bench.input)}
 			g := New(conn, l, &Traffic{})
@@ -288,7 +292,7 @@ func TestInputKeepsLongRequestsFromTheParser(t *testing.T) {
 		strings.Repeat(request("PING"), 3000) + request("SET", "k", big), // with others before it
 	} {
 		conn := &scriptConn{input: []byte(long + request("PING")), sizes: atOnce}
-		l := &Limits{Budget: NewBudget(BudgetDefault)}
+		l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 		l.BulkMax.Store(testBulkMax)
 		input := New(conn, l, &Traffic{})
 		lengths := &lengthReader{r: input}
@@ -301,17 +305,17 @@ func TestInputKeepsLongRequestsFromTheParser(t *testing.T) {
 		if lengths.longest > 2*parserBuffer {
 			t.Errorf("%.20q: the parser has a buffer of %d bytes", long, lengths.longest)
 		}
-		if len(input.long) != 1 {
-			t.Fatalf("%.20q: %d long requests, want 1", long, len(input.long))
+		if len(input.In.long) != 1 {
+			t.Fatalf("%.20q: %d long requests, want 1", long, len(input.In.long))
 		}
 	}
-	l := &Limits{Budget: NewBudget(BudgetDefault)}
+	l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 	l.BulkMax.Store(testBulkMax)
 	input := New(&scriptConn{input: []byte(request("SET", "k", big)), sizes: atOnce}, l, &Traffic{})
 	if _, err := input.Read(make([]byte, parserBuffer)); err != nil {
 		t.Fatal(err)
 	}
-	if room := cap(input.long[0]); room > len(big)+SmallBuffer {
+	if room := cap(input.In.long[0]); room > len(big)+SmallBuffer {
 		t.Errorf("a request with %d bytes takes %d", len(big), room)
 	}
 }
@@ -335,7 +339,7 @@ func BenchmarkParse(b *testing.B) {
 		{"set", request("SET", "key:000000000001", strings.Repeat("v", 64))},
 	} {
 		b.Run(bench.name, func(b *testing.B) {
-			l := &Limits{Budget: NewBudget(BudgetDefault)}
+			l := &Limits{Budget: NewBudget(BudgetConfig{Size: 1 << 30})}
 			l.BulkMax.Store(testBulkMax)
 			conn := &loopConn{input: []byte(strings.Repeat(bench.request, depth))}
 			reader := redcon.NewReader(New(conn, l, &Traffic{}))

@@ -14,18 +14,20 @@ import (
 )
 
 const (
-	// HandshakesMax is how many handshakes may be under way, and handshakeTimeout how long each may take.
+	// HandshakesMax is how many handshakes may be in progress, and handshakeTimeout how long each may take.
 	HandshakesMax    = 512
 	handshakeTimeout = 10 * time.Second
+	// TLSBytes is about what TLS adds to the memory of a connection.
+	TLSBytes = 32 << 10
 	// In each failuresInterval, failuresLogged failed handshakes are logged.
 	failuresInterval = 10 * time.Second
 	failuresLogged   = 3
 )
 
 // NewTLSListener returns a listener whose Accept returns connections that have completed a TLS handshake. It
-// ends with ctx.
-func NewTLSListener(ctx context.Context, ln net.Listener, cfg *tls.Config, log *zap.Logger) net.Listener {
-	l := &tlsListener{Listener: ln, ctx: ctx, cfg: cfg, gate: wire.NewGate(HandshakesMax), ready: make(chan accepted)}
+// ends with ctx. Until then they count in the budget.
+func NewTLSListener(ctx context.Context, ln net.Listener, cfg *tls.Config, budget *Budget, log *zap.Logger) net.Listener {
+	l := &tlsListener{Listener: ln, ctx: ctx, cfg: cfg, budget: budget, gate: wire.NewGate(HandshakesMax), ready: make(chan accepted)}
 	l.log = log.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(core, failuresInterval, failuresLogged, 0)
 	}))
@@ -34,12 +36,13 @@ func NewTLSListener(ctx context.Context, ln net.Listener, cfg *tls.Config, log *
 
 type tlsListener struct {
 	net.Listener
-	ctx   context.Context
-	cfg   *tls.Config
-	gate  *wire.Gate
-	log   *zap.Logger
-	once  sync.Once
-	ready chan accepted
+	ctx    context.Context
+	cfg    *tls.Config
+	budget *Budget
+	gate   *wire.Gate
+	log    *zap.Logger
+	once   sync.Once
+	ready  chan accepted
 }
 
 type accepted struct {
@@ -67,10 +70,17 @@ func (l *tlsListener) accept() {
 			l.deliver(accepted{err: err})
 			continue
 		}
+		share := l.budget.NewShare(nil)
+		if !share.Connect(Footprint{Bytes: TLSBytes, Files: 1, Reserved: true}) {
+			l.gate.CloseOldest() // it has most likely stalled, and the next attempt gets its place
+			_ = conn.Close()
+			continue
+		}
 		leave := l.gate.Enter(conn)
 		go func() {
 			c, err := l.handshake(conn)
 			leave()
+			share.Close()
 			if err == nil {
 				l.deliver(accepted{conn: c})
 				return

@@ -1,7 +1,6 @@
 package connection
 
 import (
-	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -12,25 +11,24 @@ import (
 
 const (
 	// QueuedMax is how many bytes of replies may wait for a client that does not read them.
-	QueuedMax = 256 << 20
-	// queuedShare is how many may wait for each client while all together have more than Traffic.QueuedMost.
-	queuedShare = 4 << 20
-	// stalledMax is how long a client may read nothing while that much waits for it. After that time commands do not wait
-	// for it either: what they hold would be held for ever.
+	QueuedMax   = 256 << 20
+	writePiece  = 64 << 10 // the size of one blocking write; a slow client must read this much to count as making progress
+	queuedPiece = 16 << 10 // the size of the pieces in which short replies are collected; the first piece is not charged
+
+	// pollInterval is how long a client may read nothing before the connection checks whether the client is sending.
+	pollInterval = 20 * time.Millisecond
+	// stuckMax is how long a client may read nothing while the backlog has no memory for what it sends. Such a client
+	// is deadlocked: one that reads and writes concurrently never pauses that long.
+	stuckMax = 2 * time.Second
+	// stalledMax is how long a client may read nothing otherwise. After that, commands no longer wait for the client,
+	// because they would hold their resources forever.
 	stalledMax = time.Minute
-	// lookEvery is how often awaitRoom looks whether the client sends something.
-	lookEvery   = 50 * time.Millisecond
-	writePiece  = 64 << 10 // bytes that one blocking write is asked to move: a slow client has to take that in stalledMax
-	queuedPiece = 16 << 10 // bytes that short replies are collected in
 )
 
-var errStalled = errors.New("client does not read its replies")
-
-// output is the writing side of a Conn. A client may send a long pipeline and only then read the replies. If
-// the server stopped reading because the client does not, both would wait for ever. So what the socket does
-// not take at once is queued, and written by a goroutine that lives until the queue is empty. Only the
-// goroutine of the session calls Send. Any goroutine may call Push, once EnablePush was called.
-type output struct {
+// Output is the writing side of a Conn. What the socket does not take at once is queued, and written by a goroutine that
+// lives until the queue is empty. Only the goroutine of the session calls Send, AwaitSent and Queue. Any goroutine may call
+// Push, once EnablePush was called.
+type Output struct {
 	// OnClose is called when this side closes the connection. It must not wait.
 	OnClose func()
 
@@ -38,148 +36,149 @@ type output struct {
 	instant wire.Instant // to the socket
 	secure  *secureConn  // conn, if it is one
 	traffic *Traffic
-	writers *writers // write the queue of a client that gets pushes; nil: a goroutine of its own does
+	share   *Share
+	limits  *Limits
+	// receiveAhead is called while the client reads nothing: see source.receiveAhead.
+	receiveAhead func(drained <-chan struct{}) bool
+	stallTimeout time.Duration // stalledMax, unless a test overrides it
 
-	writing   atomic.Bool // something writes the queue; changes under mu
+	awaited   atomic.Bool // see AwaitsClient
+	evicted   atomic.Bool
+	writing   atomic.Bool // a goroutine is writing the queue; changes under mu
 	mu        sync.Mutex
-	queueOnly bool          // everything goes through the queue, so that pushes do not cut replies in two
-	holding   bool          // replies are being made, and pushes have to wait for their end
-	cut       bool          // a part of them was sent
-	held      []byte        // pushes that came meanwhile
-	queue     [][]byte      // to be written
-	written   int           // bytes of the first piece of queue
-	queued    int           // bytes of queue that are not written
-	room      chan struct{} // signalled when queued becomes less
-	patience  time.Duration // stalledMax
-	stalled   bool          // the client has taken nothing for that long
-	pushLimit *PushLimit    // for queued when something is pushed; nil: none
-	overSince time.Time     // since when queued exceeds the soft limit
+	queueOnly bool // everything goes through the queue, so that pushes do not cut replies in two
+	held      heldPushes
+	queue     sendQueue
+	charged   int           // the memory of queue and held that is charged to the budget
+	drained   chan struct{} // signalled when the queue shrinks
+	stalled   bool          // the client has read nothing for stalledMax
+	overSince time.Time     // since when the queue exceeds the soft limit
 	closing   bool          // close the connection when the queue is empty
+	freed     bool          // the session has ended: close the share when the queue is empty
 	failed    error
 }
 
-func (o *output) init(conn net.Conn, t *Traffic) {
-	o.conn, o.traffic = conn, t
-	o.room, o.patience = make(chan struct{}, 1), stalledMax
-	o.instant.Init(conn)
-	o.secure, _ = conn.(*secureConn)
+// Send writes replies. It blocks only while the queue exceeds its limit or the budget. If kept is true, the
+// connection owns b, and the caller must not use it again. Write errors surface in Conn.Read.
+func (o *Output) Send(b []byte) (kept bool) {
+	kept, queued := o.Queue(b)
+	if queued > queuedPiece {
+		o.AwaitSent(QueuedMax)
+	}
+	return kept
 }
 
-// Send writes replies. It waits for the client only while too much is queued. When kept is true it holds on
-// to b, and the caller must not use it again. Errors show when the connection is read.
-func (o *output) Send(b []byte) (kept bool) {
+// AwaitSent waits until at most the given bytes are queued and the budget has memory for them, and reports whether
+// the client is still connected. Once the client counts as stalled, only the condition on the budget applies.
+func (o *Output) AwaitSent(bytes int) bool {
+	var poll *time.Timer
+	for moved := time.Now(); ; {
+		o.mu.Lock()
+		failed, full := o.failed != nil, o.isFull()
+		waits := !failed && (full || o.queue.bytes > bytes && !o.stalled)
+		o.mu.Unlock()
+		if o.awaited.Store(waits); !waits {
+			return !failed
+		}
+		if poll == nil {
+			poll = time.NewTimer(pollInterval)
+			defer poll.Stop()
+		}
+		idle := time.Since(moved)
+		poll.Reset(min(max(idle/4, pollInterval), stuckMax/8)) // thousands of clients may wait for long
+		select {
+		case <-o.drained:
+			moved = time.Now()
+		case <-poll.C:
+			o.checkStalled(idle, full)
+		}
+	}
+}
+
+// AwaitsClient reports whether the session is waiting for the client to read replies.
+func (o *Output) AwaitsClient() bool { return o.awaited.Load() }
+
+// checkStalled handles a client that has read nothing for the given time.
+func (o *Output) checkStalled(idle time.Duration, full bool) {
+	stuck := !o.receiveAhead(o.drained)
+	switch {
+	case len(o.drained) > 0: // it has begun to read meanwhile
+	case stuck && idle >= stuckMax:
+		o.Disconnect(ErrStuck)
+	case full && idle >= o.stallTimeout:
+		o.Disconnect(ErrStalled)
+	case idle >= o.stallTimeout:
+		o.mu.Lock()
+		o.stalled = true
+		o.mu.Unlock()
+	}
+}
+
+// Queue is Send without waiting. It also returns how many bytes are queued, unless b is empty.
+func (o *Output) Queue(b []byte) (kept bool, queued int) {
 	if len(b) == 0 {
-		return false
+		return false, 0
 	}
 	o.mu.Lock()
 	written := 0
-	if o.sendsAtOnce() {
+	if !o.queueOnly && !o.writing.Load() { // the reply may bypass the queue
 		written = o.try(b)
 	}
-	return o.EndSend(b, written)
-}
-
-// sendsAtOnce says whether replies may bypass the queue. It needs mu.
-func (o *output) sendsAtOnce() bool { return !o.queueOnly && !o.writing.Load() }
-
-// BeginSend and EndSend are Send for a caller that writes to the socket itself. If BeginSend returns false, it has to use
-// Send. Otherwise nobody else can use the output until EndSend, so the caller must not wait in between.
-func (o *output) BeginSend() bool {
-	o.mu.Lock()
-	if o.sendsAtOnce() && o.secure == nil {
-		return true
-	}
-	o.mu.Unlock()
-	return false
-}
-
-// EndSend queues what the socket has not taken of b.
-func (o *output) EndSend(b []byte, written int) (kept bool) {
 	defer o.mu.Unlock()
 	o.traffic.Out.Add(int64(len(b)))
 	o.traffic.Writes.Add(1)
-	o.cut = o.holding
-	return written < len(b) && o.enqueue(b[written:])
+	o.held.partial = o.held.active
+	kept = written < len(b) && o.enqueue(b, written)
+	return kept, o.queue.bytes
 }
 
-// try writes as much as the socket takes at once. It needs mu.
-func (o *output) try(b []byte) int {
+// try writes as much as the socket takes at once. o.mu is held.
+func (o *Output) try(b []byte) int {
 	if o.secure == nil {
 		return o.instant.Write(b)
 	}
 	n, left := o.secure.try(b)
 	if left {
-		o.added(0)
+		o.added()
 	}
 	return n
 }
 
-// enqueue queues b, and waits while the queue is too long. It needs mu.
-func (o *output) enqueue(b []byte) (kept bool) {
+// enqueue queues b, except for its first written bytes. o.mu is held.
+func (o *Output) enqueue(b []byte, written int) (kept bool) {
 	if o.failed != nil {
 		return false
 	}
-	if kept = len(b) >= queuedPiece/2; kept {
-		o.queue = append(o.queue, b)
-	} else {
-		o.enqueueCopy(b)
-	}
-	o.added(len(b))
-	o.waitUntil(QueuedMax)
+	kept = o.queue.add(b, written)
+	o.added()
 	return kept
 }
 
-// waitUntil waits until at most this number of bytes is queued, or the client is gone. It needs mu, and
-// releases it meanwhile. Unless the queue is full, it does not wait for a client that is sending, since that may read only when it
-// has sent everything, or for one that has stalled.
-func (o *output) waitUntil(bytes int) {
-	for o.failed == nil && (o.isFull() || o.queued > bytes && !o.stalled && !o.clientSends()) {
-		full := o.isFull()
-		o.mu.Unlock()
-		o.awaitRoom(full)
-		o.mu.Lock()
+// isFull reports whether nothing more should be queued. o.mu is held.
+func (o *Output) isFull() bool {
+	return o.queue.bytes > QueuedMax || o.queue.bytes > queuedPiece && !o.share.MayQueue()
+}
+
+// settle adjusts the charge to the memory that the queue and the held pushes take now. o.mu is held.
+func (o *Output) settle() {
+	due := max(o.queue.capacity+cap(o.held.bytes)-queuedPiece, 0)
+	if due < o.charged {
+		o.share.Give(Replies, int64(o.charged-due))
+	} else if due > o.charged && !o.share.Force(Replies, int64(due-o.charged)) {
+		o.drop(net.ErrClosed) // the budget disconnects the client
+		return
 	}
+	o.charged = due
 }
 
-// isFull says whether nothing more may be queued. It needs mu.
-func (o *output) isFull() bool {
-	most := o.traffic.QueuedMost
-	return o.queued > QueuedMax || o.queued > queuedShare && most > 0 && o.traffic.queued.Load() > most
-}
-
-// clientSends reports whether the client has sent something that was not read yet and may send more, as far as the system
-// tells. One that has ended its side is free to read.
-func (o *output) clientSends() (sends bool) {
-	if o.instant.Raw == nil || o.instant.Raw.Control(func(fd uintptr) { sends = hasInput(fd) && !hungUp(fd) }) != nil {
-		return true
-	}
-	return sends
-}
-
-// AwaitSent waits until at most this number of bytes is queued for the client, and reports whether the client
-// is still there. See waitUntil for the exception.
-func (o *output) AwaitSent(bytes int) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.waitUntil(bytes)
-	return o.failed == nil
-}
-
-// count changes the number of queued bytes. It needs mu.
-func (o *output) count(n int) {
-	o.queued += n
-	o.traffic.queued.Add(int64(n))
-}
-
-// added notes that bytes were queued, and has them written.
-func (o *output) added(n int) {
-	o.count(n)
-	if o.writing.Load() {
+// added charges newly queued bytes, and starts a writer if there is none. o.mu is held.
+func (o *Output) added() {
+	if o.settle(); o.writing.Load() {
 		return
 	}
 	o.writing.Store(true)
-	if o.queueOnly && o.secure == nil && o.instant.Raw != nil && o.writers != nil {
-		o.writers.add(o)
+	if o.queueOnly && o.secure == nil && o.instant.Raw != nil {
+		o.limits.writers.add(o)
 	} else {
 		go o.drain()
 	}
@@ -187,134 +186,72 @@ func (o *output) added(n int) {
 
 // EnablePush has to be called before Push. Afterwards the session does not write to the socket itself any
 // more.
-func (o *output) EnablePush() {
+func (o *Output) EnablePush() {
 	o.mu.Lock()
 	o.queueOnly = true
 	o.mu.Unlock()
 }
 
 // HoldPushes keeps back what is pushed until ReleasePushes, because what is sent next is a part of a reply.
-func (o *output) HoldPushes() {
+func (o *Output) HoldPushes() {
 	o.mu.Lock()
-	o.holding = true
+	o.held.active = true
 	o.mu.Unlock()
 }
 
 // ReleasePushes is called when the reply was sent to its end.
-func (o *output) ReleasePushes() {
+func (o *Output) ReleasePushes() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.holding = false
+	o.held.active = false
 	o.pass()
 }
 
 // PassPushes is called between two replies. It sends what was held back so far, and holds back what follows.
-func (o *output) PassPushes() {
+func (o *Output) PassPushes() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.pass()
 }
 
-func (o *output) pass() {
-	o.cut = false
-	if len(o.held) > 0 && o.failed == nil {
-		o.enqueueCopy(o.held)
-		o.added(len(o.held))
+func (o *Output) pass() {
+	if held := o.held.take(); held != nil {
+		o.enqueue(held, 0)
 	}
-	o.held = nil
 }
 
 // Push queues a copy of a message, and never waits. A client that does not keep up is disconnected.
-func (o *output) Push(b []byte) { o.push(b, 0, false) }
+func (o *Output) Push(b []byte) { o.push(b, 0, false) }
 
 // PushReply is Push for a reply of the session itself. It is not held back.
-func (o *output) PushReply(b []byte) { o.push(b, 0, true) }
+func (o *Output) PushReply(b []byte) { o.push(b, 0, true) }
 
-// PushWithin is Push with a limit for what may be queued, in bytes, instead of Limits.Pushed. It is for what may not be
-// late: HoldPushes holds it back only once a part of a reply was sent.
-func (o *output) PushWithin(b []byte, limit int) { o.push(b, limit, false) }
+// PushWithin is Push with its own limit on the queued bytes, instead of Limits.Pushed. It is for messages that must
+// not be late, so HoldPushes delays them only once a part of a reply has been sent.
+func (o *Output) PushWithin(b []byte, limit int) { o.push(b, limit, false) }
 
-func (o *output) push(b []byte, limit int, isReply bool) {
+func (o *Output) push(b []byte, limit int, isReply bool) {
 	o.traffic.Out.Add(int64(len(b)))
 	o.mu.Lock()
-	waiting := o.queued + len(o.held) + len(b)
-	behind := limit > 0 && waiting > limit ||
-		limit == 0 && o.pushLimit != nil && o.pushLimit.exceeded(waiting, &o.overSince)
+	waiting := o.queue.bytes + len(o.held.bytes) + len(b)
+	behind := o.failed == nil && (limit > 0 && waiting > limit || limit == 0 && o.limits.Pushed.exceeded(waiting, &o.overSince))
 	switch {
 	case o.failed != nil || behind:
-	case o.holding && !isReply && (limit == 0 || o.cut):
-		o.held = append(o.held, b...)
+	case !isReply && o.held.applies(limit > 0):
+		o.held.bytes = append(o.held.bytes, b...)
+		o.settle()
 	default:
-		o.enqueueCopy(b)
-		o.added(len(b))
+		o.queue.addCopy(b)
+		o.added()
 	}
 	o.mu.Unlock()
 	if behind {
-		o.traffic.Stalled.Add(1)
-		o.Fail(errStalled)
-	}
-}
-
-// enqueueCopy copies b, so that a short reply does not hold on to a large buffer.
-func (o *output) enqueueCopy(b []byte) {
-	last := len(o.queue) - 1
-	if last < 0 || cap(o.queue[last])-len(o.queue[last]) < len(b) {
-		o.queue = append(o.queue, newPiece(len(b)))
-		last++
-	}
-	o.queue[last] = append(o.queue[last], b...)
-}
-
-// pieces are buffers of queuedPiece bytes. Most clients take a message at once, and need one only for a
-// moment.
-var pieces = sync.Pool{New: func() any { return new([queuedPiece]byte) }}
-
-func newPiece(size int) []byte {
-	if size > queuedPiece {
-		return make([]byte, 0, size)
-	}
-	return pieces.Get().(*[queuedPiece]byte)[:0]
-}
-
-func giveBackPiece(b []byte) {
-	if cap(b) == queuedPiece {
-		pieces.Put((*[queuedPiece]byte)(b[:queuedPiece]))
-	}
-}
-
-// awaitRoom waits until the client has taken something. If it does not, it has stalled, and one whose queue is full
-// is given up. It also returns when the queue was full and others have made room, or was not and the client sends something.
-func (o *output) awaitRoom(wasFull bool) {
-	timer, look := time.NewTimer(o.patience), time.NewTicker(lookEvery)
-	defer timer.Stop()
-	defer look.Stop()
-	for {
-		select {
-		case <-o.room:
-			return
-		case <-look.C:
-			o.mu.Lock()
-			full := o.isFull()
-			o.mu.Unlock()
-			if !full && (wasFull || o.clientSends()) {
-				return
-			}
-		case <-timer.C:
-			o.mu.Lock()
-			o.stalled = true
-			full := o.isFull()
-			o.mu.Unlock()
-			if full {
-				o.traffic.Stalled.Add(1)
-				o.Fail(errStalled)
-			}
-			return
-		}
+		o.Disconnect(ErrBehind)
 	}
 }
 
 // drain writes the queue until it is empty.
-func (o *output) drain() {
+func (o *Output) drain() {
 	for {
 		piece, ok := o.nextPiece()
 		if !ok {
@@ -336,85 +273,114 @@ func (o *output) drain() {
 
 // nextPiece returns what is to be written next. A nil piece stands for records of TLS that have yet to be
 // flushed. When there is nothing, ok is false, and the caller has to stop writing.
-func (o *output) nextPiece() (piece []byte, ok bool) {
+func (o *Output) nextPiece() (piece []byte, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.queue) == 0 && o.secure != nil && o.secure.socket.pending() {
+	if len(o.queue.pieces) == 0 && o.secure != nil && o.secure.socket.pending() {
 		return nil, true
 	}
-	if len(o.queue) == 0 {
+	if len(o.queue.pieces) == 0 {
 		o.writing.Store(false)
 		if o.closing {
 			_ = o.hangUp()
 		}
+		if o.freed {
+			o.share.Close()
+		}
 		return nil, false
 	}
-	piece = o.queue[0][o.written:]
+	piece = o.queue.front()
 	return piece[:min(len(piece), writePiece)], true
 }
 
-func (o *output) wrote(n int) {
+func (o *Output) wrote(n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.failed != nil {
 		return
 	}
-	o.count(-n)
+	freed := o.queue.advance(n)
+	if n > 0 && o.charged > 0 {
+		o.share.Moved()
+	}
 	o.stalled = o.stalled && n == 0
 	if !o.overSince.IsZero() {
-		o.pushLimit.exceeded(o.queued, &o.overSince)
+		o.limits.Pushed.exceeded(o.queue.bytes, &o.overSince)
 	}
-	if o.written += n; o.written == len(o.queue[0]) {
-		giveBackPiece(o.queue[0])
-		o.queue[0], o.written = nil, 0
-		if len(o.queue) == 1 {
-			o.queue = o.queue[:0]
-		} else {
-			o.queue = o.queue[1:]
-		}
+	if freed {
+		o.settle()
 	}
-	o.signalRoom()
+	signal(o.drained)
 }
 
-func (o *output) signalRoom() {
+// signal sends on a buffered channel, unless a signal is pending.
+func signal(c chan<- struct{}) {
 	select {
-	case o.room <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
 
 // Fail gives up on the client: it drops the queue and closes the connection.
-func (o *output) Fail(err error) {
+func (o *Output) Fail(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.drop(err)
+	_ = o.hangUp()
+}
+
+// drop forgets what waits for the client. o.mu is held.
+func (o *Output) drop(err error) {
 	if o.failed == nil {
 		o.failed = err
 	}
-	o.count(-o.queued)
-	o.queue, o.written = nil, 0
-	_ = o.hangUp()
-	o.signalRoom()
+	o.share.Give(Replies, int64(o.charged))
+	o.queue, o.held.bytes, o.charged = sendQueue{}, nil, 0
+	signal(o.drained)
 }
 
-// HasFailed reports whether the client did not take what was sent to it.
-func (o *output) HasFailed() bool {
+// Disconnect disconnects a client that does not read its output fast enough.
+func (o *Output) Disconnect(reason error) {
+	_, queued := o.Queued()
+	o.evict(reason, int64(queued))
+}
+
+// evict disconnects a client that holds the given bytes, and reports that to Limits.OnDisconnect.
+func (o *Output) evict(reason error, bytes int64) {
+	if report := o.limits.OnDisconnect; report != nil && !o.evicted.Swap(true) {
+		report(o.conn.RemoteAddr(), reason, bytes)
+	}
+	o.Fail(reason)
+}
+
+// closeShare closes the share once the queue is empty.
+func (o *Output) closeShare() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.freed = true; !o.writing.Load() {
+		o.share.Close()
+	}
+}
+
+// HasFailed reports whether writing has failed, or the client was disconnected for not reading.
+func (o *Output) HasFailed() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.failed != nil
 }
 
 // Queued returns how many pieces and bytes wait for the client.
-func (o *output) Queued() (pieces, bytes int) {
+func (o *Output) Queued() (pieces, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.queue), o.queued
+	return len(o.queue.pieces), o.queue.bytes
 }
 
-// IsWriting reports whether the client has yet to take something.
-func (o *output) IsWriting() bool { return o.writing.Load() }
+// IsWriting reports whether output is still queued for the client.
+func (o *Output) IsWriting() bool { return o.writing.Load() }
 
-// finish closes the connection once the client has what was sent to it, or has had time for it.
-func (o *output) finish() error {
+// finish closes the connection once the queue is written, or after lingerMax.
+func (o *Output) finish() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.writing.Load() {
@@ -425,8 +391,9 @@ func (o *output) finish() error {
 }
 
 // hangUp closes the connection at once.
-func (o *output) hangUp() error {
+func (o *Output) hangUp() error {
 	err := o.conn.Close()
+	o.share.Interrupt()
 	if o.OnClose != nil {
 		o.OnClose()
 	}
@@ -434,7 +401,7 @@ func (o *output) hangUp() error {
 }
 
 // halfClose tells the client that nothing more comes, unless something is still queued.
-func (o *output) halfClose() {
+func (o *Output) halfClose() {
 	if c, ok := o.conn.(interface{ CloseWrite() error }); ok && !o.writing.Load() {
 		_ = c.CloseWrite()
 	}

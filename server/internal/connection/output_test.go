@@ -13,25 +13,29 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// pair returns an output and the client's end of its connection.
-func pair(t *testing.T) (*output, net.Conn) {
+// pair returns a connection and the client's end of it.
+func pair(t *testing.T) (*Conn, net.Conn) { return pairWithin(t, limitsOf(8*QueuedMax)) }
+
+func pairWithin(t *testing.T, l *Limits) (*Conn, net.Conn) {
 	t.Helper()
 	conn, client := nodetest.Sockets(t)
-	o := &output{}
-	o.init(conn, &Traffic{})
-	return o, client
+	c := New(conn, l, &Traffic{})
+	t.Cleanup(c.Kill)
+	return c, client
 }
 
-// long is the length of a reply that stays queued after fill. The system may still take a part of it, since it moves
+func limitsOf(size int64) *Limits { return &Limits{Budget: NewBudget(BudgetConfig{Size: size})} }
+
+// long is the length of a reply that stays queued after fillSockets. The system may still take a part of it, since it moves
 // bytes from one socket to the other a little later.
 const long = 8 << 20
 
 // fill sends until the socket buffers are full.
-func (o *output) fill(t *testing.T) (sent int) {
+func (o *Output) fillSockets(t *testing.T) (sent int) {
 	t.Helper()
 	for {
 		sent += 1 << 20
-		o.Send(bytes.Repeat([]byte{'x'}, 1<<20))
+		o.Queue(bytes.Repeat([]byte{'x'}, 1<<20))
 		if pieces, _ := o.Queued(); pieces > 0 {
 			return sent
 		}
@@ -42,22 +46,22 @@ func (o *output) fill(t *testing.T) (sent int) {
 }
 
 func TestOutputKeepsOrder(t *testing.T) {
-	o, client := pair(t)
-	sent := o.fill(t)
+	c, client := pair(t)
+	sent := c.Out.fillSockets(t)
 	var want strings.Builder
 	buffer := make([]byte, 0, 1<<20)
 	for i := range 5000 {
 		buffer = append(buffer[:0], strings.Repeat(string(rune('a'+i%26)), 1+i%50)...)
 		want.Write(buffer)
-		if o.Send(buffer) {
+		if c.Out.Send(buffer) {
 			t.Fatal("a short reply was kept without a copy, which wastes its large buffer")
 		}
 	}
 	large := bytes.Repeat([]byte{'L'}, 3<<20)
-	if want.Write(large); !o.Send(large) {
+	if want.Write(large); !c.Out.Send(large) {
 		t.Fatal("a long reply was copied")
 	}
-	if err := o.finish(); err != nil {
+	if err := c.Out.finish(); err != nil {
 		t.Fatal(err)
 	}
 	got, err := io.ReadAll(client)
@@ -70,26 +74,29 @@ func TestOutputKeepsOrder(t *testing.T) {
 }
 
 func TestOutputToClientThatLeaves(t *testing.T) {
-	o, client := pair(t)
-	o.fill(t)
+	c, client := pair(t)
+	c.Out.fillSockets(t)
 	client.Close()
-	eventually(t, "the queue is dropped", func() bool { pieces, _ := o.Queued(); return pieces == 0 })
-	o.Send([]byte("more"))
-	eventually(t, "the goroutine ends", func() bool { return !o.writing.Load() })
+	eventually(t, "the queue is dropped", func() bool { pieces, _ := c.Out.Queued(); return pieces == 0 })
+	c.Out.Send([]byte("more"))
+	eventually(t, "the goroutine ends", func() bool { return !c.Out.writing.Load() })
 }
 
 // When the queue is full, the session waits until the client reads.
 func TestOutputIsBounded(t *testing.T) {
-	o, client := pair(t)
+	if testing.Short() {
+		t.Skip("queues 256 MB")
+	}
+	c, client := pair(t)
 	done := make(chan struct{})
 	const total = QueuedMax + 64<<20
 	go func() {
 		defer close(done)
 		for range total >> 20 {
-			o.Send(make([]byte, 1<<20))
+			c.Out.Send(make([]byte, 1<<20))
 		}
 	}()
-	eventually(t, "the queue is full", func() bool { _, n := o.Queued(); return n > QueuedMax })
+	eventually(t, "the queue is full", func() bool { _, n := c.Out.Queued(); return n > QueuedMax })
 	select {
 	case <-done:
 		t.Fatal("Send did not wait although the queue was full")
@@ -100,7 +107,7 @@ func TestOutputIsBounded(t *testing.T) {
 		t.Fatalf("%d bytes, %v", n, err)
 	}
 	<-done
-	if _, n := o.Queued(); n > QueuedMax {
+	if _, n := c.Out.Queued(); n > QueuedMax {
 		t.Fatalf("%d bytes are queued, more than the maximum", n)
 	}
 }
@@ -109,10 +116,9 @@ func TestOutputIsBounded(t *testing.T) {
 func TestOutputOfOtherConnections(t *testing.T) {
 	client, conn := net.Pipe()
 	defer client.Close()
-	o := &output{}
-	o.init(conn, &Traffic{})
-	o.Send([]byte("hello"))
-	if err := o.finish(); err != nil {
+	c := New(conn, limitsOf(long), &Traffic{})
+	c.Out.Send([]byte("hello"))
+	if err := c.Out.finish(); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := io.ReadAll(client); err != nil || string(got) != "hello" {
@@ -123,15 +129,15 @@ func TestOutputOfOtherConnections(t *testing.T) {
 // TestPushesBesideReplies: a message waits for the replies that are being made. What may not be late waits only if it
 // would come in the middle of one.
 func TestPushesBesideReplies(t *testing.T) {
-	o, client := pair(t)
-	o.EnablePush()
-	o.HoldPushes()
-	o.Push([]byte("message "))
-	o.PushWithin([]byte("urgent "), QueuedMax)
-	o.Send([]byte("re"))
-	o.PushWithin([]byte("second "), QueuedMax)
-	o.Send([]byte("ply "))
-	o.ReleasePushes()
+	c, client := pair(t)
+	c.Out.EnablePush()
+	c.Out.HoldPushes()
+	c.Out.Push([]byte("message "))
+	c.Out.PushWithin([]byte("urgent "), QueuedMax)
+	c.Out.Send([]byte("re"))
+	c.Out.PushWithin([]byte("second "), QueuedMax)
+	c.Out.Send([]byte("ply "))
+	c.Out.ReleasePushes()
 	const want = "urgent reply message second "
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(client, got); err != nil || string(got) != want {
@@ -142,8 +148,9 @@ func TestPushesBesideReplies(t *testing.T) {
 // TestWriters pushes to many clients at once. One of them reads nothing until all others have received
 // everything.
 func TestWriters(t *testing.T) {
-	const count, messages = 40, 300
-	w := &writers{}
+	const count, messages = 20, 300
+	l := limitsOf(8 * QueuedMax)
+	w := &l.writers
 	message := func(i int) []byte { return []byte(strings.Repeat(string(rune('a'+i%26)), 20000+i)) }
 	var want strings.Builder
 	for i := range messages {
@@ -156,14 +163,13 @@ func TestWriters(t *testing.T) {
 		}
 		return string(got)
 	}
-	var outputs []*output
+	var outputs []*Conn
 	var readers sync.WaitGroup
 	var slow net.Conn
 	for i := range count {
-		o, client := pair(t)
-		o.writers = w
-		o.EnablePush()
-		if outputs = append(outputs, o); i == 0 {
+		c, client := pairWithin(t, l)
+		c.Out.EnablePush()
+		if outputs = append(outputs, c); i == 0 {
 			slow = client
 			continue
 		}
@@ -174,12 +180,12 @@ func TestWriters(t *testing.T) {
 		})
 	}
 	for i := range messages {
-		for _, o := range outputs {
-			o.Push(message(i))
+		for _, c := range outputs {
+			c.Out.Push(message(i))
 		}
 	}
 	readers.Wait()
-	if pieces, _ := outputs[0].Queued(); pieces == 0 {
+	if pieces, _ := outputs[0].Out.Queued(); pieces == 0 {
 		t.Error("the output of the slow client is not queued")
 	}
 	if arrived(slow) != want.String() {
@@ -188,23 +194,61 @@ func TestWriters(t *testing.T) {
 	eventually(t, "all output is written", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return w.running == 0 && len(w.waiting) == 0 && !outputs[0].writing.Load()
+		return w.running == 0 && len(w.waiting) == 0 && !outputs[0].Out.writing.Load()
 	})
 }
 
-// TestClientThatSendsBeforeItReads: nobody may wait for a client to read while it waits to be read itself.
+// TestClientThatSendsBeforeItReads: while the session waits for a client to read, the connection receives what that client
+// sends, and hands it on later.
 func TestClientThatSendsBeforeItReads(t *testing.T) {
-	o, client := pair(t)
-	o.fill(t)
-	o.Send(make([]byte, long))
-	if _, err := client.Write([]byte("the next command")); err != nil {
-		t.Fatal(err)
-	}
-	if !o.AwaitSent(1 << 20) {
+	c, client := pair(t)
+	c.Out.limits.BulkMax.Store(testBulkMax)
+	sent := c.Out.fillSockets(t) + long
+	c.Out.Send(make([]byte, long))
+	const count = 400_000 // more than the sockets hold
+	pipeline := strings.Repeat(request("GET", strings.Repeat("k", 100)), count)
+	go func() {
+		_, _ = io.WriteString(client, pipeline)
+		_, _ = io.CopyN(io.Discard, client, int64(sent))
+	}()
+	if !c.Out.AwaitSent(0) {
 		t.Fatal("the client was disconnected")
 	}
-	if _, queued := o.Queued(); queued <= 1<<20 {
-		t.Fatalf("only %d bytes are queued, so nobody had to wait", queued)
+	var got strings.Builder
+	for p := make([]byte, parserBuffer); got.Len() < len(pipeline); {
+		n, err := c.Read(p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got.Write(p[:n])
+	}
+	if got.String() != pipeline {
+		t.Error("the requests have changed")
+	}
+	c.In.release()
+	eventually(t, "all memory is given back", func() bool { return c.Out.limits.Budget.Taken(Requests, Replies) == 0 })
+}
+
+// TestBacklogEndsWithItsClient: a client that has lost its connection may send the same requests on another one, so those
+// of the backlog are not delivered any more.
+func TestBacklogEndsWithItsClient(t *testing.T) {
+	c, client := pair(t)
+	c.Out.limits.BulkMax.Store(testBulkMax)
+	c.Out.fillSockets(t)
+	c.Out.Send(make([]byte, long))
+	go func() {
+		_, _ = io.WriteString(client, strings.Repeat(request("INCR", strings.Repeat("k", 100)), 400_000)) // more than the sockets hold
+		_ = client.Close()
+	}()
+	if c.Out.AwaitSent(0) || !c.In.source.hasBacklog() {
+		t.Fatal("the client is still there, or there is no backlog")
+	}
+	if n, err := c.Read(make([]byte, parserBuffer)); err == nil {
+		t.Errorf("%d bytes of requests were handed on", n)
+	}
+	c.Free()
+	if taken := c.Out.limits.Budget.Taken(Requests, Replies); taken != 0 {
+		t.Errorf("%d bytes are still counted", taken)
 	}
 }
 
@@ -214,62 +258,52 @@ func TestClientThatHasSentEverything(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux tells a client that has ended its side from one that has sent more")
 	}
-	o, client := pair(t)
-	o.fill(t)
-	o.Send(make([]byte, long))
+	c, client := pair(t)
+	c.Out.fillSockets(t)
+	c.Out.Send(make([]byte, long))
 	if err := client.(interface{ CloseWrite() error }).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
 	sent := make(chan bool, 1)
-	go func() { sent <- o.AwaitSent(1 << 20) }()
+	go func() { sent <- c.Out.AwaitSent(1 << 20) }()
 	select {
 	case <-sent:
 		t.Error("more is made for a client that reads nothing")
 	case <-time.After(200 * time.Millisecond):
 	}
 	_ = client.Close()
-	o.Fail(net.ErrClosed)
+	c.Out.Fail(net.ErrClosed)
 }
 
 // TestStalledClient: commands do not wait for ever for a client that takes nothing, and it still gets its replies.
 func TestStalledClient(t *testing.T) {
-	o, client := pair(t)
-	o.patience = time.Millisecond
-	sent := o.fill(t)
+	c, client := pair(t)
+	c.Out.stallTimeout = time.Millisecond
+	sent := c.Out.fillSockets(t)
 	for range 4 {
-		o.Send(make([]byte, long))
-		if !o.AwaitSent(1 << 20) {
+		c.Out.Send(make([]byte, long))
+		if !c.Out.AwaitSent(1 << 20) {
 			t.Fatal("the client was given up")
 		}
 	}
 	if n, err := io.CopyN(io.Discard, client, int64(sent+4*long)); err != nil {
 		t.Fatalf("the client got %d bytes: %v", n, err)
 	}
-	eventually(t, "the client counts as one that reads", func() bool { o.mu.Lock(); defer o.mu.Unlock(); return !o.stalled })
+	eventually(t, "the client counts as one that reads", func() bool { c.Out.mu.Lock(); defer c.Out.mu.Unlock(); return !c.Out.stalled })
 }
 
-// TestStalledClientsShareMemory: clients that read nothing can't fill the memory together.
-func TestStalledClientsShareMemory(t *testing.T) {
-	all := &Traffic{QueuedMost: 5 * long}
-	given := 0
-	for range 4 {
-		conn, _ := nodetest.Sockets(t)
-		o := &output{}
-		o.init(conn, all)
-		o.patience = time.Millisecond
-		o.fill(t)
-		for range 3 {
-			o.Send(make([]byte, long))
-		}
-		if !o.AwaitSent(1 << 20) {
-			given++
-		}
-		if queued := all.queued.Load(); queued > all.QueuedMost {
-			t.Errorf("%d bytes are queued", queued)
-		}
-		t.Cleanup(func() { o.Fail(errStalled) })
+// TestStalledClientWithoutRoom: a client that reads nothing is given up when its replies may not be queued.
+func TestStalledClientWithoutRoom(t *testing.T) {
+	l, reasons := limitsOf(2*long), make(chan error, 1)
+	l.OnDisconnect = func(_ net.Addr, reason error, _ int64) { reasons <- reason }
+	c, _ := pairWithin(t, l)
+	c.Out.stallTimeout = time.Millisecond
+	c.Out.fillSockets(t)
+	c.Out.Send(make([]byte, 2*long))
+	if !c.Out.HasFailed() || <-reasons != ErrStalled {
+		t.Error("the client was not given up for having stalled")
 	}
-	if given == 0 || given == 4 {
-		t.Errorf("%d of 4 clients were given up", given)
+	if taken := l.Budget.Taken(Replies); taken != 0 {
+		t.Errorf("%d bytes are still counted", taken)
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Parking lets the goroutine of a session wait inside of a command: until another goroutine wakes it, a time
-// has come, or its client has gone. The session's goroutine sits in Go's poller for the socket meanwhile, and
-// a wake-up is a read deadline that has passed, so waiting costs neither a goroutine nor a timer. Nothing
-// else may wait for the socket at the same time.
+// Parking lets the goroutine of a session block inside a command until another goroutine wakes it, a deadline
+// passes, or the client disconnects. The goroutine waits for the socket in Go's network poller, and a wake-up is a
+// read deadline in the past, so waiting costs neither a goroutine nor a timer. Nothing else may wait for the socket
+// at the same time.
 type Parking struct {
 	conn  *Conn
 	ctx   context.Context // ends with the connection
@@ -46,7 +46,7 @@ func NewParking(ctx context.Context, c *Conn) *Parking {
 // past is a deadline that is over.
 var past = time.Unix(1, 0)
 
-// Wake ends the present Park, or else the next one.
+// Wake ends the current Park, or else the next one.
 func (p *Parking) Wake() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,10 +54,7 @@ func (p *Parking) Wake() {
 	switch {
 	case !p.parked:
 	case p.woken != nil:
-		select {
-		case p.woken <- struct{}{}:
-		default:
-		}
+		signal(p.woken)
 	default:
 		_ = p.conn.SetReadDeadline(past)
 	}
@@ -85,6 +82,8 @@ func (p *Parking) Park(until time.Time) WakeReason {
 	if p.begin(until) {
 		return Woken
 	}
+	p.conn.parked.Store(true)
+	defer p.conn.parked.Store(false)
 	if p.woken != nil {
 		p.awaitWoken(until)
 		return p.end(false)
@@ -129,9 +128,7 @@ func (p *Parking) end(gone bool) WakeReason {
 func (p *Parking) awaitWoken(until time.Time) {
 	var end <-chan time.Time
 	if !until.IsZero() {
-		timer := time.NewTimer(time.Until(until))
-		defer timer.Stop()
-		end = timer.C
+		end = time.After(time.Until(until))
 	}
 	select {
 	case <-p.woken:

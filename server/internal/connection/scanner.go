@@ -3,6 +3,7 @@ package connection
 import (
 	"fmt"
 	"math"
+	"strconv"
 )
 
 // Redis's limits for requests.
@@ -15,7 +16,7 @@ const (
 // Limits of this server, beside proto-max-bulk-len. A request beyond them is read to its end and refused.
 const (
 	wordsMax = 1 << 20 // arguments
-	// RequestSlack is how much longer than proto-max-bulk-len a request may be: it has room for a value of
+	// RequestSlack is how much longer than proto-max-bulk-len a request may be: it allows for a value of
 	// that length with its key and options.
 	RequestSlack = 1 << 20
 )
@@ -24,7 +25,7 @@ const (
 type verdict uint8
 
 const (
-	needMore verdict = iota // the request goes on beyond the bytes given
+	needMore verdict = iota // the request continues beyond the bytes given
 	whole                   // a request ends here
 	empty                   // an array without elements ends here: nothing to execute
 	broken                  // the request violates the protocol, see scanner.violation
@@ -49,9 +50,9 @@ type scanner struct {
 	state     state
 	first     byte   // of the header line of a bulk string
 	negative  bool   // the number in this line has a minus
-	badNumber bool   // ... can't be one
-	digits    uint8  // ... has this many digits
-	number    uint64 // ... its value without the sign
+	badNumber bool   // the line is not a valid number
+	digits    uint8  // the digits of the number so far
+	number    uint64 // the absolute value of the number
 	line      int    // bytes of this line so far
 	words     int64  // bulk strings to come
 	body      int64  // bytes of this bulk string to come, CRLF included
@@ -61,11 +62,11 @@ type scanner struct {
 	violation string // Redis's text, set together with the verdict broken
 }
 
-// scan looks at the next bytes of the stream, up to the end of a request. It returns how many it
+// scan consumes the next bytes of the stream, up to the end of a request. It returns how many it
 // has consumed; all of them unless the verdict is whole, empty or broken. After whole and empty it
 // stands before the next request, which must start with '*'.
-func (s *scanner) scan(b []byte, most bounds) (int, verdict) {
-	if s.state == inCount && s.line == 0 && !most.unauthenticated {
+func (s *scanner) scan(b []byte, limits bounds) (int, verdict) {
+	if s.state == inCount && s.line == 0 && !limits.unauthenticated {
 		if n := UsualRequest(b); n > 0 {
 			return n, whole
 		}
@@ -85,13 +86,13 @@ func (s *scanner) scan(b []byte, most bounds) (int, verdict) {
 		case afterCR:
 			b[i] = '\n'
 			i++
-			if v := s.startArray(most); v != needMore {
+			if v := s.startArray(limits); v != needMore {
 				return i, v
 			}
 		case afterBulk:
 			b[i] = '\n'
 			i++
-			if v := s.startBulk(int64(i), most); v != needMore {
+			if v := s.startBulk(int64(i), limits); v != needMore {
 				return i, v
 			}
 		case inBody:
@@ -119,7 +120,7 @@ type bounds struct {
 
 // UsualRequest returns the length of the request at the start of b if all of it is there, it is well-formed,
 // and no number in it has more than five digits, so that none can be too large. In all other cases it returns
-// 0, and the scanner has to look at the request. It exists for speed only.
+// 0, and the scanner has to handle the request. It exists for speed only.
 func UsualRequest(b []byte) int {
 	words, i := usualNumber(b, 1)
 	if words == 0 {
@@ -211,12 +212,12 @@ func (s *scanner) value() (v int64, ok bool) {
 	return v, ok
 }
 
-func (s *scanner) startArray(most bounds) verdict {
+func (s *scanner) startArray(limits bounds) verdict {
 	words, ok := s.value()
 	if !ok || words > countMax {
 		return s.breaks("invalid multibulk length")
 	}
-	if words > unauthenticatedWords && most.unauthenticated {
+	if words > unauthenticatedWords && limits.unauthenticated {
 		return s.breaks("unauthenticated multibulk length")
 	}
 	if words <= 0 {
@@ -231,7 +232,7 @@ func (s *scanner) startArray(most bounds) verdict {
 }
 
 // startBulk begins a bulk string; done is how much of the request the current piece had so far.
-func (s *scanner) startBulk(done int64, most bounds) verdict {
+func (s *scanner) startBulk(done int64, limits bounds) verdict {
 	first := s.first
 	length, ok := s.value()
 	switch {
@@ -239,21 +240,21 @@ func (s *scanner) startBulk(done int64, most bounds) verdict {
 		return s.breaks("expected '$', got ' '") // line breaks can't be in an error's text
 	case first != '$':
 		return s.breaks("expected '$', got '" + string([]byte{first}) + "'")
-	case !ok || length < 0 || length > max(lengthMax, most.bulk):
+	case !ok || length < 0 || length > max(lengthMax, limits.bulk):
 		return s.breaks("invalid bulk length")
-	case length > unauthenticatedBulk && most.unauthenticated:
+	case length > unauthenticatedBulk && limits.unauthenticated:
 		return s.breaks("unauthenticated bulk length")
 	case s.refusal != "":
-	case length > most.bulk:
-		s.refusal = fmt.Sprintf("ERR an argument may have at most %d bytes (proto-max-bulk-len), and this one has %d", most.bulk, length)
-	case s.size+done+length > most.bulk+RequestSlack:
-		s.refusal = fmt.Sprintf("ERR a command may have at most %d bytes (proto-max-bulk-len and 1 MB): send less at once", most.bulk+RequestSlack)
+	case length > limits.bulk:
+		s.refusal = fmt.Sprintf("ERR an argument may have at most %d bytes (proto-max-bulk-len), and this one has %d", limits.bulk, length)
+	case s.size+done+length > limits.bulk+RequestSlack:
+		s.refusal = fmt.Sprintf("ERR a command may have at most %d bytes (proto-max-bulk-len and 1 MB): send less at once", limits.bulk+RequestSlack)
 	}
 	s.body, s.state = length+2, inBody
 	return needMore
 }
 
-// skip goes over what there is of a bulk string and sees to the CRLF after it.
+// skip goes over what there is of a bulk string and normalizes the CRLF after it.
 func (s *scanner) skip(b []byte) int {
 	n := int(min(int64(len(b)), s.body))
 	s.body -= int64(n)
@@ -269,7 +270,7 @@ func (s *scanner) skip(b []byte) int {
 	return n
 }
 
-// endBulk goes on to the next bulk string; it reports whether there was none.
+// endBulk advances to the next bulk string, and reports whether the request is complete instead.
 func (s *scanner) endBulk() bool {
 	if s.words--; s.words == 0 {
 		*s = scanner{refusal: s.refusal}
@@ -289,4 +290,19 @@ func (s *scanner) lineTooLong() string {
 func (s *scanner) breaks(text string) verdict {
 	s.violation = text
 	return broken
+}
+
+// AppendRequest writes a call as a RESP array.
+func AppendRequest(dst []byte, words [][]byte) []byte {
+	dst = append(dst, '*')
+	dst = strconv.AppendInt(dst, int64(len(words)), 10)
+	dst = append(dst, '\r', '\n')
+	for _, word := range words {
+		dst = append(dst, '$')
+		dst = strconv.AppendInt(dst, int64(len(word)), 10)
+		dst = append(dst, '\r', '\n')
+		dst = append(dst, word...)
+		dst = append(dst, '\r', '\n')
+	}
+	return dst
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // secureConn is a TLS connection that writes everything it is given in one call, not each record by itself. A
-// Conn treats it as any other connection. Only output and Parking go past TLS, to the socket itself.
+// Conn treats it as any other connection. Only Output and Parking go past TLS, to the socket itself.
 type secureConn struct {
 	*tls.Conn
 	socket *secureSocket

@@ -2,24 +2,25 @@ package connection
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 )
 
-// writers are a few goroutines that write what was pushed to clients. They go from one client with a queue to
-// the next, and write what its socket takes at once. So a message to many clients does not cost a goroutine
-// for each, and what comes for a client meanwhile goes out in one write. A client that does not take
-// everything at once gets a goroutine of its own, and delays no other.
+// writers are a few goroutines that write pushed messages. They go from one client with a queue to the next, and
+// write what its socket accepts without blocking. A message to many clients therefore does not cost a goroutine for
+// each, and messages that accumulate for a client go out in one write. A client whose socket is full gets a
+// goroutine of its own, and delays no other client.
 type writers struct {
 	mu      sync.Mutex
-	waiting []*output // writing is set for each
+	waiting []*Output // writing is set for each
 	running int
 }
 
 // batchClients is how many clients a writer takes at a time. As long as no more wait, one writer is enough.
 const batchClients = 16
 
-// add has the queue of an output written.
-func (w *writers) add(o *output) {
+// add has the queue of an Output written.
+func (w *writers) add(o *Output) {
 	w.mu.Lock()
 	w.waiting = append(w.waiting, o)
 	more := w.running == 0 || len(w.waiting) > batchClients && w.running < runtime.GOMAXPROCS(0)
@@ -34,7 +35,7 @@ func (w *writers) add(o *output) {
 
 // run writes until no client waits.
 func (w *writers) run() {
-	var batch [batchClients]*output
+	var batch [batchClients]*Output
 	for {
 		n := w.take(batch[:])
 		if n == 0 {
@@ -49,16 +50,11 @@ func (w *writers) run() {
 }
 
 // take takes clients from the front of the list. If there are none, the writer has to end.
-func (w *writers) take(batch []*output) int {
+func (w *writers) take(batch []*Output) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := copy(batch, w.waiting)
-	if rest := copy(w.waiting, w.waiting[n:]); rest > 0 {
-		clear(w.waiting[rest:])
-		w.waiting = w.waiting[:rest]
-	} else {
-		w.waiting = w.waiting[:0]
-	}
+	w.waiting = slices.Delete(w.waiting, 0, n)
 	if n == 0 {
 		w.running--
 	}
@@ -67,7 +63,7 @@ func (w *writers) take(batch []*output) int {
 
 // writeSome is one step of drain that does not wait. It reports whether there is more to write, and leaves a
 // client that would have to be waited for to drain.
-func (o *output) writeSome() (more bool) {
+func (o *Output) writeSome() (more bool) {
 	piece, ok := o.nextPiece()
 	if !ok {
 		return false

@@ -6,35 +6,35 @@ import (
 	"strings"
 	"time"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 // advice explains each event and what can be done about it.
 var advice = []struct {
-	event command.Event
+	event nodeinfo.Event
 	text  string
 }{
-	{command.EventCommand, "Calls of commands that may have much to do. SLOWLOG GET shows which; those that read whole collections or keyspaces " +
+	{nodeinfo.EventCommand, "Calls of commands that may have much to do. SLOWLOG GET shows which; those that read whole collections or keyspaces " +
 		"(KEYS, SMEMBERS, LRANGE 0 -1, HGETALL, SORT) can be taken in parts with SCAN, HSCAN, SSCAN, ZSCAN or ranges."},
-	{command.EventFastCommand, "Calls of commands that do little themselves. If they are writes, they waited for the log of a majority: look at " +
+	{nodeinfo.EventFastCommand, "Calls of commands that do little themselves. If they are writes, they waited for the log of a majority: look at " +
 		"log-sync on all nodes, and at the network between them. If they are reads, they waited for the leader, or for the processor: " +
 		"look at used_cpu_user, at apply, and at what else runs on the machine."},
-	{command.EventLogSync, "Writing the log and syncing it to disk. Every write waits for that on a majority of the nodes. Use a local SSD, keep " +
+	{nodeinfo.EventLogSync, "Writing the log and syncing it to disk. Every write waits for that on a majority of the nodes. Use a local SSD, keep " +
 		"other programs that write off that disk, and see whether flush, snapshot or write-stall have samples of the same seconds."},
-	{command.EventApply, "Executing entries of the log on the data, one after the other. Long scripts and transactions, and commands that write large " +
+	{nodeinfo.EventApply, "Executing entries of the log on the data, one after the other. Long scripts and transactions, and commands that write large " +
 		"collections at once, hold up all other writes meanwhile: make them smaller."},
-	{command.EventFlush, "Writing changes from memory into the state on disk. This runs in the background, and is harmless as long as write-stall " +
+	{nodeinfo.EventFlush, "Writing changes from memory into the state on disk. This runs in the background, and is harmless as long as write-stall " +
 		"has no samples."},
-	{command.EventWriteStall, "The state's storage could not keep up, and applying had to wait for it. The disk is too slow for this load, or busy " +
+	{nodeinfo.EventWriteStall, "The state's storage could not keep up, and applying had to wait for it. The disk is too slow for this load, or busy " +
 		"with something else: see compaction_debt_bytes in INFO stats."},
-	{command.EventSnapshot, "Making a snapshot of the state. This runs in the background; a larger --snapshot-log-bytes makes it happen less often."},
-	{command.EventEvict, "Evicting keys because of maxmemory. Writes wait while the data set is far above the limit: raise it, or write less at a time."},
-	{command.EventExpire, "Deleting keys that have expired, by the leader. Spread the times at which keys expire."},
-	{command.EventElection, "This node knew no leader, and nothing could be written or read but local reads. If no node was stopped, look at the " +
+	{nodeinfo.EventSnapshot, "Making a snapshot of the state. This runs in the background; a larger --snapshot-log-bytes makes it happen less often."},
+	{nodeinfo.EventEvict, "Evicting keys because of maxmemory. Writes wait while the data set is far above the limit: raise it, or write less at a time."},
+	{nodeinfo.EventExpire, "Deleting keys that have expired, by the leader. Spread the times at which keys expire."},
+	{nodeinfo.EventElection, "This node knew no leader, and nothing could be written or read but local reads. If no node was stopped, look at the " +
 		"network, and whether a process was without processor or disk for longer than --election-timeout."},
 }
 
-// Doctor describes what took long, and what can be done about it. slowLogOff: SLOWLOG notes nothing.
+// Doctor describes what took long, and what can be done about it. slowLogOff says that SLOWLOG is disabled.
 func (m *Monitor) Doctor(slowLogOff bool) string {
 	events := m.Events()
 	if len(events) == 0 {

@@ -11,7 +11,7 @@ const (
 	graphRows    = 4
 )
 
-// Graph draws the newest samples that have room, the oldest first, with their age below. now is in seconds.
+// Graph draws the newest samples that fit, the oldest first, with their age below. now is in seconds.
 func (s *Series) Graph(event string, now int64) string {
 	low, high := s.bounds()
 	text := fmt.Appendf(nil, "%s - high %d ms, low %d ms (all time high %d ms)\n%s\n", event, high, low, s.Longest,

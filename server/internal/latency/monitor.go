@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
 )
 
 // samplesMax is how many samples of an event are kept, as in Redis: one for each second in which there was
@@ -22,7 +22,7 @@ type Monitor struct {
 	threshold atomic.Int64 // milliseconds
 
 	mu     sync.Mutex
-	series map[command.Event]*Series
+	series map[nodeinfo.Event]*Series
 }
 
 // Series has the samples of an event.
@@ -34,20 +34,20 @@ type Series struct {
 // Sample is the longest time that an event took in a second.
 type Sample struct{ Unix, Millis int64 }
 
-// Threshold returns from how many milliseconds on events are noted; 0: none are.
+// Threshold returns the duration in milliseconds from which events are sampled. 0 disables sampling.
 func (m *Monitor) Threshold() int64 { return m.threshold.Load() }
 
 // SetThreshold changes Threshold.
 func (m *Monitor) SetThreshold(millis int64) { m.threshold.Store(millis) }
 
-// Wants reports whether Note would note something that took so long.
+// Wants reports whether Note would record an event of this duration.
 func (m *Monitor) Wants(took time.Duration) bool {
 	threshold := m.threshold.Load()
 	return threshold > 0 && took.Milliseconds() >= threshold
 }
 
 // Note adds a sample of an event if it took long enough.
-func (m *Monitor) Note(event command.Event, took time.Duration) {
+func (m *Monitor) Note(event nodeinfo.Event, took time.Duration) {
 	if !m.Wants(took) {
 		return
 	}
@@ -57,7 +57,7 @@ func (m *Monitor) Note(event command.Event, took time.Duration) {
 	s := m.series[event]
 	if s == nil {
 		if m.series == nil {
-			m.series = map[command.Event]*Series{}
+			m.series = map[nodeinfo.Event]*Series{}
 		}
 		s = &Series{}
 		m.series[event] = s
@@ -77,8 +77,8 @@ func (s *Series) add(sample Sample) {
 	s.Samples = append(s.Samples, sample)
 }
 
-// Series returns a copy of the samples of an event. ok: there are any.
-func (m *Monitor) Series(event command.Event) (s Series, ok bool) {
+// Series returns a copy of the samples of an event. ok is false if there are none.
+func (m *Monitor) Series(event nodeinfo.Event) (s Series, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if found := m.series[event]; found != nil {
@@ -88,7 +88,7 @@ func (m *Monitor) Series(event command.Event) (s Series, ok bool) {
 }
 
 // Events returns the events that have samples, sorted.
-func (m *Monitor) Events() []command.Event {
+func (m *Monitor) Events() []nodeinfo.Event {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Sorted(maps.Keys(m.series))
@@ -99,7 +99,7 @@ func (m *Monitor) Reset(events [][]byte) (count int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := len(m.series)
-	maps.DeleteFunc(m.series, func(name command.Event, _ *Series) bool {
+	maps.DeleteFunc(m.series, func(name nodeinfo.Event, _ *Series) bool {
 		return len(events) == 0 || slices.ContainsFunc(events, func(event []byte) bool { return strings.EqualFold(string(event), string(name)) })
 	})
 	return int64(before - len(m.series))

@@ -1,9 +1,3 @@
-// Package poller tells one goroutine which of many sockets have something to read, and reads and writes them together. Go's
-// own poller wakes a goroutine for each socket, and that goroutine has to try a read in vain before it may wait again. Linux
-// only.
+// Package poller tells one goroutine which of many sockets are readable. Go's own poller instead wakes one goroutine per
+// socket, and that goroutine must attempt a read that fails before it can wait again. The package works on Linux only.
 package poller
-
-import "time"
-
-// SleepLate is by how much the kernel prolongs a Sleep: its default timer slack.
-const SleepLate = 50 * time.Microsecond

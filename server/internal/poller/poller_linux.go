@@ -11,14 +11,22 @@ import (
 	"redoubt/internal/scheduling"
 )
 
-// Poller is an epoll of its own. While it waits, its goroutine sits in Go's poller, which watches the epoll.
+// Poller is an epoll instance. While Poll waits, its goroutine is parked in Go's poller, which watches the epoll
+// descriptor. Only one goroutine may call Poll, Event, Read and Yield.
 type Poller struct {
-	file   *os.File // of the epoll
+	file   *os.File // the epoll descriptor
 	raw    syscall.RawConn
 	events [256]unix.EpollEvent
 	found  int
-	look   func(fd uintptr) bool // made once, so as not to allocate
 	bell   *scheduling.Bell
+
+	// The callbacks for syscall.RawConn are created once, so that Poll and Read do not allocate.
+	collect  func(fd uintptr) bool
+	readOnce func(fd uintptr)
+	// The argument and the results of readOnce.
+	buffer    []byte
+	readBytes int
+	readErr   error
 }
 
 // New returns a poller without sockets.
@@ -31,10 +39,16 @@ func New() (*Poller, error) {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
 	p := &Poller{file: os.NewFile(uintptr(fd), "epoll")}
-	p.look = func(fd uintptr) bool {
+	p.collect = func(fd uintptr) bool {
 		n, err := unix.EpollWait(int(fd), p.events[:], 0)
 		p.found = n
 		return n > 0 || err != nil && err != unix.EINTR
+	}
+	p.readOnce = func(fd uintptr) {
+		for p.readErr = unix.EINTR; p.readErr == unix.EINTR; {
+			// Unlike unix.Read, syscall.Read tells the race detector that it follows the writes of package net.
+			p.readBytes, p.readErr = syscall.Read(int(fd), p.buffer)
+		}
 	}
 	if p.raw, err = p.file.SyscallConn(); err == nil {
 		p.bell, err = scheduling.NewBell()
@@ -42,8 +56,8 @@ func New() (*Poller, error) {
 	return p, err
 }
 
-// Add watches a socket. Events carry the number: one each time that something comes, and one now if there is
-// something already.
+// Add watches a socket. Its events carry number. Events are edge-triggered: there is one whenever data arrives, and one
+// immediately if the socket is already readable.
 func (p *Poller) Add(socket syscall.RawConn, number int32) error {
 	return p.control(socket, unix.EPOLL_CTL_ADD,
 		&unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET&(1<<32-1), Fd: number})
@@ -60,42 +74,42 @@ func (p *Poller) control(socket syscall.RawConn, op int, event *unix.EpollEvent)
 	}), err)
 }
 
-// Poll returns how many sockets have something to read or were closed by the other end: see Event. With wait,
-// it waits until there are some, or until Wake is called, also if that was since it has last waited.
+// Poll returns the number of sockets that are readable or were closed by the peer; Event describes each of them. With
+// wait, Poll blocks until there is such a socket or Wake is called.
 func (p *Poller) Poll(wait bool) int {
 	p.found = 0
 	if !wait {
-		_ = p.raw.Control(func(fd uintptr) { p.look(fd) })
+		_ = p.raw.Control(func(fd uintptr) { p.collect(fd) })
 		return max(p.found, 0)
 	}
-	if err := p.raw.Read(p.look); errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := p.raw.Read(p.collect); errors.Is(err, os.ErrDeadlineExceeded) {
 		_ = p.file.SetReadDeadline(time.Time{})
 	}
 	return max(p.found, 0)
 }
 
-// Event returns the number of a socket that Poll has found, and whether the other end sends nothing more.
+// Event returns the number of a socket that Poll has found, and whether the peer has closed its side.
 func (p *Poller) Event(i int) (number int32, ended bool) {
 	e := &p.events[i]
 	return e.Fd, e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0
 }
 
-// Wake ends the present Poll that waits, or the next one. Any goroutine may call it.
-func (p *Poller) Wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
-
-// Yield lets goroutines run that wait for a socket or for a processor. Go asks its poller for sockets with data only when
-// no goroutine is ready to run. With few processors, one that is always busy keeps them waiting for 50 ms and more.
-func (p *Poller) Yield() { p.bell.Ring() }
-
-// Sleep blocks the thread. Unlike time.Sleep it is late by about SleepLate only, and leaves no thread in Go's poller,
-// which each request would wake. A signal ends it early.
-func Sleep(d time.Duration) {
-	start, left := time.Now(), unix.NsecToTimespec(int64(d))
-	_ = unix.Nanosleep(&left, nil)
-	if time.Since(start) > d+2*SleepLate { // the thread may have the coarse timers of Go's monitor: see package scheduling
-		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(SleepLate), 0, 0, 0)
+// Read reads from a socket without blocking. It returns blocked if the socket has no data. Otherwise 0 bytes mean that the
+// connection has ended or failed.
+func (p *Poller) Read(socket syscall.RawConn, b []byte) (n int, blocked bool) {
+	p.buffer = b
+	if socket.Control(p.readOnce) != nil { // the socket is closed
+		return 0, false
 	}
+	return max(p.readBytes, 0), p.readErr == unix.EAGAIN
 }
 
-// Close ends the poller. Nothing may be in Poll.
+// Wake interrupts the Poll that is waiting, or else the next Poll that waits. Any goroutine may call it.
+func (p *Poller) Wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
+
+// Yield lets other goroutines run, including those that wait for a socket. Go polls the network only when no goroutine is
+// runnable, so on few processors a busy goroutine would otherwise delay them by 50 ms and more.
+func (p *Poller) Yield() { p.bell.Ring() }
+
+// Close releases the poller. No Poll may be in progress.
 func (p *Poller) Close() error { return errors.Join(p.file.Close(), p.bell.Close()) }

@@ -2,8 +2,6 @@ package poller
 
 import (
 	"net"
-	"runtime"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -59,33 +57,37 @@ func TestPollerFindsSocketsWithData(t *testing.T) {
 	}
 }
 
-// TestYield: a goroutine that never waits must not keep others from reading their sockets.
-func TestYield(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+func TestRead(t *testing.T) {
 	p, err := New()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer p.Close()
 	conn, client := nodetest.Sockets(t)
-	var received atomic.Int32
-	go func() {
-		for buffer := make([]byte, 1); ; received.Add(1) {
-			if _, err := conn.Read(buffer); err != nil {
-				return
-			}
-		}
-	}()
-	for sent := int32(1); sent <= 100; sent++ {
-		if _, err := client.Write([]byte("x")); err != nil {
-			t.Fatal(err)
-		}
-		yields := 0
-		for received.Load() < sent {
-			if yields++; yields > 1000 {
-				t.Fatalf("byte %d is not read", sent)
-			}
-			p.Yield()
+	raw, err := conn.SyscallConn()
+	if err == nil {
+		err = p.Add(raw, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect := func(when, want string, wantBlocked bool) {
+		t.Helper()
+		b := make([]byte, 16)
+		if n, blocked := p.Read(raw, b); string(b[:n]) != want || blocked != wantBlocked {
+			t.Errorf("%s: read %q, blocked: %v", when, b[:n], blocked)
 		}
 	}
+	expect("without data", "", true)
+	if _, err := client.Write([]byte("hello")); err != nil {
+		t.Fatal(err)
+	}
+	p.Poll(true)
+	expect("with data", "hello", false)
+	expect("after the data", "", true)
+	client.Close()
+	p.Poll(true)
+	expect("closed by the peer", "", false)
+	conn.Close()
+	expect("closed locally", "", false)
 }

@@ -5,7 +5,6 @@ package poller
 import (
 	"errors"
 	"syscall"
-	"time"
 )
 
 // Poller exists on Linux only.
@@ -14,41 +13,26 @@ type Poller struct{}
 // New returns an error.
 func New() (*Poller, error) { return nil, errors.ErrUnsupported }
 
-// Add is never called, like all that follow.
+// Add is never called, because New fails.
 func (*Poller) Add(syscall.RawConn, int32) error { return errors.ErrUnsupported }
 
-// Remove see Add.
+// Remove is never called.
 func (*Poller) Remove(syscall.RawConn) error { return errors.ErrUnsupported }
 
-// Poll see Add.
+// Poll is never called.
 func (*Poller) Poll(bool) int { return 0 }
 
-// Event see Add.
+// Event is never called.
 func (*Poller) Event(int) (int32, bool) { return 0, false }
 
-// Wake see Add.
+// Read is never called.
+func (*Poller) Read(syscall.RawConn, []byte) (int, bool) { return 0, false }
+
+// Wake is never called.
 func (*Poller) Wake() {}
 
-// Yield see Add.
+// Yield is never called.
 func (*Poller) Yield() {}
 
-// Close see Add.
+// Close is never called.
 func (*Poller) Close() error { return nil }
-
-// Sleep see Poller.Add.
-func Sleep(time.Duration) {}
-
-// Batch exists on Linux only.
-type Batch struct{}
-
-// NewBatch see Poller.Add.
-func NewBatch() *Batch { return nil }
-
-// Read see Poller.Add.
-func (*Batch) Read([]Transfer) {}
-
-// Write see Poller.Add.
-func (*Batch) Write([]Transfer) {}
-
-// Close see Poller.Add.
-func (*Batch) Close() {}

@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// message is what nodes tell each other about their subscriptions. Each is a sign of life.
+// message is what nodes tell each other about their subscriptions. Each message also serves as a heartbeat.
 type message struct {
 	Run    uint64 // identifies the process of the sender
 	Number uint64 // of its last report
 
-	Reports     bool             `json:",omitempty"` // this is that report
-	First, Last bool             `json:",omitempty"` // it begins, or ends, a list of everything
+	Reports     bool             `json:",omitempty"` // this message is that report
+	First, Last bool             `json:",omitempty"` // it begins, or ends, a full resynchronization
 	Channels    []byte           `json:",omitempty"` // hashes and numbers of subscribers
 	Patterns    []patternChanged `json:",omitempty"`
 
 	Of           uint64 `json:",omitempty"` // this is an answer to the process with that Run
 	Acknowledged uint64 `json:",omitempty"` // the last report that the sender has of it
-	Lacks        bool   `json:",omitempty"` // earlier ones are missing
+	Lacks        bool   `json:",omitempty"` // earlier reports are missing
 }
 
 type patternChanged struct {
@@ -53,7 +53,7 @@ func (r *Remote) Heard(from uint64, data []byte) {
 	n.heard = time.Now()
 	if m.Of == r.run {
 		n.acknowledged, n.late = m.Acknowledged, false
-		if m.Lacks && m.Acknowledged >= r.listedAt { // otherwise it gets everything already
+		if m.Lacks && m.Acknowledged >= r.listedAt { // otherwise a resynchronization is already under way
 			r.asked = true
 			signal(r.wake)
 		}

@@ -40,7 +40,7 @@ type Subscriptions struct {
 	mu      sync.Mutex
 	clients [kinds]map[string]subscribers           // by channel or pattern
 	sizes   [kinds]atomic.Int64                     // of clients
-	changed func(kind Kind, name string, count int) // a channel or pattern has so many subscribers: see Remote
+	changed func(kind Kind, name string, count int) // reports the new number of subscribers to Remote
 }
 
 // New returns an empty set of subscriptions.
@@ -70,7 +70,8 @@ func (s *Subscriptions) Publish(channel, message string) (receivers int) {
 	return receivers
 }
 
-// PublishEvent delivers an event of Sentinels. Those with a pattern for all messages get it only if they take events.
+// PublishEvent delivers a Sentinel event. A subscriber with a general pattern gets it only after
+// Subscriber.TakeEvents.
 func (s *Subscriptions) PublishEvent(event, message string) {
 	if s.Count(Channels)+s.Count(Patterns) == 0 {
 		return
@@ -238,8 +239,8 @@ func (sub *Subscriber) MayMissMessages() bool { return sub.published.Load() > 0 
 // Max is how many subscriptions a client may have.
 const Max = 1_000_000
 
-// HasRoom reports whether a client may subscribe so many times more.
-func (sub *Subscriber) HasRoom(more int) bool {
+// CanAdd reports whether the client may add the given number of subscriptions.
+func (sub *Subscriber) CanAdd(more int) bool {
 	return len(sub.names[Channels])+len(sub.names[Patterns])+len(sub.names[ShardChannels])+more <= Max
 }
 

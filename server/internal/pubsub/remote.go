@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	// heartbeat is the time between two signs of life.
-	heartbeat = 250 * time.Millisecond
-	// silentAfter is how long a node may give none until its subscriptions do not count any more.
-	silentAfter = 2 * time.Second
-	// patience is how long subscriptions wait for a node that does not acknowledge them.
-	patience = 250 * time.Millisecond
+	// heartbeatInterval is the time between two heartbeats.
+	heartbeatInterval = 250 * time.Millisecond
+	// livenessTimeout is how long a node may be silent before its subscriptions are dropped.
+	livenessTimeout = 2 * time.Second
+	// ackTimeout is how long a new subscription waits for the acknowledgement of another node.
+	ackTimeout = 250 * time.Millisecond
 	// reportMax and patternBytesMax bound a report. The next one is sent when the others have this one, so that a client
 	// with a million subscriptions fills no queue between nodes.
 	reportMax       = 1 << 14
 	patternBytesMax = 64 << 10
 )
 
-// Remote knows how many subscribers each channel has at other nodes, and tells these about the subscribers here. So
-// nobody has to be asked when a message is published.
-//
-// Nodes report what has changed, in numbered messages outside the log. Whoever lacks one asks for everything. Of
-// channels only hashes are sent and kept, since there may be a million; patterns are matched, and need their text.
+// Remote knows how many subscribers each channel has on other nodes, and tells those nodes about the local
+// subscribers. PUBLISH can therefore count its receivers without asking any node. Nodes report changes in numbered
+// messages outside the log. A node that misses a report asks for a full resynchronization. Only the hashes of
+// channels are sent and kept, since there may be a million channels. Patterns have to be matched, so their text is
+// sent.
 type Remote struct {
 	own       *Subscriptions
 	broadcast func(message []byte)
@@ -42,22 +42,22 @@ type Remote struct {
 	mu      sync.RWMutex
 	nodes   map[uint64]*remoteNode
 	changes []change // to be reported
-	taken   uint64   // how many were reported before these
-	settled uint64   // and how many of them the other nodes know
+	taken   uint64   // the number of changes reported so far
+	settled uint64   // the number of changes that the other nodes have acknowledged
 	settle  *sync.Cond
 	closed  bool
 
 	number   uint64 // of the last report
-	asked    bool   // another node needs to be told everything
-	first    bool   // the next report is the first part of everything
-	listedAt uint64 // number of the last report with a first part
-	listedTo uint64 // the change after its last one; 0: everything was sent
+	asked    bool   // another node has asked for a full resynchronization
+	first    bool   // the next report begins a full resynchronization
+	listedAt uint64 // the number of the report that began the last resynchronization
+	listedTo uint64 // the change that follows the resynchronization; 0 if it is complete
 }
 
 // change says how many subscribers a channel or a pattern has.
 type change struct {
 	pattern   string
-	hash      uint64 // of the channel, if it is none of a pattern
+	hash      uint64 // of the channel; unused for a pattern
 	count     uint32
 	isPattern bool
 }
@@ -67,7 +67,7 @@ type remoteNode struct {
 	run      uint64
 	number   uint64 // of its last report
 	complete bool   // no report is missing
-	listing  bool   // it is telling everything again
+	listing  bool   // a full resynchronization is in progress
 	heard    time.Time
 
 	acknowledged uint64 // the last report of this node that it has
@@ -89,7 +89,7 @@ func NewRemote(own *Subscriptions, broadcast func(message []byte)) *Remote {
 
 func hashOf(kind Kind, channel string) uint64 { return xxhash.Sum64String(channel) ^ uint64(kind) }
 
-// note takes a change of the subscriptions here, whose lock is held.
+// note records a change of the local subscriptions. Their lock is held.
 func (r *Remote) note(kind Kind, name string, count int) {
 	c := change{count: uint32(count), isPattern: kind == Patterns}
 	if c.isPattern {
@@ -124,7 +124,7 @@ func (r *Remote) Await() {
 
 // Run sends reports until ctx ends.
 func (r *Remote) Run(ctx context.Context) {
-	ticker := time.NewTicker(heartbeat)
+	ticker := time.NewTicker(heartbeatInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -143,12 +143,12 @@ func (r *Remote) Run(ctx context.Context) {
 	}
 }
 
-// beat gives a sign of life, and forgets nodes that gave none.
+// beat sends a heartbeat, and forgets the nodes that have been silent for livenessTimeout.
 func (r *Remote) beat() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, n := range r.nodes {
-		if time.Since(n.heard) > silentAfter {
+		if time.Since(n.heard) > livenessTimeout {
 			delete(r.nodes, id)
 		}
 	}
@@ -195,7 +195,7 @@ func (r *Remote) report() {
 	}
 	if r.listedTo > 0 && r.taken+1 >= r.listedTo {
 		m.Last, r.listedTo = true, 0
-		signal(r.wake) // somebody may have asked meanwhile
+		signal(r.wake) // a node may have asked for a resynchronization in the meantime
 	}
 	r.send(&m)
 }
@@ -220,12 +220,11 @@ func (r *Remote) listAll() {
 // awaitAnswers waits until all nodes have the last report. Those that take too long are not waited for until they answer
 // again.
 func (r *Remote) awaitAnswers(ctx context.Context) {
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
+	timeout := time.After(ackTimeout)
 	for late := false; !r.isSettled(late); {
 		select {
 		case <-r.answered:
-		case <-timer.C:
+		case <-timeout:
 			late = true
 		case <-ctx.Done():
 			return
@@ -233,7 +232,7 @@ func (r *Remote) awaitAnswers(ctx context.Context) {
 	}
 }
 
-// isSettled says whether nobody has to be waited for.
+// isSettled reports whether nobody has to be waited for.
 func (r *Remote) isSettled(late bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -251,7 +250,7 @@ func (r *Remote) isSettled(late bool) bool {
 	return true
 }
 
-// Nodes returns the other nodes that have given a sign of life lately.
+// Nodes returns the other nodes that have sent a heartbeat recently.
 func (r *Remote) Nodes() []uint64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -293,9 +292,7 @@ func (r *Remote) Patterns() (patterns []string) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, n := range r.nodes {
-		for pattern := range n.patterns {
-			patterns = append(patterns, pattern)
-		}
+		patterns = slices.AppendSeq(patterns, maps.Keys(n.patterns))
 	}
 	slices.Sort(patterns)
 	return slices.Compact(patterns)

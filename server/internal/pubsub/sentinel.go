@@ -21,12 +21,9 @@ func IsSentinelEvent(kind Kind, name string) bool {
 	if kind == ShardChannels || name == "" || kind == Patterns && !strings.ContainsRune("+-[", rune(name[0])) {
 		return false
 	}
-	for _, event := range sentinelEvents {
-		if name == event || kind == Patterns && glob.Match([]byte(name), []byte(event), false) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(sentinelEvents, func(event string) bool {
+		return name == event || kind == Patterns && glob.Match([]byte(name), []byte(event), false)
+	})
 }
 
 // AreSentinelEvents is IsSentinelEvent for the names of a subscription.

@@ -19,7 +19,7 @@ const (
 	wordBytesMax = 128
 )
 
-// Log has entries up to a limit. The zero value has room for none.
+// Log has entries up to a limit. The zero value has a limit of 0.
 type Log struct {
 	threshold atomic.Int64 // microseconds
 	max       atomic.Int64 // entries
@@ -39,7 +39,7 @@ type Entry struct {
 	Name string // that the client has given itself, or ""
 }
 
-// Threshold returns from how many microseconds on a call is noted. Negative: none is.
+// Threshold returns the duration in microseconds from which a call is logged. A negative value disables the log.
 func (l *Log) Threshold() int64 { return l.threshold.Load() }
 
 // SetThreshold changes Threshold.

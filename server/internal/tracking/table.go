@@ -16,6 +16,7 @@ package tracking
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +24,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/await"
 )
 
 const (
@@ -65,7 +67,7 @@ func New(maxLag time.Duration, staleness func() time.Duration, find func(id int6
 // Clients returns how many clients track.
 func (t *Table) Clients() int64 { return t.count.Load() }
 
-// KeysMax returns the most keys that the table may have; 0 is no limit.
+// KeysMax returns the maximum number of keys in the table; 0 is no limit.
 func (t *Table) KeysMax() int64 { return t.keysMax.Load() }
 
 // SetKeysMax changes KeysMax. Keys beyond it are invalidated.
@@ -82,7 +84,7 @@ func (t *Table) MaxLag() time.Duration { return time.Duration(t.maxLag.Load()) }
 // SetMaxLag changes MaxLag.
 func (t *Table) SetMaxLag(d time.Duration) { t.maxLag.Store(int64(d)) }
 
-// Enable is CLIENT TRACKING ON, with options that were checked.
+// Enable implements CLIENT TRACKING ON, with options that were checked.
 func (t *Table) Enable(tr *Tracker, mode Mode, prefixes []string) {
 	stale := t.isStale()
 	t.mu.Lock()
@@ -110,7 +112,7 @@ func (t *Table) Enable(tr *Tracker, mode Mode, prefixes []string) {
 	}
 }
 
-// Disable is CLIENT TRACKING OFF, and the end of a connection. The keys of the client stay in the table until
+// Disable implements CLIENT TRACKING OFF, and the end of a connection. The keys of the client stay in the table until
 // they change: it may turn tracking on again, and finding them would take long.
 func (t *Table) Disable(tr *Tracker) {
 	if !tr.On() {
@@ -217,20 +219,20 @@ func (t *Table) register(tr *Tracker, key []byte) {
 
 // limitKeys drops some keys if there are too many, and invalidates them.
 func (t *Table) limitKeys() {
-	most := int(t.keysMax.Load())
-	if most <= 0 || len(t.keys) <= most {
+	limit := int(t.keysMax.Load())
+	if limit <= 0 || len(t.keys) <= limit {
 		return
 	}
 	for key := range t.keys {
-		if len(t.keys) <= most {
+		if len(t.keys) <= limit {
 			return
 		}
 		t.invalidate([]byte(key), 0)
 	}
 }
 
-// End is called when the replies to the calls of Begin have been written. uncertain: a write among them may
-// still be applied.
+// End is called when the replies to the calls of Begin have been written. uncertain says that a write among them
+// may still be applied.
 func (t *Table) End(tr *Tracker, uncertain bool) {
 	tr.executing = false
 	if uncertain {
@@ -249,12 +251,7 @@ func (t *Table) Settle(tr *Tracker) {
 	defer t.mu.Unlock()
 	held := tr.held
 	if t.stale && len(tr.reads) > 0 {
-		all := &invalidation{}
-		for key := range tr.reads {
-			all.keys = append(all.keys, key)
-		}
-		slices.Sort(all.keys)
-		held = append(held, all)
+		held = append(held, &invalidation{keys: slices.Sorted(maps.Keys(tr.reads))})
 	}
 	tr.pending, tr.held = false, nil
 	clear(tr.reads)
@@ -379,7 +376,7 @@ func (t *Table) broadcast(changed []fsm.Changed) {
 	}
 }
 
-// sendPrefix tells one client of changed keys. Its own changes it learns after the replies to them.
+// sendPrefix tells one client of changed keys. The client's own changes follow the replies to them.
 func (t *Table) sendPrefix(tr *Tracker, keys []changedKey, everything *invalidation) {
 	id := uint64(tr.id)
 	if !tr.pending && !tr.mode.NoLoop {
@@ -403,21 +400,14 @@ func (t *Table) isStale() bool {
 
 // Watch checks the age of the state until ctx ends.
 func (t *Table) Watch(ctx context.Context) {
-	ticker := time.NewTicker(lagInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			t.checkLag()
-		}
+	for range await.Every(ctx, lagInterval) {
+		t.checkLag()
 	}
 }
 
-// checkLag empties all caches when the state becomes too old, and again when it is fresh enough: a client
-// whose invalidations go to another connection may have taken one for older than the reply that it belongs
-// to.
+// checkLag invalidates all caches when the state becomes too stale, and again when it is fresh. The second
+// invalidation is for clients whose invalidations go to another connection: such a client may have processed an
+// invalidation before the reply that it refers to, and then cached the reply.
 func (t *Table) checkLag() {
 	if t.count.Load() == 0 {
 		return

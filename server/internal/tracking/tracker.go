@@ -31,7 +31,7 @@ type Tracker struct {
 	client Client
 	id     int64
 
-	// Caching: CLIENT CACHING was called for the next call. Only the session uses it.
+	// Caching is set if CLIENT CACHING was called for the next call. Only the session uses it.
 	Caching   bool
 	executing bool // between Begin and End; only the session uses it
 
@@ -39,7 +39,7 @@ type Tracker struct {
 	mode      Mode
 	prefixes  map[string]bool // nil: there are none
 	broken    bool            // the client that messages are redirected to has gone
-	uncertain bool            // a write may be applied after its answer, so that changes by this client may be news to it
+	uncertain bool            // a write may be applied after its answer, so the client may not know of its own changes
 
 	pending bool // there are replies that have yet to be sent
 	// reads are the keys that those replies are about. True: the client may have had the key in its cache
@@ -87,4 +87,51 @@ func (tr *Tracker) matches(key []byte) bool {
 		}
 	}
 	return false
+}
+
+// holders are the ids of clients that may have a key in their caches.
+type holders struct {
+	few     []int64
+	many    map[int64]struct{} // instead of few
+	sweepAt int                // at this size, clients that do not track any more are removed
+}
+
+// fewHolders is how many are kept in a list.
+const fewHolders = 16
+
+func (h *holders) len() int { return len(h.few) + len(h.many) }
+
+func (h *holders) each(f func(id int64)) {
+	for _, id := range h.few {
+		f(id)
+	}
+	for id := range h.many {
+		f(id)
+	}
+}
+
+// add adds a client and reports whether it was new. alive are the clients that track.
+func (h *holders) add(id int64, alive map[int64]*Tracker) bool {
+	if h.many == nil {
+		if slices.Contains(h.few, id) {
+			return false
+		}
+		if len(h.few) < fewHolders {
+			h.few = append(h.few, id)
+			return true
+		}
+		h.many = make(map[int64]struct{}, 2*fewHolders)
+		for _, known := range h.few {
+			h.many[known] = struct{}{}
+		}
+		h.few, h.sweepAt = nil, fewHolders
+	} else if _, known := h.many[id]; known {
+		return false
+	}
+	if len(h.many) >= h.sweepAt {
+		maps.DeleteFunc(h.many, func(known int64, _ struct{}) bool { return alive[known] == nil })
+		h.sweepAt = 2*len(h.many) + fewHolders
+	}
+	h.many[id] = struct{}{}
+	return true
 }

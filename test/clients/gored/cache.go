@@ -123,7 +123,7 @@ func (k *cached) write(ctx context.Context, addr string, out *journal) {
 			k.acked.Store(n)
 		}
 		_ = out.add(r)
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(4 * pace)
 	}
 }
 
@@ -150,7 +150,7 @@ func (r *cachedReader) watch(ctx context.Context, keys []*cached) error {
 				return fmt.Errorf("%s: %s is %d, although %d was acknowledged %v ago", r.name, k.key, n, old.acked[i], now.at.Sub(old.at))
 			}
 		}
-		time.Sleep(time.Millisecond)
+		time.Sleep(pace)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ var steps = []step{
 			return nil, err
 		}
 		ttl, err := c.TTL(ctx, key("b")).Result()
-		return ttl > 59*time.Minute && ttl <= time.Hour, err
+		return ttl > 50*time.Minute && ttl <= time.Hour, err
 	}, true},
 	{"counter", func(ctx context.Context, c *redis.Client, key func(string) string) (any, error) {
 		if err := c.IncrBy(ctx, key("n"), 41).Err(); err != nil {

@@ -134,8 +134,8 @@ func follow(ctx context.Context, cfg config) error {
 				if err := client.set(context.Background(), r.key, r.value); err != nil {
 					r.outcome = unknown
 					seen.add(err)
-					time.Sleep(10 * time.Millisecond)
 				}
+				time.Sleep(pace)
 				beats.beat(r.outcome)
 				if err := out.add(r); err != nil {
 					seen.add(err)
@@ -145,5 +145,6 @@ func follow(ctx context.Context, cfg config) error {
 	}
 	running.Wait()
 	seen.report()
-	return beats.report(cfg.pauseMax)
+	beats.report()
+	return nil
 }

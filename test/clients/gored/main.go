@@ -23,13 +23,15 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// pace is the pause of a writer between its calls, which leaves processor time to the nodes.
+const pace = 10 * time.Millisecond
+
 type config struct {
-	addrs    []string
-	journal  string
-	prefix   string
-	library  string
-	workers  int
-	pauseMax time.Duration
+	addrs   []string
+	journal string
+	prefix  string
+	library string
+	workers int
 }
 
 func main() {
@@ -71,7 +73,6 @@ func parse(name string, args []string) (config, error) {
 	prefix := flags.String("prefix", "gored", "prefix of the keys written")
 	library := flags.String("library", "", "for follow: the client to use")
 	workers := flags.Int("workers", 12, "concurrent writers")
-	pauseMax := flags.Duration("pause-max", time.Minute, "longest time without an acknowledged write")
 	if err := flags.Parse(args); err != nil {
 		return config{}, err
 	}
@@ -80,7 +81,7 @@ func parse(name string, args []string) (config, error) {
 	}
 	return config{
 		addrs: strings.Split(*addrs, ","), journal: *journal, prefix: *prefix, library: *library,
-		workers: *workers, pauseMax: *pauseMax,
+		workers: *workers,
 	}, nil
 }
 

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"redoubt"
+)
+
+// archiveFlags are the settings of the continuous archive.
+type archiveFlags struct {
+	Archive          string    `placeholder:"LOCATION" help:"Continuously archive the log and base backups to s3://bucket/prefix or to a directory. Default: no archive."`
+	ArchiveKeep      retention `placeholder:"TIME" help:"For how long every moment stays restorable, such as 36h or 30d; 0 means forever." default:"7d"`
+	ArchiveLogBytes  size      `placeholder:"SIZE" help:"How much of the log is kept while the archive is down. Beyond that, the archive gets a gap." default:"1gb"`
+	ArchiveRecipient []string  `placeholder:"KEY" help:"Encrypt the archive to these public keys of age: age1...,... Default: no encryption."`
+	ArchiveNewLine   bool      `help:"Let a restored cluster begin its own line of history in the archive of its parent, or any cluster begin again in an emptied directory. Needed once, on one node."`
+
+	S3Endpoint string `placeholder:"URL" name:"s3-endpoint" help:"URL of the S3-compatible storage." default:"https://s3.amazonaws.com" env:"REDOUBT_S3_ENDPOINT,AWS_ENDPOINT_URL_S3,AWS_ENDPOINT_URL"`
+	S3Region   string `placeholder:"NAME" name:"s3-region" help:"Region of the bucket. Default: the region that the service reports, or else AWS_REGION." env:"REDOUBT_S3_REGION"`
+}
+
+func (a archiveFlags) configure(cfg *redoubt.Config) {
+	cfg.Archive, cfg.ArchiveKeep, cfg.ArchiveLogBytes = a.Archive, time.Duration(orNone(a.ArchiveKeep)), int64(a.ArchiveLogBytes)
+	cfg.ArchiveRecipients, cfg.ArchiveNewLine = a.ArchiveRecipient, a.ArchiveNewLine
+	cfg.S3Endpoint, cfg.S3Region = a.S3Endpoint, a.S3Region
+}
+
+// retention is a duration that may also be given in days.
+type retention time.Duration
+
+// UnmarshalText is called by kong.
+func (r *retention) UnmarshalText(text []byte) error {
+	const day = 24 * time.Hour
+	d, err := time.ParseDuration(string(text))
+	if number, ok := strings.CutSuffix(string(text), "d"); ok {
+		var days uint64
+		if days, err = strconv.ParseUint(number, 10, 64); days > math.MaxInt64/uint64(day) {
+			return fmt.Errorf("%d days are too long: 0 means forever", days)
+		}
+		d = time.Duration(days) * day
+	}
+	if err != nil || d < 0 {
+		return errors.New("it must be a duration such as 90m, 36h or 7d")
+	}
+	*r = retention(d)
+	return nil
+}

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// parseMoment parses a time as people write it. A time without a zone is in the zone of now.
+func parseMoment(text string, now time.Time) (time.Time, error) {
+	spelled := strings.ToUpper(strings.Join(strings.Fields(text), " "))
+	if span, ok := strings.CutSuffix(spelled, " AGO"); ok {
+		ago, err := parseSpan(strings.ToLower(span))
+		if err != nil {
+			return time.Time{}, fmt.Errorf(`%q is not of the form "90s ago", "1h30m ago" or "2 days ago"`, text)
+		}
+		return now.Add(-ago), nil
+	}
+	if spelled == "NOW" {
+		return now, nil
+	}
+	if seconds, ok := strings.CutPrefix(spelled, "@"); ok {
+		if since, err := time.ParseDuration(seconds + "s"); err == nil {
+			return time.Unix(0, int64(since)), nil
+		}
+	}
+	parts := momentPattern.FindStringSubmatch(spelled)
+	if parts != nil && parts[1]+parts[2] != "" {
+		if t, err := dateAndTime(parts[1], parts[2], parts[3], now); !errors.As(err, new(*time.ParseError)) {
+			return t, err
+		}
+	}
+	return time.Time{}, fmt.Errorf(`%q is not a time such as 2026-12-24T18:00:00Z, "2026-12-24 18:00", "yesterday 18:00", 18:00:05 or "10m ago"`, text)
+}
+
+// momentPattern matches a day, a time and a zone.
+var momentPattern = regexp.MustCompile(`^(\d{4}-\d\d-\d\d|TODAY|YESTERDAY)?[T ]?(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)? ?([A-Z]+|[+-]\d\d(?::?\d\d)?)?$`)
+
+// dateAndTime combines the parts that momentPattern has found.
+func dateAndTime(day, clock, zone string, now time.Time) (time.Time, error) {
+	location, err := parseZone(zone, now)
+	if err != nil {
+		return time.Time{}, err
+	}
+	switch day {
+	case "", "TODAY":
+		day = now.In(location).Format(time.DateOnly)
+	case "YESTERDAY":
+		day = now.In(location).AddDate(0, 0, -1).Format(time.DateOnly)
+	}
+	switch strings.Count(clock, ":") {
+	case 0:
+		clock = "00:00:00"
+	case 1:
+		clock += ":00"
+	}
+	written, err := time.Parse(time.DateTime, day+" "+clock)
+	if err != nil {
+		return time.Time{}, err
+	}
+	// When summer time begins or ends, a local time occurs never or twice.
+	var found []time.Time
+	for _, near := range []time.Time{written.AddDate(0, 0, -1), written.AddDate(0, 0, 1)} {
+		_, offset := near.In(location).Zone()
+		t := written.Add(-time.Duration(offset) * time.Second).In(location)
+		if name, actual := t.Zone(); actual == offset && (!isLocalName(zone) || zone == name) && (found == nil || !found[0].Equal(t)) {
+			found = append(found, t)
+		}
+	}
+	if len(found) == 0 && isLocalName(zone) {
+		return time.Time{}, fmt.Errorf("%s is not the name of the local time zone on %s: write an offset, such as +01:00", zone, day)
+	}
+	if len(found) != 1 {
+		return time.Time{}, fmt.Errorf("%s %s does not occur exactly once in the local time zone: add an offset, such as +01:00", day, clock)
+	}
+	return found[0], nil
+}
+
+// isLocalName reports whether a zone is a name that can only stand for the local zone.
+func isLocalName(zone string) bool {
+	return zone != "" && zone[0] >= 'A' && zone != "Z" && zone != "UTC" && zone != "GMT"
+}
+
+// parseZone returns the location for an offset, for UTC, or for the name of the local zone. Other names are ambiguous.
+func parseZone(zone string, now time.Time) (*time.Location, error) {
+	switch {
+	case zone == "" || isLocalName(zone):
+		return now.Location(), nil
+	case zone[0] != '+' && zone[0] != '-':
+		return time.UTC, nil
+	}
+	t, err := time.Parse("-0700", (strings.ReplaceAll(zone, ":", "") + "00")[:len("-0700")])
+	_, offset := t.Zone()
+	return time.FixedZone("", offset), err
+}
+
+var (
+	spanPattern = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?([a-z]+) ?`)
+	spanUnits   = map[string]time.Duration{
+		"ms": time.Millisecond, "s": time.Second, "sec": time.Second, "second": time.Second, "m": time.Minute, "min": time.Minute,
+		"minute": time.Minute, "h": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour,
+		"w": 7 * 24 * time.Hour, "week": 7 * 24 * time.Hour}
+)
+
+// spanMax keeps a span from overflowing.
+const spanMax = 100 * 365 * 24 * time.Hour
+
+// parseSpan parses numbers with units, such as "1h30m" or "2 days".
+func parseSpan(text string) (span time.Duration, _ error) {
+	for text != "" {
+		parts := spanPattern.FindStringSubmatch(text)
+		if parts == nil {
+			return 0, strconv.ErrSyntax
+		}
+		unit, known := spanUnits[parts[2]]
+		if !known {
+			unit, known = spanUnits[strings.TrimSuffix(parts[2], "s")]
+		}
+		n, err := strconv.ParseFloat(parts[1], 64)
+		if !known || err != nil || n*float64(unit) > float64(spanMax-span) {
+			return 0, strconv.ErrSyntax
+		}
+		span, text = span+time.Duration(n*float64(unit)), text[len(parts[0]):]
+	}
+	return span, nil
+}

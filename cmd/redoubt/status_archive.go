@@ -1,0 +1,94 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"redoubt/internal/nodeinfo"
+	"redoubt/internal/redisreply"
+)
+
+// archiveStatus is the state of the archive, as one node reports it.
+type archiveStatus struct {
+	Node         int64                 `json:"node"`
+	Location     string                `json:"location"`
+	State        nodeinfo.ArchiveState `json:"state"`
+	Index        int64                 `json:"index"`
+	LagMS        int64                 `json:"lag_ms"`
+	PendingBytes int64                 `json:"pending_bytes"`
+	BaseIndex    int64                 `json:"base_index"`
+	BaseAge      int64                 `json:"base_age_seconds"` // negative: there is no base backup
+	Gaps         int64                 `json:"gaps"`
+	Error        string                `json:"error,omitempty"`
+}
+
+// newArchiveStatus reads the section Archive of INFO. It returns nil if the node has no archive.
+func newArchiveStatus(node int64, info redisreply.Fields) *archiveStatus {
+	text := func(name string) string { return info.Text("archive_" + name) }
+	number := func(name string) int64 { return info.Number("archive_" + name) }
+	if number("enabled") == 0 {
+		return nil
+	}
+	return &archiveStatus{Node: node, Location: text("location"), State: nodeinfo.ArchiveState(text("state")), Index: number("index"),
+		LagMS: number("lag_ms"), PendingBytes: number("pending_bytes"), BaseIndex: number("base_index"), BaseAge: number("base_age_seconds"),
+		Gaps: number("gaps"), Error: text("error")}
+}
+
+// rank orders the reports of the nodes by how much they say about the archive. One node that ships is enough, even if
+// others fail.
+func (a *archiveStatus) rank() int {
+	switch {
+	case a == nil:
+		return 0
+	case a.State == nodeinfo.ArchiveStandby:
+		return 1
+	case a.State != nodeinfo.ArchiveShipping:
+		return 2
+	}
+	return 3
+}
+
+// lines returns the text below the table, if there is any.
+func (a *archiveStatus) lines() string {
+	if a == nil {
+		return ""
+	}
+	text := "archive " + a.Location + ": "
+	switch a.State {
+	case nodeinfo.ArchiveStandby:
+		text += "no node that was asked ships the log"
+	case nodeinfo.ArchiveRefused:
+		text += "refused, so nothing is archived"
+	case nodeinfo.ArchiveWaiting:
+		text += "waiting after a restore, so nothing is archived"
+	default:
+		text += fmt.Sprintf("%s, at index %d, %s; %s", a.State, a.Index, a.backlog(), a.base())
+	}
+	if a.Gaps > 0 {
+		text += fmt.Sprintf("\ngaps in the archive since node %d started: %d", a.Node, a.Gaps)
+	}
+	return text + "\n" + a.errorLine()
+}
+
+func (a *archiveStatus) errorLine() string {
+	if a.Error == "" {
+		return ""
+	}
+	return fmt.Sprintf("archive error on node %d: %s\n", a.Node, a.Error)
+}
+
+func (a *archiveStatus) backlog() string {
+	if a.LagMS == 0 && a.PendingBytes == 0 {
+		return "no write is waiting"
+	}
+	return fmt.Sprintf("%s waiting for up to %v", humanize.IBytes(uint64(a.PendingBytes)), time.Duration(a.LagMS)*time.Millisecond)
+}
+
+func (a *archiveStatus) base() string {
+	if a.BaseAge < 0 {
+		return "no base backup yet"
+	}
+	return fmt.Sprintf("last base backup %v ago, at index %d", time.Duration(a.BaseAge)*time.Second, a.BaseIndex)
+}

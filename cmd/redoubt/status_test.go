@@ -1,0 +1,27 @@
+package main
+
+import (
+	"slices"
+	"testing"
+
+	"redoubt/internal/redisreply"
+)
+
+func TestAddressesOfMember(t *testing.T) {
+	s := statusCmd{Addr: "127.0.0.1:6379"}
+	for _, c := range []struct {
+		client, raft, unreached string
+		want                    []string
+	}{
+		{"127.0.0.1:6380", "node2:16379", "", []string{"127.0.0.1:6380", "node2:6379"}},
+		{"127.0.0.1:6380", "node2:16379", "refused", []string{"127.0.0.1:6380"}},
+		{"127.0.0.1:6380", "127.0.0.1:16380", "", []string{"127.0.0.1:6380"}},
+		{"node2:6380", "node2:16379", "", []string{"node2:6380"}},
+		{"", "node2:16379", "", nil},
+	} {
+		member := redisreply.Fields{"address": []byte(c.client), "raft_address": []byte(c.raft), "unreached": []byte(c.unreached)}
+		if got := s.addressesOf(member, false); !slices.Equal(got, c.want) {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package fsm
+
+import (
+	"fmt"
+
+	"redoubt/fsm/internal/payload"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
+// An executor runs calls on a Txn. It does everything around a command that the command must not do itself: it sets the
+// limits, begins and ends units, recovers from panics, and charges replies to the quota of the request.
+type executor struct {
+	tx    *Txn
+	start *savepoint // of the current unit; nil if the executor only reads
+}
+
+// begin prepares the transaction for a call.
+func (x executor) begin(c *Call) error {
+	tx := x.tx
+	if c.DB < 0 || c.DB >= Databases || len(c.Args) == 0 {
+		return fmt.Errorf("call of %d arguments on database %d", len(c.Args), c.DB)
+	}
+	tx.db, tx.write, tx.passesHold, tx.random = c.DB, tx.InLog() && !c.Read, false, randomSource{}
+	tx.lookups.beginCall(c.Aside)
+	tx.replies.beginCommand()
+	limit := int64(0)
+	switch {
+	case tx.write:
+		if tx.entry.writes++; tx.Version() >= gate.Bounds {
+			limit = max(1, tx.env.scaled(unitCostMax)-tx.cost.ofUnit)
+		}
+	case tx.InLog():
+		limit = max(1, tx.env.scaled(unitCostMax)-tx.cost.ofReads)
+	case !tx.rows.Prefetching:
+		limit = attachedCostMax
+	}
+	tx.cost.beginCall(limit)
+	return nil
+}
+
+// execute runs a call that begin has prepared.
+func (x executor) execute(args [][]byte) (reply resp.Reply) {
+	tx := x.tx
+	if !tx.write {
+		return x.readWithinQuota(args)
+	}
+	if !tx.unit.together {
+		x.beginUnit(false)
+		defer x.endUnit(&reply)
+	}
+	reply = tx.env.exec(tx, args)
+	if tx.Version() >= gate.BoundedCalls && !reply.IsError() {
+		tx.replies.listReply(&reply)
+		tx.BoundReply(0)
+		tx.replies.endWrite()
+	}
+	tx.cost.endWrite()
+	return reply
+}
+
+// beginUnit begins a unit, which is a transaction if together is set and a single call otherwise.
+func (x executor) beginUnit(together bool) {
+	tx := x.tx
+	u := &tx.unit
+	tx.changes.ResetHeld()
+	tx.replies.beginUnit()
+	tx.save(x.start)
+	u.together, u.bytesMax, u.failure = together, tx.UnitBytes(), resp.Reply{}
+}
+
+// endUnit is deferred after beginUnit. It recovers from a panic, and undoes a unit that has failed.
+func (x executor) endUnit(reply *resp.Reply) {
+	tx := x.tx
+	u := &tx.unit
+	if cause := recover(); cause != nil {
+		tx.NotePanic(cause)
+	}
+	tx.entry.work.Cost += tx.cost.endUnit()
+	tx.entry.bytes += tx.changes.Held()
+	if tx.Version() >= gate.BoundedCalls {
+		tx.entry.bytes += tx.replies.ofUnit
+	}
+	if u.failure.IsError() {
+		tx.rollback(x.start)
+		reply.Drop()
+		*reply = u.failure
+	} else {
+		tx.changes.Keep(&x.start.changes)
+	}
+	u.views.end(u.failure.IsError() || tx.draft != nil && tx.draft.isAbandoned())
+	u.together, u.bytesMax = false, 0
+}
+
+// runReads answers the calls of a request that only reads, until the transaction is aborted.
+func (x executor) runReads(req *Request) error {
+	tx := x.tx
+	req.Stale = tx.anyChanged(req.Watched)
+	for i := 0; i < len(req.Calls) && !req.Stale && !tx.Aborted(); i++ {
+		if i%payload.BatchCalls == 0 && !tx.rows.Detached() { // without the lock, the writer may change cached rows
+			preloader{cache: tx.env.store.Cache(), ks: tx.ks}.preloadRows(req.Calls[i:min(i+payload.BatchCalls, len(req.Calls))])
+		}
+		c := &req.Calls[i]
+		if tx.request.call = i; !c.Read {
+			return errWriteInRead
+		}
+		if err := x.begin(c); err != nil {
+			return err
+		}
+		req.Replies = append(req.Replies, x.readWithinQuota(c.Args))
+	}
+	return nil
+}
+
+// readWithinQuota is executeRead within the quota of the request. If the reply exceeds the quota and cannot be deferred, this
+// read and all later reads of the request are refused.
+func (x executor) readWithinQuota(args [][]byte) resp.Reply {
+	tx := x.tx
+	q := &tx.request.quota
+	if q.ask == nil {
+		return x.executeRead(args)
+	}
+	if q.lacked != 0 || !tx.InLog() && !q.allows(0) {
+		return q.refuse(0)
+	}
+	tx.replies.seen = readSet{rows: tx.replies.seen.rows[:0]}
+	reply := x.executeRead(args)
+	size := reply.Memory()
+	if q.take(size) {
+		return reply
+	}
+	if tx.InLog() {
+		if later, ok := x.deferRead(args, reply); ok {
+			return later
+		}
+	}
+	reply.Drop()
+	return q.refuse(size)
+}
+
+// executeRead runs a call that reads, on this node only. There is nothing to undo after a panic.
+func (x executor) executeRead(args [][]byte) (reply resp.Reply) {
+	tx := x.tx
+	defer func() {
+		cause := recover()
+		if _, again := cause.(cutOff); cause != nil && !again {
+			reply = tx.env.reportPanic(cause)
+		}
+		tx.EndTurn()
+		tx.replies.views.end(cause != nil)
+		if refusal := &tx.replies.refusal; refusal.IsError() { // a script may have caught the panic
+			reply.Drop()
+			reply, *refusal, tx.replies.inScript = *refusal, resp.Reply{}, false
+		}
+		tx.entry.work.ReadCost += tx.cost.endRead()
+	}()
+	return tx.env.exec(tx, args)
+}

@@ -1,0 +1,83 @@
+package cache
+
+// IDTable is a hash table whose keys are hashes already. The bits of an id select its slot, and collisions
+// use the next free one (linear probing, Knuth vol. 3, 6.4). Most lookups read one cache line, where a Go
+// map reads two. The zero value of V stands for a missing value.
+type IDTable[V comparable] struct {
+	slots []tableSlot[V] // a power of two, at least a quarter of them free
+	count int
+}
+
+type tableSlot[V comparable] struct {
+	id    uint64
+	value V
+}
+
+const idTableMin = 16 // slots
+
+// place returns the slot where the search for an id begins. The lowest bits have selected the shard of the
+// cache.
+func (t *IDTable[V]) place(id uint64) int { return int(id/shardCount) & (len(t.slots) - 1) }
+
+// find returns the slot of id, or the free slot where it belongs. The table must have slots.
+func (t *IDTable[V]) find(id uint64) int {
+	var none V
+	i := t.place(id)
+	for t.slots[i].id != id && t.slots[i].value != none {
+		i = (i + 1) & (len(t.slots) - 1)
+	}
+	return i
+}
+
+// Get returns the value of id, or the zero value.
+func (t *IDTable[V]) Get(id uint64) (value V) {
+	if t.count == 0 {
+		return value
+	}
+	return t.slots[t.find(id)].value
+}
+
+// Set gives id a value, which must not be the zero value.
+func (t *IDTable[V]) Set(id uint64, value V) {
+	if 4*t.count >= 3*len(t.slots) {
+		t.grow()
+	}
+	var none V
+	s := &t.slots[t.find(id)]
+	if s.value == none {
+		t.count++
+	}
+	*s = tableSlot[V]{id, value}
+}
+
+func (t *IDTable[V]) grow() {
+	old := t.slots
+	t.slots = make([]tableSlot[V], max(2*len(old), idTableMin))
+	var none V
+	for _, s := range old {
+		if s.value != none {
+			t.slots[t.find(s.id)] = s
+		}
+	}
+}
+
+// Remove removes id and closes the gap, so that lookups still find the ids behind it.
+func (t *IDTable[V]) Remove(id uint64) {
+	if t.count == 0 {
+		return
+	}
+	var none V
+	mask := len(t.slots) - 1
+	hole := t.find(id)
+	if t.slots[hole].value == none {
+		return
+	}
+	for i := (hole + 1) & mask; t.slots[i].value != none; i = (i + 1) & mask {
+		if (i-t.place(t.slots[i].id))&mask >= (i-hole)&mask {
+			t.slots[hole] = t.slots[i]
+			hole = i
+		}
+	}
+	t.slots[hole] = tableSlot[V]{}
+	t.count--
+}

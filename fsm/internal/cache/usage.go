@@ -1,0 +1,126 @@
+package cache
+
+import (
+	"math"
+	"sync/atomic"
+
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+)
+
+// Each node records when a key was last used, and how often according to Redis's LFU counter. It keeps that in the
+// cache entry of the key, or in a usageHistory once the key has left the cache.
+
+const (
+	lfuInitial = 5 // of a new key, so that it is not evicted at once
+	lfuMax     = 255
+	// usedAgain is the counter of a key that was used more than once, if the policy is not LFU. Other keys have 0.
+	usedAgain = 1
+	// usedOnceAging is how many times sooner a full history forgets the keys that were used once.
+	usedOnceAging = 16
+	// usageTick is the unit of the clock in milliseconds. Redis uses a second, but a small data set can be
+	// replaced completely within one.
+	usageTick      = 100
+	ticksPerSecond = 1000 / usageTick
+	ticksPerMinute = 60 * ticksPerSecond
+)
+
+// usage has the rules for counting uses. The clock is set from outside.
+type usage struct {
+	start          atomic.Int64  // the first time passed to SetClock
+	clock          atomic.Uint32 // ticks since the machine was opened, from 1 on; 0: not set
+	evictionPolicy atomic.Uint32 // the Policy
+	logFactor      atomic.Uint64
+	decayTime      atomic.Uint32 // minutes
+}
+
+func (u *usage) configure(l keyspace.Limit) {
+	u.evictionPolicy.Store(uint32(l.Policy))
+	u.logFactor.Store(uint64(min(l.LogFactor, math.MaxInt32)))
+	u.decayTime.Store(uint32(min(l.DecayTime, math.MaxInt32)))
+}
+
+func (u *usage) policy() keyspace.Policy { return keyspace.Policy(u.evictionPolicy.Load()) }
+
+// touch records a use of e. The higher the LFU counter is, the less likely it is to grow. random is the state of a
+// generator.
+func (u *usage) touch(e *Entry, random *uint64) {
+	now := max(u.clock.Load(), 1)
+	switch {
+	case !u.policy().LFU(): // a change to LFU finds counters near 0, as in Redis
+		e.frequency = uint8(min(e.lastUse, usedAgain))
+	case e.lastUse == 0:
+		e.frequency = lfuInitial
+	default:
+		n := u.decayed(e.frequency, e.lastUse, now)
+		*random += layout.Golden
+		if n < lfuMax && layout.Mix(*random)%(uint64(max(n, lfuInitial)-lfuInitial)*u.logFactor.Load()+1) == 0 {
+			n++
+		}
+		e.frequency = n
+	}
+	e.lastUse = now
+}
+
+// decayed returns an LFU counter at a time. It loses one for each DecayTime without a use.
+func (u *usage) decayed(frequency uint8, lastUse, now uint32) uint8 {
+	decay := u.decayTime.Load()
+	if decay == 0 {
+		return frequency
+	}
+	minutes := (now/ticksPerMinute - min(lastUse, now)/ticksPerMinute) / decay
+	return frequency - uint8(min(minutes, uint32(frequency)))
+}
+
+// coldness orders keys by how soon LRU or LFU evicts them. Among keys with the same counter, LFU takes the one that was used
+// least recently. The coldness of a key falls only by a use.
+func (u *usage) coldness(r *UsageRecord) int64 {
+	coldness := int64(math.MaxUint32 - r.lastUse)
+	if u.policy().LFU() {
+		coldness |= int64(lfuMax-u.decayed(r.frequency, r.lastUse, u.clock.Load())) << 32
+	}
+	return coldness
+}
+
+// dispensability orders keys by how soon a full history forgets them. Under LRU most keys are never used a second
+// time. If such keys displaced the others, a history that holds only some keys would protect far fewer popular keys
+// than Redis does.
+func (u *usage) dispensability(r *UsageRecord) int64 {
+	if u.policy().LFU() {
+		return u.coldness(r)
+	}
+	idle := int64(max(u.clock.Load(), r.lastUse)-r.lastUse) + 1
+	if r.frequency < usedAgain {
+		return idle * usedOnceAging
+	}
+	return idle
+}
+
+// Usage is what a node knows about the use of a key.
+type Usage struct {
+	Idle      int64 // since the last use, in tenths of a second
+	Frequency uint8 // Redis's logarithmic LFU counter
+}
+
+// UsageOf returns what the cache or its history knows about the use of a key. An unknown key counts as unused since the
+// clock was first set.
+func (c *Cache) UsageOf(space uint32, hash uint64) Usage {
+	r, _ := c.Known(ID(space, hash))
+	now := max(c.usage.clock.Load(), r.lastUse)
+	if r.lastUse == 0 {
+		return Usage{Idle: int64(now)}
+	}
+	return Usage{int64(now - r.lastUse), c.usage.decayed(r.frequency, r.lastUse, now)}
+}
+
+// SetClock sets the clock by which uses are recorded, in milliseconds.
+func (c *Cache) SetClock(now int64) {
+	c.usage.start.CompareAndSwap(0, now)
+	c.usage.clock.Store(uint32(max(now-c.usage.start.Load(), 0)/usageTick) + 1)
+}
+
+// SetLimit sets the eviction policy and the parameters by which uses are counted.
+func (c *Cache) SetLimit(l keyspace.Limit) { c.usage.configure(l) }
+
+// Coldness orders keys for LRU or LFU: the key with the highest result is evicted first.
+func (c *Cache) Coldness(r *UsageRecord) int64 { return c.usage.coldness(r) }

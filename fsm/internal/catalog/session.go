@@ -1,0 +1,164 @@
+package catalog
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+)
+
+// A session remembers which of a client's numbered calls were executed, and their replies, so that a call
+// that is sent twice is executed once. Sessions are rows of SessionDB. Each use extends their expiry time.
+
+// Limits of sessions. They are constants, because all nodes must delete the same sessions.
+const (
+	// SessionsMax is the largest number of sessions. A new one then replaces those that expire first.
+	SessionsMax = 1 << 14
+	// SessionsDropped is how many sessions are deleted at a time, so that the search for them is rare.
+	SessionsDropped = SessionsMax / 64
+	// SessionWindow is how far below the highest sequence number calls are remembered.
+	SessionWindow = 128
+	// SessionReplyMax is the size of the longest reply that is kept, sessionRepliesMax that of all replies
+	// of a session.
+	SessionReplyMax   = 4 << 10
+	sessionRepliesMax = 64 << 10
+)
+
+var errSession = errors.New("damaged session")
+
+// Session is the session of one client. SessionRow encodes it.
+type Session struct {
+	TTL     int64  // milliseconds without use until it expires
+	Floor   uint64 // calls up to this one are forgotten
+	Highest uint64 // highest sequence number that was executed
+	done    []Done // ordered by sequence number, all above Floor
+}
+
+// Done is a call that was executed.
+type Done struct {
+	Sequence uint64
+	Reply    []byte // empty: not kept
+}
+
+// Find returns a remembered call, or nil.
+func (s *Session) Find(sequence uint64) *Done {
+	i, found := s.place(sequence)
+	if !found {
+		return nil
+	}
+	return &s.done[i]
+}
+
+func (s *Session) place(sequence uint64) (int, bool) {
+	return slices.BinarySearchFunc(s.done, sequence, func(d Done, sequence uint64) int {
+		return cmp.Compare(d.Sequence, sequence)
+	})
+}
+
+// Remembered returns the number of remembered calls.
+func (s *Session) Remembered() int { return len(s.done) }
+
+// Add remembers a call that was not executed before, and its reply unless that is too long. It forgets calls
+// too far below the highest number, and the oldest replies if all take too many bytes.
+func (s *Session) Add(sequence uint64, reply []byte) {
+	if len(reply) > SessionReplyMax {
+		reply = nil
+	}
+	i, _ := s.place(sequence)
+	s.done = slices.Insert(s.done, i, Done{sequence, reply})
+	s.Highest = max(s.Highest, sequence)
+	if s.Highest > SessionWindow {
+		s.Forget(s.Highest - SessionWindow)
+	}
+	size := 0
+	for i := len(s.done) - 1; i >= 0; i-- {
+		if size += len(s.done[i].Reply); size > sessionRepliesMax {
+			s.done[i].Reply = nil
+		}
+	}
+}
+
+// Forget forgets the calls up to a sequence number. None of them will be executed any more.
+func (s *Session) Forget(sequence uint64) {
+	if sequence <= s.Floor {
+		return
+	}
+	s.Floor = sequence
+	i, found := s.place(sequence)
+	if found {
+		i++
+	}
+	s.done = slices.Delete(s.done, 0, i)
+}
+
+// encode returns the stored session: its numbers and, for each call, the distance from the call before and
+// the reply. All numbers are varints.
+func (s *Session) encode() []byte {
+	b := binary.AppendUvarint(nil, uint64(s.TTL))
+	b = binary.AppendUvarint(b, s.Floor)
+	b = binary.AppendUvarint(b, s.Highest)
+	last := s.Floor
+	for i := range s.done {
+		d := &s.done[i]
+		b = binary.AppendUvarint(b, d.Sequence-last)
+		b = append(binary.AppendUvarint(b, uint64(len(d.Reply))), d.Reply...)
+		last = d.Sequence
+	}
+	return b
+}
+
+// decodeSession decodes a stored session. The replies share the memory of b.
+func decodeSession(b []byte) (*Session, error) {
+	damaged := false
+	number := func() uint64 {
+		n, size := binary.Uvarint(b)
+		if size <= 0 {
+			damaged = true
+			return 0
+		}
+		b = b[size:]
+		return n
+	}
+	s := &Session{TTL: int64(number()), Floor: number(), Highest: number()}
+	last := s.Floor
+	for len(b) > 0 && !damaged {
+		step, size := number(), number()
+		if step == 0 || last+step < last || size > uint64(len(b)) {
+			return nil, errSession
+		}
+		last += step
+		s.done = append(s.done, Done{last, b[:size:size]})
+		b = b[size:]
+	}
+	if damaged || s.TTL <= 0 || last > s.Highest && len(s.done) > 0 {
+		return nil, errSession
+	}
+	return s, nil
+}
+
+// FindSession returns the session with a name and its expiry time, or nil.
+func FindSession(r Rows, name []byte) (s *Session, expireAt int64) {
+	row := table{r, keyspace.SessionDB}.row(name)
+	if row == nil {
+		return nil, 0
+	}
+	s, err := decodeSession(row.Value)
+	if err != nil {
+		r.Fail(fmt.Errorf("session %q: %w", layout.Shorten(name), err))
+		return nil, 0
+	}
+	return s, row.ExpireAt
+}
+
+// SessionRow returns the row of a session that is used at now.
+func SessionRow(s *Session, now int64) datatype.Row {
+	return datatype.Row{Kind: datatype.String, ExpireAt: now + s.TTL, Value: s.encode()}
+}
+
+// DropSession deletes a session and reports whether it existed.
+func DropSession(r Rows, name []byte) bool { return table{r, keyspace.SessionDB}.delete(name) }

@@ -1,0 +1,319 @@
+package changeset
+
+import (
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+)
+
+// Change is the change of one key. If it is not dirty, it only records what was read.
+type Change struct {
+	Entry  *cache.Entry   // may still have the previous row
+	Row    *datatype.Row  // Kind 0: deleted
+	Sum    uint64         // layout.RowSum of Row
+	Stored layout.RowInfo // of the row before the first change in this set
+	Client uint64         // the client of this node that made all changes, or 0
+	Number int32          // the index in the set
+	Dirty  bool
+	Unseen bool // no client can tell Row from the previous row, so observers are not told
+
+	stale   bool   // a page whose Sum is out of date: see UpdatePageSums
+	layered bool   // the page is in a layer of its collection: see layerOf
+	prev    int32  // the previous change with the same cache.ID, counted from 1; 0: none
+	saved   uint32 // the attempt that has recorded how to restore the change, or has made its row
+	heldBy  uint32 // the last attempt that has counted the row in Held
+}
+
+// changeList is a list that grows without copying. A write buffer may have half a million changes, and
+// clients wait while it grows.
+type changeList struct {
+	blocks []*[changesBlock]Change
+	count  int32
+}
+
+const changesBlock = 256
+
+// at returns change i, counted from 0.
+func (l *changeList) at(i int32) *Change {
+	return &l.blocks[uint32(i)/changesBlock][uint32(i)%changesBlock]
+}
+
+func (l *changeList) add(c Change) *Change {
+	if int(l.count) == len(l.blocks)*changesBlock {
+		l.blocks = append(l.blocks, new([changesBlock]Change))
+	}
+	l.count++
+	last := l.at(l.count - 1)
+	*last = c
+	return last
+}
+
+// cut removes all but the first n changes.
+func (l *changeList) cut(n int32) {
+	for ; l.count > n; l.count-- {
+		*l.at(l.count - 1) = Change{}
+	}
+}
+
+// Set holds changed rows, with one row for a key however often it was written. The writer collects the changes of log
+// entries in a Set, through which calls see each other's writes. A write buffer is a Set, too.
+type Set struct {
+	index    cache.IDTable[int32] // from cache.ID to the last change, counted from 1
+	list     changeList
+	dropped  []rangeDeletion
+	expiring expiryIndex
+	sums     pageSums
+	undo     undoLog
+	arena    rowArena
+	layers   map[uint64]*pageLayer // by the id of a collection; a rollback drops them
+	indexed  *pebble.Batch         // see Overlay; nil: must be created again
+	client   uint64                // see SetClient
+
+	bytes      int64 // of all keys and values
+	clean      int64 // of the changes that are not dirty
+	held       int64 // see Held
+	superseded int64 // of the previous rows of dirty changes
+	retain     int64 // see New
+}
+
+// changesKeepMax is the size up to which memory is reused for the next batch.
+const changesKeepMax = 1 << 12
+
+// New returns an empty set. It keeps up to retainBytes of the rows that its changes replace, so that their cache entries
+// are reused. Without a limit, a call that reads and deletes a whole collection would keep all of it in memory.
+func New(retainBytes int64) *Set {
+	return &Set{retain: retainBytes, expiring: expiryIndex{earliest: math.MaxInt64}, sums: pageSums{deltas: map[uint64]uint64{}}}
+}
+
+// Bytes returns the memory of all changes.
+func (s *Set) Bytes() int64 { return s.bytes }
+
+// CleanBytes returns the memory of the changes that only record a read.
+func (s *Set) CleanBytes() int64 { return s.clean }
+
+// Held returns the bytes of the rows that were changed since ResetHeld. Unlike Bytes, it is the same on all nodes.
+func (s *Set) Held() int64 { return s.held }
+
+// ResetHeld begins a new count for Held. An attempt must begin next.
+func (s *Set) ResetHeld() { s.held = 0 }
+
+// SetClient sets the client of this node to which the following changes are attributed, or 0.
+func (s *Set) SetClient(client uint64) { s.client = client }
+
+// At returns the change with a number.
+func (s *Set) At(number int32) *Change { return s.list.at(number) }
+
+// Dirty iterates over the changes that write or delete a row, in the order in which they were added.
+func (s *Set) Dirty(yield func(*Change) bool) {
+	for i := range s.list.count {
+		if c := s.list.at(i); c.Dirty && !yield(c) {
+			return
+		}
+	}
+}
+
+// EntryByID returns the entry of the last change with a cache.ID, or nil.
+func (s *Set) EntryByID(id uint64) *cache.Entry {
+	if last := s.index.Get(id); last != 0 {
+		return s.list.at(last - 1).Entry
+	}
+	return nil
+}
+
+// Adopt records in a write buffer that e is about to get the row of c, a change of another set. isNew means that the
+// buffer does not have e yet.
+func (s *Set) Adopt(c *Change, e *cache.Entry, isNew bool) {
+	if isNew {
+		s.Add(e, c.Stored).Dirty = true
+	}
+	s.bytes += int64(len(c.Row.Value) - len(e.Row.Value))
+	if c.Row.ExpireAt != e.Row.ExpireAt {
+		s.noteExpiry(e, c.Row)
+	}
+}
+
+// AdoptDeletions adds the range deletions of another set.
+func (s *Set) AdoptDeletions(from *Set) { s.dropped = append(s.dropped, from.dropped...) }
+
+// HasDeletions reports whether the set deletes a space or the pages of a collection.
+func (s *Set) HasDeletions() bool { return len(s.dropped) > 0 }
+
+// SetRow gives the key of c another row, whose layout.RowSum is sum. buffered means that a write buffer may have the entry
+// of c, by which it knows the expiry time of the key, so that c must keep the entry.
+func (s *Set) SetRow(c *Change, row datatype.Row, sum uint64, buffered bool) {
+	s.set(c, row, sum, buffered)
+	if row.CollectionID() != 0 {
+		s.sums.collections = append(s.sums.collections, c.Number)
+	}
+}
+
+// FreeReplaced reuses the memory of replaced rows. No command may still refer to them.
+func (s *Set) FreeReplaced() { s.arena.freeReplaced() }
+
+// Find returns the change of a key, or nil.
+func (s *Set) Find(space uint32, hash uint64, key []byte) *Change {
+	for i := s.index.Get(cache.ID(space, hash)); i != 0; i = s.list.at(i - 1).prev {
+		if c := s.list.at(i - 1); c.Entry.Is(space, hash, key) {
+			return c
+		}
+	}
+	return nil
+}
+
+// Add adds a change that is not dirty for an entry whose key has no change yet. stored is the info of its published
+// row.
+func (s *Set) Add(e *cache.Entry, stored layout.RowInfo) *Change {
+	id := cache.ID(e.Space, e.Hash)
+	c := s.list.add(Change{Entry: e, Row: &e.Row, Sum: stored.Sum, Stored: stored,
+		Number: s.list.count, prev: s.index.Get(id)})
+	s.index.Set(id, s.list.count)
+	s.bytes += e.Cost()
+	s.clean += e.Cost()
+	return c
+}
+
+// set is the common part of SetRow and SetPage.
+func (s *Set) set(c *Change, row datatype.Row, sum uint64, buffered bool) {
+	before := len(c.Row.Value)
+	switch {
+	case s.undo.attempt.mustRestore(c.Number, c.saved):
+		s.undo.records = append(s.undo.records, undoRecord{c.Number, *c})
+	case !c.Dirty:
+	case c.Entry.Space&layout.PageBit != 0: // commands keep values of pages, never their rows
+		s.arena.free(c.Row)
+	default:
+		s.arena.retire(c.Row)
+	}
+	if e := c.Entry; !c.Dirty {
+		s.clean -= e.Cost()
+		if s.superseded += int64(before); s.superseded > s.retain && before > 0 && !buffered {
+			c.Entry = cache.NewEntry(e.Space, e.Hash, e.Key)
+		}
+	}
+	s.hold(c, before, len(row.Value))
+	s.bytes += int64(len(row.Value) - before)
+	c.Row, c.Sum, c.saved = s.arena.alloc(row), sum, s.undo.attempt.serial
+	s.markChanged(c)
+}
+
+// hold updates Held for the row of c, whose value changes its size from before to after.
+func (s *Set) hold(c *Change, before, after int) {
+	if c.heldBy != s.undo.attempt.serial {
+		c.heldBy, before = s.undo.attempt.serial, 0
+		s.held += int64(len(c.Entry.Key)) + cache.EntryOverhead
+	}
+	s.held += int64(after - before)
+}
+
+// markChanged records that the key of c has another row.
+func (s *Set) markChanged(c *Change) {
+	if !c.Dirty {
+		c.Client = s.client
+	} else if c.Client != s.client {
+		c.Client = 0
+	}
+	c.Dirty, c.Unseen, c.layered = true, false, false
+	s.noteExpiry(c.Entry, c.Row)
+	s.closeOverlay()
+}
+
+// DropSpace deletes a whole space.
+func (s *Set) DropSpace(space uint32) {
+	s.dropped = append(s.dropped, rangeDeletion{space: space})
+	s.closeOverlay()
+}
+
+// DropPages deletes the pages of a collection.
+func (s *Set) DropPages(space uint32, collection uint64) {
+	s.dropped = append(s.dropped, rangeDeletion{space, collection})
+	s.closeOverlay()
+}
+
+// rangeDeletion deletes a whole space, or the pages of a collection.
+type rangeDeletion struct {
+	space      uint32
+	collection uint64 // 0: the whole space
+}
+
+// ranges returns the ranges of engine keys that d deletes.
+func (d rangeDeletion) ranges() (out []layout.KeyRange) {
+	if d.collection != 0 {
+		r := layout.KeyRange{From: layout.AppendCollection(nil, d.space, d.collection), To: layout.AppendCollection(nil, d.space, d.collection+1)}
+		return r.WithParts()
+	}
+	for _, table := range []byte{layout.TableRow, layout.TablePage, layout.TableExpiry} {
+		r := layout.KeyRange{From: layout.AppendSpace(nil, table, d.space), To: layout.AppendSpace(nil, table, d.space+1)}
+		out = append(out, r.WithParts()...)
+	}
+	return out
+}
+
+// Reset removes all changes.
+func (s *Set) Reset() {
+	s.closeOverlay()
+	if s.list.count > changesKeepMax {
+		s.index, s.list = cache.IDTable[int32]{}, changeList{}
+	} else {
+		for i := range s.list.count { // faster than clearing the whole table
+			e := s.list.at(i).Entry
+			s.index.Remove(cache.ID(e.Space, e.Hash))
+		}
+		s.list.cut(0)
+	}
+	s.arena.reset()
+	s.dropped, s.layers = s.dropped[:0], nil
+	s.expiring.reset()
+	s.bytes, s.clean, s.superseded, s.expiring.earliest = 0, 0, 0, math.MaxInt64
+}
+
+// Info returns the info of the row after the change.
+func (c *Change) Info() layout.RowInfo {
+	return layout.InfoWithSum(c.Entry.Space, len(c.Entry.Key), c.Row, c.Sum)
+}
+
+// rowArena allocates rows in blocks. A row keeps its address until it is freed.
+type rowArena struct {
+	block   []datatype.Row
+	retired []*datatype.Row // replaced rows that the current command may still use
+	spare   []*datatype.Row
+}
+
+func (a *rowArena) alloc(row datatype.Row) *datatype.Row {
+	if n := len(a.spare); n > 0 {
+		r := a.spare[n-1]
+		a.spare[n-1], a.spare = nil, a.spare[:n-1]
+		*r = row
+		return r
+	}
+	if len(a.block) == cap(a.block) {
+		a.block = make([]datatype.Row, 0, min(max(2*cap(a.block), 64), changesKeepMax))
+	}
+	a.block = append(a.block, row)
+	return &a.block[len(a.block)-1]
+}
+
+func (a *rowArena) free(r *datatype.Row) {
+	*r = datatype.Row{}
+	a.spare = append(a.spare, r)
+}
+
+func (a *rowArena) retire(r *datatype.Row) { a.retired = append(a.retired, r) }
+
+func (a *rowArena) freeReplaced() {
+	for _, r := range a.retired {
+		a.free(r)
+	}
+	clear(a.retired)
+	a.retired = a.retired[:0]
+}
+
+func (a *rowArena) reset() {
+	clear(a.block)
+	clear(a.retired)
+	clear(a.spare) // one row keeps its whole block in memory
+	a.block, a.retired, a.spare = a.block[:0], a.retired[:0], a.spare[:0]
+}

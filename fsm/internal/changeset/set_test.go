@@ -1,0 +1,107 @@
+package changeset
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+)
+
+func put(s *Set, key, value string, expireAt int64) {
+	name := []byte(key)
+	c := s.Find(0, 7, name) // all keys have the same hash
+	if c == nil {
+		c = s.Add(cache.NewEntry(0, 7, name), layout.RowInfo{})
+	}
+	s.SetRow(c, datatype.Row{Kind: datatype.String, Value: []byte(value), ExpireAt: expireAt}, 0, false)
+}
+
+func contents(s *Set) map[string]string {
+	all := map[string]string{}
+	for c := range s.Dirty {
+		all[string(c.Entry.Key)] = string(s.Find(0, 7, c.Entry.Key).Row.Value)
+	}
+	return all
+}
+
+// TestNestedAttempts compares a set with a map through random attempts that are kept or undone.
+func TestNestedAttempts(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	s, want := New(0), map[string]string{}
+	var attempt func(depth int)
+	attempt = func(depth int) {
+		var start Savepoint
+		s.Save(&start)
+		before, bytes := maps.Clone(want), s.Bytes()
+		for range random.IntN(5) {
+			if depth < 3 && random.IntN(3) == 0 {
+				attempt(depth + 1)
+				continue
+			}
+			key, value := fmt.Sprint(random.IntN(30)), fmt.Sprint(random.Uint32())
+			s.FreeReplaced()
+			put(s, key, value, 0)
+			want[key] = value
+		}
+		if random.IntN(2) == 0 {
+			s.Keep(&start)
+		} else if s.Rollback(&start); s.Bytes() != bytes {
+			t.Fatalf("%d bytes after a rollback, want %d", s.Bytes(), bytes)
+		} else {
+			want = before
+		}
+		if got := contents(s); !maps.Equal(got, want) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+	}
+	for range 300 {
+		attempt(0)
+	}
+	if s.Reset(); len(contents(s)) != 0 || s.Bytes() != 0 {
+		t.Error("changes are left after Reset")
+	}
+}
+
+// TestExpiryIndexIsBounded changes the expiry time of one key all the time.
+func TestExpiryIndexIsBounded(t *testing.T) {
+	s := New(0)
+	put(s, "other", "v", 5)
+	for at := range int64(3 * indexSlack) {
+		put(s, "key", "v", 10+at)
+	}
+	first, _ := s.Expiries(layout.ExpiryRow{})()
+	if string(first.Key) != "other" || s.EarliestExpiry() != 5 || s.expiring.size() > indexSlack+10 {
+		t.Errorf("the index has %d rows and begins with %+v", s.expiring.size(), first)
+	}
+}
+
+func TestPendingIsACopy(t *testing.T) {
+	s := New(0)
+	put(s, "key", "old", 0)
+	var p Pending
+	p.Add(s, s.At(0))
+	put(s, "key", "new", 0)
+	s.FreeReplaced()
+	if row, changed := p.Find(0, []byte("key")); !changed || string(row.Value) != "old" {
+		t.Errorf("got %v, %v", row, changed)
+	}
+}
+
+func TestSerialsWrapAround(t *testing.T) {
+	s := New(0)
+	put(s, "key", "old", 0)
+	s.undo.serials = math.MaxUint32 - 1
+	for range 3 {
+		var start Savepoint
+		s.Save(&start)
+		put(s, "key", "new", 0)
+		if s.Rollback(&start); contents(s)["key"] != "old" {
+			t.Fatalf("attempt %d was not undone", s.undo.serials)
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package changeset
+
+import (
+	"redoubt/fsm/internal/cache"
+	"redoubt/internal/datatype/btree"
+)
+
+// Savepoint is the state of a Set before an attempt: the lengths of its lists, its sizes, and the enclosing attempt.
+type Savepoint struct {
+	list                                         int32
+	records, counts, dropped, stale, collections int
+	bytes, clean, held                           int64
+	outer                                        attempt
+}
+
+// attempt identifies a running attempt. Changes are numbered in order of creation, and this attempt created those from
+// number first on.
+type attempt struct {
+	serial uint32 // 0: there is none
+	first  int32
+}
+
+// mustRestore reports whether a change must be recorded for a rollback before it is overwritten. savedBy is the last
+// attempt that has recorded it.
+func (a attempt) mustRestore(number int32, savedBy uint32) bool {
+	return a.serial != 0 && number < a.first && savedBy != a.serial
+}
+
+// undoRecord is a change as it was before the attempt changed it.
+type undoRecord struct {
+	number int32
+	change Change
+}
+
+// countsMax limits the recorded in-place changes, so that a call that changes many elements needs little memory.
+const countsMax = 256
+
+// countRecord is the number of entries below a child of a branch, before the attempt changed it in place.
+type countRecord struct {
+	change  Change // as in undoRecord; its row is the one that was changed
+	child   int32
+	count   uint64
+	version uint64 // of the row
+}
+
+// Save begins an attempt.
+func (s *Set) Save(to *Savepoint) {
+	*to = Savepoint{list: s.list.count, records: len(s.undo.records), counts: len(s.undo.counts), dropped: len(s.dropped),
+		stale: len(s.sums.stale), collections: len(s.sums.collections), bytes: s.bytes, clean: s.clean, held: s.held, outer: s.undo.attempt}
+	s.undo.serials = max(s.undo.serials+1, 1) // it wraps around after some hours of many writes
+	s.undo.attempt = attempt{s.undo.serials, s.list.count}
+}
+
+// Keep ends an attempt and keeps its changes. The enclosing attempt inherits the undo records that it does not have
+// itself.
+func (s *Set) Keep(from *Savepoint) {
+	s.undo.attempt = from.outer
+	records := s.undo.records[:from.records]
+	for _, r := range s.undo.records[from.records:] {
+		if s.undo.attempt.mustRestore(r.number, r.change.saved) {
+			records = append(records, r)
+		} else if r.change.Dirty {
+			s.arena.retire(r.change.Row)
+		}
+		s.list.at(r.number).saved = s.undo.attempt.serial
+	}
+	clear(s.undo.records[len(records):])
+	counts := s.undo.counts[:from.counts]
+	for _, r := range s.undo.counts[from.counts:] {
+		if s.undo.attempt.mustRestore(r.change.Number, r.change.saved) {
+			counts = append(counts, r)
+		}
+	}
+	clear(s.undo.counts[len(counts):])
+	s.undo.records, s.undo.counts = records, counts
+}
+
+// Rollback ends an attempt and undoes its changes.
+func (s *Set) Rollback(to *Savepoint) {
+	for i := len(s.undo.records) - 1; i >= to.records; i-- {
+		*s.list.at(s.undo.records[i].number) = s.undo.records[i].change
+	}
+	for i := len(s.undo.counts) - 1; i >= to.counts; i-- {
+		r := &s.undo.counts[i]
+		btree.Node(r.change.Row.Value).ChangeCount(int(r.child), r.count)
+		r.change.Row.Version = r.version
+		*s.list.at(r.change.Number) = r.change
+	}
+	for i := s.list.count - 1; i >= to.list; i-- { // the index refers to the last change with an id
+		c := s.list.at(i)
+		if id := cache.ID(c.Entry.Space, c.Entry.Hash); c.prev == 0 {
+			s.index.Remove(id)
+		} else {
+			s.index.Set(id, c.prev)
+		}
+	}
+	s.list.cut(to.list)
+	for _, r := range s.undo.records[to.records:] { // the attempt may have built the index of expiring keys anew
+		if c := s.list.at(r.number); c.Dirty {
+			s.noteExpiry(c.Entry, c.Row)
+		}
+	}
+	clear(s.undo.records[to.records:])
+	clear(s.undo.counts[to.counts:])
+	s.undo.records, s.undo.counts, s.dropped = s.undo.records[:to.records], s.undo.counts[:to.counts], s.dropped[:to.dropped]
+	s.sums.stale, s.sums.collections, s.bytes = s.sums.stale[:to.stale], s.sums.collections[:to.collections], to.bytes
+	s.undo.attempt, s.clean, s.held, s.layers = to.outer, to.clean, to.held, nil
+	s.closeOverlay()
+}
+
+// undoLog records how to restore the changes that the running attempts have overwritten.
+type undoLog struct {
+	attempt attempt // the innermost one
+	serials uint32  // the serial number of the latest attempt
+	records []undoRecord
+	counts  []countRecord
+}

@@ -1,0 +1,275 @@
+// Package eviction chooses the keys to evict when the data set exceeds maxmemory. The choice is local to one node, which
+// then proposes the deletions, so it need not be deterministic.
+//
+// As in Redis, each eviction adds Limit.Samples random keys to a pool and takes the best key out of it. That spares hot
+// keys only if the samples are uniform. Neighbours in the engine are not, because keys are clustered by database, slot and
+// expiry time. So the samples come from the cache and its usage history, which are in hash order.
+//
+// Those two lack the keys that were not used since the start, and the coldest keys if the history is full. A walk through
+// the engine finds such unknown keys. It takes one step for each sample. An unknown key is a sample itself, and counts as
+// colder than all known keys. For a known key, a sample from memory is taken instead.
+package eviction
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/expiry"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/store"
+)
+
+// Source is what a search reads.
+type Source struct {
+	Store  *store.Store
+	Bounds *expiry.Bounds
+	// IsInternal reports whether a key belongs to the state machine itself. Such keys are never evicted.
+	IsInternal func(key []byte) bool
+}
+
+// Candidate is a key to evict. The key stays if it was written after Version.
+type Candidate struct {
+	DB      int
+	Key     []byte
+	Version uint64
+	Bytes   int64 // its part of the data set
+}
+
+// Cursor is where the last search for candidates has ended, so that all keys get their turn. The zero value starts
+// anywhere.
+type Cursor struct {
+	policy  keyspace.Policy     // the policy by which the pool was scored
+	db      int                 // of the walk
+	key     []byte              // the engine key at which the walk continues
+	stratum int                 // the next stratum (hash bucket of known keys) to sample: see cache.Cache.AppendStrata
+	pending []cache.UsageRecord // what is left of the last stratum
+	pool    []sample            // the best so far, by ascending score
+}
+
+const (
+	// poolSize is how many samples are kept for the next choices. Redis keeps 16, but here samples arrive one stratum
+	// at a time, so many hot keys may arrive consecutively.
+	poolSize = 256
+	// nameBytesMax limits the total length of the chosen key names, because they go into one log entry.
+	nameBytesMax = 1 << 20
+	// The score of an unknown key is unknownScore minus the version of its row, which exceeds the score of any known key.
+	unknownScore = math.MaxInt64
+)
+
+// sample identifies a key without its name.
+type sample struct {
+	space uint32
+	slot  uint16
+	hash  uint64
+	score int64 // the highest is evicted first
+}
+
+func (c sample) id() uint64 { return cache.ID(c.space, c.hash) }
+
+// Choose chooses keys by the eviction policy until they have size bytes together, but not more
+// than limit keys, and fewer if their names are long. There may be none. r is a random number.
+func Choose(src Source, cursor *Cursor, r uint64, size int64, limit int) (picked []Candidate, err error) {
+	// Try without writing the buffers first: that takes longer than a search, and the buffered keys are in memory.
+	for _, written := range []bool{false, true} {
+		s := &search{cursor: cursor, random: r, wanted: size, maxKeys: limit, ids: map[uint64]bool{}}
+		if s.view, err = newView(src, written); err != nil {
+			return nil, err
+		}
+		if written && s.limit.Policy == keyspace.VolatileTTL {
+			s.pickExpiringFirst()
+		} else {
+			s.pickSampled()
+		}
+		if err := errors.Join(s.closeWalk(), s.close()); err != nil {
+			return nil, src.Store.Fail(fmt.Errorf("choose keys to evict: %w", layout.WithPath(err)))
+		}
+		if len(s.picked) > 0 && !s.needsOrder {
+			return s.picked, nil
+		}
+	}
+	return nil, nil
+}
+
+// search is one choice of keys.
+type search struct {
+	*view
+	tableWalk
+	cursor *Cursor
+	random uint64
+	strata int // visited so far
+
+	picked  []Candidate
+	ids     map[uint64]bool // of picked
+	wanted  int64           // bytes of the data set that are still to pick
+	maxKeys int             // the limit for picked
+	names   int             // bytes of the names in picked
+
+	// needsOrder is set when VolatileTTL has met an unknown key. The walk is in the order of expiry times, so it yields no fair
+	// samples of such keys, and the exact order has to decide.
+	needsOrder bool
+}
+
+func (s *search) done() bool {
+	return len(s.picked) >= s.maxKeys || s.wanted <= 0 || s.names >= nameBytesMax || s.err != nil
+}
+
+// pick adds a key to the result, unless the policy spares it.
+func (s *search) pick(k storedKey) {
+	id := cache.ID(k.space, k.hash)
+	if !k.evictable || s.ids[id] {
+		return
+	}
+	s.ids[id] = true
+	s.picked = append(s.picked, k.Candidate)
+	s.wanted, s.names = s.wanted-k.Bytes, s.names+len(k.Key)
+}
+
+// pickSampled picks the best keys among samples.
+func (s *search) pickSampled() {
+	c := s.cursor
+	if c.policy != s.limit.Policy {
+		*c = Cursor{policy: s.limit.Policy, stratum: int(s.rand() >> 33)}
+	}
+	s.beginWalk()
+	for !s.done() {
+		for n := int64(0); (n < s.limit.Samples || len(c.pool) < poolSize/2) && s.addSample(); n++ {
+		}
+		if len(c.pool) == 0 || s.needsOrder {
+			return
+		}
+		best := c.pool[len(c.pool)-1]
+		c.pool = c.pool[:len(c.pool)-1]
+		if k := s.find(best); k.evictable && !s.hasWarmed(best, &k) {
+			s.pick(k)
+		}
+	}
+}
+
+// hasWarmed reports whether a key was used, or got a later expiry time, since it entered the pool.
+func (s *search) hasWarmed(c sample, k *storedKey) bool {
+	switch s.limit.Policy {
+	case keyspace.AllKeysRandom, keyspace.VolatileRandom:
+		return false
+	case keyspace.VolatileTTL:
+		return -k.expireAt < c.score
+	}
+	r, known := s.cache.Known(c.id())
+	return known && s.cache.Coldness(&r) < c.score
+}
+
+// addSample offers one more key to the pool. It returns false when all keys were visited.
+func (s *search) addSample() bool {
+	c, walked := s.nextWalked()
+	if walked && s.addUnknown(c) {
+		return !s.needsOrder
+	}
+	r, found := s.nextKnown()
+	if found {
+		s.addKnown(&r)
+	}
+	return (walked || found) && s.err == nil
+}
+
+// addUnknown offers a key of the walk to the pool if its usage is unknown, and reports whether it did.
+func (s *search) addUnknown(c sample) bool {
+	if _, known := s.cache.Known(c.id()); known {
+		return false
+	}
+	k := s.find(c)
+	if !k.evictable {
+		return false
+	}
+	switch s.limit.Policy {
+	case keyspace.VolatileTTL:
+		s.needsOrder = true
+		return true
+	case keyspace.AllKeysRandom, keyspace.VolatileRandom:
+		c.score = int64(s.rand() >> 1)
+	default:
+		c.score = unknownScore - int64(k.Version) // the last write is the only known use
+	}
+	s.addToPool(c)
+	return true
+}
+
+// nextKnown returns the next key of the cache or its history, or false when all were visited once.
+func (s *search) nextKnown() (r cache.UsageRecord, found bool) {
+	c, cache := s.cursor, s.cache
+	for len(c.pending) == 0 {
+		if s.strata >= cache.Strata() {
+			return r, false
+		}
+		visited := 0
+		c.stratum %= cache.Strata()
+		c.pending, visited = cache.AppendStrata(c.pending, c.stratum, s.limit.Policy)
+		c.stratum, s.strata = c.stratum+visited, s.strata+visited
+	}
+	last := len(c.pending) - 1
+	r, c.pending = c.pending[last], c.pending[:last]
+	return r, true
+}
+
+// addKnown offers a known key to the pool. A record has only the lowest bits of its space, so it may match several
+// databases, or none if its database was flushed.
+func (s *search) addKnown(r *cache.UsageRecord) {
+	matches := false
+	for db := range keyspace.Databases {
+		d := &s.ks.DBs[db]
+		if uint8(d.Space) != r.Space || d.Keys == 0 {
+			continue
+		}
+		matches = true
+		c := sample{space: d.Space, slot: r.Slot & layout.SlotMask, hash: r.ID ^ cache.ID(d.Space, 0)}
+		switch s.limit.Policy {
+		case keyspace.AllKeysRandom, keyspace.VolatileRandom:
+			c.score = int64(s.rand() >> 1)
+		case keyspace.VolatileTTL:
+			k := s.find(c)
+			if c.score = -k.expireAt; !k.evictable {
+				continue
+			}
+		default:
+			c.score = s.cache.Coldness(r)
+		}
+		s.addToPool(c)
+	}
+	if !matches {
+		s.cache.Forget(r.ID)
+	}
+}
+
+// addToPool adds a sample to the pool if it is among the best and not there yet.
+func (s *search) addToPool(c sample) {
+	pool := s.cursor.pool
+	if len(pool) == poolSize && c.score <= pool[0].score ||
+		slices.ContainsFunc(pool, func(o sample) bool { return o.hash == c.hash && o.space == c.space }) {
+		return
+	}
+	if len(pool) == poolSize {
+		pool = slices.Delete(pool, 0, 1)
+	}
+	at, _ := slices.BinarySearchFunc(pool, c.score, func(o sample, score int64) int { return cmp.Compare(o.score, score) })
+	s.cursor.pool = slices.Insert(pool, at, c)
+}
+
+func (s *search) rand() uint64 {
+	s.random += layout.Golden
+	return layout.Mix(s.random)
+}
+
+// pickExpiringFirst picks the keys that expire first.
+func (s *search) pickExpiringFirst() {
+	var first []sample
+	for db := range keyspace.Databases {
+		first = s.appendExpiringFirst(first, db, s.maxKeys)
+	}
+	slices.SortStableFunc(first, func(a, b sample) int { return cmp.Compare(b.score, a.score) })
+	for i := 0; i < len(first) && !s.done(); i++ {
+		s.pick(s.find(first[i]))
+	}
+}

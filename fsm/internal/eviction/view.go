@@ -1,0 +1,118 @@
+package eviction
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/expiry"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/store"
+	"redoubt/internal/datatype"
+)
+
+// view is the state as a search sees it: a snapshot of the engine, and the current contents of the cache and the write
+// buffers. The writer continues meanwhile.
+type view struct {
+	Source
+	cache    *cache.Cache
+	snapshot *store.Snapshot
+	writes   uint64 // Store.Writes before the snapshot was taken
+	ks       *keyspace.State
+	limit    keyspace.Limit
+	from     expiry.Cursors   // for VolatileTTL, if the buffers were written
+	rows     *pebble.Iterator // for find; nil: not opened yet
+	err      error
+}
+
+// newView returns the current state. If written is set, it first writes the buffers to the engine.
+func newView(src Source, written bool) (*view, error) {
+	v := &view{Source: src, cache: src.Store.Cache()}
+	open := func() {
+		v.writes = src.Store.Writes()
+		v.snapshot = src.Store.NewSnapshot()
+		v.ks = &v.snapshot.Keyspace
+		if v.limit = v.ks.Settings.Limit.OrDefault(); written && v.limit.Policy == keyspace.VolatileTTL {
+			v.from, v.err = src.Bounds.Tighten(src.Store, v.ks)
+		}
+	}
+	if written {
+		return v, src.Store.WhileWritten(open)
+	}
+	src.Store.RLock()
+	defer src.Store.RUnlock()
+	open()
+	return v, nil
+}
+
+// close returns the first error of the view.
+func (v *view) close() error {
+	if v.rows != nil {
+		v.err = errors.Join(v.err, v.rows.Close())
+	}
+	v.snapshot.Release()
+	return v.err
+}
+
+// storedKey is what the state says about a sample.
+type storedKey struct {
+	Candidate
+	space     uint32
+	hash      uint64
+	expireAt  int64
+	evictable bool // the key exists, and the policy may evict it
+}
+
+// find returns the key that a sample stands for.
+func (v *view) find(c sample) storedKey {
+	db := v.ks.NumberOf(c.space)
+	if db < 0 || v.err != nil {
+		return storedKey{}
+	}
+	key, row, found := v.Store.RowByHash(c.space, c.hash)
+	missing := int64(0)
+	if !found {
+		key, row, missing = v.rowInEngine(c)
+	}
+	if key == nil && v.Store.Writes() == v.writes { // otherwise the row may have left the buffers after the snapshot
+		v.cache.Forget(c.id())
+	}
+	if v.err != nil || !v.limit.Policy.MayEvict(c.space, &row) {
+		return storedKey{}
+	}
+	candidate := Candidate{db, bytes.Clone(key), row.Version, layout.DataBytes(&row, c.space, len(key)) + missing}
+	return storedKey{candidate, c.space, c.hash, row.ExpireAt, true}
+}
+
+// rowInEngine returns the key of a sample and its row, or nil. Both are valid until the next call. If the row is in parts,
+// the value has only the first part, and missing is the size of the other parts.
+func (v *view) rowInEngine(c sample) (key []byte, row datatype.Row, missing int64) {
+	if v.rows == nil {
+		if v.rows, v.err = v.snapshot.Engine.NewIter(nil); v.err != nil {
+			return nil, row, 0
+		}
+	}
+	prefix := layout.AppendRowKey(nil, c.space, layout.PositionIn(c.slot, c.hash), nil)
+	for ok := v.rows.SeekGE(prefix); ok && bytes.HasPrefix(v.rows.Key(), prefix); ok = v.rows.Next() {
+		if key = v.rows.Key()[len(prefix):]; layout.KeyHash(key) != c.hash {
+			continue
+		}
+		stored, err := v.rows.ValueAndErr()
+		if err == nil && layout.IsInParts(stored) {
+			row, err = layout.FirstPart(v.snapshot.Engine, v.rows.Key())
+			missing = layout.PartsSize(stored) - int64(row.EncodedSize())
+		} else if err == nil {
+			row, err = layout.DecodeRow(stored)
+		}
+		if err != nil {
+			v.err = fmt.Errorf("key %q: %w", layout.Shorten(key), err)
+		}
+		return key, row, missing
+	}
+	v.err = v.rows.Error()
+	return nil, row, 0
+}

@@ -1,0 +1,129 @@
+// Package expiry finds the keys that expire first.
+//
+// The engine has an expiry table that is ordered by time. It lacks the changes that are unpublished or still in the write
+// buffers, and it begins with a run of tombstones after every sweep. Walk merges the table with those changes. Cursors
+// and Bounds remember where its live rows begin, so that most questions need no iterator at all.
+package expiry
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/engine"
+)
+
+// Cursors has a position in the expiry table for each database, before which the table has no live row. A walk that
+// starts there skips the tombstones of earlier sweeps: a hundred thousand keys may expire in one millisecond.
+type Cursors [keyspace.AllDatabases]layout.ExpiryRow
+
+// Lower moves the cursors back so that they cover rows that expire at a time.
+func (c *Cursors) Lower(at int64) {
+	for db := range c {
+		if first := &c[db]; at <= first.At {
+			*first = layout.ExpiryRow{Space: first.Space, At: at}
+		}
+	}
+}
+
+// source is one of the sorted sequences that are merged.
+type source struct {
+	row  layout.ExpiryRow
+	ok   bool // there is a row
+	next func() (layout.ExpiryRow, bool)
+}
+
+func (s *source) advance() { s.row, s.ok = s.next() }
+
+// staleMax is how many outdated rows a walk passes beyond its end while it searches for the first live row. Under a busy
+// cache workload all rows of the engine may be outdated, and every short-lived key would cause a walk over all of them.
+const staleMax = 512
+
+// Walk calls fn with the keys of a space that expire until a time, oldest first, until fn returns false. The key is valid
+// until fn returns. sets has the changes that the engine lacks, newest first. Writing them to the engine instead would
+// take longer than applying the entries themselves.
+//
+// The walk starts at cursor, and moves it to the first live row, even if that row expires after until.
+func Walk(db engine.Reader, sets []*changeset.Set, space uint32, cursor *layout.ExpiryRow, until int64,
+	fn func(at int64, key []byte) bool) (err error) {
+	if cursor.Space != space {
+		*cursor = layout.ExpiryRow{Space: space}
+	}
+	if cursor.At > until {
+		return nil
+	}
+	it, err := db.NewIter(cursor.IterOptions())
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, it.Close()) }()
+	sources := []source{engineSource(it, &err)}
+	for _, s := range sets {
+		sources = append(sources, source{next: s.Expiries(*cursor)})
+	}
+	for i := range sources {
+		sources[i].advance()
+	}
+	found, stale := false, 0
+	for err == nil {
+		row, stored, ok := lowest(sources)
+		if !ok {
+			row = layout.ExpiryRow{Space: space, At: math.MaxInt64}
+		}
+		live := ok && isLive(sets, row, stored)
+		if !live && row.At > until {
+			stale++
+		}
+		if !found && (live || !ok || stale > staleMax) {
+			found, *cursor = true, row.Clone()
+		}
+		if !ok || stale > staleMax || live && (row.At > until || !fn(row.At, row.Key)) {
+			break
+		}
+		for i := len(sources) - 1; i >= 0; i-- { // the engine comes last, because row.Key may belong to its iterator
+			if s := &sources[i]; s.ok && s.row.Compare(row) == 0 {
+				s.advance()
+			}
+		}
+	}
+	return err
+}
+
+// lowest returns the first row of all sources, and whether the engine, which is the first source, has that row.
+func lowest(sources []source) (row layout.ExpiryRow, stored, ok bool) {
+	for i := range sources {
+		if s := &sources[i]; s.ok && (!ok || s.row.Compare(row) < 0) {
+			row, stored, ok = s.row, i == 0, true
+		}
+	}
+	return row, stored, ok
+}
+
+// isLive reports whether the key of a row still has that expiry time. The newest set that has the key decides.
+func isLive(sets []*changeset.Set, row layout.ExpiryRow, stored bool) bool {
+	for _, s := range sets {
+		if c := s.Find(row.Space, layout.KeyHash(row.Key), row.Key); c != nil {
+			return c.Row.Kind != 0 && c.Row.ExpireAt == row.At
+		}
+	}
+	return stored
+}
+
+// engineSource returns the rows of an iterator. It ends at a damaged key, and stores the error in failure.
+func engineSource(it *engine.Iterator, failure *error) source {
+	advance := it.First
+	return source{next: func() (layout.ExpiryRow, bool) {
+		if !advance() {
+			return layout.ExpiryRow{}, false
+		}
+		advance = it.Next
+		row, err := layout.SplitExpiryRow(it.Key())
+		if err != nil {
+			*failure = fmt.Errorf("%w %q in the expiry table", err, layout.Shorten(it.Key()))
+		}
+		return row, err == nil
+	}}
+}

@@ -1,0 +1,259 @@
+package keyspace
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+)
+
+// Databases is the number of logical databases that clients can select.
+const Databases = 16
+
+// The internal databases follow those of clients. Clients cannot select them, and FLUSHALL does not empty them. Package
+// catalog has the formats of their rows.
+const (
+	SessionDB    = Databases
+	ScriptsDB    = Databases + 1
+	LibrariesDB  = Databases + 2
+	UsersDB      = Databases + 3 // also has the notes about held keys and garbage
+	AllDatabases = Databases + 4
+)
+
+// lastSpace is the last space that a FLUSHDB can assign. Above it are the first spaces of the internal
+// databases.
+const lastSpace = layout.PageBit - 5
+
+// Database describes one logical database. Its keys live in a physical keyspace, the space. FLUSHDB gives
+// the database a new space and deletes the old one as a range. SWAPDB exchanges the spaces of two databases.
+// A space is never used twice.
+type Database struct {
+	Space   uint32
+	Keys    int64  // rows, including expired ones that are not deleted yet
+	Expires int64  // rows with an expiry time
+	Sum     uint64 // sum of layout.RowSum over all rows
+	Bytes   int64  // sum of layout.DataBytes over all rows
+	// Unfinished is how many of the rows are Unfinished. All of them have an expiry time.
+	Unfinished int64
+	Timed      int64  // hashes with fields that expire
+	Arrived    uint64 // no key has a lower version, whatever its row says: see State.BumpVersions
+}
+
+// Visible returns how many rows clients see, and how many of these have an expiry time.
+func (d *Database) Visible() (keys, expires int64) {
+	return d.Keys - d.Unfinished, d.Expires - d.Unfinished
+}
+
+// A stored database is its space and then its other fields, 8 bytes each. Zeros at the end are left out down to
+// databaseSize, because older releases know only the shorter form.
+const databaseSize = 4 + 8 + 8 + 8 + 8
+
+func (d *Database) encode() []byte {
+	b := binary.BigEndian.AppendUint32(make([]byte, 0, databaseSize+3*8), d.Space)
+	for _, n := range []int64{d.Keys, d.Expires, int64(d.Sum), d.Bytes, d.Unfinished, d.Timed, int64(d.Arrived)} {
+		b = binary.BigEndian.AppendUint64(b, uint64(n))
+	}
+	for len(b) > databaseSize && binary.BigEndian.Uint64(b[len(b)-8:]) == 0 {
+		b = b[:len(b)-8]
+	}
+	return b
+}
+
+func decodeDatabase(b []byte) (Database, error) {
+	var n [7]int64
+	if len(b) < databaseSize || len(b) > 4+8*len(n) || len(b)%8 != 4 {
+		return Database{}, fmt.Errorf("database row of %d bytes, want %d", len(b), databaseSize)
+	}
+	for i := range len(b) / 8 {
+		n[i] = int64(binary.BigEndian.Uint64(b[4+8*i:]))
+	}
+	return Database{Space: binary.BigEndian.Uint32(b), Keys: n[0], Expires: n[1], Sum: uint64(n[2]), Bytes: n[3],
+		Unfinished: n[4], Timed: n[5], Arrived: uint64(n[6])}, nil
+}
+
+// State is the state apart from the rows: all databases, the next free space, the highest version and the
+// settings.
+type State struct {
+	DBs       [AllDatabases]Database
+	nextSpace uint32
+	Version   uint64 // the highest version of a row: see NextVersion
+	Settings  Settings
+	Users     uint64 // version of the ACL users; stored as the version of a row
+	MetaSum   uint64 // hash of the caller's meta data, which has a row of its own
+	Ahead     int64  // milliseconds by which the time of the log is ahead of the time of day
+}
+
+// freshKeyspace returns the keyspace before the first entry.
+func freshKeyspace() State {
+	ks := State{nextSpace: Databases, Settings: Settings{Packing: datatype.DefaultPacking}}
+	for i := range Databases {
+		ks.DBs[i].Space = uint32(i)
+	}
+	ks.DBs[UsersDB].Space = lastSpace + 1
+	ks.DBs[SessionDB].Space, ks.DBs[ScriptsDB].Space, ks.DBs[LibrariesDB].Space = lastSpace+2, lastSpace+3, lastSpace+4
+	return ks
+}
+
+// BySpace returns the database that has a space, or nil. The database may be internal or staged.
+func (ks *State) BySpace(space uint32) *Database {
+	for i := range ks.DBs {
+		if ks.DBs[i].Space == space {
+			return &ks.DBs[i]
+		}
+	}
+	return ks.stagedBySpace(space)
+}
+
+// NumberOf returns the number of the client database that has a space, or -1.
+func (ks *State) NumberOf(space uint32) int {
+	return slices.IndexFunc(ks.DBs[:Databases], func(d Database) bool { return d.Space == space })
+}
+
+// Keys returns the number of keys in all databases.
+func (ks *State) Keys() (n int64) {
+	for i := range ks.DBs {
+		n += ks.DBs[i].Keys
+	}
+	for _, d := range ks.StagedDBs() {
+		n += d.Keys
+	}
+	return n
+}
+
+// WriteChanges adds the rows of the meta table that differ from those of old to a batch.
+func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
+	set := func(changed bool, name, value []byte) {
+		if changed {
+			err = errors.Join(err, b.Set(name, value, nil))
+		}
+	}
+	for i := range ks.DBs {
+		if ks.DBs[i] != old.DBs[i] {
+			set(true, metaDB(i), ks.DBs[i].encode())
+		}
+	}
+	now, before, order := &ks.Settings, &old.Settings, binary.BigEndian
+	set(*now != *before, metaSettings, now.encode())
+	set(ks.Version != old.Version, metaVersion, order.AppendUint64(nil, ks.Version))
+	set(now.Version != before.Version, metaCluster, order.AppendUint32(nil, now.Version))
+	set(now.UnitMB != before.UnitMB, metaUnitMB, order.AppendUint32(nil, now.UnitMB))
+	set(now.Fsync != before.Fsync, metaFsync, order.AppendUint32(nil, uint32(now.Fsync)))
+	set(now.Chosen != before.Chosen, metaChosen, order.AppendUint32(nil, now.Chosen))
+	set(now.Following != before.Following, metaFollowing, now.Following.encode())
+	set(ks.Ahead != old.Ahead, metaAhead, order.AppendUint64(nil, uint64(ks.Ahead)))
+	set(ks.nextSpace != old.nextSpace, metaSpaces, order.AppendUint32(nil, ks.nextSpace))
+	return err
+}
+
+// Read returns the stored keyspace. Databases that were never written are as in freshKeyspace.
+func Read(r pebble.Reader) (State, error) {
+	ks := freshKeyspace()
+	for i := range ks.DBs {
+		b, err := readMeta(r, metaDB(i))
+		if err != nil {
+			return ks, err
+		}
+		if b == nil {
+			continue
+		}
+		if ks.DBs[i], err = decodeDatabase(b); err != nil {
+			return ks, err
+		}
+	}
+	var err error
+	if ks.Settings, err = readSettings(r); err != nil {
+		return ks, err
+	}
+	if ks.Settings.Following, err = readFollowing(r); err != nil {
+		return ks, err
+	}
+	s := &ks.Settings
+	err = cmp.Or(readNumber(r, metaVersion, &ks.Version), readNumber(r, metaAhead, &ks.Ahead),
+		readNumber(r, metaCluster, &s.Version), readNumber(r, metaUnitMB, &s.UnitMB), readNumber(r, metaChosen, &s.Chosen),
+		readNumber(r, metaFsync, (*uint32)(&s.Fsync)), readNumber(r, metaSpaces, &ks.nextSpace))
+	return ks, err
+}
+
+// readNumber reads a row of the meta table into n. It leaves n unchanged if there is no such row.
+func readNumber[N uint32 | uint64 | int64](r pebble.Reader, name []byte, n *N) error {
+	b, err := readMeta(r, name)
+	if err != nil || b == nil {
+		return err
+	}
+	if len(b) != binary.Size(n) {
+		return fmt.Errorf("meta row %q has %d bytes, want %d", name, len(b), binary.Size(n))
+	}
+	_, err = binary.Decode(b, binary.BigEndian, n)
+	return err
+}
+
+// Count adds (sign +1) or subtracts (-1) a row. The sum wraps around.
+func (d *Database) Count(row layout.RowInfo, sign int64) {
+	if row.Exists {
+		d.Keys += sign
+		d.Sum += uint64(sign) * row.Sum
+		d.Bytes += sign * row.Bytes
+	}
+	if row.ExpireAt != 0 {
+		d.Expires += sign
+	}
+	if row.Unfinished {
+		d.Unfinished += sign
+	}
+	if row.FieldsDue != 0 {
+		d.Timed += sign
+	}
+}
+
+// Bytes returns the size of the data set: see layout.DataBytes.
+func (ks *State) Bytes() (n int64) {
+	for i := range ks.DBs {
+		n += ks.DBs[i].Bytes
+	}
+	for _, d := range ks.StagedDBs() {
+		n += d.Bytes
+	}
+	return n
+}
+
+// Evictable reports whether there are keys that the policy may evict.
+func (ks *State) Evictable() bool {
+	policy := ks.Settings.Limit.OrDefault().Policy
+	for i := range Databases {
+		if keys, expires := ks.DBs[i].Visible(); policy != NoEviction && (expires > 0 || keys > 0 && !policy.Volatile()) {
+			return true
+		}
+	}
+	return false
+}
+
+// Renew makes a database empty by giving it a new space. The caller deletes the rows of the old space.
+func (ks *State) Renew(db int) error {
+	if ks.nextSpace == lastSpace {
+		return errNoSpaces
+	}
+	ks.DBs[db] = Database{Space: ks.nextSpace}
+	ks.nextSpace++
+	return nil
+}
+
+// FarOverLimit reports whether the data set exceeds its limit by more than an eighth, or exceeds it with nothing to evict.
+func (ks *State) FarOverLimit() bool {
+	limit := ks.Settings.Limit.MaxMemory
+	if limit == 0 || ks.Settings.Following.Active {
+		return false
+	}
+	size := ks.Bytes()
+	return size > limit && (!ks.Evictable() || size-limit > limit/8)
+}
+
+// FieldsExpire reports whether a hash of any database has a field with an expiry time.
+func (ks *State) FieldsExpire() bool {
+	return slices.ContainsFunc(ks.DBs[:Databases], func(d Database) bool { return d.Timed > 0 })
+}

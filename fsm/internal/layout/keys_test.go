@@ -1,0 +1,54 @@
+package layout
+
+import (
+	"bytes"
+	"testing"
+)
+
+// FuzzKeys encodes and decodes engine keys. The order of positions must be the order of the engine.
+func FuzzKeys(f *testing.F) {
+	f.Add([]byte("a"), []byte("{a}b"), uint32(1), int64(5))
+	f.Add([]byte{}, []byte{0, 0xff}, uint32(1<<31), int64(1)<<62)
+	f.Fuzz(func(t *testing.T, a, b []byte, space uint32, at int64) {
+		pa, pb := KeyPosition(a, KeyHash(a)), KeyPosition(b, KeyHash(b))
+		ka, kb := AppendRowKey(nil, space, pa, a), AppendRowKey(nil, space, pb, b)
+		if pa != pb && (pa < pb) != (bytes.Compare(ka, kb) < 0) {
+			t.Fatal("order of positions is not that of keys")
+		}
+		if p, key, err := SplitRowKey(ka); err != nil || p != pa || !bytes.Equal(key, a) {
+			t.Fatal(p, key, err)
+		}
+		x := AppendExpiryKey(nil, space, at, pa, a)
+		if got, err := SplitExpiryRow(x); err != nil || got.At != at || !bytes.Equal(got.Key, a) {
+			t.Fatal(got.At, got.Key, err)
+		}
+		SplitRowKey(b)
+		SplitExpiryRow(b)
+	})
+}
+
+func TestSlotsAreThoseOfRedisCluster(t *testing.T) {
+	for key, want := range map[string]uint16{
+		"": 0, "foo": 12182, "123456789": 12739, "{user1000}.following": Slot([]byte("user1000")),
+		"foo{}{bar}": wholeSlot("foo{}{bar}"), "foo{{bar}}zap": Slot([]byte("{bar")), "{": wholeSlot("{"),
+	} {
+		if got := Slot([]byte(key)); got != want {
+			t.Errorf("%q: slot %d, want %d", key, got, want)
+		}
+	}
+}
+
+// wholeSlot returns the slot of a key without a tag, computed bit by bit.
+func wholeSlot(key string) (crc uint16) {
+	for _, c := range []byte(key) {
+		crc ^= uint16(c) << 8
+		for range 8 {
+			if crc&0x8000 != 0 {
+				crc = crc<<1 ^ 0x1021
+			} else {
+				crc <<= 1
+			}
+		}
+	}
+	return crc & SlotMask
+}

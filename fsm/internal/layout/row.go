@@ -1,0 +1,94 @@
+package layout
+
+import (
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/registry"
+)
+
+// RowInfo is what the counters and sums of a database need to know about a row.
+type RowInfo struct {
+	Exists     bool
+	Collection uint64 // id of the collection; 0: the row has no pages
+	ExpireAt   int64  // 0: never
+	Sum        uint64 // see RowSum
+	Bytes      int64  // see DataBytes
+	Unfinished bool   // the row has Kind Unfinished, which clients do not see
+	FieldsDue  int64  // see Row.FieldsDue
+}
+
+// InfoOf returns the info of a row whose key has the given hash and size.
+func InfoOf(space uint32, hash uint64, keySize int, r *datatype.Row) RowInfo {
+	if r.Kind == 0 {
+		return RowInfo{}
+	}
+	return InfoWithSum(space, keySize, r, RowSum(hash, r))
+}
+
+// InfoWithSum is InfoOf for a row whose RowSum is known.
+func InfoWithSum(space uint32, keySize int, r *datatype.Row, sum uint64) RowInfo {
+	if r.Kind == 0 {
+		return RowInfo{}
+	}
+	return RowInfo{true, r.CollectionID(), r.ExpireAt, sum, DataBytes(r, space, keySize), r.Kind == datatype.Unfinished, r.FieldsDue()}
+}
+
+// DataBytes returns how much a row contributes to the size of the data set: the bytes of its keys and values in
+// the engine, including its place in the expiry table and the pages of a collection.
+func DataBytes(r *datatype.Row, space uint32, keySize int) int64 {
+	prefix := RowPrefix
+	if space&PageBit != 0 {
+		prefix = SpacePrefix
+	}
+	n := prefix + keySize + r.HeaderSize() + r.ValueSize()
+	if r.ExpireAt != 0 {
+		n += ExpiryPrefix + keySize
+	}
+	return int64(n) + r.PageBytes()
+}
+
+// DecodeRow decodes a stored row of a known kind. Value shares the memory of b.
+func DecodeRow(b []byte) (datatype.Row, error) {
+	r, err := datatype.DecodeRow(b)
+	if err != nil || !registry.Has(r.Kind) && r.Kind != datatype.Unfinished && r.Kind != datatype.Page {
+		return datatype.Row{}, datatype.ErrRow
+	}
+	return r, nil
+}
+
+// RowSum returns what a row adds to the sum of its database. hash is that of its key.
+func RowSum(hash uint64, r *datatype.Row) uint64 { return rowSumOf(hash, r, xxhash.Sum64(r.Value)) }
+
+// rowSumOf is RowSum of a row whose value has this hash.
+func rowSumOf(hash uint64, r *datatype.Row, value uint64) uint64 {
+	s := Mix(hash + uint64(r.Kind)*Golden)
+	s = Mix(s + uint64(r.ExpireAt))
+	s = Mix(s + r.Version)
+	return Mix(s + value)
+}
+
+// Golden is the step of SplitMix64: 2^64 divided by the golden ratio, rounded to an odd number.
+const Golden = 0x9e3779b97f4a7c15
+
+// Mix is the finalizer of SplitMix64: every bit of x changes half of the bits of the result.
+func Mix(x uint64) uint64 {
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}
+
+// Shorten limits the length of keys in error messages.
+func Shorten(key []byte) []byte { return key[:min(len(key), 64)] }
+
+// WithPath adds the path of the damaged file to an error about damage. Pebble attaches the path without
+// printing it.
+func WithPath(err error) error {
+	if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
+		return fmt.Errorf("%s: %w", info.Path, info.Details)
+	}
+	return err
+}

@@ -1,0 +1,428 @@
+// Package payload encodes the writes of a request for the log, and decodes them.
+//
+// All numbers are varints, and a text is its length followed by its bytes. A payload has these parts:
+//
+//	prefixUnit, optional
+//	prefixClustered, optional
+//	the format, 1 byte
+//	in formatChecked: the version of the users plus one (0 if they were not checked), and the caller
+//	in formatChecked and formatWatched: the number of watched keys, and database, space, version and key of each
+//	up to the end, for each call: its database, the number of its arguments, and the arguments
+package payload
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/gate"
+)
+
+// The formats of a payload, and the prefixes that may precede the format.
+const (
+	formatCalls   = 1 // only calls
+	formatWatched = 2 // watched keys, calls
+	formatChecked = 3 // version of the users, caller, watched keys, calls
+	// prefixUnit means that the calls are one unit. It needs cluster version 2.
+	prefixUnit = 4
+	// prefixClustered means that the client speaks Redis Cluster. It needs cluster version 3.
+	prefixClustered = 5
+)
+
+// errPayload is wrapped by all errors of the decoder.
+var errPayload = errors.New("damaged log entry payload")
+
+func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
+	if req.Clustered {
+		dst = append(dst, prefixClustered)
+	}
+	switch {
+	case req.Users != 0 || req.Caller != "":
+		dst = append(dst, formatChecked)
+		dst = binary.AppendUvarint(dst, req.Users+1)
+		dst = binary.AppendUvarint(dst, uint64(len(req.Caller)))
+		dst = append(dst, req.Caller...)
+	case len(req.Watched) > 0:
+		dst = append(dst, formatWatched)
+	default:
+		return appendWrites(append(dst, formatCalls), req.Calls, long)
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(req.Watched)))
+	for i := range req.Watched {
+		w := &req.Watched[i]
+		dst = binary.AppendUvarint(dst, uint64(w.DB))
+		dst = binary.AppendUvarint(dst, uint64(w.Space))
+		dst = binary.AppendUvarint(dst, w.Version)
+		dst = AppendText(dst, w.Key)
+	}
+	return appendWrites(dst, req.Calls, long)
+}
+
+// LongArgMin is the length of the shortest argument that Split does not copy.
+const LongArgMin = 1 << 20
+
+// longArg is an argument that was left out of a payload, and its place there.
+type longArg struct {
+	at  int
+	arg []byte
+}
+
+// Split is Append without copying long arguments. The whole payload is the first result followed by all of rest.
+//
+// Before cluster version 2, together must not be set. The version may rise before the payload is applied, so an
+// Atomic request is then marked in a way that older releases do not notice: see isMarked.
+func Split(dst []byte, req *Content, together bool) (payload []byte, rest [][]byte) {
+	if together = together || req.Atomic && req.Clustered; together { // all nodes that know Clustered know units
+		dst = append(dst, prefixUnit)
+	}
+	var long []longArg
+	payload = appendRequest(dst, req, &long)
+	if req.Atomic && !together {
+		payload = mark(payload, len(dst), long)
+	}
+	if len(long) == 0 {
+		return payload, nil
+	}
+	for i, l := range long {
+		end := len(payload)
+		if i+1 < len(long) {
+			end = long[i+1].at
+		}
+		rest = append(rest, l.arg, payload[l.at:end])
+	}
+	return payload[:long[0].at], rest
+}
+
+// appendWrites appends the calls that write. If long is not nil, it gets the long arguments, which are left out.
+func appendWrites(dst []byte, calls []Call, long *[]longArg) []byte {
+	dst = slices.Grow(dst, writesSize(calls, long != nil)) // growing step by step would leave four times as much garbage
+	for i := range calls {
+		c := &calls[i]
+		if c.Read {
+			continue
+		}
+		dst = binary.AppendUvarint(dst, uint64(c.DB))
+		dst = binary.AppendUvarint(dst, uint64(len(c.Args)))
+		for _, arg := range c.Args {
+			dst = binary.AppendUvarint(dst, uint64(len(arg)))
+			if long != nil && len(arg) >= LongArgMin {
+				*long = append(*long, longArg{len(dst), arg})
+			} else {
+				dst = append(dst, arg...)
+			}
+		}
+	}
+	return dst
+}
+
+// writesSize returns an upper bound of the bytes that appendWrites appends.
+func writesSize(calls []Call, withoutLong bool) (size int) {
+	const numberMax = 5
+	for i := range calls {
+		if calls[i].Read {
+			continue
+		}
+		size += numberMax * (2 + len(calls[i].Args))
+		for _, arg := range calls[i].Args {
+			if !withoutLong || len(arg) < LongArgMin {
+				size += len(arg)
+			}
+		}
+	}
+	return size
+}
+
+func isTogether(payload []byte) bool { return len(payload) > 0 && payload[0] == prefixUnit }
+
+// isMarked reports whether a payload is a transaction that was proposed before cluster version 2. The mark is a
+// redundant zero byte at the end of the varint that follows the format. It does not change the value of the varint.
+func isMarked(payload []byte) bool {
+	if len(payload) < 3 || payload[0] >= prefixUnit {
+		return false
+	}
+	_, size := binary.Uvarint(payload[1:])
+	return size > 1 && payload[size] == 0
+}
+
+// mark marks the payload that begins at start, and moves the places of its long arguments: see isMarked.
+func mark(b []byte, start int, long []longArg) []byte {
+	_, size := binary.Uvarint(b[start+1:])
+	if size <= 0 { // there are no writes
+		return b
+	}
+	b[start+size] |= 0x80
+	for i := range long {
+		long[i].at++
+	}
+	return slices.Insert(b, start+size+1, 0)
+}
+
+// Decoder reads a payload. The arguments that it returns share the payload's memory.
+type Decoder struct {
+	rest      []byte
+	args      [][]byte // reused for each call
+	calls     []Call   // returned by NextBatch
+	watched   uint64   // watched keys that are left to read
+	users     uint64   // see Content
+	caller    []byte
+	clustered bool
+}
+
+// Reset begins reading a payload.
+func (d *Decoder) Reset(payload []byte) error {
+	if isTogether(payload) {
+		payload = payload[1:]
+	}
+	if d.clustered = len(payload) > 0 && payload[0] == prefixClustered; d.clustered {
+		payload = payload[1:]
+	}
+	switch {
+	case len(payload) == 0 || payload[0] < formatCalls:
+		return fmt.Errorf("%w: no format", errPayload)
+	case payload[0] > formatChecked:
+		return fmt.Errorf("payload of format %d: it was written by a newer version, this one reads up to %d",
+			payload[0], prefixClustered)
+	}
+	d.rest, d.watched, d.users, d.caller = payload[1:], 0, 0, nil
+	var err error
+	switch payload[0] {
+	case formatCalls:
+		return nil
+	case formatChecked:
+		if err = d.takeCaller(); err != nil {
+			return err
+		}
+	}
+	d.watched, err = d.Number(uint64(len(d.rest))) // each key takes at least one byte
+	return err
+}
+
+// takeCaller reads the version of the users and the caller.
+func (d *Decoder) takeCaller() error {
+	users, err := d.Number(1<<64 - 1)
+	if err != nil {
+		return err
+	}
+	d.users = users - 1 // wraps around to Unchecked for 0
+	d.caller, err = d.text()
+	return err
+}
+
+// text reads a length and as many bytes.
+func (d *Decoder) text() ([]byte, error) {
+	size, err := d.Number(uint64(len(d.rest)))
+	if err != nil {
+		return nil, err
+	}
+	if size > uint64(len(d.rest)) { // the length itself has shortened the rest
+		return nil, fmt.Errorf("%w: cut short", errPayload)
+	}
+	b := d.rest[:size:size]
+	d.rest = d.rest[size:]
+	return b, nil
+}
+
+// NextWatched reads the next watched key. There must be one.
+func (d *Decoder) NextWatched() (w Watched, err error) {
+	var db, space uint64
+	for _, field := range []struct {
+		to    *uint64
+		limit uint64
+	}{{&db, keyspace.Databases - 1}, {&space, layout.PageBit - 1}, {&w.Version, 1<<64 - 1}} {
+		if *field.to, err = d.Number(field.limit); err != nil {
+			return Watched{}, err
+		}
+	}
+	if w.Key, err = d.text(); err != nil {
+		return Watched{}, err
+	}
+	w.DB, w.Space = int(db), uint32(space)
+	d.watched--
+	return w, nil
+}
+
+// NextBatch returns up to BatchCalls calls, or none at the end. They are valid until it is called again.
+func (d *Decoder) NextBatch() ([]Call, error) {
+	if d.calls == nil {
+		d.calls = make([]Call, 0, BatchCalls)
+	}
+	d.args, d.calls = d.args[:0], d.calls[:0]
+	for len(d.calls) < BatchCalls {
+		c, ok, err := d.decodeCall()
+		if err != nil {
+			return nil, err
+		}
+		if !ok {
+			break
+		}
+		d.calls = append(d.calls, c)
+	}
+	return d.calls, nil
+}
+
+// Next returns the next call, or ok = false at the end. Args is valid until Next is called again.
+func (d *Decoder) Next() (c Call, ok bool, err error) {
+	d.args = d.args[:0]
+	return d.decodeCall()
+}
+
+// decodeCall is Next without reusing the memory for the arguments of earlier calls.
+func (d *Decoder) decodeCall() (c Call, ok bool, err error) {
+	for d.HasWatched() { // skip the keys that the caller has not read
+		if _, err := d.NextWatched(); err != nil {
+			return Call{}, false, err
+		}
+	}
+	if len(d.rest) == 0 {
+		return Call{}, false, nil
+	}
+	db, err := d.Number(keyspace.Databases - 1)
+	if err != nil {
+		return Call{}, false, err
+	}
+	count, err := d.Number(uint64(len(d.rest))) // an argument takes at least one byte
+	if err != nil {
+		return Call{}, false, err
+	}
+	if count == 0 {
+		return Call{}, false, fmt.Errorf("%w: a call without a name", errPayload)
+	}
+	first := len(d.args)
+	for range count {
+		arg, err := d.text()
+		if err != nil {
+			return Call{}, false, err
+		}
+		d.args = append(d.args, arg)
+	}
+	return Call{DB: int(db), Args: d.args[first:len(d.args):len(d.args)]}, true, nil
+}
+
+// Number reads a varint that is not greater than limit.
+func (d *Decoder) Number(limit uint64) (uint64, error) {
+	n, size := binary.Uvarint(d.rest)
+	if size <= 0 || n > limit {
+		return 0, fmt.Errorf("%w: a number is cut short or out of range", errPayload)
+	}
+	d.rest = d.rest[size:]
+	return n, nil
+}
+
+// argsKeepMax is the largest argument list that a decoder keeps for reuse.
+const argsKeepMax = 1 << 10
+
+// Release drops all references to the payload.
+func (d *Decoder) Release() {
+	d.rest, d.caller = nil, nil
+	if cap(d.args) > argsKeepMax {
+		d.args = nil
+	}
+	clear(d.args[:cap(d.args)])
+	clear(d.calls[:cap(d.calls)])
+}
+
+// EachCall calls f with each call of a payload until it returns an error. The arguments share the payload's
+// memory, and Args is valid until f returns.
+func EachCall(payload []byte, f func(c Call) error) error {
+	d := Decoder{args: make([][]byte, 0, 8)} // enough for most calls
+	if err := d.Reset(payload); err != nil {
+		return err
+	}
+	for {
+		c, ok, err := d.Next()
+		if err != nil || !ok {
+			return err
+		}
+		if err := f(c); err != nil {
+			return err
+		}
+	}
+}
+
+// Call is one command.
+type Call struct {
+	DB     int      // 0 to Databases-1
+	Args   [][]byte // the name of the command and its arguments
+	Read   bool     // changes nothing; runs on the proposing node only and is not logged
+	Script bool     // runs a script, which may turn out to change nothing; the Machine ignores this
+	Makes  bool     // builds a value from other keys, so that Machine.Draft can execute it; Apply ignores this
+	Aside  bool     // a read that no client has asked for: its lookups are neither hits nor misses
+}
+
+// Watched is a key as a client saw it when it called WATCH. Each write gives the row another Version, even
+// if the value stays the same. SWAPDB gives the key another Space.
+//
+// Versions distinguish the states after two entries, but not two states within an entry. Therefore a
+// request that calls WATCH must not write.
+type Watched struct {
+	DB      int
+	Key     []byte
+	Space   uint32 // of the database, if there was a row
+	Version uint64 // see Txn.VersionOf; 0: the key was missing or had expired
+}
+
+// Fields reads numbers, of which the first is a database, and then texts.
+func (d *Decoder) Fields(numbers []uint64, texts ...*[]byte) (err error) {
+	limit := uint64(keyspace.Databases - 1)
+	for i := range numbers {
+		if numbers[i], err = d.Number(limit); err != nil {
+			return err
+		}
+		limit = math.MaxInt64
+	}
+	for _, text := range texts {
+		if *text, err = d.text(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AppendText appends a text with its length.
+func AppendText(dst, text []byte) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
+}
+
+// Content is the part of a request that goes into the log. The fields are documented in fsm.Request.
+type Content struct {
+	Calls     []Call
+	Watched   []Watched
+	Users     uint64
+	Caller    string
+	Clustered bool
+	Atomic    bool
+}
+
+// Append appends the payload of a request. If unit is set, the calls are executed as a whole or not at all.
+func Append(dst []byte, req *Content, unit bool) []byte {
+	if unit {
+		dst = append(dst, prefixUnit)
+	}
+	return appendRequest(dst, req, nil)
+}
+
+// IsUnit reports whether the calls of a payload are executed as a whole or not at all, at a cluster version.
+func IsUnit(payload []byte, version uint32) bool {
+	return isTogether(payload) || isMarked(payload) && version >= gate.WholeTransactions
+}
+
+// Header returns the parts of the Content that Reset has read.
+func (d *Decoder) Header() (users uint64, caller string, clustered bool) {
+	return d.users, string(d.caller), d.clustered
+}
+
+// HasWatched reports whether watched keys are left to read.
+func (d *Decoder) HasWatched() bool { return d.watched > 0 }
+
+// NewFieldDecoder returns a Decoder for the Number and Fields of another format that uses the same encoding.
+func NewFieldDecoder(b []byte) Decoder { return Decoder{rest: b} }
+
+// More reports whether bytes are left to read.
+func (d *Decoder) More() bool { return len(d.rest) > 0 }
+
+// BatchCalls is the maximum number of calls that NextBatch returns.
+const BatchCalls = 64

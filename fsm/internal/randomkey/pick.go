@@ -1,0 +1,224 @@
+// Package randomkey picks a key of a database with nearly uniform probability.
+//
+// Keys are spread evenly within a slot, but not over the slots: all keys with one {tag} share a slot, and a node may have
+// been given only some slots. So a key is picked in two steps. A census of the slots chooses a slot by its number of keys,
+// and a random hash chooses a position in that slot.
+package randomkey
+
+import (
+	"bytes"
+	"slices"
+	"sync/atomic"
+
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+)
+
+const (
+	// A census distributes censusKeysShared reads over the slots in proportion to their keys, but reads at least
+	// censusKeysMin and at most censusKeysMax keys of a slot. It estimates the rest from the hash of the last key.
+	censusKeysMin, censusKeysMax, censusKeysShared = 8, 1024, 1 << 16
+	// censusBytesMax ends a census of large values. The slots that are left count as equal.
+	censusBytesMax = 256 << 20
+	// A census is reused until 1/censusPart of the keys may have changed.
+	censusPart = 8
+	// randomSteps is the number of keys after a random position among which one is chosen. Always taking the first
+	// would favour keys that follow a large gap.
+	randomSteps = 32
+	// randomDraws is how often a draw may meet an expired key or an empty slot.
+	randomDraws = 16
+)
+
+// census has the estimated number of keys in each slot of a space.
+type census struct {
+	of      keyspace.Database // at the time of the census
+	version uint64            // Picker.Version at that time
+	slots   []uint16          // that have keys
+	sums    []uint64          // of the keys up to and including each of them
+}
+
+// isValidFor reports whether the census is still good for a database.
+func (c *census) isValidFor(d *keyspace.Database, version uint64) bool {
+	if c == nil || c.of.Space != d.Space {
+		return false
+	}
+	changes := max(version, c.version) - min(version, c.version) + uint64(max(d.Keys-c.of.Keys, c.of.Keys-d.Keys))
+	return c.of == *d || changes <= uint64(c.of.Keys)/censusPart
+}
+
+func (c *census) total() uint64 {
+	if len(c.sums) == 0 {
+		return 0
+	}
+	return c.sums[len(c.sums)-1]
+}
+
+func (c *census) add(slot, keys uint64) {
+	c.slots, c.sums = append(c.slots, uint16(slot)), append(c.sums, c.total()+keys)
+}
+
+// draw chooses a slot by a random number, and returns it with its number of keys.
+func (c *census) draw(r uint64) (slot, keys uint64) {
+	i, _ := slices.BinarySearch(c.sums, r%c.total()+1)
+	if keys = c.sums[i]; i > 0 {
+		keys -= c.sums[i-1]
+	}
+	return uint64(c.slots[i]), keys
+}
+
+// takeCensus counts the keys of small slots, and estimates those of the others.
+func (p *Picker) takeCensus() *census {
+	c := &census{of: p.Database, version: p.Version}
+	all := uint64(c.of.Keys)
+	slot, seen, read := uint64(0), uint64(0), 0 // seen counts the keys of slot
+	for ok := p.Iter.First(); ok && !p.Iter.Failed(); {
+		position, size := p.Iter.Position()
+		if position>>layout.HashBits != slot && seen > 0 {
+			c.add(slot, seen)
+			seen = 0
+		}
+		slot, seen, read = position>>layout.HashBits, seen+1, read+size
+		estimate := max(min((seen-1)<<layout.HashBits/(position&layout.HashMask+1), all), seen)
+		if seen < min(max(estimate*censusKeysShared/all, censusKeysMin), censusKeysMax) && read < censusBytesMax {
+			ok = p.Iter.Next()
+			continue
+		}
+		c.add(slot, estimate)
+		slot, seen = slot+1, 0
+		if read >= censusBytesMax {
+			for left := all - min(c.total(), all); slot < layout.Slots; slot++ {
+				keys := left / (layout.Slots - slot)
+				c.add(slot, keys)
+				left -= keys
+			}
+		}
+		ok = p.Iter.SeekGE(layout.AppendRowKey(nil, c.of.Space, slot<<layout.HashBits, nil))
+	}
+	if seen > 0 {
+		c.add(slot, seen)
+	}
+	return c
+}
+
+// drawKey returns a random key of a random slot, or nil if that key has expired or the slot is empty.
+func (p *Picker) drawKey(c *census, r uint64) []byte {
+	slot, keys := c.draw(r)
+	isInSlot := func(valid bool) bool {
+		if !valid {
+			return false
+		}
+		position, _ := p.Iter.Position()
+		return position>>layout.HashBits == slot && !p.Iter.Failed()
+	}
+	seek := func(hash uint64) bool {
+		return isInSlot(p.Iter.SeekGE(layout.AppendRowKey(nil, c.of.Space, slot<<layout.HashBits|hash, nil)))
+	}
+	ok := seek(layout.Mix(r)&layout.HashMask) || seek(0)
+	for steps := layout.Mix(r+1) % min(keys, randomSteps); ok && steps > 0; steps-- {
+		ok = isInSlot(p.Iter.Next()) || seek(0)
+	}
+	if !ok {
+		return nil
+	}
+	if _, key, _, live := p.Iter.Row(); live {
+		return bytes.Clone(key)
+	}
+	return nil
+}
+
+// nearSteps is randomSteps for Near.
+const nearSteps = 16
+
+// Near returns a key near a random position, however many have expired. Keys in crowded slots are less likely than others.
+func (p *Picker) Near(r uint64) []byte {
+	space := p.Database.Space
+	// First choose a slot, then a hash in that slot. Keys that share a {tag} share a slot, and a random position
+	// among all slots would nearly always find the first of them.
+	slot := r >> (64 - layout.SlotBits) << layout.HashBits
+	ok := p.Iter.SeekGE(layout.AppendRowKey(nil, space, slot, nil)) || p.Iter.First()
+	if ok {
+		position, _, _, _ := p.Iter.Row()
+		slot = position &^ layout.HashMask
+		ok = p.Iter.SeekGE(layout.AppendRowKey(nil, space, slot|r&layout.HashMask, nil)) || p.Iter.First()
+	}
+	// Take a few steps, because the key after a large gap would be chosen too often.
+	steps := layout.Mix(r) % nearSteps
+	for wraps := uint64(0); !p.Iter.Failed(); ok = p.Iter.Next() {
+		if !ok {
+			if wraps > nearSteps || !p.Iter.First() {
+				return nil
+			}
+			wraps++
+		}
+		if _, key, _, live := p.Iter.Row(); live {
+			if steps == 0 {
+				return bytes.Clone(key)
+			}
+			steps--
+		}
+	}
+	return nil
+}
+
+// Picker picks keys of one database.
+type Picker struct {
+	Iter     Iterator          // over the rows of the database
+	Database keyspace.Database // a copy, because a long read releases the lock of the state while it iterates
+	Version  uint64            // the highest version of a row in the keyspace
+}
+
+// Iterator iterates over rows in the engine's order.
+type Iterator interface {
+	First() bool
+	Next() bool
+	SeekGE(key []byte) bool
+	// Position returns the position and the stored size of the current row, without decoding the row.
+	Position() (position uint64, size int)
+	// Row decodes the current row. live is false if clients cannot see the key.
+	Row() (position uint64, key []byte, row datatype.Row, live bool)
+	// Failed reports whether there was an error.
+	Failed() bool
+}
+
+// Pick returns a key that depends on the random number r, or nil if there is none. It reuses the census in last if that is
+// recent enough, and stores a new one there otherwise.
+func (p *Picker) Pick(last *Cached, r uint64) []byte {
+	c := last.census.Load()
+	if !c.isValidFor(&p.Database, p.Version) {
+		if c = p.takeCensus(); !p.Iter.Failed() {
+			last.census.Store(c)
+		}
+	}
+	for i := 0; i < randomDraws && c.total() > 0 && !p.Iter.Failed(); i++ {
+		r = layout.Mix(r + layout.Golden)
+		if key := p.drawKey(c, r); key != nil {
+			return key
+		}
+	}
+	return p.Near(r)
+}
+
+// Cached holds the last census of one database.
+type Cached struct{ census atomic.Pointer[census] }
+
+// Censuses holds the last censuses of all databases.
+type Censuses struct {
+	reads, writes [keyspace.AllDatabases]Cached
+	call          [2]uint64 // identifies the call that has taken the censuses in writes
+}
+
+// ForRead returns the census that all reads of a database share.
+func (c *Censuses) ForRead(db int) *Cached { return &c.reads[db] }
+
+// ForWrite returns the census for a call in the log, which is identified by its entry and its number there. The result of
+// such a call must not depend on the earlier work of a node, so it uses only censuses that it has taken itself.
+func (c *Censuses) ForWrite(db int, index, number uint64) *Cached {
+	if call := [2]uint64{index, number}; call != c.call {
+		c.call = call
+		for i := range c.writes {
+			c.writes[i].census.Store(nil)
+		}
+	}
+	return &c.writes[db]
+}

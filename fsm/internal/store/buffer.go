@@ -1,0 +1,208 @@
+package store
+
+import (
+	"runtime"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/internal/datatype"
+	"redoubt/internal/gate"
+)
+
+const (
+	// defaultBufferBytes is the size at which the active buffer is written to the engine.
+	defaultBufferBytes = 32 << 20
+	// readerWriteMax is the largest buffer that a reader writes while it holds the read lock, and so blocks the writer.
+	readerWriteMax = 256 << 10
+)
+
+// A buffer holds published rows that the engine does not have yet. A crash loses nothing, because the Raft log has the
+// entries that made them.
+//
+// When a key changes again, its cache entry gets the new row, so that a hot key reaches the engine once. When the active
+// buffer reaches its size, it becomes the full buffer and a goroutine writes it. The entries of the full buffer are
+// immutable: a key that changes meanwhile gets a new entry.
+type buffer struct {
+	*changeset.Set
+	number  uint32        // from 1 on; see cache.Entry.Buffer
+	state   State         // written together with the rows; Meta is nil if it has not changed
+	written chan struct{} // closed when the engine has the full buffer, or the store has failed
+}
+
+func newBuffer(number uint32) *buffer {
+	return &buffer{Set: changeset.New(0), number: number, written: make(chan struct{})}
+}
+
+// dirty reports whether anything was published into the buffer.
+func (b *buffer) dirty() bool { return b.state.Applied != keyspace.Position{} }
+
+// claim adds a change to the buffer and returns the entry that must get its row. A key that is deleted and created again
+// has several changes in the buffer, in their order.
+func (b *buffer) claim(c *changeset.Change, full *buffer) *cache.Entry {
+	e := c.Entry
+	if full != nil && e.Buffer == full.number {
+		e = cache.NewEntry(e.Space, e.Hash, e.Key)
+	}
+	b.Adopt(c, e, e.Buffer != b.number)
+	e.Buffer = b.number
+	return e
+}
+
+// splitsLongRows reports whether the cluster version allows long rows to be stored in parts.
+func (b *buffer) splitsLongRows() bool { return b.state.Keyspace.Settings.Version >= gate.RowsInParts }
+
+// rotate makes the active buffer the full one and starts writing it. There must be no full buffer, and the caller holds
+// mu exclusively. urgent means that a client waits for the write.
+func (s *Store) rotate(urgent bool) {
+	full := s.active.Load()
+	s.full.Store(full)
+	s.active.Store(newBuffer(full.number + 1))
+	s.entered.Add(1)
+	go func() {
+		defer s.Leave()
+		defer close(full.written)
+		runtime.Gosched() // with a single processor, the writer and the readers come first
+		if !s.writer.ingests(full, urgent) {
+			collectBefore(uint64(full.Bytes()))
+		}
+		s.writer.mu.Lock()
+		defer s.writer.mu.Unlock()
+		if s.writer.write(full, urgent) == nil {
+			s.full.Store(nil)
+		}
+	}()
+}
+
+// rotateIfFull rotates the active buffer if it has reached its size and no other buffer is being written.
+func (s *Store) rotateIfFull() {
+	if s.active.Load().Bytes() >= s.writer.bufferBytes && s.full.Load() == nil {
+		s.tryRotate(false)
+	}
+}
+
+// tryRotate rotates the active buffer unless it is empty. It returns false if another buffer is being written.
+func (s *Store) tryRotate(urgent bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.full.Load() != nil {
+		return false
+	}
+	if s.active.Load().dirty() {
+		s.rotate(urgent)
+	}
+	return true
+}
+
+// awaitFull waits until the full buffer is written.
+func (s *Store) awaitFull() error {
+	if full := s.full.Load(); full != nil {
+		<-full.written
+	}
+	return s.Err()
+}
+
+// WriteBuffers writes everything that is published to the engine, while the writer and the readers continue. The caller
+// must not hold the read lock. urgent means that a client waits for the result.
+func (s *Store) WriteBuffers(urgent bool) error {
+	if err := s.Enter(); err != nil {
+		return err
+	}
+	defer s.Leave()
+	for {
+		if err := s.awaitFull(); err != nil {
+			return err
+		}
+		if s.tryRotate(urgent) {
+			return s.awaitFull()
+		}
+	}
+}
+
+// writeActive writes both buffers. The caller holds the read lock, so that nothing is published meanwhile.
+func (s *Store) writeActive() error {
+	if err := s.awaitFull(); err != nil {
+		return err
+	}
+	s.writer.mu.Lock()
+	defer s.writer.mu.Unlock()
+	active := s.active.Load()
+	if !active.dirty() {
+		return nil
+	}
+	if err := s.writer.write(active, true); err != nil {
+		return err
+	}
+	s.active.Store(newBuffer(active.number + 1)) // readers may still use the old buffer, whose rows stay valid
+	return nil
+}
+
+// WhileWritten calls fn under the read lock, at a moment when the engine has all published rows. The caller has entered.
+func (s *Store) WhileWritten(fn func()) error {
+	if err := s.WriteBuffers(true); err != nil {
+		return err
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	err := s.writeActive() // what was published in between
+	if err == nil {
+		fn()
+	}
+	return err
+}
+
+// Writes returns how many buffers were written to the engine. While it stays the same, no row has left the buffers.
+func (s *Store) Writes() uint64 { return s.writer.writes.Load() }
+
+// Buffers iterates over the write buffers, newest first. The caller must be the writer or hold the read lock. A caller
+// that also reads the engine must get the buffers first, because their rows may move to the engine at any time.
+func (s *Store) Buffers(yield func(*changeset.Set) bool) {
+	if yield(s.active.Load().Set) {
+		if full := s.full.Load(); full != nil {
+			yield(full.Set)
+		}
+	}
+}
+
+// BufferedBytes returns about how many bytes of rows the engine does not have yet.
+func (s *Store) BufferedBytes() (bytes int64) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for b := range s.Buffers {
+		bytes += b.Bytes()
+	}
+	return bytes
+}
+
+// Buffered returns the entry that the buffers have for a key, or nil. Its row has Kind 0 if the key was deleted.
+func (s *Store) Buffered(space uint32, hash uint64, key []byte) *cache.Entry {
+	for b := range s.Buffers {
+		if c := b.Find(space, hash, key); c != nil {
+			return c.Entry
+		}
+	}
+	return nil
+}
+
+// MayBuffer reports whether an entry may be in one of the buffers. Only the writer may call it.
+func (s *Store) MayBuffer(e *cache.Entry) bool {
+	return e.Buffer != 0 && s.active.Load().number-e.Buffer <= 1
+}
+
+// RowByHash returns the key with a hash and its row, if the cache or a buffer has them. The row has Kind 0 if the key
+// was deleted.
+func (s *Store) RowByHash(space uint32, hash uint64) (key []byte, row datatype.Row, found bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	id := cache.ID(space, hash)
+	e := s.cache.Peek(id)
+	for b := range s.Buffers {
+		if e == nil {
+			e = b.EntryByID(id)
+		}
+	}
+	if e == nil || e.Space != space {
+		return nil, row, false
+	}
+	return e.Key, e.Row, true
+}

@@ -1,0 +1,82 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"redoubt/internal/engine"
+	"redoubt/internal/tablefs"
+)
+
+const (
+	defaultMemTableBytes   = 64 << 20
+	defaultBlockCacheBytes = 8 << 20
+
+	// MemTables is how many memtables are flushed together at most. Writes continue meanwhile.
+	MemTables = 4
+
+	l0Tables         = 8  // in level 0; half of them may overlap before a compaction starts
+	l0StopSublevels  = 32 // this number stops writes until a compaction ends
+	compactionsMax   = 2  // at the same time: nodes are small, and clients need their cores
+	bloomBitsPerKey  = 10 // one false positive in a hundred: clients ask for missing keys all the time
+	manifestBytesMax = 16 << 20
+)
+
+// engineOptions returns Pebble's options for the state: no write-ahead log, bloom filters on whole keys, a
+// fixed format on disk.
+func engineOptions(o Options) *pebble.Options {
+	p := &pebble.Options{
+		FS:                          tablefs.New(o.FS),
+		Logger:                      o.Logger,
+		DisableWAL:                  true,
+		FormatMajorVersion:          pebble.FormatTableFormatV6,
+		Comparer:                    pebble.DefaultComparer,
+		CacheSize:                   cmp.Or(o.BlockCacheBytes, defaultBlockCacheBytes),
+		MemTableSize:                cmp.Or(o.MemTableBytes, defaultMemTableBytes),
+		MemTableStopWritesThreshold: math.MaxInt32, // see throttle
+		L0CompactionThreshold:       l0Tables,
+		L0StopWritesThreshold:       math.MaxInt32,
+		MaxManifestFileSize:         manifestBytesMax,
+		MaxOpenFiles:                o.OpenTables,
+		DisableAutomaticCompactions: o.NoCompactions,
+		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, compactionsMax },
+	}
+	// Compact three levels at once if that saves rewriting the middle one.
+	p.Experimental.MultiLevelCompactionHeuristic = pebble.WriteAmpHeuristic{AddPropensity: 2, AllowL0: true}
+	for i := range p.Levels {
+		p.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
+		// All levels but the last have a tenth of the rows, and will be rewritten soon. The last level must set its
+		// compression explicitly, or it would inherit that of the level above.
+		compression := sstable.NoCompression
+		if i == len(p.Levels)-1 {
+			compression = sstable.DefaultCompression
+		}
+		p.Levels[i].Compression = func() *sstable.CompressionProfile { return compression }
+	}
+	return p
+}
+
+// openEngine opens Pebble's files. If they must exist and are missing, it leaves the directory unchanged.
+// Pebble would create a new state.
+func openEngine(dir string, options *pebble.Options, mustExist bool) (*pebble.DB, error) {
+	if mustExist {
+		files, err := pebble.Peek(dir, options.FS)
+		if err != nil && strings.Contains(err.Error(), "unknown format") {
+			err = fmt.Errorf("the state was written by a newer version: %w", err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !files.Exists {
+			return nil, errors.New("the files of the state are missing or damaged: no manifest marker")
+		}
+	}
+	return engine.Open(dir, options)
+}

@@ -1,0 +1,159 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/internal/failpoint"
+)
+
+// Flush makes everything durable that is published at the time of the call.
+func (s *Store) Flush() error {
+	if err := s.Enter(); err != nil {
+		return err
+	}
+	defer s.Leave()
+	if err := s.WriteBuffers(false); err != nil {
+		return err
+	}
+	return s.flushMemTables()
+}
+
+// flushMemTables makes the engine's memtables durable. Pebble retries a failed flush forever. For a store the first
+// failure is final, so that the call always returns.
+func (s *Store) flushMemTables() error {
+	if err := s.Err(); err != nil {
+		return err
+	}
+	if err := failpoint.StateFlushBefore.Err(); err != nil {
+		return s.Fail(fmt.Errorf("flush state: %w", err))
+	}
+	flushed, err := s.db.AsyncFlush()
+	if err != nil {
+		return fmt.Errorf("flush state: %w", err)
+	}
+	if err := s.failure.await(flushed); err != nil {
+		return err
+	}
+	return failpoint.StateFlushAfter.Err()
+}
+
+// Pebble reslices its queue of memtables after a flush, so the backing array keeps the flushed batches alive until the
+// queue outgrows it. After a flush of at least largeFlushBytes, queueCapacity empty memtables are flushed to force that.
+const largeFlushBytes, queueCapacity = 8 << 20, 8
+
+func (s *Store) flushEnded(info pebble.FlushInfo) {
+	if info.InputBytes >= largeFlushBytes && info.Err == nil {
+		go s.releaseFlushed()
+	}
+}
+
+func (s *Store) releaseFlushed() {
+	if s.Enter() != nil {
+		return
+	}
+	defer s.Leave()
+	for range queueCapacity {
+		if flushed, err := s.db.AsyncFlush(); err != nil || s.failure.await(flushed) != nil {
+			return // the next write gets the same error
+		}
+	}
+}
+
+// Compact moves all rows to the last level and removes deleted rows.
+func (s *Store) Compact(ctx context.Context) error {
+	if err := s.Enter(); err != nil {
+		return err
+	}
+	defer s.Leave()
+	return s.db.Compact(ctx, []byte{0}, []byte{math.MaxUint8}, false)
+}
+
+// Durable returns the last position that survives a crash.
+func (s *Store) Durable() (keyspace.Position, error) {
+	if err := s.Enter(); err != nil {
+		return keyspace.Position{}, err
+	}
+	defer s.Leave()
+	return keyspace.ReadDurable(s.db)
+}
+
+// Metrics returns the metrics of Pebble, or nil if the store is closed.
+func (s *Store) Metrics() *pebble.Metrics {
+	if s.Enter() != nil {
+		return nil
+	}
+	defer s.Leave()
+	return s.db.Metrics()
+}
+
+// Checkpoint copies the state to dir, which must not exist.
+func (s *Store) Checkpoint(dir string) error {
+	if err := s.Enter(); err != nil {
+		return err
+	}
+	defer s.Leave()
+	if err := s.Flush(); err != nil { // the engine has no log, so a copy would lack the memtables
+		return err
+	}
+	if err := failpoint.CheckpointBefore.Err(); err != nil {
+		return err
+	}
+	if err := failpoint.CheckpointAfter.After(s.checkpoint(dir)); err != nil {
+		return fmt.Errorf("checkpoint to %s: %w", dir, err)
+	}
+	return nil
+}
+
+// checkpoint calls Pebble's Checkpoint, which panics if a directory cannot be synced. The store then fails, as after any
+// failed sync.
+func (s *Store) checkpoint(dir string) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = s.Fail(fmt.Errorf("checkpoint to %s: %v", dir, p))
+		}
+	}()
+	return s.db.Checkpoint(dir)
+}
+
+// Check compares all rows with the sums of their databases, and returns the position that it has checked. It calls pause
+// regularly, and stops if pause returns an error.
+func (s *Store) Check(pause func() error) (at keyspace.Position, err error) {
+	err = s.onSnapshot(func(snap *Snapshot) error {
+		at = snap.Applied
+		return snap.Keyspace.Check(snap.Engine, func() error {
+			if err := s.Enter(); err != nil { // Close is waiting for the check
+				return err
+			}
+			s.Leave()
+			return pause()
+		})
+	})
+	return at, err
+}
+
+// Digest returns a hash of all rows and of the rest of the logical state.
+func (s *Store) Digest() (digest uint64, err error) {
+	err = s.onSnapshot(func(snap *Snapshot) error {
+		digest, err = snap.Keyspace.Digest(snap.Engine, snap.Time)
+		return err
+	})
+	return digest, err
+}
+
+func (s *Store) onSnapshot(fn func(*Snapshot) error) error {
+	if err := s.Enter(); err != nil {
+		return err
+	}
+	defer s.Leave()
+	snap, err := s.Freeze()
+	if err != nil {
+		return err
+	}
+	defer snap.Release()
+	return fn(snap)
+}

@@ -1,0 +1,214 @@
+package store
+
+import (
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/changeset"
+	"redoubt/internal/datatype"
+	"redoubt/internal/engine"
+)
+
+// A Snapshot is an immutable state. It is reference counted, because a read shares it with its streamed replies.
+type Snapshot struct {
+	Engine *pebble.Snapshot
+	State
+	refs atomic.Int32
+}
+
+// NewSnapshot returns the published state with the rows that the engine has now. The caller must be the writer or hold
+// the read lock.
+func (s *Store) NewSnapshot() *Snapshot {
+	snap := &Snapshot{Engine: s.db.NewSnapshot(), State: s.state}
+	snap.refs.Store(1)
+	return snap
+}
+
+// Freeze returns a snapshot with all published rows, while the writer and the readers continue. The caller has entered.
+func (s *Store) Freeze() (snap *Snapshot, err error) {
+	err = s.WhileWritten(func() { snap = s.NewSnapshot() })
+	return snap, err
+}
+
+// Release drops one reference. The last one closes the snapshot.
+func (s *Snapshot) Release() {
+	if s.refs.Add(-1) == 0 {
+		s.Engine.Close() // can only fail if it is closed already
+	}
+}
+
+// ReadOptions change how a Reader looks up rows. They may be changed between lookups.
+type ReadOptions struct {
+	NoTouch     bool // a lookup does not count as a use of the key
+	Lazy        bool // a string that is stored in parts and too large for the cache stays in the engine
+	NonBlocking bool // ask for a retry instead of waiting for the engine
+	LastTry     bool // write the buffers, however large they are, instead of asking for a retry
+	Prefetching bool // keep loaded rows in the cache until they are used
+	// Clock, if not nil, measures ReadStats.DiskWait. It returns nanoseconds.
+	Clock func() int64
+}
+
+// ReadStats count what a Reader has read from the engine.
+type ReadStats struct {
+	LoadedBytes int64 // of the stored rows and pages
+	EntryBytes  int64 // of the cache entries that were made of them
+	DiskWait    int64 // nanoseconds spent in reads that were slow enough to have used the disk
+}
+
+// A read that takes less than SlowRead nanoseconds was served by the kernel's page cache. A read that takes more than
+// longRead has mostly waited for a processor.
+const (
+	SlowRead = 50_000
+	longRead = 1_000_000
+)
+
+// A Reader is the view of one goroutine on a store. It is one of three kinds:
+//
+//   - The writer's Reader sees the latest published state.
+//   - An attached Reader holds the read lock from Begin to End.
+//   - A detached Reader sees a snapshot and holds no lock.
+//
+// Lookups return no errors. The Reader records the first error, and reads nothing from the engine afterwards.
+type Reader struct {
+	ReadOptions
+	Stats ReadStats
+
+	store    *Store
+	isWriter bool
+	err      error
+	retry    bool
+
+	snapshot *Snapshot
+	pending  changeset.Pending // unpublished rows that are visible on top of the snapshot
+	recent   recentEntries
+
+	iter       *engine.Iterator // reused by the writer and by a detached Reader
+	iterWrites uint64           // Store.Writes when iter was created
+	scratch    []byte           // for engine keys
+	copies     []datatype.Row   // see copyRow
+}
+
+// NewReader returns a Reader that is attached by Begin.
+func (s *Store) NewReader() Reader { return Reader{store: s} }
+
+// NewWriterReader returns the Reader of the writer.
+func (s *Store) NewWriterReader() Reader { return Reader{store: s, isWriter: true} }
+
+// NewSnapshotReader returns a detached Reader. It takes over one reference to the snapshot, which Close releases.
+func (s *Store) NewSnapshotReader(snap *Snapshot) Reader { return Reader{store: s, snapshot: snap} }
+
+// Fork returns a detached Reader that sees what r sees now. EnsureWritten must have succeeded before.
+func (r *Reader) Fork() Reader {
+	if r.snapshot == nil {
+		return r.store.NewSnapshotReader(r.store.NewSnapshot())
+	}
+	r.snapshot.refs.Add(1)
+	return Reader{store: r.store, snapshot: r.snapshot, pending: r.pending}
+}
+
+// SetPending makes unpublished rows visible to a detached Reader.
+func (r *Reader) SetPending(p changeset.Pending) { r.pending = p }
+
+// Begin takes the read lock and returns the published state. End must follow, even after an error.
+func (r *Reader) Begin() (*State, error) {
+	state := r.store.RLock()
+	if r.store.closed {
+		return state, ErrClosed
+	}
+	return state, nil
+}
+
+// Detach releases the read lock in the middle of a read, which continues on a snapshot of the same state. It returns
+// that state, or nil if the Reader is not attached, has failed, or asks for a retry.
+func (r *Reader) Detach() *State {
+	if r.isWriter || r.snapshot != nil || !r.EnsureWritten() {
+		return nil
+	}
+	r.snapshot = r.store.NewSnapshot()
+	r.store.entered.Add(1)
+	r.store.RUnlock()
+	return &r.snapshot.State
+}
+
+// Detached reports whether the Reader sees a snapshot.
+func (r *Reader) Detached() bool { return r.snapshot != nil }
+
+// scratchKeepMax is the largest key buffer that is kept for the next read.
+const scratchKeepMax = 64 << 10
+
+// End ends a read and prepares the Reader for the next Begin.
+func (r *Reader) End() {
+	if r.snapshot == nil {
+		r.store.RUnlock()
+	} else {
+		r.Close()
+		r.snapshot = nil
+		r.store.Leave()
+	}
+	clear(r.copies)
+	r.ReadOptions, r.err, r.retry, r.copies = ReadOptions{}, nil, false, r.copies[:0]
+	if cap(r.scratch) > scratchKeepMax {
+		r.scratch = nil
+	}
+}
+
+// Close releases the snapshot of a detached Reader.
+func (r *Reader) Close() {
+	r.Idle()
+	r.snapshot.Release()
+}
+
+// Idle releases what only speeds up the next lookups. Pebble cannot delete obsolete tables while an iterator is open.
+func (r *Reader) Idle() {
+	r.closeIterator()
+	r.recent = recentEntries{}
+}
+
+func (r *Reader) closeIterator() {
+	if r.iter != nil {
+		r.iter.Close() // can only fail with the error of a seek, which was reported
+		r.iter = nil
+	}
+}
+
+// Fail records an error, unless there is one already. It ignores nil.
+func (r *Reader) Fail(err error) {
+	if r.err == nil {
+		r.err = err
+	}
+}
+
+// Err returns the first error.
+func (r *Reader) Err() error { return r.err }
+
+// MustRetry reports whether the results are incomplete, because the Reader has avoided waiting for the engine.
+func (r *Reader) MustRetry() bool { return r.retry }
+
+// EnsureWritten brings all rows that the Reader may see into the engine, as an iteration requires, and reports whether it
+// has succeeded. An attached Reader that would have to write too much asks for a retry instead.
+func (r *Reader) EnsureWritten() bool {
+	s := r.store
+	switch {
+	case r.err != nil || r.retry:
+		return false
+	case r.snapshot != nil:
+		return true
+	case r.isWriter:
+		s.mu.RLock()
+		defer s.mu.RUnlock()
+	case r.NonBlocking, !r.LastTry && (s.full.Load() != nil || s.active.Load().Bytes() > readerWriteMax):
+		r.retry = true
+		return false
+	}
+	r.Fail(s.writeActive())
+	return r.err == nil
+}
+
+// Engine returns the engine or its snapshot. Commands never read Pebble directly: see engine.Reader.
+func (r *Reader) Engine() engine.Reader {
+	if r.snapshot != nil {
+		return engine.NewReader(r.snapshot.Engine)
+	}
+	return engine.NewReader(r.store.db)
+}

@@ -1,0 +1,310 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+)
+
+// ErrClosed is returned by the methods of a closed store.
+var ErrClosed = errors.New("state machine is closed")
+
+// Options configure a store. The fields are documented in fsm.Options.
+type Options struct {
+	FS              vfs.FS
+	Dir             string
+	CacheBytes      int64
+	RowInfoBytes    int64
+	BlockCacheBytes int64
+	BufferBytes     int64
+	MemTableBytes   uint64
+	OpenTables      int
+	NoCompactions   bool
+	MustExist       bool
+	Version, UnitMB uint32
+	CheckMeta       func(meta []byte) error
+	LongRow         func(bytes int)
+	Failed          func(error)
+	Events          *pebble.EventListener
+	Logger          pebble.Logger
+	// IngestBytes overrides the size from which a buffer is ingested as tables. It is for tests.
+	IngestBytes int64
+}
+
+// State is everything that is published besides the rows.
+type State struct {
+	Applied  keyspace.Position // of the last published entry
+	Time     int64             // of the log, in milliseconds since 1970
+	Meta     []byte            // opaque data of the caller
+	Keyspace keyspace.State
+}
+
+// advance replaces the state with the next one, in which a nil Meta means that Meta is unchanged.
+func (st *State) advance(next *State) {
+	meta := st.Meta
+	if *st = *next; next.Meta == nil {
+		st.Meta = meta
+	}
+}
+
+// Store is the published state of one replica.
+type Store struct {
+	db        *pebble.DB
+	blocks    blockCache
+	cache     *cache.Cache
+	infos     *cache.Infos
+	writer    engineWriter
+	failure   *failure
+	onLongRow func(bytes int)
+
+	writerMu sync.Mutex
+	entered  sync.WaitGroup // goroutines that use the engine without mu; incremented under mu
+
+	// mu lets a reader see state, the caches, the buffers and the engine as of one position of the log.
+	mu           sync.RWMutex
+	closed       bool
+	state        State
+	active, full atomic.Pointer[buffer] // full is nil unless a buffer is being written
+
+	infosDamaged atomic.Bool // WarmInfos has found a damaged row and does not try again
+}
+
+// Open opens the state in a directory, or creates it.
+func Open(o Options) (_ *Store, err error) {
+	s := &Store{cache: cache.New(o.CacheBytes, o.RowInfoBytes), infos: cache.NewInfos(o.RowInfoBytes),
+		failure: newFailure(o.Failed), onLongRow: o.LongRow}
+	throttle := newThrottle(o, s.failure)
+	options := engineOptions(o)
+	options.EventListener = s.engineEvents(throttle, o.Events)
+	// Pebble takes two memtables out of the block cache: the active one, and one that is flushed or kept for reuse.
+	options.Cache = pebble.NewCache(options.CacheSize + 2*int64(options.MemTableSize))
+	defer options.Cache.Unref()
+	s.blocks.cache, s.blocks.capacity = options.Cache, options.CacheSize
+	if s.db, err = openEngine(o.Dir, options, o.MustExist); err != nil {
+		return nil, fmt.Errorf("open state in %s: %w", o.Dir, layout.WithPath(err))
+	}
+	options.EnsureDefaults()
+	tables := changeset.TableDir{FS: options.FS, Dir: o.Dir, Options: options.MakeWriterOptions(0, s.db.TableFormat())}
+	if err = errors.Join(tables.RemoveLeftovers(), s.state.load(s.db, &o)); err != nil {
+		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), s.db.Close())
+	}
+	s.writer = engineWriter{db: s.db, tables: tables, throttle: throttle, failure: s.failure, stored: s.state.Keyspace,
+		bufferBytes: cmp.Or(o.BufferBytes, defaultBufferBytes), ingestBytes: o.IngestBytes}
+	s.active.Store(newBuffer(1))
+	keys := s.state.Keyspace.Keys()
+	s.cache.Start(keys == 0)
+	s.blocks.setKeys(keys)
+	return s, nil
+}
+
+func (s *Store) engineEvents(t *throttle, more *pebble.EventListener) *pebble.EventListener {
+	events := pebble.EventListener{
+		FlushEnd:        s.flushEnded,
+		CompactionEnd:   t.compactionEnded,
+		BackgroundError: func(err error) { s.Fail(fmt.Errorf("state engine: %w", err)) },
+		DataCorruption: func(info pebble.DataCorruptionInfo) {
+			s.Fail(fmt.Errorf("state engine: %s: %w", info.Path, info.Details))
+		},
+	}
+	if more != nil {
+		events = pebble.TeeEventListener(events, *more)
+	}
+	return &events
+}
+
+// load reads the state from the engine, which it initializes if it is empty.
+func (st *State) load(db *pebble.DB, o *Options) (err error) {
+	if err = keyspace.Initialize(db, o.Version, o.UnitMB); err != nil {
+		return err
+	}
+	if st.Applied, st.Time, st.Meta, err = keyspace.ReadApplied(db); err != nil {
+		return err
+	}
+	if o.CheckMeta != nil && st.Meta != nil {
+		if err = o.CheckMeta(st.Meta); err != nil {
+			return err
+		}
+	}
+	st.Keyspace, err = keyspace.Read(db)
+	st.Keyspace.MetaSum = xxhash.Sum64(st.Meta)
+	return err
+}
+
+// DB returns the engine. It lacks the rows that are still in the write buffers.
+func (s *Store) DB() *pebble.DB { return s.db }
+
+// Cache returns the cache of rows.
+func (s *Store) Cache() *cache.Cache { return s.cache }
+
+// Infos returns the cache of row infos. The caller must be the writer or hold the read lock.
+func (s *Store) Infos() *cache.Infos { return s.infos }
+
+// State returns the published state. The caller must be the writer or hold the read lock.
+func (s *Store) State() *State { return &s.state }
+
+// RLock keeps the writer from publishing until RUnlock is called, and returns the published state.
+func (s *Store) RLock() *State {
+	s.mu.RLock()
+	return &s.state
+}
+
+// RUnlock undoes RLock.
+func (s *Store) RUnlock() { s.mu.RUnlock() }
+
+// Closed reports whether Close was called. The caller must hold the read lock.
+func (s *Store) Closed() bool { return s.closed }
+
+// LockWriter makes the caller the writer until it calls UnlockWriter.
+func (s *Store) LockWriter() { s.writerMu.Lock() }
+
+// UnlockWriter undoes LockWriter.
+func (s *Store) UnlockWriter() { s.writerMu.Unlock() }
+
+// Enter lets the caller use the engine without the read lock until it calls Leave.
+func (s *Store) Enter() error {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.closed {
+		return ErrClosed
+	}
+	s.entered.Add(1)
+	return nil
+}
+
+// Leave undoes Enter.
+func (s *Store) Leave() { s.entered.Done() }
+
+// Fail records an error that makes the state unreliable, and returns the first such error.
+func (s *Store) Fail(err error) error { return s.failure.set(err) }
+
+// Err returns the first error passed to Fail, or nil.
+func (s *Store) Err() error { return s.failure.get() }
+
+// Close waits for the goroutines that have entered, and calls release, which must close all remaining snapshots and
+// batches. Then it makes the state durable and closes the engine.
+func (s *Store) Close(release func()) error {
+	s.mu.Lock()
+	wasClosed := s.closed
+	s.closed = true
+	s.mu.Unlock()
+	if wasClosed {
+		return ErrClosed
+	}
+	s.entered.Wait()
+	release()
+	err := s.writeActive()
+	if err == nil {
+		err = s.flushMemTables()
+	}
+	return errors.Join(err, s.db.Close())
+}
+
+// Publish makes the changes visible together with the next state, in which a nil Meta means that Meta is unchanged. It
+// calls locked while readers are excluded and State still returns the previous state. The rows reach the engine later.
+func (s *Store) Publish(changes *changeset.Set, next *State, locked func()) error {
+	if s.active.Load().Bytes() >= s.writer.bufferBytes {
+		if err := s.awaitFull(); err != nil {
+			return err
+		}
+		s.rotateIfFull()
+	}
+	s.publish(changes, next, locked)
+	s.rotateIfFull()
+	return nil
+}
+
+func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cache.BecomeComplete() {
+		s.infos.Clear() // not maintained while the cache has all rows
+	}
+	active, full := s.active.Load(), s.full.Load()
+	for c := range changes.Dirty {
+		s.cache.Publish(active.claim(c, full), c.Row, c.Sum, s.infos)
+	}
+	active.AdoptDeletions(changes)
+	active.state.advance(next)
+	keys := next.Keyspace.Keys()
+	if keys == 0 && changes.HasDeletions() {
+		s.cache.Clear() // FLUSHALL frees the memory at once; rows of other dropped spaces are evicted over time
+		s.infos.Clear()
+	}
+	s.blocks.setKeys(keys)
+	locked()
+	s.state.advance(next)
+	changes.Reset()
+}
+
+// ShrinkBlockCache takes the memory for applying entries of the given size out of the block cache until restore is
+// called. A node with little memory cannot afford both.
+func (s *Store) ShrinkBlockCache(entryBytes int64) (restore func()) {
+	const copies = 4 // of a large value, until it is in the engine
+	if entryBytes < s.blocks.capacity/8 {
+		return func() {}
+	}
+	return s.blocks.cache.Reserve(int(min(copies*entryBytes, s.blocks.capacity/4*3)))
+}
+
+// blockCache is Pebble's cache of table blocks.
+type blockCache struct {
+	cache      *pebble.Cache
+	capacity   int64       // in bytes, without the memtables
+	filtersFit atomic.Bool // the bloom filters of all keys take at most half of the capacity
+}
+
+// setKeys decides whether lookups use the bloom filters of the last level. Filters that do not fit would evict each other.
+func (b *blockCache) setKeys(keys int64) { b.filtersFit.Store(keys*bloomBitsPerKey/8 <= b.capacity/2) }
+
+// failure records the first error that makes the state unreliable.
+type failure struct {
+	once   sync.Once
+	err    error
+	done   chan struct{} // closed when err is set
+	notify func(error)   // may be nil
+}
+
+func newFailure(notify func(error)) *failure {
+	return &failure{done: make(chan struct{}), notify: notify}
+}
+
+func (f *failure) set(err error) error {
+	f.once.Do(func() {
+		f.err = err
+		close(f.done)
+		if f.notify != nil {
+			f.notify(err)
+		}
+	})
+	return f.err
+}
+
+func (f *failure) get() error {
+	select {
+	case <-f.done:
+		return f.err
+	default:
+		return nil
+	}
+}
+
+// await waits for an event. It returns an error if the store fails first.
+func (f *failure) await(event <-chan struct{}) error {
+	select {
+	case <-event:
+		return nil
+	case <-f.done:
+		return f.err
+	}
+}

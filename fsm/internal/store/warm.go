@@ -1,0 +1,186 @@
+package store
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/scheduling"
+)
+
+// After a start the caches are empty, and a lookup in the engine takes several times as long as reading the next row of
+// an iteration. So the caches are filled in the engine's order, while the writer and the readers continue.
+
+const (
+	// warmBytes is about how much is read under the read lock at a time.
+	warmBytes = 256 << 10
+	// warmInfos is how many infos are added at a time, which takes about a millisecond.
+	warmInfos = 8192
+	// warmRowBytes is the largest average size of rows for which reading all of them for their infos pays.
+	warmRowBytes = 2 << 10
+)
+
+// WarmCache fills the cache of a store that was just opened. It returns when the cache has all rows or is full, or when
+// the store is closed. It also stops at an unreadable row, and leaves that error to the commands that need the row.
+func (s *Store) WarmCache() {
+	if s.Enter() != nil {
+		return
+	}
+	defer s.Leave()
+	// Pages come before rows, because one element of a collection needs several of them.
+	for next := []byte{layout.TablePage}; next != nil; scheduling.Yield() {
+		next = s.warm(next, warmBytes)
+	}
+}
+
+// warm caches about limit bytes of rows from an engine key on. It returns the key to continue from, or nil.
+func (s *Store) warm(from []byte, limit int64) (next []byte) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.closed {
+		return nil
+	}
+	buffers := slices.Collect(s.Buffers)
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: []byte{layout.TableRow + 1}})
+	if err != nil {
+		return nil
+	}
+	defer it.Close() // can only fail with the error that Error returns
+	for ok := it.First(); ok; ok = it.Next() {
+		if limit <= 0 {
+			return bytes.Clone(it.Key())
+		}
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return nil
+		}
+		tooLarge := layout.IsInParts(value) && !s.cache.Admits(layout.PartsSize(value))
+		if !tooLarge {
+			value, err = layout.WholeRow(s.db, it.Key(), value)
+		}
+		if tooLarge || err != nil { // parts are missing while the row is being replaced
+			s.cache.MarkIncomplete()
+			continue
+		}
+		e, err := cache.EntryAt(it.Key(), value)
+		if err != nil {
+			return nil
+		}
+		limit -= e.Cost()
+		// A row that has changed since was cached when it was published.
+		changed := slices.ContainsFunc(buffers, func(b *changeset.Set) bool { return b.Find(e.Space, e.Hash, e.Key) != nil })
+		if !changed && !s.cache.InsertWithoutEviction(e) {
+			s.cache.MarkIncomplete()
+			return nil
+		}
+	}
+	if it.Error() == nil {
+		s.cache.MarkFilled()
+	}
+	return nil
+}
+
+// WarmInfos loads the infos of all rows if the rows themselves do not fit into the cache. It returns at once if there is
+// nothing to do, so it can be called periodically. Only one goroutine may call it.
+func (s *Store) WarmInfos() {
+	if s.infosDamaged.Load() || s.Enter() != nil {
+		return
+	}
+	defer s.Leave()
+	for scan := s.beginInfoScan(); scan != nil; scheduling.Yield() {
+		scan.writes = s.Writes()
+		if !scan.read(s.db, s.infos) {
+			s.infosDamaged.Store(true)
+			return
+		}
+		if !s.addInfos(scan) {
+			return
+		}
+	}
+}
+
+// infoScan reads the infos of all rows from the engine, one batch at a time and without a lock.
+type infoScan struct {
+	generation uint64 // of the cache.Infos at the start
+	next       []byte // the engine key to continue from; nil at the end
+	writes     uint64 // Store.Writes before the batch was read
+	rows       []scannedRow
+	keys       []byte // backs the keys in rows
+}
+
+type scannedRow struct {
+	space uint32
+	hash  uint64
+	key   []byte
+	print cache.Fingerprint
+	info  cache.PackedInfo
+}
+
+// beginInfoScan returns nil if a scan would not pay.
+func (s *Store) beginInfoScan() *infoScan {
+	ks := &s.RLock().Keyspace
+	useful := s.cache.Partial() && s.infos.MayBecomeComplete() && ks.Bytes() <= ks.Keys()*warmRowBytes
+	scan := &infoScan{generation: s.infos.Generation(), next: []byte{layout.TableRow}}
+	s.RUnlock()
+	// From now on, publishing records the info of every change. Earlier changes must be in the engine.
+	if !useful || s.WriteBuffers(false) != nil {
+		return nil
+	}
+	return scan
+}
+
+// read reads the next batch. It returns false at a damaged row.
+func (sc *infoScan) read(db *pebble.DB, infos *cache.Infos) bool {
+	sc.rows, sc.keys = sc.rows[:0], sc.keys[:0]
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: sc.next, UpperBound: []byte{layout.TableRow + 1}})
+	if err != nil {
+		return false
+	}
+	defer it.Close() // can only fail with the error that Error returns
+	for ok := it.First(); ok; ok = it.Next() {
+		if len(sc.rows) == warmInfos || len(sc.keys) > warmBytes {
+			sc.next = bytes.Clone(it.Key())
+			return true
+		}
+		space, hash, key, err := layout.SplitEntryKey(it.Key())
+		if err != nil {
+			return false
+		}
+		sc.keys = append(sc.keys, key...)
+		r := scannedRow{space: space, hash: hash, key: sc.keys[len(sc.keys)-len(key):], print: infos.Fingerprint(space, key)}
+		if row, err := layout.DecodeRow(it.Value()); err == nil { // a row in parts is read when it is needed
+			r.info = cache.Pack(layout.InfoOf(space, hash, len(key), &row))
+		}
+		sc.rows = append(sc.rows, r)
+	}
+	sc.next = nil
+	return it.Error() == nil
+}
+
+// addInfos adds the batch of a scan, except for rows that have changed since. It reports whether the scan continues.
+func (s *Store) addInfos(scan *infoScan) bool {
+	s.writerMu.Lock()
+	defer s.writerMu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || s.infos.Generation() != scan.generation {
+		return false
+	}
+	for _, r := range scan.rows {
+		if s.Buffered(r.space, r.hash, r.key) != nil {
+			continue
+		}
+		if s.Writes() != scan.writes { // a deletion of the row may have passed through the buffers
+			r.info = cache.PackedInfo{}
+		}
+		s.infos.AddIfAbsent(r.print, r.info)
+	}
+	if scan.next == nil {
+		s.infos.MarkComplete()
+	}
+	return scan.next != nil && s.infos.MayBecomeComplete()
+}

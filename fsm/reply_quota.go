@@ -1,0 +1,81 @@
+package fsm
+
+import (
+	"cmp"
+
+	"redoubt/internal/resp"
+)
+
+// The replies to reads are built on one node for one client, and stay in memory until that client takes them. So the
+// client's server decides how much memory they get: see Request.Room. Writes and the state never depend on that
+// quota.
+
+// RepliesFree is how many bytes the replies to the reads of a request may take before Request.Room is asked.
+const RepliesFree = 64 << 10
+
+const noRoomText = "OOM the replies of this request have no room in maxmemory-clients: read less at once, or try again later"
+
+// LackedRoom returns 0 unless Request.Room has refused this reply. In that case the call counts as not executed, and
+// the result is how many bytes the replies of the request would have taken up to this one. No command or script can
+// forge such a reply, because their errors carry no number.
+func LackedRoom(reply *resp.Reply) int64 {
+	if reply.Kind != resp.Error || reply.Text != noRoomText {
+		return 0
+	}
+	return reply.Int
+}
+
+// LeaveRest ends a postponed request that has a Room and whose replies are large already, and reports whether it did.
+// The remaining calls get the error of LackedRoom, so that the server sends the finished replies before it repeats
+// these calls.
+func (r *Request) LeaveRest() bool {
+	if r.Room == nil {
+		return false
+	}
+	bytes := (&resp.Reply{Elems: r.Replies}).Memory()
+	if bytes < loggedWholeMax {
+		return false
+	}
+	for range r.Calls[len(r.Replies):] {
+		r.Replies = append(r.Replies, resp.Reply{Kind: resp.Error, Text: noRoomText, Int: bytes})
+	}
+	return true
+}
+
+// replyQuota counts the memory of the replies to the reads of a request.
+type replyQuota struct {
+	ask       func(before, after int64) bool // Request.Room; nil: no limit
+	taken     int64
+	overdraft int64 // taken without permission by short and deferred replies: see executor.deferRead
+	lacked    int64 // what the replies would have taken at the first refusal, or 0
+}
+
+// allows reports whether a further reply of this size is permitted.
+func (q *replyQuota) allows(bytes int64) bool {
+	return q.ask == nil || q.taken+bytes <= RepliesFree || q.ask(q.taken, q.taken+bytes)
+}
+
+// take counts a reply if it is permitted, and reports whether it is.
+func (q *replyQuota) take(bytes int64) bool {
+	ok := q.allows(bytes)
+	if ok {
+		q.taken += bytes
+	}
+	return ok
+}
+
+// overdraw counts bytes that are not permitted, and returns the sum of all such bytes.
+func (q *replyQuota) overdraw(bytes int64) int64 {
+	q.overdraft += bytes
+	return q.overdraft
+}
+
+// refuse returns the error for a reply of this size, or the earlier error if there was a refusal before.
+func (q *replyQuota) refuse(bytes int64) resp.Reply {
+	q.lacked = cmp.Or(q.lacked, q.taken+bytes)
+	return resp.Reply{Kind: resp.Error, Text: noRoomText, Int: q.lacked}
+}
+
+// HasRoom reports whether the reply of the current call may take the given number of bytes. A read that can stream
+// its reply asks before it gathers many elements.
+func (tx *Txn) HasRoom(bytes int64) bool { return tx.request.quota.allows(bytes) }

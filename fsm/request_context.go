@@ -1,0 +1,58 @@
+package fsm
+
+// requestContext is what the calls of a Request have in common. The fields are documented there.
+type requestContext struct {
+	caller    string
+	checked   uint64 // Request.Users
+	client    uint64
+	denied    []Denied
+	clustered bool
+	noWrites  bool
+	onRead    func(key []byte, late bool)
+	trace     Tracer
+	abandoned func() bool
+	quota     replyQuota
+	call      int // index of the current call
+}
+
+// Unchecked is the version of the users in requests of the nodes themselves, which no rules restrict.
+const Unchecked = ^uint64(0)
+
+// UserVersion returns the version of the users.
+func (tx *Txn) UserVersion() uint64 { return tx.ks.Users }
+
+// Caller returns the user who makes the calls of the request. No rules apply to the empty user.
+func (tx *Txn) Caller() string { return tx.request.caller }
+
+// UsersChanged reports whether a call of this request has changed the users, so that the following calls
+// must be checked again.
+func (tx *Txn) UsersChanged() bool {
+	return tx.request.checked != tx.ks.Users && tx.request.checked != Unchecked && tx.request.caller != ""
+}
+
+// ActAs makes another user the caller of the rest of the request. The calls were checked by the rules of
+// that user.
+func (tx *Txn) ActAs(user string) { tx.request.caller = user }
+
+// Login makes another user the caller of the rest of the request, whose calls nobody has checked.
+func (tx *Txn) Login(user string) {
+	tx.request.caller = user
+	tx.request.checked = 0 // the version before the first user was set: if there are rules by now, the calls are checked
+}
+
+// Denied records that the caller was refused something.
+func (tx *Txn) Denied(d Denied) {
+	d.Caller = tx.request.caller
+	tx.request.denied = append(tx.request.denied, d)
+}
+
+// Denied is something that a caller was refused.
+type Denied struct {
+	Reason uint8  // a reason of package acl
+	Object string // the command, key or channel
+	Script bool   // a script has tried it
+	Caller string
+}
+
+// usersAreCurrent reports whether the calls of a request were checked with the current users.
+func (tx *Txn) usersAreCurrent(users uint64) bool { return users == tx.ks.Users || users == Unchecked }

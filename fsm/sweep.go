@@ -1,0 +1,240 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/datatype/registry"
+	"redoubt/internal/gate"
+)
+
+// expiringKey is a key in the expiry table.
+type expiringKey struct {
+	at  int64
+	db  int
+	key []byte
+}
+
+// A sweep collects keys until their names have sweepNamesMax bytes in one database. It deletes keys until it has
+// changed sweepBytesMax bytes, or has cost as much as an entry may.
+const sweepNamesMax, sweepBytesMax = 1 << 20, 4 << 20
+
+// Sweep deletes up to limit expired keys and fields of hashes in all databases, oldest first, and returns how many. Keys
+// with the same time are deleted in the order of databases and storage, so that all nodes delete the same ones. It deletes
+// fewer if they have many bytes. The garbage of trims counts like keys.
+func (tx *Txn) Sweep(limit int) int { return (&sweep{tx: tx, limit: limit}).run() }
+
+// A sweep is one execution of Txn.Sweep. Like a command, it uses the transaction and is not a part of it.
+type sweep struct {
+	tx    *Txn
+	limit int
+	keys  int // deleted so far
+	parts int // fields, and the equivalent of garbage, deleted so far
+}
+
+func (s *sweep) left() int { return s.limit - s.keys - s.parts }
+
+func (s *sweep) run() int {
+	tx := s.tx
+	if !tx.mayChange() {
+		return 0
+	}
+	found := s.oldest(tx.beginChore())
+	s.readExpired(found)
+	back := tx.db
+	var swept [keyspace.AllDatabases]bool
+	for i := 0; i < len(found) && s.left() > 0 && (i == 0 || !s.sweptEnough(0)); i++ {
+		d := &found[i]
+		switch tx.db, swept[d.db] = d.db, true; {
+		case d.isGarbageNote():
+			s.parts += s.sweepGarbage(d.key, s.left())
+		case s.isTimes(d.key):
+			s.parts += s.sweepFields(d, s.left())
+		default:
+			s.sweepKey(d)
+			s.keys++
+		}
+	}
+	tx.db = back
+	for db := range swept {
+		if swept[db] { // move the cursor to the next key that expires, for Machine.ExpireDue
+			tx.walkPending(db, tx.Now(), func(int64, []byte) bool { return false })
+		}
+	}
+	if tx.failed() {
+		return 0
+	}
+	tx.env.counters.expired.Add(uint64(s.keys))
+	return s.keys + s.parts
+}
+
+// oldest returns the expired keys that the sweep may delete. If bounded is set, long names shorten the list.
+func (s *sweep) oldest(bounded bool) (found []expiringKey) {
+	for db := range keyspace.AllDatabases {
+		if s.tx.ks.KeepsExpired(db) {
+			continue
+		}
+		left, names := s.limit, 0
+		s.tx.walkExpiring(db, s.tx.ExpiredUntil(), func(at int64, key []byte) bool {
+			if left == 0 || bounded && names >= sweepNamesMax {
+				return false
+			}
+			found = append(found, expiringKey{at, db, bytes.Clone(key)})
+			left, names = left-1, names+len(key)
+			return true
+		})
+	}
+	slices.SortStableFunc(found, func(a, b expiringKey) int { return cmp.Compare(a.at, b.at) })
+	return found[:min(len(found), max(s.limit, 0))]
+}
+
+// sweptEnough reports whether the sweep must end. more is what it has read besides the rows that it has changed.
+func (s *sweep) sweptEnough(more int) bool {
+	tx := s.tx
+	enough := tx.changes.Held()+int64(more) >= tx.env.scaled(sweepBytesMax) || tx.Cost() >= tx.env.scaled(entryCostMax)
+	return enough && tx.Version() >= gate.BoundedChores
+}
+
+// readExpired prefetches what sweepKey needs to know of these keys, if the disk is slow.
+func (s *sweep) readExpired(keys []expiringKey) {
+	tx := s.tx
+	if !tx.env.readAhead.slowDisk {
+		return
+	}
+	lookups := make([]Prefetch, len(keys))
+	for i := range keys {
+		lookups[i] = func(tx *Txn) {
+			tx.db = keys[i].db
+			tx.PrefetchReplaced(keys[i].key)
+		}
+	}
+	tx.env.readAhead.start(lookups)()
+}
+
+// sweepKey deletes a key that the expiry table lists.
+func (s *sweep) sweepKey(d *expiringKey) {
+	tx := s.tx
+	before := tx.putRow(d.key, Row{})
+	if before.ExpireAt != d.at {
+		tx.Fail(fmt.Errorf("the expiry table has key %q at %d, its row at %d", layout.Shorten(d.key), d.at, before.ExpireAt))
+	}
+	if !before.Unfinished {
+		tx.Notify(EventExpired, "expired", d.key)
+	}
+}
+
+// isTimes reports whether a key belongs to the companion row of a hash with expiring fields. That row is missing if
+// the sweep has deleted the whole hash already.
+func (s *sweep) isTimes(key []byte) bool {
+	tx := s.tx
+	if !bytes.HasPrefix(key, []byte(timesPrefix)) {
+		return false
+	}
+	row := tx.findKey(key)
+	return row == nil || row.Kind == Unfinished
+}
+
+// sweepFields deletes up to limit expired fields of the hash whose companion row is d, and returns how many.
+func (s *sweep) sweepFields(d *expiringKey, limit int) int {
+	tx := s.tx
+	key := d.key[len(timesPrefix):]
+	row := tx.findKey(key)
+	if row == nil || row.FieldsDue() != d.at || row.ExpireAt != 0 && row.ExpireAt <= tx.clock.now {
+		tx.storeTimes(d.key, Row{}) // the key expires as a whole
+		return 1
+	}
+	tx.passesHold = true // otherwise a hold on this key would stall the expiry of all keys
+	defer func() { tx.passesHold = false }()
+	swept, deleted := registry.Of(row.Kind).SweepFields(StoreOf(tx), key, row, limit, s.sweptEnough)
+	if deleted {
+		tx.Notify(EventGeneric, "del", key)
+	}
+	return swept
+}
+
+const (
+	// sweptPerKey is how many bytes of pages count as one key towards the limit of a sweep.
+	sweptPerKey = 4 << 10
+	// stagedRetry is the interval, in milliseconds, at which sweeps revisit a collection in a staged database.
+	stagedRetry = 1000
+)
+
+func (d *expiringKey) isGarbageNote() bool {
+	return d.db == keyspace.UsersDB && d.key[0] == garbageNote
+}
+
+// sweepGarbage deletes garbage of the collection that a note names, with the effort of up to limit keys. It returns
+// the effort that it has spent, in keys. If garbage is left, the note is queued again behind the keys that have
+// expired since.
+func (s *sweep) sweepGarbage(note []byte, limit int) int {
+	tx := s.tx
+	space, key := binary.BigEndian.Uint32(note[1:]), note[1+4:]
+	effort, next := btree.Effort{Left: int64(limit) * tx.env.scaled(sweptPerKey)}, Row{}
+	if tx.db = tx.ks.NumberOf(space); tx.db < 0 {
+		if tx.ks.BySpace(space) != nil {
+			next = Row{Kind: String, ExpireAt: tx.clock.now + stagedRetry}
+		}
+	} else if s.freeGarbage(key, &effort) {
+		next = Row{Kind: String, ExpireAt: max(tx.clock.now, 1)}
+	}
+	tx.db = keyspace.UsersDB
+	if tx.putRow(note, Row{}); next.Kind != 0 { // a row that replaces an expired one would count as an expired key
+		tx.putRow(note, next)
+	}
+	return max(1, limit-int(max(effort.Left, 0)/tx.env.scaled(sweptPerKey)))
+}
+
+// freeGarbage deletes garbage of the collection at a key, and reports whether some is left.
+func (s *sweep) freeGarbage(key []byte, effort *btree.Effort) (left bool) {
+	tx := s.tx
+	defer func(noTouch bool) { tx.rows.NoTouch = noTouch }(tx.rows.NoTouch)
+	tx.rows.NoTouch = true
+	row := tx.findKey(key)
+	if !row.HasGarbage() {
+		return false
+	}
+	next := *row
+	next.Value = registry.Of(row.Kind).Free(StoreOf(tx), key, row, effort)
+	s.storeUnseen(key, next)
+	return next.HasGarbage()
+}
+
+// storeUnseen stores a row that clients cannot tell from the current row of its key. The key keeps its version, so
+// that neither WATCH nor observers notice.
+func (s *sweep) storeUnseen(key []byte, row Row) {
+	tx := s.tx
+	space, hash := tx.space(), layout.KeyHash(key)
+	c := tx.changes.Find(space, hash, key)
+	unseen := c == nil || !c.Dirty || c.Unseen
+	before, after := tx.storeVersion(space, hash, key, row)
+	if tx.failed() {
+		return
+	}
+	tx.changes.Find(space, hash, key).Unseen = unseen
+	tx.costStore(len(row.Value), 0)
+	tx.ks.DBs[tx.db].Count(before, -1)
+	tx.ks.DBs[tx.db].Count(after, +1)
+}
+
+// Large trims leave pages behind, which sweeps delete step by step: see datatype.Trees.Trim.
+//
+// A collection with garbage has a note: a row that has already expired, so that the next sweep finds it. Notes are stored in
+// keyspace.UsersDB, which is swept even while the cluster follows a Redis. A note may outlive its key.
+//
+//	'g' | space 4 | key -> nothing
+const garbageNote = 'g'
+
+// noteGarbage schedules a sweep for the collection at a key of the current database.
+func (tx *Txn) noteGarbage(key []byte) {
+	note := append(binary.BigEndian.AppendUint32([]byte{garbageNote}, tx.space()), key...)
+	defer tx.Use(tx.Use(keyspace.UsersDB))
+	if tx.findKey(note) == nil {
+		tx.putRow(note, Row{Kind: String, ExpireAt: max(tx.clock.now, 1)})
+	}
+}

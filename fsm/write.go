@@ -1,0 +1,196 @@
+package fsm
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+
+	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/layout"
+	"redoubt/fsm/internal/payload"
+	"redoubt/internal/datatype/registry"
+)
+
+// Put inserts or replaces a row. It copies key and Value, and sets Version. A row that has expired already
+// is stored, but no lookup will find it.
+func (tx *Txn) Put(key []byte, row Row) {
+	if v := row.Value; len(v) < payload.LongArgMin || len(v) != len(tx.entry.lasting) || &v[0] != &tx.entry.lasting[0] {
+		row.Value = bytes.Clone(v)
+	}
+	tx.PutShared(key, row)
+}
+
+// PutShared is Put without a copy of Value. Value must never be changed afterwards, and may be shared
+// with another row.
+func (tx *Txn) PutShared(key []byte, row Row) {
+	if row.Kind == 0 {
+		tx.Fail(errors.New("a row without a kind"))
+	}
+	tx.putRow(key, row)
+}
+
+// Delete deletes a key and reports whether it existed and had not expired.
+func (tx *Txn) Delete(key []byte) bool {
+	tx.draft.watchReplaced(tx, key)
+	before := tx.putRow(key, Row{})
+	if before.Exists && tx.clock.hasExpired(before.ExpireAt) {
+		tx.noteExpired(key)
+		return false
+	}
+	return before.Exists
+}
+
+// SetExpire changes the expiry time of a key, in milliseconds since 1970, 0 for never. It reports whether
+// the key existed and had not expired.
+func (tx *Txn) SetExpire(key []byte, at int64) bool {
+	row := tx.Lookup(key)
+	if row == nil {
+		return false
+	}
+	changed := *row
+	changed.ExpireAt = at
+	tx.putRow(key, changed)
+	return true
+}
+
+// putRow stores the row of a key in the current database, or deletes it if its Kind is 0. It updates
+// counters and sums and returns the info of the old row. If the old row was a collection with pages, the
+// pages are deleted, unless row is the same collection.
+func (tx *Txn) putRow(key []byte, row Row) (before layout.RowInfo) {
+	before, after := tx.swapRow(key, row)
+	if before.Collection != 0 && before.Collection != after.Collection {
+		tx.changes.DropPages(tx.space(), before.Collection)
+	}
+	return before
+}
+
+// swapRow is putRow without deleting pages.
+func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
+	before, after = tx.storeRow(tx.space(), layout.KeyHash(key), key, row)
+	tx.costStore(len(row.Value), after.Bytes-before.Bytes)
+	if before.Collection == 0 { // some nodes have to read the old row to get its sum
+		tx.AddWork(loadCost(before.Bytes - after.Bytes))
+	}
+	tx.ks.DBs[tx.db].Count(before, -1)
+	tx.ks.DBs[tx.db].Count(after, +1)
+	tx.respectHold(key, before, after)
+	tx.updateTimes(key, before.FieldsDue, after.FieldsDue)
+	if after.Collection != 0 && row.HasGarbage() {
+		tx.noteGarbage(key)
+	}
+	if after.Exists && row.Kind != Unfinished && tx.draft == nil { // for a draft, CommitDraft finds out
+		expired := tx.clock.hasExpired(before.ExpireAt)
+		if expired {
+			tx.noteExpired(key)
+		}
+		if expired || !before.Exists {
+			tx.Notify(EventNew, "new", key)
+		}
+	}
+	return before, after
+}
+
+// storeRow stores a row or a page, or deletes it if its Kind is 0. It returns what was there before and what
+// is there now.
+func (tx *Txn) storeRow(space uint32, hash uint64, key []byte, row Row) (before, after layout.RowInfo) {
+	if !tx.mayChange() {
+		return layout.RowInfo{}, layout.RowInfo{}
+	}
+	if row.Kind != 0 {
+		if row.Version = tx.entry.index; space&layout.PageBit == 0 {
+			row.Version = tx.ks.NextVersion(tx.entry.index, tx.clock.now)
+		}
+		if row.ExpireAt < 0 { // the expiry table has no order for negative times
+			row.ExpireAt = 1
+		}
+	}
+	return tx.storeVersion(space, hash, key, row)
+}
+
+// storeVersion is storeRow for a row that has its version already.
+func (tx *Txn) storeVersion(space uint32, hash uint64, key []byte, row Row) (before, after layout.RowInfo) {
+	tx.entry.work.Rows++
+	c := tx.changes.Find(space, hash, key)
+	if c != nil {
+		before = c.Info()
+	} else {
+		var e *cache.Entry
+		if tx.draft != nil && space&layout.PageBit != 0 && isDraftCollection(binary.BigEndian.Uint64(key)) {
+			e = cache.NewEntry(space, hash, key) // the state has no pages of a draft
+		} else {
+			e, before = tx.rows.Info(space, hash, key)
+		}
+		if row.Kind != 0 || before.Exists {
+			c = tx.changes.Add(e, before)
+		}
+	}
+	if row.Kind == 0 && !before.Exists || tx.failed() {
+		return before, before
+	}
+	if space&layout.PageBit != 0 {
+		tx.changes.SetPage(c, row)
+		after = c.Info()
+	} else {
+		after = layout.InfoOf(space, hash, len(key), &row)
+		tx.changes.SetRow(c, row, after.Sum, tx.env.store.MayBuffer(c.Entry))
+	}
+	tx.boundBytes()
+	return before, after
+}
+
+// FlushDB deletes all keys of a logical database. That takes two range deletions, however many keys there
+// are.
+func (tx *Txn) FlushDB(db int) {
+	if !tx.mayChange() {
+		return
+	}
+	if db < Databases {
+		tx.noteReplaced(db) // Redis reports the flush of an empty database, too
+	}
+	if d := &tx.ks.DBs[db]; d.Keys != 0 {
+		tx.changes.DropSpace(d.Space)
+		tx.Fail(tx.ks.Renew(db))
+	}
+}
+
+// SwapDB exchanges the contents of two logical databases.
+func (tx *Txn) SwapDB(a, b int) {
+	if tx.mayChange() {
+		tx.ks.DBs[a], tx.ks.DBs[b] = tx.ks.DBs[b], tx.ks.DBs[a]
+		tx.noteReplaced(a)
+		tx.noteReplaced(b)
+		if a != b {
+			tx.noteArrival(a)
+			tx.noteArrival(b)
+		}
+	}
+}
+
+// Rename renames a key within its database, replacing any key that has the new name. The time does not depend on the size
+// of the value. Rename reports whether the key existed.
+func (tx *Txn) Rename(from, to []byte) bool {
+	row := tx.Lookup(from)
+	if row == nil {
+		return false
+	}
+	tx.supplant(to, *row)
+	tx.swapRow(from, Row{}) // the pages belong to the new key
+	return true
+}
+
+// supplant stores a row that comes from another key. Redis deletes the target first, so the event "new" is published even
+// if the target existed.
+func (tx *Txn) supplant(key []byte, row Row) {
+	tx.draft.watchReplaced(tx, key)
+	before := tx.putRow(key, row)
+	if before.Exists && !tx.clock.hasExpired(before.ExpireAt) {
+		tx.Notify(EventNew, "new", key)
+	}
+}
+
+// CopyTo stores a copy of row, which is in the current database, under a key of any database.
+func (tx *Txn) CopyTo(db int, key []byte, row Row) {
+	row.Value = registry.Of(row.Kind).Copy(StoreOf(tx), storeIn{typeStore{tx}, db}, key, &row)
+	defer tx.Use(tx.Use(db))
+	tx.supplant(key, row)
+}

@@ -1,0 +1,90 @@
+package aof
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"redoubt/fsm"
+)
+
+// databases maps the databases of the files to those of a replay. A database keeps its number if it can, because a script selects
+// by number. One with a higher number than a replay has borrows a database that the files have not used yet.
+type databases struct {
+	ofFiles      [fsm.Databases]int // by the database of the replay
+	used         [fsm.Databases]bool
+	borrowed     bool
+	scriptSelect bool // a script or one of its arguments has the word SELECT
+	scriptRun    bool
+}
+
+func newDatabases() (d databases) {
+	for db := range d.ofFiles {
+		d.ofFiles[db] = db
+	}
+	return d
+}
+
+var errScriptSelects = errors.New("it uses a database above 15, and runs scripts that may call SELECT: " +
+	"let Redis rewrite it with BGREWRITEAOF, or import an RDB file")
+
+// place returns the database of the replay for a command in a database of the files, and rewrites the numbers of databases in its
+// arguments.
+func (d *databases) place(db int, args [][]byte) (_ int, err error) {
+	for _, i := range databaseArgs(args) {
+		n, err := strconv.Atoi(string(args[i]))
+		if err != nil || n < 0 {
+			continue // the command says so
+		}
+		if n, err = d.own(n); err != nil {
+			return 0, err
+		}
+		args[i] = strconv.AppendInt(nil, int64(n), 10)
+	}
+	if db, err = d.own(db); err != nil {
+		return 0, err
+	}
+	runs := is(args[0], "EVAL") || is(args[0], "EVALSHA") || is(args[0], "FCALL")
+	if runs || is(args[0], "SCRIPT") || is(args[0], "FUNCTION") {
+		d.scriptRun = d.scriptRun || runs
+		d.scriptSelect = d.scriptSelect || slices.ContainsFunc(args, namesSelect)
+	}
+	if d.borrowed && d.scriptRun && d.scriptSelect {
+		return 0, errScriptSelects
+	}
+	return db, nil
+}
+
+func namesSelect(text []byte) bool { return bytes.Contains(bytes.ToLower(text), []byte("select")) }
+
+func (d *databases) own(db int) (int, error) {
+	i := slices.Index(d.ofFiles[:], db)
+	if i < 0 {
+		if i = slices.Index(d.used[:], false); i < 0 {
+			return 0, fmt.Errorf("it uses more than %d databases", fsm.Databases)
+		}
+		d.ofFiles[i], d.borrowed = db, true
+	}
+	d.used[i] = true
+	return i, nil
+}
+
+// databaseArgs returns the indexes of the arguments that are numbers of databases. The command has the right number of
+// arguments.
+func databaseArgs(args [][]byte) (indexes []int) {
+	switch name := args[0]; {
+	case is(name, "SWAPDB"):
+		return []int{1, 2}
+	case is(name, "MOVE"):
+		return []int{2}
+	case is(name, "COPY"):
+		for i := 3; i+1 < len(args); i++ {
+			if is(args[i], "DB") {
+				indexes = append(indexes, i+1)
+			}
+		}
+	}
+	return indexes
+}

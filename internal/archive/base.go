@@ -1,0 +1,104 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"redoubt/internal/objectstore"
+)
+
+// Base is a copy of the state after one log entry. Both fields are known from a listing.
+type Base struct {
+	Index uint64 `json:"index"`
+	// Time is the cluster's time of day when the copy was made. No entry in the base is later.
+	Time time.Time `json:"time"`
+}
+
+// Manifest lists the files of a base. It is written after them.
+type Manifest struct {
+	Format  int       `json:"format"`
+	Cluster ClusterID `json:"cluster"`
+	Base
+	Term uint64 `json:"term"`
+	Node uint64 `json:"node"` // that made the base
+	// Recipients are the public keys to which the files are encrypted.
+	Recipients []string `json:"recipients,omitempty"`
+	Files      []File   `json:"files"`
+}
+
+// File is a file of a base.
+type File struct {
+	Name   string `json:"name"` // in the directory of the state
+	Bytes  int64  `json:"bytes"`
+	SHA256 string `json:"sha256"`
+	// Object is the name in the directory "files" of the line: SHA256-RECIPIENTS-INDEX. The index is that of the base
+	// for which the file was uploaded.
+	Object      string `json:"object"`
+	ObjectBytes int64  `json:"object_bytes"`
+}
+
+// Bytes returns the size of the state.
+func (m Manifest) Bytes() (total int64) {
+	for _, f := range m.Files {
+		total += f.Bytes
+	}
+	return total
+}
+
+func (b Base) name(line ClusterID) string {
+	return fmt.Sprintf("%s%020d-%s.json", basesDir(line), b.Index, formatTime(b.Time.UnixMilli()))
+}
+
+func (b Base) equal(other Base) bool { return b.Index == other.Index && b.Time.Equal(other.Time) }
+
+// listBases returns the bases of a line in the order of their indexes.
+func listBases(ctx context.Context, store objectstore.Store, line ClusterID) (bases []Base, _ error) {
+	for o, err := range store.List(ctx, basesDir(line), "") {
+		if err != nil {
+			return nil, fmt.Errorf("list bases: %w", err)
+		}
+		index, at, _ := strings.Cut(strings.TrimSuffix(path.Base(o.Name), ".json"), "-")
+		b := Base{Time: time.UnixMilli(parseTime(at)).UTC()}
+		if b.Index, _ = strconv.ParseUint(index, 10, 64); b.name(line) == o.Name {
+			bases = append(bases, b)
+		}
+	}
+	return bases, nil
+}
+
+func getBase(ctx context.Context, store objectstore.Store, line ClusterID, b Base) (m Manifest, _ error) {
+	if err := getManifest(ctx, store, b.name(line), &m); err != nil {
+		return Manifest{}, err
+	}
+	if m.Cluster != line || !m.equal(b) || len(m.Files) == 0 {
+		return Manifest{}, fmt.Errorf("%s is %w: it describes another base than its name says", b.name(line), ErrDamaged)
+	}
+	return m, nil
+}
+
+// storedFile is an object in the directory "files" of a line.
+type storedFile struct {
+	object  string
+	content string // the name without the index
+	index   uint64
+	bytes   int64
+}
+
+func listFiles(ctx context.Context, store objectstore.Store, line ClusterID) (files []storedFile, _ error) {
+	for o, err := range store.List(ctx, filesDir(line), "") {
+		if err != nil {
+			return nil, fmt.Errorf("list the files of the bases: %w", err)
+		}
+		object := strings.TrimPrefix(o.Name, filesDir(line))
+		if parts := strings.Split(object, "-"); len(parts) == 3 {
+			if index, err := strconv.ParseUint(parts[2], 10, 64); err == nil {
+				files = append(files, storedFile{object, parts[0] + "-" + parts[1], index, o.Size})
+			}
+		}
+	}
+	return files, nil
+}

@@ -1,0 +1,196 @@
+package archive
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// A base borrows the files that the archive has already, while another node may be pruning. Three rules make that safe:
+//
+//   - A base uses only files that its predecessor, the newest base, lists, and files that were uploaded for an index at or
+//     after the predecessor's.
+//   - Prune deletes manifests first, and then lists those that remain. It deletes a file only if none of them lists the
+//     file, and the file was uploaded for an index before all of them.
+//   - After the manifest is written, the predecessor must still exist. Every Prune that deletes the predecessor later sees
+//     the new manifest. Otherwise the new base is withdrawn.
+
+// ErrOvertaken means that a base was not kept, because another node has written a base in the meantime.
+var ErrOvertaken = errors.New("another node has written a base in the meantime")
+
+// Checkpoint is a copy of the state, which becomes a base.
+type Checkpoint struct {
+	FS          vfs.FS
+	Dir         string
+	Index, Term uint64
+	Node        uint64
+	// Time is the cluster's time of day, read after the checkpoint was made.
+	Time time.Time
+	// Verify checks a file of the checkpoint, so that a damaged table does not get a valid checksum: see fsm.VerifyTable.
+	Verify func(fs vfs.FS, path string) error
+}
+
+// WriteBase writes a base, and returns its manifest and the number of bytes that it has uploaded. It reads all files, but
+// does not upload those that the newest base has, or that a failed attempt has left. The tables of two nodes differ, so
+// successive bases should come from the same node.
+func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent int64, _ error) {
+	m := Manifest{Format: format, Cluster: w.line, Base: Base{c.Index, time.UnixMilli(c.Time.UnixMilli()).UTC()}, Term: c.Term,
+		Node: c.Node, Recipients: w.to.text}
+	predecessor, stored, err := w.borrowable(ctx)
+	if err != nil {
+		return m, 0, err
+	}
+	if predecessor.Index > c.Index {
+		return m, 0, ErrOvertaken
+	}
+	names, err := c.FS.List(c.Dir)
+	if err != nil {
+		return m, 0, err
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		f, err := describeFile(ctx, c, name)
+		if err != nil {
+			return m, sent, err
+		}
+		content := f.SHA256 + "-" + w.to.id()
+		s, found := stored[content]
+		if !found {
+			s.object = fmt.Sprint(content, "-", c.Index)
+			if s.bytes, err = w.upload(ctx, c, f, s.object); err != nil {
+				return m, sent, fmt.Errorf("upload %s: %w", name, err)
+			}
+			stored[content] = s
+			sent += s.bytes
+		}
+		f.Object, f.ObjectBytes = s.object, s.bytes
+		m.Files = append(m.Files, f)
+	}
+	return m, sent, w.publish(ctx, m, predecessor)
+}
+
+// borrowable returns the newest base, which is zero if there is none, and the files that its successor may use.
+func (w *Writer) borrowable(ctx context.Context) (predecessor Base, byContent map[string]storedFile, _ error) {
+	bases, err := w.Bases(ctx)
+	if err != nil {
+		return Base{}, nil, err
+	}
+	listed := map[string]int64{}
+	if len(bases) > 0 {
+		predecessor = bases[len(bases)-1]
+		m, err := getBase(ctx, w.store, w.line, predecessor)
+		if err != nil && !errors.Is(err, ErrDamaged) { // a damaged manifest must not prevent a good one
+			return Base{}, nil, err
+		}
+		for _, f := range m.Files {
+			listed[f.Object] = f.ObjectBytes
+		}
+	}
+	files, err := listFiles(ctx, w.store, w.line)
+	byContent = map[string]storedFile{}
+	for _, f := range files {
+		if size, ok := listed[f.object]; ok && size == f.bytes || !ok && f.index >= predecessor.Index {
+			byContent[f.content] = f
+		}
+	}
+	return predecessor, byContent, err
+}
+
+// publish writes the manifest of a base, unless its files may have been pruned.
+func (w *Writer) publish(ctx context.Context, m Manifest, predecessor Base) error {
+	if err := w.checkPredecessor(ctx, m.Base, predecessor); err != nil {
+		return err
+	}
+	if err := putManifest(ctx, w.store, m.name(w.line), m); err != nil {
+		return err
+	}
+	err := w.checkPredecessor(ctx, m.Base, predecessor)
+	if errors.Is(err, ErrOvertaken) {
+		err = errors.Join(err, w.store.Delete(ctx, m.name(w.line)))
+	}
+	return err
+}
+
+// checkPredecessor returns ErrOvertaken if the predecessor of a base is gone, and there is another base. Without another
+// base, only a Prune that has seen the new one can have deleted the predecessor.
+func (w *Writer) checkPredecessor(ctx context.Context, base, predecessor Base) error {
+	bases, err := w.Bases(ctx)
+	if err != nil || slices.ContainsFunc(bases, predecessor.equal) {
+		return err
+	}
+	if slices.ContainsFunc(bases, func(b Base) bool { return !b.equal(base) }) {
+		return ErrOvertaken
+	}
+	return nil
+}
+
+// describeFile verifies a file of a checkpoint, and computes its checksum.
+func describeFile(ctx context.Context, c Checkpoint, name string) (File, error) {
+	path := c.FS.PathJoin(c.Dir, name)
+	if err := ctx.Err(); err != nil {
+		return File{}, err
+	}
+	if err := c.Verify(c.FS, path); err != nil {
+		return File{}, err
+	}
+	f, err := c.FS.Open(path, vfs.SequentialReadsOption)
+	if err != nil {
+		return File{}, err
+	}
+	defer f.Close()
+	sum := sha256.New()
+	n, err := io.Copy(sum, f)
+	return File{Name: name, Bytes: n, SHA256: fmt.Sprintf("%x", sum.Sum(nil))}, err
+}
+
+// upload writes a file as an object, and returns the size of the object.
+func (w *Writer) upload(ctx context.Context, c Checkpoint, f File, object string) (int64, error) {
+	source, err := c.FS.Open(c.FS.PathJoin(c.Dir, f.Name), vfs.SequentialReadsOption)
+	if err != nil {
+		return 0, err
+	}
+	defer source.Close()
+	sealed, err := w.to.EncryptReader(newCheckedReader(source, f))
+	if err != nil {
+		return 0, err
+	}
+	counted := &countingReader{r: sealed}
+	err = w.store.Put(ctx, filesDir(w.line)+object, counted, f.Bytes+f.Bytes/1024+4096) // with room for encryption
+	return counted.n, err
+}
+
+type countingReader struct {
+	r io.Reader
+	n int64
+}
+
+func (c *countingReader) Read(b []byte) (int, error) {
+	n, err := c.r.Read(b)
+	c.n += int64(n)
+	return n, err
+}
+
+// checkedReader reads the content of a File. It ends with an error if the checksum is wrong.
+type checkedReader struct {
+	r    io.Reader
+	sum  hash.Hash
+	want string
+}
+
+func newCheckedReader(r io.Reader, f File) io.Reader { return checkedReader{r, sha256.New(), f.SHA256} }
+
+func (c checkedReader) Read(b []byte) (int, error) {
+	n, err := c.r.Read(b)
+	c.sum.Write(b[:n])
+	if err == io.EOF && fmt.Sprintf("%x", c.sum.Sum(nil)) != c.want {
+		err = errors.New("wrong checksum")
+	}
+	return n, err
+}

@@ -1,0 +1,254 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"redoubt/internal/objectstore"
+)
+
+// ErrNoArchive means that a location does not hold an archive.
+var ErrNoArchive = errors.New("there is no archive")
+
+// Reader reads an archive. It writes nothing.
+type Reader struct {
+	store objectstore.Store
+	ids   Identities
+	lines []Line
+	lost  map[ClusterID]error // why the manifests of some lines can't be read
+}
+
+// OpenReader reads the manifests of an archive and of its lines.
+func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*Reader, error) {
+	err := getManifest(ctx, store, rootName, &root{})
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w at %s: it has no %s", ErrNoArchive, store, rootName)
+	}
+	if err != nil {
+		return nil, err
+	}
+	clusters, err := listLines(ctx, store)
+	if err != nil {
+		return nil, fmt.Errorf("list the lines of %s: %w", store, err)
+	}
+	r := &Reader{store: store, ids: ids, lost: map[ClusterID]error{}}
+	for _, id := range clusters {
+		var line Line
+		err := getManifest(ctx, store, lineName(id), &line)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = missingObject(lineName(id))
+		} else if err == nil && line.Cluster != id {
+			err = fmt.Errorf("%s is %w: it describes another line than its name says", lineName(id), ErrDamaged)
+		}
+		if IsLoss(err) {
+			line, r.lost[id] = Line{Cluster: id}, err
+		} else if err != nil {
+			return nil, err
+		}
+		r.lines = append(r.lines, line)
+	}
+	slices.SortStableFunc(r.lines, func(a, b Line) int { return a.Created.Compare(b.Created) })
+	return r, nil
+}
+
+// listLines returns the clusters that have a manifest or a directory. A line that has lost its manifest must not be
+// overlooked, or an older line would pass for the only one.
+func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _ error) {
+	add := func(text string) {
+		if id := new(ClusterID); id.UnmarshalText([]byte(text)) == nil && id.String() == text {
+			ids = append(ids, *id)
+		}
+	}
+	for o, err := range store.List(ctx, linesDir, "") {
+		if err != nil {
+			return nil, err
+		}
+		add(strings.TrimSuffix(strings.TrimPrefix(o.Name, linesDir), ".json"))
+	}
+	// Ids sort between "0" and "g". Each listing skips the last directory, since "0" is the character after the slash.
+	for after := "0"; after != ""; {
+		objects := store.List(ctx, "", after)
+		after = ""
+		for o, err := range objects {
+			if err != nil {
+				return nil, err
+			}
+			if o.Name >= "g" {
+				break
+			}
+			if dir, _, isDir := strings.Cut(o.Name, "/"); isDir {
+				add(dir)
+				after = dir + "0"
+				break
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
+}
+
+// Lines returns the lines of the archive, the oldest first. A line that has lost its manifest has only its Cluster.
+func (r *Reader) Lines() []Line { return r.lines }
+
+// History lists the objects of a line. If id is 0, the archive must have only one line.
+func (r *Reader) History(ctx context.Context, id ClusterID) (*History, error) {
+	i := slices.IndexFunc(r.lines, func(l Line) bool { return l.Cluster == id || id == 0 && len(r.lines) == 1 })
+	if i < 0 {
+		return nil, r.askForLine(id)
+	}
+	h := &History{Line: r.lines[i], Fault: r.lost[r.lines[i].Cluster], store: r.store, ids: r.ids}
+	// The bases come first. A base that is written meanwhile would look like one after a gap.
+	var err error
+	if h.Bases, err = listBases(ctx, r.store, h.Line.Cluster); err != nil {
+		return nil, err
+	}
+	for s, err := range listSegments(ctx, r.store, h.Line.Cluster, "") {
+		if err != nil {
+			return nil, err
+		}
+		h.Segments = append(h.Segments, s)
+	}
+	slices.SortStableFunc(h.Segments, func(a, b Segment) int { return cmp.Compare(a.First, b.First) })
+	return h, nil
+}
+
+func (r *Reader) askForLine(id ClusterID) error {
+	if len(r.lines) == 0 {
+		return fmt.Errorf("the archive at %s is empty", r.store)
+	}
+	text := "the archive has several lines of history"
+	if id != 0 {
+		text = "the archive has no line " + id.String()
+	}
+	text += ". Choose one:"
+	for _, l := range r.lines {
+		text += fmt.Sprintf("\n  --line %s  %s", l.Cluster, l.Origin())
+	}
+	return errors.New(text)
+}
+
+// Origin says when and how the line began.
+func (l Line) Origin() string {
+	if l.Created.IsZero() && l.Parent == 0 {
+		return "of unknown age and origin, because " + lineName(l.Cluster) + " is missing or damaged"
+	}
+	if l.Parent == 0 {
+		return "begun " + FormatTime(l.Created)
+	}
+	return fmt.Sprintf("begun %s, restored from index %d of %s", FormatTime(l.Created), l.ParentIndex, l.Parent)
+}
+
+// History is what a line held when it was listed.
+type History struct {
+	Line     Line
+	Bases    []Base    // in the order of their indexes
+	Segments []Segment // in the order of their first indexes
+	// Fault is not nil if the manifest of the line is missing or damaged. A restore does not need the manifest.
+	Fault error
+
+	store objectstore.Store
+	ids   Identities
+}
+
+// Moment is the state after a log entry.
+type Moment struct {
+	Index uint64
+	// Time is a time of day at which this state was current. It is zero if it is not known.
+	Time time.Time
+}
+
+func (m Moment) String() string {
+	if m.Time.IsZero() {
+		return fmt.Sprint("index ", m.Index)
+	}
+	return fmt.Sprintf("%s (index %d)", FormatTime(m.Time), m.Index)
+}
+
+// FormatTime returns a time in the local zone, with the precision of the log.
+func FormatTime(t time.Time) string { return t.Local().Format("2006-01-02T15:04:05.000Z07:00") }
+
+// Range is a sequence of moments that can all be restored: a base and the log that follows it without a gap.
+type Range struct {
+	From, To Moment
+	// Missing is the number of entries after To that the archive lacks. It is 0 if the line ends at To.
+	Missing uint64
+}
+
+func (r Range) String() string { return fmt.Sprintf("from %s to %s", r.From, r.To) }
+
+// Gap returns an error that names the missing entries, or nil.
+func (r Range) Gap() error {
+	if r.Missing == 0 {
+		return nil
+	}
+	return &GapError{r.To.Index + 1, r.To.Index + r.Missing}
+}
+
+// Ranges returns what can be restored according to the names of the objects.
+func (h *History) Ranges() (ranges []Range) {
+	bases, segments := h.Bases, h.Segments
+	for len(bases) > 0 {
+		r := Range{From: Moment(bases[0]), To: Moment(bases[0])}
+		for ; len(segments) > 0 && segments[0].First <= r.To.Index+1; segments = segments[1:] {
+			r.To = r.To.after(segments[0])
+		}
+		for ; len(bases) > 0 && bases[0].Index <= r.To.Index; bases = bases[1:] {
+			if bases[0].Index == r.To.Index && bases[0].Time.After(r.To.Time) {
+				r.To.Time = bases[0].Time
+			}
+		}
+		if len(segments) > 0 {
+			r.Missing = segments[0].First - 1 - r.To.Index
+		}
+		if len(bases) > 0 && (r.Missing == 0 || bases[0].Index-r.To.Index < r.Missing) {
+			r.Missing = bases[0].Index - r.To.Index
+		}
+		ranges = append(ranges, r)
+	}
+	return ranges
+}
+
+// after returns the moment at the end of a segment, unless m is later.
+func (m Moment) after(s Segment) Moment {
+	if s.Last > m.Index {
+		if m.Index = s.Last; s.Latest != 0 {
+			m.Time = time.UnixMilli(s.Latest)
+		}
+	}
+	return m
+}
+
+// End returns the highest index in the line.
+func (h *History) End() (index uint64) {
+	for _, s := range h.Segments {
+		index = max(index, s.Last)
+	}
+	for _, b := range h.Bases {
+		index = max(index, b.Index)
+	}
+	return index
+}
+
+// overlapping returns the segments that have any of the entries from first to last.
+func (h *History) overlapping(first, last uint64) (found []Segment) {
+	for _, s := range h.Segments {
+		if s.Last >= first && s.First <= last && first <= last {
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// LogBytes returns the size of the segments that have any of the entries from first to last.
+func (h *History) LogBytes(first, last uint64) (total int64) {
+	for _, s := range h.overlapping(first, last) {
+		total += s.Bytes
+	}
+	return total
+}

@@ -1,0 +1,111 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"redoubt/internal/objectstore"
+)
+
+// format is the version of the layout, the manifests and the segments. Newer versions are refused.
+const format = 1
+
+const (
+	rootName = "redoubt-archive.json"
+	linesDir = "lines/"
+)
+
+// Volume returns a store for the archive in a directory, which fails while the archive is not in its place. existed says
+// that the directory is known to have held an archive.
+func Volume(dir objectstore.Dir, existed bool) objectstore.Store {
+	return objectstore.NewVolume(dir, rootName, existed)
+}
+
+// Errors that retrying does not cure.
+var (
+	ErrUnrelated = errors.New("the archive belongs to another cluster")
+	ErrNewer     = errors.New("it was made by a newer version")
+	ErrDamaged   = errors.New("damaged")
+)
+
+// ClusterID is the id of a cluster. Its text is hexadecimal, as in INFO.
+type ClusterID uint64
+
+func (id ClusterID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
+
+// MarshalText is part of encoding.TextMarshaler.
+func (id ClusterID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
+
+// UnmarshalText is part of encoding.TextUnmarshaler.
+func (id *ClusterID) UnmarshalText(text []byte) error {
+	n, err := strconv.ParseUint(string(text), 16, 64)
+	if err != nil {
+		return fmt.Errorf("%q is not the id of a cluster, which has 16 hexadecimal digits", text)
+	}
+	*id = ClusterID(n)
+	return nil
+}
+
+// root is the manifest that identifies an archive.
+type root struct {
+	Format  int       `json:"format"`
+	Founder ClusterID `json:"founder"` // the cluster that wrote first
+}
+
+// Line is the manifest of the history of one cluster.
+type Line struct {
+	Format  int       `json:"format"`
+	Cluster ClusterID `json:"cluster"`
+	// Parent is the cluster from which this one was restored, or 0. ParentIndex is the last entry that it took over.
+	Parent      ClusterID `json:"parent,omitempty"`
+	ParentIndex uint64    `json:"parent_index,omitempty"`
+	Created     time.Time `json:"created"`
+}
+
+func lineName(id ClusterID) string { return linesDir + id.String() + ".json" }
+func logDir(id ClusterID) string   { return id.String() + "/log/" }
+func basesDir(id ClusterID) string { return id.String() + "/bases/" }
+func filesDir(id ClusterID) string { return id.String() + "/files/" }
+
+// EncryptionMark returns the name of an empty object, which exists once a writer of the line has had recipients.
+func EncryptionMark(id ClusterID) string { return linesDir + id.String() + ".encrypted" }
+
+// getManifest reads a JSON object that has the field "format".
+func getManifest(ctx context.Context, store objectstore.Store, name string, into any) error {
+	text, err := objectstore.ReadAll(ctx, store, name)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", name, err)
+	}
+	var head struct{ Format int }
+	if json.Unmarshal(text, &head) == nil && head.Format > format { // the other fields may have changed
+		return newerError(name, head.Format)
+	}
+	if err := json.Unmarshal(text, into); err != nil || head.Format < 1 {
+		return fmt.Errorf("%s is %w: it is not a manifest", name, ErrDamaged)
+	}
+	return nil
+}
+
+func newerError(name string, found int) error {
+	return fmt.Errorf("%s has format %d: %w, this one reads up to %d", name, found, ErrNewer, format)
+}
+
+func putManifest(ctx context.Context, store objectstore.Store, name string, manifest any) error {
+	text, err := json.MarshalIndent(manifest, "", "  ")
+	if err != nil {
+		return err
+	}
+	return put(ctx, store, name, append(text, '\n'))
+}
+
+func put(ctx context.Context, store objectstore.Store, name string, content []byte) error {
+	if err := store.Put(ctx, name, bytes.NewReader(content), int64(len(content))); err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	return nil
+}

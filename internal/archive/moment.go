@@ -1,0 +1,139 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"redoubt/raftnode"
+)
+
+// BasesFor returns the bases from which the state at an index can be replayed, the newest first. If there is none, the
+// error says what can be restored instead.
+func (h *History) BasesFor(index uint64) ([]Base, error) {
+	why := fmt.Errorf("the archive does not go back to index %d", index)
+	for _, r := range h.Ranges() {
+		switch {
+		case index < r.From.Index:
+		case index <= r.To.Index:
+			bases := slices.DeleteFunc(slices.Clone(h.Bases), func(b Base) bool { return b.Index < r.From.Index || b.Index > index })
+			slices.Reverse(bases)
+			return bases, nil
+		case index > h.End():
+			why = fmt.Errorf("the archive does not reach index %d", index)
+		default:
+			why = WithLastGood(r.Gap(), r.To)
+		}
+	}
+	return nil, h.refusal(why)
+}
+
+// WithLastGood adds to the error of a replay how far a replay can get.
+func WithLastGood(err error, good Moment) error {
+	return fmt.Errorf("%w. The last good moment is %s: restore it with --before %d", err, good, good.Index+1)
+}
+
+// refusal adds to an error what can be restored.
+func (h *History) refusal(why error) error {
+	ranges := h.Ranges()
+	switch {
+	case len(ranges) == 0 && h.Line.Parent != 0:
+		return fmt.Errorf("line %s has no base, so nothing can be restored from it. It began with the state of --line %s --before %d",
+			h.Line.Cluster, h.Line.Parent, h.Line.ParentIndex+1)
+	case len(ranges) == 0:
+		return fmt.Errorf("line %s has no base, so nothing can be restored from it", h.Line.Cluster)
+	}
+	var list strings.Builder
+	for _, r := range ranges {
+		list.WriteString("\n  " + r.String())
+	}
+	return fmt.Errorf("%w. These moments can be restored:%s", why, &list)
+}
+
+// clockNoise is how far the time of day may go back without counting as set back, in ms. It goes back a little when the
+// leader changes.
+const clockNoise = 1000
+
+// IndexAt returns the index of the state that was current at a time of day. A time between the last entry and now yields
+// the last entry, because an idle cluster ships nothing. IndexAt refuses a time that has occurred more than once.
+func (h *History) IndexAt(ctx context.Context, at, now time.Time) (uint64, error) {
+	search := timeSearch{at: at.UnixMilli()}
+	why := fmt.Errorf("the archive does not go back to %s", FormatTime(at))
+	for _, r := range h.Ranges() {
+		if err := h.search(ctx, r, &search); err != nil {
+			return 0, err
+		}
+		switch {
+		case !search.open:
+		case search.at <= r.To.Time.UnixMilli(), r.Missing == 0 && !at.After(now.Add(clockNoise*time.Millisecond)):
+			search.found = append(search.found, search.last)
+		case r.Missing == 0:
+			why = fmt.Errorf("%s is in the future", FormatTime(at))
+		default:
+			why = WithLastGood(r.Gap(), r.To)
+		}
+	}
+	switch len(search.found) {
+	case 0:
+		return 0, h.refusal(why)
+	case 1:
+		return search.found[0].Index, nil
+	}
+	text := fmt.Sprintf("the clocks of the cluster were set back, so %s has occurred more than once. Choose one:", FormatTime(at))
+	for _, m := range search.found {
+		text += fmt.Sprintf("\n  --before %d  the state since %s", m.Index+1, FormatTime(m.Time))
+	}
+	return 0, errors.New(text)
+}
+
+// search passes the times of a range to s. It downloads only the segments that have both earlier and later entries.
+func (h *History) search(ctx context.Context, r Range, s *timeSearch) error {
+	s.last, s.open, s.peak = r.From, r.From.Time.UnixMilli() <= s.at, 0
+	for _, segment := range h.overlapping(r.From.Index+1, r.To.Index) {
+		switch {
+		case segment.Last <= s.last.Index:
+		case segment.Latest <= s.at || segment.Earliest > s.at:
+			s.pass(segment.Last, segment.Earliest, segment.Latest)
+		default:
+			for chunk, err := range h.Read(ctx, s.last.Index+1, segment.Last) {
+				if IsLoss(err) {
+					err = WithLastGood(err, s.last)
+				}
+				if err != nil {
+					return err
+				}
+				for _, e := range chunk.Entries {
+					t := raftnode.TimeOfDay(e)
+					s.pass(e.GetIndex(), t, t)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// timeSearch finds the places in a log where the time of day passes a given one. Times are in ms since the epoch.
+type timeSearch struct {
+	at    int64
+	found []Moment
+	last  Moment // the end of the entries so far
+	open  bool   // the entries so far end at or before the time
+	peak  int64  // the latest time since the last place that was found, or 0
+}
+
+// pass takes the entries up to an index, which are either all later than the time or all not.
+func (s *timeSearch) pass(index uint64, earliest, latest int64) {
+	switch {
+	case latest == 0:
+	case latest <= s.at:
+		s.open = s.open || s.peak-earliest > clockNoise || s.peak == 0
+	case s.open:
+		s.found, s.open, s.peak = append(s.found, s.last), false, latest
+	case s.peak != 0:
+		s.peak = max(s.peak, latest)
+	}
+	s.last = s.last.after(Segment{Last: index, Latest: latest})
+}

@@ -1,0 +1,218 @@
+package archive
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/raftnode"
+)
+
+// The object of a segment is the line "redoubt segment 1", a body, and the CRC-32C of both. The body is compressed with
+// zstd and then optionally encrypted. It consists of uvarints and data:
+//
+//	cluster, first index, last index
+//	for each entry: term, type, length, data
+//	the number of hashes, and for each: index, hash
+const segmentMagic = "redoubt segment "
+
+// entryMax limits the length of an entry that is read. It is above what a log accepts.
+const entryMax = 4 << 30
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Segment describes an object with consecutive committed log entries. All of it is known from a listing.
+type Segment struct {
+	First, Last uint64
+	// Earliest and Latest bound the times of day of the entries, in ms since the epoch. They are 0 if no entry has a time.
+	Earliest, Latest int64
+	Bytes            int64
+	mark             uint32 // of the last entry
+}
+
+// Hash is the hash of the state right after an entry: see ADR 9.
+type Hash struct{ Index, Sum uint64 }
+
+// EndsWith reports whether e is the last entry of the segment. An entry with proposals has a random seed, so this tells
+// apart the logs of two clusters that have the same id, such as a cluster and the empty one that was founded in its place.
+func (s Segment) EndsWith(e *pb.Entry) bool { return e.GetIndex() == s.Last && markOf(e) == s.mark }
+
+func markOf(e *pb.Entry) uint32 { return crc32.Update(uint32(e.GetTerm()), castagnoli, e.GetData()) }
+
+// describe returns the segment that holds the entries.
+func describe(entries []*pb.Entry) Segment {
+	last := entries[len(entries)-1]
+	s := Segment{First: entries[0].GetIndex(), Last: last.GetIndex(), mark: markOf(last)}
+	for _, e := range entries {
+		if t := raftnode.TimeOfDay(e); t != 0 {
+			if s.Latest = max(s.Latest, t); s.Earliest == 0 || t < s.Earliest {
+				s.Earliest = t
+			}
+		}
+	}
+	return s
+}
+
+// sortKey begins the name of a segment. It is the complement of the last index, because S3 lists only in ascending order,
+// and a node needs the end of the log. The slash limits the number of files in a directory.
+func sortKey(last uint64) string { return fmt.Sprintf("%012x/%04x", ^last>>16, ^last&0xffff) }
+
+// name returns the name of the segment's object in a line.
+func (s Segment) name(line ClusterID) string {
+	return fmt.Sprintf("%s%s_%d-%d_%s_%d_%08x.seg", logDir(line), sortKey(s.Last), s.First, s.Last, formatTime(s.Earliest),
+		s.Latest-s.Earliest, s.mark)
+}
+
+// parseSegment is the inverse of name.
+func parseSegment(line ClusterID, name string, size int64) (Segment, bool) {
+	parts := strings.Split(strings.TrimSuffix(name, ".seg"), "_")
+	if len(parts) != 5 {
+		return Segment{}, false
+	}
+	// A part that can't be parsed gives another name.
+	s := Segment{Bytes: size, Earliest: parseTime(parts[2])}
+	first, last, _ := strings.Cut(parts[1], "-")
+	s.First, _ = strconv.ParseUint(first, 10, 64)
+	s.Last, _ = strconv.ParseUint(last, 10, 64)
+	span, _ := strconv.ParseInt(parts[3], 10, 64)
+	mark, _ := strconv.ParseUint(parts[4], 16, 32)
+	s.Latest, s.mark = s.Earliest+span, uint32(mark)
+	return s, s.First > 0 && s.First <= s.Last && s.name(line) == name
+}
+
+const nameTime = "20060102T150405.000Z"
+
+func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format(nameTime) }
+
+func parseTime(text string) int64 {
+	t, _ := time.Parse(nameTime, text)
+	return t.UnixMilli()
+}
+
+// encodeSegment writes the object of a segment to w.
+func encodeSegment(w io.Writer, z *zstd.Encoder, to Recipients, line ClusterID, entries []*pb.Entry, hashes []Hash) error {
+	sum := crc32.New(castagnoli)
+	object := io.MultiWriter(w, sum)
+	if _, err := fmt.Fprintln(object, segmentMagic+strconv.Itoa(format)); err != nil {
+		return err
+	}
+	sealed, err := to.Encrypt(object)
+	if err != nil {
+		return err
+	}
+	z.Reset(sealed)
+	defer z.Reset(nil)
+	var buf []byte
+	write := func(data []byte, numbers ...uint64) {
+		buf = buf[:0]
+		for _, n := range numbers {
+			buf = binary.AppendUvarint(buf, n)
+		}
+		_, _ = z.Write(buf) // Close returns the error
+		_, _ = z.Write(data)
+	}
+	write(nil, uint64(line), entries[0].GetIndex(), entries[len(entries)-1].GetIndex())
+	for _, e := range entries {
+		write(e.GetData(), e.GetTerm(), uint64(e.GetType()), uint64(len(e.GetData())))
+	}
+	write(nil, uint64(len(hashes)))
+	for _, h := range hashes {
+		write(nil, h.Index, h.Sum)
+	}
+	if err := errors.Join(z.Close(), sealed.Close()); err != nil {
+		return err
+	}
+	_, err = w.Write(sum.Sum(nil))
+	return err
+}
+
+// segmentBody verifies the checksum of an object, and returns its body.
+func segmentBody(name string, object []byte) ([]byte, error) {
+	head, body, _ := bytes.Cut(object, []byte("\n"))
+	number, _ := bytes.CutPrefix(head, []byte(segmentMagic))
+	end := len(object) - crc32.Size
+	if len(body) < crc32.Size || crc32.Checksum(object[:end], castagnoli) != binary.BigEndian.Uint32(object[end:]) {
+		return nil, fmt.Errorf("%s is %w: wrong checksum", name, ErrDamaged)
+	}
+	if found, _ := strconv.Atoi(string(number)); found > format {
+		return nil, newerError(name, found)
+	}
+	return body[:len(body)-crc32.Size], nil
+}
+
+// decodeSegment returns the content of the object of s.
+func decodeSegment(z *zstd.Decoder, ids Identities, line ClusterID, s Segment, object []byte) ([]*pb.Entry, []Hash, error) {
+	name := s.name(line)
+	body, err := segmentBody(name, object)
+	if err != nil {
+		return nil, nil, err
+	}
+	compressed, err := ids.Decrypt(bytes.NewReader(body))
+	if errors.Is(err, ErrIdentity) {
+		return nil, nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if err == nil {
+		err = z.Reset(compressed)
+	}
+	r := bodyReader{r: bufio.NewReader(z), err: err}
+	entries, hashes := r.content(line, s)
+	if r.err != nil {
+		return nil, nil, fmt.Errorf("%s is %w: %w", name, ErrDamaged, r.err)
+	}
+	return entries, hashes, nil
+}
+
+// bodyReader reads the body of a segment. After an error, all values are zero.
+type bodyReader struct {
+	r   *bufio.Reader
+	err error
+}
+
+func (r *bodyReader) number() (n uint64) {
+	if r.err == nil {
+		n, r.err = binary.ReadUvarint(r.r)
+	}
+	return n
+}
+
+func (r *bodyReader) data() (b []byte) {
+	n := r.number()
+	if r.require(n <= entryMax, "an entry is too long"); r.err == nil {
+		b = make([]byte, n)
+		_, r.err = io.ReadFull(r.r, b)
+	}
+	return b
+}
+
+func (r *bodyReader) require(ok bool, otherwise string) {
+	if r.err == nil && !ok {
+		r.err = errors.New(otherwise)
+	}
+}
+
+func (r *bodyReader) content(line ClusterID, s Segment) (entries []*pb.Entry, hashes []Hash) {
+	r.require(r.number() == uint64(line), "it belongs to another cluster")
+	r.require(r.number() == s.First && r.number() == s.Last, "it holds other entries than its name says")
+	for index := s.First; index <= s.Last && r.err == nil; index++ {
+		entries = append(entries, &pb.Entry{Index: new(index), Term: new(r.number()), Type: pb.EntryType(r.number()).Enum(), Data: r.data()})
+	}
+	for n := r.number(); n > 0 && r.err == nil; n-- {
+		hashes = append(hashes, Hash{r.number(), r.number()})
+	}
+	if r.err == nil {
+		_, err := r.r.ReadByte()
+		r.require(errors.Is(err, io.EOF), "its end is wrong")
+		r.require(describe(entries).name(line) == s.name(line), "it holds other entries than its name says")
+	}
+	return entries, hashes
+}

@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"strings"
+
+	"redoubt/internal/objectstore"
+)
+
+// WriterID identifies a node that writes to a line. Each has an empty object, whose name holds both numbers.
+type WriterID struct {
+	// Incarnation is that of the node. It tells apart clusters that have the same id, because they were founded with the same
+	// addresses.
+	Incarnation uint64
+	// Token is drawn whenever the node opens the line. Another node that finds the token knows that it uses the same store.
+	Token uint64
+}
+
+func writersDir(line ClusterID) string { return line.String() + "/writers/" }
+
+const writerFormat = "%016x-%016x"
+
+func (id WriterID) name(line ClusterID) string {
+	return writersDir(line) + fmt.Sprintf(writerFormat, id.Incarnation, id.Token)
+}
+
+// Survey is what a node has to know before it writes to an archive.
+type Survey struct {
+	Lines     []ClusterID
+	Encrypted []ClusterID // the lines that have an EncryptionMark
+	Writers   []WriterID  // of the node's own line
+}
+
+// Look surveys an archive for the nodes of a cluster. It writes nothing.
+func Look(ctx context.Context, store objectstore.Store, line ClusterID) (s Survey, _ error) {
+	for o, err := range store.List(ctx, writersDir(line), "") {
+		if err != nil {
+			return Survey{}, fmt.Errorf("list the writers: %w", err)
+		}
+		var id WriterID
+		if _, err := fmt.Sscanf(o.Name, writersDir(line)+writerFormat, &id.Incarnation, &id.Token); err == nil && id.name(line) == o.Name {
+			s.Writers = append(s.Writers, id)
+		}
+	}
+	// The lines come second, because a writer leaves its EncryptionMark before it enlists.
+	for o, err := range store.List(ctx, linesDir, "") {
+		if err != nil {
+			return Survey{}, fmt.Errorf("list the lines of history: %w", err)
+		}
+		var id ClusterID
+		switch text, _, _ := strings.Cut(o.Name[len(linesDir):], "."); {
+		case id.UnmarshalText([]byte(text)) != nil:
+		case o.Name == lineName(id):
+			s.Lines = append(s.Lines, id)
+		case o.Name == EncryptionMark(id):
+			s.Encrypted = append(s.Encrypted, id)
+		}
+	}
+	return s, nil
+}
+
+// Enlist records that a node writes to the line, and removes the node's earlier records among known.
+func (w *Writer) Enlist(ctx context.Context, id WriterID, known []WriterID) error {
+	if err := put(ctx, w.store, id.name(w.line), nil); err != nil {
+		return err
+	}
+	for _, old := range known {
+		if old.Incarnation == id.Incarnation && old != id {
+			_ = w.store.Delete(ctx, old.name(w.line)) // it does no harm, and a store may forbid deletions
+		}
+	}
+	return nil
+}
+
+// Segments yields the segments of the line in descending order of their last indexes.
+func (w *Writer) Segments(ctx context.Context) iter.Seq2[Segment, error] {
+	return listSegments(ctx, w.store, w.line, "")
+}
+
+// NewestBase returns the manifest of the base with the highest index. It is zero if the line has none.
+func (w *Writer) NewestBase(ctx context.Context) (Manifest, error) {
+	bases, err := w.Bases(ctx)
+	if err != nil || len(bases) == 0 {
+		return Manifest{}, err
+	}
+	return getBase(ctx, w.store, w.line, bases[len(bases)-1])
+}

@@ -1,0 +1,74 @@
+package command
+
+import (
+	"bytes"
+	"iter"
+	"slices"
+
+	"redoubt/fsm"
+)
+
+// This file interprets logged calls for the tools that search a log.
+
+// ClientCalls yields the calls that a logged call stands for: the call itself, the one that it wraps, or those that a
+// followed server has sent. A key of a full copy is yielded as RESTORE without a value.
+func (t *Table) ClientCalls(logged fsm.Call) iter.Seq[fsm.Call] {
+	return func(yield func(fsm.Call) bool) {
+		spec := t.Find(logged.Args)
+		switch {
+		case len(logged.Args) == 0:
+		case spec == nil || !spec.arityFits(len(logged.Args)):
+			yield(logged)
+		case spec.Name == "LINEUP": // it does not execute the call that it wraps
+		case spec.Name == "FOLLOWSTEPS":
+			for s, rest, ok := nextStep(logged.Args[4:]); ok; s, rest, ok = nextStep(rest) {
+				if s.Kind == StepKey || s.Kind == StepNewKey {
+					s.Kind, s.Args = StepCommand, [][]byte{[]byte("RESTORE"), s.Args[0]}
+				}
+				if s.Kind == StepCommand && !yield(fsm.Call{DB: s.DB, Args: s.Args}) {
+					return
+				}
+			}
+		case spec.Wrapped != nil && len(logged.Args) > spec.wrappedAt:
+			yield(fsm.Call{DB: logged.DB, Args: logged.Args[spec.wrappedAt:]})
+		default:
+			yield(logged)
+		}
+	}
+}
+
+// MayChange reports whether a call names a key, or replaces whole databases. All arguments of an unknown command count as
+// keys.
+func (t *Table) MayChange(args [][]byte, key []byte) bool {
+	isKey := func(arg []byte) bool { return bytes.Equal(arg, key) }
+	spec := t.Find(args)
+	if spec == nil || !spec.arityFits(len(args)) {
+		return slices.ContainsFunc(args[1:], isKey)
+	}
+	switch spec.Name {
+	case "FLUSHALL", "FLUSHDB", "SWAPDB":
+		return true
+	case "COMMITDRAFT":
+		return slices.ContainsFunc(fsm.DraftKeys(args[2]), isKey)
+	case "EVICT", "MIGRATEDEL": // each key is followed by its version
+		for pair := range slices.Chunk(args[1:], 2) {
+			if isKey(pair[0]) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(args[1:], isKey) && slices.ContainsFunc(spec.CallKeys(args), func(k Key) bool { return isKey(args[k.Index]) })
+}
+
+// WithoutSecrets returns a copy of the arguments of a call, without those that may hold a password or its hash.
+func (t *Table) WithoutSecrets(args [][]byte) [][]byte {
+	if spec := t.Find(args); spec != nil {
+		switch spec.Name {
+		case "ACL SETUSER":
+			args = args[:min(3, len(args))]
+		case "SETUSERS", "SETPASSWORD", "LOGIN":
+			args = args[:1]
+		}
+	}
+	return slices.Clone(args)
+}

@@ -1,0 +1,358 @@
+package btree
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+	"runtime"
+	"sort"
+)
+
+// PageBytes is the size at which a node is split. A node with a single entry may be larger. Every change
+// copies a page, so pages are small. Half this size saves little more and makes trees deeper.
+const PageBytes = 1 << 10
+
+// Node is the content of a page:
+//
+//	level 1 | number of entries 4 | where each entry ends, 4 each | entries
+//
+// An entry of a leaf (level 0) is the length of its key, the key, and the value. An entry of a branch is a
+// child: its page 8, the number of entries below it 8, and a bound. No key below the child is less than the
+// bound, and all keys below the previous child are. The bound of the first child is never compared. Numbers
+// are big-endian, lengths are varints.
+//
+// A stored node does not change, except for its counts: see Pages.SetCount. Every other change makes a new
+// node.
+type Node []byte
+
+const (
+	nodeHead  = 1 + 4
+	childHead = 8 + 8
+	cacheLine = 64
+)
+
+// Valid reports whether the ends of the entries and the lengths of the keys are consistent. The other methods
+// rely on that.
+func (n Node) Valid() bool {
+	if len(n) < nodeHead {
+		return false
+	}
+	count := int(binary.BigEndian.Uint32(n[1:]))
+	if count < 1 || count > (len(n)-nodeHead)/4 {
+		return false
+	}
+	at, body := 0, n[n.body():]
+	for ends := n[nodeHead:n.body()]; len(ends) >= 4; ends = ends[4:] {
+		end := int(binary.BigEndian.Uint32(ends))
+		if end < at || end > len(body) || !validEntry(n.level(), body[at:end]) {
+			return false
+		}
+		at = end
+	}
+	return at == len(body)
+}
+
+func validEntry(level int, e []byte) bool {
+	if level > 0 {
+		return len(e) >= childHead
+	}
+	size, w := binary.Uvarint(e)
+	return w > 0 && size <= uint64(len(e)-w)
+}
+
+// IsBranch reports whether the node has children.
+func (n Node) IsBranch() bool { return n.level() > 0 }
+
+func (n Node) level() int    { return int(n[0]) }
+func (n Node) len() int      { return int(binary.BigEndian.Uint32(n[1:])) }
+func (n Node) body() int     { return nodeHead + 4*n.len() }
+func (n Node) end(i int) int { return int(binary.BigEndian.Uint32(n[nodeHead+4*i:])) }
+func (n Node) start(i int) int {
+	if i == 0 {
+		return 0
+	}
+	return n.end(i - 1)
+}
+
+// size is the size of a node with the entries i to j-1.
+func (n Node) size(i, j int) int { return nodeHead + 4*(j-i) + n.end(j-1) - n.start(i) }
+
+// entries returns the bytes of the entries i to j-1.
+func (n Node) entries(i, j int) []byte {
+	if i == j {
+		return nil
+	}
+	return n[n.body()+n.start(i) : n.body()+n.end(j-1)]
+}
+
+// key returns the key of an entry of a leaf.
+func (n Node) key(i int) []byte {
+	k, _ := n.split(i)
+	return k
+}
+
+// value returns the value of an entry of a leaf.
+func (n Node) value(i int) []byte {
+	_, v := n.split(i)
+	return v
+}
+
+func (n Node) split(i int) (key, value []byte) {
+	e := n.entries(i, i+1)
+	start, end := keyBounds(e)
+	return e[start:end], e[end:]
+}
+
+// keyBounds returns where the key begins and ends in an entry of a leaf.
+func keyBounds(e []byte) (start, end int) {
+	if e[0] < 0x80 { // the usual length of one byte
+		return 1, 1 + int(e[0])
+	}
+	size, w := binary.Uvarint(e)
+	return w, w + int(size)
+}
+
+func appendEntry(dst, key, value []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(key)))
+	dst = append(dst, key...)
+	return append(dst, value...)
+}
+
+// LengthBytes returns how many bytes the varint of a length takes.
+func LengthBytes(n int) int { return (bits.Len64(uint64(n)|1) + 6) / 7 }
+
+// child is an entry of a branch.
+type child struct {
+	page  uint64
+	count uint64
+	bound []byte
+}
+
+func (n Node) child(i int) child {
+	e := n.entries(i, i+1)
+	return child{binary.BigEndian.Uint64(e), binary.BigEndian.Uint64(e[8:]), e[childHead:]}
+}
+
+func encodeChildren(children []child) [][]byte {
+	out := make([][]byte, len(children))
+	for i, c := range children {
+		e := binary.BigEndian.AppendUint64(make([]byte, 0, childHead+len(c.bound)), c.page)
+		e = binary.BigEndian.AppendUint64(e, c.count)
+		out[i] = append(e, c.bound...)
+	}
+	return out
+}
+
+// minEntries is how many entries each part of a split node has at least, however long the keys are. With
+// branches of one child each, a tree could grow forever.
+func (n Node) minEntries() int {
+	if n.level() == 0 {
+		return 1
+	}
+	return 2
+}
+
+// tooLarge reports whether a node has to be split.
+func (n Node) tooLarge() bool { return len(n) > PageBytes && n.len() >= 2*n.minEntries() }
+
+// wellSized reports whether a node needs neither a split nor a merge.
+func (n Node) wellSized() bool { return len(n) >= PageBytes/4 && !n.tooLarge() }
+
+// count returns the number of entries in a leaf, or below a branch.
+func (n Node) count() uint64 {
+	if n.level() == 0 {
+		return uint64(n.len())
+	}
+	return n.countBefore(n.len())
+}
+
+// countBefore returns the number of entries below the children before i.
+func (n Node) countBefore(i int) (sum uint64) {
+	b := n[n.body():]
+	for k := range i {
+		sum += binary.BigEndian.Uint64(b[n.start(k)+8:])
+	}
+	return sum
+}
+
+// bound returns a key that is not greater than any key in or below the node.
+func (n Node) bound() []byte {
+	if n.level() == 0 {
+		return n.key(0)
+	}
+	return n.child(0).bound
+}
+
+// preload reads one byte of each cache line, so that the processor loads a node of the usual size at once. A
+// search would wait for one line after the other.
+func (n Node) preload() {
+	read := byte(0)
+	for i := 0; i < min(len(n), PageBytes); i += cacheLine {
+		read |= n[i]
+	}
+	runtime.KeepAlive(read)
+}
+
+// search returns the first entry of a leaf whose key is not less than key, and whether it has that key. In a
+// branch it returns the child below which the key belongs. Commands on large collections spend most of their
+// time here, waiting for memory.
+func (n Node) search(key []byte) (i int, found bool) {
+	n.preload()
+	if n.level() > 0 {
+		return n.searchChild(key), false
+	}
+	ends, body := n[nodeHead:n.body()], n[n.body():]
+	i, j := 0, len(ends)/4
+	for i < j {
+		m := int(uint(i+j) / 2)
+		start := 0
+		if m > 0 {
+			start = int(binary.BigEndian.Uint32(ends[4*m-4:]))
+		}
+		from, to := keyBounds(body[start:])
+		switch order := bytes.Compare(body[start+from:start+to], key); {
+		case order < 0:
+			i = m + 1
+		case order > 0:
+			j = m
+		default:
+			return m, true
+		}
+	}
+	return i, false
+}
+
+func (n Node) searchChild(key []byte) int {
+	ends, body := n[nodeHead:n.body()], n[n.body():]
+	i, j := 1, len(ends)/4
+	for i < j {
+		m := int(uint(i+j) / 2)
+		start, end := binary.BigEndian.Uint32(ends[4*m-4:]), binary.BigEndian.Uint32(ends[4*m:])
+		if bytes.Compare(body[start+childHead:end], key) > 0 {
+			j = m
+		} else {
+			i = m + 1
+		}
+	}
+	return i - 1
+}
+
+// searchRank returns the child below which the entry of a rank is, and the rank of the entry below that child.
+func (n Node) searchRank(rank uint64) (i int, below uint64) {
+	b, start := n[n.body():], 0
+	for i := range n.len() - 1 {
+		count := binary.BigEndian.Uint64(b[start+8:])
+		if rank < count {
+			return i, rank
+		}
+		rank -= count
+		start = n.end(i)
+	}
+	return n.len() - 1, rank
+}
+
+// WithCount returns a copy of a branch with another number of entries below child i.
+func (n Node) WithCount(i int, count uint64) Node {
+	out := Node(bytes.Clone(n))
+	out.ChangeCount(i, count)
+	return out
+}
+
+// Count returns the number of entries below child i.
+func (n Node) Count(i int) uint64 { return binary.BigEndian.Uint64(n.entries(i, i+1)[8:]) }
+
+// ChangeCount changes the number of entries below child i in place.
+func (n Node) ChangeCount(i int, count uint64) {
+	binary.BigEndian.PutUint64(n.entries(i, i+1)[8:], count)
+}
+
+// splice returns the node with the given entries in place of the entries i to j-1.
+func (n Node) splice(i, j int, entries ...[]byte) Node {
+	size := 0
+	for _, e := range entries {
+		size += len(e)
+	}
+	out, at := n.gap(i, j, len(entries), size)
+	for _, e := range entries {
+		at += copy(out[at:], e)
+		out.setEnd(i, at)
+		i++
+	}
+	return out
+}
+
+// spliceEntry is splice with one entry of a leaf, which may be too long for another copy.
+func (n Node) spliceEntry(i, j int, key, value []byte) Node {
+	size := LengthBytes(len(key)) + len(key) + len(value)
+	out, at := n.gap(i, j, 1, size)
+	appendEntry(out[at:at], key, value)
+	out.setEnd(i, at+size)
+	return out
+}
+
+// gap returns a copy of the node with space for a number of entries in place of the entries i to j-1, and the offset of
+// that space. The caller writes the entries and their ends.
+func (n Node) gap(i, j, entries, size int) (out Node, at int) {
+	count := n.len() - (j - i) + entries
+	before, after := n.entries(0, i), n.entries(j, n.len())
+	body := nodeHead + 4*count
+	at = body + len(before)
+	out = make(Node, 0, at+size+len(after))
+	out = append(out, n[0])
+	out = binary.BigEndian.AppendUint32(out, uint32(count))
+	out = append(out, n[nodeHead:nodeHead+4*i]...)
+	out = out[:len(out)+4*entries]
+	out = appendEnds(out, n[nodeHead+4*j:n.body()], uint32(len(before)+size-n.start(j)))
+	out = append(out, before...)
+	return append(out[:at+size], after...), at
+}
+
+// setEnd sets the offset in the node at which entry i ends.
+func (n Node) setEnd(i, at int) { binary.BigEndian.PutUint32(n[nodeHead+4*i:], uint32(at-n.body())) }
+
+// appendEnds appends ends of entries, each moved by shift modulo 2^32.
+func appendEnds(out Node, ends []byte, shift uint32) Node {
+	for ; len(ends) >= 4; ends = ends[4:] {
+		out = binary.BigEndian.AppendUint32(out, binary.BigEndian.Uint32(ends)+shift)
+	}
+	return out
+}
+
+// emptyNode returns a node without entries, which is never stored.
+func emptyNode(level int) Node { return Node{byte(level), 0, 0, 0, 0} }
+
+// cut returns a node with the entries i to j-1.
+func (n Node) cut(i, j int) Node {
+	out := make(Node, 0, n.size(i, j))
+	out = append(out, n[0])
+	out = binary.BigEndian.AppendUint32(out, uint32(j-i))
+	out = appendEnds(out, n[nodeHead+4*i:nodeHead+4*j], -uint32(n.start(i)))
+	return append(out, n.entries(i, j)...)
+}
+
+func (n Node) list(i, j int) [][]byte {
+	out := make([][]byte, 0, j-i)
+	for ; i < j; i++ {
+		out = append(out, n.entries(i, i+1))
+	}
+	return out
+}
+
+// splitPoint returns where the part of an oversized node ends that begins with entry from. grown is the entry
+// that made the node grow. A node that grows at one end gets full parts on the other side, because more
+// entries will follow at that end.
+func (n Node) splitPoint(from, grown int) int {
+	minimum := n.minEntries()
+	last := n.len() - 1
+	var to int
+	switch {
+	case n.size(from, n.len()) <= PageBytes || n.len()-from < 2*minimum:
+		return n.len()
+	case grown == last || n.size(from, n.len()) > 2*PageBytes:
+		to = from + sort.Search(last-from, func(i int) bool { return n.size(from, from+i+1) > PageBytes })
+	case grown != from:
+		middle := (n.start(from) + n.end(last)) / 2
+		to = from + 1 + sort.Search(last-from-1, func(i int) bool { return n.end(from+1+i) > middle })
+	}
+	return min(max(to, from+minimum), n.len()-minimum)
+}

@@ -1,0 +1,455 @@
+package streamtype
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
+// The first byte of a key in the second tree of a stream is the kind of the entry:
+//
+//	'g' name           a group: number, last id, entries read and, if it has an index, how far that goes
+//	'c' group 8 name   a consumer: number, when it was seen, when it last got an entry
+//	'n' consumer 8     the name of a consumer, or of a producer
+//	'o' consumer 8 id  an entry that is pending with the consumer
+//	'p' group 8 id     an entry that is pending in the group: consumer, time, deliveries
+//	'i' group 8 time 8 id  the same, in the order of its last delivery: see idle.go
+//	's', 'd', 'e', 'f', 'h'  what producers have added: see producer.go
+//	't'                the id from which TrimReferences continues
+//
+// A stream never uses a number twice, so that entries of a deleted consumer cannot be confused with those of
+// another. The difference of two ranks is the number of entries of one kind.
+const (
+	groupKey    = 'g'
+	consumerKey = 'c'
+	nameKey     = 'n'
+	ownKey      = 'o'
+	pendingKey  = 'p'
+	idleKey     = 'i'
+	trimmedKey  = 't'
+)
+
+// Group is a consumer group. After a change of its fields, both the group and the stream must be saved.
+type Group struct {
+	Name   []byte
+	LastID ID    // the last delivered entry
+	Read   int64 // number of entries up to LastID, or -1 if unknown
+
+	s       *Value
+	number  uint64
+	indexed ID // see idle.go
+}
+
+// Consumer is a consumer of a group. After a change of its fields, both the consumer and the stream must be saved.
+type Consumer struct {
+	Name   []byte
+	Seen   int64 // time of its last call, in milliseconds
+	Active int64 // time when it last got an entry, or -1
+
+	g      *Group
+	number uint64
+}
+
+// Pending is an entry that was delivered to a consumer and not acknowledged.
+type Pending struct {
+	ID    ID
+	Time  int64  // of the last delivery, in milliseconds
+	Count uint64 // of deliveries
+
+	consumer uint64
+}
+
+func numberedKey(kind byte, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 1+8+idBytes), kind), number)
+}
+
+// put stores an entry of the second tree.
+func (s *Value) put(key, value []byte) {
+	var c btree.Cursor
+	if s.groups().Seek(&c, key) {
+		c.Set(value)
+	} else {
+		s.insert(&c, key, value)
+	}
+}
+
+// insert inserts an entry of the second tree at a cursor, or collects it for FillGroups.
+func (s *Value) insert(c *btree.Cursor, key, value []byte) {
+	if s.filling {
+		s.filled = append(s.filled, [2][]byte{key, value})
+		return
+	}
+	c.Insert(key, value)
+}
+
+// FillGroups stores all groups of a stream that had none, with their pending entries. fill creates them.
+// Each page is written once. Until FillGroups returns, lookups do not find the new groups.
+func (s *Value) FillGroups(fill func()) {
+	s.filling = true
+	fill()
+	slices.SortStableFunc(s.filled, func(a, b [2][]byte) int { return bytes.Compare(a[0], b[0]) })
+	b := s.groups().Build()
+	for i, kv := range s.filled {
+		if i+1 == len(s.filled) || !bytes.Equal(kv[0], s.filled[i+1][0]) { // of equal keys, the last one counts
+			b.Add(kv[0], kv[1])
+		}
+	}
+	b.End()
+	s.filling, s.filled = false, nil
+}
+
+// drop deletes an entry of the second tree.
+func (s *Value) drop(key []byte) {
+	var c btree.Cursor
+	if s.groups().Seek(&c, key) {
+		c.Remove()
+	}
+}
+
+func (s *Value) groups() *btree.Tree { return &s.trees.Tree[groupTree] }
+
+// rank returns the number of entries before a key in the second tree.
+func (s *Value) rank(key []byte) uint64 {
+	var c btree.Cursor
+	s.groups().Seek(&c, key)
+	return c.Rank()
+}
+
+// count returns the number of entries of a kind that belong to a number.
+func (s *Value) count(kind byte, number uint64) int64 {
+	return int64(s.rank(numberedKey(kind, number+1)) - s.rank(numberedKey(kind, number)))
+}
+
+// clear deletes the entries of a kind that belong to a number.
+func (s *Value) clear(kind byte, number uint64) {
+	s.trees.Trim(s.groups(), s.rank(numberedKey(kind, number)), s.rank(numberedKey(kind, number+1)), 0, nil)
+}
+
+// withPrefix iterates over the entries of the second tree whose keys have a prefix, from a key on. The tree
+// must not change meanwhile.
+func (s *Value) withPrefix(prefix, from []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(rest, value []byte) bool) {
+		var c btree.Cursor
+		for s.groups().Seek(&c, from); c.Valid(); c.Forward() {
+			if rest, found := bytes.CutPrefix(c.Key(), prefix); !found || !yield(rest, c.Value()) {
+				return
+			}
+		}
+	}
+}
+
+// Groups iterates over the groups in the order of their names. They must not be saved meanwhile.
+func (s *Value) Groups() iter.Seq[*Group] {
+	return func(yield func(*Group) bool) {
+		for name, value := range s.withPrefix([]byte{groupKey}, []byte{groupKey}) {
+			if !yield(s.openGroup(name, value)) {
+				return
+			}
+		}
+	}
+}
+
+// GroupCount returns the number of groups.
+func (s *Value) GroupCount() int64 {
+	return int64(s.rank([]byte{groupKey + 1}) - s.rank([]byte{groupKey}))
+}
+
+// Group returns the group with a name, or nil.
+func (s *Value) Group(name []byte) *Group {
+	var c btree.Cursor
+	if !s.groups().Seek(&c, groupName(name)) {
+		return nil
+	}
+	return s.openGroup(name, c.Value())
+}
+
+func groupName(name []byte) []byte {
+	return append(append(make([]byte, 0, 1+len(name)), groupKey), name...)
+}
+
+func (s *Value) openGroup(name, value []byte) *Group {
+	g := &Group{Name: name, s: s}
+	var read uint64
+	if rest := s.uvarints(value, &g.number, &g.LastID.MS, &g.LastID.Seq, &read); len(rest) > 0 {
+		s.uvarints(rest, &g.indexed.MS, &g.indexed.Seq)
+	}
+	g.Read = int64(read) - 1
+	return g
+}
+
+// CreateGroup creates and stores a group. The name must not be in use.
+func (s *Value) CreateGroup(name []byte, last ID, read int64) *Group {
+	s.named++
+	g := &Group{Name: name, LastID: last, Read: read, s: s, number: s.named}
+	g.Save()
+	return g
+}
+
+// Save stores the group.
+func (g *Group) Save() {
+	value := appendUvarints(g.number, g.LastID.MS, g.LastID.Seq, uint64(g.Read+1))
+	if g.indexed != (ID{}) {
+		value = append(value, appendUvarints(g.indexed.MS, g.indexed.Seq)...)
+	}
+	g.s.put(groupName(g.Name), value)
+}
+
+// Destroy deletes the group with its consumers and pending entries.
+func (g *Group) Destroy() {
+	for _, number := range g.consumerNumbers() {
+		g.s.clear(ownKey, number)
+		g.s.drop(numberedKey(nameKey, number))
+	}
+	g.s.clear(consumerKey, g.number)
+	g.clearPending()
+	g.s.drop(groupName(g.Name))
+}
+
+func (g *Group) consumerNumbers() (numbers []uint64) {
+	for c := range g.Consumers() {
+		numbers = append(numbers, c.number)
+	}
+	return numbers
+}
+
+// Consumers iterates over the consumers in the order of their names. They must not be saved meanwhile.
+func (g *Group) Consumers() iter.Seq[*Consumer] {
+	return func(yield func(*Consumer) bool) {
+		prefix := numberedKey(consumerKey, g.number)
+		for name, value := range g.s.withPrefix(prefix, prefix) {
+			if !yield(g.openConsumer(name, value)) {
+				return
+			}
+		}
+	}
+}
+
+// ConsumerCount returns the number of consumers.
+func (g *Group) ConsumerCount() int64 { return g.s.count(consumerKey, g.number) }
+
+func (g *Group) consumerName(name []byte) []byte {
+	return append(numberedKey(consumerKey, g.number), name...)
+}
+
+// Consumer returns the consumer with a name, or nil.
+func (g *Group) Consumer(name []byte) *Consumer {
+	var c btree.Cursor
+	if !g.s.groups().Seek(&c, g.consumerName(name)) {
+		return nil
+	}
+	return g.openConsumer(name, c.Value())
+}
+
+func (g *Group) openConsumer(name, value []byte) *Consumer {
+	c := &Consumer{Name: name, g: g}
+	var seen, active uint64
+	g.s.uvarints(value, &c.number, &seen, &active)
+	c.Seen, c.Active = int64(seen), int64(active)-1
+	return c
+}
+
+// CreateConsumer creates and stores a consumer. The name must not be in use.
+func (g *Group) CreateConsumer(name []byte, seen int64) *Consumer {
+	g.s.named++
+	c := &Consumer{Name: name, Seen: seen, Active: -1, g: g, number: g.s.named}
+	g.s.put(numberedKey(nameKey, c.number), name)
+	c.Save()
+	return c
+}
+
+// Save stores the consumer.
+func (c *Consumer) Save() {
+	c.g.s.put(c.g.consumerName(c.Name), appendUvarints(c.number, uint64(c.Seen), uint64(c.Active+1)))
+}
+
+// Delete deletes the consumer and its pending entries.
+func (c *Consumer) Delete() {
+	s := c.g.s
+	switch cuts := s.store.Version() >= gate.BoundedCalls; {
+	case cuts && c.PendingCount() == c.g.PendingCount():
+		c.g.clearPending()
+	case cuts && c.PendingCount() > s.store.Scaled(forgottenMax):
+		s.store.CutOff(errManyPending)
+	default:
+		c.forgetPending()
+	}
+	s.clear(ownKey, c.number)
+	s.drop(numberedKey(nameKey, c.number))
+	s.drop(c.g.consumerName(c.Name))
+}
+
+// forgottenMax limits the pending entries of a consumer that is deleted while other consumers have pending entries,
+// too. Each of these entries has to be deleted separately.
+const forgottenMax = 250_000
+
+var errManyPending = resp.NewError(fmt.Sprintf("ERR the consumer has more than %d pending entries, and was not deleted: "+
+	"acknowledge or claim them in several steps first (XACK, XAUTOCLAIM)", forgottenMax))
+
+// clearPending deletes all pending entries from the group and from its idle index.
+func (g *Group) clearPending() {
+	g.s.clear(pendingKey, g.number)
+	if g.indexed != (ID{}) {
+		g.s.clear(idleKey, g.number)
+	}
+}
+
+// forgetPending deletes the consumer's pending entries from the group and from its idle index.
+func (c *Consumer) forgetPending() {
+	if c.g.indexed != (ID{}) {
+		for _, p := range slices.Collect(c.Pending(ID{})) {
+			c.g.HideIdle(p)
+		}
+	}
+	s := c.g.s
+	prefix := numberedKey(ownKey, c.number)
+	var keys [][]byte
+	for id := range s.withPrefix(prefix, prefix) {
+		keys = append(keys, append(numberedKey(pendingKey, c.g.number), id...))
+	}
+	for _, key := range keys {
+		s.drop(key)
+	}
+}
+
+// PendingCount returns the number of entries that are pending in the group.
+func (g *Group) PendingCount() int64 { return g.s.count(pendingKey, g.number) }
+
+// PendingCount returns the number of entries that are pending with the consumer.
+func (c *Consumer) PendingCount() int64 { return c.g.s.count(ownKey, c.number) }
+
+// Pending iterates over the pending entries of the group from an id on. The group must not change meanwhile.
+func (g *Group) Pending(from ID) iter.Seq[Pending] {
+	return func(yield func(Pending) bool) {
+		prefix := numberedKey(pendingKey, g.number)
+		for id, value := range g.s.withPrefix(prefix, from.appendTo(numberedKey(pendingKey, g.number))) {
+			if !yield(g.openPending(id, value)) {
+				return
+			}
+		}
+	}
+}
+
+// Pending iterates over the pending entries of the consumer from an id on. The group must not change
+// meanwhile.
+func (c *Consumer) Pending(from ID) iter.Seq[Pending] {
+	return c.g.listedPending(numberedKey(ownKey, c.number), from.appendTo(numberedKey(ownKey, c.number)))
+}
+
+// listedPending iterates over the pending entries whose ids end the keys with a prefix, from a key on.
+func (g *Group) listedPending(prefix, from []byte) iter.Seq[Pending] {
+	return func(yield func(Pending) bool) {
+		for key := range g.s.withPrefix(prefix, from) {
+			p, found := g.FindPending(idAtEnd(key))
+			if !found {
+				g.s.store.Fail(datatype.ErrCollection)
+				return
+			}
+			if !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// LastPending returns the highest id that is pending in the group, or 0-0.
+func (g *Group) LastPending() ID {
+	var c btree.Cursor
+	g.s.groups().Seek(&c, numberedKey(pendingKey, g.number+1))
+	if !c.Back() || c.Key()[0] != pendingKey {
+		return ID{}
+	}
+	return idAtEnd(c.Key())
+}
+
+// FindPending returns a pending entry, and whether the entry is pending.
+func (g *Group) FindPending(id ID) (Pending, bool) {
+	var c btree.Cursor
+	if !g.s.groups().Seek(&c, id.appendTo(numberedKey(pendingKey, g.number))) {
+		return Pending{}, false
+	}
+	return g.openPending(c.Key(), c.Value()), true
+}
+
+func (g *Group) openPending(key, value []byte) Pending {
+	p := Pending{ID: idAtEnd(key)}
+	var time uint64
+	g.s.uvarints(value, &p.consumer, &time, &p.Count)
+	p.Time = int64(time)
+	return p
+}
+
+// Owner returns the name of the consumer of a pending entry.
+func (g *Group) Owner(p Pending) []byte {
+	var c btree.Cursor
+	if !g.s.groups().Seek(&c, numberedKey(nameKey, p.consumer)) {
+		g.s.store.Fail(datatype.ErrCollection)
+		return nil
+	}
+	return c.Value()
+}
+
+// Give makes an entry pending with the consumer, and takes it from the consumer that had it before.
+func (c *Consumer) Give(p Pending) {
+	key := p.ID.appendTo(numberedKey(pendingKey, c.g.number))
+	value := appendUvarints(c.number, uint64(p.Time), p.Count)
+	old := Pending{}
+	var at btree.Cursor
+	if c.g.s.groups().Seek(&at, key) {
+		old = c.g.openPending(key, at.Value())
+		at.Set(value)
+	} else {
+		c.g.s.insert(&at, key, value)
+	}
+	c.g.indexDelivery(old, p)
+	if old.consumer == c.number {
+		return
+	}
+	if old.consumer != 0 {
+		c.g.s.drop(p.ID.appendTo(numberedKey(ownKey, old.consumer)))
+	}
+	c.g.s.put(p.ID.appendTo(numberedKey(ownKey, c.number)), nil)
+}
+
+// Forget removes an entry from the pending entries, and reports whether it was pending.
+func (g *Group) Forget(id ID) bool {
+	key := id.appendTo(numberedKey(pendingKey, g.number))
+	var c btree.Cursor
+	if !g.s.groups().Seek(&c, key) {
+		return false
+	}
+	p := g.openPending(key, c.Value())
+	c.Remove()
+	g.s.drop(id.appendTo(numberedKey(ownKey, p.consumer)))
+	if g.indexes(id) {
+		g.HideIdle(p)
+	}
+	return true
+}
+
+// uvarints reads numbers and returns the bytes after them.
+func (s *Value) uvarints(b []byte, numbers ...*uint64) []byte {
+	for _, n := range numbers {
+		size := 0
+		if *n, size = binary.Uvarint(b); size <= 0 {
+			s.store.Fail(datatype.ErrCollection)
+			return nil
+		}
+		b = b[size:]
+	}
+	return b
+}
+
+func appendUvarints(numbers ...uint64) []byte {
+	b := make([]byte, 0, 32)
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
+}

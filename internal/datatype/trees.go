@@ -1,0 +1,161 @@
+package datatype
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/gate"
+)
+
+// Trees is a value with FormTree: one or two B+trees that share the pages of one collection.
+type Trees struct {
+	Tree    [treeCount]btree.Tree
+	Garbage btree.Garbage // see Trim
+	Extra   []byte        // the type's own bytes in the row
+
+	pages collectionPages
+}
+
+// NewTrees returns empty trees. They get an id with their first page.
+func NewTrees(s Store) *Trees {
+	t := &Trees{pages: collectionPages{store: s, next: 1}}
+	for i := range t.Tree {
+		t.Tree[i].Pages = &t.pages
+	}
+	t.Garbage.Pages = &t.pages
+	return t
+}
+
+// OpenTrees decodes the value of a row with FormTree.
+func OpenTrees(s Store, value []byte) *Trees {
+	t := NewTrees(s)
+	if len(value) < TreesHead {
+		s.Fail(ErrCollection)
+		return t
+	}
+	number := func(i int) uint64 { return binary.BigEndian.Uint64(value[1+8*i:]) }
+	t.pages.id, t.pages.sum, t.pages.bytes, t.pages.next = number(0), number(1), number(2), number(3)
+	for i := range t.Tree {
+		t.Tree[i].Top, t.Tree[i].Count = number(4+2*i), number(5+2*i)
+	}
+	t.Extra = value[TreesHead:]
+	if value[0]&FormGarbage == 0 {
+		return t
+	}
+	if len(t.Extra) < 8 {
+		s.Fail(ErrCollection)
+		return t
+	}
+	t.Garbage.Top, t.Extra = binary.BigEndian.Uint64(t.Extra), t.Extra[8:]
+	return t
+}
+
+// Value returns the value for the row of the collection. It adds FormTree and FormGarbage to the form as needed.
+func (t *Trees) Value(form byte) []byte {
+	b := append(make([]byte, 0, TreesHead+len(t.Extra)), form&^FormGarbage|FormTree)
+	for _, n := range []uint64{t.pages.id, t.pages.sum, t.pages.bytes, t.pages.next} {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	for i := range t.Tree {
+		b = binary.BigEndian.AppendUint64(b, t.Tree[i].Top)
+		b = binary.BigEndian.AppendUint64(b, t.Tree[i].Count)
+	}
+	if t.HasGarbage() {
+		b[0] |= FormGarbage
+		b = binary.BigEndian.AppendUint64(b, t.Garbage.Top)
+	}
+	return append(b, t.Extra...)
+}
+
+// Bytes returns how much the pages contribute to the size of the data set.
+func (t *Trees) Bytes() int64 { return int64(t.pages.bytes) }
+
+// HasGarbage reports whether trims have left pages that are not deleted yet.
+func (t *Trees) HasGarbage() bool { return t.Garbage.Top != 0 }
+
+// Drop deletes all pages.
+func (t *Trees) Drop() {
+	if t.pages.id != 0 {
+		t.pages.store.DropPages(t.pages.id)
+	}
+}
+
+// DropUnsaved must be called when a value abandons its trees, which may be nil. It deletes their pages unless they belong to
+// the stored row, whose pages the Store deletes when the row is replaced.
+func (t *Trees) DropUnsaved(stored *Row) {
+	if t != nil && t.pages.id != stored.CollectionID() {
+		t.Drop()
+	}
+}
+
+// CopyTo copies the trees to a Store, without their garbage.
+func (t *Trees) CopyTo(s Store) *Trees {
+	to := NewTrees(s)
+	to.pages.id, to.pages.next, to.Extra = s.NewCollection(), t.pages.next, t.Extra
+	for i := range t.Tree {
+		to.Tree[i].Top, to.Tree[i].Count = t.Tree[i].Top, t.Tree[i].Count
+		t.Tree[i].EachPage(func(page uint64, n btree.Node) { to.pages.AddPage(page, bytes.Clone(n)) })
+	}
+	return to
+}
+
+// TrimEffort is how many bytes of pages a trim deletes by itself, so that ordinary trims leave no garbage.
+const TrimEffort = 1 << 20
+
+// Trim removes the entries of the ranks from to to-1 of one of the trees.
+//
+// It takes a short time for any number of entries: beyond TrimEffort it cuts subtrees off without reading them. Their pages
+// are garbage. They count in the size and the hash of the collection until sweeps have deleted them: see Type.Free and
+// docs/adr/0014-collections.md.
+//
+// gone, which may be nil, is called with the entries that do not become garbage. perEntry is the effort of such a call.
+func (t *Trees) Trim(tree *btree.Tree, from, to uint64, perEntry int64, gone func(key, value []byte)) {
+	s := t.pages.store
+	if s.Version() < gate.BoundedCalls {
+		tree.RemoveRange(from, to, gone)
+		return
+	}
+	t.Garbage.Add(tree.Trim(from, to, btree.Effort{Left: s.Scaled(TrimEffort), PerEntry: perEntry}, gone))
+}
+
+// collectionPages implements btree.Pages for one collection of a Store.
+type collectionPages struct {
+	store Store
+	id    uint64 // 0: no page was stored yet
+	sum   uint64 // over the hashes of all pages; the state machine updates it in the row at the end of each log entry
+	bytes uint64 // of all pages
+	next  uint64 // the number of the next new page, from 1 on
+}
+
+func (p *collectionPages) NewPage() uint64 {
+	p.next++
+	return p.next - 1
+}
+
+// ensureID returns the id of the collection, which the first stored page assigns.
+func (p *collectionPages) ensureID() uint64 {
+	if p.id == 0 {
+		p.id = p.store.NewCollection()
+	}
+	return p.id
+}
+
+func (p *collectionPages) Page(number uint64) btree.Node { return p.store.Page(p.id, number) }
+
+func (p *collectionPages) SetPage(number uint64, n btree.Node) {
+	p.bytes += p.store.SetPage(p.ensureID(), number, n)
+}
+
+func (p *collectionPages) AddPage(number uint64, n btree.Node) {
+	p.bytes += p.store.AddPage(p.ensureID(), number, n)
+}
+
+func (p *collectionPages) SetCount(number uint64, n btree.Node, i int, count uint64) {
+	p.store.SetCount(p.id, number, n, i, count)
+}
+
+func (p *collectionPages) KeepsLeaves() bool    { return p.store.Version() >= gate.PagesOnce }
+func (p *collectionPages) ShortensBounds() bool { return p.store.Version() >= gate.ShortBounds }
+func (p *collectionPages) Step()                { p.store.AddCost(1) }
+func (p *collectionPages) Fail(err error)       { p.store.Fail(err) }

@@ -1,0 +1,96 @@
+package engine
+
+import (
+	"cmp"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Reader is a pebble.Reader that returns a PanicError where Pebble panics. Commands read through it, because a panic would
+// unwind through the script interpreter and the functions of embedding programs, which might recover it.
+type Reader struct{ r pebble.Reader }
+
+// NewReader returns a Reader of an engine, a snapshot or an indexed batch.
+func NewReader(r pebble.Reader) Reader { return Reader{r} }
+
+// Get is that of pebble.Reader.
+func (r Reader) Get(key []byte) (value []byte, _ io.Closer, err error) {
+	defer Catch(&err)
+	value, c, err := r.r.Get(key)
+	if err != nil {
+		return nil, nil, err
+	}
+	return value, closer{c}, nil
+}
+
+type closer struct{ c io.Closer }
+
+func (c closer) Close() (err error) {
+	defer Catch(&err)
+	return c.c.Close()
+}
+
+// NewIter is that of pebble.Reader.
+func (r Reader) NewIter(options *pebble.IterOptions) (_ *Iterator, err error) {
+	defer Catch(&err)
+	it, err := r.r.NewIter(options)
+	if err != nil {
+		return nil, err
+	}
+	return &Iterator{it: it}, nil
+}
+
+// Iterator is a pebble.Iterator that treats a panic as Pebble treats an I/O error: the iteration ends, and Error and Close
+// return the reason. Its methods are those of pebble.Iterator.
+type Iterator struct {
+	it       *pebble.Iterator
+	panicked error
+}
+
+// First moves to the first key.
+func (i *Iterator) First() bool {
+	defer Catch(&i.panicked)
+	return i.panicked == nil && i.it.First()
+}
+
+// Next moves to the next key.
+func (i *Iterator) Next() bool {
+	defer Catch(&i.panicked)
+	return i.panicked == nil && i.it.Next()
+}
+
+// SeekGE moves to the first key that is not before key.
+func (i *Iterator) SeekGE(key []byte) bool {
+	defer Catch(&i.panicked)
+	return i.panicked == nil && i.it.SeekGE(key)
+}
+
+// SeekPrefixGE is SeekGE among the keys with the prefix of key, and uses bloom filters.
+func (i *Iterator) SeekPrefixGE(key []byte) bool {
+	defer Catch(&i.panicked)
+	return i.panicked == nil && i.it.SeekPrefixGE(key)
+}
+
+// Key returns the present key, which is in memory.
+func (i *Iterator) Key() []byte { return i.it.Key() }
+
+// ValueAndErr returns the present value, which may have to be read.
+func (i *Iterator) ValueAndErr() (value []byte, err error) {
+	defer Catch(&err)
+	return i.it.ValueAndErr()
+}
+
+// Error returns what has ended the iteration early.
+func (i *Iterator) Error() error {
+	if i.panicked != nil {
+		return i.panicked
+	}
+	return i.it.Error()
+}
+
+// Close releases the iterator, and returns the same as Error.
+func (i *Iterator) Close() (err error) {
+	defer Catch(&err)
+	return cmp.Or(i.panicked, i.it.Close())
+}

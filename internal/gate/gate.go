@@ -1,0 +1,102 @@
+// Package gate names everything that begins with a cluster version. Code compares the version at its place of the
+// log with one of these names, never with a number: see docs/adr/0013-versions.md.
+//
+// A gate of a released version never changes. A new gate has the value Next.
+package gate
+
+const (
+	// First is the cluster version of the first release, which has none of what is listed here.
+	First = 1
+	// Released is the cluster version of the last release.
+	Released = 2
+	// Next is the cluster version that all changes since the last release share.
+	Next = Released + 1
+)
+
+// The gates of cluster version 2.
+const (
+	// VersionInState makes the cluster version, the members and the numbers of spaces part of the state and of its hash.
+	VersionInState = 2
+	// Bounds limits the cost and the changes of calls, transactions and entries, and undoes scripts that reach theirs.
+	Bounds = 2
+	// Drafts builds large values outside the log, while writes to their keys may have to wait.
+	Drafts = 2
+	// LongStrings stores long strings in chunks once a command modifies a part of them.
+	LongStrings = 2
+	// RowsInParts stores rows of 1 MB or more in parts.
+	RowsInParts = 2
+	// PagesOnce lets calls that add, remove or combine many elements read and write each page once.
+	PagesOnce = 2
+	// RandomInOrder returns many random elements in the order of their collection.
+	RandomInOrder = 2
+	// DeliveryLimit bounds the number of entries that one XREADGROUP delivers.
+	DeliveryLimit = 2
+	// ShortCursors keeps the cursors of scans below 2^53.
+	ShortCursors = 2
+	// EqualExpiryCost charges the same cost on all nodes for a search for expired keys.
+	EqualExpiryCost = 2
+	// UsersApart stores each user in a row of its own, without a row that lists all names.
+	UsersApart = 2
+	// FieldExpiry lets fields of hashes expire.
+	FieldExpiry = 2
+	// Redis8 has the commands, options, replies and payloads of Redis 7.4 to 8.6.
+	Redis8 = 2
+	// ScriptRules gives scripts C's conversion to int, a TIME that passes, and a cost for loading.
+	ScriptRules = 2
+	// UsedKeys checks the rights to the keys that a command uses, also if options are repeated or optional keys are missing.
+	UsedKeys = 2
+	// ArgumentDocs lets COMMAND DOCS describe arguments, and refuses it in scripts that write, which may store the reply.
+	ArgumentDocs = 2
+	// Following lets the cluster follow a Redis, and be copied by one.
+	Following = 2
+	// AppendFsync has the setting appendfsync.
+	AppendFsync = 2
+	// LogPieces leaves the data of log entries in the write-ahead log.
+	LogPieces = 2
+	// LogTime gives the log a time of its own, which no single clock moves.
+	LogTime = 2
+	// MemberRuns logs the run and the starts of each member.
+	MemberRuns = 2
+	// Farewell lets a node that shuts down tell its peers that they have received all of its broadcasts.
+	Farewell = 2
+	// Relay lets nodes serve the clients of one that is behind. It depends on the builds of both, not on the cluster.
+	Relay = 2
+	// RestoreJump continues a restored cluster of several nodes with far higher versions of keys.
+	RestoreJump = 2
+)
+
+// The gates of cluster version 3.
+const (
+	// BoundedCalls counts what a logged call returns and the bytes of the pages that it reads, lets consumers of streams get
+	// fewer entries than they ask for, and removes ranges without reading their pages.
+	BoundedCalls = Next
+	// WholeTransactions executes a transaction as one unit also if it was proposed before Bounds.
+	WholeTransactions = Next
+	// GatheredBytes bounds the elements that a logged call gathers to sort, combine, serialise or restore them.
+	GatheredBytes = Next
+	// CostOfWork charges for long rows that are read or replaced, for payloads, distances and the count of expired keys.
+	CostOfWork = Next
+	// ShortBounds keeps whole members and fields out of the branches of trees.
+	ShortBounds = Next
+	// ReportedVoters requires a member that reports the end of its log to report the voters that it knows, too.
+	ReportedVoters = Next
+	// BoundedChores ends an expiry sweep when it has changed enough bytes, and never refuses a sweep or an eviction for its
+	// size.
+	BoundedChores = Next
+	// UniformRandomKey lets RANDOMKEY in scripts that write choose among all keys equally, whatever their slots.
+	UniformRandomKey = Next
+	// GroupLag counts the entries that a consumer group has read, and its lag, as Redis 8.0 does after trims and deletions.
+	GroupLag = Next
+	// FormerMasterID remembers the replication id of a followed master that has to send a new copy, to recognise a restart.
+	FormerMasterID = Next
+	// ClockVersions lets the versions of keys follow the clock in a cluster that was restored or recovered.
+	ClockVersions = Next
+	// SwapVersions gives new versions to the keys of databases that are swapped.
+	SwapVersions = Next
+	// TimeArguments converts the durations and times that a custom command passes to other commands into their units.
+	TimeArguments = Next
+	// ClusterRules logs that a client speaks Redis Cluster, so that its scripts and calls have the restrictions of one.
+	ClusterRules = Next
+	// ChosenSettings records which settings were ever set, so that no node's configuration overrides a default that was chosen.
+	ChosenSettings = Next
+)

@@ -1,0 +1,112 @@
+package histogram
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// Each power of two is divided into 128 steps, for a precision of 1 %. These are the buckets of an
+	// HDR histogram with two digits, as in Redis.
+	stepsBits = 7
+	steps     = 1 << stepsBits
+	// longestBits bounds the range: durations above 2^36 ns, which is 68 s, are counted in the last bucket.
+	longestBits  = 36
+	bucketsCount = (longestBits - stepsBits + 1) * steps
+)
+
+// Precise counts durations with a precision of 1 %, for quantiles. It takes 30 KB. The zero value is empty, and it
+// is safe for concurrent use.
+type Precise struct {
+	counts [bucketsCount]atomic.Int64
+}
+
+// Note counts n equal durations.
+func (h *Precise) Note(d time.Duration, n int64) { h.counts[bucketOf(d)].Add(n) }
+
+func bucketOf(d time.Duration) int {
+	return bucket(uint64(min(max(d, 0), 1<<longestBits-1)), stepsBits)
+}
+
+// bucketEnd returns the longest duration that is counted in a bucket.
+func bucketEnd(i int) time.Duration {
+	shift := max(0, i/steps-1)
+	return time.Duration((i-shift*steps+1)<<shift - 1)
+}
+
+// Distribution tells how long calls took.
+type Distribution struct {
+	Count int64
+	// Sum of all durations, to 1 %.
+	Sum     time.Duration
+	Buckets []Bucket // ordered by time
+}
+
+// Bucket is a part of a Distribution: Count calls took at most UpTo, and longer than the UpTo of the bucket
+// before it. Empty buckets are left out.
+type Bucket struct {
+	UpTo  time.Duration
+	Count int64
+}
+
+// Read returns the distribution, which is empty for a nil receiver. It may miss durations that are noted
+// concurrently.
+func (h *Precise) Read() (d Distribution) {
+	if h == nil {
+		return d
+	}
+	before := time.Duration(-1) // the end of the bucket before
+	for i := range h.counts {
+		end := bucketEnd(i)
+		if n := h.counts[i].Load(); n > 0 {
+			d.Buckets = append(d.Buckets, Bucket{end, n})
+			d.Count += n
+			d.Sum += time.Duration(n) * ((before + 1 + end) / 2)
+		}
+		before = end
+	}
+	return d
+}
+
+// Quantile returns the q-quantile, for q from 0 to 1, with a precision of 1 %. It returns 0 if the distribution is
+// empty.
+func (d *Distribution) Quantile(q float64) time.Duration {
+	left := max(1, int64(q*float64(d.Count)+0.5))
+	for _, b := range d.Buckets {
+		if left -= b.Count; left <= 0 {
+			return b.UpTo
+		}
+	}
+	return 0
+}
+
+// Cumulative returns for each bound how many calls took at most that long. Bounds that are not powers of two,
+// in nanoseconds, are rounded up by at most 1 %.
+func (d *Distribution) Cumulative(bounds []time.Duration) []int64 {
+	counts := make([]int64, len(bounds))
+	sum, next := int64(0), 0
+	for i, bound := range bounds {
+		for end := bucketEnd(bucketOf(bound)); next < len(d.Buckets) && d.Buckets[next].UpTo <= end; next++ {
+			sum += d.Buckets[next].Count
+		}
+		counts[i] = sum
+	}
+	return counts
+}
+
+// Octaves returns the cumulative distribution at the powers of two from 1024 ns on, as LATENCY HISTOGRAM shows it.
+// Each Count includes the earlier buckets. Bounds at which the count does not grow are left out.
+func Octaves(d *Distribution) (octaves []Bucket) {
+	var bounds []time.Duration
+	for bits := 10; bits <= longestBits; bits++ {
+		bounds = append(bounds, time.Duration(1)<<bits)
+	}
+	previous := int64(0)
+	for i, n := range d.Cumulative(bounds) {
+		if n > previous {
+			octaves = append(octaves, Bucket{bucketEnd(bucketOf(bounds[i])), n})
+		}
+		previous = n
+	}
+	return octaves
+}

@@ -1,0 +1,72 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"redoubt/fsm"
+	"redoubt/internal/archive"
+	"redoubt/internal/node/archiver"
+	"redoubt/internal/objectstore"
+	"redoubt/raftnode"
+)
+
+// archiveLogMin is the least ArchiveLogBytes. The size of the log is known only roughly.
+const archiveLogMin = 1 << 20
+
+// archiveConfig returns the settings of the archiver, or what is wrong with them. It does not access the store.
+func (c Config) archiveConfig() (a archiver.Config, err error) {
+	a = archiver.Config{Keep: c.ArchiveKeep, NewLine: c.ArchiveNewLine, LogBytes: c.ArchiveLogBytes}
+	if a.Recipients, err = archive.ParseRecipients(c.ArchiveRecipients); err != nil {
+		return a, fmt.Errorf("archive: %w", err)
+	}
+	switch {
+	case c.ArchiveLogBytes < archiveLogMin:
+		return a, fmt.Errorf("archive log bytes must be at least 1 MiB, not %d", c.ArchiveLogBytes)
+	case c.Archive == "" && c.ArchiveNewLine:
+		return a, errors.New("a new line of history needs an archive")
+	case c.Archive == "":
+		return a, nil
+	}
+	if a.Store, err = objectstore.Open(c.Archive, objectstore.S3Options{Endpoint: c.S3Endpoint, Region: c.S3Region}); err != nil {
+		return a, fmt.Errorf("archive: %w", err)
+	}
+	if _, isDir := a.Store.(objectstore.Dir); isDir && isInside(c.Archive, c.DataDir) {
+		return a, fmt.Errorf("archive: %s is inside the data directory, and would be lost with it", c.Archive)
+	}
+	return a, nil
+}
+
+// isInside reports whether a path names dir or something below it. It does not follow links.
+func isInside(path, dir string) bool {
+	path, pathErr := filepath.Abs(path)
+	dir, dirErr := filepath.Abs(dir)
+	relative, err := filepath.Rel(dir, path)
+	return errors.Join(pathErr, dirErr, err) == nil && filepath.IsLocal(relative)
+}
+
+// connectArchiver adds the archiver to the configuration of the Raft group. The archiver is created when the group begins,
+// which is before the group calls it.
+func (n *Node) connectArchiver(group *raftnode.Config) error {
+	cfg, err := n.cfg.archiveConfig()
+	if err != nil {
+		return err
+	}
+	cfg.Dir, cfg.Log, cfg.State, cfg.Verify = n.dir, n.log, n.state, fsm.VerifyTable
+	cfg.Clock, cfg.Rand, cfg.Logger = n.platform.clock, n.platform.rand, n.cfg.Logger.Named("archive")
+	if n.platform.archive != nil {
+		n.platform.archive(&cfg)
+	}
+	begin := group.Begin
+	group.Begin = func(g *raftnode.Group) {
+		cfg.Group = g
+		n.archiver = archiver.New(cfg)
+		begin(g)
+	}
+	group.Gossip = func(from uint64, message []byte) { n.archiver.Hear(from, message) }
+	if cfg.Store != nil {
+		group.KeepLog = func() (after uint64, limit int64) { return n.archiver.KeepLog() }
+	}
+	return nil
+}

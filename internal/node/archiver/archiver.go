@@ -1,0 +1,217 @@
+package archiver
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/await"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/nodeinfo"
+	"redoubt/internal/objectstore"
+	"redoubt/raftnode"
+)
+
+const (
+	// StepInterval is how often Tick, Ship and Base are called. They make no request unless there is work.
+	StepInterval = 100 * time.Millisecond
+	// reportInterval is how often an unchanged report is repeated.
+	reportInterval = time.Second
+	// flushTimeout bounds the last attempt of a node that stops. It covers a deferred sync of the log.
+	flushTimeout = 1500 * time.Millisecond
+)
+
+// Config is what an Archiver uses of its node.
+type Config struct {
+	Store      objectstore.Store // nil: the node has no archive, and only passes on the parent of its cluster
+	Recipients archive.Recipients
+	Keep       time.Duration // for how long moments stay restorable; 0 or less: forever
+	NewLine    bool          // a restored cluster may begin a line in the archive of its parent, and any cluster in an emptied directory
+	LogBytes   int64         // how much of the log is kept while it is not archived
+	// ReplayBytes and BaseInterval are the least log and the least time between two bases, unless there is a gap. 0 selects
+	// the defaults.
+	ReplayBytes  int64
+	BaseInterval time.Duration
+
+	Dir   *datadir.Dir
+	Group Group
+	Log   Log
+	State State
+	// Verify checks a table of a checkpoint.
+	Verify func(fs vfs.FS, path string) error
+	Clock  func() time.Duration // monotonic
+	Rand   func() uint64
+	Logger *zap.Logger
+}
+
+// Group is what an Archiver uses of raftnode.Group.
+type Group interface {
+	Status() raftnode.Status
+	Durable() uint64
+	Incarnations() []uint64
+	Gossip(message []byte)
+	TimeOfDay() time.Time
+}
+
+// Log is what an Archiver uses of the Raft log.
+type Log interface {
+	Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error)
+	BytesAfter(index uint64) int64
+}
+
+// State is what an Archiver uses of the state machine.
+type State interface {
+	Hash(index uint64) (hash uint64, ok bool)
+	Checkpoint(dir string) (raftnode.Position, error)
+}
+
+// Archiver keeps the archive up to date. Run drives it. A simulation calls Tick, Ship and Base instead, none of which may
+// run concurrently with itself. The other methods are safe for concurrent use.
+type Archiver struct {
+	cfg     *Config
+	board   *board
+	backlog *backlog
+	shipper *shipper
+	bases   *baseMaker
+
+	reported   report
+	reportedAt time.Duration
+	running    atomic.Bool
+	stopped    chan struct{}
+}
+
+// New returns an archiver. It makes no request.
+func New(cfg Config) *Archiver {
+	id := cfg.Dir.Identity()
+	b := &board{self: id.NodeID, clock: cfg.Clock, peers: map[uint64]*peer{}, own: report{Parent: id.Parent}}
+	pending := &backlog{cfg: &cfg, started: cfg.Group.Status().Applied}
+	dir, isDir := cfg.Store.(objectstore.Dir)
+	if isDir {
+		cfg.Store = archive.Volume(dir, id.ArchiveDir == dir.String() && !cfg.NewLine)
+	}
+	if cfg.Store != nil {
+		cfg.Store = timedStore{cfg.Store}
+	}
+	return &Archiver{cfg: &cfg, board: b, backlog: pending, stopped: make(chan struct{}),
+		shipper: &shipper{cfg: &cfg, board: b, backlog: pending, opener: opener{cfg: &cfg, board: b, id: id, dir: dir.String()}},
+		bases:   &baseMaker{cfg: &cfg, board: b}}
+}
+
+// Run works until ctx ends, and then makes one short attempt to ship the rest of the log.
+func (a *Archiver) Run(ctx context.Context) {
+	a.running.Store(true)
+	defer close(a.stopped)
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	if a.cfg.Store != nil {
+		workers.Go(func() {
+			for range await.Every(ctx, StepInterval) {
+				for ctx.Err() == nil && a.Ship(ctx) {
+				}
+			}
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
+			defer cancel()
+			a.shipper.flush(last)
+			a.report(a.cfg.Group.Status())
+		})
+		workers.Go(func() {
+			for range await.Every(ctx, StepInterval) {
+				a.Base(ctx)
+			}
+		})
+	}
+	for range await.Every(ctx, StepInterval) {
+		a.Tick()
+	}
+}
+
+// Wait waits until Run has returned, if it has begun.
+func (a *Archiver) Wait() {
+	if a.running.Load() {
+		<-a.stopped
+	}
+}
+
+// Tick exchanges reports with the other nodes, and samples the state hash. It never waits for the store.
+func (a *Archiver) Tick() {
+	own := a.board.report()
+	if own.Parent != a.reported.Parent {
+		if err := a.cfg.Dir.RecordParent(own.Parent); err != nil {
+			a.cfg.Logger.Warn("failed to record the parent of the cluster", zap.Error(err))
+		}
+	}
+	if a.cfg.Store == nil && own.Parent == (datadir.Parent{}) {
+		return
+	}
+	s := a.cfg.Group.Status()
+	if a.cfg.Store != nil {
+		a.backlog.sampleHash(s, own.Index)
+		a.backlog.update(s, own.Index)
+	}
+	own = a.board.observe(s)
+	if now := a.cfg.Clock(); own != a.reported || now-a.reportedAt >= reportInterval {
+		a.reported, a.reportedAt = own, now
+		a.report(s)
+	}
+}
+
+// report sends this node's report to the other members.
+func (a *Archiver) report(s raftnode.Status) {
+	if message, err := json.Marshal(a.board.observe(s)); err == nil {
+		a.cfg.Group.Gossip(message)
+	}
+}
+
+// Ship does the next piece of the work on the log, and reports whether more is due at once.
+func (a *Archiver) Ship(ctx context.Context) bool { return a.shipper.step(ctx) }
+
+// Base does the next piece of the work on bases.
+func (a *Archiver) Base(ctx context.Context) { a.bases.step(ctx) }
+
+// AbortBase ends the base that is being written, which releases its files.
+func (a *Archiver) AbortBase() { a.bases.abort() }
+
+// Hear receives the report of another member.
+func (a *Archiver) Hear(from uint64, message []byte) {
+	var r report
+	if json.Unmarshal(message, &r) == nil {
+		a.board.hear(from, r)
+	}
+}
+
+// KeepLog is raftnode.Config.KeepLog. The last archived entry stays too, so that a restart can compare it with the archive.
+func (a *Archiver) KeepLog() (after uint64, limit int64) {
+	return max(a.board.report().Index, 1) - 1, a.cfg.LogBytes
+}
+
+// Status describes the archive. It does not block.
+func (a *Archiver) Status() nodeinfo.Archive {
+	if a.cfg.Store == nil {
+		return nodeinfo.Archive{}
+	}
+	s := a.cfg.Group.Status()
+	status := a.board.status(s)
+	status.Location = a.cfg.Store.String()
+	status.Lag, status.PendingBytes = a.backlog.size(s.Applied, status.Index)
+	return status
+}
+
+func isMember(s raftnode.Status, id uint64) bool {
+	return slices.ContainsFunc(s.Members, func(m raftnode.Member) bool { return m.ID == id })
+}
+
+// backoff spaces the attempts after failures.
+type backoff struct{ pause, until time.Duration }
+
+func (b *backoff) fail(now, least, most time.Duration) {
+	b.pause = min(max(2*b.pause, least), most)
+	b.until = now + b.pause
+}

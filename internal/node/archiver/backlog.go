@@ -1,0 +1,109 @@
+package archiver
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/internal/archive"
+	"redoubt/raftnode"
+)
+
+// hashesMax limits the sampled hashes. A longer backlog has them at longer intervals.
+const hashesMax = 4096
+
+// write is an applied entry that has proposals. Other entries, such as those of elections, change no data. They wait for the
+// next write, so that an idle cluster makes no request.
+type write struct {
+	index   uint64        // 0: there is none
+	at      time.Duration // when it was logged, on the monotonic clock
+	noticed time.Duration // when it became the oldest write that the archive lacks
+}
+
+// backlog tracks the writes that the archive lacks. It is safe for concurrent use.
+type backlog struct {
+	cfg     *Config
+	started uint64 // the applied index when the node started
+	first   atomic.Pointer[write]
+	clean   atomic.Uint64 // the archive lacks no write up to this entry
+
+	mu       sync.Mutex
+	archived uint64 // as of the last update
+	hashes   []archive.Hash
+}
+
+// oldest returns the result of the last update. It does not block.
+func (b *backlog) oldest() write { return *cmp.Or(b.first.Load(), &write{}) }
+
+// size returns the age of the oldest write that the archive lacks, and the size of the log from there on. Entries since the
+// last update count as writes, so that 0 proves a complete archive. It does not block.
+func (b *backlog) size(applied, archived uint64) (age time.Duration, bytes int64) {
+	clean := max(b.clean.Load(), archived)
+	if applied <= clean {
+		return 0, 0
+	}
+	if w := b.oldest(); w.index != 0 {
+		age = b.cfg.Clock() - w.at
+	}
+	return max(age, time.Millisecond), b.cfg.Log.BytesAfter(clean)
+}
+
+// update returns the oldest applied write after the archived entries. If the archive is unknown, the writes since the start
+// count. An entry that has left the log may have been a write.
+func (b *backlog) update(s raftnode.Status, archived uint64) write {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	w, now := b.oldest(), b.cfg.Clock()
+	if archived = cmp.Or(archived, b.started); archived != b.archived {
+		b.archived, w = archived, write{}
+		b.clean.Store(archived)
+	}
+	for w.index == 0 && b.clean.Load() < s.Applied {
+		next := b.clean.Load() + 1
+		entries, err := b.cfg.Log.Entries(next, next+1, 0)
+		if err != nil {
+			w = write{next, now, now}
+		} else if ms := raftnode.TimeOfDay(entries[0]); ms != 0 {
+			w = write{next, now - max(b.cfg.Group.TimeOfDay().Sub(time.UnixMilli(ms)), 0), now}
+		} else {
+			b.clean.Store(next)
+		}
+	}
+	b.first.Store(&w)
+	return w
+}
+
+// sampleHash remembers the current state hash. The state machine forgets its hashes long before an outage ends.
+func (b *backlog) sampleHash(s raftnode.Status, archived uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.hashes = slices.DeleteFunc(b.hashes, func(h archive.Hash) bool { return h.Index <= archived })
+	if len(b.hashes) == hashesMax {
+		for i := range hashesMax / 2 {
+			b.hashes[i] = b.hashes[2*i]
+		}
+		b.hashes = b.hashes[:hashesMax/2]
+	}
+	if n := len(b.hashes); s.Applied > archived && (n == 0 || b.hashes[n-1].Index < s.Applied) {
+		if sum, ok := b.cfg.State.Hash(s.Applied); ok {
+			b.hashes = append(b.hashes, archive.Hash{Index: s.Applied, Sum: sum})
+		}
+	}
+}
+
+// hashesOf returns the known hashes for the entries from first to last.
+func (b *backlog) hashesOf(first, last uint64) (hashes []archive.Hash) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, h := range b.hashes {
+		if first <= h.Index && h.Index < last {
+			hashes = append(hashes, h)
+		}
+	}
+	if sum, ok := b.cfg.State.Hash(last); ok {
+		hashes = append(hashes, archive.Hash{Index: last, Sum: sum})
+	}
+	return hashes
+}

@@ -1,0 +1,183 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.uber.org/zap"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/node/datadir"
+	"redoubt/raftnode"
+)
+
+const (
+	// A base is due when the log since the last one costs more to replay than that base is large, but not before these two
+	// minimums. A node under full load would otherwise spend its time on bases of a small state.
+	replayBytes, baseInterval = 256 << 20, time.Minute
+	// baseAge is the age at which a base is replaced if there were writes. The log before it can then be pruned in time.
+	baseAge = 24 * time.Hour
+	// agreeAfter is for how long a node must find that a base is up to it. By then it has the reports of the other nodes.
+	agreeAfter = 3 * reportInterval / 2
+	// The pause after a failure doubles from baseRetryMin to baseRetryMax.
+	baseRetryMin, baseRetryMax = time.Second, time.Minute
+)
+
+var errDiskLow = errors.New("the base was aborted: it keeps obsolete files, and disk space is running low")
+
+// baseMaker writes bases, and prunes after each. One goroutine uses it; abort may be called from any.
+type baseMaker struct {
+	cfg   *Config
+	board *board
+
+	retry   backoff
+	dueAt   time.Duration       // when to begin the base that is up to this node; 0 if there is none
+	pending *archive.Checkpoint // waits until the archive has the log up to its last entry
+	replay  int64               // progress.Replay when pending was made
+	aborted atomic.Bool
+	cancel  atomic.Pointer[context.CancelCauseFunc]
+}
+
+func baseOf(m archive.Manifest) base {
+	return base{Index: m.Index, Time: m.Time.UnixMilli(), Node: m.Node, Bytes: m.Bytes()}
+}
+
+func (b *baseMaker) step(ctx context.Context) {
+	if b.aborted.Swap(false) && b.pending != nil {
+		b.finish(ctx, errDiskLow)
+	}
+	if b.pending == nil && b.isDue() {
+		if err := b.checkpoint(); err != nil {
+			b.finish(ctx, err)
+		}
+	}
+	switch own, writer, trouble := b.board.state(); {
+	case b.pending == nil:
+	case writer == nil || trouble.ship != "": // the checkpoint must not keep obsolete files throughout an outage
+		b.finish(ctx, nil)
+	case b.pending.Index <= min(own.Index, b.cfg.Group.Durable()): // a base beyond the end of the log would follow a gap
+		err := b.write(ctx, writer)
+		if b.finish(ctx, err); err == nil {
+			b.prune(ctx, writer)
+		}
+	}
+}
+
+// isDue reports whether this node has to make a base now.
+func (b *baseMaker) isDue() bool {
+	own, writer, trouble := b.board.state()
+	s, now := b.cfg.Group.Status(), b.cfg.Clock()
+	needed := b.isNeeded(own.progress)
+	if !needed && trouble.base != "" { // another node has made it
+		b.retry = backoff{}
+		b.board.update(func(_ *report, t *troubles) { t.base = "" })
+	}
+	able := writer != nil && trouble.ship == "" && own.gainsFrom(s)
+	switch {
+	case !needed || !able || !b.board.makesBase(s):
+		b.dueAt = 0
+		return false
+	case b.dueAt == 0 && len(s.Members) > 1:
+		b.dueAt = now + agreeAfter
+	}
+	return now >= max(b.dueAt, b.retry.until)
+}
+
+// isNeeded reports whether the archive needs a base.
+func (b *baseMaker) isNeeded(p progress) bool {
+	if p.Base.Index == 0 || p.Base.Index < p.Since {
+		return p.Index != 0
+	}
+	age, oldAt := b.cfg.Group.TimeOfDay().Sub(time.UnixMilli(p.Base.Time)).Abs(), baseAge
+	if b.cfg.Keep > 0 {
+		oldAt = min(oldAt, b.cfg.Keep)
+	}
+	costly := p.Replay >= max(cmp.Or(b.cfg.ReplayBytes, replayBytes), p.Base.Bytes) && age >= cmp.Or(b.cfg.BaseInterval, baseInterval)
+	return p.Index > p.Base.Index && (costly || age >= oldAt)
+}
+
+// dir returns the directory of the checkpoint. A start removes what a killed process has left there.
+func (b *baseMaker) dir() string {
+	return b.cfg.Dir.FS().PathJoin(b.cfg.Dir.Path(datadir.BackupDir), "base")
+}
+
+func (b *baseMaker) checkpoint() (err error) {
+	fs := b.cfg.Dir.FS()
+	b.board.update(func(own *report, _ *troubles) { own.Basing, b.replay = true, own.Replay })
+	if err := fs.MkdirAll(b.cfg.Dir.Path(datadir.BackupDir), 0o755); err != nil {
+		return err
+	}
+	var at raftnode.Position
+	if at, err = b.cfg.State.Checkpoint(b.dir()); err == nil {
+		b.pending = &archive.Checkpoint{FS: fs, Dir: b.dir(), Index: at.Index, Term: at.Term, Node: b.board.self,
+			Time: b.cfg.Group.TimeOfDay(), Verify: b.verify}
+	}
+	return err
+}
+
+// write makes a base of the pending checkpoint.
+func (b *baseMaker) write(ctx context.Context, writer *archive.Writer) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	b.cancel.Store(&cancel)
+	defer b.cancel.Store(nil)
+	m, sent, err := writer.WriteBase(ctx, *b.pending)
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	b.board.advance(progress{Base: baseOf(m), Replay: max(b.board.report().Replay-b.replay, 0)})
+	b.cfg.Logger.Info("base archived", zap.Uint64("index", m.Index), zap.Int64("bytes", m.Bytes()), zap.Int64("sent_bytes", sent))
+	return nil
+}
+
+// finish removes the checkpoint, and records the outcome of the attempt.
+func (b *baseMaker) finish(ctx context.Context, err error) {
+	b.pending, b.dueAt = nil, 0
+	text := ""
+	switch err = errors.Join(err, b.cfg.Dir.FS().RemoveAll(b.dir())); {
+	case err == nil:
+		b.retry = backoff{}
+	case errors.Is(err, archive.ErrOvertaken): // the other base counts when its maker reports it, since it may be withdrawn too
+		b.retry.fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
+	case ctx.Err() == nil:
+		text = "base: " + err.Error()
+		b.retry.fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
+		b.cfg.Logger.Warn("failed to archive a base: retrying", zap.Error(err))
+	}
+	b.board.update(func(own *report, t *troubles) { own.Basing, t.base = false, text })
+}
+
+// prune removes what is older than Config.Keep. After a failure, the next base prunes the rest.
+func (b *baseMaker) prune(ctx context.Context, writer *archive.Writer) {
+	if b.cfg.Keep <= 0 {
+		return
+	}
+	text := ""
+	removed, err := writer.Prune(ctx, b.cfg.Group.TimeOfDay().Add(-b.cfg.Keep))
+	if err != nil && ctx.Err() == nil {
+		text = "prune: " + err.Error()
+		b.cfg.Logger.Warn("failed to prune the archive", zap.Error(err))
+	} else if removed > 0 {
+		b.cfg.Logger.Info("archive pruned", zap.Int("objects", removed))
+	}
+	b.board.update(func(_ *report, t *troubles) { t.prune = text })
+}
+
+// verify checks a file of the checkpoint. The node may also turn out to be corrupt during a long upload.
+func (b *baseMaker) verify(fs vfs.FS, path string) error {
+	if why := b.cfg.Group.Status().Corrupt; why != "" {
+		return errors.New("the state of this node is corrupt: " + why)
+	}
+	return b.cfg.Verify(fs, path)
+}
+
+func (b *baseMaker) abort() {
+	b.aborted.Store(true)
+	if cancel := b.cancel.Load(); cancel != nil {
+		(*cancel)(errDiskLow)
+	}
+}

@@ -1,0 +1,14 @@
+// Package archiver ships the committed log of a node to the archive, makes bases, and prunes. ADR 28 gives the reasons
+// for the design.
+//
+// The committed log is the same on all nodes, so any node may ship any part of it. The nodes tell each other how far the
+// archive has come, which only avoids duplicate work: no report is needed for safety.
+//
+//	Archiver    archiver.go   the goroutines, the reports to other nodes, and the status
+//	board       board.go      what this node knows of the archive and of the other nodes
+//	backlog     backlog.go    the writes that the archive lacks, and the state hashes for them
+//	opener      opener.go     decides whether the cluster may write to the archive, and reads how far it has come
+//	shipper     shipper.go    writes segments, and declares gaps
+//	baseMaker   bases.go      writes bases, and prunes
+//	timedStore  timed.go      gives each request a timeout
+package archiver

@@ -1,0 +1,255 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/nodeinfo"
+	"redoubt/raftnode"
+)
+
+const (
+	// surveyInterval is how often a node that has writes to ship checks that the archive still is what it was.
+	surveyInterval = time.Minute
+	// A refusal counts when its reason has lasted for this many steps. A node that has just started may not know all members
+	// yet, or the parent of its cluster, and a leader may not know that it was deposed.
+	refusalSteps = 30
+)
+
+// stage is how far an opener has come. A failed stage is repeated alone, so that an unreliable store can be opened.
+type stage int
+
+const (
+	stageSurvey stage = iota
+	stageAdmit
+	stageEnlist
+	stageRead
+	stageCompare
+	stageOpen
+	stageDiverged
+)
+
+// opener decides whether the cluster may write to the archive, and finds out how far the archive has come. The shipper owns
+// it.
+type opener struct {
+	cfg   *Config
+	board *board
+	id    datadir.Identity
+	dir   string // of the archive; empty if the store is no directory
+
+	stage      stage
+	survey     archive.Survey
+	surveyedAt time.Duration
+	surveyedTo uint64 // the applied index at that time
+	wasAway    bool   // the directory was away after that time, and another one may have taken its place
+	doubts     int    // steps for which a refusal has been due
+	writer     *archive.Writer
+	token      uint64
+	end        archive.Segment // as of stageRead
+}
+
+// step does the next piece of work, if there is one, and reports whether it has succeeded at one.
+func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (worked bool, err error) {
+	if o.stage == stageDiverged || s.Applied == 0 || !slices.Contains(o.cfg.Group.Incarnations(), o.id.Incarnation) {
+		return false, nil // the other nodes could not recognize what this node writes
+	}
+	outdated := o.wasAway || hasWrites && o.cfg.Clock()-o.surveyedAt >= surveyInterval && s.Applied != o.surveyedTo
+	if sought := o.board.unchecked(); o.stage == stageSurvey || outdated || len(sought) > 0 {
+		return true, o.look(ctx, s, sought)
+	}
+	before := o.stage
+	switch o.stage {
+	case stageAdmit:
+		err = o.admit(ctx, s)
+	case stageEnlist:
+		if err = o.enlist(ctx); err == nil {
+			o.stage, o.survey.Writers = stageRead, nil
+		}
+	case stageRead:
+		var p progress
+		if o.end, p, err = readProgress(ctx, o.writer); err == nil {
+			o.stage = stageCompare
+			o.board.open(o.token, p)
+		}
+	case stageCompare:
+		o.compare(s)
+	}
+	return o.stage != before, err
+}
+
+// look reads which lines the archive has, and which nodes write to that of this cluster.
+func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) error {
+	survey, err := archive.Look(ctx, o.cfg.Store, archive.ClusterID(o.id.ClusterID))
+	if err != nil {
+		return err
+	}
+	var tokens []uint64
+	for _, w := range survey.Writers {
+		tokens = append(tokens, w.Token)
+	}
+	o.survey, o.surveyedAt, o.surveyedTo, o.wasAway = survey, o.cfg.Clock(), s.Applied, false
+	o.board.setTokens(tokens, sought)
+	if o.stage > stageEnlist && !slices.Contains(tokens, o.token) {
+		o.cfg.Logger.Warn("the archive was emptied or replaced: opening it again", zap.Stringer("archive", o.cfg.Store))
+		o.board.open(0, progress{})
+		o.stage = stageSurvey
+	}
+	if o.stage > stageAdmit && o.wouldExpose(archive.ClusterID(o.id.ClusterID)) {
+		o.board.open(0, progress{})
+		o.stage = stageAdmit
+	}
+	o.stage = max(o.stage, stageAdmit)
+	return nil
+}
+
+// admit opens the line of the cluster, or begins it, unless the cluster must not write to the archive.
+func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
+	parent := o.board.report().Parent
+	if state, why := o.objection(parent); state != "" {
+		o.refuseIfLasting(s.Leader != 0, state, why)
+		return nil
+	}
+	line := archive.Line{Cluster: archive.ClusterID(o.id.ClusterID), Parent: archive.ClusterID(parent.ClusterID),
+		ParentIndex: parent.Index, Created: o.cfg.Group.TimeOfDay()}
+	if o.writer, err = archive.OpenWriter(ctx, o.cfg.Store, line, o.cfg.Recipients); err != nil {
+		return err
+	}
+	if o.dir != "" {
+		if err := o.cfg.Dir.RecordArchiveDir(o.dir); err != nil {
+			return err
+		}
+	}
+	if o.cfg.NewLine && slices.Contains(o.survey.Lines, line.Cluster) {
+		o.cfg.Logger.Warn("the cluster has its line in the archive: remove --archive-new-line, or a restored copy may inherit it")
+	}
+	o.token = o.cfg.Rand() | 1
+	o.proceed(stageEnlist)
+	return nil
+}
+
+// objection returns why the cluster must not write to the archive, or nothing.
+func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string) {
+	lines, store := o.survey.Lines, o.cfg.Store
+	const unencrypted = "%s is encrypted, and this node has no --archive-recipient. Add that flag, or delete %s to allow unencrypted data"
+	switch own, from := archive.ClusterID(o.id.ClusterID), archive.ClusterID(parent.ClusterID); {
+	case o.wouldExpose(own):
+		return nodeinfo.ArchiveRefused, fmt.Sprintf(unencrypted, store, archive.EncryptionMark(own))
+	case len(lines) == 0:
+	case slices.Contains(lines, own):
+		if !o.knowsWriter() {
+			return nodeinfo.ArchiveRefused, fmt.Sprintf("%s belongs to an unrelated cluster that was founded with the same addresses. "+
+				"Restore that cluster from the archive, or give this one an empty prefix. If both were restored from the same state, "+
+				"restore this one again with --as", store)
+		}
+	case !slices.Contains(lines, from):
+		return nodeinfo.ArchiveRefused, fmt.Sprintf("%s belongs to the unrelated cluster %s. Give this cluster an empty prefix", store, lines[0])
+	case !o.cfg.NewLine:
+		return nodeinfo.ArchiveWaiting, fmt.Sprintf("this cluster was restored from cluster %s, which has its history in %s. If this cluster "+
+			"replaces that one, start a node once with --archive-new-line. Otherwise give it an empty prefix, or no archive", from, store)
+	case o.wouldExpose(from):
+		return nodeinfo.ArchiveRefused, fmt.Sprintf(unencrypted, store, archive.EncryptionMark(from))
+	}
+	return "", ""
+}
+
+// wouldExpose reports whether this node would write the data of an encrypted line without encryption.
+func (o *opener) wouldExpose(line archive.ClusterID) bool {
+	return !o.cfg.Recipients.Encrypts() && slices.Contains(o.survey.Encrypted, line)
+}
+
+// knowsWriter reports whether a node of this cluster has written the line with its id. The id alone does not prove that,
+// because it follows from the addresses of the founders.
+func (o *opener) knowsWriter() bool {
+	known := o.cfg.Group.Incarnations()
+	return len(o.survey.Writers) == 0 || o.board.hasCompany() ||
+		slices.ContainsFunc(o.survey.Writers, func(w archive.WriterID) bool { return slices.Contains(known, w.Incarnation) })
+}
+
+func (o *opener) enlist(ctx context.Context) error {
+	return o.writer.Enlist(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.token}, o.survey.Writers)
+}
+
+// compare checks that the log of this node continues the archive. It does not if all nodes were started from an old copy
+// of their files, or have accepted the loss of writes. A node that is behind has to wait.
+func (o *opener) compare(s raftnode.Status) {
+	why := fmt.Sprintf("%s has entries up to %d that this cluster has lost, as after a start from old files. Restore the cluster "+
+		"from the archive, or give it an empty prefix", o.cfg.Store, o.end.Last)
+	last := o.end.Last
+	if o.cfg.Group.Durable() < last {
+		o.refuseIfLasting(s.Leader == o.id.NodeID && max(s.Commit, s.LastIndex) < last, nodeinfo.ArchiveRefused, why)
+		return
+	}
+	if entries, err := o.cfg.Log.Entries(last, last+1, 0); err == nil && !o.end.EndsWith(entries[0]) {
+		o.refuse(nodeinfo.ArchiveRefused, why)
+		o.stage = stageDiverged
+		o.board.open(0, progress{})
+		return
+	}
+	o.proceed(stageOpen)
+	o.board.permit(o.writer)
+	o.cfg.Logger.Info("archive opened", zap.Stringer("archive", o.cfg.Store), zap.Uint64("index", last))
+}
+
+// proceed begins the next stage, and withdraws a refusal.
+func (o *opener) proceed(next stage) {
+	o.stage, o.doubts = next, 0
+	o.board.update(func(_ *report, t *troubles) { t.refusal, t.why = "", "" })
+}
+
+// refuseIfLasting refuses when the reason has been evident in refusalSteps consecutive calls.
+func (o *opener) refuseIfLasting(evident bool, state nodeinfo.ArchiveState, why string) {
+	if o.doubts++; !evident {
+		o.doubts = 0
+	} else if o.doubts >= refusalSteps {
+		o.refuse(state, why)
+	}
+}
+
+func (o *opener) refuse(state nodeinfo.ArchiveState, why string) {
+	if _, _, t := o.board.state(); t.why == why {
+		return
+	}
+	o.board.update(func(_ *report, t *troubles) { t.refusal, t.why = state, why })
+	if state == nodeinfo.ArchiveWaiting {
+		o.cfg.Logger.Warn("nothing is archived: " + why)
+	} else {
+		o.cfg.Logger.Error("nothing is archived: " + why)
+	}
+}
+
+// compression estimates the size of the entries in a segment from the size of its object.
+const compression = 4
+
+// readProgress returns the last segment of a line, and how far the line has come.
+func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, p progress, _ error) {
+	m, err := w.NewestBase(ctx)
+	if err != nil && !errors.Is(err, archive.ErrDamaged) { // a new base replaces a damaged one
+		return end, p, err
+	}
+	if m.Index != 0 {
+		p.Base = baseOf(m)
+	}
+	for s, err := range w.Segments(ctx) {
+		if err != nil {
+			return end, p, err
+		}
+		if p.Index == 0 {
+			end, p.Index, p.Since = s, s.Last, s.Last
+		}
+		if s.Last < p.Since || p.Since <= p.Base.Index {
+			break
+		}
+		p.Since, p.Replay = min(p.Since, s.First-1), p.Replay+compression*s.Bytes+segmentCost
+	}
+	if p.Since <= p.Base.Index {
+		p.Since = 0 // the search has ended at the base, not at a gap
+	}
+	return end, p, nil
+}

@@ -1,0 +1,224 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/internal/objectstore"
+	"redoubt/raftnode"
+	"redoubt/raftnode/raftlog"
+)
+
+const (
+	// segmentInterval is the least time between two segments of a node that keeps up.
+	segmentInterval = 500 * time.Millisecond
+	// takeOverAfter is how long the other nodes leave a write to the node that ships first.
+	takeOverAfter = 3 * time.Second
+	// gapAfter is how long a node that lacks the next entry waits for a node that may have it.
+	gapAfter = 30 * time.Second
+	// The pause after a failure doubles from retryMin to retryMax.
+	retryMin, retryMax = 200 * time.Millisecond, 5 * time.Second
+
+	// segmentBytes limits the entries of a segment, and thereby the memory of the shipper. The last entry may exceed it.
+	segmentBytes = 8 << 20
+	// readBytes limits one read of the log, which delays appends.
+	readBytes = 512 << 10
+	// segmentCost is the size of entries whose replay takes about as long as the request for a segment.
+	segmentCost = 64 << 10
+)
+
+// shipper writes the applied entries that nobody has reported as archived. One goroutine uses it.
+type shipper struct {
+	cfg     *Config
+	board   *board
+	backlog *backlog
+	opener  opener
+
+	retry     backoff
+	next      time.Duration // when the next segment may begin
+	stuckAt   uint64        // the archived index that this node's log does not continue, or 0
+	stuckFrom time.Duration // since when the store has answered with that index
+}
+
+// step does the next piece of work, and reports whether more is due at once.
+func (s *shipper) step(ctx context.Context) bool {
+	if s.cfg.Clock() < s.retry.until {
+		return false
+	}
+	status := s.cfg.Group.Status()
+	more, err := s.opener.step(ctx, status, s.backlog.oldest().index != 0)
+	if !more && err == nil {
+		more, err = s.shipIfDue(ctx, status)
+		s.noteOutcome(ctx, err)
+	} else if err != nil {
+		s.noteOutcome(ctx, err)
+	}
+	return more && err == nil
+}
+
+// noteOutcome records whether the store works, and logs a change.
+func (s *shipper) noteOutcome(ctx context.Context, err error) {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return
+	}
+	if errors.Is(err, objectstore.ErrAway) {
+		s.opener.wasAway = true
+		err = fmt.Errorf("%w. Bring it back, or start a node once with --archive-new-line to begin a new archive there", err)
+	}
+	text := ""
+	switch failing := s.retry != (backoff{}); {
+	case err != nil && !failing:
+		s.cfg.Logger.Warn("the archive is failing: keeping the log, and retrying", zap.Stringer("archive", s.cfg.Store), zap.Error(err))
+	case err == nil && failing:
+		s.cfg.Logger.Info("the archive answers again", zap.Stringer("archive", s.cfg.Store))
+	}
+	if err == nil {
+		s.retry = backoff{}
+	} else {
+		text, s.stuckAt = err.Error(), 0
+		s.retry.fail(s.cfg.Clock(), retryMin, retryMax)
+	}
+	s.board.update(func(_ *report, t *troubles) { t.ship = text })
+}
+
+func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more bool, err error) {
+	own, writer, trouble := s.board.state()
+	switch {
+	case writer == nil:
+		return false, nil
+	case own.Index != 0 && status.FirstIndex > own.Index+1:
+		return s.awaitGap(ctx, status, own.Index, trouble.ship != "")
+	}
+	oldest, now := s.backlog.update(status, own.Index), s.cfg.Clock()
+	// Entries without writes are shipped in three cases. A line begins with a segment. A base waits for the log up to its
+	// last entry. And a node that has skipped entries by a snapshot cannot know that they were no writes.
+	if own.Index == 0 || oldest.index == 0 && (own.Basing || s.board.someoneLacks(status)) {
+		oldest = write{index: max(own.Index+1, status.FirstIndex), noticed: s.opener.surveyedAt}
+	}
+	// The nodes take over in turn, and a failing node tries at once to find out whether it still fails.
+	overdue := now-oldest.noticed >= takeOverAfter+time.Duration(s.opener.id.NodeID%3)*segmentInterval
+	switch ready := oldest.index != 0 && oldest.index <= s.cfg.Group.Durable(); {
+	case ready && (trouble.ship != "" || now >= s.next && (overdue || s.board.shipsFirst(status))):
+		return s.ship(ctx, status)
+	case trouble.ship != "":
+		return false, s.opener.enlist(ctx)
+	}
+	return false, nil
+}
+
+// ship writes the next segment, and reports whether it was cut off at its limit.
+func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, err error) {
+	own, writer, _ := s.board.state()
+	began, first, durable := s.cfg.Clock(), own.Index+1, s.cfg.Group.Durable()
+	var since uint64
+	if own.Index == 0 { // another node may have begun the line, and this node's log may not continue it
+		if err := s.reread(ctx); err != nil || s.board.report().Index != 0 {
+			return true, err
+		}
+		first, since = status.FirstIndex, status.FirstIndex-1
+	}
+	entries, size, err := s.read(first, durable)
+	if len(entries) == 0 || err != nil {
+		return false, err
+	}
+	last := entries[len(entries)-1].GetIndex()
+	hashes := s.backlog.hashesOf(first, last)
+	if status.Corrupt != "" {
+		hashes = nil
+	}
+	if _, err := writer.Append(ctx, entries, hashes); err != nil {
+		return false, err
+	}
+	s.board.update(func(own *report, _ *troubles) {
+		if last > own.Index {
+			own.Index, own.Since, own.Replay = last, max(own.Since, since), own.Replay+size+segmentCost
+		}
+	})
+	if last == durable {
+		s.next = began + segmentInterval
+	}
+	return last < durable, nil
+}
+
+// read returns the entries of one segment, from first to at most last. It returns none if they have just been truncated.
+func (s *shipper) read(first, last uint64) (entries []*pb.Entry, size int64, _ error) {
+	for next := first; next <= last && size < segmentBytes; next = first + uint64(len(entries)) {
+		part, err := s.cfg.Log.Entries(next, last+1, readBytes)
+		if errors.Is(err, raft.ErrCompacted) {
+			break
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, e := range part {
+			size += raftlog.EntrySize(e)
+		}
+		entries = append(entries, part...)
+	}
+	return entries, size, nil
+}
+
+// awaitGap is the step of a node whose log begins after the next entry to be archived. It declares a gap when no other node
+// can close it, and reports whether the archive has moved on.
+func (s *shipper) awaitGap(ctx context.Context, status raftnode.Status, archived uint64, failing bool) (more bool, _ error) {
+	now, resume := s.cfg.Clock(), status.FirstIndex-1
+	if s.stuckAt != archived {
+		s.stuckAt, s.stuckFrom = archived, now
+	}
+	due := s.cfg.Group.Durable() >= resume && (now-s.stuckFrom >= gapAfter || !s.board.othersMayShip(status))
+	if !due && !failing {
+		return false, nil
+	}
+	if err := s.opener.enlist(ctx); err != nil || !due { // while the store takes no writes, no other node has had its chance
+		return false, err
+	}
+	if err := s.reread(ctx); err != nil {
+		return false, err
+	}
+	if s.board.report().Index == archived {
+		s.cfg.Logger.Error("the archive has a gap: these entries left the log before they were archived. Moments from there to the "+
+			"next base cannot be restored", zap.Uint64("first", archived+1), zap.Uint64("last", resume))
+		s.board.advance(progress{Index: resume, Since: resume})
+	}
+	return true, nil
+}
+
+// reread takes the progress from the store, since a report may have been lost.
+func (s *shipper) reread(ctx context.Context) error {
+	_, stored, err := readProgress(ctx, s.opener.writer)
+	if err == nil {
+		s.board.advance(stored)
+	}
+	return err
+}
+
+// flush ships the remaining writes of a node that stops, unless the store is known to fail.
+func (s *shipper) flush(ctx context.Context) {
+	for s.retry == (backoff{}) {
+		status := s.cfg.Group.Status()
+		more, err := s.opener.step(ctx, status, s.backlog.oldest().index != 0)
+		if own, writer, _ := s.board.state(); !more && err == nil {
+			oldest := s.backlog.update(status, own.Index)
+			if writer == nil || oldest.index < status.FirstIndex {
+				return
+			}
+			if oldest.index <= s.cfg.Group.Durable() {
+				_, err = s.ship(ctx, status)
+			} else if !await.Sleep(ctx, StepInterval/4) {
+				err = errors.New("a majority has not synced them")
+			}
+		}
+		if err != nil || ctx.Err() != nil {
+			s.cfg.Logger.Warn("failed to archive the last writes before stopping", zap.Error(cmp.Or(err, ctx.Err())))
+			return
+		}
+	}
+}

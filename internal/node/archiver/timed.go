@@ -1,0 +1,66 @@
+package archiver
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"iter"
+	"time"
+
+	"redoubt/internal/objectstore"
+)
+
+// A request may take requestTimeout, and an upload more for each megabyte.
+const requestTimeout, timeoutPerMB = 10 * time.Second, 4 * time.Second
+
+// timedStore gives each request a timeout, so that a store that hangs fails like one that is down.
+type timedStore struct{ objectstore.Store }
+
+func (s timedStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout+time.Duration(size>>20)*timeoutPerMB)
+	defer cancel()
+	return s.Store.Put(ctx, name, r, size)
+}
+
+// Get reads the whole object at once. A writer of an archive reads only manifests.
+func (s timedStore) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	content, err := objectstore.ReadAll(ctx, s.Store, name)
+	if err != nil {
+		return nil, 0, err
+	}
+	return io.NopCloser(bytes.NewReader(content)), int64(len(content)), nil
+}
+
+// List limits the wait for each object, since a listing may be long.
+func (s timedStore) List(ctx context.Context, prefix, after string) iter.Seq2[objectstore.Object, error] {
+	return func(yield func(objectstore.Object, error) bool) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		timer := time.AfterFunc(requestTimeout, func() { cancel(context.DeadlineExceeded) })
+		defer timer.Stop()
+		for o, err := range s.Store.List(ctx, prefix, after) {
+			timer.Stop()
+			if err != nil && ctx.Err() != nil {
+				err = context.Cause(ctx)
+			}
+			if !yield(o, err) {
+				return
+			}
+			timer.Reset(requestTimeout)
+		}
+	}
+}
+
+func (s timedStore) Delete(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return s.Store.Delete(ctx, name)
+}
+
+func (s timedStore) Sweep(ctx context.Context, prefix string) error {
+	ctx, cancel := context.WithTimeout(ctx, 6*requestTimeout)
+	defer cancel()
+	return s.Store.Sweep(ctx, prefix)
+}

@@ -1,0 +1,96 @@
+// Package backup makes backups of a running node (Manager), and reads them back. A backup is an archive of a
+// checkpoint of the state, with a Header.
+package backup
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/fsm"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/oneline"
+	"redoubt/raftnode"
+	"redoubt/snapshot"
+)
+
+// format is the version of Header. Newer versions are refused.
+const format = 1
+
+// Header describes a backup. It is stored as JSON at the start of the archive.
+type Header struct {
+	Format    int       `json:"format"`
+	ID        uint64    `json:"id"` // of this backup
+	ClusterID uint64    `json:"cluster_id"`
+	NodeID    uint64    `json:"node_id"` // of the node that made it
+	Index     uint64    `json:"index"`   // of the last log entry in it
+	Term      uint64    `json:"term"`
+	Time      time.Time `json:"time"`
+}
+
+// decode reads the header of an archive.
+func (h *Header) decode(header []byte) error {
+	err := json.Unmarshal(header, h)
+	if h.Format > format { // the format of other fields may have changed
+		return fmt.Errorf("the backup has format %d: it was made by a newer version, this one reads up to %d",
+			h.Format, format)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: header: %w", snapshot.ErrCorrupt, err)
+	}
+	return nil
+}
+
+// Check reads a backup to its end, verifies its checksums, and returns its header.
+func Check(r io.Reader) (Header, error) {
+	var h Header
+	return h, snapshot.CheckArchive(r, h.decode)
+}
+
+// Verify reads a backup of the given size to its end, and checks everything that a restore would. It unpacks the
+// backup into a temporary directory. If that lacks free space, Verify falls back to Check, and whole is false.
+func Verify(r io.Reader, bytes int64) (h Header, whole bool, err error) {
+	dir, err := os.MkdirTemp("", "redoubt-verify-*")
+	if err == nil {
+		defer os.RemoveAll(dir)
+		usage, usageErr := vfs.Default.GetDiskUsage(dir)
+		whole = usageErr == nil && bytes < int64(usage.AvailBytes/2)
+	}
+	if !whole {
+		h, err = Check(r)
+		return h, false, err
+	}
+	return h, true, oneline.Error(Unpack(vfs.Default, r, filepath.Join(dir, datadir.FirstState), &h))
+}
+
+// Unpack reads a backup into a new state directory, and verifies the state.
+func Unpack(fs vfs.FS, r io.Reader, dir string, h *Header) error {
+	if err := snapshot.ReadArchive(r, fs, dir, h.decode); err != nil {
+		return err
+	}
+	_, meta, err := fsm.Inspect(fs, dir)
+	if err != nil {
+		return err
+	}
+	// The rows of an unknown cluster version may have formats that look like damage.
+	if _, err := raftnode.StateVersion(meta); err != nil {
+		return err
+	}
+	return fsm.Verify(fs, dir)
+}
+
+// checkedFS refuses to open a damaged table. The checksums of an archive cover the bytes as they were read, so they
+// would not reveal damage that the source had.
+type checkedFS struct{ vfs.FS }
+
+func (fs checkedFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	if err := fsm.VerifyTable(fs.FS, name); err != nil {
+		return nil, err
+	}
+	return fs.FS.Open(name, options...)
+}

@@ -1,0 +1,262 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.uber.org/zap"
+
+	"redoubt/internal/resp"
+	"redoubt/raftnode"
+	"redoubt/snapshot"
+)
+
+const (
+	// idleTimeout is how long a backup waits for the next RAFT BACKUP READ. The storage that receives it may stall.
+	idleTimeout = 10 * time.Minute
+	// beginTimeout and stallTimeout take the place of idleTimeout while the disk is low on space. They apply to the first
+	// read and to later reads.
+	beginTimeout, stallTimeout = 3 * time.Second, time.Minute
+	// runningMax limits the concurrent backups of a node. Each keeps obsolete files on the disk.
+	runningMax = 4
+	// chunkBytes limits the reply to one RAFT BACKUP READ.
+	chunkBytes = 1 << 20
+)
+
+var (
+	errEnded    = errors.New("the backup is over")
+	errNoBackup = resp.NewError("ERR no such backup: it has ended, or nobody read from it for too long, or the disk of the node has run short")
+)
+
+// Env is what a Manager uses of its node.
+type Env struct {
+	FS  vfs.FS
+	Dir string // holds a checkpoint for each running backup
+	// Checkpoint links the files of the state into a new directory.
+	Checkpoint func(dir string) (raftnode.Position, error)
+	// NewHeader returns a header with the ids and the time of a new backup.
+	NewHeader func() Header
+	Logger    *zap.Logger
+}
+
+// Manager owns the backups that are being read from a node. Each is a checkpoint in a directory of its own, whose files
+// survive whatever happens to the state. A goroutine writes the archive into a pipe, and removes the directory at the end.
+type Manager struct {
+	env     Env
+	writers sync.WaitGroup
+
+	mu      sync.Mutex
+	closed  bool
+	open    map[string]*stream // backups that clients read, by handle
+	running int                // writers, including those of Write
+	begun   uint64
+}
+
+// stream is the reading end of a backup.
+type stream struct {
+	pipe *io.PipeReader
+	size int64
+	idle *time.Timer
+	// stalls is when the backup counts as stalled, unless it is read before. The mutex of the Manager guards it.
+	stalls time.Time
+
+	mu     sync.Mutex // held during a read
+	offset int64
+}
+
+func (s *stream) close() { _ = s.pipe.CloseWithError(errEnded) }
+
+// NewManager returns a manager without backups.
+func NewManager(env Env) *Manager { return &Manager{env: env, open: map[string]*stream{}} }
+
+// Write writes a backup of the current state to w. It fails with the cause of ctx if ctx ends first.
+func (m *Manager) Write(ctx context.Context, w io.Writer) (Header, error) {
+	h, s, err := m.start()
+	if err != nil {
+		return h, err
+	}
+	defer s.close()
+	defer context.AfterFunc(ctx, s.close)()
+	if _, err = io.Copy(w, s.pipe); err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return h, err
+}
+
+// Begin answers RAFT BACKUP BEGIN.
+func (m *Manager) Begin() resp.Reply {
+	h, s, err := m.start()
+	if err != nil {
+		return resp.NewError("ERR " + err.Error())
+	}
+	handle := fmt.Sprintf("%016x", h.ID)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
+		s.close()
+	} else {
+		m.open[handle], s.stalls = s, time.Now().Add(beginTimeout)
+		s.idle = time.AfterFunc(idleTimeout, func() { m.End(handle) })
+	}
+	return resp.NewMap([]resp.Reply{
+		resp.NewBulkString("handle"), resp.NewBulkString(handle),
+		resp.NewBulkString("bytes"), resp.NewInt(s.size),
+		resp.NewBulkString("index"), resp.NewInt(int64(h.Index)),
+		resp.NewBulkString("term"), resp.NewInt(int64(h.Term)),
+		resp.NewBulkString("cluster"), resp.NewBulkString(fmt.Sprintf("%016x", h.ClusterID))})
+}
+
+// start makes a checkpoint, and starts the goroutine that writes its archive.
+func (m *Manager) start() (Header, *stream, error) {
+	h, fs := m.env.NewHeader(), m.env.FS
+	h.Format = format
+	if err := m.addWriter(); err != nil {
+		return h, nil, err
+	}
+	handle := fmt.Sprintf("%016x", h.ID)
+	dir := fs.PathJoin(m.env.Dir, handle)
+	header, size, err := m.checkpoint(&h, dir)
+	if err != nil {
+		m.removeWriter()
+		return h, nil, fmt.Errorf("backup failed: %w", errors.Join(err, fs.RemoveAll(dir)))
+	}
+	m.env.Logger.Info("backup begun", zap.String("handle", handle), zap.Uint64("index", h.Index), zap.Int64("bytes", size))
+	in, out := io.Pipe()
+	go func() {
+		defer m.removeWriter()
+		err := snapshot.WriteArchive(out, checkedFS{fs}, dir, header)
+		_ = out.CloseWithError(err) // nil marks the end of the archive
+		if err := errors.Join(err, fs.RemoveAll(dir)); err != nil && !errors.Is(err, errEnded) {
+			m.env.Logger.Warn("backup ended", zap.String("directory", dir), zap.Error(err))
+		}
+	}()
+	return h, &stream{pipe: in, size: size}, nil
+}
+
+// checkpoint makes the checkpoint, completes h, and returns the encoded header and the size of the archive.
+func (m *Manager) checkpoint(h *Header, dir string) (header []byte, size int64, err error) {
+	if err := m.env.FS.MkdirAll(m.env.Dir, 0o755); err != nil {
+		return nil, 0, err
+	}
+	pos, err := m.env.Checkpoint(dir)
+	if err != nil {
+		return nil, 0, err
+	}
+	h.Index, h.Term = pos.Index, pos.Term
+	if header, err = json.Marshal(h); err != nil {
+		return nil, 0, err
+	}
+	size, err = snapshot.ArchiveSize(m.env.FS, dir, header)
+	return header, size, err
+}
+
+func (m *Manager) addWriter() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
+		return raftnode.ErrClosed
+	}
+	if m.running >= runningMax {
+		return fmt.Errorf("%d backups are being read from this node already: try again when one has ended, or at another node", m.running)
+	}
+	m.running++
+	m.begun++
+	m.writers.Add(1)
+	return nil
+}
+
+func (m *Manager) removeWriter() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.running--
+	m.writers.Done()
+}
+
+// Counts returns how many backups are running, and how many have begun since the start of the node.
+func (m *Manager) Counts() (running int, begun uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.running, m.begun
+}
+
+// Read answers RAFT BACKUP READ with the next chunk of the archive, which is empty at the end. offset must be where the
+// previous chunk ended.
+func (m *Manager) Read(handle, offset string) resp.Reply {
+	m.mu.Lock()
+	s := m.open[handle]
+	if s != nil {
+		s.stalls = time.Now().Add(stallTimeout)
+	}
+	m.mu.Unlock()
+	if s == nil {
+		return errNoBackup
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at, err := strconv.ParseInt(offset, 10, 64); err != nil || at != s.offset {
+		return resp.NewError("ERR a backup is read in order: the next offset is " + strconv.FormatInt(s.offset, 10))
+	}
+	s.idle.Reset(idleTimeout)
+	chunk := make([]byte, min(chunkBytes, s.size-s.offset))
+	if _, err := io.ReadFull(s.pipe, chunk); err != nil {
+		m.End(handle)
+		return resp.NewError("ERR backup failed: " + err.Error())
+	}
+	s.offset += int64(len(chunk))
+	s.idle.Reset(idleTimeout)
+	return resp.NewBulk(chunk)
+}
+
+// End answers RAFT BACKUP END.
+func (m *Manager) End(handle string) resp.Reply {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.open[handle] == nil {
+		return errNoBackup
+	}
+	m.endLocked(handle)
+	return resp.OK
+}
+
+func (m *Manager) endLocked(handle string) {
+	m.open[handle].idle.Stop()
+	m.open[handle].close()
+	delete(m.open, handle)
+}
+
+// EndAll ends all backups that clients are reading, which releases their files. It reports whether there were any.
+func (m *Manager) EndAll() bool { return m.endIf(func(*stream) bool { return true }) }
+
+// EndStalled is EndAll for the backups that are not being read. A backup that makes progress releases its files by itself.
+func (m *Manager) EndStalled() bool {
+	return m.endIf(func(s *stream) bool { return time.Now().After(s.stalls) })
+}
+
+func (m *Manager) endIf(selected func(*stream) bool) (found bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for handle, s := range m.open {
+		if selected(s) {
+			m.endLocked(handle)
+			found = true
+		}
+	}
+	return found
+}
+
+// Close refuses new backups, calls EndAll, and waits until all checkpoints are removed. The contexts of running calls of
+// Write must have ended.
+func (m *Manager) Close() {
+	m.mu.Lock()
+	m.closed = true
+	m.mu.Unlock()
+	m.EndAll()
+	m.writers.Wait()
+}

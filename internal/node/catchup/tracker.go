@@ -1,0 +1,166 @@
+// Package catchup tracks how far a node lags behind its cluster. That decides whether the node may answer local reads, and
+// whether it serves its clients itself or has another node serve them.
+package catchup
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/internal/await"
+	"redoubt/raftnode"
+)
+
+const (
+	// startGrace is how long a node that has started may take to catch up before another node serves its clients.
+	startGrace = time.Second
+	// startPoll and loadingPoll are the intervals at which awaitStart and AwaitLoaded check the progress.
+	startPoll, loadingPoll = 5 * time.Millisecond, 100 * time.Millisecond
+	// largeBacklog is roughly the number of entries that take startGrace to apply. Under writes a node always lacks a few.
+	largeBacklog = 2000
+)
+
+// Group is the part of raftnode.Group that a Tracker uses.
+type Group interface {
+	ReadIndex() (uint64, error)
+	WaitApplied(index uint64) error
+	Lacks(index uint64) bool
+	Lag(index uint64) uint64
+	Peers() map[uint64]raftnode.Peer
+}
+
+// Tracker knows how stale the state of a node may be. Its methods are safe for concurrent use.
+type Tracker struct {
+	clock   func() time.Duration
+	timeout time.Duration // how long a request may wait
+	group   Group         // nil until Run
+	started chan struct{}
+
+	commit       atomic.Uint64 // the commit index in the latest answer of the leader
+	freshAt      atomic.Int64  // the state has all writes that were acknowledged before this time of clock; 0: never confirmed
+	caughtUp     atomic.Bool   // the node has been up to date at least once
+	maxStaleness atomic.Int64  // in nanoseconds; 0: no limit
+}
+
+// NewTracker returns the tracker of a node that has yet to start. clock must be monotonic.
+func NewTracker(clock func() time.Duration, requestTimeout time.Duration) *Tracker {
+	return &Tracker{clock: clock, timeout: requestTimeout, started: make(chan struct{})}
+}
+
+// Run measures how current the state is, by a read barrier once per interval, until ctx ends. It must be called once.
+func (t *Tracker) Run(ctx context.Context, g Group, interval time.Duration) {
+	t.group = g
+	var starting sync.WaitGroup
+	defer starting.Wait()
+	starting.Go(func() { t.awaitStart(ctx) })
+	t.confirm()
+	for range await.Every(ctx, interval) {
+		t.confirm()
+	}
+}
+
+// confirm asks the leader for its commit index, and waits until the node has applied it. The state then has every write that
+// was acknowledged before the call.
+func (t *Tracker) confirm() {
+	asked := t.clock()
+	index, err := t.group.ReadIndex()
+	if err != nil {
+		return
+	}
+	t.commit.Store(index)
+	answered := t.clock()
+	if t.group.WaitApplied(index) != nil {
+		return
+	}
+	t.freshAt.Store(max(1, int64(asked)))
+	if t.clock()-answered < startGrace {
+		t.caughtUp.Store(true)
+	}
+}
+
+// awaitStart closes the channel of Started when its condition holds, or when ctx ends.
+func (t *Tracker) awaitStart(ctx context.Context) {
+	defer close(t.started)
+	begun := t.clock()
+	for range await.Every(ctx, startPoll) {
+		elapsed := t.clock() - begun
+		if t.caughtUp.Load() || elapsed > startGrace {
+			return
+		}
+		commit := t.commit.Load()
+		lacks := t.group.Lacks(commit)
+		switch reached, known := reachesAny(t.group.Peers()); {
+		case !known:
+		case !reached && !lacks: // there is nobody to catch up with
+			return
+		case reached && t.group.Lag(commit) > largeBacklog && elapsed > startGrace/4: // other nodes can serve the clients
+			return
+		}
+	}
+}
+
+// reachesAny reports whether any of the peers is reachable, and whether that is known yet.
+func reachesAny(peers map[uint64]raftnode.Peer) (reached, known bool) {
+	known = true
+	for _, p := range peers {
+		reached = reached || p.Up
+		known = known && (p.Up || p.Unreached != "")
+	}
+	return reached, known || reached
+}
+
+// Started returns a channel that is closed when the node has caught up for the first time, or knows that it will take longer.
+// That is a second after the start at the latest.
+func (t *Tracker) Started() <-chan struct{} { return t.started }
+
+// Behind reports whether another node should serve the clients. That is the case if this node lacks acknowledged writes and
+// either has never caught up, or has been stale for longer than a request may wait. It is false until Started.
+func (t *Tracker) Behind() bool {
+	return await.IsClosed(t.started) && t.group.Lacks(t.commit.Load()) && (!t.caughtUp.Load() || t.Staleness() > t.timeout)
+}
+
+// Loading reports whether the node is behind and has not caught up since its start.
+func (t *Tracker) Loading() bool { return !t.caughtUp.Load() && t.Behind() }
+
+// CaughtUp reports whether the node has been up to date at least once since its start.
+func (t *Tracker) CaughtUp() bool { return t.caughtUp.Load() }
+
+// Current reports whether the node has caught up, and is no staler than a request may wait.
+func (t *Tracker) Current() bool { return t.caughtUp.Load() && t.Staleness() <= t.timeout }
+
+// AwaitLoaded waits until the node has started and is not Loading. It returns false if ctx has ended.
+func (t *Tracker) AwaitLoaded(ctx context.Context) bool {
+	await.Receive(ctx, t.started)
+	for range await.Every(ctx, loadingPoll) {
+		if !t.Loading() {
+			break
+		}
+	}
+	return ctx.Err() == nil
+}
+
+// Staleness returns an upper bound of the age of the state. It is negative before the first confirmation by the leader.
+func (t *Tracker) Staleness() time.Duration { return t.age(t.FreshAt()) }
+
+func (t *Tracker) age(freshAt time.Duration) time.Duration {
+	if freshAt == 0 {
+		return -1
+	}
+	return t.clock() - freshAt
+}
+
+// FreshAt returns the time of the latest confirmation, for TooStale.
+func (t *Tracker) FreshAt() time.Duration { return time.Duration(t.freshAt.Load()) }
+
+// TooStale reports whether a state that was read after FreshAt returned freshAt may by now be older than MaxStaleness.
+func (t *Tracker) TooStale(freshAt time.Duration) bool {
+	age, limit := t.age(freshAt), t.MaxStaleness()
+	return limit > 0 && (age < 0 || age > limit)
+}
+
+// MaxStaleness returns the limit for local reads, or 0 if there is none.
+func (t *Tracker) MaxStaleness() time.Duration { return time.Duration(t.maxStaleness.Load()) }
+
+// SetMaxStaleness sets the limit for local reads. Zero and negative values remove it.
+func (t *Tracker) SetMaxStaleness(limit time.Duration) { t.maxStaleness.Store(int64(max(limit, 0))) }

@@ -1,0 +1,92 @@
+package catchup
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"redoubt/raftnode"
+)
+
+// fakeGroup is a member with one reachable peer. Its leader is at the index commit.
+type fakeGroup struct {
+	commit, applied atomic.Uint64
+}
+
+func (g *fakeGroup) ReadIndex() (uint64, error) { return g.commit.Load(), nil }
+func (g *fakeGroup) Lacks(index uint64) bool    { return g.applied.Load() < index }
+func (g *fakeGroup) Lag(index uint64) uint64    { return index - min(index, g.applied.Load()) }
+
+func (g *fakeGroup) Peers() map[uint64]raftnode.Peer {
+	var up raftnode.Peer
+	up.Up = true
+	return map[uint64]raftnode.Peer{2: up}
+}
+
+func (g *fakeGroup) WaitApplied(index uint64) error {
+	if g.Lacks(index) {
+		return raftnode.ErrBehind
+	}
+	return nil
+}
+
+func TestCatchingUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const heartbeat, timeout = 100 * time.Millisecond, 5 * time.Second
+		var g fakeGroup
+		start := time.Now().Add(-time.Hour)
+		tracker := NewTracker(func() time.Duration { return time.Since(start) }, timeout)
+		expect := func(after time.Duration, what string, behind, loading, current bool) {
+			t.Helper()
+			time.Sleep(after)
+			synctest.Wait()
+			if b, l, c := tracker.Behind(), tracker.Loading(), tracker.Current(); b != behind || l != loading || c != current {
+				t.Errorf("%s: behind %v, loading %v, current %v", what, b, l, c)
+			}
+		}
+		g.commit.Store(2 * largeBacklog)
+		go tracker.Run(t.Context(), &g, heartbeat)
+		expect(startGrace/8, "just started", false, false, false)
+		expect(startGrace/4, "with a large backlog", true, true, false)
+		g.applied.Store(g.commit.Load())
+		expect(heartbeat, "caught up", false, false, true)
+		if age := tracker.Staleness(); !tracker.AwaitLoaded(t.Context()) || age < 0 || age > heartbeat {
+			t.Errorf("the state is %v old", age)
+		}
+		g.commit.Add(1)
+		expect(timeout/2, "lagging briefly", false, false, true)
+		expect(timeout, "lagging for long", true, false, false)
+	})
+}
+
+// TestClosingNodeIsNotLoaded keeps a closing node from starting long work, such as warming its cache.
+func TestClosingNodeIsNotLoaded(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	tracker := NewTracker(func() time.Duration { return 1 }, time.Second)
+	tracker.Run(ctx, new(fakeGroup), time.Second)
+	if tracker.AwaitLoaded(ctx) {
+		t.Error("AwaitLoaded returns true")
+	}
+}
+
+func TestTooStale(t *testing.T) {
+	tracker := NewTracker(func() time.Duration { return time.Second }, time.Second)
+	for _, c := range []struct {
+		name           string
+		freshAt, limit time.Duration
+		want           bool
+	}{
+		{"never confirmed", 0, time.Second, true},
+		{"confirmed now", time.Second, time.Second, false},
+		{"as old as allowed", time.Millisecond, 999 * time.Millisecond, false},
+		{"older than allowed", time.Millisecond - 1, 999 * time.Millisecond, true},
+		{"no limit", 0, 0, false},
+	} {
+		if tracker.SetMaxStaleness(c.limit); tracker.TooStale(c.freshAt) != c.want {
+			t.Errorf("%s: got %v", c.name, !c.want)
+		}
+	}
+}

@@ -1,0 +1,173 @@
+package datadir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/atomicfile"
+)
+
+// A recovery, and undoing one, replace everything in a data directory. The new content is built in the subdirectory
+// replacementDir, which is a complete data directory itself. The commit point is one write of the file NODE. Before
+// that write the old content is complete and valid. After it the new content is valid, and the next process that locks
+// the directory completes an interrupted replacement. Files are linked or copied rather than moved, so that the
+// replacement can restart at any point, and so that log/ may be the mount point of another disk.
+
+const replacementDir = "replacement"
+
+// replacingFormat is the format in NODE during a replacement. Builds that know nothing of it refuse the directory.
+const replacingFormat = 1 << 20
+
+// Replacement returns an empty data directory in which to build the new content.
+func (d *Dir) Replacement() (*Dir, error) {
+	next := d.Sub(replacementDir)
+	if err := next.Remove(); err != nil { // left by an earlier attempt
+		return nil, err
+	}
+	return next, d.fs.MkdirAll(next.root, 0o700)
+}
+
+// Replace replaces the content of the directory by that of Replacement. No file in either may be open.
+func (d *Dir) Replace() error {
+	body, err := json.Marshal(Identity{Format: replacingFormat})
+	if err = errors.Join(err, d.Sync()); err != nil { // the new content must be there if the write is
+		return err
+	}
+	if err := d.write(identityFile, body); err != nil {
+		return err
+	}
+	return d.completeReplacement()
+}
+
+// resume completes a replacement that was interrupted.
+func (d *Dir) resume() error {
+	var id Identity
+	body, err := d.read(identityFile)
+	if err != nil || json.Unmarshal(body, &id) != nil || id.Format != replacingFormat {
+		return nil // a caller that needs the file reads it again, and reports the error
+	}
+	return d.completeReplacement()
+}
+
+func (d *Dir) completeReplacement() error {
+	next := d.Sub(replacementDir)
+	identity, err := next.read(identityFile)
+	if err != nil {
+		return err
+	}
+	old, err := d.content()
+	if err != nil {
+		return err
+	}
+	for _, name := range old {
+		if err := d.empty(name); err != nil {
+			return err
+		}
+	}
+	if err := next.copyTo(d); err != nil {
+		return err
+	}
+	if err := d.write(identityFile, identity); err != nil {
+		return err
+	}
+	return next.Remove()
+}
+
+// content returns the names of the node's files, except NODE. Other files in the directory may belong to the operator.
+func (d *Dir) content() ([]string, error) {
+	names, err := d.fs.List(d.root)
+	return slices.DeleteFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, statePrefix) &&
+			!slices.Contains([]string{stateFile, LogDir, SnapshotDir, IncomingDir, BackupDir, BeforeRecovery}, name)
+	}), err
+}
+
+// empty removes a file or a directory. A mount point cannot be removed, and is left empty.
+func (d *Dir) empty(name string) error {
+	err := d.fs.RemoveAll(d.Path(name))
+	if err != nil {
+		if left, listErr := d.fs.List(d.Path(name)); listErr == nil && len(left) == 0 {
+			return nil
+		}
+	}
+	return err
+}
+
+// copyTo durably copies the node's files, except NODE, into another directory. It uses hard links where the file
+// system has them. It skips lost+found, which exists if log/ is a disk of its own, and which only root may open.
+func (d *Dir) copyTo(to *Dir) error {
+	names, err := d.content()
+	if err != nil {
+		return err
+	}
+	foreign := vfs.CloneSkip(func(path string) bool { return d.fs.PathBase(path) == "lost+found" })
+	for _, name := range names {
+		if _, err := vfs.Clone(d.fs, d.fs, d.Path(name), to.Path(name), vfs.CloneTryLink, vfs.CloneSync, foreign); err != nil {
+			return fmt.Errorf("copy %s: %w", d.Path(name), err)
+		}
+	}
+	return atomicfile.SyncDir(d.fs, to.root)
+}
+
+// Sub returns the data directory in a subdirectory. It shares the lock of d, and must not be closed.
+func (d *Dir) Sub(name string) *Dir { return &Dir{fs: d.fs, rand: d.rand, root: d.Path(name)} }
+
+// Remove removes the directory with all its content.
+func (d *Dir) Remove() error { return d.fs.RemoveAll(d.root) }
+
+// CloneTo copies the node's files and its identity into another directory, which it creates.
+func (d *Dir) CloneTo(to *Dir) error {
+	if err := d.fs.MkdirAll(to.root, 0o700); err != nil {
+		return err
+	}
+	if err := d.copyTo(to); err != nil {
+		return err
+	}
+	to.id = d.id
+	return to.saveIdentity()
+}
+
+// CheckEmpty returns an error if the directory holds anything but its lock.
+func (d *Dir) CheckEmpty() error {
+	names, err := d.fs.List(d.root)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == lockFile || name == "lost+found" })
+	if err == nil && len(names) > 0 {
+		err = fmt.Errorf("data directory %s is not empty: it holds %s. Choose another one, or empty it", d.root, names[0])
+	}
+	return err
+}
+
+// BeginRestore gives an empty directory the identity of a node whose state comes from another cluster. The caller then
+// creates FirstState and the log, and calls FinishRestore or AbortRestore.
+func (d *Dir) BeginRestore(clusterID, nodeID uint64, founders map[uint64]string) {
+	d.id = Identity{ClusterID: clusterID, NodeID: nodeID, Cluster: FormatCluster(founders), Others: len(founders) > 1, Restored: true}
+}
+
+// SetParent adds the parent to the identity that BeginRestore has begun.
+func (d *Dir) SetParent(parent Parent) { d.id.Parent = parent }
+
+// FinishRestore makes the directory usable. It writes the identity last, so no node starts on a partial directory.
+func (d *Dir) FinishRestore() error {
+	if err := d.SetCurrentState(FirstState); err != nil {
+		return err
+	}
+	d.id.Incarnation = d.rand() | 1
+	if err := d.MarkInitialized(); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(d.fs, d.parent())
+}
+
+// AbortRestore removes all files that Lock and a restore create.
+func (d *Dir) AbortRestore() error {
+	var errs []error
+	for _, name := range []string{LogDir, FirstState, stateFile, identityFile, identityFile + ".tmp", stateFile + ".tmp", lockFile} {
+		errs = append(errs, d.fs.RemoveAll(d.Path(name)))
+	}
+	return errors.Join(errs...)
+}

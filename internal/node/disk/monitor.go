@@ -1,0 +1,106 @@
+// Package disk looks after the disk space of a node. Monitor measures the free space, and Reclaimer frees the space of
+// deleted data.
+package disk
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.uber.org/zap"
+
+	"redoubt/raftnode"
+)
+
+const (
+	// compactionDivisor sets aside reserve/compactionDivisor for compactions. Not even deletes may use that space.
+	compactionDivisor = 4
+	// hysteresisDivisor sets the hysteresis. After the free space has fallen below a threshold, it must exceed the
+	// threshold by this fraction to recover. Otherwise writes would be refused and accepted in turns.
+	hysteresisDivisor = 8
+)
+
+// FreeBytes asks the operating system for the free space of a directory.
+func FreeBytes(dir string) (uint64, error) {
+	usage, err := vfs.Default.GetDiskUsage(dir)
+	return usage.AvailBytes, err
+}
+
+// Monitor measures the free space of the data directory's file system, and classifies it as a raftnode.Space.
+type Monitor struct {
+	dir     string
+	reserve uint64 // bytes to keep free; 0: none
+	usage   func(dir string) (free uint64, err error)
+	logger  *zap.Logger
+
+	mu       sync.Mutex // held while measuring
+	free     atomic.Uint64
+	buffered atomic.Uint64 // bytes of the state that are not on the disk yet
+	level    atomic.Uint32
+
+	updated raftnode.Space // the level after the last Update
+}
+
+// NewMonitor returns a monitor that has made its first measurement. usage returns the free bytes of a directory.
+func NewMonitor(dir string, reserve uint64, usage func(dir string) (uint64, error), logger *zap.Logger) *Monitor {
+	m := &Monitor{dir: dir, reserve: reserve, usage: usage, logger: logger}
+	m.Measure()
+	return m
+}
+
+// Bytes returns the free bytes as of the last measurement, and the bytes to keep free.
+func (m *Monitor) Bytes() (free, reserve uint64) { return m.free.Load(), m.reserve }
+
+// Update is Measure with a new count of the bytes that the state has yet to write. It returns the level after the previous
+// Update, and the present one. Only one goroutine may call it.
+func (m *Monitor) Update(buffered int64) (before, now raftnode.Space) {
+	m.buffered.Store(uint64(buffered))
+	m.Measure()
+	before, m.updated = m.updated, m.Level()
+	return before, m.updated
+}
+
+// Level returns what the last measurement found.
+func (m *Monitor) Level() raftnode.Space { return raftnode.Space(m.level.Load()) }
+
+// Available returns how many more bytes fit on the disk without touching the reserve.
+func (m *Monitor) Available() int64 {
+	return int64(m.free.Load()) - int64(m.reserve+m.buffered.Load())
+}
+
+// Measure measures the free space. A failed measurement changes nothing: if the disk is broken, the next write reveals
+// that.
+func (m *Monitor) Measure() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	free, err := m.usage(m.dir)
+	if err != nil {
+		return
+	}
+	m.free.Store(free)
+	was := m.Level()
+	is := m.levelOf(free, was)
+	m.level.Store(uint32(is))
+	if is != was {
+		m.logger.Warn("free disk space of this node", zap.String("dir", m.dir), zap.Uint64("free_bytes", free),
+			zap.Uint64("reserve_bytes", m.reserve), zap.Stringer("was", was), zap.Stringer("is", is))
+	}
+}
+
+// levelOf compares the free bytes with the thresholds. The buffered part of the state needs space in addition to the
+// reserve.
+func (m *Monitor) levelOf(free uint64, was raftnode.Space) raftnode.Space {
+	limit := func(bytes uint64, below bool) uint64 {
+		if below {
+			bytes += bytes / hysteresisDivisor
+		}
+		return bytes
+	}
+	switch {
+	case free < limit(m.reserve/compactionDivisor, was == raftnode.SpaceNone):
+		return raftnode.SpaceNone
+	case m.reserve > 0 && free < limit(m.reserve, was != raftnode.SpaceOK)+m.buffered.Load():
+		return raftnode.SpaceLow
+	}
+	return raftnode.SpaceOK
+}

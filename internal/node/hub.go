@@ -1,0 +1,151 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"sync/atomic"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/node/settings"
+)
+
+// hub connects the sources of messages and effects, which are the state machine and the other nodes, with their receivers, which
+// are the server and the subscribers in the program.
+type hub struct {
+	self  uint64
+	group interface { // set before the first message
+		Broadcast(message []byte)
+		Notify(message []byte)
+	}
+	subscribers subscribers
+	settings    *settings.Offer
+	observer    atomic.Pointer[fsm.Observer]             // the server; nil: none
+	listener    atomic.Pointer[command.BroadcastHandler] // the server; nil: none
+}
+
+// broadcast is Node.Broadcast. Messages about subscriptions may be lost without notice to the receiver: the nodes detect such a
+// loss themselves, and no subscriber misses anything.
+func (h *hub) broadcast(message []byte) {
+	if len(message) > 0 && message[0] == command.MessageAboutSubscriptions {
+		h.group.Notify(message)
+	} else {
+		h.group.Broadcast(message)
+	}
+}
+
+// publish sends a message to all subscribers at all nodes, and returns how many subscribers in this program received it. The
+// bytes of the message must not change afterwards.
+func (h *hub) publish(m fsm.Message) (received int) {
+	message := command.EncodeMessage(m)
+	received = h.subscribers.publish(m)
+	if l := h.listener.Load(); l != nil {
+		(*l).Heard(h.self, [][]byte{message})
+	}
+	h.group.Broadcast(message)
+	return received
+}
+
+// Heard is part of raftnode.BroadcastHandler.
+func (h *hub) Heard(from uint64, messages [][]byte) {
+	if l := h.listener.Load(); l != nil {
+		(*l).Heard(from, messages)
+	}
+	for _, m := range messages {
+		if len(m) == 0 || m[0] != command.MessageAboutSettings {
+			h.subscribers.publishEncoded(m)
+		} else if answer := h.settings.Heard(from, m[1:]); answer != nil {
+			h.group.Notify(answer)
+		}
+	}
+}
+
+// Lost is part of raftnode.BroadcastHandler.
+func (h *hub) Lost(from uint64) {
+	if l := h.listener.Load(); l != nil {
+		(*l).Lost(from)
+	}
+	h.subscribers.endAll(ErrMissed)
+}
+
+// Wants is part of fsm.Observer. It combines what the server and the subscribers need.
+func (h *hub) Wants() (w fsm.Wants) {
+	if o := h.observer.Load(); o != nil {
+		w = (*o).Wants()
+	}
+	w.Messages = w.Messages || h.subscribers.count.Load() > 0
+	return w
+}
+
+// Applied is part of fsm.Observer.
+func (h *hub) Applied(e *fsm.Effects) {
+	if o := h.observer.Load(); o != nil {
+		(*o).Applied(e)
+	}
+	for _, m := range e.Messages {
+		h.subscribers.publish(m)
+		if m.LocalOnly {
+			h.broadcast(command.EncodeMessage(m))
+		}
+	}
+}
+
+// Skipped is part of fsm.Observer.
+func (h *hub) Skipped() {
+	if o := h.observer.Load(); o != nil {
+		(*o).Skipped()
+	}
+	h.subscribers.endAll(ErrMissed)
+}
+
+// Observe sets the observer of what this node applies.
+func (n *Node) Observe(o fsm.Observer) { n.hub.observer.Store(&o) }
+
+// Listen sets the receiver of what other nodes broadcast.
+func (n *Node) Listen(h command.BroadcastHandler) { n.hub.listener.Store(&h) }
+
+// Broadcast sends a message to all other nodes outside the log, without waiting. Each node receives the message at most once,
+// and receives the messages of one sender in order.
+func (n *Node) Broadcast(message []byte) { n.hub.broadcast(message) }
+
+// BroadcastFromClient is Broadcast for a message that a client of this node has published. The subscribers in this program
+// receive it too.
+func (n *Node) BroadcastFromClient(message []byte) {
+	n.hub.subscribers.publishEncoded(message)
+	n.group.Broadcast(message)
+}
+
+// Subscribe passes messages to a subscriber until ctx ends, the node closes, or messages may have been missed.
+func (n *Node) Subscribe(ctx context.Context, s Subscriber) error {
+	err := n.awaitLeader(ctx)
+	if err == nil && !n.hub.subscribers.add(ctx, s) {
+		return command.ErrClosed
+	}
+	return err
+}
+
+// Unsubscribe ends a subscription with command.ErrClosed, unless it has already ended.
+func (n *Node) Unsubscribe(s Subscriber) { n.hub.subscribers.end(s, command.ErrClosed) }
+
+// Publish sends a message to the subscribers at all nodes. It returns how many subscribers in this program received it.
+func (n *Node) Publish(ctx context.Context, m fsm.Message) (received int, err error) {
+	if err := n.awaitLeader(ctx); err != nil {
+		return 0, err
+	}
+	m.Channel, m.Text = bytes.Clone(m.Channel), bytes.Clone(m.Text)
+	return n.hub.publish(m), nil
+}
+
+// awaitLeader waits for a leader. Without one, messages may not reach the other nodes.
+func (n *Node) awaitLeader(ctx context.Context) error {
+	if n.group.View().Leader != 0 {
+		return nil
+	}
+	if _, err := n.WaitReplicas(ctx, 0); err != nil {
+		return err
+	}
+	if n.group.View().Leader == 0 {
+		return command.ErrNoLeader
+	}
+	return ctx.Err()
+}

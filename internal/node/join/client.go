@@ -1,0 +1,248 @@
+package join
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/internal/node/oneline"
+	"redoubt/internal/resp"
+	"redoubt/raftnode"
+	"redoubt/wire"
+)
+
+const (
+	// retryMin and retryMax bound the exponential backoff between attempts to join.
+	retryMin, retryMax = 100 * time.Millisecond, 3 * time.Second
+	// dialTimeout bounds the time to connect to one address.
+	dialTimeout = 2 * time.Second
+	// replyMax limits the size of a reply, which is a list of members, in bytes.
+	replyMax = 1 << 20
+	// pastVersion begins the text of a raftnode.VersionError in all releases.
+	pastVersion = "the cluster is at version "
+)
+
+// Client asks a running cluster to admit a node.
+type Client struct {
+	RaftAddr, ClientAddr string // that the node advertises
+	Commands             []byte // the description of the program's commands
+	Learner              bool   // the node is to remain a learner
+	VersionLimit         uint32 // see raftnode.Config
+
+	TLS            *tls.Config // nil: plain TCP
+	User, Password string
+	Secrets        *wire.Secrets // nil: the cluster has no secret
+	Timeout        time.Duration // for one attempt at one address
+	Logger         *zap.Logger
+}
+
+// Join asks the nodes at seeds, which are client addresses, until one of them admits the incarnation or ctx ends. A host
+// name may resolve to several addresses. adopt receives the encoded membership; if it fails, Join tries again.
+func (c *Client) Join(ctx context.Context, seeds []string, incarnation uint64, adopt func(members []byte) error) error {
+	ask := func(version uint32) ([]byte, error) {
+		return c.askSeeds(ctx, seeds, []string{c.RaftAddr, c.ClientAddr, fmt.Sprintf("%016x", incarnation), fmt.Sprint(version), string(c.Commands)})
+	}
+	for backoff := retryMin; ; backoff = min(2*backoff, retryMax) {
+		members, err := ask(c.VersionLimit)
+		if err != nil && c.VersionLimit < raftnode.VersionMax && strings.Contains(err.Error(), pastVersion) {
+			members, err = ask(raftnode.VersionMax) // the limit has no effect on this cluster
+		}
+		if err == nil {
+			if err = adopt(members); err == nil {
+				return nil
+			}
+		}
+		if ctx.Err() == nil {
+			c.Logger.Warn("not joined yet", zap.Error(err), zap.Duration("retry in", backoff))
+		}
+		if !await.Sleep(ctx, backoff) {
+			return fmt.Errorf("not joined: %w", err)
+		}
+	}
+}
+
+// askSeeds asks each address of the seeds to admit this node, until one returns the members.
+func (c *Client) askSeeds(ctx context.Context, seeds []string, request []string) ([]byte, error) {
+	var errs []error
+	for _, seed := range seeds {
+		host, port, err := net.SplitHostPort(seed)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		addrs, err := net.DefaultResolver.LookupHost(ctx, host)
+		if err != nil {
+			errs = append(errs, err)
+		}
+		for _, addr := range addrs {
+			members, err := c.askNode(ctx, host, net.JoinHostPort(addr, port), request)
+			if err == nil {
+				return members, nil
+			}
+			errs = append(errs, fmt.Errorf("%s: %w", net.JoinHostPort(addr, port), err))
+		}
+	}
+	return nil, oneline.Error(errors.Join(errs...))
+}
+
+// askNode asks one node. host is its name in the seeds.
+//
+// A seed of an earlier release does not know LearnerSuffix. It admits the node as a future voter, and is then asked to
+// demote it. The leader cannot promote the node in between, because the node does not run yet.
+func (c *Client) askNode(ctx context.Context, host, addr string, request []string) ([]byte, error) {
+	join := func(request []string) ([]byte, error) {
+		return c.talk(ctx, host, addr, func(s seed) ([]byte, error) { return s.join(c.Secrets, request) })
+	}
+	if !c.Learner {
+		return join(request)
+	}
+	asLearner := slices.Clone(request)
+	asLearner[3] += LearnerSuffix
+	members, err := join(asLearner)
+	if !errors.Is(err, refusal("ERR invalid version")) {
+		return members, err
+	}
+	if members, err = join(request); err != nil {
+		return nil, err
+	}
+	incarnation, _ := strconv.ParseUint(request[2], 16, 64) // Join has formatted it
+	id, votes := raftnode.GetsVote(members, incarnation)
+	if !votes {
+		return members, nil
+	}
+	demote := func(s seed) ([]byte, error) { return nil, s.command("RAFT", "DEMOTE", strconv.FormatUint(id, 10)) }
+	if _, err := c.talk(ctx, host, addr, demote); err != nil {
+		return nil, fmt.Errorf("it runs an earlier release, and has admitted this node as a voter: send it RAFT DEMOTE %d (%w)", id, err)
+	}
+	return join(request)
+}
+
+// talk connects to a node, logs in, and calls ask.
+func (c *Client) talk(ctx context.Context, host, addr string, ask func(seed) ([]byte, error)) ([]byte, error) {
+	dialer := net.Dialer{Timeout: dialTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if err := conn.SetDeadline(time.Now().Add(c.Timeout)); err != nil {
+		return nil, err
+	}
+	if c.TLS != nil {
+		named := c.TLS.Clone()
+		named.ServerName = cmp.Or(named.ServerName, host)
+		conn = tls.Client(conn, named)
+	}
+	seed := seed{conn, bufio.NewReader(io.LimitReader(conn, 2*replyMax))}
+	if err := seed.login(c.User, c.Password); err != nil {
+		return nil, err
+	}
+	return ask(seed)
+}
+
+// seed is a connection to a node that may admit this one.
+type seed struct {
+	conn net.Conn
+	r    *bufio.Reader
+}
+
+// refusal is an error reply of a seed.
+type refusal string
+
+func (r refusal) Error() string {
+	if strings.HasPrefix(string(r), "NOAUTH") {
+		return "it answered: " + string(r) + " Set Config.JoinPassword, or the Config.Secrets of that cluster"
+	}
+	return "it answered: " + string(r)
+}
+
+// login does nothing without a password.
+func (s seed) login(user, password string) error {
+	if password == "" {
+		return nil
+	}
+	return s.command("AUTH", cmp.Or(user, "default"), password)
+}
+
+// join sends RAFT JOIN, and returns the members.
+func (s seed) join(secrets *wire.Secrets, request []string) ([]byte, error) {
+	if secrets == nil {
+		return s.ask(append([]string{"RAFT", "JOIN"}, request...)...)
+	}
+	return s.prove(secrets, request)
+}
+
+// command sends a command that is answered with OK.
+func (s seed) command(words ...string) error {
+	line, err := s.call(words...)
+	if err == nil && !strings.HasPrefix(line, "+") {
+		err = refusal(fmt.Sprintf("%.300s", strings.TrimPrefix(line, "-")))
+	}
+	return err
+}
+
+// call sends a command and returns the first line of the answer.
+func (s seed) call(words ...string) (string, error) {
+	if _, err := s.conn.Write(resp.BulkArray(words).Append(nil, 2)); err != nil {
+		return "", err
+	}
+	line, err := s.r.ReadString('\n')
+	return strings.TrimSpace(line), err
+}
+
+// ask sends a command that is answered with a string.
+func (s seed) ask(words ...string) ([]byte, error) {
+	line, err := s.call(words...)
+	if err != nil {
+		return nil, err
+	}
+	size, err := strconv.Atoi(strings.TrimPrefix(line, "$"))
+	if !strings.HasPrefix(line, "$") || err != nil || size < 0 || size > replyMax {
+		return nil, refusal(fmt.Sprintf("%.300s", strings.TrimPrefix(line, "-")))
+	}
+	answer := make([]byte, size+len("\r\n"))
+	_, err = io.ReadFull(s.r, answer)
+	return answer[:size], err
+}
+
+// prove sends the request with a proof of the secret, and accepts the answer only from a node that proves the secret
+// too. If the secret is optional, a seed without a secret is asked without a proof.
+func (s seed) prove(secrets *wire.Secrets, request []string) ([]byte, error) {
+	nonce := hex.EncodeToString(wire.NewNonce())
+	challenge, err := s.ask("RAFT", "CHALLENGE", nonce)
+	if errors.As(err, new(refusal)) && secrets.Optional() {
+		return s.ask(append([]string{"RAFT", "JOIN"}, request...)...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	request = append(slices.Clip(request), nonce, string(challenge))
+	args := make([][]byte, len(request))
+	for i, arg := range request {
+		args[i] = []byte(arg)
+	}
+	keys := secrets.Keys(exchange(args))
+	answer, err := s.ask(append([]string{"RAFT", "JOIN"}, append(request, hex.EncodeToString(keys.Proof(wire.Opener)))...)...)
+	if err != nil {
+		return nil, err
+	}
+	tag, members := answer[:min(tagHex, len(answer))], answer[min(tagHex, len(answer)):]
+	if raw, err := decodeHex(tag); err != nil || !keys.MAC(wire.Accepter).Check(raw, members) {
+		return nil, errors.New("it does not prove that it has the cluster secret: its answer may be false")
+	}
+	return members, nil
+}

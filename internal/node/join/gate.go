@@ -1,0 +1,161 @@
+// Package join implements both sides of adding a node to a running cluster: Client asks for admission, and Gate checks the
+// request on the member that receives it.
+//
+// If the cluster has a secret, the joining node proves that it knows the secret without sending it. That takes two calls to
+// the client port:
+//
+//	RAFT CHALLENGE nonce                                                          -> challenge
+//	RAFT JOIN address address incarnation version program nonce challenge proof   -> tag and members
+//
+// The proof is valid once, and for this request only. The tag proves that the answer comes from a node with the secret.
+// Without the tag, another server could name members of its own.
+package join
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"maps"
+	"sync"
+	"time"
+
+	"redoubt/internal/resp"
+	"redoubt/wire"
+)
+
+const (
+	// challengeTTL is how long a challenge is valid.
+	challengeTTL = 10 * time.Second
+	// tagHex and nonceHex are lengths in hexadecimal digits.
+	tagHex, nonceHex = 2 * wire.TagBytes, 2 * wire.NonceBytes
+)
+
+// Gate issues challenges and checks proofs. Challenges are signed, so the gate stores only those that were answered.
+type Gate struct {
+	secrets *wire.Secrets
+	clock   func() time.Duration
+	key     []byte // signs challenges
+
+	mu   sync.Mutex
+	used map[string]time.Duration // challenges that were answered correctly, and when
+}
+
+// NewGate returns a gate for a cluster with these secrets, which are nil if it has none. clock must be monotonic.
+func NewGate(secrets *wire.Secrets, clock func() time.Duration) *Gate {
+	return &Gate{secrets: secrets, clock: clock, key: wire.NewNonce(), used: map[string]time.Duration{}}
+}
+
+// Challenge answers RAFT CHALLENGE.
+func (g *Gate) Challenge(nonce []byte) resp.Reply {
+	switch {
+	case g.secrets == nil:
+		return errNoSecret
+	case len(nonce) != nonceHex:
+		return errNonce
+	}
+	at := binary.BigEndian.AppendUint64(nil, uint64(g.clock()))
+	return resp.NewBulkString(hex.EncodeToString(append(at, g.sign(at, string(nonce))...)))
+}
+
+// Answer returns the reply to an admitted node. keys are the result of CheckProof.
+func Answer(keys *wire.Keys, members []byte) resp.Reply {
+	if keys != nil {
+		members = append(hex.AppendEncode(nil, keys.MAC(wire.Accepter).Tag(members)), members...)
+	}
+	return resp.NewBulk(members)
+}
+
+func (g *Gate) sign(at []byte, nonce string) []byte {
+	mac := hmac.New(sha256.New, g.key)
+	mac.Write(at)
+	mac.Write([]byte(nonce))
+	return mac.Sum(nil)[:wire.NonceBytes-len(at)]
+}
+
+// valid reports whether this gate has issued a challenge for the nonce, and the challenge has not expired.
+func (g *Gate) valid(challenge, nonce string, now time.Duration) bool {
+	b, err := decodeHex([]byte(challenge))
+	if err != nil || len(b) != wire.NonceBytes || !hmac.Equal(b[8:], g.sign(b[:8], nonce)) {
+		return false
+	}
+	return now-time.Duration(binary.BigEndian.Uint64(b)) <= challengeTTL
+}
+
+// use marks a challenge as answered, and reports whether this is the first time.
+func (g *Gate) use(challenge string, now time.Duration) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.used, func(_ string, at time.Duration) bool { return now-at > challengeTTL })
+	_, again := g.used[challenge]
+	g.used[challenge] = now
+	return !again
+}
+
+var (
+	errNoSecret    = resp.NewError("ERR this node has no cluster secret: set --cluster-secret-file on all nodes")
+	errNoProof     = resp.NewError("ERR this cluster has a secret: start the node that joins with the same --cluster-secret-file")
+	errWrongSecret = resp.NewError("ERR the cluster secret of the node that joins is not that of this node, which --cluster-secret-file names")
+	errChallenge   = resp.NewError("ERR the challenge is not one of this node, or too old, or was answered before: ask for another")
+	errNonce       = resp.NewError("ERR invalid nonce")
+)
+
+// CheckProof verifies the arguments of RAFT JOIN, and returns the keys for the answer, or an error reply. If there is
+// a proof, the last three arguments are nonce, challenge and proof. Otherwise the keys are nil.
+func (g *Gate) CheckProof(request [][]byte) (*wire.Keys, resp.Reply) {
+	secrets := g.secrets
+	proven := len(request) > joinArgs
+	switch {
+	case !proven && (secrets == nil || secrets.Optional()):
+		return nil, resp.Reply{}
+	case !proven:
+		return nil, errNoProof
+	case secrets == nil:
+		return nil, errNoSecret
+	}
+	last := len(request) - 1
+	nonce, challenge := string(request[last-2]), string(request[last-1])
+	if !g.valid(challenge, nonce, g.clock()) {
+		return nil, errChallenge
+	}
+	proof, err := decodeHex(request[last])
+	if err != nil {
+		return nil, errWrongSecret
+	}
+	keys := secrets.Check(exchange(request[:last]), proof)
+	switch {
+	case keys == nil:
+		return nil, errWrongSecret
+	case !g.use(challenge, g.clock()):
+		return nil, errChallenge
+	}
+	return keys, resp.Reply{}
+}
+
+// joinArgs is the number of arguments of RAFT JOIN without a proof. Older builds omit the last one, which describes
+// the commands. A proof adds proofArgs arguments.
+const joinArgs, proofArgs = 5, 3
+
+// LearnerSuffix follows the version in the RAFT JOIN of a node that is to remain a learner. It is not an argument of its
+// own, because a call with a proof already has as many words as a client may send before it has logged in.
+const LearnerSuffix = "+learner"
+
+// CommandsIn returns the description of the joining node's commands from the arguments of RAFT JOIN, or nil if there
+// is none. ok is false if the number of arguments is wrong.
+func CommandsIn(request [][]byte) (description []byte, ok bool) {
+	own := len(request)
+	if own > joinArgs {
+		own -= proofArgs
+	}
+	if own == joinArgs {
+		description = request[joinArgs-1]
+	}
+	return description, own == joinArgs || own == joinArgs-1
+}
+
+// exchange returns what the proof covers, which is the whole request.
+func exchange(request [][]byte) wire.Exchange {
+	return append(wire.Exchange{[]byte("join")}, request...)
+}
+
+func decodeHex(text []byte) ([]byte, error) { return hex.AppendDecode(nil, text) }

@@ -1,0 +1,118 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+)
+
+// task is background work. It returns when its context ends.
+type task func(ctx context.Context)
+
+// every returns a task that calls f at intervals.
+func every(interval time.Duration, f func()) task {
+	return func(ctx context.Context) {
+		for range await.Every(ctx, interval) {
+			f()
+		}
+	}
+}
+
+// lifecycle orders the start of a node, its background tasks, and its end.
+type lifecycle struct {
+	ctx    context.Context // ends when the node begins to close
+	cancel context.CancelFunc
+	close  func() error // waits for start, and releases the node's resources once
+
+	opened     context.Context // ends when start has succeeded, and only then
+	markOpened context.CancelFunc
+
+	mu      sync.Mutex // held during start and close
+	tasks   sync.WaitGroup
+	failure chan error
+}
+
+// newLifecycle returns the lifecycle of a node whose resources release frees.
+func newLifecycle(release func() error) *lifecycle {
+	l := &lifecycle{failure: make(chan error, 1)}
+	l.ctx, l.cancel = context.WithCancel(context.Background())
+	l.opened, l.markOpened = context.WithCancel(context.Background())
+	l.close = sync.OnceValue(func() error {
+		l.mu.Lock() // start notices the end of ctx, but cannot stop while it opens a database
+		defer l.mu.Unlock()
+		return release()
+	})
+	return l
+}
+
+// start calls load unless the node is closing, and runs the tasks that load returns.
+func (l *lifecycle) start(load func() ([]task, error)) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ctx.Err() != nil {
+		return command.ErrClosed
+	}
+	tasks, err := load()
+	if err != nil {
+		return err
+	}
+	for _, t := range tasks {
+		l.tasks.Go(func() { t(l.ctx) })
+	}
+	l.markOpened()
+	return nil
+}
+
+// run runs f as one more task, unless the node is closing.
+func (l *lifecycle) run(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ctx.Err() == nil {
+		l.tasks.Go(f)
+	}
+}
+
+// fail records an error of the log or the state that no call returns, such as that of a compaction. The first error counts.
+func (l *lifecycle) fail(err error) {
+	select {
+	case l.failure <- err:
+	default:
+	}
+}
+
+// awaitFailure passes the first error of fail to stop, unless the node closes before there is one.
+func (l *lifecycle) awaitFailure(stop func(error)) {
+	select {
+	case err := <-l.failure:
+		stop(err)
+	case <-l.ctx.Done():
+	}
+}
+
+// signal wakes all goroutines that wait for something to change.
+type signal struct {
+	mu sync.Mutex
+	ch chan struct{}
+}
+
+// next returns a channel that the next fire closes.
+func (s *signal) next() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ch == nil {
+		s.ch = make(chan struct{})
+	}
+	return s.ch
+}
+
+func (s *signal) fire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ch != nil {
+		close(s.ch)
+		s.ch = nil
+	}
+}

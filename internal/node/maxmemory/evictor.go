@@ -1,0 +1,128 @@
+package maxmemory
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+)
+
+const (
+	// batchMax limits the keys that one log entry evicts. The search limits the bytes of their names.
+	batchMax = 512
+	// An excess below margin/slightDivisor is evicted only once per evictPause. Otherwise an eviction would follow each entry
+	// of clients, and they would wait for twice as many syncs.
+	evictPause, slightDivisor = 10 * time.Millisecond, 8
+	// checkInterval is how often the size is checked without a notice, for example by a node that has become the leader.
+	checkInterval = 100 * time.Millisecond
+)
+
+// Evictor keeps the data set within its limit while its node leads.
+type Evictor struct {
+	State interface {
+		Memory() fsm.Memory
+		EvictionCandidates(cursor *fsm.EvictionCursor, random uint64, wanted int64, limit int) ([]fsm.EvictionCandidate, error)
+	}
+	OverLimit <-chan struct{} // receives a notice when entries leave the data set above its limit
+	Leading   func() bool
+	Log       func(calls ...fsm.Call) (resp.Reply, error)
+	Rand      func() uint64
+	Fail      func(error) // stops the node
+	TimeCycle func(took time.Duration)
+}
+
+// Run evicts keys until ctx ends.
+func (e *Evictor) Run(ctx context.Context) {
+	ticker := time.NewTicker(checkInterval)
+	defer ticker.Stop()
+	var cursor fsm.EvictionCursor
+	for noticed := false; ctx.Err() == nil; noticed = e.pause(ctx) {
+		if !noticed {
+			select {
+			case <-ticker.C:
+			case <-e.OverLimit:
+			case <-ctx.Done():
+				return
+			}
+		}
+		start := time.Now()
+		e.evict(&cursor)
+		e.TimeCycle(time.Since(start))
+	}
+}
+
+// pause waits for evictPause, or until the excess is no longer slight. It reports whether it has consumed a notice that still
+// applies.
+func (e *Evictor) pause(ctx context.Context) (noticed bool) {
+	end := time.NewTimer(evictPause)
+	defer end.Stop()
+	for {
+		select {
+		case <-e.OverLimit:
+			noticed = true
+			if _, slight := e.excess(0); slight {
+				continue
+			}
+		case <-end.C:
+		case <-ctx.Done():
+		}
+		return noticed && e.State.Memory().Over()
+	}
+}
+
+// excess returns by how many bytes the data set will exceed its limit once inFlight bytes are evicted, and whether that is
+// slight enough to wait.
+func (e *Evictor) excess(inFlight int64) (bytes int64, slight bool) {
+	m := e.State.Memory()
+	bytes = m.DataBytes - inFlight - m.MaxMemory
+	return bytes, m.MaxMemory == 0 || bytes < margin(m.Limit)/slightDivisor
+}
+
+// evict evicts keys until nothing is left to evict, or the data set is within its limit, apart from a slight excess that has
+// built up meanwhile. It chooses the next batch while the previous one is being logged.
+func (e *Evictor) evict(cursor *fsm.EvictionCursor) {
+	logged, inFlight := make(chan error, 1), int64(0)
+	for more := true; ; {
+		var next []fsm.EvictionCandidate
+		if wanted, slight := e.excess(inFlight); more || !slight {
+			next = e.victims(cursor, wanted, inFlight > 0)
+		}
+		more = len(next) == batchMax
+		if inFlight == 0 && len(next) == 0 || inFlight > 0 && <-logged != nil {
+			return
+		}
+		inFlight = 0
+		for i := range next {
+			inFlight += next[i].Bytes
+		}
+		if len(next) > 0 {
+			go func() {
+				_, err := e.Log(command.EvictCalls(next)...)
+				logged <- err
+			}()
+		}
+	}
+}
+
+// victims returns up to batchMax keys that hold the wanted bytes. inFlight is set if the previous batch has yet to be applied.
+func (e *Evictor) victims(cursor *fsm.EvictionCursor, wanted int64, inFlight bool) []fsm.EvictionCandidate {
+	m := e.State.Memory()
+	if !e.Leading() || !m.Over() || !m.Evictable || wanted <= 0 {
+		return nil
+	}
+	if inFlight && m.Policy == fsm.VolatileTTL {
+		return nil // the keys of the previous batch are still the first to expire
+	}
+	candidates, err := e.State.EvictionCandidates(cursor, e.Rand(), wanted, batchMax)
+	if err != nil {
+		if !errors.Is(err, fsm.ErrClosed) {
+			e.Fail(fmt.Errorf("evict: %w", err))
+		}
+		return nil
+	}
+	return candidates
+}

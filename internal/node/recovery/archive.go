@@ -1,0 +1,217 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/archive"
+	"redoubt/internal/node/datadir"
+)
+
+// Target selects a moment of an archive. The zero value is the newest moment of the only line.
+type Target struct {
+	Line   archive.ClusterID
+	At     time.Time
+	Before uint64
+}
+
+// Restored describes the result of RestoreArchive.
+type Restored struct {
+	Line      archive.ClusterID
+	Moment    archive.Moment
+	Newest    bool // the line has no later entry
+	ClusterID uint64
+	// BadBases says why newer bases could not be used. The state is the same as it would have been with them.
+	BadBases []error
+}
+
+// RestoreArchive is Restore for a moment of an archive. report may be nil.
+func RestoreArchive(ctx context.Context, opts Options, from *archive.Reader, t Target, report func(done, total int64)) (r Restored, _ error) {
+	h, err := from.History(ctx, t.Line)
+	if err != nil {
+		return r, err
+	}
+	index, err := t.index(ctx, h, opts.Now())
+	if err != nil {
+		return r, err
+	}
+	bases, err := h.BasesFor(index)
+	if err != nil {
+		return r, err
+	}
+	r.Line, r.Newest = h.Line.Cluster, index == h.End()
+	r.ClusterID, err = create(opts, func(d *datadir.Dir) (o origin, err error) {
+		var replay *replayer
+		if replay, r.BadBases, err = openNewestBase(ctx, opts, h, bases, index, d.Path(datadir.FirstState), report); err != nil {
+			return o, err
+		}
+		if index > replay.moment().Index {
+			replay.warm()
+		}
+		err = replay.replay(ctx, index)
+		r.Moment = replay.moment()
+		if t.Before != 0 && r.Moment.Index == index && archive.IsLoss(err) && !errors.As(err, new(*archive.ForkError)) {
+			err = nil // this is the last good moment: the lost segment only repeats some of its entries
+		}
+		hash, _ := replay.machine.Hash(index)
+		// The base is left out, because the nodes of a cluster may be restored from different ones.
+		return origin{fmt.Sprintf("%d %d %d", h.Line.Cluster, index, hash), t.At}, errors.Join(err, replay.close())
+	})
+	return r, err
+}
+
+// index returns the last log entry of the target.
+func (t Target) index(ctx context.Context, h *archive.History, now time.Time) (uint64, error) {
+	switch {
+	case !t.At.IsZero() && t.Before != 0:
+		return 0, errors.New("a time and an index exclude each other")
+	case !t.At.IsZero():
+		return h.IndexAt(ctx, t.At, now)
+	case t.Before != 0:
+		return t.Before - 1, nil
+	}
+	return h.End(), nil
+}
+
+// openNewestBase opens the first of the bases that is intact, for a replay up to an index. It also returns what is wrong
+// with those before.
+func openNewestBase(ctx context.Context, opts Options, h *archive.History, bases []archive.Base, index uint64, dir string,
+	report func(done, total int64)) (r *replayer, bad []error, _ error) {
+	for _, b := range bases {
+		m, err := h.Manifest(ctx, b)
+		if err == nil {
+			r, err = openBase(ctx, opts, h, m, dir, &progress{report: report, total: m.Bytes() + h.LogBytes(b.Index+1, index)})
+		}
+		if !archive.IsLoss(err) {
+			return r, bad, err
+		}
+		bad = append(bad, err)
+	}
+	err := fmt.Errorf("%w. No earlier base leads to index %d", errors.Join(bad...), index)
+	for _, earlier := range slices.Backward(h.Ranges()) {
+		if earlier.To.Index < index {
+			return nil, nil, archive.WithLastGood(err, earlier.To)
+		}
+	}
+	return nil, nil, err
+}
+
+// Verified is a range of moments that VerifyArchive has replayed.
+type Verified struct {
+	From, To      archive.Moment
+	Bases, Hashes int
+}
+
+// VerifyArchive replays a line in a temporary directory, and checks that every base and every hash agrees with the replay.
+// After a fault it continues with the next base. The error names all faults. report may be nil.
+func VerifyArchive(ctx context.Context, opts Options, h *archive.History, report func(done, total int64)) ([]Verified, error) {
+	if len(h.Bases) == 0 {
+		_, err := h.BasesFor(h.End())
+		return nil, errors.Join(h.Fault, err)
+	}
+	dir, err := os.MkdirTemp("", "redoubt-verify-*")
+	if err != nil {
+		return nil, fmt.Errorf("no room to replay the archive, set TMPDIR: %w", err)
+	}
+	defer os.RemoveAll(dir)
+	v := verifier{opts: opts, history: h, dir: dir, progress: progress{report: report}}
+	err = v.run(ctx)
+	return v.good, errors.Join(append(v.faults, h.Fault, err, v.endRange())...)
+}
+
+type verifier struct {
+	opts     Options
+	history  *archive.History
+	dir      string
+	progress progress
+	replay   *replayer // nil: the next intact base begins a range
+	state    string    // the directory of replay
+	good     []Verified
+	faults   []error
+}
+
+func (v *verifier) run(ctx context.Context) error {
+	h := v.history
+	var manifests []archive.Manifest
+	for _, b := range h.Bases {
+		m, err := h.Manifest(ctx, b)
+		if err == nil {
+			manifests = append(manifests, m)
+			v.progress.total += m.Bytes()
+		} else if err = v.note(err); err != nil {
+			return err
+		}
+	}
+	v.progress.total += h.LogBytes(h.Bases[0].Index+1, h.End())
+	for i, m := range manifests {
+		if err := v.replayTo(ctx, m.Index); err != nil {
+			return err
+		}
+		if err := v.note(v.checkBase(ctx, m, filepath.Join(v.dir, fmt.Sprint(i)))); err != nil {
+			return err
+		}
+	}
+	return v.replayTo(ctx, h.End())
+}
+
+// note records a fault of the archive, and returns any other error.
+func (v *verifier) note(err error) error {
+	if archive.IsLoss(err) || errors.Is(err, errDiverged) {
+		v.faults = append(v.faults, err)
+		return nil
+	}
+	return err
+}
+
+func (v *verifier) replayTo(ctx context.Context, index uint64) error {
+	if v.replay == nil {
+		return nil
+	}
+	err := v.replay.replay(ctx, index)
+	if good := &v.good[len(v.good)-1]; err == nil && index > good.To.Index {
+		good.To = v.replay.moment()
+	} else if err != nil {
+		good.To = v.replay.checked
+		return errors.Join(v.note(err), v.endRange())
+	}
+	return nil
+}
+
+// checkBase compares a base with the replay, which has reached its index. Without a replay, the base begins one.
+func (v *verifier) checkBase(ctx context.Context, m archive.Manifest, dir string) error {
+	opts := v.opts
+	if v.replay != nil {
+		opts.Memory = fsm.Options{} // a second state needs no caches
+	}
+	base, err := openBase(ctx, opts, v.history, m, dir, &v.progress)
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(dir))
+	}
+	if v.replay == nil {
+		v.replay, v.state = base, dir
+		v.good = append(v.good, Verified{From: archive.Moment(m.Base), To: archive.Moment(m.Base), Bases: 1})
+		base.warm()
+		return nil
+	}
+	hash, _ := base.machine.Hash(m.Index)
+	if err = v.replay.check(archive.Hash{Index: m.Index, Sum: hash}, m.Name()); err == nil {
+		v.good[len(v.good)-1].Bases++
+	}
+	return errors.Join(err, base.close(), os.RemoveAll(dir))
+}
+
+func (v *verifier) endRange() error {
+	if v.replay == nil {
+		return nil
+	}
+	replay := v.replay
+	v.replay, v.good[len(v.good)-1].Hashes = nil, replay.hashes
+	_ = replay.close() // the state is not needed, and a machine that has failed repeats its error
+	return os.RemoveAll(v.state)
+}

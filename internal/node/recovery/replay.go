@@ -1,0 +1,198 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/archive"
+	"redoubt/internal/command"
+	"redoubt/internal/engine"
+	"redoubt/internal/memory"
+	"redoubt/internal/node/oneline"
+	"redoubt/internal/resp"
+	"redoubt/raftnode"
+)
+
+// replayBatch is the number of entries that are applied at once. A machine remembers the hashes of more than these.
+const replayBatch = 1024
+
+// errCommands explains why a replay can fail although the archive is intact.
+var errCommands = errors.New("if the cluster belongs to a program with commands of its own, only that program can replay its log, " +
+	"with Archive.Restore of package redoubt")
+
+// replayer applies the archived log to the state of a base.
+type replayer struct {
+	history  *archive.History
+	progress *progress
+	machine  *fsm.Machine
+	decoder  *raftnode.Decoder
+	warming  sync.WaitGroup
+	unknown  []byte // the name of a logged command that this program lacks
+	hashes   int    // how many were checked
+	checked  archive.Moment
+}
+
+// progress counts the bytes of an archive that were processed.
+type progress struct {
+	report func(done, total int64) // may be nil
+
+	mu          sync.Mutex
+	done, total int64
+}
+
+func (p *progress) add(bytes int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.done += bytes; p.report != nil {
+		p.report(min(p.done, p.total), p.total)
+	}
+}
+
+// openBase downloads a base into dir, which it replaces, verifies it, and returns its replayer.
+func openBase(ctx context.Context, opts Options, h *archive.History, m archive.Manifest, dir string, p *progress) (*replayer, error) {
+	if err := opts.FS.RemoveAll(dir); err != nil {
+		return nil, err
+	}
+	if err := h.Download(ctx, m, opts.FS, dir, p.add); err != nil {
+		return nil, fmt.Errorf("base %s: %w", m.Name(), err)
+	}
+	pos, meta, err := fsm.Inspect(opts.FS, dir)
+	if err == nil {
+		// The rows of an unknown cluster version may have formats that look like damage.
+		if _, err := raftnode.StateVersion(meta); err != nil {
+			return nil, fmt.Errorf("base %s: %w", m.Name(), err)
+		}
+		err = fsm.Verify(opts.FS, dir)
+	}
+	if err == nil && pos.Index != m.Index {
+		err = fmt.Errorf("its files have the state at index %d", pos.Index)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("base %s is %w: %w", m.Name(), archive.ErrDamaged, oneline.Error(err))
+	}
+	r := &replayer{history: h, progress: p, checked: archive.Moment(m.Base)}
+	if r.decoder, err = raftnode.NewDecoder(meta); err != nil {
+		return nil, err
+	}
+	return r, r.openState(opts, dir)
+}
+
+func (r *replayer) openState(opts Options, dir string) error {
+	table, err := command.NewTable(opts.Commands...)
+	if err != nil {
+		return err
+	}
+	o, start := opts.Memory, time.Now()
+	o.FS, o.Dir, o.MustExist, o.Logger = opts.FS, dir, true, engine.Quiet{}
+	o.Prefetcher, o.LongRow, o.Clock = table.Prefetches, memory.MakeRoom, func() int64 { return int64(time.Since(start)) }
+	o.Exec = func(tx *fsm.Txn, args [][]byte) resp.Reply {
+		reply := table.Exec(tx, args)
+		if tx.Aborted() && len(args) > 0 && table.Find(args) == nil {
+			r.unknown = slices.Clone(args[0])
+		}
+		return reply
+	}
+	r.machine, err = fsm.Open(o)
+	return err
+}
+
+// warm loads the caches in the background, as a node does after its start.
+func (r *replayer) warm() {
+	r.warming.Go(func() {
+		r.machine.WarmCache()
+		r.machine.WarmInfos()
+	})
+}
+
+// close makes the state durable.
+func (r *replayer) close() error {
+	defer r.warming.Wait()
+	return r.machine.Close()
+}
+
+// moment returns the moment of the state.
+func (r *replayer) moment() archive.Moment {
+	m := archive.Moment{Index: r.machine.Applied().Index}
+	if now, ahead := r.machine.Time(); now != 0 {
+		m.Time = time.UnixMilli(now - ahead)
+	}
+	return m
+}
+
+// replay applies the log up to an index, and checks the hashes on the way.
+func (r *replayer) replay(ctx context.Context, last uint64) error {
+	for chunk, err := range r.history.Read(ctx, r.machine.Applied().Index+1, last) {
+		if fork, ok := errors.AsType[*archive.ForkError](err); ok {
+			return archive.WithLastGood(err, archive.Moment{Index: fork.Index - 1})
+		}
+		if archive.IsLoss(err) {
+			return archive.WithLastGood(err, r.moment())
+		}
+		if err == nil {
+			err = r.applyChunk(chunk)
+		}
+		if err != nil {
+			return err
+		}
+		r.progress.add(chunk.Bytes)
+	}
+	return nil
+}
+
+func (r *replayer) applyChunk(chunk archive.Chunk) error {
+	for logged := range slices.Chunk(chunk.Entries, replayBatch) {
+		entries, err := r.decoder.Decode(logged)
+		if err == nil {
+			err = r.machine.Apply(convert(entries))
+		}
+		if r.unknown != nil {
+			return fmt.Errorf("%s has the command %.48q, which this program lacks: %w", chunk.Name, r.unknown, errCommands)
+		}
+		if err != nil {
+			return fmt.Errorf("replay %s: %w", chunk.Name, oneline.Error(err))
+		}
+		first, last := entries[0].Index, entries[len(entries)-1].Index
+		for _, want := range chunk.Hashes {
+			if want.Index >= first && want.Index <= last {
+				if err := r.check(want, chunk.Name); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// errDiverged means that a replay has led to another state than the cluster had.
+var errDiverged = errors.New("the replay does not lead to the state that the cluster had")
+
+// check compares the hash of the state after a recent entry with the one that an object of the archive has.
+func (r *replayer) check(want archive.Hash, name string) error {
+	if got, _ := r.machine.Hash(want.Index); got != want.Sum {
+		return archive.WithLastGood(fmt.Errorf("%w after entry %d, according to %s (%w)", errDiverged, want.Index, name, errCommands), r.checked)
+	}
+	r.hashes++
+	if r.checked = r.moment(); r.checked.Index != want.Index {
+		r.checked = archive.Moment{Index: want.Index}
+	}
+	return nil
+}
+
+// convert returns the entries of a machine. They have no local requests.
+func convert(entries []raftnode.Entry) []fsm.Entry {
+	converted := make([]fsm.Entry, len(entries))
+	for i, e := range entries {
+		batches := make([]fsm.Batch, len(e.Proposals))
+		for j, p := range e.Proposals {
+			batches[j].Payload = p.Payload
+		}
+		converted[i] = fsm.Entry{Position: fsm.Position{Index: e.Index, Term: e.Term}, Time: e.Time, Ahead: e.Ahead, Seed: e.Seed,
+			Batches: batches, Meta: e.Meta}
+	}
+	return converted
+}

@@ -1,0 +1,188 @@
+// Package recovery works on the data directory of a node that is not running. It restores a backup, makes a new
+// cluster of the last surviving node, and skips a log entry that no node can execute.
+package recovery
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/fsm"
+	"redoubt/internal/clock"
+	"redoubt/internal/command"
+	"redoubt/internal/engine"
+	"redoubt/internal/gate"
+	"redoubt/internal/node/backup"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/oneline"
+	"redoubt/raftnode"
+	"redoubt/raftnode/raftlog"
+)
+
+// Options describe the data directory to work on, and the node that it is for.
+type Options struct {
+	FS       vfs.FS
+	Rand     func() uint64 // for ids
+	Root     string
+	Commands []command.Spec // of the embedding program
+	RaftAddr string
+	Now      func() time.Time
+	Memory   fsm.Options // only the sizes of caches and buffers, for a replay
+
+	// NodeID, Cluster and Name describe the new cluster that Restore creates. Cluster is empty for a single node.
+	NodeID  uint64
+	Cluster map[uint64]string
+	Name    string
+	// KeepTTL lets keys keep the time to live that they had left at the restored moment.
+	KeepTTL bool
+}
+
+// Restore creates the data directory of a node of a new cluster from a backup. Every node of opts.Cluster has to be
+// restored from the same backup. If Restore fails, the directory is as it was before: empty or missing.
+func Restore(opts Options, r io.Reader) (h backup.Header, clusterID uint64, err error) {
+	clusterID, err = create(opts, func(d *datadir.Dir) (origin, error) {
+		err := backup.Unpack(d.FS(), r, d.Path(datadir.FirstState), &h)
+		return origin{fmt.Sprintf("%d %d %d %d", h.ClusterID, h.ID, h.Index, h.Term), h.Time}, oneline.Error(err)
+	})
+	return h, clusterID, err
+}
+
+// origin describes a restored state.
+type origin struct {
+	name string    // differs between different states
+	at   time.Time // the restored moment, if it is later than the last entry
+}
+
+// clusterID derives the id of the restored cluster. All of its nodes arrive at the same id. Another cluster has the
+// same id only if it was restored from the same state with the same Cluster and Name.
+func (o origin) clusterID(opts Options) uint64 {
+	sum := sha256.Sum256([]byte(o.name + " " + datadir.FormatCluster(opts.Cluster) + opts.Name))
+	return binary.BigEndian.Uint64(sum[:]) | 1
+}
+
+// create makes a data directory from the first state, which fill writes. If it fails, the directory is as it was before.
+func create(opts Options, fill func(*datadir.Dir) (origin, error)) (clusterID uint64, err error) {
+	if opts.KeepTTL && len(opts.Cluster) > 1 { // each node would resume the time of the log at another time of day
+		return 0, errors.New("keys can keep their times to live (Config.RestoreKeepTTL) only without Config.Cluster: " +
+			"restore one node, and add the others with redoubt.Join")
+	}
+	_, statErr := opts.FS.Stat(opts.Root)
+	d, err := datadir.Lock(opts.FS, opts.Rand, opts.Root)
+	if err != nil {
+		return 0, err
+	}
+	if err := d.CheckEmpty(); err != nil {
+		return 0, errors.Join(err, d.Close())
+	}
+	undo := d.AbortRestore
+	if errors.Is(statErr, os.ErrNotExist) {
+		undo = d.Remove
+	}
+	o, err := fill(d)
+	if err == nil {
+		err = oneline.Error(finish(d, opts, o))
+	}
+	if err != nil {
+		err = errors.Join(err, undo())
+	}
+	return d.Identity().ClusterID, errors.Join(err, d.Close())
+}
+
+// finish makes a node of a directory that has only its first state.
+func finish(d *datadir.Dir, opts Options, o origin) error {
+	clusterID, members := opts.Rand()|1, []raftnode.Member{{ID: opts.NodeID, RaftAddr: opts.RaftAddr}}
+	if len(opts.Cluster) > 0 {
+		clusterID, members = o.clusterID(opts), datadir.Founders(opts.Cluster)
+	}
+	d.BeginRestore(clusterID, opts.NodeID, opts.Cluster)
+	prepare := func(m *fsm.Machine, first *fsm.Entry) (err error) {
+		if opts.KeepTTL {
+			first.Time, first.Ahead, err = resumeTime(m, o.at, opts.Now())
+		}
+		return err
+	}
+	if err := foundCluster(d, opts.Commands, members, prepare); err != nil {
+		return err
+	}
+	return d.FinishRestore()
+}
+
+// foundCluster turns the first state of a directory into that of a new cluster with the given members, and creates an empty
+// log that continues from it. prepare may apply more entries first, and may give the first entry of the new cluster a time.
+// The result is the same on every node.
+func foundCluster(d *datadir.Dir, commands []command.Spec, members []raftnode.Member, prepare func(m *fsm.Machine, first *fsm.Entry) error) (err error) {
+	m, err := openState(d, datadir.FirstState, commands)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, m.Close()) }()
+	meta, err := raftnode.SucceedingMembership(m.Meta(), d.Identity().ClusterID, members)
+	if err != nil {
+		return err
+	}
+	var first fsm.Entry
+	if err := prepare(m, &first); err != nil {
+		return err
+	}
+	if meta, err = raftnode.MembershipFrom(m.Version(), meta); err != nil {
+		return err
+	}
+	at := m.Applied()
+	parent, err := raftnode.StateCluster(m.Meta())
+	if err != nil {
+		return err
+	}
+	d.SetParent(datadir.Parent{ClusterID: parent, Index: at.Index})
+	at.Index++
+	// All nodes are restored from the same state, but perhaps by different builds, and the first release knows only version 1.
+	first.Position, first.Meta = at, meta
+	first.Succeeds = len(members) == 1 || m.Version() >= gate.RestoreJump
+	if err := m.Apply([]fsm.Entry{first}); err != nil {
+		return err
+	}
+	if err := m.Flush(); err != nil {
+		return err
+	}
+	log, err := raftlog.Open(raftlog.Options{FS: d.FS(), Dir: d.Path(datadir.LogDir), MemTableBytes: logMemTableBytes, Logger: engine.Quiet{}})
+	if err != nil {
+		return err
+	}
+	return errors.Join(log.Reset(raftnode.Position(at)), log.Close())
+}
+
+// Sizes of the buffers of a log while no node runs.
+const logMemTableBytes, logTailBytes = 4 << 20, 16 << 20
+
+// openLog opens the existing log of a directory.
+func openLog(d *datadir.Dir) (*raftlog.Log, error) {
+	return raftlog.Open(raftlog.Options{FS: d.FS(), Dir: d.Path(datadir.LogDir), Boot: clock.Boot(), TailBytes: logTailBytes,
+		MemTableBytes: logMemTableBytes, Logger: engine.Quiet{}, Expect: raftlog.ExpectNote})
+}
+
+// openState opens an existing state for applying entries.
+func openState(d *datadir.Dir, name string, commands []command.Spec) (*fsm.Machine, error) {
+	table, err := command.NewTable(commands...)
+	if err != nil {
+		return nil, err
+	}
+	return fsm.Open(fsm.Options{FS: d.FS(), Dir: d.Path(name), Exec: table.Exec, Logger: engine.Quiet{}, MustExist: true})
+}
+
+// resumeTime returns the times for an entry from which the time of the log continues at the restored moment, as if the
+// clocks had been set from then to now. Keys expire by the time of the log: see ADR 2.
+func resumeTime(m *fsm.Machine, moment, now time.Time) (logTime, ahead int64, _ error) {
+	if m.Version() < gate.LogTime {
+		return 0, 0, fmt.Errorf("at cluster version %d keys expire by the wall clock, so Config.RestoreKeepTTL has no effect: leave it out", m.Version())
+	}
+	if logTime, ahead = m.Time(); logTime == 0 {
+		return 0, 0, nil // nothing was ever written
+	}
+	logTime = max(logTime, moment.UnixMilli()+ahead)
+	return logTime, logTime - now.UnixMilli(), nil
+}

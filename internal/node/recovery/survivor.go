@@ -1,0 +1,236 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+
+	"redoubt/fsm"
+	"redoubt/internal/engine"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/replica"
+	"redoubt/raftnode"
+	"redoubt/raftnode/raftlog"
+)
+
+// Survivor is the data directory of a stopped node whose cluster has permanently lost its majority. It is locked until
+// Close.
+type Survivor struct {
+	ClusterID, NodeID uint64
+	// Members are all members that the cluster had, as far as this node knows.
+	Members []raftnode.Member
+	// Committed is the index of the last log entry that this node knew to be committed. Last is the last one
+	// in its log, which may never have been acknowledged.
+	Committed uint64
+	Last      raftnode.Position
+	// Corrupt is why the state counts as corrupt, or "".
+	Corrupt string
+
+	trusted bool
+	opts    Options
+	dir     *datadir.Dir
+	log     *raftlog.Log
+	state   string
+}
+
+// OpenSurvivor opens the directory of a node that is not running. It changes nothing that a start would not change.
+func OpenSurvivor(opts Options) (_ *Survivor, err error) {
+	defer func() { err = oneline.Error(err) }()
+	if err := datadir.Check(opts.FS, opts.Root); err != nil {
+		return nil, fmt.Errorf("%s is not the data directory of a node: %w", opts.Root, err)
+	}
+	d, err := datadir.Lock(opts.FS, opts.Rand, opts.Root)
+	if err != nil {
+		return nil, err
+	}
+	s := &Survivor{opts: opts, dir: d}
+	if err := s.open(); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+func (s *Survivor) open() error {
+	d := s.dir
+	if !d.Missing(datadir.BeforeRecovery) {
+		return fmt.Errorf("%s already exists: it has what an earlier recovery replaced. Undo that, or remove it", d.Path(datadir.BeforeRecovery))
+	}
+	err := d.ReadIdentity()
+	if err == nil && !d.Identity().UpToDate() {
+		err = fmt.Errorf("%s never completed a start with this version: start the node once, and stop it", s.opts.Root)
+	}
+	if err == nil {
+		s.state, err = d.CurrentState()
+	}
+	if err != nil {
+		return err
+	}
+	s.ClusterID, s.NodeID = d.Identity().ClusterID, d.Identity().NodeID
+	for _, engine := range []string{datadir.LogDir, s.state} {
+		if err := datadir.CheckManifest(d.FS(), d.Path(engine)); err != nil {
+			return err
+		}
+	}
+	s.log, err = openLog(d)
+	if err != nil {
+		return err
+	}
+	s.Corrupt = s.log.Corrupt()
+	pos, meta, err := fsm.Inspect(d.FS(), d.Path(s.state))
+	if err != nil {
+		return err
+	}
+	if s.Members, err = raftnode.Members(meta); err != nil {
+		return err
+	}
+	if err := s.log.Recover(raftnode.Position(pos), d.Path(s.state)); err != nil {
+		return err
+	}
+	hard, _, err := s.log.InitialState()
+	if err != nil {
+		return err
+	}
+	s.Committed = hard.GetCommit()
+	if s.Last.Index, err = s.log.LastIndex(); err != nil {
+		return err
+	}
+	s.Last.Term, err = s.log.Term(s.Last.Index)
+	return err
+}
+
+// Trust lets Recover use a state that is marked as corrupt. It is for a cluster whose nodes have diverged, when no
+// majority can tell which state is right.
+func (s *Survivor) Trust() { s.trusted = true }
+
+// replay applies the entries that the state lacks, and then verifies the checksums of all rows. The state may differ
+// from that of other nodes, but it must not be damaged, and a killed node may not have recorded damage that it had
+// found.
+func (s *Survivor) replay(r *replica.Replica) error {
+	if err := raftnode.Replay(s.log, r); err != nil {
+		return err
+	}
+	_, err := r.Check(func() error { return nil })
+	if err != nil {
+		err = fmt.Errorf("this state can't be used, choose another node or restore a backup: %w", err)
+	}
+	return err
+}
+
+// Recover turns the directory into that of a new cluster whose only node has the given id, and returns the id of the
+// cluster. It applies all entries of the log, including those that were never acknowledged. The old files remain in
+// the subdirectory before-recovery, and Undo can put them back until the node is started. If Recover fails or is
+// interrupted, the directory is either unchanged, or the next process that uses it completes the recovery.
+func (s *Survivor) Recover(nodeID uint64) (clusterID uint64, err error) {
+	if s.Corrupt != "" && !s.trusted {
+		return 0, fmt.Errorf("the state of this node is corrupt, %s: choose another node, or restore a backup", s.Corrupt)
+	}
+	defer func() { err = oneline.Error(err) }()
+	next, err := s.dir.Replacement()
+	if err != nil {
+		return 0, err
+	}
+	next.BeginRestore(s.opts.Rand()|1, nodeID, nil)
+	if err := s.fill(next); err != nil {
+		return 0, errors.Join(err, next.Remove())
+	}
+	return next.Identity().ClusterID, s.dir.Replace()
+}
+
+// fill builds the directory of a new single-node cluster.
+func (s *Survivor) fill(next *datadir.Dir) error {
+	addr := s.opts.RaftAddr
+	for _, m := range s.Members {
+		if m.ID == s.NodeID {
+			addr = m.RaftAddr
+		}
+	}
+	if err := s.copyState(next.Path(datadir.FirstState)); err != nil {
+		return err
+	}
+	replay := func(m *fsm.Machine, _ *fsm.Entry) error { return s.replay(replica.Wrap(next, m)) }
+	if err := foundCluster(next, s.opts.Commands, []raftnode.Member{{ID: next.Identity().NodeID, RaftAddr: addr}}, replay); err != nil {
+		return err
+	}
+	err := s.log.Close()
+	s.log = nil
+	if err != nil {
+		return err
+	}
+	if err := s.dir.CloneTo(next.Sub(datadir.BeforeRecovery)); err != nil {
+		return err
+	}
+	return next.FinishRestore()
+}
+
+// copyState makes a writable copy of the state, using hard links.
+func (s *Survivor) copyState(to string) error {
+	d := s.dir
+	m, err := fsm.Open(fsm.Options{FS: d.FS(), Dir: d.Path(s.state), NoCompactions: true, Logger: engine.Quiet{}, MustExist: true})
+	if err != nil {
+		return err
+	}
+	return errors.Join(m.Checkpoint(to), m.Close())
+}
+
+// Undo makes a directory what it was before Recover. The node must not have been started since.
+func Undo(opts Options) error {
+	if _, err := opts.FS.Stat(opts.FS.PathJoin(opts.Root, datadir.BeforeRecovery)); err != nil {
+		return fmt.Errorf("%s has no recovery to undo: %w", opts.Root, err)
+	}
+	d, err := datadir.Lock(opts.FS, opts.Rand, opts.Root)
+	if err != nil {
+		return err
+	}
+	return oneline.Error(errors.Join(undo(d), d.Close()))
+}
+
+func undo(d *datadir.Dir) error {
+	before := d.Sub(datadir.BeforeRecovery)
+	err := before.ReadIdentity()
+	if err == nil {
+		_, err = before.CurrentState()
+	}
+	if err == nil && before.Missing(datadir.LogDir) {
+		err = fmt.Errorf("%s is missing", before.Path(datadir.LogDir))
+	}
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	ran, err := hasRun(d)
+	if err != nil {
+		return err
+	}
+	if ran {
+		return errors.New("nothing was changed: the node has run since it was recovered, and what it has taken would be lost")
+	}
+	next, err := d.Replacement()
+	if err != nil {
+		return err
+	}
+	if err := before.CloneTo(next); err != nil {
+		return errors.Join(err, next.Remove())
+	}
+	return d.Replace()
+}
+
+// hasRun reports whether a recovered node has elected itself, under any build. A power failure may have erased its
+// vote, but not the fact that a term followed that of the recovery.
+func hasRun(d *datadir.Dir) (bool, error) {
+	log, err := openLog(d)
+	if err != nil {
+		return false, err
+	}
+	hard, _, err := log.InitialState()
+	last, lastErr := log.LastIndex()
+	term, termErr := log.Term(last)
+	return hard.GetVote() != 0 || hard.GetTerm() != term, errors.Join(err, lastErr, termErr, log.Close())
+}
+
+// Close unlocks the directory.
+func (s *Survivor) Close() error {
+	var errs []error
+	if s.log != nil {
+		errs = append(errs, s.log.Close())
+	}
+	return errors.Join(append(errs, s.dir.Close())...)
+}

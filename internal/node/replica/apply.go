@@ -1,0 +1,112 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/memory"
+	"redoubt/raftnode"
+)
+
+// Apply is part of raftnode.StateMachine.
+func (r *Replica) Apply(entries []raftnode.Entry) error {
+	for i := range entries {
+		if meta := entries[i].Meta; meta != nil {
+			if err := r.dir.RecordPeers(meta); err != nil {
+				return err
+			}
+		}
+	}
+	converted := r.buffer.convert(entries)
+	start := time.Now()
+	if len(entries) > 0 {
+		r.applying.Store(entries[0].Index)
+	}
+	m := r.machine.Load() // without mu: only Restore replaces the machine, and it runs on this goroutine
+	err := m.Apply(converted)
+	r.applying.Store(0)
+	if err == nil {
+		err = r.clearBlame()
+	}
+	took := time.Since(start)
+	r.timeApply(took)
+	r.unflushed.Add(int64(took))
+	r.buffer.clear()
+	if err == nil {
+		err = r.followFsync()
+	}
+	if m.Memory().Over() {
+		await.Notify(r.overLimit)
+	}
+	return err
+}
+
+// entryBuffer converts the entries of the Raft group to those of the machine, and reuses its memory.
+type entryBuffer struct {
+	entries []fsm.Entry
+	batches []fsm.Batch
+}
+
+// convert returns entries that are valid until clear.
+func (b *entryBuffer) convert(entries []raftnode.Entry) []fsm.Entry {
+	b.entries, b.batches = b.entries[:0], b.batches[:0]
+	n, size := 0, 0
+	for _, e := range entries {
+		n += len(e.Proposals)
+		for _, p := range e.Proposals {
+			size += len(p.Payload)
+		}
+	}
+	memory.MakeRoom(size)
+	if cap(b.batches) < n {
+		b.batches = make([]fsm.Batch, 0, 2*n)
+	}
+	for _, e := range entries {
+		first := len(b.batches)
+		for _, p := range e.Proposals {
+			batch := fsm.Batch{Payload: p.Payload}
+			if p.Local != nil {
+				batch.Local = p.Local.Context.(*fsm.Request)
+			}
+			b.batches = append(b.batches, batch)
+		}
+		b.entries = append(b.entries, fsm.Entry{Position: fsm.Position{Index: e.Index, Term: e.Term},
+			Time: e.Time, Ahead: e.Ahead, Seed: e.Seed, Batches: slices.Clip(b.batches[first:]), Meta: e.Meta})
+	}
+	return b.entries
+}
+
+// clear drops the references to payloads and requests.
+func (b *entryBuffer) clear() {
+	clear(b.entries)
+	clear(b.batches)
+}
+
+// Progress is how far the running Apply has come. It is zero while no Apply runs.
+type Progress struct {
+	First uint64 // the index of the first entry that was passed to Apply
+	Entry uint64 // the index of the entry that is being executed; 0 while rows are prefetched or written
+}
+
+// Progress returns the progress of Apply at this moment.
+func (r *Replica) Progress() Progress {
+	return Progress{r.applying.Load(), r.machine.Load().Executing()}
+}
+
+// Blame records that the operator is about to be told that an entry is stuck. It returns false if Apply has moved on.
+func (r *Replica) Blame(at Progress) bool {
+	r.blamed.Store(true) // first, so that clearBlame sees it if the next line finds the entry still running
+	return r.Progress() == at
+}
+
+// clearBlame flushes the state if a blamed entry has finished after all. Apply calls it before any write of the entry is
+// acknowledged. From then on "redoubt skip" refuses the entry, however late the operator follows the advice to skip it.
+func (r *Replica) clearBlame() error {
+	if !r.blamed.Load() {
+		return nil
+	}
+	r.blamed.Store(false)
+	return r.machine.Load().Flush()
+}

@@ -1,0 +1,422 @@
+// Package replica adapts an fsm.Machine in a data directory to the state machine that a Raft group drives. A snapshot
+// from the leader replaces the machine and its directory, and a Replica hides that from its readers. Watchdog reports
+// an entry whose execution does not end.
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+	"redoubt/internal/failpoint"
+	"redoubt/internal/node/datadir"
+	"redoubt/raftnode"
+	"redoubt/raftnode/raftlog"
+)
+
+// Replica is the state machine of the Raft group. Its methods are safe for concurrent use, except that Apply and Restore
+// must be called by one goroutine.
+type Replica struct {
+	dir            *datadir.Dir
+	opts           fsm.Options // for every machine, except for its directory
+	newestCommands uint32      // the newest version of the program's commands that this build knows
+	joinedMembers  []byte      // the membership when the node joined; empty on a founder
+	timeApply      func(took time.Duration)
+	log            Log // nil until SetLog
+
+	// Restore takes swap, mu and statsMu in this order. swap excludes flushes, compactions and checkpoints. Readers of data
+	// hold mu, so they wait while the machine is replaced, which can take seconds. Reports must not wait that long: they
+	// load machine without a lock, and may get their answer from a closed machine.
+	swap    sync.Mutex
+	mu      sync.RWMutex
+	machine atomic.Pointer[fsm.Machine]
+	name    string // of the machine's directory
+
+	statsMu   sync.RWMutex
+	replacing bool    // the machine is closed, and before has its final figures
+	before    figures // of the machines that were replaced
+
+	buffer    entryBuffer
+	unflushed atomic.Int64  // nanoseconds spent in Apply since the last Flush
+	applying  atomic.Uint64 // the index of the first entry of the running Apply, or 0
+	blamed    atomic.Bool   // see Blame
+
+	overLimit chan struct{}
+	cold      chan struct{}
+}
+
+// Log is the part of the Raft log that follows the appendfsync setting of the cluster.
+type Log interface {
+	NoteLate()
+	SyncLate(late bool) error
+}
+
+// figures are the statistics of a machine. The counters include those of earlier machines, since counters must only
+// grow.
+type figures struct {
+	stats   fsm.Stats
+	engine  EngineFigures
+	durable fsm.Position
+}
+
+var _ raftnode.StateMachine = (*Replica)(nil)
+
+// New returns a replica without a machine: see Load. opts must have an Observer. timeApply is called with the duration
+// of each Apply.
+func New(dir *datadir.Dir, opts fsm.Options, newestCommands uint32, timeApply func(took time.Duration)) *Replica {
+	return &Replica{dir: dir, opts: opts, newestCommands: newestCommands, joinedMembers: dir.Identity().Members,
+		timeApply: timeApply, overLimit: make(chan struct{}, 1), cold: make(chan struct{}, 1)}
+}
+
+// Wrap returns a replica for replaying a log into a machine while no node runs. The caller closes the machine.
+func Wrap(dir *datadir.Dir, m *fsm.Machine) *Replica {
+	r := New(dir, fsm.Options{}, 0, func(time.Duration) {})
+	r.machine.Store(m)
+	return r
+}
+
+// Load opens the current state, or creates the first one with the members in meta.
+func (r *Replica) Load(meta []byte) error {
+	dir := r.dir
+	name, err := dir.CurrentState()
+	if err != nil {
+		return err
+	}
+	if err := dir.PruneStates(name); err != nil {
+		return err
+	}
+	first := name == ""
+	if first {
+		name = datadir.FirstState
+	}
+	if first && len(r.joinedMembers) == 0 {
+		if r.opts.Version, err = raftnode.StateVersion(meta); err != nil {
+			return err
+		}
+	}
+	m, err := r.open(name, !first)
+	if err != nil {
+		return err
+	}
+	r.machine.Store(m)
+	r.name = name
+	if first {
+		return r.initialize(meta)
+	}
+	if r.machine.Load().Applied() == (fsm.Position{}) && len(r.joinedMembers) == 0 {
+		return fmt.Errorf("the state in %s is empty: the data directory is damaged", dir.Path(name))
+	}
+	return nil
+}
+
+// open opens the state in a directory. If expect is set, the state must exist.
+func (r *Replica) open(name string, expect bool) (*fsm.Machine, error) {
+	opts := r.opts
+	if expect {
+		if err := datadir.CheckManifest(r.dir.FS(), r.dir.Path(name)); err != nil {
+			return nil, err
+		}
+	}
+	opts.FS, opts.Dir, opts.MustExist = r.dir.FS(), r.dir.Path(name), expect
+	m, err := fsm.Open(opts)
+	if err != nil {
+		return nil, fmt.Errorf("open state in %s: %w", opts.Dir, err)
+	}
+	if used := m.Settings().Commands; used > int64(r.newestCommands) {
+		return nil, errors.Join(command.CommandsTooNew(used, r.newestCommands), m.Close())
+	}
+	await.Notify(r.cold)
+	return m, nil
+}
+
+// initialize gives a new state its first position, durably, and makes it the current one. The state of a node
+// that joins has no position until it gets a snapshot.
+func (r *Replica) initialize(meta []byte) error {
+	if len(r.joinedMembers) == 0 {
+		first := fsm.Entry{Position: fsm.Position(raftlog.InitialPosition), Meta: meta}
+		if err := r.machine.Load().Apply([]fsm.Entry{first}); err != nil {
+			return err
+		}
+	}
+	if err := r.machine.Load().Flush(); err != nil {
+		return err
+	}
+	return r.dir.SetCurrentState(r.name)
+}
+
+// SetLog makes the log follow the appendfsync setting from now on. It must be called before the Raft group starts.
+func (r *Replica) SetLog(log Log) error {
+	r.log = log
+	return r.followFsync()
+}
+
+func (r *Replica) followFsync() error {
+	if r.log == nil {
+		return nil
+	}
+	fsync := r.Settings().Fsync
+	if fsync != fsm.FsyncDefault {
+		r.log.NoteLate()
+	}
+	return r.log.SyncLate(fsync == fsm.FsyncEverySec)
+}
+
+// Name returns the name of the current state in the data directory. It must not be called while Restore may run.
+func (r *Replica) Name() string { return r.name }
+
+// OverLimit returns a channel that receives a value when applied entries leave the data set above maxmemory.
+func (r *Replica) OverLimit() <-chan struct{} { return r.overLimit }
+
+// Cold returns a channel that receives a value when a machine with an empty cache was opened.
+func (r *Replica) Cold() <-chan struct{} { return r.cold }
+
+// State is part of raftnode.StateMachine.
+func (r *Replica) State() (raftnode.Position, []byte) {
+	m := r.machine.Load()
+	if m.Applied() == (fsm.Position{}) { // a new member that has yet to receive a snapshot
+		return raftnode.Position{}, r.joinedMembers
+	}
+	return raftnode.Position(m.Applied()), m.Meta()
+}
+
+// Time is part of raftnode.StateMachine.
+func (r *Replica) Time() (now, ahead int64) { return r.machine.Load().Time() }
+
+// Hash is part of raftnode.StateMachine.
+func (r *Replica) Hash(index uint64) (uint64, bool) { return r.machine.Load().Hash(index) }
+
+// Memory returns the size of the data set and its limit.
+func (r *Replica) Memory() fsm.Memory { return r.machine.Load().Memory() }
+
+// PeakDataBytes is fsm.Machine.PeakDataBytes.
+func (r *Replica) PeakDataBytes() int64 { return r.machine.Load().PeakDataBytes() }
+
+// BufferedBytes returns how many bytes of the state exist only in memory.
+func (r *Replica) BufferedBytes() int64 { return r.machine.Load().BufferedBytes() }
+
+// Settings returns the settings of the cluster.
+func (r *Replica) Settings() fsm.Settings { return r.machine.Load().Settings() }
+
+// Version returns the cluster version in the state.
+func (r *Replica) Version() uint32 { return r.machine.Load().Version() }
+
+// SetClock sets the time that the machine records when a key is accessed.
+func (r *Replica) SetClock(now int64) { r.machine.Load().SetClock(now) }
+
+// Users returns the users of the cluster. There are none before Load.
+func (r *Replica) Users() *fsm.Users {
+	if m := r.machine.Load(); m != nil {
+		return m.Users()
+	}
+	return fsm.NewUsers(0)
+}
+
+// Machine returns the current machine, for long operations that must not delay a Restore. It waits while the machine is
+// being replaced. A later Restore interrupts the operation, which then returns fsm.ErrClosed.
+func (r *Replica) Machine() *fsm.Machine {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.machine.Load()
+}
+
+// EvictionCandidates is fsm.Machine.EvictionCandidates.
+func (r *Replica) EvictionCandidates(cursor *fsm.EvictionCursor, random uint64, wanted int64, limit int) ([]fsm.EvictionCandidate, error) {
+	return r.Machine().EvictionCandidates(cursor, random, wanted, limit)
+}
+
+// Check is fsm.Machine.Check.
+func (r *Replica) Check(pause func() error) (fsm.Position, error) { return r.Machine().Check(pause) }
+
+// Draft is fsm.Machine.Draft.
+func (r *Replica) Draft(req *fsm.Request, emit fsm.EmitPiece) (*fsm.Draft, error) {
+	return r.Machine().Draft(req, emit)
+}
+
+// Released is fsm.Machine.Released.
+func (r *Replica) Released() <-chan struct{} { return r.Machine().Released() }
+
+// Read executes reads on the applied state: see fsm.Machine.Read.
+func (r *Replica) Read(req *fsm.Request, now int64) (agree bool, err error) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.machine.Load().Read(req, now)
+}
+
+// TryRead is a non-blocking Read: see fsm.Machine.TryRead.
+func (r *Replica) TryRead(req *fsm.Request, now int64) (done bool, err error) {
+	if !r.mu.TryRLock() { // the machine is being replaced
+		return false, nil
+	}
+	defer r.mu.RUnlock()
+	return r.machine.Load().TryRead(req, now)
+}
+
+// ExpireDue reports whether any keys have expired by the given time.
+func (r *Replica) ExpireDue(now int64) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.machine.Load().ExpireDue(now)
+}
+
+// PageBytes returns how large the pages of some keys are: see fsm.Machine.PageBytes.
+func (r *Replica) PageBytes(db int, keys iter.Seq[[]byte]) int64 {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.machine.Load().PageBytes(db, keys)
+}
+
+// Durable returns the position up to which the state is on disk. It returns zero if the position cannot be read; the
+// next flush then fails and reports the error.
+func (r *Replica) Durable() fsm.Position {
+	r.statsMu.RLock()
+	defer r.statsMu.RUnlock()
+	if r.replacing {
+		return r.before.durable
+	}
+	pos, err := r.machine.Load().Durable()
+	if err != nil {
+		return fsm.Position{}
+	}
+	return pos
+}
+
+// Stats returns the counters of the state.
+func (r *Replica) Stats() fsm.Stats {
+	r.statsMu.RLock()
+	defer r.statsMu.RUnlock()
+	if r.replacing {
+		return r.before.stats
+	}
+	st := r.machine.Load().Stats()
+	st.Add(&r.before.stats)
+	return st
+}
+
+// Engine returns the counters of the state's Pebble database.
+func (r *Replica) Engine() EngineFigures {
+	r.statsMu.RLock()
+	defer r.statsMu.RUnlock()
+	if r.replacing {
+		return r.before.engine
+	}
+	f := FiguresOf(r.machine.Load().EngineMetrics())
+	f.add(&r.before.engine)
+	return f
+}
+
+// DiskBytes returns the size of the state on disk.
+func (r *Replica) DiskBytes() int64 { return int64(r.Engine().DiskBytes) }
+
+// Flush makes everything durable that was applied before the call.
+func (r *Replica) Flush() error {
+	r.swap.Lock()
+	defer r.swap.Unlock()
+	r.unflushed.Store(0)
+	return r.machine.Load().Flush()
+}
+
+// flushAfter bounds the time that a killed node needs to apply its log again. The size of the entries says little about
+// that time, because a short call can take seconds.
+const flushAfter = 5 * time.Second
+
+// FlushIfDue flushes the state if applying entries has taken flushAfter since the last flush.
+func (r *Replica) FlushIfDue() error {
+	if time.Duration(r.unflushed.Load()) < flushAfter {
+		return nil
+	}
+	return r.Flush()
+}
+
+// Compact rewrites the whole state, which drops deleted rows.
+func (r *Replica) Compact(ctx context.Context) error {
+	r.swap.Lock()
+	defer r.swap.Unlock()
+	return r.machine.Load().Compact(ctx)
+}
+
+// Checkpoint is part of raftnode.StateMachine.
+func (r *Replica) Checkpoint(dir string) (raftnode.Position, error) {
+	r.swap.Lock()
+	defer r.swap.Unlock()
+	if err := r.machine.Load().Checkpoint(dir); err != nil {
+		return raftnode.Position{}, fmt.Errorf("checkpoint: %w", err)
+	}
+	pos, _, err := fsm.Inspect(r.dir.FS(), dir)
+	return raftnode.Position(pos), err
+}
+
+// Verify is part of raftnode.StateMachine.
+func (r *Replica) Verify(dir string) error { return fsm.Verify(r.dir.FS(), dir) }
+
+// Inspect is part of raftnode.StateMachine.
+func (r *Replica) Inspect(dir string) (raftnode.Position, []byte, error) {
+	pos, meta, err := fsm.Inspect(r.dir.FS(), dir)
+	return raftnode.Position(pos), meta, err
+}
+
+// Restore is part of raftnode.StateMachine. The commit point is the replacement of the STATE file. After a crash
+// before that point the old state is current, and the next start removes the new one.
+func (r *Replica) Restore(dir string) error {
+	r.swap.Lock()
+	defer r.swap.Unlock()
+	name, err := datadir.NextState(r.name)
+	if err != nil {
+		return err
+	}
+	if err := failpoint.RestoreBefore.Err(); err != nil {
+		return err
+	}
+	if err := failpoint.RestoreRenamed.After(r.dir.FS().Rename(dir, r.dir.Path(name))); err != nil {
+		return err
+	}
+	if err := r.dir.Sync(); err != nil {
+		return err
+	}
+	if err := failpoint.RestoreSwitched.After(r.dir.SetCurrentState(name)); err != nil {
+		return err
+	}
+	r.machine.Load().Interrupt()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last := figures{r.Stats(), r.Engine(), r.Durable()}
+	r.statsMu.Lock()
+	r.before, r.replacing = last, true
+	r.statsMu.Unlock()
+	if err := r.machine.Load().Close(); err != nil {
+		return err
+	}
+	m, err := r.open(name, true)
+	if err = failpoint.RestoreOpened.After(err); err != nil {
+		return err // readers still find the old machine, which returns that it is closed
+	}
+	old := r.name
+	r.statsMu.Lock()
+	r.machine.Store(m)
+	r.name, r.replacing = name, false
+	r.statsMu.Unlock()
+	if err := r.followFsync(); err != nil {
+		return err
+	}
+	r.opts.Observer.Skipped()
+	return r.dir.FS().RemoveAll(r.dir.Path(old))
+}
+
+// Close closes the machine, if there is one.
+func (r *Replica) Close() error {
+	r.swap.Lock()
+	defer r.swap.Unlock()
+	if r.machine.Load() == nil {
+		return nil
+	}
+	r.machine.Load().Interrupt()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.machine.Load().Close()
+}

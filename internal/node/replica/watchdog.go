@@ -1,0 +1,47 @@
+package replica
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// stuckAfter is how long one entry may run before the watchdog reports it. The limits on the cost of an entry keep it
+// far below that unless the machine is overloaded.
+const stuckAfter = 30 * time.Second
+
+// Watchdog detects a command that does not terminate. Nothing can interrupt such a command, and to clients it looks
+// like a lost majority.
+type Watchdog struct {
+	Replica interface {
+		Progress() Progress
+		Blame(at Progress) bool
+	}
+	Logger *zap.Logger
+
+	last     Progress      // at the previous check
+	since    time.Duration // when last was first seen
+	reported bool
+}
+
+// Check is called periodically with the time of a monotonic clock. It logs once when Apply is stuck, and once when Apply
+// has resumed.
+func (w *Watchdog) Check(now time.Duration) {
+	if at := w.Replica.Progress(); at != w.last {
+		if w.reported {
+			w.Logger.Warn("applying the log has resumed: do not skip any entry")
+		}
+		w.last, w.since, w.reported = at, now, false
+	}
+	switch {
+	case w.last.First == 0 || w.reported || now-w.since < stuckAfter:
+	case w.last.Entry == 0:
+		w.reported = true
+		w.Logger.Error("applying the log has made no progress, and later writes are not answered: the node is waiting for "+
+			"the disk or for memory, not for a command", zap.Duration("for", stuckAfter))
+	case w.Replica.Blame(w.last):
+		w.reported = true
+		w.Logger.Error("applying the log has made no progress, and later writes are not answered: if all nodes report this "+
+			`entry, stop them all and skip it with "redoubt skip"`, zap.Uint64("entry", w.last.Entry), zap.Duration("for", stuckAfter))
+	}
+}

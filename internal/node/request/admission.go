@@ -1,0 +1,135 @@
+package request
+
+import (
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/node/maxmemory"
+	"redoubt/internal/resp"
+	"redoubt/raftnode"
+)
+
+// admission decides which calls must be refused before they are logged.
+type admission struct {
+	table    *command.Table
+	settings func() fsm.Settings
+	memory   func() fsm.Memory
+	space    func() raftnode.Space // on the disks of the cluster
+	waits    Waits
+	timeout  time.Duration
+
+	budget maxmemory.Budget
+}
+
+// limits are the reasons why calls may be refused at the moment.
+type limits struct {
+	commands int64 // the version of the custom commands that the cluster has enabled, or everyCommand
+	space    raftnode.Space
+	full     bool // the data set has reached maxmemory, and nothing can be evicted
+	readOnly bool // the node is a read-only learner
+}
+
+const everyCommand = -1
+
+var noLimits = limits{commands: everyCommand, space: raftnode.SpaceOK}
+
+// lacksCommands reports whether the cluster has yet to enable some commands of the program.
+func (a *admission) lacksCommands() bool { return int64(a.table.Newest()) > a.settings().Commands }
+
+// reserve returns the limits that apply to calls, and reserves the bytes that they may add until release. It may wait for
+// evictions.
+func (a *admission) reserve(calls []fsm.Call) (l limits, reserved int64) {
+	l = noLimits
+	if a.lacksCommands() {
+		l.commands = a.settings().Commands
+	}
+	if l.space = a.space(); l.space == raftnode.SpaceOK && a.memory().MaxMemory > 0 {
+		if size := a.addedBytes(calls); size > 0 {
+			if l.full = !a.waits.Reserve(&a.budget, size, a.memory, a.timeout); !l.full {
+				reserved = size
+			}
+		}
+	}
+	return l, reserved
+}
+
+// tryReserve is reserve without waiting. ok is false, and nothing is reserved, if any limit applies.
+func (a *admission) tryReserve(calls []fsm.Call) (reserved int64, ok bool) {
+	if a.lacksCommands() || a.space() != raftnode.SpaceOK {
+		return 0, false
+	}
+	m := a.memory()
+	if m.MaxMemory > 0 {
+		reserved = a.addedBytes(calls)
+	}
+	return reserved, reserved == 0 || a.budget.TryReserve(m, reserved)
+}
+
+func (a *admission) release(reserved int64) { a.budget.Release(reserved) }
+
+// addedBytes estimates how many bytes calls may add to the data set. Scripts do not count: they apply maxmemory to each of
+// their commands.
+func (a *admission) addedBytes(calls []fsm.Call) (size int64) {
+	const rowOverhead = 32
+	for i := range calls {
+		if a.writesWith(&calls[i], command.DenyOOM) {
+			size += rowOverhead + argBytes(&calls[i])
+		}
+	}
+	return size
+}
+
+func argBytes(c *fsm.Call) (size int64) {
+	for _, arg := range c.Args {
+		size += int64(len(arg))
+	}
+	return size
+}
+
+// writesWith reports whether a call is a write whose command has one of the flags.
+func (a *admission) writesWith(c *fsm.Call, flags command.Flags) bool {
+	return !c.Read && a.table.HasFlag(c.Args, flags)
+}
+
+// refusal returns the reply to a call that must not be executed, or a reply of kind None.
+func (a *admission) refusal(c *fsm.Call, l limits) resp.Reply {
+	if l.commands != everyCommand {
+		if refusal, known := a.table.Known(c.Args, l.commands); !known {
+			return refusal
+		}
+	}
+	switch {
+	case c.Read:
+	case l.readOnly && a.table.IsClientWrite(c.Args):
+		return command.ErrFollowing
+	case l.space == raftnode.SpaceNone:
+		return command.NoRoomToDelete
+	case l.space == raftnode.SpaceLow && a.writesWith(c, command.DenyOOM|command.WriteSystem):
+		return command.NoRoom
+	case l.full && a.writesWith(c, command.DenyOOM):
+		return command.OutOfMemory
+	}
+	return resp.Reply{}
+}
+
+// spaceRefusal is refusal for the disk space alone.
+func (a *admission) spaceRefusal(c *fsm.Call) resp.Reply {
+	return a.refusal(c, limits{commands: everyCommand, space: a.space()})
+}
+
+// refusals returns the refusal of each call and the index of the first refused call, or nil if all calls are admitted.
+func (a *admission) refusals(calls []fsm.Call, l limits) (all []resp.Reply, first int) {
+	if l == noLimits {
+		return nil, 0
+	}
+	for i := range calls {
+		if refusal := a.refusal(&calls[i], l); refusal.Kind != resp.None {
+			if all == nil {
+				all, first = make([]resp.Reply, len(calls)), i
+			}
+			all[i] = refusal
+		}
+	}
+	return all, first
+}

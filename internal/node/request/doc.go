@@ -1,0 +1,14 @@
+// Package request executes the requests of clients and of the embedding program: writes through the Raft log, and reads
+// from the local state.
+//
+// A request may take several attempts, because its log entry was full, because one of its keys is held (locked while a
+// large value is built from it), or because a large call runs outside the log, apart from the calls around it. Each
+// attempt begins with the first unanswered call, and ends with an outcome. Only Writer.pursue acts on outcomes.
+//
+//	Executor   the entry points; decides how each attempt is made
+//	admission  refuses calls for lack of disk space, memory or support by all nodes
+//	reader     answers reads, linearizably or with bounded staleness
+//	Writer     proposes writes, and drives a request from attempt to attempt
+//	drafter    builds large values outside the log, and holds their keys if other clients interfere
+//	Waits      all the ways in which a request blocks, so that a simulation can replace them
+package request

@@ -1,0 +1,257 @@
+package request
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
+const (
+	// draftBytes is the size of its input from which a call runs outside the log. A smaller call keeps all nodes busy for some
+	// ten milliseconds at most.
+	draftBytes = 4 << 20
+	// draftTries is how often a call is drafted while other clients write to its keys. From the try holdFrom on, those clients
+	// have to wait, but the call may then read other keys. After the last try the call is logged as it is.
+	draftTries, holdFrom = 5, 2
+	// holdRenewal is the interval at which a hold is renewed. It is well below the lease of a hold.
+	holdRenewal = 4 * time.Second
+)
+
+var (
+	errDraftStale    = errors.New("other clients have written to the keys of the call")
+	errNoDraft       = errors.New("the call cannot be drafted")
+	errDraftReplaced = fmt.Errorf("%w: a snapshot has replaced the state", errDraftStale)
+)
+
+// draftState is the part of the state machine that a drafter uses.
+type draftState interface {
+	Version() uint32
+	Settings() fsm.Settings
+	PageBytes(db int, keys iter.Seq[[]byte]) int64
+	Draft(req *fsm.Request, emit fsm.EmitPiece) (*fsm.Draft, error)
+}
+
+// drafter executes calls that build a large value from other keys, such as SUNIONSTORE. In the log such a call would stall
+// every node. Instead, this node alone computes the value, the draft, from a snapshot of its state. It logs the draft in pieces,
+// and then a commit that takes effect only if the source keys are unchanged.
+type drafter struct {
+	table       *command.Table
+	state       draftState
+	writer      *Writer
+	refusal     func(c *fsm.Call) resp.Reply            // why a piece of the call must not be logged
+	readError   func(req *fsm.Request, err error) error // handles an error of the state
+	advanceTime func() error
+	threshold   int64
+	turn        chan struct{} // holds a token while no call is being drafted
+}
+
+// mayBeLarge reports whether firstLarge would have to read stored values.
+func mayBeLarge(req *fsm.Request) bool {
+	for i := range req.Calls {
+		if c := &req.Calls[i]; c.Makes && !c.Read {
+			return !isIndivisible(req)
+		}
+	}
+	return false
+}
+
+// firstLarge returns the index of the first of these calls of a request that is to be drafted, or -1.
+func (d *drafter) firstLarge(req *fsm.Request, calls []fsm.Call) int {
+	if isIndivisible(req) {
+		return -1
+	}
+	for i := range calls {
+		if c := &calls[i]; c.Makes && !c.Read && d.isLarge(c) {
+			return i
+		}
+	}
+	return -1
+}
+
+// isLarge reports whether the cluster version allows drafting a call, and its arguments and source keys reach the threshold.
+func (d *drafter) isLarge(c *fsm.Call) bool {
+	spec, version := d.table.Find(c.Args), d.state.Version()
+	if version < gate.Drafts || spec.BuildsLargeValueUntil != 0 && version >= spec.BuildsLargeValueUntil {
+		return false
+	}
+	sources := func(yield func([]byte) bool) {
+		for _, key := range spec.CallKeys(c.Args) {
+			if key.Flags&command.KeyOW == 0 && !yield(c.Args[key.Index]) {
+				return
+			}
+		}
+	}
+	return argBytes(c)+d.state.PageBytes(c.DB, sources) >= d.threshold
+}
+
+// execute drafts and commits the only call of a request. After errDraftStale and errNoDraft nothing has happened, and the call
+// has to be logged as it is.
+func (d *drafter) execute(req *fsm.Request) (err error) {
+	// While the cluster follows a Redis, the state machine refuses the call.
+	if d.state.Settings().Following.Active || !d.awaitTurn() {
+		return errNoDraft
+	}
+	defer func() { d.turn <- struct{}{} }()
+	inMemory := false
+	var sources []fsm.Watched
+	for try := 0; try < draftTries; try++ {
+		t := &draftTry{req: req, name: fsm.DraftName(rand.Text()), inMemory: inMemory}
+		if try >= holdFrom {
+			t.held = sources
+		}
+		err = d.run(t)
+		sources = t.sources
+		if errors.Is(err, fsm.ErrDraftPages) && !inMemory {
+			inMemory = true
+			try--
+		} else if !errors.Is(err, errDraftStale) {
+			break
+		}
+	}
+	return err
+}
+
+// awaitTurn waits until no other call of this node is being drafted, since each draft takes the memory of its value. It gives
+// up after the request timeout, but not while keys are held, because the call might write to them.
+func (d *drafter) awaitTurn() bool {
+	for w := d.writer; !w.Waits.Receive(d.turn, w.Timeout); {
+		if w.Closing.Err() != nil || !w.holding() {
+			return false
+		}
+	}
+	return true
+}
+
+// draftTry is one try to draft a call.
+type draftTry struct {
+	req      *fsm.Request
+	name     []byte
+	inMemory bool          // the call rereads its own pages, so no piece may be logged until it has finished
+	held     []fsm.Watched // writes to these keys wait during the try
+	sources  []fsm.Watched // the keys that the draft was computed from
+
+	logged bool // there are pieces in the log
+	db     int  // of the pieces
+}
+
+// run is draft within a hold, and cleans up after a failure.
+func (d *drafter) run(t *draftTry) error {
+	if len(t.held) > 0 {
+		release, err := d.hold(t.name, t.held)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	err := d.draft(t)
+	if errors.Is(err, errDraftReplaced) {
+		return err // a piece may still be in flight
+	}
+	if t.logged && err != nil && !errors.Is(err, command.ErrUncertain) {
+		_, dropErr := d.writer.writeCall(command.DropDraftCall(t.name, t.db)) // the pieces would also expire
+		err = cmp.Or(dropErr, err)
+	}
+	var refused command.Refusal
+	if errors.As(err, &refused) {
+		t.req.Replies = append(t.req.Replies, refused.Reply)
+		return nil
+	}
+	return err
+}
+
+// draft computes the value, logs its pieces, and commits it.
+func (d *drafter) draft(t *draftTry) error {
+	// The time of the log stands still while there are no entries, and this node may lack the latest entries.
+	if d.advanceTime() != nil {
+		return command.ErrNoLeader
+	}
+	emit := func(db int, piece [][]byte) error {
+		t.db = db
+		return d.logPiece(t, command.PieceCall(t.name, db, piece))
+	}
+	if t.inMemory {
+		emit = nil
+	}
+	made, err := d.state.Draft(t.req, emit)
+	var refused command.Refusal
+	switch {
+	case errors.Is(err, fsm.ErrClosed) && d.writer.Closing.Err() == nil:
+		return errDraftReplaced
+	case errors.Is(err, fsm.ErrDraftPages), errors.Is(err, command.ErrNoLeader), errors.As(err, &refused):
+		return err
+	case err != nil:
+		return d.readError(t.req, err)
+	case made == nil:
+		return errNoDraft
+	}
+	defer made.Reply.Drop() // unless commit has taken the reply
+	t.db, t.sources = made.DB(), made.Watched
+	for call := range command.DraftCalls(t.name, made) {
+		if err := d.logPiece(t, call); err != nil {
+			return err
+		}
+	}
+	return d.commit(t, made)
+}
+
+// logPiece logs a piece of the value. The error is a command.Refusal if disk space is short.
+func (d *drafter) logPiece(t *draftTry, piece fsm.Call) error {
+	if refusal := d.refusal(&t.req.Calls[0]); refusal.Kind != resp.None {
+		return command.Refusal{Reply: refusal}
+	}
+	t.logged = true
+	_, err := d.writer.writeCall(piece)
+	return err
+}
+
+// commit stores the value at its key, unless the source keys have changed.
+func (d *drafter) commit(t *draftTry, made *fsm.Draft) error {
+	commit := *t.req
+	commit.Calls, commit.Watched = []fsm.Call{command.CommitDraftCall(t.name, made)}, made.Watched
+	commit.Replies, commit.Trace, commit.OnRead = nil, nil, nil
+	commit.SkipHeld = false
+	if err := d.writer.write(&commit); err != nil {
+		return err
+	}
+	if commit.Stale || commit.Replies[0].IsError() {
+		return errDraftStale
+	}
+	t.req.Replies, made.Reply = append(t.req.Replies, made.Reply), resp.Reply{}
+	return nil
+}
+
+// hold makes all writes to the keys wait until release is called: see fsm.Txn.Hold.
+func (d *drafter) hold(name []byte, keys []fsm.Watched) (release func(), err error) {
+	for held := false; !held; {
+		if held, err = d.logHold(name, keys); err != nil {
+			_, _ = d.logHold(name, nil) // the hold may have been executed
+		} else if !held {
+			err = d.writer.awaitRelease()
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	stop := d.writer.Waits.Repeat(holdRenewal, func() { _, _ = d.logHold(name, keys) }) // after a failure the draft may go stale
+	return func() {
+		stop()
+		_, _ = d.logHold(name, nil) // after a failure the lease runs out
+	}, nil
+}
+
+// logHold replaces the held keys. It returns false if another node holds keys.
+func (d *drafter) logHold(name []byte, keys []fsm.Watched) (held bool, err error) {
+	reply, err := d.writer.writeCall(command.HoldKeysCall(name, keys))
+	if reply.IsError() { // a retry would not help
+		return false, errNoDraft
+	}
+	return reply.Int == 1, err
+}

@@ -1,0 +1,70 @@
+package request
+
+import (
+	"fmt"
+	"testing"
+
+	"redoubt/fsm"
+)
+
+// storeLarge stores a set that is large enough for calls beside the log, and returns its number of members.
+func storeLarge(t *testing.T, n *fakeNode, key string) int {
+	t.Helper()
+	const members, batch = 1000, 500
+	for first := 0; first < members; first += batch {
+		words := []string{"SADD", key}
+		for i := range batch {
+			words = append(words, fmt.Sprintf("member:%090d", first+i))
+		}
+		if err := n.writer.write(&fsm.Request{Calls: []fsm.Call{call(words...)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return members
+}
+
+// TestLargeCalls has a pipeline with calls that run beside the log. Each call sees those before it.
+func TestLargeCalls(t *testing.T) {
+	n := newFakeNode(t, 0)
+	members := storeLarge(t, n, "s")
+	req := &fsm.Request{}
+	for _, line := range []string{"SADD s new", "SUNIONSTORE out s", "SCARD out", "SREM s new", "SUNIONSTORE out s", "DEL s", "SCARD out", "COPY s out"} {
+		req.Calls = append(req.Calls, clientCall(n, line))
+	}
+	if err := n.Do(req); err != nil {
+		t.Fatal(err)
+	}
+	got := ""
+	for _, r := range req.Replies {
+		got += fmt.Sprint(r.Int, " ")
+	}
+	if want := fmt.Sprintf("1 %d %[1]d 1 %d 1 %[2]d 0 ", members+1, members); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if inLog := n.logged["SUNIONSTORE"]; inLog != 0 {
+		t.Errorf("all nodes have executed %d large calls", inLog)
+	}
+}
+
+// TestLargeCallOfBusyKeys has another client write to the source before each commit, for as long as that client can. The call
+// then holds the key, and is still not executed in the log.
+func TestLargeCallOfBusyKeys(t *testing.T) {
+	n := newFakeNode(t, 0)
+	members := storeLarge(t, n, "s")
+	n.beforePropose = func(req *fsm.Request) {
+		// Only a commit watches keys.
+		if len(req.Watched) > 0 && !n.writer.holding() {
+			members++
+			if err := n.Do(clientRequest(n, fmt.Sprint("SADD s new", members))); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	req := clientRequest(n, "SUNIONSTORE out s", "SCARD out")
+	if err := n.Do(req); err != nil || texts(req) != fmt.Sprintf("%d %[1]d ", members) {
+		t.Errorf("%v, %s; want %d members", err, texts(req), members)
+	}
+	if n.logged["SUNIONSTORE"] != 0 || n.logged["HOLDKEYS"] < 2 || n.writer.holding() {
+		t.Errorf("logged %v, holding %v", n.logged, n.writer.holding())
+	}
+}

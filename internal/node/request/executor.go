@@ -1,0 +1,339 @@
+package request
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+	"redoubt/internal/resp"
+	"redoubt/raftnode"
+)
+
+// Group is the part of raftnode.Group that an Executor uses, apart from the methods in Waits.
+type Group interface {
+	Corrupt() string
+	Space() raftnode.Space
+	LogTime() (now int64, known bool)
+	TryReadBarrier(ready func(error)) (now, soon bool)
+	ProposeAsync(p *raftnode.Proposal, done func(error))
+	Fail(err error)
+}
+
+// State is the part of the state machine that an Executor uses. fsm.Machine documents the methods.
+type State interface {
+	Memory() fsm.Memory
+	Read(req *fsm.Request, now int64) (agree bool, err error)
+	TryRead(req *fsm.Request, now int64) (done bool, err error)
+	draftState
+}
+
+// Versions delays requests while a version of the cluster is about to be raised.
+type Versions interface {
+	MustAwait(req *fsm.Request) bool
+	Await(ctx context.Context) error
+}
+
+// Config is what an Executor uses of its node.
+type Config struct {
+	Table         *command.Table
+	Group         Group
+	State         State
+	Writer        *Writer // its Waits, Closing and Timeout apply to all requests
+	Versions      Versions
+	Freshness     Freshness
+	AdvanceTime   func() error      // chore.Sweeper.AdvanceTime
+	Publish       func(fsm.Message) // for keymiss events
+	LocalReads    bool
+	RefusesWrites func() bool // whether the node is a read-only learner; nil: never
+	DraftBytes    int64       // 0: draftBytes
+	Logger        *zap.Logger
+}
+
+// Executor executes requests. Its methods are safe for concurrent use.
+type Executor struct {
+	table      *command.Table
+	group      Group
+	versions   Versions
+	publish    func(fsm.Message)
+	localReads bool
+	readOnly   func() bool
+	closing    context.Context
+	logger     *zap.Logger
+
+	admission *admission
+	reader    *reader
+	writer    *Writer
+	drafter   *drafter
+}
+
+// NewExecutor returns an executor.
+func NewExecutor(c Config) *Executor {
+	w := c.Writer
+	a := &admission{table: c.Table, settings: c.State.Settings, memory: c.State.Memory, space: c.Group.Space, waits: w.Waits, timeout: w.Timeout}
+	r := &reader{group: c.Group, state: c.State, waits: w.Waits, closing: w.Closing, advanceTime: c.AdvanceTime,
+		freshness: c.Freshness, local: c.LocalReads}
+	d := &drafter{table: c.Table, state: c.State, writer: w, refusal: a.spaceRefusal, readError: r.result,
+		advanceTime: c.AdvanceTime, threshold: cmp.Or(c.DraftBytes, draftBytes), turn: make(chan struct{}, 1)}
+	d.turn <- struct{}{}
+	if c.RefusesWrites == nil {
+		c.RefusesWrites = func() bool { return false }
+	}
+	return &Executor{table: c.Table, group: c.Group, versions: c.Versions, publish: c.Publish, localReads: c.LocalReads,
+		readOnly: c.RefusesWrites, closing: w.Closing, logger: c.Logger, admission: a, reader: r, writer: w, drafter: d}
+}
+
+// Do executes the calls of a request in order, with nothing in between, and fills in the replies.
+//
+// If any call is a write, the writes become durable on a majority, and the reads see the state at their position in the log.
+// Otherwise nothing is logged. A write that lacks disk space or memory is answered with command.NoRoom, command.NoRoomToDelete
+// or command.OutOfMemory, and a write on a read-only learner with command.ErrFollowing. An Atomic request is then refused as a
+// whole, with a command.Refusal.
+//
+// After command.ErrNoLeader, command.ErrStale, command.ErrClosed and command.ErrCorrupt nothing was executed. After
+// command.ErrUncertain the request must not be used again.
+func (e *Executor) Do(req *fsm.Request) error {
+	// A script decides what to write by what it reads. Local reads may be stale, so in that mode only the scripts of Redis
+	// clients are tried as reads, and not those of the program.
+	asReads := !e.localReads || req.Client != 0
+	req.NoWrites = e.readOnly()
+	if req.NoWrites && slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Script }) ||
+		asReads && !req.Atomic && e.scriptsMayOnlyRead(req.Calls) {
+		if wrote, err := e.tryAsReads(req); !wrote {
+			return err
+		}
+	}
+	err := e.run(req)
+	if err == nil {
+		e.publishKeyMisses(req)
+	}
+	return err
+}
+
+// TryRead is a non-blocking Do for reads. It answers from memory if this node leads and holds its lease. After nodeinfo.Later
+// it calls ready once, which must not block. The caller then calls TryRead again with passed set, or Do if ready got an error.
+// After nodeinfo.MustWait the request is unchanged, and Do has to execute it.
+func (e *Executor) TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
+	if e.group.Corrupt() != "" || e.admission.lacksCommands() {
+		return nodeinfo.MustWait
+	}
+	if progress := e.reader.tryRead(req, passed, ready); progress != nodeinfo.Done {
+		return progress
+	}
+	if e.group.Corrupt() != "" {
+		req.Discard()
+		return nodeinfo.MustWait
+	}
+	e.publishKeyMisses(req)
+	return nodeinfo.Done
+}
+
+// BeginWrite is a non-blocking Do for a request with a write. After nodeinfo.Later it calls done once, with the error that Do
+// would return. done must not block. After nodeinfo.MustWait the request is unchanged, and Do has to execute it.
+func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
+	req.NoWrites = e.readOnly()
+	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) || e.versions.MustAwait(req) {
+		return nodeinfo.MustWait
+	}
+	reserved, ok := e.admission.tryReserve(req.Calls)
+	if !ok {
+		return nodeinfo.MustWait
+	}
+	p := e.writer.encode(req)
+	req.Replies = req.Replies[:0]
+	e.group.ProposeAsync(p, func(err error) {
+		e.admission.release(reserved)
+		out := e.writer.unlessCorrupt(req, e.writer.finish(p, req, err))
+		if out.ends() {
+			done(e.writer.pursue(req, out, e.attemptNext))
+			return
+		}
+		go func() {
+			err := e.writer.pursue(req, out, e.attemptNext)
+			if err == nil {
+				e.publishKeyMisses(req)
+			}
+			done(err)
+		}()
+	})
+	return nodeinfo.Later
+}
+
+// scriptsMayOnlyRead reports whether there are scripts among the calls, and no call is known to write.
+func (e *Executor) scriptsMayOnlyRead(calls []fsm.Call) bool {
+	scripts := false
+	for i := range calls {
+		switch c := &calls[i]; {
+		case c.Script:
+			if !c.Read && !e.table.Scripts().MayRead(c.Args) {
+				return false
+			}
+			scripts = true
+		case !c.Read:
+			return false
+		}
+	}
+	return scripts
+}
+
+// tryAsReads runs the scripts of a request as reads, which need no log entry. If a script turns out to write, nothing has
+// happened, and the request has to be run again.
+func (e *Executor) tryAsReads(req *fsm.Request) (wrote bool, err error) {
+	calls := req.Calls
+	req.Calls = slices.Clone(calls)
+	for i := range req.Calls {
+		req.Calls[i].Read = calls[i].Read || calls[i].Script
+	}
+	if err = e.run(req); errors.Is(err, command.ErrUncertain) {
+		return false, err // the Raft group may still use the request
+	}
+	req.Calls = calls
+	if err != nil {
+		return false, err
+	}
+	if !req.NoWrites && slices.ContainsFunc(req.Replies, func(r resp.Reply) bool { return r.IsError() && r.Text == command.NeedsLog.Text }) {
+		req.Discard()
+		req.KeyMisses = nil
+		return true, nil
+	}
+	e.publishKeyMisses(req)
+	e.storeScripts(calls)
+	return false, nil
+}
+
+// storeScripts logs the scripts that ran as reads and are new to the cluster, so that EVALSHA finds them. The calls have been
+// executed whether or not this succeeds.
+func (e *Executor) storeScripts(calls []fsm.Call) {
+	store := &fsm.Request{Users: fsm.Unchecked}
+	for i := range calls {
+		if call, ok := e.table.Scripts().Remember(calls[i].Args); ok {
+			store.Calls = append(store.Calls, call)
+		}
+	}
+	if len(store.Calls) == 0 {
+		return
+	}
+	if err := e.run(store); err != nil {
+		e.logger.Warn("failed to store an executed script: EVALSHA may not find it", zap.Error(err))
+	}
+}
+
+// publishKeyMisses publishes the keymiss events of reads. The events of writes are published when the log is applied.
+func (e *Executor) publishKeyMisses(req *fsm.Request) {
+	for i := range req.KeyMisses {
+		e.publish(req.KeyMisses[i])
+	}
+	req.KeyMisses = nil
+}
+
+func (e *Executor) run(req *fsm.Request) error { return e.writer.execute(req, e.attemptNext) }
+
+// attemptNext attempts the unanswered calls of a request up to the next large call. A large call is an attempt of its own.
+// Calls that are not admitted are answered with the reason.
+func (e *Executor) attemptNext(req *fsm.Request) outcome {
+	if e.group.Corrupt() != "" {
+		return outcome{failed, command.ErrCorrupt}
+	}
+	if e.versions.MustAwait(req) {
+		if err := e.versions.Await(context.Background()); err != nil || isAbandoned(req) {
+			return outcome{failed, cmp.Or(err, command.ErrNoLeader)}
+		}
+	}
+	calls, try := req.Calls[len(req.Replies):], e.logOrRead
+	large := e.drafter.firstLarge(req, calls)
+	if large == 0 {
+		calls, try = calls[:1], e.draftOrLog
+	} else if large > 0 {
+		calls = calls[:large]
+	}
+	l, reserved := e.admission.reserve(calls)
+	if large == 0 {
+		e.admission.release(reserved) // only one piece of a draft is in flight at a time
+	} else {
+		defer e.admission.release(reserved)
+	}
+	l.readOnly = req.NoWrites
+	refusals, first := e.admission.refusals(calls, l)
+	if refusals != nil && isIndivisible(req) {
+		return outcome{failed, command.Refusal{Reply: refusals[first]}}
+	}
+	return attemptPart(req, len(req.Replies)+len(calls), refusals, try)
+}
+
+// logOrRead is an attempt at all calls of a request: through the log if one of them writes, and otherwise from the state.
+func (e *Executor) logOrRead(req *fsm.Request) outcome {
+	if hasWrite(req) {
+		return e.writer.unlessCorrupt(req, e.writer.propose(req))
+	}
+	err := e.reader.read(req)
+	if err == nil && e.group.Corrupt() != "" {
+		err = command.ErrCorrupt
+	}
+	return outcomeOf(req, err)
+}
+
+// draftOrLog is an attempt at a request that consists of one large call.
+func (e *Executor) draftOrLog(req *fsm.Request) outcome {
+	err := e.drafter.execute(req)
+	if errors.Is(err, errDraftStale) || errors.Is(err, errNoDraft) {
+		return e.logOrRead(req)
+	}
+	return e.writer.unlessCorrupt(req, outcomeOf(req, err))
+}
+
+// isIndivisible reports whether the calls of a request must be proposed together.
+func isIndivisible(req *fsm.Request) bool { return req.Atomic || len(req.Watched) > 0 }
+
+func hasWrite(req *fsm.Request) bool {
+	for i := range req.Calls {
+		if !req.Calls[i].Read {
+			return true
+		}
+	}
+	return false
+}
+
+// interrupted is the error of a write whose context has ended.
+type interrupted struct{ cause error }
+
+func (e interrupted) Error() string { return fmt.Sprintf("%s: %s", command.ErrUncertain, e.cause) }
+
+func (e interrupted) Unwrap() []error { return []error{command.ErrUncertain, e.cause} }
+
+// DoContext is Do for the embedding program, which is not subject to ACLs. It returns when ctx ends, and then leaves
+// the request unchanged.
+func (e *Executor) DoContext(ctx context.Context, req *fsm.Request) error {
+	req.Users = fsm.Unchecked
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if ctx.Done() == nil {
+		return e.Do(req)
+	}
+	writes := hasWrite(req)
+	clone := *req // still in use after the end of ctx
+	clone.Abandoned = func() bool { return ctx.Err() != nil }
+	done := make(chan error, 1)
+	go func() { done <- e.Do(&clone) }()
+	select {
+	case err := <-done:
+		*req = clone
+		return err
+	case <-ctx.Done():
+	}
+	go func() {
+		if <-done == nil {
+			clone.Discard()
+		}
+	}()
+	if writes {
+		return interrupted{context.Cause(ctx)}
+	}
+	return context.Cause(ctx)
+}

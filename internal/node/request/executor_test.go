@@ -1,0 +1,66 @@
+package request
+
+import (
+	"errors"
+	"testing"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+	"redoubt/raftnode"
+)
+
+// TestCorruptNodeExecutesNothing includes chores: a corrupt leader would choose the keys to delete by a wrong state.
+func TestCorruptNodeExecutesNothing(t *testing.T) {
+	n := newFakeNode(t, 0)
+	n.corrupt = "for a test"
+	for _, err := range []error{n.Do(clientRequest(n, "GET k")), n.Do(clientRequest(n, "SET k 1")), n.writer.WriteChore(clientRequest(n, "DEL k"))} {
+		if !errors.Is(err, command.ErrCorrupt) {
+			t.Errorf("got %v", err)
+		}
+	}
+	if n.TryRead(clientRequest(n, "GET k"), false, nil) != nodeinfo.MustWait || n.BeginWrite(clientRequest(n, "SET k 1"), nil) != nodeinfo.MustWait {
+		t.Error("a non-blocking request was started")
+	}
+	if len(n.logged) > 0 {
+		t.Errorf("logged %v", n.logged)
+	}
+}
+
+func TestWriteIsUncertainIfTheNodeTurnsOutCorrupt(t *testing.T) {
+	n := newFakeNode(t, 0)
+	n.beforePropose = func(*fsm.Request) { n.corrupt = "for a test" }
+	if err := n.Do(clientRequest(n, "SET k 1")); !errors.Is(err, command.ErrUncertain) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestOnlyLocalReadsCanBeStale(t *testing.T) {
+	n := newFakeNode(t, 0)
+	for _, c := range []struct {
+		stale, local bool
+		want         error
+	}{{false, true, nil}, {true, false, nil}, {true, true, command.ErrStale}} {
+		req := clientRequest(n, "GET k")
+		n.stale, req.Local = c.stale, c.local
+		if err := n.Do(req); !errors.Is(err, c.want) {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestRefusalsByDiskSpace(t *testing.T) {
+	n := newFakeNode(t, 0)
+	low, none := command.NoRoom.Text+"0 ", command.NoRoomToDelete.Text+"0 "
+	for space, want := range map[raftnode.Space]string{raftnode.SpaceOK: "OK0 1 0 ", raftnode.SpaceLow: low + "0 0 ", raftnode.SpaceNone: none + none + "0 "} {
+		n.space = space
+		req := clientRequest(n, "SET k 1", "DEL k", "EXISTS k")
+		if err := n.Do(req); err != nil || texts(req) != want {
+			t.Errorf("%v: %v, %q", space, err, texts(req))
+		}
+		req.Atomic = true
+		if err := n.Do(req); errors.As(err, new(command.Refusal)) == (space == raftnode.SpaceOK) {
+			t.Errorf("%v: a transaction gets %v", space, err)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package request
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/raftnode"
+)
+
+// fakeNode is an Executor on a real state machine in memory. It stands in for the Raft group, and applies each proposal at once.
+type fakeNode struct {
+	*Executor
+	t       *testing.T
+	machine *fsm.Machine
+	close   context.CancelFunc
+
+	// A test sets these fields while no request runs.
+	corrupt       string
+	space         raftnode.Space
+	stale         bool
+	beforePropose func(req *fsm.Request)
+	beforeReceive func(c <-chan struct{})
+
+	mu     sync.Mutex
+	logged map[string]int // calls by command name
+}
+
+// testDraftBytes is small, so that tests need little data.
+const testDraftBytes = 32 << 10
+
+func newFakeNode(t *testing.T, halvings uint8) *fakeNode {
+	t.Helper()
+	table, err := command.NewTable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Exec: table.Exec, Version: raftnode.VersionMax, Halvings: halvings,
+		Logger: zap.NewNop().Sugar()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = m.Close() })
+	ctx, cancel := context.WithCancel(t.Context())
+	n := &fakeNode{t: t, machine: m, close: cancel, space: raftnode.SpaceOK, logged: map[string]int{}}
+	w := &Writer{Group: n, State: m, Waits: hookedWaits{Blocking{n, ctx.Done()}, n}, Closing: ctx, Timeout: time.Minute, MeasureSpace: func() {}}
+	n.Executor = NewExecutor(Config{Table: table, Group: n, State: m, Writer: w, Versions: n, Freshness: n,
+		AdvanceTime: func() error { return nil }, Publish: func(fsm.Message) {}, DraftBytes: testDraftBytes, Logger: zap.NewNop()})
+	return n
+}
+
+const fakeTime = 1_700_000_000_000
+
+func (n *fakeNode) Propose(p *raftnode.Proposal) error {
+	req := p.Context.(*fsm.Request)
+	if n.beforePropose != nil {
+		n.beforePropose(req)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range req.Calls {
+		n.logged[string(c.Args[0])]++
+	}
+	payload := slices.Concat(append([][]byte{p.Payload}, p.Rest...)...)
+	return n.machine.Apply([]fsm.Entry{{Position: fsm.Position{Index: n.machine.Applied().Index + 1, Term: 1}, Time: fakeTime,
+		Batches: []fsm.Batch{{Payload: payload, Local: req}}}})
+}
+
+func (n *fakeNode) ProposeAsync(p *raftnode.Proposal, done func(error)) { done(n.Propose(p)) }
+func (n *fakeNode) ReadBarrier() error                                  { return nil }
+func (n *fakeNode) TryReadBarrier(func(error)) (now, soon bool)         { return true, false }
+func (n *fakeNode) Corrupt() string                                     { return n.corrupt }
+func (n *fakeNode) Space() raftnode.Space                               { return n.space }
+func (n *fakeNode) Leaderless() time.Duration                           { return 0 }
+func (n *fakeNode) LogTime() (int64, bool)                              { return fakeTime, true }
+func (n *fakeNode) Fail(err error)                                      { n.t.Error(err) }
+func (n *fakeNode) MustAwait(*fsm.Request) bool                         { return false }
+func (n *fakeNode) Await(context.Context) error                         { return nil }
+func (n *fakeNode) FreshAt() time.Duration                              { return 1 }
+func (n *fakeNode) TooStale(time.Duration) bool                         { return n.stale }
+
+type hookedWaits struct {
+	Blocking
+	node *fakeNode
+}
+
+func (w hookedWaits) Receive(c <-chan struct{}, timeout time.Duration) bool {
+	if w.node.beforeReceive != nil {
+		w.node.beforeReceive(c)
+	}
+	return w.Blocking.Receive(c, timeout)
+}
+
+// clientCall is a call as clients make it.
+func clientCall(n *fakeNode, line string) fsm.Call {
+	args := call(strings.Fields(line)...).Args
+	return n.table.Find(args).CallOf(0, args)
+}
+
+func clientRequest(n *fakeNode, lines ...string) *fsm.Request {
+	req := &fsm.Request{Users: fsm.Unchecked}
+	for _, line := range lines {
+		req.Calls = append(req.Calls, clientCall(n, line))
+	}
+	return req
+}
+
+func call(words ...string) fsm.Call {
+	var c fsm.Call
+	for _, w := range words {
+		c.Args = append(c.Args, []byte(w))
+	}
+	return c
+}

@@ -1,0 +1,190 @@
+package request
+
+import (
+	"errors"
+	"fmt"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+)
+
+// outcome is the result of an attempt. The zero value is invalid.
+type outcome struct {
+	kind outcomeKind
+	err  error // set for failed and uncertain
+}
+
+type outcomeKind uint8
+
+const (
+	answered  outcomeKind = iota + 1 // the calls that were attempted have their replies
+	postponed                        // the calls without a reply have not run, and can be attempted again at once
+	held                             // like postponed, but the first unanswered call writes to a held key
+	stale                            // a watched key has changed, so no call has run
+	failed                           // no call of the attempt has run
+	uncertain                        // the calls may take effect, and the raft group may still access their memory
+)
+
+// attempt executes calls of a request, and adds their replies.
+type attempt func(req *fsm.Request) outcome
+
+// outcomeOf returns the outcome of an attempt at all calls of a request, from its error and from the flags that the
+// state machine has set in the request. It clears the flags that ask for another attempt.
+func outcomeOf(req *fsm.Request, err error) outcome {
+	if errors.Is(err, command.ErrUncertain) {
+		return outcome{uncertain, err}
+	}
+	out := outcome{kind: answered}
+	switch {
+	case err != nil:
+		out = outcome{failed, err}
+	case req.Postponed && req.Held:
+		out.kind = held
+	case req.Postponed:
+		out.kind = postponed
+	case req.Outdated:
+		out = outcome{failed, command.ErrUsersChanged}
+	case req.Refusal.IsError():
+		out = outcome{failed, command.Refusal{Reply: req.Refusal}}
+	case req.Stale:
+		out.kind = stale
+	case len(req.Replies) != len(req.Calls):
+		panic(fmt.Sprintf("request: %d of %d calls were answered without a reason", len(req.Replies), len(req.Calls)))
+	}
+	req.Postponed, req.Held = false, false
+	if out.kind == failed {
+		req.Discard()
+	}
+	return out
+}
+
+// execute makes attempts at a request until it has ended.
+func (w *Writer) execute(req *fsm.Request, next attempt) error {
+	req.Replies, req.Stale, req.Outdated, req.Refusal = req.Replies[:0], false, false, resp.Reply{}
+	return w.pursue(req, next(req), next)
+}
+
+// pursue continues a request whose previous attempt had the outcome out. It is the only function that acts on
+// outcomes. It does not block if out has ended the request.
+func (w *Writer) pursue(req *fsm.Request, out outcome, next attempt) error {
+	skipped := false
+	for {
+		switch out.kind {
+		case answered:
+			if len(req.Replies) == len(req.Calls) {
+				req.Held = skipped
+				return nil
+			}
+			out = next(req)
+		case postponed:
+			if out = (outcome{kind: answered}); !req.LeaveRest() {
+				out = next(req)
+			}
+		case held:
+			if req.SkipHeld {
+				req.Replies, skipped, out = append(req.Replies, resp.Nil), true, outcome{kind: answered}
+			} else if err := w.awaitRelease(); err != nil {
+				out = outcome{failed, err}
+			} else if isAbandoned(req) {
+				out = outcome{failed, command.ErrNoLeader}
+			} else {
+				out = outcome{kind: postponed}
+			}
+		case stale:
+			req.Stale = true
+			return nil
+		case failed:
+			if len(req.Replies) == 0 {
+				return out.err
+			}
+			for range req.Calls[len(req.Replies):] { // returning the error would deny that the earlier calls were executed
+				req.Replies = append(req.Replies, command.ErrorReply(out.err))
+			}
+			out = outcome{kind: answered}
+		case uncertain:
+			return out.err
+		default:
+			panic(fmt.Sprintf("request: a request has the invalid outcome %d", out.kind))
+		}
+	}
+}
+
+// ends reports whether an attempt at all calls of a request has ended the request.
+func (o outcome) ends() bool { return o.kind != postponed && o.kind != held }
+
+func isAbandoned(req *fsm.Request) bool { return req.Abandoned != nil && req.Abandoned() }
+
+// attemptPart makes an attempt at the unanswered calls of a request, up to the index end. refusals is nil, or has one
+// element for each of these calls: the reply to a call that must not be executed, or a reply of kind None.
+func attemptPart(req *fsm.Request, end int, refusals []resp.Reply, try attempt) outcome {
+	first := len(req.Replies)
+	if first == 0 && end == len(req.Calls) && refusals == nil {
+		return try(req)
+	}
+	p := newPart(req, end, refusals)
+	out := outcome{kind: answered}
+	if len(p.Calls) > 0 {
+		out = try(&p.Request)
+	}
+	switch out.kind {
+	case uncertain:
+		req.Discard()
+	case answered, postponed, held:
+		p.mergeInto(req, end, refusals)
+	}
+	return out
+}
+
+// part is a request that consists of some calls of another request.
+type part struct {
+	fsm.Request
+	indexes []int      // the index of each call in the whole request
+	tracer  fsm.Tracer // of the whole request
+}
+
+// newPart returns the part for attemptPart.
+func newPart(whole *fsm.Request, end int, refusals []resp.Reply) *part {
+	p, first := &part{Request: *whole, tracer: whole.Trace}, len(whole.Replies)
+	p.Calls, p.Replies, p.KeyMisses, p.Denied = nil, nil, nil, nil
+	for i := first; i < end; i++ {
+		if refusals == nil || refusals[i-first].Kind == resp.None {
+			p.Calls, p.indexes = append(p.Calls, whole.Calls[i]), append(p.indexes, i)
+		}
+	}
+	if first > 0 {
+		p.Watched = nil // they were compared before the first call, which may have changed them
+	}
+	if whole.Trace != nil {
+		p.Trace = p
+	}
+	return p
+}
+
+// mergeInto appends the replies of the part to the whole request, with the refusals in their places. It also copies
+// all other fields, so that nothing is lost that an attempt records in a request.
+func (p *part) mergeInto(whole *fsm.Request, end int, refusals []resp.Reply) {
+	first, replies := len(whole.Replies), p.Replies
+	if len(replies) < len(p.Calls) {
+		end = p.indexes[len(replies)]
+	}
+	merged := p.Request
+	merged.Calls, merged.Watched, merged.Trace, merged.Replies = whole.Calls, whole.Watched, whole.Trace, whole.Replies
+	merged.KeyMisses, merged.Denied = append(whole.KeyMisses, p.KeyMisses...), append(whole.Denied, p.Denied...)
+	for i := first; i < end; i++ {
+		if refusals != nil && refusals[i-first].Kind != resp.None {
+			merged.Replies = append(merged.Replies, refusals[i-first])
+		} else {
+			merged.Replies, replies = append(merged.Replies, replies[0]), replies[1:]
+		}
+	}
+	*whole = merged
+}
+
+// Begin is part of fsm.Tracer.
+func (p *part) Begin(call int) { p.tracer.Begin(p.indexes[call]) }
+
+// Called is part of fsm.Tracer.
+func (p *part) Called(call, db int, args [][]byte, reply *resp.Reply) {
+	p.tracer.Called(p.indexes[call], db, args, reply)
+}

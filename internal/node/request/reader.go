@@ -1,0 +1,106 @@
+package request
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+)
+
+// Freshness bounds the age of the state for local reads: see catchup.Tracker.
+type Freshness interface {
+	FreshAt() time.Duration
+	TooStale(freshAt time.Duration) bool
+}
+
+// reader answers requests that only read.
+type reader struct {
+	group interface {
+		LogTime() (now int64, known bool)
+		TryReadBarrier(ready func(error)) (now, soon bool)
+		Fail(err error)
+	}
+	state interface {
+		Read(req *fsm.Request, now int64) (agree bool, err error)
+		TryRead(req *fsm.Request, now int64) (done bool, err error)
+	}
+	waits       Waits
+	closing     context.Context
+	advanceTime func() error
+	freshness   Freshness
+	local       bool // reads are local unless a request asks for the latest state
+}
+
+func (r *reader) read(req *fsm.Request) error {
+	if !req.Latest && (r.local || req.Local) {
+		return r.readLocal(req)
+	}
+	if err := r.waits.ReadBarrier(); err != nil {
+		return ClientError(err)
+	}
+	if now, known := r.group.LogTime(); known {
+		if expired, err := r.state.Read(req, now); err != nil || !expired {
+			return r.result(req, err)
+		}
+	}
+	// A key may have expired by now, but not by the time of the last entry. No client may see the key gone before the log
+	// agrees, or another client could still see it afterwards.
+	if r.advanceTime() != nil {
+		return command.ErrNoLeader // a read has no effect, so nothing about it is uncertain
+	}
+	_, err := r.state.Read(req, 0)
+	return r.result(req, err)
+}
+
+// readLocal answers from the state of this node unless that may be too stale. It reads the clock after the state, so that a
+// process that was suspended in between does not pass off an old state as a new one. Keys expire by the time of the log,
+// because only the leader could confirm a later time.
+func (r *reader) readLocal(req *fsm.Request) error {
+	freshAt := r.freshness.FreshAt()
+	_, err := r.state.Read(req, 0)
+	if err = r.result(req, err); err == nil && r.freshness.TooStale(freshAt) {
+		return command.ErrStale
+	}
+	return err
+}
+
+// tryRead is read without blocking: see Executor.TryRead.
+func (r *reader) tryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
+	if req.Local || r.local {
+		return nodeinfo.MustWait
+	}
+	if !passed {
+		switch now, soon := r.group.TryReadBarrier(ready); {
+		case soon:
+			return nodeinfo.Later
+		case !now:
+			return nodeinfo.MustWait
+		}
+	}
+	now, known := r.group.LogTime()
+	if !known {
+		return nodeinfo.MustWait
+	}
+	if done, err := r.state.TryRead(req, now); !done || r.result(req, err) != nil {
+		req.Discard()
+		return nodeinfo.MustWait // Do will meet the same error, and can return it
+	}
+	return nodeinfo.Done
+}
+
+// result turns the error of reading the state into the error of the request. A state that cannot be read stops the node.
+func (r *reader) result(req *fsm.Request, err error) error {
+	switch {
+	case err != nil && r.closing.Err() != nil: // the state was closed meanwhile
+		return command.ErrClosed
+	case err != nil:
+		r.group.Fail(fmt.Errorf("read: %w", err))
+		return command.ErrClosed
+	case req.Outdated:
+		return command.ErrUsersChanged
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package request
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+	"redoubt/internal/gate"
+	"redoubt/internal/memory"
+	"redoubt/internal/resp"
+	"redoubt/raftnode"
+)
+
+const (
+	// largeWriteBytes is the payload size from which a write is preceded by a measurement of the free disk space.
+	largeWriteBytes = 1 << 20
+	// reusedPayloadMax is the capacity of the largest buffer that is reused for another proposal.
+	reusedPayloadMax = 256 << 10
+)
+
+// Writer brings writes into the log. It applies no admission control.
+type Writer struct {
+	Group interface {
+		Corrupt() string
+		Leaderless() time.Duration
+	}
+	State interface {
+		Version() uint32
+		Released() <-chan struct{}
+	}
+	Waits        Waits
+	Closing      context.Context // ends when the node closes
+	Timeout      time.Duration   // how long a request may wait
+	MeasureSpace func()
+
+	proposals sync.Pool // of *raftnode.Proposal
+}
+
+// WriteChore executes writes that the node has chosen by looking at its state, such as evictions. A corrupt node may remain the
+// leader for a while, and must not make such choices for the others.
+func (w *Writer) WriteChore(req *fsm.Request) error {
+	if w.Group.Corrupt() != "" {
+		return command.ErrCorrupt
+	}
+	return w.write(req)
+}
+
+// write executes internal writes.
+func (w *Writer) write(req *fsm.Request) error {
+	return w.execute(req, func(req *fsm.Request) outcome { return attemptPart(req, len(req.Calls), nil, w.propose) })
+}
+
+// writeCall executes one internal write whose effect no client can see. So even if its fate is uncertain, the error is
+// command.ErrNoLeader.
+func (w *Writer) writeCall(call fsm.Call) (resp.Reply, error) {
+	req := &fsm.Request{Calls: []fsm.Call{call}, Users: fsm.Unchecked}
+	if w.write(req) != nil {
+		return resp.Reply{}, command.ErrNoLeader
+	}
+	return req.Replies[0], nil
+}
+
+// propose is an attempt at all calls of a request, in one entry of the log.
+func (w *Writer) propose(req *fsm.Request) outcome {
+	p := w.encode(req)
+	return w.finish(p, req, w.Waits.Propose(p))
+}
+
+// encode returns the proposal for a request.
+func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
+	p, ok := w.proposals.Get().(*raftnode.Proposal)
+	if !ok {
+		p = raftnode.NewProposal()
+	}
+	together := false
+	if req.Atomic || req.Clustered {
+		version := w.State.Version() // read once, since it may rise
+		together = req.Atomic && version >= gate.Bounds
+		req.Clustered = req.Clustered && version >= gate.ClusterRules // this node executes req, the others the payload
+	}
+	p.Payload, p.Rest = fsm.SplitRequest(p.Payload[:0], req, together)
+	p.Context, p.Client, p.Abandoned = req, req.Client, req.Abandoned
+	if len(p.Rest) > 0 || len(p.Payload) >= largeWriteBytes {
+		w.MeasureSpace()
+		memory.MakeRoom(p.Size())
+	}
+	return p
+}
+
+// finish returns the outcome of a proposal that has ended with err, and recycles the proposal.
+func (w *Writer) finish(p *raftnode.Proposal, req *fsm.Request, err error) outcome {
+	out := outcomeOf(req, ClientError(err))
+	if out.kind == uncertain {
+		return out // the Raft group may still use p
+	}
+	p.Context, p.Rest, p.Abandoned = nil, nil, nil
+	if cap(p.Payload) > reusedPayloadMax {
+		p.Payload = nil
+	}
+	w.proposals.Put(p)
+	return out
+}
+
+// unlessCorrupt returns the outcome of a proposal, unless the node has turned out to be corrupt. In that case the calls may have
+// run, but the replies of this node may be wrong.
+func (w *Writer) unlessCorrupt(req *fsm.Request, out outcome) outcome {
+	if out.err != nil || w.Group.Corrupt() == "" {
+		return out
+	}
+	req.Discard()
+	return outcome{uncertain, command.ErrUncertain}
+}
+
+// awaitRelease waits until the current hold on keys has ended. It gives up without an error if there is no leader.
+func (w *Writer) awaitRelease() error {
+	for released := w.State.Released(); !w.Waits.Receive(released, w.Timeout); {
+		if w.Closing.Err() != nil {
+			return command.ErrClosed
+		}
+		if w.State.Released() != released || w.Group.Leaderless() > 0 { // a snapshot may have replaced the state
+			break
+		}
+	}
+	return nil
+}
+
+// holding reports whether any keys are held.
+func (w *Writer) holding() bool { return !await.IsClosed(w.State.Released()) }
+
+// ClientError translates an error of the Raft group into the error that clients get.
+func ClientError(err error) error {
+	switch {
+	case errors.Is(err, raftnode.ErrNoLeader):
+		return command.ErrNoLeader
+	case errors.Is(err, raftnode.ErrBehind):
+		return command.ErrBehind
+	case errors.Is(err, raftnode.ErrUncertain):
+		return command.ErrUncertain
+	case errors.Is(err, raftnode.ErrClosed):
+		return command.ErrClosed
+	}
+	return err
+}

@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"strconv"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/command"
+	"redoubt/internal/gate"
+	"redoubt/internal/node/chore"
+	"redoubt/internal/node/settings"
+)
+
+// clusterSettings returns the cluster-wide settings that the configuration has a value for.
+func (c Config) clusterSettings() settings.Values {
+	values := settings.Values{}
+	for name, n := range map[string]int64{"maxmemory": c.MaxMemory, "maxmemory-samples": c.MaxMemorySamples,
+		"lfu-log-factor": c.LFULogFactor, "lfu-decay-time": c.LFUDecayTime} {
+		if n != 0 {
+			values[name] = strconv.FormatInt(max(n, 0), 10)
+		}
+	}
+	for name, value := range map[string]string{"maxmemory-policy": c.MaxMemoryPolicy, "appendfsync": c.AppendFsync} {
+		if value != "" {
+			values[name] = value
+		}
+	}
+	return values
+}
+
+// OfferSettings adds values of cluster-wide settings to those of the configuration. They are spelled as CONFIG GET shows them.
+func (n *Node) OfferSettings(values map[string]string) { n.hub.settings.Add(values) }
+
+// IsGuest reports whether the node has joined a cluster that other nodes had founded, and is not its only member.
+func (n *Node) IsGuest() bool { return len(n.id.Members) > 0 && len(n.group.Members()) != 1 }
+
+// newReconciler returns the part that gives the cluster the settings of this node.
+func (n *Node) newReconciler(chores *chore.Proposer) *settings.Reconciler {
+	group, versions, self := n.group, n.versions, n.id.NodeID
+	return &settings.Reconciler{Offer: n.hub.settings, Settings: n.state.Settings, Notify: group.Notify, Log: chores.Log, Logger: n.cfg.Logger,
+		CatchUp: func(ctx context.Context) error {
+			if err := versions.Await(ctx); err != nil {
+				return err
+			}
+			return group.ReadBarrier()
+		},
+		Others: func() (ids []uint64) {
+			peers := group.Peers()
+			for _, m := range group.Members() {
+				// A majority must be able to found a cluster, so a member that has never run has no say.
+				if m.ID != self && (!versions.unannounced(m) || peers[m.ID].Up) {
+					ids = append(ids, m.ID)
+				}
+			}
+			return ids
+		}}
+}
+
+// offerUnit lets the limit on what one call may change follow the memory of the leader. The next tick repeats a failed attempt.
+func (n *Node) offerUnit(chores *chore.Proposer) {
+	if cluster, mb := n.state.Settings(), n.cfg.unitMB(); n.Leading() && cluster.Version >= gate.Bounds && cluster.UnitMB != mb {
+		if _, err := chores.Log(command.SetUnitMBCall(mb)); err != nil {
+			n.cfg.Logger.Debug("failed to set the limit on the changes of one call", zap.Error(err))
+		}
+	}
+}

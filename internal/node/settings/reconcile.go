@@ -1,0 +1,147 @@
+package settings
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
+const (
+	// retryInterval is the pause after an attempt that has left settings undecided.
+	retryInterval = 50 * time.Millisecond
+	// An attempt checks for the answers of the other nodes answerPolls times, at intervals of answerPoll.
+	answerPoll, answerPolls = 5 * time.Millisecond, 100
+	// quietAttempts is how many attempts a node may leave unanswered before the operator is warned.
+	quietAttempts = 4
+)
+
+// Reconciler applies the rule of this package to the values of one node. It warns of each value that has no effect.
+type Reconciler struct {
+	Offer *Offer
+	// CatchUp waits until Settings and Others are current.
+	CatchUp  func(ctx context.Context) error
+	Settings func() fsm.Settings
+	// Others returns the ids of the other nodes that have to agree.
+	Others func() []uint64
+	// Notify sends a message to all other nodes.
+	Notify func(message []byte)
+	Log    func(calls ...fsm.Call) (resp.Reply, error)
+	Logger *zap.Logger
+}
+
+// Run reconciles the values of the offer, and does so again whenever values are added, until ctx ends.
+func (r *Reconciler) Run(ctx context.Context) {
+	for await.Receive(ctx, r.Offer.added) {
+		r.reconcile(ctx)
+	}
+}
+
+// reconcile returns when each value is in effect or has been warned of, or when ctx ends.
+func (r *Reconciler) reconcile(ctx context.Context) {
+	groups, asked := command.SettingGroups(), 0
+	var others []uint64 // it only grows, since the removal of a node is not its consent
+	for ok := true; ok && len(groups) > 0; ok = await.Sleep(ctx, retryInterval) {
+		if r.CatchUp(ctx) != nil {
+			continue
+		}
+		own, cluster := r.Offer.values(), r.Settings()
+		if groups = slices.DeleteFunc(groups, func(g []string) bool { return r.isDecided(g, own, cluster) }); len(groups) == 0 {
+			return
+		}
+		others = append(others, r.Others()...)
+		slices.Sort(others)
+		others = slices.Compact(others)
+		answers, silent := r.ask(ctx, others)
+		asked++
+		groups = slices.DeleteFunc(groups, func(g []string) bool {
+			if r.isDisputed(g, own, answers, cluster) {
+				return true
+			}
+			switch {
+			case len(silent) == 0 && command.HasSetting(cluster, g[0]):
+				r.adopt(g, own, cluster) // the next attempt checks the result
+			case asked != quietAttempts:
+			case len(silent) > 0:
+				r.Logger.Warn("settings of this node have no effect yet: all nodes must agree, and some are down or run an older release; CONFIG SET does not wait",
+					zap.Strings("settings", own.pairs(g)), zap.Uint64s("nodes", silent))
+			default:
+				r.Logger.Warn("settings of this node have no effect yet: the version of the cluster is too old", zap.Strings("settings", own.pairs(g)))
+			}
+			return false
+		})
+	}
+}
+
+// isDecided reports whether the cluster has this node's values for a group of settings, or has other values for good.
+func (r *Reconciler) isDecided(group []string, own Values, cluster fsm.Settings) bool {
+	wasSet, differs := command.WasSet(cluster, group[0]), false
+	for _, name := range group {
+		current, _ := command.SettingValue(cluster, name)
+		if value, given := own[name]; !given || value == current {
+			continue
+		}
+		if differs = true; wasSet {
+			r.Logger.Warn("a setting of this node has no effect: the cluster has another value; CONFIG SET changes it",
+				zap.String("setting", name), zap.String("node", own[name]), zap.String("cluster", current))
+		}
+	}
+	return wasSet || !differs
+}
+
+// ask returns the values of the nodes that answer in time, and the ids of the rest.
+func (r *Reconciler) ask(ctx context.Context, nodes []uint64) (answers map[uint64]Values, silent []uint64) {
+	r.Notify(r.Offer.question())
+	for polls := 0; ; polls++ {
+		answers = r.Offer.answers()
+		silent = slices.DeleteFunc(slices.Clone(nodes), func(id uint64) bool { _, heard := answers[id]; return heard })
+		if len(silent) == 0 || polls == answerPolls || !await.Sleep(ctx, answerPoll) {
+			return answers, silent
+		}
+	}
+}
+
+// isDisputed reports whether another node was started with other values for a group of settings. The cluster still has the
+// defaults of the group, which stand for the values that a node was not given.
+func (r *Reconciler) isDisputed(group []string, own Values, answers map[uint64]Values, cluster fsm.Settings) bool {
+	for _, id := range slices.Sorted(maps.Keys(answers)) {
+		for _, name := range group {
+			standard, _ := command.SettingValue(cluster, name)
+			if cmp.Or(own[name], standard) != cmp.Or(answers[id][name], standard) {
+				r.Logger.Warn("settings of this node have no effect: another node was started with other values; start all nodes with the same, or use CONFIG SET",
+					zap.Strings("settings", own.pairs(group)), zap.Uint64("other_node", id), zap.String("differs_in", name))
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// adopt logs this node's values for a group of settings.
+func (r *Reconciler) adopt(group []string, own Values, cluster fsm.Settings) {
+	// Older versions can make the call conditional only for the settings whose changes they record.
+	once := cluster.Version >= gate.ChosenSettings || group[0] == "maxmemory" || group[0] == "appendfsync"
+	pairs := own.pairs(group)
+	if reply, err := r.Log(command.SetConfigCall(once, pairs...)); err == nil && reply.Kind == resp.OK.Kind {
+		r.Logger.Info("the cluster has taken settings that all nodes were started with", zap.Strings("settings", pairs))
+	}
+}
+
+// pairs returns the names and values of those settings of a group that have a value.
+func (v Values) pairs(group []string) (pairs []string) {
+	for _, name := range group {
+		if value, given := v[name]; given {
+			pairs = append(pairs, name, value)
+		}
+	}
+	return pairs
+}

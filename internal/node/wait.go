@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/node/request"
+	"redoubt/raftnode"
+)
+
+// WaitReplicas waits until at least count other members have on disk what was committed before the call, or
+// until ctx ends. It returns how many have it.
+func (n *Node) WaitReplicas(ctx context.Context, count int) (int, error) {
+	goal := uint64(0)
+	if n.state.Settings().Fsync != fsm.FsyncDefault { // writes may have been acknowledged before they were on disk
+		var err error
+		if goal, err = n.syncAll(ctx); err != nil || goal == 0 {
+			return 0, request.ClientError(err)
+		}
+	}
+	for {
+		commit, members, err := n.group.Progress(timeoutOf(ctx, n.cfg.RequestTimeout))
+		if err != nil && !errors.Is(err, raftnode.ErrNoLeader) && !errors.Is(err, raftnode.ErrTimeout) {
+			return 0, request.ClientError(err)
+		}
+		if goal == 0 {
+			goal = commit
+		}
+		// An acknowledged write is on a majority, even if the leader is too new or too busy to say on which nodes.
+		have, others := n.voters()/2, 0
+		for id, p := range members {
+			if id != n.id.NodeID && p.Match >= goal {
+				others++
+			}
+		}
+		have = max(have, others)
+		if have >= count || !await.Sleep(ctx, n.cfg.HeartbeatInterval/4) {
+			return have, nil
+		}
+	}
+}
+
+// Synced returns a function that reports whether this node has on disk what it had applied before the call. That is
+// the case once WaitReplicas has returned before the end of its context.
+func (n *Node) Synced() func() bool {
+	applied, _ := n.state.State()
+	return func() bool { return n.log.Synced() >= applied.Index }
+}
+
+// syncAll waits until a majority has on disk what was acknowledged before the call. It returns the log index at which
+// a member has all of that, or 0 if ctx ends first.
+func (n *Node) syncAll(ctx context.Context) (index uint64, err error) {
+	for ctx.Err() == nil {
+		index, err = n.group.SyncAll(timeoutOf(ctx, n.cfg.RequestTimeout))
+		if !errors.Is(err, raftnode.ErrNoLeader) && !errors.Is(err, raftnode.ErrTimeout) {
+			return index, err
+		}
+	}
+	return 0, nil
+}
+
+// timeoutOf returns the time until the deadline of ctx, but at most limit.
+func timeoutOf(ctx context.Context, limit time.Duration) time.Duration {
+	if end, ok := ctx.Deadline(); ok {
+		return min(limit, max(0, time.Until(end)))
+	}
+	return limit
+}

@@ -1,0 +1,31 @@
+package nodeinfo
+
+import "time"
+
+// ArchiveState says what a node does for the archive of its cluster.
+type ArchiveState string
+
+// The values of ArchiveState. The zero value means that the node has no archive.
+const (
+	ArchiveStandby  ArchiveState = "standby"  // another node is responsible for shipping the log
+	ArchiveShipping ArchiveState = "shipping" // this node ships the log, or would if there were writes
+	ArchiveFailing  ArchiveState = "failing"  // the last request to the store failed, and will be repeated
+	ArchiveRefused  ArchiveState = "refused"  // the location holds the archive of an unrelated cluster
+	ArchiveWaiting  ArchiveState = "waiting"  // the cluster was restored, and ships only when it is told to
+)
+
+// Archive is what a node knows about the archive of its cluster.
+type Archive struct {
+	State    ArchiveState
+	Location string // a directory or an s3:// address, without credentials
+
+	Index        uint64        // last log entry that the archive has
+	Lag          time.Duration // age of the oldest committed write that the archive lacks; 0 if it lacks none
+	PendingBytes int64         // size of the committed log entries that the archive lacks
+
+	BaseAt    time.Time // when the newest base backup was taken; zero if there is none
+	BaseIndex uint64    // last log entry in that base backup
+
+	Gaps  int    // ranges of the log that were dropped before they were archived, since this node started
+	Error string // why the last attempt to ship the log or a base backup failed; empty if it succeeded
+}

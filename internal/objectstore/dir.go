@@ -1,0 +1,166 @@
+package objectstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/atomicfile"
+)
+
+// Dir is a Store in a directory, which the first Put creates. An object is a file that only its owner can read.
+type Dir string
+
+// incomplete is part of the name of a file that atomicfile.Write has not finished.
+const incomplete = ".incomplete-"
+
+func (d Dir) String() string { return string(d) }
+
+func (d Dir) path(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
+
+// Put is part of Store.
+func (d Dir) Put(ctx context.Context, name string, r io.Reader, _ int64) error {
+	if err := makeDir(filepath.Dir(d.path(name))); err != nil {
+		return err
+	}
+	return atomicfile.Write(d.path(name), 0o600, contextReader{ctx, r})
+}
+
+// makeDir creates a directory and its parents, durably.
+func makeDir(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+		return err
+	}
+	if err := makeDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return atomicfile.SyncDir(vfs.Default, filepath.Dir(dir))
+}
+
+// contextReader is a reader that fails when its context has ended.
+type contextReader struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+func (c contextReader) Read(b []byte) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return c.r.Read(b)
+}
+
+// Get is part of Store.
+func (d Dir) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
+	f, err := os.Open(d.path(name))
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{contextReader{ctx, f}, f}, info.Size(), nil
+}
+
+// List is part of Store.
+func (d Dir) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		err := d.walk(ctx, prefix, after, func(name string, info fs.FileInfo) error {
+			if !strings.Contains(name, incomplete) && !yield(Object{name, info.Size()}, nil) {
+				return fs.SkipAll
+			}
+			return nil
+		})
+		if err != nil && !errors.Is(err, fs.SkipAll) {
+			yield(Object{}, err)
+		}
+	}
+}
+
+// walk visits the files whose names begin with prefix and sort after the name after, in order.
+func (d Dir) walk(ctx context.Context, prefix, after string, visit func(name string, info fs.FileInfo) error) error {
+	dir, _ := path.Split(prefix)
+	names, err := d.readDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		isDir := strings.HasSuffix(name, "/")
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case !strings.HasPrefix(name, prefix), name <= after && !(isDir && strings.HasPrefix(after, name)):
+		case isDir:
+			err = d.walk(ctx, name, after, visit)
+		default:
+			var info fs.FileInfo
+			if info, err = os.Stat(d.path(name)); err == nil {
+				err = visit(name, info)
+			}
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the file may just have been deleted
+			return err
+		}
+	}
+	return nil
+}
+
+// readDir returns the sorted names in a directory, which may be missing. Those of directories end with a slash.
+func (d Dir) readDir(dir string) ([]string, error) {
+	entries, err := os.ReadDir(d.path(dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	names := make([]string, len(entries))
+	for i, e := range entries {
+		if names[i] = dir + e.Name(); e.IsDir() {
+			names[i] += "/"
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// Delete is part of Store. It also removes the object's directory if that becomes empty.
+func (d Dir) Delete(_ context.Context, name string) error {
+	file := d.path(name)
+	err := os.Remove(file)
+	if err == nil {
+		dir := filepath.Dir(file)
+		if path.Dir(name) != "." && os.Remove(dir) == nil {
+			dir = filepath.Dir(dir)
+		}
+		err = atomicfile.SyncDir(vfs.Default, dir) // callers rely on the order of their deletions
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// Sweep is part of Store.
+func (d Dir) Sweep(ctx context.Context, name string) error {
+	return d.walk(ctx, name, "", func(file string, info fs.FileInfo) error {
+		if object, _, is := strings.Cut(file, incomplete); is && covers(name, object) && time.Since(info.ModTime()) > leftoverAge {
+			return os.Remove(d.path(file))
+		}
+		return nil
+	})
+}

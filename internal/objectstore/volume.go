@@ -1,0 +1,107 @@
+package objectstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"sync/atomic"
+)
+
+// ErrAway means that the directory of a Volume is not in its place.
+var ErrAway = errors.New("the volume is not mounted, or the directory was moved or emptied")
+
+// Volume is a Dir that may be unmounted or moved for a while. Its place then looks like an empty store, and would take
+// objects that are lost when the directory returns. A marker, which is an object that is never deleted, tells the two
+// apart: once the marker has existed, every operation fails with ErrAway while it is missing.
+type Volume struct {
+	dir    Dir
+	marker string
+	marked atomic.Bool
+}
+
+// NewVolume returns the volume in a directory. marked says that the marker is known to have existed.
+func NewVolume(dir Dir, marker string, marked bool) *Volume {
+	v := &Volume{dir: dir, marker: marker}
+	v.marked.Store(marked)
+	return v
+}
+
+func (v *Volume) String() string { return v.dir.String() }
+
+// check returns ErrAway if the marker has disappeared.
+func (v *Volume) check() error {
+	marked := v.marked.Load()
+	switch _, err := os.Stat(v.dir.path(v.marker)); {
+	case err == nil:
+		v.marked.Store(true)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	case marked:
+		return fmt.Errorf("%s has lost %s: %w", v.dir, v.marker, ErrAway)
+	}
+	return nil
+}
+
+// do runs an operation. Its result counts only if the directory is in its place both before and after it.
+func (v *Volume) do(operation func() error) error {
+	if err := v.check(); err != nil {
+		return err
+	}
+	err := operation()
+	if away := v.check(); away != nil {
+		return away
+	}
+	return err
+}
+
+// Put is part of Store.
+func (v *Volume) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	return v.do(func() error { return v.dir.Put(ctx, name, r, size) })
+}
+
+// Get is part of Store.
+func (v *Volume) Get(ctx context.Context, name string) (r io.ReadCloser, size int64, err error) {
+	err = v.do(func() error {
+		r, size, err = v.dir.Get(ctx, name)
+		return err
+	})
+	if err != nil && r != nil {
+		return nil, 0, errors.Join(err, r.Close())
+	}
+	return r, size, err
+}
+
+// List is part of Store.
+func (v *Volume) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		wanted := true
+		err := v.do(func() error {
+			for o, err := range v.dir.List(ctx, prefix, after) {
+				if err != nil {
+					return err
+				}
+				if wanted = yield(o, nil); !wanted {
+					break
+				}
+			}
+			return nil
+		})
+		if err != nil && wanted {
+			yield(Object{}, err)
+		}
+	}
+}
+
+// Delete is part of Store.
+func (v *Volume) Delete(ctx context.Context, name string) error {
+	return v.do(func() error { return v.dir.Delete(ctx, name) })
+}
+
+// Sweep is part of Store.
+func (v *Volume) Sweep(ctx context.Context, name string) error {
+	return v.do(func() error { return v.dir.Sweep(ctx, name) })
+}

@@ -1,0 +1,111 @@
+package raftnode
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/gate"
+)
+
+// announcer keeps the log's records of the members up to date: their addresses and versions, and the version of the
+// cluster that follows from those. The loop owns it.
+type announcer struct {
+	state                *raftState
+	peers                *peerSet
+	time                 *timing
+	logger               *zap.Logger
+	addresses            *addressBook
+	raftAddr, clientAddr string // of this node
+	program              uint32 // see Program.Version
+	versionLimit         uint32 // see Config.VersionLimit
+
+	announceAt time.Duration // when to announce this node again
+	reportAt   time.Duration // when to report moved members again
+	raiseAt    time.Duration // when to propose the cluster version again
+}
+
+func (a *announcer) tickAddresses() {
+	a.announce()
+	a.reportMoved()
+	a.addresses.expireFormerMembers()
+}
+
+// announce sends this node's addresses, incarnation and versions to the leader until the log has them.
+func (a *announcer) announce() {
+	ms := a.peers.members()
+	m, ok := ms.find(a.peers.self)
+	if !ok {
+		return
+	}
+	want := m
+	want.RaftAddr, want.ClientAddr, want.Incarnation = a.raftAddr, a.clientAddr, a.peers.process.incarnation
+	want.Version, want.Program = max(a.versionLimit, ms.version()), a.program
+	if ms.version() >= gate.MemberRuns && len(ms.Members) > 1 {
+		want.Run, want.Starts = a.peers.process.run, a.peers.process.starts
+	}
+	if m == want || a.state.lead == 0 || a.time.now() < a.announceAt {
+		return
+	}
+	a.announceAt = a.time.now() + a.time.requestTimeout/4
+	if a.state.lead == a.peers.self {
+		a.logMember(want)
+		return
+	}
+	a.peers.send(a.state.lead, encodeJSON(frameAnnounce, want))
+}
+
+// logMember proposes a member's announcement, on the leader.
+func (a *announcer) logMember(m Member) {
+	if _, changes := a.peers.members().with(m); !changes || !dialable(m.RaftAddr) {
+		return
+	}
+	if err := a.state.rn.Propose(encodeJSON(entryMember, m)); err != nil { // the member repeats its announcement
+		a.logger.Debug("failed to propose this node's announcement", zap.Uint64("node", m.ID), zap.Error(err))
+	}
+}
+
+// reportMoved tells the leader about members that have connected from another address than the log has. Two members
+// that moved at the same time cannot find each other, except through a third one that both have reached.
+func (a *announcer) reportMoved() {
+	if !a.state.followsLeader() || a.time.now() < a.reportAt {
+		return
+	}
+	a.reportAt = a.time.now() + a.time.requestTimeout/4
+	moved := a.addresses.allMoved()
+	for _, id := range slices.Sorted(maps.Keys(moved)) {
+		if id != a.state.lead {
+			a.peers.send(a.state.lead, encodeJSON(frameAnnounce, Member{ID: id, RaftAddr: moved[id]}))
+		}
+	}
+}
+
+// handleMoved makes this leader try the address that a follower has reported for a member that does not answer. The
+// log gets the address only from that member itself.
+func (a *announcer) handleMoved(m Member) {
+	known, ok := a.peers.members().find(m.ID)
+	if !ok || m.ID == a.peers.self || m.RaftAddr == known.RaftAddr || !dialable(m.RaftAddr) {
+		return
+	}
+	if progress, leads := a.state.rn.Status().Progress[m.ID]; leads && !progress.RecentActive {
+		a.addresses.noteMoved(m.ID, m.RaftAddr)
+	}
+}
+
+// tickVersion raises the version when all members know a newer one, on the leader.
+func (a *announcer) tickVersion() {
+	if !a.state.isLeader() || a.time.now() < a.raiseAt {
+		return
+	}
+	ms := a.peers.members()
+	common := min(ms.commonVersion(), a.versionLimit) // the log may still have what this node announced in an earlier run
+	if common <= ms.version() || !a.state.ownTermApplied() {
+		return
+	}
+	a.raiseAt = a.time.now() + a.time.requestTimeout/4
+	if err := a.state.rn.Propose(encodeJSON(entryVersion, versionEntry{common})); err != nil { // the next tick tries again
+		a.logger.Debug("failed to raise the cluster version", zap.Error(err))
+	}
+}

@@ -1,0 +1,133 @@
+package raftnode
+
+import (
+	"context"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// assemble creates the parts of a group and connects them. This file is the only place where a part gets access to
+// another one. Nothing runs yet, so parts may refer to each other in any order.
+func assemble(cfg Config, stepped bool) *Group {
+	g := &Group{cfg: cfg}
+	t := &timing{now: cfg.Clock, tick: cfg.TickInterval, requestTimeout: cfg.RequestTimeout,
+		heartbeatTicks: cfg.HeartbeatTicks, electionTicks: cfg.ElectionTicks}
+	l, run := &g.loop, cfg.Rand()
+	g.loop = loop{life: &g.life, mail: &g.mail, index: &g.index, view: &g.view, clock: &g.clock, incoming: &g.incoming,
+		appender: &g.appender, applier: &g.applier, broadcaster: &g.broadcaster,
+		state: raftState{time: t, self: cfg.NodeID, heard: map[uint64]time.Duration{}}}
+	g.life = lifecycle{logger: cfg.Logger, mail: &g.mail, stepped: stepped, ended: make(chan struct{}), failed: make(chan struct{})}
+	g.life.ctx, g.life.beginStop = context.WithCancel(context.Background())
+	g.mail = mailbox{wake: newSignal()}
+	g.peers = peerSet{self: cfg.NodeID, clusterID: cfg.ClusterID, transport: cfg.Transport,
+		process: processID{incarnation: cfg.Incarnation, run: run}}
+	g.view = roleView{time: t, logger: cfg.Logger, stats: &g.stats, changed: cfg.Changed, onLeaderless: cfg.Timings.Leaderless}
+	g.lease = lease{time: t, index: &g.index, forReads: cfg.Lease, changed: cfg.Changed}
+	g.clock = logClock{state: &l.state, peers: &g.peers, time: t, logger: cfg.Logger, wall: cfg.Wall, rand: cfg.Rand,
+		reports: map[uint64]clockReport{}}
+	g.requests = requests{state: &l.state, peers: &g.peers, time: t, life: &g.life, serve: l.serve}
+	g.assembleNetwork(t)
+	g.assembleStorage(t)
+	g.assembleConsensus(t)
+	g.assembleMaintenance(t)
+	// Answers to the previous run of this node may still arrive. Their numbers must mean nothing to this run.
+	l.reads.nextID = run
+	g.requests.lastID.Store(run)
+	return g
+}
+
+// assembleNetwork creates the parts that deal with connections and broadcasts.
+func (g *Group) assembleNetwork(t *timing) {
+	cfg, l, peers := &g.cfg, &g.loop, &g.peers
+	founding, runs := &founding{peers: peers, time: t, life: &g.life}, &runs{peers: map[uint64]*admitted{}, last: map[uint64]processID{}}
+	g.addresses = addressBook{peers: peers, time: t, hints: cfg.Hints,
+		own: clientAddrs{cfg.ClientTLSAddr, cfg.SentinelAddr, cfg.SentinelTLSAddr}}
+	g.addresses.init()
+	g.admission = admission{peers: peers, time: t, log: cfg.Log, runs: runs, addresses: &g.addresses, founding: founding,
+		admitProgram: cfg.Program.Admit, matchOf: l.matchOf, connected: l.peerConnected}
+	g.links = links{peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, life: &g.life, addresses: &g.addresses,
+		founding: founding, lost: l.peerLost, yieldTo: func(id uint64) { g.mail.call(func() { l.handover.yieldTo(id) }) },
+		states: linkStates{peers: map[uint64]linkState{}}}
+	g.broadcaster = broadcaster{peers: peers, time: t, life: &g.life, wake: newSignal(),
+		receiver: &broadcastReceiver{peers: peers, time: t, handler: cfg.Broadcasts, process: runs.current,
+			leader:  func() uint64 { return g.view.get().Leader },
+			sources: map[uint64]*broadcastSource{}, detours: map[detour]time.Duration{}}}
+}
+
+// assembleStorage creates the parts that write to the disk.
+func (g *Group) assembleStorage(t *timing) {
+	cfg, l, peers := &g.cfg, &g.loop, &g.peers
+	dir := &incomingDir{fs: cfg.FS, dir: cfg.IncomingDir, clock: cfg.Clock}
+	g.incoming = snapshotReceiver{peers: peers, logger: cfg.Logger, fs: cfg.FS, machine: cfg.Machine, mail: &g.mail,
+		stats: &g.stats, ownSpace: cfg.Space, dir: dir}
+	g.appender = appender{peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, life: &g.life, mail: &g.mail,
+		index: &g.index, view: &g.view, stats: &g.stats, onSync: cfg.Timings.LogSync, incoming: dir,
+		restore: g.applier.restoreInOrder, syncer: syncer{time: t, log: cfg.Log, life: &g.life, due: newSignal()}}
+	g.appender.queue.init()
+	g.applier = applier{peers: peers, log: cfg.Log, machine: cfg.Machine, life: &g.life, mail: &g.mail, index: &g.index,
+		stats: &g.stats, pending: &g.pending, clock: &g.clock, snapshots: &g.snapshots, addresses: &g.addresses,
+		hasReader: cfg.KeepLog != nil, changed: cfg.Changed, applyChange: l.applyChange, awaitReplaced: l.changes.replacements.await,
+		batch: applyBatch{origin: peers.process.run, pending: &g.pending}}
+	g.applier.queue.init()
+	g.snapshots = snapshotter{logger: cfg.Logger, log: cfg.Log, machine: cfg.Machine, store: cfg.Snapshots, life: &g.life,
+		index: &g.index, stats: &g.stats, logBytes: cfg.SnapshotLogBytes, burstBytes: cfg.SnapshotBurstBytes,
+		ownSpace: cfg.Space, onSnapshot: cfg.Timings.Snapshot, truncationPoint: l.retention.truncationPoint, due: newSignal()}
+}
+
+// assembleConsensus creates the parts of the loop that deal with messages, elections, proposals and reads.
+func (g *Group) assembleConsensus(t *timing) {
+	cfg, l, state, peers := &g.cfg, &g.loop, &g.loop.state, &g.peers
+	timedOut := func(since time.Duration) bool { return state.timedOut(since, l.disk.isHung()) }
+	sender := &snapshotSender{peers: peers, logger: cfg.Logger, fs: cfg.FS, machine: cfg.Machine, store: cfg.Snapshots,
+		life: &g.life, stats: &g.stats, retention: &l.retention, create: g.snapshots.create, isCorrupt: l.check.isCorrupt}
+	l.outbox = outbox{peers: peers, time: t, roundTrips: &g.links.roundTrips, mayRequest: l.elections.mayRequest,
+		nextEntrySoon: l.proposer.nextEntrySoon, sendSnapshot: sender.start,
+		long: longMessages{Log: cfg.Log, last: map[uint64]sentMessage{}}, commitNotices: map[uint64]*pb.Message{}}
+	l.validator = validator{state: state, peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, life: &g.life,
+		index: &g.index, roundsBegun: l.reads.roundsBegun}
+	l.elections = elections{state: state, peers: peers, time: t, index: &g.index, founding: g.admission.founding,
+		isCorrupt: l.check.isCorrupt,
+		tail:      lostTail{state: state, peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, index: &g.index}}
+	l.handover = handover{state: state, peers: peers, time: t, logger: cfg.Logger, lease: &g.lease,
+		links: &g.links.states, isCorruptMember: l.check.isCorruptMember}
+	l.proposer = proposer{state: state, peers: peers, time: t, index: &g.index, pending: &g.pending,
+		entryHead: g.clock.entryHead, timedOut: timedOut, nextSeq: 1, origins: map[uint64]uint64{},
+		forwarder: forwarder{state: state, peers: peers, pending: &g.pending}}
+	l.reads = reads{state: state, peers: peers, time: t, lease: &g.lease, timedOut: timedOut,
+		sharesHistory: l.elections.tail.sharesHistory, flushCommitNotice: l.outbox.flushCommitNotice}
+}
+
+// assembleMaintenance creates the parts of the loop that maintain the members, the log and the disk.
+func (g *Group) assembleMaintenance(t *timing) {
+	cfg, l, state, peers := &g.cfg, &g.loop, &g.loop.state, &g.peers
+	transfer := l.handover.start
+	l.changes = memberChanges{state: state, peers: peers, logger: cfg.Logger, index: &g.index,
+		admitProgram: cfg.Program.Admit, transfer: transfer, isCorruptMember: l.check.isCorruptMember, logMember: l.announcer.logMember,
+		learners:     learners{state: state, peers: peers, time: t, log: cfg.Log, rounds: map[uint64]*catchUp{}},
+		replacements: replacements{state: state, time: t, isConnected: g.admission.runs.isConnected, awaited: map[uint64]uint64{}}}
+	l.announcer = announcer{state: state, peers: peers, time: t, logger: cfg.Logger, addresses: &g.addresses,
+		raftAddr: cfg.RaftAddr, clientAddr: cfg.ClientAddr, program: cfg.Program.Version, versionLimit: cfg.VersionLimit}
+	l.retention = logRetention{state: state, peers: peers, time: t, logger: cfg.Logger, log: cfg.Log,
+		logBytes: cfg.SnapshotLogBytes, burstBytes: cfg.SnapshotBurstBytes, ownSpace: cfg.Space, freeBytes: cfg.Room,
+		keep: cfg.KeepLog, receivers: map[uint64]receiver{}}
+	l.retention.durability = durability{state: state, peers: peers, time: t, log: cfg.Log, index: &g.index, synced: map[uint64]Position{}}
+	if cfg.KeepLog != nil {
+		l.retention.durability.requestSync = func() { g.requests.send(request{Sync: true}) }
+	}
+	l.handover.priorities = priorities{state: state, peers: peers, time: t, logger: cfg.Logger, index: &g.index, isFit: l.isFitToLead,
+		isChanging: l.changes.isPending, transfer: transfer, bids: map[uint64]*bid{}, offers: map[uint64]offerHistory{}}
+	g.SetPriority(cfg.Priority)
+	l.disk = diskMonitor{state: state, time: t, logger: cfg.Logger, index: &g.index, transfer: transfer}
+	l.space = spaceMonitor{state: state, peers: peers, time: t, logger: cfg.Logger, ownSpace: cfg.Space, transfer: transfer,
+		reclaim: g.snapshots.reclaim, isCorruptMember: l.check.isCorruptMember, reports: map[uint64]spaceReport{}}
+	l.check = stateCheck{state: state, peers: peers, time: t, logger: cfg.Logger, applied: g.index.applied,
+		hash: cfg.Machine.Hash, transfer: transfer, sharesHistory: l.elections.tail.sharesHistory, bad: map[uint64]bool{},
+		persist: func(why string) bool {
+			err := cfg.Log.MarkCorrupt(why)
+			if err != nil {
+				g.life.fail(err)
+			}
+			return err == nil
+		}}
+}

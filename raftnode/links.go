@@ -1,0 +1,238 @@
+package raftnode
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/raftnode/raftlog"
+	"redoubt/raftnode/transport"
+)
+
+// links tracks which peers this node is connected to, and why not to the others. It stops the node if the refusals of
+// its peers prove that it must not run. The transport's goroutines call it.
+type links struct {
+	peers     *peerSet
+	time      *timing
+	logger    *zap.Logger
+	log       *raftlog.Log
+	life      *lifecycle
+	addresses *addressBook
+	founding  *founding
+	yieldTo   func(id uint64) // queues handover.yieldTo for the loop
+	lost      func(id uint64) // tells the loop that a stream has broken
+
+	states     linkStates
+	roundTrips roundTrips
+}
+
+// peerUp records that a peer and this node have admitted each other.
+func (k *links) peerUp(id uint64) {
+	k.states.update(id, func(s *linkState) { *s = linkState{connected: true} })
+	k.founding.note(id, founderAgrees)
+	k.logger.Info("peer connected", zap.Uint64("peer", id))
+}
+
+// peerDown records that the stream to a peer has broken.
+func (k *links) peerDown(id uint64, err error) {
+	k.states.update(id, func(s *linkState) { s.connected = false })
+	k.logger.Warn("peer lost", zap.Uint64("peer", id), zap.Error(err))
+	k.lost(id)
+}
+
+// dialFailed records a failed attempt to reach a peer.
+func (k *links) dialFailed(id uint64, addr string, err error) {
+	k.founding.noteAbsent(id, err)
+	if k.states.noteFailure(id, addr+": "+err.Error(), k.time.now()) {
+		k.logger.Warn("peer not reached", zap.Uint64("peer", id), zap.String("address", addr), zap.Error(err))
+	}
+	k.addresses.tryAlternative(id)
+}
+
+// refused handles a refused handshake. This node stops if it was removed, and if its incarnation is refused, since its
+// data directory is then not the original one.
+//
+// A peer that is behind with the log may not know that this node was replaced. So all peers must refuse the incarnation,
+// or one peer for a long time in which no other peer admits this node. One peer is also enough while this node is
+// founding a cluster, which it might otherwise do together with other nodes that have lost their data.
+func (k *links) refused(id uint64, err *transport.RefusedError) {
+	first, peers, lasted := k.states.noteRefusal(id, k.time.now())
+	k.states.noteFailure(id, err.Detail, k.time.now())
+	switch err.Code {
+	case transport.RefusedCluster:
+		k.founding.meetForeign(id, k.peers.self, err)
+	case transport.RefusedProgram: // a founder of the same cluster, since the cluster is checked first
+		k.founding.note(id, founderAgrees)
+	}
+	if err.Code == transport.RefusedNode || err.Code == transport.RefusedCluster { // another node has the address
+		k.addresses.tryAlternative(id)
+	}
+	if err.Node != k.peers.self { // this node refuses the peer
+		if first && err.Code == transport.RefusedIncarnation {
+			k.logger.Warn("peer refused: it has another data directory than before, as after a restore. If all others are refused, it is this "+
+				"node that has to start on an empty one", zap.Uint64("peer", id), zap.Error(err))
+		} else if first {
+			k.logger.Warn("peer refused", zap.Uint64("peer", id), zap.Error(err))
+		}
+		return
+	}
+	if first && err.Code == transport.RefusedCluster {
+		k.logger.Error("peer belongs to another cluster: a new node joins that one by --join, on an empty data directory. After a "+
+			"restore, keep the restored directory instead: the peer was restored differently, or has founded an empty cluster",
+			zap.Uint64("peer", id), zap.Error(err))
+	} else if first {
+		k.logger.Error("peer refuses this node", zap.Uint64("peer", id), zap.Error(err))
+	}
+	if err.Code == transport.RefusedIncarnation {
+		k.founding.note(id, founderSilent) // it appears to have a cluster
+		k.yieldTo(id)
+	}
+	all := peers >= len(k.peers.members().Members)-1
+	switch {
+	case err.Code == transport.RefusedRemoved:
+		k.life.fail(markRemoved(k.log, k.peers.self, fmt.Sprintf("as reported by node %d", id)))
+	case err.Code == transport.RefusedCopy:
+		k.life.fail(markCopy(k.log, k.peers.self, fmt.Sprintf("node %d says: %s", id, err.Detail)))
+	case err.Code == transport.RefusedIncarnation && (all || lasted > k.time.requestTimeout && !k.states.anyConnected() ||
+		lasted > foundingMax/3 && k.founding.isWaiting()):
+		k.life.fail(&WipedError{NodeID: k.peers.self, Incarnation: k.peers.process.incarnation, Peer: id, Detail: err.Detail})
+	}
+}
+
+// describe returns the statistics of all other members.
+func (k *links) describe() map[uint64]Peer {
+	known := map[uint64]transport.PeerStats{}
+	if t, ok := k.peers.transport.(TransportStats); ok {
+		known = t.Peers()
+	}
+	peers := make(map[uint64]Peer, len(known))
+	for _, m := range k.peers.members().Members {
+		if m.ID != k.peers.self {
+			peers[m.ID] = Peer{known[m.ID], k.roundTrips.read(m.ID), k.states.get(m.ID).why}
+		}
+	}
+	return peers
+}
+
+// markRemoved records durably that this node was removed, and returns the error to stop with.
+func markRemoved(log *raftlog.Log, id uint64, how string) error {
+	if err := log.MarkRemoved(); err != nil {
+		return err
+	}
+	return &RemovedError{NodeID: id, Detail: how}
+}
+
+// A peer may be unreachable for unreachedQuiet before that is logged, because the nodes of a cluster do not all start at
+// once. It is then logged again after every unreachedAgain.
+const (
+	unreachedQuiet = 5 * time.Second
+	unreachedAgain = time.Hour
+)
+
+// linkStates has the state of the link to each peer. It is safe for concurrent use.
+type linkStates struct {
+	mu    sync.Mutex
+	peers map[uint64]linkState
+}
+
+// linkState is what has happened since this node and a peer last admitted each other.
+type linkState struct {
+	connected bool
+	why       string        // the reason of the last failed attempt to connect
+	logAt     time.Duration // when to log a failed attempt; 0 before the first one
+
+	refused      bool // one of the two nodes has refused the other
+	refusedSince time.Duration
+	yielded      bool // this node has transferred leadership because of the refusal: see handover.yieldTo
+}
+
+func (l *linkStates) get(id uint64) linkState {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.peers[id]
+}
+
+// update calls change with the lock held.
+func (l *linkStates) update(id uint64, change func(*linkState)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.peers[id]
+	change(&s)
+	l.peers[id] = s
+}
+
+func (l *linkStates) hasYielded(id uint64) bool { return l.get(id).yielded }
+func (l *linkStates) noteYielded(id uint64)     { l.update(id, func(s *linkState) { s.yielded = true }) }
+
+// forget is called when a member is removed or replaced. It keeps only the reason of the last failed attempt.
+func (l *linkStates) forget(id uint64) {
+	l.update(id, func(s *linkState) { *s = linkState{why: s.why, logAt: s.logAt} })
+}
+
+// noteFailure records a failed attempt to connect, and reports whether to log it.
+func (l *linkStates) noteFailure(id uint64, why string, now time.Duration) (log bool) {
+	l.update(id, func(s *linkState) {
+		s.connected, s.why = false, why
+		if s.logAt == 0 {
+			s.logAt = now + unreachedQuiet
+		}
+		if log = now >= s.logAt; log {
+			s.logAt = now + unreachedAgain
+		}
+	})
+	return log
+}
+
+// noteRefusal records a refusal. It returns whether it is the first one, the number of peers with refusals, and how
+// long this one has lasted.
+func (l *linkStates) noteRefusal(id uint64, now time.Duration) (first bool, peers int, lasted time.Duration) {
+	l.update(id, func(s *linkState) {
+		if first = !s.refused; first {
+			s.refused, s.refusedSince = true, now
+		}
+		s.connected, lasted = false, now-s.refusedSince
+	})
+	return first, l.count(func(s linkState) bool { return s.refused }), lasted
+}
+
+func (l *linkStates) anyConnected() bool {
+	return l.count(func(s linkState) bool { return s.connected }) > 0
+}
+
+func (l *linkStates) count(match func(linkState) bool) (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.peers {
+		if match(s) {
+			n++
+		}
+	}
+	return n
+}
+
+// WipedError reports that this node has come back under its id without its data.
+type WipedError struct {
+	NodeID, Incarnation uint64
+	Peer                uint64 // the node that refused this one
+	Detail              string
+}
+
+func (e *WipedError) Error() string {
+	return fmt.Sprintf("node %d is refused by node %d: %s. Its data directory was lost or replaced, so that "+
+		"it may have forgotten votes and acknowledged writes, and must not return under its old id by itself. "+
+		"Put the old directory back; or, if it is gone for good, send RAFT REPLACE %d %016x to another node and "+
+		"start this one again", e.NodeID, e.Peer, e.Detail, e.NodeID, e.Incarnation)
+}
+
+// RemovedError reports that this node was removed from its cluster.
+type RemovedError struct {
+	NodeID uint64
+	Detail string
+}
+
+func (e *RemovedError) Error() string {
+	return fmt.Sprintf("node %d was removed from the cluster (%s). It can't come back under its old id: to let this "+
+		"machine join again, start it with redoubt.Join on an empty data directory", e.NodeID, e.Detail)
+}

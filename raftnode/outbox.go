@@ -1,0 +1,162 @@
+package raftnode
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/raftnode/raftlog"
+)
+
+// outbox sends raft's messages to peers, and holds back or drops those that are not needed. The loop owns it.
+type outbox struct {
+	peers         *peerSet
+	time          *timing
+	roundTrips    *roundTrips
+	mayRequest    func(m *pb.Message) bool // whether a request for votes may be sent
+	nextEntrySoon func() bool
+	sendSnapshot  func(m *pb.Message)
+
+	long          longMessages
+	commitNotices map[uint64]*pb.Message // by follower: see holdCommitNotice
+}
+
+func (o *outbox) submit(m *pb.Message) {
+	if m.GetType() == pb.MsgHeartbeat {
+		o.roundTrips.begin(m.GetTo(), o.time.now(), o.time.election())
+	}
+	if !o.holdCommitNotice(m) {
+		o.send(m)
+	}
+}
+
+func (o *outbox) send(m *pb.Message) {
+	switch t := m.GetType(); {
+	case t == pb.MsgSnap:
+		o.sendSnapshot(m)
+	case (t == pb.MsgVote || t == pb.MsgPreVote) && !o.mayRequest(m):
+	case t == pb.MsgApp && !o.long.isNew(m, o.time.now(), o.time.tick):
+	default:
+		o.peers.sendRaft(m)
+	}
+}
+
+// holdCommitNotice holds back a commit notice, which is a message that only tells a follower of a new commit index,
+// if the next entry will follow soon and carry that index as well. Such notices and their acknowledgements would be
+// half of all messages between busy nodes.
+//
+// It holds at most one notice per follower. A second one means that no entry went to the follower in between: raft
+// may have reached its limit of entries in flight, and all of them may be lost. Only a notice then makes the
+// follower report the loss.
+func (o *outbox) holdCommitNotice(m *pb.Message) bool {
+	if m.GetType() != pb.MsgApp {
+		return false
+	}
+	if o.commitNotices[m.GetTo()] != nil || len(m.GetEntries()) > 0 || !o.nextEntrySoon() {
+		delete(o.commitNotices, m.GetTo())
+		return false
+	}
+	o.commitNotices[m.GetTo()] = m
+	return true
+}
+
+// flushCommitNotices sends what holdCommitNotice held back, if no entry has followed.
+func (o *outbox) flushCommitNotices() {
+	if len(o.commitNotices) == 0 {
+		return
+	}
+	for _, to := range slices.Sorted(maps.Keys(o.commitNotices)) {
+		o.flushCommitNotice(to)
+	}
+}
+
+func (o *outbox) flushCommitNotice(to uint64) {
+	if m := o.commitNotices[to]; m != nil {
+		delete(o.commitNotices, to)
+		o.send(m)
+	}
+}
+
+// beforeStep is called before raft gets a message, and afterStep when raft has handled it.
+func (o *outbox) beforeStep(m *pb.Message, now time.Duration) {
+	if m.GetType() == pb.MsgHeartbeatResp {
+		o.roundTrips.end(m.GetFrom(), now)
+	}
+	o.long.beforeStep(m, now)
+}
+
+func (o *outbox) afterStep()           { o.long.repeated = 0 }
+func (o *outbox) forget(id uint64)     { delete(o.commitNotices, id) }
+func (o *outbox) streamLost(id uint64) { delete(o.long.last, id) }
+
+// newTerm forgets what was sent or held back, because followers ignore messages of an earlier term.
+func (o *outbox) newTerm() {
+	clear(o.commitNotices)
+	clear(o.long.last)
+}
+
+// longMessages keeps a leader from sending large entries twice. After each heartbeat, raft sends the next entries
+// again to a follower that has not answered yet. An entry of 64 MB takes longer than a heartbeat to arrive, and each
+// copy would be read from the disk and wait in memory to be sent.
+type longMessages struct {
+	*raftlog.Log                        // raft reads the log through Entries
+	last         map[uint64]sentMessage // by follower: the last long message, unless it was answered
+	repeated     uint64                 // the first entry of the message that raft is about to repeat, or 0
+}
+
+type sentMessage struct {
+	first uint64        // the index of its first entry
+	until time.Duration // when it counts as lost
+}
+
+// longMessage is the smallest size of a message that is not repeated. A follower gets one more tick to answer for
+// each multiple of this size.
+const longMessage = resendBytes
+
+// placeholder is what raft gets instead of the entries that it repeats. Raft has to consider the entries sent, or it
+// would send them with the next proposal.
+var placeholder = &pb.Entry{}
+
+// isNew reports whether a message has to be sent, and records it if it is long.
+func (l *longMessages) isNew(m *pb.Message, now, tick time.Duration) bool {
+	entries := m.GetEntries()
+	if len(entries) == 0 {
+		return true
+	}
+	first := m.GetIndex() + 1
+	if s := l.last[m.GetTo()]; entries[0] == placeholder || s.first == first && now < s.until {
+		return false
+	}
+	size := 0
+	for _, e := range entries {
+		size += len(e.GetData())
+	}
+	if size < longMessage {
+		return true
+	}
+	l.last[m.GetTo()] = sentMessage{first, now + time.Duration(resendTicks+size/longMessage)*tick}
+	return true
+}
+
+// beforeStep finds out whether a peer's message will make raft repeat a long message.
+func (l *longMessages) beforeStep(m *pb.Message, now time.Duration) {
+	l.repeated = 0
+	switch m.GetType() {
+	case pb.MsgAppResp:
+		delete(l.last, m.GetFrom())
+	case pb.MsgHeartbeatResp:
+		if s := l.last[m.GetFrom()]; now < s.until {
+			l.repeated = s.first
+		}
+	}
+}
+
+// Entries is part of raft.Storage.
+func (l *longMessages) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
+	if lo == l.repeated {
+		return []*pb.Entry{placeholder}, nil
+	}
+	return l.Log.Entries(lo, hi, maxSize)
+}

@@ -1,0 +1,66 @@
+package raftnode
+
+import (
+	"sync/atomic"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/internal/failpoint"
+	"redoubt/raftnode/transport"
+)
+
+// peerSet knows who this node and the other members are, and sends frames to them. It is safe for concurrent use.
+// The applier sets the members.
+type peerSet struct {
+	self, clusterID uint64
+	// process identifies this process to its peers. Its run is also the origin of this node's proposals.
+	process   processID
+	transport Transport
+
+	current atomic.Pointer[membership]
+}
+
+// members returns the membership as of the last applied entry. The caller must not modify it.
+func (p *peerSet) members() *membership { return p.current.Load() }
+
+func (p *peerSet) setMembers(ms membership) (before *membership) { return p.current.Swap(&ms) }
+
+func (p *peerSet) version() uint32 { return p.members().version() }
+
+func (p *peerSet) isMember(id uint64) bool {
+	_, ok := p.members().find(id)
+	return ok
+}
+
+// isOnlyVoter reports whether there is no other voter to wait for.
+func (p *peerSet) isOnlyVoter() bool {
+	ms := p.members()
+	self, _ := ms.find(p.self)
+	return !self.Learner && ms.voters(everyMember) == 1
+}
+
+// send sends a control frame to one node.
+func (p *peerSet) send(to uint64, frame []byte) { p.transport.Send(to, transport.Control, frame) }
+
+// sendAll sends a frame to all other members.
+func (p *peerSet) sendAll(class transport.Class, frame []byte) {
+	for _, m := range p.members().Members {
+		if m.ID != p.self {
+			p.transport.Send(m.ID, class, frame)
+		}
+	}
+}
+
+// sendRaft sends any raft message but a snapshot.
+func (p *peerSet) sendRaft(m *pb.Message) {
+	class := transport.Control
+	if m.GetType() == pb.MsgApp { // if a commit notice overtook entries, the follower would consider them lost
+		class = transport.Bulk
+	}
+	if failpoint.SendBefore.Err() != nil {
+		return
+	}
+	frame, data := encodeRaft(m)
+	p.transport.Send(m.GetTo(), class, frame, data)
+	failpoint.SendAfter.Hit()
+}

@@ -1,0 +1,88 @@
+package raftnode
+
+import (
+	"time"
+
+	"go.etcd.io/raft/v3"
+
+	"redoubt/raftnode/raftlog"
+)
+
+// timing is the monotonic clock of a group and the intervals that are measured on it. It never changes.
+type timing struct {
+	now                           func() time.Duration
+	tick, requestTimeout          time.Duration
+	heartbeatTicks, electionTicks int
+}
+
+func (t *timing) heartbeat() time.Duration { return time.Duration(t.heartbeatTicks) * t.tick }
+func (t *timing) election() time.Duration  { return time.Duration(t.electionTicks) * t.tick }
+
+// heartbeatDue counts a tick in *ticks, and reports whether a heartbeat interval has passed.
+func (t *timing) heartbeatDue(ticks *int) bool {
+	if *ticks++; *ticks < t.heartbeatTicks {
+		return false
+	}
+	*ticks = 0
+	return true
+}
+
+// raftState is the RawNode and what the loop has last learned from it. The parts of the loop read these fields,
+// and only the loop itself writes them. No other goroutine may use it.
+type raftState struct {
+	time *timing
+	self uint64
+	rn   *raft.RawNode
+
+	term, lead  uint64
+	role        raft.StateType
+	ledSince    time.Duration // when the current leader became known
+	leadsSince  time.Duration // when this node last became the leader
+	lastIndex   uint64        // the last entry that raft has handed to the appender
+	appending   int           // the number of appends with entries that the appender has not finished
+	appliedTerm uint64        // the term of the last applied entry
+	restored    uint64        // the index of the last snapshot whose members raft has adopted
+
+	heard map[uint64]time.Duration // when the last raft message of each peer arrived
+}
+
+func (s *raftState) isLeader() bool { return s.role == raft.StateLeader }
+
+// followsLeader reports whether another node is known as the leader.
+func (s *raftState) followsLeader() bool { return s.lead != raft.None && s.lead != s.self }
+
+// hasLeader reports whether there is a live leader. Raft alone cannot tell, because a learner never forgets its
+// last leader.
+func (s *raftState) hasLeader() bool {
+	return s.lead != raft.None && (s.role != raft.StateFollower || s.isActive(s.lead))
+}
+
+// isActive reports whether this node has heard from a node within an election timeout.
+func (s *raftState) isActive(id uint64) bool {
+	at, ever := s.heard[id]
+	return id == s.self || ever && s.time.now()-at <= s.time.election()
+}
+
+// ownTermApplied reports whether an entry of the current term has been applied. Only then does a leader know
+// everything that was committed in earlier terms. Raft checks this too, but not in a group of one, which
+// would confirm the commit index that it stored before a restart.
+func (s *raftState) ownTermApplied() bool { return s.appliedTerm >= s.term }
+
+// hardTimeoutFactor times the request timeout is the longest that a request waits, even while there is a leader.
+const hardTimeoutFactor = 6
+
+// timedOut reports whether a request that has waited since the given time must fail.
+func (s *raftState) timedOut(since time.Duration, diskHangs bool) bool {
+	waited := s.time.now() - since
+	return waited > s.time.requestTimeout && (!s.hasLeader() || diskHangs) || waited > hardTimeoutFactor*s.time.requestTimeout
+}
+
+func firstIndex(log *raftlog.Log) uint64 {
+	first, _ := log.FirstIndex() // it never fails
+	return first
+}
+
+func lastIndex(log *raftlog.Log) uint64 {
+	last, _ := log.LastIndex() // it never fails
+	return last
+}

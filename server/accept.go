@@ -1,0 +1,215 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidwall/redcon"
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/internal/nodeinfo"
+	"redoubt/internal/resp"
+	"redoubt/server/internal/connection"
+	"redoubt/server/internal/relay"
+	"redoubt/server/internal/stats"
+	"redoubt/wire"
+)
+
+const (
+	keepAliveDefault = 300 // seconds
+	acceptRetryMin   = 5 * time.Millisecond
+	acceptRetryMax   = time.Second
+	// loginTimeout is how long a connection may stay without logging in.
+	loginTimeout = time.Minute
+)
+
+// acceptorEngine is the part of Engine that an acceptor needs.
+type acceptorEngine interface {
+	Members() []nodeinfo.Member
+	relay.Engine
+	Opened() <-chan struct{}
+	Started() <-chan struct{}
+	Behind() bool
+	Current() bool
+	HasSecret() bool
+}
+
+// acceptor owns the listeners. For each new connection it decides whether the client gets a session, is refused, or
+// is relayed to another node (see relay.go).
+type acceptor struct {
+	ctx        context.Context // done when the server closes
+	engine     acceptorEngine
+	log        *zap.Logger
+	state      *nodeState
+	clients    *registry
+	resources  *resources
+	protection *protection
+	stats      *stats.Server
+	newSession func(conn *connection.Conn, id int64) *session
+
+	keepAlive   atomic.Int64 // tcp-keepalive in seconds; 0 disables it
+	handed      chan arrival // see serveHere
+	joiningGate *wire.Gate   // bounds the connections that may only join the cluster
+	// The timeouts are the constants with the same names. Tests override them.
+	loginTimeout, loadingTimeout time.Duration
+
+	mu        sync.Mutex
+	listeners []net.Listener // nil until Server.Serve is called
+}
+
+// arrival is a new connection.
+type arrival struct {
+	net.Conn
+	sentinel bool // it was made to a port for clients of Redis Sentinel
+}
+
+// sentinelListener marks a listener for clients of Redis Sentinel.
+type sentinelListener struct{ net.Listener }
+
+// register takes ownership of the listeners. It returns false if it was called before, or the server is closed.
+func (a *acceptor) register(listeners []net.Listener) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.listeners != nil || a.ctx.Err() != nil {
+		return false
+	}
+	a.listeners = listeners
+	return true
+}
+
+// registered returns the listeners.
+func (a *acceptor) registered() []net.Listener {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.listeners
+}
+
+// serve accepts clients until one of the listeners is closed or fails.
+func (a *acceptor) serve(listeners []net.Listener) error {
+	ended := make(chan error, len(listeners)+1)
+	serve := func(ln net.Listener) { ended <- redcon.Serve(ln, serveCommands, a.accept, a.closed) }
+	go serve(handedListener{a})
+	for _, ln := range listeners {
+		go serve(clientListener{ln, a})
+	}
+	return <-ended
+}
+
+func (a *acceptor) closeListeners() error {
+	var errs []error
+	for _, ln := range a.registered() {
+		if err := ln.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// accept gives a new connection a session, or refuses it.
+func (a *acceptor) accept(conn redcon.Conn) bool {
+	client := conn.NetConn().(*connection.Conn)
+	a.stats.Connections.Add(1)
+	c := a.clients.add(func(id int64, full bool) *session {
+		relayed, _ := client.Conn.(*relay.Conn)
+		if full && !relayed.IsCall() || !a.resources.connect(client.Share(), client.Conn, sessionFootprint(relayed)) {
+			a.refuse(client, errMaxClients)
+			return nil
+		}
+		joinOnly := a.protection.refuses(client.Conn)
+		if joinOnly && !a.engine.HasSecret() {
+			a.refuse(client, errDenied)
+			return nil
+		}
+		c := a.newSession(client, id)
+		if joinOnly {
+			c.login.joinOnly, client.ViolationReply = true, errDenied.Text
+			c.who.LockOut()
+			c.identityChanged()
+			c.login.start(&c.life, joiningTimeout, a.joiningGate)
+		} else if client.In.Unauthenticated {
+			c.login.start(&c.life, a.loginTimeout, a.clients.loginGate)
+		}
+		conn.SetContext(c)
+		return c
+	})
+	return c != nil
+}
+
+// refuse sends the only reply that a refused client gets.
+func (a *acceptor) refuse(client *connection.Conn, reply resp.Reply) {
+	a.stats.Rejected.Add(1)
+	client.Refuse(reply.Append(nil, 2))
+}
+
+// closed removes a session. redcon calls it when the goroutine of the connection ends.
+func (a *acceptor) closed(conn redcon.Conn, _ error) {
+	if c, ok := conn.Context().(*session); ok {
+		c.end()
+		a.clients.remove(c)
+	}
+}
+
+// clientListener passes to redcon the connections that this node can serve right away.
+type clientListener struct {
+	net.Listener
+	acceptor *acceptor
+}
+
+// Accept backs off after errors such as "too many open files", because redcon retries at once.
+func (l clientListener) Accept() (net.Conn, error) {
+	a := l.acceptor
+	_, sentinel := l.Listener.(sentinelListener)
+	for backoff := acceptRetryMin; ; backoff = min(max(2*backoff, acceptRetryMin), acceptRetryMax) {
+		conn, err := l.Listener.Accept()
+		if err == nil {
+			connection.SetKeepAlive(conn, a.keepAlive.Load())
+			if a.state.isReady() {
+				return a.resources.newConn(arrival{conn, sentinel}), nil
+			}
+			go a.place(arrival{conn, sentinel})
+			backoff = 0
+			continue
+		}
+		if errors.Is(err, net.ErrClosed) || a.ctx.Err() != nil {
+			return nil, net.ErrClosed
+		}
+		a.log.Warn("a client could not be accepted", zap.Error(err))
+		await.Sleep(a.ctx, backoff)
+	}
+}
+
+// serveHere gives a session to a connection that does not come straight from a listener. If the server is closed,
+// serveHere closes the connection and returns false.
+func (a *acceptor) serveHere(conn arrival) bool {
+	select {
+	case a.handed <- conn:
+		return true
+	case <-a.ctx.Done():
+		_ = conn.Close()
+		return false
+	}
+}
+
+// handedListener passes the connections of serveHere to redcon.
+type handedListener struct{ acceptor *acceptor }
+
+// Accept is part of net.Listener.
+func (l handedListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.acceptor.handed:
+		return l.acceptor.resources.newConn(conn), nil
+	case <-l.acceptor.ctx.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// Close is part of net.Listener. It does nothing, since the context of the server ends Accept.
+func (handedListener) Close() error { return nil }
+
+// Addr is part of net.Listener.
+func (handedListener) Addr() net.Addr { return &net.UnixAddr{} }

@@ -1,0 +1,157 @@
+package server
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/histogram"
+	"redoubt/internal/nodeinfo"
+	"redoubt/internal/resp"
+	"redoubt/server/internal/latency"
+	"redoubt/server/internal/monitor"
+	"redoubt/server/internal/relay"
+	"redoubt/server/internal/slowlog"
+	"redoubt/server/internal/syntax"
+)
+
+// diagnosticCommands implements MONITOR, SLOWLOG and LATENCY, which show what the recorder has observed.
+type diagnosticCommands struct {
+	recorder *recorder
+	peers    peers
+}
+
+func (h *diagnosticCommands) handlers() map[string]handler {
+	return map[string]handler{
+		"MONITOR": h.monitor, "SLOWLOG GET": h.slowLogGet, "SLOWLOG LEN": h.slowLogLen, "SLOWLOG RESET": h.slowLogReset,
+		"LATENCY DOCTOR": h.latencyDoctor, "LATENCY GRAPH": h.latencyGraph, "LATENCY HISTOGRAM": h.latencyHistogram,
+		"LATENCY HISTORY": h.latencyHistory, "LATENCY LATEST": h.latencyLatest, "LATENCY RESET": h.latencyReset,
+	}
+}
+
+// monitor implements MONITOR. The client sees every call on every node that is made after its OK, and none before.
+func (h *diagnosticCommands) monitor(s *session, _ [][]byte) resp.Reply {
+	switch {
+	case s.multi.executing:
+		return resp.NewError("ERR MONITOR isn't allowed for DENY BLOCKING client")
+	case s.subs.monitoring.Load():
+		return resp.Reply{}
+	}
+	s.subs.beginChange()
+	ctx, endFeeds := context.WithCancel(s.life.ctx)
+	remove := h.recorder.addMonitor(&s.conn.Out)
+	s.subs.startMonitoring(func() {
+		endFeeds()
+		remove()
+	})
+	if !s.relayed.IsCall() {
+		feeds := &monitor.Feeds{Engine: h.peers.engine, Nodes: h.peers.nodes, Client: relay.Describe(s.conn),
+			Show: func(ctx context.Context, lines []byte) { h.recorder.monitors.ShowTo(ctx, &s.conn.Out, lines) }}
+		feeds.Start(ctx)
+	}
+	s.out.Emit(&resp.OK)
+	s.releasePushes()
+	return resp.Reply{}
+}
+
+// slowGetDefault is how many entries SLOWLOG GET returns without an argument.
+const slowGetDefault = 10
+
+func (h *diagnosticCommands) slowLogGet(_ *session, args [][]byte) resp.Reply {
+	count := int64(slowGetDefault)
+	switch len(args) {
+	case 2:
+	case 3:
+		n, ok := fsm.ParseInt(args[2])
+		if !ok || n < -1 {
+			return errSlowCount
+		}
+		if count = n; n == -1 {
+			count = math.MaxInt64
+		}
+	default:
+		return unknownSubcommand("SLOWLOG", args[1])
+	}
+	return resp.ArrayFrom(h.recorder.slowLog.Newest(count), func(e slowlog.Entry) resp.Reply {
+		return resp.ArrayOf(resp.NewInt(e.ID), resp.NewInt(e.At.Unix()), resp.NewInt(e.Took.Microseconds()), resp.ArrayFrom(e.Args, resp.NewBulk),
+			resp.NewBulkString(e.Addr), resp.NewBulkString(e.Name))
+	})
+}
+
+var errSlowCount = resp.NewError("ERR count should be greater than or equal to -1")
+
+func (h *diagnosticCommands) slowLogLen(_ *session, _ [][]byte) resp.Reply {
+	return resp.NewInt(int64(h.recorder.slowLog.Len()))
+}
+
+func (h *diagnosticCommands) slowLogReset(_ *session, _ [][]byte) resp.Reply {
+	h.recorder.slowLog.Reset()
+	return resp.OK
+}
+
+func (h *diagnosticCommands) latencyReset(_ *session, args [][]byte) resp.Reply {
+	return resp.NewInt(h.recorder.latency.Reset(args[2:]))
+}
+
+func (h *diagnosticCommands) latencyHistory(_ *session, args [][]byte) resp.Reply {
+	series, _ := h.recorder.latency.Series(nodeinfo.Event(args[2]))
+	return resp.ArrayFrom(series.Samples, func(sample latency.Sample) resp.Reply {
+		return resp.ArrayOf(resp.NewInt(sample.Unix), resp.NewInt(sample.Millis))
+	})
+}
+
+func (h *diagnosticCommands) latencyLatest(_ *session, _ [][]byte) resp.Reply {
+	list := []resp.Reply{}
+	for _, name := range h.recorder.latency.Events() {
+		if series, ok := h.recorder.latency.Series(name); ok {
+			last := series.Samples[len(series.Samples)-1]
+			list = append(list, resp.ArrayOf(resp.NewBulkString(string(name)), resp.NewInt(last.Unix), resp.NewInt(last.Millis),
+				resp.NewInt(series.Longest)))
+		}
+	}
+	return resp.NewArray(list)
+}
+
+// latencyHistogram implements LATENCY HISTOGRAM [command ...]. A container stands for its subcommands.
+func (h *diagnosticCommands) latencyHistogram(_ *session, args [][]byte) resp.Reply {
+	table := h.recorder.routes
+	var routes []*route
+	if len(args) == 2 {
+		routes = table.called()
+	}
+	for _, name := range args[2:] {
+		if spec := table.table.Named(name); spec != nil {
+			routes = append(routes, table.family(spec)...)
+		}
+	}
+	pairs := []resp.Reply{}
+	for _, r := range routes {
+		if took := r.stats.Latencies(); took.Count > 0 {
+			pairs = append(pairs, resp.NewBulkString(r.spec.FullName()), cumulative(&took))
+		}
+	}
+	return resp.NewMap(pairs)
+}
+
+// cumulative returns the entry of one command in LATENCY HISTOGRAM.
+func cumulative(d *Distribution) resp.Reply {
+	pairs := []resp.Reply{}
+	for _, b := range histogram.Octaves(d) {
+		pairs = append(pairs, resp.NewInt(b.UpTo.Microseconds()), resp.NewInt(b.Count))
+	}
+	return resp.NewMap([]resp.Reply{resp.NewBulkString("calls"), resp.NewInt(d.Count), resp.NewBulkString("histogram_usec"),
+		resp.NewMap(pairs)})
+}
+
+func (h *diagnosticCommands) latencyGraph(_ *session, args [][]byte) resp.Reply {
+	series, ok := h.recorder.latency.Series(nodeinfo.Event(args[2]))
+	if !ok {
+		return syntax.Errorf("No samples available for event '%s'", args[2])
+	}
+	return resp.NewVerbatim("txt", series.Graph(string(args[2]), time.Now().Unix()))
+}
+
+func (h *diagnosticCommands) latencyDoctor(_ *session, _ [][]byte) resp.Reply {
+	return resp.NewVerbatim("txt", h.recorder.latency.Doctor(h.recorder.slowLog.Threshold() < 0))
+}

@@ -1,0 +1,205 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/gate"
+	"redoubt/internal/nodeinfo"
+	"redoubt/internal/resp"
+	"redoubt/server/internal/access"
+	"redoubt/server/internal/blocking"
+	"redoubt/server/internal/pause"
+	"redoubt/server/internal/relay"
+	"redoubt/server/internal/syntax"
+)
+
+// gatewayEngine is the part of Engine that the path of a call needs.
+type gatewayEngine interface {
+	relay.Engine
+	Do(req *fsm.Request) error
+	View() nodeinfo.View
+	Memory() fsm.Memory
+	Loading() bool
+	CanRelay() bool
+}
+
+// gateway is the path that every call takes between a client and the engine, whether the client is a session or a
+// Caller. It checks calls before they are executed, and settles requests afterwards. It has the parts that this path
+// consults, and knows nothing of listeners, other clients, or the commands of the server.
+type gateway struct {
+	ctx         context.Context // done when the server closes
+	engine      gatewayEngine
+	log         *zap.Logger
+	clock       clock
+	nanoseconds func() int64 // clock.now for fsm.Request.Clock
+	failures    errorReplies
+
+	table      *command.Table
+	routes     *routeTable
+	state      *nodeState
+	modes      *modes
+	users      *access.Users
+	protection *protection
+	pause      *pause.State
+	queues     *blocking.Queues
+	resources  *resources
+	recorder   *recorder
+	busyAfter  atomic.Int64 // busy-reply-threshold in milliseconds
+}
+
+// admit is the check that every call passes. It returns the route, which is nil for an unknown command, and an error
+// if the call is refused. last is the route of the client's previous call, which is usually the same command.
+func (g *gateway) admit(who *access.Identity, last *route, args [][]byte) (*route, resp.Reply) {
+	who.BeginCall()
+	r := last
+	if !last.fits(args) {
+		if args[0] == nil { // the connection has refused the call, and args[1] is the reason
+			return nil, resp.NewError(string(args[1]))
+		}
+		spec, refusal := g.table.Admit(args, g.state)
+		if spec == nil && isForcedCutOver(args) {
+			spec, refusal = g.table.Admit(args[:3], g.state)
+		}
+		if spec == nil {
+			return nil, refusal
+		}
+		r = g.routes.of(spec)
+	}
+	if who.Limited() {
+		if refusal := g.users.Permits(who, r.spec, args); refusal.IsError() {
+			return r, refusal
+		}
+	}
+	if r.handler == nil && g.users.IsPremature(who, r.spec) {
+		return r, command.ErrorReply(command.ErrNoLeader)
+	}
+	// The reply is BUSY while a logged script has been running for longer than busy-reply-threshold.
+	if busy := g.table.Scripts().Busy(g.busyAfter.Load()); busy.IsError() && r.spec.Flags&command.AllowBusy == 0 {
+		return r, busy
+	}
+	return r, resp.Reply{}
+}
+
+// awaitVersionAfter waits for the version of the cluster to rise if a call was refused because of it, and reports
+// whether the call has to be checked again. If the wait fails, its error replaces the refusal.
+func (g *gateway) awaitVersionAfter(ctx context.Context, refusal *resp.Reply) (again bool) {
+	if !command.IsNotYet(*refusal) {
+		return false
+	}
+	err := g.state.awaitVersions(ctx)
+	if ctx.Err() != nil {
+		err = command.ErrNoLeader
+	}
+	if err != nil {
+		*refusal = g.failures.reply(err)
+	}
+	return err == nil
+}
+
+// finishRequest settles a request that the engine has returned with err, and returns the error for the client.
+func (g *gateway) finishRequest(who *access.Identity, from origin, req *fsm.Request, err error) error {
+	if err == nil {
+		who.Executed(req)
+		if len(req.Denied) > 0 {
+			g.users.LogDeniedInRequest(req, from.clientInfo())
+		}
+		if !req.Stale {
+			err = checkReplies(req)
+		}
+	}
+	if err != nil && !errors.Is(err, command.ErrUncertain) { // after ErrUncertain the engine may still use the request
+		req.Discard()
+	}
+	return err
+}
+
+// checkReplies returns an error unless the engine has answered each call.
+func checkReplies(req *fsm.Request) error {
+	if len(req.Replies) != len(req.Calls) {
+		return fmt.Errorf("the engine answered %d of %d calls", len(req.Replies), len(req.Calls))
+	}
+	return nil
+}
+
+// repliesTo returns the reply to each call of a request, and counts the errors among them. After an error of the
+// engine, all calls have the same reply.
+func (g *gateway) repliesTo(req *fsm.Request, err error, ran []ranCall, scripts *scriptCalls) []resp.Reply {
+	if err != nil {
+		reply := g.failures.reply(err)
+		g.recorder.failedAll(ran, reply.Text, !errors.Is(err, command.ErrUncertain))
+		return slices.Repeat([]resp.Reply{reply}, len(ran))
+	}
+	for i := range req.Replies {
+		if req.Replies[i].IsError() {
+			g.recorder.failed(&ran[i], scripts, &req.Replies[i])
+		}
+	}
+	return req.Replies
+}
+
+// slotClient has what decides where Redis Cluster sends the calls of a client.
+type slotClient struct {
+	tls      bool // it needs the address for TLS
+	readOnly bool // it has called READONLY
+}
+
+// checkSlots returns the error with which Redis Cluster refuses or redirects a call. Commands with a handler, such
+// as those on shard channels, are executed by every node.
+func (g *gateway) checkSlots(client slotClient, r *route, args [][]byte) resp.Reply {
+	if r.handler == nil {
+		return g.redirect(client, r, args)
+	}
+	if _, _, same := r.spec.CallSlot(args); !same {
+		return errCrossSlot
+	}
+	return resp.Reply{}
+}
+
+// redirect returns the MOVED error that sends a call on keys to the leader. While there is no leader, or the leader
+// may be dead, the call is executed here: the engine waits for the next leader, and the client sees no error.
+func (g *gateway) redirect(client slotClient, r *route, args [][]byte) resp.Reply {
+	slot, keyed, same := r.spec.CallSlot(args)
+	if !same {
+		return errCrossSlot
+	}
+	if keyed && (r.write || !client.readOnly) {
+		view := g.engine.View()
+		addr := view.LeaderAddr
+		if client.tls {
+			addr = view.LeaderTLSAddr
+		}
+		if view.Role != roleLeader && view.Leader != 0 && view.Live && addr != "" {
+			host, port := syntax.SplitAddr(addr)
+			return resp.NewError(fmt.Sprintf("MOVED %d %s:%d", slot, host, port))
+		}
+	}
+	if g.state.engine.Version() < gate.ClusterRules {
+		return otherDatabase(r.spec, args)
+	}
+	return resp.Reply{}
+}
+
+// otherDatabase refuses calls that involve a database other than 0. From gate.ClusterRules on, the log refuses them
+// itself.
+func otherDatabase(spec *command.Spec, args [][]byte) resp.Reply {
+	spec, args = spec.Unwrap(args)
+	switch name := spec.Name; name {
+	case "SWAPDB", "MOVE":
+		return command.NotInCluster(name + " is")
+	case "COPY":
+		for i := 3; i+1 < len(args); i++ {
+			if db, ok := fsm.ParseInt(args[i+1]); syntax.Is(args[i], "DB") && ok && db > 0 && db < fsm.Databases {
+				return errDBRange
+			}
+		}
+	}
+	return resp.Reply{}
+}

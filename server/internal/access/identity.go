@@ -1,0 +1,189 @@
+package access
+
+import (
+	"sync"
+
+	"redoubt/fsm"
+	"redoubt/internal/acl"
+)
+
+// Identity is the user as whom a client makes its calls. It belongs to the goroutine that makes the calls. Only
+// Name and Survives may be called by other goroutines.
+type Identity struct {
+	users    *acl.Users        // the version of the users that user belongs to
+	user     *acl.User         // nil after the user was deleted
+	password *acl.PasswordHash // the password that the client gave, or nil
+	// authenticated is set if the client has logged in, or did not have to when it connected. As in Redis, it
+	// stays set when passwords change.
+	authenticated bool
+	// confirmed is set once the log has had the same users after the login. Until then, this node may have
+	// accepted an outdated password.
+	confirmed bool
+	trusted   bool // another node has authorized the call
+	lockedOut bool // no login gives the client any rights
+
+	// These two are derived from the fields above by update.
+	mustLogIn bool
+	limited   bool
+
+	checker   acl.Checker
+	denial    acl.Denial // why Users.Permits refused the last call
+	premature bool       // see Users.IsPremature
+
+	mu   sync.Mutex
+	name string // of the user, also after its deletion
+	born uint64 // see acl.User
+}
+
+// Name returns the name of the user.
+func (w *Identity) Name() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.name
+}
+
+// Born returns when the user was created: see acl.User.
+func (w *Identity) Born() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.born
+}
+
+// Users returns the version of the users by which the calls are checked.
+func (w *Identity) Users() *acl.Users { return w.users }
+
+// User returns the user, or nil if it was deleted.
+func (w *Identity) User() *acl.User { return w.user }
+
+// Checker returns the checker whose memory the client's goroutine reuses from call to call.
+func (w *Identity) Checker() *acl.Checker { return &w.checker }
+
+// Authenticated reports whether the client has logged in, or did not have to.
+func (w *Identity) Authenticated() bool { return w.authenticated }
+
+// MustLogIn reports whether the client has to log in before anything else.
+func (w *Identity) MustLogIn() bool { return w.mustLogIn }
+
+// Limited reports whether some calls are not allowed, so that Users.Permits has to be asked.
+func (w *Identity) Limited() bool { return w.limited }
+
+// Trusted reports whether Trust was called.
+func (w *Identity) Trusted() bool { return w.trusted }
+
+// GavePassword reports whether the user needs a password, and the client has given it.
+func (w *Identity) GavePassword() bool { return w.password != nil && w.user != nil && !w.user.NoPass() }
+
+// Denial returns why the rules of the user have denied the last call.
+func (w *Identity) Denial() acl.Denial { return w.denial }
+
+// Premature reports whether Users.IsPremature was true for the last call.
+func (w *Identity) Premature() bool { return w.premature }
+
+// ForgetDenial keeps the last call out of ACL LOG.
+func (w *Identity) ForgetDenial() { w.denial = acl.Denial{} }
+
+// BeginCall forgets why the previous call was refused.
+func (w *Identity) BeginCall() { w.denial, w.premature = acl.Denial{}, false }
+
+// BeDefault makes the client the default user. It is logged in if that user needs no password.
+func (w *Identity) BeDefault(users *acl.Users) {
+	w.LogIn(users, users.Default(), nil, false)
+	w.authenticated = users.Default().NeedsNoAuth()
+	w.update()
+}
+
+// LogIn makes the client a user. confirmed says that the log has checked the password.
+func (w *Identity) LogIn(users *acl.Users, user *acl.User, password *acl.PasswordHash, confirmed bool) {
+	w.password, w.authenticated, w.confirmed = password, true, confirmed
+	w.setUser(users, user)
+}
+
+// Trust exempts the client from all checks, because another node has made them.
+func (w *Identity) Trust() {
+	w.trusted = true
+	w.update()
+}
+
+// LockOut permanently treats the client as unauthenticated.
+func (w *Identity) LockOut() {
+	w.lockedOut = true
+	w.update()
+}
+
+func (w *Identity) setUser(users *acl.Users, user *acl.User) {
+	if w.users, w.user = users, user; user != nil {
+		w.mu.Lock()
+		w.name, w.born = user.Name, user.Born
+		w.mu.Unlock()
+	}
+	w.update()
+}
+
+func (w *Identity) update() {
+	loggedIn := w.user != nil && (w.authenticated || w.users.Default().NeedsNoAuth())
+	w.mustLogIn = w.lockedOut || !loggedIn && !w.trusted
+	w.limited = w.mustLogIn || !w.trusted && !w.user.Unlimited()
+}
+
+// Renew looks up the user of a connection in a new version of the users. It returns false if the user was deleted.
+// A login that the log has not confirmed yet is checked again.
+func (w *Identity) Renew(now *acl.Users) bool {
+	user := now.Find(w.name)
+	switch {
+	case !IsSameUser(w.user, user, w.Born()):
+		user = nil
+	case w.confirmed:
+	case w.password != nil:
+		w.authenticated = w.authenticated && user.Accepts(*w.password)
+	default:
+		w.authenticated = now.Default().NeedsNoAuth()
+	}
+	w.setUser(now, user)
+	return user != nil
+}
+
+// Reauthenticate is Renew for a client without a connection, whose credentials count for a single request. The
+// client loses its user if it could not log in any more.
+func (w *Identity) Reauthenticate(now *acl.Users) {
+	user := now.Find(w.name)
+	if user != nil && (w.user == nil || user.Born != w.user.Born ||
+		w.password != nil && !user.Accepts(*w.password) || w.password == nil && !user.NeedsNoAuth()) {
+		user = nil
+	}
+	w.setUser(now, user)
+}
+
+// Survives reports whether the user of the client still exists after a change of users, and returns both versions
+// of that user. before may be nil.
+func (w *Identity) Survives(old, now *acl.Users) (before, after *acl.User, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	before, after = old.Find(w.name), now.Find(w.name)
+	if ok = IsSameUser(before, after, w.born); ok {
+		w.born = after.Born
+	}
+	return before, after, ok
+}
+
+// IsSameUser reports whether now is the user that was created at born, and not a new one with the same name.
+// Initial users have no time of creation until the log knows them, so they are compared by their rules.
+func IsSameUser(before, now *acl.User, born uint64) bool {
+	return now != nil && (now.Born == born || born == 0 && before != nil && before.String() == now.String())
+}
+
+// Sign records in a request who makes it, and which version of the users has permitted its calls.
+func (w *Identity) Sign(req *fsm.Request) {
+	req.Users, req.Caller = w.users.Version, ""
+	if w.trusted {
+		req.Users = fsm.Unchecked
+	}
+	if w.limited {
+		req.Caller = w.name
+	}
+}
+
+// Executed notes that the engine has executed a signed request. Unless the request was a local read, that
+// confirms the login.
+func (w *Identity) Executed(req *fsm.Request) {
+	w.confirmed = w.confirmed || !req.Local && req.Users == w.users.Version
+}

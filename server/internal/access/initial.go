@@ -1,0 +1,251 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/acl"
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+)
+
+// The configuration of a node may have a password and an ACL file. They have two effects:
+//
+//   - A cluster without users gets its first users from them.
+//   - If they protect the default user, they are a lock: the node never admits a client without a password, whatever
+//     the users of the cluster say, until a command removes the password while the node runs.
+//
+// A founder writes both to the log. A node that has joined changes nothing in the cluster, and only keeps its own lock.
+
+// configured is what the configuration of a node says about users. It does not change after New.
+type configured struct {
+	password *acl.PasswordHash // of the default user, or nil
+	file     []*acl.User       // the users of the ACL file
+	lock     *acl.User         // the default user if it needs a password or is off, or nil
+	unusable bool              // the ACL file is invalid
+}
+
+// readConfigured reads the password and the ACL file. The cluster may have users, so an invalid file does not keep the
+// node from starting. It lets nobody log in to a cluster without users instead.
+func (u *Users) readConfigured() (c configured) {
+	table, log := u.cfg.Table, u.cfg.Logger
+	if u.cfg.Password != "" {
+		hash := acl.HashPassword([]byte(u.cfg.Password))
+		c.password, c.lock = &hash, table.DefaultUser(hash)
+	}
+	if u.cfg.File == "" {
+		return c
+	}
+	var err error
+	c.file, err = u.ReadFile()
+	switch at := slices.IndexFunc(c.file, isDefault); {
+	case errors.Is(err, fs.ErrNotExist):
+		log.Warn("there is no ACL file yet: ACL SAVE writes it", zap.String("file", u.cfg.File))
+	case err != nil:
+		log.Error("the ACL file can't be used: unless the cluster has users, nobody can log in until it is corrected and this node starts again",
+			zap.Error(err))
+		c.unusable = true
+	case at < 0:
+	case !c.file[at].NeedsNoAuth():
+		c.lock = c.file[at]
+	case c.lock != nil:
+		c.file[at] = table.WithLogin(c.file[at], c.lock)
+	}
+	return c
+}
+
+func isDefault(user *acl.User) bool { return user.Name == acl.DefaultName }
+
+// fileLocks reports whether the lock comes from the ACL file.
+func (c *configured) fileLocks() bool { return slices.Contains(c.file, c.lock) }
+
+// first returns the users for a cluster that has none.
+func (c *configured) first(table *command.Table) []*acl.User {
+	switch {
+	case c.unusable:
+		return []*acl.User{table.NobodyLogsIn()}
+	case c.lock == nil || slices.ContainsFunc(c.file, isDefault):
+		return c.file
+	}
+	return append(slices.Clone(c.file), c.lock)
+}
+
+// IsLocked reports whether this node demands a password even if the default user of the cluster has none.
+func (u *Users) IsLocked() bool { return u.locked.Load() }
+
+// releaseLock ends the lock if the cluster protects the default user itself, because a removal of that protection is then
+// newer than the configuration. The users must be up to date, and u.mu is held.
+func (u *Users) releaseLock() {
+	if u.cluster.Version != 0 && !u.cluster.Default().NeedsNoAuth() {
+		u.locked.Store(false)
+	}
+}
+
+// Matches reports whether this node and another one, which is locked or not, agree on whether clients have to log in.
+func (u *Users) Matches(locked bool) bool {
+	return locked == u.IsLocked() || !u.ofCluster().Default().NeedsNoAuth()
+}
+
+// withLock returns the users by which this node checks its clients. A lock from the ACL file may disable the default
+// user, so it brings the users of the file that the cluster lacks. u.mu is held.
+func (u *Users) withLock(cluster *acl.Users) *acl.Users {
+	if !u.IsLocked() || !cluster.Default().NeedsNoAuth() {
+		return cluster
+	}
+	changed := []*acl.User{u.cfg.Table.WithLogin(cluster.Default(), u.configured.lock)}
+	for _, user := range u.configured.file {
+		if u.configured.fileLocks() && cluster.Find(user.Name) == nil {
+			changed = append(changed, user)
+		}
+	}
+	return cluster.Next(cluster.Version, changed, nil)
+}
+
+// readLatest brings the users up to date even on a node with local reads, and then releases the lock if it can.
+func (u *Users) readLatest() error {
+	if err := u.read(true); err != nil {
+		return err
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.releaseLock()
+	return nil
+}
+
+// OfferInitial gives the cluster what it lacks of the configured users, and warns of the rest. It retries until it
+// succeeds or the context is done.
+func (u *Users) OfferInitial(ctx context.Context) {
+	if u.configured.lock == nil && len(u.configured.file) == 0 {
+		return
+	}
+	for u.engine.View().Leader == 0 || u.readLatest() != nil || u.ProposeInitial() != nil {
+		if !await.Sleep(ctx, retryInterval) {
+			return
+		}
+	}
+	u.warnOfDifferences()
+}
+
+// areInitial reports whether the current users come from the configuration, and are unknown to the log.
+func (u *Users) areInitial() bool { return u.pending.Load() && u.Current().Version == 0 }
+
+// ProposeInitial writes to the log what the cluster lacks of the configured users. A call that may change users waits for
+// this, or its change could be overwritten. The error is meant for such a call, which has not been executed, so it is
+// never command.ErrUncertain.
+func (u *Users) ProposeInitial() error {
+	if err := u.proposeFirst(); err != nil {
+		return err
+	}
+	for u.IsLocked() && u.ofCluster().Default().NeedsNoAuth() && !u.cfg.IsGuest() {
+		if err := u.proposeLock(); !errors.Is(err, command.ErrUsersChanged) {
+			return err
+		}
+	}
+	return nil
+}
+
+// proposeFirst writes the initial users to the log, unless the cluster has users.
+func (u *Users) proposeFirst() error {
+	if !u.areInitial() {
+		return nil
+	}
+	if u.cfg.IsGuest() {
+		return u.withdrawInitial()
+	}
+	req := &fsm.Request{Calls: []fsm.Call{command.SetPasswordCall(true, u.configured.password)}, Users: fsm.Unchecked}
+	if len(u.configured.file) > 0 {
+		req = &fsm.Request{Calls: []fsm.Call{command.SetUsersCall(u.configured.first(u.cfg.Table))}} // refused if any user was ever set
+	}
+	if err := u.propose(req); err != nil && !errors.Is(err, command.ErrUsersChanged) {
+		return err
+	}
+	u.Refresh()
+	if u.pending.Swap(false) {
+		u.cfg.Logger.Info("the users of the cluster are initialised, from a node's settings or by earlier commands")
+	}
+	return nil
+}
+
+// withdrawInitial replaces the initial users by those of the cluster, even if the cluster has none.
+func (u *Users) withdrawInitial() error {
+	if err := u.readLatest(); err != nil {
+		return err
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.initial = nil; u.cluster.Version == 0 {
+		u.adopt(fsm.NewUsers(0), 0)
+	}
+	u.pending.Store(false)
+	return nil
+}
+
+// proposeLock brings the users up to date, and writes the lock to the log if the default user of the cluster needs no
+// password.
+func (u *Users) proposeLock() error {
+	if err := u.readLatest(); err != nil {
+		return err
+	}
+	cluster := u.ofCluster()
+	if !cluster.Default().NeedsNoAuth() || !u.IsLocked() {
+		return nil
+	}
+	req := &fsm.Request{Calls: []fsm.Call{command.SetPasswordCall(false, u.configured.password)}, Users: cluster.Version}
+	if u.configured.fileLocks() {
+		req.Calls[0] = command.SetUsersCall(u.Current().All()) // the request is refused if they are newer than cluster
+	}
+	if err := u.propose(req); err != nil {
+		return err
+	}
+	u.Refresh()
+	u.cfg.Logger.Warn("the cluster admitted clients without a password: all nodes now demand the login that this node was started with")
+	return nil
+}
+
+// propose executes a request with one call that changes users.
+func (u *Users) propose(req *fsm.Request) error {
+	switch err := u.engine.Do(req); {
+	case errors.Is(err, command.ErrUncertain):
+		return command.ErrNoLeader
+	case err != nil:
+		return err
+	case req.Replies[0].IsError():
+		return command.Refusal{Reply: req.Replies[0]}
+	}
+	return nil
+}
+
+func (u *Users) ofCluster() *acl.Users {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.cluster
+}
+
+// warnOfDifferences names the configured users that the cluster does not have in that form.
+func (u *Users) warnOfDifferences() {
+	cluster, log, c := u.ofCluster(), u.cfg.Logger, &u.configured
+	switch user := cluster.Default(); {
+	case user.NeedsNoAuth() && u.IsLocked():
+		log.Warn("this node demands a login, but the cluster that it has joined has no password; CONFIG SET requirepass protects all nodes")
+	case c.password == nil || user.NeedsNoAuth() || cluster.Version == 0:
+	case !user.On():
+		log.Warn("requirepass has no effect: the default user of the cluster is off")
+	case !user.Accepts(*c.password):
+		log.Warn("requirepass has no effect: the default user of the cluster has another password; CONFIG SET requirepass changes it")
+	}
+	var differing []string
+	for _, user := range c.file {
+		if theirs := cluster.Find(user.Name); theirs == nil || theirs.String() != user.String() {
+			differing = append(differing, user.Name)
+		}
+	}
+	if differing != nil {
+		log.Warn("users in the ACL file have no effect: the cluster lacks them or has other rules for them; ACL LOAD replaces its users",
+			zap.Strings("users", differing))
+	}
+}

@@ -1,0 +1,221 @@
+// Package access decides which calls a client may make. Users has the ACL users of the cluster, an Identity is the
+// user as whom one client acts, and Log has the denied calls. The rules themselves are in internal/acl.
+package access
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/acl"
+	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+)
+
+const (
+	// maxStaleness is how stale the state of this node may be for commands that bypass the engine, while the
+	// cluster has no users.
+	maxStaleness = time.Second
+	// retryInterval is the time between two attempts to give the initial users to the cluster.
+	retryInterval = 200 * time.Millisecond
+	// LoginTimeout is how long a login, or a client that asks for the leader, waits for the newest users. The wait
+	// takes a few milliseconds unless this node is behind or the leader has died, which is when such clients need
+	// their answer most. Calls on data are always checked against the newest users.
+	LoginTimeout = 300 * time.Millisecond
+)
+
+// Engine is the part of server.Engine that Users needs.
+type Engine interface {
+	Do(req *fsm.Request) error
+	Users() *fsm.Users
+	View() nodeinfo.View
+	Staleness() time.Duration
+	Loading() bool
+}
+
+// Config is what Users is created with.
+type Config struct {
+	Table *command.Table
+	// Password and File are the configured users: see initial.go. Either may be empty.
+	Password, File string
+	// IsGuest reports whether this node has joined a cluster of other nodes. It is called only after the node has
+	// opened its data.
+	IsGuest func() bool
+	// Loading reports whether this node has not been up to date since it started.
+	Loading func() bool
+	// Changed is called after the users have changed. by is the ID of the client of this node that changed them, or 0.
+	Changed func(old, now *acl.Users, by uint64)
+	// Done is closed when the server shuts down.
+	Done   <-chan struct{}
+	Logger *zap.Logger
+}
+
+// Users has the ACL users as of the last entry that this node has applied. Every request carries the version of
+// the users that permitted its calls, and no node executes it if the users have changed since: see fsm.Request.
+// Users is safe for concurrent use.
+type Users struct {
+	Denials Log
+
+	cfg        Config
+	engine     Engine
+	configured configured
+	current    atomic.Pointer[acl.Users] // cluster, with the lock
+	// pending is set until the initial users have been proposed. Until then the log knows nothing of their rules.
+	pending atomic.Bool
+	locked  atomic.Bool // configured.lock applies
+
+	mu      sync.Mutex // serializes changes of current, and guards the fields below
+	cluster *acl.Users
+	initial []*acl.User // the users while the cluster has none
+}
+
+// New reads the configured users and those that the engine has.
+func New(cfg Config, engine Engine) *Users {
+	u := &Users{cfg: cfg, engine: engine}
+	u.configured = u.readConfigured()
+	u.initial = u.configured.first(cfg.Table)
+	u.pending.Store(len(u.initial) > 0 && !u.configured.unusable)
+	u.locked.Store(u.configured.lock != nil)
+	u.Denials.SetMaxLen(DefaultLogLen)
+	u.Refresh()
+	return u
+}
+
+// ReadFile returns the users in the ACL file.
+func (u *Users) ReadFile() ([]*acl.User, error) {
+	text, err := os.ReadFile(u.cfg.File)
+	if err != nil {
+		return nil, fileError{u.cfg.File, err}
+	}
+	return u.cfg.Table.LoadUsers(u.cfg.File, text)
+}
+
+// Current returns the current version of the users. Versions are immutable, so pointers can be compared.
+func (u *Users) Current() *acl.Users { return u.current.Load() }
+
+// Refresh adopts the users that the node has applied.
+func (u *Users) Refresh() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.replace(u.engine.Users(), 0)
+}
+
+// Applied adopts the users that an entry of the log has changed. by is passed on to Config.Changed.
+func (u *Users) Applied(stored *fsm.Users, by uint64) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if by != 0 || u.engine.Staleness() >= 0 { // entries that the node replays at its start are older than its configuration
+		u.releaseLock()
+	}
+	u.replace(stored, by)
+}
+
+// replace makes the stored users the current ones if they are newer. u.mu is held.
+func (u *Users) replace(stored *fsm.Users, by uint64) {
+	if u.cluster != nil && stored.Version <= u.cluster.Version {
+		return
+	}
+	u.adopt(stored, by)
+}
+
+// adopt compiles the stored users and makes them the current ones. u.mu is held.
+func (u *Users) adopt(stored *fsm.Users, by uint64) {
+	cluster, err := u.cfg.Table.Users(stored, u.cluster, u.initial)
+	if err != nil {
+		u.cfg.Logger.Error("a user has no permissions because its stored rules can't be decoded", zap.Error(err))
+	}
+	u.cluster = cluster
+	now := u.withLock(cluster)
+	if old := u.current.Swap(now); old != nil {
+		u.cfg.Changed(old, now, by)
+	}
+}
+
+// Authenticate returns the user with a name and a password, or nil, and the version of the users that it has
+// consulted. Before it refuses a login it asks the leader for newer users.
+func (u *Users) Authenticate(name string, password acl.PasswordHash) (now *acl.Users, user *acl.User) {
+	loading := u.cfg.Loading()
+	if !loading {
+		u.CatchUp(LoginTimeout)
+	}
+	for {
+		now = u.Current()
+		if user = now.Find(name); user != nil && user.Accepts(password) {
+			return now, user
+		}
+		if loading || !u.askLeader(now) {
+			return now, nil
+		}
+	}
+}
+
+// askLeader brings the users up to date if there is a leader, and reports whether they differ from before.
+func (u *Users) askLeader(before *acl.Users) (changed bool) {
+	if u.engine.View().Leader == 0 {
+		return false
+	}
+	_ = u.read(false) // the node's own copy has to do then
+	return u.Current() != before
+}
+
+// read makes the users as current as the reads of this node are. For latest, see fsm.Request.
+func (u *Users) read(latest bool) error {
+	// Any linearizable read waits until this node has applied all acknowledged writes.
+	err := u.engine.Do(&fsm.Request{Calls: []fsm.Call{command.CountProgramsCall()}, Users: fsm.Unchecked, Latest: latest})
+	if err == nil {
+		u.Refresh()
+	}
+	return err
+}
+
+// CatchUp brings the users up to date for a command that bypasses the engine, and with it the engine's check of
+// their version. While the cluster has no users, CatchUp does so only if this node may be stale. A timeout of 0
+// means no timeout. A wait with a timeout also ends when the server shuts down.
+func (u *Users) CatchUp(timeout time.Duration) {
+	age := u.engine.Staleness()
+	switch {
+	case u.Current().Version == 0 && age >= 0 && age <= maxStaleness:
+	case timeout == 0:
+		u.askLeader(nil)
+	default:
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			u.askLeader(nil)
+		}()
+		select {
+		case <-done:
+		case <-time.After(timeout):
+		case <-u.cfg.Done:
+		}
+	}
+}
+
+// fileError is the error for an ACL file that cannot be read, in the words of Redis.
+type fileError struct {
+	name string
+	err  error
+}
+
+func (e fileError) Error() string {
+	return "Error loading ACLs, opening file '" + e.name + "': " + strerror(e.err)
+}
+
+func (e fileError) Unwrap() error { return e.err }
+
+// strerror returns the text of a file error as Redis prints it, by C's strerror.
+func strerror(err error) string {
+	var number syscall.Errno
+	if !errors.As(err, &number) {
+		return err.Error()
+	}
+	text := number.Error()
+	return strings.ToUpper(text[:1]) + text[1:]
+}

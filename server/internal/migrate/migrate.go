@@ -1,0 +1,248 @@
+// Package migrate implements MIGRATE, which moves keys to another server.
+package migrate
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"redoubt/internal/command"
+	"redoubt/internal/dial"
+	"redoubt/internal/resp"
+	"redoubt/server/internal/syntax"
+)
+
+var (
+	errConnect = resp.NewError("IOERR error or timeout connecting to the client")
+	errWrite   = resp.NewError("IOERR error or timeout writing to target instance")
+	errRead    = resp.NewError("IOERR error or timeout reading to target instance")
+	errChanged = resp.NewError("TRYAGAIN A key was changed each time it was sent; it is still here")
+)
+
+const (
+	maxAttempts    = 3
+	chunkBytes     = 64 << 10 // the timeout applies to each write of this many bytes
+	maxReplyBytes  = 64 << 10 // the longest reply line that the target may send
+	maxQuotedBytes = 1023
+)
+
+// Source is the database that keys are migrated from.
+type Source struct {
+	// Call executes one call as a request of its own. If the engine fails the request, failure is an error reply.
+	Call func(read bool, args ...[]byte) (reply, failure resp.Reply)
+	TLS  *tls.Config // for connections to the target; nil disables TLS
+}
+
+// movedKey is a key as it was when it was read.
+type movedKey struct {
+	key, payload []byte
+	ttl, version int64
+}
+
+// Migrate reads the keys and sends them to the target. It then deletes, through the log, the keys that the target
+// has acknowledged. Keys that have changed in the meantime are not deleted but sent again.
+func (s *Source) Migrate(ctx context.Context, m command.Migration) resp.Reply {
+	for attempt := 0; ; attempt++ {
+		keys, failure := s.dumpKeys(m.Keys)
+		switch {
+		case failure.IsError():
+			return failure
+		case len(keys) == 0 && attempt == 0:
+			return resp.NewSimple("NOKEY")
+		case len(keys) == 0:
+			return resp.OK
+		}
+		sent, reply := s.sendKeys(ctx, &m, keys)
+		if m.Copy {
+			return reply
+		}
+		changed, failure := s.deleteKeys(sent)
+		switch {
+		case reply.IsError():
+			return reply
+		case failure.IsError():
+			return failure
+		case len(changed) == 0:
+			return reply
+		case attempt+1 == maxAttempts:
+			return errChanged
+		}
+		m.Keys, m.Replace = changed, true // the target has an older value of them
+	}
+}
+
+// dumpKeys reads the keys that exist, all of them at the same moment.
+func (s *Source) dumpKeys(keys [][]byte) (found []movedKey, failure resp.Reply) {
+	if len(keys) == 0 {
+		return nil, resp.Reply{}
+	}
+	reply, failure := s.Call(true, append([][]byte{[]byte("MIGRATEDUMP")}, keys...)...)
+	if failure.IsError() {
+		return nil, failure
+	}
+	for i, value := range reply.Elems {
+		if parts := value.Elems; len(parts) == 3 {
+			found = append(found, movedKey{key: keys[i], payload: parts[0].Bytes, ttl: parts[1].Int, version: parts[2].Int})
+		}
+	}
+	return found, resp.Reply{}
+}
+
+// deleteKeys deletes the keys that have not changed since they were read, and returns the others.
+func (s *Source) deleteKeys(keys []movedKey) (changed [][]byte, failure resp.Reply) {
+	if len(keys) == 0 {
+		return nil, resp.Reply{}
+	}
+	args := [][]byte{[]byte("MIGRATEDEL")}
+	for _, k := range keys {
+		args = append(args, k.key, strconv.AppendInt(nil, k.version, 10))
+	}
+	reply, failure := s.Call(false, args...)
+	if failure.IsError() {
+		return nil, failure
+	}
+	for i, deleted := range reply.Elems {
+		if deleted.Int == 0 {
+			changed = append(changed, keys[i].key)
+		}
+	}
+	return changed, resp.Reply{}
+}
+
+// sendKeys sends keys to the target, and returns those that it has restored.
+func (s *Source) sendKeys(ctx context.Context, m *command.Migration, keys []movedKey) (sent []movedKey, reply resp.Reply) {
+	timeout := time.Duration(m.Timeout) * time.Millisecond
+	var dialer dial.Dialer // a shared dialer would cache the names of all targets
+	conn, err := dialer.Dial(ctx, net.JoinHostPort(m.Host, m.Port), timeout)
+	if err != nil {
+		return nil, errConnect
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if cfg := s.TLS; cfg != nil {
+		secure := tls.Client(conn, cfg)
+		handshakeCtx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		if err := secure.HandshakeContext(handshakeCtx); err != nil {
+			return nil, errConnect
+		}
+		conn = secure
+	}
+	t := target{conn: conn, timeout: timeout}
+	t.in = bufio.NewReaderSize(&t, maxReplyBytes)
+	if err := t.write(m, keys); err != nil {
+		return nil, errWrite
+	}
+	return t.read(m, keys)
+}
+
+// target is the connection to the other server.
+type target struct {
+	conn    net.Conn
+	timeout time.Duration
+	in      *bufio.Reader
+}
+
+// Read fails when the target sends nothing for the timeout.
+func (t *target) Read(b []byte) (int, error) {
+	if err := t.conn.SetReadDeadline(time.Now().Add(t.timeout)); err != nil {
+		return 0, err
+	}
+	return t.conn.Read(b)
+}
+
+// Write writes in pieces. The timeout holds for each of them.
+func (t *target) Write(b []byte) (n int, err error) {
+	for n < len(b) && err == nil {
+		if err = t.conn.SetWriteDeadline(time.Now().Add(t.timeout)); err == nil {
+			var m int
+			m, err = t.conn.Write(b[n:min(len(b), n+chunkBytes)])
+			n += m
+		}
+	}
+	return n, err
+}
+
+func (t *target) write(m *command.Migration, keys []movedKey) error {
+	out := bufio.NewWriterSize(t, chunkBytes)
+	send := func(words ...[]byte) {
+		fmt.Fprintf(out, "*%d\r\n", len(words))
+		for _, word := range words {
+			fmt.Fprintf(out, "$%d\r\n", len(word))
+			_, _ = out.Write(word) // Flush returns errors
+			_, _ = io.WriteString(out, "\r\n")
+		}
+	}
+	if m.Auth != nil {
+		send(append([][]byte{[]byte("AUTH")}, m.Auth...)...)
+	}
+	send([]byte("SELECT"), strconv.AppendInt(nil, m.DB, 10))
+	for _, k := range keys {
+		words := [][]byte{[]byte("RESTORE"), k.key, strconv.AppendInt(nil, k.ttl, 10), k.payload}
+		if m.Replace {
+			words = append(words, []byte("REPLACE"))
+		}
+		send(words...)
+	}
+	return out.Flush()
+}
+
+// read reads the replies to what write has sent. The first error is the reply to the client.
+func (t *target) read(m *command.Migration, keys []movedKey) (sent []movedKey, reply resp.Reply) {
+	reply = resp.OK
+	refuse := func(line string) {
+		if !reply.IsError() {
+			reply = syntax.Errorf("Target instance replied with error: %s", line[1:min(len(line), maxQuotedBytes)])
+		}
+	}
+	heads := 1 // SELECT
+	if m.Auth != nil {
+		heads++
+	}
+	usable := true
+	for range heads {
+		line, err := t.line()
+		switch {
+		case err != nil:
+			return nil, errRead
+		case line[0] == '-':
+			refuse(line)
+			usable = false
+		}
+	}
+	for _, k := range keys {
+		line, err := t.line()
+		switch {
+		case err != nil && !reply.IsError():
+			return sent, errRead
+		case err != nil:
+			return sent, reply
+		case line[0] == '-':
+			refuse(line)
+		case usable:
+			sent = append(sent, k)
+		}
+	}
+	return sent, reply
+}
+
+// line reads a reply, which has to be OK or an error. A target that says anything else does not speak the
+// protocol.
+func (t *target) line() (string, error) {
+	line, err := t.in.ReadSlice('\n')
+	if err != nil {
+		return "", err
+	}
+	text := strings.TrimRight(string(line), "\r\n")
+	if text != "+OK" && !strings.HasPrefix(text, "-") {
+		return "", errors.New("neither OK nor an error")
+	}
+	return text, nil
+}

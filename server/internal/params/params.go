@@ -1,0 +1,259 @@
+// Package params has the parameters of CONFIG GET, SET and REWRITE. It knows their syntax and the settings file.
+// The server supplies the functions through which a parameter takes effect.
+package params
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/glob"
+	"redoubt/internal/resp"
+	"redoubt/internal/words"
+	"redoubt/server/internal/syntax"
+)
+
+// Parameter is a name and a value of CONFIG GET. There are four kinds:
+//   - Live parameters have Apply, and change how this server works.
+//   - Parameters of the cluster are stored in the replicated state. They come from Settings, or have Call.
+//   - Tuning parameters have only Check. Their values are remembered but have no effect, because Redoubt lacks
+//     what they tune.
+//   - Fixed parameters have no Check. They describe how the server works, and accept only their current value.
+type Parameter struct {
+	Name  string
+	Alias string // the name before Redis 7
+	Value string // as Redis spells it
+	// Get returns the current value, if it is kept elsewhere than in Value.
+	Get func() string
+	// Check validates a new value, and returns it as Redis spells it.
+	Check func(value string) (string, error)
+	// Apply puts a checked value into effect.
+	Apply func(value string)
+	// Call returns the call that stores a checked value in the replicated state.
+	Call func(value string) fsm.Call
+	// Immutable is set for parameters that CONFIG SET refuses in Redis too.
+	Immutable bool
+
+	setting bool   // the parameter is one of fsm.Settings
+	isSet   bool   // CONFIG SET has set it since the server started
+	why     string // why a fixed parameter has no other value
+}
+
+func (p *Parameter) current() string {
+	if p.Get != nil {
+		return p.Get()
+	}
+	return p.Value
+}
+
+func (p *Parameter) ofCluster() bool { return p.setting || p.Call != nil }
+
+var (
+	errImmutable = errors.New("can't set immutable config")
+	errFixed     = errors.New("this server works with the present value only")
+)
+
+// validate checks a new value, and returns it as Redis spells it.
+func (p *Parameter) validate(value string) (string, error) {
+	switch {
+	case p.Check != nil:
+		return p.Check(value)
+	case strings.EqualFold(value, p.current()):
+		return p.Value, nil
+	case p.why != "":
+		return "", fmt.Errorf("%w: %s", errFixed, p.why)
+	}
+	return "", errFixed
+}
+
+// Number returns a live parameter with an integer value from low to high.
+func Number(name string, value, low, high int64, apply func(int64)) Parameter {
+	return Parameter{Name: name, Value: strconv.FormatInt(value, 10), Check: Int(low, high), Apply: func(v string) { apply(MustInt(v)) }}
+}
+
+// Switch returns a live parameter with the value yes or no, which is kept in on.
+func Switch(name string, on *atomic.Bool) Parameter {
+	return Parameter{Name: name, Check: Bool, Get: func() string { return YesNo(on.Load()) }, Apply: func(v string) { on.Store(v == "yes") }}
+}
+
+// Table has all parameters of a server. It is safe for concurrent use.
+type Table struct {
+	mu     sync.Mutex // guards the values, and serializes calls of Check and Apply
+	all    []*Parameter
+	byName map[string]*Parameter // also by alias
+}
+
+// New returns a table of the given parameters. CONFIG GET lists them in this order.
+func New(lists ...[]Parameter) *Table {
+	t := &Table{byName: map[string]*Parameter{}}
+	for _, p := range slices.Concat(lists...) {
+		t.all, t.byName[p.Name] = append(t.all, &p), &p
+		if p.Alias != "" {
+			t.byName[p.Alias] = &p
+		}
+	}
+	return t
+}
+
+// Describe returns the current name of a parameter, or "" if it is unknown, and whether the parameter changes how
+// the server works. For a fixed parameter it may return the reason.
+func (t *Table) Describe(name string) (current string, hasEffect bool, whyFixed string) {
+	p := t.byName[name]
+	if p == nil {
+		return "", false, ""
+	}
+	return p.Name, p.Apply != nil || p.ofCluster(), p.why
+}
+
+// CheckLine returns what is wrong with the value of a known parameter in a settings file.
+func (t *Table) CheckLine(name, value string) error {
+	p := t.byName[name]
+	_, err := p.validate(value)
+	if errors.Is(err, errFixed) {
+		return fmt.Errorf("this server works with the value %s only: leave the line out", words.Quote(p.current()))
+	}
+	return err
+}
+
+// Load applies those parameters of a settings file that concern this node. It is called before the server starts.
+func (t *Table) Load(file map[string]string, log *zap.Logger) {
+	var unused []string
+	for _, name := range slices.Sorted(maps.Keys(file)) {
+		p := t.byName[name]
+		if p == nil || p.ofCluster() {
+			continue
+		}
+		value, err := p.validate(file[name])
+		if err != nil {
+			log.Warn("a setting is ignored", zap.String("name", name), zap.Error(err))
+			continue
+		}
+		if p.Value = value; p.Apply != nil {
+			p.Apply(value)
+		} else if p.Check != nil {
+			unused = append(unused, name)
+		}
+	}
+	if unused != nil {
+		log.Info("settings in the file that tune Redis have no effect here", zap.Strings("settings", unused))
+	}
+}
+
+// Get implements CONFIG GET.
+func (t *Table) Get(patterns [][]byte) resp.Reply {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	pairs := []resp.Reply{}
+	seen := map[string]bool{}
+	add := func(name string, p *Parameter) {
+		if !seen[name] {
+			seen[name] = true
+			pairs = append(pairs, resp.NewBulkString(name), resp.NewBulkString(p.current()))
+		}
+	}
+	for _, pattern := range patterns {
+		if !bytes.ContainsAny(pattern, "[*?") {
+			if p := t.byName[strings.ToLower(string(pattern))]; p != nil {
+				add(string(pattern), p)
+			}
+			continue
+		}
+		for _, p := range t.all {
+			for _, name := range []string{p.Name, p.Alias} {
+				if name != "" && glob.Match(pattern, []byte(name), true) {
+					add(name, p)
+				}
+			}
+		}
+	}
+	return resp.NewMap(pairs)
+}
+
+// change is one pair of arguments of CONFIG SET.
+type change struct {
+	param *Parameter
+	name  string // as the client spells it
+	value string
+}
+
+// Set implements CONFIG SET. If any pair is invalid, it changes nothing. Changes of the cluster go through the log:
+// storeSettings gets the names and values of all settings, and execute the result of each Parameter.Call.
+func (t *Table) Set(pairs [][]byte, storeSettings func(pairs []string) resp.Reply, execute func(fsm.Call) resp.Reply) resp.Reply {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	changes, refusal := t.parse(pairs)
+	if refusal.IsError() {
+		return refusal
+	}
+	var settings []string
+	for i := range changes {
+		c := &changes[i]
+		var err error
+		if c.value, err = c.param.validate(c.value); err != nil {
+			return Failed(strings.ToLower(c.name), err)
+		}
+		if c.param.setting {
+			settings = append(settings, c.param.Name, c.value)
+		}
+	}
+	if refusal := storeSettings(settings); refusal.IsError() {
+		return refusal
+	}
+	for _, c := range changes {
+		if c.param.Call != nil {
+			if refusal := execute(c.param.Call(c.value)); refusal.IsError() {
+				return refusal
+			}
+			continue
+		}
+		if c.param.Value, c.param.isSet = c.value, true; c.param.Apply != nil {
+			c.param.Apply(c.value)
+		}
+	}
+	return resp.OK
+}
+
+// parse looks up the parameters that the arguments of CONFIG SET name.
+func (t *Table) parse(pairs [][]byte) (changes []change, refusal resp.Reply) {
+	if len(pairs)%2 != 0 {
+		return nil, syntax.ErrSyntax
+	}
+	for pair := range slices.Chunk(pairs, 2) {
+		c := change{name: string(pair[0]), value: string(pair[1])}
+		switch c.param = t.byName[strings.ToLower(c.name)]; {
+		case c.param == nil:
+			return nil, syntax.Errorf("Unknown option or number of arguments for CONFIG SET - '%s'", c.name)
+		case c.param.Immutable:
+			return nil, Failed(c.name, errImmutable)
+		// A parameter may be given by both its name and its alias, and then the last value counts.
+		case slices.ContainsFunc(changes, func(earlier change) bool { return strings.EqualFold(earlier.name, c.name) }):
+			return nil, Failed(c.name, errors.New("duplicate parameter"))
+		}
+		changes = append(changes, c)
+	}
+	return changes, resp.Reply{}
+}
+
+// Failed returns the reply of a CONFIG SET that fails because of one parameter.
+func Failed(name string, err error) resp.Reply {
+	return syntax.Errorf("CONFIG SET failed (possibly related to argument '%s') - %s", name, err)
+}
+
+// Scope reports whether the arguments of CONFIG SET name parameters of the cluster, and of a single node.
+func (t *Table) Scope(pairs [][]byte) (cluster, node bool) {
+	for i := 0; i < len(pairs); i += 2 {
+		p := t.byName[strings.ToLower(string(pairs[i]))]
+		ofCluster := p != nil && p.ofCluster()
+		cluster, node = cluster || ofCluster, node || !ofCluster
+	}
+	return cluster, node
+}

@@ -1,0 +1,106 @@
+package params
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"redoubt/fsm"
+	"redoubt/internal/atomicfile"
+	"redoubt/internal/command"
+	"redoubt/internal/conffile"
+	"redoubt/internal/words"
+)
+
+// Rewrite implements CONFIG REWRITE. settings and level are the current settings of the cluster and the current log
+// level.
+func (t *Table) Rewrite(file string, settings fsm.Settings, level zapcore.Level) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	name, err := filepath.EvalSymlinks(file) // a symbolic link is preserved
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(name)
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is no regular file", name)
+	}
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return err
+	}
+	lines, err := conffile.Parse(text)
+	if err != nil {
+		return err
+	}
+	rewritten, err := conffile.Rewrite(text, t.changed(lines, settings, level))
+	if err != nil || rewritten == string(text) {
+		return err
+	}
+	return atomicfile.Write(name, info.Mode()&fs.ModePerm, strings.NewReader(rewritten))
+}
+
+// changed returns the parameters whose values differ from the lines of the file. Passwords are left out, since only
+// their hashes are known.
+func (t *Table) changed(lines []conffile.Line, settings fsm.Settings, level zapcore.Level) (changed []conffile.Setting) {
+	written := make(map[string]string) // by conffile.Key
+	for i := range lines {
+		key := conffile.Key(lines[i].Name)
+		written[key] = strings.TrimSpace(written[key] + " " + lines[i].Value())
+	}
+	for _, p := range t.all {
+		if p.Check == nil || p.Call != nil {
+			continue
+		}
+		name, current := p.Name, p.current()
+		old, isWritten := written[conffile.Key(name)]
+		if p.Alias != "" && !isWritten {
+			if old, isWritten = written[conffile.Key(p.Alias)]; isWritten {
+				name = p.Alias
+			}
+		}
+		// If the parameter rejects the written value, the line is meant for the flag with the same name.
+		if checked, err := p.Check(old); isWritten && (err == nil && asShown(p.Name, checked) == current || err != nil && !p.isSet && !p.setting) {
+			continue
+		}
+		if name == "loglevel" && slices.ContainsFunc(lines, func(l conffile.Line) bool { return l.Name == "log-level" }) {
+			current = min(level, zap.ErrorLevel).String() // the flag has zap's names for the levels
+		}
+		if isWritten || p.setting && !isDefault(settings, p.Name) || p.isSet {
+			changed = append(changed, conffile.Setting{Name: name, Lines: linesOf(name, current)})
+		}
+	}
+	return changed
+}
+
+// asShown returns a checked value as CONFIG GET shows it.
+func asShown(name, value string) string {
+	if name == "notify-keyspace-events" {
+		events, _ := command.ParseEvents(value)
+		return command.FormatEvents(events)
+	}
+	return value
+}
+
+// linesOf returns the lines that set a parameter.
+func linesOf(name, value string) (lines []string) {
+	if name == "client-output-buffer-limit" { // a line for each class
+		for limit := range slices.Chunk(strings.Fields(value), 4) {
+			lines = append(lines, name+" "+strings.Join(limit, " "))
+		}
+		return lines
+	}
+	if value == "" || strings.ContainsAny(value, `"'\`) {
+		value = words.Quote(value)
+	}
+	return []string{name + " " + value}
+}

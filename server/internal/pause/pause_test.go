@@ -1,0 +1,66 @@
+package pause
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestPauseNeverWeakens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p State
+		start := time.Now()
+		p.Set(All, start.Add(time.Hour))
+		p.Set(Writes, start.Add(time.Minute))
+		if !p.Holds(false) {
+			t.Error("a pause of writes has replaced a pause of all calls")
+		}
+		p.AwaitEnd(t.Context())
+		if waited := time.Since(start); waited != time.Hour || p.Mode() != None {
+			t.Errorf("the mode is %d after %v", p.Mode(), waited)
+		}
+	})
+}
+
+func TestPauseOfWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p State
+		leave := p.Enter(t.Context(), true)
+		p.Set(Writes, time.Now().Add(time.Hour))
+		p.Enter(t.Context(), false)() // a read passes
+		var drained, entered atomic.Bool
+		go func() {
+			p.Drain(t.Context(), p.Writing)
+			drained.Store(true)
+		}()
+		go func() {
+			p.Enter(t.Context(), true)()
+			entered.Store(true)
+		}()
+		if time.Sleep(time.Second); drained.Load() {
+			t.Error("Drain has not waited for the earlier write")
+		}
+		leave()
+		if time.Sleep(time.Second); !drained.Load() || entered.Load() {
+			t.Errorf("during the pause: drained %v, entered %v", drained.Load(), entered.Load())
+		}
+		p.End()
+		if synctest.Wait(); !entered.Load() {
+			t.Error("the write still waits after the pause")
+		}
+	})
+}
+
+// A client may notice a pause just before it ends, and begin to wait just after. It must not wait then.
+func TestPauseEndsForLatecomers(t *testing.T) {
+	var p State
+	p.Set(All, time.Now().Add(time.Hour))
+	p.End()
+	if left, _ := p.remaining(); left > 0 {
+		t.Errorf("%v remain of a pause that has ended", left)
+	}
+	if !p.Park(t.Context(), nil) { // parking a nil client would panic
+		t.Error("the client has left")
+	}
+}

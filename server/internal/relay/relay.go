@@ -1,0 +1,163 @@
+// Package relay carries connections and single calls between the servers of two nodes. A node that is behind relays
+// whole connections to a node that is up to date. Single calls are relayed for commands about one node, such as
+// INFO, or about all nodes, such as CLIENT LIST.
+package relay
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"redoubt/server/internal/connection"
+)
+
+// Engine opens connections to the servers of other nodes: see server.Engine.
+type Engine interface {
+	Relay(to uint64, about []byte, secret bool) (carry func(client net.Conn), err error)
+}
+
+// Client describes a client to the node that serves it. It travels as JSON, so the field names are part of the
+// protocol between nodes.
+type Client struct {
+	Network, Addr, LocalAddr string
+	TLS                      bool // the client has connected with TLS
+	Sentinel                 bool // the client has connected to a port for clients of Redis Sentinel
+	// Foreign is set if the client must be refused, as by protected mode, while the default user has no password.
+	Foreign bool
+	// Locked is set if the relaying node demands a login even where the cluster does not.
+	Locked bool
+	// Call is set if the connection carries a single call, which the sending node has already authorized.
+	// Proto is the version of RESP for the reply.
+	Call  bool
+	Proto int32
+	// Ended is set on a notice from the serving node that it has closed the connection of this client. The
+	// relaying node needs the notice because it may be blocked writing to the client.
+	Ended bool
+}
+
+// Conn is the connection of a client that has connected to another node.
+type Conn struct {
+	net.Conn
+	Client
+	From uint64 // the node that the client has connected to
+}
+
+// remoteAddr is an address as the relaying node has seen it.
+type remoteAddr struct{ network, text string }
+
+func (a remoteAddr) Network() string { return a.network }
+
+func (a remoteAddr) String() string { return a.text }
+
+// RemoteAddr returns the address of the client.
+func (c *Conn) RemoteAddr() net.Addr { return remoteAddr{c.Network, c.Addr} }
+
+// LocalAddr returns the address that the client has connected to.
+func (c *Conn) LocalAddr() net.Addr { return remoteAddr{c.Network, c.Client.LocalAddr} }
+
+// IsTLS reports whether the client has connected with TLS.
+func (c *Conn) IsTLS() bool { return c.TLS }
+
+// SyscallConn is part of syscall.Conn.
+func (c *Conn) SyscallConn() (syscall.RawConn, error) {
+	if socket, ok := c.Conn.(syscall.Conn); ok {
+		return socket.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
+}
+
+// CloseWrite shuts down the writing side of the connection.
+func (c *Conn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return nil
+}
+
+// IsCall reports whether the connection carries a single call from another node. c may be nil.
+func (c *Conn) IsCall() bool { return c != nil && c.Call }
+
+// IsClient reports whether the connection carries a whole session of another node's client. c may be nil.
+func (c *Conn) IsClient() bool { return c != nil && !c.Call }
+
+// Describe returns the addresses of a connection as a Client.
+func Describe(conn net.Conn) Client {
+	return Client{Network: conn.RemoteAddr().Network(), Addr: conn.RemoteAddr().String(), LocalAddr: conn.LocalAddr().String()}
+}
+
+// Open connects to the server of a node on behalf of a client. Node 0 stands for any node that is up to date.
+// carry copies bytes in both directions until either side ends. What a TLS client sends travels only over TLS.
+func Open(engine Engine, node uint64, client Client) (carry func(net.Conn), err error) {
+	about, _ := json.Marshal(client) // cannot fail: Client has only plain fields
+	return engine.Relay(node, about, client.TLS)
+}
+
+// Accept is the counterpart of Open on the serving node.
+func Accept(from uint64, about []byte, conn net.Conn) (*Conn, error) {
+	c := &Conn{Conn: conn, From: from}
+	return c, json.Unmarshal(about, &c.Client)
+}
+
+// NotifyEnded tells the node that relays the client to close its connection.
+func (c *Conn) NotifyEnded(engine Engine) {
+	if carry, err := Open(engine, c.From, Client{Addr: c.Addr, LocalAddr: c.Client.LocalAddr, Ended: true}); err == nil {
+		carry(&exchange{request: bytes.NewReader(nil)})
+	}
+}
+
+// Call has another node execute one call on behalf of a client, and returns the encoded reply.
+func Call(engine Engine, node uint64, client Client, args ...[]byte) ([]byte, error) {
+	client.Call, client.Proto = true, cmp.Or(client.Proto, 2)
+	carry, err := Open(engine, node, client)
+	if err != nil {
+		return nil, err
+	}
+	call := &exchange{request: bytes.NewReader(connection.AppendRequest(nil, args))}
+	carry(call)
+	return call.reply.Bytes(), nil
+}
+
+// Timeout is how long other nodes have to answer a call that is sent to all of them.
+const Timeout = 500 * time.Millisecond
+
+// CallAll sends a call to several nodes in parallel, and returns the replies that arrive within Timeout.
+func CallAll(ctx context.Context, engine Engine, nodes []uint64, client Client, args [][]byte) (replies []redcon.RESP) {
+	answered := make(chan redcon.RESP, len(nodes))
+	for _, node := range nodes {
+		go func() {
+			encoded, _ := Call(engine, node, client, args...) // a node that fails contributes an empty reply
+			_, reply := redcon.ReadNextRESP(encoded)
+			answered <- reply
+		}()
+	}
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	for range nodes {
+		select {
+		case reply := <-answered:
+			replies = append(replies, reply)
+		case <-ctx.Done():
+			return replies
+		}
+	}
+	return replies
+}
+
+// exchange is the client's end of a connection that carries one call.
+type exchange struct {
+	net.Conn // nil: the engine uses only the methods below
+	request  *bytes.Reader
+	reply    bytes.Buffer
+}
+
+func (c *exchange) Read(b []byte) (int, error)      { return c.request.Read(b) }
+func (c *exchange) Write(b []byte) (int, error)     { return c.reply.Write(b) }
+func (c *exchange) Close() error                    { return nil }
+func (c *exchange) SetReadDeadline(time.Time) error { return nil }

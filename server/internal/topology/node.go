@@ -1,0 +1,93 @@
+package topology
+
+import (
+	"context"
+	"crypto/sha1"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"redoubt/internal/nodeinfo"
+)
+
+// Node is a member as clients see it.
+type Node struct {
+	nodeinfo.Member
+	Name   string // 40 hexadecimal digits, like the node IDs and run IDs of Redis
+	Host   string
+	Port   int
+	Master bool
+	Down   bool
+	Heard  time.Duration // how long ago the leader heard from it
+}
+
+// Addr returns host:port.
+func (p *Node) Addr() string { return fmt.Sprintf("%s:%d", p.Host, p.Port) }
+
+// hasFailed reports whether the node is down, or was the last leader of a cluster that now has none.
+func (p *Node) hasFailed(view nodeinfo.View) bool {
+	return p.Down || p.Master && view.Leader == 0 && !p.Self
+}
+
+// NodeName derives the name of a node from its ids, which never change. Node 0 stands for the shard.
+func NodeName(cluster, node uint64) string {
+	var b [16]byte
+	binary.BigEndian.PutUint64(b[:8], cluster)
+	binary.BigEndian.PutUint64(b[8:], node)
+	sum := sha1.Sum(b[:])
+	return hex.EncodeToString(sum[:])
+}
+
+// resolveTimeout bounds the lookup of a host name.
+const resolveTimeout = time.Second
+
+// IsAt reports whether clients reach the node at an address. It resolves names, because Sentinels refer to nodes by
+// IP address.
+func (p *Node) IsAt(ctx context.Context, host string, port int64) bool {
+	if int64(p.Port) != port || strings.EqualFold(p.Host, host) {
+		return int64(p.Port) == port
+	}
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	own, _ := net.DefaultResolver.LookupHost(ctx, p.Host) // a name that is not found has no addresses
+	asked, _ := net.DefaultResolver.LookupHost(ctx, host)
+	return slices.ContainsFunc(asked, func(ip string) bool { return slices.Contains(own, ip) })
+}
+
+// Nodes lists the nodes: first the master, if one is known, and then the others by ID.
+type Nodes []Node
+
+// Master returns the master, or nil if none is known.
+func (n Nodes) Master() *Node {
+	if len(n) > 0 && n[0].Master {
+		return &n[0]
+	}
+	return nil
+}
+
+// Replicas returns all nodes except the master.
+func (n Nodes) Replicas() Nodes {
+	if n.Master() != nil {
+		return n[1:]
+	}
+	return n
+}
+
+// Others returns all nodes except this one.
+func (n Nodes) Others() Nodes {
+	return slices.DeleteFunc(slices.Clone(n), func(p Node) bool { return p.Self })
+}
+
+// Cluster is the topology at one moment, as one client sees it. Its methods that take args answer the command
+// with their name.
+type Cluster struct {
+	Nodes Nodes
+	View  nodeinfo.View
+
+	cfg *Config
+	tls bool
+}

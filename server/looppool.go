@@ -1,0 +1,106 @@
+package server
+
+import (
+	"context"
+	"runtime"
+	"sync/atomic"
+
+	"redoubt/fsm"
+	"redoubt/internal/nodeinfo"
+	"redoubt/server/internal/poller"
+)
+
+const (
+	// attachAfterDefault is the number of consecutive quick pipelines after which an event loop serves a session.
+	attachAfterDefault = 32
+	// attachPenalty is added to that number after a call that the engine could not begin at once. Such calls tend
+	// to recur, and switching between goroutine and loop costs more than the loop saves.
+	attachPenalty = 1024
+)
+
+// loopEngine is the part of Engine that an event loop needs.
+type loopEngine interface {
+	TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress
+	BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress
+}
+
+// loopPool has the event loops of a server, and decides when a session is attached to one of them.
+type loopPool struct {
+	ctx         context.Context // done when the server closes
+	engine      loopEngine
+	attachAfter int // attachAfterDefault, unless a test overrides it
+
+	loops []*eventLoop  // set by start; empty on platforms without a poller
+	next  atomic.Uint32 // assigns the loops round-robin
+}
+
+// loopState is what a session keeps for the loopPool.
+type loopState struct {
+	streak int                          // consecutive quick pipelines; negative after a penalty
+	conn   atomic.Pointer[attachedConn] // nil until the session is first attached
+}
+
+func (l *loopState) notePipeline(quick bool) {
+	if l.streak++; !quick {
+		l.streak = min(l.streak, 0)
+	}
+}
+
+// connectionClosed has the event loop, if there is one, detach the session. Any goroutine may call it.
+func (l *loopState) connectionClosed() {
+	if c := l.conn.Load(); c != nil {
+		c.loop.post(loopEvent{conn: c, closed: true})
+	}
+}
+
+// start starts the loops. It is called before the first session exists.
+func (p *loopPool) start() {
+	count := max(1, runtime.GOMAXPROCS(0)/2)
+	for range count {
+		poll, err := poller.New()
+		if err != nil {
+			return
+		}
+		l := &eventLoop{ctx: p.ctx, engine: p.engine, poller: poll, input: make([]byte, loopReadMax), conns: map[int32]*attachedConn{}}
+		p.loops = append(p.loops, l)
+		context.AfterFunc(p.ctx, func() { l.post(loopEvent{}) })
+		go l.run(count)
+	}
+}
+
+// adopt lets the loops serve a new session whenever its connection is about to wait for input.
+func (p *loopPool) adopt(s *session) {
+	s.conn.BeforeWait, s.conn.Out.OnClose = func() { p.serve(s) }, s.loop.connectionClosed
+}
+
+// serve attaches a session to a loop if that is likely to pay. It returns when there is input that the goroutine of
+// the session has to handle.
+func (p *loopPool) serve(s *session) {
+	if s.loop.streak < p.attachAfter || len(p.loops) == 0 || !s.fitsLoop() {
+		return
+	}
+	c := s.loop.conn.Load()
+	if c == nil {
+		c = &attachedConn{session: s, loop: p.loops[p.next.Add(1)%uint32(len(p.loops))], detached: make(chan struct{}, 1)}
+		c.done = func(err error) { c.loop.post(loopEvent{conn: c, err: err}) }
+		s.loop.conn.Store(c)
+	}
+	s.loop.streak, c.served = 0, 0
+	if c.loop.attach(c) {
+		<-c.detached
+	}
+	// If the loop has served many requests, the one that it could not serve was an exception, such as a large value
+	// among small ones. The session then returns to the loop right after it.
+	if c.served >= attachAfterDefault {
+		s.loop.streak = p.attachAfter - 1
+	}
+	if c.replyOwed {
+		c.writeOwedReply()
+	}
+}
+
+// fitsLoop reports whether the session has no state that requires a goroutine of its own.
+func (s *session) fitsLoop() bool {
+	return s.conn.Socket() != nil && !s.conn.IsTLS() && !s.conn.In.Unauthenticated && !s.multi.open && s.multi.watched == nil &&
+		!s.subs.active() && s.cache.tracker == nil && !s.out.Muted()
+}

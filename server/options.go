@@ -1,0 +1,115 @@
+package server
+
+import (
+	"cmp"
+	"crypto/tls"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt"
+	"redoubt/wire"
+)
+
+// Config is what a server is started with. Zero values stand for the defaults.
+type Config struct {
+	Listen    string // host:port, for CONFIG GET and INFO; empty if there is only a TLS listener
+	Advertise string // host:port that clients can connect to; Listen if empty, or TLS.Listen
+	TLS       TLSConfig
+	// Certificates are those that the node uses for clients and for other nodes. The server only reports when they expire.
+	Certificates []*wire.Certs
+
+	MaxClients int // concurrent connections; 10000 if 0
+	// ClientsPossible is the number of clients for which the process may open files: see redoubt.ClientsPossible.
+	// 0 means no limit.
+	ClientsPossible int
+	// ProtoMaxBulkLen is the largest size of an argument in bytes: 64 MiB if 0, at least 1 MiB. A whole
+	// request may have 1 MiB more.
+	ProtoMaxBulkLen int64
+	// MaxMemoryClients bounds the memory of all clients together: connections, requests and their copies, replies and messages.
+	// Beyond it clients wait, or the largest is disconnected. 0 is a fourth of the memory of the machine or container.
+	MaxMemoryClients int64
+	// MaxMemoryReplies is the part of MaxMemoryClients for replies that are queued while commands continue. Beyond it,
+	// commands wait for their clients, and a client that reads nothing for a minute is disconnected. 0 is a fourth.
+	MaxMemoryReplies int64
+
+	ClusterFace bool // speak Redis Cluster; changed by CONFIG SET cluster-face
+	// MasterFace makes ROLE and INFO call this node a master whoever leads; changed by CONFIG SET master-face.
+	MasterFace bool
+	// NoSentinelFace answers clients of Redis Sentinel only on the listeners of Server.Sentinel; changed by CONFIG SET sentinel-face.
+	NoSentinelFace bool
+	SentinelMaster string // name of the leader in SENTINEL commands, mymaster if empty
+
+	// TrackingMaxLag is the staleness of this node at which clients must empty their caches (CLIENT
+	// TRACKING): 1.2 s if 0. CONFIG SET tracking-max-lag changes it.
+	TrackingMaxLag time.Duration
+
+	// RequirePass is the password of the default user unless the cluster has another one. It may be empty.
+	RequirePass string
+	// UnixSocket and UnixSocketPerm are what CONFIG GET shows of a socket that the program listens on.
+	UnixSocket, UnixSocketPerm string
+	ACLFile                    string // the file of ACL LOAD and ACL SAVE, which also has the initial users; may be empty
+	// Unprotected accepts connections from other machines although the default user has no password.
+	Unprotected bool
+
+	// MasterUser and MasterAuth log this node in at a server that the cluster follows; changed by CONFIG SET.
+	MasterUser, MasterAuth string
+
+	// Parameters are the initial values of parameters of CONFIG SET: see CheckParameter. A parameter of the whole
+	// cluster takes its value from here only if it was never set, and all nodes were started with that value.
+	Parameters map[string]string
+	File       string // the settings file that CONFIG REWRITE changes; may be empty
+
+	LogLevel zap.AtomicLevel // changed by CONFIG SET loglevel
+	Logger   *zap.Logger
+	DataDir  string
+	Version  string // of Redoubt
+
+	// Handlers execute commands of the program that have no function on the keyspace (redoubt.AtNode), by
+	// their names in the table. They run on the node that serves the client, and may block.
+	Handlers map[string]func(c *Client, args [][]byte) redoubt.Reply
+
+	// Shutdown is called by SHUTDOWN, in a goroutine of its own. It should stop the process.
+	Shutdown func()
+}
+
+const (
+	maxClientsDefault     = 10000
+	bulkMaxDefault        = 64 << 20
+	sentinelMasterDefault = "mymaster"
+)
+
+// withDefaults replaces zero values by the defaults.
+func (cfg Config) withDefaults() Config {
+	cfg.MaxClients = cmp.Or(cfg.MaxClients, maxClientsDefault)
+	cfg.ProtoMaxBulkLen = max(cmp.Or(cfg.ProtoMaxBulkLen, bulkMaxDefault), BulkMaxMin)
+	cfg.TLS.Advertise = cmp.Or(cfg.TLS.Advertise, cfg.TLS.Listen)
+	cfg.Advertise = cmp.Or(cfg.Advertise, cfg.Listen, cfg.TLS.Advertise)
+	cfg.SentinelMaster = cmp.Or(cfg.SentinelMaster, sentinelMasterDefault)
+	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
+	cfg.LogLevel = cmp.Or(cfg.LogLevel, zap.NewAtomicLevel())
+	return cfg
+}
+
+// TLSConfig describes the listener for TLS, for CONFIG GET and for the addresses that clients get. The zero
+// value means that there is no such listener.
+type TLSConfig struct {
+	Listen    string // host:port
+	Advertise string // host:port that clients with TLS get; Listen if empty
+	Files     wire.Files
+	Auth      wire.ClientAuth
+	// Migrate is the configuration with which MIGRATE connects to its targets; nil disables TLS.
+	Migrate *tls.Config
+	// Replication makes the node connect by TLS to a server that the cluster follows; changed by CONFIG SET tls-replication. Source
+	// is the configuration for that connection. If it is nil, the server needs a certificate for its name that the system trusts.
+	Replication bool
+	Source      *tls.Config
+}
+
+// modes has the switches that decide which kind of Redis deployment the server presents to clients.
+type modes struct {
+	cluster  atomic.Bool // cluster-face: speak Redis Cluster
+	master   atomic.Bool // master-face: ROLE and INFO call this node a master even if it does not lead
+	sentinel atomic.Bool // sentinel-face: answer SENTINEL commands on the data ports too
+}

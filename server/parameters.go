@@ -1,0 +1,218 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"redoubt/fsm"
+	"redoubt/internal/acl"
+	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+	"redoubt/server/internal/access"
+	"redoubt/server/internal/blocking"
+	"redoubt/server/internal/params"
+	"redoubt/server/internal/slowlog"
+	"redoubt/server/internal/syntax"
+	"redoubt/server/internal/tracking"
+	"redoubt/wire"
+)
+
+// EvictionPolicies are the values of maxmemory-policy, in the order in which the errors of Redis list them.
+var EvictionPolicies = params.EvictionPolicies
+
+// newParameters builds the table of CONFIG, and binds each parameter to the part of the server that it controls.
+func (s *Server) newParameters() *params.Table {
+	var members func() []nodeinfo.Member
+	if s.engine != nil {
+		members = func() []nodeinfo.Member { return s.engine.Status().Members }
+	}
+	return params.New(params.BufferLimits(&s.resources.limits.Pushed), s.liveParameters(), s.placementParameters(), s.source.parameters(),
+		params.Settings(func() fsm.Settings { return s.engine.Settings() }), s.fixedParameters(), params.Tuning(), params.Unsupported(members))
+}
+
+// liveParameters returns the parameters that change how this server works.
+func (s *Server) liveParameters() []params.Parameter {
+	g, rec, limits, level := s.gateway, s.recorder, &s.resources.limits, s.cfg.LogLevel
+	duration := func(name string, value time.Duration, apply func(time.Duration)) params.Parameter {
+		return params.Parameter{Name: name, Value: value.String(), Check: params.Duration, Apply: func(v string) { apply(params.MustDuration(v)) }}
+	}
+	bulkMax := params.Number("proto-max-bulk-len", limits.BulkMax.Load(), 0, 0, limits.BulkMax.Store)
+	bulkMax.Check = params.Bytes(BulkMaxMin, BulkMaxMax)
+	maxClients := params.Number("maxclients", s.clients.max.Load(), 0, 0, s.clients.setMax)
+	maxClients.Check = maxClientsCheck(s.cfg.ClientsPossible)
+	busy := params.Number("busy-reply-threshold", busyDefault, 0, math.MaxInt64, g.busyAfter.Store)
+	busy.Alias = "lua-time-limit"
+	staleness := duration("max-staleness", 0, func(d time.Duration) { s.engine.SetMaxStaleness(d) })
+	staleness.Get = func() string { return (time.Duration(s.engine.Status().MaxStalenessMS) * time.Millisecond).String() }
+	return []params.Parameter{
+		params.Number("acllog-max-len", access.DefaultLogLen, 0, math.MaxInt64, g.users.Denials.SetMaxLen),
+		params.Switch("protected-mode", &g.protection.on),
+		requirePass(g.users),
+		params.Switch("cluster-face", &g.modes.cluster),
+		params.Switch("master-face", &g.modes.master),
+		params.Switch("sentinel-face", &g.modes.sentinel),
+		params.Number("latency-monitor-threshold", 0, 0, math.MaxInt64, func(ms int64) {
+			rec.latency.SetThreshold(ms)
+			rec.updateThreshold()
+		}),
+		params.Switch("latency-tracking", &rec.latencyTracking),
+		{Name: "latency-tracking-info-percentiles", Value: percentilesDefault, Check: checkPercentiles, Apply: rec.setPercentiles},
+		staleness,
+		{Name: "loglevel", Check: params.OneOf(levelNames...), Get: func() string { return levelName(level.Level()) },
+			Apply: func(v string) { level.SetLevel(levels[v]) }},
+		maxClients, bulkMax, busy,
+		params.Number("slowlog-log-slower-than", slowlog.ThresholdDefault, -1, math.MaxInt64, func(us int64) {
+			rec.slowLog.SetThreshold(us)
+			rec.updateThreshold()
+		}),
+		params.Number("slowlog-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.slowLog.SetMax),
+		params.Number("tcp-keepalive", keepAliveDefault, 0, math.MaxInt32, s.acceptor.keepAlive.Store),
+		duration("tracking-max-lag", s.tracking.MaxLag(), s.tracking.SetMaxLag),
+		params.Number("tracking-table-max-keys", s.tracking.KeysMax(), 0, math.MaxInt64, s.tracking.SetKeysMax),
+		duration("turn-grace", blocking.GraceDefault, g.queues.SetGrace),
+		params.Number("timeout", 0, 0, math.MaxInt32, s.clients.idleTimeout.Store),
+	}
+}
+
+// fixedParameters tell clients how the server works, in the terms of Redis.
+func (s *Server) fixedParameters() []params.Parameter {
+	host, port := syntax.SplitAddr(s.cfg.Listen)
+	secureHost, securePort := syntax.SplitAddr(s.cfg.TLS.Listen)
+	fixed := func(name, value string) params.Parameter { return params.Parameter{Name: name, Value: value} }
+	immutable := func(name, value string) params.Parameter {
+		return params.Parameter{Name: name, Value: value, Immutable: true}
+	}
+	return []params.Parameter{
+		immutable("aclfile", s.cfg.ACLFile),
+		fixed("acl-pubsub-default", "resetchannels"),
+		fixed("appendonly", "yes"),
+		fixed("bind", cmp.Or(host, secureHost)),
+		{Name: "cluster-enabled", Immutable: true, Get: func() string { return params.YesNo(s.gateway.modes.cluster.Load()) }},
+		immutable("daemonize", "no"),
+		immutable("databases", strconv.Itoa(fsm.Databases)),
+		fixed("dir", s.cfg.DataDir),
+		immutable("maxmemory-clients", strconv.FormatInt(s.resources.limits.Budget.Size(), 10)),
+		fixed("port", strconv.Itoa(port)),
+		{Name: "replicaof", Alias: "slaveof", Immutable: true, Get: s.source.replicaOf},
+		fixed("save", ""),
+		fixed("tls-auth-clients", string(cmp.Or(s.cfg.TLS.Auth, wire.AuthYes))),
+		fixed("tls-ca-cert-file", s.cfg.TLS.Files.CA),
+		fixed("tls-cert-file", s.cfg.TLS.Files.Cert),
+		fixed("tls-cluster", params.YesNo(s.cfg.TLS.Migrate != nil)),
+		fixed("tls-key-file", s.cfg.TLS.Files.Key),
+		fixed("tls-port", strconv.Itoa(securePort)),
+		immutable("unixsocket", s.cfg.UnixSocket),
+		immutable("unixsocketperm", cmp.Or(s.cfg.UnixSocketPerm, "0")),
+	}
+}
+
+// maxClientsCheck returns the check of maxclients. possible is Config.ClientsPossible.
+func maxClientsCheck(possible int) func(string) (string, error) {
+	return func(value string) (string, error) {
+		n, err := params.Int(1, math.MaxUint32)(value)
+		if err == nil && possible > 0 && params.MustInt(n) > int64(possible) {
+			return "", params.RedisError(fmt.Sprintf("The operating system is not able to handle the specified number of clients, try with %d", possible))
+		}
+		return n, err
+	}
+}
+
+// requirePass returns the parameter that sets or removes the password of the cluster's default user.
+func requirePass(users *access.Users) params.Parameter {
+	return params.Parameter{Name: "requirepass", Check: checkPassword,
+		Get: func() string {
+			if users.Current().Default().NoPass() {
+				return ""
+			}
+			return passwordHidden
+		},
+		Call: func(value string) fsm.Call {
+			if value == "" {
+				return command.SetPasswordCall(false, nil)
+			}
+			hash := acl.HashPassword([]byte(value))
+			return command.SetPasswordCall(false, &hash)
+		}}
+}
+
+// BulkMaxMin and BulkMaxMax are the limits of proto-max-bulk-len. The lower one is that of Redis. The upper
+// one exists because a value is a log entry, of which a node keeps several copies in memory for a moment.
+const (
+	BulkMaxMin = 1 << 20
+	BulkMaxMax = 512 << 20
+)
+
+// passwordHidden is what CONFIG GET shows instead of a password. The state has only its hash.
+const passwordHidden = "(set)"
+
+func checkPassword(value string) (string, error) {
+	if value == passwordHidden {
+		return "", errors.New("that is what CONFIG GET shows in place of a password")
+	}
+	return value, nil
+}
+
+// The log levels of Redis, and the levels of zap that they map to.
+var (
+	levelNames = []string{"debug", "verbose", "notice", "warning", "nothing"}
+	levels     = map[string]zapcore.Level{"debug": zapcore.DebugLevel, "verbose": zapcore.DebugLevel,
+		"notice": zapcore.InfoLevel, "warning": zapcore.WarnLevel, "nothing": zapcore.FatalLevel}
+)
+
+func levelName(level zapcore.Level) string {
+	switch {
+	case level <= zapcore.DebugLevel:
+		return "debug"
+	case level == zapcore.InfoLevel:
+		return "notice"
+	case level <= zapcore.ErrorLevel:
+		return "warning"
+	}
+	return "nothing"
+}
+
+// detachedParameters returns the parameters of a server that has no node. They can be described and checked, but not
+// applied.
+var detachedParameters = sync.OnceValue(func() *params.Table {
+	s := &Server{cfg: Config{LogLevel: zap.NewAtomicLevel()}, clients: &registry{}, acceptor: &acceptor{}, recorder: &recorder{},
+		source: &source{}, tracking: tracking.New(0, nil, nil),
+		gateway: &gateway{users: &access.Users{}, modes: &modes{}, protection: &protection{}}}
+	s.resources = newResources(&s.cfg, nil, zap.NewNop())
+	return s.newParameters()
+})
+
+// DescribeParameter returns the current name of a parameter of CONFIG SET, or "" if it is unknown, and whether the
+// parameter changes how the server works. For a parameter that has to keep its value it may return the reason.
+func DescribeParameter(name string) (present string, hasEffect bool, whyFixed string) {
+	return detachedParameters().Describe(name)
+}
+
+// replacingFlags has the flags that replace parameters of Redis in a settings file.
+var replacingFlags = map[string]string{"port": "listen", "bind": "listen", "tls-port": "tls-listen", "dir": "data-dir"}
+
+// CheckParameter reports whether CONFIG SET knows a parameter, and what is wrong with a value in a settings file.
+func CheckParameter(name, value string) (known bool, err error) {
+	table := detachedParameters()
+	switch name, _, _ = table.Describe(name); {
+	case name == "":
+		return false, nil
+	case replacingFlags[name] != "":
+		return true, fmt.Errorf("write %s instead", replacingFlags[name])
+	case name != "replicaof":
+		return true, table.CheckLine(name, value)
+	case value != "":
+		return true, errors.New("send REPLICAOF to a running node instead: the cluster remembers whom it follows")
+	}
+	return true, nil
+}
+
+// TakesLines reports whether several lines of a settings file may set a parameter together.
+func TakesLines(name string) bool { return name == "client-output-buffer-limit" || name == "save" }

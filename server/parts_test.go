@@ -1,0 +1,94 @@
+package server
+
+import (
+	"errors"
+	"math"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/server/internal/connection"
+	"redoubt/server/internal/stats"
+)
+
+func TestRegistry(t *testing.T) {
+	r := newRegistry(3, clock{time.Now()})
+	r.setMax(2)
+	add := func(joinOnly bool) *session {
+		return r.add(func(id int64, full bool) *session {
+			if full {
+				return nil
+			}
+			return &session{id: id, login: loginDeadline{joinOnly: joinOnly}}
+		})
+	}
+	first, joining, second := add(false), add(true), add(false)
+	if second == nil || add(false) != nil {
+		t.Fatal("maxclients must count exactly the clients that are not joining")
+	}
+	if first.id >= joining.id || !mayBelongTo(first.id, 3) || mayBelongTo(first.id, 4) || r.find(second.id) != second {
+		t.Errorf("the IDs are %d, %d and %d", first.id, joining.id, second.id)
+	}
+	empty := r.whenEmpty()
+	for _, c := range []*session{first, joining, second} {
+		if await.IsClosed(empty) {
+			t.Error("the registry is reported as empty too early")
+		}
+		r.remove(c)
+	}
+	if !await.IsClosed(empty) || r.isFull() {
+		t.Error("the registry is not empty")
+	}
+}
+
+func TestWaitState(t *testing.T) {
+	w := waitState{total: &atomic.Int64{}}
+	outer := w.begin()
+	if w.interrupt(resp.OK) {
+		t.Error("a plain wait was interrupted")
+	}
+	inner := w.beginInterruptible(func(reply resp.Reply) bool { return reply.Text == "OK" })
+	if !w.interrupt(resp.OK) {
+		t.Error("the wait was not interrupted")
+	}
+	if inner(); !w.blocked() || w.interrupt(resp.OK) {
+		t.Error("the outer wait must remain, and must not be interruptible")
+	}
+	if outer(); w.blocked() || w.total.Load() != 0 {
+		t.Error("the client still counts as blocked")
+	}
+}
+
+func TestRecorderThreshold(t *testing.T) {
+	rec := newRecorder(&stats.Server{}, nil, nil)
+	want := func(what string, threshold time.Duration) {
+		t.Helper()
+		if got := time.Duration(rec.reportThreshold.Load()); got != threshold {
+			t.Errorf("%s: the threshold is %v, want %v", what, got, threshold)
+		}
+	}
+	want("SLOWLOG", 10*time.Millisecond)
+	rec.latency.SetThreshold(2)
+	remove := rec.addMonitor(&connection.Output{})
+	want("MONITOR", math.MinInt64)
+	remove()
+	want("LATENCY", 2*time.Millisecond)
+}
+
+// After ErrUncertain the engine may still use the request and its tracer, so the pipeline must let go of both.
+func TestPipelineReusesOnlySettledRequests(t *testing.T) {
+	for _, err := range []error{nil, command.ErrNoLeader, command.ErrUncertain} {
+		p := newPipeline()
+		req := p.request
+		req.Calls = make([]fsm.Call, 1)
+		p.trace(&recorder{})
+		p.resetRequest(err)
+		if reused := p.request == req; reused == errors.Is(err, command.ErrUncertain) || len(p.request.Calls) > 0 || (p.scripts != nil) != (err == nil) {
+			t.Errorf("after %v: reused %v, %d calls, scripts %v", err, reused, len(p.request.Calls), p.scripts)
+		}
+	}
+}

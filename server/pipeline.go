@@ -1,0 +1,117 @@
+package server
+
+import (
+	"bytes"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/server/internal/connection"
+)
+
+// keptBufferBytes and keptCalls bound the memory that a pipeline keeps for its next use.
+const (
+	keptBufferBytes = 64 << 10
+	keptCalls       = 1024
+)
+
+// pipeline has the commands that a session is executing, and the memory for their request and replies. Pipelines
+// come from a pool, so that idle sessions hold none.
+type pipeline struct {
+	commands []redcon.Command
+	request  *fsm.Request
+	buffer   []byte // lent to the session's output.Writer
+
+	// The remaining fields describe the current segment: the calls that are executed together.
+	ran      []ranCall
+	scripts  *scriptCalls  // what its scripts have called; nil if it has none
+	handling [][]byte      // the call that a handler is executing
+	mark     time.Duration // when it began, on the server's clock
+	busy     time.Duration // how long the engine has run it
+}
+
+func newPipeline() *pipeline { return &pipeline{request: &fsm.Request{}} }
+
+var pipelinePool = sync.Pool{New: func() any { return newPipeline() }}
+
+// recycle returns the pipeline to the pool, with the reply buffer that it has lent.
+func (p *pipeline) recycle(buffer []byte) {
+	clear(p.commands)
+	if p.commands = p.commands[:0]; cap(p.commands) > keptCalls {
+		p.commands = nil
+	}
+	if p.buffer, p.handling = buffer, nil; cap(buffer) > keptBufferBytes {
+		p.buffer = nil
+	}
+	pipelinePool.Put(p)
+}
+
+// collect appends commands from redcon. For a long request redcon has seen only a placeholder, which is replaced.
+func (p *pipeline) collect(first redcon.Command, rest []redcon.Command, in *connection.Input) {
+	i := len(p.commands)
+	p.commands = append(append(p.commands, first), rest...)
+	for ; i < len(p.commands) && in.HasLong(); i++ {
+		switch raw := in.TakeLong(p.commands[i].Raw); {
+		case raw == nil:
+		case raw[0] == '*':
+			p.commands[i], _ = redcon.Parse(raw) // the connection has validated it
+		default:
+			p.commands[i] = redcon.Command{Raw: raw, Args: [][]byte{nil, raw}} // a refusal: see gateway.admit
+		}
+	}
+}
+
+// parse splits input into commands, for an event loop. It returns false, and leaves the input unchanged, unless the
+// input consists of complete requests in the array form.
+func (p *pipeline) parse(input []byte) bool {
+	words := make([][]byte, 0, min(bytes.Count(input, []byte("$")), len(input)/8+1)) // enough for most inputs
+	for len(input) > 0 {
+		size := connection.UsualRequest(input)
+		if input[0] != '*' || size == 0 {
+			return false
+		}
+		_, args, _, _, err := redcon.ReadNextCommand(input[:size], words[len(words):])
+		if err != nil || len(args) == 0 {
+			return false
+		}
+		if len(words)+len(args) <= cap(words) {
+			words = words[:len(words)+len(args)]
+		}
+		p.commands = append(p.commands, redcon.Command{Raw: input[:size], Args: args[:len(args):len(args)]})
+		input = input[size:]
+	}
+	return true
+}
+
+// trace has the engine report the commands that the scripts of the request call.
+func (p *pipeline) trace(r *recorder) {
+	if p.scripts == nil {
+		p.scripts = r.newScriptCalls()
+	}
+	p.request.Trace = p.scripts
+}
+
+// resetRequest prepares the request for reuse. err is the error with which the engine has returned it.
+func (p *pipeline) resetRequest(err error) {
+	if err != nil {
+		p.scripts = nil // their calls do not count, and after ErrUncertain the engine may still write to it
+	}
+	req := p.request
+	if errors.Is(err, command.ErrUncertain) || cap(req.Calls) > keptCalls {
+		p.request = &fsm.Request{} // after ErrUncertain the engine may still use the old one
+		return
+	}
+	clear(req.Calls)
+	clear(req.Replies)
+	*req = fsm.Request{Calls: req.Calls[:0], Replies: req.Replies[:0]}
+}
+
+// endSegment forgets the calls of the current segment. The next segment begins at now.
+func (p *pipeline) endSegment(now time.Duration) {
+	clear(p.ran)
+	p.ran, p.scripts, p.mark, p.busy = p.ran[:0], nil, now, 0
+}

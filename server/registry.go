@@ -1,0 +1,239 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/acl"
+	"redoubt/internal/await"
+	"redoubt/server/internal/connection"
+	"redoubt/server/internal/tracking"
+	"redoubt/wire"
+)
+
+// registry has the clients of a server: the sessions, and the connections that have no session on this node. It is
+// safe for concurrent use.
+type registry struct {
+	nodeID uint64
+	clock  clock
+	// max is maxclients. idleTimeout is the parameter timeout, in seconds; 0 disables it.
+	max, idleTimeout atomic.Int64
+	// loginGate bounds the connections that have yet to log in, so that they cannot crowd out the others.
+	loginGate *wire.Gate
+
+	mu       sync.Mutex
+	sessions map[int64]*session
+	// unplaced has the connections that wait for this node to start, or that another node serves.
+	unplaced  map[net.Conn]*connection.Share
+	joining   int           // sessions that may only join the cluster; they do not count towards max
+	lastStamp int64         // the timestamp in the last client ID
+	empty     chan struct{} // see whenEmpty
+}
+
+func newRegistry(nodeID uint64, clock clock) *registry {
+	return &registry{nodeID: nodeID, clock: clock, loginGate: wire.NewGate(1),
+		sessions: map[int64]*session{}, unplaced: map[net.Conn]*connection.Share{}}
+}
+
+// setMax sets maxclients. Half of the clients may be without login.
+func (r *registry) setMax(n int64) {
+	r.max.Store(n)
+	r.loginGate.SetMost(int(n / 2))
+}
+
+// A client ID consists of the time of the connection in milliseconds, and of the node's ID modulo clientIDNodes. So
+// IDs are unique in the cluster, ascend, and are not reused after a restart. They stay below 2^53, the limit of
+// JavaScript, until 2059.
+const clientIDNodes = 1 << 13
+
+var clientIDEpoch = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// mayBelongTo reports whether the client with an ID may be a client of a node.
+func mayBelongTo(id int64, node uint64) bool {
+	return id > 0 && uint64(id)%clientIDNodes == node%clientIDNodes
+}
+
+// add registers the session that open returns, unless that is nil. open gets an unused ID, and whether maxclients
+// is reached. It runs under the lock, so a concurrent change of users either precedes it or finds the session.
+func (r *registry) add(open func(id int64, full bool) *session) *session {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	stamp := max(r.lastStamp+1, time.Since(clientIDEpoch).Milliseconds())
+	c := open(stamp*clientIDNodes+int64(r.nodeID%clientIDNodes), r.isFullLocked())
+	if c != nil {
+		r.sessions[c.id], r.lastStamp = c, stamp
+		if c.login.joinOnly {
+			r.joining++
+		}
+	}
+	return c
+}
+
+func (r *registry) remove(c *session) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.sessions, c.id)
+	if c.login.joinOnly {
+		r.joining--
+	}
+	r.signalIfEmpty()
+}
+
+// whenEmpty returns a channel that is closed as soon as there is no client.
+func (r *registry) whenEmpty() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	empty := make(chan struct{})
+	r.empty = empty
+	r.signalIfEmpty()
+	return empty
+}
+
+// signalIfEmpty is called with r.mu held.
+func (r *registry) signalIfEmpty() {
+	if len(r.sessions)+len(r.unplaced) == 0 && r.empty != nil {
+		close(r.empty)
+		r.empty = nil
+	}
+}
+
+// isFull reports whether maxclients is reached.
+func (r *registry) isFull() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.isFullLocked()
+}
+
+func (r *registry) isFullLocked() bool {
+	return int64(len(r.sessions)-r.joining+len(r.unplaced)) >= r.max.Load()
+}
+
+// all returns the sessions, in no particular order.
+func (r *registry) all() []*session {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.sessions))
+}
+
+// listed returns the sessions that count as clients. The others have ended, or carry a call of another node.
+func (r *registry) listed() []*session {
+	return slices.DeleteFunc(r.all(), func(c *session) bool { return c.life.gone() || c.relayed.IsCall() })
+}
+
+// count returns the number of clients.
+func (r *registry) count() int { return len(r.listed()) }
+
+// find returns the session with an ID, or nil.
+func (r *registry) find(id int64) *session {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.sessions[id]
+}
+
+// trackingClient is find for the tracking table.
+func (r *registry) trackingClient(id int64) tracking.Client {
+	if c := r.find(id); c != nil {
+		return &c.subs
+	}
+	return nil
+}
+
+// addUnplaced counts a connection that has no session on this node, if maxclients allows it and charge succeeds.
+func (r *registry) addUnplaced(conn net.Conn, share *connection.Share, charge func() bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isFullLocked() || !charge() {
+		return false
+	}
+	r.unplaced[conn] = share
+	return true
+}
+
+// removeUnplaced undoes addUnplaced. It may be called more than once.
+func (r *registry) removeUnplaced(conn net.Conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if share := r.unplaced[conn]; share != nil {
+		share.Close()
+	}
+	delete(r.unplaced, conn)
+	r.signalIfEmpty()
+}
+
+func (r *registry) eachUnplaced(visit func(net.Conn)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for conn := range r.unplaced {
+		visit(conn)
+	}
+}
+
+// killAll ends all connections at once.
+func (r *registry) killAll() {
+	r.eachUnplaced(func(conn net.Conn) { _ = conn.Close() })
+	for _, c := range r.all() {
+		c.life.kill()
+	}
+}
+
+// closeAll ends all connections after the replies to what their clients have sent.
+func (r *registry) closeAll() {
+	r.eachUnplaced(func(conn net.Conn) { _ = conn.SetReadDeadline(time.Unix(1, 0)) })
+	for _, c := range r.all() {
+		_ = c.conn.Close()
+	}
+}
+
+// idleCheckInterval is how often closeIdle checks the clients.
+const idleCheckInterval = time.Second
+
+// closeIdle disconnects idle clients until the context is done. It polls, and has no timer for each client, so that
+// a new timeout also applies to clients that are idle already.
+func (r *registry) closeIdle(ctx context.Context) {
+	for range await.Every(ctx, idleCheckInterval) {
+		if timeout := time.Duration(r.idleTimeout.Load()) * time.Second; timeout > 0 {
+			for _, c := range r.all() {
+				if !c.relayed.IsCall() && c.profile.idleFor(c.conn, r.clock.now()) >= timeout {
+					_ = c.conn.Close()
+				}
+			}
+		}
+	}
+}
+
+// usersChanged disconnects the clients that have lost their user, or the right to a channel that they subscribe
+// to. by is the client that made the change, which still gets its reply.
+func (r *registry) usersChanged(old, now *acl.Users, by uint64) {
+	for _, c := range r.all() {
+		switch before, after, ok := c.who.Survives(old, now); {
+		case ok && c.subs.stillAllowed(before, after):
+		case uint64(c.id) == by:
+			_ = c.conn.Close()
+		default:
+			c.life.kill()
+		}
+	}
+}
+
+// disconnectSubscribers disconnects the clients that may have missed a message. The protocol has no other way to
+// tell them, and client libraries handle a lost connection. from is the node whose messages were lost, or 0 if it
+// may be any node.
+func (r *registry) disconnectSubscribers(from uint64, log *zap.Logger) {
+	count := 0
+	for _, c := range r.all() {
+		if !c.conn.Sentinel && c.subs.subscriber.MayMissMessages() {
+			c.life.kill()
+			count++
+		}
+	}
+	if count > 0 {
+		log.Warn("subscribers are disconnected: messages may have been lost", zap.Uint64("from", from), zap.Int("clients", count))
+	}
+}

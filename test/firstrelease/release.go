@@ -1,0 +1,86 @@
+package firstrelease
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Release is a release whose data, nodes and programs have to work with this build.
+type Release struct {
+	Name    string // the beginning of its commit, and its folder in testdata
+	Version uint32 // the newest cluster version that it knows
+	commit  string
+}
+
+// All has the releases, the oldest first.
+var All = []Release{
+	{"ac8bc2b", 1, "ac8bc2badd488bae14c5620cdc3ecc369c06cfdd"},
+	{"870e2c1", 2, "870e2c1d487e7ba3b28e2c75cdd5b011daec1c53"},
+}
+
+// First is the oldest release.
+var First = All[0]
+
+// Last is the newest release.
+var Last = All[len(All)-1]
+
+// Each runs a parallel subtest for each release.
+func Each(t *testing.T, test func(*testing.T, Release)) {
+	t.Helper()
+	for _, r := range All {
+		t.Run(r.Name, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
+	}
+}
+
+// Root returns the directory of this build's sources.
+func Root(t testing.TB) string {
+	t.Helper()
+	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(string(root))
+}
+
+// Sources returns a directory with the sources of the release. They come from the history of git: the test is skipped where there
+// is none, as in an archive of the sources.
+func (r Release) Sources(t testing.TB) string {
+	t.Helper()
+	archive, sources := filepath.Join(t.TempDir(), "sources.tar"), t.TempDir()
+	if out, err := exec.Command("git", "-C", Root(t), "archive", "--output", archive, r.commit).CombinedOutput(); err != nil {
+		t.Skipf("there is no history of git with release %s: %v: %s", r.Name, err, out)
+	}
+	if out, err := exec.Command("tar", "xf", archive, "-C", sources).CombinedOutput(); err != nil {
+		t.Fatalf("unpack the sources: %v: %s", err, out)
+	}
+	return sources
+}
+
+// Program builds the program of the release from its Sources, and returns its path.
+func (r Release) Program(t testing.TB) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "redoubt")
+	build := exec.Command("go", "build", "-o", program, "./cmd/redoubt")
+	build.Dir = r.Sources(t)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build release %s: %v: %s", r.Name, err, out)
+	}
+	return program
+}
+
+// Logs returns the logs of the first release.
+func Logs(t testing.TB) []Log { return First.Logs(t) }
+
+// Directory returns the data directory of the first release.
+func Directory(t testing.TB) (dir string, found State) { return First.Directory(t) }
+
+// Backup returns the backup of the first release.
+func Backup(t testing.TB) (backup []byte, found State) { return First.Backup(t) }
+
+// Program returns the program of the first release.
+func Program(t *testing.T) string { return First.Program(t) }

@@ -1,0 +1,291 @@
+// Package helm_test lints and renders the Helm chart, decodes the result as strictly as a Kubernetes API server does, and
+// runs the rendered pods as local processes. Run it with make helm, which compiles the Kubernetes packages faster.
+package helm_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"flag"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	monitoring "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
+	"helm.sh/helm/v4/pkg/chart/common"
+	"helm.sh/helm/v4/pkg/chart/common/util"
+	"helm.sh/helm/v4/pkg/chart/v2/lint"
+	"helm.sh/helm/v4/pkg/chart/v2/lint/support"
+	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	"helm.sh/helm/v4/pkg/engine"
+	apps "k8s.io/api/apps/v1"
+	core "k8s.io/api/core/v1"
+	networking "k8s.io/api/networking/v1"
+	policy "k8s.io/api/policy/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/apimachinery/pkg/util/yaml"
+
+	"redoubt/test/nodetest"
+)
+
+var write = flag.Bool("write", false, "update deploy/kubernetes.yaml")
+
+const (
+	chartDir     = "../../deploy/helm/redoubt"
+	manifestFile = "../../deploy/kubernetes.yaml"
+	namespace    = "data"
+	// oldestKubernetes is the first version whose preStop hooks can sleep.
+	oldestKubernetes = "v1.30.0"
+)
+
+// binary is the program under test.
+var binary string
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "redoubt-test")
+	if err != nil {
+		panic(err)
+	}
+	binary = nodetest.Build(dir, "")
+	code := m.Run()
+	os.RemoveAll(dir)
+	os.Exit(code)
+}
+
+// Values that the tests combine. No test connects to the S3 endpoint.
+const (
+	ownSecret = "auth: {password: 'p$(POD): #', clusterSecret: 0123456789abcdef0123456789abcdef}\n"
+	withTLS   = "tls: {clients: {existingSecret: tls, serverName: localhost, authClients: 'yes'}, peers: {existingSecret: tls}}\n"
+	toVolume  = "archive: {existingClaim: shared, keep: 48h}\n"
+	toBucket  = "archive: {url: 's3://bucket/prefix', endpoint: 'http://127.0.0.1:1', region: here, existingSecret: s3,\n" +
+		"  recipient: age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p}\n"
+	monitored = "serviceMonitor: {enabled: true, existingSecret: prometheus, labels: {release: prometheus}}\n"
+	placed    = `
+image: {tag: v9, pullSecrets: [{name: registry}]}
+replicas: 5
+founders: 5
+extraArgs: [--reads=linearizable]
+extraEnv: [{name: REDOUBT_LOG_FORMAT, value: json}]
+storage: {size: 1Ti, className: fast}
+serviceAccountName: archiver
+podAnnotations: {a: b}
+podLabels: {team: c}
+nodeSelector: {disk: ssd}
+tolerations: [{key: dedicated, operator: Exists}]
+topologySpreadConstraints: [{maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}]
+affinity: {nodeAffinity: {}}
+networkPolicy: {from: [{namespaceSelector: {}}]}
+`
+)
+
+var variants = map[string]string{
+	"defaults":          "",
+	"one node":          "{replicas: 1, founders: 1, networkPolicy: {enabled: false}}",
+	"after a restore":   "founders: 0",
+	"existing secret":   "auth: {existingSecret: other}\n" + monitored,
+	"archive in volume": ownSecret + toVolume,
+	"everything":        ownSecret + withTLS + toBucket + monitored + placed,
+}
+
+func parseValues(t *testing.T, text string) map[string]any {
+	t.Helper()
+	values, err := loader.LoadValues(strings.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return values
+}
+
+// render returns the manifests of a release, as helm template does.
+func render(t *testing.T, name, values string) (string, error) {
+	t.Helper()
+	chart, err := loader.Load(chartDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	options := common.ReleaseOptions{Name: name, Namespace: namespace, IsInstall: true}
+	all, err := util.ToRenderValues(chart, parseValues(t, values), options, nil)
+	if err != nil {
+		return "", err
+	}
+	files, err := engine.Engine{Strict: true}.RenderWithContext(context.Background(), chart, all)
+	var manifests []string
+	for _, file := range slices.Sorted(maps.Keys(files)) {
+		if text := strings.TrimSpace(files[file]); text != "" && path.Ext(file) == ".yaml" {
+			manifests = append(manifests, text+"\n")
+		}
+	}
+	return strings.Join(manifests, "---\n"), err
+}
+
+// release has the objects that the chart renders.
+type release []runtime.Object
+
+// install renders the chart and decodes the result. Unknown and duplicate fields are errors.
+func install(t *testing.T, name, values string) (r release) {
+	t.Helper()
+	text, err := render(t, name, values)
+	if err != nil {
+		t.Fatal(err)
+	}
+	scheme := runtime.NewScheme()
+	kinds := runtime.NewSchemeBuilder(apps.AddToScheme, core.AddToScheme, networking.AddToScheme, policy.AddToScheme, monitoring.AddToScheme)
+	if err := kinds.AddToScheme(scheme); err != nil {
+		t.Fatal(err)
+	}
+	decoder := serializer.NewCodecFactory(scheme, serializer.EnableStrict).UniversalDeserializer()
+	for documents := yaml.NewYAMLReader(bufio.NewReader(strings.NewReader(text))); ; {
+		document, err := documents.Read()
+		if errors.Is(err, io.EOF) {
+			return r
+		}
+		object, _, decodeErr := decoder.Decode(document, nil, nil)
+		if err := errors.Join(err, decodeErr); err != nil {
+			t.Fatalf("%v in\n%s", err, document)
+		}
+		r = append(r, object)
+	}
+}
+
+// all returns the objects of one kind.
+func all[T runtime.Object](r release) (found []T) {
+	for _, object := range r {
+		if o, ok := object.(T); ok {
+			found = append(found, o)
+		}
+	}
+	return found
+}
+
+func (r release) statefulSet() *apps.StatefulSet { return all[*apps.StatefulSet](r)[0] }
+
+func TestLint(t *testing.T) {
+	t.Parallel()
+	version, err := common.ParseKubeVersion(oldestKubernetes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, values := range variants {
+		for _, message := range lint.RunAll(chartDir, parseValues(t, values), namespace, lint.WithKubeVersion(version)).Messages {
+			if message.Severity > support.InfoSev {
+				t.Errorf("%s: %v", name, message)
+			}
+		}
+	}
+}
+
+// TestReferences checks what decoding cannot: that selectors, port names and service names lead somewhere.
+func TestReferences(t *testing.T) {
+	t.Parallel()
+	for name, values := range variants {
+		r := install(t, "shop", values)
+		set := r.statefulSet()
+		container := set.Spec.Template.Spec.Containers[0]
+		selectors := []map[string]string{set.Spec.Selector.MatchLabels, all[*policy.PodDisruptionBudget](r)[0].Spec.Selector.MatchLabels}
+		ports := []intstr.IntOrString{container.StartupProbe.HTTPGet.Port, container.ReadinessProbe.HTTPGet.Port, container.LivenessProbe.HTTPGet.Port}
+		services := all[*core.Service](r)
+		for _, service := range services {
+			selectors = append(selectors, service.Spec.Selector)
+			for _, port := range service.Spec.Ports {
+				ports = append(ports, port.TargetPort)
+			}
+		}
+		for _, rules := range all[*networking.NetworkPolicy](r) {
+			selectors = append(selectors, rules.Spec.PodSelector.MatchLabels)
+			for _, rule := range rules.Spec.Ingress {
+				for _, port := range rule.Ports {
+					ports = append(ports, *port.Port)
+				}
+			}
+		}
+		for _, selector := range selectors {
+			if len(selector) == 0 || !selects(selector, set.Spec.Template.Labels) {
+				t.Errorf("%s: %v does not select the pods", name, selector)
+			}
+		}
+		for _, port := range ports {
+			if !slices.ContainsFunc(container.Ports, func(p core.ContainerPort) bool { return p.Name == port.StrVal }) {
+				t.Errorf("%s: the container has no port %s", name, port.String())
+			}
+		}
+		if !slices.ContainsFunc(services, func(s *core.Service) bool {
+			return s.Name == set.Spec.ServiceName && s.Spec.ClusterIP == core.ClusterIPNone && s.Spec.PublishNotReadyAddresses
+		}) {
+			t.Errorf("%s: %s is no headless service for pods that are not ready", name, set.Spec.ServiceName)
+		}
+	}
+}
+
+func selects(selector, in map[string]string) bool {
+	return labels.SelectorFromSet(selector).Matches(labels.Set(in))
+}
+
+// The alerts need each node once, in a job whose name begins with "redoubt".
+func TestServiceMonitor(t *testing.T) {
+	t.Parallel()
+	r := install(t, "shop", monitored)
+	monitor := all[*monitoring.ServiceMonitor](r)[0].Spec
+	var jobs []string
+	for _, service := range all[*core.Service](r) {
+		for _, port := range service.Spec.Ports {
+			if selects(monitor.Selector.MatchLabels, service.Labels) && port.Name == monitor.Endpoints[0].Port {
+				jobs = append(jobs, *monitor.Endpoints[0].RelabelConfigs[0].Replacement)
+			}
+		}
+	}
+	if len(jobs) != 1 || !strings.HasPrefix(jobs[0], "redoubt") {
+		t.Errorf("the nodes are scraped by the jobs %q", jobs)
+	}
+}
+
+func TestWrongValues(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]string{
+		"replica: 3":                             "replica",
+		"replicas: 2":                            "at least founders",
+		"founders: 2":                            "founders",
+		"auth: {password: a}":                    "both auth.password and auth.clusterSecret",
+		"auth: {existingSecret: a, password: b}": "auth.existingSecret excludes",
+		"archive: {url: /archive}":               "url",
+		"archive: {url: 's3://bucket', existingClaim: a}": "exclude each other",
+		"archive: {existingSecret: a}":                    "need archive.url",
+		"archive: {keep: 48h}":                            "need archive.url or archive.existingClaim",
+		"tls: {clients: {authClients: true}}":             "authClients",
+		"serviceMonitor: {enabled: true}":                 "serviceMonitor.existingSecret",
+		"podLabels: {app: other}":                         "podLabels",
+	} {
+		if _, err := render(t, "redoubt", values); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want an error about %q", values, err, want)
+		}
+	}
+}
+
+const manifestHeader = `# The Helm chart in helm/redoubt with its default values, for use without Helm: see docs/CLUSTER.md. Set "image" below, then:
+#   kubectl create secret generic redoubt --from-literal=password=$(openssl rand -hex 32) \
+#     --from-literal=cluster-secret=$(openssl rand -hex 32)
+#   kubectl apply -f deploy/kubernetes.yaml
+# Generated by: make helm HELM=-write
+`
+
+func TestManifestIsCurrent(t *testing.T) {
+	t.Parallel()
+	text, err := render(t, "redoubt", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text = manifestHeader + text; *write {
+		if err := os.WriteFile(manifestFile, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if present, err := os.ReadFile(manifestFile); err != nil || string(present) != text {
+		t.Errorf("%s differs from the chart (%v): make helm HELM=-write", manifestFile, err)
+	}
+}

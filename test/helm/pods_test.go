@@ -1,0 +1,255 @@
+package helm_test
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	core "k8s.io/api/core/v1"
+
+	"redoubt/test/certs"
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+// kubelet runs the pods of a release as local processes. It replaces each address of a pod by a loopback address, and each
+// volume by a directory.
+type kubelet struct {
+	t         *testing.T
+	release   release
+	ca        *certs.CA
+	secrets   map[string]map[string]string
+	addresses map[string]string // by pod:port
+	claims    string            // has a directory for each volume claim
+}
+
+func newKubelet(t *testing.T, values string) *kubelet {
+	k := &kubelet{t: t, release: install(t, "redoubt", values), ca: certs.NewCA(t, "ca"), addresses: map[string]string{}, claims: t.TempDir()}
+	pair := k.ca.Issue("node", time.Now().Add(time.Hour))
+	auth := map[string]string{"password": "secret", "cluster-secret": strings.Repeat("s", 32)}
+	k.secrets = map[string]map[string]string{
+		"redoubt": auth,
+		"other":   auth,
+		"s3":      {"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"},
+		"tls":     {"tls.crt": k.read(pair.Cert), "tls.key": k.read(pair.Key), "ca.crt": k.read(k.ca.File)},
+	}
+	for _, secret := range all[*core.Secret](k.release) {
+		k.secrets[secret.Name] = secret.StringData
+	}
+	return k
+}
+
+func (k *kubelet) read(file string) string {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		k.t.Fatal(err)
+	}
+	return string(text)
+}
+
+func (k *kubelet) container() *core.Container {
+	return &k.release.statefulSet().Spec.Template.Spec.Containers[0]
+}
+
+// address returns the loopback address that stands for a port of a pod. The container must declare the port.
+func (k *kubelet) address(pod, port string) string {
+	for _, p := range k.container().Ports {
+		if p.Name == port || fmt.Sprint(p.ContainerPort) == port {
+			key := pod + ":" + p.Name
+			if k.addresses[key] == "" {
+				k.addresses[key] = ports.Helm.Free(k.t)
+			}
+			return k.addresses[key]
+		}
+	}
+	k.t.Fatalf("the container has no port %s", port)
+	return ""
+}
+
+// podAddress matches the addresses at which a pod listens, those of a given pod, and those of the headless service.
+var podAddress = regexp.MustCompile(`(?:(0\.0\.0\.0)|(?:(redoubt-\d+)\.)?redoubt-peers(?:\.` + namespace + `\.svc)?):(\d+)`)
+
+// localize replaces the addresses in a setting of a pod. The headless service leads to the first pod.
+func (k *kubelet) localize(pod, setting string) string {
+	return podAddress.ReplaceAllStringFunc(setting, func(addr string) string {
+		switch m := podAddress.FindStringSubmatch(addr); {
+		case m[1] != "":
+			return k.address(pod, m[3])
+		case m[2] != "":
+			return k.address(m[2], m[3])
+		default:
+			return k.address("redoubt-0", m[3])
+		}
+	})
+}
+
+// volume returns the directory that stands for a volume of a pod.
+func (k *kubelet) volume(pod, name string) string {
+	set := k.release.statefulSet()
+	for _, claim := range set.Spec.VolumeClaimTemplates {
+		if claim.Name == name {
+			return k.directory(filepath.Join(k.claims, name+"-"+pod), nil)
+		}
+	}
+	for _, v := range set.Spec.Template.Spec.Volumes {
+		switch {
+		case v.Name != name:
+		case v.Secret != nil:
+			return k.directory(k.t.TempDir(), k.secrets[v.Secret.SecretName])
+		case v.PersistentVolumeClaim != nil:
+			return k.directory(filepath.Join(k.claims, v.PersistentVolumeClaim.ClaimName), nil)
+		}
+	}
+	k.t.Fatalf("the pod has no volume %s", name)
+	return ""
+}
+
+func (k *kubelet) directory(dir string, files map[string]string) string {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		k.t.Fatal(err)
+	}
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			k.t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// pod prepares the process of the pod with an ordinal.
+func (k *kubelet) pod(ordinal int) *nodetest.Process {
+	name := fmt.Sprint("redoubt-", ordinal)
+	p := nodetest.NewProcess(k.t, binary, ordinal+1, k.address(name, "redis"))
+	p.Args = nil
+	for _, arg := range k.container().Args {
+		p.Args = append(p.Args, k.localize(name, arg))
+	}
+	fields := map[string]string{"metadata.name": name, "metadata.namespace": namespace}
+	var references []string // pairs of $(NAME) and its value
+	for _, variable := range k.container().Env {
+		value := strings.NewReplacer(references...).Replace(variable.Value)
+		switch from := variable.ValueFrom; {
+		case from == nil:
+			value = k.localize(name, value)
+		case from.FieldRef != nil:
+			value = fields[from.FieldRef.FieldPath]
+		default:
+			value = k.secrets[from.SecretKeyRef.Name][from.SecretKeyRef.Key]
+		}
+		if variable.ValueFrom != nil && value == "" {
+			k.t.Fatalf("%s refers to nothing", variable.Name)
+		}
+		for _, mount := range k.container().VolumeMounts {
+			if rest, ok := strings.CutPrefix(value, mount.MountPath); ok {
+				value = k.volume(name, mount.Name) + rest
+				break
+			}
+		}
+		references = append(references, "$("+variable.Name+")", value)
+		p.Env = append(p.Env, variable.Name+"="+value)
+	}
+	return p
+}
+
+// execIn runs a subcommand as kubectl exec does.
+func execIn(p *nodetest.Process, args ...string) ([]byte, error) {
+	cmd := exec.Command(binary, args...)
+	cmd.Env = p.Env
+	return cmd.CombinedOutput()
+}
+
+// passes reports whether a probe of a pod succeeds.
+func (k *kubelet) passes(ordinal int, probe *core.Probe) bool {
+	get := probe.HTTPGet
+	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true} // as the kubelet
+	client := http.Client{Transport: transport, Timeout: nodetest.Patience}
+	addr := k.address(fmt.Sprint("redoubt-", ordinal), get.Port.StrVal)
+	reply, err := client.Get(strings.ToLower(string(get.Scheme)) + "://" + addr + get.Path)
+	if err != nil {
+		return false
+	}
+	defer reply.Body.Close()
+	return reply.StatusCode == http.StatusOK
+}
+
+// TestSettingsAreAccepted also finds misspelled variables, which the program reports as having no effect.
+func TestSettingsAreAccepted(t *testing.T) {
+	t.Parallel()
+	for name, values := range variants {
+		p := newKubelet(t, values).pod(0)
+		if out, err := execIn(p, append([]string{"check-config"}, p.Args...)...); err != nil || strings.Contains(string(out), "no effect") {
+			t.Errorf("%s: %v: %s", name, err, out)
+		}
+	}
+}
+
+// start starts pods, and waits until they pass their probes and are voters of one cluster with the archive in some state.
+func (k *kubelet) start(archive string, pods ...*nodetest.Process) {
+	k.t.Helper()
+	for _, p := range pods {
+		p.Launch()
+	}
+	for i := range pods {
+		for _, probe := range []*core.Probe{k.container().StartupProbe, k.container().ReadinessProbe, k.container().LivenessProbe} {
+			nodetest.Eventually(k.t, fmt.Sprintf("pod %d passes %s", i, probe.HTTPGet.Path), func() bool { return k.passes(i, probe) })
+		}
+	}
+	nodetest.Eventually(k.t, "redoubt status shows all voters and the archive", func() bool {
+		out, err := execIn(pods[1], "status", "--json", "--addr", pods[1].Addr)
+		var status struct {
+			Nodes   []struct{ Role, Error string }
+			Archive struct {
+				State string
+				Base  int `json:"base_index"`
+			}
+		}
+		if err != nil || json.Unmarshal(out, &status) != nil {
+			return false
+		}
+		voters := 0
+		for _, n := range status.Nodes {
+			if n.Error == "" && (n.Role == "leader" || n.Role == "follower") {
+				voters++
+			}
+		}
+		return voters == len(pods) && status.Archive.State == archive && (archive != "shipping" || status.Archive.Base > 0)
+	})
+}
+
+// TestScaleUp starts the three founders and a fourth pod, which joins them.
+func TestScaleUp(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	k := newKubelet(t, "")
+	k.start("", k.pod(0), k.pod(1), k.pod(2), k.pod(3))
+}
+
+// TestRestore loses all data volumes of a cluster with TLS, and follows the steps in docs/CLUSTER.md.
+func TestRestore(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	const values = ownSecret + withTLS + toVolume
+	k := newKubelet(t, values)
+	pods := []*nodetest.Process{k.pod(0), k.pod(1), k.pod(2)}
+	k.start("shipping", pods...)
+	for i, p := range pods {
+		p.Kill()
+		if err := os.RemoveAll(k.volume(fmt.Sprint("redoubt-", i), "data")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	k.release = install(t, "redoubt", values+"founders: 0\nextraArgs: [--archive-new-line]")
+	restore := exec.Command(binary, "restore", "--from", k.volume("", "archive"), "--data-dir", k.volume("redoubt-0", "data"))
+	if out, err := restore.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	k.start("shipping", k.pod(0), k.pod(1), k.pod(2))
+}

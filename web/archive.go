@@ -1,0 +1,41 @@
+package web
+
+import (
+	"time"
+
+	"redoubt/internal/nodeinfo"
+)
+
+// archiveLagMax is the age of an unarchived write at which the page shows an alarm.
+const archiveLagMax = time.Minute
+
+// archiveStatus reports what this node knows of the archive.
+type archiveStatus struct {
+	Location     string                `json:"location"`
+	State        nodeinfo.ArchiveState `json:"state"`
+	Error        string                `json:"error"`
+	Gaps         int                   `json:"gaps"`
+	Index        uint64                `json:"index"`
+	LagMS        int64                 `json:"lag_ms"`
+	PendingBytes int64                 `json:"pending_bytes"`
+	BaseIndex    uint64                `json:"base_index"`
+	BaseAtMS     int64                 `json:"base_at_ms"` // Unix time; 0: no base backup yet
+}
+
+// newArchive returns nil if the node has no archive.
+func newArchive(a *nodeinfo.Archive) *archiveStatus {
+	if a.State == "" {
+		return nil
+	}
+	return &archiveStatus{Location: a.Location, State: a.State, Error: a.Error, Gaps: a.Gaps, Index: a.Index,
+		LagMS: a.Lag.Milliseconds(), PendingBytes: a.PendingBytes, BaseIndex: a.BaseIndex, BaseAtMS: max(a.BaseAt.UnixMilli(), 0)}
+}
+
+// addArchive adds the problems of the archive. None of them impairs service.
+func (list *alarms) addArchive(a *nodeinfo.Archive) {
+	barred := a.State == nodeinfo.ArchiveRefused || a.State == nodeinfo.ArchiveWaiting
+	list.add(barred, warning, "Nothing is archived: %s", a.Error)
+	list.add(!barred && a.Error != "", warning, "Writing to the archive fails: %s", a.Error)
+	list.add(a.Lag >= archiveLagMax, warning, "The writes of the last %v are not archived.", a.Lag.Round(time.Second))
+	list.add(a.Gaps > 0, warning, "The archive has a gap, so some moments cannot be restored.")
+}
