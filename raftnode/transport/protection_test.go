@@ -91,14 +91,11 @@ func (n *shielded) awaitFrame(t *testing.T, other *shielded, addr string) {
 func (n *shielded) awaitRefusal(t *testing.T, other *shielded, addr string, code transport.RefusedCode, of uint64) *transport.RefusedError {
 	t.Helper()
 	n.SetPeers(map[uint64]string{other.id: addr})
-	var refused *transport.RefusedError
 	until(t, "a refusal", func() bool {
 		n.Send(other.id, transport.Control, []byte("frame"))
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		refused = n.refused
-		return refused != nil
+		return n.refusal() != nil
 	})
+	refused := n.refusal()
 	if refused.Code != code || refused.Node != of {
 		t.Errorf("refused: code %d, node %d: %v; not code %d, node %d", refused.Code, refused.Node, refused, code, of)
 	}
@@ -311,6 +308,11 @@ func TestReplayIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// A frame that is still on its way would later count as a replayed one.
+	until(t, "all streams are open, and all frames have arrived", func() bool {
+		stats := a.Peers()[2]
+		return stats.Connects >= uint64(transport.Classes) && uint64(b.received()) == stats.SentFrames
+	})
 	a.TCP.Close()
 	before, chunks := b.received(), len(b.chunks)
 	between.mu.Lock()
@@ -352,13 +354,9 @@ func TestReflectionIsRefused(t *testing.T) {
 		}
 	}()
 	a.SetPeers(map[uint64]string{2: mirror.Addr().String()})
-	until(t, "a refusal", func() bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		return a.refused != nil
-	})
-	if a.up != 0 || a.refused.Code != transport.RefusedSecret {
-		t.Errorf("a mirror is accepted, or refused for another reason: %v", a.refused)
+	until(t, "a refusal", func() bool { return a.refusal() != nil })
+	if refused := a.refusal(); a.up != 0 || refused.Code != transport.RefusedSecret {
+		t.Errorf("a mirror is accepted, or refused for another reason: %v", refused)
 	}
 }
 
@@ -566,13 +564,9 @@ func TestDowngradeIsRefused(t *testing.T) {
 				}
 			}()
 			a.SetPeers(map[uint64]string{2: impostor.Addr().String()})
-			until(t, "a refusal", func() bool {
-				a.mu.Lock()
-				defer a.mu.Unlock()
-				return a.refused != nil
-			})
-			if a.refused.Code != transport.RefusedSecret || a.up != 0 {
-				t.Errorf("the forged answer counts as %v", a.refused)
+			until(t, "a refusal", func() bool { return a.refusal() != nil })
+			if refused := a.refusal(); refused.Code != transport.RefusedSecret || a.up != 0 {
+				t.Errorf("the forged answer counts as %v", refused)
 			}
 			_ = b
 		})

@@ -86,6 +86,13 @@ func (e *endpoint) Refused(_ uint64, err *transport.RefusedError) {
 	e.refused = err
 }
 
+// refusal returns the last refusal, or nil. Each further attempt to connect replaces it.
+func (e *endpoint) refusal() *transport.RefusedError {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.refused
+}
+
 func (e *endpoint) received() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
