@@ -95,6 +95,7 @@ func logFault(t *testing.T, suffix string, kind errorfs.OpKind) {
 		if time.Now().After(deadline) {
 			t.Fatal("the log never performs this operation")
 		}
+		time.Sleep(time.Millisecond) // ACKED is synced by a timer, and the log would grow at full speed until then
 	}
 	background := suffix == "ACKED" && kind == errorfs.OpFileSyncData // the next acknowledgement returns the error
 	for deadline := time.Now().Add(timeout); appendOne(); {
