@@ -208,6 +208,9 @@ func TestRecover(t *testing.T) {
 		t.Fatal(reply.Text)
 	}
 	c.fill(2, 50)
+	if got := c.do(2, "GET", "key49"); !strings.HasPrefix(got, "2 ") { // the other two may have committed the writes alone
+		t.Fatalf("before the recovery key49 is %.10q", got)
+	}
 	cfg := c.config(2)
 	if _, err := recovery.OpenSurvivor(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("the directory of a running node: %v", err)

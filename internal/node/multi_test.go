@@ -18,9 +18,10 @@ func TestAtomicRefusal(t *testing.T) {
 		return c.nodes[node].requests.Do(&fsm.Request{Atomic: true, Calls: calls})
 	}
 	var refusal command.Refusal
-	for i := range c.disks {
-		c.disks[i].low()
-	}
+	// The followers are a majority. A leader that ran short first would hand over, and a new term begins with enough space.
+	leader := c.leader()
+	c.disks[(leader+1)%3].low()
+	c.disks[(leader+2)%3].low()
 	c.spaces(raftnode.SpaceLow)
 	err := atomic(1, call("DEL", "ready"), call("SET", "new", "1"), call("GET", "ready"))
 	if !errors.As(err, &refusal) || !strings.HasPrefix(refusal.Reply.Text, "MISCONF ") {

@@ -61,7 +61,7 @@ func TestDeletedSpaceComesBack(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	start := func() *Node {
-		n, err := open(Config{DataDir: dir, RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20})
+		n, err := open(Config{DataDir: dir, RaftListen: "127.0.0.1:0", CacheBytes: 1 << 20, RequestTimeout: time.Minute})
 		if err != nil {
 			t.Fatal(err)
 		}
