@@ -17,6 +17,7 @@ type slowDisk struct {
 	vfs.FS
 	late       time.Duration
 	now, worst atomic.Int32
+	patient    atomic.Bool // reads take longer until two have overlapped, since the other readers may be slow to start
 }
 
 func (d *slowDisk) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
@@ -38,6 +39,9 @@ func (t slowTable) ReadAt(p []byte, at int64) (int, error) {
 	for worst := t.disk.worst.Load(); now > worst && !t.disk.worst.CompareAndSwap(worst, now); worst = t.disk.worst.Load() {
 	}
 	time.Sleep(t.disk.late)
+	for i := 0; i < 100 && t.disk.patient.Load() && t.disk.worst.Load() < 2; i++ {
+		time.Sleep(time.Millisecond)
+	}
 	return t.File.ReadAt(p, at)
 }
 
@@ -117,8 +121,12 @@ func TestColdCallsReadAtOnce(t *testing.T) {
 			t.Parallel()
 			p, disk := coldPipeline(t, own, time.Millisecond/4, true)
 			defer p.m.Close()
+			for !p.m.EngineMetrics().Table.InitialStatsCollectionComplete { // Pebble reads each table in the background
+				time.Sleep(time.Millisecond)
+			}
 			for round := range 2 {
 				disk.worst.Store(0)
+				disk.patient.Store(round > 0)
 				p.useCold(line, round)
 				p.apply(t)
 				if worst := disk.worst.Load(); worst > 1 != (round > 0) {
