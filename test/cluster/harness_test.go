@@ -66,6 +66,7 @@ func newProcessAt(t *testing.T, id int, addr string, args ...string) *process {
 // cluster is a set of nodes that replicate one keyspace, usually three.
 type cluster []*process
 
+// newCluster starts three nodes and waits until all have caught up with their first leader.
 func newCluster(t *testing.T, args ...string) cluster {
 	t.Helper()
 	var c cluster
@@ -75,7 +76,26 @@ func newCluster(t *testing.T, args ...string) cluster {
 		raft = append(raft, ports.Cluster.Free(t))
 	}
 	c.launch(raft)
+	for _, p := range c {
+		p.awaitCaughtUp()
+	}
 	return c
+}
+
+// awaitCaughtUp waits until a node has been up to date once since its start. Before that it may answer LOADING, even after it has
+// answered PING, or relay a new connection to another node. It does not wait for a node that refuses INFO to the default user.
+func (p *process) awaitCaughtUp() {
+	p.T.Helper()
+	nodetest.Eventually(p.T, fmt.Sprintf("node %d has caught up", p.ID), func() bool {
+		reply, err := p.Do("INFO", "raft")
+		if err != nil {
+			return strings.HasPrefix(err.Error(), "NOAUTH") || strings.HasPrefix(err.Error(), "NOPERM")
+		}
+		_, rest, _ := strings.Cut(fmt.Sprint(reply), "raft_staleness_ms:")
+		var millis int
+		_, err = fmt.Sscan(rest, &millis)
+		return err == nil && millis >= 0 && millis < 1000 // a node that takes longer to apply what it lacks is still loading
+	})
 }
 
 // steadyLeader has the flags for tests that rely on one leader throughout. With the default election timeout, a pause of a
