@@ -3,7 +3,9 @@ package cluster_test
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -79,30 +81,21 @@ func (w *writer) run(addr, prefix string, stop <-chan struct{}, progress *atomic
 // check reads all written keys through a node.
 func check(t *testing.T, p *process, writers []*writer) {
 	t.Helper()
-	c, err := nodetest.Dial(p.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
 	total, acked, unknown := 0, 0, 0
 	for _, w := range writers {
-		acked, unknown = acked+w.incrAcked, unknown+w.incrUnknown
-		for key := range w.acked {
-			total++
-			if reply, err := c.Do("GET", key); err != nil || reply != key {
-				t.Fatalf("node %d: the acknowledged key %s is %v, %v", p.ID, key, reply, err)
+		total, acked, unknown = total+len(w.acked), acked+w.incrAcked, unknown+w.incrUnknown
+		for key, value := range p.valuesOf(w.acked) {
+			if value != key {
+				t.Fatalf("node %d: the acknowledged key %s is %v", p.ID, key, value)
 			}
 		}
-		for key := range w.notDone {
-			if reply, err := c.Do("GET", key); err != nil || reply != nil {
-				t.Fatalf("node %d: key %s was said not to be set and is %v, %v", p.ID, key, reply, err)
+		for key, value := range p.valuesOf(w.notDone) {
+			if value != nil {
+				t.Fatalf("node %d: key %s was said not to be set and is %v", p.ID, key, value)
 			}
 		}
 	}
-	reply, err := c.Do("GET", "counter")
-	if err != nil {
-		t.Fatal(err)
-	}
+	reply := p.MustDo("GET", "counter")
 	n, err := strconv.Atoi(reply.(string))
 	if err != nil || n < acked || n > acked+unknown {
 		t.Errorf("node %d: counter is %v after %d acknowledged and %d unknown increments", p.ID, reply, acked, unknown)
@@ -111,6 +104,22 @@ func check(t *testing.T, p *process, writers []*writer) {
 		t.Error("nothing was written")
 	}
 	t.Logf("node %d has all %d keys; %d increments acknowledged, %d unknown", p.ID, total, acked, unknown)
+}
+
+// valuesOf reads keys through a node, which may still be loading.
+func (p *process) valuesOf(keys map[string]bool) map[string]any {
+	p.T.Helper()
+	values := make(map[string]any, len(keys))
+	for some := range slices.Chunk(slices.Collect(maps.Keys(keys)), 500) {
+		reply, err := p.DoInTime(append([]string{"MGET"}, some...)...)
+		if err != nil {
+			p.T.Fatalf("node %d: MGET: %v", p.ID, err)
+		}
+		for i, key := range some {
+			values[key] = reply.([]any)[i]
+		}
+	}
+	return values
 }
 
 // TestKillLeader kills leaders while all nodes take writes.
