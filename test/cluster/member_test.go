@@ -207,6 +207,11 @@ func TestMovedNode(t *testing.T) {
 			nodetest.Eventually(t, fmt.Sprintf("node %d is found at its new address", p.ID), func() bool {
 				return c[0].roster()[p.ID]["address"] == p.Addr && c[0].roster()[p.ID]["active"] == 1
 			})
+			for _, o := range c { // a node that moves next finds the cluster only by the addresses that it has applied
+				nodetest.Eventually(t, fmt.Sprintf("node %d knows the new address of node %d", o.ID, p.ID), func() bool {
+					return o.roster()[p.ID]["address"] == p.Addr
+				})
+			}
 			if got := p.MustDo("GET", "key"); got != "value" {
 				t.Errorf("GET at node %d: %v", p.ID, got)
 			}
@@ -335,12 +340,19 @@ func TestSameArguments(t *testing.T) {
 	for _, p := range c[2:] { // a founder, and the node that joined later
 		p.Kill()
 		p.Start()
+		p.awaitCaughtUp() // a relayed connection would end with node 4, before the reply to its removal
 		if got := p.MustDo("GET", "key"); got != "value" {
 			t.Errorf("GET at node %d: %v", p.ID, got)
 		}
 	}
-	if got := c[3].MustDo("RAFT", "REMOVE", "4"); got != "OK" {
-		t.Errorf("RAFT REMOVE 4 at node 4: %v", got)
+	var got any
+	var err error
+	nodetest.Eventually(t, "the leader has heard from a majority lately", func() bool {
+		got, err = c[3].DoInTime("RAFT", "REMOVE", "4")
+		return err == nil || !strings.Contains(err.Error(), "remaining voters would be active")
+	})
+	if got != "OK" {
+		t.Fatalf("RAFT REMOVE 4 at node 4: %v, %v", got, err)
 	}
 	if code := c[3].AwaitExit(nodetest.Patience); code != 3 {
 		t.Errorf("the removed node exits with %d", code)
