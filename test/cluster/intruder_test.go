@@ -313,9 +313,9 @@ func replay(t *testing.T, n *target, heard *recorder) {
 	if replayed == 0 {
 		t.Fatal("nothing was recorded")
 	}
-	if !strings.Contains(n.Output(), "the cluster secret of node") {
-		t.Error("the node does not log that it refused a proof of the secret")
-	}
+	nodetest.Eventually(t, "the node logs that it refused a proof of the secret", func() bool {
+		return strings.Contains(n.Output(), "the cluster secret of node")
+	})
 }
 
 // hugeHeaders sends HTTP requests with headers above the limit.

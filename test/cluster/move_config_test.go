@@ -60,7 +60,7 @@ func TestConvertConfig(t *testing.T) {
 		}
 	}
 	login := []string{"--addr", addr, "--password-file", writeFile(t, dir, "password", "top secret")}
-	for _, tool := range [][]string{{"health"}, {"status"}, {"backup", "--out", filepath.Join(dir, "backup")}} {
+	for _, tool := range [][]string{{"health"}, {"status", "--timeout", "1m"}, {"backup", "--out", filepath.Join(dir, "backup")}} {
 		mustRun(t, append(tool, login...)...)
 	}
 }
