@@ -32,7 +32,11 @@ func (e ReplyError) NotExecuted() bool {
 
 // Dial connects to a node.
 func Dial(addr string) (*Conn, error) {
-	c, err := net.DialTimeout("tcp", addr, 2*time.Second)
+	timeout := 2 * time.Second
+	if strings.HasPrefix(addr, "127.") { // loopback answers at once, so only a pause of this process could use up the time
+		timeout = Patience
+	}
+	c, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
 		return nil, err
 	}
