@@ -7,6 +7,7 @@ import (
 	"math/rand"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
 )
 
@@ -66,15 +67,29 @@ func (r *Range) Next() (addr string, err error) {
 // taking the port while its node is down.
 func (r *Range) reserve() (net.PacketConn, error) {
 	for range width {
-		addr := fmt.Sprintf("127.0.0.1:%d", r.first+int(r.given.Add(1))%width)
-		reservation, err := net.ListenPacket("udp", addr)
+		port := r.first + int(r.given.Add(1))%width
+		reservation, err := net.ListenPacket("udp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			continue
 		}
-		if ln, err := net.Listen("tcp", addr); err == nil {
-			return reservation, ln.Close()
+		if isFree(port) {
+			return reservation, nil
 		}
 		_ = reservation.Close()
 	}
 	return nil, errors.New("no port is free")
+}
+
+// isFree reports whether a TCP port of loopback can be bound. No process is started meanwhile: it would inherit the socket, and
+// keep the port in use until it executes its program. Package net can't be used for this, since it may take the same lock.
+func isFree(port int) bool {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = syscall.Close(fd) }()
+	return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) == nil &&
+		syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}}) == nil
 }
