@@ -27,7 +27,8 @@ type jobs struct {
 func startJobs(t *testing.T, c cluster) *jobs {
 	t.Helper()
 	j := &jobs{t: t, c: c, noMore: make(chan struct{}), enough: make(chan struct{})}
-	c.leader(t).MustDo("XGROUP", "CREATE", "work", "group", "0", "MKSTREAM")
+	// The request timeout is short, so the outcome of a call may be unknown. The next one tells that the group exists.
+	c.leader(t).awaitReply("BUSYGROUP", "XGROUP", "CREATE", "work", "group", "0", "MKSTREAM")
 	produce := func(kind *[]*producer, p *process, push ...string) {
 		from := &producer{push: push, pause: 30 * time.Millisecond}
 		*kind = append(*kind, from)

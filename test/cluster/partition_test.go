@@ -47,8 +47,8 @@ func newSplit(t *testing.T, nodes int) *split {
 	return s
 }
 
-// injectFaults injects every fault once, in random order. Each fault lasts until hold returns.
-func (s *split) injectFaults(hold func(f partition.Fault, alone []int)) {
+// injectFaults injects every fault once, in random order. It calls before ahead of each fault, which lasts until hold returns.
+func (s *split) injectFaults(before func(), hold func(f partition.Fault, alone []int)) {
 	s.t.Helper()
 	faults := s.net.Faults()
 	s.rnd.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
@@ -57,6 +57,7 @@ func (s *split) injectFaults(hold func(f partition.Fault, alone []int)) {
 		leader := s.c.leader(s.t)
 		s.terms[leader.RaftField("term")] = true
 		s.t.Logf("%7v %s, node %d leads", time.Since(start).Round(time.Millisecond), f.Name, leader.ID)
+		before()
 		alone, heal := s.net.Begin(f, s.rnd, leader.ID)
 		hold(f, alone)
 		if slices.Contains(alone, leader.ID) && len(alone) <= len(s.c)/2 {
@@ -120,8 +121,7 @@ func TestLongPartitionedData(t *testing.T) {
 	}
 	locks := holders{startHolder(t, s.c, "a"), startHolder(t, s.c, "b"), startHolder(t, s.c, "c")}
 	faults := 0
-	s.injectFaults(func(partition.Fault, []int) {
-		faults++
+	s.injectFaults(func() { faults++ }, func(partition.Fault, []int) {
 		// The lock holder is paused during every second fault. If another takes the lock meanwhile, the
 		// paused holder must be fenced when it continues.
 		if h, _ := locks.latest(); h != nil && faults%2 == 0 {
@@ -168,16 +168,19 @@ func TestLongPartitionedMessages(t *testing.T) {
 	s := newSplit(t, 3)
 	caches := startCaches(t, s.c, 12, bound)
 	messages := startMessages(t, s.c, 5*time.Millisecond)
-	s.injectFaults(func(f partition.Fault, alone []int) {
+	var flushes, endings, lost map[int]int
+	count := func() { // a node reacts to a fault only once, and may have done so when the test learns that it has begun
+		flushes, endings, lost = caches.flushes(), messages.endings(), map[int]int{}
+		for _, p := range s.c {
+			lost[p.ID] = strings.Count(p.Output(), "peer lost")
+		}
+	}
+	s.injectFaults(count, func(f partition.Fault, alone []int) {
 		if f.Clients { // the node can't reach its clients
 			time.Sleep(s.moment())
 			return
 		}
 		begun := time.Now()
-		flushes, endings, lost := caches.flushes(), messages.endings(), map[int]int{}
-		for _, p := range s.c {
-			lost[p.ID] = strings.Count(p.Output(), "peer lost")
-		}
 		if len(alone) == 0 {
 			time.Sleep(s.moment())
 			return

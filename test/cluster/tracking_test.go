@@ -391,20 +391,22 @@ func TestCachesOfACutOffNode(t *testing.T) {
 	c := newCluster(t, "--election-timeout=500ms", "--max-staleness=0", "--request-timeout=1s")
 	for _, cut := range []*process{c.leader(t), c.others(c.leader(t))[0]} {
 		cl := &cachingClient{addr: cut.Addr}
-		nodetest.Eventually(t, "the node answers", func() bool {
+		// A node that is stale already does not empty the caches again, and one that is behind relays its clients to a node
+		// that is about to be stopped.
+		nodetest.Eventually(t, "the node itself lets a value be cached", func() bool {
 			if cl.connect() != nil {
 				return false
 			}
 			_, err := cl.get(cacheKey(0))
-			return err == nil
+			return err == nil && cl.drain() == nil && len(cl.values) > 0 && cut.info("relayed_clients") == 0
 		})
+		before := cl.flush
 		if err := cl.conn.Send("READONLY"); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := cl.receive(); err != nil {
 			t.Fatal(err)
 		}
-		before := cl.flush
 		for _, p := range c.others(cut) {
 			p.Signal(syscall.SIGSTOP)
 		}
