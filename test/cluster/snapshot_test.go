@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -45,6 +46,24 @@ func fill(t *testing.T, p *process, prefix string, n, size int) {
 	}
 }
 
+// fillWithout kills a follower and fills the others. It returns one of them when the leader has truncated entries that the
+// follower lacks, which it does in the background. From then on the follower needs a snapshot.
+func (c cluster) fillWithout(t *testing.T, away *process, prefix string, n, size int) (writer *process) {
+	t.Helper()
+	away.Kill()
+	last, err := strconv.Atoi(c.leader(t).RaftField("last"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	writer = c.others(away)[0]
+	fill(t, writer, prefix, n, size)
+	nodetest.Eventually(t, "the leader truncates its log", func() bool {
+		first, _ := strconv.Atoi(c.leader(t).RaftField("first"))
+		return first > last+1
+	})
+	return writer
+}
+
 // verify checks the values that fill wrote.
 func verify(t *testing.T, p *process, prefix string, n, size int) {
 	t.Helper()
@@ -76,9 +95,7 @@ func TestLongSnapshotAfterAbsence(t *testing.T) {
 	c := newCluster(t, "--snapshot-log-bytes", "1mb")
 	away := c.others(c.leader(t))[0]
 	away.MustDo("SET", "before", "absence")
-	away.Kill()
-	writer := c.others(away)[0]
-	fill(t, writer, "k", 6000, 1000)
+	writer := c.fillWithout(t, away, "k", 6000, 1000)
 	rnd := mathrand.New(mathrand.NewSource(1))
 	for range 6 {
 		away.Launch()
@@ -116,9 +133,7 @@ func TestLongLargeSnapshot(t *testing.T) {
 	const n, size = 96, 1 << 20
 	c := newCluster(t, "--snapshot-log-bytes", "8mb", "--cache-bytes", "16mb")
 	away := c.others(c.leader(t))[0]
-	away.Kill()
-	writer := c.others(away)[0]
-	fill(t, writer, "big", n, size)
+	writer := c.fillWithout(t, away, "big", n, size)
 	away.Start()
 	nodetest.Eventually(t, "the node installs a snapshot", func() bool { return strings.Contains(away.Output(), "snapshot installed") })
 	nodetest.Eventually(t, "the node serves its clients itself", func() bool { return away.RaftField("applied") == writer.RaftField("applied") })

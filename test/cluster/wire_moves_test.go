@@ -30,8 +30,7 @@ func TestSnapshotOnTheWire(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, append(args, "--snapshot-log-bytes", "1mb")...)
 			away := c.others(c.leader(t))[0]
-			away.Kill()
-			fill(t, c.others(away)[0], "k", n, size)
+			c.fillWithout(t, away, "k", n, size)
 			away.Start()
 			verify(t, away, "k", n, size)
 			nodetest.Eventually(t, "the node says that it has a snapshot", func() bool { return strings.Contains(away.Output(), "snapshot installed") })
