@@ -56,6 +56,10 @@ func TestTokensGrowAfterEachRestore(t *testing.T) {
 			}
 			file := filepath.Join(t.TempDir(), "backup")
 			mustRun(t, "backup", "--addr", c[0].Addr, "--out", file)
+			// Writes wait for the cluster version for half of the request timeout, and only then do tokens follow the clock.
+			for _, p := range c {
+				p.Args = append(p.Args, "--request-timeout", "30s")
+			}
 			var last int64
 			for range 2 {
 				c = c.restored(t, file)

@@ -19,7 +19,7 @@ func TestUnreachedPeer(t *testing.T) {
 	nodetest.Eventually(t, "a line about the peer", func() bool {
 		return strings.Contains(p.Output(), "peer not reached") && strings.Contains(p.Output(), wrong)
 	})
-	out, err := exec.Command(binary, "status", "--addr", p.Addr).CombinedOutput()
+	out, err := exec.Command(binary, "status", "--addr", p.Addr, "--timeout", nodetest.Patience.String()).CombinedOutput()
 	if want := "does not reach node 2: " + wrong + ": "; err == nil || !strings.Contains(string(out), want) {
 		t.Errorf("status says %s\nwithout %q (%v)", out, want, err)
 	}

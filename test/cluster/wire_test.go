@@ -188,7 +188,8 @@ func TestJoinWithSecret(t *testing.T) {
 	third.Args = append(append(third.Args, "--cluster-secret-file", file), byTLS...)
 	third.Start()
 	first.awaitVoters(1, 2)
-	if got := mustRun(t, append([]string{"status", "--addr", secure}, byTLS...)...); !strings.Contains(got, "active") {
+	status := []string{"status", "--addr", secure, "--timeout", nodetest.Patience.String()}
+	if got := mustRun(t, append(status, byTLS...)...); !strings.Contains(got, "active") {
 		t.Errorf("status by TLS: %s", got)
 	}
 	mustRun(t, append([]string{"health", "--addr", secure}, byTLS...)...)
