@@ -11,18 +11,15 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// awaitKnown waits until the log has the incarnations of all nodes.
+// awaitKnown waits until every node has applied the incarnations of all nodes.
 func (c cluster) awaitKnown(t *testing.T) {
 	t.Helper()
-	nodetest.Eventually(t, "all nodes are known", func() bool {
-		nodes, _ := c[0].MustDo("RAFT", "NODES").([]any)
-		for _, n := range nodes {
-			if strings.Contains(fmt.Sprint(n), "0000000000000000") {
-				return false
-			}
-		}
-		return len(nodes) == len(c)
-	})
+	for _, p := range c {
+		nodetest.Eventually(t, fmt.Sprintf("node %d knows all nodes", p.ID), func() bool {
+			nodes, _ := p.MustDo("RAFT", "NODES").([]any)
+			return len(nodes) == len(c) && !strings.Contains(fmt.Sprint(nodes), "0000000000000000")
+		})
+	}
 }
 
 // replaceAsAdvised starts a node without data under the id of a member. It must exit and print the command that lets it
@@ -84,9 +81,10 @@ func TestThawedMember(t *testing.T) {
 	fresh, addr := old.elsewhere(t)
 	fresh.Args = append(fresh.Args, "--raft-advertise", addr)
 	fresh.replaceAsAdvised(t, rest[0])
-	nodetest.Eventually(t, "the new process votes", func() bool {
-		return !strings.Contains(fmt.Sprint(rest[0].MustDo("RAFT", "NODES")), "learner")
-	})
+	for _, p := range []*process{rest[0], rest[1], fresh} { // the last two must elect a leader without the first
+		p.MustDo("GET", "n") // after a read, a node no longer lists the old process as the voter
+		p.awaitVoters(1, 2, 3)
+	}
 	old.Signal(syscall.SIGCONT)
 	n := 0
 	nodetest.Eventually(t, "the old process ends", func() bool {

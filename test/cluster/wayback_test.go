@@ -79,6 +79,8 @@ func TestSkipEntry(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, steadyLeader...) // a new leader would add an entry while the nodes stop
+	// The entries of the founding must not be on their way either: the leader sends an entry before it has written it.
+	c.awaitNewestVersion(t)
 	c[0].MustDo("SET", "before", "1")
 	last := c.stopTogether(t)
 	for _, p := range c {
