@@ -231,7 +231,7 @@ func TestPubSub(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t)
-	all := startMessages(t, c, time.Millisecond)
+	all := startMessages(t, c, pace)
 	for _, choose := range []func() *process{
 		func() *process { return c.leader(t) },
 		func() *process { return c.others(c.leader(t))[0] },

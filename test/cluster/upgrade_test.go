@@ -123,9 +123,19 @@ func (w *failoverClient) check(t *testing.T, prefix string) {
 	if len(w.errs) > 0 {
 		t.Errorf("%s: error replies %q", prefix, w.errs)
 	}
-	for key := range w.acked {
-		if got := w.nodes[key%3].MustDo("GET", fmt.Sprint(prefix, key)); got != fmt.Sprint(key) {
-			t.Fatalf("%s key %d is %v", prefix, key, got)
+	for i, p := range w.nodes {
+		call, want := []string{"MGET"}, []string{}
+		for key := i; key < w.acked; key += len(w.nodes) {
+			call, want = append(call, fmt.Sprint(prefix, key)), append(want, fmt.Sprint(key))
+		}
+		if len(want) == 0 {
+			continue
+		}
+		values := p.MustDo(call...).([]any)
+		for n := range want {
+			if values[n] != want[n] {
+				t.Fatalf("%s key %s is %v", prefix, want[n], values[n])
+			}
 		}
 	}
 }
