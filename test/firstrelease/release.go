@@ -3,8 +3,9 @@ package firstrelease
 import (
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
+
+	"redoubt/test/nodetest"
 )
 
 // Release is a release whose data, nodes and programs have to work with this build.
@@ -37,22 +38,12 @@ func Each(t *testing.T, test func(*testing.T, Release)) {
 	}
 }
 
-// Root returns the directory of this build's sources.
-func Root(t testing.TB) string {
-	t.Helper()
-	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(string(root))
-}
-
 // Sources returns a directory with the sources of the release. They come from the history of git: the test is skipped where there
 // is none, as in an archive of the sources.
 func (r Release) Sources(t testing.TB) string {
 	t.Helper()
 	archive, sources := filepath.Join(t.TempDir(), "sources.tar"), t.TempDir()
-	if out, err := exec.Command("git", "-C", Root(t), "archive", "--output", archive, r.commit).CombinedOutput(); err != nil {
+	if out, err := exec.Command("git", "-C", nodetest.Root(), "archive", "--output", archive, r.commit).CombinedOutput(); err != nil {
 		t.Skipf("there is no history of git with release %s: %v: %s", r.Name, err, out)
 	}
 	if out, err := exec.Command("tar", "xf", archive, "-C", sources).CombinedOutput(); err != nil {
@@ -64,13 +55,7 @@ func (r Release) Sources(t testing.TB) string {
 // Program builds the program of the release from its Sources, and returns its path.
 func (r Release) Program(t testing.TB) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), "redoubt")
-	build := exec.Command("go", "build", "-o", program, "./cmd/redoubt")
-	build.Dir = r.Sources(t)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build release %s: %v: %s", r.Name, err, out)
-	}
-	return program
+	return nodetest.BuildFrom(r.Sources(t), t.TempDir(), "cmd/redoubt", "")
 }
 
 // Logs returns the logs of the first release.

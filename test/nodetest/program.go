@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -49,19 +50,18 @@ func BuildOnce(t *testing.T) string {
 	return binary
 }
 
-// BuildCommand is Build for any command of redoubt's module, which may be another one than that of the test. It is for TestMain, too,
-// so it panics if it fails.
-func BuildCommand(dir, command, tags string) string {
-	root, err := exec.Command("go", "list", "-f", "{{.Module.Dir}}", "redoubt/test/nodetest").Output()
-	if err != nil {
-		panic(fmt.Sprintf("find the module: %v", err))
-	}
+// BuildCommand is Build for any command of redoubt's module, which may be another one than that of the test.
+func BuildCommand(dir, command, tags string) string { return BuildFrom(Root(), dir, command, tags) }
+
+// BuildFrom is BuildCommand for the module in the directory sources, such as that of an earlier release. It is for TestMain,
+// too, so it panics if it fails.
+func BuildFrom(sources, dir, command, tags string) string {
 	binary := filepath.Join(dir, strings.TrimSuffix(filepath.Base(command)+"-"+tags, "-"))
 	// Unlike go build, go run links only what no test has linked before. It "runs" the program by copying it.
 	build := exec.Command("go", "run", "-tags", tags, "-exec", "cp", "./"+command, binary)
-	build.Dir = strings.TrimSpace(string(root))
+	build.Dir = sources
 	// Builds that run at the same time would each compile the packages that the cache lacks.
-	if lock, err := os.Open(build.Dir); err == nil {
+	if lock, err := os.Open(Root()); err == nil {
 		defer lock.Close()
 		_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
 	}
@@ -70,6 +70,15 @@ func BuildCommand(dir, command, tags string) string {
 	}
 	return binary
 }
+
+// Root returns the directory of redoubt's module. It panics if the go command does not find the module.
+var Root = sync.OnceValue(func() string {
+	root, err := exec.Command("go", "list", "-f", "{{.Module.Dir}}", "redoubt/test/nodetest").Output()
+	if err != nil {
+		panic(fmt.Sprintf("find the module: %v", err))
+	}
+	return strings.TrimSpace(string(root))
+})
 
 // ReadSources opens the files of a directory that a program under test is built from. Go repeats the result of a test until one
 // of the packages that it imports, or a file that it has opened, changes: a program that is built by the test is neither.

@@ -20,7 +20,7 @@ func TestAPIOfLastRelease(t *testing.T) {
 	if old.exported()[". Open"] == nil {
 		t.Fatalf("release %s has no function Open", firstrelease.Last.Name)
 	}
-	for _, line := range breaks(old, loadModule(t, firstrelease.Root(t))) {
+	for _, line := range breaks(old, loadModule(t, nodetest.Root())) {
 		t.Error(line)
 	}
 	t.Logf("%d names in %d packages of release %s", len(old.exported()), len(old.packages), firstrelease.Last.Name)
