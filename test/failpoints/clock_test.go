@@ -5,7 +5,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -126,7 +125,7 @@ func TestWrongClock(t *testing.T) {
 		old := c.leader()
 		old.arm("wall-clock", shift)
 		nodetest.Eventually(t, "the node says that its clock is wrong", func() bool {
-			return old.skew().Abs() > 200*time.Hour && strings.Contains(old.LastOutput(), "the clock of this node is wrong")
+			return old.skew().Abs() > 200*time.Hour && old.logged("the clock of this node is wrong")
 		})
 		c.check("with "+shift, "kept", set)
 		old.arm("wall-clock", "off")
@@ -162,9 +161,7 @@ func TestStateFromTheFuture(t *testing.T) {
 		c.kill()
 		c.launch()
 		c.check("after the clocks were set", "kept", set)
-		if !strings.Contains(c.leader().LastOutput(), "the log is ahead of the clocks") {
-			t.Error("the leader has not logged it")
-		}
+		awaitLogged(t, "the log is ahead of the clocks", c.nodes...) // the first leader does, which may lead no longer
 		c.kill()
 		c.launch()
 		c.check("after another start", "kept", set)
@@ -184,9 +181,7 @@ func TestLoneNodeTrustsItsClock(t *testing.T) {
 	if p.MustDo("EXISTS", "k") != 0 {
 		t.Error("the key has outlived the time of its clock")
 	}
-	if !strings.Contains(p.LastOutput(), "according to the clocks there was no leader for long") {
-		t.Error("the node has not logged that its clock may have jumped")
-	}
+	awaitLogged(t, "according to the clocks there was no leader for long", p)
 }
 
 // TestFirstVersionLeavesTheFuture lets the clock of a leader be ahead for a moment while the cluster's version is
@@ -200,10 +195,15 @@ func TestFirstVersionLeavesTheFuture(t *testing.T) {
 		p.launch()
 	}
 	leader := c.leader()
-	leader.arm("wall-clock", "shift 240h")
+	setClocks := func(action string) { // either node may lead when the write is logged
+		for _, p := range c.nodes[:2] {
+			p.arm("wall-clock", action)
+		}
+	}
+	setClocks("shift 240h")
 	set := time.Now()
 	leader.MustDo("SET", "kept", "v", "EX", strconv.Itoa(life))
-	leader.arm("wall-clock", "off")
+	setClocks("off")
 	leader.MustDo("SET", "lock", "v", "PX", "1")
 	if version := leader.field("version"); version != 1 {
 		t.Fatalf("the cluster is at version %d already", version)

@@ -34,7 +34,7 @@ func newCluster(t *testing.T, args ...string) *cluster {
 	return c
 }
 
-// launchNodes starts three nodes.
+// launchNodes starts three nodes and waits until all of them answer.
 func launchNodes(t *testing.T, args ...string) (nodes []*process) {
 	t.Helper()
 	var raft []string
@@ -45,6 +45,9 @@ func launchNodes(t *testing.T, args ...string) (nodes []*process) {
 	for i, p := range nodes {
 		p.Found(raft[i], raft...)
 		p.launch()
+	}
+	for _, p := range nodes {
+		p.AwaitAnswer()
 	}
 	return nodes
 }
@@ -203,14 +206,14 @@ func (c *cluster) read(p *process) map[string]string {
 	state := make(map[string]string)
 	for _, w := range c.writers {
 		for _, key := range w.keys() {
-			reply, err := conn.Do("GET", key)
+			reply, err := conn.DoInTime("GET", key)
 			if err != nil {
 				c.t.Fatalf("node %d: GET %s: %v", p.ID, key, err)
 			}
 			state[key], _ = reply.(string)
 		}
 	}
-	if reply, err := conn.Do("DBSIZE"); err != nil {
+	if reply, err := conn.DoInTime("DBSIZE"); err != nil {
 		c.t.Fatalf("node %d: DBSIZE: %v", p.ID, err)
 	} else {
 		state["DBSIZE"] = fmt.Sprint(reply)

@@ -79,12 +79,7 @@ func (c *cluster) provoke(point, action string, then func(armed *process)) {
 		f[1].launch()
 		then(f[0])
 	case sender:
-		away := c.followers()[0]
-		c.leaveBehind(away)
-		p := c.leader()
-		p.arm(point, action)
-		away.launch()
-		then(p)
+		then(c.provokeSender(point, action))
 	case starter:
 		f := c.followers()[0]
 		f.Kill()
@@ -95,6 +90,30 @@ func (c *cluster) provoke(point, action string, then func(armed *process)) {
 		c.leaveBehind(away)
 		away.launch(point + "=" + action)
 		then(away)
+	}
+}
+
+// provokeSender makes a leader reach a point while it sends a snapshot, and returns it. After an election the third node may send
+// the snapshot instead. Nobody needs another one then, so a node has to be left behind again.
+func (c *cluster) provokeSender(point, action string) *process {
+	c.t.Helper()
+	for {
+		away := c.followers()[0]
+		c.leaveBehind(away)
+		p := c.leader()
+		p.arm(point, action)
+		away.launch()
+		reached := func() bool { return p.logged("failpoint " + point + ":") }
+		nodetest.Eventually(c.t, "a snapshot meets "+point, func() bool {
+			return reached() || slices.ContainsFunc(c.others(p), func(o *process) bool {
+				return away.logged(fmt.Sprintf("snapshot arriving\t{\"from\": %d,", o.ID))
+			})
+		})
+		if reached() {
+			return p
+		}
+		p.arm(point, "off")
+		c.awaitProgress("a snapshot from another leader")
 	}
 }
 
@@ -120,10 +139,14 @@ func (c *cluster) awaitAt(point string, armed *process, what string, ok func() b
 func (c *cluster) nudge(point string, armed *process) {
 	other := c.others(armed)[0]
 	switch places[point] {
-	case leader, sender:
+	case leader:
 		_, _ = armed.Do("RAFT", "TRANSFER", fmt.Sprint(armed.ID))
-	case follower, voter:
+	case follower:
 		_, _ = other.Do("RAFT", "TRANSFER", fmt.Sprint(other.ID))
+	case voter: // a transfer to the node that leads already causes no election
+		for _, o := range c.others(armed) {
+			_, _ = o.Do("RAFT", "TRANSFER", fmt.Sprint(o.ID))
+		}
 	}
 }
 

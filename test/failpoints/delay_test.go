@@ -32,7 +32,7 @@ func TestDelay(t *testing.T) {
 		old.arm("send-before", "error")
 		c.leaderBut(old)
 		c.awaitProgressOn(f.name, c.nodes[old.ID%3]) // the only node whose writers do not read through the old leader
-		nodetest.Eventually(c.t, f.name+" is hit", func() bool { return old.point(f.name).hits > before })
+		c.awaitAt(f.name, old, f.name+" is hit", func() bool { return old.point(f.name).hits > before })
 		old.arm("send-before", "off")
 		old.arm(f.name, "off")
 		c.awaitProgress(f.name)
@@ -47,12 +47,22 @@ func TestDelay(t *testing.T) {
 func TestSlowDisk(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	var old *process
 	c.during([]failpoint{{name: "log-sync-before"}}, func(f failpoint) {
-		old = c.leader()
+		old := c.leader()
 		old.arm(f.name, "delay 200ms")
+		nodetest.Eventually(c.t, "the leader logs that it hands over", func() bool {
+			leader := c.leader()
+			if old.logged("leadership is handed over: this node's disk is slower") {
+				return true
+			}
+			if leader != old { // a busy machine has caused an election before the disk was found slow
+				old.arm(f.name, "off")
+				old = leader
+				old.arm(f.name, "delay 200ms")
+			}
+			return false
+		})
 		c.leaderBut(old)
-		nodetest.Eventually(t, "the leader logs that it hands over", func() bool { return strings.Contains(old.LastOutput(), "leadership is handed over") })
 		old.arm(f.name, "off")
 		c.awaitProgress(f.name)
 	})
@@ -66,9 +76,6 @@ func TestSlowDisk(t *testing.T) {
 func TestHungDisk(t *testing.T) {
 	t.Parallel()
 	nodes := launchNodes(t, "--request-timeout", "16s")
-	for _, p := range nodes {
-		p.AwaitAnswer()
-	}
 	leader := nodetest.Leader(t, nodes, nil)
 	hung, other := nodes[leader.ID%3], nodes[(leader.ID+1)%3]
 	c := dial(t, hung)
@@ -80,7 +87,5 @@ func TestHungDisk(t *testing.T) {
 	if got := other.MustDo("GET", "k"); got != "after" {
 		t.Errorf("the other nodes have %v", got)
 	}
-	if !strings.Contains(hung.LastOutput(), "the disk of this node hangs") {
-		t.Error("the node does not log the reason")
-	}
+	awaitLogged(t, "the disk of this node hangs", hung)
 }

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -86,7 +87,7 @@ func (p *process) launch(points ...string) {
 // arm sets the action of a point in a running process. The process may end before it replies.
 func (p *process) arm(point, action string) {
 	p.T.Helper()
-	_, err := p.Do(append([]string{"DEBUG", "FAILPOINT", point}, strings.Fields(action)...)...)
+	_, err := p.DoInTime(append([]string{"DEBUG", "FAILPOINT", point}, strings.Fields(action)...)...)
 	if refusal, ok := err.(nodetest.ReplyError); ok {
 		p.T.Fatalf("arm %s: %v", point, refusal)
 	}
@@ -102,7 +103,7 @@ type failpoint struct {
 // points lists the failpoints of a process.
 func (p *process) points() []failpoint {
 	p.T.Helper()
-	reply, err := p.Do("DEBUG", "FAILPOINT")
+	reply, err := p.DoInTime("DEBUG", "FAILPOINT")
 	list, ok := reply.([]any)
 	if err != nil || !ok || len(list) == 0 {
 		p.T.Fatalf("DEBUG FAILPOINT: %v, %v", reply, err)
@@ -126,6 +127,18 @@ func (p *process) point(name string) failpoint {
 		}
 	}
 	return failpoint{}
+}
+
+// logged reports whether the present run of the process, or the last one, has logged a text.
+func (p *process) logged(text string) bool { return strings.Contains(p.LastOutput(), text) }
+
+// awaitLogged waits until one of the nodes has logged a text. A goroutine of its own writes the log, so a line may come later
+// than a reply that follows it.
+func awaitLogged(t *testing.T, text string, nodes ...*process) {
+	t.Helper()
+	nodetest.Eventually(t, "a node logs: "+text, func() bool {
+		return slices.ContainsFunc(nodes, func(p *process) bool { return p.logged(text) })
+	})
 }
 
 // field returns a numeric field of RAFT STATUS, or 0.

@@ -16,9 +16,6 @@ import (
 func TestOpeningNode(t *testing.T) {
 	t.Parallel()
 	nodes := launchNodes(t)
-	for _, p := range nodes {
-		p.AwaitAnswer()
-	}
 	back := nodes[2]
 	back.Kill()
 	web := ports.Failpoints.Free(t)

@@ -13,9 +13,6 @@ import (
 func TestRelay(t *testing.T) {
 	t.Parallel()
 	nodes := launchNodes(t)
-	for _, p := range nodes {
-		p.AwaitAnswer()
-	}
 	back, other := nodes[2], dial(t, nodes[0])
 	must(t, other, "OK", "SET", "k", "before")
 	back.Kill()
@@ -23,7 +20,7 @@ func TestRelay(t *testing.T) {
 	back.launch("apply-before=delay 10s") // far longer than a busy machine needs for the next lines
 	back.AwaitAnswer()
 
-	c := dial(t, back)
+	c, server := dialRelayed(t, back)
 	must(t, c, "while away", "GET", "k")
 	for range 100 { // so many that an event loop serves the connection
 		must(t, c, "OK", "SET", "k", "relayed")
@@ -34,13 +31,10 @@ func TestRelay(t *testing.T) {
 	}
 	testWaiting(t, back, other)
 
-	for _, p := range nodes[:2] {
-		if list, err := p.Do("CLIENT", "LIST"); err != nil {
-			t.Error(err)
-		} else if strings.Contains(fmt.Sprint(list), "addr="+c.LocalAddr().String()) {
-			p.Kill()
-		}
+	if list := nodes[server-1].MustDo("CLIENT", "LIST"); !strings.Contains(fmt.Sprint(list), "addr="+c.LocalAddr().String()) {
+		t.Errorf("node %d does not list the client with its own address: %v", server, list)
 	}
+	nodes[server-1].Kill()
 	if reply, err := c.Receive(); err == nil {
 		t.Errorf("after its server was killed the client got %v", reply)
 	}
@@ -54,6 +48,22 @@ func TestRelay(t *testing.T) {
 		defer own.Close()
 		return !relays(own)
 	})
+}
+
+// dialRelayed returns a connection to a node that another node serves, and the id of that one. A node that has not heard from the
+// leader within a second of its start serves its clients itself until it knows that it is behind.
+func dialRelayed(t *testing.T, p *process) (c *nodetest.Conn, server int) {
+	t.Helper()
+	const clientIDNodes = 1 << 13 // the ID of a client modulo this is the id of the node that serves it
+	nodetest.Eventually(t, "another node serves a new client", func() bool {
+		c.Close()
+		c = dial(t, p)
+		reply, _ := c.Do("CLIENT", "ID")
+		id, ok := reply.(int)
+		server = id % clientIDNodes
+		return ok && server != p.ID
+	})
+	return c, server
 }
 
 // testWaiting lets clients of a node wait for a message and for an element, which come from another client.
