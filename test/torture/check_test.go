@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"redoubt/test/nodetest"
 )
 
 // never is the return time of an operation with an unknown outcome: it may take effect at any time after its call.
@@ -115,13 +117,38 @@ func checkHistories(t *testing.T, clients []*client, dir string) {
 	}
 }
 
+// patientConn repeats calls that were not executed. On a busy machine, an election may take longer than the request timeout.
+type patientConn struct {
+	addr string
+	conn *conn
+}
+
+func (p *patientConn) do(args ...string) (reply string, err error) {
+	for end := time.Now().Add(nodetest.Patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if p.conn == nil {
+			if p.conn, err = dial(p.addr); err != nil {
+				return "", err
+			}
+		}
+		if reply, err = p.conn.do(args...); err != nil || !notExecuted(reply) {
+			return reply, err
+		}
+		p.hangUp() // a node that has answered LOADING may end the connection
+	}
+	return "", fmt.Errorf("%s at %s: %s", args[0], p.addr, reply)
+}
+
+func (p *patientConn) hangUp() {
+	if p.conn != nil {
+		p.conn.Close()
+		p.conn = nil
+	}
+}
+
 // dump returns all keys and values that a node serves, sorted by key.
 func (n *node) dump() ([]string, error) {
-	conn, err := dial(n.Addr)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
+	conn := &patientConn{addr: n.Addr}
+	defer conn.hangUp()
 	names, err := conn.do("KEYS", "*")
 	if err != nil {
 		return nil, err

@@ -209,13 +209,13 @@ func (m *nemesis) network(tr trouble) {
 func (m *nemesis) slowDisks(nodes ...*node) {
 	delay := strconv.Itoa(20+m.rnd.Intn(80)) + "ms"
 	for _, n := range nodes {
-		if _, err := n.Do("DEBUG", "FAILPOINT", "log-sync-before", "delay", delay); err != nil {
+		if _, err := n.DoInTime("DEBUG", "FAILPOINT", "log-sync-before", "delay", delay); err != nil {
 			m.c.t.Errorf("node %d refused the delay of its log: %v", n.ID, err)
 		}
 	}
 	m.hold()
 	for _, n := range nodes {
-		_, _ = n.Do("DEBUG", "FAILPOINT", "log-sync-before", "off")
+		_, _ = n.DoInTime("DEBUG", "FAILPOINT", "log-sync-before", "off")
 	}
 }
 

@@ -143,7 +143,7 @@ func (m *nemesis) slowStart() {
 	m.c.awaitAnswers()
 	for _, n := range m.c.nodes {
 		n.Env = nil
-		_, _ = n.Do("DEBUG", "FAILPOINT", "log-sync-before", "off")
+		_, _ = n.DoInTime("DEBUG", "FAILPOINT", "log-sync-before", "off")
 	}
 }
 
