@@ -13,7 +13,7 @@ func loads() []load {
 	return []load{
 		&counters{tally: tally{name: "counters"}},
 		&queue{tally: tally{name: "queue"}, open: make(map[string]bool)},
-		&locks{tally{name: "locks"}},
+		&locks{tally: tally{name: "locks"}},
 		&accounts{tally{name: "scripts"}},
 		&channel{tally: tally{name: "messages"}},
 	}
@@ -124,7 +124,10 @@ func (l *queue) settle(c *client) {
 }
 
 // locks are keys that have to end by themselves: not before their time, and not long after it.
-type locks struct{ tally }
+type locks struct {
+	tally
+	last atomic.Int64 // number of the last lock
+}
 
 const (
 	// lockLateMax covers what a new leader lacks of the last one's clock.
@@ -134,7 +137,7 @@ const (
 )
 
 func (l *locks) step(_ context.Context, c *client) {
-	key := fmt.Sprintf("lock:%d:%d", c.number, l.done.Load()) // an older SET may still be executed
+	key := fmt.Sprint("lock:", l.last.Add(1)) // an older SET may still be executed
 	life := time.Duration(200+c.rnd.Intn(3000)) * time.Millisecond
 	before := time.Now()
 	if _, o := c.call("SET", key, "v", "PX", fmt.Sprint(life.Milliseconds())); o != done {
