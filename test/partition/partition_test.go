@@ -52,6 +52,24 @@ func bind(id int) *net.UDPConn {
 	return c
 }
 
+// hears reports whether a report arrives in time. It skips late reports of earlier words, and fails the test at one that must be
+// lost.
+func hears(t *testing.T, c *net.UDPConn, want, lost string, limit time.Duration) bool {
+	t.Helper()
+	_ = c.SetReadDeadline(time.Now().Add(limit))
+	for buf := make([]byte, 100); ; {
+		n, err := c.Read(buf)
+		switch heard := string(buf[:n]); {
+		case err != nil:
+			return false
+		case heard == lost:
+			t.Fatalf("%s across a cut", heard)
+		case heard == want:
+			return true
+		}
+	}
+}
+
 // TestNetwork cuts each direction in turn: only packets in that direction are lost.
 func TestNetwork(t *testing.T) {
 	if !Inside(t) {
@@ -78,13 +96,11 @@ func TestNetwork(t *testing.T) {
 		_, _ = test.WriteTo(fmt.Appendf(nil, "to %d w%d", way.To, word), address(way.From))
 		return fmt.Sprintf("%d heard w%d", way.To, word)
 	}
+	lost := "" // the last word that was sent across a cut
 	arrives := func(way Way) {
 		t.Helper()
-		buf := make([]byte, 100)
 		for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
-			want := send(way) // send again until the processes listen
-			_ = test.SetReadDeadline(time.Now().Add(time.Second))
-			if n, err := test.Read(buf); err == nil && string(buf[:n]) == want {
+			if hears(t, test, send(way), lost, time.Second) { // send again until the processes listen
 				return
 			}
 		}
@@ -94,7 +110,7 @@ func TestNetwork(t *testing.T) {
 	for _, cut := range all {
 		arrives(cut)
 		w.Cut(cut)
-		lost := send(cut)
+		lost = send(cut)
 		for deadline := time.Now().Add(30 * time.Second); w.Dropped() == 0; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("%v: nothing is dropped", cut)
@@ -106,13 +122,8 @@ func TestNetwork(t *testing.T) {
 			}
 		}
 		w.Heal()
-		buf, heard := make([]byte, 100), ""
-		for want := send(cut); heard != want; {
-			_ = test.SetReadDeadline(time.Now().Add(30 * time.Second))
-			n, err := test.Read(buf)
-			if heard = string(buf[:n]); err != nil || heard == lost {
-				t.Fatalf("%v was cut: got %q, %v", cut, heard, err)
-			}
+		if !hears(t, test, send(cut), lost, 30*time.Second) {
+			t.Fatalf("%v: nothing arrives after the cut", cut)
 		}
 	}
 }
