@@ -124,7 +124,7 @@ func build(t *testing.T, rng *rand.Rand) (m model, killed, stopped string) {
 			m.write(t, n, rng, 100)
 		}
 		if run == 4 {
-			copyDir(t, dir, killed)
+			copyRunning(t, dir, killed)
 		}
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
@@ -139,6 +139,33 @@ func copyDir(t *testing.T, from, to string) {
 	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// copyRunning copies the directory of a running node as it is at one moment. Compactions may add and remove files during a
+// copy, and no crash leaves such a mixture.
+func copyRunning(t *testing.T, from, to string) {
+	t.Helper()
+	nodetest.Eventually(t, "a copy during which no file changes", func() bool {
+		before, err := describe(from)
+		err = errors.Join(err, os.RemoveAll(to), os.CopyFS(to, os.DirFS(from)))
+		after, errAfter := describe(from)
+		if err = errors.Join(err, errAfter); err != nil && !errors.Is(err, os.ErrNotExist) {
+			t.Fatal(err)
+		}
+		return err == nil && before == after
+	})
+}
+
+// describe returns the names, sizes and modification times of everything below dir.
+func describe(dir string) (string, error) {
+	var text strings.Builder
+	err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
+		if err == nil {
+			fmt.Fprintln(&text, path, info.Size(), info.ModTime().UnixNano())
+		}
+		return err
+	})
+	return text.String(), err
 }
 
 // files returns the names of all files below dir.
