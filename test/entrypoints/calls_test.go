@@ -34,7 +34,8 @@ type fixture struct {
 }
 
 func start(t *testing.T) *fixture {
-	node, err := redoubt.Open(redoubt.Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0", RaftAdvertise: "127.0.0.1:1"})
+	node, err := redoubt.Open(redoubt.Config{DataDir: t.TempDir(), RaftListen: "127.0.0.1:0", RaftAdvertise: "127.0.0.1:1",
+		RequestTimeout: nodetest.Patience})
 	if err != nil {
 		t.Fatal(err)
 	}
