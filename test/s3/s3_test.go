@@ -107,7 +107,10 @@ func (p program) node(t *testing.T) *nodetest.Process {
 	return n
 }
 
-// fill starts a node and writes incompressible values of 1 MB each, so that the backup needs an upload in several parts.
+// largeKeys is a number of keys for fill with which a backup needs an upload in several parts, which have 16 MB.
+const largeKeys = 20
+
+// fill starts a node and writes incompressible values of 1 MB each.
 func fill(node *nodetest.Process, keys int) {
 	node.T.Helper()
 	node.Start()
@@ -127,7 +130,7 @@ func TestBackupToS3(t *testing.T) {
 	s := startStorage(t)
 	p := build(t, s)
 	node := p.node(t)
-	fill(node, 40)
+	fill(node, largeKeys)
 	const name = "s3://" + bucket + "/nightly/one"
 	if out, err := p.run("backup", "--addr", node.Addr, "--out", name); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -141,7 +144,7 @@ func TestBackupToS3(t *testing.T) {
 		t.Fatalf("restore: %v\n%s", err, out)
 	}
 	restored.Start()
-	if n := restored.MustDo("DBSIZE"); n != 40 {
+	if n := restored.MustDo("DBSIZE"); n != largeKeys {
 		t.Errorf("%v keys were restored", n)
 	}
 	data, _ := s.object(t, "nightly/one")
@@ -169,8 +172,8 @@ func TestBackupToS3Interrupted(t *testing.T) {
 	s := startStorage(t)
 	p := build(t, s)
 	node := p.node(t)
-	fill(node, 40)
-	proxy := cutAfter(t, node.Addr, 24<<20)
+	fill(node, largeKeys)
+	proxy := cutAfter(t, node.Addr, (largeKeys-2)<<20) // after the first part
 	out, err := p.run("backup", "--addr", proxy, "--out", "s3://"+bucket+"/cut")
 	if err == nil {
 		t.Errorf("an interrupted backup succeeded: %s", out)
@@ -216,14 +219,14 @@ func TestBrokenDownload(t *testing.T) {
 	s := startStorageBehind(t, func(storage http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodGet && r.URL.Query().Get("location") == "" {
-				w = &shortWriter{w, 12 << 20}
+				w = &shortWriter{w, 2 << 20}
 			}
 			storage.ServeHTTP(w, r)
 		})
 	})
 	p := build(t, s)
 	node := p.node(t)
-	fill(node, 40)
+	fill(node, 7)
 	const name = "s3://" + bucket + "/long"
 	if out, err := p.run("backup", "--addr", node.Addr, "--out", name); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -262,7 +265,7 @@ func TestLostAnswer(t *testing.T) {
 	})
 	p := build(t, s)
 	node := p.node(t)
-	fill(node, 40)
+	fill(node, largeKeys)
 	if out, err := p.run("backup", "--addr", node.Addr, "--out", "s3://"+bucket+"/answer"); err != nil || lost != 1 {
 		t.Errorf("%v, %d answers were lost\n%s", err, lost, out)
 	}
