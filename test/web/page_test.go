@@ -37,10 +37,11 @@ type browser struct {
 
 func openBrowser(t *testing.T) *browser {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.WindowSize(1200, 1000))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.WindowSize(1200, 1000),
+		chromedp.WSURLReadTimeout(nodetest.Patience))
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(stop)
-	ctx, stop = chromedp.NewContext(ctx)
+	ctx, stop = chromedp.NewContext(ctx, chromedp.WithBrowserOption(chromedp.WithDialTimeout(nodetest.Patience)))
 	t.Cleanup(stop)
 	b := &browser{t: t, ctx: ctx}
 	chromedp.ListenTarget(ctx, b.note)
@@ -131,17 +132,15 @@ const (
 	drawn = `Math.abs(document.querySelector("#picture svg").viewBox.baseVal.width - document.getElementById("picture").clientWidth) <= 1`
 )
 
-// leader returns the index of the leader as the page shows it.
-func (b *browser) leader(members []*member) int {
+// leader waits until the page shows a leader, which it does not during an election, and returns its index.
+func (b *browser) leader(members []*member) (index int) {
 	b.t.Helper()
-	shown := b.text(label)
-	for i := range members {
-		if strings.Contains(shown, fmt.Sprintf("Node %d: leader", i+1)) {
-			return i
-		}
-	}
-	b.t.Fatalf("no leader is shown: %s", shown)
-	return 0
+	nodetest.Eventually(b.t, "a leader is shown", func() bool {
+		shown := b.text(label)
+		index = slices.IndexFunc(members, func(m *member) bool { return strings.Contains(shown, fmt.Sprintf("Node %d: leader", m.ID)) })
+		return index >= 0
+	})
+	return index
 }
 
 func TestPage(t *testing.T) {
