@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/internal/command"
 )
@@ -18,6 +19,8 @@ type testCase struct {
 	steps  []step
 	random bool
 	remote bool // needs a running server, not only a command table
+	// took is how long the replays took whose replies are compared. Times in them may differ by that much.
+	took time.Duration
 }
 
 // step is one call. The text is its line in scripts and golden files.

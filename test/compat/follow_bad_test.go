@@ -71,6 +71,9 @@ func TestFollowOddMasters(t *testing.T) {
 			host, port := fakeMaster(t, c.sync)
 			mustDo(t, node, "REPLICAOF", host, port)
 			nodetest.Eventually(t, c.field+" has "+c.says, func() bool { return strings.Contains(nodetest.Following(node)[c.field], c.says) })
+			if c.keys != own { // what is left out is named while the copy is still loading
+				nodetest.Eventually(t, "the node has the copy", func() bool { return nodetest.Following(node)["follow_has_copy"] == "1" })
+			}
 			if keys, err := nodetest.Do(node, nodetest.Patience, "KEYS", "*"); fmt.Sprint(keys) != c.keys {
 				t.Errorf("the node has %v, %v", keys, err)
 			}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/test/nodetest"
 )
@@ -179,8 +180,10 @@ func compareGolden(t *testing.T, tested target, proto int, c testCase, lines []s
 	if len(lines) != 2*len(c.steps) {
 		t.Fatalf("%d calls are recorded, the case has %d: record again", len(lines)/2, len(c.steps))
 	}
-	differ := 0
-	for i, reply := range replay(t, tested, proto, c) {
+	differ, begun := 0, time.Now()
+	replies := replay(t, tested, proto, c)
+	c.took = time.Since(begun)
+	for i, reply := range replies {
 		text, want := lines[2*i], lines[2*i+1]
 		if text != c.steps[i].text {
 			t.Fatalf("recorded is %s, the case has %s: record again", text, c.steps[i].text)
@@ -203,20 +206,24 @@ func alike(c testCase, i int, got, want []byte, recorded bool) bool {
 		return true
 	}
 	name := strings.ToUpper(c.steps[i].args[0])
+	seconds := int64(c.took/time.Second) + 1 // however short the replays are, a new second may begin in them
 	switch name {
 	case "RANDOMKEY":
 		return len(got) > 0 && len(want) > 0 && got[0] == '$' && want[0] == '$' &&
 			(string(got[:3]) == "$-1") == (string(want[:3]) == "$-1")
 	case "OBJECT":
+		if slices.Contains(c.steps[i].args, "IDLETIME") {
+			return near(got, want, seconds, false)
+		}
 		// In Redis, SORT converts a sorted set to a skiplist, and a small list may be in two nodes of a
 		// quicklist.
 		other := c.random && bytes.Contains(got, []byte("listpack")) &&
 			(bytes.Contains(want, []byte("skiplist")) || bytes.Contains(want, []byte("quicklist")))
 		return other || isStringEncoding(got) && isStringEncoding(want)
 	case "TTL", "EXPIRETIME":
-		return near(got, want, 3, recorded && c.random)
+		return near(got, want, max(3, seconds), recorded && c.random)
 	case "PTTL", "PEXPIRETIME":
-		return near(got, want, 3000, recorded && c.random)
+		return near(got, want, 1000*max(3, seconds), recorded && c.random)
 	}
 	return false
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/test/nodetest"
 )
@@ -45,7 +46,9 @@ func TestLive(t *testing.T) {
 				c = forOld(c)
 			}
 			t.Run(fmt.Sprintf("RESP%d/%s", proto, c.name), func(t *testing.T) {
+				begun := time.Now()
 				want, got := replay(t, redis, proto, c), replay(t, tested, proto, c)
+				c.took = time.Since(begun)
 				compareLive(t, c, got, want, old)
 			})
 		}
