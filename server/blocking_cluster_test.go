@@ -5,10 +5,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
+	"redoubt/server/internal/blocking"
 )
 
 // logFromNode2 writes a call to the log as node 2 does for a client that waits there.
@@ -68,23 +70,38 @@ func (s *blockServer) wantWaiting(key, want string) {
 	}
 }
 
-// yields reports whether the clients at a key leave an element to another node.
-func (s *blockServer) yields(key string) bool {
-	_, yielding := s.gateway.queues.Waiters(0, key)
-	return yielding
+// takeDepartures is takeBroadcasts without the question for the waiters of node 2, which is repeated as time passes.
+func (s *blockServer) takeDepartures() []string {
+	return slices.DeleteFunc(s.takeBroadcasts(), func(word string) bool { return word == `{"Ask":2}` })
 }
+
+// pushAfterGrace pushes an element to q, and checks that a client gets it, but only after node 2 has had time to take it.
+func (s *blockServer) pushAfterGrace(c *client, element string) {
+	s.t.Helper()
+	begun := time.Now()
+	s.do("RPUSH q " + element)
+	c.want(array("q", element))
+	if took := time.Since(begun); took < blocking.GraceDefault {
+		s.t.Errorf("the element %q was left to the other node for only %v", element, took)
+	}
+	s.receive(noDepartures)
+}
+
+// noDepartures is an answer of node 2 to the question for its waiters. It confirms all that the log has.
+const noDepartures = `{"Here":0}`
 
 // If a client of another node is first in the queue, that node serves it. If the node does not, this node
 // serves its own clients after a while.
 func TestFirstWaiterOfOtherNodeComesFirst(t *testing.T) {
 	s := startBlockServer(t)
+	// The waiters of a node that has not answered yet are forgotten as soon as nobody waits here.
+	s.waiter("BLPOP other 0")
+	s.receive(noDepartures)
 	s.logFromNode2(command.TryCall, 1, "BLPOP p q 0")
 	s.logFromNode2(command.LineUpCall, 2, "BLPOP q 0")
 	c := s.waiter("BLPOP q 0")
 	s.wantWaiting("q", "2:1 2:2 here")
-	s.do("RPUSH q a")
-	eventually(t, "the element is left to the other node", func() bool { return s.yields("q") })
-	c.want(array("q", "a")) // as the other node does not react
+	s.pushAfterGrace(c, "a")
 	s.wantWaiting("q", "2:1 2:2")
 
 	// Node 2 now counts as unresponsive, so its waiters don't delay others until the log has a new call from it.
@@ -92,9 +109,7 @@ func TestFirstWaiterOfOtherNodeComesFirst(t *testing.T) {
 	if got := s.logFromNode2(command.TryCall, 1, "BLPOP p q 0"); got != nothing {
 		t.Errorf("an attempt without elements returns %q", got)
 	}
-	s.do("RPUSH q again")
-	eventually(t, "the element is left to the other node again", func() bool { return s.yields("q") })
-	c.want(array("q", "again"))
+	s.pushAfterGrace(c, "again")
 	c = s.waiter("BLPOP q 0")
 	req := &fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte("RPUSH"), []byte("q"), []byte("b"), []byte("c")}},
 		command.TryCall(fsm.Call{Args: [][]byte{[]byte("BLPOP"), []byte("p"), []byte("q"), []byte("0")}}, 2, 1),
@@ -132,16 +147,16 @@ func TestDepartureIsBroadcast(t *testing.T) {
 	s := startBlockServer(t)
 	c := s.waiter("BLPOP q 0")
 	own := s.gateway.queues.LastNumber
-	if got := s.takeBroadcasts(); !slices.Equal(got, []string{`{"Ask":2}`}) {
+	if got := slices.Compact(s.takeBroadcasts()); !slices.Equal(got, []string{`{"Ask":2}`}) {
 		t.Errorf("first broadcasts: %q", got)
 	}
 	s.do("RPUSH q a")
 	c.want(array("q", "a"))
-	if got := s.takeBroadcasts(); len(got) > 0 {
+	if got := s.takeDepartures(); len(got) > 0 {
 		t.Errorf("broadcasts about a client that was served: %q", got)
 	}
 	s.do("BLPOP q 0.01")
-	if got, want := s.takeBroadcasts(), []string{fmt.Sprintf(`{"Left":%d}`, own())}; !slices.Equal(got, want) {
+	if got, want := s.takeDepartures(), []string{fmt.Sprintf(`{"Left":%d}`, own())}; !slices.Equal(got, want) {
 		t.Errorf("broadcasts after a timeout: %q, want %q", got, want)
 	}
 	s.waiter("BLPOP q 0").Close()
@@ -156,7 +171,7 @@ func TestDepartureIsBroadcast(t *testing.T) {
 	if err := s.machine.Do(&fsm.Request{Calls: []fsm.Call{command.TryCall(call, 1, own())}}); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := s.takeBroadcasts(), []string{fmt.Sprintf(`{"Left":%d}`, own())}; !slices.Equal(got, want) {
+	if got, want := s.takeDepartures(), []string{fmt.Sprintf(`{"Left":%d}`, own())}; !slices.Equal(got, want) {
 		t.Errorf("broadcasts %q, want %q", got, want)
 	}
 }
