@@ -107,8 +107,8 @@ func (s *testServer) slowWords() (all []string) {
 func TestSlowLog(t *testing.T) {
 	s := startServer(t, Config{})
 	c := s.dial(t)
+	c.call("CONFIG", "SET", "slowlog-log-slower-than", "0") // first, so that no id depends on how long a call takes
 	c.call("CLIENT", "SETNAME", "me")
-	c.call("CONFIG", "SET", "slowlog-log-slower-than", "0")
 	c.call("SLOWLOG", "RESET")
 	long := strings.Repeat("x", 130)
 	for _, call := range [][]string{
@@ -131,7 +131,7 @@ func TestSlowLog(t *testing.T) {
 		t.Errorf("entries %q, want %q", got, want)
 	}
 	entry := c.call("SLOWLOG", "GET", "1")
-	if !regexp.MustCompile(`^\*1\r\n\*6\r\n:9\r\n:\d+\r\n:\d+\r\n\*2\r\n\$3\r\nGET\r\n\$1\r\na\r\n\$\d+\r\n` + c.LocalAddr().String() + `\r\n\$2\r\nme\r\n$`).MatchString(entry) {
+	if !regexp.MustCompile(`^\*1\r\n\*6\r\n:10\r\n:\d+\r\n:\d+\r\n\*2\r\n\$3\r\nGET\r\n\$1\r\na\r\n\$\d+\r\n` + c.LocalAddr().String() + `\r\n\$2\r\nme\r\n$`).MatchString(entry) {
 		t.Errorf("the newest entry: %q", entry)
 	}
 	c.call("CONFIG", "SET", "slowlog-max-len", "2")
@@ -154,6 +154,7 @@ func TestSlowPipeline(t *testing.T) {
 		}
 		return calls
 	}
+	s.recorder.slowLog.Reset() // PING may have been slow
 	s.recorder.slowLog.SetThreshold(1000)
 	for _, step := range []struct {
 		names []string

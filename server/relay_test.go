@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/internal/nodeinfo"
 )
@@ -48,6 +49,13 @@ func carry(client net.Conn, peer *net.TCPConn) {
 	_, _ = io.Copy(struct{ io.Writer }{client}, peer)
 	_ = client.Close()
 	_ = peer.Close()
+}
+
+// unplaced counts the connections that wait for the node, or that another node serves.
+func (s *testServer) unplaced() int {
+	s.clients.mu.Lock()
+	defer s.clients.mu.Unlock()
+	return len(s.clients.unplaced)
 }
 
 // TestRelayedSession: the clients of a node that is behind have their sessions on another one, under their own
@@ -118,24 +126,17 @@ func TestLoading(t *testing.T) {
 func TestStartingNode(t *testing.T) {
 	s := startServer(t, Config{})
 	s.engine.record = true
+	s.acceptor.loadingTimeout = time.Hour
 	started := make(chan struct{})
 	s.engine.set(func(*nodeinfo.Status) { s.engine.started = started })
 	patient, gone := s.dial(t), s.dial(t)
 	patient.send(request("SET", "k", "patient"))
 	gone.send(request("SET", "k", "gone"))
 	gone.Close()
-	eventually(t, "both are there", func() bool {
-		s.clients.mu.Lock()
-		defer s.clients.mu.Unlock()
-		return len(s.clients.unplaced) == 2
-	})
+	eventually(t, "both are there", func() bool { return s.unplaced() == 2 })
 	close(started)
 	patient.want("+OK\r\n")
-	eventually(t, "both are placed", func() bool {
-		s.clients.mu.Lock()
-		defer s.clients.mu.Unlock()
-		return len(s.clients.unplaced) == 0
-	})
+	eventually(t, "both are placed", func() bool { return s.unplaced() == 0 })
 	if n := len(s.engine.requests); n != 1 {
 		t.Errorf("%d requests were executed", n)
 	}
@@ -144,6 +145,7 @@ func TestStartingNode(t *testing.T) {
 // TestOpeningNode: while a node opens its data, another one serves its clients. Without another one they wait.
 func TestOpeningNode(t *testing.T) {
 	opening, current := startServer(t, Config{}), startServer(t, Config{})
+	opening.acceptor.loadingTimeout = time.Hour
 	opened, started := make(chan struct{}), make(chan struct{})
 	opening.engine.set(func(*nodeinfo.Status) { opening.engine.opened, opening.engine.started = opened, started })
 	waits := opening.dial(t)
@@ -173,7 +175,7 @@ func TestRelayBounds(t *testing.T) {
 	c := dialFar(t, far)
 	c.want(deniedReply)
 	c.wantClosed()
-	eventually(t, "nobody is relayed", func() bool { return behind.Figures().Relayed == 0 })
+	eventually(t, "nobody is relayed", func() bool { return behind.Figures().Relayed == 0 && behind.unplaced() == 0 })
 	for range 2 {
 		if got := behind.dial(t).call("PING"); got != "+PONG\r\n" {
 			t.Errorf("PING: %q", got)

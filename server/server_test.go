@@ -194,7 +194,7 @@ func TestMaxClients(t *testing.T) {
 	third.want("-ERR max number of clients reached\r\n")
 	third.wantClosed()
 	second.Close()
-	eventually(t, "the connection is no longer counted", func() bool { return s.clients.count() == 1 })
+	eventually(t, "the connection is no longer counted", func() bool { return !s.clients.isFull() })
 	if got := s.dial(t).call("PING"); got != "+PONG\r\n" {
 		t.Fatalf("got %q", got)
 	}
