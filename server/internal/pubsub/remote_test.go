@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -77,7 +78,9 @@ func eventually(t *testing.T, what string, condition func() bool) {
 }
 
 // TestOtherNodesCount: when a change is settled, all nodes count it.
-func TestOtherNodesCount(t *testing.T) {
+func TestOtherNodesCount(t *testing.T) { synctest.Test(t, otherNodesCount) }
+
+func otherNodesCount(t *testing.T) {
 	c := &nodes{t: t, all: map[uint64]*testNode{}}
 	one, two, three := c.start(1), c.start(2), c.start(3)
 	for _, n := range []*testNode{one, two, three} {
@@ -115,7 +118,9 @@ func TestOtherNodesCount(t *testing.T) {
 }
 
 // TestMissedReports: a node that has missed something, or has just started, is told everything.
-func TestMissedReports(t *testing.T) {
+func TestMissedReports(t *testing.T) { synctest.Test(t, missedReports) }
+
+func missedReports(t *testing.T) {
 	c := &nodes{t: t, all: map[uint64]*testNode{}}
 	one, two := c.start(1), c.start(2)
 	one.meet(t, 1)
