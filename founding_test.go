@@ -69,7 +69,7 @@ func firstReply(addr, call string) string {
 		return err.Error()
 	}
 	defer conn.Close()
-	for in := bufio.NewReader(conn); ; {
+	for in := bufio.NewReader(conn); ; time.Sleep(5 * time.Millisecond) {
 		_, _ = conn.Write([]byte(call + "\r\n")) // the read fails then, too
 		line, err := in.ReadString('\n')
 		if err != nil {

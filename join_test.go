@@ -29,6 +29,14 @@ func serve(t *testing.T, n *redoubt.Node, cfg server.Config) string {
 	return cfg.Listen
 }
 
+// memberIDs returns who the members are. Their other fields change with an election, and as they announce themselves.
+func memberIDs(n *redoubt.Node) (ids []uint64) {
+	for _, m := range n.Members() {
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
 // TestForeignProgramsDoNotJoin: a node with other commands can't join, whichever node it asks. It learns why,
 // and the members stay the same.
 func TestForeignProgramsDoNotJoin(t *testing.T) {
@@ -49,7 +57,7 @@ func TestForeignProgramsDoNotJoin(t *testing.T) {
 		}
 		return redoubt.Config{DataDir: t.TempDir(), RaftListener: ln, CacheBytes: 1 << 20, Commands: own}
 	}
-	before := nodes[leader].Members()
+	before := memberIDs(nodes[leader])
 	for want, change := range map[string]func(cfg *redoubt.Config){
 		"have added different commands": func(cfg *redoubt.Config) { cfg.CommandSet = "v2" },
 		"and the node that joins":       func(cfg *redoubt.Config) { cfg.Commands = nil },
@@ -75,7 +83,7 @@ func TestForeignProgramsDoNotJoin(t *testing.T) {
 			_ = cfg.RaftListener.Close()
 		}
 	}
-	if after := nodes[leader].Members(); !slices.Equal(before, after) {
+	if after := memberIDs(nodes[leader]); !slices.Equal(before, after) {
 		t.Errorf("the members were %v and are %v", before, after)
 	}
 	cfg := config()

@@ -20,6 +20,7 @@ import (
 
 	"redoubt"
 	"redoubt/server"
+	"redoubt/test/ports"
 )
 
 var background = context.Background()
@@ -42,7 +43,7 @@ func configure(t testing.TB, size int) []redoubt.Config {
 	t.Helper()
 	configs, addrs := make([]redoubt.Config, size), map[uint64]string{}
 	for i := range configs {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := net.Listen("tcp", ports.Library.Free(t)) // a node that restarts has to find its port free
 		if err != nil {
 			t.Fatal(err)
 		}

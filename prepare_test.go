@@ -23,7 +23,10 @@ func TestPreparedNode(t *testing.T) {
 		nodes[i] = open(t, cfg)
 	}
 	eventually(t, "the cluster works", func() bool { return text(nodes[2], "SET", "k", "v") == "OK" })
-	serve(t, nodes[0], server.Config{})
+	substitute := serve(t, nodes[0], server.Config{})
+	eventually(t, "node 1 takes the clients of others", func() bool {
+		return nodes[0].Engine().Current() && firstReply(substitute, "PING") == "+PONG\r\n"
+	})
 	if err := nodes[2].Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -34,6 +34,7 @@ var (
 	Web        = newRange(5)
 	Bench      = newRange(6)
 	Helm       = S3 // Free reserves its ports, so two small packages can share a range
+	Library    = Examples
 )
 
 func newRange(i int) *Range {
