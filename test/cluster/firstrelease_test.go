@@ -160,13 +160,50 @@ func (c cluster) undoesEndlessScripts(t *testing.T) bool {
 	t.Helper()
 	const limit = "lua-instruction-limit"
 	before := c[0].MustDo("CONFIG", "GET", limit).([]any)[1].(string)
-	c[0].MustDo("CONFIG", "SET", limit, "1000000") // which takes no seconds
-	defer c[0].MustDo("CONFIG", "SET", limit, before)
-	c[0].MustDo("DEL", "endless")
+	c[0].mustWrite("CONFIG", "SET", limit, "1000000") // which takes no seconds
+	defer c[0].mustWrite("CONFIG", "SET", limit, before)
+	c[0].mustWrite("DEL", "endless")
 	if _, err := c[0].DoInTime("EVAL", "while true do redis.call('incr', KEYS[1]) end", "1", "endless"); err == nil {
 		t.Error("a script without an end was executed")
 	}
 	return c[0].MustDo("GET", "endless") == nil
+}
+
+// installs returns how many snapshots of other nodes the node has installed, in all its runs.
+func (p *process) installs() int { return strings.Count(p.Output(), "snapshot installed") }
+
+// snapshotExplains reports whether err is UNCERTAIN, and the running node has installed another snapshot since installs returned
+// before. A node cannot tell whether its writes in flight are among the entries that a snapshot skips. It logs the snapshot only
+// after it has answered them.
+func (p *process) snapshotExplains(err error, before int) bool {
+	if err == nil || !strings.HasPrefix(err.Error(), "UNCERTAIN") {
+		return false
+	}
+	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(5 * pace) {
+		_, down := p.Do("PING")
+		if p.installs() > before {
+			return true
+		}
+		if down != nil && !errors.As(down, new(nodetest.ReplyError)) { // a snapshot of the next run explains nothing
+			break
+		}
+	}
+	return false
+}
+
+// mustWrite is MustDo for an idempotent write through a node that may need a snapshot.
+func (p *process) mustWrite(args ...string) {
+	p.T.Helper()
+	for {
+		before := p.installs()
+		_, err := p.DoInTime(args...)
+		if err == nil {
+			return
+		}
+		if !p.snapshotExplains(err, before) {
+			p.T.Fatalf("%s: %v", strings.Join(args, " "), err)
+		}
+	}
 }
 
 // upgradeLoad writes through all nodes while they are exchanged: keys that are checked in the end, and the calls of
@@ -198,7 +235,7 @@ func startUpgradeLoad(t *testing.T, c cluster, logs []firstrelease.Log) *upgrade
 		all := byName[name]
 		for i := range min(len(c), len(all)) {
 			p, from := c[(kind+i)%len(c)], i*len(all)/len(c)
-			l.done.Go(func() { l.repeat(p.Addr, 3+kind*4+i, slices.Concat(all[from:], all[:from]), codes) })
+			l.done.Go(func() { l.repeat(p, 3+kind*4+i, slices.Concat(all[from:], all[:from]), codes) })
 		}
 	}
 	l.goOn(200)
@@ -225,8 +262,8 @@ func errorCodes(logs []firstrelease.Log) map[string]bool {
 }
 
 // repeat sends the requests of logs to a node. Their errors must be ones that the calls explain, but while a node is killed there may
-// be no leader, and no certainty.
-func (l *upgradeLoad) repeat(addr string, db int, logs []firstrelease.Log, codes map[string]bool) {
+// be no leader, and no certainty. Neither is there certainty at a node that catches up by a snapshot.
+func (l *upgradeLoad) repeat(p *process, db int, logs []firstrelease.Log, codes map[string]bool) {
 	var conn *nodetest.Conn
 	defer func() { conn.Close() }()
 	for calls := range requests(logs) {
@@ -234,12 +271,12 @@ func (l *upgradeLoad) repeat(addr string, db int, logs []firstrelease.Log, codes
 			return
 		}
 		if conn == nil {
-			if conn = dialUntil(addr, l.stop); conn == nil { // the node is being exchanged
+			if conn = dialUntil(p.Addr, l.stop); conn == nil { // the node is being exchanged
 				return
 			}
 		}
-		time.Sleep(5 * pace) // a node that falls behind the log would answer UNCERTAIN
-		killing := l.killing.Load()
+		time.Sleep(5 * pace) // so that the nodes keep up with the log
+		killing, installs := l.killing.Load(), p.installs()
 		_, err := conn.Do("SELECT", fmt.Sprint(db))
 		if err == nil && len(calls) > 1 {
 			_, err = conn.Transaction(calls...)
@@ -256,8 +293,9 @@ func (l *upgradeLoad) repeat(addr string, db int, logs []firstrelease.Log, codes
 		default:
 			code, _, _ := strings.Cut(string(reply), " ")
 			killing = killing || l.killing.Load()
-			if !codes[code] && !(killing && (code == "CLUSTERDOWN" || code == "UNCERTAIN")) {
-				l.t.Errorf("%s: %s answers %.200q with %s", time.Now().Format(time.StampMilli), addr, calls, reply)
+			at := time.Now()
+			if !codes[code] && !(killing && (code == "CLUSTERDOWN" || code == "UNCERTAIN")) && !p.snapshotExplains(err, installs) {
+				l.t.Errorf("%s: node %d answers %.200q with %s", at.Format(time.StampMilli), p.ID, calls, reply)
 			}
 		}
 	}
@@ -336,7 +374,7 @@ func (l *upgradeLoad) compare() {
 		return n
 	}
 	for range 2 {
-		l.nodes[0].MustDo("SET", "compared", "")
+		l.nodes[0].mustWrite("SET", "compared", "")
 		applied := number("applied")
 		nodetest.Eventually(l.t, "the states of all nodes are compared", func() bool {
 			for _, p := range l.nodes {
@@ -349,7 +387,8 @@ func (l *upgradeLoad) compare() {
 	}
 }
 
-// exchange ends a node and starts a program on its data directory.
+// exchange ends a node, starts a program on its data directory, and waits until that has caught up. A node that is stopped
+// while it is behind cannot finish the writes of its clients.
 func (l *upgradeLoad) exchange(p *process, end func(*process), program string) {
 	l.t.Helper()
 	end(p)
@@ -357,6 +396,7 @@ func (l *upgradeLoad) exchange(p *process, end func(*process), program string) {
 	p.Program = program
 	p.Start()
 	nodetest.Eventually(l.t, "the other build follows", func() bool { return p.RaftField("leader") != "0" })
+	p.mustWrite("SET", "exchanged", "")
 	l.goOn(100)
 }
 
