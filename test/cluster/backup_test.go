@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -46,21 +47,25 @@ func (c *counter) run(t *testing.T, p *process, stop <-chan struct{}) {
 		return
 	}
 	defer conn.Close()
-	for {
+	for installs := p.installs(); ; {
 		select {
 		case <-stop:
 			return
 		case <-time.After(pace):
 		}
-		if _, err := conn.Do("SET", c.key, fmt.Sprint(c.acked.Load()+1)); err != nil {
+		switch _, err := conn.Do("SET", c.key, fmt.Sprint(c.acked.Load()+1)); {
+		case err == nil:
+			c.acked.Add(1)
+		case p.snapshotExplains(err, installs): // the same value is written again
+			installs++
+		default:
 			t.Error(err)
 			return
 		}
-		c.acked.Add(1)
 	}
 }
 
-// load starts clients that write through all nodes.
+// load starts clients that write through all nodes, and waits until the key of each exists.
 func (c cluster) load(t *testing.T) (counters []*counter, stop func()) {
 	var running sync.WaitGroup
 	end := make(chan struct{})
@@ -69,7 +74,10 @@ func (c cluster) load(t *testing.T) (counters []*counter, stop func()) {
 		counters = append(counters, n)
 		running.Go(func() { n.run(t, c[i%len(c)], end) })
 	}
-	return counters, sync.OnceFunc(func() { close(end); running.Wait() })
+	stop = sync.OnceFunc(func() { close(end); running.Wait() })
+	t.Cleanup(stop)
+	nodetest.Eventually(t, "all clients have written", func() bool { return !slices.Contains(mark(counters), 0) })
+	return counters, stop
 }
 
 func mark(counters []*counter) (marks []int64) {
@@ -115,7 +123,6 @@ func TestBackupUnderLoad(t *testing.T) {
 	leader := c.leader(t)
 	file := filepath.Join(t.TempDir(), "backup")
 	counters, stop := c.load(t)
-	defer stop()
 	for i := range 40 {
 		leader.MustDo("SET", fmt.Sprint("large", i), strings.Repeat("x", 100<<10))
 	}
@@ -274,7 +281,6 @@ func TestRecover(t *testing.T) {
 	leader := c.leader(t)
 	id := leader.RaftField("cluster")
 	counters, stop := c.load(t)
-	defer stop()
 	nodetest.Eventually(t, "writes are taken", func() bool { return counters[0].acked.Load() > 50 })
 	survivor := c.others(leader)[0]
 	if out, err := run("recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", id); err == nil ||
@@ -344,7 +350,10 @@ func TestRecoverUnacknowledged(t *testing.T) {
 	if err := conn.Send("SET", "unacknowledged", "1"); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Eventually(t, "the write is in the log", func() bool { return leader.RaftField("last") != last })
+	nodetest.Eventually(t, "the write is in the log", func() bool { // a new cluster also logs entries of its own
+		entries, _ := leader.Do("RAFT", "LOG", last, leader.RaftField("last"))
+		return strings.Contains(fmt.Sprint(entries), "unacknowledged")
+	})
 	term := leader.RaftField("term")
 	leader.Kill()
 	recovery := []string{"recover", "--data-dir", leader.Dir, "--lose-what-was-not-copied", id, "--id", "9", "--other-log-end"}
