@@ -1,8 +1,10 @@
 package cluster_test
 
 import (
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,6 +20,21 @@ func (p *process) refusesToFound(t *testing.T, advice string) {
 	}
 	if out := p.LastOutput(); !strings.Contains(out, "nothing was founded") || !strings.Contains(out, advice) {
 		t.Errorf("node %d does not say %q", p.ID, advice)
+	}
+}
+
+// launchInOrder starts the other nodes once the first one accepts their connections. Founders wait only briefly for a node that
+// refuses them, and then found a cluster without it.
+func (c cluster) launchInOrder(t *testing.T) {
+	t.Helper()
+	c[0].Launch()
+	raft := c[0].Args[slices.Index(c[0].Args, "--raft-listen")+1]
+	nodetest.Eventually(t, "the first node listens", func() bool {
+		conn, err := net.Dial("tcp", raft)
+		return err == nil && conn.Close() == nil
+	})
+	for _, p := range c[1:] {
+		p.Launch()
 	}
 }
 
@@ -37,9 +54,7 @@ func TestFoundersMeetRestoredNode(t *testing.T) {
 		}
 	}
 	mustRun(t, append([]string{"restore", "--from", file}, c[0].Args...)...)
-	for _, p := range c {
-		p.Launch()
-	}
+	c.launchInOrder(t)
 	for _, p := range c[1:] {
 		p.refusesToFound(t, "restore this node from the same one")
 		if err := os.RemoveAll(p.Dir); err != nil {
@@ -95,6 +110,7 @@ func TestLostMajority(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.leader(t).MustDo("SET", "key", "value")
+	c.awaitKnown(t) // the first node can refuse only nodes that it has known with their data
 	for _, p := range c {
 		p.Kill()
 	}
@@ -103,9 +119,7 @@ func TestLostMajority(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, p := range c {
-		p.Launch()
-	}
+	c.launchInOrder(t)
 	for _, p := range c[1:] {
 		if code := p.AwaitExit(nodetest.Patience); code == 0 {
 			t.Errorf("node %d ends with exit code 0", p.ID)
