@@ -135,8 +135,8 @@ func (p *process) stop() {
 func TestNodeThatLagsObeysNewRules(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	lagging := c.others(c.leader(t))[0]
 	other := c.leader(t)
+	lagging := c.others(other)[0]
 	calls := [][]string{{"SET", "key", "x"}, {"GET", "secret"}, {"PUBLISH", "channel", "x"}, {"CONFIG", "GET", "port"},
 		{"EVAL", "return redis.call('set', 'key', 'x')", "0"}}
 	other.MustDo("SET", "secret", "hidden")

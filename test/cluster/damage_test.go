@@ -83,6 +83,7 @@ func TestDamagedNode(t *testing.T) {
 	}
 	// The replaced node votes again: with another node down, the remaining two are a majority.
 	p.awaitVoters(1, 2, 3)
+	c.others(p)[1].MustDo("GET", "meanwhile") // after a read, the node that remains knows of the promotion, too
 	c.others(p)[0].Kill()
 	if got := p.MustDo("GET", "meanwhile"); got != "yes" {
 		t.Errorf("GET: %v", got)
