@@ -9,6 +9,7 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/redoubt-test.XXXXXX")
 passed=0
 failed=0
 declare -a node_pid client_port raft_port http_port
+reservations=()
 
 # on_exit runs at exit. Scripts redefine it to clean up what they have started besides nodes.
 on_exit() { :; }
@@ -19,7 +20,7 @@ cleanup() {
 	on_exit
 	local id
 	for id in "${!node_pid[@]}"; do stop_node "$id" KILL; done
-	rm -rf "$work"
+	rm -rf "$work" "${reservations[@]}"
 	exit "$status"
 }
 trap cleanup EXIT
@@ -62,32 +63,35 @@ summary() {
 }
 
 # wait_until COMMAND... repeats the command until it succeeds. It gives up after two minutes, which is meant to end a
-# hang and says nothing about speed.
+# hang and says nothing about speed. The pause grows from 0.1 s to 0.5 s, since every attempt starts processes.
 wait_until() {
-	local deadline=$((SECONDS + 120))
+	local deadline=$((SECONDS + 120)) attempts=0
 	until "$@" >/dev/null 2>&1 </dev/null; do
 		if ((SECONDS >= deadline)); then
 			say "timed out waiting for: $*"
 			return 1
 		fi
-		sleep 0.1
+		attempts=$((attempts + 1))
+		sleep "0.$((attempts < 20 ? 1 + attempts / 5 : 5))"
 	done
 }
 
 # free_port sets $free_port_result to an unused port. The port is below the kernel's range for outgoing connections, so
-# that no connection can take it while its node is down.
-declare -A port_taken
+# that no connection can take it while its node is down. A directory reserves it against the other scripts until this
+# one exits. That is in /tmp, because scripts that run side by side may differ in TMPDIR.
 free_port() {
-	local port
-	while :; do
+	local port attempt
+	for ((attempt = 0; attempt < 1000; attempt++)); do
 		port=$((22000 + RANDOM % 10000)) # test/ports uses lower ones
-		[[ -n ${port_taken[$port]:-} ]] && continue
+		mkdir "/tmp/redoubt-test-port.$port" 2>/dev/null || continue
+		reservations+=("/tmp/redoubt-test-port.$port")
 		if ! (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then
-			port_taken[$port]=1
 			free_port_result=$port
 			return 0
 		fi
 	done
+	say "no port could be reserved in /tmp"
+	exit 1
 }
 
 # build_redoubt sets $redoubt to the binary under test. It builds one from this tree unless $REDOUBT_BIN names one.
@@ -151,14 +155,23 @@ start_cluster() {
 	done
 }
 
-# find_leader sets $leader to the running node that reports itself as master. It fails if there is none.
-find_leader() {
-	local id
-	for id in "${!node_pid[@]}"; do
-		if [[ $(cli "$id" ROLE 2>/dev/null | head -n 1) == master ]]; then
-			leader=$id
-			return 0
-		fi
+leads() { [[ $(cli "$1" ROLE 2>/dev/null) == master* ]]; }
+
+# one_leads ID... sets $leader if exactly one of the nodes reports itself as master. During an election none does, and a
+# leader that was paused may not know of its successor yet.
+one_leads() {
+	local id masters=()
+	for id in "$@"; do
+		if leads "$id"; then masters+=("$id"); fi
 	done
-	return 1
+	((${#masters[@]} == 1)) && leader=${masters[0]}
 }
+
+# find_leader waits until one of the running nodes leads, and sets $leader to it.
+find_leader() { wait_until one_leads "${!node_pid[@]}"; }
+
+takes_the_lead() { leads "$1" || { cli "$1" RAFT TRANSFER "$1" && leads "$1"; }; }
+
+# keep_leader gives the leadership back to $leader if an election has moved it, as one may on a busy machine. It is for
+# checks that have arranged their clients around the node that they will kill.
+keep_leader() { wait_until takes_the_lead "$leader"; }
