@@ -61,7 +61,7 @@ apps_go_on() {
 }
 
 apps_lose_the_leader() {
-	apps_go_on 30 && find_leader && stop_node "$leader" KILL && apps_go_on 30 &&
+	apps_go_on 30 && keep_leader && stop_node "$leader" KILL && apps_go_on 30 &&
 		start_node "$leader" && wait_until accepts_write "$leader" && apps_go_on 30
 }
 
@@ -106,19 +106,24 @@ apps_on_redis() {
 	wait "$redis" 2>/dev/null || true
 }
 
+# apps_round FACE TITLE runs the programs while the leader is killed. Several of them scan all keys again and again, so
+# the keys of earlier checks are deleted first.
+apps_round() {
+	check "programs begin without keys" expect OK cli 1 FLUSHALL
+	followers_first
+	app_addrs=$followers,127.0.0.1:${client_port[leader]}
+	apps_run "$1" "$1" 0 "$2" apps_lose_the_leader
+}
+
 apps_checks() {
 	local name
 	app_names=("${all_apps[@]}")
-	followers_first
-	app_addrs=$followers,127.0.0.1:${client_port[leader]}
-	apps_run plain plain 0 "after kill -9 of the leader" apps_lose_the_leader
+	apps_round plain "after kill -9 of the leader"
 	app_names=()
 	for name in "${all_apps[@]}"; do
 		# Neither rq's scheduler nor these versions of node-redis and hiredis support Sentinel.
 		[[ $name =~ ^(rq|node|hiredis)$ ]] || app_names+=("$name")
 	done
 	((${#app_names[@]} > 0)) || return 0
-	followers_first
-	app_addrs=$followers,127.0.0.1:${client_port[leader]}
-	apps_run sentinel sentinel 0 "after kill -9 of the leader, found by Sentinel" apps_lose_the_leader
+	apps_round sentinel "after kill -9 of the leader, found by Sentinel"
 }

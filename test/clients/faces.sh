@@ -27,7 +27,7 @@ follows() {
 	*) to=$followers ;;
 	esac
 	writer_program=("${@:2}" --library "$library" --addrs "$to")
-	check "$library: writes go on after kill -9 of the leader" under_load "$library" kill_the_leader
+	check "$library: writes go on after kill -9 of the leader" under_load "$library" kill_this_leader
 	sed 's/^/     /' "$work/writer.out"
 	every_node OK CONFIG SET cluster-face no # the verifier reads through every node
 	check "$library: nothing acknowledged is missing on any node" every_node_has_the_journal
@@ -49,9 +49,11 @@ a_follower_redirects() {
 	for id in 1 2 3; do
 		[[ $id == "$leader" ]] && continue
 		expect "MOVED 12182 127.0.0.1:${client_port[leader]}" cli "$id" SET foo bar || return 1
-		[[ $(printf 'READONLY\nGET face:1\n' | cli "$id") == $'OK\nvalue 1' ]] || return 1
+		wait_until has_first_value "$id" || return 1 # a local read may be behind
 	done
 }
+
+has_first_value() { [[ $(printf 'READONLY\nGET face:1\n' | cli "$1") == $'OK\nvalue 1' ]]; }
 
 # read_locally ID sends READONLY and a GET, which the node serves from its own state.
 read_locally() { printf 'READONLY\nGET face:local\n' | timeout 20 redis-cli -p "${client_port[$1]}"; }

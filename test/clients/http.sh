@@ -156,9 +156,10 @@ http_refusals() {
 # Bodies above proto-max-bulk-len are refused: before the client sends them if it announces the length, otherwise
 # during the transfer.
 http_too_large() {
+	local asks=(-H 'Expect: 100-continue' --expect100-timeout 20) # by default curl sends the body after a second
 	truncate -s 65m "$work/http.large"
-	expect "413 ERR" error 1 /db/http:large -T "$work/http.large" -H 'Expect: 100-continue' &&
-		expect 0 web 1 /db/http:large -T "$work/http.large" -H 'Expect: 100-continue' -o /dev/null -w '%{size_upload}' &&
+	expect "413 ERR" error 1 /db/http:large -T "$work/http.large" "${asks[@]}" &&
+		expect 0 web 1 /db/http:large -T "$work/http.large" "${asks[@]}" -o /dev/null -w '%{size_upload}' &&
 		expect "413 ERR" error 1 /db/http:large -T - <"$work/http.large" &&
 		expect "404 NOTFOUND" error 1 /db/http:large
 }
@@ -263,6 +264,8 @@ http_leader_killed() {
 	touch "$work/http.stop"
 	wait "$writer"
 	((n == 0)) || return 1
+	# A node that is still behind relays redis-cli to another one, but refuses requests by HTTP.
+	wait_until expect ok web "$leader" /readyz || return 1
 	while read -r i; do
 		expect "$i" web $((i % 3 + 1)) "/db/http:seq:$i" || return 1
 	done <"$file"

@@ -27,8 +27,11 @@ under_load() {
 	return "$status"
 }
 
-kill_the_leader() {
-	find_leader || return 1
+kill_the_leader() { find_leader && kill_this_leader; }
+
+# kill_this_leader kills and restarts $leader.
+kill_this_leader() {
+	keep_leader || return 1
 	stop_node "$leader" KILL
 	journal_grows && start_node "$leader" && wait_until accepts_write "$leader"
 }

@@ -31,14 +31,17 @@ def numbers(nodes):
 
 def expiry(nodes):
     a, b, c = nodes
+    begun = time.monotonic()
     assert a.set("py:e", "v", ex=100)
-    assert 98 <= b.ttl("py:e") <= 100
+    left = b.ttl("py:e")
+    assert 99 - (time.monotonic() - begun) <= left <= 100, left
     assert c.persist("py:e") is True
     assert a.ttl("py:e") == -1
     assert b.pexpire("py:e", 200) is True
     deadline = time.monotonic() + 120
     while a.get("py:e") is not None:
         assert time.monotonic() < deadline, "the key did not expire"
+        time.sleep(0.005)
     # Once a read on one node has found the key expired, no other node may return it.
     assert b.get("py:e") is None and c.get("py:e") is None and b.ttl("py:e") == -2
 
@@ -102,8 +105,10 @@ def introspection(nodes):
         assert node.client_id() > 0
         assert node.role()[0] in (b"master", b"slave")
         assert abs(node.time()[0] - time.time()) < 120
-    masters = [node for node in nodes if node.role()[0] == b"master"]
-    assert len(masters) == 1, masters
+    deadline = time.monotonic() + 120
+    while len(masters := [node for node in nodes if node.role()[0] == b"master"]) != 1:  # during an election
+        assert time.monotonic() < deadline, masters
+        time.sleep(0.1)
 
 
 def threads(nodes):

@@ -5,11 +5,13 @@
 # server closes the connection, because telnet exits at the end of its input without waiting for replies. telnet sends
 # the LF at the end of a line as CR LF.
 typed() {
-	local port=${client_port[$1]} out=$work/telnet.out line pid
+	local port=${client_port[$1]} out=$work/telnet.out lines pid
 	shift
 	coproc session { timeout 20 telnet 127.0.0.1 "$port" >"$out" 2>&1; }
 	pid=$session_PID
-	for line in "$@" QUIT; do printf '%s\n' "$line" >&"${session[1]}"; done
+	# All lines go in one write, because telnet may exit after a line that makes the server close the connection.
+	lines=$(printf '%s\n' "$@" QUIT)
+	cat <<<"$lines" >&"${session[1]}"
 	wait "$pid" || true
 	tr -d '\r' <"$out" | sed '1,/^Escape character/d; /^Connection closed/d'
 }

@@ -19,7 +19,7 @@ tls_start() {
 		--data-dir "$work/tls/data" --tls-cert-file "$work/tls/server.crt" --tls-key-file "$work/tls/server.key" \
 		--tls-ca-cert-file "$work/tls/ca.crt" >>"$work/tls/log" 2>&1 </dev/null &
 	node_pid[99]=$!
-	wait_until tls_cli PING
+	wait_until expect PONG tls_cli PING
 }
 
 tls_cli() {

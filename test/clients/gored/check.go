@@ -99,11 +99,12 @@ func scan(ctx context.Context, c *redis.Client, key func(string) string) (any, e
 	return len(seen), iter.Err()
 }
 
-// check runs the steps on every node with both protocol versions. All other options of go-redis keep their defaults.
+// check runs the steps on every node with both protocol versions. The read timeout is long, because go-redis repeats a
+// call that has timed out, and a counter would count it twice. All other options keep their defaults.
 func check(ctx context.Context, cfg config) error {
 	for _, addr := range cfg.addrs {
 		for _, protocol := range []int{2, 3} {
-			c := redis.NewClient(&redis.Options{Addr: addr, Protocol: protocol})
+			c := redis.NewClient(&redis.Options{Addr: addr, Protocol: protocol, ReadTimeout: 20 * time.Second})
 			defer c.Close()
 			key := func(name string) string { return fmt.Sprintf("check:%s:%d:%s", addr, protocol, name) }
 			for _, s := range steps {
