@@ -13,28 +13,41 @@ ensure_base_image() {
 	fi
 	say "making a replacement for $2"
 	local dir=$work/base
-	mkdir -p "$dir"/{bin,tmp,go,modules,usr/local,etc/ssl/certs}
+	mkdir -p "$dir"/{bin,tmp,go,usr/local,etc/ssl/certs}
 	cp -L /etc/ssl/certs/ca-certificates.crt "$dir/etc/ssl/certs/"
 	chmod 1777 "$dir/tmp"
-	add_toolchain "$dir/usr/local/go"
 	add_program "$dir" sh
 	add_program "$dir" mkdir
-	add_modules "$dir" "$1"
-	add_compiled "$dir" "$1"
-	tar -C "$dir" -c . | docker import \
-		--change 'ENV PATH=/usr/local/go/bin:/bin GOPATH=/go GOTOOLCHAIN=local GOPROXY=file:///modules GOSUMDB=off GOCACHE=/compiled' \
+	(cd "$dir" && find . -mindepth 1 -printf '%P\n') >"$work/files"
+	# The large parts are not copied: tar reads them through these links.
+	ln -s "$(go env GOROOT)" "$dir/usr/local/go"
+	ln -s "$(go env GOMODCACHE)/cache/download" "$dir/modules"
+	ln -s "$(go env GOCACHE)" "$dir/compiled"
+	{
+		list_toolchain "$1" | sed 's|^|usr/local/go/|'
+		list_modules "$1" | sed 's|^|modules/|'
+		list_compiled "$1" | sed 's|^|compiled/|'
+	} >>"$work/files"
+	# Modules are unpacked in memory, where their thousands of files become no part of a layer. Go need not index them
+	# for a single build. It would touch compiled files that look old, and Docker would copy them.
+	tar -C "$dir" -c --no-recursion --mtime=now --files-from "$work/files" | docker import \
+		--change 'ENV PATH=/usr/local/go/bin:/bin GOPATH=/go GOTOOLCHAIN=local GOPROXY=file:///modules GOSUMDB=off' \
+		--change 'ENV GOCACHE=/compiled GOMODCACHE=/dev/shm/modules GOTMPDIR=/dev/shm GODEBUG=goindex=0' \
 		- "$2" >/dev/null
 	rm -rf "$dir"
 	base_image_made=$2
-	build_options=(--network none)
+	build_options=(--network none --shm-size 2g)
 }
 
-# add_toolchain DIR copies those parts of the Go toolchain that a build needs. Some storage drivers of Docker copy the
-# whole image for each step of a build.
-add_toolchain() {
-	mkdir "$1"
-	tar -C "$(go env GOROOT)" -c --exclude='*_test.go' --exclude=testdata --exclude=src/cmd \
-		VERSION go.env bin/go lib src pkg/include "pkg/tool/$(go env GOOS)_$(go env GOARCH)"/{asm,compile,link} | tar -C "$1" -x
+# list_toolchain SOURCE prints those files of the Go toolchain that a build of the program needs. Some storage drivers of
+# Docker copy or compare the whole image for each step of a build.
+list_toolchain() {
+	local goroot packages
+	goroot=$(go env GOROOT)
+	mapfile -t packages < <(CGO_ENABLED=0 go -C "$1" list -deps -f '{{if .Standard}}src/{{.ImportPath}}{{end}}' ./cmd/redoubt)
+	printf '%s\n' VERSION go.env bin/go src/go.mod src/vendor/modules.txt \
+		"pkg/tool/$(go env GOOS)_$(go env GOARCH)"/{asm,compile,link}
+	(cd "$goroot" && find lib pkg/include -type f && find "${packages[@]}" -maxdepth 1 -type f ! -name '*_test.go')
 }
 
 # add_program DIR NAME copies a program and its shared libraries.
@@ -48,31 +61,24 @@ add_program() {
 	done
 }
 
-# add_modules DIR SOURCE copies the modules of go.mod in the layout of a module proxy. It downloads the modules that
-# are not in the machine's module cache.
-add_modules() {
+# list_modules SOURCE prints the files of the modules of go.mod in the layout of a module proxy. It downloads the modules
+# that are not in the machine's module cache.
+list_modules() {
 	local cache file
 	cache=$(go env GOMODCACHE)/cache/download
-	go -C "$2" mod download
+	go -C "$1" mod download
 	# A proxy writes a capital letter of a path as "!" and the small letter.
-	sed -E 's|[A-Z]|!\l&|g; s|^(\S+) (\S+)/go.mod .*|\1/@v/\2.mod\n\1/@v/\2.info|; s|^(\S+) (\S+) .*|\1/@v/\2.zip|' "$2/go.sum" |
-		while read -r file; do [[ ! -e $cache/$file ]] || printf '%s\n' "$file"; done |
-		tar -C "$cache" -c --files-from - | tar -C "$1/modules" -x
+	sed -E 's|[A-Z]|!\l&|g; s|^(\S+) (\S+)/go.mod .*|\1/@v/\2.mod\n\1/@v/\2.info|; s|^(\S+) (\S+) .*|\1/@v/\2.zip|' "$1/go.sum" |
+		while read -r file; do [[ ! -e $cache/$file ]] || printf '%s\n' "$file"; done
 }
 
-# add_compiled DIR SOURCE copies the program's packages from the machine's build cache. It has a file for each package
-# (-d) and one that says from which sources and settings that was made (-a).
-add_compiled() {
-	local cache package
-	cache=$(go env GOCACHE)
-	mkdir -p "$1/compiled"
-	CGO_ENABLED=0 go -C "$2" list -trimpath -export -deps -f '{{.Export}}' ./cmd/redoubt | grep . >"$work/packages"
+# list_compiled SOURCE prints the program's packages in the machine's build cache. It has a file for each package (-d)
+# and one that says from which sources and settings that was made (-a).
+list_compiled() {
+	CGO_ENABLED=0 go -C "$1" list -trimpath -export -deps -f '{{.Export}}' ./cmd/redoubt | grep -o '[^/]*/[^/]*$' |
+		tee "$work/packages"
 	sed 's|.*/\(.*\)-d$|\1|' "$work/packages" >"$work/ids"
-	grep -rlFf "$work/ids" --include='*-a' "$cache" >>"$work/packages"
-	while read -r package; do
-		mkdir -p "$1/compiled/$(basename "$(dirname "$package")")"
-		cp "$package" "$1/compiled${package#"$cache"}"
-	done <"$work/packages"
+	(cd "$(go env GOCACHE)" && grep -rlFf "$work/ids" --include='*-a' -- ??)
 }
 
 # remove_base_image removes the replacement and all images built on it, including those of failed builds. It finds them
