@@ -21,14 +21,24 @@ app() {
 	((app_calm == 0)) || app_command+=(--calm)
 }
 
+app_start() {
+	app "$1"
+	: >"$work/$app_round.$1"
+	"${app_command[@]}" >"$work/$app_round.$1.out" 2>&1 </dev/null &
+	app_pid[$1]=$!
+}
+
+# apps_start begins with the programs whose workers take seconds to load. The others would only use up processor time
+# meanwhile.
 apps_start() {
-	local name
+	local name slow=() quick=()
 	for name in "${app_names[@]}"; do
-		app "$name"
-		: >"$work/$app_round.$name"
-		"${app_command[@]}" >"$work/$app_round.$name.out" 2>&1 </dev/null &
-		app_pid[$name]=$!
+		if [[ $name =~ ^(rq|celery|sidekiq)$ ]]; then slow+=("$name"); else quick+=("$name"); fi
 	done
+	for name in "${slow[@]}"; do app_start "$name"; done
+	# apps_go_on reports a program that does nothing.
+	for name in "${slow[@]}"; do wait_until app_has "$work/$app_round.$name" 1 || break; done
+	for name in "${quick[@]}"; do app_start "$name"; done
 }
 
 # apps_end ends the programs that still run when the script exits.

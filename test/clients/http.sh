@@ -266,9 +266,9 @@ http_leader_killed() {
 	((n == 0)) || return 1
 	# A node that is still behind relays redis-cli to another one, but refuses requests by HTTP.
 	wait_until expect ok web "$leader" /readyz || return 1
-	while read -r i; do
-		expect "$i" web $((i % 3 + 1)) "/db/http:seq:$i" || return 1
-	done <"$file"
+	for i in 1 2 3; do
+		web "$i" "/db/http:seq:{$(paste -sd , "$file")}" --write-out '\n' | diff "$file" - || return 1
+	done
 }
 
 # A leader whose followers are paused reports the outcome of a write as unknown. Later it steps down and refuses writes.

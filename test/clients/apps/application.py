@@ -93,10 +93,15 @@ class Workers:
         self.thread.start()
 
     def run(self):
+        """A worker whose node is down exits at once, and every start is expensive. So restarts are delayed."""
+        running = {}  # when each worker was last seen running
         while not self.closing.is_set():
             for number, command in enumerate(self.commands):
                 process = self.processes.get(number)
-                if process is None or process.poll() is not None:
+                if process is not None and process.poll() is None:
+                    running[number] = time.monotonic()
+                elif process is None or time.monotonic() - running[number] > 3:
+                    running[number] = time.monotonic()
                     self.restarts += process is not None
                     self.processes[number] = subprocess.Popen(
                         command, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log, start_new_session=True)

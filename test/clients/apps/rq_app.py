@@ -67,7 +67,9 @@ class Producer:
                 self.put("later", number + "-later", time.time() + 2)
             if n % 8 == 6:
                 self.put("hopeless", number + "-hopeless", n)
-            self.books.stopping.wait(0.1)
+            # On a busy machine the workers are slower than the producer, and a long queue would only prolong the test.
+            waiting = len(self.books.orders) - len(self.books.done())
+            self.books.stopping.wait(0.1 if waiting < 40 else 1)
 
     def open_jobs(self):
         """Returns the status of each job that has neither finished nor failed on purpose."""
