@@ -52,7 +52,7 @@ func (s *blockServer) takeBroadcasts() (words []string) {
 // waiting lists the waiters in the queue of a key, in order.
 func (s *blockServer) waiting(key string) string {
 	var all []string
-	waiters, _ := s.gateway.queues.Waiters(0, key)
+	waiters := s.gateway.queues.Waiters(0, key)
 	for _, w := range waiters {
 		if w.Node != 0 {
 			all = append(all, fmt.Sprint(w.Node, ":", w.Number))

@@ -469,27 +469,10 @@ func TestBlockInPipeline(t *testing.T) {
 	c.want(array("q", "x") + "$1\r\n2\r\n" + array("q", "y"))
 }
 
-// popAfterWaiters checks that waiters have taken the element x at a key before this client, which has pushed it, can. They
-// have priority only for a while. If the client gets the element after that time, it puts it back, twice at most.
-func (c *client) popAfterWaiters(key string) {
-	c.t.Helper()
-	const yieldMax = 50 * time.Millisecond // as in package blocking
-	for putBack := 0; ; putBack++ {
-		begun := time.Now()
-		got := c.call("LPOP", key)
-		if got == "$-1\r\n" {
-			return
-		}
-		if took := time.Since(begun); took < yieldMax || putBack == 2 {
-			c.t.Fatalf("LPOP %s has got %q ahead of the waiters, after %v", key, got, took)
-		}
-		c.call("RPUSH", key, "x")
-	}
-}
-
 // A client can't take an element ahead of earlier waiters, even if it has pushed the element itself.
 func TestBlockInOrderOfPipelines(t *testing.T) {
 	s := startBlockServer(t)
+	s.gateway.queues.SetYieldMax(time.Hour)
 	for range 20 {
 		first, second := s.waiter("BLPOP q 0"), s.dial(t)
 		second.send(request("LPUSH", "q", "1") + request("BLPOP", "q", "0"))
@@ -500,12 +483,11 @@ func TestBlockInOrderOfPipelines(t *testing.T) {
 
 		first, second = s.waiter("BLMOVE a b LEFT LEFT 0"), s.waiter("BLMOVE b c LEFT LEFT 0")
 		pusher := s.dial(t)
-		pusher.send(request("RPUSH", "a", "x"))
-		pusher.want(":1\r\n")
-		pusher.popAfterWaiters("a")
-		pusher.popAfterWaiters("b")
-		pusher.send(request("LPOP", "c"))
-		pusher.want("$1\r\nx\r\n")
+		for _, call := range []struct{ args, want string }{{"RPUSH a x", ":1\r\n"}, {"LPOP a", "$-1\r\n"}, {"LPOP b", "$-1\r\n"},
+			{"LPOP c", "$1\r\nx\r\n"}} {
+			pusher.send(request(strings.Fields(call.args)...))
+			pusher.want(call.want)
+		}
 		first.reply()
 		second.reply()
 	}

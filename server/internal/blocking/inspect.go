@@ -1,19 +1,20 @@
 package blocking
 
+import "time"
+
 // WaiterInfo describes a waiter. Tests of the server inspect queues with it.
 type WaiterInfo struct {
 	Node   uint64 // 0 for this node
 	Number uint64
 }
 
-// Waiters returns the waiters of a key in their order, and whether clients of this node wait for another node
-// to serve its own.
-func (q *Queues) Waiters(db int, key string) (all []WaiterInfo, yielding bool) {
+// Waiters returns the waiters of a key in their order.
+func (q *Queues) Waiters(db int, key string) (all []WaiterInfo) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	k := q.queues[db][key]
 	if k == nil {
-		return nil, false
+		return nil
 	}
 	for at := k.waiters.Front(); at != nil; at = at.Next() {
 		w := at.Value.(*Waiter)
@@ -23,8 +24,12 @@ func (q *Queues) Waiters(db int, key string) (all []WaiterInfo, yielding bool) {
 		}
 		all = append(all, info)
 	}
-	return all, k.remote != nil
+	return all
 }
+
+// SetYieldMax sets how long Yield waits at most. Tests of the order of clients raise it, so that a pause of the machine
+// does not change that order.
+func (q *Queues) SetYieldMax(d time.Duration) { q.yieldMax.Store(int64(d)) }
 
 // LastNumber returns the number of the client that was the last to wait here.
 func (q *Queues) LastNumber() uint64 {

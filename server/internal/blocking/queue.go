@@ -73,6 +73,7 @@ type Queues struct {
 	producing atomic.Int64 // len(producers)
 	attempts  atomic.Bool  // see Attempting
 	grace     atomic.Int64 // ns: see GraceDefault
+	yieldMax  atomic.Int64 // ns: see yieldMaxDefault
 
 	mu      sync.Mutex
 	queues  [fsm.Databases]map[string]*queue
@@ -103,6 +104,7 @@ func New(ctx context.Context, node Node, nodeID uint64, log *zap.Logger) *Queues
 	q := &Queues{node: node, nodeID: nodeID, ctx: ctx, log: log, cluster: newCluster(), producers: map[uint64]int{},
 		round: make(chan struct{})}
 	q.SetGrace(GraceDefault)
+	q.SetYieldMax(yieldMaxDefault)
 	for i := range q.queues {
 		q.queues[i] = map[string]*queue{}
 	}
@@ -297,10 +299,10 @@ func (q *Queues) Skipped() {
 	}
 }
 
-// yieldRounds and yieldMax limit how long Yield waits.
+// yieldRounds and yieldMaxDefault limit how long Yield waits.
 const (
-	yieldRounds = 8
-	yieldMax    = 50 * time.Millisecond
+	yieldRounds     = 8
+	yieldMaxDefault = 50 * time.Millisecond
 )
 
 // AnyProducers reports whether Yield has anything to do for any client.
@@ -331,7 +333,7 @@ func (q *Queues) Yield(ctx context.Context, client uint64, flush func()) {
 		}
 		if end == nil {
 			flush()
-			end = time.After(yieldMax)
+			end = time.After(time.Duration(q.yieldMax.Load()))
 		}
 		select {
 		case <-round:
