@@ -10,6 +10,8 @@ STATICCHECK = go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 REVIVE      = go run github.com/mgechev/revive@v1.17.1 -config $(CURDIR)/revive.toml
 # Packages in which goroutines share memory: these are worth the race detector's time.
 RACE = . ./internal/node/... ./fsm/... ./raftnode/... ./server/... ./snapshot/... ./web/...
+# Reports of races need no debug information, which takes an eighth of the time to compile.
+RACE_TEST = go test -race -short -gcflags=all=-dwarf=false
 
 .PHONY: help build install uninstall install-test test test-long api arm race macos lint fuzz soak soak-cluster torture partitions compat clients metrics damage container helm bench stages screenshots image release reproduce notices vuln man cli
 
@@ -71,8 +73,8 @@ arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; ne
 race: export CGO_ENABLED = 1
 race: export GORACE = atexit_sleep_ms=0
 race: ## Run the packages with concurrency under the race detector; needs a C compiler.
-	go test -race -short $(RACE)
-	go test -race -short ./server -args -eventloops
+	$(RACE_TEST) $(RACE)
+	$(RACE_TEST) ./server -args -eventloops
 
 # It checks the types of all packages from their sources. Compiling them for another system takes minutes.
 macos: export GOGC = 300
