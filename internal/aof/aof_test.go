@@ -152,6 +152,7 @@ func TestReplay(t *testing.T) {
 		"PING; JSON.SET d $ 1; LPUSH d a":                                                               "0 d@1000 1, JSON.SET unknown=true, LPUSH unknown=false",
 		"DEL d; HSET h a 1 b 2; HPEXPIREAT h 5 FIELDS 2 a b; HPERSIST h FIELDS 1 b":                     "0 h@0 a@5 b@0",
 		"DEL d; XADD x MAXLEN = 5 IDMP p i 1 f v; XADD x IDMPAUTO p 2 IDMP v; XIDMPRECORD x p i 1":      "0 x@0 2",
+		"DEL d; XADD x IDMP p i 1 f v; XADD x IDMP p i MAXLEN ~ 5 * f v; XADD x IDMPAUTO p * f v":       "0 x@0 1",
 		"DEL d; XADD x 1 f v; XGROUP CREATE x g 0; PEXPIREAT x 5; XCLAIM x g c 0 1 TIME 4000 FORCE":     "0 x@5 1 delivered@4000",
 	} {
 		if got := strings.Join(replayed(t, dump+commands(calls)), ", "); got != want {

@@ -1,8 +1,7 @@
 package aof
 
 import (
-	"slices"
-
+	"redoubt/internal/command"
 	"redoubt/internal/rdb"
 )
 
@@ -10,31 +9,11 @@ import (
 func translate(args [][]byte) [][]byte {
 	switch name := args[0]; {
 	case is(name, "XADD"):
-		return withoutProducer(args)
-	case is(name, "XIDMPRECORD"): // see withoutProducer
+		return command.WithoutProducer(args)
+	case is(name, "XIDMPRECORD"): // see command.WithoutProducer
 		return nil
 	case is(name, "FUNCTION") && len(args) > 2 && is(args[1], "RESTORE"):
 		args[2] = librariesOfOurVersion(args[2])
-	}
-	return args
-}
-
-// withoutProducer takes the options IDMP and IDMPAUTO out of an XADD, which can't have them together with an id. They serve to
-// recognise a call that its client repeats within minutes.
-func withoutProducer(args [][]byte) [][]byte {
-	for i := 2; i+3 < len(args); i++ {
-		switch arg := args[i]; {
-		case is(arg, "IDMP"):
-			return slices.Delete(args, i, i+3)
-		case is(arg, "IDMPAUTO"):
-			return slices.Delete(args, i, i+2)
-		case is(arg, "MAXLEN"), is(arg, "MINID"), is(arg, "LIMIT"):
-			if i++; is(args[i], "=") || is(args[i], "~") {
-				i++
-			}
-		case !is(arg, "NOMKSTREAM") && !is(arg, "KEEPREF") && !is(arg, "DELREF") && !is(arg, "ACKED"):
-			return args // it is the id
-		}
 	}
 	return args
 }

@@ -3,6 +3,7 @@ package command
 import (
 	"encoding/binary"
 	"math/bits"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -171,4 +172,31 @@ func producerFields(s *fsm.StreamValue) [][]resp.Reply {
 		field("iids-added", resp.NewInt(int64(p.Added))),
 		field("iids-duplicates", resp.NewInt(int64(p.Repeated))),
 	}
+}
+
+// WithoutProducer removes IDMP or IDMPAUTO from an XADD that Redis has sent to a replica or written to its append-only file,
+// because XADD refuses these options together with an id. It returns nil for a call that has added nothing: Redis passes on a
+// duplicate unchanged, whereas it replaces the "*" of a new entry with the id.
+func WithoutProducer(args [][]byte) [][]byte {
+	hadProducer := false
+	for i := 2; i+3 <= len(args); {
+		switch arg := args[i]; {
+		case isOption(arg, "IDMP"):
+			args, hadProducer = slices.Delete(args, i, i+3), true
+		case isOption(arg, "IDMPAUTO"):
+			args, hadProducer = slices.Delete(args, i, i+2), true
+		case isOption(arg, "MAXLEN"), isOption(arg, "MINID"), isOption(arg, "LIMIT"):
+			if sign := string(args[i+1]); sign == "=" || sign == "~" {
+				i++
+			}
+			i += 2
+		case isOption(arg, "NOMKSTREAM"), isOption(arg, "KEEPREF"), isOption(arg, "DELREF"), isOption(arg, "ACKED"):
+			i++
+		case hadProducer && string(arg) == "*":
+			return nil
+		default: // the id
+			return args
+		}
+	}
+	return args
 }

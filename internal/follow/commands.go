@@ -165,6 +165,10 @@ func (s *stream) dataStep(args [][]byte) command.Step {
 		args[3] = rdb.Resealed(args[3])
 	case "FUNCTION RESTORE":
 		args[2] = rdb.Resealed(args[2])
+	case "XADD":
+		if args = command.WithoutProducer(args); args == nil {
+			return command.Step{}
+		}
 	}
 	return command.Step{Kind: command.StepCommand, Args: args}
 }

@@ -81,3 +81,27 @@ func TestFollowOddMasters(t *testing.T) {
 		})
 	}
 }
+
+// TestFollowProducers sends what Redis 8.6 replicates of idempotent producers: new entries with their ids, and duplicates as the
+// client has sent them.
+func TestFollowProducers(t *testing.T) {
+	sync := "+FULLRESYNC id 0\r\n$18\r\nREDIS0009\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+	for _, line := range []string{"XADD s IDMP p i 1-0 a b", "XADD s IDMP p i * a b", "XADD s MAXLEN = 2 IDMPAUTO p 2-0 IDMP c",
+		"XADD s IDMPAUTO p * IDMP c", "SET end 1"} {
+		words := strings.Fields(line)
+		sync += fmt.Sprintf("*%d\r\n", len(words))
+		for _, word := range words {
+			sync += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
+		}
+	}
+	node := startFollower(t, nil)
+	host, port := fakeMaster(t, sync)
+	mustDo(t, node, "REPLICAOF", host, port)
+	nodetest.Eventually(t, "the node has all commands", func() bool {
+		end, _ := nodetest.Do(node, nodetest.Patience, "GET", "end")
+		return end == "1"
+	})
+	if got, err := nodetest.Do(node, nodetest.Patience, "XRANGE", "s", "-", "+"); fmt.Sprint(got) != "[[1-0 [a b]] [2-0 [IDMP c]]]" {
+		t.Errorf("the stream has %v, %v", got, err)
+	}
+}
