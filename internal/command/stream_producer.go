@@ -186,13 +186,13 @@ func WithoutProducer(args [][]byte) [][]byte {
 		case isOption(arg, "IDMPAUTO"):
 			args, hadProducer = slices.Delete(args, i, i+2), true
 		case isOption(arg, "MAXLEN"), isOption(arg, "MINID"), isOption(arg, "LIMIT"):
-			if sign := string(args[i+1]); sign == "=" || sign == "~" {
+			if sign := string(cString(args[i+1])); sign == "=" || sign == "~" {
 				i++
 			}
 			i += 2
 		case isOption(arg, "NOMKSTREAM"), isOption(arg, "KEEPREF"), isOption(arg, "DELREF"), isOption(arg, "ACKED"):
 			i++
-		case hadProducer && string(arg) == "*":
+		case hadProducer && string(cString(arg)) == "*":
 			return nil
 		default: // the id
 			return args
