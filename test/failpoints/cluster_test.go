@@ -3,6 +3,7 @@ package failpoints_test
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -198,26 +199,19 @@ func (c *cluster) verify() {
 // read returns the values of all keys of the writers, as one node has them.
 func (c *cluster) read(p *process) map[string]string {
 	c.t.Helper()
-	conn, err := nodetest.Dial(p.Addr)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	defer conn.Close()
 	state := make(map[string]string)
 	for _, w := range c.writers {
-		for _, key := range w.keys() {
-			reply, err := conn.DoInTime("GET", key)
+		for keys := range slices.Chunk(w.keys(), 500) {
+			values, err := p.DoInTime(append([]string{"MGET"}, keys...)...)
 			if err != nil {
-				c.t.Fatalf("node %d: GET %s: %v", p.ID, key, err)
+				c.t.Fatalf("node %d: MGET: %v", p.ID, err)
 			}
-			state[key], _ = reply.(string)
+			for i, key := range keys {
+				state[key], _ = values.([]any)[i].(string)
+			}
 		}
 	}
-	if reply, err := conn.DoInTime("DBSIZE"); err != nil {
-		c.t.Fatalf("node %d: DBSIZE: %v", p.ID, err)
-	} else {
-		state["DBSIZE"] = fmt.Sprint(reply)
-	}
+	state["DBSIZE"] = fmt.Sprint(p.MustDo("DBSIZE"))
 	return state
 }
 
