@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm"
+	"redoubt/test/nodetest"
 )
 
 // slowDisk delays each read of a table, and counts the concurrent ones.
@@ -121,9 +122,9 @@ func TestColdCallsReadAtOnce(t *testing.T) {
 			t.Parallel()
 			p, disk := coldPipeline(t, own, time.Millisecond/4, true)
 			defer p.m.Close()
-			for !p.m.EngineMetrics().Table.InitialStatsCollectionComplete { // Pebble reads each table in the background
-				time.Sleep(time.Millisecond)
-			}
+			nodetest.Eventually(t, "Pebble has read each table in the background", func() bool {
+				return p.m.EngineMetrics().Table.InitialStatsCollectionComplete
+			})
 			for round := range 2 {
 				disk.worst.Store(0)
 				disk.patient.Store(round > 0)

@@ -47,17 +47,17 @@ func (c *counter) run(t *testing.T, p *process, stop <-chan struct{}) {
 		return
 	}
 	defer conn.Close()
-	for installs := p.installs(); ; {
+	for {
 		select {
 		case <-stop:
 			return
 		case <-time.After(pace):
 		}
+		installs := p.installs()
 		switch _, err := conn.Do("SET", c.key, fmt.Sprint(c.acked.Load()+1)); {
 		case err == nil:
 			c.acked.Add(1)
 		case p.snapshotExplains(err, installs): // the same value is written again
-			installs++
 		default:
 			t.Error(err)
 			return

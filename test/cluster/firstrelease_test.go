@@ -194,13 +194,13 @@ func (p *process) snapshotExplains(err error, before int) bool {
 // mustWrite is MustDo for an idempotent write through a node that may need a snapshot.
 func (p *process) mustWrite(args ...string) {
 	p.T.Helper()
-	for {
+	for snapshots := 0; ; snapshots++ {
 		before := p.installs()
 		_, err := p.DoInTime(args...)
 		if err == nil {
 			return
 		}
-		if !p.snapshotExplains(err, before) {
+		if snapshots == 5 || !p.snapshotExplains(err, before) {
 			p.T.Fatalf("%s: %v", strings.Join(args, " "), err)
 		}
 	}

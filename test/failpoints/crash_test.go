@@ -97,7 +97,7 @@ func (c *cluster) provoke(point, action string, then func(armed *process)) {
 // the snapshot instead. Nobody needs another one then, so a node has to be left behind again.
 func (c *cluster) provokeSender(point, action string) *process {
 	c.t.Helper()
-	for {
+	for range 5 {
 		away := c.followers()[0]
 		c.leaveBehind(away)
 		p := c.leader()
@@ -115,6 +115,8 @@ func (c *cluster) provokeSender(point, action string) *process {
 		p.arm(point, "off")
 		c.awaitProgress("a snapshot from another leader")
 	}
+	c.t.Fatal("the leader changes whenever it has to send a snapshot")
+	return nil
 }
 
 // awaitAt waits for the effect of a provoked point. On a busy machine the nodes may have elected another

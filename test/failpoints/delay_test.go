@@ -48,7 +48,7 @@ func TestSlowDisk(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.during([]failpoint{{name: "log-sync-before"}}, func(f failpoint) {
-		old := c.leader()
+		old, elections := c.leader(), 0
 		old.arm(f.name, "delay 200ms")
 		nodetest.Eventually(c.t, "the leader logs that it hands over", func() bool {
 			leader := c.leader()
@@ -56,6 +56,9 @@ func TestSlowDisk(t *testing.T) {
 				return true
 			}
 			if leader != old { // a busy machine has caused an election before the disk was found slow
+				if elections++; elections > 2 {
+					c.t.Fatal("slow disks cause elections, and no leader hands over")
+				}
 				old.arm(f.name, "off")
 				old = leader
 				old.arm(f.name, "delay 200ms")
