@@ -3,7 +3,7 @@
 # machine's Go toolchain, a shell, the modules for the build, and what is compiled already.
 
 base_image_made=
-build_options=()
+build_options=(--shm-size 2g) # for the modules, also in a replacement that an earlier run has left
 
 # ensure_base_image SOURCE NAME makes the image NAME unless it exists.
 ensure_base_image() {
@@ -36,7 +36,7 @@ ensure_base_image() {
 		- "$2" >/dev/null
 	rm -rf "$dir"
 	base_image_made=$2
-	build_options=(--network none --shm-size 2g)
+	build_options+=(--network none)
 }
 
 # list_toolchain SOURCE prints those files of the Go toolchain that a build of the program needs. Some storage drivers of
@@ -47,7 +47,7 @@ list_toolchain() {
 	mapfile -t packages < <(CGO_ENABLED=0 go -C "$1" list -deps -f '{{if .Standard}}src/{{.ImportPath}}{{end}}' ./cmd/redoubt)
 	printf '%s\n' VERSION go.env bin/go src/go.mod src/vendor/modules.txt \
 		"pkg/tool/$(go env GOOS)_$(go env GOARCH)"/{asm,compile,link}
-	(cd "$goroot" && find lib pkg/include -type f && find "${packages[@]}" -maxdepth 1 -type f ! -name '*_test.go')
+	(cd "$goroot" && find lib pkg/include src/runtime/cgo/*.h -type f && find "${packages[@]}" -maxdepth 1 -type f ! -name '*_test.go')
 }
 
 # add_program DIR NAME copies a program and its shared libraries.
