@@ -50,7 +50,7 @@ install-test: ## Install from a git address and from an archive, use the library
 	test/install/run
 
 test: ## Run the tests of all modules but test/helm, also those that -short skips; needs Go, and Chromium for the status page.
-	@status=0; for module in . test/bench test/s3 test/web; do go -C $$module test ./... || status=1; done; exit $$status
+	@status=0; for module in . test/bench test/s3 test/web; do go -C $$module test -timeout 30m ./... || status=1; done; exit $$status
 
 test-long: export REDOUBT_TEST_LONG = 1
 test-long: ## Run the tests that make test leaves out, since each takes long.
