@@ -281,7 +281,11 @@ func TestReadsBeyondTheMemory(t *testing.T) {
 		call("LRANGE", "list", "0", "-1")+call("MGET", "new", "none", "key")+call("DEL", "new", "list")+call("EXEC"),
 		"+OK\r\n"+queued+strings.Repeat("+QUEUED\r\n", 6)+"*106\r\n+OK\r\n:2\r\n"+strings.Repeat(bulk(value), 100)+bulk(newer)+
 			"*2\r\n"+bulk(newer)+bulk("b")+"*3\r\n"+bulk(newer)+"$-1\r\n"+bulk(value)+":2\r\n")
+
+	// The node may return the memory of those replies only after their client has read them, so the scripts get another node.
+	n = startSmallNode(t)
 	conn, gets = n.dial(), strings.Repeat(call("EVAL_RO", "return redis.call('GET', 'key')", "0"), 100)
+	n.exchange(conn, call("SET", "key", value), "+OK\r\n")
 	n.exchange(conn, call("MULTI")+gets+call("INCR", "n")+call("EXEC"), "+OK\r\n"+queued+"+QUEUED\r\n*101\r\n")
 	refused := 0
 	for in, line := bufio.NewReader(conn), ""; line != ":1\r\n"; {
