@@ -99,4 +99,10 @@ const (
 	ClusterRules = Next
 	// ChosenSettings records which settings were ever set, so that no node's configuration overrides a default that was chosen.
 	ChosenSettings = Next
+	// CheapScans charges a scan for the keys that it visits, and neither for their values nor for the entry's other changes.
+	CheapScans = Next
+	// LongMembers stores a long member of a sorted set once.
+	LongMembers = Next
+	// ProportionalCost keeps the cost of calls on large collections and long strings in proportion to their work.
+	ProportionalCost = Next
 )
