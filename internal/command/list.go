@@ -411,12 +411,9 @@ func cmdLInsert(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	l.Reserve(1, len(args[4])) // like Redis, even if the pivot is not found: it may change the encoding
 	at := int64(-1)
-	l.Each(0, false, func(index int64, value []byte) bool {
-		if string(value) == string(args[3]) {
-			at = index
-		}
-		return at < 0
-	})
+	for at = range l.Matches(args[3], 0, false) {
+		break
+	}
 	length := int64(-1)
 	if at >= 0 {
 		l.Insert(at+after, args[4])
@@ -514,28 +511,16 @@ func cmdLPos(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 // positions returns the indexes of the matches.
 func positions(l *fsm.ListValue, value []byte, o posOptions) (found []int64) {
-	back, skip, from := o.rank < 0, o.rank-1, int64(0)
-	if back {
-		skip, from = -o.rank-1, l.Len()-1
-	}
-	limit := o.count
+	skip, limit := max(o.rank, -o.rank)-1, o.count
 	if !o.array {
 		limit = 1
 	}
-	looked := int64(0)
-	l.Each(from, back, func(index int64, v []byte) bool {
-		looked++
-		switch {
-		case string(v) != string(value):
-		case skip > 0:
+	for index := range l.Matches(value, o.maxLen, o.rank < 0) {
+		if skip > 0 {
 			skip--
-		default:
-			found = append(found, index)
-			if int64(len(found)) == limit {
-				return false
-			}
+		} else if found = append(found, index); int64(len(found)) == limit {
+			break
 		}
-		return looked != o.maxLen
-	})
+	}
 	return found
 }

@@ -8,8 +8,9 @@
 // The package knows neither transactions nor disks. Pages stores the nodes, remembers the first error and
 // lets the tree continue as if it were empty, so that methods return no errors.
 //
-// Read node.go for the bytes of a page, then tree.go and cursor.go for lookups, change.go for insertions and
-// deletions, trim.go for the removal of ranges, and builder.go for trees that are stored as a whole.
+// Read node.go for the bytes of a page, then tree.go and cursor.go for lookups, search.go for searches by value,
+// change.go for insertions and deletions, trim.go for the removal of ranges, and builder.go for trees that are stored
+// as a whole.
 package btree
 
 import "errors"

@@ -1,7 +1,6 @@
 package btree
 
 import (
-	"bytes"
 	"encoding/binary"
 	"sort"
 )
@@ -137,47 +136,4 @@ func (t *Tree) RemoveRanks(ranks []int64, gone func(key, value []byte)) {
 		}
 		c.removeFromLeaf(places)
 	}
-}
-
-// RemoveValue removes up to limit entries with a value, beginning at the last entry if back is set, and
-// returns how many it has removed. It writes each page once.
-func (t *Tree) RemoveValue(value []byte, limit int64, back bool) (removed int64) {
-	from, to := uint64(0), t.Count // the ranks that are left to search
-	for from < to && removed < limit {
-		var c Cursor
-		rank := from
-		if back {
-			rank = to - 1
-		}
-		if t.SeekRank(&c, rank); !c.Valid() {
-			return removed
-		}
-		leaf := c.leaf()
-		first, last := leaf.i, leaf.n.len()-1
-		if back {
-			first, last = 0, leaf.i
-		}
-		equal := make([]int, 0, last-first+1)
-		for i := first; i <= last; i++ {
-			if bytes.Equal(leaf.n.value(i), value) {
-				equal = append(equal, i)
-			}
-		}
-		if extra := int64(len(equal)) - (limit - removed); extra > 0 {
-			if back {
-				equal = equal[extra:]
-			} else {
-				equal = equal[:limit-removed]
-			}
-		}
-		if back {
-			to -= uint64(last - first + 1)
-		} else {
-			from += uint64(last - first + 1 - len(equal))
-			to -= uint64(len(equal))
-		}
-		removed += int64(len(equal))
-		c.removeFromLeaf(equal)
-	}
-	return removed
 }

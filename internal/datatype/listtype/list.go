@@ -476,43 +476,6 @@ func (l *Value) move(from, to int64) {
 	l.count, l.size = next.count, next.size
 }
 
-// Remove removes up to limit elements that are equal to value, beginning at the tail if back is set, and
-// returns how many.
-func (l *Value) Remove(value []byte, limit int64, back bool) (removed int64) {
-	if l.trees == nil {
-		removed = l.removePacked(value, limit, back)
-	} else {
-		removed = l.tree().RemoveValue(value, limit, back)
-	}
-	if removed > 0 {
-		l.count -= uint64(removed)
-		l.size -= uint64(removed) * datatype.ListpackBytes(value)
-		l.dirty = true
-		l.shrunk()
-	}
-	return removed
-}
-
-func (l *Value) removePacked(value []byte, limit int64, back bool) (removed int64) {
-	var places [][2]int
-	for place, v := range packedElements(l.packed()) {
-		if bytes.Equal(v, value) {
-			places = append(places, place)
-		}
-	}
-	if extra := int64(len(places)) - limit; extra > 0 {
-		if back {
-			places = places[extra:]
-		} else {
-			places = places[:limit]
-		}
-	}
-	for _, place := range slices.Backward(places) {
-		l.splice(place[0], place[1])
-	}
-	return int64(len(places))
-}
-
 // Save stores the changes. It deletes the key of an empty list.
 func (l *Value) Save() {
 	switch {

@@ -115,6 +115,7 @@ func editList(rt *rapid.T, store *memstore.Store, key string, want map[string][]
 		case 5:
 			i, limit := 0, rapid.SampledFrom([]int64{1, 3, 100, 1 << 40}).Draw(rt, "limit")
 			back := rapid.Bool().Draw(rt, "back")
+			checkMatches(rt, l, w, v, back)
 			w, i = removeElements(w, v, limit, back)
 			if got := l.Remove([]byte(v), limit, back); got != int64(i) {
 				rt.Fatalf("Remove: %d, want %d", got, i)
@@ -256,5 +257,23 @@ func TestLongList(t *testing.T) {
 		}
 		store.Check()
 		elements(t, open(store, "k")) // the size is exact now that the garbage is gone
+	}
+}
+
+// checkMatches compares a search in a list with one in its elements.
+func checkMatches(rt *rapid.T, l *Value, elements []string, value string, back bool) {
+	limit := rapid.IntRange(0, len(elements)+1).Draw(rt, "compared")
+	var want []int64
+	for n := 0; n < len(elements) && (n < limit || limit == 0); n++ {
+		i := n
+		if back {
+			i = len(elements) - 1 - n
+		}
+		if elements[i] == value {
+			want = append(want, int64(i))
+		}
+	}
+	if got := slices.Collect(l.Matches([]byte(value), int64(limit), back)); !slices.Equal(got, want) {
+		rt.Fatalf("Matches: %v, want %v", got, want)
 	}
 }
