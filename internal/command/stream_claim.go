@@ -121,9 +121,9 @@ func pendingSummary(g *fsm.StreamGroup) resp.Reply {
 		break
 	}
 	consumers := []resp.Reply{}
-	for c := range g.Consumers() {
-		if n := c.PendingCount(); n > 0 {
-			consumers = append(consumers, resp.ArrayOf(resp.NewBulk(c.Name), resp.NewBulk(formatInt(n))))
+	for _, c := range g.ListConsumers() {
+		if c.Pending > 0 {
+			consumers = append(consumers, resp.ArrayOf(resp.NewBulk(c.Name), resp.NewBulk(formatInt(c.Pending))))
 		}
 	}
 	return resp.ArrayOf(resp.NewInt(count), idReply(first), idReply(g.LastPending()), resp.NewArray(consumers))

@@ -106,13 +106,13 @@ func streamInfoFull(tx *fsm.Txn, s *fsm.StreamValue, count int64) resp.Reply {
 	groups := []resp.Reply{}
 	for g := range s.Groups() {
 		consumers := []resp.Reply{}
-		for c := range g.Consumers() {
+		for _, c := range g.ListConsumers() {
 			consumers = append(consumers, fields(
 				field("name", resp.NewBulk(c.Name)),
 				field("seen-time", resp.NewInt(tx.ToClock(c.Seen))),
 				field("active-time", resp.NewInt(tx.ToClock(c.Active))),
-				field("pel-count", resp.NewInt(c.PendingCount())),
-				field("pending", firstReplies(tx, c.Pending(fsm.StreamID{}), count, func(p fsm.StreamPending) resp.Reply {
+				field("pel-count", resp.NewInt(c.Pending)),
+				field("pending", firstReplies(tx, c.Consumer.Pending(fsm.StreamID{}), count, func(p fsm.StreamPending) resp.Reply {
 					return resp.ArrayOf(idReply(p.ID), resp.NewInt(tx.ToClock(p.Time)), resp.NewInt(int64(p.Count)))
 				}))))
 		}
@@ -158,14 +158,18 @@ func cmdXInfoGroups(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	}
 	groups := []resp.Reply{}
-	for g := range s.Groups() {
-		groups = append(groups, fields(
-			field("name", resp.NewBulk(g.Name)),
-			field("consumers", resp.NewInt(g.ConsumerCount())),
-			field("pending", resp.NewInt(g.PendingCount())),
-			field("last-delivered-id", idReply(g.LastID)),
-			field("entries-read", readReply(g)),
-			field("lag", newReadCounter(tx, s).lagReply(g))))
+	var counter readCounter
+	for i, g := range s.ListGroups() {
+		if i == 0 || tx.Version() < gate.ProportionalCost { // it reads the first entry
+			counter = newReadCounter(tx, s)
+		}
+		groups = append(groups, resp.NewMap([]resp.Reply{
+			resp.NewBulkString("name"), resp.NewBulk(g.Name),
+			resp.NewBulkString("consumers"), resp.NewInt(g.Consumers),
+			resp.NewBulkString("pending"), resp.NewInt(g.Pending),
+			resp.NewBulkString("last-delivered-id"), idReply(g.LastID),
+			resp.NewBulkString("entries-read"), readReply(g.Group),
+			resp.NewBulkString("lag"), counter.lagReply(g.Group)}))
 	}
 	return resp.NewArray(groups)
 }
@@ -179,17 +183,18 @@ func cmdXInfoConsumers(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if g == nil {
 		return noGroup(args[2], args[3])
 	}
-	consumers := []resp.Reply{}
-	for c := range g.Consumers() {
+	listed := g.ListConsumers()
+	consumers := make([]resp.Reply, len(listed))
+	for i, c := range listed {
 		inactive := int64(-1)
 		if c.Active >= 0 {
 			inactive = max(tx.Now()-c.Active, 0)
 		}
-		consumers = append(consumers, fields(
-			field("name", resp.NewBulk(c.Name)),
-			field("pending", resp.NewInt(c.PendingCount())),
-			field("idle", resp.NewInt(max(tx.Now()-c.Seen, 0))),
-			field("inactive", resp.NewInt(inactive))))
+		consumers[i] = resp.NewMap([]resp.Reply{
+			resp.NewBulkString("name"), resp.NewBulk(c.Name),
+			resp.NewBulkString("pending"), resp.NewInt(c.Pending),
+			resp.NewBulkString("idle"), resp.NewInt(max(tx.Now()-c.Seen, 0)),
+			resp.NewBulkString("inactive"), resp.NewInt(inactive)})
 	}
 	return resp.NewArray(consumers)
 }

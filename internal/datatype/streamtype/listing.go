@@ -1,0 +1,90 @@
+package streamtype
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"slices"
+
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/gate"
+)
+
+// ListedGroup is a group with the numbers of its consumers and of its pending entries.
+type ListedGroup struct {
+	*Group
+	Consumers, Pending int64
+}
+
+// ListedConsumer is a consumer with the number of its pending entries.
+type ListedConsumer struct {
+	*Consumer
+	Pending int64
+}
+
+// ListGroups returns the groups in the order of their names.
+func (s *Value) ListGroups() (all []ListedGroup) {
+	var owners []owner
+	for g := range s.Groups() {
+		all, owners = append(all, ListedGroup{Group: g}), append(owners, owner{g.number, len(all)})
+	}
+	s.countEach(consumerKey, owners, func(i int, count int64) { all[i].Consumers = count })
+	s.countEach(pendingKey, owners, func(i int, count int64) { all[i].Pending = count })
+	return all
+}
+
+// ListConsumers returns the consumers in the order of their names.
+func (g *Group) ListConsumers() (all []ListedConsumer) {
+	var owners []owner
+	for c := range g.Consumers() {
+		all, owners = append(all, ListedConsumer{Consumer: c}), append(owners, owner{c.number, len(all)})
+	}
+	g.s.countEach(ownKey, owners, func(i int, count int64) { all[i].Pending = count })
+	return all
+}
+
+// owner is the number of a group or a consumer, and its index in a list.
+type owner struct {
+	number uint64
+	index  int
+}
+
+// countEach reports how many entries of a kind each owner has. It may leave out those that have none. It sorts the owners, so
+// that one cursor passes them all, where count descends twice for each.
+func (s *Value) countEach(kind byte, owners []owner, report func(index int, count int64)) {
+	if s.store.Version() < gate.ProportionalCost {
+		for _, o := range owners {
+			report(o.index, s.count(kind, o.number))
+		}
+		return
+	}
+	slices.SortFunc(owners, func(a, b owner) int { return cmp.Compare(a.number, b.number) })
+	var c btree.Cursor
+	key := numberedKey(kind, 0)
+	s.groups().Seek(&c, key)
+	for _, o := range owners {
+		binary.BigEndian.PutUint64(key[1:], o.number)
+		if c.Valid() && bytes.Compare(c.Key(), key) < 0 {
+			c.Advance(key)
+		}
+		if c.Valid() && bytes.HasPrefix(c.Key(), key) {
+			report(o.index, passPrefix(&c, key, o.number))
+		}
+	}
+}
+
+// passPrefix moves a cursor from the first entry whose key begins with a numbered key to the end of these entries, and returns
+// their number. It changes the key.
+func passPrefix(c *btree.Cursor, key []byte, number uint64) (count int64) {
+	const stepsMax = 8 // take about as long as a search and two ranks
+	for ; count < stepsMax; count++ {
+		if !c.Valid() || !bytes.HasPrefix(c.Key(), key) {
+			return count
+		}
+		c.Forward()
+	}
+	from := c.Rank()
+	binary.BigEndian.PutUint64(key[1:], number+1)
+	c.Advance(key)
+	return count + int64(c.Rank()-from)
+}
