@@ -113,11 +113,20 @@ func (tx *Txn) LongReplyOf(key []byte, kind resp.Kind, ranks int64, each Element
 	if list.Len() == ranks*width || tx.failed() {
 		return list.Reply(kind)
 	}
+	if v := tx.viewOfKey(key); v != nil {
+		return v.stream(kind, ranks, each)
+	}
+	return unwantedReply(kind, ranks*width)
+}
+
+// viewOfKey returns a view from which a call in the log streams the value at a key as it is now. All nodes count its memory,
+// but those that do not send the reply get nil.
+func (tx *Txn) viewOfKey(key []byte) *view {
 	if tx.replies.ofCommand += tx.env.scaled(replyWholeMax); tx.write { // the view keeps pages that later calls may store anew
 		tx.replies.pinPages(tx.changes.Held())
 	}
 	if !tx.wantsElements() || !tx.rows.EnsureWritten() {
-		return unwantedReply(kind, ranks*width)
+		return nil
 	}
 	var pending changeset.Pending
 	if size := pending.Add(tx.changes, tx.changes.Find(tx.space(), layout.KeyHash(key), key)); !tx.write {
@@ -125,5 +134,5 @@ func (tx *Txn) LongReplyOf(key []byte, kind resp.Kind, ranks int64, each Element
 	}
 	v := tx.newView()
 	v.tx.rows.SetPending(pending)
-	return v.stream(kind, ranks, each)
+	return v
 }

@@ -27,10 +27,11 @@ func (tx *Txn) LongString(key []byte, row *Row) *LongStringValue {
 	return &LongStringValue{stringtype.Open(StoreOf(tx), key, row), tx, key}
 }
 
-// Streams reports whether Reply can read the string while the reply is written. In the log, that is possible only if the string
-// was left on disk, because a snapshot of the engine lacks the changes of recent entries.
+// Streams reports whether Reply can read the string while the reply is written. A string that the log has in one piece is in
+// memory anyway.
 func (s *LongStringValue) Streams() bool {
-	return !s.tx.replies.inScript && (s.InParts() || s.tx.changes == nil)
+	tx := s.tx
+	return !tx.replies.inScript && (s.InParts() || !tx.InLog() || s.InChunks() && tx.Version() >= gate.ProportionalCost)
 }
 
 // Reply answers with the bytes from to to-1, where to is at most Len.
@@ -39,11 +40,19 @@ func (s *LongStringValue) Reply(from, to int64) resp.Reply {
 	switch {
 	case !s.InChunks() && !s.InParts():
 		return resp.NewBulk(s.Row().Value[from:to])
-	case long && s.Streams():
+	case long && s.Streams() && (s.InParts() || !s.tx.InLog()):
 		if !s.InParts() && !s.tx.rows.EnsureWritten() {
 			return resp.Reply{} // the read will run again
 		}
-		return s.stream(from, to)
+		if !s.tx.write {
+			s.tx.cost.setLimit(0) // the reply needs no lock from here on
+		}
+		return s.stream(s.tx.newView(), from, to)
+	case long && s.Streams() && to-from > s.tx.env.scaled(loggedWholeMax):
+		if v := s.tx.viewOfKey(s.key); v != nil {
+			return s.stream(v, from, to)
+		}
+		return unwantedReply(resp.Bulk, to-from)
 	case long:
 		if refusal := s.holdText(to - from); refusal.IsError() {
 			return refusal
@@ -52,10 +61,10 @@ func (s *LongStringValue) Reply(from, to int64) resp.Reply {
 	return resp.NewBulk(s.Read(from, to))
 }
 
-func (s *LongStringValue) stream(from, to int64) resp.Reply {
-	v, key, row := s.tx.newView(), bytes.Clone(s.key), s.Row()
-	if !s.tx.write {
-		s.tx.cost.setLimit(0) // the reply needs no lock from here on
+func (s *LongStringValue) stream(v *view, from, to int64) resp.Reply {
+	key, row := bytes.Clone(s.key), s.Row()
+	if s.InChunks() {
+		row.Value = bytes.Clone(row.Value) // the end of the entry updates the sum of the pages in place
 	}
 	var text []byte
 	next := func() (part []resp.Reply, _ error) {

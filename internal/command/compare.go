@@ -8,6 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -26,7 +27,7 @@ var compareCommands = []Spec{
 		Origin: OtherServer, Differs: "Valkey 9.0.0 has it."},
 	{Name: "DIGEST", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategoryString, Since: "8.4.0", Complexity: "O(N), N bytes of the string",
-		Summary: "Returns the XXH3 hash of the string at a key, as 16 hexadecimal digits.", Run: onKey(lookupString, cmdDigest),
+		Summary: "Returns the XXH3 hash of the string at a key, as 16 hexadecimal digits.", Run: onKey(anyString, cmdDigest),
 		Origin: LaterRedis},
 	{Name: "VERSION", Arity: -2, Syntax: "key [IFEQ value]", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "0.4.0", Complexity: "O(1)",
@@ -63,22 +64,45 @@ func takeCondition(args [][]byte) (c condition, ok bool) {
 	return c, true
 }
 
+// toCompare prepares a row for condition.holds and digestOf. From gate.ProportionalCost on they take a string in any form, and
+// read no more of it than they need.
+func toCompare(tx *fsm.Txn, key []byte, row *fsm.Row) (*fsm.Row, resp.Reply) {
+	if tx.Version() >= gate.ProportionalCost {
+		return row, resp.Reply{}
+	}
+	return whole(tx, key, row)
+}
+
+func isString(row *fsm.Row) bool { return row.Kind == fsm.String || row.Kind == fsm.LongString }
+
 // holds reports whether the condition holds for a row, which is nil if there is no such key. The reply is the
 // error if the value can't be compared, and of kind None otherwise.
-func (c *condition) holds(row *fsm.Row) (bool, resp.Reply) {
+func (c *condition) holds(tx *fsm.Txn, key []byte, row *fsm.Row) (bool, resp.Reply) {
 	switch {
 	case !c.given:
 		return true, resp.Reply{}
 	case row == nil: // not equal to any string
 		return c.negated, resp.Reply{}
-	case row.Kind != fsm.String:
+	case !isString(row):
 		return false, errWrongType
 	case !c.digest:
-		return bytes.Equal(row.Value, c.operand) != c.negated, resp.Reply{}
+		return isEqual(tx.LongString(key, row), c.operand) != c.negated, resp.Reply{}
 	case len(c.operand) != digestDigits:
 		return false, errDigest
 	}
-	return bytes.EqualFold(digestOf(row.Value), c.operand) != c.negated, resp.Reply{}
+	return bytes.EqualFold(digestOf(tx, key, row), c.operand) != c.negated, resp.Reply{}
+}
+
+// isEqual compares a string with a text.
+func isEqual(s *fsm.LongStringValue, text []byte) bool {
+	equal := s.Len() == int64(len(text))
+	if equal {
+		s.Each(0, s.Len(), func(part []byte) bool {
+			text, equal = bytes.CutPrefix(text, part)
+			return equal
+		})
+	}
+	return equal
 }
 
 const digestDigits = 16
@@ -89,9 +113,23 @@ var (
 	errConditionName = resp.NewError("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
 )
 
-// digestOf returns the XXH3 hash of a string in hexadecimal digits.
-func digestOf(value []byte) []byte {
-	return hex.AppendEncode(nil, binary.BigEndian.AppendUint64(nil, xxh3.Hash(value)))
+// digestOf returns the XXH3 hash of the string in a row, in hexadecimal digits.
+func digestOf(tx *fsm.Txn, key []byte, row *fsm.Row) []byte {
+	if tx.Version() >= gate.ProportionalCost {
+		tx.AddByteCost(stringLen(tx, row))
+	}
+	var sum uint64
+	if row.Kind == fsm.String {
+		sum = xxh3.Hash(row.Value)
+	} else {
+		s, hash := tx.LongString(key, row), xxh3.New()
+		s.Each(0, s.Len(), func(part []byte) bool {
+			_, _ = hash.Write(part) // never fails
+			return true
+		})
+		sum = hash.Sum64()
+	}
+	return hex.AppendEncode(nil, binary.BigEndian.AppendUint64(nil, sum))
 }
 
 // keysOfDELEX returns the key of a call of DELEX, which is read only with a condition.
@@ -113,11 +151,11 @@ func cmdDelEx(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if row == nil {
 		return resp.NewInt(0)
 	}
-	row, bad := whole(tx, args[1], row)
+	row, bad := toCompare(tx, args[1], row)
 	switch {
 	case bad.IsError():
 		return bad
-	case row.Kind != fsm.String:
+	case !isString(row):
 		return errConditionType
 	}
 	c, ok := takeCondition(args[2:])
@@ -128,7 +166,7 @@ func cmdDelEx(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func cmdDelIfEq(tx *fsm.Txn, args [][]byte) resp.Reply {
-	row, bad := whole(tx, args[1], tx.LookupLazy(args[1]))
+	row, bad := toCompare(tx, args[1], tx.LookupLazy(args[1]))
 	switch {
 	case bad.IsError():
 		return bad
@@ -140,7 +178,7 @@ func cmdDelIfEq(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 // deleteIf deletes an existing key if the condition holds.
 func deleteIf(tx *fsm.Txn, key []byte, row *fsm.Row, c *condition) resp.Reply {
-	holds, bad := c.holds(row)
+	holds, bad := c.holds(tx, key, row)
 	switch {
 	case bad.IsError():
 		return bad
@@ -150,11 +188,15 @@ func deleteIf(tx *fsm.Txn, key []byte, row *fsm.Row, c *condition) resp.Reply {
 	return cmdDel(tx, [][]byte{nil, key})
 }
 
-func cmdDigest(_ *fsm.Txn, _ [][]byte, row *fsm.Row) resp.Reply {
+func cmdDigest(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 	if row == nil {
 		return resp.Nil
 	}
-	return resp.NewBulk(digestOf(row.Value))
+	row, bad := toCompare(tx, args[1], row)
+	if bad.IsError() {
+		return bad
+	}
+	return resp.NewBulk(digestOf(tx, args[1], row))
 }
 
 func cmdVersion(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -168,8 +210,8 @@ func cmdVersion(tx *fsm.Txn, args [][]byte) resp.Reply {
 	row := tx.Peek(args[1])
 	holds, bad := row != nil, resp.Reply{}
 	if holds && c.given {
-		if row, bad = whole(tx, args[1], row); !bad.IsError() {
-			holds, bad = c.holds(row)
+		if row, bad = toCompare(tx, args[1], row); !bad.IsError() {
+			holds, bad = c.holds(tx, args[1], row)
 		}
 	}
 	switch {

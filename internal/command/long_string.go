@@ -27,7 +27,7 @@ func stringMax(tx *fsm.Txn) int64 {
 // anyString is lookupString without making chunked strings whole.
 func anyString(tx *fsm.Txn, key []byte) (*fsm.Row, resp.Reply) {
 	row := tx.LookupLazy(key)
-	if row != nil && row.Kind != fsm.String && row.Kind != fsm.LongString {
+	if row != nil && !isString(row) {
 		return nil, errWrongType
 	}
 	return row, resp.Reply{}

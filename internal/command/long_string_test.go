@@ -6,7 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zeebo/xxh3"
+
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -329,4 +332,35 @@ func TestReturnedStringsHaveABound(t *testing.T) {
 		t.Errorf("%.100q", writes.Refusal.Text)
 	}
 	m.expect("GET x", "$1\r\n1", "STRLEN s", ":60000001")
+}
+
+// TestStringsBeyondTheBounds has calls in the log return and compare a string in chunks that no unit may hold in memory.
+func TestStringsBeyondTheBounds(t *testing.T) {
+	options := fsm.Options{Version: gate.Next, Halvings: 7} // a unit may have 1 MB
+	n := &nodes{t: t, asked: newMachineWith(t, options), other: newMachineWith(t, options)}
+	part := strings.Repeat("0123456\x00\x00", 30_000)
+	text := strings.Repeat(part, 6) + "end"
+	digest := fmt.Sprintf("%016x", xxh3.HashString(text))
+	for line, want := range map[string]string{
+		"GET s": bulk(text), "GETDEL s": bulk(text), "GETEX s EX 100": bulk(text), "GETSET s v": bulk(text), "SET s v GET": bulk(text),
+		"GETRANGE s 1 -2": bulk(text[1 : len(text)-1]), "DIGEST s": bulk(digest), "SET s v IFDEQ " + digest: "+OK\r\n",
+		"DELEX s IFDNE " + digest: ":0\r\n", "DELEX s IFNE v": ":1\r\n", "DELIFEQ s v": ":0\r\n", "VERSION s IFEQ v": "$-1\r\n",
+	} {
+		for range 6 {
+			n.write([]string{"APPEND", "s", part})
+		}
+		replies := n.write([]string{"APPEND", "s", "end"}, strings.Fields(line), []string{"SETRANGE", "s", "0", "new"}, []string{"DEL", "s"})
+		if got := string(replies[1].Append(nil, 2)); got != want {
+			t.Errorf("%s: %d bytes, want %d: %.80q", line, len(got), len(want), got)
+		}
+		if asked, other := n.asked.fsm.LastWork().Cost, n.other.fsm.LastWork().Cost; asked != other {
+			t.Errorf("%s costs %d on the node that answers, and %d on another", line, asked, other)
+		}
+	}
+	n.write([]string{"SETRANGE", "s", "0", part})
+	for operand, want := range map[string]bool{part: true, part[:len(part)-1] + "x": false, "x" + part[1:]: false} {
+		if got := !n.write([]string{"VERSION", "s", "IFEQ", operand}, []string{"SET", "x", "1"})[0].IsNull(); got != want {
+			t.Errorf("a string in chunks is equal: %v, want %v", got, want)
+		}
+	}
 }

@@ -219,11 +219,11 @@ func cmdSet(tx *fsm.Txn, args [][]byte) resp.Reply {
 		old = tx.LookupLazy(key)
 	}
 	if o.match.given {
-		old, bad = whole(tx, key, old)
+		old, bad = toCompare(tx, key, old)
 	}
 	holds := false
 	if !bad.IsError() {
-		holds, bad = o.match.holds(old)
+		holds, bad = o.match.holds(tx, key, old)
 	}
 	if bad.IsError() {
 		reply.Drop()
@@ -307,6 +307,7 @@ func cmdGetEX(tx *fsm.Txn, args [][]byte) resp.Reply {
 	expireAt, bad := o.expireAt(tx, "getex")
 	switch {
 	case bad.IsError():
+		reply.Drop()
 		return bad
 	case o.persist:
 		persist(tx, args[1])
