@@ -184,14 +184,23 @@ func (d *Draft) needPages(collection uint64) {
 }
 
 // PageBytes returns the size of the pages of the values at these keys. Values without pages are cheap to copy.
-func (m *Machine) PageBytes(db int, keys iter.Seq[[]byte]) (size int64) {
-	_ = m.withReader(func(tx *Txn) error { // errors are left to the call that reads the keys
-		tx.db, tx.rows.NoTouch = db, true
+func (m *Machine) PageBytes(db int, keys iter.Seq[[]byte]) int64 {
+	return m.Estimate(db, func(tx *Txn) (size int64) {
 		for key := range keys {
 			if row := tx.findKey(key); row != nil {
 				size += row.PageBytes()
 			}
 		}
+		return size
+	})
+}
+
+// Estimate returns what a function computes from the published state of a database, to decide whether a call needs a Draft.
+// The function holds the read lock, so it must read few rows. Its lookups do not count as uses of keys.
+func (m *Machine) Estimate(db int, estimate func(tx *Txn) int64) (size int64) {
+	_ = m.withReader(func(tx *Txn) error { // errors are left to the call that reads the keys
+		tx.db, tx.rows.NoTouch = db, true
+		size = estimate(tx)
 		return nil
 	})
 	return size

@@ -89,7 +89,8 @@
 // # Other kinds of commands
 //
 //   - A command that blocks has a Wait, which says what it waits for: see block.go.
-//   - A command that builds a value from whole other keys sets BuildsLargeValue.
+//   - A command that builds a value from whole other keys sets BuildsLargeValue, and BytesNeeded if a call may read only a
+//     part of them.
 //   - A command of the connection or the node has a Spec without Run in connection.go or node.go, and its code in package
 //     server. If its arguments are channels, it also needs an entry in channelsOf (acl.go).
 //   - The commands of a new data type have a file of their own, and a place in the list of newVersionTable.

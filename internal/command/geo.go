@@ -37,7 +37,7 @@ var geoCommands = []Spec{
 		Flags: Write | DenyOOM | KeyMisses, Keys: geoStoreKeys(6), KeysOf: geoRadiusKeys(6),
 		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary: "Returns or stores the members of a geo set within a distance of a point.",
-		Run:     variant(georadius, geoSearch{mayStore: true}), BuildsLargeValue: true,
+		Run:     variant(georadius, geoSearch{mayStore: true}), BuildsLargeValue: true, BytesNeeded: geoBytesNeeded(georadius, 1),
 		WritesWith:      geoStores,
 		Differs:         differsStoredDistance,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"},
@@ -54,6 +54,7 @@ var geoCommands = []Spec{
 		Category: CategoryGeo, Since: "3.2.0", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary: "Returns or stores the members of a geo set within a distance of a member.",
 		Run:     variant(georadiusByMember, geoSearch{mayStore: true}), BuildsLargeValue: true,
+		BytesNeeded:     geoBytesNeeded(georadiusByMember, 1),
 		WritesWith:      geoStores,
 		Differs:         differsStoredDistance,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"},
@@ -77,7 +78,8 @@ var geoCommands = []Spec{
 		Flags: Write | DenyOOM | KeyMisses, Keys: twoKeys(KeyOW|KeyUpdate, KeyRO|KeyAccess),
 		Category: CategoryGeo, Since: "6.2.0", Complexity: "O(N + log M), N members in the area, M of the set",
 		Summary: "Stores the members of a geo set within a circle or a rectangle.",
-		Run:     cmdGeoSearchStore, BuildsLargeValue: true, Differs: differsStoredDistance},
+		Run:     variant(geoSearchStore, geoSearch{}), BuildsLargeValue: true, BytesNeeded: geoBytesNeeded(geoSearchStore, 2),
+		Differs: differsStoredDistance},
 }
 
 const differsStoredDistance = "The last digit of a stored distance may differ: it is rounded correctly, so that all nodes store the same."

@@ -27,6 +27,7 @@ type geoSearch struct {
 	stores              bool   // there is a destination: the reply is only the number of members
 	storeDist, storeAll bool   // storeAll: GEOSEARCHSTORE
 	found               fsm.ScoredMembers
+	estimates           bool // the reply is the number of members that the search would visit
 }
 
 // geoPoint is a member that a search has found: its index in geoSearch.found, and its distance in metres.
@@ -48,8 +49,8 @@ func cmdGeoSearch(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return s.run(tx, args, 2)
 }
 
-func cmdGeoSearchStore(tx *fsm.Txn, args [][]byte) resp.Reply {
-	s := geoSearch{modern: true, storeAll: true, store: args[1], stores: true}
+func geoSearchStore(tx *fsm.Txn, args [][]byte, s geoSearch) resp.Reply {
+	s.modern, s.mayStore, s.storeAll, s.store, s.stores = true, false, true, args[1], true
 	if bad := s.lookup(tx, args[2]); bad.IsError() {
 		return bad
 	}
@@ -146,6 +147,9 @@ func (s *geoSearch) run(tx *fsm.Txn, args [][]byte, first int) resp.Reply {
 	}
 	if bad := s.check(); bad.IsError() {
 		return bad
+	}
+	if s.estimates {
+		return resp.NewInt(s.candidates())
 	}
 	var points []geoPoint
 	gathered := tx.Gather()
@@ -272,6 +276,23 @@ func (s *geoSearch) check() resp.Reply {
 	return resp.Reply{}
 }
 
+// candidates returns the number of members in the boxes around the shape.
+func (s *geoSearch) candidates() (count int64) {
+	if s.z.Len() == 0 {
+		return 0
+	}
+	for _, box := range s.shape.boxes() {
+		from, to := box.scores()
+		count += s.firstFrom(to) - s.firstFrom(from)
+	}
+	return count
+}
+
+// firstFrom returns the rank of the first member with at least this score.
+func (s *geoSearch) firstFrom(score float64) int64 {
+	return s.z.First(0, func(m fsm.ScoredMember) bool { return m.Score >= score })
+}
+
 // find returns the members within the shape, box by box. With ANY it stops as soon as there are enough.
 func (s *geoSearch) find(tx *fsm.Txn, gathered *fsm.Gathered) (points []geoPoint) {
 	enough := func() bool { return s.any && int64(len(points)) >= s.count }
@@ -280,8 +301,7 @@ func (s *geoSearch) find(tx *fsm.Txn, gathered *fsm.Gathered) (points []geoPoint
 			break
 		}
 		from, to := box.scores()
-		first := s.z.First(0, func(m fsm.ScoredMember) bool { return m.Score >= from })
-		s.z.Ascend(first, func(m fsm.ScoredMember) bool {
+		s.z.Ascend(s.firstFrom(from), func(m fsm.ScoredMember) bool {
 			if m.Score >= to {
 				return false
 			}

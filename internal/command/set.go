@@ -37,7 +37,7 @@ var setCommands = []Spec{
 	{Name: "SPOP", Arity: -2, Syntax: "key [count]", Flags: Write | Fast, Keys: oneKey(KeyRW | KeyAccess | KeyDelete),
 		Category: CategorySet, Since: "1.0.0", Complexity: "O(N log M), N members, M of the set",
 		Tips: []string{"nondeterministic_output"}, Summary: "Removes random members from a set and returns them.",
-		Run: cmdSPop, BuildsLargeValueIf: popsMany},
+		Run: cmdSPop, BuildsLargeValueIf: popsMany, BytesNeeded: popBytesNeeded},
 	{Name: "SRANDMEMBER", Arity: -2, Syntax: "key [count]", Flags: ReadOnly, Keys: oneKey(KeyRO | KeyAccess),
 		Category: CategorySet, Since: "1.0.0", Complexity: "O(N log M), N members, M of the set",
 		Tips: []string{"nondeterministic_output"}, Summary: "Returns random members of a set.", Run: cmdSRandMember,
@@ -57,7 +57,8 @@ var setCommands = []Spec{
 	{Name: "SINTERSTORE", Arity: -3, Syntax: "destination key...",
 		Flags: Write | DenyOOM | KeyMisses, Keys: storeKeys(KeyRW | KeyUpdate),
 		Category: CategorySet, Since: "1.0.0", Complexity: "O(N*M log L), N members of the smallest, M sets, L of the largest",
-		Summary: "Stores the members that all of several sets have.", Run: cmdSInterStore, BuildsLargeValue: true},
+		Summary: "Stores the members that all of several sets have.", Run: cmdSInterStore, BuildsLargeValue: true,
+		BytesNeeded: setBytesNeeded(opInter)},
 	{Name: "SUNION", Arity: -2, Syntax: "key...", Flags: ReadOnly, Keys: allKeys(KeyRO|KeyAccess, 1),
 		Category: CategorySet, Since: "1.0.0", Complexity: "O(N), N members of all sets",
 		Tips: tipsUnordered, Summary: "Returns the members that any of several sets has.", Run: cmdSUnion},
@@ -71,7 +72,8 @@ var setCommands = []Spec{
 	{Name: "SDIFFSTORE", Arity: -3, Syntax: "destination key...",
 		Flags: Write | DenyOOM | KeyMisses, Keys: storeKeys(KeyOW | KeyUpdate),
 		Category: CategorySet, Since: "1.0.0", Complexity: "O(N log N), N members of all sets",
-		Summary: "Stores the members that only the first of several sets has.", Run: cmdSDiffStore, BuildsLargeValue: true},
+		Summary: "Stores the members that only the first of several sets has.", Run: cmdSDiffStore, BuildsLargeValue: true,
+		BytesNeeded: setBytesNeeded(opDiff)},
 }
 
 // storeKeys says that the first argument is the destination, and that all others are sources.

@@ -33,7 +33,8 @@ func (t *versionTable) sortCommands() []Spec {
 			Category: CategoryGeneric, ACLCategories: ACLSet | ACLSortedSet | ACLList | ACLDangerous, Since: "1.0.0", Complexity: sortComplexity,
 			Summary: "Sorts the elements of a list, a set or a sorted set, by themselves or by the values of other keys (BY), and " +
 				"returns or stores them (STORE) or the values of other keys (GET).",
-			Run: t.sort, BuildsLargeValue: true, WritesWith: []string{"STORE"}, KeysOf: sortKeys, Differs: sortDiffers},
+			Run: t.sort, BuildsLargeValue: true, BytesNeeded: sortBytesNeeded, WritesWith: []string{"STORE"},
+			KeysOf: sortKeys, Differs: sortDiffers},
 		{Name: "SORT_RO", Arity: -2, Syntax: "key [BY by-pattern=pattern#1] [LIMIT (offset count)] [GET get-pattern=pattern#1]... [order: ASC | DESC] " +
 			"[sorting=ALPHA]",
 			Flags:    ReadOnly,
@@ -169,12 +170,13 @@ func (t *versionTable) sort(tx *fsm.Txn, args [][]byte) resp.Reply {
 		o.unsorted, o.alpha, o.by = false, true, nil
 	}
 	first, end := o.limit(from.count)
-	tx.WillVisit(from.count)
 	var elements [][]byte
 	gathered := tx.Gather()
 	if o.unsorted {
+		tx.WillVisit(end - first)
 		elements = from.slice(first, end, o.desc && from.ordered, &gathered)
 	} else {
+		tx.WillVisit(from.count)
 		all := from.slice(0, from.count, false, &gathered)
 		order, ok := o.sort(tx, all, &gathered)
 		if !ok {

@@ -68,6 +68,9 @@ type Spec struct {
 	BuildsLargeValueIf func(args [][]byte) bool
 	// BuildsLargeValueUntil is the cluster version from which the command works in place instead, or 0.
 	BuildsLargeValueUntil uint32
+	// BytesNeeded estimates how many bytes of pages a call that builds a value reads, if it may need only a part of its sources.
+	// It only reads. Since it merely decides where the call runs, a change needs no gate.
+	BytesNeeded func(tx *fsm.Txn, args [][]byte) int64
 
 	// Elements locates the arguments that name elements of a collection, so that their pages are prefetched. It is optional.
 	Elements elementArgs

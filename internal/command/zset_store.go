@@ -52,6 +52,19 @@ const (
 	opDiff
 )
 
+// driving returns how many members the operation has to find in each input at most.
+func (op setOperation) driving(inputs []weighted) int64 {
+	switch op {
+	case opInter:
+		return slices.MinFunc(inputs, byLen).Len()
+	case opDiff:
+		return inputs[0].Len()
+	}
+	return math.MaxInt64
+}
+
+func byLen(a, b weighted) int { return cmp.Compare(a.Len(), b.Len()) }
+
 // weighted is an input with its weight.
 type weighted struct {
 	scoredSet
@@ -169,7 +182,7 @@ func numberOrZero(f float64) float64 {
 // each calls fn with the members of the result, until fn returns false.
 func (c *combination) each(fn func(m fsm.ScoredMember) bool) {
 	if c.op != opDiff { // Redis adds the scores in this order, too
-		slices.SortStableFunc(c.inputs, func(a, b weighted) int { return cmp.Compare(a.Len(), b.Len()) })
+		slices.SortStableFunc(c.inputs, byLen)
 	}
 	switch {
 	case c.op == opUnion || c.largeInputs():
@@ -268,8 +281,9 @@ func combine(tx *fsm.Txn, args [][]byte, c combination) resp.Reply {
 	if bad := c.parse(tx, args[1:]); bad.IsError() {
 		return bad
 	}
+	driving := c.op.driving(c.inputs)
 	for _, in := range c.inputs {
-		tx.WillVisit(in.Len())
+		tx.WillVisit(min(in.Len(), driving))
 	}
 	var members fsm.ScoredMembers
 	gathered := tx.Gather()

@@ -272,6 +272,13 @@ func (r *Replica) PageBytes(db int, keys iter.Seq[[]byte]) int64 {
 	return r.machine.Load().PageBytes(db, keys)
 }
 
+// Estimate returns what a function computes from the state: see fsm.Machine.Estimate.
+func (r *Replica) Estimate(db int, estimate func(tx *fsm.Txn) int64) int64 {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.machine.Load().Estimate(db, estimate)
+}
+
 // Durable returns the position up to which the state is on disk. It returns zero if the position cannot be read; the
 // next flush then fails and reports the error.
 func (r *Replica) Durable() fsm.Position {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// draftBytes is the size of its input from which a call runs outside the log. A smaller call keeps all nodes busy for some
-	// ten milliseconds at most.
+	// draftBytes is how much a call has to read to run outside the log. A smaller call keeps all nodes busy for some ten
+	// milliseconds at most.
 	draftBytes = 4 << 20
 	// draftTries is how often a call is drafted while other clients write to its keys. From the try holdFrom on, those clients
 	// have to wait, but the call may then read other keys. After the last try the call is logged as it is.
@@ -36,6 +36,7 @@ type draftState interface {
 	Version() uint32
 	Settings() fsm.Settings
 	PageBytes(db int, keys iter.Seq[[]byte]) int64
+	Estimate(db int, estimate func(tx *fsm.Txn) int64) int64
 	Draft(req *fsm.Request, emit fsm.EmitPiece) (*fsm.Draft, error)
 }
 
@@ -76,7 +77,8 @@ func (d *drafter) firstLarge(req *fsm.Request, calls []fsm.Call) int {
 	return -1
 }
 
-// isLarge reports whether the cluster version allows drafting a call, and its arguments and source keys reach the threshold.
+// isLarge reports whether the cluster version allows drafting a call, and its arguments and what it needs of its source keys
+// reach the threshold.
 func (d *drafter) isLarge(c *fsm.Call) bool {
 	spec, version := d.table.Find(c.Args), d.state.Version()
 	if version < gate.Drafts || spec.BuildsLargeValueUntil != 0 && version >= spec.BuildsLargeValueUntil {
@@ -89,7 +91,11 @@ func (d *drafter) isLarge(c *fsm.Call) bool {
 			}
 		}
 	}
-	return argBytes(c)+d.state.PageBytes(c.DB, sources) >= d.threshold
+	needed := d.state.PageBytes(c.DB, sources)
+	if spec.BytesNeeded != nil && argBytes(c)+needed >= d.threshold {
+		needed = d.state.Estimate(c.DB, func(tx *fsm.Txn) int64 { return spec.BytesNeeded(tx, c.Args) })
+	}
+	return argBytes(c)+needed >= d.threshold
 }
 
 // execute drafts and commits the only call of a request. After errDraftStale and errNoDraft nothing has happened, and the call

@@ -68,3 +68,38 @@ func TestLargeCallOfBusyKeys(t *testing.T) {
 		t.Errorf("logged %v, holding %v", n.logged, n.writer.holding())
 	}
 }
+
+// TestCallsAreJudgedByTheirWork has calls on large sources. Only those that need much of them run beside the log.
+func TestCallsAreJudgedByTheirWork(t *testing.T) {
+	n := newFakeNode(t, 0)
+	storeLarge(t, n, "s")
+	places := "GEOADD places"
+	for i := range 2000 {
+		places += fmt.Sprintf(" %d %d place:%d", i%50, i/50, i)
+	}
+	if err := n.Do(clientRequest(n, "SADD few a b c", "ZUNIONSTORE z 1 s", "SORT s ALPHA STORE l", places)); err != nil {
+		t.Fatal(err)
+	}
+	for small, large := range map[string]string{
+		"SINTERSTORE out s few":                           "SINTERSTORE out s s",
+		"SINTERSTORE out s missing":                       "SUNIONSTORE out s missing",
+		"SDIFFSTORE out few s":                            "SDIFFSTORE out s few",
+		"ZINTERSTORE out 2 z few":                         "ZINTERSTORE out 2 z s",
+		"ZINTERSTORE out 3 z s":                           "ZUNIONSTORE out 2 z few",
+		"ZDIFFSTORE out 2 few z":                          "ZDIFFSTORE out 2 z few",
+		"ZRANGESTORE out z -10 -1":                        "ZRANGESTORE out z 0 -1",
+		"ZRANGESTORE out z 0 1 BYSCORE LIMIT 500 10":      "ZRANGESTORE out z 0 1 BYSCORE",
+		"SORT l BY nosort LIMIT 0 10 STORE out":           "SORT l ALPHA LIMIT 0 10 STORE out",
+		"SORT z BY nosort LIMIT 0 10 STORE out":           "SORT s BY nosort LIMIT 0 10 STORE out",
+		"GEORADIUS places 9 9 100 km STORE out":           "GEORADIUS places 9 9 9000 km STORE out",
+		"GEORADIUSBYMEMBER places place:9 1 km STORE out": "GEORADIUSBYMEMBER places place:9 9000 km STORE out",
+
+		"GEOSEARCHSTORE out places FROMLONLAT 9 9 BYBOX 9 9 km": "GEOSEARCHSTORE out places FROMLONLAT 9 9 BYRADIUS 9000 km",
+	} {
+		for line, want := range map[string]bool{small: false, large: true} {
+			if c := clientCall(n, line); n.drafter.isLarge(&c) != want {
+				t.Errorf("%s is large: %v", line, !want)
+			}
+		}
+	}
+}
