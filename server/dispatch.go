@@ -154,12 +154,13 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 		s.makeRequest(first, commands)
 		return s.writeReplies(s.execute())
 	}
+	defer s.subs.confirm()
 	n := 1
 	s.runHandler(first, &commands[0].Args)
 	alone := first.alone || s.subs.monitoring.Load() // MONITOR shows each call after its reply
 	for ; !alone && n < len(commands) && !s.leaving && !s.multi.open; n++ {
 		next, _ := s.admit(commands[n].Args)
-		if next == nil || next.handler == nil || next.alone || s.isPaused(next) {
+		if next == nil || next.handler == nil || next.alone || next.subscribes != first.subscribes || s.isPaused(next) {
 			break
 		}
 		s.runHandler(next, &commands[n].Args)
@@ -288,18 +289,22 @@ func (s *session) runHandler(r *route, args *[][]byte) {
 	s.work.handling = *args
 	// The engine does not see such a call, so nothing else notices if it was checked against outdated users.
 	var reply resp.Reply
-	if r.guarded && !(r.showsNode() && s.isLoading()) {
+	if r.guarded && !s.work.usersCurrent && !(r.showsNode() && s.isLoading()) {
 		timeout := time.Duration(0)
 		if s.options.kind.asksForLeader(r, *args) {
 			timeout = access.LoginTimeout
 		}
 		reply = s.checkLatest(timeout)
+		s.work.usersCurrent = timeout == 0 && !s.who.Trusted()
 	}
 	if !reply.IsError() {
 		reply = s.callHandler(r, *args)
 	}
 	s.noteRun(r, args, &reply)
 	s.cache.afterHandler(r.spec.Name)
+	if reply.Kind != resp.None {
+		s.subs.confirm() // the earlier calls are answered first
+	}
 	s.out.Emit(&reply)
 }
 

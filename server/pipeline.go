@@ -32,6 +32,9 @@ type pipeline struct {
 	handling [][]byte      // the call that a handler is executing
 	mark     time.Duration // when it began, on the server's clock
 	busy     time.Duration // how long the engine has run it
+	// All calls of a segment have arrived before it began, so one question to the leader serves them all. usersCurrent and
+	// stateCurrent say that it was asked for the users, and for the whole state.
+	usersCurrent, stateCurrent bool
 }
 
 func newPipeline() *pipeline { return &pipeline{request: &fsm.Request{}} }
@@ -114,4 +117,5 @@ func (p *pipeline) resetRequest(err error) {
 func (p *pipeline) endSegment(now time.Duration) {
 	clear(p.ran)
 	p.ran, p.scripts, p.mark, p.busy = p.ran[:0], nil, now, 0
+	p.usersCurrent, p.stateCurrent = false, false
 }

@@ -112,12 +112,13 @@ func (h *pubsubCommands) awaitLeader(s *session) resp.Reply {
 // awaitCurrent is awaitLeader, and also waits until this node has applied all acknowledged writes. A new subscriber
 // would otherwise be notified of old changes, perhaps for the second time.
 func (h *pubsubCommands) awaitCurrent(s *session) resp.Reply {
-	if refusal := h.awaitLeader(s); refusal.IsError() {
+	if refusal := h.awaitLeader(s); refusal.IsError() || s.work.stateCurrent {
 		return refusal
 	}
 	if _, err := countPrograms(h.engine, false); err != nil { // any linearizable read will do
 		return s.gateway.failures.reply(err)
 	}
+	s.work.stateCurrent = true
 	return resp.Reply{}
 }
 
@@ -134,7 +135,7 @@ func (h *pubsubCommands) subscribe(kind pubsub.Kind, word string) handler {
 				return refusal
 			}
 		}
-		h.change(s, true, kind, word, args[1:])
+		s.subs.change(true, kind, word, args[1:], s.multi.executing)
 		if s.who.Users() == s.gateway.users.Current() {
 			return resp.Reply{} // any later change of users finds this subscription
 		}
@@ -145,20 +146,9 @@ func (h *pubsubCommands) subscribe(kind pubsub.Kind, word string) handler {
 // unsubscribe returns the handler of UNSUBSCRIBE or a variant. Without names it ends all subscriptions of the kind.
 func (h *pubsubCommands) unsubscribe(kind pubsub.Kind, word string) handler {
 	return func(s *session, args [][]byte) resp.Reply {
-		h.change(s, false, kind, word, args[1:])
+		s.subs.change(false, kind, word, args[1:], s.multi.executing)
 		return resp.Reply{}
 	}
-}
-
-// change confirms a change of subscriptions only when the other nodes know of it, so that they count the subscribers
-// correctly from then on. Messages that arrive in the meantime follow the confirmations.
-func (h *pubsubCommands) change(s *session, subscribe bool, kind pubsub.Kind, word string, names [][]byte) {
-	s.subs.beginChange()
-	confirmations := s.subs.change(subscribe, kind, word, names, s.multi.executing)
-	h.broker.remote.Await()
-	s.conn.Out.PushReply(confirmations)
-	s.releasePushes()
-	s.subs.updateListening()
 }
 
 // sentinelHello is the channel on which real Sentinels find each other. A Sentinel port accepts and ignores it.

@@ -2,11 +2,13 @@ package server
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/await"
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
 	"redoubt/server/internal/pubsub"
@@ -291,4 +293,69 @@ func TestMessagesComeBeforeTheEndOfSubscriptions(t *testing.T) {
 		c.send(request("PUBLISH", "c", "m") + end.call)
 		c.want(":1\r\n>3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n" + end.reply)
 	}
+}
+
+// The calls of a pipeline share their round trips to other nodes: one read to catch up, and one wait for the acknowledgement.
+func TestPipelinedSubscriptionsShareRoundTrips(t *testing.T) {
+	s := startServer(t, Config{})
+	c := s.dial(t)
+	c.call("PING")
+	const n = 30
+	var calls, confirmations string
+	for i := range n {
+		name := fmt.Sprint("c", i)
+		calls += request("SUBSCRIBE", name) + request("PSUBSCRIBE", name) + request("SSUBSCRIBE", name) + request("PUNSUBSCRIBE", name)
+		confirmations += subscribed("subscribe", name, i+1) + subscribed("psubscribe", name, i+2) +
+			subscribed("ssubscribe", name, i+1) + subscribed("punsubscribe", name, i+1)
+	}
+	s.engine.staleness.Store(-1) // the users may be outdated, so they have to be read as well
+	s.engine.set(func(*nodeinfo.Status) { s.engine.record = true })
+	c.send(calls)
+	c.want(confirmations[:1])
+	other := pubsub.NewRemote(pubsub.New(), func([]byte) {})
+	s.engine.set(func(*nodeinfo.Status) {
+		for _, m := range s.engine.sent {
+			other.Heard(1, m[1:])
+		}
+	})
+	if got := other.Subscribers(pubsub.ShardChannels, fmt.Sprint("c", n-1)); got != 1 {
+		t.Errorf("at the first confirmation, other nodes count %d subscribers of the last channel", got)
+	}
+	c.want(confirmations[1:])
+
+	publisher := s.dial(t)
+	publisher.send(strings.Repeat(request("PUBLISH", "nobody", "x"), n))
+	publisher.want(strings.Repeat(":0\r\n", n))
+	s.engine.set(func(*nodeinfo.Status) {
+		if reads := len(s.engine.requests); reads > 6 {
+			t.Errorf("two pipelines took %d reads", reads)
+		}
+	})
+}
+
+// The messages of a channel arrive only between its confirmations, although these wait for the end of the pipeline.
+func TestMessagesStayBetweenConfirmations(t *testing.T) {
+	s := startServer(t, Config{})
+	c := s.dial(t)
+	stop := make(chan struct{})
+	defer close(stop)
+	go func() {
+		for !await.IsClosed(stop) {
+			s.broker.local.Publish("a", "x")
+			runtime.Gosched()
+		}
+	}()
+	const n = 2000 // more confirmations than unconfirmedMax
+	c.send(strings.Repeat(request("SUBSCRIBE", "a")+request("UNSUBSCRIBE", "a"), n) + request("PING"))
+	for range n {
+		c.want(subscribed("subscribe", "a", 1))
+		got := c.reply()
+		for got == message("message", "a", "x") {
+			got = c.reply()
+		}
+		if got != subscribed("unsubscribe", "a", 0) {
+			t.Fatalf("got %q", got)
+		}
+	}
+	c.want("+PONG\r\n")
 }

@@ -28,6 +28,7 @@ type route struct {
 	alone        bool // may take long, so it is executed apart from the other calls of a pipeline
 	guarded      bool // has a handler, and must be checked against up-to-date users
 	users        bool // changes users
+	subscribes   bool // changes subscriptions, and is confirmed together with the adjacent calls that do
 	atOnce       bool // is executed, not queued, between MULTI and EXEC
 	quick        bool // never blocks, and takes little time outside the log: see eventLoop
 	hidden       bool // is not shown by MONITOR
@@ -64,7 +65,7 @@ func newRoute(spec *command.Spec, builtin map[string]handler, own func(*Client, 
 		name = "PROGRAM|" + name
 	}
 	r := &route{spec: spec, write: spec.Flags.IsWrite(), script: spec.Flags&command.RunsScript != 0,
-		atOnce: neverQueued[name], audience: audienceOf(name)}
+		atOnce: neverQueued[name], subscribes: changesSubscriptions[name], audience: audienceOf(name)}
 	r.hidden = !r.script && spec.Flags&(command.Admin|command.SkipMonitor) != 0
 	if spec.Run == nil {
 		r.handler, r.alone = handlerOf(name, builtin)

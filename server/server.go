@@ -119,7 +119,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 	c.profile.init(conn, s.clock.now())
 	c.account.Init(conn.Share())
 	c.out.Init(&conn.Out, &c.account, c.abortReply)
-	c.subs.init(s.broker.subscriptionsFor(conn.Sentinel), conn, &c.out, &c.life)
+	c.subs.init(s.broker, conn, &c.out, &c.life)
 	c.cache = clientCache{table: s.tracking, commands: s.gateway.table}
 	c.multi = transaction{limits: &s.resources.limits, share: conn.Share(), absentKeys: s.absentKeys}
 	c.wait.total = &s.recorder.stats.Blocked

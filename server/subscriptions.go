@@ -14,23 +14,28 @@ import (
 // subscriptions is the state of a client that receives pushes: its channels and patterns, and MONITOR. It implements
 // pubsub.Client and tracking.Client, whose methods any goroutine may call.
 type subscriptions struct {
-	all  *pubsub.Subscriptions
-	conn *connection.Conn
-	out  *output.Writer
-	life *lifetime
+	all    *pubsub.Subscriptions
+	remote *pubsub.Remote
+	conn   *connection.Conn
+	out    *output.Writer
+	life   *lifetime
 
-	subscriber pubsub.Subscriber
-	monitoring atomic.Bool // shared
-	endMonitor func()
+	subscriber  pubsub.Subscriber
+	monitoring  atomic.Bool // shared
+	endMonitor  func()
+	unconfirmed int // bytes of confirmations that are held back: see change
 }
 
-func (s *subscriptions) init(all *pubsub.Subscriptions, conn *connection.Conn, out *output.Writer, life *lifetime) {
-	s.all, s.conn, s.out, s.life = all, conn, out, life
+func (s *subscriptions) init(b *broker, conn *connection.Conn, out *output.Writer, life *lifetime) {
+	s.all, s.remote, s.conn, s.out, s.life = b.subscriptionsFor(conn.Sentinel), b.remote, conn, out, life
 	s.subscriber.Init(s)
 }
 
 // active reports whether the client subscribes or monitors.
 func (s *subscriptions) active() bool { return s.subscriber.Active() || s.monitoring.Load() }
+
+// changesSubscriptions has the commands that call subscriptions.change.
+var changesSubscriptions = nameSet("SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE")
 
 // whileSubscribed has the commands that a RESP2 subscriber may call. It could mistake replies to other commands for
 // messages.
@@ -48,33 +53,61 @@ func (s *subscriptions) restrict(r *route) resp.Reply {
 	return resp.Reply{}
 }
 
-// beginChange prepares the connection for pushes, and holds them back until session.releasePushes.
+// beginChange prepares the connection for pushes, and holds them back until output.Writer.End.
 func (s *subscriptions) beginChange() {
 	s.out.Flush()
 	s.conn.Out.EnablePush()
 	s.out.HoldPushes()
 }
 
-// change subscribes or unsubscribes, and returns the encoded confirmations, which begin with word. Outside a
-// transaction, messages from before the change are sent now, so that they precede the confirmations.
-func (s *subscriptions) change(subscribe bool, kind pubsub.Kind, word string, names [][]byte, inTransaction bool) (confirmations []byte) {
-	confirm := func(name []byte, count int) {
-		if confirmations == nil && !inTransaction { // nothing is published while confirm runs
-			s.conn.Out.PassPushes()
-		}
+// unconfirmedMax is how many bytes of confirmations wait for one acknowledgement of the other nodes. They count towards
+// client-output-buffer-limit.
+const unconfirmedMax = 64 << 10
+
+// change subscribes or unsubscribes. Its confirmations begin with word. They are held back until confirm, in one sequence with
+// the messages, so that the client gets the messages of a channel only between the confirmations for that channel. In a
+// transaction they are a part of the reply, and precede all messages.
+func (s *subscriptions) change(subscribe bool, kind pubsub.Kind, word string, names [][]byte, inTransaction bool) {
+	if s.unconfirmed == 0 {
+		s.beginChange()
+	}
+	var encoded []byte
+	note := func(name []byte, count int) { // nothing is published while it runs
 		channel := resp.Nil
 		if name != nil {
 			channel = resp.NewBulk(name)
 		}
 		push := resp.NewPush([]resp.Reply{resp.NewBulkString(word), channel, resp.NewInt(int64(count))})
-		confirmations = push.Append(confirmations, s.Protocol())
+		if encoded = push.Append(encoded, s.Protocol()); !inTransaction {
+			s.conn.Out.Push(encoded)
+			s.unconfirmed, encoded = s.unconfirmed+len(encoded), encoded[:0]
+		}
 	}
 	if subscribe {
-		s.all.Subscribe(&s.subscriber, kind, names, confirm)
+		s.all.Subscribe(&s.subscriber, kind, names, note)
 	} else {
-		s.all.Unsubscribe(&s.subscriber, kind, names, confirm)
+		s.all.Unsubscribe(&s.subscriber, kind, names, note)
 	}
-	return confirmations
+	if inTransaction {
+		s.remote.Await()
+		s.conn.Out.PushReply(encoded)
+		s.out.End()
+	} else if s.unconfirmed >= unconfirmedMax {
+		s.confirm()
+	}
+	s.updateListening()
+}
+
+// confirm sends the confirmations of all changes so far. It first waits until the other nodes know of the changes, so that
+// they count the subscribers correctly from then on.
+func (s *subscriptions) confirm() {
+	if s.unconfirmed == 0 {
+		return
+	}
+	s.remote.Await()
+	s.unconfirmed = 0
+	s.conn.Out.PassPushes()
+	s.out.End()
 }
 
 // updateListening tells the connection whether its client waits for pushes.
