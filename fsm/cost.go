@@ -30,8 +30,8 @@ type costMeter struct {
 	ofUnit  int64 // of the earlier calls of the unit
 	ofReads int64 // of the earlier reads of a request that also writes
 
-	// An iteration that follows a write has to copy the changes into a batch: see changeset.Set.Overlay.
-	overlay      int64 // the price of that
+	// Before gate.CheapScans, an iteration that follows a write is charged for all rows that the call has used.
+	overlay      int64 // the price of those rows
 	overlayStale bool
 }
 
@@ -96,9 +96,9 @@ func (m *costMeter) store(size int, growth int64) int64 {
 	return cost + max(0, growth)/grownBytesPerUnit
 }
 
-// walk returns the price of beginning an iteration over keys.
-func (m *costMeter) walk() int64 {
-	if !m.overlayStale {
+// walk returns the price of beginning an iteration over keys at a cluster version.
+func (m *costMeter) walk(version uint32) int64 {
+	if !m.overlayStale || version >= gate.CheapScans {
 		return walkCost
 	}
 	m.overlayStale = false
@@ -152,7 +152,7 @@ func (tx *Txn) costStore(size int, growth int64) { tx.AddCost(tx.cost.store(size
 
 func (tx *Txn) costWalk() {
 	tx.replies.seen.open = true
-	tx.AddCost(tx.cost.walk())
+	tx.AddCost(tx.cost.walk(tx.Version()))
 }
 
 // Pad counts zero bytes that a command is about to add to a value, and reports whether it may add them. A short call can

@@ -21,7 +21,9 @@ func (tx *Txn) Lookup(key []byte) *Row {
 	tx.AddCost(tx.cost.lookup(row))
 	if row != nil && (row.Kind == String || row.IsInParts()) {
 		size := int64(row.ValueSize())
-		if tx.rows.Lazy {
+		if tx.rows.NoValue {
+			size = min(size, layout.LongStringRow)
+		} else if tx.rows.Lazy {
 			size = min(size, layout.LongRow)
 		}
 		tx.AddWork(loadCost(size))
@@ -38,19 +40,22 @@ func (tx *Txn) Lookup(key []byte) *Row {
 	return row
 }
 
-// LookupLazy is Lookup for commands that need no value, or get at the bytes of a string by LongString. It does not load a
-// String that is in parts, and too large for the cache: the row has Kind LongString then, and the length as its value.
-func (tx *Txn) LookupLazy(key []byte) *Row { return tx.lookupAs(key, tx.rows.NoTouch) }
+// LookupLazy is Lookup for commands that get at the bytes of a string by LongString. It does not load a String that is in
+// parts, and too large for the cache: the row has Kind LongString then, and the length as its value.
+func (tx *Txn) LookupLazy(key []byte) *Row { return tx.lookupAs(key, tx.rows.NoTouch, false) }
 
-// Peek is a LookupLazy that does not count as a use of the key.
-func (tx *Txn) Peek(key []byte) *Row { return tx.lookupAs(key, true) }
+// LookupHeader is LookupLazy for commands that need at most the length of a string. It leaves far shorter strings on disk.
+func (tx *Txn) LookupHeader(key []byte) *Row { return tx.lookupAs(key, tx.rows.NoTouch, true) }
 
-// Touch is a LookupLazy that counts as a use of the key even if the client has set NO-TOUCH.
-func (tx *Txn) Touch(key []byte) *Row { return tx.lookupAs(key, false) }
+// Peek is a LookupHeader that does not count as a use of the key.
+func (tx *Txn) Peek(key []byte) *Row { return tx.lookupAs(key, true, true) }
 
-func (tx *Txn) lookupAs(key []byte, noTouch bool) *Row {
-	defer func(noTouch bool) { tx.rows.Lazy, tx.rows.NoTouch = false, noTouch }(tx.rows.NoTouch)
-	tx.rows.Lazy, tx.rows.NoTouch = true, noTouch
+// Touch is a LookupHeader that counts as a use of the key even if the client has set NO-TOUCH.
+func (tx *Txn) Touch(key []byte) *Row { return tx.lookupAs(key, false, true) }
+
+func (tx *Txn) lookupAs(key []byte, noTouch, noValue bool) *Row {
+	defer func(noTouch bool) { tx.rows.Lazy, tx.rows.NoValue, tx.rows.NoTouch = false, false, noTouch }(tx.rows.NoTouch)
+	tx.rows.Lazy, tx.rows.NoValue, tx.rows.NoTouch = true, noValue, noTouch
 	return tx.Lookup(key)
 }
 
@@ -141,7 +146,7 @@ func (c *lookupCounter) report(to *counters) {
 // Watch returns the current version of a key in the current database.
 func (tx *Txn) Watch(key []byte) Watched {
 	w := Watched{DB: tx.db, Key: key}
-	if row := tx.LookupLazy(key); row != nil {
+	if row := tx.LookupHeader(key); row != nil {
 		w.Space, w.Version = tx.space(), tx.VersionOf(row)
 	}
 	return w

@@ -65,8 +65,8 @@ func testLongRows(t *testing.T, batchBytes int64) {
 				t.Errorf("%d bytes: another value in the hash", size)
 			}
 			tx.Scan(0, func(key []byte, row *Row) bool {
-				if string(key) == "k" && len(row.Value) != size {
-					t.Errorf("%d bytes: a scan finds %d", size, len(row.Value))
+				if string(key) == "k" && row.ValueSize() != size {
+					t.Errorf("%d bytes: a scan finds %d", size, row.ValueSize())
 				}
 				return true
 			})

@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"fmt"
 
+	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/store"
-	"redoubt/internal/engine"
+	"redoubt/internal/gate"
 )
 
-// keyedRow is a key with its row, which has Kind 0 if it is in parts.
+// keyedRow is a key with its row, which has Kind 0 if it is too long to be copied.
 type keyedRow struct {
 	key []byte
 	row Row
@@ -17,10 +18,11 @@ type keyedRow struct {
 
 // rowIterator decodes the rows that an iterator of the engine passes, and charges for them.
 type rowIterator struct {
-	*engine.Iterator
-	rows  *store.Reader // for the parts of long rows
-	clock *callClock
-	call  interface {
+	*changeset.Iterator
+	version uint32        // of the cluster
+	rows    *store.Reader // for the parts of long rows
+	clock   *callClock
+	call    interface {
 		AddCost(units int64)
 		Fail(err error)
 		failed() bool
@@ -29,6 +31,8 @@ type rowIterator struct {
 
 // close closes the iterator, and reports an error that has ended the iteration early.
 func (it *rowIterator) close() {
+	moves, passed := it.Steps()
+	it.rows.NoteIteration(it.Range(), moves, passed)
 	if err := it.Close(); err != nil {
 		it.call.Fail(errWalk(err))
 	}
@@ -52,32 +56,61 @@ func (it *rowIterator) check(key []byte, err error) {
 	}
 }
 
-// Row decodes the current row. live is false if the row has expired or is Unfinished, and after an error.
-func (it *rowIterator) Row() (position uint64, key []byte, row Row, live bool) {
+// size returns the size of the current row in one piece, and whether the engine has the row in parts.
+func (it *rowIterator) size() (size int64, inParts bool) {
+	changed, stored, err := it.Value()
+	if changed != nil {
+		return int64(changed.EncodedSize()), false
+	}
+	it.check(it.Key(), err)
+	return layout.WholeSize(stored), layout.IsInParts(stored)
+}
+
+// decode returns the current row. If lazy is set, it leaves a string in parts on disk.
+func (it *rowIterator) decode(lazy bool) (row Row, err error) {
+	changed, stored, err := it.Value()
+	if changed != nil {
+		return *changed, nil
+	}
+	if err == nil && lazy && layout.IsInParts(stored) {
+		row, err = layout.LazyString(it.rows.Engine(), it.Key(), stored)
+	}
+	if err != nil || row.Kind != 0 {
+		return row, err
+	}
+	if stored, err = layout.WholeRow(it.rows.Engine(), it.Key(), stored); err != nil {
+		return row, err
+	}
+	it.rows.Stats.LoadedBytes += int64(len(stored))
+	return layout.DecodeRow(stored)
+}
+
+// Row decodes the current row as Txn.Peek does. live is false if the row has expired or is Unfinished, and after an error.
+func (it *rowIterator) Row() (position uint64, key []byte, row Row, live bool) { return it.row(true) }
+
+func (it *rowIterator) row(lazy bool) (position uint64, key []byte, row Row, live bool) {
 	position, key = it.split()
-	stored, err := it.ValueAndErr()
-	if err == nil {
-		stored, err = layout.WholeRow(it.rows.Engine(), it.Key(), stored)
-	}
-	it.call.AddCost(int64(len(stored)) / copiedBytesPerUnit)
-	it.call.AddCost(rowCost)
-	if err == nil {
-		row, err = layout.DecodeRow(stored)
-	}
+	row, err := it.decode(lazy)
 	it.check(key, err)
+	size := int64(row.HeaderSize() + row.ValueSize())
+	switch {
+	case !lazy || it.version < gate.CheapScans:
+		it.call.AddCost(rowCost + size/copiedBytesPerUnit)
+	case row.Kind == String || row.IsInParts():
+		size = min(size, layout.LongStringRow)
+		fallthrough
+	default:
+		it.call.AddCost(rowCost + loadCost(int64(len(key))+size))
+	}
 	return position, key, row, !it.Failed() && row.Kind != Unfinished && !it.clock.hasExpired(row.ExpireAt)
 }
 
-// Position returns the position and the stored size of the current row without decoding the row.
+// Position returns the position of the current row and about how many bytes it takes to pass it, without decoding the row.
 func (it *rowIterator) Position() (position uint64, size int) {
 	position, key := it.split()
-	stored, err := it.ValueAndErr()
-	it.check(key, err)
-	// Whether a long row is in parts yet differs between nodes, so only the values of short rows count.
-	if size = len(key); !layout.IsInParts(stored) && len(stored) < layout.LongRow {
-		size += len(stored)
-	}
-	it.call.AddCost(rowCost + int64(size)/copiedBytesPerUnit)
+	stored, _ := it.size()
+	size = len(key) + int(min(stored, layout.LongStringRow))
+	it.call.AddCost(rowCost + loadCost(int64(size)))
 	return position, size
 }
 
@@ -116,12 +149,14 @@ func (it *rowIterator) appendRows(dst []keyedRow) (_ []keyedRow, next []byte) {
 		if size >= layout.PartBytes {
 			return dst, bytes.Clone(it.Key())
 		}
-		stored, err := it.ValueAndErr()
-		size += len(it.Key()) + len(stored)
-		if err == nil && layout.IsInParts(stored) {
+		whole, inParts := it.size()
+		if size += len(it.Key()); inParts && whole >= layout.LongRow {
 			_, key := it.split()
 			dst = append(dst, keyedRow{key: bytes.Clone(key)})
-		} else if _, key, row, live := it.Row(); live {
+			continue
+		}
+		size += int(whole)
+		if _, key, row, live := it.row(false); live {
 			row.Value = bytes.Clone(row.Value)
 			dst = append(dst, keyedRow{bytes.Clone(key), row})
 		}

@@ -4,8 +4,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/cockroachdb/pebble/v2"
-
+	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/randomkey"
 	"redoubt/internal/datatype"
@@ -19,19 +18,16 @@ func (tx *Txn) iterate(lower, upper []byte) *rowIterator {
 		return nil
 	}
 	tx.costWalk()
-	source, it := tx.rows.Engine(), &rowIterator{rows: &tx.rows, clock: &tx.clock, call: tx}
-	var err error
-	if tx.InLog() && !tx.rows.Detached() {
-		source, err = tx.changes.Overlay(tx.env.store.DB())
+	changes := tx.changes
+	if tx.rows.Detached() {
+		changes = nil
 	}
-	if err == nil {
-		it.Iterator, err = source.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	}
+	it, err := changeset.NewIterator(changes, tx.rows.Engine(), lower, upper)
 	if err != nil {
 		tx.Fail(errWalk(err))
 		return nil
 	}
-	return it
+	return &rowIterator{Iterator: it, rows: &tx.rows, clock: &tx.clock, call: tx, version: tx.Version()}
 }
 
 // iterateRows is iterate for the rows of the current database from a position on.
@@ -44,7 +40,7 @@ func errWalk(err error) error { return fmt.Errorf("walk keys: %w", layout.WithPa
 // Scan calls fn with the keys of the current database in storage order, from a cursor on, until fn returns
 // false. Cursor 0 is the beginning. Scan returns the cursor to continue from, or 0 at the end. A key that
 // exists during a whole iteration is always returned, whatever happens to other keys and whichever node is
-// asked. key and row are valid until fn returns.
+// asked. row is as Peek returns it. key and row are valid until fn returns, and fn must not write.
 //
 // Keys with the same cursor are never separated: fn is called with all of them even if it has returned false.
 func (tx *Txn) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {

@@ -55,17 +55,11 @@ func (s typeStore) DropPages(collection uint64) {
 
 func (s typeStore) ReadPart(key []byte, row Row, from int64) (part []byte, closer io.Closer) {
 	engineKey := layout.AppendEntryKey(nil, s.space(), layout.KeyHash(key), key)
-	size, at := int64(layout.PartSize(engineKey)), int64(row.HeaderSize())+from // the first part begins with the header
-	part, closer, err := s.rows.Engine().Get(layout.AppendPartKey(nil, engineKey, int(at/size)))
-	if err == nil && at%size >= int64(len(part)) {
-		closer.Close() // can only fail with the error of the search
-		err = datatype.ErrRow
-	}
+	part, closer, err := layout.ReadPart(s.rows.Engine(), engineKey, &row, from)
 	if err != nil {
-		s.Fail(fmt.Errorf("key %q, part %d: %w", layout.Shorten(key), at/size, layout.WithPath(err)))
-		return nil, nil
+		s.Fail(fmt.Errorf("key %q: %w", layout.Shorten(key), err))
 	}
-	return part[at%size:], closer
+	return part, closer
 }
 
 func (s typeStore) NoteExpiredFields(key []byte, fields int) {

@@ -131,7 +131,7 @@ func (tx *Txn) storeVersion(space uint32, hash uint64, key []byte, row Row) (bef
 		tx.changes.SetPage(c, row)
 		after = c.Info()
 	} else {
-		after = layout.InfoOf(space, hash, len(key), &row)
+		after = c.InfoWith(&row)
 		tx.changes.SetRow(c, row, after.Sum, tx.env.store.MayBuffer(c.Entry))
 	}
 	tx.boundBytes()
@@ -166,8 +166,8 @@ func (tx *Txn) SwapDB(a, b int) {
 	}
 }
 
-// Rename renames a key within its database, replacing any key that has the new name. The time does not depend on the size
-// of the value. Rename reports whether the key existed.
+// Rename renames a key within its database, replacing any key that has the new name. The pages of a collection stay
+// where they are. Rename reports whether the key existed.
 func (tx *Txn) Rename(from, to []byte) bool {
 	row := tx.Lookup(from)
 	if row == nil {

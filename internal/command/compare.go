@@ -200,14 +200,14 @@ func cmdDigest(tx *fsm.Txn, args [][]byte, row *fsm.Row) resp.Reply {
 }
 
 func cmdVersion(tx *fsm.Txn, args [][]byte) resp.Reply {
-	var c condition
+	c, lookup := condition{}, tx.Peek
 	if len(args) > 2 {
 		if len(args) != 4 || !isOption(args[2], "IFEQ") {
 			return errSyntax
 		}
-		c.given, c.operand = true, args[3]
+		c.given, c.operand, lookup = true, args[3], tx.LookupLazy
 	}
-	row := tx.Peek(args[1])
+	row := lookup(args[1])
 	holds, bad := row != nil, resp.Reply{}
 	if holds && c.given {
 		if row, bad = toCompare(tx, args[1], row); !bad.IsError() {

@@ -25,8 +25,14 @@ func stringMax(tx *fsm.Txn) int64 {
 }
 
 // anyString is lookupString without making chunked strings whole.
-func anyString(tx *fsm.Txn, key []byte) (*fsm.Row, resp.Reply) {
-	row := tx.LookupLazy(key)
+func anyString(tx *fsm.Txn, key []byte) (*fsm.Row, resp.Reply) { return asString(tx.LookupLazy(key)) }
+
+// stringHeader is anyString for a command that needs only the length.
+func stringHeader(tx *fsm.Txn, key []byte) (*fsm.Row, resp.Reply) {
+	return asString(tx.LookupHeader(key))
+}
+
+func asString(row *fsm.Row) (*fsm.Row, resp.Reply) {
 	if row != nil && !isString(row) {
 		return nil, errWrongType
 	}

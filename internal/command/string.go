@@ -83,7 +83,7 @@ var stringCommands = []Spec{
 		Run:        cmdAppend},
 	{Name: "STRLEN", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO),
 		Category: CategoryString, Since: "2.2.0", Complexity: "O(1)",
-		Summary: "Returns the length of the string at a key, in bytes.", Run: onKey(anyString, cmdStrLen)},
+		Summary: "Returns the length of the string at a key, in bytes.", Run: onKey(stringHeader, cmdStrLen)},
 	{Name: "SETRANGE", Arity: 4, Syntax: "key offset value", Flags: Write | DenyOOM, Keys: oneKey(KeyRW | KeyUpdate),
 		Category: CategoryString, Since: "2.2.0",
 		Complexity: "O(N), N bytes of the resulting string",
@@ -215,11 +215,10 @@ func cmdSet(tx *fsm.Txn, args [][]byte) resp.Reply {
 		}
 	}
 	var old *fsm.Row
-	if o.nx || o.xx || o.keepTTL || o.match.given { // a plain SET does not read the old value from disk
-		old = tx.LookupLazy(key)
-	}
 	if o.match.given {
-		old, bad = toCompare(tx, key, old)
+		old, bad = toCompare(tx, key, tx.LookupLazy(key))
+	} else if o.nx || o.xx || o.keepTTL { // a plain SET does not look the key up
+		old = tx.LookupHeader(key)
 	}
 	holds := false
 	if !bad.IsError() {
@@ -263,7 +262,7 @@ func setStringUntil(tx *fsm.Txn, key, value []byte, expireAt int64, notifyExpire
 }
 
 func cmdSetNX(tx *fsm.Txn, args [][]byte) resp.Reply {
-	if tx.LookupLazy(args[1]) != nil {
+	if tx.LookupHeader(args[1]) != nil {
 		return resp.NewInt(0)
 	}
 	setString(tx, args[1], args[2], 0)
@@ -391,7 +390,7 @@ func cmdMSetNX(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return wrongArity("msetnx")
 	}
 	for i := 1; i < len(args); i += 2 {
-		if tx.LookupLazy(args[i]) != nil {
+		if tx.LookupHeader(args[i]) != nil {
 			return resp.NewInt(0)
 		}
 	}
@@ -417,14 +416,14 @@ func cmdMSetEX(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	}
 	for i := 2; i < end && (o.nx || o.xx); i += 2 {
-		if exists := tx.LookupLazy(args[i]) != nil; exists != o.xx {
+		if exists := tx.LookupHeader(args[i]) != nil; exists != o.xx {
 			return resp.NewInt(0)
 		}
 	}
 	for i := 2; i < end; i += 2 {
 		at := expireAt
 		if o.keepTTL {
-			at = keepExpiry(tx.LookupLazy(args[i]))
+			at = keepExpiry(tx.LookupHeader(args[i]))
 		}
 		putString(tx, args[i], args[i+1], at)
 		if expireAt != 0 {

@@ -11,7 +11,7 @@ import (
 // unwind through the script interpreter and the functions of embedding programs, which might recover it.
 type Reader struct{ r pebble.Reader }
 
-// NewReader returns a Reader of an engine, a snapshot or an indexed batch.
+// NewReader returns a Reader of an engine or a snapshot.
 func NewReader(r pebble.Reader) Reader { return Reader{r} }
 
 // Get is that of pebble.Reader.
@@ -79,6 +79,14 @@ func (i *Iterator) Key() []byte { return i.it.Key() }
 func (i *Iterator) ValueAndErr() (value []byte, err error) {
 	defer Catch(&err)
 	return i.it.ValueAndErr()
+}
+
+// Steps returns how often the iterator was moved forward, and how many stored rows it has passed for that. These include
+// the deleted and overwritten rows that no compaction has removed yet.
+func (i *Iterator) Steps() (moves, passed int64) {
+	stats := i.it.Stats()
+	moves = int64(stats.ForwardSeekCount[pebble.InterfaceCall] + stats.ForwardStepCount[pebble.InterfaceCall])
+	return moves, int64(stats.InternalStats.PointCount)
 }
 
 // Error returns what has ended the iteration early.

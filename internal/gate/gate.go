@@ -99,7 +99,8 @@ const (
 	ClusterRules = Next
 	// ChosenSettings records which settings were ever set, so that no node's configuration overrides a default that was chosen.
 	ChosenSettings = Next
-	// CheapScans charges a scan for the keys that it visits, and neither for their values nor for the entry's other changes.
+	// CheapScans stores the values of long strings apart from their headers, and charges a scan neither for those values nor
+	// for the other changes of its call.
 	CheapScans = Next
 	// LongMembers stores a long member of a sorted set once.
 	LongMembers = Next

@@ -262,8 +262,10 @@ func (c *Cache) Admits(size int64) bool { return size <= c.capacity/shardCount/r
 
 // enforceLimits evicts entries after e was added or has got another row.
 func (c *Cache) enforceLimits(s *shard, id uint64, e *Entry, evicted func(*Entry)) {
-	if e.Cost() > s.capacity/rowShare || e.Row.IsInParts() {
-		c.MarkIncomplete()
+	if tooLarge := e.Cost() > s.capacity/rowShare; tooLarge || e.Row.IsInParts() {
+		if tooLarge { // a string that a lookup has left on disk may still be cached as a whole
+			c.MarkIncomplete()
+		}
 		s.unlink(id, e)
 		c.remember(s, e)
 	}

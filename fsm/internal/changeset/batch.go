@@ -10,15 +10,21 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/layout"
-	"redoubt/internal/engine"
+	"redoubt/internal/datatype"
 )
 
-// WriteBatch adds the changes to a batch. If parts is set, long rows are stored in parts.
-func (s *Set) WriteBatch(b *pebble.Batch, parts bool) error {
+// Target is the engine to which a Set is written.
+type Target struct {
+	Engine  layout.Getter // has the rows before the changes
+	Version uint32        // the cluster version, which decides the form of long rows
+}
+
+// WriteBatch adds the changes to a batch.
+func (s *Set) WriteBatch(b *pebble.Batch, to Target) error {
 	for order := range slices.Chunk(s.sorted(func() {}), preloadBatch) {
 		s.preload(order)
 		for _, at := range order {
-			if err := s.list.at(at.number).writeTo(b, parts); err != nil {
+			if err := s.list.at(at.number).writeTo(b, to); err != nil {
 				return err
 			}
 		}
@@ -96,30 +102,30 @@ func (c *Change) engineKey() []byte {
 	return layout.AppendEntryKey(nil, c.Entry.Space, c.Entry.Hash, c.Entry.Key)
 }
 
-// writeTo adds the row and its expiry time to a batch, and its parts if parts is set.
-func (c *Change) writeTo(b *pebble.Batch, parts bool) error {
-	if err := c.writeRow(b, parts); err != nil {
+// writeTo adds the row, its expiry time and its parts to a batch.
+func (c *Change) writeTo(b *pebble.Batch, to Target) error {
+	if err := c.writeRow(b, to.Version); err != nil {
 		return err
 	}
-	if err := c.writeExpiry(b); err != nil || !parts {
+	if err := c.writeExpiry(b); err != nil {
 		return err
 	}
-	return c.writeParts(b)
+	return c.writeParts(b, to)
 }
 
 // writesRow reports whether writeRow adds something.
 func (c *Change) writesRow() bool { return c.Row.Kind != 0 || c.Stored.Exists }
 
 // writeRow adds the row, or its deletion, to a batch.
-func (c *Change) writeRow(b *pebble.Batch, parts bool) error {
+func (c *Change) writeRow(b *pebble.Batch, version uint32) error {
 	e := c.Entry
 	rowSize := layout.RowPrefix + len(e.Key)
 	if e.Space&layout.PageBit != 0 {
 		rowSize = layout.SpacePrefix + len(e.Key)
 	}
 	switch {
-	case parts && c.Row.EncodedSize() >= layout.LongRow:
-		return b.Set(c.engineKey(), layout.PartsHead(c.Row.EncodedSize()), nil)
+	case layout.IsCut(c.Row, version):
+		return b.Set(c.engineKey(), layout.AppendHead(nil, c.Row, version), nil)
 	case c.Row.Kind != 0:
 		op := b.SetDeferred(rowSize, c.Row.EncodedSize())
 		layout.AppendEntryKey(op.Key[:0], e.Space, e.Hash, e.Key)
@@ -156,62 +162,46 @@ func (c *Change) writeExpiry(b *pebble.Batch) error {
 }
 
 // parts returns how many parts a change writes or deletes.
-func (c *Change) parts() int {
+func (c *Change) parts(to Target) (int, error) {
+	kindBefore := datatype.String // it is unknown, and strings are cut from the smallest size on
+	if c.Entry.Space&layout.PageBit != 0 {
+		kindBefore = datatype.Page
+	}
 	bytes := int64(0)
-	if c.Stored.Collection == 0 {
+	if c.Stored.Collection == 0 && c.Stored.Bytes >= int64(layout.InPartsFrom(kindBefore, to.Version)) {
 		bytes = c.Stored.Bytes
 	}
-	if bytes = max(bytes, int64(c.Row.EncodedSize())); bytes < layout.LongRow {
-		return 0
+	if layout.IsCut(c.Row, to.Version) {
+		bytes = max(bytes, int64(c.Row.EncodedSize()))
+		if c.Row.Kind == datatype.String && !c.rewritten {
+			if stored, err := layout.HasValue(to.Engine, c.engineKey(), c.Row.Value); stored || err != nil {
+				return 0, err
+			}
+		}
+	}
+	if bytes == 0 {
+		return 0, nil
 	}
 	size := int64(layout.PartSize(c.engineKey()))
-	return int((bytes + size - 1) / size)
+	return int((bytes + size - 1) / size), nil
 }
 
 // writeParts adds the parts of a row to a batch, and deletes the surplus parts of the previous row.
-func (c *Change) writeParts(b *pebble.Batch) error {
-	size := c.Row.EncodedSize()
-	if size < layout.LongRow {
-		size = 0
-	}
-	for i := range c.parts() {
+func (c *Change) writeParts(b *pebble.Batch, to Target) error {
+	parts, err := c.parts(to)
+	for i := 0; i < parts && err == nil; i++ {
 		key := c.engineKey()
-		n := min(layout.PartSize(key), size-i*layout.PartSize(key))
-		if n <= 0 {
-			if err := b.Delete(layout.AppendPartKey(nil, key, i), nil); err != nil {
-				return err
-			}
+		header, value := layout.Part(c.Row, key, i, to.Version)
+		if len(value) == 0 {
+			err = b.Delete(layout.AppendPartKey(nil, key, i), nil)
 			continue
 		}
-		op := b.SetDeferred(1+len(key)+4, n)
+		op := b.SetDeferred(1+len(key)+4, len(header)+len(value))
 		layout.AppendPartKey(op.Key[:0], key, i)
-		layout.AppendPart(op.Value[:0], c.Row, key, i)
-		if err := op.Finish(); err != nil {
-			return err
-		}
+		copy(op.Value[copy(op.Value, header):], value)
+		err = op.Finish()
 	}
-	return nil
-}
-
-// Overlay returns the engine as it will be after the changes, for a command that iterates over keys. It is valid until the
-// next change. Building it takes time in proportion to the set, but such commands are rare in the log.
-func (s *Set) Overlay(db *pebble.DB) (_ engine.Reader, err error) {
-	defer engine.Catch(&err)
-	if s.indexed == nil {
-		b := db.NewIndexedBatch()
-		if err := s.WriteBatch(b, false); err != nil {
-			return engine.Reader{}, err
-		}
-		s.indexed = b
-	}
-	return engine.NewReader(s.indexed), nil
-}
-
-func (s *Set) closeOverlay() {
-	if s.indexed != nil {
-		s.indexed.Close() // closing an uncommitted batch cannot fail
-		s.indexed = nil
-	}
+	return err
 }
 
 // preloadBatch is how many rows are preloaded at once.

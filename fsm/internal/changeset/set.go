@@ -3,8 +3,6 @@ package changeset
 import (
 	"math"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
@@ -21,11 +19,12 @@ type Change struct {
 	Dirty  bool
 	Unseen bool // no client can tell Row from the previous row, so observers are not told
 
-	stale   bool   // a page whose Sum is out of date: see UpdatePageSums
-	layered bool   // the page is in a layer of its collection: see layerOf
-	prev    int32  // the previous change with the same cache.ID, counted from 1; 0: none
-	saved   uint32 // the attempt that has recorded how to restore the change, or has made its row
-	heldBy  uint32 // the last attempt that has counted the row in Held
+	rewritten bool   // the value is not the one that the key had before the first change in this set
+	stale     bool   // a page whose Sum is out of date: see UpdatePageSums
+	layered   bool   // the page is in a layer of its collection: see layerOf
+	prev      int32  // the previous change with the same cache.ID, counted from 1; 0: none
+	saved     uint32 // the attempt that has recorded how to restore the change, or has made its row
+	heldBy    uint32 // the last attempt that has counted the row in Held
 }
 
 // changeList is a list that grows without copying. A write buffer may have half a million changes, and
@@ -70,7 +69,7 @@ type Set struct {
 	undo     undoLog
 	arena    rowArena
 	layers   map[uint64]*pageLayer // by the id of a collection; a rollback drops them
-	indexed  *pebble.Batch         // see Overlay; nil: must be created again
+	overlay  *overlay              // nil until the first iteration
 	client   uint64                // see SetClient
 
 	bytes      int64 // of all keys and values
@@ -128,7 +127,10 @@ func (s *Set) EntryByID(id uint64) *cache.Entry {
 // buffer does not have e yet.
 func (s *Set) Adopt(c *Change, e *cache.Entry, isNew bool) {
 	if isNew {
-		s.Add(e, c.Stored).Dirty = true
+		added := s.Add(e, c.Stored)
+		added.Dirty, added.rewritten = true, c.rewritten
+	} else if c.rewritten && c.Row.Kind == datatype.String && len(c.Row.Value) >= layout.LongStringRow/2 {
+		s.Find(e.Space, e.Hash, e.Key).rewritten = true // no other value can get into parts by a change of its header
 	}
 	s.bytes += int64(len(c.Row.Value) - len(e.Row.Value))
 	if c.Row.ExpireAt != e.Row.ExpireAt {
@@ -145,8 +147,9 @@ func (s *Set) HasDeletions() bool { return len(s.dropped) > 0 }
 // SetRow gives the key of c another row, whose layout.RowSum is sum. buffered means that a write buffer may have the entry
 // of c, by which it knows the expiry time of the key, so that c must keep the entry.
 func (s *Set) SetRow(c *Change, row datatype.Row, sum uint64, buffered bool) {
+	rewritten := c.rewritten || !c.hasValueOf(&row)
 	s.set(c, row, sum, buffered)
-	if row.CollectionID() != 0 {
+	if c.rewritten = rewritten; row.CollectionID() != 0 {
 		s.sums.collections = append(s.sums.collections, c.Number)
 	}
 }
@@ -218,19 +221,17 @@ func (s *Set) markChanged(c *Change) {
 	}
 	c.Dirty, c.Unseen, c.layered = true, false, false
 	s.noteExpiry(c.Entry, c.Row)
-	s.closeOverlay()
+	s.overlay.update(c)
 }
 
 // DropSpace deletes a whole space.
 func (s *Set) DropSpace(space uint32) {
 	s.dropped = append(s.dropped, rangeDeletion{space: space})
-	s.closeOverlay()
 }
 
 // DropPages deletes the pages of a collection.
 func (s *Set) DropPages(space uint32, collection uint64) {
 	s.dropped = append(s.dropped, rangeDeletion{space, collection})
-	s.closeOverlay()
 }
 
 // rangeDeletion deletes a whole space, or the pages of a collection.
@@ -254,7 +255,6 @@ func (d rangeDeletion) ranges() (out []layout.KeyRange) {
 
 // Reset removes all changes.
 func (s *Set) Reset() {
-	s.closeOverlay()
 	if s.list.count > changesKeepMax {
 		s.index, s.list = cache.IDTable[int32]{}, changeList{}
 	} else {
@@ -265,9 +265,25 @@ func (s *Set) Reset() {
 		s.list.cut(0)
 	}
 	s.arena.reset()
-	s.dropped, s.layers = s.dropped[:0], nil
+	s.dropped, s.layers, s.overlay = s.dropped[:0], nil, nil
 	s.expiring.reset()
 	s.bytes, s.clean, s.superseded, s.expiring.earliest = 0, 0, 0, math.MaxInt64
+}
+
+// hasValueOf reports whether the row of c and r are Strings that share the memory of their value, as after a change of the
+// expiry time.
+func (c *Change) hasValueOf(r *datatype.Row) bool {
+	return r.Kind == datatype.String && c.Row.Kind == datatype.String &&
+		len(r.Value) == len(c.Row.Value) && len(r.Value) > 0 && &r.Value[0] == &c.Row.Value[0]
+}
+
+// InfoWith returns the info that the key of c gets with another row.
+func (c *Change) InfoWith(r *datatype.Row) layout.RowInfo {
+	e := c.Entry
+	if c.hasValueOf(r) {
+		return layout.InfoWithSum(e.Space, len(e.Key), r, layout.SumWithHeader(e.Hash, r, c.Row, c.Sum))
+	}
+	return layout.InfoOf(e.Space, e.Hash, len(e.Key), r)
 }
 
 // Info returns the info of the row after the change.

@@ -44,7 +44,7 @@ func (d *TableDir) RemoveLeftovers() error {
 // ingester writes the tables of one Set, in ascending order of keys.
 type ingester struct {
 	Dir   TableDir
-	parts bool // long rows are stored in parts
+	to    Target
 	paths []string
 	table *sstable.Writer // nil: no table is open
 	size  int             // of the open table
@@ -58,8 +58,8 @@ type ingester struct {
 
 // WriteTables writes the same changes as WriteBatch, and the rows of meta, as tables for Pebble to ingest. It returns their
 // paths.
-func (s *Set) WriteTables(dir TableDir, meta *pebble.Batch, parts bool) ([]string, error) {
-	in := ingester{Dir: dir, parts: parts, dropped: s.droppedRanges()}
+func (s *Set) WriteTables(dir TableDir, meta *pebble.Batch, to Target) ([]string, error) {
+	in := ingester{Dir: dir, to: to, dropped: s.droppedRanges()}
 	rows := s.sorted(in.steps.Take)
 	for _, step := range []func() error{ // in the order of the engine's tables
 		func() error { return in.addParts(s) },
@@ -86,18 +86,27 @@ func (in *ingester) addParts(s *Set) error {
 		number int
 	}
 	var parts []part
-	for i := s.list.count - 1; i >= 0 && in.parts; i-- {
+	for i := s.list.count - 1; i >= 0; i-- {
 		in.steps.Take()
-		if c := s.list.at(i); c.Dirty {
-			for number := range c.parts() {
-				parts = append(parts, part{layout.AppendPartKey(nil, c.engineKey(), number), c, number})
-			}
+		c := s.list.at(i)
+		if !c.Dirty {
+			continue
+		}
+		count, err := c.parts(in.to)
+		if err != nil {
+			return err
+		}
+		for number := range count {
+			parts = append(parts, part{layout.AppendPartKey(nil, c.engineKey(), number), c, number})
 		}
 	}
 	slices.SortStableFunc(parts, func(a, b part) int { return bytes.Compare(a.key, b.key) })
 	for _, p := range parts {
-		in.value = layout.AppendPart(in.value[:0], p.of.Row, p.of.engineKey(), p.number)
-		if err := in.add(p.key, in.value, len(in.value) == 0); err != nil {
+		header, value := layout.Part(p.of.Row, p.of.engineKey(), p.number, in.to.Version)
+		if header != nil {
+			value = append(header, value...)
+		}
+		if err := in.add(p.key, value, len(value) == 0); err != nil {
 			return err
 		}
 	}
@@ -148,8 +157,8 @@ func (in *ingester) addRows(s *Set, rows []engineOrder) error {
 		} else {
 			in.key = layout.AppendRowKey(in.key[:0], e.Space, at.position, e.Key)
 		}
-		if size := c.Row.EncodedSize(); in.parts && size >= layout.LongRow {
-			in.value = append(in.value[:0], layout.PartsHead(size)...)
+		if size := c.Row.EncodedSize(); layout.IsCut(c.Row, in.to.Version) {
+			in.value = layout.AppendHead(in.value[:0], c.Row, in.to.Version)
 		} else {
 			in.value = slices.Grow(in.value[:0], size)[:size]
 			c.Row.Encode(in.value)

@@ -88,6 +88,8 @@ func (s *Set) Rollback(to *Savepoint) {
 	}
 	for i := s.list.count - 1; i >= to.list; i-- { // the index refers to the last change with an id
 		c := s.list.at(i)
+		c.Dirty = false
+		s.overlay.update(c)
 		if id := cache.ID(c.Entry.Space, c.Entry.Hash); c.prev == 0 {
 			s.index.Remove(id)
 		} else {
@@ -96,7 +98,8 @@ func (s *Set) Rollback(to *Savepoint) {
 	}
 	s.list.cut(to.list)
 	for _, r := range s.undo.records[to.records:] { // the attempt may have built the index of expiring keys anew
-		if c := s.list.at(r.number); c.Dirty {
+		c := s.list.at(r.number)
+		if s.overlay.update(c); c.Dirty {
 			s.noteExpiry(c.Entry, c.Row)
 		}
 	}
@@ -105,7 +108,6 @@ func (s *Set) Rollback(to *Savepoint) {
 	s.undo.records, s.undo.counts, s.dropped = s.undo.records[:to.records], s.undo.counts[:to.counts], s.dropped[:to.dropped]
 	s.sums.stale, s.sums.collections, s.bytes = s.sums.stale[:to.stale], s.sums.collections[:to.collections], to.bytes
 	s.undo.attempt, s.clean, s.held, s.layers = to.outer, to.clean, to.held, nil
-	s.closeOverlay()
 }
 
 // undoLog records how to restore the changes that the running attempts have overwritten.

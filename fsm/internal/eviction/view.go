@@ -89,7 +89,7 @@ func (v *view) find(c sample) storedKey {
 }
 
 // rowInEngine returns the key of a sample and its row, or nil. Both are valid until the next call. If the row is in parts,
-// the value has only the first part, and missing is the size of the other parts.
+// the value has at most the first part, and missing is the size of the rest.
 func (v *view) rowInEngine(c sample) (key []byte, row datatype.Row, missing int64) {
 	if v.rows == nil {
 		if v.rows, v.err = v.snapshot.Engine.NewIter(nil); v.err != nil {
@@ -103,8 +103,8 @@ func (v *view) rowInEngine(c sample) (key []byte, row datatype.Row, missing int6
 		}
 		stored, err := v.rows.ValueAndErr()
 		if err == nil && layout.IsInParts(stored) {
-			row, err = layout.FirstPart(v.snapshot.Engine, v.rows.Key())
-			missing = layout.PartsSize(stored) - int64(row.EncodedSize())
+			row, err = layout.Beginning(v.snapshot.Engine, v.rows.Key(), stored)
+			missing = layout.WholeSize(stored) - int64(row.EncodedSize())
 		} else if err == nil {
 			row, err = layout.DecodeRow(stored)
 		}

@@ -34,7 +34,7 @@ func TestWalkMergesChanges(t *testing.T) {
 	}
 	defer db.Close()
 	stored, batch := map[string]int64{"a": 10, "b": 20, "c": 30, "d": 40}, db.NewBatch()
-	if err := errors.Join(setOf(stored, nil).WriteBatch(batch, false), batch.Commit(nil)); err != nil {
+	if err := errors.Join(setOf(stored, nil).WriteBatch(batch, changeset.Target{}), batch.Commit(nil)); err != nil {
 		t.Fatal(err)
 	}
 	sets := []*changeset.Set{setOf(map[string]int64{"a": 0, "e": 35}, stored), setOf(map[string]int64{"b": 50, "d": 40, "e": 5}, stored)}

@@ -169,7 +169,7 @@ func (c *checker) walk(table byte, fn func(k, stored []byte) error) error {
 		}
 		size := len(v)
 		if layout.IsInParts(v) {
-			size = int(layout.PartsSize(v))
+			size = int(layout.WholeSize(v))
 		}
 		c.stored += int64(len(it.Key()) + size)
 		if c.read += len(it.Key()) + size; c.read >= checkChunk {

@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/internal/datatype"
+	"redoubt/internal/gate"
 )
 
 // Pebble needs four copies of a row in memory to write it to a table. So the stored form of a long row, or of a page with
@@ -18,15 +21,47 @@ import (
 //
 //	part  'l' | key of the row | number 4  -> a part
 //
-// Everything above the engine sees the row as a whole.
+// From gate.CheapScans on, a String is cut from a far smaller size on, and its header stays in the row, together with the
+// hash of its value. The parts have only the value. They are not read to learn the type, the expiry time or the info of the
+// key, and are not written when only the expiry time changes. What the table of rows has of a row in parts is its head:
+//
+//	inParts 1 | size of the whole row 8 | for such a String: hash of the value 8 | header
+//
+// Everything above the engine sees the row as a whole. The form of a stored row depends on when a node has written it, so
+// no reply or cost may depend on the form.
 const (
 	TablePart = 'l'
 	PartBytes = 256 << 10
 	// LongRow is the smallest row that is stored in parts, once the cluster version is gate.RowsInParts.
 	LongRow = 4 * PartBytes
+	// LongStringRow is the smallest String that is stored in parts, once the cluster version is gate.CheapScans.
+	LongStringRow = 16 << 10
 	// inParts is the first byte of a row whose value is in parts. No Kind has this value.
 	inParts = 0x20
+
+	valueHashAt, headerAt = 1 + 8, 1 + 8 + 8 // in a head
 )
+
+// InPartsFrom returns the size from which a row of a kind is stored in parts at a cluster version.
+func InPartsFrom(kind datatype.Kind, version uint32) int {
+	switch {
+	case keepsHeader(kind, version):
+		return LongStringRow
+	case version >= gate.RowsInParts:
+		return LongRow
+	}
+	return math.MaxInt
+}
+
+// keepsHeader reports whether the head of a row in parts has its header.
+func keepsHeader(kind datatype.Kind, version uint32) bool {
+	return kind == datatype.String && version >= gate.CheapScans
+}
+
+// IsCut reports whether a row is stored in parts at a cluster version.
+func IsCut(r *datatype.Row, version uint32) bool {
+	return r.EncodedSize() >= InPartsFrom(r.Kind, version)
+}
 
 // PartSize returns the size of the parts of a row. Each part repeats the key, so a long key gets fewer of them.
 func PartSize(key []byte) int { return max(PartBytes, len(key)) }
@@ -36,22 +71,33 @@ func AppendPartKey(dst, key []byte, number int) []byte {
 	return binary.BigEndian.AppendUint32(append(append(dst, TablePart), key...), uint32(number))
 }
 
-// PartsHead returns what the engine stores in place of a row whose parts have the given total size.
-func PartsHead(size int) []byte { return binary.BigEndian.AppendUint64([]byte{inParts}, uint64(size)) }
-
-// AppendPart appends one part of the stored form of the row at an engine key, or nothing if the row has no such part.
-func AppendPart(dst []byte, r *datatype.Row, key []byte, number int) []byte {
-	size := r.EncodedSize()
-	from, to, head := number*PartSize(key), (number+1)*PartSize(key), size-len(r.Value)
-	if size < LongRow || from >= size {
+// AppendHead appends what the engine stores in place of a row that IsCut.
+func AppendHead(dst []byte, r *datatype.Row, version uint32) []byte {
+	dst = binary.BigEndian.AppendUint64(append(dst, inParts), uint64(r.EncodedSize()))
+	if !keepsHeader(r.Kind, version) {
 		return dst
 	}
-	if number == 0 {
-		dst = append(dst, make([]byte, head)...)
-		(&datatype.Row{Kind: r.Kind, ExpireAt: r.ExpireAt, Version: r.Version}).Encode(dst[len(dst)-head:])
-		from = head
+	return appendHeader(binary.BigEndian.AppendUint64(dst, xxhash.Sum64(r.Value)), r)
+}
+
+func appendHeader(dst []byte, r *datatype.Row) []byte {
+	dst = append(dst, make([]byte, r.HeaderSize())...)
+	(&datatype.Row{Kind: r.Kind, ExpireAt: r.ExpireAt, Version: r.Version}).Encode(dst[len(dst)-r.HeaderSize():])
+	return dst
+}
+
+// Part returns one part of the row at an engine key, in two pieces. Both are empty if the row has no such part.
+func Part(r *datatype.Row, key []byte, number int, version uint32) (header, value []byte) {
+	if !IsCut(r, version) {
+		return nil, nil
 	}
-	return append(dst, r.Value[from-head:min(to-head, len(r.Value))]...)
+	from, to := number*PartSize(key), (number+1)*PartSize(key)
+	if !keepsHeader(r.Kind, version) {
+		if from, to = max(from-r.HeaderSize(), 0), to-r.HeaderSize(); number == 0 {
+			header = appendHeader(nil, r)
+		}
+	}
+	return header, r.Value[min(from, len(r.Value)):min(to, len(r.Value))]
 }
 
 // KeyRange is a range of engine keys that includes From and excludes To.
@@ -62,38 +108,83 @@ func (r KeyRange) WithParts() []KeyRange {
 	return []KeyRange{r, {append([]byte{TablePart}, r.From...), append([]byte{TablePart}, r.To...)}}
 }
 
-// IsInParts reports whether a stored row has only the length of its parts.
+// IsInParts reports whether a stored row is only a head.
 func IsInParts(stored []byte) bool { return len(stored) > 0 && stored[0] == inParts }
 
-// PartsSize returns the length of all parts of a row, or -1 if its stored form is damaged.
-func PartsSize(stored []byte) int64 {
-	if len(stored) != 1+8 || binary.BigEndian.Uint64(stored[1:]) > 1<<32 {
+// HasHeader reports whether a stored row is a head with the header of its row.
+func HasHeader(stored []byte) bool { return IsInParts(stored) && len(stored) > headerAt }
+
+// headerIn returns the header in a head, or nothing if the first part has it.
+func headerIn(head []byte) []byte { return head[min(headerAt, len(head)):] }
+
+// WholeSize returns the length of a stored row in one piece, or -1 if its head is damaged.
+func WholeSize(stored []byte) int64 {
+	if !IsInParts(stored) {
+		return int64(len(stored))
+	}
+	if len(stored) != valueHashAt && !HasHeader(stored) || binary.BigEndian.Uint64(stored[1:]) > 1<<32 {
 		return -1
 	}
 	return int64(binary.BigEndian.Uint64(stored[1:]))
 }
 
-// getter is a pebble.Reader or an engine.Reader.
-type getter interface {
+// Getter is a pebble.Reader or an engine.Reader.
+type Getter interface {
 	Get(key []byte) ([]byte, io.Closer, error)
 }
 
 // WholeRow returns the stored form of a row in one piece.
-func WholeRow(r getter, key, stored []byte) ([]byte, error) {
+func WholeRow(r Getter, key, stored []byte) ([]byte, error) {
 	if !IsInParts(stored) {
 		return stored, nil
 	}
-	size := PartsSize(stored)
+	size := WholeSize(stored)
 	if size < 0 {
 		return nil, datatype.ErrRow
 	}
-	row := make([]byte, 0, size)
-	err := eachPart(r, key, size, func(part []byte) { row = append(row, part...) })
+	row := append(make([]byte, 0, size), headerIn(stored)...)
+	err := eachPart(r, key, size-int64(len(row)), func(part []byte) { row = append(row, part...) })
 	return row, err
 }
 
+// HasValue reports whether the parts at an engine key are the value of a String and nothing else. It compares only
+// the size and the hash, so the caller must know that the value has not changed.
+func HasValue(r Getter, key, value []byte) (bool, error) {
+	stored, closer, err := r.Get(key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return false, nil
+	} else if err != nil {
+		return false, WithPath(err)
+	}
+	has := HasHeader(stored) && WholeSize(stored) == int64(len(headerIn(stored))+len(value)) &&
+		binary.BigEndian.Uint64(stored[valueHashAt:]) == xxhash.Sum64(value)
+	return has, closer.Close()
+}
+
+// ReadPart returns the bytes of the String in parts at an engine key from an offset on, up to the end of a part. They are
+// valid until closer is closed.
+func ReadPart(r Getter, key []byte, row *datatype.Row, from int64) (part []byte, closer io.Closer, err error) {
+	head, closer, err := r.Get(key)
+	if err != nil {
+		return nil, nil, WithPath(err)
+	}
+	if !HasHeader(head) {
+		from += int64(row.HeaderSize())
+	}
+	closer.Close() // can only fail with the error of the search
+	size := int64(PartSize(key))
+	if part, closer, err = r.Get(AppendPartKey(nil, key, int(from/size))); err == nil && from%size >= int64(len(part)) {
+		closer.Close()
+		err = datatype.ErrRow
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("part %d: %w", from/size, WithPath(err))
+	}
+	return part[from%size:], closer, nil
+}
+
 // eachPart calls fn with the parts of a row that have this size together.
-func eachPart(r getter, key []byte, size int64, fn func(part []byte)) error {
+func eachPart(r Getter, key []byte, size int64, fn func(part []byte)) error {
 	for i := 0; size > 0; i++ {
 		part, closer, err := r.Get(AppendPartKey(nil, key, i))
 		if err != nil {
@@ -110,17 +201,31 @@ func eachPart(r getter, key []byte, size int64, fn func(part []byte)) error {
 	return nil
 }
 
+// HeadInfo returns the info of a row from its head, which HasHeader. nameSize is the size of the user key.
+func HeadInfo(space uint32, hash uint64, nameSize int, head []byte) (RowInfo, error) {
+	row, err := LazyString(nil, nil, head)
+	if err != nil || row.Kind == 0 {
+		return RowInfo{}, datatype.ErrRow
+	}
+	sum := rowSumOf(hash, &datatype.Row{Kind: datatype.String, ExpireAt: row.ExpireAt, Version: row.Version},
+		binary.BigEndian.Uint64(head[valueHashAt:]))
+	return RowInfo{Exists: true, ExpireAt: row.ExpireAt, Sum: sum, Bytes: DataBytes(&row, space, nameSize)}, nil
+}
+
 // StoredInfo decodes the row that is stored at an engine key, and returns it with its info. nameSize is the size of
-// the user key. A value in parts is hashed one part at a time, and the returned row has only the first part.
-func StoredInfo(r getter, space uint32, hash uint64, key []byte, nameSize int, stored []byte) (row datatype.Row, info RowInfo, err error) {
-	size := PartsSize(stored)
+// the user key. A value in parts is hashed one part at a time, and the returned row has at most the first part.
+func StoredInfo(r Getter, space uint32, hash uint64, key []byte, nameSize int, stored []byte) (row datatype.Row, info RowInfo, err error) {
+	size := WholeSize(stored)
 	if !IsInParts(stored) || size < 0 {
 		row, err = DecodeRow(stored)
 		return row, InfoOf(space, hash, nameSize, &row), err
 	}
 	value := xxhash.New()
 	var damaged error
-	err = eachPart(r, key, size, func(part []byte) {
+	if HasHeader(stored) {
+		row, damaged = DecodeRow(headerIn(stored))
+	}
+	err = eachPart(r, key, size-int64(len(headerIn(stored))), func(part []byte) {
 		if row.Kind == 0 && damaged == nil {
 			row, damaged = DecodeRow(part)
 			part = row.Value
@@ -128,6 +233,9 @@ func StoredInfo(r getter, space uint32, hash uint64, key []byte, nameSize int, s
 		}
 		_, _ = value.Write(part) // never fails
 	})
+	if HasHeader(stored) && err == nil && binary.BigEndian.Uint64(stored[valueHashAt:]) != value.Sum64() {
+		damaged = datatype.ErrRow
+	}
 	if row.HasTimes() && err == nil { // the first expiry time of its fields can be decoded only from the whole value
 		if stored, err = WholeRow(r, key, stored); err == nil {
 			return StoredInfo(r, space, hash, key, nameSize, stored)
@@ -138,19 +246,25 @@ func StoredInfo(r getter, space uint32, hash uint64, key []byte, nameSize int, s
 	return row, info, cmp.Or(damaged, err)
 }
 
-// LazyString returns a row that stands for the String at an engine key without its bytes: see Row.IsInParts. size is that
-// of the stored form. For a row of another kind, the result has Kind 0.
-func LazyString(r getter, key []byte, size int64) (datatype.Row, error) {
-	row, err := FirstPart(r, key)
+// LazyString returns a row that stands for the String with a head at an engine key, without its bytes: see Row.IsInParts.
+// For a row of another kind, the result has Kind 0.
+func LazyString(r Getter, key, head []byte) (datatype.Row, error) {
+	row, err := Beginning(r, key, head)
 	if err != nil || row.Kind != datatype.String {
 		return datatype.Row{}, err
 	}
-	row.Kind, row.Value = datatype.LongString, binary.BigEndian.AppendUint64(nil, uint64(size)-uint64(row.HeaderSize()))
+	row.Kind, row.Value = datatype.LongString, binary.BigEndian.AppendUint64(nil, uint64(WholeSize(head))-uint64(row.HeaderSize()))
 	return row, nil
 }
 
-// FirstPart returns the row at an engine key with as much of its value as the first part has.
-func FirstPart(r getter, key []byte) (datatype.Row, error) {
+// Beginning returns the row with a head at an engine key, with at most the first part of its value.
+func Beginning(r Getter, key, head []byte) (datatype.Row, error) {
+	if WholeSize(head) < LongStringRow {
+		return datatype.Row{}, datatype.ErrRow
+	}
+	if HasHeader(head) {
+		return DecodeRow(headerIn(head))
+	}
 	first, closer, err := r.Get(AppendPartKey(nil, key, 0))
 	if err != nil {
 		return datatype.Row{}, fmt.Errorf("part 0: %w", WithPath(err))

@@ -65,10 +65,18 @@ func RowSum(hash uint64, r *datatype.Row) uint64 { return rowSumOf(hash, r, xxha
 
 // rowSumOf is RowSum of a row whose value has this hash.
 func rowSumOf(hash uint64, r *datatype.Row, value uint64) uint64 {
+	return Mix(headerSum(hash, r) + value)
+}
+
+func headerSum(hash uint64, r *datatype.Row) uint64 {
 	s := Mix(hash + uint64(r.Kind)*Golden)
 	s = Mix(s + uint64(r.ExpireAt))
-	s = Mix(s + r.Version)
-	return Mix(s + value)
+	return Mix(s + r.Version)
+}
+
+// SumWithHeader returns the RowSum of r from that of a row with the same key and value, without reading the value.
+func SumWithHeader(hash uint64, r, before *datatype.Row, sumBefore uint64) uint64 {
+	return rowSumOf(hash, r, unmix(sumBefore)-headerSum(hash, before))
 }
 
 // Golden is the step of SplitMix64: 2^64 divided by the golden ratio, rounded to an odd number.
@@ -79,6 +87,13 @@ func Mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
+}
+
+// unmix is the inverse of Mix. Its factors are the inverses of those of Mix, modulo 2^64.
+func unmix(x uint64) uint64 {
+	x = (x ^ x>>31 ^ x>>62) * 0x319642b2d24d8ec3
+	x = (x ^ x>>27 ^ x>>54) * 0x96de1b173f119089
+	return x ^ x>>30 ^ x>>60
 }
 
 // Shorten limits the length of keys in error messages.

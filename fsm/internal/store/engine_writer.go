@@ -83,10 +83,14 @@ func (w *engineWriter) commit(b *buffer, urgent bool) (err error) {
 	return w.throttle.written(w.db, b.Bytes())
 }
 
+func (w *engineWriter) target(b *buffer) changeset.Target {
+	return changeset.Target{Engine: w.db, Version: b.state.Keyspace.Settings.Version}
+}
+
 func (w *engineWriter) commitBatch(b *buffer) error {
 	batch := w.db.NewBatchWithSize(int(b.Bytes() + b.Bytes()/1024)) // a row is a little smaller there than in memory
 	defer batch.Close()
-	if err := errors.Join(b.WriteBatch(batch, b.splitsLongRows()), w.writeMeta(batch, &b.state)); err != nil {
+	if err := errors.Join(b.WriteBatch(batch, w.target(b)), w.writeMeta(batch, &b.state)); err != nil {
 		return err
 	}
 	return batch.Commit(pebble.NoSync)
@@ -98,7 +102,7 @@ func (w *engineWriter) ingest(b *buffer) error {
 	if err := w.writeMeta(meta, &b.state); err != nil {
 		return err
 	}
-	paths, err := b.WriteTables(w.tables, meta, b.splitsLongRows())
+	paths, err := b.WriteTables(w.tables, meta, w.target(b))
 	if err != nil {
 		return err
 	}

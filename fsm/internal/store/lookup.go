@@ -89,13 +89,12 @@ func (r *Reader) storedInfo(space uint32, hash uint64, key []byte) layout.RowInf
 	info, known := r.store.infos.Find(space, key)
 	if !known {
 		r.read(space, hash, key, func(stored []byte) (err error) {
-			if layout.IsInParts(stored) {
-				_, info, err = layout.StoredInfo(r.Engine(), space, hash, r.scratch, len(key), stored)
-				return err
-			}
 			r.Stats.LoadedBytes += int64(len(stored))
-			row, err := layout.DecodeRow(stored)
-			info = layout.InfoOf(space, hash, len(key), &row)
+			if layout.HasHeader(stored) {
+				info, err = layout.HeadInfo(space, hash, len(key), stored)
+			} else {
+				_, info, err = layout.StoredInfo(r.Engine(), space, hash, r.scratch, len(key), stored)
+			}
 			return err
 		})
 	}
@@ -154,13 +153,14 @@ func (r *Reader) decode(stored []byte) (row datatype.Row, err error) {
 		row.Value = bytes.Clone(row.Value)
 		return row, err
 	}
-	size := layout.PartsSize(stored)
-	if r.Lazy && !r.store.cache.Admits(size) {
-		if row, err = layout.LazyString(r.Engine(), r.scratch, size); row.Kind != 0 || err != nil {
+	size := layout.WholeSize(stored)
+	long := size >= layout.LongRow
+	if r.NoValue && !r.Prefetching && layout.HasHeader(stored) || r.Lazy && long && !r.store.cache.Admits(size) {
+		if row, err = layout.LazyString(r.Engine(), r.scratch, stored); row.Kind != 0 || err != nil {
 			return row, err
 		}
 	}
-	if r.store.onLongRow != nil {
+	if long && r.store.onLongRow != nil {
 		r.store.onLongRow(int(size))
 	}
 	if stored, err = layout.WholeRow(r.Engine(), r.scratch, stored); err != nil {

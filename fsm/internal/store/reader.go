@@ -41,7 +41,8 @@ func (s *Snapshot) Release() {
 // ReadOptions change how a Reader looks up rows. They may be changed between lookups.
 type ReadOptions struct {
 	NoTouch     bool // a lookup does not count as a use of the key
-	Lazy        bool // a string that is stored in parts and too large for the cache stays in the engine
+	Lazy        bool // a string of layout.LongRow or more that is too large for the cache stays in the engine
+	NoValue     bool // a string whose head has its header stays in the engine, unless the lookup is a prefetch
 	NonBlocking bool // ask for a retry instead of waiting for the engine
 	LastTry     bool // write the buffers, however large they are, instead of asking for a retry
 	Prefetching bool // keep loaded rows in the cache until they are used
@@ -53,6 +54,7 @@ type ReadOptions struct {
 type ReadStats struct {
 	LoadedBytes int64 // of the stored rows and pages
 	EntryBytes  int64 // of the cache entries that were made of them
+	Steps       int64 // rows that iterations have passed, including deleted ones
 	DiskWait    int64 // nanoseconds spent in reads that were slow enough to have used the disk
 }
 

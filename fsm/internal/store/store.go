@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -65,6 +66,7 @@ type Store struct {
 	cache     *cache.Cache
 	infos     *cache.Infos
 	writer    engineWriter
+	garbage   garbageCollector
 	failure   *failure
 	onLongRow func(bytes int)
 
@@ -101,6 +103,9 @@ func Open(o Options) (_ *Store, err error) {
 	}
 	s.writer = engineWriter{db: s.db, tables: tables, throttle: throttle, failure: s.failure, stored: s.state.Keyspace,
 		bufferBytes: cmp.Or(o.BufferBytes, defaultBufferBytes), ingestBytes: o.IngestBytes}
+	if s.garbage.ctx, s.garbage.stop = context.WithCancel(context.Background()); o.NoCompactions {
+		s.garbage.stop()
+	}
 	s.active.Store(newBuffer(1))
 	keys := s.state.Keyspace.Keys()
 	s.cache.Start(keys == 0)
@@ -201,6 +206,7 @@ func (s *Store) Close(release func()) error {
 	if wasClosed {
 		return ErrClosed
 	}
+	s.garbage.stop()
 	s.entered.Wait()
 	release()
 	err := s.writeActive()

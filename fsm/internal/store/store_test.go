@@ -243,7 +243,7 @@ func TestOpenRemovesLeftoverTables(t *testing.T) {
 	f := newFixture(t, Options{})
 	meta := f.s.db.NewBatch()
 	f.must(meta.Set([]byte("m"), nil, nil))
-	paths, err := changeset.New(0).WriteTables(f.s.writer.tables, meta, false)
+	paths, err := changeset.New(0).WriteTables(f.s.writer.tables, meta, changeset.Target{})
 	f.must(errors.Join(err, meta.Close()))
 	f.reopen()
 	if _, err := f.o.FS.Stat(paths[0]); err == nil {

@@ -58,11 +58,20 @@ func (s *Store) warm(from []byte, limit int64) (next []byte) {
 		if err != nil {
 			return nil
 		}
-		tooLarge := layout.IsInParts(value) && !s.cache.Admits(layout.PartsSize(value))
+		space, hash, key, err := layout.SplitEntryKey(it.Key())
+		if err != nil {
+			return nil
+		}
+		limit -= cache.EntryOverhead + int64(len(key)) + layout.WholeSize(value)
+		// A row that has changed since was cached when it was published. Its parts may be replaced at any moment.
+		if slices.ContainsFunc(buffers, func(b *changeset.Set) bool { return b.Find(space, hash, key) != nil }) {
+			continue
+		}
+		tooLarge := layout.IsInParts(value) && !s.cache.Admits(layout.WholeSize(value))
 		if !tooLarge {
 			value, err = layout.WholeRow(s.db, it.Key(), value)
 		}
-		if tooLarge || err != nil { // parts are missing while the row is being replaced
+		if tooLarge || err != nil { // parts are missing while their space or collection is being dropped
 			s.cache.MarkIncomplete()
 			continue
 		}
@@ -70,10 +79,7 @@ func (s *Store) warm(from []byte, limit int64) (next []byte) {
 		if err != nil {
 			return nil
 		}
-		limit -= e.Cost()
-		// A row that has changed since was cached when it was published.
-		changed := slices.ContainsFunc(buffers, func(b *changeset.Set) bool { return b.Find(e.Space, e.Hash, e.Key) != nil })
-		if !changed && !s.cache.InsertWithoutEviction(e) {
+		if !s.cache.InsertWithoutEviction(e) {
 			s.cache.MarkIncomplete()
 			return nil
 		}

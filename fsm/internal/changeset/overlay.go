@@ -1,0 +1,162 @@
+package changeset
+
+import (
+	"bytes"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/tidwall/btree"
+
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+	"redoubt/internal/engine"
+)
+
+// overlay lets an Iterator merge the rows of a Set with those of the engine. The first iteration creates it, and each
+// change updates it, so that calls which alternate iterations with writes pay for each change once.
+type overlay struct {
+	rows *btree.BTreeG[changedRow] // that the set writes, in the order of the engine
+	// skips has the end of each run of stored rows that the set replaces or deletes, by the numbers of their changes.
+	// Without it, a script that keeps deleting the first keys would pass all deleted keys in each iteration.
+	skips map[int32][]byte
+}
+
+type changedRow struct {
+	key    []byte // in the engine
+	change *Change
+}
+
+func newOverlay(s *Set) *overlay {
+	o := &overlay{skips: map[int32][]byte{}, rows: btree.NewBTreeGOptions(
+		func(a, b changedRow) bool { return bytes.Compare(a.key, b.key) < 0 }, btree.Options{NoLocks: true})}
+	for c := range s.Dirty {
+		o.update(c)
+	}
+	return o
+}
+
+// update records the current state of a change. o may be nil.
+func (o *overlay) update(c *Change) {
+	switch {
+	case o == nil || c.Entry.Space&layout.PageBit != 0:
+	case c.Dirty && c.Row.Kind != 0:
+		o.rows.Set(changedRow{c.engineKey(), c})
+	default:
+		o.rows.Delete(changedRow{key: c.engineKey()})
+		if !c.Dirty && o.skips[c.Number] != nil { // a rollback has uncovered the stored row
+			clear(o.skips)
+		}
+	}
+}
+
+// Iterator iterates over a range of the engine as it will be after the changes of a Set. It is valid until the next change.
+type Iterator struct {
+	set          *Set // nil: there are no changes
+	lower, upper []byte
+
+	stored                *engine.Iterator
+	changed               btree.IterG[changedRow]
+	hasStored, hasChanged bool // these iterators are at a row
+	atChanged             bool // the current row is that of changed
+}
+
+// NewIterator returns an iterator over the engine keys from lower to upper. s may be nil. Otherwise the range must end
+// where the rows of its space end, and the contents of the engine must stay the same until s is reset.
+func NewIterator(s *Set, db engine.Reader, lower, upper []byte) (*Iterator, error) {
+	stored, err := db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return nil, err
+	}
+	it := &Iterator{set: s, lower: lower, upper: upper, stored: stored}
+	if s != nil {
+		if s.overlay == nil {
+			s.overlay = newOverlay(s)
+		}
+		it.changed = s.overlay.rows.Iter()
+	}
+	return it, nil
+}
+
+// First moves to the first row.
+func (it *Iterator) First() bool { return it.SeekGE(it.lower) }
+
+// SeekGE moves to the first row that is not before key, which must not be before the range.
+func (it *Iterator) SeekGE(key []byte) bool {
+	it.hasStored = it.skipReplaced(it.stored.SeekGE(key))
+	it.hasChanged = it.set != nil && it.changed.Seek(changedRow{key: key})
+	return it.choose()
+}
+
+// Next moves to the next row.
+func (it *Iterator) Next() bool {
+	if it.atChanged {
+		it.hasChanged = it.changed.Next()
+	} else if it.hasStored {
+		it.hasStored = it.skipReplaced(it.stored.Next())
+	}
+	return it.choose()
+}
+
+// choose makes the first of the two next rows the current one, and reports whether there is one.
+func (it *Iterator) choose() bool {
+	limit := it.upper
+	if it.hasStored {
+		limit = it.stored.Key()
+	}
+	it.atChanged = it.hasChanged && bytes.Compare(it.changed.Item().key, limit) < 0
+	return it.atChanged || it.hasStored
+}
+
+// skipReplaced moves on from the stored row, if there is one, to the first that the set leaves unchanged. It reports
+// whether there is such a row.
+func (it *Iterator) skipReplaced(ok bool) bool {
+	var passed []int32
+	for ok && it.set != nil {
+		space, hash, key, err := layout.SplitEntryKey(it.stored.Key())
+		c := it.set.Find(space, hash, key)
+		if err != nil || c == nil || !c.Dirty { // the caller reports a damaged key
+			break
+		}
+		passed = append(passed, c.Number)
+		if end := it.set.overlay.skips[c.Number]; end != nil {
+			ok = it.stored.SeekGE(end)
+		} else {
+			ok = it.stored.Next()
+		}
+	}
+	if len(passed) > 1 {
+		end := it.upper
+		if ok {
+			end = bytes.Clone(it.stored.Key())
+		}
+		for _, number := range passed {
+			it.set.overlay.skips[number] = end
+		}
+	}
+	return ok
+}
+
+// Key returns the engine key of the current row.
+func (it *Iterator) Key() []byte {
+	if it.atChanged {
+		return it.changed.Item().key
+	}
+	return it.stored.Key()
+}
+
+// Value returns the current row if the set has it, and otherwise what the engine stores.
+func (it *Iterator) Value() (changed *datatype.Row, stored []byte, err error) {
+	if it.atChanged {
+		return it.changed.Item().change.Row, nil, nil
+	}
+	stored, err = it.stored.ValueAndErr()
+	return nil, stored, err
+}
+
+// Range returns the range of the iterator.
+func (it *Iterator) Range() layout.KeyRange { return layout.KeyRange{From: it.lower, To: it.upper} }
+
+// Steps is that of engine.Iterator.
+func (it *Iterator) Steps() (moves, passed int64) { return it.stored.Steps() }
+
+// Close releases the iterator, and returns the error that has ended the iteration early.
+func (it *Iterator) Close() error { return it.stored.Close() }
