@@ -33,6 +33,7 @@ type options struct {
 	only      []string
 	redoubt   string
 	servers   []string // programs like redis-server
+	peers     []string // those of the jobs and marks sections; empty unless --redis names them
 	fsync     string
 	nodeFlags []string
 	svg       string
@@ -56,6 +57,8 @@ var sections = []section{
 	{name: "latency", run: latency},
 	{name: "pubsub", run: pubSub},
 	{name: "cache", run: cache, alone: true},
+	{name: "jobs", run: jobs, alone: true},
+	{name: "marks", run: marks, alone: true},
 	{name: "eviction", run: eviction, alone: true},
 	{name: "large", run: large, alone: true},
 	{name: "collections", run: collections, alone: true},
@@ -85,8 +88,9 @@ func parse(args []string) (options, error) {
 	flags.BoolVar(&o.quick, "quick", false, "quick run: one round at a scale of 5 percent")
 	flags.StringVar(&only, "only", "", "sections to run, separated by commas: "+strings.Join(names(), ", "))
 	flags.StringVar(&o.redoubt, "redoubt", "", "program to measure; by default it is built from ./cmd/redoubt")
-	flags.StringVar(&redis, "redis", "redis-server", "program to compare with; of several, separated by commas, "+
-		"the cache section takes the fastest and all others the first")
+	flags.StringVar(&redis, "redis", "", "program to compare with; of several, separated by commas, the sections cache, jobs "+
+		"and marks take the fastest and all others the first; by default redis-server, but for jobs and marks the newest Redis "+
+		"and Valkey in the folder $"+serversVariable)
 	flags.StringVar(&o.fsync, "appendfsync", fsyncAlways, "appendfsync of all systems in the cache section: always or everysec")
 	flags.StringVar(&nodeFlags, "node-flags", "", "additional flags for all nodes")
 	flags.StringVar(&o.svg, "svg", "", "file for a chart of the ratios to Redis")
@@ -94,7 +98,11 @@ func parse(args []string) (options, error) {
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
-	o.nodeFlags, o.servers = strings.Fields(nodeFlags), strings.Split(redis, ",")
+	o.nodeFlags, o.servers = strings.Fields(nodeFlags), []string{"redis-server"}
+	if redis != "" {
+		o.servers = strings.Split(redis, ",")
+		o.peers = o.servers
+	}
 	if only != "" {
 		o.only = strings.Split(only, ",")
 	}
@@ -220,8 +228,8 @@ func (b *bench) title(out io.Writer) error {
 	if len(b.nodeFlags) > 0 {
 		extra = ", nodes with " + strings.Join(b.nodeFlags, " ")
 	}
-	_, err = fmt.Fprintf(out, "%d cores, of which other programs used %s %% just before; %s with appendfsync "+
-		"always; %s, scale %d %%%s. A mark is the target for a ratio or a value.\n", runtime.NumCPU(),
+	_, err = fmt.Fprintf(out, "%d cores, of which other programs used %s %% just before; %s, unless a table names another, "+
+		"with appendfsync always; %s, scale %d %%%s. A mark is the target for a ratio or a value.\n", runtime.NumCPU(),
 		whole(busy*100), redis, plural(b.rounds, "round"), b.scale, extra)
 	return err
 }

@@ -1,8 +1,10 @@
 package load
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -71,11 +73,40 @@ const KeyBytes = 16
 // appendKey appends a key in the format of redis-benchmark.
 func appendKey(dst []byte, n uint64) []byte {
 	dst = append(dst, "$16\r\nkey:000000000000\r\n"...)
-	for at := len(dst) - 3; n > 0; at-- {
+	putDigits(dst[:len(dst)-2], n)
+	return dst
+}
+
+// putDigits writes a number over the zeros at the end of dst.
+func putDigits(dst []byte, n uint64) {
+	for at := len(dst) - 1; n > 0; at-- {
 		dst[at] = byte('0' + n%10)
 		n /= 10
 	}
-	return dst
+}
+
+// Call sends any command. A # at the end of a word stands for the next of the numbers, in twelve digits.
+func Call(numbers Keys, words ...string) Request {
+	template := fmt.Appendf(nil, "*%d\r\n", len(words))
+	var ends []int // of the numbers in the template
+	for _, word := range words {
+		word, numbered := strings.CutSuffix(word, "#")
+		if numbered {
+			word += "000000000000"
+		}
+		template = fmt.Appendf(template, "$%d\r\n%s\r\n", len(word), word)
+		if numbered {
+			ends = append(ends, len(template)-2)
+		}
+	}
+	return func(dst []byte, i uint64) []byte {
+		begin := len(dst)
+		dst = append(dst, template...)
+		for j, end := range ends {
+			putDigits(dst[:begin+end], numbers(i*uint64(len(ends))+uint64(j)))
+		}
+		return dst
+	}
 }
 
 const (
