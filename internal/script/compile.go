@@ -147,7 +147,7 @@ func (c *compiler) statement(s stmt) execute {
 func (c *compiler) declare(v *local) func(f *frame, val value) {
 	slot := v.slot
 	if v.captured {
-		return func(f *frame, val value) { f.regs[slot] = value{o: &cell{val}} }
+		return func(f *frame, val value) { f.regs[slot] = f.r.newCell(val) }
 	}
 	return func(f *frame, val value) { f.regs[slot] = val }
 }
@@ -166,7 +166,13 @@ func (c *compiler) local(s *localStmt) execute {
 		stores[i] = c.declare(v)
 	}
 	if len(s.vars) == 1 && len(s.vals) == 1 {
-		store, val := stores[0], c.expr(s.vals[0])
+		store, slot, val := stores[0], s.vars[0].slot, c.expr(s.vals[0])
+		if !s.vars[0].captured {
+			return func(f *frame) signal {
+				f.regs[slot] = val(f)
+				return normal
+			}
+		}
 		return func(f *frame) signal {
 			store(f, val(f))
 			return normal

@@ -23,9 +23,9 @@ func (c *compiler) expr(e expr) evaluate {
 		i := e.index
 		return func(f *frame) value { return f.cl.up[i].v }
 	case *globalExpr:
-		return c.global(e)
+		return resolved(e, c.global(e))
 	case *indexExpr:
-		return c.index(e)
+		return resolved(e, c.index(e))
 	case *callExpr:
 		call := c.call(e)
 		return func(f *frame) value { return first(call(f)) }
@@ -54,15 +54,49 @@ func (c *compiler) multi(e expr) evaluates {
 	return nil
 }
 
+// resolved returns what evaluates a name such as tonumber or redis.call without a lookup, as long as a function has the
+// standard environment. For other expressions and environments it uses lookup.
+func resolved(e expr, lookup evaluate) evaluate {
+	v := standard(e)
+	if v.isNil() {
+		return lookup
+	}
+	return func(f *frame) value {
+		if f.cl.env == base.globals {
+			return v
+		}
+		return lookup(f)
+	}
+}
+
+// standard returns the value of a global variable, or of a field of one, in the standard environment, which is read-only.
+func standard(e expr) value {
+	switch e := e.(type) {
+	case *globalExpr:
+		return base.globals.getStr(e.name)
+	case *indexExpr:
+		library, isGlobal := e.object.(*globalExpr)
+		if key, ok := e.key.(*stringExpr); ok && isGlobal {
+			if t := standard(library).table(); t != nil {
+				return t.getStr(key.s)
+			}
+		}
+	}
+	return nilValue
+}
+
 func (c *compiler) global(e *globalExpr) evaluate {
 	name, where := e.name, &site{line: e.line}
 	long := len(name.s) > longText
+	isArgument := name.s == "KEYS" || name.s == "ARGV"
 	return func(f *frame) value {
 		if long {
 			f.r.chargeBytes(len(name.s))
 		}
-		if p := f.cl.env.findStr(name); p != nil && !p.isNil() {
-			return *p
+		if !isArgument || f.cl.env != base.globals {
+			if p := f.cl.env.findStr(name); p != nil && !p.isNil() {
+				return *p
+			}
 		}
 		f.site = where
 		return f.th.global(f.cl.env, name)
@@ -400,10 +434,8 @@ func (c *compiler) closure(fn *function) evaluate {
 	p := c.function(fn)
 	return func(f *frame) value {
 		f.r.charge(int64(tableCost + 2*len(p.ups)))
-		cl := &closure{proto: p, env: f.cl.env, id: f.r.id()}
-		if len(p.ups) > 0 {
-			cl.up = make([]*cell, len(p.ups))
-		}
+		cl := f.r.newClosure(p, f.cl.env)
+		cl.up = grown(cl.up, len(p.ups))
 		for i, up := range p.ups {
 			if up.local != nil {
 				cl.up[i] = f.regs[up.local.slot].o.(*cell)

@@ -7,18 +7,18 @@ import (
 )
 
 // fromReply converts a reply to a Lua value, as redis.call returns it in the protocol version of the script.
-func (r *run) fromReply(reply resp.Reply) value {
+func (r *run) fromReply(reply *resp.Reply) value {
 	r.charge(1)
 	switch reply.Kind {
 	case resp.Integer:
 		return number(float64(reply.Int))
 	case resp.Bulk:
 		if reply.Bytes != nil {
-			return r.newString(string(reply.Bytes))
+			return r.newString(r.copied(reply.Bytes))
 		}
 		return r.newString(reply.Text)
 	case resp.Simple:
-		return r.wrap("ok", text(oneLine(reply.Text)))
+		return r.wrap("ok", r.text(oneLine(reply.Text)))
 	case resp.Error:
 		e := r.errorTable("-" + oneLine(reply.Text))
 		e.table().setField(r, "ignore_error_stats_update", trueValue)
@@ -46,10 +46,10 @@ func (r *run) wrap(name string, v value) value {
 	return value{o: t}
 }
 
-func (r *run) fromSpecial(reply resp.Reply) value {
+func (r *run) fromSpecial(reply *resp.Reply) value {
 	if r.proto != 3 {
-		line := reply.Append(nil, 2) // $<length>\r\n<text>\r\n
-		_, body, _ := strings.Cut(string(line), "\r\n")
+		line := reply.Append(r.room(2*numberRoom), 2) // $<length>\r\n<text>\r\n
+		_, body, _ := strings.Cut(frozen(line), "\r\n")
 		return r.newString(strings.TrimSuffix(body, "\r\n"))
 	}
 	switch reply.Kind {
@@ -69,13 +69,13 @@ func (r *run) fromSpecial(reply resp.Reply) value {
 	return r.wrap("verbatim_string", value{o: t})
 }
 
-func (r *run) fromAggregate(reply resp.Reply) value {
+func (r *run) fromAggregate(reply *resp.Reply) value {
 	t := r.build()
 	pairs := reply.Kind == resp.Pairs && r.proto == 3 || reply.Kind == resp.PairMap && r.proto != 3
 	switch {
 	case pairs:
 		n := 0
-		eachPair(reply, func(k, v resp.Reply) {
+		eachPair(reply, func(k, v *resp.Reply) {
 			pair := r.newTable(0, 0)
 			pair.setInt(r, 1, r.fromReply(k))
 			pair.setInt(r, 2, r.fromReply(v))
@@ -83,14 +83,14 @@ func (r *run) fromAggregate(reply resp.Reply) value {
 			t.setInt(r, n, value{o: pair})
 		})
 	case r.proto == 3 && (reply.Kind == resp.Map || reply.Kind == resp.PairMap):
-		eachPair(reply, func(k, v resp.Reply) {
+		eachPair(reply, func(k, v *resp.Reply) {
 			if k := r.fromReply(k); !k.isNil() && k.n == k.n {
 				t.set(r, k, r.fromReply(v))
 			}
 		})
 		return r.wrap("map", r.built())
 	case r.proto == 3 && reply.Kind == resp.Set:
-		eachElement(reply, func(e resp.Reply) {
+		eachElement(reply, func(e *resp.Reply) {
 			if k := r.fromReply(e); !k.isNil() && k.n == k.n {
 				t.set(r, k, trueValue)
 			}
@@ -98,13 +98,13 @@ func (r *run) fromAggregate(reply resp.Reply) value {
 		return r.wrap("set", r.built())
 	case reply.Kind == resp.Array || reply.Kind == resp.Push || reply.Kind == resp.Set:
 		n := 0
-		eachElement(reply, func(e resp.Reply) {
+		eachElement(reply, func(e *resp.Reply) {
 			n++
 			t.setInt(r, n, r.fromReply(e))
 		})
 	default:
 		n := 0
-		eachPair(reply, func(k, v resp.Reply) {
+		eachPair(reply, func(k, v *resp.Reply) {
 			t.setInt(r, n+1, r.fromReply(k))
 			t.setInt(r, n+2, r.fromReply(v))
 			n += 2
@@ -114,10 +114,10 @@ func (r *run) fromAggregate(reply resp.Reply) value {
 }
 
 // eachElement calls fn for the elements of an aggregate, also if they are made while they are read.
-func eachElement(reply resp.Reply, fn func(e resp.Reply)) {
+func eachElement(reply *resp.Reply, fn func(e *resp.Reply)) {
 	part := func(elems []resp.Reply) error {
 		for i := range elems {
-			fn(elems[i])
+			fn(&elems[i])
 		}
 		return nil
 	}
@@ -130,14 +130,14 @@ func eachElement(reply resp.Reply, fn func(e resp.Reply)) {
 }
 
 // eachPair is eachElement for an aggregate of pairs. A last element without another is left out.
-func eachPair(reply resp.Reply, fn func(k, v resp.Reply)) {
+func eachPair(reply *resp.Reply, fn func(k, v *resp.Reply)) {
 	var key resp.Reply
 	odd := false
-	eachElement(reply, func(e resp.Reply) {
+	eachElement(reply, func(e *resp.Reply) {
 		if odd = !odd; odd {
-			key = e
+			key = *e
 		} else {
-			fn(key, e)
+			fn(&key, e)
 		}
 	})
 }
@@ -213,6 +213,11 @@ func (r *run) tableReply(t *table, depth int) resp.Reply {
 		}
 	}
 	var elems resp.List
+	n := 0
+	for n < len(t.array) && !t.array[n].isNil() {
+		n++
+	}
+	elems.Expect(n)
 	for i := 1; ; i++ {
 		v := t.getInt(i)
 		if v.isNil() {

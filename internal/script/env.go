@@ -16,7 +16,7 @@ func init() { base = newEnvironment() }
 type builder struct{ r *run }
 
 func newEnvironment() *environment {
-	b := builder{&run{fuel: 1 << 40}}
+	b := builder{&run{state: state{fuel: 1 << 40}}}
 	e := &environment{}
 	e.globals = b.environment(e, true)
 	e.functions = b.environment(nil, false)

@@ -98,6 +98,9 @@ func (th *thread) tostring(v value) value {
 	if v.str() != nil {
 		return v
 	}
+	if s, ok := th.r.toText(v); ok {
+		return th.r.text(s)
+	}
 	return text(errorText(v))
 }
 
@@ -479,5 +482,5 @@ func (th *thread) loadChunk(source, name string) []value {
 	if th.r.loading != nil {
 		env = th.r.loading.env
 	}
-	return th.ret(value{o: &closure{proto: p, env: env, id: th.r.id()}})
+	return th.ret(value{o: th.r.newClosure(p, env)})
 }

@@ -49,7 +49,7 @@ func (th *thread) body() {
 		case nil, stopped:
 		case *luaError:
 			co.failure = e
-			th.r.memory.building = th.r.memory.building[:0]
+			th.r.building = th.r.building[:0]
 		default:
 			co.crash = e
 		}

@@ -151,9 +151,9 @@ func jsonEncode(th *thread, c *jsonConfig, args []value) []value {
 	if len(args) != 1 {
 		th.argError(0, "expected 1 argument")
 	}
-	w := &jsonWriter{th: th, c: c}
+	w := &jsonWriter{th: th, c: c, out: make([]byte, 0, shortBytes)}
 	w.value(args[0], 0)
-	return th.ret(th.r.newString(string(w.out)))
+	return th.ret(th.r.newString(th.r.copied(w.out)))
 }
 
 func (w *jsonWriter) refuse(v value, reason string) {

@@ -49,7 +49,7 @@ func (r *jsonReader) expected(what string) {
 
 func (r *jsonReader) wrong(what string) { r.token, r.at = what, r.pos }
 
-var jsonPunctuation = map[byte]string{
+var jsonPunctuation = [256]string{
 	'{': "T_OBJ_BEGIN", '}': "T_OBJ_END", '[': "T_ARR_BEGIN", ']': "T_ARR_END", ',': "T_COMMA", ':': "T_COLON",
 }
 
@@ -61,7 +61,7 @@ func (r *jsonReader) next() {
 	r.at = r.pos
 	c := r.byte(r.pos)
 	rest := r.src[min(r.pos, len(r.src)):]
-	if name, ok := jsonPunctuation[c]; ok {
+	if name := jsonPunctuation[c]; name != "" {
 		r.token = name
 		r.pos++
 		return
@@ -135,13 +135,13 @@ var jsonEscapes = map[byte]byte{
 }
 
 func (r *jsonReader) string() {
-	var b strings.Builder
+	b := make([]byte, 0, shortBytes)
 	r.pos++
 	for {
 		switch c := r.byte(r.pos); c {
 		case '"':
 			r.pos++
-			r.token, r.val = "T_STRING", r.th.r.newString(b.String())
+			r.token, r.val = "T_STRING", r.th.r.newString(r.th.r.copied(b))
 			return
 		case 0:
 			r.wrong("unexpected end of string")
@@ -149,10 +149,12 @@ func (r *jsonReader) string() {
 		case '\\':
 			e := r.byte(r.pos + 1)
 			if e == 'u' {
-				if !r.unicode(&b) {
+				code, ok := r.unicode()
+				if !ok {
 					r.wrong("invalid unicode escape code")
 					return
 				}
+				b = utf8.AppendRune(b, code)
 				continue
 			}
 			plain, ok := jsonEscapes[e]
@@ -160,10 +162,10 @@ func (r *jsonReader) string() {
 				r.wrong("invalid escape code")
 				return
 			}
-			b.WriteByte(plain)
+			b = append(b, plain)
 			r.pos += 2
 		default:
-			b.WriteByte(c)
+			b = append(b, c)
 			r.pos++
 		}
 	}
@@ -180,24 +182,23 @@ func (r *jsonReader) hex4(p int) int {
 	return int(n)
 }
 
-func (r *jsonReader) unicode(b *strings.Builder) bool {
+func (r *jsonReader) unicode() (rune, bool) {
 	code, length := r.hex4(r.pos+2), 6
 	if code < 0 {
-		return false
+		return 0, false
 	}
 	if code&0xF800 == 0xD800 {
 		if code&0x400 != 0 || r.byte(r.pos+6) != '\\' || r.byte(r.pos+7) != 'u' {
-			return false
+			return 0, false
 		}
 		low := r.hex4(r.pos + 8)
 		if low < 0 || low&0xFC00 != 0xDC00 {
-			return false
+			return 0, false
 		}
 		code, length = (code&0x3FF<<10|low&0x3FF)+0x10000, 12
 	}
-	b.Write(utf8.AppendRune(nil, rune(code)))
 	r.pos += length
-	return true
+	return rune(code), true
 }
 
 func (r *jsonReader) descend() {

@@ -31,11 +31,11 @@ func msgpackPack(th *thread, args []value) []value {
 	if len(args) == 0 {
 		th.argError(-1, "MessagePack pack needs input.")
 	}
-	p := &packer{th: th}
+	p := &packer{th: th, out: make([]byte, 0, shortBytes)}
 	for _, v := range args {
 		p.value(v, 0)
 	}
-	return th.ret(th.r.newString(string(p.out)))
+	return th.ret(th.r.newString(th.r.copied(p.out)))
 }
 
 func (p *packer) value(v value, depth int) {

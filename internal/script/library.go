@@ -44,7 +44,8 @@ func Load(source []byte, limits Limits) (*Library, error) {
 	}
 	l := &Library{Name: name, proto: p}
 	host := &silent{}
-	r := newRun(host, Options{Limits: limits})
+	r := newRun(host, &Options{Limits: limits})
+	r.spares.close() // the heap outlives the run
 	var found *loading
 	reply := r.perform("", func(th *thread) resp.Reply {
 		before := r.left + r.fuel
@@ -146,7 +147,10 @@ const loadingLimit = 1 << 40
 
 // Call calls a function of the library.
 func (l *Library) Call(function string, h Host, keys, args [][]byte, o Options) resp.Reply {
-	r := newRun(h, o)
+	r := newRun(h, &o)
+	if l.heap == nil {
+		r.spares.close() // loading may take long, and is not counted as spent
+	}
 	left := r.left
 	r.left = loadingLimit
 	return r.perform(function, func(th *thread) resp.Reply {

@@ -27,8 +27,6 @@ type memory struct {
 	kept    int64 // what it could reach when that was counted last
 	since   int64 // the instructions until then
 	round   uint16
-	// building are tables that Go functions fill: nothing else refers to them yet.
-	building []*table
 }
 
 // watchMemory makes the run count its memory, from here on.
@@ -71,15 +69,15 @@ func (r *run) boundArguments(bytes int) {
 // build returns an empty table that a Go function fills.
 func (r *run) build() *table {
 	t := r.newTable(0, 0)
-	r.memory.building = append(r.memory.building, t)
+	r.building = append(r.building, t)
 	return t
 }
 
 // built returns the table of the last build.
 func (r *run) built() value {
-	last := len(r.memory.building) - 1
-	t := r.memory.building[last]
-	r.memory.building = r.memory.building[:last]
+	last := len(r.building) - 1
+	t := r.building[last]
+	r.building = r.building[:last]
 	return value{o: t}
 }
 
@@ -93,10 +91,10 @@ type counter struct {
 func (c *counter) run(r *run) {
 	c.value(r.keys)
 	c.value(r.argv)
-	for _, t := range r.memory.building {
+	for _, t := range r.building {
 		c.value(value{o: t})
 	}
-	c.thread(r.spare)
+	c.thread(&r.main)
 	for _, th := range r.threads {
 		c.thread(th)
 	}

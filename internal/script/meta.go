@@ -207,15 +207,15 @@ func (th *thread) length(a value, e expr) value {
 }
 
 func (th *thread) concat(a, b value, left, right expr) value {
-	x, xOK := toText(a)
-	y, yOK := toText(b)
+	x, xOK := th.r.toText(a)
+	y, yOK := th.r.toText(b)
 	if xOK && yOK {
 		if a.str() == nil || b.str() == nil {
 			th.r.charge(numeralCost)
 		}
 		th.r.checkLength(len(x) + len(y))
 		th.r.reserve(len(x) + len(y))
-		return th.r.newString(x + y)
+		return th.r.newString(th.r.joined(x, y))
 	}
 	if handler := th.binaryMetamethod(a, b, "__concat"); !handler.isNil() {
 		return th.handle(handler, a, b)

@@ -1,121 +1,217 @@
 package script
 
 import (
-	"strings"
 	"sync"
+	"unsafe"
 )
 
-// Runs are frequent and short, so their memory is reused. Only the strings of the reply outlive a run: it is
-// enough to clear the values.
+// Runs are frequent and short, so their memory is reused. Only the bytes of strings outlive a run, in its reply and as
+// arguments of commands, and those are never written twice.
 
-var idle = sync.Pool{New: func() any { return new(run) }}
+var idle = sync.Pool{New: func() any {
+	r := new(run)
+	r.main = thread{r: r, stack: make([]value, firstStack)}
+	r.main.root = frame{th: &r.main, r: r}
+	return r
+}}
 
 // Bounds of the memory that is kept for further runs.
 const (
-	keptValues = 256
+	keptValues = 256 // in a buffer, and objects of each type
+	keptSlots  = 16  // in each part of a table, and upvalues of a function
 	keptFrames = 8
 	firstStack = 128
+
+	chunkBytes = 2048
+	shortBytes = 256 // the longest string that is cut from a chunk
 )
 
-func newRun(h Host, o Options) *run {
-	l := o.Limits
-	if l.Instructions == 0 {
-		l.Instructions = DefaultInstructions
+// spares is the memory that a run takes over from the previous one.
+type spares struct {
+	// open says that new objects come from the stocks. These hold on to all that they have handed out, also to what the
+	// script has dropped and the limit of memory no longer counts. So they are only open for the first fuelStep instructions.
+	open     bool
+	strs     stock[str]
+	tables   stock[table]
+	closures stock[closure]
+	cells    stock[cell]
+	chunk    []byte   // the unused rest of the bytes for short strings
+	list     [][]byte // the arguments of a command
+}
+
+// stock has the objects of one type that runs have created, for the next run to use again.
+type stock[T any] struct {
+	all  []*T
+	used int
+}
+
+// take returns an object that is empty but for the capacity of its slices.
+func (s *stock[T]) take(open bool) *T {
+	if s.used == len(s.all) {
+		if !open || s.used == keptValues {
+			return new(T)
+		}
+		s.all = append(s.all, new(T))
 	}
-	if l.StringBytes == 0 {
-		l.StringBytes = DefaultStringBytes
+	s.used++
+	return s.all[s.used-1]
+}
+
+// takeBack returns the objects that are in use, which the caller has to empty.
+func (s *stock[T]) takeBack() []*T {
+	used := s.all[:s.used]
+	s.used = 0
+	return used
+}
+
+// close leaves the objects of the run to the garbage collector.
+func (s *spares) close() { *s = spares{chunk: s.chunk, list: s.list} }
+
+// empty prepares for the next run.
+func (s *spares) empty() {
+	for _, x := range s.strs.takeBack() {
+		*x = str{}
 	}
+	for _, t := range s.tables.takeBack() {
+		*t = table{array: emptied(t.array, keptSlots), nodes: emptied(t.nodes, keptSlots)}
+	}
+	for _, f := range s.closures.takeBack() {
+		*f = closure{up: emptied(f.up, keptSlots)}
+	}
+	for _, c := range s.cells.takeBack() {
+		*c = cell{}
+	}
+	s.list = emptied(s.list, keptValues)
+}
+
+// emptied clears the elements of s and returns it without them, or returns nil if it has room for more than most.
+func emptied[T any](s []T, most int) []T {
+	if cap(s) > most {
+		return nil
+	}
+	clear(s)
+	return s[:0]
+}
+
+// room returns an empty slice for n bytes that nothing else will use.
+func (r *run) room(n int) []byte {
+	s := &r.spares
+	if !s.open || n > shortBytes {
+		return make([]byte, 0, n)
+	}
+	if s.chunk == nil || len(s.chunk) < n {
+		s.chunk = make([]byte, chunkBytes)
+	}
+	room := s.chunk[:0:n]
+	s.chunk = s.chunk[n:]
+	return room
+}
+
+// frozen returns bytes that will never change as a string.
+func frozen(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+// copied returns a copy of b as a string.
+func (r *run) copied(b []byte) string {
+	if len(b) > shortBytes {
+		return string(b)
+	}
+	return frozen(append(r.room(len(b)), b...))
+}
+
+// joined returns a + b.
+func (r *run) joined(a, b string) string {
+	if len(a)+len(b) > shortBytes {
+		return a + b
+	}
+	return frozen(append(append(r.room(len(a)+len(b)), a...), b...))
+}
+
+// text returns a string as a value, free of charge.
+func (r *run) text(s string) value {
+	x := r.spares.strs.take(r.spares.open)
+	x.s = s
+	return value{o: x}
+}
+
+func (r *run) newCell(v value) value {
+	c := r.spares.cells.take(r.spares.open)
+	c.v = v
+	return value{o: c}
+}
+
+func (r *run) newClosure(p *proto, env *table) *closure {
+	f := r.spares.closures.take(r.spares.open)
+	f.proto, f.env, f.id = p, env, r.id()
+	return f
+}
+
+func newRun(h Host, o *Options) *run {
 	r := idle.Get().(*run)
-	*r = run{host: h, limits: l, left: l.Instructions, stop: o.Stop, used: o.Used, wrapInts: o.WrapInts, proto: 2, lastID: firstID,
-		random: seed(int32(o.Seed)), spare: r.spare, texts: r.texts, slots: r.slots, list: r.list}
+	r.host, r.limits, r.stop, r.used, r.wrapInts = h, o.Limits, o.Stop, o.Used, o.WrapInts
+	if r.limits.Instructions == 0 {
+		r.limits.Instructions = DefaultInstructions
+	}
+	if r.limits.StringBytes == 0 {
+		r.limits.StringBytes = DefaultStringBytes
+	}
+	r.left, r.proto, r.lastID, r.random = r.limits.Instructions, 2, firstID, seed(int32(o.Seed))
+	r.spares.open = true
+	r.main.id, r.main.frame = r.id(), &r.main.root
 	return r
 }
 
 // release returns a run to the pool. Its coroutines must have ended.
 func (r *run) release() {
-	r.texts, r.slots, r.list = emptied(r.texts), emptied(r.slots), emptied(r.list)
-	if r.spare != nil {
-		r.spare.forget()
-	}
-	*r = run{spare: r.spare, texts: r.texts, slots: r.slots, list: r.list}
+	r.spares.empty()
+	r.main.forget()
+	r.state, r.building = state{}, emptied(r.building[:cap(r.building)], keptSlots)
 	idle.Put(r)
-}
-
-// emptied returns s without elements, or nil if it is too large to keep.
-func emptied[T any](s []T) []T {
-	if cap(s) > keptValues {
-		return nil
-	}
-	clear(s[:cap(s)])
-	return s[:0]
-}
-
-// mainThread returns the main thread of a run.
-func (r *run) mainThread() *thread {
-	th := r.spare
-	if th == nil {
-		th = &thread{r: r, stack: make([]value, firstStack)}
-		r.spare = th
-		th.root = frame{th: th, r: r}
-	}
-	th.id, th.frame = r.id(), &th.root
-	return th
 }
 
 // forget clears a thread, and keeps the memory of its stack.
 func (th *thread) forget() {
-	inner := th.root.inner
-	*th = thread{r: th.r, buf: emptied(th.buf), tail: emptied(th.tail), stack: emptied(th.stack)}
-	th.stack = th.stack[:cap(th.stack)]
-	th.root = frame{th: th, r: th.r, inner: inner}
+	th.buf, th.tail = emptied(th.buf[:cap(th.buf)], keptValues), emptied(th.tail[:cap(th.tail)], keptValues)
+	if len(th.stack) > keptValues {
+		th.stack = make([]value, firstStack)
+	}
+	clear(th.stack[:min(th.highest, len(th.stack))])
+	th.top, th.highest, th.full, th.nested, th.depth = 0, 0, nil, 0, 0
 	outer := &th.root
 	for range keptFrames {
 		f := outer.inner
 		if f == nil {
 			return
 		}
-		*f = frame{th: th, r: th.r, outer: outer, inner: f.inner}
+		f.activation = activation{}
 		outer = f
 	}
 	outer.inner = nil
 }
 
-// arguments creates the tables KEYS and ARGV. It copies the strings, since the caller may reuse their memory.
+// arguments creates the tables KEYS and ARGV.
 func (r *run) arguments(keys, args [][]byte) {
-	size, n := 0, len(keys)+len(args)
-	for _, list := range [2][][]byte{keys, args} {
-		for _, item := range list {
-			size += len(item)
-		}
-	}
-	if cap(r.texts) < n {
-		r.texts, r.slots = make([]str, 0, n), make([]value, 0, n)
-	}
-	var all strings.Builder
-	all.Grow(size)
-	for _, list := range [2][][]byte{keys, args} {
-		for _, item := range list {
-			all.Write(item)
-		}
-	}
-	whole := all.String()
-	r.keys, whole = r.argumentTable(&r.keysTable, keys, whole)
-	r.argv, _ = r.argumentTable(&r.argvTable, args, whole)
+	r.keys = r.argumentTable(keys)
+	r.argv = r.argumentTable(args)
 }
 
-// argumentTable fills a table with strings from the beginning of whole, and returns the rest of that.
-func (r *run) argumentTable(t *table, items [][]byte, whole string) (value, string) {
+// argumentTable returns a table of strings. It copies the strings, since the caller may reuse their memory.
+func (r *run) argumentTable(items [][]byte) value {
 	r.charge(int64(tableCost + len(items)))
-	*t = table{id: r.id()}
-	from := len(r.slots)
-	for _, item := range items {
+	t := r.spares.tables.take(r.spares.open)
+	t.id, t.array = r.id(), grown(t.array, len(items))
+	for i, item := range items {
 		r.chargeBytes(len(item))
-		r.texts = append(r.texts, str{s: whole[:len(item)]})
-		r.slots = append(r.slots, value{o: &r.texts[len(r.texts)-1]})
-		whole = whole[len(item):]
+		t.array[i] = r.text(r.copied(item))
 	}
-	if len(items) > 0 {
-		t.array = r.slots[from:len(r.slots):len(r.slots)]
+	return value{o: t}
+}
+
+// grown returns s with n elements, of which the new ones are zero. The spare capacity of s must be zero, too.
+func grown[T any](s []T, n int) []T {
+	if n <= cap(s) {
+		return s[:n]
 	}
-	return value{o: t}, whole
+	longer := make([]T, n)
+	copy(longer, s)
+	return longer
 }

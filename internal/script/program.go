@@ -135,39 +135,40 @@ func splitArgs(line string) (parts []string, ok bool) {
 }
 
 // Run runs the script.
-func (p *Program) Run(h Host, keys, args [][]byte, o Options) resp.Reply {
-	r := newRun(h, o)
-	return r.perform(o.Name, func(th *thread) resp.Reply {
-		r.watchMemory()
-		r.arguments(keys, args)
-		r.main = closure{proto: p.proto, env: base.globals, id: r.id()}
-		return th.protected(value{o: &r.main}, nil, o.Name)
-	})
+func (p *Program) Run(h Host, keys, args [][]byte, o Options) (reply resp.Reply) {
+	r := newRun(h, &o)
+	defer r.end(o.Name, &reply)
+	r.watchMemory()
+	r.arguments(keys, args)
+	return r.main.protected(value{o: r.newClosure(p.proto, base.globals)}, nil, o.Name)
 }
 
-// perform runs do in a new thread, and ends all coroutines that are left. Nothing that happens in a
-// script, not even a defect of the interpreter, ends the process.
+// perform runs do in the main thread.
 func (r *run) perform(name string, do func(th *thread) resp.Reply) (reply resp.Reply) {
-	defer func() {
-		defect := false
-		switch e := recover().(type) {
-		case nil:
-		case *abort:
-			reply = resp.NewError(e.text)
-		case *luaError:
-			reply = e.reply(name)
-		default:
-			reply, defect = resp.NewError(fmt.Sprintf("ERR internal error of the interpreter: %v", e)), true
-		}
-		if r.used != nil {
-			*r.used = r.spent()
-		}
-		r.finish()
-		if !defect {
-			r.release()
-		}
-	}()
-	return do(r.mainThread())
+	defer r.end(name, &reply)
+	return do(&r.main)
+}
+
+// end is deferred after newRun. It turns a panic into the reply, and ends all coroutines that are left. Nothing that happens
+// in a script, not even a defect of the interpreter, ends the process.
+func (r *run) end(name string, reply *resp.Reply) {
+	defect := false
+	switch e := recover().(type) {
+	case nil:
+	case *abort:
+		*reply = resp.NewError(e.text)
+	case *luaError:
+		*reply = e.reply(name)
+	default:
+		*reply, defect = resp.NewError(fmt.Sprintf("ERR internal error of the interpreter: %v", e)), true
+	}
+	if r.used != nil {
+		*r.used = r.spent()
+	}
+	r.finish()
+	if !defect {
+		r.release()
+	}
 }
 
 // protected calls a function, and converts its result or error to a reply.

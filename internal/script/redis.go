@@ -72,7 +72,8 @@ func (th *thread) commandArgs(args []value) (list [][]byte, problem string) {
 		}
 	}
 	th.r.boundArguments(size)
-	list, all := th.r.list[:0], make([]byte, 0, size)
+	clear(th.r.spares.list)
+	list, all := th.r.spares.list[:0], th.r.room(size)
 	for _, v := range args {
 		from := len(all)
 		if s := v.str(); s != nil {
@@ -82,7 +83,7 @@ func (th *thread) commandArgs(args []value) (list [][]byte, problem string) {
 		}
 		list = append(list, all[from:len(all):len(all)])
 	}
-	th.r.list = list
+	th.r.spares.list = list
 	return list, ""
 }
 
@@ -115,7 +116,7 @@ func redisCall(th *thread, args []value, raise bool) []value {
 	}
 	reply, cost := th.r.host.Call(list)
 	th.r.charge(cost)
-	v := th.r.fromReply(reply)
+	v := th.r.fromReply(&reply)
 	if raise && reply.IsError() {
 		th.raise(v)
 	}

@@ -6,8 +6,17 @@ import (
 	"unsafe"
 )
 
-// run is the state of a run: its budget, and everything but the Lua variables.
+// run is a run of a script, with the memory that the next one reuses.
 type run struct {
+	state
+	main   thread
+	spares spares
+	// building are tables that Go functions fill: nothing else refers to them yet.
+	building []*table
+}
+
+// state is the budget of a run, and everything else but its Lua variables.
+type state struct {
 	host     Host
 	fuel     int64 // instructions until Stop is called again
 	left     int64 // rest of the budget, without fuel
@@ -27,14 +36,6 @@ type run struct {
 	memory   memory
 	loading  *loading
 	aborted  *abort
-
-	// Memory that the next run reuses.
-	spare                *thread
-	texts                []str
-	slots                []value
-	list                 [][]byte
-	main                 closure
-	keysTable, argvTable table
 }
 
 // fuelStep is the number of instructions between calls of Stop.
@@ -118,6 +119,9 @@ func (r *run) refuel() {
 	if r.aborted != nil {
 		panic(r.aborted)
 	}
+	if r.spares.open && r.spent() > fuelStep {
+		r.spares.close()
+	}
 	r.checkStop(0)
 	r.boundMemory(0)
 	need := -r.fuel
@@ -161,7 +165,8 @@ func (r *run) id() uint64 {
 
 func (r *run) newTable(array, hash int) *table {
 	r.charge(tableCost)
-	t := &table{id: r.id()}
+	t := r.spares.tables.take(r.spares.open)
+	t.id = r.id()
 	if array > 0 || hash > 0 {
 		t.resize(r, array, hash)
 	}
@@ -172,7 +177,7 @@ func (r *run) newTable(array, hash int) *table {
 func (r *run) newString(s string) value {
 	r.checkLength(len(s))
 	r.chargeBytes(len(s))
-	return text(s)
+	return r.text(s)
 }
 
 func (r *run) checkLength(n int) {
@@ -183,24 +188,32 @@ func (r *run) checkLength(n int) {
 
 // thread is a coroutine, or the main thread.
 type thread struct {
-	r      *run
-	frame  *frame
-	root   frame
-	buf    []value // results of the last call
-	tail   []value // arguments of the call that replaces a function
-	stack  []value
-	top    int
-	full   [][]value // see below
-	nested int       // calls of Lua from Go in this thread
-	depth  int       // calls of Lua in this thread
-	id     uint64
-	co     *coroutine // nil in the main thread
+	r       *run
+	frame   *frame
+	root    frame
+	buf     []value // results of the last call
+	tail    []value // arguments of the call that replaces a function
+	stack   []value
+	top     int
+	highest int       // that top has been
+	full    [][]value // see below
+	nested  int       // calls of Lua from Go in this thread
+	depth   int       // calls of Lua in this thread
+	id      uint64
+	co      *coroutine // nil in the main thread
 }
 
 // frame is a running Lua function, or a Go function that has called a Lua function.
 type frame struct {
-	th      *thread
-	r       *run
+	th    *thread
+	r     *run
+	outer *frame
+	inner *frame // kept for the next call
+	activation
+}
+
+// activation is the part of a frame that belongs to one call.
+type activation struct {
 	cl      *closure // nil for a function of Go
 	regs    []value
 	varargs []value
@@ -208,8 +221,6 @@ type frame struct {
 	site    *site // where it is
 	tailFn  *closure
 	tail    bool // it has replaced its caller
-	outer   *frame
-	inner   *frame // kept for the next call
 }
 
 // site is a position in the source, with the name of the function that is called there.
@@ -248,6 +259,7 @@ func (th *thread) alloc(n int) []value {
 	}
 	s := th.stack[th.top : th.top+n : th.top+n]
 	th.top += n
+	th.highest = max(th.highest, th.top)
 	clear(s)
 	return s
 }
@@ -282,7 +294,7 @@ func (th *thread) callLua(cl *closure, args []value) []value {
 		copy(regs[:p.params], args)
 		th.r.charge(2 * int64(len(p.cells)))
 		for _, slot := range p.cells {
-			regs[slot] = value{o: &cell{regs[slot]}}
+			regs[slot] = th.r.newCell(regs[slot])
 		}
 		var rest []value
 		if p.dots && len(args) > p.params {
@@ -383,6 +395,10 @@ func first(values []value) value {
 
 // ret puts results into the buffer.
 func (th *thread) ret(values ...value) []value {
+	if len(values) == 1 { // without a call of memmove
+		th.buf = append(th.buf[:0], values[0])
+		return th.buf
+	}
 	th.buf = append(th.buf[:0], values...)
 	return th.buf
 }
@@ -402,7 +418,7 @@ func (th *thread) save() savepoint {
 func (th *thread) restore(s savepoint) {
 	th.frame, th.stack, th.top, th.nested = s.frame, s.stack, s.top, s.nested
 	th.r.nested = s.inRun
-	th.r.memory.building = th.r.memory.building[:0] // the functions that fill tables call no others
+	th.r.building = th.r.building[:0] // the functions that fill tables call no others
 	th.r.depth -= th.depth - s.depth
 	th.depth = s.depth
 }

@@ -53,7 +53,7 @@ func (t *table) position(key value) int {
 // find returns a pointer to the value of a key, or nil.
 func (t *table) find(key value) *value {
 	if key.isNumber() {
-		if i := key.n - 1; i >= 0 && i < float64(len(t.array)) && i == math.Trunc(i) {
+		if i := key.n - 1; i >= 0 && i < float64(len(t.array)) && i == float64(int(i)) {
 			return &t.array[int(i)]
 		}
 	}
@@ -129,7 +129,7 @@ func (t *table) setInt(r *run, i int, v value) {
 }
 
 // setField sets a field.
-func (t *table) setField(r *run, name string, v value) { t.set(r, text(name), v) }
+func (t *table) setField(r *run, name string, v value) { t.set(r, r.text(name), v) }
 
 // insert adds a missing key and returns a pointer to its value. If the main position of the key is taken, the
 // node there moves away unless it is at its own main position.
@@ -250,20 +250,32 @@ func (t *table) resize(r *run, array, hash int) {
 	}
 	nodes, rest := t.nodes, []value(nil)
 	if array > len(t.array) {
-		grown := make([]value, array)
-		copy(grown, t.array)
-		t.array = grown
+		t.array = grown(t.array, array)
 	} else if array < len(t.array) {
 		rest = t.array[array:]
 		t.array = append([]value(nil), t.array[:array]...)
 	}
-	t.nodes, t.lastFree = nil, hash
-	if hash > 0 {
+	t.lastFree = hash
+	if r.spares.open && hash <= cap(nodes) && len(nodes) <= keptSlots/2 { // in the memory of an earlier run
+		t.nodes = nodes[:hash]
+		if len(nodes) > 0 {
+			before := append(make([]node, 0, keptSlots/2), nodes...)
+			clear(nodes)
+			t.refill(r, rest, before)
+			return
+		}
+	} else {
 		t.nodes = make([]node, hash)
 	}
+	t.refill(r, rest, nodes)
+}
+
+// refill inserts what a resized table had behind its present array part, and in its hash part.
+func (t *table) refill(r *run, rest []value, nodes []node) {
+	behind := len(t.array) + 1
 	for i, v := range rest {
 		if !v.isNil() {
-			t.setInt(r, array+i+1, v)
+			t.setInt(r, behind+i, v)
 		}
 	}
 	for i := len(nodes) - 1; i >= 0; i-- {

@@ -182,12 +182,12 @@ func identity(v value) uint64 {
 	return 0
 }
 
+// numberDigits is the precision with which Lua prints numbers.
+const numberDigits = 14
+
 // formatNumber prints a number as C's %.14g does.
 func formatNumber(n float64) string {
-	if n == math.Trunc(n) && math.Abs(n) < 1e14 && (n != 0 || !math.Signbit(n)) {
-		return strconv.FormatInt(int64(n), 10)
-	}
-	return string(appendG(nil, n, 14))
+	return string(appendG(make([]byte, 0, numberRoom), n, numberDigits))
 }
 
 // appendG prints a number as C's %.*g does. Whether a NaN has a sign depends on the processor: here it is
@@ -200,6 +200,8 @@ func appendG(dst []byte, n float64, precision int) []byte {
 		return append(dst, "inf"...)
 	case math.IsInf(n, -1):
 		return append(dst, "-inf"...)
+	case precision >= numberDigits && n == math.Trunc(n) && math.Abs(n) < 1e14 && (n != 0 || !math.Signbit(n)):
+		return strconv.AppendInt(dst, int64(n), 10)
 	}
 	return strconv.AppendFloat(dst, n, 'g', precision, 64)
 }
@@ -213,6 +215,14 @@ func toText(v value) (string, bool) {
 		return formatNumber(v.n), true
 	}
 	return "", false
+}
+
+// toText is the function toText with fewer allocations.
+func (r *run) toText(v value) (string, bool) {
+	if v.isNumber() {
+		return r.copied(appendG(make([]byte, 0, numberRoom), v.n, numberDigits)), true
+	}
+	return toText(v)
 }
 
 // toNumber converts a number, or a string that is a numeral, to a float64.
@@ -230,6 +240,9 @@ const spaces = " \t\n\v\f\r"
 
 // parseNumber parses a number as C's strtod does, with optional space around it.
 func parseNumber(s string) (float64, bool) {
+	if n, ok := parseDigits(s); ok {
+		return n, true
+	}
 	if len(s) > maxNumeral {
 		s = strings.Trim(s, spaces)
 	}
@@ -238,6 +251,21 @@ func parseNumber(s string) (float64, bool) {
 		return 0, false
 	}
 	return n, true
+}
+
+// parseDigits parses the commonest numerals: up to 15 digits, which a float64 holds exactly.
+func parseDigits(s string) (float64, bool) {
+	if s == "" || len(s) > 15 {
+		return 0, false
+	}
+	var n int64
+	for _, c := range []byte(s) {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		n = n*10 + int64(c-'0')
+	}
+	return float64(n), true
 }
 
 // maxNumeral is the length of a text above which parseNumber removes the space around it first, so that long
