@@ -119,7 +119,7 @@ func newApplier(env *environment, o *Options) *applier {
 	a.tx = &Txn{env: env, rows: env.store.NewWriterReader(), ks: &a.state.Keyspace, events: eventLog{observer: o.Observer},
 		changes: changeset.New(cmp.Or(o.retainBytes, env.scaled(retainBytes)))}
 	a.preloader = preloader{env.store.Cache(), env.store.Infos(), a.tx.ks, true}
-	a.run = executor{a.tx, new(savepoint)}
+	a.run = executor{tx: a.tx, start: new(savepoint)}
 	if o.Prefetcher != nil {
 		a.tx.rows.Clock = o.Clock
 	}
@@ -209,7 +209,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 	tx.changes.SetClient(req.Client)
 	tx.replies.ofReads, tx.cost.ofReads = 0, 0
 	defer func() {
-		req.Denied = tx.request.denied
+		req.Denied, req.NeedsLog = tx.request.denied, tx.request.needsLog
 		tx.setRequest(nil)
 		tx.changes.SetClient(0)
 	}()

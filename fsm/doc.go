@@ -75,6 +75,7 @@
 //	reply_list.go         the memory of replies; reply_quota.go enforces the server's budget for them
 //	event_log.go          messages and notifications for the Observer
 //	clock.go              the time of a call
+//	tentative.go          writes that run as a read until they change something
 //
 // Replies that are too large for memory are streamed from a view (view.go) by long_reply.go,
 // long_string.go, long_text.go and deferred_read.go. expire.go and sweep.go find and delete expired keys. draft.go,

@@ -106,7 +106,7 @@ func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 	defer tx.rows.Close()
 	tx.setRequest(req)
 	tx.request.onRead, tx.request.trace = nil, nil
-	x := executor{tx, new(savepoint)}
+	x := executor{tx: tx, start: new(savepoint)}
 	if err := x.begin(&req.Calls[0]); err != nil {
 		return nil, err
 	}

@@ -142,7 +142,7 @@ const (
 func (tx *Txn) Notify(class EventClass, event string, key []byte) {
 	if tx.draft != nil {
 		tx.draft.events = append(tx.draft.events, draftEvent{tx.db, class, event, bytes.Clone(key)})
-	} else if wanted := tx.ks.Settings.Events; wanted&class != 0 && tx.write {
+	} else if wanted := tx.ks.Settings.Events; wanted&class != 0 && (tx.write || tx.tentative) && tx.mayChange() {
 		tx.events.notify(keyEvent{wanted, tx.db, event, key})
 	}
 }

@@ -11,8 +11,9 @@ import (
 // An executor runs calls on a Txn. It does everything around a command that the command must not do itself: it sets the
 // limits, begins and ends units, recovers from panics, and charges replies to the quota of the request.
 type executor struct {
-	tx    *Txn
-	start *savepoint // of the current unit; nil if the executor only reads
+	tx     *Txn
+	start  *savepoint // of the current unit; nil if the executor only reads
+	writes bool       // the current call of a read is a tentative write
 }
 
 // begin prepares the transaction for a call.
@@ -32,6 +33,8 @@ func (x executor) begin(c *Call) error {
 		}
 	case tx.InLog():
 		limit = max(1, tx.env.scaled(unitCostMax)-tx.cost.ofReads)
+	case tx.rows.NonBlocking && (c.Script || !c.Read):
+		limit = max(1, nonBlockingCostMax-tx.cost.ofReads)
 	case !tx.rows.Prefetching:
 		limit = attachedCostMax
 	}
@@ -101,13 +104,17 @@ func (x executor) runReads(req *Request) error {
 			preloader{cache: tx.env.store.Cache(), ks: tx.ks}.preloadRows(req.Calls[i:min(i+payload.BatchCalls, len(req.Calls))])
 		}
 		c := &req.Calls[i]
-		if tx.request.call = i; !c.Read {
+		if tx.request.call = i; !c.Read && req.Tentative == TryNothing {
 			return errWriteInRead
 		}
 		if err := x.begin(c); err != nil {
 			return err
 		}
+		x.writes = !c.Read && !c.Script
 		req.Replies = append(req.Replies, x.readWithinQuota(c.Args))
+	}
+	if req.Atomic && req.Tentative != TryNothing && tx.request.quota.lacked != 0 {
+		tx.NeedLog() // the writes of a transaction cannot be left unanswered
 	}
 	return nil
 }
@@ -147,12 +154,15 @@ func (x executor) executeRead(args [][]byte) (reply resp.Reply) {
 			reply = tx.env.reportPanic(cause)
 		}
 		tx.EndTurn()
-		tx.replies.views.end(cause != nil)
+		tx.replies.views.end(cause != nil || tx.request.needsLog && !tx.InLog())
 		if refusal := &tx.replies.refusal; refusal.IsError() { // a script may have caught the panic
 			reply.Drop()
 			reply, *refusal, tx.replies.inScript = *refusal, resp.Reply{}, false
 		}
 		tx.entry.work.ReadCost += tx.cost.endRead()
 	}()
+	if x.writes {
+		return x.tryWrite(args)
+	}
 	return tx.env.exec(tx, args)
 }

@@ -29,7 +29,7 @@ func (tx *Txn) Lookup(key []byte) *Row {
 		tx.AddWork(loadCost(size))
 	}
 	if row != nil && tx.clock.hasExpired(row.ExpireAt) {
-		if row = nil; tx.write && !tx.ks.KeepsExpired(tx.db) {
+		if row = nil; (tx.write || tx.tentative) && !tx.ks.KeepsExpired(tx.db) {
 			tx.putRow(key, Row{})
 			tx.noteExpired(key)
 		}

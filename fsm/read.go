@@ -14,6 +14,10 @@ const readTries = 4
 // attachedCostMax is what a read may cost before it is detached: some tens of milliseconds.
 const attachedCostMax = 300_000
 
+// nonBlockingCostMax is what the calls of a request may cost together in TryRead once it has a script or a write: about a
+// millisecond.
+const nonBlockingCostMax = 10_000
+
 // Read answers read calls from one state. now is the local time in milliseconds since 1970, or 0. The calls
 // see keys as of the later of now and Time.
 //
@@ -34,7 +38,8 @@ func (m *Machine) Read(req *Request, now int64) (agree bool, err error) {
 }
 
 // TryRead is a non-blocking form of Read. It returns false, and leaves the request unchanged, if it would have to wait:
-// for a row that is not in memory, for a reply that is streamed, or for the log to reach an expiry time.
+// for a row that is not in memory, for a reply that is streamed, or for the log to reach an expiry time. It also returns
+// false if scripts or tentative writes take long.
 func (m *Machine) TryRead(req *Request, now int64) (done bool, err error) {
 	agree, again, err := m.read(req, now, store.ReadOptions{NonBlocking: true})
 	if agree || again {
@@ -54,8 +59,15 @@ func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agre
 			}
 			err := executor{tx: tx}.runReads(req)
 			req.Denied, req.KeyMisses = tx.request.denied, tx.events.takeKeyMisses()
-			if agree, again = tx.clock.needsLogTime, tx.rows.MustRetry(); agree || again {
+			again = tx.rows.MustRetry()
+			req.NeedsLog = tx.request.needsLog && !again
+			agree = tx.clock.needsLogTime && !req.NeedsLog
+			if agree || again || req.NeedsLog {
 				tx.lookups.discard() // the next run counts them
+			}
+			if req.NeedsLog {
+				req.Discard()
+				req.Denied, req.KeyMisses = nil, nil
 			}
 			tx.lookups.report(&m.env.counters)
 			return cmp.Or(err, tx.rows.Err())

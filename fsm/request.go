@@ -22,6 +22,10 @@ type Request struct {
 	Clustered bool
 	// NoWrites means that this node refuses writes, so a script that runs as a read cannot be logged instead.
 	NoWrites bool
+	// Tentative lets Machine.Read try the writes. NeedsLog means that a call would change something, and that there are no
+	// replies. After Apply it means that a call has changed something.
+	Tentative Tentative
+	NeedsLog  bool
 
 	// For transactions. If Atomic is set, no call runs unless there is memory for all of them. If a Watched key
 	// has changed, no call runs and Stale is set.

@@ -8,6 +8,8 @@ type requestContext struct {
 	denied    []Denied
 	clustered bool
 	noWrites  bool
+	tries     Tentative
+	needsLog  bool
 	onRead    func(key []byte, late bool)
 	trace     Tracer
 	abandoned func() bool

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"errors"
-
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/expiry"
 	"redoubt/fsm/internal/keyspace"
@@ -33,6 +31,7 @@ type Txn struct {
 	// The current call.
 	db         int
 	write      bool // the call may change the state
+	tentative  bool // the command writes, but runs in a read: see TryWrite
 	passesHold bool // the call may write to held keys
 	attempts   int  // see Attempt
 	cost       costMeter
@@ -52,7 +51,7 @@ func (tx *Txn) setRequest(req *Request) {
 	}
 	r.caller, r.checked, r.client, r.clustered, r.denied = req.Caller, req.Users, req.Client, req.Clustered, nil
 	r.onRead, r.trace, r.abandoned, r.quota = req.OnRead, req.Trace, req.Abandoned, replyQuota{ask: req.Room}
-	r.noWrites, tx.rows.NoTouch = req.NoWrites, req.NoTouch
+	r.noWrites, r.tries, r.needsLog, tx.rows.NoTouch = req.NoWrites, req.Tentative, false, req.NoTouch
 }
 
 // NextCommand prepares for a command of the current call, of which a script may have many. For count and notify
@@ -103,16 +102,8 @@ func (tx *Txn) failed() bool { return tx.rows.Err() != nil }
 
 // Aborted reports whether the reply of the call will be discarded, because something has failed or the read
 // will run again.
-func (tx *Txn) Aborted() bool { return tx.failed() || tx.clock.needsLogTime || tx.rows.MustRetry() }
-
-var errWriteInRead = errors.New("a command that writes ran as a read")
-
-// mayChange reports whether the state may be changed. It makes a read fail.
-func (tx *Txn) mayChange() bool {
-	if !tx.write {
-		tx.Fail(errWriteInRead)
-	}
-	return !tx.failed()
+func (tx *Txn) Aborted() bool {
+	return tx.failed() || tx.clock.needsLogTime || tx.rows.MustRetry() || tx.request.needsLog && !tx.InLog()
 }
 
 // Rand returns the next random number of a call. In a write it is the same on every node.

@@ -50,7 +50,9 @@ func (s typeStore) AddPage(collection, number uint64, n btree.Node) (grown uint6
 
 func (s typeStore) DropPages(collection uint64) {
 	s.draft.needPages(collection)
-	s.changes.DropPages(s.space(), collection)
+	if s.mayChange() {
+		s.changes.DropPages(s.space(), collection)
+	}
 }
 
 func (s typeStore) ReadPart(key []byte, row Row, from int64) (part []byte, closer io.Closer) {
@@ -63,7 +65,7 @@ func (s typeStore) ReadPart(key []byte, row Row, from int64) (part []byte, close
 }
 
 func (s typeStore) NoteExpiredFields(key []byte, fields int) {
-	if s.draft == nil {
+	if s.draft == nil && s.mayChange() {
 		s.env.counters.expiredFields.Add(uint64(fields))
 	}
 	s.Notify(EventHash, "hexpired", key)

@@ -135,5 +135,7 @@ func (tx *Txn) boundBytes() { tx.unit.checkBytes(tx.changes.Held()) }
 func (tx *Txn) AddScriptCost(units int64) {
 	if tx.write {
 		tx.entry.work.Cost += max(units, 0)
+	} else if tx.rows.NonBlocking {
+		tx.cost.ofReads += max(units, 0)
 	}
 }

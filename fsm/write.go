@@ -31,6 +31,9 @@ func (tx *Txn) PutShared(key []byte, row Row) {
 
 // Delete deletes a key and reports whether it existed and had not expired.
 func (tx *Txn) Delete(key []byte) bool {
+	if tx.tentative && !tx.hasKey(key) {
+		return false
+	}
 	tx.draft.watchReplaced(tx, key)
 	before := tx.putRow(key, Row{})
 	if before.Exists && tx.clock.hasExpired(before.ExpireAt) {

@@ -14,7 +14,7 @@ import (
 // Engine is the replicated store behind the server.
 type Engine interface {
 	// Do executes the calls in their order and fills the replies. If one of them is a write, the whole
-	// request is one entry of the log. Otherwise it is a linearizable read, or a local one if the request or
+	// request is one entry of the log, unless it changes nothing. Otherwise it is a linearizable read, or a local one if the request or
 	// the configuration of the engine allows that. Do blocks for a limited time. After an error no reply
 	// counts:
 	//   - After command.ErrNoLeader, ErrStale, ErrClosed, ErrCorrupt and ErrUsersChanged, nothing was executed.
@@ -24,7 +24,8 @@ type Engine interface {
 	// TryRead and BeginWrite are non-blocking forms of Do, for requests of reads alone and for requests with
 	// a write. After nodeinfo.MustWait nothing was done, and the request has to go to Do. After nodeinfo.Later
 	// the function is called once, and must not block: done with the error of Do; ready when TryRead is to be
-	// called again with passed set, or, with an error, when the request has to go to Do.
+	// called again with passed set, or, with an error, when the request has to go to Do. TryRead also takes
+	// a request for which MayChangeNothing is true. After nodeinfo.MustLog that request has to go to BeginWrite.
 	TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress
 	BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress
 	// Awaited is not called. It remains for programs that were written against an earlier release.

@@ -67,7 +67,7 @@ type attachedConn struct {
 	readable  bool   // more input arrived while busy was set
 	ended     bool   // the client has closed its side
 	closed    bool   // the server closed the connection while busy was set
-	write     bool   // the request has a write
+	logged    bool   // the request goes through the log
 	served    int    // requests since the session was attached
 	replyOwed bool   // the session's goroutine has to write the reply
 	large     bool   // the last input exceeded connection.SmallBuffer
@@ -201,10 +201,12 @@ func (l *eventLoop) read(c *attachedConn) (input []byte, complete, blocked bool)
 // execute has the engine begin or continue the request, and builds the reply if the request is done.
 func (c *attachedConn) execute() {
 	s, engine, progress := c.session, c.loop.engine, nodeinfo.MustWait
-	if c.write {
-		progress = engine.BeginWrite(s.work.request, c.done)
-	} else {
+	if !c.logged {
 		progress = engine.TryRead(s.work.request, c.passed, c.done)
+		c.logged = progress == nodeinfo.MustLog
+	}
+	if c.logged {
+		progress = engine.BeginWrite(s.work.request, c.done)
 	}
 	switch progress {
 	case nodeinfo.Later:
@@ -227,7 +229,7 @@ func (c *attachedConn) leaveToGoroutine() {
 // engineDone continues a request after the engine has called back.
 func (l *eventLoop) engineDone(c *attachedConn, err error) {
 	switch {
-	case c.write:
+	case c.logged:
 		c.answer(err)
 	case err != nil:
 		c.leaveToGoroutine()
@@ -357,9 +359,10 @@ func (c *attachedConn) prepare() (ok bool) {
 		if first != nil && first.quick && !s.isPaused(first) && !s.leaving && !s.life.killed.Load() &&
 			s.makeRequest(first, p.commands) == len(p.commands) && !slices.ContainsFunc(p.ran, isSlow) {
 			s.describeClient(p.request)
-			c.write = slices.ContainsFunc(p.ran, isWrite)
-			s.account.Offer(p.request, c.write, false)
-			if !c.write || !s.account.ExpectsReplies(p.request) && s.conn.In.TryChargeCopies(quota.WriteCharge(len(c.input))) {
+			write := slices.ContainsFunc(p.ran, isWrite)
+			c.logged = write && !p.request.MayChangeNothing()
+			s.account.Offer(p.request, write, false)
+			if !write || !s.account.ExpectsReplies(p.request) && s.conn.In.TryChargeCopies(quota.WriteCharge(len(c.input))) {
 				return true
 			}
 		}

@@ -78,7 +78,8 @@ func newRoute(spec *command.Spec, builtin map[string]handler, own func(*Client, 
 		r.users = name == "ACL SETUSER" || name == "ACL DELUSER"
 		r.alone = spec.Flags&command.Scan != 0 || r.users
 	}
-	r.quick = r.handler == nil && !r.alone && !r.script && spec.Wait == nil && (r.write || spec.Flags&command.Fast != 0)
+	r.quick = r.handler == nil && !r.alone && spec.Wait == nil && spec.WritesWith == nil &&
+		(r.write || r.script || spec.Flags&command.Fast != 0)
 	return r
 }
 

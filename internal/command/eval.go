@@ -145,11 +145,7 @@ func (t *versionTable) eval(bySHA, ro bool) func(tx *fsm.Txn, args [][]byte) res
 			return bad
 		}
 		c := scriptCall{table: t, tx: tx, flags: p.Flags, run: running.Run{Eval: true, Name: p.name, Args: args}}
-		reply := c.start(ro, keys, func(o script.Options) resp.Reply { return p.Run(&c, keys, argv, o) })
-		if !ro && p.writes.Load() != (c.wrote || c.needsLog) {
-			p.writes.Store(c.wrote || c.needsLog)
-		}
-		return reply
+		return c.start(ro, keys, func(o script.Options) resp.Reply { return p.Run(&c, keys, argv, o) })
 	}
 }
 
@@ -163,7 +159,7 @@ func (s *Scripts) find(tx *fsm.Txn, digits []byte) (*program, resp.Reply) {
 	if !ok {
 		return nil, errNoScript
 	}
-	p, err := s.compiled(text, sha)
+	p, err := s.compiled(tx, text, sha)
 	if err != nil {
 		return nil, errorf("%s", err)
 	}
@@ -176,7 +172,7 @@ func (s *Scripts) add(tx *fsm.Txn, text []byte) (*program, resp.Reply) {
 	p := s.known(text, nil)
 	if p == nil {
 		var err error
-		if p, err = s.compiled(text, sha1.Sum(text)); err != nil {
+		if p, err = s.compiled(tx, text, sha1.Sum(text)); err != nil {
 			return nil, errorf("%s", err)
 		}
 	}
@@ -185,7 +181,9 @@ func (s *Scripts) add(tx *fsm.Txn, text []byte) (*program, resp.Reply) {
 		tx.AddScript(p.sha[:], text, tx.Replays())
 		stored = true
 	}
-	p.note(stored)
+	if p.note(stored); !stored && !tx.MayBlock() { // the node has to log the script after the read
+		return nil, errAborted
+	}
 	return p, resp.Reply{}
 }
 
@@ -206,7 +204,7 @@ func (s *Scripts) cmdRemember(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func (s *Scripts) cmdScriptLoad(tx *fsm.Txn, args [][]byte) resp.Reply {
 	sha := sha1.Sum(args[2])
-	p, err := s.compiled(args[2], sha)
+	p, err := s.compiled(tx, args[2], sha)
 	if err != nil {
 		return errorf("%s", err)
 	}

@@ -83,7 +83,7 @@ func (t *versionTable) fcall(ro bool) func(tx *fsm.Txn, args [][]byte) resp.Repl
 		if bad.IsError() {
 			return bad
 		}
-		l, err := s.load(name, text)
+		l, err := s.load(tx, name, text)
 		if err != nil {
 			return errorf("%s", err)
 		}
@@ -92,22 +92,7 @@ func (t *versionTable) fcall(ro bool) func(tx *fsm.Txn, args [][]byte) resp.Repl
 			return errNoMoreFunction
 		}
 		c := scriptCall{table: t, tx: tx, flags: f.Flags, run: running.Run{Name: f.Name, Args: args}}
-		reply := c.start(ro, keys, func(o script.Options) resp.Reply { return l.Call(f.Name, &c, keys, rest, o) })
-		if !ro {
-			s.noteWriter(strings.ToLower(f.Name), c.wrote || c.needsLog)
-		}
-		return reply
-	}
-}
-
-// noteWriter remembers whether a function writes.
-func (s *Scripts) noteWriter(name string, writes bool) {
-	_, before := s.writers.Load(name)
-	switch {
-	case writes && !before:
-		s.writers.Store(name, nil)
-	case !writes && before:
-		s.writers.Delete(name)
+		return c.start(ro, keys, func(o script.Options) resp.Reply { return l.Call(f.Name, &c, keys, rest, o) })
 	}
 }
 
@@ -217,7 +202,7 @@ func (s *Scripts) cmdFunctionList(tx *fsm.Txn, args [][]byte) resp.Reply {
 			continue
 		}
 		text, _, _ := tx.Library(name)
-		l, err := s.load(name, text)
+		l, err := s.load(tx, name, text)
 		if err != nil {
 			return errorf("%s", err)
 		}

@@ -102,7 +102,7 @@ func TestScriptsPublish(t *testing.T) {
 		"redis.call('spublish', 'ch', 'x') return redis.call('publish', 'a', 'b')": "shard ch x,a b",
 	} {
 		m.observed.list = nil
-		if got := m.read("EVAL", script, "0"); got.Text != NeedsLog.Text {
+		if got := m.tryAsRead("EVAL", script, "0"); !got.NeedsLog {
 			t.Errorf("%s: as a read %v", script, got)
 		}
 		m.expectText(script, encoded(m.write("EVAL", script, "0")), ":0\r\n")

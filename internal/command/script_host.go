@@ -51,7 +51,6 @@ type scriptCall struct {
 	readOnly bool // commands that write are refused
 	full     bool // commands with DenyOOM are refused until one has written
 	wrote    bool
-	needsLog bool // it runs as a read, and has called a command that writes
 	stops    int
 	used     int64 // see script.Options
 	calling  bool  // a command is running
@@ -99,8 +98,9 @@ func (c *scriptCall) start(ro bool, keys [][]byte, do func(o script.Options) res
 	c.tx.Use(db)
 	c.tx.AddScriptCost(c.used - (c.tx.Cost() - before))
 	switch {
-	case c.needsLog:
-		return NeedsLog
+	case c.tx.Aborted():
+		reply.Drop()
+		return errAborted
 	case c.tx.CanWrite() && c.tx.Version() >= gate.Bounds && strings.HasPrefix(reply.Text, script.LimitText):
 		c.tx.CutOff(errorf("%s, and has written nothing: see %s", reply.Text[len("ERR "):], raises(reply.Text)))
 	}
@@ -144,9 +144,13 @@ func instructionLimit(s fsm.Settings) int64 {
 func (c *scriptCall) stop(more int64) error {
 	c.stops++
 	switch {
-	case c.tx.Aborted(), c.needsLog:
+	case c.tx.Aborted():
 		return errScriptEnds
-	case c.tx.InLog() || c.stops < stopsAttached && more == 0:
+	case c.tx.InLog() || c.stops == 1 && more == 0: // the first call comes before the first instruction
+		return nil
+	case !c.tx.MayBlock():
+		return errScriptEnds
+	case c.stops < stopsAttached && more == 0:
 		return nil
 	}
 	if err := c.run.MustEnd(more); err != nil {
@@ -169,8 +173,8 @@ func (c *scriptCall) Call(args [][]byte) (reply resp.Reply, cost int64) {
 }
 
 func (c *scriptCall) answer(args [][]byte) resp.Reply {
-	if c.needsLog || c.tx.Aborted() {
-		return NeedsLog
+	if c.tx.Aborted() {
+		return errAborted
 	}
 	spec := c.table.Find(args)
 	if spec == nil || spec.Flags&Internal != 0 {
@@ -186,15 +190,13 @@ func (c *scriptCall) answer(args [][]byte) resp.Reply {
 	if refusal := c.table.checkScript(c.tx, spec, args); refusal.IsError() {
 		return refusal
 	}
-	switch {
+	switch effect := writes || spec.Name == "PUBLISH" || spec.Name == "SPUBLISH"; {
 	case c.readOnly && (writes || mayReplicate[spec.Name]):
 		return errScriptReadOnly
-	case !c.tx.CanWrite() && (writes || spec.Name == "PUBLISH" || spec.Name == "SPUBLISH"):
-		if c.tx.Node().IsReadOnly() {
-			return ErrFollowing
-		}
-		c.needsLog = true
-		return NeedsLog
+	case effect && !c.tx.CanWrite() && c.tx.Node().IsReadOnly():
+		return ErrFollowing
+	case effect && !c.mayHaveEffect(spec):
+		return errAborted
 	case blocks(spec, args):
 		return errorf("%s command is not allowed with BLOCK option from scripts", spec.FullName())
 	case c.full && !c.wrote && spec.Flags&DenyOOM != 0:
@@ -211,12 +213,29 @@ func (c *scriptCall) answer(args [][]byte) resp.Reply {
 	return reply
 }
 
+// mayHaveEffect reports whether a command that writes or publishes may run. If not, the script has to run in the log.
+func (c *scriptCall) mayHaveEffect(spec *Spec) bool {
+	if !spec.mayBeTried() || !c.tx.CanWrite() && !c.tx.TriesWrites() {
+		c.tx.NeedLog()
+		return c.tx.CanWrite()
+	}
+	return true
+}
+
 // do executes a command after all checks.
 func (c *scriptCall) do(spec *Spec, args [][]byte) resp.Reply {
 	if spec.Run == nil {
 		return c.atNode(spec, args)
 	}
 	spec.trackReads(c.tx, args)
+	if spec.Flags.IsWrite() && !c.tx.CanWrite() {
+		reply := c.tx.TryWrite(func() resp.Reply { return spec.run(c.tx, args) })
+		if c.tx.EndTurn(); c.tx.Aborted() {
+			reply.Drop()
+			return errAborted
+		}
+		return reply
+	}
 	return c.runCommand(spec, args)
 }
 
@@ -323,7 +342,11 @@ func (c *scriptCall) Allowed(args [][]byte) (allowed, known bool) {
 }
 
 // Log implements script.Host.
-func (c *scriptCall) Log(level int, text string) { c.table.scripts.Log(level, text) }
+func (c *scriptCall) Log(level int, text string) {
+	if c.tx.MayBlock() && !c.tx.Aborted() {
+		c.table.scripts.Log(level, text)
+	}
+}
 
 // SetRESP implements script.Host. It does nothing: replies do not depend on the version until they are encoded.
 func (c *scriptCall) SetRESP(int) {}

@@ -61,23 +61,19 @@ func bytesOf(args ...string) (words [][]byte) {
 
 func TestScriptsAreReadsUntilTheyWrite(t *testing.T) {
 	m := newMachine(t)
-	scripts := m.table.Scripts()
-	reads, writes := "return redis.call('get', KEYS[1])", "redis.call('get', KEYS[1]) return redis.call('set', KEYS[1], ARGV[1])"
-	call := bytesOf("EVAL", writes, "1", "k", "v")
-	if !scripts.MayRead(call) {
-		t.Error("a new script is not tried as a read")
+	m.write("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('w', function(k, a) return redis.call('incr', k[1]) end)")
+	for _, call := range [][]string{
+		{"EVAL", "redis.call('get', KEYS[1]) return redis.call('set', KEYS[1], ARGV[1])", "1", "a", "v"},
+		{"EVAL", "return pcall(redis.call, 'set', 'a', 1)", "0"},
+		{"EVAL", "redis.pcall('set', 'a', 1) return 1", "0"},
+		{"EVAL", "while true do redis.pcall('set', 'a', 1) end", "0"},
+		{"EVAL", "return redis.call('flushall')", "0"},
+		{"FCALL", "w", "1", "a"},
+	} {
+		if req := m.tryAsRead(call...); !req.NeedsLog || len(req.Replies) > 0 {
+			t.Errorf("%s is answered as a read: %v", call, req.Replies)
+		}
 	}
-	m.expectText("a dry run that comes to a write", m.read("EVAL", writes, "1", "k", "v").Text, NeedsLog.Text)
-	if scripts.MayRead(call) {
-		t.Error("a script that writes is tried again as a read")
-	}
-	m.expectText("in the log", encoded(m.write("EVAL", writes, "1", "k", "v")), "+OK\r\n")
-	m.expectText("a read", encoded(m.read("EVAL", reads, "1", "k")), "$1\r\nv\r\n")
-	if !scripts.MayRead(bytesOf("EVALSHA", shaText(reads), "1", "k")) {
-		t.Error("a script that reads is not tried as one")
-	}
-	m.expectText("caught", m.read("EVAL", "return pcall(redis.call, 'set', 'a', 1)", "0").Text, NeedsLog.Text)
-	m.expectText("caught", m.read("EVAL", "redis.pcall('set', 'a', 1) return 1", "0").Text, NeedsLog.Text)
 	m.expectText("a script that only reads", encoded(m.read("EVAL_RO", "return redis.pcall('set', 'a', 1).err", "0")),
 		"$58\r\nERR Write commands are not allowed from read-only scripts.\r\n")
 	m.expectText("the key", encoded(m.read("EXISTS", "a")), ":0\r\n")
@@ -104,19 +100,6 @@ func TestScriptsThatWereReadsAreRemembered(t *testing.T) {
 	if _, ok := m.table.Scripts().Remember(call); !ok {
 		t.Error("a script is not stored after SCRIPT FLUSH")
 	}
-}
-
-func TestFunctionsAreReadsUntilTheyWrite(t *testing.T) {
-	m := newMachine(t)
-	m.write("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('w', function(k, a) return redis.call('incr', k[1]) end)")
-	if !m.table.Scripts().MayRead(bytesOf("FCALL", "w", "1", "k")) {
-		t.Error("a new function is not tried as a read")
-	}
-	m.expectText("a dry run", m.read("FCALL", "w", "1", "k").Text, NeedsLog.Text)
-	if m.table.Scripts().MayRead(bytesOf("fcall", "w", "1", "k")) {
-		t.Error("a function that writes is tried again as a read")
-	}
-	m.expectText("in the log", encoded(m.write("FCALL", "w", "1", "k")), ":1\r\n")
 }
 
 // busyText and the next one are Redis's.

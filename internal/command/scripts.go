@@ -13,16 +13,14 @@ import (
 	"redoubt/internal/script"
 )
 
-// Scripts is what a node keeps about scripts and functions outside of the state: compiled programs, running
-// ones, and which of them write. It has no influence on the state.
+// Scripts is what a node keeps about scripts and functions outside of the state: compiled programs and running
+// ones. It has no influence on the state.
 type Scripts struct {
 	mu        sync.RWMutex
 	bySHA     map[[shaBytes]byte]*program
 	byText    map[string]*program
 	libraries map[string]*library
 	bytes     int // of the source of all programs
-
-	writers sync.Map // names of functions that wrote in their last run
 
 	running.Scripts
 }
@@ -46,7 +44,6 @@ type program struct {
 	name   string // sha in hexadecimal digits
 	text   string
 	stored atomic.Bool // it was in the state in its last run
-	writes atomic.Bool // it wrote in its last run, or needed the log to do so
 }
 
 // library is a compiled library.
@@ -55,9 +52,11 @@ type library struct {
 	text []byte
 }
 
-// NeedsLog is the reply to a script that was run as a read and turned out to write. It has to be run again
-// through the log.
-var NeedsLog = resp.NewError("NEEDSLOG the script writes")
+// errAborted is the reply in a read that was aborted, for example because it needs the log. No client gets it.
+var errAborted = resp.NewError("ERR the script has to run again")
+
+// errMayNotBlock is the error of work that a non-blocking read leaves to its next run: see fsm.Txn.MayBlock.
+var errMayNotBlock = errors.New("the script has to be compiled")
 
 func newScripts() *Scripts {
 	return &Scripts{bySHA: map[[shaBytes]byte]*program{}, byText: map[string]*program{}, libraries: map[string]*library{}}
@@ -77,9 +76,12 @@ func (s *Scripts) known(text []byte, sha *[shaBytes]byte) *program {
 }
 
 // compiled returns the program for a script from the cache, or compiles the script and adds it to the cache.
-func (s *Scripts) compiled(text []byte, sha [shaBytes]byte) (*program, error) {
+func (s *Scripts) compiled(tx *fsm.Txn, text []byte, sha [shaBytes]byte) (*program, error) {
 	if p := s.known(nil, &sha); p != nil {
 		return p, nil
+	}
+	if !tx.MayBlock() {
+		return nil, errMayNotBlock
 	}
 	compiled, err := compileScript(text)
 	if err != nil {
@@ -98,12 +100,15 @@ func (s *Scripts) compiled(text []byte, sha [shaBytes]byte) (*program, error) {
 }
 
 // load returns a compiled library, whose source is in the state.
-func (s *Scripts) load(name string, text []byte) (*library, error) {
+func (s *Scripts) load(tx *fsm.Txn, name string, text []byte) (*library, error) {
 	s.mu.RLock()
 	l := s.libraries[name]
 	s.mu.RUnlock()
 	if l != nil && bytes.Equal(l.text, text) {
 		return l, nil
+	}
+	if !tx.MayBlock() {
+		return nil, errMayNotBlock
 	}
 	compiled, err := loadLibrary(text)
 	if err != nil {
@@ -117,32 +122,6 @@ func (s *Scripts) load(name string, text []byte) (*library, error) {
 	}
 	s.libraries[name] = l
 	return l, nil
-}
-
-// MayRead reports whether to try a call of a script as a read: it did not write in its last run, or never ran.
-// If it does write, the reply is NeedsLog.
-func (s *Scripts) MayRead(args [][]byte) bool {
-	if len(args) < 2 {
-		return true
-	}
-	if isOption(args[0], "FCALL") {
-		_, writes := s.writers.Load(strings.ToLower(string(args[1])))
-		return !writes
-	}
-	p := s.programOf(args)
-	return p == nil || !p.writes.Load()
-}
-
-// programOf returns the compiled script of a call of EVAL or EVALSHA, or nil if it is not in the cache.
-func (s *Scripts) programOf(args [][]byte) *program {
-	if isOption(args[0], "EVALSHA") || isOption(args[0], "EVALSHA_RO") {
-		sha, ok := parseSHA(args[1])
-		if !ok {
-			return nil
-		}
-		return s.known(nil, &sha)
-	}
-	return s.known(args[1], nil)
 }
 
 // Remember returns the call that stores the script of an EVAL that was run as a read, so that EVALSHA finds

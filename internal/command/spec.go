@@ -91,6 +91,7 @@ type Spec struct {
 	Added uint32
 
 	custom   bool   // a program has added it
+	takes    bool   // see fsm.Call.Takes
 	fullName string // as Redis prints it: "object|freq"
 	rule     *acl.Command
 }

@@ -155,6 +155,7 @@ func (t *versionTable) add(spec Spec) error {
 		}
 	}
 	spec.limitOptions()
+	spec.takes = spec.mayBeTried() && spec.removesFromKeys()
 	for i := range spec.Sub {
 		sub := &spec.Sub[i]
 		own, ok := strings.CutPrefix(sub.Name, spec.Name+" ")

@@ -15,11 +15,12 @@ type simTask struct {
 	node *simNode
 	err  error // of Do
 
-	resume func() (ready func() bool, waits bool)
-	abort  func()                       // makes all its waits fail
-	yield  func(ready func() bool) bool // false after abort
-	ready  func() bool                  // whether what it waits for has happened; nil: it has ended
-	waited bool                         // for a held key
+	resume   func() (ready func() bool, waits bool)
+	abort    func()                       // makes all its waits fail
+	yield    func(ready func() bool) bool // false after abort
+	ready    func() bool                  // whether what it waits for has happened; nil: it has ended
+	waited   bool                         // for a held key
+	proposed bool
 }
 
 // start runs a request until it has to wait.
@@ -60,6 +61,7 @@ func (s simWaits) Propose(p *raftnode.Proposal) (err error) {
 	}
 	step := t.node.step
 	step.Propose(p)
+	t.proposed = true
 	if !t.yield(func() (done bool) { done, err = step.Finished(p); return done }) {
 		return raftnode.ErrUncertain
 	}

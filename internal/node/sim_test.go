@@ -91,6 +91,7 @@ type simSeen struct {
 	promotions, demotions             int
 	execs, stale                      int // transactions with watched keys
 	scriptsLogged, numbered           int
+	idlePolls                         int // pops and scripts that were answered without the log
 	guards                            int // transactions that an expiry made stale
 	lives                             int // reads of keys whose time to live was compared with real time
 	forgetful                         int // nodes that lost power while logs were synced late
@@ -110,7 +111,7 @@ func (s *simSeen) add(o *simSeen) {
 	s.promotions, s.demotions = s.promotions+o.promotions, s.demotions+o.demotions
 	s.execs, s.stale, s.guards = s.execs+o.execs, s.stale+o.stale, s.guards+o.guards
 	s.scriptsLogged, s.numbered = s.scriptsLogged+o.scriptsLogged, s.numbered+o.numbered
-	s.lives += o.lives
+	s.lives, s.idlePolls = s.lives+o.lives, s.idlePolls+o.idlePolls
 	s.drafts, s.pieces, s.holds = s.drafts+o.drafts, s.pieces+o.pieces, s.holds+o.holds
 	s.postponed, s.held, s.staleAfterHold = s.postponed+o.postponed, s.held+o.held, s.staleAfterHold+o.staleAfterHold
 	s.slowStarts += o.slowStarts
@@ -133,7 +134,8 @@ func (s *simSeen) demand(t *testing.T) {
 		"drafts": s.drafts / 10, "pieces of drafts": s.pieces, "holds": s.holds, "postponed requests": s.postponed / 10,
 		"requests that met a hold": s.held, "transactions that were stale after a hold": s.staleAfterHold, "slow starts": s.slowStarts,
 		"segments": s.segments / 10, "bases": s.bases / 5, "prunes": s.prunes, "gaps in the archive": 2 * s.gaps,
-		"incomplete logs": 2 * s.forgetful} { // TestSimBlackout has more of them
+		"polls without the log": s.idlePolls / 5,
+		"incomplete logs":       2 * s.forgetful} { // TestSimBlackout has more of them
 		if count < 5 {
 			t.Errorf("%s: only %d", name, count)
 		}
@@ -357,7 +359,8 @@ func (w *world) request() {
 }
 
 // simKinds are the requests for several keys.
-var simKinds = []string{"move", "look", "look", "look", "script", "total", "once", "push", "pop", "take", "peek"}
+var simKinds = []string{"move", "look", "look", "look", "script", "total", "once", "push", "pop", "take", "peek",
+	"poll", "polltake"}
 
 // choice draws the request of a client. ok is false if it sends none.
 func (w *world) choice(client int) (in simInput, ok bool) {

@@ -31,7 +31,7 @@ func (w *world) draw(client int, kind string) (in simInput, ok bool) {
 	in.from, in.amount = w.rnd.IntN(simAccounts), 1+w.rnd.IntN(90)
 	in.to = (in.from + 1 + w.rnd.IntN(simAccounts-1)) % simAccounts
 	switch kind {
-	case "push", "pop", "take", "peek":
+	case "push", "pop", "take", "peek", "poll", "polltake":
 		in.key = "queue"
 	case "look":
 		return in, w.watch[client] == nil
@@ -163,6 +163,14 @@ func (w *world) other(client int, in *simInput) *fsm.Request {
 		return one(false, "BLPOP", "queue", "0")
 	case "take":
 		return one(false, "BLMOVE", "queue", "taken", "LEFT", "RIGHT", "0")
+	case "poll": // this and the next one are reads if the queue is empty
+		req := one(false, "LMPOP", "1", "queue", "LEFT")
+		req.Calls[0].Takes = true
+		return req
+	case "polltake":
+		req := one(false, "EVAL", "return redis.call('lmove', KEYS[1], KEYS[2], 'left', 'right')", "2", "queue", "taken")
+		req.Calls[0].Script = true
+		return req
 	case "look", "guard": // the reads see the same state as WATCH
 		keys := [][]byte{[]byte(in.key)}
 		reads := []fsm.Call{simCall(true, "GET", in.key)}
@@ -196,6 +204,10 @@ func (op *simOp) answered(out string) string {
 	case "script":
 		if !strings.HasPrefix(out, "*1\r\n") {
 			w.seen.scriptsLogged++
+		}
+	case "poll", "polltake":
+		if !op.proposed {
+			w.seen.idlePolls++
 		}
 	case "once":
 		op.begun = s.begun
@@ -244,7 +256,13 @@ func (q simQueue) apply(in *simInput) (after simQueue, out string) {
 		}
 		q.waiting = rest
 		return q, "*2\r\n" + simBulk("queue", true) + simBulk(first, true)
-	case "take":
+	case "poll":
+		if first == "" {
+			return q, simStale
+		}
+		q.waiting = rest
+		return q, "*2\r\n" + simBulk("queue", true) + simList(first)
+	case "take", "polltake":
 		if first == "" {
 			return q, simBulk("", false)
 		}

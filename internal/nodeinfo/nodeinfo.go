@@ -44,6 +44,7 @@ const (
 	MustWait Progress = iota // not started: it can't be made without blocking
 	Later                    // started: the caller will be notified
 	Done                     // executed
+	MustLog                  // not started: it is no read, and has to go through the log
 )
 
 // Event is a kind of work whose duration a node reports, by its name in LATENCY.

@@ -348,7 +348,8 @@ type Call struct {
 	DB     int      // 0 to Databases-1
 	Args   [][]byte // the name of the command and its arguments
 	Read   bool     // changes nothing; runs on the proposing node only and is not logged
-	Script bool     // runs a script, which may turn out to change nothing; the Machine ignores this
+	Script bool     // runs a script, which may turn out to change nothing; Apply ignores this
+	Takes  bool     // removes something from a key, and so changes nothing if it finds nothing; the Machine ignores this
 	Makes  bool     // builds a value from other keys, so that Machine.Draft can execute it; Apply ignores this
 	Aside  bool     // a read that no client has asked for: its lookups are neither hits nor misses
 }

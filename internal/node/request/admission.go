@@ -66,6 +66,15 @@ func (a *admission) tryReserve(calls []fsm.Call) (reserved int64, ok bool) {
 	return reserved, reserved == 0 || a.budget.TryReserve(m, reserved)
 }
 
+// admitsNow reports whether no limit applies to calls at the moment.
+func (a *admission) admitsNow(calls []fsm.Call) bool {
+	reserved, ok := a.tryReserve(calls)
+	if ok {
+		a.release(reserved)
+	}
+	return ok
+}
+
 func (a *admission) release(reserved int64) { a.budget.Release(reserved) }
 
 // addedBytes estimates how many bytes calls may add to the data set. Scripts do not count: they apply maxmemory to each of

@@ -8,6 +8,7 @@
 //	Executor   the entry points; decides how each attempt is made
 //	admission  refuses calls for lack of disk space, memory or support by all nodes
 //	reader     answers reads, linearizably or with bounded staleness
+//	hints      predict which writes will change nothing, so that they can be answered as reads
 //	Writer     proposes writes, and drives a request from attempt to attempt
 //	drafter    builds large values outside the log, and holds their keys if other clients interfere
 //	Waits      all the ways in which a request blocks, so that a simulation can replace them

@@ -12,7 +12,6 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
-	"redoubt/internal/resp"
 	"redoubt/raftnode"
 )
 
@@ -58,19 +57,19 @@ type Config struct {
 
 // Executor executes requests. Its methods are safe for concurrent use.
 type Executor struct {
-	table      *command.Table
-	group      Group
-	versions   Versions
-	publish    func(fsm.Message)
-	localReads bool
-	readOnly   func() bool
-	closing    context.Context
-	logger     *zap.Logger
+	table    *command.Table
+	group    Group
+	versions Versions
+	publish  func(fsm.Message)
+	readOnly func() bool
+	closing  context.Context
+	logger   *zap.Logger
 
 	admission *admission
 	reader    *reader
 	writer    *Writer
 	drafter   *drafter
+	hints     hints
 }
 
 // NewExecutor returns an executor.
@@ -85,44 +84,58 @@ func NewExecutor(c Config) *Executor {
 	if c.RefusesWrites == nil {
 		c.RefusesWrites = func() bool { return false }
 	}
-	return &Executor{table: c.Table, group: c.Group, versions: c.Versions, publish: c.Publish, localReads: c.LocalReads,
+	return &Executor{table: c.Table, group: c.Group, versions: c.Versions, publish: c.Publish,
 		readOnly: c.RefusesWrites, closing: w.Closing, logger: c.Logger, admission: a, reader: r, writer: w, drafter: d}
 }
 
 // Do executes the calls of a request in order, with nothing in between, and fills in the replies.
 //
 // If any call is a write, the writes become durable on a majority, and the reads see the state at their position in the log.
-// Otherwise nothing is logged. A write that lacks disk space or memory is answered with command.NoRoom, command.NoRoomToDelete
+// Otherwise nothing is logged, and neither are most pops and scripts that change nothing: see tentative.go. A write that lacks disk space or memory is answered with command.NoRoom, command.NoRoomToDelete
 // or command.OutOfMemory, and a write on a read-only learner with command.ErrFollowing. An Atomic request is then refused as a
 // whole, with a command.Refusal.
 //
 // After command.ErrNoLeader, command.ErrStale, command.ErrClosed and command.ErrCorrupt nothing was executed. After
 // command.ErrUncertain the request must not be used again.
 func (e *Executor) Do(req *fsm.Request) error {
-	// A script decides what to write by what it reads. Local reads may be stale, so in that mode only the scripts of Redis
-	// clients are tried as reads, and not those of the program.
-	asReads := !e.localReads || req.Client != 0
 	req.NoWrites = e.readOnly()
-	if req.NoWrites && slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Script }) ||
-		asReads && !req.Atomic && e.scriptsMayOnlyRead(req.Calls) {
-		if wrote, err := e.tryAsReads(req); !wrote {
+	if req.NoWrites && slices.ContainsFunc(req.Calls, isScript) {
+		return e.runScriptsAsReads(req)
+	}
+	h := hintOf(e.table, req)
+	if e.hints.worthTrying(h) {
+		if done, err := e.tryAsRead(req, h); done {
 			return err
 		}
 	}
-	err := e.run(req)
-	if err == nil {
-		e.publishKeyMisses(req)
+	logged := hasWrite(req)
+	if err := e.run(req); err != nil {
+		return err
 	}
-	return err
+	e.hints.note(h, req)
+	e.publishKeyMisses(req)
+	if !logged {
+		e.storeScripts(req.Calls)
+	}
+	return nil
 }
 
 // TryRead is a non-blocking Do for reads. It answers from memory if this node leads and holds its lease. After nodeinfo.Later
 // it calls ready once, which must not block. The caller then calls TryRead again with passed set, or Do if ready got an error.
-// After nodeinfo.MustWait the request is unchanged, and Do has to execute it.
+// After nodeinfo.MustWait the request is unchanged, and Do has to execute it. A request with writes gets
+// nodeinfo.MustLog, and is unchanged too, unless it turns out to change nothing.
 func (e *Executor) TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
 	if e.group.Corrupt() != "" || e.admission.lacksCommands() {
 		return nodeinfo.MustWait
 	}
+	if hasWrite(req) {
+		return e.tryAsReadNow(req, passed, ready)
+	}
+	return e.readNow(req, passed, ready)
+}
+
+// readNow is TryRead for a request that runs as a read.
+func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
 	if progress := e.reader.tryRead(req, passed, ready); progress != nodeinfo.Done {
 		return progress
 	}
@@ -145,11 +158,14 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 	if !ok {
 		return nodeinfo.MustWait
 	}
-	p := e.writer.encode(req)
+	p, h := e.writer.encode(req), hintOf(e.table, req)
 	req.Replies = req.Replies[:0]
 	e.group.ProposeAsync(p, func(err error) {
 		e.admission.release(reserved)
 		out := e.writer.unlessCorrupt(req, e.writer.finish(p, req, err))
+		if out.kind == answered {
+			e.hints.note(h, req)
+		}
 		if out.ends() {
 			done(e.writer.pursue(req, out, e.attemptNext))
 			return
@@ -165,63 +181,49 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 	return nodeinfo.Later
 }
 
-// scriptsMayOnlyRead reports whether there are scripts among the calls, and no call is known to write.
-func (e *Executor) scriptsMayOnlyRead(calls []fsm.Call) bool {
-	scripts := false
-	for i := range calls {
-		switch c := &calls[i]; {
-		case c.Script:
-			if !c.Read && !e.table.Scripts().MayRead(c.Args) {
-				return false
-			}
-			scripts = true
-		case !c.Read:
-			return false
-		}
-	}
-	return scripts
-}
+func isScript(c fsm.Call) bool { return c.Script }
 
-// tryAsReads runs the scripts of a request as reads, which need no log entry. If a script turns out to write, nothing has
-// happened, and the request has to be run again.
-func (e *Executor) tryAsReads(req *fsm.Request) (wrote bool, err error) {
+// runScriptsAsReads executes a request on a node that refuses writes. Its scripts get an error from the commands that write.
+func (e *Executor) runScriptsAsReads(req *fsm.Request) error {
 	calls := req.Calls
 	req.Calls = slices.Clone(calls)
 	for i := range req.Calls {
 		req.Calls[i].Read = calls[i].Read || calls[i].Script
 	}
-	if err = e.run(req); errors.Is(err, command.ErrUncertain) {
-		return false, err // the Raft group may still use the request
+	err := e.run(req)
+	if errors.Is(err, command.ErrUncertain) {
+		return err // the Raft group may still use the request
 	}
-	req.Calls = calls
-	if err != nil {
-		return false, err
+	if req.Calls = calls; err == nil {
+		e.publishKeyMisses(req)
+		e.storeScripts(calls)
 	}
-	if !req.NoWrites && slices.ContainsFunc(req.Replies, func(r resp.Reply) bool { return r.IsError() && r.Text == command.NeedsLog.Text }) {
-		req.Discard()
-		req.KeyMisses = nil
-		return true, nil
-	}
-	e.publishKeyMisses(req)
-	e.storeScripts(calls)
-	return false, nil
+	return err
 }
 
 // storeScripts logs the scripts that ran as reads and are new to the cluster, so that EVALSHA finds them. The calls have been
 // executed whether or not this succeeds.
 func (e *Executor) storeScripts(calls []fsm.Call) {
-	store := &fsm.Request{Users: fsm.Unchecked}
-	for i := range calls {
-		if call, ok := e.table.Scripts().Remember(calls[i].Args); ok {
-			store.Calls = append(store.Calls, call)
-		}
-	}
-	if len(store.Calls) == 0 {
+	store := e.newScripts(calls)
+	if store == nil {
 		return
 	}
-	if err := e.run(store); err != nil {
+	if err := e.run(&fsm.Request{Calls: store, Users: fsm.Unchecked}); err != nil {
 		e.logger.Warn("failed to store an executed script: EVALSHA may not find it", zap.Error(err))
 	}
+}
+
+// newScripts returns the calls that store the scripts of calls that have run as reads.
+func (e *Executor) newScripts(calls []fsm.Call) (store []fsm.Call) {
+	for i := range calls {
+		if !calls[i].Script {
+			continue
+		}
+		if call, ok := e.table.Scripts().Remember(calls[i].Args); ok {
+			store = append(store, call)
+		}
+	}
+	return store
 }
 
 // publishKeyMisses publishes the keymiss events of reads. The events of writes are published when the log is applied.
@@ -237,13 +239,8 @@ func (e *Executor) run(req *fsm.Request) error { return e.writer.execute(req, e.
 // attemptNext attempts the unanswered calls of a request up to the next large call. A large call is an attempt of its own.
 // Calls that are not admitted are answered with the reason.
 func (e *Executor) attemptNext(req *fsm.Request) outcome {
-	if e.group.Corrupt() != "" {
-		return outcome{failed, command.ErrCorrupt}
-	}
-	if e.versions.MustAwait(req) {
-		if err := e.versions.Await(context.Background()); err != nil || isAbandoned(req) {
-			return outcome{failed, cmp.Or(err, command.ErrNoLeader)}
-		}
+	if err := e.awaitReady(req); err != nil {
+		return outcome{failed, err}
 	}
 	calls, try := req.Calls[len(req.Replies):], e.logOrRead
 	large := e.drafter.firstLarge(req, calls)
@@ -266,16 +263,33 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	return attemptPart(req, len(req.Replies)+len(calls), refusals, try)
 }
 
+// awaitReady waits for the versions that a request depends on. It returns an error if this node must not execute the request.
+func (e *Executor) awaitReady(req *fsm.Request) error {
+	if e.group.Corrupt() != "" {
+		return command.ErrCorrupt
+	}
+	if e.versions.MustAwait(req) {
+		if err := e.versions.Await(context.Background()); err != nil || isAbandoned(req) {
+			return cmp.Or(err, command.ErrNoLeader)
+		}
+	}
+	return nil
+}
+
 // logOrRead is an attempt at all calls of a request: through the log if one of them writes, and otherwise from the state.
 func (e *Executor) logOrRead(req *fsm.Request) outcome {
 	if hasWrite(req) {
 		return e.writer.unlessCorrupt(req, e.writer.propose(req))
 	}
+	return outcomeOf(req, e.read(req))
+}
+
+func (e *Executor) read(req *fsm.Request) error {
 	err := e.reader.read(req)
 	if err == nil && e.group.Corrupt() != "" {
-		err = command.ErrCorrupt
+		return command.ErrCorrupt
 	}
-	return outcomeOf(req, err)
+	return err
 }
 
 // draftOrLog is an attempt at a request that consists of one large call.

@@ -27,6 +27,8 @@ type fakeNode struct {
 	corrupt       string
 	space         raftnode.Space
 	stale         bool
+	readOnly      bool
+	barrier       func() error // if set, the node has no lease
 	beforePropose func(req *fsm.Request)
 	beforeReceive func(c <-chan struct{})
 
@@ -44,7 +46,7 @@ func newFakeNode(t *testing.T, halvings uint8) *fakeNode {
 		t.Fatal(err)
 	}
 	m, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Exec: table.Exec, Version: raftnode.VersionMax, Halvings: halvings,
-		Logger: zap.NewNop().Sugar()})
+		CacheBytes: 8 << 20, Logger: zap.NewNop().Sugar()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +55,8 @@ func newFakeNode(t *testing.T, halvings uint8) *fakeNode {
 	n := &fakeNode{t: t, machine: m, close: cancel, space: raftnode.SpaceOK, logged: map[string]int{}}
 	w := &Writer{Group: n, State: m, Waits: hookedWaits{Blocking{n, ctx.Done()}, n}, Closing: ctx, Timeout: time.Minute, MeasureSpace: func() {}}
 	n.Executor = NewExecutor(Config{Table: table, Group: n, State: m, Writer: w, Versions: n, Freshness: n,
-		AdvanceTime: func() error { return nil }, Publish: func(fsm.Message) {}, DraftBytes: testDraftBytes, Logger: zap.NewNop()})
+		RefusesWrites: func() bool { return n.readOnly },
+		AdvanceTime:   func() error { return nil }, Publish: func(fsm.Message) {}, DraftBytes: testDraftBytes, Logger: zap.NewNop()})
 	return n
 }
 
@@ -75,8 +78,7 @@ func (n *fakeNode) Propose(p *raftnode.Proposal) error {
 }
 
 func (n *fakeNode) ProposeAsync(p *raftnode.Proposal, done func(error)) { done(n.Propose(p)) }
-func (n *fakeNode) ReadBarrier() error                                  { return nil }
-func (n *fakeNode) TryReadBarrier(func(error)) (now, soon bool)         { return true, false }
+func (n *fakeNode) TryReadBarrier(func(error)) (now, soon bool)         { return n.barrier == nil, false }
 func (n *fakeNode) Corrupt() string                                     { return n.corrupt }
 func (n *fakeNode) Space() raftnode.Space                               { return n.space }
 func (n *fakeNode) Leaderless() time.Duration                           { return 0 }
@@ -86,6 +88,13 @@ func (n *fakeNode) MustAwait(*fsm.Request) bool                         { return
 func (n *fakeNode) Await(context.Context) error                         { return nil }
 func (n *fakeNode) FreshAt() time.Duration                              { return 1 }
 func (n *fakeNode) TooStale(time.Duration) bool                         { return n.stale }
+
+func (n *fakeNode) ReadBarrier() error {
+	if n.barrier == nil {
+		return nil
+	}
+	return n.barrier()
+}
 
 type hookedWaits struct {
 	Blocking

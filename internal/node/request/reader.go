@@ -3,6 +3,7 @@ package request
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"redoubt/fsm"
@@ -35,11 +36,19 @@ type reader struct {
 }
 
 func (r *reader) read(req *fsm.Request) error {
-	if !req.Latest && (r.local || req.Local) {
+	if r.isLocal(req) {
 		return r.readLocal(req)
 	}
-	if err := r.waits.ReadBarrier(); err != nil {
-		return ClientError(err)
+	passed := false
+	if req.Tentative != fsm.TryNothing {
+		if passed, _ = r.group.TryReadBarrier(func(error) {}); !passed && r.findsWork(req) {
+			return nil
+		}
+	}
+	if !passed {
+		if err := r.waits.ReadBarrier(); err != nil {
+			return ClientError(err)
+		}
 	}
 	if now, known := r.group.LogTime(); known {
 		if expired, err := r.state.Read(req, now); err != nil || !expired {
@@ -53,6 +62,26 @@ func (r *reader) read(req *fsm.Request) error {
 	}
 	_, err := r.state.Read(req, 0)
 	return r.result(req, err)
+}
+
+// isLocal reports whether a request may see a stale state. Tentative writes never may: they would miss what they are to change.
+func (r *reader) isLocal(req *fsm.Request) bool {
+	return (r.local || req.Local) && !req.Latest && req.Tentative == fsm.TryNothing
+}
+
+// findsWork reports whether tentative writes would change the state of this node as it is, and sets NeedsLog if so. Such writes
+// go to the log without waiting for a read barrier first.
+func (r *reader) findsWork(req *fsm.Request) bool {
+	probe := fsm.Request{Calls: slices.Clone(req.Calls), Tentative: req.Tentative, Users: req.Users, Caller: req.Caller,
+		Clustered: req.Clustered, NoTouch: true}
+	for i := range probe.Calls {
+		probe.Calls[i].Aside = true
+	}
+	now, _ := r.group.LogTime()
+	_, _ = r.state.TryRead(&probe, now) // the next run meets the same error
+	probe.Discard()
+	req.NeedsLog = probe.NeedsLog
+	return req.NeedsLog
 }
 
 // readLocal answers from the state of this node unless that may be too stale. It reads the clock after the state, so that a
@@ -69,13 +98,15 @@ func (r *reader) readLocal(req *fsm.Request) error {
 
 // tryRead is read without blocking: see Executor.TryRead.
 func (r *reader) tryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
-	if req.Local || r.local {
+	if r.isLocal(req) {
 		return nodeinfo.MustWait
 	}
 	if !passed {
 		switch now, soon := r.group.TryReadBarrier(ready); {
 		case soon:
 			return nodeinfo.Later
+		case !now && req.Tentative != fsm.TryNothing && r.findsWork(req):
+			return nodeinfo.MustLog
 		case !now:
 			return nodeinfo.MustWait
 		}
@@ -87,6 +118,9 @@ func (r *reader) tryRead(req *fsm.Request, passed bool, ready func(error)) nodei
 	if done, err := r.state.TryRead(req, now); !done || r.result(req, err) != nil {
 		req.Discard()
 		return nodeinfo.MustWait // Do will meet the same error, and can return it
+	}
+	if req.NeedsLog {
+		return nodeinfo.MustLog
 	}
 	return nodeinfo.Done
 }

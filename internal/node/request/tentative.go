@@ -1,0 +1,69 @@
+package request
+
+import (
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/nodeinfo"
+)
+
+// Workers poll their queues with pops and scripts, most of which change nothing. Such a request is first tried as a linearizable
+// read: see fsm.Tentative. If it reaches its end without a change, the log would have given the same replies at that moment.
+// Otherwise nothing has happened, and the whole request is logged.
+
+// tryAsRead is Do for a request that may change nothing. Unless done is set, the request has to be logged.
+func (e *Executor) tryAsRead(req *fsm.Request, h hint) (done bool, err error) {
+	if err := e.awaitReady(req); err != nil {
+		return true, err
+	}
+	if req.Tentative = e.mayTry(req); req.Tentative == fsm.TryNothing {
+		return false, nil
+	}
+	req.Stale, req.Outdated = false, false
+	err = e.read(req)
+	req.Tentative = fsm.TryNothing
+	switch {
+	case err != nil:
+		req.Discard()
+		return true, err
+	case req.NeedsLog:
+		return false, nil
+	case req.Atomic && e.newScripts(req.Calls) != nil: // later calls of the transaction must find the scripts
+		req.Discard()
+		req.Denied, req.KeyMisses = nil, nil
+		return false, nil
+	}
+	e.hints.note(h, req)
+	e.publishKeyMisses(req)
+	e.storeScripts(req.Calls)
+	return true, nil
+}
+
+// tryAsReadNow is tryAsRead without blocking: see TryRead.
+func (e *Executor) tryAsReadNow(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
+	h := hintOf(e.table, req)
+	if !e.hints.worthTrying(h) {
+		return nodeinfo.MustLog
+	}
+	if req.NoWrites = e.readOnly(); req.Atomic || e.versions.MustAwait(req) || e.mayTry(req) != fsm.TryWrites {
+		return nodeinfo.MustWait
+	}
+	req.Tentative = fsm.TryWrites
+	progress := e.readNow(req, passed, ready)
+	if req.Tentative = fsm.TryNothing; progress == nodeinfo.Done {
+		e.hints.note(h, req)
+	}
+	return progress
+}
+
+// mayTry returns which writes of a request may run as a read. While writes may be refused, that applies also to those that would
+// change nothing. A script that calls no such command is still answered.
+func (e *Executor) mayTry(req *fsm.Request) fsm.Tentative {
+	switch {
+	case !req.NoWrites && e.admission.admitsNow(req.Calls):
+		return fsm.TryWrites
+	case req.Atomic || slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return c.Takes }):
+		return fsm.TryNothing
+	}
+	return fsm.TryScripts
+}
