@@ -11,7 +11,8 @@ import (
 
 // Most rows are not in the processor's caches, so each call of a pipeline would wait for memory in turn. A preloader
 // touches the rows of the next calls first, so that the processor fetches them in parallel. It assumes that the first
-// argument of a command is its key. That is nearly always right, and a wrong guess only costs time.
+// argument of a command is its key, or the third one for a script. That is nearly always right, and a wrong guess only
+// costs time.
 
 // preloadMin is how many calls have to follow each other for preloadRows to pay.
 const preloadMin = 4
@@ -98,5 +99,17 @@ func (p preloader) likelyKey(c *Call) (space uint32, key []byte, ok bool) {
 	if len(c.Args) < 2 || c.DB < 0 || c.DB >= Databases {
 		return 0, nil, false
 	}
-	return p.ks.DBs[c.DB].Space, c.Args[1], true
+	if key = c.Args[1]; len(c.Args) > 3 && callsScript(c.Args[0]) {
+		key = c.Args[3]
+	}
+	return p.ks.DBs[c.DB].Space, key, true
+}
+
+// callsScript reports whether the name of a command begins like EVAL or FCALL.
+func callsScript(name []byte) bool {
+	if len(name) < 2 {
+		return false
+	}
+	a, b := name[0]|0x20, name[1]|0x20
+	return a == 'e' && b == 'v' || a == 'f' && b == 'c'
 }
