@@ -155,13 +155,8 @@ func (t *versionTable) readsAll(tx *fsm.Txn, args [][]byte) bool {
 	return u != nil && (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, args)
 }
 
-// checkScript returns the error for a call of a script that the user must not make, and a reply of kind None
-// otherwise.
-func (t *versionTable) checkScript(tx *fsm.Txn, spec *Spec, args [][]byte) resp.Reply {
-	d := t.denies(tx, spec, args)
-	if d.Reason == acl.NotDenied {
-		return resp.Reply{}
-	}
+// deniedInScript notes that a script has made a call that its user must not make, and returns the error.
+func (t *versionTable) deniedInScript(tx *fsm.Txn, spec *Spec, args [][]byte, d acl.Denial) resp.Reply {
 	tx.Denied(fsm.Denied{Reason: uint8(d.Reason), Object: t.DeniedObject(spec, args, d), Script: true})
 	return errorf("ACL failure in script: %s", t.denialText(tx.Caller(), spec, args, d, false))
 }

@@ -1,13 +1,13 @@
 package command
 
 import (
+	"bytes"
 	"crypto/sha1"
 	"encoding/hex"
 
 	"redoubt/fsm"
 	"redoubt/internal/command/running"
 	"redoubt/internal/resp"
-	"redoubt/internal/script"
 )
 
 const (
@@ -144,8 +144,9 @@ func (t *versionTable) eval(bySHA, ro bool) func(tx *fsm.Txn, args [][]byte) res
 		if bad.IsError() {
 			return bad
 		}
-		c := scriptCall{table: t, tx: tx, flags: p.Flags, run: running.Run{Eval: true, Name: p.name, Args: args}}
-		return c.start(ro, keys, func(o script.Options) resp.Reply { return p.Run(&c, keys, argv, o) })
+		c := t.newScriptCall(tx, running.Run{Eval: true, Name: p.name, Args: args})
+		c.program, c.flags = p.Program, p.Flags
+		return c.start(ro, keys, argv)
 	}
 }
 
@@ -155,13 +156,18 @@ func (s *Scripts) find(tx *fsm.Txn, digits []byte) (*program, resp.Reply) {
 	if !ok {
 		return nil, errNoScript
 	}
-	text, ok := tx.Script(sha[:])
-	if !ok {
+	p := s.known(nil, &sha)
+	if p == nil {
+		text, ok := tx.Script(bytes.Clone(sha[:])) // sha itself would be allocated in every call
+		if !ok {
+			return nil, errNoScript
+		}
+		var err error
+		if p, err = s.compiled(tx, text, sha); err != nil {
+			return nil, errorf("%s", err)
+		}
+	} else if _, ok := tx.Script(p.sha[:]); !ok {
 		return nil, errNoScript
-	}
-	p, err := s.compiled(tx, text, sha)
-	if err != nil {
-		return nil, errorf("%s", err)
 	}
 	p.note(true)
 	return p, resp.Reply{}

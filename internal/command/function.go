@@ -91,8 +91,9 @@ func (t *versionTable) fcall(ro bool) func(tx *fsm.Txn, args [][]byte) resp.Repl
 		if f == nil {
 			return errNoMoreFunction
 		}
-		c := scriptCall{table: t, tx: tx, flags: f.Flags, run: running.Run{Name: f.Name, Args: args}}
-		return c.start(ro, keys, func(o script.Options) resp.Reply { return l.Call(f.Name, &c, keys, rest, o) })
+		c := t.newScriptCall(tx, running.Run{Name: f.Name, Args: args})
+		c.library, c.flags = l.Library, f.Flags
+		return c.start(ro, keys, rest)
 	}
 }
 

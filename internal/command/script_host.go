@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"strings"
+	"sync"
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
@@ -42,24 +43,50 @@ const (
 
 // scriptCall is a run of a script or a function. It implements script.Host.
 type scriptCall struct {
-	table *versionTable
-	tx    *fsm.Txn
-	flags script.Flags
-	run   running.Run
-	slot  scriptSlot
+	table   *versionTable
+	tx      *fsm.Txn
+	program *script.Program // nil for a function
+	library *script.Library // nil for a script
+	flags   script.Flags
+	run     running.Run
+	slot    scriptSlot
 
 	readOnly bool // commands that write are refused
 	full     bool // commands with DenyOOM are refused until one has written
 	wrote    bool
+	calling  bool // a command is running
 	stops    int
-	used     int64 // see script.Options
-	calling  bool  // a command is running
+	used     int64      // see script.Options
+	reply    resp.Reply // of the running command; a variable would be allocated, since the tracer gets its address
+
+	stopFunc func(more int64) error // the method stop, bound once
+}
+
+var scriptCalls = sync.Pool{New: func() any {
+	c := new(scriptCall)
+	c.stopFunc = c.stop
+	return c
+}}
+
+// newScriptCall returns a scriptCall for one call of start. The caller sets flags, and program or library.
+func (t *versionTable) newScriptCall(tx *fsm.Txn, run running.Run) *scriptCall {
+	c := scriptCalls.Get().(*scriptCall)
+	c.table, c.tx, c.run = t, tx, run
+	return c
+}
+
+func (c *scriptCall) release() {
+	stop := c.stopFunc
+	*c = scriptCall{}
+	c.stopFunc = stop
+	scriptCalls.Put(c)
 }
 
 var errScriptEnds = errors.New("the script has to end")
 
-// start runs a script or a function. c.flags must be set.
-func (c *scriptCall) start(ro bool, keys [][]byte, do func(o script.Options) resp.Reply) resp.Reply {
+// start runs the script or the function, and releases c.
+func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
+	defer c.release()
 	compat := c.flags&script.Compat != 0
 	c.readOnly = ro || !compat && c.flags&script.NoWrites != 0
 	full := c.tx.OverMemoryLimit()
@@ -79,7 +106,7 @@ func (c *scriptCall) start(ro bool, keys [][]byte, do func(o script.Options) res
 		c.slot = slotOfKeys(keys)
 	}
 	before := c.tx.Cost()
-	o := script.Options{Name: c.run.Name, Seed: c.tx.Rand(), Stop: c.stop, CountLoading: c.tx.Version() >= gate.ScriptRules,
+	o := script.Options{Name: c.run.Name, Seed: c.tx.Rand(), Stop: c.stopFunc, CountLoading: c.tx.Version() >= gate.ScriptRules,
 		WrapInts: c.tx.Version() >= gate.ScriptRules, Used: &c.used,
 		Limits: script.Limits{Instructions: math.MaxInt64}}
 	if c.tx.Replays() {
@@ -93,7 +120,7 @@ func (c *scriptCall) start(ro bool, keys [][]byte, do func(o script.Options) res
 	c.tx.TraceScript()
 	db := c.tx.DB()
 	c.tx.SetInScript(true)
-	reply := c.guarded(func() resp.Reply { return do(o) })
+	c.guarded(keys, argv, &o, &reply)
 	c.tx.SetInScript(false)
 	c.tx.Use(db)
 	c.tx.AddScriptCost(c.used - (c.tx.Cost() - before))
@@ -117,16 +144,20 @@ func raises(limit string) string {
 
 // guarded runs the script. A panic of the interpreter is a bug that occurs on all nodes alike, and becomes an error reply. A
 // panic of a command is passed on: see runCommand.
-func (c *scriptCall) guarded(do func() resp.Reply) (reply resp.Reply) {
+func (c *scriptCall) guarded(keys, argv [][]byte, o *script.Options, reply *resp.Reply) {
 	defer func() {
 		if c.calling {
 			return
 		}
 		if r := recover(); r != nil {
-			reply = errorf("internal error: the script was ended")
+			*reply = errorf("internal error: the script was ended")
 		}
 	}()
-	return do()
+	if c.program != nil {
+		*reply = c.program.Run(c, keys, argv, *o)
+	} else {
+		*reply = c.library.Call(o.Name, c, keys, argv, *o)
+	}
 }
 
 func instructionLimit(s fsm.Settings) int64 {
@@ -168,15 +199,21 @@ var mayReplicate = map[string]bool{"PUBLISH": true, "SPUBLISH": true, "PFCOUNT":
 // Call implements script.Host.
 func (c *scriptCall) Call(args [][]byte) (reply resp.Reply, cost int64) {
 	before := c.tx.Cost()
-	reply = c.answer(args)
+	spec := c.table.Find(args)
+	if reply = c.admit(spec, args); reply.IsError() {
+		return reply, c.tx.Cost() - before
+	}
+	c.do(spec, args)
+	c.tx.TraceCall(args, &c.reply)
+	reply, c.reply = c.reply, resp.Reply{}
 	return reply, c.tx.Cost() - before
 }
 
-func (c *scriptCall) answer(args [][]byte) resp.Reply {
+// admit returns the error for a command that the script must not call, and a reply of kind None otherwise.
+func (c *scriptCall) admit(spec *Spec, args [][]byte) resp.Reply {
 	if c.tx.Aborted() {
 		return errAborted
 	}
-	spec := c.table.Find(args)
 	if spec == nil || spec.Flags&Internal != 0 {
 		return errScriptUnknown
 	}
@@ -187,8 +224,8 @@ func (c *scriptCall) answer(args [][]byte) resp.Reply {
 	case spec.Flags&NoScript != 0:
 		return errScriptForbids
 	}
-	if refusal := c.table.checkScript(c.tx, spec, args); refusal.IsError() {
-		return refusal
+	if d := c.table.denies(c.tx, spec, args); d.Reason != acl.NotDenied {
+		return c.table.deniedInScript(c.tx, spec, args, d)
 	}
 	switch effect := writes || spec.Name == "PUBLISH" || spec.Name == "SPUBLISH"; {
 	case c.readOnly && (writes || mayReplicate[spec.Name]):
@@ -204,13 +241,9 @@ func (c *scriptCall) answer(args [][]byte) resp.Reply {
 	}
 	c.wrote = c.wrote || writes
 	if c.tx.Clustered() {
-		if refusal := c.checkSlot(spec, args); refusal.IsError() {
-			return refusal
-		}
+		return c.checkSlot(spec, args)
 	}
-	reply := c.do(spec, args)
-	c.tx.TraceCall(args, &reply)
-	return reply
+	return resp.Reply{}
 }
 
 // mayHaveEffect reports whether a command that writes or publishes may run. If not, the script has to run in the log.
@@ -222,26 +255,27 @@ func (c *scriptCall) mayHaveEffect(spec *Spec) bool {
 	return true
 }
 
-// do executes a command after all checks.
-func (c *scriptCall) do(spec *Spec, args [][]byte) resp.Reply {
+// do executes a command after all checks, and sets c.reply.
+func (c *scriptCall) do(spec *Spec, args [][]byte) {
 	if spec.Run == nil {
-		return c.atNode(spec, args)
+		c.reply = c.atNode(spec, args)
+		return
 	}
 	spec.trackReads(c.tx, args)
-	if spec.Flags.IsWrite() && !c.tx.CanWrite() {
-		reply := c.tx.TryWrite(func() resp.Reply { return spec.run(c.tx, args) })
-		if c.tx.EndTurn(); c.tx.Aborted() {
-			reply.Drop()
-			return errAborted
-		}
-		return reply
+	if !spec.Flags.IsWrite() || c.tx.CanWrite() {
+		c.runCommand(spec, args)
+		return
 	}
-	return c.runCommand(spec, args)
+	c.reply = c.tx.TryWrite(func() resp.Reply { return spec.run(c.tx, args) })
+	if c.tx.EndTurn(); c.tx.Aborted() {
+		c.reply.Drop()
+		c.reply = errAborted
+	}
 }
 
 // runCommand runs a command. After a panic of the command, everything that the script has written is undone: the
 // interpreter catches all panics.
-func (c *scriptCall) runCommand(spec *Spec, args [][]byte) resp.Reply {
+func (c *scriptCall) runCommand(spec *Spec, args [][]byte) {
 	c.calling = true
 	defer func() {
 		if c.calling && c.tx.Version() >= gate.Bounds {
@@ -250,10 +284,9 @@ func (c *scriptCall) runCommand(spec *Spec, args [][]byte) resp.Reply {
 			panic(cause)
 		}
 	}()
-	reply := spec.run(c.tx, args)
+	c.reply = spec.run(c.tx, args)
 	c.calling = false
 	c.tx.EndTurn()
-	return reply
 }
 
 // blocks reports whether a call of XREAD or XREADGROUP has the option BLOCK.

@@ -37,12 +37,13 @@ type Outside struct {
 
 // Scripts are the running scripts and functions of a node.
 type Scripts struct {
-	inLog   atomic.Pointer[Run]
-	slow    sync.Map // *Run -> nil: read-only scripts
+	inLog   atomic.Pointer[listing]
+	recent  atomic.Pointer[listing] // of the last script in the log
+	slow    sync.Map                // *listing -> nil: read-only scripts
 	outside atomic.Pointer[Outside]
 }
 
-// Run is a run of a script or a function.
+// Run is a run of a script or a function. Only its own goroutine uses it, so it may be reused after End.
 type Run struct {
 	Eval bool // a script, not a function
 	Name string
@@ -51,10 +52,25 @@ type Run struct {
 	scripts *Scripts
 	start   int64
 	logged  bool
-	listed  bool  // it is in Scripts.slow
-	memory  int64 // of the process when the script was listed
-	most    int64 // what memory may grow by
-	killed  atomic.Bool
+	listed  *listing // in Scripts.slow, or nil
+	memory  int64    // of the process when the script was listed
+	most    int64    // what memory may grow by
+}
+
+// listing is what other goroutines see of a Run.
+type listing struct {
+	eval   bool
+	start  int64
+	name   string   // of a function
+	args   [][]byte // of a function
+	killed atomic.Bool
+}
+
+func (r *Run) listing() *listing {
+	if r.Eval {
+		return &listing{eval: true, start: r.start}
+	}
+	return &listing{start: r.start, name: r.Name, args: r.Args}
 }
 
 // SetOutside sets the functions of the process.
@@ -119,8 +135,17 @@ func (s *Scripts) Log(level int, text string) {
 // Begin notes that a script starts. logged says that the log executes it.
 func (s *Scripts) Begin(r *Run, logged bool) {
 	r.scripts, r.start, r.logged = s, s.now(), logged
-	if logged {
-		s.inLog.Store(r)
+	switch {
+	case !logged:
+	case r.Eval: // the scripts of one millisecond look alike, and none of them can be killed
+		l := s.recent.Load()
+		if l == nil || l.start != r.start {
+			l = r.listing()
+			s.recent.Store(l)
+		}
+		s.inLog.Store(l)
+	default:
+		s.inLog.Store(r.listing())
 	}
 }
 
@@ -132,8 +157,8 @@ func (r *Run) End() {
 	if r.logged {
 		r.scripts.inLog.Store(nil)
 	}
-	if r.listed {
-		r.scripts.slow.Delete(r)
+	if r.listed != nil {
+		r.scripts.slow.Delete(r.listed)
 	}
 }
 
@@ -143,16 +168,17 @@ func (r *Run) MustEnd(more int64) error {
 	switch {
 	case r.logged:
 		return nil
-	case r.killed.Load():
+	case r.listed != nil && r.listed.killed.Load():
 		return script.ErrKilled
 	}
-	if !r.listed {
+	if r.listed == nil {
 		args := make([][]byte, len(r.Args))
 		for i := range args {
 			args[i] = bytes.Clone(r.Args[i])
 		}
-		r.Args, r.listed, r.memory, r.most = args, true, r.scripts.memory(), r.scripts.memoryMax()
-		r.scripts.slow.Store(r, nil)
+		r.Args, r.memory, r.most = args, r.scripts.memory(), r.scripts.memoryMax()
+		r.listed = r.listing()
+		r.scripts.slow.Store(r.listed, nil)
 	}
 	return r.outgrown(more)
 }
@@ -166,8 +192,8 @@ var (
 	errBusyFunction = resp.NewError("BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.")
 )
 
-func (r *Run) busy() resp.Reply {
-	if r.Eval {
+func (l *listing) busy() resp.Reply {
+	if l.eval {
 		return errBusyEval
 	}
 	return errBusyFunction
@@ -191,8 +217,8 @@ func (s *Scripts) Kill(eval bool) resp.Reply {
 		answer = errUnkillable
 	}
 	s.slow.Range(func(k, _ any) bool {
-		switch r := k.(*Run); {
-		case r.Eval == eval:
+		switch r := k.(*listing); {
+		case r.eval == eval:
 			r.killed.Store(true)
 			answer = resp.OK
 		case answer.IsError():
@@ -204,13 +230,13 @@ func (s *Scripts) Kill(eval bool) resp.Reply {
 }
 
 // longest returns a slow script or function, or nil if there is none.
-func (s *Scripts) longest() (r *Run) {
+func (s *Scripts) longest() (r *listing) {
 	if r = s.inLog.Load(); r != nil {
 		return r
 	}
 	s.slow.Range(func(k, _ any) bool {
-		r = k.(*Run)
-		return r.Eval // prefer a function
+		r = k.(*listing)
+		return r.eval // prefer a function
 	})
 	return r
 }
@@ -219,14 +245,14 @@ func (s *Scripts) longest() (r *Run) {
 func (s *Scripts) Stats(libraries, functions int64) resp.Reply {
 	running := resp.Nil
 	if r := s.longest(); r != nil {
-		if r.Eval {
+		if r.eval {
 			return errBusyEval
 		}
-		call := make([]resp.Reply, len(r.Args))
-		for i := range r.Args {
-			call[i] = resp.NewBulk(r.Args[i])
+		call := make([]resp.Reply, len(r.args))
+		for i := range r.args {
+			call[i] = resp.NewBulk(r.args[i])
 		}
-		running = resp.NewMap([]resp.Reply{resp.NewBulkString("name"), resp.NewBulkString(r.Name),
+		running = resp.NewMap([]resp.Reply{resp.NewBulkString("name"), resp.NewBulkString(r.name),
 			resp.NewBulkString("command"), resp.NewArray(call),
 			resp.NewBulkString("duration_ms"), resp.NewInt(s.now() - r.start)})
 	}
