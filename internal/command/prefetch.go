@@ -61,6 +61,6 @@ func prefetchElement(tx *fsm.Txn, key, name []byte) {
 // prefetchScore reads the page of a sorted set that has the members around a score.
 func prefetchScore(tx *fsm.Txn, key []byte, to fsm.ScoredMember) {
 	if row := tx.Peek(key); row.InPages() && row.Kind == fsm.ZSet {
-		tx.ZSet(key, row).First(0, func(m fsm.ScoredMember) bool { return m.Compare(to) >= 0 })
+		tx.ZSet(key, row).CountBefore(to)
 	}
 }

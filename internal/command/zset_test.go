@@ -109,6 +109,37 @@ func TestRandomElements(t *testing.T) {
 	m.expect("ZRANDMEMBER z -2000000", "-"+errRange.Text)
 }
 
+// TestLongMembersInDrafts builds sorted sets outside of the log, where the pages of long members cannot be read back. The
+// results must be those of the last release, which keeps the members in the trees.
+func TestLongMembersInDrafts(t *testing.T) {
+	m, released := newMachine(t), newFirstMachine(t)
+	released.expect("SETVERSION 2", "+OK")
+	args := []string{"ZADD", "z"}
+	for i := range 1000 {
+		args = append(args, fmt.Sprint(i%3), fmt.Sprintf("%0*d", 10+i%4*1000, i))
+	}
+	for _, m := range []*machine{m, released} {
+		if reply, err := m.try(bytesOf(args...)); err != nil || reply.IsError() {
+			t.Fatal(reply, err)
+		}
+	}
+	for _, line := range []string{"COPY z copy", "ZRANGESTORE range copy 5 -5", "ZUNIONSTORE union 2 z range", "MOVE copy 1"} {
+		m.emitted = 0
+		if got, taken := m.draft(words(line), func() {}); !taken || got.IsError() || m.emitted == 0 {
+			t.Errorf("%s: answered with %.100q %v, in %d pieces", line, encoded(got), taken, m.emitted)
+		}
+		released.do(line)
+	}
+	for _, line := range []string{"ZRANGE union 0 -1 WITHSCORES", "ZINTER 2 union range WITHSCORES", "DUMP range", "ZCOUNT range (0 2"} {
+		if m.do(line) != released.do(line) {
+			t.Errorf("%s: the replies differ", line)
+		}
+	}
+	if _, err := m.fsm.Check(func() error { return nil }); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestZInterCardStopsAtItsLimit counts the members of a single large set, which are merged and not looked up.
 func TestZInterCardStopsAtItsLimit(t *testing.T) {
 	m := newMachine(t)

@@ -1,6 +1,7 @@
 package datatype
 
 import (
+	"bytes"
 	"iter"
 
 	"redoubt/internal/datatype/btree"
@@ -49,6 +50,8 @@ type Type struct {
 	FreeGarbage func(s Store, key []byte, row *Row, effort *btree.Effort) []byte
 	// CopyTrimmed replaces the default of Copy for a value that has garbage, for the same reason.
 	CopyTrimmed func(from, to Store, key []byte, row *Row) []byte
+	// OtherPages calls fn with the pages that entries of the trees refer to, for a type that has pages outside of its trees.
+	OtherPages func(t *Trees, fn func(page uint64, n btree.Node))
 }
 
 // Free deletes garbage of a value until the effort is spent, and returns the new value of its row.
@@ -69,7 +72,12 @@ func (t *Type) Copy(from, to Store, key []byte, row *Row) []byte {
 	case row.HasGarbage() && t.CopyTrimmed != nil:
 		return t.CopyTrimmed(from, to, key, row)
 	}
-	return OpenTrees(from, row.Value).CopyTo(to).Value(row.Value[0])
+	trees := OpenTrees(from, row.Value)
+	copied := trees.CopyTo(to)
+	if t.OtherPages != nil {
+		t.OtherPages(trees, func(page uint64, n btree.Node) { copied.pages.AddPage(page, bytes.Clone(n)) })
+	}
+	return copied.Value(row.Value[0])
 }
 
 // DumpedBytesPerUnit is how many bytes are serialised and compressed for one unit of cost.

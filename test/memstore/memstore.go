@@ -117,9 +117,13 @@ func (s *Store) Check() {
 			continue
 		}
 		trees, pages, size := datatype.OpenTrees(s, row.Value), 0, int64(0)
+		count := func(_ uint64, n btree.Node) { pages, size = pages+1, size+int64(len(n)) }
+		if other := s.types[row.Kind].OtherPages; other != nil {
+			other(trees, count)
+		}
 		for i := range trees.Tree {
 			tree, entries := &trees.Tree[i], uint64(0)
-			tree.EachPage(func(_ uint64, n btree.Node) { pages, size = pages+1, size+int64(len(n)) })
+			tree.EachPage(count)
 			var c btree.Cursor
 			for tree.SeekRank(&c, 0); c.Valid(); c.Forward() {
 				entries++

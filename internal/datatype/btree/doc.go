@@ -3,7 +3,8 @@
 // page a level.
 //
 // Hashes, sets, lists, sorted sets and streams that are too large for one row live in such trees. Entries
-// are ordered by key. A list has entries without keys, which are found by rank only.
+// are ordered by key. A list has entries without keys, which are found by rank only. Keys that share a prefix
+// may be equal or in any order, if their owner finds them by rank: a search for the prefix itself still ends before them.
 //
 // The package knows neither transactions nor disks. Pages stores the nodes, remembers the first error and
 // lets the tree continue as if it were empty, so that methods return no errors.

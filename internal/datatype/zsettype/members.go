@@ -78,14 +78,16 @@ func Collect(store datatype.Store, all iter.Seq[ScoredMember]) *ScoredMembers {
 	return collectMembers(all, limit, sampleBytes)
 }
 
-// boundMembers ends the call as soon as a sorted set of these elements is certain to exceed the size limit. Each member
-// counts twice, because both trees store it.
+// boundMembers ends the call as soon as a sorted set of these elements is certain to exceed the size limit. A member
+// counts twice if both trees store it.
 func boundMembers(store datatype.Store, all iter.Seq[ScoredMember]) iter.Seq[ScoredMember] {
 	return func(yield func(ScoredMember) bool) {
 		bytes := int64(0)
 		for m := range all {
-			bytes += int64(len(m.Member))
-			store.CheckSize(2 * bytes)
+			if bytes += int64(len(m.Member)); !isLong(store, m.Member) {
+				bytes += int64(len(m.Member))
+			}
+			store.CheckSize(bytes)
 			if !yield(m) {
 				return
 			}

@@ -38,13 +38,21 @@ func (z *Value) DeleteRange(from, to int64) {
 		z.trees = datatype.NewTrees(z.store) // Save deletes the key
 	case !cuts && z.store.InDraft() && (to-from)*movedShare > z.Len():
 		z.moveRest(from, to)
+	case z.hasTexts():
+		texts := freedTexts{z: z, effort: &btree.Effort{Left: z.store.Scaled(datatype.TrimEffort)}}
+		z.trees.Trim(z.byScore(), uint64(from), uint64(to), memberEffort, func(key, value []byte) {
+			if member, ok := texts.take(key, value); ok {
+				z.remove(orderOfHashes, ScoredMember{Member: member})
+			}
+		})
+		texts.end()
 	case datatype.RemovesInBulk(z.store, int(to-from)):
 		removed := removedMembers{z: z}
 		z.trees.Trim(z.byScore(), uint64(from), uint64(to), memberEffort, removed.add)
 		datatype.RemoveNames(z.byMember(), removed.hashes, removed.at)
 	default:
 		z.trees.Trim(z.byScore(), uint64(from), uint64(to), memberEffort, func(key, _ []byte) {
-			z.remove(z.byMember(), datatype.NameKey(scoredKey(key).Member))
+			z.remove(orderOfHashes, scoredKey(key))
 		})
 	}
 	if z.trees != nil && z.trees.HasGarbage() && z.Len() <= rebuiltMax {
@@ -88,8 +96,8 @@ func (z *Value) moveRest(from, to int64) {
 	scores := z.byScore().Build()
 	var key []byte
 	move := func(m ScoredMember) bool {
-		key = appendTreeScore(key[:0], m)
-		scores.Add(key, zeroSign(m.Score))
+		key = appendKey(key[:0], orderOfScores, m, 0)
+		scores.Add(key, appendValue(nil, orderOfScores, m.Score, 0))
 		return true
 	}
 	old.Ascend(0, func(m ScoredMember) bool { return m.Compare(first) < 0 && move(m) })
@@ -112,7 +120,7 @@ func (z *Value) isTrimmed(m ScoredMember) bool {
 
 func (z *Value) hasScored(m ScoredMember) bool {
 	var c btree.Cursor
-	return z.byScore().Seek(&c, treeScore(m))
+	return z.seek(&c, orderOfScores, m)
 }
 
 // freeGarbage also deletes the freed members from the tree of members. A member of the garbage may have been added
@@ -122,19 +130,60 @@ func freeGarbage(store datatype.Store, key []byte, row *datatype.Row, effort *bt
 	var members [][]byte
 	var hashes []datatype.HashedName
 	effort.PerEntry = memberEffort
-	z.trees.Garbage.Free(effort, func(key, _ []byte) {
-		member := scoredKey(key).Member
-		members, hashes = append(members, member), append(hashes, datatype.Hashed(member, len(members)))
+	texts := freedTexts{z: z, effort: effort}
+	z.trees.Garbage.Free(effort, func(key, value []byte) {
+		if member, ok := texts.take(key, value); ok {
+			members, hashes = append(members, member), append(hashes, datatype.Hashed(member, len(members)))
+		}
 	})
-	var field []byte
 	for _, h := range datatype.SortByHash(hashes, func(h datatype.HashedName) []byte { return members[h.At] }) {
 		var c btree.Cursor
-		field = h.AppendKey(field[:0], members[h.At])
-		if z.byMember().Seek(&c, field) && !z.hasScored(ScoredMember{members[h.At], z.treeScoreAt(&c)}) {
+		if z.seekMember(&c, members[h.At]) && !z.hasScored(ScoredMember{members[h.At], z.treeScoreAt(&c)}) {
 			c.Remove()
 		}
 	}
+	texts.end()
 	return z.trees.Value(z.row.Value[0])
+}
+
+// freedTexts deletes the texts of entries that leave the tree of scores or the garbage. The size of a leaf says nothing about
+// its texts, so they take effort of their own. Once that is spent, further entries with texts become new garbage.
+type freedTexts struct {
+	z      *Value
+	effort *btree.Effort
+	pages  []uint64
+	rest   *btree.Tree // the new garbage, or nil
+	build  *btree.Builder
+}
+
+// take returns the member of an entry, or false if the entry becomes garbage.
+func (f *freedTexts) take(key, value []byte) (member []byte, ok bool) {
+	text := textOf(value)
+	if text != 0 && len(f.pages) > 0 && f.effort.Left <= 0 {
+		if f.rest == nil {
+			f.rest = &btree.Tree{Pages: f.z.byScore().Pages}
+			f.build = f.rest.Build()
+		}
+		f.build.Add(key, value)
+		return nil, false
+	}
+	member = f.z.memberOf(key[orderBytes:], value)
+	if text != 0 {
+		f.pages = append(f.pages, text)
+		f.effort.Left -= int64(len(member))
+	}
+	return member, true
+}
+
+// end must be called when the tree of members no longer refers to the texts.
+func (f *freedTexts) end() {
+	for _, text := range f.pages {
+		f.z.deleteText(text)
+	}
+	if f.rest != nil {
+		f.build.End()
+		f.z.trees.Garbage.Add([]uint64{f.rest.Top})
+	}
 }
 
 // removedMembers collects the members that have left the tree of scores but not yet the tree of members. Before

@@ -10,7 +10,7 @@ import (
 var Type = datatype.Type{
 	Kind: datatype.ZSet, Name: "zset", Encoding: encoding,
 	Serialised: rdb.ZSet, Dump: dump, Restore: restore, Export: export, Extend: extend,
-	Prefetch: prefetch, Len: length, FreeGarbage: freeGarbage, CopyTrimmed: copyTrimmed,
+	Prefetch: prefetch, Len: length, FreeGarbage: freeGarbage, CopyTrimmed: copyTrimmed, OtherPages: eachText,
 }
 
 func encoding(store datatype.Store, key []byte, row *datatype.Row) string {

@@ -62,8 +62,8 @@ func (w *HashWalk) load() {
 	for ; w.tree.Valid(); w.tree.Forward() {
 		key, value := w.tree.Entry()
 		w.hash, w.member = binary.BigEndian.Uint64(key), ScoredMember{key[datatype.HashBytes:], 1}
-		if len(value) == scoreBytes {
-			w.member.Score = scoreOf(value)
+		if w.sorted != nil && len(value) >= scoreBytes {
+			w.member = ScoredMember{w.sorted.memberOf(w.member.Member, value), scoreOf(value)}
 		}
 		if w.sorted == nil || !w.sorted.isTrimmed(w.member) {
 			return

@@ -6,15 +6,17 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-	"sort"
 
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
 )
 
-// scoreBytes is the size of a score. packedScore is the largest overhead of a packed member.
 const (
-	scoreBytes  = 8
+	// scoreBytes is the size of a score.
+	scoreBytes = 8
+	// orderBytes is the size of the hash or the score at the beginning of a key.
+	orderBytes = 8
+	// packedScore is the largest overhead of a packed member.
 	packedScore = 1 + scoreBytes + binary.MaxVarintLen32
 )
 
@@ -38,7 +40,8 @@ func (m ScoredMember) Compare(other ScoredMember) int {
 // Value is the sorted set at a key. Save stores changes.
 //
 // A packed set has its members in order, each with the bits of its score. A set in pages has two trees. The tree of
-// members is in hash order and maps members to scores. The tree of scores is ordered by score and member.
+// members is in hash order and maps members to scores. The tree of scores is ordered by score and member. Long members
+// are stored outside of the trees: see long.go.
 type Value struct {
 	store  datatype.Store
 	key    []byte
@@ -110,31 +113,36 @@ func appendScore(dst []byte, score float64) []byte {
 	return binary.BigEndian.AppendUint64(dst, math.Float64bits(score))
 }
 
-// treeScore returns the key of a member in the tree of scores: eight bytes that sort like the score, then the member.
-// The scores 0 and -0 have the same key, and the value of the entry distinguishes them.
-func treeScore(m ScoredMember) []byte {
-	return appendTreeScore(make([]byte, 0, scoreBytes+len(m.Member)), m)
-}
-
-func appendTreeScore(dst []byte, m ScoredMember) []byte {
-	return append(binary.BigEndian.AppendUint64(dst, scoreOrder(m.Score)), m.Member...)
-}
-
-// zeroSign returns the value of a member in the tree of scores, which distinguishes -0 from 0.
-func zeroSign(score float64) []byte {
-	if score == 0 && math.Signbit(score) {
-		return negativeZero
+// appendKey appends the key of an element in the tree of one of elementOrders: eight bytes that sort like the hash or the
+// score, then the member. text is the page of a long member, or 0.
+func appendKey(dst []byte, by int, m ScoredMember, text uint64) []byte {
+	member := m.Member
+	if text != 0 {
+		member = member[:stemBytes[by]+1]
 	}
-	return nil
+	return append(binary.BigEndian.AppendUint64(slices.Grow(dst, orderBytes+len(member)), elementOrders[by](m)), member...)
 }
 
-var negativeZero = []byte{1}
+// appendValue appends the value for such a key. The scores 0 and -0 have the same key, and the value distinguishes them.
+func appendValue(dst []byte, by int, score float64, text uint64) []byte {
+	switch {
+	case text != 0:
+		return binary.BigEndian.AppendUint64(appendScore(dst, score), text)
+	case by == orderOfHashes:
+		return appendScore(dst, score)
+	case score == 0 && math.Signbit(score):
+		return append(dst, 1)
+	}
+	return dst
+}
 
-// scoredAt returns the element at a cursor in the tree of scores.
-func scoredAt(c *btree.Cursor) ScoredMember {
-	key, value := c.Entry()
+// scored returns the element of an entry in the tree of scores.
+func (z *Value) scored(key, value []byte) ScoredMember {
 	m := scoredKey(key)
-	if len(value) > 0 {
+	switch {
+	case len(value) == referenceBytes:
+		return ScoredMember{z.memberOf(m.Member, value), scoreOf(value)}
+	case len(value) > 0:
 		m.Score = math.Copysign(0, -1)
 	}
 	return m
@@ -154,9 +162,9 @@ func scoredKey(key []byte) ScoredMember {
 	return ScoredMember{key[n:], math.Float64frombits(bits)}
 }
 
-func (z *Value) byMember() *btree.Tree { return &z.trees.Tree[0] }
+func (z *Value) byMember() *btree.Tree { return &z.trees.Tree[orderOfHashes] }
 
-func (z *Value) byScore() *btree.Tree { return &z.trees.Tree[1] }
+func (z *Value) byScore() *btree.Tree { return &z.trees.Tree[orderOfScores] }
 
 // Len returns the number of members.
 func (z *Value) Len() int64 {
@@ -189,10 +197,15 @@ func (z *Value) Score(member []byte) (float64, bool) {
 		return 0, false
 	}
 	var c btree.Cursor
-	if !z.byMember().Seek(&c, datatype.NameKey(member)) {
+	if !z.seekMember(&c, member) {
 		return 0, false
 	}
 	return z.memberScoreAt(&c, member)
+}
+
+// seekMember moves c to the place of a member in the tree of members, and reports whether it has an entry, which may be garbage.
+func (z *Value) seekMember(c *btree.Cursor, member []byte) bool {
+	return z.seek(c, orderOfHashes, ScoredMember{Member: member})
 }
 
 // memberScoreAt returns the score at a cursor in the tree of members, and false if the entry is garbage.
@@ -207,7 +220,7 @@ func (z *Value) memberScoreAt(c *btree.Cursor, member []byte) (float64, bool) {
 // treeScoreAt returns the score at a cursor in the tree of members.
 func (z *Value) treeScoreAt(c *btree.Cursor) float64 {
 	value := c.Value()
-	if len(value) != scoreBytes {
+	if len(value) != scoreBytes && len(value) != referenceBytes {
 		z.store.Fail(datatype.ErrCollection)
 		return 0
 	}
@@ -231,9 +244,31 @@ func (z *Value) Rank(member []byte) (rank int64, score float64, found bool) {
 	if score, found = z.Score(member); !found {
 		return 0, 0, false
 	}
+	return z.CountBefore(ScoredMember{member, score}), score, true
+}
+
+// CountBefore returns the number of members that come before an element, which need not be in the set.
+func (z *Value) CountBefore(m ScoredMember) int64 {
+	if z.trees == nil {
+		i, _ := slices.BinarySearchFunc(z.packed, m, ScoredMember.Compare)
+		return int64(i)
+	}
 	var c btree.Cursor
-	z.byScore().Seek(&c, treeScore(ScoredMember{member, score}))
-	return int64(c.Rank()), score, true
+	z.seek(&c, orderOfScores, m)
+	return int64(c.Rank())
+}
+
+// CountBelow returns the number of members whose score is less than a limit or, with orEqual, not greater.
+func (z *Value) CountBelow(limit float64, orEqual bool) int64 {
+	switch {
+	case orEqual && math.IsInf(limit, 1):
+		return z.Len()
+	case orEqual:
+		limit = math.Nextafter(limit, math.Inf(1))
+	case math.IsInf(limit, -1):
+		return 0
+	}
+	return z.CountBefore(ScoredMember{Score: limit})
 }
 
 // Set sets the score of a member. The score must not be NaN.
@@ -288,60 +323,72 @@ func (z *Value) normalize(score float64) float64 {
 func (z *Value) insert(m ScoredMember) {
 	z.dirty = true
 	m.Score = z.normalize(m.Score)
-	i := sort.Search(len(z.packed), func(i int) bool { return z.packed[i].Compare(m) > 0 })
-	z.packed = slices.Insert(z.packed, i, m)
+	z.packed = slices.Insert(z.packed, int(z.CountBefore(m)), m)
 }
 
 func (z *Value) updateTrees(member []byte, change func(old float64, found bool) (score float64, set bool)) {
 	var c btree.Cursor
-	field := datatype.NameKey(member)
 	old, found := 0.0, false
-	listed := z.byMember().Seek(&c, field)
+	listed := z.seekMember(&c, member)
 	if listed {
 		old, found = z.memberScoreAt(&c, member)
 	}
+	score, set := change(old, found)
+	if !set || found && score == old {
+		return
+	}
+	z.dirty = true
 	if !found {
-		score, set := change(0, false)
-		if !set {
-			return
-		}
-		z.store.CheckSize(3 * int64(len(member))) // a copy in each tree, and one for the lookup
 		z.grow(member)
-		if score = z.normalize(score); listed {
-			c.Set(appendScore(nil, score))
-		} else {
-			c.Insert(field, appendScore(nil, score))
-		}
-		z.insertScore(ScoredMember{member, score})
+		z.add(&c, listed, ScoredMember{member, z.normalize(score)})
 		return
 	}
-	score, set := change(old, true)
-	if !set || score == old {
-		return
-	}
-	score = z.normalize(score)
-	c.Set(appendScore(nil, score))
-	z.dirty = true
-	if !z.byScore().Seek(&c, treeScore(ScoredMember{member, old})) {
+	m, text := ScoredMember{member, z.normalize(score)}, textOf(c.Value())
+	c.Set(appendValue(nil, orderOfHashes, m.Score, text))
+	switch {
+	case !z.seek(&c, orderOfScores, ScoredMember{member, old}):
 		z.store.Fail(datatype.ErrCollection)
-		return
+	case z.isSorted(orderOfScores, member):
+		c.Move(appendKey(nil, orderOfScores, m, text), appendValue(nil, orderOfScores, m.Score, text))
+	default:
+		c.Remove()
+		z.insertScore(&c, m, text)
 	}
-	c.Move(treeScore(ScoredMember{member, score}), zeroSign(score))
 }
 
-func (z *Value) insertScore(m ScoredMember) {
-	z.dirty = true
-	var c btree.Cursor
-	key := treeScore(m)
-	z.byScore().Seek(&c, key)
-	c.Insert(key, zeroSign(m.Score))
+// add adds a new member. c is at its place in the tree of members, and listed says that garbage of the member is there.
+func (z *Value) add(c *btree.Cursor, listed bool, m ScoredMember) {
+	long := isLong(z.store, m.Member)
+	if listed { // the entry keeps its key, but a text belongs to the garbage
+		long = textOf(c.Value()) != 0
+	}
+	text := uint64(0)
+	if long {
+		z.store.CheckSize(int64(len(m.Member)))
+		text = z.newText()
+		z.byScore().SetPage(text, btree.TextNode(m.Member))
+	} else {
+		z.store.CheckSize(3 * int64(len(m.Member))) // a copy in each tree, and one for the lookup
+	}
+	if value := appendValue(nil, orderOfHashes, m.Score, text); listed {
+		c.Set(value)
+	} else {
+		c.Insert(appendKey(nil, orderOfHashes, m, text), value)
+	}
+	z.insertScore(c, m, text)
 }
 
-// remove removes an entry that one of the trees must have.
-func (z *Value) remove(from *btree.Tree, key []byte) {
+// insertScore inserts an element into the tree of scores. It uses c for the search.
+func (z *Value) insertScore(c *btree.Cursor, m ScoredMember, text uint64) {
+	z.seek(c, orderOfScores, m)
+	c.Insert(appendKey(nil, orderOfScores, m, text), appendValue(nil, orderOfScores, m.Score, text))
+}
+
+// remove removes an element that the tree of one of elementOrders must have.
+func (z *Value) remove(by int, m ScoredMember) {
 	z.dirty = true
 	var c btree.Cursor
-	if from.Seek(&c, key) {
+	if z.seek(&c, by, m) {
 		c.Remove()
 	} else {
 		z.store.Fail(datatype.ErrCollection)
@@ -361,21 +408,30 @@ func (z *Value) toTrees() {
 // buildTrees stores the members in new trees. It reorders the list.
 func (z *Value) buildTrees(members *ScoredMembers) {
 	z.trees = datatype.NewTrees(z.store)
+	var texts builtTexts
+	z.buildTree(orderOfScores, members, func(m ScoredMember) uint64 {
+		text := z.newText()
+		z.byScore().AddPage(text, btree.TextNode(m.Member))
+		texts = append(texts, builtTextOf(m, text))
+		return text
+	})
+	slices.SortFunc(texts, builtText.compare)
+	z.buildTree(orderOfHashes, members, texts.take)
+}
+
+// buildTree builds the tree of one of elementOrders. textFor returns the page of a long member.
+func (z *Value) buildTree(by int, members *ScoredMembers, textFor func(m ScoredMember) uint64) {
 	var key, value []byte
-	scores := z.byScore().Build()
-	members.inOrder(orderOfScores, func(m ScoredMember) {
-		m.Score = z.normalize(m.Score)
-		key = appendTreeScore(key[:0], m)
-		scores.Add(key, zeroSign(m.Score))
+	b := z.trees.Tree[by].Build()
+	members.inOrder(by, func(m ScoredMember) {
+		text := uint64(0)
+		if isLong(z.store, m.Member) {
+			text = textFor(m)
+		}
+		key, value = appendKey(key[:0], by, m, text), appendValue(value[:0], by, z.normalize(m.Score), text)
+		b.Add(key, value)
 	})
-	scores.End()
-	names := z.byMember().Build()
-	members.inOrder(orderOfHashes, func(m ScoredMember) {
-		key = datatype.AppendNameKey(key[:0], m.Member)
-		value = appendScore(value[:0], z.normalize(m.Score))
-		names.Add(key, value)
-	})
-	names.End()
+	b.End()
 }
 
 // Delete deletes a member, and reports whether it existed.
@@ -388,13 +444,15 @@ func (z *Value) Delete(member []byte) bool {
 		return i >= 0
 	}
 	var c btree.Cursor
-	if !z.byMember().Seek(&c, datatype.NameKey(member)) {
+	if !z.seekMember(&c, member) {
 		return false
 	}
 	score, found := z.memberScoreAt(&c, member)
 	if found {
+		text := textOf(c.Value())
 		c.Remove()
-		z.remove(z.byScore(), treeScore(ScoredMember{member, score}))
+		z.remove(orderOfScores, ScoredMember{member, score})
+		z.deleteText(text)
 	}
 	return found
 }
@@ -448,7 +506,7 @@ func (z *Value) Ascend(from int64, fn func(m ScoredMember) bool) {
 	}
 	var c btree.Cursor
 	for z.byScore().SeekRank(&c, uint64(from)); c.Valid(); c.Forward() {
-		if !fn(scoredAt(&c)) {
+		if !fn(z.scored(c.Entry())) {
 			return
 		}
 	}
@@ -466,7 +524,7 @@ func (z *Value) Descend(from int64, fn func(m ScoredMember) bool) {
 	}
 	var c btree.Cursor
 	z.byScore().SeekRank(&c, uint64(from+1))
-	for c.Back() && fn(scoredAt(&c)) {
+	for c.Back() && fn(z.scored(c.Entry())) {
 	}
 }
 
@@ -478,6 +536,9 @@ func (z *Value) First(from int64, is func(m ScoredMember) bool) int64 {
 			from++
 		}
 		return from
+	}
+	if z.hasTexts() {
+		return max(from, z.firstByStems(is))
 	}
 	var c btree.Cursor
 	z.byScore().SeekFirst(&c, func(key []byte) bool { return is(scoredKey(key)) })
@@ -505,8 +566,8 @@ func (z *Value) Scan(from uint64, fn func(m ScoredMember) bool) (next uint64) {
 	}
 	const passedMax = 1000
 	passed := 0
-	return datatype.ScanTree(z.store, z.byMember(), from, func(member, score []byte) bool {
-		m := ScoredMember{member, scoreOf(score)}
+	return datatype.ScanTree(z.store, z.byMember(), from, func(rest, value []byte) bool {
+		m := ScoredMember{z.memberOf(rest, value), scoreOf(value)}
 		if z.isTrimmed(m) {
 			passed++
 			return passed < passedMax

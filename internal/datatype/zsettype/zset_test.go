@@ -2,16 +2,18 @@ package zsettype
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"redoubt/internal/datatype"
+	"redoubt/internal/gate"
 	"redoubt/test/memstore"
 )
 
@@ -21,7 +23,7 @@ func open(store *memstore.Store, key string) *Value {
 
 // show is an element as text, by which -0 and 0 differ.
 func (m ScoredMember) show() string {
-	return fmt.Sprintf("%.30q %v %d", m.Member, m.Score, len(m.Member))
+	return fmt.Sprintf("%.30q %v %d %x", m.Member, m.Score, len(m.Member), crc32.ChecksumIEEE(m.Member))
 }
 
 // zsetModel is what should be in a sorted set.
@@ -79,22 +81,26 @@ func verifyZSet(t memstore.T, z *Value, model zsetModel) {
 		t.Fatalf("Rank finds what is not there")
 	}
 	verifyZSetScan(t, z, model)
+	verifyHashWalk(t, z, want)
 }
 
 // verifySearch looks for what is beside an element.
 func verifySearch(t memstore.T, z *Value, want []ScoredMember, m ScoredMember) {
 	t.Helper()
-	for _, is := range []func(o ScoredMember) bool{
+	shorter := ScoredMember{m.Member[:len(m.Member)*9/10], m.Score}
+	counts := []int64{z.CountBelow(m.Score, false), z.CountBelow(m.Score, true), z.CountBefore(m) + 1, z.CountBefore(shorter)}
+	for i, is := range []func(o ScoredMember) bool{
 		func(o ScoredMember) bool { return o.Score >= m.Score },
 		func(o ScoredMember) bool { return o.Score > m.Score },
 		func(o ScoredMember) bool { return o.Compare(m) > 0 },
+		func(o ScoredMember) bool { return o.Compare(shorter) >= 0 },
 	} {
 		place := slices.IndexFunc(want, is)
 		if place < 0 {
 			place = len(want)
 		}
-		if got := z.First(0, is); got != int64(place) {
-			t.Fatalf("First by %s is %d, want %d", m.show(), got, place)
+		if got := z.First(0, is); got != int64(place) || counts[i] != got {
+			t.Fatalf("search %d by %s: First is %d, the count %d, want %d", i, m.show(), got, counts[i], place)
 		}
 		not := func(o ScoredMember) bool { return !is(o) }
 		if got := z.Last(z.Len(), not); got != int64(place-1) {
@@ -125,6 +131,22 @@ func verifyZSetScan(t memstore.T, z *Value, want zsetModel) {
 	}
 }
 
+func verifyHashWalk(t memstore.T, z *Value, want []ScoredMember) {
+	t.Helper()
+	slices.SortFunc(want, func(a, b ScoredMember) int {
+		return cmp.Or(cmp.Compare(datatype.NameHash(a.Member), datatype.NameHash(b.Member)), bytes.Compare(a.Member, b.Member))
+	})
+	for w := z.HashWalk(); !w.done; w.next() {
+		if len(want) == 0 || !bytes.Equal(w.member.Member, want[0].Member) || w.member.Score != want[0].Score {
+			t.Fatalf("the walk has %s, with %d members left", w.member.show(), len(want))
+		}
+		want = want[1:]
+	}
+	if len(want) > 0 {
+		t.Fatalf("the walk leaves %d members", len(want))
+	}
+}
+
 // zsetCase is a random test of sorted sets and their models.
 type zsetCase struct {
 	*rapid.T
@@ -138,16 +160,20 @@ type zsetCase struct {
 func TestZSet(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		store := memstore.Draw(rt, &Type)
-		tail := strings.Repeat("x", rapid.SampledFrom([]int{0, 40, 70, 900}).Draw(rt, "tail"))
+		shapes := rapid.SliceOfN(rapid.SampledFrom(memberShapes), 1, 4).Draw(rt, "shapes")
 		number := rapid.IntRange(1, rapid.SampledFrom([]int{5, 100, 140, 2000}).Draw(rt, "members"))
 		c := &zsetCase{T: rt, want: map[string]zsetModel{},
-			members: rapid.Map(number, func(n int) string { return fmt.Sprint("m", n, tail) }),
+			members: rapid.Map(number, func(n int) string { return shapes[n%len(shapes)](n) }),
 			scores: rapid.OneOf(rapid.SampledFrom([]float64{0, math.Copysign(0, -1), 1, -1, math.Inf(1), math.Inf(-1),
 				math.MaxFloat64, -math.MaxFloat64, 5e-324, -5e-324}), rapid.Float64Range(-10, 10))}
+		if rapid.Bool().Draw(rt, "equal scores") {
+			c.scores = rapid.SampledFrom([]float64{0, math.Copysign(0, -1), 1})
+		}
 		keys := rapid.SampledFrom([]string{"a", "b", "c"})
 		for range rapid.IntRange(1, 15).Draw(rt, "entries") {
 			c.step(store, keys.Draw(rt, "key"), keys.Draw(rt, "to"))
 		}
+		verifyZSet(rt, open(store, "a"), c.want["a"]) // with its garbage
 		store.Check()
 		for _, key := range []string{"a", "b", "c"} {
 			verifyZSet(rt, open(store, key), c.want[key])
@@ -159,6 +185,9 @@ func TestZSet(t *testing.T) {
 
 func (c *zsetCase) step(store *memstore.Store, key, to string) {
 	store.Vary(c.T)
+	if rapid.IntRange(0, 9).Draw(c.T, "upgrade") == 9 {
+		store.ClusterVersion = gate.Next
+	}
 	switch op := rapid.IntRange(0, 14).Draw(c.T, "op"); {
 	case memstore.ChangeKey(store, op, c.want, key, to, maps.Clone):
 	case op == 3:
@@ -250,6 +279,7 @@ func (c *zsetCase) deleteRange(z *Value, key string) {
 // TestZSetOrder: the keys of the tree of scores are in the order of the scores, and give them back.
 func TestZSetOrder(t *testing.T) {
 	scores := []float64{math.Inf(-1), -math.MaxFloat64, -1, -5e-324, 0, 5e-324, 1, math.MaxFloat64, math.Inf(1)}
+	treeScore := func(m ScoredMember) []byte { return appendKey(nil, orderOfScores, m, 0) }
 	for i, score := range scores {
 		key := treeScore(ScoredMember{[]byte("m"), score})
 		if back := scoredKey(key); back.Score != score || string(back.Member) != "m" {

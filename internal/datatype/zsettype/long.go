@@ -1,0 +1,182 @@
+package zsettype
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"sort"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/gate"
+)
+
+// A long member is stored once, in a page of its own: its text. Its entries in both trees have a reference as their value,
+// which is the score and the number of that page. Their keys have only the beginning of the member.
+//
+// The entries are still in the order of the whole members, so a tree is no longer sorted by the bytes of its keys. It is
+// sorted by their stems: the hash or the score, and a fixed number of bytes of the member. Entries that share a stem are
+// searched by rank. The key of a long member has one byte more than the stem, so that a search for the stem itself ends
+// before all of them, whatever their order.
+
+const (
+	// inlineMax is the length up to which a member is stored in the trees.
+	inlineMax = 256
+	// referenceBytes is the size of a reference. The values of other entries are shorter.
+	referenceBytes = scoreBytes + 8
+	// textBit is set in the page numbers of texts. It keeps them apart from the pages of the trees, which change much more
+	// often, so that the engine has to rewrite fewer texts.
+	textBit = 1 << 63
+)
+
+// stemBytes is how many bytes of a member belong to its stem, for each of elementOrders. Equal hashes are rare. Equal scores are
+// not, and must not slow down the search for short members.
+var stemBytes = [2]int{orderOfHashes: 0, orderOfScores: inlineMax}
+
+// withTexts is the Trees.Extra of a set whose trees have ever had a reference.
+var withTexts = []byte{1}
+
+func (z *Value) hasTexts() bool { return len(z.trees.Extra) > 0 }
+
+// isLong reports whether a new member gets a text.
+func isLong(store datatype.Store, member []byte) bool {
+	return len(member) > inlineMax && store.Version() >= gate.LongMembers
+}
+
+// newText returns the page number for a new text.
+func (z *Value) newText() uint64 {
+	z.trees.Extra = withTexts
+	return z.byScore().NewPage() | textBit
+}
+
+// textOf returns the page that the value of an entry refers to, or 0 if the member is in the key.
+func textOf(value []byte) uint64 {
+	if len(value) != referenceBytes {
+		return 0
+	}
+	return binary.BigEndian.Uint64(value[scoreBytes:])
+}
+
+// memberOf returns the member of an entry of either tree. rest is the key without its hash or score.
+func (z *Value) memberOf(rest, value []byte) []byte {
+	if text := textOf(value); text != 0 {
+		if n := z.byScore().Page(text); n != nil {
+			return n.Text()
+		}
+	}
+	return rest
+}
+
+// deleteText deletes a text, unless the number is 0.
+func (z *Value) deleteText(text uint64) {
+	if text != 0 {
+		z.byScore().SetPage(text, nil)
+	}
+}
+
+// eachText implements datatype.Type.OtherPages.
+func eachText(trees *datatype.Trees, fn func(page uint64, n btree.Node)) {
+	if len(trees.Extra) == 0 {
+		return
+	}
+	var c btree.Cursor
+	scores := &trees.Tree[orderOfScores]
+	for scores.SeekRank(&c, 0); c.Valid(); c.Forward() {
+		if text := textOf(c.Value()); text != 0 {
+			if n := scores.Page(text); n != nil {
+				fn(text, n)
+			}
+		}
+	}
+}
+
+// isSorted reports whether the tree of one of elementOrders can be searched for a member by the bytes of its key.
+func (z *Value) isSorted(by int, member []byte) bool {
+	return !z.hasTexts() || len(member) <= stemBytes[by]
+}
+
+// seek moves c to the place of an element in the tree of one of elementOrders, and reports whether the element is there.
+func (z *Value) seek(c *btree.Cursor, by int, m ScoredMember) bool {
+	tree := &z.trees.Tree[by]
+	var buffer [orderBytes + inlineMax]byte
+	key := binary.BigEndian.AppendUint64(buffer[:0], elementOrders[by](m))
+	if z.isSorted(by, m.Member) {
+		return tree.Seek(c, append(key, m.Member...))
+	}
+	stem := append(key, m.Member[:stemBytes[by]]...)
+	if tree.Seek(c, stem); !c.Valid() || !bytes.HasPrefix(c.Key(), stem) {
+		return false
+	}
+	if order := z.compareAt(c, m.Member); order >= 0 {
+		return order == 0
+	}
+	from := c.Rank() + 1
+	tree.SeekFirst(c, func(key []byte) bool { return bytes.Compare(key[:min(len(key), len(stem))], stem) > 0 })
+	for to := c.Rank(); from < to; {
+		middle := from + (to-from)/2
+		tree.SeekRank(c, middle)
+		switch order := z.compareAt(c, m.Member); {
+		case order < 0:
+			from = middle + 1
+		case order > 0:
+			to = middle
+		default:
+			return true
+		}
+	}
+	tree.SeekRank(c, from)
+	return false
+}
+
+// compareAt compares the member at a cursor with another one.
+func (z *Value) compareAt(c *btree.Cursor, member []byte) int {
+	if !c.Valid() { // a page is damaged
+		return 1
+	}
+	key, value := c.Entry()
+	return bytes.Compare(z.memberOf(key[orderBytes:], value), member)
+}
+
+// firstByStems is First for a set with texts. The first stem that matches is found by the keys. Members that match
+// although their stem does not are just before it.
+func (z *Value) firstByStems(is func(m ScoredMember) bool) int64 {
+	const size = orderBytes + inlineMax
+	var c btree.Cursor
+	z.byScore().SeekFirst(&c, func(key []byte) bool { return is(scoredKey(key[:min(len(key), size)])) })
+	end := c.Rank()
+	if !c.Back() || len(c.Key()) <= size || !is(z.scored(c.Entry())) {
+		return int64(end)
+	}
+	z.byScore().Seek(&c, c.Key()[:size])
+	from := c.Rank()
+	return int64(from) + int64(sort.Search(int(end-1-from), func(i int) bool {
+		z.byScore().SeekRank(&c, from+uint64(i))
+		return !c.Valid() || is(z.scored(c.Entry()))
+	}))
+}
+
+// builtTexts takes the page numbers of texts from the tree of scores to the tree of members while a set is built. The
+// pages cannot be read back, because a draft does not keep them.
+type builtTexts []builtText
+
+type builtText struct {
+	hash, score, page uint64
+	taken             int // how many texts with this hash and score were taken; only counted in the first of them
+}
+
+func builtTextOf(m ScoredMember, page uint64) builtText {
+	return builtText{hash: datatype.NameHash(m.Member), score: scoreOrder(m.Score), page: page}
+}
+
+func (t builtText) compare(o builtText) int {
+	return cmp.Or(cmp.Compare(t.hash, o.hash), cmp.Compare(t.score, o.score), cmp.Compare(t.page, o.page))
+}
+
+// take returns the text of an element from a sorted list. Members with equal hashes and scores have the same order in both
+// trees, which is that of their pages.
+func (l builtTexts) take(m ScoredMember) uint64 {
+	first, _ := slices.BinarySearchFunc(l, builtTextOf(m, 0), builtText.compare)
+	l[first].taken++
+	return l[first+l[first].taken-1].page
+}
