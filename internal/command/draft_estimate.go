@@ -66,7 +66,7 @@ func rangeBytesNeeded(tx *fsm.Txn, args [][]byte) int64 {
 	if bad.IsError() || c.parse(args[3:]).IsError() {
 		return 0
 	}
-	from, to := c.wanted(z)
+	from, to := c.wanted(tx, z)
 	return partBytes(tx, args[2], to-from, z.Len(), 0)
 }
 

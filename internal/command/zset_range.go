@@ -33,6 +33,10 @@ type zrange struct {
 	start, stop int64 // ranks, as in the call
 	low, high   func(m fsm.ScoredMember) bool
 	empty       bool // no member can be in the range
+
+	// The limits of a range of scores, and whether each is excluded.
+	lowest, highest float64
+	above, below    bool
 }
 
 // parseZRange parses the limits of a range. The reply is the error, or of kind None.
@@ -67,6 +71,7 @@ func (r *zrange) parseScores(from, to []byte) bool {
 	r.low = func(m fsm.ScoredMember) bool { return m.Score > low || m.Score == low && !above }
 	r.high = func(m fsm.ScoredMember) bool { return m.Score < high || m.Score == high && !below }
 	r.empty = low > high || low == high && (above || below)
+	r.lowest, r.highest, r.above, r.below = low, high, above, below
 	return lowOK && highOK
 }
 
@@ -121,13 +126,16 @@ func (r *zrange) parseLex(from, to []byte) bool {
 
 // ranks returns the range as ranks [from, to). Like Redis, it searches names from the end at which the reply
 // begins. That matters in a small set whose members do not all have the same score.
-func (r *zrange) ranks(z *fsm.ZSetValue, reverse bool) (from, to int64) {
+func (r *zrange) ranks(tx *fsm.Txn, z *fsm.ZSetValue, reverse bool) (from, to int64) {
 	n := z.Len()
 	if n == 0 || r.empty {
 		return 0, 0
 	}
 	if r.by == byRank {
 		return r.byRank(n, reverse)
+	}
+	if r.by == byScore && tx.Version() >= gate.ProportionalCost { // earlier versions charge for the searches below
+		return z.CountBelow(r.lowest, r.above), z.CountBelow(r.highest, !r.below)
 	}
 	not := func(is func(fsm.ScoredMember) bool) func(fsm.ScoredMember) bool {
 		return func(m fsm.ScoredMember) bool { return !is(m) }
@@ -218,8 +226,8 @@ func (c *zrangeCall) parseOptions(args [][]byte) resp.Reply {
 }
 
 // wanted returns the ranks [from, to) of the members that the call asks for.
-func (c *zrangeCall) wanted(z *fsm.ZSetValue) (from, to int64) {
-	from, to = c.ranks(z, c.reverse)
+func (c *zrangeCall) wanted(tx *fsm.Txn, z *fsm.ZSetValue) (from, to int64) {
+	from, to = c.ranks(tx, z, c.reverse)
 	if c.by != byRank {
 		from, to = c.limited(from, to)
 	}
@@ -267,7 +275,7 @@ func zrangeReply(tx *fsm.Txn, args [][]byte, c zrangeCall) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	from, to := c.wanted(z)
+	from, to := c.wanted(tx, z)
 	return longScoredReply(tx, args[1], z, to-from, c.withScores, func(z *fsm.ZSetValue, rank int64, show func(m fsm.ScoredMember) bool) {
 		if c.reverse {
 			eachRank(z, from, to-rank, true, show)
@@ -286,7 +294,7 @@ func cmdZRangeStore(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	from, to := c.wanted(z)
+	from, to := c.wanted(tx, z)
 	members := tx.CollectMembers(func(yield func(fsm.ScoredMember) bool) { eachRank(z, from, to, c.reverse, yield) })
 	if members.Len() == 0 {
 		remove(tx, args[1])
@@ -324,7 +332,7 @@ func findZRange(tx *fsm.Txn, args [][]byte, by rangeBy) (z *fsm.ZSetValue, from,
 	if z, bad = lookupZSet(tx, args[1]); bad.IsError() {
 		return nil, 0, 0, bad
 	}
-	from, to = r.ranks(z, false)
+	from, to = r.ranks(tx, z, false)
 	return z, from, to, bad
 }
 
