@@ -145,13 +145,19 @@ func (s typeStore) Page(collection, number uint64) btree.Node {
 // setPage stores a page, or deletes it when n is nil, and returns by how many bytes the collection has grown
 // (modulo 2^64). The caller must not keep n if it is a branch, which SetCount may change in place.
 func (s typeStore) setPage(collection, number uint64, n btree.Node) (grown uint64) {
-	row, id := Row{}, s.pageID(collection, number)
-	if n != nil {
-		row = Row{Kind: Page, Value: n}
+	if !s.mayChange() {
+		return 0
 	}
-	before, after := s.storeRow(id.space, id.hash, id.key, row)
+	id := s.pageID(collection, number)
+	c := s.changeOf(id.space, id.hash, id.key, n == nil)
+	if c == nil {
+		return 0
+	}
+	before := c.Bytes()
+	s.changes.SetPage(c, n, s.entry.index)
+	s.boundBytes()
 	s.replies.stored += int64(len(n))
-	return uint64(after.Bytes - before.Bytes)
+	return uint64(c.Bytes() - before)
 }
 
 func (s typeStore) SetCount(collection, number uint64, n btree.Node, i int, count uint64) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
 	"redoubt/internal/datatype/registry"
@@ -93,16 +94,13 @@ func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
 	return before, after
 }
 
-// storeRow stores a row or a page, or deletes it if its Kind is 0. It returns what was there before and what
-// is there now.
+// storeRow stores a row, or deletes it if its Kind is 0. It returns what was there before and what is there now.
 func (tx *Txn) storeRow(space uint32, hash uint64, key []byte, row Row) (before, after layout.RowInfo) {
 	if !tx.mayChange() {
 		return layout.RowInfo{}, layout.RowInfo{}
 	}
 	if row.Kind != 0 {
-		if row.Version = tx.entry.index; space&layout.PageBit == 0 {
-			row.Version = tx.ks.NextVersion(tx.entry.index, tx.clock.now)
-		}
+		row.Version = tx.ks.NextVersion(tx.entry.index, tx.clock.now)
 		if row.ExpireAt < 0 { // the expiry table has no order for negative times
 			row.ExpireAt = 1
 		}
@@ -112,33 +110,36 @@ func (tx *Txn) storeRow(space uint32, hash uint64, key []byte, row Row) (before,
 
 // storeVersion is storeRow for a row that has its version already.
 func (tx *Txn) storeVersion(space uint32, hash uint64, key []byte, row Row) (before, after layout.RowInfo) {
-	tx.entry.work.Rows++
-	c := tx.changes.Find(space, hash, key)
-	if c != nil {
-		before = c.Info()
-	} else {
-		var e *cache.Entry
-		if tx.draft != nil && space&layout.PageBit != 0 && isDraftCollection(binary.BigEndian.Uint64(key)) {
-			e = cache.NewEntry(space, hash, key) // the state has no pages of a draft
-		} else {
-			e, before = tx.rows.Info(space, hash, key)
-		}
-		if row.Kind != 0 || before.Exists {
-			c = tx.changes.Add(e, before)
-		}
+	c := tx.changeOf(space, hash, key, row.Kind == 0)
+	if c == nil {
+		return before, after
 	}
-	if row.Kind == 0 && !before.Exists || tx.failed() {
-		return before, before
-	}
-	if space&layout.PageBit != 0 {
-		tx.changes.SetPage(c, row)
-		after = c.Info()
-	} else {
-		after = c.InfoWith(&row)
-		tx.changes.SetRow(c, row, after.Sum, tx.env.store.MayBuffer(c.Entry))
-	}
+	before, after = c.Info(), c.InfoWith(&row)
+	tx.changes.SetRow(c, row, after.Sum, tx.env.store.MayBuffer(c.Entry))
 	tx.boundBytes()
 	return before, after
+}
+
+// changeOf returns the change of a row or a page that is about to be stored or deleted. It returns nil if there is nothing to
+// delete, or after an error.
+func (tx *Txn) changeOf(space uint32, hash uint64, key []byte, deletes bool) *changeset.Change {
+	tx.entry.work.Rows++
+	c := tx.changes.Find(space, hash, key)
+	switch {
+	case c != nil:
+	case tx.draft != nil && space&layout.PageBit != 0 && isDraftCollection(binary.BigEndian.Uint64(key)):
+		if !deletes { // the state has no pages of a draft
+			c = tx.changes.Add(cache.NewEntry(space, hash, key), layout.RowInfo{})
+		}
+	default:
+		if e, stored := tx.rows.Info(space, hash, key); stored.Exists || !deletes {
+			c = tx.changes.Add(e, stored)
+		}
+	}
+	if c == nil || deletes && c.Bytes() == 0 || tx.failed() {
+		return nil
+	}
+	return c
 }
 
 // FlushDB deletes all keys of a logical database. That takes two range deletions, however many keys there

@@ -23,9 +23,13 @@ func (p *pageSums) markStale(c *Change) {
 	}
 }
 
-// SetPage is SetRow for a page. The sum of c is out of date until UpdatePageSums is called.
-func (s *Set) SetPage(c *Change, page datatype.Row) {
-	s.set(c, page, c.Sum, false)
+// SetPage is SetRow for a page, which is deleted if n is nil. The sum of c is out of date until UpdatePageSums is called.
+func (s *Set) SetPage(c *Change, n btree.Node, version uint64) {
+	var page datatype.Row
+	if n != nil {
+		page.Kind, page.Version, page.Value = datatype.Page, version, n
+	}
+	s.set(c, &page, c.Sum, false)
 	s.sums.markStale(c)
 }
 

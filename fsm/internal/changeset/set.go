@@ -148,7 +148,7 @@ func (s *Set) HasDeletions() bool { return len(s.dropped) > 0 }
 // of c, by which it knows the expiry time of the key, so that c must keep the entry.
 func (s *Set) SetRow(c *Change, row datatype.Row, sum uint64, buffered bool) {
 	rewritten := c.rewritten || !c.hasValueOf(&row)
-	s.set(c, row, sum, buffered)
+	s.set(c, &row, sum, buffered)
 	if c.rewritten = rewritten; row.CollectionID() != 0 {
 		s.sums.collections = append(s.sums.collections, c.Number)
 	}
@@ -180,7 +180,7 @@ func (s *Set) Add(e *cache.Entry, stored layout.RowInfo) *Change {
 }
 
 // set is the common part of SetRow and SetPage.
-func (s *Set) set(c *Change, row datatype.Row, sum uint64, buffered bool) {
+func (s *Set) set(c *Change, row *datatype.Row, sum uint64, buffered bool) {
 	before := len(c.Row.Value)
 	switch {
 	case s.undo.attempt.mustRestore(c.Number, c.saved):
@@ -199,7 +199,8 @@ func (s *Set) set(c *Change, row datatype.Row, sum uint64, buffered bool) {
 	}
 	s.hold(c, before, len(row.Value))
 	s.bytes += int64(len(row.Value) - before)
-	c.Row, c.Sum, c.saved = s.arena.alloc(row), sum, s.undo.attempt.serial
+	c.Row, c.Sum, c.saved = s.arena.alloc(), sum, s.undo.attempt.serial
+	c.Row.Kind, c.Row.ExpireAt, c.Row.Version, c.Row.Value = row.Kind, row.ExpireAt, row.Version, row.Value
 	s.markChanged(c)
 }
 
@@ -288,7 +289,21 @@ func (c *Change) InfoWith(r *datatype.Row) layout.RowInfo {
 
 // Info returns the info of the row after the change.
 func (c *Change) Info() layout.RowInfo {
+	if !c.Dirty {
+		return c.Stored // the entry may lack the row
+	}
 	return layout.InfoWithSum(c.Entry.Space, len(c.Entry.Key), c.Row, c.Sum)
+}
+
+// Bytes returns the Bytes of Info, which are 0 if there is no row.
+func (c *Change) Bytes() int64 {
+	switch {
+	case !c.Dirty:
+		return c.Stored.Bytes
+	case c.Row.Kind == 0:
+		return 0
+	}
+	return layout.DataBytes(c.Row, c.Entry.Space, len(c.Entry.Key))
 }
 
 // rowArena allocates rows in blocks. A row keeps its address until it is freed.
@@ -298,17 +313,16 @@ type rowArena struct {
 	spare   []*datatype.Row
 }
 
-func (a *rowArena) alloc(row datatype.Row) *datatype.Row {
+func (a *rowArena) alloc() *datatype.Row {
 	if n := len(a.spare); n > 0 {
 		r := a.spare[n-1]
 		a.spare[n-1], a.spare = nil, a.spare[:n-1]
-		*r = row
 		return r
 	}
 	if len(a.block) == cap(a.block) {
 		a.block = make([]datatype.Row, 0, min(max(2*cap(a.block), 64), changesKeepMax))
 	}
-	a.block = append(a.block, row)
+	a.block = a.block[:len(a.block)+1]
 	return &a.block[len(a.block)-1]
 }
 
