@@ -155,6 +155,8 @@ func (p *collectionPages) SetCount(number uint64, n btree.Node, i int, count uin
 	p.store.SetCount(p.id, number, n, i, count)
 }
 
+func (p *collectionPages) KeepsNeighbours() bool { return p.store.Version() >= gate.ProportionalCost }
+
 func (p *collectionPages) KeepsLeaves() bool    { return p.store.Version() >= gate.PagesOnce }
 func (p *collectionPages) ShortensBounds() bool { return p.store.Version() >= gate.ShortBounds }
 func (p *collectionPages) Step()                { p.store.AddCost(1) }

@@ -8,7 +8,8 @@ func (c *Cursor) Insert(key, value []byte) {
 		c.stayWithinBound(key)
 	}
 	n, i := c.insertionPoint()
-	if n.len() > 0 && len(n)+len(key)+len(value) >= longNode {
+	size := len(n) + len(key) + len(value)
+	if n.len() > 0 && (size >= longNode || size >= PageBytes && (i == 0 || i == n.len()) && c.t.KeepsNeighbours()) {
 		c.replaceLong(splicedLeaf(n, i, i, key, value))
 		return
 	}
@@ -129,9 +130,7 @@ func (c *Cursor) replace(n Node, grown int) {
 // of entries below the node, modulo 2^64.
 func (c *Cursor) replaceAt(d int, n Node, grown int, more uint64) {
 	for ; d > 0; d-- {
-		up := &c.steps[d-1]
-		old := up.n.child(up.i)
-		if n.wellSized() && bytes.Compare(old.bound, n.bound()) <= 0 {
+		if c.keepsPlace(d, n) {
 			c.t.SetPage(c.steps[d].page, n)
 			if more != 0 {
 				c.addCounts(d, more)
@@ -142,6 +141,25 @@ func (c *Cursor) replaceAt(d int, n Node, grown int, more uint64) {
 		n, grown = c.replaceChildren(d-1, children, from, to)
 	}
 	c.replaceRoot(c.steps[0].page, n, grown)
+}
+
+// keepsPlace reports whether n can replace the node of step d without a change of its parent other than a count.
+func (c *Cursor) keepsPlace(d int, n Node) bool {
+	up := &c.steps[d-1]
+	if n.len() == 0 || n.tooLarge() || bytes.Compare(up.n.child(up.i).bound, n.bound()) > 0 {
+		return false
+	}
+	if !n.isSmall() {
+		return true
+	}
+	if !c.t.KeepsNeighbours() {
+		return false
+	}
+	if len(n) >= len(c.steps[d].n) {
+		return true
+	}
+	_, other := c.partner(up, n)
+	return other == nil
 }
 
 // replaceChildren returns the branch of step d with new children in place of the children from to to-1, and the index
@@ -172,7 +190,7 @@ func (t *Tree) rootOf(level int, children []child) Node {
 	return emptyNode(level).splice(0, 0, encodeChildren(children)...)
 }
 
-// replaceLong is replace for a leaf that has to be split, and is too long to be built in one piece first.
+// replaceLong is replace for a leaf that has to be split. It does not build the leaf in one piece first.
 func (c *Cursor) replaceLong(s spliced) {
 	l, more := c.leaf(), uint64(s.len()-c.leaf().n.len())
 	c.t.Count += more
@@ -190,7 +208,7 @@ func (c *Cursor) replaceLong(s spliced) {
 func (c *Cursor) addCounts(d int, more uint64) {
 	for d--; d >= 0; d-- {
 		s := &c.steps[d]
-		c.t.SetCount(s.page, s.n, s.i, s.n.child(s.i).count+more)
+		c.t.SetCount(s.page, s.n, s.i, s.n.Count(s.i)+more)
 	}
 }
 
@@ -205,34 +223,40 @@ func (c *Cursor) resize(d int, n Node, grown int) (children []child, from, to in
 		return nil, from, to
 	case n.tooLarge():
 		return c.t.split(page, n, grown), from, to
-	case len(n) < PageBytes/4:
-		page, n, from, to = c.merge(up, page, n)
+	case n.isSmall():
+		n, from, to = c.merge(up, n)
 	}
 	c.t.SetPage(page, n)
 	return []child{{page, n.count(), n.bound()}}, from, to
 }
 
-// merge joins a small node with the next or the previous one if both fit into a page. It returns the page of
-// the result and the range of the parent's children that it replaces.
-func (c *Cursor) merge(up *step, page uint64, n Node) (_ uint64, _ Node, from, to int) {
+// partner returns the next or the previous node if it fits into a page together with n, and its index in the parent.
+func (c *Cursor) partner(up *step, n Node) (int, Node) {
 	for _, i := range []int{up.i + 1, up.i - 1} {
 		if i < 0 || i >= up.n.len() {
 			continue
 		}
-		other := up.n.child(i).page
-		o := c.t.Page(other)
-		if o == nil || len(o)+len(n) > PageBytes*3/4 {
-			continue
+		if o := c.t.Page(up.n.childPage(i)); o != nil && len(o)+len(n) <= PageBytes*3/4 {
+			return i, o
 		}
-		if i > up.i {
-			n = n.splice(n.len(), n.len(), o.list(0, o.len())...)
-		} else {
-			n = o.splice(o.len(), o.len(), n.list(0, n.len())...)
-		}
-		c.t.SetPage(other, nil)
-		return page, n, min(i, up.i), max(i, up.i) + 1
 	}
-	return page, n, up.i, up.i + 1
+	return up.i, nil
+}
+
+// merge joins a small node with its partner, if it has one. It returns the result and the range of the parent's children
+// that it replaces.
+func (c *Cursor) merge(up *step, n Node) (_ Node, from, to int) {
+	i, o := c.partner(up, n)
+	switch {
+	case o == nil:
+		return n, up.i, up.i + 1
+	case i > up.i:
+		n = n.splice(n.len(), n.len(), o.list(0, o.len())...)
+	default:
+		n = o.splice(o.len(), o.len(), n.list(0, n.len())...)
+	}
+	c.t.SetPage(up.n.childPage(i), nil)
+	return n, min(i, up.i), max(i, up.i) + 1
 }
 
 // replaceRoot stores the changed root. A root without entries, or with a single child, is dropped.
@@ -244,7 +268,7 @@ func (c *Cursor) replaceRoot(page uint64, n Node, grown int) {
 		t.Top = 0
 	case n.level() > 0 && n.len() == 1:
 		t.SetPage(page, nil)
-		t.Top = n.child(0).page
+		t.Top = n.childPage(0)
 	default:
 		t.setRoot(page, n, grown)
 	}

@@ -42,14 +42,14 @@ func (c *Cursor) descend(t *Tree, pick func(n Node) (i int, stop bool)) {
 		if stop || n.level() == 0 {
 			return
 		}
-		page = n.child(i).page
+		page = n.childPage(i)
 	}
 }
 
 // descendFrom replaces the steps below d.
 func (c *Cursor) descendFrom(d int, pick func(n Node) int) {
 	for ; d < c.depth-1; d++ {
-		page := c.steps[d].n.child(c.steps[d].i).page
+		page := c.steps[d].n.childPage(c.steps[d].i)
 		n := c.t.Page(page)
 		if n == nil {
 			c.depth = 0

@@ -9,9 +9,9 @@
 // The package knows neither transactions nor disks. Pages stores the nodes, remembers the first error and
 // lets the tree continue as if it were empty, so that methods return no errors.
 //
-// Read node.go for the bytes of a page, then tree.go and cursor.go for lookups, search.go for searches by value,
-// change.go for insertions and deletions, trim.go for the removal of ranges, and builder.go for trees that are stored
-// as a whole.
+// Read node.go for the bytes of a page, then descent.go, tree.go and cursor.go for lookups, search.go for searches by
+// value, change.go for insertions and deletions, trim.go for the removal of ranges, and builder.go for trees that are
+// stored as a whole.
 package btree
 
 import "errors"
@@ -32,6 +32,9 @@ type Pages interface {
 	// KeepsLeaves reports whether a long leaf keeps its page when a split leaves its entries unchanged, which avoids
 	// writing the leaf again. That is false in cluster version 1.
 	KeepsLeaves() bool
+	// KeepsNeighbours reports whether a change writes only the nodes that it has to. A full leaf of any size then keeps its
+	// page when an entry is added at one of its ends, and the parent of a small node changes only if that node is merged.
+	KeepsNeighbours() bool
 	// ShortensBounds reports whether the bounds (separator keys) in branches are truncated. Otherwise many bounds are
 	// whole keys, and long keys make a deep tree.
 	ShortensBounds() bool

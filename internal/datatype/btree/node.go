@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math/bits"
-	"runtime"
 	"sort"
 )
 
@@ -28,7 +27,6 @@ type Node []byte
 const (
 	nodeHead  = 1 + 4
 	childHead = 8 + 8
-	cacheLine = 64
 )
 
 // Valid reports whether the ends of the entries and the lengths of the keys are consistent. The other methods
@@ -85,6 +83,9 @@ func (n Node) entries(i, j int) []byte {
 	return n[n.body()+n.start(i) : n.body()+n.end(j-1)]
 }
 
+// from returns the bytes from entry i to the end of the node.
+func (n Node) from(i int) []byte { return n[n.body()+n.start(i):] }
+
 // key returns the key of an entry of a leaf.
 func (n Node) key(i int) []byte {
 	k, _ := n.split(i)
@@ -133,6 +134,9 @@ func (n Node) child(i int) child {
 	return child{binary.BigEndian.Uint64(e), binary.BigEndian.Uint64(e[8:]), e[childHead:]}
 }
 
+// childPage returns the page of child i.
+func (n Node) childPage(i int) uint64 { return binary.BigEndian.Uint64(n.from(i)) }
+
 func encodeChildren(children []child) [][]byte {
 	out := make([][]byte, len(children))
 	for i, c := range children {
@@ -155,8 +159,8 @@ func (n Node) minEntries() int {
 // tooLarge reports whether a node has to be split.
 func (n Node) tooLarge() bool { return len(n) > PageBytes && n.len() >= 2*n.minEntries() }
 
-// wellSized reports whether a node needs neither a split nor a merge.
-func (n Node) wellSized() bool { return len(n) >= PageBytes/4 && !n.tooLarge() }
+// isSmall reports whether a node should be merged with a neighbour.
+func (n Node) isSmall() bool { return len(n) < PageBytes/4 }
 
 // count returns the number of entries in a leaf, or below a branch.
 func (n Node) count() uint64 {
@@ -183,74 +187,6 @@ func (n Node) bound() []byte {
 	return n.child(0).bound
 }
 
-// preload reads one byte of each cache line, so that the processor loads a node of the usual size at once. A
-// search would wait for one line after the other.
-func (n Node) preload() {
-	read := byte(0)
-	for i := 0; i < min(len(n), PageBytes); i += cacheLine {
-		read |= n[i]
-	}
-	runtime.KeepAlive(read)
-}
-
-// search returns the first entry of a leaf whose key is not less than key, and whether it has that key. In a
-// branch it returns the child below which the key belongs. Commands on large collections spend most of their
-// time here, waiting for memory.
-func (n Node) search(key []byte) (i int, found bool) {
-	n.preload()
-	if n.level() > 0 {
-		return n.searchChild(key), false
-	}
-	ends, body := n[nodeHead:n.body()], n[n.body():]
-	i, j := 0, len(ends)/4
-	for i < j {
-		m := int(uint(i+j) / 2)
-		start := 0
-		if m > 0 {
-			start = int(binary.BigEndian.Uint32(ends[4*m-4:]))
-		}
-		from, to := keyBounds(body[start:])
-		switch order := bytes.Compare(body[start+from:start+to], key); {
-		case order < 0:
-			i = m + 1
-		case order > 0:
-			j = m
-		default:
-			return m, true
-		}
-	}
-	return i, false
-}
-
-func (n Node) searchChild(key []byte) int {
-	ends, body := n[nodeHead:n.body()], n[n.body():]
-	i, j := 1, len(ends)/4
-	for i < j {
-		m := int(uint(i+j) / 2)
-		start, end := binary.BigEndian.Uint32(ends[4*m-4:]), binary.BigEndian.Uint32(ends[4*m:])
-		if bytes.Compare(body[start+childHead:end], key) > 0 {
-			j = m
-		} else {
-			i = m + 1
-		}
-	}
-	return i - 1
-}
-
-// searchRank returns the child below which the entry of a rank is, and the rank of the entry below that child.
-func (n Node) searchRank(rank uint64) (i int, below uint64) {
-	b, start := n[n.body():], 0
-	for i := range n.len() - 1 {
-		count := binary.BigEndian.Uint64(b[start+8:])
-		if rank < count {
-			return i, rank
-		}
-		rank -= count
-		start = n.end(i)
-	}
-	return n.len() - 1, rank
-}
-
 // WithCount returns a copy of a branch with another number of entries below child i.
 func (n Node) WithCount(i int, count uint64) Node {
 	out := Node(bytes.Clone(n))
@@ -259,11 +195,11 @@ func (n Node) WithCount(i int, count uint64) Node {
 }
 
 // Count returns the number of entries below child i.
-func (n Node) Count(i int) uint64 { return binary.BigEndian.Uint64(n.entries(i, i+1)[8:]) }
+func (n Node) Count(i int) uint64 { return binary.BigEndian.Uint64(n.from(i)[8:]) }
 
 // ChangeCount changes the number of entries below child i in place.
 func (n Node) ChangeCount(i int, count uint64) {
-	binary.BigEndian.PutUint64(n.entries(i, i+1)[8:], count)
+	binary.BigEndian.PutUint64(n.from(i)[8:], count)
 }
 
 // splice returns the node with the given entries in place of the entries i to j-1.

@@ -73,7 +73,7 @@ func (t *Tree) eachPage(page uint64, fn func(page uint64, n Node)) {
 	}
 	fn(page, n)
 	for i := 0; n.level() > 0 && i < n.len(); i++ {
-		t.eachPage(n.child(i).page, fn)
+		t.eachPage(n.childPage(i), fn)
 	}
 }
 

@@ -68,6 +68,8 @@ func (m *memory) SetCount(number uint64, n Node, i int, count uint64) {
 	}
 }
 
+func (m *memory) KeepsNeighbours() bool { return m.keeps && m.short }
+
 func (m *memory) KeepsLeaves() bool { return m.keeps }
 
 func (m *memory) Step()          {}
@@ -158,6 +160,7 @@ func TestChanges(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m := newMemory(rt)
 		m.short = rapid.Bool().Draw(rt, "short")
+		m.keeps = rapid.Bool().Draw(rt, "keeps")
 		trees := []*Tree{{Pages: m}, {Pages: m}}
 		var wants [2][]pair
 		width := rapid.SampledFrom([]int{1, 30, 700, 5000}).Draw(rt, "width")

@@ -31,7 +31,7 @@ func (t *Tree) Trim(from, to uint64, effort Effort, gone func(key, value []byte)
 		for ; end < at.n.len() && removed+at.n.entriesAt(end) <= to-from; end++ {
 			removed += at.n.entriesAt(end)
 			if at.n.level() > 0 {
-				cut = append(cut, at.n.child(end).page)
+				cut = append(cut, at.n.childPage(end))
 			} else if gone != nil {
 				gone(at.n.split(end))
 			}
@@ -46,12 +46,14 @@ func (t *Tree) Trim(from, to uint64, effort Effort, gone func(key, value []byte)
 // seekSubtree is SeekRank, except that it stops at a branch if one of its children begins at the rank and has at most
 // limit entries.
 func (t *Tree) seekSubtree(c *Cursor, rank, limit uint64) {
+	total := t.Count
 	c.descend(t, func(n Node) (i int, stop bool) {
 		if n.level() == 0 {
 			return int(min(rank, uint64(n.len()))), false
 		}
-		i, rank = n.searchRank(rank)
-		return i, rank == 0 && n.Count(i) <= limit
+		i, rank = n.searchRank(rank, total)
+		total = n.Count(i)
+		return i, rank == 0 && total <= limit
 	})
 }
 
@@ -106,7 +108,7 @@ func (g *Garbage) Free(effort *Effort, gone func(key, value []byte)) {
 		g.SetPage(page, nil)
 		for i := range n.len() {
 			if n.level() > 0 {
-				stack = append(stack, n.child(i).page)
+				stack = append(stack, n.childPage(i))
 			} else if gone != nil {
 				gone(n.split(i))
 			}

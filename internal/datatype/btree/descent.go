@@ -1,0 +1,96 @@
+package btree
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"math/bits"
+	"runtime"
+)
+
+// Commands on large collections spend much of their time in these searches. The outcome of each comparison is random, so the
+// searches compute with it instead of branching on it, and most comparisons need only the first bytes of the keys.
+
+const cacheLine = 64
+
+// preload reads one byte of each cache line, so that the processor loads a node of the usual size at once. A
+// search would wait for one line after the other.
+func (n Node) preload() {
+	read := byte(0)
+	for i := 0; i < min(len(n), PageBytes); i += cacheLine {
+		read |= n[i]
+	}
+	runtime.KeepAlive(read)
+}
+
+// prefixOf returns the first 8 bytes of a key, padded with zeros. Keys with different prefixes have the order of these.
+func prefixOf(key []byte) (prefix uint64) {
+	if cap(key) >= 8 {
+		return binary.BigEndian.Uint64(key[:8]) &^ (math.MaxUint64 >> (8 * uint(len(key))))
+	}
+	for i, b := range key {
+		prefix |= uint64(b) << (56 - 8*i)
+	}
+	return prefix
+}
+
+// search returns the first entry of a leaf whose key is not less than key, and whether it has that key. In a
+// branch it returns the child below which the key belongs.
+func (n Node) search(key []byte) (i int, found bool) {
+	n.preload()
+	if n.level() > 0 {
+		return n.searchChild(key), false
+	}
+	body, want := n[n.body():], prefixOf(key)
+	for left := n.len(); left > 0; left /= 2 {
+		e := body[n.start(i+left/2):]
+		from, to := keyBounds(e)
+		prefix := prefixOf(e[from:to])
+		_, less := bits.Sub64(prefix, want, 0)
+		if prefix == want {
+			order := bytes.Compare(e[from:to], key)
+			if order == 0 {
+				return i + left/2, true
+			}
+			less = uint64(order) >> 63
+		}
+		i += (left - left/2) & -int(less)
+	}
+	return i, false
+}
+
+func (n Node) searchChild(key []byte) (i int) {
+	body, want := n[n.body():], prefixOf(key)
+	for left := n.len() - 1; left > 0; left /= 2 {
+		bound := body[n.end(i+left/2)+childHead : n.end(i+left/2+1)]
+		prefix := prefixOf(bound)
+		_, greater := bits.Sub64(want, prefix, 0)
+		if prefix == want {
+			greater = uint64(bytes.Compare(key, bound)) >> 63
+		}
+		i += (left - left/2) & (int(greater) - 1)
+	}
+	return i
+}
+
+// searchRank returns the child below which the entry of a rank is, and the rank of the entry below that child. total is the
+// number of entries below the branch. The search begins at the nearer end, since queues and streams change at their ends.
+func (n Node) searchRank(rank, total uint64) (i int, below uint64) {
+	body, last := n[n.body():], n.len()-1
+	if rank > total/2 {
+		for i = last; i > 0; i-- {
+			if total -= binary.BigEndian.Uint64(body[n.end(i-1)+8:]); rank >= total {
+				return i, rank - total
+			}
+		}
+		return 0, rank
+	}
+	for start := 0; i < last; start, i = n.end(i), i+1 {
+		count := binary.BigEndian.Uint64(body[start+8:])
+		if rank < count {
+			break
+		}
+		rank -= count
+	}
+	return i, rank
+}
