@@ -82,7 +82,7 @@ func (tx *Txn) RandomKey(r uint64) []byte {
 	case !tx.write:
 		return p.Pick(tx.env.censuses.ForRead(tx.db), r)
 	case tx.Version() >= gate.UniformRandomKey:
-		return p.Pick(tx.env.censuses.ForWrite(tx.db, tx.entry.index, tx.entry.writes), r)
+		return p.PickInLog(tx.env.censuses.ForWrite(tx.db, tx.entry.index, tx.entry.writes), r)
 	}
 	return p.Near(r)
 }

@@ -146,3 +146,34 @@ func TestScansRemoveDeletedRows(t *testing.T) {
 		}
 	}
 }
+
+// TestRandomKeyOfShortCalls: a call that writes and draws one key does not read a large database, unless a crowded slot
+// requires that for a fair draw.
+func TestRandomKeyOfShortCalls(t *testing.T) {
+	const keys, calls = 20_000, 20
+	tm := newScanMachine(t, keys)
+	draw := func() (cost int64, tagged int) {
+		drawn := map[string]bool{}
+		for range calls {
+			tm.do(func(tx *Txn) {
+				key := tx.RandomKey(tx.Rand())
+				drawn[string(key)], cost, tagged = true, cost+tx.Cost(), tagged+bytes.Count(key, []byte("{"))
+			})
+		}
+		if len(drawn) < calls-1 {
+			t.Errorf("%d calls have drawn %d keys", calls, len(drawn))
+		}
+		return cost / calls, tagged
+	}
+	if cost, _ := draw(); cost > keys*rowCost/5 {
+		t.Errorf("a draw among %d keys costs %d", keys, cost)
+	}
+	tm.do(func(tx *Txn) {
+		for i := range keys {
+			tx.Put(fmt.Append(nil, "{tag}", i), Row{Kind: String})
+		}
+	})
+	if _, tagged := draw(); tagged < calls/4 || tagged > calls*3/4 {
+		t.Errorf("%d of %d draws have the tag of half of the keys", tagged, calls)
+	}
+}

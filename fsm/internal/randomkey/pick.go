@@ -28,6 +28,9 @@ const (
 	randomSteps = 32
 	// randomDraws is how often a draw may meet an expired key or an empty slot.
 	randomDraws = 16
+	// A window has windowKeys keys of a database that has at least windowFrom. Its width may differ by 1/windowTolerance
+	// from that of evenly spread keys, which is about three standard deviations.
+	windowKeys, windowFrom, windowTolerance = 512, 1 << 14, 8
 )
 
 // census has the estimated number of keys in each slot of a space.
@@ -199,8 +202,46 @@ func (p *Picker) Pick(last *Cached, r uint64) []byte {
 	return p.Near(r)
 }
 
+// PickInLog is Pick for a call that cannot use the census of an earlier call. In a large database it draws from windows
+// until they have cost as much as a census, so that a few draws do not read the whole database.
+func (p *Picker) PickInLog(last *Cached, r uint64) []byte {
+	if p.Database.Keys >= windowFrom && last.windows < censusKeysShared/windowKeys && last.census.Load() == nil {
+		last.windows++
+		if key := p.drawFromWindow(r); key != nil {
+			return key
+		}
+	}
+	return p.Pick(last, r)
+}
+
+// drawFromWindow returns one of the keys that follow a random position. That is a fair draw only if the keys are spread
+// evenly over the slots, so it returns nil if the window is not as wide as it would then be, or if the key has expired.
+func (p *Picker) drawFromWindow(r uint64) (key []byte) {
+	from, chosen, last := r%layout.PositionEnd, layout.Mix(r)%windowKeys, uint64(0)
+	ok := p.Iter.SeekGE(layout.AppendRowKey(nil, p.Database.Space, from, nil))
+	for i := range uint64(windowKeys) {
+		if !ok && !p.Iter.First() {
+			return nil
+		}
+		if last, _ = p.Iter.Position(); i == chosen {
+			if _, name, _, live := p.Iter.Row(); live {
+				key = bytes.Clone(name)
+			}
+		}
+		ok = p.Iter.Next()
+	}
+	width, even := (last-from)%layout.PositionEnd, layout.PositionEnd/uint64(p.Database.Keys)*windowKeys
+	if max(width, even)-min(width, even) > even/windowTolerance {
+		return nil
+	}
+	return key
+}
+
 // Cached holds the last census of one database.
-type Cached struct{ census atomic.Pointer[census] }
+type Cached struct {
+	census  atomic.Pointer[census]
+	windows int // that the call has read: see PickInLog
+}
 
 // Censuses holds the last censuses of all databases.
 type Censuses struct {
@@ -218,6 +259,7 @@ func (c *Censuses) ForWrite(db int, index, number uint64) *Cached {
 		c.call = call
 		for i := range c.writes {
 			c.writes[i].census.Store(nil)
+			c.writes[i].windows = 0
 		}
 	}
 	return &c.writes[db]
