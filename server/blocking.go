@@ -124,7 +124,22 @@ func (c *blockedCall) NoTouch() bool { return c.session.profile.get().noTouch }
 
 // Attempt is part of blocking.Client. The goroutine of the session calls it.
 func (c *blockedCall) Attempt(calls ...fsm.Call) ([]resp.Reply, error) {
-	req := &fsm.Request{Calls: calls}
+	return c.execute(&fsm.Request{Calls: calls})
+}
+
+// ReadLatest is part of blocking.Client. The goroutine of the session calls it.
+func (c *blockedCall) ReadLatest(call fsm.Call) (resp.Reply, error) {
+	replies, err := c.execute(&fsm.Request{Calls: []fsm.Call{call}, Latest: true})
+	if err != nil {
+		return resp.Reply{}, err
+	}
+	return replies[0], nil
+}
+
+// HasLeft is part of blocking.Client.
+func (c *blockedCall) HasLeft() bool { return c.session.life.hasGivenUp() }
+
+func (c *blockedCall) execute(req *fsm.Request) ([]resp.Reply, error) {
 	c.session.describeClient(req)
 	if err := c.session.executeForHandler(req); err != nil {
 		return nil, err
@@ -159,6 +174,7 @@ type queuesEngine interface {
 	View() nodeinfo.View
 	Members() []nodeinfo.Member
 	Broadcast(message []byte)
+	TimeOfDay() time.Time
 }
 
 // queuesNode implements blocking.Node.

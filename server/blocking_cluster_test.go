@@ -16,11 +16,7 @@ import (
 // logFromNode2 writes a call to the log as node 2 does for a client that waits there.
 func (s *blockServer) logFromNode2(form func(fsm.Call, uint64, uint64) fsm.Call, number uint64, call string) string {
 	s.t.Helper()
-	var args [][]byte
-	for _, word := range strings.Fields(call) {
-		args = append(args, []byte(word))
-	}
-	req := &fsm.Request{Calls: []fsm.Call{form(fsm.Call{Args: args}, 2, number)}}
+	req := &fsm.Request{Calls: []fsm.Call{form(callOf(call), 2, number)}}
 	if err := s.machine.Do(req); err != nil {
 		s.t.Fatal(err)
 	}

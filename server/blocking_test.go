@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,11 +29,22 @@ type machineEngine struct {
 	observer fsm.Observer
 	refusal  error // if set, Do returns it at once
 	writes   int   // requests with writes
+
+	latestReads atomic.Int64           // requests that ask for all acknowledged writes
+	catchUp     atomic.Pointer[func()] // if set, it runs before such a request
 }
 
 func (e *machineEngine) Observe(o fsm.Observer) { e.observer = o }
 
 func (e *machineEngine) Do(req *fsm.Request) error {
+	now := int64(0)
+	if req.Latest {
+		now = time.Now().UnixMilli()
+		e.latestReads.Add(1)
+		if catchUp := e.catchUp.Load(); catchUp != nil {
+			(*catchUp)()
+		}
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.refusal != nil {
@@ -46,7 +58,7 @@ func (e *machineEngine) Do(req *fsm.Request) error {
 				Batches: []fsm.Batch{{Payload: fsm.AppendCalls(nil, req.Calls), Local: req}}}})
 		}
 	}
-	_, err := e.machine.Read(req, 0)
+	_, err := e.machine.Read(req, now)
 	return err
 }
 

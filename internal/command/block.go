@@ -86,9 +86,9 @@ type Waiting struct {
 	// Takes is the maximum number of elements that the call removes. It is 0 for a call that only reads, such as XREAD.
 	Takes int64
 	// Group is the consumer group of XREADGROUP, which also returns when the group is deleted. It is nil for
-	// other commands.
-	Group   []byte
-	Timeout int64 // in milliseconds; 0: none
+	// other commands, and so is Consumer.
+	Group, Consumer []byte
+	Timeout         int64 // in milliseconds; 0: none
 	// Claims says that the call also returns when an entry has been pending in the group for MinIdle milliseconds.
 	Claims  bool
 	MinIdle int64
@@ -161,7 +161,7 @@ func waitBZMPop(args [][]byte) (Waiting, bool) {
 // waitXRead is the Wait of XREAD and XREADGROUP, which block only with the option BLOCK.
 func waitXRead(args [][]byte) (Waiting, bool) {
 	o, bad := parseXRead(0, math.MaxUint32, args, isOption(args[0], "XREADGROUP"))
-	w := Waiting{Keys: o.keys, Kind: fsm.Stream, Group: o.group, Timeout: o.timeout, Claims: o.claims, MinIdle: o.minIdle}
+	w := Waiting{Keys: o.keys, Kind: fsm.Stream, Group: o.group, Consumer: o.consumer, Timeout: o.timeout, Claims: o.claims, MinIdle: o.minIdle}
 	if o.group != nil {
 		w.Takes = 1
 	}
@@ -306,8 +306,8 @@ func cmdBZMPop(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 // Blocked clients are served in the order of the log, whatever their nodes. To make that order known to all
-// nodes, a blocking call is logged inside TRY or, if other clients wait for the same key, of LINEUP. See
-// docs/adr/0019-wait-queue.md.
+// nodes, a blocking call is logged inside TRY or, if other clients wait for the same key, of LINEUP, unless it would find
+// nothing (idle.go). See docs/adr/0019-wait-queue.md.
 
 // queueArgs is the index of the blocking call in a call of TRY or LINEUP.
 const queueArgs = 3

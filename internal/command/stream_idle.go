@@ -83,11 +83,19 @@ const NothingPending = -1
 func cmdClaimableIn(tx *fsm.Txn, args [][]byte) resp.Reply {
 	minIdle, ok := parseInt(args[3])
 	_, g, bad := lookupGroup(tx, args[1], args[2])
-	if bad.IsError() || !ok || g == nil || !g.IsIndexed() {
+	if bad.IsError() || !ok || g == nil {
 		return resp.NewInt(0)
 	}
-	for p := range g.Idle() {
-		return resp.NewInt(max(0, minIdle-(tx.Now()-p.Time)))
+	return resp.NewInt(claimableIn(tx, g, minIdle))
+}
+
+// claimableIn returns in how many milliseconds XREADGROUP with CLAIM may change a group, or NothingPending.
+func claimableIn(tx *fsm.Txn, g *fsm.StreamGroup, minIdle int64) int64 {
+	if !g.IsIndexed() {
+		return 0
 	}
-	return resp.NewInt(NothingPending)
+	for p := range g.Idle() {
+		return max(0, minIdle-(tx.Now()-p.Time))
+	}
+	return NothingPending
 }

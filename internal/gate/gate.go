@@ -106,4 +106,6 @@ const (
 	LongMembers = Next
 	// ProportionalCost keeps the cost of calls on large collections and long strings in proportion to their work.
 	ProportionalCost = Next
+	// UnloggedWaits lets a client whose blocking call finds nothing wait without a log entry.
+	UnloggedWaits = Next
 )

@@ -293,3 +293,28 @@ func TestQueuePassesStoppedNode(t *testing.T) {
 		w.want(t, fmt.Sprintf("[q %d]", i))
 	}
 }
+
+// TestIdleClientsLogNothing lets clients wait and time out on all nodes.
+func TestIdleClientsLogNothing(t *testing.T) {
+	t.Parallel()
+	c := newFairCluster(t)
+	applied := func() int {
+		c[0].MustDo("SET", "k", "v")
+		_, rest, _ := strings.Cut(c[0].MustDo("INFO", "raft").(string), "raft_applied_index:")
+		index, _ := strconv.Atoi(strings.Fields(rest)[0])
+		return index
+	}
+	const n = 300
+	before := applied()
+	line := waitInTurn(t, c, 6, "BRPOP", "q", "0")
+	for i := range n {
+		c[i%3].MustDo("BRPOP", "q", "0.001")
+	}
+	if entries := applied() - before; entries > n/10 {
+		t.Errorf("%d calls that found nothing took %d entries", n, entries)
+	}
+	for i, w := range line {
+		c[i%2].MustDo("RPUSH", "q", strconv.Itoa(i))
+		w.want(t, fmt.Sprintf("[q %d]", i))
+	}
+}

@@ -98,7 +98,7 @@ func argBytes(c *fsm.Call) (size int64) {
 
 // writesWith reports whether a call is a write whose command has one of the flags.
 func (a *admission) writesWith(c *fsm.Call, flags command.Flags) bool {
-	return !c.Read && a.table.HasFlag(c.Args, flags)
+	return (!c.Read || command.StandsForWrite(c)) && a.table.HasFlag(c.Args, flags)
 }
 
 // refusal returns the reply to a call that must not be executed, or a reply of kind None.
@@ -109,7 +109,7 @@ func (a *admission) refusal(c *fsm.Call, l limits) resp.Reply {
 		}
 	}
 	switch {
-	case c.Read:
+	case c.Read && !command.StandsForWrite(c):
 	case l.readOnly && a.table.IsClientWrite(c.Args):
 		return command.ErrFollowing
 	case l.space == raftnode.SpaceNone:

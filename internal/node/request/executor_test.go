@@ -64,3 +64,18 @@ func TestRefusalsByDiskSpace(t *testing.T) {
 		}
 	}
 }
+
+// A blocking call that would find nothing is not logged, but is refused like the write that it stands for.
+func TestCheckOfBlockingCallIsRefusedLikeAWrite(t *testing.T) {
+	n := newFakeNode(t, 0)
+	for _, c := range []struct {
+		space      raftnode.Space
+		call, want string
+	}{{raftnode.SpaceLow, "BRPOPLPUSH a b 0", command.NoRoom.Text}, {raftnode.SpaceNone, "BLPOP a 0", command.NoRoomToDelete.Text}} {
+		req := clientRequest(n, c.call)
+		n.space, req.Calls[0] = c.space, command.WouldWaitCall(command.TryCall(req.Calls[0], 1, 1))
+		if err := n.Do(req); err != nil || req.Replies[0].Text != c.want {
+			t.Errorf("%s: %v, %q", c.call, err, texts(req))
+		}
+	}
+}

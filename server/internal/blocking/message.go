@@ -9,13 +9,14 @@ import (
 )
 
 // message is what nodes broadcast about their waiters, outside the log. One of its fields is set, or two
-// with Here.
+// with Here and with New.
 type message struct {
 	Left uint64   `json:",omitempty"` // the waiter with this number has left
 	Ask  uint64   `json:",omitempty"` // the node with this id has to list its waiters
 	Here *uint64  `json:",omitempty"` // the waiters that the sender has as of this index follow
 	Run  uint64   `json:",omitempty"` // with Here: see runBits
 	Wait []listed `json:",omitempty"` // some of them
+	New  bool     `json:",omitempty"` // Wait has one that has just begun to wait
 }
 
 // listed is a waiter in a message.
@@ -64,7 +65,16 @@ func (q *Queues) Heard(from uint64, messages [][]byte) {
 			n.listed, n.stale, n.asks = *m.Here, false, 0
 		}
 		for i := range m.Wait {
-			q.enterListed(n, &m.Wait[i], unsorted)
+			switch w := q.enterListed(n, &m.Wait[i]); {
+			case w == nil:
+			case m.New:
+				n.unresponsive = false
+				q.moveIntoPlace(w)
+			default:
+				for _, p := range w.places {
+					unsorted[p.queue] = true
+				}
+			}
 		}
 	}
 	for k := range unsorted {
@@ -75,7 +85,6 @@ func (q *Queues) Heard(from uint64, messages [][]byte) {
 func (q *Queues) noteDeparture(n *remoteNode, number uint64) {
 	if w := n.waiters[number]; w != nil {
 		q.remove(w)
-		return
 	}
 	if len(n.departed) >= departedMax {
 		clear(n.departed)
@@ -83,19 +92,19 @@ func (q *Queues) noteDeparture(n *remoteNode, number uint64) {
 	n.departed[number] = true
 }
 
-func (q *Queues) enterListed(n *remoteNode, l *listed, unsorted map[*queue]bool) {
-	if !l.isValid() || n.waiters[l.Number] != nil {
-		return
+// enterListed puts a waiter at the end of its queues. It returns nil if the waiter is known already, or is gone.
+func (q *Queues) enterListed(n *remoteNode, l *listed) *Waiter {
+	if !l.isValid() || n.waiters[l.Number] != nil || n.departed[l.Number] {
+		return nil
 	}
+	n.newest, q.cluster.turn = max(n.newest, l.Index), max(q.cluster.turn, l.Turn)
 	w := &Waiter{node: n, number: l.Number, position: position{l.Index, l.Turn},
 		what: command.Waiting{Keys: l.Keys, Kind: l.Kind, Takes: l.Takes, Group: l.Group}}
 	q.enterRemote(w, l.DB)
-	for _, p := range w.places {
-		unsorted[p.queue] = true
-	}
+	return w
 }
 
-// sort puts a queue into the order of the log.
+// sort puts a queue into the order of the positions.
 func (k *queue) sort() {
 	all := make([]place, 0, k.waiters.Len())
 	for at := k.waiters.Front(); at != nil; at = at.Next() {
@@ -120,12 +129,7 @@ func (q *Queues) list() {
 		if w.position.index == 0 || w.answered {
 			continue
 		}
-		l := listed{Number: w.number, Index: w.position.index, Turn: w.position.turn,
-			Kind: w.what.Kind, Takes: w.what.Takes, Group: w.what.Group}
-		for _, p := range w.places {
-			l.DB, l.Keys = p.queue.db, append(l.Keys, []byte(p.queue.key))
-		}
-		if some = append(some, l); len(some) == listedMax {
+		if some = append(some, w.describe()); len(some) == listedMax {
 			q.broadcast(message{Wait: some})
 			some = nil
 		}
@@ -133,4 +137,14 @@ func (q *Queues) list() {
 	if len(some) > 0 {
 		q.broadcast(message{Wait: some})
 	}
+}
+
+// describe returns a waiter of this node as a message has it.
+func (w *Waiter) describe() listed {
+	l := listed{Number: w.number, Index: w.position.index, Turn: w.position.turn,
+		Kind: w.what.Kind, Takes: w.what.Takes, Group: w.what.Group}
+	for _, p := range w.places {
+		l.DB, l.Keys = p.queue.db, append(l.Keys, []byte(p.queue.key))
+	}
+	return l
 }

@@ -4,7 +4,8 @@
 // A client of this node goes through these steps, all in the goroutine of its session (waiter.go):
 //
 //	Queues.Enter    puts it into the queue of each key, before the first attempt, so that it misses no change
-//	Waiter.Start    attempts the call, or only takes its place if others wait for the same
+//	Waiter.Start    attempts the call, or only takes its place if others wait for the same, or if a read shows
+//	                that there is nothing to take (idle.go)
 //	Waiter.Await    sleeps until there is a reply
 //
 // Queues.Applied learns from the log which keys have changed. For these, the goroutine of serve (serve.go)
@@ -44,10 +45,11 @@ type Node interface {
 	AwaitUnpaused()
 	// CurrentUsers returns the users that calls are checked against.
 	CurrentUsers() *acl.Users
-	// View, Members and Broadcast are those of the engine.
+	// View, Members, Broadcast and TimeOfDay are those of the engine.
 	View() nodeinfo.View
 	Members() []nodeinfo.Member
 	Broadcast(message []byte)
+	TimeOfDay() time.Time
 }
 
 // Client is a client of this node with its call.
@@ -56,6 +58,10 @@ type Client interface {
 	ID() uint64
 	// Attempt executes calls as one request of the client.
 	Attempt(calls ...fsm.Call) ([]resp.Reply, error)
+	// ReadLatest executes a read of the client that sees all acknowledged writes, even where reads are local.
+	ReadLatest(call fsm.Call) (resp.Reply, error)
+	// HasLeft reports whether the client has disconnected.
+	HasLeft() bool
 	// NoTouch reports whether the client has called CLIENT NO-TOUCH.
 	NoTouch() bool
 	// Refusal returns an error if the client may not make the call any more.
@@ -85,6 +91,8 @@ type Queues struct {
 	// wait for: see Yield.
 	producers map[uint64]int
 	round     chan struct{} // closed when the next round of serve begins, or serve ends
+	// seen has the seen-times of consumers that have yet to be logged. It is nil unless logSeen is running.
+	seen map[command.Consumer]int64
 }
 
 // queue has the waiters of a key, first come, first served.
@@ -190,6 +198,28 @@ func (q *Queues) insert(w *Waiter, db int) (behind bool) {
 		k.count(w, 1)
 	}
 	return behind
+}
+
+// moveIntoPlace puts a waiter that has just got its position behind all waiters with earlier positions. That is near the end
+// of its queues.
+func (q *Queues) moveIntoPlace(w *Waiter) {
+	for _, p := range w.places {
+		k, before := p.queue, p.queue.waiters.Back()
+		for ; before != nil; before = before.Prev() {
+			other := before.Value.(*Waiter)
+			if other.position.compare(w.position) < 0 {
+				break
+			}
+			if other != w && other.position.index != 0 {
+				q.schedule(k) // serve may have left an element to the other one
+			}
+		}
+		if before == nil {
+			k.waiters.MoveToFront(p.at)
+		} else {
+			k.waiters.MoveAfter(p.at, before)
+		}
+	}
 }
 
 // count adds n to the counts that a waiter belongs to.

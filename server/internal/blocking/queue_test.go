@@ -45,7 +45,7 @@ func (n *lists) Execute(req *fsm.Request) (replies []resp.Reply, err error) {
 				kind = fsm.List
 			}
 			replies = append(replies, resp.ArrayOf(resp.NewInt(int64(kind)), resp.NewInt(int64(count))))
-		case "LINEUP":
+		case "LINEUP", "NODE|WOULDWAIT":
 			replies = append(replies, resp.Nil)
 		default:
 			args := command.WaitingCall(call).Args
@@ -82,6 +82,7 @@ func (n *lists) Paused() bool                    { return false }
 func (n *lists) AwaitUnpaused()                  {}
 func (n *lists) CurrentUsers() *acl.Users        { return &acl.Users{} }
 func (n *lists) View() nodeinfo.View             { return nodeinfo.View{} }
+func (n *lists) TimeOfDay() time.Time            { return time.Now() }
 func (n *lists) Members() []nodeinfo.Member {
 	return []nodeinfo.Member{{ID: 1, Self: true}, {ID: n.peer}}
 }
@@ -91,6 +92,8 @@ func (n *lists) Broadcast(m []byte) { n.sent = append(n.sent, string(m[1:])) }
 type caller struct{ node *lists }
 
 func (c caller) ID() uint64                              { return 1 }
+func (c caller) HasLeft() bool                           { return false }
+func (c caller) ReadLatest(fsm.Call) (resp.Reply, error) { return resp.Nil, nil }
 func (c caller) NoTouch() bool                           { return false }
 func (c caller) Refusal(fsm.Call, *acl.Users) resp.Reply { return resp.Reply{} }
 func (c caller) Attempt(calls ...fsm.Call) ([]resp.Reply, error) {

@@ -27,21 +27,21 @@ const (
 	// time until it is connected with all others.
 	askInterval = 250 * time.Millisecond
 	asksMax     = 4
-	// departedMax is how many clients of another node are remembered that left before the log had their
-	// calls.
+	// departedMax is how many clients of another node are remembered that wait no more.
 	departedMax = 1 << 14
 )
 
 // cluster puts the waiters of all nodes into one order. The order is not part of the replicated state. Every node
-// derives it from the log, which records each call that found nothing and each call that was answered, and from the
-// messages in which nodes report clients that have left for other reasons. The order only decides whose call is
-// attempted next. If it is wrong, a call is attempted out of turn or finds nothing, but the log alone decides what a
-// call takes. The lock of Queues guards it.
+// derives it from the log, which records each call that was attempted, and from the messages in which nodes report
+// clients that have begun to wait without an attempt, or have left without a reply from the log. The order only decides
+// whose call is attempted next. If it is wrong, a call is attempted out of turn or finds nothing, but the log alone
+// decides what a call takes. The lock of Queues guards it.
 type cluster struct {
 	own        map[uint64]*Waiter // of this node, by number
 	lastNumber uint64
 	nodes      map[uint64]*remoteNode
-	index      uint64 // of the last entry with the call of a waiter
+	index      uint64 // of the last entry with the call of a waiter, or of the last position that this node has announced
+	turn       uint64 // the highest that any node has announced: see announce
 	asked      bool   // the other nodes were asked since a client began to wait here
 	asking     bool   // askStale is going to be called again
 }
@@ -50,19 +50,20 @@ type cluster struct {
 type remoteNode struct {
 	id       uint64
 	waiters  map[uint64]*Waiter // by number
-	departed map[uint64]bool    // numbers of clients that left before the log had their calls
+	departed map[uint64]bool    // numbers of clients that wait no more; the log or a broadcast may yet say that they wait
+	newest   uint64             // the highest index in the position of a waiter that it has broadcast
 	listed   uint64             // the log index of its last list of waiters
 	run      uint64             // its current run: see runBits
 	stale    bool               // its waiters may have changed without this node knowing: it is asked
 	doubted  uint64             // waiters up to this index may be gone
 	asks     int                // questions without an answer
-	// unresponsive is set if the node did not serve a client in time, and has logged no call since. No
+	// unresponsive is set if the node did not serve a client in time, and has logged or announced no call since. No
 	// other client waits for such a node.
 	unresponsive bool
 }
 
 // position is where the log has the first call of a waiter: the entry, and the call in it. Index 0: nowhere
-// yet.
+// yet. For a call that was not logged, see announce.
 type position struct{ index, turn uint64 }
 
 func (p position) compare(o position) int {
@@ -102,15 +103,15 @@ func (q *Queues) noteWait(e *fsm.WaitEvent) {
 	}
 	n.unresponsive = false
 	w, departed := n.waiters[e.Number], n.departed[e.Number]
-	delete(n.departed, e.Number)
 	switch {
-	case w != nil && !e.Waiting:
-		q.remove(w)
+	case !e.Waiting:
+		q.noteDeparture(n, e.Number)
 	case n.stale && q.count.Load() == 0: // nothing says when it leaves, and nobody here needs to know it
-	case w == nil && e.Waiting && !departed && e.Index > n.listed:
+	case w == nil && !departed && e.Index > n.listed:
 		w = &Waiter{node: n, number: e.Number, position: position{e.Index, e.Turn},
 			what: command.Waiting{Keys: e.Keys, Kind: e.Kind, Takes: e.Takes, Group: slices.Clone(e.Group)}}
 		q.enterRemote(w, e.DB)
+		q.moveIntoPlace(w)
 	}
 }
 
@@ -125,9 +126,7 @@ func (q *Queues) noteOwnWait(e *fsm.WaitEvent) {
 		w.answered = true
 	case w.position.index == 0:
 		w.position = position{e.Index, e.Turn}
-		for _, p := range w.places {
-			p.queue.waiters.MoveToBack(p.at)
-		}
+		q.moveIntoPlace(w)
 	}
 }
 
@@ -236,7 +235,7 @@ func (q *Queues) drop(n *remoteNode, gone func(*Waiter) bool) {
 }
 
 // doubt notes that the waiters which a node had at an index may be gone.
-func (n *remoteNode) doubt(index uint64) { n.stale, n.doubted = true, max(n.doubted, index) }
+func (n *remoteNode) doubt(index uint64) { n.stale, n.doubted = true, max(n.doubted, index, n.newest) }
 
 func (n *remoteNode) isDoubted(w *Waiter) bool { return w.position.index <= n.doubted }
 

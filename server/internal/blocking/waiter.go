@@ -64,10 +64,48 @@ func (w *Waiter) Start(call fsm.Call) resp.Reply {
 	if !call.Read {
 		call = command.TryCall(call, w.queues.nodeID, w.number)
 	}
+	if w.looksIdle(call) {
+		reply, err := w.client.ReadLatest(command.WouldWaitCall(call))
+		at, empty := command.ReadEmptiness(reply)
+		if err == nil && !empty && w.client.HasLeft() { // the read may have waited for an election
+			err = command.ErrNoLeader
+		}
+		if empty || err != nil {
+			return w.startIdle(call, at, err)
+		}
+	}
 	if w.behind {
 		return w.lineUp(call)
 	}
 	return w.attempt(call)
+}
+
+// startIdle replaces the first attempt if a linearizable read has found nothing, or has failed. A null reply after a timeout takes
+// effect at that read.
+func (w *Waiter) startIdle(call fsm.Call, at command.Emptiness, err error) resp.Reply {
+	q := w.queues
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err != nil {
+		q.remove(w)
+		return q.node.ErrorReply(err)
+	}
+	q.announce(w, at)
+	w.keep(call)
+	w.beginWaiting()
+	return TimedOut
+}
+
+// beginWaiting lets serve attempt the call from now on.
+func (w *Waiter) beginWaiting() {
+	q := w.queues
+	w.state = waiting
+	if w.missedTurn {
+		q.scheduleAll(w)
+	}
+	if q.closed {
+		q.finish(w, command.ErrorReply(command.ErrClosed))
+	}
 }
 
 // attempt executes the call in the goroutine of the session.
@@ -97,13 +135,7 @@ func (w *Waiter) attempt(call fsm.Call) resp.Reply {
 	if fromLast {
 		w.keepIDs(replies[0].Elems)
 	}
-	w.state = waiting
-	if w.missedTurn {
-		q.scheduleAll(w)
-	}
-	if q.closed {
-		q.finish(w, command.ErrorReply(command.ErrClosed))
-	}
+	w.beginWaiting()
 	return reply
 }
 
@@ -141,11 +173,8 @@ func (w *Waiter) lineUp(call fsm.Call) resp.Reply {
 		return refused
 	}
 	w.keep(call)
-	w.state = waiting
 	q.scheduleAll(w)
-	if q.closed {
-		q.finish(w, command.ErrorReply(command.ErrClosed))
-	}
+	w.beginWaiting()
 	return TimedOut
 }
 
@@ -157,7 +186,7 @@ func (w *Waiter) keep(call fsm.Call) {
 	}
 	call.Args = args
 	w.call = call
-	w.what.Keys = nil
+	w.what.Keys, w.what.Consumer = nil, nil
 	w.what.Group = bytes.Clone(w.what.Group)
 }
 

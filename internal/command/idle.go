@@ -1,0 +1,111 @@
+package command
+
+import (
+	"math"
+	"slices"
+	"strconv"
+
+	"redoubt/fsm"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
+// A client whose blocking call would find nothing begins to wait without a log entry. Its node finds that out with a read.
+// See docs/adr/0019-wait-queue.md.
+
+const wouldWaitName = "NODE|WOULDWAIT"
+
+// idleCommands are the commands that nodes call for such clients.
+func idleCommands(t *versionTable) []Spec {
+	return []Spec{
+		{Name: wouldWaitName, Arity: -queueArgs - 1, Flags: ReadOnly | Internal, Version: gate.UnloggedWaits, Category: CategoryGeneric,
+			Since: "0.7.0", Summary: "Says whether a blocking call would find nothing.",
+			Run: t.wouldWait, Wrapped: t.blockingCall, wrappedAt: queueArgs},
+		{Name: "NODE|SEEN", Arity: 5, Flags: Write | Internal, Version: gate.UnloggedWaits, Keys: oneKey(KeyRW), Category: CategoryStream,
+			Since: "0.7.0", Summary: "Raises the seen-time of a consumer, if it still exists.", Run: cmdSeen},
+	}
+}
+
+// WouldWaitCall returns a read that checks a call that TryCall has returned. ReadEmptiness decodes the reply.
+func WouldWaitCall(try fsm.Call) fsm.Call {
+	return fsm.Call{DB: try.DB, Args: append([][]byte{[]byte(wouldWaitName)}, try.Args[1:]...), Read: true, Aside: true}
+}
+
+// StandsForWrite reports whether a call is a read that has to be refused whenever the write that it checks would be.
+func StandsForWrite(c *fsm.Call) bool { return c.Aside && string(c.Args[0]) == wouldWaitName }
+
+// Emptiness describes a state in which a blocking call finds nothing.
+type Emptiness struct {
+	Index uint64 // of the last entry that was applied
+	Time  int64  // of the log, in milliseconds
+}
+
+// ReadEmptiness decodes the reply to WouldWaitCall. The result is false if the blocking call has to be logged.
+func ReadEmptiness(reply resp.Reply) (Emptiness, bool) {
+	if len(reply.Elems) != 2 {
+		return Emptiness{}, false
+	}
+	return Emptiness{uint64(reply.Elems[0].Int), reply.Elems[1].Int}, true
+}
+
+// wouldWait leaves all errors to the logged call.
+func (t *versionTable) wouldWait(tx *fsm.Txn, args [][]byte) resp.Reply {
+	spec, bad := t.blockingCall(args)
+	if bad.IsError() || tx.InLog() || tx.Version() < gate.UnloggedWaits || tx.RefusesWrites() {
+		return resp.Nil
+	}
+	index := tx.Node().Applied()
+	w, waits := spec.Wait(args[queueArgs:])
+	switch {
+	case !waits || w.Timeout > math.MaxInt64-tx.Now():
+		return resp.Nil
+	case w.Group != nil && !groupsWait(tx, args[queueArgs:]):
+		return resp.Nil
+	case w.Group == nil && slices.ContainsFunc(w.Keys, func(key []byte) bool { return tx.Peek(key) != nil }):
+		return resp.Nil
+	}
+	return resp.ArrayOf(resp.NewInt(int64(index)), resp.NewInt(tx.Now()))
+}
+
+// groupsWait reports whether a call of XREADGROUP would return nothing, and change only the seen-time of its consumer.
+func groupsWait(tx *fsm.Txn, args [][]byte) bool {
+	o, bad := parseXRead(tx.Now(), tx.Version(), args, true)
+	if bad.IsError() {
+		return false
+	}
+	if bad = o.resolve(tx); bad.IsError() {
+		return false
+	}
+	for i, key := range o.keys {
+		s, g, _ := lookupGroup(tx, key, o.group)
+		if g == nil || o.ids[i] != newEntries || s.Last().Compare(g.LastID) > 0 || g.Consumer(o.consumer) == nil ||
+			o.claims && claimableIn(tx, g, o.minIdle) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// Consumer names a consumer of a stream.
+type Consumer struct {
+	DB               int
+	Key, Group, Name string
+}
+
+// SeenCall returns the call that records that a consumer has called XREADGROUP at a time of the log.
+func SeenCall(c Consumer, at int64) fsm.Call {
+	return fsm.Call{DB: c.DB, Args: [][]byte{[]byte("NODE|SEEN"), []byte(c.Key), []byte(c.Group), []byte(c.Name), strconv.AppendInt(nil, at, 10)}}
+}
+
+func cmdSeen(tx *fsm.Txn, args [][]byte) resp.Reply {
+	at, _ := parseInt(args[4])
+	at = min(at, tx.Now()) // a follower only estimates the time of the log
+	if s, g, _ := lookupGroup(tx, args[1], args[2]); g != nil {
+		if c := g.Consumer(args[3]); c != nil && c.Seen < at {
+			c.Seen = at
+			c.Save()
+			s.Save()
+		}
+	}
+	return resp.OK
+}
