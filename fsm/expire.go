@@ -14,10 +14,16 @@ import (
 )
 
 // Count returns the number of keys in a logical database that have not expired.
-func (tx *Txn) Count(db int) int64 { return tx.ks.DBs[db].Keys - tx.hiddenRows(db) }
+func (tx *Txn) Count(db int) int64 {
+	hidden := tx.hiddenRows(db)
+	return tx.ks.DBs[db].Keys - hidden
+}
 
 // Expires returns the number of keys in a logical database that have an expiry time and have not expired.
-func (tx *Txn) Expires(db int) int64 { return tx.ks.DBs[db].Expires - tx.hiddenRows(db) }
+func (tx *Txn) Expires(db int) int64 {
+	hidden := tx.hiddenRows(db)
+	return tx.ks.DBs[db].Expires - hidden
+}
 
 // maxExpiry is later than the expiry time of any key.
 const maxExpiry = math.MaxInt64 - 1
@@ -63,7 +69,9 @@ func (tx *Txn) walkExpiring(db int, at int64, fn func(at int64, key []byte) bool
 		tx.walkPending(db, at, fn)
 		return
 	}
-	it := tx.iterate(layout.AppendExpiryBound(nil, d.Space, from), layout.AppendExpiryBound(nil, d.Space, at+1))
+	lower, upper := layout.AppendExpiryBound(nil, d.Space, from), layout.AppendExpiryBound(nil, d.Space, at+1)
+	tx.detach() // a million keys may expire together, and the sweeps that delete them need the lock
+	it := tx.iterate(lower, upper)
 	if it == nil {
 		return
 	}

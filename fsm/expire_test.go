@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/gate"
+	"redoubt/internal/resp"
 )
 
 func TestExpiredKeysAreGone(t *testing.T) {
@@ -131,6 +132,19 @@ func TestSweepSeesTheBatchItIsIn(t *testing.T) {
 	if a.Stats().ExpiredKeys == 0 {
 		t.Fatal("nothing was swept")
 	}
+}
+
+// Counting walks all expired keys, and must not keep sweeps and other writes waiting meanwhile.
+func TestCountOfExpiredKeysLetsWritesPass(t *testing.T) {
+	m := openMem(t)
+	apply(t, m, 1, calls(0, "SET a v 5", "SET b v 0")...)
+	apply(t, m, 10, calls(0, "SET c v 0")...)
+	readWith(t, m, func(tx *Txn) resp.Reply {
+		if n := tx.Count(0); n != 2 || !tx.rows.Detached() {
+			t.Errorf("%d keys were counted, detached: %v", n, tx.rows.Detached())
+		}
+		return resp.OK
+	})
 }
 
 func TestAverageTTL(t *testing.T) {

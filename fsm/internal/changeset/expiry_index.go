@@ -1,6 +1,7 @@
 package changeset
 
 import (
+	"container/heap"
 	"math"
 
 	"github.com/tidwall/btree"
@@ -12,16 +13,46 @@ import (
 
 // expiryIndex has the rows of a Set that expire, in the order of the engine. It keeps outdated rows, so every hit
 // must be verified by a lookup. Only the writer uses it.
+//
+// Rows are put in order as late as possible, because a write buffer may have half a million of them, and all calls wait
+// while the writer sorts. A search moves the added rows to heaps, and from there to the tree only those that it reaches.
 type expiryIndex struct {
-	earliest int64         // not later than any expiry time in the set
-	added    []addedExpiry // since the last search
-	first    int64         // the first time in added
+	earliest int64                  // not later than any expiry time in the set
+	added    []addedExpiry          // since the last search
+	first    int64                  // the first time in added
+	heaps    map[uint32]*expiryHeap // by space
 	tree     *btree.BTreeG[layout.ExpiryRow]
+	size     int // rows that were moved to the heaps
 }
 
 type addedExpiry struct {
 	at    int64
 	entry *cache.Entry
+}
+
+// expiryHeap is a heap.Interface of rows of one space. It ignores the order of keys with the same time and position.
+type expiryHeap []placedExpiry
+
+type placedExpiry struct {
+	addedExpiry
+	position uint64
+}
+
+// follows reports whether a row is certainly later than one with this time and position.
+func (e *placedExpiry) follows(at int64, position uint64) bool {
+	return e.at > at || e.at == at && e.position > position
+}
+
+func (h expiryHeap) Len() int           { return len(h) }
+func (h expiryHeap) Less(i, j int) bool { return h[j].follows(h[i].at, h[i].position) }
+func (h expiryHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+
+// Push and Pop pass no element, which would be allocated. Callers append before heap.Push, and read before heap.Pop.
+func (h *expiryHeap) Push(any) {}
+
+func (h *expiryHeap) Pop() any {
+	*h = (*h)[:len(*h)-1]
+	return nil
 }
 
 // An index is rebuilt when it has more than twice as many rows as its Set, plus indexSlack.
@@ -33,7 +64,7 @@ func (s *Set) noteExpiry(e *cache.Entry, row *datatype.Row) {
 		return
 	}
 	s.expiring.earliest = min(s.expiring.earliest, row.ExpireAt)
-	if x := &s.expiring; len(x.added)+x.size() > 2*int(s.list.count)+indexSlack {
+	if x := &s.expiring; len(x.added)+x.size > 2*int(s.list.count)+indexSlack {
 		x.reset() // most rows are outdated, because a few keys keep changing
 		for i := range s.list.count {
 			if c := s.list.at(i); c.Dirty && c.Row.ExpireAt != 0 {
@@ -49,7 +80,7 @@ func (x *expiryIndex) add(at int64, e *cache.Entry) {
 	x.added = append(x.added, addedExpiry{at, e})
 }
 
-// unsorted returns the first time among the rows that sort has yet to put in order.
+// unsorted returns the first time among the rows that were added since the last search.
 func (x *expiryIndex) unsorted() int64 {
 	if len(x.added) == 0 {
 		return math.MaxInt64
@@ -57,24 +88,39 @@ func (x *expiryIndex) unsorted() int64 {
 	return x.first
 }
 
-func (x *expiryIndex) size() int {
+// beginSearch moves the added rows to the heaps.
+func (x *expiryIndex) beginSearch() {
 	if x.tree == nil {
-		return 0
-	}
-	return x.tree.Len()
-}
-
-// sort makes the index searchable.
-func (x *expiryIndex) sort() {
-	if x.tree == nil {
+		x.heaps = map[uint32]*expiryHeap{}
 		x.tree = btree.NewBTreeGOptions(func(a, b layout.ExpiryRow) bool { return a.Compare(b) < 0 },
 			btree.Options{NoLocks: true})
 	}
-	for _, a := range x.added {
-		x.tree.Set(layout.ExpiryRow{Space: a.entry.Space, At: a.at, Position: layout.KeyPosition(a.entry.Key, a.entry.Hash), Key: a.entry.Key})
+	for i, a := range x.added {
+		h := x.heaps[a.entry.Space]
+		if h == nil {
+			h = new(expiryHeap)
+			if x.heaps[a.entry.Space] = h; i == 0 { // usually the only space
+				*h = make(expiryHeap, 0, len(x.added))
+			}
+		}
+		*h = append(*h, placedExpiry{a, layout.KeyPosition(a.entry.Key, a.entry.Hash)})
+		heap.Push(h, nil)
 	}
+	x.size += len(x.added)
 	clear(x.added)
 	x.added = x.added[:0]
+}
+
+// sortedAtOnce is how many rows a search moves to the tree before it seeks its position again.
+const sortedAtOnce = 64
+
+// sortSome moves the first rows of a heap to the tree.
+func (x *expiryIndex) sortSome(h *expiryHeap) {
+	for range min(sortedAtOnce, len(*h)) {
+		e := (*h)[0]
+		heap.Pop(h)
+		x.tree.Set(layout.ExpiryRow{Space: e.entry.Space, At: e.at, Position: e.position, Key: e.entry.Key})
+	}
 }
 
 func (x *expiryIndex) reset() {
@@ -82,7 +128,7 @@ func (x *expiryIndex) reset() {
 		x.added = nil
 	}
 	clear(x.added)
-	x.added, x.tree = x.added[:0], nil
+	x.added, x.heaps, x.tree, x.size = x.added[:0], nil, nil, 0
 }
 
 // EarliestExpiry returns a time that is not later than any expiry time in the set.
@@ -94,15 +140,26 @@ func (s *Set) EarliestNewExpiry() int64 { return s.expiring.unsorted() }
 // Expiries returns a function that yields the expiring rows of one space in the engine's order, beginning at from. A row
 // may have changed since it was indexed, so the caller has to look its key up. Only the writer may call Expiries.
 func (s *Set) Expiries(from layout.ExpiryRow) (next func() (layout.ExpiryRow, bool)) {
-	s.expiring.sort()
-	it := s.expiring.tree.Iter()
-	ok := it.Seek(from)
-	return func() (row layout.ExpiryRow, _ bool) {
-		if !ok || it.Item().Space != from.Space {
-			return row, false
+	x := &s.expiring
+	x.beginSearch()
+	h, it := x.heaps[from.Space], x.tree.Iter()
+	ok, yielded := it.Seek(from), false // from is the last row that was yielded, if there is one
+	return func() (layout.ExpiryRow, bool) {
+		for {
+			ok = ok && it.Item().Space == from.Space
+			if h == nil || len(*h) == 0 || ok && (*h)[0].follows(it.Item().At, it.Item().Position) {
+				break
+			}
+			x.sortSome(h)
+			if ok = it.Seek(from); yielded {
+				ok = it.Next()
+			}
 		}
-		row = it.Item()
+		if !ok {
+			return layout.ExpiryRow{}, false
+		}
+		from, yielded = it.Item(), true
 		ok = it.Next()
-		return row, true
+		return from, true
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"redoubt/fsm/internal/cache"
@@ -75,8 +76,42 @@ func TestExpiryIndexIsBounded(t *testing.T) {
 		put(s, "key", "v", 10+at)
 	}
 	first, _ := s.Expiries(layout.ExpiryRow{})()
-	if string(first.Key) != "other" || s.EarliestExpiry() != 5 || s.expiring.size() > indexSlack+10 {
-		t.Errorf("the index has %d rows and begins with %+v", s.expiring.size(), first)
+	if string(first.Key) != "other" || s.EarliestExpiry() != 5 || s.expiring.size > indexSlack+10 {
+		t.Errorf("the index has %d rows and begins with %+v", s.expiring.size, first)
+	}
+}
+
+// A search yields the rows of its space in order, and sorts few more than it yields.
+func TestExpiriesAreSortedOnDemand(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	s := New(0)
+	var all []layout.ExpiryRow
+	for round := range 4 {
+		for i := range 5000 {
+			key, space, at := fmt.Appendf(nil, "{%d}%d-%d", i%7, round, i), uint32(i%2), 1+random.Int64N(3)
+			hash := layout.KeyHash(key[:len(key)-1]) // some keys share a position
+			s.SetRow(s.Add(cache.NewEntry(space, hash, key), layout.RowInfo{}), datatype.Row{Kind: datatype.String, ExpireAt: at}, 0, false)
+			if space == 1 {
+				all = append(all, layout.ExpiryRow{Space: space, At: at, Position: layout.KeyPosition(key, hash), Key: key})
+			}
+		}
+		slices.SortFunc(all, layout.ExpiryRow.Compare)
+		want := all[round*100:]
+		if round < 3 {
+			want = want[:200]
+		}
+		next := s.Expiries(want[0])
+		for i := range want {
+			if row, ok := next(); !ok || row.Compare(want[i]) != 0 {
+				t.Fatalf("round %d: row %d is %+v, want %+v", round, i, row, want[i])
+			}
+		}
+		if sorted := s.expiring.tree.Len(); round < 3 && sorted > 1000 {
+			t.Errorf("round %d: %d rows were sorted", round, sorted)
+		}
+		if _, ok := next(); ok != (round < 3) {
+			t.Errorf("round %d: there are more rows: %v", round, ok)
+		}
 	}
 }
 

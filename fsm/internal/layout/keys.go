@@ -172,8 +172,15 @@ type ExpiryRow struct {
 
 // Compare orders rows as the engine does.
 func (r ExpiryRow) Compare(o ExpiryRow) int {
-	return cmp.Or(cmp.Compare(r.Space, o.Space), cmp.Compare(r.At, o.At), cmp.Compare(r.Position, o.Position),
-		bytes.Compare(r.Key, o.Key))
+	switch { // cmp.Or would always read the keys, which are rarely in the processor's cache
+	case r.Space != o.Space:
+		return cmp.Compare(r.Space, o.Space)
+	case r.At != o.At:
+		return cmp.Compare(r.At, o.At)
+	case r.Position != o.Position:
+		return cmp.Compare(r.Position, o.Position)
+	}
+	return bytes.Compare(r.Key, o.Key)
 }
 
 // Clone returns a copy that does not share the key.
