@@ -10,6 +10,7 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
 	"redoubt/internal/datatype/registry"
+	"redoubt/internal/gate"
 )
 
 // Put inserts or replaces a row. It copies key and Value, and sets Version. A row that has expired already
@@ -71,7 +72,11 @@ func (tx *Txn) putRow(key []byte, row Row) (before layout.RowInfo) {
 // swapRow is putRow without deleting pages.
 func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
 	before, after = tx.storeRow(tx.space(), layout.KeyHash(key), key, row)
-	tx.costStore(len(row.Value), after.Bytes-before.Bytes)
+	growth := after.Bytes - before.Bytes
+	if after.Collection != before.Collection && tx.Version() >= gate.ProportionalCost {
+		growth -= row.PageBytes() // they were paid for when they were stored, and RENAME leaves them where they are
+	}
+	tx.costStore(len(row.Value), growth)
 	if before.Collection == 0 { // some nodes have to read the old row to get its sum
 		tx.AddWork(loadCost(before.Bytes - after.Bytes))
 	}
