@@ -59,8 +59,9 @@ func (tx *Txn) lookupAs(key []byte, noTouch, noValue bool) *Row {
 	return tx.Lookup(key)
 }
 
-// cleanMax limits the rows that the writer keeps although it has only read them. A call may read a whole collection.
-const cleanMax = 16 << 20
+// cleanMax limits the rows that the writer keeps although it has only read them. A call may read a whole collection, and
+// keeping its pages would take as long as searching them.
+const cleanMax = 512 << 10
 
 // find returns the row of a key, expired or not, or nil.
 func (tx *Txn) find(space uint32, hash uint64, key []byte) *Row {
