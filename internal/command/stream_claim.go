@@ -120,8 +120,9 @@ func pendingSummary(g *fsm.StreamGroup) resp.Reply {
 		first = p.ID
 		break
 	}
-	consumers := []resp.Reply{}
-	for _, c := range g.ListConsumers() {
+	listed := g.ListConsumers()
+	consumers := make([]resp.Reply, 0, min(int64(len(listed)), count))
+	for _, c := range listed {
 		if c.Pending > 0 {
 			consumers = append(consumers, resp.ArrayOf(resp.NewBulk(c.Name), resp.NewBulk(formatInt(c.Pending))))
 		}

@@ -157,19 +157,20 @@ func cmdXInfoGroups(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	groups := []resp.Reply{}
+	listed := s.ListGroups()
+	groups := make([]resp.Reply, len(listed))
 	var counter readCounter
-	for i, g := range s.ListGroups() {
+	for i, g := range listed {
 		if i == 0 || tx.Version() < gate.ProportionalCost { // it reads the first entry
 			counter = newReadCounter(tx, s)
 		}
-		groups = append(groups, resp.NewMap([]resp.Reply{
+		groups[i] = resp.NewMap([]resp.Reply{
 			resp.NewBulkString("name"), resp.NewBulk(g.Name),
 			resp.NewBulkString("consumers"), resp.NewInt(g.Consumers),
 			resp.NewBulkString("pending"), resp.NewInt(g.Pending),
 			resp.NewBulkString("last-delivered-id"), idReply(g.LastID),
 			resp.NewBulkString("entries-read"), readReply(g.Group),
-			resp.NewBulkString("lag"), counter.lagReply(g.Group)}))
+			resp.NewBulkString("lag"), counter.lagReply(g.Group)})
 	}
 	return resp.NewArray(groups)
 }

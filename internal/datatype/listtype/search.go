@@ -15,8 +15,8 @@ func (l *Value) searchesLeaves() bool {
 	return l.trees != nil && l.store.Version() >= gate.ProportionalCost
 }
 
-// Matches iterates over the indexes of the elements that are equal to value. It compares up to limit elements, or all if
-// limit is 0, beginning at the tail if back is set. The list must not change meanwhile.
+// Matches iterates over the indexes of the elements that are equal to value. It compares up to limit elements, or all
+// if limit is 0, beginning at the tail if back is set. The list must not change meanwhile.
 func (l *Value) Matches(value []byte, limit int64, back bool) iter.Seq[int64] {
 	return func(yield func(int64) bool) {
 		if l.searchesLeaves() {

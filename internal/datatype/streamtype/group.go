@@ -224,7 +224,7 @@ func (g *Group) Consumers() iter.Seq[*Consumer] {
 	return func(yield func(*Consumer) bool) {
 		prefix := numberedKey(consumerKey, g.number)
 		for name, value := range g.s.withPrefix(prefix, prefix) {
-			if !yield(g.openConsumer(name, value)) {
+			if !yield(new(g.openConsumer(name, value))) {
 				return
 			}
 		}
@@ -244,11 +244,11 @@ func (g *Group) Consumer(name []byte) *Consumer {
 	if !g.s.groups().Seek(&c, g.consumerName(name)) {
 		return nil
 	}
-	return g.openConsumer(name, c.Value())
+	return new(g.openConsumer(name, c.Value()))
 }
 
-func (g *Group) openConsumer(name, value []byte) *Consumer {
-	c := &Consumer{Name: name, g: g}
+func (g *Group) openConsumer(name, value []byte) Consumer {
+	c := Consumer{Name: name, g: g}
 	var seen, active uint64
 	g.s.uvarints(value, &c.number, &seen, &active)
 	c.Seen, c.Active = int64(seen), int64(active)-1

@@ -18,7 +18,7 @@ type ListedGroup struct {
 
 // ListedConsumer is a consumer with the number of its pending entries.
 type ListedConsumer struct {
-	*Consumer
+	Consumer
 	Pending int64
 }
 
@@ -36,7 +36,13 @@ func (s *Value) ListGroups() (all []ListedGroup) {
 // ListConsumers returns the consumers in the order of their names.
 func (g *Group) ListConsumers() (all []ListedConsumer) {
 	var owners []owner
-	for c := range g.Consumers() {
+	if g.s.store.Version() >= gate.ProportionalCost {
+		count := g.ConsumerCount()
+		all, owners = make([]ListedConsumer, 0, count), make([]owner, 0, count)
+	}
+	prefix := numberedKey(consumerKey, g.number)
+	for name, value := range g.s.withPrefix(prefix, prefix) {
+		c := g.openConsumer(name, value)
 		all, owners = append(all, ListedConsumer{Consumer: c}), append(owners, owner{c.number, len(all)})
 	}
 	g.s.countEach(ownKey, owners, func(i int, count int64) { all[i].Pending = count })
