@@ -80,6 +80,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 		tx.NotePanic(cause)
 	}
 	tx.entry.work.Cost += tx.cost.endUnit()
+	tx.entry.work.ChangedBytes += tx.changes.Held()
 	tx.entry.bytes += tx.changes.Held()
 	if tx.Version() >= gate.BoundedCalls {
 		tx.entry.bytes += tx.replies.ofUnit

@@ -63,10 +63,11 @@ func (e *entryState) pad(bytes int64) bool {
 
 // Work is what an entry has cost, and what this node has done for it. Tests compare the two.
 type Work struct {
-	Cost        int64 // of the units of the entry, the same on all nodes: see cost.go
-	ReadCost    int64 // of the reads between its writes
-	Rows        int64 // how often a row or a page was looked up or stored
-	LoadedBytes int64 // of the rows and pages that were read from the engine
+	Cost         int64 // of the units of the entry, the same on all nodes: see cost.go
+	ReadCost     int64 // of the reads between its writes
+	Rows         int64 // how often a row or a page was looked up or stored
+	LoadedBytes  int64 // of the rows and pages that were read from the engine
+	ChangedBytes int64 // of the rows and pages that its units have changed, even if they were undone
 }
 
 // unit is the state of the unit that is being executed.

@@ -66,8 +66,9 @@
 //   - It ignores I/O errors. The transaction records them and returns zero values, and the node stops.
 //
 // The data types charge the cost of their own work. A function that loops or allocates beyond that charges the rest itself;
-// test/bounds fails if it does not. lookupString returns any string as a whole, so a command on strings needs a second
-// path only if it has to work on a part of a long string (long_string.go).
+// test/bounds fails if it does not, or if the work of a call grows with data that the call neither returns nor changes.
+// lookupString returns any string as a whole, so a command on strings needs a second path only if it has to work on a
+// part of a long string (long_string.go).
 //
 // # Cluster versions
 //

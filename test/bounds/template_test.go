@@ -81,7 +81,7 @@ func (c *caller) words(t template) (args [][]byte) {
 		}
 		i, used = end, c.times
 	}
-	if slices.Contains(t, "<texts>") {
+	if slices.Contains(t, "<texts>") || slices.Contains(t, "<whole>") {
 		used = c.times
 	}
 	c.index += used
@@ -159,7 +159,7 @@ func (c *caller) bytes(name string, index, i, round int, before [][]byte) []byte
 		return c.element(i % 2 * i)
 	case "text":
 		return c.text(i)
-	case "texts":
+	case "texts", "whole": // the second in one call
 		return bytes.Repeat(c.text(i), c.times)
 	case "long":
 		return bytes.Repeat([]byte("x"), min(int(requestBytes()), c.count*c.elementBytes))

@@ -2,9 +2,11 @@ package bounds
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -15,9 +17,10 @@ import (
 // commands combine such values, and the key part a small one.
 type kind struct {
 	name string
-	// fill is a template that adds elements to a key. finish has templates that follow for the key big.
-	fill   string
-	finish []string
+	// fill is a template that adds elements to a key. begin has templates that come before it, and finish those that follow
+	// for the key big.
+	fill          string
+	begin, finish []string
 	// combined says that there is a large value at the key other.
 	combined bool
 	// keys says that the elements are keys of their own.
@@ -48,6 +51,8 @@ type shape struct {
 	name         string
 	elementBytes int
 	count        int
+	part         int // the elements at the key part; 0: as many as fit into a request
+	bystanders   int // keys that no call names
 }
 
 // shapes returns the two shapes of a large value: many small elements, and few large ones.
@@ -57,16 +62,16 @@ func shapes() []shape {
 	if soaks() {
 		small = 16
 	}
-	return []shape{smallShape(small), {"large", large, int(valueBytes() / large)}}
+	return []shape{smallShape(small), {name: "large", elementBytes: large, count: int(valueBytes() / large)}}
 }
 
 func smallShape(elementBytes int) shape {
 	const overhead = 24
-	return shape{"small", elementBytes, int(valueBytes()) / (elementBytes + overhead)}
+	return shape{name: "small", elementBytes: elementBytes, count: int(valueBytes()) / (elementBytes + overhead)}
 }
 
 // trialShape is that of the values on which templates are tried. They are just large enough to be in pages.
-var trialShape = shape{"trial", 100, 200}
+var trialShape = shape{name: "trial", elementBytes: 100, count: 200}
 
 // value is a kind in a shape.
 type value struct {
@@ -127,7 +132,8 @@ func (v *value) make(r *replica) {
 		"ACL SETUSER user on nopass ~* +@all", "SETCONFIG ALWAYS lua-instruction-limit " + strconv.FormatInt(unitCost(), 10)} {
 		r.mustDo(v.call(r, parse(line), 0)...)
 	}
-	part := max(int(requestBytes())/(v.elementBytes+32), 1)
+	v.add(r, "MSETEX <times> { bystander:<index> 1 } EX 1000", "", 0, v.bystanders)
+	part := cmp.Or(v.part, max(int(requestBytes())/(v.elementBytes+32), 1))
 	if v.keys {
 		v.add(r, v.fill, "", 0, v.count)
 		v.add(r, "RPUSH <key> { <element> }", "big", 0, v.count)                          // for the patterns of SORT
@@ -159,6 +165,13 @@ func (v *value) make(r *replica) {
 // add gives a key the elements from first to end-1.
 func (v *value) add(r *replica, line, key string, first, end int) {
 	t, step := parse(line), min(1<<20/v.elementBytes, 2000)
+	for i := 0; line == v.fill && i < len(v.begin); i++ {
+		c := caller{value: v, replica: r, key: key}
+		r.mustDo(c.words(parse(v.begin[i]))...)
+	}
+	if slices.Contains(t, "<whole>") {
+		step = end - first
+	}
 	for ; first < end; first += step {
 		c := caller{value: v, replica: r, key: key, times: min(step, end-first), index: first}
 		req := &fsm.Request{Users: fsm.Unchecked}
