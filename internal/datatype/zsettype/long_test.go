@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/bits"
+	"slices"
 	"strings"
 	"testing"
 
@@ -154,4 +155,28 @@ func TestLongMembersOfReleases(t *testing.T) {
 	if verifyZSet(t, z, want); z.byMember().Count != uint64(len(want)) {
 		t.Errorf("the tree of members has %d entries, want %d", z.byMember().Count, len(want))
 	}
+}
+
+// TestEqualHashes mixes short and long members of one hash, which the keys in the tree of members do not order.
+func TestEqualHashes(t *testing.T) {
+	store, want := memstore.New(t, &Type), zsetModel{}
+	z := open(store, "k")
+	for i := range 200 {
+		member := withHash(fmt.Sprintf("%-*d", 32+i%2*320, i*37%200), 1)
+		z.Set([]byte(member), float64(i%3))
+		want[member] = float64(i % 3)
+	}
+	z.Save()
+	verifyZSet(t, z, want)
+	Replace(store, []byte("built"), Collect(store, slices.Values(want.sorted())))
+	for _, m := range want.sorted()[20:120] {
+		delete(want, string(m.Member))
+	}
+	for _, key := range []string{"k", "built"} {
+		z := open(store, key)
+		z.DeleteRange(20, 120)
+		z.Save()
+		verifyZSet(t, z, want)
+	}
+	store.Check()
 }
