@@ -85,7 +85,7 @@ func TestArchiveFind(t *testing.T) {
 		text(n, "FILL", "key", "x")
 		text(n, "FILL", "list", "key")
 		n.Atomic(background, redoubt.Cmd{"SET", "a", 1}, redoubt.Cmd{"DEL", "b", "key"})
-		text(n, "EVAL", "return redis.call('del', KEYS[1])", 1, "key")
+		text(n, "EVAL", "redis.call('incr', KEYS[1]) return redis.call('del', KEYS[1])", 1, "key")
 		text(n, "EVAL", `return redis.call("set", "key", 1)`, 0)
 		text(n, "FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(k) return redis.call('DEL', k[1]) end)")
 		text(n, "FCALL", "f", 1, "a")

@@ -37,7 +37,9 @@ func (tx *Txn) Delete(key []byte) bool {
 		return false
 	}
 	tx.draft.watchReplaced(tx, key)
+	changed := tx.request.needsLog
 	before := tx.putRow(key, Row{})
+	tx.request.needsLog = changed || before.Exists
 	if before.Exists && tx.clock.hasExpired(before.ExpireAt) {
 		tx.noteExpired(key)
 		return false

@@ -89,6 +89,8 @@
 //
 // # Other kinds of commands
 //
+//   - A command that writes may also run within a read, up to its first change: see fsm.Txn.TryWrite. It must not modify the
+//     bytes of a row that it has looked up.
 //   - A command that blocks has a Wait, which says what it waits for: see block.go.
 //   - A command that builds a value from whole other keys sets BuildsLargeValue, and BytesNeeded if a call may read only a
 //     part of them.

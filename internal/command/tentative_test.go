@@ -19,14 +19,6 @@ func (m *machine) tryAsRead(call ...string) *fsm.Request {
 	return req
 }
 
-// contents returns the values of keys as the cache has them.
-func (m *machine) contents(keys []string) (all []string) {
-	for _, key := range keys {
-		all = append(all, encoded(m.read("DUMP", key)))
-	}
-	return all
-}
-
 // TestTentativeWritesAgreeWithTheLog runs random calls of all commands both ways, on small values and on trees.
 func TestTentativeWritesAgreeWithTheLog(t *testing.T) {
 	r := rand.New(rand.NewPCG(2, 2))
@@ -54,23 +46,26 @@ func TestTentativeWritesAgreeWithTheLog(t *testing.T) {
 			c.words[first] = key
 			m.write("COPY", key+"-original", key, "REPLACE")
 			m.write("DEL", "missing")
-			before := m.contents([]string{key})
+			before := encoded(m.read("DUMP", key))
 			req := m.tryAsRead(c.words...)
-			if !slices.Equal(before, m.contents([]string{key})) {
+			if before != encoded(m.read("DUMP", key)) {
 				t.Fatalf("%s has changed the key in a read", c.words)
+			}
+			entry, logged := m.entry(bytesOf(c.words...), false)
+			if err := m.fsm.Apply([]fsm.Entry{entry}); err != nil {
+				t.Fatal(err)
+			}
+			if req.NeedsLog != logged.NeedsLog {
+				t.Fatalf("%s changes something as a read: %v, and in the log: %v", c.words, req.NeedsLog, logged.NeedsLog)
 			}
 			if req.NeedsLog {
 				changing++
 				continue
 			}
 			idle++
-			entry, logged := m.entry(bytesOf(c.words...), false)
-			if err := m.fsm.Apply([]fsm.Entry{entry}); err != nil {
-				t.Fatal(err)
-			}
 			got, want := encoded(req.Replies[0]), encoded(logged.Replies[0])
-			if got != want || logged.NeedsLog && !slices.Equal(before, m.contents([]string{key})) {
-				t.Errorf("%s: %q as a read, and %q in the log, which has changed something: %v", c.words, got, want, logged.NeedsLog)
+			if got != want || before != encoded(m.read("DUMP", key)) {
+				t.Errorf("%s: %q as a read, and %q in the log, or the key has changed", c.words, got, want)
 			}
 		}
 	}

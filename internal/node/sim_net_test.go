@@ -144,6 +144,10 @@ func (t *simTransport) SendSnapshot(to uint64, write func(emit func([]byte) erro
 	if t.node.doomed || w.net.cut[[2]uint64{t.node.id, to}] || !target.up() || target.paused {
 		return errSimulated
 	}
+	// The snapshot would interrupt the draft, whose task would then run at the same time as the world.
+	if slices.ContainsFunc(target.pending, func(op *simOp) bool { return op.logsPiece }) {
+		return errSimulated
+	}
 	var chunks [][]byte
 	if err := write(func(chunk []byte) error {
 		chunks = append(chunks, slices.Clone(chunk))

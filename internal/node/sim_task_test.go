@@ -15,12 +15,13 @@ type simTask struct {
 	node *simNode
 	err  error // of Do
 
-	resume   func() (ready func() bool, waits bool)
-	abort    func()                       // makes all its waits fail
-	yield    func(ready func() bool) bool // false after abort
-	ready    func() bool                  // whether what it waits for has happened; nil: it has ended
-	waited   bool                         // for a held key
-	proposed bool
+	resume    func() (ready func() bool, waits bool)
+	abort     func()                       // makes all its waits fail
+	yield     func(ready func() bool) bool // false after abort
+	ready     func() bool                  // whether what it waits for has happened; nil: it has ended
+	waited    bool                         // for a held key
+	proposed  bool
+	logsPiece bool // it waits for the proposal of a piece of a draft
 }
 
 // start runs a request until it has to wait.
@@ -61,7 +62,8 @@ func (s simWaits) Propose(p *raftnode.Proposal) (err error) {
 	}
 	step := t.node.step
 	step.Propose(p)
-	t.proposed = true
+	t.proposed, t.logsPiece = true, string(req.Calls[0].Args[0]) == "ADDTODRAFT"
+	defer func() { t.logsPiece = false }()
 	if !t.yield(func() (done bool) { done, err = step.Finished(p); return done }) {
 		return raftnode.ErrUncertain
 	}

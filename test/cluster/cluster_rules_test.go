@@ -48,7 +48,7 @@ func clusterSteps() []clusterStep {
 		{"CLUSTER|KEYSLOT|a", "15495"},
 	} {
 		steps = append(steps, step, clusterStep{"EVAL|" + pcallScript + "|0|" + step.call, step.want},
-			clusterStep{"EVAL|redis.call('DEL', '{t}none') " + pcallScript + "|0|" + step.call, step.want})
+			clusterStep{"EVAL|redis.call('SET', '{t}none', 1) redis.call('DEL', '{t}none') " + pcallScript + "|0|" + step.call, step.want})
 	}
 	library := "#!lua name=l\nlocal function two(_, ARGV) " + twoKeysScript + " end redis.register_function('plain', two)"
 	for _, flag := range []string{"no-cluster", "allow-cross-slot-keys"} {
