@@ -35,6 +35,8 @@ func (x executor) begin(c *Call) error {
 		limit = max(1, tx.env.scaled(unitCostMax)-tx.cost.ofReads)
 	case tx.rows.NonBlocking && (c.Script || !c.Read):
 		limit = max(1, nonBlockingCostMax-tx.cost.ofReads)
+	case tx.rows.NonBlocking:
+		limit = max(1, min(nonBlockingCostMax, nonBlockingReadsMax-tx.cost.ofReads))
 	case !tx.rows.Prefetching:
 		limit = attachedCostMax
 	}

@@ -14,9 +14,12 @@ const readTries = 4
 // attachedCostMax is what a read may cost before it is detached: some tens of milliseconds.
 const attachedCostMax = 300_000
 
-// nonBlockingCostMax is what the calls of a request may cost together in TryRead once it has a script or a write: about a
-// millisecond.
-const nonBlockingCostMax = 10_000
+// nonBlockingCostMax is what a call may cost in TryRead: about a millisecond. It applies to all calls of a request together once
+// one is a script or a write. nonBlockingReadsMax applies to other requests, and is enough for a long pipeline of lookups.
+const (
+	nonBlockingCostMax  = 10_000
+	nonBlockingReadsMax = 5 * nonBlockingCostMax
+)
 
 // Read answers read calls from one state. now is the local time in milliseconds since 1970, or 0. The calls
 // see keys as of the later of now and Time.
@@ -39,7 +42,7 @@ func (m *Machine) Read(req *Request, now int64) (agree bool, err error) {
 
 // TryRead is a non-blocking form of Read. It returns false, and leaves the request unchanged, if it would have to wait:
 // for a row that is not in memory, for a reply that is streamed, or for the log to reach an expiry time. It also returns
-// false if scripts or tentative writes take long.
+// false if the calls take long.
 func (m *Machine) TryRead(req *Request, now int64) (done bool, err error) {
 	agree, again, err := m.read(req, now, store.ReadOptions{NonBlocking: true})
 	if agree || again {

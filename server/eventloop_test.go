@@ -322,3 +322,18 @@ func TestPanicInReplyOfLoop(t *testing.T) {
 		t.Errorf("another client gets %q", got)
 	}
 }
+
+// TestReadsOfCollectionsInLoops: a short range stays in the loop, and a long one is answered all the same.
+func TestReadsOfCollectionsInLoops(t *testing.T) {
+	disableTLS(t)
+	s := startBlockServer(t)
+	const elements = 20_000
+	s.do("RPUSH list" + strings.Repeat(" x", elements))
+	c := s.dial(t)
+	for range attachAfterDefault + 1 {
+		c.call("LRANGE", "list", "0", "1")
+	}
+	eventually(t, "an event loop serves the session", func() bool { return s.isAttached(c) })
+	c.send(request("LRANGE", "list", "0", "-1"))
+	c.want(array(slices.Repeat([]string{"x"}, elements)...))
+}

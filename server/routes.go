@@ -59,6 +59,10 @@ func (t *routeTable) build(builtin map[string]handler, own map[string]func(*Clie
 	}
 }
 
+// collections are the categories whose reads are charged for each element, so that the engine declines the long ones early.
+var collections = []command.Category{command.CategoryHash, command.CategoryList, command.CategorySet, command.CategoryZSet,
+	command.CategoryStream}
+
 func newRoute(spec *command.Spec, builtin map[string]handler, own func(*Client, [][]byte) redoubt.Reply) *route {
 	name := spec.Name
 	if spec.OfProgram() { // it may shadow a built-in command, and must not match the lists of built-in names
@@ -79,7 +83,7 @@ func newRoute(spec *command.Spec, builtin map[string]handler, own func(*Client, 
 		r.alone = spec.Flags&command.Scan != 0 || r.users
 	}
 	r.quick = r.handler == nil && !r.alone && spec.Wait == nil && spec.WritesWith == nil &&
-		(r.write || r.script || spec.Flags&command.Fast != 0)
+		(r.write || r.script || spec.Flags&command.Fast != 0 || slices.Contains(collections, spec.Category))
 	return r
 }
 

@@ -51,10 +51,15 @@ var onEventLoops = flag.Bool("eventloops", false, "event loops serve sessions fr
 
 // startWithoutTLS ignores the tests' flag -tls: event loops do not serve TLS.
 func startWithoutTLS(t *testing.T) *testServer {
+	disableTLS(t)
+	return startServer(t, Config{})
+}
+
+// disableTLS overrides the flag -tls for one test.
+func disableTLS(t *testing.T) {
 	before := *overTLS
 	*overTLS = false
 	t.Cleanup(func() { *overTLS = before })
-	return startServer(t, Config{})
 }
 
 // asFlagged applies the flags -tls and -eventloops to a server and its listener.
