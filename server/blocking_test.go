@@ -29,6 +29,7 @@ type machineEngine struct {
 	observer fsm.Observer
 	refusal  error // if set, Do returns it at once
 	writes   int   // requests with writes
+	tries    int   // calls of waiters among them
 
 	latestReads atomic.Int64           // requests that ask for all acknowledged writes
 	catchUp     atomic.Pointer[func()] // if set, it runs before such a request
@@ -54,6 +55,9 @@ func (e *machineEngine) Do(req *fsm.Request) error {
 		if !req.Calls[i].Read {
 			e.index++
 			e.writes++
+			if string(req.Calls[i].Args[0]) == "TRY" {
+				e.tries += len(req.Calls)
+			}
 			return e.machine.Apply([]fsm.Entry{{Position: fsm.Position{Index: e.index, Term: 1}, Time: time.Now().UnixMilli(),
 				Batches: []fsm.Batch{{Payload: fsm.AppendCalls(nil, req.Calls), Local: req}}}})
 		}
@@ -87,6 +91,12 @@ func (e *machineEngine) logged() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.writes
+}
+
+func (e *machineEngine) tried() int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.tries
 }
 
 // forwarder forwards to the server's observer, which does not exist yet when the machine is opened.
@@ -223,6 +233,25 @@ func TestBlockTriesNoMoreThanNeeded(t *testing.T) {
 	}
 	s.do("RPUSH q x")
 	all[9].want(array("q", "x"))
+}
+
+// An attempt that finds nothing would update the seen-time of its consumer, and cost all nodes a call for each idle reader.
+func TestBlockTriesOneConsumerForEachEntry(t *testing.T) {
+	s := startBlockServer(t)
+	s.do("XGROUP CREATE s g $ MKSTREAM")
+	var all []*client
+	for i := range 10 {
+		all = append(all, s.waiter(fmt.Sprintf("XREADGROUP GROUP g c%d COUNT 1 BLOCK 0 STREAMS s >", i)))
+	}
+	before := s.machine.tried()
+	for i, c := range all[:3] {
+		id := fmt.Sprint(i+1, "-1")
+		s.do("XADD s " + id + " f v")
+		c.want("*1\r\n*2\r\n$1\r\ns\r\n*1\r\n*2\r\n$3\r\n" + id + "\r\n" + array("f", "v"))
+	}
+	if n := s.machine.tried() - before; n != 3 {
+		t.Errorf("3 entries caused %d attempts", n)
+	}
 }
 
 func TestBlockOnSeveralKeys(t *testing.T) {

@@ -85,6 +85,8 @@ type Waiting struct {
 	Kind fsm.Kind // the type that one of the keys must have
 	// Takes is the maximum number of elements that the call removes. It is 0 for a call that only reads, such as XREAD.
 	Takes int64
+	// Target is the key to which the call moves its element, or nil.
+	Target []byte
 	// Group is the consumer group of XREADGROUP, which also returns when the group is deleted. It is nil for
 	// other commands, and so is Consumer.
 	Group, Consumer []byte
@@ -143,7 +145,7 @@ func waitForSource(args [][]byte) (Waiting, bool) {
 		}
 	}
 	ms, bad := parseSeconds(args[last], 0)
-	return Waiting{Keys: args[1:2], Kind: fsm.List, Takes: 1, Timeout: ms}, !bad.IsError()
+	return Waiting{Keys: args[1:2], Kind: fsm.List, Takes: 1, Target: args[2], Timeout: ms}, !bad.IsError()
 }
 
 func waitBLMPop(args [][]byte) (Waiting, bool) {
@@ -200,15 +202,12 @@ func cmdXReadFrom(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.ArrayFrom(o.ids, idReply)
 }
 
-// States of a consumer group in the reply to PeekCall.
-const (
-	GroupWaits   = iota // it has no new entries: readers block
-	GroupHasMore        // it has new entries
-	GroupGone           // it does not exist: readers get an error
-)
+// GroupGone is the number of new entries of a consumer group that does not exist. It is enough for all readers, since each of
+// them gets an error.
+const GroupGone = math.MaxInt64
 
 // PeekCall returns a call whose reply has the type of a key and the number of its elements or, for a consumer
-// group, one of GroupWaits, GroupHasMore and GroupGone.
+// group, of its new entries.
 func PeekCall(db int, key string, group []byte) fsm.Call {
 	args := [][]byte{[]byte("PEEK"), []byte(key)}
 	if group != nil {
@@ -228,10 +227,9 @@ func cmdPeek(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if len(args) > 2 {
 		count = GroupGone
 		if s, bad := lookupStream(tx, args[1]); s != nil && !bad.IsError() {
-			if g := s.Group(args[2]); g != nil && s.Last().Compare(g.LastID) <= 0 {
-				count = GroupWaits
-			} else if g != nil {
-				count = GroupHasMore
+			if g := s.Group(args[2]); g != nil {
+				_, delivered := s.Ranks(fsm.StreamID{}, g.LastID)
+				count = s.Len() - delivered
 			}
 		}
 	}

@@ -87,9 +87,10 @@ type Queues struct {
 	changed []*queue // to be examined by serve, in this order
 	serving bool     // serve is running
 	closed  bool
-	// producers are clients whose writes have made keys ready, with the number of rounds of serve that they
-	// wait for: see Yield.
+	// producers are clients whose writes have made keys ready, with the number of rounds of serve that have to end before
+	// their next calls: see Yield.
 	producers map[uint64]int
+	chained   bool          // this round moves an element to a key that others wait for, so its producers wait for another round
 	round     chan struct{} // closed when the next round of serve begins, or serve ends
 	// seen has the seen-times of consumers that have yet to be logged. It is nil unless logSeen is running.
 	seen map[command.Consumer]int64
@@ -329,9 +330,11 @@ func (q *Queues) Skipped() {
 	}
 }
 
-// yieldRounds and yieldMaxDefault limit how long Yield waits.
 const (
-	yieldRounds     = 8
+	// yieldRounds are the round of serve that is under way, and the one that sees the write. On a busy node, later rounds serve
+	// the writes of other clients.
+	yieldRounds = 2
+	// yieldMaxDefault limits how long Yield waits.
 	yieldMaxDefault = 50 * time.Millisecond
 )
 

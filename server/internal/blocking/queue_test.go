@@ -246,3 +246,32 @@ func TestCloseEndsAllWaits(t *testing.T) {
 		t.Errorf("got %v", reply)
 	}
 }
+
+// TestProducersOfBusyNode: serve never ends on a busy node, and a producer must not wait for the writes of other clients.
+func TestProducersOfBusyNode(t *testing.T) {
+	const producer = 7
+	for _, chained := range []bool{false, true} {
+		n := newLists(t)
+		q := n.queues
+		w, _ := n.blpop(t, "q")
+		n.blpop(t, "next")
+		q.mu.Lock()
+		q.serving = true // the test takes the place of serve
+		if chained {
+			w.what.Target = []byte("next")
+		}
+		q.mu.Unlock()
+		changed := func(client uint64) {
+			q.Applied(&fsm.Effects{Changed: []fsm.Changed{{Key: []byte("q"), Kind: fsm.List, Client: client}}})
+		}
+		changed(producer)
+		q.choose(q.nextRound(), []content{{kind: fsm.List, count: 1}})
+		if !q.MustYield(producer) {
+			t.Error("the producer continues before its element is taken")
+		}
+		changed(0)
+		if q.nextRound(); q.MustYield(producer) != chained {
+			t.Errorf("the element moves on to a waiter: %t, but the producer waits: %t", chained, !chained)
+		}
+	}
+}

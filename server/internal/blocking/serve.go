@@ -56,10 +56,13 @@ func (q *Queues) nextRound() []*queue {
 	}
 	end := len(queues) == 0 || q.closed
 	for id, rounds := range q.producers {
-		if q.producers[id] = rounds - 1; rounds == 1 || end {
+		if end || rounds == 1 && !q.chained {
 			delete(q.producers, id)
+		} else {
+			q.producers[id] = 1
 		}
 	}
+	q.chained = false
 	q.producing.Store(int64(len(q.producers)))
 	close(q.round)
 	q.round = make(chan struct{})
@@ -89,13 +92,13 @@ func (q *Queues) retryLater(queues []*queue, err error) {
 type content struct {
 	kind   fsm.Kind
 	count  int64            // elements of a list or a sorted set
-	groups map[string]int64 // what readers of a consumer group can expect: see command.PeekCall
+	groups map[string]int64 // new entries that no waiter has been chosen for: see command.PeekCall
 }
 
 // has reports whether a waiter would get something if this number of elements remained.
 func (c *content) has(w *Waiter, remaining int64) bool {
 	if w.what.Group != nil {
-		return w.claimable || c.groups[string(w.what.Group)] > command.GroupWaits
+		return w.claimable || c.groups[string(w.what.Group)] > 0
 	}
 	return c.kind == w.what.Kind && remaining > 0
 }
@@ -212,6 +215,12 @@ func (b *batch) addFrom(k *queue, c *content) (first *Waiter) {
 			b.queues.schedule(k)
 		default:
 			remaining -= w.what.Takes
+			if w.what.Group != nil && !w.claimable {
+				c.groups[string(w.what.Group)]--
+			}
+			if w.what.Target != nil && b.queues.queues[k.db][string(w.what.Target)] != nil {
+				b.queues.chained = true
+			}
 			w.state, w.claimable = attempting, false
 			b.waiters = append(b.waiters, w)
 			b.bytes += callBytes(&w.call)
@@ -228,8 +237,10 @@ func (c *content) reserve(w *Waiter, remaining int64) int64 {
 		return remaining - w.what.Takes
 	case w.what.Group == nil:
 		return 0
-	case c.groups[group] == command.GroupHasMore: // if the group is gone, all its readers get an error
-		c.groups[group] = command.GroupWaits
+	case c.groups[group] > inTurnMax:
+		c.groups[group]--
+	default:
+		c.groups[group] = 0
 	}
 	return remaining
 }

@@ -187,7 +187,7 @@ func (w *Waiter) keep(call fsm.Call) {
 	call.Args = args
 	w.call = call
 	w.what.Keys, w.what.Consumer = nil, nil
-	w.what.Group = bytes.Clone(w.what.Group)
+	w.what.Group, w.what.Target = bytes.Clone(w.what.Group), bytes.Clone(w.what.Target)
 }
 
 // keepIDs replaces the last arguments of an XREAD, such as $, by the ids that they stood for when it was
