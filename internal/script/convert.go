@@ -214,7 +214,7 @@ func (r *run) tableReply(t *table, depth int) resp.Reply {
 	}
 	var elems resp.List
 	n := 0
-	for n < len(t.array) && !t.array[n].isNil() {
+	for n < min(len(t.array), expectedMax) && !t.array[n].isNil() {
 		n++
 	}
 	elems.Expect(n)
@@ -226,6 +226,9 @@ func (r *run) tableReply(t *table, depth int) resp.Reply {
 		elems.Add(r.replyAt(v, depth))
 	}
 }
+
+// expectedMax limits the elements of a reply that are counted and allocated before the run has paid for them.
+const expectedMax = 16
 
 // manyTexts is the length from which on a table may be returned without another copy of its strings.
 const manyTexts = 10_000

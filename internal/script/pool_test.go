@@ -66,3 +66,16 @@ func TestDroppedValuesAreFreed(t *testing.T) {
 		t.Errorf("live bytes before and after: %v", live)
 	}
 }
+
+// TestNestedRepliesReserveLittle returns a long table whose first element is the table itself. The run ends before it has paid
+// for any other element, so it must not have prepared for them at each level.
+func TestNestedRepliesReserveLittle(t *testing.T) {
+	p := mustCompile(t, `local t = {} for i = 1, 1000 do t[i] = i end t[1] = t return t`)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	p.Run(hostFunc{}, nil, nil, Options{Limits: Limits{Instructions: 30_000}})
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 20<<20 {
+		t.Errorf("%d MB were allocated", allocated>>20)
+	}
+}
