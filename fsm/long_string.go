@@ -49,6 +49,7 @@ func (s *LongStringValue) Reply(from, to int64) resp.Reply {
 		}
 		return s.stream(s.tx.newView(), from, to)
 	case long && s.Streams() && to-from > s.tx.env.scaled(loggedWholeMax):
+		s.tx.AddByteCost(s.tx.env.scaled(loggedWholeMax)) // as for a collection, which limits the views of an entry
 		if v := s.tx.viewOfKey(s.key); v != nil {
 			return s.stream(v, from, to)
 		}

@@ -76,6 +76,9 @@ func isDumpedPlain(tx *fsm.Txn, s *fsm.LongStringValue) bool {
 func dumpPlain(s *fsm.LongStringValue) resp.Reply {
 	var payload rdb.PlainString
 	head, text := payload.Head(s.Len()), s.Reply(0, s.Len())
+	if text.IsError() {
+		return text
+	}
 	parts, begun, ended := text.Parts(), false, false
 	next := func() ([]resp.Reply, error) {
 		if ended {

@@ -1,8 +1,10 @@
 package command
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -362,5 +364,34 @@ func TestStringsBeyondTheBounds(t *testing.T) {
 		if got := !n.write([]string{"VERSION", "s", "IFEQ", operand}, []string{"SET", "x", "1"})[0].IsNull(); got != want {
 			t.Errorf("a string in chunks is equal: %v, want %v", got, want)
 		}
+	}
+}
+
+// TestDumpsBetweenWrites: a DUMP whose string no longer fits into memory returns the error, and no truncated payload.
+func TestDumpsBetweenWrites(t *testing.T) {
+	options := fsm.Options{Version: gate.Next, Halvings: 1} // a unit may have 64 MB, and strings are streamed from 2 MB on
+	n := &nodes{t: t, asked: newMachineWith(t, options), other: newMachineWith(t, options)}
+	text := make([]byte, 2<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(text) // never fails
+	n.write([]string{"SETRANGE", "s", "0", string(text)})
+	calls := append(slices.Repeat([][]string{{"GET", "s"}}, 31), []string{"DUMP", "s"}, []string{"DUMP", "s"}, []string{"SET", "x", "1"})
+	replies := n.write(calls...)
+	if fits := replies[31].Append(nil, 2); !bytes.Contains(fits, text) {
+		t.Errorf("the last DUMP that fits returns %.80q", fits)
+	}
+	if !replies[32].IsError() {
+		t.Errorf("the next one returns %.80q", replies[32].Append(nil, 2))
+	}
+}
+
+// TestStreamedStringsHaveACost: each streamed reply in the log searches the changes of its entry, so the limit on the cost must
+// allow no more of them for a string than for a collection.
+func TestStreamedStringsHaveACost(t *testing.T) {
+	options := fsm.Options{Version: gate.Next}
+	n := &nodes{t: t, asked: newMachineWith(t, options), other: newMachineWith(t, options)}
+	replies := n.write([]string{"SETBIT", "s", "40000000", "1"}, []string{"GET", "s"})
+	defer replies[1].Drop()
+	if cost := n.asked.fsm.LastWork().ReadCost; replies[1].Stream == nil || cost < 10_000 {
+		t.Errorf("a GET of 5 MB costs %d, and is streamed: %v", cost, replies[1].Stream != nil)
 	}
 }
