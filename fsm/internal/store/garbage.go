@@ -17,12 +17,16 @@ const (
 	wastedStepsMin = 50_000
 	// compactedPerStep is about how many bytes are compacted in the time of one step.
 	compactedPerStep = 32
+	// compactedMax is the size of the largest range that is compacted. A compaction needs as much disk space again, and cannot
+	// be interrupted: Close waits for it, and so does a snapshot that replaces the state.
+	compactedMax = 512 << 20
 )
 
 // garbageCollector compacts the ranges in which iterations waste their time.
 type garbageCollector struct {
 	ctx     context.Context // ends when the store is closed, or if it must not compact
 	stop    context.CancelFunc
+	sizeMax uint64       // compactedMax, except in tests
 	wasted  atomic.Int64 // steps; negative after a compaction, until iterations have wasted as much as it has cost
 	running atomic.Bool
 }
@@ -47,7 +51,11 @@ func (s *Store) collectGarbage(from, to []byte) {
 		return
 	}
 	defer s.Leave()
-	if size, err := s.db.EstimateDiskUsage(from, to); err != nil || g.wasted.Load() < int64(size)/compactedPerStep {
+	size, err := s.db.EstimateDiskUsage(from, to)
+	if size > g.sizeMax {
+		g.wasted.Store(0)
+	}
+	if err != nil || g.wasted.Load() < max(int64(size)/compactedPerStep, wastedStepsMin) {
 		return
 	}
 	before := s.compactedBytes()

@@ -103,6 +103,7 @@ func Open(o Options) (_ *Store, err error) {
 	}
 	s.writer = engineWriter{db: s.db, tables: tables, throttle: throttle, failure: s.failure, stored: s.state.Keyspace,
 		bufferBytes: cmp.Or(o.BufferBytes, defaultBufferBytes), ingestBytes: o.IngestBytes}
+	s.garbage.sizeMax = compactedMax
 	if s.garbage.ctx, s.garbage.stop = context.WithCancel(context.Background()); o.NoCompactions {
 		s.garbage.stop()
 	}
