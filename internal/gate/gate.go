@@ -83,7 +83,8 @@ const (
 	// BoundedChores ends an expiry sweep when it has changed enough bytes, and never refuses a sweep or an eviction for its
 	// size.
 	BoundedChores = Next
-	// UniformRandomKey lets RANDOMKEY in scripts that write choose among all keys equally, whatever their slots.
+	// UniformRandomKey lets RANDOMKEY in scripts that write weight slots by their keys. In a large database, the first draws of a
+	// call still neglect crowded slots that together have less than about an eighth of the keys.
 	UniformRandomKey = Next
 	// GroupLag counts the entries that a consumer group has read, and its lag, as Redis 8.0 does after trims and deletions.
 	GroupLag = Next
