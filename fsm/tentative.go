@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -56,7 +57,10 @@ func (tx *Txn) hasKey(key []byte) bool {
 func (tx *Txn) NeedLog() { tx.request.needsLog = true }
 
 // TriesWrites reports whether a read may call TryWrite. A write that would be refused is left to the log, which refuses it.
-func (tx *Txn) TriesWrites() bool { return tx.request.tries == TryWrites && !tx.RefusesWrites() }
+// So is a write to which a read would apply the restrictions of Redis Cluster, while the log does not yet.
+func (tx *Txn) TriesWrites() bool {
+	return tx.request.tries == TryWrites && !tx.RefusesWrites() && (!tx.Clustered() || tx.Version() >= gate.ClusterRules)
+}
 
 // TryWrite runs a command that writes within a read. Unless the command ends without a change, the read is aborted. That
 // includes a command that exceeds a limit or panics: the log decides on its reply.

@@ -357,6 +357,7 @@ func pickRanks(tx *fsm.Txn, n, count int64) (ranks []int64, total int64, bad res
 	case count > 0:
 		return shownRanks(tx, n, count), count, bad
 	}
+	tx.WillVisit(-count)
 	ranks = make([]int64, -count)
 	for i := range ranks {
 		ranks[i] = int64(tx.Rand() % uint64(n))
@@ -383,6 +384,7 @@ func shownRanks(tx *fsm.Txn, n, k int64) []int64 {
 // randomRanks returns k different numbers below n, in random order if they are few.
 func randomRanks(tx *fsm.Txn, n, k int64) []int64 {
 	const denseShare = 16
+	tx.WillVisit(k)
 	switch {
 	case k <= manyRanks || tx.Version() < gate.RandomInOrder:
 		return sample(tx, n, k)

@@ -337,6 +337,7 @@ const shuffledShare = 4
 // repeatedMembers returns random members with repetitions. A large sample is read in the order of the set and then shuffled,
 // since not all pages may be in memory.
 func repeatedMembers(tx *fsm.Txn, s *fsm.SetValue, count int64) resp.Reply {
+	tx.WillVisit(count)
 	ranks := make([]int64, count)
 	for i := range ranks {
 		ranks[i] = int64(tx.Rand() % uint64(s.Len()))

@@ -19,6 +19,7 @@ import (
 type Group interface {
 	Corrupt() string
 	Space() raftnode.Space
+	View() raftnode.View
 	LogTime() (now int64, known bool)
 	TryReadBarrier(ready func(error)) (now, soon bool)
 	ProposeAsync(p *raftnode.Proposal, done func(error))
@@ -91,9 +92,9 @@ func NewExecutor(c Config) *Executor {
 // Do executes the calls of a request in order, with nothing in between, and fills in the replies.
 //
 // If any call is a write, the writes become durable on a majority, and the reads see the state at their position in the log.
-// Otherwise nothing is logged, and neither are most pops and scripts that change nothing: see tentative.go. A write that lacks disk space or memory is answered with command.NoRoom, command.NoRoomToDelete
-// or command.OutOfMemory, and a write on a read-only learner with command.ErrFollowing. An Atomic request is then refused as a
-// whole, with a command.Refusal.
+// Otherwise nothing is logged, and neither are most pops and scripts that change nothing: see tentative.go. A write that lacks
+// disk space or memory is answered with command.NoRoom, command.NoRoomToDelete or command.OutOfMemory, and a write on a read-only
+// learner with command.ErrFollowing. An Atomic request is then refused as a whole, with a command.Refusal.
 //
 // After command.ErrNoLeader, command.ErrStale, command.ErrClosed and command.ErrCorrupt nothing was executed. After
 // command.ErrUncertain the request must not be used again.
@@ -104,8 +105,12 @@ func (e *Executor) Do(req *fsm.Request) error {
 	}
 	h := hintOf(e.table, req)
 	if e.hints.worthTrying(h) {
+		view := e.group.View()
 		if done, err := e.tryAsRead(req, h); done {
 			return err
+		}
+		if e.group.View() != view && isAbandoned(req) { // the read has waited for an election: see raftnode.Proposal.Abandoned
+			return command.ErrNoLeader
 		}
 	}
 	logged := hasWrite(req)

@@ -26,6 +26,7 @@ type fakeNode struct {
 	// A test sets these fields while no request runs.
 	corrupt       string
 	space         raftnode.Space
+	view          raftnode.View
 	stale         bool
 	readOnly      bool
 	barrier       func() error // if set, the node has no lease
@@ -41,11 +42,17 @@ const testDraftBytes = 32 << 10
 
 func newFakeNode(t *testing.T, halvings uint8) *fakeNode {
 	t.Helper()
+	return newFakeNodeAt(t, raftnode.VersionMax, halvings)
+}
+
+// newFakeNodeAt is newFakeNode with a cluster version.
+func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
+	t.Helper()
 	table, err := command.NewTable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Exec: table.Exec, Version: raftnode.VersionMax, Halvings: halvings,
+	m, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Exec: table.Exec, Version: version, Halvings: halvings,
 		CacheBytes: 8 << 20, Logger: zap.NewNop().Sugar()})
 	if err != nil {
 		t.Fatal(err)
@@ -81,6 +88,7 @@ func (n *fakeNode) ProposeAsync(p *raftnode.Proposal, done func(error)) { done(n
 func (n *fakeNode) TryReadBarrier(func(error)) (now, soon bool)         { return n.barrier == nil, false }
 func (n *fakeNode) Corrupt() string                                     { return n.corrupt }
 func (n *fakeNode) Space() raftnode.Space                               { return n.space }
+func (n *fakeNode) View() raftnode.View                                 { return n.view }
 func (n *fakeNode) Leaderless() time.Duration                           { return 0 }
 func (n *fakeNode) LogTime() (int64, bool)                              { return fakeTime, true }
 func (n *fakeNode) Fail(err error)                                      { n.t.Error(err) }

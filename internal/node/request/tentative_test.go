@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/nodeinfo"
 	"redoubt/raftnode"
 )
@@ -100,6 +101,35 @@ func TestWritesThatFindSomethingWaitForNoBarrier(t *testing.T) {
 	}
 }
 
+// A client that has only closed its sending side looks the same, so its request is dropped only after an election.
+func TestClientThatLeftDuringAnElectionPopsNothing(t *testing.T) {
+	for terms, want := range []string{":0", ":1"} {
+		n := newFakeNode(t, 0)
+		n.barrier = func() error {
+			n.view.Term += uint64(terms)
+			return n.writer.write(clientRequest(n, "RPUSH q a"))
+		}
+		req := clientRequest(n, "LPOP q")
+		req.Abandoned = func() bool { return true }
+		err := n.Do(req)
+		n.barrier = nil
+		if left, _ := n.must(clientRequest(n, "LLEN q")); left != want || errors.Is(err, command.ErrNoLeader) != (terms > 0) {
+			t.Errorf("after %d elections: %v, and the length is %s", terms, err, left)
+		}
+	}
+}
+
+func TestScriptsThatWriteHaveClusterRulesOnlyIfTheLogHas(t *testing.T) {
+	for version, want := range map[uint32]string{gate.ClusterRules - 1: "+OK", gate.ClusterRules: "-ERR Command 'mset'"} {
+		n := newFakeNodeAt(t, version, 0)
+		req := clientRequest(n, "EVAL return(redis.call('mset','a',1,'b',2)) 0")
+		req.Clustered = true
+		if got, _ := n.must(req); !strings.HasPrefix(got, want) {
+			t.Errorf("version %d: %q", version, got)
+		}
+	}
+}
+
 func TestRefusalsApplyToWritesThatFindNothing(t *testing.T) {
 	for want, refuse := range map[string]func(n *fakeNode){
 		command.NoRoomToDelete.Text: func(n *fakeNode) { n.space = raftnode.SpaceNone },
@@ -180,5 +210,17 @@ func TestSlowScriptsDoNotRunWithoutBlocking(t *testing.T) {
 		if req = eval(script, 1); n.TryRead(req, false, nil) != nodeinfo.MustWait || len(req.Replies) > 0 {
 			t.Errorf("%s: %v", script, req.Replies)
 		}
+	}
+}
+
+func TestLargeSamplesAreNotDrawnWithoutBlocking(t *testing.T) {
+	n := newFakeNode(t, 0)
+	n.must(clientRequest(n, "SADD s a", "HSET h a 1", "ZADD z 1 a"))
+	for _, line := range []string{"SRANDMEMBER s -20000", "HRANDFIELD h -20000", "ZRANDMEMBER z -20000"} {
+		req := clientRequest(n, line)
+		if n.TryRead(req, false, nil) != nodeinfo.MustWait {
+			t.Errorf("%s is answered without blocking", line)
+		}
+		req.Discard()
 	}
 }
