@@ -124,6 +124,11 @@ func (s *Scripts) load(tx *fsm.Txn, name string, text []byte) (*library, error) 
 	return l, nil
 }
 
+// FindsScripts reports whether the reply to a call depends on which scripts are stored.
+func FindsScripts(c fsm.Call) bool {
+	return isOption(c.Args[0], "EVALSHA") || isOption(c.Args[0], "EVALSHA_RO") || isOption(c.Args[0], "SCRIPT")
+}
+
 // Remember returns the call that stores the script of an EVAL that was run as a read, so that EVALSHA finds
 // it. ok is false if it is stored already.
 func (s *Scripts) Remember(args [][]byte) (call fsm.Call, ok bool) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/fsm"
+	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
 )
 
@@ -28,8 +29,8 @@ func (e *Executor) tryAsRead(req *fsm.Request, h hint) (done bool, err error) {
 		return true, err
 	case req.NeedsLog:
 		return false, nil
-	case req.Atomic && e.newScripts(req.Calls) != nil: // later calls of the transaction must find the scripts
-		req.Discard()
+	case e.newScripts(req.Calls) != nil && (req.Atomic || slices.ContainsFunc(req.Calls, command.FindsScripts)):
+		req.Discard() // a read cannot store a script for the later calls
 		req.Denied, req.KeyMisses = nil, nil
 		return false, nil
 	}

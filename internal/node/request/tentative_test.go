@@ -161,6 +161,18 @@ func TestTransactionFindsItsNewScript(t *testing.T) {
 	}
 }
 
+// Client libraries send the text of a script once, and its digest from then on, without waiting for the first reply.
+func TestPipelineFindsItsNewScript(t *testing.T) {
+	const script = "return(redis.call('del','q'))"
+	sha := fmt.Sprintf("%x", sha1.Sum([]byte(script)))
+	for next, want := range map[string]string{"evalsha " + sha + " 0": ":0 :0", "SCRIPT EXISTS " + sha: ":0 *1 :1"} {
+		n := newFakeNode(t, 0)
+		if got, _ := n.must(clientRequest(n, "EVAL "+script+" 0", next)); got != want {
+			t.Errorf("%s: %q", next, got)
+		}
+	}
+}
+
 func TestHintsSeparateBusyAndIdleQueues(t *testing.T) {
 	n := newFakeNode(t, 0)
 	tried := func(line string) bool { return n.hints.worthTrying(hintOf(n.table, clientRequest(n, line))) }
