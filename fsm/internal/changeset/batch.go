@@ -172,7 +172,7 @@ func (c *Change) parts(to Target) (int, error) {
 		bytes = c.Stored.Bytes
 	}
 	if layout.IsCut(c.Row, to.Version) {
-		bytes = max(bytes, int64(c.Row.EncodedSize()))
+		bytes = max(bytes, int64(layout.BytesInParts(c.Row, to.Version)))
 		if c.Row.Kind == datatype.String && !c.rewritten {
 			if stored, err := layout.HasValue(to.Engine, c.engineKey(), c.Row.Value); stored || err != nil {
 				return 0, err

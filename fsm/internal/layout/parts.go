@@ -63,6 +63,14 @@ func IsCut(r *datatype.Row, version uint32) bool {
 	return r.EncodedSize() >= InPartsFrom(r.Kind, version)
 }
 
+// BytesInParts returns the size of all parts of a row that IsCut.
+func BytesInParts(r *datatype.Row, version uint32) int {
+	if keepsHeader(r.Kind, version) {
+		return len(r.Value)
+	}
+	return r.EncodedSize()
+}
+
 // PartSize returns the size of the parts of a row. Each part repeats the key, so a long key gets fewer of them.
 func PartSize(key []byte) int { return max(PartBytes, len(key)) }
 
