@@ -228,7 +228,7 @@ func TestPausedTransactions(t *testing.T) {
 	writer.want("*2\r\n$-1\r\n+OK\r\n")
 }
 
-// While memory is full, a transaction accepts only the commands that end it.
+// While memory is full, a transaction refuses only the commands that may add data, as in Redis 8.0.
 func TestTransactionWithoutMemory(t *testing.T) {
 	s := startServer(t, Config{})
 	c := s.dial(t)
@@ -237,8 +237,9 @@ func TestTransactionWithoutMemory(t *testing.T) {
 	s.engine.set(func(st *nodeinfo.Status) {
 		st.FSM.Memory = fsm.Memory{DataBytes: 2, Limit: fsm.Limit{MaxMemory: 1}}
 	})
-	c.send(request("GET", "a") + request("EXEC") + request("MULTI") + request("EXEC") + request("MULTI") + request("DISCARD"))
-	c.want("-OOM command not allowed when used memory > 'maxmemory'.\r\n" +
+	c.send(request("GET", "a") + request("DEL", "a") + request("SET", "a", "1") + request("EXEC") +
+		request("MULTI") + request("EXEC") + request("MULTI") + request("DISCARD"))
+	c.want(queuedLine + queuedLine + "-OOM command not allowed when used memory > 'maxmemory'.\r\n" +
 		"-EXECABORT Transaction discarded because of previous errors.\r\n+OK\r\n*0\r\n+OK\r\n+OK\r\n")
 }
 

@@ -119,7 +119,7 @@ func (t *transaction) add(r *route, args [][]byte, size int, memory *fsm.Memory)
 	switch {
 	case r.spec.Flags&command.NoMulti != 0, r.handler != nil && r.spec.Flags&command.AtNode != 0:
 		return errNoMulti
-	case memory.Over() && !memory.Evictable:
+	case memory.Over() && !memory.Evictable && r.spec.Flags&command.DenyOOM != 0:
 		return command.OutOfMemory
 	case t.failed:
 		return resp.Reply{}
