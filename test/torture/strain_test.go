@@ -18,10 +18,11 @@ import (
 
 const (
 	strained = "strained"
-	// slotList begins with the indexes of a group's keys. The rest makes calls on it large enough to run beside the log.
+	// slotList begins with the indexes of a group's keys. The rest makes sorting it large enough to run beside the log.
 	slotList = "slots"
-	// burnScript costs more than an entry of the log may, so that what follows it there is postponed.
-	burnScript = "for i = 1, 11000000 do end"
+	// burnScript costs more than an entry of the log may, so that what follows it there is postponed. It writes,
+	// because it would not be logged otherwise.
+	burnScript = "redis.call('SET', 'burnt', '') for i = 1, 11000000 do end"
 )
 
 // storeSlotList stores slotList.
@@ -43,7 +44,7 @@ func strainedRequest(rnd *rand.Rand, key []string, token string) [][]string {
 		return ledgerRequest(rnd, key, token)
 	}
 	made, pattern := "made:"+token, strings.TrimSuffix(key[0], "0")+"*"
-	return [][]string{{"SORT", slotList, "BY", "nosort", "LIMIT", "0", strconv.Itoa(slots), "GET", pattern, "STORE", made},
+	return [][]string{{"SORT", slotList, "ALPHA", "LIMIT", "0", strconv.Itoa(slots), "GET", pattern, "STORE", made},
 		{"LRANGE", made, "0", "-1"}, {"DEL", made}}
 }
 
@@ -81,7 +82,7 @@ func (c *client) send(commands [][]string) ([]string, error) {
 func (m *nemesis) fillEntries() {
 	c := m.all.add(m.random(), m.all.load(strained))
 	defer c.hangUp()
-	burn := []string{"EVAL", burnScript + " return redis.call('SETRANGE', 'nothing', 0, '')", "0"}
+	burn := []string{"EVAL", burnScript + " return 0", "0"}
 	for i := range 4 {
 		group, token := c.nextGroup(i)
 		key := groupKeys(group)
@@ -106,7 +107,7 @@ func transferInSteps(rnd *rand.Rand, key []string, token string) [][]string {
 		[]string{"APPEND", key[journal], token})
 }
 
-// isBurn reports whether a call is the script of fillEntries, which changes nothing.
+// isBurn reports whether a call is the script of fillEntries, which changes no key of a group.
 func isBurn(args []string) bool { return args[0] == "EVAL" && strings.HasPrefix(args[1], burnScript) }
 
 // slowStart kills all nodes, which then sync slowly. The first one to start takes so long to open its data that its clients get
