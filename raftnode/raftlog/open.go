@@ -16,7 +16,8 @@ import (
 
 // Open opens or creates a log. If files are damaged it fails and names the file, so that no acknowledged
 // entry is lost silently: see acked. Only an incomplete last write, which was never acknowledged, is dropped.
-func Open(opts Options) (*Log, error) {
+func Open(opts Options) (_ *Log, err error) {
+	defer engine.Catch(&err)
 	if err := opts.FS.MkdirAll(opts.Dir, 0o755); err != nil {
 		return nil, fmt.Errorf("make log directory: %w", err)
 	}
@@ -45,10 +46,7 @@ func Open(opts Options) (*Log, error) {
 	l := &Log{store: &store{db: db, syncs: syncs}, kept: kept, unsynced: unsynced, tail: tailCache{limit: opts.TailBytes},
 		pieces:    pieceWriter{db: db, kept: kept, walBytes: MemTables * int64(opts.MemTableBytes), beforeFirst: opts.BeforePieces},
 		compactAt: l0Tables * int64(opts.MemTableBytes), acceptLoss: opts.AcceptLoss, conf: &pb.ConfState{}}
-	if l.notes, err = loadNotes(l.store); err == nil {
-		err = l.load()
-	}
-	if err == nil {
+	if err = l.loadAll(); err == nil {
 		err = l.openAcked(opts, note, seq, noted)
 	}
 	if err == nil && late && lost {
@@ -64,6 +62,15 @@ func Open(opts Options) (*Log, error) {
 		return nil, errors.Join(fmt.Errorf("read log in %s: %w", opts.Dir, located(err)), db.Close())
 	}
 	return l, nil
+}
+
+// loadAll reads the notes and the positions of the log. A damaged table can make Pebble panic.
+func (l *Log) loadAll() (err error) {
+	defer engine.Catch(&err)
+	if l.notes, err = loadNotes(l.store); err != nil {
+		return err
+	}
+	return l.load()
 }
 
 // checkFiles checks for damage before Pebble opens the directory and removes files.
