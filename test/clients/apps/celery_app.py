@@ -125,9 +125,12 @@ class Producer:
     @staticmethod
     def ended(number):
         """Reports whether a task has its final result. When a worker loses its connection, celery may store the
-        connection's error as the result. That is not final: the tasks here never raise such errors themselves."""
+        connection's error as the result. That is not final: the tasks here never raise such errors themselves. A
+        chord has the error of its part only as text."""
         result = celery_tasks.app.AsyncResult(number)
-        cut_off = not options.calm and isinstance(result.result, CONNECTION_ERRORS)
+        error = result.result
+        of_part = type(error).__name__ == "ChordError" and any(f"raised {e.__name__}(" in str(error) for e in CONNECTION_ERRORS)
+        cut_off = not options.calm and (isinstance(error, CONNECTION_ERRORS) or of_part)
         return result.state == "SUCCESS" or result.state == "FAILURE" and not cut_off
 
     def doubt(self, number):
