@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/node/replica"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/link"
 	"redoubt/raftnode"
 )
 
@@ -45,6 +46,9 @@ func (e Engine) OfferSettings(values map[string]string) { e.node.OfferSettings(v
 
 // IsGuest reports whether the node has joined a cluster that other nodes had founded, and is not its only member.
 func (e Engine) IsGuest() bool { return e.node.IsGuest() }
+
+// Shards returns the node's access to the other shards.
+func (e Engine) Shards() link.Cluster { return link.Off{} }
 
 // Awaited returns 0. It remains for programs that were written against an earlier release.
 func (Engine) Awaited() int { return 0 }

@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/link"
 	"redoubt/server/internal/connection"
 	"redoubt/server/internal/syntax"
 )
@@ -309,6 +310,8 @@ func (e *fakeEngine) SetMaxStaleness(limit time.Duration) {
 }
 
 func (e *fakeEngine) Version() uint32 { return max(e.status.Version, 1) }
+
+func (e *fakeEngine) Shards() link.Cluster { return link.Off{} }
 
 func (e *fakeEngine) HasSecret() bool { return e.secret }
 

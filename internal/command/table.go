@@ -112,7 +112,7 @@ func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, erro
 		migrateCommands, objectCommands, memoryCommands, connectionCommands, clientCommands, serverCommands, replicationCommands, syncCommands,
 		inspectCommands, commandCommands,
 		clusterCommands, sentinelCommands, pubSubCommands, transactionCommands, blockingListCommands, blockingZSetCommands,
-		internalBlockingCommands, queueCommands(t), idleCommands(t), onceCommands(t), versionCommands, draftCommands, t.aclCommands(), t.scriptCommands(),
+		internalBlockingCommands, queueCommands(t), idleCommands(t), onceCommands(t), versionCommands, shardLogCommands, draftCommands, t.aclCommands(), t.scriptCommands(),
 		t.functionCommands(), t.followCommands(), customCommands(t)}
 	for _, spec := range custom {
 		own, err := t.adopt(spec)

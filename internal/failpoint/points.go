@@ -83,3 +83,15 @@ var (
 	InstallRestored  = newErrPoint("install-restored") // the new state is in use, with the old log
 	InstallReset     = newErrPoint("install-reset")    // the log begins after the snapshot
 )
+
+// Around is the two points around a step.
+type Around struct{ Before, After Point }
+
+func around(step string) Around { return Around{newPoint(step + "-before"), newPoint(step + "-after")} }
+
+// MoveSteps has the points at which a step of a move between shards is logged. The keys are the names of the steps in the log.
+var MoveSteps = map[string]Around{
+	"BEGIN": around("move-begin"), "OPEN": around("move-open"), "PIECE": around("move-piece"), "FENCE": around("move-fence"),
+	"READY": around("move-ready"), "LEAVE": around("move-leave"), "KEEP": around("move-keep"), "SETTLE": around("move-settle"),
+	"PURGE": around("move-purge"), "END": around("move-end"),
+}

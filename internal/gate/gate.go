@@ -109,4 +109,6 @@ const (
 	ProportionalCost = Next
 	// UnloggedWaits lets a client whose blocking call finds nothing wait without a log entry.
 	UnloggedWaits = Next
+	// Shards lets several Raft groups divide the slots.
+	Shards = Next
 )

@@ -1,0 +1,48 @@
+// Package link connects a node to the other shards, at their ports for nodes.
+package link
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"redoubt/internal/shard"
+)
+
+// ErrUnreachable means that a request was not sent, because no node of the shard could be reached.
+var ErrUnreachable = errors.New("the shard is unreachable")
+
+// Handler answers a request of another shard. from is the sender. The text of an error goes back to the sender, which
+// gets it as a shard.Refusal if it is one.
+type Handler func(ctx context.Context, from shard.ID, request []byte) (reply []byte, err error)
+
+// Cluster is a node's access to the sharded cluster. Its methods are safe for concurrent use.
+type Cluster interface {
+	// View returns what the node knows of all shards. It is nil while sharding is off, and before the node has opened its
+	// data. It is called for each command, so it neither blocks nor allocates. Its Record is never older than what a
+	// request that has already returned on this node has seen.
+	View() *shard.View
+	// Changed returns a channel that is closed when the record, a leader, a member or Report.Up changes.
+	Changed() <-chan struct{}
+	// Joining reports whether the node was founded as a shard of another cluster, and is not in its map yet.
+	Joining() bool
+
+	// Submit logs a step in a shard, which may be the node's own, and returns the record of that shard after the step.
+	// A nil step only reads the record. The record is synced. A shard.Refusal means that the step was not executed.
+	Submit(ctx context.Context, to shard.ID, step shard.Step) (*shard.Record, error)
+	// Enable turns sharding on in the node's own cluster.
+	Enable(ctx context.Context) error
+
+	// Handle registers the handler of a service. Call sends a request to that service at the leader of a shard, or at
+	// another member while no leader is known. The shard may be the node's own. After an error other than ErrUnreachable
+	// and shard.Refusal, the request may have been executed.
+	Handle(service string, h Handler)
+	Call(ctx context.Context, to shard.ID, service string, request []byte) (reply []byte, err error)
+
+	// Connect returns a connection that the server of another shard serves as a client: the server of the leader, or of
+	// another member while no leader is known. about describes the client to the function that SetGuests has set there.
+	// If secret is set, the bytes may travel only over TLS. The connection is closed when contact to the node is lost.
+	Connect(ctx context.Context, to shard.ID, about []byte, secret bool) (net.Conn, error)
+	// SetGuests sets the function that accepts such clients. take owns the connection unless it returns an error.
+	SetGuests(take func(from shard.ID, about []byte, client net.Conn) error)
+}

@@ -1,0 +1,44 @@
+package link
+
+import (
+	"context"
+	"net"
+
+	"redoubt/internal/shard"
+)
+
+// Off is the Cluster of a node that can never be a shard.
+type Off struct{}
+
+// View is part of Cluster.
+func (Off) View() *shard.View { return nil }
+
+// Changed is part of Cluster.
+func (Off) Changed() <-chan struct{} { return nil }
+
+// Joining is part of Cluster.
+func (Off) Joining() bool { return false }
+
+// Submit is part of Cluster.
+func (Off) Submit(context.Context, shard.ID, shard.Step) (*shard.Record, error) {
+	return nil, shard.ErrOff
+}
+
+// Enable is part of Cluster.
+func (Off) Enable(context.Context) error {
+	return shard.Refusal("ERR sharding is not available in a node that a program embeds")
+}
+
+// Handle is part of Cluster.
+func (Off) Handle(string, Handler) {}
+
+// Call is part of Cluster.
+func (Off) Call(context.Context, shard.ID, string, []byte) ([]byte, error) { return nil, shard.ErrOff }
+
+// Connect is part of Cluster.
+func (Off) Connect(context.Context, shard.ID, []byte, bool) (net.Conn, error) {
+	return nil, shard.ErrOff
+}
+
+// SetGuests is part of Cluster.
+func (Off) SetGuests(func(shard.ID, []byte, net.Conn) error) {}

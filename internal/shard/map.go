@@ -1,0 +1,114 @@
+package shard
+
+import (
+	"cmp"
+	"slices"
+
+	"redoubt/internal/slots"
+)
+
+// ID is the number of a shard. It is never used again. 0 stands for no shard.
+type ID uint32
+
+// Home is the shard that stores the map, the users and the settings.
+const Home ID = 1
+
+// ShardsMax is the largest number of shards.
+const ShardsMax = 1024
+
+// DefaultPauseMS is the default of the setting move-pause.
+const DefaultPauseMS = 1000
+
+// Map says which shards there are, and where the slots were when the last move ended. Only the home changes it. A Map
+// that was stored or received is immutable.
+type Map struct {
+	Cluster uint64  // identifies the sharded cluster, also after a restore
+	Epoch   uint64  // rises with every change
+	Shards  []Shard // ordered by ID
+	LastID  ID
+	Moves   uint64 // the number of the latest move, which may be under way
+	Move    *Move  `json:",omitempty"` // the one move under way
+
+	Manual  bool      `json:",omitempty"` // SHARD BALANCE OFF
+	PauseMS int64     `json:",omitempty"` // move-pause; 0: the default
+	Order   *Order    `json:",omitempty"` // what SHARD MOVE has asked for, until it is done or has failed
+	Stuck   slots.Set `json:",omitzero"`  // slots that are too large to move within move-pause
+	Problem Problem   `json:",omitzero"`  // why the last move has failed
+}
+
+// Shard is the entry of a shard in the map.
+type Shard struct {
+	ID       ID
+	Group    uint64   // the cluster id of its Raft group
+	Peers    []string // the addresses at which its members listen for nodes
+	Slots    slots.Set
+	Joining  bool `json:",omitempty"` // it lacks voters, users or settings, and gets no slots yet
+	Draining bool `json:",omitempty"` // SHARD REMOVE: it leaves the map once it has no slots
+}
+
+// Move is a planned move. Its source may shorten the range.
+type Move struct {
+	Number   uint64
+	From, To ID
+	Range    slots.Range
+}
+
+// Order asks for the slots of a range to be moved to a shard, in as many moves as that takes.
+type Order struct {
+	Range slots.Range
+	To    ID
+}
+
+// Problem is the reason why a move has failed. The zero value means no problem.
+type Problem struct {
+	Cause Cause  `json:",omitempty"`
+	Text  string `json:",omitempty"` // for operators
+}
+
+// Cause is the kind of a Problem.
+type Cause string
+
+// The values of Cause. After CausePassing the next attempt may succeed. The others last until an operator acts.
+const (
+	CausePassing Cause = "passing" // an election, a timeout, a flush
+	CauseFull    Cause = "full"    // the target lacks memory or disk space
+	CauseLarge   Cause = "large"   // one slot cannot be moved within move-pause
+	CauseVersion Cause = "version" // the two shards have different cluster versions
+)
+
+// Shard returns the entry of a shard, or nil.
+func (m *Map) Shard(id ID) *Shard {
+	i, found := slices.BinarySearchFunc(m.Shards, id, func(s Shard, id ID) int { return cmp.Compare(s.ID, id) })
+	if !found {
+		return nil
+	}
+	return &m.Shards[i]
+}
+
+// Owner returns the shard that had a slot when the last move ended, or 0.
+func (m *Map) Owner(slot uint16) ID {
+	for i := range m.Shards {
+		if m.Shards[i].Slots.Has(slot) {
+			return m.Shards[i].ID
+		}
+	}
+	return 0
+}
+
+// Pause returns for how many milliseconds a move may fence slots.
+func (m *Map) Pause() int64 { return cmp.Or(m.PauseMS, DefaultPauseMS) }
+
+// moveNumbered returns the move under way if it has this number, or nil.
+func (m *Map) moveNumbered(number uint64) *Move {
+	if m.Move == nil || m.Move.Number != number {
+		return nil
+	}
+	return m.Move
+}
+
+// dropDrained removes the draining shards that have no slots and no part in a move.
+func (m *Map) dropDrained() {
+	m.Shards = slices.DeleteFunc(m.Shards, func(s Shard) bool {
+		return s.Draining && s.Slots.Empty() && (m.Move == nil || m.Move.To != s.ID)
+	})
+}

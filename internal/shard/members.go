@@ -1,0 +1,230 @@
+package shard
+
+import (
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/slots"
+)
+
+var _ = register(new(Enable), new(Disable), new(Enter), new(Learn), new(Admit), new(Announce), new(Remove), new(Balance),
+	new(SetPause), new(Place))
+
+// Enable makes a cluster the home of a sharded cluster, with all slots.
+type Enable struct {
+	Group uint64
+	Peers []string
+}
+
+func (*Enable) founds() {}
+
+func (s *Enable) apply(r *Record, tx *fsm.Txn) error {
+	switch {
+	case r.Self != 0:
+		return nil
+	case tx.Following().Active:
+		return refusef("sharding cannot be turned on while the cluster follows a server")
+	case tx.UsesOtherDatabases():
+		return refusef("sharding needs all keys in database 0, and other databases have keys")
+	}
+	*r = Record{Self: Home, Group: s.Group, Owned: slots.All.Set(), Map: Map{Cluster: tx.Rand() | 1, Epoch: 1, LastID: Home,
+		Shards: []Shard{{ID: Home, Group: s.Group, Peers: s.Peers, Slots: slots.All.Set()}}}}
+	return nil
+}
+
+// Disable turns sharding off, which is possible while the home is the only shard.
+type Disable struct{}
+
+func (*Disable) apply(r *Record, _ *fsm.Txn) error {
+	if r.Self != Home || len(r.Map.Shards) > 1 || r.Owned != slots.All.Set() {
+		return refusef("sharding can only be turned off while the home is the only shard: see SHARD REMOVE")
+	}
+	*r = Record{}
+	return nil
+}
+
+// Enter makes an empty cluster the shard that a map of the home lists with its group.
+type Enter struct {
+	Group uint64
+	Map   *Map
+}
+
+func (*Enter) founds() {}
+
+func (s *Enter) apply(r *Record, tx *fsm.Txn) error {
+	if r.Self != 0 {
+		return (&Learn{s.Map}).apply(r, tx)
+	}
+	if s.Map == nil {
+		return errNoMap
+	}
+	i := slices.IndexFunc(s.Map.Shards, func(e Shard) bool { return e.Group == s.Group })
+	switch {
+	case i < 0 || !s.Map.Shards[i].Slots.Empty():
+		return refusef("the map does not list this cluster as a new shard")
+	case tx.HasKeys() || tx.Following().Active:
+		return refusef("a new shard must be empty, and this cluster has keys or follows a server")
+	}
+	*r = Record{Self: s.Map.Shards[i].ID, Group: s.Group, Map: *s.Map}
+	return nil
+}
+
+const errNoMap Refusal = "ERR the step lacks a map"
+
+// Learn stores a copy of the home's map, unless the shard has a newer one.
+type Learn struct{ Map *Map }
+
+func (s *Learn) apply(r *Record, _ *fsm.Txn) error {
+	switch {
+	case s.Map == nil:
+		return errNoMap
+	case s.Map.Cluster != r.Map.Cluster:
+		return refusef("this shard belongs to another cluster")
+	case s.Map.Epoch <= r.Map.Epoch || r.Self == Home:
+		return nil
+	}
+	r.Map = *s.Map
+	r.forgetEndedMove()
+	r.Suspended = !r.Listed() && !r.Owned.Empty()
+	return nil
+}
+
+// forgetEndedMove gives up an incoming move that the map no longer has. The home ends a move whose slots are gone only after
+// the target has taken them, so the source has kept these.
+func (r *Record) forgetEndedMove() {
+	if r.In.Pending() && r.Map.moveNumbered(r.In.Move) == nil {
+		r.In.Phase = Dropped
+	}
+}
+
+// changeMap runs a change of the map, which only the home may make.
+func (r *Record) changeMap(change func(m *Map) error) error {
+	if r.Self != Home {
+		return ErrNotHome
+	}
+	if err := change(&r.Map); err != nil {
+		return err
+	}
+	r.Map.dropDrained()
+	r.Map.Epoch++
+	r.forgetEndedMove()
+	return nil
+}
+
+// Admit adds a shard to the map.
+type Admit struct {
+	Group uint64
+	Peers []string
+}
+
+func (s *Admit) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		switch i := slices.IndexFunc(m.Shards, func(e Shard) bool { return e.Group == s.Group }); {
+		case i >= 0 && m.Shards[i].Joining:
+			return nil
+		case i >= 0:
+			return refusef("shard %d has the same cluster id already", m.Shards[i].ID)
+		case len(m.Shards) >= ShardsMax:
+			return refusef("a cluster has at most %d shards", ShardsMax)
+		}
+		m.LastID++
+		m.Shards = append(m.Shards, Shard{ID: m.LastID, Group: s.Group, Peers: s.Peers, Joining: true})
+		return nil
+	})
+}
+
+// Announce updates the addresses of a shard, and ends its joining if Ready is set.
+type Announce struct {
+	ID    ID
+	Group uint64
+	Peers []string
+	Ready bool
+}
+
+func (s *Announce) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		e := m.Shard(s.ID)
+		if e == nil || e.Group != s.Group {
+			return errNoShard(s.ID)
+		}
+		e.Peers, e.Joining = s.Peers, e.Joining && !s.Ready
+		return nil
+	})
+}
+
+func errNoShard(id ID) error { return refusef("there is no shard %d", id) }
+
+// Remove drains a shard. Down says that the shard does not answer.
+type Remove struct {
+	ID   ID
+	Down bool
+}
+
+func (s *Remove) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		switch e := m.Shard(s.ID); {
+		case e == nil:
+			return errNoShard(s.ID)
+		case s.ID == Home:
+			return refusef("the home shard cannot be removed")
+		case s.Down && (!e.Slots.Empty() || m.Move != nil && m.Move.To == s.ID):
+			return refusef("shard %d is down, and its keys would be lost: start it, or restore it and send SHARD REPAIR", s.ID)
+		default:
+			e.Draining = true
+		}
+		if m.Order != nil && m.Order.To == s.ID {
+			m.Order = nil
+		}
+		return nil
+	})
+}
+
+// Balance turns the balancer on or off. It also cancels an Order, and lets stuck slots be tried again.
+type Balance struct{ On bool }
+
+func (s *Balance) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		m.Manual, m.Order, m.Stuck, m.Problem = !s.On, nil, slots.Set{}, Problem{}
+		return nil
+	})
+}
+
+// SetPause sets move-pause, and lets stuck slots be tried again.
+type SetPause struct{ MS int64 }
+
+func (s *SetPause) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		m.PauseMS, m.Stuck, m.Problem = s.MS, slots.Set{}, Problem{}
+		return nil
+	})
+}
+
+// Place stores an Order.
+type Place Order
+
+func (s *Place) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		switch e := m.Shard(s.To); {
+		case !s.Range.Valid():
+			return refusef("invalid range of slots")
+		case e == nil:
+			return errNoShard(s.To)
+		case e.Joining || e.Draining:
+			return refusef("shard %d takes no slots while it joins or is being removed", s.To)
+		case !m.Manual:
+			return refusef("the balancer would undo the move: send SHARD BALANCE OFF first")
+		case m.Order != nil && *m.Order != Order(*s):
+			return refusef("slots %s are still moving to shard %d: wait, or cancel that with SHARD BALANCE OFF", m.Order.Range, m.Order.To)
+		}
+		m.Order, m.Stuck, m.Problem = (*Order)(s), m.Stuck.Without(s.Range.Set()), Problem{}
+		m.endFilledOrder()
+		return nil
+	})
+}
+
+// endFilledOrder removes the order if its target has all of its slots, and no move may take them away.
+func (m *Map) endFilledOrder() {
+	if m.Order != nil && m.Move == nil && m.Shard(m.Order.To).Slots.Covers(m.Order.Range) {
+		m.Order = nil
+	}
+}

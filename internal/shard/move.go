@@ -1,0 +1,293 @@
+package shard
+
+import (
+	"redoubt/fsm"
+	"redoubt/internal/slots"
+)
+
+// The steps of a move, in their order:
+//
+//	home     Begin
+//	target   Open, Piece...
+//	source   Fence
+//	target   Piece..., Ready
+//	source   Leave or Keep
+//	target   Settle, or Abandon before Ready
+//	both     Purge...
+//	home     End
+var _ = register(new(Begin), new(Open), new(Piece), new(Fence), new(Ready), new(Leave), new(Keep), new(Settle), new(Abandon),
+	new(Purge), new(End))
+
+// FlushQuietMS is for how long after a flush a shard takes part in no move. A client flushes the shards one after the other,
+// and keys that moved from a later to an earlier shard in between would survive.
+const FlushQuietMS = 10_000
+
+const (
+	errNotPlanned Refusal = "ERR this move is not under way"
+	errDecided    Refusal = "ERR the move is decided"
+	errNotFenced  Refusal = "ERR the slots are not fenced"
+	errOpened     Refusal = "ERR the move was opened before"
+	errNotOpen    Refusal = "ERR the move is not open"
+	errToken      Refusal = "ERR another mover has opened the move"
+	errMissing    Refusal = "ERR the pieces do not add up"
+	errPromised   Refusal = "ERR the target waits for the decision of the source"
+	errLeftovers  Refusal = "ERR rows of an earlier move are not deleted yet"
+	errFlushed    Refusal = "ERR the shard was flushed a moment ago"
+	errDrift      Refusal = "ERR the times of the two logs have drifted apart, so keys would expire early"
+)
+
+// Begin plans a move.
+type Begin Move
+
+func (s *Begin) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		from, to := m.Shard(s.From), m.Shard(s.To)
+		if m.Move != nil || s.Number != m.Moves+1 || from == nil || to == nil || from == to || to.Joining || to.Draining ||
+			!s.Range.Valid() || !from.Slots.Covers(s.Range) {
+			return refusef("the move does not fit the map")
+		}
+		m.Move, m.Moves = (*Move)(s), s.Number
+		return nil
+	})
+}
+
+// checkQuiet returns an error if the shard cannot take part in a new move yet.
+func checkQuiet(tx *fsm.Txn) error {
+	if flushed := tx.Ownership().Flushed; flushed != 0 && tx.Now() < flushed+FlushQuietMS {
+		return errFlushed
+	}
+	if tx.Hidden().Rows != 0 {
+		return errLeftovers
+	}
+	return nil
+}
+
+// Open lets the target take the pieces of one mover.
+type Open struct {
+	Move    uint64
+	Token   uint64
+	Range   slots.Range
+	Bytes   int64  // the size of the slots
+	Time    int64  // of the source's log, read before this step was sent
+	Version uint32 // the cluster version of the source
+}
+
+func (s *Open) apply(r *Record, tx *fsm.Txn) error {
+	move := r.Map.moveNumbered(s.Move)
+	switch {
+	case move == nil || move.To != r.Self || !s.Range.Valid() || !move.Range.Covers(s.Range):
+		return errNotPlanned
+	case r.In.Move == s.Move && r.In.Phase == Opened && r.In.Token == s.Token:
+		return nil
+	case r.In.Move >= s.Move:
+		return errOpened
+	case s.Version != tx.Version():
+		return ErrVersion
+	case !tx.HasRoomFor(s.Bytes):
+		return ErrFull
+	}
+	if err := checkQuiet(tx); err != nil {
+		return err
+	}
+	r.In = Incoming{Move: s.Move, Phase: Opened, From: move.From, Range: s.Range, Token: s.Token, Total: s.Bytes,
+		Shift: tx.Now() - s.Time + 1, Begun: tx.Now(), Heard: tx.Now()} // both times are rounded down
+	return nil
+}
+
+// checkOpen returns an error unless the target takes pieces from this mover.
+func (in *Incoming) checkOpen(tx *fsm.Txn, move, token uint64) error {
+	switch {
+	case in.Move != move || in.Phase != Opened:
+		return errNotOpen
+	case in.Token != token:
+		return errToken
+	case tx.Ownership().Flushed >= in.Begun:
+		return errFlushed
+	}
+	return nil
+}
+
+// Piece stores a piece of fsm.SlotSnapshot.Export at the target. Pieces are numbered from 0.
+type Piece struct {
+	Move   uint64
+	Token  uint64
+	Number int64
+	Data   []byte `json:"-"`
+}
+
+func (s *Piece) apply(r *Record, tx *fsm.Txn) error {
+	switch err := r.In.checkOpen(tx, s.Move, s.Token); {
+	case err != nil:
+		return err
+	case s.Number < r.In.Pieces:
+		return nil
+	case s.Number > r.In.Pieces:
+		return errMissing
+	}
+	if err := tx.Import(r.In.Range, s.Data); err != nil {
+		tx.CutOff(Reply(err)) // undoes the rows that were stored before the error
+	}
+	r.In.Pieces, r.In.Heard = r.In.Pieces+1, tx.Now()
+	return nil
+}
+
+// Fence makes the writes to the slots of a move wait at the source.
+type Fence struct {
+	Move  uint64
+	Range slots.Range
+}
+
+func (s *Fence) apply(r *Record, tx *fsm.Txn) error {
+	move := r.Map.moveNumbered(s.Move)
+	switch {
+	case move == nil || move.From != r.Self || !s.Range.Valid() || !move.Range.Covers(s.Range):
+		return errNotPlanned
+	case r.Out.Decided(s.Move):
+		return errDecided
+	case !r.Owned.Covers(s.Range), r.Out.Move == s.Move && r.Out.Range != s.Range:
+		return errNotPlanned
+	}
+	if err := checkQuiet(tx); err != nil {
+		return err
+	}
+	r.Out = Outgoing{Move: s.Move, Phase: Fenced, To: move.To, Range: s.Range}
+	return nil
+}
+
+// Ready is the promise of the target to keep the rows until the source decides.
+type Ready struct {
+	Move   uint64
+	Token  uint64
+	Pieces int64
+	Size   fsm.Size // that the rows must have at the target
+}
+
+func (s *Ready) apply(r *Record, tx *fsm.Txn) error {
+	if r.In.Move == s.Move && r.In.Phase == Readied && r.In.Token == s.Token {
+		return nil
+	}
+	if err := r.In.checkOpen(tx, s.Move, s.Token); err != nil {
+		return err
+	}
+	if r.In.Pieces != s.Pieces || tx.Hidden() != s.Size {
+		return errMissing
+	}
+	r.In.Phase, r.In.Heard = Readied, tx.Now()
+	return nil
+}
+
+// Leave is the decision of the source that the slots are gone.
+type Leave struct {
+	Move  uint64
+	Range slots.Range
+	Size  fsm.Size // of the rows at the source
+	// NotBefore is the time of the target's log at Ready, less the shift. If the source's log has not reached it, the
+	// shift has become too small.
+	NotBefore int64
+}
+
+func (s *Leave) apply(r *Record, tx *fsm.Txn) error {
+	switch {
+	case r.Out.Move == s.Move && r.Out.Phase == Gone:
+		return nil
+	case r.Out.Move != s.Move || r.Out.Phase != Fenced || r.Out.Range != s.Range:
+		return errNotFenced
+	case tx.Now() < s.NotBefore:
+		return errDrift
+	}
+	r.Out.Phase, r.Out.Time, r.Out.Version = Gone, tx.Now(), tx.HighestVersion()
+	r.Owned = r.Owned.Without(s.Range.Set())
+	tx.SetHidden(s.Size)
+	return nil
+}
+
+// Keep is the decision of the source that the slots stay.
+type Keep struct {
+	Move    uint64
+	Range   slots.Range // as far as the mover has shortened it
+	Problem Problem
+}
+
+func (s *Keep) apply(r *Record, _ *fsm.Txn) error {
+	switch move := r.Map.moveNumbered(s.Move); {
+	case r.Out.Decided(s.Move):
+		return nil
+	case move == nil || move.From != r.Self || !s.Range.Valid():
+		return errNotPlanned
+	default:
+		r.Out = Outgoing{Move: s.Move, Phase: Kept, To: move.To, Range: s.Range, Problem: s.Problem}
+		return nil
+	}
+}
+
+// Settle brings the decision of the source to the target.
+type Settle Outgoing
+
+func (s *Settle) apply(r *Record, tx *fsm.Txn) error {
+	in := &r.In
+	switch {
+	case in.Move > s.Move, in.Move == s.Move && !in.Pending():
+	case s.Phase == Kept && in.Move == s.Move:
+		in.Phase = Dropped
+	case s.Phase == Kept: // a delayed Open must fail
+		*in = Incoming{Move: s.Move, Phase: Dropped}
+	case s.Phase != Gone || in.Move != s.Move || in.Phase != Readied || in.Range != s.Range:
+		return errNotPlanned
+	case tx.Now() < s.Time+in.Shift: // a key that has expired at the source would return
+		return ErrEarly
+	default:
+		in.Phase, r.Owned = Mine, r.Owned.Union(in.Range.Set())
+		tx.SetHidden(fsm.Size{})
+		tx.RaiseVersion(s.Version)
+	}
+	return nil
+}
+
+// Abandon ends a move at a target whose source has fallen silent.
+type Abandon struct{ Move uint64 }
+
+func (s *Abandon) apply(r *Record, _ *fsm.Txn) error {
+	switch {
+	case r.In.Move != s.Move || !r.In.Pending():
+		return nil
+	case r.In.Phase == Readied:
+		return errPromised
+	}
+	r.In.Phase = Dropped
+	return nil
+}
+
+// Purge deletes some hidden rows, unless a move may still need them.
+type Purge struct{}
+
+func (*Purge) apply(r *Record, tx *fsm.Txn) error {
+	if r.In.Pending() {
+		return errPromised
+	}
+	tx.PurgeHidden()
+	return nil
+}
+
+// End records the decision of the source in the map. If the slots are gone, the target must have taken them.
+type End Outgoing
+
+func (s *End) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		move := m.moveNumbered(s.Move)
+		if move == nil || !move.Range.Covers(s.Range) || s.Phase != Gone && s.Phase != Kept {
+			return errNotPlanned
+		}
+		m.Move, m.Problem = nil, s.Problem
+		if moved := s.Range.Set(); s.Phase == Gone {
+			from, to := m.Shard(move.From), m.Shard(move.To)
+			from.Slots, to.Slots = from.Slots.Without(moved), to.Slots.Union(moved)
+		} else if s.Problem.Cause == CauseLarge {
+			m.Stuck = m.Stuck.Union(moved)
+		}
+		if s.Phase == Kept && s.Problem.Cause != CausePassing {
+			m.Order = nil
+		}
+		m.endFilledOrder()
+		return nil
+	})
+}

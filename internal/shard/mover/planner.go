@@ -1,0 +1,96 @@
+package mover
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/shard"
+)
+
+// After a failed move, the pause before the next move between the same shards doubles from backoffMin to backoffMax.
+const backoffMin, backoffMax = 250 * time.Millisecond, 16 * time.Second
+
+// planner begins and ends the moves, at the home.
+type planner struct {
+	caller
+	failures map[route]failure
+}
+
+type route struct{ from, to shard.ID }
+
+type failure struct{ backoff, until time.Duration }
+
+func (p *planner) step(v *shard.View) error {
+	switch {
+	case v.Self != shard.Home:
+		return nil
+	case v.Map.Move != nil:
+		return p.follow(v)
+	}
+	if v.Map.Problem == (shard.Problem{}) { // an operator has acted, or the cause has passed
+		clear(p.failures)
+	}
+	move := v.Map.Next(func(from, to shard.ID) bool {
+		return isUp(v, from) && isUp(v, to) && p.node.Clock() >= p.failures[route{from, to}].until
+	})
+	if move == nil {
+		return nil
+	}
+	if err := logStep(p.node, (*shard.Begin)(move)); err != nil {
+		return err
+	}
+	return p.publish(move.From)
+}
+
+// publish gives shards the map. A map that the home may still lose must not leave it, or a number would name two moves.
+func (p *planner) publish(to ...shard.ID) error {
+	own, err := p.submit(shard.Home, nil)
+	for _, id := range to {
+		if err == nil && id != shard.Home && isUp(p.node.View(), id) {
+			_, err = p.submit(id, &shard.Learn{Map: &own.Record.Map})
+		}
+	}
+	return err
+}
+
+// follow ends the move under way once its source has decided it, and both shards have cleaned up.
+func (p *planner) follow(v *shard.View) error {
+	move := v.Map.Move
+	if !isUp(v, move.From) {
+		return nil
+	}
+	source, err := p.submit(move.From, nil)
+	if err != nil {
+		return err
+	}
+	out := source.Record.Out
+	if out.Move != move.Number || !out.Decided(move.Number) || source.Hidden > 0 {
+		return nil
+	}
+	if out.Phase == shard.Gone { // a target that misses the decision to keep learns it from the map
+		target, err := p.submit(move.To, nil)
+		if err != nil || target.Record.In.Move != move.Number || target.Record.In.Phase != shard.Mine {
+			return err
+		}
+	}
+	if err := logStep(p.node, (*shard.End)(&out)); err != nil {
+		return err
+	}
+	p.note(move, &out)
+	return p.publish(move.From, move.To)
+}
+
+// note logs how a move has ended, and delays the next attempt after a failure.
+func (p *planner) note(move *shard.Move, out *shard.Outgoing) {
+	logger := p.logger.With(zap.Uint64("move", move.Number), zap.Stringer("slots", out.Range), zap.Uint32("from", uint32(move.From)),
+		zap.Uint32("to", uint32(move.To)))
+	if out.Phase == shard.Gone {
+		logger.Info("slots have moved")
+		return
+	}
+	r := route{move.From, move.To}
+	backoff := min(max(2*p.failures[r].backoff, backoffMin), backoffMax)
+	p.failures[r] = failure{backoff, p.node.Clock() + backoff}
+	logger.Warn("a move was given up, and the slots stay where they are", zap.String("reason", out.Problem.Text))
+}

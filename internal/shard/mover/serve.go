@@ -1,0 +1,95 @@
+package mover
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/failpoint"
+	"redoubt/internal/shard"
+)
+
+// Answer is the state of a shard after a request.
+type Answer struct {
+	Record  *shard.Record `json:",omitempty"` // synced; nil after a piece, and if sharding is off
+	Hidden  int64         `json:",omitempty"` // rows
+	Refusal shard.Refusal `json:",omitempty"`
+}
+
+// Serve answers a request of Submit.
+func Serve(n Node, request []byte) ([]byte, error) {
+	var step shard.Step
+	err := fsm.EachCall(request, func(c fsm.Call) (err error) {
+		step, err = shard.Parse(c.Args)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("request of another shard: %w", err)
+	}
+	answer, err := execute(n, step)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(answer)
+}
+
+// execute logs a step in the node's own shard, unless it is nil, and returns the state of the shard afterwards.
+func execute(n Node, step shard.Step) (answer Answer, err error) {
+	if step == nil {
+		err = n.Barrier()
+	} else {
+		err = logStep(n, step)
+	}
+	if refusal, ok := errors.AsType[shard.Refusal](err); ok {
+		return Answer{Refusal: refusal}, nil
+	}
+	if _, isPiece := step.(*shard.Piece); err != nil || isPiece { // Ready finds out whether a piece was lost
+		return answer, err
+	}
+	if view := n.View(); view != nil {
+		answer.Record, answer.Hidden = view.Record, n.Hidden().Rows
+	}
+	return answer, n.Sync()
+}
+
+// logStep logs a step in the node's own shard.
+func logStep(n Node, step shard.Step) error {
+	call := shard.Call(step)
+	if points, ok := failpoint.MoveSteps[string(call.Args[1])]; ok {
+		points.Before.Hit()
+		defer points.After.Hit()
+	}
+	reply, err := n.Log(call)
+	if err == nil && reply.IsError() {
+		return shard.Refusal(reply.Text)
+	}
+	return err
+}
+
+// Submit logs a step in a shard, which may be the node's own, and returns the state of that shard afterwards. A nil step
+// only reads the state. After a shard.Refusal the step was not executed.
+func Submit(n Node, peers Peers, to shard.ID, step shard.Step, timeout time.Duration) (answer Answer, err error) {
+	if view := n.View(); view == nil || view.Self == to {
+		answer, err = execute(n, step)
+	} else {
+		answer, err = send(peers, to, step, timeout)
+	}
+	if err == nil && answer.Refusal != "" {
+		err = answer.Refusal
+	}
+	return answer, err
+}
+
+func send(peers Peers, to shard.ID, step shard.Step, timeout time.Duration) (answer Answer, err error) {
+	var calls []fsm.Call
+	if step != nil {
+		calls = append(calls, shard.Call(step))
+	}
+	reply, err := peers.Call(to, fsm.AppendCalls(nil, calls), timeout)
+	if err != nil {
+		return answer, fmt.Errorf("shard %d: %w", to, err)
+	}
+	return answer, json.Unmarshal(reply, &answer)
+}

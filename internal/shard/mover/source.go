@@ -1,0 +1,95 @@
+package mover
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/shard"
+)
+
+const (
+	// halvingsMax is how often the size of moves is halved when fences run out.
+	halvingsMax = 8
+	// tellAttempts and tellInterval bound how long the source offers its decision. The target asks for it afterwards.
+	tellAttempts, tellInterval = 20, 5 * time.Millisecond
+)
+
+// source makes the moves from this shard.
+type source struct {
+	caller
+	limit    fsm.Size
+	halvings int // of limit, for a shard that is too slow or too busy for it
+}
+
+func (s *source) step(v *shard.View) error {
+	if move := v.Map.Move; move == nil || move.From != v.Self || v.Out.Decided(move.Number) {
+		return nil
+	}
+	own, err := s.submit(v.Self, nil)
+	if err != nil {
+		return err
+	}
+	r := own.Record
+	move := r.Map.Move
+	if move == nil || move.From != r.Self || r.Out.Decided(move.Number) {
+		return nil
+	}
+	t := &transfer{caller: s.caller, home: &r.Map, move: *move, token: s.node.Rand() | 1}
+	if err = errSucceeded; r.Out.Move != move.Number {
+		err = t.run(fsm.Size{Rows: max(s.limit.Rows>>s.halvings, 1), Bytes: max(s.limit.Bytes>>s.halvings, 1)})
+	}
+	s.adapt(t, err)
+	var keep shard.Step
+	if err != nil { // it has no effect if Leave was logged after all
+		keep = &shard.Keep{Move: move.Number, Range: t.move.Range, Problem: problemOf(t, err)}
+	}
+	if own, err = s.submit(r.Self, keep); err != nil {
+		return err
+	}
+	return s.tell(move.Number, &own.Record.Out)
+}
+
+// adapt makes the next move smaller if the fence was too short for this one, and larger if it was ample.
+func (s *source) adapt(t *transfer, err error) {
+	switch {
+	case errors.Is(err, errFenceOver):
+		s.halvings = min(s.halvings+1, halvingsMax)
+	case err == nil && t.left() > t.pause()*3/4:
+		s.halvings = max(s.halvings-1, 0)
+	}
+}
+
+// tell gives the target the decision from a synced record.
+func (s *source) tell(move uint64, out *shard.Outgoing) (err error) {
+	if out.Move != move || !out.Decided(move) || !isUp(s.node.View(), out.To) {
+		return nil
+	}
+	for range tellAttempts {
+		if _, err = s.submit(out.To, (*shard.Settle)(out)); !errors.Is(err, shard.ErrEarly) || !s.node.Sleep(tellInterval) {
+			break
+		}
+	}
+	return err
+}
+
+// problemOf describes why a transfer has failed.
+func problemOf(t *transfer, err error) shard.Problem {
+	p := shard.Problem{Cause: shard.CausePassing}
+	code, text, _ := strings.Cut(err.Error(), " ")
+	switch {
+	case !isRefusal(err):
+		text = err.Error()
+	case code == "OOM" || code == "MISCONF" || code == "NOSPACE":
+		p.Cause, text = shard.CauseFull, "the target is full: "+text
+	}
+	if errors.Is(err, errTooLarge) {
+		p.Cause = shard.CauseLarge
+	} else if errors.Is(err, shard.ErrVersion) {
+		p.Cause = shard.CauseVersion
+	}
+	p.Text = fmt.Sprintf("slots %s did not move from shard %d to shard %d: %.300s", t.move.Range, t.move.From, t.move.To, text)
+	return p
+}

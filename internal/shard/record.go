@@ -1,0 +1,136 @@
+package shard
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"redoubt/fsm"
+	"redoubt/internal/slots"
+)
+
+// Record is what the log of one shard says about sharding. It is stored as JSON, in fsm.Ownership.Note. A Record that was
+// stored or received is immutable.
+type Record struct {
+	Self  ID
+	Group uint64 // the cluster id under which this shard is in the map
+	Map   Map
+	Owned slots.Set
+	Out   Outgoing `json:",omitzero"` // the last move from this shard
+	In    Incoming `json:",omitzero"` // the last move to this shard
+	// Suspended is fsm.Ownership.Suspended: the shard serves nothing until SHARD REPAIR.
+	Suspended bool `json:",omitempty"`
+}
+
+// Phase is how far a shard has come in a move.
+type Phase string
+
+// The phases of the source. Gone and Kept are its decision, which is final.
+const (
+	Fenced Phase = "fenced"
+	Gone   Phase = "gone"
+	Kept   Phase = "kept"
+)
+
+// The phases of the target.
+const (
+	Opened  Phase = "open"
+	Readied Phase = "ready"
+	Mine    Phase = "mine"
+	Dropped Phase = "dropped"
+)
+
+// Outgoing is the part of the source in a move. Before the fence, the source has logged nothing about the move.
+type Outgoing struct {
+	Move    uint64
+	Phase   Phase
+	To      ID
+	Range   slots.Range
+	Time    int64   `json:",omitempty"` // of the source's log at Gone
+	Version uint64  `json:",omitempty"` // the highest version of a key at Gone
+	Problem Problem `json:",omitzero"`  // the reason for Kept
+}
+
+// Incoming is the part of the target in a move.
+type Incoming struct {
+	Move   uint64
+	Phase  Phase
+	From   ID
+	Range  slots.Range
+	Token  uint64 // of the mover that has opened the move
+	Pieces int64  // stored so far
+	Shift  int64  // by how many milliseconds the time of this log is ahead of the source's, at most
+	Begun  int64  // the time of this log at Opened
+	Heard  int64  // the time of this log at the last step of the mover
+	Total  int64  // the bytes that the mover has announced, for status reports
+}
+
+// Decided reports whether the source has decided a move.
+func (o *Outgoing) Decided(move uint64) bool {
+	return o.Move > move || o.Move == move && o.Phase != Fenced
+}
+
+// Pending reports whether the target waits for pieces, or for the decision of the source.
+func (in *Incoming) Pending() bool { return in.Phase == Opened || in.Phase == Readied }
+
+// Owner returns the shard that serves a slot, as far as this shard knows, or 0.
+func (r *Record) Owner(slot uint16) ID {
+	switch {
+	case r.Owned.Has(slot):
+		return r.Self
+	case r.Out.Phase == Gone && r.Out.Range.Has(slot) && r.Map.moveNumbered(r.Out.Move) != nil:
+		return r.Out.To
+	}
+	if owner := r.Map.Owner(slot); owner != r.Self {
+		return owner
+	}
+	return 0
+}
+
+// Slots returns the slots for which Owner returns a shard.
+func (r *Record) Slots(id ID) (set slots.Set) {
+	if id == r.Self {
+		return r.Owned
+	}
+	if s := r.Map.Shard(id); s != nil {
+		set = s.Slots
+	}
+	if r.Out.Phase == Gone && r.Out.To == id && r.Map.moveNumbered(r.Out.Move) != nil {
+		set = set.Union(r.Out.Range.Set())
+	}
+	return set.Without(r.Owned)
+}
+
+// Listed reports whether the map has this shard. It does not after SHARD REMOVE, or after a restored copy has taken its place.
+func (r *Record) Listed() bool {
+	s := r.Map.Shard(r.Self)
+	return s != nil && s.Group == r.Group
+}
+
+// Decode returns the record that is stored with an ownership. Both are nil while sharding is off.
+func Decode(o *fsm.Ownership) (*Record, error) {
+	if o == nil {
+		return nil, nil
+	}
+	r := new(Record)
+	if err := json.Unmarshal(o.Note, r); err != nil {
+		return nil, fmt.Errorf("record of the shard: %w", err)
+	}
+	r.Suspended = o.Suspended
+	return r, nil
+}
+
+// store stores the record, and tells the state machine which slots follow from it.
+func (r *Record) store(tx *fsm.Txn) {
+	o := &fsm.Ownership{Served: r.Owned, Suspended: r.Suspended}
+	if old := tx.Ownership(); old != nil {
+		o.Flushed = old.Flushed
+	}
+	if r.Out.Phase == Fenced {
+		o.Fenced = r.Out.Range.Set()
+	}
+	if r.In.Phase == Readied {
+		o.Awaited = r.In.Range.Set()
+	}
+	o.Note, _ = json.Marshal(r) // cannot fail: a Record has only plain fields
+	tx.SetOwnership(o)
+}

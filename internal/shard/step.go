@@ -1,0 +1,125 @@
+package shard
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"redoubt/fsm"
+	"redoubt/internal/resp"
+)
+
+// The internal commands that carry steps. A piece has a command of its own, because a full shard refuses it.
+const (
+	StepCommand  = "NODE|SHARD"
+	PieceCommand = "NODE|PIECE"
+)
+
+// A Step is a change of a Record. Every step may be repeated, delayed or lost. A step that is refused changes nothing.
+type Step interface {
+	// apply checks the step, and then changes the record and the transaction.
+	apply(r *Record, tx *fsm.Txn) error
+}
+
+// steps has all steps by the names that they have in the log.
+var steps = map[string]reflect.Type{}
+
+// register adds steps to the table. The name of a step's type, and the names of its fields, are part of the log's format.
+func register(all ...Step) bool {
+	for _, s := range all {
+		steps[nameOf(s)] = reflect.TypeOf(s).Elem()
+	}
+	return true
+}
+
+func nameOf(s Step) string { return strings.ToUpper(reflect.TypeOf(s).Elem().Name()) }
+
+// Call returns the call that logs a step.
+func Call(s Step) fsm.Call {
+	body, _ := json.Marshal(s) // cannot fail: steps have only plain fields
+	if piece, ok := s.(*Piece); ok {
+		return fsm.Call{Args: [][]byte{[]byte(PieceCommand), []byte(nameOf(s)), body, piece.Data}}
+	}
+	return fsm.Call{Args: [][]byte{[]byte(StepCommand), []byte(nameOf(s)), body}}
+}
+
+// Parse is the reverse of Call.
+func Parse(args [][]byte) (Step, error) {
+	if len(args) < 3 || steps[string(args[1])] == nil {
+		return nil, errors.New("unknown step")
+	}
+	s := reflect.New(steps[string(args[1])]).Interface().(Step)
+	if piece, ok := s.(*Piece); ok {
+		piece.Data = args[len(args)-1]
+	}
+	if json.Unmarshal(args[2], s) != nil { // the text of that error may differ between builds
+		return nil, errors.New("malformed step")
+	}
+	return s, nil
+}
+
+// Execute is the function of StepCommand and PieceCommand.
+func Execute(tx *fsm.Txn, args [][]byte) resp.Reply {
+	step, err := Parse(args)
+	if err == nil {
+		err = execute(tx, step)
+	}
+	if err != nil {
+		return Reply(err)
+	}
+	return resp.OK
+}
+
+func execute(tx *fsm.Txn, step Step) error {
+	r, err := Decode(tx.Ownership())
+	if err != nil {
+		tx.Fail(err)
+		return err
+	}
+	_, founds := step.(interface{ founds() })
+	_, repairs := step.(interface{ repairs() })
+	switch {
+	case r == nil && !founds:
+		return ErrOff
+	case r == nil:
+		r = new(Record)
+	case r.Suspended && !repairs:
+		return ErrSuspended
+	}
+	if err := step.apply(r, tx); err != nil {
+		return err
+	}
+	if r.Self == 0 {
+		tx.SetOwnership(nil)
+	} else {
+		r.store(tx)
+	}
+	return nil
+}
+
+// Refusal is the error of a step that was certainly not executed. Its text begins with an error code, as replies do.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+// Refusals that callers tell apart.
+const (
+	ErrOff       Refusal = "ERR sharding is off: see CONFIG SET sharding"
+	ErrSuspended Refusal = "ERR this shard was restored or replaced, and waits for SHARD REPAIR"
+	ErrNotHome   Refusal = "ERR only the home shard changes the map"
+	ErrVersion   Refusal = "ERR the shards have different cluster versions"
+	ErrFull      Refusal = "OOM the slots do not fit within the maxmemory of the target"
+	ErrEarly     Refusal = "TRYAGAIN the time of the target has not reached that of the decision"
+)
+
+func refusef(format string, args ...any) error { return Refusal("ERR " + fmt.Sprintf(format, args...)) }
+
+// Reply returns the reply for an error of a step.
+func Reply(err error) resp.Reply {
+	if refusal, ok := errors.AsType[Refusal](err); ok {
+		return resp.NewError(string(refusal))
+	}
+	return resp.NewError("ERR " + err.Error())
+}

@@ -1,0 +1,61 @@
+package shard
+
+import "redoubt/fsm"
+
+// View is what a node knows of all shards at one moment. It is immutable.
+type View struct {
+	*Record          // of the node's own shard, as the node has applied it
+	Reports []Report // one for each of Map.Shards, in that order
+}
+
+// Report is the latest that a node has heard of a shard. A shard that is down keeps its last members and leader.
+type Report struct {
+	ID      ID
+	Group   uint64
+	Up      bool   // the node is in contact with the shard, and the shard has a leader
+	Leader  uint64 // the node id of the leader, or of the last one; 0 if none was ever known
+	Term    uint64
+	Members []Member
+
+	Epoch     uint64 // of the shard's copy of the map
+	Version   uint32 // its cluster version
+	Suspended bool
+	In        Incoming // its last incoming move
+
+	Keys      int64    // that clients see
+	Bytes     int64    // the size of its data set
+	MaxMemory int64    // 0: no limit
+	Hidden    fsm.Size // the rows that are arriving, or wait to be deleted
+	Writes    int64    // logged calls per second
+	Commands  int64    // commands per second at the reporting node
+}
+
+// Member is a node of a shard.
+type Member struct {
+	ID                            uint64
+	Voter                         bool
+	Up                            bool
+	PeerAddr                      string
+	ClientAddr, TLSAddr           string
+	SentinelAddr, SentinelTLSAddr string
+}
+
+// Report returns the report of a shard, or nil.
+func (v *View) Report(id ID) *Report {
+	for i := range v.Reports {
+		if v.Reports[i].ID == id {
+			return &v.Reports[i]
+		}
+	}
+	return nil
+}
+
+// Master returns the member that leads, or has led last. It is nil if none is known.
+func (r *Report) Master() *Member {
+	for i := range r.Members {
+		if r.Members[i].ID == r.Leader {
+			return &r.Members[i]
+		}
+	}
+	return nil
+}
