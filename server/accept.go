@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/await"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/link"
 	"redoubt/server/internal/connection"
 	"redoubt/server/internal/relay"
 	"redoubt/server/internal/stats"
@@ -37,6 +38,7 @@ type acceptorEngine interface {
 	Behind() bool
 	Current() bool
 	HasSecret() bool
+	Shards() link.Cluster
 }
 
 // acceptor owns the listeners. For each new connection it decides whether the client gets a session, is refused, or
@@ -46,6 +48,7 @@ type acceptor struct {
 	engine     acceptorEngine
 	log        *zap.Logger
 	state      *nodeState
+	modes      *modes
 	clients    *registry
 	resources  *resources
 	protection *protection
@@ -66,10 +69,14 @@ type acceptor struct {
 type arrival struct {
 	net.Conn
 	sentinel bool // it was made to a port for clients of Redis Sentinel
+	plain    bool // its client is never treated as a client of Redis Cluster
 }
 
 // sentinelListener marks a listener for clients of Redis Sentinel.
 type sentinelListener struct{ net.Listener }
+
+// plainListener marks a listener whose clients are never treated as clients of Redis Cluster.
+type plainListener struct{ net.Listener }
 
 // register takes ownership of the listeners. It returns false if it was called before, or the server is closed.
 func (a *acceptor) register(listeners []net.Listener) bool {
@@ -164,14 +171,15 @@ type clientListener struct {
 func (l clientListener) Accept() (net.Conn, error) {
 	a := l.acceptor
 	_, sentinel := l.Listener.(sentinelListener)
+	_, plain := l.Listener.(plainListener)
 	for backoff := acceptRetryMin; ; backoff = min(max(2*backoff, acceptRetryMin), acceptRetryMax) {
 		conn, err := l.Listener.Accept()
 		if err == nil {
 			connection.SetKeepAlive(conn, a.keepAlive.Load())
 			if a.state.isReady() {
-				return a.resources.newConn(arrival{conn, sentinel}), nil
+				return a.resources.newConn(arrival{conn, sentinel, plain}), nil
 			}
-			go a.place(arrival{conn, sentinel})
+			go a.place(arrival{conn, sentinel, plain})
 			backoff = 0
 			continue
 		}

@@ -51,7 +51,7 @@ func newResources(cfg *Config, stats *stats.Server, log *zap.Logger) *resources 
 // newConn returns the connection from which redcon reads.
 func (r *resources) newConn(a arrival) *connection.Conn {
 	c := connection.New(a.Conn, &r.limits, &r.stats.Traffic)
-	c.Sentinel = a.sentinel
+	c.Sentinel, c.Plain = a.sentinel, a.plain
 	c.OnViolation = func(string) { r.stats.CountErrors("ERR", 1) }
 	return c
 }

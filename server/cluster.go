@@ -54,7 +54,7 @@ func (h *topologyCommands) clusterHandlers() map[string]handler {
 	}
 	for name, run := range handlers {
 		handlers[name] = func(s *session, args [][]byte) resp.Reply {
-			if !h.modes.cluster.Load() {
+			if !s.speaksCluster() {
 				return errNoCluster
 			}
 			return run(s, args)

@@ -15,6 +15,7 @@ import (
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/connection"
 	"redoubt/server/internal/quota"
+	"redoubt/server/internal/relay"
 )
 
 // Bounds of a request to the engine, which keep log entries small. A single call may be larger.
@@ -29,6 +30,10 @@ const (
 // have changed, or the session has waited for memory, so that the calls have to be checked again.
 func (s *session) dispatch(commands []redcon.Command) int {
 	g, args := s.gateway, commands[0].Args
+	if s.relayed.IsGuest() && string(args[0]) == relay.GuestCommand {
+		s.controlGuest(args)
+		return 1
+	}
 	if s.login.joinOnly {
 		if spec, _ := g.table.Resolve(args); spec == nil || !command.ProvesSecret(spec, args) || s.profile.received > joiningCalls {
 			s.deny()
@@ -109,7 +114,7 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 	case s.subs.active():
 		refusal = s.subs.restrict(r)
 	}
-	if s.gateway.modes.cluster.Load() && !refusal.IsError() {
+	if s.speaksCluster() && !refusal.IsError() {
 		refusal = s.gateway.checkSlots(s.slotClient(), r, args)
 	}
 	if !refusal.IsError() {
@@ -231,7 +236,7 @@ func (s *session) prepareRepeat(err error) {
 func (s *session) describeClient(req *fsm.Request) {
 	req.Local, req.NoTouch, req.Client = s.readsLocally(), s.profile.labels.noTouch, uint64(s.id)
 	req.Abandoned, req.Clock = s.life.abandoned, s.gateway.nanoseconds
-	req.Clustered = s.gateway.modes.cluster.Load()
+	req.Clustered = s.speaksCluster()
 }
 
 // readsLocally reports whether reads may be answered from the state of this node as it is. The leader has no need

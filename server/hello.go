@@ -51,7 +51,7 @@ func quit(s *session, _ [][]byte) resp.Reply {
 }
 
 func (h *connectionCommands) selectDB(s *session, args [][]byte) resp.Reply {
-	db, reply := parseSelect(args[1], h.modes.cluster.Load())
+	db, reply := parseSelect(args[1], s.speaksCluster())
 	if !reply.IsError() {
 		s.options.db.Store(int32(db))
 		s.options.expectsSelect = false
@@ -158,7 +158,7 @@ func (h *connectionCommands) hello(s *session, args [][]byte) resp.Reply {
 		resp.NewBulkString("version"), resp.NewBulkString(h.state.redisVersion()),
 		resp.NewBulkString("proto"), resp.NewInt(g.proto),
 		resp.NewBulkString("id"), resp.NewInt(s.id),
-		resp.NewBulkString("mode"), resp.NewBulkString(s.options.kind.mode(h.modes)),
+		resp.NewBulkString("mode"), resp.NewBulkString(s.options.kind.mode(s.speaksCluster())),
 	}
 	if s.options.kind != kindSentinelPort {
 		// The role is that of the node that the client has connected to. A node that relays clients does not lead.

@@ -170,7 +170,7 @@ func infoServer(t *infoText) {
 	t.line("redis_build_id", t.cfg.Version)
 	t.line("redoubt_version", numbersOf(t.cfg.Version))
 	t.line("redoubt_build", t.cfg.Version)
-	t.line("redis_mode", t.session.options.kind.mode(t.modes))
+	t.line("redis_mode", t.session.options.kind.mode(t.session.speaksCluster()))
 	t.line("os", runtime.GOOS+" "+runtime.GOARCH)
 	t.line("arch_bits", strconv.IntSize)
 	t.line("go_version", numbersOf(runtime.Version()))
@@ -441,7 +441,7 @@ func infoErrorStats(t *infoText) {
 	}
 }
 
-func infoCluster(t *infoText) { t.line("cluster_enabled", oneIf(t.modes.cluster.Load())) }
+func infoCluster(t *infoText) { t.line("cluster_enabled", oneIf(t.session.speaksCluster())) }
 
 // infoStoreStats writes the lines of Stats that the store counts.
 func infoStoreStats(t *infoText) {

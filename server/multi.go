@@ -56,7 +56,7 @@ func watchKeys(s *session, args [][]byte) resp.Reply {
 	if s.multi.open {
 		return errWatchInMulti
 	}
-	if g := s.gateway; g.modes.cluster.Load() && !s.early {
+	if g := s.gateway; s.speaksCluster() && !s.early {
 		if refusal := g.redirect(s.slotClient(), g.routes.of(g.table.Lookup(args[0])), args); refusal.IsError() {
 			return refusal
 		}
@@ -99,7 +99,7 @@ func execQueued(s *session, _ [][]byte) resp.Reply {
 	if t.failed {
 		return errExecAborted
 	}
-	if g.modes.cluster.Load() {
+	if s.speaksCluster() {
 		refusal := t.checkSlots(func(r *route, args [][]byte) resp.Reply { return g.checkSlots(s.slotClient(), r, args) })
 		if refusal.IsError() {
 			return refusal
@@ -134,7 +134,7 @@ func (s *session) executeTransaction() error {
 		s.renewIdentity()
 		s.multi.recheck(&s.who, g.users, s.isLoading(), s.clientInfo)
 		req := s.work.request
-		if hasScripts := s.multi.fill(req, &s.who, int(s.options.db.Load()), g.modes.cluster.Load(), &s.cache); hasScripts {
+		if hasScripts := s.multi.fill(req, &s.who, int(s.options.db.Load()), s.speaksCluster(), &s.cache); hasScripts {
 			s.work.trace(g.recorder)
 		}
 		if len(req.Calls)+len(req.Watched) == 0 {

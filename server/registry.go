@@ -122,9 +122,10 @@ func (r *registry) all() []*session {
 	return slices.Collect(maps.Values(r.sessions))
 }
 
-// listed returns the sessions that count as clients. The others have ended, or carry a call of another node.
+// listed returns the sessions that count as clients. The others have ended, carry a call of another node, or
+// are guests.
 func (r *registry) listed() []*session {
-	return slices.DeleteFunc(r.all(), func(c *session) bool { return c.life.gone() || c.relayed.IsCall() })
+	return slices.DeleteFunc(r.all(), func(c *session) bool { return c.life.gone() || c.relayed.IsCall() || c.relayed.IsGuest() })
 }
 
 // count returns the number of clients.
@@ -200,7 +201,7 @@ func (r *registry) closeIdle(ctx context.Context) {
 	for range await.Every(ctx, idleCheckInterval) {
 		if timeout := time.Duration(r.idleTimeout.Load()) * time.Second; timeout > 0 {
 			for _, c := range r.all() {
-				if !c.relayed.IsCall() && c.profile.idleFor(c.conn, r.clock.now()) >= timeout {
+				if !c.relayed.IsCall() && !c.relayed.IsGuest() && c.profile.idleFor(c.conn, r.clock.now()) >= timeout {
 					_ = c.conn.Close()
 				}
 			}

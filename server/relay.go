@@ -64,7 +64,7 @@ func (a *acceptor) takeRelayed(from uint64, about []byte, conn net.Conn) error {
 		return errLogin
 	case !c.Call && a.clients.isFull():
 		return errFull
-	case a.registered() == nil || !a.serveHere(arrival{c, c.Sentinel}):
+	case a.registered() == nil || !a.serveHere(arrival{c, c.Sentinel, c.Plain}):
 		return net.ErrClosed
 	}
 	return nil
@@ -126,6 +126,7 @@ func (a *acceptor) relay(client arrival) bool {
 	about := relay.Describe(conn)
 	about.TLS, about.Sentinel, about.Foreign = connection.IsTLS(conn), client.sentinel, a.protection.needsPassword(conn.RemoteAddr())
 	about.Locked = a.protection.users.IsLocked()
+	about.Plain = client.plain || !a.modes.cluster.Load() && a.engine.Shards().View() != nil
 	carry, err := relay.Open(a.engine, 0, about)
 	if err != nil {
 		a.log.Debug("no other node accepted a relayed client", zap.Stringer("client", conn.RemoteAddr()), zap.Error(err))
@@ -161,6 +162,7 @@ func closeAsLoading(conn net.Conn) {
 func (s *session) askOwnNode(args [][]byte) resp.Reply {
 	client := relay.Describe(s.conn)
 	client.TLS, client.Sentinel, client.Proto = s.relayed.TLS, s.relayed.Sentinel, int32(s.out.Protocol())
+	client.Plain = s.conn.Plain
 	switch reply, err := relay.Call(s.gateway.engine, s.relayed.From, client, args...); {
 	case errors.Is(err, os.ErrDeadlineExceeded): // that node is still opening its data
 		return errLoading

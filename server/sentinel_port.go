@@ -83,11 +83,11 @@ func (k *clientKind) observe(r *route, subscriber *pubsub.Subscriber) bool {
 }
 
 // mode returns the mode that HELLO and INFO report.
-func (k *clientKind) mode(modes *modes) string {
+func (k *clientKind) mode(speaksCluster bool) string {
 	switch {
 	case *k == kindSentinelPort:
 		return "sentinel"
-	case modes.cluster.Load():
+	case speaksCluster:
 		return "cluster"
 	}
 	return "standalone"

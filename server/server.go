@@ -92,7 +92,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 		table: table, routes: routes, state: s.state, modes: modes, users: users, protection: protection, pause: paused,
 		queues: queues, resources: s.resources, recorder: s.recorder, failures: failures}
 	s.gateway.busyAfter.Store(busyDefault)
-	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, clients: s.clients, resources: s.resources,
+	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, modes: modes, clients: s.clients, resources: s.resources,
 		protection: protection, stats: counters, newSession: s.newSession, handed: make(chan arrival),
 		joiningGate: wire.NewGate(joiningMax), loginTimeout: loginTimeout, loadingTimeout: loadingTimeout}
 	s.acceptor.keepAlive.Store(keepAliveDefault)
@@ -106,6 +106,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	engine.Observe(&effects{queues, s.tracking, s.absentKeys, s.broker, users, s.clients, s.log})
 	engine.Listen(&broadcasts{queues, s.broker, s.clients, s.log})
 	engine.SetRelayed(s.acceptor.takeRelayed)
+	engine.Shards().SetGuests(s.acceptor.takeGuest)
 	engine.Time(s.recorder.latency.Note)
 	return s
 }
@@ -128,6 +129,9 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 	if c.relayed.IsCall() {
 		c.who.Trust()
 		c.out.SetProtocol(int(c.relayed.Proto))
+	}
+	if c.relayed.IsGuest() {
+		c.becomeGuest()
 	}
 	c.identityChanged()
 	s.loops.adopt(c)
@@ -195,6 +199,10 @@ func (s *Server) Secure(ln net.Listener, cfg *tls.Config) net.Listener {
 // Sentinel returns a listener for Serve whose clients find a Redis Sentinel and no data. Passwords, protected mode
 // and the limit on clients apply to it as to all listeners.
 func (s *Server) Sentinel(ln net.Listener) net.Listener { return sentinelListener{ln} }
+
+// Plain returns a listener for Serve whose clients are never treated as clients of Redis Cluster, even with
+// Config.ClusterFace. In a sharded cluster the node routes their calls.
+func (s *Server) Plain(ln net.Listener) net.Listener { return plainListener{ln} }
 
 // IsOpen reports whether this node has opened its data. Until then the node can only say that it is alive.
 func (s *Server) IsOpen() bool { return s.state.isOpen() }

@@ -94,6 +94,9 @@ func (l *lifetime) kill() {
 	l.cancel()
 }
 
+// speaksCluster reports whether the client is treated as a client of Redis Cluster, which follows MOVED. A guest never is.
+func (s *session) speaksCluster() bool { return s.gateway.modes.cluster.Load() && !s.conn.Plain }
+
 // serveCommands is the handler for redcon, which delivers a few KiB at a time. Commands are collected while the
 // connection knows of more, so that a whole pipeline is executed together.
 func serveCommands(conn redcon.Conn, first redcon.Command) {

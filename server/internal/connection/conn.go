@@ -38,6 +38,8 @@ type Conn struct {
 	ViolationReply string
 	// Sentinel is set if the client has connected to a port for clients of Redis Sentinel.
 	Sentinel bool
+	// Plain is set if the client is never treated as a client of Redis Cluster.
+	Plain bool
 	// Silent is set if the client wants no replies, so it gets no errors about the protocol either.
 	Silent bool
 }

@@ -1,6 +1,7 @@
 // Package relay carries connections and single calls between the servers of two nodes. A node that is behind relays
 // whole connections to a node that is up to date. Single calls are relayed for commands about one node, such as
-// INFO, or about all nodes, such as CLIENT LIST.
+// INFO, or about all nodes, such as CLIENT LIST. A client also gets a session at each other shard that its calls
+// concern: see Guest.
 package relay
 
 import (
@@ -40,6 +41,10 @@ type Client struct {
 	// Ended is set on a notice from the serving node that it has closed the connection of this client. The
 	// relaying node needs the notice because it may be blocked writing to the client.
 	Ended bool
+	// Plain is set if the client must not be treated as a client of Redis Cluster, whatever the serving node's setting is.
+	Plain bool `json:",omitempty"`
+	// Guest is set if the client has connected to another shard. Proto is then the version of RESP that it speaks.
+	Guest *Guest `json:",omitempty"`
 }
 
 // Conn is the connection of a client that has connected to another node.
@@ -84,8 +89,11 @@ func (c *Conn) CloseWrite() error {
 // IsCall reports whether the connection carries a single call from another node. c may be nil.
 func (c *Conn) IsCall() bool { return c != nil && c.Call }
 
-// IsClient reports whether the connection carries a whole session of another node's client. c may be nil.
-func (c *Conn) IsClient() bool { return c != nil && !c.Call }
+// IsClient reports whether the connection carries a whole session of a client of another node of this shard. c may be nil.
+func (c *Conn) IsClient() bool { return c != nil && !c.Call && c.Guest == nil }
+
+// IsGuest reports whether the connection carries calls of another shard's client. c may be nil.
+func (c *Conn) IsGuest() bool { return c != nil && c.Guest != nil }
 
 // Describe returns the addresses of a connection as a Client.
 func Describe(conn net.Conn) Client {

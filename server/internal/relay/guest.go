@@ -1,0 +1,73 @@
+package relay
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"redoubt/internal/shard"
+	"redoubt/server/internal/connection"
+)
+
+// GuestCommand begins the calls with which a node controls the session of its guest. Other sessions do not know the
+// command, and the rules of the user do not apply to it.
+const GuestCommand = "GUEST"
+
+// greetingMax bounds the line with which a shard accepts or refuses a guest.
+const greetingMax = 1 << 10
+
+// Guest describes a client of another shard. Its own node has authenticated it, so no password travels. A guest is
+// neither redirected nor routed further: a call on a slot of another shard gets command.Moved.
+type Guest struct {
+	User string
+	Born uint64 // see acl.User: the guest is refused if its user was deleted, also if the name is in use again
+	Name string // of CLIENT SETNAME
+}
+
+// Shards opens connections to the servers of other shards: see link.Cluster.
+type Shards interface {
+	Connect(ctx context.Context, to shard.ID, about []byte, secret bool) (net.Conn, error)
+}
+
+// Visit opens a session at another shard for a client whose field Guest is set, and returns the connection and the ID
+// of that session. The session speaks version client.Proto of RESP. ctx bounds only the opening.
+func Visit(ctx context.Context, shards Shards, to shard.ID, client Client) (conn net.Conn, id int64, err error) {
+	about, _ := json.Marshal(client) // cannot fail: Client has only plain fields
+	if conn, err = shards.Connect(ctx, to, about, client.TLS); err != nil {
+		return nil, 0, err
+	}
+	opened := conn
+	stop := context.AfterFunc(ctx, func() { _ = opened.SetDeadline(time.Unix(1, 0)) })
+	if id, err = greet(conn); !stop() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		_ = conn.Close()
+		return nil, 0, err
+	}
+	return conn, id, nil
+}
+
+// greet asks for the ID of the session. A server that refuses the connection sends an error instead, which must not be
+// mistaken for the reply to the client's first call.
+func greet(conn net.Conn) (id int64, err error) {
+	if _, err := conn.Write(connection.AppendRequest(nil, [][]byte{[]byte(GuestCommand), []byte("ID")})); err != nil {
+		return 0, err
+	}
+	var line string
+	for buffer := make([]byte, greetingMax); !strings.HasSuffix(line, "\r\n") && len(line) < greetingMax; {
+		n, err := conn.Read(buffer) // nothing follows the line
+		if err != nil {
+			return 0, err
+		}
+		line += string(buffer[:n])
+	}
+	if line = strings.TrimSuffix(line, "\r\n"); !strings.HasPrefix(line, ":") {
+		return 0, errors.New(strings.TrimPrefix(line, "-"))
+	}
+	return strconv.ParseInt(line[1:], 10, 64)
+}
