@@ -181,8 +181,8 @@ type Leave struct {
 	Move  uint64
 	Range slots.Range
 	Size  fsm.Size // of the rows at the source
-	// NotBefore is the time of the target's log at Ready, less the shift. If the source's log has not reached it, the
-	// shift has become too small.
+	// NotBefore is the time of the target's log at Ready, less the shift and a tolerance. If the source's log has not
+	// reached it, the shift has become too small.
 	NotBefore int64
 }
 

@@ -91,5 +91,6 @@ func send(peers Peers, to shard.ID, step shard.Step, timeout time.Duration) (ans
 	if err != nil {
 		return answer, fmt.Errorf("shard %d: %w", to, err)
 	}
-	return answer, json.Unmarshal(reply, &answer)
+	err = json.Unmarshal(reply, &answer)
+	return answer, err
 }

@@ -28,6 +28,9 @@ func (s *source) step(v *shard.View) error {
 	if move := v.Map.Move; move == nil || move.From != v.Self || v.Out.Decided(move.Number) {
 		return nil
 	}
+	if v.Out.Phase != shard.Fenced && s.node.Hidden().Rows > 0 { // Fence would be refused, so the purge comes first
+		return nil
+	}
 	own, err := s.submit(v.Self, nil)
 	if err != nil {
 		return err

@@ -18,6 +18,11 @@ const (
 	patience = 10 * time.Second
 	// retryInterval is the pause before a call is repeated.
 	retryInterval = 20 * time.Millisecond
+	// openTimeout is how long Open may take, unless move-pause is longer.
+	openTimeout = time.Second
+	// driftParts says that the times of two logs may drift apart by one part in so many. Clocks differ a little in speed,
+	// so a long move would fail again and again without a tolerance.
+	driftParts = 100
 )
 
 var (
@@ -68,7 +73,8 @@ func (t *transfer) run(limit fsm.Size) error {
 	if in.Move != t.move.Number || in.Phase != shard.Readied || in.Token != t.token {
 		return errLost
 	}
-	return logStep(t.node, &shard.Leave{Move: t.move.Number, Range: t.move.Range, Size: tally.Source, NotBefore: in.Heard - in.Shift})
+	return logStep(t.node, &shard.Leave{Move: t.move.Number, Range: t.move.Range, Size: tally.Source,
+		NotBefore: in.Heard - in.Shift - (in.Heard-in.Begun)/driftParts})
 }
 
 // copy opens the move, and copies the slots while clients write to them.
@@ -117,9 +123,10 @@ func (t *transfer) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, e
 	if !known {
 		return size, errSucceeded
 	}
-	// A repeated Open would carry a time that has long passed, and the keys would live that much longer.
-	target, err := t.submit(t.move.To, &shard.Open{Move: t.move.Number, Token: t.token, Range: fit, Bytes: size.Bytes, Time: now,
-		Version: t.node.Version()})
+	// The delay of Open adds to the life of the keys, and to the time for which the target waits before it serves them. So
+	// Open is not repeated, and has little time.
+	target, err := t.submitWithin(t.move.To, &shard.Open{Move: t.move.Number, Token: t.token, Range: fit, Bytes: size.Bytes, Time: now,
+		Version: t.node.Version()}, max(t.pause(), openTimeout))
 	if err != nil {
 		return size, err
 	}
