@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"redoubt/internal/resp"
+	"redoubt/internal/slots"
 )
 
 // Observer learns on its node what the entries of the log have changed and published, in the order of the
@@ -31,6 +32,7 @@ type Effects struct {
 	Changed    []Changed
 	Replaced   [Databases]bool // databases that were flushed or swapped; their keys are not in Changed
 	ReplacedBy uint64          // the client of this node that did that; 0: another node's client, or several clients
+	Left       *slots.Set      // slots that the shard has stopped serving, or nil; their keys are not in Changed
 	Messages   []Message
 	Waits      []WaitEvent // in the order of the log; always collected
 	Users      *Users      // all users, if one has changed

@@ -93,6 +93,7 @@ func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
 		g.recorder.showWaiting(s, call.DB, r, args)
 		reply = s.awaitReply(w, deadline)
 	}
+	s.locate(&reply)
 	ran := s.noteRun(r, &args, &reply)
 	ran.shown, ran.refused = waits, w.Refused()
 	s.out.Emit(&reply)

@@ -38,7 +38,7 @@ func (h *topologyCommands) answer(reply func(*topology.Cluster, [][]byte) resp.R
 	return func(s *session, args [][]byte) resp.Reply { return reply(h.cluster(s), args) }
 }
 
-// clusterHandlers returns the commands of a Redis Cluster with one shard, which has all slots. They are refused unless
+// clusterHandlers returns the commands of Redis Cluster. They are refused unless
 // cluster-face is on. That includes CLUSTER HELP, as in Redis.
 func (h *topologyCommands) clusterHandlers() map[string]handler {
 	type c = topology.Cluster
@@ -50,7 +50,7 @@ func (h *topologyCommands) clusterHandlers() map[string]handler {
 		"CLUSTER KEYSLOT": keySlot, "CLUSTER COUNTKEYSINSLOT": countKeysInSlot, "CLUSTER GETKEYSINSLOT": getKeysInSlot,
 		"CLUSTER MYID": h.nameOf(h.nodeID), "CLUSTER MYSHARDID": h.nameOf(0), "CLUSTER FAILOVER": h.clusterFailover,
 		"CLUSTER HELP": help, "CLUSTER SAVECONFIG": alwaysOK, "CLUSTER *": notForClusters,
-		"ASKING": alwaysOK, // in Redis it allows a call on a slot that is being moved, but here slots never move
+		"ASKING": alwaysOK, // in Redis it allows a call on a slot that is being moved, but here a slot has one owner at any time
 	}
 	for name, run := range handlers {
 		handlers[name] = func(s *session, args [][]byte) resp.Reply {
@@ -95,7 +95,10 @@ func slotCall(s *session, args ...[]byte) resp.Reply {
 	return s.replyTo(&fsm.Request{Calls: []fsm.Call{{Args: args, Read: true}}, Local: s.readsLocally()})
 }
 
-func notForClusters(_ *session, args [][]byte) resp.Reply {
+func notForClusters(s *session, args [][]byte) resp.Reply {
+	if s.gateway.shards.View() != nil {
+		return syntax.Errorf("CLUSTER %s is not supported: SHARD administers the slots, and RAFT the nodes of a shard", bytes.ToUpper(args[1]))
+	}
 	return syntax.Errorf("CLUSTER %s is not supported: all slots belong to one shard, and RAFT administers its nodes",
 		bytes.ToUpper(args[1]))
 }

@@ -44,7 +44,7 @@ func (s *session) dispatch(commands []redcon.Command) int {
 	if first == nil && !s.early && g.users.RefreshAfterDenial(&s.who) {
 		first, refusal = s.admit(args)
 	}
-	if first == nil && g.awaitVersionAfter(s.life.ctx, &refusal) {
+	if first == nil && (g.awaitVersionAfter(s.life.ctx, &refusal) || s.catchUpAfter(&refusal)) {
 		first, refusal = s.admit(args)
 		s.leaving = s.leaving || first != nil && s.life.hasGivenUp()
 	}
@@ -273,6 +273,7 @@ func (s *session) writeReplies(err error) (n int) {
 	}
 	replies := s.gateway.repliesTo(req, err, p.ran, p.scripts)
 	for i := range replies {
+		s.locate(&replies[i])
 		s.out.Emit(&replies[i])
 	}
 	n = len(replies)
@@ -305,6 +306,7 @@ func (s *session) runHandler(r *route, args *[][]byte) {
 	if !reply.IsError() {
 		reply = s.callHandler(r, *args)
 	}
+	s.locate(&reply)
 	s.noteRun(r, args, &reply)
 	s.cache.afterHandler(r.spec.Name)
 	if reply.Kind != resp.None {
@@ -376,6 +378,7 @@ func (s *session) refuse(args [][]byte, refusal resp.Reply) {
 		s.out.Buffer, s.leaving = s.out.Buffer[:0], true
 		return
 	}
+	s.locate(&refusal)
 	if spec := s.gateway.table.Lookup(args[0]); spec != nil && spec.Name == "EXEC" {
 		s.multi.end()
 		refusal = aborted(refusal)

@@ -33,6 +33,9 @@ func (e *effects) Applied(done *fsm.Effects) {
 	for _, m := range done.Messages {
 		e.broker.deliver(m)
 	}
+	if done.Left != nil {
+		e.broker.local.EndShardChannels(func(channel string) bool { return done.Left.Has(fsm.Slot([]byte(channel))) })
+	}
 	if done.Users != nil {
 		e.users.Applied(done.Users, done.UsersBy)
 	}

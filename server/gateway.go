@@ -14,11 +14,13 @@ import (
 	"redoubt/internal/gate"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/link"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/pause"
 	"redoubt/server/internal/relay"
 	"redoubt/server/internal/syntax"
+	"redoubt/server/internal/topology"
 )
 
 // gatewayEngine is the part of Engine that the path of a call needs.
@@ -42,6 +44,8 @@ type gateway struct {
 	nanoseconds func() int64 // clock.now for fsm.Request.Clock
 	failures    errorReplies
 
+	shards     link.Cluster
+	topology   *topology.Tracker
 	table      *command.Table
 	routes     *routeTable
 	state      *nodeState
@@ -152,23 +156,29 @@ type slotClient struct {
 }
 
 // checkSlots returns the error with which Redis Cluster refuses or redirects a call. Commands with a handler, such
-// as those on shard channels, are executed by every node.
+// as those on shard channels, are executed by every node of the shard.
 func (g *gateway) checkSlots(client slotClient, r *route, args [][]byte) resp.Reply {
 	if r.handler == nil {
 		return g.redirect(client, r, args)
 	}
-	if _, _, same := r.spec.CallSlot(args); !same {
+	switch slot, keyed, same := r.spec.CallSlot(args); {
+	case !same:
 		return errCrossSlot
+	case keyed && g.isElsewhere(slot):
+		return command.Moved(slot)
 	}
 	return resp.Reply{}
 }
 
-// redirect returns the MOVED error that sends a call on keys to the leader. While there is no leader, or the leader
-// may be dead, the call is executed here: the engine waits for the next leader, and the client sees no error.
+// redirect returns the MOVED error that sends a call on keys to its shard, or to the leader. While there is no leader, or
+// the leader may be dead, the call is executed here: the engine waits for the next leader, and the client sees no error.
 func (g *gateway) redirect(client slotClient, r *route, args [][]byte) resp.Reply {
 	slot, keyed, same := r.spec.CallSlot(args)
 	if !same {
 		return errCrossSlot
+	}
+	if keyed && g.isElsewhere(slot) {
+		return command.Moved(slot)
 	}
 	if keyed && (r.write || !client.readOnly) {
 		view := g.engine.View()

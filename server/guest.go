@@ -55,7 +55,9 @@ func userOf(guest *relay.Guest, users *acl.Users) *acl.User {
 // becomeGuest gives a new session the user, the protocol and the name of the client that it stands for.
 func (s *session) becomeGuest() {
 	guest, users := s.relayed.Guest, s.gateway.users.Current()
-	if user := userOf(guest, users); user != nil {
+	if guest.Trusted {
+		s.who.Trust()
+	} else if user := userOf(guest, users); user != nil {
 		s.who.LogIn(users, user, nil, true)
 	} else { // deleted since takeGuest
 		s.who.LockOut()

@@ -27,7 +27,7 @@ func (h *connectionCommands) handlers() map[string]handler {
 // ping implements PING. The reply to a subscribed RESP2 client has the form of a message.
 func ping(s *session, args [][]byte) resp.Reply {
 	reply := command.Ping(args)
-	if reply.IsError() || !s.subs.subscriber.Active() || s.out.Protocol() != 2 {
+	if reply.IsError() || !s.subs.subscriber.Subscribed() || s.out.Protocol() != 2 {
 		return reply
 	}
 	if len(args) == 1 {

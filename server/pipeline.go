@@ -50,6 +50,7 @@ func (p *pipeline) recycle(buffer []byte) {
 	if p.buffer, p.handling = buffer, nil; cap(buffer) > keptBufferBytes {
 		p.buffer = nil
 	}
+	p.stateCurrent = false // a refused call sets it without a segment that would end
 	pipelinePool.Put(p)
 }
 

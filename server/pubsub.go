@@ -126,7 +126,11 @@ func (h *pubsubCommands) awaitCurrent(s *session) resp.Reply {
 // disconnected: libraries that resubscribe after a reconnection ignore the reply, and would wait for messages forever.
 func (h *pubsubCommands) subscribe(kind pubsub.Kind, word string) handler {
 	return func(s *session, args [][]byte) (refusal resp.Reply) {
-		defer func() { s.leaving = s.leaving || refusal.IsError() }()
+		ofSlot := kind == pubsub.ShardChannels && s.speaksCluster()
+		defer func() {
+			_, moved := command.MovedSlot(&refusal)
+			s.leaving = s.leaving || refusal.IsError() && !moved
+		}()
 		if !s.subs.subscriber.CanAdd(len(args) - 1) {
 			return syntax.Errorf("a client may have %d subscriptions", pubsub.Max)
 		}
@@ -135,7 +139,24 @@ func (h *pubsubCommands) subscribe(kind pubsub.Kind, word string) handler {
 				return refusal
 			}
 		}
-		s.subs.change(true, kind, word, args[1:], s.multi.executing)
+		mirrored := s.mirroredNames(kind, args[1:])
+		if ofSlot {
+			s.subs.subscriber.FollowSlots()
+			refusal = s.gateway.checkServed(args[1])
+		} else if len(mirrored) > 0 {
+			refusal = s.openMirror()
+		}
+		if refusal.IsError() {
+			return refusal
+		}
+		s.subs.change(true, kind, word, args[1:], s.multi.executing, func() {
+			if len(mirrored) > 0 {
+				s.subs.repeat(word, mirrored)
+			}
+		})
+		if v := s.gateway.shards.View(); ofSlot && v != nil && !v.Owned.Has(fsm.Slot(args[1])) { // it has left since checkServed
+			h.broker.local.EndShardChannels(func(channel string) bool { return fsm.Slot([]byte(channel)) == fsm.Slot(args[1]) })
+		}
 		if s.who.Users() == s.gateway.users.Current() {
 			return resp.Reply{} // any later change of users finds this subscription
 		}
@@ -146,7 +167,14 @@ func (h *pubsubCommands) subscribe(kind pubsub.Kind, word string) handler {
 // unsubscribe returns the handler of UNSUBSCRIBE or a variant. Without names it ends all subscriptions of the kind.
 func (h *pubsubCommands) unsubscribe(kind pubsub.Kind, word string) handler {
 	return func(s *session, args [][]byte) resp.Reply {
-		s.subs.change(false, kind, word, args[1:], s.multi.executing)
+		if mirrored := s.mirroredNames(kind, args[1:]); len(mirrored) > 0 || len(args) == 1 {
+			s.subs.repeat(word, mirrored) // first, so that no message follows the confirmation
+		}
+		s.subs.change(false, kind, word, args[1:], s.multi.executing, func() {
+			if !s.subs.Subscribed() {
+				s.subs.closeMirror()
+			}
+		})
 		return resp.Reply{}
 	}
 }
@@ -165,6 +193,11 @@ func (h *pubsubCommands) publish(shard bool) handler {
 		}
 		if refusal := h.awaitLeader(s); refusal.IsError() {
 			return refusal
+		}
+		if shard {
+			if refusal := s.gateway.checkServed(args[1]); refusal.IsError() {
+				return refusal
+			}
 		}
 		return resp.NewInt(int64(h.broker.publish(fsm.Message{Channel: args[1], Text: args[2], Shard: shard})))
 	}

@@ -81,7 +81,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.broker = newBroker(engine.Broadcast, &modes.sentinel)
 	s.tracking = tracking.New(cmp.Or(cfg.TrackingMaxLag, tracking.MaxLagDefault), engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{ClusterID: status.ClusterID, Advertise: cfg.Advertise, AdvertiseTLS: cfg.TLS.Advertise,
-		MasterName: cfg.SentinelMaster, Started: s.clock.started, Publish: s.broker.publishEvent}, engine)
+		MasterName: cfg.SentinelMaster, Started: s.clock.started, Publish: s.broker.publishEvent, Shards: engine.Shards().View}, engine)
 	s.source = newSource(&cfg, status.NodeID, table, engine, modes, s.log)
 	s.loops = &loopPool{ctx: s.ctx, engine: engine, attachAfter: attachAfterDefault}
 
@@ -90,7 +90,8 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	clock := s.clock
 	s.gateway = &gateway{ctx: s.ctx, engine: engine, log: s.log, clock: clock, nanoseconds: func() int64 { return int64(clock.now()) },
 		table: table, routes: routes, state: s.state, modes: modes, users: users, protection: protection, pause: paused,
-		queues: queues, resources: s.resources, recorder: s.recorder, failures: failures}
+		queues: queues, resources: s.resources, recorder: s.recorder, failures: failures,
+		shards: engine.Shards(), topology: s.topology}
 	s.gateway.busyAfter.Store(busyDefault)
 	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, modes: modes, clients: s.clients, resources: s.resources,
 		protection: protection, stats: counters, newSession: s.newSession, handed: make(chan arrival),
@@ -164,6 +165,7 @@ func (s *Server) startWhenOpen() {
 	go s.gateway.users.OfferInitial(s.ctx)
 	go s.source.follower.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
+	go s.clients.checkMirrors(s.ctx, s.engine.Shards())
 }
 
 // Close ends all connections at once.

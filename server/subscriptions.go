@@ -6,6 +6,7 @@ import (
 	"redoubt/internal/acl"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/mirror"
 	"redoubt/server/internal/output"
 	"redoubt/server/internal/pubsub"
 	"redoubt/server/internal/syntax"
@@ -21,7 +22,8 @@ type subscriptions struct {
 	life   *lifetime
 
 	subscriber  pubsub.Subscriber
-	monitoring  atomic.Bool // shared
+	monitoring  atomic.Bool                   // shared
+	mirror      atomic.Pointer[mirror.Mirror] // shared; nil without subscriptions that concern other shards
 	endMonitor  func()
 	unconfirmed int // bytes of confirmations that are held back: see change
 }
@@ -32,7 +34,7 @@ func (s *subscriptions) init(b *broker, conn *connection.Conn, out *output.Write
 }
 
 // active reports whether the client subscribes or monitors.
-func (s *subscriptions) active() bool { return s.subscriber.Active() || s.monitoring.Load() }
+func (s *subscriptions) active() bool { return s.subscriber.Subscribed() || s.monitoring.Load() }
 
 // changesSubscriptions has the commands that call subscriptions.change.
 var changesSubscriptions = nameSet("SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE")
@@ -43,7 +45,7 @@ var whileSubscribed = nameSet("SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCR
 
 // restrict returns the error for a command that the client may not call while it subscribes or monitors.
 func (s *subscriptions) restrict(r *route) resp.Reply {
-	switch subscribed := s.subscriber.Active(); {
+	switch subscribed := s.subscriber.Subscribed(); {
 	case subscribed && s.Protocol() == 2 && !whileSubscribed[r.spec.Name]:
 		return syntax.Errorf("Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are "+
 			"allowed in this context", r.spec.FullName())
@@ -66,8 +68,8 @@ const unconfirmedMax = 64 << 10
 
 // change subscribes or unsubscribes. Its confirmations begin with word. They are held back until confirm, in one sequence with
 // the messages, so that the client gets the messages of a channel only between the confirmations for that channel. In a
-// transaction they are a part of the reply, and precede all messages.
-func (s *subscriptions) change(subscribe bool, kind pubsub.Kind, word string, names [][]byte, inTransaction bool) {
+// transaction they are a part of the reply, and precede all messages. changed is called before any of them is sent.
+func (s *subscriptions) change(subscribe bool, kind pubsub.Kind, word string, names [][]byte, inTransaction bool, changed func()) {
 	if s.unconfirmed == 0 {
 		s.beginChange()
 	}
@@ -88,6 +90,7 @@ func (s *subscriptions) change(subscribe bool, kind pubsub.Kind, word string, na
 	} else {
 		s.all.Unsubscribe(&s.subscriber, kind, names, note)
 	}
+	changed()
 	if inTransaction {
 		s.remote.Await()
 		s.conn.Out.PushReply(encoded)
@@ -122,6 +125,7 @@ func (s *subscriptions) startMonitoring(end func()) {
 
 // end ends all subscriptions and MONITOR without telling the client.
 func (s *subscriptions) end() {
+	s.closeMirror()
 	s.all.UnsubscribeAll(&s.subscriber)
 	if s.monitoring.Swap(false) {
 		s.endMonitor()

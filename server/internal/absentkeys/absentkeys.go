@@ -106,13 +106,20 @@ func (t *Table) Made(w *Watch) bool {
 }
 
 // Applied is called with what entries of the log have changed. Deletions do not matter: the key may have
-// expired before it was watched.
+// expired before it was watched. A key whose slot has left may be made at another shard, before the slot returns.
 func (t *Table) Applied(e *fsm.Effects) {
 	if t.count.Load() == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if e.Left != nil {
+		for name, watches := range t.watches[0] {
+			for w := range watches {
+				w.made[key{0, name}] = w.made[key{0, name}] || e.Left.Has(fsm.Slot([]byte(name)))
+			}
+		}
+	}
 	for i := range e.Changed {
 		if c := &e.Changed[i]; c.Kind != 0 {
 			for w := range t.watches[c.DB][string(c.Key)] {

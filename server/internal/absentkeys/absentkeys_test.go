@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/slots"
 )
 
 // A watch notices that a missing key was created, even if the key is deleted again.
@@ -40,5 +41,16 @@ func TestKeyCreatedAndDeleted(t *testing.T) {
 	table.Clear(&other)
 	if n := table.Count(); n != 0 || table.Made(&watch) {
 		t.Errorf("after Clear %d keys are watched", n)
+	}
+}
+
+func TestKeyWhoseSlotLeavesCountsAsMade(t *testing.T) {
+	var table Table
+	var leaves, stays Watch
+	table.Add(&leaves, 0, [][]byte{[]byte("a")})
+	table.Add(&stays, 0, [][]byte{[]byte("b")})
+	left := slots.Range{First: fsm.Slot([]byte("a")), Last: slots.Count - 1}.Set()
+	if table.Applied(&fsm.Effects{Left: &left}); !table.Made(&leaves) || table.Made(&stays) {
+		t.Errorf("made: %v for the key that has left, %v for the other", table.Made(&leaves), table.Made(&stays))
 	}
 }

@@ -144,6 +144,17 @@ func (q *Queues) finishAll(k *queue, reply resp.Reply) {
 	}
 }
 
+// dismiss ends all waits of this node's clients in a queue. A call that is being attempted gets the reply only if it finds
+// nothing.
+func (q *Queues) dismiss(k *queue, reply resp.Reply) {
+	for at := k.waiters.Front(); at != nil; at = at.Next() {
+		if w := at.Value.(*Waiter); !w.expired && (w.state == starting || w.state == attempting) {
+			w.expired, w.reply = true, reply
+		}
+	}
+	q.finishAll(k, reply)
+}
+
 // Count returns how many clients of this node stand in queues.
 func (q *Queues) Count() int64 { return q.count.Load() }
 
@@ -310,6 +321,13 @@ func (q *Queues) Applied(e *fsm.Effects) {
 			if c.Client != 0 {
 				q.producers[c.Client] = yieldRounds
 				q.producing.Store(int64(len(q.producers)))
+			}
+		}
+	}
+	if e.Left != nil {
+		for _, k := range q.queues[0] {
+			if slot := fsm.Slot([]byte(k.key)); e.Left.Has(slot) {
+				q.dismiss(k, command.Moved(slot))
 			}
 		}
 	}

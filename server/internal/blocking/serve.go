@@ -120,7 +120,14 @@ func (q *Queues) peek(queues []*queue) ([]content, error) {
 		return nil, err
 	}
 	all := make([]content, len(queues))
-	for i := range queues {
+	for i, k := range queues {
+		if replies[0].IsError() { // the slot is not served
+			q.mu.Lock()
+			q.dismiss(k, replies[0])
+			q.mu.Unlock()
+			replies = replies[1+len(groups[i]):]
+			continue
+		}
 		elems := replies[0].Elems
 		all[i] = content{kind: fsm.Kind(elems[0].Int), count: elems[1].Int}
 		replies = replies[1:]

@@ -103,7 +103,9 @@ func (w *Waiter) beginWaiting() {
 	if w.missedTurn {
 		q.scheduleAll(w)
 	}
-	if q.closed {
+	if w.expired {
+		q.finish(w, w.reply)
+	} else if q.closed {
 		q.finish(w, command.ErrorReply(command.ErrClosed))
 	}
 }
@@ -157,6 +159,9 @@ func (w *Waiter) lineUp(call fsm.Call) resp.Reply {
 	} else {
 		replies = replies[1:]
 		for i := range replies {
+			if replies[i].IsError() { // the slot is not served, and the call will say so
+				return w.attempt(call)
+			}
 			kind, count := fsm.Kind(replies[i].Elems[0].Int), replies[i].Elems[1].Int
 			if kind != 0 && kind != w.what.Kind {
 				return w.attempt(call)

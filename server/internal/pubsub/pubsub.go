@@ -200,8 +200,7 @@ func (s *Subscriptions) Subscribers(kind Kind, name string) int {
 	return s.clients[kind][name].count()
 }
 
-// Subscriber has the subscriptions of one client. The goroutine of the client changes it; Counts, Subscribed
-// and MayMissMessages may be called by others.
+// Subscriber has the subscriptions of one client. Any goroutine may call its methods, except Init.
 type Subscriber struct {
 	client Client
 	names  [kinds]map[string]int // in which order they were made
@@ -210,7 +209,8 @@ type Subscriber struct {
 	counts    [kinds]atomic.Int32
 	published atomic.Int32 // subscriptions to what clients publish, see IsSentinelEvent
 
-	takesEvents atomic.Bool // see TakeEvents
+	takesEvents  atomic.Bool // see TakeEvents
+	followsSlots atomic.Bool // see FollowSlots
 }
 
 // Init sets the client that gets the messages.
@@ -219,12 +219,10 @@ func (sub *Subscriber) Init(client Client) { sub.client = client }
 // TakeEvents has the client's patterns match events of Sentinels, too, whatever else they match.
 func (sub *Subscriber) TakeEvents() { sub.takesEvents.Store(true) }
 
-// Active reports whether the client has any subscriptions. Only the goroutine of the client may call it.
-func (sub *Subscriber) Active() bool {
-	return len(sub.names[Channels])+len(sub.names[Patterns])+len(sub.names[ShardChannels]) > 0
-}
+// FollowSlots says that the client subscribes to a shard channel at the owner of its slot: see EndShardChannels.
+func (sub *Subscriber) FollowSlots() { sub.followsSlots.Store(true) }
 
-// Subscribed is Active for other goroutines.
+// Subscribed reports whether the client has any subscriptions.
 func (sub *Subscriber) Subscribed() bool {
 	return sub.Count(Channels)+sub.Count(Patterns)+sub.Count(ShardChannels) > 0
 }
@@ -241,7 +239,7 @@ const Max = 1_000_000
 
 // CanAdd reports whether the client may add the given number of subscriptions.
 func (sub *Subscriber) CanAdd(more int) bool {
-	return len(sub.names[Channels])+len(sub.names[Patterns])+len(sub.names[ShardChannels])+more <= Max
+	return int(sub.Count(Channels)+sub.Count(Patterns)+sub.Count(ShardChannels))+more <= Max
 }
 
 // confirmed is the number in a confirmation: shard channels are counted apart.
@@ -302,9 +300,29 @@ func (s *Subscriptions) Unsubscribe(sub *Subscriber, kind Kind, names [][]byte, 
 	}
 }
 
+// EndShardChannels ends the subscriptions to the shard channels whose slots have left, and tells the clients. It concerns
+// only clients that have called FollowSlots.
+func (s *Subscriptions) EndShardChannels(hasLeft func(channel string) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for channel, subscribers := range s.clients[ShardChannels] {
+		if !hasLeft(channel) {
+			continue
+		}
+		for _, sub := range slices.Collect(subscribers.all) {
+			if sub.followsSlots.Load() {
+				s.remove(sub, ShardChannels, channel)
+				notice := resp.NewPush([]resp.Reply{resp.NewBulkString("sunsubscribe"), resp.NewBulkString(channel),
+					resp.NewInt(int64(sub.confirmed(ShardChannels)))})
+				sub.client.Push(notice.Append(nil, sub.client.Protocol()))
+			}
+		}
+	}
+}
+
 // UnsubscribeAll ends all subscriptions of a client without confirmations.
 func (s *Subscriptions) UnsubscribeAll(sub *Subscriber) {
-	if !sub.Active() {
+	if !sub.Subscribed() {
 		return
 	}
 	s.mu.Lock()

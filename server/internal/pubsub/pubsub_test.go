@@ -53,7 +53,7 @@ func TestEachSubscriptionDelivers(t *testing.T) {
 	}
 	s.UnsubscribeAll(&two.Subscriber)
 	s.UnsubscribeAll(&three.Subscriber)
-	if s.Any() || two.Subscribed() || three.Active() || s.Publish("news", "hi") != 0 {
+	if s.Any() || two.Subscribed() || three.Subscribed() || s.Publish("news", "hi") != 0 {
 		t.Error("subscriptions are left")
 	}
 }

@@ -26,6 +26,8 @@ type Guest struct {
 	User string
 	Born uint64 // see acl.User: the guest is refused if its user was deleted, also if the name is in use again
 	Name string // of CLIENT SETNAME
+	// Trusted is set if the rules of the user do not apply, because the client's own node checks all calls.
+	Trusted bool `json:",omitempty"`
 }
 
 // Shards opens connections to the servers of other shards: see link.Cluster.

@@ -4,29 +4,39 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"strconv"
+	"slices"
 
-	"redoubt/fsm"
-	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/syntax"
 )
 
-// ClusterInfo implements CLUSTER INFO.
+// ClusterInfo implements CLUSTER INFO. The state is that of the node's own shard.
 func (c *Cluster) ClusterInfo(_ [][]byte) resp.Reply {
-	state, ok := "ok", fsm.Slots
-	if c.View.Leader == 0 {
-		state, ok = "fail", 0
+	state := "ok"
+	if c.View.Leader == 0 || c.layout != nil && c.layout.view.Suspended {
+		state = "fail"
+	}
+	var assigned, ok, nodes, size int
+	var current, own uint64
+	for _, g := range c.groups() {
+		count := g.slotCount()
+		assigned, nodes, size, current = assigned+count, nodes+len(g.nodes), size+min(count, 1), max(current, c.epoch(&g))
+		if g.view.Leader != 0 {
+			ok += count
+		}
+		if g.own {
+			own = c.epoch(&g)
+		}
 	}
 	var text []byte
 	for _, line := range []struct {
 		name  string
 		value any
 	}{
-		{"cluster_state", state}, {"cluster_slots_assigned", fsm.Slots}, {"cluster_slots_ok", ok},
-		{"cluster_slots_pfail", 0}, {"cluster_slots_fail", fsm.Slots - ok},
-		{"cluster_known_nodes", len(c.Nodes)}, {"cluster_size", 1},
-		{"cluster_current_epoch", c.View.Term}, {"cluster_my_epoch", c.View.Term},
+		{"cluster_state", state}, {"cluster_slots_assigned", assigned}, {"cluster_slots_ok", ok},
+		{"cluster_slots_pfail", 0}, {"cluster_slots_fail", assigned - ok},
+		{"cluster_known_nodes", nodes}, {"cluster_size", size},
+		{"cluster_current_epoch", current}, {"cluster_my_epoch", own},
 		{"cluster_stats_messages_sent", 0}, {"cluster_stats_messages_received", 0},
 		{"total_cluster_links_buffer_limit_exceeded", 0},
 	} {
@@ -35,34 +45,49 @@ func (c *Cluster) ClusterInfo(_ [][]byte) resp.Reply {
 	return resp.NewVerbatim("txt", string(text))
 }
 
-// ClusterSlots implements CLUSTER SLOTS. There is one row, since all slots belong to the same nodes. Followers
-// that are down are left out.
+// ClusterSlots implements CLUSTER SLOTS. There is one row for each range of slots, in their order. Followers that are down
+// are left out.
 func (c *Cluster) ClusterSlots(_ [][]byte) resp.Reply {
-	if c.Nodes.Master() == nil {
-		return resp.NewArray(nil)
-	}
-	row := []resp.Reply{resp.NewInt(0), resp.NewInt(fsm.Slots - 1)}
-	for _, p := range c.Nodes {
-		if p.Master || !p.Down {
-			row = append(row, resp.ArrayOf(resp.NewBulkString(p.Host), resp.NewInt(int64(p.Port)),
-				resp.NewBulkString(p.Name), resp.NewMap(nil)))
+	var rows []resp.Reply
+	for _, g := range c.groups() {
+		if g.nodes.Master() == nil {
+			continue
+		}
+		var nodes []resp.Reply
+		for _, p := range g.nodes {
+			if p.Master || !p.Down {
+				nodes = append(nodes, resp.ArrayOf(resp.NewBulkString(p.Host), resp.NewInt(int64(p.Port)),
+					resp.NewBulkString(p.Name), resp.NewMap(nil)))
+			}
+		}
+		for _, r := range g.ranges {
+			rows = append(rows, resp.NewArray(append([]resp.Reply{resp.NewInt(int64(r.First)), resp.NewInt(int64(r.Last))}, nodes...)))
 		}
 	}
-	return resp.ArrayOf(resp.NewArray(row))
+	slices.SortFunc(rows, func(a, b resp.Reply) int { return cmp.Compare(a.Elems[0].Int, b.Elems[0].Int) })
+	return resp.NewArray(rows)
 }
 
 // ClusterShards implements CLUSTER SHARDS.
 func (c *Cluster) ClusterShards(_ [][]byte) resp.Reply {
-	list := []resp.Reply{}
-	for _, p := range c.Nodes {
+	return resp.ArrayFrom(c.groups(), c.describeShard)
+}
+
+// describeShard returns an element of CLUSTER SHARDS. The replication offsets in other shards are not known.
+func (c *Cluster) describeShard(g group) resp.Reply {
+	bounds, list := []resp.Reply{}, []resp.Reply{}
+	for _, r := range g.ranges {
+		bounds = append(bounds, resp.NewInt(int64(r.First)), resp.NewInt(int64(r.Last)))
+	}
+	for _, p := range g.nodes {
 		role, health := "replica", "online"
 		if p.Master {
 			role = "master"
 		}
 		switch {
-		case p.hasFailed(c.View):
+		case p.hasFailed(g.view):
 			health = "fail"
-		case !p.Master && p.Match == 0:
+		case g.own && !p.Master && p.Match == 0:
 			health = "loading"
 		}
 		fields := []resp.Reply{resp.NewBulkString("id"), resp.NewBulkString(p.Name)}
@@ -80,72 +105,88 @@ func (c *Cluster) ClusterShards(_ [][]byte) resp.Reply {
 			resp.NewBulkString("replication-offset"), resp.NewInt(int64(p.Match)),
 			resp.NewBulkString("health"), resp.NewBulkString(health))))
 	}
-	return resp.ArrayOf(resp.NewMap([]resp.Reply{
-		resp.NewBulkString("slots"), resp.ArrayOf(resp.NewInt(0), resp.NewInt(fsm.Slots-1)),
-		resp.NewBulkString("nodes"), resp.NewArray(list)}))
+	return resp.NewMap([]resp.Reply{resp.NewBulkString("slots"), resp.NewArray(bounds), resp.NewBulkString("nodes"), resp.NewArray(list)})
 }
 
-// nodeLine returns the line of CLUSTER NODES for a node. master is nil if none is known. The epoch is the term of Raft.
-func nodeLine(p *Node, master *Node, view nodeinfo.View) string {
-	flags, of, slots, link := "master", "-", "", "connected"
-	if p.Master {
-		slots = " 0-" + strconv.Itoa(fsm.Slots-1)
-	} else if flags = "slave"; master != nil {
-		of = master.Name
+// nodeLine returns the line of CLUSTER NODES for a node of a shard.
+func (c *Cluster) nodeLine(g *group, p *Node) []byte {
+	flags, of, link := "master", "-", "connected"
+	if !p.Master {
+		flags = "slave"
+		if master := g.nodes.Master(); master != nil {
+			of = master.Name
+		}
 	}
 	if p.Self {
 		flags = "myself," + flags
 	}
-	if p.hasFailed(view) {
+	if p.hasFailed(g.view) {
 		flags, link = flags+",fail", "disconnected"
 	}
 	_, peerPort := syntax.SplitAddr(p.RaftAddr)
-	return fmt.Sprintf("%s %s@%d %s %s 0 0 %d %s%s", p.Name, p.Addr(), peerPort, flags, of, view.Term, link, slots)
+	line := fmt.Appendf(nil, "%s %s@%d %s %s 0 0 %d %s", p.Name, p.Addr(), peerPort, flags, of, c.epoch(g), link)
+	if p.Master {
+		for _, r := range g.ranges {
+			line = append(append(line, ' '), r.String()...)
+		}
+	}
+	return line
 }
 
 // ClusterNodes implements CLUSTER NODES.
 func (c *Cluster) ClusterNodes(_ [][]byte) resp.Reply {
-	var text bytes.Buffer
-	for i := range c.Nodes {
-		text.WriteString(nodeLine(&c.Nodes[i], c.Nodes.Master(), c.View) + "\n")
-	}
-	return resp.NewVerbatim("txt", text.String())
-}
-
-// named returns the node with a name, or else the error for the client.
-func named(nodes Nodes, id []byte) (*Node, resp.Reply) {
-	for i := range nodes {
-		if nodes[i].Name == string(bytes.ToLower(id)) {
-			return &nodes[i], resp.Reply{}
+	var text []byte
+	for _, g := range c.groups() {
+		for i := range g.nodes {
+			text = append(append(text, c.nodeLine(&g, &g.nodes[i])...), '\n')
 		}
 	}
-	return nil, syntax.Errorf("Unknown node %s", id)
+	return resp.NewVerbatim("txt", string(text))
+}
+
+// named returns the node with a name and its shard, or else the error for the client.
+func (c *Cluster) named(id []byte) (*group, *Node, resp.Reply) {
+	name := string(bytes.ToLower(id))
+	for _, g := range c.groups() {
+		if i := slices.IndexFunc(g.nodes, func(p Node) bool { return p.Name == name }); i >= 0 {
+			return &g, &g.nodes[i], resp.Reply{}
+		}
+	}
+	return nil, nil, syntax.Errorf("Unknown node %s", id)
 }
 
 // ClusterReplicas implements CLUSTER REPLICAS.
 func (c *Cluster) ClusterReplicas(args [][]byte) resp.Reply {
-	p, refusal := named(c.Nodes, args[2])
+	g, p, refusal := c.named(args[2])
 	switch {
 	case p == nil:
 		return refusal
 	case !p.Master:
 		return syntax.Errorf("The specified node is not a master")
 	}
-	return resp.ArrayFrom(c.Nodes.Replicas(), func(r Node) resp.Reply { return resp.NewBulkString(nodeLine(&r, p, c.View)) })
+	return resp.ArrayFrom(g.nodes.Replicas(), func(r Node) resp.Reply { return resp.NewBulk(c.nodeLine(g, &r)) })
 }
 
 // ClusterFailureReports implements CLUSTER COUNT-FAILURE-REPORTS.
 func (c *Cluster) ClusterFailureReports(args [][]byte) resp.Reply {
-	if p, refusal := named(c.Nodes, args[2]); p == nil {
+	if _, p, refusal := c.named(args[2]); p == nil {
 		return refusal
 	}
 	return resp.NewInt(0)
 }
 
-// ClusterLinks implements CLUSTER LINKS.
+// ClusterLinks implements CLUSTER LINKS. A node has links to the members of its shard, and to one node of each other shard.
 func (c *Cluster) ClusterLinks(_ [][]byte) resp.Reply {
+	var linked Nodes
+	for _, g := range c.groups() {
+		if g.own {
+			linked = append(linked, g.nodes...)
+		} else if master := g.nodes.Master(); master != nil && g.view.Leader != 0 {
+			linked = append(linked, *master)
+		}
+	}
 	links := []resp.Reply{}
-	for _, p := range c.Nodes {
+	for _, p := range linked {
 		if p.Self || p.Down {
 			continue
 		}

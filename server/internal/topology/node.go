@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"redoubt/internal/nodeinfo"
+	"redoubt/server/internal/syntax"
 )
 
 // Node is a member as clients see it.
@@ -27,6 +28,15 @@ type Node struct {
 
 // Addr returns host:port.
 func (p *Node) Addr() string { return fmt.Sprintf("%s:%d", p.Host, p.Port) }
+
+// useTLS gives the node its address for clients with TLS, which may be empty.
+func (p *Node) useTLS(addr string) {
+	if host, port := syntax.SplitAddr(addr); host != "" {
+		p.Host, p.Port = host, port
+	} else {
+		p.Port = 0 // as in Redis for nodes without TLS
+	}
+}
 
 // hasFailed reports whether the node is down, or was the last leader of a cluster that now has none.
 func (p *Node) hasFailed(view nodeinfo.View) bool {
@@ -61,6 +71,13 @@ func (p *Node) IsAt(ctx context.Context, host string, port int64) bool {
 // Nodes lists the nodes: first the master, if one is known, and then the others by ID.
 type Nodes []Node
 
+// withMaster makes one of the nodes the master, and moves it to the front.
+func (n Nodes) withMaster(at int) Nodes {
+	master := n[at]
+	master.Master = true
+	return slices.Insert(slices.Delete(n, at, at+1), 0, master)
+}
+
 // Master returns the master, or nil if none is known.
 func (n Nodes) Master() *Node {
 	if len(n) > 0 && n[0].Master {
@@ -85,9 +102,10 @@ func (n Nodes) Others() Nodes {
 // Cluster is the topology at one moment, as one client sees it. Its methods that take args answer the command
 // with their name.
 type Cluster struct {
-	Nodes Nodes
+	Nodes Nodes // of the node's own shard
 	View  nodeinfo.View
 
-	cfg *Config
-	tls bool
+	cfg    *Config
+	tls    bool
+	layout *layout // nil without sharding
 }

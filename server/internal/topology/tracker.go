@@ -1,4 +1,4 @@
-// Package topology presents the Raft group to clients as a Redis Cluster with one shard, or as a master with
+// Package topology presents the Raft group to clients as a shard of a Redis Cluster, or as a master with
 // replicas that Sentinels watch. The leader is the master. A Tracker follows the leader and the health of the
 // members. A Cluster is a snapshot of it, and builds the replies of CLUSTER and SENTINEL.
 package topology
@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/await"
 	"redoubt/internal/nodeinfo"
+	"redoubt/internal/shard"
 	"redoubt/server/internal/relay"
 	"redoubt/server/internal/syntax"
 )
@@ -32,6 +34,7 @@ type Config struct {
 	MasterName              string                   // the name of the leader in SENTINEL commands
 	Started                 time.Time                // when the server started
 	Publish                 func(event, text string) // publishes an event of Redis Sentinel; it must not block
+	Shards                  func() *shard.View       // see link.Cluster.View; may be nil
 }
 
 // New returns a Tracker that knows no leader yet.
@@ -74,6 +77,8 @@ const (
 type Tracker struct {
 	cfg    Config
 	engine Engine
+
+	plainLayout, tlsLayout atomic.Pointer[layout] // see layoutOf
 
 	mu         sync.Mutex
 	leader     Node // the last known leader; its ID is 0 if there was none yet
@@ -190,6 +195,17 @@ func (t *Tracker) nodeOf(m nodeinfo.Member) (p Node, ok bool) {
 // Cluster returns the current topology. With tls, it has the addresses for TLS clients, as far as they are known.
 func (t *Tracker) Cluster(tls bool) *Cluster {
 	members, view := t.current()
+	c := t.clusterOf(members, view, tls)
+	if t.cfg.Shards != nil {
+		if v := t.cfg.Shards(); v != nil {
+			c.layout = t.layoutOf(v, tls)
+		}
+	}
+	return c
+}
+
+// clusterOf returns the topology of the node's own shard.
+func (t *Tracker) clusterOf(members []nodeinfo.Member, view nodeinfo.View, tls bool) *Cluster {
 	t.mu.Lock()
 	nodes := t.nodes(members, view)
 	t.mu.Unlock()
@@ -203,11 +219,7 @@ func (t *Tracker) Cluster(tls bool) *Cluster {
 			if nodes[i].Self {
 				addr = t.cfg.AdvertiseTLS
 			}
-			if host, port := syntax.SplitAddr(addr); host != "" {
-				nodes[i].Host, nodes[i].Port = host, port
-			} else {
-				nodes[i].Port = 0 // as in Redis for nodes without TLS
-			}
+			nodes[i].useTLS(addr)
 		}
 	}
 	return &Cluster{Nodes: nodes, View: view, cfg: &t.cfg, tls: tls}
@@ -237,9 +249,7 @@ func (t *Tracker) nodes(members []nodeinfo.Member, view nodeinfo.View) (nodes No
 		at = slices.IndexFunc(nodes, func(p Node) bool { return p.Voter && !p.Down })
 	}
 	if at >= 0 {
-		master := nodes[at]
-		master.Master = true
-		nodes = slices.Insert(slices.Delete(nodes, at, at+1), 0, master)
+		nodes = nodes.withMaster(at)
 	}
 	return nodes
 }

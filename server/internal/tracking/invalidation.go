@@ -35,12 +35,12 @@ func (inv *invalidation) asPush() []byte {
 	return inv.push
 }
 
-// channel is where subscribers with RESP2 get the invalidations of other clients.
-const channel = "__redis__:invalidate"
+// Channel is where subscribers with RESP2 get the invalidations of other clients.
+const Channel = "__redis__:invalidate"
 
 func (inv *invalidation) asMessage() []byte {
 	if inv.message == nil {
-		inv.message = resp.NewPush([]resp.Reply{resp.NewBulkString("message"), resp.NewBulkString(channel), inv.body()}).Append(nil, 2)
+		inv.message = resp.NewPush([]resp.Reply{resp.NewBulkString("message"), resp.NewBulkString(Channel), inv.body()}).Append(nil, 2)
 	}
 	return inv.message
 }

@@ -25,6 +25,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/await"
+	"redoubt/internal/slots"
 )
 
 const (
@@ -270,6 +271,9 @@ func (t *Table) Applied(e *fsm.Effects) {
 	if e.Replaced != [fsm.Databases]bool{} {
 		t.invalidateAll(e.ReplacedBy)
 	}
+	if e.Left != nil {
+		t.invalidateSlots(e.Left)
+	}
 	for i := range e.Changed {
 		t.invalidate(e.Changed[i].Key, e.Changed[i].Client)
 	}
@@ -337,6 +341,25 @@ func (t *Table) invalidateAll(by uint64) {
 		}
 	}
 	t.clear()
+}
+
+// invalidateSlots invalidates the keys of slots that have left, since this node will not hear of their changes. The keys
+// that a client has under its prefixes are not known, so that client has to empty its cache.
+func (t *Table) invalidateSlots(left *slots.Set) {
+	for key := range t.keys {
+		if left.Has(fsm.Slot([]byte(key))) {
+			t.invalidate([]byte(key), 0)
+		}
+	}
+	inv := &invalidation{all: true}
+	for _, tr := range t.clients {
+		if !tr.mode.Broadcast {
+			continue
+		}
+		if t.send(tr, inv); len(tr.reads) > 0 {
+			tr.held = append(tr.held, inv)
+		}
+	}
 }
 
 // changedKey is a changed key and the client that changed it, 0 if that is not known.

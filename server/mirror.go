@@ -1,0 +1,83 @@
+package server
+
+import (
+	"context"
+	"slices"
+
+	"redoubt/internal/acl"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/link"
+	"redoubt/server/internal/mirror"
+	"redoubt/server/internal/pubsub"
+	"redoubt/server/internal/relay"
+	"redoubt/server/internal/tracking"
+)
+
+// mirroredNames returns those of some subscriptions that the client also needs at the other shards. A Cluster client goes to
+// the owner of a shard channel, and to each shard for its keyspace events. A plain client has its shard channels at all
+// shards, so that moves do not concern it.
+func (s *session) mirroredNames(kind pubsub.Kind, names [][]byte) [][]byte {
+	cluster := s.speaksCluster()
+	if s.relayed.IsGuest() || s.conn.Sentinel || cluster && kind == pubsub.ShardChannels {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name []byte) bool {
+		return pubsub.IsSentinelEvent(kind, string(name)) || string(name) == tracking.Channel || cluster && mirror.IsKeyspaceEvent(name)
+	})
+}
+
+// openMirror opens the guest sessions of a subscriber, unless it has them.
+func (s *session) openMirror() resp.Reply {
+	if s.subs.mirror.Load() != nil {
+		return resp.Reply{}
+	}
+	shards, about := s.gateway.shards, relay.Describe(s.conn)
+	about.TLS, about.Guest = s.conn.IsTLS(), &relay.Guest{User: acl.DefaultName, Trusted: true}
+	m, err := mirror.Open(s.life.ctx, shards, about, &s.subs, !s.speaksCluster())
+	if err != nil {
+		return resp.NewError("CLUSTERDOWN a subscription needs all shards: " + err.Error())
+	}
+	s.subs.mirror.Store(m)
+	m.Check(mirror.Others(shards.View())) // checkMirrors may have missed this client
+	return resp.Reply{}
+}
+
+// repeat repeats a change of subscriptions at the other shards.
+func (s *subscriptions) repeat(word string, names [][]byte) {
+	if m := s.mirror.Load(); m != nil {
+		m.Repeat(append([][]byte{[]byte(word)}, names...))
+	}
+}
+
+// closeMirror ends the guest sessions of the subscriber.
+func (s *subscriptions) closeMirror() {
+	if m := s.mirror.Swap(nil); m != nil {
+		m.Close()
+	}
+}
+
+// Disconnect is part of mirror.Client.
+func (s *subscriptions) Disconnect() { s.life.kill() }
+
+// checkMirrors disconnects the subscribers whenever the cluster gets a shard whose messages they would miss, until the
+// context is done.
+func (r *registry) checkMirrors(ctx context.Context, shards link.Cluster) {
+	var checked []shard.ID
+	for {
+		changed := shards.Changed()
+		if ids := mirror.Others(shards.View()); !slices.Equal(ids, checked) {
+			checked = ids
+			for _, c := range r.all() {
+				if m := c.subs.mirror.Load(); m != nil {
+					m.Check(ids)
+				}
+			}
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
