@@ -63,7 +63,7 @@ type nodeFlags struct {
 
 	Reads             string        `group:"clients" help:"Consistency of reads: linearizable, lease or local." default:"lease" enum:"linearizable,lease,local"`
 	MaxStaleness      time.Duration `group:"clients" help:"Maximum age of the data that a local read returns; 0 means no limit." default:"10s"`
-	ClusterFace       bool          `group:"clients" help:"Speak the Redis Cluster protocol: slots, MOVED, one shard with the leader as its master."`
+	ClusterFace       bool          `group:"clients" help:"Speak the Redis Cluster protocol: slots, MOVED, and the leader of each shard as its master."`
 	MasterFace        bool          `group:"clients" help:"ROLE and INFO report every node as a master, for clients that refuse a replica."`
 	SentinelFace      string        `group:"clients" help:"Answer clients of Redis Sentinel on the regular client ports as well: yes or no." default:"yes" enum:"yes,no"`
 	SentinelMaster    string        `group:"clients" help:"Name of the leader in SENTINEL commands." default:"mymaster"`

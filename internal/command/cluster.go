@@ -14,7 +14,7 @@ const notForClusters = "Always returns an error. Use RAFT to administer the clus
 
 var clusterCommands = []Spec{
 	{Name: "CLUSTER", Arity: -2, Category: CategoryCluster, Since: "3.0.0", Complexity: "as the subcommand",
-		Summary: "Shows the nodes as a Redis Cluster of one shard, on nodes with cluster-face.",
+		Summary: "Shows the nodes as a Redis Cluster, on nodes with cluster-face.",
 		Help: []string{
 			"COUNT-FAILURE-REPORTS <node-id>", "    Returns 0: failures are found by raft.",
 			"COUNTKEYSINSLOT <slot>", "    Returns the number of keys in a slot.",
@@ -28,7 +28,7 @@ var clusterCommands = []Spec{
 			"NODES", "    Returns a line for each node:",
 			"    <id> <ip:port@peer port> <flags> <master> <ping> <pong> <epoch> <link> <slots>",
 			"REPLICAS <node-id>", "    Returns the lines of the followers.",
-			"SHARDS", "    Returns the nodes of the one shard, which has all slots.",
+			"SHARDS", "    Returns the slots and the nodes of each shard.",
 			"SLOTS", "    Returns the addresses of the leader and its followers.",
 		},
 		Sub: []Spec{
@@ -62,14 +62,14 @@ var clusterCommands = []Spec{
 			clusterRefused("SET-CONFIG-EPOCH", 3).withSyntax("config-epoch"),
 			clusterRefused("SETSLOT", -4).withSyntax("slot (subcommand: IMPORTING importing=node-id | MIGRATING migrating=node-id | " +
 				"NODE node=node-id | STABLE)"),
-			clusterSpec("SHARDS", 2, Loading|Stale, "7.0.0", tipsTime, "Returns the nodes of the one shard."),
+			clusterSpec("SHARDS", 2, Loading|Stale, "7.0.0", tipsTime, "Returns the slots and the nodes of each shard."),
 			deprecated(clusterSpec("SLAVES", 3, Admin|Stale, "3.0.0", tipsTime,
 				"Returns the followers of the leader."), "5.0.0", "`CLUSTER REPLICAS`").withSyntax("node-id"),
 			deprecated(clusterSpec("SLOTS", 2, Loading|Stale, "3.0.0", tipsTime,
 				"Returns the addresses of the leader and its followers."), "7.0.0", "`CLUSTER SHARDS`"),
 		}},
 	{Name: "ASKING", Arity: 1, Flags: Fast, Category: CategoryCluster, ACLCategories: ACLConnection,
-		Since: "3.0.0", Complexity: "O(1)", Summary: "Does nothing: slots never move."},
+		Since: "3.0.0", Complexity: "O(1)", Summary: "Does nothing: no client gets ASK."},
 	{Name: "READONLY", Arity: 1, Flags: Loading | Stale | Fast, Category: CategoryCluster,
 		ACLCategories: ACLConnection, Since: "3.0.0", Complexity: "O(1)",
 		Summary: "Lets a follower answer reads of this connection from what it has, up to max-staleness old.",
