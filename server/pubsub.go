@@ -194,12 +194,11 @@ func (h *pubsubCommands) publish(shard bool) handler {
 		if refusal := h.awaitLeader(s); refusal.IsError() {
 			return refusal
 		}
+		m := fsm.Message{Channel: args[1], Text: args[2], Shard: shard}
 		if shard {
-			if refusal := s.gateway.checkServed(args[1]); refusal.IsError() {
-				return refusal
-			}
+			return h.publishToSlot(s, m)
 		}
-		return resp.NewInt(int64(h.broker.publish(fsm.Message{Channel: args[1], Text: args[2], Shard: shard})))
+		return resp.NewInt(int64(h.broker.publish(m)))
 	}
 }
 
