@@ -43,6 +43,9 @@ type fakeEngine struct {
 	broadcastHandler command.BroadcastHandler // receives broadcasts of other nodes
 	snapshot         func(ctx context.Context) error
 
+	shards link.Cluster
+	answer func(args [][]byte) resp.Reply // if set, its replies other than None replace those of call
+
 	opened      chan struct{} // result of Opened
 	started     chan struct{} // result of Started
 	behind      atomic.Bool
@@ -57,7 +60,7 @@ type fakeEngine struct {
 }
 
 func newFakeEngine() *fakeEngine {
-	e := &fakeEngine{packing: fsm.DefaultPacking, status: nodeinfo.Status{NodeID: 1, Leader: 1, Role: roleLeader, Applied: 7,
+	e := &fakeEngine{shards: link.Off{}, packing: fsm.DefaultPacking, status: nodeinfo.Status{NodeID: 1, Leader: 1, Role: roleLeader, Applied: 7,
 		Members: []nodeinfo.Member{{ID: 1, Self: true, Leader: true, Voter: true, Active: true},
 			{ID: 2, ClientAddr: "127.0.0.1:7002", Voter: true, Active: true, Match: 6}}}}
 	for i := range e.dbs {
@@ -153,6 +156,11 @@ func (e *fakeEngine) notifyObserver(req *fsm.Request) {
 }
 
 func (e *fakeEngine) call(db map[string][]byte, args [][]byte) resp.Reply {
+	if e.answer != nil {
+		if reply := e.answer(args); reply.Kind != resp.None {
+			return reply
+		}
+	}
 	switch string(args[0]) {
 	case "GET", "get":
 		v, ok := db[string(args[1])]
@@ -311,7 +319,7 @@ func (e *fakeEngine) SetMaxStaleness(limit time.Duration) {
 
 func (e *fakeEngine) Version() uint32 { return max(e.status.Version, 1) }
 
-func (e *fakeEngine) Shards() link.Cluster { return link.Off{} }
+func (e *fakeEngine) Shards() link.Cluster { return e.shards }
 
 func (e *fakeEngine) HasSecret() bool { return e.secret }
 
