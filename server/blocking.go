@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/connection"
@@ -74,33 +76,65 @@ func (w *waitState) interrupt(reply resp.Reply) bool {
 // blockOn executes a call that waits if it finds nothing, such as BLPOP. The call is alone in its segment, and the
 // goroutine of the session stays here until there is a reply.
 func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
-	g := s.gateway
 	s.out.Flush()
-	call := fsm.Call{DB: int(s.options.db.Load()), Args: args, Read: !r.write}
 	var deadline time.Time
 	if what.Timeout > 0 {
-		deadline = time.Now().Add(milliseconds(what.Timeout))
+		deadline = time.Now().Add(cmp.Or(s.guest.wait, milliseconds(what.Timeout)))
 	}
 	s.work.handling = args
 	defer s.profile.showArgs(args)()
-	s.cache.begin(&fsm.Request{Calls: []fsm.Call{call}})
+	routed := s.routedView() != nil
+	if routed {
+		defer s.router().begin(s.cache.wants())()
+	}
+	s.cache.begin(&fsm.Request{Calls: []fsm.Call{{Args: args}}})
 	defer s.cache.end(nil)
-	client := &blockedCall{s, s.who.Users(), s.who.Name(), s.who.Born()}
-	w := g.queues.Enter(client, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
-	reply := w.Start(call)
-	waits := reply.IsNull()
-	if waits {
-		g.recorder.showWaiting(s, call.DB, r, args)
-		reply = s.awaitReply(w, deadline)
+	var reply resp.Reply
+	var shown, refused bool
+	here := func(args [][]byte) (reply resp.Reply, resumed [][]byte) {
+		what, _ := r.waits(args)
+		reply, resumed, refused = s.blockHere(r, args, what, deadline)
+		shown = shown || resumed != nil
+		return reply, resumed
+	}
+	next := args
+	if !routed {
+		var resumed [][]byte
+		if reply, resumed = here(args); resumed != nil {
+			next = resumed
+		}
+		routed = isMoved(reply) && s.routedView() != nil // sharding has begun during the wait
+	}
+	if routed {
+		reply = s.router().Block(router.Call{Spec: r.spec, Args: next}, deadline, s.newSleeper(), here)
 	}
 	s.locate(&reply)
 	ran := s.noteRun(r, &args, &reply)
-	ran.shown, ran.refused = waits, w.Refused()
+	ran.shown, ran.refused = shown, refused
 	s.out.Emit(&reply)
 }
 
-func (s *session) awaitReply(w *blocking.Waiter, deadline time.Time) resp.Reply {
+// blockHere executes a blocking call at the node's own shard. resumed is nil unless the call has waited: see Waiter.Args.
+func (s *session) blockHere(r *route, args [][]byte, what command.Waiting, deadline time.Time) (
+	reply resp.Reply, resumed [][]byte, refused bool) {
+	g := s.gateway
+	call := fsm.Call{DB: int(s.options.db.Load()), Args: args, Read: !r.write}
+	client := &blockedCall{s, s.who.Users(), s.who.Name(), s.who.Born()}
+	w := g.queues.Enter(client, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
+	if reply = w.Start(call); reply.IsNull() {
+		g.recorder.showWaiting(s, call.DB, r, args)
+		resumed = w.Args()
+		reply = s.awaitReply(w, resumed, deadline)
+	}
+	return reply, resumed, w.Refused()
+}
+
+func (s *session) awaitReply(w *blocking.Waiter, resumed [][]byte, deadline time.Time) resp.Reply {
 	defer s.wait.beginInterruptible(w.Unblock)()
+	if s.relayed.IsGuest() {
+		s.out.Buffer = append(s.out.Buffer, router.WaitingNotice(resumed)...)
+		s.out.Flush()
+	}
 	asleep := s.gateway.clock.now()
 	reply, gone := w.Await(deadline)
 	s.work.mark += s.gateway.clock.now() - asleep // the statistics do not count the time spent waiting

@@ -171,6 +171,8 @@ func (c *Caller) Watch(db int, key []byte) (fsm.Watched, resp.Reply) {
 		case again:
 		case replies[0].IsError():
 			return fsm.Watched{}, replies[0]
+		case replies[0].Kind != resp.Array: // the router has executed VERSION: see doExpecting
+			return fsm.Watched{Key: key, Version: uint64(replies[0].Int)}, resp.Reply{}
 		default:
 			return command.WatchedKeys(&call, &replies[0])[0], resp.Reply{}
 		}
@@ -249,7 +251,9 @@ func (c *Caller) run(req *fsm.Request, e *executed) (replies []resp.Reply, again
 		err = command.ErrNoLeader
 	}
 	begun := g.clock.now()
-	if err == nil {
+	if err == nil && g.shards.View() != nil {
+		err = c.doRouted(req, e.ran)
+	} else if err == nil {
 		err = c.do(req)
 	}
 	err = g.finishRequest(&c.who, c, req, err)

@@ -15,7 +15,6 @@ import (
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/connection"
 	"redoubt/server/internal/quota"
-	"redoubt/server/internal/relay"
 )
 
 // Bounds of a request to the engine, which keep log entries small. A single call may be larger.
@@ -30,8 +29,7 @@ const (
 // have changed, or the session has waited for memory, so that the calls have to be checked again.
 func (s *session) dispatch(commands []redcon.Command) int {
 	g, args := s.gateway, commands[0].Args
-	if s.relayed.IsGuest() && string(args[0]) == relay.GuestCommand {
-		s.controlGuest(args)
+	if s.relayed.IsGuest() && s.interceptGuest(args) {
 		return 1
 	}
 	if s.login.joinOnly {
@@ -109,6 +107,8 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 		refusal, s.misplaced = errLoading, true
 	case s.options.expectsSelect && r.write:
 		refusal = errNotSelected
+	case s.options.db.Load() != 0 && r.needsData() && r.spec.Flags&command.PubSub == 0 && s.gateway.shards.View() != nil:
+		refusal = command.NotInCluster("SELECT is") // it was selected before sharding began
 	case s.options.debugs && r.script:
 		refusal = errNotDebugged
 	case s.subs.active():
@@ -156,7 +156,9 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 		defer s.releasePushes()
 	}
 	if first.handler == nil {
-		s.makeRequest(first, commands)
+		if s.makeRequest(first, commands) == 0 {
+			return s.dispatchRouted(first, commands)
+		}
 		return s.writeReplies(s.execute())
 	}
 	defer s.subs.confirm()
@@ -174,10 +176,13 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 }
 
 // makeRequest fills the request of the pipeline with as many of the first commands as may go to the engine
-// together, and returns their number.
+// together, and returns their number. That is 0 if the first call is for the router.
 func (s *session) makeRequest(first *route, commands []redcon.Command) (n int) {
 	db, p, req := int(s.options.db.Load()), s.work, s.work.request
-	size, users := 0, s.who.Users()
+	size, users, batch := 0, s.who.Users(), s.newBatch()
+	if !batch.add(first, commands[0].Args) {
+		return 0
+	}
 	s.who.Sign(req)
 	for r := first; ; {
 		args := commands[n].Args
@@ -193,7 +198,8 @@ func (s *session) makeRequest(first *route, commands []redcon.Command) (n int) {
 		args = commands[n].Args
 		next, _ := s.admit(args)
 		if next == nil || next.handler != nil || next.alone != first.alone || next.alone && !next.setsOtherUser(args, &s.who) ||
-			s.isPaused(next) || next.mayWait(args) || s.who.Users() != users || size+len(commands[n].Raw) > requestBytesMax {
+			s.isPaused(next) || next.mayWait(args) || s.who.Users() != users || size+len(commands[n].Raw) > requestBytesMax ||
+			!batch.add(next, args) {
 			return n
 		}
 		r = next
@@ -271,6 +277,11 @@ func (s *session) writeReplies(err error) (n int) {
 		req.Replies, p.ran = req.Replies[:n], p.ran[:n]
 		s.account.Keep(req.Replies...)
 	}
+	if err == nil && s.mustReroute() {
+		s.writeRerouted()
+		s.resetRequest(nil)
+		return n
+	}
 	replies := s.gateway.repliesTo(req, err, p.ran, p.scripts)
 	for i := range replies {
 		s.locate(&replies[i])
@@ -326,6 +337,9 @@ func (s *session) callHandler(r *route, args [][]byte) (reply resp.Reply) {
 	}()
 	if r.ofNode && s.relayed.IsClient() && !relaysItself[r.spec.Name] {
 		return s.askOwnNode(args)
+	}
+	if r.routed && s.routedView() != nil {
+		return s.routeHandler(r, args)
 	}
 	return r.handler(s, args)
 }

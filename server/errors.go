@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"go.uber.org/zap"
 
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/stats"
 	"redoubt/server/internal/syntax"
 )
@@ -31,7 +33,7 @@ var (
 	errNoShutdown   = resp.NewError("ERR No shutdown in progress.")
 	errNoConfigFile = resp.NewError("ERR The server is running without a config file")
 	errNoCluster    = resp.NewError("ERR This instance has cluster support disabled")
-	errCrossSlot    = resp.NewError("CROSSSLOT Keys in request don't hash to the same slot")
+	errCrossSlot    = router.ErrCrossSlot
 	errNegative     = resp.NewError("ERR value is out of range, must be positive")
 	errLocalRange   = resp.NewError("ERR value is out of range, value must between 0 and 1")
 	errSlot         = resp.NewError("ERR Invalid slot")
@@ -49,6 +51,9 @@ type errorReplies struct {
 // reply returns the reply to each call of a request that the engine has failed. An error that Engine does not
 // document is also logged, since it means that something is wrong with this node.
 func (e errorReplies) reply(err error) resp.Reply {
+	if whole := (wholeReply{}); errors.As(err, &whole) {
+		return whole.reply
+	}
 	reply := command.ErrorReply(err)
 	if stats.ErrorCode(reply.Text) == "ERR" && e.ctx.Err() == nil {
 		e.log.Error("a request failed", zap.Error(err))

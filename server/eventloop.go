@@ -243,7 +243,7 @@ func (l *eventLoop) engineDone(c *attachedConn, err error) {
 func (c *attachedConn) answer(err error) {
 	s, l := c.session, c.loop
 	switch {
-	case err == nil && replyBytes(s.work.request.Replies) > loopReplyMax:
+	case err == nil && (replyBytes(s.work.request.Replies) > loopReplyMax || s.mustReroute()):
 		c.replyOwed = true
 		l.detach(c, nil)
 	case s.writeReplies(s.finishRequest(err)) > 0:
@@ -379,7 +379,7 @@ func (c *attachedConn) dropRequest() {
 	s.releasePipeline()
 }
 
-// writeOwedReply writes, in the goroutine of the session, a reply that was too long for the loop.
+// writeOwedReply writes, in the goroutine of the session, a reply that was too long for the loop, or is not complete.
 func (c *attachedConn) writeOwedReply() {
 	s := c.session
 	c.replyOwed = false

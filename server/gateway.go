@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -57,6 +58,9 @@ type gateway struct {
 	resources  *resources
 	recorder   *recorder
 	busyAfter  atomic.Int64 // busy-reply-threshold in milliseconds
+
+	routeTimeout time.Duration // Config.RequestTimeout
+	idleRouters  chan *callerRouting
 }
 
 // admit is the check that every call passes. It returns the route, which is nil for an unknown command, and an error

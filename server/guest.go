@@ -3,13 +3,18 @@ package server
 import (
 	"errors"
 	"net"
+	"strconv"
+	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/resp"
 	"redoubt/internal/shard"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/relay"
 	"redoubt/server/internal/syntax"
+	"redoubt/server/internal/tracking"
 )
 
 // A guest is the session that another shard has opened here for one of its clients: see relay.Guest.
@@ -75,11 +80,120 @@ func (s *session) asGuest() relay.Client {
 	return client
 }
 
-// controlGuest executes a call of relay.GuestCommand.
-func (s *session) controlGuest(args [][]byte) {
-	reply := syntax.ErrSyntax
-	if len(args) == 2 && syntax.Is(args[1], "ID") {
-		reply = resp.NewInt(s.id)
+// guestState is what a guest keeps from one router.VerbBegin to the next.
+type guestState struct {
+	wait  time.Duration // replaces the timeout of a blocking call
+	moved resp.Reply    // the reply to all further calls, or of kind None
+}
+
+// turnAway returns the reply of a guest to a call on a slot of another shard.
+func (s *session) turnAway(v *shard.View, slot uint16) resp.Reply {
+	s.guest.moved = router.MovedReply(slot, v.Owner(slot))
+	return s.guest.moved
+}
+
+// interceptGuest answers a call of a guest if it is one of router.Command, or must not overtake a call that was turned away.
+func (s *session) interceptGuest(args [][]byte) bool {
+	reply := s.guest.moved
+	if string(args[0]) == router.Command && len(args) > 1 {
+		reply = s.controlGuest(string(args[1]), args[2:])
+	} else if reply.Kind == resp.None {
+		return false
 	}
 	s.out.Emit(&reply)
+	return true
+}
+
+// controlGuest executes a call of router.Command.
+func (s *session) controlGuest(verb string, args [][]byte) resp.Reply {
+	g := s.gateway
+	switch {
+	case verb == "ID":
+		return resp.NewInt(s.id)
+	case verb == router.VerbBegin:
+		return s.beginGuestCalls(args)
+	case verb == router.VerbSlots && g.shards.View() != nil:
+		return resp.NewBulkString(g.shards.View().Owned.String())
+	case verb == router.VerbUnwatch:
+		s.multi.unwatch()
+		return resp.Reply{}
+	case verb == router.VerbExpect && len(args) == 2:
+		return s.expectVersion(args[0], args[1])
+	case verb == router.VerbMulti:
+		return multi(s, nil)
+	case verb == router.VerbExec:
+		call := [][]byte{[]byte("EXEC")}
+		s.runHandler(g.routes.of(g.table.Find(call)), &call)
+		s.record()
+		return resp.Reply{}
+	case verb == router.VerbUnblock && len(args) == 2:
+		call := append([][]byte{[]byte("CLIENT"), []byte("UNBLOCK")}, args...)
+		return g.routes.of(g.table.Find(call)).handler(s, call)
+	case verb == router.VerbListen:
+		prefixes := make([]string, len(args))
+		for i := range args {
+			prefixes[i] = string(args[i])
+		}
+		s.trackForGuest(tracking.Mode{Broadcast: true}, prefixes)
+		return resp.OK
+	}
+	return syntax.ErrSyntax
+}
+
+// beginGuestCalls gives the session the options that its client has now.
+func (s *session) beginGuestCalls(args [][]byte) resp.Reply {
+	mode, wait, ok := router.ParseBegin(args)
+	if !ok {
+		s.leaving = true // the other node expects no reply
+		return resp.Reply{}
+	}
+	s.guest = guestState{wait: wait}
+	s.out.SetProtocol(2 + oneIf(mode&router.RESP3 != 0))
+	if noTouch := mode&router.NoTouch != 0; noTouch != s.profile.labels.noTouch {
+		s.profile.update(func(l *labels) { l.noTouch = noTouch })
+	}
+	// With OptIn, and without CLIENT CACHING, nothing is registered.
+	switch tracks := (tracking.Mode{NoLoop: mode&router.NoLoop != 0, OptIn: mode&router.Uncached != 0}); {
+	case mode&router.Tracking == 0:
+		s.cache.disable()
+	case !s.cache.tracker.On() || s.cache.tracker.Mode() != tracks:
+		s.trackForGuest(tracks, nil)
+	}
+	return resp.Reply{}
+}
+
+// guestCache receives the invalidations for a guest. They are pushes whatever the client speaks, so that the router can tell
+// them from replies.
+type guestCache struct{ *subscriptions }
+
+// Protocol is part of tracking.Client.
+func (guestCache) Protocol() int { return 3 }
+
+func (s *session) trackForGuest(mode tracking.Mode, prefixes []string) {
+	s.out.Flush()
+	s.conn.Out.EnablePush()
+	s.cache.enable(s.id, guestCache{&s.subs}, mode, prefixes)
+	s.out.AfterFlush = s.cache.settle
+}
+
+// expectVersion implements router.VerbExpect. An error also fails the transaction that follows.
+func (s *session) expectVersion(key, version []byte) resp.Reply {
+	n, err := strconv.ParseUint(string(version), 10, 64)
+	if err != nil {
+		return syntax.ErrNotInteger
+	}
+	reply := s.multi.watch(0, [][]byte{key}, func(call fsm.Call) resp.Reply {
+		req := &fsm.Request{Calls: []fsm.Call{call}, NoTouch: true, Users: fsm.Unchecked}
+		if err := s.gateway.engine.Do(req); err != nil {
+			return s.gateway.failures.reply(err)
+		}
+		return req.Replies[0]
+	})
+	if reply.IsError() {
+		s.multi.failed = true
+		s.locate(&reply)
+	} else {
+		s.multi.watched[len(s.multi.watched)-1].Version = n
+	}
+	return reply
 }

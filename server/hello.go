@@ -51,7 +51,7 @@ func quit(s *session, _ [][]byte) resp.Reply {
 }
 
 func (h *connectionCommands) selectDB(s *session, args [][]byte) resp.Reply {
-	db, reply := parseSelect(args[1], s.speaksCluster())
+	db, reply := parseSelect(args[1], s.hasOneDatabase())
 	if !reply.IsError() {
 		s.options.db.Store(int32(db))
 		s.options.expectsSelect = false

@@ -39,14 +39,16 @@ func (s *session) catchUpAfter(refusal *resp.Reply) (again bool) {
 // owner is the node's own shard if the slot has arrived since the call was refused.
 func (s *session) locate(reply *resp.Reply) {
 	slot, moved := command.MovedSlot(reply)
-	if !moved || !s.speaksCluster() {
+	if !moved || !s.speaksCluster() && !s.relayed.IsGuest() {
 		return
 	}
 	v := s.gateway.shards.View()
 	if v == nil { // a script has made the reply
 		return
 	}
-	if addr := s.gateway.topology.MasterOf(v, v.Owner(slot), s.conn.IsTLS()); addr != "" {
+	if s.relayed.IsGuest() {
+		*reply = s.turnAway(v, slot)
+	} else if addr := s.gateway.topology.MasterOf(v, v.Owner(slot), s.conn.IsTLS()); addr != "" {
 		*reply = resp.NewError(fmt.Sprintf("MOVED %d %s", slot, addr))
 	} else {
 		*reply = errNotServed

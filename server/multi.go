@@ -138,13 +138,10 @@ func (s *session) executeTransaction() error {
 		s.renewIdentity()
 		s.multi.recheck(&s.who, g.users, s.isLoading(), s.clientInfo)
 		req := s.work.request
-		if hasScripts := s.multi.fill(req, &s.who, int(s.options.db.Load()), s.speaksCluster(), &s.cache); hasScripts {
+		if hasScripts := s.multi.fill(req, &s.who, int(s.options.db.Load()), s.hasOneDatabase(), &s.cache); hasScripts {
 			s.work.trace(g.recorder)
 		}
-		if len(req.Calls)+len(req.Watched) == 0 {
-			return nil
-		}
-		err := s.execute()
+		err := s.executeQueued()
 		if !mustRepeat(err) || s.life.killed.Load() {
 			return err
 		}

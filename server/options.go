@@ -41,6 +41,12 @@ type Config struct {
 	NoSentinelFace bool
 	SentinelMaster string // name of the leader in SENTINEL commands, mymaster if empty
 
+	// SplitKeys lets clients that know nothing of shards use keys of several slots in MGET, MSET, DEL, UNLINK, EXISTS and TOUCH,
+	// without atomicity; changed by CONFIG SET split-keys.
+	SplitKeys bool
+	// RequestTimeout is how long a call waits for another shard: 5 s if 0.
+	RequestTimeout time.Duration
+
 	// TrackingMaxLag is the staleness of this node at which clients must empty their caches (CLIENT
 	// TRACKING): 1.2 s if 0. CONFIG SET tracking-max-lag changes it.
 	TrackingMaxLag time.Duration
@@ -87,6 +93,7 @@ func (cfg Config) withDefaults() Config {
 	cfg.TLS.Advertise = cmp.Or(cfg.TLS.Advertise, cfg.TLS.Listen)
 	cfg.Advertise = cmp.Or(cfg.Advertise, cfg.Listen, cfg.TLS.Advertise)
 	cfg.SentinelMaster = cmp.Or(cfg.SentinelMaster, sentinelMasterDefault)
+	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 5*time.Second)
 	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	cfg.LogLevel = cmp.Or(cfg.LogLevel, zap.NewAtomicLevel())
 	return cfg
@@ -109,7 +116,8 @@ type TLSConfig struct {
 
 // modes has the switches that decide which kind of Redis deployment the server presents to clients.
 type modes struct {
-	cluster  atomic.Bool // cluster-face: speak Redis Cluster
-	master   atomic.Bool // master-face: ROLE and INFO call this node a master even if it does not lead
-	sentinel atomic.Bool // sentinel-face: answer SENTINEL commands on the data ports too
+	splitKeys atomic.Bool // split-keys: the router divides calls on keys of several slots
+	cluster   atomic.Bool // cluster-face: speak Redis Cluster
+	master    atomic.Bool // master-face: ROLE and INFO call this node a master even if it does not lead
+	sentinel  atomic.Bool // sentinel-face: answer SENTINEL commands on the data ports too
 }

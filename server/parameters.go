@@ -57,6 +57,7 @@ func (s *Server) liveParameters() []params.Parameter {
 		params.Switch("protected-mode", &g.protection.on),
 		requirePass(g.users),
 		params.Switch("cluster-face", &g.modes.cluster),
+		params.Switch("split-keys", &g.modes.splitKeys),
 		params.Switch("master-face", &g.modes.master),
 		params.Switch("sentinel-face", &g.modes.sentinel),
 		params.Number("latency-monitor-threshold", 0, 0, math.MaxInt64, func(ms int64) {

@@ -6,6 +6,7 @@ import (
 	"redoubt"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/stats"
 )
@@ -33,6 +34,8 @@ type route struct {
 	quick        bool // never blocks, and takes little time outside the log: see eventLoop
 	hidden       bool // is not shown by MONITOR
 	ofNode       bool // is about the node that the client has connected to: see session.askOwnNode
+	routed       bool // has a handler, and may concern other shards: see session.routeHandler
+	ofAllShards  bool // goes to all shards even if the client speaks Cluster
 	audience     audience
 	stats        stats.Command
 }
@@ -70,6 +73,7 @@ func newRoute(spec *command.Spec, builtin map[string]handler, own func(*Client, 
 	}
 	r := &route{spec: spec, write: spec.Flags.IsWrite(), script: spec.Flags&command.RunsScript != 0,
 		atOnce: neverQueued[name], subscribes: changesSubscriptions[name], audience: audienceOf(name)}
+	r.routed, r.ofAllShards = routedHandlers[name], router.SpreadsForAll(spec)
 	r.hidden = !r.script && spec.Flags&(command.Admin|command.SkipMonitor) != 0
 	if spec.Run == nil {
 		r.handler, r.alone = handlerOf(name, builtin)

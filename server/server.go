@@ -63,6 +63,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	routes, modes, paused := &routeTable{table: table}, &modes{}, &pause.State{}
 	modes.cluster.Store(cfg.ClusterFace)
+	modes.splitKeys.Store(cfg.SplitKeys)
 	modes.master.Store(cfg.MasterFace)
 	modes.sentinel.Store(!cfg.NoSentinelFace)
 	context.AfterFunc(s.ctx, paused.Wake)
@@ -91,7 +92,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.gateway = &gateway{ctx: s.ctx, engine: engine, log: s.log, clock: clock, nanoseconds: func() int64 { return int64(clock.now()) },
 		table: table, routes: routes, state: s.state, modes: modes, users: users, protection: protection, pause: paused,
 		queues: queues, resources: s.resources, recorder: s.recorder, failures: failures,
-		shards: engine.Shards(), topology: s.topology}
+		shards: engine.Shards(), topology: s.topology, routeTimeout: cfg.RequestTimeout, idleRouters: make(chan *callerRouting, idleRoutersMax)}
 	s.gateway.busyAfter.Store(busyDefault)
 	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, modes: modes, clients: s.clients, resources: s.resources,
 		protection: protection, stats: counters, newSession: s.newSession, handed: make(chan arrival),

@@ -38,6 +38,8 @@ type session struct {
 	cache   clientCache
 	wait    waitState
 	loop    loopState
+	guest   guestState
+	routing *routing  // nil until the session needs the router
 	work    *pipeline // nil while the session is idle
 
 	leaving   bool // the connection ends after the current reply
@@ -96,6 +98,9 @@ func (l *lifetime) kill() {
 
 // speaksCluster reports whether the client is treated as a client of Redis Cluster, which follows MOVED. A guest never is.
 func (s *session) speaksCluster() bool { return s.gateway.modes.cluster.Load() && !s.conn.Plain }
+
+// hasOneDatabase reports whether the client may use only database 0.
+func (s *session) hasOneDatabase() bool { return s.speaksCluster() || s.gateway.shards.View() != nil }
 
 // serveCommands is the handler for redcon, which delivers a few KiB at a time. Commands are collected while the
 // connection knows of more, so that a whole pipeline is executed together.
@@ -194,6 +199,9 @@ func (s *session) end() {
 	s.subs.end()
 	s.multi.end()
 	s.cache.disable()
+	if s.routing != nil {
+		s.routing.Close()
+	}
 	s.account.Release()
 	s.conn.Free()
 }

@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/syntax"
 	"redoubt/server/internal/tracking"
 )
@@ -14,9 +15,10 @@ import (
 // clientCache is the state of CLIENT TRACKING for one client. It registers the keys that the client reads, so that
 // the tracking table can invalidate them.
 type clientCache struct {
-	table    *tracking.Table
-	commands *command.Table
-	tracker  *tracking.Tracker // nil until the first CLIENT TRACKING ON
+	table     *tracking.Table
+	commands  *command.Table
+	tracker   *tracking.Tracker // nil until the first CLIENT TRACKING ON
+	listening *router.Client    // has other shards report the changes under the prefixes; may be nil
 }
 
 func (c *clientCache) enable(id int64, client tracking.Client, mode tracking.Mode, prefixes []string) {
@@ -26,7 +28,38 @@ func (c *clientCache) enable(id int64, client tracking.Client, mode tracking.Mod
 	c.table.Enable(c.tracker, mode, prefixes)
 }
 
-func (c *clientCache) disable() { c.table.Disable(c.tracker) }
+func (c *clientCache) disable() {
+	c.table.Disable(c.tracker)
+	if c.listening != nil {
+		c.listening.Listen(nil)
+		c.listening = nil
+	}
+}
+
+// wants reports whether the client caches what its next call reads.
+func (c *clientCache) wants() bool { return c.tracker.On() && c.tracker.Wants() }
+
+// appliesToNext reports whether CLIENT CACHING was called for the next call.
+func (c *clientCache) appliesToNext() bool { return c.tracker.On() && c.tracker.Caching }
+
+// hold is begin for calls at other shards, which register their keys there.
+func (c *clientCache) hold() {
+	if c.tracker.On() {
+		c.table.Begin(c.tracker, nil)
+	}
+}
+
+// register is begin for all calls of a request, whatever CLIENT CACHING says.
+func (c *clientCache) register(req *fsm.Request) {
+	if !c.tracker.On() {
+		return
+	}
+	var keys [][]byte
+	for i := range req.Calls {
+		keys = c.appendReadKeys(keys, req, req.Calls[i].Args)
+	}
+	c.table.Begin(c.tracker, keys)
+}
 
 // settle sends the invalidations that had to wait for the replies that were just flushed.
 func (c *clientCache) settle() { c.table.Settle(c.tracker) }
@@ -153,6 +186,10 @@ func (h *trackingCommands) tracking(s *session, args [][]byte) resp.Reply {
 	}
 	s.cache.enable(s.id, &s.subs, mode, prefixes)
 	s.out.AfterFlush = s.cache.settle
+	if mode.Broadcast && s.routedView() != nil {
+		s.cache.listening = s.router().Client
+		s.cache.listening.Listen(s.cache.tracker.Prefixes())
+	}
 	return resp.OK
 }
 

@@ -7,6 +7,7 @@ import (
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/absentkeys"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/connection"
@@ -31,6 +32,7 @@ type transaction struct {
 	watched     []fsm.Watched
 	watchedKeys map[watchedKey]bool
 	absent      absentkeys.Watch // the watched keys that did not exist
+	router      *router.Client   // knows the shard of the watched keys; may be nil
 
 	// login is the verdict of the log on the AUTH or HELLO that EXEC is executing.
 	login loginResult
@@ -207,6 +209,7 @@ func (t *transaction) readVersions(db int, keys [][]byte, read func(call fsm.Cal
 func (t *transaction) unwatch() {
 	t.watched, t.watchedKeys = nil, nil
 	t.absentKeys.Clear(&t.absent)
+	t.router.Unwatch()
 	if len(t.queue) == 0 {
 		t.dropQueue() // which gives back the memory of the keys
 	}

@@ -42,6 +42,8 @@ type nodeFlags struct {
 
 	ListenAlso []string `group:"network" placeholder:"HOST" help:"Further addresses of this machine on which the ports of --listen and --tls-listen are opened: host,... One that begins with - is skipped if the machine lacks it."`
 
+	PlainListen string `group:"network" placeholder:"HOST:PORT" help:"Further address for clients that know nothing of shards or of Redis Cluster, beside --cluster-face: the node routes their calls."`
+
 	SentinelPort    *uint16 `group:"network" placeholder:"PORT" name:"sentinel-port" help:"Port for clients of Redis Sentinel, on the host of --listen; 0 disables it. Default: the port of --listen + 20000, if it is free."`
 	TLSSentinelPort *uint16 `group:"network" placeholder:"PORT" name:"tls-sentinel-port" help:"Like --sentinel-port, but with TLS and on the host of --tls-listen."`
 
@@ -65,6 +67,7 @@ type nodeFlags struct {
 	MaxStaleness      time.Duration `group:"clients" help:"Maximum age of the data that a local read returns; 0 means no limit." default:"10s"`
 	ClusterFace       bool          `group:"clients" help:"Speak the Redis Cluster protocol: slots, MOVED, and the leader of each shard as its master."`
 	MasterFace        bool          `group:"clients" help:"ROLE and INFO report every node as a master, for clients that refuse a replica."`
+	SplitKeys         bool          `group:"clients" help:"With shards, let plain clients use keys of several slots in MGET, MSET, DEL, UNLINK, EXISTS and TOUCH, without atomicity."`
 	SentinelFace      string        `group:"clients" help:"Answer clients of Redis Sentinel on the regular client ports as well: yes or no." default:"yes" enum:"yes,no"`
 	SentinelMaster    string        `group:"clients" help:"Name of the leader in SENTINEL commands." default:"mymaster"`
 	SnapshotLogBytes  *size         `group:"storage" placeholder:"SIZE" help:"Make a snapshot and truncate the log after it has grown by this much. Default: 64mb, and up to 256mb within a second of the last snapshot."`
@@ -189,6 +192,7 @@ func (s *nodeFlags) serverConfig(r *running, level zap.AtomicLevel, certs *wire.
 		UnixSocket: s.UnixSocket, UnixSocketPerm: s.UnixSocketPerm, RequirePass: s.defaultPassword(file), ACLFile: s.Aclfile, Unprotected: s.ProtectedMode == "no",
 		MasterUser: s.Masteruser, MasterAuth: s.Masterauth, Parameters: file.Parameters, File: file.Name,
 		ClusterFace: s.ClusterFace, MasterFace: s.MasterFace, NoSentinelFace: s.SentinelFace == "no", SentinelMaster: s.SentinelMaster, TrackingMaxLag: 2 * s.ElectionTimeout,
+		SplitKeys: s.SplitKeys, RequestTimeout: s.RequestTimeout,
 		Logger: r.logger, LogLevel: level, Shutdown: sync.OnceFunc(func() { close(r.shutdown) }),
 	}
 }

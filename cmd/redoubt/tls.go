@@ -174,6 +174,7 @@ func (s *nodeFlags) tlsConfig(certs *wire.Certs) server.TLSConfig {
 type clientListeners struct {
 	plain, tls, local, sentinel, sentinelTLS net.Listener
 	morePlain, moreTLS                       []net.Listener // on the hosts of --listen-also
+	routed                                   net.Listener   // of --plain-listen
 }
 
 // prepare wraps the open listeners for Serve.
@@ -187,6 +188,9 @@ func (l clientListeners) prepare(s *server.Server, secure *tls.Config) (all []ne
 	all = append(all, l.morePlain...)
 	for _, ln := range l.moreTLS {
 		all = append(all, s.Secure(ln, secure))
+	}
+	if l.routed != nil {
+		all = append(all, s.Plain(l.routed))
 	}
 	if l.local != nil {
 		all = append(all, l.local)
@@ -213,6 +217,11 @@ func (s *nodeFlags) listen() (l clientListeners, err error) {
 	if s.TLSListen != "" {
 		if l.tls, err = s.listenWhenFree(s.TLSListen); err != nil {
 			return l, fmt.Errorf("listen for clients with TLS: %w", err)
+		}
+	}
+	if s.PlainListen != "" {
+		if l.routed, err = s.listenWhenFree(s.PlainListen); err != nil {
+			return l, fmt.Errorf("--plain-listen: %w", err)
 		}
 	}
 	if l.morePlain, err = s.listenAlso(l.plain); err != nil {

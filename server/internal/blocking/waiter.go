@@ -204,6 +204,16 @@ func (w *Waiter) keepIDs(ids []resp.Reply) {
 	}
 }
 
+// Args returns the arguments with which a call that waits is attempted again.
+func (w *Waiter) Args() [][]byte {
+	w.queues.mu.Lock()
+	defer w.queues.mu.Unlock()
+	if w.call.Read {
+		return w.call.Args
+	}
+	return command.WaitingCall(w.call).Args
+}
+
 // Await waits for a reply until a deadline; the zero time means no deadline. gone reports that the client has
 // disconnected.
 func (w *Waiter) Await(until time.Time) (reply resp.Reply, gone bool) {

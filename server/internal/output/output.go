@@ -122,9 +122,28 @@ func (w *Writer) write(reply *resp.Reply) {
 	w.Begin()
 	defer w.End()
 	var err error
-	if w.Buffer, err = reply.AppendTo(w.Buffer, w.Protocol(), w); err != nil && !errors.Is(err, errClientGone) {
+	if reply.Kind == resp.Encoded && reply.Stream != nil {
+		err = w.pass(reply.Stream)
+	} else {
+		w.Buffer, err = reply.AppendTo(w.Buffer, w.Protocol(), w)
+	}
+	if err != nil && !errors.Is(err, errClientGone) {
 		w.fail(err)
 	}
+}
+
+// pass sends the reply of another server, whose elements are pieces of its bytes, as fast as the client reads.
+func (w *Writer) pass(s *resp.Stream) error {
+	defer s.Close()
+	return s.EachPart(func(pieces []resp.Reply) (err error) {
+		for i := range pieces {
+			w.Buffer = append(w.Buffer, pieces[i].Bytes...)
+		}
+		if len(w.Buffer) >= flushBytes {
+			w.Buffer, err = w.TakePart(w.Buffer, true)
+		}
+		return err
+	})
 }
 
 // TakePart implements resp.Sink.

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"redoubt/internal/shard"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/connection"
 )
 
-// GuestCommand begins the calls with which a node controls the session of its guest. Other sessions do not know the
-// command, and the rules of the user do not apply to it.
-const GuestCommand = "GUEST"
+// GuestCommand begins the calls with which a node controls the session of its guest.
+const GuestCommand = router.Command
 
 // greetingMax bounds the line with which a shard accepts or refuses a guest.
 const greetingMax = 1 << 10
@@ -39,7 +39,8 @@ type Shards interface {
 // of that session. The session speaks version client.Proto of RESP. ctx bounds only the opening.
 func Visit(ctx context.Context, shards Shards, to shard.ID, client Client) (conn net.Conn, id int64, err error) {
 	about, _ := json.Marshal(client) // cannot fail: Client has only plain fields
-	if conn, err = shards.Connect(ctx, to, about, client.TLS); err != nil {
+	// No login travels, so the connection needs no more protection than the log, which has the same data.
+	if conn, err = shards.Connect(ctx, to, about, false); err != nil {
 		return nil, 0, err
 	}
 	opened := conn

@@ -261,6 +261,19 @@ func (t *Table) Settle(tr *Tracker) {
 	}
 }
 
+// Forward passes on to a client what another shard has invalidated; nil stands for all keys. The invalidation follows the
+// replies that are pending, since one of them may have the old value.
+func (t *Table) Forward(id int64, keys []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	inv := &invalidation{keys: keys, all: keys == nil}
+	if tr := t.clients[id]; tr != nil && tr.pending {
+		tr.held = append(tr.held, inv)
+	} else if tr != nil {
+		t.send(tr, inv)
+	}
+}
+
 // Applied announces what entries of the log have changed.
 func (t *Table) Applied(e *fsm.Effects) {
 	if t.count.Load() == 0 {

@@ -1,0 +1,292 @@
+package router
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+)
+
+// Shards is what the router needs of link.Cluster.
+type Shards interface {
+	View() *shard.View
+	Changed() <-chan struct{}
+}
+
+// Visit opens a session at another shard, and returns the connection and the ID of the session. Any goroutine may call it.
+type Visit func(ctx context.Context, to shard.ID) (conn net.Conn, id int64, err error)
+
+// User identifies a user: see acl.User.
+type User struct {
+	Name string
+	Born uint64
+}
+
+// Host is the client's session at its own node.
+type Host interface {
+	User() User
+	Mode() Mode
+	// Visitor returns the function that opens sessions for the current user.
+	Visitor() Visit
+	// Do executes calls at the node's own shard, as one request, and returns a reply to each.
+	Do(calls []Call) []resp.Reply
+	// Abandoned reports whether the client has gone. A call that had to wait is not executed then.
+	Abandoned() bool
+	// Invalidate tells the client that tracked keys have changed; nil stands for all keys. Any goroutine may call it.
+	Invalidate(keys []string)
+}
+
+// Client routes the calls of one client. It belongs to the goroutine of that client, and may be used only while sharding is on.
+type Client struct {
+	shards  Shards
+	host    Host
+	timeout time.Duration
+	ctx     context.Context
+	close   context.CancelFunc
+
+	user    User
+	visit   Visit
+	guests  map[shard.ID]*guest
+	down    map[shard.ID]time.Time // until when a shard counts as unreachable
+	written map[shard.ID]bool      // the other shards to which the client has sent writes
+
+	// hints are the owners that other shards have named. They last until the node has a new map.
+	hints map[uint16]shard.ID
+	epoch uint64
+
+	watch         watch
+	stopListening context.CancelFunc
+}
+
+// NewClient returns a Client without guests. timeout is how long a call waits for a shard or a slot.
+func NewClient(shards Shards, host Host, timeout time.Duration) *Client {
+	c := &Client{shards: shards, host: host, timeout: timeout, guests: map[shard.ID]*guest{}, down: map[shard.ID]time.Time{},
+		written: map[shard.ID]bool{}, hints: map[uint16]shard.ID{}, stopListening: func() {}}
+	c.ctx, c.close = context.WithCancel(context.Background())
+	return c
+}
+
+// Close ends all guests, and the call that waits for one of them. Any goroutine may call it.
+func (c *Client) Close() { c.close() }
+
+// retryMark is the field Int of the errors after which the router tries again, until its time is up.
+const retryMark = -1
+
+func retryable(text string) resp.Reply {
+	return resp.Reply{Kind: resp.Error, Int: retryMark, Text: text}
+}
+
+var (
+	errUncertain = command.ErrorReply(command.ErrUncertain)
+	errLost      = retryable("CLUSTERDOWN The connection to another shard was lost; nothing was changed")
+	errUnserved  = retryable("CLUSTERDOWN Hash slot not served")
+	errMoving    = retryable("TRYAGAIN Slots are being moved; nothing was executed")
+)
+
+func errUnreachable(id shard.ID) resp.Reply {
+	return retryable(fmt.Sprintf("CLUSTERDOWN Shard %d is unreachable; nothing was executed", id))
+}
+
+func isLost(reply *resp.Reply) bool { return reply.Int == retryMark && reply.Text == errLost.Text }
+
+func isMoved(reply *resp.Reply) bool {
+	_, moved := command.MovedSlot(reply)
+	return moved
+}
+
+func mustRetry(reply *resp.Reply) bool {
+	return reply.IsError() && reply.Int == retryMark || isMoved(reply)
+}
+
+// alone is the view of a node whose cluster has just turned sharding off.
+var alone = &shard.View{Record: &shard.Record{Self: shard.Home, Owned: allSlots, Map: shard.Map{Shards: []shard.Shard{{ID: shard.Home}}}}}
+
+func (c *Client) view() *shard.View {
+	if v := c.shards.View(); v != nil {
+		return v
+	}
+	return alone
+}
+
+// owner returns the shard that probably serves a slot, or 0.
+func (c *Client) owner(v *shard.View, slot uint16) shard.ID {
+	if v.Map.Epoch != c.epoch {
+		c.epoch = v.Map.Epoch
+		clear(c.hints)
+	}
+	if hint := c.hints[slot]; hint != 0 && !v.Owned.Has(slot) {
+		return hint
+	}
+	return v.Owner(slot)
+}
+
+// guestAt returns the guest at a shard, or nil and the error.
+func (c *Client) guestAt(id shard.ID) (*guest, resp.Reply) {
+	c.renewUser()
+	if g := c.guests[id]; g != nil && !g.closed() && g.owed.Load() == 0 {
+		return g, resp.Reply{}
+	} else if g != nil {
+		g.close()
+		delete(c.guests, id)
+	}
+	if time.Now().Before(c.down[id]) {
+		return nil, resp.NewError(errUnreachable(id).Text)
+	}
+	g := c.open(c.ctx, c.visit, id)
+	if g == nil {
+		return nil, errUnreachable(id)
+	}
+	g.learn = func(slot uint16, owner shard.ID) { c.hints[slot] = owner }
+	c.guests[id] = g
+	return g, resp.Reply{}
+}
+
+// renewUser closes the guests of an earlier user.
+func (c *Client) renewUser() {
+	if user := c.host.User(); user != c.user || c.visit == nil {
+		c.user, c.visit = user, c.host.Visitor()
+		for _, g := range c.guests {
+			g.close()
+		}
+	}
+}
+
+// open returns a new guest that ends with ctx, or nil. Any goroutine may call it.
+func (c *Client) open(ctx context.Context, visit Visit, id shard.ID) *guest {
+	opening, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	conn, session, err := visit(opening, id)
+	if err != nil {
+		return nil
+	}
+	return newGuest(ctx, conn, session, c.host.Invalidate)
+}
+
+// send sends calls that travel together, each of which has a reply. wait is the rest of the timeout of a blocking call.
+func (c *Client) send(g *guest, wait time.Duration, calls ...[][]byte) {
+	mode := c.host.Mode()
+	g.tracks.Store(mode&Tracking != 0)
+	all := append(make([][][]byte, 0, len(calls)+2), beginCall(mode, wait))
+	if g.unwatch {
+		all, g.unwatch = append(all, control(VerbUnwatch)), false
+	}
+	g.send(len(calls), append(all, calls...)...)
+}
+
+// ask sends one call to another shard, and returns its reply.
+func (c *Client) ask(to shard.ID, call Call) resp.Reply {
+	g, refusal := c.guestAt(to)
+	if g == nil {
+		return refusal
+	}
+	c.send(g, 0, call.Args)
+	return c.settle(to, call.writes(), g.read())
+}
+
+// settle returns the reply to a call that was sent to another shard.
+func (c *Client) settle(to shard.ID, writes bool, reply resp.Reply) resp.Reply {
+	if !writes {
+		return reply
+	}
+	if c.written[to] = true; isLost(&reply) {
+		return errUncertain
+	}
+	return reply
+}
+
+// Bounds of the attempts of one call.
+const (
+	promptRetries = 2 // a slot that has just moved is found without a pause
+	pauseMin      = 2 * time.Millisecond
+	pauseMax      = 100 * time.Millisecond
+	// downFor is how long calls for a shard fail at once after one of them has waited in vain. Otherwise each call of a
+	// pipeline would wait.
+	downFor = time.Second
+)
+
+// patience paces the attempts of one call.
+type patience struct {
+	begun   time.Time
+	retries int
+}
+
+func newPatience() patience { return patience{begun: time.Now()} }
+
+// again reports whether to make another attempt after a reply. If not, it makes the reply fit for the client.
+func (c *Client) again(p *patience, to shard.ID, reply *resp.Reply) bool {
+	if !mustRetry(reply) {
+		return false
+	}
+	if p.retries++; p.retries <= promptRetries && isMoved(reply) {
+		return true
+	}
+	if !isMoved(reply) || p.retries%(promptRetries+1) == 0 { // a hint may name a shard that has left
+		clear(c.hints)
+	}
+	if time.Since(p.begun) < c.timeout {
+		await.Sleep(c.ctx, min(pauseMin<<min(p.retries-1, 8), pauseMax))
+		if c.ctx.Err() == nil && !c.host.Abandoned() {
+			return true
+		}
+	}
+	if isMoved(reply) {
+		*reply = errMoving
+	} else if reply.Text == errUnreachable(to).Text {
+		c.down[to] = time.Now().Add(downFor)
+	}
+	reply.Int = 0
+	return false
+}
+
+// follow makes attempts at the shard that serves a slot until one has a final reply.
+func (c *Client) follow(p *patience, slot uint16, here func() resp.Reply, there func(shard.ID) resp.Reply) resp.Reply {
+	for {
+		v, reply := c.view(), errUnserved
+		to := c.owner(v, slot)
+		if to == v.Self {
+			delete(c.hints, slot)
+			reply = here()
+		} else if to != 0 {
+			reply = there(to)
+		}
+		if !c.again(p, to, &reply) {
+			return reply
+		}
+	}
+}
+
+// Forward executes a call on a slot that the server executes itself, such as SPUBLISH. here executes it at the node's own shard.
+func (c *Client) Forward(call Call, slot uint16, here func() resp.Reply) resp.Reply {
+	p := newPatience()
+	return c.follow(&p, slot, here, func(to shard.ID) resp.Reply { return gather(c.ask(to, call)) })
+}
+
+// Do executes a call of the keyspace, whatever its way is. split is the setting split-keys.
+func (c *Client) Do(call Call, split bool) (reply resp.Reply) {
+	way, slot := call.Way()
+	p, here := newPatience(), func() resp.Reply { return c.host.Do([]Call{call})[0] }
+	switch {
+	case way == BySlot:
+		return c.follow(&p, slot, here, func(to shard.ID) resp.Reply { return c.ask(to, call) })
+	case way == CrossSlot && split && splits[call.Spec.Name] != nil:
+		return c.doSplit([]Call{call})[0]
+	case way == CrossSlot:
+		return ErrCrossSlot
+	case way == AllShards:
+		return c.spread(call)
+	case way == ByCursor:
+		return c.scan(call)
+	case way == AtHome && c.view().Self != shard.Home:
+		for {
+			if reply = c.ask(shard.Home, call); !c.again(&p, shard.Home, &reply) {
+				return reply
+			}
+		}
+	}
+	return here()
+}

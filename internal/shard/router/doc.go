@@ -1,0 +1,21 @@
+// Package router takes the calls of a client that knows nothing of shards to the shards that serve their keys.
+//
+// A Client has one guest at each other shard that it has used: a session that runs there as the client's user. Calls and
+// replies travel in RESP, so a reply passes through unchanged. The server executes the calls for the node's own shard, and
+// the router sees them only if their slot has left.
+//
+// A call is repeated only if it was certainly not executed, or only reads. A write whose reply is lost gets UNCERTAIN.
+//
+//	way.go          which shards a call concerns, and which calls may share a request
+//	client.go       the guests of a client; following a slot from shard to shard
+//	guest.go        one connection to another shard
+//	control.go      what a node and its guest say to each other besides calls and replies
+//	reply.go        reading replies
+//	pipeline.go     calls on keys, in order
+//	split.go        calls on keys of several slots
+//	spread.go       calls that concern all shards
+//	scan.go         SCAN
+//	transaction.go  WATCH and EXEC
+//	block.go        blocking calls and WAIT
+//	listen.go       client tracking by prefixes
+package router

@@ -1,0 +1,128 @@
+package router
+
+import (
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+)
+
+// Bounds of the calls that travel together. A single call may be larger.
+const (
+	runCallsMax = 4096
+	runBytesMax = 1 << 20
+)
+
+// step is a call of a pipeline. Its reply is kept only while an earlier call has none.
+type step struct {
+	Call
+	slot  uint16
+	reply resp.Reply
+}
+
+func (s *step) answered() bool { return s.reply.Kind != resp.None }
+
+// pipeline has the calls whose replies have not been emitted.
+type pipeline struct {
+	steps []step
+	next  int
+	emit  func(i int, reply *resp.Reply)
+}
+
+// answer gives a call its final reply, and emits all replies that are due.
+func (p *pipeline) answer(i int, reply resp.Reply) {
+	if i > p.next {
+		reply = gather(reply)
+	}
+	for p.steps[i].reply = reply; p.next < len(p.steps) && p.steps[p.next].answered(); p.next++ {
+		p.emit(p.next, &p.steps[p.next].reply)
+		p.steps[p.next] = step{}
+	}
+}
+
+// Run executes calls of the way BySlot, each after the one before it. Consecutive calls for one shard travel together. emit
+// gets the replies in order. It has to consume or close a Stream of kind Encoded before it returns.
+func (c *Client) Run(calls []Call, emit func(i int, reply *resp.Reply)) {
+	p := &pipeline{steps: make([]step, len(calls)), emit: emit}
+	for i, call := range calls {
+		_, slot := call.Way()
+		p.steps[i] = step{Call: call, slot: slot}
+	}
+	for patience := newPatience(); p.next < len(p.steps); {
+		v, first := c.view(), p.next
+		to, end := c.nextRun(v, p)
+		obstacle := errUnserved
+		if to == v.Self {
+			obstacle = c.runHere(p, end)
+		} else if to != 0 {
+			obstacle = c.runThere(to, p, end)
+		}
+		if p.next > first {
+			patience = newPatience()
+		}
+		if obstacle.IsError() && !c.again(&patience, to, &obstacle) {
+			for i := p.next; i < end; i = max(i+1, p.next) {
+				if !p.steps[i].answered() {
+					p.answer(i, obstacle)
+				}
+			}
+			patience = newPatience()
+		}
+	}
+}
+
+// nextRun returns the shard of the next call, and the end of the calls that travel with it.
+func (c *Client) nextRun(v *shard.View, p *pipeline) (to shard.ID, end int) {
+	to = c.owner(v, p.steps[p.next].slot)
+	batch, size := Batch{View: v}, 0
+	for end = p.next; end < len(p.steps) && end-p.next < runCallsMax && size < runBytesMax; end++ {
+		s := &p.steps[end]
+		if s.answered() || c.owner(v, s.slot) != to || to == v.Self && !batch.Add(BySlot, s.slot) {
+			break
+		}
+		for _, arg := range s.Args {
+			size += len(arg)
+		}
+	}
+	return to, end
+}
+
+// runHere and runThere execute the calls up to end. They return the reason if some have to be attempted again.
+func (c *Client) runHere(p *pipeline, end int) (obstacle resp.Reply) {
+	first := p.next
+	calls := make([]Call, end-first)
+	for i := range calls {
+		calls[i] = p.steps[first+i].Call
+		delete(c.hints, p.steps[first+i].slot)
+	}
+	for i, reply := range c.host.Do(calls) {
+		if isMoved(&reply) {
+			obstacle = reply
+		} else {
+			p.answer(first+i, reply)
+		}
+	}
+	return obstacle
+}
+
+func (c *Client) runThere(to shard.ID, p *pipeline, end int) (obstacle resp.Reply) {
+	g, refusal := c.guestAt(to)
+	if g == nil {
+		return refusal
+	}
+	first, lastWrite := p.next, -1
+	calls := make([][][]byte, end-first)
+	for i := first; i < end; i++ {
+		if calls[i-first] = p.steps[i].Args; p.steps[i].writes() {
+			lastWrite = i
+		}
+	}
+	c.send(g, 0, calls...)
+	for i := first; i < end; i++ {
+		// A read before a write of unknown outcome is not repeated either, because it might then see that write.
+		if reply := c.settle(to, i <= lastWrite, g.read()); mustRetry(&reply) {
+			obstacle = reply
+		} else {
+			p.answer(i, reply)
+		}
+	}
+	return obstacle
+}

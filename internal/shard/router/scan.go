@@ -1,0 +1,100 @@
+package router
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/datatype"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/slots"
+)
+
+// A cursor of SCAN stands for a position, which is a slot followed by a hash: see docs/adr/0003-key-layout.md.
+const (
+	hashBits     = 48
+	positionBits = 14 + hashBits
+)
+
+// slotOfCursor returns slots.Count or more for a cursor beyond the last slot.
+func slotOfCursor(cursor uint64) int {
+	position, _ := datatype.CursorPosition(gate.Shards, cursor, positionBits)
+	return int(position >> hashBits)
+}
+
+// cursorOfSlot returns the cursor for the start of a slot, which is 0 for slots.Count.
+func cursorOfSlot(slot int) uint64 {
+	_, hidden := datatype.CursorPosition(gate.Shards, 0, positionBits)
+	return datatype.CursorOf(uint64(slot%slots.Count)<<hashBits, hidden)
+}
+
+// scanCountDefault is the default of the option COUNT.
+const scanCountDefault = 10
+
+// scan executes SCAN. A step stays within consecutive slots of one shard, so the keys come in the order of one unsharded
+// node, wherever they move between the steps. If those slots had few keys, the call goes on with the next ones.
+func (c *Client) scan(call Call) resp.Reply {
+	cursor, err := strconv.ParseUint(string(call.Args[1]), 10, 64)
+	if err != nil && len(call.Args[1]) > 0 || slotOfCursor(cursor) >= slots.Count {
+		return c.host.Do([]Call{call})[0] // an error, or the end
+	}
+	count := int64(scanCountDefault)
+	for i := 2; i+1 < len(call.Args); i += 2 {
+		if bytes.EqualFold(call.Args[i], []byte("COUNT")) {
+			count, _ = fsm.ParseInt(call.Args[i+1])
+		}
+	}
+	var keys resp.List
+	call.Args = slices.Clone(call.Args)
+	for goOn := true; goOn; goOn = goOn && cursor != 0 && keys.Len() < count {
+		call.Args[1] = strconv.AppendUint(nil, cursor, 10)
+		p, slot := newPatience(), slotOfCursor(cursor)
+		step := func(to shard.ID) (refusal resp.Reply) {
+			cursor, goOn, refusal = c.scanAt(to, call, cursor, &keys)
+			return refusal
+		}
+		if refusal := c.follow(&p, uint16(slot), func() resp.Reply { return step(c.view().Self) }, step); refusal.IsError() {
+			return refusal
+		}
+	}
+	return resp.ArrayOf(resp.NewBulkString(strconv.FormatUint(cursor, 10)), keys.Reply(resp.Array))
+}
+
+// scanAt makes a step at one shard, adds its keys, and returns the next cursor. exhausted means that the step has reached a
+// slot of another shard.
+func (c *Client) scanAt(to shard.ID, call Call, cursor uint64, keys *resp.List) (next uint64, exhausted bool, refusal resp.Reply) {
+	answers, _, refusal := c.askEach([]shard.ID{to}, call)
+	if refusal.IsError() {
+		return cursor, false, refusal
+	}
+	a, end := &answers[0], slotOfCursor(cursor)
+	defer a.reply.Drop()
+	switch {
+	case a.reply.IsError():
+		return cursor, false, a.reply
+	case !a.steady || !a.served.Has(uint16(end)):
+		if move := c.view().Map.Move; a.steady && move != nil && move.From == to && move.Range.Has(uint16(end)) {
+			c.hints[uint16(end)] = move.To
+		}
+		return cursor, false, command.Moved(uint16(end))
+	}
+	for end < slots.Count && a.served.Has(uint16(end)) {
+		end++
+	}
+	err := eachElement(&a.reply.Elems[1], func(key resp.Reply) {
+		if int(fsm.Slot(bytesOf(&key))) < end {
+			keys.Add(key)
+		}
+	})
+	if err != nil {
+		return cursor, false, command.ErrorReply(err)
+	}
+	if next, _ = strconv.ParseUint(string(bytesOf(&a.reply.Elems[0])), 10, 64); next == 0 || slotOfCursor(next) >= end {
+		return cursorOfSlot(end), true, resp.Reply{}
+	}
+	return next, false, resp.Reply{}
+}

@@ -1,0 +1,131 @@
+package router
+
+import (
+	"cmp"
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+)
+
+// split says how a command on several keys is divided by slot.
+type split struct {
+	words int // for each key
+	merge func(parts []*part, keys int) resp.Reply
+}
+
+// splits has the commands that the setting split-keys divides.
+var splits = map[string]*split{
+	"MGET": {1, mergeValues}, "MSET": {2, firstReply},
+	"DEL": {1, sumReplies}, "UNLINK": {1, sumReplies}, "EXISTS": {1, sumReplies}, "TOUCH": {1, sumReplies},
+}
+
+// besideSplits has the other commands of a transaction that split-keys divides. Cache libraries, such as those of Django,
+// write many keys with them, and use a transaction only as a pipeline.
+var besideSplits = map[string]bool{"SET": true, "SETEX": true, "PSETEX": true, "EXPIRE": true, "PEXPIRE": true}
+
+// part is the share of one slot in a call.
+type part struct {
+	Call
+	owner shard.ID
+	keys  []int // their positions among the keys of the whole call
+	reply resp.Reply
+}
+
+// divide returns the parts of a call of the way BySlot or CrossSlot.
+func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
+	if way, slot := call.Way(); way == BySlot {
+		return []*part{{Call: call, owner: c.owner(v, slot)}}
+	}
+	words, bySlot := splits[call.Spec.Name].words, map[uint16]*part{}
+	if (len(call.Args)-1)%words != 0 {
+		return nil
+	}
+	for i := 1; i < len(call.Args); i += words {
+		slot := fsm.Slot(call.Args[i])
+		p := bySlot[slot]
+		if p == nil {
+			p = &part{Call: Call{call.Spec, [][]byte{call.Args[0]}}, owner: c.owner(v, slot)}
+			parts, bySlot[slot] = append(parts, p), p
+		}
+		p.Args, p.keys = append(p.Args, call.Args[i:i+words]...), append(p.keys, i/words)
+	}
+	return parts
+}
+
+// doSplit executes the parts of calls shard by shard. Only the parts for one slot keep their order.
+func (c *Client) doSplit(calls []Call) []resp.Reply {
+	v, parts := c.view(), make([][]*part, len(calls))
+	for i, call := range calls {
+		parts[i] = c.divide(v, call)
+	}
+	all := slices.Concat(parts...)
+	slices.SortStableFunc(all, func(a, b *part) int { return cmp.Compare(a.owner, b.owner) })
+	run := make([]Call, len(all))
+	for i, p := range all {
+		run[i] = p.Call
+	}
+	c.Run(run, func(i int, reply *resp.Reply) { all[i].reply = Decode(*reply) })
+	replies := make([]resp.Reply, len(calls))
+	for i, call := range calls {
+		replies[i] = merge(call, parts[i])
+	}
+	return replies
+}
+
+func merge(call Call, parts []*part) resp.Reply {
+	switch len(parts) {
+	case 0:
+		return resp.NewError("ERR wrong number of arguments for '" + call.Spec.FullName() + "' command")
+	case 1:
+		return parts[0].reply
+	}
+	replies := make([]resp.Reply, len(parts))
+	for i, p := range parts {
+		replies[i] = p.reply
+	}
+	if failure := failureOf(call, replies); failure.IsError() {
+		return failure
+	}
+	return splits[call.Spec.Name].merge(parts, len(call.Args)-1)
+}
+
+// failureOf returns the error of a call if one of its parts has failed, and drops all replies then. A write of which other
+// parts were executed is neither done nor certainly not done.
+func failureOf(call Call, replies []resp.Reply) resp.Reply {
+	i := slices.IndexFunc(replies, resp.Reply.IsError)
+	if i < 0 {
+		return resp.Reply{}
+	}
+	defer (&resp.Reply{Elems: replies}).Drop()
+	mayBeDone := func(r resp.Reply) bool { return !r.IsError() || hasCode(&r, "UNCERTAIN") }
+	if call.writes() && !mayBeDone(replies[i]) && slices.ContainsFunc(replies, mayBeDone) {
+		return resp.NewError("UNCERTAIN only a part of the call was executed; the rest has failed with: " + replies[i].Text)
+	}
+	return resp.NewError(replies[i].Text)
+}
+
+func firstReply(parts []*part, _ int) resp.Reply { return parts[0].reply }
+
+func sumReplies(parts []*part, _ int) (sum resp.Reply) {
+	for _, p := range parts {
+		sum = resp.NewInt(sum.Int + p.reply.Int)
+	}
+	return sum
+}
+
+func mergeValues(parts []*part, keys int) resp.Reply {
+	values := make([]resp.Reply, keys)
+	for _, p := range parts {
+		whole, err := p.reply.Whole()
+		if err != nil {
+			return command.ErrorReply(err)
+		}
+		for i, value := range whole.Elems {
+			values[p.keys[i]] = value
+		}
+	}
+	return resp.NewArray(values)
+}

@@ -1,0 +1,226 @@
+package router
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/slots"
+)
+
+var allSlots = slots.All.Set()
+
+// spread says how a command is executed at all shards.
+type spread struct {
+	merge func(v *shard.View, answers []answer) resp.Reply
+	// exact means that the call is repeated until each slot was in exactly one shard while that shard executed it.
+	exact bool
+	// ofSession means that the call goes to all shards for Cluster clients too, which take it for a call without keys.
+	ofSession bool
+	// ofPrograms means that the call concerns scripts or libraries, of which each shard has a copy.
+	ofPrograms bool
+}
+
+// spreads has the commands of the way AllShards.
+var spreads = map[string]*spread{
+	"DBSIZE":    {merge: sum, exact: true},
+	"KEYS":      {merge: concat, exact: true},
+	"RANDOMKEY": {merge: anyKey, exact: true},
+	"FLUSHALL":  {merge: first, exact: true},
+	"FLUSHDB":   {merge: first, exact: true},
+
+	"SESSION OPEN":  {merge: highest, exact: true, ofSession: true},
+	"SESSION CLOSE": {merge: highest, exact: true, ofSession: true},
+	"SESSION INFO":  {merge: latestSession, ofSession: true},
+
+	"SCRIPT LOAD":      {merge: first, ofPrograms: true},
+	"SCRIPT FLUSH":     {merge: first, ofPrograms: true},
+	"SCRIPT EXISTS":    {merge: everywhere, ofPrograms: true},
+	"FUNCTION LOAD":    {merge: first, ofPrograms: true},
+	"FUNCTION DELETE":  {merge: first, ofPrograms: true},
+	"FUNCTION FLUSH":   {merge: first, ofPrograms: true},
+	"FUNCTION RESTORE": {merge: first, ofPrograms: true},
+}
+
+// SpreadsForAll reports whether a command goes to all shards even if the client speaks Cluster.
+func SpreadsForAll(spec *command.Spec) bool {
+	return spreads[spec.Name] != nil && spreads[spec.Name].ofSession
+}
+
+// answer is the decoded reply of one shard.
+type answer struct {
+	from   shard.ID
+	reply  resp.Reply
+	served slots.Set // before and after the call
+	steady bool      // the slots were the same before and after
+}
+
+// concerned returns the shards that have slots, or may get some at any moment.
+func concerned(v *shard.View) (ids []shard.ID) {
+	for i := range v.Map.Shards {
+		s, report := &v.Map.Shards[i], v.Report(v.Map.Shards[i].ID)
+		if s.ID == v.Self || !s.Slots.Empty() || v.Map.Move != nil && v.Map.Move.To == s.ID || !s.Joining && report != nil && report.Up {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// askEach executes a call at shards, all at once. If one of them is unreachable, none gets the call.
+func (c *Client) askEach(ids []shard.ID, call Call) (answers []answer, failed shard.ID, refusal resp.Reply) {
+	self, guests := c.view().Self, make([]*guest, len(ids))
+	for i, id := range ids {
+		if id == self {
+			continue
+		}
+		if guests[i], refusal = c.guestAt(id); guests[i] == nil {
+			return nil, id, refusal
+		}
+	}
+	for _, g := range guests {
+		if g != nil {
+			c.send(g, 0, control(VerbSlots), call.Args, control(VerbSlots))
+		}
+	}
+	answers = make([]answer, len(ids))
+	if i := slices.Index(ids, self); i >= 0 {
+		before := c.view().Owned
+		reply := c.host.Do([]Call{call})[0]
+		answers[i] = answer{self, reply, before, before == c.view().Owned}
+	}
+	for i, g := range guests {
+		if g == nil {
+			continue
+		}
+		before := Decode(g.read())
+		a := answer{from: ids[i], reply: Decode(c.settle(ids[i], call.writes(), g.read()))}
+		after := Decode(g.read())
+		a.steady = before.Kind == resp.Bulk && after.Kind == resp.Bulk && slices.Equal(before.Bytes, after.Bytes) &&
+			a.served.UnmarshalText(before.Bytes) == nil
+		answers[i] = a
+	}
+	return answers, 0, resp.Reply{}
+}
+
+// isExact reports whether each slot was in exactly one of the shards.
+func isExact(answers []answer) bool {
+	var union slots.Set
+	count := 0
+	for i := range answers {
+		if !answers[i].steady {
+			return false
+		}
+		union, count = union.Union(answers[i].served), count+answers[i].served.Len()
+	}
+	return union == allSlots && count == slots.Count
+}
+
+func repliesOf(answers []answer) []resp.Reply {
+	replies := make([]resp.Reply, len(answers))
+	for i := range answers {
+		replies[i] = answers[i].reply
+	}
+	return replies
+}
+
+// spread executes a call of the way AllShards.
+func (c *Client) spread(call Call) resp.Reply {
+	how := spreads[call.name()]
+	var earlier []answer // of a write that is being repeated
+	for p := newPatience(); ; {
+		answers, failed, obstacle := c.askEach(concerned(c.view()), call)
+		replies := repliesOf(answers)
+		switch {
+		case obstacle.IsError():
+		case !call.writes() && slices.ContainsFunc(replies, func(r resp.Reply) bool { return isLost(&r) }):
+			obstacle = errLost
+		case slices.ContainsFunc(replies, resp.Reply.IsError):
+			return failureOf(call, append(replies, repliesOf(earlier)...))
+		case how.exact && !isExact(answers):
+			obstacle = errMoving
+		default:
+			return how.merge(c.view(), append(answers, earlier...))
+		}
+		if (&resp.Reply{Elems: replies}).Drop(); call.writes() {
+			earlier = append(earlier, answers...)
+		}
+		if !c.again(&p, failed, &obstacle) {
+			return failureOf(call, append(repliesOf(earlier), obstacle))
+		}
+	}
+}
+
+func first(_ *shard.View, answers []answer) resp.Reply { return answers[0].reply }
+
+func sum(_ *shard.View, answers []answer) (total resp.Reply) {
+	for i := range answers {
+		total = resp.NewInt(total.Int + answers[i].reply.Int)
+	}
+	return total
+}
+
+func highest(_ *shard.View, answers []answer) (most resp.Reply) {
+	for i := range answers {
+		most = resp.NewInt(max(most.Int, answers[i].reply.Int))
+	}
+	return most
+}
+
+func concat(_ *shard.View, answers []answer) resp.Reply {
+	var all resp.List
+	for i := range answers {
+		if err := eachElement(&answers[i].reply, all.Add); err != nil {
+			return command.ErrorReply(err)
+		}
+	}
+	return all.Reply(resp.Array)
+}
+
+// anyKey picks among the keys that the shards have drawn, by the numbers of keys that the shards have last reported.
+func anyKey(v *shard.View, answers []answer) resp.Reply {
+	key, total := resp.Nil, int64(0)
+	for i := range answers {
+		if answers[i].reply.IsNull() {
+			continue
+		}
+		weight := int64(1)
+		if report := v.Report(answers[i].from); report != nil {
+			weight = max(report.Keys, 1)
+		}
+		if total += weight; rand.Int64N(total) < weight {
+			key = answers[i].reply
+		}
+	}
+	return key
+}
+
+// everywhere merges the replies to SCRIPT EXISTS. A script counts only if all shards have it.
+func everywhere(_ *shard.View, answers []answer) resp.Reply {
+	var exists []resp.Reply
+	for i := range answers {
+		whole, _ := answers[i].reply.Whole() // cannot fail: the elements are in memory
+		if i == 0 {
+			exists = slices.Clone(whole.Elems)
+		}
+		for j := range min(len(exists), len(whole.Elems)) {
+			exists[j].Int = min(exists[j].Int, whole.Elems[j].Int)
+		}
+	}
+	return resp.NewArray(exists)
+}
+
+// latestSession merges the replies to SESSION INFO: the record of the shard that has executed the highest number.
+func latestSession(_ *shard.View, answers []answer) resp.Reply {
+	latest, most := resp.Nil, int64(-1)
+	for i := range answers {
+		fields := answers[i].reply.Elems
+		for j := 0; j+1 < len(fields); j += 2 {
+			if string(bytesOf(&fields[j])) == "highest" && fields[j+1].Int > most {
+				latest, most = answers[i].reply, fields[j+1].Int
+			}
+		}
+	}
+	return latest
+}

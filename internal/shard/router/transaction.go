@@ -1,0 +1,184 @@
+package router
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+)
+
+// watch says where the keys of WATCH are. The shard that has them notes their versions.
+type watch struct {
+	active  bool
+	slot    uint16
+	crossed bool     // there are keys of other slots too
+	shard   shard.ID // 0 if the keys were watched at two shards, or by two guests, which counts as a change
+	guest   *guest   // nil at the node's own shard
+}
+
+// Watch executes WATCH. here executes it at the node's own shard.
+func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
+	way, slot := call.Way()
+	if way != BySlot {
+		return ErrCrossSlot
+	}
+	if c.watch.active && slot != c.watch.slot {
+		c.watch.crossed = true
+		return resp.OK
+	}
+	p, at := newPatience(), c.view().Self
+	reply := c.follow(&p, slot, func() resp.Reply { at = c.view().Self; return here() },
+		func(to shard.ID) resp.Reply { at = to; return c.ask(to, call) })
+	switch g := c.guests[at]; {
+	case reply.IsError():
+	case !c.watch.active:
+		c.watch = watch{active: true, slot: slot, shard: at, guest: g}
+	case c.watch.shard != at || c.watch.guest != g:
+		if c.watch.shard = 0; g != nil {
+			g.unwatch = true
+		}
+	}
+	return reply
+}
+
+// Unwatch forgets the keys of WATCH. c may be nil.
+func (c *Client) Unwatch() {
+	if c == nil {
+		return
+	}
+	if c.watch.guest != nil {
+		c.watch.guest.unwatch = true
+	}
+	c.watch = watch{}
+}
+
+// Transaction is what EXEC has to execute.
+type Transaction struct {
+	Calls []Call // on the keyspace
+	// Expected is a key that must still have its version, besides the keys of Watch. It may be nil.
+	Expected *fsm.Watched
+	Split    bool // the setting split-keys
+	// Streamed means that the replies are consumed in their order before the Client is used again, so long ones need not be
+	// held in memory.
+	Streamed bool
+	// Bound means that only the node's own shard can execute the transaction, since it logs in or changes users.
+	Bound bool
+	// Here executes the transaction at the node's own shard. It reports whether it has found the slot gone instead.
+	Here func() (moved bool)
+}
+
+var errBound = resp.NewError("EXECABORT Transaction discarded because of: a transaction that logs in or changes users " +
+	"cannot have keys of another shard")
+
+// Exec executes a transaction. It returns the reply to each call, or the whole reply to EXEC, which is an error, or null
+// if a watched key has changed. It returns neither if t.Here has executed the transaction.
+func (c *Client) Exec(t Transaction) (replies []resp.Reply, whole resp.Reply) {
+	slot, keyed, refusal := c.slotOf(t.Calls)
+	here := func() resp.Reply {
+		if t.Here() {
+			return command.Moved(slot)
+		}
+		return resp.Reply{}
+	}
+	switch {
+	case refusal.IsError() && t.Split && !t.Bound && !c.watch.active && !slices.ContainsFunc(t.Calls, mustStayWhole):
+		return c.doSplit(t.Calls), resp.Reply{}
+	case refusal.IsError():
+		return nil, refusal
+	case !keyed:
+		t.Here()
+		return nil, resp.Reply{}
+	case c.watch.active:
+		return c.execWatched(&t, here)
+	}
+	p := newPatience()
+	whole = c.follow(&p, slot, here, func(to shard.ID) resp.Reply {
+		g, refusal := c.guestAt(to)
+		if g != nil {
+			replies, refusal = c.execAt(to, g, &t)
+		}
+		return refusal
+	})
+	return replies, whole
+}
+
+// execWatched executes a transaction where its keys were watched. If the slot has left, or the guest is lost, they count as changed.
+func (c *Client) execWatched(t *Transaction, here func() resp.Reply) (replies []resp.Reply, whole resp.Reply) {
+	c.renewUser()
+	switch w := c.watch; {
+	case w.shard == 0 || w.guest != nil && w.guest.closed():
+		return nil, resp.NilArray
+	case w.guest == nil:
+		whole = here()
+	default:
+		replies, whole = c.execAt(w.shard, w.guest, t)
+	}
+	if mustRetry(&whole) {
+		return nil, resp.NilArray
+	}
+	return replies, whole
+}
+
+func mustStayWhole(call Call) bool {
+	way, _ := call.Way()
+	return way != BySlot && way != CrossSlot || splits[call.Spec.Name] == nil && !besideSplits[call.Spec.Name]
+}
+
+// slotOf returns the slot of the calls and the watched keys, or the error if they concern several slots.
+func (c *Client) slotOf(calls []Call) (slot uint16, keyed bool, refusal resp.Reply) {
+	if c.watch.crossed {
+		return 0, false, ErrCrossSlot
+	}
+	slot, keyed = c.watch.slot, c.watch.active
+	for _, call := range calls {
+		switch way, own := call.Way(); {
+		case way == CrossSlot, way == BySlot && keyed && own != slot:
+			return 0, false, ErrCrossSlot
+		case way == BySlot:
+			slot, keyed = own, true
+		case way == Anywhere, len(c.view().Map.Shards) == 1, way == AllShards && spreads[call.name()].ofPrograms && !isLasting(call):
+		default:
+			return 0, false, resp.NewError("CROSSSLOT '" + call.Spec.FullName() + "' concerns all shards, so it cannot be part of a transaction")
+		}
+	}
+	return slot, keyed, resp.Reply{}
+}
+
+// isLasting reports whether a call on programs would leave the shards different in a way that clients do not mend. They
+// load a missing script when they get NOSCRIPT.
+func isLasting(call Call) bool {
+	return strings.HasPrefix(call.name(), "FUNCTION") || call.name() == "SCRIPT FLUSH"
+}
+
+func (c *Client) execAt(to shard.ID, g *guest, t *Transaction) (replies []resp.Reply, whole resp.Reply) {
+	if t.Bound {
+		return nil, errBound
+	}
+	var calls [][][]byte
+	if w := t.Expected; w != nil {
+		calls = append(calls, control(VerbExpect, w.Key, strconv.AppendUint(nil, w.Version, 10)))
+	}
+	calls = append(calls, control(VerbMulti))
+	for _, call := range t.Calls {
+		calls = append(calls, call.Args)
+	}
+	c.send(g, 0, append(calls, control(VerbExec))...)
+	var refusal resp.Reply // of the first call that was not queued
+	for range calls {
+		if reply := gather(g.read()); reply.IsError() && !refusal.IsError() && !isLost(&reply) {
+			refusal = reply
+		}
+	}
+	replies, whole = g.readArray(t.Streamed)
+	switch {
+	case hasCode(&refusal, "CLUSTERDOWN"), hasCode(&refusal, "LOADING"), isMoved(&refusal):
+		return nil, refusal
+	case refusal.IsError():
+		return nil, resp.NewError("EXECABORT Transaction discarded because of: " + strings.TrimPrefix(refusal.Text, "ERR "))
+	}
+	return replies, c.settle(to, slices.ContainsFunc(t.Calls, Call.writes), whole)
+}

@@ -1,0 +1,79 @@
+package router
+
+import (
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+)
+
+// Call is a call that the server has admitted.
+type Call struct {
+	Spec *command.Spec
+	Args [][]byte
+}
+
+func (c Call) writes() bool { return c.Spec.MayWrite(c.Args) || c.Spec.Flags&command.PubSub != 0 }
+
+// name returns the name of the command that the call executes.
+func (c Call) name() string {
+	spec, _ := c.Spec.Unwrap(c.Args)
+	return spec.Name
+}
+
+// Way says which shards a call concerns.
+type Way uint8
+
+// The values of Way.
+const (
+	Anywhere  Way = iota // any shard can execute the call, so the node's own does
+	BySlot               // the keys are in one slot
+	CrossSlot            // the keys are in several slots
+	AllShards            // see spreads
+	ByCursor             // SCAN
+	AtHome               // a call of ONCE without keys, which must find its record when it is repeated at another node
+)
+
+// ErrCrossSlot is the reply to a call, or a transaction, on keys of several slots.
+var ErrCrossSlot = resp.NewError("CROSSSLOT Keys in request don't hash to the same slot")
+
+// Way returns the way of the call, and its slot if that is BySlot.
+func (c Call) Way() (Way, uint16) {
+	switch slot, keyed, same := c.Spec.CallSlot(c.Args); {
+	case !same:
+		return CrossSlot, 0
+	case keyed:
+		return BySlot, slot
+	case spreads[c.name()] != nil:
+		return AllShards, 0
+	case c.Spec.Name == "SCAN":
+		return ByCursor, 0
+	case c.Spec.Wrapped != nil:
+		return AtHome, 0
+	}
+	return Anywhere, 0
+}
+
+// Batch decides which consecutive calls of a pipeline may share a request to the node's own shard. The calls of a request
+// are executed even if an earlier one finds that its slot has left, and would overtake that call. So a call on a slot that
+// may leave is followed only by calls on the same slot.
+type Batch struct {
+	View *shard.View
+
+	limited bool
+	slot    uint16
+}
+
+// Add reports whether a call may follow the earlier ones. The first call always may.
+func (b *Batch) Add(way Way, slot uint16) bool {
+	if b.limited || way != BySlot {
+		return !b.limited || way == BySlot && slot == b.slot
+	}
+	move := b.View.Map.Move
+	b.limited, b.slot = !b.View.Owned.Has(slot) || move != nil && move.From == b.View.Self && move.Range.Has(slot), slot
+	return true
+}
+
+// IsHere reports whether a call is for the node's own shard alone.
+func IsHere(view *shard.View, way Way, slot uint16) bool {
+	return way == Anywhere || way == BySlot && view.Owned.Has(slot)
+}
