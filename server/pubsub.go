@@ -194,11 +194,12 @@ func (h *pubsubCommands) publish(shard bool) handler {
 		if refusal := h.awaitLeader(s); refusal.IsError() {
 			return refusal
 		}
-		m := fsm.Message{Channel: args[1], Text: args[2], Shard: shard}
 		if shard {
-			return h.publishToSlot(s, m)
+			if refusal := s.gateway.checkServed(args[1]); refusal.IsError() {
+				return refusal
+			}
 		}
-		return resp.NewInt(int64(h.broker.publish(m)))
+		return resp.NewInt(int64(h.broker.publish(fsm.Message{Channel: args[1], Text: args[2], Shard: shard})))
 	}
 }
 

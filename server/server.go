@@ -109,7 +109,6 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	engine.Listen(&broadcasts{queues, s.broker, s.clients, s.log})
 	engine.SetRelayed(s.acceptor.takeRelayed)
 	engine.Shards().SetGuests(s.acceptor.takeGuest)
-	engine.Shards().Handle(publishService, s.broker.servePublishing(s.gateway))
 	engine.Time(s.recorder.latency.Note)
 	return s
 }
