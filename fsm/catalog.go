@@ -109,6 +109,10 @@ func (tx *Txn) Session(name []byte) (s *Session, expireAt int64) {
 
 // SaveSession stores a session and extends its expiry time. A new session may replace others: see SessionsMax.
 func (tx *Txn) SaveSession(name []byte, s *Session) {
+	tx.putSession(name, catalog.SessionRow(s, tx.clock.now))
+}
+
+func (tx *Txn) putSession(name []byte, row Row) {
 	defer tx.Use(tx.Use(SessionDB))
 	if tx.ks.DBs[SessionDB].Keys >= SessionsMax && tx.Lookup(name) == nil {
 		var oldest [][]byte
@@ -120,7 +124,7 @@ func (tx *Txn) SaveSession(name []byte, s *Session) {
 			tx.putRow(key, Row{})
 		}
 	}
-	tx.PutShared(name, catalog.SessionRow(s, tx.clock.now))
+	tx.PutShared(name, row)
 }
 
 // DropSession deletes a session and reports whether it existed.

@@ -1,28 +1,16 @@
 package fsm
 
-import "math"
+import "redoubt/internal/datatype"
 
 // Keys expire by the time of the log, which never decreases and does not follow jumps of the system clock. So it may
 // differ from the time of day, and the difference is part of the state: see docs/adr/0002-log-entries-and-time.md.
 // Rows have times of the log. Commands convert the times of day that clients send and receive.
 
 // ToClock returns the time of day at a time of the log.
-func (tx *Txn) ToClock(at int64) int64 { return shift(at, -tx.ks.Ahead) }
+func (tx *Txn) ToClock(at int64) int64 { return datatype.ShiftTime(at, -tx.ks.Ahead) }
 
 // FromClock returns the time of the log at a time of day.
-func (tx *Txn) FromClock(at int64) int64 { return shift(at, tx.ks.Ahead) }
-
-// shift adds an offset to a time. Values up to 0 mean no time and stay as they are, and a positive time stays
-// positive.
-func shift(at, by int64) int64 {
-	switch {
-	case at <= 0 || by == 0:
-		return at
-	case by > 0 && at > math.MaxInt64-by:
-		return math.MaxInt64
-	}
-	return max(at+by, 1)
-}
+func (tx *Txn) FromClock(at int64) int64 { return datatype.ShiftTime(at, tx.ks.Ahead) }
 
 // callClock decides which keys have expired for a call.
 type callClock struct {

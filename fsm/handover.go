@@ -1,48 +1,121 @@
 package fsm
 
-import "redoubt/internal/slots"
+import (
+	"cmp"
+	"slices"
 
-// SlotSnapshot is one state of a shard, from which slots are copied to another shard. It must be closed.
-type SlotSnapshot struct{}
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/slots"
+)
+
+// Slots move to another shard as pieces, which the source makes from snapshots and the target logs:
+//
+//	handover_walk.go     compares the rows of two snapshots
+//	handover_piece.go    the format of a piece
+//	handover_export.go   makes pieces
+//	handover_import.go   stores pieces as hidden rows, and deletes hidden rows
+//	handover_catalog.go  does both for sessions, scripts and libraries
+
+// SlotSnapshot is one state of a shard, from which slots are copied to another shard. It must be closed, and only one
+// goroutine may use it. It does not delay Machine.Close, after which its methods that read rows return ErrClosed.
+type SlotSnapshot struct {
+	view         *view
+	sentSessions bool // an Export has sent the sessions of this state
+}
 
 // SnapshotSlots returns the published state.
-func (m *Machine) SnapshotSlots() (*SlotSnapshot, error) { panic("COPY") }
+func (m *Machine) SnapshotSlots() (*SlotSnapshot, error) {
+	if err := m.store.Enter(); err != nil {
+		return nil, err
+	}
+	defer m.store.Leave()
+	state, err := m.store.Freeze()
+	if err != nil {
+		return nil, err
+	}
+	v := &view{ks: state.Keyspace}
+	v.tx = &Txn{env: m.env, rows: m.store.NewSnapshotReader(state), ks: &v.ks, clock: callClock{now: state.Time, logTime: state.Time}}
+	m.env.views.open.Store(v, nil)
+	return &SlotSnapshot{view: v}, nil
+}
 
 // Close releases the snapshot.
-func (s *SlotSnapshot) Close() { panic("COPY") }
+func (s *SlotSnapshot) Close() { s.view.close() }
 
 // Ownership returns the slots of the shard in this state.
-func (s *SlotSnapshot) Ownership() *Ownership { panic("COPY") }
+func (s *SlotSnapshot) Ownership() *Ownership { return s.view.tx.Ownership() }
 
 // Fit returns the longest start of a range whose rows and bytes do not exceed those of limit, but at least one slot, and
 // its size.
-func (s *SlotSnapshot) Fit(r slots.Range, limit Size) (slots.Range, Size, error) { panic("COPY") }
-
-// Round describes one pass over the slots of a move.
-type Round struct {
-	Range slots.Range
-	Since *SlotSnapshot // what the earlier rounds have sent; nil in the first round
-	Shift int64         // milliseconds that are added to all times of the log
-	Last  bool          // the slots are fenced, and no round follows
+func (s *SlotSnapshot) Fit(r slots.Range, limit Size) (slots.Range, Size, error) {
+	var fitting, size Size // without and with the current slot
+	fit, current := r, r.First
+	err := s.eachSize(r, func(slot uint16, row Size) bool {
+		if slot != current {
+			fitting, current = size, slot
+		}
+		size = size.with(row, +1)
+		if slot == r.First || size.Rows <= limit.Rows && size.Bytes <= limit.Bytes {
+			return true
+		}
+		if fitting.Rows > limit.Rows || fitting.Bytes > limit.Bytes { // the first slot is too large by itself
+			slot = r.First + 1
+		}
+		fit.Last, size = slot-1, fitting
+		return false
+	})
+	return fit, size, err
 }
 
-// Tally is the size of the slots of a Round in the snapshot, and in the target once it has imported the pieces.
-type Tally struct{ Source, Target Size }
+// Size returns the size of some slots, whether they are served or not.
+func (s *SlotSnapshot) Size(set slots.Set) (size Size, err error) {
+	for _, r := range slices.Collect(set.Ranges()) {
+		err = cmp.Or(err, s.eachSize(r, func(_ uint16, row Size) bool {
+			size = size.with(row, +1)
+			return true
+		}))
+	}
+	return size, err
+}
 
-// Export calls send with the pieces that turn the result of the earlier rounds into the slots of this snapshot, with
-// the sessions, scripts and libraries that they need. Each piece fits into a log entry, and is valid until send returns.
-// Export fails if the database was flushed between the two snapshots.
-func (s *SlotSnapshot) Export(r Round, send func(piece []byte) error) (Tally, error) { panic("COPY") }
+// eachSize calls fn with the size of each key in a range, until fn returns false.
+func (s *SlotSnapshot) eachSize(r slots.Range, fn func(slot uint16, row Size) bool) error {
+	w := &walker{now: s}
+	return w.run(func() {
+		w.compare(slotRows(r), func(_, now storedRow) bool {
+			position, key := w.split(now)
+			row := w.peek(now)
+			return row.Kind == 0 || fn(uint16(position>>layout.HashBits), sizeOfRow(key, &row))
+		})
+	})
+}
 
-// Import stores a piece of SlotSnapshot.Export as hidden rows of a range. An error means that the piece is malformed,
-// or does not fit the rows that are there. The move then fails, and the node continues.
-func (tx *Txn) Import(r slots.Range, piece []byte) error { panic("COPY") }
+// sizeOfRow returns what the row of a key contributes to a Size.
+func sizeOfRow(key []byte, row *Row) Size {
+	return sizeOfInfo(layout.RowInfo{Exists: true, ExpireAt: row.ExpireAt, Bytes: layout.DataBytes(row, 0, len(key))})
+}
 
-// PurgeHidden deletes as many hidden rows as fit into a log entry.
-func (tx *Txn) PurgeHidden() { panic("COPY") }
+func sizeOfInfo(info layout.RowInfo) (size Size) {
+	if info.Exists {
+		size.Rows, size.Bytes = 1, info.Bytes
+	}
+	if info.ExpireAt != 0 {
+		size.Expires = 1
+	}
+	return size
+}
+
+// with adds (sign +1) or subtracts (-1) a size.
+func (s Size) with(other Size, sign int64) Size {
+	return Size{Rows: s.Rows + sign*other.Rows, Expires: s.Expires + sign*other.Expires, Bytes: s.Bytes + sign*other.Bytes}
+}
 
 // HighestVersion returns a number that no version of a key exceeds.
-func (tx *Txn) HighestVersion() uint64 { panic("COPY") }
+func (tx *Txn) HighestVersion() uint64 { return tx.ks.Version }
 
 // RaiseVersion makes all later versions of keys higher than version.
-func (tx *Txn) RaiseVersion(version uint64) { panic("COPY") }
+func (tx *Txn) RaiseVersion(version uint64) {
+	if tx.mayChange() {
+		tx.ks.Version = max(tx.ks.Version, version)
+	}
+}

@@ -201,25 +201,24 @@ func (s *sweep) freeGarbage(key []byte, effort *btree.Effort) (left bool) {
 	}
 	next := *row
 	next.Value = registry.Of(row.Kind).Free(StoreOf(tx), key, row, effort)
-	s.storeUnseen(key, next)
+	tx.storeUnseen(key, next)
 	return next.HasGarbage()
 }
 
 // storeUnseen stores a row that clients cannot tell from the current row of its key. The key keeps its version, so
 // that neither WATCH nor observers notice.
-func (s *sweep) storeUnseen(key []byte, row Row) {
-	tx := s.tx
+func (tx *Txn) storeUnseen(key []byte, row Row) (before, after layout.RowInfo) {
 	space, hash := tx.space(), layout.KeyHash(key)
 	c := tx.changes.Find(space, hash, key)
 	unseen := c == nil || !c.Dirty || c.Unseen
-	before, after := tx.storeVersion(space, hash, key, row)
-	if tx.failed() {
-		return
+	if before, after = tx.storeVersion(space, hash, key, row); !before.Exists && !after.Exists || tx.failed() {
+		return before, after
 	}
 	tx.changes.Find(space, hash, key).Unseen = unseen
 	tx.costStore(len(row.Value), 0)
 	tx.ks.DBs[tx.db].Count(before, -1)
 	tx.ks.DBs[tx.db].Count(after, +1)
+	return before, after
 }
 
 // Large trims leave pages behind, which sweeps delete step by step: see datatype.Trees.Trim.

@@ -1,9 +1,11 @@
 package datatype
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 )
 
 // The first byte of every value other than a String is its form, a set of bits. The state machine reads FormTree,
@@ -22,6 +24,8 @@ const (
 	FormTimes = 8
 	// FormGarbage means that trims have left pages that are not deleted yet: see Trees.Trim.
 	FormGarbage = 16
+	// FormOffset means that the times in the pages are those of another log: see Trees.Offset.
+	FormOffset = 32
 )
 
 // FormOf returns the form of a packed value. large means that the value has outgrown Redis's compact encoding.
@@ -35,17 +39,44 @@ func FormOf(large bool) byte {
 // The value of a row with FormTree, with sizes in bytes:
 //
 //	form 1 | id 8 | sum over the pages 8 | bytes of the pages 8 | next page 8 |
-//	for each of two trees: root page 8, entries 8 | with FormGarbage: root page of the garbage 8 | Trees.Extra
+//	for each of two trees: root page 8, entries 8 | with FormGarbage: root page of the garbage 8 |
+//	with FormOffset: Trees.Offset 8 | Trees.Extra
 const (
 	treeCount = 2
 	// PagesEnd is the offset after the form, the id, and the sum and size of the pages.
 	PagesEnd = 1 + 8 + 8 + 8
-	// TreesHead is the size of the header, without the root page of the garbage.
+	// TreesHead is the size of the header, without its optional fields.
 	TreesHead = PagesEnd + 8 + treeCount*(8+8)
 )
 
 // TimeBytes is the size of a stored expiry time.
 const TimeBytes = 8
+
+// headSize returns the offset of Trees.Extra in a value with a form.
+func headSize(form byte) int { return TreesHead + 8*bits.OnesCount8(form&(FormGarbage|FormOffset)) }
+
+// HasValidForm reports whether the row has what the state machine reads of a value with its form. It is for rows that
+// come from outside the log.
+func (r *Row) HasValidForm() bool {
+	switch {
+	case r.Kind == String:
+		return true
+	case len(r.Value) == 0:
+		return false
+	case r.Value[0]&FormTree == 0:
+		return r.Kind != LongString && r.Value[0]&(FormGarbage|FormOffset) == 0
+	}
+	return len(r.Value) >= headSize(r.Value[0])
+}
+
+// WithPages returns a copy of a value with FormTree that refers to other pages, which have this id, sum and size.
+func WithPages(value []byte, id, sum uint64, size int64) []byte {
+	value = bytes.Clone(value)
+	for i, n := range [...]uint64{id, sum, uint64(size)} {
+		binary.BigEndian.PutUint64(value[1+8*i:], n)
+	}
+	return value
+}
 
 // ErrCollection is the error for a value that cannot be decoded.
 var ErrCollection = errors.New("damaged collection")
@@ -101,9 +132,7 @@ func (r *Row) FieldsDue() int64 {
 	}
 	times, _ := PackedTimes(r.Value)
 	if r.InPages() {
-		if times = r.Value[TreesHead:]; r.HasGarbage() {
-			times = times[min(8, len(times)):]
-		}
+		times = r.Value[min(headSize(r.Value[0]), len(r.Value)):]
 	}
 	if len(times) < TimeBytes {
 		return 0

@@ -13,6 +13,9 @@ type Trees struct {
 	Tree    [treeCount]btree.Tree
 	Garbage btree.Garbage // see Trim
 	Extra   []byte        // the type's own bytes in the row
+	// Offset is what turns a time in the pages into a time of the log. With it, a value of any size gets the times of
+	// another log by a change of its row: see Type.Shift.
+	Offset int64
 
 	pages collectionPages
 }
@@ -30,7 +33,7 @@ func NewTrees(s Store) *Trees {
 // OpenTrees decodes the value of a row with FormTree.
 func OpenTrees(s Store, value []byte) *Trees {
 	t := NewTrees(s)
-	if len(value) < TreesHead {
+	if len(value) == 0 || len(value) < headSize(value[0]) {
 		s.Fail(ErrCollection)
 		return t
 	}
@@ -40,20 +43,18 @@ func OpenTrees(s Store, value []byte) *Trees {
 		t.Tree[i].Top, t.Tree[i].Count = number(4+2*i), number(5+2*i)
 	}
 	t.Extra = value[TreesHead:]
-	if value[0]&FormGarbage == 0 {
-		return t
+	if value[0]&FormGarbage != 0 {
+		t.Garbage.Top, t.Extra = binary.BigEndian.Uint64(t.Extra), t.Extra[8:]
 	}
-	if len(t.Extra) < 8 {
-		s.Fail(ErrCollection)
-		return t
+	if value[0]&FormOffset != 0 {
+		t.Offset, t.Extra = int64(binary.BigEndian.Uint64(t.Extra)), t.Extra[8:]
 	}
-	t.Garbage.Top, t.Extra = binary.BigEndian.Uint64(t.Extra), t.Extra[8:]
 	return t
 }
 
-// Value returns the value for the row of the collection. It adds FormTree and FormGarbage to the form as needed.
+// Value returns the value for the row of the collection. It adds FormTree, FormGarbage and FormOffset to the form as needed.
 func (t *Trees) Value(form byte) []byte {
-	b := append(make([]byte, 0, TreesHead+len(t.Extra)), form&^FormGarbage|FormTree)
+	b := append(make([]byte, 0, TreesHead+len(t.Extra)), form&^(FormGarbage|FormOffset)|FormTree)
 	for _, n := range []uint64{t.pages.id, t.pages.sum, t.pages.bytes, t.pages.next} {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
@@ -64,6 +65,10 @@ func (t *Trees) Value(form byte) []byte {
 	if t.HasGarbage() {
 		b[0] |= FormGarbage
 		b = binary.BigEndian.AppendUint64(b, t.Garbage.Top)
+	}
+	if t.Offset != 0 {
+		b[0] |= FormOffset
+		b = binary.BigEndian.AppendUint64(b, uint64(t.Offset))
 	}
 	return append(b, t.Extra...)
 }
@@ -92,7 +97,7 @@ func (t *Trees) DropUnsaved(stored *Row) {
 // CopyTo copies the trees to a Store, without their garbage.
 func (t *Trees) CopyTo(s Store) *Trees {
 	to := NewTrees(s)
-	to.pages.id, to.pages.next, to.Extra = s.NewCollection(), t.pages.next, t.Extra
+	to.pages.id, to.pages.next, to.Extra, to.Offset = s.NewCollection(), t.pages.next, t.Extra, t.Offset
 	for i := range t.Tree {
 		to.Tree[i].Top, to.Tree[i].Count = t.Tree[i].Top, t.Tree[i].Count
 		t.Tree[i].EachPage(func(page uint64, n btree.Node) { to.pages.AddPage(page, bytes.Clone(n)) })

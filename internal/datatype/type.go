@@ -3,6 +3,7 @@ package datatype
 import (
 	"bytes"
 	"iter"
+	"math"
 
 	"redoubt/internal/datatype/btree"
 	"redoubt/internal/rdb"
@@ -31,6 +32,10 @@ type Type struct {
 	// the content is invalid, Restore ends the call with Store.CutOff.
 	Restore func(s Store, key []byte, v *rdb.Value)
 
+	// Shift returns the value of the row after adding milliseconds to all times of the log in it, for a key that moves to
+	// another shard. It must not use pages, whose times follow Trees.Offset. A type that stores no such times has NoTimes.
+	Shift func(s Store, row *Row, by int64) []byte
+
 	// The remaining functions may be nil.
 
 	// Export writes the key to an RDB file while it reads the value. Without Export, the file gets the result of Dump,
@@ -52,6 +57,21 @@ type Type struct {
 	CopyTrimmed func(from, to Store, key []byte, row *Row) []byte
 	// OtherPages calls fn with the pages that entries of the trees refer to, for a type that has pages outside of its trees.
 	OtherPages func(t *Trees, fn func(page uint64, n btree.Node))
+}
+
+// NoTimes is the Shift of a type whose values have no times of the log.
+func NoTimes(_ Store, row *Row, _ int64) []byte { return row.Value }
+
+// ShiftTime adds an offset to a time. Values up to 0 mean no time and stay as they are, and a positive time stays
+// positive.
+func ShiftTime(at, by int64) int64 {
+	switch {
+	case at <= 0 || by == 0:
+		return at
+	case by > 0 && at > math.MaxInt64-by:
+		return math.MaxInt64
+	}
+	return max(at+by, 1)
 }
 
 // Free deletes garbage of a value until the effort is spent, and returns the new value of its row.

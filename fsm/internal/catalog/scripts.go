@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"crypto/sha1"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -144,6 +145,36 @@ func DropLibrary(r Rows, name string) bool {
 		libraries(r).put(countKey, appendLines(nil, all))
 	} else {
 		libraries(r).delete(countKey)
+	}
+	return true
+}
+
+// IsScript reports whether a key of keyspace.ScriptsDB is that of a script.
+func IsScript(key []byte) bool { return len(key) == scriptSHABytes }
+
+// IsLibrary reports whether a key of keyspace.LibrariesDB is that of a library.
+func IsLibrary(key []byte) bool { return len(key) > 1 && key[0] == 'l' }
+
+// MergeScript adds the row of a script from another shard, and reports whether the row is valid.
+func MergeScript(r Rows, sha, value []byte) (valid bool) {
+	if len(value) == 0 || !IsScript(sha) || sha1.Sum(value[1:]) != [scriptSHABytes]byte(sha) {
+		return false
+	}
+	AddScript(r, sha, value[1:], value[0] == loadedScript)
+	return true
+}
+
+// MergeLibrary adds the row of a library from another shard, unless its name or that of one of its functions is taken. It
+// reports whether the row is valid.
+func MergeLibrary(r Rows, key, value []byte) (valid bool) {
+	names, text, found := bytes.Cut(value, []byte{0})
+	if !found || !IsLibrary(key) || bytes.ContainsAny(key, "\n") {
+		return false
+	}
+	name, functions := string(key[1:]), lines(names)
+	_, _, exists := Library(r, name)
+	if !exists && !slices.ContainsFunc(functions, func(f string) bool { return LibraryOf(r, []byte(f)) != "" }) {
+		SetLibrary(r, name, text, functions)
 	}
 	return true
 }

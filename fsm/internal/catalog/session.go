@@ -10,6 +10,7 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
+	"redoubt/internal/resp"
 )
 
 // A session remembers which of a client's numbered calls were executed, and their replies, so that a call
@@ -72,6 +73,11 @@ func (s *Session) Add(sequence uint64, reply []byte) {
 	i, _ := s.place(sequence)
 	s.done = slices.Insert(s.done, i, Done{sequence, reply})
 	s.Highest = max(s.Highest, sequence)
+	s.trim()
+}
+
+// trim enforces the limits of a session.
+func (s *Session) trim() {
 	if s.Highest > SessionWindow {
 		s.Forget(s.Highest - SessionWindow)
 	}
@@ -94,6 +100,56 @@ func (s *Session) Forget(sequence uint64) {
 		i++
 	}
 	s.done = slices.Delete(s.done, 0, i)
+}
+
+// Merge adds what the session of the same name at another shard remembers, and reports whether that changes anything.
+func (s *Session) Merge(other *Session) (changed bool) {
+	changed = other.Floor > s.Floor || other.Highest > s.Highest
+	s.Forget(other.Floor)
+	s.Highest = max(s.Highest, other.Highest)
+	for _, d := range other.done {
+		switch known := s.Find(d.Sequence); {
+		case d.Sequence <= s.Floor, known != nil && (len(known.Reply) > 0 || len(d.Reply) == 0):
+			continue
+		case known != nil:
+			known.Reply = d.Reply
+		default:
+			i, _ := s.place(d.Sequence)
+			s.done = slices.Insert(s.done, i, d)
+		}
+		changed = true
+	}
+	s.trim()
+	return changed
+}
+
+// ParseSession decodes a session that comes from another shard. The replies share the memory of b.
+func ParseSession(b []byte) (*Session, error) {
+	s, err := decodeSession(b)
+	if err != nil || len(s.done) > SessionWindow {
+		return nil, errSession
+	}
+	for _, d := range s.done {
+		if len(d.Reply) == 0 {
+			continue
+		}
+		if _, err := resp.ParseStored(d.Reply); err != nil {
+			return nil, errSession
+		}
+	}
+	return s, nil
+}
+
+// WithoutReplies returns a stored session that remembers the same calls, and none of their replies.
+func WithoutReplies(stored []byte) ([]byte, error) {
+	s, err := decodeSession(stored)
+	if err != nil {
+		return nil, err
+	}
+	for i := range s.done {
+		s.done[i].Reply = nil
+	}
+	return s.encode(), nil
 }
 
 // encode returns the stored session: its numbers and, for each call, the distance from the call before and

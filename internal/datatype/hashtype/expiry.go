@@ -20,6 +20,7 @@ import (
 //
 // If the hash is in pages, its second tree has two entries for each field that expires. The first half of the tree maps
 // fields to times. The second half lists the fields in the order of their times. The row has the earliest time.
+// The times in the tree lack datatype.Trees.Offset.
 
 const (
 	// The first byte of an entry in the tree of times.
@@ -35,8 +36,33 @@ func timeByFieldKey(field []byte) []byte {
 	return append([]byte{timeByField}, datatype.NameKey(field)...)
 }
 
-func fieldByTimeKey(at int64, field []byte) []byte {
-	return append(appendTime([]byte{fieldByTime}, at), field...)
+// appendPageTime appends a time of the log as the tree of times stores it. pageTimeAt is the reverse.
+func (h *Value) appendPageTime(dst []byte, at int64) []byte {
+	return appendTime(dst, at-h.dict.Trees.Offset)
+}
+
+func (h *Value) pageTimeAt(b []byte) int64 { return timeAt(b) + h.dict.Trees.Offset }
+
+func (h *Value) fieldByTimeKey(at int64, field []byte) []byte {
+	return append(h.appendPageTime([]byte{fieldByTime}, at), field...)
+}
+
+// shift is the Shift of Type.
+func shift(store datatype.Store, row *datatype.Row, by int64) []byte {
+	if !row.HasTimes() {
+		return row.Value
+	}
+	if row.InPages() {
+		trees := datatype.OpenTrees(store, row.Value)
+		trees.Offset += by
+		trees.Extra = appendTime(nil, datatype.ShiftTime(row.FieldsDue(), by))
+		return trees.Value(row.Value[0])
+	}
+	value := bytes.Clone(row.Value)
+	for times, _ := datatype.PackedTimes(value); len(times) > 0; times = times[datatype.TimeBytes:] {
+		binary.BigEndian.PutUint64(times, uint64(datatype.ShiftTime(timeAt(times), by)))
+	}
+	return value
 }
 
 func (h *Value) openTimes(row *datatype.Row) {
@@ -71,10 +97,10 @@ func (h *Value) expired() int64 {
 		return 0
 	}
 	var c btree.Cursor
-	h.timesTree().Seek(&c, fieldByTimeKey(now+1, nil))
+	h.timesTree().Seek(&c, h.fieldByTimeKey(now+1, nil))
 	n := int64(c.Rank() - h.timesTree().Count/2)
 	if n > 0 && c.Back() {
-		h.dict.Store.IsPast(timeAt(c.Key()[1:]))
+		h.dict.Store.IsPast(h.pageTimeAt(c.Key()[1:]))
 	}
 	return n
 }
@@ -112,7 +138,7 @@ func (h *Value) treeTime(c *btree.Cursor) int64 {
 		h.dict.Store.Fail(datatype.ErrCollection)
 		return 0
 	}
-	return timeAt(value)
+	return h.pageTimeAt(value)
 }
 
 // timedIndex returns the index of a packed field in times, or -1.
@@ -186,7 +212,7 @@ func (h *Value) byTime(n int64, fn func(field []byte, at int64)) {
 	var c btree.Cursor
 	for h.timesTree().SeekRank(&c, h.timesTree().Count/2); n > 0 && c.Valid(); n-- {
 		key := c.Key()
-		fn(key[1+datatype.TimeBytes:], timeAt(key[1:]))
+		fn(key[1+datatype.TimeBytes:], h.pageTimeAt(key[1:]))
 		c.Forward()
 	}
 }
@@ -274,21 +300,21 @@ func (h *Value) setTreeTime(field []byte, at int64) {
 	case old == at:
 		return
 	case old == 0:
-		c.Insert(key, appendTime(nil, at))
+		c.Insert(key, h.appendPageTime(nil, at))
 	case at == 0:
 		c.Remove()
 	default:
-		c.Set(appendTime(nil, at))
+		c.Set(h.appendPageTime(nil, at))
 	}
 	if old != 0 {
-		if !t.Seek(&c, fieldByTimeKey(old, field)) {
+		if !t.Seek(&c, h.fieldByTimeKey(old, field)) {
 			h.dict.Store.Fail(datatype.ErrCollection)
 			return
 		}
 		c.Remove()
 	}
 	if at != 0 {
-		key = fieldByTimeKey(at, field)
+		key = h.fieldByTimeKey(at, field)
 		t.Seek(&c, key)
 		c.Insert(key, nil)
 		if h.next == 0 || at < h.next {
@@ -366,13 +392,13 @@ func (h *Value) buildTimes(fields []Field) {
 	b, key := h.timesTree().Build(), []byte{timeByField}
 	for _, f := range all {
 		key = f.AppendKey(key[:1], fields[f.At].Name)
-		b.Add(key, appendTime(nil, fields[f.At].ExpireAt))
+		b.Add(key, h.appendPageTime(nil, fields[f.At].ExpireAt))
 	}
 	slices.SortFunc(fields, func(a, b Field) int {
 		return cmp.Or(cmp.Compare(a.ExpireAt, b.ExpireAt), bytes.Compare(a.Name, b.Name))
 	})
 	for _, f := range fields {
-		b.Add(fieldByTimeKey(f.ExpireAt, f.Name), nil)
+		b.Add(h.fieldByTimeKey(f.ExpireAt, f.Name), nil)
 	}
 	b.End()
 	h.next = fields[0].ExpireAt

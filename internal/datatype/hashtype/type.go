@@ -7,7 +7,7 @@ import (
 
 // Type describes hashes.
 var Type = datatype.Type{
-	Kind: datatype.Hash, Name: "hash", Encoding: encoding,
+	Kind: datatype.Hash, Name: "hash", Encoding: encoding, Shift: shift,
 	Serialised: rdb.Hash, Dump: dump, Restore: restore, Export: export, Extend: extend,
 	Prefetch: prefetch, SweepFields: sweepFields,
 }

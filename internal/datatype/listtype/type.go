@@ -12,7 +12,7 @@ import (
 
 // Type describes lists.
 var Type = datatype.Type{
-	Kind: datatype.List, Name: "list", Encoding: encoding,
+	Kind: datatype.List, Name: "list", Encoding: encoding, Shift: datatype.NoTimes,
 	Serialised: rdb.List, Dump: dump, Restore: restore, Export: export, Extend: extend,
 	Len: length, FreeGarbage: freeGarbage, CopyTrimmed: copyTrimmed,
 }

@@ -24,8 +24,8 @@ func TestDescriptors(t *testing.T) {
 		switch restorer := registry.OfPayload(&rdb.Value{Kind: typ.Serialised, Module: typ.Module}, gate.Next); {
 		case typ.Kind == 0 || typ.Kind == datatype.Unfinished || typ.Kind > datatype.KindMax || registry.Of(typ.Kind) != typ:
 			t.Errorf("%s: kind %d is reserved, or belongs to another type", typ.Name, typ.Kind)
-		case typ.Name == "" || typ.Encoding == nil || typ.Serialised == 0 || typ.Dump == nil || typ.Restore == nil:
-			t.Errorf("kind %d: Name, Encoding, Serialised, Dump and Restore are required", typ.Kind)
+		case typ.Name == "" || typ.Encoding == nil || typ.Serialised == 0 || typ.Dump == nil || typ.Restore == nil || typ.Shift == nil:
+			t.Errorf("kind %d: Name, Encoding, Serialised, Dump, Restore and Shift are required", typ.Kind)
 		case (typ.Serialised == rdb.Module) != (typ.Module != 0):
 			t.Errorf("%s: Module must be set exactly if Serialised is rdb.Module", typ.Name)
 		case typ.Kind > datatype.Unfinished && typ.Since == 0:

@@ -19,7 +19,7 @@ const journalKind = datatype.KindMax
 var journalModule = rdb.ModuleID("journal-1", 0)
 
 var journalType = datatype.Type{
-	Kind: journalKind, Name: "journal", Since: gate.Next,
+	Kind: journalKind, Name: "journal", Since: gate.Next, Shift: datatype.NoTimes,
 	Encoding:   func(datatype.Store, []byte, *datatype.Row) string { return "lines" },
 	Serialised: rdb.Module, Module: journalModule, Dump: dumpJournal, Restore: restoreJournal,
 }

@@ -7,7 +7,7 @@ import (
 
 // Type describes sets.
 var Type = datatype.Type{
-	Kind: datatype.Set, Name: "set", Encoding: encoding,
+	Kind: datatype.Set, Name: "set", Encoding: encoding, Shift: datatype.NoTimes,
 	Serialised: rdb.Set, Dump: dump, Restore: restore, Export: export, Extend: extend,
 	Prefetch: prefetch,
 }

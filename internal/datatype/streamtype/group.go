@@ -25,7 +25,8 @@ import (
 //	't'                the id from which TrimReferences continues
 //
 // A stream never uses a number twice, so that entries of a deleted consumer cannot be confused with those of
-// another. The difference of two ranks is the number of entries of one kind.
+// another. The difference of two ranks is the number of entries of one kind. The stored times lack
+// datatype.Trees.Offset.
 const (
 	groupKey    = 'g'
 	consumerKey = 'c'
@@ -251,7 +252,9 @@ func (g *Group) openConsumer(name, value []byte) Consumer {
 	c := Consumer{Name: name, g: g}
 	var seen, active uint64
 	g.s.uvarints(value, &c.number, &seen, &active)
-	c.Seen, c.Active = int64(seen), int64(active)-1
+	if c.Seen, c.Active = int64(seen)+g.s.trees.Offset, -1; active != 0 {
+		c.Active = int64(active) - 1 + g.s.trees.Offset
+	}
 	return c
 }
 
@@ -266,7 +269,24 @@ func (g *Group) CreateConsumer(name []byte, seen int64) *Consumer {
 
 // Save stores the consumer.
 func (c *Consumer) Save() {
-	c.g.s.put(c.g.consumerName(c.Name), appendUvarints(c.number, uint64(c.Seen), uint64(c.Active+1)))
+	s, active := c.g.s, uint64(0)
+	if c.Active != -1 {
+		active = s.pageTime(c.Active) + 1
+	}
+	s.put(c.g.consumerName(c.Name), appendUvarints(c.number, s.pageTime(c.Seen), active))
+}
+
+// pageTime returns a time of the log as the second tree stores it.
+func (s *Value) pageTime(at int64) uint64 { return uint64(at - s.trees.Offset) }
+
+// shift is the Shift of Type. The ids of entries are times of day, and stay as they are.
+func shift(store datatype.Store, row *datatype.Row, by int64) []byte {
+	trees := datatype.OpenTrees(store, row.Value)
+	if trees.Tree[groupTree].Count == 0 {
+		return row.Value
+	}
+	trees.Offset += by
+	return trees.Value(row.Value[0])
 }
 
 // Delete deletes the consumer and its pending entries.
@@ -381,7 +401,7 @@ func (g *Group) openPending(key, value []byte) Pending {
 	p := Pending{ID: idAtEnd(key)}
 	var time uint64
 	g.s.uvarints(value, &p.consumer, &time, &p.Count)
-	p.Time = int64(time)
+	p.Time = int64(time) + g.s.trees.Offset
 	return p
 }
 
@@ -398,7 +418,7 @@ func (g *Group) Owner(p Pending) []byte {
 // Give makes an entry pending with the consumer, and takes it from the consumer that had it before.
 func (c *Consumer) Give(p Pending) {
 	key := p.ID.appendTo(numberedKey(pendingKey, c.g.number))
-	value := appendUvarints(c.number, uint64(p.Time), p.Count)
+	value := appendUvarints(c.number, c.g.s.pageTime(p.Time), p.Count)
 	old := Pending{}
 	var at btree.Cursor
 	if c.g.s.groups().Seek(&at, key) {

@@ -7,7 +7,7 @@ import (
 
 // Type describes streams.
 var Type = datatype.Type{
-	Kind: datatype.Stream, Name: "stream", Encoding: encoding,
+	Kind: datatype.Stream, Name: "stream", Encoding: encoding, Shift: shift,
 	Serialised: rdb.Stream, Dump: dump, Restore: restore, Export: export, Extend: extend,
 }
 

@@ -8,7 +8,7 @@ import (
 
 // Type describes sorted sets.
 var Type = datatype.Type{
-	Kind: datatype.ZSet, Name: "zset", Encoding: encoding,
+	Kind: datatype.ZSet, Name: "zset", Encoding: encoding, Shift: datatype.NoTimes,
 	Serialised: rdb.ZSet, Dump: dump, Restore: restore, Export: export, Extend: extend,
 	Prefetch: prefetch, Len: length, FreeGarbage: freeGarbage, CopyTrimmed: copyTrimmed, OtherPages: eachText,
 }

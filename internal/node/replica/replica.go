@@ -239,6 +239,9 @@ func (r *Replica) Draft(req *fsm.Request, emit fsm.EmitPiece) (*fsm.Draft, error
 	return r.Machine().Draft(req, emit)
 }
 
+// SnapshotSlots is fsm.Machine.SnapshotSlots.
+func (r *Replica) SnapshotSlots() (*fsm.SlotSnapshot, error) { return r.Machine().SnapshotSlots() }
+
 // Released is fsm.Machine.Released.
 func (r *Replica) Released() <-chan struct{} { return r.Machine().Released() }
 

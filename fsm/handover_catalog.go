@@ -1,0 +1,125 @@
+package fsm
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"redoubt/fsm/internal/catalog"
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+)
+
+// A call of ONCE may be repeated after its slot has moved, so the target must know all calls that the source has executed.
+// The last round therefore merges the sessions. A session that either shard lacks may have forgotten calls there, and so
+// does not exist at the target afterwards. A target without slots has executed no calls, and takes all sessions.
+
+// sessions sends the sessions. If they take more than a piece, the earlier rounds send them, too, so that the last round
+// needs only the numbers of the calls of those that have not changed. The target may have opened such a session since.
+func (e *exporter) sessions() {
+	tx := e.now.view.tx
+	if !e.round.Last && tx.ks.DBs[SessionDB].Bytes <= int64(e.pieceBytes) {
+		return
+	}
+	since := e.since
+	if since != nil && !since.sentSessions {
+		since = nil
+	}
+	var names []byte
+	e.compareWith(since, databaseRows(SessionDB), func(before, now storedRow) bool {
+		row := e.whole(now)
+		if row.Kind == 0 || tx.clock.hasExpired(row.ExpireAt) {
+			return true
+		}
+		_, name := e.split(now)
+		names = binary.BigEndian.AppendUint64(names, layout.KeyHash(name))
+		if e.same(before, now) {
+			if !e.round.Last {
+				return true
+			}
+			var err error
+			row.Value, err = catalog.WithoutReplies(row.Value)
+			e.check(now, err)
+		}
+		e.add(pieceRecord{op: opSession, number: uint64(datatype.ShiftTime(row.ExpireAt, e.round.Shift)), key: name, value: row.Value})
+		return true
+	})
+	if e.now.sentSessions = true; e.round.Last {
+		e.add(pieceRecord{op: opSessionNames, value: names})
+	}
+}
+
+// programs sends the scripts and libraries that the earlier rounds have not sent.
+func (e *exporter) programs() {
+	send := func(db int, op pieceOp, wanted func(key []byte) bool) {
+		e.compare(databaseRows(db), func(before, now storedRow) bool {
+			if !now.exists() || e.same(before, now) {
+				return true
+			}
+			if _, key := e.split(now); wanted(key) {
+				e.add(pieceRecord{op: op, key: key, value: e.whole(now).Value})
+			}
+			return true
+		})
+	}
+	send(keyspace.ScriptsDB, opScript, catalog.IsScript)
+	send(keyspace.LibrariesDB, opLibrary, catalog.IsLibrary)
+}
+
+// mergeCatalog executes a record for sessions, scripts or libraries.
+func (tx *Txn) mergeCatalog(r *pieceRecord) error {
+	valid := false
+	switch r.op {
+	case opSession:
+		valid = tx.mergeSession(r.key, r.value, int64(r.number))
+	case opSessionNames:
+		valid = tx.keepSessions(r.value)
+	case opScript:
+		valid = catalog.MergeScript(tx, r.key, r.value)
+	case opLibrary:
+		valid = catalog.MergeLibrary(tx, r.key, r.value)
+	}
+	if !valid {
+		return errPieceMalformed
+	}
+	return nil
+}
+
+func (tx *Txn) mergeSession(name, encoded []byte, expireAt int64) (valid bool) {
+	other, err := catalog.ParseSession(encoded)
+	if err != nil || expireAt == 0 {
+		return false
+	}
+	own, ownExpiry := tx.Session(name)
+	if own == nil && tx.Ownership().Served.Empty() {
+		own = &Session{TTL: other.TTL}
+	}
+	if own != nil && (own.Merge(other) || expireAt > ownExpiry) {
+		row := catalog.SessionRow(own, tx.clock.now)
+		row.ExpireAt = max(ownExpiry, expireAt)
+		tx.putSession(name, row)
+	}
+	return true
+}
+
+// keepSessions deletes all sessions but those whose names have one of these hashes.
+func (tx *Txn) keepSessions(hashes []byte) (valid bool) {
+	if len(hashes)%8 != 0 {
+		return false
+	}
+	kept := make(map[uint64]bool, len(hashes)/8)
+	for ; len(hashes) > 0; hashes = hashes[8:] {
+		kept[binary.BigEndian.Uint64(hashes)] = true
+	}
+	var others [][]byte
+	tx.walkExpiring(SessionDB, maxExpiry, func(_ int64, name []byte) bool {
+		if !kept[layout.KeyHash(name)] {
+			others = append(others, bytes.Clone(name))
+		}
+		return true
+	})
+	for _, name := range others {
+		tx.DropSession(name)
+	}
+	return true
+}

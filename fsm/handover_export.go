@@ -1,0 +1,170 @@
+package fsm
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/registry"
+	"redoubt/internal/slots"
+)
+
+// Round describes one pass over the slots of a move.
+type Round struct {
+	Range slots.Range
+	Since *SlotSnapshot // what the earlier rounds have sent; nil in the first round
+	Shift int64         // milliseconds that are added to all times of the log; the same in all rounds
+	Last  bool          // the slots are fenced, and no round follows
+}
+
+// Tally is the size of the slots of a Round in the snapshot, and in the target once it has imported the pieces.
+type Tally struct{ Source, Target Size }
+
+var errFlushedInMove = errors.New("the database was flushed during the move")
+
+// Export calls send with the pieces that turn the result of the earlier rounds into the slots of this snapshot, with
+// the sessions, scripts and libraries that they need. Each piece fits into a log entry, and is valid until send returns.
+// Export fails if the database was flushed between the two snapshots. After an error the snapshot can only be closed.
+func (s *SlotSnapshot) Export(r Round, send func(piece []byte) error) (Tally, error) {
+	e := &exporter{walker: walker{since: r.Since, now: s}, round: r, send: send, pieceBytes: int(s.view.tx.env.scaled(movedBytes))}
+	err := e.run(func() {
+		if r.Since != nil && r.Since.view.ks.DBs[0].Space != s.view.ks.DBs[0].Space {
+			e.fail(errFlushedInMove)
+		}
+		e.sessions()
+		e.programs()
+		e.compare(slotRows(r.Range), e.key)
+		e.flush()
+	})
+	return e.tally, err
+}
+
+// An exporter is one execution of Export.
+type exporter struct {
+	walker
+	round      Round
+	send       func(piece []byte) error
+	pieceBytes int
+	tally      Tally
+
+	piece   []byte
+	records int
+	opened  bool   // the piece has the opOpen of the current key
+	encoded []byte // the memory of the last short row
+}
+
+// add adds a record to the piece. If that completes the piece, add sends it, and all storedRows become invalid.
+func (e *exporter) add(r pieceRecord) {
+	e.piece = r.appendTo(e.piece)
+	if e.records++; len(e.piece) >= e.pieceBytes || e.records >= movedRecords-1 { // an opOpen may precede the next record
+		e.flush()
+	}
+}
+
+// addToKey is add for a page or a part of a key.
+func (e *exporter) addToKey(key []byte, r pieceRecord) {
+	if !e.opened {
+		e.piece, e.opened = (&pieceRecord{op: opOpen, key: key}).appendTo(e.piece), true
+		e.records++
+	}
+	e.add(r)
+}
+
+func (e *exporter) flush() {
+	if e.records > 0 && !e.failed() {
+		e.piece = sealPiece(e.piece)
+		e.pause(func() error { return e.send(e.piece) })
+	}
+	e.piece, e.records, e.opened = e.piece[:0], 0, false
+}
+
+// key counts a key, and sends what has changed of it.
+func (e *exporter) key(before, now storedRow) bool {
+	var key []byte
+	row := e.peek(now)
+	if row.Kind != 0 {
+		_, key = e.split(now)
+		e.tally.Source = e.tally.Source.with(sizeOfRow(key, &row), +1)
+		e.translate(&row)
+		e.tally.Target = e.tally.Target.with(sizeOfRow(key, &row), +1)
+	}
+	if e.same(before, now) {
+		return true
+	}
+	old := e.peek(before)
+	if row.IsInParts() {
+		row = e.whole(now)
+		e.translate(&row)
+	}
+	switch {
+	case row.InPages() || row.EncodedSize() > e.pieceBytes:
+		e.longKey(bytes.Clone(key), &old, &row)
+	case row.Kind != 0:
+		e.encoded = slices.Grow(e.encoded[:0], row.EncodedSize())[:row.EncodedSize()]
+		row.Encode(e.encoded)
+		e.add(pieceRecord{op: opRow, key: key, value: e.encoded})
+	case old.Kind != 0:
+		_, key = e.split(before)
+		e.add(pieceRecord{op: opDelete, key: key})
+	}
+	return true
+}
+
+// translate gives a row the version that clients see of it, and the times of the target.
+func (e *exporter) translate(row *Row) {
+	if tx := e.now.view.tx; row.Kind != 0 {
+		row.Version, row.ExpireAt = tx.VersionOf(row), datatype.ShiftTime(row.ExpireAt, e.round.Shift)
+		row.Value = registry.Of(row.Kind).Shift(StoreOf(tx), row, e.round.Shift)
+	}
+}
+
+// longKey sends a key that may take several pieces. If the key has had the same collection before, the target keeps the
+// pages that have not changed.
+func (e *exporter) longKey(key []byte, old, row *Row) {
+	encoded := make([]byte, row.EncodedSize())
+	row.Encode(encoded)
+	id, since := row.CollectionID(), e.since
+	if e.opened = false; id == 0 || id != old.CollectionID() {
+		if since = nil; old.Kind != 0 {
+			e.add(pieceRecord{op: opDelete, key: key})
+		}
+	}
+	if id != 0 {
+		e.compareWith(since, collectionPages(id), func(before, now storedRow) bool {
+			e.page(key, before, now)
+			return true
+		})
+	}
+	parts, rest := e.parts(key, encoded)
+	e.add(pieceRecord{op: opRow, parts: parts, key: key, value: rest})
+}
+
+func (e *exporter) page(key []byte, before, now storedRow) {
+	if e.same(before, now) {
+		return
+	}
+	engineKey := now.key
+	if !now.exists() {
+		engineKey = before.key
+	}
+	r := pieceRecord{op: opPage, number: binary.BigEndian.Uint64(engineKey[len(engineKey)-8:]), value: e.whole(now).Value}
+	if len(r.value) > e.pieceBytes {
+		if !layout.IsInParts(now.stored) {
+			r.value = bytes.Clone(r.value)
+		}
+		r.parts, r.value = e.parts(key, r.value)
+	}
+	e.addToKey(key, r)
+}
+
+// parts sends the beginning of a long value, and returns the rest. Each piece repeats the key, so a long key gets longer parts.
+func (e *exporter) parts(key, value []byte) (parts uint64, rest []byte) {
+	for size := max(e.pieceBytes, len(key)); len(value) > size && !e.failed(); parts++ {
+		e.addToKey(key, pieceRecord{op: opPart, number: parts, value: value[:size]})
+		value = value[size:]
+	}
+	return parts, value
+}

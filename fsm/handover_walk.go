@@ -1,0 +1,251 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/engine"
+	"redoubt/internal/slots"
+)
+
+// A walker compares the stored rows of two snapshots. The snapshots record its first error, after which it finds no rows.
+type walker struct {
+	since, now *SlotSnapshot // since may be nil
+	entered    bool          // the machine cannot close
+	cursors    []*rowCursor  // of the running comparisons, which may be nested
+}
+
+// storedRow is a row or a page as the engine of a snapshot has it. It is valid until its cursor moves or the walker pauses.
+// The zero value stands for a missing row.
+type storedRow struct {
+	engine      engine.Reader
+	key, stored []byte
+}
+
+func (r storedRow) exists() bool { return r.key != nil }
+
+// span returns a range of engine keys within one table and one space.
+type span func(ks *keyspace.State) layout.KeyRange
+
+func slotRows(r slots.Range) span {
+	return func(ks *keyspace.State) layout.KeyRange {
+		space := ks.DBs[0].Space
+		return layout.KeyRange{From: layout.AppendRowKey(nil, space, uint64(r.First)<<layout.HashBits, nil),
+			To: layout.AppendRowKey(nil, space, (uint64(r.Last)+1)<<layout.HashBits, nil)}
+	}
+}
+
+func databaseRows(db int) span {
+	return func(ks *keyspace.State) layout.KeyRange {
+		space := ks.DBs[db].Space
+		return layout.KeyRange{From: layout.AppendSpace(nil, layout.TableRow, space), To: layout.AppendSpace(nil, layout.TableRow, space+1)}
+	}
+}
+
+func collectionPages(id uint64) span {
+	return func(ks *keyspace.State) layout.KeyRange {
+		space := ks.DBs[0].Space
+		return layout.KeyRange{From: layout.AppendCollection(nil, space, id), To: layout.AppendCollection(nil, space, id+1)}
+	}
+}
+
+func (w *walker) fail(err error) { w.now.view.tx.Fail(err) }
+func (w *walker) failed() bool   { return w.now.view.tx.failed() }
+
+// run calls fn, which may read the snapshots, and returns the first error.
+func (w *walker) run(fn func()) error {
+	defer w.leave()
+	if w.enter(); !w.failed() {
+		fn()
+	}
+	return w.now.view.tx.rows.Err()
+}
+
+// pause calls fn, which may wait for long, while the machine is free to close and to delete obsolete tables.
+func (w *walker) pause(fn func() error) {
+	w.leave()
+	if w.fail(fn()); !w.failed() {
+		w.enter()
+	}
+}
+
+func (w *walker) enter() {
+	env := w.now.view.tx.env
+	err := env.store.Enter()
+	w.entered = err == nil
+	if err != nil || w.now.view.closed || w.since != nil && (w.since.view.tx.env != env || w.since.view.closed) {
+		w.fail(ErrClosed)
+	}
+}
+
+func (w *walker) leave() {
+	for _, c := range w.cursors {
+		w.release(c)
+	}
+	if w.entered {
+		w.entered = false
+		w.now.view.tx.env.store.Leave()
+	}
+}
+
+// rowCursor is an iterator that can be closed at any row, and continues after that row.
+type rowCursor struct {
+	storedRow
+	rest layout.KeyRange
+	it   *engine.Iterator // nil before the first row, after the last one, and after a pause
+}
+
+// release closes the iterator of a cursor.
+func (w *walker) release(c *rowCursor) {
+	if c.it == nil {
+		return
+	}
+	c.key, c.stored = bytes.Clone(c.key), nil
+	if err := c.it.Close(); err != nil {
+		w.fail(errWalk(err))
+	}
+	c.it = nil
+}
+
+// step moves a cursor that is at a row to the next row. If stay is set, it only makes the current row valid again.
+func (w *walker) step(c *rowCursor, stay bool) {
+	switch {
+	case !c.exists() || w.failed():
+	case c.it == nil:
+		if c.rest.From = c.key; !stay {
+			c.rest.From = append(c.key, 0)
+		}
+		w.seek(c)
+	case !stay:
+		w.load(c, c.it.Next())
+	}
+}
+
+// seek moves a cursor to the first row of its remaining range.
+func (w *walker) seek(c *rowCursor) {
+	it, err := c.engine.NewIter(&pebble.IterOptions{LowerBound: c.rest.From, UpperBound: c.rest.To})
+	if err != nil {
+		w.fail(errWalk(err))
+		return
+	}
+	c.it = it
+	w.load(c, it.First())
+}
+
+func (w *walker) load(c *rowCursor, found bool) {
+	if c.key = nil; !found {
+		w.release(c)
+		return
+	}
+	var err error
+	c.key = c.it.Key()
+	c.stored, err = c.it.ValueAndErr()
+	w.check(c.storedRow, err)
+}
+
+func (w *walker) check(r storedRow, err error) {
+	if err != nil {
+		w.fail(fmt.Errorf("read key %q: %w", layout.Shorten(r.key), layout.WithPath(err)))
+	}
+}
+
+// compare calls visit with each row that either snapshot has in a span, until visit returns false.
+func (w *walker) compare(rows span, visit func(before, now storedRow) bool) {
+	w.compareWith(w.since, rows, visit)
+}
+
+// compareWith is compare with another earlier snapshot, which may be nil.
+func (w *walker) compareWith(since *SlotSnapshot, rows span, visit func(before, now storedRow) bool) {
+	before, now := w.open(since, rows), w.open(w.now, rows)
+	for steps := 1; !w.failed() && (before.exists() || now.exists()); steps++ {
+		order, a, b := orderOf(before.storedRow, now.storedRow), before.storedRow, now.storedRow
+		if order < 0 {
+			b = storedRow{}
+		} else if order > 0 {
+			a = storedRow{}
+		}
+		if !visit(a, b) {
+			break
+		}
+		w.step(before, order > 0)
+		w.step(now, order < 0)
+		if steps%1024 == 0 && w.now.view.tx.env.interrupted.Err() != nil {
+			w.fail(ErrClosed)
+		}
+	}
+	w.release(before)
+	w.release(now)
+	w.cursors = w.cursors[:len(w.cursors)-2]
+}
+
+func (w *walker) open(s *SlotSnapshot, rows span) *rowCursor {
+	c := &rowCursor{}
+	if w.cursors = append(w.cursors, c); s != nil && !w.failed() {
+		c.engine, c.rest = s.view.tx.rows.Engine(), rows(&s.view.ks)
+		w.seek(c)
+	}
+	return c
+}
+
+// orderOf compares the keys of two rows, whatever their spaces are. A missing row comes last.
+func orderOf(a, b storedRow) int {
+	switch {
+	case !a.exists():
+		return +1
+	case !b.exists():
+		return -1
+	}
+	return bytes.Compare(a.key[layout.SpacePrefix:], b.key[layout.SpacePrefix:])
+}
+
+// same reports whether a row has not changed between the snapshots.
+func (w *walker) same(before, now storedRow) bool {
+	if !before.exists() || !now.exists() || !bytes.Equal(before.stored, now.stored) {
+		return false
+	}
+	if !layout.IsInParts(now.stored) || layout.HasHeader(now.stored) {
+		return true
+	}
+	// Every change of a row shows in its version or in the header of its trees.
+	a, errA := layout.Beginning(before.engine, before.key, before.stored)
+	b, errB := layout.Beginning(now.engine, now.key, now.stored)
+	w.check(now, cmp.Or(errA, errB))
+	return a.Version == b.Version && slices.Equal(a.Value, b.Value)
+}
+
+// split returns the position and the key of a row.
+func (w *walker) split(r storedRow) (position uint64, key []byte) {
+	position, key, err := layout.SplitRowKey(r.key)
+	w.check(r, err)
+	return position, key
+}
+
+// whole decodes a row. The result has Kind 0 if the row is missing or Unfinished, and after an error.
+func (w *walker) whole(r storedRow) Row {
+	if !r.exists() || w.failed() {
+		return Row{}
+	}
+	stored, err := layout.WholeRow(r.engine, r.key, r.stored)
+	row, damaged := layout.DecodeRow(stored)
+	if w.check(r, cmp.Or(err, damaged)); w.failed() || row.Kind == Unfinished {
+		return Row{}
+	}
+	return row
+}
+
+// peek is whole, but leaves a string in parts on disk: see Row.IsInParts.
+func (w *walker) peek(r storedRow) Row {
+	if r.exists() && layout.IsInParts(r.stored) && !w.failed() {
+		row, err := layout.LazyString(r.engine, r.key, r.stored)
+		if w.check(r, err); row.Kind != 0 {
+			return row
+		}
+	}
+	return w.whole(r)
+}
