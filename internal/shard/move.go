@@ -89,6 +89,7 @@ func (s *Open) apply(r *Record, tx *fsm.Txn) error {
 	if err := checkQuiet(tx); err != nil {
 		return err
 	}
+	r.Purged = fsm.PurgeCursorAt(s.Range.First)
 	r.In = Incoming{Move: s.Move, Phase: Opened, From: move.From, Range: s.Range, Token: s.Token, Total: s.Bytes,
 		Shift: tx.Now() - s.Time + 1, Begun: tx.Now(), Heard: tx.Now()} // both times are rounded down
 	return nil
@@ -196,7 +197,7 @@ func (s *Leave) apply(r *Record, tx *fsm.Txn) error {
 		return errDrift
 	}
 	r.Out.Phase, r.Out.Time, r.Out.Version = Gone, tx.Now(), tx.HighestVersion()
-	r.Owned = r.Owned.Without(s.Range.Set())
+	r.Owned, r.Purged = r.Owned.Without(s.Range.Set()), fsm.PurgeCursorAt(s.Range.First)
 	tx.SetHidden(s.Size)
 	return nil
 }
@@ -264,7 +265,7 @@ func (*Purge) apply(r *Record, tx *fsm.Txn) error {
 	if r.In.Pending() {
 		return errPromised
 	}
-	tx.PurgeHidden()
+	r.Purged = tx.PurgeHidden(r.Purged)
 	return nil
 }
 

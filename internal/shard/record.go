@@ -17,6 +17,8 @@ type Record struct {
 	Owned slots.Set
 	Out   Outgoing `json:",omitzero"` // the last move from this shard
 	In    Incoming `json:",omitzero"` // the last move to this shard
+	// Purged is where the deletion of hidden rows continues.
+	Purged fsm.PurgeCursor `json:",omitempty"`
 	// Suspended is fsm.Ownership.Suspended: the shard serves nothing until SHARD REPAIR.
 	Suspended bool `json:",omitempty"`
 }
