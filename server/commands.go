@@ -7,6 +7,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/admin"
 )
 
 // handlers builds the table of the commands that the server executes itself, by their names in command.Table. Each
@@ -36,6 +37,7 @@ func (s *Server) handlers(status nodeinfo.Status) map[string]handler {
 		(&infoCommands{engine: s.engine, cfg: cfg, runID: randomHex(runIDBytes), clock: s.clock, state: s.state, modes: g.modes,
 			clients: s.clients, resources: s.resources, recorder: s.recorder, denials: &g.users.Denials, broker: s.broker,
 			tracking: s.tracking, queues: g.queues, topology: s.topology, source: s.source, saver: saver}).handlers(),
+		(&shardCommands{admin.Operator{Cluster: s.engine.Shards()}}).handlers(),
 		cluster.clusterHandlers(), cluster.sentinelHandlers(), cluster.replicationHandlers(),
 	} {
 		maps.Copy(all, family)
@@ -49,7 +51,7 @@ func handlerOf(name string, handlers map[string]handler) (h handler, isSlow bool
 	container, _, isSub := strings.Cut(name, " ")
 	switch {
 	case handlers[name] != nil:
-		return handlers[name], slow[name]
+		return handlers[name], slow[name] || container == "SHARD"
 	case strings.HasSuffix(name, " HELP"):
 		return help, false
 	case container == "COMMAND":
@@ -81,7 +83,7 @@ func nameSet(names ...string) map[string]bool {
 }
 
 var (
-	// slow has the commands that may take long, besides those of RAFT.
+	// slow has the commands that may take long, besides those of RAFT and SHARD.
 	slow = nameSet("WAIT", "WAITAOF", "SAVE", "DEBUG", "SHUTDOWN", "MIGRATE", "PFSELFTEST", "FAILOVER", "REPLICAOF", "SLAVEOF",
 		"SYNC", "CLUSTER COUNTKEYSINSLOT", "CLUSTER FAILOVER", "CLUSTER GETKEYSINSLOT", "SENTINEL FAILOVER",
 		"CLIENT KILL", "CLIENT LIST", "CLIENT UNBLOCK", "PUBSUB CHANNELS", "PUBSUB SHARDCHANNELS")

@@ -60,7 +60,7 @@ func (h *configCommands) set(s *session, args [][]byte) resp.Reply {
 			return s.askOwnNode(args)
 		}
 	}
-	return h.params.Set(args[2:], func(pairs []string) resp.Reply { return h.storeSettings(s, pairs) },
+	return h.params.Set(s.life.ctx, args[2:], func(pairs []string) resp.Reply { return h.storeSettings(s, pairs) },
 		func(call fsm.Call) resp.Reply {
 			return s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Client: uint64(s.id)})
 		})

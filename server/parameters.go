@@ -35,7 +35,8 @@ func (s *Server) newParameters() *params.Table {
 		members = func() []nodeinfo.Member { return s.engine.Status().Members }
 	}
 	return params.New(params.BufferLimits(&s.resources.limits.Pushed), s.liveParameters(), s.placementParameters(), s.source.parameters(),
-		params.Settings(func() fsm.Settings { return s.engine.Settings() }), s.fixedParameters(), params.Tuning(), params.Unsupported(members))
+		params.Settings(func() fsm.Settings { return s.engine.Settings() }), s.shardParameters(), s.fixedParameters(), params.Tuning(),
+		params.Unsupported(members))
 }
 
 // liveParameters returns the parameters that change how this server works.
@@ -207,6 +208,8 @@ func CheckParameter(name, value string) (known bool, err error) {
 		return false, nil
 	case replacingFlags[name] != "":
 		return true, fmt.Errorf("write %s instead", replacingFlags[name])
+	case name == "move-pause":
+		return true, errors.New("send CONFIG SET move-pause to a running node instead: the home shard remembers it")
 	case name != "replicaof":
 		return true, table.CheckLine(name, value)
 	case value != "":

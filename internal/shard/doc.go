@@ -13,10 +13,12 @@
 //	move.go       the steps of a move
 //	plan.go       the choice of the next move
 //	view.go       what a node knows of all shards
+//	summary.go    the same for operators
 //
 // The packages below it run on single nodes:
 //
 //	mover    the leader's work: plans moves, copies slots, and settles what other shards have decided
 //	link     the connections between shards, and the leaders and members of each
 //	router   serves clients that know nothing of shards
+//	admin    the commands of operators, and the copying of users and settings
 package shard

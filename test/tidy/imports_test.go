@@ -120,6 +120,8 @@ var rules = map[string]rule{
 	"internal/shard/router": {inside: []string{"fsm", "internal/await", "internal/command", "internal/datatype", "internal/resp", "internal/shard", "internal/slots"}},
 	"internal/shard/mover":  {inside: []string{"fsm", "internal/failpoint", "internal/resp", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
 
+	"internal/shard/admin": {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/resp", "internal/shard"}, outside: []string{"go.uber.org/zap"}},
+
 	"internal/shard/link": {inside: []string{"fsm", "internal/await", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/slots":   {denied: impure},

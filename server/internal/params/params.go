@@ -4,6 +4,7 @@ package params
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,7 +25,7 @@ import (
 
 // Parameter is a name and a value of CONFIG GET. There are four kinds:
 //   - Live parameters have Apply, and change how this server works.
-//   - Parameters of the cluster are stored in the replicated state. They come from Settings, or have Call.
+//   - Parameters of the cluster are stored in the replicated state. They come from Settings, or have Call or Store.
 //   - Tuning parameters have only Check. Their values are remembered but have no effect, because Redoubt lacks
 //     what they tune.
 //   - Fixed parameters have no Check. They describe how the server works, and accept only their current value.
@@ -40,6 +41,8 @@ type Parameter struct {
 	Apply func(value string)
 	// Call returns the call that stores a checked value in the replicated state.
 	Call func(value string) fsm.Call
+	// Store stores a checked value in the cluster by other means than one call.
+	Store func(ctx context.Context, value string) resp.Reply
 	// Immutable is set for parameters that CONFIG SET refuses in Redis too.
 	Immutable bool
 
@@ -55,7 +58,7 @@ func (p *Parameter) current() string {
 	return p.Value
 }
 
-func (p *Parameter) ofCluster() bool { return p.setting || p.Call != nil }
+func (p *Parameter) ofCluster() bool { return p.setting || p.Call != nil || p.Store != nil }
 
 var (
 	errImmutable = errors.New("can't set immutable config")
@@ -187,7 +190,8 @@ type change struct {
 
 // Set implements CONFIG SET. If any pair is invalid, it changes nothing. Changes of the cluster go through the log:
 // storeSettings gets the names and values of all settings, and execute the result of each Parameter.Call.
-func (t *Table) Set(pairs [][]byte, storeSettings func(pairs []string) resp.Reply, execute func(fsm.Call) resp.Reply) resp.Reply {
+func (t *Table) Set(ctx context.Context, pairs [][]byte, storeSettings func(pairs []string) resp.Reply,
+	execute func(fsm.Call) resp.Reply) resp.Reply {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	changes, refusal := t.parse(pairs)
@@ -209,14 +213,18 @@ func (t *Table) Set(pairs [][]byte, storeSettings func(pairs []string) resp.Repl
 		return refusal
 	}
 	for _, c := range changes {
-		if c.param.Call != nil {
-			if refusal := execute(c.param.Call(c.value)); refusal.IsError() {
-				return refusal
+		switch {
+		case c.param.Call != nil:
+			refusal = execute(c.param.Call(c.value))
+		case c.param.Store != nil:
+			refusal = c.param.Store(ctx, c.value)
+		default:
+			if c.param.Value, c.param.isSet = c.value, true; c.param.Apply != nil {
+				c.param.Apply(c.value)
 			}
-			continue
 		}
-		if c.param.Value, c.param.isSet = c.value, true; c.param.Apply != nil {
-			c.param.Apply(c.value)
+		if refusal.IsError() {
+			return refusal
 		}
 	}
 	return resp.OK

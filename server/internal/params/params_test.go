@@ -22,7 +22,7 @@ func TestSetChangesAllOrNothing(t *testing.T) {
 		Settings(func() fsm.Settings { return fsm.Settings{} }))
 	logReply := resp.NewError("CLUSTERDOWN no leader")
 	set := func(line string) resp.Reply {
-		return table.Set(split(line), func(pairs []string) resp.Reply {
+		return table.Set(t.Context(), split(line), func(pairs []string) resp.Reply {
 			stored = pairs
 			return logReply
 		}, nil)

@@ -58,7 +58,7 @@ func (t *Table) changed(lines []conffile.Line, settings fsm.Settings, level zapc
 		written[key] = strings.TrimSpace(written[key] + " " + lines[i].Value())
 	}
 	for _, p := range t.all {
-		if p.Check == nil || p.Call != nil {
+		if p.Check == nil || p.Call != nil || p.Store != nil {
 			continue
 		}
 		name, current := p.Name, p.current()

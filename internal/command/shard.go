@@ -1,0 +1,31 @@
+package command
+
+import "redoubt/internal/gate"
+
+// shardCommands are the commands with which operators divide the slots among shards.
+var shardCommands = []Spec{
+	{Name: "SHARD", Arity: -2, Version: gate.Shards, Category: CategoryServer, Since: sinceNextRelease, Origin: RedoubtOnly,
+		Complexity: "as the subcommand", Summary: "Shows the shards of the cluster, and moves slots between them.",
+		Help: []string{
+			"BALANCE <ON|OFF>", "    Lets slots move until all shards have equally many, or ends that. Both cancel a SHARD MOVE.",
+			"LIST [JSON]", "    Returns the shards, the move under way, and what has gone wrong.",
+			"MOVE <first> <last> <id>", "    Moves a range of slots to a shard, and waits for that. Needs SHARD BALANCE OFF.",
+			"REMOVE <id>", "    Begins to move all slots away from a shard, which then leaves the cluster.",
+		},
+		Sub: []Spec{
+			shardAdminSpec("BALANCE", 3, "Turns the balancing of slots on or off.").withSyntax("(state: ON | OFF)"),
+			shardAdminSpec("HELP", 2, "Lists the subcommands."),
+			shardAdminSpec("LIST", -2, "Returns the shards and the move under way.").withSyntax("[JSON]"),
+			shardAdminSpec("MOVE", 5, "Moves a range of slots to a shard, and waits for that.").withSyntax("first:integer last:integer id:integer"),
+			shardAdminSpec("REMOVE", 3, "Drains a shard, which then leaves the cluster.").withSyntax("id:integer"),
+		}},
+}
+
+func shardAdminSpec(name string, arity int, summary string) Spec {
+	s := Spec{Name: "SHARD " + name, Arity: arity, Flags: clientAdminFlags, Version: gate.Shards, Category: CategoryServer,
+		Since: sinceNextRelease, Complexity: "O(N), N shards", Summary: summary}
+	if name != "HELP" && name != "LIST" { // a transaction must not wait for other shards
+		s.Flags = Admin | NoScript | NoMulti
+	}
+	return s
+}

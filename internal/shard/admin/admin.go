@@ -1,0 +1,209 @@
+// Package admin executes the commands with which operators change a sharded cluster, and gives all shards the users and the
+// settings of the home. It works on any node of any shard.
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/link"
+)
+
+const (
+	// callTimeout bounds a call to a shard.
+	callTimeout = 5 * time.Second
+	// glanceTimeout bounds a call without which a command can do.
+	glanceTimeout = time.Second
+	// downAfter is how long a shard must be out of reach before a command treats it as down. It outlasts an election.
+	downAfter = 3 * time.Second
+	// retryInterval is the pause before a call is repeated, or a state is looked at again.
+	retryInterval = 50 * time.Millisecond
+)
+
+// ErrRemoved is the reply of a shard that has left its cluster.
+const ErrRemoved shard.Refusal = "CLUSTERDOWN This shard was removed from its cluster and can be stopped: connect to another shard"
+
+const errHomeDown shard.Refusal = "CLUSTERDOWN The home shard is unreachable; nothing was changed"
+
+// Reply returns the reply to a command that has ended with an error of this package, or without one.
+func Reply(err error) resp.Reply {
+	if err == nil {
+		return resp.OK
+	}
+	if refusal, ok := errors.AsType[shard.Refusal](err); ok {
+		return resp.NewError(string(refusal))
+	}
+	if open, ok := errors.AsType[unfinished](err); ok {
+		return resp.NewError("UNCERTAIN " + string(open))
+	}
+	if notExecuted(err) {
+		return command.ErrorReply(err)
+	}
+	return command.ErrorReply(command.ErrUncertain)
+}
+
+// unfinished is the error of a change that is stored, and has not reached its end yet.
+type unfinished string
+
+func (u unfinished) Error() string { return string(u) }
+
+// notExecuted reports whether an error of the node's own shard says that nothing was logged.
+func notExecuted(err error) bool {
+	return errors.Is(err, command.ErrNoLeader) || errors.Is(err, command.ErrClosed) || errors.Is(err, command.ErrCorrupt)
+}
+
+func refusef(format string, args ...any) error { return shard.Refusal(fmt.Sprintf(format, args...)) }
+
+// Operator changes the map.
+type Operator struct{ Cluster link.Cluster }
+
+// view returns the view of a node whose shard is part of a cluster.
+func view(cluster link.Cluster) (*shard.View, error) {
+	switch v := cluster.View(); {
+	case v == nil:
+		return nil, shard.ErrOff
+	case v.Removed():
+		return nil, ErrRemoved
+	default:
+		return v, nil
+	}
+}
+
+func isUp(cluster link.Cluster, id shard.ID) bool {
+	v := cluster.View()
+	return v != nil && v.Report(id) != nil && v.Report(id).Up
+}
+
+// awaitUp reports whether a shard is up, or comes up soon.
+func awaitUp(ctx context.Context, cluster link.Cluster, id shard.ID) bool {
+	ctx, cancel := context.WithTimeout(ctx, downAfter)
+	defer cancel()
+	for !isUp(cluster, id) {
+		if !await.Sleep(ctx, retryInterval) {
+			return false
+		}
+	}
+	return true
+}
+
+func submit(ctx context.Context, cluster link.Cluster, to shard.ID, step shard.Step, timeout time.Duration) (*shard.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return cluster.Submit(ctx, to, step)
+}
+
+// homeMap logs a step at the home, unless it is nil, and returns the map.
+func (o Operator) homeMap(ctx context.Context, step shard.Step, timeout time.Duration) (*shard.Map, error) {
+	switch home, err := submit(ctx, o.Cluster, shard.Home, step, timeout); {
+	case errors.Is(err, link.ErrUnreachable):
+		return nil, errHomeDown
+	case err != nil:
+		return nil, err
+	case home == nil:
+		return nil, shard.ErrOff
+	default:
+		return &home.Map, nil
+	}
+}
+
+// change logs a step at the home, and returns the new map.
+func (o Operator) change(ctx context.Context, step shard.Step) (*shard.Map, error) {
+	if _, err := view(o.Cluster); err != nil {
+		return nil, err
+	}
+	if !awaitUp(ctx, o.Cluster, shard.Home) {
+		return nil, errHomeDown
+	}
+	m, err := o.homeMap(ctx, step, callTimeout)
+	if err == nil {
+		o.learn(ctx, m)
+	}
+	return m, err
+}
+
+// learn gives the node's own shard a map, so that the next command of the operator sees it. After a failure the shard
+// fetches the map by itself.
+func (o Operator) learn(ctx context.Context, m *shard.Map) {
+	if v := o.Cluster.View(); v != nil && v.Map.Epoch < m.Epoch {
+		_, _ = submit(ctx, o.Cluster, v.Self, &shard.Learn{Map: m}, glanceTimeout)
+	}
+}
+
+// SetSharding turns sharding on or off.
+func (o Operator) SetSharding(ctx context.Context, on bool) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if on {
+		return o.Cluster.Enable(ctx)
+	}
+	// The log decides, because this node may not have applied the step that has turned sharding on.
+	self := shard.Home
+	if v := o.Cluster.View(); v != nil {
+		self = v.Self
+	} else if r, err := o.Cluster.Submit(ctx, self, nil); r == nil {
+		return unlessOff(err)
+	}
+	_, err := o.Cluster.Submit(ctx, self, &shard.Disable{})
+	return unlessOff(err)
+}
+
+func unlessOff(err error) error {
+	if errors.Is(err, shard.ErrOff) {
+		return nil
+	}
+	return err
+}
+
+// Pause returns move-pause.
+func (o Operator) Pause() time.Duration {
+	if v := o.Cluster.View(); v != nil {
+		return time.Duration(v.Map.Pause()) * time.Millisecond
+	}
+	return shard.DefaultPauseMS * time.Millisecond
+}
+
+// SetPause sets move-pause. Without sharding, only the default is accepted.
+func (o Operator) SetPause(ctx context.Context, pause time.Duration) error {
+	_, err := o.change(ctx, &shard.SetPause{MS: pause.Milliseconds()})
+	if pause == o.Pause() {
+		return unlessOff(err)
+	}
+	return err
+}
+
+// Balance turns the balancer on or off.
+func (o Operator) Balance(ctx context.Context, on bool) error {
+	_, err := o.change(ctx, &shard.Balance{On: on})
+	return err
+}
+
+// Remove begins to drain a shard, which leaves the map when it has no slots.
+func (o Operator) Remove(ctx context.Context, id shard.ID) error {
+	m, err := o.change(ctx, nil)
+	if err == nil {
+		_, err = o.change(ctx, &shard.Remove{ID: id, Down: m.Shard(id) != nil && !awaitUp(ctx, o.Cluster, id)})
+	}
+	return err
+}
+
+// Summary describes the cluster by the map of the home, or by the node's copy if the home does not answer.
+func (o Operator) Summary(ctx context.Context) (*shard.Summary, error) {
+	var newest *shard.Map
+	if isUp(o.Cluster, shard.Home) {
+		newest, _ = o.homeMap(ctx, nil, glanceTimeout)
+	}
+	v := o.Cluster.View()
+	if v == nil {
+		return nil, shard.ErrOff
+	}
+	if newest == nil || newest.Epoch < v.Map.Epoch {
+		newest = &v.Map
+	}
+	return v.Summary(newest), nil
+}

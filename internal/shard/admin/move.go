@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"redoubt/internal/await"
+	"redoubt/internal/shard"
+)
+
+// stallMax is how long Move waits for an order that is held up. It outlasts the quiet time after a flush, and the longest
+// pause between two attempts.
+const stallMax = 45 * time.Second
+
+// Move gives the home an order, and waits until the order is done or has failed. The order outlives the call.
+func (o Operator) Move(ctx context.Context, order shard.Order) error {
+	m, err := o.change(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if m.Manual && m.Shard(order.To) != nil { // the step has the errors for the other cases
+		for _, id := range parties(m, order) {
+			if !awaitUp(ctx, o.Cluster, id) {
+				return refusef("CLUSTERDOWN Shard %d is down; no slot was moved", id)
+			}
+		}
+	}
+	if m, err = o.change(ctx, (*shard.Place)(&order)); err != nil {
+		return err
+	}
+	if m, err = o.awaitEnd(ctx, m, order); err != nil {
+		return err
+	}
+	o.learn(ctx, m)
+	switch left := m.Lacking(order); {
+	case left.Empty():
+		return nil
+	case m.Problem.Cause == shard.CauseLarge:
+		return refusef("ERR %s; raise move-pause with CONFIG SET, and send this again", m.Problem.Text)
+	case m.Problem.Cause != "" && m.Problem.Cause != shard.CausePassing:
+		return refusef("ERR %s", m.Problem.Text)
+	default:
+		return refusef("ERR the order was cancelled before %d of its slots had moved", left.Len())
+	}
+}
+
+// parties returns the shards that have to be up for an order.
+func parties(m *shard.Map, order shard.Order) (ids []shard.ID) {
+	left := m.Lacking(order)
+	for i := range m.Shards {
+		s := &m.Shards[i]
+		if giving := s.Slots.Intersect(left); !giving.Empty() || s.ID == order.To && !left.Empty() {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// awaitEnd returns the first map without an order that m has. A move that a cancelled order has left behind still counts.
+func (o Operator) awaitEnd(ctx context.Context, m *shard.Map, order shard.Order) (*shard.Map, error) {
+	advanced := time.Now()
+	for isPursued(m, order) {
+		obstacle := "this node is stopping"
+		alive := await.Sleep(ctx, retryInterval)
+		if alive {
+			next, err := o.homeMap(ctx, nil, callTimeout)
+			if obstacle = "the home shard does not answer"; err == nil {
+				if obstacle = o.obstacle(next, order); obstacle == "" || next.Lacking(order) != m.Lacking(order) {
+					advanced = time.Now()
+				}
+				m = next
+			}
+		}
+		if left := m.Lacking(order); !alive || time.Since(advanced) > stallMax {
+			return nil, unfinished(fmt.Sprintf("%d slots have not moved yet: %s. The order stays until SHARD BALANCE OFF cancels it",
+				left.Len(), obstacle))
+		}
+	}
+	return m, nil
+}
+
+func isPursued(m *shard.Map, order shard.Order) bool {
+	if m.Order != nil {
+		return *m.Order == order
+	}
+	left := m.Lacking(order)
+	return m.Move != nil && m.Move.To == order.To && left.Covers(m.Move.Range) && m.Manual
+}
+
+// obstacle says what holds up an order, or returns "".
+func (o Operator) obstacle(m *shard.Map, order shard.Order) string {
+	v := o.Cluster.View()
+	for _, id := range parties(m, order) {
+		switch {
+		case !isUp(o.Cluster, id):
+			return fmt.Sprintf("shard %d is down", id)
+		case v != nil && v.Report(id) != nil && v.Report(id).Suspended:
+			return fmt.Sprintf("shard %d waits for SHARD REPAIR", id)
+		}
+	}
+	return m.Problem.Text
+}

@@ -1,0 +1,138 @@
+package shard
+
+import "redoubt/internal/slots"
+
+// Summary describes a sharded cluster for operators. SHARD LIST, INFO, redoubt status and the status page show it.
+type Summary struct {
+	Self     ID     `json:"self"`  // the shard of the node that has made the summary
+	State    State  `json:"state"` // of that shard
+	Epoch    uint64 `json:"epoch"`
+	Balance  bool   `json:"balance"`  // the balancer is on
+	Balanced bool   `json:"balanced"` // no move is under way or due
+	PauseMS  int64  `json:"move_pause_ms"`
+
+	Shards  []ShardSummary `json:"shards"`
+	Move    *MoveSummary   `json:"move,omitempty"`
+	Order   *OrderSummary  `json:"order,omitempty"`
+	Stuck   slots.Set      `json:"stuck"`
+	Problem Problem        `json:"problem,omitzero"`
+}
+
+// State is the condition of a shard in one word.
+type State string
+
+// The values of State.
+const (
+	StateOK        State = "ok"
+	StateJoining   State = "joining"   // it gets no slots yet
+	StateDraining  State = "draining"  // its slots are moving away
+	StateDown      State = "down"      // it cannot be reached, or has no leader
+	StateSuspended State = "suspended" // it waits for SHARD REPAIR
+	StateRemoved   State = "removed"   // the map no longer lists it, and its nodes can be stopped
+)
+
+// ShardSummary describes one shard. The figures of a shard that is down are the last ones that were heard.
+type ShardSummary struct {
+	ID        ID        `json:"id"`
+	State     State     `json:"state"`
+	Slots     slots.Set `json:"slots"`
+	Leader    Member    `json:"leader,omitzero"`
+	Members   []Member  `json:"members"`
+	Keys      int64     `json:"keys"`
+	Bytes     int64     `json:"bytes"`
+	MaxMemory int64     `json:"maxmemory"`
+	Writes    int64     `json:"writes_per_sec"`
+	Commands  int64     `json:"commands_per_sec"`
+}
+
+// MoveSummary describes the move under way.
+type MoveSummary struct {
+	Number uint64      `json:"number"`
+	From   ID          `json:"from"`
+	To     ID          `json:"to"`
+	Range  slots.Range `json:"range"`
+	Phase  Phase       `json:"phase"`        // of the target, or Planned
+	Copied int64       `json:"copied_bytes"` // never more than Total
+	Total  int64       `json:"total_bytes"`
+}
+
+// Planned is the phase of a move that the target has not opened yet.
+const Planned Phase = "planned"
+
+// OrderSummary describes what SHARD MOVE has asked for.
+type OrderSummary struct {
+	Range slots.Range `json:"range"`
+	To    ID          `json:"to"`
+	Left  int         `json:"slots_left"`
+}
+
+// Removed reports whether SHARD REMOVE has taken this shard out of the map.
+func (r *Record) Removed() bool { return !r.Suspended && !r.Listed() && r.Owned.Empty() }
+
+// Summary describes the cluster by a map, which is the view's own or a newer one.
+func (v *View) Summary(m *Map) *Summary {
+	s := &Summary{Self: v.Self, State: StateRemoved, Epoch: m.Epoch, Balance: !m.Manual, Balanced: m.Balanced(), PauseMS: m.Pause(),
+		Stuck: m.Stuck, Problem: m.Problem}
+	for i := range m.Shards {
+		entry := &m.Shards[i]
+		s.Shards = append(s.Shards, summarize(entry, v.Report(entry.ID)))
+		if entry.ID == v.Self && entry.Group == v.Group {
+			s.State = s.Shards[i].State
+		}
+	}
+	if v.Suspended {
+		s.State = StateSuspended
+	}
+	if m.Move != nil {
+		s.Move = summarizeMove(m.Move, v.Report(m.Move.To))
+	}
+	if o := m.Order; o != nil {
+		left := m.Lacking(*o)
+		s.Order = &OrderSummary{Range: o.Range, To: o.To, Left: left.Len()}
+	}
+	return s
+}
+
+// Lacking returns the slots of an order that its target does not have yet.
+func (m *Map) Lacking(o Order) slots.Set {
+	if to := m.Shard(o.To); to != nil {
+		return o.Range.Set().Without(to.Slots)
+	}
+	return o.Range.Set()
+}
+
+func summarize(entry *Shard, r *Report) ShardSummary {
+	if r == nil {
+		r = new(Report)
+	}
+	s := ShardSummary{ID: entry.ID, State: StateOK, Slots: entry.Slots, Members: r.Members, Keys: r.Keys, Bytes: r.Bytes,
+		MaxMemory: r.MaxMemory, Writes: r.Writes, Commands: r.Commands}
+	if leader := r.Master(); leader != nil {
+		s.Leader = *leader
+	}
+	switch {
+	case !r.Up:
+		s.State, s.Writes, s.Commands = StateDown, 0, 0
+	case r.Suspended:
+		s.State = StateSuspended
+	case entry.Draining:
+		s.State = StateDraining
+	case entry.Joining:
+		s.State = StateJoining
+	}
+	return s
+}
+
+func summarizeMove(move *Move, target *Report) *MoveSummary {
+	s := &MoveSummary{Number: move.Number, From: move.From, To: move.To, Range: move.Range, Phase: Planned}
+	if target == nil || target.In.Move != move.Number {
+		return s
+	}
+	switch s.Phase = target.In.Phase; s.Phase {
+	case Opened:
+		s.Range, s.Total, s.Copied = target.In.Range, target.In.Total, min(target.Hidden.Bytes, target.In.Total)
+	case Readied, Mine:
+		s.Range, s.Total, s.Copied = target.In.Range, target.In.Total, target.In.Total
+	}
+	return s
+}
