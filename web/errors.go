@@ -21,6 +21,7 @@ var statusOf = map[string]int{
 	"NOPERM": http.StatusForbidden, "DENIED": http.StatusForbidden,
 	"WRONGTYPE": http.StatusConflict, "READONLY": http.StatusConflict,
 	"OOM": http.StatusInsufficientStorage, "MISCONF": http.StatusInsufficientStorage,
+	"TRYAGAIN":    http.StatusServiceUnavailable,
 	"CLUSTERDOWN": http.StatusServiceUnavailable, "MASTERDOWN": http.StatusServiceUnavailable, "BUSY": http.StatusServiceUnavailable,
 	"CORRUPT": http.StatusServiceUnavailable, "CLOSING": http.StatusServiceUnavailable,
 	"UNCERTAIN": statusUncertain,

@@ -1,0 +1,214 @@
+package router
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/slots"
+)
+
+// viewOf returns the view of a shard in a cluster whose first shard has the slots below border, and the second all others.
+// The third has none.
+func viewOf(self shard.ID, border uint16) *shard.View {
+	m := shard.Map{Shards: []shard.Shard{{ID: 1, Slots: slots.Range{Last: border - 1}.Set()},
+		{ID: 2, Slots: slots.Range{First: border, Last: slots.Count - 1}.Set()}, {ID: 3}}}
+	return &shard.View{Record: &shard.Record{Self: self, Map: m, Owned: m.Shard(self).Slots}}
+}
+
+func moveOf(from, to shard.ID, first, last uint16) *shard.Move {
+	return &shard.Move{From: from, To: to, Range: slots.Range{First: first, Last: last}}
+}
+
+// stage is a node of shard 1, which has only slot 0, and other shards that follow a script.
+type stage struct {
+	*Client
+	table *command.Table
+	// play returns the bytes with which a shard answers a call. With hangUp at their end, the shard then closes the connection.
+	play func(at shard.ID, call string) string
+
+	mu          sync.Mutex
+	unreachable bool
+	received    []string
+}
+
+const hangUp = "<hang up>"
+
+func newStage(t *testing.T, play func(at shard.ID, call string) string) *stage {
+	s := &stage{table: newTable(t), play: play}
+	s.Client = NewClient(s, stageHost{s}, time.Minute)
+	t.Cleanup(s.Close)
+	return s
+}
+
+func (s *stage) View() *shard.View        { return viewOf(1, 1) }
+func (s *stage) Changed() <-chan struct{} { return nil }
+
+type stageHost struct{ *stage }
+
+func (stageHost) User() User             { return User{} }
+func (stageHost) Mode() Mode             { return 0 }
+func (stageHost) Do([]Call) []resp.Reply { panic("no key of the tests is in slot 0") }
+func (stageHost) Abandoned() bool        { return false }
+func (stageHost) Invalidate([]string)    {}
+
+func (h stageHost) Visitor() Visit {
+	return func(_ context.Context, to shard.ID) (net.Conn, int64, error) {
+		if h.unreachable {
+			return nil, 0, errors.New("unreachable")
+		}
+		near, far := net.Pipe()
+		go h.serve(to, far)
+		return near, 1, nil
+	}
+}
+
+func (s *stage) serve(at shard.ID, conn net.Conn) {
+	calls := make(chan string, 100) // a pipe has no buffer, so a pipeline must be read while it is answered
+	go func() {
+		defer close(calls)
+		for in := bufio.NewReader(conn); ; {
+			raw, err := (&frame{values: 1}).readPart(in)
+			if err != nil {
+				return
+			}
+			var call []string
+			for _, word := range Decode(resp.NewEncoded(raw)).Elems {
+				call = append(call, string(word.Bytes))
+			}
+			if call[0] != Command || call[1] != VerbBegin && call[1] != VerbUnwatch {
+				calls <- strings.Join(call, " ")
+			}
+		}
+	}()
+	defer conn.Close()
+	for call := range calls {
+		s.mu.Lock()
+		s.received = append(s.received, string('0'+rune(at))+": "+call)
+		reply, last := strings.CutSuffix(s.play(at, call), hangUp)
+		s.mu.Unlock()
+		if _, err := conn.Write([]byte(reply)); err != nil || last {
+			return
+		}
+	}
+}
+
+func (s *stage) calls(lines ...string) (calls []Call) {
+	for _, line := range lines {
+		calls = append(calls, Call{s.table.Find(words(line)), words(line)})
+	}
+	return calls
+}
+
+func encoded(reply resp.Reply) string { return string(gather(reply).Append(nil, 2)) }
+
+// expect runs a pipeline, and compares the beginnings of its replies.
+func (s *stage) expect(t *testing.T, lines []string, want ...string) {
+	t.Helper()
+	var got []string
+	s.Run(s.calls(lines...), func(_ int, reply *resp.Reply) { got = append(got, encoded(*reply)) })
+	if !slices.EqualFunc(got, want, strings.HasPrefix) {
+		t.Errorf("replies %.200q, want %.200q", got, want)
+	}
+}
+
+func (s *stage) expectReceived(t *testing.T, want ...string) {
+	t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Equal(s.received, want) {
+		t.Errorf("the shards got %q, want %q", s.received, want)
+	}
+}
+
+func TestLostWriteIsNotRepeated(t *testing.T) {
+	s := newStage(t, func(_ shard.ID, call string) string {
+		if call == "GET b" {
+			return "$5\r\nab" + hangUp
+		}
+		return ":1\r\n"
+	})
+	s.expect(t, []string{"INCR a", "GET b", "INCR b", "GET c"}, ":1", "-UNCERTAIN", "-UNCERTAIN", ":1")
+	s.expectReceived(t, "2: INCR a", "2: GET b", "2: GET c")
+}
+
+func TestPipelineFollowsASlot(t *testing.T) {
+	const slotOfB = 3300
+	s := newStage(t, func(at shard.ID, call string) string {
+		switch {
+		case at == 2 && call == "INCR b":
+			return string(MovedReply(slotOfB, 3).Bytes)
+		case at == 3:
+			return "+third\r\n"
+		}
+		return "+second\r\n"
+	})
+	// The last call was executed although the one before it was turned away, so its reply has to wait.
+	s.expect(t, []string{"INCR a", "INCR b", "INCR c"}, "+second", "+third", "+second")
+	s.expect(t, []string{"INCR b"}, "+third")
+	s.expectReceived(t, "2: INCR a", "2: INCR b", "2: INCR c", "3: INCR b", "3: INCR b")
+}
+
+func TestRepliesPassUnchanged(t *testing.T) {
+	long := strings.Repeat("x", 3*resp.PartBytes)
+	for _, reply := range []string{"$-1\r\n", "*-1\r\n", "_\r\n", "$0\r\n\r\n", "-MOVED 15495\r\n", "+" + long + "\r\n", "=8\r\ntxt:a\r\nb\r\n",
+		"%2\r\n+a\r\n~1\r\n,1.5\r\n#t\r\n*2\r\n(12\r\n*0\r\n", string(resp.BulkArray([]string{"a", long, "*1\r\n"}).Append(nil, 2))} {
+		s := newStage(t, func(shard.ID, string) string { return reply })
+		s.expect(t, []string{"INCR a", "GET a"}, reply, reply)
+		s.expectReceived(t, "2: INCR a", "2: GET a")
+	}
+}
+
+func TestUnreachableShard(t *testing.T) {
+	s := newStage(t, nil)
+	s.unreachable, s.timeout = true, 10*time.Millisecond
+	s.expect(t, []string{"SET a 1", "GET a"}, "-CLUSTERDOWN Shard 2 is unreachable", "-CLUSTERDOWN Shard 2 is unreachable")
+}
+
+func TestTransactionAtALostGuest(t *testing.T) {
+	s := newStage(t, func(_ shard.ID, call string) string {
+		switch call {
+		case "GET a":
+			return "$-1\r\n" + hangUp
+		case "GUEST EXEC":
+			return "*2\r\n:1\r\n" + hangUp
+		}
+		return "+OK\r\n"
+	})
+	s.Watch(s.calls("WATCH a")[0], nil)
+	g := s.guests[2]
+	s.expect(t, []string{"GET a"}, "$-1")
+	<-g.ctx.Done()
+	writes := Transaction{Calls: s.calls("INCR a", "INCR a")}
+	if replies, whole := s.Exec(writes); replies != nil || whole.Kind != resp.NullArray {
+		t.Errorf("EXEC after the loss of WATCH: %v %v", replies, whole)
+	}
+	s.Unwatch()
+	if replies, whole := s.Exec(writes); replies != nil || !hasCode(&whole, "UNCERTAIN") {
+		t.Errorf("EXEC with half a reply: %v %v", replies, whole)
+	}
+	s.expectReceived(t, "2: WATCH a", "2: GET a", "2: GUEST MULTI", "2: INCR a", "2: INCR a", "2: GUEST EXEC")
+}
+
+func TestSplitWriteThatFailsInPart(t *testing.T) {
+	s := newStage(t, func(_ shard.ID, call string) string {
+		if strings.HasPrefix(call, "MSET a") {
+			return "+OK\r\n"
+		}
+		return "-OOM full\r\n"
+	})
+	for line, want := range map[string]string{"MSET a 1 b 2": "-UNCERTAIN", "MSET b 1 c 2": "-OOM", "MSET a 1 b": "-ERR wrong number"} {
+		if got := encoded(s.Do(s.calls(line)[0], true)); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %q, want %q", line, got, want)
+		}
+	}
+}
