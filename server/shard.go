@@ -21,7 +21,8 @@ import (
 type shardCommands struct{ operator admin.Operator }
 
 func (h *shardCommands) handlers() map[string]handler {
-	return map[string]handler{"SHARD LIST": h.list, "SHARD MOVE": h.move, "SHARD REMOVE": h.remove, "SHARD BALANCE": h.balance}
+	return map[string]handler{"SHARD LIST": h.list, "SHARD MOVE": h.move, "SHARD REMOVE": h.remove, "SHARD BALANCE": h.balance,
+		"SHARD REPAIR": h.repair, "SHARD HOLD": h.hold}
 }
 
 var (

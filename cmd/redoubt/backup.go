@@ -21,11 +21,12 @@ type backupCmd struct {
 	Verify checkBackupCmd `cmd:"" help:"Read a backup completely and verify it."`
 }
 
-// makeBackupCmd writes a backup of the state of one node.
+// makeBackupCmd writes a backup of the state of one node, or of one node of each shard.
 type makeBackupCmd struct {
 	nodeAddr   `embed:""`
 	storeFlags `embed:""`
-	Out        string   `placeholder:"FILE" help:"File to write, - for standard output, or s3://bucket/key." required:""`
+	Out        string   `placeholder:"FILE" help:"File to write, - for standard output, or s3://bucket/key. With shards, each gets a file with the ending .shardN." required:""`
+	OneShard   bool     `help:"Back up only the shard of --addr, and do not hold moves."`
 	Recipient  []string `placeholder:"KEY" help:"Encrypt the backup to these public keys of age: age1...,... Default: no encryption."`
 }
 
@@ -54,33 +55,60 @@ func (b *makeBackupCmd) Run(flags *nodeFlags) error {
 	if err != nil {
 		return fmt.Errorf("--recipient: %w", err)
 	}
-	conn, err := b.dial(flags)
+	begun, err := beginBackup(b.nodeAddr, flags)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	begun, err := redisreply.ToFields(conn.Do("RAFT", "BACKUP", "BEGIN"))
-	if err != nil {
-		return err
+	defer begun.end()
+	if begun.Number("shards") > 1 && !b.OneShard {
+		begun.release()
+		return b.ofAllShards(ctx, flags, begun.conn, recipients)
 	}
-	handle, size := begun.Text("handle"), begun.Number("bytes")
-	defer func() { _, _ = conn.Do("RAFT", "BACKUP", "END", handle) }() // if this fails, the backup times out on the node
-	bar := newProgress(size, "backup")
-	source := &backupReader{ctx: ctx, conn: conn, handle: handle, seen: func(n int) { _ = bar.Add(n) }}
-	checked, ended := checkWhileRead(source)
+	bar := newProgress(begun.Number("bytes"), "backup")
+	return b.write(ctx, begun, b.Out, recipients, func(n int) { _ = bar.Add(n) })
+}
+
+// begunBackup is a checkpoint that a node keeps for a connection to read, with the reply of RAFT BACKUP BEGIN.
+type begunBackup struct {
+	redisreply.Fields
+	conn redis.Conn
+}
+
+func beginBackup(node nodeAddr, flags *nodeFlags) (*begunBackup, error) {
+	conn, err := node.dial(flags)
+	if err != nil {
+		return nil, err
+	}
+	fields, err := redisreply.ToFields(conn.Do("RAFT", "BACKUP", "BEGIN"))
+	if err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return &begunBackup{fields, conn}, nil
+}
+
+// release lets the node delete the checkpoint. If that fails, the backup times out on the node.
+func (b *begunBackup) release() { _, _ = b.conn.Do("RAFT", "BACKUP", "END", b.Text("handle")) }
+
+func (b *begunBackup) end() {
+	b.release()
+	_ = b.conn.Close()
+}
+
+// write stores a backup under a name. seen is called with the size of each piece that was read.
+func (b *makeBackupCmd) write(ctx context.Context, begun *begunBackup, name string, recipients archive.Recipients, seen func(n int)) error {
+	size := begun.Number("bytes")
+	checked, ended := checkWhileRead(&backupReader{ctx: ctx, conn: begun.conn, handle: begun.Text("handle"), seen: seen})
 	sealed, err := recipients.EncryptReader(checked)
 	if err == nil {
-		err = b.put(ctx, b.Out, sealed, size)
+		err = b.put(ctx, name, sealed, size)
 	}
 	_ = checked.Close() // ends the check, too
 	<-ended
-	if err != nil {
-		return err
+	if err == nil {
+		fmt.Fprintf(os.Stderr, "%s holds log index %d of cluster %s, %d bytes\n", name, begun.Number("index"), begun.Text("cluster"), size)
 	}
-	_ = bar.Finish()
-	fmt.Fprintf(os.Stderr, "%s holds log index %d of cluster %s, %d bytes\n", b.Out, begun.Number("index"),
-		begun.Text("cluster"), size)
-	return nil
+	return err
 }
 
 // backupReader reads the archive that a node sends.

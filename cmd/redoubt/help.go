@@ -61,6 +61,8 @@ the file that --config names (log-level debug): "redoubt help settings".
 	"restore": `The first node of a new cluster; others join it later:
   redoubt restore --from /backups/monday --data-dir /var/lib/redoubt
   redoubt restore --from s3://bucket/archive --at "10m ago" --data-dir /var/lib/redoubt
+The first node of each shard, with the same time for all; then send SHARD REPAIR:
+  redoubt restore --from s3://bucket/archive --shard 2 --at 18:00:05 --data-dir /var/lib/redoubt
 `,
 	"archive list": `  redoubt archive list s3://bucket/archive
 `,

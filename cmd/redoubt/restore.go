@@ -22,6 +22,8 @@ type restoreCmd struct {
 	At            *string `placeholder:"TIME" help:"Restore the state of an archive at this time: 2026-12-24T18:00:00Z, \"2026-12-24 18:00\", 18:00:05 or \"10m ago\". Default: the newest state."`
 	Before        *uint64 `placeholder:"INDEX" help:"Restore the state of an archive before this log entry, as \"archive find\" shows it."`
 	lineFlag      `embed:""`
+	Shard         *uint32  `placeholder:"N" help:"Restore this shard as a part of its whole cluster, at a state that agrees with the archives of the other shards. --from is the --archive of the home."`
+	AlsoFrom      []string `placeholder:"SOURCE" help:"With --shard: the --archive of shards that have another one than the home."`
 	identityFlags `embed:""`
 	KeepTTL       bool   `name:"keep-ttl" help:"Let keys keep the time to live that they had left at the restored moment. Default: keys whose time has passed since then are gone."`
 	As            string `placeholder:"NAME" help:"Name of the new cluster, the same on all its nodes. Set it if another cluster was restored from the same state with the same --cluster, so that the two refuse each other."`
@@ -46,6 +48,11 @@ func (r *restoreCmd) Run(s *nodeFlags) error {
 	target, err := r.target()
 	if err != nil {
 		return err
+	}
+	if r.Shard != nil {
+		return r.shardOfCluster(ctx, cfg, target)
+	} else if len(r.AlsoFrom) > 0 {
+		return errors.New("--also-from needs --shard")
 	}
 	if info, err := os.Stat(r.From); err == nil && info.IsDir() && r.From != "-" || isS3Prefix(r.From) {
 		return r.fromArchive(ctx, cfg, target)

@@ -7,6 +7,7 @@
 //	CLUSTER/log/...                each Segment holds consecutive log entries
 //	CLUSTER/bases/INDEX-TIME.json  the manifest of a Base
 //	CLUSTER/files/...              the files of the bases, which share them
+//	shard-N/...                    the archive of shard N of a sharded cluster, except for the home
 //
 // No object is ever changed, and several nodes may write to a line at once without coordination. Segments and files are
 // optionally encrypted. A Writer reads only names and manifests, so it needs no private key.

@@ -8,16 +8,22 @@ var shardCommands = []Spec{
 		Complexity: "as the subcommand", Summary: "Shows the shards of the cluster, and moves slots between them.",
 		Help: []string{
 			"BALANCE <ON|OFF>", "    Lets slots move until all shards have equally many, or ends that. Both cancel a SHARD MOVE.",
+			"HOLD <milliseconds>", "    Keeps moves from beginning for some time, as a backup does. 0 ends that.",
 			"LIST [JSON]", "    Returns the shards, the move under way, and what has gone wrong.",
 			"MOVE <first> <last> <id>", "    Moves a range of slots to a shard, and waits for that. Needs SHARD BALANCE OFF.",
 			"REMOVE <id>", "    Begins to move all slots away from a shard, which then leaves the cluster.",
+			"REPAIR [<host:port> ...] [LOST <id> ...]", "    Brings restored shards into service. Name a port for nodes of each shard that has moved,",
+			"    and the shards whose keys are gone for good.",
+			"REPAIR ALONE", "    Makes this restored shard a cluster of its own, without sharding.",
 		},
 		Sub: []Spec{
 			shardAdminSpec("BALANCE", 3, "Turns the balancing of slots on or off.").withSyntax("(state: ON | OFF)"),
 			shardAdminSpec("HELP", 2, "Lists the subcommands."),
+			shardAdminSpec("HOLD", 3, "Keeps moves from beginning for some time.").withSyntax("milliseconds:integer"),
 			shardAdminSpec("LIST", -2, "Returns the shards and the move under way.").withSyntax("[JSON]"),
 			shardAdminSpec("MOVE", 5, "Moves a range of slots to a shard, and waits for that.").withSyntax("first:integer last:integer id:integer"),
 			shardAdminSpec("REMOVE", 3, "Drains a shard, which then leaves the cluster.").withSyntax("id:integer"),
+			shardAdminSpec("REPAIR", -2, "Brings restored shards into service.").withSyntax("[ALONE] [address...] [LOST id:integer]"),
 		}},
 }
 

@@ -11,6 +11,7 @@
 //	step.go       the encoding and execution of steps
 //	members.go    the steps that change the shards and the settings of the map
 //	move.go       the steps of a move
+//	repair.go     the steps of SHARD REPAIR and SHARD HOLD
 //	plan.go       the choice of the next move
 //	view.go       what a node knows of all shards
 //	summary.go    the same for operators
@@ -19,6 +20,8 @@
 //
 //	mover    the leader's work: plans moves, copies slots, and settles what other shards have decided
 //	link     the connections between shards, and the leaders and members of each
+//	repair   brings restored shards back into service, and fences the shards that they replace
+//	cut      chooses the log entries at which the archives of all shards are restored
 //	router   serves clients that know nothing of shards
 //	admin    the commands of operators, and the copying of users and settings
 package shard

@@ -34,6 +34,7 @@ type Map struct {
 	Order   *Order    `json:",omitempty"` // what SHARD MOVE has asked for, until it is done or has failed
 	Stuck   slots.Set `json:",omitzero"`  // slots that are too large to move within move-pause
 	Problem Problem   `json:",omitzero"`  // why the last move has failed
+	Emptied slots.Set `json:",omitzero"`  // the slots whose keys no shard had at the last SHARD REPAIR
 }
 
 // Shard is the entry of a shard in the map.

@@ -39,7 +39,10 @@ const (
 // Begin plans a move.
 type Begin Move
 
-func (s *Begin) apply(r *Record, _ *fsm.Txn) error {
+func (s *Begin) apply(r *Record, tx *fsm.Txn) error {
+	if tx.Now() < r.HeldUntil {
+		return errHeld
+	}
 	return r.changeMap(func(m *Map) error {
 		from, to := m.Shard(s.From), m.Shard(s.To)
 		if m.Move != nil || s.Number != m.Moves+1 || from == nil || to == nil || from == to || to.Joining || to.Draining ||

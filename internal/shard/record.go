@@ -21,6 +21,10 @@ type Record struct {
 	Purged fsm.PurgeCursor `json:",omitempty"`
 	// Suspended is fsm.Ownership.Suspended: the shard serves nothing until SHARD REPAIR.
 	Suspended bool `json:",omitempty"`
+	// Halted is the token of the SHARD REPAIR that has frozen this record, or 0. The shard still serves its slots.
+	Halted uint64 `json:",omitempty"`
+	// HeldUntil is the time of the home's log before which no move begins.
+	HeldUntil int64 `json:",omitempty"`
 }
 
 // Phase is how far a shard has come in a move.

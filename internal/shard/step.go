@@ -87,6 +87,8 @@ func execute(tx *fsm.Txn, step Step) error {
 		r = new(Record)
 	case r.Suspended && !repairs:
 		return ErrSuspended
+	case r.Halted != 0 && !repairs:
+		return ErrHalted
 	}
 	if err := step.apply(r, tx); err != nil {
 		return err
@@ -108,6 +110,7 @@ func (r Refusal) Error() string { return string(r) }
 const (
 	ErrOff       Refusal = "ERR sharding is off: see CONFIG SET sharding"
 	ErrSuspended Refusal = "ERR this shard was restored or replaced, and waits for SHARD REPAIR"
+	ErrHalted    Refusal = "ERR a SHARD REPAIR is under way: if it was interrupted, send it again"
 	ErrNotHome   Refusal = "ERR only the home shard changes the map"
 	ErrVersion   Refusal = "ERR the shards have different cluster versions"
 	ErrFull      Refusal = "OOM the slots do not fit within the maxmemory of the target"

@@ -41,6 +41,9 @@ type Config struct {
 	ReplayBytes  int64
 	BaseInterval time.Duration
 
+	// Shard returns the number of the node's shard, which selects a part of Store, or 0 without sharding. It may be nil.
+	Shard func() (id uint32, known bool)
+
 	Dir   *datadir.Dir
 	Group Group
 	Log   Log
@@ -93,15 +96,13 @@ func New(cfg Config) *Archiver {
 	id := cfg.Dir.Identity()
 	b := &board{self: id.NodeID, clock: cfg.Clock, peers: map[uint64]*peer{}, own: report{Parent: id.Parent}}
 	pending := &backlog{cfg: &cfg, started: cfg.Group.Status().Applied}
-	dir, isDir := cfg.Store.(objectstore.Dir)
-	if isDir {
-		cfg.Store = archive.Volume(dir, id.ArchiveDir == dir.String() && !cfg.NewLine)
-	}
+	placed := &placedStore{location: cfg.Store, existed: func(dir string) bool { return id.ArchiveDir == dir && !cfg.NewLine }}
 	if cfg.Store != nil {
-		cfg.Store = timedStore{cfg.Store}
+		placed.moveTo(0)
+		cfg.Store = timedStore{placed}
 	}
 	return &Archiver{cfg: &cfg, board: b, backlog: pending, stopped: make(chan struct{}),
-		shipper: &shipper{cfg: &cfg, board: b, backlog: pending, opener: opener{cfg: &cfg, board: b, id: id, dir: dir.String()}},
+		shipper: &shipper{cfg: &cfg, board: b, backlog: pending, opener: opener{cfg: &cfg, board: b, id: id, placed: placed}},
 		bases:   &baseMaker{cfg: &cfg, board: b}}
 }
 

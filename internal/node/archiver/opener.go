@@ -39,10 +39,10 @@ const (
 // opener decides whether the cluster may write to the archive, and finds out how far the archive has come. The shipper owns
 // it.
 type opener struct {
-	cfg   *Config
-	board *board
-	id    datadir.Identity
-	dir   string // of the archive; empty if the store is no directory
+	cfg    *Config
+	board  *board
+	id     datadir.Identity
+	placed *placedStore
 
 	stage      stage
 	survey     archive.Survey
@@ -59,6 +59,13 @@ type opener struct {
 func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (worked bool, err error) {
 	if o.stage == stageDiverged || s.Applied == 0 || !slices.Contains(o.cfg.Group.Incarnations(), o.id.Incarnation) {
 		return false, nil // the other nodes could not recognize what this node writes
+	}
+	if o.cfg.Shard != nil && o.writer == nil {
+		if shard, known := o.cfg.Shard(); !known {
+			return false, nil
+		} else if o.placed.moveTo(shard) {
+			o.proceed(stageSurvey)
+		}
 	}
 	outdated := o.wasAway || hasWrites && o.cfg.Clock()-o.surveyedAt >= surveyInterval && s.Applied != o.surveyedTo
 	if sought := o.board.unchecked(); o.stage == stageSurvey || outdated || len(sought) > 0 {
@@ -121,8 +128,8 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 	if o.writer, err = archive.OpenWriter(ctx, o.cfg.Store, line, o.cfg.Recipients); err != nil {
 		return err
 	}
-	if o.dir != "" {
-		if err := o.cfg.Dir.RecordArchiveDir(o.dir); err != nil {
+	if dir := o.placed.current.Load().dir; dir != "" {
+		if err := o.cfg.Dir.RecordArchiveDir(dir); err != nil {
 			return err
 		}
 	}

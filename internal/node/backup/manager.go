@@ -37,6 +37,9 @@ var (
 
 // Env is what a Manager uses of its node.
 type Env struct {
+	// Shards returns the number of shards of the cluster, or 0 without sharding. It may be nil.
+	Shards func() int
+
 	FS  vfs.FS
 	Dir string // holds a checkpoint for each running backup
 	// Checkpoint links the files of the state into a new directory.
@@ -105,12 +108,16 @@ func (m *Manager) Begin() resp.Reply {
 		m.open[handle], s.stalls = s, time.Now().Add(beginTimeout)
 		s.idle = time.AfterFunc(idleTimeout, func() { m.End(handle) })
 	}
-	return resp.NewMap([]resp.Reply{
+	fields := []resp.Reply{
 		resp.NewBulkString("handle"), resp.NewBulkString(handle),
 		resp.NewBulkString("bytes"), resp.NewInt(s.size),
 		resp.NewBulkString("index"), resp.NewInt(int64(h.Index)),
 		resp.NewBulkString("term"), resp.NewInt(int64(h.Term)),
-		resp.NewBulkString("cluster"), resp.NewBulkString(fmt.Sprintf("%016x", h.ClusterID))})
+		resp.NewBulkString("cluster"), resp.NewBulkString(fmt.Sprintf("%016x", h.ClusterID))}
+	if m.env.Shards != nil && m.env.Shards() > 0 {
+		fields = append(fields, resp.NewBulkString("shards"), resp.NewInt(int64(m.env.Shards())))
+	}
+	return resp.NewMap(fields)
 }
 
 // start makes a checkpoint, and starts the goroutine that writes its archive.

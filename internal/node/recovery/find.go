@@ -86,7 +86,7 @@ func afterFault(h *archive.History, index, last uint64) uint64 {
 	return last + 1
 }
 
-var errEnough = errors.New("the caller wants no more matches")
+var errEnough = errors.New("the caller wants nothing more")
 
 type finder struct {
 	Query

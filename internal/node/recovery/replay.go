@@ -35,6 +35,7 @@ type replayer struct {
 	unknown  []byte // the name of a logged command that this program lacks
 	hashes   int    // how many were checked
 	checked  archive.Moment
+	observe  func() error // is called after every entry, unless it is nil; its error ends the replay
 }
 
 // progress counts the bytes of an archive that were processed.
@@ -145,7 +146,11 @@ func (r *replayer) replay(ctx context.Context, last uint64) error {
 }
 
 func (r *replayer) applyChunk(chunk archive.Chunk) error {
-	for logged := range slices.Chunk(chunk.Entries, replayBatch) {
+	batch := replayBatch
+	if r.observe != nil {
+		batch = 1
+	}
+	for logged := range slices.Chunk(chunk.Entries, batch) {
 		entries, err := r.decoder.Decode(logged)
 		if err == nil {
 			err = r.machine.Apply(convert(entries))
@@ -162,6 +167,11 @@ func (r *replayer) applyChunk(chunk archive.Chunk) error {
 				if err := r.check(want, chunk.Name); err != nil {
 					return err
 				}
+			}
+		}
+		if r.observe != nil {
+			if err := r.observe(); err != nil {
+				return err
 			}
 		}
 	}

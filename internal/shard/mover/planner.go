@@ -28,6 +28,9 @@ func (p *planner) step(v *shard.View) error {
 	case v.Map.Move != nil:
 		return p.follow(v)
 	}
+	if now, _ := p.node.LogTime(); now < v.HeldUntil {
+		return nil
+	}
 	if v.Map.Problem == (shard.Problem{}) { // an operator has acted, or the cause has passed
 		clear(p.failures)
 	}

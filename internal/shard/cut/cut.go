@@ -1,0 +1,272 @@
+// Package cut chooses the log entries at which the archives of all shards are restored.
+//
+// Each log has its own clock, so at one time of day the source of a move may have given slots away that the target has not
+// received yet. Moves are made one after the other, so their numbers are a clock that all shards share. The frontier is the
+// last move that has ended in any shard at the chosen time. Every shard is taken on until it has done its part in all moves
+// up to the frontier. If an archive ends before that, the shards that have given the slots away are taken back instead.
+package cut
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/repair"
+	"redoubt/internal/slots"
+)
+
+// State is the record of a shard from a log entry on. Record is nil while sharding is off.
+type State struct {
+	Index  uint64
+	Record *shard.Record
+}
+
+// Log is the archive of one shard.
+type Log struct {
+	// Start is the last entry at the chosen time. If Later is set, the archive begins after that time, with this entry.
+	Start uint64
+	Later bool
+	// Replay returns the states from the newest base at or before an index on: first that of the base, and then one for each
+	// change of the record. Once it has reached the index, it stops when enough returns true or the archive ends. It returns
+	// nothing if there is no such base.
+	Replay func(index uint64, enough func(*shard.Record) bool) ([]State, error)
+}
+
+// timeline is what is known of a Log, and where it is cut.
+type timeline struct {
+	Log
+	states []State
+	cut    uint64
+}
+
+// at returns the position of the state at the cut.
+func (t *timeline) at() int {
+	after := slices.IndexFunc(t.states, func(s State) bool { return s.Index > t.cut })
+	if after < 0 {
+		after = len(t.states)
+	}
+	return after - 1
+}
+
+func (t *timeline) record() *shard.Record { return t.states[t.at()].Record }
+
+// replay reads the log around the cut.
+func (t *timeline) replay(enough func(*shard.Record) bool) (err error) {
+	if t.states, err = t.Replay(t.cut, enough); err == nil && len(t.states) == 0 {
+		err = fmt.Errorf("the archive does not go back to index %d", t.cut)
+	}
+	return err
+}
+
+func always(*shard.Record) bool { return true }
+
+// Result is the state at which a cluster is restored.
+type Result struct {
+	Last map[shard.ID]uint64 // the last entry of each shard
+	// Absent are the shards that had joined, but had neither slots nor an archive yet.
+	Absent []shard.ID
+}
+
+// Find returns the cut. After SHARD REPAIR, every slot then has one owner and its keys. logs has the home, and may have shards
+// that were not in the cluster at the time.
+func Find(logs map[shard.ID]Log) (Result, error) {
+	c := cutter{logs: logs, lines: map[shard.ID]*timeline{}}
+	for _, id := range slices.Sorted(maps.Keys(logs)) {
+		if !logs[id].Later {
+			if err := c.include(id); err != nil {
+				return Result{}, err
+			}
+		}
+	}
+	for changed := true; changed; {
+		var err error
+		if changed, err = c.takeOn(); err != nil {
+			return Result{}, err
+		}
+	}
+	if c.newestMap() == nil {
+		return Result{}, errors.New("sharding was off at that time")
+	}
+	for lacking := c.lacking(); !lacking.Empty(); lacking = c.lacking() {
+		if err := c.takeBack(lacking); err != nil {
+			return Result{}, err
+		}
+	}
+	r := Result{Last: map[shard.ID]uint64{}}
+	for _, entry := range c.newestMap().Shards {
+		if t := c.lines[entry.ID]; t != nil && t.record() != nil {
+			r.Last[entry.ID] = t.cut
+		} else {
+			r.Absent = append(r.Absent, entry.ID)
+		}
+	}
+	return r, nil
+}
+
+type cutter struct {
+	logs  map[shard.ID]Log
+	lines map[shard.ID]*timeline // the shards that are restored
+}
+
+func (c *cutter) include(id shard.ID) error {
+	log, ok := c.logs[id]
+	if !ok {
+		return fmt.Errorf("shard %d has slots, and its archive is missing", id)
+	}
+	c.lines[id] = &timeline{Log: log, cut: log.Start}
+	return wrap(id, c.lines[id].replay(always))
+}
+
+func wrap(id shard.ID, err error) error {
+	if err != nil {
+		return fmt.Errorf("shard %d: %w", id, err)
+	}
+	return nil
+}
+
+func (c *cutter) ids() []shard.ID { return slices.Sorted(maps.Keys(c.lines)) }
+
+func (c *cutter) records() (all []*shard.Record) {
+	for _, id := range c.ids() {
+		if r := c.lines[id].record(); r != nil {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+func (c *cutter) newestMap() (m *shard.Map) {
+	for _, r := range c.records() {
+		if m == nil || r.Map.Epoch > m.Epoch {
+			m = &r.Map
+		}
+	}
+	return m
+}
+
+// ended returns the last move of which a record knows that it has ended, or that its slots are gone.
+func ended(r *shard.Record) uint64 {
+	m := r.Map.Moves
+	if r.Map.Move == nil || r.Out.Move == m && r.Out.Phase == shard.Gone || r.In.Move == m && r.In.Phase == shard.Mine {
+		return m
+	}
+	return m - 1
+}
+
+// hasDone reports whether a shard will not change its slots for any move up to the frontier.
+func hasDone(r *shard.Record, frontier uint64) bool {
+	switch {
+	case r == nil || r.Map.Moves < frontier:
+		return false
+	case r.Map.Moves > frontier || r.Map.Move == nil:
+		return true
+	case r.Map.Move.From == r.Self:
+		return r.Out.Decided(frontier)
+	}
+	return r.Map.Move.To != r.Self || r.In.Move == frontier && r.In.Phase != shard.Opened
+}
+
+// held returns the slots whose keys a shard has.
+func held(r *shard.Record) (set slots.Set) {
+	switch {
+	case r == nil:
+		return set
+	case r.In.Phase == shard.Readied: // SHARD REPAIR completes the move
+		return r.Owned.Union(r.In.Range.Set())
+	}
+	return r.Owned
+}
+
+// given returns the slots that a shard has given away between two records.
+func given(before, after *shard.Record) (set slots.Set) {
+	if before == nil || after == nil {
+		return set
+	}
+	return before.Owned.Without(after.Owned)
+}
+
+// takeOn lets all shards do their part in the moves up to the frontier. It reports whether the frontier may have moved,
+// which happens when an archive begins after it.
+func (c *cutter) takeOn() (changed bool, _ error) {
+	m := c.newestMap()
+	if m == nil {
+		return false, nil
+	}
+	var frontier uint64
+	for _, r := range c.records() {
+		frontier = max(frontier, ended(r))
+	}
+	for _, entry := range m.Shards {
+		receives := m.Move != nil && m.Move.To == entry.ID && m.Move.Number == frontier
+		if _, exists := c.logs[entry.ID]; c.lines[entry.ID] == nil && (!entry.Slots.Empty() || receives && exists) {
+			return true, c.include(entry.ID)
+		}
+	}
+	for _, id := range c.ids() {
+		t := c.lines[id]
+		if hasDone(t.record(), frontier) || m.Shard(id) == nil && id <= m.LastID {
+			continue
+		}
+		if err := t.replay(func(r *shard.Record) bool { return hasDone(r, frontier) }); err != nil {
+			return false, wrap(id, err)
+		}
+		for i := t.at() + 1; i < len(t.states); i++ {
+			before, after := t.states[i-1].Record, t.states[i].Record
+			if moved := held(after).Without(held(before)).Union(given(before, after)); !moved.Empty() && after.Map.Moves <= frontier {
+				t.cut, changed = t.states[i].Index, true
+			}
+		}
+	}
+	return changed, nil
+}
+
+// lacking returns the slots whose keys no shard of the newest map has.
+func (c *cutter) lacking() slots.Set {
+	m := c.newestMap()
+	listed := slices.DeleteFunc(c.records(), func(r *shard.Record) bool { return m.Shard(r.Self) == nil })
+	return repair.Weigh(listed, func(*shard.Record) bool { return false }).Lacking
+}
+
+// takeBack cuts a log before the last move that has given any of the lacking slots away.
+func (c *cutter) takeBack(lacking slots.Set) error {
+	for {
+		var source *timeline
+		var move, index uint64
+		for _, id := range c.ids() {
+			t := c.lines[id]
+			for i := t.at(); i > 0; i-- {
+				s := t.states[i]
+				if given(t.states[i-1].Record, s.Record).Intersect(lacking) != (slots.Set{}) && s.Record.Map.Moves > move {
+					source, move, index = t, s.Record.Map.Moves, s.Index
+				}
+			}
+		}
+		switch found, err := c.readBackTo(move); {
+		case err != nil:
+			return err
+		case found:
+		case source == nil:
+			return fmt.Errorf("no archive has the keys of the slots %s", lacking)
+		default:
+			source.cut = index - 1
+			return nil
+		}
+	}
+}
+
+// readBackTo extends the timelines that begin after a move by one base, and reports whether there was any.
+func (c *cutter) readBackTo(move uint64) (found bool, _ error) {
+	for _, id := range c.ids() {
+		t := c.lines[id]
+		if first := t.states[0]; first.Record != nil && first.Record.Out.Move > move {
+			earlier, err := t.Replay(first.Index-1, always)
+			if err != nil {
+				return false, wrap(id, err)
+			}
+			t.states, found = append(earlier, t.states...), found || len(earlier) > 0
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,75 @@
+package repair
+
+import (
+	"cmp"
+	"slices"
+
+	"redoubt/internal/shard"
+	"redoubt/internal/slots"
+)
+
+// A claim is a set of slots whose keys a shard has.
+type claim struct {
+	shard shard.ID
+	slots slots.Set
+	live  bool // the shard serves the slots
+	// move and stage tell the age of the keys. Moves are made one after the other, so their numbers order the records of all
+	// shards, whatever the clocks show.
+	move  uint64
+	stage stage
+}
+
+// stage is how far a record has come in the last move that it knows.
+type stage int
+
+const (
+	undecided stage = iota
+	copied          // the claim is the complete copy at the target
+	decided
+	taken // the target has taken the slots; a restored source may have decided otherwise since
+)
+
+func claimsOf(r *shard.Record, live bool) []claim {
+	owned := claim{shard: r.Self, slots: r.Owned, live: live, move: max(r.Map.Moves, r.In.Move, r.Out.Move)}
+	if r.In.Move == owned.move && r.In.Phase == shard.Mine {
+		owned.stage = taken
+	} else if r.Map.Move == nil || r.Out.Decided(owned.move) {
+		owned.stage = decided
+	}
+	if r.In.Phase != shard.Readied {
+		return []claim{owned}
+	}
+	return []claim{owned, {shard: r.Self, slots: r.In.Range.Set(), move: r.In.Move, stage: copied}}
+}
+
+// Holdings says which shard has the most recent keys of each slot.
+type Holdings struct {
+	Slots   map[shard.ID]slots.Set
+	Lacking slots.Set // that no shard has
+}
+
+// Weigh settles the claims of the records of different shards. A shard in service keeps its slots. Any other slot goes to the
+// most recent claim. The copy at the target of a move counts as a claim, unless a better claim to any of its slots shows
+// that the source has kept them.
+func Weigh(records []*shard.Record, inService func(*shard.Record) bool) Holdings {
+	var claims []claim
+	for _, r := range records {
+		claims = append(claims, claimsOf(r, inService(r))...)
+	}
+	slices.SortFunc(claims, func(a, b claim) int {
+		if a.live != b.live {
+			if a.live {
+				return -1
+			}
+			return 1
+		}
+		return cmp.Or(cmp.Compare(b.move, a.move), cmp.Compare(b.stage, a.stage), cmp.Compare(a.shard, b.shard))
+	})
+	h := Holdings{Slots: map[shard.ID]slots.Set{}, Lacking: slots.All.Set()}
+	for _, c := range claims {
+		if won := c.slots.Intersect(h.Lacking); c.stage != copied || won == c.slots {
+			h.Slots[c.shard], h.Lacking = h.Slots[c.shard].Union(won), h.Lacking.Without(won)
+		}
+	}
+	return h
+}

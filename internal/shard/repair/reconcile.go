@@ -1,0 +1,152 @@
+package repair
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"redoubt/internal/shard"
+	"redoubt/internal/slots"
+)
+
+// forgottenEpochs exceeds the changes of the map that a replaced home has made unheard. If that home returns, its map must
+// not pass for the newer one.
+const forgottenEpochs = 1_000_000
+
+// Standing is what a Raft group says about itself.
+type Standing struct {
+	Record *shard.Record
+	Group  uint64   // its cluster id
+	Peers  []string // the addresses at which its members listen for nodes, in order
+}
+
+// restored reports whether the group was made by a restore or a recovery, and has not been repaired since.
+func (s Standing) restored() bool { return s.Group != s.Record.Group }
+
+// replaced reports whether the group was suspended because another one has taken its place.
+func (s Standing) replaced() bool { return s.Record.Suspended && !s.restored() }
+
+func (s Standing) String() string {
+	return fmt.Sprintf("cluster %016x at %s", s.Group, strings.Join(s.Peers, ","))
+}
+
+func refusef(format string, args ...any) error {
+	return shard.Refusal("ERR " + fmt.Sprintf(format, args...))
+}
+
+// newestMap returns the map with the highest epoch.
+func newestMap(all []Standing) *shard.Map {
+	return &slices.MaxFunc(all, func(a, b Standing) int { return cmp.Compare(a.Record.Map.Epoch, b.Record.Map.Epoch) }).Record.Map
+}
+
+// choose returns one group for each shard of the newest map, in the order of their IDs, but none for the lost shards. It
+// refuses if a shard has no group or several. all has each group once, and is not empty.
+func choose(all []Standing, lost []shard.ID) (chosen []Standing, _ error) {
+	m := newestMap(all)
+	for _, id := range lost {
+		if id == shard.Home {
+			return nil, refusef("the home shard cannot be given up: restore it from any backup")
+		} else if id == 0 || id > m.LastID {
+			return nil, refusef("there is no shard %d", id)
+		}
+	}
+	for _, s := range all {
+		if s.restored() && m.Shard(s.Record.Self) == nil {
+			return nil, refusef("shard %d (%s) has been removed from the cluster: SHARD REPAIR ALONE makes its keys readable", s.Record.Self, s)
+		}
+	}
+	for _, entry := range m.Shards {
+		found := slices.DeleteFunc(slices.Clone(all), func(s Standing) bool {
+			return s.Record.Self != entry.ID || s.replaced() || !s.restored() && s.Group != entry.Group
+		})
+		switch isLost := slices.Contains(lost, entry.ID); {
+		case isLost && len(found) > 0:
+			return nil, refusef("shard %d is not lost: it answers as %s", entry.ID, found[0])
+		case isLost:
+		case len(found) == 0:
+			return nil, refusef("shard %d does not answer at %s: start it, or restore it and add its address to SHARD REPAIR. "+
+				"If its keys are gone for good, add LOST %d", entry.ID, strings.Join(entry.Peers, ","), entry.ID)
+		case len(found) > 1:
+			return nil, refusef("shard %d runs twice, as %s and as %s: stop all nodes of one of them", entry.ID, found[0], found[1])
+		default:
+			chosen = append(chosen, found[0])
+		}
+	}
+	return chosen, nil
+}
+
+// Result is what a repair makes of a cluster.
+type Result struct {
+	Map  *shard.Map
+	Held map[shard.ID]slots.Set // the slots whose keys each shard keeps; Map may give it empty ones besides
+}
+
+// Reconcile gives every slot one owner. It is a pure function of the halted records of all groups, and of the shards that
+// the operator has given up. Weigh decides the slots whose keys exist, and the others become empty slots.
+func Reconcile(all []Standing, lost []shard.ID) (Result, error) {
+	chosen, err := choose(all, lost)
+	if err != nil {
+		return Result{}, err
+	}
+	var records []*shard.Record
+	for _, s := range chosen {
+		records = append(records, s.Record)
+	}
+	h := Weigh(records, func(r *shard.Record) bool { return !r.Suspended })
+	for _, r := range records {
+		if twice := r.Owned.Without(h.Slots[r.Self]); !r.Suspended && !twice.Empty() {
+			return Result{}, refusef("shard %d and another shard both serve the slots %s: restore one of them", r.Self, twice)
+		}
+	}
+	old := newestMap(all)
+	m := succeed(old, chosen)
+	for i := range m.Shards {
+		m.Shards[i].Slots = h.Slots[m.Shards[i].ID]
+	}
+	giveAway(m, h.Lacking, old, chosen)
+	m.Emptied = m.Emptied.Union(h.Lacking)
+	return Result{m, h.Slots}, nil
+}
+
+// succeed returns the map after old, without slots. None of its numbers has been used by any of the shards.
+func succeed(old *shard.Map, chosen []Standing) *shard.Map {
+	m := *old
+	m.Epoch, m.Shards, m.Move, m.Order, m.Stuck, m.Problem = old.Epoch+1, nil, nil, nil, slots.Set{}, shard.Problem{}
+	for _, s := range chosen {
+		r, entry := s.Record, *old.Shard(s.Record.Self)
+		m.Moves, m.LastID = max(m.Moves, r.Map.Moves, r.In.Move, r.Out.Move), max(m.LastID, r.Map.LastID)
+		if s.restored() && r.Self == shard.Home {
+			m.Epoch += forgottenEpochs
+		}
+		if entry.Group != s.Group { // otherwise this may repeat a repair whose report was lost
+			m.Emptied = slots.Set{}
+		}
+		entry.Group, entry.Peers = s.Group, s.Peers
+		m.Shards = append(m.Shards, entry)
+	}
+	m.Moves++ // the repair counts as a move, so that the claims after it are more recent than all before it
+	return &m
+}
+
+// giveAway adds empty slots to a map. A restored shard gets those that were last its own, then those that were on their way to
+// it, and then all others. The home takes what no restored shard can.
+func giveAway(m *shard.Map, empty slots.Set, old *shard.Map, chosen []Standing) {
+	give := func(id shard.ID, set slots.Set) {
+		entry := m.Shard(id)
+		entry.Slots, empty = entry.Slots.Union(set.Intersect(empty)), empty.Without(set)
+	}
+	heir := shard.Home
+	for _, s := range slices.Backward(chosen) {
+		if id := s.Record.Self; s.restored() {
+			if give(id, old.Shard(id).Slots); old.Move != nil && old.Move.To == id {
+				give(id, old.Move.Range.Set())
+			}
+			heir = id
+		}
+	}
+	give(heir, empty)
+	for i := range m.Shards {
+		m.Shards[i].Joining = m.Shards[i].Joining && m.Shards[i].Slots.Empty()
+	}
+}

@@ -1,0 +1,304 @@
+// Package repair brings restored shards back into service, and fences the shards that they replace.
+//
+// A restored shard has a new cluster id, perhaps new addresses, and claims to slots that may have moved since. SHARD REPAIR
+// finds all shards by their addresses, halts their records, computes one map from them, and installs it in every shard.
+//
+//	claims.go     which shard has the most recent keys of a slot
+//	reconcile.go  the repaired map, as a pure function of all records
+//	repair.go     the node that leads a repair
+//	serve.go      what every node does for that node
+//	watch.go      how a shard finds out that it was replaced
+package repair
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/link"
+	"redoubt/internal/slots"
+)
+
+// Service is the name under which Repairer.Serve answers other nodes.
+const Service = "repair"
+
+const (
+	// lookTimeout bounds a question that a node answers from its memory, and stepTimeout a request that logs steps.
+	lookTimeout, stepTimeout = 2 * time.Second, 20 * time.Second
+	// looksMax is the number of addresses that are asked at once.
+	looksMax = 64
+)
+
+// Node is what a Repairer uses of its node.
+type Node interface {
+	// View, Submit, CallAt and Group are those of link.Cluster.
+	View() *shard.View
+	Submit(ctx context.Context, to shard.ID, step shard.Step) (*shard.Record, error)
+	CallAt(ctx context.Context, addr, service string, request []byte) ([]byte, error)
+	Group() uint64
+	// Hidden returns the size of the hidden rows, and Measure that of the rows of some slots, as the node has applied them.
+	Hidden() fsm.Size
+	Measure(slots.Set) (fsm.Size, error)
+	Rand() uint64
+}
+
+// Repairer is the part of one node in repairs. It is safe for concurrent use.
+type Repairer struct {
+	node   Node
+	logger *zap.Logger
+	// listened is closed when every shard that misses this node has had the time to call.
+	listened chan struct{}
+
+	mu      sync.Mutex
+	callers map[shard.ID][]string // the addresses of the shards that have looked for this node
+}
+
+// New returns the repairer of a node.
+func New(node Node, logger *zap.Logger) *Repairer {
+	return &Repairer{node: node, logger: logger, listened: make(chan struct{}), callers: map[shard.ID][]string{}}
+}
+
+// Request has the arguments of SHARD REPAIR.
+type Request struct {
+	Addrs []string   // for nodes, of shards that are not where the map says
+	Lost  []shard.ID // shards whose keys are gone for good
+	Alone bool       // the shard leaves its cluster instead
+}
+
+// Send runs SHARD REPAIR at the leader of the node's own shard. It returns the map of the cluster afterwards, or nil for
+// Request.Alone. A repair may be interrupted and repeated at any point.
+func Send(ctx context.Context, cluster link.Cluster, req Request) (*shard.Map, error) {
+	v := cluster.View()
+	if v == nil {
+		return nil, shard.ErrOff
+	}
+	body, _ := json.Marshal(request{Op: opRepair, Repair: req}) // cannot fail: a request has only plain fields
+	body, err := cluster.Call(ctx, v.Self, Service, body)
+	if errors.Is(err, link.ErrUnreachable) {
+		return nil, shard.Refusal("CLUSTERDOWN This shard has no leader; nothing was changed")
+	} else if err != nil {
+		return nil, err
+	}
+	var answer reply
+	err = json.Unmarshal(body, &answer)
+	return answer.Repaired, err
+}
+
+// group is a Raft group that has answered.
+type group struct {
+	Standing
+	via []string // the addresses that have answered; "" is this node
+}
+
+func (r *Repairer) repair(ctx context.Context, req Request) (*shard.Map, error) {
+	if req.Alone {
+		return nil, r.leave(ctx)
+	}
+	groups, err := r.survey(ctx, req.Addrs)
+	if err != nil {
+		return nil, err
+	}
+	chosen, err := choose(standings(groups), req.Lost)
+	if err != nil {
+		return nil, err
+	}
+	newest := newestMap(standings(groups))
+	if !slices.ContainsFunc(chosen, func(s Standing) bool { return s.Group == r.node.Group() }) {
+		return nil, refusef("another cluster has taken the place of this shard: stop its nodes, or send SHARD REPAIR ALONE to read its keys")
+	}
+	if err := r.fence(ctx, groups, newest); err != nil {
+		return nil, err
+	}
+	if len(chosen) == len(newest.Shards) && !slices.ContainsFunc(chosen, func(s Standing) bool {
+		return s.Record.Suspended || s.Record.Halted != 0 || !slices.Equal(s.Peers, newest.Shard(s.Record.Self).Peers)
+	}) {
+		return newest, nil
+	}
+	var parties []*group
+	for _, s := range chosen {
+		parties = append(parties, groups[slices.IndexFunc(groups, func(g *group) bool { return g.Group == s.Group })])
+	}
+	return r.reconcile(ctx, parties, req.Lost)
+}
+
+// reconcile changes the records of all shards. The home comes first in both rounds, so that it orders concurrent repairs.
+func (r *Repairer) reconcile(ctx context.Context, parties []*group, lost []shard.ID) (*shard.Map, error) {
+	for _, g := range parties { // a shard without a leader must not leave the others halted
+		if err := r.ask(ctx, g, request{Op: opRead}); err != nil {
+			return nil, err
+		}
+	}
+	token := r.node.Rand() | 1
+	for _, g := range parties {
+		if err := r.ask(ctx, g, request{Op: opHalt, Token: token}); err != nil {
+			return nil, err
+		}
+	}
+	result, err := Reconcile(standings(parties), lost)
+	if err != nil {
+		return nil, err
+	}
+	if !result.Map.Emptied.Empty() {
+		r.logger.Warn("no shard has the keys of some slots, which begin empty", zap.Stringer("slots", result.Map.Emptied))
+	}
+	for _, g := range parties {
+		if err := r.install(ctx, g, request{Token: token, Map: result.Map, Held: result.Held[g.Record.Self]}); err != nil {
+			return nil, err
+		}
+	}
+	r.logger.Info("the shards were repaired", zap.Uint64("epoch", result.Map.Epoch))
+	return result.Map, nil
+}
+
+// leave makes the suspended shard of this node a cluster without sharding, which has the keys of the shard. It asks no other shard.
+func (r *Repairer) leave(ctx context.Context) error {
+	own, err := r.standing()
+	if err != nil {
+		return err
+	}
+	if !own.Record.Suspended {
+		return refusef("this shard is in service: only a shard that was restored or replaced can leave its cluster")
+	}
+	g, token := &group{own, []string{""}}, r.node.Rand()|1
+	if err := r.ask(ctx, g, request{Op: opHalt, Token: token}); err != nil {
+		return err
+	}
+	h := Weigh([]*shard.Record{g.Record}, func(*shard.Record) bool { return false })
+	return r.install(ctx, g, request{Token: token, Held: h.Slots[g.Record.Self]})
+}
+
+func (r *Repairer) install(ctx context.Context, g *group, req request) (err error) {
+	for req.Op = opInstall; err == nil && g.Record != nil && g.Record.Halted == req.Token; {
+		err = r.ask(ctx, g, req)
+	}
+	if err == nil && g.Record != nil && (req.Map == nil || g.Record.Map.Epoch < req.Map.Epoch) {
+		return refusef("another SHARD REPAIR has taken over")
+	}
+	return err
+}
+
+// fence suspends the groups that an earlier repair has replaced, and that have not noticed it.
+func (r *Repairer) fence(ctx context.Context, groups []*group, m *shard.Map) error {
+	for _, g := range groups {
+		if g.Record.SupersededBy(m) {
+			if err := r.ask(ctx, g, request{Op: opSupersede, Map: m}); err != nil {
+				return refusef("shard %d was replaced, but still runs as %s: stop all its nodes", g.Record.Self, g)
+			}
+		}
+	}
+	return nil
+}
+
+// survey returns the groups at the given addresses, and at all addresses that any of them knows. The first is that of this node.
+func (r *Repairer) survey(ctx context.Context, given []string) (groups []*group, _ error) {
+	own, err := r.standing()
+	if err != nil {
+		return nil, err
+	}
+	if own.restored() && own.Record.Self == shard.Home { // its map may lack shards, which only they can tell
+		if !await.Receive(ctx, r.listened) {
+			return nil, ctx.Err()
+		}
+	}
+	asked := map[string]bool{}
+	for next := append([]string{""}, given...); len(next) > 0; {
+		next = slices.DeleteFunc(next, func(addr string) (seen bool) {
+			seen, asked[addr] = asked[addr], true
+			return seen
+		})
+		round := next
+		replies, errs := r.lookAll(ctx, round, request{Op: opLook})
+		next = nil
+		for i, reply := range replies {
+			if errs[i] != nil && (round[i] == "" || slices.Contains(given, round[i])) {
+				return nil, refusef("no shard of this cluster answers at %s, which must be an address for nodes: %v", round[i], errs[i])
+			} else if errs[i] != nil {
+				continue
+			}
+			groups, next = merge(groups, reply.Standing, round[i]), slices.Concat(next, reply.Callers, reply.Peers)
+			for _, entry := range reply.Record.Map.Shards {
+				next = append(next, entry.Peers...)
+			}
+		}
+	}
+	return groups, ctx.Err()
+}
+
+// merge adds the answer of one node to the groups. The nodes of a group differ in how much of its log they have applied.
+func merge(groups []*group, s Standing, via string) []*group {
+	i := slices.IndexFunc(groups, func(g *group) bool { return g.Group == s.Group })
+	if i < 0 {
+		return append(groups, &group{s, []string{via}})
+	}
+	if groups[i].via = append(groups[i].via, via); s.Record.Map.Epoch > groups[i].Record.Map.Epoch {
+		groups[i].Standing = s
+	}
+	return groups
+}
+
+func (r *Repairer) lookAll(ctx context.Context, addrs []string, req request) ([]reply, []error) {
+	replies, errs := make([]reply, len(addrs)), make([]error, len(addrs))
+	var looks sync.WaitGroup
+	room := make(chan struct{}, looksMax)
+	for i, addr := range addrs {
+		room <- struct{}{}
+		looks.Go(func() {
+			replies[i], errs[i] = r.call(ctx, addr, req, lookTimeout)
+			if errs[i] == nil && replies[i].Record == nil {
+				errs[i] = shard.ErrOff
+			}
+			<-room
+		})
+	}
+	looks.Wait()
+	return replies, errs
+}
+
+// ask sends a request to the nodes of a group until one answers, and notes the standing of the group afterwards.
+func (r *Repairer) ask(ctx context.Context, g *group, req request) (err error) {
+	req.Group = g.Group
+	for i, addr := range g.via {
+		var answer reply
+		if answer, err = r.call(ctx, addr, req, stepTimeout); err == nil {
+			g.Standing, g.via[0], g.via[i] = answer.Standing, addr, g.via[0]
+			return nil
+		}
+		if errors.As(err, new(shard.Refusal)) {
+			return err
+		}
+	}
+	return refusef("shard %d (%s) is down: %v. Send SHARD REPAIR again when it has a leader", g.Record.Self, g, err)
+}
+
+func (r *Repairer) call(ctx context.Context, addr string, req request, timeout time.Duration) (answer reply, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if addr == "" {
+		return r.serve(ctx, req)
+	}
+	body, _ := json.Marshal(req) // cannot fail: a request has only plain fields
+	body, err := r.node.CallAt(ctx, addr, Service, body)
+	if err != nil {
+		return answer, err
+	}
+	if err := json.Unmarshal(body, &answer); err != nil {
+		return answer, fmt.Errorf("reply of %s: %w", addr, err)
+	}
+	return answer, nil
+}
+
+func standings(groups []*group) (all []Standing) {
+	for _, g := range groups {
+		all = append(all, g.Standing)
+	}
+	return all
+}
