@@ -78,6 +78,8 @@ func (m *Machine) publish() error {
 		tx.events.complete(tx.changes, tx.ks, &m.env.users)
 		m.env.expiry.Publish(&tx.cursors, tx.changes, &m.store.State().Keyspace, tx.ks)
 		m.holds.update(holdsKeys(tx.ks))
+		tx.events.effects.Left = slotsLeft(m.Ownership(), tx.Ownership())
+		m.ownership.update(tx.Ownership())
 		m.memory.update(tx.ks, m.store.Cache())
 	})
 	if err != nil {
@@ -225,8 +227,8 @@ func (a *applier) runRequest(req *Request, together bool) error {
 			if req.Refusal.IsError() {
 				req.Discard()
 			}
-			if tx.metHeldKey() {
-				req.Postponed, req.Held, req.Refusal = true, true, resp.Reply{}
+			if tx.mustWait() {
+				req.Postponed, req.Held, req.Moving, req.Refusal = true, true, tx.metMovingSlot(), resp.Reply{}
 			}
 		}()
 		defer a.run.endUnit(&req.Refusal)
@@ -245,8 +247,9 @@ func (a *applier) runRequest(req *Request, together bool) error {
 			return err
 		}
 		reply := a.run.execute(c.Args)
-		if !c.Read && tx.metHeldKey() && !tx.failed() {
+		if !c.Read && tx.mustWait() && !tx.failed() {
 			req.postponeRest(true, tx.ks.Users)
+			req.Moving = tx.metMovingSlot()
 			return nil
 		}
 		req.Replies = append(req.Replies, reply)
@@ -290,7 +293,7 @@ func (a *applier) runPayload(data []byte) error {
 				return err
 			}
 			reply := a.run.execute(calls[i].Args)
-			if reply.Drop(); tx.failed() || tx.metHeldKey() {
+			if reply.Drop(); tx.failed() || tx.mustWait() {
 				return nil
 			}
 		}

@@ -149,7 +149,7 @@ func (l *eventLog) complete(changes *changeset.Set, ks *keyspace.State, users *a
 // deliver passes the effects to the observer and empties the log.
 func (l *eventLog) deliver() {
 	e := &l.effects
-	if l.observer != nil && (len(e.Changed) > 0 || len(e.Messages) > 0 || len(e.Waits) > 0 || e.Users != nil ||
+	if l.observer != nil && (len(e.Changed) > 0 || len(e.Messages) > 0 || len(e.Waits) > 0 || e.Users != nil || e.Left != nil ||
 		e.Replaced != [Databases]bool{}) {
 		l.observer.Applied(e)
 	}

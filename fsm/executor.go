@@ -23,6 +23,7 @@ func (x executor) begin(c *Call) error {
 		return fmt.Errorf("call of %d arguments on database %d", len(c.Args), c.DB)
 	}
 	tx.db, tx.write, tx.passesHold, tx.random = c.DB, tx.InLog() && !c.Read, false, randomSource{}
+	tx.inCall = true
 	tx.lookups.beginCall(c.Aside)
 	tx.replies.beginCommand()
 	limit := int64(0)

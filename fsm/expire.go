@@ -15,25 +15,26 @@ import (
 
 // Count returns the number of keys in a logical database that have not expired.
 func (tx *Txn) Count(db int) int64 {
-	hidden := tx.hiddenRows(db)
-	return tx.ks.DBs[db].Keys - hidden
+	expired := tx.expiredRows(db)
+	keys, _ := tx.ks.Visible(db)
+	return keys - expired
 }
 
 // Expires returns the number of keys in a logical database that have an expiry time and have not expired.
 func (tx *Txn) Expires(db int) int64 {
-	hidden := tx.hiddenRows(db)
-	return tx.ks.DBs[db].Expires - hidden
+	expired := tx.expiredRows(db)
+	_, expires := tx.ks.Visible(db)
+	return expires - expired
 }
 
 // maxExpiry is later than the expiry time of any key.
 const maxExpiry = math.MaxInt64 - 1
 
-// hiddenRows returns how many rows of a database clients do not see: Unfinished rows, and expired rows that no sweep has
-// deleted yet. All of them have an expiry time.
-func (tx *Txn) hiddenRows(db int) int64 {
-	n := tx.ks.DBs[db].Unfinished
+// expiredRows returns how many of the visible rows of a database have expired, although no sweep has deleted them yet.
+func (tx *Txn) expiredRows(db int) (n int64) {
+	o := tx.Ownership()
 	tx.walkExpiring(db, tx.ExpiredUntil(), func(at int64, key []byte) bool {
-		if !isInternal(key) {
+		if !isInternal(key) && (o == nil || db != 0 || !o.Hides(Slot(key))) {
 			n++
 		}
 		tx.AddWork(lookupCost + int64(len(key))/loadedBytesPerUnit)

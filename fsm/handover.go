@@ -54,7 +54,7 @@ func (s *SlotSnapshot) Fit(r slots.Range, limit Size) (slots.Range, Size, error)
 		if slot != current {
 			fitting, current = size, slot
 		}
-		size = size.with(row, +1)
+		size = size.With(row, +1)
 		if slot == r.First || size.Rows <= limit.Rows && size.Bytes <= limit.Bytes {
 			return true
 		}
@@ -71,7 +71,7 @@ func (s *SlotSnapshot) Fit(r slots.Range, limit Size) (slots.Range, Size, error)
 func (s *SlotSnapshot) Size(set slots.Set) (size Size, err error) {
 	for _, r := range slices.Collect(set.Ranges()) {
 		err = cmp.Or(err, s.eachSize(r, func(_ uint16, row Size) bool {
-			size = size.with(row, +1)
+			size = size.With(row, +1)
 			return true
 		}))
 	}
@@ -103,11 +103,6 @@ func sizeOfInfo(info layout.RowInfo) (size Size) {
 		size.Expires = 1
 	}
 	return size
-}
-
-// with adds (sign +1) or subtracts (-1) a size.
-func (s Size) with(other Size, sign int64) Size {
-	return Size{Rows: s.Rows + sign*other.Rows, Expires: s.Expires + sign*other.Expires, Bytes: s.Bytes + sign*other.Bytes}
 }
 
 // HighestVersion returns a number that no version of a key exceeds.

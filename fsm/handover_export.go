@@ -87,9 +87,9 @@ func (e *exporter) key(before, now storedRow) bool {
 	row := e.peek(now)
 	if row.Kind != 0 {
 		_, key = e.split(now)
-		e.tally.Source = e.tally.Source.with(sizeOfRow(key, &row), +1)
+		e.tally.Source = e.tally.Source.With(sizeOfRow(key, &row), +1)
 		e.translate(&row)
-		e.tally.Target = e.tally.Target.with(sizeOfRow(key, &row), +1)
+		e.tally.Target = e.tally.Target.With(sizeOfRow(key, &row), +1)
 	}
 	if e.same(before, now) {
 		return true

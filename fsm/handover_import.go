@@ -177,7 +177,7 @@ func (im *importer) store(r *pieceRecord) error {
 // storeHidden is putRow for a key of a slot that is not served. The row keeps its version, and clients notice nothing.
 func (tx *Txn) storeHidden(key []byte, row Row) {
 	before, after := tx.storeUnseen(key, row)
-	tx.SetHidden(tx.Hidden().with(sizeOfInfo(before), -1).with(sizeOfInfo(after), +1))
+	tx.SetHidden(tx.Hidden().With(sizeOfInfo(before), -1).With(sizeOfInfo(after), +1))
 	tx.updateTimes(key, before.FieldsDue, after.FieldsDue)
 	if before.Collection != 0 && before.Collection != after.Collection {
 		tx.changes.DropPages(tx.space(), before.Collection)

@@ -104,8 +104,10 @@ func (tx *Txn) respectHold(key []byte, before, after layout.RowInfo) {
 	}
 }
 
-// metHeldKey reports whether the last unit was undone because it has written to a held key.
-func (tx *Txn) metHeldKey() bool { return tx.unit.failure.Text == errHeld.Text }
+// mustWait reports whether the last unit was undone because it has written to a held key, or has met a moving slot.
+func (tx *Txn) mustWait() bool { return tx.unit.failure.Text == errHeld.Text || tx.metMovingSlot() }
+
+func (tx *Txn) metMovingSlot() bool { return tx.unit.failure.Text == ErrMoving.Text }
 
 // holdsKeys reports whether the row of a hold exists. It may have expired.
 func holdsKeys(ks *keyspace.State) bool { return ks.DBs[keyspace.UsersDB].Unfinished != 0 }

@@ -50,7 +50,7 @@ func (tx *Txn) LongText(write func(tx *Txn, out func(part []byte))) resp.Reply {
 
 // Stored is Count and Expires of the current database, including expired keys that are not deleted yet. It reads no
 // rows.
-func (tx *Txn) Stored() (keys, expires int64) { return tx.ks.DBs[tx.db].Visible() }
+func (tx *Txn) Stored() (keys, expires int64) { return tx.ks.Visible(tx.db) }
 
 // FieldsExpire reports whether a hash of any database has a field with an expiry time.
 func (tx *Txn) FieldsExpire() bool { return tx.ks.FieldsExpire() }

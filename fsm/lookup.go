@@ -11,6 +11,7 @@ import (
 // Lookup returns the row of a key, or nil if there is none or it has expired. A write deletes an expired
 // row.
 func (tx *Txn) Lookup(key []byte) *Row {
+	tx.checkKey(key, false)
 	row := tx.findKey(key)
 	if row != nil && row.Kind == Unfinished && bytes.HasPrefix(key, []byte(timesPrefix)) {
 		row = nil // no client may change it
@@ -154,8 +155,11 @@ func (tx *Txn) Watch(key []byte) Watched {
 }
 
 // hasChanged reports whether a watched key has another version now. It changes nothing, and does not even delete an
-// expired key.
+// expired key. A key that the shard does not serve counts as changed.
 func (tx *Txn) hasChanged(w Watched) bool {
+	if o := tx.Ownership(); o != nil && (o.Suspended || w.DB != 0 || o.Hides(Slot(w.Key))) {
+		return true
+	}
 	tx.write, tx.db = false, w.DB
 	tx.lookups.suspend()
 	now := tx.Watch(w.Key)

@@ -69,6 +69,8 @@ type Machine struct {
 	hashes  hashRing
 	memory  memoryGauge
 	holds   holdSignal
+
+	ownership ownershipGauge
 }
 
 // environment is what the transactions of one machine share.
@@ -129,6 +131,7 @@ func Open(o Options) (*Machine, error) {
 	state := s.State()
 	m.hashes.record(state.Applied.Index, state.Keyspace.Hash(state.Time))
 	m.memory.update(&state.Keyspace, s.Cache())
+	m.ownership.update(state.Keyspace.Ownership())
 	return m, nil
 }
 
@@ -178,6 +181,7 @@ func (m *Machine) Interrupt() { m.env.interrupt() }
 func (m *Machine) Close() error {
 	return m.store.Close(func() {
 		m.env.views.closeAll()
+		m.ownership.close()
 		m.applier.tx.changes.Reset()
 	})
 }

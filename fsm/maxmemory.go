@@ -24,6 +24,9 @@ func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	if tx.failed() || limit.MaxMemory == 0 || tx.ks.Bytes() <= limit.MaxMemory {
 		return false
 	}
+	if tx.isFrozen(tx.db, key) {
+		return true
+	}
 	tx.beginChore()
 	row := tx.Peek(key)
 	if row != nil && row.Version == version {

@@ -1,54 +1,214 @@
 package fsm
 
-import "redoubt/internal/slots"
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
 
-// Ownership says which slots a shard serves. Rows of the other slots are hidden from commands, counts, sweeps, eviction
-// and events. An Ownership is immutable once it has been stored, so a change of it is a change of the pointer.
-type Ownership struct {
-	Served  slots.Set
-	Fenced  slots.Set // among Served: reads continue; writes, sweeps and evictions wait
-	Awaited slots.Set // not among Served, but may be soon: all calls wait
-	// Suspended means that the claims may be outdated, because the cluster was restored or recovered (Entry.Succeeds). No
-	// slot is served, and no row changes.
-	Suspended bool
-	Flushed   int64  // the log time of the last FLUSHALL or FLUSHDB; set by Txn.FlushDB
-	Note      []byte // the record of package shard, which the state machine only stores
-}
+	"redoubt/fsm/internal/keyspace"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/resp"
+	"redoubt/internal/slots"
+)
 
-// Size is the size of the rows of some slots.
-type Size struct {
-	Rows    int64 // of keys, including expired ones that are not deleted yet
-	Expires int64 // rows with an expiry time
-	Bytes   int64 // their share of the data set, with their pages
+// A shard serves only some slots, all in database 0. Every lookup and every change of a key passes CheckSlot, so no command
+// can reach the rows of other slots.
+
+type (
+	// Ownership says which slots a shard serves.
+	Ownership = keyspace.Ownership
+	// Size is the size of the rows of some slots.
+	Size = keyspace.Size
+)
+
+var (
+	// ErrMoving is the reply to a call that has waited too long for the decision about a move. As the failure of a unit, it
+	// makes the request wait: see Request.Moving.
+	ErrMoving = resp.NewError("TRYAGAIN The slot is moving between shards; nothing was executed")
+	// ErrSuspended is the reply of a shard whose ownership is suspended.
+	ErrSuspended = resp.NewError("CLUSTERDOWN This shard was restored or replaced, and serves nothing until SHARD REPAIR")
+
+	errNonLocalKey   = resp.NewError("ERR Script attempted to access a non local key in a cluster node")
+	errOtherDatabase = resp.NewError("ERR SELECT is not allowed in cluster mode")
+)
+
+// movedPrefix begins the reply to a call on a slot of another shard.
+const movedPrefix = "MOVED "
+
+// Moved returns the reply to a call that was not executed because this shard does not serve its slot. The state machine
+// knows no addresses, so the reply has none. The server adds the address, or routes the call.
+func Moved(slot uint16) resp.Reply { return resp.NewError(movedPrefix + strconv.Itoa(int(slot))) }
+
+// MovedSlot returns the slot of a reply that Moved has made.
+func MovedSlot(reply *resp.Reply) (slot uint16, ok bool) {
+	if !reply.IsError() {
+		return 0, false
+	}
+	text, found := strings.CutPrefix(reply.Text, movedPrefix)
+	if !found {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(text, 10, 14)
+	return uint16(n), err == nil
 }
 
 // Ownership returns the slots of this shard, or nil if sharding is off.
-func (tx *Txn) Ownership() *Ownership { panic("OWN") }
+func (tx *Txn) Ownership() *Ownership { return tx.ks.Ownership() }
 
 // SetOwnership stores the slots of this shard; nil turns sharding off. If that hides or reveals rows, the caller must
 // also call SetHidden.
-func (tx *Txn) SetOwnership(*Ownership) { panic("OWN") }
+func (tx *Txn) SetOwnership(o *Ownership) {
+	if tx.mayChange() {
+		tx.ks.SetOwnership(o)
+	}
+}
 
-// Hidden returns the size of the hidden rows. Storing and deleting such rows keeps it current.
-func (tx *Txn) Hidden() Size { panic("OWN") }
+// changeOwnership stores a changed copy of the ownership, if there is one.
+func (tx *Txn) changeOwnership(change func(o *Ownership)) {
+	if old := tx.Ownership(); old != nil {
+		o := *old
+		change(&o)
+		tx.ks.SetOwnership(&o)
+	}
+}
 
-// SetHidden sets the size of the hidden rows after a change of the served slots.
-func (tx *Txn) SetHidden(Size) { panic("OWN") }
+// Hidden returns the size of the hidden rows.
+func (tx *Txn) Hidden() Size { return tx.ks.Hidden }
+
+// SetHidden sets the size of the hidden rows.
+func (tx *Txn) SetHidden(size Size) {
+	if tx.mayChange() {
+		tx.ks.Hidden = size
+	}
+}
 
 // UsesOtherDatabases reports whether there are keys in a database other than 0.
-func (tx *Txn) UsesOtherDatabases() bool { panic("OWN") }
+func (tx *Txn) UsesOtherDatabases() bool {
+	return slices.ContainsFunc(tx.ks.DBs[1:Databases], func(d keyspace.Database) bool { return d.Keys != 0 })
+}
 
 // HasKeys reports whether any database of clients has keys.
-func (tx *Txn) HasKeys() bool { panic("OWN") }
+func (tx *Txn) HasKeys() bool { return tx.ks.DBs[0].Keys != 0 || tx.UsesOtherDatabases() }
 
 // HasRoomFor reports whether the data set may grow by so many bytes: it stays within maxmemory, or keys can be evicted.
-func (tx *Txn) HasRoomFor(int64) bool { panic("OWN") }
+func (tx *Txn) HasRoomFor(size int64) bool {
+	limit := tx.ks.Settings.Limit.MaxMemory
+	return limit == 0 || tx.ks.Bytes()+size <= limit || size < limit && tx.ks.Evictable()
+}
+
+// CheckSlot ends the call unless the shard serves a slot now. A write is undone with its unit. Sharding must be on.
+func (tx *Txn) CheckSlot(slot uint16, changes bool) {
+	switch o := tx.Ownership(); {
+	case o.Suspended:
+		tx.refuse(ErrSuspended)
+	case tx.db != 0: // the client has selected it before sharding was turned on
+		tx.refuse(errOtherDatabase)
+	case o.Served.Has(slot):
+		if changes && tx.write && tx.draft == nil && o.Fenced.Has(slot) { // the commit of a draft waits instead
+			tx.awaitHandover()
+		}
+	case o.Awaited.Has(slot) && tx.draft == nil && tx.write == tx.InLog(): // a read between writes cannot postpone them
+		tx.awaitHandover()
+	case tx.InScript():
+		tx.refuse(errNonLocalKey)
+	default:
+		tx.refuse(Moved(slot))
+	}
+}
+
+// awaitHandover ends a call, and makes its request wait for the decision about a move.
+func (tx *Txn) awaitHandover() {
+	tx.request.awaits = true
+	tx.refuse(ErrMoving)
+}
+
+// checkKey is CheckSlot for a key of the current database, whether or not sharding is on. The rows of the state machine itself
+// belong to no slot. A client that names one has declared it as a key, unless a script names it.
+func (tx *Txn) checkKey(key []byte, changes bool) {
+	if tx.Ownership() != nil && tx.inCall && tx.db < Databases && (tx.InScript() || !isInternal(key)) {
+		tx.CheckSlot(Slot(key), changes)
+	}
+}
+
+// isFrozen reports whether sweeps and evictions must leave a row alone. The companion row of a hash shares the fate of the hash.
+func (tx *Txn) isFrozen(db int, key []byte) bool {
+	if tx.Ownership() == nil || db != 0 {
+		return false
+	}
+	if isInternal(key) {
+		if row := tx.find(tx.ks.DBs[0].Space, layout.KeyHash(key), key); row == nil || row.Kind == Unfinished {
+			hash, isCompanion := bytes.CutPrefix(key, []byte(timesPrefix))
+			return isCompanion && tx.Ownership().Freezes(Slot(hash))
+		}
+	}
+	return tx.Ownership().Freezes(Slot(key))
+}
+
+// noteFlush prepares for the flush of database 0, which deletes the hidden rows too, and so ends a move.
+func (tx *Txn) noteFlush() {
+	if tx.Ownership().InHandover() {
+		tx.awaitHandover()
+	}
+	tx.changeOwnership(func(o *Ownership) { o.Flushed = tx.clock.now })
+	tx.ks.Hidden = Size{}
+}
+
+// slotsLeft returns the slots that are served before a change of the ownership but not after it, or nil.
+func slotsLeft(before, after *Ownership) *slots.Set {
+	if before == after || before == nil || after == nil {
+		return nil
+	}
+	left := before.Served
+	if !after.Suspended || before.Suspended {
+		left = left.Without(after.Served)
+	}
+	if left.Empty() {
+		return nil
+	}
+	return &left
+}
+
+// ownershipGauge has the ownership of the published state, so that it can be read without a lock.
+type ownershipGauge struct {
+	current atomic.Pointer[publishedOwnership]
+}
+
+type publishedOwnership struct {
+	ownership *Ownership
+	replaced  chan struct{}
+}
+
+// update is called by the one goroutine that publishes.
+func (g *ownershipGauge) update(o *Ownership) {
+	old := g.current.Load()
+	if old != nil && old.ownership == o {
+		return
+	}
+	if g.current.Store(&publishedOwnership{o, make(chan struct{})}); old != nil {
+		close(old.replaced)
+	}
+}
+
+// close wakes all waiters, now and later.
+func (g *ownershipGauge) close() {
+	select {
+	case <-g.current.Load().replaced:
+	default:
+		close(g.current.Load().replaced)
+	}
+}
 
 // Ownership returns the published slots of this shard, or nil if sharding is off. It takes no lock.
-func (m *Machine) Ownership() *Ownership { return nil }
-
-// Hidden returns the published size of the hidden rows.
-func (m *Machine) Hidden() Size { return Size{} }
+func (m *Machine) Ownership() *Ownership { return m.ownership.current.Load().ownership }
 
 // OwnershipChanged returns a channel that is closed when Ownership returns another pointer, or the machine is closed.
-func (m *Machine) OwnershipChanged() <-chan struct{} { return nil }
+func (m *Machine) OwnershipChanged() <-chan struct{} { return m.ownership.current.Load().replaced }
+
+// Hidden returns the published size of the hidden rows.
+func (m *Machine) Hidden() Size {
+	state := m.store.RLock()
+	defer m.store.RUnlock()
+	return state.Keyspace.Hidden
+}

@@ -62,15 +62,19 @@ func (m *Machine) read(req *Request, now int64, options store.ReadOptions) (agre
 			}
 			err := executor{tx: tx}.runReads(req)
 			req.Denied, req.KeyMisses = tx.request.denied, tx.events.takeKeyMisses()
-			again = tx.rows.MustRetry()
-			req.NeedsLog = tx.request.needsLog && !again
+			awaits := tx.request.awaits
+			again = tx.rows.MustRetry() || awaits && options.NonBlocking
+			req.NeedsLog = (tx.request.needsLog || awaits && req.Tentative != TryNothing) && !again
 			agree = tx.clock.needsLogTime && !req.NeedsLog
 			if agree || again || req.NeedsLog {
 				tx.lookups.discard() // the next run counts them
 			}
-			if req.NeedsLog {
+			if req.NeedsLog || awaits {
 				req.Discard()
 				req.Denied, req.KeyMisses = nil, nil
+			}
+			if awaits && !agree && !again && !req.NeedsLog {
+				req.Postponed, req.Held, req.Moving = true, true, true
 			}
 			tx.lookups.report(&m.env.counters)
 			return cmp.Or(err, tx.rows.Err())
@@ -86,7 +90,7 @@ func (m *Machine) withReader(fn func(tx *Txn) error) error {
 	defer func() {
 		tx.rows.End()
 		tx.setRequest(nil)
-		tx.ks, tx.cost, tx.lookups, tx.replies.inScript = nil, costMeter{}, lookupCounter{}, false
+		tx.ks, tx.cost, tx.lookups, tx.replies.inScript, tx.inCall = nil, costMeter{}, lookupCounter{}, false, false
 		m.readers.Put(tx)
 	}()
 	if err != nil {

@@ -34,7 +34,8 @@ type Request struct {
 	Stale   bool
 	// Postponed means that the calls from len(Replies) on have not run, because their log entry was full. They can be
 	// proposed again. Held means that the first of them writes to a held key, and has to wait for Machine.Released.
-	Postponed, Held bool
+	// With Moving, it has met a slot in a handover instead, and has to wait for Machine.OwnershipChanged.
+	Postponed, Held, Moving bool
 	// SkipHeld means that a call that writes to a held key does not wait. It has no effect, its reply is Nil, and Held is set.
 	SkipHeld bool
 	// Refusal is the error for a transaction that was undone: see Txn.CutOff. Replies are meaningless then.

@@ -10,6 +10,7 @@ type requestContext struct {
 	noWrites  bool
 	tries     Tentative
 	needsLog  bool
+	awaits    bool // a read has met a slot that may be about to arrive
 	onRead    func(key []byte, late bool)
 	trace     Tracer
 	abandoned func() bool

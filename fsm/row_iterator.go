@@ -22,6 +22,7 @@ type rowIterator struct {
 	version uint32        // of the cluster
 	rows    *store.Reader // for the parts of long rows
 	clock   *callClock
+	owner   *Ownership // hides rows; may be nil
 	call    interface {
 		AddCost(units int64)
 		Fail(err error)
@@ -85,7 +86,7 @@ func (it *rowIterator) decode(lazy bool) (row Row, err error) {
 	return layout.DecodeRow(stored)
 }
 
-// Row decodes the current row as Txn.Peek does. live is false if the row has expired or is Unfinished, and after an error.
+// Row decodes the current row as Txn.Peek does. live is false if the row has expired, is hidden or Unfinished, and after an error.
 func (it *rowIterator) Row() (position uint64, key []byte, row Row, live bool) { return it.row(true) }
 
 func (it *rowIterator) row(lazy bool) (position uint64, key []byte, row Row, live bool) {
@@ -102,7 +103,11 @@ func (it *rowIterator) row(lazy bool) (position uint64, key []byte, row Row, liv
 	default:
 		it.call.AddCost(rowCost + loadCost(int64(len(key))+size))
 	}
-	return position, key, row, !it.Failed() && row.Kind != Unfinished && !it.clock.hasExpired(row.ExpireAt)
+	return position, key, row, !it.Failed() && row.Kind != Unfinished && !it.hides(position) && !it.clock.hasExpired(row.ExpireAt)
+}
+
+func (it *rowIterator) hides(position uint64) bool {
+	return it.owner.Hides(uint16(position >> layout.HashBits))
 }
 
 // Position returns the position of the current row and about how many bytes it takes to pass it, without decoding the row.
@@ -151,8 +156,9 @@ func (it *rowIterator) appendRows(dst []keyedRow) (_ []keyedRow, next []byte) {
 		}
 		whole, inParts := it.size()
 		if size += len(it.Key()); inParts && whole >= layout.LongRow {
-			_, key := it.split()
-			dst = append(dst, keyedRow{key: bytes.Clone(key)})
+			if position, key := it.split(); !it.hides(position) {
+				dst = append(dst, keyedRow{key: bytes.Clone(key)})
+			}
 			continue
 		}
 		size += int(whole)

@@ -27,7 +27,11 @@ func (tx *Txn) iterate(lower, upper []byte) *rowIterator {
 		tx.Fail(errWalk(err))
 		return nil
 	}
-	return &rowIterator{Iterator: it, rows: &tx.rows, clock: &tx.clock, call: tx, version: tx.Version()}
+	rows := &rowIterator{Iterator: it, rows: &tx.rows, clock: &tx.clock, call: tx, version: tx.Version()}
+	if tx.db == 0 {
+		rows.owner = tx.Ownership()
+	}
+	return rows
 }
 
 // iterateRows is iterate for the rows of the current database from a position on.

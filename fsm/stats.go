@@ -66,7 +66,7 @@ func (m *Machine) Stats() Stats {
 	state := m.store.RLock()
 	defer m.store.RUnlock()
 	for i := range st.DB {
-		st.DB[i].Keys, st.DB[i].Expires = state.Keyspace.DBs[i].Visible()
+		st.DB[i].Keys, st.DB[i].Expires = state.Keyspace.Visible(i)
 		st.DB[i].FieldsExpire = state.Keyspace.DBs[i].Timed
 	}
 	st.Sessions = state.Keyspace.DBs[SessionDB].Keys

@@ -77,13 +77,16 @@ func (s *sweep) run() int {
 // oldest returns the expired keys that the sweep may delete. If bounded is set, long names shorten the list.
 func (s *sweep) oldest(bounded bool) (found []expiringKey) {
 	for db := range keyspace.AllDatabases {
-		if s.tx.ks.KeepsExpired(db) {
+		if o := s.tx.Ownership(); s.tx.ks.KeepsExpired(db) || db == 0 && o != nil && o.Suspended {
 			continue
 		}
 		left, names := s.limit, 0
 		s.tx.walkExpiring(db, s.tx.ExpiredUntil(), func(at int64, key []byte) bool {
 			if left == 0 || bounded && names >= sweepNamesMax {
 				return false
+			}
+			if s.tx.isFrozen(db, key) {
+				return true
 			}
 			found = append(found, expiringKey{at, db, bytes.Clone(key)})
 			left, names = left-1, names+len(key)
@@ -161,7 +164,7 @@ func (s *sweep) sweepFields(d *expiringKey, limit int) int {
 const (
 	// sweptPerKey is how many bytes of pages count as one key towards the limit of a sweep.
 	sweptPerKey = 4 << 10
-	// stagedRetry is the interval, in milliseconds, at which sweeps revisit a collection in a staged database.
+	// stagedRetry is the interval, in milliseconds, at which sweeps revisit a collection that is staged or frozen.
 	stagedRetry = 1000
 )
 
@@ -178,6 +181,10 @@ func (s *sweep) sweepGarbage(note []byte, limit int) int {
 	effort, next := btree.Effort{Left: int64(limit) * tx.env.scaled(sweptPerKey)}, Row{}
 	if tx.db = tx.ks.NumberOf(space); tx.db < 0 {
 		if tx.ks.BySpace(space) != nil {
+			next = Row{Kind: String, ExpireAt: tx.clock.now + stagedRetry}
+		}
+	} else if tx.isFrozen(tx.db, key) {
+		if tx.findKey(key).HasGarbage() {
 			next = Row{Kind: String, ExpireAt: tx.clock.now + stagedRetry}
 		}
 	} else if s.freeGarbage(key, &effort) {

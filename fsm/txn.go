@@ -29,6 +29,7 @@ type Txn struct {
 	unit    unit
 
 	// The current call.
+	inCall     bool // false while rows are read ahead, estimated or streamed
 	db         int
 	write      bool // the call may change the state
 	tentative  bool // the command writes, but runs in a read: see TryWrite
@@ -52,6 +53,7 @@ func (tx *Txn) setRequest(req *Request) {
 	r.caller, r.checked, r.client, r.clustered, r.denied = req.Caller, req.Users, req.Client, req.Clustered, nil
 	r.onRead, r.trace, r.abandoned, r.quota = req.OnRead, req.Trace, req.Abandoned, replyQuota{ask: req.Room}
 	r.noWrites, r.tries, r.needsLog, tx.rows.NoTouch = req.NoWrites, req.Tentative, false, req.NoTouch
+	r.awaits = false
 }
 
 // NextCommand prepares for a command of the current call, of which a script may have many. For count and notify
@@ -87,7 +89,7 @@ func (tx *Txn) CanWrite() bool { return tx.write }
 func (tx *Txn) InLog() bool { return tx.changes != nil }
 
 // Clustered reports whether the call has the restrictions of a Redis Cluster.
-func (tx *Txn) Clustered() bool { return tx.request.clustered }
+func (tx *Txn) Clustered() bool { return tx.request.clustered || tx.Ownership() != nil }
 
 // SetInScript marks the following calls as those of a script, which needs whole replies from LongReply.
 func (tx *Txn) SetInScript(inScript bool) { tx.replies.setInScript(inScript) }

@@ -23,7 +23,11 @@ func (tx *Txn) SetVersion(version uint32) {
 
 // Succeed records that the cluster succeeds another cluster, whose last changes it may lack. The versions of those
 // changes are not assigned again.
-func (tx *Txn) Succeed() { tx.ks.Succeed(tx.entry.index) }
+// A shard may have given slots away meanwhile, so its ownership is suspended.
+func (tx *Txn) Succeed() {
+	tx.ks.Succeed(tx.entry.index)
+	tx.changeOwnership(func(o *Ownership) { o.Suspended = true })
+}
 
 // VersionOf returns the version that clients see of a row of the current database.
 func (tx *Txn) VersionOf(row *Row) uint64 { return max(row.Version, tx.ks.DBs[tx.db].Arrived) }

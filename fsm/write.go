@@ -73,6 +73,7 @@ func (tx *Txn) putRow(key []byte, row Row) (before layout.RowInfo) {
 
 // swapRow is putRow without deleting pages.
 func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
+	tx.checkKey(key, true)
 	before, after = tx.storeRow(tx.space(), layout.KeyHash(key), key, row)
 	growth := after.Bytes - before.Bytes
 	if after.Collection != before.Collection && tx.Version() >= gate.ProportionalCost {
@@ -154,6 +155,9 @@ func (tx *Txn) changeOf(space uint32, hash uint64, key []byte, deletes bool) *ch
 func (tx *Txn) FlushDB(db int) {
 	if !tx.mayChange() {
 		return
+	}
+	if db == 0 {
+		tx.noteFlush()
 	}
 	if db < Databases {
 		tx.noteReplaced(db) // Redis reports the flush of an empty database, too

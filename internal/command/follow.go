@@ -263,6 +263,9 @@ func FollowBeginCall(addr string, node uint64, bySentinel bool) fsm.Call {
 }
 
 func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if tx.Ownership() != nil {
+		return NotInCluster("REPLICAOF")
+	}
 	node, ok := parseInt(args[2])
 	if !ok {
 		return errSyntax

@@ -1,33 +1,46 @@
 package command
 
 import (
-	"strconv"
-	"strings"
-
+	"redoubt/fsm"
 	"redoubt/internal/resp"
 )
 
-// movedPrefix begins the reply to a call on a slot of another shard.
-const movedPrefix = "MOVED "
+// ErrCrossSlot is the reply to a call whose keys are in several slots.
+var ErrCrossSlot = resp.NewError("CROSSSLOT Keys in request don't hash to the same slot")
 
-// movedMark is the field Int of that reply. A script may return the same text after it has written, and must not be executed again.
-const movedMark = 1
+// Moved is fsm.Moved.
+func Moved(slot uint16) resp.Reply { return fsm.Moved(slot) }
 
-// Moved returns the reply to a call that was not executed because this shard does not serve its slot. The state machine
-// knows no addresses, so the reply has none. The server adds the address, or routes the call.
-func Moved(slot uint16) resp.Reply {
-	return resp.Reply{Kind: resp.Error, Int: movedMark, Text: movedPrefix + strconv.Itoa(int(slot))}
+// MovedSlot is fsm.MovedSlot.
+func MovedSlot(reply *resp.Reply) (slot uint16, ok bool) { return fsm.MovedSlot(reply) }
+
+// checkOwnership ends a call, or returns its error, unless the shard serves its declared keys. That is decided before the call has
+// any effect, so that ONCE does not store the refusal, and a script does not begin.
+func (s *Spec) checkOwnership(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if tx.Ownership().Suspended && s.Flags&Internal == 0 {
+		return fsm.ErrSuspended
+	}
+	if s.Wrapped != nil {
+		inner, bad := s.Wrapped(args)
+		if bad.IsError() {
+			return resp.Reply{} // the command reports it
+		}
+		s, args = inner, args[s.wrappedAt:]
+	}
+	slot, keyed, same := s.CallSlot(args)
+	if !same {
+		return ErrCrossSlot
+	}
+	if keyed {
+		tx.CheckSlot(slot, true)
+	}
+	return resp.Reply{}
 }
 
-// MovedSlot returns the slot of a reply that Moved has made.
-func MovedSlot(reply *resp.Reply) (slot uint16, ok bool) {
-	if !reply.IsError() || reply.Int != movedMark {
-		return 0, false
+// disarm changes an error of a script that looks like Moved. A node that routes would take it for proof that nothing was
+// executed, and repeat the script.
+func disarm(tx *fsm.Txn, reply *resp.Reply) {
+	if _, forged := MovedSlot(reply); forged && tx.Ownership() != nil {
+		reply.Text = "ERR " + reply.Text
 	}
-	text, found := strings.CutPrefix(reply.Text, movedPrefix)
-	if !found {
-		return 0, false
-	}
-	n, err := strconv.ParseUint(text, 10, 14)
-	return uint16(n), err == nil
 }

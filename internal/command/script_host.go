@@ -131,6 +131,7 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	case c.tx.CanWrite() && c.tx.Version() >= gate.Bounds && strings.HasPrefix(reply.Text, script.LimitText):
 		c.tx.CutOff(errorf("%s, and has written nothing: see %s", reply.Text[len("ERR "):], raises(reply.Text)))
 	}
+	disarm(c.tx, &reply)
 	return reply
 }
 

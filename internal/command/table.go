@@ -338,6 +338,11 @@ func (t *Table) Exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if tx.InTransaction() && spec.isRefused(tx) {
 		tx.CutOff(ErrFollowing)
 	}
+	if tx.Ownership() != nil {
+		if bad := spec.checkOwnership(tx, args); bad.IsError() {
+			return bad
+		}
+	}
 	return spec.run(tx, args)
 }
 

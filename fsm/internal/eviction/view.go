@@ -70,7 +70,7 @@ type storedKey struct {
 // find returns the key that a sample stands for.
 func (v *view) find(c sample) storedKey {
 	db := v.ks.NumberOf(c.space)
-	if db < 0 || v.err != nil {
+	if db < 0 || v.err != nil || v.ks.Ownership().Freezes(c.slot) {
 		return storedKey{}
 	}
 	key, row, found := v.Store.RowByHash(c.space, c.hash)

@@ -114,9 +114,9 @@ func (v *view) appendExpiringFirst(dst []sample, db, limit int) []sample {
 	for ok := it.First(); ok && limit > 0 && v.err == nil; ok = it.Next() {
 		if row, err := layout.SplitExpiryRow(it.Key()); err != nil || !v.IsInternal(row.Key) { // each hash with expiring fields has an internal key
 			var c sample
-			c, v.err = sampleAt(it.Key())
-			dst = append(dst, c)
-			limit--
+			if c, v.err = sampleAt(it.Key()); !v.ks.Ownership().Freezes(c.slot) {
+				dst, limit = append(dst, c), limit-1
+			}
 		}
 	}
 	v.err = errors.Join(v.err, it.Close())

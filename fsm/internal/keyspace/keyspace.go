@@ -87,6 +87,10 @@ type State struct {
 	Users     uint64 // version of the ACL users; stored as the version of a row
 	MetaSum   uint64 // hash of the caller's meta data, which has a row of its own
 	Ahead     int64  // milliseconds by which the time of the log is ahead of the time of day
+
+	ownership    *Ownership // nil: sharding is off
+	ownershipSum uint64     // the hash of ownership
+	Hidden       Size       // the rows of database 0 whose slots are not served
 }
 
 // freshKeyspace returns the keyspace before the first entry.
@@ -147,6 +151,10 @@ func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
 	set(now.Chosen != before.Chosen, metaChosen, order.AppendUint32(nil, now.Chosen))
 	set(now.Following != before.Following, metaFollowing, now.Following.encode())
 	set(ks.Ahead != old.Ahead, metaAhead, order.AppendUint64(nil, uint64(ks.Ahead)))
+	if ks.ownership != old.ownership || ks.Hidden != old.Hidden {
+		set(ks.ownershipSum != old.ownershipSum, metaOwnership, ks.ownership.encode())
+		set(true, metaHidden, ks.Hidden.encode())
+	}
 	set(ks.nextSpace != old.nextSpace, metaSpaces, order.AppendUint32(nil, ks.nextSpace))
 	return err
 }
@@ -176,7 +184,7 @@ func Read(r pebble.Reader) (State, error) {
 	s := &ks.Settings
 	err = cmp.Or(readNumber(r, metaVersion, &ks.Version), readNumber(r, metaAhead, &ks.Ahead),
 		readNumber(r, metaCluster, &s.Version), readNumber(r, metaUnitMB, &s.UnitMB), readNumber(r, metaChosen, &s.Chosen),
-		readNumber(r, metaFsync, (*uint32)(&s.Fsync)), readNumber(r, metaSpaces, &ks.nextSpace))
+		readNumber(r, metaFsync, (*uint32)(&s.Fsync)), readNumber(r, metaSpaces, &ks.nextSpace), ks.readShard(r))
 	return ks, err
 }
 
@@ -226,7 +234,7 @@ func (ks *State) Bytes() (n int64) {
 func (ks *State) Evictable() bool {
 	policy := ks.Settings.Limit.OrDefault().Policy
 	for i := range Databases {
-		if keys, expires := ks.DBs[i].Visible(); policy != NoEviction && (expires > 0 || keys > 0 && !policy.Volatile()) {
+		if keys, expires := ks.Visible(i); policy != NoEviction && (expires > 0 || keys > 0 && !policy.Volatile()) {
 			return true
 		}
 	}

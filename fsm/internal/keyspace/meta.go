@@ -127,6 +127,8 @@ var (
 	metaChosen   = []byte{layout.TableMeta, 'h'} // Settings.Chosen 4; missing: 0
 
 	metaFollowing = []byte{layout.TableMeta, 'r'} // see Following
+	metaOwnership = []byte{layout.TableMeta, 'w'} // see Ownership; missing or empty: sharding is off
+	metaHidden    = []byte{layout.TableMeta, 'i'} // State.Hidden 24; missing: 0
 )
 
 // metaDB returns the name of the row of a logical database.

@@ -242,6 +242,15 @@ func (r *Replica) Draft(req *fsm.Request, emit fsm.EmitPiece) (*fsm.Draft, error
 // SnapshotSlots is fsm.Machine.SnapshotSlots.
 func (r *Replica) SnapshotSlots() (*fsm.SlotSnapshot, error) { return r.Machine().SnapshotSlots() }
 
+// Ownership is fsm.Machine.Ownership.
+func (r *Replica) Ownership() *fsm.Ownership { return r.Machine().Ownership() }
+
+// OwnershipChanged is fsm.Machine.OwnershipChanged.
+func (r *Replica) OwnershipChanged() <-chan struct{} { return r.Machine().OwnershipChanged() }
+
+// Hidden is fsm.Machine.Hidden.
+func (r *Replica) Hidden() fsm.Size { return r.Machine().Hidden() }
+
 // Released is fsm.Machine.Released.
 func (r *Replica) Released() <-chan struct{} { return r.Machine().Released() }
 

@@ -21,6 +21,7 @@ const (
 	answered  outcomeKind = iota + 1 // the calls that were attempted have their replies
 	postponed                        // the calls without a reply have not run, and can be attempted again at once
 	held                             // like postponed, but the first unanswered call writes to a held key
+	moving                           // like postponed, but the first unanswered call has met a slot in a handover
 	stale                            // a watched key has changed, so no call has run
 	failed                           // no call of the attempt has run
 	uncertain                        // the calls may take effect, and the raft group may still access their memory
@@ -39,6 +40,8 @@ func outcomeOf(req *fsm.Request, err error) outcome {
 	switch {
 	case err != nil:
 		out = outcome{failed, err}
+	case req.Postponed && req.Moving:
+		out.kind = moving
 	case req.Postponed && req.Held:
 		out.kind = held
 	case req.Postponed:
@@ -52,7 +55,7 @@ func outcomeOf(req *fsm.Request, err error) outcome {
 	case len(req.Replies) != len(req.Calls):
 		panic(fmt.Sprintf("request: %d of %d calls were answered without a reason", len(req.Replies), len(req.Calls)))
 	}
-	req.Postponed, req.Held = false, false
+	req.Postponed, req.Held, req.Moving = false, false, false
 	if out.kind == failed {
 		req.Discard()
 	}
@@ -81,10 +84,10 @@ func (w *Writer) pursue(req *fsm.Request, out outcome, next attempt) error {
 			if out = (outcome{kind: answered}); !req.LeaveRest() {
 				out = next(req)
 			}
-		case held:
+		case held, moving:
 			if req.SkipHeld {
 				req.Replies, skipped, out = append(req.Replies, resp.Nil), true, outcome{kind: answered}
-			} else if err := w.awaitRelease(); err != nil {
+			} else if err := w.await(out.kind); err != nil {
 				out = outcome{failed, err}
 			} else if isAbandoned(req) {
 				out = outcome{failed, command.ErrNoLeader}
@@ -111,7 +114,7 @@ func (w *Writer) pursue(req *fsm.Request, out outcome, next attempt) error {
 }
 
 // ends reports whether an attempt at all calls of a request has ended the request.
-func (o outcome) ends() bool { return o.kind != postponed && o.kind != held }
+func (o outcome) ends() bool { return o.kind != postponed && o.kind != held && o.kind != moving }
 
 func isAbandoned(req *fsm.Request) bool { return req.Abandoned != nil && req.Abandoned() }
 
@@ -130,7 +133,7 @@ func attemptPart(req *fsm.Request, end int, refusals []resp.Reply, try attempt) 
 	switch out.kind {
 	case uncertain:
 		req.Discard()
-	case answered, postponed, held:
+	case answered, postponed, held, moving:
 		p.mergeInto(req, end, refusals)
 	}
 	return out

@@ -31,6 +31,8 @@ type Writer struct {
 	State interface {
 		Version() uint32
 		Released() <-chan struct{}
+		Ownership() *fsm.Ownership
+		OwnershipChanged() <-chan struct{}
 	}
 	Waits        Waits
 	Closing      context.Context // ends when the node closes
@@ -113,6 +115,20 @@ func (w *Writer) unlessCorrupt(req *fsm.Request, out outcome) outcome {
 	}
 	req.Discard()
 	return outcome{uncertain, command.ErrUncertain}
+}
+
+// await waits until another attempt may succeed after the outcome held or moving.
+func (w *Writer) await(kind outcomeKind) error {
+	if kind == held {
+		return w.awaitRelease()
+	}
+	switch changed := w.State.OwnershipChanged(); {
+	case !w.State.Ownership().InHandover() || w.Waits.Receive(changed, w.Timeout):
+		return nil
+	case w.Closing.Err() != nil:
+		return command.ErrClosed
+	}
+	return command.Refusal{Reply: fsm.ErrMoving}
 }
 
 // awaitRelease waits until the current hold on keys has ended. It gives up without an error if there is no leader.

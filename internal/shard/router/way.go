@@ -2,7 +2,6 @@ package router
 
 import (
 	"redoubt/internal/command"
-	"redoubt/internal/resp"
 	"redoubt/internal/shard"
 )
 
@@ -34,7 +33,7 @@ const (
 )
 
 // ErrCrossSlot is the reply to a call, or a transaction, on keys of several slots.
-var ErrCrossSlot = resp.NewError("CROSSSLOT Keys in request don't hash to the same slot")
+var ErrCrossSlot = command.ErrCrossSlot
 
 // Way returns the way of the call, and its slot if that is BySlot.
 func (c Call) Way() (Way, uint16) {
