@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/node"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/shard/link"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
 )
@@ -135,6 +136,9 @@ type Config struct {
 	// the region that the service reports.
 	S3Endpoint, S3Region string
 
+	// Shards is for the program redoubt. A node that another program embeds cannot be a shard.
+	Shards *link.Options
+
 	// Commands are added to the built-in ones. All nodes must have the same commands, or they reject each other. The
 	// exception is a command that a later version of the program adds (see Command.Added).
 	Commands []Command
@@ -204,7 +208,7 @@ func (c Config) resolve() node.Config {
 		ArchiveNewLine: c.ArchiveNewLine, S3Endpoint: c.S3Endpoint, S3Region: c.S3Region,
 		LFULogFactor: c.LFULogFactor, LFUDecayTime: c.LFUDecayTime,
 		AppendFsync: c.AppendFsync, AcceptLoss: c.AcceptLoss, RestoreAs: c.RestoreAs, RestoreKeepTTL: c.RestoreKeepTTL,
-		Commands: specs(c.Commands), CommandSet: c.CommandSet, Logger: c.Logger}
+		Shards: c.Shards, Commands: specs(c.Commands), CommandSet: c.CommandSet, Logger: c.Logger}
 }
 
 // HasData reports whether a directory belongs to a node, so that Open finds its data there.

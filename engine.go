@@ -48,7 +48,7 @@ func (e Engine) OfferSettings(values map[string]string) { e.node.OfferSettings(v
 func (e Engine) IsGuest() bool { return e.node.IsGuest() }
 
 // Shards returns the node's access to the other shards.
-func (e Engine) Shards() link.Cluster { return link.Off{} }
+func (e Engine) Shards() link.Cluster { return e.node.Shards() }
 
 // Awaited returns 0. It remains for programs that were written against an earlier release.
 func (Engine) Awaited() int { return 0 }
@@ -65,8 +65,8 @@ func (e Engine) Started() <-chan struct{} { return e.node.CatchUp().Started() }
 // Behind reports whether another node should serve the clients.
 func (e Engine) Behind() bool { return e.node.CatchUp().Behind() }
 
-// Loading reports whether the node is behind and has not caught up since its start.
-func (e Engine) Loading() bool { return e.node.CatchUp().Loading() }
+// Loading reports whether the node is behind and has not caught up since its start, or has yet to become a shard.
+func (e Engine) Loading() bool { return e.node.Loading() }
 
 // Current reports whether this node can serve the clients of others.
 func (e Engine) Current() bool { return e.node.Current() }

@@ -120,7 +120,7 @@ func (r *route) fits(args [][]byte) bool {
 // else works.
 func (r *route) showsNode() bool {
 	switch r.spec.Name {
-	case "CONFIG GET", "INFO", "RAFT NODES", "RAFT STATUS", "ROLE":
+	case "CONFIG GET", "INFO", "RAFT NODES", "RAFT SHARD", "RAFT STATUS", "ROLE":
 		return true
 	}
 	return false

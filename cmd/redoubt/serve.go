@@ -23,6 +23,7 @@ import (
 	"redoubt"
 	"redoubt/internal/memory"
 	"redoubt/internal/scheduling"
+	"redoubt/internal/shard/link"
 	"redoubt/metrics"
 	"redoubt/server"
 	"redoubt/web"
@@ -92,6 +93,9 @@ type nodeFlags struct {
 	ReplicaReadOnly string `group:"cluster" help:"Refuse writes with READONLY while this node is a learner: yes or no." default:"no" enum:"yes,no"`
 	LeaderPriority  uint32 `group:"cluster" help:"Leadership moves to the healthy voter with the highest priority." default:"0"`
 
+	Sharding bool     `group:"cluster" help:"Turn sharding on at the start, if it is off. This cluster becomes the home shard."`
+	ShardOf  []string `group:"cluster" placeholder:"HOST:PORT" help:"Make this empty cluster a shard of the cluster whose nodes have these client addresses: host:port,... It logs in like --join. Ignored once it is a shard."`
+
 	archiveFlags `embed:"" group:"archive"`
 
 	tlsFlags    `embed:"" group:"security"`
@@ -133,6 +137,9 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	}
 	protect, err := s.protect(&cfg, logger)
 	if err != nil {
+		return err
+	}
+	if err := s.shards(&cfg); err != nil {
 		return err
 	}
 	if s.joins(&cfg) {
@@ -245,17 +252,38 @@ func (s *nodeFlags) join(cfg redoubt.Config) error {
 	if err := s.checkJoin(); err != nil {
 		return err
 	}
-	password, err := loginFlags{Password: s.JoinPassword, PasswordFile: s.JoinPasswordFile}.password()
-	if err != nil {
+	if err := s.joinLogin(&cfg); err != nil {
 		return err
 	}
-	cfg.JoinUser, cfg.JoinPassword = s.JoinUser, password
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	if cfg.JoinTLS, err = s.clientTLS(); err != nil {
+	return redoubt.Join(ctx, cfg, s.Join)
+}
+
+// joinLogin configures how the node connects to the addresses of --join and --shard-of.
+func (s *nodeFlags) joinLogin(cfg *redoubt.Config) (err error) {
+	cfg.JoinUser = s.JoinUser
+	if cfg.JoinPassword, err = (loginFlags{Password: s.JoinPassword, PasswordFile: s.JoinPasswordFile}).password(); err != nil {
 		return err
 	}
-	return redoubt.Join(ctx, cfg, s.Join)
+	cfg.JoinTLS, err = s.clientTLS()
+	return err
+}
+
+// shards lets the node be a shard.
+func (s *nodeFlags) shards(cfg *redoubt.Config) error {
+	cfg.Shards = &link.Options{Sharding: s.Sharding}
+	for _, addr := range s.ShardOf {
+		addr = strings.TrimSpace(addr)
+		if _, port, err := net.SplitHostPort(addr); err != nil || port == "" {
+			return fmt.Errorf("--shard-of: %q is not host:port, the address for clients of a running node", addr)
+		}
+		cfg.Shards.ShardOf = append(cfg.Shards.ShardOf, addr)
+	}
+	if len(s.ShardOf) == 0 {
+		return nil
+	}
+	return s.joinLogin(cfg)
 }
 
 // checkJoin validates the settings of a joining node. The addresses are checked on the first start only.

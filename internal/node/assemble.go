@@ -226,9 +226,9 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 	n.reporter = &reporter{archive: n.archiver.Status, id: n.id, group: g, state: state, space: space, catchUp: n.catchUp, versions: n.versions, leading: n.Leading,
 		heartbeat: cfg.HeartbeatInterval, refusesWrites: n.refusesWrites}
 	late, _ := cfg.RaftListener.(*lateListener)
-	n.raft = &raftCommand{group: g, reporter: n.reporter, backups: n.backups, scrubber: scrub, reads: cfg.Reads, timeout: cfg.RequestTimeout,
-		members: &memberCommands{group: g, gate: join.NewGate(cfg.Secrets, p.clock), late: late, timeout: cfg.RequestTimeout}}
-	n.group = g
+	n.raft = &raftCommand{group: g, reporter: n.reporter, backups: n.backups, scrubber: scrub, reads: cfg.Reads, timeout: cfg.RequestTimeout, shards: n.Shards(),
+		members: &memberCommands{group: g, gate: join.NewGate(cfg.Secrets, p.clock), late: late, link: n.link, timeout: cfg.RequestTimeout}}
+	n.group, n.waits = g, p.waits
 
 	watchdog := &replica.Watchdog{Replica: state, Logger: cfg.Logger}
 	evictor := &maxmemory.Evictor{State: state, OverLimit: state.OverLimit(), Leading: n.Leading, Log: chores.Log, Rand: p.rand,

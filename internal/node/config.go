@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/disk"
+	"redoubt/internal/shard/link"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
@@ -72,6 +73,8 @@ type Config struct {
 	ArchiveRecipients    []string
 	ArchiveNewLine       bool
 	S3Endpoint, S3Region string
+
+	Shards *link.Options
 
 	Commands   []command.Spec
 	CommandSet string

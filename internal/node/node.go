@@ -27,6 +27,7 @@ import (
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/internal/scheduling"
+	"redoubt/internal/shard/link"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
 )
@@ -52,10 +53,12 @@ type Node struct {
 	hub     *hub
 	catchUp *catchup.Tracker
 	relays  *relays
+	link    *link.Link // nil if the node can never be a shard
 
 	// Load creates these parts. They are nil until then.
 	log      *raftlog.Log
 	group    *raftnode.Group
+	waits    request.Waits
 	versions *versions
 	requests *request.Executor
 	backups  *backup.Manager
@@ -126,6 +129,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	n.hub = &hub{self: n.id.NodeID, settings: settings.NewOffer(cfg.clusterSettings())}
 	n.relays = newRelays(peers, n.id, &cfg, p.clock, n.life)
 	n.state = replica.New(dir, n.stateOptions(), table.Newest(), n.timings.recorder(nodeinfo.EventApply))
+	n.link = n.newLink()
 	table.OnPanic(n.timings.recordPanic)
 	n.catchUp.SetMaxStaleness(cfg.MaxStaleness)
 	n.readOnly.Store(cfg.ReplicaReadOnly)
@@ -139,6 +143,10 @@ func (n *Node) Load() error {
 		tasks, err := n.load()
 		if err == nil && n.versions.beginFounding() {
 			tasks = append(tasks, n.versions.endFounding)
+		}
+		if err == nil && n.link != nil {
+			n.link.Start(n.life.ctx)
+			tasks = append(tasks, n.link.Run)
 		}
 		return tasks, err
 	})

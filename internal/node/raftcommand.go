@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/request"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/link"
 	"redoubt/raftnode"
 )
 
@@ -29,6 +30,7 @@ type raftCommand struct {
 	members  *memberCommands
 	backups  *backup.Manager
 	scrubber *scrubber
+	shards   link.Cluster
 	reads    Reads
 	timeout  time.Duration
 }
@@ -41,6 +43,8 @@ func (c *raftCommand) execute(ctx context.Context, args [][]byte) resp.Reply {
 		return c.status()
 	case sub == "NODES" && len(args) == 2:
 		return c.nodes()
+	case sub == "SHARD" && len(args) == 2:
+		return describeShard(c.shards)
 	case sub == "TRANSFER" && len(args) <= 3:
 		return c.transfer(args[2:])
 	case sub == "SNAPSHOT" && len(args) == 2:

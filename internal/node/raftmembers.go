@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"net"
 	"strconv"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"redoubt/internal/node/join"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/link"
 	"redoubt/raftnode"
 )
 
@@ -24,6 +26,7 @@ type memberCommands struct {
 	}
 	gate    *join.Gate
 	late    *lateListener // nil if the node has listened from its start
+	link    *link.Link    // nil if the node can never be a shard
 	timeout time.Duration
 }
 
@@ -111,6 +114,15 @@ func (c *memberCommands) joinCommand(args [][]byte) resp.Reply {
 	keys, refusal := c.gate.CheckProof(args)
 	if refusal.IsError() {
 		return refusal
+	}
+	if strings.HasSuffix(string(args[3]), join.ShardSuffix) {
+		ctx, cancel := context.WithTimeout(context.Background(), c.timeout)
+		defer cancel()
+		encoded, refusal := admitShard(ctx, c.link, args)
+		if refusal.IsError() {
+			return refusal
+		}
+		return join.Answer(keys, encoded)
 	}
 	digits, learner := strings.CutSuffix(string(args[3]), join.LearnerSuffix)
 	m := raftnode.Member{RaftAddr: string(args[0]), ClientAddr: string(args[1]), Promote: !learner}

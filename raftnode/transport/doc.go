@@ -9,5 +9,6 @@
 //   - link.go: the frames of one class to one peer
 //   - handshake.go, protection.go: the handshake, TLS and the cluster secret
 //   - relay.go: connections of clients that another node serves
+//   - guest.go: streams to and from the nodes of other groups
 //   - stream.go, record.go: connections that carry records with checksums
 package transport

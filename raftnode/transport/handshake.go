@@ -35,6 +35,7 @@ type opening struct {
 	Snapshot bool   `json:",omitempty"` // the stream carries a snapshot, not frames
 	Ask      bool   `json:",omitempty"` // only the greeting is wanted: see TCP.Ask
 	Relay    bool   `json:",omitempty"` // the stream carries the connection of a client: see Relay
+	Guest    bool   `json:",omitempty"` // the opener need not be of this group: see Guest
 	Nonce    []byte `json:",omitempty"` // the opener has a secret and asks for a proof
 }
 
@@ -68,6 +69,8 @@ func (t *TCP) acceptHandshake(s *stream) (first opening, err error) {
 	}
 	if err == nil && first.Ask {
 		err = t.answerAsk(s, first.Hello)
+	} else if err == nil && first.Guest {
+		err = t.answer(s, greeting{}, t.admitGuest(first.Hello))
 	} else if err == nil && first.Relay {
 		err = t.answer(s, greeting{Hello: t.handler.Hello(first.Hello.From)}, t.handler.AdmitRelay(first.Hello))
 	} else if err == nil {

@@ -53,6 +53,7 @@ type TCP struct {
 	running sync.WaitGroup
 
 	takeRelayed atomic.Pointer[TakeRelayed]
+	serveGuest  atomic.Pointer[func(*Guest)]
 	relays      relays
 
 	mu    sync.Mutex
@@ -168,6 +169,10 @@ func (t *TCP) serve(conn net.Conn) {
 		return
 	}
 	if first.Ask {
+		return
+	}
+	if first.Guest {
+		(*t.serveGuest.Load())(&Guest{t: t, s: s, serving: true})
 		return
 	}
 	t.peer(first.Hello.From).retry()

@@ -53,7 +53,7 @@ type Client struct {
 // name may resolve to several addresses. adopt receives the encoded membership; if it fails, Join tries again.
 func (c *Client) Join(ctx context.Context, seeds []string, incarnation uint64, adopt func(members []byte) error) error {
 	ask := func(version uint32) ([]byte, error) {
-		return c.askSeeds(ctx, seeds, []string{c.RaftAddr, c.ClientAddr, fmt.Sprintf("%016x", incarnation), fmt.Sprint(version), string(c.Commands)})
+		return c.Ask(ctx, seeds, []string{c.RaftAddr, c.ClientAddr, fmt.Sprintf("%016x", incarnation), fmt.Sprint(version), string(c.Commands)})
 	}
 	for backoff := retryMin; ; backoff = min(2*backoff, retryMax) {
 		members, err := ask(c.VersionLimit)
@@ -74,8 +74,8 @@ func (c *Client) Join(ctx context.Context, seeds []string, incarnation uint64, a
 	}
 }
 
-// askSeeds asks each address of the seeds to admit this node, until one returns the members.
-func (c *Client) askSeeds(ctx context.Context, seeds []string, request []string) ([]byte, error) {
+// Ask sends the arguments of a RAFT JOIN to each address of the seeds, and returns the first answer that is no error.
+func (c *Client) Ask(ctx context.Context, seeds []string, request []string) ([]byte, error) {
 	var errs []error
 	for _, seed := range seeds {
 		host, port, err := net.SplitHostPort(seed)

@@ -140,6 +140,10 @@ const joinArgs, proofArgs = 5, 3
 // own, because a call with a proof already has as many words as a client may send before it has logged in.
 const LearnerSuffix = "+learner"
 
+// ShardSuffix follows the version in the RAFT JOIN of a cluster that is to become a shard. The arguments before it are
+// then the addresses of its nodes, the sharded cluster that it belongs to or 0, and its cluster id. The answer is the map.
+const ShardSuffix = "+shard"
+
 // CommandsIn returns the description of the joining node's commands from the arguments of RAFT JOIN, or nil if there
 // is none. ok is false if the number of arguments is wrong.
 func CommandsIn(request [][]byte) (description []byte, ok bool) {

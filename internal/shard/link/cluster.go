@@ -24,7 +24,8 @@ type Cluster interface {
 	View() *shard.View
 	// Changed returns a channel that is closed when the record, a leader, a member or Report.Up changes.
 	Changed() <-chan struct{}
-	// Joining reports whether the node was founded as a shard of another cluster, and is not in its map yet.
+	// Joining reports whether the node was founded as a shard of another cluster, and is not in its map yet, or lacks
+	// the users and settings of the home.
 	Joining() bool
 
 	// Submit logs a step in a shard, which may be the node's own, and returns the record of that shard after the step.
@@ -38,6 +39,11 @@ type Cluster interface {
 	// and shard.Refusal, the request may have been executed.
 	Handle(service string, h Handler)
 	Call(ctx context.Context, to shard.ID, service string, request []byte) (reply []byte, err error)
+	// CallAt sends a request to RepairService at the node that listens for nodes at addr. The node must be of the same
+	// sharded cluster, but neither side need be in the other's map. The handler gets the sender 0.
+	CallAt(ctx context.Context, addr, service string, request []byte) (reply []byte, err error)
+	// Group returns the cluster id of the node's Raft group. After a restore it differs from Record.Group.
+	Group() uint64
 
 	// Connect returns a connection that the server of another shard serves as a client: the server of the leader, or of
 	// another member while no leader is known. about describes the client to the function that SetGuests has set there.

@@ -42,3 +42,9 @@ func (Off) Connect(context.Context, shard.ID, []byte, bool) (net.Conn, error) {
 
 // SetGuests is part of Cluster.
 func (Off) SetGuests(func(shard.ID, []byte, net.Conn) error) {}
+
+// CallAt is part of Cluster.
+func (Off) CallAt(context.Context, string, string, []byte) ([]byte, error) { return nil, shard.ErrOff }
+
+// Group is part of Cluster.
+func (Off) Group() uint64 { return 0 }

@@ -35,6 +35,9 @@ func Serve(n Node, request []byte) ([]byte, error) {
 	return json.Marshal(answer)
 }
 
+// OnlyReads reports whether a request of Submit has no step.
+func OnlyReads(request []byte) bool { return string(request) == string(fsm.AppendCalls(nil, nil)) }
+
 // execute logs a step in the node's own shard, unless it is nil, and returns the state of the shard afterwards.
 func execute(n Node, step shard.Step) (answer Answer, err error) {
 	if step == nil {

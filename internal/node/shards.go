@@ -1,0 +1,78 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"redoubt/internal/command"
+	"redoubt/internal/node/join"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/link"
+)
+
+// newLink returns the connection to other shards, or nil if the node can never be a shard.
+func (n *Node) newLink() *link.Link {
+	network, ok := n.peers.(link.Network)
+	if !ok || n.cfg.Shards == nil {
+		return nil
+	}
+	return link.New(link.Config{Options: *n.cfg.Shards, Node: newShardNode(n, func() *shard.View { return n.link.View() }), Network: network,
+		NodeID: n.id.NodeID, Group: n.id.ClusterID, Addr: n.cfg.RaftAdvertise, Apply: n.applyAsShard, Logger: n.cfg.Logger.Named("shard")})
+}
+
+// Shards returns the node's access to the other shards.
+func (n *Node) Shards() link.Cluster {
+	if n.link == nil {
+		return link.Off{}
+	}
+	return n.link
+}
+
+// Loading reports whether the node has yet to catch up since its start, or to become the shard that it was founded as.
+func (n *Node) Loading() bool { return n.catchUp.Loading() || n.link != nil && n.link.Joining() }
+
+// applyAsShard sends an application as a RAFT JOIN, whose proof of the secret covers it.
+func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, error) {
+	cfg := &n.cfg
+	client := join.Client{TLS: cfg.JoinTLS, User: cfg.JoinUser, Password: cfg.JoinPassword, Secrets: cfg.Secrets,
+		Timeout: cfg.ElectionTimeout + cfg.RequestTimeout}
+	return client.Ask(ctx, cfg.Shards.ShardOf, []string{strings.Join(a.Peers, ","), hex(a.Cluster), hex(a.Group),
+		fmt.Sprint(a.Version, join.ShardSuffix), ""})
+}
+
+// admitShard answers the RAFT JOIN of applyAsShard with the map, or with an error reply.
+func admitShard(ctx context.Context, l *link.Link, args [][]byte) ([]byte, resp.Reply) {
+	a := link.Application{Peers: strings.Split(string(args[0]), ",")}
+	cluster, clusterErr := strconv.ParseUint(string(args[1]), 16, 64)
+	group, ok := parseIncarnation(args[2])
+	version, versionErr := strconv.ParseUint(strings.TrimSuffix(string(args[3]), join.ShardSuffix), 10, 32)
+	switch {
+	case clusterErr != nil || !ok || versionErr != nil || slices.ContainsFunc(a.Peers, func(addr string) bool { return !isAddress(addr) }):
+		return nil, resp.NewError("ERR invalid addresses, cluster id or version of a shard")
+	case l == nil:
+		return nil, shard.Reply(link.Off{}.Enable(ctx))
+	}
+	a.Cluster, a.Group, a.Version = cluster, group, uint32(version)
+	encoded, err := l.Admit(ctx, a)
+	switch {
+	case err == nil:
+		return encoded, resp.Reply{}
+	case errors.Is(err, command.ErrNoLeader), errors.Is(err, command.ErrUncertain):
+		return nil, command.ErrorReply(err)
+	case errors.Is(err, link.ErrUnreachable):
+		return nil, resp.NewError("CLUSTERDOWN the home shard is unreachable")
+	}
+	return nil, shard.Reply(err)
+}
+
+// describeShard answers RAFT SHARD.
+func describeShard(shards link.Cluster) resp.Reply {
+	encoded, _ := json.Marshal(shards.View()) // cannot fail: a view has only plain fields
+	return resp.NewBulk(encoded)
+}

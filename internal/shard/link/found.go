@@ -1,0 +1,188 @@
+package link
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/internal/gate"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/mover"
+)
+
+// foundRetryMin and foundRetryMax bound the pause between attempts to become a shard.
+const foundRetryMin, foundRetryMax = 50 * time.Millisecond, 2 * time.Second
+
+const (
+	errOtherCluster shard.Refusal = "ERR the applicant is a shard of another cluster"
+	errNoSharding   shard.Refusal = "ERR sharding is off in the cluster that --shard-of names: send it CONFIG SET sharding yes"
+	errHasKeys      shard.Refusal = "ERR a new shard must be empty, and this cluster has keys. It keeps them, and remains a cluster of its own"
+)
+
+// Application is the request of a cluster to become a shard.
+type Application struct {
+	Group   uint64
+	Peers   []string
+	Version uint32 // its cluster version
+	Cluster uint64 // if it is a shard already, which then only asks whether this is its cluster
+}
+
+// Admit adds an applicant to the map, and returns the encoded map. The call may be repeated.
+func (l *Link) Admit(ctx context.Context, a Application) ([]byte, error) {
+	own, err := l.Submit(ctx, l.self(), nil)
+	switch {
+	case errors.Is(err, shard.ErrOff) && a.Cluster == 0:
+		return nil, errNoSharding
+	case errors.Is(err, shard.ErrOff), err == nil && a.Cluster != 0 && a.Cluster != own.Map.Cluster:
+		return nil, errOtherCluster
+	case err != nil || a.Cluster != 0:
+		return nil, err
+	case a.Version != l.cfg.Node.Version():
+		return nil, shard.ErrVersion
+	}
+	home, err := l.Submit(ctx, shard.Home, &shard.Admit{Group: a.Group, Peers: a.Peers})
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(&home.Map)
+}
+
+func (l *Link) self() shard.ID {
+	if v := l.View(); v != nil {
+		return v.Self
+	}
+	return shard.Home
+}
+
+// Joining is part of Cluster.
+func (l *Link) Joining() bool {
+	v := l.View()
+	if v == nil {
+		return len(l.cfg.ShardOf) > 0 && !l.unfit.Load()
+	}
+	return !l.cfg.Node.Prepared()
+}
+
+// Enable is part of Cluster.
+func (l *Link) Enable(ctx context.Context) error {
+	if l.View() == nil && l.Joining() {
+		return shard.Refusal("ERR this cluster is becoming a shard of another one")
+	}
+	if err := l.awaitVersion(ctx); err != nil {
+		return err
+	}
+	return l.logOwn(&shard.Enable{Group: l.cfg.Group, Peers: l.ownPeers()})
+}
+
+func (l *Link) logOwn(step shard.Step) error {
+	_, err := mover.Submit(l.cfg.Node, nil, l.self(), step, 0)
+	return err
+}
+
+func (l *Link) awaitVersion(ctx context.Context) error {
+	if l.state.Load() == nil {
+		return shard.Refusal("LOADING Redis is loading the dataset in memory")
+	}
+	if err := l.cfg.Node.AwaitVersion(ctx); err != nil {
+		return err
+	}
+	if version := l.cfg.Node.Version(); version < gate.Shards {
+		return shard.Refusal(fmt.Sprintf("ERR sharding needs cluster version %d, and the cluster is at %d: see version_held_by in RAFT STATUS",
+			gate.Shards, version))
+	}
+	return nil
+}
+
+func (l *Link) ownPeers() (addrs []string) {
+	for _, m := range l.cfg.Node.Describe().Members {
+		addrs = append(addrs, m.PeerAddr)
+	}
+	slices.Sort(addrs)
+	return addrs
+}
+
+// found does what the options ask for. Every node with the options tries, since the leader may lack them, and the steps
+// may be repeated.
+func (l *Link) found(ctx context.Context) {
+	attempt, failure := l.enter, "this cluster is not a shard yet"
+	if len(l.cfg.ShardOf) == 0 {
+		attempt, failure = l.Enable, "sharding is not on yet"
+	}
+	if len(l.cfg.ShardOf) == 0 && !l.cfg.Sharding {
+		return
+	}
+	if l.View() != nil {
+		l.checkCluster(ctx)
+	}
+	logged := ""
+	for pause := foundRetryMin; l.View() == nil; pause = min(2*pause, foundRetryMax) {
+		changed, err := l.Changed(), l.cfg.Node.Barrier()
+		if err == nil && l.View() == nil {
+			err = attempt(ctx)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err == nil:
+			l.cfg.Logger.Info("this cluster is a shard", zap.Uint32("shard", uint32(l.self())))
+			return
+		case errors.Is(err, errHasKeys):
+			l.unfit.Store(true)
+			l.cfg.Logger.Error("--shard-of is ignored", zap.Error(err))
+			return
+		case l.View() == nil && err.Error() != logged:
+			logged = err.Error()
+			l.cfg.Logger.Warn(failure, zap.Error(err))
+		}
+		select {
+		case <-changed:
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// enter applies to the cluster at ShardOf, and logs the map that it answers with.
+func (l *Link) enter(ctx context.Context) error {
+	if l.cfg.Node.Measure().Keys > 0 { // Enter would refuse too, but leave an entry in the map
+		return errHasKeys
+	}
+	if err := l.awaitVersion(ctx); err != nil {
+		return err
+	}
+	answer, err := l.cfg.Apply(ctx, Application{Group: l.cfg.Group, Peers: l.ownPeers(), Version: l.cfg.Node.Version()})
+	if err != nil {
+		return err
+	}
+	step := &shard.Enter{Group: l.cfg.Group, Map: new(shard.Map)}
+	if err := json.Unmarshal(answer, step.Map); err != nil {
+		return fmt.Errorf("malformed map: %w", err)
+	}
+	return l.logOwn(step)
+}
+
+// checkCluster tells the operator if ShardOf names another cluster than the one that this shard belongs to.
+func (l *Link) checkCluster(ctx context.Context) {
+	for tries := 0; tries < 5 && len(l.cfg.ShardOf) > 0; tries++ {
+		v := l.View()
+		if v == nil {
+			return
+		}
+		_, err := l.cfg.Apply(ctx, Application{Group: l.cfg.Group, Peers: []string{l.cfg.Addr}, Version: l.cfg.Node.Version(), Cluster: v.Map.Cluster})
+		if err != nil && strings.Contains(err.Error(), string(errOtherCluster)) {
+			l.cfg.Logger.Error("--shard-of is ignored: this node is a shard of another cluster, and stays one. A new shard needs empty data directories",
+				zap.Uint32("shard", uint32(v.Self)), zap.Strings("shard-of", l.cfg.ShardOf))
+			return
+		}
+		if err == nil || !await.Sleep(ctx, foundRetryMax) {
+			return
+		}
+	}
+}

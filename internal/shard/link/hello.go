@@ -1,0 +1,199 @@
+package link
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"redoubt/internal/shard"
+	"redoubt/raftnode/transport"
+)
+
+// A stream begins with a hello. The answer is an empty record, or the reason why the stream is refused. By then the
+// transport has checked the certificates and the secret.
+
+// helloTimeout bounds the exchange of a hello and its answer.
+const helloTimeout = 3 * time.Second
+
+// identity tells a shard from those of other clusters, and from its own restored copies.
+type identity struct {
+	Cluster uint64
+	Shard   shard.ID // 0 in hello.To: any shard of the cluster
+	Group   uint64
+}
+
+// The kinds of streams.
+const (
+	kindWatch  = "watch"  // carries bulletins to the opener
+	kindCall   = "call"   // carries requests and replies in turn
+	kindClient = "client" // carries the connection of a client
+)
+
+type hello struct {
+	From, To identity
+	Kind     string
+	Addr     string // at which the opener listens for nodes
+	Epoch    uint64 // of the opener's map
+	Listed   bool   // that map lists From
+	About    []byte `json:",omitempty"` // describes the client
+}
+
+var errUnlisted = errors.New("the map does not list the sender: it was removed, or a restored copy has taken its place")
+
+// open opens a stream to the node at an address. The caller sets the fields To, Kind and About of the hello.
+func (l *Link) open(ctx context.Context, addr string, h hello) (*transport.Guest, error) {
+	g, err := l.cfg.Network.Visit(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return g, l.greet(ctx, g, h)
+}
+
+// greet sends a hello and waits for the answer. After an error the stream is closed.
+func (l *Link) greet(ctx context.Context, g *transport.Guest, h hello) (err error) {
+	defer func() {
+		if err != nil {
+			g.Close()
+		}
+	}()
+	v := l.View()
+	if v == nil {
+		return shard.ErrOff
+	}
+	h.From, h.Addr, h.Epoch, h.Listed = l.identityOf(v, v.Self), l.cfg.Addr, v.Map.Epoch, v.Listed() && v.Group == l.cfg.Group
+	encoded, _ := json.Marshal(h) // cannot fail: a hello has only plain fields
+	if err := g.SetTimeout(helloTimeout); err != nil {
+		return err
+	}
+	refusal, err := exchange(ctx, g, encoded)
+	if err == nil && len(refusal) > 0 {
+		return fmt.Errorf("the node refuses: %s", refusal)
+	}
+	return errors.Join(err, g.SetTimeout(0))
+}
+
+// exchange sends a record and returns the next one. If ctx ends first, it closes the stream.
+func exchange(ctx context.Context, g *transport.Guest, record ...[]byte) (answer []byte, err error) {
+	stop := context.AfterFunc(ctx, g.Close)
+	if err = g.Send(record...); err == nil {
+		answer, err = g.Receive()
+	}
+	if !stop() {
+		return nil, context.Cause(ctx)
+	}
+	return answer, err
+}
+
+// check returns an error unless a hello is meant for this node, and reports whether its sender is a shard of the map.
+// The newer of the two maps decides that.
+func (l *Link) check(h *hello) (listed bool, err error) {
+	v := l.View()
+	switch {
+	case v == nil:
+		return false, errors.New("it is no shard")
+	case h.From.Cluster != v.Map.Cluster:
+		return false, fmt.Errorf("it is a shard of another cluster (%016x, not %016x)", v.Map.Cluster, h.From.Cluster)
+	case h.To.Shard == 0:
+		return false, nil
+	case h.To.Shard != v.Self:
+		return false, fmt.Errorf("it belongs to shard %d, not to shard %d", v.Self, h.To.Shard)
+	case h.To.Group != l.cfg.Group:
+		return false, fmt.Errorf("it belongs to another copy of shard %d: after a restore, send SHARD REPAIR", v.Self)
+	case h.Epoch > v.Map.Epoch:
+		return h.Listed, nil
+	}
+	return h.From == l.identityOf(v, h.From.Shard), nil
+}
+
+// serve serves a stream that another node has opened.
+func (l *Link) serve(g *transport.Guest) {
+	var h hello
+	if g.SetTimeout(helloTimeout) != nil {
+		return
+	}
+	if record, err := g.Receive(); err != nil || json.Unmarshal(record, &h) != nil {
+		return
+	}
+	listed, err := l.check(&h)
+	switch {
+	case err != nil:
+	case h.Kind == kindClient && !listed:
+		err = errUnlisted
+	case h.Kind == kindClient:
+		err = l.serveClient(g, &h)
+	case h.Kind != kindWatch && h.Kind != kindCall:
+		err = fmt.Errorf("it knows no streams of the kind %.20q", h.Kind)
+	case g.Send() != nil || g.SetTimeout(0) != nil:
+	case h.Kind == kindCall:
+		l.serveCalls(g, &h)
+	default:
+		if v := l.View(); v != nil && h.From == l.identityOf(v, h.From.Shard) {
+			l.peerOf(v, h.From.Shard).heardFrom(h.Addr)
+		}
+		l.serveWatch(g, &h)
+	}
+	if err != nil {
+		_ = g.Send([]byte(err.Error())) // the stream ends in any case
+	}
+}
+
+// SetGuests is part of Cluster.
+func (l *Link) SetGuests(take func(from shard.ID, about []byte, client net.Conn) error) {
+	l.guests.Store(&take)
+}
+
+// serveClient hands a client to the server, and carries its connection until it ends. An error is a refusal.
+func (l *Link) serveClient(g *transport.Guest, h *hello) error {
+	take := l.guests.Load()
+	if take == nil {
+		return errors.New("it serves no clients")
+	}
+	conn, carry, err := g.Pipe()
+	if err != nil {
+		return err
+	}
+	var answer []byte
+	if err := (*take)(h.From.Shard, h.About, conn); err != nil {
+		answer = []byte(err.Error())
+		_ = conn.Close()
+	}
+	if g.Send(answer) != nil || answer != nil {
+		g.Close() // carry then only releases the pipe
+	}
+	carry(l.ctx)
+	return nil
+}
+
+// Connect is part of Cluster.
+func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte, secret bool) (net.Conn, error) {
+	p, c, err := l.reach(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	if c == nil {
+		c = &contact{addr: l.cfg.Addr, ctx: l.ctx}
+	}
+	g, err := l.cfg.Network.Visit(ctx, c.addr)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	if secret && !g.IsTLS() {
+		g.Close()
+		return nil, unreachable(errors.New("there is no TLS between the nodes, and the client uses it"))
+	}
+	if err := l.greet(ctx, g, hello{To: p.identity, Kind: kindClient, About: about}); err != nil {
+		return nil, unreachable(err)
+	}
+	conn, carry, err := g.Pipe()
+	if err != nil {
+		g.Close()
+		return nil, unreachable(err)
+	}
+	go carry(c.ctx)
+	return conn, nil
+}
+
+func unreachable(cause error) error { return fmt.Errorf("%w: %v", ErrUnreachable, cause) }

@@ -1,0 +1,276 @@
+package link
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/mover"
+	"redoubt/raftnode/transport"
+)
+
+// Node is what a Link needs of its node. No method is called before Link.Start.
+type Node interface {
+	mover.Node
+	// Ownership and OwnershipChanged are those of the current fsm.Machine.
+	Ownership() *fsm.Ownership
+	OwnershipChanged() <-chan struct{}
+	// Changed returns a channel that is closed at the next change of the leader or of the members.
+	Changed() <-chan struct{}
+	// Describe returns the fields Up, Leader, Term, Members and Version of the shard's report.
+	Describe() shard.Report
+	// Measure returns the sizes of the shard's data, and the node's counters.
+	Measure() Figures
+	// AwaitVersion waits while the cluster version is about to be raised.
+	AwaitVersion(ctx context.Context) error
+}
+
+// Figures are the measurements in a report.
+type Figures struct {
+	Keys, Bytes, MaxMemory int64
+	Writes                 uint64 // since the node's start
+}
+
+// Network opens and accepts streams at the ports for nodes: see transport.TCP.
+type Network interface {
+	Visit(ctx context.Context, addr string) (*transport.Guest, error)
+	SetGuests(serve func(*transport.Guest))
+}
+
+// Options are the settings of a node that can be a shard.
+type Options struct {
+	Sharding bool     // make this cluster the home of a sharded cluster
+	ShardOf  []string // make it a shard of the cluster that has these addresses for clients; overrides Sharding
+}
+
+// Config is what a Link works with.
+type Config struct {
+	Options
+	Node    Node
+	Network Network
+	NodeID  uint64
+	Group   uint64 // the cluster id of the node's Raft group
+	Addr    string // at which the node listens for nodes
+	// Apply asks the nodes at Options.ShardOf to pass an application to their Link.Admit, and returns the answer.
+	Apply  func(ctx context.Context, a Application) ([]byte, error)
+	Logger *zap.Logger
+}
+
+// Link is the Cluster of a real node.
+type Link struct {
+	cfg      Config
+	state    atomic.Pointer[state] // nil before Start
+	unfit    atomic.Bool           // the cluster has keys, so it cannot become a shard
+	services sync.Map              // of Handler, by name
+	guests   atomic.Pointer[func(shard.ID, []byte, net.Conn) error]
+	commands atomic.Pointer[func() uint64]
+	herald   herald
+	ctx      context.Context // ends when the node closes; set by Start
+
+	mu      sync.Mutex // orders the changes of state
+	reports map[shard.ID]shard.Report
+	peers   map[shard.ID]*peer
+	changed chan struct{}
+}
+
+// state is a view, and the ownership that its record was decoded from.
+type state struct {
+	ownership *fsm.Ownership
+	view      *shard.View // nil while sharding is off
+}
+
+var _ Cluster = (*Link)(nil)
+
+// New returns a link that knows nothing until Start.
+func New(cfg Config) *Link {
+	l := &Link{cfg: cfg, reports: map[shard.ID]shard.Report{}, peers: map[shard.ID]*peer{}, changed: make(chan struct{})}
+	l.Handle(moverService, func(_ context.Context, _ shard.ID, request []byte) ([]byte, error) {
+		return mover.Serve(cfg.Node, request)
+	})
+	cfg.Network.SetGuests(l.serve)
+	return l
+}
+
+// Start is called once the node has opened its data. ctx ends when the node closes.
+func (l *Link) Start(ctx context.Context) {
+	l.ctx = ctx
+	l.state.Store(new(state))
+}
+
+// Run keeps the view current and runs the mover, until ctx ends. While sharding is off it only waits.
+func (l *Link) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { l.found(ctx) })
+	running.Go(func() { l.move(ctx) })
+	var meter meter
+	for {
+		ownership, node := l.cfg.Node.OwnershipChanged(), l.cfg.Node.Changed()
+		var tick <-chan time.Time
+		v := l.View()
+		if l.follow(v, &running); v == nil {
+			node = nil
+		} else {
+			tick = time.After(l.report(v, &meter))
+		}
+		select {
+		case <-ownership:
+		case <-node:
+		case <-tick:
+		case <-ctx.Done():
+		}
+		if !await.Sleep(ctx, time.Millisecond) { // the channel of a machine that has failed stays closed
+			return
+		}
+	}
+}
+
+// move runs the mover while the node leads a shard.
+func (l *Link) move(ctx context.Context) {
+	agent := mover.New(mover.Config{Node: l.cfg.Node, Peers: moverPeers{ctx, l}, Logger: l.cfg.Logger})
+	for ctx.Err() == nil {
+		if changed := l.Changed(); l.View() == nil || !l.cfg.Node.Leading() {
+			await.Receive(ctx, changed)
+		} else {
+			await.Sleep(ctx, agent.Step())
+		}
+	}
+}
+
+// View is part of Cluster.
+func (l *Link) View() *shard.View {
+	s := l.state.Load()
+	if s == nil {
+		return nil
+	}
+	if s.ownership == l.cfg.Node.Ownership() {
+		return s.view
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s, ownership := l.state.Load(), l.cfg.Node.Ownership()
+	if s.ownership == ownership {
+		return s.view
+	}
+	record, err := shard.Decode(ownership)
+	if err != nil { // the next step in the log stops the node
+		l.cfg.Logger.Error("the record of this shard is damaged", zap.Error(err))
+	}
+	if record == nil {
+		clear(l.reports)
+	} else if _, known := l.reports[record.Self]; !known {
+		l.reports[record.Self] = l.describe(record, shard.Report{})
+	}
+	return l.publish(ownership, record, true)
+}
+
+// publish stores a new view. The caller holds mu.
+func (l *Link) publish(ownership *fsm.Ownership, record *shard.Record, notify bool) *shard.View {
+	s := &state{ownership: ownership}
+	if record != nil {
+		s.view = &shard.View{Record: record, Reports: make([]shard.Report, len(record.Map.Shards))}
+		for i, entry := range record.Map.Shards {
+			r, known := l.reports[entry.ID]
+			if entry.ID == record.Self {
+				r.Epoch, r.Suspended, r.In = record.Map.Epoch, record.Suspended, record.In
+			} else if !known || r.Group != entry.Group {
+				r = shard.Report{ID: entry.ID, Group: entry.Group}
+			}
+			s.view.Reports[i] = r
+		}
+	}
+	l.state.Store(s)
+	if notify {
+		close(l.changed)
+		l.changed = make(chan struct{})
+	}
+	return s.view
+}
+
+// note changes the report of a shard.
+func (l *Link) note(id shard.ID, change func(r *shard.Report)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.state.Load()
+	if s.view == nil {
+		return
+	}
+	old := l.reports[id]
+	r := old
+	change(&r)
+	if r.Leader == 0 && r.Group == old.Group {
+		r.Leader = old.Leader
+	}
+	l.reports[id] = r
+	l.publish(s.ownership, s.view.Record, !sameTopology(&r, &old))
+}
+
+// sameTopology reports whether two reports of a shard send clients to the same nodes.
+func sameTopology(a, b *shard.Report) bool {
+	return a.Up == b.Up && a.Leader == b.Leader && a.Term == b.Term && a.Suspended == b.Suspended && slices.Equal(a.Members, b.Members)
+}
+
+// Changed is part of Cluster.
+func (l *Link) Changed() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.changed
+}
+
+// Group is part of Cluster.
+func (l *Link) Group() uint64 { return l.cfg.Group }
+
+// follow starts and stops peers, so that there is one for each shard of a view.
+func (l *Link) follow(v *shard.View, running *sync.WaitGroup) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id, p := range l.peers {
+		if v == nil || p.identity != l.identityOf(v, id) {
+			p.cancel()
+			delete(l.peers, id)
+			delete(l.reports, id)
+		}
+	}
+	if v == nil {
+		return
+	}
+	for _, entry := range v.Map.Shards {
+		if p := l.peerLocked(v, entry.ID); entry.ID != v.Self && !p.watched {
+			p.watched = true
+			running.Go(p.watch)
+		}
+	}
+}
+
+// identityOf returns the identity that a shard must have, or the zero value if the view lacks the shard.
+func (l *Link) identityOf(v *shard.View, id shard.ID) identity {
+	if id == v.Self {
+		return identity{v.Map.Cluster, id, l.cfg.Group}
+	}
+	if entry := v.Map.Shard(id); entry != nil {
+		return identity{v.Map.Cluster, id, entry.Group}
+	}
+	return identity{}
+}
+
+// peerOf returns the peer for a shard of a view.
+func (l *Link) peerOf(v *shard.View, id shard.ID) *peer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.peerLocked(v, id)
+}
+
+func (l *Link) peerLocked(v *shard.View, id shard.ID) *peer {
+	if l.peers[id] == nil {
+		l.peers[id] = newPeer(l, l.identityOf(v, id))
+	}
+	return l.peers[id]
+}

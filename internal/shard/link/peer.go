@@ -1,0 +1,325 @@
+package link
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/internal/shard"
+	"redoubt/raftnode/transport"
+)
+
+const (
+	// retryMin and retryMax bound the pause after no node of a shard could be reached.
+	retryMin, retryMax = 25 * time.Millisecond, time.Second
+	// contactWait is how long a request waits for the first contact to a shard, or for the next one.
+	contactWait = time.Second
+	// warnAfter is how long a shard may be unreachable before that is logged. Shards do not all start at once.
+	warnAfter = 3 * time.Second
+	// idleMax and idleStreams bound the streams that are kept for later calls to a shard.
+	idleMax, idleStreams = 10 * time.Second, 16
+)
+
+// peer is this node's connection to a shard. It watches one node there, the leader if possible, and all requests go to
+// that node. The node's own shard has a peer too, which needs no watch.
+type peer struct {
+	identity
+	link    *Link
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wake    chan struct{}
+	watched bool            // guarded by Link.mu
+	lives   map[string]life // by address; owned by watch
+
+	mu      sync.Mutex
+	contact *contact      // nil: none
+	made    chan struct{} // closed when contact changes
+	hint    string        // the address of the last node that has connected from there
+}
+
+// contact is a node of another shard that is known to run.
+type contact struct {
+	addr string
+	term uint64          // only for the node's own shard
+	ctx  context.Context // ends when the node falls silent
+	idle []idleStream    // guarded by peer.mu; the oldest first
+}
+
+type idleStream struct {
+	*transport.Guest
+	since time.Time
+}
+
+func newPeer(l *Link, id identity) *peer {
+	p := &peer{identity: id, link: l, wake: make(chan struct{}, 1), made: make(chan struct{}), lives: map[string]life{}}
+	p.ctx, p.cancel = context.WithCancel(l.ctx)
+	context.AfterFunc(p.ctx, func() { p.setContact(nil) })
+	return p
+}
+
+func (p *peer) setContact(c *contact) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.contact != nil {
+		for _, s := range p.contact.idle {
+			s.Close()
+		}
+	}
+	close(p.made)
+	p.contact, p.made = c, make(chan struct{})
+}
+
+func (p *peer) current() (*contact, <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.contact, p.made
+}
+
+// awaitContact returns the node that requests go to.
+func (p *peer) awaitContact(ctx context.Context) (*contact, error) {
+	if c, _ := p.current(); c != nil {
+		return c, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, contactWait)
+	defer cancel()
+	for {
+		c, made := p.current()
+		if c != nil {
+			return c, nil
+		}
+		if !await.Receive(ctx, made) {
+			return nil, ErrUnreachable
+		}
+	}
+}
+
+// followLeader sends the requests to the node's own shard to its leader. There is no contact if self leads, or nobody.
+func (p *peer) followLeader(r *shard.Report, self uint64) {
+	switch c, _ := p.current(); {
+	case r.Up && r.Leader != self && r.Master() != nil:
+		if addr := r.Master().PeerAddr; c == nil || c.addr != addr || c.term != r.Term {
+			p.setContact(&contact{addr: addr, term: r.Term, ctx: p.ctx})
+		}
+	case c != nil:
+		p.setContact(nil)
+	}
+}
+
+// heardFrom notes that a node of the shard has connected. That finds a shard whose members have all been replaced.
+func (p *peer) heardFrom(addr string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.hint = addr; p.contact == nil {
+		await.Notify(p.wake)
+	}
+}
+
+// addresses returns where the shard may be found: the last leader first.
+func (p *peer) addresses() (addrs []string) {
+	add := func(addr string) {
+		if addr != "" && !slices.Contains(addrs, addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	if v := p.link.View(); v != nil && v.Report(p.Shard) != nil {
+		r := v.Report(p.Shard)
+		if m := r.Master(); m != nil {
+			add(m.PeerAddr)
+		}
+		for _, m := range r.Members {
+			add(m.PeerAddr)
+		}
+		for _, addr := range v.Map.Shard(p.Shard).Peers {
+			add(addr)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	add(p.hint)
+	return addrs
+}
+
+// watch is an open stream of bulletins.
+type watch struct {
+	*transport.Guest
+	addr string
+	last bulletin
+}
+
+// receive waits for the next record, and reports whether it has news.
+func (w *watch) receive() (news bool, err error) {
+	if err := w.SetTimeout(silenceMax); err != nil {
+		return false, err
+	}
+	record, err := w.Receive()
+	if err != nil || len(record) == 0 {
+		return false, err
+	}
+	w.last = bulletin{}
+	return true, json.Unmarshal(record, &w.last)
+}
+
+func (p *peer) openWatch(addr string) (*watch, error) {
+	g, err := p.link.open(p.ctx, addr, hello{To: p.identity, Kind: kindWatch})
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	w := &watch{Guest: g, addr: addr}
+	if _, err := w.receive(); err != nil {
+		g.Close()
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	return w, nil
+}
+
+// watch keeps the report of the shard current until the peer is stopped.
+func (p *peer) watch() {
+	logger := p.link.cfg.Logger.With(zap.Uint32("shard", uint32(p.Shard)))
+	lostAt, warned, lost := time.Now(), false, ""
+	for pause := retryMin; p.ctx.Err() == nil; pause = min(2*pause, retryMax) {
+		w, err := p.find(lost)
+		if err == nil {
+			logger.Info("shard connected", zap.String("address", w.addr))
+			for next := w; next != nil; {
+				w, next = next, p.listen(next)
+			}
+			p.setContact(nil)
+			p.note(func(r *shard.Report) { r.Up = false })
+			lostAt, warned, lost, pause = time.Now(), false, w.addr, retryMin/2
+		} else if !warned && time.Since(lostAt) > warnAfter && p.ctx.Err() == nil {
+			warned = true
+			logger.Warn("shard not reached", zap.Error(err))
+		}
+		select {
+		case <-p.wake:
+		case <-time.After(pause):
+		case <-p.ctx.Done():
+		}
+	}
+}
+
+func (p *peer) note(change func(*shard.Report)) {
+	if p.ctx.Err() == nil {
+		p.link.note(p.Shard, change)
+	}
+}
+
+// find opens a watch at any node of the shard. The node that was lost comes last, since it may take long to fail again.
+func (p *peer) find(lost string) (*watch, error) {
+	addrs, errs := p.addresses(), []error{ErrUnreachable}
+	if i := slices.Index(addrs, lost); i >= 0 {
+		addrs = append(slices.Delete(addrs, i, i+1), lost)
+	}
+	for _, addr := range addrs {
+		w, err := p.openWatch(addr)
+		if err == nil {
+			return w, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, errors.Join(errs...)
+}
+
+// listen follows a watch, and closes it. It returns a better one, or nil if the node has fallen silent.
+func (p *peer) listen(w *watch) (better *watch) {
+	defer w.Close()
+	defer context.AfterFunc(p.ctx, w.Close)()
+	p.setContact(&contact{addr: w.addr, ctx: p.lifeOf(w.addr)})
+	for news, turn := true, 0; ; turn++ {
+		if news {
+			p.note(func(r *shard.Report) { *r = w.last.Report })
+		}
+		if better = p.improve(w, news, turn); better != nil {
+			return better
+		}
+		var err error
+		if news, err = w.receive(); err != nil {
+			p.endLife(w.addr)
+			return nil
+		}
+	}
+}
+
+// improve tries to replace the watch of a node that does not lead: by one of the leader, or of a node that knows a leader.
+func (p *peer) improve(w *watch, news bool, turn int) *watch {
+	r, addr := &w.last.Report, ""
+	if r.Up && r.Leader != w.last.Node && r.Master() != nil {
+		addr = r.Master().PeerAddr
+	} else if !r.Up && !news { // an election takes less than an interval
+		addrs := append(p.addresses(), w.addr)
+		addr = addrs[turn%len(addrs)]
+	}
+	if addr == "" || addr == w.addr {
+		return nil
+	}
+	other, err := p.openWatch(addr)
+	if err != nil {
+		return nil
+	}
+	if !other.last.Report.Up || other.last.Report.Term < r.Term {
+		other.Close()
+		return nil
+	}
+	return other
+}
+
+// life is the context of the clients at one node. They stay there when the watch moves to a new leader.
+type life struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+func (p *peer) lifeOf(addr string) context.Context {
+	if _, ok := p.lives[addr]; !ok {
+		ctx, cancel := context.WithCancel(p.ctx)
+		p.lives[addr] = life{ctx, cancel}
+	}
+	return p.lives[addr].ctx
+}
+
+func (p *peer) endLife(addr string) {
+	p.lives[addr].cancel()
+	delete(p.lives, addr)
+}
+
+// takeIdle returns a stream that an earlier call has used, or nil.
+func (p *peer) takeIdle(c *contact) *transport.Guest {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c != p.contact || len(c.idle) == 0 {
+		return nil
+	}
+	last := c.idle[len(c.idle)-1]
+	c.idle = c.idle[:len(c.idle)-1]
+	return last.Guest
+}
+
+func (p *peer) putIdle(c *contact, g *transport.Guest) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c != p.contact || len(c.idle) >= idleStreams {
+		g.Close()
+		return
+	}
+	c.idle = append(c.idle, idleStream{g, time.Now()})
+}
+
+// closeIdle closes the streams that no call has used for a while.
+func (l *Link) closeIdle() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.peers {
+		p.mu.Lock()
+		for c := p.contact; c != nil && len(c.idle) > 0 && time.Since(c.idle[0].since) > idleMax; c.idle = c.idle[1:] {
+			c.idle[0].Close()
+		}
+		p.mu.Unlock()
+	}
+}

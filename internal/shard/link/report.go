@@ -1,0 +1,126 @@
+package link
+
+import (
+	"bytes"
+	"encoding/json"
+	"sync"
+	"time"
+
+	"redoubt/internal/await"
+	"redoubt/internal/shard"
+	"redoubt/raftnode/transport"
+)
+
+const (
+	// reportInterval is how often sizes and rates are measured, and how often a watcher hears from the node.
+	reportInterval = time.Second
+	// silenceMax is the silence after which a watcher gives up a node.
+	silenceMax = 3 * reportInterval
+)
+
+// bulletin is a record of a watch. An empty record says that the last one still holds.
+type bulletin struct {
+	Node   uint64 // the sender
+	Report shard.Report
+}
+
+// SetCommands sets the function that counts the commands of the node's clients, for Report.Commands.
+func (l *Link) SetCommands(count func() uint64) { l.commands.Store(&count) }
+
+// meter turns the counters of a node into rates.
+type meter struct {
+	at               time.Time
+	writes, commands uint64
+	report           shard.Report // the latest
+}
+
+// describe returns the report of the node's own shard, with the figures of an earlier one.
+func (l *Link) describe(record *shard.Record, earlier shard.Report) shard.Report {
+	r := l.cfg.Node.Describe()
+	r.ID, r.Group, r.Epoch, r.Suspended, r.In = record.Self, l.cfg.Group, record.Map.Epoch, record.Suspended, record.In
+	r.Keys, r.Bytes, r.MaxMemory, r.Hidden = earlier.Keys, earlier.Bytes, earlier.MaxMemory, earlier.Hidden
+	r.Writes, r.Commands = earlier.Writes, earlier.Commands
+	return r
+}
+
+// report updates the report of the node's own shard, and returns when the next one is due. Watchers hear at once of
+// what they act on. Figures, and the progress of a move, wait for the interval.
+func (l *Link) report(v *shard.View, m *meter) (due time.Duration) {
+	old := m.report
+	r := l.describe(v.Record, old)
+	measured := time.Since(m.at) >= reportInterval
+	if measured {
+		l.measure(&r, m)
+	}
+	m.report = r
+	l.note(v.Self, func(own *shard.Report) { *own = r })
+	if measured || !sameTopology(&r, &old) || r.ID != old.ID || r.Epoch != old.Epoch || r.Version != old.Version || r.In.Phase != old.In.Phase {
+		l.herald.announce(bulletin{l.cfg.NodeID, r})
+	}
+	if l.peerOf(v, v.Self).followLeader(&r, l.cfg.NodeID); measured {
+		l.closeIdle()
+	}
+	return reportInterval - time.Since(m.at)
+}
+
+func (l *Link) measure(r *shard.Report, m *meter) {
+	f, now, commands := l.cfg.Node.Measure(), time.Now(), uint64(0)
+	if count := l.commands.Load(); count != nil {
+		commands = (*count)()
+	}
+	r.Keys, r.Bytes, r.MaxMemory, r.Hidden = f.Keys, f.Bytes, f.MaxMemory, l.cfg.Node.Hidden()
+	if !m.at.IsZero() {
+		rate := func(count, before uint64) int64 { // CONFIG RESETSTAT lowers a counter
+			return int64(float64(max(count, before)-before)/now.Sub(m.at).Seconds() + 0.5)
+		}
+		r.Writes, r.Commands = rate(f.Writes, m.writes), rate(commands, m.commands)
+	}
+	m.at, m.writes, m.commands = now, f.Writes, commands
+}
+
+// herald hands the latest bulletin to all watchers. It is encoded once, however many there are.
+type herald struct {
+	mu      sync.Mutex
+	encoded []byte        // nil before the first bulletin
+	next    chan struct{} // closed by the next announce
+}
+
+func (h *herald) announce(b bulletin) {
+	encoded, _ := json.Marshal(b) // cannot fail: a bulletin has only plain fields
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.encoded = encoded; h.next != nil {
+		close(h.next)
+		h.next = nil
+	}
+}
+
+func (h *herald) latest() (encoded []byte, next <-chan struct{}) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.next == nil {
+		h.next = make(chan struct{})
+	}
+	return h.encoded, h.next
+}
+
+// serveWatch sends bulletins until the stream breaks.
+func (l *Link) serveWatch(g *transport.Guest, h *hello) {
+	var sent []byte
+	for {
+		encoded, next := l.herald.latest()
+		if _, err := l.check(h); err != nil {
+			return
+		}
+		record := encoded
+		if bytes.Equal(encoded, sent) {
+			record = nil
+		}
+		if encoded != nil && (g.SetTimeout(silenceMax) != nil || g.Send(record) != nil) {
+			return
+		}
+		if sent = encoded; !await.Receive(l.ctx, next) {
+			return
+		}
+	}
+}

@@ -1,0 +1,99 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+)
+
+// Guest is a stream to or from a node that need not be a member of this group. It is protected by TLS and the cluster
+// secret like any other stream. The Handler never learns of it, and the meaning of its records is up to the two ends. One
+// goroutine may send while another one receives.
+type Guest struct {
+	t       *TCP
+	s       *stream
+	serving bool // the other node has opened the stream
+}
+
+// SetGuests sets the function that serves the streams which other nodes open with Visit. A stream is closed when serve
+// returns. Without the function, guests are refused.
+func (t *TCP) SetGuests(serve func(*Guest)) { t.serveGuest.Store(&serve) }
+
+// admitGuest returns the reason to refuse all guests, or nil.
+func (t *TCP) admitGuest(h Hello) error {
+	if t.serveGuest.Load() == nil {
+		return Refuse(RefusedCluster, h.From, "this node takes no connections from other clusters")
+	}
+	return nil
+}
+
+// Visit opens a stream to the node at an address. ctx bounds only the opening. RelayAs must have been called.
+func (t *TCP) Visit(ctx context.Context, addr string) (*Guest, error) {
+	open, cancel := context.WithCancel(t.ctx)
+	opening := context.AfterFunc(ctx, cancel)
+	s, _, err := (&peer{t: t, addr: addr}).connect(open, guestOpening(t.relays.self))
+	if !opening() {
+		err = ctx.Err()
+	}
+	if err == nil {
+		err = s.shrink(relayBuffer)
+	}
+	if err != nil {
+		cancel() // closes the stream
+		return nil, err
+	}
+	stop := s.stop
+	s.stop = func() bool { defer cancel(); return stop() }
+	return &Guest{t: t, s: s}, nil
+}
+
+// guestOpening sets Relay too, so that a build without guests refuses the stream and keeps no state about its sender.
+func guestOpening(self Hello) opening { return opening{Hello: self, Relay: true, Guest: true} }
+
+// Send sends one record, whose body may come in parts.
+func (g *Guest) Send(body ...[]byte) error {
+	if len(body) == 0 {
+		return g.s.send(nil)
+	}
+	if err := g.s.write(body...); err != nil {
+		return err
+	}
+	return g.s.w.Flush()
+}
+
+// Receive returns the next record. After an error the stream can only be closed.
+func (g *Guest) Receive() ([]byte, error) { return g.s.read(recordMax) }
+
+// SetTimeout sets a deadline for Send and Receive; 0 removes it.
+func (g *Guest) SetTimeout(d time.Duration) error { return g.s.setTimeout(d) }
+
+// IsTLS reports whether the stream is encrypted.
+func (g *Guest) IsTLS() bool { return g.s.tls != nil }
+
+// Close closes the stream. Any goroutine may call it.
+func (g *Guest) Close() { g.s.close() }
+
+// Pipe returns a local connection that stands for the other end of the stream, which must call Pipe too. The caller must
+// call carry, which copies bytes like Relay.Carry until the connection or ctx ends, and then closes the stream. A pipe
+// counts towards the limit of LimitRelays.
+func (g *Guest) Pipe() (conn net.Conn, carry func(ctx context.Context), err error) {
+	if g.t.relays.full() {
+		return nil, nil, errRelaysMax
+	}
+	ours, conn, err := socketPair()
+	if err != nil {
+		return nil, nil, fmt.Errorf("connection for a guest: %w", err)
+	}
+	if err := g.s.setTimeout(0); err != nil {
+		return nil, nil, errors.Join(err, ours.Close(), conn.Close())
+	}
+	r := &Relay{t: g.t, s: g.s, serving: g.serving}
+	r.ctx, r.cancel = context.WithCancel(g.t.ctx)
+	g.t.relays.add(r)
+	return conn, func(ctx context.Context) {
+		defer context.AfterFunc(ctx, r.cancel)()
+		r.Carry(ours)
+	}, nil
+}

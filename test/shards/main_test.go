@@ -1,0 +1,33 @@
+// Package shards_test tests sharded clusters of real processes.
+package shards_test
+
+import (
+	"os"
+	"testing"
+
+	"redoubt/test/nodetest"
+)
+
+// binary is the program, with failpoints.
+var binary string
+
+func TestMain(m *testing.M) {
+	nodetest.MostlyWaiting()
+	dir, err := os.MkdirTemp("", "shards")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	if binary = os.Getenv("REDOUBT_BIN"); binary == "" && !testing.Short() {
+		binary = nodetest.Build(dir, "failpoints")
+	}
+	m.Run()
+}
+
+// start starts a cluster, and waits until all shards have joined.
+func start(t *testing.T, shards, nodes int, flags ...string) *nodetest.Shards {
+	t.Helper()
+	nodetest.SkipIfShort(t)
+	nodetest.ReadSources(t, "../../cmd/redoubt")
+	return nodetest.StartShards(t, binary, shards, nodes, flags...)
+}
