@@ -79,7 +79,7 @@ func (h *aclCommands) load(s *session, _ [][]byte) resp.Reply {
 	if err != nil {
 		return syntax.Errorf("%s", err)
 	}
-	return s.replyTo(&fsm.Request{Calls: []fsm.Call{command.SetUsersCall(all)}, Client: uint64(s.id)})
+	return s.changeEverywhere(command.SetUsersCall(all))
 }
 
 // save implements ACL SAVE. It writes all users of the cluster to this node's file.

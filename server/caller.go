@@ -222,6 +222,9 @@ var asides = map[string]bool{"VERSION": true, "PTTL": true}
 // add puts a call into a request, or returns the error that it is refused with.
 func (c *Caller) add(req *fsm.Request, e *executed, db int, args *[][]byte) resp.Reply {
 	r, refusal := c.admit(*args)
+	if r != nil && c.gateway.state.removed.Load() {
+		return errRemoved
+	}
 	if r != nil && (r.handler != nil || r.users) {
 		refusal = errNotHere
 		c.gateway.recorder.countRefusal(*args, refusal.Text)

@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
-	"redoubt/internal/command"
 	"redoubt/internal/gate"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
@@ -60,10 +59,7 @@ func (h *configCommands) set(s *session, args [][]byte) resp.Reply {
 			return s.askOwnNode(args)
 		}
 	}
-	return h.params.Set(s.life.ctx, args[2:], func(pairs []string) resp.Reply { return h.storeSettings(s, pairs) },
-		func(call fsm.Call) resp.Reply {
-			return s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Client: uint64(s.id)})
-		})
+	return h.params.Set(s.life.ctx, args[2:], func(pairs []string) resp.Reply { return h.storeSettings(s, pairs) }, s.changeEverywhere)
 }
 
 // storeSettings writes the names and values of settings of the cluster to the log.
@@ -83,7 +79,7 @@ func (h *configCommands) storeSettings(s *session, settings []string) resp.Reply
 	if len(pairs) == 0 {
 		return resp.Reply{}
 	}
-	reply := s.replyTo(&fsm.Request{Calls: []fsm.Call{command.SetConfigCall(false, pairs...)}})
+	reply := s.storeInShards(pairs)
 	if !mustSync || reply.IsError() {
 		return reply
 	}

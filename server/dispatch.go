@@ -105,6 +105,10 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 		refusal = errNotHere
 	case s.relayed == nil && s.isLoading() && !s.worksLoading(r):
 		refusal, s.misplaced = errLoading, true
+	case s.refusesAsRemoved(r):
+		refusal = errRemoved
+	case r.users && s.multi.open && s.gateway.shards.View() != nil:
+		refusal = errUsersInMulti
 	case s.options.expectsSelect && r.write:
 		refusal = errNotSelected
 	case s.options.db.Load() != 0 && r.needsData() && r.spec.Flags&command.PubSub == 0 && s.gateway.shards.View() != nil:
@@ -154,6 +158,10 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 	if s.subs.active() && !first.alone {
 		s.out.HoldPushes()
 		defer s.releasePushes()
+	}
+	if first.users && s.gateway.shards.View() != nil {
+		s.dispatchUsers(first, &commands[0].Args)
+		return 1
 	}
 	if first.handler == nil {
 		if s.makeRequest(first, commands) == 0 {

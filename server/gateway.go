@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/gate"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard/admin"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
@@ -46,6 +47,7 @@ type gateway struct {
 	failures    errorReplies
 
 	shards     link.Cluster
+	copier     *admin.Copier
 	topology   *topology.Tracker
 	table      *command.Table
 	routes     *routeTable

@@ -116,6 +116,7 @@ var sections = []section{
 	{title: "Stats", ofSentinel: true, write: infoStats},
 	{title: "Replication", write: infoReplication},
 	{title: "Raft", write: infoRaft},
+	{title: "Sharding", write: infoSharding},
 	{title: "Archive", write: infoArchive},
 	{title: "CPU", ofSentinel: true, write: infoCPU},
 	{title: "Commandstats", extra: true, write: infoCommandStats},
@@ -217,7 +218,7 @@ func infoClients(t *infoText) {
 // for its append-only file.
 func infoPersistence(t *infoText) {
 	st := &t.status
-	t.line("loading", oneIf(t.session.relayed == nil && (t.engine.Behind() || t.engine.Staleness() < 0)))
+	t.line("loading", oneIf(t.session.relayed == nil && (t.engine.Behind() || t.engine.Staleness() < 0 || t.state.isJoining())))
 	t.lines(0, "async_loading", "current_cow_peak", "current_cow_size", "current_cow_size_age")
 	t.line("current_fork_perc", "0.00")
 	t.lines(0, "current_save_keys_processed", "current_save_keys_total")

@@ -7,6 +7,8 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/await"
 	"redoubt/internal/gate"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/link"
 )
 
 // A starting node that finds no other node to serve its clients gives them sessions, and refuses most calls with
@@ -31,13 +33,18 @@ type nodeState struct {
 	// loadUsers adopts the users of the node once its data is open. Only the first call has an effect.
 	loadUsers func()
 	started   atomic.Bool // hasStarted has returned true
+
+	shards       link.Cluster
+	refreshUsers func()
+	joined       atomic.Bool // isJoining has returned false
+	removed      atomic.Bool // the node's shard has left its cluster
 }
 
 func (n *nodeState) isOpen() bool  { return await.IsClosed(n.engine.Opened()) }
-func (n *nodeState) isReady() bool { return n.hasStarted() && !n.engine.Behind() }
+func (n *nodeState) isReady() bool { return n.hasStarted() && !n.engine.Behind() && !n.isJoining() }
 
 // isLoading reports whether the node has not been up to date since it started.
-func (n *nodeState) isLoading() bool { return !n.hasStarted() || n.engine.Loading() }
+func (n *nodeState) isLoading() bool { return !n.hasStarted() || n.engine.Loading() || n.isJoining() }
 
 // hasStarted reports whether the node has its data and knows whether it is behind. If so, the server has its users.
 func (n *nodeState) hasStarted() bool {
@@ -56,8 +63,12 @@ func (n *nodeState) Version() uint32 {
 	return n.engine.Version()
 }
 
-// isGuest reports whether the node has joined a cluster of other nodes. The node must have opened its data.
+// isGuest reports whether the node has joined a cluster of other nodes, or belongs to a shard other than the home. The node
+// must have opened its data.
 func (n *nodeState) isGuest() bool {
+	if joining, v := n.shards.Joining(), n.shards.View(); joining || v != nil && v.Self != shard.Home {
+		return true
+	}
 	engine, ok := n.engine.(interface{ IsGuest() bool })
 	return ok && engine.IsGuest()
 }
@@ -97,7 +108,9 @@ func (n *nodeState) redisVersion() string {
 }
 
 // isLoading reports whether the session has to treat the node as loading.
-func (s *session) isLoading() bool { return s.early || s.gateway.engine.Loading() }
+func (s *session) isLoading() bool {
+	return s.early || s.gateway.engine.Loading() || s.gateway.state.isJoining()
+}
 
 // noteStart ends the early stage if the node has started. Protected mode has admitted the client by the initial
 // users, and the users of the cluster may now exclude it.

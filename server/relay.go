@@ -56,7 +56,7 @@ func (a *acceptor) takeRelayed(from uint64, about []byte, conn net.Conn) error {
 			}
 		})
 		return conn.Close()
-	case !c.Call && !a.engine.Current():
+	case !c.Call && (!a.engine.Current() || a.state.isJoining()):
 		return errNotCurrent
 	case !c.Call && slices.ContainsFunc(a.engine.Members(), func(m nodeinfo.Member) bool { return m.Self && !m.Voter }):
 		return errLearner
@@ -94,7 +94,7 @@ func (a *acceptor) place(client arrival) {
 			return
 		}
 	}
-	if !a.state.hasStarted() && a.protection.refuses(conn) { // the cluster may have a password that admits the client
+	if (!a.state.hasStarted() || a.state.isJoining()) && a.protection.refuses(conn) { // the cluster may have a password that admits the client
 		closeAsLoading(conn)
 		return
 	}

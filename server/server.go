@@ -68,11 +68,11 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	modes.sentinel.Store(!cfg.NoSentinelFace)
 	context.AfterFunc(s.ctx, paused.Wake)
 
-	s.state = &nodeState{engine: engine, placement: placementOf(engine)}
+	s.state = &nodeState{engine: engine, placement: placementOf(engine), shards: engine.Shards()}
 	s.clients = newRegistry(status.NodeID, s.clock)
 	users := access.New(access.Config{Table: table, Password: cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]), File: cfg.ACLFile,
 		Logger: s.log, IsGuest: s.state.isGuest, Loading: s.state.isLoading, Changed: s.clients.usersChanged, Done: s.ctx.Done()}, engine)
-	s.state.loadUsers = sync.OnceFunc(users.Refresh)
+	s.state.loadUsers, s.state.refreshUsers = sync.OnceFunc(users.Refresh), users.Refresh
 	protection := &protection{users: users}
 	protection.on.Store(!cfg.Unprotected)
 
@@ -94,6 +94,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 		queues: queues, resources: s.resources, recorder: s.recorder, failures: failures,
 		shards: engine.Shards(), topology: s.topology, routeTimeout: cfg.RequestTimeout, idleRouters: make(chan *callerRouting, idleRoutersMax)}
 	s.gateway.busyAfter.Store(busyDefault)
+	s.gateway.copier = s.gateway.newCopier(engine)
 	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, modes: modes, clients: s.clients, resources: s.resources,
 		protection: protection, stats: counters, newSession: s.newSession, handed: make(chan arrival),
 		joiningGate: wire.NewGate(joiningMax), loginTimeout: loginTimeout, loadingTimeout: loadingTimeout}
@@ -164,6 +165,8 @@ func (s *Server) startWhenOpen() {
 	go s.broker.remote.Run(s.ctx)
 	go s.topology.Run(s.ctx)
 	go s.gateway.users.OfferInitial(s.ctx)
+	go s.gateway.copier.Run(s.ctx)
+	go s.state.watchRemoval(s.ctx, s.log)
 	go s.source.follower.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
 	go s.clients.checkMirrors(s.ctx, s.engine.Shards())

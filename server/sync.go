@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
+	"redoubt/internal/slots"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/output"
 	"redoubt/server/internal/syntax"
@@ -119,6 +120,10 @@ func openSyncFile(s *session, args [][]byte) resp.Reply {
 	req := &fsm.Request{Latest: true, Calls: []fsm.Call{{Read: true, Args: [][]byte{[]byte("SYNCDUMP"), []byte(loader), []byte(content)}}}}
 	if err := s.executeForHandler(req); err != nil {
 		return s.gateway.failures.reply(err)
+	}
+	if v := s.gateway.shards.View(); v != nil && !v.Owned.Covers(slots.All) && !s.options.replConf.functionsOnly {
+		req.Discard()
+		return errSyncShards
 	}
 	// The check comes after the request, so that it uses the rules that were in force when the file was made.
 	if s.who.Limited() && !s.options.replConf.functionsOnly && !s.gateway.table.ReadsAll(s.who.User(), args) {

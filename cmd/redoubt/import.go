@@ -197,7 +197,8 @@ func (i *importCmd) dialMaster(flags *nodeFlags) (redis.Conn, error) {
 		return conn, nil
 	}
 	if _ = conn.Close(); len(masters) > 1 {
-		return nil, fmt.Errorf("%s is a node of a Redis Cluster with %d masters, and import writes to only one server", i.Addr, len(masters))
+		return nil, fmt.Errorf("%s is a node of a Redis Cluster with %d masters, and import writes to only one server: "+
+			"with shards, give the address of --plain-listen", i.Addr, len(masters))
 	}
 	return i.dialer(flags)(masters[0])
 }

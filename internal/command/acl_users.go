@@ -210,6 +210,9 @@ func (t *versionTable) DefaultUser(password acl.PasswordHash) *acl.User {
 	return u
 }
 
+// OpenDefaultUser returns the default user of a cluster that has never changed it.
+func (t *versionTable) OpenDefaultUser() *acl.User { return acl.NewDefault(t.users.rules) }
+
 // WithLogin returns a user with the permissions of u that logs in like another user, which needs a password or is off.
 func (t *versionTable) WithLogin(u, like *acl.User) *acl.User {
 	rules := []string{"resetpass"}

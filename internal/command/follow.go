@@ -262,6 +262,9 @@ func FollowBeginCall(addr string, node uint64, bySentinel bool) fsm.Call {
 	return followCall("FOLLOWBEGIN", []byte(addr), formatUint(node), strconv.AppendBool(nil, bySentinel))
 }
 
+// ErrFollowSharded is the reply to REPLICAOF in a sharded cluster.
+var ErrFollowSharded = resp.NewError("ERR REPLICAOF: a sharded cluster cannot follow a server: follow first, and turn sharding on afterwards")
+
 func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if tx.Ownership() != nil {
 		return NotInCluster("REPLICAOF")
@@ -272,6 +275,9 @@ func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	if tx.Version() < gate.Following { // the nodes know of it a moment before the state
 		return errorf("the cluster is being upgraded: try again")
+	}
+	if tx.Ownership() != nil {
+		return ErrFollowSharded
 	}
 	f, addr, bySentinel := FollowingOf(tx.Following()), Printable(string(args[1])), isOption(args[3], "TRUE")
 	if bySentinel && (!f.Active || f.Halted) {

@@ -28,7 +28,8 @@ var serverCommands = []Spec{
 				Summary: "Changes configuration parameters.",
 				Differs: "Changes this node until it stops. These parameters are changed for all nodes and for good: `requirepass`, `appendfsync`, `maxmemory`, " +
 					"`maxmemory-policy`, `maxmemory-samples`, `lfu-*`, `lua-instruction-limit`, `notify-keyspace-events`, and the limits of " +
-					"encodings (`*-max-listpack-*`, `set-max-intset-entries`, `stream-node-max-*`, `hll-sparse-max-bytes`)."},
+					"encodings (`*-max-listpack-*`, `set-max-intset-entries`, `stream-node-max-*`, `hll-sparse-max-bytes`). With shards, " +
+					"`maxmemory*` and `lfu-*` concern the node's shard, and the others, `sharding` and `move-pause` all shards."},
 		}},
 	{Name: "INFO", Arity: -1, Syntax: "[section...]", Flags: Loading | Stale, Category: CategoryServer,
 		ACLCategories: ACLDangerous, Since: "1.0.0", Complexity: "O(1)",

@@ -56,6 +56,9 @@ func SettingGroups() [][]string {
 	return slices.AppendSeq([][]string{limitNames, {fsyncName}}, slices.Chunk(chosenNames, 1))
 }
 
+// IsOfOneShard reports whether each shard has a value of its own for a cluster-wide setting.
+func IsOfOneShard(name string) bool { return slices.Contains(limitNames, name) }
+
 // HasSetting reports whether the version of the cluster allows changes of a cluster-wide setting.
 func HasSetting(s fsm.Settings, name string) bool {
 	return name != fsyncName || s.Version >= gate.AppendFsync

@@ -142,7 +142,15 @@ func (x *export) checkSettled(slots remote.Slots) error {
 	if slots == nil {
 		return nil
 	}
-	err := x.each(slots.Masters(x.From.Addr), func(_ string, conn redis.Conn) error {
+	err := x.each(slots.Masters(x.From.Addr), func(addr string, conn redis.Conn) error {
+		// A master knows that slots have left it before the other nodes do.
+		own, err := remote.ReadSlots(conn, addr)
+		if err != nil {
+			return err
+		}
+		if !slices.EqualFunc(own, slots, func(now, before string) bool { return (now == addr) == (before == addr) }) {
+			return errSlotsMove
+		}
 		nodes, err := redis.String(conn.Do("CLUSTER", "NODES"))
 		if strings.Contains(nodes, "->-") || strings.Contains(nodes, "-<-") {
 			return errSlotsMove

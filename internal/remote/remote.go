@@ -32,10 +32,11 @@ type Slots []string
 func ReadSlots(conn redis.Conn, addr string) (Slots, error) {
 	ranges, err := redis.Values(conn.Do("CLUSTER", "SLOTS"))
 	if redisreply.IsError(err, "") {
-		if hello, _ := redisreply.ToFields(conn.Do("HELLO", 2)); hello.Text("mode") != "cluster" { // every user may call HELLO
+		hello, _ := redisreply.ToFields(conn.Do("HELLO", 2)) // every user may call HELLO
+		if hello.Text("mode") != "cluster" {
 			return nil, nil
 		}
-		if isRedoubt, _ := Knows(conn, "RAFT"); isRedoubt { // every node has all slots
+		if isRedoubt, _ := Knows(conn, "RAFT"); isRedoubt && hello.Text("sharding") == "" { // every node has all slots
 			return nil, nil
 		}
 		return nil, fmt.Errorf("the server is a node of a cluster, but does not name the masters: CLUSTER SLOTS: %w", err)

@@ -10,6 +10,7 @@
 //	record.go     the Record, and how it is stored in the state machine
 //	step.go       the encoding and execution of steps
 //	members.go    the steps that change the shards and the settings of the map
+//	common.go     the step that copies users and settings from the home
 //	move.go       the steps of a move
 //	repair.go     the steps of SHARD REPAIR and SHARD HOLD
 //	plan.go       the choice of the next move

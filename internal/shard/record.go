@@ -19,6 +19,8 @@ type Record struct {
 	In    Incoming `json:",omitzero"` // the last move to this shard
 	// Purged is where the deletion of hidden rows continues.
 	Purged fsm.PurgeCursor `json:",omitempty"`
+	// Copied is how often the shard has taken the users and the settings of the home.
+	Copied uint64 `json:",omitempty"`
 	// Suspended is fsm.Ownership.Suspended: the shard serves nothing until SHARD REPAIR.
 	Suspended bool `json:",omitempty"`
 	// Halted is the token of the SHARD REPAIR that has frozen this record, or 0. The shard still serves its slots.

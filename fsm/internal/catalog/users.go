@@ -110,8 +110,19 @@ func SetUser(r Rows, clusterVersion uint32, name string, rules []byte, fresh boo
 	} else if before, ok := User(r, name); ok {
 		u.Born = before.Born
 	}
-	users(r).put(userKey(name), append(binary.BigEndian.AppendUint64(nil, u.Born), rules...))
+	putUser(r, u)
 	return u, version
+}
+
+// CopyUser is SetUser for a user whose Born is given.
+func CopyUser(r Rows, clusterVersion uint32, u UserRow) (_ UserRow, version uint64) {
+	version = bumpUsers(r, clusterVersion, u.Name, true)
+	putUser(r, u)
+	return u, version
+}
+
+func putUser(r Rows, u UserRow) {
+	users(r).put(userKey(u.Name), append(binary.BigEndian.AppendUint64(nil, u.Born), u.Rules...))
 }
 
 // DropUser deletes a user that exists, and returns the change and the new version of the users.

@@ -1,0 +1,272 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/link"
+)
+
+// The services of a Copier.
+const (
+	serviceChange = "users-change" // at the home: executes a Change, and spreads the result
+	serviceExport = "users-export" // at the home: answers a question
+	serviceFetch  = "users-fetch"  // at the other shards: copies from the home now
+)
+
+const (
+	// compareInterval is how often the leader of a shard compares its users and settings with those of the home.
+	compareInterval = time.Second
+	// warnAfter is how long copies may fail before the operator is warned.
+	warnAfter = 10 * time.Second
+)
+
+// Node is the state of the node's own shard, as the node has applied it.
+type Node interface {
+	Users() *fsm.Users
+	Settings() fsm.Settings
+}
+
+// Change is a call that changes users or settings, with what the home needs to check the caller's right to it.
+type Change struct {
+	Call    [][]byte // as it is logged, so without passwords
+	Command [][]byte // the name of the client's command and of its subcommand
+	User    []byte
+	Born    uint64
+}
+
+// Config is what a Copier works with.
+type Config struct {
+	Cluster link.Cluster
+	Node    Node
+	// OpenDefault has the stored rules of a default user that was never changed.
+	OpenDefault []byte
+	// Leading reports whether the node believes that it leads.
+	Leading func() bool
+	// StoreInitial makes sure, at the home, that the log has the users with which the node was started.
+	StoreInitial func() error
+	// Execute executes a Change at the home. The reply is an integer, a simple string or an error.
+	Execute func(c Change) resp.Reply
+	Logger  *zap.Logger
+}
+
+// Copier gives all shards the users and the settings of the home. Shards only ever fetch: at intervals, which mends every
+// difference whatever its cause, and at once when the home asks them to after a change.
+type Copier struct {
+	cfg      Config
+	cache    commonCache
+	fetching sync.Mutex // concurrent copies would overtake each other
+}
+
+// NewCopier returns a Copier, and registers its services.
+func NewCopier(cfg Config) *Copier {
+	c := &Copier{cfg: cfg}
+	cfg.Cluster.Handle(serviceChange, c.serveChange)
+	cfg.Cluster.Handle(serviceExport, c.serveExport)
+	cfg.Cluster.Handle(serviceFetch, func(ctx context.Context, _ shard.ID, _ []byte) ([]byte, error) { return nil, c.fetch(ctx, true) })
+	return c
+}
+
+// Run keeps the node's shard up to date while the node leads, until ctx ends.
+func (c *Copier) Run(ctx context.Context) {
+	succeeded, warned := time.Now(), false
+	for ctx.Err() == nil {
+		changed, pause := c.cfg.Cluster.Changed(), compareInterval
+		v := c.cfg.Cluster.View()
+		if v == nil || v.Self == shard.Home || !v.Listed() {
+			await.Receive(ctx, changed)
+			succeeded = time.Now()
+			continue
+		}
+		var err error
+		if !v.Suspended && c.cfg.Leading() && isUp(c.cfg.Cluster, shard.Home) {
+			err = c.fetch(ctx, !v.Prepared())
+		}
+		if err == nil {
+			succeeded, warned = time.Now(), false
+		} else if !warned && time.Since(succeeded) > warnAfter {
+			c.cfg.Logger.Warn("this shard cannot copy the users and settings of the home", zap.Error(err))
+			warned = true
+		}
+		if !v.Prepared() {
+			pause = retryInterval
+		}
+		await.Sleep(ctx, pause)
+	}
+}
+
+// question asks the home for its common state, unless that has the given digest.
+type question struct {
+	Digest []byte
+	Latest bool // otherwise the home may compare the digest with a state that is slightly behind
+}
+
+// fetch copies from the home. If forced, it logs a step even without a difference, which makes older steps that are still
+// under way fail.
+func (c *Copier) fetch(ctx context.Context, forced bool) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	c.fetching.Lock()
+	defer c.fetching.Unlock()
+	for {
+		v, err := view(c.cfg.Cluster)
+		if err != nil {
+			return err
+		}
+		own, home := c.cache.of(c.cfg.Node, c.cfg.OpenDefault), new(common)
+		reply, err := c.cfg.Cluster.Call(ctx, shard.Home, serviceExport, encode(question{own.digest, forced}))
+		switch {
+		case err != nil, len(reply) == 0 && !forced:
+			return err
+		case len(reply) == 0:
+			home = own
+		default:
+			if err := json.Unmarshal(reply, home); err != nil {
+				return fmt.Errorf("the users of the home: %w", err)
+			}
+		}
+		if _, err = c.cfg.Cluster.Submit(ctx, v.Self, own.stepTo(home, v.Copied)); !errors.Is(err, shard.ErrOvertaken) {
+			return err
+		}
+	}
+}
+
+// readHome passes a read barrier at the home, and returns its record once all that the node has applied is synced.
+func (c *Copier) readHome(ctx context.Context) (*shard.Record, error) {
+	if v := c.cfg.Cluster.View(); v == nil || v.Self != shard.Home {
+		return nil, shard.ErrNotHome
+	}
+	switch r, err := submit(ctx, c.cfg.Cluster, shard.Home, nil, callTimeout); {
+	case err != nil:
+		return nil, err
+	case r == nil:
+		return nil, shard.ErrOff
+	case r.Suspended:
+		return nil, shard.ErrSuspended
+	default:
+		return r, nil
+	}
+}
+
+func (c *Copier) serveExport(ctx context.Context, _ shard.ID, request []byte) ([]byte, error) {
+	var q question
+	if err := json.Unmarshal(request, &q); err != nil {
+		return nil, err
+	}
+	if !q.Latest && bytes.Equal(q.Digest, c.cache.of(c.cfg.Node, c.cfg.OpenDefault).digest) {
+		return nil, nil
+	}
+	if _, err := c.readHome(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.cfg.StoreInitial(); err != nil {
+		return nil, err
+	}
+	state := c.cache.of(c.cfg.Node, c.cfg.OpenDefault)
+	if _, err := c.readHome(ctx); err != nil || bytes.Equal(q.Digest, state.digest) { // the home must not lose what it has given out
+		return nil, err
+	}
+	return encode(state), nil
+}
+
+// Spread takes the reply to a change that this node of the home has executed. It returns that reply once all shards have
+// the change, and UNCERTAIN if some do not take it in time.
+func (c *Copier) Spread(ctx context.Context, reply resp.Reply) resp.Reply {
+	if reply.IsError() {
+		return reply
+	}
+	home, err := c.readHome(ctx) // a shard that is admitted later begins with the change
+	if errors.Is(err, shard.ErrOff) {
+		return reply
+	} else if err != nil {
+		return Reply(unfinished("the home has the change, and the other shards take it when they reach the home"))
+	}
+	var all sync.WaitGroup
+	lacking := make([]shard.ID, len(home.Map.Shards))
+	for i := range home.Map.Shards {
+		if id := home.Map.Shards[i].ID; id != shard.Home {
+			all.Go(func() {
+				if !c.urge(ctx, id) {
+					lacking[i] = id
+				}
+			})
+		}
+	}
+	all.Wait()
+	if lacking = slices.DeleteFunc(lacking, func(id shard.ID) bool { return id == 0 }); len(lacking) > 0 {
+		return Reply(unfinished(fmt.Sprintf("the home has the change, but shards %v do not yet: they take it when they reach the home", lacking)))
+	}
+	return reply
+}
+
+// urge has a shard fetch from the home, and reports whether the shard has done so or has left the cluster.
+func (c *Copier) urge(ctx context.Context, id shard.ID) bool {
+	begun := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	for {
+		_, err := c.cfg.Cluster.Call(ctx, id, serviceFetch, nil)
+		if v := c.cfg.Cluster.View(); err == nil || v == nil || v.Map.Shard(id) == nil {
+			return true
+		}
+		if time.Since(begun) > downAfter || !await.Sleep(ctx, retryInterval) {
+			return false
+		}
+	}
+}
+
+// outcome is the reply to a Change.
+type outcome struct {
+	Kind resp.Kind
+	Text []byte
+	Int  int64
+}
+
+// Forward has the home execute and spread a change, and returns the reply for the client.
+func (c *Copier) Forward(ctx context.Context, change Change) resp.Reply {
+	if _, err := view(c.cfg.Cluster); err != nil {
+		return Reply(err)
+	}
+	if !awaitUp(ctx, c.cfg.Cluster, shard.Home) {
+		return Reply(errHomeDown)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
+	defer cancel()
+	var o outcome
+	reply, err := c.cfg.Cluster.Call(ctx, shard.Home, serviceChange, encode(change))
+	if errors.Is(err, link.ErrUnreachable) {
+		err = errHomeDown
+	} else if err == nil {
+		err = json.Unmarshal(reply, &o)
+	}
+	if err != nil {
+		return Reply(err)
+	}
+	return resp.Reply{Kind: o.Kind, Text: string(o.Text), Int: o.Int}
+}
+
+func (c *Copier) serveChange(ctx context.Context, _ shard.ID, request []byte) ([]byte, error) {
+	var change Change
+	if err := json.Unmarshal(request, &change); err != nil || len(change.Call) == 0 || len(change.Command) == 0 {
+		return nil, shard.Refusal("ERR malformed change of users or settings")
+	}
+	if _, err := c.readHome(ctx); errors.Is(err, shard.ErrSuspended) {
+		return nil, err
+	} else if err != nil {
+		return nil, errHomeDown
+	}
+	reply := c.Spread(ctx, c.cfg.Execute(change))
+	return encode(outcome{reply.Kind, []byte(reply.Text), reply.Int}), nil
+}

@@ -1,0 +1,82 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/shard"
+	"redoubt/internal/shard/admin"
+)
+
+// isJoining reports whether the node was founded as a shard, and lacks the users of its cluster. Such a node counts as
+// loading. The node must have opened its data.
+func (n *nodeState) isJoining() bool {
+	if n.joined.Load() {
+		return false
+	}
+	if n.shards.Joining() {
+		return true
+	}
+	if v := n.shards.View(); v != nil && !v.Prepared() {
+		return true
+	}
+	n.refreshUsers() // the state has them a moment before the server hears of them
+	n.joined.Store(true)
+	return false
+}
+
+// watchRemoval notes whether the node's shard has left its cluster, until ctx ends.
+func (n *nodeState) watchRemoval(ctx context.Context, log *zap.Logger) {
+	for {
+		changed, v := n.shards.Changed(), n.shards.View()
+		if removed := v != nil && v.Removed(); n.removed.Swap(removed) != removed && removed {
+			log.Warn("this shard was removed from its cluster: it has no slots, and its nodes can be stopped", zap.Uint32("shard", uint32(v.Self)))
+		}
+		if !await.Receive(ctx, changed) {
+			return
+		}
+	}
+}
+
+var errRemoved = admin.Reply(admin.ErrRemoved)
+
+// refusesAsRemoved reports whether a removed shard refuses a command. Clients of Redis Cluster get MOVED instead, and so
+// do the routers of other shards.
+func (s *session) refusesAsRemoved(r *route) bool {
+	return s.gateway.state.removed.Load() && !s.speaksCluster() && !s.relayed.IsGuest() &&
+		(r.needsData() || r.spec.Flags&command.PubSub != 0)
+}
+
+var errSyncShards = resp.NewError("ERR an RDB file would have the keys of one shard only: redoubt export without --rdb covers all shards")
+
+// infoSharding describes the cluster by the node's own copy of the map.
+func infoSharding(t *infoText) {
+	v := t.state.shards.View()
+	if t.line("sharding_enabled", oneIf(v != nil || t.state.isJoining())); v == nil {
+		if t.state.isJoining() {
+			t.line("shard_state", shard.StateJoining)
+		}
+		return
+	}
+	s, down := v.Summary(&v.Map), 0
+	for i := range s.Shards {
+		down += oneIf(s.Shards[i].State == shard.StateDown)
+	}
+	t.line("shard_id", s.Self)
+	t.line("shard_state", s.State)
+	t.line("shard_slots", v.Owned.Len())
+	t.line("shards", len(s.Shards))
+	t.line("shards_down", down)
+	t.line("shard_map_epoch", s.Epoch)
+	t.line("shard_balance", oneIf(s.Balance))
+	t.line("shard_balanced", oneIf(s.Balanced))
+	t.line("shard_moves", v.Map.Moves)
+	t.line("shard_move_in_progress", oneIf(s.Move != nil))
+	t.line("shard_stuck_slots", s.Stuck.Len())
+	t.line("shard_problem", cmp.Or(s.Problem.Cause, "none"))
+}
