@@ -43,7 +43,7 @@ func (s *shardNode) Snapshot() (*fsm.SlotSnapshot, error)   { return s.n.state.S
 func (s *shardNode) LogTime() (now int64, known bool)       { return s.n.group.LogTime() }
 func (s *shardNode) Clock() time.Duration                   { return s.n.platform.clock() }
 func (s *shardNode) Rand() uint64                           { return s.n.platform.rand() }
-func (s *shardNode) Prepared() bool                         { return true }
+func (s *shardNode) Prepared() bool                         { v := s.View(); return v != nil && v.Prepared() }
 
 func (s *shardNode) Sleep(d time.Duration) bool {
 	s.n.waits.Receive(nil, d)
