@@ -50,7 +50,7 @@ func TestClusterWithDataGrows(t *testing.T) {
 	nodetest.Eventually(t, "the map has two shards", func() bool { return len(c.Map().Shards) == 2 })
 	c.AwaitBalanced()
 	check()
-	if a, b := home.MustDo("DBSIZE").(int64), second.MustDo("DBSIZE").(int64); a == 0 || b == 0 || a+b != 100 {
+	if a, b := home.MustDo("DBSIZE").(int), second.MustDo("DBSIZE").(int); a == 0 || b == 0 || a+b != 100 {
 		t.Errorf("the shards have %d and %d keys", a, b)
 	}
 
@@ -119,7 +119,7 @@ func TestShardOutlivesHomeAndMembers(t *testing.T) {
 	second := c.Add(3)
 	c.AwaitBalanced()
 	key := c.KeyOf(second, "k")
-	count := int64(0)
+	count := 0
 	write := func() {
 		t.Helper()
 		second.Leader()
