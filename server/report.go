@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
+	"redoubt/internal/shard"
 	"redoubt/server/internal/pubsub"
 )
 
@@ -21,6 +22,7 @@ type Report struct {
 	MembersAge        time.Duration
 	Following         *command.Following   // nil before the node has opened its data
 	CertificateExpiry map[string]time.Time // see Server.CertificateExpiry
+	Shards            *shard.Summary       // nil while sharding is off
 
 	Version      string // of Redoubt
 	Uptime       time.Duration
@@ -45,13 +47,22 @@ func (s *Server) Report() Report {
 		Version: s.cfg.Version, Uptime: s.clock.now(), Clients: s.clients.count(), MaxClients: s.clients.max.Load(), Blocked: s.recorder.stats.Blocked.Load(),
 		Commands: s.recorder.stats.Commands.Load(), CommandRate: s.recorder.stats.CommandRate.Load(), InRate: s.recorder.stats.InRate.Load(),
 		OutRate: s.recorder.stats.OutRate.Load(), DataBytes: s.engine.Memory().DataBytes, ProcessBytes: residentBytes()}
-	r.Following, r.CertificateExpiry = s.source.status(), s.CertificateExpiry()
+	r.Following, r.CertificateExpiry, r.Shards = s.source.status(), s.CertificateExpiry(), s.shardSummary()
 	members, age := s.topology.Report(r.Status.Members)
 	r.MembersAge = age
 	for _, m := range members {
 		r.Members = append(r.Members, MemberReport{m.Member, m.Heard, m.Down})
 	}
 	return r
+}
+
+// shardSummary describes the shards by this node's copy of the map. It returns nil while sharding is off.
+func (s *Server) shardSummary() *shard.Summary {
+	v := s.engine.Shards().View()
+	if v == nil {
+		return nil
+	}
+	return v.Summary(&v.Map)
 }
 
 // CertificateExpiry returns when the first of the certificates in use expires, for each file of Config.Certificates.
@@ -97,6 +108,7 @@ type Figures struct {
 	// Programs are the scripts and libraries of the cluster. They are unknown unless HasPrograms.
 	Programs    fsm.Programs
 	HasPrograms bool
+	Shards      *shard.Summary // nil while sharding is off
 }
 
 // Figures returns the current figures. It does not wait for other nodes.
@@ -111,7 +123,7 @@ func (s *Server) Figures() Figures {
 	keys, items, _ := s.tracking.Counts()
 	f.TrackedKeys, f.TrackedItems = int64(keys), int64(items)
 	p, err := countPrograms(s.engine, true)
-	f.Programs, f.HasPrograms = p, err == nil
+	f.Programs, f.HasPrograms, f.Shards = p, err == nil, s.shardSummary()
 	return f
 }
 

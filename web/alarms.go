@@ -41,6 +41,7 @@ func findAlarms(s *status, r *server.Report) []alarm {
 	add(r.View.Leader != 0 && !r.View.Live, critical, "The leader, node %d, is not responding to this node.", r.View.Leader)
 	add(s.Cluster.Space == "low", critical, "Too many nodes are low on disk space. Writes that grow the data set are rejected.")
 	add(s.Cluster.Space == "none", critical, "Too many nodes have no disk space left. All writes are rejected.")
+	list.addShards(r.Shards)
 	if f := s.Following; f != nil {
 		add(f.Problem != "", critical, "Replication from %s is not making progress: %s", f.Source, f.Problem)
 		add(true, warning, "The cluster follows %s and rejects writes until you send REPLICAOF NO ONE.", f.Source)

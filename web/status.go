@@ -43,6 +43,7 @@ type status struct {
 
 	Following *followStatus  `json:"following,omitempty"` // omitted unless the cluster follows a Redis
 	Archive   *archiveStatus `json:"archive,omitempty"`   // omitted unless the node has an archive
+	Sharding  *shardsStatus  `json:"sharding,omitempty"`  // omitted while sharding is off
 }
 
 type nodeStatus struct {
@@ -205,7 +206,7 @@ func newStatus(r *server.Report) status {
 			out.Keys = append(out.Keys, keyStatus{db, n.Keys, n.Expires})
 		}
 	}
-	out.Following, out.Archive = newFollow(r.Following), newArchive(&st.Archive)
+	out.Following, out.Archive, out.Sharding = newFollow(r.Following), newArchive(&st.Archive), newShards(r.Shards)
 	out.Alarms = findAlarms(&out, r)
 	return out
 }

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/term"
 
 	"redoubt/internal/redisreply"
+	"redoubt/internal/shard"
 )
 
 // statusCmd shows the nodes of a cluster. It queries every node.
@@ -44,6 +45,7 @@ type clusterStatus struct {
 
 	Following *followStatus  `json:"following,omitempty"`
 	Archive   *archiveStatus `json:"archive,omitempty"`
+	Sharding  *shard.Summary `json:"sharding,omitempty"`
 }
 
 // nodeStatus is the state of one node. If the node does not reply, the fields hold what the node at --addr knows.
@@ -98,7 +100,7 @@ func (c *clusterStatus) fault() error {
 	case c.Leader == 0:
 		return errors.New("the cluster has no leader: start the nodes that are down, and check that they can reach each other")
 	}
-	return nil
+	return shardsFault(c.Sharding)
 }
 
 // ask gets the list of members from one node, and then the state of each member.
@@ -123,7 +125,7 @@ func (s *statusCmd) ask(flags *nodeFlags) (*clusterStatus, error) {
 	}
 	asked.Wait()
 	c.summarize(status.Number("term"))
-	c.Following = askFollowing(conn)
+	c.Following, c.Sharding = askFollowing(conn), askShards(conn)
 	return c, nil
 }
 
@@ -293,8 +295,8 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 	if c.Leader != 0 {
 		leader = fmt.Sprintf("led by node %d in term %d", c.Leader, c.Term)
 	}
-	_, err := fmt.Fprintf(w, "cluster %s, version %d, %s\n%s\n%s%s%s", c.Cluster, c.Version, leader, t.Render(),
-		c.Archive.lines(), c.Following.lines(), c.remarks())
+	_, err := fmt.Fprintf(w, "cluster %s, version %d, %s\n%s\n%s%s%s%s", c.Cluster, c.Version, leader, t.Render(),
+		c.Archive.lines(), c.Following.lines(), c.remarks(), shardLines(c.Sharding))
 	return err
 }
 

@@ -1,4 +1,4 @@
-# Alerting rules for a Redoubt cluster. docs/OPERATING.md says what to do about each alert. All nodes of a cluster must
+# Alerting rules for a Redoubt cluster. docs/OPERATING.md says what to do about each alert. All nodes of a cluster, or of one shard, must
 # be in one job whose name begins with "redoubt".
 groups:
   - name: redoubt
@@ -141,3 +141,27 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The archive of {{ $labels.job }} has no recent base backup: a restore is slow or impossible"
+      - alert: RedoubtShardUnreachable
+        expr: max by (job, shard) (redoubt_shard_state{state="down"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Nodes of {{ $labels.job }} do not reach a leader of shard {{ $labels.shard }}"
+      - alert: RedoubtShardSuspended
+        expr: max by (job) (redoubt_shard_suspended) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} serves nothing until SHARD REPAIR"
+      - alert: RedoubtMovesFailing
+        expr: max by (job) (redoubt_shard_move_failing) == 1 or max by (job) (redoubt_shard_stuck_slots) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} reports slots that cannot be moved"
+      - alert: RedoubtMoveStalled
+        expr: max by (job) (redoubt_shard_move_number > 0 and changes(redoubt_shard_move_number[5m]) == 0) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Move {{ $value }} of {{ $labels.job }} does not end"

@@ -446,3 +446,65 @@ tests:
           - exp_labels: {severity: warning, job: redoubt}
             exp_annotations:
               summary: "The archive of redoubt has no recent base backup: a restore is slow or impossible"
+  - name: RedoubtShardUnreachable
+    interval: 1m
+    input_series:
+      - series: 'redoubt_shard_state{job="redoubt", instance="n1", shard="2", state="down"}'
+        values: '0x4 1x9'
+      - series: 'redoubt_shard_state{job="redoubt", instance="n1", shard="1", state="ok"}'
+        values: '1x14'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RedoubtShardUnreachable
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: RedoubtShardUnreachable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: redoubt, shard: "2"}
+            exp_annotations:
+              summary: "Nodes of redoubt do not reach a leader of shard 2"
+  - name: RedoubtShardSuspended
+    interval: 1m
+    input_series:
+      - series: 'redoubt_shard_suspended{job="redoubt", instance="n1"}'
+        values: '0x4 1x9'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RedoubtShardSuspended
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: RedoubtShardSuspended
+        exp_alerts:
+          - exp_labels: {severity: critical, job: redoubt}
+            exp_annotations:
+              summary: "redoubt serves nothing until SHARD REPAIR"
+  - name: RedoubtMovesFailing
+    interval: 1m
+    input_series:
+      - series: 'redoubt_shard_move_failing{job="redoubt", instance="n1"}'
+        values: '1x4 0x4 1x19'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RedoubtMovesFailing
+        exp_alerts: []
+      - eval_time: 25m
+        alertname: RedoubtMovesFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt}
+            exp_annotations:
+              summary: "redoubt reports slots that cannot be moved"
+  - name: RedoubtMoveStalled
+    interval: 1m
+    input_series:
+      - series: 'redoubt_shard_move_number{job="redoubt", instance="n1"}'
+        values: '1+1x19 20x29'
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: RedoubtMoveStalled
+        exp_alerts: []
+      - eval_time: 40m
+        alertname: RedoubtMoveStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt}
+            exp_annotations:
+              summary: "Move 20 of redoubt does not end"

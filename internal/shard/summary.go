@@ -36,6 +36,7 @@ type ShardSummary struct {
 	ID        ID        `json:"id"`
 	State     State     `json:"state"`
 	Slots     slots.Set `json:"slots"`
+	SlotCount int       `json:"slot_count"`
 	Leader    Member    `json:"leader,omitzero"`
 	Members   []Member  `json:"members"`
 	Keys      int64     `json:"keys"`
@@ -105,7 +106,7 @@ func summarize(entry *Shard, r *Report) ShardSummary {
 	if r == nil {
 		r = new(Report)
 	}
-	s := ShardSummary{ID: entry.ID, State: StateOK, Slots: entry.Slots, Members: r.Members, Keys: r.Keys, Bytes: r.Bytes,
+	s := ShardSummary{ID: entry.ID, State: StateOK, Slots: entry.Slots, SlotCount: entry.Slots.Len(), Members: r.Members, Keys: r.Keys, Bytes: r.Bytes,
 		MaxMemory: r.MaxMemory, Writes: r.Writes, Commands: r.Commands}
 	if leader := r.Master(); leader != nil {
 		s.Leader = *leader

@@ -172,6 +172,7 @@ function show(s) {
   terms("list", figures(s));
   showFollowing(s.following);
   showArchive(s.archive);
+  showShards(s.sharding);
   showTimes(s);
   rows("databases", s.keys.map(k => [head(k.db), cell(count.format(k.keys), "n"), cell(count.format(k.expires), "n")]), "No keys");
 }
@@ -203,6 +204,16 @@ function showArchive(a) {
     ["Waiting to be archived", size(a.pending_bytes)],
     ["Last base backup", a.base_at_ms ? ago(a.base_at_ms) : "none yet"],
   ]);
+}
+
+function showShards(all) {
+  byId("shards-part").hidden = !all;
+  if (!all) return;
+  change(byId("move"), all.activity);
+  rows("shard-list", all.shards.map(s => [head(s.id + (s.id === all.self ? " (this shard)" : "")),
+    cell(s.state, s.state === "down" || s.state === "suspended" ? "bad" : ""), cell(s.leader?.address || s.leader?.tls_address || "", "addr"),
+    cell(count.format(s.slot_count), "n"), cell(truncate(s.slots.replaceAll(",", ", "), 600), "words"), cell(count.format(s.keys), "n"),
+    cell(size(s.bytes), "n"), cell(count.format(s.writes_per_sec), "n")]), "None");
 }
 
 const cell = (value, kind) => make("td", kind ? { class: kind } : {}, value);

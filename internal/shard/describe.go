@@ -1,0 +1,44 @@
+package shard
+
+import "fmt"
+
+// Activity returns a sentence about the move under way, or about why there is none.
+func (s *Summary) Activity() string {
+	switch m := s.Move; {
+	case m != nil && m.Total > 0:
+		return fmt.Sprintf("Move %d takes slots %s from shard %d to shard %d: %d %% copied.", m.Number, m.Range, m.From, m.To, m.Copied*100/m.Total)
+	case m != nil:
+		return fmt.Sprintf("Move %d takes slots %s from shard %d to shard %d.", m.Number, m.Range, m.From, m.To)
+	case !s.Balanced:
+		return "Further slots are due to move."
+	case !s.Balance:
+		return "No slots are moving, and the balancer is off."
+	}
+	return "No slots are moving."
+}
+
+// Notice is something that needs an operator's attention.
+type Notice struct {
+	Text    string
+	Impairs bool // some slots are not served
+}
+
+// Problems returns what needs attention.
+func (s *Summary) Problems() (list []Notice) {
+	add := func(when, impairs bool, format string, args ...any) {
+		if when {
+			list = append(list, Notice{fmt.Sprintf(format, args...), impairs})
+		}
+	}
+	add(s.State == StateSuspended, true, "This shard was restored or replaced, and serves nothing until SHARD REPAIR.")
+	for i := range s.Shards {
+		if one := &s.Shards[i]; one.ID != s.Self {
+			add(one.State == StateDown, !one.Slots.Empty(), "Shard %d is down, or this node cannot reach it.", one.ID)
+			add(one.State == StateSuspended, true, "Shard %d waits for SHARD REPAIR.", one.ID)
+		}
+	}
+	add(s.State == StateRemoved, false, "This shard was removed, and its nodes can be stopped.")
+	add(!s.Stuck.Empty(), false, "%d slots are too large to move within move-pause.", s.Stuck.Len())
+	add(s.Problem.Cause != "" && s.Problem.Cause != CausePassing, false, "The last move has failed: %s", s.Problem.Text)
+	return list
+}
