@@ -15,7 +15,7 @@ x-node: &node
   restart: unless-stopped
   environment:
     REDOUBT_REQUIREPASS: "${REDOUBT_REQUIREPASS:-}"
-    REDOUBT_JOIN_PASSWORD: "${REDOUBT_REQUIREPASS:-}" # of node4
+    REDOUBT_JOIN_PASSWORD: "${REDOUBT_REQUIREPASS:-}" # of node4, and of the second shard
     REDOUBT_CLUSTER_SECRET: "${REDOUBT_CLUSTER_SECRET:-}"
     REDOUBT_ARCHIVE: "${REDOUBT_ARCHIVE-/archive}"
     # These are passed on only if they are set.
@@ -66,6 +66,50 @@ services:
       - --advertise=${REDOUBT_HOST:-127.0.0.1}:${NODE4_PORT:-6382}
     ports: ["${REDOUBT_HOST:-127.0.0.1}:${NODE4_PORT:-6382}:6379", "${REDOUBT_HOST:-127.0.0.1}:${SENTINEL4_PORT:-26382}:26379"]
     volumes: ["node4:/data", "archive:/archive"]
+  # A second shard, which takes half of the slots: docker compose --profile shards up. It turns sharding on, with the
+  # restrictions in docs/SHARDING.md. Before you delete its containers and volumes, send SHARD REMOVE 2 and wait for the end.
+  shard2-node1:
+    <<: *node
+    profiles: [shards]
+    command:
+      - --id=1
+      - --cluster=1=shard2-node1:16379,2=shard2-node2:16379,3=shard2-node3:16379
+      - --sharding
+      - --shard-of=node1:6379,node2:6379,node3:6379
+      - --raft-advertise=shard2-node1:16379
+      - --advertise=${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE1_PORT:-6383}
+    ports:
+      - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE1_PORT:-6383}:6379"
+      - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_SENTINEL1_PORT:-26383}:26379"
+    volumes: ["shard2-node1:/data", "archive:/archive"]
+  shard2-node2:
+    <<: *node
+    profiles: [shards]
+    command:
+      - --id=2
+      - --cluster=1=shard2-node1:16379,2=shard2-node2:16379,3=shard2-node3:16379
+      - --sharding
+      - --shard-of=node1:6379,node2:6379,node3:6379
+      - --raft-advertise=shard2-node2:16379
+      - --advertise=${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE2_PORT:-6384}
+    ports:
+      - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE2_PORT:-6384}:6379"
+      - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_SENTINEL2_PORT:-26384}:26379"
+    volumes: ["shard2-node2:/data", "archive:/archive"]
+  shard2-node3:
+    <<: *node
+    profiles: [shards]
+    command:
+      - --id=3
+      - --cluster=1=shard2-node1:16379,2=shard2-node2:16379,3=shard2-node3:16379
+      - --sharding
+      - --shard-of=node1:6379,node2:6379,node3:6379
+      - --raft-advertise=shard2-node3:16379
+      - --advertise=${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE3_PORT:-6385}
+    ports:
+      - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_NODE3_PORT:-6385}:6379"
+      - "${REDOUBT_HOST:-127.0.0.1}:${SHARD2_SENTINEL3_PORT:-26385}:26379"
+    volumes: ["shard2-node3:/data", "archive:/archive"]
 
 volumes:
   archive:
@@ -73,3 +117,6 @@ volumes:
   node2:
   node3:
   node4:
+  shard2-node1:
+  shard2-node2:
+  shard2-node3:

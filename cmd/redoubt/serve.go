@@ -93,7 +93,7 @@ type nodeFlags struct {
 	ReplicaReadOnly string `group:"cluster" help:"Refuse writes with READONLY while this node is a learner: yes or no." default:"no" enum:"yes,no"`
 	LeaderPriority  uint32 `group:"cluster" help:"Leadership moves to the healthy voter with the highest priority." default:"0"`
 
-	Sharding bool     `group:"cluster" help:"Turn sharding on at the start, if it is off. This cluster becomes the home shard."`
+	Sharding bool     `group:"cluster" help:"Turn sharding on at the start, if it is off. This cluster becomes the home shard, or with --shard-of, the cluster named there."`
 	ShardOf  []string `group:"cluster" placeholder:"HOST:PORT" help:"Make this empty cluster a shard of the cluster whose nodes have these client addresses: host:port,... It logs in like --join. Ignored once it is a shard."`
 
 	archiveFlags `embed:"" group:"archive"`

@@ -37,12 +37,19 @@ func (n *Node) Shards() link.Cluster {
 // Loading reports whether the node has yet to catch up since its start, or to become the shard that it was founded as.
 func (n *Node) Loading() bool { return n.catchUp.Loading() || n.link != nil && n.link.Joining() }
 
+// anyCluster takes the place of the cluster in an application with link.Application.Enables.
+const anyCluster = "any"
+
 // applyAsShard sends an application as a RAFT JOIN, whose proof of the secret covers it.
 func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, error) {
 	cfg := &n.cfg
 	client := join.Client{TLS: cfg.JoinTLS, User: cfg.JoinUser, Password: cfg.JoinPassword, Secrets: cfg.Secrets,
 		Timeout: cfg.ElectionTimeout + cfg.RequestTimeout}
-	return client.Ask(ctx, cfg.Shards.ShardOf, []string{strings.Join(a.Peers, ","), hex(a.Cluster), hex(a.Group),
+	cluster := hex(a.Cluster)
+	if a.Enables {
+		cluster = anyCluster
+	}
+	return client.Ask(ctx, cfg.Shards.ShardOf, []string{strings.Join(a.Peers, ","), cluster, hex(a.Group),
 		fmt.Sprint(a.Version, join.ShardSuffix), ""})
 }
 
@@ -50,6 +57,9 @@ func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, er
 func admitShard(ctx context.Context, l *link.Link, args [][]byte) ([]byte, resp.Reply) {
 	a := link.Application{Peers: strings.Split(string(args[0]), ",")}
 	cluster, clusterErr := strconv.ParseUint(string(args[1]), 16, 64)
+	if a.Enables = string(args[1]) == anyCluster; a.Enables {
+		cluster, clusterErr = 0, nil
+	}
 	group, ok := parseIncarnation(args[2])
 	version, versionErr := strconv.ParseUint(strings.TrimSuffix(string(args[3]), join.ShardSuffix), 10, 32)
 	switch {

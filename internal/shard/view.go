@@ -32,12 +32,14 @@ type Report struct {
 
 // Member is a node of a shard.
 type Member struct {
-	ID                            uint64
-	Voter                         bool
-	Up                            bool
-	PeerAddr                      string
-	ClientAddr, TLSAddr           string
-	SentinelAddr, SentinelTLSAddr string
+	ID              uint64 `json:"id"`
+	Voter           bool   `json:"voter"`
+	Up              bool   `json:"up"`
+	PeerAddr        string `json:"raft_address"`
+	ClientAddr      string `json:"address,omitempty"`
+	TLSAddr         string `json:"tls_address,omitempty"`
+	SentinelAddr    string `json:"sentinel_address,omitempty"`
+	SentinelTLSAddr string `json:"sentinel_tls_address,omitempty"`
 }
 
 // Report returns the report of a shard, or nil.

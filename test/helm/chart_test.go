@@ -26,6 +26,7 @@ import (
 	core "k8s.io/api/core/v1"
 	networking "k8s.io/api/networking/v1"
 	policy "k8s.io/api/policy/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
@@ -89,6 +90,7 @@ var variants = map[string]string{
 	"defaults":          "",
 	"one node":          "{replicas: 1, founders: 1, networkPolicy: {enabled: false}}",
 	"after a restore":   "founders: 0",
+	"shards":            "shards: 3\n" + monitored,
 	"existing secret":   "auth: {existingSecret: other}\n" + monitored,
 	"archive in volume": ownSecret + toVolume,
 	"everything":        ownSecret + withTLS + toBucket + monitored + placed,
@@ -164,8 +166,6 @@ func all[T runtime.Object](r release) (found []T) {
 	return found
 }
 
-func (r release) statefulSet() *apps.StatefulSet { return all[*apps.StatefulSet](r)[0] }
-
 func TestLint(t *testing.T) {
 	t.Parallel()
 	version, err := common.ParseKubeVersion(oldestKubernetes)
@@ -185,8 +185,10 @@ func TestLint(t *testing.T) {
 func TestReferences(t *testing.T) {
 	t.Parallel()
 	for name, values := range variants {
-		r := install(t, "shop", values)
-		set := r.statefulSet()
+		whole := install(t, "shop", values)
+		sets := all[*apps.StatefulSet](whole)
+		set := sets[len(sets)-1]
+		r := slices.DeleteFunc(whole, func(o runtime.Object) bool { return o.(meta.Object).GetLabels()["app"] != set.Name })
 		container := set.Spec.Template.Spec.Containers[0]
 		selectors := []map[string]string{set.Spec.Selector.MatchLabels, all[*policy.PodDisruptionBudget](r)[0].Spec.Selector.MatchLabels}
 		ports := []intstr.IntOrString{container.StartupProbe.HTTPGet.Port, container.ReadinessProbe.HTTPGet.Port, container.LivenessProbe.HTTPGet.Port}
@@ -250,6 +252,7 @@ func TestWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"replica: 3":                             "replica",
 		"replicas: 2":                            "at least founders",
+		"shards: 0":                              "shards",
 		"founders: 2":                            "founders",
 		"auth: {password: a}":                    "both auth.password and auth.clusterSecret",
 		"auth: {existingSecret: a, password: b}": "auth.existingSecret excludes",

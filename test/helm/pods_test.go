@@ -8,11 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
 
 	"redoubt/test/certs"
@@ -25,6 +27,7 @@ import (
 type kubelet struct {
 	t         *testing.T
 	release   release
+	shard     int // the index of the StatefulSet that the methods refer to
 	ca        *certs.CA
 	secrets   map[string]map[string]string
 	addresses map[string]string // by pod:port
@@ -55,8 +58,12 @@ func (k *kubelet) read(file string) string {
 	return string(text)
 }
 
+func (k *kubelet) statefulSet() *apps.StatefulSet { return all[*apps.StatefulSet](k.release)[k.shard] }
+
+func (k *kubelet) podName(ordinal int) string { return fmt.Sprint(k.statefulSet().Name, "-", ordinal) }
+
 func (k *kubelet) container() *core.Container {
-	return &k.release.statefulSet().Spec.Template.Spec.Containers[0]
+	return &k.statefulSet().Spec.Template.Spec.Containers[0]
 }
 
 // address returns the loopback address that stands for a port of a pod. The container must declare the port.
@@ -75,25 +82,25 @@ func (k *kubelet) address(pod, port string) string {
 }
 
 // podAddress matches the addresses at which a pod listens, those of a given pod, and those of the headless service.
-var podAddress = regexp.MustCompile(`(?:(0\.0\.0\.0)|(?:(redoubt-\d+)\.)?redoubt-peers(?:\.` + namespace + `\.svc)?):(\d+)`)
+var podAddress = regexp.MustCompile(`(?:(0\.0\.0\.0)|(?:(redoubt[-\w]*-\d+)\.)?(redoubt[-\w]*)-peers(?:\.` + namespace + `\.svc)?):(\d+)`)
 
 // localize replaces the addresses in a setting of a pod. The headless service leads to the first pod.
 func (k *kubelet) localize(pod, setting string) string {
 	return podAddress.ReplaceAllStringFunc(setting, func(addr string) string {
 		switch m := podAddress.FindStringSubmatch(addr); {
 		case m[1] != "":
-			return k.address(pod, m[3])
+			return k.address(pod, m[4])
 		case m[2] != "":
-			return k.address(m[2], m[3])
+			return k.address(m[2], m[4])
 		default:
-			return k.address("redoubt-0", m[3])
+			return k.address(m[3]+"-0", m[4])
 		}
 	})
 }
 
 // volume returns the directory that stands for a volume of a pod.
 func (k *kubelet) volume(pod, name string) string {
-	set := k.release.statefulSet()
+	set := k.statefulSet()
 	for _, claim := range set.Spec.VolumeClaimTemplates {
 		if claim.Name == name {
 			return k.directory(filepath.Join(k.claims, name+"-"+pod), nil)
@@ -126,7 +133,7 @@ func (k *kubelet) directory(dir string, files map[string]string) string {
 
 // pod prepares the process of the pod with an ordinal.
 func (k *kubelet) pod(ordinal int) *nodetest.Process {
-	name := fmt.Sprint("redoubt-", ordinal)
+	name := k.podName(ordinal)
 	p := nodetest.NewProcess(k.t, binary, ordinal+1, k.address(name, "redis"))
 	p.Args = nil
 	for _, arg := range k.container().Args {
@@ -171,7 +178,7 @@ func (k *kubelet) passes(ordinal int, probe *core.Probe) bool {
 	get := probe.HTTPGet
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true} // as the kubelet
 	client := http.Client{Transport: transport, Timeout: nodetest.Patience}
-	addr := k.address(fmt.Sprint("redoubt-", ordinal), get.Port.StrVal)
+	addr := k.address(k.podName(ordinal), get.Port.StrVal)
 	reply, err := client.Get(strings.ToLower(string(get.Scheme)) + "://" + addr + get.Path)
 	if err != nil {
 		return false
@@ -230,6 +237,25 @@ func TestScaleUp(t *testing.T) {
 	t.Parallel()
 	k := newKubelet(t, "")
 	k.start("", k.pod(0), k.pod(1), k.pod(2), k.pod(3))
+}
+
+// TestSecondShard raises the number of shards of a running cluster with TLS. The pods of the home stay as they are.
+func TestSecondShard(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	const values = ownSecret + withTLS
+	k := newKubelet(t, values)
+	home, before := []*nodetest.Process{k.pod(0), k.pod(1), k.pod(2)}, k.statefulSet()
+	k.start("", home...)
+	if k.release = install(t, "redoubt", values+"shards: 2"); !reflect.DeepEqual(k.statefulSet(), before) {
+		t.Error("the StatefulSet of the home has changed")
+	}
+	k.shard = 1
+	k.start("", k.pod(0), k.pod(1), k.pod(2))
+	nodetest.Eventually(t, "each shard has half of the slots", func() bool {
+		out, err := execIn(home[0], "status", "--json", "--addr", home[0].Addr)
+		return err == nil && strings.Count(string(out), `"slot_count": 8192`) == 2
+	})
 }
 
 // TestRestore loses all data volumes of a cluster with TLS, and follows the steps in docs/CLUSTER.md.

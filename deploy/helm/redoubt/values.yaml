@@ -12,6 +12,10 @@ replicas: 3
 # start on restored or recovered data: empty pods then join that cluster instead of founding a second one.
 founders: 3
 
+# Each shard is a StatefulSet with this many replicas and founders: see docs/SHARDING.md. A second shard turns sharding on.
+# Before you lower this number, send SHARD REMOVE for the last shards, and wait until they have no slots.
+shards: 1
+
 # The password of the default user, and the secret that the nodes prove to each other. By default both come from a Secret
 # that you create, with the keys "password" and "cluster-secret". The chart generates none, because the cluster keeps its
 # first password while a generated one may change whenever the chart is rendered.

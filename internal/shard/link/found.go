@@ -32,11 +32,17 @@ type Application struct {
 	Peers   []string
 	Version uint32 // its cluster version
 	Cluster uint64 // if it is a shard already, which then only asks whether this is its cluster
+	Enables bool   // the applicant has Options.Sharding, so the cluster may turn sharding on for it
 }
 
 // Admit adds an applicant to the map, and returns the encoded map. The call may be repeated.
 func (l *Link) Admit(ctx context.Context, a Application) ([]byte, error) {
 	own, err := l.Submit(ctx, l.self(), nil)
+	if errors.Is(err, shard.ErrOff) && a.Enables {
+		if err = l.Enable(ctx); err == nil {
+			own, err = l.Submit(ctx, l.self(), nil)
+		}
+	}
 	switch {
 	case errors.Is(err, shard.ErrOff) && a.Cluster == 0:
 		return nil, errNoSharding
@@ -157,7 +163,8 @@ func (l *Link) enter(ctx context.Context) error {
 	if err := l.awaitVersion(ctx); err != nil {
 		return err
 	}
-	answer, err := l.cfg.Apply(ctx, Application{Group: l.cfg.Group, Peers: l.ownPeers(), Version: l.cfg.Node.Version()})
+	answer, err := l.cfg.Apply(ctx, Application{Group: l.cfg.Group, Peers: l.ownPeers(), Version: l.cfg.Node.Version(),
+		Enables: l.cfg.Sharding})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,6 @@
-{{/* The settings of a node. They are variables rather than flags, so that subcommands in the pod see them, too. */}}
+{{/* The settings of a node of the StatefulSet .Name. They are variables rather than flags, so that subcommands in the pod see them, too. */}}
 {{- define "redoubt.env" -}}
-{{- $peers := print (include "redoubt.name" .) "-peers" -}}
+{{- $peers := print .Name "-peers" -}}
 - name: POD
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
 - name: NAMESPACE

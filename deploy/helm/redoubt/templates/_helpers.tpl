@@ -11,9 +11,17 @@
 {{- .Values.tls.clients.serverName | default (include "redoubt.name" .) }}
 {{- end }}
 
-{{/* The value of --cluster. */}}
-{{- define "redoubt.founders" -}}
+{{/* The names of the StatefulSets of all shards, separated by commas. The home comes first. */}}
+{{- define "redoubt.shards" -}}
 {{- $name := include "redoubt.name" . }}
+{{- range $i := until (int .Values.shards) }}
+{{- if $i }},{{ $name }}-shard{{ add1 $i }}{{ else }}{{ $name }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* The value of --cluster for the StatefulSet .Name. */}}
+{{- define "redoubt.founders" -}}
+{{- $name := .Name }}
 {{- range $i := until (int .Values.founders) }}
 {{- if $i }},{{ end }}{{ add1 $i }}={{ $name }}-{{ $i }}.{{ $name }}-peers:16379
 {{- end }}
@@ -23,6 +31,9 @@
 {{- define "redoubt.check" -}}
 {{- if lt 0 (int .Values.replicas) | and (lt (int .Values.replicas) (int .Values.founders)) }}
 {{- fail "replicas must be at least founders" }}
+{{- end }}
+{{- if lt 52 (include "redoubt.shards" . | splitList "," | last | len) }}
+{{- fail "the name of the release is too long for the names of its shards" }}
 {{- end }}
 {{- with .Values.auth }}
 {{- if and .existingSecret (or .password .clusterSecret) }}

@@ -1,4 +1,8 @@
-{{- $name := include "redoubt.name" . -}}
+{{- range $index, $name := include "redoubt.shards" . | splitList "," }}
+{{- with $ }}
+{{- if $index }}
+---
+{{- end }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -8,3 +12,5 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {app: {{ $name }}}
+{{- end }}
+{{- end }}

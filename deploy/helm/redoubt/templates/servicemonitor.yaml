@@ -1,5 +1,9 @@
 {{- if .Values.serviceMonitor.enabled }}
-{{- $name := include "redoubt.name" . -}}
+{{- range $index, $name := include "redoubt.shards" . | splitList "," }}
+{{- with $ }}
+{{- if $index }}
+---
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -20,7 +24,9 @@ spec:
         serverName: {{ include "redoubt.serverName" $ | quote }}
         ca: {secret: {name: {{ quote . }}, key: ca.crt}}
       {{- end }}
-      relabelings: # the alerting rules expect one job per cluster, whose name begins with "redoubt"
+      relabelings: # the alerting rules expect one job per shard, whose name begins with "redoubt"
         - {targetLabel: job, replacement: redoubt/{{ .Release.Namespace }}/{{ $name }}}
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -1,4 +1,8 @@
-{{- $name := include "redoubt.name" . -}}
+{{- range $index, $name := include "redoubt.shards" . | splitList "," }}
+{{- with $ }}
+{{- if $index }}
+---
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,3 +28,5 @@ spec:
   ports:
     - {name: redis, port: 6379, targetPort: redis}
     - {name: sentinel, port: 26379, targetPort: sentinel}
+{{- end }}
+{{- end }}

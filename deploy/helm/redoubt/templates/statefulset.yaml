@@ -1,6 +1,11 @@
 {{- include "redoubt.check" . }}
-{{- $name := include "redoubt.name" . }}
-{{- $scheme := empty .Values.tls.clients.existingSecret | ternary "HTTP" "HTTPS" -}}
+{{- $scheme := empty .Values.tls.clients.existingSecret | ternary "HTTP" "HTTPS" }}
+{{- range $index, $name := include "redoubt.shards" . | splitList "," }}
+{{- with $ }}
+{{- if $index }}
+---
+{{- end }}
+{{- $shard := dict "Name" $name "Values" .Values "Release" .Release }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -55,12 +60,16 @@ spec:
             capabilities: {drop: [ALL]}
           lifecycle: # keeps serving until the pod is removed from the Services
             preStop: {sleep: {seconds: 5}}
-          env: {{- include "redoubt.env" . | nindent 12 }}
+          env: {{- include "redoubt.env" $shard | nindent 12 }}
           args:
             {{- if .Values.founders }}
-            - --cluster={{ include "redoubt.founders" . }}
+            - --cluster={{ include "redoubt.founders" $shard }}
             {{- end }}
             - --join={{ $name }}-peers:6379
+            {{- if $index }}
+            - --sharding
+            - --shard-of={{ include "redoubt.name" . }}-peers:6379
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -111,3 +120,5 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}
+{{- end }}
+{{- end }}
