@@ -53,6 +53,12 @@ type Set [Count / 64]uint64
 // Has reports whether a slot is in the set.
 func (s *Set) Has(slot uint16) bool { return s[slot/64%(Count/64)]>>(slot%64)&1 != 0 }
 
+// Add adds a slot to the set.
+func (s *Set) Add(slot uint16) { s[slot/64%(Count/64)] |= 1 << (slot % 64) }
+
+// Next returns the first slot of the set from start on, or Count.
+func (s *Set) Next(start int) int { return s.next(start, 0) }
+
 // Len returns the number of slots in the set.
 func (s *Set) Len() (n int) {
 	for _, word := range s {
