@@ -232,6 +232,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 			}
 		}()
 		defer a.run.endUnit(&req.Refusal)
+		tx.checkUnitSlot(req.Slot, req.HasSlot)
 	}
 	for i := 0; i < len(req.Calls) && !tx.failed(); i++ {
 		if i%payload.BatchCalls == 0 {
@@ -278,6 +279,7 @@ func (a *applier) runPayload(data []byte) error {
 		refusal := resp.Reply{}
 		a.run.beginUnit(true)
 		defer a.run.endUnit(&refusal)
+		tx.checkUnitSlot(d.Slot())
 	}
 	for {
 		calls, err := d.NextBatch()

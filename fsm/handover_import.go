@@ -236,7 +236,7 @@ type purge struct {
 
 // collect finds the hidden keys between two positions, and reports whether the purge may continue elsewhere.
 func (p *purge) collect(from, to uint64) (more bool) {
-	it := p.tx.iterateRows(from)
+	it := p.tx.iterate(layout.AppendRowKey(nil, p.tx.space(), from, nil), layout.AppendSpace(nil, layout.TableRow, p.tx.space()+1))
 	if it == nil {
 		return false
 	}

@@ -124,6 +124,14 @@ func (tx *Txn) awaitHandover() {
 	tx.refuse(ErrMoving)
 }
 
+// checkUnitSlot is CheckSlot for a transaction that is about to begin: see Request.Slot.
+func (tx *Txn) checkUnitSlot(slot uint16, ok bool) {
+	if ok && tx.Ownership() != nil {
+		tx.db, tx.write, tx.replies.inScript = 0, true, false
+		tx.CheckSlot(slot, true)
+	}
+}
+
 // checkKey is CheckSlot for a key of the current database, whether or not sharding is on. The rows of the state machine itself
 // belong to no slot. A client that names one has declared it as a key, unless a script names it.
 func (tx *Txn) checkKey(key []byte, changes bool) {

@@ -32,6 +32,9 @@ type Request struct {
 	Atomic  bool
 	Watched []Watched
 	Stale   bool
+	// If HasSlot is set, a logged transaction is postponed or refused unless the shard accepts writes to Slot.
+	Slot    uint16
+	HasSlot bool
 	// Postponed means that the calls from len(Replies) on have not run, because their log entry was full. They can be
 	// proposed again. Held means that the first of them writes to a held key, and has to wait for Machine.Released.
 	// With Moving, it has met a slot in a handover instead, and has to wait for Machine.OwnershipChanged.
@@ -149,7 +152,8 @@ func (r *Request) replaceArgument(arg []byte) {
 
 // content returns the part of the request that goes into the log.
 func (r *Request) content() *payload.Content {
-	return &payload.Content{Calls: r.Calls, Watched: r.Watched, Users: r.Users, Caller: r.Caller, Clustered: r.Clustered, Atomic: r.Atomic}
+	return &payload.Content{Calls: r.Calls, Watched: r.Watched, Users: r.Users, Caller: r.Caller, Clustered: r.Clustered,
+		Atomic: r.Atomic, Slot: r.Slot, HasSlot: r.HasSlot}
 }
 
 // AppendCalls appends a payload with the calls that are not reads.

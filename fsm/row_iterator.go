@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 
 	"redoubt/fsm/internal/changeset"
@@ -22,12 +23,37 @@ type rowIterator struct {
 	version uint32        // of the cluster
 	rows    *store.Reader // for the parts of long rows
 	clock   *callClock
-	owner   *Ownership // hides rows; may be nil
+	owner   *Ownership // if set, the iterator leaves out hidden rows
 	call    interface {
 		AddCost(units int64)
 		Fail(err error)
 		failed() bool
 	}
+}
+
+// First moves to the first row, and reports whether there is one.
+func (it *rowIterator) First() bool { return it.skipHidden(it.Iterator.First()) }
+
+// Next moves to the next row, and reports whether there is one.
+func (it *rowIterator) Next() bool { return it.skipHidden(it.Iterator.Next()) }
+
+// SeekGE moves to the first row from an engine key on, and reports whether there is one.
+func (it *rowIterator) SeekGE(key []byte) bool { return it.skipHidden(it.Iterator.SeekGE(key)) }
+
+// skipHidden passes each range of hidden slots with one seek, however many rows the range has.
+func (it *rowIterator) skipHidden(valid bool) bool {
+	for valid && it.owner != nil && !it.Failed() {
+		position, _ := it.split()
+		slot := int(position >> layout.HashBits)
+		served := it.owner.Served.Next(slot)
+		if served == slot {
+			break
+		}
+		it.call.AddCost(rowCost)
+		space := binary.BigEndian.Uint32(it.Key()[1:])
+		valid = served < Slots && it.Iterator.SeekGE(layout.AppendRowKey(nil, space, uint64(served)<<layout.HashBits, nil))
+	}
+	return valid
 }
 
 // close closes the iterator, and reports an error that has ended the iteration early.
@@ -103,11 +129,7 @@ func (it *rowIterator) row(lazy bool) (position uint64, key []byte, row Row, liv
 	default:
 		it.call.AddCost(rowCost + loadCost(int64(len(key))+size))
 	}
-	return position, key, row, !it.Failed() && row.Kind != Unfinished && !it.hides(position) && !it.clock.hasExpired(row.ExpireAt)
-}
-
-func (it *rowIterator) hides(position uint64) bool {
-	return it.owner.Hides(uint16(position >> layout.HashBits))
+	return position, key, row, !it.Failed() && row.Kind != Unfinished && !it.clock.hasExpired(row.ExpireAt)
 }
 
 // Position returns the position of the current row and about how many bytes it takes to pass it, without decoding the row.
@@ -156,9 +178,8 @@ func (it *rowIterator) appendRows(dst []keyedRow) (_ []keyedRow, next []byte) {
 		}
 		whole, inParts := it.size()
 		if size += len(it.Key()); inParts && whole >= layout.LongRow {
-			if position, key := it.split(); !it.hides(position) {
-				dst = append(dst, keyedRow{key: bytes.Clone(key)})
-			}
+			_, key := it.split()
+			dst = append(dst, keyedRow{key: bytes.Clone(key)})
 			continue
 		}
 		size += int(whole)

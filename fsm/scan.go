@@ -27,16 +27,21 @@ func (tx *Txn) iterate(lower, upper []byte) *rowIterator {
 		tx.Fail(errWalk(err))
 		return nil
 	}
-	rows := &rowIterator{Iterator: it, rows: &tx.rows, clock: &tx.clock, call: tx, version: tx.Version()}
-	if tx.db == 0 {
-		rows.owner = tx.Ownership()
-	}
-	return rows
+	return &rowIterator{Iterator: it, rows: &tx.rows, clock: &tx.clock, call: tx, version: tx.Version()}
 }
 
-// iterateRows is iterate for the rows of the current database from a position on.
+// iterateServed is iterate for the rows of the current database from an engine key on, without the hidden ones.
+func (tx *Txn) iterateServed(from []byte) *rowIterator {
+	it := tx.iterate(from, layout.AppendSpace(nil, layout.TableRow, tx.space()+1))
+	if it != nil && tx.db == 0 {
+		it.owner = tx.Ownership()
+	}
+	return it
+}
+
+// iterateRows is iterateServed from a position on.
 func (tx *Txn) iterateRows(from uint64) *rowIterator {
-	return tx.iterate(layout.AppendRowKey(nil, tx.space(), from, nil), layout.AppendSpace(nil, layout.TableRow, tx.space()+1))
+	return tx.iterateServed(layout.AppendRowKey(nil, tx.space(), from, nil))
 }
 
 func errWalk(err error) error { return fmt.Errorf("walk keys: %w", layout.WithPath(err)) }
@@ -82,6 +87,9 @@ func (tx *Txn) RandomKey(r uint64) []byte {
 	}
 	defer it.close()
 	p := randomkey.Picker{Iter: it, Database: tx.ks.DBs[tx.db], Version: tx.ks.Version}
+	if o := it.owner; o != nil {
+		p.Database.Keys, p.Ownership = p.Database.Keys-tx.Hidden().Rows, o
+	}
 	switch {
 	case !tx.write:
 		return p.Pick(tx.env.censuses.ForRead(tx.db), r)
@@ -97,7 +105,7 @@ func (tx *Txn) Rows() iter.Seq2[[]byte, *Row] {
 	return func(yield func([]byte, *Row) bool) {
 		var some []keyedRow
 		for from := layout.AppendSpace(nil, layout.TableRow, tx.space()); from != nil; {
-			some, from = tx.iterate(from, layout.AppendSpace(nil, layout.TableRow, tx.space()+1)).appendRows(some[:0])
+			some, from = tx.iterateServed(from).appendRows(some[:0])
 			for i := range some {
 				key, row := some[i].key, some[i].row.OrNil()
 				if row == nil {

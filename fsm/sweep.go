@@ -77,7 +77,7 @@ func (s *sweep) run() int {
 // oldest returns the expired keys that the sweep may delete. If bounded is set, long names shorten the list.
 func (s *sweep) oldest(bounded bool) (found []expiringKey) {
 	for db := range keyspace.AllDatabases {
-		if o := s.tx.Ownership(); s.tx.ks.KeepsExpired(db) || db == 0 && o != nil && o.Suspended {
+		if s.tx.ks.KeepsExpired(db) {
 			continue
 		}
 		left, names := s.limit, 0

@@ -14,20 +14,35 @@ func Moved(slot uint16) resp.Reply { return fsm.Moved(slot) }
 // MovedSlot is fsm.MovedSlot.
 func MovedSlot(reply *resp.Reply) (slot uint16, ok bool) { return fsm.MovedSlot(reply) }
 
+// SlotOf returns the slot of the keys that a call declares, if there are keys and all have the same slot.
+func (t *Table) SlotOf(args [][]byte) (slot uint16, ok bool) {
+	spec := t.Find(args)
+	if spec == nil || !spec.arityFits(len(args)) {
+		return 0, false
+	}
+	slot, keyed, same := spec.innerSlot(args)
+	return slot, keyed && same
+}
+
+// innerSlot is CallSlot, but for a wrapper such as TRY that of the wrapped call.
+func (s *Spec) innerSlot(args [][]byte) (slot uint16, keyed, same bool) {
+	if s.Wrapped == nil {
+		return s.CallSlot(args)
+	}
+	inner, bad := s.Wrapped(args)
+	if bad.IsError() {
+		return 0, false, true // the command reports it
+	}
+	return inner.CallSlot(args[s.wrappedAt:])
+}
+
 // checkOwnership ends a call, or returns its error, unless the shard serves its declared keys. That is decided before the call has
 // any effect, so that ONCE does not store the refusal, and a script does not begin.
 func (s *Spec) checkOwnership(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if tx.Ownership().Suspended && s.Flags&Internal == 0 {
 		return fsm.ErrSuspended
 	}
-	if s.Wrapped != nil {
-		inner, bad := s.Wrapped(args)
-		if bad.IsError() {
-			return resp.Reply{} // the command reports it
-		}
-		s, args = inner, args[s.wrappedAt:]
-	}
-	slot, keyed, same := s.CallSlot(args)
+	slot, keyed, same := s.innerSlot(args)
 	if !same {
 		return ErrCrossSlot
 	}

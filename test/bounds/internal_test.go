@@ -12,6 +12,7 @@ type internalCase struct {
 const (
 	following = "FOLLOWBEGIN source:6379 1 false"
 	loading   = following + `; FOLLOWLOAD 1 [{"Addr":"source:6379"}]`
+	sharding  = `NODE|SHARD ENABLE {"Group":1,"Peers":["a:1"]}`
 	evicting  = "SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-lru"
 )
 
@@ -52,6 +53,9 @@ var internalCases = []internalCase{
 	{call: "SETVERSION 3", kinds: "keys"},
 	{call: "SETUNITMB 1", kinds: "keys"},
 	{call: "NODE|SUCCEED", kinds: "keys"},
+	{call: sharding, kinds: "keys"},
+	{call: "NODE|SHARD PURGE {}", kinds: "keys", before: sharding},
+	{call: "NODE|PIECE PIECE {} <long>", kinds: "string", before: sharding, mayFail: true},
 	{call: following, kinds: "keys"},
 	{call: "FOLLOWEND", kinds: "keys", before: loading},
 	{call: "FOLLOWCLAIM 2 1", kinds: "keys", before: following},

@@ -29,11 +29,16 @@ const checkChunk = 1 << 20
 // Check compares the rows in r with the counters and sums.
 func (ks *State) Check(r pebble.Reader, pause func() error) error {
 	for i, want := range ks.everyDB() {
-		c := checker{r: r, pause: pause, found: Database{Space: want.Space}}
+		fresh := checker{r: r, pause: pause, found: Database{Space: want.Space}}
+		if i == 0 && ks.ownership != nil {
+			fresh.ownership, fresh.uncounted = ks.ownership, ks.Hidden
+		}
+		c := fresh
 		detail, err := c.check(&want)
 		if detail != "" && err == nil {
 			// The first release could leave pages behind that belong to no collection. They do no harm.
-			c = checker{r: r, pause: pause, found: Database{Space: want.Space}, owners: map[uint64]bool{}}
+			c = fresh
+			c.owners = map[uint64]bool{}
 			detail, err = c.check(&want)
 		}
 		if err != nil {
@@ -70,6 +75,9 @@ type checker struct {
 	malformed string // describes a malformed row, if there is one
 	// owners has the ids of all collections, to leave out pages that belong to none. nil: all pages count.
 	owners map[uint64]bool
+
+	ownership *Ownership // nil: no row is hidden
+	uncounted Size       // State.Hidden less the hidden rows that were found
 }
 
 // differs describes the first difference, or returns "".
@@ -90,6 +98,8 @@ func (c *checker) differs(want *Database) string {
 		return fmt.Sprintf("the pages of collections add up to %016x, want %016x", c.pages, c.owned)
 	case c.found.Bytes != want.Bytes || c.stored != want.Bytes:
 		return fmt.Sprintf("the tables have %d bytes and the rows say %d, want %d", c.stored, c.found.Bytes, want.Bytes)
+	case c.uncounted != (Size{}):
+		return fmt.Sprintf("the size of the hidden rows is too high by %+v", c.uncounted)
 	}
 	return ""
 }
@@ -106,6 +116,11 @@ func (c *checker) rows() error {
 			return err
 		}
 		c.found.Count(h, +1)
+		if !h.Unfinished && c.ownership.Hides(uint16(position>>layout.HashBits)) {
+			c.uncounted.Rows--
+			c.uncounted.Expires -= min(h.ExpireAt, 1)
+			c.uncounted.Bytes -= h.Bytes
+		}
 		c.owned += row.PagesSum()
 		if c.owners != nil {
 			c.owners[h.Collection] = true

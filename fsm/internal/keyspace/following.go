@@ -104,8 +104,11 @@ func readFollowing(r pebble.Reader) (f Following, err error) {
 	return f, nil
 }
 
-// KeepsExpired reports whether expired keys stay in a database until the server that the cluster follows deletes them.
-func (ks *State) KeepsExpired(db int) bool { return ks.Settings.Following.Active && db < Databases }
+// KeepsExpired reports whether expired keys stay in a database: until the server that the cluster follows deletes them, or
+// while the shard is suspended.
+func (ks *State) KeepsExpired(db int) bool {
+	return db < Databases && (ks.Settings.Following.Active || ks.ownership != nil && ks.ownership.Suspended)
+}
 
 // errNoSpaces is the error after two billion FLUSHDBs, when all space numbers are used.
 var errNoSpaces = errors.New("no space numbers left")

@@ -3,6 +3,7 @@
 // All numbers are varints, and a text is its length followed by its bytes. A payload has these parts:
 //
 //	prefixUnit, optional
+//	prefixSlot and the slot in 2 bytes, optional and only after prefixUnit
 //	prefixClustered, optional
 //	the format, 1 byte
 //	in formatChecked: the version of the users plus one (0 if they were not checked), and the caller
@@ -31,12 +32,17 @@ const (
 	prefixUnit = 4
 	// prefixClustered means that the client speaks Redis Cluster. It needs cluster version 3.
 	prefixClustered = 5
+	// prefixSlot precedes the slot that the shard must serve for the unit to be executed. It needs cluster version 3.
+	prefixSlot = 6
 )
 
 // errPayload is wrapped by all errors of the decoder.
 var errPayload = errors.New("damaged log entry payload")
 
 func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
+	if req.HasSlot {
+		dst = binary.BigEndian.AppendUint16(append(dst, prefixSlot), req.Slot)
+	}
 	if req.Clustered {
 		dst = append(dst, prefixClustered)
 	}
@@ -76,7 +82,7 @@ type longArg struct {
 // Before cluster version 2, together must not be set. The version may rise before the payload is applied, so an
 // Atomic request is then marked in a way that older releases do not notice: see isMarked.
 func Split(dst []byte, req *Content, together bool) (payload []byte, rest [][]byte) {
-	if together = together || req.Atomic && req.Clustered; together { // all nodes that know Clustered know units
+	if together = together || req.Atomic && req.Clustered || req.HasSlot; together { // all nodes that know these fields know units
 		dst = append(dst, prefixUnit)
 	}
 	var long []longArg
@@ -170,12 +176,17 @@ type Decoder struct {
 	users     uint64   // see Content
 	caller    []byte
 	clustered bool
+	slot      uint16
+	hasSlot   bool
 }
 
 // Reset begins reading a payload.
 func (d *Decoder) Reset(payload []byte) error {
 	if isTogether(payload) {
 		payload = payload[1:]
+	}
+	if d.hasSlot = len(payload) > 2 && payload[0] == prefixSlot; d.hasSlot {
+		d.slot, payload = binary.BigEndian.Uint16(payload[1:]), payload[3:]
 	}
 	if d.clustered = len(payload) > 0 && payload[0] == prefixClustered; d.clustered {
 		payload = payload[1:]
@@ -185,7 +196,7 @@ func (d *Decoder) Reset(payload []byte) error {
 		return fmt.Errorf("%w: no format", errPayload)
 	case payload[0] > formatChecked:
 		return fmt.Errorf("payload of format %d: it was written by a newer version, this one reads up to %d",
-			payload[0], prefixClustered)
+			payload[0], prefixSlot)
 	}
 	d.rest, d.watched, d.users, d.caller = payload[1:], 0, 0, nil
 	var err error
@@ -396,11 +407,13 @@ type Content struct {
 	Caller    string
 	Clustered bool
 	Atomic    bool
+	Slot      uint16
+	HasSlot   bool
 }
 
 // Append appends the payload of a request. If unit is set, the calls are executed as a whole or not at all.
 func Append(dst []byte, req *Content, unit bool) []byte {
-	if unit {
+	if unit || req.HasSlot {
 		dst = append(dst, prefixUnit)
 	}
 	return appendRequest(dst, req, nil)
@@ -415,6 +428,9 @@ func IsUnit(payload []byte, version uint32) bool {
 func (d *Decoder) Header() (users uint64, caller string, clustered bool) {
 	return d.users, string(d.caller), d.clustered
 }
+
+// Slot returns Content.Slot and Content.HasSlot.
+func (d *Decoder) Slot() (slot uint16, ok bool) { return d.slot, d.hasSlot }
 
 // HasWatched reports whether watched keys are left to read.
 func (d *Decoder) HasWatched() bool { return d.watched > 0 }

@@ -37,13 +37,15 @@ const (
 type census struct {
 	of      keyspace.Database // at the time of the census
 	version uint64            // Picker.Version at that time
-	slots   []uint16          // that have keys
-	sums    []uint64          // of the keys up to and including each of them
+	owner   *keyspace.Ownership
+	slots   []uint16 // that have keys
+	sums    []uint64 // of the keys up to and including each of them
 }
 
-// isValidFor reports whether the census is still good for a database.
-func (c *census) isValidFor(d *keyspace.Database, version uint64) bool {
-	if c == nil || c.of.Space != d.Space {
+// isValidFor reports whether the census is still good for the database of a picker.
+func (c *census) isValidFor(p *Picker) bool {
+	d, version := &p.Database, p.Version
+	if c == nil || c.of.Space != d.Space || c.owner != p.Ownership && (c.owner == nil || p.Ownership == nil || c.owner.Served != p.Ownership.Served) {
 		return false
 	}
 	changes := max(version, c.version) - min(version, c.version) + uint64(max(d.Keys-c.of.Keys, c.of.Keys-d.Keys))
@@ -72,7 +74,7 @@ func (c *census) draw(r uint64) (slot, keys uint64) {
 
 // takeCensus counts the keys of small slots, and estimates those of the others.
 func (p *Picker) takeCensus() *census {
-	c := &census{of: p.Database, version: p.Version}
+	c := &census{of: p.Database, version: p.Version, owner: p.Ownership}
 	all := uint64(c.of.Keys)
 	slot, seen, read := uint64(0), uint64(0), 0 // seen counts the keys of slot
 	for ok := p.Iter.First(); ok && !p.Iter.Failed(); {
@@ -169,6 +171,8 @@ type Picker struct {
 	Iter     Iterator          // over the rows of the database
 	Database keyspace.Database // a copy, because a long read releases the lock of the state while it iterates
 	Version  uint64            // the highest version of a row in the keyspace
+	// Ownership has the slots whose rows Iter passes and Database counts, or is nil for all slots.
+	Ownership *keyspace.Ownership
 }
 
 // Iterator iterates over rows in the engine's order.
@@ -188,7 +192,7 @@ type Iterator interface {
 // recent enough, and stores a new one there otherwise.
 func (p *Picker) Pick(last *Cached, r uint64) []byte {
 	c := last.census.Load()
-	if !c.isValidFor(&p.Database, p.Version) {
+	if !c.isValidFor(p) {
 		if c = p.takeCensus(); !p.Iter.Failed() {
 			last.census.Store(c)
 		}

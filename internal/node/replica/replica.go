@@ -242,8 +242,13 @@ func (r *Replica) Draft(req *fsm.Request, emit fsm.EmitPiece) (*fsm.Draft, error
 // SnapshotSlots is fsm.Machine.SnapshotSlots.
 func (r *Replica) SnapshotSlots() (*fsm.SlotSnapshot, error) { return r.Machine().SnapshotSlots() }
 
-// Ownership is fsm.Machine.Ownership.
-func (r *Replica) Ownership() *fsm.Ownership { return r.Machine().Ownership() }
+// Ownership is fsm.Machine.Ownership. It does not wait while the machine is replaced, and returns nil before Load.
+func (r *Replica) Ownership() *fsm.Ownership {
+	if m := r.machine.Load(); m != nil {
+		return m.Ownership()
+	}
+	return nil
+}
 
 // OwnershipChanged is fsm.Machine.OwnershipChanged.
 func (r *Replica) OwnershipChanged() <-chan struct{} { return r.Machine().OwnershipChanged() }

@@ -156,9 +156,11 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 // would return. done must not block. After nodeinfo.MustWait the request is unchanged, and Do has to execute it.
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
-	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) || e.versions.MustAwait(req) {
+	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) || e.versions.MustAwait(req) ||
+		!e.servesAll(req.Calls) {
 		return nodeinfo.MustWait
 	}
+	e.bindToSlot(req)
 	reserved, ok := e.admission.tryReserve(req.Calls)
 	if !ok {
 		return nodeinfo.MustWait
@@ -247,8 +249,14 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	if err := e.awaitReady(req); err != nil {
 		return outcome{failed, err}
 	}
-	calls, try := req.Calls[len(req.Replies):], e.logOrRead
-	large := e.drafter.firstLarge(req, calls)
+	calls, away, err := e.checkSlots(req)
+	if err != nil {
+		return outcome{failed, err}
+	} else if len(calls) == 0 && len(req.Calls) > 0 {
+		return outcome{kind: moving}
+	}
+	e.bindToSlot(req)
+	try, large := e.logOrRead, e.drafter.firstLarge(req, calls)
 	if large == 0 {
 		calls, try = calls[:1], e.draftOrLog
 	} else if large > 0 {
@@ -262,6 +270,7 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	}
 	l.readOnly = req.NoWrites
 	refusals, first := e.admission.refusals(calls, l)
+	refusals, first = withAway(refusals, first, away, len(calls))
 	if refusals != nil && isIndivisible(req) {
 		return outcome{failed, command.Refusal{Reply: refusals[first]}}
 	}

@@ -52,7 +52,7 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Exec: table.Exec, Version: version, Halvings: halvings,
+	m, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Exec: owning(table.Exec), Version: version, Halvings: halvings,
 		CacheBytes: 8 << 20, Logger: zap.NewNop().Sugar()})
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,120 @@
+package request
+
+import (
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+	"redoubt/internal/slots"
+)
+
+// The state machine refuses or postpones a call on a slot that the shard cannot serve. A node looks at the slots before it logs a
+// request, so that such calls cost no log entries. That also lets a read between writes wait for a slot, which it cannot do in the log.
+
+// slotState is what becomes of a call because of its slot.
+type slotState uint8
+
+const (
+	slotNone   slotState = iota // the log decides
+	slotHere                    // the shard serves the slot
+	slotMoving                  // the call waits for the end of a handover
+	slotAway                    // the call gets command.Moved
+)
+
+// stateOf returns the slot of a call's declared keys and its state.
+func (e *Executor) stateOf(o *fsm.Ownership, c *fsm.Call) (uint16, slotState) {
+	if o == nil || o.Suspended {
+		return 0, slotNone
+	}
+	switch slot, keyed := e.table.SlotOf(c.Args); {
+	case !keyed:
+		return 0, slotNone
+	case o.Awaited.Has(slot), !c.Read && o.Fenced.Has(slot):
+		return slot, slotMoving
+	case o.Hides(slot):
+		return slot, slotAway
+	default:
+		return slot, slotHere
+	}
+}
+
+// servesAll reports whether no call has to wait or to be sent elsewhere, as far as this node knows.
+func (e *Executor) servesAll(calls []fsm.Call) bool {
+	o := e.writer.State.Ownership()
+	for i := 0; o != nil && i < len(calls); i++ {
+		if _, state := e.stateOf(o, &calls[i]); state == slotMoving || state == slotAway {
+			return false
+		}
+	}
+	return true
+}
+
+// bindToSlot makes a transaction depend on the slot of its keys. Otherwise its writes without keys would be executed although its
+// reads, of which only this node knows, are turned away.
+func (e *Executor) bindToSlot(req *fsm.Request) {
+	req.HasSlot = false
+	for i := 0; req.Atomic && !req.HasSlot && i < len(req.Calls) && e.writer.State.Ownership() != nil; i++ {
+		req.Slot, req.HasSlot = e.table.SlotOf(req.Calls[i].Args)
+	}
+}
+
+// checkSlots returns the unanswered calls of a request up to the first one that has to wait. away is nil, or has the reply for each
+// of those calls whose slot is in another shard.
+func (e *Executor) checkSlots(req *fsm.Request) (calls []fsm.Call, away []resp.Reply, err error) {
+	calls = req.Calls[len(req.Replies):]
+	// Only the log compares watched keys, and reads cost no entries.
+	if e.writer.State.Ownership() == nil || len(req.Watched) > 0 || !hasWrite(req) || len(req.Replies) == 0 && e.servesAll(calls) {
+		return calls, nil, nil
+	}
+	if calls, away = e.sortOut(req); away == nil || e.writer.Group.Leaderless() > 0 {
+		return calls, away, nil
+	}
+	// A node that lags would send the client back to the shard that the slot has left.
+	if err := e.writer.Waits.ReadBarrier(); err != nil {
+		return nil, nil, ClientError(err)
+	}
+	calls, away = e.sortOut(req)
+	return calls, away, nil
+}
+
+// sortOut is checkSlots by the state of this node.
+func (e *Executor) sortOut(req *fsm.Request) (calls []fsm.Call, away []resp.Reply) {
+	var turnedAway slots.Set // later calls must not overtake the earlier ones, even if the slot has arrived since
+	for i := range req.Replies {
+		if slot, moved := command.MovedSlot(&req.Replies[i]); moved {
+			turnedAway.Add(slot)
+		}
+	}
+	calls, o := req.Calls[len(req.Replies):], e.writer.State.Ownership()
+	for i := range calls {
+		slot, state := e.stateOf(o, &calls[i])
+		if state != slotNone && turnedAway.Has(slot) {
+			state = slotAway
+		}
+		switch {
+		case state == slotMoving && req.Atomic:
+			return nil, nil
+		case state == slotMoving:
+			return calls[:i], away
+		case state == slotAway:
+			if away == nil {
+				away = make([]resp.Reply, len(calls))
+			}
+			away[i] = command.Moved(slot)
+		}
+	}
+	return calls, away
+}
+
+// withAway adds the replies of checkSlots to the result of admission.refusals for a number of calls.
+func withAway(refusals []resp.Reply, first int, away []resp.Reply, calls int) ([]resp.Reply, int) {
+	for i := min(calls, len(away)) - 1; i >= 0; i-- {
+		if away[i].Kind == resp.None {
+			continue
+		}
+		if refusals == nil {
+			refusals = make([]resp.Reply, calls)
+		}
+		refusals[i], first = away[i], i
+	}
+	return refusals, first
+}
