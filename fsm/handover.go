@@ -50,20 +50,21 @@ func (s *SlotSnapshot) Ownership() *Ownership { return s.view.tx.Ownership() }
 func (s *SlotSnapshot) Fit(r slots.Range, limit Size) (slots.Range, Size, error) {
 	var fitting, size Size // without and with the current slot
 	fit, current := r, r.First
+	exceeds := func(s Size) bool { return s.Rows > limit.Rows || s.Bytes > limit.Bytes }
 	err := s.eachSize(r, func(slot uint16, row Size) bool {
 		if slot != current {
 			fitting, current = size, slot
 		}
 		size = size.With(row, +1)
-		if slot == r.First || size.Rows <= limit.Rows && size.Bytes <= limit.Bytes {
+		if slot == r.First || !exceeds(size) {
 			return true
-		}
-		if fitting.Rows > limit.Rows || fitting.Bytes > limit.Bytes { // the first slot is too large by itself
-			slot = r.First + 1
 		}
 		fit.Last, size = slot-1, fitting
 		return false
 	})
+	if exceeds(size) { // the first slot is too large by itself
+		fit.Last = r.First
+	}
 	return fit, size, err
 }
 

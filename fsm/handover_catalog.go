@@ -87,7 +87,7 @@ func (tx *Txn) mergeCatalog(r *pieceRecord) error {
 
 func (tx *Txn) mergeSession(name, encoded []byte, expireAt int64) (valid bool) {
 	other, err := catalog.ParseSession(encoded)
-	if err != nil || expireAt == 0 {
+	if err != nil || expireAt <= 0 {
 		return false
 	}
 	own, ownExpiry := tx.Session(name)

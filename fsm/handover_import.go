@@ -106,11 +106,11 @@ func (im *importer) setPage(number uint64, n btree.Node) {
 }
 
 func (im *importer) page(r *pieceRecord) error {
-	if im.row.Kind == 0 || r.number >= firstPart {
+	if im.row.Kind == 0 || r.number&firstPart != 0 {
 		return errPieceMalformed
 	}
 	if r.op == opPart {
-		im.setPage(firstPart+r.number, btree.Wrap(r.value))
+		im.setPage(firstPart+r.number, btree.TextNode(r.value))
 		return nil
 	}
 	value, err := im.assemble(r)
@@ -135,7 +135,7 @@ func (im *importer) assemble(r *pieceRecord) ([]byte, error) {
 		if page == nil || size > partsBytesMax {
 			return nil, errPieceMisfit
 		}
-		parts, size = append(parts, btree.Node(page.Value).Unwrap()), size+int64(len(page.Value))
+		parts, size = append(parts, btree.Node(page.Value).Text()), size+int64(len(page.Value))
 		im.setPage(firstPart+i, nil)
 	}
 	if parts == nil {

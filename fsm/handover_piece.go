@@ -1,8 +1,10 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
+	"math"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -40,7 +42,7 @@ const (
 const (
 	// movedBytes and movedRecords are the size at which a piece ends. Other calls wait while the target applies it.
 	movedBytes, movedRecords = 256 << 10, 4096
-	// firstPart is the number of the page that holds the first part of a value. No collection has that many pages.
+	// firstPart is the number of the page that holds the first part of a value. No page of a collection has this bit.
 	firstPart = 1 << 62
 	// partsBytesMax exceeds the size of any row or page.
 	partsBytesMax = 1 << 31
@@ -74,11 +76,13 @@ func eachRecord(piece []byte, fn func(r *pieceRecord) error) error {
 	var r pieceRecord
 	d := payload.NewFieldDecoder(piece[:end])
 	for count := 1; d.More(); count++ {
-		var n [3]uint64
-		if d.Fields(n[:], &r.key, &r.value) != nil || count > movedRecords {
+		op, errOp := d.Number(math.MaxUint8)
+		number, errNumber := d.Number(math.MaxUint64)
+		parts, errParts := d.Number(math.MaxInt32)
+		if cmp.Or(errOp, errNumber, errParts, d.Fields(nil, &r.key, &r.value)) != nil || count > movedRecords {
 			return errPieceMalformed
 		}
-		r.op, r.number, r.parts = pieceOp(n[0]), n[1], n[2]
+		r.op, r.number, r.parts = pieceOp(op), number, parts
 		if err := fn(&r); err != nil {
 			return err
 		}

@@ -58,12 +58,6 @@ func validEntry(level int, e []byte) bool {
 	return w > 0 && size <= uint64(len(e)-w)
 }
 
-// Wrap returns a leaf whose only entry has a value and no key.
-func Wrap(value []byte) Node { return emptyNode(0).spliceEntry(0, 0, nil, value) }
-
-// Unwrap is the reverse of Wrap.
-func (n Node) Unwrap() []byte { return n.value(0) }
-
 // IsBranch reports whether the node has children.
 func (n Node) IsBranch() bool { return n.level() > 0 }
 
