@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 
 	"redoubt/fsm"
@@ -53,21 +52,6 @@ func (s *session) locate(reply *resp.Reply) {
 	} else {
 		*reply = errNotServed
 	}
-}
-
-// movedAsWhole returns command.Moved if a transaction was not executed because its slot has left. err is the error with
-// which the engine has returned the request.
-func movedAsWhole(req *fsm.Request, err error) resp.Reply {
-	var refused command.Refusal
-	if err == nil && len(req.Replies) > 0 {
-		refused.Reply = req.Replies[0]
-	} else if !errors.As(err, &refused) {
-		return resp.Reply{}
-	}
-	if _, moved := command.MovedSlot(&refused.Reply); !moved {
-		return resp.Reply{}
-	}
-	return refused.Reply
 }
 
 // checkServed returns command.Moved unless this shard serves the slot of a shard channel. It asks the engine, so it passes

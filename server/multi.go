@@ -110,10 +110,6 @@ func execQueued(s *session, _ [][]byte) resp.Reply {
 	}
 	t.executing = true
 	err := s.executeTransaction()
-	if moved := movedAsWhole(s.work.request, err); moved.IsError() && s.speaksCluster() {
-		s.resetRequest(err)
-		return moved
-	}
 	stale := err == nil && s.work.request.Stale
 	if err == nil && !stale {
 		s.writeTransaction(s.work.request.Replies)
