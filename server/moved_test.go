@@ -28,7 +28,6 @@ type linkedShard struct {
 	pending atomic.Pointer[shard.View] // the view after the next request, for a node that lags
 	changed chan struct{}
 	take    func(shard.ID, []byte, net.Conn) error
-	handler link.Handler
 	cut     atomic.Bool
 	guests  sync.Map // of net.Conn
 }
@@ -36,16 +35,6 @@ type linkedShard struct {
 func (l *linkedShard) View() *shard.View                                  { return l.view.Load() }
 func (l *linkedShard) Changed() <-chan struct{}                           { return l.changed }
 func (l *linkedShard) SetGuests(f func(shard.ID, []byte, net.Conn) error) { l.take = f }
-
-func (l *linkedShard) Handle(service string, h link.Handler) {
-	if service == publishService {
-		l.handler = h
-	}
-}
-
-func (l *linkedShard) Call(ctx context.Context, _ shard.ID, _ string, request []byte) ([]byte, error) {
-	return l.other.handler(ctx, l.View().Self, request)
-}
 
 func (l *linkedShard) Connect(_ context.Context, _ shard.ID, about []byte, _ bool) (net.Conn, error) {
 	if l.cut.Load() {
