@@ -22,9 +22,6 @@ func (n *nodeState) isJoining() bool {
 	if n.shards.Joining() {
 		return true
 	}
-	if v := n.shards.View(); v != nil && !v.Prepared() {
-		return true
-	}
 	n.refreshUsers() // the state has them a moment before the server hears of them
 	n.joined.Store(true)
 	return false
