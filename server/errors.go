@@ -9,7 +9,6 @@ import (
 
 	"redoubt/internal/command"
 	"redoubt/internal/resp"
-	"redoubt/internal/shard/router"
 	"redoubt/server/internal/stats"
 	"redoubt/server/internal/syntax"
 )
@@ -33,7 +32,7 @@ var (
 	errNoShutdown   = resp.NewError("ERR No shutdown in progress.")
 	errNoConfigFile = resp.NewError("ERR The server is running without a config file")
 	errNoCluster    = resp.NewError("ERR This instance has cluster support disabled")
-	errCrossSlot    = router.ErrCrossSlot
+	errCrossSlot    = command.ErrCrossSlot
 	errNegative     = resp.NewError("ERR value is out of range, must be positive")
 	errLocalRange   = resp.NewError("ERR value is out of range, value must between 0 and 1")
 	errSlot         = resp.NewError("ERR Invalid slot")

@@ -165,7 +165,7 @@ func (s *session) routeHandler(r *route, args [][]byte) resp.Reply {
 			return s.router().Watch(call, here)
 		}
 	case way == router.CrossSlot:
-		return router.ErrCrossSlot
+		return command.ErrCrossSlot
 	case way == router.BySlot:
 		return s.router().Forward(call, slot, here)
 	}

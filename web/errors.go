@@ -30,7 +30,10 @@ var statusOf = map[string]int{
 // retrySeconds is how long a client should wait before it retries a request that was not executed.
 const retrySeconds = "1"
 
-var closing = command.ErrorReply(command.ErrClosed).Text
+var (
+	closing     = command.ErrorReply(command.ErrClosed).Text
+	oneDatabase = command.NotInCluster("SELECT is").Text
+)
 
 // refuse sends a Redis error reply as an HTTP error.
 func refuse(w http.ResponseWriter, reply resp.Reply) {
@@ -40,7 +43,9 @@ func refuse(w http.ResponseWriter, reply resp.Reply) {
 	}
 	code, _, _ := strings.Cut(text, " ")
 	status := statusOf[code]
-	if status == 0 {
+	if text == oneDatabase {
+		status = http.StatusBadRequest
+	} else if status == 0 {
 		status = http.StatusInternalServerError
 	}
 	fail(w, status, text)

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"time"
 
+	"redoubt/internal/command"
 	"redoubt/internal/resp"
 	"redoubt/internal/shard"
 )
@@ -25,7 +26,7 @@ type Sleeper interface {
 func (c *Client) Block(call Call, deadline time.Time, s Sleeper, here func(args [][]byte) (resp.Reply, [][]byte)) resp.Reply {
 	way, slot := call.Way()
 	if way != BySlot {
-		return ErrCrossSlot
+		return command.ErrCrossSlot
 	}
 	p := newPatience()
 	resume := func(reply resp.Reply, args [][]byte) resp.Reply {

@@ -276,7 +276,7 @@ func (c *Client) Do(call Call, split bool) (reply resp.Reply) {
 	case way == CrossSlot && split && splits[call.Spec.Name] != nil:
 		return c.doSplit([]Call{call})[0]
 	case way == CrossSlot:
-		return ErrCrossSlot
+		return command.ErrCrossSlot
 	case way == AllShards:
 		return c.spread(call)
 	case way == ByCursor:

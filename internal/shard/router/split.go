@@ -50,7 +50,7 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 			p = &part{Call: Call{call.Spec, [][]byte{call.Args[0]}}, owner: c.owner(v, slot)}
 			parts, bySlot[slot] = append(parts, p), p
 		}
-		p.Args, p.keys = append(p.Args, call.Args[i:i+words]...), append(p.keys, i/words)
+		p.Args, p.keys = append(p.Args, call.Args[i:i+words]...), append(p.keys, (i-1)/words)
 	}
 	return parts
 }

@@ -24,7 +24,7 @@ type watch struct {
 func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
 	way, slot := call.Way()
 	if way != BySlot {
-		return ErrCrossSlot
+		return command.ErrCrossSlot
 	}
 	if c.watch.active && slot != c.watch.slot {
 		c.watch.crossed = true
@@ -131,13 +131,13 @@ func mustStayWhole(call Call) bool {
 // slotOf returns the slot of the calls and the watched keys, or the error if they concern several slots.
 func (c *Client) slotOf(calls []Call) (slot uint16, keyed bool, refusal resp.Reply) {
 	if c.watch.crossed {
-		return 0, false, ErrCrossSlot
+		return 0, false, command.ErrCrossSlot
 	}
 	slot, keyed = c.watch.slot, c.watch.active
 	for _, call := range calls {
 		switch way, own := call.Way(); {
 		case way == CrossSlot, way == BySlot && keyed && own != slot:
-			return 0, false, ErrCrossSlot
+			return 0, false, command.ErrCrossSlot
 		case way == BySlot:
 			slot, keyed = own, true
 		case way == Anywhere, len(c.view().Map.Shards) == 1, way == AllShards && spreads[call.name()].ofPrograms && !isLasting(call):

@@ -32,9 +32,6 @@ const (
 	AtHome               // a call of ONCE without keys, which must find its record when it is repeated at another node
 )
 
-// ErrCrossSlot is the reply to a call, or a transaction, on keys of several slots.
-var ErrCrossSlot = command.ErrCrossSlot
-
 // Way returns the way of the call, and its slot if that is BySlot.
 func (c Call) Way() (Way, uint16) {
 	switch slot, keyed, same := c.Spec.CallSlot(c.Args); {

@@ -1,0 +1,435 @@
+package shards_test
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/shard"
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+// plainClient is a client that knows nothing of shards. It sees replies as bytes.
+type plainClient struct {
+	*nodetest.Conn
+	t *testing.T
+}
+
+func dialPlain(t *testing.T, addr string) plainClient {
+	t.Helper()
+	conn, err := nodetest.Dial(addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(conn.Close)
+	return plainClient{conn, t}
+}
+
+func (c plainClient) send(lines ...string) {
+	var all []byte
+	for _, line := range lines {
+		all = append(all, nodetest.Command(strings.Fields(line)...)...)
+	}
+	if _, err := c.Write(all); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// appendValue appends one value of RESP, with a space for each line end.
+func appendValue(dst []byte, in *bufio.Reader) ([]byte, error) {
+	line, err := in.ReadString('\n')
+	if err != nil {
+		return dst, err
+	}
+	line = strings.TrimSuffix(line, "\r\n")
+	dst = append(append(dst, line...), ' ')
+	n, _ := strconv.Atoi(line[1:])
+	switch {
+	case line[0] == '$' && n >= 0:
+		text := make([]byte, n+2)
+		_, err = io.ReadFull(in, text)
+		return append(append(dst, text[:n]...), ' '), err
+	case line[0] == '%':
+		n *= 2
+	case !strings.Contains("*~>", line[:1]):
+		n = 0
+	}
+	for ; n > 0 && err == nil; n-- {
+		dst, err = appendValue(dst, in)
+	}
+	return dst, err
+}
+
+func (c plainClient) next() string {
+	c.t.Helper()
+	_ = c.SetReadDeadline(time.Now().Add(nodetest.Patience))
+	value, err := appendValue(nil, c.In)
+	if err != nil {
+		c.t.Fatalf("after %.200q: %v", value, err)
+	}
+	return strings.TrimSuffix(string(value), " ")
+}
+
+// gets reads a reply for each of want. A trailing "..." stands for any rest.
+func (c plainClient) gets(want ...string) {
+	c.t.Helper()
+	for _, w := range want {
+		got := c.next()
+		if prefix, open := strings.CutSuffix(w, "..."); got != w && !(open && strings.HasPrefix(got, prefix)) {
+			c.t.Fatalf("got %.300q, want %.300q", got, w)
+		}
+	}
+}
+
+func (c plainClient) is(line, want string) {
+	c.t.Helper()
+	c.send(line)
+	c.gets(want)
+}
+
+// routeCluster has three shards. The slot of the tag {a} is 15495, that of {b} 3300, and that of {c} 7365.
+type routeCluster struct {
+	*nodetest.Shards
+	plain, web string // addresses of the home's node
+}
+
+func (c routeCluster) move(t *testing.T, key string, to int) {
+	t.Helper()
+	slot := strconv.Itoa(int(fsm.Slot([]byte(key))))
+	nodetest.Eventually(t, "the slot moves", func() bool { // no move begins soon after FLUSHALL
+		_, err := c.Home().Any().Do("SHARD", "MOVE", slot, slot, strconv.Itoa(to))
+		return err == nil
+	})
+}
+
+func (c routeCluster) awaitBlocked(t *testing.T, id, n int) {
+	t.Helper()
+	nodetest.Eventually(t, "the number of blocked clients", func() bool {
+		return strings.Contains(c.Shard(shard.ID(id)).MustDo("INFO", "clients").(string), fmt.Sprintf("\nblocked_clients:%d\r", n))
+	})
+}
+
+func TestRouting(t *testing.T) {
+	c := routeCluster{nodetest.NewShards(t, binary, "--cluster-face"), ports.Shards.Free(t), ports.Shards.Free(t)}
+	c.Found(1, "--sharding", "--plain-listen", c.plain, "--http-listen", c.web, "--request-timeout", "3s")
+	c.Add(1)
+	c.Add(1)
+	c.AwaitBalanced()
+	c.Home().MustDo("SHARD", "BALANCE", "OFF")
+	for _, test := range []struct {
+		name string
+		run  func(*testing.T, routeCluster)
+	}{
+		{"calls", routeCalls}, {"split", routeSplit}, {"transactions", routeTransactions}, {"blocking", routeBlocking},
+		{"tracking", routeTracking}, {"users", routeUsers}, {"programs", routePrograms}, {"http", routeHTTP},
+		{"random", routeRandom}, {"keyspace", routeKeyspace}, {"failure", routeFailure},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c.move(t, "a", 2)
+			c.move(t, "b", 1)
+			c.move(t, "c", 3)
+			test.run(t, c)
+		})
+	}
+}
+
+func routeCalls(t *testing.T, c routeCluster) {
+	p := dialPlain(t, c.plain)
+	p.send("SET a 1", "SET b 2", "INCR a", "SET c 3", "GET a", "LPUSH c x", "PING", "GET b", "ZADD {a}z 1.5 m", "ZSCORE {a}z m")
+	p.gets("+OK", "+OK", ":2", "+OK", "$1 2", "-WRONGTYPE...", "+PONG", "$1 2", ":1", "$3 1.5")
+	p.is("HELLO 3", "%7...")
+	p.is("ZRANGE {a}z 0 -1 WITHSCORES", "*1 *2 $1 m ,1.5")
+	p.send("CLIENT REPLY SKIP", "INCR a", "GET a", "RESET", "GET {a}none", "SELECT 1")
+	p.gets("$1 3", "+RESET", "$-1", "-ERR SELECT is not allowed in cluster mode")
+	p.send("WAIT 0 0", "SPUBLISH a hello")
+	p.gets(":0", ":0")
+	long := strings.Repeat("x", 3<<20)
+	p.send("SET {a}long "+long, "GET {a}long", "MULTI", "GET {a}long", "GET {a}long", "GET a", "EXEC", "DEL {a}long")
+	p.gets("+OK", "$3145728 "+long, "+OK", "+QUEUED", "+QUEUED", "+QUEUED", "*3 $3145728 "+long+" $3145728 "+long+" $1 3", ":1")
+}
+
+func routeSplit(t *testing.T, c routeCluster) {
+	p := dialPlain(t, c.plain)
+	p.send("MGET a b", "MULTI", "SET a 1", "SET b 1", "EXEC", "CONFIG SET split-keys yes")
+	p.gets("-CROSSSLOT...", "+OK", "+QUEUED", "+QUEUED", "-CROSSSLOT...", "+OK")
+	p.send("MSET c 3 a 1 b 2 {a}x 4", "MGET {a}x none c b a", "EXISTS a b a none", "RENAME a b", "DEL a b c {a}x")
+	p.gets("+OK", "*5 $1 4 $-1 $1 3 $1 2 $1 1", ":3", "-CROSSSLOT...", ":4")
+	p.send("MULTI", "MSET a 1 b 2", "EXPIRE a 100", "EXPIRE b 100", "EXEC", "MULTI", "INCR a", "INCR b", "EXEC", "CONFIG SET split-keys no")
+	p.gets("+OK", "+QUEUED", "+QUEUED", "+QUEUED", "*3 +OK :1 :1", "+OK", "+QUEUED", "+QUEUED", "-CROSSSLOT...", "+OK")
+}
+
+func routeTransactions(t *testing.T, c routeCluster) {
+	p, other := dialPlain(t, c.plain), dialPlain(t, c.plain)
+	exec := func(want string) {
+		t.Helper()
+		p.send("MULTI", "SET a mine", "PING", "GET a", "EXEC")
+		p.gets("+OK", "+QUEUED", "+QUEUED", "+QUEUED", want)
+	}
+	const done = "*3 +OK +PONG $4 mine"
+	p.is("WATCH a", "+OK")
+	exec(done)
+	p.is("WATCH a {a}absent", "+OK")
+	other.is("SET {a}absent 1", "+OK")
+	other.is("DEL {a}absent", ":1")
+	exec("*-1")
+	p.send("WATCH a", "SET a own", "UNWATCH")
+	p.gets("+OK", "+OK", "+OK")
+	exec(done)
+	for _, to := range []int{3, 1, 2} {
+		p.is("WATCH a", "+OK")
+		c.move(t, "a", to)
+		exec("*-1")
+		exec(done)
+	}
+	p.is("WATCH b", "+OK")
+	exec("-CROSSSLOT...")
+	p.send("MULTI", "DBSIZE", "EXEC")
+	p.gets("+OK", "+QUEUED", "-CROSSSLOT 'dbsize' concerns all shards...")
+}
+
+func routeBlocking(t *testing.T, c routeCluster) {
+	p, reader, other := dialPlain(t, c.plain), dialPlain(t, c.plain), dialPlain(t, c.plain)
+	p.is("BLPOP {a}list 0.01", "*-1")
+	p.send("CLIENT ID", "BLPOP {a}list 0")
+	id := p.next()[1:]
+	c.awaitBlocked(t, 1, 1)
+	other.is("CLIENT UNBLOCK "+id+" ERROR", ":1")
+	p.gets("-UNBLOCKED...")
+
+	p.send("BLPOP {a}list 0")
+	reader.send("XREAD BLOCK 0 STREAMS {a}stream $")
+	c.awaitBlocked(t, 2, 2)
+	for _, to := range []int{3, 1, 2} {
+		c.move(t, "a", to)
+	}
+	other.send("RPUSH {a}list x", "XADD {a}stream 1-1 f v")
+	other.gets(":1", "$3 1-1")
+	p.gets("*2 $7 {a}list $1 x")
+	reader.gets("*1 *2 $9 {a}stream *1 *2 $3 1-1 *2 $1 f $1 v")
+
+	p.send("BLPOP {a}list 0")
+	reader.send("BLPOP {a}list 0")
+	c.awaitBlocked(t, 2, 2)
+	reader.Close()
+	other.is("CLIENT KILL ID "+id, ":1")
+	c.awaitBlocked(t, 2, 0)
+}
+
+func routeTracking(t *testing.T, c routeCluster) {
+	p, prefixes, listener, other := dialPlain(t, c.plain), dialPlain(t, c.plain), dialPlain(t, c.plain), dialPlain(t, c.plain)
+	other.is("SET a 1", "+OK")
+	p.send("HELLO 3", "CLIENT TRACKING ON OPTIN", "GET {a}uncached", "CLIENT CACHING YES", "GET a")
+	p.gets("%7...", "+OK", "_", "+OK", "$1 1")
+	prefixes.send("HELLO 3", "CLIENT TRACKING ON BCAST PREFIX {c}")
+	prefixes.gets("%7...", "+OK")
+	other.send("SET {a}uncached 1", "SET a 2", "SET {c}new 1")
+	other.gets("+OK", "+OK", "+OK")
+	p.gets(">2 $10 invalidate *1 $1 a")
+	prefixes.gets(">2 $10 invalidate *1 $6 {c}new")
+
+	listener.send("CLIENT ID", "SUBSCRIBE __redis__:invalidate")
+	other.send("CLIENT TRACKING ON REDIRECT "+listener.next()[1:], "GET a")
+	listener.gets("*3...")
+	other.gets("+OK", "$1 2")
+	c.move(t, "a", 3)
+	listener.gets("*3 $7 message $20 __redis__:invalidate *1 $1 a")
+}
+
+func routeUsers(t *testing.T, c routeCluster) {
+	p := dialPlain(t, c.plain)
+	p.send("ACL SETUSER limited on >secret ~{a}own +@all", "SET a 1", "AUTH limited secret", "SET {a}own 1", "GET a")
+	p.gets("+OK", "+OK", "+OK", "+OK", "-NOPERM...")
+	const undeclared = "EVAL return(redis.call('get','a')) 1 {a}own"
+	p.is(undeclared, "-ERR ACL failure in script...")
+	p.is("RESET", "+RESET")
+	p.is(undeclared, "$1 1")
+}
+
+func routePrograms(t *testing.T, c routeCluster) {
+	p := dialPlain(t, c.plain)
+	p.send("SCRIPT LOAD return(KEYS[1])")
+	sha := strings.Fields(p.next())[1]
+	p.send("EVALSHA "+sha+" 1 a", "EVALSHA "+sha+" 1 c", "SCRIPT EXISTS none "+sha, "SCRIPT FLUSH", "EVALSHA "+sha+" 1 c")
+	p.gets("$1 a", "$1 c", "*2 :0 :1", "+OK", "-NOSCRIPT...")
+	if _, err := p.Do("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function(keys) return keys[1] end)"); err != nil {
+		t.Fatal(err)
+	}
+	p.send("FCALL f 1 c", "FUNCTION DELETE lib", "FCALL f 1 a")
+	p.gets("$1 c", "+OK", "-ERR Function not found")
+	for _, key := range []string{"{a}forged", "{b}forged"} {
+		moved := fmt.Sprint("MOVED ", fsm.Slot([]byte(key)))
+		if _, err := p.Do("EVAL", "redis.call('incr', KEYS[1]) return {err=ARGV[1]}", "1", key, moved); !strings.HasSuffix(fmt.Sprint(err), moved) {
+			t.Errorf("a script returns %q, and the client gets %v", moved, err)
+		}
+		p.is("GET "+key, "$1 1")
+	}
+
+	c.Shard(3).MustDo("SESSION", "OPEN", "s") // by a Cluster client
+	p.send("ONCE s 1 0 INCR {a}once", "ONCE s 2 0 INCR {b}once")
+	p.gets(":1", ":1")
+	c.move(t, "a", 3)
+	p.send("ONCE s 1 0 INCR {a}once", "SESSION OPEN s", "SESSION CLOSE s", "ONCE s 3 0 INCR {a}once")
+	p.gets(":1", ":2", ":1", "-NOSESSION...")
+}
+
+func routeHTTP(t *testing.T, c routeCluster) {
+	do := func(method, path, ifMatch string, want int) (body, version string) {
+		t.Helper()
+		req, _ := http.NewRequest(method, "http://"+c.web+"/db/"+path, strings.NewReader("value"))
+		if ifMatch != "" {
+			req.Header.Set("If-Match", ifMatch)
+		}
+		res, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		text, _ := io.ReadAll(res.Body)
+		if res.StatusCode != want {
+			t.Fatalf("%s %s: %d %s, want %d", method, path, res.StatusCode, text, want)
+		}
+		return string(text), res.Header.Get("ETag")
+	}
+	const key = "web%7Ba%7D"
+	_, version := do("PUT", key, "", 201)
+	for _, to := range []int{3, 1, 2} {
+		c.move(t, "a", to)
+		_, next := do("PUT", key, version, 204)
+		do("PUT", key, version, 412)
+		if body, got := do("GET", key, "", 200); body != "value" || got != next {
+			t.Fatalf("GET: %q with version %s, want version %s", body, got, next)
+		}
+		version = next
+	}
+	if body, _ := do("GET", "?prefix=web", "", 200); body != key+"\n" {
+		t.Errorf("the listing is %q", body)
+	}
+	do("GET", key+"?db=1", "", 400)
+	do("DELETE", key, version, 204)
+}
+
+// keepMoving moves the slots of the three tags from shard to shard until stop is called, and counts the moves.
+func (c routeCluster) keepMoving(t *testing.T) (moves *atomic.Int64, stop func()) {
+	moves = new(atomic.Int64)
+	var stopped atomic.Bool
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for i := 0; !stopped.Load(); i++ {
+			slot := strconv.Itoa(int(fsm.Slot([]byte{"abc"[i%3]})))
+			if _, err := c.Home().Nodes[0].Do("SHARD", "MOVE", slot, slot, strconv.Itoa(1+(i/3+i)%3)); err != nil {
+				t.Errorf("SHARD MOVE: %v", err)
+				return
+			}
+			moves.Add(1)
+		}
+	}()
+	return moves, func() { stopped.Store(true); <-done }
+}
+
+// randomCalls returns a call, or a transaction, on keys of one tag.
+func randomCalls(rng *rand.Rand) []string {
+	forms := []string{"APPEND Ks N", "GETDEL Ks", "INCRBY Kn N", "MGET Ks Kn", "RPUSH Kl N N", "LMOVE Kl Km LEFT RIGHT", "LPOP Km 2",
+		"LRANGE Kl 0 -1", "ZINCRBY Kz N mN", "ZPOPMIN Kz", "ZRANGE Kz 0 -1 WITHSCORES", "HINCRBY Kh f N", "HGETALL Kh", "SADD Ks N",
+		"EVAL return(redis.call('incr',KEYS[1])) 1 Kn", "PING", "RPUSH Kb N;BLPOP Kb 0", "MULTI;INCR Kn;LLEN Kl;RPOP Kl;EXEC"}
+	fill := strings.NewReplacer(" K", " random{"+string("abc"[rng.IntN(3)])+"}", " N", fmt.Sprint(" ", rng.IntN(9)), "mN", fmt.Sprint("m", rng.IntN(9)))
+	return strings.Split(fill.Replace(forms[rng.IntN(len(forms))]), ";")
+}
+
+func routeRandom(t *testing.T, c routeCluster) {
+	redis := nodetest.StartSource(t, nodetest.SourcePrograms(t)[0], ports.Shards.Free(t))
+	p, oracle, rng := dialPlain(t, c.plain), dialPlain(t, redis.Addr), rand.New(rand.NewPCG(1, 2))
+	moves, stop := c.keepMoving(t)
+	defer stop()
+	for round := 0; moves.Load() < 18 && !t.Failed(); round++ {
+		hello := fmt.Sprint("HELLO ", 2+round%2)
+		lines := []string{hello}
+		for range 1 + rng.IntN(30) {
+			lines = append(lines, randomCalls(rng)...)
+		}
+		p.send(lines...)
+		oracle.send(lines...)
+		for _, line := range lines {
+			if got, want := p.next(), oracle.next(); got != want && line != hello && !strings.HasPrefix(want, "-WRONGTYPE") {
+				t.Fatalf("round %d, %s: got %.200q, want %.200q", round, line, got, want)
+			}
+		}
+	}
+}
+
+func routeKeyspace(t *testing.T, c routeCluster) {
+	p := dialPlain(t, c.plain)
+	for i := range 60 {
+		p.is(fmt.Sprintf("SET {%c}%d 1", "abcdef"[i%6], i), "+OK")
+	}
+	sorted := func(reply any) (keys []string) {
+		for _, key := range reply.([]any) {
+			keys = append(keys, key.(string))
+		}
+		slices.Sort(keys)
+		return keys
+	}
+	do := func(args ...string) any {
+		reply, err := p.Do(args...)
+		if err != nil {
+			t.Fatalf("%s: %v", args, err)
+		}
+		return reply
+	}
+	var stored []any
+	for _, s := range c.All {
+		stored = append(stored, s.MustDo("KEYS", "*").([]any)...)
+	}
+	want := sorted(stored)
+	moves, stop := c.keepMoving(t)
+	defer stop()
+	for moves.Load() < 9 && !t.Failed() {
+		var scanned []any
+		for cursor := ""; cursor != "0"; {
+			step := do("SCAN", cmp.Or(cursor, "0"), "COUNT", "7").([]any)
+			cursor, scanned = step[0].(string), append(scanned, step[1].([]any)...)
+		}
+		if !slices.Equal(sorted(scanned), want) || !slices.Equal(sorted(do("KEYS", "*")), want) || do("DBSIZE") != len(want) ||
+			!slices.Contains(want, do("RANDOMKEY").(string)) {
+			t.Fatalf("SCAN, KEYS, DBSIZE or RANDOMKEY disagree with %q; SCAN has %q", want, sorted(scanned))
+		}
+	}
+	stop()
+	for key, to := range map[string]int{"a": 2, "b": 1, "c": 3} { // for the next test, which would have to wait after the flush
+		c.move(t, key, to)
+	}
+	p.send("FLUSHALL", "DBSIZE", "RANDOMKEY", "SCAN 0")
+	p.gets("+OK", ":0", "$-1", "*2 $1 0 *0")
+}
+
+func routeFailure(t *testing.T, c routeCluster) {
+	p, watcher, waiter, cache := dialPlain(t, c.plain), dialPlain(t, c.plain), dialPlain(t, c.plain), dialPlain(t, c.plain)
+	p.is("SET a 1", "+OK")
+	watcher.is("WATCH a", "+OK")
+	cache.send("HELLO 3", "CLIENT TRACKING ON", "GET a")
+	cache.gets("%7...", "+OK", "$1 1")
+	waiter.send("BLPOP {a}list 0")
+	c.awaitBlocked(t, 2, 1)
+	c.Shard(2).Kill()
+	waiter.gets("-UNCERTAIN...")
+	cache.gets(">2 $10 invalidate _")
+	p.send("GET a", "INCR a", "SET c 1", "DBSIZE")
+	p.gets("-CLUSTERDOWN...", "-CLUSTERDOWN...", "+OK", "-CLUSTERDOWN Shard 2 is unreachable; nothing was executed")
+	c.Shard(2).Start()
+	if reply, err := p.DoInTime("GET", "a"); reply != "1" {
+		t.Fatalf("after the restart: %v, %v", reply, err)
+	}
+	watcher.send("MULTI", "INCR a", "EXEC")
+	watcher.gets("+OK", "+QUEUED", "*-1")
+}
