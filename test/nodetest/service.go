@@ -38,6 +38,15 @@ func (s *Service) Ended() bool { return s.ending == nil || s.ending.Load() }
 // ExpectExit says that the process may exit by itself.
 func (s *Service) ExpectExit() { s.ending.Store(true) }
 
+// Revive starts the process if it has exited. Either way, it must not exit by itself from now on.
+func (s *Service) Revive() {
+	if s.Process.Running() {
+		s.ending.Store(false)
+	} else {
+		s.Launch()
+	}
+}
+
 // End sends a signal that ends the process, and does not wait.
 func (s *Service) End(sig syscall.Signal) {
 	if s.ending != nil {

@@ -4,6 +4,7 @@ import (
 	"math/rand"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 )
 
@@ -18,6 +19,18 @@ type clientPool struct {
 	stop    chan struct{}
 	leaving sync.Once
 	running sync.WaitGroup
+}
+
+// newClientPool returns a pool without nodes and clients. If the test fails, the histories are written to dir.
+func newClientPool(t *testing.T, dir string, rnd *rand.Rand, loads []*workload) *clientPool {
+	a := &clientPool{start: time.Now(), rnd: rand.New(rand.NewSource(rnd.Int63())), stop: make(chan struct{}), loads: loads}
+	t.Cleanup(func() {
+		a.stopClients()
+		if t.Failed() {
+			keepHistories(t, a.clients, dir)
+		}
+	})
+	return a
 }
 
 func (a *clientPool) add(n *node, w *workload) *client {

@@ -168,7 +168,7 @@ func (c *client) try(op *operation) bool {
 func (c *client) switchNode() {
 	c.hangUp()
 	if len(c.nodes) > 0 {
-		c.node = c.nodes[c.node.ID%len(c.nodes)]
+		c.node = c.nodes[(slices.Index(c.nodes, c.node)+1)%len(c.nodes)]
 	}
 }
 

@@ -21,6 +21,10 @@ var clockSlack int64 = 2
 // on processors that are busy with the rest of the test.
 const messageDelay = 50
 
+// slotsMove is set while slots move between shards. A move may abort a transaction whose watched keys are unchanged, and may
+// delay an expiry by the time that its first message takes.
+var slotsMove bool
+
 // cell is the state of one key in the model. The model knows only bounds for the time of an expiry: the log
 // timestamps a command at some moment between its call and its return.
 type cell struct {
@@ -256,7 +260,7 @@ func (k *keys) many(args []string) expected {
 func (c *cell) expire(ms string, op *operation) {
 	n, _ := strconv.ParseInt(ms, 10, 64)
 	c.volatile, c.earliest, c.latest = true, op.CallMS+n, op.ReturnMS+n
-	if op.Unknown {
+	if op.Unknown || slotsMove {
 		c.latest = math.MaxInt64 / 2
 	}
 }

@@ -16,7 +16,7 @@ func (op *operation) explainMulti(k keys) (keys, bool) {
 		replies = append(replies, k.execute(args, op).text)
 	}
 	want := "[" + strings.Join(replies, " ") + "]"
-	if op.Seen != "" && before[lastTransfer].bulk() != op.Seen {
+	if op.Seen != "" && (before[lastTransfer].bulk() != op.Seen || slotsMove && !op.Unknown && op.Replies[last] == "(nil)") {
 		k, want = before, "(nil)"
 	}
 	if op.Unknown {

@@ -33,14 +33,8 @@ type nemesis struct {
 func newNemesis(t *testing.T, c *cluster, rnd *rand.Rand, dir string) *nemesis {
 	t.Helper()
 	c.storeSlotList()
-	all := &clientPool{start: time.Now(), rnd: rand.New(rand.NewSource(rnd.Int63())), stop: make(chan struct{}),
-		loads: workloads(), nodes: c.nodes}
-	t.Cleanup(func() {
-		all.stopClients()
-		if t.Failed() {
-			keepHistories(t, all.clients, dir)
-		}
-	})
+	all := newClientPool(t, dir, rnd, workloads())
+	all.nodes = c.nodes
 	for _, n := range c.nodes {
 		all.startClients(n)
 	}

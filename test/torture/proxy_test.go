@@ -1,6 +1,7 @@
 package torture_test
 
 import (
+	"bytes"
 	"io"
 	"math/rand"
 	"net"
@@ -96,6 +97,9 @@ func (r *relay) close() {
 	})
 }
 
+// otherShards stands in a way for all nodes of other shards.
+const otherShards = -1
+
 // hello matches the number of the sender in the first message of a stream.
 var hello = regexp.MustCompile(`"From":(\d+),`)
 
@@ -111,6 +115,9 @@ func (r *relay) pump(src io.Reader, dst io.Writer, forward bool) {
 		if forward && r.from.Load() == 0 {
 			if m := hello.FindSubmatch(buf[:n]); m != nil {
 				from, _ := strconv.ParseInt(string(m[1]), 10, 64)
+				if bytes.Contains(buf[:n], []byte(`"Guest":true`)) {
+					from = otherShards
+				}
 				r.from.Store(from)
 			}
 		}

@@ -33,17 +33,24 @@ func TestLongTorture(t *testing.T) {
 	nodetest.BuildOnce(t)
 	defer func(before int64) { clockSlack = before }(clockSlack)
 	clockSlack = messageDelay
+	eachSeed(t, func(t *testing.T, n int, seed int64) {
+		reads := "lease"
+		if n%4 == 3 {
+			reads = "linearizable"
+		}
+		round(t, seed, reads)
+	})
+}
+
+// eachSeed runs rounds with consecutive seeds until one fails or the duration is over.
+func eachSeed(t *testing.T, round func(t *testing.T, n int, seed int64)) {
 	seed := *seedFlag
 	if seed == 0 {
 		seed = time.Now().UnixNano() % 1e6
 	}
 	end := time.Now().Add(*duration)
 	for n := 0; !t.Failed(); n++ {
-		reads := "lease"
-		if n%4 == 3 {
-			reads = "linearizable"
-		}
-		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { round(t, seed, reads) })
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { round(t, n, seed) })
 		seed++
 		if time.Now().After(end) {
 			break

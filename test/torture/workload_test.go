@@ -23,8 +23,8 @@ type workload struct {
 	counts  outcomeCounts
 }
 
-// group returns the name of the n-th group of keys.
-func (w *workload) group(n int64) string { return fmt.Sprintf("%s.%d", w.name, n) }
+// group returns the name of the n-th group of keys. It is a hash tag, so the keys share a slot.
+func (w *workload) group(n int64) string { return fmt.Sprintf("{%s.%d}", w.name, n) }
 
 // groups returns the number of groups used so far.
 func (w *workload) groups() int64 { return (w.issued.Load() + groupOps - 1) / groupOps }
