@@ -54,7 +54,7 @@ test: ## Run the tests of all modules but test/helm, also those that -short skip
 
 test-long: export REDOUBT_TEST_LONG = 1
 test-long: ## Run the tests that make test leaves out, since each takes long.
-	go test -count=1 -run '^TestLong' ./test/cluster ./test/failpoints ./test/torture ./test/soak
+	go test -count=1 -run '^TestLong' ./internal/node ./test/cluster ./test/failpoints ./test/torture ./test/soak
 
 api: ## Check that all exported names, signatures and interfaces of the last release are still there.
 	go test -count=1 -v -run '^TestAPIOfLastRelease$$' ./test/oldprogram
@@ -101,12 +101,13 @@ fuzz: ## Run every fuzz target for FUZZTIME (20s).
 		done; \
 	done
 
-soak: ## Simulated clusters, replicas of random logs, and bounds at full size, for DURATION (30m), from a seed that is new each time.
+soak: ## Simulated clusters with and without shards, replicas of random logs, and bounds at full size, for DURATION (30m), from a seed that is new each time.
 	@from=$$(date +%s)000; \
 	go test ./test/compat -run TestReplicasAgree -replicas.for $(DURATION) -replicas.from $$from -timeout 0 & replicas=$$!; \
 	go test ./test/bounds -run TestBounds -bounds.halvings 0 -bounds.for $(DURATION) -bounds.seed $$from -timeout 0 & bounds=$$!; \
+	go test ./internal/node -run 'TestSimShards$$' -sim.for $(DURATION) -sim.from $$from -timeout 0 & shards=$$!; \
 	go test ./internal/node -run 'TestSim$$' -sim.for $(DURATION) -sim.from $$from -timeout 0; simulated=$$?; \
-	wait $$replicas; agreed=$$?; wait $$bounds && exit $$((simulated | agreed))
+	wait $$shards; sharded=$$?; wait $$replicas; agreed=$$?; wait $$bounds && exit $$((simulated | sharded | agreed))
 
 soak-cluster: export REDOUBT_TEST_LONG = 1
 soak-cluster: ## Real nodes under everyday load and faults for DURATION (30m); needs root. See test/soak/out meanwhile.

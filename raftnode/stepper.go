@@ -142,9 +142,9 @@ func (s *Stepper) Change(c Change) (why string) {
 	}
 }
 
-// SyncAll does what Group.SyncAll does, on the leader. done tells when it has ended.
+// SyncAll does what Group.SyncAll does, but asks the leader only once. done tells when it has ended.
 func (s *Stepper) SyncAll() (done func() bool) {
 	before := s.g.index.applied()
-	s.g.loop.mark()
+	s.g.requests.send(request{Sync: true})
 	return func() bool { return s.g.index.marked() > before }
 }

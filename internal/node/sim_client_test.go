@@ -231,6 +231,12 @@ func simApply(s simState, in simInput) (simState, string) {
 
 // check returns what is wrong with the history of a finished run.
 func (w *world) check() {
+	w.checkHistory()
+	w.checkJournal()
+}
+
+// checkHistory checks the order of all requests, and the lives of volatile keys.
+func (w *world) checkHistory() {
 	result, info := porcupine.CheckOperationsVerbose(simModel, w.history, time.Minute)
 	if result != porcupine.Ok {
 		path := fmt.Sprintf("sim-%d.html", w.seed)
@@ -241,7 +247,6 @@ func (w *world) check() {
 	}
 	w.checkExpiry()
 	w.checkTimes()
-	w.checkJournal()
 }
 
 // checkExpiry checks that an expired key never reappears, neither for reads nor for transactions that depend

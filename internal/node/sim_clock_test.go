@@ -121,7 +121,7 @@ func (w *world) checkTimes() {
 		key, alive, ok := seenVolatile(&op)
 		set, known := written[key]
 		read := w.spans[i]
-		if !ok || !known || read.from < set.to {
+		if !ok || !known || read.from <= set.to {
 			continue
 		}
 		w.seen.lives++

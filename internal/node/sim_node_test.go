@@ -57,6 +57,7 @@ type simNode struct {
 	recorded  uint64        // see simArchive.record
 
 	pending []*simOp
+	tasks   []*simTask // of a simulation with shards
 	sweeps  []*raftnode.Proposal
 }
 
@@ -182,8 +183,11 @@ func (n *simNode) close() {
 	for _, op := range n.pending {
 		op.abort()
 	}
+	for _, t := range n.tasks {
+		t.abort()
+	}
 	_ = n.node.Close()
-	n.pending, n.sweeps = nil, nil
+	n.pending, n.tasks, n.sweeps = nil, nil, nil
 }
 
 // crashDisk returns the disk after a power cut or a kill -9. The number of draws depends on what Pebble does

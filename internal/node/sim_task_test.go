@@ -9,8 +9,8 @@ import (
 	"redoubt/raftnode"
 )
 
-// simTask is a call of Executor.Do in a simulation. It is a coroutine, which runs only while the world waits for it, and gives
-// control back wherever a real request would block.
+// simTask is a goroutine of a node in a simulation, such as a call of Executor.Do. It is a coroutine, which runs only while the
+// world waits for it, and gives control back wherever the goroutine would block.
 type simTask struct {
 	node *simNode
 	err  error // of Do
@@ -26,10 +26,14 @@ type simTask struct {
 
 // start runs a request until it has to wait.
 func (t *simTask) start(n *simNode, req *fsm.Request) {
-	node := n.node
+	t.launch(n, func() { t.err = n.node.requests.Do(req) })
+}
+
+// launch runs a function until it has to wait.
+func (t *simTask) launch(n *simNode, body func()) {
 	resume, stop := iter.Pull(func(yield func(func() bool) bool) {
 		t.yield = yield
-		t.err = node.requests.Do(req)
+		body()
 	})
 	t.node, t.resume = n, resume
 	t.abort = func() {

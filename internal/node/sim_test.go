@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"testing/cryptotest"
 	"time"
@@ -23,7 +24,7 @@ import (
 // its next piece of work, time passes, a client sends a request, something breaks. So one seed is one
 // run, and can be run again:
 //
-//	go test ./internal/node -run Sim -seed 42 -v
+//	go test ./internal/node -run 'TestSim$' -seed 42 -v
 var (
 	simSeed = flag.Uint64("seed", 0, "run this one schedule of the simulation, and say what happens in it")
 	simRuns = flag.Uint64("sim.runs", 50, "how many schedules to run")
@@ -40,22 +41,25 @@ func TestSim(t *testing.T) {
 		*simRuns = min(*simRuns, 8)
 	}
 	var all simSeen
-	end, runs := time.Now().Add(*simFor), uint64(0)
-	for ; *simFor == 0 && runs < *simRuns || *simFor != 0 && time.Now().Before(end); runs++ {
-		seed := *simFrom + runs
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			w := newWorld(t, seed, false)
-			w.run()
-			all.add(&w.seen)
-		})
-		if t.Failed() {
-			return
-		}
-	}
+	runs := eachSeed(t, *simRuns, func(t *testing.T, seed uint64) {
+		w := newWorld(t, seed, false)
+		w.run()
+		all.add(&w.seen)
+	})
 	t.Logf("%d schedules: %+v", runs, all)
-	if runs >= 200 { // fewer need not meet everything
+	if runs >= 200 && !t.Failed() { // fewer need not meet everything
 		all.demand(t)
 	}
+}
+
+// eachSeed runs so many schedules, or as many as fit into -sim.for, until one fails. It returns their number.
+func eachSeed(t *testing.T, count uint64, run func(t *testing.T, seed uint64)) (runs uint64) {
+	end := time.Now().Add(*simFor)
+	for ; !t.Failed() && (*simFor == 0 && runs < count || *simFor != 0 && time.Now().Before(end)); runs++ {
+		seed := *simFrom + runs
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { run(t, seed) })
+	}
+	return runs
 }
 
 // TestSimIsReplayable runs schedules twice and compares the traces.
@@ -150,6 +154,7 @@ type world struct {
 	t       *testing.T
 	seed    uint64
 	verbose bool
+	name    string // of the shard, in a simulation with shards
 	rnd     *rand.Rand
 	trace   hash.Hash64 // of all events; nil unless runs are compared
 
@@ -271,7 +276,7 @@ func (w *world) note(format string, args ...any) {
 	if w.trace == nil && !w.verbose {
 		return
 	}
-	line := fmt.Sprintf("%d %v ", w.events, w.now) + fmt.Sprintf(format, args...)
+	line := fmt.Sprintf("%d %v %s", w.events, w.now, w.name) + fmt.Sprintf(format, args...)
 	if w.trace != nil {
 		_, _ = w.trace.Write([]byte(line))
 	}
@@ -282,8 +287,9 @@ func (w *world) note(format string, args ...any) {
 
 func (w *world) fail(format string, args ...any) {
 	w.t.Helper()
-	w.t.Fatalf("seed %d, event %d: %s\nrun it again: go test ./internal/node -run TestSim -seed %d -v", w.seed, w.events,
-		fmt.Sprintf(format, args...), w.seed)
+	test, _, _ := strings.Cut(w.t.Name(), "/")
+	w.t.Fatalf("seed %d, event %d: %s%s\nrun it again: go test ./internal/node -run '%s$' -seed %d -v", w.seed, w.events, w.name,
+		fmt.Sprintf(format, args...), test, w.seed)
 }
 
 // end closes all nodes.

@@ -1,0 +1,140 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"redoubt/test/nodetest"
+)
+
+// simMutant is the product without one rule of a move.
+type simMutant struct {
+	name, rule string
+	edits      []simEdit
+}
+
+// simEdit replaces a text that occurs once in a file of internal/shard. In the replacement, OLD stands for that text, and
+// MUTANT for an expression that is true while the mutant is switched on.
+type simEdit struct{ file, old, replacement string }
+
+var simMutants = []simMutant{
+	{"open-once", "the target logs Open once", []simEdit{
+		{"move.go", "case r.In.Move >= s.Move", "OLD && !MUTANT"}}},
+	{"token", "pieces carry the token of their mover", []simEdit{
+		{"mover/source.go", "if err = errSucceeded;", "if MUTANT { t.token = 1 }; OLD"}}},
+	{"fence-undecided", "the source logs Fence unless the move is decided", []simEdit{
+		{"move.go", "case r.Out.Decided(s.Move):\n\t\treturn errDecided", "case r.Out.Decided(s.Move) && !MUTANT:\n\t\treturn errDecided"}}},
+	{"snapshot-fenced", "the last snapshot shows the fence", []simEdit{
+		{"mover/transfer.go", "t.deadline = t.node.Clock() + t.pause()", "OLD; if MUTANT { early[t], _ = t.node.Snapshot() }"},
+		{"mover/transfer.go", "r, err := shard.Decode(snapshot.Ownership())", "OLD; if MUTANT { snapshot.Close(); snapshot = early[t]; delete(early, t) }"},
+		{"mover/transfer.go", "defer t.advance(nil)", "OLD; defer func() { if early[t] != nil { early[t].Close() } }()"},
+		{"mover/transfer.go", "type transfer struct", "var early = map[*transfer]*fsm.SlotSnapshot{}; OLD"}}},
+	{"snapshot-synced", "the last snapshot is synced", []simEdit{
+		{"mover/transfer.go", "err = t.node.Sync()", "if !MUTANT { OLD }"}}},
+	{"adds-up", "the target logs Ready only if the pieces add up", []simEdit{
+		{"move.go", "r.In.Pieces != s.Pieces || tx.Hidden() != s.Size", "(OLD) && !MUTANT"}}},
+	{"promise", "the target keeps the rows until the source decides", []simEdit{
+		{"move.go", "case r.In.Phase == Readied", "OLD && !MUTANT"}}},
+	{"leave-fenced", "the source logs Leave only while the slots are fenced", []simEdit{
+		{"move.go", "r.Out.Phase != Fenced", "OLD && !MUTANT"}}},
+	{"ready-synced", "Ready is synced before the source hears of it", []simEdit{
+		unsynced("r.In.Move == r.Map.Move.Number && r.In.Phase == shard.Readied")}},
+	{"decision-synced", "the decision is synced before another shard hears of it", []simEdit{
+		unsynced("r.Out.Decided(r.Map.Move.Number)")}},
+	{"settle-synced", "Settle is synced before the home hears of it", []simEdit{
+		unsynced("r.In.Move == r.Map.Move.Number && r.In.Phase == shard.Mine")}},
+	{"map-synced", "the map is synced before it leaves the home", []simEdit{
+		unsynced("r.Self == shard.Home && r.Map.Move.From != r.Self && r.In.Move != r.Map.Move.Number")}},
+}
+
+// unsynced lets a shard answer without a sync while a move is under way and its record r meets a condition.
+func unsynced(condition string) simEdit {
+	return simEdit{"mover/serve.go", "return answer, n.Sync()",
+		"if r := answer.Record; MUTANT && r != nil && r.Map.Move != nil && " + condition + " { return answer, nil }; OLD"}
+}
+
+const (
+	// simMutantVariable is the environment variable that switches a mutant on.
+	simMutantVariable = "REDOUBT_TEST_MUTANT"
+	// simMutantSeeds is far more than a mutant survives, so that the test does not depend on the luck of certain seeds.
+	simMutantSeeds = 100
+)
+
+// simViolation matches the failures that show harm. A mutant must not count as found because it panics, for example.
+var simViolation = regexp.MustCompile(`seed (\d+), event \d+: (.*(both serve|has given up the move|lacks an acknowledged write|` +
+	`different maps|not linearizable|does not serve what the map says)[^:\n]*)`)
+
+// TestLongMutants takes each rule of a move out of the product, and demands that the simulation fails. All mutants are in one
+// test binary, which is built from edited copies of the sources.
+func TestLongMutants(t *testing.T) {
+	nodetest.Long(t)
+	dir := t.TempDir()
+	binary := filepath.Join(dir, "mutants.test")
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", writeMutants(t, dir), "-o", binary, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	run := func(mutant string, seeds int) ([]byte, error) {
+		cmd := exec.Command(binary, "-test.run=^TestSimShards$", fmt.Sprint("-sim.shards=", seeds), fmt.Sprint("-sim.from=", *simFrom))
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), simMutantVariable+"="+mutant, "GOGC=400")
+		return cmd.CombinedOutput()
+	}
+	if out, err := run("", 1); err != nil {
+		t.Fatalf("the simulation fails without a mutant: %v: %s", err, out)
+	}
+	for _, m := range simMutants {
+		t.Run(m.name, func(t *testing.T) {
+			out, err := run(m.name, simMutantSeeds)
+			found := simViolation.FindSubmatch(out)
+			if err == nil || found == nil {
+				t.Fatalf("the simulation does not show why %s: %v: %s", m.rule, err, out)
+			}
+			t.Logf("seed %s: %s", found[1], found[2])
+		})
+	}
+}
+
+// TestMutantsApply notices in every run of the tests that the sources have changed under a mutant.
+func TestMutantsApply(t *testing.T) { writeMutants(t, t.TempDir()) }
+
+// writeMutants writes the edited sources into a directory, and returns the file for the -overlay flag of the go command.
+func writeMutants(t *testing.T, dir string) (overlay string) {
+	sources := map[string]string{}
+	for _, m := range simMutants {
+		on := fmt.Sprintf("(mutantOS.Getenv(%q) == %q)", simMutantVariable, m.name)
+		for _, e := range m.edits {
+			path, err := filepath.Abs(filepath.Join("..", "shard", e.file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if sources[path] == "" {
+				source, err := os.ReadFile(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				sources[path] = strings.Replace(string(source), "import (", `import (mutantOS "os";`, 1)
+			}
+			if count := strings.Count(sources[path], e.old); count != 1 {
+				t.Fatalf("mutant %s: %s has %q %d times, and must have it once", m.name, e.file, e.old, count)
+			}
+			sources[path] = strings.Replace(sources[path], e.old, strings.NewReplacer("OLD", e.old, "MUTANT", on).Replace(e.replacement), 1)
+		}
+	}
+	write := func(name string, content []byte) string {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(dir, name)
+	}
+	copies := map[string]string{}
+	for path, source := range sources {
+		copies[path] = write(fmt.Sprint(len(copies), ".go"), []byte(source))
+	}
+	list, _ := json.Marshal(map[string]any{"Replace": copies}) // cannot fail for strings
+	return write("overlay.json", list)
+}
