@@ -89,9 +89,10 @@ type Around struct{ Before, After Point }
 
 func around(step string) Around { return Around{newPoint(step + "-before"), newPoint(step + "-after")} }
 
-// MoveSteps has the points at which a step of a move between shards is logged. The keys are the names of the steps in the log.
+// MoveSteps has the points at which a step of a move or of a repair is logged. The keys are the names of the steps in the log.
 var MoveSteps = map[string]Around{
 	"BEGIN": around("move-begin"), "OPEN": around("move-open"), "PIECE": around("move-piece"), "FENCE": around("move-fence"),
 	"READY": around("move-ready"), "LEAVE": around("move-leave"), "KEEP": around("move-keep"), "SETTLE": around("move-settle"),
 	"PURGE": around("move-purge"), "END": around("move-end"),
+	"HALT": around("repair-halt"), "NARROW": around("repair-narrow"), "CLEAR": around("repair-clear"), "RESUME": around("repair-resume"),
 }

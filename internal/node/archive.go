@@ -55,6 +55,9 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	}
 	cfg.Dir, cfg.Log, cfg.State, cfg.Verify = n.dir, n.log, n.state, fsm.VerifyTable
 	cfg.Clock, cfg.Rand, cfg.Logger = n.platform.clock, n.platform.rand, n.cfg.Logger.Named("archive")
+	if n.link != nil {
+		cfg.Shard = n.shardNumber
+	}
 	if n.platform.archive != nil {
 		n.platform.archive(&cfg)
 	}

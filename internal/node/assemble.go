@@ -220,7 +220,7 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 		Freshness: n.catchUp, AdvanceTime: sweeper.AdvanceTime, Publish: func(m fsm.Message) { n.hub.publish(m) },
 		LocalReads: cfg.Reads == ReadsLocal, RefusesWrites: n.refusesWrites, DraftBytes: p.draftBytes, Logger: cfg.Logger})
 	n.backups = backup.NewManager(backup.Env{FS: n.dir.FS(), Dir: n.dir.Path(datadir.BackupDir), Checkpoint: state.Checkpoint,
-		Logger: cfg.Logger, NewHeader: func() backup.Header {
+		Shards: n.shardCount, Logger: cfg.Logger, NewHeader: func() backup.Header {
 			return backup.Header{ID: p.rand() | 1, ClusterID: n.id.ClusterID, NodeID: n.id.NodeID, Time: g.TimeOfDay().UTC()}
 		}})
 	n.reporter = &reporter{archive: n.archiver.Status, id: n.id, group: g, state: state, space: space, catchUp: n.catchUp, versions: n.versions, leading: n.Leading,

@@ -145,6 +145,7 @@ func (n *Node) Load() error {
 			tasks = append(tasks, n.versions.endFounding)
 		}
 		if err == nil && n.link != nil {
+			tasks = append(tasks, n.startRepairer())
 			n.link.Start(n.life.ctx)
 			tasks = append(tasks, n.link.Run)
 		}

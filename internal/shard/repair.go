@@ -108,7 +108,8 @@ func (s *Resume) apply(r *Record, tx *fsm.Txn) error {
 	if entry.Slots != r.Owned {
 		tx.Succeed() // the keys that were lost had versions, too
 	}
-	*r = Record{Self: r.Self, Group: entry.Group, Map: *s.Map, Owned: entry.Slots, Out: r.Out, In: r.In}
+	r.Group, r.Map, r.Owned = entry.Group, *s.Map, entry.Slots
+	r.Suspended, r.Halted, r.HeldUntil = false, 0, 0
 	return nil
 }
 

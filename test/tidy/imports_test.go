@@ -125,7 +125,7 @@ var rules = map[string]rule{
 	"internal/shard/link": {inside: []string{"raftnode/transport", "fsm", "internal/await", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/shard/cut":    {inside: []string{"internal/shard", "internal/slots"}, denied: impure},
-	"internal/shard/repair": {inside: []string{"fsm", "internal/await", "internal/failpoint", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
+	"internal/shard/repair": {inside: []string{"fsm", "internal/await", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/slots":   {denied: impure},
 	"internal/tablefs": {inside: []string{"internal/scheduling"}, outside: []string{pebble + "/vfs"}},

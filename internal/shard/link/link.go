@@ -166,6 +166,9 @@ func (l *Link) View() *shard.View {
 	}
 	if record == nil {
 		clear(l.reports)
+		if s.view != nil { // after SHARD REPAIR ALONE, the node does not apply again
+			l.unfit.Store(true)
+		}
 	} else if _, known := l.reports[record.Self]; !known {
 		l.reports[record.Self] = l.describe(record, shard.Report{})
 	}

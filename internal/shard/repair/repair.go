@@ -28,23 +28,18 @@ import (
 	"redoubt/internal/slots"
 )
 
-// Service is the name under which Repairer.Serve answers other nodes.
-const Service = "repair"
-
 const (
 	// lookTimeout bounds a question that a node answers from its memory, and stepTimeout a request that logs steps.
 	lookTimeout, stepTimeout = 2 * time.Second, 20 * time.Second
+	// repairTimeout bounds a whole repair, which may delete most keys of a shard.
+	repairTimeout = time.Hour
 	// looksMax is the number of addresses that are asked at once.
 	looksMax = 64
 )
 
 // Node is what a Repairer uses of its node.
 type Node interface {
-	// View, Submit, CallAt and Group are those of link.Cluster.
-	View() *shard.View
-	Submit(ctx context.Context, to shard.ID, step shard.Step) (*shard.Record, error)
-	CallAt(ctx context.Context, addr, service string, request []byte) ([]byte, error)
-	Group() uint64
+	link.Cluster
 	// Hidden returns the size of the hidden rows, and Measure that of the rows of some slots, as the node has applied them.
 	Hidden() fsm.Size
 	Measure(slots.Set) (fsm.Size, error)
@@ -82,7 +77,9 @@ func Send(ctx context.Context, cluster link.Cluster, req Request) (*shard.Map, e
 		return nil, shard.ErrOff
 	}
 	body, _ := json.Marshal(request{Op: opRepair, Repair: req}) // cannot fail: a request has only plain fields
-	body, err := cluster.Call(ctx, v.Self, Service, body)
+	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
+	defer cancel()
+	body, err := cluster.Call(ctx, v.Self, link.RepairService, body)
 	if errors.Is(err, link.ErrUnreachable) {
 		return nil, shard.Refusal("CLUSTERDOWN This shard has no leader; nothing was changed")
 	} else if err != nil {
@@ -286,7 +283,7 @@ func (r *Repairer) call(ctx context.Context, addr string, req request, timeout t
 		return r.serve(ctx, req)
 	}
 	body, _ := json.Marshal(req) // cannot fail: a request has only plain fields
-	body, err := r.node.CallAt(ctx, addr, Service, body)
+	body, err := r.node.CallAt(ctx, addr, link.RepairService, body)
 	if err != nil {
 		return answer, err
 	}

@@ -44,7 +44,7 @@ type reply struct {
 	Repaired *shard.Map `json:",omitempty"`
 }
 
-// Serve is the link.Handler of Service.
+// Serve is the link.Handler of link.RepairService.
 func (r *Repairer) Serve(ctx context.Context, _ shard.ID, body []byte) ([]byte, error) {
 	var req request
 	if err := json.Unmarshal(body, &req); err != nil {

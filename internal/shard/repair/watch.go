@@ -28,6 +28,9 @@ func (r *Repairer) Run(ctx context.Context) {
 	defer looks.Wait()
 	var busy sync.Map // by address, so that one that does not answer delays no other
 	for {
+		if changed := r.node.Changed(); r.node.View() == nil && !await.Receive(ctx, changed) {
+			return
+		}
 		for _, addr := range missed(r.node.View()) {
 			if _, taken := busy.LoadOrStore(addr, true); !taken {
 				looks.Go(func() {

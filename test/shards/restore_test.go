@@ -1,0 +1,263 @@
+package shards_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/slots"
+	"redoubt/test/nodetest"
+)
+
+// restoreKeys is the number of keys in the tests of restores. Key i is "k<i>", and has itself as its value.
+const restoreKeys = 200
+
+// startFilled starts two shards of one node. The second has the upper half of the slots, and the balancer is off.
+func startFilled(t *testing.T, secondEnv []string, flags ...string) *nodetest.Shards {
+	t.Helper()
+	nodetest.SkipIfShort(t)
+	c := nodetest.NewShards(t, binary, append(flags, "--cluster-face")...)
+	c.Found(1, "--sharding")
+	nodetest.Eventually(t, "sharding is on", func() bool { _, err := c.Home().Any().Do("SHARD", "BALANCE", "OFF"); return err == nil })
+	for i := range restoreKeys {
+		c.Home().MustDo("SET", fmt.Sprint("k", i), fmt.Sprint("k", i), "EX", "100000")
+	}
+	c.Env = secondEnv
+	c.Add(1)
+	c.Env = nil
+	c.Home().MustDo("SHARD", "MOVE", "8192", "16383", "2")
+	return c
+}
+
+// runTool runs a subcommand, and returns what it has printed.
+func runTool(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := exec.Command(binary, args...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("redoubt %q: %v\n%s", args, err, out)
+	}
+	return string(out)
+}
+
+// restoredNode restores a node that listens for nodes at peer, or at a new address if that is empty, and starts it.
+func restoredNode(t *testing.T, c *nodetest.Shards, peer string, source ...string) (p *nodetest.Process, newPeer, printed string) {
+	t.Helper()
+	spare := c.Prepare(1)
+	c.All = c.All[:len(c.All)-1]
+	if peer == "" {
+		peer = spare.Peers[0]
+	}
+	p = nodetest.NewProcess(t, binary, 1, spare.Nodes[0].Addr, "--raft-listen", peer, "--cluster-face")
+	printed = runTool(t, append([]string{"restore", "--data-dir", p.Dir, "--raft-listen", peer}, source...)...)
+	p.Start()
+	return p, peer, printed
+}
+
+func wantRefusal(t *testing.T, p *nodetest.Process, want string, args ...string) {
+	t.Helper()
+	if reply, err := p.Do(args...); err == nil || !strings.Contains(err.Error(), want) {
+		t.Fatalf("%q: got %v, %v, want an error with %q", args, reply, err, want)
+	}
+}
+
+func wantRepair(t *testing.T, p *nodetest.Process, lacking string, args ...string) {
+	t.Helper()
+	reply := p.MustDo(append([]string{"SHARD", "REPAIR"}, args...)...).([]any)
+	if got := reply[len(reply)-1]; got != lacking {
+		t.Fatalf("SHARD REPAIR: got %v, want lacking %q", reply, lacking)
+	}
+}
+
+// wantKeys checks that exactly one node serves each key, that only the keys of the lost ranges are missing, and that the
+// nodes count no others.
+func wantKeys(t *testing.T, nodes []*nodetest.Process, lost ...slots.Range) {
+	t.Helper()
+	count := 0
+	for i := range restoreKeys {
+		key := fmt.Sprint("k", i)
+		var replies []any
+		for _, p := range nodes {
+			var reply any
+			var err error
+			nodetest.Eventually(t, "the node knows the owner of "+key, func() bool {
+				reply, err = p.Do("GET", key)
+				return err == nil || !strings.Contains(err.Error(), "Hash slot not served")
+			})
+			if err == nil {
+				replies = append(replies, reply)
+			} else if !strings.HasPrefix(err.Error(), "MOVED") {
+				t.Fatalf("GET %s: %v", key, err)
+			}
+		}
+		var want any
+		if !slices.ContainsFunc(lost, func(r slots.Range) bool { return r.Has(fsm.Slot([]byte(key))) }) {
+			want, count = key, count+1
+		}
+		if len(replies) != 1 || replies[0] != want {
+			t.Fatalf("GET %s: the nodes answer %v, want only %v", key, replies, want)
+		}
+	}
+	for _, p := range nodes {
+		count -= p.MustDo("DBSIZE").(int)
+	}
+	if count != 0 {
+		t.Fatalf("DBSIZE is off by %d", -count)
+	}
+}
+
+func TestRestoreOneShard(t *testing.T) {
+	t.Parallel()
+	c := startFilled(t, nil)
+	home, old := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+	file := filepath.Join(t.TempDir(), "backup")
+	runTool(t, "backup", "--addr", old.Addr, "--out", file)
+	home.MustDo("SHARD", "MOVE", "12000", "16383", "1")
+	home.MustDo("SHARD", "MOVE", "0", "999", "2")
+
+	second, _, _ := restoredNode(t, c, "", "--from", file+".shard2")
+	wantRefusal(t, second, "SHARD REPAIR", "GET", c.KeyOf(c.Shard(2), "k"))
+	wantRefusal(t, second, "shard 2 runs twice", "SHARD", "REPAIR")
+	old.Kill()
+	home.Kill()
+	wantRefusal(t, second, "shard 1 does not answer", "SHARD", "REPAIR")
+	wantRefusal(t, second, "syntax error", "SHARD", "REPAIR", "ALONE", "LOST", "2")
+	home.Start()
+	wantRefusal(t, home, "is in service", "SHARD", "REPAIR", "ALONE")
+	for range 2 {
+		wantRepair(t, second, "0-999")
+	}
+	lost := slots.Range{First: 0, Last: 999}
+	home.MustDo("SHARD", "MOVE", "11000", "12999", "2") // the old keys of these slots must not be in the way
+	wantKeys(t, []*nodetest.Process{home, second}, lost)
+
+	old.Start()
+	nodetest.Eventually(t, "the old shard is fenced", func() bool { r := nodetest.RecordOf(old); return r != nil && r.Suspended })
+	wantRefusal(t, old, "has taken the place of this shard", "SHARD", "REPAIR")
+	wantKeys(t, []*nodetest.Process{home, second}, lost)
+	old.MustDo("SHARD", "REPAIR", "ALONE")
+	wantKeys(t, []*nodetest.Process{old}, slots.Range{First: 1000, Last: 8191}, slots.Range{First: 12000, Last: 16383})
+
+	second.Kill()
+	wantRepair(t, home, "0-999,8192-12999", "LOST", "2")
+	wantKeys(t, []*nodetest.Process{home}, lost, slots.Range{First: 8192, Last: 12999})
+}
+
+// TestRestoreHome restores a home whose map lacks a shard that no other running shard knows.
+func TestRestoreHome(t *testing.T) {
+	t.Parallel()
+	c := startFilled(t, nil)
+	old := c.Home().Nodes[0]
+	old.MustDo("SHARD", "REMOVE", "2")
+	nodetest.Eventually(t, "the second shard has left", func() bool { return len(c.Map().Shards) == 1 })
+	c.Shard(2).Kill()
+	file := filepath.Join(t.TempDir(), "backup")
+	runTool(t, "backup", "--addr", old.Addr, "--out", file)
+	third := c.Add(1).Nodes[0]
+	old.MustDo("SHARD", "MOVE", "0", "4999", "3")
+	before := c.Map()
+	old.Kill()
+
+	home, _, _ := restoredNode(t, c, c.Home().Peers[0], "--from", file)
+	wantRepair(t, home, "")
+	if m := nodetest.RecordOf(home).Map; m.Epoch <= before.Epoch || m.Moves < before.Moves || m.LastID != 3 || m.Owner(0) != 3 {
+		t.Fatalf("the map %+v does not follow %+v", m, before)
+	}
+	home.MustDo("SHARD", "MOVE", "4000", "5999", "1")
+	wantKeys(t, []*nodetest.Process{home, third})
+}
+
+// TestRecoverDuringMove recovers a shard that has died in a move, and kills it again during the repair.
+func TestRecoverDuringMove(t *testing.T) {
+	t.Parallel()
+	c := startFilled(t, nil)
+	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+	for _, phase := range []struct{ move, repair, first, last, to string }{
+		{"move-fence-after", "repair-halt-after", "9000", "9999", "1"},
+		{"move-leave-before", "repair-narrow-after", "10000", "10999", "1"},
+		{"move-leave-after", "repair-clear-after", "11000", "11999", "1"},
+		{"move-piece-after", "repair-narrow-after", "0", "999", "2"},
+		{"move-settle-before", "repair-resume-before", "1000", "1999", "2"},
+	} {
+		second.Kill()
+		second.Env = []string{"REDOUBT_FAILPOINTS=" + phase.move + "=crash"}
+		second.Start()
+		go func() { _, _ = home.Do("SHARD", "MOVE", phase.first, phase.last, phase.to) }()
+		second.AwaitExit(nodetest.Patience)
+		runTool(t, "recover", "--data-dir", second.Dir, "--lose-what-was-not-copied", fmt.Sprintf("%016x", c.Map().Shard(2).Group))
+		second.Args = []string{"--listen", second.Addr, "--data-dir", second.Dir, "--raft-listen", c.Shard(2).Peers[0], "--cluster-face"}
+		second.Env = []string{"REDOUBT_FAILPOINTS=" + phase.repair + "=crash"}
+		second.Start()
+		wantRefusal(t, home, "Send SHARD REPAIR again", "SHARD", "REPAIR")
+		wantRefusal(t, home, "SHARD REPAIR is under way", "SHARD", "BALANCE", "OFF")
+		second.AwaitExit(nodetest.Patience)
+		second.Env = nil
+		second.Start()
+		wantRepair(t, second, "")
+		wantKeys(t, []*nodetest.Process{home, second})
+	}
+}
+
+func awaitArchived(t *testing.T, nodes ...*nodetest.Process) {
+	t.Helper()
+	for _, p := range nodes {
+		nodetest.Eventually(t, "the log is archived", func() bool {
+			info := p.MustDo("INFO", "everything").(string)
+			return strings.Contains(info, "archive_state:shipping") && strings.Contains(info, "archive_pending_bytes:0\r") &&
+				!strings.Contains(info, "archive_base_index:0\r")
+		})
+	}
+}
+
+// TestRestoreAllShards restores whole clusters at new addresses. The clock of the second shard is an hour behind, so any time
+// selects its newest state.
+func TestRestoreAllShards(t *testing.T) {
+	t.Parallel()
+	location, file := filepath.Join(t.TempDir(), "archive"), filepath.Join(t.TempDir(), "backup")
+	c := startFilled(t, []string{"REDOUBT_FAILPOINTS=wall-clock=shift -1h"}, "--archive", location)
+	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+	awaitArchived(t, home, second)
+	early := filepath.Join(t.TempDir(), "early")
+	if err := os.CopyFS(early, os.DirFS(filepath.Join(location, "shard-2"))); err != nil {
+		t.Fatal(err)
+	}
+	at := time.Now().Format(time.RFC3339Nano)
+	home.MustDo("SHARD", "MOVE", "8192", "11999", "1")
+	home.MustDo("SHARD", "MOVE", "0", "9999", "2")
+	home.MustDo("SHARD", "BALANCE", "ON")
+	runTool(t, "backup", "--addr", home.Addr, "--out", file)
+	c.AwaitBalanced()
+	awaitArchived(t, home, second)
+	c.Kill()
+
+	restoreAll := func(want string, source func(shard string) []string) {
+		t.Helper()
+		first, _, printed := restoredNode(t, c, "", source("1")...)
+		other, peer, _ := restoredNode(t, c, "", source("2")...)
+		defer first.Kill()
+		defer other.Kill()
+		if !strings.Contains(printed, want) {
+			t.Fatalf("restore printed no %q:\n%s", want, printed)
+		}
+		wantRefusal(t, first, "shard 2 does not answer", "SHARD", "REPAIR")
+		wantRepair(t, first, "", peer)
+		first.MustDo("SHARD", "BALANCE", "OFF")
+		first.MustDo("SHARD", "MOVE", "0", "99", "2")
+		nodetest.Eventually(t, "no slots move", func() bool { return nodetest.RecordOf(first).Map.Move == nil })
+		wantKeys(t, []*nodetest.Process{first, other})
+	}
+	restoreAll("", func(shard string) []string { return []string{"--from", file + ".shard" + shard} })
+	restoreAll("later, to complete a move", func(shard string) []string { return []string{"--from", location, "--shard", shard, "--at", at} })
+	if err := os.RemoveAll(filepath.Join(location, "shard-2")); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(early, filepath.Join(location, "shard-2")); err != nil {
+		t.Fatal(err)
+	}
+	restoreAll("LEAVES OUT", func(shard string) []string { return []string{"--from", location, "--shard", shard} })
+}
