@@ -65,8 +65,8 @@ func (e Engine) Started() <-chan struct{} { return e.node.CatchUp().Started() }
 // Behind reports whether another node should serve the clients.
 func (e Engine) Behind() bool { return e.node.CatchUp().Behind() }
 
-// Loading reports whether the node is behind and has not caught up since its start, or has yet to become a shard.
-func (e Engine) Loading() bool { return e.node.Loading() }
+// Loading reports whether the node is behind and has not caught up since its start.
+func (e Engine) Loading() bool { return e.node.CatchUp().Loading() }
 
 // Current reports whether this node can serve the clients of others.
 func (e Engine) Current() bool { return e.node.Current() }

@@ -110,6 +110,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	engine.Listen(&broadcasts{queues, s.broker, s.clients, s.log})
 	engine.SetRelayed(s.acceptor.takeRelayed)
 	engine.Shards().SetGuests(s.acceptor.takeGuest)
+	engine.Shards().SetCommands(func() uint64 { return uint64(s.acceptor.stats.Commands.Load()) })
 	engine.Time(s.recorder.latency.Note)
 	return s
 }

@@ -34,9 +34,6 @@ func (n *Node) Shards() link.Cluster {
 	return n.link
 }
 
-// Loading reports whether the node has yet to catch up since its start, or to become the shard that it was founded as.
-func (n *Node) Loading() bool { return n.catchUp.Loading() || n.link != nil && n.link.Joining() }
-
 // anyCluster takes the place of the cluster in an application with link.Application.Enables.
 const anyCluster = "any"
 

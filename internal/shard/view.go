@@ -26,7 +26,7 @@ type Report struct {
 	Bytes     int64    // the size of its data set
 	MaxMemory int64    // 0: no limit
 	Hidden    fsm.Size // the rows that are arriving, or wait to be deleted
-	Writes    int64    // logged calls per second
+	Writes    int64    // logged requests per second; a pipeline counts once
 	Commands  int64    // commands per second at the reporting node
 }
 

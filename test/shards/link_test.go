@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/internal/shard"
+	"redoubt/test/certs"
 	"redoubt/test/nodetest"
 )
 
@@ -162,4 +164,32 @@ func TestShardOutlivesHomeAndMembers(t *testing.T) {
 	nodetest.Eventually(t, "the map has the new address", func() bool { return slices.Equal(c.Map().Shard(second.ID).Peers, []string{raft}) })
 	c.AwaitBalanced()
 	write()
+}
+
+func TestShardsWithTLSAndPassword(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	ca := certs.NewCA(t, "nodes")
+	pair := ca.Issue("node", time.Now().Add(time.Hour))
+	c := nodetest.NewShards(t, binary, secretFlag(t, "right"), "--peer-tls=require", "--peer-tls-cert-file="+pair.Cert,
+		"--peer-tls-key-file="+pair.Key, "--peer-tls-ca-cert-file="+ca.File, "--tls-cert-file="+pair.Cert, "--tls-key-file="+pair.Key,
+		"--tls-ca-cert-file="+ca.File)
+	c.Password = "sesame"
+	secure := nodetest.FreeAddr(t)
+	home := c.Found(1, "--sharding", "--requirepass=sesame", "--tls-listen="+secure)
+	check := fill(t, c, 20)
+	second := c.Found(1, "--shard-of="+secure, "--tls")
+	third := c.Prepare(1, "--shard-of="+second.Nodes[0].Addr) // not the home
+	third.Start()
+	nodetest.Eventually(t, "the map has three shards", func() bool { return len(c.Map().Shards) == 3 })
+	c.AwaitBalanced()
+	check()
+	key := c.KeyOf(third, "k")
+	second.MustDo("SET", key, "routed")
+	if got := home.MustDo("GET", key); got != "routed" {
+		t.Errorf("GET through the home: %v", got)
+	}
+	if _, err := third.Any().Do("GET", key); err == nil || !strings.HasPrefix(err.Error(), "NOAUTH") {
+		t.Errorf("GET without the password of the home: %v", err)
+	}
 }

@@ -68,8 +68,8 @@ func (l *Link) Call(ctx context.Context, to shard.ID, service string, request []
 	}
 	g := p.takeIdle(c)
 	if g == nil {
-		if g, err = l.open(ctx, c.addr, hello{To: p.identity, Kind: kindCall}); err != nil {
-			return nil, unreachable(err)
+		if g, err = p.open(ctx, c, hello{Kind: kindCall}, false); err != nil {
+			return nil, err
 		}
 	}
 	stop := context.AfterFunc(c.ctx, g.Close)

@@ -1,4 +1,15 @@
 // Package link connects a node to the other shards, at their ports for nodes.
+//
+// A node watches one node of every other shard, the leader if it can be reached. The watch brings the shard's report, and
+// shows that the node runs. Calls and routed clients go to that node, on streams of their own.
+//
+//	cluster.go   the interface; off.go has it for nodes that cannot be shards
+//	link.go      Link, and the view
+//	report.go    the report of the own shard, and its watchers
+//	peer.go      the watch of another shard
+//	hello.go     how a stream begins, and who may open one; the streams of clients
+//	call.go      requests and their handlers
+//	found.go     how a cluster becomes the home, or a shard
 package link
 
 import (
@@ -27,6 +38,8 @@ type Cluster interface {
 	// Joining reports whether the node was founded as a shard of another cluster, and is not in its map yet, or lacks
 	// the users and settings of the home.
 	Joining() bool
+	// SetCommands sets the function that counts the commands of the node's clients, for Report.Commands.
+	SetCommands(count func() uint64)
 
 	// Submit logs a step in a shard, which may be the node's own, and returns the record of that shard after the step.
 	// A nil step only reads the record. The record is synced. A shard.Refusal means that the step was not executed.

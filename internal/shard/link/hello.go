@@ -176,16 +176,9 @@ func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte, secret bo
 	if c == nil {
 		c = &contact{addr: l.cfg.Addr, ctx: l.ctx}
 	}
-	g, err := l.cfg.Network.Visit(ctx, c.addr)
+	g, err := p.open(ctx, c, hello{Kind: kindClient, About: about}, secret)
 	if err != nil {
-		return nil, unreachable(err)
-	}
-	if secret && !g.IsTLS() {
-		g.Close()
-		return nil, unreachable(errors.New("there is no TLS between the nodes, and the client uses it"))
-	}
-	if err := l.greet(ctx, g, hello{To: p.identity, Kind: kindClient, About: about}); err != nil {
-		return nil, unreachable(err)
+		return nil, err
 	}
 	conn, carry, err := g.Pipe()
 	if err != nil {

@@ -118,6 +118,7 @@ func (l *Link) Run(ctx context.Context) {
 		v := l.View()
 		if l.follow(v, &running); v == nil {
 			node = nil
+			l.herald.announce(bulletin{}) // ends the watches
 		} else {
 			tick = time.After(l.report(v, &meter))
 		}

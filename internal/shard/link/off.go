@@ -48,3 +48,6 @@ func (Off) CallAt(context.Context, string, string, []byte) ([]byte, error) { ret
 
 // Group is part of Cluster.
 func (Off) Group() uint64 { return 0 }
+
+// SetCommands is part of Cluster.
+func (Off) SetCommands(func() uint64) {}

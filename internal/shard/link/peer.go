@@ -25,18 +25,22 @@ const (
 	warnAfter = 3 * time.Second
 	// idleMax and idleStreams bound the streams that are kept for later calls to a shard.
 	idleMax, idleStreams = 10 * time.Second, 16
+	// handshakesMax limits the concurrent handshakes with a shard. A node with too many closes the oldest ones, including
+	// those of Raft connections.
+	handshakesMax = 8
 )
 
 // peer is this node's connection to a shard. It watches one node there, the leader if possible, and all requests go to
 // that node. The node's own shard has a peer too, which needs no watch.
 type peer struct {
 	identity
-	link    *Link
-	ctx     context.Context
-	cancel  context.CancelFunc
-	wake    chan struct{}
-	watched bool            // guarded by Link.mu
-	lives   map[string]life // by address; owned by watch
+	link       *Link
+	ctx        context.Context
+	cancel     context.CancelFunc
+	wake       chan struct{}
+	handshakes chan struct{}   // a semaphore
+	watched    bool            // guarded by Link.mu
+	lives      map[string]life // by address; owned by watch
 
 	mu      sync.Mutex
 	contact *contact      // nil: none
@@ -58,7 +62,8 @@ type idleStream struct {
 }
 
 func newPeer(l *Link, id identity) *peer {
-	p := &peer{identity: id, link: l, wake: make(chan struct{}, 1), made: make(chan struct{}), lives: map[string]life{}}
+	p := &peer{identity: id, link: l, wake: make(chan struct{}, 1), made: make(chan struct{}),
+		handshakes: make(chan struct{}, handshakesMax), lives: map[string]life{}}
 	p.ctx, p.cancel = context.WithCancel(l.ctx)
 	context.AfterFunc(p.ctx, func() { p.setContact(nil) })
 	return p
@@ -98,6 +103,30 @@ func (p *peer) awaitContact(ctx context.Context) (*contact, error) {
 			return nil, ErrUnreachable
 		}
 	}
+}
+
+// open opens a stream for a call or a client. If secret is set, the stream must have TLS.
+func (p *peer) open(ctx context.Context, c *contact, h hello, secret bool) (*transport.Guest, error) {
+	select {
+	case p.handshakes <- struct{}{}:
+	case <-ctx.Done():
+		return nil, unreachable(context.Cause(ctx))
+	case <-c.ctx.Done():
+		return nil, ErrUnreachable
+	}
+	g, err := p.link.cfg.Network.Visit(ctx, c.addr)
+	if <-p.handshakes; err != nil {
+		return nil, unreachable(err)
+	}
+	if secret && !g.IsTLS() {
+		g.Close()
+		return nil, unreachable(errors.New("there is no TLS between the nodes, and the client uses it"))
+	}
+	h.To = p.identity
+	if err := p.link.greet(ctx, g, h); err != nil {
+		return nil, unreachable(err)
+	}
+	return g, nil
 }
 
 // followLeader sends the requests to the node's own shard to its leader. There is no contact if self leads, or nobody.

@@ -24,7 +24,7 @@ type bulletin struct {
 	Report shard.Report
 }
 
-// SetCommands sets the function that counts the commands of the node's clients, for Report.Commands.
+// SetCommands is part of Cluster.
 func (l *Link) SetCommands(count func() uint64) { l.commands.Store(&count) }
 
 // meter turns the counters of a node into rates.
