@@ -124,13 +124,14 @@ func (l *Link) found(ctx context.Context) {
 	if len(l.cfg.ShardOf) == 0 && !l.cfg.Sharding {
 		return
 	}
-	if l.View() != nil {
-		l.checkCluster(ctx)
-	}
 	logged := ""
-	for pause := foundRetryMin; l.View() == nil; pause = min(2*pause, foundRetryMax) {
-		changed, err := l.Changed(), l.cfg.Node.Barrier()
-		if err == nil && l.View() == nil {
+	for pause := foundRetryMin; ; pause = min(2*pause, foundRetryMax) {
+		changed, err := l.Changed(), l.cfg.Node.Barrier() // after a start, the record may still be in the log
+		if l.View() != nil {
+			l.checkCluster(ctx)
+			return
+		}
+		if err == nil {
 			err = attempt(ctx)
 		}
 		switch {

@@ -214,7 +214,16 @@ func (l *Link) note(id shard.ID, change func(r *shard.Report)) {
 		r.Leader = old.Leader
 	}
 	l.reports[id] = r
-	l.publish(s.ownership, s.view.Record, !sameTopology(&r, &old))
+	if id == s.view.Self || isUrgent(&r, &old) { // a view for each report would cost the square of the number of shards
+		l.publish(s.ownership, s.view.Record, !sameTopology(&r, &old))
+	}
+}
+
+// isUrgent reports whether a report has news that nodes act on. Figures, and the progress of a move, wait for the next
+// reportInterval.
+func isUrgent(r, old *shard.Report) bool {
+	return !sameTopology(r, old) || r.ID != old.ID || r.Epoch != old.Epoch || r.Version != old.Version || r.In.Move != old.In.Move ||
+		r.In.Phase != old.In.Phase
 }
 
 // sameTopology reports whether two reports of a shard send clients to the same nodes.

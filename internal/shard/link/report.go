@@ -43,8 +43,7 @@ func (l *Link) describe(record *shard.Record, earlier shard.Report) shard.Report
 	return r
 }
 
-// report updates the report of the node's own shard, and returns when the next one is due. Watchers hear at once of
-// what they act on. Figures, and the progress of a move, wait for the interval.
+// report updates the report of the node's own shard, and returns when the next one is due.
 func (l *Link) report(v *shard.View, m *meter) (due time.Duration) {
 	old := m.report
 	r := l.describe(v.Record, old)
@@ -54,7 +53,7 @@ func (l *Link) report(v *shard.View, m *meter) (due time.Duration) {
 	}
 	m.report = r
 	l.note(v.Self, func(own *shard.Report) { *own = r })
-	if measured || !sameTopology(&r, &old) || r.ID != old.ID || r.Epoch != old.Epoch || r.Version != old.Version || r.In.Phase != old.In.Phase {
+	if measured || isUrgent(&r, &old) {
 		l.herald.announce(bulletin{l.cfg.NodeID, r})
 	}
 	if l.peerOf(v, v.Self).followLeader(&r, l.cfg.NodeID); measured {
