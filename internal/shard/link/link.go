@@ -48,7 +48,7 @@ type Network interface {
 // Options are the settings of a node that can be a shard.
 type Options struct {
 	Sharding bool     // make this cluster the home of a sharded cluster
-	ShardOf  []string // make it a shard of the cluster that has these addresses for clients; overrides Sharding
+	ShardOf  []string // make it a shard of the cluster that has these addresses for clients; Sharding then concerns that one
 }
 
 // Config is what a Link works with.
