@@ -72,7 +72,7 @@ func TestCommandLists(t *testing.T) {
 		"command list filterby aclcat transaction":    "discard exec multi unwatch watch",
 		"COMMAND LIST FILTERBY PATTERN object|[f-i]*": "object|freq object|idletime object|help",
 		"COMMAND LIST FILTERBY MODULE x":              "",
-		"COMMAND LIST FILTERBY PATTERN raft|s*":       "raft|snapshot raft|status",
+		"COMMAND LIST FILTERBY PATTERN raft|s*":       "raft|shard raft|snapshot raft|status",
 		"COMMAND LIST FILTERBY PATTERN sweepexpire":   "",
 	} {
 		if got := texts(table.CommandReply(words(line)).Elems); strings.Join(got, " ") != want {

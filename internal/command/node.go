@@ -121,12 +121,18 @@ var serverCommands = []Spec{
 			raftSpec("PROMOTE", 3, "Gives a learner a vote.").withSyntax("id"),
 			raftSpec("REMOVE", 3, "Removes a member from the cluster.").withSyntax("id"),
 			raftSpec("REPLACE", 4, "Lets a node that lost its data take its old place.").withSyntax("id incarnation"),
-			raftSpec("SHARD", 2, "Returns what this node knows of the shards, for diagnosis."),
+			raftSpec("SHARD", 2, "Returns what this node knows of the shards, for diagnosis.").forShards(),
 			raftSpec("SNAPSHOT", 2, "Takes a snapshot."),
 			raftSpec("STATUS", 2, "Returns the state of this node."),
 			raftSpec("TRANSFER", -2, "Hands leadership to another member.").withSyntax("[id]"),
 			raftSpec("VERIFY", 2, "Compares all rows of this node with their sums."),
 		}},
+}
+
+// forShards returns a subcommand that begins with the cluster version of shards.
+func (s Spec) forShards() Spec {
+	s.Version, s.Since = gate.Shards, sinceNextRelease
+	return s
 }
 
 // joinWords is the lowest number of words of a RAFT JOIN with a proof.
