@@ -266,9 +266,6 @@ func FollowBeginCall(addr string, node uint64, bySentinel bool) fsm.Call {
 var ErrFollowSharded = resp.NewError("ERR REPLICAOF: a sharded cluster cannot follow a server: follow first, and turn sharding on afterwards")
 
 func cmdFollowBegin(tx *fsm.Txn, args [][]byte) resp.Reply {
-	if tx.Ownership() != nil {
-		return NotInCluster("REPLICAOF")
-	}
 	node, ok := parseInt(args[2])
 	if !ok {
 		return errSyntax

@@ -240,7 +240,7 @@ func TestRulesOfShards(t *testing.T) {
 		"COPY a {a}2 DB 1", "-ERR DB index is out of range",
 		"EVAL return(redis.pcall('select',1)) 0", "-ERR SELECT is not allowed in cluster mode",
 		"SORT l BY w*", "-ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.",
-		"FOLLOWBEGIN source:6379 1 false", "-ERR REPLICAOF not allowed in cluster mode",
+		"FOLLOWBEGIN source:6379 1 false", "-"+ErrFollowSharded.Text,
 		"EVAL redis.call('incr','a');redis.pcall('get','t') 0", "-ERR Script attempted to access a non local key in a cluster node",
 		"GET a", "$1\r\n1",
 		"ONCE s 2 0 INCR t", "-"+Moved(tagSlot.First).Text)

@@ -102,6 +102,9 @@ func (t *Table) of(v versions) *versionTable {
 // the reply of COMMAND DOCS, so a replayed log needs the same text.
 var summariesOfVersion1 = map[string]string{
 	"BITOP":          "Combines strings bit by bit (AND, OR, XOR, NOT) and stores the result.",
+	"ASKING":         "Does nothing: slots never move.",
+	"CLUSTER":        "Shows the nodes as a Redis Cluster of one shard, on nodes with cluster-face.",
+	"CLUSTER SHARDS": "Returns the nodes of the one shard.",
 	"CONFIG REWRITE": "Would write the configuration to its file.",
 }
 
