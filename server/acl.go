@@ -79,7 +79,7 @@ func (h *aclCommands) load(s *session, _ [][]byte) resp.Reply {
 	if err != nil {
 		return syntax.Errorf("%s", err)
 	}
-	return s.changeEverywhere(command.SetUsersCall(all))
+	return changeEverywhere(s, command.SetUsersCall(all))
 }
 
 // save implements ACL SAVE. It writes all users of the cluster to this node's file.

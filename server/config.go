@@ -59,7 +59,8 @@ func (h *configCommands) set(s *session, args [][]byte) resp.Reply {
 			return s.askOwnNode(args)
 		}
 	}
-	return h.params.Set(s.life.ctx, args[2:], func(pairs []string) resp.Reply { return h.storeSettings(s, pairs) }, s.changeEverywhere)
+	return h.params.Set(s.life.ctx, args[2:], func(pairs []string) resp.Reply { return h.storeSettings(s, pairs) },
+		func(call fsm.Call) resp.Reply { return changeEverywhere(s, call) })
 }
 
 // storeSettings writes the names and values of settings of the cluster to the log.
@@ -79,7 +80,7 @@ func (h *configCommands) storeSettings(s *session, settings []string) resp.Reply
 	if len(pairs) == 0 {
 		return resp.Reply{}
 	}
-	reply := s.storeInShards(pairs)
+	reply := storeInShards(s, pairs)
 	if !mustSync || reply.IsError() {
 		return reply
 	}

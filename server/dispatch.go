@@ -105,7 +105,7 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 		refusal = errNotHere
 	case s.relayed == nil && s.isLoading() && !s.worksLoading(r):
 		refusal, s.misplaced = errLoading, true
-	case s.refusesAsRemoved(r):
+	case refusesAsRemoved(s, r):
 		refusal = errRemoved
 	case r.users && s.multi.open && s.gateway.shards.View() != nil:
 		refusal = errUsersInMulti
@@ -160,7 +160,7 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 		defer s.releasePushes()
 	}
 	if first.users && s.gateway.shards.View() != nil {
-		s.dispatchUsers(first, &commands[0].Args)
+		dispatchUsers(s, first, &commands[0].Args)
 		return 1
 	}
 	if first.handler == nil {

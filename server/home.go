@@ -72,7 +72,7 @@ func (g *gateway) executeChange(c admin.Change) resp.Reply {
 }
 
 // changeEverywhere executes a call that changes users or common settings, for the command that the session is handling.
-func (s *session) changeEverywhere(call fsm.Call) resp.Reply {
+func changeEverywhere(s *session, call fsm.Call) resp.Reply {
 	g := s.gateway
 	view := g.shards.View()
 	if view != nil && view.Self != shard.Home {
@@ -91,19 +91,19 @@ func (s *session) changeEverywhere(call fsm.Call) resp.Reply {
 }
 
 // dispatchUsers is dispatchNow for ACL SETUSER and ACL DELUSER in a sharded cluster.
-func (s *session) dispatchUsers(r *route, args *[][]byte) {
+func dispatchUsers(s *session, r *route, args *[][]byte) {
 	s.out.Flush()
 	s.work.handling = *args
 	reply := s.checkLatest(0)
 	if !reply.IsError() {
-		reply = s.changeEverywhere(r.spec.CallOf(0, *args))
+		reply = changeEverywhere(s, r.spec.CallOf(0, *args))
 	}
 	s.noteRun(r, args, &reply)
 	s.out.Emit(&reply)
 }
 
 // storeInShards stores settings: those that each shard has for itself in the node's own, and the others in all.
-func (s *session) storeInShards(pairs []string) resp.Reply {
+func storeInShards(s *session, pairs []string) resp.Reply {
 	var own, common []string
 	for pair := range slices.Chunk(pairs, 2) {
 		if s.gateway.shards.View() == nil || command.IsOfOneShard(pair[0]) {
@@ -113,7 +113,7 @@ func (s *session) storeInShards(pairs []string) resp.Reply {
 		}
 	}
 	if common != nil { // first, because it is the more likely to be refused
-		if reply := s.changeEverywhere(command.SetConfigCall(false, common...)); reply.IsError() || own == nil {
+		if reply := changeEverywhere(s, command.SetConfigCall(false, common...)); reply.IsError() || own == nil {
 			return reply
 		}
 	}

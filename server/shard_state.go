@@ -44,7 +44,7 @@ var errRemoved = admin.Reply(admin.ErrRemoved)
 
 // refusesAsRemoved reports whether a removed shard refuses a command. Clients of Redis Cluster get MOVED instead, and so
 // do the routers of other shards.
-func (s *session) refusesAsRemoved(r *route) bool {
+func refusesAsRemoved(s *session, r *route) bool {
 	return s.gateway.state.removed.Load() && !s.speaksCluster() && !s.relayed.IsGuest() &&
 		(r.needsData() || r.spec.Flags&command.PubSub != 0)
 }
