@@ -26,14 +26,14 @@ type linkedShard struct {
 	other   *linkedShard
 	view    atomic.Pointer[shard.View]
 	pending atomic.Pointer[shard.View] // the view after the next request, for a node that lags
-	changed chan struct{}
+	changed atomic.Pointer[chan struct{}]
 	take    func(shard.ID, []byte, net.Conn) error
 	cut     atomic.Bool
 	guests  sync.Map // of net.Conn
 }
 
 func (l *linkedShard) View() *shard.View                                  { return l.view.Load() }
-func (l *linkedShard) Changed() <-chan struct{}                           { return l.changed }
+func (l *linkedShard) Changed() <-chan struct{}                           { return *l.changed.Load() }
 func (l *linkedShard) SetGuests(f func(shard.ID, []byte, net.Conn) error) { l.take = f }
 
 func (l *linkedShard) Connect(_ context.Context, _ shard.ID, about []byte, _ bool) (net.Conn, error) {
@@ -43,6 +43,12 @@ func (l *linkedShard) Connect(_ context.Context, _ shard.ID, about []byte, _ boo
 	server, client := nodetest.Sockets(l.t)
 	l.guests.Store(net.Conn(server), true)
 	return client, l.other.take(l.View().Self, about, server)
+}
+
+// renewChanged replaces the channel of Changed, and returns the old one.
+func (l *linkedShard) renewChanged() *chan struct{} {
+	next := make(chan struct{})
+	return l.changed.Swap(&next)
 }
 
 // answer refuses the calls on a slot that is not served, and lets blocking calls wait.
@@ -80,7 +86,8 @@ func startLinked(t *testing.T, cfg Config) (one, two *linkedShard) {
 	one, two = &linkedShard{}, &linkedShard{}
 	one.other, two.other = two, one
 	for i, l := range []*linkedShard{one, two} {
-		l.t, l.changed = t, make(chan struct{})
+		l.t = t
+		l.renewChanged()
 		l.view.Store(viewOf(shard.ID(i+1), 1))
 		l.testServer = startNode(t, 1, cfg, func(e *fakeEngine) { e.shards, e.answer = l, l.answer })
 	}
@@ -202,7 +209,7 @@ func TestSubscriberThatMayMissAShardIsDisconnected(t *testing.T) {
 	grown := viewOf(1, 1)
 	grown.Map.Shards = append(grown.Map.Shards, shard.Shard{ID: 3})
 	one.view.Store(grown)
-	one.changed <- struct{}{}
+	close(*one.renewChanged())
 	c.wantClosed()
 
 	one.cut.Store(true)
