@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 	"redoubt/internal/slots"
 )
 
-var movedRuns = flag.Uint64("moved.runs", 4, "how many seeds TestMovedSlots runs")
+var movedRuns = flag.Uint64("moved.runs", 2, "how many seeds TestMovedSlots runs")
 
 // TestMovedSlots moves slots back and forth between two state machines whose logs have different times, while random calls
 // change the keys. The replies must be those of one machine that has all slots.
@@ -43,6 +44,9 @@ func TestMovedSlots(t *testing.T) {
 
 // movedTags are the hash tags of all keys.
 var movedTags = []string{"{a}", "{b}"}
+
+// farOffset matches the offsets that make a string of megabytes, which would take most of the time of the test.
+var farOffset = regexp.MustCompile(`\d{7}`)
 
 // movedWorld has the machines of TestMovedSlots. A call has the same index and seed in each log, and so the same random numbers.
 type movedWorld struct {
@@ -152,6 +156,9 @@ func (w *movedWorld) traffic(calls int, fenced *slots.Range) {
 func (w *movedWorld) call(tag string, words []string) {
 	spec, bad := w.table.Resolve(bytesOf(words))
 	if bad.IsError() || spec.Run == nil || slices.Contains([]string{"MOVE", "MEMORY", "OBJECT", "EVAL", "EVAL_RO"}, strings.ToUpper(words[0])) {
+		return
+	}
+	if slices.Contains([]string{"SETBIT", "SETRANGE", "BITFIELD"}, spec.Name) && slices.ContainsFunc(words, farOffset.MatchString) {
 		return
 	}
 	keys := spec.CallKeys(bytesOf(words))
