@@ -117,7 +117,11 @@ func TestRestoreOneShard(t *testing.T) {
 	home, old := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	file := filepath.Join(t.TempDir(), "backup")
 	runTool(t, "backup", "--addr", old.Addr, "--out", file)
+	home.MustDo("SHARD", "HOLD", "300") // as a backup that has died
 	home.MustDo("SHARD", "MOVE", "12000", "16383", "1")
+	if r := nodetest.RecordOf(home); r.In.Begun < r.HeldUntil {
+		t.Fatalf("a move began at %d, during a hold until %d", r.In.Begun, r.HeldUntil)
+	}
 	home.MustDo("SHARD", "MOVE", "0", "999", "2")
 
 	second, _, _ := restoredNode(t, c, "", "--from", file+".shard2")
@@ -190,6 +194,9 @@ func TestRecoverDuringMove(t *testing.T) {
 		go func() { _, _ = home.Do("SHARD", "MOVE", phase.first, phase.last, phase.to) }()
 		second.AwaitExit(nodetest.Patience)
 		runTool(t, "recover", "--data-dir", second.Dir, "--lose-what-was-not-copied", fmt.Sprintf("%016x", c.Map().Shard(2).Group))
+		if err := os.RemoveAll(filepath.Join(second.Dir, "before-recovery")); err != nil {
+			t.Fatal(err)
+		}
 		second.Args = []string{"--listen", second.Addr, "--data-dir", second.Dir, "--raft-listen", c.Shard(2).Peers[0], "--cluster-face"}
 		second.Env = []string{"REDOUBT_FAILPOINTS=" + phase.repair + "=crash"}
 		second.Start()

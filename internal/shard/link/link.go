@@ -68,7 +68,7 @@ type Config struct {
 type Link struct {
 	cfg      Config
 	state    atomic.Pointer[state] // nil before Start
-	unfit    atomic.Bool           // the cluster has keys, so it cannot become a shard
+	unfit    atomic.Bool           // the cluster has keys or has been a shard, so it does not become one
 	services sync.Map              // of Handler, by name
 	guests   atomic.Pointer[func(shard.ID, []byte, net.Conn) error]
 	commands atomic.Pointer[func() uint64]
