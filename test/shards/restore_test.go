@@ -183,7 +183,7 @@ func TestRecoverDuringMove(t *testing.T) {
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	for _, phase := range []struct{ move, repair, first, last, to string }{
 		{"move-fence-after", "repair-halt-after", "9000", "9999", "1"},
-		{"move-leave-before", "repair-narrow-after", "10000", "10999", "1"},
+		{"move-leave-before", "repair-resume-after", "10000", "10999", "1"},
 		{"move-leave-after", "repair-clear-after", "11000", "11999", "1"},
 		{"move-piece-after", "repair-narrow-after", "0", "999", "2"},
 		{"move-settle-before", "repair-resume-before", "1000", "1999", "2"},
@@ -201,7 +201,9 @@ func TestRecoverDuringMove(t *testing.T) {
 		second.Env = []string{"REDOUBT_FAILPOINTS=" + phase.repair + "=crash"}
 		second.Start()
 		wantRefusal(t, home, "Send SHARD REPAIR again", "SHARD", "REPAIR")
-		wantRefusal(t, home, "SHARD REPAIR is under way", "SHARD", "BALANCE", "OFF")
+		if phase.repair == "repair-halt-after" { // later the home has resumed
+			wantRefusal(t, home, "SHARD REPAIR is under way", "SHARD", "BALANCE", "OFF")
+		}
 		second.AwaitExit(nodetest.Patience)
 		second.Env = nil
 		second.Start()

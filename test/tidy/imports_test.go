@@ -127,6 +127,8 @@ var rules = map[string]rule{
 	"internal/shard/cut":    {inside: []string{"internal/shard", "internal/slots"}, denied: impure},
 	"internal/shard/repair": {inside: []string{"fsm", "internal/await", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
 
+	"internal/shard/internal/history": {inside: []string{"internal/shard", "internal/slots"}},
+
 	"internal/slots":   {denied: impure},
 	"internal/tablefs": {inside: []string{"internal/scheduling"}, outside: []string{pebble + "/vfs"}},
 	"internal/words":   {},
