@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"redoubt/fsm"
 	"redoubt/internal/shard"
 )
@@ -167,8 +169,10 @@ func (s *simShards) strike(fault simFault) {
 		s.darken(s.shard(move.From))
 	case targetDark:
 		s.darken(s.shard(move.To))
-	case homeDark:
+	case homeDark: // the operator cancels the order, or the home would plan a lost move again just as before
 		s.darken(s.shard(shard.Home))
+		s.awaitShards()
+		_ = s.tryLog(s.shard(shard.Home), shard.Call(&shard.Balance{}))
 	case rivalKeeps:
 		_ = s.tryLog(s.shard(move.From), shard.Call(&shard.Keep{Move: move.Number, Range: move.Range,
 			Problem: shard.Problem{Cause: shard.CausePassing}}))
@@ -197,6 +201,12 @@ func (s *simShards) strike(fault simFault) {
 
 // darken takes the power of all nodes of a shard, and starts them again.
 func (s *simShards) darken(h *simShard) {
+	if s.chance(0.8) { // otherwise one of the disks mostly keeps the last entries
+		for _, n := range h.present() {
+			n.after, n.lacks = n.disk.CrashClone(vfs.CrashCloneCfg{}), true
+			n.outages++
+		}
+	}
 	h.darken()
 	if s.late {
 		s.doubt(h)

@@ -68,7 +68,7 @@ const (
 
 // simViolation matches the failures that show harm. A mutant must not count as found because it panics, for example.
 var simViolation = regexp.MustCompile(`seed (\d+), event \d+: (.*(both serve|has given up the move|lacks an acknowledged write|` +
-	`different maps|not linearizable|does not serve what the map says)[^:\n]*)`)
+	`different maps|not linearizable|waits for ever for the last move|does not serve what the map says)[^:\n]*)`)
 
 // TestLongMutants takes each rule of a move out of the product, and demands that the simulation fails. All mutants are in one
 // test binary, which is built from edited copies of the sources.
