@@ -77,7 +77,7 @@ func (im *importer) open(key []byte) error {
 	switch row := im.find(key); {
 	case row == nil:
 		s := StoreOf(im.tx)
-		im.row = Row{Kind: LongString, Version: 1, Value: datatype.WithPages(stringtype.Append(s, nil, nil), s.NewCollection(), 0, 0)}
+		im.row = Row{Kind: LongString, Value: datatype.WithPages(stringtype.Append(s, nil, nil), s.NewCollection(), 0, 0)}
 	case row.InPages():
 		im.row = *row
 	default:
