@@ -186,7 +186,7 @@ func (h *trackingCommands) tracking(s *session, args [][]byte) resp.Reply {
 	}
 	s.cache.enable(s.id, &s.subs, mode, prefixes)
 	s.out.AfterFlush = s.cache.settle
-	if mode.Broadcast && s.routedView() != nil {
+	if mode.Broadcast && !s.speaksCluster() { // also without shards, which may be added later
 		s.cache.listening = s.router().Client
 		s.cache.listening.Listen(s.cache.tracker.Prefixes())
 	}

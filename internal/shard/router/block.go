@@ -20,6 +20,8 @@ type Sleeper interface {
 	ShowBlocked(unblock func(fail bool) bool) (end func())
 }
 
+var closingText = command.ErrorReply(command.ErrClosed).Text
+
 // Block executes a call that may wait for keys, until a deadline; the zero time is none. If the slot moves, the wait continues
 // at the next shard. here executes the call at the node's own shard. It returns the arguments with which to continue, or nil
 // if the call has not waited.
@@ -50,6 +52,10 @@ func (c *Client) Block(call Call, deadline time.Time, s Sleeper, here func(args 
 			return errUncertain
 		}
 		reply := c.settle(to, call.writes(), g.read())
+		if reply.IsError() && reply.Text == closingText { // nothing was taken, so another node of the shard continues the wait
+			g.close()
+			reply = errLost
+		}
 		if args := g.waiting.Swap(nil); args != nil {
 			return resume(reply, *args)
 		}

@@ -41,7 +41,7 @@ type Host interface {
 	Invalidate(keys []string)
 }
 
-// Client routes the calls of one client. It belongs to the goroutine of that client, and may be used only while sharding is on.
+// Client routes the calls of one client. It belongs to the goroutine of that client.
 type Client struct {
 	shards  Shards
 	host    Host

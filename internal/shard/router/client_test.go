@@ -212,3 +212,23 @@ func TestSplitWriteThatFailsInPart(t *testing.T) {
 		}
 	}
 }
+
+// busySleeper never sleeps for long, so it needs no waking.
+type busySleeper struct{}
+
+func (busySleeper) Sleep() bool                        { time.Sleep(time.Millisecond); return true }
+func (busySleeper) Wake()                              {}
+func (busySleeper) ShowBlocked(func(bool) bool) func() { return func() {} }
+
+func TestWaitContinuesAfterAShutdown(t *testing.T) {
+	s := newStage(t, func(_ shard.ID, call string) string {
+		if strings.HasSuffix(call, "$") {
+			return string(WaitingNotice(words("XREAD BLOCK 0 STREAMS a 5-0"))) + "-" + closingText + "\r\n"
+		}
+		return "+entries\r\n"
+	})
+	if got := encoded(s.Block(s.calls("XREAD BLOCK 0 STREAMS a $")[0], time.Time{}, busySleeper{}, nil)); got != "+entries\r\n" {
+		t.Errorf("the reply is %q", got)
+	}
+	s.expectReceived(t, "2: XREAD BLOCK 0 STREAMS a $", "2: XREAD BLOCK 0 STREAMS a 5-0")
+}
