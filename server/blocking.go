@@ -79,7 +79,7 @@ func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
 	s.out.Flush()
 	var deadline time.Time
 	if what.Timeout > 0 {
-		deadline = time.Now().Add(cmp.Or(s.guest.wait, milliseconds(what.Timeout)))
+		deadline = time.Now().Add(cmp.Or(s.guest.Wait, milliseconds(what.Timeout)))
 	}
 	s.work.handling = args
 	defer s.profile.showArgs(args)()

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"time"
 
@@ -248,7 +249,7 @@ func (s *session) prepareRepeat(err error) {
 
 // describeClient puts into a request what the engine needs to know about the client.
 func (s *session) describeClient(req *fsm.Request) {
-	req.Local, req.NoTouch, req.Client = s.readsLocally(), s.profile.labels.noTouch, uint64(s.id)
+	req.Local, req.NoTouch, req.Client = s.readsLocally(), s.profile.labels.noTouch, uint64(cmp.Or(s.guest.Author, s.id))
 	req.Abandoned, req.Clock = s.life.abandoned, s.gateway.nanoseconds
 	req.Clustered = s.speaksCluster()
 }

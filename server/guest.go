@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"strconv"
-	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
@@ -82,8 +81,8 @@ func (s *session) asGuest() relay.Client {
 
 // guestState is what a guest keeps from one router.VerbBegin to the next.
 type guestState struct {
-	wait  time.Duration // replaces the timeout of a blocking call
-	moved resp.Reply    // the reply to all further calls, or of kind None
+	router.Begin
+	moved resp.Reply // the reply to all further calls, or of kind None
 }
 
 // turnAway returns the reply of a guest to a call on a slot of another shard.
@@ -134,7 +133,7 @@ func (s *session) controlGuest(verb string, args [][]byte) resp.Reply {
 		for i := range args {
 			prefixes[i] = string(args[i])
 		}
-		s.trackForGuest(tracking.Mode{Broadcast: true}, prefixes)
+		s.trackForGuest(tracking.Mode{Broadcast: true, NoLoop: true}, prefixes)
 		return resp.OK
 	}
 	return syntax.ErrSyntax
@@ -142,12 +141,13 @@ func (s *session) controlGuest(verb string, args [][]byte) resp.Reply {
 
 // beginGuestCalls gives the session the options that its client has now.
 func (s *session) beginGuestCalls(args [][]byte) resp.Reply {
-	mode, wait, ok := router.ParseBegin(args)
+	begin, ok := router.ParseBegin(args)
 	if !ok {
 		s.leaving = true // the other node expects no reply
 		return resp.Reply{}
 	}
-	s.guest = guestState{wait: wait}
+	s.guest = guestState{Begin: begin}
+	mode := begin.Mode
 	s.out.SetProtocol(2 + oneIf(mode&router.RESP3 != 0))
 	if noTouch := mode&router.NoTouch != 0; noTouch != s.profile.labels.noTouch {
 		s.profile.update(func(l *labels) { l.noTouch = noTouch })

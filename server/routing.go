@@ -42,7 +42,7 @@ func (s *session) router() *routing {
 	if s.routing == nil {
 		r := &routing{session: s}
 		r.Client = router.NewClient(s.gateway.shards, r, s.gateway.routeTimeout)
-		s.routing, s.multi.router = r, r.Client
+		s.routing, s.multi.router, s.cache.router = r, r.Client, r.Client
 		context.AfterFunc(s.life.ctx, func() {
 			if s.life.killed.Load() { // a server that shuts down still answers what is being executed
 				r.Close()

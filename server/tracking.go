@@ -15,10 +15,10 @@ import (
 // clientCache is the state of CLIENT TRACKING for one client. It registers the keys that the client reads, so that
 // the tracking table can invalidate them.
 type clientCache struct {
-	table     *tracking.Table
-	commands  *command.Table
-	tracker   *tracking.Tracker // nil until the first CLIENT TRACKING ON
-	listening *router.Client    // has other shards report the changes under the prefixes; may be nil
+	table    *tracking.Table
+	commands *command.Table
+	tracker  *tracking.Tracker // nil until the first CLIENT TRACKING ON
+	router   *router.Client    // brings the invalidations of other shards; may be nil
 }
 
 func (c *clientCache) enable(id int64, client tracking.Client, mode tracking.Mode, prefixes []string) {
@@ -30,10 +30,7 @@ func (c *clientCache) enable(id int64, client tracking.Client, mode tracking.Mod
 
 func (c *clientCache) disable() {
 	c.table.Disable(c.tracker)
-	if c.listening != nil {
-		c.listening.Listen(nil)
-		c.listening = nil
-	}
+	c.router.EndTracking()
 }
 
 // wants reports whether the client caches what its next call reads.
@@ -187,8 +184,7 @@ func (h *trackingCommands) tracking(s *session, args [][]byte) resp.Reply {
 	s.cache.enable(s.id, &s.subs, mode, prefixes)
 	s.out.AfterFlush = s.cache.settle
 	if mode.Broadcast && !s.speaksCluster() { // also without shards, which may be added later
-		s.cache.listening = s.router().Client
-		s.cache.listening.Listen(s.cache.tracker.Prefixes())
+		s.router().Listen(s.cache.tracker.Prefixes())
 	}
 	return resp.OK
 }

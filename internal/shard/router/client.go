@@ -59,14 +59,14 @@ type Client struct {
 	hints map[uint16]shard.ID
 	epoch uint64
 
-	watch         watch
-	stopListening context.CancelFunc
+	watch    watch
+	listener *listener // nil unless the client tracks prefixes
 }
 
 // NewClient returns a Client without guests. timeout is how long a call waits for a shard or a slot.
 func NewClient(shards Shards, host Host, timeout time.Duration) *Client {
 	c := &Client{shards: shards, host: host, timeout: timeout, guests: map[shard.ID]*guest{}, down: map[shard.ID]time.Time{},
-		written: map[shard.ID]bool{}, hints: map[uint16]shard.ID{}, stopListening: func() {}}
+		written: map[shard.ID]bool{}, hints: map[uint16]shard.ID{}}
 	c.ctx, c.close = context.WithCancel(context.Background())
 	return c
 }
@@ -164,14 +164,18 @@ func (c *Client) open(ctx context.Context, visit Visit, id shard.ID) *guest {
 	if err != nil {
 		return nil
 	}
-	return newGuest(ctx, conn, session, c.host.Invalidate)
+	return newGuest(ctx, conn, id, session, c.host.Invalidate)
 }
 
 // send sends calls that travel together, each of which has a reply. wait is the rest of the timeout of a blocking call.
 func (c *Client) send(g *guest, wait time.Duration, calls ...[][]byte) {
-	mode := c.host.Mode()
-	g.tracks.Store(mode&Tracking != 0)
-	all := append(make([][][]byte, 0, len(calls)+2), beginCall(mode, wait))
+	begin := Begin{Mode: c.host.Mode(), Wait: wait}
+	if l := c.listener.guestAt(g.shard); l != nil && begin.Mode&NoLoop != 0 {
+		begin.Author = l.id
+	}
+	g.tracks.Store(begin.Mode&Tracking != 0)
+	g.muted.Store(false)
+	all := append(make([][][]byte, 0, len(calls)+2), begin.call())
 	if g.unwatch {
 		all, g.unwatch = append(all, control(VerbUnwatch)), false
 	}
@@ -194,7 +198,10 @@ func (c *Client) settle(to shard.ID, writes bool, reply resp.Reply) resp.Reply {
 		return reply
 	}
 	if c.written[to] = true; isLost(&reply) {
-		return errUncertain
+		reply = errUncertain
+	}
+	if l := c.listener.guestAt(to); l != nil && hasCode(&reply, "UNCERTAIN") {
+		l.close() // NOLOOP must not hide a change that the client does not know of
 	}
 	return reply
 }

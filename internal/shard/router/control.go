@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"redoubt/fsm"
 	"redoubt/internal/resp"
 	"redoubt/internal/shard"
 )
@@ -15,7 +16,7 @@ const Command = "GUEST"
 
 // The verbs of Command.
 const (
-	// VerbBegin precedes the calls that travel together, and has no reply: see ParseBegin. Once a guest has sent
+	// VerbBegin precedes the calls that travel together, and has no reply: see Begin. Once a guest has sent
 	// MovedReply, it answers all calls with that reply until the next VerbBegin, so that no call overtakes another.
 	VerbBegin = "BEGIN"
 	// VerbSlots returns the slots that the shard serves, as text.
@@ -28,7 +29,7 @@ const (
 	VerbMulti, VerbExec = "MULTI", "EXEC"
 	// VerbUnblock has the arguments and the reply of CLIENT UNBLOCK.
 	VerbUnblock = "UNBLOCK"
-	// VerbListen, with prefixes, is CLIENT TRACKING ON BCAST.
+	// VerbListen, with prefixes, is CLIENT TRACKING ON BCAST NOLOOP: see Begin.Author.
 	VerbListen = "LISTEN"
 )
 
@@ -39,7 +40,7 @@ func control(verb string, args ...[]byte) [][]byte {
 // Mode has the options of a client's connection that its guests share.
 type Mode uint32
 
-// The bits of Mode. All but the first two describe CLIENT TRACKING without BCAST.
+// The bits of Mode. Tracking is CLIENT TRACKING without BCAST.
 const (
 	RESP3 Mode = 1 << iota
 	NoTouch
@@ -48,18 +49,31 @@ const (
 	Uncached // the client does not cache what these calls read
 )
 
-func beginCall(mode Mode, wait time.Duration) [][]byte {
-	return control(VerbBegin, strconv.AppendUint(nil, uint64(mode), 10), strconv.AppendInt(nil, int64(wait), 10))
+// Begin has the arguments of VerbBegin.
+type Begin struct {
+	Mode Mode
+	Wait time.Duration // replaces the timeout of a blocking call unless it is 0
+	// Author is the session that counts as the author of the writes, for NOLOOP, or 0 for the guest itself.
+	Author int64
 }
 
-// ParseBegin parses the arguments of VerbBegin. wait replaces the timeout of a blocking call unless it is 0.
-func ParseBegin(args [][]byte) (mode Mode, wait time.Duration, ok bool) {
-	if len(args) != 2 {
-		return 0, 0, false
+func (b Begin) call() [][]byte {
+	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
+	return control(VerbBegin, number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author))
+}
+
+// ParseBegin parses the arguments of VerbBegin. It ignores further ones, which a later release may add.
+func ParseBegin(args [][]byte) (_ Begin, ok bool) {
+	var numbers [3]int64
+	for i := range numbers {
+		if i >= len(args) {
+			return Begin{}, false
+		}
+		if numbers[i], ok = fsm.ParseInt(args[i]); !ok {
+			return Begin{}, false
+		}
 	}
-	bits, errMode := strconv.ParseUint(string(args[0]), 10, 32)
-	ns, errWait := strconv.ParseInt(string(args[1]), 10, 64)
-	return Mode(bits), time.Duration(ns), errMode == nil && errWait == nil
+	return Begin{Mode(numbers[0]), time.Duration(numbers[1]), numbers[2]}, true
 }
 
 // movedMark begins MovedReply. RESP does not use it, so no script can forge that reply.

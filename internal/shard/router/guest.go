@@ -20,6 +20,7 @@ import (
 // on, and no write is sent to a node that is known to be gone. When a reply begins, that goroutine leaves the input to the
 // client's goroutine, until all replies that are owed have been read.
 type guest struct {
+	shard      shard.ID
 	id         int64 // of the session
 	conn       net.Conn
 	in         *bufio.Reader
@@ -30,6 +31,7 @@ type guest struct {
 
 	owed     atomic.Int64             // replies that have not been read completely
 	tracks   atomic.Bool              // the client relies on invalidations from this guest
+	muted    atomic.Bool              // the client has turned tracking off since the guest was last used
 	waiting  atomic.Pointer[[][]byte] // the arguments of the last WaitingNotice
 	wake     atomic.Pointer[func()]   // called after a WaitingNotice, at the start of a reply, and at the end of the connection
 	replying chan struct{}            // passes the input to the client's goroutine
@@ -39,8 +41,8 @@ type guest struct {
 	unwatch bool // the session has watched keys that the client has given up
 }
 
-func newGuest(ctx context.Context, conn net.Conn, id int64, invalidate func([]string)) *guest {
-	g := &guest{id: id, conn: conn, in: bufio.NewReader(conn), invalidate: invalidate, learn: func(uint16, shard.ID) {},
+func newGuest(ctx context.Context, conn net.Conn, at shard.ID, id int64, invalidate func([]string)) *guest {
+	g := &guest{shard: at, id: id, conn: conn, in: bufio.NewReader(conn), invalidate: invalidate, learn: func(uint16, shard.ID) {},
 		replying: make(chan struct{}, 1), finished: make(chan struct{}, 1)}
 	g.ctx, g.close = context.WithCancel(ctx)
 	context.AfterFunc(g.ctx, func() {
@@ -104,6 +106,9 @@ func (g *guest) handlePush(kind string, words []resp.Reply) {
 		}
 		g.waiting.Store(&args)
 		g.wakeClient()
+		return
+	}
+	if g.muted.Load() {
 		return
 	}
 	var keys []string

@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"redoubt/internal/await"
@@ -12,22 +13,36 @@ import (
 const listenRetry = 250 * time.Millisecond
 
 // Listen has all other shards report the changes of keys with these prefixes, as CLIENT TRACKING ON BCAST does. It replaces
-// the earlier prefixes; without prefixes it only ends the reports. The reports come from guests of their own, which are opened
+// the earlier prefixes. The reports come from guests of their own, which are opened
 // again while the client is idle. The client is told to empty its cache whenever reports may have been missed.
 func (c *Client) Listen(prefixes []string) {
-	stopEarlier := c.stopListening
-	defer stopEarlier() // last, so that no change is missed in between
-	if len(prefixes) == 0 {
-		return
+	if c.listener != nil {
+		defer c.listener.stop() // last, so that no change is missed in between
 	}
 	c.renewUser()
-	l := &listener{client: c, visit: c.visit, call: control(VerbListen), guests: map[shard.ID]*guest{}, lost: make(chan struct{}, 1)}
+	l := &listener{client: c, visit: c.visit, call: control(VerbListen), lost: make(chan struct{}, 1)}
 	for _, prefix := range prefixes {
 		l.call = append(l.call, []byte(prefix))
 	}
-	l.ctx, c.stopListening = context.WithCancel(c.ctx)
+	l.ctx, l.stop = context.WithCancel(c.ctx)
+	c.listener = l
 	l.connect()
 	go l.run()
+}
+
+// EndTracking ends the invalidations from all guests. c may be nil.
+func (c *Client) EndTracking() {
+	if c == nil {
+		return
+	}
+	if c.listener != nil {
+		c.listener.stop()
+		c.listener = nil
+	}
+	for _, g := range c.guests {
+		g.tracks.Store(false)
+		g.muted.Store(true)
+	}
 }
 
 // listener keeps a guest at each other shard.
@@ -36,8 +51,20 @@ type listener struct {
 	ctx    context.Context
 	visit  Visit
 	call   [][]byte
-	guests map[shard.ID]*guest
+	stop   context.CancelFunc
+	guests sync.Map // from shard.ID to *guest
 	lost   chan struct{}
+}
+
+// guestAt returns the guest at a shard, or nil. l may be nil. Any goroutine may call it.
+func (l *listener) guestAt(id shard.ID) *guest {
+	if l == nil {
+		return nil
+	}
+	if g, found := l.guests.Load(id); found {
+		return g.(*guest)
+	}
+	return nil
 }
 
 func (l *listener) run() {
@@ -65,7 +92,7 @@ func (l *listener) run() {
 func (l *listener) connect() (added, complete bool) {
 	v, complete := l.client.view(), true
 	for _, id := range concerned(v) {
-		if g := l.guests[id]; id == v.Self || g != nil && !g.closed() {
+		if g := l.guestAt(id); id == v.Self || g != nil && !g.closed() {
 			continue
 		}
 		g := l.client.open(l.ctx, l.visit, id)
@@ -78,7 +105,8 @@ func (l *listener) connect() (added, complete bool) {
 			complete = false
 			continue
 		}
-		l.guests[id], added = g, true
+		l.guests.Store(id, g)
+		added = true
 		context.AfterFunc(g.ctx, l.noteLoss)
 	}
 	return added, complete
