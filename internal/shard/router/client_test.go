@@ -160,7 +160,7 @@ func TestPipelineFollowsASlot(t *testing.T) {
 
 func TestRepliesPassUnchanged(t *testing.T) {
 	long := strings.Repeat("x", 3*resp.PartBytes)
-	for _, reply := range []string{"$-1\r\n", "*-1\r\n", "_\r\n", "$0\r\n\r\n", "-MOVED 15495\r\n", "+" + long + "\r\n", "=8\r\ntxt:a\r\nb\r\n",
+	for _, reply := range []string{"$-1\r\n", "*-1\r\n", "_\r\n", "$0\r\n\r\n", "-ERR MOVED 15495\r\n", "+" + long + "\r\n", "=8\r\ntxt:a\r\nb\r\n",
 		"%2\r\n+a\r\n~1\r\n,1.5\r\n#t\r\n*2\r\n(12\r\n*0\r\n", string(resp.BulkArray([]string{"a", long, "*1\r\n"}).Append(nil, 2))} {
 		s := newStage(t, func(shard.ID, string) string { return reply })
 		s.expect(t, []string{"INCR a", "GET a"}, reply, reply)
