@@ -187,7 +187,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		RequestTimeout: cfg.RequestTimeout, SnapshotLogBytes: stagger(id, cfg.SnapshotLogBytes),
 		SnapshotBurstBytes: stagger(id, cfg.snapshotBurstBytes),
 		Space:              space.Level, Room: space.Available, Lease: cfg.Reads != ReadsLinearizable, Priority: cfg.LeaderPriority, Broadcasts: n.hub,
-		Program: program, VersionLimit: cfg.MaxClusterVersion, Changed: n.changed.fire, Timings: n.timings.group(),
+		Program: program, VersionLimit: cfg.MaxClusterVersion, Changed: n.hub.changed.fire, Timings: n.timings.group(),
 		// A write that a peer forwards is checked before it is logged: in the log, an invalid one would stop every node.
 		Check: func(payload []byte) error {
 			return fsm.EachCall(payload, func(c fsm.Call) error { return table.CheckWrite(c.Args) })
@@ -228,7 +228,7 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 	late, _ := cfg.RaftListener.(*lateListener)
 	n.raft = &raftCommand{group: g, reporter: n.reporter, backups: n.backups, scrubber: scrub, reads: cfg.Reads, timeout: cfg.RequestTimeout, shards: n.Shards(),
 		members: &memberCommands{group: g, gate: join.NewGate(cfg.Secrets, p.clock), late: late, link: n.link, timeout: cfg.RequestTimeout}}
-	n.group, n.waits = g, p.waits
+	n.group = g
 
 	watchdog := &replica.Watchdog{Replica: state, Logger: cfg.Logger}
 	evictor := &maxmemory.Evictor{State: state, OverLimit: state.OverLimit(), Leading: n.Leading, Log: chores.Log, Rand: p.rand,

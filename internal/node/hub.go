@@ -13,6 +13,8 @@ import (
 // hub connects the sources of messages and effects, which are the state machine and the other nodes, with their receivers, which
 // are the server and the subscribers in the program.
 type hub struct {
+	changed signal // fires when the leader or the members change
+
 	self  uint64
 	group interface { // set before the first message
 		Broadcast(message []byte)

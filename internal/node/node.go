@@ -42,7 +42,6 @@ type Node struct {
 	id       datadir.Identity // as of Prepare
 	table    *command.Table
 	life     *lifecycle
-	changed  signal      // fires when the leader or the members change
 	readOnly atomic.Bool // see Config.ReplicaReadOnly
 
 	// Prepare creates these parts.
@@ -58,7 +57,6 @@ type Node struct {
 	// Load creates these parts. They are nil until then.
 	log      *raftlog.Log
 	group    *raftnode.Group
-	waits    request.Waits
 	versions *versions
 	requests *request.Executor
 	backups  *backup.Manager
@@ -238,7 +236,7 @@ func (n *Node) Settings() fsm.Settings { return n.state.Settings() }
 func (n *Node) TimeOfDay() time.Time { return n.group.TimeOfDay() }
 
 // Changed returns a channel that is closed at the next change of the leader, of this node's role, or of the members.
-func (n *Node) Changed() <-chan struct{} { return n.changed.next() }
+func (n *Node) Changed() <-chan struct{} { return n.hub.changed.next() }
 
 // Leading reports whether this node believes that it leads. A closed node does not lead.
 func (n *Node) Leading() bool { return !n.IsClosing() && n.group.View().Leader == n.id.NodeID }

@@ -46,7 +46,7 @@ func (s *shardNode) Rand() uint64                           { return s.n.platfor
 func (s *shardNode) Prepared() bool                         { v := s.View(); return v != nil && v.Prepared() }
 
 func (s *shardNode) Sleep(d time.Duration) bool {
-	s.n.waits.Receive(nil, d)
+	s.n.versions.waits.Receive(nil, d)
 	return !s.n.IsClosing()
 }
 
@@ -62,7 +62,7 @@ func (s *shardNode) Barrier() error {
 	if s.n.group.Corrupt() != "" {
 		return command.ErrCorrupt
 	}
-	return request.ClientError(s.n.waits.ReadBarrier())
+	return request.ClientError(s.n.versions.waits.ReadBarrier())
 }
 
 // Sync may need several rounds: the machine publishes a batch before the group counts it as applied, so one round can
