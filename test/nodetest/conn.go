@@ -103,11 +103,11 @@ func Do(addr string, timeout time.Duration, args ...string) (any, error) {
 // DoInTime is Do for a cluster that has trouble: a command that was not executed, since there was no leader or the node was behind,
 // is sent again.
 func (c *Conn) DoInTime(args ...string) (any, error) {
-	return inTime(func() (any, error) { return c.Do(args...) })
+	return InTime(func() (any, error) { return c.Do(args...) })
 }
 
-// inTime repeats a call for as long as it is certainly not executed.
-func inTime(call func() (any, error)) (any, error) {
+// InTime repeats a call for as long as it is certainly not executed.
+func InTime(call func() (any, error)) (any, error) {
 	for deadline := time.Now().Add(Patience); ; time.Sleep(10 * time.Millisecond) {
 		reply, err := call()
 		if answer := ReplyError(""); !errors.As(err, &answer) || !answer.NotExecuted() || time.Now().After(deadline) {

@@ -157,7 +157,7 @@ func (p *Process) Do(args ...string) (any, error) { return Do(p.Addr, Patience, 
 // DoInTime is Conn.DoInTime with a connection of its own for each try: a node that has answered LOADING ends the connection
 // if another node can serve the next one.
 func (p *Process) DoInTime(args ...string) (any, error) {
-	return inTime(func() (any, error) { return p.Do(args...) })
+	return InTime(func() (any, error) { return p.Do(args...) })
 }
 
 // MustDo is DoInTime for a command that must not fail.

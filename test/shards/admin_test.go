@@ -15,13 +15,14 @@ import (
 	"redoubt/internal/shard"
 	"redoubt/internal/slots"
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 // operator sends the commands of an operator to one shard.
 type operator struct {
 	t *testing.T
-	c *nodetest.Shards
-	s *nodetest.Shard
+	c *shardtest.Shards
+	s *shardtest.Shard
 }
 
 // try returns the reply to a command, or its error, as text.
@@ -56,7 +57,7 @@ func (o operator) summary() (s shard.Summary) {
 func TestClusterGrowsAndShrinks(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	const keys = 500
-	c := nodetest.NewShards(t, binary)
+	c := shardtest.NewShards(t, binary)
 	home := operator{t, c, c.Found(1)}
 	home.s.MustDo("EVAL", "for i = 1, ARGV[1] do redis.call('SET', 'k' .. i, i) end", "0", strconv.Itoa(keys))
 	wantData := func(at operator) {
@@ -73,7 +74,7 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	home.s.MustDo("EVAL", "redis.call('SELECT', 3) redis.call('MOVE', 'k1', 0)", "0")
 	home.want("CONFIG SET sharding yes", "OK")
 	home.want("CONFIG GET sharding", "yes")
-	home.want("REPLICAOF "+strings.Replace(nodetest.FreeAddr(t), ":", " ", 1), "a sharded cluster cannot follow")
+	home.want("REPLICAOF "+strings.Replace(shardtest.FreeAddr(t), ":", " ", 1), "a sharded cluster cannot follow")
 
 	second := operator{t, c, c.Add(1)}
 	c.AwaitBalanced()
@@ -148,7 +149,7 @@ func TestMistakesOfOperators(t *testing.T) {
 
 func TestUsersAndSettingsOfAllShards(t *testing.T) {
 	nodetest.SkipIfShort(t)
-	c := nodetest.NewShards(t, binary)
+	c := shardtest.NewShards(t, binary)
 	c.Password = "first"
 	home := operator{t, c, c.Found(1, "--sharding", "--requirepass=first")}
 	home.await("CONFIG GET sharding", "yes")
@@ -209,7 +210,7 @@ func TestUsersAndSettingsOfAllShards(t *testing.T) {
 }
 
 // dialShard connects to a shard, and makes calls that must succeed.
-func dialShard(t *testing.T, s *nodetest.Shard, calls ...[]string) *nodetest.Conn {
+func dialShard(t *testing.T, s *shardtest.Shard, calls ...[]string) *nodetest.Conn {
 	t.Helper()
 	conn, err := nodetest.Dial(s.Any().Addr)
 	if err != nil {
@@ -239,7 +240,7 @@ func TestToolsWithShards(t *testing.T) {
 		}
 	}
 	tool(true, "written", "export", "--addr", addr, "--rdb", rdb)
-	single := nodetest.NewShards(t, binary).Found(1)
+	single := shardtest.NewShards(t, binary).Found(1)
 	single.MustDo("SET", "k1", "until it serves")
 	tool(true, "300 keys written", "import", "--addr", single.Any().Addr, rdb)
 	c.Add(1)

@@ -16,6 +16,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/shardtest"
 )
 
 // peer is a connection whose replies are compared as text.
@@ -148,7 +149,7 @@ func redisTranscript(t *testing.T) []string {
 
 // faceCluster is a cluster of two shards with one node each. The first port of a node is for Cluster clients.
 type faceCluster struct {
-	*nodetest.Shards
+	*shardtest.Shards
 	addrs [2]string
 }
 

@@ -12,10 +12,11 @@ import (
 	"redoubt/internal/shard"
 	"redoubt/test/certs"
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 // fill writes keys all over the slots, and returns a function that checks them.
-func fill(t *testing.T, c *nodetest.Shards, count int) (check func()) {
+func fill(t *testing.T, c *shardtest.Shards, count int) (check func()) {
 	t.Helper()
 	for i := range count {
 		c.Home().MustDo("SET", fmt.Sprint("filled", i), fmt.Sprint(i))
@@ -38,7 +39,7 @@ func awaitOutput(t *testing.T, p *nodetest.Process, text string) {
 func TestClusterWithDataGrows(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
-	c := nodetest.NewShards(t, binary, "--cluster-face", "--appendfsync=everysec")
+	c := shardtest.NewShards(t, binary, "--cluster-face", "--appendfsync=everysec")
 	home := c.Found(1)
 	check := fill(t, c, 100)
 
@@ -78,7 +79,7 @@ func TestRefusedShards(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
 	secret := secretFlag(t, "right")
-	c := nodetest.NewShards(t, binary)
+	c := shardtest.NewShards(t, binary)
 	c.Found(1, "--sharding", secret)
 	epoch := c.Map().Epoch
 	for _, test := range []struct {
@@ -92,7 +93,7 @@ func TestRefusedShards(t *testing.T) {
 		{"other cluster", "a shard of another cluster", []string{secret, "--sharding"}, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			other := nodetest.NewShards(t, binary)
+			other := shardtest.NewShards(t, binary)
 			p := other.Prepare(1, test.flags...).Nodes[0]
 			if test.hasData {
 				p.Start()
@@ -143,7 +144,7 @@ func TestShardOutlivesHomeAndMembers(t *testing.T) {
 	write()
 
 	// The home returns to a shard that has none of the addresses in its map.
-	raft := nodetest.FreeAddr(t)
+	raft := shardtest.FreeAddr(t)
 	fresh := c.NewNode(4, "--raft-listen", raft, "--join", second.Leader().Addr, c.ShardOf())
 	fresh.Start()
 	old := second.Nodes
@@ -171,11 +172,11 @@ func TestShardsWithTLSAndPassword(t *testing.T) {
 	t.Parallel()
 	ca := certs.NewCA(t, "nodes")
 	pair := ca.Issue("node", time.Now().Add(time.Hour))
-	c := nodetest.NewShards(t, binary, secretFlag(t, "right"), "--peer-tls=require", "--peer-tls-cert-file="+pair.Cert,
+	c := shardtest.NewShards(t, binary, secretFlag(t, "right"), "--peer-tls=require", "--peer-tls-cert-file="+pair.Cert,
 		"--peer-tls-key-file="+pair.Key, "--peer-tls-ca-cert-file="+ca.File, "--tls-cert-file="+pair.Cert, "--tls-key-file="+pair.Key,
 		"--tls-ca-cert-file="+ca.File)
 	c.Password = "sesame"
-	secure := nodetest.FreeAddr(t)
+	secure := shardtest.FreeAddr(t)
 	home := c.Found(1, "--sharding", "--requirepass=sesame", "--tls-listen="+secure)
 	check := fill(t, c, 20)
 	second := c.Found(1, "--shard-of="+secure, "--tls")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 // binary is the program, with failpoints.
@@ -25,9 +26,9 @@ func TestMain(m *testing.M) {
 }
 
 // start starts a cluster, and waits until all shards have joined.
-func start(t *testing.T, shards, nodes int, flags ...string) *nodetest.Shards {
+func start(t *testing.T, shards, nodes int, flags ...string) *shardtest.Shards {
 	t.Helper()
 	nodetest.SkipIfShort(t)
 	nodetest.ReadSources(t, "../../cmd/redoubt")
-	return nodetest.StartShards(t, binary, shards, nodes, flags...)
+	return shardtest.StartShards(t, binary, shards, nodes, flags...)
 }

@@ -16,6 +16,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 var (
@@ -84,7 +85,7 @@ func TestMarksOfMoving(t *testing.T) {
 		*marksKeys, time.Since(begun).Round(time.Second), during/before, lowest/before, time.Duration(l.slowest.Load()))
 }
 
-func measuredCluster(t *testing.T) *nodetest.Shards {
+func measuredCluster(t *testing.T) *shardtest.Shards {
 	if !*marks {
 		t.Skip("a measurement, which needs -marks")
 	}
@@ -92,7 +93,7 @@ func measuredCluster(t *testing.T) *nodetest.Shards {
 }
 
 // limit puts all nodes of a shard into one cgroup with a processor quota.
-func limit(t *testing.T, s *nodetest.Shard) {
+func limit(t *testing.T, s *shardtest.Shard) {
 	if *marksCores == 0 {
 		return
 	}
@@ -121,7 +122,7 @@ func limit(t *testing.T, s *nodetest.Shard) {
 }
 
 // processorTime returns the time that all nodes have run.
-func processorTime(t *testing.T, c *nodetest.Shards) (sum time.Duration) {
+func processorTime(t *testing.T, c *shardtest.Shards) (sum time.Duration) {
 	const userField, tick = 13, 10 * time.Millisecond
 	for _, s := range c.All {
 		for _, p := range s.Nodes {
@@ -143,7 +144,7 @@ var measuredValue = strings.Repeat("v", 64)
 func measuredKey(i int) string { return "key:" + strconv.Itoa(i) }
 
 // storeKeys stores keys in pipelines. No slots may be moving.
-func storeKeys(t *testing.T, c *nodetest.Shards, keys int) {
+func storeKeys(t *testing.T, c *shardtest.Shards, keys int) {
 	for _, s := range c.All {
 		conn, err := nodetest.Dial(s.Leader().Addr)
 		if err != nil {
@@ -176,7 +177,7 @@ type load struct {
 	slowest atomic.Int64 // in ns, with redirects
 }
 
-func startLoad(t *testing.T, c *nodetest.Shards, keys int) *load {
+func startLoad(t *testing.T, c *shardtest.Shards, keys int) *load {
 	l := new(load)
 	for _, s := range c.All {
 		addr, owned := s.Leader().Addr, s.Record().Owned

@@ -13,16 +13,17 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/slots"
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 // restoreKeys is the number of keys in the tests of restores. Key i is "k<i>", and has itself as its value.
 const restoreKeys = 200
 
 // startFilled starts two shards of one node. The second has the upper half of the slots, and the balancer is off.
-func startFilled(t *testing.T, secondEnv []string, flags ...string) *nodetest.Shards {
+func startFilled(t *testing.T, secondEnv []string, flags ...string) *shardtest.Shards {
 	t.Helper()
 	nodetest.SkipIfShort(t)
-	c := nodetest.NewShards(t, binary, append(flags, "--cluster-face")...)
+	c := shardtest.NewShards(t, binary, append(flags, "--cluster-face")...)
 	c.Found(1, "--sharding")
 	nodetest.Eventually(t, "sharding is on", func() bool { _, err := c.Home().Any().Do("SHARD", "BALANCE", "OFF"); return err == nil })
 	for i := range restoreKeys {
@@ -46,7 +47,7 @@ func runTool(t *testing.T, args ...string) string {
 }
 
 // restoredNode restores a node that listens for nodes at peer, or at a new address if that is empty, and starts it.
-func restoredNode(t *testing.T, c *nodetest.Shards, peer string, source ...string) (p *nodetest.Process, newPeer, printed string) {
+func restoredNode(t *testing.T, c *shardtest.Shards, peer string, source ...string) (p *nodetest.Process, newPeer, printed string) {
 	t.Helper()
 	spare := c.Prepare(1)
 	c.All = c.All[:len(c.All)-1]
@@ -119,7 +120,7 @@ func TestRestoreOneShard(t *testing.T) {
 	runTool(t, "backup", "--addr", old.Addr, "--out", file)
 	home.MustDo("SHARD", "HOLD", "300") // as a backup that has died
 	home.MustDo("SHARD", "MOVE", "12000", "16383", "1")
-	if r := nodetest.RecordOf(home); r.In.Begun < r.HeldUntil {
+	if r := shardtest.RecordOf(home); r.In.Begun < r.HeldUntil {
 		t.Fatalf("a move began at %d, during a hold until %d", r.In.Begun, r.HeldUntil)
 	}
 	home.MustDo("SHARD", "MOVE", "0", "999", "2")
@@ -141,7 +142,7 @@ func TestRestoreOneShard(t *testing.T) {
 	wantKeys(t, []*nodetest.Process{home, second}, lost)
 
 	old.Start()
-	nodetest.Eventually(t, "the old shard is fenced", func() bool { r := nodetest.RecordOf(old); return r != nil && r.Suspended })
+	nodetest.Eventually(t, "the old shard is fenced", func() bool { r := shardtest.RecordOf(old); return r != nil && r.Suspended })
 	wantRefusal(t, old, "has taken the place of this shard", "SHARD", "REPAIR")
 	wantKeys(t, []*nodetest.Process{home, second}, lost)
 	old.MustDo("SHARD", "REPAIR", "ALONE")
@@ -169,7 +170,7 @@ func TestRestoreHome(t *testing.T) {
 
 	home, _, _ := restoredNode(t, c, c.Home().Peers[0], "--from", file)
 	wantRepair(t, home, "")
-	if m := nodetest.RecordOf(home).Map; m.Epoch <= before.Epoch || m.Moves < before.Moves || m.LastID != 3 || m.Owner(0) != 3 {
+	if m := shardtest.RecordOf(home).Map; m.Epoch <= before.Epoch || m.Moves < before.Moves || m.LastID != 3 || m.Owner(0) != 3 {
 		t.Fatalf("the map %+v does not follow %+v", m, before)
 	}
 	home.MustDo("SHARD", "MOVE", "4000", "5999", "1")
@@ -257,7 +258,7 @@ func TestRestoreAllShards(t *testing.T) {
 		wantRepair(t, first, "", peer)
 		first.MustDo("SHARD", "BALANCE", "OFF")
 		first.MustDo("SHARD", "MOVE", "0", "99", "2")
-		nodetest.Eventually(t, "no slots move", func() bool { return nodetest.RecordOf(first).Map.Move == nil })
+		nodetest.Eventually(t, "no slots move", func() bool { return shardtest.RecordOf(first).Map.Move == nil })
 		wantKeys(t, []*nodetest.Process{first, other})
 	}
 	restoreAll("", func(shard string) []string { return []string{"--from", file + ".shard" + shard} })

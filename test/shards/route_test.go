@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/shard"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/shardtest"
 )
 
 // plainClient is a client that knows nothing of shards. It sees replies as bytes.
@@ -100,7 +101,7 @@ func (c plainClient) is(line, want string) {
 
 // routeCluster has three shards. The slot of the tag {a} is 15495, that of {b} 3300, and that of {c} 7365.
 type routeCluster struct {
-	*nodetest.Shards
+	*shardtest.Shards
 	plain, web string // addresses of the home's node
 }
 
@@ -121,7 +122,7 @@ func (c routeCluster) awaitBlocked(t *testing.T, id, n int) {
 }
 
 func TestRouting(t *testing.T) {
-	c := routeCluster{nodetest.NewShards(t, binary, "--cluster-face"), ports.Shards.Free(t), ports.Shards.Free(t)}
+	c := routeCluster{shardtest.NewShards(t, binary, "--cluster-face"), ports.Shards.Free(t), ports.Shards.Free(t)}
 	c.Found(1, "--sharding", "--plain-listen", c.plain, "--http-listen", c.web, "--request-timeout", "3s")
 	c.Add(1)
 	c.Add(1)

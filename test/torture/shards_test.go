@@ -14,6 +14,7 @@ import (
 
 	"redoubt/internal/failpoint"
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 // TestLongShards moves slots among three shards without pause, while faults hit the shards, the links between them, and both
@@ -203,7 +204,7 @@ func (s *shardedRound) heal() {
 func (s *shardedRound) finish(dir string) {
 	home := s.shards[0].c
 	nodetest.Eventually(s.t, "the order is cancelled", func() bool { _, err := home.nodes[0].Do("SHARD", "BALANCE", "OFF"); return err == nil })
-	var view nodetest.Shards
+	var view shardtest.Shards
 	nodetest.Eventually(s.t, "the last move has ended", func() bool {
 		v := view.ViewOf(home.leader(nil).Process)
 		if v == nil || v.Map.Move != nil {

@@ -1,4 +1,6 @@
-package nodetest
+// Package shardtest runs sharded clusters of real nodes. It is apart from package nodetest, whose users in other modules
+// must not depend on the state machine.
+package shardtest
 
 import (
 	"encoding/json"
@@ -10,6 +12,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/shard"
+	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
 
@@ -26,7 +29,7 @@ type Shards struct {
 // Shard is one Raft group of real nodes.
 type Shard struct {
 	ID    shard.ID // its position in Shards.All, from 1
-	Nodes []*Process
+	Nodes []*nodetest.Process
 	Peers []string // the addresses at which the nodes listen for each other
 
 	cluster *Shards
@@ -42,8 +45,8 @@ func StartShards(t *testing.T, program string, shards, nodes int, flags ...strin
 	t.Helper()
 	c := NewShards(t, program, flags...)
 	home := c.Found(nodes, "--sharding")
-	Eventually(t, "sharding is on", func() bool {
-		return !slices.ContainsFunc(home.Nodes, func(p *Process) bool { return c.ViewOf(p) == nil })
+	nodetest.Eventually(t, "sharding is on", func() bool {
+		return !slices.ContainsFunc(home.Nodes, func(p *nodetest.Process) bool { return c.ViewOf(p) == nil })
 	})
 	for range shards - 1 {
 		c.Add(nodes)
@@ -71,9 +74,9 @@ func (c *Shards) Prepare(nodes int, flags ...string) *Shard {
 func FreeAddr(t testing.TB) string { return ports.Shards.Free(t) }
 
 // NewNode prepares a node with the flags of the cluster, which belongs to no shard yet.
-func (c *Shards) NewNode(id int, flags ...string) *Process {
+func (c *Shards) NewNode(id int, flags ...string) *nodetest.Process {
 	c.T.Helper()
-	p := NewProcess(c.T, c.Program, id, FreeAddr(c.T), slices.Concat([]string{"--min-free-disk=0"}, c.Flags, flags)...)
+	p := nodetest.NewProcess(c.T, c.Program, id, FreeAddr(c.T), slices.Concat([]string{"--min-free-disk=0"}, c.Flags, flags)...)
 	if !slices.ContainsFunc(p.Args, func(arg string) bool { return strings.HasPrefix(arg, "--sentinel-port") }) {
 		p.Env = append(p.Env, "REDOUBT_SENTINEL_PORT=0")
 	}
@@ -96,7 +99,7 @@ func (c *Shards) ShardOf() string { return "--shard-of=" + strings.Join(c.Home()
 func (c *Shards) Add(nodes int, flags ...string) *Shard {
 	c.T.Helper()
 	s := c.Found(nodes, append([]string{c.ShardOf()}, flags...)...)
-	Eventually(c.T, "the new shard has joined", func() bool {
+	nodetest.Eventually(c.T, "the new shard has joined", func() bool {
 		v := c.ViewOf(s.Any())
 		return v != nil && v.Listed() && !v.Map.Shard(v.Self).Joining
 	})
@@ -129,7 +132,7 @@ func (c *Shards) Kill() {
 
 // DoAt runs one command at an address, after it has logged in.
 func (c *Shards) DoAt(addr string, args ...string) (any, error) {
-	conn, err := Dial(addr)
+	conn, err := nodetest.Dial(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +144,7 @@ func (c *Shards) DoAt(addr string, args ...string) (any, error) {
 }
 
 // ViewOf returns what a node knows of the shards, or nil if it is no shard or does not answer.
-func (c *Shards) ViewOf(p *Process) (v *shard.View) {
+func (c *Shards) ViewOf(p *nodetest.Process) (v *shard.View) {
 	reply, _ := c.DoAt(p.Addr, "RAFT", "SHARD")
 	if text, ok := reply.(string); !ok || json.Unmarshal([]byte(text), &v) != nil {
 		return nil
@@ -150,7 +153,7 @@ func (c *Shards) ViewOf(p *Process) (v *shard.View) {
 }
 
 // RecordOf returns the record of a node that needs no password, or nil.
-func RecordOf(p *Process) *shard.Record {
+func RecordOf(p *nodetest.Process) *shard.Record {
 	if v := new(Shards).ViewOf(p); v != nil {
 		return v.Record
 	}
@@ -161,14 +164,14 @@ func RecordOf(p *Process) *shard.Record {
 func (c *Shards) Map() *shard.Map {
 	c.T.Helper()
 	var r *shard.Record
-	Eventually(c.T, "the home has a map", func() bool { r = c.Home().Record(); return r != nil })
+	nodetest.Eventually(c.T, "the home has a map", func() bool { r = c.Home().Record(); return r != nil })
 	return &r.Map
 }
 
 // AwaitBalanced waits until no slots move or are about to, and all running nodes have the map and reach all shards.
 func (c *Shards) AwaitBalanced() {
 	c.T.Helper()
-	Eventually(c.T, "the shards are balanced", func() bool {
+	nodetest.Eventually(c.T, "the shards are balanced", func() bool {
 		m := c.Map()
 		if m.Move != nil || m.Order != nil || m.Next(func(_, _ shard.ID) bool { return true }) != nil ||
 			slices.ContainsFunc(m.Shards, func(s shard.Shard) bool { return s.Joining || s.Draining }) {
@@ -209,7 +212,7 @@ func (c *Shards) KeyOf(s *Shard, prefix string) string {
 func (c *Shards) Do(key string, args ...string) (reply any, err error) {
 	c.T.Helper()
 	addr := ""
-	Eventually(c.T, "a shard executes "+args[0], func() bool {
+	nodetest.Eventually(c.T, "a shard executes "+args[0], func() bool {
 		if addr == "" {
 			addr = c.serverOf(key)
 		}
@@ -217,7 +220,7 @@ func (c *Shards) Do(key string, args ...string) (reply any, err error) {
 			return false
 		}
 		reply, err = c.DoAt(addr, args...)
-		refusal, _ := errors.AsType[ReplyError](err)
+		refusal, _ := errors.AsType[nodetest.ReplyError](err)
 		words := append(strings.Fields(string(refusal)), "")
 		if addr = ""; words[0] == "MOVED" && len(words) > 3 && c.runsAt(words[2]) {
 			addr = words[2]
@@ -230,7 +233,7 @@ func (c *Shards) Do(key string, args ...string) (reply any, err error) {
 // serverOf returns the address of a running node that claims a key, or "".
 func (c *Shards) serverOf(key string) string {
 	for _, s := range c.All {
-		if i := slices.IndexFunc(s.Nodes, (*Process).Running); i >= 0 {
+		if i := slices.IndexFunc(s.Nodes, (*nodetest.Process).Running); i >= 0 {
 			if v := c.ViewOf(s.Nodes[i]); v != nil && v.Owned.Has(fsm.Slot([]byte(key))) {
 				return s.Nodes[i].Addr
 			}
@@ -241,7 +244,7 @@ func (c *Shards) serverOf(key string) string {
 
 func (c *Shards) runsAt(addr string) bool {
 	return slices.ContainsFunc(c.All, func(s *Shard) bool {
-		return slices.ContainsFunc(s.Nodes, func(p *Process) bool { return p.Addr == addr && p.Running() })
+		return slices.ContainsFunc(s.Nodes, func(p *nodetest.Process) bool { return p.Addr == addr && p.Running() })
 	})
 }
 
@@ -282,9 +285,9 @@ func (s *Shard) Kill() {
 }
 
 // Any returns a node that runs.
-func (s *Shard) Any() *Process {
+func (s *Shard) Any() *nodetest.Process {
 	s.cluster.T.Helper()
-	i := slices.IndexFunc(s.Nodes, (*Process).Running)
+	i := slices.IndexFunc(s.Nodes, (*nodetest.Process).Running)
 	if i < 0 {
 		s.cluster.T.Fatalf("no node of shard %d runs", s.ID)
 	}
@@ -292,9 +295,9 @@ func (s *Shard) Any() *Process {
 }
 
 // Leader waits until a running node of the shard leads, and returns it.
-func (s *Shard) Leader() (leader *Process) {
+func (s *Shard) Leader() (leader *nodetest.Process) {
 	s.cluster.T.Helper()
-	Eventually(s.cluster.T, fmt.Sprint("a leader of shard ", s.ID), func() bool {
+	nodetest.Eventually(s.cluster.T, fmt.Sprint("a leader of shard ", s.ID), func() bool {
 		for _, leader = range s.Nodes {
 			if !leader.Running() {
 				continue
@@ -320,7 +323,7 @@ func (s *Shard) Addrs() (addrs []string) {
 // MustDo runs a command that must not fail at the leader.
 func (s *Shard) MustDo(args ...string) any {
 	s.cluster.T.Helper()
-	reply, err := inTime(func() (any, error) { return s.cluster.DoAt(s.Leader().Addr, args...) })
+	reply, err := nodetest.InTime(func() (any, error) { return s.cluster.DoAt(s.Leader().Addr, args...) })
 	if err != nil {
 		s.cluster.T.Fatalf("%s: %v", strings.Join(args, " "), err)
 	}
