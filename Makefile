@@ -114,8 +114,8 @@ soak-cluster: ## Real nodes under everyday load and faults for DURATION (30m); n
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -timeout 0 -v ./test/soak -args -duration $(DURATION) -seed $(or $(SEED),0)
 
 torture: export REDOUBT_TEST_LONG = 1
-torture: ## Faults and checked histories for DURATION (30m), round after round; SEED=n begins with that one.
-	go test -count=1 -timeout 0 -v -run TestLongTorture ./test/torture -args -duration $(DURATION) -seed $(or $(SEED),0)
+torture: ## Faults and checked histories for DURATION (30m), round after round; SEED=n begins with that one; ROUND=Shards moves slots.
+	go test -count=1 -timeout 0 -v -run TestLong$(or $(ROUND),Torture) ./test/torture -args -duration $(DURATION) -seed $(or $(SEED),0)
 
 partitions: export REDOUBT_TEST_LONG = 1
 partitions: ## Cut the network of real processes in all ways; needs root, iproute2, nftables.
