@@ -82,6 +82,7 @@ func (a *applier) prefetchesOf(entries []Entry) (prefetches []Prefetch) {
 				for _, prefetch := range a.prefetcher(calls[i].Args) {
 					prefetches = append(prefetches, func(tx *Txn) {
 						if (executor{tx: tx}).begin(&calls[i]) == nil {
+							tx.inCall = false // the call may be on a slot that the published state does not serve
 							prefetch(tx)
 						}
 					})

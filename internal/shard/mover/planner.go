@@ -11,10 +11,19 @@ import (
 // After a failed move, the pause before the next move between the same shards doubles from backoffMin to backoffMax.
 const backoffMin, backoffMax = 250 * time.Millisecond, 16 * time.Second
 
+// A move takes about half of the throughput of a source that is saturated. So after a move that has lasted restAbove, the
+// balancer rests for as long, up to restMax, if the source logs at least busyWrites requests a second.
+const (
+	restAbove, restMax = time.Second, 10 * time.Second
+	busyWrites         = 500
+)
+
 // planner begins and ends the moves, at the home.
 type planner struct {
 	caller
 	failures map[route]failure
+	begun    time.Duration // when this node has logged the last Begin
+	rested   time.Duration // when the balancer may begin the next move
 }
 
 type route struct{ from, to shard.ID }
@@ -28,7 +37,7 @@ func (p *planner) step(v *shard.View) error {
 	case v.Map.Move != nil:
 		return p.follow(v)
 	}
-	if now, _ := p.node.LogTime(); now < v.HeldUntil {
+	if now, _ := p.node.LogTime(); now < v.HeldUntil || v.Map.Order == nil && p.node.Clock() < p.rested {
 		return nil
 	}
 	if v.Map.Problem == (shard.Problem{}) { // an operator has acted, or the cause has passed
@@ -43,6 +52,7 @@ func (p *planner) step(v *shard.View) error {
 	if err := logStep(p.node, (*shard.Begin)(move)); err != nil {
 		return err
 	}
+	p.begun = p.node.Clock()
 	return p.publish(move.From)
 }
 
@@ -81,6 +91,9 @@ func (p *planner) follow(v *shard.View) error {
 		return err
 	}
 	p.note(move, &out)
+	if took := p.node.Clock() - p.begun; took >= restAbove && v.Report(move.From).Writes >= busyWrites {
+		p.rested = p.node.Clock() + min(took, restMax)
+	}
 	return p.publish(move.From, move.To)
 }
 
