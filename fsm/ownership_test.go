@@ -127,3 +127,21 @@ func TestSuccessorIsSuspended(t *testing.T) {
 		t.Error("the expired key was deleted, or sweeps are due although they find nothing")
 	}
 }
+
+// The rows of an entry are read ahead in the state before the entry, which may not serve their slots yet.
+func TestReadAheadOfSlotsThatAreNotServed(t *testing.T) {
+	s := newShardMachine(t)
+	s.write(func(tx *Txn) { tx.SetOwnership(&Ownership{}) })
+	s.env.panicked = func(cause any, _ []byte) { t.Errorf("a lookup was refused: %#v", cause) }
+	looked := false
+	s.applier.prefetcher = func([][]byte) []Prefetch {
+		return []Prefetch{func(tx *Txn) { looked = tx.Peek([]byte("key")) == nil }}
+	}
+	entry, _ := localEntry(s.Applied().Index+1, 1, call(0, "LOOK"))
+	for _, lookup := range s.applier.prefetchesOf([]Entry{entry}) {
+		s.prefetch(lookup, nil)
+	}
+	if !looked {
+		t.Error("the key was not looked up")
+	}
+}
