@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/gate"
 	"redoubt/internal/resp"
+	"redoubt/internal/slots"
 )
 
 // causeEffects has an effect of every kind, in a database of its own. TestUndoneCallsHaveNoEffects fails for a field of Effects
@@ -23,6 +24,9 @@ func causeEffects(tx *Txn, db int) {
 	tx.PublishShard(name, name)
 	tx.NoteWait(WaitEvent{Number: uint64(db)})
 	tx.SetUser(string(name), name, true)
+	if db == 2 { // the last calls of the entry, since a shard refuses keys in this database
+		tx.SetOwnership(&Ownership{})
+	}
 }
 
 // undoings are the ways in which what run has done is undone.
@@ -70,6 +74,7 @@ func effectsAfterOthers(t *testing.T, req *Request, exec func(tx *Txn, args [][]
 		return resp.OK
 	}
 	m := openMachine(t, o)
+	m.ownership.update(&Ownership{Served: slots.All.Set()}) // so that slots can leave
 	e, first := localEntry(1, 1, call(0, "FIRST"))
 	first.Client, req.Client, req.Users = 1, 2, Unchecked
 	payload, _ := SplitRequest(nil, req, req.Atomic)
