@@ -171,7 +171,9 @@ func TestLongCrash(t *testing.T) {
 	nodetest.Long(t)
 	t.Parallel()
 	c := newCluster(t)
-	c.during(c.nodes[0].points(), func(f failpoint) {
+	// Only shards reach the steps of a move. TestLongShards in test/torture crashes them at each.
+	points := slices.DeleteFunc(c.nodes[0].points(), func(f failpoint) bool { return strings.HasPrefix(f.name, "move-") })
+	c.during(points, func(f failpoint) {
 		again := false
 		c.provoke(f.name, "crash", func(armed *process) {
 			c.awaitCrash(f.name, armed)
