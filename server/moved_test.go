@@ -77,7 +77,7 @@ func viewOf(self, owner shard.ID) *shard.View {
 	v.Owned = v.Map.Shard(self).Slots
 	for i, addr := range []string{"one:1", "two:2"} {
 		v.Reports = append(v.Reports, shard.Report{ID: shard.ID(i + 1), Up: true, Leader: 1,
-			Members: []shard.Member{{ID: 1, Voter: true, Up: true, ClientAddr: addr}}})
+			Members: []shard.Member{{ID: 1, Voter: true, Up: true, ClientAddr: addr, TLSAddr: addr}}})
 	}
 	return v
 }
