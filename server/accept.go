@@ -14,7 +14,6 @@ import (
 	"redoubt/internal/await"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
-	"redoubt/internal/shard/link"
 	"redoubt/server/internal/connection"
 	"redoubt/server/internal/relay"
 	"redoubt/server/internal/stats"
@@ -38,7 +37,6 @@ type acceptorEngine interface {
 	Behind() bool
 	Current() bool
 	HasSecret() bool
-	Shards() link.Cluster
 }
 
 // acceptor owns the listeners. For each new connection it decides whether the client gets a session, is refused, or

@@ -37,7 +37,7 @@ func (s *Server) handlers(status nodeinfo.Status) map[string]handler {
 		(&infoCommands{engine: s.engine, cfg: cfg, runID: randomHex(runIDBytes), clock: s.clock, state: s.state, modes: g.modes,
 			clients: s.clients, resources: s.resources, recorder: s.recorder, denials: &g.users.Denials, broker: s.broker,
 			tracking: s.tracking, queues: g.queues, topology: s.topology, source: s.source, saver: saver}).handlers(),
-		(&shardCommands{admin.Operator{Cluster: s.engine.Shards()}}).handlers(),
+		(&shardCommands{admin.Operator{Cluster: s.state.shards}}).handlers(),
 		cluster.clusterHandlers(), cluster.sentinelHandlers(), cluster.replicationHandlers(),
 	} {
 		maps.Copy(all, family)

@@ -9,7 +9,6 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
-	"redoubt/internal/shard/link"
 )
 
 // Engine is the replicated store behind the server.
@@ -84,8 +83,6 @@ type Engine interface {
 	// HasSecret reports whether the cluster has a secret that joining nodes have to prove: see
 	// command.ProvesSecret.
 	HasSecret() bool
-	// Shards returns the node's access to the other shards. It may be called before Opened.
-	Shards() link.Cluster
 	// Raft executes a subcommand of RAFT.
 	Raft(ctx context.Context, args [][]byte) resp.Reply
 	// Snapshot makes a snapshot of the state and waits for it.

@@ -10,7 +10,6 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
-	"redoubt/internal/shard/link"
 )
 
 // unopenedEngine is the engine of a node that opens its data. A method that Engine does not allow then panics.
@@ -26,7 +25,6 @@ func (unopenedEngine) Started() <-chan struct{}                        { return 
 func (unopenedEngine) Behind() bool                                    { return false }
 func (unopenedEngine) Staleness() time.Duration                        { return -1 }
 func (unopenedEngine) CanRelay() bool                                  { return false }
-func (unopenedEngine) Shards() link.Cluster                            { return link.Off{} }
 func (unopenedEngine) Observe(fsm.Observer)                            {}
 func (unopenedEngine) Listen(command.BroadcastHandler)                 {}
 func (unopenedEngine) Time(func(nodeinfo.Event, time.Duration))        {}

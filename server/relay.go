@@ -126,7 +126,7 @@ func (a *acceptor) relay(client arrival) bool {
 	about := relay.Describe(conn)
 	about.TLS, about.Sentinel, about.Foreign = connection.IsTLS(conn), client.sentinel, a.protection.needsPassword(conn.RemoteAddr())
 	about.Locked = a.protection.users.IsLocked()
-	about.Plain = client.plain || !a.modes.cluster.Load() && a.engine.Shards().View() != nil
+	about.Plain = client.plain || !a.modes.cluster.Load() && a.state.shards.View() != nil
 	carry, err := relay.Open(a.engine, 0, about)
 	if err != nil {
 		a.log.Debug("no other node accepted a relayed client", zap.Stringer("client", conn.RemoteAddr()), zap.Error(err))

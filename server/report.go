@@ -58,7 +58,7 @@ func (s *Server) Report() Report {
 
 // shardSummary describes the shards by this node's copy of the map. It returns nil while sharding is off.
 func (s *Server) shardSummary() *shard.Summary {
-	v := s.engine.Shards().View()
+	v := s.state.shards.View()
 	if v == nil {
 		return nil
 	}

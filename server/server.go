@@ -68,7 +68,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	modes.sentinel.Store(!cfg.NoSentinelFace)
 	context.AfterFunc(s.ctx, paused.Wake)
 
-	s.state = &nodeState{engine: engine, placement: placementOf(engine), shards: engine.Shards()}
+	s.state = &nodeState{engine: engine, placement: placementOf(engine), shards: shardsOf(engine)}
 	s.clients = newRegistry(status.NodeID, s.clock)
 	users := access.New(access.Config{Table: table, Password: cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]), File: cfg.ACLFile,
 		Logger: s.log, IsGuest: s.state.isGuest, Loading: s.state.isLoading, Changed: s.clients.usersChanged, Done: s.ctx.Done()}, engine)
@@ -82,7 +82,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.broker = newBroker(engine.Broadcast, &modes.sentinel)
 	s.tracking = tracking.New(cmp.Or(cfg.TrackingMaxLag, tracking.MaxLagDefault), engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{ClusterID: status.ClusterID, Advertise: cfg.Advertise, AdvertiseTLS: cfg.TLS.Advertise,
-		MasterName: cfg.SentinelMaster, Started: s.clock.started, Publish: s.broker.publishEvent, Shards: engine.Shards().View}, engine)
+		MasterName: cfg.SentinelMaster, Started: s.clock.started, Publish: s.broker.publishEvent, Shards: s.state.shards.View}, engine)
 	s.source = newSource(&cfg, status.NodeID, table, engine, modes, s.log)
 	s.loops = &loopPool{ctx: s.ctx, engine: engine, attachAfter: attachAfterDefault}
 
@@ -92,7 +92,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.gateway = &gateway{ctx: s.ctx, engine: engine, log: s.log, clock: clock, nanoseconds: func() int64 { return int64(clock.now()) },
 		table: table, routes: routes, state: s.state, modes: modes, users: users, protection: protection, pause: paused,
 		queues: queues, resources: s.resources, recorder: s.recorder, failures: failures,
-		shards: engine.Shards(), topology: s.topology, routeTimeout: cfg.RequestTimeout, idleRouters: make(chan *callerRouting, idleRoutersMax)}
+		shards: s.state.shards, topology: s.topology, routeTimeout: cfg.RequestTimeout, idleRouters: make(chan *callerRouting, idleRoutersMax)}
 	s.gateway.busyAfter.Store(busyDefault)
 	s.gateway.copier = s.gateway.newCopier(engine)
 	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, modes: modes, clients: s.clients, resources: s.resources,
@@ -109,8 +109,8 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	engine.Observe(&effects{queues, s.tracking, s.absentKeys, s.broker, users, s.clients, s.log})
 	engine.Listen(&broadcasts{queues, s.broker, s.clients, s.log})
 	engine.SetRelayed(s.acceptor.takeRelayed)
-	engine.Shards().SetGuests(s.acceptor.takeGuest)
-	engine.Shards().SetCommands(func() uint64 { return uint64(s.acceptor.stats.Commands.Load()) })
+	s.state.shards.SetGuests(s.acceptor.takeGuest)
+	s.state.shards.SetCommands(func() uint64 { return uint64(s.acceptor.stats.Commands.Load()) })
 	engine.Time(s.recorder.latency.Note)
 	return s
 }
@@ -170,7 +170,7 @@ func (s *Server) startWhenOpen() {
 	go s.state.watchRemoval(s.ctx, s.log)
 	go s.source.follower.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
-	go s.clients.checkMirrors(s.ctx, s.engine.Shards())
+	go s.clients.checkMirrors(s.ctx, s.state.shards)
 }
 
 // Close ends all connections at once.

@@ -103,12 +103,18 @@ func checkMovePause(value string) (string, error) {
 	return value, nil
 }
 
+// shardsOf returns an engine's access to the other shards, which may be used before Engine.Opened. An engine without the
+// method Shards never turns sharding on.
+func shardsOf(engine Engine) link.Cluster {
+	if sharded, ok := engine.(interface{ Shards() link.Cluster }); ok {
+		return sharded.Shards()
+	}
+	return link.Off{}
+}
+
 // shardParameters returns sharding and move-pause, which are stored in the record of the home shard.
 func (s *Server) shardParameters() []params.Parameter {
-	operator := admin.Operator{Cluster: link.Off{}}
-	if s.engine != nil {
-		operator.Cluster = s.engine.Shards()
-	}
+	operator := admin.Operator{Cluster: shardsOf(s.engine)}
 	return []params.Parameter{
 		{Name: "sharding", Check: params.Bool, Get: func() string { return params.YesNo(operator.Cluster.View() != nil) },
 			Store: func(ctx context.Context, value string) resp.Reply {
