@@ -19,6 +19,10 @@ type ErrPoint struct{}
 // ClockPoint is a Point that can also falsify a clock.
 type ClockPoint struct{}
 
+// StepPoints has a Point before and a Point after each of several steps.
+type StepPoints struct{}
+
+func newStepPoints(string) StepPoints { return StepPoints{} }
 func newPoint(string) Point           { return Point{} }
 func newErrPoint(string) ErrPoint     { return ErrPoint{} }
 func newClockPoint(string) ClockPoint { return ClockPoint{} }
@@ -34,6 +38,12 @@ func (ErrPoint) After(err error) error { return err }
 
 // Shift marks the place where the clock is read, and returns by how much it is to be wrong.
 func (ClockPoint) Shift() time.Duration { return 0 }
+
+// Before marks the place before a step.
+func (StepPoints) Before([]byte) {}
+
+// After marks the place after a step.
+func (StepPoints) After([]byte) {}
 
 // Arm sets the action of a point.
 func Arm(string, string) error { return errors.New("not built with the tag failpoints") }

@@ -56,6 +56,33 @@ func (p ErrPoint) After(err error) error {
 	return p.hit()
 }
 
+// StepPoints has a Point before and a Point after each of several steps.
+type StepPoints struct{ before, after map[string]Point }
+
+// newStepPoints takes names that are separated by spaces. The step FENCE has the points of the name that ends in "-fence".
+func newStepPoints(names string) StepPoints {
+	s := StepPoints{map[string]Point{}, map[string]Point{}}
+	for name := range strings.FieldsSeq(names) {
+		_, step, _ := strings.Cut(strings.ToUpper(name), "-")
+		s.before[step], s.after[step] = newPoint(name+"-before"), newPoint(name+"-after")
+	}
+	return s
+}
+
+// Before marks the place before a step.
+func (s StepPoints) Before(step []byte) {
+	if p, ok := s.before[string(step)]; ok {
+		p.Hit()
+	}
+}
+
+// After marks the place after a step.
+func (s StepPoints) After(step []byte) {
+	if p, ok := s.after[string(step)]; ok {
+		p.Hit()
+	}
+}
+
 // Status describes a point.
 type Status struct {
 	Name     string

@@ -84,15 +84,6 @@ var (
 	InstallReset     = newErrPoint("install-reset")    // the log begins after the snapshot
 )
 
-// Around is the two points around a step.
-type Around struct{ Before, After Point }
-
-func around(step string) Around { return Around{newPoint(step + "-before"), newPoint(step + "-after")} }
-
-// MoveSteps has the points at which a step of a move or of a repair is logged. The keys are the names of the steps in the log.
-var MoveSteps = map[string]Around{
-	"BEGIN": around("move-begin"), "OPEN": around("move-open"), "PIECE": around("move-piece"), "FENCE": around("move-fence"),
-	"READY": around("move-ready"), "LEAVE": around("move-leave"), "KEEP": around("move-keep"), "SETTLE": around("move-settle"),
-	"PURGE": around("move-purge"), "END": around("move-end"),
-	"HALT": around("repair-halt"), "NARROW": around("repair-narrow"), "CLEAR": around("repair-clear"), "RESUME": around("repair-resume"),
-}
+// ShardSteps has the points before and after a shard logs a step of a move or of a repair, such as move-fence-before.
+var ShardSteps = newStepPoints("move-begin move-open move-piece move-fence move-ready move-leave move-keep move-settle move-purge move-end " +
+	"repair-halt repair-narrow repair-clear repair-resume")

@@ -171,8 +171,11 @@ func TestLongCrash(t *testing.T) {
 	nodetest.Long(t)
 	t.Parallel()
 	c := newCluster(t)
-	// Only shards reach the steps of a move. TestLongShards in test/torture crashes them at each.
-	points := slices.DeleteFunc(c.nodes[0].points(), func(f failpoint) bool { return strings.HasPrefix(f.name, "move-") })
+	// Only shards reach the steps of moves and repairs. TestLongShards in test/torture and TestRecoverDuringMove in
+	// test/shards crash them there.
+	points := slices.DeleteFunc(c.nodes[0].points(), func(f failpoint) bool {
+		return strings.HasPrefix(f.name, "move-") || strings.HasPrefix(f.name, "repair-")
+	})
 	c.during(points, func(f failpoint) {
 		again := false
 		c.provoke(f.name, "crash", func(armed *process) {

@@ -2,7 +2,6 @@ package torture_test
 
 import (
 	"fmt"
-	"maps"
 	"math/rand"
 	"path/filepath"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"redoubt/internal/failpoint"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
 )
@@ -42,6 +40,8 @@ type shardedRound struct {
 	shards []*nemesis
 	pool   *clientPool
 	tokens int // that checkTokens has got
+
+	movePoints []string // the failpoints around the steps of a move
 }
 
 func newShardedRound(t *testing.T, dir string, seed int64) *shardedRound {
@@ -59,6 +59,14 @@ func newShardedRound(t *testing.T, dir string, seed int64) *shardedRound {
 		s.pool.nodes = append(s.pool.nodes, c.nodes...)
 	}
 	s.pool.nodes[0].MustDo("SHARD", "BALANCE", "OFF")
+	for _, point := range s.pool.nodes[0].MustDo("DEBUG", "FAILPOINT").([]any) {
+		if name := point.([]any)[0].(string); strings.HasPrefix(name, "move-") {
+			s.movePoints = append(s.movePoints, name)
+		}
+	}
+	if len(s.movePoints) == 0 {
+		t.Fatal("the nodes have no failpoints for the steps of a move")
+	}
 	for i, n := range s.pool.nodes {
 		for j, w := range loads {
 			c := s.pool.add(n, w)
@@ -134,11 +142,8 @@ func (s *shardedRound) injectAll() {
 		fault{"other shards get no answers", func(m *nemesis) { m.c.net.set(trouble{cut: true}, ways(m.c.ids(nil), outside)...); m.hold() }},
 		fault{"no shard reaches another", func(m *nemesis) { s.betweenShards(trouble{cut: true}); m.hold() }},
 		fault{"connections between shards break", func(m *nemesis) { s.betweenShards(trouble{reset: 0.02, loss: 0.02}); m.hold() }})
-	for _, step := range slices.Sorted(maps.Keys(failpoint.MoveSteps)) {
-		for _, side := range []string{"-before", "-after"} {
-			point := "move-" + strings.ToLower(step) + side
-			all = append(all, fault{"a crash at " + point, func(*nemesis) { s.crashAt(point) }})
-		}
+	for _, point := range s.movePoints {
+		all = append(all, fault{"a crash at " + point, func(*nemesis) { s.crashAt(point) }})
 	}
 	s.rnd.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	for _, f := range all {

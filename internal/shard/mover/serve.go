@@ -60,11 +60,9 @@ func execute(n Node, step shard.Step) (answer Answer, err error) {
 // logStep logs a step in the node's own shard.
 func logStep(n Node, step shard.Step) error {
 	call := shard.Call(step)
-	if points, ok := failpoint.MoveSteps[string(call.Args[1])]; ok {
-		points.Before.Hit()
-		defer points.After.Hit()
-	}
+	failpoint.ShardSteps.Before(call.Args[1])
 	reply, err := n.Log(call)
+	failpoint.ShardSteps.After(call.Args[1])
 	if err == nil && reply.IsError() {
 		return shard.Refusal(reply.Text)
 	}
