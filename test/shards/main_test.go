@@ -9,7 +9,7 @@ import (
 	"redoubt/test/shardtest"
 )
 
-// binary is the program, with failpoints.
+// binary is the program, with failpoints unless it is measured.
 var binary string
 
 func TestMain(m *testing.M) {
@@ -19,7 +19,9 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	defer os.RemoveAll(dir)
-	if binary = os.Getenv("REDOUBT_BIN"); binary == "" && !testing.Short() {
+	if *marks {
+		binary = nodetest.Build(dir, "")
+	} else if !testing.Short() {
 		binary = nodetest.Build(dir, "failpoints")
 	}
 	m.Run()
