@@ -25,8 +25,10 @@ const (
 	VerbUnwatch = "UNWATCH"
 	// VerbExpect, with a key and a version, is WATCH of a key that had this version.
 	VerbExpect = "EXPECT"
-	// VerbMulti and VerbExec are MULTI and EXEC, for which the user need not have the right.
-	VerbMulti, VerbExec = "MULTI", "EXEC"
+	// VerbMulti is MULTI, for which the user need not have the right.
+	VerbMulti = "MULTI"
+	// VerbExec is EXEC, for which the user need not have the right.
+	VerbExec = "EXEC"
 	// VerbUnblock has the arguments and the reply of CLIENT UNBLOCK.
 	VerbUnblock = "UNBLOCK"
 	// VerbListen, with prefixes, is CLIENT TRACKING ON BCAST NOLOOP: see Begin.Author.

@@ -1,5 +1,5 @@
 """Raises counters with the Cluster client of redis-py, and fails at the first error or wrong value.
-Arguments: port, journal."""
+Arguments: port, journal, which rounds.py reads and writes."""
 
 import sys
 
