@@ -235,7 +235,7 @@ func (t *versionTable) NobodyLogsIn() *acl.User { return acl.New(t.users.rules, 
 // Categories returns the reply of ACL CAT.
 func (t *versionTable) Categories(args [][]byte) resp.Reply {
 	if len(args) == 2 {
-		return resp.BulkArray(aclCategoryNames)
+		return resp.BulkArray(t.versions.aclCategories())
 	}
 	category := t.users.rules.Category(string(cString(args[2])))
 	if category == 0 {

@@ -72,6 +72,7 @@ var chapters = []struct {
 	{CategoryString, "Strings", false}, {CategoryBitmap, "Bitmaps", false}, {CategoryHLL, "HyperLogLog", false},
 	{CategoryHash, "Hashes", false}, {CategoryList, "Lists", false}, {CategorySet, "Sets", false},
 	{CategoryZSet, "Sorted sets", false}, {CategoryGeo, "Geo", false}, {CategoryStream, "Streams", false},
+	{CategoryJSON, "JSON", false}, {CategorySearch, "Search", false}, {CategoryBloom, "Bloom filters", false},
 	{CategoryGeneric, "Keys", false}, {CategoryTransactions, "Transactions", false},
 	{CategoryConnection, "Connection", false}, {CategoryServer, "Server", true},
 	{CategoryCluster, "Redis Cluster clients", true}, {CategorySentinel, "Redis Sentinel clients", true},

@@ -5,6 +5,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/acl"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -227,6 +228,9 @@ const (
 	CategoryZSet         Category = "sorted-set"
 	CategoryGeo          Category = "geo"
 	CategoryStream       Category = "stream"
+	CategoryJSON         Category = "json"
+	CategorySearch       Category = "search"
+	CategoryBloom        Category = "bf"
 	CategoryGeneric      Category = "generic"
 	CategoryServer       Category = "server"
 	CategoryConnection   Category = "connection"
@@ -241,7 +245,7 @@ const (
 // ACLCategories are those of rules of users such as +@read, in the order in which Redis lists them.
 type ACLCategories uint32
 
-// All of Redis 7.2's ACL categories.
+// All of Redis 7.2's ACL categories, and those of the modules of Redis 8.0 whose commands exist here.
 const (
 	ACLKeyspace ACLCategories = 1 << iota
 	ACLRead
@@ -264,11 +268,22 @@ const (
 	ACLConnection
 	ACLTransaction
 	ACLScripting
+	ACLJSON
+	ACLSearch
+	ACLBloom
 )
 
 var aclCategoryNames = []string{"keyspace", "read", "write", "set", "sortedset", "list", "hash",
 	"string", "bitmap", "hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow",
-	"blocking", "dangerous", "connection", "transaction", "scripting"}
+	"blocking", "dangerous", "connection", "transaction", "scripting", "json", "search", "bloom"}
+
+// aclCategories returns the names of the ACL categories that a cluster of these versions knows.
+func (v versions) aclCategories() []string {
+	if v.cluster < gate.Documents {
+		return (ACLJSON - 1).Names()
+	}
+	return aclCategoryNames
+}
 
 // Names returns the names of the categories, without the "@".
 func (c ACLCategories) Names() []string { return names(uint32(c), aclCategoryNames) }
@@ -278,6 +293,7 @@ var impliedACL = map[Category]ACLCategories{
 	CategoryString: ACLString, CategoryBitmap: ACLBitmap, CategoryHLL: ACLHyperLogLog, CategoryHash: ACLHash, CategoryList: ACLList,
 	CategorySet: ACLSet, CategoryZSet: ACLSortedSet, CategoryGeo: ACLGeo, CategoryStream: ACLStream,
 	CategoryConnection: ACLConnection, CategoryScripting: ACLScripting, CategoryTransactions: ACLTransaction,
+	CategoryJSON: ACLJSON, CategorySearch: ACLSearch, CategoryBloom: ACLBloom,
 }
 
 // aclCategories returns all ACL categories of the command: its own, and those that its category and flags imply.

@@ -109,11 +109,11 @@ var summariesOfVersion1 = map[string]string{
 }
 
 func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, error) {
-	t := &versionTable{versions: v, byName: map[string]*Spec{}, users: userCompiler{rules: acl.NewIndex(aclCategoryNames)}, process: p}
+	t := &versionTable{versions: v, byName: map[string]*Spec{}, users: userCompiler{rules: acl.NewIndex(v.aclCategories())}, process: p}
 	families := [][]Spec{stringCommands, compareCommands, bitmapCommands, hyperLogLogCommands, hashCommands, hashExpireCommands, listCommands,
 		setCommands, zsetCommands, geoCommands, streamCommands, keyCommands, expireCommands, scanCommands, t.sortCommands(), dumpCommands,
 		migrateCommands, objectCommands, memoryCommands, connectionCommands, clientCommands, serverCommands, replicationCommands, syncCommands,
-		inspectCommands, commandCommands, shardCommands,
+		inspectCommands, commandCommands, shardCommands, jsonCommands, bloomCommands,
 		clusterCommands, sentinelCommands, pubSubCommands, transactionCommands, blockingListCommands, blockingZSetCommands,
 		internalBlockingCommands, queueCommands(t), idleCommands(t), onceCommands(t), versionCommands, shardLogCommands, draftCommands, t.aclCommands(), t.scriptCommands(),
 		t.functionCommands(), t.followCommands(), customCommands(t)}

@@ -28,7 +28,7 @@
 //  2. Create the folder internal/datatype/NAMEtype. Declare the next free Kind (9 is the first), a Value with Open and Save, and a
 //     variable Type. Begin each stored value with a form. Keep large values in Trees.
 //  3. Fill in Kind, Name, Since (the gate), Encoding, Shift, Dump and Restore of the Type. A type that Redis has as a module,
-//     or not at all, sets Serialised to rdb.Module and Module to an rdb.ModuleID, and dumps with rdb.AppendModule. The
+//     or not at all, sets Serialised to rdb.Module and Module to an rdb.ModuleID, and dumps with an rdb.ModuleWriter. The
 //     name in the id must have exactly nine characters. Restore gets payloads from clients, so it has to check their content.
 //     The other functions of Type are optional; without Prefetch, the Elements of a Spec prefetch no pages.
 //  4. Add the Type to the list in registry/registry.go. From then on TYPE, SCAN with TYPE, OBJECT ENCODING, DUMP, RESTORE,

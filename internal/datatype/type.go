@@ -24,7 +24,8 @@ type Type struct {
 
 	// Serialised is the kind of the payloads that Dump returns and Restore takes.
 	Serialised rdb.Kind
-	// Module is the rdb.ModuleID of these payloads, if Serialised is rdb.Module.
+	// Module is the rdb.ModuleID of these payloads, if Serialised is rdb.Module. Restore also gets the other versions of the
+	// serialised form, and has to check ModuleReader.Version.
 	Module uint64
 	// Dump returns the value in Redis's serialised form, without version and checksum, for DUMP and MIGRATE.
 	Dump func(s Store, key []byte, row *Row) []byte

@@ -111,4 +111,8 @@ const (
 	UnloggedWaits = Next
 	// Shards lets several Raft groups divide the slots.
 	Shards = Next
+	// Documents has the JSON type, Bloom filters and search indexes, with their ACL categories.
+	Documents = Next
+	// Redis810 has the core commands and options of Redis 8.8 and 8.10.
+	Redis810 = Next
 )

@@ -1,17 +1,24 @@
 package rdb
 
 import (
-	"iter"
+	"encoding/binary"
+	"math"
 	"strings"
 )
 
 // Types that Redis does not have itself are serialised as values of modules: the id of the type, then items that each begin with
-// an opcode. Only strings are supported as items.
+// an opcode.
 const (
 	moduleEnd      = 0
+	moduleSigned   = 1
 	moduleUnsigned = 2
+	moduleFloat    = 3
+	moduleDouble   = 4
 	moduleString   = 5
 )
+
+// moduleVersionBits is the number of low bits of an id that hold the version.
+const moduleVersionBits = 10
 
 // alphabet has the characters of the names of modules' types.
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
@@ -22,8 +29,11 @@ func ModuleID(name string, version uint64) (id uint64) {
 	for _, c := range name {
 		id = id<<6 | uint64(strings.IndexRune(alphabet, c))
 	}
-	return id<<10 | version
+	return id<<moduleVersionBits | version
 }
+
+// SameModuleType reports whether two ids differ at most in their versions.
+func SameModuleType(a, b uint64) bool { return a>>moduleVersionBits == b>>moduleVersionBits }
 
 // moduleName returns the name in the id of a module's type.
 func moduleName(id uint64) string {
@@ -44,37 +54,86 @@ func (r *reader) moduleHasData() bool {
 	return false
 }
 
-// AppendModule appends a value of a module's type. Value.Elements returns the items again.
-func AppendModule(dst []byte, id uint64, items iter.Seq[[]byte]) []byte {
-	dst = appendLength(append(dst, typeModule), id)
-	for item := range items {
-		dst = appendString(append(dst, moduleString), item)
-	}
-	return append(dst, moduleEnd)
+// ModuleWriter serialises a value of a module's type.
+type ModuleWriter struct{ b []byte }
+
+// NewModuleWriter begins a value of the type with a ModuleID.
+func NewModuleWriter(id uint64) *ModuleWriter {
+	return &ModuleWriter{appendLength([]byte{typeModule}, id)}
 }
+
+// Unsigned adds an integer. Modules store signed integers in the same way.
+func (w *ModuleWriter) Unsigned(n uint64) { w.b = appendLength(append(w.b, moduleUnsigned), n) }
+
+// Double adds a floating-point number.
+func (w *ModuleWriter) Double(f float64) {
+	w.b = binary.LittleEndian.AppendUint64(append(w.b, moduleDouble), math.Float64bits(f))
+}
+
+// String adds a string.
+func (w *ModuleWriter) String(s []byte) { w.b = appendString(append(w.b, moduleString), s) }
+
+// End returns the serialised value.
+func (w *ModuleWriter) End() []byte { return append(w.b, moduleEnd) }
+
+// ModuleReader reads the items of a module's value in their order. If an item has another type than the caller asks for, that
+// method and all later ones return zero values, and Done returns false.
+type ModuleReader struct {
+	r  reader
+	id uint64
+}
+
+// ModuleReader returns a reader for a value of Kind Module.
+func (v *Value) ModuleReader() *ModuleReader { return &ModuleReader{reader{b: v.body}, v.Module} }
+
+// Version returns the version of the serialised form.
+func (m *ModuleReader) Version() uint64 { return m.id & (1<<moduleVersionBits - 1) }
+
+// More reports whether another item follows.
+func (m *ModuleReader) More() bool { return len(m.r.b) > 0 && m.r.b[0] != moduleEnd }
+
+// Done reports whether all items have been read, each with its own type.
+func (m *ModuleReader) Done() bool { return !m.r.bad && !m.More() }
+
+// next consumes the opcode of an item, which must be one of two.
+func (m *ModuleReader) next(op, other uint64) *reader {
+	if found := m.r.length(); found != op && found != other {
+		m.r.fail()
+	}
+	return &m.r
+}
+
+// Unsigned reads an integer.
+func (m *ModuleReader) Unsigned() uint64 { return m.next(moduleUnsigned, moduleSigned).length() }
+
+// Double reads a floating-point number of 64 bits.
+func (m *ModuleReader) Double() float64 {
+	return math.Float64frombits(m.next(moduleDouble, moduleDouble).uint64())
+}
+
+// String reads a string, which may share memory with the payload.
+func (m *ModuleReader) String() []byte { return m.next(moduleString, moduleString).string() }
 
 // parseModule is Parse for what follows typeModule.
 func parseModule(body []byte) (*Value, error) {
 	r := &reader{b: body}
 	v := &Value{Kind: Module, Module: r.length(), form: typeModule, body: r.b}
-	r.moduleItems(func(part) bool {
-		v.Len++
-		return true
-	})
+	for op := r.length(); op != moduleEnd; op = r.length() {
+		switch v.Len++; op {
+		case moduleSigned, moduleUnsigned:
+			r.length()
+		case moduleFloat:
+			r.take(4)
+		case moduleDouble:
+			r.take(8)
+		case moduleString:
+			r.string()
+		default:
+			r.fail()
+		}
+	}
 	if r.bad {
 		return nil, ErrFormat
 	}
 	return v, nil
-}
-
-// moduleItems calls yield with the items of a module's value.
-func (r *reader) moduleItems(yield func(p part) bool) {
-	for op := r.length(); op != moduleEnd; op = r.length() {
-		if op != moduleString {
-			r.fail()
-		}
-		if item := r.string(); r.bad || !yield(part{element: item}) {
-			return
-		}
-	}
 }

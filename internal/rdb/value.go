@@ -130,7 +130,7 @@ func hash(b []byte) uint64 {
 // String returns the bytes of a string.
 func (v *Value) String() []byte { return (&reader{b: v.body}).string() }
 
-// Elements returns the elements of a list, in their order, of a set, or of a module's value.
+// Elements returns the elements of a list, in their order, or of a set.
 func (v *Value) Elements() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		v.walk(&reader{b: v.body}, func(p part) bool { return yield(p.element) })
@@ -173,8 +173,6 @@ func (v *Value) walk(r *reader, yield func(p part) bool) {
 		return
 	}
 	switch v.form {
-	case typeModule:
-		r.moduleItems(yield)
 	case typeZSet, typeZSet2:
 		more := true
 		for n := r.length(); n > 0 && more && !r.bad; n-- {

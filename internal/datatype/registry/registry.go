@@ -57,7 +57,7 @@ func Of(kind datatype.Kind) *datatype.Type { return byKind[kind] }
 // OfPayload returns the type that restores a serialised value at a cluster version, or nil.
 func OfPayload(v *rdb.Value, version uint32) *datatype.Type {
 	for _, t := range all {
-		if t.Serialised == v.Kind && t.Module == v.Module && version >= t.Since {
+		if t.Serialised == v.Kind && rdb.SameModuleType(t.Module, v.Module) && version >= t.Since {
 			return t
 		}
 	}

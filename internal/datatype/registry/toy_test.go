@@ -68,19 +68,21 @@ func (j *journal) save() {
 
 func dumpJournal(store datatype.Store, key []byte, row *datatype.Row) []byte {
 	payload := datatype.NewPayload(store)
-	return rdb.AppendModule(nil, journalModule, func(yield func([]byte) bool) {
-		for line := range openJournal(store, key, row).lines() {
-			if !yield(payload.Text(line)) {
-				return
-			}
-		}
-	})
+	w := rdb.NewModuleWriter(journalModule)
+	for line := range openJournal(store, key, row).lines() {
+		w.String(payload.Text(line))
+	}
+	return w.End()
 }
 
 func restoreJournal(store datatype.Store, key []byte, v *rdb.Value) {
 	j := openJournal(store, key, nil)
-	for line := range v.Elements() {
-		j.add(line)
+	r := v.ModuleReader()
+	for r.More() {
+		j.add(r.String())
+	}
+	if !r.Done() || r.Version() != 0 {
+		store.CutOff(resp.NewError("ERR Bad data format"))
 	}
 	j.save()
 }
