@@ -156,7 +156,7 @@ var journalTests = map[string]func(t *testing.T, n *node, lines [][]byte){
 		n.write("RESTORE k 0", payload)
 		n.expect("J.LINES k", showLines(lines))
 		n.check("j", "k")
-		foreign := rdb.Seal(rdb.AppendModule(nil, rdb.ModuleID("elsewhere", 0), slices.Values(lines)))
+		foreign := rdb.Seal(rdb.NewModuleWriter(rdb.ModuleID("elsewhere", 0)).End())
 		for _, reply := range []resp.Reply{n.write("RESTORE other 0", foreign), newNode(t, gate.Released).write("RESTORE k 0", payload)} {
 			if reply.Text != "ERR Bad data format" {
 				t.Errorf("an unknown type, or one of a later version, is answered with %s", show(reply))
