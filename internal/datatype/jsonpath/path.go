@@ -1,0 +1,79 @@
+// Package jsonpath parses the paths of the JSON commands, and finds their matches in the compact text of a document. It
+// skips through the text and builds no tree, so that reading one member allocates next to nothing.
+//
+//	path.go, parse.go   a Path and its two syntaxes
+//	text.go             the values, children and strings of compact text
+//	walk.go             the Walker, which follows paths and bounds their work
+//	filter.go           comparisons in filters; pattern.go has the regular expressions
+//
+// The dialect is that of Redis 8.0, not RFC 9535: a filter tests a value without children itself, a path in a filter has a
+// value only if it matches exactly once, and an index before the beginning of an array means the first element.
+package jsonpath
+
+import (
+	"iter"
+	"slices"
+)
+
+// Path is a parsed path. It never changes, and is safe for concurrent use.
+type Path struct {
+	text   string // in the syntax that begins with $
+	steps  []step
+	legacy bool
+}
+
+// step leads from one value to any number of values.
+type step struct {
+	kind    stepKind
+	names   [][]byte // in compact text
+	indexes []int    // of a slice: start, end and stride
+	filter  anyOf
+}
+
+type stepKind uint8
+
+const (
+	stepNames    stepKind = iota // .a ["a","b"]
+	stepIndexes                  // [0,-1]
+	stepSlice                    // [0:4:2]
+	stepChildren                 // .* [*]
+	stepDescend                  // ..
+	stepFilter                   // [?(@.a>1)]
+)
+
+// Legacy reports whether the path has the old syntax, which does not begin with $. Commands answer such a path with one value
+// or an error, and other paths with a list.
+func (p *Path) Legacy() bool { return p.legacy }
+
+// String returns the path in the syntax that begins with $.
+func (p *Path) String() string { return p.text }
+
+// IsRoot reports whether the path names the whole document.
+func (p *Path) IsRoot() bool { return len(p.steps) == 0 }
+
+// IsStatic reports whether each step names one member or one element, so that the path has at most one match.
+func (p *Path) IsStatic() bool {
+	return !slices.ContainsFunc(p.steps, func(s step) bool { return len(s.names)+len(s.indexes) != 1 })
+}
+
+// Member splits a static path into the path of an object and the name of a member, in compact text. ok is false if the path does
+// not end with a name.
+func (p *Path) Member() (object *Path, name []byte, ok bool) {
+	last := len(p.steps) - 1
+	if last < 0 || p.steps[last].kind != stepNames {
+		return nil, nil, false
+	}
+	return &Path{steps: p.steps[:last]}, p.steps[last].names[0], true
+}
+
+// Values returns the text of each match in a document, in the order of Redis. A path for which Walker.Find fails has no values.
+func (p *Path) Values(m Meter, doc []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		matches, _ := NewWalker(m, doc).Find(p)
+		for _, match := range matches {
+			if !yield(match.Value(doc)) {
+				return
+			}
+		}
+	}
+}

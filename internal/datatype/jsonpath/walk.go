@@ -1,0 +1,197 @@
+package jsonpath
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"iter"
+)
+
+// Meter counts the cost of a call, in units of about 100 ns.
+type Meter interface {
+	AddCost(units int64)
+}
+
+const (
+	// MatchesMax is the largest number of matches of one path.
+	MatchesMax = 1 << 20
+
+	// Work is counted in bytes of text that are skipped.
+	workPerUnit  = 64
+	workPerValue = 32
+
+	// A Walker may spend these units of cost, and some more for each byte of the document, up to a maximum. Every path that visits
+	// each value a few times stays below that. Chains of descents, unions and filters multiply their work, and do not.
+	unitsBase    = 1 << 20
+	unitsPerByte = 4
+	unitsMax     = 1 << 25
+)
+
+var (
+	errWork    = errors.New("ERR the path takes too much work on this document")
+	errMatches = fmt.Errorf("ERR the path has more than %d matches", MatchesMax)
+)
+
+// Walker reads one document for one call. It charges for its work, and all of that work shares one limit.
+type Walker struct {
+	meter    Meter
+	doc      []byte
+	work     int64
+	workMax  int64
+	charged  int64 // in units
+	err      error
+	patterns map[string]*pattern
+}
+
+// NewWalker returns a Walker for the compact text of a document.
+func NewWalker(m Meter, doc []byte) *Walker {
+	return &Walker{meter: m, doc: doc, workMax: workPerUnit * min(unitsBase+unitsPerByte*int64(len(doc)), unitsMax)}
+}
+
+// Find returns the matches of a path in the order of Redis. A union may match a value several times. The text of an error is
+// the reply for the client.
+func (w *Walker) Find(p *Path) (matches []Match, err error) {
+	w.walk(p.steps, Root(w.doc), func(m Match) bool {
+		if matches = append(matches, m); len(matches) > MatchesMax {
+			w.err = errMatches
+		}
+		return w.err == nil
+	})
+	if err := w.settle(); err != nil {
+		return nil, err
+	}
+	return matches, nil
+}
+
+// Index returns the index of the first element of an array that equals a value, from start up to end, or -1.
+func (w *Walker) Index(array Match, value []byte, start, end int) (index int, err error) {
+	index = -1
+	for i, element := range w.children(array) {
+		if i >= end {
+			break
+		}
+		if text := element.Value(w.doc); i >= start && TypeOf(text) == TypeOf(value) && w.equal(text, value) {
+			index = i
+			break
+		}
+	}
+	return index, w.settle()
+}
+
+// settle charges for the work so far, and returns the error that has ended it.
+func (w *Walker) settle() error {
+	units := min(w.work, w.workMax) / workPerUnit
+	w.meter.AddCost(units - w.charged)
+	w.charged = units
+	return w.err
+}
+
+// spend counts the work on one value, and reports whether the walk may go on.
+func (w *Walker) spend(work int64) bool {
+	if w.work += workPerValue + work; w.work > w.workMax && w.err == nil {
+		w.err = errWork
+	}
+	return w.err == nil
+}
+
+// children returns the children of a value of the document with their indexes.
+func (w *Walker) children(parent Match) iter.Seq2[int, Match] { return w.childrenIn(w.doc, parent) }
+
+func (w *Walker) childrenIn(text []byte, parent Match) iter.Seq2[int, Match] {
+	return func(yield func(int, Match) bool) {
+		i := 0
+		for child := range parent.Children(text) {
+			if !w.spend(int64(child.End-child.Lead)) || !yield(i, child) {
+				return
+			}
+			i++
+		}
+	}
+}
+
+// walk calls found for each value to which the steps lead from a value. Both return whether the walk goes on.
+func (w *Walker) walk(steps []step, from Match, found func(Match) bool) bool {
+	if !w.spend(0) {
+		return false
+	}
+	if len(steps) == 0 {
+		return found(from)
+	}
+	s, rest, first := &steps[0], steps[1:], w.doc[from.Start]
+	switch {
+	case s.kind == stepNames:
+		return first != '{' || w.walkNames(s.names, rest, from, found)
+	case s.kind == stepIndexes:
+		return first != '[' || w.walkIndexes(s.indexes, rest, from, found)
+	case s.kind == stepSlice:
+		return first != '[' || w.walkSlice(s.indexes, rest, from, found)
+	case s.kind == stepFilter && first != '[' && first != '{':
+		return !w.holds(s.filter, from) || w.walk(rest, from, found)
+	case s.kind == stepDescend:
+		if !w.walk(rest, from, found) {
+			return false
+		}
+		rest = steps
+	}
+	for _, child := range w.children(from) {
+		if (s.kind != stepFilter || w.holds(s.filter, child)) && !w.walk(rest, child, found) {
+			return false
+		}
+	}
+	return w.err == nil
+}
+
+func (w *Walker) walkNames(names [][]byte, rest []step, object Match, found func(Match) bool) bool {
+	for _, name := range names {
+		if member, ok := w.member(w.doc, object, name); !w.spend(0) || ok && !w.walk(rest, member, found) {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *Walker) member(text []byte, object Match, name []byte) (Match, bool) {
+	for _, member := range w.childrenIn(text, object) {
+		if bytes.Equal(member.Name(text), name) {
+			return member, true
+		}
+	}
+	return Match{}, false
+}
+
+func (w *Walker) walkIndexes(indexes []int, rest []step, array Match, found func(Match) bool) bool {
+	for _, index := range indexes {
+		start := w.fromStart(index, array)
+		if !w.spend(0) || !w.walkRange(start, start+1, 1, rest, array, found) {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *Walker) walkSlice(slice []int, rest []step, array Match, found func(Match) bool) bool {
+	return w.walkRange(w.fromStart(slice[0], array), w.fromStart(slice[1], array), slice[2], rest, array, found)
+}
+
+func (w *Walker) walkRange(start, end, stride int, rest []step, array Match, found func(Match) bool) bool {
+	for i, element := range w.children(array) {
+		if i >= start && i < end && (i-start)%stride == 0 && !w.walk(rest, element, found) {
+			return false
+		}
+		if i+1 >= end {
+			break
+		}
+	}
+	return w.err == nil
+}
+
+// fromStart converts an index that may count from the end of an array.
+func (w *Walker) fromStart(index int, array Match) int {
+	if index >= 0 {
+		return index
+	}
+	for range w.children(array) {
+		index++
+	}
+	return max(index, 0)
+}
