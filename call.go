@@ -270,7 +270,7 @@ func repliesTo(req *fsm.Request) []Reply {
 			replies[i] = failed(err)
 			continue
 		}
-		replies[i] = Reply{reply: whole}
+		replies[i] = Reply{reply: *whole.In(2)}
 	}
 	return replies
 }

@@ -238,7 +238,7 @@ func (r Reply) Slice() ([]Reply, error) {
 	case resp.Array, resp.Map, resp.Set, resp.Push, resp.Pairs, resp.PairMap:
 		elems := make([]Reply, len(r.reply.Elems))
 		for i := range elems {
-			elems[i].reply = r.reply.Elems[i]
+			elems[i].reply = *r.reply.Elems[i].In(2)
 		}
 		return elems, nil
 	}

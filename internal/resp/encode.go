@@ -43,6 +43,8 @@ func (r *Reply) append(dst []byte, proto int) []byte {
 		return appendString(dst, '$', r.Text)
 	case Verbatim:
 		return appendVerbatim(dst, proto, r.Text)
+	case Either:
+		return r.In(proto).append(dst, proto)
 	case Encoded:
 		return append(dst, r.Bytes...)
 	case NullArray:

@@ -24,6 +24,7 @@ const (
 	Boolean               // Int is 0 or 1
 	BigNumber             // Text, decimal digits
 	Verbatim              // Text: three letters of format, ':', the text
+	Either                // Elems: the reply in RESP2, and the reply in RESP3
 	Encoded               // Bytes: the reply of another server as it came, in the right version of RESP
 )
 
@@ -116,6 +117,21 @@ func NewBigNumber(digits string) Reply { return Reply{Kind: BigNumber, Text: dig
 // RESP2 clients get the text alone.
 func NewVerbatim(format, text string) Reply {
 	return Reply{Kind: Verbatim, Text: format + ":" + text}
+}
+
+// NewEither answers with replies whose shapes differ between the versions of RESP by more than their kinds say. Neither
+// may contain a Stream.
+func NewEither(resp2, resp3 Reply) Reply { return Reply{Kind: Either, Elems: []Reply{resp2, resp3}} }
+
+// In returns the reply for a version of RESP, which is the reply itself unless its kind is Either.
+func (r *Reply) In(proto int) *Reply {
+	switch {
+	case r.Kind != Either:
+		return r
+	case proto == 3:
+		return &r.Elems[1]
+	}
+	return &r.Elems[0]
 }
 
 // NewEncoded answers with what another server has answered.

@@ -12,7 +12,7 @@ import (
 var storedKinds = [...]byte{
 	None: '0', Null: '_', NullArray: 'n', Simple: '+', Error: '-', Integer: ':',
 	Bulk: '$', Array: '*', Map: '%', Set: '~', Push: '>', Pairs: 'p', PairMap: 'm',
-	Double: ',', Boolean: '#', BigNumber: '(', Verbatim: '=',
+	Double: ',', Boolean: '#', BigNumber: '(', Verbatim: '=', Either: 'e',
 }
 
 // kindsStored maps the letters of storedKinds to kinds.
@@ -39,7 +39,7 @@ func AppendStored(dst []byte, r *Reply, limit int) (out []byte, ok bool) {
 	case None, Null, NullArray:
 	case Integer, Boolean:
 		dst = binary.AppendVarint(dst, r.Int)
-	case Array, Map, Set, Push, Pairs, PairMap:
+	case Array, Map, Set, Push, Pairs, PairMap, Either:
 		dst = binary.AppendUvarint(dst, uint64(len(r.Elems)))
 		for i := range r.Elems {
 			var ok bool
@@ -109,9 +109,9 @@ func (s *storedReader) reply(depth int) (r Reply) {
 	case Integer, Boolean:
 		n := s.number()
 		r.Int = int64(n>>1) ^ -int64(n&1)
-	case Array, Map, Set, Push, Pairs, PairMap:
+	case Array, Map, Set, Push, Pairs, PairMap, Either:
 		count := s.number()
-		if count > uint64(len(s.rest)) { // each element takes at least a byte
+		if count > uint64(len(s.rest)) || r.Kind == Either && count != 2 { // each element takes at least a byte
 			s.damaged = true
 			return r
 		}

@@ -39,7 +39,7 @@ func TestStoredReplies(t *testing.T) {
 	for _, letter := range storedKinds {
 		kinds[letter] = true
 	}
-	if len(kinds) != int(Verbatim)+1 || !reflect.DeepEqual(len(kinds), len(storedKinds)) {
+	if len(kinds) != int(Either)+1 || !reflect.DeepEqual(len(kinds), len(storedKinds)) {
 		t.Error("a kind of reply has no letter of its own")
 	}
 }
@@ -56,4 +56,22 @@ func FuzzParseStored(f *testing.F) {
 			r.Append(nil, 3)
 		}
 	})
+}
+
+func TestEither(t *testing.T) {
+	reply := ArrayOf(NewEither(ArrayOf(NewInt(1)), NewMap([]Reply{NewSimple("a"), NewInt(1)})))
+	stored, _ := AppendStored(nil, &reply, 100)
+	again, err := ParseStored(stored)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for proto, want := range map[int]string{2: "*1\r\n*1\r\n:1\r\n", 3: "*1\r\n%1\r\n+a\r\n:1\r\n"} {
+		inParts, err := again.AppendTo(nil, proto, nil)
+		if whole := reply.Append(nil, proto); string(whole) != want || string(inParts) != want || err != nil {
+			t.Errorf("RESP%d: got %q and %q, %v", proto, whole, inParts, err)
+		}
+	}
+	if _, err := ParseStored([]byte("e\x01_")); err == nil {
+		t.Error("a reply with one alternative was accepted")
+	}
 }

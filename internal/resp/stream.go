@@ -38,7 +38,7 @@ func (r *Reply) AsStream() *Stream {
 	switch {
 	case r.Stream != nil || r.Kind == Bulk && len(r.Bytes) > 0:
 		return r.Parts()
-	case len(r.Elems) == 0:
+	case len(r.Elems) == 0 || r.Kind == Either:
 		return nil
 	}
 	whole, rest := *r, r.Elems
@@ -91,6 +91,8 @@ func (w *partWriter) write(r *Reply) error {
 	switch {
 	case r.Stream != nil:
 		return w.writeStream(r.Stream)
+	case r.Kind == Either:
+		return w.write(r.In(w.proto))
 	case len(r.Elems) > 0:
 		elems := r.Elems
 		if r.Kind == Map || r.Kind == Pairs || r.Kind == PairMap {

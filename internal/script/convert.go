@@ -25,6 +25,8 @@ func (r *run) fromReply(reply *resp.Reply) value {
 		return e
 	case resp.Array, resp.Push, resp.Map, resp.Set, resp.Pairs, resp.PairMap:
 		return r.fromAggregate(reply)
+	case resp.Either:
+		return r.fromReply(reply.In(r.proto))
 	case resp.Boolean:
 		if r.proto == 3 {
 			return boolean(reply.Int != 0)
