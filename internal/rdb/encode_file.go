@@ -87,6 +87,10 @@ func (w *Writer) String(key Key, value []byte) {
 // LongString writes a string of a size that comes in parts.
 func (w *Writer) LongString(key Key, size int64, parts iter.Seq[[]byte]) {
 	w.begin(key, typeString)
+	w.parts(size, parts)
+}
+
+func (w *Writer) parts(size int64, parts iter.Seq[[]byte]) {
 	w.b = appendLength(w.b, uint64(size))
 	for part := range parts {
 		w.raw(part)

@@ -1,7 +1,5 @@
 package rdb
 
-import "encoding/binary"
-
 // LZF data is a sequence of
 //
 //	000nnnnn                    n+1 literal bytes follow
@@ -73,6 +71,46 @@ func appendMatch(dst []byte, offset, n int) []byte {
 	return append(dst, 7<<5|high, byte(n-7), byte(offset))
 }
 
+// lzfItem is a run of literal bytes, or a match: size bytes that are copied from a distance before.
+type lzfItem struct {
+	literal        []byte
+	size, distance int
+}
+
+// cutItem decodes the first item of b, which is not empty. The size of a damaged item is 0.
+func cutItem(b []byte) (item lzfItem, rest []byte) {
+	c, b := b[0], b[1:]
+	if c < lzfLiteralMax {
+		if n := int(c) + 1; n <= len(b) {
+			return lzfItem{literal: b[:n], size: n}, b[n:]
+		}
+		return item, nil
+	}
+	n := int(c >> 5)
+	if n == 7 && len(b) > 0 {
+		n, b = n+int(b[0]), b[1:]
+	}
+	if len(b) == 0 {
+		return item, nil
+	}
+	return lzfItem{size: n + 2, distance: int(c&0x1f)<<8 | int(b[0]) + 1}, b[1:]
+}
+
+// fits reports whether the item can follow some bytes of a string of a size.
+func (item lzfItem) fits(before, size uint64) bool {
+	return item.size > 0 && uint64(item.distance) <= before && before+uint64(item.size) <= size
+}
+
+func (item lzfItem) appendTo(out []byte) []byte {
+	if item.distance == 0 {
+		return append(out, item.literal...)
+	}
+	for from, end := len(out)-item.distance, len(out)+item.size; len(out) < end; { // the source may overlap the destination
+		out = append(out, out[from:min(len(out), from+end-len(out))]...)
+	}
+	return out
+}
+
 // decompress returns the original of b, which has this size, or nil if b is damaged.
 func decompress(b []byte, size int) []byte {
 	if size/(lzfMatchMax/3) > len(b) {
@@ -80,37 +118,27 @@ func decompress(b []byte, size int) []byte {
 	}
 	out := make([]byte, 0, size)
 	for len(b) > 0 {
-		c := b[0]
-		b = b[1:]
-		if c < lzfLiteralMax {
-			n := int(c) + 1
-			if n > len(b) || len(out)+n > size {
-				return nil
-			}
-			out, b = append(out, b[:n]...), b[n:]
-			continue
-		}
-		n := int(c >> 5)
-		if n == 7 {
-			if len(b) == 0 {
-				return nil
-			}
-			n += int(b[0])
-			b = b[1:]
-		}
-		if n += 2; len(b) == 0 || len(out)+n > size {
+		var item lzfItem
+		if item, b = cutItem(b); !item.fits(uint64(len(out)), uint64(size)) {
 			return nil
 		}
-		ref := len(out) - int(binary.BigEndian.Uint16([]byte{c & 0x1f, b[0]})) - 1
-		if b = b[1:]; ref < 0 {
-			return nil
-		}
-		for i := range n { // byte by byte, since the source may overlap the destination
-			out = append(out, out[ref+i])
-		}
+		out = item.appendTo(out)
 	}
 	if len(out) != size {
 		return nil
 	}
 	return out
+}
+
+// decompressesTo reports whether b is the compressed form of a string of a size.
+func decompressesTo(b []byte, size uint64) bool {
+	done := uint64(0)
+	for len(b) > 0 {
+		var item lzfItem
+		if item, b = cutItem(b); !item.fits(done, size) {
+			return false
+		}
+		done += uint64(item.size)
+	}
+	return done == size
 }

@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"encoding/binary"
+	"iter"
 	"math"
 	"strings"
 )
@@ -15,6 +16,13 @@ const (
 	moduleFloat    = 3
 	moduleDouble   = 4
 	moduleString   = 5
+)
+
+// The names of the types of modules whose data can be read.
+const (
+	JSONType  = "ReJSON-RL"
+	BloomType = "MBbloom--"
+	IndexType = "ft_index0" // the definitions of search indexes, which are outside of keys
 )
 
 // moduleVersionBits is the number of low bits of an id that hold the version.
@@ -76,6 +84,28 @@ func (w *ModuleWriter) String(s []byte) { w.b = appendString(append(w.b, moduleS
 // End returns the serialised value.
 func (w *ModuleWriter) End() []byte { return append(w.b, moduleEnd) }
 
+// ModuleStream is a ModuleWriter that writes to a file. Close takes the place of End.
+type ModuleStream struct {
+	*ModuleWriter
+	file *Writer
+}
+
+// Module begins a value of the type with a ModuleID.
+func (w *Writer) Module(key Key, id uint64) ModuleStream {
+	w.begin(key, typeModule)
+	return ModuleStream{&ModuleWriter{appendLength(nil, id)}, w}
+}
+
+// LongString adds a string of a size that comes in parts.
+func (m ModuleStream) LongString(size int64, parts iter.Seq[[]byte]) {
+	m.file.raw(append(m.b, moduleString))
+	m.b = m.b[:0]
+	m.file.parts(size, parts)
+}
+
+// Close ends the value.
+func (m ModuleStream) Close() { m.file.raw(m.End()) }
+
 // ModuleReader reads the items of a module's value in their order. If an item has another type than the caller asks for, that
 // method and all later ones return zero values, and Done returns false.
 type ModuleReader struct {
@@ -86,6 +116,17 @@ type ModuleReader struct {
 // ModuleReader returns a reader for a value of Kind Module.
 func (v *Value) ModuleReader() *ModuleReader { return &ModuleReader{reader{b: v.body}, v.Module} }
 
+// ReadModule returns a reader for a serialised value that has not been checked. The reader fails if the value is not that of a
+// module.
+func ReadModule(value []byte) *ModuleReader {
+	m := &ModuleReader{r: reader{b: value}}
+	if m.r.byte() != typeModule {
+		m.r.fail()
+	}
+	m.id = m.r.length()
+	return m
+}
+
 // Version returns the version of the serialised form.
 func (m *ModuleReader) Version() uint64 { return m.id & (1<<moduleVersionBits - 1) }
 
@@ -93,7 +134,7 @@ func (m *ModuleReader) Version() uint64 { return m.id & (1<<moduleVersionBits - 
 func (m *ModuleReader) More() bool { return len(m.r.b) > 0 && m.r.b[0] != moduleEnd }
 
 // Done reports whether all items have been read, each with its own type.
-func (m *ModuleReader) Done() bool { return !m.r.bad && !m.More() }
+func (m *ModuleReader) Done() bool { return len(m.r.b) > 0 && !m.More() }
 
 // next consumes the opcode of an item, which must be one of two.
 func (m *ModuleReader) next(op, other uint64) *reader {
@@ -114,6 +155,11 @@ func (m *ModuleReader) Double() float64 {
 // String reads a string, which may share memory with the payload.
 func (m *ModuleReader) String() []byte { return m.next(moduleString, moduleString).string() }
 
+// LongString reads a string of any length, without decompressing it.
+func (m *ModuleReader) LongString() LongString {
+	return m.next(moduleString, moduleString).longString()
+}
+
 // parseModule is Parse for what follows typeModule.
 func parseModule(body []byte) (*Value, error) {
 	r := &reader{b: body}
@@ -127,7 +173,7 @@ func parseModule(body []byte) (*Value, error) {
 		case moduleDouble:
 			r.take(8)
 		case moduleString:
-			r.string()
+			r.longString()
 		default:
 			r.fail()
 		}
