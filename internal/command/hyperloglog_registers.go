@@ -7,6 +7,8 @@ import (
 	"math"
 	"math/bits"
 	"strings"
+
+	"redoubt/internal/datatype"
 )
 
 // A HyperLogLog is a string in Redis's format: a header and 16384 registers. A register has the length of the
@@ -55,25 +57,8 @@ func isHLL(b []byte) bool {
 
 // hllHash returns the register of an element, and the run of zeros in its hash.
 func hllHash(element []byte) (register int, run uint8) {
-	hash := murmur64(element, 0xadc83b19)
+	hash := datatype.Murmur64(element, 0xadc83b19)
 	return int(hash % hllRegisters), uint8(bits.TrailingZeros64(hash>>hllBits|1<<(hllRunMax-1)) + 1)
-}
-
-// murmur64 is MurmurHash64A.
-func murmur64(b []byte, seed uint64) uint64 {
-	const m, r = 0xc6a4a7935bd1e995, 47
-	h := seed ^ uint64(len(b))*m
-	for ; len(b) >= 8; b = b[8:] {
-		k := binary.LittleEndian.Uint64(b) * m
-		h = (h ^ (k^k>>r)*m) * m
-	}
-	if len(b) > 0 {
-		var tail [8]byte
-		copy(tail[:], b)
-		h = (h ^ binary.LittleEndian.Uint64(tail[:])) * m
-	}
-	h = (h ^ h>>r) * m
-	return h ^ h>>r
 }
 
 // hllRegister reads a dense register.

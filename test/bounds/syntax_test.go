@@ -99,6 +99,11 @@ var (
 		"command":                                "UNLINK",
 		"arg":                                    "big",
 		"subcommand":                             "GETREG TODENSE",
+		"error_rate error":                       "0.01 1e-300",
+		"capacity":                               "1 <far> 1073741824",
+		"iterator":                               "0 1 <far> <behind>",
+		"data":                                   "<text> <long>",
+		"item":                                   "<element> <new> <long>",
 		"type":                                   "string",
 	}
 	wordsByType = map[string]string{

@@ -122,6 +122,8 @@ func (c *caller) number(name string, index, i int) (int, bool) {
 		return math.MaxInt64 / 16, true
 	case "far": // an offset in a string
 		return c.count * c.elementBytes * 3 / 4, true
+	case "behind": // the iterator of a Bloom filter behind a chunk of <long>
+		return c.count*c.elementBytes + 1, true
 	case "farbit":
 		return c.count * c.elementBytes * 6, true
 	case "bit":

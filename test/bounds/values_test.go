@@ -42,6 +42,7 @@ var kinds = []*kind{
 	{name: "expired-hash", fill: "HSETEX <key> EX 1000 FIELDS <times> { <element> <text> }", shortNames: true, expired: true},
 	{name: "stream", fill: "XADD <key> <id> field <text>", shortNames: true, finish: []string{
 		"XGROUP CREATE big backlog 0", "XGROUP CREATE big pending 0"}},
+	{name: "bloom", begin: []string{"BF.RESERVE <key> 0.01 <far>"}, fill: "BF.MADD <key> { <element> }", shortNames: true},
 	{name: "keys", fill: "MSETEX <times> { <element> <text> } EX 1000", keys: true, shortNames: true},
 	{name: "expired-keys", fill: "MSETEX <times> { <element> 1 } EX 1000", keys: true, expired: true},
 }

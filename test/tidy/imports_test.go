@@ -98,7 +98,7 @@ var rules = map[string]rule{
 	"internal/await":       {},
 	"internal/clock":       {inside: []string{"internal/failpoint"}, outside: []string{"golang.org/x/sys"}},
 	"internal/conffile":    {inside: []string{"internal/words"}, outside: []string{"golang.org/x/text"}},
-	"internal/datatype":    {inside: []string{"internal/rdb", "internal/resp"}, outside: []string{"github.com/cespare/xxhash/v2"}, denied: impure},
+	"internal/datatype":    {inside: []string{"internal/detmath", "internal/rdb", "internal/resp"}, outside: []string{"github.com/cespare/xxhash/v2"}, denied: impure},
 	"internal/detmath":     {denied: impure},
 	"internal/dial":        {},
 	"internal/predecessor": {},

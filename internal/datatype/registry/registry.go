@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/bloomtype"
 	"redoubt/internal/datatype/hashtype"
 	"redoubt/internal/datatype/listtype"
 	"redoubt/internal/datatype/settype"
@@ -23,6 +24,7 @@ var all = []*datatype.Type{
 	&settype.Type,
 	&zsettype.Type,
 	&streamtype.Type,
+	&bloomtype.Type,
 }
 
 // byKind has the types at the index of their kinds, and unknown elsewhere.
