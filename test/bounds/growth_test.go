@@ -223,7 +223,7 @@ var chosenCalls = []string{
 // overwrite a large value are left out, since their volume says nothing.
 func usualTemplates(table *command.Table, spec *command.Spec) (all []template) {
 	generated := slices.DeleteFunc(templatesOf(spec, syntaxOf(table, spec)), func(t template) bool {
-		return slices.ContainsFunc(t, func(word string) bool { return word == "other" || word == "<long>" })
+		return slices.ContainsFunc(t, func(word string) bool { return word == "other" || word == "<long>" || word == "<quoted>" })
 	})
 	slices.SortStableFunc(generated, func(a, b template) int { return len(a) - len(b) })
 	for _, line := range chosenCalls {

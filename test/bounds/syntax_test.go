@@ -99,6 +99,9 @@ var (
 		"command":                                "UNLINK",
 		"arg":                                    "big",
 		"subcommand":                             "GETREG TODENSE",
+		"path":                                   ". $ $[*] $..* $..*..* $[0].text $..text $[-1].count $[*].list $[?(@.count>0)].flag $[?(@.text=~'0+$')] $[0].new",
+		"json":                                   `<object> <quoted> "x" 1`,
+		"indent newline space":                   "<text> <long>",
 		"error_rate error":                       "0.01 1e-300",
 		"capacity":                               "1 <far> 1073741824",
 		"iterator":                               "0 1 <far> <behind>",
@@ -184,7 +187,7 @@ func (s *sampler) add(a *argument) {
 	default:
 		words := wordsFor(a)
 		if s.repeats {
-			words = slices.DeleteFunc(words, func(word string) bool { return word == "<long>" })
+			words = slices.DeleteFunc(words, func(word string) bool { return word == "<long>" || word == "<quoted>" })
 		}
 		s.template = append(s.template, words[s.IntN(len(words))])
 	}

@@ -161,6 +161,10 @@ func (c *caller) bytes(name string, index, i, round int, before [][]byte) []byte
 		return c.element(i % 2 * i)
 	case "text":
 		return c.text(i)
+	case "object":
+		return fmt.Appendf(nil, `{"text":"%s","count":%d,"flag":true,"list":[1]}`, c.text(i), i)
+	case "quoted":
+		return fmt.Appendf(nil, `"%s"`, c.bytes("long", index, i, round, before))
 	case "texts", "whole": // the second in one call
 		return bytes.Repeat(c.text(i), c.times)
 	case "long":

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/datatype/jsontype"
 )
 
 // kind is a sort of large value. It is at the key big. The key other has a second one with half of the same elements, if
@@ -29,6 +30,8 @@ type kind struct {
 	shortNames bool
 	// expired says that calls come when all times to live have ended, and before a sweep.
 	expired bool
+	// bytesMax returns the size of the largest value, if that is less than valueBytes.
+	bytesMax func() int64
 }
 
 var kinds = []*kind{
@@ -43,9 +46,16 @@ var kinds = []*kind{
 	{name: "stream", fill: "XADD <key> <id> field <text>", shortNames: true, finish: []string{
 		"XGROUP CREATE big backlog 0", "XGROUP CREATE big pending 0"}},
 	{name: "bloom", begin: []string{"BF.RESERVE <key> 0.01 <far>"}, fill: "BF.MADD <key> { <element> }", shortNames: true},
+	{name: "json", begin: []string{"JSON.SET <key> $ []"}, fill: "JSON.ARRAPPEND <key> $ { <object> }", bytesMax: documentBytes},
 	{name: "keys", fill: "MSETEX <times> { <element> <text> } EX 1000", keys: true, shortNames: true},
 	{name: "expired-keys", fill: "MSETEX <times> { <element> 1 } EX 1000", keys: true, expired: true},
 }
+
+// objectOverhead is what the word <object> has besides its text.
+const objectOverhead = 64
+
+// documentBytes is a little less than the limit of a JSON document, so that some calls can add to the document.
+func documentBytes() int64 { return jsontype.SizeMax * 7 / 8 >> *halvings }
 
 // shape is how a value is divided into elements.
 type shape struct {
@@ -114,6 +124,9 @@ func (all *values) get(t testing.TB, k *kind, s shape) *value {
 	if all.made[name] == nil {
 		if k.keys && s.name == "small" { // with longer keys, each lookup reads a block that is too large for the small block cache
 			s = smallShape(min(s.elementBytes, 56))
+		}
+		if k.bytesMax != nil {
+			s.count = min(s.count, int(k.bytesMax())/(s.elementBytes+objectOverhead))
 		}
 		v := &value{kind: k, shape: s, dir: filepath.Join(all.dir, name)}
 		r := openReplica(t, v.dir, roomy(all.exec))

@@ -26,6 +26,11 @@ var (
 	legacyRoot = &Path{text: "$", legacy: true}
 )
 
+// IsLegacy reports whether the text of a path has the old syntax, in which $a is the name of a member.
+func IsLegacy(text []byte) bool {
+	return len(text) == 0 || text[0] != '$' || len(text) > 1 && text[1] != '.' && text[1] != '['
+}
+
 // Parse parses a path of either syntax. The text of an error is the reply for the client.
 func Parse(text []byte) (*Path, error) {
 	switch {
@@ -36,10 +41,10 @@ func Parse(text []byte) (*Path, error) {
 	case len(text) > LengthMax:
 		return nil, errLength
 	}
-	path := &Path{legacy: true}
+	path := &Path{legacy: IsLegacy(text)}
 	switch {
-	case bytes.HasPrefix(text, []byte("$.")), bytes.HasPrefix(text, []byte("$[")):
-		path.text, path.legacy = string(text), false
+	case !path.legacy:
+		path.text = string(text)
 	case bytes.HasPrefix(text, []byte(".")):
 		path.text = "$" + string(text)
 	default:

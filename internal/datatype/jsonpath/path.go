@@ -6,8 +6,8 @@
 //	walk.go             the Walker, which follows paths and bounds their work
 //	filter.go           comparisons in filters; pattern.go has the regular expressions
 //
-// The dialect is that of Redis 8.0, not RFC 9535: a filter tests a value without children itself, a path in a filter has a
-// value only if it matches exactly once, and an index before the beginning of an array means the first element.
+// The dialect is that of Redis 8.0, not RFC 9535: a filter tests a value without children itself, and a path in a filter
+// has a value only if it matches exactly once.
 package jsonpath
 
 import (

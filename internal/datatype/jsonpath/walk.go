@@ -17,8 +17,9 @@ const (
 	MatchesMax = 1 << 20
 
 	// Work is counted in bytes of text that are skipped.
-	workPerUnit  = 64
-	workPerValue = 32
+	workPerUnit        = 64
+	workPerValue       = 32
+	workPerVisitedByte = 4
 
 	// A Walker may spend these units of cost, and some more for each byte of the document, up to a maximum. Every path that visits
 	// each value a few times stays below that. Chains of descents, unions and filters multiply their work, and do not.
@@ -45,8 +46,15 @@ type Walker struct {
 
 // NewWalker returns a Walker for the compact text of a document.
 func NewWalker(m Meter, doc []byte) *Walker {
-	return &Walker{meter: m, doc: doc, workMax: workPerUnit * min(unitsBase+unitsPerByte*int64(len(doc)), unitsMax)}
+	return &Walker{meter: m, doc: doc, workMax: workMaxFor(len(doc))}
 }
+
+func workMaxFor(size int) int64 {
+	return workPerUnit * min(unitsBase+unitsPerByte*int64(size), unitsMax)
+}
+
+// Grow raises the limit to that for a document of a size, for a call that adds to the document.
+func (w *Walker) Grow(size int) { w.workMax = max(w.workMax, workMaxFor(size)) }
 
 // Find returns the matches of a path in the order of Redis. A union may match a value several times. The text of an error is
 // the reply for the client.
@@ -76,6 +84,12 @@ func (w *Walker) Index(array Match, value []byte, start, end int) (index int, er
 		}
 	}
 	return index, w.settle()
+}
+
+// Visit counts the work of going through a part of the document value by value, which the caller is about to do.
+func (w *Walker) Visit(text []byte) error {
+	w.spend(workPerVisitedByte * int64(len(text)))
+	return w.settle()
 }
 
 // settle charges for the work so far, and returns the error that has ended it.
@@ -170,7 +184,8 @@ func (w *Walker) walkIndexes(indexes []int, rest []step, array Match, found func
 }
 
 func (w *Walker) walkSlice(slice []int, rest []step, array Match, found func(Match) bool) bool {
-	return w.walkRange(w.fromStart(slice[0], array), w.fromStart(slice[1], array), slice[2], rest, array, found)
+	start, end := max(w.fromStart(slice[0], array), 0), w.fromStart(slice[1], array)
+	return w.walkRange(start, end, slice[2], rest, array, found)
 }
 
 func (w *Walker) walkRange(start, end, stride int, rest []step, array Match, found func(Match) bool) bool {
@@ -185,7 +200,7 @@ func (w *Walker) walkRange(start, end, stride int, rest []step, array Match, fou
 	return w.err == nil
 }
 
-// fromStart converts an index that may count from the end of an array.
+// fromStart converts an index that may count from the end of an array. The result is negative for a place before the array.
 func (w *Walker) fromStart(index int, array Match) int {
 	if index >= 0 {
 		return index
@@ -193,5 +208,5 @@ func (w *Walker) fromStart(index int, array Match) int {
 	for range w.children(array) {
 		index++
 	}
-	return max(index, 0)
+	return index
 }

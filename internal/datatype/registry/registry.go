@@ -7,6 +7,7 @@ import (
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/bloomtype"
 	"redoubt/internal/datatype/hashtype"
+	"redoubt/internal/datatype/jsontype"
 	"redoubt/internal/datatype/listtype"
 	"redoubt/internal/datatype/settype"
 	"redoubt/internal/datatype/streamtype"
@@ -25,6 +26,7 @@ var all = []*datatype.Type{
 	&zsettype.Type,
 	&streamtype.Type,
 	&bloomtype.Type,
+	&jsontype.Type,
 }
 
 // byKind has the types at the index of their kinds, and unknown elsewhere.
