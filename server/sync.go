@@ -106,7 +106,7 @@ func fullSync(s *session, args [][]byte) resp.Reply {
 		s.gateway.log.Warn("an RDB file was not sent to its end", client, zap.Error(err))
 		s.life.kill()
 	} else {
-		s.gateway.log.Info("an RDB file was sent", client, zap.Duration("took", time.Since(begun)))
+		s.gateway.log.Info("an RDB file was sent; such a file has no search indexes", client, zap.Duration("took", time.Since(begun)))
 	}
 	return resp.Reply{}
 }

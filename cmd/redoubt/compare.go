@@ -67,6 +67,11 @@ func (c *compareCmd) Run(flags *nodeFlags) error {
 		return err
 	}
 	fmt.Printf("%d keys and %d libraries compared: %d differ, %d kept changing\n", counts.Keys, counts.Libraries, differ, change)
+	if counts.IndexesErr != nil {
+		fmt.Printf("search indexes were not compared: %v\n", counts.IndexesErr)
+	} else if counts.Indexes > 0 {
+		fmt.Printf("%d search indexes were compared by their names only\n", counts.Indexes)
+	}
 	if counts.Unread > 0 {
 		fmt.Printf("%d keys have types that can't be read: their values were not compared\n", counts.Unread)
 	}
@@ -81,7 +86,9 @@ func (c *compareCmd) Run(flags *nodeFlags) error {
 
 func differenceText(d compare.Difference) string {
 	switch {
-	case d.DB < 0:
+	case d.DB == compare.OfIndex:
+		return fmt.Sprintf("search index %q %s", d.Name, d.What)
+	case d.DB == compare.OfLibrary:
 		return fmt.Sprintf("library %q %s", d.Name, d.What)
 	case d.Changes:
 		return fmt.Sprintf("key %.200q of database %d keeps changing", d.Name, d.DB)

@@ -80,6 +80,9 @@ func (e *exportCmd) Run(flags *nodeFlags) error {
 // isWhole reports whether the export is meant to carry all that the server has.
 func (e *exportCmd) isWhole() bool { return e.DB < 0 && e.Match == nil }
 
+// hasIndexes reports whether the commands create the search indexes, which cover the keys of database 0.
+func (e *exportCmd) hasIndexes() bool { return e.isWhole() && target(e.MoveDB, 0) == 0 }
+
 // users writes the file of --users, and returns what the summary has to say about the users.
 func (e *exportCmd) users(ctx context.Context, flags *nodeFlags) (summary string, err error) {
 	if e.Users == "" && !e.isWhole() {
@@ -113,7 +116,7 @@ func isOpen(rules []string) bool {
 func (e *exportCmd) writeCommands(ctx context.Context, flags *nodeFlags) error {
 	bar, left := newProgress(-1, "export"), &leftOut{counts: make(map[string]int)}
 	o := export.Options{From: remote.Server{Addr: e.Addr, Dial: e.dialer(flags)}, DB: e.DB, Dump: e.Dump, WithLibraries: e.isWhole(),
-		Targets: e.targets, Progress: func(bytes int) { _ = bar.Add(bytes) },
+		WithIndexes: e.hasIndexes(), Targets: e.targets, Progress: func(bytes int) { _ = bar.Add(bytes) },
 		Unknown: func(db int, key []byte, kind string) {
 			left.unknown++
 			left.key(db, key, "of type "+kind, "")
@@ -132,11 +135,43 @@ func (e *exportCmd) writeCommands(ctx context.Context, flags *nodeFlags) error {
 		return err
 	}
 	e.summarise(result)
+	err = e.summariseIndexes(result)
 	if left.unknown > 0 {
 		return fmt.Errorf("%d keys of types that can't be exported were left out", left.unknown)
 	}
+	return err
+}
+
+// summariseIndexes says what has become of the search indexes, and fails if one could not be read.
+func (e *exportCmd) summariseIndexes(r export.Result) error {
+	switch {
+	case r.IndexesErr != nil:
+		say("search indexes, if there are any, were left out: %v", r.IndexesErr)
+		return nil
+	case len(r.Indexes) == 0:
+		return nil
+	case !e.hasIndexes():
+		say("%d search indexes were left out: they are not written with --db, --match or a --move-db of database 0", len(r.Indexes))
+		return nil
+	}
+	lost := 0
+	for _, x := range r.Indexes {
+		if x.Lost != "" {
+			lost++
+			say("left out: %s", x.Lost)
+		}
+	}
+	if say("%d search indexes written", len(r.Indexes)-lost); r.HidesAliases {
+		say("aliases, synonyms, TEMPORARY and PHONETIC of search indexes, if there are any, were left out: FT.INFO does not tell them")
+	}
+	if lost > 0 {
+		return fmt.Errorf("%d search indexes were left out", lost)
+	}
 	return nil
 }
+
+// say prints a line of a summary.
+func say(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
 
 // targets applies --move-db. A database that a node does not have needs that flag, so that the export fails before anything is
 // loaded.
@@ -152,7 +187,6 @@ func (e *exportCmd) targets(dbs []int) (map[int]int, error) {
 
 // summarise says what was written, and what the target will lack.
 func (e *exportCmd) summarise(r export.Result) {
-	say := func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
 	if r.Masters > 1 {
 		say("%d keys written, from %d masters", r.Keys, r.Masters)
 	} else {

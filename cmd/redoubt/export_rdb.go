@@ -13,6 +13,7 @@ import (
 
 	"redoubt/internal/glob"
 	"redoubt/internal/rdb"
+	"redoubt/internal/remote"
 )
 
 // writeRDB writes the RDB file that a node makes.
@@ -22,6 +23,7 @@ func (e *exportCmd) writeRDB(ctx context.Context, flags *nodeFlags) error {
 		return err
 	}
 	defer conn.Close()
+	indexes, _ := remote.Indexes(conn) // they are only named, and a user who may not list them may still export
 	if _, err := conn.Do("REPLCONF", "rdb-only", 1, "rdb-for", e.For, "capa", "bulks"); err != nil {
 		return fmt.Errorf("%s sends no RDB file: %w", e.Addr, err)
 	}
@@ -53,6 +55,10 @@ func (e *exportCmd) writeRDB(ctx context.Context, flags *nodeFlags) error {
 		written = fmt.Sprintf("%d keys", keys)
 	}
 	fmt.Fprintf(os.Stderr, "%s written, for %s\n", written, loadedBy[file.head])
+	if len(indexes) > 0 {
+		say("%d search indexes were left out, because the file can't hold them; an export without --rdb writes them: %.100q",
+			len(indexes), indexes[:min(len(indexes), namedKeys)])
+	}
 	return nil
 }
 

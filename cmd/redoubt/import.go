@@ -14,13 +14,14 @@ import (
 
 	"redoubt/internal/aof"
 	"redoubt/internal/rdb"
+	"redoubt/internal/rebuild"
 	"redoubt/internal/remote"
 )
 
-// importCmd writes the keys and functions in Redis's data files into a running cluster.
+// importCmd writes the keys, functions and search indexes in Redis's data files into a running cluster.
 type importCmd struct {
 	nodeAddr    `embed:""`
-	SkipUnknown bool        `help:"Leave out keys and commands that are not known here, such as those of modules, and exit with 0."`
+	SkipUnknown bool        `help:"Leave out keys and commands that are not known here, such as those of other modules, and exit with 0."`
 	MoveDB      map[int]int `placeholder:"FROM=TO" help:"Import database FROM of the file into database TO, which the file must not use. May be repeated."`
 	File        string      `arg:"" help:"An RDB file, an append-only file, or the directory of such files (appendonlydir)." type:"path"`
 }
@@ -67,6 +68,8 @@ func (s *survey) Key(e *rdb.Entry) error {
 }
 
 func (s *survey) Library([]byte) error { return nil }
+
+func (s *survey) Index(*rebuild.Index) error { return nil }
 
 func (s *survey) Command(int, [][]byte) error {
 	s.hasCommands = true
@@ -142,6 +145,13 @@ func (u usableKeys) Key(e *rdb.Entry) error {
 	return u.Handler.Key(e)
 }
 
+func (u usableKeys) Index(x *rebuild.Index) error {
+	if x.Lost != "" {
+		u.left.index("left out: %s", x.Lost)
+	}
+	return u.Handler.Index(x)
+}
+
 // write sends everything that source produces to the node. dbs lists the databases that the source uses.
 func (i *importCmd) write(ctx context.Context, flags *nodeFlags, dbs []int, left *leftOut, source func(aof.Handler) error) error {
 	conn, err := i.connect(flags, dbs)
@@ -149,6 +159,8 @@ func (i *importCmd) write(ctx context.Context, flags *nodeFlags, dbs []int, left
 		return nothingWritten(err)
 	}
 	defer conn.Close()
+	_, err = conn.Do("BF.EXISTS", "", "")
+	left.lacksModules = isRefusal(err)
 	im := importer{ctx: ctx, conn: conn, db: -1, moved: i.MoveDB, left: left}
 	if err := cmp.Or(source(&im), im.flush()); err != nil {
 		partly := ""
@@ -160,6 +172,9 @@ func (i *importCmd) write(ctx context.Context, flags *nodeFlags, dbs []int, left
 	fmt.Printf("%d keys written\n", im.written)
 	if im.libraries > 0 {
 		fmt.Printf("%d libraries of functions loaded\n", im.libraries)
+	}
+	if im.indexes > 0 {
+		fmt.Printf("%d search indexes created\n", im.indexes)
 	}
 	return nil
 }

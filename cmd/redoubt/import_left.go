@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"slices"
 
 	"redoubt/internal/aof"
+	"redoubt/internal/command"
 	"redoubt/internal/rdb"
 )
 
@@ -17,14 +19,19 @@ type leftOut struct {
 	counts  map[string]int // by kind
 	unknown int            // items that --skip-unknown accepts
 	failed  int            // items that are damaged, too large or refused
+
+	lacksModules bool // the cluster is of a version without JSON documents, Bloom filters and search indexes
 }
+
+// moduleData is the kind of what modules store outside of keys.
+const moduleData = "pieces of data of modules"
 
 // namedKeys is the maximum number of items of one kind that are reported individually.
 const namedKeys = 20
 
 func newLeftOut(ignored aof.Ignored) *leftOut {
 	return &leftOut{counts: map[string]int{
-		"pieces of data of modules":                                   ignored.Modules,
+		moduleData: ignored.Modules,
 		"bytes of a last command or transaction that is not complete": int(ignored.CutOff),
 		"bytes behind the end of the dump":                            int(ignored.Trailer),
 	}}
@@ -47,6 +54,12 @@ func (l *leftOut) library(source []byte, why string) {
 	l.name("libraries of functions", "library %.100q is refused: %s", first, why)
 }
 
+// index reports a search index that is left out, or a part of one.
+func (l *leftOut) index(format string, args ...any) {
+	l.unknown++
+	l.name("search indexes or parts of them", format, args...)
+}
+
 func (l *leftOut) command(r aof.Refusal) {
 	call := r.Args[:min(len(r.Args), 2)] // for most commands, the name and the key
 	switch {
@@ -55,6 +68,8 @@ func (l *leftOut) command(r aof.Refusal) {
 		l.name("commands that are not known here", "command %.100q in database %d is not known here", call, r.DB)
 	case len(call) == 2 && bytes.EqualFold(call[0], []byte("FUNCTION")) && bytes.EqualFold(call[1], []byte("LOAD")):
 		l.library(r.Args[len(r.Args)-1], r.Error)
+	case command.ChangesIndexes(r.Args):
+		l.index("command %.100q is refused: %.200s", call, r.Error)
 	default:
 		l.failed++
 		l.name("commands that failed", "command %.100q in database %d failed: %.200s", call, r.DB, r.Error)
@@ -64,9 +79,9 @@ func (l *leftOut) command(r aof.Refusal) {
 // valueOf returns the value of a key, or false if the key is left out. The value is nil for a string that is longer than an
 // argument may be.
 func (l *leftOut) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
-	if e.Unknown != "" {
+	if e.Unknown != "" || l.lacksModules && rdb.ModuleType(e.Value) != "" {
 		l.unknown++
-		l.key(e.DB, e.Key, "of type "+e.Unknown, "")
+		l.key(e.DB, e.Key, "of type "+cmp.Or(e.Unknown, "module"), "")
 		return nil, false
 	}
 	v, err := rdb.Parse(e.Value)
@@ -98,5 +113,5 @@ func (l *leftOut) report(skip bool) error {
 	case l.unknown == 0 || skip:
 		return nil
 	}
-	return fmt.Errorf("%d keys, commands or libraries are not known here; all others were imported; --skip-unknown accepts that", l.unknown)
+	return fmt.Errorf("%d keys, commands, libraries or indexes are not known here; all others were imported; --skip-unknown accepts that", l.unknown)
 }

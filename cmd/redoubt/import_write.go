@@ -4,13 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/command"
 	"redoubt/internal/rdb"
 	"redoubt/internal/rebuild"
 	"redoubt/internal/redisreply"
+	"redoubt/internal/resp"
 )
 
 // These limits bound a pipeline: the replies are read when either is reached.
@@ -35,8 +40,8 @@ type importer struct {
 	pending []*sentKey // the key of each command whose reply is outstanding
 	bytes   int
 
-	written, libraries int
-	unsure             int // keys that are not counted as written, although commands may have changed them
+	written, libraries, indexes int
+	unsure                      int // keys that are not counted as written, although commands may have changed them
 }
 
 // sentKey is a key whose commands were sent.
@@ -55,18 +60,17 @@ func (i *importer) Key(e *rdb.Entry) (err error) {
 	if !ok {
 		return nil
 	}
-	if to := target(i.moved, e.DB); to != i.db {
-		i.db, i.key = to, nil
-		if err := i.send([]byte("SELECT"), rebuild.Decimal(int64(to))); err != nil {
-			return err
-		}
+	if err := i.use(target(i.moved, e.DB)); err != nil {
+		return err
 	}
 	i.key = &sentKey{db: e.DB, name: e.Key, waiting: 1, expired: e.ExpireAt != 0 && e.ExpireAt <= time.Now().UnixMilli()}
 	if i.key.expired {
 		i.left.counts["keys that had expired"]++ // the cluster decides that by its own clock
 	}
-	switch {
-	case v != nil && len(e.Value) <= importPayload:
+	switch filter, isLargeFilter := rebuild.LargeFilter(e.Value); {
+	case isLargeFilter:
+		err = rebuild.Filter(i.send, e.Key, &filter, e.ExpireAt)
+	case v != nil && (len(e.Value) <= importPayload || v.Kind == rdb.Module):
 		err = i.send([]byte("RESTORE"), e.Key, rebuild.Decimal(e.ExpireAt), rdb.Seal(e.Value), []byte("REPLACE"), []byte("ABSTTL"))
 	case rdb.KindOf(e.Value) == rdb.String:
 		text, _ := rdb.AnyString(e.Value)
@@ -92,6 +96,49 @@ func (i *importer) Library(source []byte) error {
 	}
 	i.libraries++
 	return err
+}
+
+// Index is part of aof.Handler. An index that exists is kept, since a refusal of the new definition would leave none.
+func (i *importer) Index(x *rebuild.Index) error {
+	switch {
+	case i.left.lacksModules:
+		i.left.counts[moduleData]++
+		return nil
+	case target(i.moved, 0) != 0:
+		i.left.index("search index %.100q is left out: --move-db moves its keys out of database 0", x.Name)
+		return nil
+	case x.Lost != "":
+		i.left.index("left out: %s", x.Lost)
+	}
+	if err := cmp.Or(i.use(0), i.flush()); err != nil {
+		return err
+	}
+	for n, args := range x.Commands() {
+		_, err := i.conn.Do(string(args[0]), redis.Args{}.AddFlat(args[1:])...)
+		switch creates := n == 0; {
+		case err == nil && creates:
+			i.indexes++
+		case err == nil:
+		case !isSearchRefusal(err):
+			return err
+		case command.IsHarmless(args, resp.NewError(err.Error())):
+			fmt.Fprintf(os.Stderr, "%s %.100q: the name exists already, and keeps its meaning\n", args[0], args[1])
+		default:
+			if i.left.index("command %.100q is refused: %.200s", args[:2], err); creates {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// use selects the database of the following commands.
+func (i *importer) use(db int) error {
+	if db == i.db {
+		return nil
+	}
+	i.db, i.key = db, nil
+	return i.send([]byte("SELECT"), rebuild.Decimal(int64(db)))
 }
 
 // Command is part of aof.Handler. It fails, because the file had no commands in the first pass.
@@ -157,4 +204,10 @@ func (i *importer) count(key *sentKey, err error) {
 // isRefusal reports whether err rejects only a single command, so that later commands may still succeed.
 func isRefusal(err error) bool {
 	return redisreply.IsError(err, "ERR ") && !redisreply.IsError(err, "ERR Protocol error")
+}
+
+// isSearchRefusal is isRefusal for the commands on search indexes, most of whose errors do not begin with a code.
+func isSearchRefusal(err error) bool {
+	first, _, _ := strings.Cut(err.Error(), " ")
+	return isRefusal(err) || redisreply.IsError(err, "") && first != strings.ToUpper(first)
 }

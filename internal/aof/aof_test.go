@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"redoubt/internal/rdb"
+	"redoubt/internal/rebuild"
 )
 
 // commands encodes calls that are separated by semicolons.
@@ -55,6 +56,8 @@ func (n *notes) Key(e *rdb.Entry) error {
 }
 
 func (n *notes) Library(source []byte) error { return n.Command(0, [][]byte{source}) }
+
+func (n *notes) Index(x *rebuild.Index) error { return n.Command(0, x.Commands()[0]) }
 
 func (n *notes) Command(db int, args [][]byte) error {
 	*n = append(*n, fmt.Sprintf("%d %s", db, args))
@@ -149,7 +152,7 @@ func TestReplay(t *testing.T) {
 		"INCR d; RENAME d e":                                                                            "0 e@1000 2",
 		"SET d 5 PXAT 7; XADD x 1 f v; INCR d; PEXPIREAT d 9 GT":                                        "0 d@9 6, 0 x@0 1",
 		"SELECT 40; SET a 1; MOVE a 50; SWAPDB 0 60; FLUSHDB":                                           "50 a@0 1, 60 d@1000 1",
-		"PING; JSON.SET d $ 1; LPUSH d a":                                                               "0 d@1000 1, JSON.SET unknown=true, LPUSH unknown=false",
+		"PING; CF.ADD d 1; LPUSH d a":                                                               "0 d@1000 1, CF.ADD unknown=true, LPUSH unknown=false",
 		"DEL d; HSET h a 1 b 2; HPEXPIREAT h 5 FIELDS 2 a b; HPERSIST h FIELDS 1 b":                     "0 h@0 a@5 b@0",
 		"DEL d; XADD x MAXLEN = 5 IDMP p i 1 f v; XADD x IDMPAUTO p 2 IDMP v; XIDMPRECORD x p i 1":      "0 x@0 2",
 		"DEL d; XADD x IDMP p i 1 f v; XADD x IDMP p i MAXLEN ~ 5 * f v; XADD x IDMPAUTO p * f v":       "0 x@0 1",

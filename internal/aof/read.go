@@ -11,12 +11,14 @@ import (
 	"strings"
 
 	"redoubt/internal/rdb"
+	"redoubt/internal/rebuild"
 )
 
-// Handler receives the keys, libraries and commands of the files, in their order. It may retain its arguments.
+// Handler receives the keys, libraries, search indexes and commands of the files, in their order. It may retain its arguments.
 type Handler interface {
 	Key(e *rdb.Entry) error
 	Library(source []byte) error
+	Index(x *rebuild.Index) error
 	// Command gets all commands but SELECT, MULTI and EXEC.
 	Command(db int, args [][]byte) error
 }
@@ -107,6 +109,9 @@ func (r *reader) dump(f *rdb.File) error {
 	f.Preamble = true
 	for {
 		e, err := f.Next()
+		if err := r.indexes(f); err != nil {
+			return err
+		}
 		if err == io.EOF {
 			break
 		}
@@ -121,6 +126,18 @@ func (r *reader) dump(f *rdb.File) error {
 	for _, source := range f.Libraries {
 		if err := r.to.Library(source); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// indexes passes on the search indexes that a dump has had since the last call.
+func (r *reader) indexes(f *rdb.File) error {
+	for ; len(f.Indexes) > 0; f.Indexes = f.Indexes[1:] {
+		for _, x := range rebuild.IndexesInFile(f.Indexes[0]) {
+			if err := r.to.Index(&x); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package aof
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/engine"
 	"redoubt/internal/rdb"
+	"redoubt/internal/rebuild"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
 )
@@ -53,7 +55,7 @@ func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 		return nil, err
 	}
 	exec := func(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
-		tx.Replay(func() { reply = table.Exec(tx, args) })
+		tx.Replay(func() { reply = table.Exec(tx, command.PublicForm(args)) })
 		return reply
 	}
 	state, err := fsm.Open(fsm.Options{FS: vfs.Default, Dir: dir, Exec: exec, Version: raftnode.VersionMax, UnitMB: 1 << 20,
@@ -69,6 +71,15 @@ func (r *Replay) Close() error { return r.state.Close() }
 
 // Key is part of Handler.
 func (r *Replay) Key(e *rdb.Entry) error {
+	if f, isLarge := rebuild.LargeFilter(e.Value); isLarge {
+		return rebuild.Filter(func(args ...[]byte) error {
+			kept := make([][]byte, len(args))
+			for i, arg := range args {
+				kept[i] = bytes.Clone(arg)
+			}
+			return r.Command(e.DB, kept)
+		}, e.Key, &f, e.ExpireAt)
+	}
 	args := [][]byte{[]byte("SET"), e.Key, nil}
 	var isString bool
 	if args[2], isString = rdb.AnyString(e.Value); !isString {
@@ -85,15 +96,25 @@ func (r *Replay) Library(source []byte) error {
 	return r.Command(0, [][]byte{[]byte("FUNCTION"), []byte("LOAD"), []byte("REPLACE"), source})
 }
 
+// Index is part of Handler.
+func (r *Replay) Index(x *rebuild.Index) error {
+	for _, args := range x.Commands() {
+		if err := r.Command(0, args); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Command is part of Handler.
 func (r *Replay) Command(db int, args [][]byte) error {
 	if args = translate(args); args == nil {
 		return nil
 	}
-	spec, refusal := r.table.Resolve(args)
+	spec, refusal := r.table.Resolve(command.PublicForm(args))
 	switch {
 	case spec == nil:
-		r.refused(Refusal{DB: db, Args: args, Unknown: r.table.Lookup(args[0]) == nil, Error: refusal.Text})
+		r.refused(Refusal{DB: db, Args: args, Unknown: r.table.Lookup(command.PublicForm(args)[0]) == nil, Error: refusal.Text})
 	case spec.Run == nil && !spec.Flags.IsWrite(): // such as PING
 	case spec.Run == nil:
 		r.refused(Refusal{DB: db, Args: args, Unknown: true})
@@ -130,8 +151,8 @@ func (r *Replay) execute() error {
 			return fmt.Errorf("%s can't be executed", calls[0].Args[0])
 		}
 		for i := range req.Replies {
-			if req.Replies[i].IsError() {
-				r.refused(Refusal{DB: r.dbs.ofFiles[calls[i].DB], Args: calls[i].Args, Error: req.Replies[i].Text})
+			if req.Replies[i].IsError() && !command.IsHarmless(calls[i].Args, req.Replies[i]) {
+				r.refused(Refusal{DB: r.dbs.ofFiles[calls[i].DB], Args: command.PublicForm(calls[i].Args), Error: req.Replies[i].Text})
 			}
 		}
 		calls = calls[len(req.Replies):]

@@ -2,13 +2,19 @@ package aof
 
 import (
 	"bytes"
+	"cmp"
+	"strconv"
 
 	"redoubt/internal/rdb"
+	"redoubt/internal/rebuild"
 	"redoubt/internal/resp"
 )
 
-// Result gives the keys and libraries that the commands have left to a handler, as a dump would. End comes first.
+// Result gives the search indexes, keys and libraries that the commands have left to a handler, as a dump would. End comes first.
 func (r *Replay) Result(h Handler) error {
+	if err := r.indexes(h); err != nil {
+		return err
+	}
 	for db := range r.dbs.ofFiles {
 		if err := r.keys(db, h); err != nil {
 			return err
@@ -25,6 +31,45 @@ func (r *Replay) Result(h Handler) error {
 		}
 	}
 	return err
+}
+
+func (r *Replay) indexes(h Handler) error {
+	if r.table.Lookup([]byte("FT._LIST")) == nil {
+		return nil
+	}
+	names, err := r.read(0, "FT._LIST")
+	if err != nil {
+		return err
+	}
+	for i := range names.Elems {
+		name := text(&names.Elems[i])
+		info, err := r.read(0, "FT.INFO", name)
+		if err != nil {
+			return err
+		}
+		x, _ := rebuild.IndexOfInfo(string(name), asReceived(&info))
+		if err := h.Index(&x); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// asReceived returns a reply as a client gets it in RESP2.
+func asReceived(r *resp.Reply) any {
+	switch r = r.In(2); r.Kind {
+	case resp.Array, resp.Map, resp.Set:
+		list := make([]any, len(r.Elems))
+		for i := range list {
+			list[i] = asReceived(&r.Elems[i])
+		}
+		return list
+	case resp.Integer:
+		return r.Int
+	case resp.Double:
+		return cmp.Or(r.Text, strconv.FormatFloat(r.Float, 'g', -1, 64))
+	}
+	return text(r)
 }
 
 func (r *Replay) keys(db int, h Handler) error {

@@ -227,6 +227,9 @@ var NoSuchDB = fmt.Sprintf("there are only %d databases here", fsm.Databases)
 
 func (r *replay) command(s *Step) {
 	tx, args := r.tx, s.Args
+	if tx.Version() >= gate.Documents {
+		args = PublicForm(args)
+	}
 	spec, reply := r.table.Replayed(args)
 	switch {
 	case spec == nil:
@@ -239,7 +242,10 @@ func (r *replay) command(s *Step) {
 		reply = resp.NewError(NoSuchDB)
 	default:
 		tx.Use(s.DB % fsm.Databases)
-		if reply = spec.run(tx, args); reply.IsError() {
+		if reply = spec.run(tx, args); reply.IsError() && tx.Version() >= gate.Documents && IsHarmless(s.Args, reply) {
+			return
+		}
+		if reply.IsError() {
 			r.dropReplaced(spec, args)
 		}
 	}

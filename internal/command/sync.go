@@ -15,7 +15,8 @@ import (
 var syncCommands = []Spec{
 	{Name: "SYNC", Arity: 1, Flags: syncFlags, Category: CategoryServer, Since: "1.0.0", Version: gate.Following, Complexity: "O(N), N bytes of all data",
 		Summary: "Sends all data as an RDB file, for `redis-cli --rdb`.",
-		Differs: "Needs `REPLCONF rdb-only 1`, and a user who may read all keys. No writes follow the file, so Redis can't be a replica of a node."},
+		Differs: "Needs `REPLCONF rdb-only 1`, and a user who may read all keys. No writes follow the file, so Redis can't be a replica of a node. " +
+			"The file has no search indexes."},
 	{Name: "PSYNC", Arity: -3, Syntax: "replicationid offset [FAILOVER]",
 		Flags: syncFlags, Category: CategoryServer, Since: "2.8.0", Version: gate.Following, Complexity: "O(1)",
 		Summary: "Is refused: nodes replicate by Raft."},

@@ -26,18 +26,25 @@ type Options struct {
 	Progress func(keys int)
 }
 
-// Difference is a key or a library that is not the same.
+// Difference is a key, a library or a search index that is not the same.
 type Difference struct {
-	DB      int // here; -1 for a library
+	DB      int // here, or OfLibrary, or OfIndex
 	Name    string
 	What    string
 	Changes bool // both sides changed it all the time, so that it may well be the same
 }
 
+// The Difference.DB of what is no key.
+const (
+	OfLibrary = -1
+	OfIndex   = -2
+)
+
 // Counts are what has been compared.
 type Counts struct {
-	Keys, Libraries int
-	Unread          int // keys of an unknown type, which agree in type and expiry time but may have different values
+	Keys, Libraries, Indexes int
+	IndexesErr               error // why a side did not list its search indexes
+	Unread                   int   // keys of an unknown type, which agree in type and expiry time but may have different values
 }
 
 // comparison is a run of Compare.
@@ -51,7 +58,7 @@ type comparison struct {
 	suspectBytes int
 }
 
-// Compare compares all databases and the libraries of functions.
+// Compare compares all databases, the libraries of functions and the names of the search indexes.
 func Compare(ctx context.Context, o Options) (Counts, error) {
 	c := &comparison{Options: o, here: newSide(o.Here), there: newSide(o.There)}
 	defer c.here.close()
@@ -71,7 +78,9 @@ func Compare(ctx context.Context, o Options) (Counts, error) {
 			return c.Counts, err
 		}
 	}
-	err = c.libraries()
+	if err = c.libraries(); err == nil {
+		err = c.indexes()
+	}
 	return c.Counts, err
 }
 
@@ -149,7 +158,7 @@ func (c *comparison) libraries() error {
 	maps.Copy(all, there)
 	c.Libraries = len(all)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		d := Difference{DB: -1, Name: name, What: "has another source"}
+		d := Difference{DB: OfLibrary, Name: name, What: "has another source"}
 		switch {
 		case here[name] == there[name]:
 			continue

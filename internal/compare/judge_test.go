@@ -15,7 +15,7 @@ type moduleConn struct {
 }
 
 func (c moduleConn) Send(command string, _ ...any) error {
-	c.replies <- map[string]any{"TYPE": "ReJSON-RL", "PTTL": int64(-1)}[command]
+	c.replies <- map[string]any{"TYPE": "TSDB-TYPE", "PTTL": int64(-1)}[command]
 	return nil
 }
 

@@ -84,7 +84,7 @@ func (p *pipeline) receive(conn redis.Conn, c *call) error {
 		return c.then(reply)
 	case redisreply.IsError(err, "MOVED", "ASK", "TRYAGAIN"):
 		p.moved = true
-	case !redisreply.IsError(err, "WRONGTYPE", "NOGROUP", "ERR no such key"):
+	case !redisreply.IsError(err, "WRONGTYPE", "NOGROUP", "ERR no such key", "ERR not found"):
 		return err
 	}
 	c.torn()

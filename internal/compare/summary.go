@@ -11,6 +11,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/gomodule/redigo/redis"
+
+	"redoubt/internal/rdb"
 )
 
 // summary is a digest of a key. It does not depend on encodings, nor on the order in which a server returns unordered
@@ -77,7 +79,7 @@ func (r *reading) add(part int, place int64, items ...[]byte) {
 	r.parts[part] += h.Sum64()
 }
 
-// begin receives the type of the key. Values of modules can't be read, so only their types are compared.
+// begin receives the type of the key. Values of other modules can't be read, so only their types are compared.
 func (r *reading) begin(reply any) (err error) {
 	if r.kind, err = redis.String(reply, nil); err != nil || r.kind == "none" {
 		return err
@@ -96,6 +98,10 @@ func (r *reading) begin(reply any) (err error) {
 		r.scan("HSCAN", "0", firstPage, 2, r.fields)
 	case "stream":
 		r.stream()
+	case rdb.JSONType:
+		r.document()
+	case rdb.BloomType:
+		r.filter()
 	default:
 		r.unread = true
 	}

@@ -51,10 +51,10 @@
 // A few features are outside the registry, and need work only if the type wants them:
 //
 //   - redoubt export in the form of commands, and redoubt compare, are clients that read each type with its own commands:
-//     cmd/redoubt/export_collection.go and internal/compare/summary.go. export leaves out the keys of other types and
+//     internal/export/collection.go and internal/compare/summary.go. export leaves out the keys of other types and
 //     fails. compare checks only their types and expiry times, prints their number, and may succeed although values differ.
-//   - redoubt export --rdb writes the values of modules without a warning, but nothing loads them. A Redis that lacks the
-//     module refuses the whole file. redoubt import and following a Redis report such values as losses, even those of a
-//     registered type: see unknownTypes in internal/rdb/file.go.
+//   - redoubt export --rdb writes the values of all modules, and a Redis that lacks one of the modules refuses the whole file.
+//     redoubt import and following a Redis take only the types that isKnownModule in internal/rdb/module.go names, and report
+//     the others as losses. They restore such a value at once, unless package rebuild divides it, as it does a large Bloom filter.
 //   - Commands that block on a key need Type.Len, and the Kind in the queues of server/internal/blocking.
 package datatype

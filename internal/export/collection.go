@@ -8,6 +8,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/rdb"
 	"redoubt/internal/rebuild"
 	"redoubt/internal/redisreply"
 )
@@ -26,6 +27,10 @@ func (m *master) reader(kind string) func(key []byte, to rebuild.Send) error {
 		return m.list
 	case "stream":
 		return m.stream
+	case rdb.JSONType:
+		return m.document
+	case rdb.BloomType:
+		return m.filter
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package export writes the keys and function libraries of a running server as commands for redis-cli --pipe. The server may be a
+// Package export writes the keys, function libraries and search indexes of a running server as commands for redis-cli --pipe. The server may be a
 // node, a Redis or a whole Redis Cluster. The export reads with ordinary commands, so it is not a snapshot.
 package export
 
@@ -32,6 +32,7 @@ type Options struct {
 	Match         string // only the keys that match this pattern; "": all
 	Dump          bool   // values are written as RESTORE commands where they fit into one
 	WithLibraries bool   // function libraries are written, not only counted
+	WithIndexes   bool   // search indexes are written, not only listed
 	// Targets returns the database of the output for each database that has keys. It is called before anything is written.
 	Targets  func(dbs []int) (map[int]int, error)
 	Unknown  func(db int, key []byte, kind string) // learns of each key that is left out because of its type
@@ -44,6 +45,10 @@ type Result struct {
 	Libraries     int
 	LibrariesErr  error // why the server did not list its libraries
 	Longest       int   // bytes of the longest argument
+
+	Indexes      []rebuild.Index
+	IndexesErr   error // why the server did not list its search indexes
+	HidesAliases bool  // the server does not tell the aliases of its indexes
 }
 
 // export is a run of Write.
@@ -79,6 +84,9 @@ func (x *export) run() error {
 	if err == nil && x.WithLibraries {
 		err = x.libraries()
 	}
+	if err == nil && x.WithIndexes {
+		err = x.indexes()
+	}
 	if err != nil {
 		return err
 	}
@@ -111,13 +119,16 @@ func (x *export) slots() (slots remote.Slots, err error) {
 	return slots, err
 }
 
-// survey finds the databases and libraries of a master. A refusal to list the libraries is not fatal, so that a user who may only
+// survey finds the databases, search indexes and libraries of a master. A refusal to list the libraries is not fatal, so that a user who may only
 // read keys can still export the keys.
 func (x *export) survey(addr string, conn redis.Conn) (err error) {
 	if x.dbs[addr] = []int{x.DB}; x.DB < 0 {
 		if x.dbs[addr], err = remote.Databases(conn); err != nil {
 			return err
 		}
+	}
+	if err := x.surveyIndexes(conn); err != nil {
+		return err
 	}
 	all, err := redisreply.ToFieldsList(conn.Do("FUNCTION", "LIST", "WITHCODE"))
 	if redisreply.IsError(err, "NOPERM", "ERR") {

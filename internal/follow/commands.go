@@ -133,6 +133,7 @@ func (s *stream) step(args [][]byte) (step command.Step, err error) {
 		return step, errFlushed
 	case is(name, "PING"), is(name, "REPLCONF"), is(name, "CLUSTER"):
 	case is(name, "PUBLISH") && string(second) == "__sentinel__:hello": // Sentinels that watch this cluster would believe it
+	case s.index > 0 && command.ChangesIndexes(args): // every master has all indexes
 	case is(name, "FUNCTION") && s.index > 0, is(name, "SCRIPT") && is(second, "FLUSH") && s.masters > 1:
 	default:
 		return s.dataStep(args), nil
@@ -142,7 +143,7 @@ func (s *stream) step(args [][]byte) (step command.Step, err error) {
 
 // dataStep is step for a command that changes data.
 func (s *stream) dataStep(args [][]byte) command.Step {
-	spec, refusal := s.table.Replayed(args)
+	spec, refusal := s.table.Replayed(command.PublicForm(args))
 	if spec == nil || spec.Name == "DEL" || spec.Name == "UNLINK" { // later versions have commands that drop whole slots
 		s.out.mayMigrate = true
 	}

@@ -10,7 +10,9 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/rdb"
+	"redoubt/internal/rebuild"
 )
 
 // pieceBytesMax is an upper bound on the size of a piece whose elements can be stored.
@@ -22,6 +24,8 @@ type loader struct {
 	out    *batcher
 	offset int64
 	seen   keyFilter
+	// hasModules says that the cluster has JSON documents, Bloom filters and search indexes.
+	hasModules bool
 }
 
 // load reads the RDB file that a master sends first. The file is preceded by its length or, in a diskless transfer, by a mark
@@ -38,7 +42,8 @@ func (l *link) load(out *batcher) error {
 	}
 	l.read.Store(int64(l.in.Buffered()))
 	l.total.Store(size)
-	to := loader{link: l, out: out, offset: -1, seen: newKeyFilter(filterBytes / l.masters)}
+	to := loader{link: l, out: out, offset: -1, seen: newKeyFilter(filterBytes / l.masters),
+		hasModules: l.Engine.Settings().Version >= gate.Documents}
 	if err := rdb.ReadPieces(l.in, to.add); err != nil {
 		return fmt.Errorf("the file with its keys: %w", err)
 	}
@@ -62,11 +67,17 @@ func (l *loader) add(p *rdb.Piece) error {
 	s := command.Step{Kind: command.StepCommand}
 	switch name := string(p.Name); {
 	case p.Key != nil && l.slots.has(p.Key):
+		if f, isLarge := rebuild.LargeFilter(p.Value); isLarge && l.hasModules && p.DB < fsm.Databases {
+			l.seen.add(p.DB, p.Key)
+			return rebuild.Filter(l.commandsIn(p.DB), p.Key, &f, p.ExpireAt)
+		}
 		s = l.keyStep(p)
+	case p.Indexes != nil && l.hasModules:
+		return l.indexes(p.Indexes)
 	case p.Library != nil && l.index == 0:
 		s.Args = [][]byte{[]byte("FUNCTION"), []byte("LOAD"), l.out.keep(p.Library)}
 	case p.Module != "":
-		s = l.out.loss("data of the module type " + p.Module + " outside of keys, such as search indexes")
+		s = l.out.loss("data of the module type " + p.Module + " outside of keys")
 	case p.HasMeta:
 		s = l.out.loss("data that a module has attached to a key")
 	case name == "lua": // before Redis 7
@@ -78,10 +89,46 @@ func (l *loader) add(p *rdb.Piece) error {
 	if s.Args == nil {
 		return nil
 	}
+	return l.addStep(s)
+}
+
+func (l *loader) addStep(s command.Step) error {
 	l.offset--
 	s.Offset = l.offset
 	l.out.add(s)
 	return l.out.flushFull()
+}
+
+// commandsIn returns a function that adds a step for each command in a database.
+func (l *loader) commandsIn(db int) rebuild.Send {
+	return func(args ...[]byte) error {
+		s := command.Step{Kind: command.StepCommand, DB: db}
+		for _, arg := range args {
+			s.Args = append(s.Args, l.out.keep(arg))
+		}
+		return l.addStep(s)
+	}
+}
+
+// indexes adds the steps that create search indexes. Every master of a Redis Cluster has all of them, so only the first counts.
+func (l *loader) indexes(data *rdb.ModuleReader) error {
+	if l.index > 0 {
+		return nil
+	}
+	for _, x := range rebuild.IndexesInFile(data) {
+		for _, args := range x.Commands() {
+			if err := l.commandsIn(0)(args...); err != nil {
+				return err
+			}
+		}
+		if x.Lost == "" {
+			continue
+		}
+		if err := l.addStep(l.out.loss(x.Lost)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // keyStep returns the step for a piece of a key, which has no arguments if there is nothing to log.
@@ -94,6 +141,8 @@ func (l *loader) keyStep(p *rdb.Piece) command.Step {
 		loss = command.NoSuchDB
 	case p.Unknown != "":
 		loss = "there is no type " + p.Unknown + " here"
+	case !l.hasModules && rdb.ModuleType(p.Value) != "":
+		loss = "there is no type module here"
 	}
 	if loss != "" {
 		return l.out.loss(command.KeyLoss(p.DB, p.Key, loss))

@@ -18,6 +18,8 @@ type File struct {
 	Functions, Modules int
 	// Libraries has the sources of those libraries.
 	Libraries [][]byte
+	// Indexes has the data of IndexType so far, which Modules does not count. The caller may remove what it has handled.
+	Indexes []*ModuleReader
 	// Preamble says that anything may follow the end, as commands do in an append-only file. It stays in the reader if that is a
 	// bufio.Reader of at least BufferSize bytes.
 	Preamble bool
@@ -59,7 +61,7 @@ const (
 	opEnd          = 255
 )
 
-// Types that are skipped in files.
+// Types that are skipped in files, except for the modules of isKnownModule.
 const (
 	typeModule = 7
 	typeArray  = 28
@@ -143,7 +145,13 @@ func (f *File) Next() (*Entry, error) {
 		case opFunction, opcodeFunctionOld:
 			f.Functions++
 			f.Libraries = append(f.Libraries, r.library(op))
-		case opModuleAux, opKeyMeta:
+		case opModuleAux:
+			if _, indexes := r.moduleAux(); indexes == nil {
+				f.Modules++
+			} else if r.moduleHasData() {
+				f.Indexes = append(f.Indexes, indexes)
+			}
+		case opKeyMeta:
 			f.Modules++
 		case opEnd:
 			return nil, f.end()
@@ -200,6 +208,9 @@ func (f *File) value(e *Entry, form int) (*Entry, error) {
 		return nil, f.err
 	}
 	value := f.raw.Bytes()[start:]
+	if form == typeModule && isKnownModule(value) {
+		e.Unknown = ""
+	}
 	e.Value = append(append(make([]byte, 0, 1+len(value)+footerSize), byte(form)), value...)
 	return e, nil
 }

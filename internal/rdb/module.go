@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"bytes"
 	"encoding/binary"
 	"iter"
 	"math"
@@ -50,6 +51,30 @@ func moduleName(id uint64) string {
 		name[i] = alphabet[id>>(58-6*i)&63]
 	}
 	return string(name[:])
+}
+
+// ModuleType returns the name of the type of a serialised value, or "" if the value is not that of a module.
+func ModuleType(value []byte) string {
+	if m := ReadModule(value); !m.Failed() {
+		return moduleName(m.id)
+	}
+	return ""
+}
+
+// isKnownModule reports whether the bytes behind typeModule begin with the id of a type that can be restored.
+func isKnownModule(body []byte) bool {
+	name := moduleName((&reader{b: body}).length())
+	return name == JSONType || name == BloomType
+}
+
+// moduleAux reads the beginning of what a module stores outside of keys. It returns the name of the type, and for IndexType
+// a reader of a copy of the items.
+func (r *reader) moduleAux() (name string, indexes *ModuleReader) {
+	id, _, _ := r.length(), r.length(), r.length() // the others say whether the data comes before the keys
+	if name = moduleName(id); name != IndexType {
+		return name, nil
+	}
+	return name, &ModuleReader{reader{b: bytes.Clone(r.b)}, id}
 }
 
 // moduleHasData reports whether the items of a module are more than counts of zero, which an unused module saves.
@@ -132,6 +157,9 @@ func (m *ModuleReader) Version() uint64 { return m.id & (1<<moduleVersionBits - 
 
 // More reports whether another item follows.
 func (m *ModuleReader) More() bool { return len(m.r.b) > 0 && m.r.b[0] != moduleEnd }
+
+// Failed reports whether an item was missing or had another type.
+func (m *ModuleReader) Failed() bool { return m.r.bad }
 
 // Done reports whether all items have been read, each with its own type.
 func (m *ModuleReader) Done() bool { return len(m.r.b) > 0 && !m.More() }

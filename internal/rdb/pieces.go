@@ -16,16 +16,17 @@ import (
 // are valid until the next piece is read.
 type Piece struct {
 	// Entry has a Value that is complete in itself. That of a large key has some of its elements, or some bytes of a string.
-	// Only the last piece of a stream has its true StreamInfo.
+	// Only the last piece of a stream has its true StreamInfo. The value of a module is one piece, whatever its size.
 	Entry
 	// Continues says that the piece belongs to the same key as the one before.
 	Continues bool
 
 	// A piece without a key has one of these.
-	Library   []byte // the source of a library of functions
-	Name, Aux []byte // a property of the file
-	Module    string // the type of data that a module stores outside of keys, which is skipped
-	HasMeta   bool   // a module has attached data to the next key, which is skipped
+	Library   []byte        // the source of a library of functions
+	Name, Aux []byte        // a property of the file
+	Module    string        // the type of data that a module stores outside of keys
+	Indexes   *ModuleReader // that data, if the type is IndexType
+	HasMeta   bool          // a module has attached data to the next key, which is skipped
 }
 
 // A piece ends at these bounds. They are large because storing a value at once is much faster than appending to it: each
@@ -121,9 +122,8 @@ func (r *pieceReader) opcode(op int) {
 	case opFunction, opcodeFunctionOld:
 		r.emit(&Piece{Library: data.library(op)})
 	case opModuleAux:
-		id, _, _ := data.length(), data.length(), data.length() // the others say whether it comes before the keys
-		if data.moduleHasData() {
-			r.emit(&Piece{Module: moduleName(id)})
+		if name, indexes := data.moduleAux(); data.moduleHasData() {
+			r.emit(&Piece{Module: name, Indexes: indexes})
 		}
 	case opKeyMeta:
 		r.emit(&Piece{HasMeta: true})
@@ -148,7 +148,11 @@ func (r *pieceReader) key(form int) {
 	r.forget()
 	switch layout := layouts[form]; {
 	case r.piece.Unknown != "":
-		r.walk(layout)
+		if r.walk(layout); form == typeModule && isKnownModule(r.raw.Bytes()) {
+			r.piece.Unknown = ""
+			r.emitValue(form, r.raw.Bytes())
+			return
+		}
 		r.emit(&r.piece)
 	case form == typeString:
 		r.text()

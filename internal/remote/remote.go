@@ -132,3 +132,13 @@ func Knows(conn redis.Conn, command string) (bool, error) {
 	}
 	return strings.Contains(err.Error(), "wrong number of arguments"), nil
 }
+
+// Indexes returns the names of the search indexes in order. A server that does not have the command has no indexes.
+func Indexes(conn redis.Conn) ([]string, error) {
+	names, err := redis.Strings(conn.Do("FT._LIST"))
+	if redisreply.IsError(err, "ERR") {
+		return nil, nil
+	}
+	slices.Sort(names)
+	return names, err
+}

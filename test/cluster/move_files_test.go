@@ -69,7 +69,7 @@ func TestImportCommands(t *testing.T) {
 	p.Start()
 	p.MustDo("SET", "mine", "stays")
 	var data []byte
-	for _, call := range splitCalls("SET gone 1; FLUSHALL; JSON.SET doc $ 1; SET a 1; MULTI; INCR a") {
+	for _, call := range splitCalls("SET gone 1; FLUSHALL; CF.ADD doc 1; SET a 1; MULTI; INCR a") {
 		data = append(data, nodetest.Command(call...)...)
 	}
 	file := filepath.Join(t.TempDir(), "appendonly.aof")
@@ -77,7 +77,7 @@ func TestImportCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := run("import", "--addr", p.Addr, file)
-	if err == nil || !strings.Contains(out, `["JSON.SET" "doc"]`) || !strings.Contains(out, "transaction that is not complete") {
+	if err == nil || !strings.Contains(out, `["CF.ADD" "doc"]`) || !strings.Contains(out, "transaction that is not complete") {
 		t.Errorf("%v: %s", err, out)
 	}
 	if got := fmt.Sprint(p.MustDo("MGET", "mine", "a"), p.MustDo("DBSIZE")); got != "[stays 1] 2" {

@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"bufio"
 	"fmt"
 	"net"
 	"strings"
@@ -9,38 +8,6 @@ import (
 
 	"redoubt/test/nodetest"
 )
-
-// fakeMaster starts a server that answers PSYNC with some bytes, and then sends nothing more.
-func fakeMaster(t *testing.T, sync string) (host, port string) {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = ln.Close() })
-	serve := func(conn net.Conn) {
-		defer conn.Close()
-		bare := false // the command has no arguments, as when the node finds out whether it may use it
-		for lines := bufio.NewScanner(conn); lines.Scan(); {
-			if strings.HasPrefix(lines.Text(), "*") {
-				bare = lines.Text() == "*1"
-			}
-			if bare && (lines.Text() == "REPLCONF" || lines.Text() == "PSYNC") {
-				fmt.Fprint(conn, "-ERR wrong number of arguments\r\n")
-				continue
-			}
-			fmt.Fprint(conn, map[string]string{"INFO": "$0\r\n\r\n", "listening-port": "+OK\r\n", "eof": "+OK\r\n",
-				"version": "-ERR Unrecognized REPLCONF option\r\n", "PSYNC": sync}[lines.Text()])
-		}
-	}
-	go func() {
-		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
-			go serve(conn)
-		}
-	}()
-	host, port, _ = net.SplitHostPort(ln.Addr().String())
-	return host, port
-}
 
 // TestFollowOddMasters: what is wrong is named, and no copy that is not whole replaces the keys.
 func TestFollowOddMasters(t *testing.T) {
@@ -61,14 +28,14 @@ func TestFollowOddMasters(t *testing.T) {
 		{"index", file("\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0\x00\x02\x02\x02\x01\x05\x01i\x00" + key + noSum), "follow_left_out0", "ft_index0", "[k]"},
 		{"no index", file("\xf7\x05\x02\x02\x02\x00\x00" + "\x07\x01m\x05\x00" + key + noSum), "follow_left_out0", `key "m"`, "[k]"},
 		{"twice", file(key + strings.Repeat("\x00\x01k\x80\x00\x04\x00\x00"+strings.Repeat("v", 1<<18), 8) + noSum), "follow_state", "following", "[k]"},
-		{"command", file(key+noSum) + "*2\r\n$8\r\nJSON.DEL\r\n$1\r\nk\r\n", "follow_left_out0", `JSON.DEL "k"`, "[k]"},
+		{"command", file(key+noSum) + "*2\r\n$6\r\nCF.DEL\r\n$1\r\nk\r\n", "follow_left_out0", `CF.DEL "k"`, "[k]"},
 		{"no command", file(key+noSum) + "*1\r\n$5\r\nMULTI\r\n*1\r\n$8\r\nFLUSHALL\r\nnonsense\r\n", "follow_problem", "nonsense", "[k]"},
 		{"too large", file(key+noSum) + "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$99999999999\r\n", "follow_problem", "more than 128 MB", "[k]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			node := startFollower(t, nil)
-			host, port := fakeMaster(t, c.sync)
+			host, port, _ := net.SplitHostPort(nodetest.FakeMaster(t, c.sync))
 			mustDo(t, node, "REPLICAOF", host, port)
 			nodetest.Eventually(t, c.field+" has "+c.says, func() bool { return strings.Contains(nodetest.Following(node)[c.field], c.says) })
 			if c.keys != own { // what is left out is named while the copy is still loading
@@ -95,7 +62,7 @@ func TestFollowProducers(t *testing.T) {
 		}
 	}
 	node := startFollower(t, nil)
-	host, port := fakeMaster(t, sync)
+	host, port, _ := net.SplitHostPort(nodetest.FakeMaster(t, sync))
 	mustDo(t, node, "REPLICAOF", host, port)
 	nodetest.Eventually(t, "the node has all commands", func() bool {
 		end, _ := nodetest.Do(node, nodetest.Patience, "GET", "end")

@@ -1,0 +1,78 @@
+package command
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"redoubt/internal/resp"
+)
+
+// searchForm is a form of a command on search indexes that Redis sends to its replicas and writes to its files.
+type searchForm struct {
+	public string
+	// harmless is a part of the error of the public command, in lower case, for which the form succeeds.
+	harmless string
+}
+
+// anyError is harmless for the forms that remove something if it exists.
+const anyError = ""
+
+var searchForms = map[string]searchForm{
+	"FT.CREATE":        {"FT.CREATE", "already exists"},
+	"FT._CREATEIFNX":   {"FT.CREATE", "already exists"},
+	"FT.ALTER":         {"FT.ALTER", "duplicate field"},
+	"FT._ALTERIFNX":    {"FT.ALTER", "duplicate field"},
+	"FT.ALIASADD":      {"FT.ALIASADD", "already exists"},
+	"FT._ALIASADDIFNX": {"FT.ALIASADD", "already exists"},
+	"FT.ALIASUPDATE":   {"FT.ALIASUPDATE", "already exists"},
+	"FT.ALIASDEL":      {"FT.ALIASDEL", anyError},
+	"FT._ALIASDELIFX":  {"FT.ALIASDEL", anyError},
+	"FT.DROPINDEX":     {"FT.DROPINDEX", anyError},
+	"FT._DROPINDEXIFX": {"FT.DROPINDEX", anyError},
+	"FT.DROP":          {"FT.DROPINDEX", anyError},
+	"FT._DROPIFX":      {"FT.DROPINDEX", anyError},
+}
+
+// searchFormOf finds the form of a call. Redis 8 puts an underscore before the names that are meant for one shard.
+func searchFormOf(args [][]byte) (name string, form searchForm, ok bool) {
+	bare := bytes.TrimPrefix(args[0], []byte("_"))
+	if len(bare) < 3 || !isOption(bare[:3], "FT.") {
+		return "", form, false
+	}
+	for name, form := range searchForms { // at most one matches, so the order does not matter
+		if isOption(bare, name) {
+			return name, form, true
+		}
+	}
+	return "", form, false
+}
+
+// ChangesIndexes reports whether a call that Redis has replicated changes search indexes or their aliases.
+func ChangesIndexes(args [][]byte) bool {
+	_, _, ok := searchFormOf(args)
+	return ok
+}
+
+// PublicForm returns the call of a client that does what a replicated call does, which for most calls is the call itself.
+func PublicForm(args [][]byte) [][]byte {
+	name, form, ok := searchFormOf(args)
+	if !ok {
+		return args
+	}
+	public := slices.Concat([][]byte{[]byte(form.public)}, args[1:])
+	switch {
+	case form.public != "FT.DROPINDEX":
+	case len(args) == 3 && (isOption(args[2], "_FORCEKEEPDOCS") || isOption(args[2], "KEEPDOCS")):
+		return public[:2]
+	case len(args) == 2 && !strings.Contains(name, "DROPINDEX"): // the older command deletes the documents by default
+		return append(public, []byte("DD"))
+	}
+	return public
+}
+
+// IsHarmless reports whether the error of the PublicForm of a replicated call only says that the call had nothing to do.
+func IsHarmless(args [][]byte, failure resp.Reply) bool {
+	_, form, ok := searchFormOf(args)
+	return ok && strings.Contains(strings.ToLower(failure.Text), form.harmless)
+}

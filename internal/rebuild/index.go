@@ -1,0 +1,73 @@
+package rebuild
+
+import "strconv"
+
+// Index is the definition of a search index. It has all options of the source, also those that a target may refuse, so that
+// the target names what it lacks.
+type Index struct {
+	Name string
+	// Definition has the arguments of FT.CREATE behind the name. It is nil if the index could not be read.
+	Definition []string
+	Aliases    []string
+	// Lost describes what the commands lack, with the name of the index. It is empty if they lack nothing.
+	Lost string
+}
+
+// Commands returns FT.CREATE and an FT.ALIASADD for each alias, or nothing if the index could not be read.
+func (x *Index) Commands() (all [][][]byte) {
+	if x.Definition == nil {
+		return nil
+	}
+	add := func(words ...string) {
+		args := make([][]byte, len(words))
+		for i, word := range words {
+			args[i] = []byte(word)
+		}
+		all = append(all, args)
+	}
+	add(append([]string{"FT.CREATE", x.Name}, x.Definition...)...)
+	for _, alias := range x.Aliases {
+		add("FT.ALIASADD", alias, x.Name)
+	}
+	return all
+}
+
+// words collects the arguments of FT.CREATE.
+type words []string
+
+func (w *words) add(more ...string) { *w = append(*w, more...) }
+
+// addIf adds an option if a condition holds.
+func (w *words) addIf(holds bool, option ...string) {
+	if holds {
+		w.add(option...)
+	}
+}
+
+// addList adds an option whose values follow their number.
+func (w *words) addList(option string, values []string) {
+	w.add(option, strconv.Itoa(len(values)))
+	w.add(values...)
+}
+
+// addSource adds an option that names a field of the documents, unless the name is empty. RediSearch 2.0 filled in names of
+// its own for the language and the payload, which are left out, because documents hardly ever have such fields.
+func (w *words) addSource(option, name string) {
+	w.addIf(name != "" && name != "__language" && name != "__payload", option, name)
+}
+
+// addPlace adds the beginning of a field.
+func (w *words) addPlace(identifier, name string) {
+	w.add(identifier)
+	w.addIf(name != identifier, "AS", name)
+}
+
+// flagOrder has the options of fields that have no value, in an order that Redis accepts.
+var flagOrder = []string{"NOSTEM", "CASESENSITIVE", "WITHSUFFIXTRIE", "INDEXEMPTY", "INDEXMISSING", "SORTABLE", "UNF", "NOINDEX"}
+
+// addFlags adds the options of a field for which has returns true.
+func (w *words) addFlags(has func(flag string) bool) {
+	for _, flag := range flagOrder {
+		w.addIf(has(flag) && (flag != "UNF" || has("SORTABLE")), flag)
+	}
+}

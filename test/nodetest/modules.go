@@ -1,0 +1,39 @@
+package nodetest
+
+import (
+	"crypto/sha1"
+	"fmt"
+	"strings"
+)
+
+// ModuleKeys returns the keys that ModuleCalls writes: a short and a long JSON document, a Bloom filter in its row, one that has
+// grown into pages, and one of 3 MB that is almost empty.
+func ModuleKeys(prefix string) []string {
+	return []string{prefix + "doc", prefix + "long", prefix + "small", prefix + "grown", prefix + "sparse"}
+}
+
+// ModuleCalls returns calls that write values of the types that Redis has as modules. The key of each is its second word.
+func ModuleCalls(prefix string) [][]string {
+	keys := ModuleKeys(prefix)
+	grow := []string{"BF.MADD", keys[3]}
+	for i := range 5000 {
+		grow = append(grow, fmt.Sprint(i))
+	}
+	return [][]string{
+		{"JSON.SET", keys[0], "$", `{"name":"é\n","n":[1,1.0,-9223372036854775808,null],"tag":"red"}`},
+		{"JSON.SET", keys[1], "$", "[" + strings.Repeat(`{"tag":"blue"},`, 100_000) + "0]"},
+		{"BF.MADD", keys[2], "a", "b"},
+		grow,
+		{"BF.INSERT", keys[4], "CAPACITY", "2000000", "ITEMS", "a"},
+		{"EXPIREAT", keys[0], "4000000000"},
+		{"EXPIREAT", keys[4], "4000000000"},
+	}
+}
+
+// ModuleDigest describes the values and expiry times of ModuleKeys. do executes a call whose key is its second word.
+func ModuleDigest(prefix string, do func(args ...string) any) (digest string) {
+	for _, key := range ModuleKeys(prefix) {
+		digest += fmt.Sprintf("%s %v %v %.4x\n", key, do("TYPE", key), do("EXPIRETIME", key), sha1.Sum(fmt.Append(nil, do("DUMP", key))))
+	}
+	return digest
+}

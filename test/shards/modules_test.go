@@ -1,0 +1,34 @@
+package shards_test
+
+import (
+	"fmt"
+	"testing"
+
+	"redoubt/test/nodetest"
+)
+
+// TestMoveModules moves JSON documents and Bloom filters to another shard and back, and changes them in between.
+func TestMoveModules(t *testing.T) {
+	t.Parallel()
+	const prefix = "{b}" // of slot 3300, which the first shard has
+	c := startFilled(t, nil)
+	do := func(args ...string) any { return c.MustDo(args[1], args...) }
+	for _, call := range nodetest.ModuleCalls(prefix) {
+		do(call...)
+	}
+	for _, to := range []string{"2", "1"} {
+		want := nodetest.ModuleDigest(prefix, do)
+		c.Home().MustDo("SHARD", "MOVE", "3000", "3999", to)
+		if got := nodetest.ModuleDigest(prefix, do); got != want || fmt.Sprint(c.Owner(prefix).ID) != to {
+			t.Fatalf("shard %d has\n%swant at shard %s\n%s", c.Owner(prefix).ID, got, to, want)
+		}
+		got := fmt.Sprint(do("BF.MADD", prefix+"grown", "4999", "new"+to), do("BF.MADD", prefix+"sparse", "a", "new"+to),
+			do("JSON.TYPE", prefix+"doc", "$.n"))
+		if got != "[0 1] [0 1] [array]" {
+			t.Errorf("shard %s answers %s", to, got)
+		}
+	}
+	for _, s := range c.All {
+		s.MustDo("RAFT", "VERIFY")
+	}
+}
