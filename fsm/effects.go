@@ -48,6 +48,7 @@ type WaitEvent struct {
 	DB           int
 	Keys         [][]byte
 	Kind         Kind   // the type that one of the keys must get
+	Needs        int64  // the number of elements without which the call takes none; 0 means the same as 1
 	Takes        int64  // the maximum number of elements that the call takes
 	Group        []byte // the consumer group of XREADGROUP; nil for other calls
 }

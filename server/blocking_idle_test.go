@@ -160,3 +160,36 @@ func TestAnnouncedWaitersKeepTheirOrder(t *testing.T) {
 	s.engine.broadcastHandler.Lost(2)
 	eventually(t, "the waiters of node 2 are dropped", func() bool { return s.waiting("q") == "here here" })
 }
+
+// A client that needs more elements than there are waits without a log entry, and holds up nobody behind it.
+func TestWaitForSeveralElements(t *testing.T) {
+	s := startIdleServer(t)
+	s.do("RPUSH q a")
+	three := s.waiter("BLMOVEM q done LEFT RIGHT 0 EXACTLY 3 BULK")
+	if got := s.do("BLMOVEM q done LEFT RIGHT 0.001 EXACTLY 2 OBO"); got != nothing || s.machine.logged() != 2 {
+		t.Errorf("%q after %d entries", got, s.machine.logged())
+	}
+	s.receive(fmt.Sprintf(`{"New":true,"Wait":[{"Number":1,"Index":1,"Keys":["cQ=="],"Kind":%d,"Needs":9,"Takes":9}]}`, fsm.List))
+	if got := s.do("BLPOP q 0"); got != array("q", "a") {
+		t.Errorf("got %q", got)
+	}
+	chained := s.waiter("BLMOVEM done last RIGHT RIGHT 0 COUNT 9 OBO")
+	s.do("RPUSH q b c")
+	s.do("RPUSH q d e")
+	three.want(array("b", "c", "d"))
+	chained.want(array("d", "c", "b"))
+}
+
+func TestReleaseWakesClaimingReader(t *testing.T) {
+	s := startIdleServer(t)
+	for _, call := range []string{"XGROUP CREATE s g 0 MKSTREAM", "XADD s 1 f v", "XADD s 2 f v", "XREADGROUP GROUP g a CLAIM 0 STREAMS s >", "XDEL s 1"} {
+		s.do(call)
+	}
+	s.waiter("XREADGROUP GROUP g plain BLOCK 0 STREAMS s >")
+	claiming := s.waiter("XREADGROUP GROUP g b CLAIM 3600000 BLOCK 0 STREAMS s >")
+	s.do("XNACK s g FAIL IDS 1 1")
+	s.do("XNACK s g FAIL IDS 1 2")
+	if got := claiming.reply(); !strings.Contains(got, "2-0") {
+		t.Errorf("got %q", got)
+	}
+}

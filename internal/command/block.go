@@ -28,12 +28,13 @@ var blockingListCommands = []Spec{
 		Category: CategoryList, Since: "2.0.0", Complexity: "O(N + log M), N keys, M elements of the list",
 		Summary: "Takes the last element out of the first list of several that has some, and waits until one has.",
 		Run:     cmdBRPop, Wait: waitBeforeLast(fsm.List)},
-	{Name: "BLMOVE", Arity: 6, Syntax: "source destination (wherefrom: LEFT | RIGHT) (whereto: LEFT | RIGHT) timeout:double",
+	{Name: "BLMOVE", Arity: 6, Syntax: moveEndsSyntax + " timeout:double",
 		Flags:    Write | DenyOOM | Blocking,
 		Keys:     twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
 		Category: CategoryList, Since: "6.2.0", Complexity: "O(log N), N elements",
 		Summary: "Takes an element out at an end of a list, adds it at an end of another one, and returns it; waits for one.",
 		Run:     cmdBLMove, Wait: waitForSource},
+	blmovemSpec,
 	{Name: "BRPOPLPUSH", Arity: 4, Syntax: "source destination timeout:double", Flags: Write | DenyOOM | Blocking,
 		Keys:     twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
 		Category: CategoryList, Since: "2.2.0", Complexity: "O(log N), N elements",
@@ -83,6 +84,8 @@ var internalBlockingCommands = []Spec{
 type Waiting struct {
 	Keys [][]byte
 	Kind fsm.Kind // the type that one of the keys must have
+	// Needs is the number of elements without which the call takes none. 0 means the same as 1.
+	Needs int64
 	// Takes is the maximum number of elements that the call removes. It is 0 for a call that only reads, such as XREAD.
 	Takes int64
 	// Target is the key to which the call moves its element, or nil.
@@ -207,7 +210,7 @@ func cmdXReadFrom(tx *fsm.Txn, args [][]byte) resp.Reply {
 const GroupGone = math.MaxInt64
 
 // PeekCall returns a call whose reply has the type of a key and the number of its elements or, for a consumer
-// group, of its new entries.
+// group, of its new entries. For a group, a third number is 1 if CLAIM would begin with an entry that XNACK has released.
 func PeekCall(db int, key string, group []byte) fsm.Call {
 	args := [][]byte{[]byte("PEEK"), []byte(key)}
 	if group != nil {
@@ -224,16 +227,26 @@ func cmdPeek(tx *fsm.Txn, args [][]byte) resp.Reply {
 			count = length(fsm.StoreOf(tx), args[1], row)
 		}
 	}
-	if len(args) > 2 {
-		count = GroupGone
-		if s, bad := lookupStream(tx, args[1]); s != nil && !bad.IsError() {
-			if g := s.Group(args[2]); g != nil {
-				_, delivered := s.Ranks(fsm.StreamID{}, g.LastID)
-				count = s.Len() - delivered
-			}
-		}
+	if len(args) == 2 {
+		return resp.ArrayOf(resp.NewInt(int64(kind)), resp.NewInt(count))
 	}
-	return resp.ArrayOf(resp.NewInt(int64(kind)), resp.NewInt(count))
+	count, released := peekGroup(tx, args[1], args[2])
+	return resp.ArrayOf(resp.NewInt(int64(kind)), resp.NewInt(count), resp.NewInt(released))
+}
+
+func peekGroup(tx *fsm.Txn, key, name []byte) (unread, released int64) {
+	s, g, _ := lookupGroup(tx, key, name)
+	if g == nil {
+		return GroupGone, 0
+	}
+	for p := range g.Idle() {
+		if p.IsReleased() {
+			released = 1
+		}
+		break
+	}
+	_, delivered := s.Ranks(fsm.StreamID{}, g.LastID)
+	return s.Len() - delivered, released
 }
 
 func cmdBLPop(tx *fsm.Txn, args [][]byte) resp.Reply { return blockingPop(tx, args, true) }
@@ -398,7 +411,7 @@ func reportQueue(tx *fsm.Txn, spec *Spec, args [][]byte, waits bool) {
 			return // a wrong call, which is answered with an error
 		}
 		// The arguments stay valid after the call, but the slice that holds them is reused.
-		l.Keys, l.Kind, l.Takes, l.Group = slices.Clone(w.Keys), w.Kind, w.Takes, w.Group
+		l.Keys, l.Kind, l.Needs, l.Takes, l.Group = slices.Clone(w.Keys), w.Kind, w.Needs, w.Takes, w.Group
 	}
 	tx.NoteWait(l)
 }

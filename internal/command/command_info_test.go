@@ -67,7 +67,7 @@ func TestCommandLists(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"COMMAND LIST FILTERBY PATTERN SET*": "set setbit setex setnx setrange",
-		"COMMAND LIST FILTERBY aclcat BLOCKING": "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin xread " +
+		"COMMAND LIST FILTERBY aclcat BLOCKING": "blmove blmovem blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin xread " +
 			"xreadgroup",
 		"command list filterby aclcat transaction":    "discard exec multi unwatch watch",
 		"COMMAND LIST FILTERBY PATTERN object|[f-i]*": "object|freq object|idletime object|help",

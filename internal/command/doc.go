@@ -85,7 +85,9 @@
 //
 // An old node would answer a new option with a syntax error where a new node writes. So the option needs a gate, which
 // Spec.VersionOf returns for calls that use the option. Parse the option in the command's function (option.go has those of
-// SET), extend Syntax, and follow steps 3 to 5. If the option changes how keys are used, update Spec.KeysOf.
+// SET), extend Syntax, and follow steps 3 to 5. If the option changes how keys are used, update Spec.KeysOf. Below the version of
+// the gate, a script gets a syntax error at once. If an old node would look up keys or find other errors first, set
+// Spec.gatesOptions, and let the parser compare tx.Version.
 //
 // # Other kinds of commands
 //

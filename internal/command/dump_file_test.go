@@ -24,9 +24,19 @@ func TestTimesInFile(t *testing.T) {
 	clock := m.now - m.ahead
 	m.now += 10
 	m.do("DEL other")
+	want := map[string]int64{"k": clock + 5000, "h": 0, "h a": clock + 7000, "h b": 0,
+		"s": 0, "delivered": clock, "seen": clock, "active": clock}
+	if got := timesInFile(t, m.file()); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// file returns all data as an RDB file.
+func (m *machine) file() io.Reader {
+	m.t.Helper()
 	req := &fsm.Request{Users: fsm.Unchecked, Calls: []fsm.Call{{Args: words("SYNCDUMP redis ALL"), Read: true}}}
 	if _, err := m.fsm.Read(req, 0); err != nil {
-		t.Fatal(err)
+		m.t.Fatal(err)
 	}
 	defer req.Discard()
 	var file bytes.Buffer
@@ -34,13 +44,9 @@ func TestTimesInFile(t *testing.T) {
 		_, err := file.Write(parts[0].Bytes)
 		return err
 	}); err != nil {
-		t.Fatal(err)
+		m.t.Fatal(err)
 	}
-	want := map[string]int64{"k": clock + 5000, "h": 0, "h a": clock + 7000, "h b": 0,
-		"s": 0, "delivered": clock, "seen": clock, "active": clock}
-	if got := timesInFile(t, &file); !maps.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
+	return &file
 }
 
 func timesInFile(t *testing.T, file io.Reader) map[string]int64 {

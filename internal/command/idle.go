@@ -61,10 +61,16 @@ func (t *versionTable) wouldWait(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return resp.Nil
 	case w.Group != nil && !groupsWait(tx, args[queueArgs:]):
 		return resp.Nil
-	case w.Group == nil && slices.ContainsFunc(w.Keys, func(key []byte) bool { return tx.Peek(key) != nil }):
+	case w.Group == nil && slices.ContainsFunc(w.Keys, func(key []byte) bool { return answers(tx, key, w.Needs) }):
 		return resp.Nil
 	}
 	return resp.ArrayOf(resp.NewInt(int64(index)), resp.NewInt(tx.Now()))
+}
+
+// answers reports whether a key would give elements, or an error, to a call that needs so many elements of a list.
+func answers(tx *fsm.Txn, key []byte, needs int64) bool {
+	row := tx.Peek(key)
+	return row != nil && (needs <= 1 || row.Kind != fsm.List || tx.List(key, row).Len() >= needs)
 }
 
 // groupsWait reports whether a call of XREADGROUP would return nothing, and change only the seen-time of its consumer.

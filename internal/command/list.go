@@ -32,11 +32,12 @@ var listCommands = []Spec{
 		Category: CategoryList, Since: "7.0.0",
 		Complexity: "O(N + M + log L), N keys, M elements, L of the list",
 		Summary:    "Takes elements out of the first list of several that has some and returns them.", Run: cmdLMPop},
-	{Name: "LMOVE", Arity: 5, Syntax: "source destination (wherefrom: LEFT | RIGHT) (whereto: LEFT | RIGHT)",
+	{Name: "LMOVE", Arity: 5, Syntax: moveEndsSyntax,
 		Flags: Write | DenyOOM, Keys: twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
 		Category: CategoryList, Since: "6.2.0", Complexity: "O(log N), N elements",
 		Summary: "Takes an element out at an end of a list, adds it at an end of another one, and returns it.",
 		Run:     cmdLMove},
+	lmovemSpec,
 	{Name: "RPOPLPUSH", Arity: 3, Syntax: "source destination",
 		Flags: Write | DenyOOM, Keys: twoKeys(KeyRW|KeyAccess|KeyDelete, KeyRW|KeyInsert),
 		Category: CategoryList, Since: "1.2.0", Complexity: "O(log N), N elements",
@@ -158,21 +159,30 @@ func popOne(tx *fsm.Txn, key []byte, l *fsm.ListValue, head bool) resp.Reply {
 // popSome removes and returns up to count elements at one end of a list.
 func popSome(tx *fsm.Txn, key []byte, l *fsm.ListValue, head bool, count int64) resp.Reply {
 	count = min(count, l.Len())
-	first := int64(0)
-	if !head {
-		first = l.Len() - 1
-	}
-	values := elementsOf(tx, key, l, first, count, !head)
-	if head {
-		l.Trim(count, l.Len())
-	} else {
-		l.Trim(0, l.Len()-count)
-	}
+	values := elementsOf(tx, key, l, endOf(l, head), count, !head)
+	trimEnd(l, head, count)
 	l.Save()
 	if count > 0 {
 		notifyRemoval(tx, fsm.EventList, popEvent(head), key, l.Len())
 	}
 	return values
+}
+
+// endOf returns the index of the first or the last element.
+func endOf(l *fsm.ListValue, head bool) int64 {
+	if head {
+		return 0
+	}
+	return l.Len() - 1
+}
+
+// trimEnd removes count elements at one end of a list that has as many.
+func trimEnd(l *fsm.ListValue, head bool, count int64) {
+	if head {
+		l.Trim(count, l.Len())
+	} else {
+		l.Trim(0, l.Len()-count)
+	}
 }
 
 // elementsOf returns count elements of the list at a key from an index on, or backwards from there.

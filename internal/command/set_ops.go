@@ -170,7 +170,19 @@ func cmdSInter(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return membersReply(tx, resp.Set, intersection(tx, sets))
 }
 
-func cmdSInterCard(tx *fsm.Txn, args [][]byte) resp.Reply {
+// members iterates over the result of the operation on sets, in no particular order.
+func (op setOperation) members(tx *fsm.Txn, sets []*fsm.SetValue) iter.Seq[[]byte] {
+	switch op {
+	case opInter:
+		return intersection(tx, sets)
+	case opDiff:
+		return difference(tx, sets)
+	}
+	return fsm.Union(sets)
+}
+
+// countMembers implements SINTERCARD, SUNIONCARD and SDIFFCARD.
+func countMembers(tx *fsm.Txn, args [][]byte, op setOperation) resp.Reply {
 	keys, options, problem := splitKeys(args[1:])
 	switch problem {
 	case numKeysOK:
@@ -180,12 +192,16 @@ func cmdSInterCard(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return errNumKeys
 	}
 	limit := int64(0)
-	for ; len(options) > 0; options = options[2:] {
+	for ; len(options) > 0; options = options[1:] {
+		if op == opUnion && isOption(options[0], "APPROX") { // an estimate would read the same members
+			continue
+		}
 		if len(options) < 2 || !isOption(options[0], "LIMIT") {
 			return errSyntax
 		}
+		options = options[1:]
 		var ok bool
-		if limit, ok = parseInt(options[1]); !ok || limit < 0 {
+		if limit, ok = parseInt(options[0]); !ok || limit < 0 {
 			return errLimit
 		}
 	}
@@ -194,7 +210,7 @@ func cmdSInterCard(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	}
 	count := int64(0)
-	for range intersection(tx, sets) {
+	for range op.members(tx, sets) {
 		if count++; count == limit {
 			break
 		}

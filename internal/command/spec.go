@@ -91,6 +91,9 @@ type Spec struct {
 	// same effect as Version, so that nodes can be upgraded one by one.
 	Added uint32
 
+	// gatesOptions says that Run itself refuses the options that VersionOf names, because other errors take precedence.
+	gatesOptions bool
+
 	custom   bool   // a program has added it
 	takes    bool   // see fsm.Call.Takes
 	fullName string // as Redis prints it: "object|freq"
@@ -137,7 +140,7 @@ func (s *Spec) arityFits(words int) bool {
 
 // limitOptions makes the command answer options of later cluster versions as an older build does.
 func (s *Spec) limitOptions() {
-	if s.VersionOf == nil || s.Run == nil {
+	if s.VersionOf == nil || s.Run == nil || s.gatesOptions {
 		return
 	}
 	run, versionOf := s.Run, s.VersionOf

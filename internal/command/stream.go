@@ -49,6 +49,7 @@ var streamCommands = []Spec{
 		Category: CategoryStream, Since: "5.0.0", Complexity: "O(log N), N entries",
 		Summary: "Sets the last id of a stream, and its counters.", Run: cmdXSetID},
 	xreadSpec, xreadGroupSpec, xgroupSpec, xackSpec, xpendingSpec, xclaimSpec, xautoClaimSpec, xinfoSpec, xdelexSpec, xackdelSpec,
+	xnackSpec,
 	xcfgsetSpec,
 }
 

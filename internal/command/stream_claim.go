@@ -98,12 +98,14 @@ func cmdXPending(tx *fsm.Txn, args [][]byte) resp.Reply {
 		if elems.Len() >= o.count || p.ID.Compare(o.last) > 0 {
 			break
 		}
-		idle := tx.Now() - p.Time
-		if o.minIdle != 0 && idle < o.minIdle {
+		if o.minIdle != 0 && !p.IsIdle(tx.Now(), o.minIdle) {
 			continue
 		}
-		elems.Add(resp.ArrayOf(idReply(p.ID), resp.NewBulk(g.Owner(p)), resp.NewInt(max(idle, 0)),
-			resp.NewInt(int64(p.Count))))
+		idle := max(tx.Now()-p.Time, 0)
+		if p.IsReleased() {
+			idle = -1
+		}
+		elems.Add(resp.ArrayOf(idReply(p.ID), resp.NewBulk(g.Owner(p)), resp.NewInt(idle), resp.NewInt(int64(p.Count))))
 	}
 	return elems.Reply(resp.Array)
 }
@@ -222,7 +224,7 @@ func cmdXClaim(tx *fsm.Txn, args [][]byte) resp.Reply {
 			continue
 		case !pending:
 			p = fsm.StreamPending{ID: id, Count: 1}
-		case o.minIdle > 0 && tx.Now()-p.Time < o.minIdle:
+		case o.minIdle > 0 && !p.IsIdle(tx.Now(), o.minIdle):
 			continue
 		}
 		p.Time = o.time
@@ -338,7 +340,7 @@ func (o *xautoClaimArgs) claim(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGro
 		case !found:
 			forget = append(forget, p.ID)
 			deleted.Add(idReply(p.ID))
-		case o.minIdle > 0 && tx.Now()-p.Time < o.minIdle:
+		case o.minIdle > 0 && !p.IsIdle(tx.Now(), o.minIdle):
 			continue
 		default:
 			p.Time = tx.Now()

@@ -39,8 +39,7 @@ func (o *xreadArgs) claimIdle(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGrou
 	g.Index()
 	var claimed, deleted []fsm.StreamPending
 	for p := range g.Idle() {
-		idle := tx.Now() - p.Time
-		if idle < o.minIdle || o.hasEnough(entries) || len(deleted) == deliveredMax {
+		if !p.IsIdle(tx.Now(), o.minIdle) || o.hasEnough(entries) || len(deleted) == deliveredMax {
 			break
 		}
 		e, found := s.Get(p.ID)
@@ -48,7 +47,7 @@ func (o *xreadArgs) claimIdle(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGrou
 			deleted = append(deleted, p)
 			continue
 		}
-		entries.Add(o.deliveredReply(e, idle, p.Count))
+		entries.Add(o.budget.spend(o.deliveredReply(e, tx.Now()-p.Time, p.Count)))
 		p.Time = tx.Now()
 		p.Count++
 		claimed = append(claimed, p)
@@ -95,7 +94,10 @@ func claimableIn(tx *fsm.Txn, g *fsm.StreamGroup, minIdle int64) int64 {
 		return 0
 	}
 	for p := range g.Idle() {
-		return max(0, minIdle-(tx.Now()-p.Time))
+		if p.IsIdle(tx.Now(), minIdle) {
+			return 0
+		}
+		return minIdle - (tx.Now() - p.Time)
 	}
 	return NothingPending
 }

@@ -21,7 +21,8 @@ var xinfoSpec = Spec{Name: "XINFO", Arity: -2, Category: CategoryStream, Since: 
 		{Name: "XINFO STREAM", Arity: -3, Syntax: "key [full-block: FULL [COUNT count]]", Flags: ReadOnly, Keys: xinfoKey,
 			Category: CategoryStream, Since: "5.0.0", Complexity: "O(log N), O(N) in full, N entries",
 			Summary: "Describes a stream.", Run: cmdXInfoStream,
-			Differs: "radix-tree-keys also counts blocks that XDEL has emptied, and radix-tree-nodes is that number plus 1."},
+			Differs: "radix-tree-keys also counts blocks that XDEL has emptied, and radix-tree-nodes is that number plus 1. " +
+				"nacked-count is left out while it is 0."},
 		{Name: "XINFO GROUPS", Arity: 3, Syntax: "key", Flags: ReadOnly, Keys: xinfoKey,
 			Category: CategoryStream, Since: "5.0.0", Complexity: "O(N), N groups",
 			Summary: "Describes the consumer groups of a stream.", Run: cmdXInfoGroups},
@@ -116,16 +117,20 @@ func streamInfoFull(tx *fsm.Txn, s *fsm.StreamValue, count int64) resp.Reply {
 					return resp.ArrayOf(idReply(p.ID), resp.NewInt(tx.ToClock(p.Time)), resp.NewInt(int64(p.Count)))
 				}))))
 		}
-		groups = append(groups, fields(
+		group := [][]resp.Reply{
 			field("name", resp.NewBulk(g.Name)),
 			field("last-delivered-id", idReply(g.LastID)),
 			field("entries-read", readReply(g)),
 			field("lag", newReadCounter(tx, s).lagReply(g)),
-			field("pel-count", resp.NewInt(g.PendingCount())),
+			field("pel-count", resp.NewInt(g.PendingCount()))}
+		if released := g.ReleasedCount(); released > 0 { // clients that do not know XNACK may refuse the field
+			group = append(group, field("nacked-count", resp.NewInt(released)))
+		}
+		groups = append(groups, fields(append(group,
 			field("pending", firstReplies(tx, g.Pending(fsm.StreamID{}), count, func(p fsm.StreamPending) resp.Reply {
 				return resp.ArrayOf(idReply(p.ID), resp.NewBulk(g.Owner(p)), resp.NewInt(tx.ToClock(p.Time)), resp.NewInt(int64(p.Count)))
 			})),
-			field("consumers", resp.NewArray(consumers))))
+			field("consumers", resp.NewArray(consumers)))...))
 	}
 	return fields(append(streamFields(tx, s),
 		field("entries", firstReplies(tx, s.From(0, false), count, entryReply)),

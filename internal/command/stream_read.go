@@ -10,23 +10,26 @@ import (
 	"redoubt/internal/resp"
 )
 
-var xreadSpec = Spec{Name: "XREAD", Arity: -4, Syntax: "[COUNT count] [BLOCK milliseconds] STREAMS (key... id...)",
+const xreadLimitsSyntax = "[COUNT count] [MAXCOUNT maxcount:integer] [MAXSIZE maxsize:integer]"
+
+var xreadSpec = Spec{Name: "XREAD", Arity: -4, Syntax: xreadLimitsSyntax + " [BLOCK milliseconds] STREAMS (key... id...)",
 	Flags: ReadOnly | Blocking,
 	Keys:  streamKeys(1), KeysOf: xreadKeys(1, false),
 	Category: CategoryStream, Since: "5.0.0",
 	Complexity: "O(log N + M), N entries of a stream, M returned",
-	Summary:    "Returns the entries of streams after an id each.", Run: cmdXRead, Wait: waitXRead}
+	Summary:    "Returns the entries of streams after an id each.", Run: cmdXRead, Wait: waitXRead,
+	VersionOf: versionOfXREAD, gatesOptions: true, Differs: "Also has MAXCOUNT and MAXSIZE of Redis 8.10. MAXSIZE counts the bytes of RESP3."}
 
-var xreadGroupSpec = Spec{Name: "XREADGROUP", Arity: -7, Syntax: "GROUP (group-block: group consumer) [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time:integer] " +
-	"[NOACK] STREAMS (key... id...)",
+var xreadGroupSpec = Spec{Name: "XREADGROUP", Arity: -7, Syntax: "GROUP (group-block: group consumer) " + xreadLimitsSyntax +
+	" [BLOCK milliseconds] [CLAIM min-idle-time:integer] [NOACK] STREAMS (key... id...)",
 	Flags: Write | Blocking | KeyMisses,
 	Keys:  streamKeys(4), KeysOf: xreadKeys(4, true),
 	Category: CategoryStream, Since: "5.0.0",
 	Complexity: "O(M log N), N entries of a stream, M returned",
 	Summary:    "Returns entries of streams that no consumer of the group got before, or what is pending with the consumer.",
 	Differs: "Returns at most 100,000 entries of a stream, and one entry of each further stream once the reply has 8 MB. The next call " +
-		"returns those that follow. Also has the option CLAIM of Redis 8.4.",
-	Run: cmdXReadGroup, Wait: waitXRead}
+		"returns those that follow. Also has CLAIM of Redis 8.4, and MAXCOUNT and MAXSIZE as XREAD has them.",
+	Run: cmdXReadGroup, Wait: waitXRead, VersionOf: versionOfXREAD, gatesOptions: true}
 
 var (
 	errXReadGroup    = resp.NewError("ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.")
@@ -54,6 +57,7 @@ type xreadArgs struct {
 	claims          bool  // CLAIM was given: see stream_idle.go
 	minIdle         int64 // its argument, in milliseconds
 	count           int64 // 0: all
+	budget          readBudget
 	blocks          bool
 	timeout         int64 // in milliseconds; 0: none
 	first           int   // index of the first key
@@ -74,6 +78,9 @@ func parseXRead(now int64, version uint32, args [][]byte, grouped bool) (o xread
 		case version >= gate.Redis8 && isOption(opt, "CLAIM") && more > 0:
 			i++
 			bad = o.parseClaim(args[i], grouped)
+		case version >= gate.Redis810 && (isOption(opt, "MAXCOUNT") || isOption(opt, "MAXSIZE")) && more > 0:
+			i++
+			bad = o.budget.parse(opt, args[i])
 		case isOption(opt, "BLOCK") && more > 0:
 			i++
 			o.blocks = true
@@ -115,7 +122,7 @@ func parseXRead(now int64, version uint32, args [][]byte, grouped bool) (o xread
 	case grouped && o.group == nil:
 		return o, errXGroupMissing
 	}
-	return o, resp.Reply{}
+	return o, unless(o.budget.maxCount == 0 || o.budget.maxCount >= o.count, errMaxCountLow)
 }
 
 // streamKeys returns the keys of XREAD and XREADGROUP, whose options begin at this index.
@@ -228,11 +235,14 @@ func xread(tx *fsm.Txn, args [][]byte, grouped bool,
 	}
 	var streams []resp.Reply
 	for i, key := range o.keys {
+		if o.budget.isSpent() {
+			break
+		}
 		s, _ := lookupStream(tx, key)
 		if s == nil {
 			continue
 		}
-		if entries := read(&o, tx, s, o.ids[i]); entries.Kind != resp.None {
+		if entries := o.budget.spendOn(key, func() resp.Reply { return read(&o, tx, s, o.ids[i]) }); entries.Kind != resp.None {
 			streams = append(streams, resp.NewBulk(bytes.Clone(key)), entries)
 		}
 	}
@@ -248,8 +258,12 @@ func (o *xreadArgs) read(tx *fsm.Txn, s *fsm.StreamValue, after fsm.StreamID) re
 	if !ok {
 		return resp.Reply{}
 	}
-	if !tx.Streams() || o.count > 0 && o.count <= xrangeAtOnce {
-		if list, whole := someEntries(tx, s.Range(from, fsm.MaxStreamID), o.count); whole {
+	count := o.count
+	if o.budget.isLimited() {
+		count = o.budget.fit(s.Range(from, fsm.MaxStreamID), count) // 0 only if there is no entry
+	}
+	if !tx.Streams() || count > 0 && count <= xrangeAtOnce {
+		if list, whole := someEntries(tx, s.Range(from, fsm.MaxStreamID), count); whole {
 			return someReply(&list)
 		}
 	}
@@ -257,15 +271,15 @@ func (o *xreadArgs) read(tx *fsm.Txn, s *fsm.StreamValue, after fsm.StreamID) re
 		return resp.Reply{}
 	}
 	begin, end := s.Ranks(from, fsm.MaxStreamID)
-	if o.count > 0 {
-		end = min(end, begin+min(o.count, end-begin))
+	if count > 0 {
+		end = min(end, begin+min(count, end-begin))
 	}
 	return entriesReply(tx, bytes.Clone(s.Key()), begin, end, false)
 }
 
 // hasEnough reports whether XREADGROUP returns no more entries of a stream.
 func (o *xreadArgs) hasEnough(entries *fsm.ReplyList) bool {
-	return o.count > 0 && entries.Len() >= o.count || entries.HasEnough()
+	return o.count > 0 && entries.Len() >= o.count || entries.HasEnough() || o.budget.isSpent()
 }
 
 // someReply returns the entries of a list, or nothing if there are none.
@@ -320,7 +334,7 @@ func (o *xreadArgs) deliver(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup,
 			c.Give(fsm.StreamPending{ID: e.ID, Time: tx.Now(), Count: 1})
 			c.Active = tx.Now()
 		}
-		if entries.Add(o.deliveredReply(e, 0, 0)); o.hasEnough(entries) {
+		if entries.Add(o.budget.spend(o.deliveredReply(e, 0, 0))); o.hasEnough(entries) {
 			break
 		}
 	}
@@ -340,9 +354,9 @@ func (o *xreadArgs) history(tx *fsm.Txn, s *fsm.StreamValue, g *fsm.StreamGroup,
 			p.Time = tx.Now()
 			p.Count++
 			shown = append(shown, p)
-			entries.Add(entryReply(e))
+			entries.Add(o.budget.spend(entryReply(e)))
 		} else {
-			entries.Add(resp.ArrayOf(idReply(p.ID), resp.NilArray))
+			entries.Add(o.budget.spend(resp.ArrayOf(idReply(p.ID), resp.NilArray)))
 		}
 		if o.hasEnough(&entries) {
 			break

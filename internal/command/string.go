@@ -123,6 +123,7 @@ var stringCommands = []Spec{
 		Category: CategoryString, Since: "2.6.0", Complexity: "O(1)",
 		Summary: "Adds a number to the one at a key, which is 0 when the key does not exist.",
 		Run:     onKey(lookupString, cmdIncrByFloat)},
+	increxSpec,
 	{Name: "LCS", Arity: -3, Syntax: "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]", Flags: ReadOnly,
 		Keys:     Keys{{Flags: KeyRO | KeyAccess, First: 1, Last: 1, Step: 1}},
 		Category: CategoryString, Since: "7.0.0",

@@ -86,6 +86,7 @@ func (c *randomCall) value(a *Argument) string {
 // looseSyntax has the commands whose calls follow more rules than their syntax can say.
 var looseSyntax = map[string]string{
 	"JSON.GET":       "an unknown word is a path",
+	"INCREX":         "PERSIST and ENX exclude each other",
 	"MIGRATE":        "KEYS needs an empty key",
 	"ONCE":           "it has another command's arguments",
 	"RESTORE":        "IDLETIME and FREQ exclude each other",

@@ -16,6 +16,21 @@ var (
 	errWeight = resp.NewError("ERR weight value is not a float")
 )
 
+const differsAggregate = "Also has AGGREGATE COUNT of Redis 8.8."
+
+// versionOfAggregate returns the VersionOf of a union or an intersection that has numkeys at this index.
+func versionOfAggregate(numKeys int) func(args [][]byte) uint32 {
+	return func(args [][]byte) uint32 {
+		_, options, _ := splitKeys(args[numKeys:])
+		for i := 1; i < len(options); i++ {
+			if isOption(options[i-1], "AGGREGATE") && isOption(options[i], "COUNT") {
+				return gate.Redis810
+			}
+		}
+		return 0
+	}
+}
+
 // scoredSet is an input of ZUNION and the like: a sorted set, or a set whose members count with a score of 1.
 type scoredSet interface {
 	Len() int64
@@ -80,6 +95,7 @@ type combination struct {
 	count      bool // only the size of the result is returned
 	inputs     []weighted
 	aggregate  func(a, b float64) float64
+	unitScores bool // AGGREGATE COUNT: all scores of the inputs count as 1
 	withScores bool
 	limit      int64 // stop to count there; 0: never
 }
@@ -146,8 +162,9 @@ func (c *combination) parseWeights(args [][]byte) resp.Reply {
 }
 
 func (c *combination) parseAggregate(arg []byte) resp.Reply {
+	c.unitScores = isOption(arg, "COUNT") && c.tx.Version() >= gate.Redis810
 	switch {
-	case isOption(arg, "SUM"):
+	case isOption(arg, "SUM"), c.unitScores:
 		c.aggregate = aggregateSum
 	case isOption(arg, "MIN"):
 		c.aggregate = func(a, b float64) float64 {
@@ -167,6 +184,14 @@ func (c *combination) parseAggregate(arg []byte) resp.Reply {
 		return errSyntax
 	}
 	return resp.Reply{}
+}
+
+// weigh returns what a member with this score contributes from an input.
+func (c *combination) weigh(in weighted, score float64) float64 {
+	if c.unitScores {
+		return in.weight
+	}
+	return float64(score * in.weight)
 }
 
 // aggregateSum adds scores. The sum of opposite infinities is 0.
@@ -227,7 +252,7 @@ func (c *combination) merge(fn func(m fsm.ScoredMember) bool) {
 		return fn(last)
 	}
 	fsm.Merge(walks, func(i int, m fsm.ScoredMember) bool {
-		m.Score *= c.inputs[i].weight
+		m.Score = c.weigh(c.inputs[i], m.Score)
 		if found > 0 && bytes.Equal(m.Member, last.Member) {
 			if c.op == opUnion {
 				m.Score = numberOrZero(m.Score)
@@ -249,13 +274,13 @@ func (c *combination) merge(fn func(m fsm.ScoredMember) bool) {
 func (c *combination) inter(fn func(m fsm.ScoredMember) bool) {
 	first := c.inputs[0]
 	first.Ascend(0, func(m fsm.ScoredMember) bool {
-		m.Score = numberOrZero(first.weight * m.Score)
+		m.Score = numberOrZero(c.weigh(first, m.Score))
 		for _, in := range c.inputs[1:] {
 			score, found := in.Score(m.Member)
 			if !found {
 				return true
 			}
-			m.Score = c.aggregate(m.Score, score*in.weight)
+			m.Score = c.aggregate(m.Score, c.weigh(in, score))
 		}
 		return fn(m)
 	})

@@ -117,7 +117,13 @@ func (m *master) consumers(key []byte, g *rdb.Group) error {
 			if err = errors.Join(err, idErr); err != nil {
 				return err
 			}
-			g.Pending = append(g.Pending, rdb.Pending{ID: id, Consumer: indexOf(consumer), Delivered: now - idle, Count: uint64(count)})
+			p := rdb.Pending{ID: id, Consumer: rdb.NoConsumer, Count: uint64(count)}
+			if consumer == "" && idle == -1 { // XNACK has released the entry
+				g.Released = append(g.Released, len(g.Pending))
+			} else {
+				p.Consumer, p.Delivered = indexOf(consumer), now-idle
+			}
+			g.Pending = append(g.Pending, p)
 			from, more = after(id)
 		}
 		more = more && len(page) == pageMax

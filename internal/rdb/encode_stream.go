@@ -13,7 +13,8 @@ const (
 	streamNodeBytes   = 4096
 )
 
-// AppendStream appends a stream. The pending entries and the consumers of its groups must be sorted.
+// AppendStream appends a stream. The pending entries and the consumers of its groups must be sorted. A stream with released
+// entries must have Producers.
 func AppendStream(dst []byte, s *StreamInfo, entries iter.Seq2[StreamID, [][]byte]) []byte {
 	var nodes []byte
 	count, total := uint64(0), uint64(0)
@@ -32,13 +33,17 @@ func AppendStream(dst []byte, s *StreamInfo, entries iter.Seq2[StreamID, [][]byt
 		count++
 	}
 	form := byte(typeStream3)
-	if s.Producers != nil {
+	if s.HasReleased() {
+		form = typeStream5
+	} else if s.Producers != nil {
 		form = typeStream4
 	}
 	dst = append(appendLength(append(dst, form), count), nodes...)
 	dst = appendLength(s.appendCounters(dst, total), uint64(len(s.Groups)))
 	for i := range s.Groups {
-		dst = s.Groups[i].append(dst)
+		if dst = s.Groups[i].append(dst); form == typeStream5 {
+			dst = s.Groups[i].appendReleased(dst)
+		}
 	}
 	if s.Producers != nil {
 		dst = s.Producers.append(dst)
@@ -129,8 +134,9 @@ func (g *Group) append(dst []byte) []byte {
 	dst = appendLength(dst, uint64(len(g.Pending)))
 	owned := make([][]StreamID, len(g.Consumers))
 	for _, p := range g.Pending {
-		dst = p.append(dst)
-		owned[p.Consumer] = append(owned[p.Consumer], p.ID)
+		if dst = p.append(dst); p.Consumer != NoConsumer {
+			owned[p.Consumer] = append(owned[p.Consumer], p.ID)
+		}
 	}
 	dst = appendLength(dst, uint64(len(g.Consumers)))
 	for i, c := range g.Consumers {
@@ -140,6 +146,14 @@ func (g *Group) append(dst []byte) []byte {
 		for _, id := range owned[i] {
 			dst = appendRawID(dst, id)
 		}
+	}
+	return dst
+}
+
+func (g *Group) appendReleased(dst []byte) []byte {
+	dst = appendLength(dst, uint64(len(g.Released)))
+	for _, i := range g.Released {
+		dst = appendRawID(dst, g.Pending[i].ID)
 	}
 	return dst
 }

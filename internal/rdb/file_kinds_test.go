@@ -3,6 +3,7 @@ package rdb
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -83,6 +84,13 @@ func TestStreamGivenBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := v.Stream.Groups[0]
+	if !slices.Equal(g.Released, []int{2, 0}) || g.Pending[0].Consumer != NoConsumer || len(g.Consumers) != 1 {
+		t.Errorf("%+v", g)
+	}
+	if again := AppendStream(nil, v.Stream, v.Entries()); string(again) != string(value("\x02"+id(3)+id(1))) {
+		t.Errorf("written as %q", again)
+	}
+	g = g.WithoutReleased()
 	if owners := fmt.Sprint(g.Pending[0].Consumer, g.Pending[1].Consumer, g.Pending[2].Consumer); owners != "1 0 1" ||
 		len(g.Consumers) != 2 || len(g.Consumers[1].Name) != 0 {
 		t.Errorf("%s, %+v", owners, g.Consumers)

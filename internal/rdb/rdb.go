@@ -90,8 +90,10 @@ func Seal(value []byte) []byte {
 	written := uint16(version)
 	if len(value) > 0 && value[0] >= typeHashTimesBefore && value[0] <= typeHashTimesPacked {
 		written = versionTimes
-	} else if len(value) > 0 && (value[0] == typeStream4 || value[0] == typeStream5) {
+	} else if len(value) > 0 && value[0] == typeStream4 {
 		written = versionProducers
+	} else if len(value) > 0 && value[0] == typeStream5 {
+		written = versionMax
 	}
 	value = binary.LittleEndian.AppendUint16(value, written)
 	return binary.LittleEndian.AppendUint64(value, checksum(value))

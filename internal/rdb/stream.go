@@ -33,12 +33,16 @@ type Group struct {
 	EntriesRead int64 // -1: unknown
 	Pending     []Pending
 	Consumers   []Consumer
+	Released    []int // indexes in Pending of the entries without a consumer, in the order in which XNACK has released them
 }
+
+// NoConsumer is the Consumer of an entry that was released.
+const NoConsumer = -1
 
 // Pending is an entry that was delivered to a consumer and not acknowledged.
 type Pending struct {
 	ID        StreamID
-	Consumer  int   // index in Group.Consumers
+	Consumer  int   // index in Group.Consumers, or NoConsumer
 	Delivered int64 // milliseconds since 1970
 	Count     uint64
 }
@@ -207,7 +211,7 @@ func (r *reader) group(form byte, s *StreamInfo) Group {
 		g.EntriesRead = s.readBefore(g.LastID)
 	}
 	for n := r.length(); n > 0 && !r.bad; n-- {
-		p := Pending{ID: r.rawID(), Consumer: -1, Delivered: int64(r.uint64()), Count: r.length()}
+		p := Pending{ID: r.rawID(), Consumer: unassigned, Delivered: int64(r.uint64()), Count: r.length()}
 		if len(g.Pending) > 0 && !g.Pending[len(g.Pending)-1].ID.less(p.ID) {
 			r.fail()
 		}
@@ -228,10 +232,12 @@ func (r *reader) group(form byte, s *StreamInfo) Group {
 		g.Consumers = append(g.Consumers, c)
 	}
 	if form == typeStream5 {
-		r.givenBack(&g)
+		for n := r.length(); n > 0 && !r.bad; n-- {
+			g.Released = append(g.Released, r.assign(g.Pending, NoConsumer))
+		}
 	}
 	for _, p := range g.Pending {
-		if p.Consumer < 0 {
+		if p.Consumer == unassigned {
 			r.fail()
 		}
 	}
@@ -242,34 +248,46 @@ func (r *reader) group(form byte, s *StreamInfo) Group {
 func (r *reader) owned(g *Group, consumer int) {
 	rest := g.Pending // a consumer lists its ids in order
 	for n := r.length(); n > 0 && !r.bad; n-- {
-		rest = r.assign(rest, consumer)
+		rest = rest[r.assign(rest, consumer):]
 	}
 }
 
-// assign reads an id, gives its entry in pending to a consumer, and returns the entries that follow it. The entry must exist, and
-// must not have a consumer yet.
-func (r *reader) assign(pending []Pending, consumer int) (rest []Pending) {
+// unassigned is the Consumer of a pending entry until the entry was found in the list of a consumer or in that of released ones.
+const unassigned = NoConsumer - 1
+
+// assign reads an id, gives its entry in pending to a consumer, and returns the index of the entry. The entry must exist, and
+// must not have been assigned yet.
+func (r *reader) assign(pending []Pending, consumer int) int {
 	at, found := slices.BinarySearchFunc(pending, r.rawID(), func(p Pending, id StreamID) int { return p.ID.Compare(id) })
-	if !found || pending[at].Consumer >= 0 {
+	if !found || pending[at].Consumer != unassigned {
 		r.fail()
-		return nil
+		return 0
 	}
 	pending[at].Consumer = consumer
-	return pending[at+1:]
+	return at
 }
 
-// givenBack reads the ids of pending entries that consumers have given back. A consumer without a name gets them: XPENDING
-// of Redis shows them as such.
-func (r *reader) givenBack(g *Group) {
-	n := r.length()
-	nobody := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
-	if nobody < 0 && n > 0 {
-		nobody = len(g.Consumers)
-		g.Consumers = append(g.Consumers, Consumer{ActiveTime: -1})
+// HasReleased reports whether a group has pending entries without a consumer.
+func (s *StreamInfo) HasReleased() bool {
+	return slices.ContainsFunc(s.Groups, func(g Group) bool { return len(g.Released) > 0 })
+}
+
+// WithoutReleased returns a copy of the group in which the consumer with the empty name has the released entries. It adds that
+// consumer if there is none.
+func (g Group) WithoutReleased() Group {
+	if len(g.Released) == 0 {
+		return g
 	}
-	for ; n > 0 && !r.bad; n-- {
-		r.assign(g.Pending, nobody)
+	nameless := slices.IndexFunc(g.Consumers, func(c Consumer) bool { return len(c.Name) == 0 })
+	if nameless < 0 {
+		nameless, g.Consumers = len(g.Consumers), append(slices.Clip(g.Consumers), Consumer{ActiveTime: -1})
 	}
+	g.Pending = slices.Clone(g.Pending)
+	for _, i := range g.Released {
+		g.Pending[i].Consumer = nameless
+	}
+	g.Released = nil
+	return g
 }
 
 // readBefore returns the number of entries that a group has read, for a stream of a version without such a

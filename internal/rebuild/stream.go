@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"strconv"
 
@@ -128,6 +129,10 @@ func writeGroup(to Send, key []byte, g *rdb.Group) error {
 	}
 	for i := 0; i < len(g.Pending); { // entries that differ only in their ids go together
 		p := g.Pending[i]
+		if p.Consumer == rdb.NoConsumer {
+			i++
+			continue
+		}
 		claim := [][]byte{[]byte("XCLAIM"), key, g.Name, g.Consumers[p.Consumer].Name, []byte("0")}
 		for ; i < len(g.Pending) && len(claim) < batchArgs; i++ {
 			next := g.Pending[i]
@@ -139,6 +144,23 @@ func writeGroup(to Send, key []byte, g *rdb.Group) error {
 		claim = append(claim, []byte("TIME"), Decimal(p.Delivered), []byte("RETRYCOUNT"), strconv.AppendUint(nil, p.Count, 10),
 			[]byte("FORCE"), []byte("JUSTID"))
 		if err := to(claim...); err != nil {
+			return err
+		}
+	}
+	return writeReleased(to, key, g)
+}
+
+// writeReleased sends the pending entries that have no consumer.
+func writeReleased(to Send, key []byte, g *rdb.Group) error {
+	for rest := g.Released; len(rest) > 0; {
+		count := g.Pending[rest[0]].Count
+		var ids [][]byte
+		for ; len(rest) > 0 && len(ids) < batchArgs && g.Pending[rest[0]].Count == count; rest = rest[1:] {
+			ids = append(ids, IDText(g.Pending[rest[0]].ID))
+		}
+		head := [][]byte{[]byte("XNACK"), key, g.Name, []byte("FAIL"), []byte("IDS"), Decimal(int64(len(ids)))}
+		tail := [][]byte{[]byte("RETRYCOUNT"), strconv.AppendUint(nil, min(count, math.MaxInt64), 10), []byte("FORCE")}
+		if err := to(slices.Concat(head, ids, tail)...); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,7 @@ var growthOfRedis = []growth{
 	{"DUMP, RESTORE, RESTORE-ASKING", "", "size", "It handles the whole value, of which the payload is a compressed form."},
 	{"LINSERT, LPOS, LREM", "", "elements", "It searches the list."},
 	{"SORT, SORT_RO", "", "elements size", "It sorts all elements before LIMIT applies."},
-	{"SINTERCARD, ZINTERCARD, SDIFF, SDIFFSTORE, ZDIFF, ZDIFFSTORE", "", "elements size", "It looks up each member of one input."},
+	{"SINTERCARD, SUNIONCARD, SDIFFCARD, ZINTERCARD, SDIFF, SDIFFSTORE, ZDIFF, ZDIFFSTORE", "", "elements size", "It looks up each member of one input."},
 	{"GEORADIUS, GEORADIUS_RO, GEORADIUSBYMEMBER, GEORADIUSBYMEMBER_RO, GEOSEARCH", "", "elements",
 		"It visits all members in the area before COUNT applies."},
 }

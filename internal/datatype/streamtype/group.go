@@ -2,6 +2,7 @@ package streamtype
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -18,7 +19,7 @@ import (
 //	'g' name           a group: number, last id, entries read and, if it has an index, how far that goes
 //	'c' group 8 name   a consumer: number, when it was seen, when it last got an entry
 //	'n' consumer 8     the name of a consumer, or of a producer
-//	'o' consumer 8 id  an entry that is pending with the consumer
+//	'o' consumer 8 id  an entry that is pending with the consumer, or with none: see released.go
 //	'p' group 8 id     an entry that is pending in the group: consumer, time, deliveries
 //	'i' group 8 time 8 id  the same, in the order of its last delivery: see idle.go
 //	's', 'd', 'e', 'f', 'h'  what producers have added: see producer.go
@@ -65,6 +66,7 @@ type Pending struct {
 	Count uint64 // of deliveries
 
 	consumer uint64
+	turn     uint64 // see released.go
 }
 
 func numberedKey(kind byte, number uint64) []byte {
@@ -207,6 +209,9 @@ func (g *Group) Destroy() {
 	for _, number := range g.consumerNumbers() {
 		g.s.clear(ownKey, number)
 		g.s.drop(numberedKey(nameKey, number))
+	}
+	if g.ReleasedCount() > 0 {
+		g.s.clear(ownKey, g.number)
 	}
 	g.s.clear(consumerKey, g.number)
 	g.clearPending()
@@ -401,12 +406,19 @@ func (g *Group) openPending(key, value []byte) Pending {
 	p := Pending{ID: idAtEnd(key)}
 	var time uint64
 	g.s.uvarints(value, &p.consumer, &time, &p.Count)
-	p.Time = int64(time) + g.s.trees.Offset
+	if p.consumer == g.number {
+		p.turn, p.Time = time, g.s.store.FromClock(0)
+	} else {
+		p.Time = int64(time) + g.s.trees.Offset
+	}
 	return p
 }
 
-// Owner returns the name of the consumer of a pending entry.
+// Owner returns the name of the consumer of a pending entry, which is empty if the entry was released.
 func (g *Group) Owner(p Pending) []byte {
+	if p.IsReleased() {
+		return nil
+	}
 	var c btree.Cursor
 	if !g.s.groups().Seek(&c, numberedKey(nameKey, p.consumer)) {
 		g.s.store.Fail(datatype.ErrCollection)
@@ -417,24 +429,30 @@ func (g *Group) Owner(p Pending) []byte {
 
 // Give makes an entry pending with the consumer, and takes it from the consumer that had it before.
 func (c *Consumer) Give(p Pending) {
-	key := p.ID.appendTo(numberedKey(pendingKey, c.g.number))
-	value := appendUvarints(c.number, c.g.s.pageTime(p.Time), p.Count)
+	p.consumer, p.turn = c.number, 0
+	c.g.assign(p)
+}
+
+// assign stores a pending entry, and lists it with its consumer alone.
+func (g *Group) assign(p Pending) {
+	key := p.ID.appendTo(numberedKey(pendingKey, g.number))
+	value := appendUvarints(p.consumer, cmp.Or(p.turn, g.s.pageTime(p.Time)), p.Count)
 	old := Pending{}
 	var at btree.Cursor
-	if c.g.s.groups().Seek(&at, key) {
-		old = c.g.openPending(key, at.Value())
+	if g.s.groups().Seek(&at, key) {
+		old = g.openPending(key, at.Value())
 		at.Set(value)
 	} else {
-		c.g.s.insert(&at, key, value)
+		g.s.insert(&at, key, value)
 	}
-	c.g.indexDelivery(old, p)
-	if old.consumer == c.number {
+	g.indexDelivery(old, p)
+	if old.consumer == p.consumer {
 		return
 	}
 	if old.consumer != 0 {
-		c.g.s.drop(p.ID.appendTo(numberedKey(ownKey, old.consumer)))
+		g.s.drop(p.ID.appendTo(numberedKey(ownKey, old.consumer)))
 	}
-	c.g.s.put(p.ID.appendTo(numberedKey(ownKey, c.number)), nil)
+	g.s.put(p.ID.appendTo(numberedKey(ownKey, p.consumer)), nil)
 }
 
 // Forget removes an entry from the pending entries, and reports whether it was pending.

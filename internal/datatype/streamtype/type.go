@@ -1,7 +1,11 @@
 package streamtype
 
 import (
+	"cmp"
+	"slices"
+
 	"redoubt/internal/datatype"
+	"redoubt/internal/gate"
 	"redoubt/internal/rdb"
 )
 
@@ -23,7 +27,9 @@ func dump(store datatype.Store, key []byte, row *datatype.Row) []byte {
 		p.Add(g.PendingCount()*dumpedPendingBytes + g.ConsumerCount()*dumpedConsumerBytes)
 		info.Groups = append(info.Groups, dumpGroup(store, g))
 	}
-	info.Producers = dumpProducers(s.Producers())
+	if producers := s.Producers(); producers.AreUsed() || info.HasReleased() { // no format has released entries without producers
+		info.Producers = dumpProducers(producers)
+	}
 	return rdb.AppendStream(nil, info, func(yield func(id rdb.StreamID, fields [][]byte) bool) {
 		for e := range s.From(0, false) {
 			for _, text := range e.Fields {
@@ -41,11 +47,7 @@ func dumpCounters(s *Value) *rdb.StreamInfo {
 		MaxDeletedID: rdb.StreamID(s.MaxDeleted), EntriesAdded: s.Added}
 }
 
-// dumpProducers returns nil for a stream that never had producers.
 func dumpProducers(p *Producers) *rdb.Producers {
-	if !p.AreUsed() {
-		return nil
-	}
 	all := &rdb.Producers{Seconds: p.Duration, MostOfEach: p.MostOfEach, Added: p.Added, Repeated: p.Repeated}
 	for name, entries := range p.All() {
 		one := rdb.Producer{Name: name}
@@ -64,10 +66,17 @@ func dumpGroup(store datatype.Store, g *Group) rdb.Group {
 		index[string(c.Name)] = len(group.Consumers)
 		group.Consumers = append(group.Consumers, dumpConsumer(store, c))
 	}
+	var turns []uint64
 	for p := range g.Pending(ID{}) {
-		group.Pending = append(group.Pending, rdb.Pending{ID: rdb.StreamID(p.ID), Consumer: index[string(g.Owner(p))],
+		consumer := index[string(g.Owner(p))]
+		if p.IsReleased() {
+			consumer, group.Released = rdb.NoConsumer, append(group.Released, len(group.Pending))
+		}
+		turns = append(turns, p.turn)
+		group.Pending = append(group.Pending, rdb.Pending{ID: rdb.StreamID(p.ID), Consumer: consumer,
 			Delivered: store.ToClock(p.Time), Count: p.Count})
 	}
+	slices.SortFunc(group.Released, func(i, j int) int { return cmp.Compare(turns[i], turns[j]) })
 	return group
 }
 
@@ -114,6 +123,9 @@ func restoreProducers(s *Value, all *rdb.Producers) {
 }
 
 func restoreGroup(store datatype.Store, s *Value, group rdb.Group) {
+	if store.Version() < gate.Redis810 {
+		group = group.WithoutReleased()
+	}
 	g := s.CreateGroup(group.Name, ID(group.LastID), group.EntriesRead)
 	consumers := make([]*Consumer, len(group.Consumers))
 	for i, consumer := range group.Consumers {
@@ -123,15 +135,20 @@ func restoreGroup(store datatype.Store, s *Value, group rdb.Group) {
 		consumers[i] = c
 	}
 	for _, p := range group.Pending {
-		consumers[p.Consumer].Give(Pending{ID: ID(p.ID), Time: store.FromClock(p.Delivered), Count: p.Count})
+		if p.Consumer != rdb.NoConsumer {
+			consumers[p.Consumer].Give(Pending{ID: ID(p.ID), Time: store.FromClock(p.Delivered), Count: p.Count})
+		}
+	}
+	for _, i := range group.Released {
+		g.Release(ID(group.Pending[i].ID), group.Pending[i].Count)
 	}
 }
 
 func export(store datatype.Store, w *rdb.Writer, key rdb.Key, row *datatype.Row) {
 	s := Open(store, key.Name, row)
 	info := dumpCounters(s)
-	if w.Format() == rdb.Redis86 {
-		info.Producers = dumpProducers(s.Producers())
+	if producers := s.Producers(); w.Format() == rdb.Redis86 && producers.AreUsed() {
+		info.Producers = dumpProducers(producers)
 	}
 	w.Stream(key, &rdb.FileStream{Info: info, Bytes: s.Bytes(),
 		Entries: datatype.Counted(s.Len(), s.From(0, false), func(e Entry) rdb.StreamEntry {
@@ -145,7 +162,33 @@ func exportGroup(g *Group) rdb.FileGroup {
 		Pending: datatype.Counted(g.PendingCount(), g.Pending(ID{}), func(p Pending) rdb.Pending {
 			return rdb.Pending{ID: rdb.StreamID(p.ID), Delivered: g.s.store.ToClock(p.Time), Count: p.Count}
 		}),
-		Consumers: datatype.Counted(g.ConsumerCount(), g.Consumers(), exportConsumer)}
+		Consumers: exportConsumers(g)}
+}
+
+// exportConsumers returns the consumers of a group. The formats of files have no released entries, so these go to the consumer
+// with the empty name, which is added if there is none.
+func exportConsumers(g *Group) rdb.Counted[rdb.FileConsumer] {
+	all, released := datatype.Counted(g.ConsumerCount(), g.Consumers(), exportConsumer), g.ReleasedCount()
+	if released == 0 {
+		return all
+	}
+	nameless, count := rdb.FileConsumer{Consumer: rdb.Consumer{ActiveTime: -1}}, all.Len+1
+	own := g.Consumer(nil)
+	if own != nil {
+		nameless, count = exportConsumer(own), all.Len
+	}
+	nameless.Pending = rdb.Counted[rdb.StreamID]{Len: nameless.Pending.Len + released, All: func(yield func(rdb.StreamID) bool) {
+		for p := range g.Pending(ID{}) {
+			if (p.IsReleased() || own != nil && p.consumer == own.number) && !yield(rdb.StreamID(p.ID)) {
+				return
+			}
+		}
+	}}
+	return rdb.Counted[rdb.FileConsumer]{Len: count, All: func(yield func(rdb.FileConsumer) bool) {
+		if yield(nameless) {
+			all.All(func(c rdb.FileConsumer) bool { return len(c.Name) == 0 || yield(c) })
+		}
+	}}
 }
 
 func exportConsumer(c *Consumer) rdb.FileConsumer {

@@ -25,6 +25,7 @@ type listed struct {
 	DB                  int
 	Keys                [][]byte
 	Kind                fsm.Kind
+	Needs               int64 `json:",omitempty"`
 	Takes               int64
 	Group               []byte
 }
@@ -99,7 +100,7 @@ func (q *Queues) enterListed(n *remoteNode, l *listed) *Waiter {
 	}
 	n.newest, q.cluster.turn = max(n.newest, l.Index), max(q.cluster.turn, l.Turn)
 	w := &Waiter{node: n, number: l.Number, position: position{l.Index, l.Turn},
-		what: command.Waiting{Keys: l.Keys, Kind: l.Kind, Takes: l.Takes, Group: l.Group}}
+		what: command.Waiting{Keys: l.Keys, Kind: l.Kind, Needs: l.Needs, Takes: l.Takes, Group: l.Group}}
 	q.enterRemote(w, l.DB)
 	return w
 }
@@ -142,7 +143,7 @@ func (q *Queues) list() {
 // describe returns a waiter of this node as a message has it.
 func (w *Waiter) describe() listed {
 	l := listed{Number: w.number, Index: w.position.index, Turn: w.position.turn,
-		Kind: w.what.Kind, Takes: w.what.Takes, Group: w.what.Group}
+		Kind: w.what.Kind, Needs: w.what.Needs, Takes: w.what.Takes, Group: w.what.Group}
 	for _, p := range w.places {
 		l.DB, l.Keys = p.queue.db, append(l.Keys, []byte(p.queue.key))
 	}

@@ -109,7 +109,7 @@ func (q *Queues) noteWait(e *fsm.WaitEvent) {
 	case n.stale && q.count.Load() == 0: // nothing says when it leaves, and nobody here needs to know it
 	case w == nil && !departed && e.Index > n.listed:
 		w = &Waiter{node: n, number: e.Number, position: position{e.Index, e.Turn},
-			what: command.Waiting{Keys: e.Keys, Kind: e.Kind, Takes: e.Takes, Group: slices.Clone(e.Group)}}
+			what: command.Waiting{Keys: e.Keys, Kind: e.Kind, Needs: e.Needs, Takes: e.Takes, Group: slices.Clone(e.Group)}}
 		q.enterRemote(w, e.DB)
 		q.moveIntoPlace(w)
 	}

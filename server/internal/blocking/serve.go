@@ -93,14 +93,16 @@ type content struct {
 	kind   fsm.Kind
 	count  int64            // elements of a list or a sorted set
 	groups map[string]int64 // new entries that no waiter has been chosen for: see command.PeekCall
+	// released has the groups with an entry that XNACK has released, until a waiter has been chosen to claim it.
+	released map[string]bool
 }
 
 // has reports whether a waiter would get something if this number of elements remained.
 func (c *content) has(w *Waiter, remaining int64) bool {
 	if w.what.Group != nil {
-		return w.claimable || c.groups[string(w.what.Group)] > 0
+		return w.claimable || w.what.Claims && c.released[string(w.what.Group)] || c.groups[string(w.what.Group)] > 0
 	}
-	return c.kind == w.what.Kind && remaining > 0
+	return c.kind == w.what.Kind && remaining >= max(w.what.Needs, 1)
 }
 
 // peek reads the contents of the keys of the queues from the state of this node, which includes all changes
@@ -132,10 +134,10 @@ func (q *Queues) peek(queues []*queue) ([]content, error) {
 		all[i] = content{kind: fsm.Kind(elems[0].Int), count: elems[1].Int}
 		replies = replies[1:]
 		if len(groups[i]) > 0 {
-			all[i].groups = map[string]int64{}
+			all[i].groups, all[i].released = map[string]int64{}, map[string]bool{}
 		}
 		for _, name := range groups[i] {
-			all[i].groups[name] = replies[0].Elems[1].Int
+			all[i].groups[name], all[i].released[name] = replies[0].Elems[1].Int, replies[0].Elems[2].Int > 0
 			replies = replies[1:]
 		}
 	}
@@ -222,8 +224,10 @@ func (b *batch) addFrom(k *queue, c *content) (first *Waiter) {
 			b.queues.schedule(k)
 		default:
 			remaining -= w.what.Takes
-			if w.what.Group != nil && !w.claimable {
-				c.groups[string(w.what.Group)]--
+			if group := string(w.what.Group); w.what.Claims && c.released[group] {
+				c.released[group] = false
+			} else if w.what.Group != nil && !w.claimable {
+				c.groups[group]--
 			}
 			if w.what.Target != nil && b.queues.queues[k.db][string(w.what.Target)] != nil {
 				b.queues.chained = true

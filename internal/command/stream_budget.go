@@ -1,0 +1,91 @@
+package command
+
+import (
+	"iter"
+	"strings"
+
+	"redoubt/fsm"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
+var errMaxCountLow = resp.NewError("ERR MAXCOUNT must be greater than or equal to COUNT")
+
+// readBudget limits what XREAD and XREADGROUP return from all their streams together. The entry that reaches a limit is the last
+// one, so a call that finds entries returns at least one.
+//
+// Sizes are those of RESP3, because the nodes that execute XREADGROUP do not know the protocol of its client.
+type readBudget struct {
+	maxCount, maxSize int64 // 0: no limit
+	count, size       int64
+	encoded           []byte // reused
+}
+
+// versionOfXREAD is the VersionOf of XREAD and XREADGROUP.
+func versionOfXREAD(args [][]byte) uint32 {
+	if o, _ := parseXRead(0, gate.Redis810, args, isOption(args[0], "XREADGROUP")); o.budget.isLimited() {
+		return gate.Redis810
+	}
+	return 0
+}
+
+// parse sets the limit of the option MAXCOUNT or MAXSIZE.
+func (b *readBudget) parse(option, arg []byte) resp.Reply {
+	n, ok := parseInt(arg)
+	switch {
+	case !ok:
+		return errNotInteger
+	case n < 1:
+		return errorf("%s must be a positive integer", strings.ToUpper(string(cString(option))))
+	case isOption(option, "MAXCOUNT"):
+		b.maxCount = n
+	default:
+		b.maxSize = n
+	}
+	return resp.Reply{}
+}
+
+func (b *readBudget) isLimited() bool { return b.maxCount > 0 || b.maxSize > 0 }
+
+func (b *readBudget) isSpent() bool {
+	return b.count > 0 && (b.maxCount > 0 && b.count >= b.maxCount || b.maxSize > 0 && b.size >= b.maxSize)
+}
+
+// spend counts an entry of the reply, and returns it.
+func (b *readBudget) spend(entry resp.Reply) resp.Reply {
+	b.count++
+	b.size += b.sizeOf(entry)
+	return entry
+}
+
+func (b *readBudget) sizeOf(r resp.Reply) int64 {
+	if b.maxSize == 0 {
+		return 0
+	}
+	b.encoded = r.Append(b.encoded[:0], 3)
+	return int64(len(b.encoded))
+}
+
+// spendOn counts the reply for the stream at a key, which read returns: the key, the entries, and the header of their array.
+func (b *readBudget) spendOn(key []byte, read func() resp.Reply) resp.Reply {
+	count, size := b.count, b.size
+	b.size += b.sizeOf(resp.NewBulk(key))
+	entries := read()
+	if entries.Kind == resp.None {
+		b.size = size
+	} else {
+		b.size += b.sizeOf(resp.NewInt(b.count - count)) // as long as the header
+	}
+	return entries
+}
+
+// fit spends the budget on up to count entries, or on all if count is 0, and returns how many it was enough for.
+func (b *readBudget) fit(entries iter.Seq[fsm.StreamEntry], count int64) (n int64) {
+	for e := range entries {
+		b.spend(entryReply(e))
+		if n++; n == count || b.isSpent() {
+			break
+		}
+	}
+	return n
+}
