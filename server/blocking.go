@@ -111,7 +111,7 @@ func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
 	s.locate(&reply)
 	ran := s.noteRun(r, &args, &reply)
 	ran.shown, ran.refused = shown, refused
-	s.out.Emit(&reply)
+	ran.replyBytes = s.out.Emit(&reply)
 }
 
 // blockHere executes a blocking call at the node's own shard. resumed is nil unless the call has waited: see Waiter.Args.

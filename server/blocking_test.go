@@ -15,6 +15,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 )
@@ -132,6 +133,7 @@ func startBlockServer(t *testing.T) *blockServer {
 		t.Fatal(err)
 	}
 	engine := &machineEngine{fakeEngine: newFakeEngine()}
+	engine.status.Version = gate.Next // the state begins with the first version, and knows no later commands until a test raises it
 	engine.machine, err = fsm.Open(fsm.Options{FS: vfs.NewMem(), Dir: "state", Exec: table.Exec, CacheBytes: 1 << 20,
 		Observer: forwarder{engine}, Logger: noLog{}})
 	if err != nil {

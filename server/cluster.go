@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/command"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/syntax"
@@ -55,7 +56,7 @@ func (h *topologyCommands) clusterHandlers() map[string]handler {
 	for name, run := range handlers {
 		handlers[name] = func(s *session, args [][]byte) resp.Reply {
 			if !s.speaksCluster() {
-				return errNoCluster
+				return command.ErrNoCluster
 			}
 			return run(s, args)
 		}

@@ -91,7 +91,7 @@ var (
 	aboutAllNodes = nameSet("CLIENT KILL", "CLIENT LIST", "CLIENT UNBLOCK", "MONITOR", "PUBSUB CHANNELS", "PUBSUB SHARDCHANNELS")
 	// aboutNode has the commands that are about one node. A container includes its subcommands, except for those in
 	// aboutData.
-	aboutNode = nameSet("BGREWRITEAOF", "BGSAVE", "CLUSTER", "CONFIG", "DEBUG", "FAILOVER", "INFO", "LASTSAVE", "LATENCY",
+	aboutNode = nameSet("BGREWRITEAOF", "BGSAVE", "CLUSTER", "COMMANDLOG", "CONFIG", "DEBUG", "FAILOVER", "INFO", "LASTSAVE", "LATENCY",
 		"MEMORY", "REPLICAOF", "ROLE", "SAVE", "SHUTDOWN", "SLAVEOF", "SLOWLOG", "SENTINEL MYID", "SENTINEL SENTINELS",
 		"RAFT LOG", "RAFT NODES", "RAFT SHARD", "RAFT SNAPSHOT", "RAFT STATUS", "RAFT VERIFY")
 	aboutData = nameSet("CLUSTER COUNTKEYSINSLOT", "CLUSTER GETKEYSINSLOT")

@@ -16,7 +16,7 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// diagnosticCommands implements MONITOR, SLOWLOG and LATENCY, which show what the recorder has observed.
+// diagnosticCommands implements MONITOR, SLOWLOG, COMMANDLOG and LATENCY, which show what the recorder has observed.
 type diagnosticCommands struct {
 	recorder *recorder
 	peers    peers
@@ -24,7 +24,8 @@ type diagnosticCommands struct {
 
 func (h *diagnosticCommands) handlers() map[string]handler {
 	return map[string]handler{
-		"MONITOR": h.monitor, "SLOWLOG GET": h.slowLogGet, "SLOWLOG LEN": h.slowLogLen, "SLOWLOG RESET": h.slowLogReset,
+		"MONITOR": h.monitor, "SLOWLOG GET": h.slowLogGet, "SLOWLOG LEN": h.logLen, "SLOWLOG RESET": h.logReset,
+		"COMMANDLOG GET": h.commandLogGet, "COMMANDLOG LEN": h.logLen, "COMMANDLOG RESET": h.logReset,
 		"LATENCY DOCTOR": h.latencyDoctor, "LATENCY GRAPH": h.latencyGraph, "LATENCY HISTOGRAM": h.latencyHistogram,
 		"LATENCY HISTORY": h.latencyHistory, "LATENCY LATEST": h.latencyLatest, "LATENCY RESET": h.latencyReset,
 	}
@@ -56,38 +57,70 @@ func (h *diagnosticCommands) monitor(s *session, _ [][]byte) resp.Reply {
 }
 
 // slowGetDefault is how many entries SLOWLOG GET returns without an argument.
-const slowGetDefault = 10
+const slowGetDefault = "10"
 
 func (h *diagnosticCommands) slowLogGet(_ *session, args [][]byte) resp.Reply {
-	count := int64(slowGetDefault)
 	switch len(args) {
 	case 2:
+		return newestEntries(&h.recorder.slowLog, []byte(slowGetDefault))
 	case 3:
-		n, ok := fsm.ParseInt(args[2])
-		if !ok || n < -1 {
-			return errSlowCount
-		}
-		if count = n; n == -1 {
-			count = math.MaxInt64
-		}
-	default:
-		return unknownSubcommand("SLOWLOG", args[1])
+		return newestEntries(&h.recorder.slowLog, args[2])
 	}
-	return resp.ArrayFrom(h.recorder.slowLog.Newest(count), func(e slowlog.Entry) resp.Reply {
-		return resp.ArrayOf(resp.NewInt(e.ID), resp.NewInt(e.At.Unix()), resp.NewInt(e.Took.Microseconds()), resp.ArrayFrom(e.Args, resp.NewBulk),
+	return unknownSubcommand("SLOWLOG", args[1])
+}
+
+func (h *diagnosticCommands) commandLogGet(_ *session, args [][]byte) resp.Reply {
+	return newestEntries(h.logOf(args), args[2])
+}
+
+var (
+	errSlowCount = resp.NewError("ERR count should be greater than or equal to -1")
+	errLogType   = resp.NewError("ERR type should be one of the following: slow, large-request, large-reply")
+)
+
+// logOf returns the log that the last argument of COMMANDLOG names, or nil. SLOWLOG LEN and RESET have no argument.
+func (h *diagnosticCommands) logOf(args [][]byte) *slowlog.Log {
+	switch name := args[len(args)-1]; {
+	case len(args) == 2, syntax.Is(name, "SLOW"):
+		return &h.recorder.slowLog
+	case syntax.Is(name, "LARGE-REQUEST"):
+		return &h.recorder.largeRequests
+	case syntax.Is(name, "LARGE-REPLY"):
+		return &h.recorder.largeReplies
+	}
+	return nil
+}
+
+// newestEntries answers GET for a log, which may be nil.
+func newestEntries(log *slowlog.Log, countArg []byte) resp.Reply {
+	count, ok := fsm.ParseInt(countArg)
+	switch {
+	case !ok || count < -1:
+		return errSlowCount
+	case log == nil:
+		return errLogType
+	case count == -1:
+		count = math.MaxInt64
+	}
+	return resp.ArrayFrom(log.Newest(count), func(e slowlog.Entry) resp.Reply {
+		return resp.ArrayOf(resp.NewInt(e.ID), resp.NewInt(e.At.Unix()), resp.NewInt(e.Amount), resp.ArrayFrom(e.Args, resp.NewBulk),
 			resp.NewBulkString(e.Addr), resp.NewBulkString(e.Name))
 	})
 }
 
-var errSlowCount = resp.NewError("ERR count should be greater than or equal to -1")
-
-func (h *diagnosticCommands) slowLogLen(_ *session, _ [][]byte) resp.Reply {
-	return resp.NewInt(int64(h.recorder.slowLog.Len()))
+func (h *diagnosticCommands) logLen(_ *session, args [][]byte) resp.Reply {
+	if log := h.logOf(args); log != nil {
+		return resp.NewInt(int64(log.Len()))
+	}
+	return errLogType
 }
 
-func (h *diagnosticCommands) slowLogReset(_ *session, _ [][]byte) resp.Reply {
-	h.recorder.slowLog.Reset()
-	return resp.OK
+func (h *diagnosticCommands) logReset(_ *session, args [][]byte) resp.Reply {
+	if log := h.logOf(args); log != nil {
+		log.Reset()
+		return resp.OK
+	}
+	return errLogType
 }
 
 func (h *diagnosticCommands) latencyReset(_ *session, args [][]byte) resp.Reply {

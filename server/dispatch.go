@@ -294,7 +294,7 @@ func (s *session) writeReplies(err error) (n int) {
 	replies := s.gateway.repliesTo(req, err, p.ran, p.scripts)
 	for i := range replies {
 		s.locate(&replies[i])
-		s.out.Emit(&replies[i])
+		p.ran[i].replyBytes = s.out.Emit(&replies[i])
 	}
 	n = len(replies)
 	s.resetRequest(err)
@@ -327,12 +327,12 @@ func (s *session) runHandler(r *route, args *[][]byte) {
 		reply = s.callHandler(r, *args)
 	}
 	s.locate(&reply)
-	s.noteRun(r, args, &reply)
+	ran := s.noteRun(r, args, &reply)
 	s.cache.afterHandler(r.spec.Name)
 	if reply.Kind != resp.None {
 		s.subs.confirm() // the earlier calls are answered first
 	}
-	s.out.Emit(&reply)
+	ran.replyBytes = s.out.Emit(&reply)
 }
 
 // callHandler calls the handler of a command. If the command is about a node and the client is relayed, the node

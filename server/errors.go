@@ -31,7 +31,6 @@ var (
 	errRewriting    = resp.NewError("ERR Background append only file rewriting already in progress")
 	errNoShutdown   = resp.NewError("ERR No shutdown in progress.")
 	errNoConfigFile = resp.NewError("ERR The server is running without a config file")
-	errNoCluster    = resp.NewError("ERR This instance has cluster support disabled")
 	errCrossSlot    = command.ErrCrossSlot
 	errNegative     = resp.NewError("ERR value is out of range, must be positive")
 	errLocalRange   = resp.NewError("ERR value is out of range, value must between 0 and 1")

@@ -98,8 +98,8 @@ func dispatchUsers(s *session, r *route, args *[][]byte) {
 	if !reply.IsError() {
 		reply = changeEverywhere(s, r.spec.CallOf(0, *args))
 	}
-	s.noteRun(r, args, &reply)
-	s.out.Emit(&reply)
+	ran := s.noteRun(r, args, &reply)
+	ran.replyBytes = s.out.Emit(&reply)
 }
 
 // storeInShards stores settings: those that each shard has for itself in the node's own, and the others in all.

@@ -310,3 +310,39 @@ func TestLatencyEvents(t *testing.T) {
 		t.Errorf("HISTORY: %q", got)
 	}
 }
+
+// The sizes and errors are those of Valkey 9.1.
+func TestCommandLog(t *testing.T) {
+	s := startIdleServer(t)
+	c := s.dial(t)
+	long := strings.Repeat("v", 1<<20)
+	c.send(request("SET", "long", long) + request("GET", "long") + request("SET", "k", "1234"))
+	for range 3 {
+		c.reply()
+	}
+	c.call("CONFIG", "SET", "commandlog-request-larger-than", "30", "commandlog-reply-larger-than", "10", "commandlog-execution-slower-than", "-1")
+	for _, call := range []string{"SET k 123", "GET k", "SET k 1234", "MULTI", "GET k", "EXEC", "CONFIG SET commandlog-request-larger-than -1"} {
+		c.call(strings.Fields(call)...)
+	}
+	for log, want := range map[*slowlog.Log]string{&s.recorder.largeRequests: "SET 30,CONFIG 160,SET 1048611,", &s.recorder.largeReplies: "GET 10,GET 1048588,"} {
+		got := ""
+		for _, e := range log.Newest(9) {
+			got += fmt.Sprintf("%s %d,", e.Args[0], e.Amount)
+		}
+		if got != want {
+			t.Errorf("logged %s, want %s", got, want)
+		}
+	}
+	s.recorder.slowLog.Add(slowlog.Entry{Amount: 7})
+	for _, step := range [][2]string{
+		{"COMMANDLOG LEN Large-Request", `^:3\r`}, {"COMMANDLOG GET 1 large-request", `^\*1\r\n\*6\r\n:2\r\n:\d+\r\n:30\r\n\*3\r\n`},
+		{"CONFIG SET commandlog-large-request-max-len 1", "OK"}, {"COMMANDLOG LEN large-request", "^:1"},
+		{"COMMANDLOG GET -1 slow", `:7\r`}, {"COMMANDLOG RESET slow", "OK"}, {"SLOWLOG LEN", "^:0"}, {"CONFIG GET slowlog-log-slower-than", `-1\r`},
+		{"COMMANDLOG GET -2 x", "count should be"}, {"COMMANDLOG GET 1 x", "type should be"}, {"COMMANDLOG LEN x", "type should be"},
+		{"COMMANDLOG RESET x", "type should be"}, {"COMMANDLOG HELP", "RESET <type>"},
+	} {
+		if got := c.call(strings.Fields(step[0])...); !regexp.MustCompile(step[1]).MatchString(got) {
+			t.Errorf("%s: got %q", step[0], got)
+		}
+	}
+}

@@ -180,7 +180,7 @@ func (s *session) writeTransaction(replies []resp.Reply) {
 			s.work.ran = append(s.work.ran, ranCall{route: q.route, args: &args, db: s.options.db.Load(), call: int32(next), failed: reply.IsError()})
 			next++
 		}
-		s.out.Element(&reply, skipped)
+		s.work.ran[len(s.work.ran)-1].replyBytes = s.out.Element(&reply, skipped)
 	}
 }
 

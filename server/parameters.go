@@ -34,7 +34,8 @@ func (s *Server) newParameters() *params.Table {
 	if s.engine != nil {
 		members = func() []nodeinfo.Member { return s.engine.Status().Members }
 	}
-	return params.New(params.BufferLimits(&s.resources.limits.Pushed), s.liveParameters(), s.placementParameters(), s.source.parameters(),
+	return params.New(params.BufferLimits(&s.resources.limits.Pushed), s.liveParameters(), s.placementParameters(), commandLogParameters(s.recorder),
+		s.source.parameters(),
 		params.Settings(func() fsm.Settings { return s.engine.Settings() }), s.shardParameters(), s.fixedParameters(), params.Tuning(),
 		params.Unsupported(members))
 }
@@ -71,16 +72,27 @@ func (s *Server) liveParameters() []params.Parameter {
 		{Name: "loglevel", Check: params.OneOf(levelNames...), Get: func() string { return levelName(level.Level()) },
 			Apply: func(v string) { level.SetLevel(levels[v]) }},
 		maxClients, bulkMax, busy,
-		params.Number("slowlog-log-slower-than", slowlog.ThresholdDefault, -1, math.MaxInt64, func(us int64) {
-			rec.slowLog.SetThreshold(us)
-			rec.updateThreshold()
-		}),
-		params.Number("slowlog-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.slowLog.SetMax),
 		params.Number("tcp-keepalive", keepAliveDefault, 0, math.MaxInt32, s.acceptor.keepAlive.Store),
 		duration("tracking-max-lag", s.tracking.MaxLag(), s.tracking.SetMaxLag),
 		params.Number("tracking-table-max-keys", s.tracking.KeysMax(), 0, math.MaxInt64, s.tracking.SetKeysMax),
 		duration("turn-grace", blocking.GraceDefault, g.queues.SetGrace),
 		params.Number("timeout", 0, 0, math.MaxInt32, s.clients.idleTimeout.Store),
+	}
+}
+
+// commandLogParameters configure the logs of COMMANDLOG. Those of the slow log have the names of both Redis and Valkey.
+func commandLogParameters(rec *recorder) []params.Parameter {
+	slower := params.Number("slowlog-log-slower-than", slowlog.ThresholdDefault, -1, math.MaxInt64, func(us int64) {
+		rec.slowLog.SetThreshold(us)
+		rec.updateThreshold()
+	})
+	length := params.Number("slowlog-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.slowLog.SetMax)
+	slower.Alias, length.Alias = "commandlog-execution-slower-than", "commandlog-slow-execution-max-len"
+	return []params.Parameter{slower, length,
+		params.Number("commandlog-request-larger-than", slowlog.BytesDefault, -1, math.MaxInt64, rec.largeRequests.SetThreshold),
+		params.Number("commandlog-large-request-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.largeRequests.SetMax),
+		params.Number("commandlog-reply-larger-than", slowlog.BytesDefault, -1, math.MaxInt64, rec.largeReplies.SetThreshold),
+		params.Number("commandlog-large-reply-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.largeReplies.SetMax),
 	}
 }
 

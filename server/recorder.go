@@ -21,16 +21,17 @@ import (
 
 const percentilesDefault = "50 99 99.9" // as in Redis
 
-// recorder observes executed calls. It counts them, and reports them to SLOWLOG, LATENCY and MONITOR. It is safe for
+// recorder observes executed calls. It counts them, and reports them to COMMANDLOG, LATENCY and MONITOR. It is safe for
 // concurrent use.
 type recorder struct {
 	routes *routeTable // has the counters of each command
 	limits *connection.Limits
 
 	stats    *stats.Server
-	slowLog  slowlog.Log
 	latency  latency.Monitor
 	monitors monitor.Set
+
+	slowLog, largeRequests, largeReplies slowlog.Log // of COMMANDLOG; SLOWLOG shows the first
 
 	latencyTracking atomic.Bool               // whether the latencies of commands are measured
 	percentiles     atomic.Pointer[[]float64] // that INFO shows, from 0 to 100
@@ -47,6 +48,10 @@ func newRecorder(counters *stats.Server, routes *routeTable, limits *connection.
 	rec.setPercentiles(percentilesDefault)
 	rec.slowLog.SetThreshold(slowlog.ThresholdDefault)
 	rec.slowLog.SetMax(slowlog.MaxDefault)
+	for _, log := range []*slowlog.Log{&rec.largeRequests, &rec.largeReplies} {
+		log.SetThreshold(slowlog.BytesDefault)
+		log.SetMax(slowlog.MaxDefault)
+	}
 	rec.updateThreshold()
 	return rec
 }
@@ -105,13 +110,14 @@ type origin interface {
 
 // ranCall is a command that was executed, for the statistics.
 type ranCall struct {
-	route   *route
-	args    *[][]byte // a pointer keeps the struct small, since every call has one
-	db      int32
-	call    int32 // its index in the engine's request, or noCall
-	failed  bool
-	refused bool // the call was not executed; failed is set too
-	shown   bool // MONITOR has shown the call already, when it began to wait
+	route      *route
+	args       *[][]byte // a pointer keeps the struct small, since every call has one
+	replyBytes int64     // 0 if the reply was not sent in RESP
+	db         int32
+	call       int32 // its index in the engine's request, or noCall
+	failed     bool
+	refused    bool // the call was not executed; failed is set too
+	shown      bool // MONITOR has shown the call already, when it began to wait
 }
 
 func hasFastFlag(c ranCall) bool   { return c.route.spec.Flags&command.Fast != 0 }
@@ -140,6 +146,7 @@ func (rec *recorder) record(e *executed) {
 	if int64(e.took) >= rec.reportThreshold.Load() {
 		rec.reportCalls(e)
 	}
+	rec.noteLarge(e)
 	latency := e.took
 	if !rec.latencyTracking.Load() {
 		latency = -1
@@ -250,12 +257,7 @@ func (rec *recorder) noteSlow(e *executed) {
 	if threshold < 0 || took.Microseconds() < threshold {
 		return
 	}
-	addr, name := e.from.shownAs()
-	note := func(c *ranCall) {
-		if c.route.spec.Flags&command.SkipSlowlog == 0 {
-			rec.slowLog.Add(slowlog.Entry{Took: took, Args: redacted(c.route, *c.args), Addr: addr, Name: name})
-		}
-	}
+	note := func(c *ranCall) { c.addTo(&rec.slowLog, e.from, took.Microseconds()) }
 	if share := took / time.Duration(len(e.ran)); share.Microseconds() < threshold {
 		at := slices.IndexFunc(e.ran, lacksFastFlag)
 		note(&e.ran[max(0, at)])
@@ -263,6 +265,43 @@ func (rec *recorder) noteSlow(e *executed) {
 	}
 	for i := range e.ran {
 		note(&e.ran[i])
+	}
+}
+
+// noteLarge adds the calls with large requests or replies to COMMANDLOG.
+func (rec *recorder) noteLarge(e *executed) {
+	for i := range e.ran {
+		c := &e.ran[i]
+		if size := requestBytes(*c.args); rec.largeRequests.Wants(size) {
+			c.addTo(&rec.largeRequests, e.from, size)
+		}
+		if rec.largeReplies.Wants(c.replyBytes) {
+			c.addTo(&rec.largeReplies, e.from, c.replyBytes)
+		}
+	}
+}
+
+// requestBytes returns the size of a call as an array of bulk strings.
+func requestBytes(args [][]byte) int64 {
+	header := func(n int) int {
+		size := len("$0\r\n")
+		for ; n >= 10; n /= 10 {
+			size++
+		}
+		return size
+	}
+	size := header(len(args))
+	for _, arg := range args {
+		size += header(len(arg)) + len(arg) + len("\r\n")
+	}
+	return int64(size)
+}
+
+// addTo adds the call to a log of COMMANDLOG, unless its command is never logged.
+func (c *ranCall) addTo(log *slowlog.Log, from origin, amount int64) {
+	if c.route.spec.Flags&command.SkipSlowlog == 0 {
+		addr, name := from.shownAs()
+		log.Add(slowlog.Entry{Amount: amount, Args: redacted(c.route, *c.args), Addr: addr, Name: name})
 	}
 }
 

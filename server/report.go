@@ -145,7 +145,7 @@ type SlowCall struct {
 // only to users that may call SLOWLOG.
 func (s *Server) SlowCalls(count int) (calls []SlowCall, above int64) {
 	for _, e := range s.recorder.slowLog.Newest(int64(count)) {
-		calls = append(calls, SlowCall(e))
+		calls = append(calls, SlowCall{ID: e.ID, At: e.At, Took: time.Duration(e.Amount) * time.Microsecond, Args: e.Args, Addr: e.Addr, Name: e.Name})
 	}
 	return calls, s.recorder.slowLog.Threshold()
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/command"
 	"redoubt/internal/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/admin"
@@ -26,8 +27,7 @@ func (h *shardCommands) handlers() map[string]handler {
 }
 
 var (
-	errShardID   = resp.NewError("ERR Invalid shard id")
-	errSlotRange = resp.NewError("ERR Invalid or out of range slot")
+	errShardID = resp.NewError("ERR Invalid shard id")
 )
 
 func parseShardID(arg []byte) (shard.ID, bool) {
@@ -55,7 +55,7 @@ func (h *shardCommands) move(s *session, args [][]byte) resp.Reply {
 	for i := range ends {
 		slot, ok := fsm.ParseInt(args[2+i])
 		if !ok || slot < 0 || slot >= slots.Count {
-			return errSlotRange
+			return command.ErrSlotRange
 		}
 		ends[i] = uint16(slot)
 	}

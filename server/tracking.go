@@ -108,7 +108,9 @@ func (c *clientCache) appendReadKeys(keys [][]byte, req *fsm.Request, args [][]b
 	}
 	if reads {
 		for _, key := range spec.CallKeys(args) {
-			keys = append(keys, args[key.Index])
+			if key.Flags&command.NotKey == 0 {
+				keys = append(keys, args[key.Index])
+			}
 		}
 	}
 	return keys

@@ -106,7 +106,7 @@
 // spec.go describes one command, table.go holds all of them, and admit.go checks the calls of clients. Each type has
 // a file of its name. The other commands are in:
 //
-//	key.go              DEL, RENAME, COPY and other commands for keys of any type; expire.go, scan.go, sort.go
+//	key.go              DEL, RENAME, COPY and other commands for keys of any type; expire.go, scan.go, cluster_scan.go, sort.go
 //	compare.go          DIGEST, DELEX, VERSION, and the conditions of SET; once.go has ONCE and SESSION
 //	eval.go             EVAL and SCRIPT; scripts.go has the compiled scripts, script_host.go what they may call
 //	acl.go              ACL and the checks of permissions; acl_compile.go compiles the stored users
@@ -114,5 +114,5 @@
 //	notify.go           keyspace notifications
 //	settings.go         what CONFIG SET stores in the state
 //	command_info.go     COMMAND
-//	inspect.go          MONITOR, SLOWLOG, LATENCY, whose code is in package server
+//	inspect.go          MONITOR, SLOWLOG, COMMANDLOG, LATENCY, whose code is in package server
 package command

@@ -1,5 +1,7 @@
 package command
 
+import "redoubt/internal/gate"
+
 var (
 	tipsNodesSum = []string{"request_policy:all_nodes", "response_policy:agg_sum"}
 	tipsLatency  = []string{"nondeterministic_output", "request_policy:all_nodes", "response_policy:special"}
@@ -33,6 +35,21 @@ var inspectCommands = []Spec{
 			{Name: "SLOWLOG RESET", Arity: 2, Flags: slowLogFlags, Category: CategoryServer, Since: "2.2.12", Complexity: "O(N), N entries",
 				Tips: tipsNodes, Summary: "Deletes all entries."},
 		}},
+	{Name: "COMMANDLOG", Arity: -2, Category: CategoryServer, Since: "8.1.0", Version: gate.Redis810, Complexity: "as the subcommand",
+		Summary: "Looks at the calls that took long, or had a large request or reply.", Origin: OtherServer,
+		Differs: "A command of Valkey 8.1. The log `slow` is that of SLOWLOG.",
+		Help: []string{
+			"GET <count> <type>", "    Returns the newest entries of the log slow, large-request or large-reply, -1 for all of them:",
+			"    id, Unix time, microseconds or bytes, the call's words, address and name of the client.",
+			"LEN <type>", "    Returns how many entries a log has.",
+			"RESET <type>", "    Deletes all entries of a log.",
+		},
+		Sub: []Spec{
+			commandLogSpec("GET", 4, "count ", "O(N), N entries", "Returns the entries of a log.", "request_policy:all_nodes", "nondeterministic_output"),
+			helpSpec("COMMANDLOG", CategoryServer, "8.1.0"),
+			commandLogSpec("LEN", 3, "", "O(1)", "Returns how many entries a log has.", append(tipsNodesSum[:2:2], "nondeterministic_output")...),
+			commandLogSpec("RESET", 3, "", "O(N), N entries", "Deletes all entries of a log.", tipsNodes...),
+		}},
 	{Name: "LATENCY", Arity: -2, Category: CategoryServer, Since: "2.8.13", Complexity: "as the subcommand",
 		Summary: "Looks at what took long.",
 		Help: []string{
@@ -58,6 +75,12 @@ var inspectCommands = []Spec{
 		Complexity: "O(N), N clients that monitor, for each call", Summary: "Shows all calls that clients make, as they are executed.",
 		Differs: "Shows calls after they were executed. Concurrent calls are shown in any order, and none to nodes that can't be reached. " +
 			"A client that reads too slowly is disconnected, like a subscriber."},
+}
+
+// commandLogSpec returns a subcommand whose last argument names a log. before is the syntax of the others.
+func commandLogSpec(name string, arity int, before, complexity, summary string, tips ...string) Spec {
+	return Spec{Name: "COMMANDLOG " + name, Arity: arity, Syntax: before + "(type: SLOW | LARGE-REQUEST | LARGE-REPLY)", Flags: slowLogFlags,
+		Category: CategoryServer, Since: "8.1.0", Version: gate.Redis810, Complexity: complexity, Tips: tips, Summary: summary}
 }
 
 func latencySpec(name string, arity int, since string, tips []string, summary, differs string) Spec {

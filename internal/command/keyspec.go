@@ -46,7 +46,7 @@ const (
 	KeyUpdate
 	KeyInsert
 	KeyDelete
-	NotKey        // a channel, which has a hash slot like a key
+	NotKey        // a channel or a cursor, which has a hash slot like a key
 	KeyIncomplete // there may be further keys
 	KeyVariable   // the flags depend on the arguments
 )
@@ -185,6 +185,9 @@ func (k Keys) of(args [][]byte) (keys []Key) {
 // command would refuse the arguments. same is false if the keys are in several slots. It does not allocate,
 // for most commands.
 func (s *Spec) CallSlot(args [][]byte) (slot uint16, keyed, same bool) {
+	if s.anySlot != nil && s.anySlot(args) {
+		return 0, false, true
+	}
 	same = true
 	add := func(key []byte) {
 		own := fsm.Slot(key)

@@ -25,6 +25,7 @@ var scanCommands = []Spec{
 			"response_policy:special"},
 		Summary: "Returns some keys, and the cursor to get the next ones with.", Run: cmdScan,
 		Differs: "A cursor stays valid, on all nodes, and no key is returned twice."},
+	clusterScanSpec,
 	{Name: "RANDOMKEY", Arity: 1, Flags: ReadOnly,
 		Category: CategoryGeneric, ACLCategories: ACLKeyspace, Since: "1.0.0", Complexity: "O(1)",
 		Tips: []string{"request_policy:all_shards", "response_policy:special",
@@ -172,25 +173,41 @@ func cmdScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if !ok {
 		return errCursor
 	}
-	o, bad := parseScanOptions(tx, args[2:])
+	o, bad := parseKeyScan(tx, args[2:])
+	if bad.IsError() {
+		return bad
+	}
+	keys, next := o.scanKeys(tx, cursor, fsm.Slots)
+	return resp.ArrayOf(resp.NewBulkString(strconv.FormatUint(next, 10)), keys)
+}
+
+// parseKeyScan parses the options of SCAN.
+func parseKeyScan(tx *fsm.Txn, args [][]byte) (scanOptions, resp.Reply) {
+	o, bad := parseScanOptions(tx, args)
 	switch {
 	case bad.IsError():
-		return bad
+		return o, bad
 	case o.noValues:
-		return errNoValues
-	case o.noScores:
-		return errSyntax
+		return o, errNoValues
 	}
+	return o, unless(!o.noScores, errSyntax)
+}
+
+// scanKeys returns some of the matching keys from a cursor on, in the slots before end, and the next cursor.
+func (o *scanOptions) scanKeys(tx *fsm.Txn, cursor uint64, end int) (resp.Reply, uint64) {
 	keys := tx.NewList()
 	var seen int64
 	next := tx.Scan(cursor, func(key []byte, row *fsm.Row) bool {
+		if end < fsm.Slots && int(fsm.Slot(key)) >= end {
+			return false
+		}
 		if o.match(key, row) {
 			keys.Add(resp.NewBulk(bytes.Clone(key)))
 		}
 		seen++
 		return seen < o.count && !keys.HasEnough()
 	})
-	return resp.ArrayOf(resp.NewBulkString(strconv.FormatUint(next, 10)), keys.Reply(resp.Array))
+	return keys.Reply(resp.Array), next
 }
 
 // parseCursor parses an unsigned integer as C's strtoul does: "-1" is the highest number. An empty text means 0.

@@ -79,6 +79,9 @@ type Spec struct {
 	// KeysOf finds the keys of a call, where Keys can't describe their places or how they are used.
 	KeysOf func(args [][]byte) []Key
 
+	// anySlot selects the calls that any shard answers, although Keys names one of their arguments.
+	anySlot func(args [][]byte) bool
+
 	// Wrapped finds the command that a call of this one executes, as ONCE does. The call needs the keys and
 	// the rights of both. The reply is the error if there is no such command, or one that can't be wrapped.
 	Wrapped   func(args [][]byte) (*Spec, resp.Reply)

@@ -370,7 +370,7 @@ func (s *Spec) trackReads(tx *fsm.Txn, args [][]byte) {
 	}
 	tx.TrackReads(func(yield func([]byte) bool) {
 		for _, key := range s.CallKeys(args) {
-			if !yield(args[key.Index]) {
+			if key.Flags&NotKey == 0 && !yield(args[key.Index]) {
 				return
 			}
 		}

@@ -82,17 +82,11 @@ func isKnown(name string) bool {
 // IsOfRedis reports whether a name is that of a setting of Redis or Valkey.
 func IsOfRedis(name string) bool { return isKnown(name) || whyNotNeeded(name) != "" }
 
-// ofValkey has the names of Redis for settings that Valkey has renamed.
-var ofValkey = map[string]string{"commandlog-execution-slower-than": "slowlog-log-slower-than",
-	"commandlog-slow-execution-max-len": "slowlog-max-len"}
-
 // keyOf returns the present name of a setting, with the class of clients if each has a line.
 func keyOf(l *conffile.Line) string {
 	name := l.Name
 	if present, _, _ := server.DescribeParameter(name); present != "" {
 		name = present
-	} else if ofValkey[name] != "" {
-		name = ofValkey[name]
 	}
 	if name == bufferLimit && len(l.Words) == 4 {
 		return name + " " + strings.Replace(strings.ToLower(l.Words[0]), "slave", "replica", 1)

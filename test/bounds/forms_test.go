@@ -36,7 +36,12 @@ func returnsMuch(spec *command.Spec, c *testCase) bool {
 
 func request(atomic bool, calls ...fsm.Call) *fsm.Request {
 	room := func(_, after int64) bool { return after <= unitBytes() } // as a server grants it to the replies of reads
-	return &fsm.Request{Calls: calls, Atomic: atomic, Users: fsm.Unchecked, Room: room}
+	return &fsm.Request{Calls: calls, Atomic: atomic, Users: fsm.Unchecked, Room: room, Clustered: needsCluster(calls[len(calls)/2].Args)}
+}
+
+// needsCluster reports whether a call, or a script with these arguments, is refused unless its client speaks Cluster.
+func needsCluster(args [][]byte) bool {
+	return slices.ContainsFunc(args[:min(len(args), 5)], func(arg []byte) bool { return string(arg) == "CLUSTERSCAN" })
 }
 
 func write(words ...string) fsm.Call {

@@ -39,7 +39,7 @@ var growthBeyondRedis = []growth{
 	{"RANDOMKEY", "", "keys elements", "It counts a bounded sample of the keys in each slot, which later reads reuse."},
 	{"BITFIELD, BITFIELD_RO, GETBIT, SETBIT, GETRANGE, SUBSTR, DELEX, DELIFEQ, SET, VERSION", "plain-string", "elements size",
 		"A string that SET has stored is loaded whole if it fits into the cache, which then serves the next calls."},
-	{"APPEND, BITFIELD, BITFIELD_RO, DELEX, DELIFEQ, EVAL, EVAL_RO, EVALSHA, EVALSHA_RO, EXISTS, EXPIRE, EXPIREAT, EXPIRETIME, FCALL, " +
+	{"APPEND, BITFIELD, BITFIELD_RO, CLUSTERSCAN, DELEX, DELIFEQ, EVAL, EVAL_RO, EVALSHA, EVALSHA_RO, EXISTS, EXPIRE, EXPIREAT, EXPIRETIME, FCALL, " +
 		"FCALL_RO, GETBIT, GETRANGE, KEYS, MEMORY USAGE, MSETNX, OBJECT ENCODING, OBJECT FREQ, OBJECT REFCOUNT, PERSIST, PEXPIRE, " +
 		"PEXPIREAT, PEXPIRETIME, PTTL, RANDOMKEY, RENAME, RENAMENX, SCAN, SET, SETBIT, SETNX, SETRANGE, STRLEN, SUBSTR, TOUCH, TTL, TYPE, VERSION",
 		"keys", "size", "A string of less than 16 KB is in the row of its key."},
@@ -47,7 +47,7 @@ var growthBeyondRedis = []growth{
 		"HPEXPIRE, HPEXPIREAT, HPEXPIRETIME, HPTTL, HRANDFIELD, HSCAN, HSET, HSETEX, HSETNX, HSTRLEN, HTTL", "", "size",
 		"The page of a field has its value, and a search for a missing field ends at the page of a neighbour."},
 	{"SSCAN, ZREVRANGEBYLEX, ZSCAN", "", "size", "It reads the members that it compares with its range or its pattern."},
-	{"XADD, XCLAIM, XDEL, XDELEX, XRANGE, XREAD, XREADGROUP, XREVRANGE, XSETID, XTRIM", "", "size",
+	{"XADD, XCLAIM, XDEL, XDELEX, XNACK, XRANGE, XREAD, XREADGROUP, XREVRANGE, XSETID, XTRIM", "", "size",
 		"The page of an id has the fields of its entry."},
 }
 

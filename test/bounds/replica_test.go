@@ -109,7 +109,7 @@ func (r *replica) mustDo(args ...[]byte) resp.Reply {
 
 // read executes a call beside the log.
 func (r *replica) read(args ...[]byte) resp.Reply {
-	req := &fsm.Request{Calls: []fsm.Call{{Args: args, Read: true}}, Users: fsm.Unchecked}
+	req := &fsm.Request{Calls: []fsm.Call{{Args: args, Read: true}}, Users: fsm.Unchecked, Clustered: needsCluster(args)}
 	_, err := r.Read(req, 0)
 	must(r.t, err)
 	reply, err := req.Replies[0].Whole()

@@ -75,6 +75,7 @@ var (
 		"seconds milliseconds ttl ms duration":   "0 5000",
 		"timeout increment decrement maxsize":    "1",
 		"weight entriesread":                     "2",
+		"slot":                                   "0",
 		"encoding":                               "i64",
 		"score":                                  "<score> 0.5",
 		"longitude latitude":                     "10",
@@ -124,6 +125,9 @@ var (
 )
 
 func wordsFor(a *argument) []string {
+	if a.name == "cursor" && a.kind == "string" { // of CLUSTERSCAN: the start, and the slot of the key big
+		return []string{"0", "0-{big}-0"}
+	}
 	for names, words := range wordsByName {
 		if slices.Contains(strings.Fields(names), a.name) {
 			return strings.Fields(words)

@@ -169,6 +169,7 @@ func TestClusterClients(t *testing.T) {
 	t.Run("redis-cli", c.testRedisCLI)
 	t.Run("tracking and WATCH", c.testCaches)
 	t.Run("redirects", c.testRedirects)
+	t.Run("CLUSTERSCAN", c.testClusterScan)
 	t.Run("publish", c.testPublish)
 	t.Run("plain subscribers", c.testPlainSubscribers)
 	t.Run("shards come and fail", c.testSubscribersAreDisconnected)
@@ -257,6 +258,35 @@ func (c faceCluster) testRedirects(t *testing.T) {
 	stop()
 	if got := c.MustDo("a", "GET", "{a}counter"); got != fmt.Sprint(counted.Load()) {
 		t.Errorf("the counter is %v after %d increments", got, counted.Load())
+	}
+}
+
+// Any node starts a scan, and redirects the following cursors like keys.
+func (c faceCluster) testClusterScan(t *testing.T) {
+	c.place("a", 1)
+	c.place("b", 2)
+	c.place("c", 1)
+	for _, key := range []string{"{a}scanned", "{b}scanned", "{c}scanned"} {
+		c.MustDo(key, "SET", key, "1")
+	}
+	conns := []peer{connectTo(t, c.addrs[0]), connectTo(t, c.addrs[1])}
+	for _, p := range conns {
+		p.expect("CLUSTERSCAN 0", "[0-{06S}-0 []]")
+	}
+	conns[1].expect("CLUSTERSCAN 0-{a}-0", "-MOVED "+slotOfA+" "+c.addrs[0])
+	var keys []any
+	for cursor, at := "0-{06S}-0", 0; cursor != "0"; {
+		reply, err := conns[at].Do("CLUSTERSCAN", cursor, "MATCH", "*scanned", "COUNT", "1000")
+		if err != nil {
+			if at = 1 - at; err.Error() != fmt.Sprintf("MOVED %d %s", fsm.Slot([]byte(cursor)), c.addrs[at]) {
+				t.Fatal(err)
+			}
+			continue
+		}
+		cursor, keys = reply.([]any)[0].(string), append(keys, reply.([]any)[1].([]any)...)
+	}
+	if got := fmt.Sprint(keys); got != "[{b}scanned {c}scanned {a}scanned]" {
+		t.Errorf("got %s", got)
 	}
 }
 

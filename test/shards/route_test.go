@@ -341,7 +341,8 @@ func (c routeCluster) keepMoving(t *testing.T) (moves *atomic.Int64, stop func()
 
 // randomCalls returns a call, or a transaction, on keys of one tag.
 func randomCalls(rng *rand.Rand) []string {
-	forms := []string{"APPEND Ks N", "GETDEL Ks", "INCRBY Kn N", "MGET Ks Kn", "RPUSH Kl N N", "LMOVE Kl Km LEFT RIGHT", "LPOP Km 2",
+	forms := []string{"APPEND Ks N", "GETDEL Ks", "INCRBY Kn N", "MGET Ks Kn", "RPUSH Kl N N", "LMOVE Kl Km LEFT RIGHT",
+		"LMOVEM Kl Km RIGHT LEFT COUNT 2 BULK", "INCREX Kn BYINT N", "LPOP Km 2",
 		"LRANGE Kl 0 -1", "ZINCRBY Kz N mN", "ZPOPMIN Kz", "ZRANGE Kz 0 -1 WITHSCORES", "HINCRBY Kh f N", "HGETALL Kh", "SADD Ks N",
 		"EVAL return(redis.call('incr',KEYS[1])) 1 Kn", "PING", "RPUSH Kb N;BLPOP Kb 0", "MULTI;INCR Kn;LLEN Kl;RPOP Kl;EXEC"}
 	fill := strings.NewReplacer(" K", " random{"+string("abc"[rng.IntN(3)])+"}", " N", fmt.Sprint(" ", rng.IntN(9)), "mN", fmt.Sprint("m", rng.IntN(9)))
@@ -396,14 +397,18 @@ func routeKeyspace(t *testing.T, c routeCluster) {
 	moves, stop := c.keepMoving(t)
 	defer stop()
 	for moves.Load() < 9 && !t.Failed() {
-		var scanned []any
-		for cursor := ""; cursor != "0"; {
-			step := do("SCAN", cmp.Or(cursor, "0"), "COUNT", "7").([]any)
-			cursor, scanned = step[0].(string), append(scanned, step[1].([]any)...)
+		for _, scan := range []string{"SCAN", "CLUSTERSCAN"} {
+			var scanned []any
+			for cursor := ""; cursor != "0"; {
+				step := do(scan, cmp.Or(cursor, "0"), "COUNT", "7").([]any)
+				cursor, scanned = step[0].(string), append(scanned, step[1].([]any)...)
+			}
+			if !slices.Equal(sorted(scanned), want) {
+				t.Fatalf("%s has %q, want %q", scan, sorted(scanned), want)
+			}
 		}
-		if !slices.Equal(sorted(scanned), want) || !slices.Equal(sorted(do("KEYS", "*")), want) || do("DBSIZE") != len(want) ||
-			!slices.Contains(want, do("RANDOMKEY").(string)) {
-			t.Fatalf("SCAN, KEYS, DBSIZE or RANDOMKEY disagree with %q; SCAN has %q", want, sorted(scanned))
+		if !slices.Equal(sorted(do("KEYS", "*")), want) || do("DBSIZE") != len(want) || !slices.Contains(want, do("RANDOMKEY").(string)) {
+			t.Fatalf("KEYS, DBSIZE or RANDOMKEY disagree with %q", want)
 		}
 	}
 	stop()

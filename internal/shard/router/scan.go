@@ -7,30 +7,10 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
-	"redoubt/internal/datatype"
-	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/slots"
 )
-
-// A cursor of SCAN stands for a position, which is a slot followed by a hash: see docs/adr/0003-key-layout.md.
-const (
-	hashBits     = 48
-	positionBits = 14 + hashBits
-)
-
-// slotOfCursor returns slots.Count or more for a cursor beyond the last slot.
-func slotOfCursor(cursor uint64) int {
-	position, _ := datatype.CursorPosition(gate.Shards, cursor, positionBits)
-	return int(position >> hashBits)
-}
-
-// cursorOfSlot returns the cursor for the start of a slot, which is 0 for slots.Count.
-func cursorOfSlot(slot int) uint64 {
-	_, hidden := datatype.CursorPosition(gate.Shards, 0, positionBits)
-	return datatype.CursorOf(uint64(slot%slots.Count)<<hashBits, hidden)
-}
 
 // scanCountDefault is the default of the option COUNT.
 const scanCountDefault = 10
@@ -39,7 +19,7 @@ const scanCountDefault = 10
 // node, wherever they move between the steps. If those slots had few keys, the call goes on with the next ones.
 func (c *Client) scan(call Call) resp.Reply {
 	cursor, err := strconv.ParseUint(string(call.Args[1]), 10, 64)
-	if err != nil && len(call.Args[1]) > 0 || slotOfCursor(cursor) >= slots.Count {
+	if err != nil && len(call.Args[1]) > 0 || command.SlotOfCursor(cursor) >= slots.Count {
 		return c.host.Do([]Call{call})[0] // an error, or the end
 	}
 	count := int64(scanCountDefault)
@@ -52,7 +32,7 @@ func (c *Client) scan(call Call) resp.Reply {
 	call.Args = slices.Clone(call.Args)
 	for goOn := true; goOn; goOn = goOn && cursor != 0 && keys.Len() < count {
 		call.Args[1] = strconv.AppendUint(nil, cursor, 10)
-		p, slot := newPatience(), slotOfCursor(cursor)
+		p, slot := newPatience(), command.SlotOfCursor(cursor)
 		step := func(to shard.ID) (refusal resp.Reply) {
 			cursor, goOn, refusal = c.scanAt(to, call, cursor, &keys)
 			return refusal
@@ -71,7 +51,7 @@ func (c *Client) scanAt(to shard.ID, call Call, cursor uint64, keys *resp.List) 
 	if refusal.IsError() {
 		return cursor, false, refusal
 	}
-	a, end := &answers[0], slotOfCursor(cursor)
+	a, end := &answers[0], command.SlotOfCursor(cursor)
 	defer a.reply.Drop()
 	switch {
 	case a.reply.IsError():
@@ -93,8 +73,8 @@ func (c *Client) scanAt(to shard.ID, call Call, cursor uint64, keys *resp.List) 
 	if err != nil {
 		return cursor, false, command.ErrorReply(err)
 	}
-	if next, _ = strconv.ParseUint(string(bytesOf(&a.reply.Elems[0])), 10, 64); next == 0 || slotOfCursor(next) >= end {
-		return cursorOfSlot(end), true, resp.Reply{}
+	if next, _ = strconv.ParseUint(string(bytesOf(&a.reply.Elems[0])), 10, 64); next == 0 || command.SlotOfCursor(next) >= end {
+		return command.CursorOfSlot(end), true, resp.Reply{}
 	}
 	return next, false, resp.Reply{}
 }

@@ -49,10 +49,11 @@ type Writer struct {
 	account *quota.Account
 	fail    func(error)
 	proto   atomic.Int32
-	off     bool // CLIENT REPLY OFF
-	skip    bool // CLIENT REPLY SKIP: the next reply is dropped
-	depth   int  // calls of Begin without End
-	holding bool // pushes are held back until depth is 0
+	sent    int64 // bytes that have left Buffer
+	off     bool  // CLIENT REPLY OFF
+	skip    bool  // CLIENT REPLY SKIP: the next reply is dropped
+	depth   int   // calls of Begin without End
+	holding bool  // pushes are held back until depth is 0
 }
 
 // Init prepares a Writer for RESP2. fail is called if a reply cannot be completed, and has to end the connection.
@@ -76,8 +77,9 @@ func (w *Writer) SkipNext() { w.skip = !w.off }
 // Muted reports whether Emit would drop the next reply.
 func (w *Writer) Muted() bool { return w.off || w.skip }
 
-// Emit writes the reply to a command, unless the client has turned replies off.
-func (w *Writer) Emit(reply *resp.Reply) {
+// Emit writes the reply to a command, unless the client has turned replies off. It returns the bytes written.
+func (w *Writer) Emit(reply *resp.Reply) int64 {
+	before := w.written()
 	switch {
 	case reply.Kind == resp.None:
 	case w.Muted():
@@ -86,7 +88,10 @@ func (w *Writer) Emit(reply *resp.Reply) {
 	default:
 		w.write(reply)
 	}
+	return w.written() - before
 }
+
+func (w *Writer) written() int64 { return w.sent + int64(len(w.Buffer)) }
 
 // BeginArray begins a reply of n elements, which are written by Element and followed by End. It returns whether
 // CLIENT REPLY SKIP applies, which is then true of the whole array.
@@ -100,14 +105,16 @@ func (w *Writer) BeginArray(n int) (skipped bool) {
 	return skipped
 }
 
-// Element writes one element of an array. skipped is the result of BeginArray.
-func (w *Writer) Element(reply *resp.Reply, skipped bool) {
+// Element writes one element of an array, and returns the bytes written. skipped is the result of BeginArray.
+func (w *Writer) Element(reply *resp.Reply, skipped bool) int64 {
+	before := w.written()
 	switch {
 	case skipped || w.off:
 		reply.Drop()
 	case reply.Kind != resp.None:
 		w.write(reply)
 	}
+	return w.written() - before
 }
 
 // write encodes a reply. A long reply is sent in parts.
@@ -198,6 +205,7 @@ func (w *Writer) Flush() {
 
 // Sent empties the buffer after it was passed to the connection. kept says that the connection now owns the memory.
 func (w *Writer) Sent(kept bool) {
+	w.sent += int64(len(w.Buffer))
 	if w.Buffer = w.Buffer[:0]; kept {
 		w.Buffer = nil
 	}

@@ -31,7 +31,7 @@ import (
 //   - Fixed parameters have no Check. They describe how the server works, and accept only their current value.
 type Parameter struct {
 	Name  string
-	Alias string // the name before Redis 7
+	Alias string // the name before Redis 7, or that of Valkey
 	Value string // as Redis spells it
 	// Get returns the current value, if it is kept elsewhere than in Value.
 	Get func() string

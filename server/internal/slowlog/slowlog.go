@@ -1,4 +1,4 @@
-// Package slowlog keeps the last calls that took long, for SLOWLOG.
+// Package slowlog keeps the last calls that took long or were large, for SLOWLOG and COMMANDLOG.
 package slowlog
 
 import (
@@ -10,9 +10,10 @@ import (
 	"time"
 )
 
-// Redis's defaults of the settings, and its limits of an entry.
+// The defaults that Redis and Valkey have for the settings, and their limits of an entry.
 const (
-	ThresholdDefault = 10000 // microseconds
+	ThresholdDefault = 10000   // microseconds
+	BytesDefault     = 1 << 20 // the threshold of requests and replies
 	MaxDefault       = 128
 
 	wordsMax     = 32
@@ -21,7 +22,7 @@ const (
 
 // Log has entries up to a limit. The zero value has a limit of 0.
 type Log struct {
-	threshold atomic.Int64 // microseconds
+	threshold atomic.Int64 // in the unit of Entry.Amount
 	max       atomic.Int64 // entries
 
 	mu      sync.Mutex
@@ -29,21 +30,24 @@ type Log struct {
 	nextID  int64
 }
 
-// Entry is a call that took long.
+// Entry is a call that has reached the threshold.
 type Entry struct {
-	ID   int64     // entries are numbered from 0
-	At   time.Time // when it was answered, to a second
-	Took time.Duration
-	Args [][]byte
-	Addr string // of the client
-	Name string // that the client has given itself, or ""
+	ID     int64     // entries are numbered from 0
+	At     time.Time // when it was answered, to a second
+	Amount int64     // microseconds or bytes
+	Args   [][]byte
+	Addr   string // of the client
+	Name   string // that the client has given itself, or ""
 }
 
-// Threshold returns the duration in microseconds from which a call is logged. A negative value disables the log.
+// Threshold returns the amount from which a call is logged. A negative value disables the log.
 func (l *Log) Threshold() int64 { return l.threshold.Load() }
 
 // SetThreshold changes Threshold.
-func (l *Log) SetThreshold(micros int64) { l.threshold.Store(micros) }
+func (l *Log) SetThreshold(amount int64) { l.threshold.Store(amount) }
+
+// Wants reports whether a call with this amount has to be logged.
+func (l *Log) Wants(amount int64) bool { return uint64(amount) >= uint64(l.Threshold()) } // a negative threshold is above all amounts
 
 // SetMax changes how many entries are kept.
 func (l *Log) SetMax(entries int64) {
@@ -63,7 +67,7 @@ func (l *Log) trim() {
 
 // Add adds an entry, with a shortened copy of its words, for a call that was just answered.
 func (l *Log) Add(e Entry) {
-	e.At, e.Took, e.Args = time.Unix(time.Now().Unix(), 0), e.Took.Truncate(time.Microsecond), shorten(e.Args)
+	e.At, e.Args = time.Unix(time.Now().Unix(), 0), shorten(e.Args)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.ID = l.nextID

@@ -4,11 +4,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func entry(words ...string) Entry {
-	e := Entry{Took: 1500 * time.Nanosecond}
+	e := Entry{}
 	for _, word := range words {
 		e.Args = append(e.Args, []byte(word))
 	}
@@ -24,9 +23,6 @@ func TestTheNewestEntriesAreKept(t *testing.T) {
 	var got []string
 	for _, e := range l.Newest(10) {
 		got = append(got, string(e.Args[0]))
-		if e.Took != time.Microsecond {
-			t.Errorf("the entry has a time of %v, want whole microseconds", e.Took)
-		}
 	}
 	if !slices.Equal(got, []string{"d", "c", "b"}) || l.Newest(1)[0].ID != 3 || l.Added() != 4 {
 		t.Errorf("entries %q", got)

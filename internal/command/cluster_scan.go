@@ -1,0 +1,183 @@
+package command
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"sync"
+
+	"redoubt/fsm"
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/registry"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
+// A cursor of CLUSTERSCAN is "0-{tag}-cursor". The tag hashes to the slot at which the scan continues, so clients and nodes route
+// the call as they route a key. The last part is a cursor of SCAN within that slot, or 0 for the beginning of the slot. In the
+// first part Valkey identifies the hash function of a node; here, all nodes have the same.
+
+var clusterScanSpec = Spec{Name: "CLUSTERSCAN", Arity: -2, Syntax: "cursor:string [MATCH match-pattern:pattern] [COUNT count] [TYPE type] [SLOT slot]",
+	Flags: ReadOnly | Scan, Keys: oneKey(NotKey), anySlot: startsClusterScan,
+	Category: CategoryCluster, ACLCategories: ACLKeyspace, Since: "9.1.0", Version: gate.Redis810,
+	Complexity: "O(1) a call, O(N) for all, N keys of the cluster",
+	Tips:       []string{"nondeterministic_output", "request_policy:special", "response_policy:special"},
+	Summary:    "Returns some keys of all shards or of one slot, and a cursor that hashes to the slot of the next ones.",
+	Run:        cmdClusterScan, Origin: OtherServer,
+	Differs: "A command of Valkey 9.1. It needs cluster-face or shards. No key is returned twice, also after a failover or a move of its slot."}
+
+var (
+	// ErrNoCluster is the reply to a command of Redis Cluster from a client that is not served as by one.
+	ErrNoCluster = resp.NewError("ERR This instance has cluster support disabled")
+	// ErrSlotRange is the error for an argument that is not the number of a slot.
+	ErrSlotRange = resp.NewError("ERR Invalid or out of range slot")
+
+	errSlotTwice         = resp.NewError("ERR SLOT option can only be specified once")
+	errClusterCursor     = resp.NewError("ERR Invalid cursor")
+	errClusterCursorSlot = resp.NewError("ERR Cursor slot mismatch with SLOT argument")
+)
+
+// A cursor of SCAN stands for a position, which is a slot followed by a hash: see docs/adr/0003-key-layout.md.
+const (
+	hashBits     = 48
+	positionBits = 14 + hashBits
+)
+
+// SlotOfCursor returns the slot of a cursor of SCAN, which is fsm.Slots or more for a cursor beyond the last slot.
+func SlotOfCursor(cursor uint64) int {
+	position, _ := datatype.CursorPosition(gate.ShortCursors, cursor, positionBits)
+	return int(position >> hashBits)
+}
+
+// CursorOfSlot returns the cursor of SCAN for the start of a slot, which is 0 for fsm.Slots.
+func CursorOfSlot(slot int) uint64 {
+	_, hidden := datatype.CursorPosition(gate.ShortCursors, 0, positionBits)
+	return datatype.CursorOf(uint64(slot%fsm.Slots)<<hashBits, hidden)
+}
+
+// slotTags has for each slot the first of the shortest words of digits and letters that hash to it.
+var slotTags = sync.OnceValue(func() *[fsm.Slots]string {
+	const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	var tags [fsm.Slots]string
+	var word [8]byte
+	for n, missing := 1, len(tags); missing > 0; n++ {
+		start := len(word)
+		for rest := n; rest > 0; rest = (rest - 1) / len(letters) {
+			start--
+			word[start] = letters[(rest-1)%len(letters)]
+		}
+		if tag := &tags[fsm.Slot(word[start:])]; *tag == "" {
+			*tag = string(word[start:])
+			missing--
+		}
+	}
+	return &tags
+})
+
+func startsClusterScan(args [][]byte) bool { return string(args[1]) == "0" }
+
+// clusterScanReply returns keys, and the cursor for a place in a slot. The slot fsm.Slots ends the scan.
+func clusterScanReply(slot int, within uint64, keys resp.Reply) resp.Reply {
+	if slot == fsm.Slots {
+		return resp.ArrayOf(resp.NewBulkString("0"), keys)
+	}
+	return resp.ArrayOf(resp.NewBulkString(fmt.Sprintf("0-{%s}-%d", slotTags()[slot], within)), keys)
+}
+
+// parseClusterCursor returns the slot of a cursor, and the cursor of SCAN from which to continue there.
+func parseClusterCursor(arg []byte) (slot int, from uint64, ok bool) {
+	parts := bytes.SplitN(arg, []byte("-"), 3)
+	if len(parts) < 3 {
+		return 0, 0, false
+	}
+	from, err := strconv.ParseUint(string(parts[2]), 10, 64)
+	if slot = int(fsm.Slot(arg)); SlotOfCursor(from) != slot {
+		from = CursorOfSlot(slot)
+	}
+	return slot, from, err == nil
+}
+
+// anySlot stands for the slot of a scan that is not confined to one.
+const anySlot = -1
+
+// parseClusterScan parses the options of CLUSTERSCAN, which are those of SCAN and SLOT.
+func parseClusterScan(tx *fsm.Txn, args [][]byte) (o scanOptions, slot int, bad resp.Reply) {
+	slot = anySlot
+	var others [][]byte
+	for ; len(args) > 1; args = args[2:] {
+		switch n, ok := parseInt(args[1]); {
+		case !isOption(args[0], "SLOT"):
+			others = append(others, args[:2]...)
+		case slot != anySlot:
+			return o, slot, errSlotTwice
+		case !ok || n < 0 || n >= fsm.Slots:
+			return o, slot, ErrSlotRange
+		default:
+			slot = int(n)
+		}
+	}
+	if o, bad = parseKeyScan(tx, append(others, args...)); !bad.IsError() && o.typeName != nil && !isAnyType(o.typeName) {
+		bad = errorf("unknown type name '%s'", clip(cString(o.typeName), quotedMax))
+	}
+	return o, slot, bad
+}
+
+func isAnyType(name []byte) bool {
+	for kind := range 1 << 8 {
+		if registry.Has(fsm.Kind(kind)) && isType(name, fsm.Kind(kind)) {
+			return true
+		}
+	}
+	return false
+}
+
+func cmdClusterScan(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if !tx.Clustered() {
+		return ErrNoCluster
+	}
+	o, only, bad := parseClusterScan(tx, args[2:])
+	if bad.IsError() {
+		return bad
+	}
+	slot, from, ok := parseClusterCursor(args[1])
+	switch {
+	case startsClusterScan(args):
+	case !ok:
+		return errClusterCursor
+	case only != anySlot && slot != only:
+		return errClusterCursorSlot
+	default:
+		return o.scanSlots(tx, slot, from, only != anySlot)
+	}
+	if matched := o.slot(); only == anySlot {
+		only = max(matched, 0)
+	} else if matched != anySlot && matched != only {
+		only = fsm.Slots
+	}
+	return clusterScanReply(only, 0, resp.ArrayOf())
+}
+
+// slot returns the slot of all keys that match the pattern, or anySlot.
+func (o *scanOptions) slot() int {
+	if fixed, ok := slotPart(o.pattern); ok && o.pattern != nil {
+		return int(fsm.Slot(fixed))
+	}
+	return anySlot
+}
+
+// scanSlots makes a step of CLUSTERSCAN from a cursor in a slot. Unless the scan is confined to that slot, the step may go on
+// through the following slots of this shard.
+func (o *scanOptions) scanSlots(tx *fsm.Txn, slot int, from uint64, confined bool) resp.Reply {
+	end, next := slot+1, fsm.Slots
+	if !confined && o.slot() == anySlot {
+		for owned := tx.Ownership(); end < fsm.Slots && !owned.Hides(uint16(end)); {
+			end++
+		}
+		next = end
+	}
+	keys, cursor := o.scanKeys(tx, from, end)
+	if cursor != 0 && SlotOfCursor(cursor) < end {
+		return clusterScanReply(SlotOfCursor(cursor), cursor, keys)
+	}
+	return clusterScanReply(next, 0, keys)
+}
