@@ -64,7 +64,7 @@ func (t *routeTable) build(builtin map[string]handler, own map[string]func(*Clie
 
 // collections are the categories whose reads are charged for each element, so that the engine declines the long ones early.
 var collections = []command.Category{command.CategoryHash, command.CategoryList, command.CategorySet, command.CategoryZSet,
-	command.CategoryStream}
+	command.CategoryStream, command.CategoryJSON}
 
 func newRoute(spec *command.Spec, builtin map[string]handler, own func(*Client, [][]byte) redoubt.Reply) *route {
 	name := spec.Name

@@ -32,6 +32,8 @@ func parseJSONGet(args [][]byte) (g jsonGet, bad resp.Reply) {
 			g.layout.Space = args[i]
 		case hasValue && isOption(arg, "FORMAT"):
 			return g, errJSONFormat
+		case g.paths == nil: // the usual single path needs no list of its own
+			g.paths = args[i : i+1 : i+1]
 		default:
 			g.paths = append(g.paths, arg)
 		}

@@ -119,7 +119,7 @@ func (w *Walker) equal(a, b []byte) bool {
 		return ordered && order == 0
 	}
 	rootB, next := Root(b), 1
-	for _, child := range w.childrenIn(a, Root(a)) {
+	for _, child := range w.children(a, Root(a)) {
 		if next >= len(b)-1 {
 			return false
 		}

@@ -73,10 +73,7 @@ func (m Match) Name(text []byte) []byte { return text[m.Lead:max(m.Lead, m.Start
 // Children returns the elements of an array or the members of an object. Other values have no children.
 func (m Match) Children(text []byte) iter.Seq[Match] {
 	return func(yield func(Match) bool) {
-		if first := text[m.Start]; first != '[' && first != '{' {
-			return
-		}
-		for at := m.Start + 1; at < m.End-1; {
+		for at := m.firstChild(text); at < m.End-1; {
 			child := m.childAt(text, at)
 			if !yield(child) {
 				return
@@ -84,6 +81,14 @@ func (m Match) Children(text []byte) iter.Seq[Match] {
 			at = child.End + 1
 		}
 	}
+}
+
+// firstChild returns the offset at which children begin, or the end of a value that can have none.
+func (m Match) firstChild(text []byte) int {
+	if first := text[m.Start]; first != '[' && first != '{' {
+		return m.End
+	}
+	return m.Start + 1
 }
 
 func (m Match) childAt(text []byte, at int) Match {
@@ -95,13 +100,15 @@ func (m Match) childAt(text []byte, at int) Match {
 	return child
 }
 
-// Elements returns the text of each element of an array.
+// Elements returns the text of each element of an array. Other values have no elements.
 func Elements(array []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for child := range Root(array).Children(array) {
-			if !yield(child.Value(array)) {
+		for at := 1; array[0] == '[' && at < len(array)-1; {
+			end := valueEnd(array, at)
+			if !yield(array[at:end:end]) {
 				return
 			}
+			at = end + 1
 		}
 	}
 }

@@ -26,6 +26,9 @@ const (
 	unitsBase    = 1 << 20
 	unitsPerByte = 4
 	unitsMax     = 1 << 25
+
+	// unitsUnchargedMax is how far the work may be ahead of the Meter, which has to notice early that a read is long.
+	unitsUnchargedMax = 256
 )
 
 var (
@@ -74,7 +77,7 @@ func (w *Walker) Find(p *Path) (matches []Match, err error) {
 // Index returns the index of the first element of an array that equals a value, from start up to end, or -1.
 func (w *Walker) Index(array Match, value []byte, start, end int) (index int, err error) {
 	index = -1
-	for i, element := range w.children(array) {
+	for i, element := range w.children(w.doc, array) {
 		if i >= end {
 			break
 		}
@@ -105,20 +108,22 @@ func (w *Walker) spend(work int64) bool {
 	if w.work += workPerValue + work; w.work > w.workMax && w.err == nil {
 		w.err = errWork
 	}
+	if w.work > (w.charged+unitsUnchargedMax)*workPerUnit {
+		return w.settle() == nil
+	}
 	return w.err == nil
 }
 
-// children returns the children of a value of the document with their indexes.
-func (w *Walker) children(parent Match) iter.Seq2[int, Match] { return w.childrenIn(w.doc, parent) }
-
-func (w *Walker) childrenIn(text []byte, parent Match) iter.Seq2[int, Match] {
+// children is Match.Children with indexes, and counts its work. It has a loop of its own, because an iterator inside an iterator
+// allocates.
+func (w *Walker) children(text []byte, parent Match) iter.Seq2[int, Match] {
 	return func(yield func(int, Match) bool) {
-		i := 0
-		for child := range parent.Children(text) {
-			if !w.spend(int64(child.End-child.Lead)) || !yield(i, child) {
+		for i, at := 0, parent.firstChild(text); at < parent.End-1; i++ {
+			child := parent.childAt(text, at)
+			if !w.spend(int64(child.End-at)) || !yield(i, child) {
 				return
 			}
-			i++
+			at = child.End + 1
 		}
 	}
 }
@@ -147,7 +152,7 @@ func (w *Walker) walk(steps []step, from Match, found func(Match) bool) bool {
 		}
 		rest = steps
 	}
-	for _, child := range w.children(from) {
+	for _, child := range w.children(w.doc, from) {
 		if (s.kind != stepFilter || w.holds(s.filter, child)) && !w.walk(rest, child, found) {
 			return false
 		}
@@ -165,7 +170,7 @@ func (w *Walker) walkNames(names [][]byte, rest []step, object Match, found func
 }
 
 func (w *Walker) member(text []byte, object Match, name []byte) (Match, bool) {
-	for _, member := range w.childrenIn(text, object) {
+	for _, member := range w.children(text, object) {
 		if bytes.Equal(member.Name(text), name) {
 			return member, true
 		}
@@ -189,7 +194,7 @@ func (w *Walker) walkSlice(slice []int, rest []step, array Match, found func(Mat
 }
 
 func (w *Walker) walkRange(start, end, stride int, rest []step, array Match, found func(Match) bool) bool {
-	for i, element := range w.children(array) {
+	for i, element := range w.children(w.doc, array) {
 		if i >= start && i < end && (i-start)%stride == 0 && !w.walk(rest, element, found) {
 			return false
 		}
@@ -205,7 +210,7 @@ func (w *Walker) fromStart(index int, array Match) int {
 	if index >= 0 {
 		return index
 	}
-	for range w.children(array) {
+	for range w.children(w.doc, array) {
 		index++
 	}
 	return index

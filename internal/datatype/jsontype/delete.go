@@ -28,31 +28,32 @@ func (d *Document) Delete(matches []jsonpath.Match) error {
 	return nil
 }
 
-// appendWithout appends a value without those of its descendants that are among the sorted matches.
+// appendWithout appends an array or an object without those of its descendants that are among the sorted matches.
 func (d *Document) appendWithout(dst []byte, parent jsonpath.Match, matches []jsonpath.Match) (_ []byte, err error) {
 	text := d.Text()
-	from := func(offset int) int {
-		i, _ := slices.BinarySearchFunc(matches, offset, func(m jsonpath.Match, offset int) int { return cmp.Compare(m.Start, offset) })
-		return i
-	}
-	if matches = matches[from(parent.Start):from(parent.End)]; len(matches) == 0 {
-		return append(dst, parent.Value(text)...), nil
-	}
 	if err := d.Walker().Visit(parent.Value(text)); err != nil {
 		return nil, err
 	}
 	dst = append(dst, text[parent.Start])
-	for child := range survivors(text, parent, func(child jsonpath.Match) bool {
-		i := from(child.Start)
-		return i < len(matches) && matches[i] == child
-	}) {
+	for child := range survivors(text, parent, func(child jsonpath.Match) bool { return firstWithin(matches, child) == child }) {
 		d.store.AddCost(1)
 		dst = append(separate(dst), text[child.Lead:child.Start]...)
-		if dst, err = d.appendWithout(dst, child, matches); err != nil {
+		if firstWithin(matches, child) == (jsonpath.Match{}) {
+			dst = append(dst, child.Value(text)...)
+		} else if dst, err = d.appendWithout(dst, child, matches); err != nil {
 			return nil, err
 		}
 	}
 	return append(dst, text[parent.End-1]), nil
+}
+
+// firstWithin returns the first of some sorted matches that is a value or lies inside it, or the zero Match.
+func firstWithin(matches []jsonpath.Match, value jsonpath.Match) jsonpath.Match {
+	i, _ := slices.BinarySearchFunc(matches, value.Start, func(m jsonpath.Match, start int) int { return cmp.Compare(m.Start, start) })
+	if i == len(matches) || matches[i].Start >= value.End {
+		return jsonpath.Match{}
+	}
+	return matches[i]
 }
 
 // survivors returns the children that are not removed. As in Redis, the last member of an object takes the place of a removed one.

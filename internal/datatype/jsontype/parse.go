@@ -214,9 +214,25 @@ func (p *parser) object(depth int) {
 		m.end = int32(len(p.out))
 		members = append(members, m)
 	}
-	if p.err == nil {
+	if p.err == nil && p.mayRepeatName(members) {
 		p.dropRepeatedNames(start, members)
 	}
+}
+
+// mayRepeatName is false if a small hash differs between all names of an object, so that most objects need no sorting.
+func (p *parser) mayRepeatName(members []member) bool {
+	var seen [256]bool
+	for _, m := range members {
+		var hash byte
+		for _, c := range p.out[m.lead:m.start] {
+			hash = 31*hash + c
+		}
+		if seen[hash] {
+			return true
+		}
+		seen[hash] = true
+	}
+	return false
 }
 
 // dropRepeatedNames rewrites the object at the end of the text if it has a name twice. The member keeps the place of the first
@@ -226,14 +242,19 @@ func (p *parser) dropRepeatedNames(start int, members []member) {
 	byPlace := func(a, b member) int { return cmp.Compare(a.lead, b.lead) }
 	p.store.AddCost(int64(len(members)*bits.Len(uint(len(members)))) / comparisonsPerUnit)
 	slices.SortFunc(members, func(a, b member) int { return cmp.Or(bytes.Compare(name(a), name(b)), byPlace(a, b)) })
-	if !hasRepeated(members, name) {
+	repeats := func(i int) bool { return i > 0 && bytes.Equal(name(members[i-1]), name(members[i])) }
+	first := 0
+	for first < len(members) && !repeats(first) {
+		first++
+	}
+	if first == len(members) {
 		return
 	}
 	p.store.AddByteCost(2 * int64(len(p.out)-start))
 	type renewed struct{ first, last member }
 	var kept []renewed
 	for i, m := range members {
-		if i == 0 || !bytes.Equal(name(m), name(members[i-1])) {
+		if !repeats(i) {
 			kept = append(kept, renewed{first: m})
 		}
 		kept[len(kept)-1].last = m
@@ -246,15 +267,6 @@ func (p *parser) dropRepeatedNames(start int, members []member) {
 	p.out = append(append(p.out[:start], object...), '}')
 }
 
-func hasRepeated(sorted []member, name func(member) []byte) bool {
-	for i := 1; i < len(sorted); i++ {
-		if bytes.Equal(name(sorted[i-1]), name(sorted[i])) {
-			return true
-		}
-	}
-	return false
-}
-
 // separate prepares an unfinished array or object for its next child.
 func separate(text []byte) []byte {
 	if last := text[len(text)-1]; last == '[' || last == '{' {
@@ -264,8 +276,8 @@ func separate(text []byte) []byte {
 }
 
 func (p *parser) quoted() {
-	for p.keep(); p.err == nil; {
-		rest, n := p.in[p.at:], 0
+	for n := 1; p.err == nil; n = 0 { // the first run of plain bytes begins with the quote
+		rest := p.in[p.at:]
 		for n < len(rest) && rest[n] >= ' ' && rest[n] != '"' && rest[n] != '\\' {
 			n++
 		}
