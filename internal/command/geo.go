@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"redoubt/fsm"
+	"redoubt/internal/geo"
 	"redoubt/internal/resp"
 )
 
@@ -127,15 +128,10 @@ func fixed(f float64) string {
 
 // parseUnit returns the length of a unit in metres.
 func parseUnit(arg []byte) (float64, resp.Reply) {
-	switch {
-	case isOption(arg, "M"):
-		return 1, resp.Reply{}
-	case isOption(arg, "KM"):
-		return 1000, resp.Reply{}
-	case isOption(arg, "FT"):
-		return 0.3048, resp.Reply{}
-	case isOption(arg, "MI"):
-		return 1609.34, resp.Reply{}
+	for name, metres := range geo.Metres {
+		if isOption(arg, name) {
+			return metres, resp.Reply{}
+		}
 	}
 	return 0, errGeoUnit
 }
@@ -196,7 +192,7 @@ func cmdGeoDist(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	lon1, lat1 := geoPosition(from)
 	lon2, lat2 := geoPosition(to)
-	return distanceReply(geoDistance(lon1, lat1, lon2, lat2) / unit)
+	return distanceReply(geo.Distance(lon1, lat1, lon2, lat2) / unit)
 }
 
 func cmdGeoHash(tx *fsm.Txn, args [][]byte) resp.Reply {

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"redoubt/internal/detmath"
+	"redoubt/internal/geo"
 )
 
 // A position is stored as a score of 52 bits: longitude and latitude are numbers of 26 bits each, whose bits
@@ -11,11 +12,9 @@ import (
 const (
 	geoStepMax = 26
 	geoLonMax  = 180.0
-	geoLatMax  = 85.05112878 // as in the Mercator projection of web maps
+	geoLatMax  = geo.LatitudeMax
 
-	earthRadius = 6372797.560856 // in metres
 	mercatorMax = 20037726.37
-	degree      = float64(math.Pi) / 180
 )
 
 // geoBox is a box of the grid with 2^step columns and rows.
@@ -129,23 +128,6 @@ func geohashText(lon, lat float64) string {
 	return string(text)
 }
 
-// latitudeDistance returns the distance of two positions with the same longitude, in metres.
-func latitudeDistance(lat1, lat2 float64) float64 {
-	return earthRadius * math.Abs(float64(lat2*degree)-float64(lat1*degree))
-}
-
-// geoDistance returns the distance of two positions in metres, by the haversine formula.
-func geoDistance(lon1, lat1, lon2, lat2 float64) float64 {
-	v := detmath.Sin((float64(lon2*degree) - float64(lon1*degree)) / 2)
-	if v == 0 {
-		return latitudeDistance(lat1, lat2)
-	}
-	y1, y2 := float64(lat1*degree), float64(lat2*degree)
-	u := detmath.Sin((y2 - y1) / 2)
-	a := float64(u*u) + float64(detmath.Cos(y1)*detmath.Cos(y2)*v*v)
-	return 2 * earthRadius * detmath.Asin(math.Sqrt(a))
-}
-
 // geoShape is a circle or a rectangle around a position.
 type geoShape struct {
 	lon, lat      float64
@@ -158,13 +140,13 @@ type geoShape struct {
 // distance returns the distance of a position from the centre in metres, and whether it is within the shape.
 func (s *geoShape) distance(lon, lat float64) (float64, bool) {
 	if s.circle {
-		d := geoDistance(s.lon, s.lat, lon, lat)
+		d := geo.Distance(s.lon, s.lat, lon, lat)
 		return d, !(d > s.radius*s.unit)
 	}
-	if latitudeDistance(lat, s.lat) > s.height*s.unit/2 || geoDistance(lon, lat, s.lon, lat) > s.width*s.unit/2 {
+	if geo.LatitudeDistance(lat, s.lat) > s.height*s.unit/2 || geo.Distance(lon, lat, s.lon, lat) > s.width*s.unit/2 {
 		return 0, false
 	}
-	return geoDistance(s.lon, s.lat, lon, lat), true
+	return geo.Distance(s.lon, s.lat, lon, lat), true
 }
 
 // bounds returns an area that contains the shape.
@@ -173,12 +155,12 @@ func (s *geoShape) bounds() geoArea {
 	if !s.circle {
 		height, width = s.unit*(s.height/2), s.unit*(s.width/2)
 	}
-	lat := height / earthRadius / degree
+	lat := height / geo.EarthRadius / geo.Degree
 	nearPole := s.lat + lat // a degree of longitude is shortest on the side of the nearer pole
 	if s.lat < 0 {
 		nearPole = s.lat - lat
 	}
-	lon := width / earthRadius / detmath.Cos(nearPole*degree) / degree
+	lon := width / geo.EarthRadius / detmath.Cos(nearPole*geo.Degree) / geo.Degree
 	return geoArea{s.lon - lon, s.lon + lon, s.lat - lat, s.lat + lat}
 }
 
