@@ -1,0 +1,301 @@
+package search
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"redoubt/internal/resp"
+	"redoubt/internal/search/aggregate"
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/index"
+	"redoubt/internal/search/query"
+)
+
+// aggregateCall is a call of FT.AGGREGATE.
+type aggregateCall struct {
+	request
+	loaded             []selection
+	loadAll, addScores bool
+	withCursor         bool
+	cursor             CursorOptions
+	steps              []step
+	window             *aggregate.Window // the last SORTBY after the last GROUPBY, unless it has a LIMIT
+	grouped            bool
+}
+
+// A step adds a stage to a plan. Steps are resolved when all arguments have been read, since PARAMS may come last.
+type step func(p *plan) error
+
+// Aggregate executes FT.AGGREGATE. The arguments begin with the query.
+func Aggregate(db index.Database, x *index.Index, arguments []string) (resp.Reply, error) {
+	r := args.NewReader(arguments)
+	c := parseAggregate(x, r)
+	parsed, err := c.parseQuery(r)
+	if err != nil {
+		return resp.Reply{}, err
+	}
+	p, err := c.plan(parsed)
+	if err != nil {
+		return resp.Reply{}, err
+	}
+	l := c.newLoader(db, parsed)
+	if !c.addScores {
+		l.search.DropScores()
+	}
+	rows := p.run(l)
+	total := max(l.env.Total, int64(len(rows)))
+	if c.withCursor {
+		return Page(total, rows, 0), l.env.Err()
+	}
+	return rowsReply(total, rows), l.env.Err()
+}
+
+func parseAggregate(x *index.Index, r *args.Reader) *aggregateCall {
+	c := &aggregateCall{request: newRequest(x, r)}
+	for r.Len() > 0 {
+		if c.parseOption(r); len(c.steps) > StagesMax {
+			r.Fail(args.Errorf("ERR an aggregation may have up to %d steps", StagesMax))
+		}
+	}
+	return c
+}
+
+func (c *aggregateCall) parseOption(r *args.Reader) {
+	switch option := r.Option(); option {
+	case "LOAD":
+		if c.grouped {
+			r.Fail(args.Error("LOAD cannot be applied after projectors or reducers"))
+		} else if r.Take("*") {
+			c.loadAll = true
+		} else if c.loaded = append(c.loaded, parseSelections(r, "@")...); len(c.loaded) > PropertiesMax {
+			r.Fail(errProperties)
+		}
+	case "APPLY":
+		expression := r.Next()
+		as := expression
+		if r.Take("AS") {
+			as = r.Next()
+		}
+		c.steps = append(c.steps, func(p *plan) error { return p.apply(expression, as) })
+	case "FILTER":
+		expression := r.Next()
+		c.steps = append(c.steps, func(p *plan) error { return p.filter(expression) })
+	case "GROUPBY":
+		c.parseGroup(r)
+	case "SORTBY":
+		c.parseSort(r)
+	case "LIMIT": // it belongs to the last SORTBY, even if other steps lie between them
+		if c.window == nil {
+			c.addWindow(math.MaxInt64)
+		}
+		c.window.Offset, c.window.Count = parseLimit(r, math.MaxInt64)
+		if c.window.Keys != nil {
+			c.window = nil
+		}
+	case "ADDSCORES":
+		c.addScores = true
+	case "WITHCURSOR":
+		c.withCursor = true
+	case "COUNT":
+		c.cursor.Count = c.cursorOption(r)
+	case "MAXIDLE":
+		c.cursor.MaxIdle = c.cursorOption(r)
+	default:
+		c.request.parseOption(option, r)
+	}
+}
+
+func (c *aggregateCall) addWindow(count int64) {
+	w := &aggregate.Window{Count: count}
+	c.window, c.steps = w, append(c.steps, func(p *plan) error { return p.sort(w) })
+}
+
+func (c *aggregateCall) parseSort(r *args.Reader) {
+	var keys []aggregate.SortKey
+	r.Sublist(func(list *args.Reader) {
+		name, marked := strings.CutPrefix(list.Next(), "@")
+		if !marked {
+			list.Fail(args.Errorf("MISSING ASC or DESC after sort field (%s)", name))
+		}
+		keys = append(keys, aggregate.SortKey{Property: name, Descending: !list.Take("ASC") && list.Take("DESC")})
+	})
+	if len(keys) > PropertiesMax {
+		r.Fail(errProperties)
+	}
+	// A LIMIT that comes first belongs to this SORTBY, too.
+	limited := c.window != nil && c.window.Keys == nil
+	if !limited {
+		c.addWindow(defaultCount)
+	}
+	if c.window.Keys = keys; r.Take("MAX") {
+		if most := r.Int(0, math.MaxInt32); most > 0 {
+			c.window.Count = most
+		}
+	}
+	if limited {
+		c.window = nil
+	}
+}
+
+func (c *aggregateCall) parseGroup(r *args.Reader) {
+	g := &aggregate.Group{}
+	for _, name := range r.List() {
+		property, marked := strings.CutPrefix(name, "@")
+		if !marked {
+			r.Fail(args.Errorf("Bad arguments for GROUPBY: Unknown property `%s`. Did you mean `@%s`?", name, name))
+		}
+		g.Properties = append(g.Properties, property)
+	}
+	for len(g.Reducers) <= PropertiesMax && r.Take("REDUCE") {
+		g.Reducers = append(g.Reducers, aggregate.ParseReducer(r))
+	}
+	if len(g.Properties)+len(g.Reducers) > PropertiesMax {
+		r.Fail(errProperties)
+	}
+	c.grouped, c.window, c.steps = true, nil, append(c.steps, func(p *plan) error { return p.group(g) })
+}
+
+// CursorOptions are the options after WITHCURSOR. A zero stands for the default.
+type CursorOptions struct {
+	Count   int64 // of the rows in a page
+	MaxIdle int64 // in milliseconds
+}
+
+func (c *aggregateCall) cursorOption(r *args.Reader) int64 {
+	if !c.withCursor {
+		r.Bad("It has to follow WITHCURSOR")
+	}
+	return r.Int(1, math.MaxInt64)
+}
+
+// CursorOptionsOf returns the options of a call of FT.AGGREGATE that has succeeded. The arguments begin with the query.
+func CursorOptionsOf(arguments [][]byte) CursorOptions {
+	return parseAggregate(nil, args.NewReader(args.Strings(arguments))).cursor
+}
+
+// A plan has the columns that an aggregation loads, and the stages that their rows pass through.
+type plan struct {
+	*aggregateCall
+	columns []column
+	stages  []aggregate.Stage
+	known   map[string]bool // the properties of the rows after the last stage
+	open    bool            // those rows are still documents, so more can be loaded
+}
+
+func (c *aggregateCall) plan(q *query.Query) (*plan, error) {
+	p := &plan{aggregateCall: c, known: map[string]bool{}, open: true}
+	for _, distance := range distanceColumns(q) {
+		p.load(distance)
+	}
+	if c.addScores {
+		p.load(column{scoreProperty, func(l *loader) aggregate.Value { return aggregate.NewNumber(l.hit.Score) }})
+	}
+	for _, s := range c.loaded {
+		if i := findColumn(p.columns, s.source); i >= 0 && c.index.Field(s.source) == nil {
+			p.load(column{s.as, p.columns[i].get})
+		} else {
+			p.load(column{s.as, c.columnOf(s.source, forLoad).get})
+		}
+	}
+	for _, add := range c.steps {
+		if err := add(p); err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+func (p *plan) load(c column) {
+	if !p.known[c.name] {
+		p.known[c.name], p.columns = true, append(p.columns, c)
+	}
+}
+
+// need makes sure that the rows have properties. A field of the schema is loaded when it is first used.
+func (p *plan) need(properties ...string) error {
+	for _, name := range properties {
+		switch isField := p.index.Field(name) != nil; {
+		case p.known[name]:
+		case p.open && isField && !p.loadAll:
+			p.load(p.columnOf(name, forSorting))
+		case p.open && (isField || p.loadAll || name == keyProperty):
+			p.load(p.columnOf(name, forLoad))
+		default:
+			return args.Errorf("Property `%s` not loaded nor in pipeline", name)
+		}
+	}
+	if len(p.known) > PropertiesMax {
+		return errProperties
+	}
+	return nil
+}
+
+func (p *plan) expression(text string) (aggregate.Expression, error) {
+	x, properties, err := aggregate.ParseExpression(text, p.Params)
+	if err != nil {
+		return nil, err
+	}
+	return x, p.need(properties...)
+}
+
+func (p *plan) apply(text, as string) error {
+	x, err := p.expression(text)
+	p.known[as], p.stages = true, append(p.stages, &aggregate.Apply{Expression: x, As: as})
+	return err
+}
+
+func (p *plan) filter(text string) error {
+	x, err := p.expression(text)
+	p.stages = append(p.stages, &aggregate.Filter{Expression: x})
+	return err
+}
+
+func (p *plan) sort(w *aggregate.Window) error {
+	p.stages = append(p.stages, w)
+	for _, key := range w.Keys {
+		if err := p.need(key.Property); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *plan) group(g *aggregate.Group) error {
+	used, made := slices.Clone(g.Properties), slices.Clone(g.Properties)
+	for _, r := range g.Reducers {
+		used, made = append(used, r.Properties...), append(made, r.As)
+	}
+	if err := p.need(used...); err != nil {
+		return err
+	}
+	p.known, p.open, p.stages = map[string]bool{}, false, append(p.stages, g)
+	for _, name := range made {
+		if p.known[name] {
+			return args.Errorf("Property `%s` specified more than once", name)
+		}
+		p.known[name] = true
+	}
+	return nil
+}
+
+// run returns the replies for the rows that leave the last stage.
+func (p *plan) run(l *loader) (replies []resp.Reply) {
+	rows := func(yield func(aggregate.Row) bool) {
+		for h := range l.search.Hits() {
+			l.env.Meter.AddCost(1 + int64(len(p.columns)+len(p.stages))/4)
+			if l.moveTo(h); !yield(l.row(p.columns, p.loadAll)) {
+				return
+			}
+		}
+	}
+	for _, stage := range p.stages {
+		rows = stage.Run(l.env, rows)
+	}
+	for row := range rows {
+		l.env.Hold(row.Bytes())
+		l.env.Meter.AddByteCost(row.Bytes())
+		replies = append(replies, row.Reply())
+	}
+	return replies
+}

@@ -1,0 +1,263 @@
+package aggregate
+
+import (
+	"cmp"
+	"iter"
+	"math/bits"
+	"strings"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/search/top"
+)
+
+// textBytesPerUnit is how many bytes are compared, parsed or copied for one unit of cost.
+const textBytesPerUnit = 32
+
+// Env is what the stages of one aggregation share.
+type Env struct {
+	Meter  datatype.Meter
+	Memory datatype.Counter
+	Rand   func() uint64
+	// Total is the number of rows that have reached the last Sort.
+	Total int64
+
+	kept, keptMost int64 // bytes that stages hold now, and at most so far
+	err            error
+}
+
+// Fail records an error, unless there is one already. All stages then end.
+func (e *Env) Fail(err error) { e.err = cmp.Or(e.err, err) }
+
+// Err returns the first error.
+func (e *Env) Err() error { return e.err }
+
+// Hold counts memory that is taken, or given back if bytes is negative.
+func (e *Env) Hold(bytes int64) {
+	if e.kept += bytes; e.kept > e.keptMost {
+		e.Memory.Add(e.kept - e.keptMost)
+		e.keptMost = e.kept
+	}
+}
+
+// keep counts a value that outlives its row, and returns the value.
+func (e *Env) keep(v Value) Value {
+	e.Hold(v.Bytes())
+	return v
+}
+
+// replace is keep for a value that takes the place of another.
+func (e *Env) replace(old *Value, v Value) {
+	e.Hold(-old.Bytes())
+	*old = e.keep(v)
+}
+
+// get returns a property, and charges for the search.
+func (e *Env) get(row Row, name string) Value {
+	e.Meter.AddCost(1 + int64(len(row)*(1+len(name)/textBytesPerUnit))/16)
+	return row.Get(name)
+}
+
+// read charges for one pass over a value, and returns the value.
+func (e *Env) read(v Value) Value {
+	e.Meter.AddCost(1 + (v.Bytes()-valueBytes)/textBytesPerUnit)
+	return v
+}
+
+// A Stage turns rows into other rows.
+type Stage interface {
+	Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row]
+}
+
+// Apply sets a property of each row.
+type Apply struct {
+	Expression Expression
+	As         string
+}
+
+// Run implements Stage.
+func (a *Apply) Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		for row := range rows {
+			v := e.read(a.Expression(e, row))
+			v.Text = strings.Clone(v.Text) // a part of a string would keep all of it in memory
+			e.Hold(v.Bytes())              // many stages may add long values to one row
+			e.get(row, a.As)
+			row.Set(a.As, v)
+			more := e.err == nil && yield(row)
+			if e.Hold(-v.Bytes()); !more {
+				return
+			}
+		}
+	}
+}
+
+// Filter passes the rows for which an expression is true.
+type Filter struct{ Expression Expression }
+
+// Run implements Stage.
+func (f *Filter) Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		for row := range rows {
+			if passes := e.read(f.Expression(e, row)).isTrue(); e.err != nil || passes && !yield(row) {
+				return
+			}
+		}
+	}
+}
+
+// SortKey is a property and its direction.
+type SortKey struct {
+	Property   string
+	Descending bool
+}
+
+// Window sorts rows if it has keys, and passes Count of them from an offset on.
+type Window struct {
+	Keys          []SortKey
+	Offset, Count int64
+}
+
+// Run implements Stage.
+func (w *Window) Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
+	if w.Keys != nil {
+		rows = w.sort(e, rows)
+	}
+	return func(yield func(Row) bool) {
+		seen := int64(0)
+		for row := range rows {
+			if seen++; w.Count == 0 {
+				e.Total = max(e.Total, seen)
+			} else if seen > w.Offset && (!yield(row) || seen == w.Offset+w.Count) {
+				return
+			}
+		}
+	}
+}
+
+func (w *Window) sort(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
+	type keyed struct {
+		row    Row
+		keys   []Value
+		number int64
+	}
+	first := top.NewFirst(w.Offset+w.Count, func(a, b *keyed) int {
+		for i, key := range w.Keys {
+			if order := Order(a.keys[i], b.keys[i], key.Descending); order != 0 {
+				return order
+			}
+		}
+		return cmp.Compare(a.number, b.number)
+	})
+	size := func(k *keyed) int64 { return k.row.Bytes() + valueBytes*int64(len(k.keys)) }
+	return func(yield func(Row) bool) {
+		seen := int64(0)
+		for row := range rows {
+			k := &keyed{row, make([]Value, len(w.Keys)), seen}
+			for i, key := range w.Keys {
+				k.keys[i] = e.get(row, key.Property)
+				e.Meter.AddCost(SortCost(k.keys[i], min(seen, w.Offset+w.Count)))
+			}
+			seen++
+			e.Hold(size(k))
+			if dropped, full := first.Offer(k); full {
+				e.Hold(-size(dropped))
+			}
+		}
+		e.Total = seen
+		for _, k := range first.Sorted() {
+			if e.Hold(-size(k)); e.err != nil || !yield(k.row) {
+				return
+			}
+		}
+	}
+}
+
+// SortCost returns the cost of finding the place of a value among n others.
+func SortCost(v Value, n int64) int64 {
+	return 1 + int64(bits.Len64(uint64(n)))*(1+(v.Bytes()-valueBytes)/textBytesPerUnit)/2
+}
+
+// Group turns the rows that agree in some properties into one row each. A row with a list belongs to the group of each element.
+type Group struct {
+	Properties []string
+	Reducers   []*Reducer
+}
+
+// grouping is one run of a Group.
+type grouping struct {
+	*Group
+	env      *Env
+	byValues map[string]*group
+	groups   []*group // in the order of their first rows
+	identity []byte
+}
+
+type group struct {
+	values       []Value
+	accumulators []accumulator
+}
+
+// Run implements Stage.
+func (g *Group) Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		run := &grouping{Group: g, env: e, byValues: map[string]*group{}}
+		values := make([]Value, 0, len(g.Properties))
+		for row := range rows {
+			run.add(row, values)
+		}
+		e.Total = 0
+		for _, done := range run.groups {
+			row := make(Row, 0, len(g.Properties)+len(g.Reducers))
+			for i, name := range g.Properties {
+				row = append(row, Property{name, done.values[i]})
+			}
+			for i, r := range g.Reducers {
+				row = append(row, Property{r.As, done.accumulators[i].result()})
+			}
+			if e.err != nil || !yield(row) {
+				return
+			}
+		}
+	}
+}
+
+// add adds a row to the groups whose first properties have these values.
+func (g *grouping) add(row Row, values []Value) {
+	if len(values) == len(g.Properties) {
+		for i, a := range g.groupOf(values).accumulators {
+			var v Value
+			if properties := g.Reducers[i].Properties; len(properties) > 0 {
+				v = g.env.get(row, properties[0])
+			}
+			a.add(g.env, g.env.read(v), row)
+		}
+		return
+	}
+	v := g.env.get(row, g.Properties[len(values)])
+	if v.IsNull() || v.Kind == List && len(v.List) == 0 {
+		g.add(row, append(values, null))
+	}
+	eachElement(v, func(element Value) { g.add(row, append(values, element)) })
+}
+
+func (g *grouping) groupOf(values []Value) *group {
+	g.identity = g.identity[:0]
+	for _, v := range values {
+		g.identity = g.env.read(v).appendIdentity(g.identity)
+	}
+	found := g.byValues[string(g.identity)]
+	if g.env.Meter.AddCost(1); found != nil {
+		return found
+	}
+	const groupBytes, accumulatorBytes = 128, 2 * valueBytes
+	g.env.Memory.Add(groupBytes + int64(len(g.identity)+accumulatorBytes*len(g.Reducers)))
+	found = &group{}
+	for _, v := range values {
+		found.values = append(found.values, g.env.keep(v))
+	}
+	for _, r := range g.Reducers {
+		found.accumulators = append(found.accumulators, r.start())
+	}
+	g.byValues[string(g.identity)], g.groups = found, append(g.groups, found)
+	return found
+}

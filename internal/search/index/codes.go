@@ -1,0 +1,130 @@
+package index
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/search/schema"
+	"redoubt/internal/search/vector"
+)
+
+// The tree of a vector field has codes only: the vectors themselves are in their documents. An entry is a block with the codes of
+// consecutive document numbers, so that a scan looks up few pages. The key is the number of the block. The value has a row for each
+// vector, in the order of the documents:
+//
+//	document 8 | code
+const (
+	blockBytes   = 16 << 10
+	blockDocsMax = 64 // a document may have many vectors
+)
+
+func rowBytes(f *schema.Field) int { return docBytes + f.Space.CodeBytes() }
+
+func blockKey(f *schema.Field, doc uint64) []byte {
+	return appendDoc(nil, doc/uint64(min(max(blockBytes/rowBytes(f), 1), blockDocsMax)))
+}
+
+// addCodes computes the rows of a field with these raw values.
+func (u *revision) addCodes(d *Document, f *schema.Field, raw [][]byte) error {
+	vectors, err := d.vectors(f, raw)
+	var rows []byte
+	for _, v := range vectors {
+		rows = f.Space.AppendCode(appendDoc(rows, u.doc), v)
+	}
+	if u.codes == nil {
+		u.codes = map[int][]byte{}
+	}
+	u.codes[f.Number] = rows
+	return err
+}
+
+// skipRows returns the rows of a block from a document on.
+func skipRows(rows []byte, size int, doc uint64) []byte {
+	for len(rows) > 0 && binary.BigEndian.Uint64(rows) < doc {
+		rows = rows[size:]
+	}
+	return rows
+}
+
+// replaceCodes gives a document other rows, or none.
+func replaceCodes(t *btree.Tree, f *schema.Field, doc uint64, rows []byte) {
+	var c btree.Cursor
+	key := blockKey(f, doc)
+	if !t.Seek(&c, key) {
+		if rows != nil {
+			c.Insert(key, rows)
+		}
+		return
+	}
+	old := c.Value()
+	from := skipRows(old, rowBytes(f), doc)
+	if block := slices.Concat(old[:len(old)-len(from)], rows, skipRows(from, rowBytes(f), doc+1)); len(block) > 0 {
+		c.Set(block)
+	} else {
+		c.Remove()
+	}
+}
+
+// codeCursor visits the documents that have vectors, in ascending order.
+type codeCursor struct {
+	store   datatype.Store
+	tree    *btree.Tree
+	field   *schema.Field
+	size    int // of a row
+	cursor  btree.Cursor
+	started bool
+	rows    []byte // of the current block, from the current document on
+}
+
+func (x *Index) codesOf(f *schema.Field) *codeCursor {
+	return &codeCursor{store: x.db, tree: x.fieldTree(f.Number), field: f, size: rowBytes(f)}
+}
+
+// next moves to the first document from a number on, and returns it.
+func (c *codeCursor) next(from uint64) uint64 {
+	for c.rows = skipRows(c.rows, c.size, from); len(c.rows) == 0; c.rows = skipRows(c.cursor.Value(), c.size, from) {
+		if from == end || !c.nextBlock(from) {
+			return end
+		}
+	}
+	return binary.BigEndian.Uint64(c.rows)
+}
+
+// nextBlock moves to the next block that may have a document from a number on, and reports whether there is one.
+func (c *codeCursor) nextBlock(from uint64) bool {
+	// The usual price of a page assumes that it comes from the disk. At that price a scan of 25,000 vectors would leave the cache for
+	// a snapshot. Outside of the log, a block therefore costs what it takes to scan it.
+	resume := func() {}
+	if !c.store.InLog() {
+		resume = c.store.WaiveCost()
+	}
+	switch key := blockKey(c.field, from); {
+	case !c.started:
+		c.tree.Seek(&c.cursor, key)
+	case c.cursor.Valid() && string(key) <= string(c.cursor.Key()):
+		c.cursor.Forward()
+	default:
+		c.cursor.Advance(key)
+	}
+	if resume(); c.cursor.Valid() {
+		c.store.AddCost(4 + int64(len(c.cursor.Value())/c.size*scanCost(c.field)))
+	}
+	c.started = true
+	return c.cursor.Valid()
+}
+
+// scanCost is the cost of the estimate for one vector.
+func scanCost(f *schema.Field) int { return 1 + f.Space.CodeBytes()/1024 }
+
+// bounds returns the bounds for the distance of the current document, which is that of its nearest vector.
+func (c *codeCursor) bounds(p *vector.Probe) (low, high float64) {
+	low, high = math.Inf(1), math.Inf(1)
+	for rows := c.rows; len(rows) > 0 && [docBytes]byte(rows) == [docBytes]byte(c.rows); rows = rows[c.size:] {
+		l, h := p.Bounds(rows[docBytes:c.size])
+		low, high = min(low, l), min(high, h)
+	}
+	return low, high
+}

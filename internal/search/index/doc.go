@@ -1,0 +1,22 @@
+// Package index stores search indexes in the replicated state, keeps them equal to their documents, and finds the documents that
+// match a query. docs/adr/0031-search.md has the reasons for the design.
+//
+// A database with indexes has a hidden row for its catalog (catalog.go), and one for each index (index.go). The row of an index
+// owns the pages of several B+trees. Each document has a number, which it keeps until it leaves the index:
+//
+//	documents   number -> record: the key, and what the other trees have for the document (record.go)
+//	keys        key -> number
+//	dues        time | number -> whether the whole key expires then, or only fields of a hash
+//	missing     field | number, for fields with INDEXMISSING
+//	postings    term | number -> the fields and positions of the term (terms.go)
+//	terms       number -> the terms of the document
+//	each field  value | number; for vectors: block -> the codes of some documents (codes.go)
+//
+// Numbers and times have 8 bytes and fields 2, in big-endian order. values.go has the encodings of values.
+//
+// Writing: Update (update.go) is called for every change of a key. It reads the fields of the document (document.go), and changes
+// what differs from the record. Step (steps.go) builds and drops indexes in bounded portions.
+//
+// Reading: Search (search.go) turns a query into matchers (matcher.go, spans.go, text_match.go, vector_match.go), which yield
+// document numbers in ascending order. score.go ranks them.
+package index

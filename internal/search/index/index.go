@@ -1,0 +1,138 @@
+package index
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+)
+
+// Index is an open index. It is valid until a key of its database is changed by anyone else.
+type Index struct {
+	*Definition
+	db    Database
+	pages *datatype.Trees // its own two trees are the documents and the keys
+	trees []btree.Tree    // the other shared trees, and then those of the fields
+	state
+}
+
+// The places of the shared trees in Index.trees.
+const (
+	duesTree = iota
+	missingTree
+	postingsTree
+	termsTree
+	sharedTrees
+)
+
+// state is what the row of an index has in Trees.Extra: the numbers as varints, the strings after their lengths, and then the root
+// and the count of each of Index.trees.
+type state struct {
+	lastDoc   uint64
+	length    uint64 // of all documents: see record.length
+	termCount uint64 // different terms and stems
+	failures  uint64
+	// While building is 1, steps continue at a cursor. They have passed so many keys.
+	building, cursor, scanned uint64
+
+	lastError, lastErrorKey []byte
+}
+
+func (s *state) numbers() [7]*uint64 {
+	return [...]*uint64{&s.lastDoc, &s.length, &s.termCount, &s.failures, &s.building, &s.cursor, &s.scanned}
+}
+
+// Open opens an index.
+func Open(db Database, d *Definition) *Index {
+	x := &Index{Definition: d, db: db, trees: make([]btree.Tree, sharedTrees+len(d.Fields))}
+	if value := db.IndexRow(d.id); value != nil {
+		x.pages = datatype.OpenTrees(db, value)
+	} else {
+		x.pages = datatype.NewTrees(db)
+	}
+	r := decoder(x.pages.Extra)
+	for _, n := range x.numbers() {
+		*n = r.number()
+	}
+	x.lastError, x.lastErrorKey = r.bytes(), r.bytes()
+	for i := range x.trees {
+		x.trees[i] = btree.Tree{Pages: x.documents().Pages, Top: r.number(), Count: r.number()}
+	}
+	db.AddCost(openCost + int64(len(x.trees))/4)
+	return x
+}
+
+const openCost = 4
+
+func (x *Index) save() {
+	extra := make([]byte, 0, len(x.pages.Extra)+16)
+	for _, n := range x.numbers() {
+		extra = binary.AppendUvarint(extra, *n)
+	}
+	extra = appendBytes(appendBytes(extra, x.lastError), x.lastErrorKey)
+	for i := range x.trees {
+		extra = binary.AppendUvarint(binary.AppendUvarint(extra, x.trees[i].Top), x.trees[i].Count)
+	}
+	x.pages.Extra = extra
+	x.db.SetIndexRow(x.id, x.pages.Value(datatype.FormTree))
+}
+
+func (x *Index) documents() *btree.Tree { return &x.pages.Tree[0] }
+
+func (x *Index) keys() *btree.Tree { return &x.pages.Tree[1] }
+
+func (x *Index) fieldTree(number int) *btree.Tree { return &x.trees[sharedTrees+number] }
+
+// errEntry means that the trees of an index contradict each other.
+var errEntry = errors.New("a search index lacks an entry of one of its documents")
+
+// put inserts or replaces an entry.
+func put(t *btree.Tree, key, value []byte) {
+	var c btree.Cursor
+	if t.Seek(&c, key) {
+		c.Set(value)
+	} else {
+		c.Insert(key, value)
+	}
+}
+
+// seek moves to an entry that must exist, and reports whether it does.
+func seek(t *btree.Tree, c *btree.Cursor, key []byte) bool {
+	found := t.Seek(c, key)
+	if !found {
+		t.Fail(errEntry)
+	}
+	return found
+}
+
+// drop removes an entry that must exist.
+func drop(t *btree.Tree, key []byte) {
+	var c btree.Cursor
+	if seek(t, &c, key) {
+		c.Remove()
+	}
+}
+
+// Stats describe an index for FT.INFO.
+type Stats struct {
+	Documents, LastDocument, Terms, Entries, Failures uint64
+	Bytes                                             int64
+	LastError, LastErrorKey                           string
+	Building                                          bool
+	Progress                                          float64 // from 0 to 1
+}
+
+// Stats returns the statistics of the index.
+func (x *Index) Stats() Stats {
+	s := Stats{Documents: x.documents().Count, LastDocument: x.lastDoc, Terms: x.termCount, Entries: x.trees[postingsTree].Count,
+		Failures: x.failures, Bytes: x.pages.Bytes(), LastError: string(x.lastError), LastErrorKey: string(x.lastErrorKey),
+		Building: x.building != 0, Progress: 1}
+	for i := range x.Fields {
+		s.Entries += x.fieldTree(i).Count
+	}
+	if s.Building {
+		s.Progress = min(float64(x.scanned)/float64(x.db.Keys()+1), 0.99)
+	}
+	return s
+}

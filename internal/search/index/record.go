@@ -1,0 +1,80 @@
+package index
+
+import (
+	"encoding/binary"
+	"math"
+	"math/bits"
+)
+
+// A record has what it takes to remove a document from the other trees, to score it, and to test it against a clause. An update
+// therefore never needs the previous version of a document.
+//
+//	key | due | whole | length | frequency | score | for each field: 0 if the document lacks it, or 1 + the size of a list, and the list
+//
+// The list of a tag, a number or a position has the encoded values. That of a text or a vector has one checksum of the source, by
+// which an update knows that the field is unchanged. A record from before FT.ALTER ends early.
+type record struct {
+	key       []byte
+	due       int64 // when the key or the first of its fields expires; 0: never
+	whole     bool  // the key expires at that time
+	length    uint64
+	frequency uint64 // of the most frequent term. This and the length count each term by the weight of its field
+	score     float64
+	fields    []byte
+}
+
+func (r *record) encode() []byte {
+	b := appendBytes(make([]byte, 0, len(r.key)+len(r.fields)+24), r.key)
+	b = appendFlag(binary.AppendUvarint(b, uint64(r.due)), r.whole)
+	// The low bytes of common scores are zero, which makes a short varint in the reverse order.
+	for _, n := range [...]uint64{r.length, r.frequency, bits.ReverseBytes64(math.Float64bits(r.score))} {
+		b = binary.AppendUvarint(b, n)
+	}
+	return append(b, r.fields...)
+}
+
+func decodeRecord(stored []byte) record {
+	d := decoder(stored)
+	r := record{key: d.bytes(), due: int64(d.number()), whole: d.number() != 0, length: d.number(), frequency: d.number(),
+		score: math.Float64frombits(bits.ReverseBytes64(d.number()))}
+	r.fields = d
+	return r
+}
+
+// slot is what a record has for one field.
+type slot struct {
+	values  list
+	missing bool
+}
+
+func appendSlot(dst []byte, s slot) []byte {
+	if s.missing {
+		return append(dst, 0)
+	}
+	return append(binary.AppendUvarint(dst, uint64(len(s.values))+1), s.values...)
+}
+
+// slot takes the next slot. Beyond the end of a record, a field has no values and is not missing either.
+func (d *decoder) slot() slot {
+	if len(*d) == 0 {
+		return slot{}
+	}
+	n := d.number()
+	if n == 0 {
+		return slot{missing: true}
+	}
+	return slot{values: d.take(n - 1)}
+}
+
+// values returns the values of a field.
+func (r *record) values(field int) list {
+	d := decoder(r.fields)
+	for range field {
+		d.slot()
+	}
+	return d.slot().values
+}
+
+func dueKey(at int64, doc uint64) []byte { return appendDoc(appendDoc(nil, uint64(at)), doc) }
+
+func missingPrefix(field int) []byte { return binary.BigEndian.AppendUint16(nil, uint16(field)) }

@@ -1,0 +1,263 @@
+package index
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/search/query"
+	"redoubt/internal/search/schema"
+)
+
+// Hit is a document that matches a query.
+type Hit struct {
+	Doc      uint64
+	Score    float64
+	Distance float64 // from the target of Query.Nearest
+}
+
+// HitBytes is the size of a Hit.
+const HitBytes = 24
+
+// Search is one execution of a query.
+type Search struct {
+	index  *Index
+	query  *query.Query
+	scorer *Scorer // nil: scores are not needed
+	root   *matcher
+	ranked bool // the scores of the matches may differ
+	memory datatype.Counter
+	steps  int // of work that is not charged yet
+
+	// Sweeps delete what has expired only after a while. Until then searches leave it out.
+	gone    map[uint64]bool
+	expired map[docField]bool
+
+	records    btree.Cursor
+	lastDoc    uint64 // whose record is lastRecord; 0: none
+	lastRecord record
+}
+
+type docField struct {
+	doc   uint64
+	field int
+}
+
+// Search prepares the execution of a query. The scorer may be nil.
+func (x *Index) Search(q *query.Query, scorer *Scorer) *Search {
+	s := &Search{index: x, query: q, scorer: scorer, memory: x.db.Gather(), ranked: x.ScoreField != nil}
+	s.findExpired()
+	s.root = s.compile(q.Root)
+	return s
+}
+
+// Memory returns the counter of the memory that the search keeps. The caller adds its own.
+func (s *Search) Memory() datatype.Counter { return s.memory }
+
+// Ranked reports whether the scores of the hits may differ, so that they decide the order.
+func (s *Search) Ranked() bool { return s.ranked && s.query.Nearest == nil }
+
+// DropScores makes all scores 0, which saves their computation.
+func (s *Search) DropScores() { s.scorer = nil }
+
+// Count returns the number of hits if the index has that number, so that they need not be visited.
+func (s *Search) Count() (n uint64, ok bool) {
+	return s.root.size, s.root.exact && s.query.Nearest == nil && len(s.gone)+len(s.expired) == 0
+}
+
+// Hits returns the hits, by distance for Query.Nearest and otherwise in the order in which they came into the index. It may be
+// called once.
+func (s *Search) Hits() iter.Seq[Hit] {
+	if s.query.Nearest != nil {
+		return slices.Values(s.nearest(s.query.Nearest))
+	}
+	return func(yield func(Hit) bool) {
+		for doc := s.root.next(1); doc != end; doc = s.root.next(doc + 1) {
+			if s.visit(1); !s.gone[doc] && !yield(Hit{Doc: doc, Score: s.scoreOf(doc)}) {
+				return
+			}
+		}
+	}
+}
+
+// visit charges for steps that each take some nanoseconds.
+func (s *Search) visit(steps int) {
+	const stepsPerUnit, stepsPerCharge = 4, 256
+	if s.steps += steps; s.steps >= stepsPerCharge {
+		s.index.db.AddCost(int64(s.steps / stepsPerUnit))
+		s.steps = 0
+	}
+}
+
+// record returns the record of a document of the index. It is valid until the next call.
+func (s *Search) record(doc uint64) *record {
+	if doc == s.lastDoc {
+		return &s.lastRecord
+	}
+	var key [docBytes]byte
+	binary.BigEndian.PutUint64(key[:], doc)
+	found := doc > s.lastDoc && s.records.Advance(key[:]) || s.index.documents().Seek(&s.records, key[:])
+	if s.lastDoc, s.lastRecord = doc, (record{}); found { // otherwise the read has failed, or will run again
+		s.lastRecord = decodeRecord(s.records.Value())
+	}
+	s.visit(4 + len(s.index.Fields))
+	return &s.lastRecord
+}
+
+// Key returns the key of a hit.
+func (s *Search) Key(doc uint64) []byte { return s.record(doc).key }
+
+// Number returns the number in a field of a hit without reading the document. ok is false unless the index has exactly one.
+func (s *Search) Number(doc uint64, f *schema.Field) (n float64, ok bool) {
+	d := decoder(s.record(doc).values(f.Number))
+	if value := d.bytes(); f.Type == schema.Numeric && len(value) > 0 && len(d) == 0 && !s.hides(doc, f.Number) {
+		return decodeNumber(value), true
+	}
+	return 0, false
+}
+
+// Document returns the document of a hit.
+func (s *Search) Document(doc uint64) *Document {
+	key, db := s.Key(doc), s.index.db
+	if row := db.Document(key); s.index.accepts(row) {
+		return openDocument(db, key, row)
+	}
+	if s.index.JSON {
+		return &Document{JSON: []byte("null"), meter: db}
+	}
+	return openDocument(db, key, &datatype.Row{Kind: datatype.Hash, Value: []byte{datatype.FormPacked}})
+}
+
+// findExpired collects the documents and fields whose time has passed.
+func (s *Search) findExpired() {
+	var c btree.Cursor
+	for s.index.trees[duesTree].SeekRank(&c, 0); c.Valid() && s.index.db.IsPast(int64(binary.BigEndian.Uint64(c.Key()))); c.Forward() {
+		if s.gone == nil {
+			s.gone, s.expired = map[uint64]bool{}, map[docField]bool{}
+		}
+		const entryBytes = 32
+		s.memory.Add(entryBytes)
+		_, doc := splitEntry(c.Key())
+		if whole := c.Value()[0] != 0; whole {
+			s.gone[doc] = true
+			continue
+		}
+		d := s.Document(doc)
+		s.gone[doc] = d.Hash.Len() == 0
+		slots := decoder(s.record(doc).fields)
+		for _, f := range s.index.Fields {
+			if len(slots) > 0 && !slots.slot().missing && d.At(&f.Place) == nil {
+				s.memory.Add(entryBytes)
+				s.expired[docField{doc, f.Number}] = true
+			}
+		}
+	}
+}
+
+// hides reports whether a field of a document has expired.
+func (s *Search) hides(doc uint64, field int) bool {
+	return len(s.expired) > 0 && s.expired[docField{doc, field}]
+}
+
+// compile returns the matcher of a node.
+func (s *Search) compile(node query.Node) *matcher {
+	s.memory.Add(cursorBytes)
+	all := s.index.documents().Count
+	switch n := node.(type) {
+	case *query.All:
+		return &matcher{clause: s.everything(), size: all, exact: true}
+	case *query.And:
+		return newIntersection(s, s.compileAll(n.Children), n.Proximity)
+	case *query.Or:
+		s.ranked = true
+		return s.union(s.compileAll(n.Children))
+	case *query.Not:
+		child := s.compile(n.Child)
+		m := &matcher{clause: &negation{filtered{source: s.everything(), test: func(doc uint64) bool { return !child.has(doc) }}}, size: all}
+		if child.exact {
+			m.size, m.exact = all-child.size, true
+		}
+		return m
+	case *query.Optional:
+		s.ranked = true
+		return &matcher{clause: &optional{s.everything(), s.compile(n.Child)}, size: all, exact: true}
+	case *query.Weighted:
+		child := s.compile(n.Child)
+		return &matcher{clause: weighted{child, n.Weight}, size: child.size, exact: child.exact}
+	}
+	return s.compileLeaf(node)
+}
+
+func (s *Search) compileLeaf(node query.Node) *matcher {
+	switch n := node.(type) {
+	case *query.Term:
+		return s.term(n)
+	case *query.Tags:
+		return s.tags(n)
+	case *query.Range:
+		return s.numbers(n)
+	case *query.Circle:
+		return s.circle(n)
+	case *query.Within:
+		return s.within(n)
+	case *query.Missing:
+		return s.missing(n.Field)
+	case *query.Keys:
+		return s.keys(n.Any)
+	}
+	return sortedMatcher(nil)
+}
+
+func (s *Search) compileAll(nodes []query.Node) (all []*matcher) {
+	for _, n := range nodes {
+		all = append(all, s.compile(n))
+	}
+	return all
+}
+
+func (s *Search) union(children []*matcher) *matcher {
+	m := &matcher{clause: &union{s, children}}
+	for _, c := range children {
+		m.size = min(m.size+c.size, s.index.documents().Count)
+	}
+	return m
+}
+
+func (s *Search) everything() everything {
+	r, _ := newRun(s.index.documents(), nil)
+	return everything{r}
+}
+
+func (s *Search) entriesOf(t *btree.Tree, value []byte) *matcher {
+	r, count := newRun(t, value)
+	return &matcher{clause: r, size: count, exact: true}
+}
+
+func (s *Search) missing(f *schema.Field) *matcher {
+	m := s.entriesOf(&s.index.trees[missingTree], missingPrefix(f.Number))
+	if len(s.expired) == 0 {
+		return m
+	}
+	var docs []uint64
+	for e := range s.expired {
+		if e.field == f.Number {
+			docs = append(docs, e.doc)
+		}
+	}
+	s.visit(len(s.expired))
+	s.memory.Add(docBytes * int64(len(docs)))
+	return s.union([]*matcher{m, sortedMatcher(docs)})
+}
+
+func (s *Search) keys(keys []string) *matcher {
+	var docs []uint64
+	var c btree.Cursor
+	for _, key := range keys {
+		if s.index.keys().Seek(&c, []byte(key)) {
+			docs = append(docs, binary.BigEndian.Uint64(c.Value()))
+		}
+	}
+	return sortedMatcher(docs)
+}

@@ -1,0 +1,207 @@
+package index
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"slices"
+	"sort"
+
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/detmath"
+	"redoubt/internal/geo"
+	"redoubt/internal/search/query"
+	"redoubt/internal/search/schema"
+	"redoubt/internal/search/text"
+)
+
+// A span is the keys of a tree from one key up to another, which is excluded. A nil end is the end of the tree.
+type span struct{ from, to []byte }
+
+func (s span) endsAfter(key []byte) bool { return s.to == nil || bytes.Compare(key, s.to) < 0 }
+
+// seek moves a cursor to the beginning of the span, and returns the number of its entries. The tree counts them without a scan.
+func (s span) seek(t *btree.Tree, c *btree.Cursor) uint64 {
+	last := t.Count
+	if s.to != nil {
+		t.Seek(c, s.to)
+		last = c.Rank()
+	}
+	t.Seek(c, s.from)
+	return last - min(c.Rank(), last)
+}
+
+// recordsPerEntry is how many entries can be collected in the time that it takes to test one record.
+const recordsPerEntry = 8
+
+// spanned matches the documents that have a value in some spans. Those entries are not in the order of their documents, so there are
+// two ways to find the matches: to collect and sort the entries, or to test records. It tests records until that has taken as long
+// as collecting would, and if the spans have a large part of all documents.
+type spanned struct {
+	unscored
+	search    *Search
+	field     *schema.Field
+	spans     []span                  // in order and without overlaps
+	accept    func(value []byte) bool // a further test of the values, or nil
+	entries   uint64
+	tests     uint64
+	scan      clause // all documents, filtered by test
+	collected *matcher
+}
+
+func (s *Search) spanned(f *schema.Field, spans []span, accept func(value []byte) bool) *matcher {
+	m := &spanned{search: s, field: f, accept: accept}
+	slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a.from, b.from) })
+	for _, next := range spans {
+		if last := len(m.spans) - 1; last < 0 || !m.spans[last].endsAfter(next.from) {
+			m.spans = append(m.spans, next)
+		} else if to := m.spans[last].to; to != nil && next.endsAfter(to) {
+			m.spans[last].to = next.to
+		}
+	}
+	var c btree.Cursor
+	for _, sp := range m.spans {
+		m.entries += sp.seek(s.index.fieldTree(f.Number), &c)
+	}
+	return &matcher{clause: m, size: min(m.entries, s.index.documents().Count), exact: f.Type == schema.Numeric && !s.index.JSON}
+}
+
+func (m *spanned) next(from uint64) uint64 {
+	if m.collected != nil || m.entries*recordsPerEntry < m.search.index.documents().Count || m.accept != nil {
+		return m.collect().next(from)
+	}
+	if m.scan == nil {
+		m.scan = &filtered{source: m.search.everything(), test: m.test}
+	}
+	return m.scan.next(from)
+}
+
+func (m *spanned) has(doc uint64) bool {
+	if m.tests++; m.collected != nil || m.tests*recordsPerEntry > m.entries {
+		return m.collect().has(doc)
+	}
+	return m.test(doc)
+}
+
+func (m *spanned) test(doc uint64) bool {
+	for value := range m.search.record(doc).values(m.field.Number).all() {
+		m.search.visit(1 + len(value)/16)
+		i := sort.Search(len(m.spans), func(i int) bool { return m.spans[i].endsAfter(value) })
+		if i < len(m.spans) && bytes.Compare(m.spans[i].from, value) <= 0 && m.accepts(value, doc) {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *spanned) accepts(value []byte, doc uint64) bool {
+	return !m.search.hides(doc, m.field.Number) && (m.accept == nil || m.accept(value))
+}
+
+func (m *spanned) collect() *matcher {
+	if m.collected != nil {
+		return m.collected
+	}
+	var docs []uint64
+	var c btree.Cursor
+	for _, sp := range m.spans {
+		for m.search.index.fieldTree(m.field.Number).Seek(&c, sp.from); c.Valid() && sp.endsAfter(c.Key()); c.Forward() {
+			if value, doc := splitEntry(c.Key()); m.accepts(value, doc) {
+				m.search.memory.Add(2 * docBytes)
+				docs = append(docs, doc)
+			}
+		}
+	}
+	m.search.index.db.AddCost(int64(len(docs)))
+	m.collected = sortedMatcher(docs)
+	return m.collected
+}
+
+func (s *Search) numbers(n *query.Range) *matcher {
+	sp := span{appendNumber(nil, n.Min.Value), appendNumber(nil, n.Max.Value)}
+	if n.Min.Exclusive {
+		sp.from = after(sp.from)
+	}
+	if !n.Max.Exclusive {
+		sp.to = after(sp.to)
+	}
+	return s.spanned(n.Field, []span{sp}, nil)
+}
+
+func (s *Search) tags(n *query.Tags) *matcher {
+	tree := s.index.fieldTree(n.Field.Number)
+	if len(n.Any) == 1 && n.Any[0].Shape == text.Whole && len(s.expired) == 0 {
+		return s.entriesOf(tree, encodeWord(n.Any[0].Text))
+	}
+	var spans []span
+	add := func(prefix []byte) {
+		s.memory.Add(64 + 2*int64(len(prefix)))
+		spans = append(spans, span{prefix, after(prefix)})
+	}
+	for _, p := range n.Any {
+		switch p.Shape {
+		case text.Whole:
+			add(encodeWord(p.Text))
+		case text.Prefix:
+			add(wordStart(p.Text))
+		default:
+			s.index.eachWord(tree, p, nil, add)
+		}
+	}
+	return s.spanned(n.Field, spans, nil)
+}
+
+// eachWord calls fn with the encoded tags or terms that match a pattern and are not less than a key. It reads one entry of each word
+// that begins as the pattern does.
+func (x *Index) eachWord(t *btree.Tree, p text.Pattern, least []byte, fn func(value []byte)) {
+	var c btree.Cursor
+	start := wordStart(p.Start())
+	for t.Seek(&c, slices.MaxFunc([][]byte{start, least}, bytes.Compare)); hasPrefix(&c, start); {
+		value, _ := splitEntry(c.Key())
+		word := decodeWord(value)
+		if x.db.AddCost(3 + p.Work(word)/16); p.Match(word) {
+			fn(bytes.Clone(value))
+		}
+		c.Advance(after(value))
+	}
+}
+
+// EachTag calls fn with the different tags of a field, in order.
+func (x *Index) EachTag(f *schema.Field, fn func(tag string)) {
+	s := x.Search(&query.Query{}, nil)
+	x.eachWord(x.fieldTree(f.Number), text.Pattern{Shape: text.Prefix}, nil, func(value []byte) {
+		live := func(doc uint64) bool { return !s.gone[doc] && !s.hides(doc, f.Number) }
+		if r, _ := newRun(x.fieldTree(f.Number), value); (&filtered{source: r, test: live}).next(1) != end {
+			fn(decodeWord(value))
+		}
+	})
+}
+
+// distanceCost is the cost of a distance on the globe.
+const distanceCost = 40
+
+func (s *Search) circle(n *query.Circle) *matcher {
+	const margin = 1.001 // for rounding
+	height := float64(n.Metres / geo.EarthRadius / geo.Degree * margin)
+	west, east := -180.0, 180.0
+	if nearPole := math.Abs(n.Latitude) + height; nearPole < 89 {
+		// Degrees of longitude are shortest on the side of the pole. A circle across the date line takes whole stripes.
+		if width := height / detmath.Cos(float64(nearPole*geo.Degree)); math.Abs(n.Longitude)+width < 180 {
+			west, east = n.Longitude-width, n.Longitude+width
+		}
+	}
+	var spans []span
+	var c btree.Cursor
+	s.index.fieldTree(n.Field.Number).Seek(&c, stripeStart(stripeOf(n.Latitude-height), -180))
+	for last := stripeOf(n.Latitude + height); c.Valid() && binary.BigEndian.Uint16(c.Key()) <= last; {
+		stripe := binary.BigEndian.Uint16(c.Key())
+		s.memory.Add(80)
+		spans = append(spans, span{stripeStart(stripe, west), after(stripeStart(stripe, east))})
+		c.Advance(stripeStart(stripe+1, -180))
+	}
+	return s.spanned(n.Field, spans, func(value []byte) bool {
+		s.index.db.AddCost(distanceCost)
+		longitude, latitude := decodePosition(value)
+		return geo.Distance(n.Longitude, n.Latitude, longitude, latitude) <= n.Metres
+	})
+}

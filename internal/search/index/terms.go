@@ -1,0 +1,180 @@
+package index
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/search/schema"
+	"redoubt/internal/search/text"
+)
+
+// The value of a posting has two varints for each occurrence of the term: the field, and the distance from the previous position.
+// Positions count the terms of all text fields, without stop words. A term that differs from its stem has a second posting, whose
+// term is stemMark and the stem.
+const stemMark = "\x01"
+
+// valueGap separates the positions of the texts in one JSON array, so that no phrase spans two of them. It is Redis's distance.
+const valueGap = 100
+
+// termSet collects the terms of one document.
+type termSet struct {
+	schema            *schema.Schema
+	meter             datatype.Meter
+	terms             map[string]*occurrences
+	position          uint64
+	length, frequency uint64 // see record
+}
+
+// occurrences are the places of one term.
+type occurrences struct {
+	encoded         []byte
+	last, frequency uint64
+	stem            *occurrences // nil: not computed yet. It is the term itself if the stem does not differ
+}
+
+func newTermSet(s *schema.Schema, m datatype.Meter) *termSet {
+	return &termSet{schema: s, meter: m, terms: map[string]*occurrences{}}
+}
+
+func (t *termSet) addDocument(d *Document) error {
+	for _, f := range t.schema.Fields {
+		if f.Type != schema.Text || f.NoIndex {
+			continue
+		}
+		raw := d.At(&f.Place)
+		if raw == nil {
+			continue
+		}
+		texts, err := d.scalars(f, raw)
+		if err != nil {
+			return err
+		}
+		for i, s := range texts {
+			if i > 0 {
+				t.position += valueGap - 1
+			}
+			if t.addText(f, s); len(t.terms) > EntriesMax {
+				return errEntries
+			}
+		}
+	}
+	return nil
+}
+
+func (t *termSet) addText(f *schema.Field, s string) {
+	if t.meter.AddCost(1 + int64(len(s))/4); s == "" && f.IndexEmpty {
+		t.of("").add(f, t.position)
+	}
+	weight := max(1, uint64(f.Weight))
+	for term := range text.Terms(s) {
+		if len(t.terms) > EntriesMax {
+			return
+		}
+		if t.schema.IsStopWord(term) {
+			continue
+		}
+		t.position++
+		o := t.of(term)
+		o.add(f, t.position)
+		o.frequency += weight
+		t.length, t.frequency = t.length+weight, max(t.frequency, o.frequency)
+		if !f.NoStem && t.stemOf(term, o) != o {
+			o.stem.add(f, t.position)
+		}
+	}
+}
+
+func (t *termSet) of(term string) *occurrences {
+	o := t.terms[term]
+	if o == nil {
+		o = &occurrences{}
+		t.terms[term] = o
+	}
+	return o
+}
+
+func (t *termSet) stemOf(term string, o *occurrences) *occurrences {
+	const stemCost = 20
+	if o.stem == nil {
+		t.meter.AddCost(stemCost)
+		if stem := t.schema.Stemmer.Stem(term); stem != term {
+			o.stem = t.of(stemMark + stem)
+		} else {
+			o.stem = o
+		}
+	}
+	return o.stem
+}
+
+func (o *occurrences) add(f *schema.Field, position uint64) {
+	o.encoded = binary.AppendUvarint(binary.AppendUvarint(o.encoded, uint64(f.Number)), position-o.last)
+	o.last = position
+}
+
+// replaceTerms gives a document other postings. The set may be nil.
+func (x *Index) replaceTerms(doc uint64, set *termSet) {
+	var terms []string
+	var before, after list
+	if set != nil {
+		terms = slices.Sorted(maps.Keys(set.terms)) // the order of their encodings, too
+	}
+	for _, term := range terms {
+		after = appendBytes(after, encodeWord(term))
+	}
+	var c btree.Cursor
+	switch found := x.trees[termsTree].Seek(&c, appendDoc(nil, doc)); {
+	case found && after == nil:
+		before = c.Value()
+		c.Remove()
+	case found:
+		before = c.Value()
+		c.Set(after)
+	case after != nil:
+		c.Insert(appendDoc(nil, doc), after)
+	}
+	for term := range before.without(after) {
+		x.dropPosting(term, doc)
+	}
+	for _, term := range terms {
+		x.putPosting(encodeWord(term), doc, set.terms[term].encoded)
+	}
+}
+
+func (x *Index) dropPosting(term []byte, doc uint64) {
+	var c btree.Cursor
+	if !seek(&x.trees[postingsTree], &c, entryKey(term, doc)) {
+		return
+	}
+	next := c
+	if next.Forward(); !hasPrefix(&next, term) && !followsPrefix(c, term) {
+		x.termCount--
+	}
+	c.Remove()
+}
+
+func (x *Index) putPosting(term []byte, doc uint64, value []byte) {
+	var c btree.Cursor
+	key := entryKey(term, doc)
+	if x.trees[postingsTree].Seek(&c, key) {
+		if !bytes.Equal(c.Value(), value) {
+			c.Set(value)
+		}
+		return
+	}
+	if !hasPrefix(&c, term) && !followsPrefix(c, term) {
+		x.termCount++
+	}
+	c.Insert(key, value)
+}
+
+// hasPrefix reports whether a cursor is at an entry whose key has a prefix.
+func hasPrefix(c *btree.Cursor, prefix []byte) bool {
+	return c.Valid() && bytes.HasPrefix(c.Key(), prefix)
+}
+
+// followsPrefix is hasPrefix for the previous entry.
+func followsPrefix(c btree.Cursor, prefix []byte) bool { return c.Back() && hasPrefix(&c, prefix) }

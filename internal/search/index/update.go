@@ -1,0 +1,200 @@
+package index
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"redoubt/internal/datatype"
+	"redoubt/internal/datatype/btree"
+	"redoubt/internal/datatype/jsonpath"
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/schema"
+)
+
+// The limits of what an index takes from one document. They bound the time of a step, which can't be refused. A document beyond
+// them is left out, like one with a field of the wrong type.
+const (
+	SourceBytesMax = 8 << 20 // of all fields of the schema
+	EntriesMax     = 100_000 // different terms, tags, numbers and positions
+	VectorsMax     = 1000    // of one field
+)
+
+var (
+	errEntries = args.Errorf("A document may have up to %d different terms, tags and values", EntriesMax)
+	errSource  = args.Errorf("The indexed fields of a document may have up to %d bytes", SourceBytesMax)
+)
+
+// Update brings the indexes of a database up to date with a key. row is the new row of the key, or nil. existed says whether the
+// key had a row before.
+func Update(db Database, key []byte, row *datatype.Row, existed bool) {
+	var few [4]*Definition
+	c := catalogOf(db)
+	db.AddCost(1 + int64(len(c.lengths))/4)
+	for _, d := range c.covering(few[:0], key) {
+		if existed || d.accepts(row) {
+			if x := Open(db, d); x.update(key, row) {
+				x.save()
+			}
+		}
+	}
+}
+
+// update is Update for one index. It reports whether the index has changed.
+func (x *Index) update(key []byte, row *datatype.Row) (changed bool) {
+	var atKey, atRecord btree.Cursor
+	known := x.keys().Seek(&atKey, key)
+	if x.dropped { // a key that is written after the drop must not be deleted with the index
+		if known {
+			atKey.Remove()
+		}
+		return known
+	}
+	u := revision{doc: x.lastDoc + 1}
+	if known {
+		if u.doc = binary.BigEndian.Uint64(atKey.Value()); !seek(x.documents(), &atRecord, atKey.Value()) {
+			return false
+		}
+		u.before = decodeRecord(atRecord.Value())
+	}
+	indexed := x.accepts(row)
+	if indexed {
+		if err := x.revise(&u, key, row); err != nil {
+			x.noteFailure(key, err)
+			u, indexed, changed = revision{doc: u.doc, before: u.before}, false, true
+		}
+	}
+	switch stored := u.after.encode(); {
+	case !indexed && !known, known && indexed && bytes.Equal(stored, atRecord.Value()):
+		return changed
+	case !indexed:
+		atKey.Remove()
+		atRecord.Remove()
+	case known:
+		atRecord.Set(stored)
+	default:
+		x.lastDoc++
+		atKey.Insert(key, appendDoc(nil, u.doc))
+		put(x.documents(), appendDoc(nil, u.doc), stored)
+	}
+	x.apply(&u)
+	return true
+}
+
+func (x *Index) noteFailure(key []byte, err error) {
+	const keyMax = 128 // the row of the index is stored with every change
+	x.failures, x.lastError, x.lastErrorKey = x.failures+1, []byte(err.Error()), key[:min(len(key), keyMax)]
+}
+
+// A revision is the change of one document. Its records are zero values if the document is not in the index.
+type revision struct {
+	doc           uint64
+	before, after record
+	terms         *termSet       // nil if the text is unchanged, or the document leaves the index
+	codes         map[int][]byte // by field, of the vectors that have changed
+}
+
+// revise computes the revision for the new row of a key. It changes nothing.
+func (x *Index) revise(u *revision, key []byte, row *datatype.Row) error {
+	d, r := openDocument(x.db, key, row), &u.after
+	*r = record{key: key, due: row.ExpireAt, whole: row.ExpireAt != 0, length: u.before.length, frequency: u.before.frequency}
+	if due := row.FieldsDue(); due != 0 && (!r.whole || due < r.due) {
+		r.due, r.whole = due, false
+	}
+	r.score = x.scoreOf(d)
+	before, size, entries, newText := decoder(u.before.fields), 0, 0, false
+	for _, f := range x.Fields {
+		raw, old := d.At(&f.Place), before.slot()
+		s := slot{missing: raw == nil}
+		if raw != nil && !f.NoIndex {
+			n, err := x.fill(&s, d, f, raw, &size)
+			if entries += n; err != nil {
+				return err
+			}
+		}
+		r.fields = appendSlot(r.fields, s)
+		if bytes.Equal(s.values, old.values) {
+			continue
+		}
+		if newText = newText || f.Type == schema.Text; f.Type == schema.Vector {
+			if err := u.addCodes(d, f, raw); err != nil {
+				return err
+			}
+		}
+	}
+	if entries > EntriesMax {
+		return errEntries
+	}
+	if !newText {
+		return nil
+	}
+	u.terms = newTermSet(x.Schema, x.db)
+	err := u.terms.addDocument(d)
+	r.length, r.frequency = u.terms.length, u.terms.frequency
+	return err
+}
+
+// fill sets the values of a slot, adds the bytes of their source to size, and returns the number of their entries.
+func (x *Index) fill(s *slot, d *Document, f *schema.Field, raw [][]byte, size *int) (entries int, err error) {
+	for _, value := range raw {
+		if *size += len(value); *size > SourceBytesMax {
+			return 0, errSource
+		}
+		x.db.AddCost(1 + int64(len(value))/32)
+	}
+	s.values, entries, err = d.listOf(f, raw)
+	return entries, err
+}
+
+// scoreOf returns the score that a document has for all queries. A field that is not a number gives the default.
+func (x *Index) scoreOf(d *Document) float64 {
+	if x.ScoreField == nil {
+		return x.Score
+	}
+	for _, value := range d.At(x.ScoreField) {
+		if x.JSON && jsonpath.TypeOf(value) == jsonpath.String {
+			value = jsonpath.Unquote(value)
+		}
+		if score, ok := args.ParseFloat(string(value[:min(len(value), 64)])); ok {
+			return score
+		}
+	}
+	return x.Score
+}
+
+// apply changes all trees but the documents and the keys.
+func (x *Index) apply(u *revision) {
+	if b, a := &u.before, &u.after; b.due != a.due || b.whole != a.whole {
+		if b.due != 0 {
+			drop(&x.trees[duesTree], dueKey(b.due, u.doc))
+		}
+		if a.due != 0 {
+			put(&x.trees[duesTree], dueKey(a.due, u.doc), appendFlag(nil, a.whole))
+		}
+	}
+	before, after, newText := decoder(u.before.fields), decoder(u.after.fields), false
+	for _, f := range x.Fields {
+		b, a := before.slot(), after.slot()
+		if f.IndexMissing && a.missing && !b.missing {
+			put(&x.trees[missingTree], entryKey(missingPrefix(f.Number), u.doc), nil)
+		} else if f.IndexMissing && b.missing && !a.missing {
+			drop(&x.trees[missingTree], entryKey(missingPrefix(f.Number), u.doc))
+		}
+		switch tree := x.fieldTree(f.Number); {
+		case bytes.Equal(b.values, a.values):
+		case f.Type == schema.Text:
+			newText = true
+		case f.Type == schema.Vector:
+			replaceCodes(tree, f, u.doc, u.codes[f.Number])
+		default:
+			for value := range b.values.without(a.values) {
+				drop(tree, entryKey(value, u.doc))
+			}
+			for value := range a.values.without(b.values) {
+				put(tree, entryKey(value, u.doc), nil)
+			}
+		}
+	}
+	if x.length += u.after.length - u.before.length; newText {
+		x.replaceTerms(u.doc, u.terms)
+	}
+}

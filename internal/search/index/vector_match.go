@@ -1,0 +1,119 @@
+package index
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"redoubt/internal/search/query"
+	"redoubt/internal/search/top"
+	"redoubt/internal/search/vector"
+)
+
+// Searches for vectors are exact. They scan the codes, and read a document only if the bounds from its code leave a doubt.
+
+// Distance returns the distance of the nearest vector of a document from a target. ok is false if the document has no vector.
+func (s *Search) Distance(doc uint64, t *query.Target) (distance float64, ok bool) {
+	d := s.Document(doc)
+	vectors, _ := d.vectors(t.Field, d.At(&t.Field.Place)) // an invalid vector has kept the document out of the index
+	for _, v := range vectors {
+		if next := t.Field.Space.Distance(t.Vector, v); !ok || vector.Less(next, distance) {
+			distance, ok = next, true
+		}
+	}
+	return distance, ok
+}
+
+// vectorsOf is the clause of all documents that have a vector.
+type vectorsOf struct {
+	unscored
+	*codeCursor
+}
+
+func (v vectorsOf) has(doc uint64) bool { return v.next(doc) == doc }
+
+func (s *Search) within(n *query.Within) *matcher {
+	codes, probe := s.index.codesOf(n.Field), s.newProbe(&n.Target)
+	test := func(doc uint64) bool {
+		low, high := codes.bounds(probe)
+		if low > n.Radius || s.hides(doc, n.Field.Number) || s.gone[doc] {
+			return false
+		}
+		if high <= n.Radius && !math.IsInf(high, 1) {
+			return true
+		}
+		distance, ok := s.Distance(doc, &n.Target)
+		return ok && distance <= n.Radius
+	}
+	// Any other clause is cheaper, and should propose the documents.
+	return &matcher{clause: &filtered{source: vectorsOf{codeCursor: codes}, test: test}, size: s.index.documents().Count}
+}
+
+func (s *Search) newProbe(t *query.Target) *vector.Probe {
+	s.memory.Add(cursorBytes + 10*int64(len(t.Vector)))
+	s.index.db.AddCost(int64(len(t.Vector)) / 8)
+	return t.Field.Space.NewProbe(t.Vector)
+}
+
+// byDistance orders hits by their distances, and then by their documents.
+func byDistance(a, b Hit) int {
+	switch {
+	case vector.Less(a.Distance, b.Distance):
+		return -1
+	case vector.Less(b.Distance, a.Distance):
+		return 1
+	}
+	return cmp.Compare(a.Doc, b.Doc)
+}
+
+// nearest returns the matches whose vectors are closest to a target, in that order.
+func (s *Search) nearest(n *query.Nearest) []Hit {
+	best := top.NewFirst(n.K, byDistance)
+	for _, h := range s.candidates(n) {
+		if last, full := best.Last(); full && h.Distance > last.Distance {
+			break
+		}
+		var ok bool
+		if h.Distance, ok = s.Distance(h.Doc, &n.Target); ok {
+			best.Offer(h)
+		}
+	}
+	return best.Sorted()
+}
+
+// candidates returns the matches that may be among the nearest, in the order of the lower bounds of their distances. Those bounds
+// are in Hit.Distance.
+func (s *Search) candidates(n *query.Nearest) (hits []Hit) {
+	if n.K == 0 {
+		return nil
+	}
+	if db := s.index.db; !db.InLog() { // a read that must not take long learns at once that this one does
+		const announcedMax = 20_000
+		db.AddCost(min(int64(s.root.size)*int64(scanCost(n.Field)), announcedMax))
+	}
+	codes, probe := s.index.codesOf(n.Field), s.newProbe(&n.Target)
+	_, unfiltered := s.root.clause.(everything)
+	highs, limit := top.NewFirst(n.K, cmp.Compare[float64]), math.Inf(1) // K documents are no farther than limit
+	for doc := codes.next(1); doc != end; doc = codes.next(doc + 1) {
+		for !unfiltered && doc != end && s.root.next(doc) != doc {
+			doc = codes.next(s.root.at)
+		}
+		if doc == end {
+			break
+		}
+		low, high := codes.bounds(probe)
+		if low > limit || s.gone[doc] || s.hides(doc, n.Field.Number) {
+			continue
+		}
+		s.memory.Add(3 * HitBytes)
+		s.index.db.AddCost(4)
+		hits = append(hits, Hit{Doc: doc, Score: s.scoreOf(doc), Distance: low})
+		highs.Offer(high)
+		if last, full := highs.Last(); full {
+			limit = last
+		}
+	}
+	hits = slices.DeleteFunc(hits, func(h Hit) bool { return h.Distance > limit })
+	slices.SortFunc(hits, byDistance)
+	return hits
+}

@@ -1,0 +1,204 @@
+package search
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"redoubt/internal/datatype/jsonpath"
+	"redoubt/internal/search/aggregate"
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/index"
+	"redoubt/internal/search/query"
+	"redoubt/internal/search/schema"
+	"redoubt/internal/search/text"
+)
+
+// The properties that no field has.
+const keyProperty, scoreProperty = "__key", "__score"
+
+// A column is a property of the results, and the way to get its value.
+type column struct {
+	name string
+	get  func(l *loader) aggregate.Value
+}
+
+// loader reads the values of one hit after the other. It opens a document only if a value needs it.
+type loader struct {
+	*request
+	parsed   *query.Query
+	search   *index.Search
+	env      *aggregate.Env
+	hit      index.Hit
+	document *index.Document
+}
+
+func (q *request) newLoader(db index.Database, parsed *query.Query) *loader {
+	s := q.index.Search(parsed, q.scorer)
+	return &loader{request: q, parsed: parsed, search: s, env: &aggregate.Env{Meter: db, Memory: s.Memory(), Rand: db.Rand}}
+}
+
+func (l *loader) moveTo(h index.Hit) { l.hit, l.document = h, nil }
+
+func (l *loader) open() *index.Document {
+	if l.document == nil {
+		l.document = l.search.Document(l.hit.Doc)
+	}
+	return l.document
+}
+
+// row returns the properties of the current hit. With whole set, all of the document follows the columns. The caller has to count
+// the memory of a row that it keeps.
+func (l *loader) row(columns []column, whole bool) aggregate.Row {
+	row, held := make(aggregate.Row, 0, len(columns)), int64(0)
+	add := func(name string, v aggregate.Value) {
+		if v.Kind != aggregate.Missing {
+			row, held = append(row, aggregate.Property{Name: name, Value: v}), held+v.Bytes()
+			l.env.Hold(v.Bytes())
+			l.env.Meter.AddByteCost(v.Bytes() + int64(len(name)))
+		}
+	}
+	for _, c := range columns {
+		add(c.name, c.get(l))
+	}
+	switch named := row; {
+	case !whole:
+	case l.index.JSON:
+		add("$", l.fromJSON([][]byte{l.open().JSON}, false))
+	default:
+		l.open().Hash.All(func(field, value []byte) bool {
+			if l.env.Meter.AddCost(int64(len(named)) / 16); named.Get(string(field)).Kind == aggregate.Missing {
+				add(string(field), aggregate.NewString(string(value)))
+			}
+			return true
+		})
+	}
+	l.env.Hold(-held)
+	return row
+}
+
+// distanceColumns returns the distances that a query names.
+func distanceColumns(q *query.Query) (columns []column) {
+	if q.Nearest != nil {
+		columns = append(columns, column{q.Nearest.As, func(l *loader) aggregate.Value { return aggregate.NewNumber(l.hit.Distance) }})
+	}
+	for _, w := range q.Yields {
+		columns = append(columns, column{w.As, func(l *loader) aggregate.Value {
+			if distance, ok := l.search.Distance(l.hit.Doc, &w.Target); ok && distance <= w.Radius {
+				return aggregate.NewNumber(distance)
+			}
+			return aggregate.Value{}
+		}})
+	}
+	return columns
+}
+
+func findColumn(columns []column, name string) int {
+	return slices.IndexFunc(columns, func(c column) bool { return c.name == name })
+}
+
+// A use says what a value is loaded for.
+type use uint8
+
+const (
+	forReply   use = iota // as the document has it
+	forLoad               // a numeric field is a number
+	forSorting            // a field with SORTABLE is also in lower case
+)
+
+// columnOf returns the column for the name of a field, or for any other field of a hash or path in a document.
+func (q *request) columnOf(name string, u use) column {
+	if name == keyProperty {
+		return column{name, func(l *loader) aggregate.Value { return aggregate.NewString(string(l.search.Key(l.hit.Doc))) }}
+	}
+	if f := q.index.Field(name); f != nil {
+		return column{name, func(l *loader) aggregate.Value { return l.field(f, u) }}
+	}
+	place, err := q.index.PlaceOf(name)
+	if err != nil || q.index.JSON && !strings.HasPrefix(name, "$") {
+		return column{name, func(*loader) aggregate.Value { return aggregate.Value{} }}
+	}
+	return column{name, func(l *loader) aggregate.Value { return l.value(&place, u) }}
+}
+
+func (l *loader) field(f *schema.Field, u use) aggregate.Value {
+	if f.Type == schema.Numeric && u != forReply && (l.Dialect < 3 || !l.index.JSON) {
+		if n, ok := l.search.Number(l.hit.Doc, f); ok {
+			return aggregate.NewNumber(n)
+		}
+	}
+	v := l.value(&f.Place, u)
+	switch {
+	case v.Kind != aggregate.String || u == forReply:
+	case f.Type == schema.Numeric:
+		if n, ok := args.ParseFloat(v.Text); ok {
+			return aggregate.NewNumber(n)
+		}
+	case u == forSorting && f.Sortable && !f.Unnormalised && !f.CaseSensitive && !l.index.JSON:
+		v.Text = text.Lower(v.Text)
+	}
+	return v
+}
+
+func (l *loader) value(p *schema.Place, u use) aggregate.Value {
+	switch raw := l.open().At(p); {
+	case raw == nil:
+		return aggregate.Value{}
+	case l.index.JSON:
+		return l.fromJSON(raw, u == forReply)
+	default:
+		return aggregate.NewString(string(raw[0]))
+	}
+}
+
+// fromJSON returns the first match of a path. From dialect 3 on, replies show an array of all matches instead. With allDigits, they
+// show a number as the document has it.
+func (l *loader) fromJSON(matches [][]byte, allDigits bool) (v aggregate.Value) {
+	switch first := matches[0]; jsonpath.TypeOf(first) {
+	case jsonpath.Null:
+		v.Kind = aggregate.Null
+	case jsonpath.Boolean:
+		if v.Kind = aggregate.Number; first[0] == 't' {
+			v.Number = 1
+		}
+	case jsonpath.Integer, jsonpath.Float:
+		n, _ := args.ParseFloat(string(first))
+		if v = aggregate.NewNumber(n); allDigits {
+			v.Shown = strings.TrimSuffix(string(first), ".0")
+		}
+	case jsonpath.String:
+		v = aggregate.NewString(string(jsonpath.Unquote(first)))
+	default:
+		v = aggregate.NewString(string(first))
+	}
+	if l.Dialect >= 3 {
+		size := int64(0)
+		for _, m := range matches {
+			size += int64(len(m)) // the matches of a path may contain each other
+		}
+		l.env.Hold(size)
+		v.Shown = "[" + string(bytes.Join(matches, []byte(","))) + "]"
+		l.env.Hold(-size)
+	}
+	return v
+}
+
+// selection is an entry of RETURN or LOAD.
+type selection struct{ source, as string }
+
+// parseSelections parses a counted list of names, each of which may have AS and another name. trim is removed from the front of each.
+func parseSelections(r *args.Reader, trim string) (all []selection) {
+	all = []selection{}
+	r.Sublist(func(list *args.Reader) {
+		s := selection{source: strings.TrimPrefix(list.Next(), trim)}
+		if s.as = s.source; list.Take("AS") {
+			s.as = list.Next()
+		}
+		if all = append(all, s); len(all) > PropertiesMax {
+			list.Fail(errProperties)
+		}
+	})
+	return all
+}
+
+var errProperties = args.Errorf("ERR a call may name up to %d properties", PropertiesMax)

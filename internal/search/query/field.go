@@ -1,0 +1,277 @@
+package query
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"redoubt/internal/geo"
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/schema"
+	"redoubt/internal/search/text"
+)
+
+// field returns the field with a name and a type. Otherwise it returns nil, which is an error from dialect 2 on.
+func (p *parser) field(name string, want schema.Type) *schema.Field {
+	f := p.schema.Field(name)
+	switch {
+	case f != nil && f.Type == want:
+		return f
+	case p.Dialect == 1 && want != schema.Vector:
+	case f == nil:
+		p.fail(args.Errorf("Unknown field at offset %d near %s", len(p.query)-len(p.rest), name))
+	default:
+		p.fail(args.Errorf("Expected a %s field at offset %d near %s", want, len(p.query)-len(p.rest), name))
+	}
+	return nil
+}
+
+// on returns a node about a field, or one that matches nothing if the field is nil.
+func on(f *schema.Field, n Node) Node {
+	if f == nil {
+		return &Or{}
+	}
+	return n
+}
+
+// fieldClause parses what follows an @.
+func (p *parser) fieldClause() Node {
+	name := p.word()
+	if n := p.comparison(name); n != nil {
+		return n
+	}
+	names := []string{name}
+	for p.take("|") {
+		p.countClause()
+		p.take("@")
+		names = append(names, p.word())
+	}
+	switch p.expect(":"); {
+	case len(names) == 1 && p.take("{"):
+		return p.tags(p.field(name, schema.Tag))
+	case len(names) == 1 && p.take("["):
+		defer p.expect("]")
+		return p.bracket(name)
+	}
+	defer func(outer []*schema.Field) { p.Fields = outer }(p.Fields)
+	p.Fields = []*schema.Field{}
+	for _, name := range names {
+		if f := p.field(name, schema.Text); f != nil && !slices.Contains(p.Fields, f) {
+			p.Fields = append(p.Fields, f)
+		}
+	}
+	if p.Dialect == 1 {
+		return p.union(p.operand)
+	}
+	return p.operand()
+}
+
+// comparison parses the rest of a clause such as @price>=10. It returns nil if no such operator follows.
+func (p *parser) comparison(name string) Node {
+	p.skipSpace()
+	operators := []string{"==", "!=", "<=", ">=", "<", ">"}
+	i := slices.IndexFunc(operators, p.cut)
+	if i < 0 {
+		return nil
+	}
+	r := &Range{Field: p.field(name, schema.Numeric), Min: Bound{Value: math.Inf(-1)}, Max: Bound{Value: math.Inf(1)}}
+	at := Bound{p.bound(p.item()).Value, len(operators[i]) == 1}
+	switch operators[i][0] {
+	case '<':
+		r.Max = at
+	case '>':
+		r.Min = at
+	case '=':
+		r.Min, r.Max = at, at
+	default:
+		below, above := *r, *r
+		below.Max, above.Min = Bound{at.Value, true}, Bound{at.Value, true}
+		return on(r.Field, &Or{[]Node{&below, &above}})
+	}
+	return on(r.Field, r)
+}
+
+func (p *parser) missing() Node {
+	p.expect("@")
+	name := p.word()
+	f := p.schema.Field(name)
+	switch p.expect(")"); {
+	case f == nil:
+		p.fail(args.Errorf("Unknown field near %s", name))
+	case !f.IndexMissing:
+		p.fail(args.Errorf("'ismissing' requires defining the field with 'INDEXMISSING': %s", name))
+	}
+	return &Missing{f}
+}
+
+// tags parses the alternatives after a brace.
+func (p *parser) tags(f *schema.Field) Node {
+	n := &Tags{Field: f}
+	for more := true; more; more = p.cut("|") {
+		p.skipSpace()
+		tag := p.tag()
+		if p.checkPattern(tag); f != nil && !f.CaseSensitive {
+			tag.Text = text.Lower(tag.Text)
+		}
+		if f != nil && tag.Shape == text.Whole && tag.Text == "" {
+			p.checkEmpty(f)
+		}
+		n.Any = append(n.Any, tag)
+		p.skipSpace()
+	}
+	if !p.cut("}") {
+		p.syntaxError()
+	}
+	return on(f, n)
+}
+
+func (p *parser) tag() text.Pattern {
+	if pattern, ok := p.wildcard(); ok {
+		return text.Pattern{Shape: text.Wildcard, Text: pattern}
+	}
+	leading := p.cut("*")
+	raw, quoted := p.quoted()
+	if !quoted {
+		if raw = trimEnd(p.until("*|{}")); raw == "" {
+			p.syntaxError()
+		}
+		raw = p.resolve(raw)
+	}
+	return text.Pattern{Shape: shapeOf(leading, p.cut("*")), Text: text.Unescape(raw)}
+}
+
+// trimEnd removes the white space at the end of a text, unless it is escaped.
+func trimEnd(raw string) string {
+	trimmed := strings.TrimRight(raw, space)
+	if backslashes := len(trimmed) - len(strings.TrimRight(trimmed, `\`)); backslashes%2 == 1 && trimmed != raw {
+		return raw[:len(trimmed)+1]
+	}
+	return trimmed
+}
+
+// bracket parses the values after a square bracket, whose number tells a range from a circle.
+func (p *parser) bracket(name string) Node {
+	var items []string
+	for item := p.item(); item != "" && len(items) <= 4; item = p.item() {
+		if item == "(" {
+			item += p.item()
+		}
+		items = append(items, item)
+	}
+	keyword := ""
+	if len(items) > 0 {
+		keyword = text.UpperASCII(items[0])
+	}
+	switch {
+	case keyword == "VECTOR_RANGE" && len(items) == 3:
+		w := &Within{p.targetOf(name, p.resolve(items[2])), p.number(p.resolve(items[1]))}
+		if w.Radius < 0 {
+			p.fail(args.Errorf("Error parsing vector similarity query: negative radius (%v) given in a range query", w.Radius))
+		}
+		p.yields = append(p.yields, w)
+		return w
+	case slices.Contains([]string{"WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"}, keyword):
+		p.fail(args.Unsupported("GEOSHAPE"))
+	case len(items) == 1 || len(items) == 2:
+		f := p.field(name, schema.Numeric)
+		return on(f, &Range{f, p.bound(items[0]), p.bound(items[len(items)-1])})
+	case len(items) == 4:
+		c, err := ParseCircle(p.field(name, schema.Geo), p.resolve(items[0]), p.resolve(items[1]), p.resolve(items[2]), p.resolve(items[3]))
+		p.fail(err)
+		return on(c.Field, c)
+	default:
+		p.syntaxError()
+	}
+	return nil
+}
+
+// bound parses an end of a range, in which a parameter may follow the parenthesis and the sign.
+func (p *parser) bound(item string) Bound {
+	at := strings.IndexByte(item, '$')
+	if at < 0 {
+		at = len(item)
+	}
+	b, err := ParseBound(strings.Replace(item[:at]+p.resolve(item[at:]), "--", "", 1))
+	p.fail(err)
+	return b
+}
+
+// ParseBound parses an end of a range, which a parenthesis makes exclusive.
+func ParseBound(value string) (b Bound, err error) {
+	number, exclusive := strings.CutPrefix(value, "(")
+	n, ok := args.ParseFloat(number)
+	if !ok {
+		err = args.Errorf("Syntax error: invalid numeric value (%s)", value)
+	}
+	return Bound{n, exclusive}, err
+}
+
+// ParseCircle parses a centre and a radius.
+func ParseCircle(f *schema.Field, longitude, latitude, radius, unit string) (*Circle, error) {
+	lon, lonOK := args.ParseFloat(longitude)
+	lat, latOK := args.ParseFloat(latitude)
+	r, radiusOK := args.ParseFloat(radius)
+	metres := geo.Metres[text.UpperASCII(unit)]
+	c := &Circle{f, lon, lat, r * metres}
+	switch {
+	case !lonOK || !latOK || math.Abs(lon) > 180 || math.Abs(lat) > 90:
+		return c, args.Error("Invalid GeoFilter lat/lon")
+	case !radiusOK || r <= 0:
+		return c, args.Error("Invalid GeoFilter radius")
+	case metres == 0:
+		return c, args.Error("Invalid GeoFilter unit")
+	}
+	return c, nil
+}
+
+func (t *Target) target() *Target { return t }
+
+// targetOf decodes the vector of a query.
+func (p *parser) targetOf(field, blob string) Target {
+	f := p.field(field, schema.Vector)
+	if f == nil {
+		return Target{}
+	}
+	if len(blob) != f.Space.BlobBytes() {
+		p.fail(args.Errorf("Error parsing vector similarity query: query vector blob size (%d) does not match index's expected size (%d).",
+			len(blob), f.Space.BlobBytes()))
+		return Target{}
+	}
+	return Target{Field: f, Vector: f.Space.Prepare(f.Space.Type.Decode([]byte(blob)))}
+}
+
+// isTuning reports whether a parameter trades accuracy for speed in Redis. An exact search satisfies any value.
+func isTuning(name string) bool {
+	return slices.Contains([]string{"EF_RUNTIME", "EPSILON", "HYBRID_POLICY", "BATCH_SIZE"}, name)
+}
+
+// nearest parses what follows =>[.
+func (p *parser) nearest() *Nearest {
+	if text.UpperASCII(p.item()) != "KNN" {
+		p.syntaxError()
+	}
+	count := p.value()
+	k, err := strconv.ParseInt(count, 10, 64)
+	if err != nil || k < 0 {
+		p.fail(args.Errorf("Invalid numeric value (%s) for K", count))
+	}
+	p.expect("@")
+	field := p.word()
+	n := &Nearest{p.targetOf(field, p.value()), k}
+	n.As = "__" + field + "_score"
+	for option := p.item(); option != ""; option = p.item() {
+		switch option, value := text.UpperASCII(option), p.value(); {
+		case value == "":
+			p.syntaxError()
+		case option == "AS":
+			n.As = text.Unescape(value)
+		case !isTuning(option):
+			p.fail(args.Errorf("Error parsing vector similarity parameters: Invalid option %s", option))
+		}
+	}
+	if p.expect("]"); p.takeArrow("{") {
+		p.attributes(n)
+	}
+	return n
+}

@@ -1,0 +1,271 @@
+package query
+
+import (
+	"slices"
+	"strings"
+
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/schema"
+	"redoubt/internal/search/text"
+)
+
+// In dialect 2 and later, the operators bind in this order, from weak to strong: union, intersection, and then negation and fields.
+// In dialect 1 the intersection binds weakest, a run of plain words is one operand, and a field covers a whole union.
+
+// parser builds the tree of a query by recursive descent.
+type parser struct {
+	scanner
+	Options
+	schema  *schema.Schema
+	yields  []*Within
+	depth   int
+	clauses int
+}
+
+// Parse parses a query for an index.
+func Parse(query string, s *schema.Schema, o Options) (*Query, error) {
+	if len(query) > BytesMax {
+		return nil, args.Errorf("ERR a query may have up to %d bytes", BytesMax)
+	}
+	p := &parser{scanner: scanner{query: query, rest: query, params: o.Params, left: paramBytesMax}, Options: o, schema: s}
+	q := &Query{}
+	if p.peek() != 0 {
+		q.Root = p.expression()
+	}
+	if p.takeArrow("[") {
+		q.Nearest = p.nearest()
+	}
+	if p.peek() != 0 {
+		p.syntaxError()
+	}
+	q.Yields = slices.DeleteFunc(p.yields, func(w *Within) bool { return w.As == "" })
+	return q, p.err
+}
+
+func (p *parser) expression() Node {
+	if p.Dialect == 1 {
+		return p.intersection(func() Node { return p.union(p.operand) })
+	}
+	return p.union(func() Node { return p.intersection(p.operand) })
+}
+
+func (p *parser) union(part func() Node) Node {
+	children := appendNode(nil, part())
+	for p.take("|") {
+		children = appendNode(children, part())
+	}
+	return combine(children, &Or{children})
+}
+
+func (p *parser) intersection(part func() Node) Node {
+	children := appendNode(nil, part())
+	for c := p.peek(); c != 0 && c != '|' && c != ')' && !p.atArrow(); c = p.peek() {
+		children = appendNode(children, part())
+	}
+	return combine(children, &And{children, p.Proximity})
+}
+
+func appendNode(nodes []Node, n Node) []Node {
+	if n == nil {
+		return nodes
+	}
+	return append(nodes, n)
+}
+
+// combine returns the parent of some nodes if there are several.
+func combine(children []Node, parent Node) Node {
+	switch len(children) {
+	case 0:
+		return nil
+	case 1:
+		return children[0]
+	}
+	return parent
+}
+
+func (p *parser) countClause() {
+	if p.clauses++; p.clauses > ClausesMax {
+		p.fail(args.Errorf("ERR a query may have up to %d clauses", ClausesMax))
+	}
+}
+
+// operand parses a clause with the operators before it and the attributes after it.
+func (p *parser) operand() (n Node) {
+	defer func() { p.depth-- }()
+	if p.depth++; p.depth > DepthMax {
+		p.fail(args.Errorf("ERR a query may be nested up to %d levels deep", DepthMax))
+		return nil
+	}
+	switch p.countClause(); {
+	case p.take("-"):
+		if child := p.operand(); child != nil {
+			n = &Not{child}
+		}
+	case p.take("~"):
+		if child := p.operand(); child != nil {
+			n = &Optional{child}
+		}
+	case p.take("("):
+		n = p.expression()
+		p.expect(")")
+	case p.take("@"):
+		n = p.fieldClause()
+	case p.cut("ismissing("):
+		n = p.missing()
+	default:
+		n = p.words()
+	}
+	if p.takeArrow("{") {
+		n = p.attributes(n)
+	}
+	return n
+}
+
+// words parses a term, a pattern, a phrase, or the star that matches everything.
+func (p *parser) words() Node {
+	if raw, ok := p.quoted(); ok {
+		return p.phrase(raw)
+	}
+	if pattern, ok := p.wildcard(); ok {
+		return p.term(text.Pattern{Shape: text.Wildcard, Text: pattern}, false)
+	}
+	if p.peek() == '%' {
+		return p.fuzzy()
+	}
+	leading := p.cut("*")
+	if leading && !p.atWord() {
+		return &All{}
+	}
+	word := p.wordOrParam()
+	if shape := shapeOf(leading, p.cut("*")); shape != text.Whole {
+		return p.term(text.Pattern{Shape: shape, Text: word}, false)
+	}
+	run := appendNode(nil, p.term(text.Pattern{Text: word}, true))
+	for p.Dialect == 1 && p.atPlainWord() {
+		run = appendNode(run, p.term(text.Pattern{Text: p.word()}, true))
+	}
+	return combine(run, &And{run, p.Proximity})
+}
+
+func (p *parser) atPlainWord() bool {
+	p.peek()
+	n := text.WordEnd(p.rest)
+	return n > 0 && (n == len(p.rest) || !strings.Contains("*'(", p.rest[n:n+1]))
+}
+
+// shapeOf returns the shape of a word with stars before or after it.
+func shapeOf(leading, trailing bool) text.Shape {
+	switch {
+	case leading && trailing:
+		return text.Infix
+	case leading:
+		return text.Suffix
+	case trailing:
+		return text.Prefix
+	}
+	return text.Whole
+}
+
+func (p *parser) fuzzy() Node {
+	const editsMax = 3
+	pattern := text.Pattern{Shape: text.Fuzzy}
+	for pattern.Edits < editsMax && p.take("%") {
+		pattern.Edits++
+	}
+	p.peek()
+	pattern.Text = p.wordOrParam()
+	for range pattern.Edits {
+		p.expect("%")
+	}
+	return p.term(pattern, false)
+}
+
+func (p *parser) phrase(raw string) Node {
+	if raw == "" {
+		p.checkEmpty(p.Fields...)
+		return p.term(text.Pattern{}, false)
+	}
+	var terms []Node
+	for word := range text.Terms(p.resolve(raw)) {
+		if terms = appendNode(terms, p.term(text.Pattern{Text: word}, false)); p.err != nil {
+			break
+		}
+	}
+	return combine(terms, &And{terms, Proximity{InOrder: true}})
+}
+
+// term returns the node of a pattern in the current fields, or nil for a stop word.
+func (p *parser) term(pattern text.Pattern, stemmed bool) Node {
+	p.countClause()
+	p.checkPattern(pattern)
+	t := &Term{Pattern: pattern, Fields: p.Fields}
+	t.Text = text.Lower(t.Text)
+	if t.Shape == text.Whole && !p.KeepStopWords && p.schema.IsStopWord(t.Text) {
+		return nil
+	}
+	if stemmed && p.Stemmer != nil {
+		t.Stem = p.Stemmer.Stem(t.Text)
+	}
+	return t
+}
+
+func (p *parser) checkPattern(pattern text.Pattern) {
+	if pattern.Shape >= text.Wildcard && len(pattern.Text) > text.PatternBytesMax {
+		p.fail(args.Errorf("ERR a wildcard or fuzzy pattern may have up to %d bytes", text.PatternBytesMax))
+	}
+}
+
+func (p *parser) checkEmpty(fields ...*schema.Field) {
+	if len(fields) > 0 && !slices.ContainsFunc(fields, func(f *schema.Field) bool { return f.IndexEmpty }) {
+		p.fail(args.Error("Use `INDEXEMPTY` in field creation in order to index and query for empty strings"))
+	}
+}
+
+// attributes parses the list after =>{ and applies it to a node.
+func (p *parser) attributes(n Node) Node {
+	weight := 1.0
+	for !p.take("}") && p.err == nil {
+		p.expect("$")
+		name := text.UpperASCII(p.word())
+		p.expect(":")
+		if value := p.value(); name != "WEIGHT" {
+			p.setAttribute(n, name, value)
+		} else if weight = p.number(value); weight < 0 {
+			p.fail(args.Errorf("Invalid value (%s) for `weight`", value))
+		}
+		p.take(";")
+	}
+	if weight == 1 || n == nil {
+		return n
+	}
+	return &Weighted{n, weight}
+}
+
+func (p *parser) setAttribute(n Node, name, value string) {
+	and, ok := n.(*And)
+	if !ok {
+		and = &And{} // a single term meets any condition on positions
+	}
+	switch vector, isVector := n.(interface{ target() *Target }); {
+	case name == "SLOP":
+		and.Slop = int(max(min(p.number(value), 1<<30), AnySlop))
+	case name == "INORDER":
+		and.InOrder = p.boolean(value)
+	case name == "PHONETIC":
+		if p.boolean(value) {
+			p.fail(args.Unsupported("$phonetic"))
+		}
+	case isVector && name == "YIELD_DISTANCE_AS":
+		vector.target().As = text.Unescape(value)
+	case !isVector || !isTuning(name):
+		p.fail(args.Errorf("Invalid attribute %s", name))
+	}
+}
+
+func (p *parser) boolean(value string) bool {
+	value = text.Lower(value)
+	if !slices.Contains([]string{"true", "false", "1", "0"}, value) {
+		p.fail(args.Errorf("Invalid value (%s) for a boolean attribute", value))
+	}
+	return value == "true" || value == "1"
+}

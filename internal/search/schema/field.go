@@ -1,0 +1,175 @@
+package schema
+
+import (
+	"math"
+
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/vector"
+)
+
+// Type is the type of a field, by its name in FT.CREATE.
+type Type string
+
+// The types of fields.
+const (
+	Text    Type = "TEXT"
+	Tag     Type = "TAG"
+	Numeric Type = "NUMERIC"
+	Geo     Type = "GEO"
+	Vector  Type = "VECTOR"
+)
+
+// weightMax keeps the length of a document, which counts each term by its weight, far from an overflow.
+const weightMax = 1 << 20
+
+// Field is one value of the documents that an index covers.
+type Field struct {
+	Place
+	Name   string // in queries
+	Number int    // in Schema.Fields
+	Type   Type
+
+	Sortable, Unnormalised, NoIndex      bool
+	IndexMissing, IndexEmpty, SuffixTrie bool
+
+	Weight float64 // of Text
+	NoStem bool
+
+	Separator     string // of Tag: one byte, or none
+	CaseSensitive bool
+
+	Space     vector.Space // of Vector
+	Algorithm string       // FLAT or HNSW; both search exactly
+	Tuning    Tuning
+}
+
+// Tuning has the parameters of an HNSW graph. No graph exists, but clients expect FT.INFO to repeat them.
+type Tuning struct {
+	M, Construction, Runtime int64
+	Epsilon                  float64
+}
+
+func (s *Schema) parseField(r *args.Reader) {
+	f := &Field{Number: len(s.Fields), Weight: 1}
+	f.Name = r.Next()
+	place, err := s.PlaceOf(f.Name)
+	if err != nil {
+		r.Fail(args.Errorf("Invalid JSONPath '%s'", f.Name))
+	}
+	if f.Place = place; r.Take("AS") {
+		f.Name = r.Next()
+	}
+	switch {
+	case len(s.Fields) == FieldsMax:
+		r.Fail(args.Errorf("Schema is limited to %d fields", FieldsMax))
+	case s.byName[f.Name] != nil:
+		r.Fail(args.Errorf("Duplicate field in schema - %s", f.Name))
+	case r.Len() == 0:
+		r.Fail(args.Errorf("Field `%s` does not have a type", f.Name))
+	}
+	switch f.Type = Type(r.Option()); f.Type {
+	case Text, Numeric, Geo:
+	case Tag:
+		if !s.JSON {
+			f.Separator = ","
+		}
+	case Vector:
+		f.parseVector(r)
+	case "GEOSHAPE":
+		r.Fail(args.Unsupported("GEOSHAPE"))
+	default:
+		r.Fail(args.Errorf("Invalid field type for field `%s`", f.Name))
+	}
+	for f.parseOption(r) {
+	}
+	s.Fields, s.byName[f.Name] = append(s.Fields, f), f
+}
+
+// parseOption parses an option of the field, and reports whether there was one. Any other word begins the next field.
+func (f *Field) parseOption(r *args.Reader) bool {
+	isText, isTag := f.Type == Text, f.Type == Tag
+	switch {
+	case f.Type != Vector && r.Take("SORTABLE"):
+		f.Sortable = true
+	case f.Sortable && r.Take("UNF"):
+		f.Unnormalised = true
+	case f.Type != Vector && r.Take("NOINDEX"):
+		f.NoIndex = true
+	case r.Take("INDEXMISSING"):
+		f.IndexMissing = true
+	case (isText || isTag) && r.Take("INDEXEMPTY"):
+		f.IndexEmpty = true
+	case (isText || isTag) && r.Take("WITHSUFFIXTRIE"):
+		f.SuffixTrie = true
+	case isText && r.Take("NOSTEM"):
+		f.NoStem = true
+	case isText && r.Take("WEIGHT"):
+		if f.Weight = r.Float(); f.Weight < 0 || f.Weight > weightMax {
+			r.Bad("Value is outside acceptable bounds")
+		}
+	case isText && r.Take("PHONETIC"):
+		r.Fail(args.Unsupported("PHONETIC"))
+	case isTag && r.Take("CASESENSITIVE"):
+		f.CaseSensitive = true
+	case isTag && r.Take("SEPARATOR"):
+		if f.Separator = r.Next(); len(f.Separator) != 1 {
+			r.Fail(args.Errorf("Tag separator must be a single character. Got `%s`", f.Separator))
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+func (f *Field) parseVector(r *args.Reader) {
+	switch f.Algorithm = r.Option(); f.Algorithm {
+	case "FLAT", "HNSW":
+	case "SVS-VAMANA":
+		r.Fail(args.Unsupported(f.Algorithm))
+	default:
+		r.Fail(args.Error("Bad arguments for vector similarity algorithm: Unknown argument"))
+	}
+	f.Tuning = Tuning{M: 16, Construction: 200, Runtime: 10, Epsilon: 0.01}
+	r.Sublist(f.parseVectorOption)
+	missing := ""
+	switch {
+	case f.Space.Type == "":
+		missing = "TYPE"
+	case f.Space.Dimensions == 0:
+		missing = "DIM"
+	case f.Space.Metric == "":
+		missing = "DISTANCE_METRIC"
+	default:
+		return
+	}
+	r.Fail(args.Errorf("Missing mandatory parameter: cannot create %s index without specifying %s argument", f.Algorithm, missing))
+}
+
+func (f *Field) parseVectorOption(r *args.Reader) {
+	switch option, graph := r.Option(), f.Algorithm == "HNSW"; {
+	case option == "TYPE":
+		if f.Space.Type = vector.Type(r.Peek()); f.Space.Type.Bytes() == 0 {
+			r.Bad("Unknown argument")
+		}
+		r.Next()
+	case option == "DISTANCE_METRIC":
+		if f.Space.Metric = vector.Metric(r.Peek()); !f.Space.Metric.IsKnown() {
+			r.Bad("Unknown argument")
+		}
+		r.Next()
+	case option == "DIM":
+		f.Space.Dimensions = int(r.Int(1, vector.DimensionsMax))
+	case option == "INITIAL_CAP", option == "BLOCK_SIZE":
+		r.Int(0, math.MaxInt64)
+	case graph && option == "M":
+		f.Tuning.M = r.Int(1, math.MaxInt64)
+	case graph && option == "EF_CONSTRUCTION":
+		f.Tuning.Construction = r.Int(1, math.MaxInt64)
+	case graph && option == "EF_RUNTIME":
+		f.Tuning.Runtime = r.Int(1, math.MaxInt64)
+	case graph && option == "EPSILON":
+		f.Tuning.Epsilon = r.Float()
+	default:
+		r.Fail(args.Errorf("Bad arguments for algorithm %s: %s", f.Algorithm, option))
+	}
+}

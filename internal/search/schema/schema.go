@@ -1,0 +1,144 @@
+// Package schema parses the definition of a search index.
+//
+// The state stores a definition as the arguments of FT.CREATE. So whatever Parse has ever accepted must keep its meaning.
+package schema
+
+import (
+	"slices"
+
+	"redoubt/internal/datatype/jsonpath"
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/text"
+)
+
+// The limits of a definition.
+const (
+	FieldsMax = 1024
+	BytesMax  = 256 << 10 // of all arguments together
+)
+
+// Schema is the definition of an index. It is immutable.
+type Schema struct {
+	JSON       bool     // the documents are JSON values instead of hashes
+	Prefixes   []string // of the keys of the documents; there is at least one, which may be empty
+	Language   string
+	Stemmer    text.Stemmer
+	Score      float64  // of a document without a ScoreField
+	ScoreField *Place   // or nil
+	StopWords  []string // nil: the default words
+	Options    []string // flags that FT.INFO reports, and that only save memory in Redis
+	SkipScan   bool     // keys that exist before the index are not indexed until they change
+	Fields     []*Field
+
+	byName    map[string]*Field
+	stopWords map[string]bool
+}
+
+// Place locates a value in a document.
+type Place struct {
+	Identifier string         // a field of a hash, or a path
+	Path       *jsonpath.Path // nil for a hash
+}
+
+// PlaceOf parses the name of a field of a hash, or a path in a JSON document.
+func (s *Schema) PlaceOf(identifier string) (p Place, err error) {
+	if p.Identifier = identifier; s.JSON {
+		p.Path, err = jsonpath.Parse([]byte(identifier))
+	}
+	return p, err
+}
+
+// KeyType returns the type of the documents, as FT.CREATE names it.
+func (s *Schema) KeyType() string {
+	if s.JSON {
+		return "JSON"
+	}
+	return "HASH"
+}
+
+// Field returns the field that queries know by a name, or nil.
+func (s *Schema) Field(name string) *Field { return s.byName[name] }
+
+// IsStopWord reports whether the index leaves a term out.
+func (s *Schema) IsStopWord(term string) bool { return s.stopWords[term] }
+
+// Parse parses the arguments of FT.CREATE that follow the name of the index.
+func Parse(arguments []string) (*Schema, error) {
+	size := 0
+	for _, a := range arguments {
+		size += len(a) + 1
+	}
+	if size > BytesMax {
+		return nil, args.Errorf("ERR the definition of an index may have up to %d bytes", BytesMax)
+	}
+	s := &Schema{Language: text.DefaultLanguage, Score: 1, byName: map[string]*Field{}, stopWords: map[string]bool{}}
+	r := args.NewReader(arguments)
+	for r.Len() > 0 && r.Peek() != "SCHEMA" {
+		s.parseOption(r)
+	}
+	if !r.Take("SCHEMA") {
+		r.Fail(args.Error("No schema found"))
+	} else if r.Len() == 0 {
+		r.Fail(args.Error("Fields arguments are missing"))
+	}
+	for r.Len() > 0 {
+		s.parseField(r)
+	}
+	r.Fail(s.complete())
+	return s, r.Err()
+}
+
+func (s *Schema) parseOption(r *args.Reader) {
+	switch option := r.Option(); option {
+	case "ON":
+		if s.JSON = r.Take("JSON"); !s.JSON && !r.Take("HASH") {
+			r.Fail(args.Errorf("Invalid rule type: %s", r.Next()))
+		}
+	case "PREFIX":
+		s.Prefixes = r.List()
+	case "LANGUAGE":
+		s.Language = text.Lower(r.Next())
+	case "SCORE":
+		if s.Score = r.Float(); s.Score < 0 || s.Score > 1 {
+			r.Fail(args.Error("Invalid score"))
+		}
+	case "SCORE_FIELD":
+		s.ScoreField = &Place{Identifier: r.Next()}
+	case "STOPWORDS":
+		s.StopWords = []string{}
+		for _, word := range r.List() {
+			s.StopWords = append(s.StopWords, text.Lower(word))
+		}
+	case "SKIPINITIALSCAN":
+		s.SkipScan = true
+	case "MAXTEXTFIELDS", "NOOFFSETS", "NOHL", "NOFIELDS", "NOFREQS":
+		if !slices.Contains(s.Options, option) {
+			s.Options = append(s.Options, option)
+		}
+	case "FILTER", "TEMPORARY", "LANGUAGE_FIELD", "PAYLOAD_FIELD", "INDEXALL":
+		r.Fail(args.Unsupported(option))
+	default:
+		r.Fail(args.Errorf("Unknown argument `%s`", option))
+	}
+}
+
+// complete fills in what depends on several options.
+func (s *Schema) complete() (err error) {
+	if len(s.Prefixes) == 0 {
+		s.Prefixes = []string{""}
+	}
+	words := s.StopWords
+	if words == nil {
+		words = text.DefaultStopWords
+	}
+	for _, word := range words {
+		s.stopWords[word] = true
+	}
+	if s.Stemmer = text.StemmerOf(s.Language); s.Stemmer == nil {
+		return args.Unsupported("LANGUAGE " + s.Language)
+	}
+	if s.ScoreField != nil {
+		*s.ScoreField, err = s.PlaceOf(s.ScoreField.Identifier)
+	}
+	return err
+}

@@ -1,0 +1,208 @@
+package search
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"redoubt/internal/resp"
+	"redoubt/internal/search/aggregate"
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/index"
+	"redoubt/internal/search/query"
+	"redoubt/internal/search/schema"
+	"redoubt/internal/search/top"
+)
+
+// searchCall is a call of FT.SEARCH.
+type searchCall struct {
+	request
+	returned                            []selection // nil: the whole document
+	sortBy                              string
+	sorted, descending                  bool
+	offset, count                       int64
+	noContent, withScores, withSortKeys bool
+}
+
+// Search executes FT.SEARCH. The arguments begin with the query.
+func Search(db index.Database, x *index.Index, arguments []string) (resp.Reply, error) {
+	r := args.NewReader(arguments)
+	c := &searchCall{request: newRequest(x, r), count: defaultCount}
+	for r.Len() > 0 {
+		c.parseOption(r)
+	}
+	parsed, err := c.parseQuery(r)
+	if err != nil {
+		return resp.Reply{}, err
+	}
+	key, err := c.sortColumn(parsed)
+	if err != nil {
+		return resp.Reply{}, err
+	}
+	l := c.newLoader(db, parsed)
+	if !c.withScores && (c.sorted || c.count == 0 || !l.search.Ranked()) {
+		l.search.DropScores()
+	}
+	found, total := c.find(l, key)
+	return c.reply(l, found[min(c.offset, int64(len(found))):], total), nil
+}
+
+func (c *searchCall) parseOption(r *args.Reader) {
+	switch option := r.Option(); option {
+	case "NOCONTENT":
+		c.noContent = true
+	case "WITHSCORES":
+		c.withScores = true
+	case "WITHSORTKEYS":
+		c.withSortKeys = true
+	case "RETURN":
+		c.returned = parseSelections(r, "")
+		c.noContent = c.noContent || len(c.returned) == 0
+	case "LIMIT":
+		c.offset, c.count = parseLimit(r, ResultsMax)
+	case "SORTBY":
+		if c.sorted {
+			r.Fail(args.Error("Multiple SORTBY steps are not allowed"))
+		}
+		c.sorted, c.sortBy = true, strings.TrimPrefix(r.Next(), "@")
+		c.descending = !r.Take("ASC") && r.Take("DESC")
+	case "FILTER":
+		f := c.field(r, r.Next(), schema.Numeric)
+		low, lowErr := query.ParseBound(r.Next())
+		high, highErr := query.ParseBound(r.Next())
+		r.Fail(cmp.Or(lowErr, highErr))
+		c.filters = append(c.filters, &query.Range{Field: f, Min: low, Max: high})
+	case "GEOFILTER":
+		circle, err := query.ParseCircle(c.field(r, r.Next(), schema.Geo), r.Next(), r.Next(), r.Next(), r.Next())
+		r.Fail(err)
+		c.filters = append(c.filters, circle)
+	default:
+		c.request.parseOption(option, r)
+	}
+}
+
+// sortColumn returns the column of SORTBY, or nil.
+func (c *searchCall) sortColumn(q *query.Query) (*column, error) {
+	if !c.sorted {
+		return nil, nil
+	}
+	distances := distanceColumns(q)
+	if i := findColumn(distances, c.sortBy); i >= 0 {
+		return &distances[i], nil
+	}
+	name := c.sortBy
+	if i := slices.IndexFunc(c.returned, func(s selection) bool { return s.as == name }); i >= 0 && c.index.Field(name) == nil {
+		name = c.returned[i].source
+	} else if c.index.Field(name) == nil && name != keyProperty {
+		return nil, args.Errorf("Property `%s` not loaded nor in schema", name)
+	}
+	return new(c.columnOf(name, forSorting)), nil
+}
+
+// result is a hit with what orders it.
+type result struct {
+	index.Hit
+	key    aggregate.Value
+	number int64 // in the order of the hits
+}
+
+// find returns the results up to the end of LIMIT in their order, and the number of all hits.
+func (c *searchCall) find(l *loader, key *column) (found []result, total int64) {
+	wanted, ranked := c.offset+c.count, l.search.Ranked()
+	first := top.NewFirst(wanted, func(a, b result) int {
+		switch {
+		case key != nil:
+			return cmp.Or(aggregate.Order(a.key, b.key, c.descending), cmp.Compare(a.number, b.number))
+		case ranked && a.Score != b.Score:
+			return cmp.Compare(b.Score, a.Score)
+		}
+		return cmp.Compare(a.number, b.number)
+	})
+	count, counted := l.search.Count()
+	stopsEarly := counted && (wanted == 0 || key == nil && !ranked)
+	for h := range l.search.Hits() {
+		if total >= wanted && stopsEarly {
+			return first.Sorted(), int64(count)
+		}
+		r := result{Hit: h, number: total}
+		if total++; total > wanted && (wanted == 0 || key == nil && !ranked) {
+			continue
+		}
+		if l.moveTo(h); key != nil {
+			r.key = key.get(l)
+		}
+		l.env.Meter.AddCost(aggregate.SortCost(r.key, min(total, wanted)))
+		l.env.Hold(r.key.Bytes())
+		if dropped, full := first.Offer(r); full {
+			l.env.Hold(-dropped.key.Bytes())
+		}
+	}
+	return first.Sorted(), total
+}
+
+// columns returns what each result shows before the whole document, or instead of it.
+func (c *searchCall) columns(q *query.Query) (columns []column) {
+	distances := distanceColumns(q)
+	if c.returned == nil {
+		if c.sorted && c.index.Field(c.sortBy) != nil { // Redis shows the sort key first
+			return append(distances, c.columnOf(c.sortBy, forReply))
+		}
+		return distances
+	}
+	var fields []column
+	seen := map[string]bool{}
+	for _, s := range c.returned {
+		switch i := findColumn(distances, s.source); {
+		case seen[s.as]:
+		case i >= 0:
+			columns = append(columns, column{s.as, distances[i].get})
+		default:
+			fields = append(fields, column{s.as, c.columnOf(s.source, forReply).get})
+		}
+		seen[s.as] = true
+	}
+	return append(columns, fields...)
+}
+
+func (c *searchCall) reply(l *loader, found []result, total int64) resp.Reply {
+	columns := c.columns(l.parsed)
+	flat, maps := []resp.Reply{resp.NewInt(total)}, make([]resp.Reply, 0, len(found))
+	for _, r := range found {
+		l.moveTo(r.Hit)
+		var pairs []resp.Reply
+		add := func(name string, value resp.Reply) {
+			flat, pairs = append(flat, value), append(pairs, resp.NewSimple(name), value)
+		}
+		key := l.search.Key(r.Doc)
+		add("id", resp.NewBulkString(string(key)))
+		if c.withScores {
+			add("score", resp.NewDouble(r.Score))
+		}
+		if c.withSortKeys {
+			add("sortkey", c.sortKeyReply(r.key))
+		}
+		var row aggregate.Row
+		if !c.noContent {
+			row = l.row(columns, c.returned == nil)
+			add(attributesName, row.Reply())
+		}
+		l.env.Hold(row.Bytes() + int64(len(key)))
+		maps = append(maps, resultMap(pairs...))
+	}
+	return resp.NewEither(resp.NewArray(flat), resultsMap(total, maps))
+}
+
+// sortKeyReply marks a number with # and a string with $.
+func (c *searchCall) sortKeyReply(key aggregate.Value) resp.Reply {
+	// Redis takes a field without SORTABLE from the hash if it loads all of that anyway, and then has a string.
+	f := c.index.Field(c.sortBy)
+	isText := f != nil && !f.Sortable && c.returned == nil && !c.noContent && !c.index.JSON
+	switch {
+	case key.IsNull():
+		return resp.Nil
+	case key.Kind == aggregate.Number && !isText:
+		return resp.NewBulkString("#" + strconv.FormatFloat(key.Number, 'g', 17, 64))
+	}
+	return resp.NewBulkString("$" + key.String())
+}
