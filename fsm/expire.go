@@ -155,8 +155,14 @@ func (tx *Txn) storeTimes(key []byte, row Row) {
 	if present := tx.findKey(key); present != nil && present.Kind != Unfinished {
 		return // a client has created a key of this name, so expired elements stay until the value changes
 	}
-	before, after := tx.storeRow(tx.space(), layout.KeyHash(key), key, row)
+	before, after := tx.storeUnfinished(key, row)
 	tx.costStore(0, after.Bytes-before.Bytes)
+}
+
+// storeUnfinished stores or deletes a row of the state machine itself in the current database. The caller charges for that.
+func (tx *Txn) storeUnfinished(key []byte, row Row) (before, after layout.RowInfo) {
+	before, after = tx.storeRow(tx.space(), layout.KeyHash(key), key, row)
 	tx.ks.DBs[tx.db].Count(before, -1)
 	tx.ks.DBs[tx.db].Count(after, +1)
+	return before, after
 }

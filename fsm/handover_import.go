@@ -183,7 +183,7 @@ func (tx *Txn) storeHidden(key []byte, row Row) {
 		tx.changes.DropPages(tx.space(), before.Collection)
 	}
 	if row.HasGarbage() {
-		tx.noteGarbage(key)
+		tx.addNote(garbageNote, key)
 	}
 }
 

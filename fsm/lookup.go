@@ -13,7 +13,7 @@ import (
 func (tx *Txn) Lookup(key []byte) *Row {
 	tx.checkKey(key, false)
 	row := tx.findKey(key)
-	if row != nil && row.Kind == Unfinished && bytes.HasPrefix(key, []byte(timesPrefix)) {
+	if row != nil && row.Kind == Unfinished && (bytes.HasPrefix(key, []byte(timesPrefix)) || isIndexKey(key)) {
 		row = nil // no client may change it
 	}
 	if tx.draft != nil {

@@ -17,6 +17,7 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/randomkey"
 	"redoubt/fsm/internal/store"
+	"redoubt/internal/search/index"
 	"redoubt/internal/resp"
 )
 
@@ -82,6 +83,7 @@ type environment struct {
 	expiry    expiry.Bounds
 	censuses  randomkey.Censuses
 	users     atomic.Pointer[Users]
+	catalogs  [Databases]index.Cache
 	counters  counters
 	readAhead readAhead // only the writer uses it
 	views     viewSet

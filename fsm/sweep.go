@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/datatype/btree"
 	"redoubt/internal/datatype/registry"
 	"redoubt/internal/gate"
+	"redoubt/internal/search/index"
 )
 
 // expiringKey is a key in the expiry table.
@@ -52,8 +53,10 @@ func (s *sweep) run() int {
 	for i := 0; i < len(found) && s.left() > 0 && (i == 0 || !s.sweptEnough(0)); i++ {
 		d := &found[i]
 		switch tx.db, swept[d.db] = d.db, true; {
-		case d.isGarbageNote():
+		case d.isNote(garbageNote):
 			s.parts += s.sweepGarbage(d.key, s.left())
+		case d.isNote(indexNote):
+			s.parts += s.sweepIndexes(d.key)
 		case s.isTimes(d.key):
 			s.parts += s.sweepFields(d, s.left())
 		default:
@@ -168,33 +171,59 @@ const (
 	stagedRetry = 1000
 )
 
-func (d *expiringKey) isGarbageNote() bool {
-	return d.db == keyspace.UsersDB && d.key[0] == garbageNote
-}
+func (d *expiringKey) isNote(kind byte) bool { return d.db == keyspace.UsersDB && d.key[0] == kind }
 
-// sweepGarbage deletes garbage of the collection that a note names, with the effort of up to limit keys. It returns
-// the effort that it has spent, in keys. If garbage is left, the note is queued again behind the keys that have
-// expired since.
-func (s *sweep) sweepGarbage(note []byte, limit int) int {
+// followNote calls work in the database of a note's space. work returns in how many milliseconds the note is due again, or
+// noteDone. A note that is due at once is queued behind the keys that have expired since.
+func (s *sweep) followNote(note []byte, work func() (delay int64)) {
 	tx := s.tx
-	space, key := binary.BigEndian.Uint32(note[1:]), note[1+4:]
-	effort, next := btree.Effort{Left: int64(limit) * tx.env.scaled(sweptPerKey)}, Row{}
-	if tx.db = tx.ks.NumberOf(space); tx.db < 0 {
-		if tx.ks.BySpace(space) != nil {
-			next = Row{Kind: String, ExpireAt: tx.clock.now + stagedRetry}
-		}
-	} else if tx.isFrozen(tx.db, key) {
-		if tx.findKey(key).HasGarbage() {
-			next = Row{Kind: String, ExpireAt: tx.clock.now + stagedRetry}
-		}
-	} else if s.freeGarbage(key, &effort) {
-		next = Row{Kind: String, ExpireAt: max(tx.clock.now, 1)}
+	space, delay := binary.BigEndian.Uint32(note[1:]), int64(noteDone)
+	if tx.db = tx.ks.NumberOf(space); tx.db >= 0 {
+		delay = work()
+	} else if tx.ks.BySpace(space) != nil {
+		delay = stagedRetry
 	}
 	tx.db = keyspace.UsersDB
-	if tx.putRow(note, Row{}); next.Kind != 0 { // a row that replaces an expired one would count as an expired key
-		tx.putRow(note, next)
+	if tx.putRow(note, Row{}); delay != noteDone { // a row that replaces an expired one would count as an expired key
+		tx.putRow(note, Row{Kind: String, ExpireAt: max(tx.clock.now+delay, 1)})
 	}
+}
+
+const noteDone = -1
+
+// sweepGarbage deletes garbage of the collection that a note names, with the effort of up to limit keys. It returns
+// the effort that it has spent, in keys.
+func (s *sweep) sweepGarbage(note []byte, limit int) int {
+	tx, key := s.tx, note[1+4:]
+	effort := btree.Effort{Left: int64(limit) * tx.env.scaled(sweptPerKey)}
+	s.followNote(note, func() int64 {
+		switch frozen := tx.isFrozen(tx.db, key); {
+		case frozen && tx.findKey(key).HasGarbage():
+			return stagedRetry
+		case !frozen && s.freeGarbage(key, &effort):
+			return 0
+		}
+		return noteDone
+	})
 	return max(1, limit-int(max(effort.Left, 0)/tx.env.scaled(sweptPerKey)))
+}
+
+// sweepIndexes does a step of building and dropping the indexes of the database that a note names. That ends the sweep, so it returns
+// what is left of the limit. No index is built while the data set is too large for writes.
+func (s *sweep) sweepIndexes(note []byte) int {
+	tx := s.tx
+	s.followNote(note, func() int64 {
+		tx.passesHold = true // otherwise a hold on one document would stall the expiry of all keys
+		defer func() { tx.passesHold = false }()
+		switch grow := !tx.OverMemoryLimit(); {
+		case !index.Step(IndexesOf(tx), grow):
+			return noteDone
+		case grow:
+			return 0
+		}
+		return stagedRetry
+	})
+	return s.left()
 }
 
 // freeGarbage deletes garbage of the collection at a key, and reports whether some is left.
@@ -233,12 +262,15 @@ func (tx *Txn) storeUnseen(key []byte, row Row) (before, after layout.RowInfo) {
 // A collection with garbage has a note: a row that has already expired, so that the next sweep finds it. Notes are stored in
 // keyspace.UsersDB, which is swept even while the cluster follows a Redis. A note may outlive its key.
 //
+// A database whose search indexes are being built or dropped has a note, too.
+//
 //	'g' | space 4 | key -> nothing
-const garbageNote = 'g'
+//	'x' | space 4       -> nothing
+const garbageNote, indexNote = 'g', 'x'
 
-// noteGarbage schedules a sweep for the collection at a key of the current database.
-func (tx *Txn) noteGarbage(key []byte) {
-	note := append(binary.BigEndian.AppendUint32([]byte{garbageNote}, tx.space()), key...)
+// addNote schedules a sweep for the current database.
+func (tx *Txn) addNote(kind byte, key []byte) {
+	note := append(binary.BigEndian.AppendUint32([]byte{kind}, tx.space()), key...)
 	defer tx.Use(tx.Use(keyspace.UsersDB))
 	if tx.findKey(note) == nil {
 		tx.putRow(note, Row{Kind: String, ExpireAt: max(tx.clock.now, 1)})

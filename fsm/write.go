@@ -88,7 +88,7 @@ func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
 	tx.respectHold(key, before, after)
 	tx.updateTimes(key, before.FieldsDue, after.FieldsDue)
 	if after.Collection != 0 && row.HasGarbage() {
-		tx.noteGarbage(key)
+		tx.addNote(garbageNote, key)
 	}
 	if after.Exists && row.Kind != Unfinished && tx.draft == nil { // for a draft, CommitDraft finds out
 		expired := tx.clock.hasExpired(before.ExpireAt)
@@ -98,6 +98,9 @@ func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
 		if expired || !before.Exists {
 			tx.Notify(EventNew, "new", key)
 		}
+	}
+	if tx.HasIndexes() {
+		tx.updateIndexes(key, row, before)
 	}
 	return before, after
 }

@@ -26,6 +26,8 @@ func (s *Enable) apply(r *Record, tx *fsm.Txn) error {
 		return refusef("sharding cannot be turned on while the cluster follows a server")
 	case tx.UsesOtherDatabases():
 		return refusef("sharding needs all keys in database 0, and other databases have keys")
+	case tx.HasIndexes():
+		return refusef("sharding cannot be turned on while there are search indexes")
 	}
 	*r = Record{Self: Home, Group: s.Group, Owned: slots.All.Set(), Map: Map{Cluster: tx.Rand() | 1, Epoch: 1, LastID: Home,
 		Shards: []Shard{{ID: Home, Group: s.Group, Peers: s.Peers, Slots: slots.All.Set()}}}}

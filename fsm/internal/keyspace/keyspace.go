@@ -43,6 +43,7 @@ type Database struct {
 	Unfinished int64
 	Timed      int64  // hashes with fields that expire
 	Arrived    uint64 // no key has a lower version, whatever its row says: see State.BumpVersions
+	IndexRows  int64  // how many of the Unfinished rows belong to search indexes
 }
 
 // Visible returns how many rows clients see, and how many of these have an expiry time.
@@ -55,8 +56,8 @@ func (d *Database) Visible() (keys, expires int64) {
 const databaseSize = 4 + 8 + 8 + 8 + 8
 
 func (d *Database) encode() []byte {
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, databaseSize+3*8), d.Space)
-	for _, n := range []int64{d.Keys, d.Expires, int64(d.Sum), d.Bytes, d.Unfinished, d.Timed, int64(d.Arrived)} {
+	b := binary.BigEndian.AppendUint32(make([]byte, 0, databaseSize+4*8), d.Space)
+	for _, n := range []int64{d.Keys, d.Expires, int64(d.Sum), d.Bytes, d.Unfinished, d.Timed, int64(d.Arrived), d.IndexRows} {
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
 	}
 	for len(b) > databaseSize && binary.BigEndian.Uint64(b[len(b)-8:]) == 0 {
@@ -66,7 +67,7 @@ func (d *Database) encode() []byte {
 }
 
 func decodeDatabase(b []byte) (Database, error) {
-	var n [7]int64
+	var n [8]int64
 	if len(b) < databaseSize || len(b) > 4+8*len(n) || len(b)%8 != 4 {
 		return Database{}, fmt.Errorf("database row of %d bytes, want %d", len(b), databaseSize)
 	}
@@ -74,7 +75,7 @@ func decodeDatabase(b []byte) (Database, error) {
 		n[i] = int64(binary.BigEndian.Uint64(b[4+8*i:]))
 	}
 	return Database{Space: binary.BigEndian.Uint32(b), Keys: n[0], Expires: n[1], Sum: uint64(n[2]), Bytes: n[3],
-		Unfinished: n[4], Timed: n[5], Arrived: uint64(n[6])}, nil
+		Unfinished: n[4], Timed: n[5], Arrived: uint64(n[6]), IndexRows: n[7]}, nil
 }
 
 // State is the state apart from the rows: all databases, the next free space, the highest version and the

@@ -1,0 +1,94 @@
+package fsm
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/resp"
+	"redoubt/internal/search/index"
+)
+
+// The search indexes of a database are Unfinished rows in that database. So snapshots, the state hash, maxmemory, FLUSHDB, SWAPDB and
+// the undoing of a unit apply to them as to any key, while clients do not see them and eviction passes them over. Their keys are
+//
+//	indexPrefix | id 8
+const indexPrefix = draftPrefix + "index "
+
+func indexKey(id uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, len(indexPrefix)+8), indexPrefix...), id)
+}
+
+func isIndexKey(key []byte) bool { return bytes.HasPrefix(key, []byte(indexPrefix)) }
+
+var errIndexKey = resp.NewError("ERR a key has the name of a hidden row of the search indexes")
+
+// HasIndexes reports whether the current database has search indexes.
+func (tx *Txn) HasIndexes() bool { return tx.ks.DBs[tx.db].IndexRows != 0 }
+
+// updateIndexes follows every change of a key in a database with indexes. For a draft, the commit does that.
+func (tx *Txn) updateIndexes(key []byte, row Row, before layout.RowInfo) {
+	if before.Unfinished && isIndexKey(key) {
+		tx.CutOff(errIndexKey)
+	}
+	if tx.draft == nil && !tx.failed() && (before.Exists || row.Kind != 0) {
+		index.Update(IndexesOf(tx), key, row.OrNil(), before.Exists)
+	}
+}
+
+// IndexesOf returns the current database of a transaction as search indexes see it.
+func IndexesOf(tx *Txn) index.Database { return indexStore{typeStore{tx}} }
+
+// indexStore adapts a Txn to index.Database, which documents the methods.
+type indexStore struct{ typeStore }
+
+func (s indexStore) Document(key []byte) *Row {
+	defer func(noTouch bool) { s.rows.NoTouch = noTouch }(s.rows.NoTouch)
+	s.rows.NoTouch = true
+	row := s.findKey(key)
+	if s.AddCost(s.cost.lookup(row)); row == nil || s.clock.hasExpired(row.ExpireAt) {
+		return nil
+	}
+	return new(*row) // a later change may reuse the memory of the row
+}
+
+func (s indexStore) DeleteDocument(key []byte) {
+	if s.Delete(key) {
+		s.Notify(EventGeneric, "del", key)
+	}
+}
+
+func (s indexStore) Keys() int64 { return s.ks.DBs[s.db].Keys }
+
+func (s indexStore) IndexRow(id uint64) []byte {
+	if !s.HasIndexes() {
+		return nil
+	}
+	if row := s.findKey(indexKey(id)); row != nil && row.Kind == Unfinished {
+		return row.Value
+	}
+	return nil
+}
+
+func (s indexStore) SetIndexRow(id uint64, value []byte) {
+	var row Row
+	if value != nil {
+		row = Row{Kind: Unfinished, ExpireAt: maxExpiry, Value: value} // all Unfinished rows have an expiry time
+	}
+	before, after := s.storeUnfinished(indexKey(id), row)
+	switch s.costStore(len(value), 0); {
+	case before.Exists && !before.Unfinished:
+		s.CutOff(errIndexKey)
+	case before.Exists && !after.Exists:
+		s.ks.DBs[s.db].IndexRows--
+	case after.Exists && !before.Exists:
+		s.ks.DBs[s.db].IndexRows++
+	}
+	if before.Collection != 0 && value == nil {
+		s.DropPages(before.Collection)
+	}
+}
+
+func (s indexStore) ScheduleSteps() { s.addNote(indexNote, nil) }
+
+func (s indexStore) CatalogCache() *index.Cache { return &s.env.catalogs[s.db] }
