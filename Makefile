@@ -61,12 +61,12 @@ api: ## Check that all exported names, signatures and interfaces of the last rel
 
 # Packages whose numbers must have the same digits on every processor. Where a compiler may fuse a product and a
 # sum into one operation, which rounds once, the product has to be converted to float64.
-PURE = ./fsm/... ./internal/command ./internal/datatype/... ./internal/detmath ./internal/rdb ./internal/resp ./internal/script
+PURE = ./fsm/... ./internal/command ./internal/datatype/... ./internal/detmath ./internal/geo ./internal/rdb ./internal/resp ./internal/script ./internal/search/...
 
 arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; needs qemu-user-static.
 	@fused=$$(GOARCH=arm64 go build -gcflags=-S $(PURE) 2>&1 | grep -E 'FN?M(ADD|SUB)[SD]' | grep -v detmath/wide.go); \
 	if [ -n "$$fused" ]; then echo "fused operations:"; echo "$$fused"; exit 1; fi
-	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./test/firstrelease ./internal/detmath
+	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./test/firstrelease ./internal/detmath ./internal/search/text ./internal/search/vector
 	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./internal/command ./internal/script -run 'TestDigits|NotANumber'
 
 # With -short the packages keep their tests of concurrency, and skip those that work on one goroutine for long.

@@ -19,6 +19,7 @@ import (
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
+	"redoubt/server/internal/cursors"
 	"redoubt/server/internal/pause"
 	"redoubt/server/internal/relay"
 	"redoubt/server/internal/syntax"
@@ -45,6 +46,7 @@ type gateway struct {
 	clock       clock
 	nanoseconds func() int64 // clock.now for fsm.Request.Clock
 	failures    errorReplies
+	cursors     cursors.Table
 
 	shards     link.Cluster
 	copier     *admin.Copier
@@ -150,6 +152,8 @@ func (g *gateway) repliesTo(req *fsm.Request, err error, ran []ranCall, scripts 
 	for i := range req.Replies {
 		if req.Replies[i].IsError() {
 			g.recorder.failed(&ran[i], scripts, &req.Replies[i])
+		} else if req.Replies[i].Kind == resp.Array && ran[i].route.spec.Category == command.CategorySearch {
+			g.cursors.Open(&req.Replies[i], *ran[i].args)
 		}
 	}
 	return req.Replies

@@ -119,6 +119,7 @@ var sections = []section{
 	{title: "Sharding", write: infoSharding},
 	{title: "Archive", write: infoArchive},
 	{title: "CPU", ofSentinel: true, write: infoCPU},
+	{title: "Modules", write: infoModules},
 	{title: "Commandstats", extra: true, write: infoCommandStats},
 	{title: "Errorstats", write: infoErrorStats},
 	{title: "Latencystats", extra: true, write: infoLatencyStats},

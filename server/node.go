@@ -46,7 +46,7 @@ func (h *nodeCommands) handlers() map[string]handler {
 	return map[string]handler{
 		"TIME": h.serverTime, "WAIT": h.wait, "WAITAOF": h.waitAOF, "MIGRATE": h.migrate, "RAFT *": h.raft,
 		"SAVE": h.save, "BGSAVE": h.backgroundSave, "BGREWRITEAOF": h.rewriteLog, "LASTSAVE": h.lastSave,
-		"SHUTDOWN": h.shutdown, "DEBUG": debug, "LOLWUT": h.lolwut, "MODULE LIST": emptyList,
+		"SHUTDOWN": h.shutdown, "DEBUG": debug, "LOLWUT": h.lolwut, "MODULE LIST": moduleList,
 	}
 }
 

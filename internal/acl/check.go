@@ -61,6 +61,22 @@ func (c *Checker) ReadsAll(u *User, command *Command, args [][]byte) bool {
 	})
 }
 
+// CoversPrefixes reports whether one selector allows a call, and gives an access to all keys that begin with any of the prefixes.
+func (c *Checker) CoversPrefixes(u *User, command *Command, args [][]byte, prefixes []string, access Access) bool {
+	c.known = false
+	return slices.ContainsFunc(u.selectors, func(s *selector) bool {
+		return c.checkSelector(s, command, args).Reason == NotDenied &&
+			!slices.ContainsFunc(prefixes, func(prefix string) bool { return !s.coversPrefix(prefix, access) })
+	})
+}
+
+// coversPrefix looks for a pattern that matches the prefix and ends with a star, which then takes the rest of any key.
+func (s *selector) coversPrefix(prefix string, access Access) bool {
+	return s.allKeys || slices.ContainsFunc(s.patterns, func(p keyPattern) bool {
+		return p.access&access == access && glob.EndsWithStar(p.pattern) && glob.Match(p.pattern, []byte(prefix), false)
+	})
+}
+
 func (s *selector) readsAll() bool {
 	return s.allKeys || slices.ContainsFunc(s.patterns, func(p keyPattern) bool { return p.access&Reads != 0 && string(p.pattern) == "*" })
 }

@@ -249,7 +249,7 @@ func (t *versionTable) list(args [][]byte) resp.Reply {
 func (t *versionTable) listFilter(kind, value []byte) func(*Spec) bool {
 	switch {
 	case isOption(kind, "MODULE"):
-		return func(*Spec) bool { return false } // there are no modules
+		return func(s *Spec) bool { return !s.custom && slices.Contains(Modules, Module{string(value), s.Category}) }
 	case isOption(kind, "ACLCAT"):
 		wanted := ACLCategories(t.users.rules.Category(string(cString(value))))
 		return func(s *Spec) bool { return s.aclCategories()&wanted != 0 }

@@ -248,6 +248,15 @@ const (
 	CategoryCustom       Category = "custom" // commands that a program has added, unless it names another one
 )
 
+// Module is a module of Redis whose commands are built in here.
+type Module struct {
+	Name     string
+	Category Category
+}
+
+// Modules lists them.
+var Modules = []Module{{"ReJSON", CategoryJSON}, {"search", CategorySearch}, {"bf", CategoryBloom}}
+
 // ACLCategories are those of rules of users such as +@read, in the order in which Redis lists them.
 type ACLCategories uint32
 

@@ -15,6 +15,21 @@ func Match(pattern, s []byte, fold bool) bool {
 	return g.match(pattern, s, 0)
 }
 
+// EndsWithStar reports whether a pattern ends with a star that is neither escaped nor in a set.
+func EndsWithStar(pattern []byte) (star bool) {
+	for p := pattern; len(p) > 0; {
+		switch star = p[0] == '*'; {
+		case p[0] == '[':
+			p, _ = new(matcher).set(p[1:], 0)
+		case p[0] == '\\' && len(p) > 1:
+			p = p[2:]
+		default:
+			p = p[1:]
+		}
+	}
+	return star
+}
+
 // matcher is the state of one match.
 type matcher struct {
 	fold bool

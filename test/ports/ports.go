@@ -36,6 +36,7 @@ var (
 	Helm       = S3 // Free reserves its ports, so two small packages can share a range
 	Library    = Examples
 	Shards     = Web
+	Search     = Bench
 )
 
 func newRange(i int) *Range {

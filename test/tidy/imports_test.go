@@ -66,6 +66,7 @@ var rules = map[string]rule{
 	"server/internal/absentkeys": {inside: []string{"fsm", "internal/slots"}},
 	"server/internal/blocking":   {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/nodeinfo", "internal/resp", "server/internal/connection"}, outside: []string{"go.uber.org/zap"}},
 	"server/internal/connection": {inside: []string{"internal/words", "wire"}, outside: []string{"golang.org/x/sys", "go.uber.org/zap"}},
+	"server/internal/cursors":    {inside: []string{"internal/resp", "internal/search"}},
 	"server/internal/latency":    {inside: []string{"internal/nodeinfo"}},
 	"server/internal/slowlog":    {},
 	"server/internal/poller":     {inside: []string{"internal/scheduling"}, outside: []string{"golang.org/x/sys"}},
@@ -73,7 +74,7 @@ var rules = map[string]rule{
 	"server/internal/tracking":   {inside: []string{"fsm", "internal/await", "internal/resp", "internal/slots"}},
 
 	".": {inside: []string{"fsm", "internal/archive", "internal/objectstore", "internal/command", "internal/glob", "internal/node", "internal/nodeinfo", "internal/resp", "internal/shard", "internal/slots", "raftnode", "wire"}, outside: []string{"go.uber.org/zap"}},
-	"fsm": {inside: []string{"internal/datatype", "internal/engine", "internal/failpoint", "internal/resp", "internal/scheduling", "internal/slots", "internal/tablefs"}, outside: anything,
+	"fsm": {inside: []string{"internal/datatype", "internal/engine", "internal/failpoint", "internal/resp", "internal/scheduling", "internal/search/index", "internal/slots", "internal/tablefs"}, outside: anything,
 		denied: append([]string{"go.etcd.io/raft/v3", "github.com/tidwall/redcon"}, impure...)},
 	"raftnode": {inside: []string{"internal/atomicfile", "internal/await", "internal/clock", "internal/dial", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory", "internal/scheduling", "internal/tablefs", "snapshot", "wire"}, outside: anything,
 		denied: []string{"github.com/tidwall/redcon"}},
@@ -82,7 +83,7 @@ var rules = map[string]rule{
 
 	"internal/node": {inside: []string{"fsm", "internal/archive", "internal/objectstore", "internal/atomicfile", "internal/await", "internal/clock", "internal/command", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory",
 		"internal/nodeinfo", "internal/predecessor", "internal/resp", "internal/scheduling", "internal/shard", "internal/slots", "raftnode", "snapshot", "wire"}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
-	"internal/command": {inside: []string{"fsm", "internal/acl", "internal/datatype", "internal/detmath", "internal/glob", "internal/rdb", "internal/resp", "internal/script", "internal/shard", "internal/slots"},
+	"internal/command": {inside: []string{"fsm", "internal/acl", "internal/datatype", "internal/detmath", "internal/geo", "internal/glob", "internal/rdb", "internal/resp", "internal/script", "internal/search", "internal/shard", "internal/slots"},
 		outside: anything, denied: append([]string{pebble, "github.com/tidwall/redcon"}, impure...)},
 	"internal/acl":         {inside: []string{"internal/glob"}, outside: []string{"github.com/tidwall/btree"}, denied: impure},
 	"internal/aof":         {inside: []string{"fsm", "internal/command", "internal/engine", "internal/rdb", "internal/rebuild", "internal/resp", "internal/words", "raftnode"}, outside: []string{pebble + "/vfs"}},
@@ -107,6 +108,7 @@ var rules = map[string]rule{
 	"internal/follow": {inside: []string{"fsm", "internal/await", "internal/command", "internal/dial", "internal/nodeinfo", "internal/rdb", "internal/rebuild", "internal/redisreply", "internal/resp"},
 		outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap", "golang.org/x/sync"}},
 	"internal/gate":         {},
+	"internal/geo":          {inside: []string{"internal/detmath"}, denied: impure},
 	"internal/glob":         {},
 	"internal/histogram":    {},
 	"internal/memory":       {outside: []string{"github.com/KimMachineGun/automemlimit"}},
@@ -119,6 +121,11 @@ var rules = map[string]rule{
 	"internal/shard":        {inside: []string{"fsm", "internal/resp", "internal/slots"}, denied: impure},
 	"internal/shard/router": {inside: []string{"fsm", "internal/await", "internal/command", "internal/datatype", "internal/resp", "internal/shard", "internal/slots"}},
 	"internal/shard/mover":  {inside: []string{"fsm", "internal/failpoint", "internal/resp", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
+
+	"internal/search": {inside: []string{"internal/datatype", "internal/detmath", "internal/geo", "internal/resp"}, denied: impure,
+		outside: []string{"github.com/blevesearch/snowballstem", "github.com/cespare/xxhash/v2", "github.com/x448/float16", "golang.org/x/sys/cpu"}},
+	// Its functions of the calendar need package time.
+	"internal/search/aggregate": {inside: []string{"internal/datatype", "internal/detmath", "internal/geo", "internal/resp", "internal/search"}, denied: impure[1:]},
 
 	"internal/shard/admin": {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/resp", "internal/shard"}, outside: []string{"go.uber.org/zap"}},
 

@@ -1,0 +1,248 @@
+package command
+
+import (
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/acl"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+	"redoubt/internal/search"
+	"redoubt/internal/search/args"
+	"redoubt/internal/search/index"
+	"redoubt/internal/search/schema"
+)
+
+const (
+	schemaSyntax = "(field: identifier [AS attribute] (type: (TEXT [WEIGHT weight:double] [NOSTEM]) | (TAG [SEPARATOR separator] [CASESENSITIVE]) | " +
+		"NUMERIC | GEO | (VECTOR (FLAT | HNSW) count parameter...)) [SORTABLE [UNF]] [NOINDEX] [INDEXMISSING] [INDEXEMPTY])..."
+	querySyntax = "[VERBATIM] [SLOP slop:integer] [INORDER] [LANGUAGE language] [SCORER scorer] [TIMEOUT limit-ms:integer] " +
+		"[LIMIT offset num:integer] [PARAMS nargs:integer (name value)...] [DIALECT dialect:integer]"
+)
+
+func searchSpec(name string, arity int, flags Flags, syntax, complexity, summary string, run func(*fsm.Txn, [][]byte) resp.Reply) Spec {
+	return Spec{Name: name, Arity: arity, Syntax: syntax, Flags: flags, Category: CategorySearch, Origin: LaterRedis, Since: "8.0.0",
+		Version: gate.Documents, Complexity: complexity, Summary: summary, Run: run}
+}
+
+func (t *versionTable) searchCommands() []Spec {
+	drop := searchSpec("FT.DROPINDEX", -2, Write, "index:string [DD]", "O(1); the documents are deleted in steps",
+		"Deletes an index, and with DD its documents.", t.cmdDropIndex)
+	drop.ACLCategories, drop.Differs = ACLDangerous, "With DD, all but the first few thousand documents are deleted in the background."
+	cursor := searchSpec("FT.CURSOR", -2, 0, "", "as the subcommand", "Continues an aggregation.", nil)
+	cursor.Differs = "A cursor belongs to the node that has answered FT.AGGREGATE."
+	cursor.Sub = []Spec{
+		searchSpec("FT.CURSOR DEL", 4, NoScript, "index:string cursor-id:integer", "O(1)", "Deletes a cursor.", nil),
+		searchSpec("FT.CURSOR READ", -4, NoScript, "index:string cursor-id:integer [COUNT count]", "O(N), N rows", "Returns the next rows of a cursor.", nil),
+	}
+	for i := range cursor.Sub {
+		cursor.Sub[i].ACLCategories = ACLRead
+	}
+	return []Spec{
+		searchSpec("FT.CREATE", -2, Write|DenyOOM, "index:string [ON (HASH | JSON)] [PREFIX count prefix...] [LANGUAGE language] [SCORE score] "+
+			"[SCORE_FIELD score-field] [STOPWORDS count word...] [SKIPINITIALSCAN] SCHEMA "+schemaSyntax,
+			"O(1); existing keys are indexed in steps", "Creates a search index.", t.cmdCreateIndex),
+		searchSpec("FT.ALTER", -5, Write|DenyOOM, "index:string [SKIPINITIALSCAN] SCHEMA ADD "+schemaSyntax,
+			"O(1); existing keys are indexed in steps", "Adds fields to an index.", t.onIndex(cmdAlterIndex)),
+		drop, cursor,
+		searchSpec("FT.ALIASADD", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Gives an index another name.", t.cmdAddAlias),
+		searchSpec("FT.ALIASUPDATE", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Adds an alias, or moves it to another index.", t.cmdUpdateAlias),
+		searchSpec("FT.ALIASDEL", 2, Write, "alias", "O(N), N indexes", "Deletes an alias.", t.cmdDeleteAlias),
+		searchSpec("FT._LIST", 1, ReadOnly, "", "O(N), N indexes", "Returns the names of all indexes.", t.cmdListIndexes),
+		searchSpec("FT.INFO", 2, ReadOnly, "index:string", "O(N), N fields", "Returns the definition and the statistics of an index.",
+			t.onIndex(func(db index.Database, d *index.Definition, _ []string) (resp.Reply, error) {
+				db.AddCost(20 * int64(len(d.Fields)+len(d.Aliases)+len(d.Prefixes)+len(d.StopWords)))
+				return search.Info(index.Open(db, d)), nil
+			})),
+		searchSpec("FT.TAGVALS", 3, ReadOnly, "index:string field", "O(N), N tags", "Returns the different tags of a field.", t.cmdTagValues),
+		searchSpec("FT.SEARCH", -3, ReadOnly, "index:string query [NOCONTENT] [WITHSCORES] [WITHSORTKEYS] [RETURN count identifier...] "+
+			"[SORTBY sortby [ASC | DESC]] "+querySyntax, "O(N), N matches", "Returns the documents that match a query.", t.onQuery(search.Search)),
+		searchSpec("FT.AGGREGATE", -3, ReadOnly, "index:string query [LOAD count field...] [ADDSCORES] [APPLY expression AS name]... [FILTER expression]... "+
+			"[GROUPBY nargs:integer property... [REDUCE function nargs:integer arg... [AS name]]...] [SORTBY nargs:integer property... [MAX num:integer]] "+
+			"[WITHCURSOR [COUNT count] [MAXIDLE idle:integer]] "+querySyntax,
+			"O(N), N matches", "Groups, computes and sorts the documents that match a query.", t.onQuery(search.Aggregate)),
+	}
+}
+
+// Clients recognise a missing index by these texts, which differ between the commands.
+var (
+	errUnknownIndex   = resp.NewError("Unknown index name")
+	errUnknownDropped = resp.NewError("Unknown Index name")
+	errUnknownAlias   = resp.NewError("Alias does not exist")
+	errIndexKeys      = resp.NewError("NOPERM User does not have the required permissions to query the index")
+	errIndexSharded   = resp.NewError("ERR search indexes are not supported while sharding is on")
+)
+
+// searchReply returns the reply of package search, or its error.
+func searchReply(reply resp.Reply, err error) resp.Reply {
+	if err != nil {
+		return resp.NewError(err.Error())
+	}
+	return reply
+}
+
+// searchArguments returns copies of arguments, and charges for parsing them.
+func searchArguments(tx *fsm.Txn, call [][]byte) []string {
+	const parsedBytesPerUnit = 8
+	size := int64(0)
+	for _, arg := range call {
+		size += int64(len(arg)) + 16
+	}
+	gathered := tx.Gather()
+	gathered.Add(size)
+	tx.AddCost(size / parsedBytesPerUnit)
+	return args.Strings(call)
+}
+
+// mayUse reports whether the user of a transaction has an access to all keys that an index covers. The commands name no keys, so
+// nothing else checks that.
+func (t *versionTable) mayUse(tx *fsm.Txn, call [][]byte, d *index.Definition, access acl.Access) bool {
+	if tx.Caller() == "" {
+		return true
+	}
+	u := t.users.lookup(tx, tx.Caller())
+	return u != nil && (&acl.Checker{}).CoversPrefixes(u, t.Find(call).rule, call, d.Prefixes, access)
+}
+
+// findIndex returns the index with a name or an alias, if the user has an access to its keys. unknown is the error if there is none.
+func (t *versionTable) findIndex(tx *fsm.Txn, call [][]byte, name []byte, access acl.Access, unknown resp.Reply) (*index.Definition, resp.Reply) {
+	tx.AddByteCost(int64(len(name)))
+	switch d := index.Find(fsm.IndexesOf(tx), string(name)); {
+	case d == nil:
+		return nil, unknown
+	case !t.mayUse(tx, call, d, access):
+		return nil, errIndexKeys
+	default:
+		return d, resp.Reply{}
+	}
+}
+
+// onIndex returns a command whose first argument names an index.
+func (t *versionTable) onIndex(run func(index.Database, *index.Definition, []string) (resp.Reply, error)) func(*fsm.Txn, [][]byte) resp.Reply {
+	return func(tx *fsm.Txn, call [][]byte) resp.Reply {
+		d, bad := t.findIndex(tx, call, call[1], acl.Reads, errUnknownIndex)
+		if d == nil {
+			return bad
+		}
+		return searchReply(run(fsm.IndexesOf(tx), d, searchArguments(tx, call[2:])))
+	}
+}
+
+// onQuery returns a command that executes a query.
+func (t *versionTable) onQuery(run func(index.Database, *index.Index, []string) (resp.Reply, error)) func(*fsm.Txn, [][]byte) resp.Reply {
+	return func(tx *fsm.Txn, call [][]byte) resp.Reply {
+		d, bad := t.findIndex(tx, call, call[1], acl.Reads, resp.NewError("No such index "+string(clip(call[1], 128))))
+		if d == nil {
+			return bad
+		}
+		db := fsm.IndexesOf(tx)
+		return searchReply(run(db, index.Open(db, d), searchArguments(tx, call[2:])))
+	}
+}
+
+func (t *versionTable) cmdCreateIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
+	if tx.Ownership() != nil {
+		return errIndexSharded
+	}
+	d, err := index.Define(string(call[1]), searchArguments(tx, call[2:]))
+	if err != nil {
+		return searchReply(resp.OK, err)
+	}
+	if !t.mayUse(tx, call, d, acl.Reads) {
+		return errIndexKeys
+	}
+	return searchReply(resp.OK, index.Create(fsm.IndexesOf(tx), d))
+}
+
+func cmdAlterIndex(db index.Database, d *index.Definition, arguments []string) (resp.Reply, error) {
+	r := args.NewReader(arguments)
+	skip := r.Take("SKIPINITIALSCAN")
+	if !r.Take("SCHEMA") || !r.Take("ADD") {
+		return resp.Reply{}, args.Error("ALTER must be followed by SCHEMA ADD")
+	}
+	return resp.OK, index.Alter(db, d, arguments[len(arguments)-r.Len():], !skip)
+}
+
+func (t *versionTable) cmdDropIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
+	documents, access := len(call) == 3 && isOption(call[2], "DD"), acl.Reads
+	switch {
+	case documents:
+		access = acl.Writes
+	case len(call) > 3:
+		return wrongArity("ft.dropindex")
+	case len(call) == 3 && len(call[2]) > 0: // redis-py sends an empty argument
+		return resp.NewError("Unknown argument")
+	}
+	d, bad := t.findIndex(tx, call, call[1], access, errUnknownDropped)
+	if d == nil {
+		return bad
+	}
+	index.Drop(fsm.IndexesOf(tx), d, documents)
+	return resp.OK
+}
+
+// aliased returns the index that an alias is to name. An alias does not name another alias.
+func (t *versionTable) aliased(tx *fsm.Txn, call [][]byte) (*index.Definition, resp.Reply) {
+	unknown := resp.NewError("Unknown index name (or name is an alias itself)")
+	d, bad := t.findIndex(tx, call, call[2], acl.Reads, unknown)
+	if d != nil && d.Name != string(call[2]) {
+		return nil, unknown
+	}
+	return d, bad
+}
+
+func (t *versionTable) cmdAddAlias(tx *fsm.Txn, call [][]byte) resp.Reply {
+	d, bad := t.aliased(tx, call)
+	if d == nil {
+		return bad
+	}
+	return searchReply(resp.OK, index.AddAlias(fsm.IndexesOf(tx), d, string(call[1])))
+}
+
+func (t *versionTable) cmdUpdateAlias(tx *fsm.Txn, call [][]byte) (reply resp.Reply) {
+	tx.Attempt(func() bool {
+		if reply = t.cmdDeleteAlias(tx, call); !reply.IsError() || reply.Text == errUnknownAlias.Text {
+			reply = t.cmdAddAlias(tx, call)
+		}
+		return !reply.IsError()
+	})
+	return reply
+}
+
+func (t *versionTable) cmdDeleteAlias(tx *fsm.Txn, call [][]byte) resp.Reply {
+	d, bad := t.findIndex(tx, call, call[1], acl.Reads, errUnknownAlias)
+	if d == nil {
+		return bad
+	}
+	if !slices.Contains(d.Aliases, string(call[1])) {
+		return errUnknownAlias
+	}
+	index.DeleteAlias(fsm.IndexesOf(tx), d, string(call[1]))
+	return resp.OK
+}
+
+func (t *versionTable) cmdListIndexes(tx *fsm.Txn, _ [][]byte) resp.Reply {
+	names := tx.NewList()
+	for _, d := range index.All(fsm.IndexesOf(tx)) {
+		tx.AddCost(1)
+		names.Add(resp.NewBulkString(d.Name))
+	}
+	return names.Reply(resp.Set)
+}
+
+func (t *versionTable) cmdTagValues(tx *fsm.Txn, call [][]byte) resp.Reply {
+	d, bad := t.findIndex(tx, call, call[1], acl.Reads, errUnknownIndex)
+	if d == nil {
+		return bad
+	}
+	f := d.Field(string(call[2]))
+	if f == nil {
+		return resp.NewError("No such field")
+	}
+	if f.Type != schema.Tag {
+		return resp.NewError("Not a tag field")
+	}
+	tags := tx.NewList()
+	index.Open(fsm.IndexesOf(tx), d).EachTag(f, func(tag string) { tags.Add(resp.NewBulkString(tag)) })
+	return tags.Reply(resp.Set)
+}

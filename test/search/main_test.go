@@ -1,0 +1,65 @@
+// Package search_test tests search indexes on real processes.
+package search_test
+
+import (
+	"os"
+	"testing"
+
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+// binary is the program.
+var binary string
+
+func TestMain(m *testing.M) {
+	nodetest.MostlyWaiting()
+	dir, err := os.MkdirTemp("", "search")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	if !testing.Short() {
+		binary = nodetest.Build(dir, "")
+	}
+	m.Run()
+}
+
+// start starts a cluster of so many nodes.
+func start(t *testing.T, size int, flags ...string) (nodes []*nodetest.Process) {
+	t.Helper()
+	nodetest.SkipIfShort(t)
+	nodetest.ReadSources(t, "../../cmd/redoubt")
+	var peers []string
+	for id := range size {
+		nodes, peers = append(nodes, nodetest.NewProcess(t, binary, id+1, ports.Search.Free(t), flags...)), append(peers, ports.Search.Free(t))
+	}
+	for i, p := range nodes {
+		p.Found(peers[i], peers...)
+		p.Launch()
+	}
+	for _, p := range nodes {
+		p.AwaitAnswer()
+		p.MustDo("DEL", "ready")
+	}
+	return nodes
+}
+
+func dial(t *testing.T, p *nodetest.Process) *nodetest.Conn {
+	t.Helper()
+	c, err := nodetest.Dial(p.Addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+func mustDo(t *testing.T, c *nodetest.Conn, call ...string) any {
+	t.Helper()
+	reply, err := c.Do(call...)
+	if err != nil {
+		t.Fatalf("%.200q: %v", call, err)
+	}
+	return reply
+}
