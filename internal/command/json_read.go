@@ -54,7 +54,9 @@ func cmdJSONGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return errJSONWrongType
 	}
 	text := jsontype.Text(row)
-	if len(g.paths) > 0 {
+	if len(g.paths) == 1 && string(g.paths[0]) == "$" { // the usual call needs no walk
+		text = jsonOfMatches(tx, text, []jsonpath.Match{jsonpath.Root(text)}, false, 0)
+	} else if len(g.paths) > 0 {
 		if text, bad = jsonAtPaths(tx, text, g.paths); bad.IsError() {
 			return bad
 		}
@@ -338,7 +340,7 @@ func (c *jsonCall) nested(value []byte) resp.Reply {
 	case jsonpath.String:
 		return c.unquoted(value)
 	case jsonpath.Integer, jsonpath.Float:
-		return numberReply(value)
+		return c.number(value)
 	}
 	if err := c.doc.Walker().Visit(value); err != nil {
 		return jsonError(err)
@@ -361,11 +363,12 @@ func (c *jsonCall) nested(value []byte) resp.Reply {
 	return resp.NewArray(elems)
 }
 
-// numberReply converts a number in compact text to an integer or a double.
-func numberReply(text []byte) resp.Reply {
+// number converts a number in compact text to an integer or a double.
+func (c *jsonCall) number(text []byte) resp.Reply {
 	if n, ok := parseInt(text); ok {
 		return resp.NewInt(n)
 	}
+	c.tx.AddCost(jsonpath.NumberCost(text))
 	f, _ := strconv.ParseFloat(string(text), 64)
 	return resp.NewDouble(f)
 }

@@ -225,7 +225,7 @@ func jsonArithmetic(operator jsontype.Operator, event string) func(c *jsonCall) 
 			return resp.NewError("bad input number")
 		}
 		results, last, bad := c.changeAll(jsonChange{event, jsonpath.Float, func(value []byte) ([]byte, resp.Reply, error) {
-			c.tx.AddCost(operator.Cost())
+			c.tx.AddCost(operator.Cost(value, operand))
 			text, err := operator.Apply(value, operand)
 			return text, c.bulk(text), err
 		}})
@@ -235,7 +235,7 @@ func jsonArithmetic(operator jsontype.Operator, event string) func(c *jsonCall) 
 		texts := make([][]byte, len(results))
 		for i, result := range results {
 			if texts[i] = []byte("null"); !result.IsNull() {
-				texts[i], results[i] = result.Bytes, numberReply(result.Bytes)
+				texts[i], results[i] = result.Bytes, c.number(result.Bytes)
 			}
 		}
 		if c.path.Legacy() {

@@ -37,6 +37,7 @@ var growthBeyondRedis = []growth{
 	{"DEL, MSET, MSETEX, ONCE, PSETEX, SETEX, UNLINK", "plain-string", "elements size",
 		"Only the cost grows: a node has to read a string that an earlier version has stored to learn its hash."},
 	{"RANDOMKEY", "", "keys elements", "It counts a bounded sample of the keys in each slot, which later reads reuse."},
+	{"JSON.MGET", "keys plain-string", "elements size", "It loads a string before it skips the key for its type."},
 	{"BITFIELD, BITFIELD_RO, GETBIT, SETBIT, GETRANGE, SUBSTR, DELEX, DELIFEQ, SET, VERSION", "plain-string", "elements size",
 		"A string that SET has stored is loaded whole if it fits into the cache, which then serves the next calls."},
 	{"APPEND, BITFIELD, BITFIELD_RO, CLUSTERSCAN, DELEX, DELIFEQ, EVAL, EVAL_RO, EVALSHA, EVALSHA_RO, EXISTS, EXPIRE, EXPIREAT, EXPIRETIME, FCALL, " +
@@ -51,11 +52,14 @@ var growthBeyondRedis = []growth{
 		"The page of an id has the fields of its entry."},
 }
 
+// growthOfDocuments applies to every command.
+var growthOfDocuments = growth{"", "json", "elements size", "A document is in the row of its key."}
+
 // growthsOf returns the growths of a command.
 func growthsOf(spec *command.Spec) []growth {
-	return slices.DeleteFunc(slices.Concat(growthOfRedis, growthBeyondRedis), func(g growth) bool {
+	return append(slices.DeleteFunc(slices.Concat(growthOfRedis, growthBeyondRedis), func(g growth) bool {
 		return !slices.Contains(strings.Split(g.commands, ", "), spec.Name)
-	})
+	}), growthOfDocuments)
 }
 
 // explains reports whether a call may grow. The chosen calls need few elements however many there are.

@@ -24,12 +24,6 @@ type term struct {
 	fromRoot bool
 }
 
-// workPerNumber is the work of converting the text of a number, and workPerDigit is added for each of its bytes.
-const (
-	workPerNumber = 32
-	workPerDigit  = 4
-)
-
 func (w *Walker) holds(filter anyOf, current Match) bool {
 	fails := func(c condition) bool { return !w.spend(0) || !w.meets(&c, current) }
 	return slices.ContainsFunc(filter, func(all []condition) bool { return !slices.ContainsFunc(all, fails) })
@@ -88,7 +82,7 @@ func (w *Walker) compare(a, b []byte) (order int, ordered bool) {
 	typeA, typeB := TypeOf(a), TypeOf(b)
 	switch {
 	case typeA.IsNumber() && typeB.IsNumber():
-		w.spend(2*workPerNumber + workPerDigit*int64(len(a)+len(b)))
+		w.spend(workPerUnit * (NumberCost(a) + NumberCost(b)))
 		return compareNumbers(a, b, typeA == Integer && typeB == Integer), true
 	case typeA != typeB || typeA == Array || typeA == Object:
 		return 0, false

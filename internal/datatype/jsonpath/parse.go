@@ -77,6 +77,7 @@ func (p *parser) stop(err error) {
 
 func (p *parser) fail(expected string) {
 	before, after := p.text[max(0, p.at-excerptMax):p.at], p.text[p.at:min(len(p.text), p.at+excerptMax)]
+	//lint:ignore ST1005 the text is that of Redis
 	p.stop(fmt.Errorf("Error occurred on position %d, \"%s <<<<---- %s\", expected one of the following: %s", p.at, before, after, expected))
 }
 

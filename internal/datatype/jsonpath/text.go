@@ -51,6 +51,17 @@ func TypeOf(value []byte) Type {
 	return Integer
 }
 
+// NumberCost returns the cost of converting the text of a number. Package strconv takes a hundred times longer than usual for
+// some numbers that have many digits or are near the ends of the range.
+func NumberCost(text []byte) int64 {
+	const usualBytesMax, usualExponentDigits, slowCost = 40, 2, 200
+	e := bytes.IndexAny(text, "eE")
+	if len(text) > usualBytesMax || e >= 0 && len(bytes.TrimLeft(text[e+1:], "+-")) > usualExponentDigits {
+		return slowCost + int64(len(text))/usualBytesMax
+	}
+	return 1
+}
+
 // Match is the place of a value in a text.
 type Match struct {
 	// Lead is the offset of the name if the value is a member of an object. Otherwise it equals Start.

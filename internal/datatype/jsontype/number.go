@@ -6,12 +6,13 @@ import (
 	"math"
 	"strconv"
 
+	"redoubt/internal/datatype/jsonpath"
 	"redoubt/internal/detmath"
 )
 
 const (
-	// floatCost is the cost of converting a floating-point number from text and back, and powerCost that of a power.
-	floatCost = 2
+	// printCost is the cost of printing a floating-point number, and powerCost that of a power.
+	printCost = 1
 	powerCost = 20
 	// integerDigitsSafe is how many digits always fit into 64 bits, and floatDigitsSafe how many survive a floating-point number.
 	integerDigitsSafe = 18
@@ -63,7 +64,7 @@ func (p *parser) number() {
 	case !hasExponent && (fraction == nil && isInteger(text) || fraction != nil && isShortest(whole, fraction)):
 		p.out = append(p.out, text...)
 	default:
-		p.store.AddCost(floatCost)
+		p.store.AddCost(jsonpath.NumberCost(text) + printCost)
 		f, err := strconv.ParseFloat(string(text), 64)
 		if err != nil {
 			p.at--
@@ -121,11 +122,12 @@ const (
 )
 
 // Cost returns the cost of Apply.
-func (o Operator) Cost() int64 {
+func (o Operator) Cost(a, b []byte) int64 {
+	cost := jsonpath.NumberCost(a) + jsonpath.NumberCost(b) + printCost
 	if o == Power {
-		return powerCost
+		cost += powerCost
 	}
-	return 2 * floatCost
+	return cost
 }
 
 // Apply returns the result for two numbers in compact text. Two signed integers give an integer, which wraps around as in

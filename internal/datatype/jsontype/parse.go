@@ -31,6 +31,7 @@ const (
 )
 
 var (
+	//lint:ignore ST1005 the text is that of Redis
 	errUTF8  = errors.New("Couldn't parse as UTF-8 string")
 	errDepth = fmt.Errorf("ERR recursion limit exceeded: a document has at most %d levels", DepthMax)
 )
