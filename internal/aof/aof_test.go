@@ -152,7 +152,7 @@ func TestReplay(t *testing.T) {
 		"INCR d; RENAME d e":                                                                            "0 e@1000 2",
 		"SET d 5 PXAT 7; XADD x 1 f v; INCR d; PEXPIREAT d 9 GT":                                        "0 d@9 6, 0 x@0 1",
 		"SELECT 40; SET a 1; MOVE a 50; SWAPDB 0 60; FLUSHDB":                                           "50 a@0 1, 60 d@1000 1",
-		"PING; CF.ADD d 1; LPUSH d a":                                                               "0 d@1000 1, CF.ADD unknown=true, LPUSH unknown=false",
+		"PING; CF.ADD d 1; LPUSH d a":                                                                   "0 d@1000 1, CF.ADD unknown=true, LPUSH unknown=false",
 		"DEL d; HSET h a 1 b 2; HPEXPIREAT h 5 FIELDS 2 a b; HPERSIST h FIELDS 1 b":                     "0 h@0 a@5 b@0",
 		"DEL d; XADD x MAXLEN = 5 IDMP p i 1 f v; XADD x IDMPAUTO p 2 IDMP v; XIDMPRECORD x p i 1":      "0 x@0 2",
 		"DEL d; XADD x IDMP p i 1 f v; XADD x IDMP p i MAXLEN ~ 5 * f v; XADD x IDMPAUTO p * f v":       "0 x@0 1",
@@ -183,5 +183,18 @@ func TestScriptSelectsBorrowedDatabase(t *testing.T) {
 	}
 	if _, err := d.place(0, [][]byte{[]byte("EVAL"), []byte("redis.call('SELECT',1)"), []byte("0")}); err != errScriptSelects {
 		t.Error(err)
+	}
+}
+
+// TestReplayDropsDocuments has more documents than one command indexes or deletes by itself.
+func TestReplayDropsDocuments(t *testing.T) {
+	var content strings.Builder
+	for i := range 20_000 {
+		content.WriteString(commands(fmt.Sprintf("HSET h:%d t %[1]d", i)))
+	}
+	content.WriteString(commands("FT._CREATEIFNX i PREFIX 1 h: SCHEMA t TAG; FT._DROPIFX i; SET h:7 again; FT._CREATEIFNX j SCHEMA n GEO"))
+	left := replayed(t, content.String())
+	if got, want := strings.Join(left, ", "), "0 [FT.CREATE j ON HASH PREFIX 1  SCHEMA n GEO], 0 h:7@0 again"; got != want {
+		t.Errorf("got %.300s, want %s", got, want)
 	}
 }

@@ -2,6 +2,7 @@ package aof
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"redoubt/internal/rdb"
 	"redoubt/internal/rebuild"
 	"redoubt/internal/resp"
+	"redoubt/internal/search/index"
 	"redoubt/raftnode"
 )
 
@@ -48,6 +50,10 @@ const (
 	batchBytes = 4 << 20
 )
 
+// indexStep is the replay's own call, which does a step of building and dropping search indexes, and says whether work is left. In
+// a cluster, the sweeps of expired keys do those steps.
+const indexStep = "index step"
+
 // NewReplay makes a keyspace in an empty directory. refused learns of the commands that fail.
 func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 	table, err := command.NewTable()
@@ -55,7 +61,13 @@ func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 		return nil, err
 	}
 	exec := func(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
-		tx.Replay(func() { reply = table.Exec(tx, command.PublicForm(args)) })
+		tx.Replay(func() {
+			if string(args[0]) == indexStep {
+				reply = resp.NewBool(index.Step(fsm.IndexesOf(tx), true))
+			} else {
+				reply = table.Exec(tx, command.PublicForm(args))
+			}
+		})
 		return reply
 	}
 	state, err := fsm.Open(fsm.Options{FS: vfs.Default, Dir: dir, Exec: exec, Version: raftnode.VersionMax, UnitMB: 1 << 20,
@@ -118,10 +130,23 @@ func (r *Replay) Command(db int, args [][]byte) error {
 	case spec.Run == nil && !spec.Flags.IsWrite(): // such as PING
 	case spec.Run == nil:
 		r.refused(Refusal{DB: db, Args: args, Unknown: true})
+	case command.ChangesIndexes(args):
+		return cmp.Or(r.queue(db, args), r.execute(), r.finishIndexes())
 	default:
 		return r.queue(db, args)
 	}
 	return nil
+}
+
+// finishIndexes does what a command on an index has left to the background, so that the documents of a dropped index are gone
+// before the next command.
+func (r *Replay) finishIndexes() error {
+	for {
+		req := fsm.Request{Calls: []fsm.Call{{Args: [][]byte{[]byte(indexStep)}}}, Users: fsm.Unchecked}
+		if err := r.apply(&req); err != nil || len(req.Replies) == 0 || req.Replies[0].Int == 0 {
+			return err
+		}
+	}
 }
 
 func (r *Replay) queue(db int, args [][]byte) (err error) {

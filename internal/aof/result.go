@@ -34,9 +34,6 @@ func (r *Replay) Result(h Handler) error {
 }
 
 func (r *Replay) indexes(h Handler) error {
-	if r.table.Lookup([]byte("FT._LIST")) == nil {
-		return nil
-	}
 	names, err := r.read(0, "FT._LIST")
 	if err != nil {
 		return err

@@ -5,11 +5,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"redoubt/internal/rdb"
+	"redoubt/test/nodetest"
 )
 
 func lines(all ...Index) string {
@@ -23,22 +23,6 @@ func lines(all ...Index) string {
 		}
 	}
 	return strings.Join(text, "\n")
-}
-
-// serialised returns the data of a module that consists of integers, floats and strings.
-func serialised(encoding uint64, items ...[]any) []byte {
-	w := rdb.NewModuleWriter(rdb.ModuleID(rdb.IndexType, encoding))
-	for _, item := range slices.Concat(items...) {
-		switch item := item.(type) {
-		case int:
-			w.Unsigned(uint64(item))
-		case float64:
-			w.Double(item)
-		case string:
-			w.String([]byte(item))
-		}
-	}
-	return w.End()
 }
 
 // TestIndexEncodings has the layouts of vector fields, which change the most. Only those of encoding 24 are known from a file.
@@ -65,22 +49,22 @@ func TestIndexEncodings(t *testing.T) {
 		if c.encoding >= encodingIndexAll {
 			rule = append(rule, 0)
 		}
-		data := serialised(c.encoding, []any{1, "i\x00", 0x5b, 2, "t\x00", 1, "$.t\x00", tagField, 0x221, 0, 7, "\x00"},
+		data := nodetest.IndexData(c.encoding, []any{1, "i\x00", 0x5b, 2, "t\x00", 1, "$.t\x00", tagField, 0x221, 0, 7, "\x00"},
 			[]any{"v\x00", 0, vectorField, 0, -1}, c.vector, rule, []any{0, 0, 1, "a\x00"})
 		want := "FT.CREATE i ON JSON PREFIX 1 p: SCORE 0.5 STOPWORDS 0 SCHEMA $.t AS t TAG CASESENSITIVE INDEXMISSING SORTABLE UNF " +
 			"v VECTOR " + c.want + "\nFT.ALIASADD a i"
 		if got := lines(IndexesInFile(rdb.ReadModule(data))...); got != want {
 			t.Errorf("encoding %d:\n%s\nwant\n%s", c.encoding, got, want)
 		}
-		for end := len(serialised(c.encoding, []any{1, "i\x00"})); end < len(data); end++ {
+		for end := len(nodetest.IndexData(c.encoding, []any{1, "i\x00"})); end < len(data); end++ {
 			if got := lines(IndexesInFile(rdb.ReadModule(data[:end]))...); !strings.HasPrefix(got, `lost: search index "i" and 0 more`) {
 				t.Fatalf("encoding %d, the first %d bytes: %s", c.encoding, end, got)
 			}
 		}
 	}
 	for want, data := range map[string][]byte{
-		"encoding 99 is not known":    serialised(99, []any{1}),
-		`search index "i" and 4 more`: serialised(24, []any{5, "i", 0, 1 << 60, "f", 0, 0x40, 0, 0}),
+		"encoding 99 is not known":    nodetest.IndexData(99, []any{1}),
+		`search index "i" and 4 more`: nodetest.IndexData(24, []any{5, "i", 0, 1 << 60, "f", 0, 0x40, 0, 0}),
 	} {
 		if got := lines(IndexesInFile(rdb.ReadModule(data))...); !strings.Contains(got, want) || strings.Contains(got, "FT.CREATE") {
 			t.Errorf("got %s, want %s", got, want)

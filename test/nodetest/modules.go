@@ -3,7 +3,10 @@ package nodetest
 import (
 	"crypto/sha1"
 	"fmt"
+	"slices"
 	"strings"
+
+	"redoubt/internal/rdb"
 )
 
 // ModuleKeys returns the keys that ModuleCalls writes: a short and a long JSON document, a Bloom filter in its row, one that has
@@ -36,4 +39,20 @@ func ModuleDigest(prefix string, do func(args ...string) any) (digest string) {
 		digest += fmt.Sprintf("%s %v %v %.4x\n", key, do("TYPE", key), do("EXPIRETIME", key), sha1.Sum(fmt.Append(nil, do("DUMP", key))))
 	}
 	return digest
+}
+
+// IndexData serialises integers, floats and strings as a value of rdb.IndexType.
+func IndexData(encoding uint64, items ...[]any) []byte {
+	w := rdb.NewModuleWriter(rdb.ModuleID(rdb.IndexType, encoding))
+	for _, item := range slices.Concat(items...) {
+		switch item := item.(type) {
+		case int:
+			w.Unsigned(uint64(item))
+		case float64:
+			w.Double(item)
+		case string:
+			w.String([]byte(item))
+		}
+	}
+	return w.End()
 }

@@ -86,7 +86,7 @@ var rules = map[string]rule{
 	"internal/command": {inside: []string{"fsm", "internal/acl", "internal/datatype", "internal/detmath", "internal/geo", "internal/glob", "internal/rdb", "internal/resp", "internal/script", "internal/search", "internal/shard", "internal/slots"},
 		outside: anything, denied: append([]string{pebble, "github.com/tidwall/redcon"}, impure...)},
 	"internal/acl":         {inside: []string{"internal/glob"}, outside: []string{"github.com/tidwall/btree"}, denied: impure},
-	"internal/aof":         {inside: []string{"fsm", "internal/command", "internal/engine", "internal/rdb", "internal/rebuild", "internal/resp", "internal/words", "raftnode"}, outside: []string{pebble + "/vfs"}},
+	"internal/aof":         {inside: []string{"fsm", "internal/command", "internal/engine", "internal/rdb", "internal/rebuild", "internal/resp", "internal/search/index", "internal/words", "raftnode"}, outside: []string{pebble + "/vfs"}},
 	"internal/archive":     {inside: []string{"internal/atomicfile", "internal/objectstore", "raftnode"}, outside: []string{"filippo.io/age", "github.com/klauspost/compress", pebble + "/vfs", "go.etcd.io/raft/v3/raftpb", "golang.org/x/sync"}},
 	"internal/objectstore": {inside: []string{"internal/atomicfile", "internal/await"}, outside: []string{"github.com/minio/minio-go/v7", pebble + "/vfs"}},
 	"internal/redisreply":  {outside: []string{"github.com/gomodule/redigo"}},
