@@ -57,7 +57,7 @@ func CursorOfSlot(slot int) uint64 {
 
 // slotTags has for each slot the first of the shortest words of digits and letters that hash to it.
 var slotTags = sync.OnceValue(func() *[fsm.Slots]string {
-	const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	const letters = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	var tags [fsm.Slots]string
 	var word [8]byte
 	for n, missing := 1, len(tags); missing > 0; n++ {
