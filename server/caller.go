@@ -254,7 +254,7 @@ func (c *Caller) run(req *fsm.Request, e *executed) (replies []resp.Reply, again
 		err = command.ErrNoLeader
 	}
 	begun := g.clock.now()
-	if err == nil && g.shards.View() != nil {
+	if err == nil && g.state.shards.View() != nil {
 		err = c.doRouted(req, e.ran)
 	} else if err == nil {
 		err = c.do(req)

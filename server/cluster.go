@@ -97,7 +97,7 @@ func slotCall(s *session, args ...[]byte) resp.Reply {
 }
 
 func notForClusters(s *session, args [][]byte) resp.Reply {
-	if s.gateway.shards.View() != nil {
+	if s.gateway.state.shards.View() != nil {
 		return syntax.Errorf("CLUSTER %s is not supported: SHARD administers the slots, and RAFT the nodes of a shard", bytes.ToUpper(args[1]))
 	}
 	return syntax.Errorf("CLUSTER %s is not supported: all slots belong to one shard, and RAFT administers its nodes",

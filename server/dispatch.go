@@ -108,11 +108,11 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 		refusal, s.misplaced = errLoading, true
 	case refusesAsRemoved(s, r):
 		refusal = errRemoved
-	case r.users && s.multi.open && s.gateway.shards.View() != nil:
+	case r.users && s.multi.open && s.gateway.state.shards.View() != nil:
 		refusal = errUsersInMulti
 	case s.options.expectsSelect && r.write:
 		refusal = errNotSelected
-	case s.options.db.Load() != 0 && r.needsData() && r.spec.Flags&command.PubSub == 0 && s.gateway.shards.View() != nil:
+	case s.options.db.Load() != 0 && r.needsData() && r.spec.Flags&command.PubSub == 0 && s.gateway.state.shards.View() != nil:
 		refusal = command.NotInCluster("SELECT is") // it was selected before sharding began
 	case s.options.debugs && r.script:
 		refusal = errNotDebugged
@@ -160,7 +160,7 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 		s.out.HoldPushes()
 		defer s.releasePushes()
 	}
-	if first.users && s.gateway.shards.View() != nil {
+	if first.users && s.gateway.state.shards.View() != nil {
 		dispatchUsers(s, first, &commands[0].Args)
 		return 1
 	}

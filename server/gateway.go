@@ -16,7 +16,6 @@ import (
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/internal/shard/admin"
-	"redoubt/internal/shard/link"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/cursors"
@@ -48,7 +47,6 @@ type gateway struct {
 	failures    errorReplies
 	cursors     cursors.Table
 
-	shards     link.Cluster
 	copier     *admin.Copier
 	topology   *topology.Tracker
 	table      *command.Table

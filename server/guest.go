@@ -111,8 +111,8 @@ func (s *session) controlGuest(verb string, args [][]byte) resp.Reply {
 		return resp.NewInt(s.id)
 	case verb == router.VerbBegin:
 		return s.beginGuestCalls(args)
-	case verb == router.VerbSlots && g.shards.View() != nil:
-		return resp.NewBulkString(g.shards.View().Owned.String())
+	case verb == router.VerbSlots && g.state.shards.View() != nil:
+		return resp.NewBulkString(g.state.shards.View().Owned.String())
 	case verb == router.VerbUnwatch:
 		s.multi.unwatch()
 		return resp.Reply{}

@@ -169,7 +169,7 @@ func (h *connectionCommands) hello(s *session, args [][]byte) resp.Reply {
 		about = append(about, resp.NewBulkString("role"), resp.NewBulkString(role))
 	}
 	about = append(about, resp.NewBulkString("modules"), moduleList(s, nil))
-	if s.speaksCluster() && s.gateway.shards.View() != nil { // a tool that may not call CLUSTER must not take one shard for all
+	if s.speaksCluster() && s.gateway.state.shards.View() != nil { // a tool that may not call CLUSTER must not take one shard for all
 		about = append(about, resp.NewBulkString("sharding"), resp.NewBulkString("yes"))
 	}
 	return resp.NewMap(about)

@@ -22,7 +22,7 @@ var (
 )
 
 func (g *gateway) newCopier(node admin.Node) *admin.Copier {
-	return admin.NewCopier(admin.Config{Cluster: g.shards, Node: node, OpenDefault: g.table.OpenDefaultUser().Encode(), Logger: g.log,
+	return admin.NewCopier(admin.Config{Cluster: g.state.shards, Node: node, OpenDefault: g.table.OpenDefaultUser().Encode(), Logger: g.log,
 		Leading: func() bool { return g.engine.View().Role == roleLeader }, StoreInitial: g.storeInitialUsers, Execute: g.executeChange})
 }
 
@@ -74,7 +74,7 @@ func (g *gateway) executeChange(c admin.Change) resp.Reply {
 // changeEverywhere executes a call that changes users or common settings, for the command that the session is handling.
 func changeEverywhere(s *session, call fsm.Call) resp.Reply {
 	g := s.gateway
-	view := g.shards.View()
+	view := g.state.shards.View()
 	if view != nil && view.Self != shard.Home {
 		// Any request confirms the login, which then outlasts a change of the password, as in Redis.
 		if reply := s.replyTo(&fsm.Request{Calls: []fsm.Call{command.CountProgramsCall()}, Latest: true}); reply.IsError() {
@@ -84,7 +84,7 @@ func changeEverywhere(s *session, call fsm.Call) resp.Reply {
 			User: []byte(s.who.Name()), Born: s.who.Born()})
 	}
 	reply := s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Client: uint64(s.id)})
-	if g.shards.View() == nil {
+	if g.state.shards.View() == nil {
 		return reply
 	}
 	return g.copier.Spread(g.ctx, reply) // the change may have ended this session
@@ -106,7 +106,7 @@ func dispatchUsers(s *session, r *route, args *[][]byte) {
 func storeInShards(s *session, pairs []string) resp.Reply {
 	var own, common []string
 	for pair := range slices.Chunk(pairs, 2) {
-		if s.gateway.shards.View() == nil || command.IsOfOneShard(pair[0]) {
+		if s.gateway.state.shards.View() == nil || command.IsOfOneShard(pair[0]) {
 			own = append(own, pair...)
 		} else {
 			common = append(common, pair...)

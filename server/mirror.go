@@ -32,7 +32,7 @@ func (s *session) openMirror() resp.Reply {
 	if s.subs.mirror.Load() != nil {
 		return resp.Reply{}
 	}
-	shards, about := s.gateway.shards, relay.Describe(s.conn)
+	shards, about := s.gateway.state.shards, relay.Describe(s.conn)
 	about.TLS, about.Guest = s.conn.IsTLS(), &relay.Guest{User: acl.DefaultName, Trusted: true}
 	m, err := mirror.Open(s.life.ctx, shards, about, &s.subs, !s.speaksCluster())
 	if err != nil {

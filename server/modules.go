@@ -17,7 +17,7 @@ func (g *gateway) modules() (names []string) {
 		return nil
 	}
 	for _, m := range command.Modules {
-		if m.Category != command.CategorySearch || g.shards.View() == nil {
+		if m.Category != command.CategorySearch || g.state.shards.View() == nil {
 			names = append(names, m.Name)
 		}
 	}

@@ -17,7 +17,7 @@ var errNotServed = resp.NewError("CLUSTERDOWN Hash slot not served")
 // isElsewhere reports whether a slot belongs to another shard, as far as this node knows. Calls on a slot that is about to
 // arrive go to the engine, where they wait: the source may already be sending its clients here.
 func (g *gateway) isElsewhere(slot uint16) bool {
-	v := g.shards.View()
+	v := g.state.shards.View()
 	return v != nil && !v.Owned.Has(slot) && (v.In.Phase != shard.Readied || !v.In.Range.Has(slot))
 }
 
@@ -41,7 +41,7 @@ func (s *session) locate(reply *resp.Reply) {
 	if !moved || !s.speaksCluster() && !s.relayed.IsGuest() {
 		return
 	}
-	v := s.gateway.shards.View()
+	v := s.gateway.state.shards.View()
 	if v == nil { // a script has made the reply
 		return
 	}
@@ -57,7 +57,7 @@ func (s *session) locate(reply *resp.Reply) {
 // checkServed returns command.Moved unless this shard serves the slot of a shard channel. It asks the engine, so it passes
 // a read barrier, and waits for a slot that is arriving.
 func (g *gateway) checkServed(channel []byte) resp.Reply {
-	if g.shards.View() == nil {
+	if g.state.shards.View() == nil {
 		return resp.Reply{}
 	}
 	req := &fsm.Request{Calls: []fsm.Call{command.WatchCall(0, [][]byte{channel})}, Latest: true, NoTouch: true, Users: fsm.Unchecked}

@@ -154,7 +154,7 @@ func (h *pubsubCommands) subscribe(kind pubsub.Kind, word string) handler {
 				s.subs.repeat(word, mirrored)
 			}
 		})
-		if v := s.gateway.shards.View(); ofSlot && v != nil && !v.Owned.Has(fsm.Slot(args[1])) { // it has left since checkServed
+		if v := s.gateway.state.shards.View(); ofSlot && v != nil && !v.Owned.Has(fsm.Slot(args[1])) { // it has left since checkServed
 			h.broker.local.EndShardChannels(func(channel string) bool { return fsm.Slot([]byte(channel)) == fsm.Slot(args[1]) })
 		}
 		if s.who.Users() == s.gateway.users.Current() {

@@ -219,7 +219,7 @@ func (h *topologyCommands) beginFollowing(s *session, host string, port int64) r
 	if s.isSentinel() && !h.source.active() {
 		return s.refuseSentinel()
 	}
-	if s.gateway.shards.View() != nil { // the log refuses it too, but only after the server has been contacted
+	if s.gateway.state.shards.View() != nil { // the log refuses it too, but only after the server has been contacted
 		return command.ErrFollowSharded
 	}
 	if err := h.source.follower.Check(s.life.ctx, addr); err != nil {

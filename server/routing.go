@@ -31,7 +31,7 @@ type routing struct {
 
 // routedView returns the view of the shards if the node routes the calls of the client, and otherwise nil.
 func (s *session) routedView() *shard.View {
-	if v := s.gateway.shards.View(); v != nil && !s.speaksCluster() && !s.relayed.IsGuest() {
+	if v := s.gateway.state.shards.View(); v != nil && !s.speaksCluster() && !s.relayed.IsGuest() {
 		return v
 	}
 	return nil
@@ -41,7 +41,7 @@ func (s *session) routedView() *shard.View {
 func (s *session) router() *routing {
 	if s.routing == nil {
 		r := &routing{session: s}
-		r.Client = router.NewClient(s.gateway.shards, r, s.gateway.routeTimeout)
+		r.Client = router.NewClient(s.gateway.state.shards, r, s.gateway.routeTimeout)
 		s.routing, s.multi.router, s.cache.router = r, r.Client, r.Client
 		context.AfterFunc(s.life.ctx, func() {
 			if s.life.killed.Load() { // a server that shuts down still answers what is being executed
@@ -70,7 +70,7 @@ type localBatch struct {
 }
 
 func (s *session) newBatch() localBatch {
-	if v := s.gateway.shards.View(); v != nil && s.speaksCluster() {
+	if v := s.gateway.state.shards.View(); v != nil && s.speaksCluster() {
 		return localBatch{routed: true}
 	} else if v != nil {
 		return localBatch{router.Batch{View: v}, !s.relayed.IsGuest()}
@@ -226,7 +226,7 @@ func (s *session) executeQueued() error {
 	}
 	if s.routedView() == nil {
 		err := here()
-		if moved := movedIn(req, err); moved.IsError() && s.gateway.shards.View() != nil {
+		if moved := movedIn(req, err); moved.IsError() && s.gateway.state.shards.View() != nil {
 			req.Discard()
 			return wholeReply{moved}
 		}
@@ -298,7 +298,7 @@ func (r *routing) Visitor() router.Visit { return r.session.gateway.visitor(r.se
 
 func (g *gateway) visitor(client relay.Client) router.Visit {
 	return func(ctx context.Context, to shard.ID) (net.Conn, int64, error) {
-		return relay.Visit(ctx, g.shards, to, client)
+		return relay.Visit(ctx, g.state.shards, to, client)
 	}
 }
 

@@ -28,7 +28,7 @@ func (c *Caller) takeRouter() (r *callerRouting) {
 	case r = <-g.idleRouters:
 	default:
 		r = &callerRouting{}
-		r.Client = router.NewClient(g.shards, r, g.routeTimeout)
+		r.Client = router.NewClient(g.state.shards, r, g.routeTimeout)
 		r.stop = context.AfterFunc(g.ctx, r.Close)
 	}
 	r.caller = c

@@ -92,7 +92,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.gateway = &gateway{ctx: s.ctx, engine: engine, log: s.log, clock: clock, nanoseconds: func() int64 { return int64(clock.now()) },
 		table: table, routes: routes, state: s.state, modes: modes, users: users, protection: protection, pause: paused,
 		queues: queues, resources: s.resources, recorder: s.recorder, failures: failures,
-		shards: s.state.shards, topology: s.topology, routeTimeout: cfg.RequestTimeout, idleRouters: make(chan *callerRouting, idleRoutersMax)}
+		topology: s.topology, routeTimeout: cfg.RequestTimeout, idleRouters: make(chan *callerRouting, idleRoutersMax)}
 	s.gateway.busyAfter.Store(busyDefault)
 	s.gateway.copier = s.gateway.newCopier(engine)
 	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, modes: modes, clients: s.clients, resources: s.resources,

@@ -100,7 +100,9 @@ func (l *lifetime) kill() {
 func (s *session) speaksCluster() bool { return s.gateway.modes.cluster.Load() && !s.conn.Plain }
 
 // hasOneDatabase reports whether the client may use only database 0.
-func (s *session) hasOneDatabase() bool { return s.speaksCluster() || s.gateway.shards.View() != nil }
+func (s *session) hasOneDatabase() bool {
+	return s.speaksCluster() || s.gateway.state.shards.View() != nil
+}
 
 // serveCommands is the handler for redcon, which delivers a few KiB at a time. Commands are collected while the
 // connection knows of more, so that a whole pipeline is executed together.

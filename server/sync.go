@@ -121,7 +121,7 @@ func openSyncFile(s *session, args [][]byte) resp.Reply {
 	if err := s.executeForHandler(req); err != nil {
 		return s.gateway.failures.reply(err)
 	}
-	if v := s.gateway.shards.View(); v != nil && !v.Owned.Covers(slots.All) && !s.options.replConf.functionsOnly {
+	if v := s.gateway.state.shards.View(); v != nil && !v.Owned.Covers(slots.All) && !s.options.replConf.functionsOnly {
 		req.Discard()
 		return errSyncShards
 	}
