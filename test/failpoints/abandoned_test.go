@@ -38,12 +38,12 @@ func TestClientsThatGaveUp(t *testing.T) {
 		push = append(push, strconv.Itoa(i))
 	}
 	leader.MustDo(push...)
-	tried := at.point("forward-before").hits
+	tried := at.point("forward-before").Hits
 	writer := dial(t, at)
 	if err := writer.Send("RPUSH", "given up", "x"); err != nil {
 		t.Fatal(err)
 	}
-	nodetest.Eventually(t, "the calls are under way", func() bool { return at.point("forward-before").hits > tried+1 })
+	nodetest.Eventually(t, "the calls are under way", func() bool { return at.point("forward-before").Hits > tried+1 })
 	for _, c := range append(clients, writer) {
 		c.Close()
 	}

@@ -216,22 +216,22 @@ func (c *cluster) read(p *process) map[string]string {
 }
 
 // during runs f as a subtest for every point and stops after the first failure.
-func (c *cluster) during(points []failpoint, f func(failpoint)) {
+func (c *cluster) during(points []nodetest.Failpoint, f func(nodetest.Failpoint)) {
 	outer := c.t
 	defer func() { c.setTest(outer) }()
 	for _, p := range points {
 		start := time.Now()
-		ok := outer.Run(p.name, func(t *testing.T) {
+		ok := outer.Run(p.Name, func(t *testing.T) {
 			c.setTest(t)
 			for _, w := range c.writers {
-				w.now.Store(&p.name)
+				w.now.Store(&p.Name)
 			}
 			f(p)
 		})
 		if !ok {
 			return // the cluster may be broken: further subtests would prove nothing
 		}
-		outer.Logf("%s took %v", p.name, time.Since(start).Round(10*time.Millisecond))
+		outer.Logf("%s took %v", p.Name, time.Since(start).Round(10*time.Millisecond))
 	}
 }
 

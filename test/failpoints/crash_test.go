@@ -173,19 +173,19 @@ func TestLongCrash(t *testing.T) {
 	c := newCluster(t)
 	// Only shards reach the steps of moves and repairs. TestLongShards in test/torture and TestRecoverDuringMove in
 	// test/shards crash them there.
-	points := slices.DeleteFunc(c.nodes[0].points(), func(f failpoint) bool {
-		return strings.HasPrefix(f.name, "move-") || strings.HasPrefix(f.name, "repair-")
+	points := slices.DeleteFunc(c.nodes[0].Failpoints(), func(f nodetest.Failpoint) bool {
+		return strings.HasPrefix(f.Name, "move-") || strings.HasPrefix(f.Name, "repair-")
 	})
-	c.during(points, func(f failpoint) {
+	c.during(points, func(f nodetest.Failpoint) {
 		again := false
-		c.provoke(f.name, "crash", func(armed *process) {
-			c.awaitCrash(f.name, armed)
+		c.provoke(f.Name, "crash", func(armed *process) {
+			c.awaitCrash(f.Name, armed)
 			if again {
-				armed.launch(f.name + "=crash")
-				c.awaitCrash(f.name, armed)
+				armed.launch(f.Name + "=crash")
+				c.awaitCrash(f.Name, armed)
 			}
 			armed.launch()
-			c.awaitProgress(f.name)
+			c.awaitProgress(f.Name)
 			again = true
 		})
 	})

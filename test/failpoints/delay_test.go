@@ -18,24 +18,24 @@ var delayed = []string{"forward-taken", "log-append-before", "log-sync-before", 
 func TestDelay(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	var points []failpoint
+	var points []nodetest.Failpoint
 	for _, name := range delayed {
-		points = append(points, failpoint{name: name})
+		points = append(points, nodetest.Failpoint{Name: name})
 	}
-	c.during(points, func(f failpoint) {
+	c.during(points, func(f nodetest.Failpoint) {
 		old := c.leader()
-		before := old.point(f.name).hits
-		old.arm(f.name, "delay 700ms")
-		if f.name != "hard-state-before" { // a vote needs an election first
-			c.awaitAt(f.name, old, f.name+" is hit", func() bool { return old.point(f.name).hits > before })
+		before := old.point(f.Name).Hits
+		old.arm(f.Name, "delay 700ms")
+		if f.Name != "hard-state-before" { // a vote needs an election first
+			c.awaitAt(f.Name, old, f.Name+" is hit", func() bool { return old.point(f.Name).Hits > before })
 		}
 		old.arm("send-before", "error")
 		c.leaderBut(old)
-		c.awaitProgressOn(f.name, c.nodes[old.ID%3]) // the only node whose writers do not read through the old leader
-		c.awaitAt(f.name, old, f.name+" is hit", func() bool { return old.point(f.name).hits > before })
+		c.awaitProgressOn(f.Name, c.nodes[old.ID%3]) // the only node whose writers do not read through the old leader
+		c.awaitAt(f.Name, old, f.Name+" is hit", func() bool { return old.point(f.Name).Hits > before })
 		old.arm("send-before", "off")
-		old.arm(f.name, "off")
-		c.awaitProgress(f.name)
+		old.arm(f.Name, "off")
+		c.awaitProgress(f.Name)
 	})
 	if !t.Failed() {
 		c.verify()
@@ -47,9 +47,9 @@ func TestDelay(t *testing.T) {
 func TestSlowDisk(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	c.during([]failpoint{{name: "log-sync-before"}}, func(f failpoint) {
+	c.during([]nodetest.Failpoint{{Name: "log-sync-before"}}, func(f nodetest.Failpoint) {
 		old, elections := c.leader(), 0
-		old.arm(f.name, "delay 200ms")
+		old.arm(f.Name, "delay 200ms")
 		nodetest.Eventually(c.t, "the leader logs that it hands over", func() bool {
 			leader := c.leader()
 			if old.logged("leadership is handed over: this node's disk is slower") {
@@ -59,15 +59,15 @@ func TestSlowDisk(t *testing.T) {
 				if elections++; elections > 2 {
 					c.t.Fatal("slow disks cause elections, and no leader hands over")
 				}
-				old.arm(f.name, "off")
+				old.arm(f.Name, "off")
 				old = leader
-				old.arm(f.name, "delay 200ms")
+				old.arm(f.Name, "delay 200ms")
 			}
 			return false
 		})
 		c.leaderBut(old)
-		old.arm(f.name, "off")
-		c.awaitProgress(f.name)
+		old.arm(f.Name, "off")
+		c.awaitProgress(f.Name)
 	})
 	if !t.Failed() {
 		c.verify()

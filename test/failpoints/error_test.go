@@ -33,28 +33,28 @@ func TestLongError(t *testing.T) {
 	nodetest.Long(t)
 	t.Parallel()
 	c := newCluster(t)
-	var fallible []failpoint
-	for _, f := range c.nodes[0].points() {
-		if f.fallible {
+	var fallible []nodetest.Failpoint
+	for _, f := range c.nodes[0].Failpoints() {
+		if f.Fallible {
 			fallible = append(fallible, f)
 		}
 	}
-	c.during(fallible, func(f failpoint) {
+	c.during(fallible, func(f nodetest.Failpoint) {
 		action := "error"
-		if effects[f.name] == loses {
+		if effects[f.Name] == loses {
 			action = "error 1 in 3"
 		}
-		c.provoke(f.name, action, func(armed *process) {
-			switch effects[f.name] {
+		c.provoke(f.Name, action, func(armed *process) {
+			switch effects[f.Name] {
 			case stops:
-				c.checkStops(armed, f.name)
+				c.checkStops(armed, f.Name)
 			case loses:
-				before := armed.point(f.name).hits
-				c.awaitAt(f.name, armed, f.name+" is hit often", func() bool { return armed.point(f.name).hits > before+50 })
-				c.awaitProgress(f.name)
-				armed.arm(f.name, "off")
+				before := armed.point(f.Name).Hits
+				c.awaitAt(f.Name, armed, f.Name+" is hit often", func() bool { return armed.point(f.Name).Hits > before+50 })
+				c.awaitProgress(f.Name)
+				armed.arm(f.Name, "off")
 			case retries:
-				c.checkRetries(armed, f.name)
+				c.checkRetries(armed, f.Name)
 			}
 		})
 	})

@@ -93,40 +93,17 @@ func (p *process) arm(point, action string) {
 	}
 }
 
-// failpoint is a failpoint as DEBUG FAILPOINT lists it.
-type failpoint struct {
-	name     string
-	fallible bool
-	hits     int
-}
-
-// points lists the failpoints of a process.
-func (p *process) points() []failpoint {
-	p.T.Helper()
-	reply, err := p.DoInTime("DEBUG", "FAILPOINT")
-	list, ok := reply.([]any)
-	if err != nil || !ok || len(list) == 0 {
-		p.T.Fatalf("DEBUG FAILPOINT: %v, %v", reply, err)
-	}
-	var out []failpoint
-	for _, one := range list {
-		f := one.([]any)
-		out = append(out, failpoint{f[0].(string), f[1].(int) == 1, f[2].(int)})
-	}
-	return out
-}
-
 // point returns one failpoint, or the zero value if the process has ended.
-func (p *process) point(name string) failpoint {
+func (p *process) point(name string) nodetest.Failpoint {
 	if !p.Running() {
-		return failpoint{}
+		return nodetest.Failpoint{}
 	}
-	for _, f := range p.points() {
-		if f.name == name {
+	for _, f := range p.Failpoints() {
+		if f.Name == name {
 			return f
 		}
 	}
-	return failpoint{}
+	return nodetest.Failpoint{}
 }
 
 // logged reports whether the present run of the process, or the last one, has logged a text.

@@ -23,7 +23,7 @@ func TestTransferOnce(t *testing.T) {
 	before := snapshots()
 	// The node's log grows by 64 KB between two snapshots.
 	nodetest.Eventually(t, "the log has grown by several times what it keeps for slow followers", func() bool {
-		if leader.point("snapshot-send").hits == 0 {
+		if leader.point("snapshot-send").Hits == 0 {
 			t.Fatal("nothing is sent")
 		}
 		return snapshots() > before+10

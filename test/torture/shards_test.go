@@ -59,9 +59,9 @@ func newShardedRound(t *testing.T, dir string, seed int64) *shardedRound {
 		s.pool.nodes = append(s.pool.nodes, c.nodes...)
 	}
 	s.pool.nodes[0].MustDo("SHARD", "BALANCE", "OFF")
-	for _, point := range s.pool.nodes[0].MustDo("DEBUG", "FAILPOINT").([]any) {
-		if name := point.([]any)[0].(string); strings.HasPrefix(name, "move-") {
-			s.movePoints = append(s.movePoints, name)
+	for _, point := range s.pool.nodes[0].Failpoints() {
+		if strings.HasPrefix(point.Name, "move-") {
+			s.movePoints = append(s.movePoints, point.Name)
 		}
 	}
 	if len(s.movePoints) == 0 {

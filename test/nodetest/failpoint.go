@@ -1,0 +1,23 @@
+package nodetest
+
+// Failpoint is a failpoint as DEBUG FAILPOINT lists it.
+type Failpoint struct {
+	Name     string
+	Fallible bool
+	Hits     int
+}
+
+// Failpoints lists the failpoints of the process, which must have been built with them.
+func (p *Process) Failpoints() []Failpoint {
+	p.T.Helper()
+	list, _ := p.MustDo("DEBUG", "FAILPOINT").([]any)
+	if len(list) == 0 {
+		p.T.Fatal("DEBUG FAILPOINT lists nothing")
+	}
+	points := make([]Failpoint, len(list))
+	for i, one := range list {
+		f := one.([]any)
+		points[i] = Failpoint{f[0].(string), f[1].(int) == 1, f[2].(int)}
+	}
+	return points
+}
