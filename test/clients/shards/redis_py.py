@@ -1,5 +1,5 @@
 """Raises counters with the Cluster client of redis-py, and fails at the first error or wrong value.
-Arguments: port, journal, which rounds.py reads and writes."""
+Arguments: port, and the journal to which rounds.py appends each completed round."""
 
 import sys
 
