@@ -35,7 +35,7 @@ func TestClusterScan(t *testing.T) {
 		"0-{06S}-0 TYPE string": "0 {06S}x b c a", "0-{c}-0 TYPE set": "0 {c}set", "0-{b}-0 SLOT 3300": "0 b", "x-{a}-5": "0 a",
 		"0-{b}-0 MATCH {c}*": "0", "0-{a}-0 SLOT 3": errClusterCursorSlot.Text, "0 SLOT 6092": "0-{bSO}-0",
 		"0 SLOT 1 SLOT 2": errSlotTwice.Text,
-		"0 SLOT 16384": ErrSlotRange.Text, "0 TYPE foo": "ERR unknown type name 'foo'", "x foo": errSyntax.Text, "0 SLOT": errSyntax.Text,
+		"0 SLOT 16384":    ErrSlotRange.Text, "0 TYPE foo": "ERR unknown type name 'foo'", "x foo": errSyntax.Text, "0 SLOT": errSyntax.Text,
 		"0 COUNT 0": errSyntax.Text, "0 NOVALUES": errNoValues.Text, "1": errClusterCursor.Text, "0-{a}": errClusterCursor.Text,
 		"0-{a}--1": errClusterCursor.Text, "0-{a}-0-": errClusterCursor.Text,
 	} {
