@@ -28,7 +28,12 @@ func start(t *testing.T, name string) []process {
 		t.Skip("builds a program and runs three processes")
 	}
 	nodetest.ReadSources(t, name)
-	binary := nodetest.BuildCommand(t.TempDir(), "examples/"+name, "")
+	return startNodes(t, nodetest.BuildCommand(t.TempDir(), "examples/"+name, ""))
+}
+
+// startNodes starts three nodes of a program.
+func startNodes(t *testing.T, binary string) []process {
+	t.Helper()
 	var nodes []process
 	var peers []string
 	for id := 1; id <= 3; id++ {
@@ -37,6 +42,7 @@ func start(t *testing.T, name string) []process {
 	}
 	for i, p := range nodes {
 		p.Found(peers[i], peers...)
+		p.Env = append(p.Env, "REDOUBT_SENTINEL_PORT=0")
 		p.Launch()
 	}
 	for _, p := range nodes {

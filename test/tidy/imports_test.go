@@ -44,7 +44,7 @@ var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"
 // and the test directory.
 var rules = map[string]rule{
 	"cmd":      {inside: []string{".", "internal", "metrics", "server", "web", "wire"}, outside: anything, denied: []string{pebble, "redoubt/internal/node"}},
-	"examples": {inside: []string{".", "server"}, outside: []string{"go.uber.org/zap"}},
+	"examples": {inside: []string{".", "server"}, outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"}},
 	"metrics":  {inside: []string{".", "internal/histogram", "internal/nodeinfo", "internal/shard", "server"}, outside: []string{"github.com/prometheus", "go.uber.org/zap"}},
 	"web":      {inside: []string{"fsm", "internal/command", "internal/nodeinfo", "internal/resp", "internal/shard", "server", "wire"}, outside: []string{"go.uber.org/zap"}},
 	"server": {inside: []string{".", "fsm", "internal/acl", "internal/atomicfile", "internal/await", "internal/command", "internal/failpoint", "internal/follow", "internal/glob", "internal/histogram",
