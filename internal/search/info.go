@@ -78,8 +78,19 @@ func Info(x *index.Index) resp.Reply {
 	failures.text("last indexing error key", cmp.Or(s.LastErrorKey, "N/A"))
 	failures.text("background indexing status", "OK")
 	p.add("Index Errors", resp.NewMap(failures))
-	p.add("field statistics", resp.NewArray(nil))
+	p.add("field statistics", resp.ArrayFrom(x.Fields, fieldStatistics))
 	p.add("aliases", resp.BulkArray(x.Aliases))
+	return resp.NewMap(p)
+}
+
+// fieldStatistics has the shape that clients expect. Failures are counted only for the whole index.
+func fieldStatistics(f *schema.Field) resp.Reply {
+	var p, failures pairs
+	p.text("identifier", f.Identifier)
+	p.text("attribute", f.Name)
+	failures.zeros(resp.NewInt(0), "indexing failures")
+	failures.zeros(resp.NewBulkString("N/A"), "last indexing error", "last indexing error key")
+	p.add("Index Errors", resp.NewMap(failures))
 	return resp.NewMap(p)
 }
 
