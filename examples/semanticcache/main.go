@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	patience = 30 * time.Second // for all attempts together; an election takes about a second
+	patience = 30 * time.Second // for all attempts together
 	pause    = 100 * time.Millisecond
 )
 
