@@ -46,6 +46,13 @@ var functions = map[string]function{
 func callOf(name string, arguments []Expression) (Expression, error) {
 	f, known := functions[name]
 	switch {
+	case name == "case" && len(arguments) == 3: // it evaluates only one branch
+		return func(e *Env, row Row) Value {
+			if arguments[0](e, row).isTrue() {
+				return arguments[1](e, row)
+			}
+			return arguments[2](e, row)
+		}, nil
 	case name == "parsetime" || name == "matched_terms":
 		return nil, args.Unsupported("the function " + name)
 	case !known:
