@@ -69,7 +69,7 @@ var serverCommands = []Spec{
 		Complexity: "O(1)", Summary: "Draws something, and tells the version of Redis.", Differs: "The picture is another one."},
 	{Name: "MODULE", Arity: -2, Version: gate.Redis8, Category: CategoryServer, Since: "4.0.0", Complexity: "as the subcommand",
 		Summary: "Is about modules.", Differs: "No module can be loaded.",
-		Help:    []string{"LIST", "    Lists the modules of Redis whose commands are built in."},
+		Help: []string{"LIST", "    Lists the modules of Redis whose commands are built in."},
 		Sub: []Spec{
 			helpSpec("MODULE", CategoryServer, "5.0.0"),
 			{Name: "MODULE LIST", Arity: 2, Flags: Admin | NoScript, Category: CategoryServer, Since: "4.0.0", Complexity: "O(1)",

@@ -25,9 +25,12 @@ func searchSpec(name string, arity int, flags Flags, syntax, complexity, summary
 		Version: gate.Documents, Complexity: complexity, Summary: summary, Run: run}
 }
 
-func (t *versionTable) searchCommands() []Spec {
+// indexCommands implements the FT commands. They need the table for the rules of users.
+type indexCommands struct{ table *versionTable }
+
+func (c indexCommands) specs() []Spec {
 	drop := searchSpec("FT.DROPINDEX", -2, Write, "index:string [DD]", "O(1); the documents are deleted in steps",
-		"Deletes an index, and with DD its documents.", t.cmdDropIndex)
+		"Deletes an index, and with DD its documents.", c.cmdDropIndex)
 	drop.ACLCategories, drop.Differs = ACLDangerous, "With DD, all but the first few thousand documents are deleted in the background."
 	cursor := searchSpec("FT.CURSOR", -2, 0, "", "as the subcommand", "Continues an aggregation.", nil)
 	cursor.Differs = "A cursor belongs to the node that has answered FT.AGGREGATE."
@@ -38,29 +41,31 @@ func (t *versionTable) searchCommands() []Spec {
 	for i := range cursor.Sub {
 		cursor.Sub[i].ACLCategories = ACLRead
 	}
+	cursor.Sub = append(cursor.Sub, helpSpec("FT.CURSOR", CategorySearch, cursor.Since))
+	cursor.Help = []string{"DEL <index> <cursor>", "    Deletes a cursor.", "READ <index> <cursor> [COUNT <count>]", "    Returns the next rows of a cursor."}
 	return []Spec{
-		searchSpec("FT.CREATE", -2, Write|DenyOOM, "index:string [ON (HASH | JSON)] [PREFIX count prefix...] [LANGUAGE language] [SCORE score] "+
+		searchSpec("FT.CREATE", -5, Write|DenyOOM, "index:string [ON (HASH | JSON)] [PREFIX count prefix...] [LANGUAGE language] [SCORE score] "+
 			"[SCORE_FIELD score-field] [STOPWORDS count word...] [SKIPINITIALSCAN] SCHEMA "+schemaSyntax,
-			"O(1); existing keys are indexed in steps", "Creates a search index.", t.cmdCreateIndex),
-		searchSpec("FT.ALTER", -5, Write|DenyOOM, "index:string [SKIPINITIALSCAN] SCHEMA ADD "+schemaSyntax,
-			"O(1); existing keys are indexed in steps", "Adds fields to an index.", t.onIndex(cmdAlterIndex)),
+			"O(1); existing keys are indexed in steps", "Creates a search index.", c.cmdCreateIndex),
+		searchSpec("FT.ALTER", -6, Write|DenyOOM, "index:string [SKIPINITIALSCAN] SCHEMA ADD "+schemaSyntax,
+			"O(1); existing keys are indexed in steps", "Adds fields to an index.", c.onIndex(cmdAlterIndex)),
 		drop, cursor,
-		searchSpec("FT.ALIASADD", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Gives an index another name.", t.cmdAddAlias),
-		searchSpec("FT.ALIASUPDATE", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Adds an alias, or moves it to another index.", t.cmdUpdateAlias),
-		searchSpec("FT.ALIASDEL", 2, Write, "alias", "O(N), N indexes", "Deletes an alias.", t.cmdDeleteAlias),
-		searchSpec("FT._LIST", 1, ReadOnly, "", "O(N), N indexes", "Returns the names of all indexes.", t.cmdListIndexes),
+		searchSpec("FT.ALIASADD", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Gives an index another name.", c.cmdAddAlias),
+		searchSpec("FT.ALIASUPDATE", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Adds an alias, or moves it to another index.", c.cmdUpdateAlias),
+		searchSpec("FT.ALIASDEL", 2, Write, "alias", "O(N), N indexes", "Deletes an alias.", c.cmdDeleteAlias),
+		searchSpec("FT._LIST", 1, ReadOnly, "", "O(N), N indexes", "Returns the names of all indexes.", c.cmdListIndexes),
 		searchSpec("FT.INFO", 2, ReadOnly, "index:string", "O(N), N fields", "Returns the definition and the statistics of an index.",
-			t.onIndex(func(db index.Database, d *index.Definition, _ []string) (resp.Reply, error) {
+			c.onIndex(func(db index.Database, d *index.Definition, _ []string) (resp.Reply, error) {
 				db.AddCost(20 * int64(len(d.Fields)+len(d.Aliases)+len(d.Prefixes)+len(d.StopWords)))
 				return search.Info(index.Open(db, d)), nil
 			})),
-		searchSpec("FT.TAGVALS", 3, ReadOnly, "index:string field", "O(N), N tags", "Returns the different tags of a field.", t.cmdTagValues),
+		searchSpec("FT.TAGVALS", 3, ReadOnly, "index:string field", "O(N), N tags", "Returns the different tags of a field.", c.cmdTagValues),
 		searchSpec("FT.SEARCH", -3, ReadOnly, "index:string query [NOCONTENT] [WITHSCORES] [WITHSORTKEYS] [RETURN count identifier...] "+
-			"[SORTBY sortby [ASC | DESC]] "+querySyntax, "O(N), N matches", "Returns the documents that match a query.", t.onQuery(search.Search)),
+			"[SORTBY sortby [ASC | DESC]] "+querySyntax, "O(N), N matches", "Returns the documents that match a query.", c.onQuery(search.Search)),
 		searchSpec("FT.AGGREGATE", -3, ReadOnly, "index:string query [LOAD count field...] [ADDSCORES] [APPLY expression AS name]... [FILTER expression]... "+
 			"[GROUPBY nargs:integer property... [REDUCE function nargs:integer arg... [AS name]]...] [SORTBY nargs:integer property... [MAX num:integer]] "+
 			"[WITHCURSOR [COUNT count] [MAXIDLE idle:integer]] "+querySyntax,
-			"O(N), N matches", "Groups, computes and sorts the documents that match a query.", t.onQuery(search.Aggregate)),
+			"O(N), N matches", "Groups, computes and sorts the documents that match a query.", c.onQuery(search.Aggregate)),
 	}
 }
 
@@ -96,21 +101,21 @@ func searchArguments(tx *fsm.Txn, call [][]byte) []string {
 
 // mayUse reports whether the user of a transaction has an access to all keys that an index covers. The commands name no keys, so
 // nothing else checks that.
-func (t *versionTable) mayUse(tx *fsm.Txn, call [][]byte, d *index.Definition, access acl.Access) bool {
+func (c indexCommands) mayUse(tx *fsm.Txn, call [][]byte, d *index.Definition, access acl.Access) bool {
 	if tx.Caller() == "" {
 		return true
 	}
-	u := t.users.lookup(tx, tx.Caller())
-	return u != nil && (&acl.Checker{}).CoversPrefixes(u, t.Find(call).rule, call, d.Prefixes, access)
+	u := c.table.users.lookup(tx, tx.Caller())
+	return u != nil && (&acl.Checker{}).CoversPrefixes(u, c.table.Find(call).rule, call, d.Prefixes, access)
 }
 
 // findIndex returns the index with a name or an alias, if the user has an access to its keys. unknown is the error if there is none.
-func (t *versionTable) findIndex(tx *fsm.Txn, call [][]byte, name []byte, access acl.Access, unknown resp.Reply) (*index.Definition, resp.Reply) {
+func (c indexCommands) findIndex(tx *fsm.Txn, call [][]byte, name []byte, access acl.Access, unknown resp.Reply) (*index.Definition, resp.Reply) {
 	tx.AddByteCost(int64(len(name)))
 	switch d := index.Find(fsm.IndexesOf(tx), string(name)); {
 	case d == nil:
 		return nil, unknown
-	case !t.mayUse(tx, call, d, access):
+	case !c.mayUse(tx, call, d, access):
 		return nil, errIndexKeys
 	default:
 		return d, resp.Reply{}
@@ -118,9 +123,9 @@ func (t *versionTable) findIndex(tx *fsm.Txn, call [][]byte, name []byte, access
 }
 
 // onIndex returns a command whose first argument names an index.
-func (t *versionTable) onIndex(run func(index.Database, *index.Definition, []string) (resp.Reply, error)) func(*fsm.Txn, [][]byte) resp.Reply {
+func (c indexCommands) onIndex(run func(index.Database, *index.Definition, []string) (resp.Reply, error)) func(*fsm.Txn, [][]byte) resp.Reply {
 	return func(tx *fsm.Txn, call [][]byte) resp.Reply {
-		d, bad := t.findIndex(tx, call, call[1], acl.Reads, errUnknownIndex)
+		d, bad := c.findIndex(tx, call, call[1], acl.Reads, errUnknownIndex)
 		if d == nil {
 			return bad
 		}
@@ -129,9 +134,9 @@ func (t *versionTable) onIndex(run func(index.Database, *index.Definition, []str
 }
 
 // onQuery returns a command that executes a query.
-func (t *versionTable) onQuery(run func(index.Database, *index.Index, []string) (resp.Reply, error)) func(*fsm.Txn, [][]byte) resp.Reply {
+func (c indexCommands) onQuery(run func(index.Database, *index.Index, []string) (resp.Reply, error)) func(*fsm.Txn, [][]byte) resp.Reply {
 	return func(tx *fsm.Txn, call [][]byte) resp.Reply {
-		d, bad := t.findIndex(tx, call, call[1], acl.Reads, resp.NewError("No such index "+string(clip(call[1], 128))))
+		d, bad := c.findIndex(tx, call, call[1], acl.Reads, resp.NewError("No such index "+string(clip(call[1], 128))))
 		if d == nil {
 			return bad
 		}
@@ -140,7 +145,7 @@ func (t *versionTable) onQuery(run func(index.Database, *index.Index, []string) 
 	}
 }
 
-func (t *versionTable) cmdCreateIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
+func (c indexCommands) cmdCreateIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
 	if tx.Ownership() != nil {
 		return errIndexSharded
 	}
@@ -148,7 +153,7 @@ func (t *versionTable) cmdCreateIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
 	if err != nil {
 		return searchReply(resp.OK, err)
 	}
-	if !t.mayUse(tx, call, d, acl.Reads) {
+	if !c.mayUse(tx, call, d, acl.Reads) {
 		return errIndexKeys
 	}
 	return searchReply(resp.OK, index.Create(fsm.IndexesOf(tx), d))
@@ -163,7 +168,7 @@ func cmdAlterIndex(db index.Database, d *index.Definition, arguments []string) (
 	return resp.OK, index.Alter(db, d, arguments[len(arguments)-r.Len():], !skip)
 }
 
-func (t *versionTable) cmdDropIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
+func (c indexCommands) cmdDropIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
 	documents, access := len(call) == 3 && isOption(call[2], "DD"), acl.Reads
 	switch {
 	case documents:
@@ -173,7 +178,7 @@ func (t *versionTable) cmdDropIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
 	case len(call) == 3 && len(call[2]) > 0: // redis-py sends an empty argument
 		return resp.NewError("Unknown argument")
 	}
-	d, bad := t.findIndex(tx, call, call[1], access, errUnknownDropped)
+	d, bad := c.findIndex(tx, call, call[1], access, errUnknownDropped)
 	if d == nil {
 		return bad
 	}
@@ -182,35 +187,35 @@ func (t *versionTable) cmdDropIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
 }
 
 // aliased returns the index that an alias is to name. An alias does not name another alias.
-func (t *versionTable) aliased(tx *fsm.Txn, call [][]byte) (*index.Definition, resp.Reply) {
+func (c indexCommands) aliased(tx *fsm.Txn, call [][]byte) (*index.Definition, resp.Reply) {
 	unknown := resp.NewError("Unknown index name (or name is an alias itself)")
-	d, bad := t.findIndex(tx, call, call[2], acl.Reads, unknown)
+	d, bad := c.findIndex(tx, call, call[2], acl.Reads, unknown)
 	if d != nil && d.Name != string(call[2]) {
 		return nil, unknown
 	}
 	return d, bad
 }
 
-func (t *versionTable) cmdAddAlias(tx *fsm.Txn, call [][]byte) resp.Reply {
-	d, bad := t.aliased(tx, call)
+func (c indexCommands) cmdAddAlias(tx *fsm.Txn, call [][]byte) resp.Reply {
+	d, bad := c.aliased(tx, call)
 	if d == nil {
 		return bad
 	}
 	return searchReply(resp.OK, index.AddAlias(fsm.IndexesOf(tx), d, string(call[1])))
 }
 
-func (t *versionTable) cmdUpdateAlias(tx *fsm.Txn, call [][]byte) (reply resp.Reply) {
+func (c indexCommands) cmdUpdateAlias(tx *fsm.Txn, call [][]byte) (reply resp.Reply) {
 	tx.Attempt(func() bool {
-		if reply = t.cmdDeleteAlias(tx, call); !reply.IsError() || reply.Text == errUnknownAlias.Text {
-			reply = t.cmdAddAlias(tx, call)
+		if reply = c.cmdDeleteAlias(tx, call); !reply.IsError() || reply.Text == errUnknownAlias.Text {
+			reply = c.cmdAddAlias(tx, call)
 		}
 		return !reply.IsError()
 	})
 	return reply
 }
 
-func (t *versionTable) cmdDeleteAlias(tx *fsm.Txn, call [][]byte) resp.Reply {
-	d, bad := t.findIndex(tx, call, call[1], acl.Reads, errUnknownAlias)
+func (c indexCommands) cmdDeleteAlias(tx *fsm.Txn, call [][]byte) resp.Reply {
+	d, bad := c.findIndex(tx, call, call[1], acl.Reads, errUnknownAlias)
 	if d == nil {
 		return bad
 	}
@@ -221,7 +226,7 @@ func (t *versionTable) cmdDeleteAlias(tx *fsm.Txn, call [][]byte) resp.Reply {
 	return resp.OK
 }
 
-func (t *versionTable) cmdListIndexes(tx *fsm.Txn, _ [][]byte) resp.Reply {
+func (c indexCommands) cmdListIndexes(tx *fsm.Txn, _ [][]byte) resp.Reply {
 	names := tx.NewList()
 	for _, d := range index.All(fsm.IndexesOf(tx)) {
 		tx.AddCost(1)
@@ -230,8 +235,8 @@ func (t *versionTable) cmdListIndexes(tx *fsm.Txn, _ [][]byte) resp.Reply {
 	return names.Reply(resp.Set)
 }
 
-func (t *versionTable) cmdTagValues(tx *fsm.Txn, call [][]byte) resp.Reply {
-	d, bad := t.findIndex(tx, call, call[1], acl.Reads, errUnknownIndex)
+func (c indexCommands) cmdTagValues(tx *fsm.Txn, call [][]byte) resp.Reply {
+	d, bad := c.findIndex(tx, call, call[1], acl.Reads, errUnknownIndex)
 	if d == nil {
 		return bad
 	}

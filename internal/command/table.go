@@ -113,7 +113,7 @@ func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, erro
 	families := [][]Spec{stringCommands, compareCommands, bitmapCommands, hyperLogLogCommands, hashCommands, hashExpireCommands, listCommands,
 		setCommands, zsetCommands, geoCommands, streamCommands, keyCommands, expireCommands, scanCommands, t.sortCommands(), dumpCommands,
 		migrateCommands, objectCommands, memoryCommands, connectionCommands, clientCommands, serverCommands, replicationCommands, syncCommands,
-		inspectCommands, commandCommands, shardCommands, jsonCommands, bloomCommands, t.searchCommands(),
+		inspectCommands, commandCommands, shardCommands, jsonCommands, bloomCommands, indexCommands{t}.specs(),
 		clusterCommands, sentinelCommands, pubSubCommands, transactionCommands, blockingListCommands, blockingZSetCommands,
 		internalBlockingCommands, queueCommands(t), idleCommands(t), onceCommands(t), versionCommands, shardLogCommands, draftCommands, t.aclCommands(), t.scriptCommands(),
 		t.functionCommands(), t.followCommands(), customCommands(t)}
