@@ -25,7 +25,8 @@ INFO and HELLO name version 8.0.6, so that clients use what is new since 7.2. Of
 | Missing | Instead |
 | --- | --- |
 | Vector sets: VADD, VSIM and others | |
-| Modules: JSON, search, time series, Bloom filters and the like | [Commands of your own](EMBEDDING.md) |
+| Time series, cuckoo filters, count-min sketches, top-k and t-digest | [Commands of your own](EMBEDDING.md) |
+| [Parts of search](SEARCH.md#differences-from-redis), such as shapes, synonyms and suggestions | |
 | os.clock in scripts | redis.call("TIME") |
 | Errors for wrong ranges in BITCOUNT and BITPOS of a missing key | The reply is that for an empty string, as in 7.2 |
 | redis.REDIS_VERSION of 8 in scripts | It is 7.2.6, the same on nodes of all releases |
@@ -42,7 +43,7 @@ const redisCommands = "../../test/compat/testdata/commands.golden"
 
 // unsupported says why commands of Redis, with their subcommands, are missing.
 var unsupported = []struct{ names, why string }{
-	{"module|load module|loadex module|unload", "There are no modules."},
+	{"module|load module|loadex module|unload", "No module can be loaded."},
 }
 
 // docs/COMMANDS.md must match the table.

@@ -30,6 +30,8 @@ var simCalls = []string{
 	"XADD streamK MAXLEN 20 * f N", "XGROUP CREATE streamK g 0 MKSTREAM", "XREADGROUP GROUP g cK COUNT 2 STREAMS streamK >",
 	"PFADD countK MANY", "SETBIT bitsK 9N 1", "SETRANGE textK 70000 N",
 	"COPY hashK hashK REPLACE", "RENAME listK listK", "PEXPIRE setK 150", "SORT setK ALPHA STORE listK", "FLUSHDB",
+	"FT.CREATE indexK SCHEMA w0 TEXT w2 TAG f1K NUMERIC", "FT.CREATE jsonK ON JSON SCHEMA $..n AS n NUMERIC", "FT.DROPINDEX indexK DD",
+	`JSON.SET docK $ {"n":N}`, "JSON.NUMINCRBY docK $.n 0.1", "BF.MADD filterK MANY",
 	"ACL SETUSER userK on nopass ~kN +get", "ACL DELUSER userK",
 }
 

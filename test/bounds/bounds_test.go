@@ -44,11 +44,13 @@ func TestBounds(t *testing.T) {
 	}
 	for _, spec := range specs {
 		t.Run(spec.Name, func(t *testing.T) {
-			var cases []*testCase
+			cases := searchCasesOf(spec)
 			if spec.Flags&command.Internal != 0 {
-				cases = internalCasesOf(t, spec)
-			} else {
-				cases = trials.choose(t, spec)
+				cases = append(cases, internalCasesOf(t, spec)...)
+			} else if spec.Category != command.CategorySearch {
+				cases = append(cases, trials.choose(t, spec)...)
+			} else if cases == nil {
+				t.Fatal("the command has no call in searchCases")
 			}
 			for i, c := range cases {
 				for j, s := range shapes() {

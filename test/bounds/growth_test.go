@@ -33,7 +33,7 @@ var dimensions = []dimension{
 // growthKinds returns the kinds of values for TestGrowth. Expired ones are left out: whoever meets them first deletes them.
 func growthKinds() []*kind {
 	return append(slices.DeleteFunc(slices.Clone(kinds), func(k *kind) bool { return k.expired || k.name == "string" }),
-		&kind{name: "chunked-string", begin: []string{"SET <key> 0"}, fill: "APPEND <key> <texts>", combined: true},
+		documents, &kind{name: "chunked-string", begin: []string{"SET <key> 0"}, fill: "APPEND <key> <texts>", combined: true},
 		&kind{name: "plain-string", fill: "SET <key> <whole>", combined: true},
 		&kind{name: "consumers", fill: "XGROUP CREATECONSUMER <key> backlog <element>", shortNames: true,
 			begin: []string{"XGROUP CREATE <key> backlog 0 MKSTREAM", "XADD <key> 1 field <text>"}})
@@ -174,7 +174,7 @@ func checkGrowth(t *testing.T, table *command.Table, spec *command.Spec, sets []
 	succeeded, seen := false, map[growth]bool{}
 	for _, probes := range sets {
 		k := probes[0].value.kind
-		if len(spec.Keys) == 0 && !k.keys {
+		if len(spec.Keys) == 0 && !k.keys || (k == documents) != (spec.Category == command.CategorySearch) {
 			continue
 		}
 		for call, base := range probes[0].usualCalls(t, templates) {
@@ -217,6 +217,11 @@ var chosenCalls = []string{
 	"GEOSEARCH big FROMMEMBER <element> BYRADIUS 1 m", "GEOSEARCHSTORE new big FROMMEMBER <element> BYRADIUS 1 m",
 	"XADD big MAXLEN ~ <half> * field <text>", "XREADGROUP GROUP backlog reader COUNT 1 STREAMS big >",
 	"XPENDING big pending - + 3", "XAUTOCLAIM big pending new 0 0 COUNT 3",
+	"FT.SEARCH index * NOCONTENT", "FT.SEARCH index @n:[3,5] NOCONTENT", "FT.SEARCH index -@n:[3,5] NOCONTENT",
+	"FT.SEARCH index @tag:{000000003}@n:[0,inf]@place:[10,10,1,km] NOCONTENT", "FT.SEARCH index 000000003 NOCONTENT",
+	"FT.SEARCH index @n:[3,5]=>[KNN,1,@v,$v] PARAMS 2 v 000000000 NOCONTENT", "FT.AGGREGATE index * LOAD 1 n LIMIT 0 3",
+	"FT.CREATE new SKIPINITIALSCAN SCHEMA n NUMERIC", "FT.ALTER index SKIPINITIALSCAN SCHEMA ADD new TAG", "FT.DROPINDEX index", "FT.INFO index",
+	"FT.TAGVALS index tag", "FT.ALIASADD new index", "FT.ALIASUPDATE alias index", "FT.ALIASDEL alias",
 }
 
 // usualTemplates returns the templates of a command: chosenCalls, and then those of the syntax, the simplest first. Calls that
@@ -225,6 +230,9 @@ func usualTemplates(table *command.Table, spec *command.Spec) (all []template) {
 	generated := slices.DeleteFunc(templatesOf(spec, syntaxOf(table, spec)), func(t template) bool {
 		return slices.ContainsFunc(t, func(word string) bool { return word == "other" || word == "<long>" || word == "<quoted>" })
 	})
+	if spec.Category == command.CategorySearch && spec.Syntax != "" { // the syntax says nothing of indexes and queries
+		generated = nil
+	}
 	slices.SortStableFunc(generated, func(a, b template) int { return len(a) - len(b) })
 	for _, line := range chosenCalls {
 		if strings.HasPrefix(line, spec.Name+" ") {

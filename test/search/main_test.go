@@ -9,8 +9,8 @@ import (
 	"redoubt/test/ports"
 )
 
-// binary is the program.
-var binary string
+// program is the path of the binary.
+var program string
 
 func TestMain(m *testing.M) {
 	nodetest.MostlyWaiting()
@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(dir)
 	if !testing.Short() {
-		binary = nodetest.Build(dir, "")
+		program = nodetest.Build(dir, "")
 	}
 	m.Run()
 }
@@ -32,7 +32,7 @@ func start(t *testing.T, size int, flags ...string) (nodes []*nodetest.Process) 
 	nodetest.ReadSources(t, "../../cmd/redoubt")
 	var peers []string
 	for id := range size {
-		nodes, peers = append(nodes, nodetest.NewProcess(t, binary, id+1, ports.Search.Free(t), flags...)), append(peers, ports.Search.Free(t))
+		nodes, peers = append(nodes, nodetest.NewProcess(t, program, id+1, ports.Search.Free(t), flags...)), append(peers, ports.Search.Free(t))
 	}
 	for i, p := range nodes {
 		p.Found(peers[i], peers...)

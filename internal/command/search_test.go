@@ -1,0 +1,204 @@
+package command
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"redoubt/fsm"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+	"redoubt/internal/search/index"
+)
+
+// expectSearch executes lines of the form "call => reply". The reply is in RESP2 as shortReply prints it. In a call, ~ stands for a
+// space within a word.
+func (m *machine) expectSearch(lines string) {
+	m.t.Helper()
+	for line := range strings.Lines(strings.TrimSpace(lines)) {
+		line, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
+		var call [][]byte
+		for word := range strings.FieldsSeq(line) {
+			call = append(call, []byte(strings.ReplaceAll(word, "~", " ")))
+		}
+		reply, err := m.try(call)
+		if got := shortReply(reply, 2); err != nil || got != want {
+			m.t.Errorf("%.200s:\n got %.400s, %v\nwant %s", line, got, err, want)
+		}
+	}
+}
+
+func newShop(t *testing.T) *machine {
+	m := newMachine(t)
+	m.expectSearch(`
+		HSET s:1 name Red~running~shoe tags A,b price 80.50 => :3
+		FT.CREATE i PREFIX 1 s: SCHEMA name TEXT SORTABLE tags TAG price NUMERIC => +OK
+		HSET s:2 name boot~that~runs~and~runs tags b price 120 => :3
+		HSET s:3 name Sandal => :1`)
+	return m
+}
+
+func TestSearchReplies(t *testing.T) {
+	m := newShop(t)
+	m.expectSearch(`
+		FT.SEARCH i run NOCONTENT => *3 :2 s:2 s:1
+		FT.SEARCH i run NOCONTENT VERBATIM => *1 :0
+		FT.SEARCH i run NOCONTENT WITHSCORES SCORER DISMAX => *5 :2 s:2 2 s:1 1
+		FT.SEARCH i red~shoe NOCONTENT SLOP 0 => *1 :0
+		FT.SEARCH i shoe~red NOCONTENT SLOP 1 => *2 :1 s:1
+		FT.SEARCH i shoe~red NOCONTENT SLOP 1 INORDER => *1 :0
+		FT.SEARCH i * SORTBY price DESC RETURN 3 price AS p WITHSORTKEYS => *10 :3 s:2 #120 *2 p 120 s:1 #80.5 *2 p 80.50 s:3 _ *0
+		FT.SEARCH i * SORTBY name LIMIT 1 1 NOCONTENT => *2 :3 s:1
+		FT.SEARCH i * INKEYS 2 s:3 s:9 => *3 :1 s:3 *2 name Sandal
+		FT.SEARCH i * FILTER price (80.5 inf RETURN 0 => *2 :1 s:2
+		FT.SEARCH i * LIMIT 0 0 => *1 :3
+		FT.SEARCH i * LIMIT 0 1000001 => -LIMIT exceeds maximum of 1000000
+		FT.SEARCH i * SORTBY none => -Property ` + "`none`" + ` not loaded nor in schema
+		FT.SEARCH i * HIGHLIGHT => -ERR HIGHLIGHT is not supported
+		FT.SEARCH none * => -No such index none
+		FT.TAGVALS i tags => *2 a b
+		FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @price REDUCE COUNT 0 AS n => *2 :1 *4 __generated_aliassumprice 200.5 n 3
+		FT.AGGREGATE i * GROUPBY 1 @price SORTBY 2 @price DESC LIMIT 1 5 => *3 :3 *2 price 80.5 *2 price _
+		FT.AGGREGATE i * FILTER exists(@price)&&@price>$p LOAD 1 @__key PARAMS 2 p 100 => *2 :1 *4 __key s:2 price 120
+		FT.AGGREGATE i * GROUPBY 0 REDUCE QUANTILE 2 @price 0.5 AS q REDUCE COUNT_DISTINCT 1 @tags AS d => *2 :1 *4 q 80.5 d 2
+		FT.AGGREGATE i * LIMIT 0 0 => *1 :3
+		FT.AGGREGATE i sandal LOAD * WITHCURSOR COUNT 1 => *2 *2 :1 *2 name Sandal :0
+		FT.AGGREGATE i * GROUPBY 0 APPLY @price AS p => -Property ` + "`price`" + ` not loaded nor in pipeline`)
+	const want = "%5 +attributes *0 +format +STRING +results *1 %4 +id s:3 +score ,1 +extra_attributes %1 name Sandal +values *0 +total_results :1 +warning *0"
+	m.expectText("RESP3", shortReply(m.read("FT.SEARCH", "i", "sandal", "WITHSCORES", "SCORER", "DOCSCORE"), 3), want)
+}
+
+func TestSearchOfJSON(t *testing.T) {
+	newMachine(t).expectSearch(`
+		FT.CREATE i ON JSON SCHEMA $.t AS t TEXT $.g[*] AS g TAG $.n AS n NUMERIC $.v[*] AS v VECTOR FLAT 6 TYPE INT8 DIM 1 DISTANCE_METRIC L2 => +OK
+		JSON.SET a $ {"t":["x~y","z"],"g":["p,q",true],"n":[1,5],"v":[[10],[66]],"id":9007199254740993} => +OK
+		JSON.SET b $ {"g":[1]} => +OK
+		FT.SEARCH i @g:{p,q}~@g:{true}~@n:[4~6] RETURN 4 g $.id AS id => *3 :1 a *4 g p,q id 9007199254740993
+		FT.SEARCH i * RETURN 1 g DIALECT 3 => *3 :1 a *2 g ["p,q",true]
+		FT.SEARCH i "y~z" NOCONTENT => *1 :0
+		FT.SEARCH i *=>[KNN~5~@v~$q] RETURN 1 __v_score PARAMS 2 q A DIALECT 2 => *3 :1 a *2 __v_score 1`)
+}
+
+func TestIndexDefinitions(t *testing.T) {
+	m := newShop(t)
+	m.expectSearch(`
+		FT.CREATE i SCHEMA a TAG => -Index already exists
+		FT.CREATE j SCHEMA a TAG a TEXT => -Duplicate field in schema - a
+		FT.CREATE j FILTER @a SCHEMA a TAG => -ERR FILTER is not supported
+		FT.CREATE j SCHEMA a GEOSHAPE => -ERR GEOSHAPE is not supported
+		FT.CREATE j SCHEMA a VECTOR FLAT 2 DIM 32769 => -Bad arguments for DIM: Value is outside acceptable bounds
+		FT.ALTER i SCHEMA ADD price TAG => -Duplicate field in schema - price
+		FT.CREATE j SKIPINITIALSCAN SCHEMA name TEXT => +OK
+		FT.ALIASADD a i => +OK
+		FT.ALIASADD a j => -Alias already exists
+		FT.ALIASUPDATE a none => -Unknown index name (or name is an alias itself)
+		FT.SEARCH a * LIMIT 0 0 => *1 :3
+		FT.ALIASUPDATE a j => +OK
+		FT.SEARCH a * LIMIT 0 0 => *1 :0
+		FT.ALIASDEL j => -Alias does not exist
+		FT.DROPINDEX j => +OK
+		FT.INFO a => -Unknown index name
+		FT.DROPINDEX j => -Unknown Index name
+		DBSIZE => :3
+		SWAPDB 0 1 => +OK
+		FT._LIST => *0
+		SWAPDB 0 1 => +OK
+		FT._LIST => *1 i
+		FLUSHDB => +OK
+		FT._LIST => *0`)
+	for i := range index.IndexesMax {
+		m.expect(fmt.Sprintf("FT.CREATE %d PREFIX 1 %d SCHEMA a TAG", i, i), "+OK")
+	}
+	m.expectSearch("FT.CREATE more SCHEMA a TAG => -ERR a database may have up to 1000 indexes, whose definitions may have 1048576 bytes")
+}
+
+func TestRowsOfIndexesAreHidden(t *testing.T) {
+	m := newShop(t)
+	const catalog = "\x00redoubt: unfinished index \x00\x00\x00\x00\x00\x00\x00\x00"
+	for _, call := range [][]string{{"SET", catalog, "x"}, {"DEL", catalog}, {"RENAME", "s:1", catalog}, {"RENAME", catalog, "x"}} {
+		if reply := m.write(call...); !reply.IsError() {
+			t.Errorf("%q: %s", call, encoded(reply))
+		}
+	}
+	m.expectText("DUMP", encoded(m.read("DUMP", catalog)), "$-1\r\n")
+	m.expectSearch("FT.SEARCH i * LIMIT 0 0 => *1 :3")
+}
+
+func TestDropWithDocumentsSparesLaterWrites(t *testing.T) {
+	m := newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7})
+	m.expect("FT.CREATE i PREFIX 1 d SCHEMA n NUMERIC", "+OK", "SET other 1", "+OK")
+	for i := range 500 {
+		m.write("HSET", "d"+strconv.Itoa(i), "n", "1")
+	}
+	m.expectSearch(`
+		FT.DROPINDEX i DD => +OK
+		FT._LIST => *0
+		HSET d99 n 2 => :0
+		FT.CREATE i PREFIX 1 d SCHEMA n NUMERIC => +OK`)
+	for m.write("SWEEPEXPIRED", "512").Int > 0 {
+		m.now++
+	}
+	m.expectSearch(`
+		FT.SEARCH i * => *3 :1 d99 *2 n 2
+		DBSIZE => :2
+		FT.DROPINDEX i DD => +OK
+		DEL other => :1`)
+	if size := m.fsm.Memory().DataBytes; size != 0 {
+		t.Errorf("%d bytes are left", size)
+	}
+}
+
+func TestEvictionLeavesTheIndex(t *testing.T) {
+	m := newShop(t)
+	m.expect("SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-random", "+OK")
+	for round := uint64(0); m.fsm.Memory().Evictable; round++ {
+		victims, err := m.fsm.EvictionCandidates(&fsm.EvictionCursor{}, round, 1, 1)
+		if err != nil || round > 100 {
+			t.Fatal(round, err)
+		}
+		for _, call := range EvictCalls(victims) {
+			if _, err := m.try(call.Args); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m.expectSearch("FT.SEARCH i * LIMIT 0 0 => *1 " + shortReply(m.read("DBSIZE"), 2))
+	}
+	m.expectSearch("FT.SEARCH i * => *1 :0")
+}
+
+func TestScriptsSearchTheirOwnWrites(t *testing.T) {
+	const script = "redis.call('HSET', 's:4', 'tags', 'new') return redis.call('FT.SEARCH', 'i', '@tags:{new}')"
+	m := newShop(t)
+	m.expectText("EVAL", shortReply(m.write("EVAL", script, "0"), 2), "*3 :1 s:4 *2 tags new")
+}
+
+func TestDocumentsBeyondTheLimitsStayOut(t *testing.T) {
+	m := newShop(t)
+	var words strings.Builder
+	for i := range index.EntriesMax + 1 {
+		fmt.Fprint(&words, i, ",")
+	}
+	for _, call := range [][]string{{"s:1", "name", words.String()}, {"s:2", "tags", words.String()}, {"s:3", "name", strings.Repeat("x", index.SourceBytesMax+1)}} {
+		m.expectText("HSET", encoded(m.write(append([]string{"HSET"}, call...)...)), encoded(resp.NewInt(0)))
+	}
+	m.expectSearch("FT.SEARCH i * => *1 :0")
+	if info := shortReply(m.read("FT.INFO", "i"), 2); !strings.Contains(info, "+indexing failures :3 +last indexing error The indexed fields") {
+		t.Error(info)
+	}
+}
+
+func TestSearchChecksThePrefixes(t *testing.T) {
+	m := newShop(t)
+	const denied = "-NOPERM User does not have the required permissions to query the index"
+	for rule, want := range map[string]string{"~s:*": "*1 :3", "%R~s*": "*1 :3", "~s:1*": denied, "~s:": denied, "%W~*": denied, `~s\*`: denied, "~s[:*": denied} {
+		m.caller = ""
+		m.expect("ACL SETUSER u reset on nopass +@search "+rule, "+OK")
+		m.caller = "u"
+		m.expectSearch("FT.SEARCH i * LIMIT 0 0 => " + want + "\nFT.CREATE all SCHEMA a TAG => " + denied)
+	}
+	m.caller = ""
+	m.expect("ACL SETUSER u reset on nopass +@search %R~*", "+OK")
+	m.caller = "u"
+	m.expectSearch("FT.DROPINDEX i DD => " + denied)
+}
