@@ -80,7 +80,7 @@ var (
 
 // lookupBloom returns the filter at a key, or nil.
 func lookupBloom(tx *fsm.Txn, key []byte) (*bloomtype.Filter, resp.Reply) {
-	switch row := tx.LookupLazy(key); {
+	switch row := tx.LookupHeader(key); {
 	case row == nil:
 		return nil, resp.Reply{}
 	case row.Kind != bloomtype.Kind:

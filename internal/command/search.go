@@ -30,8 +30,11 @@ type indexCommands struct{ table *versionTable }
 
 func (c indexCommands) specs() []Spec {
 	drop := searchSpec("FT.DROPINDEX", -2, Write, "index:string [DD]", "O(1); the documents are deleted in steps",
-		"Deletes an index, and with DD its documents.", c.cmdDropIndex)
+		"Deletes an index, and with DD its documents.", c.dropIndex("DD", false))
 	drop.ACLCategories, drop.Differs = ACLDangerous, "With DD, all but the first few thousand documents are deleted in the background."
+	oldDrop := searchSpec("FT.DROP", -2, Write, "index:string [KEEPDOCS]", drop.Complexity,
+		"Deletes an index, and without KEEPDOCS its documents.", c.dropIndex("KEEPDOCS", true))
+	oldDrop.ACLCategories = ACLDangerous
 	cursor := searchSpec("FT.CURSOR", -2, 0, "", "as the subcommand", "Continues an aggregation.", nil)
 	cursor.Differs = "A cursor belongs to the node that has answered FT.AGGREGATE."
 	cursor.Sub = []Spec{
@@ -49,7 +52,7 @@ func (c indexCommands) specs() []Spec {
 			"O(1); existing keys are indexed in steps", "Creates a search index.", c.cmdCreateIndex),
 		searchSpec("FT.ALTER", -6, Write|DenyOOM, "index:string [SKIPINITIALSCAN] SCHEMA ADD "+schemaSyntax,
 			"O(1); existing keys are indexed in steps", "Adds fields to an index.", c.onIndex(cmdAlterIndex)),
-		drop, cursor,
+		drop, oldDrop, cursor,
 		searchSpec("FT.ALIASADD", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Gives an index another name.", c.cmdAddAlias),
 		searchSpec("FT.ALIASUPDATE", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Adds an alias, or moves it to another index.", c.cmdUpdateAlias),
 		searchSpec("FT.ALIASDEL", 2, Write, "alias", "O(N), N indexes", "Deletes an alias.", c.cmdDeleteAlias),
@@ -77,6 +80,9 @@ var (
 	errIndexKeys      = resp.NewError("NOPERM User does not have the required permissions to query the index")
 	errIndexSharded   = resp.NewError("ERR search indexes are not supported while sharding is on")
 )
+
+// catalogCost is the cost of looking up the indexes of a database.
+const catalogCost = 4
 
 // searchReply returns the reply of package search, or its error.
 func searchReply(reply resp.Reply, err error) resp.Reply {
@@ -111,6 +117,7 @@ func (c indexCommands) mayUse(tx *fsm.Txn, call [][]byte, d *index.Definition, a
 
 // findIndex returns the index with a name or an alias, if the user has an access to its keys. unknown is the error if there is none.
 func (c indexCommands) findIndex(tx *fsm.Txn, call [][]byte, name []byte, access acl.Access, unknown resp.Reply) (*index.Definition, resp.Reply) {
+	tx.AddCost(catalogCost)
 	tx.AddByteCost(int64(len(name)))
 	switch d := index.Find(fsm.IndexesOf(tx), string(name)); {
 	case d == nil:
@@ -168,22 +175,24 @@ func cmdAlterIndex(db index.Database, d *index.Definition, arguments []string) (
 	return resp.OK, index.Alter(db, d, arguments[len(arguments)-r.Len():], !skip)
 }
 
-func (c indexCommands) cmdDropIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
-	documents, access := len(call) == 3 && isOption(call[2], "DD"), acl.Reads
-	switch {
-	case documents:
-		access = acl.Writes
-	case len(call) > 3:
-		return wrongArity("ft.dropindex")
-	case len(call) == 3 && len(call[2]) > 0: // redis-py sends an empty argument
-		return resp.NewError("Unknown argument")
+// dropIndex returns a command that drops an index. byDefault says whether it deletes the documents, and an option reverses that.
+func (c indexCommands) dropIndex(option string, byDefault bool) func(*fsm.Txn, [][]byte) resp.Reply {
+	return func(tx *fsm.Txn, call [][]byte) resp.Reply {
+		reversed := len(call) == 3 && isOption(call[2], option)
+		if len(call) > 3 || len(call) == 3 && !reversed && len(call[2]) > 0 { // redis-py sends an empty argument
+			return resp.NewError("Unknown argument")
+		}
+		documents, access := byDefault != reversed, acl.Reads
+		if documents {
+			access = acl.Writes
+		}
+		d, bad := c.findIndex(tx, call, call[1], access, errUnknownDropped)
+		if d == nil {
+			return bad
+		}
+		index.Drop(fsm.IndexesOf(tx), d, documents)
+		return resp.OK
 	}
-	d, bad := c.findIndex(tx, call, call[1], access, errUnknownDropped)
-	if d == nil {
-		return bad
-	}
-	index.Drop(fsm.IndexesOf(tx), d, documents)
-	return resp.OK
 }
 
 // aliased returns the index that an alias is to name. An alias does not name another alias.
@@ -227,6 +236,7 @@ func (c indexCommands) cmdDeleteAlias(tx *fsm.Txn, call [][]byte) resp.Reply {
 }
 
 func (c indexCommands) cmdListIndexes(tx *fsm.Txn, _ [][]byte) resp.Reply {
+	tx.AddCost(catalogCost)
 	names := tx.NewList()
 	for _, d := range index.All(fsm.IndexesOf(tx)) {
 		tx.AddCost(1)

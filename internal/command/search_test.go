@@ -97,7 +97,7 @@ func TestIndexDefinitions(t *testing.T) {
 		FT.ALIASUPDATE a j => +OK
 		FT.SEARCH a * LIMIT 0 0 => *1 :0
 		FT.ALIASDEL j => -Alias does not exist
-		FT.DROPINDEX j => +OK
+		FT.DROP j KEEPDOCS => +OK
 		FT.INFO a => -Unknown index name
 		FT.DROPINDEX j => -Unknown Index name
 		DBSIZE => :3

@@ -51,7 +51,7 @@ func TestLinesThatAreWritten(t *testing.T) {
 		"aclfile users.acl;requirepass secret":                         "aclfile ACL;user default off;user app on " + hashOfSecret + " ~* +get",
 		"requirepass secret;user a on +@all -sync":                     "user a on +@all -sync -raft|add -raft|backup -raft|join -raft|log -raft|replace;user default on " + hashOfSecret + " ~* &* +@all",
 		"rename-command KEYS secret;user a (+@all)":                    "user a -keys -acl|setuser (+@all -keys -acl|setuser)",
-		"acl-pubsub-default allchannels;user a +get +json.get -@bloom": "user a allchannels +get",
+		"acl-pubsub-default allchannels;user a +get +ts.get -@cuckoo": "user a allchannels +get",
 	} {
 		c := convert(t, text)
 		lines := strings.Split(c.File("ACL")+c.Users, "\n")
@@ -68,7 +68,7 @@ func TestVerdicts(t *testing.T) {
 	for want, texts := range map[Verdict][]string{
 		Same: {"maxmemory 1gb", "timeout 300", "appendfsync always", "log-format json", "commandlog-execution-slower-than 5"},
 		NotNeeded: {"save 60 1", "masterauth secret", "primaryauth secret", "hz 20", "appendfsync everysec", "maxmemory 1gb;maxmemory 2gb",
-			"include none-*.conf", "databases 4", "rename-command JSON.SET secret", "requirepass secret;user default off"},
+			"include none-*.conf", "databases 4", "rename-command TS.ADD secret", "requirepass secret;user default off"},
 		NoEquivalent: {"loadmodule m.so secret", "slaveof a 1", "databases 17", "maxmemory-policy secret", "requirepas secret",
 			"sentinel auth-pass m secret", "client-output-buffer-limit normal 1mb 0 0", "rename-command KEYS secret", "maxmemory-clients 5%"},
 		Blocks: {"secret", "requirepass secret # a comment", `requirepass "secret`, "port 0;unixsocket s", "port x", "bind ::", `bind ""`,

@@ -47,6 +47,7 @@ var growthBeyondRedis = []growth{
 	{"HDEL, HEXISTS, HEXPIRE, HEXPIREAT, HEXPIRETIME, HGET, HGETDEL, HGETEX, HINCRBY, HINCRBYFLOAT, HKEYS, HMGET, HMSET, HPERSIST, " +
 		"HPEXPIRE, HPEXPIREAT, HPEXPIRETIME, HPTTL, HRANDFIELD, HSCAN, HSET, HSETEX, HSETNX, HSTRLEN, HTTL", "", "size",
 		"The page of a field has its value, and a search for a missing field ends at the page of a neighbour."},
+	{"FT.SEARCH", "", "size", "A search for a word ends at the pages of its neighbours, which may be long words."},
 	{"SSCAN, ZREVRANGEBYLEX, ZSCAN", "", "size", "It reads the members that it compares with its range or its pattern."},
 	{"XADD, XCLAIM, XDEL, XDELEX, XNACK, XRANGE, XREAD, XREADGROUP, XREVRANGE, XSETID, XTRIM", "", "size",
 		"The page of an id has the fields of its entry."},

@@ -11,7 +11,7 @@ import (
 var searchCases = []string{
 	"FT.CREATE new SCHEMA " + schema, "FT.CREATE new PREFIX 1 nothing SCHEMA n NUMERIC", "FT.CREATE new SCHEMA { <element> TAG }",
 	"FT.CREATE new PREFIX <times> { <element> } STOPWORDS <times> { <element> } SCHEMA n NUMERIC", "FT.CREATE <long> SCHEMA n NUMERIC",
-	"FT.ALTER index SCHEMA ADD text AS copy TAG", "FT.DROPINDEX index", "FT.DROPINDEX index DD",
+	"FT.ALTER index SCHEMA ADD text AS copy TAG", "FT.DROPINDEX index", "FT.DROPINDEX index DD", "FT.DROP index",
 	"FT.ALIASADD <long> index", "FT.ALIASUPDATE alias index", "FT.ALIASDEL alias", "FT._LIST", "FT.INFO index", "FT.TAGVALS index tag",
 
 	"FT.SEARCH index * LIMIT 0 1000000", "FT.SEARCH index * SORTBY text DESC LIMIT <half> 10", "FT.SEARCH index * SORTBY n NOCONTENT",

@@ -78,6 +78,14 @@ func (c *Cursor) skipLeafEnd() {
 // Valid reports whether the cursor is at an entry.
 func (c *Cursor) Valid() bool { return c.depth > 0 && c.leaf().i < c.leaf().n.len() }
 
+// Bytes returns the size of the pages that the cursor keeps in memory.
+func (c *Cursor) Bytes() (size int64) {
+	for d := range c.depth {
+		size += int64(len(c.steps[d].n))
+	}
+	return size
+}
+
 // Key returns the key of the entry.
 func (c *Cursor) Key() []byte { return c.leaf().n.key(c.leaf().i) }
 

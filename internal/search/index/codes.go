@@ -17,14 +17,14 @@ import (
 //
 //	document 8 | code
 const (
-	blockBytes   = 16 << 10
+	blockBytes   = 32 << 10
 	blockDocsMax = 64 // a document may have many vectors
 )
 
 func rowBytes(f *schema.Field) int { return docBytes + f.Space.CodeBytes() }
 
-func blockKey(f *schema.Field, doc uint64) []byte {
-	return appendDoc(nil, doc/uint64(min(max(blockBytes/rowBytes(f), 1), blockDocsMax)))
+func blockOf(f *schema.Field, doc uint64) uint64 {
+	return doc / uint64(min(max(blockBytes/rowBytes(f), 1), blockDocsMax))
 }
 
 // addCodes computes the rows of a field with these raw values.
@@ -52,7 +52,7 @@ func skipRows(rows []byte, size int, doc uint64) []byte {
 // replaceCodes gives a document other rows, or none.
 func replaceCodes(t *btree.Tree, f *schema.Field, doc uint64, rows []byte) {
 	var c btree.Cursor
-	key := blockKey(f, doc)
+	key := appendDoc(nil, blockOf(f, doc))
 	if !t.Seek(&c, key) {
 		if rows != nil {
 			c.Insert(key, rows)
@@ -101,13 +101,13 @@ func (c *codeCursor) nextBlock(from uint64) bool {
 	if !c.store.InLog() {
 		resume = c.store.WaiveCost()
 	}
-	switch key := blockKey(c.field, from); {
+	switch block := blockOf(c.field, from); {
 	case !c.started:
-		c.tree.Seek(&c.cursor, key)
-	case c.cursor.Valid() && string(key) <= string(c.cursor.Key()):
+		c.tree.Seek(&c.cursor, appendDoc(nil, block))
+	case c.cursor.Valid() && block <= binary.BigEndian.Uint64(c.cursor.Key())+1:
 		c.cursor.Forward()
 	default:
-		c.cursor.Advance(key)
+		c.cursor.Advance(appendDoc(nil, block))
 	}
 	if resume(); c.cursor.Valid() {
 		c.store.AddCost(4 + int64(len(c.cursor.Value())/c.size*scanCost(c.field)))

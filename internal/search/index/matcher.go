@@ -75,6 +75,9 @@ func newRun(t *btree.Tree, value []byte) (r *run, count uint64) {
 	return r, span{value, after(value)}.seek(t, &r.cursor)
 }
 
+// bytes returns about how much memory the run keeps.
+func (r *run) bytes() int64 { return cursorBytes + int64(len(r.key)) + r.cursor.Bytes() }
+
 // current returns the document at the cursor.
 func (r *run) current() uint64 {
 	if !hasPrefix(&r.cursor, r.key[:len(r.key)-docBytes]) {

@@ -227,11 +227,13 @@ func (s *Search) union(children []*matcher) *matcher {
 
 func (s *Search) everything() everything {
 	r, _ := newRun(s.index.documents(), nil)
+	s.memory.Add(r.bytes())
 	return everything{r}
 }
 
 func (s *Search) entriesOf(t *btree.Tree, value []byte) *matcher {
 	r, count := newRun(t, value)
+	s.memory.Add(r.bytes())
 	return &matcher{clause: r, size: count, exact: true}
 }
 

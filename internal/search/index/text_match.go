@@ -108,7 +108,7 @@ func (s *Search) term(n *query.Term) *matcher {
 	m, tree := &matcher{clause: t}, &s.index.trees[postingsTree]
 	add := func(term []byte, stemmed bool) {
 		if r, count := newRun(tree, term); count > 0 {
-			s.memory.Add(cursorBytes + int64(len(term)))
+			s.memory.Add(r.bytes())
 			p := &postings{run: r, search: s, fields: n.Fields, stemmed: stemmed, count: count}
 			m.size, m.exact = m.size+count, m.size == 0 && p.isExact()
 			t.heap.Push(p)

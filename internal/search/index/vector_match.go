@@ -50,7 +50,7 @@ func (s *Search) within(n *query.Within) *matcher {
 }
 
 func (s *Search) newProbe(t *query.Target) *vector.Probe {
-	s.memory.Add(cursorBytes + 10*int64(len(t.Vector)))
+	s.memory.Add(cursorBytes + blockBytes + 10*int64(len(t.Vector)))
 	s.index.db.AddCost(int64(len(t.Vector)) / 8)
 	return t.Field.Space.NewProbe(t.Vector)
 }
