@@ -42,6 +42,18 @@ func IndexesOf(tx *Txn) index.Database { return indexStore{typeStore{tx}} }
 // indexStore adapts a Txn to index.Database, which documents the methods.
 type indexStore struct{ typeStore }
 
+var errSearchEnded = resp.NewError("ERR the search was ended: it takes too long, its client has gone, or the node is stopping")
+
+// AddCost also ends a long search outside of the log. The work of other reads is limited by their data, but a query can multiply it.
+func (s indexStore) AddCost(units int64) {
+	const checkEvery = 1 << 20
+	before := s.Cost()
+	s.Txn.AddCost(units)
+	if !s.InLog() && before/checkEvery != s.Cost()/checkEvery && (s.Cost() > draftCostMax || s.env.interrupted.Err() != nil || s.Node().Abandoned()) {
+		s.refuse(errSearchEnded)
+	}
+}
+
 func (s indexStore) Document(key []byte) *Row {
 	defer func(noTouch bool) { s.rows.NoTouch = noTouch }(s.rows.NoTouch)
 	s.rows.NoTouch = true

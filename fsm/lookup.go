@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/search/index"
 )
 
 // Lookup returns the row of a key, or nil if there is none or it has expired. A write deletes an expired
@@ -33,6 +34,12 @@ func (tx *Txn) Lookup(key []byte) *Row {
 		if row = nil; (tx.write || tx.tentative) && !tx.ks.KeepsExpired(tx.db) {
 			tx.putRow(key, Row{})
 			tx.noteExpired(key)
+		}
+	}
+	if row != nil && tx.HasIndexes() && row.Kind != String && index.IsDropped(IndexesOf(tx), key) {
+		if row = nil; tx.write || tx.tentative { // as with an expired key, a write must not build on it
+			tx.putRow(key, Row{})
+			tx.Notify(EventGeneric, "del", key)
 		}
 	}
 	if tx.lookups.count(row != nil) {

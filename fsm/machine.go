@@ -17,8 +17,8 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/randomkey"
 	"redoubt/fsm/internal/store"
-	"redoubt/internal/search/index"
 	"redoubt/internal/resp"
+	"redoubt/internal/search/index"
 )
 
 // Options configure a machine. Exec is required. FS and Logger have Pebble's defaults.

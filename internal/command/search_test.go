@@ -134,7 +134,8 @@ func TestDropWithDocumentsSparesLaterWrites(t *testing.T) {
 	m.expectSearch(`
 		FT.DROPINDEX i DD => +OK
 		FT._LIST => *0
-		HSET d99 n 2 => :0
+		EXISTS d99 => :0
+		HSETNX d99 n 2 => :1
 		FT.CREATE i PREFIX 1 d SCHEMA n NUMERIC => +OK`)
 	for m.write("SWEEPEXPIRED", "512").Int > 0 {
 		m.now++
@@ -185,6 +186,35 @@ func TestDocumentsBeyondTheLimitsStayOut(t *testing.T) {
 	m.expectSearch("FT.SEARCH i * => *1 :0")
 	if info := shortReply(m.read("FT.INFO", "i"), 2); !strings.Contains(info, "+indexing failures :3 +last indexing error The indexed fields") {
 		t.Error(info)
+	}
+}
+
+func TestWorkOfPathsIsLimited(t *testing.T) {
+	m, create := newMachine(t), "FT.CREATE i ON JSON SCHEMA"
+	for i := range 1000 {
+		create += fmt.Sprintf(" $..*..f%d TAG", i)
+	}
+	m.expect(create, "+OK", "JSON.SET a $ ["+strings.Repeat("[1],", 5000)+"1]", "+OK")
+	if info := shortReply(m.read("FT.INFO", "i"), 2); !strings.Contains(info, "take too much work") {
+		t.Error("the document was indexed")
+	}
+}
+
+func TestExpressionsAreBounded(t *testing.T) {
+	m := newShop(t)
+	m.write("HSET", "s:1", "long", strings.Repeat("x", 1<<20), "list", strings.Repeat("a,", 1000))
+	reply := m.read("FT.AGGREGATE", "i", "shoe", "LOAD", "1", "long", "APPLY", "format(''"+strings.Repeat(",upper(@long)", 200)+")")
+	if !strings.Contains(reply.Text, "would gather more than") {
+		t.Errorf("many long arguments: %.100s", encoded(reply))
+	}
+	// Each of 10^12 combinations is the same group.
+	call := strings.Fields("FT.AGGREGATE i shoe LOAD 1 list APPLY split(@list) AS a APPLY @a AS b APPLY @a AS c APPLY @a AS d GROUPBY 4 @a @b @c @d")
+	req := &fsm.Request{Calls: []fsm.Call{{Read: true}}, Abandoned: func() bool { return true }}
+	for _, word := range call {
+		req.Calls[0].Args = append(req.Calls[0].Args, []byte(word))
+	}
+	if _, err := m.fsm.Read(req, m.now); err != nil || !strings.Contains(req.Replies[0].Text, "the search was ended") {
+		t.Errorf("without a client: %s, %v", encoded(req.Replies[0]), err)
 	}
 }
 

@@ -48,9 +48,9 @@ func TestLinesThatAreWritten(t *testing.T) {
 		"port 0;tls-port 7;tls-cert-file c;tls-key-file k;tls-auth-clients NO":              `listen "";tls-listen 0.0.0.0:7;tls-sentinel-port 0;tls-auth-clients no`,
 		"client-output-buffer-limit pubsub 1mb 0 0;client-output-buffer-limit normal 0 0 0": "client-output-buffer-limit pubsub 1mb 0 0",
 
-		"aclfile users.acl;requirepass secret":                         "aclfile ACL;user default off;user app on " + hashOfSecret + " ~* +get",
-		"requirepass secret;user a on +@all -sync":                     "user a on +@all -sync -raft|add -raft|backup -raft|join -raft|log -raft|replace;user default on " + hashOfSecret + " ~* &* +@all",
-		"rename-command KEYS secret;user a (+@all)":                    "user a -keys -acl|setuser (+@all -keys -acl|setuser)",
+		"aclfile users.acl;requirepass secret":                        "aclfile ACL;user default off;user app on " + hashOfSecret + " ~* +get",
+		"requirepass secret;user a on +@all -sync":                    "user a on +@all -sync -raft|add -raft|backup -raft|join -raft|log -raft|replace;user default on " + hashOfSecret + " ~* &* +@all",
+		"rename-command KEYS secret;user a (+@all)":                   "user a -keys -acl|setuser (+@all -keys -acl|setuser)",
 		"acl-pubsub-default allchannels;user a +get +ts.get -@cuckoo": "user a allchannels +get",
 	} {
 		c := convert(t, text)

@@ -63,9 +63,10 @@ func callOf(name string, arguments []Expression) (Expression, error) {
 	return func(e *Env, row Row) Value {
 		values := make([]Value, len(arguments))
 		for i, x := range arguments {
-			values[i] = e.read(x(e, row))
+			values[i] = e.keep(e.read(x(e, row)))
 		}
 		e.Meter.AddCost(functionCost)
+		defer e.Hold(valueBytes - Value{List: values}.Bytes())
 		return f.call(e, values)
 	}, nil
 }

@@ -62,6 +62,7 @@ type catalog struct {
 	byName   map[string]*Definition // also by alias
 	byPrefix map[string][]*Definition
 	lengths  []int // of the prefixes, ascending
+	dropping bool  // an index is dropped
 }
 
 // Cache keeps the last catalog that was decoded. It is safe for concurrent use, and has no influence on results or costs.
@@ -109,7 +110,7 @@ func decodeCatalog(stored []byte, earlier *catalog) (_ *catalog, err error) {
 }
 
 func (c *catalog) add(d *Definition) {
-	if c.all = append(c.all, d); !d.dropped {
+	if c.all, c.dropping = append(c.all, d), c.dropping || d.dropped; !d.dropped {
 		for _, name := range append([]string{d.Name}, d.Aliases...) {
 			c.byName[name] = d
 		}

@@ -24,6 +24,8 @@ type Document struct {
 	JSON []byte
 
 	meter datatype.Meter
+	until int64 // the cost of the call at which indexing the document fails
+	err   error // of a path
 }
 
 // accepts reports whether a row has the type of the index's documents. The row may be nil.
@@ -32,16 +34,36 @@ func (d *Definition) accepts(row *datatype.Row) bool {
 }
 
 func openDocument(s datatype.Store, key []byte, row *datatype.Row) *Document {
+	d := &Document{meter: s, until: s.Cost() + min(workMin+workPerByte*(int64(len(row.Value))+row.PageBytes()), workMax)}
 	if row.Kind == jsontype.Kind {
-		return &Document{JSON: jsontype.Text(row), meter: s}
+		d.JSON = jsontype.Text(row)
+	} else {
+		d.Hash = hashtype.Open(s, key, row)
 	}
-	return &Document{Hash: hashtype.Open(s, key, row), meter: s}
+	return d
+}
+
+// source is At for indexing. It fails if the paths of the schema take too much work.
+func (d *Document) source(f *schema.Field) ([][]byte, error) {
+	raw := d.At(&f.Place)
+	if d.err != nil || d.meter.Cost() > d.until {
+		return nil, errWork
+	}
+	return raw, nil
 }
 
 // At returns the value of a field of a hash, or the text of each match of a path. It returns nil if there is none.
-func (d *Document) At(p *schema.Place) [][]byte {
+func (d *Document) At(p *schema.Place) (raw [][]byte) {
 	if d.Hash == nil {
-		return slices.Collect(p.Path.Values(d.meter, d.JSON))
+		matches, err := jsonpath.NewWalker(d.meter, d.JSON).Find(p.Path)
+		if err != nil {
+			d.err = err
+			return nil
+		}
+		for _, m := range matches {
+			raw = append(raw, m.Value(d.JSON))
+		}
+		return raw
 	}
 	d.meter.AddCost(1)
 	if value, found := d.Hash.Get([]byte(p.Identifier)); found {

@@ -78,6 +78,14 @@ func (x *Index) covers(key []byte) bool {
 	return slices.ContainsFunc(x.Prefixes, func(p string) bool { return len(p) <= len(key) && string(key[:len(p)]) == p })
 }
 
+// IsDropped reports whether a key is a document of a dropped index that no step has deleted yet.
+func IsDropped(db Database, key []byte) bool {
+	c := catalogOf(db)
+	return c.dropping && slices.ContainsFunc(c.covering(nil, key), func(d *Definition) bool {
+		return d.dropped && Open(db, d).keys().Seek(new(btree.Cursor), key)
+	})
+}
+
 // deleteDocuments deletes documents of a dropped index until the call has reached a cost, and reports whether some are left.
 // Otherwise it removes the index.
 func deleteDocuments(db Database, d *Definition, until int64) (more bool) {

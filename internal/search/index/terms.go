@@ -45,11 +45,11 @@ func (t *termSet) addDocument(d *Document) error {
 		if f.Type != schema.Text || f.NoIndex {
 			continue
 		}
-		raw := d.At(&f.Place)
-		if raw == nil {
-			continue
+		raw, err := d.source(f)
+		var texts []string
+		if raw != nil {
+			texts, err = d.scalars(f, raw)
 		}
-		texts, err := d.scalars(f, raw)
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,11 @@ const (
 	VectorsMax     = 1000    // of one field
 )
 
+// The cost of reading the fields of a document is limited, too, in proportion to its size.
+const workMin, workPerByte, workMax = 100_000, 64, 8_000_000
+
 var (
+	errWork    = args.Error("The fields of the schema take too much work for this document")
 	errEntries = args.Errorf("A document may have up to %d different terms, tags and values", EntriesMax)
 	errSource  = args.Errorf("The indexed fields of a document may have up to %d bytes", SourceBytesMax)
 )
@@ -103,8 +107,11 @@ func (x *Index) revise(u *revision, key []byte, row *datatype.Row) error {
 	r.score = x.scoreOf(d)
 	before, size, entries, newText := decoder(u.before.fields), 0, 0, false
 	for _, f := range x.Fields {
-		raw, old := d.At(&f.Place), before.slot()
-		s := slot{missing: raw == nil}
+		raw, err := d.source(f)
+		if err != nil {
+			return err
+		}
+		old, s := before.slot(), slot{missing: raw == nil}
 		if raw != nil && !f.NoIndex {
 			n, err := x.fill(&s, d, f, raw, &size)
 			if entries += n; err != nil {

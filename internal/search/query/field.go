@@ -111,6 +111,9 @@ func (p *parser) tags(f *schema.Field) Node {
 	for more := true; more; more = p.cut("|") {
 		p.skipSpace()
 		tag := p.tag()
+		if tag.Shape > text.Prefix { // it reads all tags
+			p.countClause()
+		}
 		if p.checkPattern(tag); f != nil && !f.CaseSensitive {
 			tag.Text = text.Lower(tag.Text)
 		}

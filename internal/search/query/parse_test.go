@@ -123,7 +123,7 @@ func TestParse(t *testing.T) {
 
 func TestNearest(t *testing.T) {
 	for query, want := range map[string]string{
-		"*=>[KNN 3 @v $b]":                                    "(*) 3 [1 2] __v_score",
+		"*=>[KNN 3 @v $b]": "(*) 3 [1 2] __v_score",
 		"(@g:{x}) => [knn $n @v $b EF_RUNTIME $n AS d]":       "@g:{x} 5 [1 2] d",
 		"x=>[KNN 0 @v $b]=>{$yield_distance_as: e}":           "x 0 [1 2] e",
 		"x=>{$weight:2}=>[KNN 1 @v $b HYBRID_POLICY BATCHES]": "(x=>{$weight:2}) 1 [1 2] __v_score",

@@ -10,7 +10,7 @@ import (
 const (
 	BytesMax   = 1 << 20
 	DepthMax   = 128    // of parentheses and operators
-	ClausesMax = 10_000 // the alternatives in a list of tags do not count
+	ClausesMax = 10_000 // whole tags and prefixes in a list of tags do not count
 )
 
 // Query is a parsed query.
