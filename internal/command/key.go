@@ -227,6 +227,9 @@ func cmdSwapDB(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if min(first, second) < 0 || max(first, second) >= fsm.Databases {
 		return errDBRange
 	}
+	if (first == 0) != (second == 0) && keepsIndexes(tx) {
+		return errIndexSwapped
+	}
 	tx.SwapDB(first, second)
 	return resp.OK
 }

@@ -78,11 +78,20 @@ var (
 	errUnknownDropped = resp.NewError("Unknown Index name")
 	errUnknownAlias   = resp.NewError("Alias does not exist")
 	errIndexKeys      = resp.NewError("NOPERM User does not have the required permissions to query the index")
+	errIndexDB        = resp.NewError("Cannot create index on db != 0")
+	errIndexSwapped   = resp.NewError("ERR database 0 cannot be swapped while it has search indexes")
 	errIndexSharded   = resp.NewError("ERR search indexes are not supported while sharding is on")
 )
 
 // catalogCost is the cost of looking up the indexes of a database.
 const catalogCost = 4
+
+// keepsIndexes reports whether database 0 has indexes that have to stay there, since export and compare look nowhere else. What a
+// followed server has executed can't be refused.
+func keepsIndexes(tx *fsm.Txn) bool {
+	defer tx.Use(tx.Use(0))
+	return tx.HasIndexes() && !tx.Replays()
+}
 
 // searchReply returns the reply of package search, or its error.
 func searchReply(reply resp.Reply, err error) resp.Reply {
@@ -155,6 +164,9 @@ func (c indexCommands) onQuery(run func(index.Database, *index.Index, []string) 
 func (c indexCommands) cmdCreateIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
 	if tx.Ownership() != nil {
 		return errIndexSharded
+	}
+	if tx.DB() != 0 {
+		return errIndexDB
 	}
 	d, err := index.Define(string(call[1]), searchArguments(tx, call[2:]))
 	if err != nil {

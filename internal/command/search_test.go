@@ -101,9 +101,8 @@ func TestIndexDefinitions(t *testing.T) {
 		FT.INFO a => -Unknown index name
 		FT.DROPINDEX j => -Unknown Index name
 		DBSIZE => :3
-		SWAPDB 0 1 => +OK
-		FT._LIST => *0
-		SWAPDB 0 1 => +OK
+		SWAPDB 0 1 => -ERR database 0 cannot be swapped while it has search indexes
+		SWAPDB 2 1 => +OK
 		FT._LIST => *1 i
 		FLUSHDB => +OK
 		FT._LIST => *0`)
@@ -111,6 +110,8 @@ func TestIndexDefinitions(t *testing.T) {
 		m.expect(fmt.Sprintf("FT.CREATE %d PREFIX 1 %d SCHEMA a TAG", i, i), "+OK")
 	}
 	m.expectSearch("FT.CREATE more SCHEMA a TAG => -ERR a database may have up to 1000 indexes, whose definitions may have 1048576 bytes")
+	m.db = 1
+	m.expectSearch("FT.CREATE more SCHEMA a TAG => -Cannot create index on db != 0")
 }
 
 func TestRowsOfIndexesAreHidden(t *testing.T) {

@@ -30,8 +30,8 @@ var simCalls = []string{
 	"XADD streamK MAXLEN 20 * f N", "XGROUP CREATE streamK g 0 MKSTREAM", "XREADGROUP GROUP g cK COUNT 2 STREAMS streamK >",
 	"PFADD countK MANY", "SETBIT bitsK 9N 1", "SETRANGE textK 70000 N",
 	"COPY hashK hashK REPLACE", "RENAME listK listK", "PEXPIRE setK 150", "SORT setK ALPHA STORE listK", "FLUSHDB",
-	"FT.CREATE indexK SCHEMA w0 TEXT w2 TAG f1K NUMERIC", "FT.CREATE jsonK ON JSON SCHEMA $..n AS n NUMERIC", "FT.DROPINDEX indexK DD",
-	`JSON.SET docK $ {"n":N}`, "JSON.NUMINCRBY docK $.n 0.1", "BF.MADD filterK MANY",
+	"FT.CREATE indexK ON JSON SCHEMA $..n AS n NUMERIC $.t AS t TEXT", "FT.DROPINDEX indexK DD",
+	`JSON.SET docK $ {"n":N,"t":"wK"}`, "JSON.NUMINCRBY docK $.n 0.1", "BF.MADD filterK MANY",
 	"ACL SETUSER userK on nopass ~kN +get", "ACL DELUSER userK",
 }
 
@@ -100,7 +100,9 @@ func (w *world) variedCalls(n *simNode, number string) []fsm.Call {
 		words, w.varied.sentLong = []string{"SET", "long", strings.Repeat("x", simLongValue)}, true
 	}
 	call := simCall(false, words...)
-	call.DB = simVariedDB
+	if !strings.HasPrefix(words[0], "FT.") && !strings.HasPrefix(words[0], "JSON.") { // indexes exist only in database 0
+		call.DB = simVariedDB
+	}
 	return []fsm.Call{call}
 }
 

@@ -11,7 +11,6 @@
 package jsonpath
 
 import (
-	"iter"
 	"slices"
 )
 
@@ -64,16 +63,4 @@ func (p *Path) Member() (object *Path, name []byte, ok bool) {
 		return nil, nil, false
 	}
 	return &Path{steps: p.steps[:last]}, p.steps[last].names[0], true
-}
-
-// Values returns the text of each match in a document, in the order of Redis. A path for which Walker.Find fails has no values.
-func (p *Path) Values(m Meter, doc []byte) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		matches, _ := NewWalker(m, doc).Find(p)
-		for _, match := range matches {
-			if !yield(match.Value(doc)) {
-				return
-			}
-		}
-	}
 }

@@ -35,7 +35,7 @@ func TestValues(t *testing.T) {
 			t.Errorf("%s: %v", c[0], err)
 			continue
 		}
-		if got := bytes.Join(slices.Collect(p.Values(&meter{}, []byte(store))), []byte(" ")); string(got) != c[1] {
+		if got := bytes.Join(valuesInStore(p), []byte(" ")); string(got) != c[1] {
 			t.Errorf("%s has the values %s, want %s", c[0], got, c[1])
 		}
 	}
@@ -136,7 +136,7 @@ func checkAnyPath(t *testing.T, text []byte) (valid bool) {
 	if err != nil {
 		return false
 	}
-	values := slices.Collect(p.Values(&meter{}, []byte(store)))
+	values := valuesInStore(p)
 	for _, value := range values {
 		if !json.Valid(value) {
 			t.Fatalf("%q matches %s", text, value)
@@ -147,7 +147,7 @@ func checkAnyPath(t *testing.T, text []byte) (valid bool) {
 	}
 	if len(p.String()) <= LengthMax {
 		other := mustParse(t, p.String())
-		if other.Legacy() || !slices.EqualFunc(values, slices.Collect(other.Values(&meter{}, []byte(store))), bytes.Equal) {
+		if other.Legacy() || !slices.EqualFunc(values, valuesInStore(other), bytes.Equal) {
 			t.Fatalf("%q and %q differ", text, other)
 		}
 	}
@@ -176,4 +176,13 @@ func FuzzPath(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) { checkAnyPath(t, text) })
+}
+
+// valuesInStore returns the text of each match of a path in the sample document.
+func valuesInStore(p *Path) (values [][]byte) {
+	matches, _ := NewWalker(&meter{}, []byte(store)).Find(p)
+	for _, m := range matches {
+		values = append(values, m.Value([]byte(store)))
+	}
+	return values
 }

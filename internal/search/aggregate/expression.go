@@ -217,7 +217,9 @@ func operation(operator string, left, right Expression) Expression {
 	}
 	if holds := comparisons[operator]; holds != nil {
 		return func(e *Env, row Row) Value {
-			return newBool(holds(compare(e.read(left(e, row)), e.read(right(e, row)))))
+			a := e.keep(e.read(left(e, row)))
+			defer e.Hold(-a.Bytes())
+			return newBool(holds(compare(a, e.read(right(e, row)))))
 		}
 	}
 	compute := arithmetic[operator]
