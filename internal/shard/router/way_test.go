@@ -25,7 +25,9 @@ var atOwnShard = map[string][]string{
 	"all shards have the same libraries and sessions": {"FUNCTION LIST", "FUNCTION DUMP", "SESSION COUNT"},
 	"the home changes the users of all shards":        {"ACL SETUSER", "ACL DELUSER"},
 	"all shards have the same users":                  {"ACL DRYRUN", "ACL GETUSER", "ACL LIST", "ACL USERS"},
-	"it is refused with shards":                       {"SWAPDB"},
+	"it is refused with shards":                       {"SWAPDB", "FT.CREATE"},
+	"no shard has a search index": {"FT.AGGREGATE", "FT.ALIASADD", "FT.ALIASDEL", "FT.ALIASUPDATE", "FT.ALTER", "FT.DROP", "FT.DROPINDEX",
+		"FT.INFO", "FT.SEARCH", "FT.TAGVALS", "FT._LIST"},
 }
 
 // handledWithKeys has the commands with keys that the server executes itself, and how each reaches its shard.
