@@ -40,7 +40,7 @@ var growthBeyondRedis = []growth{
 	{"JSON.MGET", "keys plain-string", "elements size", "It loads a string before it skips the key for its type."},
 	{"BITFIELD, BITFIELD_RO, GETBIT, SETBIT, GETRANGE, SUBSTR, DELEX, DELIFEQ, SET, VERSION", "plain-string", "elements size",
 		"A string that SET has stored is loaded whole if it fits into the cache, which then serves the next calls."},
-	{"APPEND, BITFIELD, BITFIELD_RO, CLUSTERSCAN, DELEX, DELIFEQ, EVAL, EVAL_RO, EVALSHA, EVALSHA_RO, EXISTS, EXPIRE, EXPIREAT, EXPIRETIME, FCALL, " +
+	{"APPEND, BF.EXISTS, BF.MEXISTS, BITFIELD, BITFIELD_RO, CLUSTERSCAN, DELEX, DELIFEQ, EVAL, EVAL_RO, EVALSHA, EVALSHA_RO, EXISTS, EXPIRE, EXPIREAT, EXPIRETIME, FCALL, " +
 		"FCALL_RO, GETBIT, GETRANGE, KEYS, MEMORY USAGE, MSETNX, OBJECT ENCODING, OBJECT FREQ, OBJECT REFCOUNT, PERSIST, PEXPIRE, " +
 		"PEXPIREAT, PEXPIRETIME, PTTL, RANDOMKEY, RENAME, RENAMENX, SCAN, SET, SETBIT, SETNX, SETRANGE, STRLEN, SUBSTR, TOUCH, TTL, TYPE, VERSION",
 		"keys", "size", "A string of less than 16 KB is in the row of its key."},

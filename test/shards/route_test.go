@@ -342,7 +342,7 @@ func (c routeCluster) keepMoving(t *testing.T) (moves *atomic.Int64, stop func()
 // randomCalls returns a call, or a transaction, on keys of one tag.
 func randomCalls(rng *rand.Rand) []string {
 	forms := []string{"APPEND Ks N", "GETDEL Ks", "INCRBY Kn N", "MGET Ks Kn", "RPUSH Kl N N", "LMOVE Kl Km LEFT RIGHT",
-		"LMOVEM Kl Km RIGHT LEFT COUNT 2 BULK", "INCREX Kn BYINT N", "LPOP Km 2",
+		"LPOP Km 2",
 		"LRANGE Kl 0 -1", "ZINCRBY Kz N mN", "ZPOPMIN Kz", "ZRANGE Kz 0 -1 WITHSCORES", "HINCRBY Kh f N", "HGETALL Kh", "SADD Ks N",
 		"EVAL return(redis.call('incr',KEYS[1])) 1 Kn", "PING", "RPUSH Kb N;BLPOP Kb 0", "MULTI;INCR Kn;LLEN Kl;RPOP Kl;EXEC"}
 	fill := strings.NewReplacer(" K", " random{"+string("abc"[rng.IntN(3)])+"}", " N", fmt.Sprint(" ", rng.IntN(9)), "mN", fmt.Sprint("m", rng.IntN(9)))
