@@ -14,9 +14,8 @@ const (
 
 // Errors of Functions, with Redis's texts.
 var (
-	errFunctionOld = errors.New("Pre-GA function format not supported")
-	errNoFunction  = errors.New("given type is not a function")
-	//lint:ignore ST1005 the text of Redis
+	errFunctionOld  = errors.New("Pre-GA function format not supported")
+	errNoFunction   = errors.New("given type is not a function")
 	errFunctionText = errors.New("Failed loading library payload")
 )
 
