@@ -382,8 +382,8 @@ func startNode(t testing.TB, id uint64, cfg Config, prepare ...func(*fakeEngine)
 	served := make(chan error, 1)
 	ln, sentinel = s.asFlagged(t, ln), s.Sentinel(s.asFlagged(t, sentinel))
 	go func() { served <- s.Serve(ln, sentinel) }()
+	awaitServing(t, s.acceptor)
 	t.Cleanup(func() {
-		awaitServing(t, s.acceptor)
 		if err := s.Close(); err != nil {
 			t.Error("close:", err)
 		}
@@ -394,7 +394,7 @@ func startNode(t testing.TB, id uint64, cfg Config, prepare ...func(*fakeEngine)
 	return s
 }
 
-// awaitServing waits until Serve has begun. Serve fails if Close comes first.
+// awaitServing waits until Serve has begun. Until then the server refuses guests, and Close would make Serve fail.
 func awaitServing(t testing.TB, a *acceptor) {
 	t.Helper()
 	eventually(t, "the server takes clients", func() bool { return a.registered() != nil })
@@ -416,7 +416,9 @@ func dialAddr(t testing.TB, addr string) *client {
 		t.Fatal(err)
 	}
 	if *overTLS {
-		conn = tls.Client(conn, testCerts(t).Client(tls.VersionTLS12))
+		cfg := testCerts(t).Client(tls.VersionTLS12)
+		cfg.DynamicRecordSizingDisabled = true // so that a short pipeline arrives in one read, as it does without TLS
+		conn = tls.Client(conn, cfg)
 	}
 	t.Cleanup(func() { conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))
