@@ -267,7 +267,7 @@ func (c *Caller) run(req *fsm.Request, e *executed) (replies []resp.Reply, again
 	case err == nil && req.Stale:
 		return nil, false
 	}
-	replies = g.repliesTo(req, err, e.ran, e.scripts)
+	replies = g.repliesTo(&c.who, req, err, e.ran, e.scripts)
 	if err != nil {
 		e.scripts = nil // their calls do not count, and after ErrUncertain the engine may still write to it
 	}

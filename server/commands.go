@@ -23,8 +23,8 @@ func (s *Server) handlers(status nodeinfo.Status) map[string]handler {
 		"MULTI": multi, "EXEC": execQueued, "DISCARD": discard, "WATCH": watchKeys, "UNWATCH": unwatch,
 		"SYNC": fullSync, "PSYNC": partialSync, "REPLCONF": replConf,
 		"SCRIPT DEBUG": scriptDebug, "SCRIPT KILL": scriptKill, "FUNCTION KILL": functionKill, "FUNCTION STATS": functionStats,
-		"FT.CURSOR READ": func(_ *session, args [][]byte) resp.Reply { return g.cursors.Read(args) },
-		"FT.CURSOR DEL":  func(_ *session, args [][]byte) resp.Reply { return g.cursors.Delete(args) },
+		"FT.CURSOR READ": func(c *session, args [][]byte) resp.Reply { return g.cursors.Read(c.who.Name(), args) },
+		"FT.CURSOR DEL":  func(c *session, args [][]byte) resp.Reply { return g.cursors.Delete(c.who.Name(), args) },
 		"PFSELFTEST":     func(*session, [][]byte) resp.Reply { return command.HLLSelfTest() },
 	}
 	for _, family := range []map[string]handler{

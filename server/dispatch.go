@@ -291,7 +291,7 @@ func (s *session) writeReplies(err error) (n int) {
 		s.resetRequest(nil)
 		return n
 	}
-	replies := s.gateway.repliesTo(req, err, p.ran, p.scripts)
+	replies := s.gateway.repliesTo(&s.who, req, err, p.ran, p.scripts)
 	for i := range replies {
 		s.locate(&replies[i])
 		p.ran[i].replyBytes = s.out.Emit(&replies[i])

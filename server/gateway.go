@@ -141,7 +141,7 @@ func checkReplies(req *fsm.Request) error {
 
 // repliesTo returns the reply to each call of a request, and counts the errors among them. After an error of the
 // engine, all calls have the same reply.
-func (g *gateway) repliesTo(req *fsm.Request, err error, ran []ranCall, scripts *scriptCalls) []resp.Reply {
+func (g *gateway) repliesTo(who *access.Identity, req *fsm.Request, err error, ran []ranCall, scripts *scriptCalls) []resp.Reply {
 	if err != nil {
 		reply := g.failures.reply(err)
 		g.recorder.failedAll(ran, reply.Text, !errors.Is(err, command.ErrUncertain))
@@ -151,7 +151,7 @@ func (g *gateway) repliesTo(req *fsm.Request, err error, ran []ranCall, scripts 
 		if req.Replies[i].IsError() {
 			g.recorder.failed(&ran[i], scripts, &req.Replies[i])
 		} else if req.Replies[i].Kind == resp.Array && ran[i].route.spec.Category == command.CategorySearch {
-			g.cursors.Open(&req.Replies[i], *ran[i].args)
+			g.cursors.Open(who.Name(), &req.Replies[i], *ran[i].args)
 		}
 	}
 	return req.Replies

@@ -120,6 +120,14 @@ func TestCursors(t *testing.T) {
 	}
 	const aggregate = "FT.AGGREGATE i * LOAD 1 n WITHCURSOR COUNT 2"
 	cursor := page(aggregate, "[5 [n 0] [n 1]]")
+	mustDo(t, c, "ACL", "SETUSER", "other", "on", "nopass", "+@all")
+	mustDo(t, c, "AUTH", "other", "any")
+	for _, verb := range []string{"READ", "DEL"} {
+		if reply, err := c.Do("FT.CURSOR", verb, "i", cursor); err == nil {
+			t.Errorf("%s of another user's cursor: %v", verb, reply)
+		}
+	}
+	mustDo(t, c, "RESET")
 	mustDo(t, c, "DEL", "2") // the rows come from one state
 	if page("FT.CURSOR READ i "+cursor, "[5 [n 2] [n 3]]") != cursor || page("FT.CURSOR READ i "+cursor+" COUNT 9", "[5 [n 4]]") != "0" {
 		t.Error("the cursor has changed, or has not ended")

@@ -42,6 +42,7 @@ type Table struct {
 }
 
 type cursor struct {
+	user         string       // who may read the rows
 	rows         []resp.Reply // that have not been sent
 	total, count int64
 	bytes        int64
@@ -50,13 +51,13 @@ type cursor struct {
 }
 
 // Open replaces the reply to FT.AGGREGATE WITHCURSOR by its first page. It leaves other replies as they are.
-func (t *Table) Open(reply *resp.Reply, call [][]byte) {
+func (t *Table) Open(user string, reply *resp.Reply, call [][]byte) {
 	total, rows, ok := search.RowsOf(reply)
 	if !ok {
 		return
 	}
 	o := search.CursorOptionsOf(call[2:])
-	c := &cursor{total: total, count: cmp.Or(o.Count, defaultCount), idle: idleMax}
+	c := &cursor{user: user, total: total, count: cmp.Or(o.Count, defaultCount), idle: idleMax}
 	if int64(len(rows)) <= c.count {
 		return
 	}
@@ -74,8 +75,8 @@ func (t *Table) Open(reply *resp.Reply, call [][]byte) {
 	}
 }
 
-// add returns the id of a new cursor, or 0 if there is no room. Nobody can guess the id, and so read what another user has found.
-// It fits into the numbers of JavaScript.
+// add returns the id of a new cursor, or 0 if there is no room. The id is random, so that a client that comes from another node does
+// not continue someone else's cursor. It fits into the numbers of JavaScript.
 func (t *Table) add(c *cursor) (id int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -91,19 +92,26 @@ func (t *Table) add(c *cursor) (id int64) {
 		t.byID = map[int64]*cursor{}
 	}
 	t.byID[id], t.bytes = c, t.bytes+c.bytes
-	c.timer = time.AfterFunc(c.idle, func() { t.delete(id) })
+	c.timer = time.AfterFunc(c.idle, func() { t.delete(c.user, id) })
 	return id
 }
 
-// delete deletes a cursor, and reports whether it existed.
-func (t *Table) delete(id int64) bool {
+// delete deletes a cursor of a user, and reports whether it existed.
+func (t *Table) delete(user string, id int64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.deleteLocked(id)
+	return t.deleteLocked(user, id)
 }
 
-func (t *Table) deleteLocked(id int64) bool {
-	c := t.byID[id]
+func (t *Table) findLocked(user string, id int64) *cursor {
+	if c := t.byID[id]; c != nil && c.user == user {
+		return c
+	}
+	return nil
+}
+
+func (t *Table) deleteLocked(user string, id int64) bool {
+	c := t.findLocked(user, id)
 	if c != nil {
 		c.timer.Stop()
 		t.bytes -= c.bytes
@@ -113,7 +121,7 @@ func (t *Table) deleteLocked(id int64) bool {
 }
 
 // Read executes FT.CURSOR READ.
-func (t *Table) Read(call [][]byte) resp.Reply {
+func (t *Table) Read(user string, call [][]byte) resp.Reply {
 	id, err := strconv.ParseInt(string(call[3]), 10, 64)
 	if err != nil {
 		return errID
@@ -127,7 +135,7 @@ func (t *Table) Read(call [][]byte) resp.Reply {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.byID[id]
+	c := t.findLocked(user, id)
 	if c == nil {
 		return errNotFound
 	}
@@ -137,16 +145,16 @@ func (t *Table) Read(call [][]byte) resp.Reply {
 		c.timer.Reset(c.idle)
 		return search.Page(c.total, rows, id)
 	}
-	t.deleteLocked(id)
+	t.deleteLocked(user, id)
 	return search.Page(c.total, rows, 0)
 }
 
 // Delete executes FT.CURSOR DEL.
-func (t *Table) Delete(call [][]byte) resp.Reply {
+func (t *Table) Delete(user string, call [][]byte) resp.Reply {
 	switch id, err := strconv.ParseInt(string(call[3]), 10, 64); {
 	case err != nil:
 		return errID
-	case !t.delete(id):
+	case !t.delete(user, id):
 		return resp.NewError("Cursor does not exist")
 	}
 	return resp.OK
