@@ -9,8 +9,8 @@ import (
 	"redoubt/internal/search/index"
 )
 
-// The search indexes of a database are Unfinished rows in that database. So snapshots, the state hash, maxmemory, FLUSHDB, SWAPDB and
-// the undoing of a unit apply to them as to any key, while clients do not see them and eviction passes them over. Their keys are
+// The search indexes of a database are Unfinished rows in that database. So snapshots, the state hash, maxmemory, FLUSHDB and the
+// undoing of a unit apply to them as to any key, while clients do not see them and eviction passes them over. Their keys are
 //
 //	indexPrefix | id 8
 const indexPrefix = draftPrefix + "index "
@@ -69,8 +69,6 @@ func (s indexStore) DeleteDocument(key []byte) {
 		s.Notify(EventGeneric, "del", key)
 	}
 }
-
-func (s indexStore) Keys() int64 { return s.ks.DBs[s.db].Keys }
 
 func (s indexStore) IndexRow(id uint64) []byte {
 	if !s.HasIndexes() {

@@ -126,6 +126,30 @@ func TestRowsOfIndexesAreHidden(t *testing.T) {
 	m.expectSearch("FT.SEARCH i * LIMIT 0 0 => *1 :3")
 }
 
+// Writing the buffers in each step would make all clients wait for the disk.
+func TestStepsOfABuildLeaveTheirPagesInTheBuffer(t *testing.T) {
+	m := &searchModel{machine: newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 5})}
+	for i := range 3000 {
+		m.write("HSET", strconv.Itoa(i), "n", strconv.Itoa(i))
+	}
+	m.expect("FT.CREATE i SCHEMA n NUMERIC", "+OK")
+	for m.info("num_docs").Int == 0 {
+		m.write("SWEEPEXPIRED", "512")
+	}
+	const buffered = 1 << 20
+	m.write("SET", "mark", strings.Repeat("x", buffered))
+	steps := 0
+	for ; m.info("indexing").Int != 0; steps++ {
+		m.write("SWEEPEXPIRED", "512")
+	}
+	if left := m.fsm.BufferedBytes(); left < buffered {
+		t.Errorf("only %d bytes are still in the buffer", left)
+	}
+	if documents := m.info("num_docs").Int; steps < 10 || documents != 3000 {
+		t.Errorf("%d steps have indexed %d documents", steps, documents)
+	}
+}
+
 func TestDropWithDocumentsSparesLaterWrites(t *testing.T) {
 	m := newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7})
 	m.expect("FT.CREATE i PREFIX 1 d SCHEMA n NUMERIC", "+OK", "SET other 1", "+OK")

@@ -10,6 +10,7 @@
 //	missing     field | number, for fields with INDEXMISSING
 //	postings    term | number -> the fields and positions of the term (terms.go)
 //	terms       number -> the terms of the document
+//	backlog     place in the scan -> keys that a build has listed and not indexed yet (steps.go)
 //	each field  value | number; for vectors: block -> the codes of some documents (codes.go)
 //
 // Numbers and times have 8 bytes and fields 2, in big-endian order. values.go has the encodings of values.

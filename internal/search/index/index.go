@@ -23,6 +23,7 @@ const (
 	missingTree
 	postingsTree
 	termsTree
+	backlogTree
 	sharedTrees
 )
 
@@ -33,14 +34,14 @@ type state struct {
 	length    uint64 // of all documents: see record.length
 	termCount uint64 // different terms and stems
 	failures  uint64
-	// While building is 1, steps continue at a cursor. They have passed so many keys.
-	building, cursor, scanned uint64
+	// While scanning is 1, steps continue at a cursor. They have passed so many keys.
+	scanning, cursor, scanned uint64
 
 	lastError, lastErrorKey []byte
 }
 
 func (s *state) numbers() [7]*uint64 {
-	return [...]*uint64{&s.lastDoc, &s.length, &s.termCount, &s.failures, &s.building, &s.cursor, &s.scanned}
+	return [...]*uint64{&s.lastDoc, &s.length, &s.termCount, &s.failures, &s.scanning, &s.cursor, &s.scanned}
 }
 
 // Open opens an index.
@@ -81,6 +82,8 @@ func (x *Index) save() {
 func (x *Index) documents() *btree.Tree { return &x.pages.Tree[0] }
 
 func (x *Index) keys() *btree.Tree { return &x.pages.Tree[1] }
+
+func (x *Index) backlog() *btree.Tree { return &x.trees[backlogTree] }
 
 func (x *Index) fieldTree(number int) *btree.Tree { return &x.trees[sharedTrees+number] }
 
@@ -127,12 +130,12 @@ type Stats struct {
 func (x *Index) Stats() Stats {
 	s := Stats{Documents: x.documents().Count, LastDocument: x.lastDoc, Terms: x.termCount, Entries: x.trees[postingsTree].Count,
 		Failures: x.failures, Bytes: x.pages.Bytes(), LastError: string(x.lastError), LastErrorKey: string(x.lastErrorKey),
-		Building: x.building != 0, Progress: 1}
+		Building: x.isBuilding(), Progress: 1}
 	for i := range x.Fields {
 		s.Entries += x.fieldTree(i).Count
 	}
 	if s.Building {
-		s.Progress = min(float64(x.scanned)/float64(x.db.Keys()+1), 0.99)
+		s.Progress = x.progress()
 	}
 	return s
 }

@@ -1,7 +1,7 @@
 package index
 
 import (
-	"bytes"
+	"encoding/binary"
 	"slices"
 
 	"redoubt/internal/datatype"
@@ -12,8 +12,11 @@ import (
 const (
 	stepCost   = 50_000
 	firstSteps = 8
-	// A batch is what a step takes from the keyspace between two checks of its cost.
-	batchKeys, batchBytes = 32, 64 << 10
+)
+
+const (
+	batchBytes         = 400 // of the keys in one entry of the backlog
+	listedBytesPerUnit = 4
 )
 
 // firstPortion returns the cost of the call at which a command leaves the rest to steps.
@@ -27,7 +30,7 @@ func Step(db Database, grow bool) (more bool) {
 			if deleteDocuments(db, d, until) {
 				return true
 			}
-		} else if x := Open(db, d); x.building != 0 {
+		} else if x := Open(db, d); x.isBuilding() {
 			if more = more || !grow; grow && x.build(until) {
 				return true
 			}
@@ -42,35 +45,82 @@ func (x *Index) begin(scan bool) {
 		x.save()
 		return
 	}
-	if x.building, x.cursor, x.scanned = 1, 0, 0; x.build(firstPortion(x.db)) {
+	if x.scanning, x.cursor, x.scanned = 1, 0, 0; x.build(firstPortion(x.db)) {
 		x.db.ScheduleSteps()
 	}
 }
 
-// build indexes keys until the call has reached a cost, and reports whether keys are left. A key that changes in the meantime is
+func (x *Index) isBuilding() bool { return x.scanning != 0 || x.backlog().Count != 0 }
+
+// build works until the call has reached a cost, and reports whether keys are left. A key that changes in the meantime is
 // indexed by Update, and indexing a key twice changes nothing.
+//
+// It lists all keys before it indexes the first one. A scan makes the node write its buffers while the log waits, and indexing
+// would fill them with scattered pages.
 func (x *Index) build(until int64) (more bool) {
-	for more = true; more; {
-		var keys [][]byte
-		size := int64(0)
-		x.cursor = x.db.Scan(x.cursor, func(key []byte, row *datatype.Row) bool {
-			if x.scanned++; x.accepts(row) && x.covers(key) {
-				keys, size = append(keys, bytes.Clone(key)), size+int64(len(key)+len(row.Value))+row.PageBytes()
-			}
-			return len(keys) < batchKeys && size < batchBytes && x.db.Cost() < until
-		})
-		for _, key := range keys {
-			x.update(key, x.db.Document(key))
-		}
-		if more = x.cursor != 0; x.db.Cost() >= until {
-			break
-		}
+	if x.scanning != 0 {
+		x.scan(until)
 	}
-	if !more {
-		x.building = 0
+	if x.scanning == 0 {
+		x.indexBacklog(until)
 	}
 	x.save()
-	return more
+	return x.isBuilding()
+}
+
+// scan adds the next documents of the keyspace to the backlog.
+func (x *Index) scan(until int64) {
+	type batch struct {
+		number uint64
+		keys   []byte
+	}
+	var batches []batch
+	x.cursor = x.db.Scan(x.cursor, func(key []byte, row *datatype.Row) bool {
+		if x.scanned++; x.accepts(row) && x.covers(key) {
+			if len(batches) == 0 || len(batches[len(batches)-1].keys)+len(key) > batchBytes {
+				batches = append(batches, batch{number: x.scanned})
+			}
+			last := &batches[len(batches)-1]
+			last.keys = appendBytes(last.keys, key)
+			x.db.AddCost(1 + int64(len(key))/listedBytesPerUnit)
+		}
+		return x.db.Cost() < until
+	})
+	for _, b := range batches { // what this replaces is from before FT.ALTER, and the new scan lists it again
+		put(x.backlog(), appendDoc(nil, b.number), b.keys)
+	}
+	if x.cursor == 0 {
+		x.scanning = 0
+	}
+}
+
+// indexBacklog indexes the first key of the backlog, and more until the call has reached a cost.
+func (x *Index) indexBacklog(until int64) {
+	for more := true; more && x.backlog().Count != 0; {
+		var c btree.Cursor
+		if x.backlog().SeekRank(&c, 0); !c.Valid() {
+			return
+		}
+		keys := decoder(c.Value())
+		for ; more && len(keys) > 0; more = x.db.Cost() < until {
+			key := keys.bytes()
+			x.update(key, x.db.Document(key))
+		}
+		if len(keys) > 0 {
+			c.Set(keys)
+		} else {
+			c.Remove()
+		}
+	}
+}
+
+// progress returns about which part of a build is done.
+func (x *Index) progress() float64 {
+	var c btree.Cursor
+	if x.backlog().SeekRank(&c, 0); x.scanning != 0 || !c.Valid() {
+		return 0
+	}
+	return min(float64(binary.BigEndian.Uint64(c.Key()))/float64(x.scanned+1), 0.99)
 }
 
 func (x *Index) covers(key []byte) bool {
