@@ -11,7 +11,12 @@ import (
 // longHash returns a machine with a hash that has that many fields of about 100 bytes.
 func longHash(t *testing.T, fields int) *txnMachine {
 	t.Helper()
-	tm := newTxnMachine(t, 64<<10)
+	return longHashWithCache(t, fields, 64<<10)
+}
+
+func longHashWithCache(t *testing.T, fields int, cacheBytes int64) *txnMachine {
+	t.Helper()
+	tm := newTxnMachine(t, cacheBytes)
 	tm.do(func(tx *Txn) {
 		h := openHash(tx, "h")
 		for i := range fields {
@@ -46,11 +51,11 @@ func (tm *txnMachine) readLong(kind resp.Kind) resp.Reply {
 }
 
 // TestLongReply reads a reply that is too large for memory. Its parts show the state of one moment, whatever
-// is written meanwhile.
+// is written meanwhile, and whether its pages are in the cache or not.
 func TestLongReply(t *testing.T) {
 	const fields = 30_000
-	for _, kind := range []resp.Kind{resp.Map, resp.Array} {
-		tm := longHash(t, fields)
+	for kind, cacheBytes := range map[resp.Kind]int64{resp.Map: 64 << 10, resp.Array: 64 << 20} {
+		tm := longHashWithCache(t, fields, cacheBytes)
 		reply := tm.readLong(kind)
 		s := reply.Stream
 		if s == nil {

@@ -116,7 +116,10 @@ func (r *Reader) snapshotEntry(space uint32, hash uint64, key []byte) *cache.Ent
 	if e := recent.byID[id]; e != nil && e.Is(space, hash, key) {
 		return e
 	}
-	e := r.load(space, hash, key)
+	e := r.unchangedPage(space, hash, key)
+	if e == nil {
+		e = r.load(space, hash, key)
+	}
 	if e == nil || e.Row.IsInParts() {
 		return e
 	}
@@ -124,6 +127,23 @@ func (r *Reader) snapshotEntry(space uint32, hash uint64, key []byte) *cache.Ent
 		recent.byID, recent.bytes = map[uint64]*cache.Entry{}, e.Cost()
 	}
 	recent.byID[id] = e
+	return e
+}
+
+// unchangedPage returns a copy of the cache's entry for a page that has not changed since the snapshot, or nil. The version of a
+// key can't tell that, because it stays the same when a sweep frees garbage.
+func (r *Reader) unchangedPage(space uint32, hash uint64, key []byte) *cache.Entry {
+	s := r.store
+	if space&layout.PageBit == 0 || !s.mu.TryRLock() { // the goroutine may hold the lock for another Reader
+		return nil
+	}
+	defer s.mu.RUnlock()
+	cached := s.cache.Peek(cache.ID(space, hash))
+	if cached.Found() == nil || !cached.Is(space, hash, key) || cached.Row.Version > r.snapshot.Applied.Index {
+		return nil
+	}
+	e := cache.NewEntry(space, hash, key)
+	e.Row = cached.Row
 	return e
 }
 

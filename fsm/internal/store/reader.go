@@ -69,7 +69,7 @@ const (
 //
 //   - The writer's Reader sees the latest published state.
 //   - An attached Reader holds the read lock from Begin to End.
-//   - A detached Reader sees a snapshot and holds no lock.
+//   - A detached Reader sees a snapshot. It takes the read lock only for a moment, to find an unchanged page in the cache.
 //
 // Lookups return no errors. The Reader records the first error, and reads nothing from the engine afterwards.
 type Reader struct {
