@@ -27,7 +27,8 @@ func Parse(query string, s *schema.Schema, o Options) (*Query, error) {
 	if len(query) > BytesMax {
 		return nil, args.Errorf("ERR a query may have up to %d bytes", BytesMax)
 	}
-	p := &parser{scanner: scanner{query: query, rest: query, params: o.Params, left: paramBytesMax}, Options: o, schema: s}
+	p := &parser{Options: o, schema: s}
+	p.scanner = scanner{query: query, rest: query, params: o.Params, left: paramBytesMax, singleQuotes: o.Dialect > 1}
 	q := &Query{}
 	if p.peek() != 0 {
 		q.Root = p.expression()
@@ -150,7 +151,7 @@ func (p *parser) words() Node {
 func (p *parser) atPlainWord() bool {
 	p.peek()
 	n := text.WordEnd(p.rest)
-	return n > 0 && (n == len(p.rest) || !strings.Contains("*'(", p.rest[n:n+1]))
+	return n > 0 && !p.atWildcard() && (n == len(p.rest) || !strings.Contains("*(", p.rest[n:n+1]))
 }
 
 // shapeOf returns the shape of a word with stars before or after it.

@@ -14,6 +14,9 @@ type scanner struct {
 	params map[string]string
 	left   int // how many bytes of parameters the query may still use; a short query could repeat a long parameter
 	err    error
+
+	// singleQuotes is set if apostrophes enclose a phrase. In dialect 1 they only separate, and Redis OM for Node relies on that.
+	singleQuotes bool
 }
 
 // paramBytesMax has room for a hundred of the longest vectors.
@@ -41,7 +44,7 @@ func (s *scanner) peek() byte {
 		switch {
 		case text.IsWordByte(c), c == '\\' && len(s.rest) > 1, strings.IndexByte(`()[]{}|-~*%":;`, c) >= 0, s.atArrow():
 		case (c == '@' || c == '$') && text.WordEnd(s.rest[1:min(len(s.rest), 3)]) > 0:
-		case c == '\'' && !s.followsWord() && strings.Contains(s.rest[1:], "'"):
+		case c == '\'' && s.singleQuotes && !s.followsWord() && strings.Contains(s.rest[1:], "'"):
 		default:
 			continue
 		}
@@ -148,9 +151,16 @@ func (s *scanner) quoted() (raw string, ok bool) {
 	return "", false
 }
 
+// atWildcard reports whether a pattern of the form w'...' follows immediately. Where apostrophes only separate, w may also be the last
+// word between two of them.
+func (s *scanner) atWildcard() bool {
+	rest, ok := strings.CutPrefix(s.rest, "w'")
+	return ok && strings.Contains(rest, "'") && (s.singleQuotes || !strings.ContainsAny(rest[:1], space+")|"))
+}
+
 // wildcard takes a pattern of the form w'...', if one follows immediately.
 func (s *scanner) wildcard() (pattern string, ok bool) {
-	if !strings.HasPrefix(s.rest, "w'") || !strings.Contains(s.rest[2:], "'") {
+	if !s.atWildcard() {
 		return "", false
 	}
 	s.cut("w")
