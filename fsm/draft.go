@@ -209,22 +209,25 @@ func (m *Machine) Estimate(db int, estimate func(tx *Txn) int64) (size int64) {
 // watch records the version of a key that the call looks up. The rows of ACL users are covered by Request.Users.
 func (d *Draft) watch(tx *Txn, key []byte, row *Row) {
 	id := string(append([]byte{byte(tx.db)}, key...))
-	if d.watched[id] || tx.db >= Databases {
+	if d.watched[id] || tx.db >= Databases || tx.hasWritten(key) {
 		return
-	}
-	if c := tx.changes.Find(tx.space(), layout.KeyHash(key), key); c != nil && c.Dirty {
-		return // the call has written it
 	}
 	if len(d.Watched) == draftWatchedMax {
 		d.unsupported = true
 		tx.CutOff(errUnitCost)
 	}
 	w := Watched{DB: tx.db, Key: slices.Clone(key)}
-	if row != nil && !tx.clock.hasExpired(row.ExpireAt) {
+	if row != nil && !tx.clock.hasExpired(row.ExpireAt) && !tx.isDropped(key) {
 		w.Space, w.Version = tx.space(), tx.VersionOf(row)
 	}
 	d.watched[id] = true
 	d.Watched = append(d.Watched, w)
+}
+
+// hasWritten reports whether the call of a draft has changed a key.
+func (tx *Txn) hasWritten(key []byte) bool {
+	c := tx.changes.Find(tx.space(), layout.KeyHash(key), key)
+	return c != nil && c.Dirty
 }
 
 // collect takes over the changes of the call. It returns false if a Draft cannot express them.

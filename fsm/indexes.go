@@ -36,6 +36,14 @@ func (tx *Txn) updateIndexes(key []byte, row Row, before layout.RowInfo) {
 	}
 }
 
+// isDropped reports whether a key is a document of a dropped index, and so counts as deleted although no step has deleted it yet.
+func (tx *Txn) isDropped(key []byte) bool {
+	if !tx.HasIndexes() || tx.draft != nil && tx.hasWritten(key) { // a draft leaves the index as it is
+		return false
+	}
+	return index.IsDropped(IndexesOf(tx), key)
+}
+
 // IndexesOf returns the current database of a transaction as search indexes see it.
 func IndexesOf(tx *Txn) index.Database { return indexStore{typeStore{tx}} }
 

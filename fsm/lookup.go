@@ -6,7 +6,6 @@ import (
 
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
-	"redoubt/internal/search/index"
 )
 
 // Lookup returns the row of a key, or nil if there is none or it has expired. A write deletes an expired
@@ -36,7 +35,7 @@ func (tx *Txn) Lookup(key []byte) *Row {
 			tx.noteExpired(key)
 		}
 	}
-	if row != nil && tx.HasIndexes() && row.Kind != String && index.IsDropped(IndexesOf(tx), key) {
+	if row != nil && row.Kind != String && tx.isDropped(key) {
 		if row = nil; tx.write || tx.tentative { // as with an expired key, a write must not build on it
 			tx.putRow(key, Row{})
 			tx.Notify(EventGeneric, "del", key)

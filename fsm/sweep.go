@@ -157,6 +157,10 @@ func (s *sweep) sweepFields(d *expiringKey, limit int) int {
 	}
 	tx.passesHold = true // otherwise a hold on this key would stall the expiry of all keys
 	defer func() { tx.passesHold = false }()
+	if tx.isDropped(key) { // storing it would count as a write after the drop, which spares a document
+		tx.Delete(key)
+		return 1
+	}
 	swept, deleted := registry.Of(row.Kind).SweepFields(StoreOf(tx), key, row, limit, s.sweptEnough)
 	if deleted {
 		tx.Notify(EventGeneric, "del", key)

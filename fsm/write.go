@@ -37,14 +37,17 @@ func (tx *Txn) Delete(key []byte) bool {
 		return false
 	}
 	tx.draft.watchReplaced(tx, key)
-	changed := tx.request.needsLog
+	changed, dropped := tx.request.needsLog, tx.isDropped(key)
 	before := tx.putRow(key, Row{})
 	tx.request.needsLog = changed || before.Exists
 	if before.Exists && tx.clock.hasExpired(before.ExpireAt) {
 		tx.noteExpired(key)
 		return false
 	}
-	return before.Exists
+	if dropped {
+		tx.Notify(EventGeneric, "del", key)
+	}
+	return before.Exists && !dropped
 }
 
 // SetExpire changes the expiry time of a key, in milliseconds since 1970, 0 for never. It reports whether

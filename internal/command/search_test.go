@@ -175,6 +175,35 @@ func TestDropWithDocumentsSparesLaterWrites(t *testing.T) {
 	}
 }
 
+// newDropping returns a machine on which most of the documents d0 to d499 of a dropped index wait for their deletion.
+func newDropping(t *testing.T, beforeDrop ...string) *machine {
+	m := newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7})
+	m.expect("FT.CREATE i PREFIX 1 d SCHEMA n NUMERIC", "+OK")
+	for i := range 500 {
+		m.write("HSET", "d"+strconv.Itoa(i), "n", "1", "other", "1")
+	}
+	for _, line := range append(beforeDrop, "FT.DROPINDEX i DD") {
+		if reply := m.write(strings.Fields(line)...); reply.IsError() {
+			t.Fatalf("%s: %s", line, reply.Text)
+		}
+	}
+	return m
+}
+
+func TestDroppedDocumentsStayGone(t *testing.T) {
+	m := newDropping(t, "HPEXPIRE d99 1 FIELDS 1 other")
+	m.expectSearch("DEL d98 => :0\nSADD s a => :1\nHSET h n 2 => :1")
+	for _, call := range []string{"COPY h d97", "SUNIONSTORE d96 s"} {
+		if reply, taken := m.draft(words(call), func() {}); !taken || reply.Int != 1 {
+			t.Errorf("%s as a draft: taken is %v, with %s", call, taken, encoded(reply))
+		}
+	}
+	for m.now += 2; m.write("SWEEPEXPIRED", "512").Int > 0; {
+		m.now++
+	}
+	m.expectSearch("DEL s h d96 d97 => :4\nKEYS * => *0")
+}
+
 func TestEvictionLeavesTheIndex(t *testing.T) {
 	m := newShop(t)
 	m.expect("SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-random", "+OK")
