@@ -219,13 +219,13 @@ func (s *sweep) sweepIndexes(note []byte) int {
 	s.followNote(note, func() int64 {
 		tx.passesHold = true // otherwise a hold on one document would stall the expiry of all keys
 		defer func() { tx.passesHold = false }()
-		switch grow := !tx.OverMemoryLimit(); {
-		case !index.Step(IndexesOf(tx), grow):
-			return noteDone
-		case grow:
+		switch worked, paused := index.Step(IndexesOf(tx), !tx.OverMemoryLimit()); {
+		case worked:
 			return 0
+		case paused:
+			return stagedRetry
 		}
-		return stagedRetry
+		return noteDone
 	})
 	return s.left()
 }

@@ -63,7 +63,8 @@ func NewReplay(dir string, refused func(Refusal)) (*Replay, error) {
 	exec := func(tx *fsm.Txn, args [][]byte) (reply resp.Reply) {
 		tx.Replay(func() {
 			if string(args[0]) == indexStep {
-				reply = resp.NewBool(index.Step(fsm.IndexesOf(tx), true))
+				worked, _ := index.Step(fsm.IndexesOf(tx), true)
+				reply = resp.NewBool(worked)
 			} else {
 				reply = table.Exec(tx, command.PublicForm(args))
 			}

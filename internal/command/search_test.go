@@ -204,6 +204,33 @@ func TestDroppedDocumentsStayGone(t *testing.T) {
 	m.expectSearch("DEL s h d96 d97 => :4\nKEYS * => *0")
 }
 
+func TestDropIsNotSlowedByTheMemoryLimit(t *testing.T) {
+	m := newDropping(t, "SETCONFIG ALWAYS maxmemory 1")
+	for m.write("SWEEPEXPIRED", "512").Int > 0 {
+		m.now++
+	}
+	m.expectSearch("DBSIZE => :0")
+}
+
+func TestStepEndsAfterAnExpensiveDocument(t *testing.T) {
+	m, create, tags := newMachine(t), "FT.CREATE i SCHEMA", ""
+	for i := range 100 {
+		create, tags = create+fmt.Sprintf(" f AS f%d TAG", i), tags+strconv.Itoa(i)+","
+	}
+	const documents = 8
+	for i := range documents {
+		m.write("HSET", strconv.Itoa(i), "f", tags)
+	}
+	m.expect(create, "+OK")
+	for last := int64(0); last < documents; m.write("SWEEPEXPIRED", "512") {
+		indexed := new(m.read("FT.SEARCH", "i", "*", "LIMIT", "0", "0")).In(2).Elems[0].Int
+		if indexed == last || indexed > last+2 {
+			t.Fatalf("one entry has indexed %d documents", indexed-last)
+		}
+		last, m.now = indexed, m.now+1
+	}
+}
+
 func TestEvictionLeavesTheIndex(t *testing.T) {
 	m := newShop(t)
 	m.expect("SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-random", "+OK")

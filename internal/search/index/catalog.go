@@ -31,7 +31,7 @@ type Database interface {
 	IndexRow(id uint64) []byte
 	// SetIndexRow stores a hidden row. A nil value deletes the row with its pages.
 	SetIndexRow(id uint64, value []byte)
-	// ScheduleSteps makes the cluster call Step until that returns false.
+	// ScheduleSteps makes the cluster call Step until no work is left.
 	ScheduleSteps()
 	// CatalogCache returns the same Cache each time.
 	CatalogCache() *Cache

@@ -22,21 +22,23 @@ const (
 // firstPortion returns the cost of the call at which a command leaves the rest to steps.
 func firstPortion(db Database) int64 { return db.Cost() + db.Scaled(firstSteps*stepCost) }
 
-// Step does a bounded part of building and dropping indexes, and reports whether work is left. Unless grow is set, it only drops.
-func Step(db Database, grow bool) (more bool) {
+// Step does a bounded part of building or dropping one index, and reports whether there was any work. Unless grow is set, it only
+// drops, and paused says whether an index waits to be built.
+func Step(db Database, grow bool) (worked, paused bool) {
 	until := db.Cost() + db.Scaled(stepCost)
 	for _, d := range catalogOf(db).all {
 		if d.dropped {
-			if deleteDocuments(db, d, until) {
-				return true
-			}
-		} else if x := Open(db, d); x.isBuilding() {
-			if more = more || !grow; grow && x.build(until) {
-				return true
-			}
+			deleteDocuments(db, d, until)
+			return true, false
 		}
+		x := Open(db, d)
+		if x.isBuilding() && grow {
+			x.build(until)
+			return true, false
+		}
+		paused = paused || x.isBuilding()
 	}
-	return more
+	return false, paused
 }
 
 // begin stores a new or altered index. If scan is set, it indexes the existing keys, from the first one on.
