@@ -35,9 +35,14 @@ func awaitIndex(t *testing.T, p *nodetest.Process, index string) {
 	t.Helper()
 	nodetest.Eventually(t, "the index is built", func() bool {
 		reply, _ := p.Do("FT.INFO", index)
-		info, _ := reply.([]any)
-		return info != nil && info[1+slices.IndexFunc(info, func(v any) bool { return v == "indexing" })] == 0
+		return isBuilt(reply)
 	})
+}
+
+// isBuilt takes the reply of FT.INFO.
+func isBuilt(reply any) bool {
+	info, _ := reply.([]any)
+	return info != nil && info[1+slices.IndexFunc(info, func(v any) bool { return v == "indexing" })] == 0
 }
 
 func sortedStrings(reply any) (all []string) {
