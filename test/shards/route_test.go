@@ -132,8 +132,8 @@ func TestRouting(t *testing.T) {
 		name string
 		run  func(*testing.T, routeCluster)
 	}{
-		{"calls", routeCalls}, {"split", routeSplit}, {"transactions", routeTransactions}, {"blocking", routeBlocking},
-		{"tracking", routeTracking}, {"users", routeUsers}, {"programs", routePrograms}, {"http", routeHTTP},
+		{"calls", routeCalls}, {"later calls", routeLaterCalls}, {"split", routeSplit}, {"transactions", routeTransactions},
+		{"blocking", routeBlocking}, {"tracking", routeTracking}, {"users", routeUsers}, {"programs", routePrograms}, {"http", routeHTTP},
 		{"random", routeRandom}, {"keyspace", routeKeyspace}, {"failure", routeFailure},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -158,6 +158,29 @@ func routeCalls(t *testing.T, c routeCluster) {
 	long := strings.Repeat("x", 3<<20)
 	p.send("SET {a}long "+long, "GET {a}long", "MULTI", "GET {a}long", "GET {a}long", "GET a", "EXEC", "DEL {a}long")
 	p.gets("+OK", "$3145728 "+long, "+OK", "+QUEUED", "+QUEUED", "+QUEUED", "*3 $3145728 "+long+" $3145728 "+long+" $1 3", ":1")
+}
+
+// routeLaterCalls has commands that routeRandom can't compare with Redis 7.0.
+func routeLaterCalls(t *testing.T, c routeCluster) {
+	p, other := dialPlain(t, c.plain), dialPlain(t, c.plain)
+	p.send("INCREX {c}n BYINT 7 UBOUND 5 SATURATE EX 1000", "PERSIST {c}n", "INCREX {a}n BYFLOAT 1.5")
+	p.gets("*2 :5 :5", ":1", "*2 $3 1.5 $3 1.5")
+	p.send("SADD {a}s x y z", "SADD {a}t z w", "SUNIONCARD 2 {a}s {a}t", "SUNIONCARD 2 {a}s {a}t APPROX LIMIT 3", "SDIFFCARD 2 {a}s {a}t LIMIT 9")
+	p.gets(":3", ":2", ":4", ":3", ":2")
+	p.send("RPUSH {a}from 1 2 3", "LMOVEM {a}from {a}to LEFT LEFT COUNT 2 BULK", "BLMOVEM {a}from {a}to LEFT LEFT 0.01 EXACTLY 2 BULK")
+	p.gets(":3", "*2 $1 1 $1 2", "*-1")
+	for _, call := range []string{"SUNIONCARD 2 {a}s b", "SDIFFCARD 2 {a}s b", "LMOVEM {a}from b LEFT LEFT", "BLMOVEM {a}from b LEFT LEFT 0"} {
+		p.is(call, "-CROSSSLOT...")
+	}
+
+	p.send("BLMOVEM {a}from {a}to LEFT RIGHT 0 EXACTLY 3 BULK")
+	c.awaitBlocked(t, 2, 1)
+	other.is("RPUSH {a}from 4", ":2")
+	c.move(t, "a", 3)
+	other.is("RPUSH {a}from 5", ":3")
+	p.gets("*3 $1 3 $1 4 $1 5")
+	p.send("LRANGE {a}to 0 -1", "DEL {a}from {a}to {a}s {a}t {a}n", "DEL {c}n")
+	p.gets("*5 $1 1 $1 2 $1 3 $1 4 $1 5", ":4", ":1")
 }
 
 func routeSplit(t *testing.T, c routeCluster) {
