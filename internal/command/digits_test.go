@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -59,5 +60,48 @@ redis.call('append', KEYS[1], s .. cjson.encode({a, b}) .. cmsgpack.pack(t)) ret
 	}
 	if got, state := sum.Sum64(), m.digest(); got != 0xfb0777fbdbb84a64 || state != 0xdf34260ee7349215 {
 		t.Errorf("replies %#x, state %#x", got, state)
+	}
+}
+
+// TestDigitsOfJSONAndFilters is TestDigits for the arithmetic and the printing of JSON numbers, and for the sizes and bits of Bloom filters.
+func TestDigitsOfJSONAndFilters(t *testing.T) {
+	m, rnd, sum := newMachine(t), rand.New(rand.NewPCG(8, 8)), fnv.New64a()
+	refused := 0
+	do := func(call ...string) {
+		reply := m.write(call...)
+		if sum.Write([]byte(encoded(reply))); reply.IsError() {
+			refused++
+		}
+	}
+	edges := []string{"0", "-0.0", "2", "-3", "0.5", "1e308", "5e-324", "9007199254740993", "-9223372036854775808", "18446744073709551615", "1e19"}
+	number := func(exponents int) string {
+		if rnd.IntN(4) == 0 {
+			return edges[rnd.IntN(len(edges))]
+		}
+		return strconv.FormatFloat(math.Ldexp(float64(rnd.Int64()>>10-1<<52), rnd.IntN(2*exponents)-exponents-52), 'g', rnd.IntN(20)-1, 64)
+	}
+	for i := range 300 {
+		key := "j" + strconv.Itoa(i)
+		do("JSON.SET", key, "$", "["+number(4)+","+number(70)+","+number(1000)+"]")
+		do("JSON.NUMINCRBY", key, "$[1:]", number(70))
+		do("JSON.NUMMULTBY", key, "$[1]", number(70))
+		do("JSON.NUMPOWBY", key, "$[0]", number(4))
+		do("JSON.GET", key, "$[?(@>"+number(4)+")]")
+		do("JSON.RESP", key)
+		do("DUMP", key)
+	}
+	for i := range 100 {
+		key, rate := "f"+strconv.Itoa(i), strconv.FormatFloat(math.Ldexp(rnd.Float64(), -rnd.IntN(40)), 'g', -1, 64)
+		do("BF.RESERVE", key, rate, strconv.Itoa(1+rnd.IntN(1<<rnd.IntN(14))), "EXPANSION", strconv.Itoa(1+rnd.IntN(4)))
+		items := []string{"BF.MADD", key}
+		for range 40 {
+			items = append(items, strings.Repeat(number(70), rnd.IntN(4)))
+		}
+		do(items...)
+		do("BF.DEBUG", key)
+		do("DUMP", key)
+	}
+	if got, state := sum.Sum64(), m.digest(); got != 0xcd73a314842a771e || state != 0xb6d7b7e0dd0d59ba || refused > 200 {
+		t.Errorf("replies %#x, state %#x, %d errors", got, state, refused)
 	}
 }
