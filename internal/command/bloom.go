@@ -35,7 +35,7 @@ var bloomCommands = asBloomCommands([]Spec{
 	{Name: "BF.MEXISTS", Arity: -3, Syntax: "key item...", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Complexity: bloomItemComplexity + ", for each item",
 		Summary:    "Says of each item whether it may be in a Bloom filter.", Run: cmdBloomMExists},
-	{Name: "BF.CARD", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess), Since: "2.4.4",
+	{Name: "BF.CARD", Arity: 2, Syntax: "key", Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess),
 		Complexity: "O(1)", Summary: "Returns how many items a Bloom filter has taken as new.", Run: onKey(lookupBloom, cmdBloomCard)},
 	{Name: "BF.INFO", Arity: -2, Syntax: "key [single_value: CAPACITY | SIZE | FILTERS | ITEMS | EXPANSION]",
 		Flags: ReadOnly | Fast, Keys: oneKey(KeyRO | KeyAccess), Complexity: "O(1)",
@@ -51,11 +51,11 @@ var bloomCommands = asBloomCommands([]Spec{
 		Summary: "Restores a chunk of a Bloom filter that BF.SCANDUMP has returned.", Run: cmdBloomLoadChunk},
 })
 
-// asBloomCommands fills in what the commands have in common. Since is a release of RedisBloom, as in Redis's documentation.
+// asBloomCommands fills in what the commands have in common.
 func asBloomCommands(specs []Spec) []Spec {
 	for i := range specs {
 		s := &specs[i]
-		s.Category, s.Origin, s.Version, s.Since = CategoryBloom, LaterRedis, gate.Documents, cmp.Or(s.Since, "1.0.0")
+		s.Category, s.Origin, s.Version, s.Since = CategoryBloom, LaterRedis, gate.Documents, "8.0.0"
 	}
 	return specs
 }
