@@ -139,7 +139,14 @@ func TestCursors(t *testing.T) {
 	}
 	deleted := page(aggregate, "[4 [n 0] [n 1]]")
 	mustDo(t, c, "FT.CURSOR", "DEL", "i", deleted)
-	for _, gone := range []string{cursor, deleted} {
+	// A full page keeps the cursor, even if no rows are left.
+	full := page("FT.AGGREGATE i * LOAD 1 n LIMIT 0 2 WITHCURSOR COUNT 2", "[2 [n 0] [n 1]]")
+	twiceFull := page(aggregate, "[4 [n 0] [n 1]]")
+	if page("FT.CURSOR READ i "+full, "[0]") != "0" ||
+		page("FT.CURSOR READ i "+twiceFull, "[4 [n 3] [n 4]]") != twiceFull || page("FT.CURSOR READ i "+twiceFull, "[0]") != "0" {
+		t.Error("a cursor has not ended with an empty page")
+	}
+	for _, gone := range []string{cursor, deleted, full, twiceFull} {
 		if _, err := c.Do("FT.CURSOR", "READ", "i", gone); err != nodetest.ReplyError("Cursor not found") {
 			t.Errorf("a cursor that has ended answers %v", err)
 		}

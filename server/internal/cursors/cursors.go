@@ -51,6 +51,9 @@ type cursor struct {
 }
 
 // Open replaces the reply to FT.AGGREGATE WITHCURSOR by its first page. It leaves other replies as they are.
+//
+// As in Redis, only a page that is not full ends a cursor, so the last page may be empty. Programs rely on that: some read or delete
+// the cursor after a full page without looking at it, and some ignore the rows that come with the cursor 0.
 func (t *Table) Open(user string, reply *resp.Reply, call [][]byte) {
 	total, rows, ok := search.RowsOf(reply)
 	if !ok {
@@ -58,7 +61,7 @@ func (t *Table) Open(user string, reply *resp.Reply, call [][]byte) {
 	}
 	o := search.CursorOptionsOf(call[2:])
 	c := &cursor{user: user, total: total, count: cmp.Or(o.Count, defaultCount), idle: idleMax}
-	if int64(len(rows)) <= c.count {
+	if int64(len(rows)) < c.count {
 		return
 	}
 	if o.MaxIdle != 0 && o.MaxIdle < idleMax.Milliseconds() {
@@ -141,11 +144,13 @@ func (t *Table) Read(user string, call [][]byte) resp.Reply {
 	}
 	c.count = cmp.Or(count, c.count)
 	rows := c.rows[:min(c.count, int64(len(c.rows)))]
-	if c.rows = c.rows[len(rows):]; len(c.rows) > 0 {
+	if c.rows = c.rows[len(rows):]; int64(len(rows)) == c.count {
 		c.timer.Reset(c.idle)
 		return search.Page(c.total, rows, id)
 	}
-	t.deleteLocked(user, id)
+	if t.deleteLocked(user, id); len(rows) == 0 {
+		c.total = 0
+	}
 	return search.Page(c.total, rows, 0)
 }
 
