@@ -50,6 +50,9 @@ func commandSpec(name string, arity int, since string, tips []string, summary st
 
 // HelpReply returns the reply of the HELP subcommand.
 func (s *Spec) HelpReply() resp.Reply {
+	if s.Category == CategoryJSON { // Redis has no heading here, and one line for each subcommand
+		return resp.BulkArray(s.Help)
+	}
 	heading := s.Name + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
 	return resp.ArrayFrom(slices.Concat([]string{heading}, s.Help, []string{"HELP", "    Prints this help."}), resp.NewSimple)
 }

@@ -47,7 +47,7 @@ var jsonCommands = completeJSONSpecs([]Spec{
 	{Name: "JSON.RESP", Arity: -2, Syntax: "key [path]", Flags: ReadOnly, Keys: jsonKeyRead,
 		Summary: "Returns the values at a path as nested replies.", Run: onPath(cmdJSONResp)},
 	{Name: "JSON.DEBUG", Arity: -2, Complexity: "as the subcommand", Summary: "Looks at how a document is stored.",
-		Help: []string{"MEMORY <key> [path]", "    Returns the bytes that the values at a path take."},
+		Help: []string{"MEMORY <key> [path] - reports memory usage", "HELP                - this message"},
 		Sub: completeJSONSpecs([]Spec{
 			{Name: "JSON.DEBUG MEMORY", Arity: -3, Syntax: "key [path]", Flags: ReadOnly, Keys: Keys{{Flags: KeyRO, First: 2, Step: 1}},
 				Differs: "The size is the length of the compact text.",

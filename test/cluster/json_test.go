@@ -70,9 +70,6 @@ OK
 > JSON.CLEAR k
 (error) NOPERM User viewer has no permissions to run the 'json.clear' command
 > JSON.DEBUG HELP
-1) JSON.DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:
-2) MEMORY <key> [path]
-3)     Returns the bytes that the values at a path take.
-4) HELP
-5)     Prints this help.`)
+1) MEMORY <key> [path] - reports memory usage
+2) HELP                - this message`)
 }
