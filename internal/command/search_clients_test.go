@@ -16,3 +16,23 @@ func TestSearchInfoHasStatisticsOfFields(t *testing.T) {
 		}
 	}
 }
+
+// TestSearchInfoHasAveragesAsDoubles checks what node-redis expects in RESP3, also of an index without documents.
+func TestSearchInfoHasAveragesAsDoubles(t *testing.T) {
+	m := newMachine(t)
+	m.do("FT.CREATE i SCHEMA colour TAG")
+	info := shortReply(m.read("FT.INFO", "i"), 3)
+	for _, name := range []string{
+		"records_per_doc_avg", "bytes_per_record_avg", "offsets_per_term_avg", "offset_bits_per_record_avg", "average_cycle_time_ms",
+	} {
+		if !strings.Contains(info, "+"+name+" ,nan") {
+			t.Errorf("%s is not the double NaN: %s", name, info)
+		}
+	}
+}
+
+func TestSearchHasNullPayloads(t *testing.T) {
+	newShop(t).expectSearch(`
+		FT.SEARCH i boot WITHSORTKEYS WITHPAYLOADS WITHSCORES SCORER DOCSCORE SORTBY price NOCONTENT => *5 :1 s:2 1 _ #120
+		FT.SEARCH i sandal PAYLOAD x NOCONTENT => *2 :1 s:3`)
+}

@@ -2,10 +2,10 @@ package search
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"redoubt/internal/resp"
-	"redoubt/internal/search/aggregate"
 	"redoubt/internal/search/index"
 	"redoubt/internal/search/schema"
 	"redoubt/internal/search/text"
@@ -55,9 +55,9 @@ func Info(x *index.Index) resp.Reply {
 		"text_overhead_sz_mb")
 	p.number("total_index_memory_sz_mb", megabytes)
 	p.zeros(noBytes, "geoshapes_sz_mb")
-	p.text("records_per_doc_avg", aggregate.FormatNumber(float64(s.Entries)/float64(s.Documents)))
-	p.text("bytes_per_record_avg", aggregate.FormatNumber(float64(s.Bytes)/float64(s.Entries)))
-	p.zeros(resp.NewBulkString("nan"), "offsets_per_term_avg", "offset_bits_per_record_avg")
+	p.number("records_per_doc_avg", float64(s.Entries)/float64(s.Documents))
+	p.number("bytes_per_record_avg", float64(s.Bytes)/float64(s.Entries))
+	p.zeros(resp.NewDouble(math.NaN()), "offsets_per_term_avg", "offset_bits_per_record_avg")
 	p.count("hash_indexing_failures", s.Failures)
 	p.zeros(noBytes, "total_indexing_time")
 	p.count("indexing", map[bool]uint64{true: 1}[s.Building])
@@ -65,7 +65,7 @@ func Info(x *index.Index) resp.Reply {
 	p.zeros(none, "number_of_uses", "cleaning")
 	var gc pairs
 	gc.zeros(noBytes, "bytes_collected", "total_ms_run", "total_cycles")
-	gc.text("average_cycle_time_ms", "nan")
+	gc.number("average_cycle_time_ms", math.NaN())
 	gc.zeros(noBytes, "last_run_time_ms", "gc_numeric_trees_missed", "gc_blocks_denied")
 	p.add("gc_stats", resp.NewMap(gc))
 	p.add("cursor_stats", zeroMap(none, "global_idle", "global_total", "index_capacity", "index_total"))

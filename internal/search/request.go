@@ -75,7 +75,9 @@ func (q *request) parseOption(option string, r *args.Reader) {
 		if !r.Take("STRING") {
 			r.Fail(args.Unsupported("FORMAT " + r.Next()))
 		}
-	case "SUMMARIZE", "HIGHLIGHT", "EXPANDER", "EXPLAINSCORE", "PAYLOAD", "WITHPAYLOADS":
+	case "PAYLOAD": // none of the scorers reads it
+		r.Next()
+	case "SUMMARIZE", "HIGHLIGHT", "EXPANDER", "EXPLAINSCORE":
 		r.Fail(args.Unsupported(option))
 	default:
 		r.Fail(args.Errorf("Unknown argument `%s`", option))

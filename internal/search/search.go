@@ -18,11 +18,11 @@ import (
 // searchCall is a call of FT.SEARCH.
 type searchCall struct {
 	request
-	returned                            []selection // nil: the whole document
-	sortBy                              string
-	sorted, descending                  bool
-	offset, count                       int64
-	noContent, withScores, withSortKeys bool
+	returned                                          []selection // nil: the whole document
+	sortBy                                            string
+	sorted, descending                                bool
+	offset, count                                     int64
+	noContent, withScores, withPayloads, withSortKeys bool
 }
 
 // Search executes FT.SEARCH. The arguments begin with the query.
@@ -54,6 +54,8 @@ func (c *searchCall) parseOption(r *args.Reader) {
 		c.noContent = true
 	case "WITHSCORES":
 		c.withScores = true
+	case "WITHPAYLOADS":
+		c.withPayloads = true
 	case "WITHSORTKEYS":
 		c.withSortKeys = true
 	case "RETURN":
@@ -178,6 +180,9 @@ func (c *searchCall) reply(l *loader, found []result, total int64) resp.Reply {
 		add("id", resp.NewBulkString(string(key)))
 		if c.withScores {
 			add("score", resp.NewDouble(r.Score))
+		}
+		if c.withPayloads { // only an index with PAYLOAD_FIELD would have any
+			add("payload", resp.Nil)
 		}
 		if c.withSortKeys {
 			add("sortkey", c.sortKeyReply(r.key))
