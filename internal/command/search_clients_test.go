@@ -36,3 +36,21 @@ func TestSearchHasNullPayloads(t *testing.T) {
 		FT.SEARCH i boot WITHSORTKEYS WITHPAYLOADS WITHSCORES SCORER DOCSCORE SORTBY price NOCONTENT => *5 :1 s:2 1 _ #120
 		FT.SEARCH i sandal PAYLOAD x NOCONTENT => *2 :1 s:3`)
 }
+
+// TestAggregationCountsAllGroups checks the number by which programs find out how many pages of groups there are.
+func TestAggregationCountsAllGroups(t *testing.T) {
+	newShop(t).expectSearch(`
+		FT.AGGREGATE i * GROUPBY 1 @price LIMIT 0 1 => *2 :3 *2 price 80.5
+		FT.AGGREGATE i * GROUPBY 1 @price FILTER @price>100 => *2 :1 *2 price 120
+		FT.AGGREGATE i * GROUPBY 1 @price FILTER @price>100 LIMIT 0 0 => *1 :1
+		FT.AGGREGATE i * LOAD 1 price SORTBY 1 @price FILTER exists(@price) => *3 :2 *2 price 80.5 *2 price 120`)
+}
+
+func TestTiesFollowTheDirectionOfTheSort(t *testing.T) {
+	newShop(t).expectSearch(`
+		HSET s:4 price 120 => :1
+		HSET s:5 name clog => :1
+		FT.SEARCH i * SORTBY price NOCONTENT => *6 :5 s:1 s:2 s:4 s:3 s:5
+		FT.SEARCH i * SORTBY price DESC NOCONTENT => *6 :5 s:4 s:2 s:1 s:5 s:3
+		FT.AGGREGATE i * LOAD 1 __key SORTBY 2 @price DESC MAX 1 => *2 :5 *4 __key s:4 price 120`)
+}

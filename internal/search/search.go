@@ -115,7 +115,7 @@ func (c *searchCall) find(l *loader, key *column) (found []result, total int64) 
 	first := top.NewFirst(wanted, func(a, b result) int {
 		switch {
 		case key != nil:
-			return cmp.Or(aggregate.Order(a.key, b.key, c.descending), cmp.Compare(a.number, b.number))
+			return cmp.Or(aggregate.Order(a.key, b.key, c.descending), aggregate.OrderOfTie(a.number, b.number, c.descending))
 		case ranked && a.Score != b.Score:
 			return cmp.Compare(b.Score, a.Score)
 		}

@@ -18,7 +18,7 @@ type Env struct {
 	Meter  datatype.Meter
 	Memory datatype.Counter
 	Rand   func() uint64
-	// Total is the number of rows that have reached the last Sort.
+	// Total counts the rows that have reached the last sort or left the last Group, without those that a Filter has dropped since.
 	Total int64
 
 	kept, keptMost int64 // bytes that stages hold now, and at most so far
@@ -98,8 +98,12 @@ type Filter struct{ Expression Expression }
 func (f *Filter) Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for row := range rows {
-			if passes := e.read(f.Expression(e, row)).isTrue(); e.err != nil || passes && !yield(row) {
+			passes := e.read(f.Expression(e, row)).isTrue()
+			if e.err != nil || passes && !yield(row) {
 				return
+			}
+			if !passes {
+				e.Total = max(e.Total-1, 0)
 			}
 		}
 	}
@@ -146,7 +150,7 @@ func (w *Window) sort(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
 				return order
 			}
 		}
-		return cmp.Compare(a.number, b.number)
+		return OrderOfTie(a.number, b.number, w.Keys[len(w.Keys)-1].Descending)
 	})
 	size := func(k *keyed) int64 { return k.row.Bytes() + valueBytes*int64(len(k.keys)) }
 	return func(yield func(Row) bool) {
@@ -170,6 +174,15 @@ func (w *Window) sort(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
 			}
 		}
 	}
+}
+
+// OrderOfTie compares two rows with equal keys by their numbers. As in Redis, they follow the direction of the last key, so that
+// a descending sort has the newest document first.
+func OrderOfTie(a, b int64, descending bool) int {
+	if descending {
+		return cmp.Compare(b, a)
+	}
+	return cmp.Compare(a, b)
 }
 
 // SortCost returns the cost of finding the place of a value among n others.
@@ -205,7 +218,7 @@ func (g *Group) Run(e *Env, rows iter.Seq[Row]) iter.Seq[Row] {
 		for row := range rows {
 			run.add(row, values)
 		}
-		e.Total = 0
+		e.Total = int64(len(run.groups))
 		for _, done := range run.groups {
 			row := make(Row, 0, len(g.Properties)+len(g.Reducers))
 			for i, name := range g.Properties {
