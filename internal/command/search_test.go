@@ -64,6 +64,8 @@ func TestSearchReplies(t *testing.T) {
 		FT.AGGREGATE i * GROUPBY 0 REDUCE QUANTILE 2 @price 0.5 AS q REDUCE COUNT_DISTINCT 1 @tags AS d => *2 :1 *4 q 80.5 d 2
 		FT.AGGREGATE i * LIMIT 0 0 => *1 :3
 		FT.AGGREGATE i sandal LOAD * WITHCURSOR COUNT 1 => *2 *2 :1 *2 name Sandal :0
+		FT.AGGREGATE i * SORTBY 1 @none => -Property ` + "`none`" + ` not loaded nor in schema
+		FT.AGGREGATE i * GROUPBY 1 @none => -No such property ` + "`none`" + `
 		FT.AGGREGATE i * GROUPBY 0 APPLY @price AS p => -Property ` + "`price`" + ` not loaded nor in pipeline`)
 	const want = "%5 +attributes *0 +format +STRING +results *1 %4 +id s:3 +score ,1 +extra_attributes %1 name Sandal +values *0 +total_results :1 +warning *0"
 	m.expectText("RESP3", shortReply(m.read("FT.SEARCH", "i", "sandal", "WITHSCORES", "SCORER", "DOCSCORE"), 3), want)

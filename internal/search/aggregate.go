@@ -212,8 +212,15 @@ func (p *plan) load(c column) {
 	}
 }
 
+// Redis has another text for an unknown property in each kind of step.
+const (
+	unknownInExpression = "Property `%s` not loaded nor in pipeline"
+	unknownInSort       = "Property `%s` not loaded nor in schema"
+	unknownInGroup      = "No such property `%s`"
+)
+
 // need makes sure that the rows have properties. A field of the schema is loaded when it is first used.
-func (p *plan) need(properties ...string) error {
+func (p *plan) need(unknown string, properties ...string) error {
 	for _, name := range properties {
 		switch isField := p.index.Field(name) != nil; {
 		case p.known[name]:
@@ -222,7 +229,7 @@ func (p *plan) need(properties ...string) error {
 		case p.open && (isField || p.loadAll || name == keyProperty):
 			p.load(p.columnOf(name, forLoad))
 		default:
-			return args.Errorf("Property `%s` not loaded nor in pipeline", name)
+			return args.Errorf(unknown, name)
 		}
 	}
 	if len(p.known) > PropertiesMax {
@@ -236,7 +243,7 @@ func (p *plan) expression(text string) (aggregate.Expression, error) {
 	if err != nil {
 		return nil, err
 	}
-	return x, p.need(properties...)
+	return x, p.need(unknownInExpression, properties...)
 }
 
 func (p *plan) apply(text, as string) error {
@@ -254,7 +261,7 @@ func (p *plan) filter(text string) error {
 func (p *plan) sort(w *aggregate.Window) error {
 	p.stages = append(p.stages, w)
 	for _, key := range w.Keys {
-		if err := p.need(key.Property); err != nil {
+		if err := p.need(unknownInSort, key.Property); err != nil {
 			return err
 		}
 	}
@@ -266,7 +273,7 @@ func (p *plan) group(g *aggregate.Group) error {
 	for _, r := range g.Reducers {
 		used, made = append(used, r.Properties...), append(made, r.As)
 	}
-	if err := p.need(used...); err != nil {
+	if err := p.need(unknownInGroup, used...); err != nil {
 		return err
 	}
 	p.known, p.open, p.stages = map[string]bool{}, false, append(p.stages, g)

@@ -97,7 +97,7 @@ func (c *searchCall) sortColumn(q *query.Query) (*column, error) {
 	if i := slices.IndexFunc(c.returned, func(s selection) bool { return s.as == name }); i >= 0 && c.index.Field(name) == nil {
 		name = c.returned[i].source
 	} else if c.index.Field(name) == nil && name != keyProperty {
-		return nil, args.Errorf("Property `%s` not loaded nor in schema", name)
+		return nil, args.Errorf(unknownInSort, name)
 	}
 	return new(c.columnOf(name, forSorting)), nil
 }
