@@ -272,7 +272,7 @@ func TestSearchAgreesWithData(t *testing.T) {
 
 // The sum was made on amd64, and has to be the same on every processor: see make arm.
 func TestDigitsOfSearch(t *testing.T) {
-	if got := runSearchModel(t, 1) + runSearchModel(t, 2); got != 0x43613a5963de0156 {
+	if got := runSearchModel(t, 1) + runSearchModel(t, 2); got != 0xd53eaca421e82701 {
 		t.Errorf("scores and state add up to %#x", got)
 	}
 }

@@ -16,7 +16,7 @@
 // Numbers and times have 8 bytes and fields 2, in big-endian order. values.go has the encodings of values.
 //
 // Writing: Update (update.go) is called for every change of a key. It reads the fields of the document (document.go), and changes
-// what differs from the record. Step (steps.go) builds and drops indexes in bounded portions.
+// what differs from the record, within limits (limits.go). Step (steps.go) builds and drops indexes in bounded portions.
 //
 // Reading: Search (search.go) turns a query into matchers (matcher.go, spans.go, text_match.go, vector_match.go), which yield
 // document numbers in ascending order. score.go ranks them.

@@ -23,9 +23,10 @@ type Document struct {
 	Hash *hashtype.Value // nil for JSON
 	JSON []byte
 
-	meter datatype.Meter
-	until int64 // the cost of the call at which indexing the document fails
-	err   error // of a path
+	limits limits
+	meter  datatype.Meter
+	until  int64 // the cost of the call at which indexing the document fails
+	err    error // of a path
 }
 
 // accepts reports whether a row has the type of the index's documents. The row may be nil.
@@ -33,8 +34,8 @@ func (d *Definition) accepts(row *datatype.Row) bool {
 	return row != nil && (d.JSON && row.Kind == jsontype.Kind || !d.JSON && row.Kind == datatype.Hash)
 }
 
-func openDocument(s datatype.Store, key []byte, row *datatype.Row) *Document {
-	d := &Document{meter: s, until: s.Cost() + min(workMin+workPerByte*(int64(len(row.Value))+row.PageBytes()), workMax)}
+func openDocument(s datatype.Store, key []byte, row *datatype.Row, l limits) *Document {
+	d := &Document{limits: l, meter: s, until: s.Cost() + min(workMin+workPerByte*(int64(len(row.Value))+row.PageBytes()), int64(l.work))}
 	if row.Kind == jsontype.Kind {
 		d.JSON = jsontype.Text(row)
 	} else {
@@ -94,13 +95,13 @@ func (d *Document) scalars(f *schema.Field, raw [][]byte) (all []string, err err
 			continue
 		}
 		for element := range jsonpath.Elements(value) {
-			if add(element); len(all) > EntriesMax || err != nil {
+			if add(element); len(all) > d.limits.entries || err != nil {
 				break
 			}
 		}
 	}
-	if len(all) > EntriesMax {
-		return nil, errEntries
+	if len(all) > d.limits.entries {
+		return nil, d.limits.errEntries()
 	}
 	return all, err
 }
@@ -113,7 +114,7 @@ func (d *Document) listOf(f *schema.Field, raw [][]byte) (l list, entries int, e
 	scalars, err := d.scalars(f, raw)
 	var values [][]byte
 	for i := 0; i < len(scalars) && err == nil; i++ {
-		values, err = appendValues(values, f, scalars[i])
+		values, err = d.appendValues(values, f, scalars[i])
 	}
 	d.meter.AddCost(2 * int64(len(values)))
 	slices.SortFunc(values, bytes.Compare)
@@ -133,7 +134,7 @@ func checksum(raw [][]byte) []byte {
 }
 
 // appendValues appends the encoded tags, number or position of a text.
-func appendValues(values [][]byte, f *schema.Field, s string) ([][]byte, error) {
+func (d *Document) appendValues(values [][]byte, f *schema.Field, s string) ([][]byte, error) {
 	switch f.Type {
 	case schema.Numeric:
 		n, ok := args.ParseFloat(s)
@@ -159,8 +160,8 @@ func appendValues(values [][]byte, f *schema.Field, s string) ([][]byte, error) 
 		if tag != "" || f.IndexEmpty {
 			values = append(values, encodeWord(tag))
 		}
-		if len(values) > EntriesMax {
-			return nil, errEntries
+		if len(values) > d.limits.entries {
+			return nil, d.limits.errEntries()
 		}
 	}
 	return values, nil

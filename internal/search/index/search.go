@@ -122,12 +122,12 @@ func (s *Search) Number(doc uint64, f *schema.Field) (n float64, ok bool) {
 func (s *Search) Document(doc uint64) *Document {
 	key, db := s.Key(doc), s.index.db
 	if row := db.Document(key); s.index.accepts(row) {
-		return openDocument(db, key, row)
+		return openDocument(db, key, row, limitsFor(1))
 	}
 	if s.index.JSON {
 		return &Document{JSON: []byte("null"), meter: db}
 	}
-	return openDocument(db, key, &datatype.Row{Kind: datatype.Hash, Value: []byte{datatype.FormPacked}})
+	return openDocument(db, key, &datatype.Row{Kind: datatype.Hash, Value: []byte{datatype.FormPacked}}, limitsFor(1))
 }
 
 // findExpired collects the documents and fields whose time has passed.

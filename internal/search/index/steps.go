@@ -106,7 +106,9 @@ func (x *Index) indexBacklog(until int64) {
 		keys := decoder(c.Value())
 		for ; more && len(keys) > 0; more = x.db.Cost() < until {
 			key := keys.bytes()
-			x.update(key, x.db.Document(key))
+			indexes := len(catalogOf(x.db).covering(nil, key))
+			x.db.AddCost(int64(indexes))
+			x.update(key, x.db.Document(key), limitsFor(indexes))
 		}
 		if len(keys) > 0 {
 			c.Set(keys)

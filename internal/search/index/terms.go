@@ -25,6 +25,7 @@ type termSet struct {
 	schema            *schema.Schema
 	meter             datatype.Meter
 	terms             map[string]*occurrences
+	termsMax          int
 	position          uint64
 	length, frequency uint64 // see record
 }
@@ -36,8 +37,8 @@ type occurrences struct {
 	stem            *occurrences // nil: not computed yet. It is the term itself if the stem does not differ
 }
 
-func newTermSet(s *schema.Schema, m datatype.Meter) *termSet {
-	return &termSet{schema: s, meter: m, terms: map[string]*occurrences{}}
+func newTermSet(s *schema.Schema, m datatype.Meter, termsMax int) *termSet {
+	return &termSet{schema: s, meter: m, termsMax: termsMax, terms: map[string]*occurrences{}}
 }
 
 func (t *termSet) addDocument(d *Document) error {
@@ -57,8 +58,8 @@ func (t *termSet) addDocument(d *Document) error {
 			if i > 0 {
 				t.position += valueGap - 1
 			}
-			if t.addText(f, s); len(t.terms) > EntriesMax {
-				return errEntries
+			if t.addText(f, s); len(t.terms) > t.termsMax {
+				return d.limits.errEntries()
 			}
 		}
 	}
@@ -71,7 +72,7 @@ func (t *termSet) addText(f *schema.Field, s string) {
 	}
 	weight := max(1, uint64(f.Weight))
 	for term := range text.Terms(s) {
-		if len(t.terms) > EntriesMax {
+		if len(t.terms) > t.termsMax {
 			return
 		}
 		if t.schema.IsStopWord(term) {

@@ -11,32 +11,16 @@ import (
 	"redoubt/internal/search/schema"
 )
 
-// The limits of what an index takes from one document. They bound the time of a step, which can't be refused. A document beyond
-// them is left out, like one with a field of the wrong type.
-const (
-	SourceBytesMax = 8 << 20 // of all fields of the schema
-	EntriesMax     = 100_000 // different terms, tags, numbers and positions
-	VectorsMax     = 1000    // of one field
-)
-
-// The cost of reading the fields of a document is limited, too, in proportion to its size.
-const workMin, workPerByte, workMax = 100_000, 64, 8_000_000
-
-var (
-	errWork    = args.Error("The fields of the schema take too much work for this document")
-	errEntries = args.Errorf("A document may have up to %d different terms, tags and values", EntriesMax)
-	errSource  = args.Errorf("The indexed fields of a document may have up to %d bytes", SourceBytesMax)
-)
-
 // Update brings the indexes of a database up to date with a key. row is the new row of the key, or nil. existed says whether the
 // key had a row before.
 func Update(db Database, key []byte, row *datatype.Row, existed bool) {
 	var few [4]*Definition
 	c := catalogOf(db)
 	db.AddCost(1 + int64(len(c.lengths))/4)
-	for _, d := range c.covering(few[:0], key) {
+	covering := c.covering(few[:0], key)
+	for _, d := range covering {
 		if existed || d.accepts(row) {
-			if x := Open(db, d); x.update(key, row) {
+			if x := Open(db, d); x.update(key, row, limitsFor(len(covering))) {
 				x.save()
 			}
 		}
@@ -44,7 +28,7 @@ func Update(db Database, key []byte, row *datatype.Row, existed bool) {
 }
 
 // update is Update for one index. It reports whether the index has changed.
-func (x *Index) update(key []byte, row *datatype.Row) (changed bool) {
+func (x *Index) update(key []byte, row *datatype.Row, l limits) (changed bool) {
 	var atKey, atRecord btree.Cursor
 	known := x.keys().Seek(&atKey, key)
 	if x.dropped { // a key that is written after the drop must not be deleted with the index
@@ -62,7 +46,7 @@ func (x *Index) update(key []byte, row *datatype.Row) (changed bool) {
 	}
 	indexed := x.accepts(row)
 	if indexed {
-		if err := x.revise(&u, key, row); err != nil {
+		if err := x.revise(&u, key, row, l); err != nil {
 			x.noteFailure(key, err)
 			u, indexed, changed = revision{doc: u.doc, before: u.before}, false, true
 		}
@@ -98,8 +82,8 @@ type revision struct {
 }
 
 // revise computes the revision for the new row of a key. It changes nothing.
-func (x *Index) revise(u *revision, key []byte, row *datatype.Row) error {
-	d, r := openDocument(x.db, key, row), &u.after
+func (x *Index) revise(u *revision, key []byte, row *datatype.Row, l limits) error {
+	d, r := openDocument(x.db, key, row, l), &u.after
 	*r = record{key: key, due: row.ExpireAt, whole: row.ExpireAt != 0, length: u.before.length, frequency: u.before.frequency}
 	if due := row.FieldsDue(); due != 0 && (!r.whole || due < r.due) {
 		r.due, r.whole = due, false
@@ -116,6 +100,8 @@ func (x *Index) revise(u *revision, key []byte, row *datatype.Row) error {
 			n, err := x.fill(&s, d, f, raw, &size)
 			if entries += n; err != nil {
 				return err
+			} else if entries > l.entries {
+				return l.errEntries()
 			}
 		}
 		r.fields = appendSlot(r.fields, s)
@@ -128,13 +114,10 @@ func (x *Index) revise(u *revision, key []byte, row *datatype.Row) error {
 			}
 		}
 	}
-	if entries > EntriesMax {
-		return errEntries
-	}
 	if !newText {
 		return nil
 	}
-	u.terms = newTermSet(x.Schema, x.db)
+	u.terms = newTermSet(x.Schema, x.db, l.entries-entries)
 	err := u.terms.addDocument(d)
 	r.length, r.frequency = u.terms.length, u.terms.frequency
 	return err
@@ -143,8 +126,8 @@ func (x *Index) revise(u *revision, key []byte, row *datatype.Row) error {
 // fill sets the values of a slot, adds the bytes of their source to size, and returns the number of their entries.
 func (x *Index) fill(s *slot, d *Document, f *schema.Field, raw [][]byte, size *int) (entries int, err error) {
 	for _, value := range raw {
-		if *size += len(value); *size > SourceBytesMax {
-			return 0, errSource
+		if *size += len(value); *size > d.limits.sourceBytes {
+			return 0, d.limits.errSource()
 		}
 		x.db.AddCost(1 + int64(len(value))/32)
 	}
