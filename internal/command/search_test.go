@@ -272,6 +272,37 @@ func TestDocumentsBeyondTheLimitsStayOut(t *testing.T) {
 	}
 }
 
+// The expiry of a key changes all its indexes in one entry, which can't be refused.
+func TestManyIndexesShareTheLimitsOfADocument(t *testing.T) {
+	m := newMachine(t)
+	var tags strings.Builder
+	for i := range index.EntriesMax * 3 / 4 {
+		fmt.Fprint(&tags, i, ",")
+	}
+	m.write("HSET", "d", "f", tags.String())
+	for i := range 10 {
+		m.expect(fmt.Sprintf("FT.CREATE other%d SCHEMA n NUMERIC", i), "+OK")
+	}
+	m.expectSearch(`
+		FT.CREATE i SCHEMA f TAG => +OK
+		FT.SEARCH i * NOCONTENT => *1 :0
+		FT.DROPINDEX other0 => +OK
+		HSET d n 1 => :1
+		FT.SEARCH i * NOCONTENT => *2 :1 d
+		FT.CREATE other0 SCHEMA n NUMERIC => +OK
+		HSET d n 2 => :0
+		FT.SEARCH i * NOCONTENT => *1 :0`)
+}
+
+func TestAlterAddsFieldsNamedLikeOptions(t *testing.T) {
+	newMachine(t).expectSearch(`
+		HSET d weight 3 separator x => :2
+		FT.CREATE i SCHEMA t TEXT => +OK
+		FT.ALTER i SCHEMA ADD weight NUMERIC g TAG => +OK
+		FT.ALTER i SCHEMA ADD separator AS s TAG => +OK
+		FT.SEARCH i @weight:[3,3]@s:{x} NOCONTENT DIALECT 2 => *2 :1 d`)
+}
+
 func TestWorkOfPathsIsLimited(t *testing.T) {
 	m, create := newMachine(t), "FT.CREATE i ON JSON SCHEMA"
 	for i := range 1000 {

@@ -79,11 +79,14 @@ func (r *Reader) Bad(why string) { r.Fail(Errorf("Bad arguments for %s: %s", r.o
 func (r *Reader) Len() int { return len(r.rest) }
 
 // Peek returns the next argument in upper case without taking it, or "".
-func (r *Reader) Peek() string {
-	if len(r.rest) == 0 {
+func (r *Reader) Peek() string { return r.PeekAt(0) }
+
+// PeekAt is Peek for the argument that follows i others.
+func (r *Reader) PeekAt(i int) string {
+	if len(r.rest) <= i {
 		return ""
 	}
-	return text.UpperASCII(r.rest[0][:min(len(r.rest[0]), quotedMax)])
+	return text.UpperASCII(r.rest[i][:min(len(r.rest[i]), quotedMax)])
 }
 
 // Option takes the name of an option, and returns it in upper case.

@@ -193,12 +193,16 @@ func Create(db Database, d *Definition) error {
 
 // Alter adds fields to an index. If scan is set, the existing documents get them, too.
 func Alter(db Database, old *Definition, fields []string, scan bool) error {
-	if _, err := schema.Parse(slices.Concat([]string{"ON", old.KeyType(), "SCHEMA"}, fields)); err != nil {
-		return err // they might pass as options of the last field
+	added, err := schema.Parse(slices.Concat([]string{"ON", old.KeyType(), "SCHEMA"}, fields))
+	if err != nil {
+		return err
 	}
 	d, err := Define(old.Name, slices.Concat(old.arguments, fields))
 	if err != nil {
 		return err
+	}
+	if first := added.Fields[0]; d.Field(first.Name) == nil || d.Field(first.Name).Number != len(old.Fields) {
+		return args.Errorf("ERR the field `%s` would be taken for an option of the field before it", first.Identifier)
 	}
 	d.id, d.Aliases = old.id, old.Aliases
 	if err := define(db, d.id, d); err != nil {

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"math"
+	"slices"
 
 	"redoubt/internal/search/args"
 	"redoubt/internal/search/vector"
@@ -89,6 +90,8 @@ func (s *Schema) parseField(r *args.Reader) {
 func (f *Field) parseOption(r *args.Reader) bool {
 	isText, isTag := f.Type == Text, f.Type == Tag
 	switch {
+	case beginsField(r):
+		return false
 	case f.Type != Vector && r.Take("SORTABLE"):
 		f.Sortable = true
 	case f.Sortable && r.Take("UNF"):
@@ -119,6 +122,13 @@ func (f *Field) parseOption(r *args.Reader) bool {
 		return false
 	}
 	return true
+}
+
+// beginsField reports whether the name of an option with a value is the name of a field, since no such value follows. FT.ALTER
+// appends its fields to the stored definition, so a field "weight" may come to follow a text.
+func beginsField(r *args.Reader) bool {
+	return slices.Contains([]string{"WEIGHT", "SEPARATOR", "PHONETIC"}, r.Peek()) &&
+		slices.Contains([]Type{"AS", Text, Tag, Numeric, Geo, Vector}, Type(r.PeekAt(1)))
 }
 
 func (f *Field) parseVector(r *args.Reader) {
