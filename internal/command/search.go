@@ -35,6 +35,8 @@ func (c indexCommands) specs() []Spec {
 	oldDrop := searchSpec("FT.DROP", -2, Write, "index:string [KEEPDOCS]", drop.Complexity,
 		"Deletes an index, and without KEEPDOCS its documents.", c.dropIndex("KEEPDOCS", true))
 	oldDrop.ACLCategories = ACLDangerous
+	list := searchSpec("FT._LIST", 1, ReadOnly, "", "O(N), N indexes", "Returns the names of all indexes.", c.cmdListIndexes)
+	list.ACLCategories = ACLAdmin
 	cursor := searchSpec("FT.CURSOR", -2, 0, "", "as the subcommand", "Continues an aggregation.", nil)
 	cursor.Differs = "A cursor belongs to the node that has answered FT.AGGREGATE."
 	cursor.Sub = []Spec{
@@ -52,11 +54,10 @@ func (c indexCommands) specs() []Spec {
 			"O(1); existing keys are indexed in steps", "Creates a search index.", c.cmdCreateIndex),
 		searchSpec("FT.ALTER", -6, Write|DenyOOM, "index:string [SKIPINITIALSCAN] SCHEMA ADD "+schemaSyntax,
 			"O(1); existing keys are indexed in steps", "Adds fields to an index.", c.onIndex(cmdAlterIndex)),
-		drop, oldDrop, cursor,
+		drop, oldDrop, list, cursor,
 		searchSpec("FT.ALIASADD", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Gives an index another name.", c.cmdAddAlias),
 		searchSpec("FT.ALIASUPDATE", 3, Write|DenyOOM, "alias index:string", "O(N), N indexes", "Adds an alias, or moves it to another index.", c.cmdUpdateAlias),
 		searchSpec("FT.ALIASDEL", 2, Write, "alias", "O(N), N indexes", "Deletes an alias.", c.cmdDeleteAlias),
-		searchSpec("FT._LIST", 1, ReadOnly, "", "O(N), N indexes", "Returns the names of all indexes.", c.cmdListIndexes),
 		searchSpec("FT.INFO", 2, ReadOnly, "index:string", "O(N), N fields", "Returns the definition and the statistics of an index.",
 			c.onIndex(func(db index.Database, d *index.Definition, _ []string) (resp.Reply, error) {
 				db.AddCost(20 * int64(len(d.Fields)+len(d.Aliases)+len(d.Prefixes)+len(d.StopWords)))
