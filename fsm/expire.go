@@ -111,11 +111,11 @@ func (tx *Txn) walkPending(db int, until int64, fn func(at int64, key []byte) bo
 }
 
 // ExpireDue reports whether a key has expired at now, in milliseconds since 1970, so that a sweep would find
-// something. It usually needs no lookup.
+// something. It usually needs no lookup. It returns false while the node prepares for a sweep that scans the keys.
 func (m *Machine) ExpireDue(now int64) bool {
 	state := m.store.RLock()
 	defer m.store.RUnlock()
-	if m.store.Closed() {
+	if m.store.Closed() || m.store.WritingSoon() {
 		return false
 	}
 	due, err := m.env.expiry.Due(m.store, &state.Keyspace, now)

@@ -78,6 +78,10 @@ func (s indexStore) DeleteDocument(key []byte) {
 	}
 }
 
+func (s indexStore) PrepareScan() { s.env.store.WriteSoon() }
+
+func (s indexStore) Keys() int64 { return s.ks.DBs[s.db].Keys }
+
 func (s indexStore) IndexRow(id uint64) []byte {
 	if !s.HasIndexes() {
 		return nil

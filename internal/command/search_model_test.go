@@ -272,7 +272,7 @@ func TestSearchAgreesWithData(t *testing.T) {
 
 // The sum was made on amd64, and has to be the same on every processor: see make arm.
 func TestDigitsOfSearch(t *testing.T) {
-	if got := runSearchModel(t, 1) + runSearchModel(t, 2); got != 0xd53eaca421e82701 {
+	if got := runSearchModel(t, 1) + runSearchModel(t, 2); got != 0x6dc5bbc38c4b405a {
 		t.Errorf("scores and state add up to %#x", got)
 	}
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -134,7 +135,14 @@ func TestStepsOfABuildLeaveTheirPagesInTheBuffer(t *testing.T) {
 	for i := range 3000 {
 		m.write("HSET", strconv.Itoa(i), "n", strconv.Itoa(i))
 	}
+	loaded := m.fsm.BufferedBytes()
 	m.expect("FT.CREATE i SCHEMA n NUMERIC", "+OK")
+	for !m.fsm.ExpireDue(m.now + 1) {
+		runtime.Gosched()
+	}
+	if left, documents := m.fsm.BufferedBytes(), m.info("num_docs").Int; left > loaded/2 || documents != 0 {
+		t.Errorf("when the first step is due, %d of %d bytes are buffered, and %d documents indexed", left, loaded, documents)
+	}
 	for m.info("num_docs").Int == 0 {
 		m.write("SWEEPEXPIRED", "512")
 	}

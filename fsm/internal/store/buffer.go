@@ -119,6 +119,20 @@ func (s *Store) WriteBuffers(urgent bool) error {
 	}
 }
 
+// WriteSoon does WriteBuffers in the background, for a writer that is going to iterate. Writing a full buffer of small rows
+// would stop that writer for most of a second.
+func (s *Store) WriteSoon() {
+	if s.writingSoon.CompareAndSwap(false, true) {
+		go func() {
+			defer s.writingSoon.Store(false)
+			_ = s.WriteBuffers(false) // the store has closed or failed, which the writer learns anyway
+		}()
+	}
+}
+
+// WritingSoon reports whether the work of WriteSoon is under way.
+func (s *Store) WritingSoon() bool { return s.writingSoon.Load() }
+
 // writeActive writes both buffers. The caller holds the read lock, so that nothing is published meanwhile.
 func (s *Store) writeActive() error {
 	if err := s.awaitFull(); err != nil {

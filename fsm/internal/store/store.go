@@ -79,6 +79,7 @@ type Store struct {
 	state        State
 	active, full atomic.Pointer[buffer] // full is nil unless a buffer is being written
 
+	writingSoon  atomic.Bool
 	infosDamaged atomic.Bool // WarmInfos has found a damaged row and does not try again
 }
 

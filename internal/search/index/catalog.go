@@ -27,6 +27,10 @@ type Database interface {
 	DeleteDocument(key []byte)
 	// Scan calls fn with keys from a cursor on, until fn returns false. It returns the next cursor, or 0 at the end.
 	Scan(cursor uint64, fn func(key []byte, row *datatype.Row) bool) (next uint64)
+	// PrepareScan lets each node get ready for a Scan in the background. It changes no result.
+	PrepareScan()
+	// Keys returns about how many keys the database has.
+	Keys() int64
 	// IndexRow returns the value of a hidden row, or nil.
 	IndexRow(id uint64) []byte
 	// SetIndexRow stores a hidden row. A nil value deletes the row with its pages.

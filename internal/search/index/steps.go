@@ -12,6 +12,8 @@ import (
 const (
 	stepCost   = 50_000
 	firstSteps = 8
+	// firstKeysMax is about how many keys those steps can list. In a larger database the command does not begin a scan.
+	firstKeysMax = 20_000
 )
 
 const (
@@ -43,23 +45,27 @@ func Step(db Database, grow bool) (worked, paused bool) {
 
 // begin stores a new or altered index. If scan is set, it indexes the existing keys, from the first one on.
 func (x *Index) begin(scan bool) {
-	if !scan {
-		x.save()
-		return
+	if scan {
+		x.scanning, x.cursor, x.scanned = 1, 0, 0
 	}
-	if x.scanning, x.cursor, x.scanned = 1, 0, 0; x.build(firstPortion(x.db)) {
+	if scan && x.db.Keys() <= x.db.Scaled(firstKeysMax) {
+		x.build(firstPortion(x.db))
+	} else if x.save(); scan {
+		x.db.PrepareScan()
+	}
+	if x.isBuilding() {
 		x.db.ScheduleSteps()
 	}
 }
 
 func (x *Index) isBuilding() bool { return x.scanning != 0 || x.backlog().Count != 0 }
 
-// build works until the call has reached a cost, and reports whether keys are left. A key that changes in the meantime is
-// indexed by Update, and indexing a key twice changes nothing.
+// build works until the call has reached a cost. A key that changes in the meantime is indexed by Update, and indexing a key twice
+// changes nothing.
 //
 // It lists all keys before it indexes the first one. A scan makes the node write its buffers while the log waits, and indexing
 // would fill them with scattered pages.
-func (x *Index) build(until int64) (more bool) {
+func (x *Index) build(until int64) {
 	if x.scanning != 0 {
 		x.scan(until)
 	}
@@ -67,7 +73,6 @@ func (x *Index) build(until int64) (more bool) {
 		x.indexBacklog(until)
 	}
 	x.save()
-	return x.isBuilding()
 }
 
 // scan adds the next documents of the keyspace to the backlog.
