@@ -78,6 +78,13 @@ func (s indexStore) DeleteDocument(key []byte) {
 	}
 }
 
+// Scan includes expired keys. A step can't be refused, so it must be able to end among any number of them.
+func (s indexStore) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
+	defer func(replays bool) { s.clock.replays = replays }(s.clock.replays)
+	s.clock.replays = true
+	return s.Txn.Scan(cursor, fn)
+}
+
 func (s indexStore) PrepareScan() { s.env.store.WriteSoon() }
 
 func (s indexStore) Keys() int64 { return s.ks.DBs[s.db].Keys }

@@ -129,6 +129,13 @@ func TestRowsOfIndexesAreHidden(t *testing.T) {
 	m.expectSearch("FT.SEARCH i * LIMIT 0 0 => *1 :3")
 }
 
+// awaitSweep waits until a leader would log the next step.
+func (m *machine) awaitSweep() {
+	for !m.fsm.ExpireDue(m.now + 1) {
+		runtime.Gosched()
+	}
+}
+
 // Writing the buffers in each step would make all clients wait for the disk.
 func TestStepsOfABuildLeaveTheirPagesInTheBuffer(t *testing.T) {
 	m := &searchModel{machine: newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 5})}
@@ -137,9 +144,7 @@ func TestStepsOfABuildLeaveTheirPagesInTheBuffer(t *testing.T) {
 	}
 	loaded := m.fsm.BufferedBytes()
 	m.expect("FT.CREATE i SCHEMA n NUMERIC", "+OK")
-	for !m.fsm.ExpireDue(m.now + 1) {
-		runtime.Gosched()
-	}
+	m.awaitSweep()
 	if left, documents := m.fsm.BufferedBytes(), m.info("num_docs").Int; left > loaded/2 || documents != 0 {
 		t.Errorf("when the first step is due, %d of %d bytes are buffered, and %d documents indexed", left, loaded, documents)
 	}
@@ -157,6 +162,19 @@ func TestStepsOfABuildLeaveTheirPagesInTheBuffer(t *testing.T) {
 	}
 	if documents := m.info("num_docs").Int; steps < 10 || documents != 3000 {
 		t.Errorf("%d steps have indexed %d documents", steps, documents)
+	}
+}
+
+func TestStepEndsAmongExpiredKeys(t *testing.T) {
+	m := newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7})
+	const keys = 3000
+	for i := range keys {
+		m.write("SET", strconv.Itoa(i), "v", "PX", "5")
+	}
+	m.expect("FT.CREATE i SCHEMA n NUMERIC", "+OK")
+	m.now += 10
+	if m.write("SWEEPEXPIRED", "512"); m.fsm.LastWork().Cost > keys {
+		t.Errorf("one step has cost %d", m.fsm.LastWork().Cost)
 	}
 }
 
