@@ -165,6 +165,26 @@ func TestStepsOfABuildLeaveTheirPagesInTheBuffer(t *testing.T) {
 	}
 }
 
+// The pages of one index fill the buffer, and the scan for the next index would make all clients wait until it is written.
+func TestBufferIsWrittenBeforeTheNextBuild(t *testing.T) {
+	m := &searchModel{machine: newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7})}
+	for i := range 300 {
+		m.write("HSET", strconv.Itoa(i), "n", "1")
+	}
+	m.expect("FT.CREATE i SCHEMA n NUMERIC", "+OK", "FT.CREATE next SCHEMA n NUMERIC", "+OK")
+	for m.awaitSweep(); m.info("num_docs").Int == 0; {
+		m.write("SWEEPEXPIRED", "512")
+	}
+	const buffered = 256 << 10
+	m.expect("SET mark "+strings.Repeat("x", buffered), "+OK")
+	for m.info("indexing").Int != 0 {
+		m.write("SWEEPEXPIRED", "512")
+	}
+	if m.awaitSweep(); m.fsm.BufferedBytes() >= buffered {
+		t.Errorf("when the next scan is due, %d bytes are buffered", m.fsm.BufferedBytes())
+	}
+}
+
 func TestStepEndsAmongExpiredKeys(t *testing.T) {
 	m := newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7})
 	const keys = 3000

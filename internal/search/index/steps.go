@@ -30,17 +30,28 @@ func Step(db Database, grow bool) (worked, paused bool) {
 	until := db.Cost() + db.Scaled(stepCost)
 	for _, d := range catalogOf(db).all {
 		if d.dropped {
-			deleteDocuments(db, d, until)
+			if !deleteDocuments(db, d, until) {
+				prepareNextScan(db)
+			}
 			return true, false
 		}
 		x := Open(db, d)
 		if x.isBuilding() && grow {
-			x.build(until)
+			if x.build(until); !x.isBuilding() {
+				prepareNextScan(db)
+			}
 			return true, false
 		}
 		paused = paused || x.isBuilding()
 	}
 	return false, paused
+}
+
+// prepareNextScan follows the last step for an index, whose pages have filled the buffers while other builds have waited.
+func prepareNextScan(db Database) {
+	if slices.ContainsFunc(catalogOf(db).all, func(d *Definition) bool { return !d.dropped && Open(db, d).scanning != 0 }) {
+		db.PrepareScan()
+	}
 }
 
 // begin stores a new or altered index. If scan is set, it indexes the existing keys, from the first one on.
