@@ -252,17 +252,27 @@ func TestIndexesEqualData(t *testing.T) {
 	more()
 	stop()
 	compareAll()
+	checkStateHashes(t, nodes)
+	checkKeyPatterns(t, nodes)
+}
 
-	// A node whose hash differs from the others in a round of the leader is corrupt from then on.
+// checkStateHashes fails if a node is corrupt, as it is once its hash has differed from the others in a round of the leader.
+func checkStateHashes(t *testing.T, nodes []*nodetest.Process) {
 	for range 2 {
 		nodes[0].MustDo("INCR", "round")
 		last := raftNumber(nodes[0], "applied")
-		nodetest.Eventually(t, "the hashes agree", func() bool { return raftNumber(leader(), "checked") >= last })
+		nodetest.Eventually(t, "the hashes agree", func() bool { return raftNumber(nodetest.Leader(t, nodes, nil), "checked") >= last })
 	}
 	for _, p := range nodes {
 		if p.MustDo("RAFT", "VERIFY"); p.RaftField("corrupt") != "" {
 			t.Errorf("node %d is corrupt: %s", p.ID, p.RaftField("corrupt"))
 		}
+	}
+}
+
+// checkKeyPatterns expects that the user "hashes" can use only the index over its own keys.
+func checkKeyPatterns(t *testing.T, nodes []*nodetest.Process) {
+	for _, p := range nodes {
 		c := dial(t, p)
 		mustDo(t, c, "AUTH", "hashes", "secret")
 		mustDo(t, c, "FT.SEARCH", "h", "*")
