@@ -97,6 +97,7 @@ type point struct {
 	clock    bool
 	hits     atomic.Uint64
 	armed    atomic.Pointer[action]
+	mu       sync.Mutex // orders crashes and changes of armed
 }
 
 var all []*point
@@ -133,7 +134,7 @@ func armAll(list string) error {
 	return nil
 }
 
-// Arm sets the action of a point. The count of its "after" starts again.
+// Arm sets the action of a point. The count of its "after" starts again. Once Arm has returned, the former action causes no crash.
 func Arm(name, what string) error {
 	i := slices.IndexFunc(all, func(p *point) bool { return p.name == name })
 	if i < 0 {
@@ -149,6 +150,8 @@ func Arm(name, what string) error {
 	if a != nil && a.kind == kindShift && !all[i].clock {
 		return fmt.Errorf("failpoint %s is not a clock", name)
 	}
+	all[i].mu.Lock()
+	defer all[i].mu.Unlock()
 	all[i].armed.Store(a)
 	return nil
 }
@@ -182,7 +185,11 @@ func (p *point) hit() error {
 	}
 	switch a.kind {
 	case kindCrash:
-		crash(p.name)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.armed.Load() == a {
+			crash(p.name)
+		}
 	case kindDelay:
 		time.Sleep(a.duration)
 	case kindError:

@@ -164,10 +164,10 @@ func (s *shardedRound) betweenShards(tr trouble) {
 // fences are made to run out.
 func (s *shardedRound) crashAt(point string) {
 	s.arm(point, "crash")
-	defer s.arm(point, "off")
+	defer s.disarm(point)
 	if strings.HasPrefix(point, "move-keep") {
 		s.arm("move-fence-after", "delay", "1100ms")
-		defer s.arm("move-fence-after", "off")
+		defer s.disarm("move-fence-after")
 	}
 	nodetest.Eventually(s.t, "a node reaches "+point, func() bool {
 		return slices.ContainsFunc(s.pool.nodes, func(n *node) bool { return !n.Process.Running() })
@@ -184,6 +184,17 @@ func (s *shardedRound) arm(point string, action ...string) {
 	armed.Wait()
 }
 
+// disarm waits until every node has turned a failpoint off or has exited. A node that crashes closes its connections a moment
+// before its exit is known.
+func (s *shardedRound) disarm(point string) {
+	for _, n := range s.pool.nodes {
+		nodetest.Eventually(s.t, point+" is off", func() bool {
+			_, err := n.Do("DEBUG", "FAILPOINT", point, "off")
+			return err == nil || !n.Process.Running()
+		})
+	}
+}
+
 // heal ends the faults of all shards, and waits until all nodes serve their clients.
 func (s *shardedRound) heal() {
 	for _, m := range s.shards {
@@ -192,16 +203,12 @@ func (s *shardedRound) heal() {
 			if n.stopped {
 				m.resume(n)
 			}
+			n.Revive()
 		}
 	}
 	for _, n := range s.pool.nodes {
 		goal := n.served.Load() + 10
-		nodetest.Eventually(s.t, "all nodes serve their clients", func() bool {
-			for _, other := range s.pool.nodes { // the crash at a failpoint may come late
-				other.Revive()
-			}
-			return n.served.Load() >= goal
-		})
+		nodetest.Eventually(s.t, "all nodes serve their clients", func() bool { return n.served.Load() >= goal })
 	}
 }
 
