@@ -453,6 +453,8 @@ func routeFailure(t *testing.T, c routeCluster) {
 	c.Shard(2).Kill()
 	waiter.gets("-UNCERTAIN...")
 	cache.gets(">2 $10 invalidate _")
+	// Each client has its own connection to the shard, and a write is uncertain until the node has seen that connection end.
+	p.is("GET a", "-CLUSTERDOWN...")
 	p.send("GET a", "INCR a", "SET c 1", "DBSIZE")
 	p.gets("-CLUSTERDOWN...", "-CLUSTERDOWN...", "+OK", "-CLUSTERDOWN Shard 2 is unreachable; nothing was executed")
 	c.Shard(2).Start()
