@@ -43,8 +43,7 @@ cluster_is_sound() {
 	wait_until "${command[@]}" || "${command[@]}"
 }
 
-# checks_between_moves leaves both shards with slots. phpredis 5.3.7 crashes during these moves if a shard had no slots
-# when it connected.
+# checks_between_moves leaves both shards with slots.
 checks_between_moves() {
 	local move
 	for move in 1 2 3 4 5; do
@@ -69,6 +68,10 @@ start_shard_client() {
 	"${command[@]}" >"$journal.out" 2>&1 </dev/null &
 	app_pid[$name]=$!
 }
+
+# phpredis_has_connected must hold before the next move, which takes the last slots from a shard. phpredis 5.3.7 crashes when
+# its keys move to a shard that had no slots when it connected.
+phpredis_has_connected() { [[ -s /.phpredis ]]; }
 
 # moves_under_load N moves slots without pause until every client has completed work during N moves. A client that has
 # exited is not waited for; its own check reports it. The deadline only ends a hang.
@@ -100,6 +103,7 @@ shards_checks() {
 	check "shards: a second shard joins" start_shards
 	check "shards: redis-cli --cluster check between moves" checks_between_moves
 	for name in "${shard_clients[@]}"; do start_shard_client "$name"; done
+	check "shards: phpredis knows both shards" wait_until phpredis_has_connected
 	check "shards: slots move while clients work" moves_under_load 12
 	for name in "${shard_clients[@]}"; do
 		if kill -s TERM "${app_pid[$name]}" 2>/dev/null; then shard_clients_stopped+=("$name"); fi
