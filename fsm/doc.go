@@ -80,5 +80,6 @@
 // Replies that are too large for memory are streamed from a view (view.go) by long_reply.go,
 // long_string.go, long_text.go and deferred_read.go. expire.go and sweep.go find and delete expired keys. draft.go,
 // draft_log.go and hold.go implement drafts, follow.go supports replication from a Redis server, and prefetch.go reads
-// ahead from a slow disk. indexes.go connects search indexes to every change of a key. handover.go and the files that it lists copy slots to another shard.
+// ahead from a slow disk. indexes.go connects search indexes to every change of a key. handover.go and the files that it
+// lists copy slots to another shard.
 package fsm

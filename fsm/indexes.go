@@ -44,6 +44,11 @@ func (tx *Txn) isDropped(key []byte) bool {
 	return index.IsDropped(IndexesOf(tx), key)
 }
 
+// isDroppedRow is isDropped for a key whose row is at hand. A string is no document.
+func (tx *Txn) isDroppedRow(key []byte, row *Row) bool {
+	return row.Kind != String && tx.isDropped(key)
+}
+
 // IndexesOf returns the current database of a transaction as search indexes see it.
 func IndexesOf(tx *Txn) index.Database { return indexStore{typeStore{tx}} }
 
@@ -78,11 +83,9 @@ func (s indexStore) DeleteDocument(key []byte) {
 	}
 }
 
-// Scan includes expired keys. A step can't be refused, so it must be able to end among any number of them.
+// Scan includes expired and dropped keys. A step can't be refused, so it must be able to end among any number of them.
 func (s indexStore) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
-	defer func(replays bool) { s.clock.replays = replays }(s.clock.replays)
-	s.clock.replays = true
-	return s.Txn.Scan(cursor, fn)
+	return s.scanAt(&callClock{}, cursor, fn)
 }
 
 func (s indexStore) PrepareScan() { s.env.store.WriteSoon() }

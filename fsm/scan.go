@@ -53,12 +53,21 @@ func errWalk(err error) error { return fmt.Errorf("walk keys: %w", layout.WithPa
 //
 // Keys with the same cursor are never separated: fn is called with all of them even if it has returned false.
 func (tx *Txn) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
+	return tx.scanAt(&tx.clock, cursor, func(key []byte, row *Row) bool { return tx.isDroppedRow(key, row) || fn(key, row) })
+}
+
+// scanAt is Scan for all keys that have not expired by a clock.
+func (tx *Txn) scanAt(clock *callClock, cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
 	from, hidden := datatype.CursorPosition(tx.Version(), cursor, layout.SlotBits+layout.HashBits)
 	if from >= layout.PositionEnd {
 		return 0
 	}
 	tx.detach()
-	return datatype.CursorOf(tx.iterateRows(from).scan(hidden, fn), hidden)
+	it := tx.iterateRows(from)
+	if it != nil {
+		it.clock = clock
+	}
+	return datatype.CursorOf(it.scan(hidden, fn), hidden)
 }
 
 // ScanSlot calls fn with the keys of the current database in a hash slot until fn returns false. key is
@@ -111,7 +120,7 @@ func (tx *Txn) Rows() iter.Seq2[[]byte, *Row] {
 				if row == nil {
 					row = tx.LookupLazy(key)
 				}
-				if row != nil && row.Kind != Unfinished && !yield(key, row) {
+				if row != nil && row.Kind != Unfinished && !tx.isDroppedRow(key, row) && !yield(key, row) {
 					return
 				}
 			}

@@ -252,6 +252,25 @@ func TestDroppedDocumentsStayGone(t *testing.T) {
 	m.expectSearch("DEL s h d96 d97 => :4\nKEYS * => *0")
 }
 
+func TestDroppedDocumentsAreNotListed(t *testing.T) {
+	for _, prefix := range []string{"PREFIX 1 d9", "PREFIX 2 x d", ""} {
+		m := newDropping(t, "HSET d99 v aaaa t red", "HSET d98 v bbbb t blue",
+			"FT.CREATE j "+prefix+" SCHEMA t TAG v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC IP", "SWEEPEXPIRED 512")
+		m.expectSearch(`
+			HSET d98 v cccc t green => :2
+			FT.SEARCH j * NOCONTENT => *2 :1 d98
+			FT.SEARCH j -@t:{green} LIMIT 0 0 => *1 :0
+			FT.SEARCH j *=>[KNN~5~@v~$q] NOCONTENT PARAMS 2 q 0000 DIALECT 2 => *2 :1 d98
+			FT.SEARCH j @v:[VECTOR_RANGE~1e30~$q] NOCONTENT PARAMS 2 q 0000 DIALECT 2 => *2 :1 d98
+			FT.TAGVALS j t => *1 green
+			KEYS * => *1 d98
+			SCAN 0 => *2 0 *1 d98`)
+		if m.read("DBSIZE").Int < 400 {
+			t.Fatal("the documents are already deleted")
+		}
+	}
+}
+
 func TestDropIsNotSlowedByTheMemoryLimit(t *testing.T) {
 	m := newDropping(t, "SETCONFIG ALWAYS maxmemory 1")
 	for m.write("SWEEPEXPIRED", "512").Int > 0 {

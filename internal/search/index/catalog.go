@@ -25,7 +25,8 @@ type Database interface {
 	Document(key []byte) *datatype.Row
 	// DeleteDocument deletes a key as DEL does.
 	DeleteDocument(key []byte)
-	// Scan calls fn with keys, expired or not, from a cursor on, until fn returns false. It returns the next cursor, or 0 at the end.
+	// Scan calls fn with keys, even expired or dropped ones, from a cursor on, until fn returns false. It returns the next cursor, or 0
+	// at the end.
 	Scan(cursor uint64, fn func(key []byte, row *datatype.Row) bool) (next uint64)
 	// PrepareScan lets each node get ready for a Scan in the background. It changes no result.
 	PrepareScan()

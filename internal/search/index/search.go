@@ -34,6 +34,8 @@ type Search struct {
 	// Sweeps delete what has expired only after a while. Until then searches leave it out.
 	gone    map[uint64]bool
 	expired map[docField]bool
+	// dropping is set if a dropped index may have documents of this one. They count as deleted, too.
+	dropping bool
 
 	records    btree.Cursor
 	lastDoc    uint64 // whose record is lastRecord; 0: none
@@ -48,6 +50,7 @@ type docField struct {
 // Search prepares the execution of a query. The scorer may be nil.
 func (x *Index) Search(q *query.Query, scorer *Scorer) *Search {
 	s := &Search{index: x, query: q, scorer: scorer, memory: x.db.Gather(), ranked: x.ScoreField != nil}
+	s.dropping = x.overlapsDropped()
 	s.findExpired()
 	s.root = s.compile(q.Root)
 	return s
@@ -64,7 +67,7 @@ func (s *Search) DropScores() { s.scorer = nil }
 
 // Count returns the number of hits if the index has that number, so that they need not be visited.
 func (s *Search) Count() (n uint64, ok bool) {
-	return s.root.size, s.root.exact && s.query.Nearest == nil && len(s.gone)+len(s.expired) == 0
+	return s.root.size, s.root.exact && s.query.Nearest == nil && len(s.gone)+len(s.expired) == 0 && !s.dropping
 }
 
 // Hits returns the hits, by distance for Query.Nearest and otherwise in the order in which they came into the index. It may be
@@ -75,7 +78,7 @@ func (s *Search) Hits() iter.Seq[Hit] {
 	}
 	return func(yield func(Hit) bool) {
 		for doc := s.root.next(1); doc != end; doc = s.root.next(doc + 1) {
-			if s.visit(1); !s.gone[doc] && !yield(Hit{Doc: doc, Score: s.scoreOf(doc)}) {
+			if s.visit(1); !s.isGone(doc) && !yield(Hit{Doc: doc, Score: s.scoreOf(doc)}) {
 				return
 			}
 		}
@@ -154,6 +157,11 @@ func (s *Search) findExpired() {
 			}
 		}
 	}
+}
+
+// isGone reports whether a document counts as deleted, although the index still has it.
+func (s *Search) isGone(doc uint64) bool {
+	return s.gone[doc] || s.dropping && IsDropped(s.index.db, s.Key(doc))
 }
 
 // hides reports whether a field of a document has expired.

@@ -170,7 +170,7 @@ func (x *Index) eachWord(t *btree.Tree, p text.Pattern, least []byte, fn func(va
 func (x *Index) EachTag(f *schema.Field, fn func(tag string)) {
 	s := x.Search(&query.Query{}, nil)
 	x.eachWord(x.fieldTree(f.Number), text.Pattern{Shape: text.Prefix}, nil, func(value []byte) {
-		live := func(doc uint64) bool { return !s.gone[doc] && !s.hides(doc, f.Number) }
+		live := func(doc uint64) bool { return !s.isGone(doc) && !s.hides(doc, f.Number) }
 		if r, _ := newRun(x.fieldTree(f.Number), value); (&filtered{source: r, test: live}).next(1) != end {
 			fn(decodeWord(value))
 		}

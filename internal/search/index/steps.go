@@ -156,6 +156,25 @@ func IsDropped(db Database, key []byte) bool {
 	})
 }
 
+// overlapsDropped reports whether a dropped index may have some of the documents of x.
+func (x *Index) overlapsDropped() bool {
+	c := catalogOf(x.db)
+	if !c.dropping {
+		return false
+	}
+	isDropped := func(d *Definition) bool { return d.dropped && d.JSON == x.JSON }
+	isX := func(d *Definition) bool { return d.id == x.id }
+	// isWithin reports whether a prefix of d begins with a prefix of an index that passes a test.
+	isWithin := func(d *Definition, test func(*Definition) bool) bool {
+		return slices.ContainsFunc(d.Prefixes, func(p string) bool {
+			covering := c.covering(nil, []byte(p))
+			x.db.AddCost(1 + int64(len(c.lengths)/4+len(covering)))
+			return slices.ContainsFunc(covering, test)
+		})
+	}
+	return isWithin(x.Definition, isDropped) || slices.ContainsFunc(c.all, func(d *Definition) bool { return isDropped(d) && isWithin(d, isX) })
+}
+
 // deleteDocuments deletes documents of a dropped index until the call has reached a cost, and reports whether some are left.
 // Otherwise it removes the index.
 func deleteDocuments(db Database, d *Definition, until int64) (more bool) {

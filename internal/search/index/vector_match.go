@@ -36,7 +36,7 @@ func (s *Search) within(n *query.Within) *matcher {
 	codes, probe := s.index.codesOf(n.Field), s.newProbe(&n.Target)
 	test := func(doc uint64) bool {
 		low, high := codes.bounds(probe)
-		if low > n.Radius || s.hides(doc, n.Field.Number) || s.gone[doc] {
+		if low > n.Radius || s.hides(doc, n.Field.Number) || s.isGone(doc) {
 			return false
 		}
 		if high <= n.Radius && !math.IsInf(high, 1) {
@@ -102,7 +102,7 @@ func (s *Search) candidates(n *query.Nearest) (hits []Hit) {
 			break
 		}
 		low, high := codes.bounds(probe)
-		if low > limit || s.gone[doc] || s.hides(doc, n.Field.Number) {
+		if low > limit || s.isGone(doc) || s.hides(doc, n.Field.Number) {
 			continue
 		}
 		s.memory.Add(3 * HitBytes)
