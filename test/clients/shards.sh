@@ -71,7 +71,7 @@ start_shard_client() {
 
 # phpredis_has_connected must hold before the next move, which takes the last slots from a shard. phpredis 5.3.7 crashes when
 # its keys move to a shard that had no slots when it connected.
-phpredis_has_connected() { [[ -s /.phpredis ]]; }
+phpredis_has_connected() { [[ -s $work/$app_round.phpredis ]]; }
 
 # moves_under_load N moves slots without pause until every client has completed work during N moves. A client that has
 # exited is not waited for; its own check reports it. The deadline only ends a hang.
