@@ -223,6 +223,23 @@ func TestDropWithDocumentsSparesLaterWrites(t *testing.T) {
 	}
 }
 
+func TestHashOfExpiredFieldsIsNoDocument(t *testing.T) {
+	m := newMachineWith(t, fsm.Options{Version: gate.Next})
+	m.expectSearch(`
+		FT.CREATE i SCHEMA n NUMERIC => +OK
+		HSET indexed n 1 => :1
+		HSET other x 1 => :1
+		HPEXPIRE indexed 5 FIELDS 1 n => *1 :1
+		HPEXPIRE other 5 FIELDS 1 x => *1 :1
+		FT.SEARCH i * LIMIT 0 0 => *1 :2`)
+	m.now += 10
+	m.expectSearch(`
+		SCAN 0 MATCH indexed => *2 0 *1 indexed
+		HGETALL indexed => *0
+		FT.SEARCH i * => *1 :0
+		FT.SEARCH i -@n:[5~6] => *1 :0`)
+}
+
 // newDropping returns a machine on which most of the documents d0 to d499 of a dropped index wait for their deletion.
 func newDropping(t *testing.T, beforeDrop ...string) *machine {
 	m := newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7})

@@ -158,9 +158,12 @@ func (d dice) compare(t *testing.T, p *nodetest.Process, index string) {
 		}
 	}
 	scan, knn, results := replies[documentsOfIndex].([]any), replies[documentsOfIndex+1].([]any), replies[documentsOfIndex+2:]
-	keys := sortedStrings(scan[1])
-	if scan[0] != "0" || len(keys) < 5*nearest || !slices.Equal(keys, slices.Sorted(maps.Keys(docs))) {
-		t.Fatalf("node %d: SCAN finds %d keys of %s up to cursor %v, and %d can be read", p.ID, len(keys), index, scan[0], len(docs))
+	keys, listed := slices.Sorted(maps.Keys(docs)), sortedStrings(scan[1])
+	if index == "h" { // as in Redis, SCAN lists a hash whose fields have all expired until it is deleted
+		listed = slices.DeleteFunc(listed, func(key string) bool { _, ok := docs[key]; return !ok })
+	}
+	if scan[0] != "0" || len(keys) < 5*nearest || !slices.Equal(keys, listed) {
+		t.Fatalf("node %d: SCAN finds %d keys of %s up to cursor %v, and %d can be read", p.ID, len(listed), index, scan[0], len(keys))
 	}
 	for i, q := range queries {
 		want := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !q.matches(docs[key]) })
