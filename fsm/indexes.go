@@ -36,17 +36,20 @@ func (tx *Txn) updateIndexes(key []byte, row Row, before layout.RowInfo) {
 	}
 }
 
-// isDropped reports whether a key is a document of a dropped index, and so counts as deleted although no step has deleted it yet.
-func (tx *Txn) isDropped(key []byte) bool {
-	if !tx.HasIndexes() || tx.draft != nil && tx.hasWritten(key) { // a draft leaves the index as it is
-		return false
+// dropped returns the documents of dropped indexes, which count as deleted although no step has deleted them yet.
+func (tx *Txn) dropped() index.Dropped {
+	if !tx.HasIndexes() {
+		return index.Dropped{}
 	}
-	return index.IsDropped(IndexesOf(tx), key)
+	return index.DroppedOf(IndexesOf(tx))
 }
 
-// isDroppedRow is isDropped for a key whose row is at hand. A string is no document.
-func (tx *Txn) isDroppedRow(key []byte, row *Row) bool {
-	return row.Kind != String && tx.isDropped(key)
+// isDropped is isAmong for a single key.
+func (tx *Txn) isDropped(key []byte) bool { return tx.isAmong(tx.dropped(), key) }
+
+// isAmong reports whether a key is one of the dropped documents. A draft that has written the key leaves the index as it is.
+func (tx *Txn) isAmong(dropped index.Dropped, key []byte) bool {
+	return dropped.Has(key) && (tx.draft == nil || !tx.hasWritten(key))
 }
 
 // IndexesOf returns the current database of a transaction as search indexes see it.
@@ -85,6 +88,7 @@ func (s indexStore) DeleteDocument(key []byte) {
 
 // Scan includes expired and dropped keys. A step can't be refused, so it must be able to end among any number of them.
 func (s indexStore) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
+	s.detach()
 	return s.scanAt(&callClock{}, cursor, fn)
 }
 

@@ -35,7 +35,7 @@ func (tx *Txn) Lookup(key []byte) *Row {
 			tx.noteExpired(key)
 		}
 	}
-	if row != nil && tx.isDroppedRow(key, row) {
+	if row != nil && row.Kind != String && tx.isDropped(key) {
 		if row = nil; tx.write || tx.tentative { // as with an expired key, a write must not build on it
 			tx.putRow(key, Row{})
 			tx.Notify(EventGeneric, "del", key)

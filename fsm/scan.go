@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"iter"
+	"math"
 
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/layout"
@@ -53,16 +54,25 @@ func errWalk(err error) error { return fmt.Errorf("walk keys: %w", layout.WithPa
 //
 // Keys with the same cursor are never separated: fn is called with all of them even if it has returned false.
 func (tx *Txn) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
-	return tx.scanAt(&tx.clock, cursor, func(key []byte, row *Row) bool { return tx.isDroppedRow(key, row) || fn(key, row) })
+	return tx.ScanSome(cursor, math.MaxInt64, fn)
 }
 
-// scanAt is Scan for all keys that have not expired by a clock.
+// ScanSome is a Scan that also ends after count keys. The documents of a dropped index count, although fn does not see them.
+func (tx *Txn) ScanSome(cursor uint64, count int64, fn func(key []byte, row *Row) bool) (next uint64) {
+	tx.detach()
+	dropped := tx.dropped()
+	return tx.scanAt(&tx.clock, cursor, func(key []byte, row *Row) bool {
+		count--
+		return (tx.isAmong(dropped, key) || fn(key, row)) && count > 0
+	})
+}
+
+// scanAt is Scan for all keys that have not expired by a clock, dropped or not. The caller has called detach.
 func (tx *Txn) scanAt(clock *callClock, cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
 	from, hidden := datatype.CursorPosition(tx.Version(), cursor, layout.SlotBits+layout.HashBits)
 	if from >= layout.PositionEnd {
 		return 0
 	}
-	tx.detach()
 	it := tx.iterateRows(from)
 	if it != nil {
 		it.clock = clock
@@ -77,9 +87,9 @@ func (tx *Txn) ScanSlot(slot uint16, fn func(key []byte) bool) {
 		return
 	}
 	tx.detach()
-	more := true
+	more, dropped := true, tx.dropped()
 	tx.iterateRows(uint64(slot)<<layout.HashBits).scan(0, func(key []byte, _ *Row) bool {
-		more = more && Slot(key) == slot && fn(key)
+		more = more && Slot(key) == slot && (tx.isAmong(dropped, key) || fn(key))
 		return more
 	})
 }
@@ -113,6 +123,7 @@ func (tx *Txn) RandomKey(r uint64) []byte {
 func (tx *Txn) Rows() iter.Seq2[[]byte, *Row] {
 	return func(yield func([]byte, *Row) bool) {
 		var some []keyedRow
+		dropped := tx.dropped()
 		for from := layout.AppendSpace(nil, layout.TableRow, tx.space()); from != nil; {
 			some, from = tx.iterateServed(from).appendRows(some[:0])
 			for i := range some {
@@ -120,7 +131,7 @@ func (tx *Txn) Rows() iter.Seq2[[]byte, *Row] {
 				if row == nil {
 					row = tx.LookupLazy(key)
 				}
-				if row != nil && row.Kind != Unfinished && !tx.isDroppedRow(key, row) && !yield(key, row) {
+				if row != nil && row.Kind != Unfinished && !tx.isAmong(dropped, key) && !yield(key, row) {
 					return
 				}
 			}

@@ -196,16 +196,14 @@ func parseKeyScan(tx *fsm.Txn, args [][]byte) (scanOptions, resp.Reply) {
 // scanKeys returns some of the matching keys from a cursor on, in the slots before end, and the next cursor.
 func (o *scanOptions) scanKeys(tx *fsm.Txn, cursor uint64, end int) (resp.Reply, uint64) {
 	keys := tx.NewList()
-	var seen int64
-	next := tx.Scan(cursor, func(key []byte, row *fsm.Row) bool {
+	next := tx.ScanSome(cursor, o.count, func(key []byte, row *fsm.Row) bool {
 		if end < fsm.Slots && int(fsm.Slot(key)) >= end {
 			return false
 		}
 		if o.match(key, row) {
 			keys.Add(resp.NewBulk(bytes.Clone(key)))
 		}
-		seen++
-		return seen < o.count && !keys.HasEnough()
+		return !keys.HasEnough()
 	})
 	return keys.Reply(resp.Array), next
 }

@@ -281,7 +281,12 @@ func TestDroppedDocumentsAreNotListed(t *testing.T) {
 			FT.SEARCH j @v:[VECTOR_RANGE~1e30~$q] NOCONTENT PARAMS 2 q 0000 DIALECT 2 => *2 :1 d98
 			FT.TAGVALS j t => *1 green
 			KEYS * => *1 d98
-			SCAN 0 => *2 0 *1 d98`)
+			SCAN 0 COUNT 1000 => *2 0 *1 d98`)
+		if shortReply(m.read("SCAN", "0").Elems[0], 2) == "0" {
+			t.Error("one SCAN passes all dropped documents")
+		}
+		slot := strconv.Itoa(int(fsm.Slot([]byte("d99"))))
+		m.expectSearch("SLOTCOUNT " + slot + " => :0\nSLOTKEYS " + slot + " 9 => *0")
 		if m.read("DBSIZE").Int < 400 {
 			t.Fatal("the documents are already deleted")
 		}

@@ -34,8 +34,8 @@ type Search struct {
 	// Sweeps delete what has expired only after a while. Until then searches leave it out.
 	gone    map[uint64]bool
 	expired map[docField]bool
-	// dropping is set if a dropped index may have documents of this one. They count as deleted, too.
-	dropping bool
+	// dropped is empty unless a dropped index may have documents of this one. They count as deleted, too.
+	dropped Dropped
 
 	records    btree.Cursor
 	lastDoc    uint64 // whose record is lastRecord; 0: none
@@ -50,7 +50,9 @@ type docField struct {
 // Search prepares the execution of a query. The scorer may be nil.
 func (x *Index) Search(q *query.Query, scorer *Scorer) *Search {
 	s := &Search{index: x, query: q, scorer: scorer, memory: x.db.Gather(), ranked: x.ScoreField != nil}
-	s.dropping = x.overlapsDropped()
+	if dropped := DroppedOf(x.db); dropped.overlaps(x) {
+		s.dropped = dropped
+	}
 	s.findExpired()
 	s.root = s.compile(q.Root)
 	return s
@@ -67,7 +69,7 @@ func (s *Search) DropScores() { s.scorer = nil }
 
 // Count returns the number of hits if the index has that number, so that they need not be visited.
 func (s *Search) Count() (n uint64, ok bool) {
-	return s.root.size, s.root.exact && s.query.Nearest == nil && len(s.gone)+len(s.expired) == 0 && !s.dropping
+	return s.root.size, s.root.exact && s.query.Nearest == nil && len(s.gone)+len(s.expired) == 0 && s.dropped.isEmpty()
 }
 
 // Hits returns the hits, by distance for Query.Nearest and otherwise in the order in which they came into the index. It may be
@@ -161,7 +163,7 @@ func (s *Search) findExpired() {
 
 // isGone reports whether a document counts as deleted, although the index still has it.
 func (s *Search) isGone(doc uint64) bool {
-	return s.gone[doc] || s.dropping && IsDropped(s.index.db, s.Key(doc))
+	return s.gone[doc] || !s.dropped.isEmpty() && s.dropped.Has(s.Key(doc))
 }
 
 // hides reports whether a field of a document has expired.

@@ -148,20 +148,36 @@ func (x *Index) covers(key []byte) bool {
 	return slices.ContainsFunc(x.Prefixes, func(p string) bool { return len(p) <= len(key) && string(key[:len(p)]) == p })
 }
 
-// IsDropped reports whether a key is a document of a dropped index that no step has deleted yet.
-func IsDropped(db Database, key []byte) bool {
-	c := catalogOf(db)
-	return c.dropping && slices.ContainsFunc(c.covering(nil, key), func(d *Definition) bool {
-		return d.dropped && Open(db, d).keys().Seek(new(btree.Cursor), key)
+// Dropped is the set of the documents of dropped indexes that no step has deleted yet. It is valid until the next write. The zero
+// value is empty.
+type Dropped struct {
+	db      Database
+	catalog *catalog
+}
+
+// DroppedOf returns the set for a database. A loop over keys calls it once, since it may compare the whole catalog with the cached one.
+func DroppedOf(db Database) Dropped {
+	if c := catalogOf(db); c.dropping {
+		return Dropped{db, c}
+	}
+	return Dropped{}
+}
+
+func (s Dropped) isEmpty() bool { return s.catalog == nil }
+
+// Has reports whether a key is in the set.
+func (s Dropped) Has(key []byte) bool {
+	return !s.isEmpty() && slices.ContainsFunc(s.catalog.covering(nil, key), func(d *Definition) bool {
+		return d.dropped && Open(s.db, d).keys().Seek(new(btree.Cursor), key)
 	})
 }
 
-// overlapsDropped reports whether a dropped index may have some of the documents of x.
-func (x *Index) overlapsDropped() bool {
-	c := catalogOf(x.db)
-	if !c.dropping {
+// overlaps reports whether the set may have some of the documents of an index.
+func (s Dropped) overlaps(x *Index) bool {
+	if s.isEmpty() {
 		return false
 	}
+	c := s.catalog
 	isDropped := func(d *Definition) bool { return d.dropped && d.JSON == x.JSON }
 	isX := func(d *Definition) bool { return d.id == x.id }
 	// isWithin reports whether a prefix of d begins with a prefix of an index that passes a test.
