@@ -110,25 +110,31 @@ func (c *client) watch(key []string) (seen []string, ok bool) {
 	return seen, len(seen) == len(key)
 }
 
+func (c *client) sessionName() string { return fmt.Sprintf("client%d", c.id) }
+
+// openSession tries to open the client's session unless it is open, and reports whether it is open now.
+func (c *client) openSession() bool {
+	if c.session || !c.connect() {
+		return c.session
+	}
+	reply, err := c.conn.do("SESSION", "OPEN", c.sessionName())
+	if c.session = err == nil && reply == ":0"; !c.session {
+		if c.hangUp(); err == nil && !notExecuted(reply) && !uncertain(reply) {
+			c.load.counts.wrong.Add(1)
+		}
+	}
+	return c.session
+}
+
 // once sends a call by ONCE, to one node after another until one replies. If the nodes execute the call more than
 // once, the history is not linearizable.
 func (c *client) once(group string, call []string) {
-	name := fmt.Sprintf("client%d", c.id)
-	if !c.session {
-		if !c.connect() {
-			return
-		}
-		if reply, err := c.conn.do("SESSION", "OPEN", name); err != nil || reply != ":0" {
-			if c.hangUp(); err == nil && !notExecuted(reply) && !uncertain(reply) {
-				c.load.counts.wrong.Add(1)
-			}
-			return
-		}
-		c.session = true
+	if !c.openSession() {
+		return
 	}
 	c.number++
-	op := &operation{Group: group, Commands: one(append([]string{"ONCE", name, strconv.Itoa(c.number), strconv.Itoa(c.number - 1)},
-		call...)...)}
+	prefix := []string{"ONCE", c.sessionName(), strconv.Itoa(c.number), strconv.Itoa(c.number - 1)}
+	op := &operation{Group: group, Commands: one(append(prefix, call...)...)}
 	c.begin(op)
 	for end := time.Now().Add(nodetest.Patience); time.Now().Before(end); {
 		if c.try(op) {

@@ -56,9 +56,10 @@ func newShardedRound(t *testing.T, dir string, seed int64) *shardedRound {
 		}
 		c := newCluster(t, filepath.Join(dir, fmt.Sprint("shard", id)), s.rnd.Int63(), args...)
 		s.shards = append(s.shards, &nemesis{c: c, all: s.pool, rnd: s.rnd})
-		s.pool.nodes = append(s.pool.nodes, c.nodes...)
+		if s.pool.nodes = append(s.pool.nodes, c.nodes...); id == 1 {
+			c.nodes[0].MustDo("SHARD", "BALANCE", "OFF")
+		}
 	}
-	s.pool.nodes[0].MustDo("SHARD", "BALANCE", "OFF")
 	for _, point := range s.pool.nodes[0].Failpoints() {
 		if strings.HasPrefix(point.Name, "move-") {
 			s.movePoints = append(s.movePoints, point.Name)
@@ -70,7 +71,9 @@ func newShardedRound(t *testing.T, dir string, seed int64) *shardedRound {
 	for i, n := range s.pool.nodes {
 		for j, w := range loads {
 			c := s.pool.add(n, w)
-			c.reads = (i+j)%3 == 0
+			if c.reads = (i+j)%3 == 0; w.steps != nil { // a session that is opened during a move may be lost, so none has begun yet
+				nodetest.Eventually(t, "the session is open", c.openSession)
+			}
 			s.pool.running.Go(func() { c.run(s.pool.stop) })
 		}
 	}
