@@ -8,7 +8,7 @@ const (
 	// First is the cluster version of the first release, which has none of what is listed here.
 	First = 1
 	// Released is the cluster version of the last release.
-	Released = 2
+	Released = 3
 	// Next is the cluster version that all changes since the last release share.
 	Next = Released + 1
 )
@@ -69,50 +69,65 @@ const (
 const (
 	// BoundedCalls counts what a logged call returns and the bytes of the pages that it reads, lets consumers of streams get
 	// fewer entries than they ask for, and removes ranges without reading their pages.
-	BoundedCalls = Next
+	BoundedCalls = 3
 	// WholeTransactions executes a transaction as one unit also if it was proposed before Bounds.
-	WholeTransactions = Next
+	WholeTransactions = 3
 	// GatheredBytes bounds the elements that a logged call gathers to sort, combine, serialise or restore them.
-	GatheredBytes = Next
+	GatheredBytes = 3
 	// CostOfWork charges for long rows that are read or replaced, for payloads, distances and the count of expired keys.
-	CostOfWork = Next
+	CostOfWork = 3
 	// ShortBounds keeps whole members and fields out of the branches of trees.
-	ShortBounds = Next
+	ShortBounds = 3
 	// ReportedVoters requires a member that reports the end of its log to report the voters that it knows, too.
-	ReportedVoters = Next
+	ReportedVoters = 3
 	// BoundedChores ends an expiry sweep when it has changed enough bytes, and never refuses a sweep or an eviction for its
 	// size.
-	BoundedChores = Next
+	BoundedChores = 3
 	// UniformRandomKey lets RANDOMKEY in scripts that write weight slots by their keys. In a large database, the first draws of a
 	// call still neglect crowded slots that together have less than about an eighth of the keys.
-	UniformRandomKey = Next
+	UniformRandomKey = 3
 	// GroupLag counts the entries that a consumer group has read, and its lag, as Redis 8.0 does after trims and deletions.
-	GroupLag = Next
+	GroupLag = 3
 	// FormerMasterID remembers the replication id of a followed master that has to send a new copy, to recognise a restart.
-	FormerMasterID = Next
+	FormerMasterID = 3
 	// ClockVersions lets the versions of keys follow the clock in a cluster that was restored or recovered.
-	ClockVersions = Next
+	ClockVersions = 3
 	// SwapVersions gives new versions to the keys of databases that are swapped.
-	SwapVersions = Next
+	SwapVersions = 3
 	// TimeArguments converts the durations and times that a custom command passes to other commands into their units.
-	TimeArguments = Next
+	TimeArguments = 3
 	// ClusterRules logs that a client speaks Redis Cluster, so that its scripts and calls have the restrictions of one.
-	ClusterRules = Next
+	ClusterRules = 3
 	// ChosenSettings records which settings were ever set, so that no node's configuration overrides a default that was chosen.
-	ChosenSettings = Next
+	ChosenSettings = 3
 	// CheapScans stores the values of long strings apart from their headers, and charges a scan neither for those values nor
 	// for the other changes of its call.
-	CheapScans = Next
+	CheapScans = 3
 	// LongMembers stores a long member of a sorted set once.
-	LongMembers = Next
+	LongMembers = 3
 	// ProportionalCost keeps the cost of calls on large collections and long strings in proportion to their work.
-	ProportionalCost = Next
+	ProportionalCost = 3
 	// UnloggedWaits lets a client whose blocking call finds nothing wait without a log entry.
-	UnloggedWaits = Next
+	UnloggedWaits = 3
 	// Shards lets several Raft groups divide the slots.
-	Shards = Next
+	Shards = 3
 	// Documents has the JSON type, Bloom filters and search indexes, with their ACL categories.
-	Documents = Next
+	Documents = 3
 	// Redis810 has the core commands and options of Redis 8.8 and 8.10.
-	Redis810 = Next
+	Redis810 = 3
+)
+
+// The gates of cluster version 4.
+const (
+	// RisingTime lets each TIME in a script return a later time than all before it.
+	RisingTime = Next
+
+	// ScriptSubscribers gives PUBLISH and PUBSUB in scripts the counts of subscribers that their entry carries.
+	ScriptSubscribers = Next
+
+	// AcknowledgedMessages acknowledges a PUBLISH once the other nodes have its message, or the log says that they do not.
+	AcknowledgedMessages = Next
+
+	// EvictionAcrossSlots lets one eviction delete keys of several slots while sharding is on.
+	EvictionAcrossSlots = Next
 )

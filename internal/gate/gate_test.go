@@ -16,6 +16,9 @@ var released = map[int]string{
 	2: `AppendFsync ArgumentDocs Bounds DeliveryLimit Drafts EqualExpiryCost Farewell FieldExpiry Following LogPieces LogTime
 		LongStrings MemberRuns PagesOnce RandomInOrder Redis8 Relay RestoreJump RowsInParts ScriptRules ShortCursors UsedKeys
 		UsersApart VersionInState`,
+	3: `BoundedCalls BoundedChores CheapScans ChosenSettings ClockVersions ClusterRules CostOfWork Documents
+		FormerMasterID GatheredBytes GroupLag LongMembers ProportionalCost Redis810 ReportedVoters Shards ShortBounds
+		SwapVersions TimeArguments UniformRandomKey UnloggedWaits WholeTransactions`,
 }
 
 // TestGates demands that the gates of released versions are those above, and that all others have the value Next.
