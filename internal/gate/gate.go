@@ -122,6 +122,9 @@ const (
 	// RisingTime lets each TIME in a script return a later time than all before it.
 	RisingTime = Next
 
+	// ClampedEntriesRead limits ENTRIESREAD of XGROUP to the number of entries that were added to the stream.
+	ClampedEntriesRead = Next
+
 	// ScriptSubscribers gives PUBLISH and PUBSUB in scripts the counts of subscribers that their entry carries.
 	ScriptSubscribers = Next
 
