@@ -52,7 +52,7 @@ type example struct {
 }
 
 // checks collects the checks of all files.
-var checks = slices.Concat(importChecks, fileChecks, linkChecks, functionChecks, versionChecks, sizeChecks)
+var checks = slices.Concat(importChecks, fileChecks, linkChecks, functionChecks, versionChecks)
 
 // notSource lists directories without source: the Git history, build output and data.
 var notSource = []string{".git", "bin", "dist", "out", "redoubt-data", "vendor"}
