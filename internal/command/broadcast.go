@@ -25,6 +25,8 @@ const (
 	MessageAboutSubscriptions = 4
 	// MessageAboutSettings has the values that a node was started with. Package settings defines the rest of its bytes.
 	MessageAboutSettings = 5
+	// MessageAboutWatches orders the clients that watch a contended key. Package contention defines the rest of its bytes.
+	MessageAboutWatches = 6
 )
 
 // EncodeMessage encodes a published message for the other nodes.

@@ -119,6 +119,9 @@ const (
 
 // The gates of cluster version 4.
 const (
+	// WatchTurns lets the leader order the clients that watch a contended key.
+	WatchTurns = Next
+
 	// RisingTime lets each TIME in a script return a later time than all before it.
 	RisingTime = Next
 
