@@ -24,25 +24,6 @@ type Source struct {
 	cmd       *exec.Cmd
 }
 
-// SourcePrograms returns the installed redis-server, and the servers in the folder REDOUBT_TEST_SERVERS. It skips the test if
-// there are none.
-func SourcePrograms(t *testing.T) (paths []string) {
-	t.Helper()
-	paths = []string{"redis-server"}
-	if dir := os.Getenv("REDOUBT_TEST_SERVERS"); dir != "" {
-		more, _ := filepath.Glob(filepath.Join(dir, "*"))
-		paths = append(paths, more...)
-	}
-	paths = slices.DeleteFunc(paths, func(path string) bool {
-		_, err := exec.LookPath(path)
-		return err != nil
-	})
-	if len(paths) == 0 {
-		t.Skip("no redis-server")
-	}
-	return paths
-}
-
 // StartSource starts a server that sends its keys to replicas without delay. It is killed when the test ends.
 func StartSource(t *testing.T, program, addr string, args ...string) *Source {
 	t.Helper()

@@ -35,6 +35,7 @@ var (
 	Bench      = newRange(6)
 	Helm       = S3 // Free reserves its ports, so two small packages can share a range
 	Library    = Examples
+	Redis      = Examples
 	Shards     = Web
 	Search     = Bench
 )
