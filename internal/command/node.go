@@ -131,7 +131,7 @@ var serverCommands = []Spec{
 
 // forShards returns a subcommand that begins with the cluster version of shards.
 func (s Spec) forShards() Spec {
-	s.Version, s.Since = gate.Shards, sinceNextRelease
+	s.Version, s.Since = gate.Shards, "0.8.0"
 	return s
 }
 

@@ -4,7 +4,7 @@ import "redoubt/internal/gate"
 
 // shardCommands are the commands with which operators divide the slots among shards.
 var shardCommands = []Spec{
-	{Name: "SHARD", Arity: -2, Version: gate.Shards, Category: CategoryServer, Since: sinceNextRelease, Origin: RedoubtOnly,
+	{Name: "SHARD", Arity: -2, Version: gate.Shards, Category: CategoryServer, Since: "0.8.0", Origin: RedoubtOnly,
 		Complexity: "as the subcommand", Summary: "Shows the shards of the cluster, and moves slots between them.",
 		Help: []string{
 			"BALANCE <ON|OFF>", "    Lets slots move until all shards have equally many, or ends that. Both cancel a SHARD MOVE.",
@@ -29,7 +29,7 @@ var shardCommands = []Spec{
 
 func shardAdminSpec(name string, arity int, summary string) Spec {
 	s := Spec{Name: "SHARD " + name, Arity: arity, Flags: clientAdminFlags, Version: gate.Shards, Category: CategoryServer,
-		Since: sinceNextRelease, Complexity: "O(N), N shards", Summary: summary}
+		Since: "0.8.0", Complexity: "O(N), N shards", Summary: summary}
 	if name != "HELP" && name != "LIST" { // a transaction must not wait for other shards
 		s.Flags = Admin | NoScript | NoMulti
 	}
