@@ -16,7 +16,7 @@ func TestCostMeter(t *testing.T) {
 	if m.add(m.lookup(nil)) || m.add(m.store(0, 0)) || !m.add(9) {
 		t.Errorf("the limit of 20 is not exceeded exactly at %d", m.ofCall)
 	}
-	if first, second := m.walk(gate.Released), m.walk(gate.Released); first != walkCost+1+storeCost || second != walkCost {
+	if first, second := m.walk(gate.CheapScans-1), m.walk(gate.CheapScans-1); first != walkCost+1+storeCost || second != walkCost {
 		t.Errorf("walks after a write cost %d and %d", first, second)
 	}
 	resume := m.waive()

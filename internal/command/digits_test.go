@@ -7,6 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"redoubt/fsm"
+	"redoubt/internal/gate"
 )
 
 // TestDigits computes with random numbers. The sums over all replies and over the state were made on amd64, and have
@@ -65,7 +68,8 @@ redis.call('append', KEYS[1], s .. cjson.encode({a, b}) .. cmsgpack.pack(t)) ret
 
 // TestDigitsOfJSONAndFilters is TestDigits for the arithmetic and the printing of JSON numbers, and for the sizes and bits of Bloom filters.
 func TestDigitsOfJSONAndFilters(t *testing.T) {
-	m, rnd, sum := newMachine(t), rand.New(rand.NewPCG(8, 8)), fnv.New64a()
+	m := newMachineWith(t, fsm.Options{Version: gate.Documents}) // the version is part of the state
+	rnd, sum := rand.New(rand.NewPCG(8, 8)), fnv.New64a()
 	refused := 0
 	do := func(call ...string) {
 		reply := m.write(call...)

@@ -228,7 +228,7 @@ func TestReleasedEntriesKeepTheirOrder(t *testing.T) {
 	m.expectIDs("XREADGROUP GROUP g d CLAIM 1000 STREAMS s copy > >", "s 3 2 copy 3 2", "XREADGROUP GROUP g d CLAIM 1000 STREAMS s >", "",
 		"XREADGROUP GROUP g d CLAIM 0 STREAMS restored >", "restored 3 2 1")
 
-	old := newMachineWith(t, fsm.Options{Version: gate.Released})
+	old := newMachineWith(t, fsm.Options{Version: gate.Redis810 - 1})
 	if reply, err := old.try(restore); err != nil || reply.IsError() {
 		t.Fatal(reply, err)
 	}
@@ -281,9 +281,9 @@ func TestFollowingRedis810(t *testing.T) {
 	m.expect("GET n", "$1\r\n2", "PTTL n", ":1000", "LRANGE b 0 -1", bulks("2 1"), "ZSCORE z x", ",2", "XPENDING s g - + 9", pendingReply("1  -1 0"))
 }
 
-// Scripts in the log get the replies of the last release.
+// Scripts in the log get the replies of the version before.
 func TestRedis810BeforeItsVersion(t *testing.T) {
-	m := newMachineWith(t, fsm.Options{Version: gate.Released})
+	m := newMachineWith(t, fsm.Options{Version: gate.Redis810 - 1})
 	m.expect("SET s v", "+OK")
 	for call, want := range map[string]string{
 		"ZUNIONSTORE z 1 a AGGREGATE COUNT": errSyntax.Text, "ZINTER 1 s AGGREGATE COUNT": errWrongType.Text,

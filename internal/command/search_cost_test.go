@@ -9,10 +9,10 @@ import (
 	"redoubt/internal/gate"
 )
 
-// TestCostOfSearchesAndListings compares calls on a long queue and on many consumers with those of the last release, which
+// TestCostOfSearchesAndListings compares calls on a long queue and on many consumers with those of cluster version 2, which
 // descends from the root of a tree for each leaf or each consumer. The replies are equal.
 func TestCostOfSearchesAndListings(t *testing.T) {
-	released, next := newMachineWith(t, fsm.Options{Version: gate.Released}), newMachine(t)
+	released, next := newMachineWith(t, fsm.Options{Version: gate.ProportionalCost - 1}), newMachine(t)
 	for _, m := range []*machine{released, next} {
 		jobs := []string{"RPUSH", "queue"}
 		for i := range 10_000 {
@@ -39,7 +39,7 @@ func TestCostOfSearchesAndListings(t *testing.T) {
 		}
 		now, before := next.fsm.LastWork(), released.fsm.LastWork()
 		if 2*(now.Cost+now.ReadCost) > before.Cost+before.ReadCost {
-			t.Errorf("%s costs %+v, and %+v in the last release", line, now, before)
+			t.Errorf("%s costs %+v, and %+v in cluster version 2", line, now, before)
 		}
 	}
 }

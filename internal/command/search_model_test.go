@@ -233,8 +233,8 @@ func (m *searchModel) define(call, fields string) (rounds int) {
 }
 
 // runSearchModel returns a hash of all replies and of the state.
-func runSearchModel(t *testing.T, seed uint64) uint64 {
-	m := &searchModel{newMachineWith(t, fsm.Options{Version: gate.Next, Halvings: 7}), rand.New(rand.NewPCG(seed, 1)), seed%2 == 0}
+func runSearchModel(t *testing.T, version uint32, seed uint64) uint64 {
+	m := &searchModel{newMachineWith(t, fsm.Options{Version: version, Halvings: 7}), rand.New(rand.NewPCG(seed, 1)), seed%2 == 0}
 	m.expect("SETCONFIG ALWAYS lua-instruction-limit 1000", "+OK")
 	for range 300 {
 		m.change()
@@ -266,13 +266,13 @@ func runSearchModel(t *testing.T, seed uint64) uint64 {
 
 func TestSearchAgreesWithData(t *testing.T) {
 	for seed := range uint64(10) {
-		t.Run(fmt.Sprint(seed+3), func(t *testing.T) { runSearchModel(t, seed+3) })
+		t.Run(fmt.Sprint(seed+3), func(t *testing.T) { runSearchModel(t, gate.Next, seed+3) })
 	}
 }
 
 // The sum was made on amd64, and has to be the same on every processor: see make arm.
 func TestDigitsOfSearch(t *testing.T) {
-	if got := runSearchModel(t, 1) + runSearchModel(t, 2); got != 0x6dc5bbc38c4b405a {
+	if got := runSearchModel(t, gate.Documents, 1) + runSearchModel(t, gate.Documents, 2); got != 0x6dc5bbc38c4b405a {
 		t.Errorf("scores and state add up to %#x", got)
 	}
 }

@@ -13,7 +13,7 @@ const StreamEntriesMax = 100
 // Draw returns a Store of a random cluster version. Its limits may be so low that small trims leave garbage.
 func Draw(rt *rapid.T, types ...*datatype.Type) *Store {
 	s := New(rt, types...)
-	s.ClusterVersion = rapid.SampledFrom([]uint32{gate.Next, gate.Released, gate.First}).Draw(rt, "version")
+	s.ClusterVersion = gate.Next - rapid.Uint32Range(0, gate.Next-gate.First).Draw(rt, "versions back") // rapid prefers small numbers
 	s.Halvings = rapid.SampledFrom([]int{8, 0}).Draw(rt, "halvings")
 	return s
 }

@@ -129,9 +129,9 @@ func TestLongMembersOfReleases(t *testing.T) {
 		z.Save()
 		verifyZSet(t, open(store, "k"), want)
 	}
-	store.ClusterVersion, store.Halvings = gate.Released, 8
+	store.ClusterVersion, store.Halvings = gate.LongMembers-1, 8
 	if set(0, 400, 2, 3); open(store, "k").hasTexts() {
-		t.Fatal("a released version has texts")
+		t.Fatal("the version before has texts")
 	}
 	store.ClusterVersion = gate.Next
 	set(0, 400, 1, 2)

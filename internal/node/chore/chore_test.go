@@ -58,7 +58,7 @@ func TestSweeperAsksForLess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Exec: table.Exec, Version: gate.Released, Halvings: 8, Logger: zap.NewNop().Sugar()})
+	m, err := fsm.Open(fsm.Options{FS: vfs.NewMem(), Exec: table.Exec, Version: gate.BoundedChores - 1, Halvings: 8, Logger: zap.NewNop().Sugar()})
 	if err != nil {
 		t.Fatal(err)
 	}
