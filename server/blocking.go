@@ -106,12 +106,39 @@ func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
 		routed = isMoved(reply) && s.routedView() != nil // sharding has begun during the wait
 	}
 	if routed {
-		reply = s.router().Block(router.Call{Spec: r.spec, Args: next}, deadline, s.newSleeper(), here)
+		reply = s.router().Block(router.Call{Spec: r.spec, Args: next}, deadline, keySleeper{s.newSleeper()}, here)
+	}
+	if s.endsWithoutReply(&reply) {
+		reply, s.leaving = resp.Reply{}, true
 	}
 	s.locate(&reply)
 	ran := s.noteRun(r, &args, &reply)
 	ran.shown, ran.refused = shown, refused
 	ran.replyBytes = s.out.Emit(&reply)
+}
+
+// endsWithoutReply reports whether a blocking call has taken nothing because the node stops. Its connection is then closed, as
+// in Redis: libraries reconnect after that, but pass an error on to the program. A guest does get the error, which tells its
+// router that the wait can continue at another node.
+func (s *session) endsWithoutReply(reply *resp.Reply) bool {
+	if !reply.IsError() || s.relayed.IsGuest() {
+		return false
+	}
+	return reply.Text == blocking.Stopped.Text || reply.Text == errUnblocked.Text && s.gateway.queues.Closed()
+}
+
+// keySleeper is the sleeper of a client that waits for keys of another shard.
+type keySleeper struct{ sleeper }
+
+// ShowBlocked is part of router.Sleeper. A node that stops has the other shard end the wait. To close the guest instead would
+// lose an element that is being taken.
+func (z keySleeper) ShowBlocked(unblock func(fail bool) bool) (end func()) {
+	hide := z.sleeper.ShowBlocked(unblock)
+	stop := z.session.gateway.queues.AfterClose(func() { unblock(true) })
+	return func() {
+		stop()
+		hide()
+	}
 }
 
 // blockHere executes a blocking call at the node's own shard. resumed is nil unless the call has waited: see Waiter.Args.

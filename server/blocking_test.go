@@ -494,7 +494,6 @@ func TestBlockShutdown(t *testing.T) {
 	if err := s.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.want("-ERR Server is shutting down\r\n")
 	c.wantClosed()
 	w.want(":1\r\n")
 	w.wantClosed()

@@ -128,10 +128,16 @@ func (q *Queues) close() {
 	q.closed = true
 	for db := range q.queues {
 		for _, k := range q.queues[db] {
-			q.finishAll(k, command.ErrorReply(command.ErrClosed))
+			q.finishAll(k, Stopped)
 		}
 	}
 }
+
+// AfterClose calls f in its own goroutine once the queues are closed, unless stop is called first.
+func (q *Queues) AfterClose(f func()) (stop func() bool) { return context.AfterFunc(q.ctx, f) }
+
+// Closed reports whether the node stops, so that no client may wait.
+func (q *Queues) Closed() bool { return q.ctx.Err() != nil }
 
 // finishAll answers all waiters of a queue whose calls are not being attempted.
 func (q *Queues) finishAll(k *queue, reply resp.Reply) {

@@ -292,12 +292,13 @@ func (q *Queues) attempt(batch []*Waiter) error {
 	for i, w := range batch {
 		switch {
 		case w.state == done: // its client has gone meanwhile
+			replies[i].Drop()
 		case !replies[i].IsNull():
 			q.finish(w, replies[i])
 		case w.expired:
 			q.finish(w, w.reply)
 		case q.closed:
-			q.finish(w, command.ErrorReply(command.ErrClosed))
+			q.finish(w, Stopped)
 		default:
 			w.state = waiting
 		}

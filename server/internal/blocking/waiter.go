@@ -59,6 +59,9 @@ const (
 // TimedOut is the reply to a client whose wait has timed out.
 var TimedOut = resp.NilArray
 
+// Stopped ends a wait at a node that stops. The call has taken nothing.
+var Stopped = command.ErrorReply(command.ErrClosed)
+
 // Start attempts the call for the first time. A null reply means that the client has to wait: see Await.
 func (w *Waiter) Start(call fsm.Call) resp.Reply {
 	if !call.Read {
@@ -106,7 +109,7 @@ func (w *Waiter) beginWaiting() {
 	if w.expired {
 		q.finish(w, w.reply)
 	} else if q.closed {
-		q.finish(w, command.ErrorReply(command.ErrClosed))
+		q.finish(w, Stopped)
 	}
 }
 
