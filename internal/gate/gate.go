@@ -122,6 +122,9 @@ const (
 	// WatchTurns lets the leader order the clients that watch a contended key.
 	WatchTurns = Next
 
+	// KeyOverhead counts the bookkeeping of each changed key towards the size limit of a call or transaction.
+	KeyOverhead = Next
+
 	// RisingTime lets each TIME in a script return a later time than all before it.
 	RisingTime = Next
 
