@@ -41,7 +41,7 @@
 // The remaining parts are packages below internal, which know neither Server nor session: access (users and ACL
 // LOG), params (CONFIG), pause, stats, topology (CLUSTER and SENTINEL), relay, monitor, migrate, clientlist,
 // blocking (the clients that wait for keys), pubsub, mirror (subscriptions at other shards), tracking, absentkeys,
-// slowlog and latency.
+// contention (turns at watched keys), slowlog and latency.
 //
 // # The parts of a session
 //

@@ -8,6 +8,7 @@ import (
 	"redoubt/server/internal/absentkeys"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
+	"redoubt/server/internal/contention"
 	"redoubt/server/internal/tracking"
 )
 
@@ -57,6 +58,7 @@ func (e *effects) Skipped() {
 // are meant for.
 type broadcasts struct {
 	queues  *blocking.Queues
+	watches *contention.Table
 	broker  *broker
 	clients *registry
 	log     *zap.Logger
@@ -71,6 +73,8 @@ func (b *broadcasts) Heard(from uint64, messages [][]byte) {
 			waits = append(waits, data[1:])
 		case len(data) > 0 && data[0] == command.MessageAboutSubscriptions:
 			b.broker.remote.Heard(from, data[1:])
+		case len(data) > 0 && data[0] == command.MessageAboutWatches:
+			b.watches.Heard(data[1:])
 		default:
 			if m, ok := command.DecodeMessage(data); ok {
 				b.broker.deliver(m)

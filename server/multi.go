@@ -9,8 +9,10 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/acl"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/contention"
 )
 
 var (
@@ -61,9 +63,24 @@ func watchKeys(s *session, args [][]byte) resp.Reply {
 			return refusal
 		}
 	}
-	return s.multi.watch(int(s.options.db.Load()), args[1:], func(call fsm.Call) resp.Reply {
+	db := int(s.options.db.Load())
+	s.multi.turn.AwaitTurn(s.life.ctx, db, args[1:], s.out.Flush)
+	return s.multi.watch(db, args[1:], func(call fsm.Call) resp.Reply {
 		return s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Local: s.readsLocally(), NoTouch: true})
 	})
+}
+
+func newContention(engine Engine) *contention.Table {
+	broadcast := func(message []byte) { engine.Broadcast(append([]byte{command.MessageAboutWatches}, message...)) }
+	return contention.New(broadcast, func() bool { return engine.View().Role == roleLeader })
+}
+
+// noteRace records whether the transaction has lost the race for its watched keys. No key becomes contended while the leader
+// may be of a release that grants no turns.
+func (s *session) noteRace(lost bool) {
+	if len(s.multi.watched) > 0 && s.gateway.state.engine.Version() >= gate.WatchTurns {
+		s.multi.turn.Executed(s.multi.writtenWatched(int(s.options.db.Load())), lost)
+	}
 }
 
 // enqueue queues the first commands of a pipeline, up to one that is executed at once, and returns their number.
@@ -106,11 +123,13 @@ func execQueued(s *session, _ [][]byte) resp.Reply {
 		}
 	}
 	if t.watchedAppeared() {
+		s.noteRace(true)
 		return resp.NilArray
 	}
 	t.executing = true
 	err := s.executeTransaction()
 	stale := err == nil && s.work.request.Stale
+	s.noteRace(stale)
 	if err == nil && !stale {
 		s.writeTransaction(s.work.request.Replies)
 	}

@@ -16,6 +16,7 @@ import (
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/contention"
 	"redoubt/server/internal/params"
 	"redoubt/server/internal/pause"
 	"redoubt/server/internal/relay"
@@ -45,6 +46,7 @@ type Server struct {
 	broker     *broker
 	tracking   *tracking.Table
 	absentKeys *absentkeys.Table
+	contention *contention.Table
 	topology   *topology.Tracker
 	source     *source
 	params     *params.Table
@@ -80,6 +82,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.resources = newResources(&cfg, counters, s.log)
 	s.recorder = newRecorder(counters, routes, &s.resources.limits)
 	s.broker = newBroker(engine.Broadcast, &modes.sentinel)
+	s.contention = newContention(engine)
 	s.tracking = tracking.New(cmp.Or(cfg.TrackingMaxLag, tracking.MaxLagDefault), engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{ClusterID: status.ClusterID, Advertise: cfg.Advertise, AdvertiseTLS: cfg.TLS.Advertise,
 		MasterName: cfg.SentinelMaster, Started: s.clock.started, Publish: s.broker.publishEvent, Shards: s.state.shards.View}, engine)
@@ -107,7 +110,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	routes.build(s.handlers(status), cfg.Handlers)
 	connectScripts(table, clock, s.log)
 	engine.Observe(&effects{queues, s.tracking, s.absentKeys, s.broker, users, s.clients, s.log})
-	engine.Listen(&broadcasts{queues, s.broker, s.clients, s.log})
+	engine.Listen(&broadcasts{queues, s.contention, s.broker, s.clients, s.log})
 	engine.SetRelayed(s.acceptor.takeRelayed)
 	s.state.shards.SetGuests(s.acceptor.takeGuest)
 	s.state.shards.SetCommands(func() uint64 { return uint64(s.acceptor.stats.Commands.Load()) })
@@ -126,7 +129,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 	c.out.Init(&conn.Out, &c.account, c.abortReply)
 	c.subs.init(s.broker, conn, &c.out, &c.life)
 	c.cache = clientCache{table: s.tracking, commands: s.gateway.table}
-	c.multi = transaction{limits: &s.resources.limits, share: conn.Share(), absentKeys: s.absentKeys}
+	c.multi = transaction{limits: &s.resources.limits, share: conn.Share(), absentKeys: s.absentKeys, turn: s.contention.NewClient()}
 	c.wait.total = &s.recorder.stats.Blocked
 	c.options.kind = initialKind(conn.Sentinel, s.gateway.modes)
 	c.who.BeDefault(s.gateway.users.Current())

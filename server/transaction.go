@@ -1,6 +1,7 @@
 package server
 
 import (
+	"iter"
 	"sync/atomic"
 
 	"redoubt/fsm"
@@ -11,6 +12,7 @@ import (
 	"redoubt/server/internal/absentkeys"
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/contention"
 )
 
 // transaction is what a session keeps for EXEC: the calls since MULTI, and the keys of WATCH. It belongs to the
@@ -33,6 +35,7 @@ type transaction struct {
 	watchedKeys map[watchedKey]bool
 	absent      absentkeys.Watch // the watched keys that did not exist
 	router      *router.Client   // knows the shard of the watched keys; may be nil
+	turn        contention.Client
 
 	// login is the verdict of the log on the AUTH or HELLO that EXEC is executing.
 	login loginResult
@@ -210,8 +213,24 @@ func (t *transaction) unwatch() {
 	t.watched, t.watchedKeys = nil, nil
 	t.absentKeys.Clear(&t.absent)
 	t.router.Unwatch()
+	t.turn.Unwatch()
 	if len(t.queue) == 0 {
 		t.dropQueue() // which gives back the memory of the keys
+	}
+}
+
+// writtenWatched yields the watched keys that the queued calls may write. The result only orders clients, so it disregards
+// a queued SELECT.
+func (t *transaction) writtenWatched(db int) iter.Seq[contention.Key] {
+	return func(yield func(contention.Key) bool) {
+		for _, q := range t.queue {
+			for _, key := range q.route.spec.CallKeys(q.args) {
+				name := q.args[key.Index]
+				if key.Flags&command.KeyRO == 0 && t.watchedKeys[watchedKey{db, string(name)}] && !yield(contention.KeyOf(db, name)) {
+					return
+				}
+			}
+		}
 	}
 }
 

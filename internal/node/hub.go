@@ -26,10 +26,10 @@ type hub struct {
 	listener    atomic.Pointer[command.BroadcastHandler] // the server; nil: none
 }
 
-// broadcast is Node.Broadcast. Messages about subscriptions may be lost without notice to the receiver: the nodes detect such a
-// loss themselves, and no subscriber misses anything.
+// broadcast is Node.Broadcast. Messages about subscriptions and watches may be lost without notice to the receiver: the nodes
+// recover from such a loss themselves, and no subscriber misses anything.
 func (h *hub) broadcast(message []byte) {
-	if len(message) > 0 && message[0] == command.MessageAboutSubscriptions {
+	if len(message) > 0 && (message[0] == command.MessageAboutSubscriptions || message[0] == command.MessageAboutWatches) {
 		h.group.Notify(message)
 	} else {
 		h.group.Broadcast(message)

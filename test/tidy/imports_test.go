@@ -66,6 +66,7 @@ var rules = map[string]rule{
 	"server/internal/absentkeys": {inside: []string{"fsm", "internal/slots"}},
 	"server/internal/blocking":   {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/nodeinfo", "internal/resp", "server/internal/connection"}, outside: []string{"go.uber.org/zap"}},
 	"server/internal/connection": {inside: []string{"internal/words", "wire"}, outside: []string{"golang.org/x/sys", "go.uber.org/zap"}},
+	"server/internal/contention": {outside: []string{"github.com/cespare/xxhash/v2"}},
 	"server/internal/cursors":    {inside: []string{"internal/resp", "internal/search"}},
 	"server/internal/latency":    {inside: []string{"internal/nodeinfo"}},
 	"server/internal/slowlog":    {},
