@@ -139,7 +139,7 @@ func (h *infoCommands) info(s *session, args [][]byte) resp.Reply {
 	}
 	t := infoText{session: s, infoCommands: h, status: h.engine.Status()}
 	for _, sec := range sections {
-		if sec.isWanted(wanted, s.options.kind == kindSentinelPort) {
+		if sec.isWanted(wanted, s.options.kind) {
 			t.beginSection(sec.title)
 			sec.write(&t)
 		}
@@ -148,16 +148,17 @@ func (h *infoCommands) info(s *session, args [][]byte) resp.Reply {
 }
 
 // sentinelSection is the section by which tools recognise a Sentinel. A data port therefore shows it only to
-// clients that ask for it by name.
+// clients that have called SENTINEL, and ask for it by name.
 const sentinelSection = "Sentinel"
 
-// isWanted reports whether INFO shows the section. atSentinel says that the client is on a Sentinel port.
-func (sec *section) isWanted(wanted map[string]bool, atSentinel bool) bool {
+// isWanted reports whether INFO shows the section to a kind of client.
+func (sec *section) isWanted(wanted map[string]bool, kind clientKind) bool {
+	atSentinel := kind == kindSentinelPort
 	all := wanted["all"] || wanted["everything"] || wanted["default"] && !sec.extra
 	if atSentinel || sec.title != sentinelSection {
 		return (all || wanted[strings.ToLower(sec.title)]) && (sec.ofSentinel || !atSentinel)
 	}
-	return wanted[strings.ToLower(sec.title)]
+	return kind == kindSentinel && wanted[strings.ToLower(sec.title)]
 }
 
 func infoServer(t *infoText) {
@@ -203,12 +204,24 @@ func numbersOf(version string) string { return cmp.Or(versionNumbers.FindString(
 const ticksPerSecond = 10
 
 func infoClients(t *infoText) {
-	t.line("connected_clients", t.clients.count())
+	clients := t.clients.listed()
+	var subscribers int
+	var input, output int64
+	for _, c := range clients {
+		subscribers += oneIf(c.subs.subscriber.Subscribed())
+		input = max(input, c.profile.pipelineBytes.Load())
+		_, queued := c.conn.Out.Queued()
+		output = max(output, int64(queued))
+	}
+	t.line("connected_clients", len(clients))
 	t.line("cluster_connections", 0)
 	t.line("relayed_clients", t.recorder.stats.Relayed.Load())
 	t.line("maxclients", t.clients.max.Load())
+	t.line("client_recent_max_input_buffer", input)
+	t.line("client_recent_max_output_buffer", output)
 	t.line("blocked_clients", t.recorder.stats.Blocked.Load())
 	t.line("tracking_clients", t.tracking.Clients())
+	t.line("pubsub_clients", subscribers)
 	t.line("clients_in_timeout_table", 0) // each waiting client has a deadline of its own
 	keys, ends := t.queues.Keys()
 	t.line("total_blocking_keys", keys)

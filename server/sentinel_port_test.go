@@ -34,6 +34,7 @@ func TestToolsFindADatabase(t *testing.T) {
 	for program, steps := range map[string][]step{
 		"RedisInsight": {{"info", "redis_mode:standalone"}, {"client setname insight", "+OK"}, {"sentinel masters", noSentinelHere},
 			{"cluster info", "-ERR"}, {"sentinel masters", noSentinelHere}},
+		"Ray": {{"INFO SENTINEL", "$0\r\n"}, {"DEL DUMMY", ":0"}},
 		"redis_exporter": {{"CLIENT SETNAME redis_exporter", "+OK"}, {"INFO ALL", "!# Sentinel"}, {"CONFIG GET databases", "databases"},
 			{"sentinel masters", noSentinelHere}},
 		"StackExchange.Redis": {{"CLIENT SETNAME app", "+OK"}, {"CONFIG GET timeout", "timeout"}, {"CONFIG GET databases", "databases"},
@@ -50,7 +51,8 @@ func TestLibrariesAskThePortForData(t *testing.T) {
 	s.engine.leaderIs2()
 	const whichMaster = "SENTINEL get-master-addr-by-name mymaster"
 	for library, steps := range map[string][]step{
-		"redis-py": {{"CLIENT SETINFO LIB-NAME redis-py", "+OK"}, {"SENTINEL MASTERS", "7002"}, {"SENTINEL SLAVES mymaster", "7001"}},
+		"redis-py": {{"CLIENT SETINFO LIB-NAME redis-py", "+OK"}, {"SENTINEL MASTERS", "7002"}, {"SENTINEL SLAVES mymaster", "7001"},
+			{"INFO SENTINEL", "sentinel_masters:1"}},
 		"go-redis": {{"HELLO 3", "standalone"}, {"CLIENT SETINFO LIB-NAME go-redis", "+OK"}, {whichMaster, leaderAt7002}, {"SENTINEL SENTINELS mymaster", "7002"}},
 		"ioredis":  {{whichMaster, leaderAt7002}, {"SENTINEL SENTINELS mymaster", "7002"}},
 		"fred": {{"PING", "PONG"}, {"CLIENT SETNAME fred", "+OK"}, {"CLIENT ID", ":"}, {"INFO server", "redis_version"},
