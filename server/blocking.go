@@ -148,7 +148,8 @@ func (s *session) blockHere(r *route, args [][]byte, what command.Waiting, deadl
 	call := fsm.Call{DB: int(s.options.db.Load()), Args: args, Read: !r.write}
 	client := &blockedCall{s, s.who.Users(), s.who.Name(), s.who.Born()}
 	w := g.queues.Enter(client, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
-	if reply = w.Start(call); reply.IsNull() {
+	reply, waits := w.Start(call)
+	if waits {
 		g.recorder.showWaiting(s, call.DB, r, args)
 		resumed = w.Args()
 		reply = s.awaitReply(w, resumed, deadline)
@@ -184,14 +185,14 @@ func (c *blockedCall) ID() uint64 { return uint64(c.session.id) }
 // NoTouch is part of blocking.Client.
 func (c *blockedCall) NoTouch() bool { return c.session.profile.get().noTouch }
 
-// Attempt is part of blocking.Client. The goroutine of the session calls it.
-func (c *blockedCall) Attempt(calls ...fsm.Call) ([]resp.Reply, error) {
-	return c.execute(&fsm.Request{Calls: calls})
+// Execute is part of blocking.Client. The goroutine of the session calls it.
+func (c *blockedCall) Execute(calls ...fsm.Call) ([]resp.Reply, error) {
+	return c.submit(&fsm.Request{Calls: calls})
 }
 
 // ReadLatest is part of blocking.Client. The goroutine of the session calls it.
 func (c *blockedCall) ReadLatest(call fsm.Call) (resp.Reply, error) {
-	replies, err := c.execute(&fsm.Request{Calls: []fsm.Call{call}, Latest: true})
+	replies, err := c.submit(&fsm.Request{Calls: []fsm.Call{call}, Latest: true})
 	if err != nil {
 		return resp.Reply{}, err
 	}
@@ -201,7 +202,7 @@ func (c *blockedCall) ReadLatest(call fsm.Call) (resp.Reply, error) {
 // HasLeft is part of blocking.Client.
 func (c *blockedCall) HasLeft() bool { return c.session.life.hasGivenUp() }
 
-func (c *blockedCall) execute(req *fsm.Request) ([]resp.Reply, error) {
+func (c *blockedCall) submit(req *fsm.Request) ([]resp.Reply, error) {
 	c.session.describeClient(req)
 	if err := c.session.executeForHandler(req); err != nil {
 		return nil, err

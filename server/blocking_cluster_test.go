@@ -222,3 +222,32 @@ func TestQueueIsRestoredAfterLoss(t *testing.T) {
 		}
 	}
 }
+
+// A client that has lined up beside elements gets null only after the clients ahead of it have taken them all.
+func TestTimeoutCountsOnlyOnceKeysWereEmpty(t *testing.T) {
+	s := startBlockServer(t)
+	s.gateway.queues.SetGrace(time.Hour)
+	s.waiter("BLPOP other 0")
+	s.receive(noDepartures)
+	s.logFromNode2(command.TryCall, 1, "BLPOP q 0")
+	s.do("RPUSH q a b")
+	second, third := s.waiter("BLPOP q 0.001"), s.waiter("BLPOP q 0.001")
+	s.do("BLPOP empty 0.02") // both deadlines pass
+	s.logFromNode2(command.TryCall, 1, "BLPOP q 0")
+	second.want(array("q", "b"))
+	third.want(nothing)
+}
+
+// A client does not line up at a key that has enough for all.
+func TestPopFromFullQueueTakesOneEntry(t *testing.T) {
+	s := startBlockServer(t)
+	s.waiter("BLPOP other 0")
+	s.receive(noDepartures)
+	s.logFromNode2(command.TryCall, 1, "BLPOP p q 0")
+	s.do("RPUSH q" + strings.Repeat(" job", 100))
+	before := s.machine.logged()
+	got := s.do("BLPOP p q 0")
+	if entries := s.machine.logged() - before; got != array("q", "job") || entries != 1 {
+		t.Errorf("got %q with %d entries", got, entries)
+	}
+}

@@ -109,7 +109,7 @@ func (q *Queues) enterListed(n *remoteNode, l *listed) *Waiter {
 func (k *queue) sort() {
 	all := make([]place, 0, k.waiters.Len())
 	for at := k.waiters.Front(); at != nil; at = at.Next() {
-		all = append(all, place{k, at})
+		all = append(all, place{queue: k, at: at})
 	}
 	slices.SortStableFunc(all, func(x, y place) int {
 		return x.at.Value.(*Waiter).position.compare(y.at.Value.(*Waiter).position)

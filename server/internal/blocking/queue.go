@@ -4,8 +4,8 @@
 // A client of this node goes through these steps, all in the goroutine of its session (waiter.go):
 //
 //	Queues.Enter    puts it into the queue of each key, before the first attempt, so that it misses no change
-//	Waiter.Start    attempts the call, or only takes its place if others wait for the same, or if a read shows
-//	                that there is nothing to take (idle.go)
+//	Waiter.Start    attempts the call, or only takes its place if the elements are due to others (lineup.go), or if
+//	                a read shows that there is nothing to take (idle.go)
 //	Waiter.Await    sleeps until there is a reply
 //
 // Queues.Applied learns from the log which keys have changed. For these, the goroutine of serve (serve.go)
@@ -20,6 +20,8 @@ package blocking
 import (
 	"container/list"
 	"context"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,8 +58,8 @@ type Node interface {
 type Client interface {
 	// ID is how fsm.Changed names the client.
 	ID() uint64
-	// Attempt executes calls as one request of the client.
-	Attempt(calls ...fsm.Call) ([]resp.Reply, error)
+	// Execute executes calls as one request of the client.
+	Execute(calls ...fsm.Call) ([]resp.Reply, error)
 	// ReadLatest executes a read of the client that sees all acknowledged writes, even where reads are local.
 	ReadLatest(call fsm.Call) (resp.Reply, error)
 	// HasLeft reports whether the client has disconnected.
@@ -98,14 +100,17 @@ type Queues struct {
 
 // queue has the waiters of a key, first come, first served.
 type queue struct {
-	db      int
-	key     string
-	waiters list.List // of *Waiter
-	kinds   [fsm.Stream + 1]int
-	own     int     // waiters of this node
-	groups  int     // those of them that read in consumer groups, which also care when the key is deleted
-	changed bool    // it is in Queues.changed
-	remote  *Waiter // of another node, which has been given time to serve it: see yieldTo
+	db       int
+	key      string
+	waiters  list.List // of *Waiter
+	kinds    [fsm.Stream + 1]int
+	own      int     // waiters of this node
+	starting int     // those of them in the state starting
+	groups   int     // those of them that read in consumer groups, which also care when the key is deleted
+	demand   int64   // the elements that all waiters may take together
+	skipped  uint64  // how often serve was spared the queue, because all waiters of this node were starting
+	changed  bool    // it is in Queues.changed
+	remote   *Waiter // of another node, which has been given time to serve it: see yieldTo
 }
 
 // New returns empty queues for a node. They are closed when ctx ends.
@@ -193,14 +198,14 @@ func (q *Queues) Enter(c Client, p *connection.Parking, db int, what command.Wai
 	q.cluster.lastNumber++
 	w.number = q.cluster.lastNumber
 	q.cluster.own[w.number] = w
-	w.behind = q.insert(w, db)
+	q.insert(w, db)
+	w.behind = what.Kind != fsm.Stream && slices.ContainsFunc(w.places, func(p place) bool { return p.queue.isAwaited(what.Kind) })
 	q.askOnce()
 	return w
 }
 
-// insert puts a waiter at the end of the queues of its keys. It reports whether others wait there for the
-// same kind of value.
-func (q *Queues) insert(w *Waiter, db int) (behind bool) {
+// insert puts a waiter at the end of the queues of its keys.
+func (q *Queues) insert(w *Waiter, db int) {
 	w.places = make([]place, 0, len(w.what.Keys))
 	for _, key := range w.what.Keys {
 		k := q.queues[db][string(key)]
@@ -211,11 +216,9 @@ func (q *Queues) insert(w *Waiter, db int) (behind bool) {
 		if last := k.waiters.Back(); last != nil && last.Value == w {
 			continue // the same key again
 		}
-		behind = behind || w.what.Kind != fsm.Stream && k.kinds[w.what.Kind] > 0
-		w.places = append(w.places, place{k, k.waiters.PushBack(w)})
+		w.places = append(w.places, place{k, k.waiters.PushBack(w), k.skipped})
 		k.count(w, 1)
 	}
-	return behind
 }
 
 // moveIntoPlace puts a waiter that has just got its position behind all waiters with earlier positions. That is near the end
@@ -243,6 +246,10 @@ func (q *Queues) moveIntoPlace(w *Waiter) {
 // count adds n to the counts that a waiter belongs to.
 func (k *queue) count(w *Waiter, n int) {
 	k.kinds[w.what.Kind] += n
+	k.demand += int64(n) * min(w.what.Takes, math.MaxInt32)
+	if w.state == starting {
+		k.starting += n
+	}
 	if w.client != nil {
 		k.own += n
 		if w.what.Group != nil {
@@ -257,7 +264,6 @@ func (q *Queues) remove(w *Waiter) {
 	if w.state == done {
 		return
 	}
-	w.state = done
 	q.forget(w)
 	for _, p := range w.places {
 		k := p.queue
@@ -272,7 +278,7 @@ func (q *Queues) remove(w *Waiter) {
 			q.schedule(k)
 		}
 	}
-	w.places = nil
+	w.state, w.places = done, nil
 }
 
 // finish removes a waiter and wakes its session with a reply.
@@ -284,7 +290,11 @@ func (q *Queues) finish(w *Waiter, reply resp.Reply) {
 
 // schedule makes serve examine a queue.
 func (q *Queues) schedule(k *queue) {
-	if k.changed || q.closed || k.own == 0 {
+	if k.changed || q.closed {
+		return
+	}
+	if k.own == k.starting { // as on a busy queue, where all calls are answered at once
+		k.skipped++
 		return
 	}
 	k.changed = true
@@ -324,7 +334,7 @@ func (q *Queues) Applied(e *fsm.Effects) {
 		k := q.queues[c.DB][string(c.Key)]
 		if k != nil && k.own > 0 && (k.groups > 0 || int(c.Kind) < len(k.kinds) && k.kinds[c.Kind] > 0) {
 			q.schedule(k)
-			if c.Client != 0 {
+			if c.Client != 0 && k.changed {
 				q.producers[c.Client] = yieldRounds
 				q.producing.Store(int64(len(q.producers)))
 			}

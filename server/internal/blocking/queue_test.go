@@ -23,9 +23,10 @@ type lists struct {
 	mu     sync.Mutex
 	lists  map[string][]string
 	queues *Queues
-	sent   []string // broadcasts
-	held   int      // how many more calls of waiters meet a held key
-	peer   uint64   // another member; 0: there is none
+	sent   []string                    // broadcasts
+	held   int                         // how many more calls of waiters meet a held key
+	popped func(resp.Reply) resp.Reply // if set, it runs while a pop is in flight, and replaces its reply
+	peer   uint64                      // another member; 0: there is none
 }
 
 func newLists(t *testing.T) *lists {
@@ -66,6 +67,9 @@ func (n *lists) pop(key string) resp.Reply {
 		return resp.NilArray
 	}
 	n.lists[key] = all[1:]
+	if n.popped != nil {
+		return n.popped(resp.NewBulk([]byte(all[0])))
+	}
 	return resp.NewBulk([]byte(all[0]))
 }
 
@@ -96,11 +100,11 @@ func (c caller) HasLeft() bool                           { return false }
 func (c caller) ReadLatest(fsm.Call) (resp.Reply, error) { return resp.Nil, nil }
 func (c caller) NoTouch() bool                           { return false }
 func (c caller) Refusal(fsm.Call, *acl.Users) resp.Reply { return resp.Reply{} }
-func (c caller) Attempt(calls ...fsm.Call) ([]resp.Reply, error) {
+func (c caller) Execute(calls ...fsm.Call) ([]resp.Reply, error) {
 	return c.node.Execute(&fsm.Request{Calls: calls})
 }
 
-// blpop enters the queue of a key and makes the first attempt.
+// blpop enters the queue of a key and makes the first attempt. The reply is null if the client waits.
 func (n *lists) blpop(t *testing.T, key string) (*Waiter, resp.Reply) {
 	t.Helper()
 	return n.enter(t, caller{n}, 1, "BLPOP", key, "0")
@@ -118,7 +122,11 @@ func (n *lists) enter(t *testing.T, c Client, takes int64, words ...string) (*Wa
 	}
 	w := n.queues.Enter(c, connection.NewParking(t.Context(), conn), 0,
 		command.Waiting{Keys: args[1:2], Kind: fsm.List, Takes: takes})
-	return w, w.Start(fsm.Call{Args: args, Read: takes == 0})
+	reply, waits := w.Start(fsm.Call{Args: args, Read: takes == 0})
+	if waits {
+		return w, resp.Nil
+	}
+	return w, reply
 }
 
 // reader is the Client of a call that only reads.
@@ -127,7 +135,7 @@ type reader struct {
 	read func() resp.Reply
 }
 
-func (r *reader) Attempt(...fsm.Call) ([]resp.Reply, error) { return []resp.Reply{r.read()}, nil }
+func (r *reader) Execute(...fsm.Call) ([]resp.Reply, error) { return []resp.Reply{r.read()}, nil }
 
 // TestLateRepliesAreClosed: a long reply that is there when its client does not wait any more holds on to no state.
 func TestLateRepliesAreClosed(t *testing.T) {
@@ -273,5 +281,38 @@ func TestProducersOfBusyNode(t *testing.T) {
 		if q.nextRound(); q.MustYield(producer) != chained {
 			t.Errorf("the element moves on to a waiter: %t, but the producer waits: %t", chained, !chained)
 		}
+	}
+}
+
+func TestReplyForClientThatLeftIsClosed(t *testing.T) {
+	n := newLists(t)
+	w, _ := n.blpop(t, "q")
+	closed := make(chan struct{})
+	n.popped = func(resp.Reply) resp.Reply {
+		w.abandon()
+		return resp.NewStream(&resp.Stream{Kind: resp.Array, Close: func() { close(closed) }})
+	}
+	n.push("q", "1")
+	select {
+	case <-closed:
+	case <-time.After(time.Minute):
+		t.Error("the reply still holds its view")
+	}
+}
+
+func TestPopInFlightSurvivesClose(t *testing.T) {
+	n := newLists(t)
+	first, _ := n.blpop(t, "q")
+	second, _ := n.blpop(t, "q")
+	n.popped = func(job resp.Reply) resp.Reply {
+		n.queues.close()
+		return job
+	}
+	n.push("q", "1")
+	if reply, _ := first.Await(time.Time{}); string(reply.Bytes) != "1" {
+		t.Errorf("the first client got %v", reply)
+	}
+	if reply, _ := second.Await(time.Time{}); reply.Text != Stopped.Text {
+		t.Errorf("the second client got %v", reply)
 	}
 }

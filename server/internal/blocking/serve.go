@@ -28,7 +28,7 @@ func (q *Queues) serve() {
 			if batch = q.choose(queues, found); len(batch) == 0 {
 				continue
 			}
-			err = q.attempt(batch)
+			err = q.attemptBatch(batch)
 		}
 		if err != nil {
 			q.retryLater(queues, err)
@@ -130,8 +130,7 @@ func (q *Queues) peek(queues []*queue) ([]content, error) {
 			replies = replies[1+len(groups[i]):]
 			continue
 		}
-		elems := replies[0].Elems
-		all[i] = content{kind: fsm.Kind(elems[0].Int), count: elems[1].Int}
+		all[i] = contentOf(replies[0])
 		replies = replies[1:]
 		if len(groups[i]) > 0 {
 			all[i].groups, all[i].released = map[string]int64{}, map[string]bool{}
@@ -263,9 +262,9 @@ func callBytes(c *fsm.Call) (bytes int) {
 	return bytes
 }
 
-// attempt executes the calls of waiters in one request, so that they take their elements at one place in the
+// attemptBatch executes the calls of waiters in one request, so that they take their elements at one place in the
 // log. An error means that a later attempt may succeed where nothing was taken.
-func (q *Queues) attempt(batch []*Waiter) error {
+func (q *Queues) attemptBatch(batch []*Waiter) error {
 	users := q.node.CurrentUsers()
 	if batch = q.refuse(batch, users); len(batch) == 0 {
 		return nil

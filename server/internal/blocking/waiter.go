@@ -30,6 +30,7 @@ type Waiter struct {
 	call     fsm.Call // a copy, to be attempted again
 	answered bool     // an applied entry has served the call, so all nodes know that the client has stopped waiting
 
+	sawEmpty   bool        // at some moment of the call its keys had nothing for it, so it may time out; only the session uses it
 	missedTurn bool        // its turn came during the first attempt
 	newEntries bool        // a stream that the client reads with XREAD has new entries
 	claimable  bool        // a pending stream entry may have become claimable: see nextClaim
@@ -42,8 +43,9 @@ type Waiter struct {
 
 // place is where a waiter stands in one of its queues.
 type place struct {
-	queue *queue
-	at    *list.Element
+	queue   *queue
+	at      *list.Element
+	skipped uint64 // queue.skipped when the waiter entered
 }
 
 type state uint8
@@ -62,49 +64,60 @@ var TimedOut = resp.NilArray
 // Stopped ends a wait at a node that stops. The call has taken nothing.
 var Stopped = command.ErrorReply(command.ErrClosed)
 
-// Start attempts the call for the first time. A null reply means that the client has to wait: see Await.
-func (w *Waiter) Start(call fsm.Call) resp.Reply {
+// Start answers the call, or reports that the client has to wait: see Await.
+func (w *Waiter) Start(call fsm.Call) (reply resp.Reply, waits bool) {
 	if !call.Read {
 		call = command.TryCall(call, w.queues.nodeID, w.number)
 	}
 	if w.looksIdle(call) {
-		reply, err := w.client.ReadLatest(command.WouldWaitCall(call))
-		at, empty := command.ReadEmptiness(reply)
+		found, err := w.client.ReadLatest(command.WouldWaitCall(call))
+		at, empty := command.ReadEmptiness(found)
 		if err == nil && !empty && w.client.HasLeft() { // the read may have waited for an election
 			err = command.ErrNoLeader
 		}
-		if empty || err != nil {
-			return w.startIdle(call, at, err)
+		if err != nil {
+			return w.leaveWith(w.queues.node.ErrorReply(err)), false
+		}
+		if empty {
+			w.startIdle(call, at)
+			return resp.Reply{}, true
 		}
 	}
-	if w.behind {
+	if w.behind && !w.findsPlenty() {
 		return w.lineUp(call)
 	}
-	return w.attempt(call)
+	return w.firstAttempt(call)
 }
 
-// startIdle replaces the first attempt if a linearizable read has found nothing, or has failed. A null reply after a timeout takes
-// effect at that read.
-func (w *Waiter) startIdle(call fsm.Call, at command.Emptiness, err error) resp.Reply {
+// leaveWith removes a waiter that has a reply without waiting, and returns that reply.
+func (w *Waiter) leaveWith(reply resp.Reply) resp.Reply {
+	w.queues.mu.Lock()
+	defer w.queues.mu.Unlock()
+	w.queues.remove(w)
+	return reply
+}
+
+// startIdle replaces the first attempt if a linearizable read has found nothing. A null reply after a timeout takes effect at
+// that read.
+func (w *Waiter) startIdle(call fsm.Call, at command.Emptiness) {
 	q := w.queues
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if err != nil {
-		q.remove(w)
-		return q.node.ErrorReply(err)
-	}
+	w.sawEmpty = true
 	q.announce(w, at)
 	w.keep(call)
 	w.beginWaiting()
-	return TimedOut
 }
 
 // beginWaiting lets serve attempt the call from now on.
 func (w *Waiter) beginWaiting() {
 	q := w.queues
 	w.state = waiting
-	if w.missedTurn {
-		q.scheduleAll(w)
+	for _, p := range w.places {
+		p.queue.starting--
+		if w.missedTurn || p.skipped != p.queue.skipped {
+			q.schedule(p.queue)
+		}
 	}
 	if w.expired {
 		q.finish(w, w.reply)
@@ -113,77 +126,29 @@ func (w *Waiter) beginWaiting() {
 	}
 }
 
-// attempt executes the call in the goroutine of the session.
-func (w *Waiter) attempt(call fsm.Call) resp.Reply {
+// firstAttempt executes the call in the goroutine of the session.
+func (w *Waiter) firstAttempt(call fsm.Call) (reply resp.Reply, waits bool) {
+	q, calls := w.queues, []fsm.Call{call}
 	fromLast := call.Read && command.AsksForLast(call.Args)
-	var replies []resp.Reply
-	var err error
 	if fromLast {
-		replies, err = w.client.Attempt(command.XReadFrom(call), call)
-	} else {
-		replies, err = w.client.Attempt(call)
+		calls = []fsm.Call{command.XReadFrom(call), call}
 	}
-	q := w.queues
+	replies, err := w.client.Execute(calls...)
+	if err != nil {
+		return w.leaveWith(q.node.ErrorReply(err)), false
+	}
+	if last := replies[len(replies)-1]; !last.IsNull() {
+		return w.leaveWith(last), false
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	reply := resp.Reply{}
-	if err != nil {
-		reply = q.node.ErrorReply(err)
-	} else {
-		reply = replies[len(replies)-1]
-	}
-	if !reply.IsNull() {
-		q.remove(w)
-		return reply
-	}
+	w.sawEmpty = true
 	w.keep(call)
 	if fromLast {
 		w.keepIDs(replies[0].Elems)
 	}
 	w.beginWaiting()
-	return reply
-}
-
-// lineUp replaces the first attempt if other clients already wait for the same kind of value. The client must not
-// take elements that are due to them, so it only gets its position in the log. A key of the wrong type is still
-// reported at once.
-func (w *Waiter) lineUp(call fsm.Call) resp.Reply {
-	q := w.queues
-	calls := []fsm.Call{command.LineUpCall(command.WaitingCall(call), q.nodeID, w.number)}
-	for _, key := range w.what.Keys {
-		calls = append(calls, command.PeekCall(call.DB, string(key), nil))
-	}
-	replies, err := w.client.Attempt(calls...)
-	refused := resp.Reply{}
-	if err != nil {
-		refused = q.node.ErrorReply(err)
-	} else if !replies[0].IsNull() {
-		refused = replies[0]
-	} else {
-		replies = replies[1:]
-		for i := range replies {
-			if replies[i].IsError() { // the slot is not served, and the call will say so
-				return w.attempt(call)
-			}
-			kind, count := fsm.Kind(replies[i].Elems[0].Int), replies[i].Elems[1].Int
-			if kind != 0 && kind != w.what.Kind {
-				return w.attempt(call)
-			}
-			if count > 0 {
-				break
-			}
-		}
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if refused.IsError() {
-		q.remove(w)
-		return refused
-	}
-	w.keep(call)
-	q.scheduleAll(w)
-	w.beginWaiting()
-	return TimedOut
+	return resp.Reply{}, true
 }
 
 // keep copies the call, because its buffer is reused if the client disconnects while serve attempts the call.
@@ -219,8 +184,8 @@ func (w *Waiter) Args() [][]byte {
 
 // Await waits for a reply until a deadline; the zero time means no deadline. gone reports that the client has
 // disconnected.
-func (w *Waiter) Await(until time.Time) (reply resp.Reply, gone bool) {
-	q := w.queues
+func (w *Waiter) Await(deadline time.Time) (reply resp.Reply, gone bool) {
+	q, until := w.queues, deadline
 	var retry time.Time
 	for {
 		q.mu.Lock()
@@ -248,8 +213,7 @@ func (w *Waiter) Await(until time.Time) (reply resp.Reply, gone bool) {
 		case reason == connection.TimedOut && !retry.IsZero() && (until.IsZero() || retry.Before(until)):
 			retry = time.Time{}
 		case reason == connection.TimedOut:
-			until = time.Time{}
-			w.Unblock(TimedOut)
+			until = w.timeOut(deadline)
 		}
 	}
 }
@@ -265,7 +229,7 @@ func sooner(a, b time.Time) time.Time {
 // readAgain repeats an XREAD. It takes nothing from its streams, so its session does that by itself. The
 // result is false when the call could not be executed.
 func (w *Waiter) readAgain() bool {
-	replies, err := w.client.Attempt(w.call)
+	replies, err := w.client.Execute(w.call)
 	q := w.queues
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -343,7 +307,7 @@ func (w *Waiter) nextClaim() time.Time {
 		calls = append(calls, command.ClaimableInCall(p.queue.db, p.queue.key, w.what.Group, w.what.MinIdle))
 	}
 	q.mu.Unlock()
-	replies, err := w.client.Attempt(calls...)
+	replies, err := w.client.Execute(calls...)
 	if err != nil {
 		return time.Now().Add(retryDelay)
 	}

@@ -1,0 +1,131 @@
+package blocking
+
+import (
+	"slices"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/resp"
+)
+
+// A client must not take the elements that are due to clients which were waiting before it came. It lines up behind those
+// without an attempt, and so may wait for keys that are not empty.
+
+// isAwaited reports whether clients wait for a kind of value at the key. Those whose first attempt has yet to be applied do not
+// count, since a new call is concurrent with theirs. They stand at the end of the queue.
+func (k *queue) isAwaited(kind fsm.Kind) bool {
+	for at := k.waiters.Front(); at != nil; at = at.Next() {
+		w := at.Value.(*Waiter)
+		if w.state == starting && w.position.index == 0 {
+			return false
+		}
+		if w.what.Kind == kind && !w.answered {
+			return true
+		}
+	}
+	return false
+}
+
+// peekCalls returns a call of PEEK for each place of the waiter, and the demand in each of these queues.
+func (w *Waiter) peekCalls() (calls []fsm.Call, demands []int64) {
+	w.queues.mu.Lock()
+	defer w.queues.mu.Unlock()
+	for _, p := range w.places {
+		calls = append(calls, command.PeekCall(p.queue.db, p.queue.key, nil))
+		demands = append(demands, p.queue.demand)
+	}
+	return calls, demands
+}
+
+// contentOf decodes a reply of PEEK that is no error.
+func contentOf(peeked resp.Reply) content {
+	return content{kind: fsm.Kind(peeked.Elems[0].Int), count: peeked.Elems[1].Int}
+}
+
+// canTake reports whether a reply of PEEK shows elements for the call.
+func (w *Waiter) canTake(peeked resp.Reply) bool {
+	if peeked.IsError() {
+		return false
+	}
+	c := contentOf(peeked)
+	return c.has(w, c.count)
+}
+
+// wouldFail reports whether a reply of PEEK shows that the call gets an error: the key has another type, or its slot is not served.
+func (w *Waiter) wouldFail(peeked resp.Reply) bool {
+	if peeked.IsError() {
+		return true
+	}
+	kind := contentOf(peeked).kind
+	return kind != 0 && kind != w.what.Kind
+}
+
+// findsPlenty reports whether the key from which the call would take has enough for all of its waiters, in the state of this
+// node. Without this exception the workers of a full queue would line up behind each other for ever, at two entries for each job.
+func (w *Waiter) findsPlenty() bool {
+	calls, demands := w.peekCalls()
+	peeked, err := w.queues.node.Execute(&fsm.Request{Calls: calls, Local: true, NoTouch: true, Users: fsm.Unchecked})
+	if err != nil {
+		return false
+	}
+	i := slices.IndexFunc(peeked, w.canTake)
+	return i >= 0 && contentOf(peeked[i]).count > max(inTurnMax, demands[i])
+}
+
+// lineUp replaces the first attempt, and only gives the client its position in the log. An error is still reported at once.
+func (w *Waiter) lineUp(call fsm.Call) (reply resp.Reply, waits bool) {
+	q := w.queues
+	calls, _ := w.peekCalls()
+	replies, err := w.client.Execute(slices.Insert(calls, 0, command.LineUpCall(command.WaitingCall(call), q.nodeID, w.number))...)
+	if err != nil {
+		return w.leaveWith(q.node.ErrorReply(err)), false
+	}
+	if replies[0].IsError() {
+		return w.leaveWith(replies[0]), false
+	}
+	peeked := replies[1:]
+	filled := slices.IndexFunc(peeked, w.canTake)
+	if filled >= 0 {
+		peeked = peeked[:filled]
+	}
+	if slices.ContainsFunc(peeked, w.wouldFail) {
+		return w.firstAttempt(call)
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	w.sawEmpty = filled < 0
+	w.keep(call)
+	w.beginWaiting()
+	q.scheduleAll(w)
+	return resp.Reply{}, true
+}
+
+// overdueDelayMin is the first interval at which a client looks at its keys after its deadline. Later ones grow to retryDelay.
+const overdueDelayMin = 2 * time.Millisecond
+
+// timeOut ends a wait whose deadline has passed, provided that the keys have been empty during the call. Otherwise the client keeps
+// its place until it is served or those ahead of it have taken everything, and the result is when to call timeOut again.
+func (w *Waiter) timeOut(deadline time.Time) (again time.Time) {
+	if w.sawEmpty {
+		w.Unblock(TimedOut)
+		return time.Time{}
+	}
+	calls, _ := w.peekCalls()
+	if calls == nil { // it has just got its reply
+		return time.Time{}
+	}
+	peeked, err := w.client.Execute(calls...)
+	failed := slices.IndexFunc(peeked, func(r resp.Reply) bool { return r.IsError() })
+	switch {
+	case err != nil:
+		w.Unblock(w.queues.node.ErrorReply(err))
+	case failed >= 0:
+		w.Unblock(peeked[failed])
+	case slices.ContainsFunc(peeked, w.canTake):
+		return time.Now().Add(min(max(time.Since(deadline), overdueDelayMin), retryDelay))
+	default:
+		w.Unblock(TimedOut)
+	}
+	return time.Time{}
+}
