@@ -74,7 +74,7 @@
 //	unit.go, cost.go      the limits of units and entries, and the cost of calls
 //	reply_list.go         the memory of replies; reply_quota.go enforces the server's budget for them
 //	event_log.go          messages and notifications for the Observer
-//	clock.go              the time of a call
+//	clock.go              the time of a call; timestamp.go has the times that scripts see
 //	tentative.go          writes that run as a read until they change something
 //
 // Replies that are too large for memory are streamed from a view (view.go) by long_reply.go,

@@ -39,6 +39,9 @@ type Options struct {
 	Prefetcher      Prefetcher   // nil: nothing is read ahead
 	Clock           func() int64 // monotonic, in nanoseconds; measures whether reading ahead pays
 	Observer        Observer     // may be nil
+	// ReadTimestamp returns the time of the log for a read, in microseconds: see Txn.Timestamp. The time is odd, later than after,
+	// and was never returned before. early means that it has not come yet. If it is nil, reads may get equal times.
+	ReadTimestamp func(after int64) (micros int64, early bool)
 	// Panicked is called when a command has panicked. The command is undone and answered with an error. It may be nil.
 	Panicked func(cause any, stack []byte)
 	// LongRow is called with the size of a long row before that is read into memory. It may be nil.
@@ -79,6 +82,7 @@ type environment struct {
 	store     *store.Store
 	exec      Exec
 	panicked  func(cause any, stack []byte)
+	timestamp func(after int64) (micros int64, early bool)
 	halvings  uint8
 	expiry    expiry.Bounds
 	censuses  randomkey.Censuses
@@ -121,6 +125,7 @@ func Open(o Options) (*Machine, error) {
 		return nil, err
 	}
 	env := &environment{store: s, exec: o.Exec, panicked: o.Panicked, halvings: o.Halvings, largeRead: make(chan struct{}, 1)}
+	env.timestamp = o.ReadTimestamp
 	env.interrupted, env.interrupt = context.WithCancel(context.Background())
 	m := &Machine{store: s, env: env}
 	m.readers.New = func() any { return &Txn{env: env, rows: s.NewReader()} }

@@ -95,9 +95,9 @@ type Batch struct {
 // Entry is a committed log entry. An entry without batches only advances position and time.
 type Entry struct {
 	Position
-	Time    int64 // of the log, in milliseconds since 1970; 0: as before
-	Ahead   int64 // by how much Time is ahead of the time of day: see Txn.ToClock
-	Seed    uint64
+	Time    int64  // of the log, in milliseconds since 1970; 0: as before
+	Ahead   int64  // by how much Time is ahead of the time of day: see Txn.ToClock
+	Seed    uint64 // from cluster version 4 on, the last three decimal digits are also the microseconds of Time
 	Batches []Batch
 	// Meta is what Machine.Meta returns from this entry on; nil: as before. The caller must not change it.
 	Meta []byte

@@ -95,7 +95,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		entryHead: g.clock.entryHead, timedOut: timedOut, nextSeq: 1, origins: map[uint64]uint64{},
 		forwarder: forwarder{state: state, peers: peers, pending: &g.pending}}
 	l.reads = reads{state: state, peers: peers, time: t, lease: &g.lease, timedOut: timedOut,
-		sharesHistory: l.elections.tail.sharesHistory, flushCommitNotice: l.outbox.flushCommitNotice}
+		sharesHistory: l.elections.tail.sharesHistory, flushCommitNotice: l.outbox.flushCommitNotice, sendTime: g.clock.sendTime}
 }
 
 // assembleMaintenance creates the parts of the loop that maintain the members, the log and the disk.

@@ -36,7 +36,8 @@ type Entry struct {
 	// when the leader changes. A StateMachine that needs monotonic time takes the maximum so far, which is the
 	// same on every node. Ahead is by how much Time is ahead of the time of day.
 	Time, Ahead int64
-	// Seed is a random number that the leader chose.
+	// Seed is a random number that the leader chose. From cluster version 4 on, its last three decimal digits are the
+	// microseconds that Time lacks.
 	Seed      uint64
 	Proposals []Committed
 	// Meta is the group's own data from this entry on, for StateMachine.State. nil means no change.

@@ -129,8 +129,13 @@ func (c *logClock) noteApplied(now, ahead int64) {
 // entryHead starts the data of an entry with proposals, on the leader.
 func (c *logClock) entryHead(dst []byte) []byte {
 	now, _ := c.logTime()
+	seed := c.rand()
+	if c.peers.version() >= gate.RisingTime {
+		exact, _ := c.bothTimes()
+		now, seed = exact.Milliseconds(), seed>>10*1000+uint64(exact.Microseconds()%1000) // see Entry.Seed
+	}
 	ahead := time.Duration(c.ahead.Load()).Milliseconds() // 0 without a time of its own
-	return entryHead(dst, max(now, 0), ahead, c.rand())
+	return entryHead(dst, max(now, 0), ahead, seed)
 }
 
 // moveDay moves the time of day relative to the time of the log.
@@ -158,6 +163,13 @@ func (c *logClock) tick() {
 		c.peers.send(c.state.lead, encodeNumbers(frameWall, c.state.term, uint64(sinceEpoch(c.wall()))))
 	}
 	c.watchOwnClock()
+}
+
+// sendTime sends this leader's time to a follower.
+func (c *logClock) sendTime(to uint64) {
+	if c.known.Load() && c.peers.version() >= gate.RisingTime {
+		c.peers.send(to, c.timeFrame())
+	}
 }
 
 func (c *logClock) timeFrame() []byte {

@@ -128,6 +128,7 @@ type reads struct {
 	timedOut          func(since time.Duration) bool
 	sharesHistory     func() bool // see lostTail.sharesHistory
 	flushCommitNotice func(to uint64)
+	sendTime          func(to uint64)
 
 	queue  []*readWaiter
 	round  *readRound // the round in progress on a leader, through raft's ReadIndex
@@ -207,6 +208,7 @@ func (r *reads) finish(waiters []*readWaiter, index uint64, err error) {
 	for _, w := range waiters {
 		if w.done == nil {
 			if err == nil && failpoint.ReadAnswer.Err() == nil {
+				r.sendTime(w.from) // the read must not see an earlier time than the calls before it
 				r.peers.send(w.from, encodeNumbers(frameReadResp, w.id, index))
 				r.flushCommitNotice(w.from) // the follower waits for the commit that it is about to read
 			}

@@ -102,6 +102,12 @@ func (g *Group) Corrupt() string { return g.loop.check.corruptReason() }
 // the node has just started, and only the log itself can tell what has expired.
 func (g *Group) LogTime() (ms int64, known bool) { return g.clock.logTime() }
 
+// LogMicros is LogTime in microseconds, from cluster version 2 on.
+func (g *Group) LogMicros() int64 {
+	now, _ := g.clock.bothTimes()
+	return now.Microseconds()
+}
+
 // TimeOfDay returns the time of day that the cluster uses. That is this node's wall clock, which is more precise than
 // the estimate, unless the wall clock is wrong.
 func (g *Group) TimeOfDay() time.Time { return g.clock.timeOfDay() }

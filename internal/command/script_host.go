@@ -57,6 +57,7 @@ type scriptCall struct {
 	calling  bool // a command is running
 	stops    int
 	used     int64      // see script.Options
+	timedAt  int64      // used at the first TIME; 0: there was none
 	reply    resp.Reply // of the running command; a variable would be allocated, since the tracer gets its address
 
 	stopFunc func(more int64) error // the method stop, bound once
@@ -334,8 +335,7 @@ func (c *scriptCall) atNode(spec *Spec, args [][]byte) resp.Reply {
 	case "ECHO":
 		return resp.NewBulk(args[1])
 	case "TIME":
-		us := c.microseconds()
-		return resp.ArrayOf(resp.NewBulk(formatInt(us/1e6)), resp.NewBulk(formatInt(us%1e6)))
+		return timeReply(c.microseconds())
 	case "COMMAND DOCS":
 		if c.tx.Node() == nil && c.tx.Version() >= gate.ArgumentDocs {
 			return errScriptDocs
@@ -347,22 +347,6 @@ func (c *scriptCall) atNode(spec *Spec, args [][]byte) resp.Reply {
 		return resp.NewInt(0)
 	}
 	return errScriptForbids
-}
-
-// instructionsPerMicrosecond is about how fast a script runs.
-const instructionsPerMicrosecond = 10
-
-// microseconds returns the time of day for scripts. Time advances while a script runs, since some scripts busy-wait. In the
-// log it advances with the count of instructions, which is the same on all nodes.
-func (c *scriptCall) microseconds() int64 {
-	us := c.tx.ToClock(c.tx.Now()) * 1000
-	switch {
-	case !c.tx.InLog():
-		us += c.run.Elapsed() * 1000
-	case c.tx.Version() >= gate.ScriptRules:
-		us += c.used / instructionsPerMicrosecond
-	}
-	return us
 }
 
 // Allowed implements script.Host.

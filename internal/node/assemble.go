@@ -95,6 +95,7 @@ func (n *Node) stateOptions() fsm.Options {
 		CheckMeta:       func(meta []byte) error { _, err := raftnode.StateVersion(meta); return err },
 		Exec:            n.table.Exec,
 		Observer:        n.hub,
+		ReadTimestamp:   n.timestamps.next,
 		Failed:          func(err error) { n.life.fail(fmt.Errorf("state: %w", err)) },
 		Panicked:        func(cause any, stack []byte) { timings.recordPanic("a command", cause, stack) },
 		Prefetcher:      n.table.Prefetches,
@@ -214,6 +215,7 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 	sweeper := &chore.Sweeper{Proposer: chores}
 	scrub := &scrubber{check: state.Check, group: g, closing: closing, logger: cfg.Logger}
 	n.hub.group, n.relays.members = g, g.Peers
+	n.timestamps.self, n.timestamps.group = n.id.NodeID, g
 	n.versions = &versions{id: n.id, limit: cfg.MaxClusterVersion, table: n.table, group: g, state: state, chores: chores, leading: n.Leading, waits: p.waits,
 		clock: p.clock, closing: closing, heartbeat: cfg.HeartbeatInterval, timeout: cfg.RequestTimeout, logger: cfg.Logger}
 	n.requests = request.NewExecutor(request.Config{Table: n.table, Group: g, State: state, Writer: writer, Versions: n.versions,

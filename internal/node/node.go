@@ -63,6 +63,8 @@ type Node struct {
 	archiver *archiver.Archiver
 	reporter *reporter
 	raft     *raftCommand
+
+	timestamps readTimestamps
 }
 
 // platform is everything that a node takes from its environment: files, clocks, random numbers and the network. The

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/slots"
 )
 
@@ -200,6 +201,9 @@ func (s *Leave) apply(r *Record, tx *fsm.Txn) error {
 		return errDrift
 	}
 	r.Out.Phase, r.Out.Time, r.Out.Version = Gone, tx.Now(), tx.HighestVersion()
+	if tx.Version() >= gate.RisingTime {
+		r.Out.Timestamp = tx.Timestamp(0)
+	}
 	r.Owned, r.Purged = r.Owned.Without(s.Range.Set()), fsm.PurgeCursorAt(s.Range.First)
 	tx.SetHidden(s.Size)
 	return nil
@@ -243,6 +247,7 @@ func (s *Settle) apply(r *Record, tx *fsm.Txn) error {
 		in.Phase, r.Owned = Mine, r.Owned.Union(in.Range.Set())
 		tx.SetHidden(fsm.Size{})
 		tx.RaiseVersion(s.Version)
+		tx.AdoptTimestamp(s.Timestamp)
 	}
 	return nil
 }

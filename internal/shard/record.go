@@ -49,13 +49,14 @@ const (
 
 // Outgoing is the part of the source in a move. Before the fence, the source has logged nothing about the move.
 type Outgoing struct {
-	Move    uint64
-	Phase   Phase
-	To      ID
-	Range   slots.Range
-	Time    int64   `json:",omitempty"` // of the source's log at Gone
-	Version uint64  `json:",omitempty"` // the highest version of a key at Gone
-	Problem Problem `json:",omitzero"`  // the reason for Kept
+	Move      uint64
+	Phase     Phase
+	To        ID
+	Range     slots.Range
+	Time      int64   `json:",omitempty"` // of the source's log at Gone
+	Version   uint64  `json:",omitempty"` // the highest version of a key at Gone
+	Timestamp int64   `json:",omitempty"` // at Gone: see fsm.Txn.Timestamp
+	Problem   Problem `json:",omitzero"`  // the reason for Kept
 }
 
 // Incoming is the part of the target in a move.

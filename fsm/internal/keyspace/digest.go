@@ -57,6 +57,9 @@ func (ks *State) Hash(time int64) uint64 {
 	if chosen := ks.Settings.Chosen; chosen != 0 {
 		h += layout.Mix(uint64(chosen)<<32 + layout.Golden)
 	}
+	if ks.Timestamp != 0 {
+		h += layout.Mix(uint64(ks.Timestamp) * layout.Golden)
+	}
 	if ks.Ahead != 0 {
 		h += layout.Mix(uint64(ks.Ahead) - layout.Golden)
 	}
@@ -89,6 +92,9 @@ func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 	}
 	if ks.Ahead != 0 {
 		writeNumbers(h, uint64(ks.Ahead))
+	}
+	if ks.Timestamp != 0 {
+		writeNumbers(h, uint64(ks.Timestamp))
 	}
 	if sum := ks.Settings.Following.sum(); sum != 0 {
 		writeNumbers(h, sum)

@@ -88,6 +88,7 @@ type State struct {
 	Users     uint64 // version of the ACL users; stored as the version of a row
 	MetaSum   uint64 // hash of the caller's meta data, which has a row of its own
 	Ahead     int64  // milliseconds by which the time of the log is ahead of the time of day
+	Timestamp int64  // the last time of the log that a write was given, in microseconds
 
 	ownership    *Ownership // nil: sharding is off
 	ownershipSum uint64     // the hash of ownership
@@ -152,6 +153,7 @@ func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
 	set(now.Chosen != before.Chosen, metaChosen, order.AppendUint32(nil, now.Chosen))
 	set(now.Following != before.Following, metaFollowing, now.Following.encode())
 	set(ks.Ahead != old.Ahead, metaAhead, order.AppendUint64(nil, uint64(ks.Ahead)))
+	set(ks.Timestamp != old.Timestamp, metaTimestamp, order.AppendUint64(nil, uint64(ks.Timestamp)))
 	if ks.ownership != old.ownership || ks.Hidden != old.Hidden {
 		set(ks.ownershipSum != old.ownershipSum, metaOwnership, ks.ownership.encode())
 		set(true, metaHidden, ks.Hidden.encode())
@@ -183,7 +185,7 @@ func Read(r pebble.Reader) (State, error) {
 		return ks, err
 	}
 	s := &ks.Settings
-	err = cmp.Or(readNumber(r, metaVersion, &ks.Version), readNumber(r, metaAhead, &ks.Ahead),
+	err = cmp.Or(readNumber(r, metaVersion, &ks.Version), readNumber(r, metaAhead, &ks.Ahead), readNumber(r, metaTimestamp, &ks.Timestamp),
 		readNumber(r, metaCluster, &s.Version), readNumber(r, metaUnitMB, &s.UnitMB), readNumber(r, metaChosen, &s.Chosen),
 		readNumber(r, metaFsync, (*uint32)(&s.Fsync)), readNumber(r, metaSpaces, &ks.nextSpace), ks.readShard(r))
 	return ks, err

@@ -128,6 +128,7 @@ var (
 
 	metaFollowing = []byte{layout.TableMeta, 'r'} // see Following
 	metaOwnership = []byte{layout.TableMeta, 'w'} // see Ownership; missing or empty: sharding is off
+	metaTimestamp = []byte{layout.TableMeta, 't'} // State.Timestamp 8; missing: 0
 	metaHidden    = []byte{layout.TableMeta, 'i'} // State.Hidden 24; missing: 0
 )
 

@@ -1,0 +1,38 @@
+package command
+
+import (
+	"cmp"
+
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
+// Time passes while a script runs, since some scripts busy-wait or work until a deadline. In the log it passes with the count of
+// instructions, which is the same on all nodes.
+const (
+	// instructionsPerMicrosecond is the speed of a fast script. Later scripts continue from the last time, which therefore should
+	// not get ahead of the clock.
+	instructionsPerMicrosecond = 50
+	// instructionsPerMicrosecond2 is that of cluster versions 2 and 3.
+	instructionsPerMicrosecond2 = 10
+)
+
+// microseconds returns the time of day for scripts.
+func (c *scriptCall) microseconds() int64 {
+	if c.tx.Version() >= gate.RisingTime {
+		c.timedAt = cmp.Or(c.timedAt, c.used)
+		return c.tx.Timestamp((c.used - c.timedAt) / instructionsPerMicrosecond)
+	}
+	us := c.tx.ToClock(c.tx.Now()) * 1000
+	switch {
+	case !c.tx.InLog():
+		us += c.run.Elapsed() * 1000
+	case c.tx.Version() >= gate.ScriptRules:
+		us += c.used / instructionsPerMicrosecond2
+	}
+	return us
+}
+
+func timeReply(us int64) resp.Reply {
+	return resp.ArrayOf(resp.NewBulk(formatInt(us/1e6)), resp.NewBulk(formatInt(us%1e6)))
+}
