@@ -13,6 +13,7 @@ x-node: &node
   build: .
   pull_policy: build # never pull an image of this name
   restart: unless-stopped
+  stop_grace_period: 30s
   environment:
     REDOUBT_REQUIREPASS: "${REDOUBT_REQUIREPASS:-}"
     REDOUBT_JOIN_PASSWORD: "${REDOUBT_REQUIREPASS:-}" # of node4, and of the second shard

@@ -80,7 +80,7 @@ type plainListener struct{ net.Listener }
 func (a *acceptor) register(listeners []net.Listener) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.listeners != nil || a.ctx.Err() != nil {
+	if a.listeners != nil || a.state.stop.isDraining() {
 		return false
 	}
 	a.listeners = listeners
@@ -121,6 +121,10 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 	a.stats.Connections.Add(1)
 	c := a.clients.add(func(id int64, full bool) *session {
 		relayed, _ := client.Conn.(*relay.Conn)
+		if a.state.stop.isDraining() && !relayed.IsCall() {
+			client.Refuse(nil)
+			return nil
+		}
 		if full && !relayed.IsCall() || !a.resources.connect(client.Share(), client.Conn, sessionFootprint(relayed)) {
 			a.refuse(client, errMaxClients)
 			return nil
@@ -180,6 +184,9 @@ func (l clientListener) Accept() (net.Conn, error) {
 			go a.place(arrival{conn, sentinel, plain})
 			backoff = 0
 			continue
+		}
+		if a.state.stop.isDraining() {
+			<-a.ctx.Done() // redcon closes all connections of a listener that has ended
 		}
 		if errors.Is(err, net.ErrClosed) || a.ctx.Err() != nil {
 			return nil, net.ErrClosed

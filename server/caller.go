@@ -249,7 +249,7 @@ func (c *Caller) add(req *fsm.Request, e *executed, db int, args *[][]byte) resp
 func (c *Caller) run(req *fsm.Request, e *executed) (replies []resp.Reply, again bool) {
 	g := c.gateway
 	var err error
-	defer g.pause.Enter(g.ctx, slices.ContainsFunc(e.ran, isWrite))()
+	defer g.pause.Enter(g.state.stop.draining, slices.ContainsFunc(e.ran, isWrite))()
 	if c.ctx.Err() != nil { // as Until promises
 		err = command.ErrNoLeader
 	}

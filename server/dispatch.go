@@ -70,8 +70,11 @@ func (s *session) dispatch(commands []redcon.Command) int {
 	case len(what.Keys) > blockedKeysMax:
 		s.refuse(args, errBlockedKeys)
 		return 1
+	case waits && !s.mayBlock():
+		return 1
 	case waits:
 		s.blockOn(first, args, what)
+		s.job.taken(g.clock.now())
 	default:
 		n = s.dispatchNow(first, commands)
 	}

@@ -349,7 +349,7 @@ func (c *attachedConn) prepare() (ok bool) {
 			s.work, s.out.Buffer, ok = nil, nil, false
 		}
 	}()
-	if !s.conn.BeginExecuting() {
+	if s.conn.Draining() || !s.conn.BeginExecuting() {
 		return false
 	}
 	s.acquirePipeline()

@@ -283,7 +283,7 @@ func TestShutdownAnswersAttached(t *testing.T) {
 		}
 	}
 	go func() { stopped <- s.Shutdown(t.Context()) }()
-	eventually(t, "the server stops", func() bool { return s.ctx.Err() != nil })
+	eventually(t, "the server stops", s.state.stop.isDraining)
 	s.engine.mu.Unlock()
 	c.want("+OK\r\n")
 	c.wantClosed()

@@ -31,6 +31,8 @@ func (a *acceptor) takeGuest(_ shard.ID, about []byte, conn net.Conn) error {
 		return err
 	case c.Guest == nil || c.Call:
 		return errNoGuest
+	case a.state.stop.isStopping():
+		return errStopping
 	case !a.state.isReady():
 		return errNotCurrent
 	case a.clients.isFull():
@@ -75,7 +77,7 @@ func (s *session) becomeGuest() {
 func (s *session) asGuest() relay.Client {
 	client := relay.Describe(s.conn)
 	client.TLS, client.Proto = s.conn.IsTLS(), int32(s.out.Protocol())
-	client.Guest = &relay.Guest{User: s.who.Name(), Born: s.who.Born(), Name: s.profile.get().name}
+	client.Guest = &relay.Guest{User: s.who.Name(), Born: s.who.Born(), Name: s.profile.get().name, Farewell: true}
 	return client
 }
 

@@ -30,6 +30,7 @@ type stateEngine interface {
 type nodeState struct {
 	engine    stateEngine
 	placement placement
+	stop      *stopStages
 	// loadUsers adopts the users of the node once its data is open. Only the first call has an effect.
 	loadUsers func()
 	started   atomic.Bool // hasStarted has returned true

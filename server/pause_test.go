@@ -63,7 +63,7 @@ func TestShutdownBeforePausedCall(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- s.Shutdown(ctx) }()
-	eventually(t, "the server closes", func() bool { return s.ctx.Err() != nil })
+	eventually(t, "the server closes", s.state.stop.isDraining)
 	time.Sleep(20 * time.Millisecond) // those that wait already are woken meanwhile
 	close(s.engine.hold)
 	if err := <-ended; err != nil {

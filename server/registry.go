@@ -184,14 +184,6 @@ func (r *registry) killAll() {
 	}
 }
 
-// closeAll ends all connections after the replies to what their clients have sent.
-func (r *registry) closeAll() {
-	r.eachUnplaced(func(conn net.Conn) { _ = conn.SetReadDeadline(time.Unix(1, 0)) })
-	for _, c := range r.all() {
-		_ = c.conn.Close()
-	}
-}
-
 // idleCheckInterval is how often closeIdle checks the clients.
 const idleCheckInterval = time.Second
 

@@ -28,6 +28,7 @@ var (
 	errLoading = resp.NewError("LOADING Redoubt is loading the dataset in memory")
 
 	errNotCurrent = errors.New("this node is not up to date")
+	errStopping   = errors.New("this node is stopping")
 	errLearner    = errors.New("this node is a learner, which may be far away or refuse writes")
 	errLogin      = errors.New("only one of the two nodes demands a login")
 	errFull       = errors.New("this node has as many clients as it may have")
@@ -56,6 +57,8 @@ func (a *acceptor) takeRelayed(from uint64, about []byte, conn net.Conn) error {
 			}
 		})
 		return conn.Close()
+	case !c.Call && a.state.stop.isStopping():
+		return errStopping
 	case !c.Call && (!a.engine.Current() || a.state.isJoining()):
 		return errNotCurrent
 	case !c.Call && slices.ContainsFunc(a.engine.Members(), func(m nodeinfo.Member) bool { return m.Self && !m.Voter }):
@@ -87,7 +90,7 @@ func (a *acceptor) place(client arrival) {
 		if client.sentinel && a.relay(client) { // a client that asks for the leader cannot wait
 			return
 		}
-		if !a.await(a.engine.Opened(), openingTimeout) && a.ctx.Err() == nil && a.relay(client) {
+		if !a.await(a.engine.Opened(), openingTimeout) && !a.state.stop.isDraining() && a.relay(client) {
 			return
 		}
 		if a.await(a.engine.Started(), a.loadingTimeout); closeIfLeft(conn) {
@@ -111,7 +114,7 @@ func (a *acceptor) await(done <-chan struct{}, timeout time.Duration) bool {
 	case <-done:
 		return true
 	case <-time.After(timeout):
-	case <-a.ctx.Done():
+	case <-a.state.stop.draining.Done():
 	}
 	return false
 }

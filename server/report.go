@@ -16,6 +16,7 @@ type Report struct {
 	View      nodeinfo.View
 	Status    nodeinfo.Status
 	Staleness time.Duration // see Engine
+	Stopping  bool          // see Server.BeginShutdown
 	// Members are those of Status with the leader's last report about them, which is MembersAge old. That is
 	// negative if there was none yet.
 	Members           []MemberReport
@@ -48,6 +49,7 @@ func (s *Server) Report() Report {
 		Commands: s.recorder.stats.Commands.Load(), CommandRate: s.recorder.stats.CommandRate.Load(), InRate: s.recorder.stats.InRate.Load(),
 		OutRate: s.recorder.stats.OutRate.Load(), DataBytes: s.engine.Memory().DataBytes, ProcessBytes: residentBytes()}
 	r.Following, r.CertificateExpiry, r.Shards = s.source.status(), s.CertificateExpiry(), s.shardSummary()
+	r.Stopping = s.state.stop.isStopping()
 	members, age := s.topology.Report(r.Status.Members)
 	r.MembersAge = age
 	for _, m := range members {

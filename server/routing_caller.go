@@ -106,7 +106,7 @@ func (*callerRouting) Mode() router.Mode { return router.RESP3 }
 // Visitor is part of router.Host.
 func (r *callerRouting) Visitor() router.Visit {
 	user, addr := r.User(), r.caller.addr.String()
-	return r.caller.gateway.visitor(relay.Client{Addr: addr, LocalAddr: addr, Proto: 3, Guest: &relay.Guest{User: user.Name, Born: user.Born}})
+	return r.caller.gateway.visitor(relay.Client{Addr: addr, LocalAddr: addr, Proto: 3, Guest: &relay.Guest{User: user.Name, Born: user.Born, Farewell: true}})
 }
 
 // Abandoned is part of router.Host.

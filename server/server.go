@@ -68,9 +68,10 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	modes.splitKeys.Store(cfg.SplitKeys)
 	modes.master.Store(cfg.MasterFace)
 	modes.sentinel.Store(!cfg.NoSentinelFace)
-	context.AfterFunc(s.ctx, paused.Wake)
+	stop := newStopStages(s.ctx)
+	context.AfterFunc(stop.draining, paused.Wake)
 
-	s.state = &nodeState{engine: engine, placement: placementOf(engine), shards: shardsOf(engine)}
+	s.state = &nodeState{engine: engine, placement: placementOf(engine), shards: shardsOf(engine), stop: stop}
 	s.clients = newRegistry(status.NodeID, s.clock)
 	users := access.New(access.Config{Table: table, Password: cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]), File: cfg.ACLFile,
 		Logger: s.log, IsGuest: s.state.isGuest, Loading: s.state.isLoading, Changed: s.clients.usersChanged, Done: s.ctx.Done()}, engine)
@@ -89,8 +90,8 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.source = newSource(&cfg, status.NodeID, table, engine, modes, s.log)
 	s.loops = &loopPool{ctx: s.ctx, engine: engine, attachAfter: attachAfterDefault}
 
-	failures := errorReplies{s.ctx, s.log}
-	queues := blocking.New(s.ctx, queuesNode{engine, s.ctx, users, paused, failures}, status.NodeID, s.log)
+	failures := errorReplies{stop.draining, s.log}
+	queues := blocking.New(stop.stopping, queuesNode{engine, stop.draining, users, paused, failures}, status.NodeID, s.log)
 	clock := s.clock
 	s.gateway = &gateway{ctx: s.ctx, engine: engine, log: s.log, clock: clock, nanoseconds: func() int64 { return int64(clock.now()) },
 		table: table, routes: routes, state: s.state, modes: modes, users: users, protection: protection, pause: paused,
@@ -123,7 +124,8 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 	c := &session{gateway: s.gateway, conn: conn, id: id}
 	c.relayed, _ = conn.Conn.(*relay.Conn)
 	c.early = c.relayed == nil && !s.state.started.Load()
-	c.life.init(s.ctx, conn)
+	c.life.init(s.state.stop.draining, conn)
+	conn.OnDrained = c.drained
 	c.profile.init(conn, s.clock.now())
 	c.account.Init(conn.Share())
 	c.out.Init(&conn.Out, &c.account, c.abortReply)
@@ -145,8 +147,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 	return c
 }
 
-// Serve accepts clients on all listeners until Close or Shutdown is called, or a listener fails. It may be called
-// once.
+// Serve accepts clients on all listeners until the server is closed, or a listener fails. It may be called once.
 func (s *Server) Serve(listeners ...net.Listener) error {
 	if !s.acceptor.register(listeners) {
 		return errors.New("the server was started or closed before")
@@ -182,22 +183,6 @@ func (s *Server) Close() error {
 	err := s.acceptor.closeListeners()
 	s.clients.killAll()
 	return err
-}
-
-// Shutdown stops accepting clients and ends the connections. Commands that are being executed are answered
-// first. If the context is done before that, Shutdown ends all connections at once and returns the error of the
-// context.
-func (s *Server) Shutdown(ctx context.Context) error {
-	empty := s.clients.whenEmpty()
-	s.cancel()
-	err := s.acceptor.closeListeners()
-	s.clients.closeAll()
-	select {
-	case <-empty:
-		return err
-	case <-ctx.Done():
-		return errors.Join(ctx.Err(), s.Close())
-	}
 }
 
 // Secure returns a listener for Serve whose clients speak TLS. Connections that fail the TLS handshake are

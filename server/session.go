@@ -37,6 +37,7 @@ type session struct {
 	subs    subscriptions
 	cache   clientCache
 	wait    waitState
+	job     jobClock
 	loop    loopState
 	guest   guestState
 	routing *routing  // nil until the session needs the router
@@ -63,7 +64,7 @@ type options struct {
 // lifetime tells whether a connection is still wanted, and ends it. All its methods are shared.
 type lifetime struct {
 	conn   *connection.Conn
-	ctx    context.Context // done when the connection ends
+	ctx    context.Context // done when the connection ends, or the server drains
 	cancel context.CancelFunc
 	killed atomic.Bool
 	// abandoned is the method value of hasGivenUp. It is created once, to spare each request an allocation.
@@ -135,7 +136,10 @@ func (s *session) executePipeline(commands []redcon.Command) {
 	if s.misplaced { // disconnect the client, so that its next connection is relayed
 		s.misplaced, s.leaving = false, s.leaving || s.gateway.engine.CanRelay()
 	}
-	if s.leaving { // once the client has its last reply, CLIENT LIST must not show it any more
+	s.leaving = s.leaving || s.conn.FinishRequests(s.inTransaction())
+	if s.leaving && s.gateway.state.stop.isStopping() {
+		s.conn.EndGracefully()
+	} else if s.leaving { // once the client has its last reply, CLIENT LIST must not show it any more
 		s.conn.EndAfterReply()
 	}
 	s.out.Flush()

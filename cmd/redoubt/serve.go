@@ -302,8 +302,25 @@ func (s *nodeFlags) checkJoin() error {
 	return nil
 }
 
-// drainTimeout is how long a stopping node waits for clients to receive their replies.
-const drainTimeout = 3 * time.Second
+// The bounds of a graceful stop. Together with the 2 s of a transfer of leadership and the 5 s of the preStop hook, they stay
+// below the 30 s that the files in deploy grant.
+const (
+	// outcomeTimeout is how long a stopping node waits for the outcomes of writes. Those that remain get UNCERTAIN.
+	outcomeTimeout = 12 * time.Second
+	// drainTimeout is when the remaining connections are cut.
+	drainTimeout = 19 * time.Second
+)
+
+// endClients answers the clients of a stopping node, and closes its servers. HTTP is last, so that probes see the stop.
+func (r *running) endClients() error {
+	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	defer cancel()
+	giveUp := time.AfterFunc(outcomeTimeout, func() { _ = r.node.Close() }) // the next Close returns the error
+	defer giveUp.Stop()
+	drainErr := r.server.Drain(ctx)
+	pagesErr := r.pages.Shutdown(ctx)
+	return errors.Join(drainErr, pagesErr, r.server.Close())
+}
 
 // wait returns when the node has stopped, with an error unless the stop was requested.
 func (r *running) wait(signals chan os.Signal) error {
@@ -322,12 +339,9 @@ func (r *running) wait(signals chan os.Signal) error {
 	}
 	notify(daemon.SdNotifyStopping, r.logger)
 	signal.Stop(signals) // a second signal ends the process at once
+	r.server.BeginShutdown()
 	r.node.HandOver()
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-	defer cancel()
-	pagesClosed := make(chan error, 1)
-	go func() { pagesClosed <- r.pages.Shutdown(ctx) }()
-	if err := errors.Join(r.server.Shutdown(ctx), <-pagesClosed); err != nil {
+	if err := r.endClients(); err != nil {
 		r.logger.Warn("clients did not finish before the shutdown timeout", zap.Error(err))
 	}
 	if err := r.node.Close(); err != nil {

@@ -84,6 +84,7 @@ func retryable(text string) resp.Reply {
 var (
 	errUncertain = command.ErrorReply(command.ErrUncertain)
 	errLost      = retryable("CLUSTERDOWN The connection to another shard was lost; nothing was changed")
+	errStopped   = retryable("CLUSTERDOWN A node of another shard has stopped; nothing was executed")
 	errUnserved  = retryable("CLUSTERDOWN Hash slot not served")
 	errMoving    = retryable("TRYAGAIN Slots are being moved; nothing was executed")
 )

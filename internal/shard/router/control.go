@@ -87,7 +87,12 @@ func MovedReply(slot uint16, owner shard.ID) resp.Reply {
 	return resp.NewEncoded(fmt.Appendf(nil, "%c%d %d\r\n", movedMark, slot, owner))
 }
 
-const waitingWord = "waiting"
+const waitingWord, farewellWord = "waiting", "farewell"
+
+// Farewell is the last that a guest sends when its node stops. The calls that it has not answered were not executed.
+func Farewell() []byte {
+	return resp.NewPush([]resp.Reply{resp.NewBulkString(farewellWord), resp.NewArray(nil)}).Append(nil, 3)
+}
 
 // WaitingNotice is what a guest sends when a blocking call has begun to wait. args is the call with which another shard
 // continues the wait: the $ of XREAD is replaced by an ID.

@@ -32,6 +32,7 @@ type guest struct {
 	owed     atomic.Int64             // replies that have not been read completely
 	tracks   atomic.Bool              // the client relies on invalidations from this guest
 	muted    atomic.Bool              // the client has turned tracking off since the guest was last used
+	stopped  atomic.Bool              // the guest has sent Farewell
 	waiting  atomic.Pointer[[][]byte] // the arguments of the last WaitingNotice
 	wake     atomic.Pointer[func()]   // called after a WaitingNotice, at the start of a reply, and at the end of the connection
 	replying chan struct{}            // passes the input to the client's goroutine
@@ -99,6 +100,11 @@ func (g *guest) readPushes() error {
 }
 
 func (g *guest) handlePush(kind string, words []resp.Reply) {
+	if kind == farewellWord {
+		g.stopped.Store(true)
+		g.close()
+		return
+	}
 	if kind == waitingWord {
 		args := make([][]byte, len(words))
 		for i := range words {
@@ -167,6 +173,14 @@ func (g *guest) awaitReply() bool {
 	return true
 }
 
+// noReply returns the error for a call whose reply has not begun when the connection ends.
+func (g *guest) noReply() resp.Reply {
+	if g.stopped.Load() {
+		return errStopped
+	}
+	return errLost
+}
+
 // endReply notes that a reply has been read completely.
 func (g *guest) endReply() {
 	if g.owed.Add(-1) == 0 {
@@ -179,7 +193,7 @@ func (g *guest) endReply() {
 // which has to be consumed or closed before the guest is used again.
 func (g *guest) read() resp.Reply {
 	if !g.awaitReply() {
-		return errLost
+		return g.noReply()
 	}
 	f := frame{values: 1}
 	part, err := f.readPart(g.in)
@@ -231,7 +245,7 @@ func (g *guest) stream(first []byte, rest frame) resp.Reply {
 // beyond the first resp.PartBytes have a Stream, and have to be consumed or closed in their order.
 func (g *guest) readArray(streamed bool) (elems []resp.Reply, other resp.Reply) {
 	if !g.awaitReply() {
-		return nil, errLost
+		return nil, g.noReply()
 	}
 	if mark, _ := g.in.Peek(1); mark[0] != '*' {
 		return nil, Decode(g.read())

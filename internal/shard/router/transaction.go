@@ -45,6 +45,9 @@ func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
 	return reply
 }
 
+// Watches reports whether the client watches keys. c may be nil.
+func (c *Client) Watches() bool { return c != nil && c.watch.active }
+
 // Unwatch forgets the keys of WATCH. c may be nil.
 func (c *Client) Unwatch() {
 	if c == nil {

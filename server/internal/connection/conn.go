@@ -28,12 +28,15 @@ type Conn struct {
 	phase     atomic.Int32
 	ending    atomic.Bool // the next Read ends the connection
 	listening atomic.Bool // the client waits for messages
+	drain     drainState
 
 	// OnViolation is called with the text of each violation of the protocol.
 	OnViolation func(text string)
 	// BeforeWait is called when everything received has been executed and Read is about to wait for more.
 	// It may serve the client itself for a while. It may be nil.
 	BeforeWait func()
+	// OnDrained is called when a connection that drains will execute nothing more. It may queue last words, and may be nil.
+	OnDrained func()
 	// ViolationReply replaces the errors about violations of the protocol, unless it is empty.
 	ViolationReply string
 	// Sentinel is set if the client has connected to a port for clients of Redis Sentinel.
@@ -105,6 +108,9 @@ func (c *Conn) Read(p []byte) (n int, err error) {
 	}
 	if err != nil {
 		c.phase.Store(ended)
+		if c.Draining() {
+			c.finishDrain(p)
+		}
 		return 0, err
 	}
 	return n, nil
