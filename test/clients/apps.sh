@@ -1,10 +1,11 @@
 # shellcheck shell=bash
 # Programs that use well-known libraries with their state in Redis. They run against three nodes while the leader is
-# killed and restarted. Their source is in apps/.
+# killed and restarted, and the job queues also across a rolling restart. Their source is in apps/.
 # The ones in Python are rq_app.py with rq_jobs.py, celery_app.py with celery_tasks.py, django_app.py and channels_app.py.
 # They share application.py.
 
 declare -A app_pid=()
+app_quota=
 
 # app NAME sets $app_command to the command line of a program. $app_addrs has the addresses of the nodes; the node that
 # will be killed is the last.
@@ -19,6 +20,7 @@ app() {
 	esac
 	app_command+=(--addrs "$app_addrs" --face "$app_face" --journal "$work/$app_round.$1" --prefix "$app_round.$1")
 	((app_calm == 0)) || app_command+=(--calm)
+	[[ -z $app_quota ]] || app_command+=(--quota "$app_quota")
 }
 
 app_start() {
@@ -53,8 +55,8 @@ apps_end() {
 
 app_has() { (($(wc -l <"$1") >= $2)); }
 
-# apps_go_on N waits until every program has written N more lines to its journal. N has to be large enough that the
-# work in progress at the time of the call is done, too.
+# apps_go_on N [COMMAND...] waits until every program has written N more lines to its journal. N has to be large enough that the
+# work in progress at the time of the call is done, too. The command runs once the lines so far are counted.
 apps_go_on() {
 	local name file
 	declare -A want
@@ -62,6 +64,7 @@ apps_go_on() {
 		file=$work/$app_round.$name
 		want[$name]=$(($(wc -l <"$file") + $1))
 	done
+	"${@:2}"
 	for name in "${app_names[@]}"; do
 		wait_until app_has "$work/$app_round.$name" "${want[$name]}" || {
 			cat "$work/$app_round.$name.out"
@@ -125,8 +128,32 @@ apps_round() {
 	apps_run "$1" "$1" 0 "$2" apps_lose_the_leader
 }
 
+# apps_restart_all JOBS restarts each node gracefully while each queue works on another third of its jobs.
+apps_restart_all() {
+	local id
+	for id in 1 2 3; do
+		apps_go_on 10 truncate -s $(($1 * id / 3)) "$app_quota" && stop_node "$id" TERM && start_node "$id" &&
+			wait_until curl -fs "http://127.0.0.1:${http_port[id]}/readyz" || return 1
+	done
+}
+
+# apps_rolling_restart has each job queue finish $JOBS jobs. No job may be lost, and no worker may exit.
+apps_rolling_restart() {
+	local name jobs=${JOBS:-2500}
+	app_names=()
+	for name in "${all_apps[@]}"; do
+		if [[ $name =~ ^(asynq|rq|celery|sidekiq)$ ]]; then app_names+=("$name"); fi
+	done
+	((${#app_names[@]} > 0)) || return 0
+	app_addrs=$addresses app_quota=$work/quota
+	truncate -s 1 "$app_quota"
+	apps_run restart plain 0 "across a rolling restart" apps_restart_all "$jobs"
+	app_quota=
+}
+
 apps_checks() {
 	local name
+	apps_rolling_restart
 	app_names=("${all_apps[@]}")
 	apps_round plain "after kill -9 of the leader"
 	app_names=()

@@ -20,6 +20,7 @@ def parse(description):
     parser.add_argument("--journal", required=True, help="file that gets a line for each completed piece of work")
     parser.add_argument("--prefix", default="apps", help="name of the queue")
     parser.add_argument("--calm", action="store_true", help="no server will be killed, so nothing may run twice")
+    parser.add_argument("--quota", help="enqueue only plain jobs, as many as this growing file has bytes")
     parser.add_argument("--worker", type=int, help="run as the worker process with this number")
     options = parser.parse_args()
     options.nodes = [(host, int(port)) for host, port in
@@ -122,6 +123,30 @@ class Workers:
     def tail(self):
         self.log.seek(0)
         return self.log.read().decode(errors="replace")[-4000:]
+
+
+def run_quota(books, workers, enqueue, at_least_once=False):
+    """Implements --quota. No job may be lost or enqueued twice, and no worker may exit."""
+    try:
+        while not books.stopping.is_set() or len(books.orders) < os.path.getsize(books.options.quota):
+            for n in range(len(books.orders), os.path.getsize(books.options.quota)):
+                books.orders[str(n)] = "plain"
+                books.until_accepted(str(n), "enqueue", lambda n=n: enqueue(str(n), n))
+            time.sleep(0.05)
+        count, since = 0, time.monotonic()
+        while count < len(books.orders) and time.monotonic() - since < 120:
+            time.sleep(0.5)
+            before, count = count, len(books.done())
+            if count > before:
+                since = time.monotonic()
+        exits = workers.restarts + sum(process.poll() is not None for process in workers.processes.values())
+    finally:
+        workers.stop()
+    done = books.done()
+    lost, twice = len(books.orders) - len(done), sum(count > 1 for count in done.values())
+    if lost or exits or twice and not at_least_once:
+        books.broken(workers.tail())
+    books.report(f"{len(books.orders)} jobs, {lost} lost, {twice} done twice, {exits} workers exited")
 
 
 def attempt(number):

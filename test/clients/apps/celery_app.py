@@ -12,7 +12,7 @@ import os
 import sys
 import time
 
-from application import Books, Workers, parse
+from application import Books, Workers, parse, run_quota
 
 options = parse(__doc__)
 
@@ -181,6 +181,8 @@ def main():
     os.chdir(os.path.dirname(os.path.abspath(__file__)))
     producer = Producer()
     workers = Workers([worker(1), worker(2)])
+    if options.quota:  # a worker that loses its connection puts back the tasks that it is running
+        run_quota(books, workers, lambda *args: celery_tasks.plain.apply_async(args, ignore_result=True), at_least_once=True)
     try:
         producer.produce()
         lost = producer.drain(workers)

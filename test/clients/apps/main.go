@@ -23,6 +23,7 @@ type config struct {
 	face    string
 	prefix  string
 	calm    bool
+	quota   string
 	journal *journal
 }
 
@@ -64,6 +65,7 @@ func parse(name string, args []string) (config, error) {
 	path := flags.String("journal", "", "file that gets a line for each completed piece of work")
 	prefix := flags.String("prefix", "apps", "prefix of the keys written, or name of the queue")
 	calm := flags.Bool("calm", false, "no server will be killed, so nothing may run twice")
+	quota := flags.String("quota", "", "asynq enqueues only plain tasks, as many as this growing file has bytes")
 	if err := flags.Parse(args); err != nil {
 		return config{}, err
 	}
@@ -74,5 +76,5 @@ func parse(name string, args []string) (config, error) {
 		return config{}, fmt.Errorf("unknown face %q", *face)
 	}
 	out, err := newJournal(*path)
-	return config{addrs: strings.Split(*addrs, ","), face: *face, prefix: *prefix, calm: *calm, journal: out}, err
+	return config{addrs: strings.Split(*addrs, ","), face: *face, prefix: *prefix, calm: *calm, quota: *quota, journal: out}, err
 }

@@ -61,6 +61,9 @@ func runQueue(ctx context.Context, cfg config) error {
 		}
 		servers = append(servers, server)
 	}
+	if cfg.quota != "" {
+		return q.runQuota(ctx, servers)
+	}
 	scheduler, err := q.startScheduler()
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import time
 import redis
 import rq
 import rq_jobs
-from application import Books, Workers, parse
+from application import Books, Workers, parse, run_quota
 from rq.job import Job
 
 options = parse(__doc__)
@@ -143,6 +143,8 @@ def main():
         return work(options.worker)
     producer = Producer()
     workers = Workers([[sys.executable, __file__, *sys.argv[1:], "--worker", str(n)] for n in (1, 2)])
+    if options.quota:
+        return run_quota(producer.books, workers, lambda *args: producer.queue.enqueue(rq_jobs.plain, *args))
     try:
         producer.produce()
         lost = producer.drain(workers)

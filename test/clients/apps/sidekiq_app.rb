@@ -4,10 +4,11 @@
 #
 # Sidekiq has a gap: a worker may lose the job that it was just taking when its connection broke, as with Redis. The
 # program enqueues such a job again and counts it. ruby-redis repeats a call whose connection broke, so a job may be
-# enqueued twice.
+# enqueued twice. Neither may happen with --quota, which enqueues as many plain jobs as a growing file has bytes.
 
 require 'optparse'
-options = ARGV.getopts('', 'addrs:', 'face:plain', 'journal:', 'prefix:', 'calm')
+options = ARGV.getopts('', 'addrs:', 'face:plain', 'journal:', 'prefix:', 'quota:', 'calm')
+quota = options['quota']
 addresses = options['addrs'].split(',')
 environment = lambda do |n|
   { 'APPS_ADDRS' => addresses.rotate(n).join(','), 'APPS_FACE' => options['face'],
@@ -33,7 +34,7 @@ end
 
 enqueue = lambda do |number|
   insist.call('enqueue') do
-    case number % 4
+    case quota ? 0 : number % 4
     when 1 then Flaky.perform_async(number)
     when 2 then Later.perform_in(2, number, Time.now.to_f + 1)
     else Plain.perform_async(number)
@@ -49,9 +50,10 @@ workers = [1, 2].map do |n|
 end
 
 number = 0
-while stopping.zero?
-  enqueue.call(number)
-  number += 1
+while stopping.zero? || (quota && number < File.size(quota))
+  upto = quota ? File.size(quota) : number + 1
+  (number...upto).each(&enqueue)
+  number = upto
   sleep 0.05
 end
 
@@ -63,13 +65,15 @@ until left.empty? || now.call > limit
   sleep 0.2
   still = left - done.call.keys
   since = now.call if still != left
+  limit = since + 120 if still != left
   left = still
-  next unless now.call > since + 10
+  next unless now.call > since + (quota ? 60 : 10)
 
   lost += left.size
   left.each(&enqueue)
   since = now.call
 end
+wrong << 'a worker has exited' if workers.reject! { |pid| Process.wait(pid, Process::WNOHANG) }
 workers.each { |pid| Process.kill('TERM', pid) }
 workers.each { |pid| Process.wait(pid) }
 
@@ -81,6 +85,7 @@ addresses.each do |address|
 end
 twice = done.call.values.count { |count| count > 1 }
 wrong << 'jobs were lost or repeated, or there were errors' if options['calm'] && (lost + twice + troubles.size).positive?
+wrong << 'jobs were lost or repeated' if quota && (lost + twice).positive?
 
 puts "#{number} jobs, Sidekiq lost #{lost}, #{twice} were done twice"
 troubles.each { |text, count| puts format('%6d x %s', count, text) }
