@@ -123,7 +123,7 @@ func (c *Conn) Send(args ...string) error {
 }
 
 // Receive reads one reply: a string, an int, nil or a []any, of a map keys and values in turn. The error is a ReplyError, or that of
-// the connection.
+// the connection. Of the types of RESP3, pushes and sets are a []any, and the others their text.
 func (c *Conn) Receive() (any, error) {
 	if err := c.SetReadDeadline(time.Now().Add(c.Timeout)); err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func (c *Conn) Receive() (any, error) {
 		return nil, err
 	}
 	switch line[0] {
-	case '+':
+	case '+', ',', '#', '(':
 		return line[1:], nil
 	case '-':
 		return nil, ReplyError(line[1:])
@@ -148,13 +148,13 @@ func (c *Conn) Receive() (any, error) {
 		return n, nil
 	case n < 0:
 		return nil, nil
-	case line[0] == '$':
+	case line[0] == '$' || line[0] == '=':
 		data := make([]byte, n+2)
 		_, err := io.ReadFull(c.In, data)
 		return string(data[:n]), err
 	case line[0] == '%':
 		n *= 2
-	case line[0] != '*':
+	case line[0] != '*' && line[0] != '~' && line[0] != '>':
 		return nil, fmt.Errorf("reply %q", line)
 	}
 	out := make([]any, n)

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -27,8 +28,9 @@ type Process struct {
 	Exited   chan struct{} // closed when Cmd has ended
 	ExitCode int
 
-	out  *os.File // what all its runs printed
-	from int64    // where the output of the present run begins
+	out    *os.File // what all its runs printed
+	from   int64    // where the output of the present run begins
+	frozen atomic.Bool
 }
 
 // NewProcess prepares a node without starting it. When the test ends the node is killed, and what it printed is logged if the test
@@ -78,12 +80,14 @@ func (p *Process) LastOutput() string {
 // Launch starts the process and does not wait for it to answer.
 func (p *Process) Launch() {
 	p.T.Helper()
+	p.frozen.Store(false)
 	p.from, _ = p.out.Seek(0, io.SeekEnd)
 	words := append(append(p.Prefix[:len(p.Prefix):len(p.Prefix)], p.Program), p.Args...)
 	p.Cmd = exec.Command(words[0], words[1:]...)
 	p.Cmd.Stdout, p.Cmd.Stderr = p.out, p.out
 	p.Cmd.Env = append(os.Environ(), p.Env...)
 	if err := p.Cmd.Start(); err != nil {
+		p.Cmd = nil
 		p.T.Fatal(err)
 	}
 	p.Exited = make(chan struct{})
@@ -107,6 +111,22 @@ func (p *Process) AwaitAnswer() {
 	Eventually(p.T, "node at "+p.Addr+" answers", func() bool {
 		reply, err := p.Do("PING")
 		return err == nil && reply == "PONG" || err != nil && strings.HasPrefix(err.Error(), "NOAUTH")
+	})
+}
+
+// AwaitCaughtUp waits until a node has been up to date once since its start. Before that it may answer LOADING, even after it has
+// answered PING, or relay a new connection to another node. It does not wait for a node that refuses INFO to the default user.
+func (p *Process) AwaitCaughtUp() {
+	p.T.Helper()
+	Eventually(p.T, fmt.Sprintf("node %d has caught up", p.ID), func() bool {
+		reply, err := p.Do("INFO", "raft")
+		if err != nil {
+			return strings.HasPrefix(err.Error(), "NOAUTH") || strings.HasPrefix(err.Error(), "NOPERM")
+		}
+		_, rest, _ := strings.Cut(fmt.Sprint(reply), "raft_staleness_ms:")
+		var millis int
+		_, err = fmt.Sscan(rest, &millis)
+		return err == nil && millis >= 0 && millis < 1000 // a node that takes longer to apply what it lacks is still loading
 	})
 }
 
@@ -138,6 +158,41 @@ func (p *Process) Signal(sig syscall.Signal) {
 	if err := p.Cmd.Process.Signal(sig); err != nil {
 		p.T.Fatal(err)
 	}
+}
+
+// Freeze suspends the process. Its connections stay open, and nothing answers on them.
+func (p *Process) Freeze() {
+	p.T.Helper()
+	p.frozen.Store(true)
+	p.Signal(syscall.SIGSTOP)
+}
+
+// Frozen reports whether the process is suspended.
+func (p *Process) Frozen() bool { return p.frozen.Load() }
+
+// Thaw lets a frozen process continue.
+func (p *Process) Thaw() {
+	p.T.Helper()
+	p.Signal(syscall.SIGCONT)
+	p.frozen.Store(false)
+}
+
+// Stop ends the process gracefully, and fails the test unless it exits with the code 0.
+func (p *Process) Stop() {
+	p.T.Helper()
+	p.Signal(syscall.SIGTERM)
+	code := p.AwaitExit(Patience)
+	if code != 0 {
+		p.T.Fatalf("node %d has stopped with the code %d", p.ID, code)
+	}
+}
+
+// Restart is one step of a rolling restart: it stops the node gracefully, starts it, and waits until it has caught up.
+func (p *Process) Restart() {
+	p.T.Helper()
+	p.Stop()
+	p.Start()
+	p.AwaitCaughtUp()
 }
 
 // AwaitExit waits for the process to end by itself, and returns its exit code.

@@ -38,6 +38,7 @@ var (
 	Redis      = Examples
 	Shards     = Web
 	Search     = Bench
+	Behaviour  = Examples
 )
 
 func newRange(i int) *Range {

@@ -28,11 +28,10 @@ type Shards struct {
 
 // Shard is one Raft group of real nodes.
 type Shard struct {
-	ID    shard.ID // its position in Shards.All, from 1
-	Nodes []*nodetest.Process
-	Peers []string // the addresses at which the nodes listen for each other
+	*nodetest.Cluster
+	ID shard.ID // its position in Shards.All, from 1
 
-	cluster *Shards
+	shards *Shards
 }
 
 // NewShards returns a cluster without nodes.
@@ -57,15 +56,11 @@ func StartShards(t *testing.T, program string, shards, nodes int, flags ...strin
 // Prepare adds a cluster that is not started, and knows nothing of the others.
 func (c *Shards) Prepare(nodes int, flags ...string) *Shard {
 	c.T.Helper()
-	s := &Shard{ID: shard.ID(len(c.All) + 1), cluster: c}
-	for range nodes {
-		s.Peers = append(s.Peers, FreeAddr(c.T))
-	}
+	var founders []*nodetest.Process
 	for i := range nodes {
-		p := c.NewNode(i+1, flags...)
-		p.Found(s.Peers[i], s.Peers...)
-		s.Nodes = append(s.Nodes, p)
+		founders = append(founders, c.NewNode(i+1, flags...))
 	}
+	s := &Shard{Cluster: nodetest.ClusterOf(c.T, ports.Shards, founders...), ID: shard.ID(len(c.All) + 1), shards: c}
 	c.All = append(c.All, s)
 	return s
 }
@@ -258,51 +253,15 @@ func (c *Shards) MustDo(key string, args ...string) any {
 	return reply
 }
 
-// Launch starts the nodes that do not run, and does not wait for them.
-func (s *Shard) Launch() {
-	s.cluster.T.Helper()
-	for _, p := range s.Nodes {
-		if !p.Running() {
-			p.Launch()
-		}
-	}
-}
-
-// Start is Launch, and waits until all nodes answer.
-func (s *Shard) Start() {
-	s.cluster.T.Helper()
-	s.Launch()
-	for _, p := range s.Nodes {
-		p.AwaitAnswer()
-	}
-}
-
-// Kill ends all nodes of the shard as kill -9 does.
-func (s *Shard) Kill() {
-	for _, p := range s.Nodes {
-		p.Kill()
-	}
-}
-
-// Any returns a node that runs.
-func (s *Shard) Any() *nodetest.Process {
-	s.cluster.T.Helper()
-	i := slices.IndexFunc(s.Nodes, (*nodetest.Process).Running)
-	if i < 0 {
-		s.cluster.T.Fatalf("no node of shard %d runs", s.ID)
-	}
-	return s.Nodes[i]
-}
-
-// Leader waits until a running node of the shard leads, and returns it.
+// Leader waits until a running node of the shard leads, and returns it. It logs in with the password of the cluster.
 func (s *Shard) Leader() (leader *nodetest.Process) {
-	s.cluster.T.Helper()
-	nodetest.Eventually(s.cluster.T, fmt.Sprint("a leader of shard ", s.ID), func() bool {
+	s.T.Helper()
+	nodetest.Eventually(s.T, fmt.Sprint("a leader of shard ", s.ID), func() bool {
 		for _, leader = range s.Nodes {
 			if !leader.Running() {
 				continue
 			}
-			reply, _ := s.cluster.DoAt(leader.Addr, "RAFT", "STATUS")
+			reply, _ := s.shards.DoAt(leader.Addr, "RAFT", "STATUS")
 			if fields, _ := reply.([]any); slices.Index(fields, any("leader")) == slices.Index(fields, any("role"))+1 && len(fields) > 0 {
 				return true
 			}
@@ -312,28 +271,20 @@ func (s *Shard) Leader() (leader *nodetest.Process) {
 	return leader
 }
 
-// Addrs returns the addresses of the nodes for clients.
-func (s *Shard) Addrs() (addrs []string) {
-	for _, p := range s.Nodes {
-		addrs = append(addrs, p.Addr)
-	}
-	return addrs
-}
-
 // MustDo runs a command that must not fail at the leader.
 func (s *Shard) MustDo(args ...string) any {
-	s.cluster.T.Helper()
-	reply, err := nodetest.InTime(func() (any, error) { return s.cluster.DoAt(s.Leader().Addr, args...) })
+	s.T.Helper()
+	reply, err := nodetest.InTime(func() (any, error) { return s.shards.DoAt(s.Leader().Addr, args...) })
 	if err != nil {
-		s.cluster.T.Fatalf("%s: %v", strings.Join(args, " "), err)
+		s.T.Fatalf("%s: %v", strings.Join(args, " "), err)
 	}
 	return reply
 }
 
 // Record returns the record that the leader has applied, or nil if sharding is off.
 func (s *Shard) Record() *shard.Record {
-	s.cluster.T.Helper()
-	if v := s.cluster.ViewOf(s.Leader()); v != nil {
+	s.T.Helper()
+	if v := s.shards.ViewOf(s.Leader()); v != nil {
 		return v.Record
 	}
 	return nil
