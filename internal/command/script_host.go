@@ -39,6 +39,8 @@ const (
 	// leftAfter is the run time in milliseconds after which a read-only script is stopped if its client has disconnected. A
 	// client that has only closed its sending side still gets the replies of quicker scripts.
 	leftAfter = 5000
+	// A read-only script is large from about 1/largeShare of the memory that a logged one may use, within these bounds.
+	largeShare, largeBytesMin, largeBytesMax = 32, 4 << 20, 64 << 20
 )
 
 // scriptCall is a run of a script or a function. It implements script.Host.
@@ -60,12 +62,13 @@ type scriptCall struct {
 	timedAt  int64      // used at the first TIME; 0: there was none
 	reply    resp.Reply // of the running command; a variable would be allocated, since the tracer gets its address
 
-	stopFunc func(more int64) error // the method stop, bound once
+	stopFunc  func(more int64) error // the method stop, bound once
+	largeFunc func()                 // the same for becomeLarge
 }
 
 var scriptCalls = sync.Pool{New: func() any {
 	c := new(scriptCall)
-	c.stopFunc = c.stop
+	c.stopFunc, c.largeFunc = c.stop, c.becomeLarge
 	return c
 }}
 
@@ -77,9 +80,9 @@ func (t *versionTable) newScriptCall(tx *fsm.Txn, run running.Run) *scriptCall {
 }
 
 func (c *scriptCall) release() {
-	stop := c.stopFunc
+	stop, large := c.stopFunc, c.largeFunc
 	*c = scriptCall{}
-	c.stopFunc = stop
+	c.stopFunc, c.largeFunc = stop, large
 	scriptCalls.Put(c)
 }
 
@@ -115,6 +118,8 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	}
 	if c.tx.InLog() {
 		o.Limits.Instructions, o.Limits.Memory = instructionLimit(c.tx.Settings()), c.tx.UnitBytes()
+	} else {
+		o.Large, o.Limits.Memory = c.largeFunc, min(max(c.tx.UnitBytes()/largeShare, largeBytesMin), largeBytesMax)
 	}
 	c.table.scripts.Begin(&c.run, c.tx.InLog())
 	defer c.run.End()
@@ -195,6 +200,14 @@ func (c *scriptCall) stop(more int64) error {
 	return nil
 }
 
+// becomeLarge makes a read-only script wait for the turn of large reads, which it keeps until it ends. No other large read runs
+// meanwhile, so the growth of the process is a measure of the script's own memory.
+func (c *scriptCall) becomeLarge() {
+	all := c.tx.Gather()
+	all.Add(c.tx.UnitBytes())
+	c.run.WatchGrowth()
+}
+
 // mayReplicate are commands without the flag "write" that Redis refuses in read-only scripts all the same.
 var mayReplicate = map[string]bool{"PUBLISH": true, "SPUBLISH": true, "PFCOUNT": true}
 
@@ -269,7 +282,7 @@ func (c *scriptCall) do(spec *Spec, args [][]byte) {
 		return
 	}
 	c.reply = c.tx.TryWrite(func() resp.Reply { return spec.run(c.tx, args) })
-	if c.tx.EndTurn(); c.tx.Aborted() {
+	if c.tx.Aborted() {
 		c.reply.Drop()
 		c.reply = errAborted
 	}
@@ -288,7 +301,6 @@ func (c *scriptCall) runCommand(spec *Spec, args [][]byte) {
 	}()
 	c.reply = spec.run(c.tx, args)
 	c.calling = false
-	c.tx.EndTurn()
 }
 
 // blocks reports whether a call of XREAD or XREADGROUP has the option BLOCK.

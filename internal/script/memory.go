@@ -46,11 +46,16 @@ func (r *run) boundMemory(more int64) {
 	c.run(r)
 	m.kept, m.since = c.bytes, r.spent()
 	if c.bytes+more > m.maximum-m.maximum/4 { // otherwise it would count again and again
-		r.abortForMemory()
+		r.exceedMemory()
 	}
 }
 
-func (r *run) abortForMemory() {
+func (r *run) exceedMemory() {
+	if r.large != nil {
+		r.memory.maximum = 0
+		r.large()
+		return
+	}
 	r.abort(fmt.Sprintf("%s of %d MB of memory", LimitText, r.memory.maximum>>20))
 }
 
@@ -60,10 +65,10 @@ func (r *run) boundArguments(bytes int) {
 	if bytes < reserveMin {
 		return
 	}
-	r.checkStop(int64(bytes))
 	if m := &r.memory; m.maximum > 0 && int64(bytes) > m.maximum {
-		r.abortForMemory()
+		r.exceedMemory()
 	}
+	r.checkStop(int64(bytes))
 }
 
 // build returns an empty table that a Go function fills.

@@ -22,6 +22,7 @@ type state struct {
 	left     int64 // rest of the budget, without fuel
 	limits   Limits
 	stop     func(more int64) error
+	large    func()
 	used     *int64 // see Options
 	wrapInts bool   // see Options
 	keys     value  // the globals of EVAL
@@ -148,8 +149,8 @@ const reserveMin = 4 << 20
 // reserve asks for the memory of a large string or table.
 func (r *run) reserve(bytes int) {
 	if bytes >= reserveMin {
-		r.checkStop(int64(bytes))
 		r.boundMemory(int64(bytes))
+		r.checkStop(int64(bytes))
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// readMemory bounds the growth of the process while a read-only script runs, which has no limit of instructions. On a
+	// readMemory bounds the growth of the process while a large read-only script runs, which has no limit of instructions. On a
 	// node with little memory the bound is five sixths of its MemoryLimit.
 	readMemory = 512 << 20
 	// availablePart is the percentage of the available memory up to which the process may grow while such a script runs.
@@ -53,8 +53,8 @@ type Run struct {
 	start   int64
 	logged  bool
 	listed  *listing // in Scripts.slow, or nil
-	memory  int64    // of the process when the script was listed
-	most    int64    // what memory may grow by
+	memory  int64    // of the process at WatchGrowth
+	most    int64    // what memory may grow by; 0: any amount
 }
 
 // listing is what other goroutines see of a Run.
@@ -162,6 +162,9 @@ func (r *Run) End() {
 	}
 }
 
+// WatchGrowth makes MustEnd judge the script by the memory of the process from now on. A small script is not to blame for that.
+func (r *Run) WatchGrowth() { r.memory, r.most = r.scripts.memory(), r.scripts.memoryMax() }
+
 // MustEnd returns an error if the script was killed or uses too much memory. more is the size of an allocation that it is
 // about to make. A script in the log is never stopped, because other nodes would continue to execute it.
 func (r *Run) MustEnd(more int64) error {
@@ -176,9 +179,12 @@ func (r *Run) MustEnd(more int64) error {
 		for i := range args {
 			args[i] = bytes.Clone(r.Args[i])
 		}
-		r.Args, r.memory, r.most = args, r.scripts.memory(), r.scripts.memoryMax()
+		r.Args = args
 		r.listed = r.listing()
 		r.scripts.slow.Store(r.listed, nil)
+	}
+	if r.most == 0 {
+		return nil
 	}
 	return r.outgrown(more)
 }
