@@ -5,14 +5,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
 
-	"redoubt/server/internal/syntax"
+	"redoubt/test/nodetest"
 )
 
 var record = flag.Bool("record", false, "write testdata/redis.txt with the replies of a live redis-server")
@@ -97,16 +95,24 @@ var conversations = []string{
 	request("DEBUG", "SLEEP"),
 }
 
-// TestAsRedis compares replies with the recorded ones of Redis, and the recorded ones with a live Redis if
-// there is one.
-func TestAsRedis(t *testing.T) {
-	live := startRedis(t)
+// TestAsLiveRedis compares the recorded replies with those of a live Redis.
+func TestAsLiveRedis(t *testing.T) {
+	if *overTLS {
+		t.Skip("this Redis does not use TLS")
+	}
+	live := nodetest.Redis(t, "7.0", "--enable-debug-command", "yes").Addr
 	if *record {
-		if live == "" {
-			t.Fatal("-record needs a redis-server")
-		}
 		writeGolden(t, live)
 	}
+	for _, c := range readGolden(t) {
+		if got := converse(t, live, c.sent); got != c.got {
+			t.Errorf("%.200q: this Redis replies %q, the file has %q", c.sent, got, c.got)
+		}
+	}
+}
+
+// TestAsRedis compares replies with the recorded ones of Redis.
+func TestAsRedis(t *testing.T) {
 	golden := readGolden(t)
 	if len(golden) != len(conversations) {
 		t.Fatalf("%s has %d conversations, not %d: run with -record", goldenFile, len(golden), len(conversations))
@@ -118,11 +124,6 @@ func TestAsRedis(t *testing.T) {
 		}
 		if got := converse(t, s.addr, c.sent); got != c.got {
 			t.Errorf("%.200q\n got %q\nwant %q", c.sent, got, c.got)
-		}
-		if live != "" && !*overTLS { // this Redis does not use TLS
-			if got := converse(t, live, c.sent); got != c.got {
-				t.Errorf("%.200q: this Redis replies %q, the file has %q", c.sent, got, c.got)
-			}
 		}
 	}
 }
@@ -183,39 +184,4 @@ func readGolden(t *testing.T) (all []conversation) {
 		lines.Scan() // the empty line
 	}
 	return all
-}
-
-// startRedis starts a redis-server on loopback and returns its address, or "" if the program is not installed.
-func startRedis(t *testing.T) string {
-	t.Helper()
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Log("redis-server is not installed: only the recorded replies are compared")
-		return ""
-	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := ln.Addr().String()
-	ln.Close()
-	_, port := syntax.SplitAddr(addr)
-	cmd := exec.Command(path, "--port", strconv.Itoa(port), "--bind", "127.0.0.1", "--save", "", "--dir", t.TempDir(),
-		"--enable-debug-command", "yes")
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	})
-	eventually(t, "redis-server listens", func() bool {
-		conn, err := net.Dial("tcp", addr)
-		if err != nil {
-			return false
-		}
-		conn.Close()
-		return true
-	})
-	return addr
 }

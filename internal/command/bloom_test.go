@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/datatype/bloomtype"
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
+	"redoubt/test/nodetest"
 )
 
 // bloomCall executes a line with some binary arguments behind it.
@@ -78,10 +79,7 @@ func TestBloomGrowth(t *testing.T) {
 
 // TestBloomRecorded replays the calls on Bloom filters that were recorded from RedisBloom.
 func TestBloomRecorded(t *testing.T) {
-	dir := os.Getenv("REDOUBT_TEST_MODULES")
-	if dir == "" {
-		t.Skip("REDOUBT_TEST_MODULES is not set")
-	}
+	dir := nodetest.Recordings(t)
 	text, err := os.ReadFile(filepath.Join(dir, "probabilistic-answers.txt"))
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/gate"
 	"redoubt/internal/rdb"
 	"redoubt/internal/resp"
+	"redoubt/test/nodetest"
 )
 
 // expectJSON executes lines of the form "call => reply". The reply is in RESP3, with spaces for line breaks and without the
@@ -300,10 +301,7 @@ func TestJSONRestore(t *testing.T) {
 
 // TestJSONRecorded restores the documents of RDB files that Redis has written.
 func TestJSONRecorded(t *testing.T) {
-	dir := os.Getenv("REDOUBT_TEST_MODULES")
-	if dir == "" {
-		t.Skip("REDOUBT_TEST_MODULES is not set")
-	}
+	dir := nodetest.Recordings(t)
 	for name, want := range map[string]int{
 		"rejson-dragonfly.rdb": 3, "rejson1-backward.rdb": 2, "rejson_2.0.0.rdb": 60, "redisearch_2.2.0_rejson_2.0.0.rdb": 40,
 	} {

@@ -73,10 +73,7 @@ func TestIndexEncodings(t *testing.T) {
 }
 
 func TestIndexesOfRealFiles(t *testing.T) {
-	dir := os.Getenv("REDOUBT_TEST_MODULES")
-	if dir == "" {
-		t.Skip("REDOUBT_TEST_MODULES is not set")
-	}
+	dir := nodetest.Recordings(t)
 	const rule = `pref10: FILTER startswith(@__key, "p") LANGUAGE_FIELD myLang SCORE_FIELD myScore PAYLOAD_FIELD myPayload LANGUAGE spanish`
 	for name, parts := range map[string][]string{
 		"rejson_2.0.0.rdb": {"FT.CREATE shortread_idxJson_1 ON JSON PREFIX 10 pref1: ", rule, "STOPWORDS 3 stop silly being MAXTEXTFIELDS",

@@ -3,8 +3,6 @@ package cluster_test
 import (
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -121,12 +119,8 @@ func TestRestrictionsOfRedisCluster(t *testing.T) {
 // TestRestrictionsAreThoseOfRedis makes the same calls to a Redis Cluster of one node.
 func TestRestrictionsAreThoseOfRedis(t *testing.T) {
 	t.Parallel()
-	program := filepath.Join(os.Getenv("REDOUBT_TEST_SERVERS"), "redis-8.0")
-	if _, err := os.Stat(program); err != nil {
-		t.Skip("the folder REDOUBT_TEST_SERVERS has no redis-8.0 to compare with")
-	}
 	_, busPort, _ := net.SplitHostPort(ports.Cluster.Free(t))
-	redis := nodetest.StartSource(t, program, ports.Cluster.Free(t), "--cluster-enabled", "yes", "--cluster-port", busPort)
+	redis := nodetest.Redis(t, "8.0", "--cluster-enabled", "yes", "--cluster-port", busPort)
 	redis.MustDo("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
 	nodetest.Eventually(t, "Redis serves its slots", func() bool {
 		return strings.Contains(fmt.Sprint(redis.MustDo("CLUSTER", "INFO")), "cluster_state:ok")

@@ -30,7 +30,7 @@ type rdbLoader struct {
 	minor  int
 }
 
-// rdbLoaders returns the installed redis-server, and the servers in the folder REDOUBT_TEST_SERVERS.
+// rdbLoaders returns the servers of version 7 or later.
 func rdbLoaders(t *testing.T) (all []rdbLoader) {
 	t.Helper()
 	for _, path := range nodetest.SourcePrograms(t) {
@@ -131,21 +131,19 @@ func TestExportRDB(t *testing.T) {
 	mustRun(t, "import", "--addr", to.Addr, "--skip-unknown", forValkey)
 	check(to.Addr)
 
-	if _, err := exec.LookPath("redis-cli"); err == nil && len(loaders) > 0 {
-		_, port, _ := net.SplitHostPort(p.Addr)
-		all, functions := filepath.Join(t.TempDir(), "all.rdb"), filepath.Join(t.TempDir(), "functions.rdb")
-		for flag, file := range map[string]string{"--rdb": all, "--functions-rdb": functions} {
-			if out, err := exec.Command("redis-cli", "-p", port, flag, file).CombinedOutput(); err != nil {
-				t.Fatalf("redis-cli %s: %v\n%s", flag, err, out)
-			}
+	_, port, _ := net.SplitHostPort(p.Addr)
+	all, functions := filepath.Join(t.TempDir(), "all.rdb"), filepath.Join(t.TempDir(), "functions.rdb")
+	for flag, file := range map[string]string{"--rdb": all, "--functions-rdb": functions} {
+		if out, err := exec.Command(nodetest.Tool(t, "redis-cli"), "-p", port, flag, file).CombinedOutput(); err != nil {
+			t.Fatalf("redis-cli %s: %v\n%s", flag, err, out)
 		}
-		addr, _ := loaders[0].start(t, all)
-		check(addr)
-		addr, _ = loaders[0].start(t, functions)
-		checkLibrary(t, addr)
-		if n, err := nodetest.Do(addr, nodetest.Patience, "DBSIZE"); n != 0 {
-			t.Errorf("%v keys came with the functions, %v", n, err)
-		}
+	}
+	addr, _ := loaders[0].start(t, all)
+	check(addr)
+	addr, _ = loaders[0].start(t, functions)
+	checkLibrary(t, addr)
+	if n, err := nodetest.Do(addr, nodetest.Patience, "DBSIZE"); n != 0 {
+		t.Errorf("%v keys came with the functions, %v", n, err)
 	}
 }
 

@@ -90,10 +90,7 @@ func TestImportCommands(t *testing.T) {
 func TestImportInPieces(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	addr, ok := startRedis(t, dir)
-	if !ok {
-		t.Skip("no redis-server")
-	}
+	addr := nodetest.Redis(t, "7.0", "--dir", dir).Addr
 	c := typesConn(t, addr)
 	doAll(t, c, []string{"CONFIG", "SET", "rdbcompression", "no"})
 	for i := 1; i <= 9; i++ {

@@ -190,10 +190,7 @@ func TestRestoreModules(t *testing.T) {
 // realFile returns a file that Redis has written with its modules.
 func realFile(t *testing.T, name string) []byte {
 	t.Helper()
-	dir := os.Getenv("REDOUBT_TEST_MODULES")
-	if dir == "" {
-		t.Skip("REDOUBT_TEST_MODULES is not set")
-	}
+	dir := nodetest.Recordings(t)
 	content, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
 		t.Fatal(err)

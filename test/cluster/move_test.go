@@ -103,23 +103,13 @@ func checkKeys(t *testing.T, addr string) {
 	}
 }
 
-// startRedis starts a redis-server if one is installed, and returns its address.
-func startRedis(t *testing.T, dir string) (addr string, ok bool) {
-	t.Helper()
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		return "", false
-	}
-	return startProgramOfRedis(t, path, dir), true
-}
-
 // startProgramOfRedis starts a server that takes the arguments of redis-server, and returns its address.
 func startProgramOfRedis(t *testing.T, path, dir string, args ...string) (addr string) {
 	t.Helper()
 	return nodetest.StartSource(t, path, ports.Cluster.Free(t), append([]string{"--dir", dir}, args...)...).Addr
 }
 
-// withEachRedis runs a test with redis-server, and with each program in the folder that REDOUBT_TEST_SERVERS names.
+// withEachRedis runs a test with each version of Redis and Valkey.
 func withEachRedis(t *testing.T, test func(t *testing.T, program string)) {
 	for _, program := range nodetest.SourcePrograms(t) {
 		t.Run(filepath.Base(program), func(t *testing.T) { test(t, program) })
@@ -130,13 +120,10 @@ func withEachRedis(t *testing.T, test func(t *testing.T, program string)) {
 func TestDumps(t *testing.T) {
 	t.Parallel()
 	if !*writeDumps {
-		return
+		t.Skip("it needs -dumps")
 	}
 	dir := t.TempDir()
-	addr, ok := startRedis(t, dir)
-	if !ok {
-		t.Fatal("no redis-server")
-	}
+	addr := nodetest.Redis(t, "7.0", "--dir", dir).Addr
 	redis := &process{&nodetest.Process{T: t, Addr: addr}}
 	loadKeys(t, addr)
 	keep := func(name string) {
@@ -202,7 +189,7 @@ func refusedDumps(t *testing.T, p *process) {
 	}
 }
 
-// TestExport loads an export into another node, and with redis-cli into a redis-server if both are installed.
+// TestExport loads an export into another node, and with redis-cli into a redis-server.
 func TestExport(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
@@ -224,12 +211,13 @@ func TestExport(t *testing.T) {
 	if out := mustRun(t, "export", "--addr", from.Addr, "--db", "3", "--out", file); !strings.Contains(out, "301 keys written") {
 		t.Error(out)
 	}
-	if addr, ok := startRedis(t, t.TempDir()); ok {
+	t.Run("into Redis", func(t *testing.T) {
+		addr := nodetest.Redis(t, "7.0").Addr
 		pipeInto(t, addr, data)
 		pipeInto(t, addr, data) // a second load must not duplicate anything
 		checkAndDeleteTypes(t, addr, want)
 		checkKeys(t, addr)
-	}
+	})
 	mustRun(t, "export", "--addr", from.Addr, "--dump", "--out", file)
 	if data, err = os.ReadFile(file); err != nil {
 		t.Fatal(err)
@@ -267,7 +255,7 @@ func loadInto(t *testing.T, addr string, data []byte) {
 func pipeInto(t *testing.T, addr string, data []byte) {
 	t.Helper()
 	_, port, _ := net.SplitHostPort(addr)
-	cli := exec.Command("redis-cli", "-p", port, "--pipe")
+	cli := exec.Command(nodetest.Tool(t, "redis-cli"), "-p", port, "--pipe")
 	cli.Stdin = bytes.NewReader(data)
 	if out, err := cli.CombinedOutput(); err != nil || !strings.Contains(string(out), "errors: 0") {
 		t.Fatalf("redis-cli --pipe: %v\n%s", err, out)

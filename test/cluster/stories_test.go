@@ -37,9 +37,7 @@ type story struct {
 func newStory(t *testing.T) *story {
 	nodetest.SkipIfShort(t)
 	for _, program := range []string{"bash", "redis-cli"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
-		}
+		nodetest.Tool(t, program)
 	}
 	s := &story{t: t, dir: t.TempDir(), client: freePortPrefix(t), raft: freePortPrefix(t), exited: make(chan struct{})}
 	s.install("redoubt", binary)

@@ -1,7 +1,7 @@
 // Package compat compares the replies of Redoubt with those of Redis, byte by byte, in RESP2 and RESP3.
 //
-// The expected replies are those of Redis 7.2 that were recorded in testdata/*.golden. If the PATH has a
-// redis-server, the tests also compare with that, and run more random cases. The tested Redoubt is the
+// The expected replies are those of Redis 7.2 that were recorded in testdata/*.golden. Further tests
+// compare with the live servers that nodetest.Redis finds, and run more random cases. The tested Redoubt is the
 // command table with a state machine in memory or, if REDOUBT_ADDR is set, the server at that address. Its
 // data is deleted.
 //

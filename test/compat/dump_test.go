@@ -1,10 +1,10 @@
 package compat
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -98,15 +98,8 @@ func rewrite(v *rdb.Value, packed, intset bool) []byte {
 // TestDumpCodec decodes payloads of a running Redis and encodes them again, by package rdb alone and by
 // RESTORE and DUMP of Redoubt. Redis must restore the same values from them.
 func TestDumpCodec(t *testing.T) {
-	addr, ok := startRedis(t)
-	if !ok {
-		t.Log("no redis-server")
-		return
-	}
-	redis, tested := dialRedis(t, addr), openTarget(t)
-	if isOld(redisVersion(t, redis)) {
-		return // it refuses payloads of 7.2
-	}
+	addr := startRedis(t, "7.2")
+	redis, tested := dialRedis(t, addr), newNewestLocal(t)
 	kinds := map[string]int{}
 	for seed := range uint64(*seeds) {
 		g := rand.New(rand.NewPCG(*firstSeed+seed, 7))
@@ -132,10 +125,6 @@ func TestDumpCodec(t *testing.T) {
 		again := rewrite(v, encoding == "listpack", encoding == "intset")
 		mustRestore(t, redis, "b", string(again))
 		compareValues(t, fmt.Sprint(name, ", seed ", seed), redis, "a", redis, "b")
-		if strings.HasPrefix(mustCall(t, tested, "COMMAND", "INFO", calls[0][0]), "*1\r\n*-1") ||
-			strings.HasPrefix(mustCall(t, tested, "COMMAND", "INFO", calls[0][0]), "*1\r\n$-1") {
-			continue // a type that Redoubt does not have
-		}
 		mustRestore(t, tested, "a", payload)
 		compareValues(t, fmt.Sprint(name, ", restored, seed ", seed), redis, "a", tested, "a")
 		ours, err := bulkText([]byte(mustCall(t, tested, "DUMP", "a")))
@@ -183,7 +172,7 @@ func compareValues(t *testing.T, what string, want target, key string, got targe
 			t.Fatal(err)
 		}
 		if c[0] == "XINFO" {
-			before, after = withoutTree(before), withoutTree(after)
+			before, after = ownFields.ReplaceAll(before, nil), ownFields.ReplaceAll(after, nil)
 		}
 		if !bytes.Equal(before, after) {
 			t.Fatalf("%s: %s:\n%.500q, was\n%.500q", what, c[0], after, before)
@@ -191,17 +180,6 @@ func compareValues(t *testing.T, what string, want target, key string, got targe
 	}
 }
 
-// withoutTree removes the size of a stream's tree, which may differ between servers.
-func withoutTree(reply []byte) []byte {
-	var out []byte
-	lines := bufio.NewScanner(bytes.NewReader(reply))
-	lines.Buffer(nil, len(reply)+1)
-	for lines.Scan() {
-		if strings.HasPrefix(lines.Text(), "radix-tree") {
-			lines.Scan()
-			continue
-		}
-		out = append(out, lines.Bytes()...)
-	}
-	return out
-}
+// ownFields matches the size of a stream's tree, which may differ between servers, the fields about producers, which Redis has
+// from 8.6 on, and the number of fields.
+var ownFields = regexp.MustCompile(`^\*\d+\r\n|\$\d+\r\n(radix-tree|idmp|pids|iids)-\w+\r\n:\d+\r\n`)

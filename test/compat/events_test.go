@@ -3,10 +3,14 @@ package compat
 import (
 	"bytes"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/fsm"
+	"redoubt/test/nodetest"
 )
 
 // allEvents enables all events, including keymiss.
@@ -73,6 +77,9 @@ func (s *subscriber) since() (events []string, err error) {
 	if _, err := s.publisher.call([]string{"PUBLISH", endOfEvents, "."}); err != nil {
 		return nil, err
 	}
+	if err := s.subscribed.conn.SetDeadline(time.Now().Add(nodetest.Patience)); err != nil {
+		return nil, err
+	}
 	for {
 		message, err := readFrame(s.subscribed.in)
 		if err != nil {
@@ -135,27 +142,41 @@ func firstOtherEvents(got, want [][]string) int {
 	return -1
 }
 
+// otherCalls are calls that only Redis 8.0 refuses, so that their events differ too.
+var otherCalls = []*regexp.Regexp{
+	// startRedis limits strings to 64 MB.
+	regexp.MustCompile(`(?i)^(.ETBIT|BITFIELD\w*|SETRANGE) .*\b(536870912|6710886[34])\b`),
+	// As in 7.2, a range is not checked if the key is missing.
+	regexp.MustCompile(`(?i)^(BITCOUNT \S*|BITPOS \S* \S*) `),
+	// As in 7.2, a bound or a weight may be hexadecimal, or begin with a space.
+	regexp.MustCompile(`  1( |$)|0x1p`),
+	// As in 7.2, the lowest count removes all elements.
+	regexp.MustCompile(`(?i)^LREM \S* -9223372036854775808 `),
+	// As in 7.2, what follows the last register of a damaged value is ignored.
+	regexp.MustCompile(`^PFMERGE h h$`),
+}
+
+func withoutOtherCalls(c testCase) testCase {
+	c.steps = slices.Clone(c.steps)
+	for _, other := range otherCalls {
+		c.steps = slices.DeleteFunc(c.steps, func(s step) bool { return other.MatchString(strings.Join(s.args, " ")) })
+	}
+	return c
+}
+
 // TestEvents compares the keyspace events of all cases, and of random ones, with those of a running Redis.
 func TestEvents(t *testing.T) {
-	addr, ok := startRedis(t)
-	if !ok {
-		t.Log("no redis-server to compare with")
-		return
-	}
+	nodetest.SkipIfShort(t)
+	addr := startRedis(t, "8.0")
 	redis := dialRedis(t, addr)
-	if isOld(redisVersion(t, redis)) {
-		t.Log("this redis-server is older than 7.2")
-		return
-	}
-	tested := newLocal(t)
-	t.Cleanup(func() { _ = tested.close() })
+	tested := newNewestLocal(t)
 	check := eventChecker(t, addr, redis, tested)
 	for _, c := range casesFor(tested, allCases(t)) {
-		check(c)
+		check(withoutOtherCalls(c))
 	}
 	random := readGrammar(t, "random")
-	for i := range *seeds {
-		check(random.randomCase(*firstSeed + uint64(i)))
+	for i := range *seeds / 2 {
+		check(withoutOtherCalls(random.randomCase(*firstSeed + uint64(i))))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"redoubt"
 	"redoubt/server"
 	"redoubt/test/nodetest"
+	"redoubt/test/ports"
 )
 
 var followRuns = flag.Uint64("follow.runs", 16, "cases that TestFollowRandomCalls sends to each server")
@@ -26,7 +27,7 @@ func TestFollowRandomCalls(t *testing.T) {
 	random := readGrammar(t, "random", "replicas")
 	for _, program := range nodetest.SourcePrograms(t) {
 		t.Run(filepath.Base(program), func(t *testing.T) {
-			source := nodetest.StartSource(t, program, net.JoinHostPort("127.0.0.1", strconv.Itoa(freePort(t))))
+			source := nodetest.StartSource(t, program, ports.Redis.Free(t))
 			node, redis := startFollower(t, nil), dialRedis(t, source.Addr)
 			host, port := source.HostPort()
 			for seed := range *followRuns {
@@ -57,7 +58,7 @@ func TestFollowRandomCalls(t *testing.T) {
 
 // TestFollowWithFullDisk: following waits for room, says so, and loses nothing.
 func TestFollowWithFullDisk(t *testing.T) {
-	source := nodetest.StartSource(t, nodetest.SourcePrograms(t)[0], net.JoinHostPort("127.0.0.1", strconv.Itoa(freePort(t))))
+	source := nodetest.Redis(t, "7.0")
 	var free atomic.Uint64
 	free.Store(1 << 40)
 	node := startFollower(t, func(string) (uint64, error) { return free.Load(), nil })

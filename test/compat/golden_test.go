@@ -24,16 +24,13 @@ var protocols = []int{2, 3}
 // TestRecord writes the golden files if the flag -record is set.
 func TestRecord(t *testing.T) {
 	if !*record {
-		return // not skipped: there is nothing to test
+		t.Skip("it needs -record")
 	}
-	addr, ok := startRedis(t)
-	if !ok {
-		t.Fatal("there is no redis-server to record")
-	}
+	addr := startRedis(t, "7.2")
 	redis := dialRedis(t, addr)
 	version := redisVersion(t, redis)
-	if isOld(version) {
-		t.Fatalf("Redis %s is older than the one that Redoubt follows", version)
+	if !strings.HasPrefix(version, "7.2.") {
+		t.Fatalf("the recorded replies are those of Redis 7.2, and this is %s: see -redis", version)
 	}
 	if err := os.WriteFile(commandsFile, []byte(strings.Join(commandsOf(t, redis), "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)

@@ -8,11 +8,7 @@ import (
 
 // TestHyperLogLog compares the bytes and the estimates of a growing HyperLogLog with those of a running Redis.
 func TestHyperLogLog(t *testing.T) {
-	addr, ok := startRedis(t)
-	if !ok {
-		t.Log("no redis-server")
-		return
-	}
+	addr := startRedis(t, "7.0")
 	redis, tested := dialRedis(t, addr), openTarget(t)
 	n := 0
 	for size := 1; n < 60000; size += 3 {

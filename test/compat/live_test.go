@@ -24,15 +24,11 @@ var (
 	firstSeed = flag.Uint64("seed", recordedSeeds, "the first of them")
 )
 
-// openLive starts a redis-server and the tested target, and says whether the former is old. Without a redis-server it
-// skips the test.
+// openLive starts a redis-server and the tested target, and says whether the former is old.
 func openLive(t *testing.T) (redis, tested target, old bool) {
 	t.Helper()
 	nodetest.SkipIfShort(t)
-	addr, ok := startRedis(t)
-	if !ok {
-		t.Skip("no redis-server: TestGolden compares with recorded replies")
-	}
+	addr := startRedis(t, "7.0")
 	redis = dialRedis(t, addr)
 	return redis, openTarget(t), isOld(redisVersion(t, redis))
 }
@@ -72,11 +68,7 @@ func TestLiveRandomCalls(t *testing.T) {
 
 // docs/COMMANDS.md must list every command of Redis.
 func TestCommands(t *testing.T) {
-	addr, ok := startRedis(t)
-	if !ok {
-		t.Log("no redis-server to ask")
-		return
-	}
+	addr := startRedis(t, "7.0")
 	known, err := os.ReadFile(commandsFile)
 	if err != nil {
 		t.Fatal(err)

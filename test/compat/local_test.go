@@ -10,6 +10,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -35,6 +36,18 @@ func newLocal(t testing.TB) *local {
 	l.machine, err = fsm.Open(fsm.Options{FS: vfs.NewMem(), Dir: "state", Exec: table.Exec, CacheBytes: 1 << 30,
 		Observer: &l.events, Logger: quiet{}})
 	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// newNewestLocal is newLocal at the newest cluster version, which follows Redis 8.0. It is closed when the test ends.
+func newNewestLocal(t testing.TB) *local {
+	t.Helper()
+	l := newLocal(t)
+	t.Cleanup(func() { _ = l.close() })
+	raise := &fsm.Request{Calls: []fsm.Call{command.SetVersionCall(gate.Next)}, Users: fsm.Unchecked}
+	if _, err := l.apply(raise); err != nil {
 		t.Fatal(err)
 	}
 	return l

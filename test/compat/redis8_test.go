@@ -2,28 +2,13 @@ package compat
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"testing"
-
-	"redoubt/fsm"
-	"redoubt/internal/command"
-	"redoubt/internal/gate"
-	"redoubt/internal/resp"
 )
 
 // TestRedis8 compares replies and events of random calls with Redis 8.0, for commands that older versions lack or answer otherwise.
 func TestRedis8(t *testing.T) {
-	addr, ok := startServer(t, filepath.Join(os.Getenv("REDOUBT_TEST_SERVERS"), "redis-8.0"))
-	if !ok {
-		t.Log("the folder REDOUBT_TEST_SERVERS has no redis-8.0 to compare with")
-		return
-	}
-	redis, tested := dialRedis(t, addr), newLocal(t)
-	t.Cleanup(func() { _ = tested.close() })
-	if _, err := tested.apply(&fsm.Request{Calls: []fsm.Call{command.SetVersionCall(gate.Next)}, Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}); err != nil {
-		t.Fatal(err)
-	}
+	addr := startRedis(t, "8.0")
+	redis, tested := dialRedis(t, addr), newNewestLocal(t)
 	random := readGrammar(t, "random", "redis8")
 	random.families = []string{"fields", "lag"}
 	for i := range *seeds {

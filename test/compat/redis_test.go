@@ -3,81 +3,26 @@ package compat
 import (
 	"flag"
 	"fmt"
-	"net"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"redoubt/internal/command"
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
 )
 
-var redisPath = flag.String("redis", "redis-server", "the redis-server to compare with")
+var redisPath = flag.String("redis", "", "the server to compare with, in place of the oldest Redis that suits each test")
 
-// startRedis starts a redis-server for the test and returns its address. ok is false if there is no such program.
-func startRedis(t *testing.T) (addr string, ok bool) {
+// startRedis starts a Redis of at least a version for the test, and returns its address.
+func startRedis(t *testing.T, minVersion string) (addr string) {
 	t.Helper()
-	return startServer(t, *redisPath)
-}
-
-// startServer is startRedis for any program that is started like redis-server.
-func startServer(t *testing.T, program string) (addr string, ok bool) {
-	t.Helper()
-	path, err := exec.LookPath(program)
-	if err != nil {
-		return "", false
+	limit := []string{"--proto-max-bulk-len", strconv.Itoa(command.MaxStringBytes)}
+	if *redisPath != "" {
+		return nodetest.StartSource(t, *redisPath, ports.Redis.Free(t), limit...).Addr
 	}
-	for range 5 { // another program may take the port before Redis does
-		port := freePort(t)
-		addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-		server := exec.Command(path, "--port", strconv.Itoa(port), "--bind", "127.0.0.1",
-			"--save", "", "--appendonly", "no", "--dir", t.TempDir(),
-			"--proto-max-bulk-len", strconv.Itoa(command.MaxStringBytes))
-		if err := server.Start(); err != nil {
-			t.Fatal(err)
-		}
-		exited := make(chan error, 1)
-		go func() { exited <- server.Wait() }()
-		if awaitRedis(addr, exited) {
-			t.Cleanup(func() {
-				_ = server.Process.Kill()
-				<-exited
-			})
-			return addr, true
-		}
-	}
-	t.Fatal("redis-server does not start")
-	return "", false
-}
-
-func freePort(t *testing.T) int {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port
-}
-
-// awaitRedis waits until the server answers. It returns false if the server has exited.
-func awaitRedis(addr string, exited <-chan error) bool {
-	for {
-		if conn, err := dial(addr); err == nil {
-			reply, err := conn.call([]string{"PING"})
-			_ = conn.close()
-			if err == nil && string(reply) == "+PONG\r\n" {
-				return true
-			}
-		}
-		select {
-		case <-exited:
-			return false
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
+	return nodetest.Redis(t, minVersion, limit...).Addr
 }
 
 // redisVersion asks a server for its version.

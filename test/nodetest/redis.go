@@ -18,6 +18,8 @@ import (
 const (
 	// serversVariable names a directory with programs like redis-server. The default is where make servers puts them.
 	serversVariable = "REDOUBT_TEST_SERVERS"
+	// recordingsVariable names a directory with replies and files of Redis's modules: see docs/CONTRIBUTING.md.
+	recordingsVariable = "REDOUBT_TEST_MODULES"
 	// requiredVariable makes Missing fail. .ci/run sets it.
 	requiredVariable = "REDOUBT_TEST_REQUIRED"
 )
@@ -29,6 +31,26 @@ func Missing(t testing.TB, what string) {
 		t.Fatalf("%s is set, and this test needs %s", requiredVariable, what)
 	}
 	t.Skipf("needs %s", what)
+}
+
+// Tool returns the path of an installed program, such as redis-cli. It calls Missing if there is none.
+func Tool(t testing.TB, name string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err != nil {
+		Missing(t, name)
+	}
+	return path
+}
+
+// Recordings returns the directory with the recordings of Redis's modules. It calls Missing if there is none.
+func Recordings(t testing.TB) string {
+	t.Helper()
+	dir := os.Getenv(recordingsVariable)
+	if dir == "" {
+		Missing(t, "the recordings that "+recordingsVariable+" names")
+	}
+	return dir
 }
 
 // Redis starts RedisProgram on a free port, with further arguments. The server is killed when the test ends.

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -89,6 +88,12 @@ func canonical(call []string, reply any) (lines []string) {
 	return lines
 }
 
+// differences has the number of calls that are answered otherwise than by Redis Stack, by the kind of the recorded answer and
+// the name of the recorded test.
+var differences = map[string]map[string]int{
+	"errors": {"test_text_search_unescaped": 12}, // some queries with unescaped punctuation, such as great'wall, are not refused
+}
+
 // tally counts the calls whose recorded answers are of one kind.
 type tally struct {
 	calls, agreed int
@@ -110,10 +115,7 @@ func (c *tally) add(t *testing.T, r *recorded, agrees bool, got any) {
 
 // TestRecordedSearches replays the calls in search-answers.jsonl.xz, which is in the folder that REDOUBT_TEST_MODULES names.
 func TestRecordedSearches(t *testing.T) {
-	folder := os.Getenv("REDOUBT_TEST_MODULES")
-	if folder == "" {
-		t.Skip("REDOUBT_TEST_MODULES names no folder with recordings")
-	}
+	folder := nodetest.Recordings(t)
 	t.Parallel()
 	c := dial(t, start(t, 1)[0])
 	text, err := exec.Command("xz", "-dc", filepath.Join(folder, "search-answers.jsonl.xz")).Output()
@@ -154,8 +156,8 @@ func TestRecordedSearches(t *testing.T) {
 	for _, kind := range slices.Sorted(maps.Keys(tallies)) {
 		c := tallies[kind]
 		t.Logf("%s: %d of %d agree; the others: %v", kind, c.agreed, c.calls, c.differing)
-		if c.calls == 0 || c.agreed*100 < c.calls*99 {
-			t.Errorf("%s: fewer than 99 %% agree", kind)
+		if c.calls == 0 || !maps.Equal(c.differing, differences[kind]) {
+			t.Errorf("%s: of %d calls %v differ, but the known differences are %v", kind, c.calls, c.differing, differences[kind])
 		}
 	}
 }
