@@ -8,18 +8,14 @@ FUZZTIME   ?= 20s
 DURATION   ?= 30m
 STATICCHECK = go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 REVIVE      = go run github.com/mgechev/revive@v1.17.1 -config $(CURDIR)/revive.toml
-# Packages in which goroutines share memory: these are worth the race detector's time.
-RACE = . ./internal/node/... ./fsm/... ./raftnode/... ./server/... ./snapshot/... ./web/...
-# Reports of races need no debug information, which takes an eighth of the time to compile.
-RACE_TEST = go test -race -short -gcflags=all=-dwarf=false
+# Releases have no cgo, so nothing else has: with it, a node's memory grows beyond its plan (docs/adr/0011-memory.md).
+export CGO_ENABLED = 0
 
-.PHONY: help build install uninstall install-test test test-long api arm race macos lint fuzz soak soak-cluster torture partitions compat clients metrics damage container helm bench stages screenshots image release reproduce notices vuln man cli
+.PHONY: help build install uninstall install-test test test-long api arm race race-packages race-nodes cover servers macos lint fuzz soak soak-cluster torture partitions compat clients metrics damage container helm bench stages screenshots image release reproduce notices vuln man cli
 
 help: ## Show this list.
-	@awk -F ':.*## ' '/^[a-z-]+:.*##/ { printf "make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*##/ { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-# The settings are Go's own, so that go run and go test find in the cache what this has compiled. Releases and
-# the image are built without C and without paths.
 build: ## Build bin/redoubt.
 	go build -ldflags "$(STAMP)" -o bin/redoubt ./cmd/redoubt
 	@touch bin/redoubt
@@ -69,12 +65,47 @@ arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; ne
 	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./test/firstrelease ./internal/detmath ./internal/search/text ./internal/search/vector
 	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./internal/command ./internal/script -run 'TestDigits|NotANumber'
 
+# All packages of the product but the pure ones, the formats and the tools of developers, whose tests have one goroutine.
+SEQUENTIAL = test|examples|internal/(aof|command|datatype|detmath|geo|glob|rdb|rebuild|release|resp|script|search)
+RACE = $(shell go list -f '{{.Dir}}' ./... | sed 's|^$(CURDIR)|.|' | grep -vE '^\./($(SEQUENTIAL))(/|$$)')
+# Reports of races need no debug information, which takes an eighth of the time to compile.
+RACE_FLAGS = -race -gcflags=all=-dwarf=false
+
+race: race-packages race-nodes ## Both of the following; needs a C compiler.
+
 # With -short the packages keep their tests of concurrency, and skip those that work on one goroutine for long.
-race: export CGO_ENABLED = 1
-race: export GORACE = atexit_sleep_ms=0
-race: ## Run the packages with concurrency under the race detector; needs a C compiler.
-	$(RACE_TEST) $(RACE)
-	$(RACE_TEST) ./server -args -eventloops
+race-packages: export GORACE = atexit_sleep_ms=0
+race-packages: ## Run the packages with concurrency under the race detector.
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short $(RACE)
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./server -args -eventloops
+
+# These tests set no failpoint, so one program serves all, and it is linked from what race-packages has compiled. Tests
+# kill their nodes and ignore the exit status, so the reports go to files.
+RACE_NODES = ClusterGrowsAndShrinks|UsersAndSettingsOfAllShards|Routing|Follow|FollowRedisCluster|RestoreAcrossUpgrade|StoryOfFlush
+race-nodes: export GORACE = atexit_sleep_ms=0 log_path=$(CURDIR)/bin/race/report
+race-nodes: export REDOUBT_BIN = $(CURDIR)/bin/race/redoubt
+race-nodes: export REDOUBT_BIN_FAILPOINTS = $(REDOUBT_BIN)
+race-nodes: ## Test shards, following and the archive on processes that run under the race detector.
+	rm -rf bin/race
+	CGO_ENABLED=1 go build $(RACE_FLAGS) -o $(REDOUBT_BIN) ./cmd/redoubt
+	go test -count=1 -p 1 -parallel 2 -run '^Test($(RACE_NODES))$$' ./test/shards ./test/cluster; status=$$?; \
+	! cat bin/race/report.* 2>/dev/null && exit $$status
+
+# A node writes its counters when it exits, so the work of one that a test kills on purpose does not count.
+PRODUCT = . ./cmd/... ./fsm/... ./internal/... ./metrics/... ./raftnode/... ./server/... ./snapshot/... ./web/... ./wire/...
+COVER_FLAGS = -coverpkg=$(shell echo $(PRODUCT) | tr ' ' ,)
+COVER_PACKAGES = $(PRODUCT) ./test/compat ./test/firstrelease
+COVER_NODES = ./test/behaviour ./test/cluster ./test/failpoints ./test/search ./test/shards
+COVER = $(CURDIR)/bin/cover
+cover: ## Measure which statements the tests execute, also in real nodes; writes bin/cover/index.html.
+	rm -rf $(COVER) && mkdir -p $(COVER)/counters
+	go build $(COVER_FLAGS) -tags failpoints -o $(COVER)/redoubt ./cmd/redoubt
+	-go test -count=1 -timeout 1h $(COVER_FLAGS) $(COVER_PACKAGES) -args -test.gocoverdir=$(COVER)/counters
+	-GOCOVERDIR=$(COVER)/counters REDOUBT_BIN=$(COVER)/redoubt REDOUBT_BIN_FAILPOINTS=$(COVER)/redoubt \
+		go test -count=1 -timeout 1h $(COVER_NODES)
+	go tool covdata percent -i $(COVER)/counters
+	go tool covdata textfmt -i $(COVER)/counters -o $(COVER)/profile
+	go tool cover -html $(COVER)/profile -o $(COVER)/index.html
 
 # It checks the types of all packages from their sources. Compiling them for another system takes minutes.
 macos: export GOGC = 300
@@ -124,7 +155,10 @@ partitions: ## Cut the network of real processes in all ways; needs root, iprout
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./test/cluster -run 'TestLongPartition|TestJoinInProtectedMode'
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./test/torture -run TestLongPartition
 
-compat: ## Compare replies with a live redis-server, byte by byte; needs redis-server.
+servers: ## Fetch the versions of Redis and Valkey that tests compare with into bin/servers; needs Debian.
+	test/compat/fetch-servers.sh bin/servers
+
+compat: ## Compare replies and events with live servers, byte by byte; needs make servers.
 	go test -count=1 ./test/compat/...
 
 metrics: ## What Prometheus sees of three nodes, with kill -9; needs redis, curl and promtool.

@@ -97,7 +97,7 @@ free_port() {
 # build_redoubt sets $redoubt to the binary under test. It builds one from this tree unless $REDOUBT_BIN names one.
 build_redoubt() {
 	redoubt=${REDOUBT_BIN:-$work/redoubt}
-	[[ -n ${REDOUBT_BIN:-} ]] || (cd "$root" && go build -o "$redoubt" ./cmd/redoubt)
+	[[ -n ${REDOUBT_BIN:-} ]] || (cd "$root" && CGO_ENABLED=0 go build -o "$redoubt" ./cmd/redoubt)
 }
 
 # plan_cluster N chooses the ports of nodes 1..N and sets $cluster. With with_http=1 it also chooses ports for HTTP.

@@ -28,9 +28,10 @@ func patience() time.Duration {
 }
 
 // Build builds the program with build tags into a directory and returns its path. If the variable REDOUBT_BIN names a
-// program, that one serves as the build without tags.
+// program, that one serves as the build without tags, and REDOUBT_BIN_FAILPOINTS likewise.
 func Build(dir, tags string) string {
-	if binary := os.Getenv("REDOUBT_BIN"); binary != "" && tags == "" {
+	variable := strings.TrimSuffix("REDOUBT_BIN_"+strings.ToUpper(tags), "_")
+	if binary := os.Getenv(variable); binary != "" {
 		return binary
 	}
 	return BuildCommand(dir, "cmd/redoubt", tags)
