@@ -44,11 +44,15 @@
 // arguments, errors.go the common errors, and shared.go the adapters onKey and variant, which some Specs use for Run.
 // Elements is optional, and says which arguments name elements whose pages are worth prefetching: see prefetch.go.
 //
-// No list needs an entry. These tests generate calls from Syntax, and so cover the new command by themselves:
+// These tests generate calls from Syntax, and so cover the new command by themselves:
 //
 //	go test -short ./internal/command                   arity, keys and options agree with Syntax
 //	go test ./test/compat -run TestReplicasAgree        replicas reach the same state
 //	go test ./test/bounds -run TestBounds/HINCRBYMAX    memory and work stay within the bounds and the cost
+//	go test ./test/bounds -run TestGrowth               work grows only with what the call returns or changes
+//
+// If the work grows with more, as that of every lookup of a field does with the size of its neighbours, name the command
+// beside that reason in test/bounds/growths_test.go.
 //
 // If Redis has the command, copy flags, keys, ACL categories and tips from its COMMAND INFO and COMMAND DOCS, set Origin and
 // Since, and explain any difference in Differs. If Redis 7.2 has it, step 3 is replaced by recorded replies: add calls to
