@@ -170,6 +170,17 @@ func (s *session) awaitReply(w *blocking.Waiter, resumed [][]byte, deadline time
 	return reply
 }
 
+// cutForWaiters shortens the request of the pipeline if blocked clients have to be served in its middle, and returns the number of
+// its calls.
+func (s *session) cutForWaiters() int {
+	p, req := s.work, s.work.request
+	n := s.pauses.Cut(s.gateway.queues, req.Calls, func(call int) *command.Spec { return p.ran[call].route.spec })
+	clear(req.Calls[n:])
+	clear(p.ran[n:])
+	req.Calls, p.ran = req.Calls[:n], p.ran[:n]
+	return n
+}
+
 // blockedCall presents a session to the wait queues. It remembers the user that was allowed to make the call,
 // because other goroutines check the call again while the session sleeps.
 type blockedCall struct {

@@ -55,6 +55,7 @@ func (s *session) dispatch(commands []redcon.Command) int {
 		s.refuse(args, refusal)
 		return 1
 	}
+	s.pauses.Pause(s.life.ctx, g.queues)
 	if g.queues.AnyProducers() { // clients that wait for what this one has just written go first
 		g.queues.Yield(s.life.ctx, uint64(s.id), s.out.Flush)
 	}
@@ -205,14 +206,14 @@ func (s *session) makeRequest(first *route, commands []redcon.Command) (n int) {
 		}
 		size += len(commands[n].Raw)
 		if n++; n == len(commands) || n == requestCallsMax || first.alone && !first.setsOtherUser(args, &s.who) {
-			return n
+			return s.cutForWaiters()
 		}
 		args = commands[n].Args
 		next, _ := s.admit(args)
 		if next == nil || next.handler != nil || next.alone != first.alone || next.alone && !next.setsOtherUser(args, &s.who) ||
 			s.isPaused(next) || next.mayWait(args) || s.who.Users() != users || size+len(commands[n].Raw) > requestBytesMax ||
 			!batch.add(next, args) {
-			return n
+			return s.cutForWaiters()
 		}
 		r = next
 	}

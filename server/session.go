@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/server/internal/access"
+	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/connection"
 	"redoubt/server/internal/output"
 	"redoubt/server/internal/quota"
@@ -37,6 +38,7 @@ type session struct {
 	subs    subscriptions
 	cache   clientCache
 	wait    waitState
+	pauses  blocking.Pipeline
 	job     jobClock
 	loop    loopState
 	guest   guestState
@@ -167,6 +169,7 @@ func (s *session) acquirePipeline() {
 // beginPipeline records the start time and the size of a pipeline.
 func (s *session) beginPipeline(commands []redcon.Command) {
 	s.work.mark = s.gateway.clock.now()
+	s.pauses = blocking.Pipeline{}
 	s.profile.notePipeline(commands, s.work.mark)
 }
 

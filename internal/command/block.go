@@ -173,6 +173,28 @@ func waitXRead(args [][]byte) (Waiting, bool) {
 	return w, o.blocks && !bad.IsError()
 }
 
+// MayRemoveNew reports whether a call is likely to remove some of the n elements that were last added to its keys. A trim to a
+// greater length is not, and neither is a trim by age.
+func (s *Spec) MayRemoveNew(args [][]byte, n int) bool {
+	switch s.Name {
+	case "FLUSHALL", "FLUSHDB":
+		return true
+	case "LTRIM":
+		start, _ := parseInt(args[2])
+		stop, _ := parseInt(args[3])
+		return stop-start < int64(n)
+	case "XADD", "XTRIM":
+		const lengthWords = 2 // the length may follow "~" or "="
+		at := slices.IndexFunc(args[2:], func(arg []byte) bool { return isOption(arg, "MAXLEN") })
+		rest := args[2+at+1:]
+		return at >= 0 && slices.ContainsFunc(rest[:min(len(rest), lengthWords)], func(arg []byte) bool {
+			length, ok := parseInt(arg)
+			return ok && length < int64(n)
+		})
+	}
+	return s.takes
+}
+
 // AsksForLast reports whether a call of XREAD has the id $, which stands for the last entry at the time of the first attempt.
 // Before the call is repeated, $ has to be replaced by the id of that entry.
 func AsksForLast(args [][]byte) bool {

@@ -78,6 +78,7 @@ type Queues struct {
 	log    *zap.Logger
 
 	count     atomic.Int64 // waiters of this node
+	keys      atomic.Int64 // queues, with those that only have waiters of other nodes
 	producing atomic.Int64 // len(producers)
 	attempts  atomic.Bool  // see Attempting
 	grace     atomic.Int64 // ns: see GraceDefault
@@ -212,6 +213,7 @@ func (q *Queues) insert(w *Waiter, db int) {
 		if k == nil {
 			k = &queue{db: db, key: string(key)}
 			q.queues[db][k.key] = k
+			q.keys.Add(1)
 		}
 		if last := k.waiters.Back(); last != nil && last.Value == w {
 			continue // the same key again
@@ -274,6 +276,7 @@ func (q *Queues) remove(w *Waiter) {
 		}
 		if k.waiters.Len() == 0 {
 			delete(q.queues[k.db], k.key)
+			q.keys.Add(-1)
 		} else if w.what.Takes > 0 {
 			q.schedule(k)
 		}

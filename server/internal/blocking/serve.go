@@ -22,7 +22,7 @@ func (q *Queues) serve() {
 		if queues == nil {
 			return
 		}
-		found, err := q.peek(queues)
+		found, err := q.peek(queues, q.groupsOf(queues))
 		var batch []*Waiter
 		if err == nil {
 			if batch = q.choose(queues, found); len(batch) == 0 {
@@ -107,10 +107,9 @@ func (c *content) has(w *Waiter, remaining int64) bool {
 
 // peek reads the contents of the keys of the queues from the state of this node, which includes all changes
 // reported to Applied. The result is a hint: another client may take an element first, and only the attempt in the
-// log decides.
-func (q *Queues) peek(queues []*queue) ([]content, error) {
+// log decides. groups has the consumer groups to look at for each queue.
+func (q *Queues) peek(queues []*queue, groups [][]string) ([]content, error) {
 	req := &fsm.Request{Local: true, NoTouch: true, Users: fsm.Unchecked}
-	groups := q.groupsOf(queues)
 	for i, k := range queues {
 		req.Calls = append(req.Calls, command.PeekCall(k.db, k.key, nil))
 		for _, name := range groups[i] {

@@ -33,6 +33,7 @@ type Waiter struct {
 	sawEmpty   bool        // at some moment of the call its keys had nothing for it, so it may time out; only the session uses it
 	missedTurn bool        // its turn came during the first attempt
 	newEntries bool        // a stream that the client reads with XREAD has new entries
+	reading    bool        // the client is reading those entries
 	claimable  bool        // a pending stream entry may have become claimable: see nextClaim
 	claimAt    time.Time   // when the next pending entry becomes claimable, if that is known
 	expired    bool        // the wait has ended during an attempt; reply is used if that attempt finds nothing
@@ -194,7 +195,7 @@ func (w *Waiter) Await(deadline time.Time) (reply resp.Reply, gone bool) {
 			return w.reply, gone
 		}
 		read := w.newEntries && retry.IsZero()
-		w.newEntries = w.newEntries && !read
+		w.newEntries, w.reading = w.newEntries && !read, read
 		q.mu.Unlock()
 		if read && !w.readAgain() {
 			retry = time.Now().Add(retryDelay)
