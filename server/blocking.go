@@ -114,7 +114,7 @@ func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
 	s.locate(&reply)
 	ran := s.noteRun(r, &args, &reply)
 	ran.shown, ran.refused = shown, refused
-	ran.replyBytes = s.out.Emit(&reply)
+	ran.replyBytes = s.emitReply(r, &reply)
 }
 
 // endsWithoutReply reports whether a blocking call has taken nothing because the node stops. Its connection is then closed, as

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"net"
+	"os"
 	"time"
 
 	"go.uber.org/zap"
@@ -10,7 +11,9 @@ import (
 
 	"redoubt"
 	"redoubt/internal/memory"
+	"redoubt/internal/node/disk"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/output"
 	"redoubt/server/internal/relay"
 	"redoubt/server/internal/stats"
 )
@@ -30,6 +33,7 @@ const (
 // quota.Account charges what the engine uses for it.
 type resources struct {
 	limits connection.Limits
+	spools output.SpoolSpace
 	stats  *stats.Server
 	log    *zap.Logger // rate-limited
 }
@@ -43,6 +47,10 @@ func newResources(cfg *Config, stats *stats.Server, log *zap.Logger) *resources 
 	size := cmp.Or(cfg.MaxMemoryClients, defaultSize)
 	r.limits.Budget = connection.NewBudget(connection.BudgetConfig{Size: size, Connections: max(size, defaultSize) / 2,
 		Files: cmp.Or(cfg.ClientsPossible, redoubt.ClientsPossible()), Queued: cfg.MaxMemoryReplies})
+	r.spools = output.SpoolSpace{Budget: r.limits.Budget, Dir: cmp.Or(cfg.DataDir, os.TempDir()), FreeBytes: disk.FreeBytes,
+		OnFailure: func(err error) {
+			r.log.Warn("a long reply to a write stays in memory until its client reads", zap.Error(err))
+		}}
 	r.limits.OnDisconnect = r.noteEviction
 	r.limits.BulkMax.Store(cfg.ProtoMaxBulkLen)
 	return r

@@ -288,7 +288,7 @@ func (s *session) writeReplies(err error) (n int) {
 		n, _ = quota.AnsweredCalls(req)
 		clear(p.ran[n:])
 		req.Replies, p.ran = req.Replies[:n], p.ran[:n]
-		s.account.Keep(req.Replies...)
+		s.keepReplies(req)
 	}
 	if err == nil && s.mustReroute() {
 		s.writeRerouted()
@@ -435,4 +435,5 @@ func (s *session) record() {
 	s.gateway.recorder.record(&executed{from: s, ran: p.ran, scripts: p.scripts, took: now - p.mark, busy: p.busy, forPeer: s.relayed.IsCall()})
 	p.endSegment(now)
 	s.account.Release()
+	s.out.EndSpool()
 }

@@ -157,6 +157,7 @@ func (s *session) survivePanic() {
 		s.gateway.table.NotePanic("the session of a client", cause)
 		s.work, s.out.Buffer = newPipeline(), nil // the old ones may be in any state
 		s.life.kill()
+		s.out.EndSpool()
 	}
 }
 

@@ -273,6 +273,7 @@ func (q *Queues) attemptBatch(batch []*Waiter) error {
 		req.Calls[i] = w.call
 	}
 	req.Abandoned = func() bool { return slices.ContainsFunc(batch, (*Waiter).isOver) }
+	req.Room = func(_, _ int64) bool { return true } // large replies then end the request early: see fsm.Request.LeaveRest
 	if len(batch) == 1 {
 		req.Client, req.NoTouch = batch[0].client.ID(), batch[0].client.NoTouch()
 	}
@@ -288,6 +289,10 @@ func (q *Queues) attemptBatch(batch []*Waiter) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i, w := range batch {
+		if fsm.LackedRoom(&replies[i]) > 0 {
+			replies[i] = resp.Nil
+			q.scheduleAll(w)
+		}
 		switch {
 		case w.state == done: // its client has gone meanwhile
 			replies[i].Drop()

@@ -54,6 +54,9 @@ type Writer struct {
 	skip    bool  // CLIENT REPLY SKIP: the next reply is dropped
 	depth   int   // calls of Begin without End
 	holding bool  // pushes are held back until depth is 0
+
+	spool     *spool // nil unless output is being spooled
+	uncharged int64  // the memory of the replies that are being spooled
 }
 
 // Init prepares a Writer for RESP2. fail is called if a reply cannot be completed, and has to end the connection.
@@ -121,11 +124,13 @@ func (w *Writer) Element(reply *resp.Reply, skipped bool) int64 {
 func (w *Writer) write(reply *resp.Reply) {
 	if reply.Stream == nil && reply.Elems == nil && len(reply.Bytes) < flushBytes {
 		if w.Buffer = reply.Append(w.Buffer, w.Protocol()); len(w.Buffer) >= flushBytes {
-			w.Flush()
+			w.flushPart()
 		}
 		return
 	}
-	w.account.Keep(*reply)
+	if w.spool == nil {
+		w.account.Keep(*reply)
+	}
 	w.Begin()
 	defer w.End()
 	var err error
@@ -156,8 +161,8 @@ func (w *Writer) pass(s *resp.Stream) error {
 // TakePart implements resp.Sink.
 func (w *Writer) TakePart(part []byte, wait bool) (next []byte, err error) {
 	w.Buffer = part
-	w.Flush()
-	if wait && !w.conn.AwaitSent(StreamBacklog) {
+	w.flushPart()
+	if wait && w.spool == nil && !w.conn.AwaitSent(StreamBacklog) {
 		return w.Buffer, errClientGone
 	}
 	if w.Buffer == nil {
@@ -192,8 +197,19 @@ func (w *Writer) End() {
 	}
 }
 
-// Flush sends the buffered replies.
+// flushPart empties a full buffer.
+func (w *Writer) flushPart() {
+	if w.spool != nil {
+		w.spoolBuffer()
+	}
+	if w.spool == nil { // also if it has just failed
+		w.Flush()
+	}
+}
+
+// Flush sends the spooled and the buffered replies.
 func (w *Writer) Flush() {
+	w.EndSpool()
 	if w.depth > 0 {
 		w.hold()
 	}

@@ -192,7 +192,12 @@ func (r *Account) Await(bytes int64) bool {
 // Keep charges replies that were built without a reservation, such as those of writes and of commands about the
 // node.
 func (r *Account) Keep(replies ...resp.Reply) {
-	if bytes := (&resp.Reply{Elems: replies}).Memory(); bytes > fsm.RepliesFree {
+	r.KeepBytes((&resp.Reply{Elems: replies}).Memory())
+}
+
+// KeepBytes is Keep for replies of the given size.
+func (r *Account) KeepBytes(bytes int64) {
+	if bytes > fsm.RepliesFree {
 		r.cover(min(bytes, r.share.RepliesMax()), func(n int64) bool { return r.share.Force(connection.Replies, n) })
 	}
 }
