@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/datatype"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -301,5 +302,22 @@ func TestReadsBetweenWritesAreBounded(t *testing.T) {
 	bound.Read = true
 	if got, want := show(apply(t, openUnits(t, 2), 1, call(0, "BOUND"), bound)...), fmt.Sprintf(":%d :%[1]d ", unitBytesMin); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestSmallKeysCountWithTheirOverhead: the size limit admits as many small keys as take that much memory.
+func TestSmallKeysCountWithTheirOverhead(t *testing.T) {
+	for version, want := range map[uint32]int{gate.KeyOverhead - 1: 642, gate.KeyOverhead: 260} {
+		tm, stored := newTxnMachine(t, 1<<20), 0
+		tm.o.FS, tm.o.Version, tm.o.Halvings = vfs.NewMem(), version, 10
+		tm.reopen()
+		tm.do(func(tx *Txn) {
+			for ; stored < 1000; stored++ {
+				tx.Put(fmt.Appendf(nil, "%04d", stored), Row{Kind: String})
+			}
+		})
+		if stored != want {
+			t.Errorf("version %d: the call was ended after %d keys, want %d", version, stored, want)
+		}
 	}
 }

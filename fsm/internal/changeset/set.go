@@ -75,6 +75,7 @@ type Set struct {
 	bytes      int64 // of all keys and values
 	clean      int64 // of the changes that are not dirty
 	held       int64 // see Held
+	heldKeys   int64 // see HeldKeys
 	superseded int64 // of the previous rows of dirty changes
 	retain     int64 // see New
 }
@@ -97,8 +98,11 @@ func (s *Set) CleanBytes() int64 { return s.clean }
 // Held returns the bytes of the rows that were changed since ResetHeld. Unlike Bytes, it is the same on all nodes.
 func (s *Set) Held() int64 { return s.held }
 
-// ResetHeld begins a new count for Held. An attempt must begin next.
-func (s *Set) ResetHeld() { s.held = 0 }
+// HeldKeys returns how many of the rows in Held are not pages.
+func (s *Set) HeldKeys() int64 { return s.heldKeys }
+
+// ResetHeld begins a new count for Held and HeldKeys. An attempt must begin next.
+func (s *Set) ResetHeld() { s.held, s.heldKeys = 0, 0 }
 
 // SetClient sets the client of this node to which the following changes are attributed, or 0.
 func (s *Set) SetClient(client uint64) { s.client = client }
@@ -209,6 +213,9 @@ func (s *Set) hold(c *Change, before, after int) {
 	if c.heldBy != s.undo.attempt.serial {
 		c.heldBy, before = s.undo.attempt.serial, 0
 		s.held += int64(len(c.Entry.Key)) + cache.EntryOverhead
+		if c.Entry.Space&layout.PageBit == 0 {
+			s.heldKeys++
+		}
 	}
 	s.held += int64(after - before)
 }
