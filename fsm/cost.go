@@ -128,6 +128,7 @@ func (tx *Txn) AddCost(units int64) {
 	if tx.detach(); tx.rows.MustRetry() {
 		panic(cutOff{})
 	}
+	tx.watchMemory()
 }
 
 // AddByteCost adds the cost of reading a number of bytes.

@@ -102,7 +102,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 // runReads answers the calls of a request that only reads, until the transaction is aborted.
 func (x executor) runReads(req *Request) error {
 	tx := x.tx
-	req.Stale = tx.anyChanged(req.Watched)
+	req.Stale = len(req.Watched) > 0 && x.compareInRead(req.Watched)
 	for i := 0; i < len(req.Calls) && !req.Stale && !tx.Aborted(); i++ {
 		if i%payload.BatchCalls == 0 && !tx.rows.Detached() { // without the lock, the writer may change cached rows
 			preloader{cache: tx.env.store.Cache(), ks: tx.ks}.preloadRows(req.Calls[i:min(i+payload.BatchCalls, len(req.Calls))])
@@ -115,12 +115,43 @@ func (x executor) runReads(req *Request) error {
 			return err
 		}
 		x.writes = !c.Read && !c.Script
-		req.Replies = append(req.Replies, x.readWithinQuota(c.Args))
+		req.Replies = append(req.Replies, x.readInTurn(c))
 	}
 	if req.Atomic && req.Tentative != TryNothing && tx.request.quota.lacked != 0 {
 		tx.NeedLog() // the writes of a transaction cannot be left unanswered
 	}
 	return nil
+}
+
+// compareInRead is Txn.anyChanged outside the log. A watched key may have a long row, so it takes the turn as a call does.
+func (x executor) compareInRead(watched []Watched) (stale bool) {
+	tx := x.tx
+	tx.request.compares = true
+	defer func() {
+		tx.request.compares = false
+		tx.EndTurn()
+		cause := recover()
+		if cause != nil && cause != (cutOff{}) { // after a cutOff the read runs again
+			panic(cause)
+		}
+	}()
+	return tx.anyChanged(watched)
+}
+
+// readInTurn is readWithinQuota outside the log. If the call has stepped back for a large read, it runs again after that read, on
+// the same state.
+func (x executor) readInTurn(c *Call) resp.Reply {
+	tx := x.tx
+	lookups, misses := tx.lookups, tx.events.keyMisses
+	reply := x.readWithinQuota(c.Args)
+	if !tx.replies.wantsTurn {
+		return reply
+	}
+	reply.Drop() // a custom command may have caught the panic
+	tx.lookups, tx.events.keyMisses, tx.replies.wantsTurn = lookups, misses, false
+	tx.waitForTurn()
+	tx.Fail(x.begin(c))
+	return x.readWithinQuota(c.Args)
 }
 
 // readWithinQuota is executeRead within the quota of the request. If the reply exceeds the quota and cannot be deferred, this

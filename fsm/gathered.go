@@ -40,20 +40,78 @@ const turnShare = 64
 // awaitTurn lets large reads run one at a time. The limit applies to a single call, and a node does not have enough memory
 // for several calls that reach it. Logged calls run one at a time anyway.
 func (tx *Txn) awaitTurn(bytes, limit int64) {
-	if bytes <= limit/turnShare || tx.InLog() || tx.replies.hasTurn {
+	if bytes > limit/turnShare && !tx.InLog() {
+		tx.takeTurn()
+	}
+}
+
+// takeTurn acquires the turn. Any number of reads may wait for it, so a command does not wait with what it has built so far: see
+// executor.readInTurn. Scripts and streamed replies cannot begin again, and wait where they are.
+func (tx *Txn) takeTurn() {
+	if tx.replies.hasTurn {
 		return
 	}
 	if tx.detach(); tx.rows.MustRetry() || tx.failed() { // release the read lock first, or the log would wait as well
 		panic(cutOff{})
 	}
+	switch {
+	case tx.tryTurn():
+	case tx.inCall && !tx.tentative && !tx.replies.inScript:
+		tx.replies.wantsTurn = true
+		panic(cutOff{})
+	default:
+		tx.waitForTurn()
+	}
+}
+
+func (tx *Txn) tryTurn() bool {
+	select {
+	case tx.env.largeRead <- struct{}{}:
+		tx.replies.hasTurn = true
+	default:
+	}
+	return tx.replies.hasTurn
+}
+
+func (tx *Txn) waitForTurn() {
+	tx.rows.Idle()
 	tx.env.largeRead <- struct{}{}
 	tx.replies.hasTurn = true
+}
+
+// WillKeep announces memory that a call needs, and that no limit applies to, such as a row that is too long for the cache. A
+// large read waits for its turn. It has no effect in the log.
+func (tx *Txn) WillKeep(bytes int64) {
+	limit := tx.UnitBytes()
+	if !tx.inCall && !tx.request.compares || tx.InLog() || limit == 0 || bytes <= limit/turnShare {
+		return
+	}
+	// Detaching writes the buffers, which is not worth it for a read that need not wait.
+	if tx.rows.NonBlocking || tx.rows.Attached || !tx.tryTurn() {
+		tx.takeTurn()
+	}
+}
+
+// watchCost is the cost after which a long read looks at the memory of the process again.
+const watchCost = 50_000
+
+// watchMemory bounds the memory that commands do not count. Building anything has a cost, so a command that needs much memory
+// is a long read. While the process is short of memory, all long reads count as large.
+func (tx *Txn) watchMemory() {
+	if tx.env.memoryShort == nil || !tx.inCall {
+		return
+	}
+	tx.cost.setLimit(tx.Cost() + watchCost)
+	if tx.env.memoryShort() {
+		tx.takeTurn()
+	}
 }
 
 // EndTurn releases the semaphore for large reads, if the command holds it. It is called when a command has ended. From
 // then on, the reply is charged to the quota of the request (Request.Room) or to the memory of the calling script.
 func (tx *Txn) EndTurn() {
 	if tx.replies.hasTurn {
+		tx.rows.Idle() // it keeps the last row that was read
 		<-tx.env.largeRead
 		tx.replies.hasTurn = false
 	}

@@ -17,10 +17,13 @@ func TestLargeReadsTakeTurns(t *testing.T) {
 	const readers = 8
 	var running atomic.Int32
 	var begun sync.WaitGroup
+	var runs atomic.Int32
 	begun.Add(readers)
 	o := testOptions(t, vfs.NewMem())
 	o.Version, o.Exec = gate.Next, func(tx *Txn, _ [][]byte) resp.Reply {
-		begun.Done()
+		if runs.Add(1) <= readers { // a read that has to wait runs twice
+			begun.Done()
+		}
 		gathered := tx.Gather()
 		gathered.Add(tx.UnitBytes() / 2)
 		defer running.Add(-1)
@@ -40,4 +43,38 @@ func TestLargeReadsTakeTurns(t *testing.T) {
 		})
 	}
 	reads.Wait()
+}
+
+// TestReadsTakeTheTurnUnasked: commands that count no memory are large all the same if they load a long row, or work long while
+// memory is short.
+func TestReadsTakeTheTurnUnasked(t *testing.T) {
+	tm, short := newTxnMachine(t, 1<<20), false
+	tm.o.FS, tm.o.Version, tm.o.MemoryShort = vfs.NewMem(), gate.Next, func() bool { return short }
+	tm.reopen()
+	tm.do(func(tx *Txn) {
+		tx.Put([]byte("long"), Row{Kind: String, Value: make([]byte, 3<<20)})
+		tx.Put([]byte("brief"), Row{Kind: String, Value: make([]byte, 100)})
+	})
+	tm.reopen()
+	for _, c := range []struct {
+		key          string
+		cost         int64
+		short, large bool
+	}{
+		{"long", 0, false, true},
+		{"brief", 0, true, false},
+		{"brief", attachedCostMax, false, false},
+		{"brief", attachedCostMax, true, true},
+	} {
+		short = c.short
+		large := false
+		tm.read(func(tx *Txn) {
+			tx.Lookup([]byte(c.key))
+			tx.AddCost(c.cost)
+			large = tx.replies.hasTurn
+		})
+		if large != c.large || len(tm.m.env.largeRead) != 0 {
+			t.Errorf("%+v: the read had the turn: %v; turns left: %d", c, large, len(tm.m.env.largeRead))
+		}
+	}
 }

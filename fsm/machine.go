@@ -46,6 +46,8 @@ type Options struct {
 	Panicked func(cause any, stack []byte)
 	// LongRow is called with the size of a long row before that is read into memory. It may be nil.
 	LongRow func(bytes int)
+	// MemoryShort reports whether the process is short of memory, so that long reads must take turns. It may be nil.
+	MemoryShort func() bool
 	// Failed is called with the first error that makes the state unreliable, of Apply or of Pebble in the
 	// background. The replica must stop. It must not block, and may be nil.
 	Failed func(error)
@@ -79,20 +81,21 @@ type Machine struct {
 
 // environment is what the transactions of one machine share.
 type environment struct {
-	store     *store.Store
-	exec      Exec
-	panicked  func(cause any, stack []byte)
-	timestamp func(after int64) (micros int64, early bool)
-	halvings  uint8
-	expiry    expiry.Bounds
-	censuses  randomkey.Censuses
-	users     atomic.Pointer[Users]
-	catalogs  [Databases]index.Cache
-	counters  counters
-	readAhead readAhead // only the writer uses it
-	views     viewSet
-	seeds     atomic.Uint64 // see localSeed
-	largeRead chan struct{} // a semaphore: see Txn.awaitTurn
+	store       *store.Store
+	exec        Exec
+	panicked    func(cause any, stack []byte)
+	timestamp   func(after int64) (micros int64, early bool)
+	halvings    uint8
+	expiry      expiry.Bounds
+	censuses    randomkey.Censuses
+	users       atomic.Pointer[Users]
+	catalogs    [Databases]index.Cache
+	counters    counters
+	readAhead   readAhead // only the writer uses it
+	views       viewSet
+	seeds       atomic.Uint64 // see localSeed
+	largeRead   chan struct{} // a semaphore: see Txn.awaitTurn
+	memoryShort func() bool   // may be nil
 	// interrupted is done once Machine.Interrupt was called.
 	interrupted context.Context
 	interrupt   context.CancelFunc
@@ -125,10 +128,14 @@ func Open(o Options) (*Machine, error) {
 		return nil, err
 	}
 	env := &environment{store: s, exec: o.Exec, panicked: o.Panicked, halvings: o.Halvings, largeRead: make(chan struct{}, 1)}
-	env.timestamp = o.ReadTimestamp
+	env.timestamp, env.memoryShort = o.ReadTimestamp, o.MemoryShort
 	env.interrupted, env.interrupt = context.WithCancel(context.Background())
 	m := &Machine{store: s, env: env}
-	m.readers.New = func() any { return &Txn{env: env, rows: s.NewReader()} }
+	m.readers.New = func() any {
+		tx := &Txn{env: env, rows: s.NewReader()}
+		tx.rows.BeforeLongRow = tx.WillKeep
+		return tx
+	}
 	if err := m.loadUsers(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), s.Close(func() {}))
 	}

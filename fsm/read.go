@@ -88,6 +88,7 @@ func (m *Machine) withReader(fn func(tx *Txn) error) error {
 	tx := m.readers.Get().(*Txn)
 	state, err := tx.rows.Begin()
 	defer func() {
+		tx.EndTurn()
 		tx.rows.End()
 		tx.setRequest(nil)
 		tx.ks, tx.cost, tx.lookups, tx.replies.inScript, tx.inCall = nil, costMeter{}, lookupCounter{}, false, false

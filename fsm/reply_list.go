@@ -39,9 +39,10 @@ type replyBudget struct {
 	ofBatch   int64 // bytes of the lists of all reads between writes, since Apply was called
 	stored    int64 // bytes of the pages that the unit has stored since its last streamed reply
 
-	unwanted bool // another node answers the request
-	inScript bool // the replies go to a script
-	hasTurn  bool // see Txn.awaitTurn
+	unwanted  bool // another node answers the request
+	inScript  bool // the replies go to a script
+	wantsTurn bool // the call was abandoned, and runs again when it has the turn
+	hasTurn   bool // see Txn.awaitTurn
 
 	// Of the current read.
 	views   openViews

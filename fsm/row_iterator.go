@@ -105,11 +105,7 @@ func (it *rowIterator) decode(lazy bool) (row Row, err error) {
 	if err != nil || row.Kind != 0 {
 		return row, err
 	}
-	if stored, err = layout.WholeRow(it.rows.Engine(), it.Key(), stored); err != nil {
-		return row, err
-	}
-	it.rows.Stats.LoadedBytes += int64(len(stored))
-	return layout.DecodeRow(stored)
+	return it.rows.WholeRow(it.Key(), stored)
 }
 
 // Row decodes the current row as Txn.Peek does. live is false if the row has expired, is hidden or Unfinished, and after an error.

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
@@ -35,13 +36,28 @@ var limitAtStart = debug.SetMemoryLimit(-1)
 func ForClients(planned int64) int64 { return forClients(Available(), limitAtStart, planned) }
 
 func forClients(available, limit, planned int64) int64 {
-	if limit < math.MaxInt64/2 && (available == 0 || limit/4*5 < available) {
-		available = limit / 4 * 5
-	}
+	available = usable(available, limit)
 	if available == 0 {
 		return clientsUnknown
 	}
 	return max(min(available/clientsPart, available/5*4-planned), clientsMin)
+}
+
+// usable returns the available memory, or less if Go's limit implies that.
+func usable(available, limit int64) int64 {
+	if limit < math.MaxInt64/2 && (available == 0 || limit/4*5 < available) {
+		return limit / 4 * 5
+	}
+	return available
+}
+
+var usableAtStart = sync.OnceValue(func() int64 { return usable(Available(), limitAtStart) })
+
+// Short reports whether the heap, with its garbage, takes more than half of the memory. A single call may need another quarter.
+func Short() bool {
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	metrics.Read(sample)
+	return usableAtStart() > 0 && int64(sample[0].Value.Uint64()) > usableAtStart()/2
 }
 
 // large is the size of a request for which MakeRoom may be worth a collection.

@@ -60,7 +60,8 @@ func (r *Reader) Entry(space uint32, hash uint64, key []byte) *cache.Entry {
 	default:
 		e = r.load(space, hash, key)
 	}
-	if e.Found() != nil && r.err == nil { // a damaged page must not get into the cache, where it is not checked again
+	// A damaged page must not get into the cache, where it is not checked again. Nor must a row whose loading has released the lock.
+	if e.Found() != nil && r.err == nil && r.snapshot == nil {
 		s.cache.Offer(e, r.NoTouch)
 	}
 	return e
@@ -180,10 +181,20 @@ func (r *Reader) decode(stored []byte) (row datatype.Row, err error) {
 			return row, err
 		}
 	}
-	if long && r.store.onLongRow != nil {
+	return r.WholeRow(r.scratch, stored)
+}
+
+// WholeRow decodes the row that is stored at an engine key, and reads its parts if it has any.
+func (r *Reader) WholeRow(key, stored []byte) (row datatype.Row, err error) {
+	size := layout.WholeSize(stored)
+	if size >= layout.LongRow && r.BeforeLongRow != nil {
+		r.BeforeLongRow(size)
+	}
+	if size >= layout.LongRow && r.store.onLongRow != nil {
 		r.store.onLongRow(int(size))
 	}
-	if stored, err = layout.WholeRow(r.Engine(), r.scratch, stored); err != nil {
+	stored, err = layout.WholeRow(r.Engine(), key, stored)
+	if err != nil {
 		return row, err
 	}
 	r.Stats.LoadedBytes += size

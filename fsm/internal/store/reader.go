@@ -44,6 +44,7 @@ type ReadOptions struct {
 	Lazy        bool // a string of layout.LongRow or more that is too large for the cache stays in the engine
 	NoValue     bool // a string whose head has its header stays in the engine, unless the lookup is a prefetch
 	NonBlocking bool // ask for a retry instead of waiting for the engine
+	Attached    bool // ask for a retry instead of detaching or iterating
 	LastTry     bool // write the buffers, however large they are, instead of asking for a retry
 	Prefetching bool // keep loaded rows in the cache until they are used
 	// Clock, if not nil, measures ReadStats.DiskWait. It returns nanoseconds.
@@ -75,6 +76,8 @@ const (
 type Reader struct {
 	ReadOptions
 	Stats ReadStats
+	// BeforeLongRow, if not nil, gets the size of a long row before that is read into memory. It may detach the Reader, or panic.
+	BeforeLongRow func(bytes int64)
 
 	store    *Store
 	isWriter bool
@@ -199,7 +202,7 @@ func (r *Reader) EnsureWritten() bool {
 	case r.isWriter:
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-	case r.NonBlocking, !r.LastTry && (s.full.Load() != nil || s.active.Load().Bytes() > readerWriteMax):
+	case r.NonBlocking, r.Attached, !r.LastTry && (s.full.Load() != nil || s.active.Load().Bytes() > readerWriteMax):
 		r.retry = true
 		return false
 	}

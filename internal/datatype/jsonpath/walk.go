@@ -12,6 +12,14 @@ type Meter interface {
 	AddCost(units int64)
 }
 
+// A keeper is a Meter that also wants to know how much memory the matches of a path take.
+type keeper interface {
+	WillKeep(bytes int64)
+}
+
+// matchBytes is the memory of a Match, counted twice because a list is copied when it grows.
+const matchBytes = 2 * 32
+
 const (
 	// MatchesMax is the largest number of matches of one path.
 	MatchesMax = 1 << 20
@@ -62,7 +70,11 @@ func (w *Walker) Grow(size int) { w.workMax = max(w.workMax, workMaxFor(size)) }
 // Find returns the matches of a path in the order of Redis. A union may match a value several times. The text of an error is
 // the reply for the client.
 func (w *Walker) Find(p *Path) (matches []Match, err error) {
+	memory, counts := w.meter.(keeper)
 	w.walk(p.steps, Root(w.doc), func(m Match) bool {
+		if counts && len(matches) == cap(matches) {
+			memory.WillKeep(matchBytes * int64(len(matches)))
+		}
 		if matches = append(matches, m); len(matches) > MatchesMax {
 			w.err = errMatches
 		}
