@@ -157,6 +157,9 @@ func (a *applier) apply(e *Entry) error {
 		}
 		b := &e.Batches[i]
 		tx.entry.lasting = b.lastingArgument(&a.decoder)
+		if b.Local != nil && len(b.Payload) >= payload.LongArgMin {
+			a.decoder.Release() // the request has its own list of the arguments
+		}
 		var err error
 		if tx.replies.unwanted = b.Local == nil; b.Local != nil {
 			b.Local.run(func() { err = a.runRequest(b.Local, payload.IsUnit(b.Payload, tx.Version())) })
@@ -234,6 +237,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 		defer a.run.endUnit(&req.Refusal)
 		tx.checkUnitSlot(req.Slot, req.HasSlot)
 	}
+	last := lastWrite(req.Calls)
 	for i := 0; i < len(req.Calls) && !tx.failed(); i++ {
 		if i%payload.BatchCalls == 0 {
 			a.preloader.preload(req.Calls[i:min(i+payload.BatchCalls, len(req.Calls))])
@@ -247,7 +251,12 @@ func (a *applier) runRequest(req *Request, together bool) error {
 		if err := a.begin(c); err != nil {
 			return err
 		}
+		limited := tx.limitTrailingRead(req, last)
 		reply := a.run.execute(c.Args)
+		if limited && reply.Text == errUnitCost.Text {
+			req.postponeRest(false, tx.ks.Users)
+			return nil
+		}
 		if !c.Read && tx.mustWait() && !tx.failed() {
 			req.postponeRest(true, tx.ks.Users)
 			req.Moving = tx.metMovingSlot()

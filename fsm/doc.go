@@ -76,6 +76,8 @@
 //	event_log.go          messages and notifications for the Observer
 //	clock.go              the time of a call; timestamp.go has the times that scripts see
 //	tentative.go          writes that run as a read until they change something
+//	trial.go              finds the reads of a pipeline that are too costly for the log
+//	gathered.go           the memory that commands need, and the turn of large reads
 //
 // Replies that are too large for memory are streamed from a view (view.go) by long_reply.go,
 // long_string.go, long_text.go and deferred_read.go. expire.go and sweep.go find and delete expired keys. draft.go,

@@ -47,6 +47,7 @@ type Memory struct {
 	DataBytes int64 // size of the data set
 	Evictable bool  // there are keys that the policy may evict
 	Evicted   int64 // bytes that were evicted since the start
+	Swept     int64 // keys and fields that sweeps have deleted since the start, and the equivalent of garbage
 }
 
 // Over reports whether the data set exceeds its limit.
@@ -67,7 +68,8 @@ func (m *Machine) Memory() Memory {
 	if settings.Following.Active {
 		effective.MaxMemory = 0
 	}
-	return Memory{effective, limit != (Limit{}), m.memory.bytes.Load(), m.memory.evictable.Load(), m.env.counters.evictedBytes.Load()}
+	c := &m.env.counters
+	return Memory{effective, limit != (Limit{}), m.memory.bytes.Load(), m.memory.evictable.Load(), c.evictedBytes.Load(), c.swept.Load()}
 }
 
 // PeakDataBytes returns the largest size of the data set since its last call, or 0 if nothing was applied

@@ -47,7 +47,7 @@ type Stats struct {
 type counters struct {
 	hits, misses                    atomic.Uint64
 	expired, expiredFields, evicted atomic.Uint64
-	evictedBytes                    atomic.Int64
+	evictedBytes, swept             atomic.Int64
 }
 
 // Stats returns the current statistics. Those of a closed machine are zero.

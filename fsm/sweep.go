@@ -37,9 +37,10 @@ type sweep struct {
 	limit int
 	keys  int // deleted so far
 	parts int // fields, and the equivalent of garbage, deleted so far
+	steps int // the equivalent of the work on indexes
 }
 
-func (s *sweep) left() int { return s.limit - s.keys - s.parts }
+func (s *sweep) left() int { return s.limit - s.keys - s.parts - s.steps }
 
 func (s *sweep) run() int {
 	tx := s.tx
@@ -56,7 +57,7 @@ func (s *sweep) run() int {
 		case d.isNote(garbageNote):
 			s.parts += s.sweepGarbage(d.key, s.left())
 		case d.isNote(indexNote):
-			s.parts += s.sweepIndexes(d.key)
+			s.steps += s.sweepIndexes(d.key)
 		case s.isTimes(d.key):
 			s.parts += s.sweepFields(d, s.left())
 		default:
@@ -74,7 +75,8 @@ func (s *sweep) run() int {
 		return 0
 	}
 	tx.env.counters.expired.Add(uint64(s.keys))
-	return s.keys + s.parts
+	tx.env.counters.swept.Add(int64(s.keys + s.parts))
+	return s.keys + s.parts + s.steps
 }
 
 // oldest returns the expired keys that the sweep may delete. If bounded is set, long names shorten the list.

@@ -146,7 +146,7 @@ func (tx *Txn) boundBytes() {
 func (tx *Txn) AddScriptCost(units int64) {
 	if tx.write {
 		tx.entry.work.Cost += max(units, 0)
-	} else if tx.rows.NonBlocking {
+	} else if tx.rows.NonBlocking || tx.rows.Attached {
 		tx.cost.ofReads += max(units, 0)
 	}
 }

@@ -30,7 +30,9 @@ func (s *Spec) CallOf(db int, args [][]byte) fsm.Call {
 		args = hashPasswords(args)
 	}
 	makes := s.BuildsLargeValue || s.BuildsLargeValueIf != nil && s.BuildsLargeValueIf(args)
-	return fsm.Call{DB: db, Args: args, Read: !s.MayWrite(args), Script: s.Flags&RunsScript != 0, Makes: makes, Takes: s.takes}
+	read, script := !s.MayWrite(args), s.Flags&RunsScript != 0
+	slow := script || read && s.Flags&Fast == 0
+	return fsm.Call{DB: db, Args: args, Read: read, Script: script, Slow: slow, Makes: makes, Takes: s.takes}
 }
 
 // mayBeTried reports whether a command that writes can run within a read: see fsm.Txn.TryWrite. That is not so for a command

@@ -100,6 +100,7 @@ func (n *Node) stateOptions() fsm.Options {
 		Panicked:        func(cause any, stack []byte) { timings.recordPanic("a command", cause, stack) },
 		Prefetcher:      n.table.Prefetches,
 		LongRow:         memory.MakeRoom,
+		MemoryShort:     memory.Short,
 		Clock:           func() int64 { return int64(clock()) },
 		Logger:          pebbleLogger{n.cfg.Logger.Sugar()},
 		Events:          timings.engine(),
@@ -212,14 +213,14 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 	}
 	writer := &request.Writer{Group: g, State: state, Waits: p.waits, Closing: closing, Timeout: cfg.RequestTimeout, MeasureSpace: space.Measure}
 	chores := chore.NewProposer(writer.WriteChore, p.clock, cfg.Logger)
-	sweeper := &chore.Sweeper{Proposer: chores}
+	sweeper := &chore.Sweeper{Proposer: chores, Memory: state.Memory, Due: n.expireDue}
 	scrub := &scrubber{check: state.Check, group: g, closing: closing, logger: cfg.Logger}
 	n.hub.group, n.relays.members = g, g.Peers
 	n.timestamps.self, n.timestamps.group = n.id.NodeID, g
 	n.versions = &versions{id: n.id, limit: cfg.MaxClusterVersion, table: n.table, group: g, state: state, chores: chores, leading: n.Leading, waits: p.waits,
 		clock: p.clock, closing: closing, heartbeat: cfg.HeartbeatInterval, timeout: cfg.RequestTimeout, logger: cfg.Logger}
 	n.requests = request.NewExecutor(request.Config{Table: n.table, Group: g, State: state, Writer: writer, Versions: n.versions,
-		Freshness: n.catchUp, AdvanceTime: sweeper.AdvanceTime, Publish: func(m fsm.Message) { n.hub.publish(m) },
+		Freshness: n.catchUp, AdvanceTime: sweeper.AdvanceTime, Reclaim: sweeper.Reclaim, Publish: func(m fsm.Message) { n.hub.publish(m) },
 		LocalReads: cfg.Reads == ReadsLocal, RefusesWrites: n.refusesWrites, DraftBytes: p.draftBytes, Logger: cfg.Logger})
 	n.backups = backup.NewManager(backup.Env{FS: n.dir.FS(), Dir: n.dir.Path(datadir.BackupDir), Checkpoint: state.Checkpoint,
 		Shards: n.shardCount, Logger: cfg.Logger, NewHeader: func() backup.Header {
@@ -275,9 +276,7 @@ func (n *Node) releaseCheckpoints(before, now raftnode.Space) {
 // expire deletes expired keys if this node leads. After an error the next tick continues, or the next leader.
 func (n *Node) expire(sweeper *chore.Sweeper) {
 	start := time.Now()
-	for found := true; found && n.Leading() && n.expireDue(); {
-		found, _ = sweeper.Sweep()
-	}
+	sweeper.CatchUp(n.Leading)
 	n.timings.record(nodeinfo.EventExpire, time.Since(start))
 }
 

@@ -52,19 +52,28 @@ func (w *world) straining(n *simNode, in *simInput) *fsm.Request {
 			line += " " + in.value + strconv.Itoa(i)
 		}
 		return clientRequest(n.node, line)
-	case "lateincr": // the INCR is postponed
+	case "lateincr": // the INCR is postponed, or waits for a read that runs outside the log
+		if w.events%2 == 0 {
+			return clientRequest(n.node, strings.Join(simBallast, " "), "KEYS "+simBallast[1], "INCR "+in.key)
+		}
 		return &fsm.Request{Calls: []fsm.Call{simCall(false, simBallast...), simCall(false, "INCR", in.key)}}
 	}
 	return nil
 }
 
-// dropBallast takes the ballast and its reply out of a request that was answered.
+// dropBallast takes the calls on the ballast and their replies out of a request that was answered.
 func (op *simOp) dropBallast() {
 	req := op.req
 	if len(req.Replies) != len(req.Calls) {
 		op.node.w.fail("client %d: %s has %d replies to %d calls", op.client, op.input.kind, len(req.Replies), len(req.Calls))
 	}
-	if i := slices.IndexFunc(req.Calls, func(c fsm.Call) bool { return string(c.Args[1]) == simBallast[1] }); i >= 0 {
+	for i := len(req.Calls) - 1; i >= 0; i-- {
+		if args := req.Calls[i].Args; len(args) < 2 || string(args[1]) != simBallast[1] {
+			continue
+		}
+		if found := req.Replies[i]; req.Calls[i].Read && !req.Replies[0].IsError() && !found.IsError() && len(found.Elems) != 1 {
+			op.node.w.fail("client %d: a read has missed the write before it", op.client)
+		}
 		req.Calls, req.Replies = slices.Delete(req.Calls, i, i+1), slices.Delete(req.Replies, i, i+1)
 	}
 }

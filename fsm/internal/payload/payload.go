@@ -303,6 +303,7 @@ func (d *Decoder) decodeCall() (c Call, ok bool, err error) {
 		return Call{}, false, fmt.Errorf("%w: a call without a name", errPayload)
 	}
 	first := len(d.args)
+	d.args = slices.Grow(d.args, int(min(count, argsAtOnceMax))) // growing step by step would leave four times as much garbage
 	for range count {
 		arg, err := d.text()
 		if err != nil {
@@ -322,6 +323,9 @@ func (d *Decoder) Number(limit uint64) (uint64, error) {
 	d.rest = d.rest[size:]
 	return n, nil
 }
+
+// argsAtOnceMax limits what a damaged count of arguments can make a decoder allocate.
+const argsAtOnceMax = 1 << 20
 
 // argsKeepMax is the largest argument list that a decoder keeps for reuse.
 const argsKeepMax = 1 << 10
@@ -362,6 +366,7 @@ type Call struct {
 	Script bool     // runs a script, which may turn out to change nothing; Apply ignores this
 	Takes  bool     // removes something from a key, and so changes nothing if it finds nothing; the Machine ignores this
 	Makes  bool     // builds a value from other keys, so that Machine.Draft can execute it; Apply ignores this
+	Slow   bool     // a read or a script whose cost may grow with the data: see Machine.FirstCostly
 	Aside  bool     // a read that no client has asked for: its lookups are neither hits nor misses
 }
 

@@ -3,9 +3,7 @@ package chore
 
 import (
 	"errors"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -78,46 +76,4 @@ func (p *Proposer) backOff(name string) time.Duration {
 	length := min(max(2*p.pauses[name].length, pauseMin), pauseMax)
 	p.pauses[name] = pause{length, p.clock() + length}
 	return length
-}
-
-// SweepMax limits the expired keys that one log entry deletes.
-const SweepMax = 512
-
-// SweepCall returns the call that deletes up to limit expired keys.
-func SweepCall(limit int64) fsm.Call {
-	return fsm.Call{Args: [][]byte{[]byte("SWEEPEXPIRED"), strconv.AppendInt(nil, limit, 10)}}
-}
-
-// Sweeper deletes expired keys through the log.
-//
-// Before gate.BoundedChores only the number of keys bounds a sweep, and the state machine refuses a sweep whose keys have too
-// many bytes. After a refusal the sweeper asks for a single key, and doubles its limit with each success.
-type Sweeper struct {
-	Proposer  *Proposer
-	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
-}
-
-// Sweep deletes one batch of expired keys, and reports whether it found any.
-func (s *Sweeper) Sweep() (found bool, err error) {
-	limit := SweepMax - s.reduction.Load()
-	reply, err := s.Proposer.Log(SweepCall(limit))
-	if err == nil {
-		s.reduction.Store(max(SweepMax-2*limit, 0))
-	} else if errors.Is(err, errRefused) {
-		s.reduction.Store(SweepMax - 1)
-	}
-	return err == nil && reply.Int > 0, err
-}
-
-// AdvanceTime logs an entry, which brings the time of the state up to the present. The entry is a sweep, or an empty one
-// while sweeps are paused.
-func (s *Sweeper) AdvanceTime() error {
-	_, err := s.Sweep()
-	switch {
-	case errors.Is(err, errRefused):
-		return nil
-	case errors.Is(err, errPaused):
-		return s.Proposer.write(&fsm.Request{Calls: []fsm.Call{SweepCall(0)}, Users: fsm.Unchecked})
-	}
-	return err
 }

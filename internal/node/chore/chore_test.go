@@ -78,7 +78,7 @@ func TestSweeperAsksForLess(t *testing.T) {
 	s := Sweeper{Proposer: c}
 	for range 50 {
 		now += tick
-		_, _ = s.Sweep()
+		_, _ = s.sweep(1)
 	}
 	if swept := m.Stats().ExpiredKeys; swept != keys || warnings.Len() == 0 || last != strconv.Itoa(SweepMax) {
 		t.Errorf("%d keys were swept with %d warnings, and the last sweep has asked for %s", swept, warnings.Len(), last)

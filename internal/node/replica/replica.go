@@ -275,6 +275,17 @@ func (r *Replica) TryRead(req *fsm.Request, now int64) (done bool, err error) {
 	return r.machine.Load().TryRead(req, now)
 }
 
+// FirstCostly returns the first call that should not run in the log: see fsm.Machine.FirstCostly.
+func (r *Replica) FirstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) int {
+	if mayBlock {
+		r.mu.RLock()
+	} else if !r.mu.TryRLock() { // the machine is being replaced
+		return 0
+	}
+	defer r.mu.RUnlock()
+	return r.machine.Load().FirstCostly(req, calls, mayBlock)
+}
+
 // ExpireDue reports whether any keys have expired by the given time.
 func (r *Replica) ExpireDue(now int64) bool {
 	r.mu.RLock()

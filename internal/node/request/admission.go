@@ -1,6 +1,7 @@
 package request
 
 import (
+	"slices"
 	"time"
 
 	"redoubt/fsm"
@@ -17,6 +18,7 @@ type admission struct {
 	memory   func() fsm.Memory
 	space    func() raftnode.Space // on the disks of the cluster
 	waits    Waits
+	reclaim  func(timeout time.Duration)
 	timeout  time.Duration
 
 	budget maxmemory.Budget
@@ -38,7 +40,7 @@ var noLimits = limits{commands: everyCommand, space: raftnode.SpaceOK}
 func (a *admission) lacksCommands() bool { return int64(a.table.Newest()) > a.settings().Commands }
 
 // reserve returns the limits that apply to calls, and reserves the bytes that they may add until release. It may wait for
-// evictions.
+// evictions and sweeps.
 func (a *admission) reserve(calls []fsm.Call) (l limits, reserved int64) {
 	l = noLimits
 	if a.lacksCommands() {
@@ -46,12 +48,48 @@ func (a *admission) reserve(calls []fsm.Call) (l limits, reserved int64) {
 	}
 	if l.space = a.space(); l.space == raftnode.SpaceOK && a.memory().MaxMemory > 0 {
 		if size := a.addedBytes(calls); size > 0 {
-			if l.full = !a.waits.Reserve(&a.budget, size, a.memory, a.timeout); !l.full {
+			if l.full = !a.reserveBytes(size); !l.full {
 				reserved = size
 			}
 		}
 	}
 	return l, reserved
+}
+
+// reserveBytes reserves room in the data set, and reports whether there is any. Expired keys and the garbage of trims take room
+// until they are swept, but are no reason to refuse a write.
+func (a *admission) reserveBytes(size int64) bool {
+	for tries := 0; !a.waits.Reserve(&a.budget, size, a.memory, a.timeout); tries++ {
+		a.reclaim(a.timeout)
+		if a.memory().Over() || tries == reclaimsMax {
+			return false
+		}
+	}
+	return true
+}
+
+// reclaimsMax is how often a write tries again after other writes have taken the room that sweeps have made.
+const reclaimsMax = 16
+
+// failsScripts reports whether calls have a script that would find the data set full. The log decides that, so the sweeps
+// have to come first.
+func failsScripts(m fsm.Memory, calls []fsm.Call) bool {
+	return m.Over() && !m.Evictable && slices.ContainsFunc(calls, func(c fsm.Call) bool { return c.Script && !c.Read })
+}
+
+// untilRoom returns how many calls to attempt while the data set is full. A write that needs room waits for the next attempt if
+// a call before it deletes something.
+func (a *admission) untilRoom(calls []fsm.Call) int {
+	deletes := false
+	for i := range calls {
+		c := &calls[i]
+		if !a.writesWith(c, command.DenyOOM) {
+			deletes = deletes || c.Takes || a.writesWith(c, command.Write) && len(a.table.Find(c.Args).Keys) == 0
+		} else if deletes {
+			return i
+		}
+	}
+	return len(calls)
 }
 
 // tryReserve is reserve without waiting. ok is false, and nothing is reserved, if any limit applies.
@@ -60,6 +98,9 @@ func (a *admission) tryReserve(calls []fsm.Call) (reserved int64, ok bool) {
 		return 0, false
 	}
 	m := a.memory()
+	if failsScripts(m, calls) {
+		return 0, false
+	}
 	if m.MaxMemory > 0 {
 		reserved = a.addedBytes(calls)
 	}

@@ -2,8 +2,8 @@
 // from the local state.
 //
 // A request may take several attempts, because its log entry was full, because one of its keys is held (locked while a
-// large value is built from it), or because a large call runs outside the log, apart from the calls around it. Each
-// attempt begins with the first unanswered call, and ends with an outcome. Only Writer.pursue acts on outcomes.
+// large value is built from it), or because a large call or a costly read runs outside the log, apart from the calls
+// around it. Each attempt begins with the first unanswered call, and ends with an outcome. Only Writer.pursue acts on outcomes.
 //
 //	Executor   the entry points; decides how each attempt is made
 //	admission  refuses calls for lack of disk space, memory or support by all nodes

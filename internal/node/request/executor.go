@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -31,6 +32,7 @@ type State interface {
 	Memory() fsm.Memory
 	Read(req *fsm.Request, now int64) (agree bool, err error)
 	TryRead(req *fsm.Request, now int64) (done bool, err error)
+	FirstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) int
 	draftState
 }
 
@@ -48,8 +50,9 @@ type Config struct {
 	Writer        *Writer // its Waits, Closing and Timeout apply to all requests
 	Versions      Versions
 	Freshness     Freshness
-	AdvanceTime   func() error      // chore.Sweeper.AdvanceTime
-	Publish       func(fsm.Message) // for keymiss events
+	AdvanceTime   func() error                // chore.Sweeper.AdvanceTime
+	Reclaim       func(timeout time.Duration) // chore.Sweeper.Reclaim
+	Publish       func(fsm.Message)           // for keymiss events
 	LocalReads    bool
 	RefusesWrites func() bool // whether the node is a read-only learner; nil: never
 	DraftBytes    int64       // 0: draftBytes
@@ -60,6 +63,7 @@ type Config struct {
 type Executor struct {
 	table    *command.Table
 	group    Group
+	state    State
 	versions Versions
 	publish  func(fsm.Message)
 	readOnly func() bool
@@ -76,7 +80,8 @@ type Executor struct {
 // NewExecutor returns an executor.
 func NewExecutor(c Config) *Executor {
 	w := c.Writer
-	a := &admission{table: c.Table, settings: c.State.Settings, memory: c.State.Memory, space: c.Group.Space, waits: w.Waits, timeout: w.Timeout}
+	a := &admission{table: c.Table, settings: c.State.Settings, memory: c.State.Memory, space: c.Group.Space, waits: w.Waits,
+		reclaim: c.Reclaim, timeout: w.Timeout}
 	r := &reader{group: c.Group, state: c.State, waits: w.Waits, closing: w.Closing, advanceTime: c.AdvanceTime,
 		freshness: c.Freshness, local: c.LocalReads}
 	d := &drafter{table: c.Table, state: c.State, writer: w, refusal: a.spaceRefusal, readError: r.result,
@@ -85,11 +90,11 @@ func NewExecutor(c Config) *Executor {
 	if c.RefusesWrites == nil {
 		c.RefusesWrites = func() bool { return false }
 	}
-	return &Executor{table: c.Table, group: c.Group, versions: c.Versions, publish: c.Publish,
+	return &Executor{table: c.Table, group: c.Group, state: c.State, versions: c.Versions, publish: c.Publish,
 		readOnly: c.RefusesWrites, closing: w.Closing, logger: c.Logger, admission: a, reader: r, writer: w, drafter: d}
 }
 
-// Do executes the calls of a request in order, with nothing in between, and fills in the replies.
+// Do executes the calls of a request in order, and fills in the replies. Other requests may come between its attempts.
 //
 // If any call is a write, the writes become durable on a majority, and the reads see the state at their position in the log.
 // Otherwise nothing is logged, and neither are most pops and scripts that change nothing: see tentative.go. A write that lacks
@@ -103,6 +108,9 @@ func (e *Executor) Do(req *fsm.Request) error {
 	if req.NoWrites && slices.ContainsFunc(req.Calls, isScript) {
 		return e.runScriptsAsReads(req)
 	}
+	if slices.ContainsFunc(req.Calls, isScript) && failsScripts(e.state.Memory(), req.Calls) {
+		e.admission.reclaim(e.writer.Timeout)
+	}
 	h := hintOf(e.table, req)
 	if e.hints.worthTrying(h) {
 		view := e.group.View()
@@ -114,6 +122,7 @@ func (e *Executor) Do(req *fsm.Request) error {
 		}
 	}
 	logged := hasWrite(req)
+	req.Latest = req.Latest || logged // wherever its reads run
 	if err := e.run(req); err != nil {
 		return err
 	}
@@ -157,7 +166,7 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) || e.versions.MustAwait(req) ||
-		!e.servesAll(req.Calls) {
+		!e.servesAll(req.Calls) || e.firstCostly(req, req.Calls, false) >= 0 {
 		return nodeinfo.MustWait
 	}
 	e.bindToSlot(req)
@@ -243,8 +252,8 @@ func (e *Executor) publishKeyMisses(req *fsm.Request) {
 
 func (e *Executor) run(req *fsm.Request) error { return e.writer.execute(req, e.attemptNext) }
 
-// attemptNext attempts the unanswered calls of a request up to the next large call. A large call is an attempt of its own.
-// Calls that are not admitted are answered with the reason.
+// attemptNext attempts the unanswered calls of a request up to the next large call or costly read, which is an attempt of its
+// own. Calls that are not admitted are answered with the reason.
 func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	if err := e.awaitReady(req); err != nil {
 		return outcome{failed, err}
@@ -262,11 +271,20 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	} else if large > 0 {
 		calls = calls[:large]
 	}
+	costly := e.firstCostly(req, calls, true)
+	if costly == 0 {
+		calls, try = untilWrite(calls), func(part *fsm.Request) outcome { return e.readApart(req.Calls, part) }
+	} else if costly > 0 {
+		calls = calls[:costly]
+	}
 	l, reserved := e.admission.reserve(calls)
 	if large == 0 {
 		e.admission.release(reserved) // only one piece of a draft is in flight at a time
 	} else {
 		defer e.admission.release(reserved)
+	}
+	if l.full && !isIndivisible(req) {
+		calls = calls[:e.admission.untilRoom(calls)]
 	}
 	l.readOnly = req.NoWrites
 	refusals, first := e.admission.refusals(calls, l)

@@ -13,6 +13,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/node/chore"
 	"redoubt/raftnode"
 )
 
@@ -61,7 +62,9 @@ func newFakeNodeAt(t *testing.T, version uint32, halvings uint8) *fakeNode {
 	ctx, cancel := context.WithCancel(t.Context())
 	n := &fakeNode{t: t, machine: m, close: cancel, space: raftnode.SpaceOK, logged: map[string]int{}}
 	w := &Writer{Group: n, State: m, Waits: hookedWaits{Blocking{n, ctx.Done()}, n}, Closing: ctx, Timeout: time.Minute, MeasureSpace: func() {}}
-	n.Executor = NewExecutor(Config{Table: table, Group: n, State: m, Writer: w, Versions: n, Freshness: n,
+	sweeper := &chore.Sweeper{Proposer: chore.NewProposer(w.WriteChore, func() time.Duration { return 0 }, zap.NewNop()),
+		Memory: m.Memory, Due: func() bool { return m.ExpireDue(fakeTime) }}
+	n.Executor = NewExecutor(Config{Table: table, Group: n, State: m, Writer: w, Versions: n, Freshness: n, Reclaim: sweeper.Reclaim,
 		RefusesWrites: func() bool { return n.readOnly },
 		AdvanceTime:   func() error { return nil }, Publish: func(fsm.Message) {}, DraftBytes: testDraftBytes, Logger: zap.NewNop()})
 	return n

@@ -44,6 +44,9 @@ func hintOf(table *command.Table, req *fsm.Request) hint {
 		name = c.Args[1]
 	}
 	kind := xxhash.Sum64(name[max(0, len(name)-scriptTail):]) + uint64(len(name))*(busyAfter+1)
+	if c.Script && hasOtherWrite(req, c) { // what that write changes says nothing about the script alone
+		kind = ^kind
+	}
 	key := xxhash.Sum64(table.Find(c.Args).FirstKey(c.Args)) + uint64(c.DB)
 	return hint{kind: kind&^busyAfter | 1<<63, key: kind ^ key}
 }

@@ -79,7 +79,7 @@ func (w *Writer) pursue(req *fsm.Request, out outcome, next attempt) error {
 				req.Held = skipped
 				return nil
 			}
-			out = next(req)
+			fallthrough
 		case postponed:
 			if out = (outcome{kind: answered}); !req.LeaveRest() {
 				out = next(req)

@@ -1,0 +1,91 @@
+package chore
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"redoubt/fsm"
+)
+
+const (
+	// SweepMax limits the expired keys that one sweep deletes.
+	SweepMax = 512
+	// sweepsMax limits the sweeps of one proposal. They delete more keys than a log entry can write.
+	sweepsMax = 512
+)
+
+// SweepCall returns the call that deletes up to limit expired keys.
+func SweepCall(limit int64) fsm.Call {
+	return fsm.Call{Args: [][]byte{[]byte("SWEEPEXPIRED"), strconv.AppendInt(nil, limit, 10)}}
+}
+
+// Sweeper deletes expired keys and the garbage of trims through the log.
+//
+// Before gate.BoundedChores only the number of keys bounds a sweep, and the state machine refuses a sweep whose keys have too
+// many bytes. After a refusal the sweeper asks for a single key, and doubles its limit with each success.
+type Sweeper struct {
+	Proposer  *Proposer
+	Memory    func() fsm.Memory
+	Due       func() bool  // whether a sweep would find something
+	reduction atomic.Int64 // how far the limit of the next sweep is below SweepMax
+}
+
+// CatchUp sweeps until nothing is due, as long as its node leads.
+//
+// Clients wait for sweeps, so a round of the log has only one if that makes the data set shrink, however many keys have expired.
+// But pipelines may add far more keys in a round. The number of sweeps doubles until they keep up, and falls when they run empty.
+func (s *Sweeper) CatchUp(leading func() bool) {
+	sweeps, before := int64(1), s.Memory()
+	for leading() && s.Due() {
+		last, err := s.sweep(int(sweeps))
+		after := s.Memory()
+		swept := after.Swept - before.Swept
+		if err != nil || last == 0 && swept == 0 {
+			return
+		}
+		if after.DataBytes >= before.DataBytes {
+			sweeps *= 2
+		}
+		sweeps, before = max(min(sweeps, 2*swept/SweepMax, sweepsMax), 1), after
+	}
+}
+
+// Reclaim sweeps for a write that would be refused, until the data set is within its limit, the backlog is gone or the timeout has
+// passed. Any node may call it.
+func (s *Sweeper) Reclaim(timeout time.Duration) {
+	deadline := s.Proposer.clock() + timeout
+	for s.Memory().Over() && s.Due() && s.Proposer.clock() < deadline {
+		found, _ := s.sweep(1)
+		if found < SweepMax { // keys that expire one by one must not keep the write waiting
+			return
+		}
+	}
+}
+
+// sweep logs a number of sweeps, and returns how much the last one has deleted.
+func (s *Sweeper) sweep(count int) (last int64, err error) {
+	limit := SweepMax - s.reduction.Load()
+	reply, err := s.Proposer.Log(slices.Repeat([]fsm.Call{SweepCall(limit)}, count)...)
+	if err == nil {
+		s.reduction.Store(max(SweepMax-2*limit, 0))
+	} else if errors.Is(err, errRefused) {
+		s.reduction.Store(SweepMax - 1)
+	}
+	return reply.Int, err
+}
+
+// AdvanceTime logs an entry, which brings the time of the state up to the present. The entry is a sweep, or an empty one
+// while sweeps are paused.
+func (s *Sweeper) AdvanceTime() error {
+	_, err := s.sweep(1)
+	switch {
+	case errors.Is(err, errRefused):
+		return nil
+	case errors.Is(err, errPaused):
+		return s.Proposer.write(&fsm.Request{Calls: []fsm.Call{SweepCall(0)}, Users: fsm.Unchecked})
+	}
+	return err
+}

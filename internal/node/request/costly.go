@@ -1,0 +1,74 @@
+package request
+
+import (
+	"bytes"
+	"slices"
+
+	"redoubt/fsm"
+)
+
+// The reads of a pipeline with a write run in the log, so that the pipeline needs one sync. A costly read would hold up all other
+// clients there. It gets an attempt of its own instead, after the writes before it were applied, and before those behind it are
+// proposed. The same goes for a costly script that changes nothing.
+
+// firstCostly returns the index of the first of these calls of a request that is to run outside the log, or -1.
+func (e *Executor) firstCostly(req *fsm.Request, calls []fsm.Call, mayBlock bool) int {
+	if isIndivisible(req) || req.SkipHeld || !needsTrial(req, calls) {
+		return -1
+	}
+	return e.state.FirstCostly(req, calls, mayBlock)
+}
+
+// needsTrial reports whether calls would be logged, and include a slow one that only another call brings into the log.
+func needsTrial(req *fsm.Request, calls []fsm.Call) bool {
+	writes, slowRead, script := false, false, -1
+	for i := range calls {
+		c := &calls[i]
+		writes = writes || !c.Read
+		if c.Slow && c.Read {
+			slowRead = true
+		} else if c.Slow {
+			script = i
+		}
+	}
+	if slowRead || script < 0 {
+		return slowRead && writes
+	}
+	return hasOtherWrite(req, &calls[script]) // otherwise tryAsRead has dealt with the script
+}
+
+// hasOtherWrite reports whether a request has a write that is not a call of this script.
+func hasOtherWrite(req *fsm.Request, script *fsm.Call) bool {
+	return slices.ContainsFunc(req.Calls, func(c fsm.Call) bool { return !c.Read && !sameScript(&c, script) })
+}
+
+func sameScript(a, b *fsm.Call) bool { return a.Script && bytes.Equal(a.Args[1], b.Args[1]) }
+
+// untilWrite returns the first of some calls together with the reads that follow it. A script that may write stays alone.
+func untilWrite(calls []fsm.Call) []fsm.Call {
+	end := slices.IndexFunc(calls, func(c fsm.Call) bool { return !c.Read })
+	return calls[:max(end, 1)]
+}
+
+// readApart is an attempt at costly calls of a pipeline with writes. If a script turns out to write, all its calls in the pipeline
+// are left to the log, where they share a sync.
+func (e *Executor) readApart(pipeline []fsm.Call, req *fsm.Request) outcome {
+	changed, mayWrite := req.NeedsLog, hasWrite(req)
+	if mayWrite {
+		req.Tentative = e.mayTry(req)
+	}
+	err := e.read(req)
+	req.Tentative = fsm.TryNothing
+	if err == nil && mayWrite && req.NeedsLog {
+		for i := range pipeline {
+			c := &pipeline[i]
+			c.Slow = c.Slow && (c.Read || !sameScript(c, &req.Calls[0]))
+		}
+		return outcome{kind: postponed}
+	}
+	req.NeedsLog = changed
+	if err == nil {
+		e.storeScripts(req.Calls)
+	}
+	return outcomeOf(req, err)
+}
