@@ -27,6 +27,7 @@ func TestReleasedHandshake(t *testing.T) {
 		"opening-snapshot": &opening{Hello: releasedHello, Snapshot: true},
 		"opening-ask":      &opening{Hello: full, Ask: true},
 		"opening-relay":    &opening{Hello: full, Relay: true},
+		"opening-guest":    &opening{Hello: full, Guest: true},
 		"challenge":        &greeting{Nonce: nonce},
 		"greeting":         &greeting{Hello: releasedHello},
 		"refusal":          &greeting{Refused: &RefusedError{RefusedVersion, 3, "too old"}},

@@ -43,20 +43,52 @@ func testReleasedDirectory(t *testing.T, r firstrelease.Release) {
 		p.Start()
 		c := cluster{p}
 		c.awaitNewestVersion(t)
-		conn, err := nodetest.Dial(p.Addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, call := range found.Calls {
-			call.Compare(t, conn)
-		}
-		conn.Close()
+		p.compareCalls(found.Calls)
 		if !c.undoesEndlessScripts(t) {
 			t.Error("a script is still executed as in the first release")
 		}
 		p.MustDo("RAFT", "VERIFY")
 		p.Kill()
 	}
+}
+
+// compareCalls compares the replies of a node with those of a release.
+func (p *process) compareCalls(calls []firstrelease.Call) {
+	p.T.Helper()
+	conn, err := nodetest.Dial(p.Addr)
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	defer conn.Close()
+	for _, call := range calls {
+		call.Compare(p.T, conn)
+	}
+}
+
+// TestReleasedArchive verifies and searches the archive of each release, and restores it to two moments.
+func TestReleasedArchive(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	firstrelease.EachSince(t, gate.Shards, func(t *testing.T, r firstrelease.Release) {
+		dir, found := r.Archive(t)
+		key := filepath.Join(t.TempDir(), "key")
+		if err := os.WriteFile(key, found.Identity, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if out := mustRun(t, "archive", "verify", dir, "--identity", key); strings.Contains(out, " 0 state hashes") {
+			t.Error(out)
+		}
+		if flush, _ := awaitFound(t, dir, "--identity", key, "--command", "FLUSHALL"); flush != found.Flush {
+			t.Errorf("FLUSHALL is found at %s, by the release at %s", flush, found.Flush)
+		}
+		before := startRestored(t, "--from", dir, "--identity", key, "--before", found.Flush)
+		cluster{before}.awaitNewestVersion(t)
+		before.compareCalls(found.Calls)
+		before.MustDo("RAFT", "VERIFY")
+		if got := fmt.Sprint(startRestored(t, "--from", dir, "--identity", key).MustDo("KEYS", "*")); got != "[last]" {
+			t.Errorf("the archive ends with the keys %s", got)
+		}
+	})
 }
 
 // awaitNewestVersion waits until the states of all nodes are at the newest cluster version.
@@ -73,9 +105,6 @@ func TestLongNoWayBack(t *testing.T) {
 }
 
 func testNoWayBack(t *testing.T, r firstrelease.Release) {
-	if r.Version == raftnode.VersionMax {
-		t.Skip("this build has the version of the release")
-	}
 	p, value := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t)), strings.Repeat("v", 10_000)
 	p.Start()
 	cluster{p}.awaitNewestVersion(t)
@@ -231,11 +260,17 @@ func startUpgradeLoad(t *testing.T, c cluster, logs []firstrelease.Log) *upgrade
 		}
 	}
 	// Each kind of log has up to one client at each node, and each client a database of its own.
+	clients := 0
 	for kind, name := range slices.Sorted(maps.Keys(byName)) {
 		all := byName[name]
 		for i := range min(len(c), len(all)) {
 			p, from := c[(kind+i)%len(c)], i*len(all)/len(c)
-			l.done.Go(func() { l.repeat(p, 3+kind*4+i, slices.Concat(all[from:], all[:from]), codes) })
+			db := 3 + clients
+			clients++
+			if name == "search" {
+				db = 0 // the only one that has indexes
+			}
+			l.done.Go(func() { l.repeat(p, db, slices.Concat(all[from:], all[:from]), codes) })
 		}
 	}
 	l.goOn(200)
@@ -369,15 +404,21 @@ func (l *upgradeLoad) end() {
 // of a difference only while the next one begins.
 func (l *upgradeLoad) compare() {
 	l.t.Helper()
+	l.compareNodes(l.nodes)
+}
+
+// compareNodes is compare for the nodes of one shard.
+func (l *upgradeLoad) compareNodes(nodes cluster) {
+	l.t.Helper()
 	number := func(field string) int {
-		n, _ := strconv.Atoi(l.nodes.leader(l.t).RaftField(field))
+		n, _ := strconv.Atoi(nodes.leader(l.t).RaftField(field))
 		return n
 	}
 	for range 2 {
-		l.nodes[0].mustWrite("SET", "compared", "")
+		nodes[0].mustWrite("SET", "compared", "")
 		applied := number("applied")
 		nodetest.Eventually(l.t, "the states of all nodes are compared", func() bool {
-			for _, p := range l.nodes {
+			for _, p := range nodes {
 				if why := p.RaftField("corrupt"); why != "" {
 					l.t.Fatalf("node %d is corrupt: %s", p.ID, why)
 				}

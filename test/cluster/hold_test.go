@@ -136,7 +136,7 @@ func TestLongWayBack(t *testing.T) {
 }
 
 // testClusterReturns upgrades three nodes under load while they hold the version, and returns each of them to the release. This
-// build also writes an archive, of which the release knows nothing.
+// build also writes an archive, which the release continues if it knows archives.
 func testClusterReturns(t *testing.T, r firstrelease.Release, old string) {
 	version, archive := fmt.Sprint(r.Version), t.TempDir()
 	archived := []string{"REDOUBT_ARCHIVE=" + archive}

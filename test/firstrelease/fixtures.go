@@ -48,10 +48,13 @@ type Batch struct {
 	Payload []byte
 	Calls   []fsm.Call // if there are reads, which the payload lacks
 	// These are the fields of fsm.Request.
-	Atomic  bool
-	Watched []fsm.Watched
-	Users   uint64
-	Caller  string
+	Atomic    bool
+	Watched   []fsm.Watched
+	Users     uint64
+	Caller    string
+	Clustered bool
+	Slot      uint16
+	HasSlot   bool
 
 	Replies [][]byte // by RESP3; long ones may be abridged
 	Outcome string   // why not all calls were executed
@@ -63,7 +66,8 @@ func (b *Batch) Request() (*fsm.Request, error) {
 	if b.Calls != nil {
 		calls = slices.Clone(b.Calls)
 	}
-	return &fsm.Request{Calls: calls, Atomic: b.Atomic, Watched: b.Watched, Users: b.Users, Caller: b.Caller}, err
+	return &fsm.Request{Calls: calls, Atomic: b.Atomic, Watched: b.Watched, Users: b.Users, Caller: b.Caller,
+		Clustered: b.Clustered, Slot: b.Slot, HasSlot: b.HasSlot}, err
 }
 
 // Logs returns the recorded logs.
@@ -113,12 +117,57 @@ func (c *Call) Compare(t *testing.T, conn *nodetest.Conn) {
 // one that was left in the end. It ended by kill -9.
 func (r Release) Directory(t testing.TB) (dir string, found State) {
 	t.Helper()
+	return untar(t, r.Name+"/directory.tar.gz"), decode[State](t, r.Name+"/directory.gob.gz")
+}
+
+// Archive describes an encrypted archive. Its log ends with a FLUSHALL and a SET of the key "last".
+type Archive struct {
+	Identity []byte // the file that decrypts it
+	Flush    string // the index of the FLUSHALL
+	Calls    []Call // as answered just before it
+}
+
+// Archive makes a copy of an archive. Releases have one since they have shards.
+func (r Release) Archive(t testing.TB) (dir string, found Archive) {
+	t.Helper()
+	return untar(t, r.Name+"/archive.tar.gz"), decode[Archive](t, r.Name+"/archive.gob.gz")
+}
+
+// Move is a cluster of two shards that has crashed while slots 3000 to 3999 were moving from the first to the second.
+type Move struct {
+	Step   string // the last one that was logged
+	Shards []Shard
+	Calls  []Call // reads of keys of both shards, among them the moving ones
+}
+
+// Shard is the only node of a shard in a Move.
+type Shard struct {
+	Dir   string
+	Peer  string // the loopback address at which the other shard expects it
+	State State
+}
+
+// Moves makes copies of the data directories of interrupted moves.
+func (r Release) Moves(t testing.TB) []Move {
+	t.Helper()
+	moves := decode[[]Move](t, r.Name+"/moves.gob.gz")
+	for _, move := range moves {
+		for i := range move.Shards {
+			move.Shards[i].Dir = untar(t, fmt.Sprintf("%s/move-%s-%d.tar.gz", r.Name, move.Step, i+1))
+		}
+	}
+	return moves
+}
+
+// untar unpacks a file into a new directory.
+func untar(t testing.TB, name string) (dir string) {
+	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
-	archive := tar.NewReader(bytes.NewReader(unpack(t, r.Name+"/directory.tar.gz")))
+	archive := tar.NewReader(bytes.NewReader(unpack(t, name)))
 	for {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
-			return dir, decode[State](t, r.Name+"/directory.gob.gz")
+			return dir
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,7 @@
 package firstrelease
 
 import (
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -15,10 +16,11 @@ type Release struct {
 	commit  string
 }
 
-// All has the releases, the oldest first.
+// All has the releases, the oldest first. docs/RELEASING.md has their numbers.
 var All = []Release{
 	{"ac8bc2b", 1, "ac8bc2badd488bae14c5620cdc3ecc369c06cfdd"},
 	{"870e2c1", 2, "870e2c1d487e7ba3b28e2c75cdd5b011daec1c53"},
+	{"3a486da", 3, "3a486da4d98907f92e9b9c86c2149e71a50b35d0"},
 }
 
 // First is the oldest release.
@@ -30,7 +32,16 @@ var Last = All[len(All)-1]
 // Each runs a parallel subtest for each release.
 func Each(t *testing.T, test func(*testing.T, Release)) {
 	t.Helper()
+	EachSince(t, First.Version, test)
+}
+
+// EachSince is Each for the releases that know a cluster version.
+func EachSince(t *testing.T, version uint32, test func(*testing.T, Release)) {
+	t.Helper()
 	for _, r := range All {
+		if r.Version < version {
+			continue
+		}
 		t.Run(r.Name, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
@@ -38,13 +49,13 @@ func Each(t *testing.T, test func(*testing.T, Release)) {
 	}
 }
 
-// Sources returns a directory with the sources of the release. They come from the history of git: the test is skipped where there
-// is none, as in an archive of the sources.
+// Sources returns a directory with the sources of the release. They come from the history of git, which an archive of
+// the sources lacks: see nodetest.Missing.
 func (r Release) Sources(t testing.TB) string {
 	t.Helper()
 	archive, sources := filepath.Join(t.TempDir(), "sources.tar"), t.TempDir()
 	if out, err := exec.Command("git", "-C", nodetest.Root(), "archive", "--output", archive, r.commit).CombinedOutput(); err != nil {
-		t.Skipf("there is no history of git with release %s: %v: %s", r.Name, err, out)
+		nodetest.Missing(t, fmt.Sprintf("the history of git with release %s: %v: %s", r.Name, err, out))
 	}
 	if out, err := exec.Command("tar", "xf", archive, "-C", sources).CombinedOutput(); err != nil {
 		t.Fatalf("unpack the sources: %v: %s", err, out)

@@ -3,6 +3,7 @@ package firstrelease
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/gate"
 	"redoubt/internal/resp"
+	"redoubt/internal/shard"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
 	"redoubt/server"
@@ -30,19 +32,49 @@ func TestDirectory(t *testing.T) { Each(t, testDirectory) }
 
 func testDirectory(t *testing.T, r Release) {
 	dir, want := r.Directory(t)
+	if len(want.Hashes) < 700 {
+		t.Errorf("only %d entries are left to apply", len(want.Hashes))
+	}
+	want.replay(t, dir)
+}
+
+// TestMoves is TestDirectory for both shards of interrupted moves. Their logs also have the steps of a whole move.
+func TestMoves(t *testing.T) {
+	phases := map[string][2]shard.Phase{"piece": {shard.Gone, shard.Opened}, "fence": {shard.Fenced, shard.Opened},
+		"leave": {shard.Gone, shard.Readied}}
+	EachSince(t, gate.Shards, func(t *testing.T, r Release) {
+		found := map[string][2]shard.Phase{}
+		for _, move := range r.Moves(t) {
+			var records []*shard.Record
+			for _, s := range move.Shards {
+				record, err := shard.Decode(s.State.replay(t, s.Dir).Ownership())
+				if err != nil || len(s.State.Hashes) == 0 {
+					t.Fatalf("%s: %d entries were applied: %v", move.Step, len(s.State.Hashes), err)
+				}
+				records = append(records, record)
+			}
+			found[move.Step] = [2]shard.Phase{records[0].Out.Phase, records[1].In.Phase}
+		}
+		if !maps.Equal(found, phases) {
+			t.Errorf("the sources and the targets are in the phases %v, want %v", found, phases)
+		}
+	})
+}
+
+// replay applies the rest of the log in a data directory, and compares each hash and the final state.
+func (want *State) replay(t *testing.T, dir string) *fsm.Machine {
+	t.Helper()
 	m := openState(t, dir)
 	l := openLog(t, dir)
 	defer l.Close()
 	if err := raftnode.Replay(l, stateMachine{state: m}); err != nil {
 		t.Fatal(err)
 	}
-	if len(want.Hashes) < 700 {
-		t.Errorf("only %d entries were left to apply", len(want.Hashes))
-	}
 	for index, hash := range want.Hashes {
 		compareHash(t, m, int(index), hash)
 	}
 	want.compare(t, m)
+	return m
 }
 
 // TestBackup restores a backup of a program with commands of its own.
