@@ -26,19 +26,20 @@ const promptBytes = 64 << 10
 // applier applies committed entries to the state machine and to the membership, in order. It is raft's apply
 // thread, and has its own goroutine. The loop calls submit, and the appender calls restoreInOrder.
 type applier struct {
-	peers     *peerSet
-	log       *raftlog.Log
-	machine   StateMachine
-	life      *lifecycle
-	mail      *mailbox
-	index     *logIndexes
-	stats     *Stats
-	pending   *pendingSet
-	clock     *logClock
-	snapshots *snapshotter
-	addresses *addressBook
-	hasReader bool // see Config.KeepLog
-	changed   func()
+	peers       *peerSet
+	log         *raftlog.Log
+	machine     StateMachine
+	life        *lifecycle
+	mail        *mailbox
+	index       *logIndexes
+	stats       *Stats
+	pending     *pendingSet
+	clock       *logClock
+	snapshots   *snapshotter
+	addresses   *addressBook
+	hasReader   bool // see Config.KeepLog
+	changed     func()
+	broadcaster *broadcaster
 	// These two must run on the loop.
 	applyChange   func(appliedChange)
 	awaitReplaced func(...Member)
@@ -179,6 +180,7 @@ func (a *applier) setMembers(ms membership) {
 		a.life.fail(markCopy(a.log, a.peers.self, "another process has become this node, according to the log"))
 	}
 	a.addresses.membersChanged(before)
+	a.broadcaster.membersChanged(before)
 	a.changed()
 	for _, m := range before.Members {
 		if ms.removed(m.ID) && m.ID != a.peers.self {
@@ -274,6 +276,7 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 	out := Entry{Index: e.GetIndex(), Term: e.GetTerm()}
 	data := e.GetData()
 	changed := false
+	var err error
 	switch {
 	case e.GetType() == pb.EntryConfChange:
 		c, cc, err := decodeChange(data)
@@ -310,12 +313,14 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		}
 		ms, changed = ms.with(m)
 	case data[0] == entryVersion:
-		var err error
-		if ms, changed, err = ms.withVersion(data); err != nil {
-			return ms, false, err
-		}
+		ms, changed, err = ms.withVersion(data)
+	case data[0] == entryAttendance:
+		ms, changed, err = ms.withAttendance(data)
 	default:
-		return ms, false, newerEntry(fmt.Sprint("kind ", data[0]))
+		err = newerEntry(fmt.Sprint("kind ", data[0]))
+	}
+	if err != nil {
+		return ms, false, err
 	}
 	b.entries = append(b.entries, out)
 	return ms, changed, nil

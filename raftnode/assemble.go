@@ -50,7 +50,9 @@ func (g *Group) assembleNetwork(t *timing) {
 		founding: founding, lost: l.peerLost, yieldTo: func(id uint64) { g.mail.call(func() { l.handover.yieldTo(id) }) },
 		states: linkStates{peers: map[uint64]linkState{}}}
 	g.broadcaster = broadcaster{peers: peers, time: t, life: &g.life, wake: newSignal(),
+		deliveries: newDeliveries(peers, t), askLeader: g.requests.send,
 		receiver: &broadcastReceiver{peers: peers, time: t, handler: cfg.Broadcasts, process: runs.current,
+			missed: cfg.Missed, index: &g.index, links: &g.links.states,
 			leader:  func() uint64 { return g.view.get().Leader },
 			sources: map[uint64]*broadcastSource{}, detours: map[detour]time.Duration{}}}
 }
@@ -68,7 +70,7 @@ func (g *Group) assembleStorage(t *timing) {
 	g.applier = applier{peers: peers, log: cfg.Log, machine: cfg.Machine, life: &g.life, mail: &g.mail, index: &g.index,
 		stats: &g.stats, pending: &g.pending, clock: &g.clock, snapshots: &g.snapshots, addresses: &g.addresses,
 		hasReader: cfg.KeepLog != nil, changed: cfg.Changed, applyChange: l.applyChange, awaitReplaced: l.changes.replacements.await,
-		batch: applyBatch{origin: peers.process.run, pending: &g.pending}}
+		broadcaster: &g.broadcaster, batch: applyBatch{origin: peers.process.run, pending: &g.pending}}
 	g.applier.queue.init()
 	g.snapshots = snapshotter{logger: cfg.Logger, log: cfg.Log, machine: cfg.Machine, store: cfg.Snapshots, life: &g.life,
 		index: &g.index, stats: &g.stats, logBytes: cfg.SnapshotLogBytes, burstBytes: cfg.SnapshotBurstBytes,

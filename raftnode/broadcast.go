@@ -20,6 +20,8 @@ import (
 // A node that is stopped, for example for an upgrade, sends a farewell with the number of its messages. A receiver that
 // has all of them has missed nothing, however long the node is away, and reports no loss. There is no farewell after a
 // crash. A farewell does not count either if the receiver misses the whole next run of the node.
+//
+// Most losses concern no message that was promised to a client. delivery.go tells those apart.
 
 const (
 	// broadcastQueueMax is how many bytes may wait for the next frame. Further messages are lost.
@@ -42,19 +44,22 @@ type BroadcastHandler interface {
 // broadcaster sends broadcasts. It has its own goroutine, so that messages that arrive while it sends one frame go into
 // the next. The loop calls tick; add and notify may be called from any goroutine.
 type broadcaster struct {
-	peers    *peerSet
-	time     *timing
-	life     *lifecycle
-	receiver *broadcastReceiver
+	peers      *peerSet
+	time       *timing
+	life       *lifecycle
+	receiver   *broadcastReceiver
+	deliveries *deliveries
+	askLeader  func(request) bool // on the loop
 
 	wake  signal
 	ticks int // since the last pulse
 
-	mu    sync.Mutex
-	frame []byte // space for the header, then messages with their lengths; nil if there are no messages
-	next  uint64 // the number of the next message
-	first uint64 // the number of the first message in frame
-	pulse bool   // send a frame even if there are no messages
+	mu           sync.Mutex
+	frame        []byte // space for the header, then messages with their lengths; nil if there are no messages
+	next         uint64 // the number of the next message
+	first        uint64 // the number of the first message in frame
+	pulse        bool   // send a frame even if there are no messages
+	wantsReceipt bool   // likewise, and have it answered
 
 	// uncertain means that the group has ended without knowing the outcome of a proposal, which may have had messages.
 	uncertain bool
@@ -79,19 +84,56 @@ func (b *broadcaster) add(message []byte) {
 	b.wake.notify()
 }
 
+func (b *broadcaster) nextNumber() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.next
+}
+
+// requestReceipts makes a delivery wait for the messages before next.
+func (b *broadcaster) requestReceipts(d *delivery, next uint64) {
+	if !b.deliveries.end(d, next) {
+		return
+	}
+	b.mu.Lock()
+	b.wantsReceipt = true
+	b.mu.Unlock()
+	b.wake.notify()
+}
+
+// await returns the outcome of a delivery.
+func (b *broadcaster) await(d *delivery) error {
+	select {
+	case err := <-d.done:
+		return err
+	case <-b.life.ctx.Done():
+		return ErrUncertain
+	}
+}
+
+// membersChanged is called by the applier.
+func (b *broadcaster) membersChanged(before *membership) {
+	b.deliveries.settle()
+	b.receiver.membersChanged(before)
+}
+
 func (b *broadcaster) notify(message []byte) {
 	b.peers.sendAll(transport.Broadcast, append([]byte{frameNotice}, message...))
 }
 
 func (b *broadcaster) run() { b.wake.serve(b.life.ctx, b.flush) }
 
-// tick sends a pulse with every heartbeat.
-func (b *broadcaster) tick() {
+// tick sends a pulse with every heartbeat, and pursues the missing receipts.
+func (b *broadcaster) tick(hasLeader bool) {
 	if !b.receiver.isEnabled() || !b.time.heartbeatDue(&b.ticks) {
 		return
 	}
+	absences, waits := b.deliveries.beat(hasLeader)
+	for _, r := range absences {
+		b.askLeader(r)
+	}
 	b.mu.Lock()
-	b.pulse = true
+	b.pulse, b.wantsReceipt = true, b.wantsReceipt || waits
 	b.mu.Unlock()
 	if b.life.stepped {
 		b.flush()
@@ -103,22 +145,27 @@ func (b *broadcaster) tick() {
 // flush sends all waiting messages to all members.
 func (b *broadcaster) flush() {
 	b.mu.Lock()
-	frame, first, pulse := b.frame, b.first, b.pulse
+	frame, first, pulse, wantsReceipt := b.frame, b.first, b.pulse, b.wantsReceipt
 	if frame == nil {
 		frame, first = make([]byte, broadcastHeader), b.next
 	}
-	b.frame, b.pulse = nil, false
+	b.frame, b.pulse, b.wantsReceipt = nil, false, false
 	b.mu.Unlock()
 	if pulse {
 		b.receiver.reportSilence()
 	}
-	if len(frame) == broadcastHeader && !pulse {
+	if len(frame) == broadcastHeader && !pulse && !wantsReceipt {
 		return
 	}
 	frame[0] = frameBroadcast
 	binary.BigEndian.PutUint64(frame[1:], b.peers.process.run)
 	binary.BigEndian.PutUint64(frame[9:], first)
-	b.peers.sendAll(transport.Broadcast, frame)
+	if b.peers.version() < gate.AcknowledgedMessages {
+		b.peers.sendAll(transport.Broadcast, frame)
+		return
+	}
+	terms := b.deliveries.termsOf(first, wantsReceipt)
+	b.peers.sendAll(transport.Broadcast, terms.appendTo([]byte{frameDelivery}), frame[1:])
 }
 
 // withholdFarewell is called if the outcome of a proposal is unknown when the group ends.

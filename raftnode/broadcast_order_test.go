@@ -70,8 +70,9 @@ func TestBroadcastIsBounded(t *testing.T) {
 // newTestBroadcaster returns the broadcaster of node 1 of three, on a clock that stands still.
 func newTestBroadcaster(out Transport, handler BroadcastHandler) *broadcaster {
 	peers, clock := testPeers(out), testTiming(new(time.Duration))
-	return &broadcaster{peers: peers, time: clock, life: &lifecycle{stepped: true}, wake: newSignal(),
+	return &broadcaster{peers: peers, time: clock, life: &lifecycle{stepped: true}, wake: newSignal(), deliveries: newDeliveries(peers, clock),
 		receiver: &broadcastReceiver{peers: peers, time: clock, handler: handler, process: new(runs).current,
+			missed: func(uint64) {}, index: &logIndexes{},
 			leader: func() uint64 { return 1 }, sources: map[uint64]*broadcastSource{}, detours: map[detour]time.Duration{}}}
 }
 

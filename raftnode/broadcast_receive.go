@@ -16,6 +16,14 @@ import (
 // detour. A detour lasts for the same time.
 const detourElections = 2
 
+// The leader takes a member to be down after it has been silent for downElections election timeouts, or for downHeartbeats
+// if its connection has broken too.
+const downElections, downHeartbeats = 2, 2
+
+// receiptLagMax bounds the receipts that wait for an entry to be applied. A node that lags by more entries is asked again
+// with the next heartbeat.
+const receiptLagMax = 1024
+
 // detour is a route through this node for the broadcasts of one member to another.
 type detour struct{ from, to uint64 }
 
@@ -23,7 +31,10 @@ type detour struct{ from, to uint64 }
 type broadcastReceiver struct {
 	peers   *peerSet
 	time    *timing
-	handler BroadcastHandler // nil if this node ignores broadcasts
+	handler BroadcastHandler  // nil if this node ignores broadcasts
+	missed  func(from uint64) // see Config.Missed
+	index   *logIndexes
+	links   *linkStates
 	leader  func() uint64
 	process func(id uint64) processID // see runs.current
 
@@ -42,6 +53,10 @@ type broadcastSource struct {
 	passedOn    time.Duration // when the last frame came through the leader, or 0
 	silent      bool          // its silence was reported, or needs no report
 	left        processID     // the process whose farewell confirmed that nothing is missing, if any
+
+	unawaited bool   // at its last frame, deliveries did not wait for this node
+	confirmed uint64 // next, as of the last receipt
+	awaited   uint64 // the highest index at which it gets another receipt
 }
 
 func (b *broadcastReceiver) isEnabled() bool { return b.handler != nil }
@@ -59,12 +74,20 @@ func (b *broadcastReceiver) receive(from uint64, kind byte, body []byte) {
 		}
 	case !b.isEnabled():
 	case kind == frameBroadcast:
-		b.deliver(from, body, false)
+		b.deliver(from, nil, r, false)
+	case kind == frameDelivery:
+		terms := readTerms(&r)
+		b.deliver(from, terms, r, false)
 	case kind == frameNotice:
 		b.handler.Heard(from, [][]byte{body})
-	case kind == framePassedOn:
-		if sender := r.uint64(); b.peers.isMember(sender) && !r.bad && sender != b.peers.self {
-			b.deliver(sender, r.b, true)
+	case kind == framePassedOn, kind == frameDeliveryPassedOn:
+		sender := r.uint64()
+		var terms *deliveryTerms
+		if kind == frameDeliveryPassedOn {
+			terms = readTerms(&r)
+		}
+		if b.peers.isMember(sender) && sender != b.peers.self {
+			b.deliver(sender, terms, r, true)
 		}
 	case kind == frameFarewell:
 		if run, next := r.uint64(), r.uint64(); !r.bad {
@@ -72,6 +95,36 @@ func (b *broadcastReceiver) receive(from uint64, kind byte, body []byte) {
 				s.left, s.silent = b.process(from), true
 			}
 		}
+	}
+}
+
+// seemsDown reports whether another member has stopped, as far as this node can tell.
+func (b *broadcastReceiver) seemsDown(id uint64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.sources[id]
+	if s == nil {
+		return false
+	}
+	silence := b.time.now() - s.heard
+	broken := s.run != 0 && !b.links.get(id).connected
+	return s.silent || silence > downElections*b.time.election() || broken && silence > downHeartbeats*b.time.heartbeat()
+}
+
+// membersChanged reports that this node has become absent. A voter that becomes a learner may have been passed over too,
+// by a member whose silence it has taken to be harmless.
+func (b *broadcastReceiver) membersChanged(before *membership) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	self, now := b.peers.self, b.peers.members()
+	missed := now.Attendance[self].absences() != before.Attendance[self].absences()
+	if before.hasReceipts(self) && !now.hasReceipts(self) {
+		for _, s := range b.sources {
+			missed = missed || s.silent
+		}
+	}
+	if missed {
+		b.missed(self)
 	}
 }
 
@@ -85,7 +138,7 @@ func (b *broadcastReceiver) reportSilence() {
 		if _, ok := members.find(id); !ok {
 			delete(b.sources, id)
 			if !s.silent { // its frames are dropped from now on, so its last messages may be missing
-				b.handler.Lost(id)
+				b.reportLoss(id, !b.isAwaitedBy(s))
 			}
 		}
 	}
@@ -93,23 +146,38 @@ func (b *broadcastReceiver) reportSilence() {
 		b.leadership = broadcastSource{heard: now}
 	}
 	if b.becameSilent(&b.leadership, now) {
-		b.handler.Lost(0)
+		b.reportLoss(0, true)
 	}
 	for _, m := range members.Members {
 		if m.ID == b.peers.self {
 			continue
 		}
-		b.askForDetour(m.ID, b.source(m.ID, now), now)
-		if b.becameSilent(b.source(m.ID, now), now) {
-			b.handler.Lost(m.ID)
+		s := b.source(m.ID, now)
+		b.askForDetour(m.ID, s, now)
+		if b.becameSilent(s, now) {
+			b.reportLoss(m.ID, !b.isAwaitedBy(s))
 		}
 	}
 }
 
+// isAwaitedBy reports whether the deliveries of a member have waited for this node since its last frame.
+func (b *broadcastReceiver) isAwaitedBy(s *broadcastSource) bool {
+	return !s.unawaited && b.peers.members().hasReceipts(b.peers.self)
+}
+
+// reportLoss reports that messages may be lost. promised means that some may be part of a delivery that succeeds.
+func (b *broadcastReceiver) reportLoss(from uint64, promised bool) {
+	b.handler.Lost(from)
+	if promised {
+		b.missed(from)
+	}
+}
+
 // deliver passes the new messages of a frame to the handler. passedOn means that the frame came through the leader.
-// Frames of a broken stream may arrive after the first frames of its successor.
-func (b *broadcastReceiver) deliver(from uint64, body []byte, passedOn bool) {
-	r := reader{b: body}
+// Frames of a broken stream may arrive after the first frames of its successor. terms is nil if the sender is at a
+// cluster version without receipts, as it may also be while it replays its log.
+func (b *broadcastReceiver) deliver(from uint64, terms *deliveryTerms, r reader, passedOn bool) {
+	body := r.b
 	run, first := r.uint64(), r.uint64()
 	var messages [][]byte
 	for len(r.b) > 0 && !r.bad {
@@ -124,7 +192,7 @@ func (b *broadcastReceiver) deliver(from uint64, body []byte, passedOn bool) {
 		s.passedOn = now
 	} else {
 		s.direct = now
-		b.passOn(from, body)
+		b.passOn(from, terms, body)
 	}
 	if run == s.before {
 		return
@@ -132,12 +200,15 @@ func (b *broadcastReceiver) deliver(from uint64, body []byte, passedOn bool) {
 	if !passedOn && run == s.run && first > s.next && s.passedOn > 0 && now-s.passedOn < b.time.election() {
 		return // the missing messages and these will still arrive through the leader
 	}
-	lost := first > s.next
+	lostEnd := false // of the previous run
 	if run != s.run {
-		// Messages from before the first contact, or from the end of the previous run, may be missing.
 		current := b.process(from)
-		lost = s.run != 0 && (current.run != run || !current.follows(s.left)) || first > 0
-		s.run, s.before, s.next = run, s.run, first
+		lostEnd = s.run != 0 && (current.run != run || !current.follows(s.left))
+		s.run, s.before, s.next, s.awaited = run, s.run, 0, 0
+	}
+	if lostEnd || first > s.next {
+		unknown := lostEnd || terms == nil
+		b.reportLoss(from, unknown && !b.isAwaitedBy(s) || terms != nil && terms.promised > s.next)
 	}
 	if first < s.next {
 		messages = messages[min(s.next-first, uint64(len(messages))):]
@@ -145,12 +216,32 @@ func (b *broadcastReceiver) deliver(from uint64, body []byte, passedOn bool) {
 	}
 	s.next = first + uint64(len(messages))
 	s.heard, s.silent, s.left = now, false, processID{}
-	if lost {
-		b.handler.Lost(from)
-	}
+	s.unawaited = !b.peers.members().hasReceipts(b.peers.self)
 	if len(messages) > 0 {
 		b.handler.Heard(from, messages)
 	}
+	if terms != nil && terms.wantsReceipt {
+		b.sendReceipt(from, s, terms.applied, passedOn)
+	}
+}
+
+// sendReceipt sends a receipt to a member, and another one when this node has applied an index. A receipt also goes
+// through the leader if the request came that way, or if the same messages were confirmed before.
+func (b *broadcastReceiver) sendReceipt(to uint64, s *broadcastSource, index uint64, passedOn bool) {
+	run, next, indirect := s.run, s.next, passedOn || s.confirmed == s.next
+	s.confirmed = next
+	send := func() {
+		frame := encodeNumbers(frameReceipt, b.peers.self, to, run, next, b.index.applied())
+		b.peers.send(to, frame)
+		if leader := b.leader(); indirect && leader != 0 && leader != to && leader != b.peers.self {
+			b.peers.send(leader, frame)
+		}
+	}
+	if index > s.awaited && b.index.lag(index) <= receiptLagMax {
+		s.awaited = index
+		b.index.whenApplied(&appliedWaiter{index, send})
+	}
+	send()
 }
 
 // source returns what is known about a member.
@@ -181,13 +272,17 @@ func (b *broadcastReceiver) askForDetour(id uint64, s *broadcastSource, now time
 }
 
 // passOn relays a member's frame to the nodes that have asked for a detour.
-func (b *broadcastReceiver) passOn(from uint64, body []byte) {
+func (b *broadcastReceiver) passOn(from uint64, terms *deliveryTerms, body []byte) {
 	for way, until := range b.detours {
 		switch {
 		case b.time.now() > until:
 			delete(b.detours, way)
 		case way.from == from:
 			head := binary.BigEndian.AppendUint64([]byte{framePassedOn}, from)
+			if terms != nil {
+				head[0] = frameDeliveryPassedOn
+				head = terms.appendTo(head)
+			}
 			b.peers.transport.Send(way.to, transport.Broadcast, head, body)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"redoubt/raftnode"
@@ -15,6 +16,8 @@ import (
 type audience struct {
 	mu    sync.Mutex
 	heard map[uint64][]string
+
+	misses atomic.Int32 // calls of Config.Missed
 }
 
 func (a *audience) Heard(from uint64, messages [][]byte) {

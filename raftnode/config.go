@@ -141,6 +141,9 @@ type Config struct {
 	// Broadcasts receives what other members broadcast. If it is nil, this node ignores broadcasts and sends
 	// no pulses.
 	Broadcasts BroadcastHandler
+	// Missed reports that this node may lack messages of a delivery that succeeds: see Group.BeginDelivery. from is their
+	// sender, or this node if it has become absent, or 0 as in BroadcastHandler.Lost. It must not block, and may be nil.
+	Missed func(from uint64)
 	// Wall and Clock are the sources of time. Wall returns the time of day. Clock never goes back; it measures
 	// leases and timeouts. By default they are those of internal/clock.
 	Wall  func() time.Time
@@ -152,6 +155,9 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
+	if c.Missed == nil {
+		c.Missed = func(uint64) {}
+	}
 	if c.VersionLimit == 0 || c.VersionLimit > VersionMax {
 		c.VersionLimit = VersionMax
 	}

@@ -79,6 +79,7 @@
 //	peerSet      peers.go      the members, and sending frames to them
 //	addressBook  address.go    where the members are
 //	logIndexes   index.go      the commit index and the applied index
+//	deliveries   delivery.go   the broadcasts that wait for receipts, with absence.go
 //	roleView     view.go       the published role and leader
 //	lease        lease.go      the leader's lease
 //	logClock     logtime.go    the time of the log

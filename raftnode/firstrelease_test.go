@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"redoubt/internal/gate"
 	"redoubt/raftnode/transport"
 	"redoubt/test/firstrelease"
 )
@@ -49,6 +50,7 @@ func TestReleasedMessages(t *testing.T) {
 func TestReleasedFrames(t *testing.T) {
 	out := &lastFrame{}
 	g, b := newSteppedGroup(t), newTestBroadcaster(out, &hearer{})
+	b.peers.members().Version = gate.AcknowledgedMessages - 1
 	b.add([]byte("hello"))
 	b.add([]byte("world"))
 	b.flush()

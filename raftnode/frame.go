@@ -33,6 +33,10 @@ const (
 	frameChosen     = 31 // an operator has chosen the receiver to lead
 	frameSynced     = 24 // how far a node has synced its log: see durable.go
 	frameGossip     = 25 // see Group.Gossip
+
+	frameDelivery         = 26 // a frameBroadcast with deliveryTerms: see delivery.go
+	frameDeliveryPassedOn = 27 // a framePassedOn with them
+	frameReceipt          = 28 // the answer to both
 )
 
 // forward is the body of a frameForward. The leader accepts the proposals of an origin in the order of their

@@ -454,7 +454,8 @@ func (c *cluster) open(id uint64) (*node, error) {
 		listener = heard
 	}
 	g, err := raftnode.Open(raftnode.Config{
-		NodeID: id, Broadcasts: listener, ClusterID: 77, Incarnation: c.inc[id], RaftAddr: fmt.Sprintf("raft-%d:1", id),
+		NodeID: id, Broadcasts: listener, Missed: func(uint64) { heard.misses.Add(1) },
+		ClusterID: 77, Incarnation: c.inc[id], RaftAddr: fmt.Sprintf("raft-%d:1", id),
 		ClientAddr: fmt.Sprint("client-", id), Log: log, Machine: machine, Snapshots: snaps,
 		IncomingDir: "/incoming", FS: fs, Transport: c.net.transport(id), Logger: zap.NewNop(),
 		TickInterval: tick, HeartbeatTicks: 2, ElectionTicks: 12, RequestTimeout: 2 * time.Second,

@@ -163,7 +163,7 @@ func (l *loop) tick() {
 	l.handover.priorities.tick()
 	l.check.tick()
 	l.space.tick()
-	l.broadcaster.tick()
+	l.broadcaster.tick(l.state.hasLeader())
 	l.clock.tick()
 	l.appender.syncer.tick()
 	l.retention.durability.tick()

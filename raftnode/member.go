@@ -45,6 +45,8 @@ type membership struct {
 	Gone []uint64 `json:"gone,omitempty"`
 	// Version is the version of the cluster; 0 means 1.
 	Version uint32 `json:"version,omitempty"`
+	// Attendance has the members that were ever absent: see absence.go.
+	Attendance map[uint64]attendance `json:"attendance,omitempty"`
 }
 
 // removedMax is how many removed incarnations are remembered. They are needed only while a request to join

@@ -43,10 +43,10 @@ func (p *peerSet) isOnlyVoter() bool {
 func (p *peerSet) send(to uint64, frame []byte) { p.transport.Send(to, transport.Control, frame) }
 
 // sendAll sends a frame to all other members.
-func (p *peerSet) sendAll(class transport.Class, frame []byte) {
+func (p *peerSet) sendAll(class transport.Class, frame ...[]byte) {
 	for _, m := range p.members().Members {
 		if m.ID != p.self {
-			p.transport.Send(m.ID, class, frame)
+			p.transport.Send(m.ID, class, frame...)
 		}
 	}
 }

@@ -72,8 +72,10 @@ func (g *Group) receive(from uint64, frame []byte) {
 		if m, ok := decodeRaft(body, from, g.cfg.NodeID); ok {
 			g.mail.deliver(m)
 		}
-	case frameBroadcast, frameNotice, framePassedOn, frameDetour, frameFarewell:
+	case frameBroadcast, frameNotice, framePassedOn, frameDetour, frameFarewell, frameDelivery, frameDeliveryPassedOn:
 		g.broadcaster.receiver.receive(from, kind, body)
+	case frameReceipt:
+		g.broadcaster.deliveries.handleReceipt(from, frame)
 	case frameGossip:
 		g.cfg.Gossip(from, body)
 	default:

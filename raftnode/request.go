@@ -11,14 +11,17 @@ import (
 // Some requests can be served only by the leader. A node sends them to the current leader, which may be itself, and
 // repeats them until there is an answer. So every request must be idempotent.
 
-// request asks the leader for one of these things: a change of members, a transfer of leadership, its status, or that a
-// majority syncs its logs.
+// request asks the leader for one of these things: a change of members, a transfer of leadership, its status, that a
+// majority syncs its logs, or an entry about attendance.
 type request struct {
 	ID       uint64  `json:"id"` // identifies the request, together with the node that sends it
 	Change   *Change `json:"change,omitempty"`
 	Transfer *uint64 `json:"transfer,omitempty"` // the new leader; 0 lets the leader choose
 	Status   bool    `json:"status,omitempty"`
 	Sync     bool    `json:"sync,omitempty"`
+
+	Attendance *attendanceEntry `json:"attendance,omitempty"`
+	Overdue    bool             `json:"overdue,omitempty"` // see loop.logAttendance
 }
 
 // requestID identifies a request in the whole group.
@@ -155,6 +158,8 @@ func (l *loop) serve(from uint64, r request) answer {
 		a.Status = l.leaderStatus()
 	case r.Sync:
 		a = l.mark()
+	case r.Attendance != nil:
+		a = l.logAttendance(*r.Attendance, r.Overdue)
 	}
 	a.ID = r.ID
 	return a

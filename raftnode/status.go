@@ -192,6 +192,8 @@ func describe(e *pb.Entry) LoggedEntry {
 		d.Kind = "member"
 	case entryVersion:
 		d.Kind = "version"
+	case entryAttendance:
+		d.Kind = "attendance"
 	case entryBatch, entryAhead:
 		d.Kind = "proposals"
 		batch, _ := decodeBatch(e.GetData(), func(_, _ uint64, payload []byte) {

@@ -1,0 +1,225 @@
+package raftnode
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A delivery is a series of broadcasts whose sender waits for receipts. When it has succeeded, every other voter has its
+// messages, or calls Config.Missed because of a gap or of its absence. So a voter has missed nothing that was promised to
+// anybody if a sender falls silent, crashes or returns. See docs/adr/0016-pubsub.md.
+
+// BeginDelivery begins a delivery of what the caller broadcasts next. The caller must call finish once, which waits for the
+// receipts, and returns nil or ErrUncertain.
+//
+// Errors: those of ReadBarrier.
+func (g *Group) BeginDelivery() (finish func() error, err error) {
+	if len(g.peers.members().Members) == 1 && g.View().Leader == g.peers.self {
+		return func() error { return nil }, nil
+	}
+	if err := g.ReadBarrier(); err != nil { // an absent member may have returned
+		return nil, err
+	}
+	// A message that is sent before the streams are open would be a gap at healthy nodes, so one receipt comes first.
+	b := &g.broadcaster
+	probe := b.deliveries.newProbe()
+	b.requestReceipts(probe, 0)
+	if err := b.await(probe); err != nil {
+		return nil, ErrNoLeader
+	}
+	d := b.deliveries.begin(b.nextNumber())
+	return func() error {
+		b.requestReceipts(d, b.nextNumber())
+		return b.await(d)
+	}, nil
+}
+
+// OrderDeliveries makes later deliveries begin only when their receivers have applied what this node has applied now.
+func (g *Group) OrderDeliveries() { g.broadcaster.deliveries.orderAfter(g.index.applied()) }
+
+// receipt says how far a member has come.
+type receipt struct {
+	next    uint64 // the number of the next message that it expects of this node
+	applied uint64 // its index in the log
+}
+
+// delivery waits until the receipts of all members have reached want.
+type delivery struct {
+	first uint64 // the number of its first message
+	want  receipt
+	since time.Duration // when it began to wait
+	beats int           // for how many heartbeats it has waited while there was a leader
+	done  chan error
+}
+
+// deliveries has the deliveries of this node that are in progress. It is safe for concurrent use.
+type deliveries struct {
+	peers *peerSet
+	time  *timing
+
+	mu        sync.Mutex
+	open      map[*delivery]bool // those that may have sent messages
+	waiting   []*delivery        // the oldest first
+	receipts  map[uint64]receipt // by member
+	succeeded uint64             // the number after the last message of a delivery that has succeeded
+	after     uint64             // see Group.OrderDeliveries
+}
+
+func newDeliveries(peers *peerSet, t *timing) *deliveries {
+	return &deliveries{peers: peers, time: t, open: map[*delivery]bool{}, receipts: map[uint64]receipt{}}
+}
+
+func (s *deliveries) orderAfter(index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.after = max(s.after, index)
+}
+
+// newProbe returns a delivery without messages.
+func (s *deliveries) newProbe() *delivery {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &delivery{want: receipt{applied: s.after}, done: make(chan error, 1)}
+}
+
+func (s *deliveries) begin(first uint64) *delivery {
+	d := &delivery{first: first, done: make(chan error, 1)}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open[d] = true
+	return d
+}
+
+// end makes a delivery wait for the messages before next, and reports whether any receipt is missing.
+func (s *deliveries) end(d *delivery, next uint64) (waits bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d.want.next, d.since = next, s.time.now()
+	if s.trySucceed(d) {
+		return false
+	}
+	s.waiting = append(s.waiting, d)
+	return true
+}
+
+// termsOf returns the terms of the frame whose first message has the given number.
+func (s *deliveries) termsOf(first uint64, wantsReceipt bool) deliveryTerms {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := deliveryTerms{promised: min(s.succeeded, first), applied: s.after, wantsReceipt: wantsReceipt}
+	for d := range s.open {
+		if d.first < first {
+			t.promised = first
+			break
+		}
+	}
+	return t
+}
+
+// handleReceipt takes a frameReceipt, or passes it on to the node that it is for.
+func (s *deliveries) handleReceipt(sender uint64, frame []byte) {
+	var from, to, run uint64
+	var r receipt
+	switch {
+	case !decodeNumbers(frame[1:], &from, &to, &run, &r.next, &r.applied), !s.peers.isMember(from):
+	case to != s.peers.self && from == sender:
+		s.peers.send(to, slices.Clone(frame))
+	case to == s.peers.self && run == s.peers.process.run:
+		s.mu.Lock()
+		was := s.receipts[from]
+		s.receipts[from] = receipt{max(was.next, r.next), max(was.applied, r.applied)}
+		s.mu.Unlock()
+		s.settle()
+	}
+}
+
+// settle finishes the deliveries that have nobody left to wait for.
+func (s *deliveries) settle() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting = slices.DeleteFunc(s.waiting, s.trySucceed)
+}
+
+// beat is called with every heartbeat. It fails the deliveries that have waited too long, and returns the requests that
+// make the members absent for which the oldest one waits. It counts heartbeats, so that a node which was itself suspended
+// or cut off does not blame the others.
+func (s *deliveries) beat(hasLeader bool) (absences []request, waits bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiting = slices.DeleteFunc(s.waiting, s.tryExpire)
+	for _, d := range s.waiting {
+		d.beats++
+		if !hasLeader {
+			d.beats = 0
+		}
+	}
+	if !hasLeader {
+		clear(s.receipts) // the streams may have broken, so the next delivery probes them
+	}
+	if len(s.waiting) == 0 {
+		return nil, false
+	}
+	oldest, ms := s.waiting[0], s.peers.members()
+	overdue := oldest.beats*s.time.heartbeatTicks > silenceElections*s.time.electionTicks
+	for _, m := range ms.Members {
+		if oldest.beats > 1 && s.waitsFor(oldest, ms, m.ID) {
+			absences = append(absences, request{Attendance: new(ms.nextAttendance(m.ID)), Overdue: overdue})
+		}
+	}
+	return absences, true
+}
+
+// The remaining methods are called with mu held.
+
+func (s *deliveries) waitsFor(d *delivery, ms *membership, id uint64) bool {
+	r, known := s.receipts[id]
+	if id == s.peers.self || known && r.next >= d.want.next && r.applied >= d.want.applied {
+		return false
+	}
+	return ms.hasReceipts(id) && !ms.Attendance[id].isAbsent()
+}
+
+func (s *deliveries) trySucceed(d *delivery) bool {
+	ms := s.peers.members()
+	for i := range ms.Members {
+		if s.waitsFor(d, ms, ms.Members[i].ID) {
+			return false
+		}
+	}
+	s.succeeded = max(s.succeeded, d.want.next)
+	delete(s.open, d)
+	d.done <- nil
+	return true
+}
+
+func (s *deliveries) tryExpire(d *delivery) bool {
+	if s.time.now()-d.since <= max(s.time.requestTimeout, 2*silenceElections*s.time.election()) {
+		return false
+	}
+	delete(s.open, d)
+	d.done <- ErrUncertain
+	return true
+}
+
+// deliveryTerms is what a frameDelivery has before the body of a frameBroadcast.
+type deliveryTerms struct {
+	// promised is the number from which no message before the frame is part of a delivery that has succeeded or still may.
+	promised     uint64
+	applied      uint64 // the index at which the sender wants another receipt
+	wantsReceipt bool
+}
+
+func (t deliveryTerms) appendTo(b []byte) []byte {
+	b = binary.AppendUvarint(b, t.promised)
+	b = binary.AppendUvarint(b, t.applied)
+	if t.wantsReceipt {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
+func readTerms(r *reader) *deliveryTerms {
+	return &deliveryTerms{promised: r.uvarint(), applied: r.uvarint(), wantsReceipt: r.byte() != 0}
+}
