@@ -56,6 +56,9 @@ func (Engine) Awaited() int { return 0 }
 // Broadcast sends what a client has published to the other nodes, and to the subscribers in this program.
 func (e Engine) Broadcast(message []byte) { e.node.BroadcastFromClient(message) }
 
+// Deliveries returns the node's means to confirm that messages reach the other nodes.
+func (e Engine) Deliveries() command.Deliveries { return e.node.Deliveries() }
+
 // Opened is closed once Load has opened the data.
 func (e Engine) Opened() <-chan struct{} { return e.node.Opened() }
 

@@ -15,7 +15,7 @@ const subscriptionBuffer = 1024
 
 // Reasons for the end of a Subscription.
 var (
-	// ErrMissed means that messages may have been lost, because the connection to another node broke.
+	// ErrMissed means that messages may have been lost, because this node was cut off from another one.
 	// Subscribe again, and reread the data that the messages refer to.
 	ErrMissed = node.ErrMissed
 	// ErrSlow means that 1024 messages were waiting for the subscriber.

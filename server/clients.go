@@ -166,7 +166,7 @@ func (h *clientCommands) endPause(*session, [][]byte) resp.Reply {
 }
 
 // list implements CLIENT LIST. It lists the clients of all nodes in the order in which they have connected, or in
-// the order of the given IDs.
+// the order of the given IDs. A Cluster client gets those of this node.
 func (h *clientCommands) list(s *session, args [][]byte) resp.Reply {
 	defer s.profile.showArgs(args)()
 	filter, refusal := clientlist.ParseFilter(h.users.Current(), args[2:], true)
@@ -174,7 +174,11 @@ func (h *clientCommands) list(s *session, args [][]byte) resp.Reply {
 		return refusal
 	}
 	lines := map[int64]string{}
-	for _, answer := range h.peers.ask(s, args, filter.IDs) {
+	var answers []redcon.RESP
+	if !s.seesOneNode() {
+		answers = h.peers.ask(s, args, filter.IDs)
+	}
+	for _, answer := range answers {
 		for line := range strings.Lines(answer.String()) {
 			first, _, _ := strings.Cut(strings.TrimPrefix(line, "id="), " ")
 			if id, ok := fsm.ParseInt([]byte(first)); ok {

@@ -31,7 +31,7 @@ func (s *Server) handlers(status nodeinfo.Status) map[string]handler {
 		(&connectionCommands{s.state, g.modes, g.users, s.source}).handlers(),
 		(&clientCommands{s.clients, peers, g.users, g.pause, g.queues, s.clock}).handlers(),
 		(&trackingCommands{s.clients}).handlers(),
-		(&pubsubCommands{s.ctx, s.engine, s.broker, peers}).handlers(),
+		(&pubsubCommands{s.broker, peers}).handlers(),
 		(&aclCommands{g.users, g.table, cfg.ACLFile, s.log}).handlers(),
 		(&configCommands{s.engine, s.params, s.state, s.recorder, cfg.File, cfg.LogLevel, s.log}).handlers(),
 		(&diagnosticCommands{s.recorder, peers}).handlers(),

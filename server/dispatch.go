@@ -47,6 +47,9 @@ func (s *session) dispatch(commands []redcon.Command) int {
 		first, refusal = s.admit(args)
 		s.leaving = s.leaving || first != nil && s.life.hasGivenUp()
 	}
+	if first == nil {
+		first, refusal = s.readmitSubscription(args, refusal)
+	}
 	if s.leaving { // the user was deleted, or the client has disconnected
 		return 1
 	}
@@ -174,7 +177,7 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 		}
 		return s.writeReplies(s.execute())
 	}
-	defer s.subs.confirm()
+	defer s.confirm()
 	n := 1
 	s.runHandler(first, &commands[0].Args)
 	alone := first.alone || s.subs.monitoring.Load() // MONITOR shows each call after its reply
@@ -182,6 +185,9 @@ func (s *session) dispatchNow(first *route, commands []redcon.Command) int {
 		next, _ := s.admit(commands[n].Args)
 		if next == nil || next.handler == nil || next.alone || next.subscribes != first.subscribes || s.isPaused(next) {
 			break
+		}
+		if !next.publishes {
+			s.confirmMessages() // the call may change how replies are written
 		}
 		s.runHandler(next, &commands[n].Args)
 	}
@@ -334,7 +340,7 @@ func (s *session) runHandler(r *route, args *[][]byte) {
 	ran := s.noteRun(r, args, &reply)
 	s.cache.afterHandler(r.spec.Name)
 	if reply.Kind != resp.None {
-		s.subs.confirm() // the earlier calls are answered first
+		s.confirm() // the earlier calls are answered first
 	}
 	ran.replyBytes = s.out.Emit(&reply)
 }

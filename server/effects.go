@@ -89,5 +89,10 @@ func (b *broadcasts) Heard(from uint64, messages [][]byte) {
 // Lost is part of command.BroadcastHandler.
 func (b *broadcasts) Lost(from uint64) {
 	b.queues.Lost(from)
-	b.clients.disconnectSubscribers(from, b.log)
+	if _, unconfirmed := b.broker.deliveries.(noReceipts); unconfirmed {
+		b.Missed(from)
+	}
 }
+
+// Missed is part of command.MissHandler.
+func (b *broadcasts) Missed(from uint64) { b.clients.disconnectSubscribers(from, b.log) }

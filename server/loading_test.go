@@ -99,7 +99,7 @@ func TestEarlySessionsLeaveTheEngineAlone(t *testing.T) {
 	}
 	c := dialAddr(t, ln.Addr().String())
 	for _, call := range calls {
-		if call[0] == "QUIT" {
+		if call[0] == "QUIT" || changesSubscriptions[call[0]] { // those wait for the start
 			continue
 		}
 		c.send(request(call...) + request("MULTI") + request(call...) + request("EXEC") + request("RESET") + request("ECHO", "the end"))

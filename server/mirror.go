@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"slices"
+	"time"
 
 	"redoubt/internal/acl"
 	"redoubt/internal/resp"
@@ -34,7 +35,11 @@ func (s *session) openMirror() resp.Reply {
 	}
 	shards, about := s.gateway.state.shards, relay.Describe(s.conn)
 	about.TLS, about.Guest = s.conn.IsTLS(), &relay.Guest{User: acl.DefaultName, Trusted: true}
+	deadline := time.Now().Add(s.gateway.routeTimeout)
 	m, err := mirror.Open(s.life.ctx, shards, about, &s.subs, !s.speaksCluster())
+	for err != nil && s.pauseBefore(deadline) {
+		m, err = mirror.Open(s.life.ctx, shards, about, &s.subs, !s.speaksCluster())
+	}
 	if err != nil {
 		return resp.NewError("CLUSTERDOWN a subscription needs all shards: " + err.Error())
 	}

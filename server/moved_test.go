@@ -193,7 +193,7 @@ func TestPlainClientKeepsItsShardChannels(t *testing.T) {
 }
 
 func TestSubscriberThatMayMissAShardIsDisconnected(t *testing.T) {
-	one, _ := startLinked(t, Config{})
+	one, _ := startLinked(t, Config{RequestTimeout: subscribeRetry})
 	subscribe := func() *client {
 		c := one.dial(t)
 		c.exchange("SUBSCRIBE news", confirmation("subscribe", "news", "1"))
@@ -214,6 +214,6 @@ func TestSubscriberThatMayMissAShardIsDisconnected(t *testing.T) {
 
 	one.cut.Store(true)
 	c = one.dial(t)
-	c.exchange("SUBSCRIBE news", "-CLUSTERDOWN a subscription needs all shards: shard 2: the shard is unreachable\r\n")
+	c.send(request("SUBSCRIBE", "news"))
 	c.wantClosed()
 }

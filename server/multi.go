@@ -127,6 +127,7 @@ func execQueued(s *session, _ [][]byte) resp.Reply {
 		return resp.NilArray
 	}
 	t.executing = true
+	s.chooseLoggedMessages()
 	err := s.executeTransaction()
 	stale := err == nil && s.work.request.Stale
 	s.noteRace(stale)
@@ -181,7 +182,7 @@ func (s *session) writeTransaction(replies []resp.Reply) {
 		switch {
 		case reply.IsError():
 			s.noteRun(q.route, &args, &reply)
-		case q.route.handler != nil:
+		case !q.isForEngine():
 			if q.login != nil {
 				s.multi.login = loginResultOf(&replies[next])
 				next++
@@ -195,9 +196,14 @@ func (s *session) writeTransaction(replies []resp.Reply) {
 			}
 			if reply = replies[next]; reply.IsError() {
 				s.gateway.recorder.countFailure(s.work.scripts, next, reply.Text)
+			} else if q.logged {
+				reply = s.subs.broker.countLogged(q.message(), reply)
 			}
 			s.work.ran = append(s.work.ran, ranCall{route: q.route, args: &args, db: s.options.db.Load(), call: int32(next), failed: reply.IsError()})
 			next++
+		}
+		if i == len(s.multi.queue)-1 {
+			s.confirmTransaction()
 		}
 		s.work.ran[len(s.work.ran)-1].replyBytes = s.out.Element(&reply, skipped)
 	}

@@ -35,6 +35,8 @@ type pipeline struct {
 	// All calls of a segment have arrived before it began, so one question to the leader serves them all. usersCurrent and
 	// stateCurrent say that it was asked for the users, and for the whole state.
 	usersCurrent, stateCurrent bool
+	stillAttends               func() bool // see command.Deliveries; nil before its first subscription
+	delivery                   delivery
 }
 
 func newPipeline() *pipeline { return &pipeline{request: &fsm.Request{}} }
@@ -118,5 +120,5 @@ func (p *pipeline) resetRequest(err error) {
 func (p *pipeline) endSegment(now time.Duration) {
 	clear(p.ran)
 	p.ran, p.scripts, p.mark, p.busy = p.ran[:0], nil, now, 0
-	p.usersCurrent, p.stateCurrent = false, false
+	p.usersCurrent, p.stateCurrent, p.stillAttends = false, false, nil
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"slices"
 	"sync/atomic"
 
@@ -9,10 +8,8 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
-	"redoubt/internal/nodeinfo"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/pubsub"
-	"redoubt/server/internal/quota"
 	"redoubt/server/internal/syntax"
 )
 
@@ -23,11 +20,12 @@ type broker struct {
 	remote *pubsub.Remote        // the subscriptions on other nodes
 
 	broadcast    func(message []byte)
+	deliveries   command.Deliveries
 	sentinelFace *atomic.Bool // clients on data ports get Sentinel events too
 }
 
-func newBroker(broadcast func(message []byte), sentinelFace *atomic.Bool) *broker {
-	b := &broker{local: pubsub.New(), events: pubsub.New(), broadcast: broadcast, sentinelFace: sentinelFace}
+func newBroker(broadcast func(message []byte), deliveries command.Deliveries, sentinelFace *atomic.Bool) *broker {
+	b := &broker{local: pubsub.New(), events: pubsub.New(), broadcast: broadcast, deliveries: deliveries, sentinelFace: sentinelFace}
 	b.remote = pubsub.NewRemote(b.local, func(message []byte) {
 		broadcast(append([]byte{command.MessageAboutSubscriptions}, message...))
 	})
@@ -41,13 +39,16 @@ func (b *broker) subscriptionsFor(sentinelPort bool) *pubsub.Subscriptions {
 	return b.local
 }
 
+func kindOf(m fsm.Message) pubsub.Kind {
+	if m.Shard {
+		return pubsub.ShardChannels
+	}
+	return pubsub.Channels
+}
+
 // publish sends a message to the subscribers of all nodes, and returns how many there are.
 func (b *broker) publish(m fsm.Message) (receivers int) {
-	kind := pubsub.Channels
-	if m.Shard {
-		kind = pubsub.ShardChannels
-	}
-	receivers = b.deliver(m) + b.remote.Receivers(kind, string(m.Channel))
+	receivers = b.deliver(m) + b.remote.Receivers(kindOf(m), string(m.Channel))
 	b.broadcast(command.EncodeMessage(m))
 	return receivers
 }
@@ -70,12 +71,6 @@ func (b *broker) publishEvent(event, text string) {
 
 // pubsubCommands implements SUBSCRIBE, PUBLISH, PUBSUB and their variants.
 type pubsubCommands struct {
-	ctx    context.Context // done when the server closes
-	engine interface {
-		quota.Engine
-		replicaWaiter
-		View() nodeinfo.View
-	}
 	broker *broker
 	peers  peers
 }
@@ -92,76 +87,73 @@ func (h *pubsubCommands) handlers() map[string]handler {
 	}
 }
 
-// awaitLeader waits for a leader as long as any other request does, because a node without a leader may be cut off
-// from the messages of the others. It returns an error if there is no leader, or if the user has lost the right to
-// the call in the meantime.
-func (h *pubsubCommands) awaitLeader(s *session) resp.Reply {
-	if h.engine.View().Leader != 0 {
-		return resp.Reply{}
+// awaitCluster calls wait, which needs a leader. It returns the error of wait, or the refusal if the user has lost the right
+// to the call in the meantime.
+func (s *session) awaitCluster(wait func() error) resp.Reply {
+	leaderless := s.gateway.engine.View().Leader == 0
+	if leaderless {
+		s.out.Flush()
 	}
-	s.out.Flush()
-	if _, err := h.engine.WaitReplicas(h.ctx, 0); err != nil { // waiting for 0 replicas still asks the leader
+	if err := wait(); err != nil {
 		return s.gateway.failures.reply(err)
 	}
-	if h.engine.View().Leader == 0 {
-		return command.ErrorReply(command.ErrNoLeader)
+	if leaderless || s.who.Users() != s.gateway.users.Current() {
+		return s.checkLatest(0)
 	}
-	return s.checkLatest(0)
-}
-
-// awaitCurrent is awaitLeader, and also waits until this node has applied all acknowledged writes. A new subscriber
-// would otherwise be notified of old changes, perhaps for the second time.
-func (h *pubsubCommands) awaitCurrent(s *session) resp.Reply {
-	if refusal := h.awaitLeader(s); refusal.IsError() || s.work.stateCurrent {
-		return refusal
-	}
-	if _, err := countPrograms(h.engine, false); err != nil { // any linearizable read will do
-		return s.gateway.failures.reply(err)
-	}
-	s.work.stateCurrent = true
 	return resp.Reply{}
 }
 
 // subscribe returns the handler of SUBSCRIBE or a variant. A client whose subscription is refused is also
-// disconnected: libraries that resubscribe after a reconnection ignore the reply, and would wait for messages forever.
+// disconnected: see resubscribe.go.
 func (h *pubsubCommands) subscribe(kind pubsub.Kind, word string) handler {
-	return func(s *session, args [][]byte) (refusal resp.Reply) {
-		ofSlot := kind == pubsub.ShardChannels && s.speaksCluster()
-		defer func() {
-			_, moved := command.MovedSlot(&refusal)
-			s.leaving = s.leaving || refusal.IsError() && !moved
-		}()
-		if !s.subs.subscriber.CanAdd(len(args) - 1) {
-			return syntax.Errorf("a client may have %d subscriptions", pubsub.Max)
+	return func(s *session, args [][]byte) resp.Reply {
+		refusal := h.addSubscriptions(s, kind, word, args[1:])
+		s.leaving = s.leaving || refusal.IsError() && !isMoved(refusal)
+		if s.hangsUpOn(&refusal) {
+			return resp.Reply{}
 		}
-		if s.options.kind != kindSentinelPort && !pubsub.AreSentinelEvents(kind, args[1:]) {
-			if refusal = h.awaitCurrent(s); refusal.IsError() {
-				return refusal
-			}
-		}
-		mirrored := s.mirroredNames(kind, args[1:])
-		if ofSlot {
-			s.subs.subscriber.FollowSlots()
-			refusal = s.gateway.checkServed(args[1])
-		} else if len(mirrored) > 0 {
-			refusal = s.openMirror()
-		}
-		if refusal.IsError() {
-			return refusal
-		}
-		s.subs.change(true, kind, word, args[1:], s.multi.executing, func() {
-			if len(mirrored) > 0 {
-				s.subs.repeat(word, mirrored)
-			}
-		})
-		if v := s.gateway.state.shards.View(); ofSlot && v != nil && !v.Owned.Has(fsm.Slot(args[1])) { // it has left since checkServed
-			h.broker.local.EndShardChannels(func(channel string) bool { return fsm.Slot([]byte(channel)) == fsm.Slot(args[1]) })
-		}
-		if s.who.Users() == s.gateway.users.Current() {
-			return resp.Reply{} // any later change of users finds this subscription
-		}
-		return s.checkAgain()
+		return refusal
 	}
+}
+
+func (h *pubsubCommands) addSubscriptions(s *session, kind pubsub.Kind, word string, names [][]byte) (refusal resp.Reply) {
+	if !s.subs.subscriber.CanAdd(len(names)) {
+		return syntax.Errorf("a client may have %d subscriptions", pubsub.Max)
+	}
+	if s.work.stillAttends == nil && s.options.kind != kindSentinelPort && !pubsub.AreSentinelEvents(kind, names) {
+		refusal = s.awaitCluster(func() (err error) {
+			s.work.stillAttends, err = h.broker.deliveries.Attend()
+			return err
+		})
+	}
+	ofSlot, mirrored := kind == pubsub.ShardChannels && s.speaksCluster(), s.mirroredNames(kind, names)
+	switch {
+	case refusal.IsError():
+	case ofSlot:
+		s.subs.subscriber.FollowSlots()
+		refusal = s.gateway.checkServed(names[0])
+	case len(mirrored) > 0:
+		refusal = s.openMirror()
+	case s.relayed.IsGuest():
+		s.subs.subscriber.BeGuest()
+	}
+	if refusal.IsError() {
+		return refusal
+	}
+	s.subs.change(true, kind, word, names, s.multi.executing, func() {
+		if s.work.stillAttends != nil && !s.work.stillAttends() {
+			s.life.kill()
+		} else if len(mirrored) > 0 {
+			s.subs.repeat(word, mirrored)
+		}
+	})
+	if v := s.gateway.state.shards.View(); ofSlot && v != nil && !v.Owned.Has(fsm.Slot(names[0])) { // it has left since checkServed
+		h.broker.local.EndShardChannels(func(channel string) bool { return fsm.Slot([]byte(channel)) == fsm.Slot(names[0]) })
+	}
+	if s.who.Users() == s.gateway.users.Current() {
+		return resp.Reply{} // any later change of users finds this subscription
+	}
+	return s.checkAgain()
 }
 
 // unsubscribe returns the handler of UNSUBSCRIBE or a variant. Without names it ends all subscriptions of the kind.
@@ -182,7 +174,7 @@ func (h *pubsubCommands) unsubscribe(kind pubsub.Kind, word string) handler {
 // sentinelHello is the channel on which real Sentinels find each other. A Sentinel port accepts and ignores it.
 const sentinelHello = "__sentinel__:hello"
 
-// publish returns the handler of PUBLISH or SPUBLISH.
+// publish returns the handler of PUBLISH or SPUBLISH. Adjacent calls share one wait: see session.confirm.
 func (h *pubsubCommands) publish(shard bool) handler {
 	return func(s *session, args [][]byte) resp.Reply {
 		if s.options.kind == kindSentinelPort {
@@ -191,17 +183,32 @@ func (h *pubsubCommands) publish(shard bool) handler {
 			}
 			return resp.NewInt(1)
 		}
-		if refusal := h.awaitLeader(s); refusal.IsError() {
+		var refusal resp.Reply
+		d := &s.work.delivery
+		if d.finish == nil {
+			refusal = s.awaitCluster(func() (err error) {
+				d.finish, err = h.broker.deliveries.Begin()
+				return err
+			})
+		}
+		if shard && !refusal.IsError() {
+			refusal = s.gateway.checkServed(args[1])
+		}
+		if refusal.IsError() {
 			return refusal
 		}
-		if shard {
-			if refusal := s.gateway.checkServed(args[1]); refusal.IsError() {
-				return refusal
-			}
+		count := h.broker.publish(fsm.Message{Channel: args[1], Text: args[2], Shard: shard})
+		if s.multi.executing {
+			return resp.NewInt(int64(count))
 		}
-		return resp.NewInt(int64(h.broker.publish(fsm.Message{Channel: args[1], Text: args[2], Shard: shard})))
+		d.counts = append(d.counts, count)
+		return resp.Reply{}
 	}
 }
+
+// seesOneNode reports whether the client is shown only the clients of this node. A Cluster client asks all nodes, and adds
+// their answers.
+func (s *session) seesOneNode() bool { return s.speaksCluster() && !s.relayed.IsCall() }
 
 func (h *pubsubCommands) channels(kind pubsub.Kind) handler {
 	return func(s *session, args [][]byte) resp.Reply {
@@ -211,6 +218,9 @@ func (h *pubsubCommands) channels(kind pubsub.Kind) handler {
 		var pattern []byte
 		if len(args) == 3 {
 			pattern = args[2]
+		}
+		if s.seesOneNode() {
+			return resp.BulkArray(h.broker.local.OwnNames(kind, pattern))
 		}
 		names := h.broker.local.Names(kind, pattern)
 		for _, answer := range h.peers.ask(s, args, nil) {
@@ -225,17 +235,23 @@ func (h *pubsubCommands) channels(kind pubsub.Kind) handler {
 }
 
 func (h *pubsubCommands) countSubscribers(kind pubsub.Kind) handler {
-	return func(_ *session, args [][]byte) resp.Reply {
+	return func(s *session, args [][]byte) resp.Reply {
 		counts := []resp.Reply{}
 		for _, name := range args[2:] {
 			count := h.broker.local.Subscribers(kind, string(name)) + h.broker.remote.Subscribers(kind, string(name))
+			if s.seesOneNode() {
+				count = h.broker.local.OwnSubscribers(kind, string(name))
+			}
 			counts = append(counts, resp.NewBulk(name), resp.NewInt(int64(count)))
 		}
 		return resp.NewArray(counts)
 	}
 }
 
-func (h *pubsubCommands) countPatterns(_ *session, _ [][]byte) resp.Reply {
+func (h *pubsubCommands) countPatterns(s *session, _ [][]byte) resp.Reply {
+	if s.seesOneNode() {
+		return resp.NewInt(int64(len(h.broker.local.OwnNames(pubsub.Patterns, nil))))
+	}
 	count := h.broker.local.Count(pubsub.Patterns)
 	for _, pattern := range h.broker.remote.Patterns() {
 		if h.broker.local.Subscribers(pubsub.Patterns, pattern) == 0 {

@@ -178,18 +178,21 @@ func TestCutOff(t *testing.T) {
 }
 
 // Without a leader, this node may be cut off from the others. Clients can then subscribe only to Sentinel
-// events, and can't publish. A client whose subscription is refused is disconnected.
+// events, and can't publish. A client whose subscription fails is disconnected without a reply.
 func TestPubSubWithoutLeader(t *testing.T) {
 	s := startServer(t, Config{})
 	s.engine.set(func(st *nodeinfo.Status) { st.Leader = 0 })
 	for _, call := range []string{"SUBSCRIBE a", "PSUBSCRIBE *", "SSUBSCRIBE +sdown", "SUBSCRIBE +sdown a", "PUBLISH a b", "SPUBLISH a b"} {
 		c := s.dial(t)
+		if strings.Contains(call, "SUBSCRIBE") {
+			c.send(request(strings.Fields(call)...))
+			c.wantClosed()
+			continue
+		}
 		if got := c.call(strings.Fields(call)...); !strings.HasPrefix(got, "-CLUSTERDOWN ") {
 			t.Errorf("%s: %q", call, got)
 		}
-		if strings.Contains(call, "SUBSCRIBE") {
-			c.wantClosed()
-		} else if got := c.call("PING"); got != "+PONG\r\n" {
+		if got := c.call("PING"); got != "+PONG\r\n" {
 			t.Errorf("after %s: %q", call, got)
 		}
 	}

@@ -221,7 +221,7 @@ func (r *registry) usersChanged(old, now *acl.Users, by uint64) {
 func (r *registry) disconnectSubscribers(from uint64, log *zap.Logger) {
 	count := 0
 	for _, c := range r.all() {
-		if !c.conn.Sentinel && c.subs.subscriber.MayMissMessages() {
+		if c.subs.mayMiss(from) {
 			c.life.kill()
 			count++
 		}

@@ -102,7 +102,7 @@ func TestLoading(t *testing.T) {
 	s.engine.behind.Store(true)
 	c := s.dial(t)
 	loading := "-" + errLoading.Text + "\r\n"
-	for _, call := range [][]string{{"PING"}, {"SET", "k", "v"}, {"GET", "k"}, {"BLPOP", "k", "0"}, {"SUBSCRIBE", "c"},
+	for _, call := range [][]string{{"PING"}, {"SET", "k", "v"}, {"GET", "k"}, {"BLPOP", "k", "0"},
 		{"PUBLISH", "c", "m"}, {"EVAL", "return 1", "0"}, {"CONFIG", "SET", "maxmemory", "1gb"}, {"AUTH", "new", "password"}, {"AUTH", "password"},
 		{"CONFIG", "SET", "maxclients", "5"}, {"CLIENT", "LIST"}, {"SHUTDOWN"}} {
 		if got := c.call(call...); got != loading {

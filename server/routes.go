@@ -30,6 +30,7 @@ type route struct {
 	guarded      bool // has a handler, and must be checked against up-to-date users
 	users        bool // changes users
 	subscribes   bool // changes subscriptions, and is confirmed together with the adjacent calls that do
+	publishes    bool // publishes a message, and is confirmed likewise
 	atOnce       bool // is executed, not queued, between MULTI and EXEC
 	quick        bool // never blocks, and takes little time outside the log: see eventLoop
 	hidden       bool // is not shown by MONITOR
@@ -74,6 +75,7 @@ func newRoute(spec *command.Spec, builtin map[string]handler, own func(*Client, 
 	r := &route{spec: spec, write: spec.Flags.IsWrite(), script: spec.Flags&command.RunsScript != 0,
 		atOnce: neverQueued[name], subscribes: changesSubscriptions[name], audience: audienceOf(name)}
 	r.routed, r.ofAllShards = routedHandlers[name], router.SpreadsForAll(spec)
+	r.publishes = name == "PUBLISH" || name == "SPUBLISH"
 	r.hidden = !r.script && spec.Flags&(command.Admin|command.SkipMonitor) != 0
 	if spec.Run == nil {
 		r.handler, r.alone = handlerOf(name, builtin)
@@ -148,7 +150,7 @@ func (r *route) mayWait(args [][]byte) bool {
 
 // needsData reports whether Redis refuses a command to clients that monitor.
 func (r *route) needsData() bool {
-	return r.script || r.spec.Flags&(command.Write|command.ReadOnly) != 0 || r.spec.Name == "PUBLISH" || r.spec.Name == "SPUBLISH"
+	return r.script || r.spec.Flags&(command.Write|command.ReadOnly) != 0 || r.publishes
 }
 
 // concernsConnection reports whether the command is about connections or their transactions.

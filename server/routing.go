@@ -236,7 +236,7 @@ func (s *session) executeQueued() error {
 	for i := range s.multi.queue {
 		q := &s.multi.queue[i]
 		t.Bound, t.Streamed = t.Bound || q.actAs != "", t.Streamed && q.route.handler == nil
-		if q.route.handler == nil && !q.denied.IsError() {
+		if q.isForEngine() && !q.denied.IsError() {
 			t.Calls = append(t.Calls, router.Call{Spec: q.route.spec, Args: q.args})
 		}
 	}

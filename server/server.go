@@ -82,7 +82,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	counters := &stats.Server{}
 	s.resources = newResources(&cfg, counters, s.log)
 	s.recorder = newRecorder(counters, routes, &s.resources.limits)
-	s.broker = newBroker(engine.Broadcast, &modes.sentinel)
+	s.broker = newBroker(engine.Broadcast, deliveriesOf(s.ctx, engine), &modes.sentinel)
 	s.contention = newContention(engine)
 	s.tracking = tracking.New(cmp.Or(cfg.TrackingMaxLag, tracking.MaxLagDefault), engine.Staleness, s.clients.trackingClient)
 	s.topology = topology.New(topology.Config{ClusterID: status.ClusterID, Advertise: cfg.Advertise, AdvertiseTLS: cfg.TLS.Advertise,

@@ -10,13 +10,14 @@ import (
 	"redoubt/server/internal/output"
 	"redoubt/server/internal/pubsub"
 	"redoubt/server/internal/syntax"
+	"redoubt/server/internal/tracking"
 )
 
 // subscriptions is the state of a client that receives pushes: its channels and patterns, and MONITOR. It implements
 // pubsub.Client and tracking.Client, whose methods any goroutine may call.
 type subscriptions struct {
 	all    *pubsub.Subscriptions
-	remote *pubsub.Remote
+	broker *broker
 	conn   *connection.Conn
 	out    *output.Writer
 	life   *lifetime
@@ -29,7 +30,7 @@ type subscriptions struct {
 }
 
 func (s *subscriptions) init(b *broker, conn *connection.Conn, out *output.Writer, life *lifetime) {
-	s.all, s.remote, s.conn, s.out, s.life = b.subscriptionsFor(conn.Sentinel), b.remote, conn, out, life
+	s.all, s.broker, s.conn, s.out, s.life = b.subscriptionsFor(conn.Sentinel), b, conn, out, life
 	s.subscriber.Init(s)
 }
 
@@ -92,7 +93,7 @@ func (s *subscriptions) change(subscribe bool, kind pubsub.Kind, word string, na
 	}
 	changed()
 	if inTransaction {
-		s.remote.Await()
+		s.broker.remote.Await()
 		s.conn.Out.PushReply(encoded)
 		s.out.End()
 	} else if s.unconfirmed >= unconfirmedMax {
@@ -107,7 +108,7 @@ func (s *subscriptions) confirm() {
 	if s.unconfirmed == 0 {
 		return
 	}
-	s.remote.Await()
+	s.broker.remote.Await()
 	s.unconfirmed = 0
 	s.conn.Out.PassPushes()
 	s.out.End()
@@ -142,6 +143,17 @@ func (s *subscriptions) stillAllowed(before, now *acl.User) bool {
 	upcoming, keeps := acl.KeepsChannels(before, now)
 	return keeps || s.all.All(&s.subscriber, func(kind pubsub.Kind, name string) bool {
 		return acl.AllowsChannel(upcoming, name, kind == pubsub.Patterns)
+	})
+}
+
+// mayMiss reports whether a loss concerns the client. from is as in command.MissHandler. Invalidations come from the node's
+// own log, so they do not depend on the messages of other nodes. Any goroutine may call it.
+func (s *subscriptions) mayMiss(from uint64) bool {
+	if s.conn.Sentinel || !s.subscriber.MayMissMessages() {
+		return false
+	}
+	return from == 0 || !s.all.All(&s.subscriber, func(kind pubsub.Kind, name string) bool {
+		return name == tracking.Channel || pubsub.IsSentinelEvent(kind, name)
 	})
 }
 

@@ -52,6 +52,7 @@ type queuedCall struct {
 	// The rest is set by EXEC: see recheck.
 	denied resp.Reply // the reply, if the call is not allowed any more
 	login  *fsm.Call  // the call with which the log checks the password of this AUTH or HELLO, or nil
+	logged bool       // its message goes through the log: see chooseLoggedMessages
 	actAs  string     // the user from this call on; empty if the user stays the same
 }
 
@@ -283,7 +284,7 @@ func (t *transaction) recheck(who *access.Identity, users *access.Users, loading
 			}
 		}
 		switch {
-		case q.route.handler != nil:
+		case !q.isForEngine():
 			continue
 		case unknown:
 		case user == nil:
@@ -322,14 +323,14 @@ func (t *transaction) fill(req *fsm.Request, who *access.Identity, db int, clust
 		case q.denied.IsError():
 		case q.login != nil:
 			req.Calls = append(req.Calls, *q.login)
-		case q.route.handler == nil:
+		case q.isForEngine():
 			if q.actAs != "" {
 				req.Calls = append(req.Calls, command.ActAsCall(q.actAs, !t.writes))
 			}
 			if q.route.users && req.Caller == "" { // see fsm.Txn.UsersChanged
 				req.Caller = who.Name()
 			}
-			req.Calls = append(req.Calls, q.route.spec.CallOf(db, q.args))
+			req.Calls = append(req.Calls, q.engineCall(db))
 			hasScripts = hasScripts || q.route.script
 		case q.route.spec.Name == "SELECT":
 			if selected, reply := parseSelect(q.args[1], clustered); !reply.IsError() {

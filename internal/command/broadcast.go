@@ -15,6 +15,26 @@ type BroadcastHandler interface {
 	Lost(from uint64)
 }
 
+// MissHandler is a BroadcastHandler that wants to know which losses concern subscribers.
+type MissHandler interface {
+	// Missed reports that this node may lack a message that is acknowledged to its publisher. from is 0 if the node may be
+	// cut off from the log too.
+	Missed(from uint64)
+}
+
+// Deliveries confirms that published messages reach the other nodes: see docs/adr/0016-pubsub.md. The errors of Begin and
+// Attend are those of a read.
+type Deliveries interface {
+	// Begin is called before messages are broadcast, and finish once afterwards. finish waits until every node has the
+	// messages or will tell its MissHandler. Otherwise it returns ErrUncertain.
+	Begin() (finish func() error, err error)
+	// FollowLog makes later messages arrive after those of the entries that this node has applied.
+	FollowLog()
+	// Attend is called before a subscription is made. It waits until this node has applied all acknowledged writes, and
+	// publishers wait for it. The subscription must be ended unless stillAttends returns true after it was made.
+	Attend() (stillAttends func() bool, err error)
+}
+
 // Kinds of messages between nodes, which are their first byte.
 const (
 	messageToChannel = 1

@@ -1,10 +1,18 @@
 package command
 
+import (
+	"bytes"
+
+	"redoubt/fsm"
+	"redoubt/internal/gate"
+	"redoubt/internal/resp"
+)
+
 const pubSubFlags = PubSub | NoScript | Loading | Stale
 
 const (
-	cutOff = "Needs a leader: without one, the reply is CLUSTERDOWN and the connection is closed. The connection is also closed " +
-		"when messages may have been lost, so that a subscriber never misses any without noticing."
+	cutOff = "Waits for a leader, and closes the connection without a reply if there is none. The connection is also closed " +
+		"when an acknowledged message may have been lost, so that a subscriber never misses any without noticing."
 )
 
 var pubSubCommands = []Spec{
@@ -48,6 +56,27 @@ var pubSubCommands = []Spec{
 			pubSubLook("SHARDCHANNELS", -2, "7.0.0", "Lists the shard channels that have subscribers.").withSyntax("[pattern]"),
 			pubSubLook("SHARDNUMSUB", -2, "7.0.0", "Counts the subscribers of shard channels.").withSyntax("[shardchannel...]"),
 		}},
+	{Name: "NODE|PUBLISH", Arity: 4, Flags: Write | Internal | WhileFollowing, Version: gate.AcknowledgedMessages,
+		Category: CategoryServer, Since: sinceNextRelease, Summary: "Publishes a message of a transaction.", Run: cmdNodePublish},
+}
+
+// PublishCall returns the call that publishes a message through the log. Its reply is OK.
+func PublishCall(m fsm.Message) fsm.Call {
+	kind := "CHANNEL"
+	if m.Shard {
+		kind = "SHARD"
+	}
+	return fsm.Call{Args: [][]byte{[]byte("NODE|PUBLISH"), []byte(kind), m.Channel, m.Text}}
+}
+
+func cmdNodePublish(tx *fsm.Txn, args [][]byte) resp.Reply {
+	channel, text := bytes.Clone(args[2]), bytes.Clone(args[3])
+	if string(args[1]) == "SHARD" {
+		tx.PublishShard(channel, text)
+	} else {
+		tx.Publish(channel, text)
+	}
+	return resp.OK
 }
 
 func pubSubSpec(name string, arity int, since, summary, differs string) Spec {

@@ -189,7 +189,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 		RequestTimeout: cfg.RequestTimeout, SnapshotLogBytes: stagger(id, cfg.SnapshotLogBytes),
 		SnapshotBurstBytes: stagger(id, cfg.snapshotBurstBytes),
 		Space:              space.Level, Room: space.Available, Lease: cfg.Reads != ReadsLinearizable, Priority: cfg.LeaderPriority, Broadcasts: n.hub,
-		Program: program, VersionLimit: cfg.MaxClusterVersion, Changed: n.hub.changed.fire, Timings: n.timings.group(),
+		Missed: n.hub.missed, Program: program, VersionLimit: cfg.MaxClusterVersion, Changed: n.hub.changed.fire, Timings: n.timings.group(),
 		// A write that a peer forwards is checked before it is logged: in the log, an invalid one would stop every node.
 		Check: func(payload []byte) error {
 			return fsm.EachCall(payload, func(c fsm.Call) error { return table.CheckWrite(c.Args) })

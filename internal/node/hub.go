@@ -1,8 +1,6 @@
 package node
 
 import (
-	"bytes"
-	"context"
 	"sync/atomic"
 
 	"redoubt/fsm"
@@ -67,6 +65,15 @@ func (h *hub) Lost(from uint64) {
 	if l := h.listener.Load(); l != nil {
 		(*l).Lost(from)
 	}
+}
+
+// missed is raftnode.Config.Missed.
+func (h *hub) missed(from uint64) {
+	if l := h.listener.Load(); l != nil {
+		if handler, ok := (*l).(command.MissHandler); ok {
+			handler.Missed(from)
+		}
+	}
 	h.subscribers.endAll(ErrMissed)
 }
 
@@ -115,39 +122,4 @@ func (n *Node) Broadcast(message []byte) { n.hub.broadcast(message) }
 func (n *Node) BroadcastFromClient(message []byte) {
 	n.hub.subscribers.publishEncoded(message)
 	n.group.Broadcast(message)
-}
-
-// Subscribe passes messages to a subscriber until ctx ends, the node closes, or messages may have been missed.
-func (n *Node) Subscribe(ctx context.Context, s Subscriber) error {
-	err := n.awaitLeader(ctx)
-	if err == nil && !n.hub.subscribers.add(ctx, s) {
-		return command.ErrClosed
-	}
-	return err
-}
-
-// Unsubscribe ends a subscription with command.ErrClosed, unless it has already ended.
-func (n *Node) Unsubscribe(s Subscriber) { n.hub.subscribers.end(s, command.ErrClosed) }
-
-// Publish sends a message to the subscribers at all nodes. It returns how many subscribers in this program received it.
-func (n *Node) Publish(ctx context.Context, m fsm.Message) (received int, err error) {
-	if err := n.awaitLeader(ctx); err != nil {
-		return 0, err
-	}
-	m.Channel, m.Text = bytes.Clone(m.Channel), bytes.Clone(m.Text)
-	return n.hub.publish(m), nil
-}
-
-// awaitLeader waits for a leader. Without one, messages may not reach the other nodes.
-func (n *Node) awaitLeader(ctx context.Context) error {
-	if n.group.View().Leader != 0 {
-		return nil
-	}
-	if _, err := n.WaitReplicas(ctx, 0); err != nil {
-		return err
-	}
-	if n.group.View().Leader == 0 {
-		return command.ErrNoLeader
-	}
-	return ctx.Err()
 }

@@ -46,6 +46,7 @@ var internalCases = []internalCase{
 	{call: "COUNTPROGRAMS", kinds: "keys"},
 	{call: "SETUSERS", kinds: "keys"},
 	{call: "SETPASSWORD ALWAYS <empty>", kinds: "keys"},
+	{call: "NODE|PUBLISH CHANNEL news <long>", kinds: "string"},
 	{call: "ACTAS user", kinds: "keys"},
 	{call: "LOGIN user 01234567890123456789012345678901", kinds: "keys"},
 	{call: "SETCONFIG ALWAYS maxmemory 1", kinds: "keys"},

@@ -297,10 +297,13 @@ func (c faceCluster) testPublish(t *testing.T) {
 	subscriber.expect("SUBSCRIBE news", "[subscribe news 1]")
 	subscriber.expect("PSUBSCRIBE *", "[psubscribe * 2]")
 	long := strings.Repeat("x", 100_000)
+	own.expect("PUBSUB NUMSUB news", "[news 1]")
+	own.expect("PUBSUB NUMPAT", "1")
+	own.expect("PUBSUB CHANNELS n*", "[news]")
+	other.expect("PUBSUB NUMSUB news", "[news 0]")
+	other.expect("PUBSUB NUMPAT", "0")
+	other.expect("PUBSUB CHANNELS n*", "[]")
 	for _, publisher := range []peer{own, other} {
-		publisher.expect("PUBSUB NUMSUB news", "[news 1]")
-		publisher.expect("PUBSUB NUMPAT", "1")
-		publisher.expect("PUBSUB CHANNELS n*", "[news]")
 		publisher.expect("PUBLISH news "+long, "2")
 		subscriber.expect("", "[message news "+long+"]", "[pmessage * news "+long+"]")
 	}
@@ -357,7 +360,7 @@ func (c faceCluster) testSubscribersAreDisconnected(t *testing.T) {
 	ofSlot.expect("PING", "[pong ]")
 	nodetest.Eventually(t, "the third master has failed", func() bool { return strings.Contains(client.ask("CLUSTER NODES"), "master,fail") })
 	client.expect("GET a", "-MOVED "+slotOfA+" "+third.Nodes[0].Addr)
-	if got := client.ask("SUBSCRIBE news"); !strings.HasPrefix(got, "-CLUSTERDOWN ") || client.next() != "closed" {
+	if got := client.ask("SUBSCRIBE news"); got != "closed" {
 		t.Errorf("SUBSCRIBE without the third shard: %s", got)
 	}
 }

@@ -200,6 +200,38 @@ func (s *Subscriptions) Subscribers(kind Kind, name string) int {
 	return s.clients[kind][name].count()
 }
 
+// OwnSubscribers is Subscribers without the guests.
+func (s *Subscriptions) OwnSubscribers(kind Kind, name string) (count int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for sub := range s.clients[kind][name].all {
+		if !sub.guest.Load() {
+			count++
+		}
+	}
+	return count
+}
+
+// OwnNames is Names, in order, without those that only guests subscribe to.
+func (s *Subscriptions) OwnNames(kind Kind, pattern []byte) []string {
+	names := slices.DeleteFunc(s.Names(kind, pattern), func(name string) bool { return s.OwnSubscribers(kind, name) == 0 })
+	slices.Sort(names)
+	return names
+}
+
+// Receivers returns how many deliveries a message to a channel causes.
+func (s *Subscriptions) Receivers(kind Kind, channel string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	count := s.clients[kind][channel].count()
+	for pattern, subscribers := range s.clients[Patterns] {
+		if kind == Channels && glob.Match([]byte(pattern), []byte(channel), false) {
+			count += subscribers.count()
+		}
+	}
+	return count
+}
+
 // Subscriber has the subscriptions of one client. Any goroutine may call its methods, except Init.
 type Subscriber struct {
 	client Client
@@ -211,6 +243,7 @@ type Subscriber struct {
 
 	takesEvents  atomic.Bool // see TakeEvents
 	followsSlots atomic.Bool // see FollowSlots
+	guest        atomic.Bool // see BeGuest
 }
 
 // Init sets the client that gets the messages.
@@ -221,6 +254,9 @@ func (sub *Subscriber) TakeEvents() { sub.takesEvents.Store(true) }
 
 // FollowSlots says that the client subscribes to a shard channel at the owner of its slot: see EndShardChannels.
 func (sub *Subscriber) FollowSlots() { sub.followsSlots.Store(true) }
+
+// BeGuest says that the subscriber stands for a client of another shard.
+func (sub *Subscriber) BeGuest() { sub.guest.Store(true) }
 
 // Subscribed reports whether the client has any subscriptions.
 func (sub *Subscriber) Subscribed() bool {

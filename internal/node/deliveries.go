@@ -1,0 +1,100 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/node/request"
+)
+
+// Subscribe passes messages to a subscriber until ctx ends, the node closes, or messages may have been missed.
+func (n *Node) Subscribe(ctx context.Context, s Subscriber) error {
+	stillAttends, err := untilDone(ctx, n.Deliveries().Attend)
+	if err != nil {
+		return err
+	}
+	if !n.hub.subscribers.add(ctx, s) {
+		return command.ErrClosed
+	}
+	if !stillAttends() {
+		n.hub.subscribers.end(s, ErrMissed)
+	}
+	return nil
+}
+
+// Unsubscribe ends a subscription with command.ErrClosed, unless it has already ended.
+func (n *Node) Unsubscribe(s Subscriber) { n.hub.subscribers.end(s, command.ErrClosed) }
+
+// Publish sends a message to the subscribers at all nodes, and waits until those nodes have it. It returns how many
+// subscribers in this program received it.
+func (n *Node) Publish(ctx context.Context, m fsm.Message) (received int, err error) {
+	m.Channel, m.Text = bytes.Clone(m.Channel), bytes.Clone(m.Text)
+	var decided atomic.Bool // the message was sent, or the caller has given up
+	received, err = untilDone(ctx, func() (count int, err error) {
+		finish, err := n.Deliveries().Begin()
+		if err != nil {
+			return 0, err
+		}
+		if decided.CompareAndSwap(false, true) {
+			count = n.hub.publish(m)
+		}
+		return count, finish()
+	})
+	sent := decided.Swap(true)
+	if sent && err != nil && !errors.Is(err, command.ErrUncertain) {
+		err = fmt.Errorf("%w: %w", command.ErrUncertain, err)
+	}
+	return received, err
+}
+
+// untilDone returns the result of wait, which takes a bounded time, unless ctx ends first.
+func untilDone[T any](ctx context.Context, wait func() (T, error)) (none T, _ error) {
+	if ctx.Done() == nil {
+		return wait()
+	}
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = wait()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+		return none, context.Cause(ctx)
+	}
+}
+
+// deliveries implements command.Deliveries.
+type deliveries struct{ node *Node }
+
+// Deliveries returns the node's means to confirm messages. They may be used after Load.
+func (n *Node) Deliveries() command.Deliveries { return deliveries{n} }
+
+// Begin is part of command.Deliveries.
+func (d deliveries) Begin() (finish func() error, err error) {
+	wait, err := d.node.group.BeginDelivery()
+	if err != nil {
+		return nil, request.ClientError(err)
+	}
+	return func() error { return request.ClientError(wait()) }, nil
+}
+
+// FollowLog is part of command.Deliveries.
+func (d deliveries) FollowLog() { d.node.group.OrderDeliveries() }
+
+// Attend is part of command.Deliveries.
+func (d deliveries) Attend() (stillAttends func() bool, err error) {
+	if d.node.group.Corrupt() != "" {
+		return nil, command.ErrCorrupt
+	}
+	stillAttends, err = d.node.group.Attend()
+	return stillAttends, request.ClientError(err)
+}

@@ -1,0 +1,60 @@
+package server
+
+import (
+	"time"
+
+	"redoubt/internal/await"
+	"redoubt/internal/resp"
+	"redoubt/server/internal/stats"
+)
+
+// Libraries subscribe again after a reconnection, but they ignore a refusal or forget the channel. So a subscription never
+// gets an error that will pass. It waits, and then its connection is closed without a reply, which lets the library
+// repeat the call, perhaps at another node.
+
+const (
+	// subscribeLoadingMax is how long a subscription waits for a node that is loading.
+	subscribeLoadingMax = time.Minute
+	// subscribeRetry is the pause between two attempts.
+	subscribeRetry = 50 * time.Millisecond
+)
+
+var passingErrors = nameSet("CLUSTERDOWN", "LOADING", "MASTERDOWN", "TRYAGAIN")
+
+// hangsUpOn reports whether a subscription must not get a refusal, and ends the session if so.
+func (s *session) hangsUpOn(refusal *resp.Reply) bool {
+	if !refusal.IsError() || s.multi.open || refusal.Text == errRemoved.Text {
+		return false
+	}
+	passes := passingErrors[stats.ErrorCode(refusal.Text)] || s.gateway.ctx.Err() != nil
+	s.leaving = s.leaving || passes
+	return passes
+}
+
+// pauseBefore pauses between two attempts. It returns false if the deadline has passed or the client has left.
+func (s *session) pauseBefore(deadline time.Time) bool {
+	s.out.Flush()
+	return time.Now().Before(deadline) && await.Sleep(s.life.ctx, subscribeRetry) && !s.life.hasGivenUp()
+}
+
+// readmitSubscription is called when admit has refused a call, and returns what admit does. A subscription waits for the
+// node to load, unless another node can serve the client.
+func (s *session) readmitSubscription(args [][]byte, refusal resp.Reply) (*route, resp.Reply) {
+	g := s.gateway
+	r := g.routes.of(g.table.Lookup(args[0]))
+	if r == nil || !r.subscribes || s.multi.open {
+		return nil, refusal
+	}
+	r = nil
+	deadline := time.Now().Add(subscribeLoadingMax)
+	for refusal.Text == errLoading.Text && !s.leaving && !g.engine.CanRelay() && s.pauseBefore(deadline) {
+		if s.early {
+			s.noteStart()
+		}
+		s.misplaced, s.work.mark = false, g.clock.now()
+		r, refusal = s.admit(args)
+	}
+	s.locate(&refusal)
+	s.hangsUpOn(&refusal)
+	return r, refusal
+}
