@@ -171,7 +171,7 @@ func (s *session) executeTransaction() error {
 // engine, and the handlers run here. As in Redis, a handler that writes messages, or no reply, confuses clients that
 // count the elements.
 func (s *session) writeTransaction(replies []resp.Reply) {
-	s.account.Keep(replies...)
+	s.keepReplies(s.work.request)
 	skipped := s.out.BeginArray(len(s.multi.queue))
 	defer s.out.End()
 	next := 0 // the index in replies

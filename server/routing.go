@@ -95,7 +95,7 @@ func (s *session) dispatchRouted(first *route, commands []redcon.Command) int {
 	calls, routes := []router.Call{{Spec: first.spec, Args: commands[0].Args}}, []*route{first}
 	emit := func(i int, reply *resp.Reply) {
 		ran := s.noteRun(routes[i], &commands[i].Args, reply)
-		ran.replyBytes = s.out.Emit(reply)
+		ran.replyBytes = s.emitReply(routes[i], reply)
 	}
 	if way, _ := calls[0].Way(); way != router.BySlot {
 		reply := r.Client.Do(calls[0], s.gateway.modes.splitKeys.Load())
@@ -136,7 +136,7 @@ func (s *session) writeRerouted() {
 		if reply.IsError() {
 			g.recorder.failed(&p.ran[i], p.scripts, reply)
 		}
-		p.ran[i].replyBytes = s.out.Emit(reply)
+		p.ran[i].replyBytes = s.emitReply(p.ran[i].route, reply)
 	}
 	for i := 0; i < len(replies); {
 		var calls []router.Call
