@@ -50,6 +50,8 @@ type acceptor struct {
 	clients    *registry
 	resources  *resources
 	protection *protection
+	gateway    *gateway
+	broker     *broker
 	stats      *stats.Server
 	newSession func(conn *connection.Conn, id int64) *session
 
@@ -58,6 +60,10 @@ type acceptor struct {
 	joiningGate *wire.Gate   // bounds the connections that may only join the cluster
 	// The timeouts are the constants with the same names. Tests override them.
 	loginTimeout, loadingTimeout time.Duration
+
+	origins   origins
+	relays    sync.Map // each *relayedClient, by ticket
+	returning sync.Map // each *relayedClient that has returned and has no session yet, by net.Conn
 
 	mu        sync.Mutex
 	listeners []net.Listener // nil until Server.Serve is called
@@ -118,6 +124,10 @@ func (a *acceptor) closeListeners() error {
 // accept gives a new connection a session, or refuses it.
 func (a *acceptor) accept(conn redcon.Conn) bool {
 	client := conn.NetConn().(*connection.Conn)
+	returned, returns := a.returning.LoadAndDelete(client.Conn)
+	if returns {
+		return a.acceptReturned(conn, returned.(*relayedClient))
+	}
 	a.stats.Connections.Add(1)
 	c := a.clients.add(func(id int64, full bool) *session {
 		relayed, _ := client.Conn.(*relay.Conn)
@@ -142,6 +152,9 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 			c.login.start(&c.life, joiningTimeout, a.joiningGate)
 		} else if client.In.Unauthenticated {
 			c.login.start(&c.life, a.loginTimeout, a.clients.loginGate)
+		}
+		if relayed.IsReturnable() {
+			a.origins.add(c)
 		}
 		conn.SetContext(c)
 		return c

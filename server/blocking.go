@@ -79,9 +79,9 @@ func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
 	s.out.Flush()
 	var deadline time.Time
 	if what.Timeout > 0 {
-		deadline = time.Now().Add(cmp.Or(s.guest.Wait, milliseconds(what.Timeout)))
+		deadline = time.Now().Add(cmp.Or(s.guest.Wait, s.restOfWait, milliseconds(what.Timeout)))
 	}
-	s.work.handling = args
+	s.work.handling, s.restOfWait = args, 0
 	defer s.profile.showArgs(args)()
 	routed := s.routedView() != nil
 	if routed {
@@ -97,6 +97,10 @@ func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
 		shown = shown || resumed != nil
 		return reply, resumed
 	}
+	resumable := s.handback != nil && (r.write || !routed) // only the router knows what the $ of its XREAD stands for
+	if resumable {
+		s.handback.setRecallable(s.isPortable() && !s.subs.active())
+	}
 	next := args
 	if !routed {
 		var resumed [][]byte
@@ -108,6 +112,10 @@ func (s *session) blockOn(r *route, args [][]byte, what command.Waiting) {
 	if routed {
 		reply = s.router().Block(router.Call{Spec: r.spec, Args: next}, deadline, keySleeper{s.newSleeper()}, here)
 	}
+	if resumable && s.suspend(&reply, next, deadline) {
+		return
+	}
+	s.noteJob(&reply)
 	if s.endsWithoutReply(&reply) {
 		reply, s.leaving = resp.Reply{}, true
 	}

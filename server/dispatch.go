@@ -27,7 +27,8 @@ const (
 // dispatch executes the first segment of a pipeline, which is the calls at its start that can be executed together:
 // a bounded number of calls on the keyspace, or short commands with handlers, or one command that may take long.
 // Between MULTI and EXEC it queues calls instead. It returns how many calls it has dealt with. That is 0 if the users
-// have changed, or the session has waited for memory, so that the calls have to be checked again.
+// have changed, the session has waited for memory, or a blocking call was suspended,
+// so that the calls have to be checked again.
 func (s *session) dispatch(commands []redcon.Command) int {
 	g, args := s.gateway, commands[0].Args
 	if s.relayed.IsGuest() && s.interceptGuest(args) {
@@ -74,13 +75,13 @@ func (s *session) dispatch(commands []redcon.Command) int {
 	case len(what.Keys) > blockedKeysMax:
 		s.refuse(args, errBlockedKeys)
 		return 1
-	case waits && !s.mayBlock():
-		return 1
-	case waits:
-		s.blockOn(first, args, what)
-		s.job.taken(g.clock.now())
-	default:
+	case !waits:
 		n = s.dispatchNow(first, commands)
+	case !s.blockUnlessStopping(first, args, what):
+		s.dismissWorker()
+		return 1
+	case s.handback.takeSuspended(&commands[0]):
+		return 0
 	}
 	if n > 0 {
 		s.record()

@@ -30,6 +30,8 @@
 //	resources     budget.go            the memory and file descriptors that all clients share
 //	protection    protected.go         protected mode
 //	nodeState     loading.go           whether the node has started, and the version of the cluster
+//	origins       handback.go          returns relayed clients to their own nodes (resume.go)
+//	stopStages    stop.go              how far a graceful stop has come
 //	gateway       gateway.go           the checks that every call passes
 //	routeTable    routes.go            how each command is executed
 //	recorder      recorder.go          statistics, SLOWLOG, LATENCY and MONITOR

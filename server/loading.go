@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/await"
 	"redoubt/internal/gate"
+	"redoubt/internal/nodeinfo"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
 )
@@ -20,6 +21,7 @@ import (
 type stateEngine interface {
 	Opened() <-chan struct{}
 	Started() <-chan struct{}
+	Members() []nodeinfo.Member
 	Behind() bool
 	Loading() bool
 	Version() uint32

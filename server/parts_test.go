@@ -30,7 +30,7 @@ func TestRegistry(t *testing.T) {
 	if second == nil || add(false) != nil {
 		t.Fatal("maxclients must count exactly the clients that are not joining")
 	}
-	if first.id >= joining.id || !mayBelongTo(first.id, 3) || mayBelongTo(first.id, 4) || r.find(second.id) != second {
+	if first.id >= joining.id || first.id%clientIDNodes != 3 || r.find(second.id) != second {
 		t.Errorf("the IDs are %d, %d and %d", first.id, joining.id, second.id)
 	}
 	empty := r.whenEmpty()

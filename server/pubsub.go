@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/tidwall/redcon"
@@ -21,6 +22,7 @@ type broker struct {
 
 	broadcast    func(message []byte)
 	deliveries   command.Deliveries
+	publishing   sync.RWMutex // see awaitPublishers
 	sentinelFace *atomic.Bool // clients on data ports get Sentinel events too
 }
 
@@ -48,6 +50,8 @@ func kindOf(m fsm.Message) pubsub.Kind {
 
 // publish sends a message to the subscribers of all nodes, and returns how many there are.
 func (b *broker) publish(m fsm.Message) (receivers int) {
+	b.publishing.RLock()
+	defer b.publishing.RUnlock()
 	receivers = b.deliver(m) + b.remote.Receivers(kindOf(m), string(m.Channel))
 	b.broadcast(command.EncodeMessage(m))
 	return receivers

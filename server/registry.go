@@ -27,6 +27,7 @@ type registry struct {
 	max, idleTimeout atomic.Int64
 	// loginGate bounds the connections that have yet to log in, so that they cannot crowd out the others.
 	loginGate *wire.Gate
+	losses    atomic.Int64 // calls of disconnectSubscribers
 
 	mu       sync.Mutex
 	sessions map[int64]*session
@@ -54,11 +55,6 @@ func (r *registry) setMax(n int64) {
 const clientIDNodes = 1 << 13
 
 var clientIDEpoch = time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)
-
-// mayBelongTo reports whether the client with an ID may be a client of a node.
-func mayBelongTo(id int64, node uint64) bool {
-	return id > 0 && uint64(id)%clientIDNodes == node%clientIDNodes
-}
 
 // add registers the session that open returns, unless that is nil. open gets an unused ID, and whether maxclients
 // is reached. It runs under the lock, so a concurrent change of users either precedes it or finds the session.
@@ -219,6 +215,7 @@ func (r *registry) usersChanged(old, now *acl.Users, by uint64) {
 // tell them, and client libraries handle a lost connection. from is the node whose messages were lost, or 0 if it
 // may be any node.
 func (r *registry) disconnectSubscribers(from uint64, log *zap.Logger) {
+	r.losses.Add(1)
 	count := 0
 	for _, c := range r.all() {
 		if c.subs.mayMiss(from) {

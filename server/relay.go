@@ -20,7 +20,7 @@ import (
 
 // While this node is behind, another node serves its new clients. The whole connection is relayed, from the first
 // byte on, and the client has an ordinary session on the other node. Only calls about the node itself, such as INFO,
-// come back here.
+// come back here. The client returns when this node has caught up: see handback.go.
 
 var (
 	// errLoading is the reply of a node that is behind and finds no other node to serve its clients. Client
@@ -50,6 +50,11 @@ func (a *acceptor) takeRelayed(from uint64, about []byte, conn net.Conn) error {
 	switch {
 	case err != nil:
 		return err
+	case c.Probe:
+		_, _ = conn.Write([]byte{byte(a.readiness())})
+		return conn.Close()
+	case c.Returns, c.StandIn:
+		return a.reclaim(c)
 	case c.Ended:
 		a.clients.eachUnplaced(func(own net.Conn) {
 			if own.RemoteAddr().String() == c.Addr && own.LocalAddr().String() == c.Client.LocalAddr {
@@ -119,7 +124,7 @@ func (a *acceptor) await(done <-chan struct{}, timeout time.Duration) bool {
 	return false
 }
 
-// relay has another node serve a client until the connection ends. It returns false if no node takes the client.
+// relay has another node serve a client until it returns or disconnects. It returns false if no node takes the client.
 func (a *acceptor) relay(client arrival) bool {
 	knowsRole := a.state.isOpen()
 	if set, refuses := a.state.placement.ReplicaReadOnly(); (refuses || set && !knowsRole) && !client.sentinel {
@@ -130,6 +135,8 @@ func (a *acceptor) relay(client arrival) bool {
 	about.TLS, about.Sentinel, about.Foreign = connection.IsTLS(conn), client.sentinel, a.protection.needsPassword(conn.RemoteAddr())
 	about.Locked = a.protection.users.IsLocked()
 	about.Plain = client.plain || !a.modes.cluster.Load() && a.state.shards.View() != nil
+	socket := relay.NewSocket(conn)
+	about.Ticket = socket.Ticket
 	carry, err := relay.Open(a.engine, 0, about)
 	if err != nil {
 		a.log.Debug("no other node accepted a relayed client", zap.Stringer("client", conn.RemoteAddr()), zap.Error(err))
@@ -141,7 +148,11 @@ func (a *acceptor) relay(client arrival) bool {
 	a.stats.Connections.Add(1)
 	a.stats.Relayed.Add(1)
 	defer a.stats.Relayed.Add(-1)
-	carry(conn)
+	relayed := &relayedClient{arrival: client, socket: socket}
+	a.relays.Store(socket.Ticket, relayed)
+	defer a.relays.Delete(socket.Ticket)
+	carry(socket)
+	a.endRelay(relayed)
 	return true
 }
 
@@ -184,18 +195,17 @@ func (s *session) askOwnNode(args [][]byte) resp.Reply {
 // peers reaches the other nodes for commands that are about the clients of all nodes, such as CLIENT LIST. Each node
 // answers for its own clients, and trusts that the call is permitted.
 type peers struct {
-	engine relay.Engine
-	nodes  func() []uint64 // returns the other nodes that are up
+	engine  relay.Engine
+	nodes   func() []uint64 // returns the other nodes that are up
+	clients *registry
 }
 
-// ask has the other nodes execute a call of a session, and returns their replies. If the call is about the clients
-// with the given IDs, only their nodes are asked.
+// ask has the other nodes execute a call of a session, and returns their replies. They are not asked if the call is about
+// the clients with the given IDs, and all of those are here.
 func (p peers) ask(s *session, args [][]byte, ids []int64) []redcon.RESP {
-	if s.relayed.IsCall() {
+	elsewhere := func(id int64) bool { return p.clients.find(id) == nil }
+	if s.relayed.IsCall() || ids != nil && !slices.ContainsFunc(ids, elsewhere) {
 		return nil
 	}
-	nodes := slices.DeleteFunc(p.nodes(), func(node uint64) bool {
-		return ids != nil && !slices.ContainsFunc(ids, func(id int64) bool { return mayBelongTo(id, node) })
-	})
-	return relay.CallAll(s.life.ctx, p.engine, nodes, relay.Describe(s.conn), args)
+	return relay.CallAll(s.life.ctx, p.engine, p.nodes(), relay.Describe(s.conn), args)
 }

@@ -47,6 +47,9 @@ func carry(client net.Conn, peer *net.TCPConn) {
 		_ = peer.CloseWrite()
 	}()
 	_, _ = io.Copy(struct{ io.Writer }{client}, peer)
+	if half, ok := client.(interface{ CloseWrite() error }); ok {
+		_ = half.CloseWrite()
+	}
 	_ = client.Close()
 	_ = peer.Close()
 }

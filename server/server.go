@@ -100,7 +100,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.gateway.busyAfter.Store(busyDefault)
 	s.gateway.copier = s.gateway.newCopier(engine)
 	s.acceptor = &acceptor{ctx: s.ctx, engine: engine, log: s.log, state: s.state, modes: modes, clients: s.clients, resources: s.resources,
-		protection: protection, stats: counters, newSession: s.newSession, handed: make(chan arrival),
+		gateway: s.gateway, broker: s.broker, protection: protection, stats: counters, newSession: s.newSession, handed: make(chan arrival),
 		joiningGate: wire.NewGate(joiningMax), loginTimeout: loginTimeout, loadingTimeout: loadingTimeout}
 	s.acceptor.keepAlive.Store(keepAliveDefault)
 	s.clients.setMax(int64(limitClients(cfg.MaxClients, cfg.ClientsPossible, s.log)))

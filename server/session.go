@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidwall/redcon"
 	"go.uber.org/zap"
@@ -27,23 +28,26 @@ type session struct {
 	id      int64
 	relayed *relay.Conn // set if the client has connected to another node
 
-	life    lifetime
-	profile profile
-	options options
-	who     access.Identity
-	login   loginDeadline
-	out     output.Writer
-	account quota.Account
-	multi   transaction
-	subs    subscriptions
-	cache   clientCache
-	wait    waitState
-	pauses  blocking.Pipeline
-	job     jobClock
-	loop    loopState
-	guest   guestState
-	routing *routing  // nil until the session needs the router
-	work    *pipeline // nil while the session is idle
+	life     lifetime
+	profile  profile
+	options  options
+	who      access.Identity
+	login    loginDeadline
+	out      output.Writer
+	account  quota.Account
+	multi    transaction
+	subs     subscriptions
+	cache    clientCache
+	wait     waitState
+	pauses   blocking.Pipeline
+	loop     loopState
+	guest    guestState
+	routing  *routing  // nil until the session needs the router
+	handback *handback // nil unless the client is relayed, and its own node can take it back
+	work     *pipeline // nil while the session is idle
+
+	// restOfWait replaces the timeout of the next blocking call, which continues an earlier one, unless it is 0.
+	restOfWait time.Duration
 
 	leaving   bool // the connection ends after the current reply
 	early     bool // the session has not seen the node start yet: see loading.go
@@ -132,7 +136,13 @@ func (s *session) executePipeline(commands []redcon.Command) {
 	if s.early {
 		s.noteStart()
 	}
+	if s.gateway.state.stop.isStopping() && s.wouldBeCut(commands) {
+		s.dismissWorker()
+	}
 	for len(commands) > 0 && !s.leaving && !s.life.killed.Load() {
+		if s.handback != nil && s.handBackBefore(commands) {
+			break
+		}
 		commands = commands[s.dispatch(commands):]
 	}
 	if s.misplaced { // disconnect the client, so that its next connection is relayed

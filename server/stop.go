@@ -3,15 +3,17 @@ package server
 import (
 	"context"
 	"errors"
-	"math"
-	"net"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidwall/redcon"
+
 	"redoubt/internal/await"
 	"redoubt/internal/command"
+	"redoubt/internal/resp"
 	"redoubt/internal/shard/router"
+	"redoubt/server/internal/blocking"
 )
 
 // A graceful stop has two stages.
@@ -37,6 +39,7 @@ const (
 type stopStages struct {
 	stopping, draining           context.Context
 	beginStopping, beginDraining context.CancelFunc
+	jobs                         jobs
 	// The periods are the constants with the same names. Tests override them.
 	jobGrace, drainGrace time.Duration
 }
@@ -66,8 +69,8 @@ func (s *Server) Drain(ctx context.Context) error {
 	stop.beginDraining()
 	err := s.acceptor.closeListeners()
 	empty := s.clients.whenEmpty()
-	for begun := time.Now(); ; {
-		s.clients.drain(time.Since(begun) > stop.drainGrace)
+	for begun, grace := time.Now(), graceWithin(ctx, stop.drainGrace); ; {
+		s.acceptor.drain(time.Since(begun) > grace)
 		select {
 		case <-empty:
 			return err
@@ -78,16 +81,21 @@ func (s *Server) Drain(ctx context.Context) error {
 	}
 }
 
-// awaitWorkers waits until no client works on a job. It leaves at least half of the time of ctx to the next stage.
-func (s *Server) awaitWorkers(ctx context.Context) {
-	grace := s.state.stop.jobGrace
+// graceWithin shortens a period so that half of the time of ctx is left for what follows it.
+func graceWithin(ctx context.Context, grace time.Duration) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
-		grace = min(grace, time.Until(deadline)/2)
+		return min(grace, time.Until(deadline)/2)
 	}
+	return grace
+}
+
+// awaitWorkers waits until no client works on a job, and the relayed clients have returned to their own nodes.
+func (s *Server) awaitWorkers(ctx context.Context) {
+	grace := graceWithin(ctx, s.state.stop.jobGrace)
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
-	works := func(c *session) bool { return c.job.takenAfter(s.clock.now() - grace) }
-	for ctx.Err() == nil && slices.ContainsFunc(s.clients.listed(), works) {
+	mayReturn := func(c *session) bool { return c.relayed.IsReturnable() }
+	for ctx.Err() == nil && (s.state.stop.jobs.takenAfter(s.clock.now()-grace) || slices.ContainsFunc(s.clients.listed(), mayReturn)) {
 		await.Sleep(ctx, drainInterval)
 	}
 }
@@ -99,39 +107,77 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return errors.Join(err, s.Close())
 }
 
-// drain calls connection.Conn.Drain for all clients.
-func (r *registry) drain(force bool) {
-	r.eachUnplaced(func(conn net.Conn) { _ = conn.SetReadDeadline(time.Unix(1, 0)) })
-	for _, c := range r.all() {
+// drain calls connection.Conn.Drain for all sessions. The nodes that serve relayed clients do the same when they learn of the
+// stop, unless they run an older release.
+func (a *acceptor) drain(force bool) {
+	for _, c := range a.clients.all() {
 		c.conn.Drain(force)
+	}
+	if force {
+		for _, client := range a.relays.Range {
+			client.(*relayedClient).socket.EndInput()
+		}
 	}
 }
 
-// jobClock has the time, on the server's clock, at which the last blocking call of a session has returned. It is shared.
-type jobClock struct{ at atomic.Int64 }
+// jobs tells whether workers may be busy with jobs from this node. It does not tell workers apart, because a job is often
+// reported on another connection than the one that has delivered it.
+type jobs struct {
+	taking atomic.Int64 // blocking calls in progress
+	last   atomic.Int64 // when one has last delivered something, on the server's clock
+}
 
-func (j *jobClock) beginTaking()            { j.at.Store(math.MaxInt64) }
-func (j *jobClock) taken(now time.Duration) { j.at.Store(int64(now)) }
-func (j *jobClock) clear()                  { j.at.Store(0) }
+func (j *jobs) takenAfter(t time.Duration) bool {
+	return j.taking.Load() > 0 || j.last.Load() > max(int64(t), 0)
+}
 
-func (j *jobClock) takenAfter(t time.Duration) bool { return j.at.Load() > max(int64(t), 0) }
-
-// mayBlock reports whether a blocking call may be executed. If not, it has turned the client away.
-func (s *session) mayBlock() bool {
-	s.job.beginTaking() // first, so that a stop that begins now waits for this call
-	if !s.gateway.state.stop.isStopping() {
-		return true
+// noteJob records the reply to a blocking call. The workers behind guests are clients of other nodes.
+func (s *session) noteJob(reply *resp.Reply) {
+	if reply.Kind != resp.None && !reply.IsNull() && !reply.IsError() && !s.relayed.IsGuest() {
+		s.gateway.state.stop.jobs.last.Store(int64(s.gateway.clock.now()))
 	}
-	s.job.clear()
-	if s.relayed.IsGuest() { // its router continues at another node
-		refusal := command.ErrorReply(command.ErrClosed)
-		s.out.Emit(&refusal)
+}
+
+// blockUnlessStopping reports whether it has executed a blocking call.
+func (s *session) blockUnlessStopping(r *route, args [][]byte, what command.Waiting) bool {
+	stop := s.gateway.state.stop
+	stop.jobs.taking.Add(1) // first, so that a stop that begins now waits for this call
+	defer stop.jobs.taking.Add(-1)
+	if stop.isStopping() || s.conn.Draining() {
 		return false
+	}
+	s.blockOn(r, args, what)
+	return true
+}
+
+// wouldBeCut reports whether a stopping server would end the session at a blocking call of a pipeline. It then must not execute
+// the calls before that one, which the client will repeat. Guests and relayed clients continue elsewhere instead.
+func (s *session) wouldBeCut(commands []redcon.Command) bool {
+	if s.multi.open || s.relayed.IsGuest() || s.handback != nil {
+		return false
+	}
+	for _, c := range commands {
+		switch spec, _ := s.gateway.table.Resolve(c.Args); {
+		case spec == nil:
+		case spec.Name == "MULTI":
+			return false
+		case s.gateway.routes.of(spec).mayWait(c.Args):
+			return true
+		}
+	}
+	return false
+}
+
+// dismissWorker ends a session at a blocking call that was not executed.
+func (s *session) dismissWorker() {
+	if s.relayed.IsGuest() { // its router continues at another node
+		refusal := blocking.Stopped
+		s.out.Emit(&refusal)
+		return
 	}
 	s.out.Flush()
 	await.Sleep(s.life.ctx, turnAwayDelay)
 	s.leaving = true
-	return false
 }
 
 // inTransaction reports whether the client is between WATCH or MULTI and EXEC.

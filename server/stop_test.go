@@ -52,12 +52,13 @@ func TestStopLetsWorkersFinishTheirJobs(t *testing.T) {
 	worker := s.dial(t)
 	worker.call("RPUSH", "jobs", "first", "second")
 	worker.call("BLPOP", "jobs", "0")
-	defer s.shutDown(t)()
+	s.BeginShutdown()
+	go func() { _ = s.Drain(t.Context()) }()
 	if !s.Report().Stopping {
 		t.Error("the node is still ready")
 	}
 	late := s.dial(t)
-	late.send(request("BLPOP", "jobs", "0"))
+	late.send(request("RPUSH", "jobs", "third") + request("BLPOP", "jobs", "0"))
 	late.wantClosed()
 	for _, c := range []*client{worker, s.dial(t)} {
 		c.send(request("LLEN", "jobs"))

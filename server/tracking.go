@@ -179,16 +179,20 @@ func (h *trackingCommands) tracking(s *session, args [][]byte) resp.Reply {
 	if refusal := checkTracking(s.cache.tracker, mode, prefixes); refusal.IsError() {
 		return refusal
 	}
-	s.conn.Out.EnablePush()
 	if to := h.clients.find(mode.Redirect); to != nil {
 		to.conn.Out.EnablePush()
 	}
+	s.startTracking(mode, prefixes)
+	return resp.OK
+}
+
+func (s *session) startTracking(mode tracking.Mode, prefixes []string) {
+	s.conn.Out.EnablePush()
 	s.cache.enable(s.id, &s.subs, mode, prefixes)
 	s.out.AfterFlush = s.cache.settle
 	if mode.Broadcast && !s.speaksCluster() { // also without shards, which may be added later
 		s.router().Listen(s.cache.tracker.Prefixes())
 	}
-	return resp.OK
 }
 
 func (h *trackingCommands) parseTracking(args [][]byte) (mode tracking.Mode, prefixes []string, refusal resp.Reply) {

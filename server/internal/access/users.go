@@ -175,6 +175,9 @@ func (u *Users) read(latest bool) error {
 	return err
 }
 
+// ReadLatest waits until this node has all acknowledged writes, and their users.
+func (u *Users) ReadLatest() error { return u.read(true) }
+
 // CatchUp brings the users up to date for a command that bypasses the engine, and with it the engine's check of
 // their version. While the cluster has no users, CatchUp does so only if this node may be stale. A timeout of 0
 // means no timeout. A wait with a timeout also ends when the server shuts down.

@@ -43,6 +43,15 @@ type Client struct {
 	Ended bool
 	// Plain is set if the client must not be treated as a client of Redis Cluster, whatever the serving node's setting is.
 	Plain bool `json:",omitempty"`
+	// Ticket identifies the client at its own node. It is 0 if that node cannot take the client back, and then does not
+	// understand the next three fields either.
+	Ticket uint64 `json:",omitempty"`
+	// Probe is set if the serving node asks for the Readiness of the relaying node.
+	Probe bool `json:",omitempty"`
+	// Returns is set if the connection brings the Session of the client with this Ticket.
+	Returns bool `json:",omitempty"`
+	// StandIn is set if the connection brings the subscriptions of the client with this Ticket: see Conn.SetStandIn.
+	StandIn bool `json:",omitempty"`
 	// Guest is set if the client has connected to another shard. Proto is then the version of RESP that it speaks.
 	Guest *Guest `json:",omitempty"`
 }
@@ -91,6 +100,9 @@ func (c *Conn) IsCall() bool { return c != nil && c.Call }
 
 // IsClient reports whether the connection carries a whole session of a client of another node of this shard. c may be nil.
 func (c *Conn) IsClient() bool { return c != nil && !c.Call && c.Guest == nil }
+
+// IsReturnable reports whether the client's own node can take it back. c may be nil.
+func (c *Conn) IsReturnable() bool { return c.IsClient() && c.Ticket != 0 }
 
 // IsGuest reports whether the connection carries calls of another shard's client. c may be nil.
 func (c *Conn) IsGuest() bool { return c != nil && c.Guest != nil }

@@ -1,0 +1,27 @@
+package access
+
+import "redoubt/internal/acl"
+
+// Login is an Identity as it travels to another node of the cluster.
+type Login struct {
+	User                     []byte
+	Born                     uint64
+	Password                 *acl.PasswordHash
+	Authenticated, Confirmed bool
+}
+
+// Login returns what Resume needs.
+func (w *Identity) Login() Login {
+	return Login{[]byte(w.Name()), w.Born(), w.password, w.authenticated, w.confirmed}
+}
+
+// Resume continues a login that another node has accepted. It returns false if the user does not exist any more.
+func (w *Identity) Resume(users *acl.Users, l Login) bool {
+	user := users.Find(string(l.User))
+	if user == nil || user.Born != l.Born && user.Name != acl.DefaultName {
+		return false
+	}
+	w.LogIn(users, user, l.Password, l.Confirmed)
+	w.authenticated = l.Authenticated
+	return w.Renew(users)
+}
