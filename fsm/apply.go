@@ -45,7 +45,10 @@ func (m *Machine) Apply(entries []Entry) error {
 		if last := a.state.Applied.Index; e.Index <= last {
 			return m.store.Fail(fmt.Errorf("entry %d after entry %d", e.Index, last))
 		}
-		err := a.apply(e)
+		err := m.makeRoom(payloadBytes(entries[i : i+1]))
+		if err == nil {
+			err = a.apply(e)
+		}
 		if err == nil {
 			m.hashes.record(e.Index, a.state.Keyspace.Hash(a.state.Time))
 		}
@@ -57,6 +60,16 @@ func (m *Machine) Apply(entries []Entry) error {
 		}
 	}
 	return nil
+}
+
+// makeRoom keeps the changes of several large entries from being in memory together, one in each write buffer and one in the
+// writer. Small keys take ten times the bytes of their payload there.
+func (m *Machine) makeRoom(size int64) error {
+	const largePayload = 4 << 20
+	if size < largePayload {
+		return nil
+	}
+	return m.store.WriteOversized()
 }
 
 func payloadBytes(entries []Entry) (size int64) {

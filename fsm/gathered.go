@@ -96,9 +96,10 @@ func (tx *Txn) WillKeep(bytes int64) {
 const watchCost = 50_000
 
 // watchMemory bounds the memory that commands do not count. Building anything has a cost, so a command that needs much memory
-// is a long read. While the process is short of memory, all long reads count as large.
+// is a long read. While the process is short of memory, all long reads count as large. That leaves out scripts, which
+// measure their own memory, and may never end.
 func (tx *Txn) watchMemory() {
-	if tx.env.memoryShort == nil || !tx.inCall {
+	if tx.env.memoryShort == nil || !tx.inCall || tx.replies.inScript {
 		return
 	}
 	tx.cost.setLimit(tx.Cost() + watchCost)

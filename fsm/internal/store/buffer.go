@@ -119,6 +119,16 @@ func (s *Store) WriteBuffers(urgent bool) error {
 	}
 }
 
+// WriteOversized does WriteBuffers if one entry has made a buffer grow far beyond its size. Only the writer may call it.
+func (s *Store) WriteOversized() error {
+	for b := range s.Buffers {
+		if b.Bytes() > s.writer.bufferBytes+s.writer.bufferBytes/2 {
+			return s.WriteBuffers(false)
+		}
+	}
+	return nil
+}
+
 // WriteSoon does WriteBuffers in the background, for a writer that is going to iterate. Writing a full buffer of small rows
 // would stop that writer for most of a second.
 func (s *Store) WriteSoon() {
