@@ -25,22 +25,8 @@ func TestSubscribersStay(t *testing.T) {
 	c := newCluster(t, steadyLeader...)
 	leader := c.leader(t)
 	others := c.others(leader)
-	nodetest.Eventually(t, "all nodes use the newest version", func() bool {
-		for _, p := range c {
-			if status := p.RaftStatus(); status["version"] == "" || status["version"] != status["version_max"] {
-				return false
-			}
-		}
-		return true
-	})
-	s, err := nodetest.Dial(leader.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	if _, err := s.Do("SUBSCRIBE", "news"); err != nil {
-		t.Fatal(err)
-	}
+	c.awaitNewestVersion(t)
+	s := subscribeAt(t, leader, "SUBSCRIBE", "news")
 	for _, p := range others {
 		upgrade(p)
 	}
