@@ -35,7 +35,7 @@
 //	gateway       gateway.go           the checks that every call passes
 //	routeTable    routes.go            how each command is executed
 //	recorder      recorder.go          statistics, SLOWLOG, LATENCY and MONITOR
-//	broker        pubsub.go            published messages
+//	broker        pubsub.go            published messages, with delivery.go and resubscribe.go
 //	source        follow.go            the Redis server that the cluster follows
 //	loopPool      looppool.go          the event loops (eventloop.go)
 //	effects       effects.go           passes changes of the log, and broadcasts, to the other parts
