@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// publishBytes limits the changes that are published at once, and so the memory that many entries take when they are
+	// publishBytes limits the changes and messages that are published at once, and so the memory that many entries take when they are
 	// applied together. A single entry may exceed it.
 	publishBytes = 8 << 20
 	// retainBytes is how much of the replaced rows the writer keeps: see changeset.New.
@@ -52,7 +52,7 @@ func (m *Machine) Apply(entries []Entry) error {
 		if err == nil {
 			m.hashes.record(e.Index, a.state.Keyspace.Hash(a.state.Time))
 		}
-		if err == nil && (i == len(entries)-1 || a.tx.changes.Bytes() >= publishBytes) {
+		if err == nil && (i == len(entries)-1 || a.tx.changes.Bytes()+a.tx.events.bytes >= publishBytes) {
 			err = failpoint.PublishAfter.After(m.publish())
 		}
 		if err != nil {
@@ -154,6 +154,7 @@ func (a *applier) beginBatch(entries []Entry) (wait func()) {
 // endBatch drops all references to the entries and to the engine.
 func (a *applier) endBatch() {
 	a.decoder.Release()
+	a.tx.request.census = nil
 	a.tx.rows.Idle()
 }
 
@@ -244,7 +245,8 @@ func (a *applier) runRequest(req *Request, together bool) error {
 				req.Discard()
 			}
 			if tx.mustWait() {
-				req.Postponed, req.Held, req.Moving, req.Refusal = true, true, tx.metMovingSlot(), resp.Reply{}
+				req.Postponed, req.Refusal = true, resp.Reply{}
+				tx.explainWait(req)
 			}
 		}()
 		defer a.run.endUnit(&req.Refusal)
@@ -257,7 +259,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 		}
 		c := &req.Calls[i]
 		if !c.Read && !together && a.entryIsFull() {
-			req.postponeRest(false, tx.ks.Users)
+			req.postponeRest(tx.ks.Users)
 			return nil
 		}
 		tx.request.call = i
@@ -267,12 +269,12 @@ func (a *applier) runRequest(req *Request, together bool) error {
 		limited := tx.limitTrailingRead(req, last)
 		reply := a.run.execute(c.Args)
 		if limited && reply.Text == errUnitCost.Text {
-			req.postponeRest(false, tx.ks.Users)
+			req.postponeRest(tx.ks.Users)
 			return nil
 		}
 		if !c.Read && tx.mustWait() && !tx.failed() {
-			req.postponeRest(true, tx.ks.Users)
-			req.Moving = tx.metMovingSlot()
+			req.postponeRest(tx.ks.Users)
+			tx.explainWait(req)
 			return nil
 		}
 		req.Replies = append(req.Replies, reply)
@@ -290,7 +292,7 @@ func (a *applier) runPayload(data []byte) error {
 	if a.entryIsFull() || !tx.usersAreCurrent(users) {
 		return nil
 	}
-	tx.request = requestContext{caller: caller, checked: users, clustered: clustered}
+	tx.request = requestContext{caller: caller, checked: users, clustered: clustered, census: d.Census()}
 	for d.HasWatched() {
 		w, err := d.NextWatched()
 		if err != nil || tx.hasChanged(w) || tx.failed() {

@@ -110,16 +110,6 @@ func (tx *Txn) TrackReads(keys iter.Seq[[]byte]) {
 	}
 }
 
-// Publish sends a message to the subscribers on all nodes.
-func (tx *Txn) Publish(channel, text []byte) {
-	tx.events.publish(tx.write, Message{Channel: channel, Text: text})
-}
-
-// PublishShard is Publish for a shard channel.
-func (tx *Txn) PublishShard(channel, text []byte) {
-	tx.events.publish(tx.write, Message{Channel: channel, Text: text, Shard: true})
-}
-
 // noteReplaced records that a database was flushed or swapped.
 func (tx *Txn) noteReplaced(db int) { tx.events.replaced(db, tx.request.client) }
 
@@ -146,7 +136,11 @@ func (tx *Txn) Notify(class EventClass, event string, key []byte) {
 	if tx.draft != nil {
 		tx.draft.events = append(tx.draft.events, draftEvent{tx.db, class, event, bytes.Clone(key)})
 	} else if wanted := tx.ks.Settings.Events; wanted&class != 0 && (tx.write || tx.tentative) && tx.mayChange() {
-		tx.events.notify(keyEvent{wanted, tx.db, event, key})
+		e := keyEvent{wanted, tx.db, event, key}
+		if tx.InScript() { // the events of a single command are in proportion to its arguments or changes
+			tx.holdMessages(e.size())
+		}
+		tx.events.notify(e)
 	}
 }
 

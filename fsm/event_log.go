@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"math/bits"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -16,6 +17,7 @@ type eventLog struct {
 	observer      Observer // may be nil
 	wantsMessages bool
 	effects       Effects
+	bytes         int64 // at least the memory of the messages in effects
 	userChanges   []UserRow
 	keyMisses     []Message // of a request that only reads: see Request.KeyMisses
 }
@@ -23,8 +25,10 @@ type eventLog struct {
 // beginBatch asks the observer what it wants of the next entries.
 func (l *eventLog) beginBatch() { l.wantsMessages = l.observer != nil && l.observer.Wants().Messages }
 
-func (l *eventLog) publish(write bool, m Message) {
-	if write && l.wantsMessages {
+func (l *eventLog) publish(m Message, size int64) {
+	if l.wantsMessages {
+		m.Channel = slices.Clone(m.Channel)
+		l.bytes += size
 		l.effects.Messages = append(l.effects.Messages, m)
 	}
 }
@@ -60,8 +64,15 @@ func (e keyEvent) appendTo(to []Message) []Message {
 	return to
 }
 
+// size returns about the memory of the messages of the event.
+func (e keyEvent) size() int64 {
+	messages := bits.OnesCount64(uint64(e.channels & (EventKeyspace | EventKeyevent)))
+	return int64(messages * (messageBytes + len(e.name) + len(e.key)))
+}
+
 func (l *eventLog) notify(e keyEvent) {
 	if l.wantsMessages {
+		l.bytes += e.size()
 		l.effects.Messages = e.appendTo(l.effects.Messages)
 	}
 }
@@ -153,5 +164,9 @@ func (l *eventLog) deliver() {
 		e.Replaced != [Databases]bool{}) {
 		l.observer.Applied(e)
 	}
+	if l.bytes >= publishBytes {
+		e.Messages = nil // too large to keep for the next entries
+	}
+	l.bytes = 0
 	*e = Effects{Changed: truncate(e.Changed, 0), Messages: truncate(e.Messages, 0), Waits: truncate(e.Waits, 0)}
 }

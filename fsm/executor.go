@@ -96,7 +96,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 		tx.changes.Keep(&x.start.changes)
 	}
 	u.views.end(u.failure.IsError() || tx.draft != nil && tx.draft.isAbandoned())
-	u.together, u.bytesMax = false, 0
+	u.together, u.bytesMax, u.messageBytes, u.lastText = false, 0, 0, nil
 }
 
 // runReads answers the calls of a request that only reads, until the transaction is aborted.
@@ -147,7 +147,7 @@ func (x executor) readInTurn(c *Call) resp.Reply {
 	if !tx.replies.wantsTurn {
 		return reply
 	}
-	reply.Drop() // a custom command may have caught the panic
+	reply.Drop() // a script or a custom command may have caught the panic
 	tx.lookups, tx.events.keyMisses, tx.replies.wantsTurn = lookups, misses, false
 	tx.waitForTurn()
 	tx.Fail(x.begin(c))

@@ -46,7 +46,7 @@ func (tx *Txn) awaitTurn(bytes, limit int64) {
 }
 
 // takeTurn acquires the turn. Any number of reads may wait for it, so a command does not wait with what it has built so far: see
-// executor.readInTurn. Scripts and streamed replies cannot begin again, and wait where they are.
+// executor.readInTurn. Tentative writes and streamed replies cannot begin again, and wait where they are.
 func (tx *Txn) takeTurn() {
 	if tx.replies.hasTurn {
 		return
@@ -56,7 +56,7 @@ func (tx *Txn) takeTurn() {
 	}
 	switch {
 	case tx.tryTurn():
-	case tx.inCall && !tx.tentative && !tx.replies.inScript:
+	case tx.inCall && !tx.tentative:
 		tx.replies.wantsTurn = true
 		panic(cutOff{})
 	default:
@@ -108,8 +108,8 @@ func (tx *Txn) watchMemory() {
 	}
 }
 
-// EndTurn releases the semaphore for large reads, if the command holds it. It is called when a command has ended. From
-// then on, the reply is charged to the quota of the request (Request.Room) or to the memory of the calling script.
+// EndTurn releases the semaphore for large reads, if the call holds it. It is called when a call has ended. From
+// then on, the reply is charged to the quota of the request (Request.Room).
 func (tx *Txn) EndTurn() {
 	if tx.replies.hasTurn {
 		tx.rows.Idle() // it keeps the last row that was read

@@ -104,8 +104,19 @@ func (tx *Txn) respectHold(key []byte, before, after layout.RowInfo) {
 	}
 }
 
-// mustWait reports whether the last unit was undone because it has written to a held key, or has met a moving slot.
-func (tx *Txn) mustWait() bool { return tx.unit.failure.Text == errHeld.Text || tx.metMovingSlot() }
+// mustWait reports whether the last unit was undone because it has written to a held key, has met a moving slot, or needs
+// another census.
+func (tx *Txn) mustWait() bool {
+	return tx.unit.failure.Text == errHeld.Text || tx.metMovingSlot() || tx.lacksCounts()
+}
+
+// explainWait tells a request why its last unit must wait.
+func (tx *Txn) explainWait(req *Request) {
+	req.Held, req.Moving = !tx.lacksCounts(), tx.metMovingSlot()
+	if tx.lacksCounts() {
+		req.Uncounted = append(req.Uncounted, tx.request.uncounted)
+	}
+}
 
 func (tx *Txn) metMovingSlot() bool { return tx.unit.failure.Text == ErrMoving.Text }
 

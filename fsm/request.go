@@ -39,6 +39,10 @@ type Request struct {
 	// proposed again. Held means that the first of them writes to a held key, and has to wait for Machine.Released.
 	// With Moving, it has met a slot in a handover instead, and has to wait for Machine.OwnershipChanged.
 	Postponed, Held, Moving bool
+	// Census has the counts of subscribers that logged scripts see, from cluster version 4 on. Each time that the request is
+	// postponed because the census lacks something, Apply appends what it lacks to Uncounted. Both are opaque to the machine.
+	Census    []byte
+	Uncounted [][]string
 	// SkipHeld means that a call that writes to a held key does not wait. It has no effect, its reply is Nil, and Held is set.
 	SkipHeld bool
 	// Refusal is the error for a transaction that was undone: see Txn.CutOff. Replies are meaningless then.
@@ -153,7 +157,7 @@ func (r *Request) replaceArgument(arg []byte) {
 // content returns the part of the request that goes into the log.
 func (r *Request) content() *payload.Content {
 	return &payload.Content{Calls: r.Calls, Watched: r.Watched, Users: r.Users, Caller: r.Caller, Clustered: r.Clustered,
-		Atomic: r.Atomic, Slot: r.Slot, HasSlot: r.HasSlot}
+		Atomic: r.Atomic, Slot: r.Slot, HasSlot: r.HasSlot, Census: r.Census}
 }
 
 // AppendCalls appends a payload with the calls that are not reads.
@@ -192,8 +196,8 @@ func DecodeCalls(data []byte) (calls []Call, err error) {
 
 // postponeRest leaves the calls without a reply for another proposal. users is the current version of the users, which
 // only the earlier calls of the request can have changed.
-func (r *Request) postponeRest(held bool, users uint64) {
-	r.Postponed, r.Held = true, held
+func (r *Request) postponeRest(users uint64) {
+	r.Postponed = true
 	if r.Users != Unchecked {
 		r.Users = users
 	}

@@ -6,6 +6,8 @@ type requestContext struct {
 	checked   uint64 // Request.Users
 	client    uint64
 	denied    []Denied
+	census    []byte
+	uncounted []string // of the last unit
 	clustered bool
 	noWrites  bool
 	tries     Tentative

@@ -53,7 +53,7 @@ func (tx *Txn) setRequest(req *Request) {
 	r.caller, r.checked, r.client, r.clustered, r.denied = req.Caller, req.Users, req.Client, req.Clustered, nil
 	r.onRead, r.trace, r.abandoned, r.quota = req.OnRead, req.Trace, req.Abandoned, replyQuota{ask: req.Room}
 	r.noWrites, r.tries, r.needsLog, tx.rows.NoTouch = req.NoWrites, req.Tentative, false, req.NoTouch
-	r.awaits = false
+	r.awaits, r.census = false, req.Census
 }
 
 // NextCommand prepares for a command of the current call, of which a script may have many. For count and notify

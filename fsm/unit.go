@@ -76,6 +76,9 @@ type unit struct {
 	bytesMax int64      // of the rows that the unit may change; 0: no limit
 	failure  resp.Reply // the error with which the unit will be undone
 	views    openViews  // of its replies, which nobody receives if it is undone
+
+	messageBytes int64  // see Txn.holdMessages
+	lastText     []byte // of the last message
 }
 
 // cutOff is the panic that ends a unit.

@@ -110,6 +110,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	offerSettings(engine, s.params.SettingsIn(cfg.Parameters, s.log), s.log)
 	routes.build(s.handlers(status), cfg.Handlers)
 	connectScripts(table, clock, s.log)
+	table.Scripts().Census.SetSource(censusSource{s.broker.remote, s.broker.local, s.ctx, engine})
 	engine.Observe(&effects{queues, s.tracking, s.absentKeys, s.broker, users, s.clients, s.log})
 	engine.Listen(&broadcasts{queues, s.contention, s.broker, s.clients, s.log})
 	engine.SetRelayed(s.acceptor.takeRelayed)

@@ -14,8 +14,8 @@ const (
 	scriptFlags = NoScript | SkipMonitor | Stale | NoMandatoryKeys
 
 	scriptDiffers = "A script that writes is run by all nodes, and ends with an error after `lua-instruction-limit` instructions. " +
-		"A script that only reads is run by this node, and does not block other clients. In a script PUBLISH and SPUBLISH return 0, " +
-		"though all subscribers get the message. Commands about a single node, such as INFO, can't be called."
+		"A script that only reads is run by this node, and does not block other clients. " +
+		"Commands about a single node, such as INFO, can't be called."
 )
 
 var (

@@ -234,9 +234,9 @@ func (r *replay) command(s *Step) {
 	switch {
 	case spec == nil:
 	case spec.Name == "PUBLISH":
-		tx.Publish(bytes.Clone(args[1]), bytes.Clone(args[2]))
+		tx.Publish(args[1], args[2])
 	case spec.Name == "SPUBLISH":
-		tx.PublishShard(bytes.Clone(args[1]), bytes.Clone(args[2]))
+		tx.PublishShard(args[1], args[2])
 	case s.DB >= fsm.Databases && spec.Name == "FLUSHDB":
 	case s.DB >= fsm.Databases && (len(spec.Keys) > 0 || spec.custom):
 		reply = resp.NewError(NoSuchDB)

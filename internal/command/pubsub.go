@@ -1,8 +1,6 @@
 package command
 
 import (
-	"bytes"
-
 	"redoubt/fsm"
 	"redoubt/internal/gate"
 	"redoubt/internal/resp"
@@ -70,7 +68,7 @@ func PublishCall(m fsm.Message) fsm.Call {
 }
 
 func cmdNodePublish(tx *fsm.Txn, args [][]byte) resp.Reply {
-	channel, text := bytes.Clone(args[2]), bytes.Clone(args[3])
+	channel, text := args[2], args[3]
 	if string(args[1]) == "SHARD" {
 		tx.PublishShard(channel, text)
 	} else {

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"errors"
 	"math"
 	"strings"
@@ -52,15 +51,17 @@ type scriptCall struct {
 	flags   script.Flags
 	run     running.Run
 	slot    scriptSlot
+	missed  missedQuestions
 
-	readOnly bool // commands that write are refused
-	full     bool // commands with DenyOOM are refused until one has written
-	wrote    bool
-	calling  bool // a command is running
-	stops    int
-	used     int64      // see script.Options
-	timedAt  int64      // used at the first TIME; 0: there was none
-	reply    resp.Reply // of the running command; a variable would be allocated, since the tracer gets its address
+	readOnly   bool // commands that write are refused
+	full       bool // commands with DenyOOM are refused until one has written
+	wrote      bool
+	calling    bool // a command is running
+	stops      int
+	used       int64      // see script.Options
+	dropsReply bool       // see script.Options
+	timedAt    int64      // used at the first TIME; 0: there was none
+	reply      resp.Reply // of the running command; a variable would be allocated, since the tracer gets its address
 
 	stopFunc  func(more int64) error // the method stop, bound once
 	largeFunc func()                 // the same for becomeLarge
@@ -111,7 +112,7 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	}
 	before := c.tx.Cost()
 	o := script.Options{Name: c.run.Name, Seed: c.tx.Rand(), Stop: c.stopFunc, CountLoading: c.tx.Version() >= gate.ScriptRules,
-		WrapInts: c.tx.Version() >= gate.ScriptRules, Used: &c.used,
+		WrapInts: c.tx.Version() >= gate.ScriptRules, Used: &c.used, DropsReply: &c.dropsReply,
 		Limits: script.Limits{Instructions: math.MaxInt64}}
 	if c.tx.Replays() {
 		o.Seed = 0 // as in the versions of Redis that send scripts to their replicas
@@ -134,6 +135,9 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	case c.tx.Aborted():
 		reply.Drop()
 		return errAborted
+	case len(c.missed.all) > 0:
+		reply.Drop()
+		c.tx.Recount(c.missed.all)
 	case c.tx.CanWrite() && c.tx.Version() >= gate.Bounds && strings.HasPrefix(reply.Text, script.LimitText):
 		c.tx.CutOff(errorf("%s, and has written nothing: see %s", reply.Text[len("ERR "):], raises(reply.Text)))
 	}
@@ -178,11 +182,11 @@ func instructionLimit(s fsm.Settings) int64 {
 }
 
 // stop returns an error if the script uses too much memory or was killed. The interpreter calls it regularly, and before large
-// allocations. It never stops a script in the log, since the nodes would stop it at different instructions.
+// allocations. Neither stops a script in the log, since the nodes would stop it at different instructions.
 func (c *scriptCall) stop(more int64) error {
 	c.stops++
 	switch {
-	case c.tx.Aborted():
+	case c.tx.Aborted() || c.missed.full():
 		return errScriptEnds
 	case c.tx.InLog() || c.stops == 1 && more == 0: // the first call comes before the first instruction
 		return nil
@@ -249,7 +253,7 @@ func (c *scriptCall) admit(spec *Spec, args [][]byte) resp.Reply {
 		return ErrFollowing
 	case effect && !c.mayHaveEffect(spec):
 		return errAborted
-	case blocks(spec, args):
+	case blocks(spec, args) && c.tx.Version() < gate.BlockInScripts:
 		return errorf("%s command is not allowed with BLOCK option from scripts", spec.FullName())
 	case c.full && !c.wrote && spec.Flags&DenyOOM != 0:
 		return OutOfMemory
@@ -338,12 +342,10 @@ func (c *scriptCall) atNode(spec *Spec, args [][]byte) resp.Reply {
 		}
 	case "PING":
 		return Ping(args)
-	case "PUBLISH": // returns 0: the number of subscribers is not part of the state
-		c.tx.Publish(bytes.Clone(args[1]), bytes.Clone(args[2]))
-		return resp.NewInt(0)
-	case "SPUBLISH":
-		c.tx.PublishShard(bytes.Clone(args[1]), bytes.Clone(args[2]))
-		return resp.NewInt(0)
+	case "PUBLISH", "SPUBLISH":
+		return c.publish(spec.Name == "SPUBLISH", args[1], args[2])
+	case "PUBSUB NUMSUB", "PUBSUB SHARDNUMSUB", "PUBSUB NUMPAT", "PUBSUB CHANNELS", "PUBSUB SHARDCHANNELS":
+		return c.pubSub(spec, args)
 	case "ECHO":
 		return resp.NewBulk(args[1])
 	case "TIME":

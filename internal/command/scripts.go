@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"redoubt/fsm"
+	"redoubt/internal/command/census"
 	"redoubt/internal/command/running"
 	"redoubt/internal/resp"
 	"redoubt/internal/script"
@@ -23,6 +24,7 @@ type Scripts struct {
 	bytes     int // of the source of all programs
 
 	running.Scripts
+	Census census.Taker
 }
 
 // Outside has the functions of the process that scripts need for limits and logging.

@@ -134,6 +134,12 @@ const (
 	// ScriptSubscribers gives PUBLISH and PUBSUB in scripts the counts of subscribers that their entry carries.
 	ScriptSubscribers = Next
 
+	// BoundedMessages counts the messages of a logged call, and the notifications of a script, against its limit of memory.
+	BoundedMessages = Next
+
+	// BlockInScripts lets scripts call XREAD and XREADGROUP with BLOCK, which does not wait there.
+	BlockInScripts = Next
+
 	// AcknowledgedMessages acknowledges a PUBLISH once the other nodes have its message, or the log says that they do not.
 	AcknowledgedMessages = Next
 

@@ -114,6 +114,7 @@ func (n *simNode) start() {
 	removed := (*raftnode.RemovedError)(nil)
 	switch {
 	case err == nil:
+		n.node.table.Scripts().Census.SetSource(simSubscribers(n.id))
 	case errors.As(err, &removed):
 		n.leave()
 		return

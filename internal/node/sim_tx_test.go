@@ -168,8 +168,7 @@ func (w *world) other(client int, in *simInput) *fsm.Request {
 		req.Calls[0].Takes = true
 		return req
 	case "polltake":
-		const script = "#!lua flags=allow-oom\nreturn redis.call('lmove', KEYS[1], KEYS[2], 'left', 'right')"
-		req := one(false, "EVAL", script, "2", "queue", "taken") // the model knows nothing of maxmemory
+		req := one(false, "EVAL", simTakeScript, "2", "queue", "taken") // the model knows nothing of maxmemory
 		req.Calls[0].Script = true
 		return req
 	case "look", "guard": // the reads see the same state as WATCH

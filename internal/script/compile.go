@@ -89,7 +89,7 @@ func (c *compiler) statement(s stmt) execute {
 	case *assignStmt:
 		return c.assign(s)
 	case *callStmt:
-		call := c.call(s.call)
+		call := c.call(s.call, true)
 		return func(f *frame) signal {
 			call(f)
 			return normal

@@ -27,7 +27,7 @@ func (c *compiler) expr(e expr) evaluate {
 	case *indexExpr:
 		return resolved(e, c.index(e))
 	case *callExpr:
-		call := c.call(e)
+		call := c.call(e, false)
 		return func(f *frame) value { return first(call(f)) }
 	case *binaryExpr:
 		return c.binary(e)
@@ -47,7 +47,7 @@ func fixed(v value) evaluate { return func(*frame) value { return v } }
 func (c *compiler) multi(e expr) evaluates {
 	switch e := e.(type) {
 	case *callExpr:
-		return c.call(e)
+		return c.call(e, false)
 	case *dotsExpr:
 		return func(f *frame) []value { return f.varargs }
 	}
@@ -191,8 +191,9 @@ func (c *compiler) prepare(e *callExpr) (func(f *frame) (fn value, args []value)
 // selfExpr stands for the object among the arguments of a method.
 type selfExpr = nilExpr
 
-func (c *compiler) call(e *callExpr) evaluates {
+func (c *compiler) call(e *callExpr, statement bool) evaluates {
 	prepare, where := c.prepare(e)
+	where.statement = statement
 	name := callee(e)
 	return func(f *frame) []value {
 		th := f.th

@@ -148,6 +148,7 @@ func (r *run) newClosure(p *proto, env *table) *closure {
 func newRun(h Host, o *Options) *run {
 	r := idle.Get().(*run)
 	r.host, r.limits, r.stop, r.large, r.used, r.wrapInts = h, o.Limits, o.Stop, o.Large, o.Used, o.WrapInts
+	r.dropsReply = o.DropsReply
 	if r.limits.Instructions == 0 {
 		r.limits.Instructions = DefaultInstructions
 	}

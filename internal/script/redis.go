@@ -114,6 +114,9 @@ func redisCall(th *thread, args []value, raise bool) []value {
 	if th.r.used != nil {
 		*th.r.used = th.r.spent()
 	}
+	if th.r.dropsReply != nil {
+		*th.r.dropsReply = th.frame.site != nil && th.frame.site.statement
+	}
 	reply, cost := th.r.host.Call(list)
 	th.r.charge(cost)
 	v := th.r.fromReply(&reply)

@@ -17,26 +17,27 @@ type run struct {
 
 // state is the budget of a run, and everything else but its Lua variables.
 type state struct {
-	host     Host
-	fuel     int64 // instructions until Stop is called again
-	left     int64 // rest of the budget, without fuel
-	limits   Limits
-	stop     func(more int64) error
-	large    func()
-	used     *int64 // see Options
-	wrapInts bool   // see Options
-	keys     value  // the globals of EVAL
-	argv     value
-	proto    int // RESP version of the commands' replies
-	random   uint64
-	lastID   uint64
-	json     *jsonConfig
-	nested   int // calls of Lua from Go
-	depth    int // calls of Lua, of all threads: those that wait keep their stacks
-	threads  []*thread
-	memory   memory
-	loading  *loading
-	aborted  *abort
+	host       Host
+	fuel       int64 // instructions until Stop is called again
+	left       int64 // rest of the budget, without fuel
+	limits     Limits
+	stop       func(more int64) error
+	large      func()
+	used       *int64 // see Options
+	dropsReply *bool  // see Options
+	wrapInts   bool   // see Options
+	keys       value  // the globals of EVAL
+	argv       value
+	proto      int // RESP version of the commands' replies
+	random     uint64
+	lastID     uint64
+	json       *jsonConfig
+	nested     int // calls of Lua from Go
+	depth      int // calls of Lua, of all threads: those that wait keep their stacks
+	threads    []*thread
+	memory     memory
+	loading    *loading
+	aborted    *abort
 }
 
 // fuelStep is the number of instructions between calls of Stop.
@@ -226,9 +227,10 @@ type activation struct {
 
 // site is a position in the source, with the name of the function that is called there.
 type site struct {
-	line   int
-	name   string
-	method bool
+	line      int
+	name      string
+	method    bool
+	statement bool // the results of the call are dropped
 }
 
 func (r *run) newThread() *thread {

@@ -99,6 +99,8 @@ type Options struct {
 	// Used gets the number of instructions that the run has taken, with the cost of its calls: before each call, and at the
 	// end. It may be nil.
 	Used *int64
+	// DropsReply gets, before each call, whether that call is a statement, whose result the script never sees. It may be nil.
+	DropsReply *bool
 }
 
 // ErrKilled is the error that Stop returns after SCRIPT KILL and FUNCTION KILL.

@@ -71,7 +71,7 @@ var rules = map[string]rule{
 	"server/internal/latency":    {inside: []string{"internal/nodeinfo"}},
 	"server/internal/slowlog":    {},
 	"server/internal/poller":     {inside: []string{"internal/scheduling"}, outside: []string{"golang.org/x/sys"}},
-	"server/internal/pubsub":     {inside: []string{"internal/glob", "internal/resp"}, outside: []string{"github.com/cespare/xxhash/v2"}},
+	"server/internal/pubsub":     {inside: []string{"internal/command/census", "internal/glob", "internal/resp"}},
 	"server/internal/tracking":   {inside: []string{"fsm", "internal/await", "internal/resp", "internal/slots"}},
 
 	".": {inside: []string{"fsm", "internal/archive", "internal/objectstore", "internal/command", "internal/glob", "internal/node", "internal/nodeinfo", "internal/resp", "internal/shard", "internal/slots", "raftnode", "wire"}, outside: []string{"go.uber.org/zap"}},

@@ -5,6 +5,7 @@
 //	prefixUnit, optional
 //	prefixSlot and the slot in 2 bytes, optional and only after prefixUnit
 //	prefixClustered, optional
+//	prefixCensus and a text, optional
 //	the format, 1 byte
 //	in formatChecked: the version of the users plus one (0 if they were not checked), and the caller
 //	in formatChecked and formatWatched: the number of watched keys, and database, space, version and key of each
@@ -34,6 +35,8 @@ const (
 	prefixClustered = 5
 	// prefixSlot precedes the slot that the shard must serve for the unit to be executed. It needs cluster version 3.
 	prefixSlot = 6
+	// prefixCensus precedes the counts of subscribers that scripts see. It needs cluster version 4.
+	prefixCensus = 7
 )
 
 // errPayload is wrapped by all errors of the decoder.
@@ -45,6 +48,9 @@ func appendRequest(dst []byte, req *Content, long *[]longArg) []byte {
 	}
 	if req.Clustered {
 		dst = append(dst, prefixClustered)
+	}
+	if len(req.Census) > 0 {
+		dst = AppendText(append(dst, prefixCensus), req.Census)
 	}
 	switch {
 	case req.Users != 0 || req.Caller != "":
@@ -175,6 +181,7 @@ type Decoder struct {
 	watched   uint64   // watched keys that are left to read
 	users     uint64   // see Content
 	caller    []byte
+	census    []byte
 	clustered bool
 	slot      uint16
 	hasSlot   bool
@@ -191,15 +198,17 @@ func (d *Decoder) Reset(payload []byte) error {
 	if d.clustered = len(payload) > 0 && payload[0] == prefixClustered; d.clustered {
 		payload = payload[1:]
 	}
+	payload, err := d.takeCensus(payload)
 	switch {
+	case err != nil:
+		return err
 	case len(payload) == 0 || payload[0] < formatCalls:
 		return fmt.Errorf("%w: no format", errPayload)
 	case payload[0] > formatChecked:
 		return fmt.Errorf("payload of format %d: it was written by a newer version, this one reads up to %d",
-			payload[0], prefixSlot)
+			payload[0], prefixCensus)
 	}
 	d.rest, d.watched, d.users, d.caller = payload[1:], 0, 0, nil
-	var err error
 	switch payload[0] {
 	case formatCalls:
 		return nil
@@ -210,6 +219,17 @@ func (d *Decoder) Reset(payload []byte) error {
 	}
 	d.watched, err = d.Number(uint64(len(d.rest))) // each key takes at least one byte
 	return err
+}
+
+// takeCensus reads the census if the payload begins with one, and returns the rest.
+func (d *Decoder) takeCensus(payload []byte) (rest []byte, err error) {
+	d.census = nil
+	if len(payload) == 0 || payload[0] != prefixCensus {
+		return payload, nil
+	}
+	d.rest = payload[1:]
+	d.census, err = d.text()
+	return d.rest, err
 }
 
 // takeCaller reads the version of the users and the caller.
@@ -332,7 +352,7 @@ const argsKeepMax = 1 << 10
 
 // Release drops all references to the payload.
 func (d *Decoder) Release() {
-	d.rest, d.caller = nil, nil
+	d.rest, d.caller, d.census = nil, nil, nil
 	if cap(d.args) > argsKeepMax {
 		d.args = nil
 	}
@@ -414,6 +434,7 @@ type Content struct {
 	Atomic    bool
 	Slot      uint16
 	HasSlot   bool
+	Census    []byte
 }
 
 // Append appends the payload of a request. If unit is set, the calls are executed as a whole or not at all.
@@ -433,6 +454,9 @@ func IsUnit(payload []byte, version uint32) bool {
 func (d *Decoder) Header() (users uint64, caller string, clustered bool) {
 	return d.users, string(d.caller), d.clustered
 }
+
+// Census returns Content.Census.
+func (d *Decoder) Census() []byte { return d.census }
 
 // Slot returns Content.Slot and Content.HasSlot.
 func (d *Decoder) Slot() (slot uint16, ok bool) { return d.slot, d.hasSlot }

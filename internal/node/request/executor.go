@@ -12,6 +12,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/nodeinfo"
 	"redoubt/raftnode"
 )
@@ -174,9 +175,12 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 	if !ok {
 		return nodeinfo.MustWait
 	}
+	req.Uncounted = nil
+	release := e.attachCensus(req)
 	p, h := e.writer.encode(req), hintOf(e.table, req)
 	req.Replies = req.Replies[:0]
 	e.group.ProposeAsync(p, func(err error) {
+		release()
 		e.admission.release(reserved)
 		out := e.writer.unlessCorrupt(req, e.writer.finish(p, req, err))
 		if out.kind == answered {
@@ -311,9 +315,20 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 // logOrRead is an attempt at all calls of a request: through the log if one of them writes, and otherwise from the state.
 func (e *Executor) logOrRead(req *fsm.Request) outcome {
 	if hasWrite(req) {
+		release := e.attachCensus(req)
+		defer release()
 		return e.writer.unlessCorrupt(req, e.writer.propose(req))
 	}
 	return outcomeOf(req, e.read(req))
+}
+
+// attachCensus gives the scripts of a request their counts of subscribers. release must be called when the proposal has ended.
+func (e *Executor) attachCensus(req *fsm.Request) (release func()) {
+	req.Census, release = e.table.Scripts().TakeCensus(req)
+	if req.Census != nil && e.writer.State.Version() < gate.ScriptSubscribers {
+		req.Census = nil
+	}
+	return release
 }
 
 func (e *Executor) read(req *fsm.Request) error {

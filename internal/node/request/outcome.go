@@ -65,6 +65,7 @@ func outcomeOf(req *fsm.Request, err error) outcome {
 // execute makes attempts at a request until it has ended.
 func (w *Writer) execute(req *fsm.Request, next attempt) error {
 	req.Replies, req.Stale, req.Outdated, req.Refusal = req.Replies[:0], false, false, resp.Reply{}
+	req.Uncounted = nil
 	return w.pursue(req, next(req), next)
 }
 

@@ -52,7 +52,7 @@ func (r *Remote) Heard(from uint64, data []byte) {
 	}
 	n.heard = time.Now()
 	if m.Of == r.run {
-		n.acknowledged, n.late = m.Acknowledged, false
+		n.acknowledged, n.late = max(n.acknowledged, m.Acknowledged), false
 		if m.Lacks && m.Acknowledged >= r.listedAt { // otherwise a resynchronization is already under way
 			r.asked = true
 			signal(r.wake)
@@ -62,7 +62,7 @@ func (r *Remote) Heard(from uint64, data []byte) {
 	n.take(&m)
 	lacks := !n.complete && !n.listing
 	if m.Reports || lacks && m.Of == 0 {
-		r.send(&message{Of: n.run, Acknowledged: n.number, Lacks: lacks})
+		r.acknowledge(&message{Of: n.run, Acknowledged: n.number, Lacks: lacks})
 	}
 }
 

@@ -9,8 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
+	"redoubt/internal/command/census"
 	"redoubt/internal/glob"
 )
 
@@ -38,6 +37,7 @@ type Remote struct {
 	run       uint64 // identifies this process
 	wake      chan struct{}
 	answered  chan struct{}
+	holds     holds
 
 	mu      sync.RWMutex
 	nodes   map[uint64]*remoteNode
@@ -87,7 +87,12 @@ func NewRemote(own *Subscriptions, broadcast func(message []byte)) *Remote {
 	return r
 }
 
-func hashOf(kind Kind, channel string) uint64 { return xxhash.Sum64String(channel) ^ uint64(kind) }
+func hashOf(kind Kind, channel string) uint64 {
+	if kind == ShardChannels {
+		return census.Hash(census.ShardSubscribers, channel)
+	}
+	return census.Hash(census.Subscribers, channel)
+}
 
 // note records a change of the local subscriptions. Their lock is held.
 func (r *Remote) note(kind Kind, name string, count int) {
@@ -138,6 +143,7 @@ func (r *Remote) Run(ctx context.Context) {
 			r.beat()
 		case <-r.wake:
 			r.report()
+			r.awaitHolds()
 			r.awaitAnswers(ctx)
 		}
 	}

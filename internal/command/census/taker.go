@@ -1,0 +1,156 @@
+package census
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+const (
+	// smallTable is the number of channels and patterns up to which a census has them all. largeTable applies once a request has
+	// been undone largeAfter times, as happens if its channels change from run to run. After finalAfter times its census is final.
+	smallTable, largeTable = 64, 1 << 16
+	largeAfter, finalAfter = 2, 4
+	// argumentsMax and argumentBytesMax limit the arguments of a request that are counted in case they are channels.
+	argumentsMax, argumentBytesMax = 4096, 256
+	// listsMax and listBytesMax limit the lists of channels in a census.
+	listsMax, listBytesMax = 64, 8 << 20
+	// scriptTail is how many bytes at the end of a script identify it in a hint.
+	scriptTail = 512
+	// kindBits are the bits of a hint that have a set of kinds.
+	kindBits = 8
+)
+
+// Source knows the subscribers of the cluster.
+type Source interface {
+	// Count answers a question of a kind up to Patterns. It does not block.
+	Count(kind Kind, name string) int
+	// Names answers a question about Channels or ShardChannels, for which it waits for the other nodes.
+	Names(kind Kind, pattern string) []string
+	// Table returns the subscribers of all channels and patterns, unless there are more than about limit of these.
+	Table(limit int) (t Table, ok bool)
+	// Hold delays the confirmation of new subscriptions until release is called. What a subscriber writes after its confirmation
+	// thus follows every script that has not counted it.
+	Hold() (release func())
+}
+
+// Taker takes the censuses of a node. Its methods are safe for concurrent use.
+type Taker struct {
+	source atomic.Pointer[Source]
+	// hints have the hashes of scripts, each with the kinds of questions that it has asked. A missing hint costs an entry.
+	hints [1024]atomic.Uint64
+}
+
+// SetSource sets the source of counts.
+func (t *Taker) SetSource(s Source) { t.source.Store(&s) }
+
+// Source returns the source of counts, or nil if the node has no server.
+func (t *Taker) Source() Source {
+	if s := t.source.Load(); s != nil {
+		return *s
+	}
+	return nil
+}
+
+// hint returns the place of the hint about a script, and its present value.
+func (t *Taker) hint(script []byte) (place *atomic.Uint64, value uint64) {
+	hash := xxhash.Sum64(script[max(0, len(script)-scriptTail):]) >> kindBits
+	place = &t.hints[hash%uint64(len(t.hints))]
+	value = place.Load()
+	if value>>kindBits != hash {
+		return place, hash << kindBits
+	}
+	return place, value
+}
+
+// Note records that a script asks questions of a kind. script is its text, its digest or the name of its function.
+func (t *Taker) Note(script []byte, kind Kind) {
+	place, value := t.hint(script)
+	if value&(1<<kind) == 0 {
+		place.Store(value | 1<<kind)
+	}
+}
+
+// blank is the census for scripts that are expected to ask nothing.
+var blank = []byte{0}
+
+// Take returns the census for calls such as EVAL. missed has the questions for which earlier attempts were undone, and Take
+// blocks only if there are any. release must be called when the proposal has ended.
+func (t *Taker) Take(calls [][][]byte, missed [][]Question) (encoded []byte, release func()) {
+	source := t.Source()
+	if source == nil {
+		return nil, func() {}
+	}
+	if len(missed) == 0 && !slices.ContainsFunc(calls, func(args [][]byte) bool { return t.kindsOf(args) != 0 }) {
+		return blank, func() {}
+	}
+	release = source.Hold()
+	limit, flags := smallTable, byte(0)
+	if len(missed) >= largeAfter {
+		limit = largeTable
+	}
+	if len(missed) >= finalAfter {
+		flags |= final
+	}
+	questions := slices.Concat(missed...)
+	table, ok := source.Table(limit)
+	if ok {
+		flags |= complete
+		table.Counts[Hash(Patterns, "")] = uint32(len(table.Patterns))
+	} else {
+		table = countEach(source, slices.Concat(questions, t.expected(calls)))
+	}
+	return table.encode(flags, listEach(source, questions)), release
+}
+
+// kindsOf returns the set of the kinds of questions that the script of a call has asked before.
+func (t *Taker) kindsOf(args [][]byte) uint8 {
+	_, value := t.hint(args[1])
+	return uint8(value)
+}
+
+// expected returns the questions that calls ask if their channels are among their keys and arguments.
+func (t *Taker) expected(calls [][][]byte) (questions []Question) {
+	for _, args := range calls {
+		kinds := t.kindsOf(args)
+		for _, arg := range args[3:] {
+			for kind := range Patterns {
+				if kinds&(1<<kind) != 0 && len(arg) <= argumentBytesMax && len(questions) < argumentsMax {
+					questions = append(questions, Ask(kind, arg))
+				}
+			}
+		}
+	}
+	return questions
+}
+
+func countEach(source Source, questions []Question) Table {
+	t := Table{Counts: make(map[uint64]uint32, len(questions))}
+	for _, q := range questions {
+		kind, name := parse(q)
+		if kind <= Patterns {
+			t.Counts[Hash(kind, name)] = uint32(source.Count(kind, name))
+		}
+	}
+	return t
+}
+
+func listEach(source Source, questions []Question) (lists []byte) {
+	var listed []Question
+	for _, q := range questions {
+		kind, pattern := parse(q)
+		if kind < Channels || len(listed) == listsMax || slices.Contains(listed, q) {
+			continue
+		}
+		listed = append(listed, q)
+		var list []byte
+		for _, name := range source.Names(kind, pattern) {
+			list = appendText(list, name)
+		}
+		if len(lists)+len(q)+len(list) <= listBytesMax {
+			lists = appendText(appendText(lists, q), list)
+		}
+	}
+	return lists
+}

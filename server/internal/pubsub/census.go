@@ -1,0 +1,170 @@
+package pubsub
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"redoubt/internal/command/census"
+	"redoubt/internal/glob"
+)
+
+// patternBytesPerChannel is how many bytes of a pattern count as one channel towards the limit of a table.
+const patternBytesPerChannel = 32
+
+// Count is part of census.Source. It counts the subscribers of all nodes.
+func (r *Remote) Count(kind census.Kind, name string) (count int) {
+	switch kind {
+	case census.Subscribers:
+		return r.own.Subscribers(Channels, name) + r.Subscribers(Channels, name)
+	case census.ShardSubscribers:
+		return r.own.Subscribers(ShardChannels, name) + r.Subscribers(ShardChannels, name)
+	case census.Patterns:
+		distinct := map[string]bool{}
+		r.eachPattern(func(pattern string, _ uint32) { distinct[pattern] = true })
+		return len(distinct)
+	}
+	channel := []byte(name)
+	r.eachPattern(func(pattern string, subscribers uint32) {
+		if glob.Match([]byte(pattern), channel, false) {
+			count += int(subscribers)
+		}
+	})
+	return count
+}
+
+// eachPattern visits the patterns of each node.
+func (r *Remote) eachPattern(visit func(pattern string, subscribers uint32)) {
+	r.own.mu.Lock()
+	defer r.own.mu.Unlock()
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for pattern, subscribers := range r.own.clients[Patterns] {
+		visit(pattern, uint32(subscribers.count()))
+	}
+	for _, n := range r.nodes {
+		for pattern, subscribers := range n.patterns {
+			visit(pattern, subscribers)
+		}
+	}
+}
+
+// Table is part of census.Source.
+func (r *Remote) Table(limit int) (census.Table, bool) {
+	counts := r.channelCounts(limit)
+	if counts == nil {
+		return census.Table{}, false
+	}
+	t, size := census.Table{Counts: counts, Patterns: map[string]uint32{}}, len(counts)
+	r.eachPattern(func(pattern string, subscribers uint32) {
+		size += 1 + len(pattern)/patternBytesPerChannel
+		if size <= limit {
+			t.Patterns[pattern] += subscribers
+		}
+	})
+	return t, size <= limit
+}
+
+// channelCounts returns the subscribers of all channels by their hashes, or nil if the nodes have more than limit channels.
+func (r *Remote) channelCounts(limit int) map[uint64]uint32 {
+	r.own.mu.Lock()
+	defer r.own.mu.Unlock()
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	size := len(r.own.clients[Channels]) + len(r.own.clients[ShardChannels])
+	for _, n := range r.nodes {
+		size += len(n.channels)
+	}
+	if size > limit {
+		return nil
+	}
+	counts := make(map[uint64]uint32, size)
+	for _, kind := range []Kind{Channels, ShardChannels} {
+		for name, subscribers := range r.own.clients[kind] {
+			counts[hashOf(kind, name)] += uint32(subscribers.count())
+		}
+	}
+	for _, n := range r.nodes {
+		for hash, subscribers := range n.channels {
+			counts[hash] += subscribers
+		}
+	}
+	return counts
+}
+
+// Hold is part of census.Source. It delays this node's acknowledgements, so a subscription waits for up to ackTimeout.
+func (r *Remote) Hold() (release func()) { return r.holds.begin() }
+
+// awaitHolds waits for the holds of this node as long as for the acknowledgement of another.
+func (r *Remote) awaitHolds() {
+	ended := make(chan struct{})
+	waits := r.holds.delay(func() { close(ended) })
+	if waits {
+		select {
+		case <-ended:
+		case <-time.After(ackTimeout):
+		}
+	}
+}
+
+// acknowledge sends the answer to a report when the present holds have ended. The caller has the lock.
+func (r *Remote) acknowledge(answer *message) {
+	delayed := r.holds.delay(func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.send(answer)
+	})
+	if !delayed {
+		r.send(answer)
+	}
+}
+
+// holds tracks the proposals whose scripts have counted subscribers, and what waits for them.
+type holds struct {
+	mu      sync.Mutex
+	last    uint64
+	open    []uint64 // in ascending order
+	waiting []heldAction
+}
+
+// heldAction runs when the holds up to a number have ended.
+type heldAction struct {
+	last uint64
+	run  func()
+}
+
+func (h *holds) begin() (end func()) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.last++
+	number := h.last
+	h.open = append(h.open, number)
+	return func() {
+		for _, a := range h.end(number) {
+			a.run()
+		}
+	}
+}
+
+// end ends a hold, and returns the actions that are due.
+func (h *holds) end(number uint64) (due []heldAction) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	i, _ := slices.BinarySearch(h.open, number)
+	h.open = slices.Delete(h.open, i, i+1)
+	for len(h.waiting) > 0 && (len(h.open) == 0 || h.waiting[0].last < h.open[0]) {
+		due = append(due, h.waiting[0])
+		h.waiting = h.waiting[1:]
+	}
+	return due
+}
+
+// delay has a function run when all present holds have ended. If there are none, it returns false and drops the function.
+func (h *holds) delay(run func()) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.open) > 0 {
+		h.waiting = append(h.waiting, heldAction{h.last, run})
+	}
+	return len(h.open) > 0
+}

@@ -1,0 +1,38 @@
+package server
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidwall/redcon"
+
+	"redoubt/internal/command/census"
+	"redoubt/server/internal/pubsub"
+	"redoubt/server/internal/relay"
+)
+
+// censusSource tells scripts about the subscribers of all nodes. It implements census.Source.
+type censusSource struct {
+	*pubsub.Remote
+	local  *pubsub.Subscriptions
+	ctx    context.Context // done when the server closes
+	engine relay.Engine
+}
+
+// Names is part of census.Source.
+func (s censusSource) Names(kind census.Kind, pattern string) []string {
+	own, subcommand := pubsub.Channels, "CHANNELS"
+	if kind == census.ShardChannels {
+		own, subcommand = pubsub.ShardChannels, "SHARDCHANNELS"
+	}
+	args := [][]byte{[]byte("PUBSUB"), []byte(subcommand), []byte(pattern)}
+	names := s.local.Names(own, args[2])
+	for _, answer := range relay.CallAll(s.ctx, s.engine, s.Nodes(), relay.Client{Plain: true}, args) {
+		answer.ForEach(func(name redcon.RESP) bool {
+			names = append(names, name.String())
+			return true
+		})
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
