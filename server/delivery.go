@@ -87,10 +87,13 @@ func inOneSlot(queue []queuedCall) bool {
 }
 
 // isForEngine reports whether the call is part of the request that EXEC makes.
-func (q *queuedCall) isForEngine() bool { return q.route.handler == nil || q.logged }
+func (q *queuedCall) isForEngine() bool { return q.route.handler == nil || q.logged || q.timed }
 
 // engineCall returns that part.
-func (q *queuedCall) engineCall(db int) fsm.Call {
+func (q *queuedCall) engineCall(db int, amongWrites bool) fsm.Call {
+	if q.timed {
+		return command.TimeCall(!amongWrites)
+	}
 	if q.logged {
 		return command.PublishCall(q.message())
 	}

@@ -128,6 +128,7 @@ func execQueued(s *session, _ [][]byte) resp.Reply {
 	}
 	t.executing = true
 	s.chooseLoggedMessages()
+	s.chooseTimedCalls()
 	err := s.executeTransaction()
 	stale := err == nil && s.work.request.Stale
 	s.noteRace(stale)

@@ -3,12 +3,14 @@ package server
 import (
 	"runtime"
 	godebug "runtime/debug"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/gate"
 	"redoubt/internal/memory"
 	"redoubt/internal/resp"
 	"redoubt/internal/script"
@@ -78,4 +80,18 @@ func countPrograms(engine quota.Engine, local bool) (fsm.Programs, error) {
 		return fsm.Programs{}, err
 	}
 	return command.ReadPrograms(req.Replies[0]), nil
+}
+
+// chooseTimedCalls marks the queued calls of TIME for the engine, so that they are in order with scripts and with the writes of other
+// clients. Their handler would run after the whole transaction.
+func (s *session) chooseTimedCalls() {
+	t := &s.multi
+	isTime := func(q queuedCall) bool { return q.route.spec.Name == "TIME" }
+	if t.users || !slices.ContainsFunc(t.queue, isTime) || !slices.ContainsFunc(t.queue, func(q queuedCall) bool { return q.isForEngine() }) {
+		return
+	}
+	timed := s.gateway.state.reaches(s.life.ctx, gate.RisingTime) && (s.routedView() == nil || inOneSlot(t.queue))
+	for i := range t.queue {
+		t.queue[i].timed = timed && isTime(t.queue[i])
+	}
 }

@@ -53,6 +53,7 @@ type queuedCall struct {
 	denied resp.Reply // the reply, if the call is not allowed any more
 	login  *fsm.Call  // the call with which the log checks the password of this AUTH or HELLO, or nil
 	logged bool       // its message goes through the log: see chooseLoggedMessages
+	timed  bool       // it is a TIME that the engine answers: see chooseTimedCalls
 	actAs  string     // the user from this call on; empty if the user stays the same
 }
 
@@ -330,7 +331,7 @@ func (t *transaction) fill(req *fsm.Request, who *access.Identity, db int, clust
 			if q.route.users && req.Caller == "" { // see fsm.Txn.UsersChanged
 				req.Caller = who.Name()
 			}
-			req.Calls = append(req.Calls, q.engineCall(db))
+			req.Calls = append(req.Calls, q.engineCall(db, t.writes))
 			hasScripts = hasScripts || q.route.script
 		case q.route.spec.Name == "SELECT":
 			if selected, reply := parseSelect(q.args[1], clustered); !reply.IsError() {

@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command/running"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -51,6 +52,8 @@ func (t *versionTable) scriptCommands() []Spec {
 			t.eval(true, true)).withSyntax("sha1 numkeys [key...] [arg...]"),
 		{Name: "REMEMBERSCRIPT", Arity: 2, Flags: Write | Internal | WhileFollowing, Category: CategoryScripting, Since: "0.1.0",
 			Summary: "Stores a script that was run as a read.", Run: s.cmdRemember},
+		{Name: "NODE|TIME", Arity: 2, Flags: WriteSystem | Internal | WhileFollowing, Version: gate.RisingTime, Category: CategoryScripting,
+			Since: sinceNextRelease, Summary: "Returns the time as scripts see it.", Run: cmdNodeTime},
 		{Name: "COUNTPROGRAMS", Arity: 1, Flags: ReadOnly | Internal, Category: CategoryScripting, Since: "0.1.0",
 			Summary: "Counts scripts, libraries and functions.", Run: cmdCountPrograms},
 		{Name: "SCRIPT", Arity: -2, Category: CategoryScripting, Since: "2.6.0", Complexity: "as the subcommand",

@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 
+	"redoubt/fsm"
 	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
@@ -36,3 +37,11 @@ func (c *scriptCall) microseconds() int64 {
 func timeReply(us int64) resp.Reply {
 	return resp.ArrayOf(resp.NewBulk(formatInt(us/1e6)), resp.NewBulk(formatInt(us%1e6)))
 }
+
+// TimeCall returns the call that answers a TIME at its place in a transaction. It counts as an empty script, so it is logged
+// only if the transaction changes something. read says that the transaction cannot.
+func TimeCall(read bool) fsm.Call {
+	return fsm.Call{Args: [][]byte{[]byte("NODE|TIME"), nil}, Read: read, Script: !read}
+}
+
+func cmdNodeTime(tx *fsm.Txn, _ [][]byte) resp.Reply { return timeReply(tx.Timestamp(0)) }
