@@ -86,11 +86,10 @@ func TestReplyBudget(t *testing.T) {
 
 func TestEventLogRollback(t *testing.T) {
 	l := eventLog{wantsMessages: true}
-	l.publish(false, Message{})
 	l.notify(keyEvent{EventKeyevent, 3, "set", []byte("k")})
 	var start eventMark
 	l.mark(&start)
-	l.publish(true, Message{})
+	l.publish(Message{}, 0)
 	l.replaced(1, 9)
 	l.userChanged(UserRow{}, 9)
 	l.rollback(&start)

@@ -136,6 +136,9 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 	if refusal.IsError() {
 		return nil, refusal
 	}
+	if r.script || s.sent.bytes > 0 {
+		s.noteScript(r, args)
+	}
 	return r, refusal
 }
 

@@ -129,10 +129,12 @@ func execQueued(s *session, _ [][]byte) resp.Reply {
 	t.executing = true
 	s.chooseLoggedMessages()
 	s.chooseTimedCalls()
+	executed := s.sent.supply(t.queue, g.routes)
 	err := s.executeTransaction()
 	stale := err == nil && s.work.request.Stale
 	s.noteRace(stale)
 	if err == nil && !stale {
+		executed()
 		s.writeTransaction(s.work.request.Replies)
 	}
 	s.resetRequest(err)

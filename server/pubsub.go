@@ -226,16 +226,20 @@ func (h *pubsubCommands) channels(kind pubsub.Kind) handler {
 		if s.seesOneNode() {
 			return resp.BulkArray(h.broker.local.OwnNames(kind, pattern))
 		}
-		names := h.broker.local.Names(kind, pattern)
-		for _, answer := range h.peers.ask(s, args, nil) {
-			answer.ForEach(func(name redcon.RESP) bool {
-				names = append(names, name.String())
-				return true
-			})
-		}
-		slices.Sort(names)
-		return resp.BulkArray(slices.Compact(names))
+		return resp.BulkArray(mergeNames(h.broker.local.Names(kind, pattern), h.peers.ask(s, args, nil)))
 	}
+}
+
+// mergeNames adds the channels that other nodes have listed to those of this node.
+func mergeNames(names []string, answers []redcon.RESP) []string {
+	for _, answer := range answers {
+		answer.ForEach(func(name redcon.RESP) bool {
+			names = append(names, name.String())
+			return true
+		})
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func (h *pubsubCommands) countSubscribers(kind pubsub.Kind) handler {

@@ -2,9 +2,6 @@ package server
 
 import (
 	"context"
-	"slices"
-
-	"github.com/tidwall/redcon"
 
 	"redoubt/internal/command/census"
 	"redoubt/server/internal/pubsub"
@@ -26,13 +23,5 @@ func (s censusSource) Names(kind census.Kind, pattern string) []string {
 		own, subcommand = pubsub.ShardChannels, "SHARDCHANNELS"
 	}
 	args := [][]byte{[]byte("PUBSUB"), []byte(subcommand), []byte(pattern)}
-	names := s.local.Names(own, args[2])
-	for _, answer := range relay.CallAll(s.ctx, s.engine, s.Nodes(), relay.Client{Plain: true}, args) {
-		answer.ForEach(func(name redcon.RESP) bool {
-			names = append(names, name.String())
-			return true
-		})
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return mergeNames(s.local.Names(own, args[2]), relay.CallAll(s.ctx, s.engine, s.Nodes(), relay.Client{Plain: true}, args))
 }

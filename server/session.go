@@ -42,6 +42,7 @@ type session struct {
 	pauses   blocking.Pipeline
 	loop     loopState
 	guest    guestState
+	sent     sentScripts
 	routing  *routing  // nil until the session needs the router
 	handback *handback // nil unless the client is relayed, and its own node can take it back
 	work     *pipeline // nil while the session is idle
