@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"errors"
+	"strconv"
 	"sync"
 	"time"
 
@@ -64,11 +65,19 @@ func (p *pipeline) collect(first redcon.Command, rest []redcon.Command, in *conn
 		switch raw := in.TakeLong(p.commands[i].Raw); {
 		case raw == nil:
 		case raw[0] == '*':
-			p.commands[i], _ = redcon.Parse(raw) // the connection has validated it
+			p.commands[i] = parseLong(raw)
 		default:
 			p.commands[i] = redcon.Command{Raw: raw, Args: [][]byte{nil, raw}} // a refusal: see gateway.admit
 		}
 	}
+}
+
+// parseLong parses an array that the connection has validated. It allocates the list of arguments once: redcon.Parse allocates
+// several times as much.
+func parseLong(raw []byte) redcon.Command {
+	count, _ := strconv.Atoi(string(raw[1:bytes.IndexByte(raw, '\r')]))
+	_, args, _, _, _ := redcon.ReadNextCommand(raw, make([][]byte, 0, count))
+	return redcon.Command{Raw: raw, Args: args}
 }
 
 // parse splits input into commands, for an event loop. It returns false, and leaves the input unchanged, unless the
