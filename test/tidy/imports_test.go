@@ -59,7 +59,7 @@ var rules = map[string]rule{
 	"server/internal/params":     {inside: []string{"fsm", "internal/atomicfile", "internal/command", "internal/conffile", "internal/glob", "internal/nodeinfo", "internal/resp", "internal/words", "server/internal/connection", "server/internal/syntax"}, outside: []string{"go.uber.org/zap"}},
 	"server/internal/pause":      {inside: []string{"server/internal/connection"}},
 	"server/internal/quota":      {inside: []string{"fsm", "internal/command", "internal/resp", "server/internal/connection"}},
-	"server/internal/relay":      {inside: []string{"internal/shard", "server/internal/connection"}, outside: []string{"github.com/tidwall/redcon"}},
+	"server/internal/relay":      {inside: []string{"internal/shard", "server/internal/access", "server/internal/connection", "server/internal/pubsub", "server/internal/tracking"}, outside: []string{"github.com/tidwall/redcon"}},
 	"server/internal/stats":      {inside: []string{"fsm", "internal/await", "internal/histogram", "server/internal/connection"}},
 	"server/internal/syntax":     {inside: []string{"internal/resp"}},
 	"server/internal/topology":   {inside: []string{"fsm", "internal/await", "internal/nodeinfo", "internal/resp", "internal/shard", "internal/slots", "server/internal/relay", "server/internal/syntax"}, outside: []string{"github.com/tidwall/redcon"}},
