@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -83,7 +82,7 @@ func readScript(t *testing.T, file string) []testCase {
 		case len(cases) == 0:
 			t.Fatalf("%s:%d: a call before the first case", file, n+1)
 		default:
-			args, err := splitWords(line)
+			args, err := SplitWords(line)
 			if err != nil {
 				t.Fatalf("%s:%d: %v", file, n+1, err)
 			}
@@ -92,59 +91,6 @@ func readScript(t *testing.T, file string) []testCase {
 		}
 	}
 	return cases
-}
-
-// splitWords splits a line at single spaces. A word in double quotes is a Go string; a word
-// @{n*text} is the text n times, and @{n#text} stands for n words: text1, text2...
-func splitWords(line string) ([]string, error) {
-	var words []string
-	for line != "" {
-		if line[0] == '"' {
-			quoted, err := strconv.QuotedPrefix(line)
-			if err != nil {
-				return nil, fmt.Errorf("bad quotes at %q", line)
-			}
-			line = strings.TrimPrefix(line[len(quoted):], " ")
-			word, err := strconv.Unquote(quoted)
-			if err != nil {
-				return nil, err
-			}
-			words = append(words, word)
-			continue
-		}
-		word, rest, _ := strings.Cut(line, " ")
-		some, err := expand(word)
-		if err != nil {
-			return nil, err
-		}
-		words, line = append(words, some...), rest
-	}
-	return words, nil
-}
-
-func expand(word string) ([]string, error) {
-	inner, ok := strings.CutPrefix(word, "@{")
-	if !ok {
-		return []string{word}, nil
-	}
-	inner = strings.TrimSuffix(inner, "}")
-	at := strings.IndexAny(inner, "*#")
-	if at < 0 {
-		return nil, fmt.Errorf("bad repetition %q", word)
-	}
-	n, err := strconv.Atoi(inner[:at])
-	if err != nil {
-		return nil, fmt.Errorf("bad repetition %q", word)
-	}
-	text := inner[at+1:]
-	if inner[at] == '*' {
-		return []string{strings.Repeat(text, n)}, nil
-	}
-	words := make([]string, n)
-	for i := range words {
-		words[i] = text + strconv.Itoa(i+1)
-	}
-	return words, nil
 }
 
 // newStep returns the step for generated words.

@@ -81,7 +81,7 @@ func (s *subscriber) since() (events []string, err error) {
 		return nil, err
 	}
 	for {
-		message, err := readFrame(s.subscribed.in)
+		message, err := ReadFrame(s.subscribed.in)
 		if err != nil {
 			return nil, err
 		}

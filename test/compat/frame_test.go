@@ -9,47 +9,6 @@ import (
 	"strconv"
 )
 
-// readFrame reads the bytes of one reply, including nested ones.
-func readFrame(r *bufio.Reader) ([]byte, error) {
-	line, err := r.ReadBytes('\n')
-	if err != nil {
-		return nil, fmt.Errorf("read a reply: %w", err)
-	}
-	if len(line) < 3 || line[len(line)-2] != '\r' {
-		return nil, fmt.Errorf("read a reply: bad line %q", line)
-	}
-	children := 0
-	switch line[0] {
-	case '+', '-', ':', '_', ',', '#', '(':
-		return line, nil
-	case '$', '=', '!':
-		n, err := strconv.Atoi(string(line[1 : len(line)-2]))
-		if err != nil || n < 0 {
-			return line, err
-		}
-		body := make([]byte, n+2)
-		if _, err := io.ReadFull(r, body); err != nil {
-			return nil, fmt.Errorf("read a reply: %w", err)
-		}
-		return append(line, body...), nil
-	case '*', '~', '>':
-		children, err = strconv.Atoi(string(line[1 : len(line)-2]))
-	case '%':
-		children, err = strconv.Atoi(string(line[1 : len(line)-2]))
-		children *= 2
-	default:
-		err = fmt.Errorf("read a reply: unknown type %q", line)
-	}
-	for range children {
-		var child []byte
-		if child, err = readFrame(r); err != nil {
-			return nil, err
-		}
-		line = append(line, child...)
-	}
-	return line, err
-}
-
 // elements returns the header of an aggregate reply and the bytes of each of its elements.
 func elements(reply []byte) (header []byte, elems [][]byte, err error) {
 	r := bufio.NewReader(bytes.NewReader(reply))
@@ -60,7 +19,7 @@ func elements(reply []byte) (header []byte, elems [][]byte, err error) {
 		if _, err := r.Peek(1); err == io.EOF {
 			return header, elems, nil
 		}
-		elem, err := readFrame(r)
+		elem, err := ReadFrame(r)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -55,7 +55,7 @@ func readGrammar(t testing.TB, folders ...string) *grammar {
 }
 
 func (g *grammar) add(family, line string) error {
-	words, err := splitWords(line)
+	words, err := SplitWords(line)
 	if err != nil {
 		return err
 	}

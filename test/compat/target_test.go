@@ -247,7 +247,7 @@ func (r *remote) call(args []string) (reply []byte, err error) {
 	if _, err := r.conn.Write(out); err != nil {
 		return nil, err
 	}
-	return readFrame(r.in)
+	return ReadFrame(r.in)
 }
 
 func (r *remote) close() error { return r.conn.Close() }
