@@ -2,6 +2,7 @@ package command
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -41,6 +42,9 @@ func (s *Spec) innerSlot(args [][]byte) (slot uint16, keyed, same bool) {
 func (s *Spec) checkOwnership(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if tx.Ownership().Suspended && s.Flags&Internal == 0 {
 		return fsm.ErrSuspended
+	}
+	if s.Name == "EVICT" && tx.Version() >= gate.EvictionAcrossSlots {
+		return resp.Reply{} // its keys are of any slots, and Txn.Evict passes over those that are fenced or have left
 	}
 	slot, keyed, same := s.innerSlot(args)
 	if !same {

@@ -228,6 +228,23 @@ func TestFrozenRowsAreNotEvicted(t *testing.T) {
 	}
 }
 
+// TestEvictionAcrossSlots evicts keys that were chosen before the state of one of their slots changed.
+func TestEvictionAcrossSlots(t *testing.T) {
+	for state, left := range map[string]string{"served": ":0", "fenced": ":1", "awaited": ":1", "away": ":1"} {
+		m := newShard(t)
+		call := "EVICT"
+		for _, key := range []string{"a", "t", "b"} {
+			m.expect("SET "+key+" 1", "+OK")
+			call += " " + key + " " + string(formatInt(m.request("VERSION", key).Int))
+		}
+		m.expect("SETCONFIG ALWAYS maxmemory 1 maxmemory-policy allkeys-random", "+OK")
+		m.own(state)
+		m.expect(call, "+OK")
+		m.own("served")
+		m.expect("EXISTS t", left, "DBSIZE", left)
+	}
+}
+
 func TestRulesOfShards(t *testing.T) {
 	m := newShard(t)
 	m.expect("SET a 1", "+OK", "SESSION OPEN s", ":0")

@@ -145,4 +145,7 @@ const (
 
 	// EvictionAcrossSlots lets one eviction delete keys of several slots while sharding is on.
 	EvictionAcrossSlots = Next
+
+	// RoomForMoves lets the target of a move count on eviction only if that is certain to make enough room.
+	RoomForMoves = Next
 )
