@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"redoubt/test/compat"
 	"redoubt/test/nodetest"
 )
 
@@ -71,6 +73,53 @@ func (c *client) wantNext(want any) {
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		c.t.Fatalf("received %.300s, %v, want %.300s", fmt.Sprint(got), err, fmt.Sprint(want))
 	}
+}
+
+// postAll sends calls as one pipeline.
+func (c *client) postAll(calls ...[]string) {
+	c.t.Helper()
+	var pipeline []byte
+	for _, call := range calls {
+		pipeline = append(pipeline, nodetest.Command(call...)...)
+	}
+	_, err := c.Write(pipeline)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// mustAll returns the replies to a pipeline of calls that must not fail.
+func (c *client) mustAll(calls ...[]string) (replies []any) {
+	c.t.Helper()
+	c.postAll(calls...)
+	for _, call := range calls {
+		reply, err := c.Receive()
+		if err != nil {
+			c.t.Fatalf("%.60q: %v", call, err)
+		}
+		replies = append(replies, reply)
+	}
+	return replies
+}
+
+// wantExec checks the reply to a transaction.
+func (c *client) wantExec(want any, calls ...[]string) {
+	c.t.Helper()
+	got, err := c.Transaction(calls...)
+	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
+		c.t.Fatalf("EXEC of %.60q: got %v, %v, want %v", calls, got, err, want)
+	}
+}
+
+// nextFrame returns the bytes of the next reply.
+func (c *client) nextFrame() string {
+	c.t.Helper()
+	_ = c.SetReadDeadline(time.Now().Add(c.Timeout)) // the read reports a closed connection
+	frame, err := compat.ReadFrame(c.In)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return string(frame)
 }
 
 // infoField returns a field of a reply of INFO, or "".

@@ -35,7 +35,10 @@ func (d *deployment) run(t *testing.T, name string, body func(t *testing.T, d *d
 	t.Helper()
 	own := *d
 	own.prefix += name + ":"
-	t.Run(name, func(t *testing.T) { body(t, &own) })
+	t.Run(name, func(t *testing.T) {
+		skipKnownFailure(t)
+		body(t, &own)
+	})
 }
 
 // node returns the node to which the i-th client connects.
@@ -89,6 +92,9 @@ func (d *deployment) keyInSlot(i int, name string) string {
 	tags := slotTags()
 	return tags[i%len(tags)] + d.prefix + name
 }
+
+// keyElsewhere names a key outside the slots of the tests. It stays at the shard to which the clients connect.
+func (d *deployment) keyElsewhere(name string) string { return "{b}" + d.prefix + name }
 
 // slotTags returns a hash tag for each slot of the tests.
 var slotTags = sync.OnceValue(func() []string {

@@ -100,7 +100,7 @@ func (d *deployment) addShard() {
 	home.MustDo("SHARD", "BALANCE", "OFF")
 	home.MustDo("CONFIG", "SET", "move-pause", "20s")
 	d.shards.Add(1)
-	home.MustDo("SHARD", "MOVE", fmt.Sprint(firstSlot), fmt.Sprint(lastSlot), "2")
+	home.MustDo(moveCall(2)...)
 }
 
 // startRelayed starts three nodes, and restarts one so that it lacks a write, which it does not get.

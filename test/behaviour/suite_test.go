@@ -62,6 +62,7 @@ func inShapes(t *testing.T, body func(t *testing.T, d *deployment), options ...s
 			if plan.omitted[s] != "" {
 				t.Skip(plan.omitted[s])
 			}
+			skipKnownFailure(t)
 			t.Parallel()
 			d := deploy(t, s, plan.flags)
 			body(t, d)

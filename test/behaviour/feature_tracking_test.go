@@ -1,0 +1,61 @@
+package behaviour
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+var trackingCases = []featureCase{{"keys", changesInvalidate}, {"redirect", invalidationsAreRedirected}, {"prefixes", prefixesInvalidate}}
+
+// awaitInvalidation reads until a key is invalidated. Only a move may invalidate all keys instead.
+func (d *deployment) awaitInvalidation(c *client, key string) {
+	c.t.Helper()
+	frame := c.nextFrame()
+	all := strings.HasSuffix(frame, "_\r\n") || strings.HasSuffix(frame, "-1\r\n")
+	covers := strings.HasSuffix(frame, "\n"+key+"\r\n") || all && d.shape == shapeMoving
+	if !strings.Contains(frame, "invalidate\r\n") || !covers {
+		c.t.Fatalf("received %q, want the invalidation of %s", frame, key)
+	}
+}
+
+func changesInvalidate(t *testing.T, d *deployment) {
+	key := d.key("cached")
+	for i, change := range [][]string{
+		{"SET", key, "2"}, {"DEL", key}, {"PEXPIRE", key, "1"}, {"RENAME", key, d.key("renamed")}, {"EVAL", "redis.call('incr', KEYS[1])", "1", key},
+	} {
+		cache, writer := d.dial(t, i), d.dial(t, i+1)
+		writer.must("SET", key, "1")
+		cache.must("HELLO", "3")
+		cache.must("CLIENT", "TRACKING", "ON")
+		cache.want(1, "GET", key)
+		writer.must(change...)
+		d.awaitInvalidation(cache, key)
+		cache.Close()
+	}
+}
+
+func invalidationsAreRedirected(t *testing.T, d *deployment) {
+	cache, listener, writer := d.dial(t, 1), d.dial(t, 1), d.dial(t, 2)
+	id := fmt.Sprint(listener.must("CLIENT", "ID"))
+	listener.must("SUBSCRIBE", "__redis__:invalidate")
+	cache.must("CLIENT", "TRACKING", "ON", "REDIRECT", id, "OPTIN")
+	cache.mustAll([]string{"GET", d.key("uncached")}, []string{"CLIENT", "CACHING", "YES"}, []string{"GET", d.key("cached")})
+	d.awaitMove(t)
+	writer.must("SET", d.key("uncached"), "1")
+	writer.must("SET", d.key("cached"), "1")
+	d.awaitInvalidation(listener, d.key("cached"))
+}
+
+func prefixesInvalidate(t *testing.T, d *deployment) {
+	_, cache, writer := d.trio(t)
+	defer cache.Close()
+	cache.must("HELLO", "3")
+	d.betweenMoves(func() {
+		cache.must("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", d.key("user:"), "NOLOOP")
+		cache.want("OK", "SET", d.key("user:own"), "1")
+	})
+	writer.must("SET", d.key("other"), "1")
+	writer.must("SET", d.key("user:1"), "1")
+	d.awaitInvalidation(cache, d.key("user:1"))
+}
