@@ -69,33 +69,14 @@ type cluster []*process
 // newCluster starts three nodes and waits until all have caught up with their first leader.
 func newCluster(t *testing.T, args ...string) cluster {
 	t.Helper()
+	nodes := nodetest.NewCluster(t, binary, ports.Cluster, 3, args...)
+	nodes.Start()
+	nodes.AwaitCaughtUp()
 	var c cluster
-	var raft []string
-	for id := 1; id <= 3; id++ {
-		c = append(c, newProcess(t, id, args...))
-		raft = append(raft, ports.Cluster.Free(t))
-	}
-	c.launch(raft)
-	for _, p := range c {
-		p.awaitCaughtUp()
+	for _, p := range nodes.Nodes {
+		c = append(c, &process{p})
 	}
 	return c
-}
-
-// awaitCaughtUp waits until a node has been up to date once since its start. Before that it may answer LOADING, even after it has
-// answered PING, or relay a new connection to another node. It does not wait for a node that refuses INFO to the default user.
-func (p *process) awaitCaughtUp() {
-	p.T.Helper()
-	nodetest.Eventually(p.T, fmt.Sprintf("node %d has caught up", p.ID), func() bool {
-		reply, err := p.Do("INFO", "raft")
-		if err != nil {
-			return strings.HasPrefix(err.Error(), "NOAUTH") || strings.HasPrefix(err.Error(), "NOPERM")
-		}
-		_, rest, _ := strings.Cut(fmt.Sprint(reply), "raft_staleness_ms:")
-		var millis int
-		_, err = fmt.Sscan(rest, &millis)
-		return err == nil && millis >= 0 && millis < 1000 // a node that takes longer to apply what it lacks is still loading
-	})
 }
 
 // steadyLeader has the flags for tests that rely on one leader throughout. With the default election timeout, a pause of a

@@ -30,7 +30,7 @@ func TestIdleWorkersWriteNothing(t *testing.T) {
 	leader := c.leader(t)
 	leader.MustDo("ZADD", "due", "2", "job")
 	for _, p := range []*process{leader, c.others(leader)[0]} {
-		p.awaitCaughtUp()
+		p.AwaitCaughtUp()
 		conn, err := nodetest.Dial(p.Addr)
 		if err != nil {
 			t.Fatal(err)

@@ -340,7 +340,7 @@ func TestSameArguments(t *testing.T) {
 	for _, p := range c[2:] { // a founder, and the node that joined later
 		p.Kill()
 		p.Start()
-		p.awaitCaughtUp() // a relayed connection would end with node 4, before the reply to its removal
+		p.AwaitCaughtUp() // a relayed connection would end with node 4, before the reply to its removal
 		if got := p.MustDo("GET", "key"); got != "value" {
 			t.Errorf("GET at node %d: %v", p.ID, got)
 		}

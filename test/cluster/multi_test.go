@@ -317,6 +317,6 @@ func TestWatchAcrossFailover(t *testing.T) {
 			}
 		}
 		old.Start()
-		old.awaitCaughtUp() // or its next watchers could be relayed to the leader that is killed
+		old.AwaitCaughtUp() // or its next watchers could be relayed to the leader that is killed
 	}
 }

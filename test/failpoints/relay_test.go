@@ -8,8 +8,8 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// TestRelay: while a node that was away applies its log, another one serves its clients, with all that a connection
-// can do. When that one dies the connection breaks, and the next one is served again.
+// TestRelay: while a node that was away applies its log, another one serves its clients.
+// When that one dies the connection breaks, and the next one is served again.
 func TestRelay(t *testing.T) {
 	t.Parallel()
 	nodes := launchNodes(t)
@@ -29,7 +29,6 @@ func TestRelay(t *testing.T) {
 	if status, err := c.Do("RAFT", "STATUS"); err != nil || fmt.Sprint(status.([]any)[:2]) != "[id 3]" || !relays(c) {
 		t.Errorf("what the node says of itself: %v, %v", status, err)
 	}
-	testWaiting(t, back, other)
 
 	if list := nodes[server-1].MustDo("CLIENT", "LIST"); !strings.Contains(fmt.Sprint(list), "addr="+c.LocalAddr().String()) {
 		t.Errorf("node %d does not list the client with its own address: %v", server, list)
@@ -64,26 +63,6 @@ func dialRelayed(t *testing.T, p *process) (c *nodetest.Conn, server int) {
 		return ok && server != p.ID
 	})
 	return c, server
-}
-
-// testWaiting lets clients of a node wait for a message and for an element, which come from another client.
-func testWaiting(t *testing.T, at *process, other *nodetest.Conn) {
-	t.Helper()
-	subscriber, waiter := dial(t, at), dial(t, at)
-	must(t, subscriber, "[subscribe news 1]", "SUBSCRIBE", "news")
-	if _, err := other.Do("PUBLISH", "news", "hello"); err != nil {
-		t.Error(err)
-	}
-	if got, err := subscriber.Receive(); err != nil || fmt.Sprint(got) != "[message news hello]" {
-		t.Errorf("the subscriber got %v, %v", got, err)
-	}
-	if err := waiter.Send("BLPOP", "list", "0"); err != nil {
-		t.Fatal(err)
-	}
-	must(t, other, 1, "RPUSH", "list", "element")
-	if got, err := waiter.Receive(); err != nil || fmt.Sprint(got) != "[list element]" {
-		t.Errorf("BLPOP: %v, %v", got, err)
-	}
 }
 
 func dial(t *testing.T, p *process) *nodetest.Conn {

@@ -27,6 +27,11 @@ func (c *Cluster) FilterLog(p *Process) *LogFilter {
 	// Peers that lose the node also try the port on which it listens, at the host from which it has connected. That must be the filter.
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	f := &LogFilter{target: net.JoinHostPort("127.0.0.2", port)}
+	probe, err := net.Listen("tcp", "127.0.0.2:0")
+	if err != nil {
+		Missing(c.T, "the loopback address 127.0.0.2")
+	}
+	_ = probe.Close()
 	p.Args = append(p.Args, "--raft-listen", f.target, "--raft-advertise", ln.Addr().String())
 	go func() {
 		for {

@@ -30,19 +30,12 @@ func start(t *testing.T, size int, flags ...string) (nodes []*nodetest.Process) 
 	t.Helper()
 	nodetest.SkipIfShort(t)
 	nodetest.ReadSources(t, "../../cmd/redoubt")
-	var peers []string
-	for id := range size {
-		nodes, peers = append(nodes, nodetest.NewProcess(t, program, id+1, ports.Search.Free(t), flags...)), append(peers, ports.Search.Free(t))
-	}
-	for i, p := range nodes {
-		p.Found(peers[i], peers...)
-		p.Launch()
-	}
-	for _, p := range nodes {
-		p.AwaitAnswer()
+	c := nodetest.NewCluster(t, program, ports.Search, size, flags...)
+	c.Start()
+	for _, p := range c.Nodes {
 		p.MustDo("DEL", "ready")
 	}
-	return nodes
+	return c.Nodes
 }
 
 func dial(t *testing.T, p *nodetest.Process) *nodetest.Conn {

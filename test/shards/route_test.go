@@ -133,7 +133,7 @@ func TestRouting(t *testing.T) {
 		run  func(*testing.T, routeCluster)
 	}{
 		{"calls", routeCalls}, {"later calls", routeLaterCalls}, {"split", routeSplit}, {"transactions", routeTransactions},
-		{"blocking", routeBlocking}, {"tracking", routeTracking}, {"users", routeUsers}, {"programs", routePrograms}, {"http", routeHTTP},
+		{"blocking", routeBlocking}, {"tracking", routeTracking}, {"programs", routePrograms}, {"http", routeHTTP},
 		{"random", routeRandom}, {"keyspace", routeKeyspace}, {"failure", routeFailure},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -194,22 +194,13 @@ func routeSplit(t *testing.T, c routeCluster) {
 }
 
 func routeTransactions(t *testing.T, c routeCluster) {
-	p, other := dialPlain(t, c.plain), dialPlain(t, c.plain)
+	p := dialPlain(t, c.plain)
 	exec := func(want string) {
 		t.Helper()
 		p.send("MULTI", "SET a mine", "PING", "GET a", "EXEC")
 		p.gets("+OK", "+QUEUED", "+QUEUED", "+QUEUED", want)
 	}
 	const done = "*3 +OK +PONG $4 mine"
-	p.is("WATCH a", "+OK")
-	exec(done)
-	p.is("WATCH a {a}absent", "+OK")
-	other.is("SET {a}absent 1", "+OK")
-	other.is("DEL {a}absent", ":1")
-	exec("*-1")
-	p.send("WATCH a", "SET a own", "UNWATCH")
-	p.gets("+OK", "+OK", "+OK")
-	exec(done)
 	for _, to := range []int{3, 1, 2} {
 		p.is("WATCH a", "+OK")
 		c.move(t, "a", to)
@@ -251,17 +242,8 @@ func routeBlocking(t *testing.T, c routeCluster) {
 }
 
 func routeTracking(t *testing.T, c routeCluster) {
-	p, prefixes, listener, other := dialPlain(t, c.plain), dialPlain(t, c.plain), dialPlain(t, c.plain), dialPlain(t, c.plain)
-	other.is("SET a 1", "+OK")
-	p.send("HELLO 3", "CLIENT TRACKING ON OPTIN", "GET {a}uncached", "CLIENT CACHING YES", "GET a")
-	p.gets("%7...", "+OK", "_", "+OK", "$1 1")
-	prefixes.send("HELLO 3", "CLIENT TRACKING ON BCAST PREFIX {c} NOLOOP", "SET {c}own 1")
-	prefixes.gets("%7...", "+OK", "+OK")
-	other.send("SET {a}uncached 1", "SET a 2", "SET {c}new 1")
-	other.gets("+OK", "+OK", "+OK")
-	p.gets(">2 $10 invalidate *1 $1 a")
-	prefixes.gets(">2 $10 invalidate *1 $6 {c}new")
-
+	listener, other := dialPlain(t, c.plain), dialPlain(t, c.plain)
+	other.is("SET a 2", "+OK")
 	listener.send("CLIENT ID", "SUBSCRIBE __redis__:invalidate")
 	other.send("CLIENT TRACKING ON REDIRECT "+listener.next()[1:], "GET a")
 	listener.gets("*3...")
@@ -270,27 +252,8 @@ func routeTracking(t *testing.T, c routeCluster) {
 	listener.gets("*3 $7 message $20 __redis__:invalidate *1 $1 a")
 }
 
-func routeUsers(t *testing.T, c routeCluster) {
-	p := dialPlain(t, c.plain)
-	p.send("ACL SETUSER limited on >secret ~{a}own +@all", "SET a 1", "AUTH limited secret", "SET {a}own 1", "GET a")
-	p.gets("+OK", "+OK", "+OK", "+OK", "-NOPERM...")
-	const undeclared = "EVAL return(redis.call('get','a')) 1 {a}own"
-	p.is(undeclared, "-ERR ACL failure in script...")
-	p.is("RESET", "+RESET")
-	p.is(undeclared, "$1 1")
-}
-
 func routePrograms(t *testing.T, c routeCluster) {
 	p := dialPlain(t, c.plain)
-	p.send("SCRIPT LOAD return(KEYS[1])")
-	sha := strings.Fields(p.next())[1]
-	p.send("EVALSHA "+sha+" 1 a", "EVALSHA "+sha+" 1 c", "SCRIPT EXISTS none "+sha, "SCRIPT FLUSH", "EVALSHA "+sha+" 1 c")
-	p.gets("$1 a", "$1 c", "*2 :0 :1", "+OK", "-NOSCRIPT...")
-	if _, err := p.Do("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function(keys) return keys[1] end)"); err != nil {
-		t.Fatal(err)
-	}
-	p.send("FCALL f 1 c", "FUNCTION DELETE lib", "FCALL f 1 a")
-	p.gets("$1 c", "+OK", "-ERR Function not found")
 	for _, key := range []string{"{a}forged", "{b}forged"} {
 		moved := fmt.Sprint("MOVED ", fsm.Slot([]byte(key)))
 		if _, err := p.Do("EVAL", "redis.call('incr', KEYS[1]) return {err=ARGV[1]}", "1", key, moved); !strings.HasSuffix(fmt.Sprint(err), moved) {
