@@ -132,7 +132,8 @@ fuzz: ## Run every fuzz target for FUZZTIME (20s).
 		done; \
 	done
 
-soak: ## Simulated clusters with and without shards, replicas of random logs, and bounds at full size, for DURATION (30m), from a seed that is new each time.
+soak: ## All tests of behaviour in all shapes; then simulated clusters with and without shards, replicas of random logs, and bounds at full size, for DURATION (30m), from a seed that is new each time.
+	go test -count=1 -timeout 1h ./test/behaviour -shapes.all
 	@from=$$(date +%s)000; \
 	go test ./test/compat -run TestReplicasAgree -replicas.for $(DURATION) -replicas.from $$from -timeout 0 & replicas=$$!; \
 	go test ./test/bounds -run TestBounds -bounds.halvings 0 -bounds.for $(DURATION) -bounds.seed $$from -timeout 0 & bounds=$$!; \
