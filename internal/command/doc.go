@@ -112,7 +112,8 @@
 //
 //	key.go              DEL, RENAME, COPY and other commands for keys of any type; expire.go, scan.go, cluster_scan.go, sort.go
 //	compare.go          DIGEST, DELEX, VERSION, and the conditions of SET; once.go has ONCE and SESSION
-//	eval.go             EVAL and SCRIPT; scripts.go has the compiled scripts, script_host.go what they may call
+//	eval.go             EVAL and SCRIPT; scripts.go has the compiled scripts, script_host.go what they may call,
+//	                    script_time.go their TIME, and script_pubsub.go their PUBLISH and PUBSUB
 //	acl.go              ACL and the checks of permissions; acl_compile.go compiles the stored users
 //	custom.go           commands of the embedding program
 //	notify.go           keyspace notifications
