@@ -92,7 +92,7 @@ func otherNodesCount(t *testing.T) {
 		one.Subscribe(&sub.Subscriber, Channels, [][]byte{name}, ignore)
 		one.Subscribe(&other.Subscriber, Channels, [][]byte{name}, ignore)
 		one.Await()
-		if a, b := two.Remote.Subscribers(Channels, string(name)), three.Receivers(Channels, string(name)); a != 2 || b != 2 {
+		if a, b := two.Remote.Subscribers(Channels, string(name)), three.Remote.Receivers(Channels, string(name)); a != 2 || b != 2 {
 			t.Fatalf("%s has %d and %d subscribers at another node, want 2", name, a, b)
 		}
 	}
@@ -101,10 +101,10 @@ func otherNodesCount(t *testing.T) {
 	one.Subscribe(&sub.Subscriber, ShardChannels, words("news7"), ignore)
 	one.Await()
 	two.Await()
-	if n := three.Receivers(Channels, "news7"); n != 6 {
+	if n := three.Remote.Receivers(Channels, "news7"); n != 6 {
 		t.Errorf("%d deliveries at other nodes, want 6", n)
 	}
-	if n := three.Receivers(ShardChannels, "news7"); n != 1 {
+	if n := three.Remote.Receivers(ShardChannels, "news7"); n != 1 {
 		t.Errorf("%d deliveries to the shard channel, want 1", n)
 	}
 	if p := three.Patterns(); !slices.Equal(p, []string{"*7", "n*", "news?"}) {
@@ -112,7 +112,7 @@ func otherNodesCount(t *testing.T) {
 	}
 	one.UnsubscribeAll(&sub.Subscriber)
 	one.Await()
-	if n := three.Receivers(Channels, "news7"); n != 2 {
+	if n := three.Remote.Receivers(Channels, "news7"); n != 2 {
 		t.Errorf("%d deliveries after a client has left, want 2", n)
 	}
 }
@@ -139,14 +139,14 @@ func missedReports(t *testing.T) {
 	c.setDeaf(two, false)
 	knows := func(n *testNode) func() bool {
 		return func() bool {
-			return n.Receivers(Channels, "gone") == 0 && n.Receivers(Channels, "kept") == 1 &&
-				!slices.ContainsFunc(many, func(name []byte) bool { return n.Receivers(Channels, string(name)) != 1 })
+			return n.Remote.Receivers(Channels, "gone") == 0 && n.Remote.Receivers(Channels, "kept") == 1 &&
+				!slices.ContainsFunc(many, func(name []byte) bool { return n.Remote.Receivers(Channels, string(name)) != 1 })
 		}
 	}
 	eventually(t, "the node knows what it has missed", knows(two))
 	eventually(t, "a node that has just started knows everything", knows(c.start(3)))
 	one = c.start(1)
-	eventually(t, "the subscribers before a restart do not count", func() bool { return two.Receivers(Channels, "kept") == 0 })
+	eventually(t, "the subscribers before a restart do not count", func() bool { return two.Remote.Receivers(Channels, "kept") == 0 })
 	c.mu.Lock()
 	delete(c.all, 2)
 	c.mu.Unlock()
