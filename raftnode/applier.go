@@ -103,12 +103,34 @@ func mergeApplies(tasks []applyTask) (n int, entries []*pb.Entry, responses []*p
 	return n, entries, responses
 }
 
+// apply applies entries in as few batches as possible. Raft gets the responses after the last one.
 func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
-	b := &a.batch
-	ms, changed, err := b.decode(entries, *a.peers.members())
-	if err != nil {
-		return err
+	term, size := a.term, entriesSize(entries)
+	for len(entries) > 0 {
+		ms, changed, err := a.batch.decode(entries, *a.peers.members())
+		if err != nil {
+			return err
+		}
+		n := len(a.batch.entries)
+		if err := a.applyDecoded(entries[:n], ms, changed); err != nil {
+			return err
+		}
+		entries = entries[n:]
 	}
+	put, appliedTerm := a.mail.putNoWake, a.term
+	if appliedTerm != term || size > promptBytes {
+		put = a.mail.put // the loop resolves proposals of earlier terms, and raft limits what is being applied
+	}
+	put(func(in *mail) {
+		in.messages = append(in.messages, responses...)
+		in.appliedTerm = appliedTerm
+	})
+	return nil
+}
+
+// applyDecoded applies the current batch, which has these entries. ms is the membership after them.
+func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool) error {
+	b := &a.batch
 	last, size := b.entries[len(b.entries)-1], entriesSize(entries)
 	if err := failpoint.ApplyBefore.Err(); err != nil {
 		return err
@@ -134,15 +156,7 @@ func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
 	a.index.setMarked(b.mark)
 	b.finish(nil)
 	a.stats.Batches.Note(int64(len(b.proposals)))
-	put := a.mail.putNoWake
-	if last.Term != a.term || size > promptBytes {
-		put = a.mail.put // the loop resolves proposals of earlier terms, and raft limits what is being applied
-	}
 	a.term = last.Term
-	put(func(in *mail) {
-		in.messages = append(in.messages, responses...)
-		in.appliedTerm = last.Term
-	})
 	a.snapshots.countLog(size)
 	clear(b.entries)
 	clear(b.proposals)
@@ -253,9 +267,17 @@ type appliedChange struct {
 	conf  *pb.ConfChange
 }
 
-// decode starts a new batch. It returns the membership after the entries, and whether that has changed.
+// largeResultsMax is how many entries of a batch may have proposals with Proposal.LargeResult. The state machine bounds the
+// results of each entry, but those of a whole batch stay in memory until its end.
+const largeResultsMax = 4
+
+func hasLargeResult(c Committed) bool { return c.Local != nil && c.Local.LargeResult }
+
+// decode starts a new batch with as many of the entries as largeResultsMax allows. It returns the membership after those, and
+// whether that has changed.
 func (b *applyBatch) decode(entries []*pb.Entry, ms membership) (_ membership, changed bool, _ error) {
 	b.entries, b.proposals, b.local, b.changes = b.entries[:0], b.proposals[:0], b.local[:0], b.changes[:0]
+	large := 0
 	for _, e := range entries {
 		next, differs, err := b.add(e, ms)
 		if err != nil {
@@ -267,6 +289,12 @@ func (b *applyBatch) decode(entries []*pb.Entry, ms membership) (_ membership, c
 			}
 		}
 		ms, changed = next, changed || differs
+		if slices.ContainsFunc(b.entries[len(b.entries)-1].Proposals, hasLargeResult) {
+			large++
+		}
+		if large == largeResultsMax {
+			break
+		}
 	}
 	return ms, changed, nil
 }

@@ -19,6 +19,9 @@ type Proposal struct {
 	// Abandoned reports that the client no longer waits for the outcome, and so may send the same request again. A
 	// proposal that is still queued is then not logged. It must not block. nil means that the client always waits.
 	Abandoned func() bool
+	// LargeResult says that the result may take much memory, however short the payload is. Only a few entries with such
+	// proposals are applied before their proposers get the results.
+	LargeResult bool
 
 	seq, term uint64        // identity in the log, once the proposal may be there
 	since     time.Duration // when it was first queued

@@ -173,6 +173,18 @@ func waitXRead(args [][]byte) (Waiting, bool) {
 	return w, o.blocks && !bad.IsError()
 }
 
+// MayDeliver reports whether any of the calls may hand stored elements to a worker, so that its reply can be far longer than the call.
+func MayDeliver(calls []fsm.Call) bool {
+	const readGroup = "XREADGROUP"
+	for i := range calls {
+		c, name := &calls[i], calls[i].Args[0]
+		if c.Takes || c.Script || string(name) == "TRY" || len(name) == len(readGroup) && isOption(name, readGroup) {
+			return true
+		}
+	}
+	return false
+}
+
 // MayRemoveNew reports whether a call is likely to remove some of the n elements that were last added to its keys. A trim to a
 // greater length is not, and neither is a trim by age.
 func (s *Spec) MayRemoveNew(args [][]byte, n int) bool {

@@ -86,6 +86,7 @@ func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 	}
 	p.Payload, p.Rest = fsm.SplitRequest(p.Payload[:0], req, together)
 	p.Context, p.Client, p.Abandoned = req, req.Client, req.Abandoned
+	p.LargeResult = command.MayDeliver(req.Calls)
 	if len(p.Rest) > 0 || len(p.Payload) >= largeWriteBytes {
 		w.MeasureSpace()
 		memory.MakeRoom(p.Size())
