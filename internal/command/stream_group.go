@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -65,6 +66,15 @@ func noKeyOrGroup(key, group []byte) resp.Reply {
 type xgroupOptions struct {
 	mkStream bool
 	read     int64
+}
+
+// entriesRead returns the counter for a group of s, which cannot have read more entries than were added. A server that the
+// cluster follows may have no such limit.
+func (o xgroupOptions) entriesRead(tx *fsm.Txn, s *fsm.StreamValue) int64 {
+	if tx.Version() >= gate.ClampedEntriesRead && !tx.Replays() && o.read != readUnknown && uint64(o.read) > s.Added {
+		return int64(s.Added)
+	}
+	return o.read
 }
 
 func parseXGroup(args [][]byte, create bool) (o xgroupOptions, bad resp.Reply) {
@@ -137,7 +147,7 @@ func cmdXGroupCreate(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if s.Group(args[3]) != nil {
 		return errXGroupBusy
 	}
-	s.CreateGroup(args[3], last, o.read)
+	s.CreateGroup(args[3], last, o.entriesRead(tx, s))
 	s.Save()
 	tx.Notify(fsm.EventStream, "xgroup-create", args[2])
 	return resp.OK
@@ -162,7 +172,7 @@ func cmdXGroupSetID(tx *fsm.Txn, args [][]byte) resp.Reply {
 			return bad
 		}
 	}
-	g.LastID, g.Read = last, o.read
+	g.LastID, g.Read = last, o.entriesRead(tx, s)
 	g.Save()
 	s.Save()
 	tx.Notify(fsm.EventStream, "xgroup-setid", args[2])

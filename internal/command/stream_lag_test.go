@@ -47,3 +47,18 @@ func TestLagAfterTrimsAndDeletions(t *testing.T) {
 		}
 	}
 }
+
+// TestEntriesReadIsClamped has the answers of Redis 8.6.
+func TestEntriesReadIsClamped(t *testing.T) {
+	for version, lag := range map[int]string{gate.ClampedEntriesRead: ":0", gate.ClampedEntriesRead - 1: ":-97"} {
+		m := newFirstMachine(t)
+		m.expect(fmt.Sprint("SETVERSION ", version), "+OK", "XGROUP CREATE s set 0 MKSTREAM", "+OK")
+		for id := 1; id <= 3; id++ {
+			m.do(fmt.Sprintf("XADD s %d f v", id))
+		}
+		m.expect("XGROUP SETID s set 2 ENTRIESREAD 100", "+OK", "XGROUP CREATE s created 2 ENTRIESREAD 100", "+OK")
+		if got := m.do("XINFO GROUPS s"); strings.Count(got, "lag\r\n"+lag+"\r\n") != 2 {
+			t.Errorf("version %d: not both groups have the lag %s: %q", version, lag, got)
+		}
+	}
+}

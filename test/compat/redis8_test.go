@@ -2,6 +2,9 @@ package compat
 
 import (
 	"bytes"
+	"regexp"
+	"slices"
+	"strconv"
 	"testing"
 )
 
@@ -12,7 +15,7 @@ func TestRedis8(t *testing.T) {
 	random := readGrammar(t, "random", "redis8")
 	random.families = []string{"fields", "lag"}
 	for i := range *seeds {
-		compareRandom(t, codesOnly{redis}, codesOnly{tested}, protocols[i%len(protocols)], random.randomCase(*firstSeed+uint64(i)))
+		compareRandom(t, codesOnly{clampsEntriesRead{redis}}, codesOnly{tested}, protocols[i%len(protocols)], random.randomCase(*firstSeed+uint64(i)))
 	}
 	check := eventChecker(t, addr, redis, tested)
 	for i := range *seeds / 5 {
@@ -29,4 +32,29 @@ func (c codesOnly) call(args []string) ([]byte, error) {
 		reply = append(code, "\r\n"...)
 	}
 	return reply, err
+}
+
+// clampsEntriesRead limits a final ENTRIESREAD of XGROUP to the entries that were added, as Redis 8.6 does by itself.
+type clampsEntriesRead struct{ target }
+
+var entriesAdded = regexp.MustCompile(`entries-added\r\n:(\d+)`)
+
+func (c clampsEntriesRead) call(args []string) ([]byte, error) {
+	last := len(args) - 1
+	read, err := strconv.Atoi(args[last])
+	if err != nil || last < 3 || args[last-1] != "ENTRIESREAD" {
+		return c.target.call(args)
+	}
+	info, err := c.target.call([]string{"XINFO", "STREAM", args[2]})
+	if err != nil {
+		return nil, err
+	}
+	added := 0
+	if match := entriesAdded.FindSubmatch(info); match != nil {
+		added, _ = strconv.Atoi(string(match[1]))
+	}
+	if read > added {
+		args = append(slices.Clone(args[:last]), strconv.Itoa(added))
+	}
+	return c.target.call(args)
 }
