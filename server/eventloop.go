@@ -329,7 +329,7 @@ func (l *eventLoop) attach(c *attachedConn) bool {
 // client may read it slowly. So does a reply that has to wait for memory.
 func replyBytes(replies []resp.Reply) (size int) {
 	for i := range replies {
-		size += len(replies[i].Bytes) + replyBytes(replies[i].Elems)
+		size += len(replies[i].Bytes) + len(replies[i].Text) + replyBytes(replies[i].Elems)
 		if replies[i].Stream != nil || fsm.LackedRoom(&replies[i]) > 0 {
 			size += loopReplyMax + 1
 		}
