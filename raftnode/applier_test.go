@@ -80,3 +80,19 @@ func TestMembersWithTheirEntry(t *testing.T) {
 		t.Errorf("%d entries applied together, members by entry: %v; entry %d adds the fourth", m.entries, m.members, change)
 	}
 }
+
+func TestLargeResultsEndBatch(t *testing.T) {
+	const origin, count = 7, 10
+	for large, want := range map[bool]int{false: count, true: largeResultsMax} {
+		b := applyBatch{origin: origin, pending: &pendingSet{}}
+		var entries []*pb.Entry
+		for seq := range uint64(count) {
+			b.pending.add(&Proposal{seq: seq, LargeResult: large})
+			entries = append(entries, &pb.Entry{Data: appendProposal(entryHead(nil, 1, 0, 2), origin, seq, []byte("pop"))})
+		}
+		_, _, err := b.decode(entries, membership{})
+		if err != nil || len(b.entries) != want || len(b.local) != want {
+			t.Errorf("large results: %v: %d entries and %d proposals, want %d: %v", large, len(b.entries), len(b.local), want, err)
+		}
+	}
+}
