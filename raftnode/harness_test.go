@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -340,6 +341,8 @@ func (t *memTransport) Close() error {
 
 // cluster is a cluster of nodes in memory.
 type cluster struct {
+	space atomic.Uint32 // the raftnode.Space of all disks
+
 	t     testing.TB
 	began time.Time // the zero of the monotonic clocks
 	net   *network
@@ -459,7 +462,7 @@ func (c *cluster) open(id uint64) (*node, error) {
 		ClientAddr: fmt.Sprint("client-", id), Log: log, Machine: machine, Snapshots: snaps,
 		IncomingDir: "/incoming", FS: fs, Transport: c.net.transport(id), Logger: zap.NewNop(),
 		TickInterval: tick, HeartbeatTicks: 2, ElectionTicks: 12, RequestTimeout: 2 * time.Second,
-		SnapshotLogBytes: c.snap, Lease: c.lease,
+		SnapshotLogBytes: c.snap, Lease: c.lease, Space: func() raftnode.Space { return raftnode.Space(c.space.Load()) },
 		Clock: func() time.Duration { return time.Since(c.began) }, Wall: time.Now})
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
