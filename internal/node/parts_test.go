@@ -49,7 +49,7 @@ func TestHub(t *testing.T) {
 	if got := strings.Join(s.texts, " "); got != "own peer logged local" || *peers != (countingPeers{2, 1}) {
 		t.Errorf("received %q, sent %+v", got, *peers)
 	}
-	h.Lost(2)
+	h.missed(2)
 	if why := <-s.ended; !errors.Is(why, ErrMissed) || h.publish(message("late")) != 0 {
 		t.Errorf("after a loss: %v, %q", why, s.texts)
 	}
