@@ -52,6 +52,7 @@ type scriptCall struct {
 	run     running.Run
 	slot    scriptSlot
 	missed  missedQuestions
+	clock   scriptClock
 
 	readOnly   bool // commands that write are refused
 	full       bool // commands with DenyOOM are refused until one has written
@@ -60,7 +61,6 @@ type scriptCall struct {
 	stops      int
 	used       int64      // see script.Options
 	dropsReply bool       // see script.Options
-	timedAt    int64      // used at the first TIME; 0: there was none
 	reply      resp.Reply // of the running command; a variable would be allocated, since the tracer gets its address
 
 	stopFunc  func(more int64) error // the method stop, bound once

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"cmp"
-
 	"redoubt/fsm"
 	"redoubt/internal/gate"
 	"redoubt/internal/resp"
@@ -16,13 +14,31 @@ const (
 	instructionsPerMicrosecond = 50
 	// instructionsPerMicrosecond2 is that of cluster versions 2 and 3.
 	instructionsPerMicrosecond2 = 10
+	// tickInstructions is for how long the time stands still. A short script sees one time, as all scripts do in Redis.
+	tickInstructions = 1000 * instructionsPerMicrosecond
 )
+
+// scriptClock is the time of one script.
+type scriptClock struct {
+	micros        int64 // 0: the script has not asked
+	begun, ticked int64 // the script's instructions at the first timestamp, and at the last
+}
+
+func (c *scriptClock) read(tx *fsm.Txn, instructions int64) int64 {
+	switch {
+	case c.micros == 0:
+		c.begun = instructions
+	case instructions-c.ticked < tickInstructions:
+		return c.micros
+	}
+	c.micros, c.ticked = tx.Timestamp((instructions-c.begun)/instructionsPerMicrosecond), instructions
+	return c.micros
+}
 
 // microseconds returns the time of day for scripts.
 func (c *scriptCall) microseconds() int64 {
 	if c.tx.Version() >= gate.RisingTime {
-		c.timedAt = cmp.Or(c.timedAt, c.used)
-		return c.tx.Timestamp((c.used - c.timedAt) / instructionsPerMicrosecond)
+		return c.clock.read(c.tx, c.used)
 	}
 	us := c.tx.ToClock(c.tx.Now()) * 1000
 	switch {

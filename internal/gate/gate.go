@@ -125,7 +125,7 @@ const (
 	// KeyOverhead counts the bookkeeping of each changed key towards the size limit of a call or transaction.
 	KeyOverhead = Next
 
-	// RisingTime lets each TIME in a script return a later time than all before it.
+	// RisingTime lets TIME give each script a later time than all scripts before it.
 	RisingTime = Next
 
 	// ClampedEntriesRead limits ENTRIESREAD of XGROUP to the number of entries that were added to the stream.

@@ -41,6 +41,9 @@ func timeRises(t *testing.T, d *deployment) {
 		}
 		last = now
 	}
+	for _, write := range []string{"", "redis.call('INCR', KEYS[1]) "} {
+		clients[0].want(1, "EVAL", write+"return redis.call('TIME')[2] == redis.call('TIME')[2]", "1", d.key("n"))
+	}
 }
 
 func timeIsUnique(t *testing.T, d *deployment) {
@@ -100,7 +103,11 @@ return {n, redis.call('PUBLISH', c, n), redis.call('SPUBLISH', c, n), redis.call
 	c.must("SESSION", "OPEN", name)
 	c.want([]any{1, 3, 1, 0}, "EVAL", body, "1", key)
 	c.want([]any{2, 3, 1, 0}, "FCALL", name, "1", key)
-	c.want([]any{3, 3, 1, 0}, "ONCE", name, "1", "0", "EVAL", body+" ", "1", key)
+	once := []string{"ONCE", name, "1", "0"}
+	if d.shape == shapeMoving { // a session that is opened during a move may be lost: see docs/SHARDING.md
+		once = nil
+	}
+	c.want([]any{3, 3, 1, 0}, append(once, "EVAL", body+" ", "1", key)...)
 	reply, err := c.Transaction([]string{"INCR", key + "m"}, []string{"EVAL", body + "  ", "1", key})
 	if err != nil || fmt.Sprint(reply) != fmt.Sprint([]any{1, []any{4, 3, 1, 0}}) {
 		t.Errorf("in a transaction: %v, %v", reply, err)
