@@ -89,6 +89,7 @@ race-nodes: ## Test shards, following and the archive on processes that run unde
 	rm -rf bin/race
 	CGO_ENABLED=1 go build $(RACE_FLAGS) -o $(REDOUBT_BIN) ./cmd/redoubt
 	go test -count=1 -p 1 -parallel 2 -run '^Test($(RACE_NODES))$$' ./test/shards ./test/cluster; status=$$?; \
+	go test -count=1 -run '^Test(Counter|MessageOfTransaction|Workers)$$/^(spread|moving)$$' ./test/behaviour || status=1; \
 	! cat bin/race/report.* 2>/dev/null && exit $$status
 
 # A node writes its counters when it exits, so the work of one that a test kills on purpose does not count.

@@ -85,13 +85,18 @@ func TestReleasedFrames(t *testing.T) {
 		"wall":          encodeNumbers(frameWall, 8, 1<<60),
 		"time":          encodeNumbers(frameTime, 8, 1<<60, 1<<59),
 		"receiver":      encodeNumbers(frameReceiver, 8, 3, 302),
+		"bid":           encodeNumbers(frameBid, 8, 5, 302),
+		"chosen":        encodeNumbers(frameChosen, 9),
+		"synced":        encodeNumbers(frameSynced, 302, 8),
+		"gossip":        append([]byte{frameGossip}, "hello"...),
+		"tail-voters":   encodeNumbers(frameTail, 1, 1, 302, 8, 7, 299, 8, 1, 2, 3),
 		"tail":          encodeNumbers(frameTail, 1, 1, 302, 8, 7),
 	} {
 		released := firstrelease.Frame(t, name)
 		if !bytes.Equal(frame, released) {
 			t.Errorf("%s is sent as %q, releases send %q", name, frame, released)
 		}
-		if !slices.Contains([]byte{frameBroadcast, frameFarewell, frameNotice}, released[0]) && g.decodeCall(2, released[0], released[1:]) == nil {
+		if !slices.Contains([]byte{frameBroadcast, frameFarewell, frameNotice, frameGossip}, released[0]) && g.decodeCall(2, released[0], released[1:]) == nil {
 			t.Errorf("%s is dropped", name)
 		}
 	}

@@ -149,7 +149,8 @@ func testClusterReturns(t *testing.T, r firstrelease.Release, old string) {
 	}
 	c.launch(raft)
 	c.awaitVersion(t, version)
-	load := startUpgradeLoad(t, c, r.Logs(t))
+	// TestLongReleaseUpgrade takes a node back under the two costliest logs.
+	load := startUpgradeLoad(t, c, slices.DeleteFunc(r.Logs(t), func(l firstrelease.Log) bool { return l.Name == "large" || l.Name == "search" }))
 	stop := func(p *process) {
 		load.killing.Store(true) // a release that stops may refuse the last calls of its clients
 		p.Signal(syscall.SIGTERM)

@@ -53,6 +53,7 @@ func NewProcessIn(t *testing.T, root, program string, id int, addr string, args 
 	p := &Process{T: t, ID: id, Addr: addr, Program: program, Dir: filepath.Join(root, "data"), out: out}
 	p.Args = append([]string{"--listen", p.Addr, "--data-dir", p.Dir}, args...)
 	t.Cleanup(func() {
+		p.saveCoverage()
 		p.Kill()
 		out.Close()
 		if t.Failed() {
@@ -60,6 +61,18 @@ func NewProcessIn(t *testing.T, root, program string, id int, addr string, args 
 		}
 	})
 	return p
+}
+
+// saveCoverage lets the process exit by itself under make cover, because only then does it write its counters.
+func (p *Process) saveCoverage() {
+	if os.Getenv("GOCOVERDIR") == "" || !p.Running() {
+		return
+	}
+	_ = p.Cmd.Process.Signal(syscall.SIGTERM)
+	select {
+	case <-p.Exited:
+	case <-time.After(15 * time.Second):
+	}
 }
 
 // Tail returns the last n bytes of a text.

@@ -186,9 +186,7 @@ func (c faceCluster) testAsRedis(t *testing.T) {
 }
 
 func (c faceCluster) testRedisCLI(t *testing.T) {
-	if _, err := exec.LookPath("redis-cli"); err != nil {
-		t.Skip(err)
-	}
+	nodetest.Tool(t, "redis-cli")
 	c.place("a", 2)
 	host, port, _ := net.SplitHostPort(c.addrs[0])
 	for command, want := range map[string]string{
