@@ -25,8 +25,6 @@ type knownFailure struct {
 var knownFailures = []knownFailure{
 	// A script without keys silently sees one shard.
 	{"TestFeatures/*/scripts/purge", shapeRouted, "the script has left", []shape{shapeMoving}},
-	// EVAL stores its script in one shard.
-	{"TestFeatures/*/scripts/remembered", shapeRouted, "NOSCRIPT", []shape{shapeMoving}},
 	// Each shard has its own copy of a session, and a move deletes the copies that its source lacks.
 	{"TestFeatures/*/once/acknowledged", shapeRouted, "want the error OLDSEQUENCE", []shape{shapeMoving}},
 	{"TestSessionInUseStays/*", shapeRouted, "NOSESSION", nil},
