@@ -90,7 +90,7 @@ func startFounders(t *testing.T, c *nodetest.Cluster) {
 
 func (d *deployment) startHome(t *testing.T, flags []string) {
 	d.shards = shardtest.StartShards(t, program(), 1, 1, flags...)
-	d.cluster = d.shards.Home().Cluster
+	d.cluster = d.shards.Home().Cluster()
 	d.entries = d.cluster.Nodes
 }
 

@@ -28,8 +28,9 @@ type Shards struct {
 
 // Shard is one Raft group of real nodes.
 type Shard struct {
-	*nodetest.Cluster
-	ID shard.ID // its position in Shards.All, from 1
+	ID    shard.ID // its position in Shards.All, from 1
+	Nodes []*nodetest.Process
+	Peers []string // the addresses at which the nodes listen for each other
 
 	shards *Shards
 }
@@ -60,7 +61,8 @@ func (c *Shards) Prepare(nodes int, flags ...string) *Shard {
 	for i := range nodes {
 		founders = append(founders, c.NewNode(i+1, flags...))
 	}
-	s := &Shard{Cluster: nodetest.ClusterOf(c.T, ports.Shards, founders...), ID: shard.ID(len(c.All) + 1), shards: c}
+	group := nodetest.ClusterOf(c.T, ports.Shards, founders...)
+	s := &Shard{ID: shard.ID(len(c.All) + 1), Nodes: group.Nodes, Peers: group.Peers, shards: c}
 	c.All = append(c.All, s)
 	return s
 }
@@ -253,10 +255,30 @@ func (c *Shards) MustDo(key string, args ...string) any {
 	return reply
 }
 
+// Cluster returns the present nodes as a cluster. Shard cannot embed one, because its fields are released.
+func (s *Shard) Cluster() *nodetest.Cluster {
+	return &nodetest.Cluster{T: s.shards.T, Nodes: s.Nodes, Peers: s.Peers}
+}
+
+// Launch starts the nodes that do not run, and does not wait for them.
+func (s *Shard) Launch() { s.Cluster().Launch() }
+
+// Start is Launch, and waits until all nodes answer.
+func (s *Shard) Start() { s.Cluster().Start() }
+
+// Kill ends all nodes of the shard as kill -9 does.
+func (s *Shard) Kill() { s.Cluster().Kill() }
+
+// Any returns a node that runs.
+func (s *Shard) Any() *nodetest.Process { return s.Cluster().Any() }
+
+// Addrs returns the addresses of the nodes for clients.
+func (s *Shard) Addrs() []string { return s.Cluster().Addrs() }
+
 // Leader waits until a running node of the shard leads, and returns it. It logs in with the password of the cluster.
 func (s *Shard) Leader() (leader *nodetest.Process) {
-	s.T.Helper()
-	nodetest.Eventually(s.T, fmt.Sprint("a leader of shard ", s.ID), func() bool {
+	s.shards.T.Helper()
+	nodetest.Eventually(s.shards.T, fmt.Sprint("a leader of shard ", s.ID), func() bool {
 		for _, leader = range s.Nodes {
 			if !leader.Running() {
 				continue
@@ -273,17 +295,17 @@ func (s *Shard) Leader() (leader *nodetest.Process) {
 
 // MustDo runs a command that must not fail at the leader.
 func (s *Shard) MustDo(args ...string) any {
-	s.T.Helper()
+	s.shards.T.Helper()
 	reply, err := nodetest.InTime(func() (any, error) { return s.shards.DoAt(s.Leader().Addr, args...) })
 	if err != nil {
-		s.T.Fatalf("%s: %v", strings.Join(args, " "), err)
+		s.shards.T.Fatalf("%s: %v", strings.Join(args, " "), err)
 	}
 	return reply
 }
 
 // Record returns the record that the leader has applied, or nil if sharding is off.
 func (s *Shard) Record() *shard.Record {
-	s.T.Helper()
+	s.shards.T.Helper()
 	if v := s.shards.ViewOf(s.Leader()); v != nil {
 		return v.Record
 	}
