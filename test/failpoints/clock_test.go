@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"redoubt/test/nodetest"
-	"redoubt/test/ports"
 )
 
 // life is the time to live of keys that must stay, in seconds.
@@ -23,16 +22,7 @@ type timed struct {
 
 func newTimed(t *testing.T, size int) *timed {
 	t.Helper()
-	c := &timed{t: t}
-	var raft []string
-	for id := 1; id <= size; id++ {
-		c.nodes = append(c.nodes, newProcess(t, id))
-		raft = append(raft, ports.Failpoints.Free(t))
-	}
-	for i, p := range c.nodes {
-		p.Found(raft[i], raft...)
-	}
-	return c
+	return &timed{t: t, nodes: newFounders(t, size)}
 }
 
 // launch starts all nodes. The clocks of the wrong ones are ten days ahead.

@@ -35,16 +35,20 @@ func newCluster(t *testing.T, args ...string) *cluster {
 	return c
 }
 
+// newFounders prepares the nodes of a cluster without starting them.
+func newFounders(t *testing.T, size int, args ...string) (nodes []*process) {
+	t.Helper()
+	for _, p := range nodetest.NewCluster(t, binary, ports.Failpoints, size, args...).Nodes {
+		nodes = append(nodes, &process{p})
+	}
+	return nodes
+}
+
 // launchNodes starts three nodes and waits until all of them answer.
 func launchNodes(t *testing.T, args ...string) (nodes []*process) {
 	t.Helper()
-	var raft []string
-	for id := 1; id <= 3; id++ {
-		nodes = append(nodes, newProcess(t, id, args...))
-		raft = append(raft, ports.Failpoints.Free(t))
-	}
-	for i, p := range nodes {
-		p.Found(raft[i], raft...)
+	nodes = newFounders(t, 3, args...)
+	for _, p := range nodes {
 		p.launch()
 	}
 	for _, p := range nodes {
