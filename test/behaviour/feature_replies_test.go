@@ -23,6 +23,8 @@ var (
 	incomparable = strings.Fields(`TTL PTTL EXPIRETIME PEXPIRETIME XINFO XPENDING SPOP SRANDMEMBER HRANDFIELD ZRANDMEMBER
 		HSCAN SSCAN ZSCAN OBJECT MEMORY DUMP PFDEBUG MOVE`)
 	unorderedCommands = strings.Fields("SUNION SDIFF SINTER SMEMBERS")
+	// hugeOffsets make strings of 64 MB, which would take most of the time.
+	hugeOffsets = strings.Fields("536870912 67108863 67108864")
 	// omittedScripts has cases of those files, with the reasons.
 	omittedScripts = map[string]string{
 		"string: the longest string":     "it takes hundreds of megabytes",
@@ -160,6 +162,9 @@ func comparableKeys(table *command.Table, args []string) []command.Key {
 		return nil
 	}
 	if name == "GEOPOS" || strings.Contains(strings.ToUpper(strings.Join(args, " ")), "WITHCOORD") { // Redis 8 prints fewer digits
+		return nil
+	}
+	if len(args) > 2 && slices.Contains(hugeOffsets, args[len(args)-2]) {
 		return nil
 	}
 	var call [][]byte
