@@ -34,7 +34,7 @@ func TestToolsFindADatabase(t *testing.T) {
 	for program, steps := range map[string][]step{
 		"RedisInsight": {{"info", "redis_mode:standalone"}, {"client setname insight", "+OK"}, {"sentinel masters", noSentinelHere},
 			{"cluster info", "-ERR"}, {"sentinel masters", noSentinelHere}},
-		"Ray": {{"INFO SENTINEL", "$0\r\n"}, {"DEL DUMMY", ":0"}},
+		"Ray": {{"INFO SENTINEL", "$0\r\n"}, {"GET DUMMY", "$-1"}},
 		"redis_exporter": {{"CLIENT SETNAME redis_exporter", "+OK"}, {"INFO ALL", "!# Sentinel"}, {"CONFIG GET databases", "databases"},
 			{"sentinel masters", noSentinelHere}},
 		"StackExchange.Redis": {{"CLIENT SETNAME app", "+OK"}, {"CONFIG GET timeout", "timeout"}, {"CONFIG GET databases", "databases"},
