@@ -188,6 +188,7 @@ func (r *Reader) decode(stored []byte) (row datatype.Row, err error) {
 func (r *Reader) WholeRow(key, stored []byte) (row datatype.Row, err error) {
 	size := layout.WholeSize(stored)
 	if size >= layout.LongRow && r.BeforeLongRow != nil {
+		stored = bytes.Clone(stored) // a read that waits for its turn closes the iterator that owns these bytes
 		r.BeforeLongRow(size)
 	}
 	if size >= layout.LongRow && r.store.onLongRow != nil {
