@@ -72,7 +72,7 @@ func (d *Dialer) lookup(ctx context.Context, name string) ([]string, error) {
 	}
 	if h.asked == nil {
 		h.asked = make(chan struct{})
-		go d.ask(name, h)
+		go d.ask(net.DefaultResolver, name, h)
 	}
 	asked, limit := h.asked, lookupMax
 	if len(h.addrs) > 0 {
@@ -104,10 +104,10 @@ func late(name string) error {
 }
 
 // ask looks a host up, for all that wait for it.
-func (d *Dialer) ask(name string, h *host) {
+func (d *Dialer) ask(resolver *net.Resolver, name string, h *host) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupMax)
 	defer cancel()
-	addrs, err := net.DefaultResolver.LookupHost(ctx, name)
+	addrs, err := resolver.LookupHost(ctx, name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if h.err = err; err == nil {

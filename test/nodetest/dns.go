@@ -36,7 +36,8 @@ func UseNameServer(t *testing.T) *NameServer {
 	s := NewNameServer(t, "127.0.0.1:0")
 	before := net.DefaultResolver
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "udp", s.addr)
+		// A lookup may outlive the test, so it must not read the default resolver.
+		return (&net.Dialer{Resolver: before}).DialContext(ctx, "udp", s.addr)
 	}}
 	t.Cleanup(func() { net.DefaultResolver = before })
 	return s
