@@ -165,8 +165,11 @@ func TestUsersAndSettingsOfAllShards(t *testing.T) {
 	second := operator{t, c, c.Prepare(1, c.ShardOf(), "--join-password-file="+passwordFile)}
 	second.s.Launch()
 	second.await("INFO sharding", "shard_state:joining")
-	stranger := dialShard(t, second.s)
-	for _, command := range []string{"GET k", "ACL SETUSER evil on nopass +@all", "CONFIG SET maxmemory 1", "SHARD LIST", "SUBSCRIBE c"} {
+	stranger, subscriber := dialShard(t, second.s), dialShard(t, second.s)
+	if err := subscriber.Send("SUBSCRIBE", "c"); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"GET k", "ACL SETUSER evil on nopass +@all", "CONFIG SET maxmemory 1", "SHARD LIST"} {
 		if _, err := stranger.Do(strings.Fields(command)...); err == nil || !strings.HasPrefix(err.Error(), "LOADING") {
 			t.Fatalf("%s at a joining shard: %v", command, err)
 		}
@@ -175,6 +178,9 @@ func TestUsersAndSettingsOfAllShards(t *testing.T) {
 	second.await("ACL USERS", "[default early]")
 	if _, err := stranger.Do("GET", "k"); err == nil || !strings.HasPrefix(err.Error(), "NOAUTH") {
 		t.Fatalf("a client that has connected while the shard joined: %v", err)
+	}
+	if reply, err := subscriber.Receive(); err == nil || !strings.HasPrefix(err.Error(), "NOAUTH") {
+		t.Fatalf("a subscription that has waited while the shard joined: %v, %v", reply, err)
 	}
 	second.want("CONFIG GET hash-max-listpack-entries", "7")
 	c.AwaitBalanced()
