@@ -1,7 +1,9 @@
 package main
 
 import (
+	"io"
 	"os"
+	"time"
 
 	"github.com/schollz/progressbar/v3"
 	"golang.org/x/term"
@@ -11,7 +13,7 @@ import (
 // it is unknown.
 func newProgress(bytes int64, what string) *progressbar.ProgressBar {
 	if !term.IsTerminal(int(os.Stderr.Fd())) {
-		return progressbar.DefaultBytesSilent(bytes, what)
+		return newSilentProgress(bytes)
 	}
 	return progressbar.DefaultBytes(bytes, what)
 }
@@ -19,9 +21,15 @@ func newProgress(bytes int64, what string) *progressbar.ProgressBar {
 // newCounter is newProgress for an unknown number of keys.
 func newCounter(what string) *progressbar.ProgressBar {
 	if !term.IsTerminal(int(os.Stderr.Fd())) {
-		return progressbar.DefaultSilent(-1, what)
+		return newSilentProgress(-1)
 	}
 	return progressbar.Default(-1, what)
+}
+
+// newSilentProgress returns a bar that only counts. It has no spinner, whose goroutine reads the bar without its lock.
+func newSilentProgress(total int64) *progressbar.ProgressBar {
+	return progressbar.NewOptions64(total, progressbar.OptionSetWriter(io.Discard), progressbar.OptionThrottle(time.Second),
+		progressbar.OptionSetSpinnerChangeInterval(0))
 }
 
 // growingProgress is a progress bar whose total is known only when the work has begun.
