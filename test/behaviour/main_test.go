@@ -5,7 +5,8 @@ import (
 	"sync"
 	"testing"
 
-	_ "redoubt" // Go must not reuse a cached result after the program has changed
+	// Go must not reuse a cached result after the program has changed.
+	_ "redoubt"
 
 	"redoubt/test/nodetest"
 )
