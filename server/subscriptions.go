@@ -172,6 +172,9 @@ func (s *subscriptions) PushInvalidation(message []byte) {
 	s.conn.Out.PushWithin(message, invalidationsMax)
 }
 
+// Expedite is part of tracking.Client.
+func (s *subscriptions) Expedite() { s.conn.Out.Expedite() }
+
 // Subscribed is part of tracking.Client.
 func (s *subscriptions) Subscribed() bool { return s.subscriber.Subscribed() }
 

@@ -2,7 +2,9 @@ package behaviour
 
 import (
 	"fmt"
+	"net"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -58,4 +60,40 @@ func prefixesInvalidate(t *testing.T, d *deployment) {
 	writer.must("SET", d.key("other"), "1")
 	writer.must("SET", d.key("user:1"), "1")
 	d.awaitInvalidation(cache, d.key("user:1"))
+}
+
+// A program that writes on one connection and caches on another reads its own writes.
+func TestInvalidationPrecedesReply(t *testing.T) {
+	t.Parallel()
+	inShapes(t, func(t *testing.T, d *deployment) {
+		key, cache, writer := d.key("cached"), d.dial(t, 0), d.dial(t, 0)
+		cache.must("CONFIG", "SET", "tracking-max-lag", "0")
+		cache.must("HELLO", "3")
+		cache.must("CLIENT", "TRACKING", "ON")
+		const rounds = 200
+		late := 0
+		for range rounds {
+			cache.must("GET", key)
+			cache.must("PING") // the node has finished with the reply to GET
+			writer.must("INCR", key)
+			if !hasInput(t, cache.Conn.Conn) {
+				late++
+			}
+			d.awaitInvalidation(cache, key)
+		}
+		if late > rounds/50 { // a busy kernel may reorder the packets of two connections
+			t.Errorf("%d of %d invalidations arrived after the reply", late, rounds)
+		}
+	}, selected(shapeSingle), except("the two connections pass another node independently", shapeRelayed, shapeRouted, shapeMoving))
+}
+
+// hasInput reports whether a read of a socket would succeed at once.
+func hasInput(t *testing.T, conn net.Conn) bool {
+	raw, err := conn.(syscall.Conn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := 0
+	err = raw.Control(func(fd uintptr) { n, _, _ = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK) })
+	return err == nil && n > 0
 }

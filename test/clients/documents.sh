@@ -27,7 +27,8 @@ om_suite() {
 	local module=github.com/redis/rueidis@v1.0.27 copy=$work/rueidis
 	(cd "$work" && go mod download "$module") && cp -r --no-preserve=mode "$(go env GOMODCACHE)/$module" "$copy" &&
 		sed -i "s/127.0.0.1:6377/$1/" "$copy/om/repo_test.go" && grep -qF "$1" "$copy/om/repo_test.go" || return 1
-	(cd "$copy" && go test -v -timeout 5m -ldflags=-w ./om) | tee "$work/om.log" | grep -v '^=== \|--- PASS'
+	# With more processors, rueidis opens several connections, and the tests depend on the order in which it reads them.
+	(cd "$copy" && go test -v -cpu 1 -timeout 5m -ldflags=-w ./om) | tee "$work/om.log" | grep -v '^=== \|--- PASS'
 	grep -q '^ok' "$work/om.log" && grep -q -- '--- PASS' "$work/om.log" &&
 		say "rueidis/om: $(grep -c -- '--- PASS' "$work/om.log") passed, with subtests" >>"$work/counts"
 }

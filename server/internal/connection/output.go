@@ -45,6 +45,8 @@ type Output struct {
 	awaited   atomic.Bool // see AwaitsClient
 	evicted   atomic.Bool
 	writing   atomic.Bool // a goroutine is writing the queue; changes under mu
+	pooled    atomic.Bool // the queue is left to writeSome, and not to drain
+	turn      sync.Mutex  // held by writeSome, and taken before mu
 	mu        sync.Mutex
 	queueOnly bool // everything goes through the queue, so that pushes do not cut replies in two
 	held      heldPushes
@@ -122,7 +124,11 @@ func (o *Output) Queue(b []byte) (kept bool, queued int) {
 	o.mu.Lock()
 	written := 0
 	if !o.queueOnly && !o.writing.Load() { // the reply may bypass the queue
-		written = o.try(b)
+		var unflushed bool
+		written, unflushed = o.try(b)
+		if unflushed {
+			o.added()
+		}
 	}
 	defer o.mu.Unlock()
 	o.traffic.Out.Add(int64(len(b)))
@@ -132,16 +138,12 @@ func (o *Output) Queue(b []byte) (kept bool, queued int) {
 	return kept, o.queue.bytes
 }
 
-// try writes as much as the socket takes at once. o.mu is held.
-func (o *Output) try(b []byte) int {
+// try writes as much as the socket takes at once. unflushed reports that records of TLS are left for drain.
+func (o *Output) try(b []byte) (n int, unflushed bool) {
 	if o.secure == nil {
-		return o.instant.Write(b)
+		return o.instant.Write(b), false
 	}
-	n, left := o.secure.try(b)
-	if left {
-		o.added()
-	}
-	return n
+	return o.secure.try(b)
 }
 
 // enqueue queues b, except for its first written bytes. o.mu is held.
@@ -177,7 +179,8 @@ func (o *Output) added() {
 		return
 	}
 	o.writing.Store(true)
-	if o.queueOnly && o.secure == nil && o.instant.Raw != nil {
+	if o.queueOnly && o.instant.Raw != nil {
+		o.pooled.Store(true)
 		o.limits.writers.add(o)
 	} else {
 		go o.drain()
@@ -287,6 +290,7 @@ func (o *Output) nextPiece() (piece []byte, ok bool) {
 		return nil, true
 	}
 	if len(o.queue.pieces) == 0 {
+		o.pooled.Store(false)
 		o.writing.Store(false)
 		if o.closing {
 			_ = o.hangUp()

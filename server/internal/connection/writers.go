@@ -12,7 +12,7 @@ import (
 // goroutine of its own, and delays no other client.
 type writers struct {
 	mu      sync.Mutex
-	waiting []*Output // writing is set for each
+	waiting []*Output // Expedite may have emptied the queues of some
 	running int
 }
 
@@ -64,16 +64,37 @@ func (w *writers) take(batch []*Output) int {
 // writeSome is one step of drain that does not wait. It reports whether there is more to write, and leaves a
 // client that would have to be waited for to drain.
 func (o *Output) writeSome() (more bool) {
+	o.turn.Lock()
+	defer o.turn.Unlock()
+	if !o.pooled.Load() {
+		return false
+	}
 	piece, ok := o.nextPiece()
 	if !ok {
 		return false
 	}
-	n := o.try(piece)
-	o.wrote(n)
-	if n < len(piece) { // the socket is full or broken
+	n, unflushed := o.try(piece)
+	if n > 0 {
+		o.wrote(n)
+	}
+	if piece == nil || unflushed || n < len(piece) { // the socket is full or broken
+		o.pooled.Store(false)
 		go o.drain()
 		return false
 	}
 	_, more = o.nextPiece()
 	return more
+}
+
+// expeditedPieces bounds the work of Expedite for a client that is receiving a long reply.
+const expeditedPieces = 8
+
+// Expedite writes what was pushed, instead of leaving that to the writers. It does not wait for a client that has a backlog. Any
+// goroutine may call it.
+func (o *Output) Expedite() {
+	for range expeditedPieces {
+		if !o.writeSome() {
+			return
+		}
+	}
 }

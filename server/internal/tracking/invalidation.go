@@ -57,6 +57,9 @@ func (t *Table) send(tr *Tracker, inv *invalidation) {
 			return
 		}
 	}
+	if t.notified != nil {
+		t.notified[to] = true
+	}
 	switch {
 	case to.Protocol() > 2:
 		to.PushInvalidation(inv.asPush())

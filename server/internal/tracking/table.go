@@ -53,6 +53,8 @@ type Table struct {
 	prefixes map[string]map[*Tracker]bool
 	sorted   []string // the prefixes in their order
 	stale    bool     // the state of this node may be older than maxLag
+	// notified collects the receivers of invalidations during announce, and is nil otherwise.
+	notified map[Client]bool
 }
 
 // New returns an empty table. find returns the client with an id, or nil, and staleness the age of the state
@@ -279,8 +281,17 @@ func (t *Table) Applied(e *fsm.Effects) {
 	if t.count.Load() == 0 {
 		return
 	}
+	// A program that writes on one connection and caches on another must have the invalidation when it gets the reply.
+	for client := range t.announce(e) {
+		client.Expedite()
+	}
+}
+
+// announce queues invalidations, and returns their receivers.
+func (t *Table) announce(e *fsm.Effects) (receivers map[Client]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.notified = map[Client]bool{}
 	if e.Replaced != [fsm.Databases]bool{} {
 		t.invalidateAll(e.ReplacedBy)
 	}
@@ -293,6 +304,8 @@ func (t *Table) Applied(e *fsm.Effects) {
 	if len(t.prefixes) > 0 && len(e.Changed) > 0 {
 		t.broadcast(e.Changed)
 	}
+	receivers, t.notified = t.notified, nil
+	return receivers
 }
 
 // Skipped announces that any key may have changed.

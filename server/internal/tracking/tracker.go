@@ -16,6 +16,8 @@ type Client interface {
 	Closing() bool
 	// PushInvalidation queues a copy of an encoded message. It must not wait.
 	PushInvalidation(message []byte)
+	// Expedite writes the queued messages, as far as that is possible without waiting.
+	Expedite()
 }
 
 // Mode has the options of CLIENT TRACKING.
