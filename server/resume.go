@@ -73,14 +73,13 @@ func (a *acceptor) reclaim(request *relay.Conn) error {
 // endRelay serves a client that has returned from another node, and otherwise closes its connection.
 func (a *acceptor) endRelay(c *relayedClient) {
 	c.state = c.socket.Returned()
-	if c.state == nil {
+	// Local reads have to see what the client has written, and the users that the other node has seen.
+	if c.state == nil || a.gateway.users.ReadLatest() != nil {
 		c.end().close()
 		connection.Linger(c.Conn, make([]byte, connection.SmallBuffer))
 		_ = c.Close()
 		return
 	}
-	// Local reads have to see what the client has written. Without a leader they are as stale as those of a new connection.
-	_ = a.gateway.users.ReadLatest()
 	a.clients.removeUnplaced(c.Conn)
 	a.returning.Store(c.Conn, c)
 	a.serveHere(c.arrival)
