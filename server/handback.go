@@ -156,12 +156,13 @@ func (s *session) handBackWhenIdle() {
 }
 
 // handBackBefore tries to have the client's own node execute commands, and reports whether the session here is over.
-func (s *session) handBackBefore(commands []redcon.Command) bool {
+// If patient is set, it waits for that node, though only once for each session.
+func (s *session) handBackBefore(commands []redcon.Command, patient bool) bool {
 	h := s.handback
 	if !s.isPortable() {
 		return false
 	}
-	if !h.waited && s.prefersOwnNode(commands[0].Args) {
+	if patient && !h.waited {
 		h.waited = true
 		s.out.Flush()
 		for begun := time.Now(); !h.ready.Load() && time.Since(begun) < originTimeout && !s.conn.Draining(); {

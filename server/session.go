@@ -137,11 +137,11 @@ func (s *session) executePipeline(commands []redcon.Command) {
 	if s.early {
 		s.noteStart()
 	}
-	if s.gateway.state.stop.isStopping() && s.wouldBeCut(commands) {
-		s.dismissWorker()
+	if s.isStopping() {
+		s.turnAwayPipeline(commands)
 	}
 	for len(commands) > 0 && !s.leaving && !s.life.killed.Load() {
-		if s.handback != nil && s.handBackBefore(commands) {
+		if s.handback != nil && s.handBackBefore(commands, s.prefersOwnNode(commands[0].Args)) {
 			break
 		}
 		commands = commands[s.dispatch(commands):]

@@ -143,25 +143,39 @@ func (s *session) blockUnlessStopping(r *route, args [][]byte, what command.Wait
 	stop := s.gateway.state.stop
 	stop.jobs.taking.Add(1) // first, so that a stop that begins now waits for this call
 	defer stop.jobs.taking.Add(-1)
-	if stop.isStopping() || s.conn.Draining() {
+	if s.isStopping() {
 		return false
 	}
 	s.blockOn(r, args, what)
 	return true
 }
 
-// wouldBeCut reports whether a stopping server would end the session at a blocking call of a pipeline. It then must not execute
-// the calls before that one, which the client will repeat. Guests and relayed clients continue elsewhere instead.
-func (s *session) wouldBeCut(commands []redcon.Command) bool {
-	if s.multi.open || s.relayed.IsGuest() || s.handback != nil {
-		return false
+// isStopping reports whether this node stops, or the node that relays the client.
+func (s *session) isStopping() bool { return s.gateway.state.stop.isStopping() || s.conn.Draining() }
+
+// turnAwayPipeline ends the session of a stopping node before a pipeline with a blocking call. The calls before that one must not
+// be executed, because the client will repeat them. A guest is exempt: its router repeats only the blocking call.
+func (s *session) turnAwayPipeline(commands []redcon.Command) {
+	if s.relayed.IsGuest() || !s.mayBlock(commands) {
+		return
 	}
+	if s.handback != nil && s.handBackBefore(commands, true) {
+		return
+	}
+	s.dismissWorker()
+}
+
+// mayBlock reports whether a pipeline has a blocking call outside of transactions.
+func (s *session) mayBlock(commands []redcon.Command) bool {
+	queued := s.multi.open
 	for _, c := range commands {
 		switch spec, _ := s.gateway.table.Resolve(c.Args); {
 		case spec == nil:
 		case spec.Name == "MULTI":
-			return false
-		case s.gateway.routes.of(spec).mayWait(c.Args):
+			queued = true
+		case spec.Name == "EXEC" || spec.Name == "DISCARD" || spec.Name == "RESET":
+			queued = false
+		case !queued && s.gateway.routes.of(spec).mayWait(c.Args):
 			return true
 		}
 	}

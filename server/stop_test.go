@@ -57,9 +57,14 @@ func TestStopLetsWorkersFinishTheirJobs(t *testing.T) {
 	if !s.Report().Stopping {
 		t.Error("the node is still ready")
 	}
-	late := s.dial(t)
-	late.send(request("RPUSH", "jobs", "third") + request("BLPOP", "jobs", "0"))
-	late.wantClosed()
+	push := request("RPUSH", "jobs", "third")
+	for _, writes := range []string{push, request("MULTI") + push + request("EXEC")} {
+		late := s.dial(t)
+		late.send(writes + request("BLPOP", "jobs", "0"))
+		late.wantClosed()
+	}
+	worker.send(request("MULTI") + request("BLPOP", "none", "0") + request("EXEC"))
+	worker.want("+OK\r\n+QUEUED\r\n*1\r\n*-1\r\n")
 	for _, c := range []*client{worker, s.dial(t)} {
 		c.send(request("LLEN", "jobs"))
 		c.want(":1\r\n")

@@ -120,9 +120,11 @@ func (d *deployment) startRelayed(t *testing.T, flags []string) {
 	})
 }
 
+// The ID of a client modulo clientIDNodes is the id of the node that serves it.
+const clientIDNodes = 1 << 13
+
 // isRelaying reports whether another node serves a new client of p.
 func isRelaying(p *nodetest.Process) bool {
-	const clientIDNodes = 1 << 13 // the ID of a client modulo this is the id of the node that serves it
 	reply, _ := p.Do("CLIENT", "ID")
 	id, ok := reply.(int)
 	return ok && id%clientIDNodes != p.ID

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -67,6 +68,25 @@ func TestGracefulStopCutsNoPipeline(t *testing.T) {
 			}
 		}
 	}, selected(shapeLeader, shapeRelayed, shapeRouted))
+}
+
+// The node that serves a relayed worker stops, and the worker's own node cannot take it back.
+func TestStopOfServingNodeCutsNoPipeline(t *testing.T) {
+	t.Parallel()
+	inShapes(t, func(t *testing.T, d *deployment) {
+		worker := d.dial(t, 0)
+		serving := d.cluster.Nodes[worker.must("CLIENT", "ID").(int)%clientIDNodes-1]
+		witness := dialAddr(t, serving.Addr)
+		witness.post("BLPOP", "jobs", "0")
+		serving.Signal(syscall.SIGTERM)
+		_, _ = witness.Receive() // the stop has begun when the connection ends
+		_, _ = worker.Write(append(nodetest.Command("INCR", "done"), nodetest.Command("BLPOP", "jobs", "0")...))
+		reply, err := worker.Receive()
+		if err == nil {
+			t.Errorf("the first call was executed: %v", reply)
+		}
+		serving.Kill()
+	}, only("the client needs another node to serve it", shapeRelayed))
 }
 
 func TestGracefulStopOfAnotherShard(t *testing.T) {
