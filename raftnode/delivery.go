@@ -51,6 +51,7 @@ type delivery struct {
 	want  receipt
 	since time.Duration // when it began to wait
 	beats int           // for how many heartbeats it has waited while there was a leader
+	alone int           // for how many in a row this node has been cut off
 	done  chan error
 }
 
@@ -148,13 +149,18 @@ func (s *deliveries) settle() {
 func (s *deliveries) beat(hasLeader bool) (absences []request, waits bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waiting = slices.DeleteFunc(s.waiting, s.tryExpire)
+	cutOff := !hasLeader && !s.hearsMajority()
 	for _, d := range s.waiting {
 		d.beats++
 		if !hasLeader {
 			d.beats = 0
 		}
+		d.alone++
+		if !cutOff {
+			d.alone = 0
+		}
 	}
+	s.waiting = slices.DeleteFunc(s.waiting, s.tryExpire)
 	if !hasLeader {
 		clear(s.receipts) // the streams may have broken, so the next delivery probes them
 	}
@@ -194,8 +200,21 @@ func (s *deliveries) trySucceed(d *delivery) bool {
 	return true
 }
 
+// hearsMajority reports whether a majority has sent receipts. Without a leader, those are the receipts of one heartbeat.
+func (s *deliveries) hearsMajority() bool {
+	ms := s.peers.members()
+	heard := ms.voters(func(m Member) bool {
+		_, known := s.receipts[m.ID]
+		return known || m.ID == s.peers.self
+	})
+	return heard > ms.voters(everyMember)/2
+}
+
+// tryExpire fails a delivery that has waited too long. A node that is cut off gives up its messages before its streams break and
+// lose them. If it still promised them at its return, all healthy nodes would disconnect their subscribers.
 func (s *deliveries) tryExpire(d *delivery) bool {
-	if s.time.now()-d.since <= max(s.time.requestTimeout, 2*silenceElections*s.time.election()) {
+	stranded := s.open[d] && d.alone*s.time.heartbeatTicks >= s.time.electionTicks
+	if !stranded && s.time.now()-d.since <= max(s.time.requestTimeout, 2*silenceElections*s.time.election()) {
 		return false
 	}
 	delete(s.open, d)

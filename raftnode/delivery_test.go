@@ -77,9 +77,7 @@ func TestDeliveryOutlastsSender(t *testing.T) {
 		if err := finish(); !errors.Is(err, raftnode.ErrUncertain) {
 			t.Errorf("a delivery without a majority: %v", err)
 		}
-		if !c.hasMissed(leader) {
-			t.Error("the node without a leader reports nothing")
-		}
+		c.eventually("the node without a leader reports a miss", func() bool { return c.hasMissed(leader) })
 		c.net.isolate(leader, false)
 		c.deliver(leader, "after the cut", a, b)
 		c.net.isolate(leader, true)
@@ -91,6 +89,34 @@ func TestDeliveryOutlastsSender(t *testing.T) {
 		c.wantNoMiss(a, b)
 		if !slices.Contains(c.nodes[a].audience.of(leader), "lost") {
 			t.Error("the handler was not told of the losses")
+		}
+	})
+}
+
+// A sender that is back before its requests time out must not have the others report what it has sent in vain.
+func TestDeliveryAcrossShortCut(t *testing.T) {
+	withDeliveries(t, func(t *testing.T, c *cluster, leader, a, b uint64) {
+		finish := c.beginDelivery(a)
+		c.net.isolate(a, true)
+		c.nodes[a].Broadcast([]byte("to nobody"))
+		time.AfterFunc(40*tick, func() { c.net.isolate(a, false) })
+		err := finish()
+		if !errors.Is(err, raftnode.ErrUncertain) {
+			t.Errorf("a delivery that has reached nobody: %v", err)
+		}
+		c.deliver(a, "after the cut", leader, b)
+		c.wantNoMiss(leader, b)
+	})
+}
+
+func TestDeliveryOutlastsLeader(t *testing.T) {
+	withDeliveries(t, func(t *testing.T, c *cluster, leader, a, b uint64) {
+		finish := c.beginDelivery(a)
+		c.net.isolate(leader, true)
+		c.nodes[a].Broadcast([]byte("during the election"))
+		err := finish()
+		if err != nil || len(c.nodes[b].audience.of(a)) == 0 {
+			t.Errorf("a delivery that has reached a majority: %v", err)
 		}
 	})
 }
