@@ -57,7 +57,7 @@ type stageHost struct{ *stage }
 
 func (stageHost) User() User             { return User{} }
 func (stageHost) Mode() Mode             { return 0 }
-func (stageHost) Do([]Call) []resp.Reply { panic("no key of the tests is in slot 0") }
+func (stageHost) Do([]Call) []resp.Reply { return []resp.Reply{resp.NewInt(0)} } // no key of the tests is in slot 0
 func (stageHost) Abandoned() bool        { return false }
 func (stageHost) Invalidate([]string)    {}
 
@@ -231,4 +231,23 @@ func TestWaitContinuesAfterAShutdown(t *testing.T) {
 		t.Errorf("the reply is %q", got)
 	}
 	s.expectReceived(t, "2: XREAD BLOCK 0 STREAMS a $", "2: XREAD BLOCK 0 STREAMS a 5-0")
+}
+
+func TestReadOfAllShardsContinuesAfterAShutdown(t *testing.T) {
+	served, _ := viewOf(2, 1).Owned.MarshalText()
+	stopped := false
+	s := newStage(t, func(_ shard.ID, call string) string {
+		switch {
+		case call != "DBSIZE":
+			return encoded(resp.NewBulk(served))
+		case stopped:
+			return ":7\r\n"
+		}
+		stopped = true
+		return string(Farewell()) + hangUp
+	})
+	got := encoded(s.Do(s.calls("DBSIZE")[0], false))
+	if got != ":7\r\n" {
+		t.Errorf("the reply is %q", got)
+	}
 }

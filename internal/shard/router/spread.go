@@ -134,7 +134,7 @@ func (c *Client) spread(call Call) resp.Reply {
 		replies := repliesOf(answers)
 		switch {
 		case obstacle.IsError():
-		case !call.writes() && slices.ContainsFunc(replies, func(r resp.Reply) bool { return isLost(&r) }):
+		case !call.writes() && slices.ContainsFunc(replies, func(r resp.Reply) bool { return mustRetry(&r) }):
 			obstacle = errLost
 		case slices.ContainsFunc(replies, resp.Reply.IsError):
 			return failureOf(call, append(replies, repliesOf(earlier)...))
