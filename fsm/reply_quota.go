@@ -25,9 +25,9 @@ func LackedRoom(reply *resp.Reply) int64 {
 	return reply.Int
 }
 
-// LeaveRest ends a postponed request that has a Room and whose replies are large already, or whose last reply has lacked room,
-// and reports whether it did. The remaining calls get the error of LackedRoom, so that the server sends the finished replies
-// before it repeats these calls.
+// LeaveRest ends a postponed request that has a Room and whose replies are large already, whose last reply has lacked room, or
+// that is Outdated, and reports whether it did. The remaining calls get the error of LackedRoom, so that the server sends the
+// finished replies before it checks and repeats these calls.
 func (r *Request) LeaveRest() bool {
 	if r.Room == nil || len(r.Replies) == 0 {
 		return false
@@ -35,12 +35,12 @@ func (r *Request) LeaveRest() bool {
 	bytes := LackedRoom(&r.Replies[len(r.Replies)-1])
 	if bytes == 0 {
 		bytes = (&resp.Reply{Elems: r.Replies}).Memory()
-		if bytes < loggedWholeMax {
+		if bytes < loggedWholeMax && !r.Outdated {
 			return false
 		}
 	}
 	for range r.Calls[len(r.Replies):] {
-		r.Replies = append(r.Replies, resp.Reply{Kind: resp.Error, Text: noRoomText, Int: bytes})
+		r.Replies = append(r.Replies, resp.Reply{Kind: resp.Error, Text: noRoomText, Int: max(bytes, 1)})
 	}
 	return true
 }

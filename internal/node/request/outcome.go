@@ -102,6 +102,10 @@ func (w *Writer) pursue(req *fsm.Request, out outcome, next attempt) error {
 			if len(req.Replies) == 0 {
 				return out.err
 			}
+			req.Outdated = errors.Is(out.err, command.ErrUsersChanged)
+			if req.Outdated {
+				req.LeaveRest()
+			}
 			for range req.Calls[len(req.Replies):] { // returning the error would deny that the earlier calls were executed
 				req.Replies = append(req.Replies, command.ErrorReply(out.err))
 			}

@@ -79,6 +79,20 @@ func TestOutcomes(t *testing.T) {
 	_ = n.writer.execute(clientRequest(n, "INCR a"), func(*fsm.Request) outcome { return outcome{} })
 }
 
+// The server checks the rest of a pipeline again if the users change between two attempts.
+func TestUsersChangeWithinARequest(t *testing.T) {
+	n := newFakeNode(t, 0)
+	req := clientRequest(n, "INCR a", "INCR a")
+	req.Room = func(_, _ int64) bool { return true }
+	err := n.writer.execute(req, func(req *fsm.Request) outcome {
+		req.Users = uint64(len(req.Replies)) // only the first attempt has the version of the state
+		return attemptPart(req, len(req.Replies)+1, nil, n.logOrRead)
+	})
+	if err != nil || req.Replies[0].Int != 1 || fsm.LackedRoom(&req.Replies[1]) == 0 {
+		t.Errorf("%v, replies %s", err, texts(req))
+	}
+}
+
 // TestLargeRepliesEndARequest: the replies to a pipeline of writes do not pile up. The calls that are left were not executed.
 func TestLargeRepliesEndARequest(t *testing.T) {
 	if testing.Short() {
