@@ -1,6 +1,7 @@
 package redoubt_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -100,5 +101,18 @@ func chat(t *testing.T, n *redoubt.Node, other, speaks redis.Conn) {
 		if m := <-sub.Messages(); m.Text != want {
 			t.Errorf("the program hears %q, not %q", m.Text, want)
 		}
+	}
+}
+
+// A Caller cannot repeat the rest of a request, as a session does after a costly read with a large reply.
+func TestCallerKeepsCallsTogether(t *testing.T) {
+	n := open(t, redoubt.Config{DataDir: t.TempDir()})
+	srv := server.New(server.Config{}, n.Table(), n.Engine())
+	defer srv.Close()
+	caller := must(srv.Guest(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	read, write := bytes.Fields([]byte("EVAL_RO return(string.rep('x',5e6)) 0")), bytes.Fields([]byte("INCR n"))
+	replies := caller.DoAll(0, false, read, write)
+	if replies[0].IsError() || replies[1].Int != 1 {
+		t.Errorf("the replies are %.100q and %q", replies[0].Text, replies[1].Text)
 	}
 }

@@ -235,6 +235,7 @@ func (c *Caller) add(req *fsm.Request, e *executed, db int, args *[][]byte) resp
 	e.ran = append(e.ran, ranCall{route: r, args: args, db: int32(db), call: int32(len(req.Calls))})
 	call := r.spec.CallOf(db, *args)
 	call.Aside = asides[r.spec.Name]
+	call.Slow = false // or the request would be split there: see DoAll
 	req.Calls = append(req.Calls, call)
 	if r.script && e.scripts == nil {
 		e.scripts = c.gateway.recorder.newScriptCalls()
