@@ -38,7 +38,7 @@ const (
 	// openingTimeout is how long a client waits for this node to open its data before it is relayed. Most nodes are
 	// faster, and a relayed connection is a cost to both nodes for as long as it lasts.
 	openingTimeout = 400 * time.Millisecond
-	// loadingTimeout is how much longer a client waits if no other node can serve it.
+	// loadingTimeout is how much longer a client waits for the node to learn whether it is behind.
 	loadingTimeout = time.Second
 	// lastReplyTimeout bounds the write of the error to a client that will not be served.
 	lastReplyTimeout = time.Second
@@ -99,6 +99,9 @@ func (a *acceptor) place(client arrival) {
 			return
 		}
 		if a.await(a.engine.Started(), a.loadingTimeout); closeIfLeft(conn) {
+			return
+		}
+		if !a.state.hasStarted() && !a.state.stop.isDraining() && a.relay(client) {
 			return
 		}
 	}

@@ -262,3 +262,14 @@ func TestVoterRelaysDespiteReplicaReadOnly(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// The client's wait may end just before the node learns that it is behind.
+func TestClientOfSlowStartIsRelayed(t *testing.T) {
+	starting, current := startServer(t, Config{}), startServer(t, Config{})
+	starting.relayTo(t, current)
+	starting.acceptor.loadingTimeout = time.Nanosecond
+	starting.engine.set(func(*nodeinfo.Status) { starting.engine.started = make(chan struct{}) })
+	c := starting.dial(t)
+	c.send(request("SET", "k", "v"))
+	c.want("+OK\r\n")
+}
