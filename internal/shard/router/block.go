@@ -99,8 +99,16 @@ func (c *Client) unblock(visit Visit, at shard.ID, id int64, fail bool) bool {
 }
 
 // Wait executes WAIT or WAITAOF at the node's own shard, with here, and at each shard to which the client has written. It
-// returns the lowest counts.
+// returns the lowest counts. If a node of another shard stops or fails, the wait begins again.
 func (c *Client) Wait(call Call, s Sleeper, here func() resp.Reply) resp.Reply {
+	reply := c.waitOnce(call, s, here)
+	for p := newPatience(); c.again(&p, 0, &reply); {
+		reply = c.waitOnce(call, s, here)
+	}
+	return reply
+}
+
+func (c *Client) waitOnce(call Call, s Sleeper, here func() resp.Reply) resp.Reply {
 	guests := map[shard.ID]*guest{}
 	for id := range c.written {
 		if c.view().Map.Shard(id) == nil {

@@ -251,3 +251,17 @@ func TestReadOfAllShardsContinuesAfterAShutdown(t *testing.T) {
 		t.Errorf("the reply is %q", got)
 	}
 }
+
+func TestWaitForReplicasContinuesAtAnotherNode(t *testing.T) {
+	answers := []string{"+OK\r\n", string(Farewell()) + hangUp, hangUp, ":1\r\n"}
+	s := newStage(t, func(shard.ID, string) string {
+		answer := answers[0]
+		answers = answers[1:]
+		return answer
+	})
+	encoded(s.Do(s.calls("SET a 1")[0], false))
+	got := encoded(s.Wait(s.calls("WAIT 1 0")[0], busySleeper{}, func() resp.Reply { return resp.NewInt(2) }))
+	if got != ":1\r\n" {
+		t.Errorf("the reply is %q", got)
+	}
+}
