@@ -327,3 +327,23 @@ func TestCollectBefore(t *testing.T) {
 		t.Errorf("%d collections for a piece that there is no room for", n-before)
 	}
 }
+
+// TestLongRowOutlivesItsIterator: a read that waits for its turn closes its iterator, whose memory the engine may then reuse.
+func TestLongRowOutlivesItsIterator(t *testing.T) {
+	f, key := newFixture(t, Options{}), []byte("long")
+	want := strings.Repeat("v", layout.LongRow)
+	f.write(string(key), want)
+	f.must(f.s.WriteBuffers(true))
+	engineKey := layout.AppendEntryKey(nil, 0, layout.KeyHash(key), key)
+	stored, closer, err := f.s.DB().Get(engineKey)
+	f.must(err)
+	head := slices.Clone(stored)
+	f.must(closer.Close())
+
+	r := f.s.NewWriterReader()
+	r.BeforeLongRow = func(int64) { clear(head) }
+	row, err := r.WholeRow(engineKey, head)
+	if err != nil || string(row.Value) != want || layout.IsInParts(head) {
+		t.Errorf("got %d bytes and %v; the head is %q", len(row.Value), err, head)
+	}
+}
