@@ -58,7 +58,8 @@ type simNode struct {
 
 	pending []*simOp
 	tasks   []*simTask // of a simulation with shards
-	sweeps  []*raftnode.Proposal
+	chores  []*raftnode.Proposal
+	expiry  *simTask // nil unless the sweeper runs
 }
 
 func (n *simNode) up() bool { return n.node != nil && !n.doomed }
@@ -187,8 +188,11 @@ func (n *simNode) close() {
 	for _, t := range n.tasks {
 		t.abort()
 	}
+	if n.expiry != nil {
+		n.expiry.abort()
+	}
 	_ = n.node.Close()
-	n.pending, n.tasks, n.sweeps = nil, nil, nil
+	n.pending, n.tasks, n.chores, n.expiry = nil, nil, nil, nil
 }
 
 // crashDisk returns the disk after a power cut or a kill -9. The number of draws depends on what Pebble does
@@ -370,31 +374,40 @@ func (n *simNode) tick(passed time.Duration) {
 
 // sweep does what Node.expire and versions.raise do.
 func (n *simNode) sweep() {
-	keep := n.sweeps[:0]
-	for _, p := range n.sweeps {
+	n.expire()
+	keep := n.chores[:0]
+	for _, p := range n.chores {
 		if done, _ := n.step.Finished(p); !done {
 			keep = append(keep, p)
 		}
 	}
-	n.sweeps = keep
-	if !n.node.Leading() || len(n.sweeps) > 0 {
+	n.chores = keep
+	if !n.node.Leading() || len(n.chores) > 0 {
 		return
 	}
-	if n.node.expireDue() {
-		n.sweeps = append(n.sweeps, n.propose(simSweep()))
-	}
 	if s := n.node.state.Settings(); n.w.late && s.Version >= 2 && s.Fsync == fsm.FsyncDefault {
-		n.sweeps = append(n.sweeps, n.propose(&fsm.Request{Calls: []fsm.Call{command.SetConfigCall(true, "appendfsync", "everysec")},
+		n.chores = append(n.chores, n.propose(&fsm.Request{Calls: []fsm.Call{command.SetConfigCall(true, "appendfsync", "everysec")},
 			Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}))
 	}
 	if version := n.node.group.Version(); version > n.node.state.Version() {
-		n.sweeps = append(n.sweeps, n.propose(&fsm.Request{Calls: []fsm.Call{command.SetVersionCall(version)},
+		n.chores = append(n.chores, n.propose(&fsm.Request{Calls: []fsm.Call{command.SetVersionCall(version)},
 			Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}))
 	}
 }
 
-func simSweep() *fsm.Request {
-	return &fsm.Request{Calls: []fsm.Call{chore.SweepCall(chore.SweepMax)}, Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)}
+// expire runs the real sweeper as far as it gets. It never sees the data set shrink, as under writers that keep pace with it, so
+// a backlog makes it log several sweeps at once.
+func (n *simNode) expire() {
+	node := n.node
+	if n.expiry == nil && node.Leading() && node.expireDue() {
+		sweeper := &chore.Sweeper{Proposer: node.versions.chores, Due: node.expireDue,
+			Memory: func() fsm.Memory { return fsm.Memory{Swept: node.state.Memory().Swept} }}
+		n.expiry = new(simTask)
+		n.expiry.launch(n, func() { sweeper.CatchUp(node.Leading) })
+	}
+	if n.expiry != nil && n.expiry.advance() {
+		n.expiry = nil
+	}
 }
 
 // propose makes one attempt at a request.

@@ -26,6 +26,7 @@ import (
 //	sim_shards_link_test.go     what an agent sees of its node and of the other shards
 //	sim_shards_fault_test.go    faults at random times, and ambushes at the steps of a move
 //	sim_shards_client_test.go   clients that follow MOVED
+//	sim_shards_evict_test.go    eviction in slots that move
 //	sim_shards_check_test.go    what must hold after each event, and at the end
 //	sim_shards_mutant_test.go   the proof that these checks notice the lack of each rule of a move
 var simShardRuns = flag.Uint64("sim.shards", 12, "how many schedules with shards to run")
@@ -49,7 +50,7 @@ func TestSimShards(t *testing.T) {
 		return
 	}
 	wanted := []string{"moves gone", "moves kept", "requests done", "requests moved", "requests held", "repeated ONCE", "expired keys",
-		"echoes", "crashes", "cuts between shards"}
+		"echoes", "crashes", "cuts between shards", "evictions across slots"}
 	for _, a := range simAmbushes {
 		wanted = append(wanted, a.String())
 	}
@@ -275,6 +276,7 @@ func (s *simShards) pass(d time.Duration) {
 		s.nextPoll = s.now + s.between(20, 80)
 		s.exchangeReports()
 		s.order()
+		s.evict()
 	}
 }
 

@@ -105,5 +105,7 @@ func (s *simSeen) countAttempt(req *fsm.Request) {
 		s.drafts++
 	case string(args[0]) == "ADDTODRAFT":
 		s.pieces++
+	case string(args[0]) == "SWEEPEXPIRED" && len(req.Calls) > 1:
+		s.grownSweeps++
 	}
 }

@@ -102,7 +102,7 @@ type simSeen struct {
 	varied, evictions, long, outdated int // see simVaried
 	drafts, pieces, holds             int // see sim_strain_test.go
 	postponed, held, staleAfterHold   int
-	slowStarts                        int
+	slowStarts, grownSweeps           int
 	segments, bases, prunes, gaps     int // of the archive
 }
 
@@ -118,7 +118,7 @@ func (s *simSeen) add(o *simSeen) {
 	s.lives, s.idlePolls = s.lives+o.lives, s.idlePolls+o.idlePolls
 	s.drafts, s.pieces, s.holds = s.drafts+o.drafts, s.pieces+o.pieces, s.holds+o.holds
 	s.postponed, s.held, s.staleAfterHold = s.postponed+o.postponed, s.held+o.held, s.staleAfterHold+o.staleAfterHold
-	s.slowStarts += o.slowStarts
+	s.slowStarts, s.grownSweeps = s.slowStarts+o.slowStarts, s.grownSweeps+o.grownSweeps
 	s.segments, s.bases, s.prunes, s.gaps = s.segments+o.segments, s.bases+o.bases, s.prunes+o.prunes, s.gaps+o.gaps
 	s.forgetful += o.forgetful
 	s.varied, s.evictions, s.long, s.outdated = s.varied+o.varied, s.evictions+o.evictions, s.long+o.long, s.outdated+o.outdated
@@ -138,8 +138,8 @@ func (s *simSeen) demand(t *testing.T) {
 		"drafts": s.drafts / 10, "pieces of drafts": s.pieces, "holds": s.holds, "postponed requests": s.postponed / 10,
 		"requests that met a hold": s.held, "transactions that were stale after a hold": s.staleAfterHold, "slow starts": s.slowStarts,
 		"segments": s.segments / 10, "bases": s.bases / 5, "prunes": s.prunes, "gaps in the archive": 2 * s.gaps,
-		"polls without the log": s.idlePolls / 5,
-		"incomplete logs":       2 * s.forgetful} { // TestSimBlackout has more of them
+		"polls without the log": s.idlePolls / 5, "grown sweeps": s.grownSweeps,
+		"incomplete logs": 2 * s.forgetful} { // TestSimBlackout has more of them
 		if count < 5 {
 			t.Errorf("%s: only %d", name, count)
 		}

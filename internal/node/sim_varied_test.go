@@ -35,6 +35,9 @@ var simCalls = []string{
 	"ACL SETUSER userK on nopass ~kN +get", "ACL DELUSER userK",
 }
 
+// simBacklogScript lets more keys expire at once than two sweeps delete.
+const simBacklogScript = "#!lua flags=allow-oom\nfor i = 1, 1200 do redis.call('SET', 'brief' .. i, '', 'PX', 1) end"
+
 // simVaried is the varied part of a run.
 type simVaried struct {
 	pending  []simVariedOp
@@ -95,6 +98,9 @@ func (w *world) variedCalls(n *simNode, number string) []fsm.Call {
 		default:
 			words = append(words, strings.NewReplacer("K", strconv.Itoa(w.rnd.IntN(3)), "N", number).Replace(word))
 		}
+	}
+	if w.chance(0.03) {
+		words = []string{"EVAL", simBacklogScript, "0"}
 	}
 	if !w.varied.sentLong && w.chance(0.02) {
 		words, w.varied.sentLong = []string{"SET", "long", strings.Repeat("x", simLongValue)}, true
