@@ -96,7 +96,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 		tx.changes.Keep(&x.start.changes)
 	}
 	u.views.end(u.failure.IsError() || tx.draft != nil && tx.draft.isAbandoned())
-	u.together, u.bytesMax, u.messageBytes, u.lastText = false, 0, 0, nil
+	u.together, u.bytesMax, u.messageBytes, u.texts = false, 0, 0, recentTexts{}
 }
 
 // runReads answers the calls of a request that only reads, until the transaction is aborted.

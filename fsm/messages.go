@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/cespare/xxhash/v2"
+
 	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
@@ -25,19 +27,39 @@ func (tx *Txn) PublishShard(channel, text []byte) {
 	tx.publish(Message{Channel: channel, Text: text, Shard: true})
 }
 
-// publish keeps a text only once if a unit sends it to one channel after the other.
 func (tx *Txn) publish(m Message) {
 	if !tx.write {
 		return
 	}
-	size := int64(messageBytes + len(m.Channel))
-	if !bytes.Equal(m.Text, tx.unit.lastText) {
-		size += int64(len(m.Text))
-		tx.unit.lastText = bytes.Clone(m.Text)
-	}
+	text, copied := tx.unit.texts.share(m.Text, tx.env.scaled(recentTextsMax))
+	size := int64(messageBytes+len(m.Channel)) + copied
 	tx.holdMessages(size)
-	m.Text = tx.unit.lastText
+	m.Text = text
 	tx.events.publish(m, size)
+}
+
+// recentTexts lets the messages of a unit share equal texts, so that sending some texts to many channels takes little memory.
+type recentTexts struct {
+	byHash map[uint64][]byte
+	bytes  int64
+}
+
+// recentTextsMax bounds recentTexts, which nodes without subscribers need too, in order to count alike.
+const recentTextsMax = 8 << 20
+
+// share returns a lasting copy of a text, and how many bytes it had to copy. Beyond limit, a new text displaces all others.
+func (r *recentTexts) share(text []byte, limit int64) (_ []byte, copied int64) {
+	hash := xxhash.Sum64(text)
+	if known := r.byHash[hash]; bytes.Equal(known, text) {
+		return known, 0
+	}
+	if r.byHash == nil || r.bytes > limit {
+		*r = recentTexts{byHash: map[uint64][]byte{}}
+	}
+	text = bytes.Clone(text)
+	r.byHash[hash] = text
+	r.bytes += int64(messageBytes + len(text))
+	return text, int64(len(text))
 }
 
 // holdMessages counts the memory of messages, and undoes the unit if that is too much.

@@ -77,8 +77,8 @@ type unit struct {
 	failure  resp.Reply // the error with which the unit will be undone
 	views    openViews  // of its replies, which nobody receives if it is undone
 
-	messageBytes int64  // see Txn.holdMessages
-	lastText     []byte // of the last message
+	messageBytes int64 // see Txn.holdMessages
+	texts        recentTexts
 }
 
 // cutOff is the panic that ends a unit.
@@ -131,18 +131,8 @@ func (tx *Txn) UnitBytes() int64 {
 	return tx.env.scaled(max(int64(tx.ks.Settings.UnitMB)<<20, unitBytesMin))
 }
 
-// keyOverhead is the memory of a changed key besides its cache entry: its records in the writer's changes and in the write buffer,
-// their indexes, and the arguments that name it. For a small key that is more than the entry.
-const keyOverhead = 300
-
 // boundBytes aborts the unit if it has changed more bytes than it may.
-func (tx *Txn) boundBytes() {
-	bytes := tx.changes.Held()
-	if tx.Version() >= gate.KeyOverhead {
-		bytes += keyOverhead * tx.changes.HeldKeys()
-	}
-	tx.unit.checkBytes(bytes)
-}
+func (tx *Txn) boundBytes() { tx.unit.checkBytes(tx.changes.Held()) }
 
 // AddScriptCost adds what a script has cost besides its commands to the cost of the entry. The script itself is limited
 // by Settings.Instructions instead of unitCostMax.

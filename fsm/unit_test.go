@@ -305,9 +305,10 @@ func TestReadsBetweenWritesAreBounded(t *testing.T) {
 	}
 }
 
-// TestSmallKeysCountWithTheirOverhead: the size limit admits as many small keys as take that much memory.
-func TestSmallKeysCountWithTheirOverhead(t *testing.T) {
-	for version, want := range map[uint32]int{gate.KeyOverhead - 1: 642, gate.KeyOverhead: 260} {
+// TestSizeLimitStaysAsReleased: a call that a release has executed is not refused after an upgrade.
+func TestSizeLimitStaysAsReleased(t *testing.T) {
+	const want = 642
+	for _, version := range []uint32{gate.Released, gate.Next} {
 		tm, stored := newTxnMachine(t, 1<<20), 0
 		tm.o.FS, tm.o.Version, tm.o.Halvings = vfs.NewMem(), version, 10
 		tm.reopen()

@@ -67,7 +67,8 @@ func TestMessagesOfScriptsAreBounded(t *testing.T) {
 		m := newMachineWith(t, fsm.Options{Version: gate.BoundedMessages, Halvings: 7})
 		m.observed.listens = listens
 		m.expect("SETCONFIG ALWAYS notify-keyspace-events KEA", "+OK")
-		for call, fits := range map[string]bool{"'PUBLISH', i, ARGV[1]": true, "'PUBLISH', i, ARGV[1] .. i": false, "'INCR', ARGV[1]": false} {
+		for call, fits := range map[string]bool{"'PUBLISH', i, ARGV[1]": true, "'PUBLISH', i, ARGV[1] .. i": false, "'INCR', ARGV[1]": false,
+			"'PUBLISH', i, ARGV[1] .. i % 3": true} {
 			m.observed.list = nil
 			got := m.write("EVAL", "for i = 1, 500 do redis.pcall("+call+") end return 1", "0", strings.Repeat("m", 4000))
 			refused := strings.HasPrefix(got.Text, "ERR this would publish more than 1 MB")

@@ -122,9 +122,6 @@ const (
 	// WatchTurns lets the leader order the clients that watch a contended key.
 	WatchTurns = Next
 
-	// KeyOverhead counts the bookkeeping of each changed key towards the size limit of a call or transaction.
-	KeyOverhead = Next
-
 	// RisingTime lets TIME give each script a later time than all scripts before it.
 	RisingTime = Next
 

@@ -40,7 +40,7 @@ func (t *IDTable[V]) Get(id uint64) (value V) {
 // Set gives id a value, which must not be the zero value.
 func (t *IDTable[V]) Set(id uint64, value V) {
 	if 4*t.count >= 3*len(t.slots) {
-		t.grow()
+		t.moveTo(make([]tableSlot[V], max(2*len(t.slots), idTableMin)))
 	}
 	var none V
 	s := &t.slots[t.find(id)]
@@ -50,9 +50,19 @@ func (t *IDTable[V]) Set(id uint64, value V) {
 	*s = tableSlot[V]{id, value}
 }
 
-func (t *IDTable[V]) grow() {
+// Inherit empties another table, and takes over its memory if that is larger.
+func (t *IDTable[V]) Inherit(from *IDTable[V]) {
+	if len(from.slots) > len(t.slots) {
+		clear(from.slots)
+		t.moveTo(from.slots)
+	}
+	*from = IDTable[V]{}
+}
+
+// moveTo moves the contents to other slots, which are all free.
+func (t *IDTable[V]) moveTo(slots []tableSlot[V]) {
 	old := t.slots
-	t.slots = make([]tableSlot[V], max(2*len(old), idTableMin))
+	t.slots = slots
 	var none V
 	for _, s := range old {
 		if s.value != none {

@@ -51,6 +51,14 @@ func (l *changeList) add(c Change) *Change {
 	return last
 }
 
+// offer keeps a block of another list for the next changes, unless there is a spare one.
+func (l *changeList) offer(block *[changesBlock]Change) {
+	if len(l.blocks)*changesBlock-int(l.count) < changesBlock {
+		clear(block[:])
+		l.blocks = append(l.blocks, block)
+	}
+}
+
 // cut removes all but the first n changes.
 func (l *changeList) cut(n int32) {
 	for ; l.count > n; l.count-- {
@@ -75,7 +83,6 @@ type Set struct {
 	bytes      int64 // of all keys and values
 	clean      int64 // of the changes that are not dirty
 	held       int64 // see Held
-	heldKeys   int64 // see HeldKeys
 	superseded int64 // of the previous rows of dirty changes
 	retain     int64 // see New
 }
@@ -98,11 +105,8 @@ func (s *Set) CleanBytes() int64 { return s.clean }
 // Held returns the bytes of the rows that were changed since ResetHeld. Unlike Bytes, it is the same on all nodes.
 func (s *Set) Held() int64 { return s.held }
 
-// HeldKeys returns how many of the rows in Held are not pages.
-func (s *Set) HeldKeys() int64 { return s.heldKeys }
-
-// ResetHeld begins a new count for Held and HeldKeys. An attempt must begin next.
-func (s *Set) ResetHeld() { s.held, s.heldKeys = 0, 0 }
+// ResetHeld begins a new count for Held. An attempt must begin next.
+func (s *Set) ResetHeld() { s.held = 0 }
 
 // SetClient sets the client of this node to which the following changes are attributed, or 0.
 func (s *Set) SetClient(client uint64) { s.client = client }
@@ -213,9 +217,6 @@ func (s *Set) hold(c *Change, before, after int) {
 	if c.heldBy != s.undo.attempt.serial {
 		c.heldBy, before = s.undo.attempt.serial, 0
 		s.held += int64(len(c.Entry.Key)) + cache.EntryOverhead
-		if c.Entry.Space&layout.PageBit == 0 {
-			s.heldKeys++
-		}
 	}
 	s.held += int64(after - before)
 }
@@ -259,6 +260,27 @@ func (d rangeDeletion) ranges() (out []layout.KeyRange) {
 		out = append(out, r.WithParts()...)
 	}
 	return out
+}
+
+// Drain calls move with each dirty change, in the order in which they were added, and resets the set. move is expected to add
+// them to heir. A large set hands its memory on as it goes, so that one call's keys are never in both sets.
+func (s *Set) Drain(heir *Set, move func(*Change)) {
+	large := s.list.count > changesKeepMax
+	if large {
+		heir.index.Inherit(&s.index)
+		s.overlay = nil
+		s.expiring.reset()
+	}
+	for i := range s.list.count {
+		if c := s.list.at(i); c.Dirty {
+			move(c)
+		}
+		if large && (i+1)%changesBlock == 0 {
+			heir.list.offer(s.list.blocks[i/changesBlock])
+			s.list.blocks[i/changesBlock] = nil
+		}
+	}
+	s.Reset()
 }
 
 // Reset removes all changes.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -137,6 +138,34 @@ func TestSerialsWrapAround(t *testing.T) {
 		put(s, "key", "new", 0)
 		if s.Rollback(&start); contents(s)["key"] != "old" {
 			t.Fatalf("attempt %d was not undone", s.undo.serials)
+		}
+	}
+}
+
+// TestDrainHandsMemoryOn: the changes of a large call get into a write buffer without being allocated again.
+func TestDrainHandsMemoryOn(t *testing.T) {
+	const early, keys = 300, 20_000
+	s, heir := New(0), New(0)
+	move := func(c *Change) { heir.Adopt(c, c.Entry, true) }
+	var entries []*cache.Entry
+	for i := range keys {
+		if i == early {
+			s.Drain(heir, move)
+		}
+		key := fmt.Append(nil, i)
+		entries = append(entries, cache.NewEntry(0, layout.KeyHash(key), key))
+		s.SetRow(s.Add(entries[i], layout.RowInfo{}), datatype.Row{Kind: datatype.String}, 0, false)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	s.Drain(heir, move)
+	runtime.ReadMemStats(&after)
+	if perKey := (after.TotalAlloc - before.TotalAlloc) / keys; perKey > 10 {
+		t.Errorf("%d bytes were allocated for each key", perKey)
+	}
+	for i, e := range entries {
+		if heir.Find(0, e.Hash, e.Key) != heir.At(int32(i)) || s.Find(0, e.Hash, e.Key) != nil {
+			t.Fatalf("key %s has not moved to its place", e.Key)
 		}
 	}
 }

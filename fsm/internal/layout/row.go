@@ -13,11 +13,11 @@ import (
 // RowInfo is what the counters and sums of a database need to know about a row.
 type RowInfo struct {
 	Exists     bool
+	Unfinished bool   // the row has Kind Unfinished, which clients do not see
 	Collection uint64 // id of the collection; 0: the row has no pages
 	ExpireAt   int64  // 0: never
 	Sum        uint64 // see RowSum
 	Bytes      int64  // see DataBytes
-	Unfinished bool   // the row has Kind Unfinished, which clients do not see
 	FieldsDue  int64  // see Row.FieldsDue
 }
 
@@ -34,7 +34,7 @@ func InfoWithSum(space uint32, keySize int, r *datatype.Row, sum uint64) RowInfo
 	if r.Kind == 0 {
 		return RowInfo{}
 	}
-	return RowInfo{true, r.CollectionID(), r.ExpireAt, sum, DataBytes(r, space, keySize), r.Kind == datatype.Unfinished, r.FieldsDue()}
+	return RowInfo{true, r.Kind == datatype.Unfinished, r.CollectionID(), r.ExpireAt, sum, DataBytes(r, space, keySize), r.FieldsDue()}
 }
 
 // DataBytes returns how much a row contributes to the size of the data set: the bytes of its keys and values in

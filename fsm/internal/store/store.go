@@ -219,7 +219,7 @@ func (s *Store) Close(release func()) error {
 }
 
 // Publish makes the changes visible together with the next state, in which a nil Meta means that Meta is unchanged. It
-// calls locked while readers are excluded and State still returns the previous state. The rows reach the engine later.
+// calls locked while readers are excluded, before it changes the state and resets changes. The rows reach the engine later.
 func (s *Store) Publish(changes *changeset.Set, next *State, locked func()) error {
 	if s.active.Load().Bytes() >= s.writer.bufferBytes {
 		if err := s.awaitFull(); err != nil {
@@ -238,21 +238,21 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	if s.cache.BecomeComplete() {
 		s.infos.Clear() // not maintained while the cache has all rows
 	}
-	active, full := s.active.Load(), s.full.Load()
-	for c := range changes.Dirty {
-		s.cache.Publish(active.claim(c, full), c.Row, c.Sum, s.infos)
-	}
-	active.AdoptDeletions(changes)
-	active.state.advance(next)
+	locked()
 	keys := next.Keyspace.Keys()
-	if keys == 0 && changes.HasDeletions() {
+	flushed := keys == 0 && changes.HasDeletions()
+	active, full := s.active.Load(), s.full.Load()
+	active.AdoptDeletions(changes)
+	changes.Drain(active.Set, func(c *changeset.Change) {
+		s.cache.Publish(active.claim(c, full), c.Row, c.Sum, s.infos)
+	})
+	active.state.advance(next)
+	if flushed {
 		s.cache.Clear() // FLUSHALL frees the memory at once; rows of other dropped spaces are evicted over time
 		s.infos.Clear()
 	}
 	s.blocks.setKeys(keys)
-	locked()
 	s.state.advance(next)
-	changes.Reset()
 }
 
 // ShrinkBlockCache takes the memory for applying entries of the given size out of the block cache until restore is

@@ -69,6 +69,7 @@ func (b *entryBuffer) convert(entries []raftnode.Entry) []fsm.Entry {
 			batch := fsm.Batch{Payload: p.Payload}
 			if p.Local != nil {
 				batch.Local = p.Local.Context.(*fsm.Request)
+				dropLongPayload(p.Local)
 			}
 			b.batches = append(b.batches, batch)
 		}
@@ -76,6 +77,14 @@ func (b *entryBuffer) convert(entries []raftnode.Entry) []fsm.Entry {
 			Time: e.Time, Ahead: e.Ahead, Seed: e.Seed, Batches: slices.Clip(b.batches[first:]), Meta: e.Meta})
 	}
 	return b.entries
+}
+
+// dropLongPayload frees the proposer's copy of a committed payload before its calls need memory. Short ones are reused.
+func dropLongPayload(p *raftnode.Proposal) {
+	const long = 1 << 20
+	if p.Size() >= long {
+		p.Payload, p.Rest = nil, nil
+	}
 }
 
 // clear drops the references to payloads and requests.

@@ -90,6 +90,17 @@ func TestReplacedStateIsFreed(t *testing.T) {
 	runtime.KeepAlive(r)
 }
 
+func TestLongPayloadIsNotKeptTwice(t *testing.T) {
+	for size, want := range map[int]int{100: 100, 1 << 20: 0} {
+		local := &raftnode.Proposal{Payload: make([]byte, size), Context: &fsm.Request{}}
+		committed := []raftnode.Committed{{Payload: make([]byte, size), Local: local}}
+		entries := new(entryBuffer).convert([]raftnode.Entry{{Proposals: committed}})
+		if logged := len(entries[0].Batches[0].Payload); logged != size || local.Size() != want {
+			t.Errorf("of %d bytes, the entry has %d and the proposal %d", size, logged, local.Size())
+		}
+	}
+}
+
 // TestFlushAfterSlowEntries checks that little is left to replay after calls that take long, however short they are in the log.
 func TestFlushAfterSlowEntries(t *testing.T) {
 	r := openReplica(t)
