@@ -40,7 +40,7 @@ type Tx struct {
 	txn     *fsm.Txn   // nil: the transaction has ended
 	table   *versionTable
 	spec    *Spec
-	builtin bool // a built-in command is running
+	builtin bool // built-in code is running, which ends the call with a panic at a limit
 }
 
 // acquire locks the transaction if it can be used. It never waits: Func may call a command whose own Func
@@ -134,7 +134,9 @@ func (tx *Tx) Notify(event, key string) {
 	}
 	defer tx.mu.Unlock()
 	if tx.mayWrite() {
+		tx.builtin = true
 		tx.txn.Notify(fsm.EventModule, event, []byte(key))
+		tx.builtin = false
 	}
 }
 
@@ -145,7 +147,9 @@ func (tx *Tx) Publish(channel, message string) {
 	}
 	defer tx.mu.Unlock()
 	if tx.mayWrite() {
+		tx.builtin = true
 		tx.txn.Publish([]byte(channel), []byte(message))
+		tx.builtin = false
 	}
 }
 
@@ -213,7 +217,7 @@ func (t *versionTable) guarded(spec Spec) func(tx *fsm.Txn, args [][]byte) resp.
 		defer txn.SetInScript(inScript)
 		defer func() {
 			if tx.builtin {
-				return // a built-in command has panicked: the state machine undoes the whole call
+				return // built-in code has panicked: the state machine undoes the whole call
 			}
 			if p := recover(); p != nil {
 				reply = t.panicked(&spec, p)

@@ -266,3 +266,19 @@ func TestFingerprints(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitOfMessagesIsNoPanicOfTheProgram(t *testing.T) {
+	for name, send := range map[string]func(*Tx, string, string){"Publish": (*Tx).Publish, "Notify": (*Tx).Notify} {
+		flood := Spec{Name: "OWN.FLOOD", Arity: 1, Flags: Write, Func: func(tx *Tx, _ [][]byte) resp.Reply {
+			send(tx, "name", strings.Repeat("m", 2<<20))
+			return resp.OK
+		}}
+		m := newMachineWith(t, fsm.Options{Version: gate.BoundedMessages, Halvings: 7}, flood)
+		m.table.OnPanic(func(who string, _ any, _ []byte) { t.Errorf("%s: %s has panicked", name, who) })
+		m.expect("SETCONFIG ALWAYS notify-keyspace-events KEd", "+OK")
+		got := m.do("OWN.FLOOD")
+		if !strings.HasPrefix(got, "-ERR this would publish more") {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
