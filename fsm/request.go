@@ -52,9 +52,11 @@ type Request struct {
 	KeyMisses []Message
 
 	// Users is the version of the ACL users by which the calls were permitted, or Unchecked. If the users
-	// have changed since, no call runs and Outdated is set.
-	Users    uint64
-	Outdated bool
+	// have changed since, no call runs and Outdated is set. If they change between two attempts at a request, the replies
+	// to its last Unexecuted calls only stand in for those of a repetition.
+	Users      uint64
+	Outdated   bool
+	Unexecuted int
 	// Caller is the user for whom scripts in the calls run commands, until a call changes it: see Txn.ActAs.
 	// The empty user may do everything. Denied are the refused attempts.
 	Caller string

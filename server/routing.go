@@ -322,22 +322,25 @@ func (r *routing) Do(calls []router.Call) []resp.Reply {
 
 // doAdmitted has do execute calls that were admitted earlier, and checks them again if the users have changed since.
 func (g *gateway) doAdmitted(who *access.Identity, calls []router.Call, renew func(), do func(*fsm.Request) error) []resp.Reply {
+	var replies []resp.Reply
 	for {
 		renew()
-		req := &fsm.Request{}
+		req, rest := &fsm.Request{}, calls[len(replies):]
 		who.Sign(req)
-		for _, call := range calls {
+		for _, call := range rest {
 			if refusal := g.users.Permits(who, call.Spec, call.Args); refusal.IsError() {
 				who.ForgetDenial()
-				return slices.Repeat([]resp.Reply{refusal}, len(calls))
+				return append(replies, slices.Repeat([]resp.Reply{refusal}, len(rest))...)
 			}
 			req.Calls = append(req.Calls, call.Spec.CallOf(0, call.Args))
 		}
 		switch err := do(req); {
+		case err == nil && !req.Outdated:
+			return append(replies, req.Replies...)
 		case err == nil:
-			return req.Replies
+			replies = append(replies, req.Replies[:len(rest)-req.Unexecuted]...)
 		case !errors.Is(err, command.ErrUsersChanged):
-			return slices.Repeat([]resp.Reply{g.failures.reply(err)}, len(calls))
+			return append(replies, slices.Repeat([]resp.Reply{g.failures.reply(err)}, len(rest))...)
 		}
 		g.users.Refresh()
 	}

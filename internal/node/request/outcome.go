@@ -104,6 +104,7 @@ func (w *Writer) pursue(req *fsm.Request, out outcome, next attempt) error {
 			}
 			req.Outdated = errors.Is(out.err, command.ErrUsersChanged)
 			if req.Outdated {
+				req.Unexecuted = len(req.Calls) - len(req.Replies)
 				req.LeaveRest()
 			}
 			for range req.Calls[len(req.Replies):] { // returning the error would deny that the earlier calls were executed

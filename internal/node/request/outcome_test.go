@@ -88,7 +88,7 @@ func TestUsersChangeWithinARequest(t *testing.T) {
 		req.Users = uint64(len(req.Replies)) // only the first attempt has the version of the state
 		return attemptPart(req, len(req.Replies)+1, nil, n.logOrRead)
 	})
-	if err != nil || req.Replies[0].Int != 1 || fsm.LackedRoom(&req.Replies[1]) == 0 {
+	if err != nil || req.Replies[0].Int != 1 || fsm.LackedRoom(&req.Replies[1]) == 0 || !req.Outdated || req.Unexecuted != 1 {
 		t.Errorf("%v, replies %s", err, texts(req))
 	}
 }
