@@ -70,7 +70,7 @@ func (o *origins) watch(ctx context.Context, engine relay.Engine, node uint64) {
 		readiness := relay.Probe(engine, node)
 		for _, s := range sessions {
 			s.handback.ready.Store(readiness == relay.Ready)
-			if readiness == relay.Draining {
+			if readiness == relay.Draining || readiness == relay.Ready && s.isInRedirection() {
 				s.conn.Drain(false)
 			}
 			if readiness != relay.Behind {
@@ -82,16 +82,31 @@ func (o *origins) watch(ctx context.Context, engine relay.Engine, node uint64) {
 
 // handback is the state of a relayed session whose own node can take it back.
 type handback struct {
-	ready    atomic.Bool // shared; the own node is ready
-	waited   bool        // a call has waited for the own node
-	attempts int         // to hand back a subscriber
-	retryAt  time.Time
+	ready     atomic.Bool // shared; the own node is ready
+	redirects atomic.Bool // shared; the client has been at either end of a CLIENT TRACKING REDIRECT
+	waited    bool        // a call has waited for the own node
+	attempts  int         // to hand back a subscriber
+	retryAt   time.Time
 	// suspended is the blocking call that was interrupted, with the arguments that continue it.
 	suspended [][]byte
 
 	mu         sync.Mutex
 	recallable bool // the session is in a blocking call that can continue elsewhere
 	recalled   bool
+}
+
+// noteRedirection does nothing if h is nil. Any goroutine may call it.
+func (h *handback) noteRedirection() {
+	if h != nil {
+		h.redirects.Store(true)
+	}
+}
+
+// isInRedirection reports whether a relayed client sends or receives redirected invalidations. Those do not leave a node, so
+// it cannot return alone. Nor can it stay, because the next connections of its program are served by its own node. It has to
+// reconnect. Any goroutine may call isInRedirection.
+func (s *session) isInRedirection() bool {
+	return s.handback.redirects.Load() || s.subs.hasTrackingChannel()
 }
 
 // recall interrupts a blocking call that can continue elsewhere. Any goroutine may call it.
@@ -192,7 +207,7 @@ func (s *session) prefersOwnNode(args [][]byte) bool {
 
 // handBack passes the session and its unexecuted commands to the client's own node. It returns false if nothing has changed.
 func (s *session) handBack(commands []redcon.Command) bool {
-	if !s.conn.CanSurrender() {
+	if !s.conn.CanSurrender() || s.handback.redirects.Load() {
 		return false
 	}
 	if s.subs.Subscribed() {

@@ -45,6 +45,10 @@ func (s *session) arePushesPortable() bool {
 	return !s.subs.monitoring.Load() && !s.hasOtherShards()
 }
 
+func (s *subscriptions) hasTrackingChannel() bool {
+	return !s.all.All(&s.subscriber, func(_ pubsub.Kind, name string) bool { return name != tracking.Channel })
+}
+
 // handBackSubscriber calls transfer if the own node can continue the subscriptions, and reports whether that has succeeded.
 func (s *session) handBackSubscriber(transfer func() bool) bool {
 	h, subs, engine := s.handback, &s.subs, s.gateway.engine
@@ -53,8 +57,8 @@ func (s *session) handBackSubscriber(transfer func() bool) bool {
 	}
 	h.attempts++
 	h.retryAt = time.Now().Add(min(time.Duration(h.attempts)*probeInterval, retryMax))
-	if !subs.all.All(&subs.subscriber, func(_ pubsub.Kind, name string) bool { return name != tracking.Channel }) {
-		return false // invalidations are redirected only within a node
+	if subs.hasTrackingChannel() {
+		return false // see isInRedirection
 	}
 	s.conn.Out.HoldPushes()
 	subs.broker.awaitPublishers()

@@ -181,6 +181,8 @@ func (h *trackingCommands) tracking(s *session, args [][]byte) resp.Reply {
 	}
 	if to := h.clients.find(mode.Redirect); to != nil {
 		to.conn.Out.EnablePush()
+		to.handback.noteRedirection()
+		s.handback.noteRedirection()
 	}
 	s.startTracking(mode, prefixes)
 	return resp.OK

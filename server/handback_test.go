@@ -1,0 +1,26 @@
+package server
+
+import (
+	"strings"
+	"testing"
+
+	"redoubt/server/internal/tracking"
+)
+
+// New connections of a pool could not redirect to a receiver that stays relayed, and old ones would lose a receiver that returns.
+func TestRedirectionEndsWithTheRelay(t *testing.T) {
+	behind, current := startServer(t, Config{}), startServer(t, Config{})
+	behind.relayTo(t, current)
+	behind.engine.behind.Store(true)
+	reader, receiver, subscriber := behind.dial(t), behind.dial(t), behind.dial(t)
+	receiver.call("HELLO", "3")
+	id := strings.Trim(receiver.call("CLIENT", "ID"), ":\r\n")
+	reader.send(request("CLIENT", "TRACKING", "ON", "REDIRECT", id))
+	reader.want("+OK\r\n")
+	subscriber.call("SUBSCRIBE", tracking.Channel)
+	behind.engine.behind.Store(false)
+	eventually(t, "nobody is relayed", func() bool { return behind.Figures().Relayed == 0 })
+	reader.wantClosed()
+	receiver.wantClosed()
+	subscriber.wantClosed()
+}
