@@ -114,7 +114,7 @@ func (tx *Txn) mustWait() bool {
 func (tx *Txn) explainWait(req *Request) {
 	req.Held, req.Moving = !tx.lacksCounts(), tx.metMovingSlot()
 	if tx.lacksCounts() {
-		req.Uncounted = append(req.Uncounted, tx.request.uncounted)
+		req.Uncounted = append(req.Uncounted, Miss{&req.Calls[tx.request.call].Args[0], tx.request.uncounted})
 	}
 }
 

@@ -42,7 +42,7 @@ type Request struct {
 	// Census has the counts of subscribers that logged scripts see, from cluster version 4 on. Each time that the request is
 	// postponed because the census lacks something, Apply appends what it lacks to Uncounted. Both are opaque to the machine.
 	Census    []byte
-	Uncounted [][]string
+	Uncounted []Miss
 	// SkipHeld means that a call that writes to a held key does not wait. It has no effect, its reply is Nil, and Held is set.
 	SkipHeld bool
 	// Refusal is the error for a transaction that was undone: see Txn.CutOff. Replies are meaningless then.
@@ -75,6 +75,12 @@ type Request struct {
 	// It may be nil.
 	Clock func() int64
 	Ran   int64
+}
+
+// Miss is what a call has lacked in Request.Census.
+type Miss struct {
+	Call      *[]byte // its first argument, whose address identifies it in all parts of a request
+	Questions []string
 }
 
 // run runs calls and adds their duration to Ran.

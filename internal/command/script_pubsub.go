@@ -1,6 +1,8 @@
 package command
 
 import (
+	"slices"
+
 	"redoubt/fsm"
 	"redoubt/internal/command/census"
 	"redoubt/internal/gate"
@@ -13,6 +15,8 @@ const (
 	// missedBytesMax is the size of the unanswered questions at which a script is ended, since it may be waiting for a count of 0.
 	// Each takes questionBytes besides its name.
 	missedBytesMax, questionBytes = 4 << 20, 32
+	// pipelineMissesMax is how many misses a pipeline remembers. The calls that had the earlier ones have been answered.
+	pipelineMissesMax = 8
 	// countCost is the cost of finding a count, and matchedBytesPerUnit that of a pattern's bytes times those of a channel.
 	countCost, matchedBytesPerUnit = 2, 128
 )
@@ -50,7 +54,17 @@ func (s *Scripts) TakeCensus(req *fsm.Request) (encoded []byte, release func()) 
 	if len(calls) == 0 {
 		return nil, func() {}
 	}
-	return s.Census.Take(calls, req.Uncounted)
+	if !req.Atomic {
+		req.Uncounted = req.Uncounted[max(0, len(req.Uncounted)-pipelineMissesMax):]
+	}
+	var missed census.Misses
+	for _, m := range slices.Backward(req.Uncounted) {
+		missed.Questions = append(missed.Questions, m.Questions)
+		if m.Call == req.Uncounted[len(req.Uncounted)-1].Call {
+			missed.OfLastCall++
+		}
+	}
+	return s.Census.Take(calls, missed)
 }
 
 func mayWriteInScript(name []byte) bool {

@@ -9,7 +9,7 @@ import (
 
 const (
 	// smallTable is the number of channels and patterns up to which a census has them all. largeTable applies once a request has
-	// been undone largeAfter times, as happens if its channels change from run to run. After finalAfter times its census is final.
+	// been undone largeAfter times, as happens if its channels change from run to run. For finalAfter, see Misses.exhausted.
 	smallTable, largeTable = 64, 1 << 16
 	largeAfter, finalAfter = 2, 4
 	// argumentsMax and argumentBytesMax limit the arguments of a request that are counted in case they are channels.
@@ -75,25 +75,48 @@ func (t *Taker) Note(script []byte, kind Kind) {
 // blank is the census for scripts that are expected to ask nothing.
 var blank = []byte{0}
 
-// Take returns the census for calls such as EVAL. missed has the questions for which earlier attempts were undone, and Take
-// blocks only if there are any. release must be called when the proposal has ended.
-func (t *Taker) Take(calls [][][]byte, missed [][]Question) (encoded []byte, release func()) {
+// Misses are the attempts at a request that were undone.
+type Misses struct {
+	Questions  [][]Question // what each has lacked, the latest first
+	OfLastCall int          // how many were due to the same call as the latest
+}
+
+// exhausted reports whether the next census is final. A count can be guessed, so a request gets only a few attempts for those.
+// A missing list is an error, so each call gets as many, until the census has no room for more lists.
+func (m Misses) exhausted() bool {
+	ofCounts := 0
+	for _, questions := range m.Questions {
+		if slices.ContainsFunc(questions, isCount) {
+			ofCounts++
+		}
+	}
+	return max(ofCounts, m.OfLastCall) >= finalAfter || len(m.Questions) >= listsMax
+}
+
+func isCount(q Question) bool {
+	kind, _ := parse(q)
+	return kind <= Patterns
+}
+
+// Take returns the census for calls such as EVAL. It blocks only if there are misses.
+// release must be called when the proposal has ended.
+func (t *Taker) Take(calls [][][]byte, missed Misses) (encoded []byte, release func()) {
 	source := t.Source()
 	if source == nil {
 		return nil, func() {}
 	}
-	if len(missed) == 0 && !slices.ContainsFunc(calls, func(args [][]byte) bool { return t.kindsOf(args) != 0 }) {
+	if len(missed.Questions) == 0 && !slices.ContainsFunc(calls, func(args [][]byte) bool { return t.kindsOf(args) != 0 }) {
 		return blank, func() {}
 	}
 	release = source.Hold()
 	limit, flags := smallTable, byte(0)
-	if len(missed) >= largeAfter {
+	questions := slices.Concat(missed.Questions...)
+	if len(missed.Questions) >= largeAfter && slices.ContainsFunc(questions, isCount) || missed.exhausted() {
 		limit = largeTable
 	}
-	if len(missed) >= finalAfter {
+	if missed.exhausted() {
 		flags |= final
 	}
-	questions := slices.Concat(missed...)
 	table, ok := source.Table(limit)
 	if ok {
 		flags |= complete
