@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -141,7 +142,33 @@ func (s *Scripts) Remember(args [][]byte) (call fsm.Call, ok bool) {
 	if p == nil || p.stored.Load() {
 		return fsm.Call{}, false
 	}
-	return fsm.Call{Args: [][]byte{[]byte("REMEMBERSCRIPT"), args[1]}}, true
+	return rememberCall(args[1]), true
+}
+
+// IsEvalRO reports whether a call brings a script that it cannot store, not even between writes in the log.
+func IsEvalRO(c fsm.Call) bool { return c.Script && c.Read && isOption(c.Args[0], "EVAL_RO") }
+
+// RememberAhead returns the calls that store the new scripts of EVAL_RO which later ones of these calls may look for.
+func (s *Scripts) RememberAhead(calls []fsm.Call) (store []fsm.Call) {
+	if !slices.ContainsFunc(calls, IsEvalRO) {
+		return nil
+	}
+	sought := false
+	for _, c := range slices.Backward(calls) {
+		sought = sought || FindsScripts(c)
+		if !sought || !IsEvalRO(c) {
+			continue
+		}
+		p := s.known(c.Args[1], nil)
+		if p == nil || !p.stored.Load() {
+			store = append(store, rememberCall(c.Args[1]))
+		}
+	}
+	return store
+}
+
+func rememberCall(text []byte) fsm.Call {
+	return fsm.Call{Args: [][]byte{[]byte("REMEMBERSCRIPT"), text}}
 }
 
 // compileScript compiles a script. A panic of the compiler is a bug that occurs on all nodes alike, before

@@ -78,9 +78,9 @@ func TestCheapReadsShareTheEntryOfTheirWrites(t *testing.T) {
 		lines = append(lines, "SET k v", "GET k", "HSET h f v", "HGETALL h", "EVAL_RO return(1) 0",
 			fmt.Sprintf("EVAL return(redis.call('incrby','n',%d)) 0", i))
 	}
-	for range 2 {
+	for _, want := range []uint64{2, 1} { // the first run also stores the script of EVAL_RO
 		_, entries := runPipeline(n, lines...)
-		if entries != 1 {
+		if entries != want {
 			t.Errorf("the pipeline has taken %d entries", entries)
 		}
 	}

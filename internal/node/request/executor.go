@@ -105,6 +105,7 @@ func NewExecutor(c Config) *Executor {
 // After command.ErrNoLeader, command.ErrStale, command.ErrClosed and command.ErrCorrupt nothing was executed. After
 // command.ErrUncertain the request must not be used again.
 func (e *Executor) Do(req *fsm.Request) error {
+	e.logScripts(e.table.Scripts().RememberAhead(req.Calls))
 	req.NoWrites = e.readOnly()
 	if req.NoWrites && slices.ContainsFunc(req.Calls, isScript) {
 		return e.runScriptsAsReads(req)
@@ -122,14 +123,13 @@ func (e *Executor) Do(req *fsm.Request) error {
 			return command.ErrNoLeader
 		}
 	}
-	logged := hasWrite(req)
-	req.Latest = req.Latest || logged // wherever its reads run
+	req.Latest = req.Latest || hasWrite(req) // wherever its reads run
 	if err := e.run(req); err != nil {
 		return err
 	}
 	e.hints.note(h, req)
 	e.publishKeyMisses(req)
-	if !logged {
+	if slices.ContainsFunc(req.Calls, command.IsEvalRO) {
 		e.storeScripts(req.Calls)
 	}
 	return nil
@@ -167,7 +167,7 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) || e.versions.MustAwait(req) ||
-		!e.servesAll(req.Calls) || e.firstCostly(req, req.Calls, false) >= 0 {
+		!e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) || e.firstCostly(req, req.Calls, false) >= 0 {
 		return nodeinfo.MustWait
 	}
 	e.bindToSlot(req)
@@ -223,13 +223,14 @@ func (e *Executor) runScriptsAsReads(req *fsm.Request) error {
 
 // storeScripts logs the scripts that ran as reads and are new to the cluster, so that EVALSHA finds them. The calls have been
 // executed whether or not this succeeds.
-func (e *Executor) storeScripts(calls []fsm.Call) {
-	store := e.newScripts(calls)
+func (e *Executor) storeScripts(calls []fsm.Call) { e.logScripts(e.newScripts(calls)) }
+
+func (e *Executor) logScripts(store []fsm.Call) {
 	if store == nil {
 		return
 	}
 	if err := e.run(&fsm.Request{Calls: store, Users: fsm.Unchecked}); err != nil {
-		e.logger.Warn("failed to store an executed script: EVALSHA may not find it", zap.Error(err))
+		e.logger.Warn("failed to store a script: EVALSHA may not find it", zap.Error(err))
 	}
 }
 
