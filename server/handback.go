@@ -253,5 +253,8 @@ func (s *session) export() *relay.Session {
 	for _, prefix := range s.cache.tracker.Prefixes() {
 		state.Prefixes = append(state.Prefixes, []byte(prefix))
 	}
+	for _, script := range s.sent.all {
+		state.Scripts = append(state.Scripts, []byte(script.text.Value()))
+	}
 	return state
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -23,4 +24,18 @@ func TestRedirectionEndsWithTheRelay(t *testing.T) {
 	reader.wantClosed()
 	receiver.wantClosed()
 	subscriber.wantClosed()
+}
+
+// ioredis sends the text of a script once for each connection.
+func TestReturningClientKeepsItsScripts(t *testing.T) {
+	behind, current := startServer(t, Config{}), startServer(t, Config{})
+	behind.relayTo(t, current)
+	behind.engine.behind.Store(true)
+	id, _ := strconv.ParseInt(strings.Trim(behind.dial(t).call("CLIENT", "ID"), ":\r\n"), 10, 64)
+	current.clients.find(id).sent.add([]byte("return 1"))
+	behind.engine.behind.Store(false)
+	eventually(t, "the client has returned", func() bool { return behind.clients.find(id) != nil })
+	if len(behind.clients.find(id).sent.all) != 1 {
+		t.Error("the script is forgotten")
+	}
 }

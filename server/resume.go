@@ -131,6 +131,9 @@ func (s *session) resume(state *relay.Session) {
 	s.profile.opened = time.Now().Add(-state.Age)
 	s.profile.labels = labels{name: state.Name, libName: state.LibName, libVersion: state.LibVersion,
 		noEvict: state.NoEvict, noTouch: state.NoTouch}
+	for _, text := range state.Scripts {
+		s.sent.add(text)
+	}
 	s.conn.In.Unread(state.Input)
 }
 

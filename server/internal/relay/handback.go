@@ -61,6 +61,7 @@ type Session struct {
 	Subscribed                bool           // the stand-in has its subscriptions
 	Tracking                  *tracking.Mode // nil while it is off
 	Prefixes                  [][]byte
+	Scripts                   [][]byte // which it has sent with EVAL, and may call by their digests at any shard
 
 	Input    []byte        // what the client has sent and was not executed
 	Wait     time.Duration // replaces the timeout of a blocking call at the start of Input, unless it is 0
