@@ -7,6 +7,7 @@
 //	link.go      Link, and the view
 //	report.go    the report of the own shard, and its watchers
 //	peer.go      the watch of another shard
+//	life.go      ends the streams to a node that falls silent
 //	hello.go     how a stream begins, and who may open one; the streams of clients
 //	call.go      requests and their handlers
 //	found.go     how a cluster becomes the home, or a shard
@@ -62,6 +63,8 @@ type Cluster interface {
 	// another member while no leader is known. about describes the client to the function that SetGuests has set there.
 	// If secret is set, the bytes may travel only over TLS. The connection is closed when contact to the node is lost.
 	Connect(ctx context.Context, to shard.ID, about []byte, secret bool) (net.Conn, error)
+	// ConnectAt is Connect to the member that listens for nodes at addr.
+	ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error)
 	// SetGuests sets the function that accepts such clients. take owns the connection unless it returns an error.
 	SetGuests(take func(from shard.ID, about []byte, client net.Conn) error)
 }

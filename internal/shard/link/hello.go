@@ -174,8 +174,22 @@ func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte, secret bo
 		return nil, err
 	}
 	if c == nil {
-		c = &contact{addr: l.cfg.Addr, ctx: l.ctx}
+		c = &contact{addr: l.cfg.Addr, life: p.own}
 	}
+	return p.connect(ctx, c, about, secret)
+}
+
+// ConnectAt is part of Cluster.
+func (l *Link) ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error) {
+	v := l.View()
+	if v == nil || v.Map.Shard(to) == nil {
+		return nil, ErrUnreachable
+	}
+	p := l.peerOf(v, to)
+	return p.connect(ctx, &contact{addr: addr, life: p.lifeOf(addr)}, about, false)
+}
+
+func (p *peer) connect(ctx context.Context, c *contact, about []byte, secret bool) (net.Conn, error) {
 	g, err := p.open(ctx, c, hello{Kind: kindClient, About: about}, secret)
 	if err != nil {
 		return nil, err

@@ -35,6 +35,11 @@ func (Off) Handle(string, Handler) {}
 // Call is part of Cluster.
 func (Off) Call(context.Context, shard.ID, string, []byte) ([]byte, error) { return nil, shard.ErrOff }
 
+// ConnectAt is part of Cluster.
+func (Off) ConnectAt(context.Context, shard.ID, string, []byte) (net.Conn, error) {
+	return nil, shard.ErrOff
+}
+
 // Connect is part of Cluster.
 func (Off) Connect(context.Context, shard.ID, []byte, bool) (net.Conn, error) {
 	return nil, shard.ErrOff

@@ -25,7 +25,7 @@ const (
 	warnAfter = 3 * time.Second
 	// idleMax and idleStreams bound the streams that are kept for later calls to a shard.
 	idleMax, idleStreams = 10 * time.Second, 16
-	// handshakesMax limits the concurrent handshakes with a shard. A node with too many closes the oldest ones, including
+	// handshakesMax limits the concurrent handshakes with a node. A node with too many closes the oldest ones, including
 	// those of Raft connections.
 	handshakesMax = 8
 )
@@ -34,26 +34,26 @@ const (
 // that node. The node's own shard has a peer too, which needs no watch.
 type peer struct {
 	identity
-	link       *Link
-	ctx        context.Context
-	cancel     context.CancelFunc
-	wake       chan struct{}
-	handshakes chan struct{}   // a semaphore
-	watched    bool            // guarded by Link.mu
-	lives      map[string]life // by address; owned by watch
+	link    *Link
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wake    chan struct{}
+	own     *life // of all nodes, if the shard is this node's own
+	watched bool  // guarded by Link.mu
 
 	mu      sync.Mutex
-	contact *contact      // nil: none
-	made    chan struct{} // closed when contact changes
-	hint    string        // the address of the last node that has connected from there
+	lives   map[string]*life // by address
+	contact *contact         // nil: none
+	made    chan struct{}    // closed when contact changes
+	hint    string           // the address of the last node that has connected from there
 }
 
 // contact is a node of another shard that is known to run.
 type contact struct {
+	*life
 	addr string
-	term uint64          // only for the node's own shard
-	ctx  context.Context // ends when the node falls silent
-	idle []idleStream    // guarded by peer.mu; the oldest first
+	term uint64       // only for the node's own shard
+	idle []idleStream // guarded by peer.mu; the oldest first
 }
 
 type idleStream struct {
@@ -62,9 +62,9 @@ type idleStream struct {
 }
 
 func newPeer(l *Link, id identity) *peer {
-	p := &peer{identity: id, link: l, wake: make(chan struct{}, 1), made: make(chan struct{}),
-		handshakes: make(chan struct{}, handshakesMax), lives: map[string]life{}}
+	p := &peer{identity: id, link: l, wake: make(chan struct{}, 1), made: make(chan struct{}), lives: map[string]*life{}}
 	p.ctx, p.cancel = context.WithCancel(l.ctx)
+	p.own = newLife(p.ctx)
 	context.AfterFunc(p.ctx, func() { p.setContact(nil) })
 	return p
 }
@@ -108,14 +108,14 @@ func (p *peer) awaitContact(ctx context.Context) (*contact, error) {
 // open opens a stream for a call or a client. If secret is set, the stream must have TLS.
 func (p *peer) open(ctx context.Context, c *contact, h hello, secret bool) (*transport.Guest, error) {
 	select {
-	case p.handshakes <- struct{}{}:
+	case c.handshakes <- struct{}{}:
 	case <-ctx.Done():
 		return nil, unreachable(context.Cause(ctx))
 	case <-c.ctx.Done():
 		return nil, ErrUnreachable
 	}
 	g, err := p.link.cfg.Network.Visit(ctx, c.addr)
-	if <-p.handshakes; err != nil {
+	if <-c.handshakes; err != nil {
 		return nil, unreachable(err)
 	}
 	if secret && !g.IsTLS() {
@@ -134,7 +134,7 @@ func (p *peer) followLeader(r *shard.Report, self uint64) {
 	switch c, _ := p.current(); {
 	case r.Up && r.Leader != self && r.Master() != nil:
 		if addr := r.Master().PeerAddr; c == nil || c.addr != addr || c.term != r.Term {
-			p.setContact(&contact{addr: addr, term: r.Term, ctx: p.ctx})
+			p.setContact(&contact{addr: addr, term: r.Term, life: p.own})
 		}
 	case c != nil:
 		p.setContact(nil)
@@ -259,8 +259,9 @@ func (p *peer) find(lost string) (*watch, error) {
 // listen follows a watch, and closes it. It returns a better one, or nil if the node has fallen silent.
 func (p *peer) listen(w *watch) (better *watch) {
 	defer w.Close()
-	defer context.AfterFunc(p.ctx, w.Close)()
-	p.setContact(&contact{addr: w.addr, ctx: p.lifeOf(w.addr)})
+	life := p.lifeOf(w.addr)
+	defer context.AfterFunc(life.ctx, w.Close)()
+	p.setContact(&contact{addr: w.addr, life: life})
 	for news, turn := true, 0; ; turn++ {
 		if news {
 			p.note(func(r *shard.Report) { *r = w.last.Report })
@@ -270,7 +271,7 @@ func (p *peer) listen(w *watch) (better *watch) {
 		}
 		var err error
 		if news, err = w.receive(); err != nil {
-			p.endLife(w.addr)
+			life.cancel()
 			return nil
 		}
 	}
@@ -297,25 +298,6 @@ func (p *peer) improve(w *watch, news bool, turn int) *watch {
 		return nil
 	}
 	return other
-}
-
-// life is the context of the clients at one node. They stay there when the watch moves to a new leader.
-type life struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-}
-
-func (p *peer) lifeOf(addr string) context.Context {
-	if _, ok := p.lives[addr]; !ok {
-		ctx, cancel := context.WithCancel(p.ctx)
-		p.lives[addr] = life{ctx, cancel}
-	}
-	return p.lives[addr].ctx
-}
-
-func (p *peer) endLife(addr string) {
-	p.lives[addr].cancel()
-	delete(p.lives, addr)
 }
 
 // takeIdle returns a stream that an earlier call has used, or nil.

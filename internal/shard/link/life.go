@@ -1,0 +1,52 @@
+package link
+
+import (
+	"context"
+	"time"
+
+	"redoubt/internal/await"
+)
+
+// life is what the streams to one node share. Clients stay at their node whichever node leads.
+type life struct {
+	ctx        context.Context // ends when the node falls silent
+	cancel     context.CancelFunc
+	handshakes chan struct{} // a semaphore
+}
+
+func newLife(ctx context.Context) *life {
+	l := &life{handshakes: make(chan struct{}, handshakesMax)}
+	l.ctx, l.cancel = context.WithCancel(ctx)
+	return l
+}
+
+// lifeOf returns the life of a node of another shard.
+func (p *peer) lifeOf(addr string) *life {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l := p.lives[addr]; l == nil || l.ctx.Err() != nil {
+		p.lives[addr] = newLife(p.ctx)
+		go p.guard(addr, p.lives[addr])
+	}
+	return p.lives[addr]
+}
+
+// guard ends a life when its node has been silent for silenceMax. Subscribers and client caches only listen, so nothing else
+// tells them of a follower that is frozen.
+func (p *peer) guard(addr string, l *life) {
+	defer l.cancel()
+	heard := time.Now()
+	if w, err := p.openWatch(addr); err == nil {
+		context.AfterFunc(l.ctx, w.Close)
+		for err == nil {
+			heard = time.Now()
+			_, err = w.receive()
+		}
+	}
+	p.mu.Lock()
+	if p.lives[addr] == l {
+		delete(p.lives, addr)
+	}
+	p.mu.Unlock()
+	await.Sleep(l.ctx, silenceMax-time.Since(heard)) // the last replies of a node that has stopped may be under way
+}
