@@ -20,7 +20,7 @@ func (s *Server) handlers(status nodeinfo.Status) map[string]handler {
 	cluster := &topologyCommands{engine: s.engine, tracker: s.topology, source: s.source, modes: g.modes, nodeID: status.NodeID,
 		clusterID: status.ClusterID, masterName: cfg.SentinelMaster, listeners: []string{cfg.Listen, cfg.TLS.Listen}}
 	all := map[string]handler{
-		"MULTI": multi, "EXEC": execQueued, "DISCARD": discard, "WATCH": watchKeys, "UNWATCH": unwatch,
+		"MULTI": multi, "EXEC": execUnlessPassing, "DISCARD": discard, "WATCH": watchKeys, "UNWATCH": unwatch,
 		"SYNC": fullSync, "PSYNC": partialSync, "REPLCONF": replConf,
 		"SCRIPT DEBUG": scriptDebug, "SCRIPT KILL": scriptKill, "FUNCTION KILL": functionKill, "FUNCTION STATS": functionStats,
 		"FT.CURSOR READ": func(c *session, args [][]byte) resp.Reply { return g.cursors.Read(c.who.Name(), args) },

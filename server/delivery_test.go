@@ -80,3 +80,23 @@ func TestSubscribeWaitsWhileLoading(t *testing.T) {
 	s.engine.behind.Store(false)
 	c.want(subscribed("subscribe", "a", 1))
 }
+
+func TestQueuedSubscribeGetsNoPassingError(t *testing.T) {
+	s := startServer(t, Config{})
+	s.engine.behind.Store(true)
+	c := s.dial(t)
+	c.send(request("MULTI") + request("SUBSCRIBE", "a"))
+	c.want("+OK\r\n")
+	s.engine.behind.Store(false)
+	c.want("+QUEUED\r\n")
+	writer := s.dial(t)
+	writer.send(request("MULTI") + request("SET", "k", "v") + request("SUBSCRIBE", "a"))
+	writer.want("+OK\r\n+QUEUED\r\n+QUEUED\r\n")
+	s.engine.mu.Lock()
+	s.engine.err = command.ErrNoLeader
+	s.engine.mu.Unlock()
+	for _, c := range []*client{c, writer} {
+		c.send(request("EXEC"))
+		c.wantClosed()
+	}
+}

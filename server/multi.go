@@ -49,9 +49,11 @@ func unwatch(s *session, _ [][]byte) resp.Reply {
 	return resp.OK
 }
 
+const abortedBecause = "EXECABORT Transaction discarded because of: "
+
 // aborted is the reply of an EXEC that executes nothing.
 func aborted(why resp.Reply) resp.Reply {
-	return resp.NewError("EXECABORT Transaction discarded because of: " + strings.TrimPrefix(why.Text, "ERR "))
+	return resp.NewError(abortedBecause + strings.TrimPrefix(why.Text, "ERR "))
 }
 
 func watchKeys(s *session, args [][]byte) resp.Reply {
@@ -105,7 +107,7 @@ func (s *session) enqueue(first *route, commands []redcon.Command) (n int) {
 	}
 }
 
-// execQueued implements EXEC. The queued calls on the keyspace go to the engine as one request. The handlers of the
+// execQueued executes a transaction. The queued calls on the keyspace go to the engine as one request. The handlers of the
 // other calls run afterwards, so that none of them has run if the engine refuses the request.
 func execQueued(s *session, _ [][]byte) resp.Reply {
 	t, g := &s.multi, s.gateway

@@ -81,9 +81,8 @@ func TestTransactionFails(t *testing.T) {
 	} {
 		s := startServer(t, Config{})
 		c := s.dial(t)
-		c.send(request("MULTI") + request("CLIENT", "SETNAME", "me") + request("SET", "a", "1") + request("SUBSCRIBE", "c") +
-			request("SELECT", "2"))
-		c.want("+OK\r\n" + strings.Repeat(queuedLine, 4))
+		c.send(request("MULTI") + request("CLIENT", "SETNAME", "me") + request("SET", "a", "1") + request("SELECT", "2"))
+		c.want("+OK\r\n" + strings.Repeat(queuedLine, 3))
 		s.engine.mu.Lock()
 		s.engine.err = test.err
 		s.engine.mu.Unlock()

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"redoubt/internal/await"
@@ -23,12 +25,27 @@ var passingErrors = nameSet("CLUSTERDOWN", "LOADING", "MASTERDOWN", "TRYAGAIN")
 
 // hangsUpOn reports whether a subscription must not get a refusal, and ends the session if so.
 func (s *session) hangsUpOn(refusal *resp.Reply) bool {
-	if !refusal.IsError() || s.multi.open || refusal.Text == errRemoved.Text {
+	if !refusal.IsError() || refusal.Text == errRemoved.Text {
 		return false
 	}
 	passes := passingErrors[stats.ErrorCode(refusal.Text)] || s.gateway.ctx.Err() != nil
 	s.leaving = s.leaving || passes
+	if passes && s.multi.executing { // the reply to EXEC has begun
+		s.life.kill()
+	}
 	return passes
+}
+
+// execUnlessPassing implements EXEC. A transaction with a subscription gets no error that will pass either.
+func execUnlessPassing(s *session, args [][]byte) resp.Reply {
+	subscribes := slices.ContainsFunc(s.multi.queue, func(q queuedCall) bool { return q.route.subscribes })
+	reply := execQueued(s, args)
+	cause := reply
+	cause.Text = strings.TrimPrefix(reply.Text, abortedBecause)
+	if subscribes && s.hangsUpOn(&cause) {
+		return resp.Reply{}
+	}
+	return reply
 }
 
 // pauseBefore pauses between two attempts. It returns false if the deadline has passed or the client has left.
@@ -42,7 +59,7 @@ func (s *session) pauseBefore(deadline time.Time) bool {
 func (s *session) readmitSubscription(args [][]byte, refusal resp.Reply) (*route, resp.Reply) {
 	g := s.gateway
 	r := g.routes.of(g.table.Lookup(args[0]))
-	if r == nil || !r.subscribes || s.multi.open {
+	if r == nil || !r.subscribes {
 		return nil, refusal
 	}
 	r = nil
