@@ -163,6 +163,7 @@ func (a *applier) endBatch() {
 func (a *applier) apply(e *Entry) error {
 	a.executing.Store(e.Index)
 	defer a.executing.Store(0)
+	earlier := len(a.tx.events.effects.Messages)
 	a.beginEntry(e)
 	tx := a.tx
 	for i := range e.Batches {
@@ -183,6 +184,9 @@ func (a *applier) apply(e *Entry) error {
 		if err = cmp.Or(err, tx.rows.Err()); err != nil { // a transaction that has panicked returns no error
 			return err
 		}
+	}
+	for i := earlier; i < len(tx.events.effects.Messages); i++ {
+		tx.events.effects.Messages[i].Index = e.Index
 	}
 	tx.entry.lasting = nil // the state may have dropped the value by the time of the next entry
 	tx.changes.UpdatePageSums(tx.ks)

@@ -69,8 +69,9 @@ type Changed struct {
 // Message is a message for the subscribers of a channel.
 type Message struct {
 	Channel, Text []byte
-	Shard         bool // Channel is a shard channel
-	LocalOnly     bool // published by a read between writes: the Observer has to send it to the other nodes
+	Shard         bool   // Channel is a shard channel
+	LocalOnly     bool   // published by a read between writes: the Observer has to send it to the other nodes
+	Index         uint64 // of the log entry, in Effects
 }
 
 // Tracer learns which commands the scripts of a request call, on the node that was asked. Its methods must not

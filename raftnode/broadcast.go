@@ -41,6 +41,13 @@ type BroadcastHandler interface {
 	Lost(from uint64)
 }
 
+// NumberedHandler is a BroadcastHandler that also wants the numbers of messages, which are the same at all members.
+type NumberedHandler interface {
+	// HeardNumbered follows Heard, and is also called for a pulse. run identifies the process of the sender, and first is
+	// the number of the first message. No message of that run with a lower number comes later.
+	HeardNumbered(from, run, first uint64, messages [][]byte)
+}
+
 // broadcaster sends broadcasts. It has its own goroutine, so that messages that arrive while it sends one frame go into
 // the next. The loop calls tick; add and notify may be called from any goroutine.
 type broadcaster struct {
@@ -66,7 +73,7 @@ type broadcaster struct {
 }
 
 // add implements Group.Broadcast.
-func (b *broadcaster) add(message []byte) {
+func (b *broadcaster) add(message []byte) (number uint64) {
 	b.mu.Lock()
 	switch {
 	case b.frame == nil:
@@ -79,9 +86,11 @@ func (b *broadcaster) add(message []byte) {
 	if b.first <= b.next {
 		b.frame = appendBytes(b.frame, message)
 	}
+	number = b.next
 	b.next++
 	b.mu.Unlock()
 	b.wake.notify()
+	return number
 }
 
 func (b *broadcaster) nextNumber() uint64 {

@@ -220,6 +220,9 @@ func (b *broadcastReceiver) deliver(from uint64, terms *deliveryTerms, r reader,
 	if len(messages) > 0 {
 		b.handler.Heard(from, messages)
 	}
+	if h, ok := b.handler.(NumberedHandler); ok {
+		h.HeardNumbered(from, run, first, messages)
+	}
 	if terms != nil && terms.wantsReceipt {
 		b.sendReceipt(from, s, terms.applied, passedOn)
 	}

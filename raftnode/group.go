@@ -208,6 +208,11 @@ func (g *Group) MakeSnapshot() (Position, error) { return g.snapshots.create() }
 // Broadcast sends a message to all other members. It does not block and does not retain message.
 func (g *Group) Broadcast(message []byte) { g.broadcaster.add(message) }
 
+// BroadcastNumbered is Broadcast, and returns what a NumberedHandler at the other members learns about the message.
+func (g *Group) BroadcastNumbered(message []byte) (run, number uint64) {
+	return g.peers.process.run, g.broadcaster.add(message)
+}
+
 // Notify is Broadcast for a message that may be lost without a report, and may be reordered with other messages.
 func (g *Group) Notify(message []byte) { g.broadcaster.notify(message) }
 

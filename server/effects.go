@@ -9,6 +9,7 @@ import (
 	"redoubt/server/internal/access"
 	"redoubt/server/internal/blocking"
 	"redoubt/server/internal/contention"
+	"redoubt/server/internal/pubsub"
 	"redoubt/server/internal/tracking"
 )
 
@@ -26,13 +27,16 @@ type effects struct {
 // Wants is part of fsm.Observer.
 func (e *effects) Wants() fsm.Wants {
 	return fsm.Wants{Keys: e.queues.Count() > 0 || e.tracking.Clients() > 0 || e.absentKeys.Count() > 0,
-		Messages: e.broker.local.Any()}
+		Messages: e.broker.local.Any() || e.broker.feeds.Load()}
 }
 
 // Applied is part of fsm.Observer.
 func (e *effects) Applied(done *fsm.Effects) {
 	for _, m := range done.Messages {
 		e.broker.deliver(m)
+		if !m.LocalOnly && e.broker.feeds.Load() {
+			e.broker.feed.Logged(m.Index, kindOf(m), m.Channel, m.Text)
+		}
 	}
 	if done.Left != nil {
 		e.broker.local.EndShardChannels(func(channel string) bool { return done.Left.Has(fsm.Slot([]byte(channel))) })
@@ -84,6 +88,21 @@ func (b *broadcasts) Heard(from uint64, messages [][]byte) {
 	if waits != nil {
 		b.queues.Heard(from, waits)
 	}
+}
+
+// HeardNumbered is part of raftnode.NumberedHandler. It also gets the messages that this node publishes.
+func (b *broadcasts) HeardNumbered(from, run, first uint64, messages [][]byte) {
+	if !b.broker.feeds.Load() {
+		return
+	}
+	stamp := pubsub.Stamp{Source: run, Number: first}
+	for _, data := range messages {
+		stamp.Number++
+		if m, ok := command.DecodeMessage(data); ok {
+			b.broker.feed.Heard(from, stamp, kindOf(m), m.Channel, m.Text)
+		}
+	}
+	b.broker.feed.Passed(from, stamp)
 }
 
 // Lost is part of command.BroadcastHandler.

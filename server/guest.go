@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/access"
+	"redoubt/server/internal/mirror"
 	"redoubt/server/internal/relay"
 	"redoubt/server/internal/syntax"
 	"redoubt/server/internal/tracking"
@@ -71,6 +72,10 @@ func (s *session) becomeGuest() {
 	}
 	s.out.SetProtocol(min(max(int(s.relayed.Proto), 2), 3))
 	s.options.kind, s.profile.labels.name = kindData, guest.Name
+	if guest.Mirror {
+		s.subs.broker.feeds.Store(true)
+		s.subs.all = s.subs.broker.feed.Mirrors
+	}
 }
 
 // asGuest describes the client of a session for relay.Visit.
@@ -111,6 +116,8 @@ func (s *session) controlGuest(verb string, args [][]byte) resp.Reply {
 	switch {
 	case verb == "ID":
 		return resp.NewInt(s.id)
+	case verb == mirror.VerbPosition, verb == mirror.VerbBarrier:
+		return s.feedPosition(verb == mirror.VerbBarrier)
 	case verb == router.VerbBegin:
 		return s.beginGuestCalls(args)
 	case verb == router.VerbSlots && g.state.shards.View() != nil:

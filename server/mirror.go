@@ -48,11 +48,19 @@ func (s *session) openMirror() resp.Reply {
 	return resp.Reply{}
 }
 
-// repeat repeats a change of subscriptions at the other shards.
-func (s *subscriptions) repeat(word string, names [][]byte) {
-	if m := s.mirror.Load(); m != nil {
-		m.Repeat(append([][]byte{[]byte(word)}, names...))
+// feedPosition implements mirror.VerbPosition and mirror.VerbBarrier.
+func (s *session) feedPosition(barrier bool) resp.Reply {
+	b := s.subs.broker
+	if barrier {
+		if _, err := b.deliveries.Attend(); err != nil {
+			return s.gateway.failures.reply(err)
+		}
 	}
+	var nodes []uint64
+	for _, m := range s.gateway.state.engine.Members() {
+		nodes = append(nodes, m.ID)
+	}
+	return resp.NewBulk(b.feed.Position(nodes))
 }
 
 // closeMirror ends the guest sessions of the subscriber.
@@ -66,13 +74,14 @@ func (s *subscriptions) closeMirror() {
 func (s *subscriptions) Disconnect() { s.life.kill() }
 
 // checkMirrors disconnects the subscribers whenever the cluster gets a shard whose messages they would miss, until the
-// context is done.
-func (r *registry) checkMirrors(ctx context.Context, shards link.Cluster) {
+// context is done. It also starts the feed for the subscribers of that shard.
+func (r *registry) checkMirrors(ctx context.Context, shards link.Cluster, b *broker) {
 	var checked []shard.ID
 	for {
 		changed := shards.Changed()
 		if ids := mirror.Others(shards.View()); !slices.Equal(ids, checked) {
 			checked = ids
+			b.feeds.Store(true)
 			for _, c := range r.all() {
 				if m := c.subs.mirror.Load(); m != nil {
 					m.Check(ids)

@@ -19,6 +19,8 @@ type broker struct {
 	local  *pubsub.Subscriptions // of the clients on data ports
 	events *pubsub.Subscriptions // of the clients on Sentinel ports, who get Sentinel events and nothing else
 	remote *pubsub.Remote        // the subscriptions on other nodes
+	feed   *pubsub.Feed          // for the subscribers of other shards
+	feeds  atomic.Bool           // there are or were other shards, so feed follows all messages
 
 	broadcast    func(message []byte)
 	deliveries   command.Deliveries
@@ -31,7 +33,13 @@ func newBroker(broadcast func(message []byte), deliveries command.Deliveries, se
 	b.remote = pubsub.NewRemote(b.local, func(message []byte) {
 		broadcast(append([]byte{command.MessageAboutSubscriptions}, message...))
 	})
+	b.feed = pubsub.NewFeed(b.remote)
 	return b
+}
+
+// names returns the channels that match a pattern, and have clients or mirrors at this node. It may have duplicates.
+func (b *broker) names(kind pubsub.Kind, pattern []byte) []string {
+	return append(b.local.Names(kind, pattern), b.feed.Mirrors.Names(kind, pattern)...)
 }
 
 func (b *broker) subscriptionsFor(sentinelPort bool) *pubsub.Subscriptions {
@@ -147,8 +155,8 @@ func (h *pubsubCommands) addSubscriptions(s *session, kind pubsub.Kind, word str
 	s.subs.change(true, kind, word, names, s.multi.executing, func() {
 		if s.work.stillAttends != nil && !s.work.stillAttends() {
 			s.life.kill()
-		} else if len(mirrored) > 0 {
-			s.subs.repeat(word, mirrored)
+		} else if m := s.subs.mirror.Load(); m != nil && len(mirrored) > 0 {
+			m.Subscribe(kind, mirrored)
 		}
 	})
 	if v := s.gateway.state.shards.View(); ofSlot && v != nil && !v.Owned.Has(fsm.Slot(names[0])) { // it has left since checkServed
@@ -163,8 +171,9 @@ func (h *pubsubCommands) addSubscriptions(s *session, kind pubsub.Kind, word str
 // unsubscribe returns the handler of UNSUBSCRIBE or a variant. Without names it ends all subscriptions of the kind.
 func (h *pubsubCommands) unsubscribe(kind pubsub.Kind, word string) handler {
 	return func(s *session, args [][]byte) resp.Reply {
-		if mirrored := s.mirroredNames(kind, args[1:]); len(mirrored) > 0 || len(args) == 1 {
-			s.subs.repeat(word, mirrored) // first, so that no message follows the confirmation
+		mirrored := s.mirroredNames(kind, args[1:])
+		if m := s.subs.mirror.Load(); m != nil && (len(mirrored) > 0 || len(args) == 1) {
+			m.Unsubscribe(kind, mirrored) // first, so that no message follows the confirmation
 		}
 		s.subs.change(false, kind, word, args[1:], s.multi.executing, func() {
 			if !s.subs.Subscribed() {
@@ -226,7 +235,7 @@ func (h *pubsubCommands) channels(kind pubsub.Kind) handler {
 		if s.seesOneNode() {
 			return resp.BulkArray(h.broker.local.OwnNames(kind, pattern))
 		}
-		return resp.BulkArray(mergeNames(h.broker.local.Names(kind, pattern), h.peers.ask(s, args, nil)))
+		return resp.BulkArray(mergeNames(h.broker.names(kind, pattern), h.peers.ask(s, args, nil)))
 	}
 }
 

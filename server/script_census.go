@@ -11,7 +11,7 @@ import (
 // censusSource tells scripts about the subscribers of all nodes. It implements census.Source.
 type censusSource struct {
 	*pubsub.Remote
-	local  *pubsub.Subscriptions
+	broker *broker
 	ctx    context.Context // done when the server closes
 	engine relay.Engine
 }
@@ -23,5 +23,5 @@ func (s censusSource) Names(kind census.Kind, pattern string) []string {
 		own, subcommand = pubsub.ShardChannels, "SHARDCHANNELS"
 	}
 	args := [][]byte{[]byte("PUBSUB"), []byte(subcommand), []byte(pattern)}
-	return mergeNames(s.local.Names(own, args[2]), relay.CallAll(s.ctx, s.engine, s.Nodes(), relay.Client{Plain: true}, args))
+	return mergeNames(s.broker.names(own, args[2]), relay.CallAll(s.ctx, s.engine, s.Nodes(), relay.Client{Plain: true}, args))
 }

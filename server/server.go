@@ -110,7 +110,7 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	offerSettings(engine, s.params.SettingsIn(cfg.Parameters, s.log), s.log)
 	routes.build(s.handlers(status), cfg.Handlers)
 	connectScripts(table, clock, s.log)
-	table.Scripts().Census.SetSource(censusSource{s.broker.remote, s.broker.local, s.ctx, engine})
+	table.Scripts().Census.SetSource(censusSource{s.broker.remote, s.broker, s.ctx, engine})
 	engine.Observe(&effects{queues, s.tracking, s.absentKeys, s.broker, users, s.clients, s.log})
 	engine.Listen(&broadcasts{queues, s.contention, s.broker, s.clients, s.log})
 	engine.SetRelayed(s.acceptor.takeRelayed)
@@ -175,7 +175,7 @@ func (s *Server) startWhenOpen() {
 	go s.state.watchRemoval(s.ctx, s.log)
 	go s.source.follower.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
-	go s.clients.checkMirrors(s.ctx, s.state.shards)
+	go s.clients.checkMirrors(s.ctx, s.state.shards, s.broker)
 }
 
 // Close ends all connections at once.

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/node/settings"
+	"redoubt/raftnode"
 )
 
 // hub connects the sources of messages and effects, which are the state machine and the other nodes, with their receivers, which
@@ -15,9 +17,10 @@ type hub struct {
 
 	self  uint64
 	group interface { // set before the first message
-		Broadcast(message []byte)
+		BroadcastNumbered(message []byte) (run, number uint64)
 		Notify(message []byte)
 	}
+	sending     sync.Mutex // keeps published messages in the order of their numbers
 	subscribers subscribers
 	settings    *settings.Offer
 	observer    atomic.Pointer[fsm.Observer]             // the server; nil: none
@@ -30,7 +33,29 @@ func (h *hub) broadcast(message []byte) {
 	if len(message) > 0 && (message[0] == command.MessageAboutSubscriptions || message[0] == command.MessageAboutWatches) {
 		h.group.Notify(message)
 	} else {
-		h.group.Broadcast(message)
+		h.send(message)
+	}
+}
+
+// send broadcasts a message, and tells the server its number if it is a published one. The senders of other messages may hold
+// locks of the server.
+func (h *hub) send(message []byte) {
+	if _, published := command.DecodeMessage(message); !published {
+		h.group.BroadcastNumbered(message)
+		return
+	}
+	h.sending.Lock()
+	defer h.sending.Unlock()
+	run, number := h.group.BroadcastNumbered(message)
+	h.HeardNumbered(h.self, run, number, [][]byte{message})
+}
+
+// HeardNumbered is part of raftnode.NumberedHandler.
+func (h *hub) HeardNumbered(from, run, first uint64, messages [][]byte) {
+	if l := h.listener.Load(); l != nil {
+		if handler, ok := (*l).(raftnode.NumberedHandler); ok {
+			handler.HeardNumbered(from, run, first, messages)
+		}
 	}
 }
 
@@ -42,7 +67,7 @@ func (h *hub) publish(m fsm.Message) (received int) {
 	if l := h.listener.Load(); l != nil {
 		(*l).Heard(h.self, [][]byte{message})
 	}
-	h.group.Broadcast(message)
+	h.send(message)
 	return received
 }
 
@@ -121,5 +146,5 @@ func (n *Node) Broadcast(message []byte) { n.hub.broadcast(message) }
 // receive it too.
 func (n *Node) BroadcastFromClient(message []byte) {
 	n.hub.subscribers.publishEncoded(message)
-	n.group.Broadcast(message)
+	n.hub.send(message)
 }

@@ -30,8 +30,12 @@ func (s *recordingSubscriber) Receive(m fsm.Message) (bool, error) {
 // countingPeers counts the messages that are sent to other nodes.
 type countingPeers struct{ broadcasts, notices int }
 
-func (p *countingPeers) Broadcast([]byte) { p.broadcasts++ }
-func (p *countingPeers) Notify([]byte)    { p.notices++ }
+func (p *countingPeers) BroadcastNumbered([]byte) (run, number uint64) {
+	p.broadcasts++
+	return 1, uint64(p.broadcasts)
+}
+
+func (p *countingPeers) Notify([]byte) { p.notices++ }
 
 func TestHub(t *testing.T) {
 	peers, s := new(countingPeers), &recordingSubscriber{ended: make(chan error, 1)}

@@ -53,7 +53,7 @@ var rules = map[string]rule{
 	"server/internal/access":     {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/nodeinfo", "internal/resp"}, outside: []string{"go.uber.org/zap"}},
 	"server/internal/clientlist": {inside: []string{"fsm", "internal/acl", "internal/resp", "server/internal/syntax"}},
 	"server/internal/migrate":    {inside: []string{"internal/command", "internal/dial", "internal/resp", "server/internal/syntax"}},
-	"server/internal/mirror":     {inside: []string{"internal/resp", "internal/shard", "server/internal/connection", "server/internal/relay"}, outside: []string{"github.com/tidwall/redcon"}},
+	"server/internal/mirror":     {inside: []string{"internal/await", "internal/gate", "internal/resp", "internal/shard", "server/internal/connection", "server/internal/pubsub", "server/internal/relay"}, outside: []string{"github.com/tidwall/redcon"}},
 	"server/internal/monitor":    {inside: []string{"internal/await", "server/internal/connection", "server/internal/relay"}},
 	"server/internal/output":     {inside: []string{"internal/command", "internal/resp", "server/internal/connection", "server/internal/quota"}},
 	"server/internal/params":     {inside: []string{"fsm", "internal/atomicfile", "internal/command", "internal/conffile", "internal/glob", "internal/nodeinfo", "internal/resp", "internal/words", "server/internal/connection", "server/internal/syntax"}, outside: []string{"go.uber.org/zap"}},

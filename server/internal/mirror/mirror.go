@@ -1,40 +1,64 @@
-// Package mirror repeats the subscriptions of a client at the other shards, through one guest session at each. A message
-// then stays in the shard where it was published, which also counts all its receivers.
+// Package mirror repeats the subscriptions of a client at the other shards. A message then stays in the shard where it was
+// published, which also counts all its receivers.
 //
-// A client that may have missed a message is disconnected, as within one shard. That happens when a guest session ends,
+// The client has a team of guest sessions at each shard, one at each voter. All get the same messages with the same stamps.
+// One of them, the lead, delivers to the client. The others keep what it has not delivered yet, so any of them can take over
+// at any time. A shard below gate.AcknowledgedMessages has no stamps, and gets a team of one.
+//
+// A client that may have missed a message is disconnected, as within one shard. That happens when no guest can take over,
 // and when the cluster gets a shard at which the client has none.
 package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/tidwall/redcon"
-
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 	"redoubt/internal/shard"
 	"redoubt/server/internal/connection"
+	"redoubt/server/internal/pubsub"
 	"redoubt/server/internal/relay"
 )
 
 const (
-	// timeout bounds the opening of the guest sessions, and each change of their subscriptions.
+	// timeout bounds the opening of a guest session, and each of its answers.
 	timeout = 10 * time.Second
-	// readBytes is the size of the buffer for the messages of a guest session, unless a message needs more.
-	readBytes = 4 << 10
+	// patience is how long the client waits for one node of a shard if another could serve it.
+	patience = time.Second
+	// namesPerCall bounds the calls with which a new guest subscribes.
+	namesPerCall = 1024
 )
+
+// Verbs of relay.GuestCommand. Both return pubsub.Feed.Position, and VerbBarrier passes a read barrier first.
+const (
+	VerbPosition = "POSITION"
+	VerbBarrier  = "BARRIER"
+)
+
+// The words of the protocol, by pubsub.Kind.
+var (
+	subscribeWords   = []string{"subscribe", "psubscribe", "ssubscribe"}
+	unsubscribeWords = []string{"unsubscribe", "punsubscribe", "sunsubscribe"}
+	messageWords     = []string{"message", "pmessage", "smessage"}
+)
+
+var errReportChanged = errors.New("its members were not known yet")
 
 // Shards is the part of link.Cluster that a Mirror needs.
 type Shards interface {
 	relay.Shards
+	ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error)
 	View() *shard.View
+	Changed() <-chan struct{}
 }
 
 // Client is the subscriber. Any goroutine may call its methods, which must not wait.
@@ -47,17 +71,17 @@ type Client interface {
 // Mirror has the guest sessions of one subscriber. It belongs to the goroutine of the client, except for Check.
 type Mirror struct {
 	shards Shards
+	about  relay.Client
 	client Client
-	events bool     // the client gets the keyspace events of other shards
-	guests []*guest // ordered by shard; immutable
-	closed atomic.Bool
-}
+	events bool    // the client gets the keyspace events of other shards
+	teams  []*team // ordered by shard; immutable
+	ctx    context.Context
+	cancel context.CancelFunc
 
-// guest is the session at one shard.
-type guest struct {
-	shard  shard.ID
-	conn   net.Conn
-	marked chan struct{} // receives when the session has answered a marker; closed when the session has ended
+	mu         sync.Mutex
+	opened     bool
+	subscribed map[pubsub.Key]bool
+	ending     []byte // the call of an Unsubscribe in progress, or nil
 }
 
 // Others returns the shards at which a subscriber needs a guest session. v may be nil.
@@ -73,50 +97,90 @@ func Others(v *shard.View) (ids []shard.ID) {
 	return ids
 }
 
-// Open opens a guest session at each other shard, of which there may be none. about describes the client, and events
-// says whether it gets the keyspace events of those shards.
+// voters returns the addresses of the voters of a shard that run, or nil if the shard is not known to have stamps.
+func voters(v *shard.View, id shard.ID) (addrs []string) {
+	if v == nil || v.Report(id) == nil || v.Report(id).Version < gate.AcknowledgedMessages {
+		return nil
+	}
+	for _, m := range v.Report(id).Members {
+		if m.Voter && m.Up {
+			addrs = append(addrs, m.PeerAddr)
+		}
+	}
+	return addrs
+}
+
+// Open opens guest sessions at each other shard, of which there may be none. about describes the client, and events
+// says whether it gets the keyspace events of those shards. ctx bounds only the opening.
 func Open(ctx context.Context, shards Shards, about relay.Client, client Client, events bool) (*Mirror, error) {
-	m := &Mirror{shards: shards, client: client, events: events}
-	ids := Others(shards.View())
-	if len(ids) == 0 {
-		return m, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	about.Proto = 2 // the client may change its protocol at any time, so messages are encoded here
-	errs := make([]error, len(ids))
-	var opening sync.WaitGroup
-	for i, id := range ids {
-		g := &guest{shard: id, marked: make(chan struct{}, 1)}
-		m.guests = append(m.guests, g)
-		opening.Go(func() { g.conn, _, errs[i] = relay.Visit(ctx, shards, id, about) })
+	m := &Mirror{shards: shards, about: about, client: client, events: events, subscribed: map[pubsub.Key]bool{}}
+	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	defer context.AfterFunc(ctx, m.Close)()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, id := range Others(shards.View()) {
+		m.teams = append(m.teams, m.newTeam(id))
 	}
-	opening.Wait()
-	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
-		m.Close()
-		return nil, fmt.Errorf("shard %d: %w", ids[i], errs[i])
+	for _, t := range m.teams {
+		t.wait(nil, func() bool { return t.lead != nil })
 	}
-	for _, g := range m.guests {
-		go m.receive(g)
+	for _, t := range m.teams {
+		if t.isLost() || ctx.Err() != nil || !t.stamped && voters(shards.View(), t.shard) != nil {
+			m.Close()
+			return nil, fmt.Errorf("shard %d: %w", t.shard, cmp.Or(t.failure, ctx.Err(), errReportChanged))
+		}
+		go t.keep()
 	}
+	m.opened = true
 	return m, nil
 }
 
-// Close ends the guest sessions.
-func (m *Mirror) Close() {
-	m.closed.Store(true)
-	for _, g := range m.guests {
-		if g.conn != nil {
-			_ = g.conn.Close()
-		}
+func (m *Mirror) newTeam(id shard.ID) *team {
+	addrs := voters(m.shards.View(), id)
+	t := &team{mirror: m, shard: id, stamped: addrs != nil, seen: position{}, progress: make(chan struct{}, 1), work: make(chan struct{}, 1)}
+	if !t.stamped {
+		t.add("")
 	}
+	for _, addr := range addrs {
+		t.add(addr)
+	}
+	return t
 }
 
-// Check disconnects the client unless it has a guest session at each of these shards. Any goroutine may call it.
+// visit opens a session with stamps at a node, or one without them at the leader if addr is empty.
+func (m *Mirror) visit(ctx context.Context, id shard.ID, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	about, to := m.about, relay.Shards(m.shards)
+	if addr != "" {
+		about.Guest = new(*about.Guest)
+		about.Guest.Mirror = true
+		to = oneNode{m.shards, addr}
+	}
+	conn, _, err := relay.Visit(ctx, to, id, about)
+	return conn, err
+}
+
+// oneNode is a relay.Shards that connects to a given node.
+type oneNode struct {
+	shards Shards
+	addr   string
+}
+
+// Connect is part of relay.Shards.
+func (n oneNode) Connect(ctx context.Context, to shard.ID, about []byte, _ bool) (net.Conn, error) {
+	return n.shards.ConnectAt(ctx, to, n.addr, about)
+}
+
+// Close ends the guest sessions.
+func (m *Mirror) Close() { m.cancel() }
+
+// Check disconnects the client unless it has guest sessions at each of these shards. Any goroutine may call it.
 func (m *Mirror) Check(ids []shard.ID) {
-	rest := m.guests
+	rest := m.teams
 	for _, id := range ids {
-		at := slices.IndexFunc(rest, func(g *guest) bool { return g.shard == id })
+		at := slices.IndexFunc(rest, func(t *team) bool { return t.shard == id })
 		if at < 0 {
 			m.fail()
 			return
@@ -126,89 +190,87 @@ func (m *Mirror) Check(ids []shard.ID) {
 }
 
 func (m *Mirror) fail() {
-	if !m.closed.Load() {
+	if m.ctx.Err() == nil {
 		m.client.Disconnect()
 	}
 }
 
-// Repeat has all guest sessions execute SUBSCRIBE, UNSUBSCRIBE or a variant, and waits until they have. The client has
-// then been given all messages that preceded the change. A session that does not answer is ended.
-func (m *Mirror) Repeat(args [][]byte) {
-	if len(m.guests) == 0 {
+// Subscribe subscribes at all shards, and waits until they count the client.
+func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
+	if len(m.teams) == 0 {
 		return
 	}
-	request := connection.AppendRequest(nil, args)
-	request = connection.AppendRequest(request, [][]byte{[]byte(relay.GuestCommand), []byte("ID")}) // the marker
-	deadline := time.Now().Add(timeout)
-	for _, g := range m.guests {
-		_ = g.conn.SetDeadline(deadline)
-		if _, err := g.conn.Write(request); err != nil {
-			_ = g.conn.Close()
-		}
+	m.mu.Lock()
+	for _, name := range names {
+		m.subscribed[pubsub.KeyOf(kind, string(name))] = true
 	}
-	for _, g := range m.guests {
-		<-g.marked
+	m.mu.Unlock()
+	m.repeat(appendCall(nil, subscribeWords[kind], names))
+}
+
+// Unsubscribe ends subscriptions, or all of the kind if there are no names. The client has then been given their last messages.
+func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
+	if len(m.teams) == 0 {
+		return
+	}
+	call := appendCall(nil, unsubscribeWords[kind], names)
+	m.mu.Lock()
+	m.ending = call
+	m.mu.Unlock()
+	m.repeat(call)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.ending = nil
+	if len(names) == 0 {
+		maps.DeleteFunc(m.subscribed, func(key pubsub.Key, _ bool) bool { return key.Kind() == kind })
+	}
+	for _, name := range names {
+		delete(m.subscribed, pubsub.KeyOf(kind, string(name)))
 	}
 }
 
-// receive passes on the messages of a guest session until that ends. The client outlives only the session at a shard that
-// was removed.
-func (m *Mirror) receive(g *guest) {
-	defer close(g.marked)
-	_ = m.read(g) // the client can be told no reason
-	_ = g.conn.Close()
-	if slices.Contains(Others(m.shards.View()), g.shard) {
-		m.fail()
+func (m *Mirror) repeat(call []byte) {
+	var changing sync.WaitGroup
+	for _, t := range m.teams {
+		changing.Go(func() { t.change(call) })
 	}
+	changing.Wait()
 }
 
-func (m *Mirror) read(g *guest) error {
-	small := make([]byte, 0, readBytes)
-	for buffer := small; ; {
-		if len(buffer) == cap(buffer) {
-			buffer = slices.Grow(buffer, len(buffer))
-		}
-		n, err := g.conn.Read(buffer[len(buffer):cap(buffer)])
-		if err != nil {
-			return err
-		}
-		buffer = buffer[:len(buffer)+n]
-		rest := buffer
-		for size, reply := redcon.ReadNextRESP(rest); size > 0; size, reply = redcon.ReadNextRESP(rest) {
-			if err := m.take(g, reply); err != nil {
-				return err
-			}
-			rest = rest[size:]
-		}
-		if len(rest) < len(buffer) {
-			buffer = append(small, rest...)
+// subscribeAll returns the calls for a new guest. The caller has the lock.
+func (m *Mirror) subscribeAll() (calls []byte) {
+	var all pubsub.Names
+	for key := range m.subscribed {
+		all[key.Kind()] = append(all[key.Kind()], []byte(key.Name()))
+	}
+	for kind := range all {
+		for names := range slices.Chunk(all[kind], namesPerCall) {
+			calls = appendCall(calls, subscribeWords[kind], names)
 		}
 	}
+	return append(calls, m.ending...)
 }
 
-// take handles a reply or a message of a guest session.
-func (m *Mirror) take(g *guest, reply redcon.RESP) error {
-	switch reply.Type {
-	case redcon.Error:
-		return errors.New(reply.String())
-	case redcon.Integer:
-		_ = g.conn.SetDeadline(time.Time{})
-		g.marked <- struct{}{}
-		return nil
+func appendCall(b []byte, name string, args [][]byte) []byte {
+	return connection.AppendRequest(b, append([][]byte{[]byte(name)}, args...))
+}
+
+// push gives a message to the client. The caller has the lock.
+func (m *Mirror) push(msg message) {
+	if m.ctx.Err() != nil || !m.events && IsKeyspaceEvent(msg.channel) {
+		return
 	}
-	var words []resp.Reply
-	reply.ForEach(func(word redcon.RESP) bool {
-		words = append(words, resp.NewBulk(word.Data))
-		return true
-	})
-	if len(words) < 3 || !bytes.HasSuffix(words[0].Bytes, []byte("message")) { // a confirmation
-		return nil
-	}
-	if channel := words[len(words)-2].Bytes; m.events || !IsKeyspaceEvent(channel) {
-		push := resp.NewPush(words)
+	for _, key := range msg.matches {
+		if !m.subscribed[key] { // the guest has unsubscribed later than an earlier lead
+			continue
+		}
+		words := append(make([]resp.Reply, 0, 4), resp.NewBulkString(messageWords[key.Kind()]))
+		if key.Kind() == pubsub.Patterns {
+			words = append(words, resp.NewBulkString(key.Name()))
+		}
+		push := resp.NewPush(append(words, resp.NewBulk(msg.channel), resp.NewBulk(msg.text)))
 		m.client.Push(push.Append(nil, m.client.Protocol()))
 	}
-	return nil
 }
 
 // IsKeyspaceEvent reports whether a channel, or each channel that a pattern matches, is one of keyspace events.

@@ -42,11 +42,7 @@ func (r *Remote) eachPattern(visit func(pattern string, subscribers uint32)) {
 	for pattern, subscribers := range r.own.clients[Patterns] {
 		visit(pattern, uint32(subscribers.count()))
 	}
-	for _, n := range r.nodes {
-		for pattern, subscribers := range n.patterns {
-			visit(pattern, subscribers)
-		}
-	}
+	r.eachRemotePattern(visit)
 }
 
 // Table is part of census.Source.
@@ -73,19 +69,29 @@ func (r *Remote) channelCounts(limit int) map[uint64]uint32 {
 	defer r.mu.RUnlock()
 	size := len(r.own.clients[Channels]) + len(r.own.clients[ShardChannels])
 	for _, n := range r.nodes {
-		size += len(n.channels)
+		size += len(n.clients.channels)
 	}
+	mirrored := 0
+	for t := range r.mirrorTallies {
+		mirrored = max(mirrored, len(t.channels))
+	}
+	size += mirrored
 	if size > limit {
 		return nil
 	}
 	counts := make(map[uint64]uint32, size)
+	for t := range r.mirrorTallies {
+		for hash, subscribers := range t.channels {
+			counts[hash] = max(counts[hash], subscribers)
+		}
+	}
 	for _, kind := range []Kind{Channels, ShardChannels} {
 		for name, subscribers := range r.own.clients[kind] {
 			counts[hashOf(kind, name)] += uint32(subscribers.count())
 		}
 	}
 	for _, n := range r.nodes {
-		for hash, subscribers := range n.channels {
+		for hash, subscribers := range n.clients.channels {
 			counts[hash] += subscribers
 		}
 	}

@@ -11,14 +11,20 @@ type message struct {
 	Run    uint64 // identifies the process of the sender
 	Number uint64 // of its last report
 
-	Reports     bool             `json:",omitempty"` // this message is that report
-	First, Last bool             `json:",omitempty"` // it begins, or ends, a full resynchronization
-	Channels    []byte           `json:",omitempty"` // hashes and numbers of subscribers
-	Patterns    []patternChanged `json:",omitempty"`
+	Reports     bool   `json:",omitempty"` // this message is that report
+	First, Last bool   `json:",omitempty"` // it begins, or ends, a full resynchronization
+	counts             // of clients
+	Mirrors     counts `json:",omitzero"`
 
 	Of           uint64 `json:",omitempty"` // this is an answer to the process with that Run
 	Acknowledged uint64 `json:",omitempty"` // the last report that the sender has of it
 	Lacks        bool   `json:",omitempty"` // earlier reports are missing
+}
+
+// counts has the changes to a tally.
+type counts struct {
+	Channels []byte           `json:",omitempty"` // hashes and numbers of subscribers
+	Patterns []patternChanged `json:",omitempty"`
 }
 
 type patternChanged struct {
@@ -26,15 +32,19 @@ type patternChanged struct {
 	Count   uint32
 }
 
-const channelBytes = 8 + 4 // of a channel in message.Channels
+const channelBytes = 8 + 4 // of a channel in counts.Channels
 
 func (m *message) add(c *change) {
+	to := &m.counts
+	if c.ofMirrors {
+		to = &m.Mirrors
+	}
 	if c.isPattern {
-		m.Patterns = append(m.Patterns, patternChanged{[]byte(c.pattern), c.count})
+		to.Patterns = append(to.Patterns, patternChanged{[]byte(c.pattern), c.count})
 		return
 	}
-	m.Channels = binary.BigEndian.AppendUint64(m.Channels, c.hash)
-	m.Channels = binary.BigEndian.AppendUint32(m.Channels, c.count)
+	to.Channels = binary.BigEndian.AppendUint64(to.Channels, c.hash)
+	to.Channels = binary.BigEndian.AppendUint32(to.Channels, c.count)
 }
 
 // Heard takes a message of another node. It ignores one that it can't read: that is of a later version.
@@ -47,7 +57,7 @@ func (r *Remote) Heard(from uint64, data []byte) {
 	defer r.mu.Unlock()
 	n := r.nodes[from]
 	if n == nil || n.run != m.Run {
-		n = &remoteNode{run: m.Run, complete: true, channels: map[uint64]uint32{}, patterns: map[string]uint32{}}
+		n = &remoteNode{run: m.Run, complete: true, clients: newTally(), mirrors: newTally()}
 		r.nodes[from] = n
 	}
 	n.heard = time.Now()
@@ -78,24 +88,20 @@ func (n *remoteNode) take(m *message) {
 	n.number = m.Number
 	if m.First && !n.complete {
 		n.listing = true
-		clear(n.channels)
-		clear(n.patterns)
+		n.clients, n.mirrors = newTally(), newTally()
 	}
-	for b := m.Channels; len(b) >= channelBytes; b = b[channelBytes:] {
-		enter(n.channels, binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:]))
-	}
-	for _, p := range m.Patterns {
-		enter(n.patterns, string(p.Pattern), p.Count)
-	}
+	m.enterInto(n.clients)
+	m.Mirrors.enterInto(n.mirrors)
 	if m.Last && n.listing {
 		n.complete, n.listing = true, false
 	}
 }
 
-func enter[K comparable](counts map[K]uint32, name K, count uint32) {
-	if count == 0 {
-		delete(counts, name)
-	} else {
-		counts[name] = count
+func (c *counts) enterInto(t tally) {
+	for b := c.Channels; len(b) >= channelBytes; b = b[channelBytes:] {
+		enter(t.channels, binary.BigEndian.Uint64(b), binary.BigEndian.Uint32(b[8:]))
+	}
+	for _, p := range c.Patterns {
+		enter(t.patterns, string(p.Pattern), p.Count)
 	}
 }

@@ -41,6 +41,7 @@ type Remote struct {
 
 	mu      sync.RWMutex
 	nodes   map[uint64]*remoteNode
+	mirrors tally    // of this node
 	changes []change // to be reported
 	taken   uint64   // the number of changes reported so far
 	settled uint64   // the number of changes that the other nodes have acknowledged
@@ -60,6 +61,7 @@ type change struct {
 	hash      uint64 // of the channel; unused for a pattern
 	count     uint32
 	isPattern bool
+	ofMirrors bool
 }
 
 // remoteNode is what is known of another node.
@@ -73,15 +75,14 @@ type remoteNode struct {
 	acknowledged uint64 // the last report of this node that it has
 	late         bool   // it did not acknowledge one in time, and has answered nothing since
 
-	channels map[uint64]uint32 // subscribers, by hash
-	patterns map[string]uint32
+	clients, mirrors tally
 }
 
 // NewRemote returns what a node with these subscriptions knows of others. broadcast sends a message to all of them, and
 // must not wait. Nothing is sent before Run.
 func NewRemote(own *Subscriptions, broadcast func(message []byte)) *Remote {
 	r := &Remote{own: own, broadcast: broadcast, run: rand.Uint64() | 1, wake: make(chan struct{}, 1), answered: make(chan struct{}, 1),
-		nodes: map[uint64]*remoteNode{}}
+		nodes: map[uint64]*remoteNode{}, mirrors: newTally()}
 	r.settle = sync.NewCond(&r.mu)
 	own.changed = r.note
 	return r
@@ -94,9 +95,12 @@ func hashOf(kind Kind, channel string) uint64 {
 	return census.Hash(census.Subscribers, channel)
 }
 
-// note records a change of the local subscriptions. Their lock is held.
-func (r *Remote) note(kind Kind, name string, count int) {
-	c := change{count: uint32(count), isPattern: kind == Patterns}
+// note records a change of the local subscriptions, and noteMirrors one of the local mirrors. Their lock is held.
+func (r *Remote) note(kind Kind, name string, count int)        { r.record(kind, name, count, false) }
+func (r *Remote) noteMirrors(kind Kind, name string, count int) { r.record(kind, name, count, true) }
+
+func (r *Remote) record(kind Kind, name string, count int, ofMirrors bool) {
+	c := change{count: uint32(count), isPattern: kind == Patterns, ofMirrors: ofMirrors}
 	if c.isPattern {
 		c.pattern = name
 	} else {
@@ -104,6 +108,9 @@ func (r *Remote) note(kind Kind, name string, count int) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if ofMirrors {
+		r.mirrors.enter(c)
+	}
 	if !r.closed {
 		r.changes = append(r.changes, c)
 		signal(r.wake)
@@ -219,6 +226,12 @@ func (r *Remote) listAll() {
 		}
 	}
 	r.mu.Lock()
+	for hash, count := range r.mirrors.channels {
+		r.changes = append(r.changes, change{hash: hash, count: count, ofMirrors: true})
+	}
+	for pattern, count := range r.mirrors.patterns {
+		r.changes = append(r.changes, change{pattern: pattern, count: count, isPattern: true, ofMirrors: true})
+	}
 	r.listedTo = r.taken + uint64(len(r.changes)) + 1
 	r.mu.Unlock()
 }
@@ -263,7 +276,7 @@ func (r *Remote) Nodes() []uint64 {
 	return slices.Sorted(maps.Keys(r.nodes))
 }
 
-// Receivers returns how many deliveries a message to a channel causes at other nodes.
+// Receivers returns how many deliveries a message to a channel causes at other nodes, including those of other shards.
 func (r *Remote) Receivers(kind Kind, channel string) (count int) {
 	count = r.Subscribers(kind, channel)
 	if kind != Channels {
@@ -272,13 +285,11 @@ func (r *Remote) Receivers(kind Kind, channel string) (count int) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	name := []byte(channel)
-	for _, n := range r.nodes {
-		for pattern, subscribers := range n.patterns {
-			if glob.Match([]byte(pattern), name, false) {
-				count += int(subscribers)
-			}
+	r.eachRemotePattern(func(pattern string, subscribers uint32) {
+		if glob.Match([]byte(pattern), name, false) {
+			count += int(subscribers)
 		}
-	}
+	})
 	return count
 }
 
@@ -288,18 +299,16 @@ func (r *Remote) Subscribers(kind Kind, channel string) (count int) {
 	defer r.mu.RUnlock()
 	hash := hashOf(kind, channel)
 	for _, n := range r.nodes {
-		count += int(n.channels[hash])
+		count += int(n.clients.channels[hash])
 	}
-	return count
+	return count + int(r.mirrorsOf(hash))
 }
 
 // Patterns returns the patterns to which clients of other nodes are subscribed.
 func (r *Remote) Patterns() (patterns []string) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	for _, n := range r.nodes {
-		patterns = slices.AppendSeq(patterns, maps.Keys(n.patterns))
-	}
+	r.eachRemotePattern(func(pattern string, _ uint32) { patterns = append(patterns, pattern) })
 	slices.Sort(patterns)
 	return slices.Compact(patterns)
 }

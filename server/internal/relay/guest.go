@@ -28,6 +28,8 @@ type Guest struct {
 	Name string // of CLIENT SETNAME
 	// Trusted is set if the rules of the user do not apply, because the client's own node checks all calls.
 	Trusted bool `json:",omitempty"`
+	// Mirror is set if the guest subscribes to the pubsub.Feed.
+	Mirror bool `json:",omitempty"`
 	// Farewell is set if the client's own node understands router.Farewell.
 	Farewell bool `json:",omitempty"`
 }

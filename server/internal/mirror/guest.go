@@ -1,0 +1,142 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"redoubt/internal/await"
+	"redoubt/server/internal/pubsub"
+)
+
+// readBytes is the size of the buffer for the messages of a guest session, unless a message needs more.
+const readBytes = 4 << 10
+
+// guest is the session at one node. Mirror.mu guards its fields.
+type guest struct {
+	addr string // of the node; empty: the leader
+	ctx  context.Context
+	end  context.CancelFunc
+
+	// Each request ends with a marker, to which the node answers with its position.
+	asked, answered int
+	waitsSince      time.Time     // for the next answer
+	written         chan struct{} // closed when conn is set, and has all requests
+	conn            net.Conn
+	change          int // the request with the latest change of subscriptions; 0 until that is sent
+
+	queue  []message // what the lead has not delivered yet
+	queued int       // in bytes
+	trial  *trial    // nil if the guest gets every message that the client lacks
+}
+
+// message is a published message. Its stamp is zero if the shard has none.
+type message struct {
+	stamp         pubsub.Stamp
+	channel, text []byte
+	matches       []pubsub.Key
+	arrived       time.Time // set in a queue
+}
+
+func (m *message) size() int {
+	const overhead = 160
+	return overhead + 2*len(m.channel) + len(m.text)
+}
+
+// send sends a request without waiting, and returns its number.
+func (g *guest) send(request []byte) int {
+	if g.asked == g.answered {
+		g.waitsSince = time.Now()
+	}
+	before, written := g.written, make(chan struct{})
+	g.written = written
+	go func() {
+		if !await.Receive(g.ctx, before) {
+			return
+		}
+		if _, err := g.conn.Write(request); err != nil {
+			g.end()
+		}
+		close(written)
+	}()
+	g.asked++
+	return g.asked
+}
+
+// owes reports whether an answer has been due for longer than limit.
+func (g *guest) owes(limit time.Duration) bool {
+	return g.answered < g.asked && time.Since(g.waitsSince) > limit
+}
+
+func (g *guest) hasChanged() bool { return g.change > 0 && g.answered >= g.change }
+
+func (g *guest) enqueue(m message) {
+	m.channel, m.text, m.arrived = bytes.Clone(m.channel), bytes.Clone(m.text), time.Now()
+	g.queue = append(g.queue, m)
+	g.queued += m.size()
+}
+
+// trim drops the first messages of the queue, as far as the client has them.
+func (g *guest) trim(seen position) {
+	for len(g.queue) > 0 && seen.covers(g.queue[0].stamp) {
+		g.queued -= g.queue[0].size()
+		g.queue[0] = message{}
+		g.queue = g.queue[1:]
+	}
+}
+
+// readReplies passes on what a session sends, until that ends or is an error. take must not retain the bytes.
+func readReplies(conn net.Conn, take func(redcon.RESP)) error {
+	small := make([]byte, 0, readBytes)
+	for buffer := small; ; {
+		if len(buffer) == cap(buffer) {
+			buffer = slices.Grow(buffer, len(buffer))
+		}
+		n, err := conn.Read(buffer[len(buffer):cap(buffer)])
+		if err != nil {
+			return err
+		}
+		buffer = buffer[:len(buffer)+n]
+		rest := buffer
+		for size, reply := redcon.ReadNextRESP(rest); size > 0; size, reply = redcon.ReadNextRESP(rest) {
+			if reply.Type == redcon.Error {
+				return errors.New(reply.String())
+			}
+			take(reply)
+			rest = rest[size:]
+		}
+		if len(rest) < len(buffer) {
+			buffer = append(small, rest...)
+		}
+	}
+}
+
+// parseMessage returns false for a confirmation.
+func parseMessage(reply redcon.RESP) (m message, ok bool) {
+	words := make([][]byte, 0, 8)
+	reply.ForEach(func(word redcon.RESP) bool {
+		words = append(words, word.Data)
+		return true
+	})
+	if len(words) < 3 {
+		return m, false
+	}
+	if kind := slices.Index(messageWords, string(words[0])); kind >= 0 {
+		key := pubsub.KeyOf(pubsub.Kind(kind), string(words[1]))
+		return message{channel: words[len(words)-2], text: words[len(words)-1], matches: []pubsub.Key{key}}, true
+	}
+	stamps := pubsub.DecodeStamps(words[1])
+	if string(words[0]) != pubsub.Stamped || len(words) < 4 || len(stamps) != 1 {
+		return m, false
+	}
+	m = message{stamp: stamps[0], channel: words[2], text: words[3]}
+	for _, key := range words[4:] {
+		m.matches = append(m.matches, pubsub.Key(key))
+	}
+	return m, true
+}

@@ -1,0 +1,147 @@
+package pubsub
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync"
+
+	"redoubt/internal/glob"
+	"redoubt/internal/resp"
+)
+
+// Stamp identifies a message at all nodes of a shard. Each node gets the messages of one source in the order of their stamps.
+type Stamp struct {
+	Source uint64 // the process that has broadcast the message, or 0 for the log
+	Index  uint64 // of the entry in the log
+	Number uint64 // within the broadcasts of the process, or within the entry; the first is 1
+}
+
+// After compares two stamps of one source.
+func (s Stamp) After(other Stamp) bool {
+	return s.Index > other.Index || s.Index == other.Index && s.Number > other.Number
+}
+
+const stampBytes = 3 * 8
+
+func (s Stamp) appendTo(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(b, s.Source)
+	b = binary.BigEndian.AppendUint64(b, s.Index)
+	return binary.BigEndian.AppendUint64(b, s.Number)
+}
+
+// DecodeStamps decodes the stamp of a message, or the result of Feed.Position.
+func DecodeStamps(b []byte) (stamps []Stamp) {
+	for ; len(b) >= stampBytes; b = b[stampBytes:] {
+		stamps = append(stamps, Stamp{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), binary.BigEndian.Uint64(b[16:])})
+	}
+	return stamps
+}
+
+// Stamped begins the array in which a mirror gets a message. The stamp, the channel and the text follow, and then the Key of
+// each subscription that matches.
+const Stamped = "stamped"
+
+// Key names a subscription of any kind.
+type Key string
+
+// KeyOf returns the key of a channel or pattern.
+func KeyOf(kind Kind, name string) Key { return Key(string(rune(kind)) + name) }
+
+// Kind returns the kind of the subscription.
+func (k Key) Kind() Kind { return Kind(k[0]) }
+
+// Name returns the channel or pattern.
+func (k Key) Name() string { return string(k[1:]) }
+
+// Feed delivers stamped messages to mirrors. A mirror is the subscriber of another shard, which subscribes at several nodes
+// of this one: see package mirror.
+type Feed struct {
+	Mirrors *Subscriptions
+
+	mu   sync.Mutex
+	last map[uint64]Stamp // by node; the log is 0
+}
+
+// NewFeed returns a feed whose mirrors are counted by r.
+func NewFeed(r *Remote) *Feed {
+	f := &Feed{Mirrors: New(), last: map[uint64]Stamp{}}
+	f.Mirrors.changed = r.noteMirrors
+	return f
+}
+
+// Logged delivers the next message of a log entry.
+func (f *Feed) Logged(index uint64, kind Kind, channel, text []byte) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	stamp := Stamp{Index: index, Number: 1}
+	if last := f.last[0]; last.Index == index {
+		stamp.Number += last.Number
+	}
+	f.last[0] = stamp
+	f.Mirrors.publishStamped(stamp, kind, channel, text)
+}
+
+// Heard delivers a message that a node has broadcast.
+func (f *Feed) Heard(node uint64, stamp Stamp, kind Kind, channel, text []byte) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.last[node] = stamp
+	f.Mirrors.publishStamped(stamp, kind, channel, text)
+}
+
+// Passed notes that no more messages of a node will come up to a stamp.
+func (f *Feed) Passed(node uint64, stamp Stamp) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.last[node] = stamp
+}
+
+// Position returns the last stamps of the log and of these nodes.
+func (f *Feed) Position(nodes []uint64) []byte {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	position := f.last[0].appendTo(nil)
+	for node, stamp := range f.last {
+		if slices.Contains(nodes, node) {
+			position = stamp.appendTo(position)
+		}
+	}
+	return position
+}
+
+func (s *Subscriptions) publishStamped(stamp Stamp, kind Kind, channel, text []byte) {
+	if !s.Any() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	keys := map[*Subscriber][]Key{}
+	match := func(kind Kind, name string) {
+		for sub := range s.clients[kind][name].all {
+			keys[sub] = append(keys[sub], KeyOf(kind, name))
+		}
+	}
+	match(kind, string(channel))
+	for pattern := range s.clients[Patterns] {
+		if kind == Channels && glob.Match([]byte(pattern), channel, false) {
+			match(Patterns, pattern)
+		}
+	}
+	var encoded []byte
+	var encodedFor []Key
+	for sub, matches := range keys {
+		if !slices.Equal(matches, encodedFor) {
+			encoded, encodedFor = appendStamped(encoded[:0], stamp, channel, text, matches), matches
+		}
+		sub.client.Push(encoded)
+	}
+}
+
+func appendStamped(b []byte, stamp Stamp, channel, text []byte, matches []Key) []byte {
+	words := []resp.Reply{resp.NewBulkString(Stamped), resp.NewBulk(stamp.appendTo(nil)), resp.NewBulk(channel), resp.NewBulk(text)}
+	for _, key := range matches {
+		words = append(words, resp.NewBulkString(string(key)))
+	}
+	message := resp.NewArray(words)
+	return message.Append(b, 2)
+}
