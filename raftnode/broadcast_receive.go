@@ -54,7 +54,7 @@ type broadcastSource struct {
 	silent      bool          // its silence was reported, or needs no report
 	left        processID     // the process whose farewell confirmed that nothing is missing, if any
 
-	unawaited bool   // at its last frame, deliveries did not wait for this node
+	unawaited bool   // this node was a learner, and no frame since has shown that its deliveries wait for this node
 	confirmed uint64 // next, as of the last receipt
 	awaited   uint64 // the highest index at which it gets another receipt
 }
@@ -118,10 +118,11 @@ func (b *broadcastReceiver) membersChanged(before *membership) {
 	defer b.mu.Unlock()
 	self, now := b.peers.self, b.peers.members()
 	missed := now.Attendance[self].absences() != before.Attendance[self].absences()
-	if before.hasReceipts(self) && !now.hasReceipts(self) {
-		for _, s := range b.sources {
-			missed = missed || s.silent
-		}
+	was, _ := before.find(self)
+	demoted := before.hasReceipts(self) && !now.hasReceipts(self)
+	for _, s := range b.sources {
+		missed = missed || demoted && s.silent
+		s.unawaited = s.unawaited || was.Learner // also if it has not been heard since
 	}
 	if missed {
 		b.missed(self)
@@ -216,7 +217,7 @@ func (b *broadcastReceiver) deliver(from uint64, terms *deliveryTerms, r reader,
 	}
 	s.next = first + uint64(len(messages))
 	s.heard, s.silent, s.left = now, false, processID{}
-	s.unawaited = !b.peers.members().hasReceipts(b.peers.self)
+	s.unawaited = !b.peers.members().hasReceipts(b.peers.self) || s.unawaited && !terms.hasVoter(b.peers.self)
 	if len(messages) > 0 {
 		b.handler.Heard(from, messages)
 	}

@@ -116,6 +116,12 @@ func (s *deliveries) termsOf(first uint64, wantsReceipt bool) deliveryTerms {
 			break
 		}
 	}
+	ms := s.peers.members()
+	for _, m := range ms.Members {
+		if s.succeeded <= first && ms.hasReceipts(m.ID) { // what has succeeded already may have had other voters
+			t.voters = append(t.voters, m.ID)
+		}
+	}
 	return t
 }
 
@@ -228,11 +234,20 @@ type deliveryTerms struct {
 	promised     uint64
 	applied      uint64 // the index at which the sender wants another receipt
 	wantsReceipt bool
+	// voters are members for which the deliveries from this frame on wait. It tells a new voter that the sender knows it as one.
+	voters []uint64
 }
 
-func (t deliveryTerms) appendTo(b []byte) []byte {
+// hasVoter returns false if t is nil.
+func (t *deliveryTerms) hasVoter(id uint64) bool { return t != nil && slices.Contains(t.voters, id) }
+
+func (t *deliveryTerms) appendTo(b []byte) []byte {
 	b = binary.AppendUvarint(b, t.promised)
 	b = binary.AppendUvarint(b, t.applied)
+	for _, id := range t.voters {
+		b = binary.AppendUvarint(b, id)
+	}
+	b = append(b, 0) // no member has this id
 	if t.wantsReceipt {
 		return append(b, 1)
 	}
@@ -240,5 +255,10 @@ func (t deliveryTerms) appendTo(b []byte) []byte {
 }
 
 func readTerms(r *reader) *deliveryTerms {
-	return &deliveryTerms{promised: r.uvarint(), applied: r.uvarint(), wantsReceipt: r.byte() != 0}
+	t := &deliveryTerms{promised: r.uvarint(), applied: r.uvarint()}
+	for id := r.uvarint(); id != 0 && !r.bad; id = r.uvarint() {
+		t.voters = append(t.voters, id)
+	}
+	t.wantsReceipt = r.byte() != 0
+	return t
 }

@@ -204,3 +204,26 @@ func TestOrderDeliveries(t *testing.T) {
 		}
 	})
 }
+
+// A sender that does not know of a promotion acknowledges messages that the new voter lacks.
+func TestDeliveryDuringPromotion(t *testing.T) {
+	for _, senderKnows := range []bool{false, true} {
+		withDeliveries(t, func(t *testing.T, c *cluster, leader, sender, promoted uint64) {
+			change := func(op raftnode.Op, id uint64) {
+				if err := c.change(leader, op, raftnode.Member{ID: id}); err != nil {
+					t.Fatal(err)
+				}
+				c.wantNoMiss(promoted)
+			}
+			change(raftnode.OpDemote, sender) // so that the others do not need its vote
+			change(raftnode.OpDemote, promoted)
+			c.cutBetween(leader, sender, !senderKnows)
+			change(raftnode.OpPromote, promoted)
+			c.net.isolate(sender, true)
+			time.Sleep(longSilence)
+			if c.hasMissed(promoted) == senderKnows {
+				t.Errorf("the sender knows of the promotion: %t, and a miss is reported: %[1]t", senderKnows)
+			}
+		})
+	}
+}
