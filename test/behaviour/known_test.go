@@ -2,6 +2,7 @@ package behaviour
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -32,6 +33,10 @@ var knownFailures = []knownFailure{
 	{"TestFeatures/*/expiry/exact", shapeMoving, "PEXPIRETIME", nil},
 	// A shard gets libraries only with slots.
 	{"TestNewShardHasFunctions/*", shapeSharded, "Function not found", nil},
+	// The probes ignore the removal of a shard.
+	{"TestRemovedShardIsUnready/*", shapeSharded, "the removed node is ready", nil},
+	// The router does not follow the leader, and its calls have no deadline.
+	{"TestFormerLeaderOfOtherShardFreezes/*", shapeSharded, "i/o timeout", nil},
 	// The router has a connection for each client and shard, and waits at each change of shard.
 	{"TestRoutedClientsTakeNoPlaces/*", shapeRouted, "is unreachable", nil},
 	{"TestPipelineAcrossShardsSharesEntries/*", shapeRouted, "entries for one pipeline", nil},
@@ -56,18 +61,31 @@ func TestKnownFailures(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
 	for _, k := range knownFailures {
-		name := k.nameIn(k.shape)
-		t.Run(name, func(t *testing.T) {
+		t.Run(k.nameIn(k.shape), func(t *testing.T) {
 			t.Parallel()
-			child := exec.Command(os.Args[0], "-shapes.known", "-shapes.all", "-test.run=^"+strings.ReplaceAll(name, "/", "$/^")+"$")
-			child.Env = append(os.Environ(), "REDOUBT_BIN="+program())
-			out, err := child.CombinedOutput()
-			switch {
-			case err == nil:
-				t.Errorf("%s passes, or does not exist: delete it from knownFailures", name)
-			case !strings.Contains(string(out), "--- FAIL: "+name+" ") || !strings.Contains(string(out), k.symptom):
-				t.Errorf("%s does not fail with %q: %v\n%s", name, k.symptom, err, out)
+			var err error
+			for range 3 { // a lucky schedule, such as an election, can hide a fault once
+				err = k.reproduce()
+				if err == nil {
+					return
+				}
 			}
+			t.Error(err)
 		})
 	}
+}
+
+// reproduce runs the test, and returns nil if it fails in the known way.
+func (k knownFailure) reproduce() error {
+	name := k.nameIn(k.shape)
+	child := exec.Command(os.Args[0], "-shapes.known", "-shapes.all", "-test.run=^"+strings.ReplaceAll(name, "/", "$/^")+"$")
+	child.Env = append(os.Environ(), "REDOUBT_BIN="+program())
+	out, err := child.CombinedOutput()
+	switch {
+	case err == nil:
+		return fmt.Errorf("%s passes, or does not exist: delete it from knownFailures", name)
+	case !strings.Contains(string(out), "--- FAIL: "+name+" ") || !strings.Contains(string(out), k.symptom):
+		return fmt.Errorf("%s does not fail with %q: %w\n%s", name, k.symptom, err, out)
+	}
+	return nil
 }

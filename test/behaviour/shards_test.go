@@ -2,12 +2,14 @@ package behaviour
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 var betweenTwoShards = only("it is about two shards whose slots stay where the test puts them", shapeRouted)
@@ -55,6 +57,50 @@ func TestNewShardHasFunctions(t *testing.T) {
 		c.must("SHARD", "BALANCE", "OFF")
 		c.must("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 1 end)")
 		d.shards.Add(1).MustDo("FCALL", "f", "0")
+	}, only("it adds the second shard", shapeSharded))
+}
+
+// TestRemovedShardIsUnready checks that load balancers give up a node that can serve no key.
+func TestRemovedShardIsUnready(t *testing.T) {
+	t.Parallel()
+	inShapes(t, func(t *testing.T, d *deployment) {
+		probes := shardtest.FreeAddr(t)
+		d.shards.Home().MustDo("SHARD", "BALANCE", "OFF")
+		removed := d.shards.Add(1, "--http-listen="+probes).Any()
+		d.shards.Home().MustDo("SHARD", "REMOVE", "2")
+		nodetest.Eventually(t, "the shard refuses calls", func() bool {
+			_, err := removed.Do("GET", d.key("n"))
+			return err != nil
+		})
+		response, err := http.Get("http://" + probes + "/readyz")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		if response.StatusCode == http.StatusOK {
+			t.Error("the removed node is ready")
+		}
+	}, only("it adds the second shard", shapeSharded))
+}
+
+// TestFormerLeaderOfOtherShardFreezes checks that a routed client depends on no follower.
+func TestFormerLeaderOfOtherShardFreezes(t *testing.T) {
+	t.Parallel()
+	inShapes(t, func(t *testing.T, d *deployment) {
+		c := d.dial(t, 0)
+		c.must("SHARD", "BALANCE", "OFF")
+		c.must("CONFIG", "SET", "move-pause", "20s")
+		other := d.shards.Add(3)
+		c.must(moveCall(2)...)
+		c.must("SET", d.key("n"), "1")
+		former, next := other.Leader(), other.Cluster().Followers()[0]
+		nodetest.Eventually(t, "the home knows the next leader", func() bool {
+			_, _ = former.Do("RAFT", "TRANSFER", fmt.Sprint(next.ID))
+			return d.shards.ViewOf(d.node(0)).Report(2).Leader == uint64(next.ID)
+		})
+		former.Freeze()
+		c.Timeout = 10 * time.Second
+		c.want(1, "GET", d.key("n"))
 	}, only("it adds the second shard", shapeSharded))
 }
 
