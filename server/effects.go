@@ -34,7 +34,7 @@ func (e *effects) Wants() fsm.Wants {
 func (e *effects) Applied(done *fsm.Effects) {
 	for _, m := range done.Messages {
 		e.broker.deliver(m)
-		if !m.LocalOnly && e.broker.feeds.Load() {
+		if !m.LocalOnly {
 			e.broker.feed.Logged(m.Index, kindOf(m), m.Channel, m.Text)
 		}
 	}
@@ -92,9 +92,6 @@ func (b *broadcasts) Heard(from uint64, messages [][]byte) {
 
 // HeardNumbered is part of raftnode.NumberedHandler. It also gets the messages that this node publishes.
 func (b *broadcasts) HeardNumbered(from, run, first uint64, messages [][]byte) {
-	if !b.broker.feeds.Load() {
-		return
-	}
 	stamp := pubsub.Stamp{Source: run, Number: first}
 	for _, data := range messages {
 		stamp.Number++

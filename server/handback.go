@@ -224,6 +224,9 @@ func (s *session) transfer(commands []redcon.Command) bool {
 	}
 	state := s.export()
 	s.leaving = true
+	if state.Subscribed {
+		state.Delivered = s.subs.endAtCut()
+	}
 	s.subs.end()
 	s.cache.disable()
 	rest, received, err := s.conn.Surrender(relay.HandbackTimeout)

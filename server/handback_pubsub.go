@@ -10,29 +10,61 @@ import (
 )
 
 // A subscriber that returns to its own node must get each message exactly once, but the two nodes receive a message at different
-// times. So it returns at a moment when no message for it is under way:
+// times. So they agree on a pubsub.Cut:
 //
-//  1. The serving node holds back further messages.
-//  2. The own node passes a barrier, and then subscribes a stand-in, which thus gets nothing that the client already has.
-//  3. The serving node passes a barrier, and then has every message that the stand-in has missed.
-//
-// If it holds none, the stand-in has exactly the rest. Otherwise the client stays, and the attempt is repeated later.
+//  1. The own node subscribes a stand-in, and names the cut after which that has all messages.
+//  2. The serving node reaches that cut. It then ends the subscriptions, and names the cut up to which the client has all messages.
+//  3. The own node reaches that second cut, and gives the client the later messages of the stand-in.
 
 // retryMax is the longest pause between two attempts. During each of them the subscriber is counted twice.
 const retryMax = 30 * time.Second
 
-// messageBarrier reports whether this node has delivered all messages that were broadcast or logged before the call.
-func (g *gateway) messageBarrier(b *broker) bool {
-	return g.users.ReadLatest() == nil && b.remote.Barrier() >= len(g.state.engine.Members())-1
+// cutInterval is the pause between two attempts to make or to reach a cut.
+const cutInterval = time.Millisecond
+
+// pollCut reports whether an attempt succeeds within originTimeout.
+func pollCut(attempt func() bool) bool {
+	for begun := time.Now(); !attempt(); time.Sleep(cutInterval) {
+		if time.Since(begun) > originTimeout {
+			return false
+		}
+	}
+	return true
 }
 
-// awaitPublishers waits until the messages that this node's clients have received from each other are also broadcast.
-func (b *broker) awaitPublishers() {
-	b.publishing.Lock()
-	defer b.publishing.Unlock()
+// reachCut reports whether this node has applied all that is committed, and has delivered the messages before another node's cut.
+func (g *gateway) reachCut(b *broker, cut pubsub.Cut) bool {
+	var others []uint64
+	for _, m := range g.state.engine.Members() {
+		if !m.Self {
+			others = append(others, m.ID)
+		}
+	}
+	return g.users.ReadLatest() == nil && pollCut(func() bool { return b.feed.HasHeard(others, cut) })
 }
 
-// hasOtherShards reports whether messages may come from shards, for which there is no barrier.
+// atCut calls do between two messages, and reports whether it has.
+func (b *broker) atCut(do func(pubsub.Cut)) bool {
+	return pollCut(func() bool {
+		b.publishing.Lock() // of many publishers, one would always be under way
+		defer b.publishing.Unlock()
+		return b.feed.TryCut(do)
+	})
+}
+
+// endAtCut ends the subscriptions, and returns up to where the client has its messages. It ends the session if that is unknown.
+func (s *subscriptions) endAtCut() (delivered pubsub.Cut) {
+	ended := s.broker.atCut(func(now pubsub.Cut) {
+		s.all.UnsubscribeAll(&s.subscriber)
+		delivered = now
+	})
+	if !ended {
+		s.life.kill()
+	}
+	return delivered
+}
+
+// hasOtherShards reports whether messages may come from shards, for which there is no cut.
 func (s *session) hasOtherShards() bool {
 	return !s.conn.Sentinel && len(mirror.Others(s.gateway.state.shards.View())) > 0
 }
@@ -60,14 +92,14 @@ func (s *session) handBackSubscriber(transfer func() bool) bool {
 	if subs.hasTrackingChannel() {
 		return false // see isInRedirection
 	}
-	s.conn.Out.HoldPushes()
-	subs.broker.awaitPublishers()
+	if subs.broker.remote.Barrier() < len(s.gateway.state.engine.Members())-1 {
+		return false // the own node may never get the last messages of a member that is down
+	}
 	names := subs.all.Of(&subs.subscriber)
-	if s.relayed.SetStandIn(engine, &names, s.out.Protocol()) && s.gateway.messageBarrier(subs.broker) &&
-		!s.conn.Out.HoldsPushes() && transfer() {
+	start := s.relayed.SetStandIn(engine, &names, s.out.Protocol())
+	if start != nil && s.gateway.reachCut(subs.broker, start) && transfer() {
 		return true
 	}
-	s.conn.Out.ReleasePushes()
 	s.relayed.SetStandIn(engine, nil, 0)
 	return false
 }
@@ -94,22 +126,33 @@ func (a *acceptor) setStandIn(client *relayedClient, request *relay.Conn) {
 		return
 	}
 	attends, err := a.broker.deliveries.Attend()
-	if err != nil || !a.gateway.messageBarrier(a.broker) {
+	if err != nil || a.gateway.users.ReadLatest() != nil {
 		return
 	}
 	users, losses := a.gateway.users.Current(), a.clients.losses.Load()
-	in := &standIn{a.broker.subscriptionsFor(client.sentinel).NewStandIn(*names, int(request.Proto)), func() bool {
+	feed := a.broker.feed
+	if client.sentinel {
+		feed = nil
+	}
+	in := &standIn{a.broker.subscriptionsFor(client.sentinel).NewStandIn(feed, *names, int(request.Proto)), func() bool {
 		return attends() && a.gateway.users.Current() == users && a.clients.losses.Load() == losses
 	}}
-	a.broker.awaitPublishers()
 	client.replaceStandIn(in)
-	request.Acknowledge()
+	var start pubsub.Cut
+	if a.broker.atCut(func(now pubsub.Cut) { start = now }) {
+		request.Acknowledge(start)
+	}
 }
 
 // resumeSubscriptions takes over from a stand-in, and reports whether the client has missed nothing.
-func (s *session) resumeSubscriptions(in *standIn) bool {
+func (s *session) resumeSubscriptions(in *standIn, delivered pubsub.Cut) bool {
 	s.conn.Out.EnablePush()
-	if in == nil || s.hasOtherShards() || !in.PassTo(&s.subs.subscriber) {
+	if in == nil || s.hasOtherShards() {
+		return false
+	}
+	passed := false
+	s.subs.broker.atCut(func(pubsub.Cut) { passed = in.PassTo(&s.subs.subscriber, delivered) })
+	if !passed {
 		return false
 	}
 	s.subs.updateListening()

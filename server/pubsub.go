@@ -19,12 +19,12 @@ type broker struct {
 	local  *pubsub.Subscriptions // of the clients on data ports
 	events *pubsub.Subscriptions // of the clients on Sentinel ports, who get Sentinel events and nothing else
 	remote *pubsub.Remote        // the subscriptions on other nodes
-	feed   *pubsub.Feed          // for the subscribers of other shards
-	feeds  atomic.Bool           // there are or were other shards, so feed follows all messages
+	feed   *pubsub.Feed          // for the subscribers of other shards, and those that return from another node
+	feeds  atomic.Bool           // there are or were other shards, so feed needs all messages of the log
 
 	broadcast    func(message []byte)
 	deliveries   command.Deliveries
-	publishing   sync.RWMutex // see awaitPublishers
+	publishing   sync.RWMutex // see atCut
 	sentinelFace *atomic.Bool // clients on data ports get Sentinel events too
 }
 
@@ -67,6 +67,7 @@ func (b *broker) publish(m fsm.Message) (receivers int) {
 
 // deliver sends a message to the subscribers of this node.
 func (b *broker) deliver(m fsm.Message) (receivers int) {
+	b.feed.Expect()
 	if m.Shard {
 		return b.local.PublishShard(string(m.Channel), string(m.Text))
 	}
@@ -78,6 +79,7 @@ func (b *broker) publishEvent(event, text string) {
 	b.events.Publish(event, text)
 	if b.sentinelFace.Load() {
 		b.local.PublishEvent(event, text)
+		b.feed.Event(event, text)
 	}
 }
 

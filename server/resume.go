@@ -74,7 +74,7 @@ func (a *acceptor) reclaim(request *relay.Conn) error {
 func (a *acceptor) endRelay(c *relayedClient) {
 	c.state = c.socket.Returned()
 	// Local reads have to see what the client has written, and the users that the other node has seen.
-	if c.state == nil || a.gateway.users.ReadLatest() != nil {
+	if c.state == nil || !a.gateway.reachCut(a.broker, c.state.Delivered) {
 		c.end().close()
 		connection.Linger(c.Conn, make([]byte, connection.SmallBuffer))
 		_ = c.Close()
@@ -107,7 +107,7 @@ func (a *acceptor) acceptReturned(conn redcon.Conn, returned *relayedClient) boo
 		return false
 	}
 	c.resumeTracking(state)
-	if state.Subscribed && !c.resumeSubscriptions(standIn) {
+	if state.Subscribed && !c.resumeSubscriptions(standIn, state.Delivered) {
 		c.life.kill()
 	}
 	return true

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"redoubt/test/nodetest"
 )
@@ -163,27 +162,34 @@ func relayBlockedClients(t *testing.T, d *deployment, other *client) (check func
 	}
 }
 
+// relaySubscriber has a subscriber whose messages never pause. They come from two nodes and from the log.
 func relaySubscriber(t *testing.T, d *deployment) (check func()) {
-	c, publisher := d.dial(t, 0), dialAddr(t, d.cluster.Nodes[1].Addr)
-	c.must("SUBSCRIBE", "news")
+	c := d.dial(t, 0)
+	c.must("PSUBSCRIBE", "news*")
 	var ending atomic.Bool
-	published := make(chan int, 1)
-	go func() {
-		n := 0
-		for ; !ending.Load(); n++ {
-			if _, err := publisher.Do("PUBLISH", "news", fmt.Sprint(n)); err != nil {
-				break
+	var publishers sync.WaitGroup
+	logged := []string{"EVAL", "redis.call('INCR', 'sent') return redis.call('PUBLISH', ARGV[1], ARGV[2])", "0"}
+	for i, call := range [][]string{{"PUBLISH"}, {"PUBLISH"}, logged} {
+		publisher := dialAddr(t, d.cluster.Nodes[i%2].Addr)
+		publishers.Go(func() {
+			for n := 0; !ending.Load(); n++ {
+				if _, err := publisher.Do(append(call, fmt.Sprint("news", i), fmt.Sprint(n))...); err != nil {
+					return
+				}
 			}
-			time.Sleep(time.Duration(n) * time.Millisecond) // at some point a pause is long enough for the return
-		}
-		published <- n
-	}()
+		})
+	}
 	return func() {
 		ending.Store(true)
-		for n := range <-published {
-			c.wantNext([]any{"message", "news", fmt.Sprint(n)})
+		publishers.Wait()
+		d.node(0).MustDo(append(logged, "news", "0")...)
+		for next := map[any]int{}; next["news"] == 0; {
+			reply, err := c.Receive()
+			m, _ := reply.([]any)
+			if len(m) != 4 || m[3] != fmt.Sprint(next[m[2]]) {
+				t.Fatalf("got %v, %v after %v", reply, err, next)
+			}
+			next[m[2]]++
 		}
-		publisher.must("PUBLISH", "news", "last")
-		c.wantNext([]any{"message", "news", "last"})
 	}
 }

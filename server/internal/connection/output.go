@@ -202,13 +202,6 @@ func (o *Output) HoldPushes() {
 	o.mu.Unlock()
 }
 
-// HoldsPushes reports whether something has been kept back since HoldPushes.
-func (o *Output) HoldsPushes() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return len(o.held.bytes) > 0
-}
-
 // ReleasePushes is called when the reply was sent to its end.
 func (o *Output) ReleasePushes() {
 	o.mu.Lock()

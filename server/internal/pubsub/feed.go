@@ -54,17 +54,21 @@ func (k Key) Kind() Kind { return Kind(k[0]) }
 func (k Key) Name() string { return string(k[1:]) }
 
 // Feed delivers stamped messages to mirrors. A mirror is the subscriber of another shard, which subscribes at several nodes
-// of this one: see package mirror.
+// of this one: see package mirror. A StandIn gets its messages from the feed too.
 type Feed struct {
 	Mirrors *Subscriptions
 
 	mu   sync.Mutex
 	last map[uint64]Stamp // by node; the log is 0
+
+	standIns *Subscriptions
+	current  origin // of the message that standIns are getting
+	expected int    // see Expect
 }
 
 // NewFeed returns a feed whose mirrors are counted by r.
 func NewFeed(r *Remote) *Feed {
-	f := &Feed{Mirrors: New(), last: map[uint64]Stamp{}}
+	f := &Feed{Mirrors: New(), standIns: New(), last: map[uint64]Stamp{}}
 	f.Mirrors.changed = r.noteMirrors
 	return f
 }
@@ -77,16 +81,36 @@ func (f *Feed) Logged(index uint64, kind Kind, channel, text []byte) {
 	if last := f.last[0]; last.Index == index {
 		stamp.Number += last.Number
 	}
-	f.last[0] = stamp
-	f.Mirrors.publishStamped(stamp, kind, channel, text)
+	f.deliver(0, stamp, kind, channel, text)
 }
 
 // Heard delivers a message that a node has broadcast.
 func (f *Feed) Heard(node uint64, stamp Stamp, kind Kind, channel, text []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.deliver(node, stamp, kind, channel, text)
+}
+
+func (f *Feed) deliver(node uint64, stamp Stamp, kind Kind, channel, text []byte) {
 	f.last[node] = stamp
+	f.expected = max(f.expected-1, 0)
 	f.Mirrors.publishStamped(stamp, kind, channel, text)
+	f.current = origin{node, stamp}
+	switch {
+	case !f.standIns.Any():
+	case kind == ShardChannels:
+		f.standIns.PublishShard(string(channel), string(text))
+	default:
+		f.standIns.Publish(string(channel), string(text))
+	}
+}
+
+// Event delivers a Sentinel event to the stand-ins. It has no stamp, because each node makes its own events.
+func (f *Feed) Event(event, text string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.current = origin{}
+	f.standIns.PublishEvent(event, text)
 }
 
 // Passed notes that no more messages of a node will come up to a stamp.

@@ -101,7 +101,7 @@ func (s *Subscriptions) PublishShard(channel, message string) (receivers int) {
 	return push(s.clients[ShardChannels][channel], "smessage", channel, message)
 }
 
-// push sends these words to all of the subscribers. They are encoded once for each protocol.
+// push sends these words to all of the subscribers. They are encoded once for each protocol, and a StandIn retains those bytes.
 func push(to subscribers, words ...string) int {
 	var message resp.Reply
 	var encoded [2][]byte

@@ -13,24 +13,48 @@ func (s *Subscriptions) Of(sub *Subscriber) (names Names) {
 	return names
 }
 
-// standInMax bounds the bytes that a StandIn keeps.
-const standInMax = 1 << 20
+// standInMax bounds the bytes that a StandIn keeps. All stand-ins share the bytes of a message.
+const standInMax = 32 << 20
 
 // StandIn collects the messages for a client whose session is about to arrive from another node.
 type StandIn struct {
-	all        *Subscriptions // its lock guards the messages
-	subscriber Subscriber
-	protocol   int
-	messages   []byte
-	overflowed bool
+	all         *Subscriptions
+	placeholder Subscriber // has the client counted in all
+	source      *Subscriptions
+	collector   Subscriber // in source, whose lock guards the messages
+	current     *origin    // of the message that source is delivering
+
+	protocol int
+	messages []collected
+	bytes    int
 }
 
-// NewStandIn subscribes on behalf of a client that speaks the given version of RESP.
-func (s *Subscriptions) NewStandIn(names Names, protocol int) *StandIn {
-	in := &StandIn{all: s, protocol: min(max(protocol, 2), 3)}
-	in.subscriber.Init(in)
+type collected struct {
+	origin
+	encoded []byte
+}
+
+// deaf is a Client that drops its messages.
+type deaf struct{}
+
+// Protocol is part of Client.
+func (deaf) Protocol() int { return 2 }
+
+// Push is part of Client.
+func (deaf) Push([]byte) {}
+
+// NewStandIn subscribes on behalf of a client that speaks the given version of RESP. feed is nil if s gets only Sentinel events.
+func (s *Subscriptions) NewStandIn(feed *Feed, names Names, protocol int) *StandIn {
+	in := &StandIn{all: s, source: s, current: &origin{}, protocol: min(max(protocol, 2), 3)}
+	if feed != nil {
+		in.source = feed.standIns
+		in.current = &feed.current
+	}
+	in.placeholder.Init(deaf{})
+	in.collector.Init(in)
 	for kind := range kinds {
-		s.Subscribe(&in.subscriber, kind, names[kind], func([]byte, int) {})
+		s.Subscribe(&in.placeholder, kind, names[kind], func([]byte, int) {})
+		in.source.Subscribe(&in.collector, kind, names[kind], func([]byte, int) {})
 	}
 	return in
 }
@@ -40,36 +64,42 @@ func (in *StandIn) Protocol() int { return in.protocol }
 
 // Push is part of Client.
 func (in *StandIn) Push(message []byte) {
-	in.overflowed = in.overflowed || len(in.messages) > standInMax
-	if !in.overflowed {
-		in.messages = append(in.messages, message...)
+	in.bytes += len(message)
+	if in.bytes <= standInMax {
+		in.messages = append(in.messages, collected{*in.current, message})
 	}
 }
 
-// PassTo gives the subscriptions and the messages to the client. It returns false if messages were dropped.
-func (in *StandIn) PassTo(sub *Subscriber) bool {
-	in.all.mu.Lock()
-	defer in.all.mu.Unlock()
-	if in.overflowed {
+// PassTo gives the client its subscriptions, and the messages after those that it has received. It must be called within
+// Feed.TryCut. It returns false if messages were dropped.
+func (in *StandIn) PassTo(sub *Subscriber, received Cut) bool {
+	in.source.UnsubscribeAll(&in.collector)
+	if in.bytes > standInMax {
 		return false
 	}
+	in.all.mu.Lock()
+	defer in.all.mu.Unlock()
 	for kind := range kinds {
-		for _, name := range in.subscriber.inOrder(kind) {
+		for _, name := range in.placeholder.inOrder(kind) {
 			in.all.add(sub, kind, string(name))
-			in.all.remove(&in.subscriber, kind, string(name))
+			in.all.remove(&in.placeholder, kind, string(name))
 		}
 	}
-	if len(in.messages) > 0 {
-		sub.client.Push(in.messages)
+	for _, m := range in.messages {
+		if !received.has(m.origin) {
+			sub.client.Push(m.encoded)
+		}
 	}
 	return true
 }
 
 // Close ends the subscriptions that were not passed on.
-func (in *StandIn) Close() { in.all.UnsubscribeAll(&in.subscriber) }
+func (in *StandIn) Close() {
+	in.source.UnsubscribeAll(&in.collector)
+	in.all.UnsubscribeAll(&in.placeholder)
+}
 
-// Barrier returns the number of other nodes whose earlier broadcasts have all arrived. It has them acknowledge a report that
-// changes nothing, and each acknowledgement travels behind the messages of its node.
+// Barrier returns the number of other nodes that answer now. It has them acknowledge a report that changes nothing.
 func (r *Remote) Barrier() (nodes int) {
 	r.mu.RLock()
 	before := r.number

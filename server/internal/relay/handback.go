@@ -59,6 +59,7 @@ type Session struct {
 	ReadOnly                  bool
 	NoEvict, NoTouch          bool
 	Subscribed                bool           // the stand-in has its subscriptions
+	Delivered                 pubsub.Cut     // the subscriber has the messages up to here
 	Tracking                  *tracking.Mode // nil while it is off
 	Prefixes                  [][]byte
 	Scripts                   [][]byte // which it has sent with EVAL, and may call by their digests at any shard
@@ -84,16 +85,20 @@ func (c *Conn) BeginHandback(engine Engine) (finish func(*Session), err error) {
 	}, nil
 }
 
-// SetStandIn has the client's own node collect the messages of these subscriptions, and reports whether it does. nil ends that.
-func (c *Conn) SetStandIn(engine Engine, names *pubsub.Names, proto int) bool {
+// SetStandIn has the client's own node collect the messages of these subscriptions; nil ends that. It returns the cut
+// after which that node has all of them, or nil if it collects none.
+func (c *Conn) SetStandIn(engine Engine, names *pubsub.Names, proto int) (start pubsub.Cut) {
 	carry, err := Open(engine, c.From, Client{Ticket: c.Ticket, TLS: c.TLS, StandIn: true, Proto: int32(proto)})
 	if err != nil {
-		return false
+		return nil
 	}
 	encoded, _ := json.Marshal(names) // cannot fail: Names has only bytes
 	call := &exchange{request: bytes.NewReader(encoded)}
 	carry(call)
-	return call.reply.Len() > 0
+	if json.Unmarshal(call.reply.Bytes(), &start) != nil {
+		return nil
+	}
+	return start
 }
 
 // ReadNames returns the argument of SetStandIn at the own node, or nil if the connection breaks.
@@ -106,7 +111,7 @@ func (c *Conn) ReadNames() (names *pubsub.Names) {
 }
 
 // Acknowledge makes SetStandIn succeed.
-func (c *Conn) Acknowledge() { _, _ = c.Write([]byte{1}) }
+func (c *Conn) Acknowledge(start pubsub.Cut) { _ = json.NewEncoder(c).Encode(start) }
 
 func readSession(conn net.Conn) (*Session, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(HandbackTimeout))
