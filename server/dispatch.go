@@ -14,7 +14,6 @@ import (
 	"redoubt/internal/failpoint"
 	"redoubt/internal/resp"
 	"redoubt/server/internal/access"
-	"redoubt/server/internal/connection"
 	"redoubt/server/internal/quota"
 )
 
@@ -63,7 +62,7 @@ func (s *session) dispatch(commands []redcon.Command) int {
 	if g.queues.AnyProducers() { // clients that wait for what this one has just written go first
 		g.queues.Yield(s.life.ctx, uint64(s.id), s.out.Flush)
 	}
-	if s.isPaused(first) && !s.awaitUnpaused(first) {
+	if s.isPaused(first) && !s.passesPause(first, args) && !s.awaitUnpaused(first) {
 		s.leaving = true
 		return 1
 	}
@@ -144,25 +143,6 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 
 func (s *session) slotClient() slotClient {
 	return slotClient{s.conn.IsTLS(), s.options.readOnly.Load()}
-}
-
-// isPaused reports whether CLIENT PAUSE makes a call wait.
-func (s *session) isPaused(r *route) bool {
-	return s.gateway.pause.Holds(r.write || r.spec.Name == "EXEC" && s.multi.writes)
-}
-
-// awaitUnpaused waits until a call may be executed. It returns false if the client has disconnected.
-func (s *session) awaitUnpaused(r *route) bool {
-	s.out.Flush()
-	defer s.wait.begin()()
-	client := connection.NewParking(s.life.ctx, s.conn)
-	for s.isPaused(r) {
-		if !s.gateway.pause.Park(s.life.ctx, client) || s.life.ctx.Err() != nil {
-			return false
-		}
-	}
-	s.work.mark = s.gateway.clock.now()
-	return true
 }
 
 // dispatchNow is the part of dispatch for calls that are not queued and do not wait for keys.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,4 +70,30 @@ func TestShutdownBeforePausedCall(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Errorf("the server has waited for a call that is paused: %v", err)
 	}
+}
+
+func TestWhatAPauseOfWritesHolds(t *testing.T) {
+	const reading = "#!lua flags=no-writes\nreturn 1"
+	s := startBlockServer(t)
+	c, publisher := s.dial(t), s.dial(t)
+	c.call("FUNCTION", "LOAD", `#!lua name=l
+		redis.register_function{function_name='reads', callback=function() return 1 end, flags={'no-writes'}}
+		redis.register_function('writes', function() return 1 end)`)
+	publisher.play(t, []step{{"MULTI", "OK"}, {"PUBLISH news 1", "QUEUED"}})
+	c.call("CLIENT", "PAUSE", "1000000", "WRITE")
+
+	digest := strings.Fields(c.call("SCRIPT", "LOAD", reading))[1]
+	for _, call := range [][]string{{"EVAL", reading + " + 0", "0"}, {"EVALSHA", digest, "0"}, {"FCALL", "reads", "0"}} {
+		c.send(request(call...) + request("MULTI") + request(call...) + request("EXEC"))
+		c.want(":1\r\n+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
+	}
+	held := [][]string{{"PUBLISH", "news", "1"}, {"SPUBLISH", "news", "1"}, {"PFCOUNT", "a"}, {"EVAL", "return 1", "0"},
+		{"EVAL", "#!lua\nreturn 1", "0"}, {"EVAL", "(", "0"}, {"EVALSHA", "none", "0"}, {"FCALL", "writes", "0"}, {"FCALL", "none", "0"}}
+	for _, call := range held {
+		s.dial(t).send(request(call...))
+	}
+	publisher.send(request("EXEC"))
+	eventually(t, "all calls wait", func() bool { return s.recorder.stats.Blocked.Load() == int64(len(held)+1) })
+	c.call("CLIENT", "UNPAUSE")
+	publisher.want("*1\r\n:0\r\n")
 }

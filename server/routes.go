@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"strings"
 
 	"redoubt"
 	"redoubt/internal/command"
@@ -25,6 +26,7 @@ type route struct {
 	// be refused even though its name and its number of arguments are right.
 	upper, lower string
 	write        bool
+	replicates   bool // is held by CLIENT PAUSE WRITE, like what Redis sends to its replicas
 	script       bool // runs a script: see scriptCalls
 	alone        bool // may take long, so it is executed apart from the other calls of a pipeline
 	guarded      bool // has a handler, and must be checked against up-to-date users
@@ -76,6 +78,7 @@ func newRoute(spec *command.Spec, builtin map[string]handler, own func(*Client, 
 		atOnce: neverQueued[name], subscribes: changesSubscriptions[name], audience: audienceOf(name)}
 	r.routed, r.ofAllShards = routedHandlers[name], router.SpreadsForAll(spec)
 	r.publishes = name == "PUBLISH" || name == "SPUBLISH"
+	r.replicates = r.write && !strings.HasPrefix(name, "SCRIPT ") || command.MayReplicate(name)
 	r.hidden = !r.script && spec.Flags&(command.Admin|command.SkipMonitor) != 0
 	if spec.Run == nil {
 		r.handler, r.alone = handlerOf(name, builtin)

@@ -54,6 +54,8 @@ func (t *versionTable) scriptCommands() []Spec {
 			Summary: "Stores a script that was run as a read.", Run: s.cmdRemember},
 		{Name: "NODE|TIME", Arity: 2, Flags: WriteSystem | Internal | WhileFollowing, Version: gate.RisingTime, Category: CategoryScripting,
 			Since: sinceNextRelease, Summary: "Returns the time as scripts see it.", Run: cmdNodeTime},
+		{Name: "NODE|NOWRITES", Arity: 3, Flags: ReadOnly | Internal, Category: CategoryScripting, Since: sinceNextRelease,
+			Summary: "Tells whether a script or a function has the flag no-writes.", Run: s.cmdNoWrites},
 		{Name: "COUNTPROGRAMS", Arity: 1, Flags: ReadOnly | Internal, Category: CategoryScripting, Since: "0.1.0",
 			Summary: "Counts scripts, libraries and functions.", Run: cmdCountPrograms},
 		{Name: "SCRIPT", Arity: -2, Category: CategoryScripting, Since: "2.6.0", Complexity: "as the subcommand",

@@ -212,8 +212,10 @@ func (c *scriptCall) becomeLarge() {
 	c.run.WatchGrowth()
 }
 
-// mayReplicate are commands without the flag "write" that Redis refuses in read-only scripts all the same.
-var mayReplicate = map[string]bool{"PUBLISH": true, "SPUBLISH": true, "PFCOUNT": true}
+// MayReplicate reports whether Redis treats a command without the flag "write" as a write in read-only scripts and during a pause.
+func MayReplicate(name string) bool {
+	return name == "PUBLISH" || name == "SPUBLISH" || name == "PFCOUNT"
+}
 
 // Call implements script.Host.
 func (c *scriptCall) Call(args [][]byte) (reply resp.Reply, cost int64) {
@@ -247,7 +249,7 @@ func (c *scriptCall) admit(spec *Spec, args [][]byte) resp.Reply {
 		return c.table.deniedInScript(c.tx, spec, args, d)
 	}
 	switch effect := writes || spec.Name == "PUBLISH" || spec.Name == "SPUBLISH"; {
-	case c.readOnly && (writes || mayReplicate[spec.Name]):
+	case c.readOnly && (writes || MayReplicate(spec.Name)):
 		return errScriptReadOnly
 	case effect && !c.tx.CanWrite() && c.tx.Node().IsReadOnly():
 		return ErrFollowing

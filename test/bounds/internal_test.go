@@ -44,6 +44,7 @@ var internalCases = []internalCase{
 	{call: "COMMITDRAFT name <nodraft>", kinds: "string", before: "ADDTODRAFT name <long>"},
 	{call: "HOLDKEYS name { 0 <key> }", kinds: "keys"},
 	{call: "REMEMBERSCRIPT return", kinds: "keys"},
+	{call: "NODE|NOWRITES EVAL return", kinds: "keys"},
 	{call: "COUNTPROGRAMS", kinds: "keys"},
 	{call: "SETUSERS", kinds: "keys"},
 	{call: "SETPASSWORD ALWAYS <empty>", kinds: "keys"},

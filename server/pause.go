@@ -1,0 +1,49 @@
+package server
+
+import (
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/server/internal/connection"
+	"redoubt/server/internal/pause"
+)
+
+// isPaused reports whether CLIENT PAUSE makes a call wait, as far as its command tells: see passesPause.
+func (s *session) isPaused(r *route) bool {
+	return s.gateway.pause.Holds(r.replicates ||
+		r.spec.Name == "EXEC" && slices.ContainsFunc(s.multi.queue, func(q queuedCall) bool { return q.route.replicates }))
+}
+
+// passesPause reports whether a paused call may run all the same, because its scripts declare that they do not write. It reads
+// the state, so event loops must not call it.
+func (s *session) passesPause(r *route, args [][]byte) bool {
+	calls := []queuedCall{{route: r, args: args}}
+	if r.spec.Name == "EXEC" {
+		calls = s.multi.queue
+	}
+	return s.gateway.pause.Mode() != pause.All && !slices.ContainsFunc(calls, s.gateway.mayReplicate)
+}
+
+// mayReplicate is route.replicates for one call.
+func (g *gateway) mayReplicate(q queuedCall) bool {
+	if !q.route.replicates || !q.route.script {
+		return q.route.replicates
+	}
+	req := &fsm.Request{Calls: []fsm.Call{command.NoWritesCall(q.route.spec, q.args)}, Users: fsm.Unchecked}
+	return g.engine.Do(req) != nil || req.Replies[0].Int == 0
+}
+
+// awaitUnpaused waits until a call may be executed. It returns false if the client has disconnected.
+func (s *session) awaitUnpaused(r *route) bool {
+	s.out.Flush()
+	defer s.wait.begin()()
+	client := connection.NewParking(s.life.ctx, s.conn)
+	for s.isPaused(r) {
+		if !s.gateway.pause.Park(s.life.ctx, client) || s.life.ctx.Err() != nil {
+			return false
+		}
+	}
+	s.work.mark = s.gateway.clock.now()
+	return true
+}
