@@ -64,6 +64,7 @@ type Changed struct {
 	Key    []byte
 	Kind   Kind   // its present type; 0: the key was deleted
 	Client uint64 // the client of this node that changed it; 0: another node's client, or several clients
+	Brief  bool   // it was written and then deleted
 }
 
 // Message is a message for the subscribers of a channel.

@@ -152,7 +152,7 @@ func (l *eventLog) complete(changes *changeset.Set, ks *keyspace.State, users *a
 			if kind == LongString {
 				kind = String
 			}
-			l.effects.Changed = append(l.effects.Changed, Changed{db, c.Entry.Key, kind, c.Client})
+			l.effects.Changed = append(l.effects.Changed, Changed{db, c.Entry.Key, kind, c.Client, kind == 0 && c.Written})
 		}
 	}
 }

@@ -124,6 +124,9 @@ func execQueued(s *session, _ [][]byte) resp.Reply {
 			return refusal
 		}
 	}
+	if err := s.settleWatched(); err != nil {
+		return g.failures.reply(err)
+	}
 	if t.watchedAppeared() {
 		s.noteRace(true)
 		return resp.NilArray

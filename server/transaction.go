@@ -195,6 +195,9 @@ func (t *transaction) readVersions(db int, keys [][]byte, read func(call fsm.Cal
 	absent.Add(&t.absent, db, keys)
 	call := command.WatchCall(db, keys)
 	reply := read(call)
+	if t.restartAbsent(command.WatchedKeys(&call, &reply)) {
+		reply = read(call)
+	}
 	if reply.IsError() {
 		for _, key := range keys {
 			absent.Remove(&t.absent, db, key)
@@ -208,6 +211,17 @@ func (t *transaction) readVersions(db int, keys [][]byte, read func(call fsm.Cal
 		t.watched = append(t.watched, w)
 	}
 	return resp.Reply{}
+}
+
+// restartAbsent reports whether a key has come and gone while WATCH read it. A node that lags may have applied writes from before
+// the WATCH then, which must not count. The keys have to be read again, now that it has caught up.
+func (t *transaction) restartAbsent(found []fsm.Watched) (again bool) {
+	for _, w := range found {
+		if w.Version == 0 && t.absentKeys.Restart(&t.absent, w.DB, w.Key) {
+			again = true
+		}
+	}
+	return again
 }
 
 // unwatch implements UNWATCH.

@@ -21,7 +21,7 @@ var transactionCommands = []Spec{
 	{Name: "WATCH", Arity: -2, Syntax: "key...", Flags: multiFlags, Keys: Keys{{Flags: KeyRO, First: 1, Last: -1, Step: 1}},
 		Category: CategoryTransactions, Since: "2.2.0", Complexity: "O(N), N keys",
 		Summary: "Has the next EXEC do nothing if one of the keys has changed by then.",
-		Differs: "Misses two changes: a key that did not exist and was created and deleted again in one step of this node, and a " +
+		Differs: "May miss two changes: a key that did not exist and was created and deleted again during EXEC or by a flush, and a " +
 			"database that SWAPDB exchanged twice. Changes of consumer groups count as changes of their stream."},
 	{Name: "UNWATCH", Arity: 1, Flags: multiFlags, Category: CategoryTransactions, Since: "2.2.0",
 		Complexity: "O(1)", Summary: "Forgets the watched keys."},

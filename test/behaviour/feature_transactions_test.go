@@ -30,12 +30,10 @@ func watchSeesEveryChange(t *testing.T, d *deployment) {
 	key, incr := d.key("watched"), []string{"INCR", d.key("n")}
 	for _, change := range [][][]string{
 		{{"SET", key, "1"}, {"DEL", key}}, {{"SET", key, "1"}}, {{"SET", key, "1"}}, {{"EXPIRE", key, "1000"}}, {{"DEL", key}},
+		{{"MULTI"}, {"SET", key, "1"}, {"DEL", key}, {"EXEC"}},
 	} {
 		watcher.must("WATCH", key)
-		for _, call := range change {
-			other.must(call...)
-			watcher.must("GET", key) // WATCH misses a key that comes and goes in one step of its node
-		}
+		other.mustAll(change...)
 		watcher.wantExec(nil, incr)
 	}
 	watcher.mustAll([]string{"WATCH", key}, []string{"SET", key, "own"}, []string{"UNWATCH"})

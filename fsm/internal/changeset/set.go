@@ -18,6 +18,8 @@ type Change struct {
 	Number int32          // the index in the set
 	Dirty  bool
 	Unseen bool // no client can tell Row from the previous row, so observers are not told
+	// Written means that the key got a value in this set, even if it has been deleted since.
+	Written bool
 
 	rewritten bool   // the value is not the one that the key had before the first change in this set
 	stale     bool   // a page whose Sum is out of date: see UpdatePageSums
@@ -157,6 +159,7 @@ func (s *Set) HasDeletions() bool { return len(s.dropped) > 0 }
 func (s *Set) SetRow(c *Change, row datatype.Row, sum uint64, buffered bool) {
 	rewritten := c.rewritten || !c.hasValueOf(&row)
 	s.set(c, &row, sum, buffered)
+	c.Written = c.Written || row.Kind != 0 && row.Kind != datatype.Unfinished
 	if c.rewritten = rewritten; row.CollectionID() != 0 {
 		s.sums.collections = append(s.sums.collections, c.Number)
 	}

@@ -1,7 +1,6 @@
 // Package absentkeys finds out whether a key that did not exist when a client watched it (WATCH) has existed
 // since. The log can't tell: a key that was made and deleted again has the same version as one that never
-// was, but the client may have read it in between. What a client reads at this node was applied here, so it
-// is enough to observe what this node applies.
+// was. So the package observes what this node applies, and EXEC lets the node catch up before it asks.
 package absentkeys
 
 import (
@@ -33,6 +32,9 @@ type key struct {
 // Count returns how many keys are watched. Entries need to be reported to Applied only if it is not 0.
 func (t *Table) Count() int64 { return t.count.Load() }
 
+// IsEmpty reports whether the watch has no keys.
+func (w *Watch) IsEmpty() bool { return len(w.made) == 0 }
+
 // Add puts keys on a watch. It has to be called before the client checks whether they exist.
 func (t *Table) Add(w *Watch, db int, names [][]byte) {
 	t.mu.Lock()
@@ -57,6 +59,18 @@ func (t *Table) Add(w *Watch, db int, names [][]byte) {
 	}
 }
 
+// Restart forgets that a key of a watch was created, and reports whether it was.
+func (t *Table) Restart(w *Watch, db int, name []byte) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := key{db, string(name)}
+	if !w.made[k] {
+		return false
+	}
+	w.made[k] = false
+	return true
+}
+
 // Remove takes a key off a watch.
 func (t *Table) Remove(w *Watch, db int, name []byte) {
 	t.mu.Lock()
@@ -66,7 +80,7 @@ func (t *Table) Remove(w *Watch, db int, name []byte) {
 
 // Clear takes all keys off a watch.
 func (t *Table) Clear(w *Watch) {
-	if len(w.made) == 0 {
+	if w.IsEmpty() {
 		return
 	}
 	t.mu.Lock()
@@ -92,7 +106,7 @@ func (t *Table) remove(w *Watch, k key) {
 
 // Made reports whether one of the keys of a watch has been created since.
 func (t *Table) Made(w *Watch) bool {
-	if len(w.made) == 0 {
+	if w.IsEmpty() {
 		return false
 	}
 	t.mu.Lock()
@@ -105,7 +119,7 @@ func (t *Table) Made(w *Watch) bool {
 	return false
 }
 
-// Applied is called with what entries of the log have changed. Deletions do not matter: the key may have
+// Applied is called with what entries of the log have changed. Mere deletions do not matter: the key may have
 // expired before it was watched. A key whose slot has left may be made at another shard, before the slot returns.
 func (t *Table) Applied(e *fsm.Effects) {
 	if t.count.Load() == 0 {
@@ -121,7 +135,7 @@ func (t *Table) Applied(e *fsm.Effects) {
 		}
 	}
 	for i := range e.Changed {
-		if c := &e.Changed[i]; c.Kind != 0 {
+		if c := &e.Changed[i]; c.Kind != 0 || c.Brief {
 			for w := range t.watches[c.DB][string(c.Key)] {
 				w.made[key{c.DB, string(c.Key)}] = true
 			}

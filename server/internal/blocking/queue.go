@@ -95,6 +95,8 @@ type Queues struct {
 	producers map[uint64]int
 	chained   bool          // this round moves an element to a key that others wait for, so its producers wait for another round
 	round     chan struct{} // closed when the next round of serve begins, or serve ends
+	// targets counts the waiters of this node that move their elements to a key, in any database.
+	targets map[string]int
 	// seen has the seen-times of consumers that have yet to be logged. It is nil unless logSeen is running.
 	seen map[command.Consumer]int64
 }
@@ -117,7 +119,7 @@ type queue struct {
 // New returns empty queues for a node. They are closed when ctx ends.
 func New(ctx context.Context, node Node, nodeID uint64, log *zap.Logger) *Queues {
 	q := &Queues{node: node, nodeID: nodeID, ctx: ctx, log: log, cluster: newCluster(), producers: map[uint64]int{},
-		round: make(chan struct{})}
+		round: make(chan struct{}), targets: map[string]int{}}
 	q.SetGrace(GraceDefault)
 	q.SetYieldMax(yieldMaxDefault)
 	for i := range q.queues {
@@ -200,6 +202,7 @@ func (q *Queues) Enter(c Client, p *connection.Parking, db int, what command.Wai
 	w.number = q.cluster.lastNumber
 	q.cluster.own[w.number] = w
 	q.insert(w, db)
+	q.countTarget(w, 1)
 	w.behind = what.Kind != fsm.Stream && slices.ContainsFunc(w.places, func(p place) bool { return p.queue.isAwaited(what.Kind) })
 	q.askOnce()
 	return w
@@ -267,6 +270,7 @@ func (q *Queues) remove(w *Waiter) {
 		return
 	}
 	q.forget(w)
+	q.countTarget(w, -1)
 	for _, p := range w.places {
 		k := p.queue
 		k.waiters.Remove(p.at)
@@ -338,8 +342,7 @@ func (q *Queues) Applied(e *fsm.Effects) {
 		if k != nil && k.own > 0 && (k.groups > 0 || int(c.Kind) < len(k.kinds) && k.kinds[c.Kind] > 0) {
 			q.schedule(k)
 			if c.Client != 0 && k.changed {
-				q.producers[c.Client] = yieldRounds
-				q.producing.Store(int64(len(q.producers)))
+				q.addProducer(c.Client)
 			}
 		}
 	}
@@ -374,6 +377,11 @@ const (
 	// yieldMaxDefault limits how long Yield waits.
 	yieldMaxDefault = 50 * time.Millisecond
 )
+
+func (q *Queues) addProducer(client uint64) {
+	q.producers[client] = yieldRounds
+	q.producing.Store(int64(len(q.producers)))
+}
 
 // AnyProducers reports whether Yield has anything to do for any client.
 func (q *Queues) AnyProducers() bool { return q.producing.Load() > 0 }
@@ -412,5 +420,30 @@ func (q *Queues) Yield(ctx context.Context, client uint64, flush func()) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// YieldToMoves is Yield for a client that watches keys, if the waiters that are being served may move elements to one of them.
+func (q *Queues) YieldToMoves(ctx context.Context, client uint64, watched []fsm.Watched, flush func()) {
+	if len(watched) == 0 || q.Count() == 0 {
+		return
+	}
+	q.mu.Lock()
+	if q.serving && slices.ContainsFunc(watched, func(w fsm.Watched) bool { return q.targets[string(w.Key)] > 0 }) {
+		q.addProducer(client)
+	}
+	q.mu.Unlock()
+	q.Yield(ctx, client, flush)
+}
+
+// countTarget adds n to the count of the waiter's target, if it has one.
+func (q *Queues) countTarget(w *Waiter, n int) {
+	if w.what.Target == nil {
+		return
+	}
+	key := string(w.what.Target)
+	q.targets[key] += n
+	if q.targets[key] == 0 {
+		delete(q.targets, key)
 	}
 }

@@ -1,0 +1,58 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/resp"
+)
+
+// A key that has come and gone counts if that was after WATCH, however late this node applies it.
+func TestWatchOfAbsentKeyAtLaggingNode(t *testing.T) {
+	s := startServer(t, Config{})
+	unapplied := make(chan fsm.Changed, 1)
+	s.engine.mu.Lock()
+	s.engine.answer = func([][]byte) resp.Reply {
+		select {
+		case change := <-unapplied:
+			s.engine.observer.Applied(&fsm.Effects{Changed: []fsm.Changed{change}})
+		default:
+		}
+		return resp.Reply{}
+	}
+	s.engine.mu.Unlock()
+	c, created := s.dial(t), fsm.Changed{Key: []byte("a"), Kind: fsm.String}
+
+	unapplied <- created
+	c.play(t, []step{{"WATCH a", "OK"}, {"MULTI", "OK"}, {"EXEC", "*0"}})
+
+	c.call("WATCH", "a")
+	unapplied <- created
+	c.play(t, []step{{"MULTI", "OK"}, {"EXEC", "*-1"}})
+}
+
+func TestWatchOfKeyThatOneEntryCreatesAndDeletes(t *testing.T) {
+	s := startBlockServer(t)
+	c := s.dial(t)
+	c.call("WATCH", "a")
+	s.dial(t).play(t, []step{{"MULTI", "OK"}, {"SET a 1", "QUEUED"}, {"DEL a", "QUEUED"}, {"EXEC", ":1"}})
+	c.play(t, []step{{"MULTI", "OK"}, {"EXEC", "*-1"}})
+}
+
+func TestWatchSeesMoveOfBlockedClient(t *testing.T) {
+	s := startBlockServer(t)
+	s.gateway.queues.SetYieldMax(time.Hour)
+	mover, watcher, pusher := s.waiter("BRPOPLPUSH from to 0"), s.dial(t), s.dial(t)
+	watcher.play(t, []step{{"WATCH to", "OK"}, {"MULTI", "OK"}})
+	pusher.call("CLIENT", "PAUSE", "1000000", "WRITE") // keeps the mover from being served
+	push := fsm.Call{Args: [][]byte{[]byte("LPUSH"), []byte("from"), []byte("x")}}
+	if err := s.machine.Do(&fsm.Request{Calls: []fsm.Call{push}, Users: fsm.Unchecked}); err != nil {
+		t.Fatal(err)
+	}
+	watcher.send(request("EXEC"))
+	eventually(t, "EXEC waits for the move", s.gateway.queues.AnyProducers)
+	pusher.call("CLIENT", "UNPAUSE")
+	watcher.want("*-1\r\n")
+	mover.want("$1\r\nx\r\n")
+}
