@@ -52,7 +52,7 @@ func (t *versionTable) scriptCommands() []Spec {
 			t.eval(true, true)).withSyntax("sha1 numkeys [key...] [arg...]"),
 		{Name: "REMEMBERSCRIPT", Arity: 2, Flags: Write | Internal | WhileFollowing, Category: CategoryScripting, Since: "0.1.0",
 			Summary: "Stores a script that was run as a read.", Run: s.cmdRemember},
-		{Name: "NODE|TIME", Arity: 2, Flags: WriteSystem | Internal | WhileFollowing, Version: gate.RisingTime, Category: CategoryScripting,
+		{Name: "NODE|TIME", Arity: 2, Flags: Write | Internal | WhileFollowing, Version: gate.RisingTime, Category: CategoryScripting,
 			Since: sinceNextRelease, Summary: "Returns the time as scripts see it.", Run: cmdNodeTime},
 		{Name: "NODE|NOWRITES", Arity: 3, Flags: ReadOnly | Internal, Category: CategoryScripting, Since: sinceNextRelease,
 			Summary: "Tells whether a script or a function has the flag no-writes.", Run: s.cmdNoWrites},

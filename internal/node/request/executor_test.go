@@ -79,3 +79,16 @@ func TestCheckOfBlockingCallIsRefusedLikeAWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeNeedsNoDiskSpace(t *testing.T) {
+	n := newFakeNode(t, 0)
+	n.must(clientRequest(n, "SET k 1"))
+	n.space = raftnode.SpaceLow
+	req := clientRequest(n, "DEL k")
+	req.Calls = append(req.Calls, command.TimeCall(false))
+	req.Atomic = true
+	got, _ := n.must(req)
+	if req.Replies[0].Int != 1 || len(req.Replies[1].Elems) != 2 {
+		t.Error(got)
+	}
+}
