@@ -35,8 +35,6 @@ var knownFailures = []knownFailure{
 	{"TestNewShardHasFunctions/*", shapeSharded, "Function not found", nil},
 	// The probes ignore the removal of a shard.
 	{"TestRemovedShardIsUnready/*", shapeSharded, "the removed node is ready", nil},
-	// The router does not follow the leader, and its calls have no deadline.
-	{"TestFormerLeaderOfOtherShardFreezes/*", shapeSharded, "i/o timeout", nil},
 	// The router has a connection for each client and shard, and waits at each change of shard.
 	{"TestRoutedClientsTakeNoPlaces/*", shapeRouted, "is unreachable", nil},
 	{"TestPipelineAcrossShardsSharesEntries/*", shapeRouted, "entries for one pipeline", nil},

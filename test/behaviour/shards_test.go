@@ -99,7 +99,6 @@ func TestFormerLeaderOfOtherShardFreezes(t *testing.T) {
 			return d.shards.ViewOf(d.node(0)).Report(2).Leader == uint64(next.ID)
 		})
 		former.Freeze()
-		c.Timeout = 10 * time.Second
 		c.want(1, "GET", d.key("n"))
 	}, only("it adds the second shard", shapeSharded))
 }
