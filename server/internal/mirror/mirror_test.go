@@ -217,6 +217,14 @@ func TestNewGuestLeavesNoGap(t *testing.T) {
 		s.lead.hear(1)
 		s.want("1 2", false)
 	})
+	play(t, "the lead has started after the last logged message", gate.AcknowledgedMessages, func(s *scene) {
+		s.spare.feed.Logged(9, pubsub.Channels, []byte("other"), nil)
+		s.spare.hangUp()
+		s.want("", false)
+		s.lead.hangUp()
+		s.spare.hear(1)
+		s.want("1", false)
+	})
 	play(t, "the lead fails first", gate.AcknowledgedMessages, func(s *scene) {
 		returns(s)
 		s.lead.hangUp()

@@ -113,7 +113,8 @@ func (t *team) takeAnswer(g *guest, at []pubsub.Stamp) {
 		t.seen.advance(at...)
 		t.endTrials()
 	} else if g.trial != nil && g.answered == g.trial.request {
-		g.trial.start = at
+		// The barrier covers the log, whose last stamp a lead that has started since would never reach.
+		g.trial.start = slices.DeleteFunc(at, func(s pubsub.Stamp) bool { return s.Source == 0 })
 		t.askLeadAbout(g.trial)
 	}
 	await.Notify(t.progress)
