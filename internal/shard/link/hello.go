@@ -186,7 +186,15 @@ func (l *Link) ConnectAt(ctx context.Context, to shard.ID, addr string, about []
 		return nil, ErrUnreachable
 	}
 	p := l.peerOf(v, to)
-	return p.connect(ctx, &contact{addr: addr, life: p.lifeOf(addr)}, about, false)
+	c := &contact{addr: addr, life: p.lifeOf(addr)}
+	if refusal := c.refusal.Load(); refusal != nil {
+		return nil, *refusal
+	}
+	conn, err := p.connect(ctx, c, about, false)
+	if err != nil && ctx.Err() == nil && c.refusal.CompareAndSwap(nil, &err) {
+		time.AfterFunc(refusalRest, func() { c.refusal.Store(nil) })
+	}
+	return conn, err
 }
 
 func (p *peer) connect(ctx context.Context, c *contact, about []byte, secret bool) (net.Conn, error) {

@@ -2,16 +2,21 @@ package link
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/await"
 )
 
+// refusalRest is how long ConnectAt leaves a node alone after a failure. Thousands of subscribers may keep trying it.
+const refusalRest = 100 * time.Millisecond
+
 // life is what the streams to one node share. Clients stay at their node whichever node leads.
 type life struct {
 	ctx        context.Context // ends when the node falls silent
 	cancel     context.CancelFunc
-	handshakes chan struct{} // a semaphore
+	handshakes chan struct{}         // a semaphore
+	refusal    atomic.Pointer[error] // of ConnectAt within the last refusalRest, or nil
 }
 
 func newLife(ctx context.Context) *life {

@@ -152,6 +152,24 @@ func TestCallsAndClients(t *testing.T) {
 	}
 }
 
+func TestNodeThatRefusesGetsARest(t *testing.T) {
+	home, second := linkedPair(t)
+	var asked atomic.Int64
+	home.link.SetGuests(func(shard.ID, []byte, net.Conn) error {
+		asked.Add(1)
+		return errors.New("full")
+	})
+	const attempts = 20
+	for range attempts {
+		if _, err := second.link.ConnectAt(t.Context(), 1, home.link.cfg.Addr, nil); !errors.Is(err, ErrUnreachable) {
+			t.Fatal(err)
+		}
+	}
+	if asked.Load() == attempts {
+		t.Error("each attempt has reached the node")
+	}
+}
+
 func TestWhoMayCall(t *testing.T) {
 	home, second := linkedPair(t)
 	ctx := t.Context()
