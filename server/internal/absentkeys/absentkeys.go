@@ -22,6 +22,7 @@ type Table struct {
 // none. The lock of the Table guards it, but its own session may check whether it is empty.
 type Watch struct {
 	made map[key]bool
+	keys int // the length of made, for use without the lock
 }
 
 type key struct {
@@ -33,7 +34,7 @@ type key struct {
 func (t *Table) Count() int64 { return t.count.Load() }
 
 // IsEmpty reports whether the watch has no keys.
-func (w *Watch) IsEmpty() bool { return len(w.made) == 0 }
+func (w *Watch) IsEmpty() bool { return w.keys == 0 }
 
 // Add puts keys on a watch. It has to be called before the client checks whether they exist.
 func (t *Table) Add(w *Watch, db int, names [][]byte) {
@@ -55,6 +56,7 @@ func (t *Table) Add(w *Watch, db int, names [][]byte) {
 			t.watches[db][k.name] = map[*Watch]bool{}
 		}
 		t.watches[db][k.name][w] = true
+		w.keys++
 		t.count.Add(1)
 	}
 }
@@ -101,6 +103,7 @@ func (t *Table) remove(w *Watch, k key) {
 	if delete(watches, w); len(watches) == 0 {
 		delete(t.watches[k.db], k.name)
 	}
+	w.keys--
 	t.count.Add(-1)
 }
 
