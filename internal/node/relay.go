@@ -46,8 +46,10 @@ const (
 	// handshakesMax limits the concurrent handshakes. All clients of a node reconnect when it restarts, and a peer with too many
 	// handshakes closes the oldest ones, including those of Raft connections.
 	handshakesMax = 32
-	// filesPerRelay limits the relays to a fraction of the open file limit. Other clients need most of the files.
-	filesPerRelay = 8
+	// filesPerRelay limits the relays to half of the open file limit. Other clients and the tables need the rest.
+	filesPerRelay = 6
+	// filesPerSpare gives a quarter of the relays to link.Cluster.ReserveSpares.
+	filesPerSpare = 4 * filesPerRelay
 )
 
 var errNoRelay = errors.New("no other node can serve clients at the moment")

@@ -23,7 +23,8 @@ func (n *Node) newLink() *link.Link {
 		return nil
 	}
 	return link.New(link.Config{Options: *n.cfg.Shards, Node: newShardNode(n, func() *shard.View { return n.link.View() }), Network: network,
-		NodeID: n.id.NodeID, Group: n.id.ClusterID, Addr: n.cfg.RaftAdvertise, Apply: n.applyAsShard, Logger: n.cfg.Logger.Named("shard")})
+		NodeID: n.id.NodeID, Group: n.id.ClusterID, Addr: n.cfg.RaftAdvertise, Apply: n.applyAsShard, Logger: n.cfg.Logger.Named("shard"),
+		Spares: int64(openFilesMax() / filesPerSpare)})
 }
 
 // Shards returns the node's access to the other shards.

@@ -59,6 +59,7 @@ type Config struct {
 	NodeID  uint64
 	Group   uint64 // the cluster id of the node's Raft group
 	Addr    string // at which the node listens for nodes
+	Spares  int64  // the limit of ReserveSpares; 0 means no limit
 	// Apply asks the nodes at Options.ShardOf to pass an application to their Link.Admit, and returns the answer.
 	Apply  func(ctx context.Context, a Application) ([]byte, error)
 	Logger *zap.Logger
@@ -72,6 +73,7 @@ type Link struct {
 	services sync.Map              // of Handler, by name
 	guests   atomic.Pointer[func(shard.ID, []byte, net.Conn) error]
 	commands atomic.Pointer[func() uint64]
+	spares   atomic.Int64 // see ReserveSpares
 	herald   herald
 	ctx      context.Context // ends when the node closes; set by Start
 

@@ -40,6 +40,9 @@ func (Off) ConnectAt(context.Context, shard.ID, string, []byte) (net.Conn, error
 	return nil, shard.ErrOff
 }
 
+// ReserveSpares is part of Cluster.
+func (Off) ReserveSpares(context.Context, int) bool { return false }
+
 // Connect is part of Cluster.
 func (Off) Connect(context.Context, shard.ID, []byte, bool) (net.Conn, error) {
 	return nil, shard.ErrOff

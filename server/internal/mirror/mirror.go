@@ -3,7 +3,8 @@
 //
 // The client has a team of guest sessions at each shard, one at each voter. All get the same messages with the same stamps.
 // One of them, the lead, delivers to the client. The others keep what it has not delivered yet, so any of them can take over
-// at any time. A shard below gate.AcknowledgedMessages has no stamps, and gets a team of one.
+// at any time. A shard below gate.AcknowledgedMessages has no stamps, and gets a team of one. So does any shard while this
+// node cannot afford the spare connections.
 //
 // A client that may have missed a message is disconnected, as within one shard. That happens when no guest can take over,
 // and when the cluster gets a shard at which the client has none.
@@ -57,6 +58,7 @@ var errReportChanged = errors.New("its members were not known yet")
 type Shards interface {
 	relay.Shards
 	ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error)
+	ReserveSpares(ctx context.Context, n int) bool
 	View() *shard.View
 	Changed() <-chan struct{}
 }
@@ -126,7 +128,7 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 		t.wait(nil, func() bool { return t.lead != nil })
 	}
 	for _, t := range m.teams {
-		if t.isLost() || ctx.Err() != nil || !t.stamped && voters(shards.View(), t.shard) != nil {
+		if t.isLost() || ctx.Err() != nil || !t.stamped && !t.frugal && voters(shards.View(), t.shard) != nil {
 			m.Close()
 			return nil, fmt.Errorf("shard %d: %w", t.shard, cmp.Or(t.failure, ctx.Err(), errReportChanged))
 		}
@@ -138,9 +140,12 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 
 func (m *Mirror) newTeam(id shard.ID) *team {
 	addrs := voters(m.shards.View(), id)
-	t := &team{mirror: m, shard: id, stamped: addrs != nil, seen: position{}, progress: make(chan struct{}, 1), work: make(chan struct{}, 1)}
+	t := &team{mirror: m, shard: id, seen: position{}, progress: make(chan struct{}, 1), work: make(chan struct{}, 1)}
+	t.frugal = len(addrs) > 1 && !m.shards.ReserveSpares(m.ctx, len(addrs)-1)
+	t.stamped = addrs != nil && !t.frugal
 	if !t.stamped {
 		t.add("")
+		return t
 	}
 	for _, addr := range addrs {
 		t.add(addr)

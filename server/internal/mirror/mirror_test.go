@@ -101,10 +101,13 @@ type scene struct {
 	t           *testing.T
 	lead, spare *node
 	version     uint32
+	crowded     bool
 	removed     bool // guarded by recorder.mu
 }
 
 func (*scene) Changed() <-chan struct{} { return nil }
+
+func (s *scene) ReserveSpares(context.Context, int) bool { return !s.crowded }
 
 func (s *scene) View() *shard.View {
 	s.recorder.mu.Lock()
@@ -244,6 +247,23 @@ func TestShardWithoutStamps(t *testing.T) {
 		s.recorder.mu.Unlock()
 		s.lead.hangUp()
 		s.want("", false)
+	})
+}
+
+func TestCrowdedNodeOpensOneGuest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &scene{t: t, version: gate.AcknowledgedMessages, crowded: true, lead: &node{}, spare: &node{}}
+		m, err := Open(t.Context(), s, relay.Client{Guest: &relay.Guest{}}, s, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer m.Close()
+		m.Subscribe(pubsub.Channels, names("c"))
+		s.lead.Push([]byte("*" + encoded("1")))
+		s.want("1", false)
+		if s.spare.conn != nil {
+			t.Error("there is a spare guest")
+		}
 	})
 }
 

@@ -37,6 +37,7 @@ type team struct {
 	mirror  *Mirror
 	shard   shard.ID
 	stamped bool // otherwise there is only one guest
+	frugal  bool // the shard has stamps, but this node cannot afford more guests
 
 	guests   []*guest
 	lead     *guest   // delivers to the client; nil before the first guest has connected, and when none is left that could
