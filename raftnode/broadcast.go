@@ -44,7 +44,8 @@ type BroadcastHandler interface {
 // NumberedHandler is a BroadcastHandler that also wants the numbers of messages, which are the same at all members.
 type NumberedHandler interface {
 	// HeardNumbered follows Heard, and is also called for a pulse. run identifies the process of the sender, and first is
-	// the number of the first message. No message of that run with a lower number comes later.
+	// the number of the first message. No message of that run with a lower number comes later. The node's own pulses are
+	// reported too, though not its messages.
 	HeardNumbered(from, run, first uint64, messages [][]byte)
 }
 
@@ -161,6 +162,7 @@ func (b *broadcaster) flush() {
 	b.frame, b.pulse, b.wantsReceipt = nil, false, false
 	b.mu.Unlock()
 	if pulse {
+		b.receiver.reportOwnPulse(first)
 		b.receiver.reportSilence()
 	}
 	if len(frame) == broadcastHeader && !pulse && !wantsReceipt {

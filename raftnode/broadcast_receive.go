@@ -129,6 +129,15 @@ func (b *broadcastReceiver) membersChanged(before *membership) {
 	}
 }
 
+// reportOwnPulse tells the handler what a pulse of this node tells the other members.
+func (b *broadcastReceiver) reportOwnPulse(first uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if h, ok := b.handler.(NumberedHandler); ok {
+		h.HeardNumbered(b.peers.self, b.peers.process.run, first, nil)
+	}
+}
+
 // reportSilence reports members that have been silent for long. Their messages may not reach this node, and a
 // member that has crashed may have lost its last ones.
 func (b *broadcastReceiver) reportSilence() {

@@ -18,6 +18,7 @@ type audience struct {
 	heard map[uint64][]string
 
 	misses atomic.Int32 // calls of Config.Missed
+	passed sync.Map     // by node, the number of its next message
 }
 
 func (a *audience) Heard(from uint64, messages [][]byte) {
@@ -26,6 +27,10 @@ func (a *audience) Heard(from uint64, messages [][]byte) {
 	for _, m := range messages {
 		a.heard[from] = append(a.heard[from], string(m))
 	}
+}
+
+func (a *audience) HeardNumbered(from, _, first uint64, messages [][]byte) {
+	a.passed.Store(from, int(first)+len(messages))
 }
 
 func (a *audience) Lost(from uint64) {
@@ -83,6 +88,10 @@ func TestBroadcast(t *testing.T) {
 				if at != from {
 					c.eventually(fmt.Sprintf("node %d hears node %d", at, from), func() bool { return c.heardAll(at, from, want) })
 				}
+				c.eventually(fmt.Sprintf("node %d knows the numbers of node %d", at, from), func() bool {
+					next, _ := c.nodes[at].audience.passed.Load(from)
+					return next == messages
+				})
 			}
 		}
 	})

@@ -47,11 +47,19 @@ func (h *hub) send(message []byte) {
 	h.sending.Lock()
 	defer h.sending.Unlock()
 	run, number := h.group.BroadcastNumbered(message)
-	h.HeardNumbered(h.self, run, number, [][]byte{message})
+	h.passNumbered(h.self, run, number, [][]byte{message})
 }
 
 // HeardNumbered is part of raftnode.NumberedHandler.
 func (h *hub) HeardNumbered(from, run, first uint64, messages [][]byte) {
+	if from == h.self { // a pulse must not overtake a message that send has numbered
+		h.sending.Lock()
+		defer h.sending.Unlock()
+	}
+	h.passNumbered(from, run, first, messages)
+}
+
+func (h *hub) passNumbered(from, run, first uint64, messages [][]byte) {
 	if l := h.listener.Load(); l != nil {
 		if handler, ok := (*l).(raftnode.NumberedHandler); ok {
 			handler.HeardNumbered(from, run, first, messages)

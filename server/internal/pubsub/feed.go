@@ -117,7 +117,9 @@ func (f *Feed) Event(event, text string) {
 func (f *Feed) Passed(node uint64, stamp Stamp) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.last[node] = stamp
+	if !Cut(f.last).has(origin{node, stamp}) { // this node's own messages may be ahead of its pulse
+		f.last[node] = stamp
+	}
 }
 
 // Position returns the last stamps of the log and of these nodes.

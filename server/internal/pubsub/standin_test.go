@@ -19,6 +19,7 @@ func TestStandInPassesOnWhatFollowsTheCut(t *testing.T) {
 		t.Error("a message that is under way was overlooked")
 	}
 	feed.Heard(node, Stamp{Source: run, Number: 5}, Channels, []byte("c"), []byte("old"))
+	feed.Passed(node, Stamp{Source: run, Number: 4})
 	if !feed.HasHeard([]uint64{node}, received) {
 		t.Error("the cut was not reached")
 	}
