@@ -35,6 +35,9 @@ func TestRandomKey(t *testing.T) {
 // TestRandomKeyIsUniform draws among keys that crowd in some slots, in reads and in the log. The marked keys must come as often as
 // they exist, and few keys must not get many of the draws.
 func TestRandomKeyIsUniform(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it works on one goroutine for long")
+	}
 	const keys, draws = 10_000, 4000
 	tagged := func(share int) func(i int) []byte {
 		return func(i int) []byte {

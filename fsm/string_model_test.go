@@ -86,6 +86,9 @@ func (m *stringModel) compare(t *testing.T, tx *Txn) (parts int) {
 // TestPartsOfStrings makes the same changes on machines that differ in their caches, and in when and how they write their
 // buffers. All must charge the same, and have exactly the parts of their strings in the engine.
 func TestPartsOfStrings(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it works on one goroutine for long")
+	}
 	const entries = 400
 	text, costs := noise(layout.PartBytes+2, 0), map[int]int64{}
 	for i, cacheBytes := range []int64{0, 1 << 30, 0, 1 << 30, 8 << 20} {

@@ -71,6 +71,9 @@ func (k killedLog) with(t *testing.T, at int64, b []byte) *vfs.MemFS {
 // TestOldBytesBehindTheEnd puts behind the end of a log what values of clients may have left in a reused file: headers of
 // every type with the numbers around that of the file, and whole chunks of other logs. Each start has to succeed.
 func TestOldBytesBehindTheEnd(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it works on one goroutine for long")
+	}
 	for name, killed := range map[string]killedLog{
 		"first log": appendAndKill(t, vfs.NewCrashableMem()),
 		"later log": appendAndKill(t, appendAndKill(t, vfs.NewCrashableMem()).fs),
