@@ -145,4 +145,10 @@ const (
 
 	// RoomForMoves lets the target of a move count on eviction only if that is certain to make enough room.
 	RoomForMoves = Next
+
+	// Healing records in the membership when members were admitted and healed, and the addresses of removed members.
+	Healing = Next
+
+	// SaturatedCount gives PFCOUNT of a saturated HyperLogLog the same result on all processors.
+	SaturatedCount = Next
 )
