@@ -25,6 +25,16 @@ type Config struct {
 	// this node alone. On later starts the node uses its stored membership, and Cluster only tells it where to look for
 	// the members.
 	Cluster map[uint64]string
+	// Join has client addresses of the cluster. A node without data asks there before it founds a cluster, and joins the
+	// cluster that it finds. A node that Cluster does not list never founds one. Default: none.
+	Join []string
+	// SelfHeal lets a node whose data directory is lost or damaged take its place in the cluster again, once a healthy
+	// majority of the other members admits it. Such a node founds a cluster only after all founders have met, so Open
+	// waits for them. Default: the node returns only after RAFT REPLACE.
+	SelfHeal bool
+	// Installation tells this cluster from others with the same Cluster or the same Archive. All founders need the same
+	// name. Default: no name.
+	Installation string
 	// RaftListen is the address that the other nodes connect to. Default: this node's address in Cluster, or
 	// 127.0.0.1:16379.
 	RaftListen string
@@ -132,6 +142,13 @@ type Config struct {
 	// cluster writes only to an empty location. It also lets any cluster begin again in a directory whose archive is gone. It
 	// is needed once, on one node.
 	ArchiveNewLine bool
+	// RestoreTo lets founders that are all empty restore the last state of Archive at or before this moment. All founders
+	// need the same moment. It has no effect on a node with data, and none after it was used once. Default: founders that
+	// find their history in the archive do not start.
+	RestoreTo time.Time
+	// RestoreIdentities are the private keys for RestoreTo, if the archive is encrypted. Each is the content of a file that
+	// age-keygen has written.
+	RestoreIdentities []string
 	// S3Endpoint is the URL of the S3-compatible storage, and S3Region the region of the bucket. Defaults: Amazon S3, and
 	// the region that the service reports.
 	S3Endpoint, S3Region string
@@ -194,6 +211,7 @@ func (c Config) MemoryBytes() int64 { return c.resolve().MemoryBytes() }
 // resolve returns the configuration of the inner node, whose fields have the same names.
 func (c Config) resolve() node.Config {
 	return node.Config{ID: c.ID, DataDir: c.DataDir, Cluster: c.Cluster,
+		Join: c.Join, SelfHeal: c.SelfHeal, Installation: c.Installation, RestoreTo: c.RestoreTo, RestoreIdentities: c.RestoreIdentities,
 		RaftListen: c.RaftListen, RaftListener: c.RaftListener, RaftAdvertise: c.RaftAdvertise,
 		ClientAdvertise: c.ClientAdvertise, ClientTLSAdvertise: c.ClientTLSAdvertise,
 		SentinelAdvertise: c.SentinelAdvertise, SentinelTLSAdvertise: c.SentinelTLSAdvertise,

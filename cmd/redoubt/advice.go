@@ -57,7 +57,10 @@ func (e toolError) Unwrap() error { return e.error }
 // inFlags replaces the Go identifiers in messages of the library with the corresponding flags.
 var inFlags = strings.NewReplacer("redoubt.Join", "--join", "Config.ID", "--id", "Config.Cluster", "--cluster",
 	"Config.RaftListen", "--raft-listen", "Config.PeerTLS", "--peer-tls", "Config.Secrets", "--cluster-secret-file",
-	"Config.JoinPassword", "--join-password-file", "Config.RestoreKeepTTL", "--keep-ttl")
+	"Config.JoinPassword", "--join-password-file", "Config.RestoreKeepTTL", "--keep-ttl",
+	"Config.Join", "--join", "Config.SelfHeal", "--self-heal", "Config.Installation", "--installation",
+	"Config.RestoreTo", "--restore-to", "Config.RestoreIdentities", "--restore-identity", "Config.ArchiveNewLine", "--archive-new-line",
+	"Config.Archive", "--archive")
 
 // explain returns the text of an error and what to do about it, on one line.
 func explain(err error) string {

@@ -19,6 +19,9 @@ type archiveFlags struct {
 	ArchiveRecipient []string  `placeholder:"KEY" help:"Encrypt the archive to these public keys of age: age1...,... Default: no encryption."`
 	ArchiveNewLine   bool      `help:"Let a restored cluster begin its own line of history in the archive of its parent, or any cluster begin again in an emptied directory. Needed once, on one node."`
 
+	RestoreTo       string   `placeholder:"MOMENT" help:"If all founders are empty, restore the last state of --archive at or before this moment, such as 2026-12-24T18:00:00Z. It may stay set."`
+	RestoreIdentity []string `placeholder:"FILE" help:"Files with private keys of age, for --restore-to from an encrypted archive."`
+
 	S3Endpoint string `placeholder:"URL" name:"s3-endpoint" help:"URL of the S3-compatible storage." default:"https://s3.amazonaws.com" env:"REDOUBT_S3_ENDPOINT,AWS_ENDPOINT_URL_S3,AWS_ENDPOINT_URL"`
 	S3Region   string `placeholder:"NAME" name:"s3-region" help:"Region of the bucket. Default: the region that the service reports, or else AWS_REGION." env:"REDOUBT_S3_REGION"`
 }
@@ -27,6 +30,32 @@ func (a archiveFlags) configure(cfg *redoubt.Config) {
 	cfg.Archive, cfg.ArchiveKeep, cfg.ArchiveLogBytes = a.Archive, time.Duration(orNone(a.ArchiveKeep)), int64(a.ArchiveLogBytes)
 	cfg.ArchiveRecipients, cfg.ArchiveNewLine = a.ArchiveRecipient, a.ArchiveNewLine
 	cfg.S3Endpoint, cfg.S3Region = a.S3Endpoint, a.S3Region
+}
+
+// configureRestore reads the private keys only if a restore is requested, so that the files may be absent at other times.
+func (a archiveFlags) configureRestore(cfg *redoubt.Config) (err error) {
+	if a.RestoreTo == "" {
+		return nil
+	}
+	cfg.RestoreTo, err = parseAbsoluteMoment(a.RestoreTo)
+	if err != nil {
+		return fmt.Errorf("--restore-to: %w", err)
+	}
+	cfg.RestoreIdentities, err = identityFlags{Identity: a.RestoreIdentity}.identities()
+	if err != nil {
+		return toolError{errors.New(strings.Replace(err.Error(), "--identity", "--restore-identity", 1))}
+	}
+	return nil
+}
+
+// parseAbsoluteMoment accepts only a text that means the same moment on every day and in every time zone.
+func parseAbsoluteMoment(text string) (time.Time, error) {
+	here, errHere := parseMoment(text, time.Unix(0, 0).UTC())
+	there, errThere := parseMoment(text, time.Unix(1e9, 0).In(time.FixedZone("", 3600)))
+	if errHere != nil || errThere != nil || !here.Equal(there) {
+		return time.Time{}, fmt.Errorf("%q is not an absolute moment with a date and a zone, such as 2026-12-24T18:00:00Z", text)
+	}
+	return here.UTC(), nil
 }
 
 // retention is a duration that may also be given in days.

@@ -89,6 +89,9 @@ type nodeFlags struct {
 	ProtoMaxBulkLen   size          `group:"clients" help:"Largest value or argument." default:"64mb"`
 	Scheduling        string        `group:"processors" help:"Adapt Go's scheduler to slow disks and to other programs on this machine: yes or no." default:"yes" enum:"yes,no"`
 
+	SelfHeal     bool   `group:"cluster" help:"Return to the cluster without any command after the data directory was lost or damaged. A new cluster is founded only when all founders have met."`
+	Installation string `group:"cluster" placeholder:"NAME" help:"Name that tells this cluster from others with the same --cluster or --archive. All founders need the same name."`
+
 	Learner         bool   `group:"cluster" help:"With --join: join as a learner, which receives all writes but never votes or leads, until RAFT PROMOTE."`
 	ReplicaReadOnly string `group:"cluster" help:"Refuse writes with READONLY while this node is a learner: yes or no." default:"no" enum:"yes,no"`
 	LeaderPriority  uint32 `group:"cluster" help:"Leadership moves to the healthy voter with the highest priority." default:"0"`
@@ -363,9 +366,12 @@ func (s *nodeFlags) config() (redoubt.Config, error) {
 		Reads: redoubt.Reads(s.Reads), MaxStaleness: orNone(s.MaxStaleness), RequestTimeout: s.RequestTimeout,
 		HeartbeatInterval: s.HeartbeatInterval, ElectionTimeout: s.ElectionTimeout, MaxClusterVersion: s.MaxClusterVersion,
 		Learner: s.Learner, ReplicaReadOnly: s.ReplicaReadOnly == "yes", LeaderPriority: s.LeaderPriority,
-		MinFreeDisk: int64(orNone(s.MinFreeDisk)), AcceptLoss: s.AcceptLoss,
+		MinFreeDisk: int64(orNone(s.MinFreeDisk)), AcceptLoss: s.AcceptLoss, SelfHeal: s.SelfHeal, Installation: s.Installation,
 	}
 	s.archiveFlags.configure(&cfg)
+	if err := s.configureRestore(&cfg); err != nil {
+		return cfg, err
+	}
 	if s.SnapshotLogBytes != nil {
 		cfg.SnapshotLogBytes = int64(*s.SnapshotLogBytes)
 	}

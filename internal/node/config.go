@@ -30,6 +30,12 @@ type Config struct {
 	DataDir string
 	Cluster map[uint64]string
 
+	Join              []string
+	SelfHeal          bool
+	Installation      string
+	RestoreTo         time.Time
+	RestoreIdentities []string
+
 	RaftListen         string
 	RaftListener       net.Listener
 	RaftAdvertise      string
