@@ -41,35 +41,44 @@ func (r Reader) NewIter(options *pebble.IterOptions) (_ *Iterator, err error) {
 	return &Iterator{it: it}, nil
 }
 
-// Iterator is a pebble.Iterator that treats a panic as Pebble treats an I/O error: the iteration ends, and Error and Close
-// return the reason. Its methods are those of pebble.Iterator.
+// Iterator is a pebble.Iterator that ends for good at its first error or panic, which Error and Close return. Pebble itself
+// clears an error at each seek, so a caller that seeks again would take unreadable rows for absent ones. The methods are those
+// of pebble.Iterator.
 type Iterator struct {
-	it       *pebble.Iterator
-	panicked error
+	it  *pebble.Iterator
+	err error
+}
+
+// moved passes on the result of a move, and keeps the error of a move that has failed.
+func (i *Iterator) moved(valid bool) bool {
+	if !valid {
+		i.err = i.it.Error()
+	}
+	return valid
 }
 
 // First moves to the first key.
 func (i *Iterator) First() bool {
-	defer Catch(&i.panicked)
-	return i.panicked == nil && i.it.First()
+	defer Catch(&i.err)
+	return i.err == nil && i.moved(i.it.First())
 }
 
 // Next moves to the next key.
 func (i *Iterator) Next() bool {
-	defer Catch(&i.panicked)
-	return i.panicked == nil && i.it.Next()
+	defer Catch(&i.err)
+	return i.err == nil && i.moved(i.it.Next())
 }
 
 // SeekGE moves to the first key that is not before key.
 func (i *Iterator) SeekGE(key []byte) bool {
-	defer Catch(&i.panicked)
-	return i.panicked == nil && i.it.SeekGE(key)
+	defer Catch(&i.err)
+	return i.err == nil && i.moved(i.it.SeekGE(key))
 }
 
 // SeekPrefixGE is SeekGE among the keys with the prefix of key, and uses bloom filters.
 func (i *Iterator) SeekPrefixGE(key []byte) bool {
-	defer Catch(&i.panicked)
-	return i.panicked == nil && i.it.SeekPrefixGE(key)
+	defer Catch(&i.err)
+	return i.err == nil && i.moved(i.it.SeekPrefixGE(key))
 }
 
 // Key returns the present key, which is in memory.
@@ -77,6 +86,11 @@ func (i *Iterator) Key() []byte { return i.it.Key() }
 
 // ValueAndErr returns the present value, which may have to be read.
 func (i *Iterator) ValueAndErr() (value []byte, err error) {
+	defer func() {
+		if i.err == nil {
+			i.err = err
+		}
+	}()
 	defer Catch(&err)
 	return i.it.ValueAndErr()
 }
@@ -90,15 +104,10 @@ func (i *Iterator) Steps() (moves, passed int64) {
 }
 
 // Error returns what has ended the iteration early.
-func (i *Iterator) Error() error {
-	if i.panicked != nil {
-		return i.panicked
-	}
-	return i.it.Error()
-}
+func (i *Iterator) Error() error { return i.err }
 
 // Close releases the iterator, and returns the same as Error.
 func (i *Iterator) Close() (err error) {
 	defer Catch(&err)
-	return cmp.Or(i.panicked, i.it.Close())
+	return cmp.Or(i.err, i.it.Close())
 }
