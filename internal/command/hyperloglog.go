@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/resp"
 )
 
@@ -119,7 +120,7 @@ func cmdPFCount(tx *fsm.Txn, args [][]byte) resp.Reply {
 		for _, run := range merged {
 			histogram[run]++
 		}
-		return resp.NewInt(int64(hllCount(&histogram)))
+		return resp.NewInt(int64(hllCount(&histogram, tx.Version())))
 	}
 	row, bad := lookupHLL(tx, args[1])
 	switch {
@@ -128,7 +129,7 @@ func cmdPFCount(tx *fsm.Txn, args [][]byte) resp.Reply {
 	case row == nil:
 		return resp.NewInt(0)
 	}
-	count, err := hllCountOf(row.Value)
+	count, err := hllCountOf(row.Value, tx.Version())
 	if err != nil {
 		return errHLLInvalid
 	}
@@ -212,7 +213,7 @@ func HLLSelfTest() resp.Reply {
 		}
 		check *= 10
 		value[hllStale] |= hllStaleBit
-		count, err := hllCountOf(value)
+		count, err := hllCountOf(value, gate.SaturatedCount)
 		if off := max(count, n) - min(count, n); err != nil || off > 1+n/20 {
 			return resp.NewError("TESTFAILED Too big error. card:" + string(formatInt(int64(n))) +
 				" abserr:" + string(formatInt(int64(off))))

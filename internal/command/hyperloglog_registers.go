@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"redoubt/internal/datatype"
+	"redoubt/internal/gate"
 )
 
 // A HyperLogLog is a string in Redis's format: a header and 16384 registers. A register has the length of the
@@ -254,7 +255,7 @@ func hllLength(b []byte) (registers int) {
 // cardinality estimation algorithms for HyperLogLog sketches, 2017). It computes in the same order as Redis.
 // The conversions to float64 keep the compiler from fusing two operations, which would round differently on
 // some processors.
-func hllCount(histogram *[64]int) uint64 {
+func hllCount(histogram *[64]int, version uint32) uint64 {
 	const m = float64(hllRegisters)
 	z := m * hllTau(float64((m-float64(histogram[hllRunMax]))/m))
 	for run := hllRunMax - 1; run >= 1; run-- {
@@ -262,7 +263,11 @@ func hllCount(histogram *[64]int) uint64 {
 	}
 	z += float64(m * hllSigma(float64(histogram[0])/m))
 	const alpha = 0.721347520444481703680 // 0.5/ln(2)
-	return uint64(math.Round(alpha * m * m / z))
+	estimate := math.Round(alpha * m * m / z)
+	if estimate >= 1<<64 && version >= gate.SaturatedCount {
+		return 1 << 63 // Go leaves a conversion that overflows to the processor. This is the result on amd64, and that of Redis.
+	}
+	return uint64(estimate)
 }
 
 func hllSigma(x float64) float64 {
@@ -293,7 +298,7 @@ func hllTau(x float64) float64 {
 }
 
 // hllCountOf returns the cached count or, if that is stale, a new estimate.
-func hllCountOf(b []byte) (uint64, error) {
+func hllCountOf(b []byte, version uint32) (uint64, error) {
 	if b[hllStale]&hllStaleBit == 0 {
 		return binary.LittleEndian.Uint64(b[8:]), nil
 	}
@@ -305,7 +310,7 @@ func hllCountOf(b []byte) (uint64, error) {
 		histogram[0]--
 		histogram[run]++
 	})
-	return hllCount(&histogram), err
+	return hllCount(&histogram, version), err
 }
 
 // hllText returns sparse runs as PFDEBUG DECODE prints them.

@@ -1,0 +1,27 @@
+package command
+
+import (
+	"runtime"
+	"testing"
+
+	"redoubt/internal/gate"
+)
+
+// TestSaturatedCountIsThatOfAMD64 fills all registers with runs whose estimate is infinite, or too large for 64 bits.
+func TestSaturatedCountIsThatOfAMD64(t *testing.T) {
+	versions := []uint32{gate.SaturatedCount}
+	if runtime.GOARCH == "amd64" {
+		versions = append(versions, gate.SaturatedCount-1)
+	}
+	for name, histogram := range map[string][64]int{
+		"impossible runs":      {63: hllRegisters},
+		"longest runs":         {hllRunMax: hllRegisters},
+		"all but one register": {hllRunMax - 1: 1, hllRunMax: hllRegisters - 1},
+	} {
+		for _, version := range versions {
+			if got := hllCount(&histogram, version); got != 1<<63 {
+				t.Errorf("%s, version %d: the count is %d", name, version, got)
+			}
+		}
+	}
+}
