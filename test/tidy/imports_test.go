@@ -34,8 +34,8 @@ type rule struct {
 
 const pebble = "github.com/cockroachdb/pebble/v2"
 
-// everywhere is the package that all others may import. It has constants only.
-const everywhere = "internal/gate"
+// everywhere lists the packages that all others may import. They have constants and errors only.
+var everywhere = []string{"internal/damage", "internal/gate"}
 
 // impure lists packages that are not allowed in code whose results must be the same on every replica.
 var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"}
@@ -102,6 +102,7 @@ var rules = map[string]rule{
 	"internal/conffile":    {inside: []string{"internal/words"}, outside: []string{"golang.org/x/text"}},
 	"internal/datatype":    {inside: []string{"internal/detmath", "internal/rdb", "internal/resp"}, outside: []string{"github.com/cespare/xxhash/v2"}, denied: impure},
 	"internal/detmath":     {denied: impure},
+	"internal/damage":      {},
 	"internal/dial":        {},
 	"internal/predecessor": {},
 	"internal/engine":      {inside: []string{"internal/await"}, outside: []string{pebble}},
@@ -241,7 +242,7 @@ func (r rule) allows(top, name string) bool {
 		return under(".", append([]string{top}, r.inside...))
 	}
 	if dir, ok := strings.CutPrefix(name, module+"/"); ok {
-		return under(dir, append([]string{top, everywhere}, r.inside...))
+		return under(dir, slices.Concat([]string{top}, everywhere, r.inside))
 	}
 	first, _, _ := strings.Cut(name, "/")
 	return !strings.Contains(first, ".") || under(name, r.outside)

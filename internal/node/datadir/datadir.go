@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/atomicfile"
+	"redoubt/internal/damage"
 	"redoubt/internal/failpoint"
 	"redoubt/internal/predecessor"
 	"redoubt/raftnode"
@@ -136,8 +137,8 @@ func Open(fs vfs.FS, rand func() uint64, opts Options) (*Dir, error) {
 		// If a power cut removed the new directory, the next start would create another incarnation.
 		err = atomicfile.SyncDir(fs, d.parent())
 	}
-	if err == nil {
-		err = errors.Join(fs.RemoveAll(d.Path(BackupDir)), fs.RemoveAll(d.Path(replacementDir))) // left by an earlier process
+	if err == nil { // an earlier process may have left these
+		err = errors.Join(fs.RemoveAll(d.Path(BackupDir)), fs.RemoveAll(d.Path(replacementDir)), fs.RemoveAll(d.Path(markFile)))
 	}
 	if err != nil {
 		return nil, errors.Join(err, d.lock.Close())
@@ -243,14 +244,8 @@ func (d *Dir) ReadIdentity() error {
 
 // create gives an empty directory its identity.
 func (d *Dir) create(opts Options) error {
-	names, err := d.fs.List(d.root)
-	if err != nil {
-		return fmt.Errorf("list data directory: %w", err)
-	}
-	for _, name := range names {
-		if name == LogDir || name == stateFile || strings.HasPrefix(name, statePrefix) {
-			return fmt.Errorf("data directory %s holds %s but no %s file: it is damaged", d.root, name, identityFile)
-		}
+	if err := d.checkUnused(); err != nil {
+		return err
 	}
 	d.id = Identity{Format: dirFormat, NodeID: opts.NodeID, Incarnation: d.rand() | 1, Cluster: FormatCluster(opts.Cluster)}
 	d.id.Others = len(opts.Cluster) > 1
@@ -328,20 +323,14 @@ func (d *Dir) parent() string {
 	return "."
 }
 
-func (d *Dir) saveIdentity() error {
-	body, err := json.Marshal(d.id)
-	if err != nil {
-		return err
-	}
-	return d.write(identityFile, body)
-}
+func (d *Dir) saveIdentity() error { return d.writeJSON(identityFile, d.id) }
 
 // CurrentState returns the directory name of the current state, or "" if there is none yet.
 func (d *Dir) CurrentState() (string, error) {
 	body, err := d.read(stateFile)
 	if d.Missing(stateFile) {
 		if d.id.Initialized {
-			return "", fmt.Errorf("%s is missing: the data directory is damaged", d.Path(stateFile))
+			return "", damage.Errorf("%s is missing: the data directory is damaged", d.Path(stateFile))
 		}
 		return "", nil
 	}
@@ -349,8 +338,8 @@ func (d *Dir) CurrentState() (string, error) {
 		return "", err
 	}
 	name := string(body)
-	if _, err := d.fs.Stat(d.Path(name)); err != nil || !strings.HasPrefix(name, statePrefix) {
-		return "", fmt.Errorf("%s names the state directory %q, which is missing: the data directory is damaged",
+	if d.Missing(name) || !strings.HasPrefix(name, statePrefix) {
+		return "", damage.Errorf("%s names the state directory %q, which is missing: the data directory is damaged",
 			d.Path(stateFile), name)
 	}
 	return name, nil
@@ -401,7 +390,7 @@ func (d *Dir) read(name string) ([]byte, error) {
 	}
 	body, sum, _ := bytes.Cut(data, []byte("\n"))
 	if string(sum) != checksum(body) {
-		return nil, fmt.Errorf("%s is damaged: checksum mismatch at offset %d", d.Path(name), len(body)+1)
+		return nil, damage.Errorf("%s is damaged: checksum mismatch at offset %d", d.Path(name), len(body)+1)
 	}
 	return body, nil
 }

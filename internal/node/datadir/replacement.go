@@ -44,14 +44,18 @@ func (d *Dir) Replace() error {
 	return d.completeReplacement()
 }
 
-// resume completes a replacement that was interrupted.
+// resume completes a replacement or a succession that was interrupted.
 func (d *Dir) resume() error {
-	var id Identity
-	body, err := d.read(identityFile)
-	if err != nil || json.Unmarshal(body, &id) != nil || id.Format != replacingFormat {
-		return nil // a caller that needs the file reads it again, and reports the error
+	if d.isReplacing() {
+		return d.completeReplacement()
 	}
-	return d.completeReplacement()
+	return d.completeSuccession()
+}
+
+func (d *Dir) isReplacing() bool {
+	var id Identity
+	err := d.readJSON(identityFile, &id) // a caller that needs the file reads it again, and reports the error
+	return err == nil && id.Format == replacingFormat
 }
 
 func (d *Dir) completeReplacement() error {

@@ -1,0 +1,31 @@
+// Package damage tells damage to a data directory from all other failures. Damage means that files no longer hold what
+// the node wrote, so a copy from the other members is the remedy. A failure that the other members may share, or that
+// leaves the files intact, is not damage: see ADR 10.
+package damage
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Err matches every error that reports damage.
+var Err = errors.New("the data directory is damaged")
+
+// ErrForgotten is damage that no check of the files can find, because they are merely older than the node's promises.
+var ErrForgotten = Errorf("the log was damaged, truncated or lost")
+
+// Errorf is fmt.Errorf for an error that matches Err.
+func Errorf(format string, args ...any) error { return Wrap(fmt.Errorf(format, args...)) }
+
+// Wrap returns an error that has the text of err, and matches both err and Err. It returns nil for nil.
+func Wrap(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &found{err}
+}
+
+type found struct{ error }
+
+func (f *found) Unwrap() error      { return f.error }
+func (*found) Is(target error) bool { return target == Err }

@@ -1,0 +1,105 @@
+package datadir
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+
+	"redoubt/internal/damage"
+)
+
+// markFile carries a Mark to the next start. Open removes it: a node that resumes finds lasting damage again.
+const markFile = "DAMAGE"
+
+// Mark is what a node has found to be wrong with its directory.
+type Mark struct {
+	Why      string `json:"why"`
+	Corrupt  bool   `json:"corrupt,omitempty"`  // see Findings.Corrupt
+	Unusable bool   `json:"unusable,omitempty"` // the node must not resume
+}
+
+type storedMark struct {
+	Mark
+	Incarnation uint64 `json:"incarnation"`
+	Fingerprint string `json:"fingerprint,omitempty"` // of the files, if they were closed
+}
+
+// MarkOpen stores a mark while the files may still change. A later repair could not be recognized, so the mark makes the
+// directory no worse than Suspect.
+func (d *Dir) MarkOpen(m Mark) error {
+	m.Unusable = false
+	return d.writeMark(m, "")
+}
+
+// MarkClosed stores a mark after the log and the state were closed. The mark is void as soon as anybody changes a file.
+func (d *Dir) MarkClosed(m Mark) error {
+	fingerprint, err := d.fingerprint()
+	if err != nil {
+		return err
+	}
+	return d.writeMark(m, fingerprint)
+}
+
+func (d *Dir) writeMark(m Mark, fingerprint string) error {
+	if d.Missing(identityFile) { // the loss is evident, and an emptied directory has to stay empty
+		return nil
+	}
+	return d.writeJSON(markFile, storedMark{m, d.Identity().Incarnation, fingerprint})
+}
+
+// inspectMark adds the mark to the findings, if there is one for the present files.
+func (d *Dir) inspectMark(f *Findings) error {
+	var m storedMark
+	if err := d.readJSON(markFile, &m); err != nil {
+		return err
+	}
+	if m.Incarnation == 0 || m.Incarnation != d.id.Incarnation {
+		return nil
+	}
+	if m.Fingerprint != "" {
+		now, err := d.fingerprint()
+		if err != nil || now != m.Fingerprint {
+			return err
+		}
+	}
+	f.Condition, f.Damage, f.Corrupt = Suspect, damage.Errorf("%s", m.Why), m.Corrupt
+	if m.Unusable {
+		f.Condition = Damaged
+	}
+	return nil
+}
+
+// fingerprint returns a hash of the names, sizes and times of the node's files.
+func (d *Dir) fingerprint() (string, error) {
+	names, err := d.lastingContent()
+	sum := sha256.New()
+	for _, name := range names {
+		err = errors.Join(err, d.walk(name, func(name string, info os.FileInfo) {
+			fmt.Fprintln(sum, name, info.Size(), changeTime(info).UnixNano())
+		}))
+	}
+	return hex.EncodeToString(sum.Sum(nil)), err
+}
+
+// readJSON reads a small file that the node can do without. If the file is missing or damaged, v stays unchanged.
+func (d *Dir) readJSON(name string, v any) error {
+	body, err := d.read(name)
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, damage.Err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, v)
+}
+
+func (d *Dir) writeJSON(name string, v any) error {
+	body, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return d.write(name, body)
+}

@@ -1,0 +1,242 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/atomicfile"
+	"redoubt/raftnode"
+)
+
+// A node takes the place of a member in two steps. It stores a new incarnation in successionFile, and asks the cluster to
+// admit that incarnation. The old content remains valid meanwhile. After the admission the node adds its new identity to
+// the file, which is the commit point: from then on, whoever locks the directory sets the old content aside, writes NODE,
+// and removes the file. No node runs before that removal, so a pending incarnation has never promised anything.
+
+const (
+	successionFile = "SUCCESSOR"
+	// SetAsideDir has a subdirectory for each content that was set aside, which is a data directory itself.
+	SetAsideDir = "set-aside"
+)
+
+type succession struct {
+	Incarnation uint64    `json:"incarnation"`
+	Predecessor uint64    `json:"predecessor,omitempty"` // the incarnation in NODE, if that could be read
+	Next        *Identity `json:"next,omitempty"`
+	SetAside    string    `json:"set_aside,omitempty"` // where the old content goes; "" if there is none
+}
+
+// storedIdentity returns the content of NODE, or zero if the file cannot be read.
+func (d *Dir) storedIdentity() Identity {
+	stored := Dir{fs: d.fs, root: d.root}
+	if err := stored.ReadIdentity(); err != nil {
+		return Identity{}
+	}
+	return stored.id
+}
+
+// readSuccession returns zero if there is no succession, or if a restore or a recovery has overtaken it.
+func (d *Dir) readSuccession() (succession, error) {
+	var s succession
+	err := d.readJSON(successionFile, &s)
+	present := d.storedIdentity().Incarnation
+	if s.Next == nil && present != 0 && present != s.Predecessor {
+		return succession{}, err
+	}
+	return s, err
+}
+
+// PendingIncarnation returns the incarnation with which the node asks for the place of a member. The first call stores
+// it, so that a node that crashes after its admission recognizes itself in the membership.
+func (d *Dir) PendingIncarnation() (uint64, error) {
+	s, err := d.readSuccession()
+	if err != nil || s.Incarnation != 0 {
+		return s.Incarnation, err
+	}
+	s = succession{Incarnation: d.rand() | 1, Predecessor: d.storedIdentity().Incarnation}
+	if err := d.writeJSON(successionFile, s); err != nil {
+		return 0, err
+	}
+	return s.Incarnation, atomicfile.SyncDir(d.fs, d.parent())
+}
+
+// TakePlace makes the directory that of the member with the pending incarnation. members must be committed. It returns
+// the path at which the old content was set aside, or "" if there was none.
+func (d *Dir) TakePlace(members []byte, founders map[uint64]string, now time.Time) (setAside string, err error) {
+	s, err := d.readSuccession()
+	if err != nil {
+		return "", err
+	}
+	if s.Incarnation == 0 {
+		return "", fmt.Errorf("%s is missing", d.Path(successionFile))
+	}
+	s.Next = &Identity{Format: dirFormat, Incarnation: s.Incarnation, Cluster: FormatCluster(founders), Others: true,
+		Members: members, ArchiveDir: d.storedIdentity().ArchiveDir}
+	s.Next.ClusterID, s.Next.NodeID, err = raftnode.FindMember(members, s.Incarnation)
+	if err != nil {
+		return "", err
+	}
+	if s.SetAside, err = d.chooseSetAside(now); err != nil {
+		return "", err
+	}
+	if s.SetAside != "" {
+		setAside = d.Path(s.SetAside)
+	}
+	if err := d.writeJSON(successionFile, s); err != nil {
+		return "", err
+	}
+	return setAside, d.completeSuccession()
+}
+
+// chooseSetAside returns an unused name for the content, or "" if the directory has no files of a node.
+func (d *Dir) chooseSetAside(now time.Time) (string, error) {
+	names, err := d.lastingContent()
+	files := 0
+	for _, name := range names {
+		err = errors.Join(err, d.walk(name, func(string, os.FileInfo) { files++ }))
+	}
+	if err != nil || files == 0 {
+		return "", err
+	}
+	used, err := d.list(SetAsideDir)
+	const layout = "20060102T150405Z"
+	for slices.Contains(used, now.UTC().Format(layout)) {
+		now = now.Add(time.Second)
+	}
+	return d.fs.PathJoin(SetAsideDir, now.UTC().Format(layout)), err
+}
+
+// lastingContent returns the names of the node's files, without those that every start removes. NODE comes last.
+func (d *Dir) lastingContent() ([]string, error) {
+	names, err := d.content()
+	names = slices.DeleteFunc(names, func(name string) bool { return name == IncomingDir || name == BackupDir })
+	slices.Sort(names)
+	return append(names, identityFile), err
+}
+
+// completeSuccession performs the remaining steps of a succession that has passed its commit point.
+func (d *Dir) completeSuccession() error {
+	s, err := d.readSuccession()
+	if err != nil || s.Next == nil {
+		return err
+	}
+	if s.SetAside != "" {
+		if err := d.setAside(d.Sub(s.SetAside)); err != nil {
+			return fmt.Errorf("set the content of %s aside: %w", d.root, err)
+		}
+		s.SetAside = "" // another attempt would move the new NODE over the old one
+		if err := d.writeJSON(successionFile, s); err != nil {
+			return err
+		}
+	}
+	d.id = *s.Next
+	if err := d.saveIdentity(); err != nil {
+		return err
+	}
+	if err := d.fs.Remove(d.Path(successionFile)); err != nil {
+		return err
+	}
+	return d.Sync()
+}
+
+func (d *Dir) setAside(to *Dir) error {
+	names, err := d.lastingContent()
+	if err != nil {
+		return err
+	}
+	if err := d.Sub(SetAsideDir).makeRoot(); err != nil {
+		return err
+	}
+	return d.moveAll(append(names, markFile), to)
+}
+
+// makeRoot durably creates the directory in its parent.
+func (d *Dir) makeRoot() error {
+	if err := d.fs.MkdirAll(d.root, 0o700); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(d.fs, d.parent())
+}
+
+// moveAll durably moves files and directories. It goes file by file, because a directory may be a mount point or a
+// symbolic link to another disk.
+func (d *Dir) moveAll(names []string, to *Dir) error {
+	if err := to.makeRoot(); err != nil {
+		return err
+	}
+	for _, name := range names {
+		info, err := d.fs.Stat(d.Path(name))
+		switch {
+		case errors.Is(err, os.ErrNotExist):
+			continue
+		case err != nil:
+		case info.IsDir():
+			err = d.moveDir(name, to)
+		default:
+			err = d.moveFile(name, to)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := to.Sync(); err != nil {
+		return err
+	}
+	return d.Sync()
+}
+
+func (d *Dir) moveDir(name string, to *Dir) error {
+	children, err := d.list(name)
+	if err != nil {
+		return err
+	}
+	if err := d.Sub(name).moveAll(children, to.Sub(name)); err != nil {
+		return err
+	}
+	if name == LogDir || name == SnapshotDir { // the operator may have chosen their disks
+		return nil
+	}
+	return d.empty(name)
+}
+
+func (d *Dir) moveFile(name string, to *Dir) error {
+	err := d.fs.Rename(d.Path(name), to.Path(name))
+	if !errors.Is(err, syscall.EXDEV) {
+		return err
+	}
+	if err := vfs.Copy(d.fs, d.Path(name), to.Path(name)); err != nil {
+		return err
+	}
+	if err := to.Sync(); err != nil {
+		return err
+	}
+	return d.fs.Remove(d.Path(name))
+}
+
+// CheckRoom returns an error if the disk cannot hold a second state and log of the present size, and reserve more bytes.
+func CheckRoom(fs vfs.FS, root string, reserve uint64) error {
+	d := Dir{fs: fs, root: root}
+	names, err := d.list("")
+	var size uint64
+	for _, name := range names {
+		if name == LogDir || strings.HasPrefix(name, statePrefix) {
+			err = errors.Join(err, d.walk(name, func(_ string, info os.FileInfo) { size += uint64(info.Size()) }))
+		}
+	}
+	if err != nil || size == 0 {
+		return err
+	}
+	usage, err := fs.GetDiskUsage(root)
+	if err != nil || usage.AvailBytes >= size+reserve {
+		return nil // not every file system knows its size
+	}
+	return fmt.Errorf("%s has no room for a new state beside the old one: %d MiB are free, and %d MiB are needed. "+
+		"Enlarge the volume, or delete what is no longer needed in %s", root, usage.AvailBytes>>20, (size+reserve)>>20+1, d.Path(SetAsideDir))
+}
