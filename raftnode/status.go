@@ -76,6 +76,9 @@ func (g *Group) Incarnations() []uint64 {
 // Membership encodes the members for a node that joins.
 func (g *Group) Membership() ([]byte, error) { return json.Marshal(g.peers.members()) }
 
+// Applied returns the index of the last applied entry. It does not block.
+func (g *Group) Applied() uint64 { return g.index.applied() }
+
 // Version returns the cluster version, as of the last applied entry.
 func (g *Group) Version() uint32 { return g.peers.version() }
 

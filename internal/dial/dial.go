@@ -59,6 +59,22 @@ func (d *Dialer) Dial(ctx context.Context, addr string, connect time.Duration) (
 	return nil, first
 }
 
+// Resolve returns all addresses that addr stands for, each as host:port.
+func (d *Dialer) Resolve(ctx context.Context, addr string) ([]string, error) {
+	name, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, err
+	}
+	if name == "" || net.ParseIP(name) != nil {
+		return []string{addr}, nil
+	}
+	addrs, err := d.lookup(ctx, name)
+	for i, ip := range addrs {
+		addrs[i] = net.JoinHostPort(ip, port)
+	}
+	return addrs, err
+}
+
 // lookup returns the addresses of a host. It waits for the name server if none are known.
 func (d *Dialer) lookup(ctx context.Context, name string) ([]string, error) {
 	d.mu.Lock()

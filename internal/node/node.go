@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/join"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/replica"
 	"redoubt/internal/node/request"
@@ -133,6 +135,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	table.OnPanic(n.timings.recordPanic)
 	n.catchUp.SetMaxStaleness(cfg.MaxStaleness)
 	n.readOnly.Store(cfg.ReplicaReadOnly)
+	n.answerInquiries()
 	return n, nil
 }
 
@@ -214,7 +217,12 @@ func (n *Node) Current() bool {
 func (n *Node) AwaitVersions(ctx context.Context) error { return n.versions.Await(ctx) }
 
 // Raft executes a subcommand of RAFT. args[0] is RAFT itself.
-func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply { return n.raft.execute(ctx, args) }
+func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply {
+	if strings.EqualFold(string(args[1]), "JOIN") && join.IsInquiry(args[2:]) {
+		return n.answer().Reply(n.raft.members.gate, args[2:])
+	}
+	return n.raft.execute(ctx, args)
+}
 
 // Table returns the commands of the node.
 func (n *Node) Table() *command.Table { return n.table }

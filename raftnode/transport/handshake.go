@@ -34,6 +34,7 @@ type opening struct {
 	Hello    Hello
 	Snapshot bool   `json:",omitempty"` // the stream carries a snapshot, not frames
 	Ask      bool   `json:",omitempty"` // only the greeting is wanted: see TCP.Ask
+	Inquiry  bool   `json:",omitempty"` // with Ask: the opener has no cluster yet, see TCP.Inquire
 	Relay    bool   `json:",omitempty"` // the stream carries the connection of a client: see Relay
 	Guest    bool   `json:",omitempty"` // the opener need not be of this group: see Guest
 	Nonce    []byte `json:",omitempty"` // the opener has a secret and asks for a proof
@@ -64,6 +65,12 @@ func (t *TCP) acceptHandshake(s *stream) (first opening, err error) {
 		err = t.readOpening(s, &first)
 	}
 	first.Hello.completeListen(s.socket.RemoteAddr())
+	if r := t.reception.Load(); err == nil && first.Ask && first.Inquiry && r != nil {
+		return first, t.answerInquiry(s, r)
+	}
+	if err == nil {
+		err = t.awaitHandler(s, first)
+	}
 	if err == nil && first.Relay {
 		err = s.shrink(relayBuffer)
 	}
@@ -229,7 +236,7 @@ func (p *peer) dial(ctx context.Context, first opening, secure bool) (_ *stream,
 
 // sayHello sends the opening and returns the hello in the answer.
 func (p *peer) sayHello(s *stream, first opening) (theirs Hello, err error) {
-	if !first.Relay {
+	if !first.Relay && !first.Inquiry {
 		first.Hello = p.t.handler.Hello(p.id)
 		first.Hello.Listen = listensAt(p.t.ln.Addr())
 	}

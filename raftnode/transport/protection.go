@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"redoubt/internal/await"
 	"redoubt/wire"
 )
 
@@ -81,12 +82,16 @@ func (t *TCP) secureAccepted(s *stream) error {
 
 // refuseTLS refuses a peer that has not identified itself.
 func (t *TCP) refuseTLS(why string) error {
+	if !await.IsClosed(t.started) {
+		return Refuse(RefusedTLS, 0, "a starting node %s", why)
+	}
 	return Refuse(RefusedTLS, 0, "node %d %s", t.handler.Hello(0).From, why)
 }
 
 // logRefused logs a refused connection.
 func (t *TCP) logRefused(addr net.Addr, err error) {
-	if t.ctx.Err() != nil || errors.Is(err, io.EOF) { // port scans and health checks close without sending anything
+	// Port scans and health checks close without sending anything.
+	if t.ctx.Err() != nil || errors.Is(err, io.EOF) || errors.Is(err, errNotStarted) {
 		return
 	}
 	t.protect.Logger.Warn("incoming connection rejected", zap.Stringer("from", addr), zap.Error(err))

@@ -48,10 +48,13 @@ type TCP struct {
 	gate    *wire.Gate
 	dialer  dial.Dialer
 	handler Handler
+	started chan struct{} // closed when handler is set
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
+	accepting   sync.Once
+	reception   atomic.Pointer[Reception]
 	takeRelayed atomic.Pointer[TakeRelayed]
 	serveGuest  atomic.Pointer[func(*Guest)]
 	relays      relays
@@ -63,6 +66,7 @@ type TCP struct {
 // NewTCP returns a transport that listens on ln once it is started.
 func NewTCP(ln net.Listener, protect Protection) *TCP {
 	t := &TCP{ln: ln, protect: protect.withDefaults(), gate: wire.NewGate(handshakesMax), peers: make(map[uint64]*peer)}
+	t.started = make(chan struct{})
 	t.relays.all = make(map[*Relay]struct{})
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
@@ -71,7 +75,8 @@ func NewTCP(ln net.Listener, protect Protection) *TCP {
 // Start is part of raftnode.Transport.
 func (t *TCP) Start(handler Handler) error {
 	t.handler = handler
-	t.running.Go(t.accept)
+	close(t.started)
+	t.beginAccepting()
 	return nil
 }
 

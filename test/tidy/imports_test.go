@@ -82,7 +82,7 @@ var rules = map[string]rule{
 	"snapshot": {inside: []string{"internal/atomicfile", "internal/failpoint"}, outside: []string{pebble + "/vfs"}},
 	"wire":     {inside: []string{"internal/await"}, outside: []string{"go.uber.org/zap"}},
 
-	"internal/node": {inside: []string{"fsm", "internal/archive", "internal/objectstore", "internal/atomicfile", "internal/await", "internal/clock", "internal/command", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory",
+	"internal/node": {inside: []string{"fsm", "internal/archive", "internal/objectstore", "internal/atomicfile", "internal/await", "internal/clock", "internal/command", "internal/dial", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory",
 		"internal/nodeinfo", "internal/predecessor", "internal/resp", "internal/scheduling", "internal/shard", "internal/slots", "raftnode", "snapshot", "wire"}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
 	"internal/command": {inside: []string{"fsm", "internal/acl", "internal/datatype", "internal/detmath", "internal/geo", "internal/glob", "internal/rdb", "internal/resp", "internal/script", "internal/search", "internal/shard", "internal/slots"},
 		outside: anything, denied: append([]string{pebble, "github.com/tidwall/redcon"}, impure...)},

@@ -1,0 +1,46 @@
+package node
+
+import (
+	"redoubt/internal/await"
+	"redoubt/internal/node/inquiry"
+	"redoubt/raftnode/transport"
+)
+
+// answer returns what a node with these settings tells other nodes in any state.
+func (c *Config) answer(state inquiry.State) inquiry.Answer {
+	return inquiry.Answer{State: state, RaftAddr: c.RaftAdvertise, ClientAddr: c.ClientAdvertise, ClientTLSAddr: c.ClientTLSAdvertise,
+		Founders: c.Cluster, Installation: c.Installation, RestoreTo: c.RestoreTo}
+}
+
+// answerInquiries makes the node answer on its port for peers, also while it loads.
+func (n *Node) answerInquiries() {
+	if tcp, ok := n.peers.(*transport.TCP); ok {
+		tcp.SetReception(transport.Reception{Answer: func() ([]byte, error) { return n.answer().Encode() }})
+	}
+}
+
+// answer describes this node to a node that starts. It does not block.
+func (n *Node) answer() inquiry.Answer {
+	id := n.dir.Identity()
+	a := n.cfg.answer(inquiry.Loading)
+	a.NodeID = id.NodeID
+	a.Incarnation = id.Incarnation
+	a.ClusterID = id.ClusterID
+	a.Parent = id.Parent.ClusterID
+	a.Restored = id.Restored
+	if !await.IsClosed(n.Opened()) {
+		if !id.Initialized && !id.Restored && id.Members == nil {
+			a.State = inquiry.Unborn
+		}
+		return a
+	}
+	a.State = inquiry.Member
+	if !id.Restored && inquiry.StateOf(n.group.Hello(0)) == inquiry.Unborn {
+		a.State = inquiry.Unborn
+	}
+	a.Index = n.group.Applied()
+	a.Membership, _ = n.group.Membership() // numbers and strings can always be encoded
+	a.Leader = n.group.View().Leader
+	a.Met = n.log.AdmittedPeers()
+	return a
+}

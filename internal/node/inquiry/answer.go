@@ -1,0 +1,114 @@
+// Package inquiry lets a starting node learn what runs at the addresses that it was given. A Desk asks, and answers for
+// its node until the node has a data directory to run on. An inquiry changes nothing in the node that is asked, whatever
+// its release.
+package inquiry
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"redoubt/internal/node/join"
+	"redoubt/internal/resp"
+	"redoubt/raftnode/raftlog"
+	"redoubt/raftnode/transport"
+)
+
+// State says what is at an address.
+type State string
+
+// The states that the asker infers.
+const (
+	Absent      State = "absent"      // the port is closed, or the name does not exist
+	Unreachable State = "unreachable" // the machine or the name server does not respond
+	Silent      State = "silent"      // a program accepts the connection, and sends no answer
+	Unclear     State = "unclear"     // a program refuses the inquiry, or its answer is not understood
+	Earlier     State = "earlier"     // a node of an earlier release runs, and does not tell whether it has a history
+)
+
+// The states that nodes report.
+const (
+	Empty   State = "empty"   // the node has no data
+	Bad     State = "bad"     // the node has data on which it cannot run
+	Loading State = "loading" // the node is opening its data
+	Unborn  State = "unborn"  // the node has founded a cluster, and has neither voted nor logged anything
+	Member  State = "member"  // the node runs as a member of a cluster with a history
+)
+
+// Answer is what one address has revealed. Fields that are not known are zero. Nodes send it as JSON.
+type Answer struct {
+	// The asker sets these fields.
+	Addr       string `json:"-"` // as given in the Round
+	At         string `json:"-"` // what Addr has resolved to
+	ClientPort bool   `json:"-"` // Addr is among Round.Clients
+	Self       bool   `json:"-"` // the asker has reached itself
+	Old        bool   `json:"-"` // the node runs an earlier release, which reveals only its identity
+	Err        error  `json:"-"` // why there is no answer
+
+	State State  `json:"state"`
+	Desk  string `json:"desk,omitempty"` // identifies the Desk that has answered
+
+	// The settings of the node.
+	RaftAddr      string            `json:"raft_addr,omitempty"`
+	ClientAddr    string            `json:"client_addr,omitempty"`
+	ClientTLSAddr string            `json:"client_tls_addr,omitempty"`
+	Founders      map[uint64]string `json:"founders,omitempty"`
+	Installation  string            `json:"installation,omitempty"`
+	RestoreTo     time.Time         `json:"restore_to,omitzero"`
+
+	// The identity of its data directory.
+	NodeID      uint64 `json:"node_id,omitempty"`
+	Incarnation uint64 `json:"incarnation,omitempty"`
+	ClusterID   uint64 `json:"cluster_id,omitempty"`
+	Parent      uint64 `json:"parent,omitempty"`   // the cluster from which ClusterID was restored
+	Restored    bool   `json:"restored,omitempty"` // the directory itself was restored or recovered
+
+	// What a running node knows about its cluster.
+	Membership []byte            `json:"membership,omitempty"` // as of Index, or of a later entry
+	Index      uint64            `json:"index,omitempty"`
+	Leader     uint64            `json:"leader,omitempty"`
+	Met        map[uint64]uint64 `json:"met,omitempty"` // by node id, the incarnations that connected before Membership had any
+
+	// What a node that has not started has found in its archive, and what it waits for.
+	Archive string `json:"archive,omitempty"`
+	Waiting string `json:"waiting,omitempty"`
+}
+
+// Encode returns the answer as nodes send it.
+func (a Answer) Encode() ([]byte, error) { return json.Marshal(a) }
+
+// Reply returns the answer as the reply to a RAFT JOIN for which join.IsInquiry holds.
+func (a Answer) Reply(gate *join.Gate, request [][]byte) resp.Reply {
+	keys, refusal := gate.CheckProof(request)
+	if refusal.IsError() {
+		return refusal
+	}
+	encoded, err := a.Encode()
+	if err != nil {
+		return resp.NewError("ERR " + err.Error())
+	}
+	return join.Answer(keys, encoded)
+}
+
+func decode(encoded []byte) Answer {
+	var a Answer
+	if err := json.Unmarshal(encoded, &a); err != nil {
+		return Answer{State: Unclear, Err: fmt.Errorf("malformed answer: %w", err)}
+	}
+	switch a.State {
+	case Empty, Bad, Loading, Unborn, Member:
+		return a
+	}
+	return Answer{State: Unclear, Err: fmt.Errorf("it reports the unknown state %.40q", a.State)}
+}
+
+// StateOf returns the state of the running node that has sent a hello.
+func StateOf(h transport.Hello) State {
+	switch {
+	case h.Run == 0: // the first release does not describe its log
+		return Earlier
+	case h.Last == raftlog.InitialPosition.Index && h.Term <= raftlog.InitialPosition.Term:
+		return Unborn
+	}
+	return Member
+}

@@ -1,0 +1,106 @@
+package inquiry
+
+import (
+	"crypto/rand"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"redoubt/internal/clock"
+	"redoubt/internal/dial"
+	"redoubt/internal/node/join"
+	"redoubt/internal/resp"
+	"redoubt/raftnode/transport"
+	"redoubt/wire"
+)
+
+const (
+	// callerTTL is how long a caller is remembered. Members dial every second. A member of an unrelated cluster may dial
+	// an address that has changed hands, and must not hold this node back for ever.
+	callerTTL  = 30 * time.Second
+	callersMax = 64
+)
+
+// Desk asks and answers for a node that has not started. It is safe for concurrent use.
+type Desk struct {
+	id    string
+	peers *transport.TCP
+	gate  *join.Gate
+	names dial.Dialer
+	clock func() time.Duration
+
+	mu      sync.Mutex
+	answer  Answer
+	callers []caller // the latest at the end
+}
+
+type caller struct {
+	hello transport.Hello
+	at    time.Duration
+}
+
+// NewDesk answers inquiries on a transport that has not been started, until the node takes the transport over. secrets
+// is nil if the cluster has none.
+func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
+	now := clock.Steady()
+	d := &Desk{id: rand.Text(), peers: peers, gate: join.NewGate(secrets, now), clock: now}
+	d.Set(first)
+	peers.SetReception(transport.Reception{
+		Answer: func() ([]byte, error) { return d.Answer().Encode() },
+		Called: d.noteCaller,
+	})
+	return d
+}
+
+// Set replaces the answer of this node.
+func (d *Desk) Set(a Answer) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	a.Desk = d.id
+	d.answer = a
+}
+
+// Answer returns the answer of this node.
+func (d *Desk) Answer() Answer {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.answer
+}
+
+// Raft executes a subcommand of RAFT if it is part of an inquiry. args[0] is RAFT itself.
+func (d *Desk) Raft(args [][]byte) (reply resp.Reply, ok bool) {
+	switch sub := strings.ToUpper(string(args[1])); {
+	case sub == "CHALLENGE" && len(args) == 3:
+		return d.gate.Challenge(args[2]), true
+	case sub == "JOIN" && join.IsInquiry(args[2:]):
+		return d.Answer().Reply(d.gate, args[2:]), true
+	}
+	return reply, false
+}
+
+func (d *Desk) noteCaller(h transport.Hello) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.callers = slices.DeleteFunc(d.callers, func(c caller) bool {
+		return c.hello.ClusterID == h.ClusterID && c.hello.From == h.From
+	})
+	if len(d.callers) == callersMax {
+		d.callers = d.callers[1:]
+	}
+	d.callers = append(d.callers, caller{h, d.clock()})
+}
+
+// Callers returns the hellos of the nodes that have lately looked for a member at the address of this node. StateOf tells
+// whether their cluster has a history.
+func (d *Desk) Callers() []transport.Hello {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var hellos []transport.Hello
+	for _, c := range d.callers {
+		if d.clock()-c.at <= callerTTL {
+			hellos = append(hellos, c.hello)
+		}
+	}
+	return hellos
+}

@@ -1,0 +1,39 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"strings"
+)
+
+// inquiryMark stands for the version in a RAFT JOIN that only asks a node about itself. The inquiry thus needs the same
+// rights and proof as joining. Its addresses are empty, so earlier releases refuse it before they change anything.
+const inquiryMark = "+ask"
+
+// The errors of Inquire for a node that has replied, but not with an answer.
+var (
+	ErrEarlierRelease = errors.New("it runs an earlier release")
+	ErrLoading        = errors.New("it is loading its data")
+)
+
+// IsInquiry reports whether the arguments of a RAFT JOIN are those that Inquire sends.
+func IsInquiry(request [][]byte) bool {
+	_, ok := CommandsIn(request)
+	return ok && string(request[3]) == inquiryMark
+}
+
+// Inquire asks the node at a client address about itself. host is the name that has resolved to addr.
+func (c *Client) Inquire(ctx context.Context, host, addr string) ([]byte, error) {
+	answer, err := c.talk(ctx, host, addr, func(s seed) ([]byte, error) {
+		return s.join(c.Secrets, []string{"", "", "0", inquiryMark, ""})
+	})
+	var reply refusal
+	switch {
+	case !errors.As(err, &reply):
+	case reply == "ERR invalid address or incarnation":
+		return nil, ErrEarlierRelease
+	case strings.HasPrefix(string(reply), "LOADING "):
+		return nil, ErrLoading
+	}
+	return answer, err
+}

@@ -1,0 +1,89 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"redoubt/internal/await"
+)
+
+// An inquiry comes from a node that does not know yet whether it has a cluster. TLS and the secret protect it like any
+// other stream, and the Handler never learns of it. The greeting has an empty hello, and one record with the answer
+// follows.
+
+const (
+	// answerMax limits the answer to an inquiry, in bytes.
+	answerMax = 1 << 20
+	// startPatience is how long a stream waits for Start. The opener gives up first, and so finds this node silent.
+	startPatience = 2 * helloTimeout
+)
+
+// errNotStarted ends a stream without a refusal, because nodes count refusals as reasons to stop.
+var errNotStarted = errors.New("this node has not started")
+
+// Reception serves the streams that need no Handler.
+type Reception struct {
+	// Answer returns the answer to an inquiry.
+	Answer func() ([]byte, error)
+	// Called is set while the node runs as no member. It receives the hellos of the members that connect, and their streams
+	// are closed at once. If Called is nil, the streams wait for Start.
+	Called func(Hello)
+}
+
+// SetReception makes the transport answer inquiries, also before Start.
+func (t *TCP) SetReception(r Reception) {
+	t.reception.Store(&r)
+	t.beginAccepting()
+}
+
+func (t *TCP) beginAccepting() {
+	t.accepting.Do(func() { t.running.Go(t.accept) })
+}
+
+// awaitHandler returns nil when the Handler may be used for a stream.
+func (t *TCP) awaitHandler(s *stream, first opening) error {
+	if await.IsClosed(t.started) {
+		return nil
+	}
+	if called := t.reception.Load().Called; called != nil {
+		if !first.Relay {
+			called(first.Hello)
+		}
+		return errNotStarted
+	}
+	select {
+	case <-t.started:
+		return s.setTimeout(helloTimeout)
+	case <-time.After(startPatience):
+	case <-t.ctx.Done():
+	}
+	return errNotStarted
+}
+
+func (t *TCP) answerInquiry(s *stream, r *Reception) error {
+	answer, err := r.Answer()
+	if err != nil {
+		return err
+	}
+	if err := t.answer(s, greeting{}, nil); err != nil {
+		return err
+	}
+	return errors.Join(s.setTimeout(helloTimeout), s.send(answer))
+}
+
+// Inquire returns the answer of the node at an address. It works before Start. A node without a Reception treats the
+// inquiry as Ask with the hello self: it refuses, or Inquire returns its hello and no answer. self.From must be 0, which
+// the first release refuses before it records anything.
+func (t *TCP) Inquire(ctx context.Context, addr string, self Hello) ([]byte, Hello, error) {
+	s, hello, err := (&peer{t: t, addr: addr}).connect(ctx, opening{Hello: self, Ask: true, Inquiry: true})
+	if err != nil {
+		return nil, hello, err
+	}
+	defer s.close()
+	if hello.ClusterID != 0 {
+		return nil, hello, nil
+	}
+	answer, err := s.read(answerMax)
+	return answer, hello, err
+}
