@@ -344,6 +344,8 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		ms, changed, err = ms.withVersion(data)
 	case data[0] == entryAttendance:
 		ms, changed, err = ms.withAttendance(data)
+	case data[0] == entryReadmission:
+		ms, changed, err = ms.withReadmission(data)
 	default:
 		err = newerEntry(fmt.Sprint("kind ", data[0]))
 	}

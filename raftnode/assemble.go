@@ -106,6 +106,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 	transfer := l.handover.start
 	l.changes = memberChanges{state: state, peers: peers, logger: cfg.Logger, index: &g.index,
 		admitProgram: cfg.Program.Admit, transfer: transfer, isCorruptMember: l.check.isCorruptMember, logMember: l.announcer.logMember,
+		isCorrupt: l.check.isCorrupt, timeOfDay: g.clock.timeOfDay,
 		learners:     learners{state: state, peers: peers, time: t, log: cfg.Log, rounds: map[uint64]*catchUp{}},
 		replacements: replacements{state: state, time: t, isConnected: g.admission.runs.isConnected, awaited: map[uint64]uint64{}}}
 	l.announcer = announcer{state: state, peers: peers, time: t, logger: cfg.Logger, addresses: &g.addresses,

@@ -9,6 +9,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+
+	"redoubt/internal/healing"
 )
 
 // Members change one at a time. The leader checks a change against the members that it has applied, while no
@@ -42,6 +44,8 @@ type memberChanges struct {
 	admitProgram    func(from uint64, description []byte) error // may be nil
 	transfer        func(to uint64) error
 	isCorruptMember func(id uint64) bool
+	isCorrupt       func() bool // of this node
+	timeOfDay       func() time.Time
 	logMember       func(Member)
 
 	learners     learners
@@ -53,6 +57,8 @@ type memberChanges struct {
 }
 
 const unknownIndex = math.MaxUint64
+
+const changeUnderWay = "another change of the members is under way"
 
 func (mc *memberChanges) newTerm() {
 	mc.proposed = 0
@@ -96,14 +102,14 @@ func (mc *memberChanges) propose(by requestID, c Change) answer {
 	}
 	c, done, err := mc.resolve(*ms, c)
 	if err != nil {
-		return answer{Refused: err.Error()}
+		return refusedBy(err)
 	}
 	after, changes := ms.changed(c)
 	switch {
 	case done || !changes:
 		return answer{Wait: true} // the requesting node sees the effect in its log
 	case mc.isPending():
-		return answer{Refused: "another change of the members is under way"}
+		return answer{Refused: changeUnderWay}
 	}
 	if c.Op == OpReplace && mc.replacements.mayRun(c.Member.ID) {
 		return mc.replacements.awaitSilence(c.Member)
@@ -117,7 +123,7 @@ func (mc *memberChanges) propose(by requestID, c Change) answer {
 		}
 		return answer{Again: "the leader transfers leadership first"}
 	}
-	c.Description = nil
+	c.Description, c.Claim = nil, nil
 	cc, err := c.conf()
 	if err != nil {
 		return answer{Refused: err.Error()}
@@ -132,6 +138,10 @@ func (mc *memberChanges) propose(by requestID, c Change) answer {
 // resolve completes a change with what the leader decides, and refuses invalid ones. done means that
 // there is nothing to do.
 func (mc *memberChanges) resolve(ms membership, c Change) (_ Change, done bool, err error) {
+	c.Healing = healing.Event{}
+	if c.Claim != nil {
+		return mc.resolveClaim(ms, c)
+	}
 	if c.Op == OpAdd {
 		return mc.resolveAdd(ms, c)
 	}
@@ -165,13 +175,8 @@ func (mc *memberChanges) resolveAdd(ms membership, c Change) (_ Change, done boo
 	if !dialable(m.RaftAddr) {
 		return c, false, fmt.Errorf("%q is not an address", m.RaftAddr)
 	}
-	if m.Version != 0 && m.Version < ms.version() { // a member that an operator adds has version 0
-		return c, false, &VersionError{ms.version(), m.Version}
-	}
-	if admit := mc.admitProgram; admit != nil && len(c.Description) > 0 {
-		if err := admit(m.ID, c.Description); err != nil {
-			return c, false, err
-		}
+	if err := mc.checkBuild(ms, c); err != nil {
+		return c, false, err
 	}
 	for _, o := range ms.Members {
 		switch {
@@ -205,6 +210,17 @@ func (mc *memberChanges) resolveAdd(ms membership, c Change) (_ Change, done boo
 		return c, false, fmt.Errorf("node id %d is too large: the largest is %d", m.ID, uint64(IDMax))
 	}
 	return c, false, nil
+}
+
+// checkBuild refuses a node whose build or program cannot run in this cluster.
+func (mc *memberChanges) checkBuild(ms membership, c Change) error {
+	if version := c.Member.Version; version != 0 && version < ms.version() { // a member that an operator adds has version 0
+		return &VersionError{ms.version(), version}
+	}
+	if mc.admitProgram == nil || len(c.Description) == 0 {
+		return nil
+	}
+	return mc.admitProgram(c.Member.ID, c.Description)
 }
 
 // keepsQuorum refuses a change after which, as far as the leader knows, no majority of voters would be
@@ -274,6 +290,10 @@ func (mc *memberChanges) apply(c appliedChange) {
 	}
 	if c.Op == OpReplace {
 		mc.replacements.await(c.Member)
+	}
+	if c.isHealing() {
+		mc.logger.Warn("a member heals with a new data directory", zap.Uint64("node", id), zap.String("cause", string(c.Healing.Cause)),
+			zap.String("address", c.Member.RaftAddr), zap.Time("admitted", time.UnixMilli(c.Healing.At)))
 	}
 	mc.logger.Info("members changed", zap.String("change", string(c.Op)), zap.Uint64("node", id))
 }

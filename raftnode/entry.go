@@ -19,8 +19,9 @@ const (
 	entryMember  = 2 // a Member, as JSON: the address and incarnation that a node announces
 	entryVersion = 4 // a versionEntry, as JSON
 	// entryAhead is an entryBatch whose time differs from the time of day, which follows it in the header.
-	entryAhead      = 5
-	entryAttendance = 6 // an attendanceEntry, as JSON
+	entryAhead       = 5
+	entryAttendance  = 6 // an attendanceEntry, as JSON
+	entryReadmission = 7 // a healing.Readmission, as JSON
 )
 
 // The largest sizes of the header of an entry with proposals, and of the header of each proposal.

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/internal/healing"
 )
 
 // Member is one node of the group, as recorded in the log.
@@ -41,12 +43,15 @@ type membership struct {
 	// LastID is the highest id ever assigned. Ids up to it that belong to no member were removed and are
 	// never assigned again. A higher id belongs to a member that this node has not heard of yet.
 	LastID uint64 `json:"last_id,omitempty"`
-	// Gone has the incarnations of the members removed last, the latest at the end.
+	// Gone has the incarnations of the members removed last, the latest at the end. From gate.Healing on it also has
+	// replaced incarnations.
 	Gone []uint64 `json:"gone,omitempty"`
 	// Version is the version of the cluster; 0 means 1.
 	Version uint32 `json:"version,omitempty"`
 	// Attendance has the members that were ever absent: see absence.go.
 	Attendance map[uint64]attendance `json:"attendance,omitempty"`
+	// Ledger records healings and removals. It is empty before gate.Healing.
+	Ledger healing.Ledger `json:"ledger,omitzero"`
 }
 
 // removedMax is how many removed incarnations are remembered. They are needed only while a request to join

@@ -7,6 +7,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"redoubt/internal/healing"
 )
 
 // Op is the kind of a Change.
@@ -35,7 +37,13 @@ type Change struct {
 	// Description is the description of the joining node's program: see Program. If it is nil, the handshake
 	// checks the program later. Only the leader uses it; it is not logged.
 	Description []byte `json:"says,omitempty"`
+	// Claim is set by Group.Claim. Only the leader uses it; it is not logged.
+	Claim *healing.Claim `json:"claim,omitempty"`
+	// Healing marks an OpReplace that the node itself has requested, and that also sets its RaftAddr. Only the leader sets it.
+	Healing healing.Event `json:"healing,omitzero"`
 }
+
+func (c Change) isHealing() bool { return c.Op == OpReplace && c.Healing.Cause != "" }
 
 // IDMax is the highest id, so that an operator cannot use up all ids. Raft reserves the largest values.
 const IDMax = 1 << 32
@@ -47,10 +55,11 @@ func (ms membership) change(c Change) (membership, bool) {
 	if !changes || after.voters(everyMember) == 0 {
 		return ms, false
 	}
-	return after, true
+	was, _ := ms.find(c.Member.ID)
+	return after.recorded(c, was), true
 }
 
-// changed is change without the check that a voter remains.
+// changed is change without the ledger, and without the check that a voter remains.
 func (ms membership) changed(c Change) (membership, bool) {
 	i := slices.IndexFunc(ms.Members, func(m Member) bool { return m.ID == c.Member.ID })
 	if (c.Op == OpAdd) != (i < 0) || c.Op == OpAdd && c.Member.ID <= ms.LastID {
@@ -63,10 +72,7 @@ func (ms membership) changed(c Change) (membership, bool) {
 		ms.LastID = c.Member.ID
 		return ms, true
 	case OpRemove:
-		if gone := ms.Members[i].Incarnation; gone != 0 {
-			ms.Gone = append(slices.Clone(ms.Gone), gone)
-			ms.Gone = ms.Gone[max(0, len(ms.Gone)-removedMax):]
-		}
+		ms = ms.withGone(ms.Members[i].Incarnation)
 		ms.Members = slices.Delete(ms.Members, i, i+1)
 		return ms, true
 	}
@@ -80,10 +86,22 @@ func (ms membership) changed(c Change) (membership, bool) {
 	case OpReplace:
 		m.Learner, m.Promote = true, m.Promote || !m.Learner
 		m.Incarnation, m.ClientAddr, m.Run, m.Starts = c.Member.Incarnation, "", 0, 0
+		if c.isHealing() {
+			m.RaftAddr = c.Member.RaftAddr
+		}
 	default:
 		return ms, false
 	}
 	return ms, *m != was
+}
+
+// withGone returns a copy that remembers the incarnation of a former member.
+func (ms membership) withGone(incarnation uint64) membership {
+	if incarnation != 0 {
+		ms.Gone = append(slices.Clone(ms.Gone), incarnation)
+		ms.Gone = ms.Gone[max(0, len(ms.Gone)-removedMax):]
+	}
+	return ms
 }
 
 // after reports whether the membership is as c would make it, and returns the affected member.

@@ -1,8 +1,9 @@
 package raftnode
 
 import (
-	"fmt"
 	"time"
+
+	"redoubt/internal/healing"
 )
 
 // replacements keeps the two processes of a replaced member apart. The loop owns it.
@@ -32,7 +33,7 @@ func (c *replacements) awaitSilence(m Member) answer {
 	}
 	if c.state.heard[m.ID] > c.replacingSince+c.time.election()/4 { // later than what was in progress
 		c.replacing = Member{}
-		return answer{Refused: fmt.Sprintf("node %d still runs with its data: stop it first", m.ID)}
+		return refusedBy(healing.Refuse(healing.Running, "node %d still runs with its data: stop it first", m.ID))
 	}
 	return answer{Again: "the member may still run"}
 }

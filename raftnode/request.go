@@ -6,13 +6,15 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"redoubt/internal/healing"
 )
 
 // Some requests can be served only by the leader. A node sends them to the current leader, which may be itself, and
 // repeats them until there is an answer. So every request must be idempotent.
 
 // request asks the leader for one of these things: a change of members, a transfer of leadership, its status, that a
-// majority syncs its logs, or an entry about attendance.
+// majority syncs its logs, an entry about attendance, its opinion of a healing, or a readmission.
 type request struct {
 	ID       uint64  `json:"id"` // identifies the request, together with the node that sends it
 	Change   *Change `json:"change,omitempty"`
@@ -22,6 +24,9 @@ type request struct {
 
 	Attendance *attendanceEntry `json:"attendance,omitempty"`
 	Overdue    bool             `json:"overdue,omitempty"` // see loop.logAttendance
+
+	CheckHealing uint64               `json:"check_healing,omitempty"` // the id of a member
+	Readmission  *healing.Readmission `json:"readmission,omitempty"`
 }
 
 // requestID identifies a request in the whole group.
@@ -34,6 +39,8 @@ type answer struct {
 	Again   string        `json:"again,omitempty"`   // why it cannot be served right now; the node asks again
 	Wait    bool          `json:"wait,omitempty"`    // it was started: the log, or the new leader, shows when it is done
 	Status  *leaderStatus `json:"status,omitempty"`
+
+	Reason healing.Reason `json:"reason,omitempty"` // classifies Refused, for a claim
 }
 
 // RefusalError says why the leader refuses a request. The request had no effect.
@@ -149,6 +156,10 @@ func (l *loop) serve(from uint64, r request) answer {
 		a.Again = "this node does not lead"
 	case r.Change != nil:
 		a = l.changes.propose(requestID{from, r.ID}, *r.Change)
+	case r.CheckHealing != 0:
+		a = l.changes.serveCheckHealing(r.CheckHealing)
+	case r.Readmission != nil:
+		a = l.changes.logReadmission(*r.Readmission)
 	case r.Transfer != nil:
 		a.Wait = true
 		if err := l.transferFor(from, *r.Transfer); err != nil {

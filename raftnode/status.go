@@ -197,6 +197,8 @@ func describe(e *pb.Entry) LoggedEntry {
 		d.Kind = "version"
 	case entryAttendance:
 		d.Kind = "attendance"
+	case entryReadmission:
+		d.Kind = "readmission"
 	case entryBatch, entryAhead:
 		d.Kind = "proposals"
 		batch, _ := decodeBatch(e.GetData(), func(_, _ uint64, payload []byte) {

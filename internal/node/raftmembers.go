@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"net"
 	"strconv"
 	"strings"
 	"time"
 
+	"redoubt/internal/healing"
 	"redoubt/internal/node/join"
 	"redoubt/internal/resp"
 	"redoubt/internal/shard/link"
@@ -14,15 +16,19 @@ import (
 )
 
 var (
-	errNodeID = resp.NewError("ERR invalid node id")
-	errSyntax = resp.NewError("ERR syntax error")
+	errNodeID  = resp.NewError("ERR invalid node id")
+	errAddress = resp.NewError("ERR invalid address: it is host:port")
+	errSyntax  = resp.NewError("ERR syntax error")
 )
 
 // memberCommands executes the subcommands of RAFT that change the membership.
 type memberCommands struct {
 	group interface {
 		Change(c raftnode.Change, timeout time.Duration) (raftnode.Member, error)
+		Claim(claim healing.Claim, node raftnode.Member, description []byte, timeout time.Duration) (raftnode.Member, *healing.Refusal)
+		Readmit(raftAddr string, timeout time.Duration) (bool, error)
 		Membership() ([]byte, error)
+		Version() uint32
 	}
 	gate    *join.Gate
 	late    *lateListener // nil if the node has listened from its start
@@ -48,6 +54,8 @@ func (c *memberCommands) execute(sub string, args [][]byte) resp.Reply {
 		return okOr(c.change(raftnode.OpReplace, raftnode.Member{ID: id, Incarnation: incarnation}))
 	case sub == "ADD" && len(args) >= 2:
 		return c.addCommand(args[0], args[1:])
+	case sub == "READMIT" && len(args) == 1:
+		return c.readmitCommand(string(args[0]))
 	case sub == "CHALLENGE" && len(args) == 1:
 		return c.gate.Challenge(args[0])
 	case sub == "JOIN":
@@ -61,14 +69,31 @@ func (c *memberCommands) change(op raftnode.Op, m raftnode.Member) error {
 	return err
 }
 
-// add adds a member, which must be able to connect to this node.
+// listen makes sure that a new member can connect to this node.
+func (c *memberCommands) listen() error {
+	if c.late == nil {
+		return nil
+	}
+	return c.late.open()
+}
+
 func (c *memberCommands) add(change raftnode.Change) (raftnode.Member, error) {
-	if c.late != nil {
-		if err := c.late.open(); err != nil {
-			return raftnode.Member{}, err
-		}
+	if err := c.listen(); err != nil {
+		return raftnode.Member{}, err
 	}
 	return c.group.Change(change, c.timeout)
+}
+
+// readmitCommand is READMIT raft-address.
+func (c *memberCommands) readmitCommand(raftAddr string) resp.Reply {
+	if !isAddress(raftAddr) {
+		return errAddress
+	}
+	cleared, err := c.group.Readmit(raftAddr, c.timeout)
+	if err != nil {
+		return okOr(err)
+	}
+	return resp.NewInt(boolInt(cleared))
 }
 
 // addCommand is ADD id|* raft-address [client-address] [LEARNER|VOTER].
@@ -95,7 +120,7 @@ func (c *memberCommands) addCommand(id []byte, args [][]byte) resp.Reply {
 		m.ClientAddr = string(rest[0])
 	}
 	if !isAddress(m.RaftAddr) || m.ClientAddr != "" && !isAddress(m.ClientAddr) {
-		return resp.NewError("ERR invalid address: it is host:port")
+		return errAddress
 	}
 	added, err := c.add(raftnode.Change{Op: raftnode.OpAdd, Member: m})
 	if err != nil {
@@ -124,7 +149,11 @@ func (c *memberCommands) joinCommand(args [][]byte) resp.Reply {
 		}
 		return join.Answer(keys, encoded)
 	}
-	digits, learner := strings.CutSuffix(string(args[3]), join.LearnerSuffix)
+	offer, terms, err := join.CutTerms(string(args[3]))
+	if err != nil {
+		return resp.NewError("ERR invalid claim")
+	}
+	digits, learner := strings.CutSuffix(offer, join.LearnerSuffix)
 	m := raftnode.Member{RaftAddr: string(args[0]), ClientAddr: string(args[1]), Promote: !learner}
 	if m.Incarnation, ok = parseIncarnation(args[2]); !ok || !isAddress(m.RaftAddr) || m.ClientAddr != "" && !isAddress(m.ClientAddr) {
 		return resp.NewError("ERR invalid address or incarnation")
@@ -134,19 +163,53 @@ func (c *memberCommands) joinCommand(args [][]byte) resp.Reply {
 		return resp.NewError("ERR invalid version")
 	}
 	m.Version = uint32(version)
-	add := raftnode.Change{Op: raftnode.OpAdd, Member: m, Description: description}
-	added, err := c.add(add)
-	if err == nil && learner && added.Promote { // an operator has added the member as a voter
-		err = c.change(raftnode.OpDemote, raftnode.Member{ID: added.ID})
+	var answer []byte
+	if terms == nil {
+		answer, err = c.join(m, description)
+	} else {
+		answer, err = c.claim(m, description, *terms)
 	}
 	if err != nil {
 		return okOr(err)
 	}
-	members, err := c.group.Membership()
+	return join.Answer(keys, answer)
+}
+
+// join adds a node that has no claim, and returns the encoded membership.
+func (c *memberCommands) join(node raftnode.Member, description []byte) ([]byte, error) {
+	added, err := c.add(raftnode.Change{Op: raftnode.OpAdd, Member: node, Description: description})
 	if err != nil {
-		return okOr(err)
+		return nil, err
 	}
-	return join.Answer(keys, members)
+	return c.finishJoin(added, !node.Promote)
+}
+
+// claim decides on a claim, and returns the encoded join.Verdict.
+func (c *memberCommands) claim(node raftnode.Member, description []byte, terms join.Terms) ([]byte, error) {
+	if err := c.listen(); err != nil {
+		return nil, err
+	}
+	node.Promote = !terms.Learner
+	node.Version = max(node.Version, min(c.group.Version(), terms.VersionMax))
+	admitted, refusal := c.group.Claim(terms.Claim, node, description, c.timeout)
+	if refusal != nil {
+		return json.Marshal(join.Verdict{Refusal: refusal})
+	}
+	members, err := c.finishJoin(admitted, terms.Learner && terms.Cause == "")
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(join.Verdict{Members: members})
+}
+
+// finishJoin returns the encoded membership for an admitted node.
+func (c *memberCommands) finishJoin(admitted raftnode.Member, asLearner bool) ([]byte, error) {
+	if asLearner && admitted.Promote { // an operator has added the member as a voter
+		if err := c.change(raftnode.OpDemote, raftnode.Member{ID: admitted.ID}); err != nil {
+			return nil, err
+		}
+	}
+	return c.group.Membership()
 }
 
 func nodeID(arg []byte) (uint64, bool) {

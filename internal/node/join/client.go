@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net"
 	"slices"
 	"strconv"
@@ -52,14 +53,9 @@ type Client struct {
 // Join asks the nodes at seeds, which are client addresses, until one of them admits the incarnation or ctx ends. A host
 // name may resolve to several addresses. adopt receives the encoded membership; if it fails, Join tries again.
 func (c *Client) Join(ctx context.Context, seeds []string, incarnation uint64, adopt func(members []byte) error) error {
-	ask := func(version uint32) ([]byte, error) {
-		return c.Ask(ctx, seeds, []string{c.RaftAddr, c.ClientAddr, fmt.Sprintf("%016x", incarnation), fmt.Sprint(version), string(c.Commands)})
-	}
+	ask := func(request []string) ([]byte, error) { return c.Ask(ctx, seeds, request) }
 	for backoff := retryMin; ; backoff = min(2*backoff, retryMax) {
-		members, err := ask(c.VersionLimit)
-		if err != nil && c.VersionLimit < raftnode.VersionMax && strings.Contains(err.Error(), pastVersion) {
-			members, err = ask(raftnode.VersionMax) // the limit has no effect on this cluster
-		}
+		members, err := c.offerVersions(incarnation, ask)
 		if err == nil {
 			if err = adopt(members); err == nil {
 				return nil
@@ -74,26 +70,57 @@ func (c *Client) Join(ctx context.Context, seeds []string, incarnation uint64, a
 	}
 }
 
+// request returns the arguments of RAFT JOIN.
+func (c *Client) request(incarnation uint64, version uint32) []string {
+	return []string{c.RaftAddr, c.ClientAddr, fmt.Sprintf("%016x", incarnation), fmt.Sprint(version), string(c.Commands)}
+}
+
+// offerVersions asks with the version limit of the node, and again without the limit if the cluster is beyond it.
+func (c *Client) offerVersions(incarnation uint64, ask func(request []string) ([]byte, error)) ([]byte, error) {
+	members, err := ask(c.request(incarnation, c.VersionLimit))
+	if err != nil && c.VersionLimit < raftnode.VersionMax && strings.Contains(err.Error(), pastVersion) {
+		return ask(c.request(incarnation, raftnode.VersionMax))
+	}
+	return members, err
+}
+
+// target is one address of a seed, and the host name that the seed's certificate must have.
+type target struct{ host, addr string }
+
+// resolve yields the addresses of the seeds, or an error for a seed that has none.
+func resolve(ctx context.Context, seeds []string) iter.Seq2[target, error] {
+	return func(yield func(target, error) bool) {
+		for _, seed := range seeds {
+			var addrs []string
+			host, port, err := net.SplitHostPort(seed)
+			if err == nil {
+				addrs, err = net.DefaultResolver.LookupHost(ctx, host)
+			}
+			if err != nil && !yield(target{}, err) {
+				return
+			}
+			for _, addr := range addrs {
+				if !yield(target{host, net.JoinHostPort(addr, port)}, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // Ask sends the arguments of a RAFT JOIN to each address of the seeds, and returns the first answer that is no error.
 func (c *Client) Ask(ctx context.Context, seeds []string, request []string) ([]byte, error) {
 	var errs []error
-	for _, seed := range seeds {
-		host, port, err := net.SplitHostPort(seed)
+	for to, err := range resolve(ctx, seeds) {
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		addrs, err := net.DefaultResolver.LookupHost(ctx, host)
-		if err != nil {
-			errs = append(errs, err)
+		members, err := c.askNode(ctx, to.host, to.addr, request)
+		if err == nil {
+			return members, nil
 		}
-		for _, addr := range addrs {
-			members, err := c.askNode(ctx, host, net.JoinHostPort(addr, port), request)
-			if err == nil {
-				return members, nil
-			}
-			errs = append(errs, fmt.Errorf("%s: %w", net.JoinHostPort(addr, port), err))
-		}
+		errs = append(errs, fmt.Errorf("%s: %w", to.addr, err))
 	}
 	return nil, oneline.Error(errors.Join(errs...))
 }
@@ -112,7 +139,7 @@ func (c *Client) askNode(ctx context.Context, host, addr string, request []strin
 	asLearner := slices.Clone(request)
 	asLearner[3] += LearnerSuffix
 	members, err := join(asLearner)
-	if !errors.Is(err, refusal("ERR invalid version")) {
+	if !errors.Is(err, errInvalidVersion) {
 		return members, err
 	}
 	if members, err = join(request); err != nil {

@@ -1,0 +1,171 @@
+package raftnode
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"redoubt/internal/gate"
+	"redoubt/internal/healing"
+)
+
+// A healing is an OpReplace that the node itself requests, by a claim. No operator has looked at the cluster, so the leader
+// checks more than for other changes. The ledger has what the leader must remember for these checks: see ledger.go.
+
+// CheckHealing asks the leader whether it would admit the healing of a member, once that member is silent. The result is
+// nil if so. The call changes nothing.
+func (g *Group) CheckHealing(id uint64, timeout time.Duration) *healing.Refusal {
+	if refused := g.peers.members().supportsHealing(); refused != nil {
+		return refused
+	}
+	if id == 0 {
+		return healing.Refuse(healing.Outdated, "node 0 is not a member")
+	}
+	a, err := g.requests.ask(request{CheckHealing: id}, timeout, nil)
+	return claimRefusal(a, err)
+}
+
+// Claim asks the leader to admit a node on its own request. description is that of Change. Claim returns the member once this
+// node has applied the admission. A repeated call has the same result.
+func (g *Group) Claim(claim healing.Claim, node Member, description []byte, timeout time.Duration) (Member, *healing.Refusal) {
+	joinsAny := claim.Cluster == 0 && claim.Cause == ""
+	if claim.Cluster != g.peers.clusterID && !joinsAny {
+		return Member{}, healing.Refuse(healing.OtherCluster, "the node that was asked is of cluster %016x, not of cluster %016x",
+			g.peers.clusterID, claim.Cluster)
+	}
+	if err := g.ReadBarrier(); err != nil { // neither an old membership nor a deposed leader may decide
+		return Member{}, claimRefusal(answer{}, err)
+	}
+	c := Change{Op: OpAdd, Member: node, Description: description, Claim: &claim}
+	if claim.Cause != "" {
+		// The leader of an older release would ignore the claim, and replace the member without checks.
+		if refused := g.peers.members().supportsHealing(); refused != nil {
+			return Member{}, refused
+		}
+		c.Op, c.Member.ID = OpReplace, claim.Member
+	}
+	var admitted Member
+	a, err := g.requests.ask(request{Change: &c}, timeout, func() (done bool) {
+		admitted, done = g.peers.members().after(c)
+		return done
+	})
+	return admitted, claimRefusal(a, err)
+}
+
+// claimRefusal converts the results of requests.ask.
+func claimRefusal(a answer, err error) *healing.Refusal {
+	if err == nil {
+		return nil
+	}
+	return &healing.Refusal{Reason: cmp.Or(a.Reason, healing.Unavailable), Detail: err.Error()}
+}
+
+// refusedBy returns the answer that refuses a request because of err.
+func refusedBy(err error) answer {
+	a := answer{Refused: err.Error()}
+	if refused, ok := errors.AsType[*healing.Refusal](err); ok {
+		a.Reason = refused.Reason
+	}
+	return a
+}
+
+func (ms membership) supportsHealing() *healing.Refusal {
+	if ms.version() >= gate.Healing {
+		return nil
+	}
+	return healing.Refuse(healing.Unsupported, "healing needs cluster version %d, and the cluster is at version %d", gate.Healing, ms.version())
+}
+
+// resolveClaim is resolve for a change that comes with a claim.
+func (mc *memberChanges) resolveClaim(ms membership, c Change) (_ Change, done bool, err error) {
+	node, claim := c.Member, c.Claim
+	if _, repeated := ms.after(c); repeated {
+		return c, true, nil
+	}
+	// For a healing only the id counts, because a member may have moved to the address of a removed one.
+	removal, removed := ms.Ledger.FindRemoval(claim.Member, node.RaftAddr)
+	switch {
+	case removed && (c.Op == OpAdd || ms.removed(node.ID)):
+		return c, false, healing.Refuse(healing.Removed, "node %d was removed from the cluster: to let it join again, send RAFT READMIT %s",
+			removal.ID, removal.RaftAddr)
+	case slices.Contains(ms.Gone, node.Incarnation):
+		return c, false, healing.Refuse(healing.Replaced, "incarnation %016x was removed or replaced, and can't return", node.Incarnation)
+	case c.Op == OpAdd:
+		return mc.resolveAdd(ms, c)
+	}
+	if err := ms.checkSuccessor(node, claim.Old); err != nil {
+		return c, false, err
+	}
+	if node.ID == mc.peers.self {
+		return c, false, healing.Refuse(healing.Running, "node %d leads: it did not lose its data", node.ID)
+	}
+	if err := mc.checkBuild(ms, c); err != nil {
+		return c, false, err
+	}
+	if err := mc.checkHealing(ms, node.ID); err != nil {
+		return c, false, err
+	}
+	c.Member = Member{ID: node.ID, Incarnation: node.Incarnation, RaftAddr: node.RaftAddr}
+	c.Healing = healing.Event{Cause: claim.Cause, At: mc.timeOfDay().UnixMilli()}
+	return c, false, nil
+}
+
+// checkSuccessor refuses a node that does not succeed the current incarnation of its member, or collides with another member.
+func (ms membership) checkSuccessor(node Member, old uint64) error {
+	if node.Incarnation == 0 || !dialable(node.RaftAddr) {
+		return errors.New("the new incarnation or its address is missing")
+	}
+	for _, m := range ms.Members {
+		switch {
+		case m.ID == node.ID && m.Incarnation != old:
+			return healing.Refuse(healing.Outdated, "node %d has the incarnation %016x, not %016x", m.ID, m.Incarnation, old)
+		case m.ID != node.ID && m.RaftAddr == node.RaftAddr:
+			return healing.Refuse(healing.Outdated, "node %d has the address %s", m.ID, m.RaftAddr)
+		case m.ID != node.ID && m.Incarnation == node.Incarnation:
+			return healing.Refuse(healing.Outdated, "node %d has the incarnation %016x", m.ID, m.Incarnation)
+		}
+	}
+	return nil
+}
+
+// serveCheckHealing serves Group.CheckHealing, on the leader.
+func (mc *memberChanges) serveCheckHealing(id uint64) answer {
+	if mc.isPending() {
+		return answer{Refused: changeUnderWay}
+	}
+	if err := mc.checkHealing(*mc.peers.members(), id); err != nil {
+		return refusedBy(err)
+	}
+	return answer{}
+}
+
+// checkHealing decides whether the cluster can do without the data of a member now, on the leader.
+func (mc *memberChanges) checkHealing(ms membership, id uint64) error {
+	if refused := ms.supportsHealing(); refused != nil {
+		return refused
+	}
+	m, isMember := ms.find(id)
+	history, other := ms.Ledger.Members[id], ms.Ledger.Underway
+	voters := ms.voters(everyMember)
+	healthy := ms.voters(func(o Member) bool { return o.ID != id && mc.state.isActive(o.ID) && !mc.isCorruptMember(o.ID) })
+	switch {
+	case !mc.state.ownTermApplied() || mc.state.time.now()-mc.state.leadsSince <= mc.state.time.election():
+		return healing.Refuse(healing.Unavailable, "the leader is new, and does not know yet which members are healthy")
+	case ms.removed(id):
+		return healing.Refuse(healing.Removed, "node %d was removed from the cluster", id)
+	case !isMember:
+		return healing.Refuse(healing.Outdated, "node %d is not a member", id)
+	case mc.timeOfDay().Before(history.BarredUntil()):
+		return healing.Refuse(healing.Limit, "node %d has healed too often (%d times), and may not heal again before %s: "+
+			"check its disk and its volume, then send RAFT READMIT %s", id, history.Total(),
+			history.BarredUntil().UTC().Format(time.RFC3339), m.RaftAddr)
+	case mc.isCorrupt(): // a corrupt leader neither compares states nor sends snapshots
+		return healing.Refuse(healing.NoMajority, "the leader, node %d, is corrupt", mc.peers.self)
+	case healthy <= voters/2:
+		return healing.Refuse(healing.NoMajority, "without node %d, only %d of the %d voters are active and sound: no majority", id, healthy, voters)
+	case other != 0 && other != id:
+		return healing.Refuse(healing.Busy, "node %d is still healing: if it is gone for good, send RAFT REMOVE %d", other, other)
+	}
+	return nil
+}
