@@ -1,0 +1,185 @@
+// Package start decides what a node does when it starts. Decide is a pure function: package node gathers the facts, acts
+// on the decision, and repeats both for as long as the decision is to wait. Two rules hold for all inputs.
+//
+// No node founds a cluster where its directory, a peer or an archive shows an earlier one.
+//
+// No node votes with forgotten promises. Raft relies on every server to remember its term, its vote and its log, so a server
+// that has lost them can only return as a new server, through a change of the membership. Here a server is an incarnation of a
+// member. Only Resume keeps an incarnation, and only Found and Restore let a new one vote without a committed admission.
+//
+// docs/adr/0033-start.md has the argument.
+package start
+
+import "slices"
+
+// NeedsAnswers reports whether Decide looks at more than the directory and the settings. A sound member asks nobody: its peers
+// refuse it in the handshake if it is stale. Without SelfHeal, opening a bad directory reports the damage.
+func NeedsAnswers(dir Directory, s Settings) bool {
+	switch dir.Condition {
+	case Sound:
+		return dir.Pending != 0
+	case Suspect, Damaged:
+		return s.SelfHeal
+	}
+	return true
+}
+
+// Decide returns what a node with these facts does.
+func Decide(f Facts) Decision {
+	if !NeedsAnswers(f.Dir, f.Settings) {
+		return Decision{Action: Resume}
+	}
+	witness, rival := f.witnesses()
+	admitted, isAdmitted := witness.member(func(m Member) bool { return m.Incarnation == f.Dir.Pending })
+	switch {
+	case f.Dir.Pending != 0 && isAdmitted:
+		return takePlace(admitted, Committed, witness)
+	case f.Dir.Condition == Sound:
+		return Decision{Action: Resume}
+	case f.Dir.Condition == Restored:
+		return f.resumeRestored()
+	case f.Dir.Condition == Suspect && (f.Overdue || witness == nil || rival != nil || !witness.View.Heals):
+		return Decision{Action: Resume} // the others may need its vote
+	case rival != nil:
+		return wait(TwoClusters, rival)
+	case witness != nil:
+		return f.enter(witness)
+	case f.Dir.Condition != Empty && len(f.Peers) == 0:
+		return refuse(OnlyCopy, nil)
+	case f.Dir.Condition != Empty:
+		return wait(NoCluster, nil)
+	case f.Settings.FounderID == 0:
+		return f.joinUnseen()
+	case f.Dir.Pending != 0: // the node has seen a cluster before
+		return wait(NoCluster, nil)
+	}
+	return f.begin()
+}
+
+// enter decides for a node without a usable directory whose cluster exists.
+func (f Facts) enter(witness *Peer) Decision {
+	s, view := f.Settings, witness.View
+	m, isMember := f.place(witness)
+	isVacant := m.Incarnation == 0 && f.whoMet(m.ID) == nil && f.Dir.Condition == Empty
+	switch {
+	case f.Dir.ClusterID != 0 && f.Dir.ClusterID != witness.ClusterID:
+		return refuse(OtherCluster, witness)
+	case witness.Differs:
+		return wait(PeerDiffers, witness)
+	case s.FounderID == 0 && !s.SelfHeal: // the leader refuses the address of a member
+		return Decision{Action: Join, Peer: witness}
+	case isMember && !isVacant && !s.SelfHeal:
+		return takePlace(m, ByOperator, witness)
+	case !view.HasLeader:
+		return wait(NoLeader, witness)
+	case !isMember:
+		return f.enterAsStranger(witness)
+	case f.Dir.Incarnation != 0 && m.Incarnation != 0 && f.Dir.Incarnation != m.Incarnation:
+		return refuse(Stale, witness)
+	case isVacant && s.FounderID == 0: // added by RAFT ADD
+		return Decision{Action: Join, Peer: witness}
+	case isVacant:
+		return takePlace(m, Vacant, witness)
+	case !view.Heals:
+		return takePlace(m, ByOperator, witness)
+	}
+	return takePlace(m, ByLeader, witness)
+}
+
+// enterAsStranger decides for a node that has no place in the membership.
+func (f Facts) enterAsStranger(witness *Peer) Decision {
+	s, view := f.Settings, witness.View
+	wasFounder := s.FounderID != 0 && s.FounderID <= view.LastID
+	mayBeReadmitted := s.SelfHeal && view.Heals
+	switch {
+	case f.Dir.NodeID > view.LastID: // the witness is behind
+		return wait(NoCluster, nil)
+	case view.Bars, f.Dir.NodeID != 0, wasFounder && !mayBeReadmitted:
+		return refuse(Removed, witness)
+	case !s.SelfHeal && !s.HasSeeds:
+		return refuse(NotListed, witness)
+	}
+	return Decision{Action: Join, Peer: witness}
+}
+
+// joinUnseen decides for a node that may only join, and has seen no membership. A seed may admit it all the same.
+func (f Facts) joinUnseen() Decision {
+	seed := f.find(func(p *Peer) bool { return p.State == Earlier || p.State == Unclear && !f.Settings.SelfHeal })
+	if seed == nil {
+		return wait(NoCluster, f.find((*Peer).isSilent))
+	}
+	return Decision{Action: Join, Peer: seed}
+}
+
+// resumeRestored finds out whether the other founders were restored too. Founders without a state could never elect this node.
+func (f Facts) resumeRestored() Decision {
+	used := f.find(func(p *Peer) bool { return p.FounderID != 0 && p.State != Blank && !p.isSilent() })
+	silent := f.find(func(p *Peer) bool { return p.FounderID != 0 && p.isSilent() })
+	if used == nil && silent != nil && !f.Overdue {
+		return wait(NoAnswer, silent)
+	}
+	return Decision{Action: Resume, Alone: used == nil && silent == nil}
+}
+
+// witnesses returns the running member with the newest membership, and a running member of another cluster. Each may be nil.
+// A cluster from which an answering one was restored has been abandoned, and does not count.
+func (f Facts) witnesses() (witness, rival *Peer) {
+	for i := range f.Peers {
+		p := &f.Peers[i]
+		switch {
+		case p.State != Running:
+		case f.find(func(child *Peer) bool { return child.Parent == p.ClusterID }) != nil:
+		case witness == nil:
+			witness = p
+		case p.ClusterID != witness.ClusterID:
+			rival = p
+		case p.View.Index > witness.View.Index, p.View.Index == witness.View.Index && p.View.HasLeader:
+			witness = p
+		}
+	}
+	return witness, rival
+}
+
+// place returns the member that this node is: the one that its directory names, or else the one with its address, or else the
+// one with its id as a founder.
+func (f Facts) place(witness *Peer) (Member, bool) {
+	if f.Dir.NodeID != 0 {
+		return witness.member(func(m Member) bool { return m.ID == f.Dir.NodeID })
+	}
+	if m, ok := witness.member(func(m Member) bool { return m.Addr == f.Settings.Addr }); ok {
+		return m, true
+	}
+	return witness.member(func(m Member) bool { return m.ID == f.Settings.FounderID })
+}
+
+// whoMet returns a peer to which the member may have made a promise, or nil. An abandoned cluster has other members.
+func (f Facts) whoMet(id uint64) *Peer {
+	witness, _ := f.witnesses()
+	return f.find(func(p *Peer) bool {
+		return slices.Contains(p.Met, id) && (witness == nil || p.ClusterID == witness.ClusterID)
+	})
+}
+
+// find returns the first peer that matches, or nil.
+func (f Facts) find(match func(*Peer) bool) *Peer {
+	for i := range f.Peers {
+		if match(&f.Peers[i]) {
+			return &f.Peers[i]
+		}
+	}
+	return nil
+}
+
+func (p *Peer) isSilent() bool { return p.State == Absent || p.State == Unclear }
+
+// member returns the first member that matches. p may be nil.
+func (p *Peer) member(match func(Member) bool) (Member, bool) {
+	if p == nil {
+		return Member{}, false
+	}
+	i := slices.IndexFunc(p.View.Members, match)
+	if i < 0 {
+		return Member{}, false
+	}
+	return p.View.Members[i], true
+}

@@ -1,0 +1,83 @@
+package start
+
+// Decision is what a node does next.
+type Decision struct {
+	Action Action
+	Reason Reason // for Wait and Refuse
+	// Peer is the answer on which the decision rests, or nil. It points into Facts.Peers.
+	Peer *Peer
+
+	// ClusterID is the cluster to found. With Wait, it is the cluster to announce.
+	ClusterID uint64
+	// Member and Admission say whose place the node takes, and on whose word.
+	Member    Member
+	Admission Admission
+	// Alone makes a Restored directory the only voter, from which the other founders get their state.
+	Alone bool
+}
+
+// Action is the kind of a Decision.
+type Action string
+
+// The actions. After Join and TakePlace a node has no state, and takes no part in elections until it has received one that
+// contains its own incarnation.
+const (
+	Resume    Action = "resume"
+	Found     Action = "found"
+	Join      Action = "join"
+	TakePlace Action = "take the place of a member"
+	Restore   Action = "restore"
+	Wait      Action = "wait"
+	Refuse    Action = "refuse"
+)
+
+// Admission says what entitles a node to the place of a member.
+type Admission int
+
+// The kinds of admission.
+const (
+	Committed  Admission = iota + 1 // the membership already has the pending incarnation
+	Vacant                          // no process has ever been known as that member
+	ByLeader                        // the node has to ask the leader
+	ByOperator                      // a person has to send RAFT REPLACE
+)
+
+// Reason says why a node waits or refuses to start. The address of Decision.Peer takes the place of {peer}.
+type Reason string
+
+// The reasons to wait.
+const (
+	NoAnswer      Reason = "{peer} has to answer before a cluster is founded or restored"
+	NoCluster     Reason = "no running member of the cluster answers"
+	NoLeader      Reason = "the cluster of {peer} has no leader, so no majority can admit this node"
+	TwoClusters   Reason = "nodes of two clusters answer, one of them at {peer}: stop those that do not belong here"
+	PeerHasData   Reason = "{peer} shows an earlier cluster, but no running member of that cluster answers"
+	PeerIsEarlier Reason = "{peer} runs an earlier release and may have a cluster: upgrade it, or start this node with redoubt.Join " +
+		"and without Config.Cluster"
+	PeerDiffers Reason = "{peer} was started with another Config.Cluster, Config.Installation or Config.RestoreTo"
+	FounderLost Reason = "{peer} has met a founder that has lost its data since. The others have to elect a leader; if too few " +
+		"are left and the cluster was never used, empty all data directories"
+	ArchiveObjects     Reason = "the archive does not permit a new cluster"
+	PeerArchiveObjects Reason = "{peer} has not found its archive empty"
+	NothingToRestore   Reason = "Config.RestoreTo is set, but the archive has no history: check Config.Archive, or remove the setting"
+	NotFirst           Reason = "the first founder, {peer}, has to begin"
+	Listening          Reason = "members of an earlier cluster may still call"
+	Announcing         Reason = "the other founders have to agree on the id of the cluster"
+)
+
+// The reasons to refuse.
+const (
+	Removed      Reason = "{peer} reports that this node was removed"
+	Stale        Reason = "{peer} reports that another data directory has taken the place of this one"
+	OtherCluster Reason = "the data directory belongs to another cluster than {peer}, and is left as it is"
+	NotListed    Reason = "nothing was founded: {peer} has a cluster already. Start this node with redoubt.Join and without Config.Cluster"
+	OnlyCopy     Reason = "the data directory has held a cluster, and there is no other node to get its data from"
+	LearnerAlone Reason = "a learner can't found a cluster: start the node with redoubt.Join"
+)
+
+func wait(why Reason, p *Peer) Decision   { return Decision{Action: Wait, Reason: why, Peer: p} }
+func refuse(why Reason, p *Peer) Decision { return Decision{Action: Refuse, Reason: why, Peer: p} }
+
+func takePlace(m Member, by Admission, p *Peer) Decision {
+	return Decision{Action: TakePlace, Member: m, Admission: by, Peer: p}
+}
