@@ -45,8 +45,9 @@ func CheckBackup(r io.Reader) (BackupHeader, error) {
 }
 
 // Restore creates the data directory of a node of a new cluster from a backup. ID, DataDir and Cluster have the same
-// meaning as on a first start. Every node of Cluster has to be restored from the same backup. The directory must be
-// empty or missing, and is left so when Restore fails.
+// meaning as on a first start. Every node of Cluster has to be restored from the same backup. A directory that is restored
+// without Cluster can be opened as any founder, and the other founders then join it from empty directories. The directory
+// must hold no data, and is left empty or missing when Restore fails.
 func Restore(cfg Config, r io.Reader) (h BackupHeader, clusterID uint64, err error) {
 	opts, err := cfg.resolve().RecoveryOptions()
 	if err != nil {

@@ -36,6 +36,7 @@ func (list *alarms) add(when bool, level, format string, args ...any) {
 func findAlarms(s *status, r *server.Report) []alarm {
 	list := alarms{}
 	add := list.add
+	add(r.Status.RestoreAwaits != "", critical, "The restored cluster serves no keys yet. It waits for %s.", r.Status.RestoreAwaits)
 	add(r.Status.Corrupt != "", critical, "This node's state is corrupt, and it has stopped serving keys. Replace the node.")
 	add(r.View.Leader == 0, critical, "This node knows no leader, so reads and writes fail.")
 	add(r.View.Leader != 0 && !r.View.Live, critical, "The leader, node %d, is not responding to this node.", r.View.Leader)

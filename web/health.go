@@ -57,6 +57,8 @@ func probeLeader(r *server.Report) string {
 
 func probeFresh(r *server.Report) string {
 	switch {
+	case r.Status.RestoreAwaits != "":
+		return "the restored cluster waits for " + r.Status.RestoreAwaits
 	case r.Staleness < 0:
 		return "loading"
 	case r.Staleness > staleAfter:

@@ -158,7 +158,7 @@ Stop all nodes, choose the one whose state you trust, and make a new cluster fro
 
   redoubt recover --data-dir /var/lib/redoubt --trust-state
 
-Start that node without --cluster, and the others with --join and empty directories.
+Start that node with its usual arguments, and the others with theirs on empty directories.
 docs/RECOVERY.md says how to compare the states first.
 `,
 	"exit": `Exit codes

@@ -66,6 +66,7 @@ func (r *recoverCmd) recover(survivor *redoubt.Survivor, s *nodeFlags) error {
 		return fmt.Errorf("nothing was changed: the state of this node is corrupt, %s. \"redoubt help corrupt\" says what to do", survivor.Corrupt)
 	}
 	describe(survivor, s.DataDir)
+	fmt.Fprintf(os.Stderr, "%s\n\n", s.compareWithArchive(survivor))
 	typed, others := r.LoseWhatWasNotCopied, r.OtherLogEnd
 	if typed == "" {
 		if !term.IsTerminal(int(os.Stdin.Fd())) {
@@ -96,8 +97,9 @@ func (r *recoverCmd) recover(survivor *redoubt.Survivor, s *nodeFlags) error {
 		return err
 	}
 	fmt.Printf("%s is now node %d of the new cluster %016x, which has no other node.\n"+
-		"Start it without --cluster. What was replaced is in %s/before-recovery.\n"+
+		"What was replaced is in %s/before-recovery.\n"+
 		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", s.DataDir, id, cluster, s.DataDir)
+	fmt.Print(adviceToStart)
 	return nil
 }
 
@@ -151,8 +153,8 @@ term at a higher index, recover that one.
 This makes a new cluster of this node alone. Do it only if a majority of the nodes above is permanently lost, or if
 all of them are corrupt and you trust the state of this one.
   - All writes in the log stay.%s
-  - Acknowledged writes that this log lacks, if there are any, are LOST. Their number cannot be determined.
-  - The other nodes of the old cluster must never be started again. Their ids are free for new ones.
+  - Acknowledged writes that this log lacks, if there are any, are LOST.
+  - The other nodes must never start on their old data again. Move their directories away.
 
 `, survivor.Last.Index, survivor.Last.Term, survivor.Last.Term, survivor.Last.Index, executed)
 }

@@ -148,10 +148,17 @@ func (r *restoreCmd) fromArchive(ctx context.Context, cfg redoubt.Config, target
 	return nil
 }
 
-// adviseFounders says how to restore the other nodes of --cluster.
+// adviceToStart is the step after a restore or a recovery of one directory.
+const adviceToStart = `Start this node with its usual arguments, and then the others with theirs, on empty directories.
+With --cluster, the nodes serve once a majority of that list has the data. Without it, this node serves alone, and others need --join.
+To go on archiving in the same place, start this node once with --archive-new-line.
+`
+
+// adviseFounders says what to do with the other nodes.
 func adviseFounders(cfg redoubt.Config, how string) {
+	fmt.Print(adviceToStart)
 	if len(cfg.Cluster) > 1 {
-		fmt.Printf("First restore all other nodes of --cluster %s: nodes that start on empty directories may found an empty cluster.\n", how)
+		fmt.Printf("Since restore was given --cluster, all other nodes of that list have to start empty, or else be restored %s.\n", how)
 	}
 }
 

@@ -43,6 +43,9 @@ type clusterStatus struct {
 	// OtherClusters has the ids of other clusters whose nodes answer at the addresses of members.
 	OtherClusters []string `json:"other_clusters,omitempty"`
 
+	// RestoreAwaits is what a restored cluster waits for before it serves keys.
+	RestoreAwaits string `json:"restore_awaits,omitempty"`
+
 	Following *followStatus  `json:"following,omitempty"`
 	Archive   *archiveStatus `json:"archive,omitempty"`
 	Sharding  *shard.Summary `json:"sharding,omitempty"`
@@ -99,6 +102,8 @@ func (c *clusterStatus) fault() error {
 			"and start the nodes of the others with --join on empty directories", c.Cluster, strings.Join(c.OtherClusters, " and "))
 	case c.Leader == 0:
 		return errors.New("the cluster has no leader: start the nodes that are down, and check that they can reach each other")
+	case c.RestoreAwaits != "":
+		return errors.New("the restored cluster serves no keys yet: it waits for " + c.RestoreAwaits)
 	}
 	return shardsFault(c.Sharding)
 }
@@ -119,6 +124,7 @@ func (s *statusCmd) ask(flags *nodeFlags) (*clusterStatus, error) {
 		return nil, fmt.Errorf("RAFT STATUS: %w", err)
 	}
 	c := &clusterStatus{Cluster: status.Text("cluster"), Version: status.Number("version"), Nodes: make([]nodeStatus, len(members))}
+	c.RestoreAwaits = status.Text("restore_awaits")
 	var asked sync.WaitGroup
 	for i, m := range members {
 		asked.Go(func() { c.Nodes[i] = s.askMember(m, c.Cluster, flags) })

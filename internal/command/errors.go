@@ -30,6 +30,13 @@ var (
 	ErrStale = errors.New("the state of this node may be too old")
 )
 
+// RestoringError means that a restored cluster serves no keys yet. It wraps ErrNoLeader, since the request may be sent again.
+type RestoringError struct{ Awaited string }
+
+func (e RestoringError) Error() string { return "the restored cluster waits for " + e.Awaited }
+
+func (RestoringError) Unwrap() error { return ErrNoLeader }
+
 // Refusal is the error for an atomic request of which nothing was executed, since one of its calls was
 // refused with this reply.
 type Refusal struct{ Reply resp.Reply }
@@ -40,9 +47,12 @@ func (r Refusal) Error() string { return r.Reply.Text }
 // on its own: a retry could execute the write twice.
 func ErrorReply(err error) resp.Reply {
 	var refusal Refusal
+	var restoring RestoringError
 	switch {
 	case errors.As(err, &refusal):
 		return refusal.Reply
+	case errors.As(err, &restoring):
+		return resp.NewError("CLUSTERDOWN The restored cluster waits for " + restoring.Awaited + "; nothing was executed")
 	case errors.Is(err, ErrBehind):
 		return resp.NewError("CLUSTERDOWN This node is behind the leader and does not catch up; nothing was executed")
 	case errors.Is(err, ErrNoLeader):

@@ -76,6 +76,9 @@ func (n *Node) load() ([]task, error) {
 	if err := n.state.SetLog(n.log); err != nil {
 		return nil, err
 	}
+	if err := n.cfg.holdForBase(n.dir); err != nil {
+		return nil, err
+	}
 	return n.openGroup()
 }
 
@@ -199,6 +202,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 	if err := n.connectArchiver(&group); err != nil {
 		return nil, err
 	}
+	n.connectHold(&group)
 	if _, err = n.platform.group(group); err != nil {
 		n.group = nil // it does not run
 	}
@@ -221,13 +225,13 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 		clock: p.clock, closing: closing, heartbeat: cfg.HeartbeatInterval, timeout: cfg.RequestTimeout, logger: cfg.Logger}
 	n.requests = request.NewExecutor(request.Config{Table: n.table, Group: g, State: state, Writer: writer, Versions: n.versions,
 		Freshness: n.catchUp, AdvanceTime: sweeper.AdvanceTime, Reclaim: sweeper.Reclaim, Publish: func(m fsm.Message) { n.hub.publish(m) },
-		LocalReads: cfg.Reads == ReadsLocal, RefusesWrites: n.refusesWrites, DraftBytes: p.draftBytes, Logger: cfg.Logger})
+		LocalReads: cfg.Reads == ReadsLocal, RefusesWrites: n.refusesWrites, Hold: n.hold, DraftBytes: p.draftBytes, Logger: cfg.Logger})
 	n.backups = backup.NewManager(backup.Env{FS: n.dir.FS(), Dir: n.dir.Path(datadir.BackupDir), Checkpoint: state.Checkpoint,
 		Shards: n.shardCount, Logger: cfg.Logger, NewHeader: func() backup.Header {
 			return backup.Header{ID: p.rand() | 1, ClusterID: n.id.ClusterID, NodeID: n.id.NodeID, Time: g.TimeOfDay().UTC()}
 		}})
 	n.reporter = &reporter{archive: n.archiver.Status, id: n.id, group: g, state: state, space: space, catchUp: n.catchUp, versions: n.versions, leading: n.Leading,
-		heartbeat: cfg.HeartbeatInterval, refusesWrites: n.refusesWrites}
+		heartbeat: cfg.HeartbeatInterval, refusesWrites: n.refusesWrites, awaited: n.hold.Awaited}
 	late, _ := cfg.RaftListener.(*lateListener)
 	n.raft = &raftCommand{group: g, reporter: n.reporter, backups: n.backups, scrubber: scrub, reads: cfg.Reads, timeout: cfg.RequestTimeout, shards: n.Shards(),
 		members: &memberCommands{group: g, gate: join.NewGate(cfg.Secrets, p.clock), late: late, link: n.link, timeout: cfg.RequestTimeout}}
@@ -243,6 +247,7 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 		func(context.Context) { n.life.awaitFailure(g.Fail) },
 		func(ctx context.Context) { n.catchUp.Run(ctx, g, cfg.HeartbeatInterval) },
 		func(ctx context.Context) { n.catchUp.AwaitLoaded(ctx); scrub.runOnce() }, // a node that is behind may get another state
+		every(cfg.HeartbeatInterval, n.hold.Tick),
 		every(expireInterval, func() { n.expire(sweeper) }),
 		every(expireInterval, func() {
 			state.SetClock(p.clock().Milliseconds())

@@ -21,6 +21,7 @@ import (
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/hold"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/node/replica"
@@ -63,6 +64,7 @@ type Node struct {
 	requests *request.Executor
 	backups  *backup.Manager
 	archiver *archiver.Archiver
+	hold     *hold.Keeper
 	reporter *reporter
 	raft     *raftCommand
 
@@ -99,6 +101,9 @@ var system = platform{
 // Prepare locks the data directory, which it creates on the first start, and listens for other nodes. Until Load, the node only
 // relays clients to other nodes. It takes no part in Raft, so it votes for nobody and acknowledges nothing.
 func Prepare(cfg Config) (*Node, error) {
+	if err := cfg.reserveFounders(false); err != nil {
+		return nil, errors.Join(err, cfg.closeListener())
+	}
 	cfg, err := cfg.withStoredID().withDefaults()
 	if err != nil {
 		return nil, err

@@ -89,6 +89,7 @@ func (c *raftCommand) status() resp.Reply {
 	num("max_staleness_ms", uint64(s.MaxStalenessMS))
 	num("checked", s.CheckedIndex)
 	text("corrupt", s.Corrupt)
+	text("restore_awaits", s.RestoreAwaits)
 	text("space", s.Space)
 	text("node_space", s.NodeSpace)
 	num("free_disk", s.FreeDisk)

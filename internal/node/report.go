@@ -44,6 +44,7 @@ type reporter struct {
 	heartbeat time.Duration
 
 	refusesWrites func() bool
+	awaited       func() string
 }
 
 // status is localStatus with the progress of the members, if this node leads. hasProgress reports whether it was added.
@@ -95,6 +96,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.FreeDisk, s.MinFreeDisk = r.space.Bytes()
 	s.DurableIndex = r.state.Durable().Index
 	s.Archive = r.archive()
+	s.RestoreAwaits = r.awaited()
 	return s
 }
 

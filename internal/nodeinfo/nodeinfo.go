@@ -122,6 +122,8 @@ type Status struct {
 	MinFreeDisk uint64 // bytes to keep free
 
 	Archive Archive
+	// RestoreAwaits is what a restored cluster waits for before it serves keys, or "".
+	RestoreAwaits string
 
 	FSM fsm.Stats
 }

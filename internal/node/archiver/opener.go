@@ -128,6 +128,9 @@ func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 	if o.writer, err = archive.OpenWriter(ctx, o.cfg.Store, line, o.cfg.Recipients); err != nil {
 		return err
 	}
+	if err := o.cfg.Dir.RecordLine(); err != nil {
+		return err
+	}
 	if dir := o.placed.current.Load().dir; dir != "" {
 		if err := o.cfg.Dir.RecordArchiveDir(dir); err != nil {
 			return err

@@ -69,6 +69,10 @@ type Identity struct {
 	// Parent is the cluster from whose state this node's cluster was restored or recovered. A node that joins learns it
 	// from the other members.
 	Parent Parent `json:"parent,omitzero"`
+	// Hold is what the restored cluster awaits before it serves keys, or nil.
+	Hold *Hold `json:"hold,omitempty"`
+	// HasLine is set once a restored node has opened the line of its cluster in an archive.
+	HasLine bool `json:"has_line,omitempty"`
 	// ArchiveDir is the last directory in which the node has opened an archive. If that directory is empty, its volume is
 	// probably not mounted.
 	ArchiveDir string `json:"archive_dir,omitempty"`
@@ -285,18 +289,10 @@ func (d *Dir) RecordParent(parent Parent) error {
 
 // RecordArchiveDir stores the directory in which the node has opened an archive.
 func (d *Dir) RecordArchiveDir(dir string) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	before := d.id.ArchiveDir
-	if before == dir {
+	if d.Identity().ArchiveDir == dir {
 		return nil
 	}
-	d.id.ArchiveDir = dir
-	err := d.saveIdentity()
-	if err != nil {
-		d.id.ArchiveDir = before // so that the next call tries again
-	}
-	return err
+	return d.amend(func(id *Identity) { id.ArchiveDir = dir })
 }
 
 // RecordPieces raises the format, which keeps the first release away from a log that it would destroy.
@@ -311,9 +307,11 @@ func (d *Dir) RecordPieces() error {
 }
 
 // HasPeers reports whether the cluster has other members, or was founded with other members.
-func (d *Dir) HasPeers() bool {
-	founders, err := ParseCluster(d.id.Cluster)
-	return d.id.Others || err == nil && len(founders) > 1
+func (d *Dir) HasPeers() bool { return d.id.hasPeers() }
+
+func (id Identity) hasPeers() bool {
+	founders, err := ParseCluster(id.Cluster)
+	return id.Others || err == nil && len(founders) > 1
 }
 
 func (d *Dir) parent() string {

@@ -136,10 +136,14 @@ func (d *Dir) CloneTo(to *Dir) error {
 	return to.saveIdentity()
 }
 
-// CheckEmpty returns an error if the directory holds anything but its lock.
+// CheckEmpty returns an error if the directory holds anything but what a waiting node may leave, and content that was set aside.
 func (d *Dir) CheckEmpty() error {
 	names, err := d.fs.List(d.root)
-	names = slices.DeleteFunc(names, func(name string) bool { return name == lockFile || name == "lost+found" })
+	harmless := []string{lockFile, "lost+found", identityFile + ".tmp", successionFile, successionFile + ".tmp", replacementDir, SetAsideDir}
+	if logFiles, err := d.list(LogDir); err == nil && len(logFiles) == 0 { // a mount point
+		harmless = append(harmless, LogDir)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(harmless, name) })
 	if err == nil && len(names) > 0 {
 		err = fmt.Errorf("data directory %s is not empty: it holds %s. Choose another one, or empty it", d.root, names[0])
 	}

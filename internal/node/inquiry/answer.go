@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/join"
 	"redoubt/internal/resp"
 	"redoubt/raftnode/raftlog"
@@ -57,11 +58,12 @@ type Answer struct {
 	RestoreTo     time.Time         `json:"restore_to,omitzero"`
 
 	// The identity of its data directory.
-	NodeID      uint64 `json:"node_id,omitempty"`
-	Incarnation uint64 `json:"incarnation,omitempty"`
-	ClusterID   uint64 `json:"cluster_id,omitempty"`
-	Parent      uint64 `json:"parent,omitempty"`   // the cluster from which ClusterID was restored
-	Restored    bool   `json:"restored,omitempty"` // the directory itself was restored or recovered
+	NodeID      uint64        `json:"node_id,omitempty"`
+	Incarnation uint64        `json:"incarnation,omitempty"`
+	ClusterID   uint64        `json:"cluster_id,omitempty"`
+	Parent      uint64        `json:"parent,omitempty"`   // the cluster from which ClusterID was restored
+	Restored    bool          `json:"restored,omitempty"` // the directory itself was restored or recovered
+	Hold        *datadir.Hold `json:"hold,omitempty"`     // which a node that joins has to store
 
 	// What a running node knows about its cluster.
 	Membership []byte            `json:"membership,omitempty"` // as of Index, or of a later entry

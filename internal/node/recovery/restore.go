@@ -41,10 +41,12 @@ type Options struct {
 	Name    string
 	// KeepTTL lets keys keep the time to live that they had left at the restored moment.
 	KeepTTL bool
+	// Hold is what the restored node awaits before it serves keys, or nil.
+	Hold *datadir.Hold
 }
 
 // Restore creates the data directory of a node of a new cluster from a backup. Every node of opts.Cluster has to be
-// restored from the same backup. If Restore fails, the directory is as it was before: empty or missing.
+// restored from the same backup. The directory must hold no data. If Restore fails, it is left empty or missing.
 func Restore(opts Options, r io.Reader) (h backup.Header, clusterID uint64, err error) {
 	clusterID, err = create(opts, func(d *datadir.Dir) (origin, error) {
 		err := backup.Unpack(d.FS(), r, d.Path(datadir.FirstState), &h)
@@ -77,7 +79,7 @@ func create(opts Options, fill func(*datadir.Dir) (origin, error)) (clusterID ui
 	if err != nil {
 		return 0, err
 	}
-	if err := d.CheckEmpty(); err != nil {
+	if err := vacate(d, opts); err != nil {
 		return 0, errors.Join(err, d.Close())
 	}
 	undo := d.AbortRestore
@@ -94,6 +96,32 @@ func create(opts Options, fill func(*datadir.Dir) (origin, error)) (clusterID ui
 	return d.Identity().ClusterID, errors.Join(err, d.Close())
 }
 
+// vacate empties a directory whose node has never held an entry, and returns an error for any other content.
+func vacate(d *datadir.Dir, opts Options) error {
+	occupied := d.CheckEmpty()
+	if occupied == nil {
+		return nil
+	}
+	found, err := datadir.Inspect(opts.FS, opts.Root)
+	if err != nil || found.Condition != datadir.Sound || found.Identity.Restored || len(found.Identity.Peers) > 0 {
+		return occupied // without opening the log, which would change its files
+	}
+	s := &Survivor{opts: opts, dir: d}
+	isBlank := errors.Is(s.open(), errBlank)
+	if s.log != nil {
+		if err := s.log.Close(); err != nil {
+			return err
+		}
+	}
+	if !isBlank {
+		return occupied
+	}
+	if err := d.Discard(); err != nil {
+		return err
+	}
+	return d.CheckEmpty()
+}
+
 // finish makes a node of a directory that has only its first state.
 func finish(d *datadir.Dir, opts Options, o origin) error {
 	clusterID, members := opts.Rand()|1, []raftnode.Member{{ID: opts.NodeID, RaftAddr: opts.RaftAddr}}
@@ -101,6 +129,7 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 		clusterID, members = o.clusterID(opts), datadir.Founders(opts.Cluster)
 	}
 	d.BeginRestore(clusterID, opts.NodeID, opts.Cluster)
+	d.SetHold(opts.Hold)
 	prepare := func(m *fsm.Machine, first *fsm.Entry) (err error) {
 		if opts.KeepTTL {
 			first.Time, first.Ahead, err = resumeTime(m, o.at, opts.Now())
@@ -114,7 +143,7 @@ func finish(d *datadir.Dir, opts Options, o origin) error {
 }
 
 // foundCluster turns the first state of a directory into that of a new cluster with the given members, and creates an empty
-// log that continues from it. prepare may apply more entries first, and may give the first entry of the new cluster a time.
+// log that continues from it. prepare may apply more entries first, and may change the first entry of the new cluster.
 // The result is the same on every node.
 func foundCluster(d *datadir.Dir, commands []command.Spec, members []raftnode.Member, prepare func(m *fsm.Machine, first *fsm.Entry) error) (err error) {
 	m, err := openState(d, datadir.FirstState, commands)
@@ -126,7 +155,8 @@ func foundCluster(d *datadir.Dir, commands []command.Spec, members []raftnode.Me
 	if err != nil {
 		return err
 	}
-	var first fsm.Entry
+	// All nodes are restored from the same state, but perhaps by different builds, and the first release knows only version 1.
+	first := fsm.Entry{Succeeds: len(members) == 1 || m.Version() >= gate.RestoreJump}
 	if err := prepare(m, &first); err != nil {
 		return err
 	}
@@ -140,9 +170,7 @@ func foundCluster(d *datadir.Dir, commands []command.Spec, members []raftnode.Me
 	}
 	d.SetParent(datadir.Parent{ClusterID: parent, Index: at.Index})
 	at.Index++
-	// All nodes are restored from the same state, but perhaps by different builds, and the first release knows only version 1.
 	first.Position, first.Meta = at, meta
-	first.Succeeds = len(members) == 1 || m.Version() >= gate.RestoreJump
 	if err := m.Apply([]fsm.Entry{first}); err != nil {
 		return err
 	}

@@ -43,6 +43,10 @@ func OpenSurvivor(opts Options) (_ *Survivor, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if !d.Missing(datadir.BeforeRecovery) {
+		err := fmt.Errorf("%s already exists: it has what an earlier recovery replaced. Undo that, or remove it", d.Path(datadir.BeforeRecovery))
+		return nil, errors.Join(err, d.Close())
+	}
 	s := &Survivor{opts: opts, dir: d}
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -52,10 +56,10 @@ func OpenSurvivor(opts Options) (_ *Survivor, err error) {
 
 func (s *Survivor) open() error {
 	d := s.dir
-	if !d.Missing(datadir.BeforeRecovery) {
-		return fmt.Errorf("%s already exists: it has what an earlier recovery replaced. Undo that, or remove it", d.Path(datadir.BeforeRecovery))
-	}
 	err := d.ReadIdentity()
+	if err == nil && !d.Identity().Initialized {
+		err = s.blank()
+	}
 	if err == nil && !d.Identity().UpToDate() {
 		err = fmt.Errorf("%s never completed a start with this version: start the node once, and stop it", s.opts.Root)
 	}
@@ -80,6 +84,12 @@ func (s *Survivor) open() error {
 	if err != nil {
 		return err
 	}
+	if s.Last.Index, err = s.log.LastIndex(); err != nil {
+		return err
+	}
+	if max(pos.Index, s.Last.Index) <= raftlog.InitialPosition.Index {
+		return s.blank()
+	}
 	if s.Members, err = raftnode.Members(meta); err != nil {
 		return err
 	}
@@ -96,6 +106,13 @@ func (s *Survivor) open() error {
 	}
 	s.Last.Term, err = s.log.Term(s.Last.Index)
 	return err
+}
+
+// errBlank marks the directory of a founder that has never had a leader, or of a node that has yet to receive its first state.
+var errBlank = errors.New("has never held an acknowledged entry")
+
+func (s *Survivor) blank() error {
+	return fmt.Errorf("%s %w: choose the directory of a node that has the data, and delete none before that", s.opts.Root, errBlank)
 }
 
 // Trust lets Recover use a state that is marked as corrupt. It is for a cluster whose nodes have diverged, when no
@@ -144,22 +161,27 @@ func (s *Survivor) fill(next *datadir.Dir) error {
 			addr = m.RaftAddr
 		}
 	}
-	if err := s.copyState(next.Path(datadir.FirstState)); err != nil {
-		return err
-	}
 	replay := func(m *fsm.Machine, _ *fsm.Entry) error { return s.replay(replica.Wrap(next, m)) }
-	if err := foundCluster(next, s.opts.Commands, []raftnode.Member{{ID: next.Identity().NodeID, RaftAddr: addr}}, replay); err != nil {
-		return err
-	}
-	err := s.log.Close()
-	s.log = nil
-	if err != nil {
+	if err := s.succeed(next, []raftnode.Member{{ID: next.Identity().NodeID, RaftAddr: addr}}, replay); err != nil {
 		return err
 	}
 	if err := s.dir.CloneTo(next.Sub(datadir.BeforeRecovery)); err != nil {
 		return err
 	}
 	return next.FinishRestore()
+}
+
+// succeed is foundCluster on a copy of the state. It closes the log.
+func (s *Survivor) succeed(next *datadir.Dir, members []raftnode.Member, prepare func(*fsm.Machine, *fsm.Entry) error) error {
+	if err := s.copyState(next.Path(datadir.FirstState)); err != nil {
+		return err
+	}
+	if err := foundCluster(next, s.opts.Commands, members, prepare); err != nil {
+		return err
+	}
+	err := s.log.Close()
+	s.log = nil
+	return err
 }
 
 // copyState makes a writable copy of the state, using hard links.
@@ -196,11 +218,14 @@ func undo(d *datadir.Dir) error {
 	if err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
+	if err := d.ReadIdentity(); err != nil {
+		return err
+	}
 	ran, err := hasRun(d)
 	if err != nil {
 		return err
 	}
-	if ran {
+	if ran || d.Identity().Hold != nil { // Reserve has replaced the log that would tell
 		return errors.New("nothing was changed: the node has run since it was recovered, and what it has taken would be lost")
 	}
 	next, err := d.Replacement()

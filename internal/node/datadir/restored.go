@@ -1,0 +1,87 @@
+package datadir
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// Hold is what a cluster that was restored from one directory awaits before it serves keys: see package hold.
+type Hold struct {
+	// Founders are the ids of the members of which a majority has to vote.
+	Founders []uint64 `json:"founders,omitempty"`
+	// Base is set if the cluster begins a line in an archive, and that line has to have a base.
+	Base bool `json:"base,omitempty"`
+}
+
+// RestoredAlone reports whether a restore or a recovery has made the directory, and its cluster has no other member.
+func (id Identity) RestoredAlone() bool { return id.Restored && !id.hasPeers() }
+
+// RestoredJointly reports whether the directory was restored as one of several voters, and has yet to apply the first
+// announcement of a member. Such a node needs other founders that were restored to the same state.
+func (id Identity) RestoredJointly() bool { return id.Restored && id.Others && len(id.Peers) == 0 }
+
+// RecordHold stores what the cluster awaits. With nil, it stores that the cluster serves.
+func (d *Dir) RecordHold(hold *Hold) error {
+	return d.amend(func(id *Identity) { id.Hold = hold })
+}
+
+// RecordLine stores that the cluster of a restored node has a line in an archive.
+func (d *Dir) RecordLine() error {
+	if id := d.Identity(); id.HasLine || !id.Restored {
+		return nil
+	}
+	return d.amend(func(id *Identity) { id.HasLine = true })
+}
+
+// amend stores a change of the identity. After an error the identity is unchanged, so that the caller can try again.
+func (d *Dir) amend(change func(*Identity)) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	before := d.id
+	change(&d.id)
+	err := d.saveIdentity()
+	if err != nil {
+		d.id = before
+	}
+	return err
+}
+
+// SetHold adds a hold to the identity that BeginRestore has begun.
+func (d *Dir) SetHold(hold *Hold) { d.id.Hold = hold }
+
+// ReplaceAs is Replace for a replacement that has only its log and FirstState. The directory gets the given identity, and
+// keeps BeforeRecovery.
+func (d *Dir) ReplaceAs(id Identity) error {
+	next := d.Sub(replacementDir)
+	next.id = id
+	if !d.Missing(BeforeRecovery) {
+		_, err := vfs.Clone(d.fs, d.fs, d.Path(BeforeRecovery), next.Path(BeforeRecovery), vfs.CloneTryLink, vfs.CloneSync)
+		if err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(next.SetCurrentState(FirstState), next.saveIdentity()); err != nil {
+		return err
+	}
+	return d.Replace()
+}
+
+// Discard deletes the files of a node that has never held an entry. NODE goes last, and says until then that the first start
+// is incomplete, so that an interruption does not look like damage.
+func (d *Dir) Discard() error {
+	if err := d.amend(func(id *Identity) { id.Initialized = false }); err != nil {
+		return err
+	}
+	names, err := d.content()
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Concat([]string{stateFile, markFile}, names, []string{identityFile}) {
+		if err := errors.Join(d.empty(name), d.Sync()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

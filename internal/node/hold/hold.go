@@ -1,0 +1,131 @@
+// Package hold keeps a cluster that was restored from one directory from serving keys while that directory is the only copy.
+// Otherwise the restored node could acknowledge writes, lose its disk, and be restored again without them. And since a founder
+// joins only one cluster, at most one of two restored directories ever serves.
+//
+// The hold is no part of the replicated state, so it works at every cluster version. Each node stores the hold in its identity.
+// A node that joins copies the hold of the members. The hold of a node ends for good when the node sees its conditions met, or
+// hears that another member has seen that.
+package hold
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/nodeinfo"
+	"redoubt/raftnode"
+)
+
+// The messages between members. They are no JSON, so builds that take all gossip for reports on the archive ignore them.
+const (
+	messageHeld     = "held"
+	messageReleased = "released"
+)
+
+// Config is what a Keeper uses of its node.
+type Config struct {
+	Hold    *datadir.Hold // nil: the node serves
+	Record  func(*datadir.Hold) error
+	Members func() []raftnode.Member
+	Gossip  func(message []byte)
+	Archive func() nodeinfo.Archive
+	Logger  *zap.Logger
+}
+
+// Keeper keeps the hold of one node. Its methods are safe for concurrent use, but Tick must not run concurrently with itself.
+type Keeper struct {
+	cfg      Config
+	awaited  atomic.Pointer[string] // nil once the node serves
+	asked    atomic.Bool            // another member is held
+	released atomic.Bool            // another member serves
+}
+
+// NewKeeper returns the keeper of a node that starts.
+func NewKeeper(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg}
+	if cfg.Hold != nil {
+		k.awaited.Store(new("a majority of its founders"))
+	}
+	return k
+}
+
+// Awaited returns what the cluster waits for, or "" if the node serves. A nil Keeper awaits nothing.
+func (k *Keeper) Awaited() string {
+	if k == nil {
+		return ""
+	}
+	if what := k.awaited.Load(); what != nil {
+		return *what
+	}
+	return ""
+}
+
+// Hear receives the gossip of another member. It does not block.
+func (k *Keeper) Hear(message []byte) {
+	switch string(message) {
+	case messageHeld:
+		k.asked.Store(true)
+	case messageReleased:
+		k.released.Store(true)
+	}
+}
+
+// Tick ends the hold if that is due, and answers the members that are still held.
+func (k *Keeper) Tick() {
+	if k.Awaited() != "" {
+		k.check()
+	}
+	if k.Awaited() != "" {
+		k.cfg.Gossip([]byte(messageHeld))
+	} else if k.asked.Load() {
+		k.asked.Store(false)
+		k.cfg.Gossip([]byte(messageReleased))
+	}
+}
+
+func (k *Keeper) check() {
+	what := k.lacking()
+	if what == "" || k.released.Load() {
+		err := k.cfg.Record(nil)
+		if err == nil {
+			k.awaited.Store(nil)
+			k.cfg.Logger.Info("the restored cluster serves keys")
+			return
+		}
+		what = fmt.Sprintf("a writable data directory (%v)", err)
+	}
+	if what != k.Awaited() {
+		k.awaited.Store(&what)
+		k.cfg.Logger.Warn("the restored cluster serves no keys yet: it waits for " + what)
+	}
+}
+
+// lacking describes the first condition that is not met, or returns "". Founders that an operator has removed do not count.
+func (k *Keeper) lacking() string {
+	voters := 0
+	var absent []string
+	for _, m := range k.cfg.Members() {
+		switch {
+		case !slices.Contains(k.cfg.Hold.Founders, m.ID):
+		case m.Learner:
+			absent = append(absent, strconv.FormatUint(m.ID, 10))
+		default:
+			voters++
+		}
+	}
+	if len(absent) > 0 && voters <= len(absent) {
+		return fmt.Sprintf("a majority of its founders (not voting yet: %s)", strings.Join(absent, ", "))
+	}
+	switch archive := k.cfg.Archive(); {
+	case !k.cfg.Hold.Base || archive.BaseIndex != 0:
+		return ""
+	case archive.Error != "":
+		return "its first base in the archive (INFO archive shows an error)"
+	}
+	return "its first base in the archive"
+}

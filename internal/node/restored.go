@@ -1,0 +1,67 @@
+package node
+
+import (
+	"cmp"
+
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/hold"
+	"redoubt/internal/node/recovery"
+	"redoubt/internal/nodeinfo"
+	"redoubt/raftnode"
+)
+
+// reserveFounders gives a restored directory the id that the configuration names, and makes room in its cluster for the other
+// founders. It leaves all other directories alone. c must lack the defaults and the stored id. For othersEmpty, see
+// recovery.Reservation.
+func (c Config) reserveFounders(othersEmpty bool) error {
+	found, err := datadir.Inspect(system.fs, cmp.Or(c.DataDir, dataDirDefault))
+	if err != nil || len(c.Cluster) == 0 || !found.Identity.Restored {
+		return nil // opening the directory reports the error
+	}
+	r := recovery.Reservation{Founders: c.Cluster, Self: cmp.Or(c.ID, c.founderID()), OthersEmpty: othersEmpty}
+	if r.Self == 0 && (len(c.Join) == 0 || othersEmpty) { // the configuration relies on the stored id
+		r.Self = found.Identity.NodeID
+	}
+	if !r.Concerns(found.Identity) {
+		return nil
+	}
+	if c.Cluster[r.Self] == "" {
+		c.Cluster = nil
+	}
+	c.ID = r.Self
+	opts, err := c.RecoveryOptions()
+	if err != nil {
+		return err
+	}
+	err = recovery.Reserve(opts, r)
+	if err == nil && c.Logger != nil {
+		c.Logger.Info("the restored directory begins a cluster, which the other founders join from empty directories")
+	}
+	return err
+}
+
+// holdForBase lets the restored node decide whether its cluster awaits a base. A start without an archive ends that wait.
+func (c Config) holdForBase(dir *datadir.Dir) error {
+	id := dir.Identity()
+	if !id.Restored || id.Hold == nil {
+		return nil
+	}
+	return dir.RecordHold(&datadir.Hold{Founders: id.Hold.Founders, Base: c.Archive != "" && (id.Hold.Base || c.ArchiveNewLine)})
+}
+
+// connectHold creates the keeper of the hold, and lets the keeper hear the gossip of the Raft group.
+func (n *Node) connectHold(group *raftnode.Config) {
+	n.hold = hold.NewKeeper(hold.Config{
+		Hold:    n.dir.Identity().Hold,
+		Record:  n.dir.RecordHold,
+		Members: func() []raftnode.Member { return n.group.Members() },
+		Gossip:  func(message []byte) { n.group.Gossip(message) },
+		Archive: func() nodeinfo.Archive { return n.archiver.Status() },
+		Logger:  n.cfg.Logger,
+	})
+	hear := group.Gossip
+	group.Gossip = func(from uint64, message []byte) {
+		n.hold.Hear(message)
+		hear(from, message)
+	}
+}
