@@ -11,7 +11,7 @@ REVIVE      = go run github.com/mgechev/revive@v1.17.1 -config $(CURDIR)/revive.
 # Releases have no cgo, so nothing else has: with it, a node's memory grows beyond its plan (docs/adr/0011-memory.md).
 export CGO_ENABLED = 0
 
-.PHONY: help build install uninstall install-test test test-long api arm race race-packages race-nodes cover servers macos lint fuzz soak soak-cluster torture partitions compat clients metrics damage container helm bench stages screenshots image release reproduce notices vuln man cli
+.PHONY: help build install uninstall install-test test test-long api arm race race-packages race-nodes cover servers macos lint fuzz soak soak-cluster torture partitions compat clients metrics damage container unattended helm bench stages screenshots image release reproduce notices vuln man cli
 
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z-]+:.*##/ { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -63,7 +63,7 @@ arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; ne
 	@fused=$$(GOARCH=arm64 go build -gcflags=-S $(PURE) 2>&1 | grep -E 'FN?M(ADD|SUB)[SD]' | grep -v detmath/wide.go); \
 	if [ -n "$$fused" ]; then echo "fused operations:"; echo "$$fused"; exit 1; fi
 	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./test/firstrelease ./internal/detmath ./internal/search/text ./internal/search/vector
-	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./internal/command ./internal/script -run 'TestDigits|NotANumber'
+	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./internal/command ./internal/script -run 'TestDigits|NotANumber|SaturatedCount'
 
 # All packages of the product but the pure ones, the formats and the tools of developers, whose tests have one goroutine.
 SEQUENTIAL = test|examples|internal/(aof|command|datatype|detmath|geo|glob|rdb|rebuild|release|resp|script|search)
@@ -175,6 +175,9 @@ damage: ## Damage the files of stopped nodes at many more places than go test do
 
 container: ## Build the image, run the compose cluster, stop its leader; needs Docker.
 	test/container/run
+
+unattended: ## Kill, wipe, damage and move containers for 20 minutes, and time their return; UNATTENDED='-duration 5m -seed 1'; needs Docker.
+	go test -count=1 -timeout 0 -v ./test/unattended -args -duration 20m $(UNATTENDED)
 
 # Without optimisation and debug information, the packages of Kubernetes compile much faster.
 UNOPTIMISED = k8s.io sigs.k8s.io helm.sh github.com/prometheus-operator github.com/google/gnostic-models

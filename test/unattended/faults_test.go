@@ -1,0 +1,175 @@
+package unattended_test
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// faults has two entries for each kind of fault. Each function returns when three voters are back.
+var faults = []struct {
+	name   string
+	inject func(*event)
+}{
+	{"is killed", (*event).kill},
+	{"is killed, and again while it starts", (*event).killTwice},
+	{"loses its volume", (*event).loseVolume},
+	{"loses its volume and its address", (*event).loseVolumeAndAddress},
+	{"gets a damaged table while it runs", (*event).damageRunning},
+	{"is killed and gets a damaged file", (*event).damageKilled},
+	{"gets a new address while it runs", (*event).moveRunning},
+	{"is killed and gets a new address", (*event).moveKilled},
+}
+
+// event is one fault of one node.
+type event struct {
+	*cluster
+	data   *records
+	victim *node
+	random *rand.Rand
+	before fields // the status of the victim
+	begun  time.Time
+
+	lasted    time.Duration // until three voters were back
+	unnoticed bool          // a damage has led to no healing
+}
+
+// awaitReturn waits for three voters, and reports whether the victim has returned with a new data directory.
+func (e *event) awaitReturn() (healed bool) {
+	after := e.awaitVoters()[e.victim.id-1]
+	e.lasted = time.Since(e.begun)
+	return after["incarnation"] != e.before["incarnation"]
+}
+
+func (e *event) awaitResumption() {
+	healed := e.awaitReturn()
+	if healed {
+		e.t.Errorf("%s has given up a sound directory", e.victim.name)
+	}
+}
+
+func (e *event) kill() {
+	e.victim.kill()
+	e.victim.start()
+	e.awaitResumption()
+}
+
+func (e *event) killTwice() {
+	e.victim.kill()
+	e.victim.start()
+	time.Sleep(time.Duration(e.random.IntN(300)) * time.Millisecond)
+	e.kill()
+}
+
+func (e *event) loseVolume() {
+	e.victim.remove()
+	e.must(os.RemoveAll(e.victim.volume))
+	e.victim.create()
+	healed := e.awaitReturn()
+	if !healed {
+		e.t.Errorf("%s votes under the incarnation of its lost directory", e.victim.name)
+	}
+}
+
+func (e *event) loseVolumeAndAddress() {
+	e.victim.takeNewAddress()
+	e.loseVolume()
+}
+
+func (e *event) moveRunning() {
+	n := e.victim
+	e.docker("network", "disconnect", e.name, n.container)
+	n.takeNewAddress()
+	e.docker("network", "connect", "--alias", n.name, "--ip", n.ip.Load().String(), e.name, n.container)
+	e.awaitResumption()
+}
+
+func (e *event) moveKilled() {
+	e.victim.remove()
+	e.victim.takeNewAddress()
+	e.victim.create()
+	e.awaitResumption()
+}
+
+func (e *event) damageRunning() { e.awaitHealing(e.damage("state-*/*.sst")) }
+
+func (e *event) damageKilled() {
+	patterns := []string{"state-*/*.sst", "state-*/MANIFEST-*", "log/*.log", "log/MANIFEST-*", "STATE", "NODE"}
+	e.victim.kill()
+	d := e.damage(patterns[e.random.IntN(len(patterns))])
+	e.victim.start()
+	e.awaitHealing(d)
+}
+
+// damage is a range of a file whose bits are inverted.
+type damage struct {
+	file      *os.File
+	offset    int64
+	good, bad []byte
+}
+
+// damage inverts some bytes in the largest file of the victim that matches a pattern.
+func (e *event) damage(pattern string) damage {
+	var d damage
+	e.await("the node has a file "+pattern, func() (err error) {
+		d.file, err = os.OpenFile(largest(filepath.Join(e.victim.volume, pattern)), os.O_RDWR, 0)
+		return err
+	})
+	content, err := io.ReadAll(d.file)
+	e.must(err)
+	used := max(1, len(bytes.TrimRight(content, "\x00"))) // logs are allocated in advance
+	offset := e.random.IntN(used)
+	d.offset = int64(offset)
+	d.good = content[offset:min(offset+16, used)]
+	for _, b := range d.good {
+		d.bad = append(d.bad, ^b)
+	}
+	_, err = d.file.WriteAt(d.bad, d.offset)
+	e.must(err)
+	e.t.Logf("    %s at byte %d of %d", strings.TrimPrefix(d.file.Name(), e.dir+"/"), offset, used)
+	return d
+}
+
+func largest(pattern string) (found string) {
+	names, _ := filepath.Glob(pattern)
+	size := int64(0)
+	for _, name := range names {
+		if info, err := os.Stat(name); err == nil && info.Size() > size {
+			found, size = name, info.Size()
+		}
+	}
+	return found
+}
+
+// awaitHealing reads all records from the victim, which finds damage only in what it reads. A damage that remains unnoticed is
+// undone: found during the fault of another node, it would cost the majority, and no cluster heals without one.
+func (e *event) awaitHealing(d damage) {
+	defer d.file.Close()
+	healed := false
+	e.await("the node has healed or has answered all reads", func() error {
+		healed = e.awaitReturn()
+		if healed {
+			return nil
+		}
+		return e.victim.verify(e.data.reads)
+	})
+	if healed {
+		return
+	}
+	present := make([]byte, len(d.bad))
+	_, err := d.file.ReadAt(present, d.offset)
+	if err == nil && bytes.Equal(present, d.bad) { // the node may have reused the file
+		_, err = d.file.WriteAt(d.good, d.offset)
+		e.must(err)
+	}
+	beforeReads := e.lasted
+	e.unnoticed = !e.awaitReturn()
+	if e.unnoticed {
+		e.lasted = beforeReads
+		e.t.Log("    NEVER NOTICED: the node has answered all reads without healing, and the damage was undone")
+	}
+}
