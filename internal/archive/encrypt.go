@@ -87,6 +87,9 @@ func ParseIdentities(files []string) (Identities, error) {
 	return ids, nil
 }
 
+// Decrypts reports whether there are any keys.
+func (ids Identities) Decrypts() bool { return len(ids.keys) > 0 }
+
 // ageMagic begins encrypted data.
 const ageMagic = "age-encryption.org/"
 
@@ -100,7 +103,7 @@ func (ids Identities) Decrypt(r io.Reader) (io.Reader, error) {
 	if string(head) != ageMagic {
 		return buffered, nil
 	}
-	if len(ids.keys) == 0 {
+	if !ids.Decrypts() {
 		return nil, fmt.Errorf("%w: give the private key with --identity", ErrIdentity)
 	}
 	plain, err := age.Decrypt(buffered, ids.keys...)

@@ -57,6 +57,12 @@ func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*
 	return r, nil
 }
 
+// HasLines reports whether a store has any trace of a line, even if the manifests are lost.
+func HasLines(ctx context.Context, store objectstore.Store) (bool, error) {
+	ids, err := listLines(ctx, store)
+	return len(ids) > 0, err
+}
+
 // listLines returns the clusters that have a manifest or a directory. A line that has lost its manifest must not be
 // overlooked, or an older line would pass for the only one.
 func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _ error) {
@@ -95,6 +101,13 @@ func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _
 
 // Lines returns the lines of the archive, the oldest first. A line that has lost its manifest has only its Cluster.
 func (r *Reader) Lines() []Line { return r.lines }
+
+// Only returns a reader that sees only some of the lines.
+func (r *Reader) Only(ids []ClusterID) *Reader {
+	only := *r
+	only.lines = slices.DeleteFunc(slices.Clone(r.lines), func(l Line) bool { return !slices.Contains(ids, l.Cluster) })
+	return &only
+}
 
 // History lists the objects of a line. If id is 0, the archive must have only one line.
 func (r *Reader) History(ctx context.Context, id ClusterID) (*History, error) {

@@ -65,6 +65,12 @@ type Line struct {
 	Parent      ClusterID `json:"parent,omitempty"`
 	ParentIndex uint64    `json:"parent_index,omitempty"`
 	Created     time.Time `json:"created"`
+	// Supersedes are the lines that were in service until this one began. After a restore to an earlier line, the parent is not
+	// among them.
+	Supersedes []ClusterID `json:"supersedes,omitempty"`
+	// RestoredTo is the moment to which the cluster has restored itself, or zero.
+	RestoredTo   time.Time `json:"restored_to,omitzero"`
+	Installation string    `json:"installation,omitempty"`
 }
 
 func lineName(id ClusterID) string { return linesDir + id.String() + ".json" }

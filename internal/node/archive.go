@@ -17,7 +17,7 @@ const archiveLogMin = 1 << 20
 
 // archiveConfig returns the settings of the archiver, or what is wrong with them. It does not access the store.
 func (c Config) archiveConfig() (a archiver.Config, err error) {
-	a = archiver.Config{Keep: c.ArchiveKeep, NewLine: c.ArchiveNewLine, LogBytes: c.ArchiveLogBytes}
+	a = archiver.Config{Keep: c.ArchiveKeep, NewLine: c.ArchiveNewLine, LogBytes: c.ArchiveLogBytes, Installation: c.Installation}
 	if a.Recipients, err = archive.ParseRecipients(c.ArchiveRecipients); err != nil {
 		return a, fmt.Errorf("archive: %w", err)
 	}
@@ -26,6 +26,8 @@ func (c Config) archiveConfig() (a archiver.Config, err error) {
 		return a, fmt.Errorf("archive log bytes must be at least 1 MiB, not %d", c.ArchiveLogBytes)
 	case c.Archive == "" && c.ArchiveNewLine:
 		return a, errors.New("a new line of history needs an archive")
+	case c.Archive == "" && !c.RestoreTo.IsZero():
+		return a, errors.New("a restore to Config.RestoreTo needs Config.Archive")
 	case c.Archive == "":
 		return a, nil
 	}
@@ -55,6 +57,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	}
 	cfg.Dir, cfg.Log, cfg.State, cfg.Verify = n.dir, n.log, n.state, fsm.VerifyTable
 	cfg.Clock, cfg.Rand, cfg.Logger = n.platform.clock, n.platform.rand, n.cfg.Logger.Named("archive")
+	cfg.Succession = n.succession()
 	if n.link != nil {
 		cfg.Shard = n.shardNumber
 	}

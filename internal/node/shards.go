@@ -40,19 +40,39 @@ const anyCluster = "any"
 
 // applyAsShard sends an application as a RAFT JOIN, whose proof of the secret covers it.
 func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, error) {
-	cfg := &n.cfg
-	client := join.Client{TLS: cfg.JoinTLS, User: cfg.JoinUser, Password: cfg.JoinPassword, Secrets: cfg.Secrets,
-		Timeout: cfg.ElectionTimeout + cfg.RequestTimeout}
 	cluster := hex(a.Cluster)
 	if a.Enables {
 		cluster = anyCluster
 	}
-	return client.Ask(ctx, cfg.Shards.ShardOf, []string{strings.Join(a.Peers, ","), cluster, hex(a.Group),
+	return n.cfg.sendHome(ctx, []string{strings.Join(a.Peers, ","), cluster, hex(a.Group),
 		fmt.Sprint(a.Version, join.ShardSuffix), ""})
 }
 
-// admitShard answers the RAFT JOIN of applyAsShard with the map, or with an error reply.
+// mapRequest takes the place of the cluster in a request that only reads the map. Release 0.8.0 refuses it.
+const mapRequest = "map"
+
+// askHome is lineage.Config.AskHome.
+func (c *Config) askHome(ctx context.Context) (m shard.Map, _ error) {
+	encoded, err := c.sendHome(ctx, []string{c.RaftAdvertise, mapRequest, hex(0), "0" + join.ShardSuffix, ""})
+	if err != nil {
+		return m, err
+	}
+	err = json.Unmarshal(encoded, &m)
+	return m, err
+}
+
+// sendHome sends a RAFT JOIN to the cluster of which this node's cluster is to be a shard.
+func (c *Config) sendHome(ctx context.Context, request []string) ([]byte, error) {
+	client := join.Client{TLS: c.JoinTLS, User: c.JoinUser, Password: c.JoinPassword, Secrets: c.Secrets,
+		Timeout: c.ElectionTimeout + c.RequestTimeout}
+	return client.Ask(ctx, c.Shards.ShardOf, request)
+}
+
+// admitShard answers the RAFT JOIN of applyAsShard or askHome with the map, or with an error reply.
 func admitShard(ctx context.Context, l *link.Link, args [][]byte) ([]byte, resp.Reply) {
+	if l != nil && string(args[1]) == mapRequest {
+		return mapReply(l.CurrentMap())
+	}
 	a := link.Application{Peers: strings.Split(string(args[0]), ",")}
 	cluster, clusterErr := strconv.ParseUint(string(args[1]), 16, 64)
 	if a.Enables = string(args[1]) == anyCluster; a.Enables {
@@ -67,7 +87,10 @@ func admitShard(ctx context.Context, l *link.Link, args [][]byte) ([]byte, resp.
 		return nil, shard.Reply(link.Off{}.Enable(ctx))
 	}
 	a.Cluster, a.Group, a.Version = cluster, group, uint32(version)
-	encoded, err := l.Admit(ctx, a)
+	return mapReply(l.Admit(ctx, a))
+}
+
+func mapReply(encoded []byte, err error) ([]byte, resp.Reply) {
 	switch {
 	case err == nil:
 		return encoded, resp.Reply{}

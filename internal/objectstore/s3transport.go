@@ -29,7 +29,7 @@ func newTransport(secure bool) (http.RoundTripper, error) {
 		}
 		return idleConn{conn}, nil
 	}
-	return t, nil
+	return checkedListings{t}, nil
 }
 
 // idleConn is a connection with idleTimeout.

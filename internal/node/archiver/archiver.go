@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/await"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/lineage"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/objectstore"
 	"redoubt/raftnode"
@@ -40,6 +41,10 @@ type Config struct {
 	// the defaults.
 	ReplayBytes  int64
 	BaseInterval time.Duration
+
+	Installation string
+	// Succession lets a restored cluster begin a line without NewLine, once its parent has stopped. It may be nil.
+	Succession *lineage.Succession
 
 	// Shard returns the number of the node's shard, which selects a part of Store, or 0 without sharding. It may be nil.
 	Shard func() (id uint32, known bool)
@@ -99,7 +104,7 @@ func New(cfg Config) *Archiver {
 	placed := &placedStore{location: cfg.Store, existed: func(dir string) bool { return id.ArchiveDir == dir && !cfg.NewLine }}
 	if cfg.Store != nil {
 		placed.moveTo(0)
-		cfg.Store = timedStore{placed}
+		cfg.Store = objectstore.Timed(placed)
 	}
 	return &Archiver{cfg: &cfg, board: b, backlog: pending, stopped: make(chan struct{}),
 		shipper: &shipper{cfg: &cfg, board: b, backlog: pending, opener: opener{cfg: &cfg, board: b, id: id, placed: placed}},

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/lineage"
 	"redoubt/internal/nodeinfo"
 	"redoubt/raftnode"
 )
@@ -53,6 +54,8 @@ type opener struct {
 	writer     *archive.Writer
 	token      uint64
 	end        archive.Segment // as of stageRead
+	claim      claim
+	roster     *archive.Roster // what the line is known to have, or nil
 }
 
 // step does the next piece of work, if there is one, and reports whether it has succeeded at one.
@@ -86,7 +89,10 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 			o.board.open(o.token, p)
 		}
 	case stageCompare:
+		o.roster = nil
 		o.compare(s)
+	case stageOpen:
+		err = o.recordRoster(ctx, s)
 	}
 	return o.stage != before, err
 }
@@ -119,12 +125,16 @@ func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) e
 // admit opens the line of the cluster, or begins it, unless the cluster must not write to the archive.
 func (o *opener) admit(ctx context.Context, s raftnode.Status) (err error) {
 	parent := o.board.report().Parent
+	if o.needsClaim(parent) {
+		if err := o.pursueClaim(ctx); err != nil || errors.Is(o.claim.objection, lineage.ErrWatching) {
+			return err
+		}
+	}
 	if state, why := o.objection(parent); state != "" {
 		o.refuseIfLasting(s.Leader != 0, state, why)
 		return nil
 	}
-	line := archive.Line{Cluster: archive.ClusterID(o.id.ClusterID), Parent: archive.ClusterID(parent.ClusterID),
-		ParentIndex: parent.Index, Created: o.cfg.Group.TimeOfDay()}
+	line := o.newLine(parent)
 	if o.writer, err = archive.OpenWriter(ctx, o.cfg.Store, line, o.cfg.Recipients); err != nil {
 		return err
 	}
@@ -160,7 +170,10 @@ func (o *opener) objection(parent datadir.Parent) (nodeinfo.ArchiveState, string
 		}
 	case !slices.Contains(lines, from):
 		return nodeinfo.ArchiveRefused, fmt.Sprintf("%s belongs to the unrelated cluster %s. Give this cluster an empty prefix", store, lines[0])
-	case !o.cfg.NewLine:
+	case o.needsClaim(parent) && o.claim.objection != nil:
+		return nodeinfo.ArchiveWaiting, fmt.Sprintf("this cluster was restored from cluster %s, and counts as a copy: %v. If it replaces "+
+			"that cluster in %s, stop the old nodes, and start a node once with --archive-new-line", from, o.claim.objection, store)
+	case o.needsClaim(parent) && len(o.claim.heads) == 0:
 		return nodeinfo.ArchiveWaiting, fmt.Sprintf("this cluster was restored from cluster %s, which has its history in %s. If this cluster "+
 			"replaces that one, start a node once with --archive-new-line. Otherwise give it an empty prefix, or no archive", from, store)
 	case o.wouldExpose(from):

@@ -88,6 +88,7 @@ type Identity struct {
 type Parent struct {
 	ClusterID uint64 `json:"cluster_id"`
 	Index     uint64 `json:"index"` // of the last entry that the two clusters share
+	Restoration
 }
 
 // UpToDate reports whether a node has completed a start in the directory with the current format.

@@ -53,6 +53,9 @@ func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
 	return d
 }
 
+// NewAsker returns a desk that only asks, for a running node that answers by itself.
+func NewAsker(peers *transport.TCP) *Desk { return &Desk{id: rand.Text(), peers: peers} }
+
 // Set replaces the answer of this node.
 func (d *Desk) Set(a Answer) {
 	d.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/archive"
 	"redoubt/internal/node/datadir"
+	"redoubt/raftnode"
 )
 
 // Target selects a moment of an archive. The zero value is the newest moment of the only line.
@@ -29,6 +30,8 @@ type Restored struct {
 	ClusterID uint64
 	// BadBases says why newer bases could not be used. The state is the same as it would have been with them.
 	BadBases []error
+	// Members are the raft addresses of the members at the moment.
+	Members []string
 }
 
 // RestoreArchive is Restore for a moment of an archive. report may be nil.
@@ -59,9 +62,15 @@ func RestoreArchive(ctx context.Context, opts Options, from *archive.Reader, t T
 		if t.Before != 0 && r.Moment.Index == index && archive.IsLoss(err) && !errors.As(err, new(*archive.ForkError)) {
 			err = nil // this is the last good moment: the lost segment only repeats some of its entries
 		}
+		members, membersErr := raftnode.Members(replay.machine.Meta())
+		for _, m := range members {
+			if m.RaftAddr != "" {
+				r.Members = append(r.Members, m.RaftAddr)
+			}
+		}
 		hash, _ := replay.machine.Hash(index)
 		// The base is left out, because the nodes of a cluster may be restored from different ones.
-		return origin{fmt.Sprintf("%d %d %d", h.Line.Cluster, index, hash), t.At}, errors.Join(err, replay.close())
+		return origin{fmt.Sprintf("%d %d %d", h.Line.Cluster, index, hash), t.At}, errors.Join(err, membersErr, replay.close())
 	})
 	return r, err
 }

@@ -31,6 +31,14 @@ func CutShards(ctx context.Context, opts Options, from map[shard.ID]*archive.Rea
 		return nil, nil, fmt.Errorf("no room to replay the archives, set TMPDIR: %w", err)
 	}
 	defer os.RemoveAll(dir)
+	return CutShardsIn(ctx, opts, dir, from, at)
+}
+
+// CutShardsIn is CutShards with a given directory for the replays.
+func CutShardsIn(ctx context.Context, opts Options, dir string, from map[shard.ID]*archive.Reader, at time.Time) (_ map[shard.ID]ShardCut,
+	absent []shard.ID, err error) {
+	state := filepath.Join(dir, "state")
+	defer func() { err = errors.Join(err, opts.FS.RemoveAll(state)) }()
 	logs, lines := map[shard.ID]cut.Log{}, map[shard.ID]archive.ClusterID{}
 	for id, reader := range from {
 		h, later, err := lineAt(ctx, reader, at)
@@ -47,7 +55,7 @@ func CutShards(ctx context.Context, opts Options, from map[shard.ID]*archive.Rea
 			return nil, nil, fmt.Errorf("shard %d: %w", id, err)
 		}
 		log.Replay = func(index uint64, enough func(*shard.Record) bool) ([]cut.State, error) {
-			return replayRecords(ctx, opts, h, filepath.Join(dir, "state"), index, enough)
+			return replayRecords(ctx, opts, h, state, index, enough)
 		}
 		if later && id == shard.Home { // its first base may be long after the time
 			_, err := h.IndexAt(ctx, at, opts.Now())

@@ -69,6 +69,9 @@ type Result struct {
 	Absent []shard.ID
 }
 
+// ErrNoSharding means that no shard has a map at the chosen time.
+var ErrNoSharding = errors.New("sharding was off at that time")
+
 // Find returns the cut. After SHARD REPAIR, every slot then has one owner and its keys. logs has the home, and may have shards
 // that were not in the cluster at the time.
 func Find(logs map[shard.ID]Log) (Result, error) {
@@ -87,7 +90,7 @@ func Find(logs map[shard.ID]Log) (Result, error) {
 		}
 	}
 	if c.newestMap() == nil {
-		return Result{}, errors.New("sharding was off at that time")
+		return Result{}, ErrNoSharding
 	}
 	for lacking := c.lacking(); !lacking.Empty(); lacking = c.lacking() {
 		if err := c.takeBack(lacking); err != nil {

@@ -21,6 +21,8 @@ import (
 const foundRetryMin, foundRetryMax = 50 * time.Millisecond, 2 * time.Second
 
 const (
+	errLoading      shard.Refusal = "LOADING Redis is loading the dataset in memory"
+	errJoining      shard.Refusal = "ERR this cluster is becoming a shard of another one"
 	errOtherCluster shard.Refusal = "ERR the applicant is a shard of another cluster"
 	errNoSharding   shard.Refusal = "ERR sharding is off in the cluster that --shard-of names: send it CONFIG SET sharding yes"
 	errHasKeys      shard.Refusal = "ERR a new shard must be empty, and this cluster has keys. It keeps them, and remains a cluster of its own"
@@ -60,6 +62,26 @@ func (l *Link) Admit(ctx context.Context, a Application) ([]byte, error) {
 	return json.Marshal(&home.Map)
 }
 
+// CurrentMap returns the encoded map of this shard, even if the shard is suspended. The map is zero while sharding is off.
+func (l *Link) CurrentMap() ([]byte, error) {
+	if l.state.Load() == nil {
+		return nil, errLoading
+	}
+	if err := l.cfg.Node.Barrier(); err != nil {
+		return nil, err
+	}
+	record, err := shard.Decode(l.cfg.Node.Ownership())
+	switch {
+	case err != nil:
+		return nil, err
+	case record != nil:
+		return json.Marshal(&record.Map)
+	case l.Joining():
+		return nil, errJoining
+	}
+	return json.Marshal(&shard.Map{})
+}
+
 func (l *Link) self() shard.ID {
 	if v := l.View(); v != nil {
 		return v.Self
@@ -79,7 +101,7 @@ func (l *Link) Joining() bool {
 // Enable is part of Cluster.
 func (l *Link) Enable(ctx context.Context) error {
 	if l.View() == nil && l.Joining() {
-		return shard.Refusal("ERR this cluster is becoming a shard of another one")
+		return errJoining
 	}
 	if err := l.awaitVersion(ctx); err != nil {
 		return err
@@ -94,7 +116,7 @@ func (l *Link) logOwn(step shard.Step) error {
 
 func (l *Link) awaitVersion(ctx context.Context) error {
 	if l.state.Load() == nil {
-		return shard.Refusal("LOADING Redis is loading the dataset in memory")
+		return errLoading
 	}
 	if err := l.cfg.Node.AwaitVersion(ctx); err != nil {
 		return err

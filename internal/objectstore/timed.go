@@ -1,4 +1,4 @@
-package archiver
+package objectstore
 
 import (
 	"bytes"
@@ -6,15 +6,15 @@ import (
 	"io"
 	"iter"
 	"time"
-
-	"redoubt/internal/objectstore"
 )
 
 // A request may take requestTimeout, and an upload more for each megabyte.
 const requestTimeout, timeoutPerMB = 10 * time.Second, 4 * time.Second
 
-// timedStore gives each request a timeout, so that a store that hangs fails like one that is down.
-type timedStore struct{ objectstore.Store }
+// Timed gives each request a timeout, so that a store that hangs fails like one that is down. Its Get suits only small objects.
+func Timed(s Store) Store { return timedStore{s} }
+
+type timedStore struct{ Store }
 
 func (s timedStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout+time.Duration(size>>20)*timeoutPerMB)
@@ -22,11 +22,11 @@ func (s timedStore) Put(ctx context.Context, name string, r io.Reader, size int6
 	return s.Store.Put(ctx, name, r, size)
 }
 
-// Get reads the whole object at once. A writer of an archive reads only manifests.
+// Get reads the whole object at once.
 func (s timedStore) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	content, err := objectstore.ReadAll(ctx, s.Store, name)
+	content, err := ReadAll(ctx, s.Store, name)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -34,8 +34,8 @@ func (s timedStore) Get(ctx context.Context, name string) (io.ReadCloser, int64,
 }
 
 // List limits the wait for each object, since a listing may be long.
-func (s timedStore) List(ctx context.Context, prefix, after string) iter.Seq2[objectstore.Object, error] {
-	return func(yield func(objectstore.Object, error) bool) {
+func (s timedStore) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		timer := time.AfterFunc(requestTimeout, func() { cancel(context.DeadlineExceeded) })

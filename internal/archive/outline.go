@@ -1,0 +1,147 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+// outlineSegments is how many of the last segments with writes are searched for the latest time, which goes back a little
+// when the leader changes.
+const outlineSegments = 64
+
+// Outline describes the end of a line. Unlike a History, it takes a few requests however long the line is.
+type Outline struct {
+	Line
+	Fault     error // see History.Fault
+	Roster    Roster
+	End       uint64    // the index of the last entry of the log
+	LastWrite time.Time // zero if the log has no write
+	Base      Base      // the newest, or zero
+}
+
+// Owner returns the installation that writes the line, or "" if the line names none.
+func (o Outline) Owner() string { return cmp.Or(o.Roster.Installation, o.Installation) }
+
+// Newest returns a time of day that selects the last state of the line.
+func (o Outline) Newest() time.Time {
+	return slices.MaxFunc([]time.Time{o.Created.Truncate(time.Millisecond), o.LastWrite, o.Base.Time}, time.Time.Compare)
+}
+
+// NeverServed reports whether the cluster of the line has added nothing to the state of its parent. A cluster that has
+// restored itself serves no client before its line has a base.
+func (o Outline) NeverServed() bool {
+	return o.Parent != 0 && o.Base.Index == 0 && (!o.RestoredTo.IsZero() || o.LastWrite.IsZero())
+}
+
+// follows reports whether the line was begun as the successor of another.
+func (o Outline) follows(earlier Outline) bool {
+	return o.Parent == earlier.Cluster || slices.Contains(o.Supersedes, earlier.Cluster)
+}
+
+// Outlines describe all lines of an archive, the oldest first.
+type Outlines []Outline
+
+// Outlines reads the ends of all lines.
+func (r *Reader) Outlines(ctx context.Context) (Outlines, error) {
+	var all Outlines
+	for _, line := range r.lines {
+		o, err := r.outline(ctx, line)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+func (r *Reader) outline(ctx context.Context, line Line) (Outline, error) {
+	o := Outline{Line: line, Fault: r.lost[line.Cluster]}
+	bases, err := listBases(ctx, r.store, line.Cluster)
+	if err != nil {
+		return o, err
+	}
+	if len(bases) > 0 {
+		o.Base = bases[len(bases)-1]
+	}
+	var times []int64
+	for s, err := range listSegments(ctx, r.store, line.Cluster, "") {
+		if err != nil {
+			return o, err
+		}
+		o.End = max(o.End, s.Last)
+		if s.Latest != 0 {
+			times = append(times, s.Latest)
+		}
+		if len(times) == outlineSegments {
+			break
+		}
+	}
+	if len(times) > 0 {
+		o.LastWrite = time.UnixMilli(slices.Max(times))
+	}
+	o.Roster, err = newestRoster(ctx, r.store, line.Cluster)
+	return o, err
+}
+
+// Heads returns the lines at which the history ends. More than one head is a fork. A line that took writes after its successor
+// had begun is a head, because both clusters were in use.
+func (all Outlines) Heads() Outlines {
+	return slices.DeleteFunc(slices.Clone(all), func(o Outline) bool {
+		return slices.ContainsFunc(all, func(next Outline) bool {
+			return next.follows(o) && o.LastWrite.Sub(next.Created) <= clockNoise*time.Millisecond
+		})
+	})
+}
+
+// Chain returns a line and the lines that were in service before it, the newest first.
+func (all Outlines) Chain(head Outline) Outlines {
+	chain := Outlines{head}
+	for {
+		last := chain[len(chain)-1]
+		previous := last.Parent
+		if len(last.Supersedes) > 0 && !slices.Contains(last.Supersedes, previous) {
+			previous = last.Supersedes[len(last.Supersedes)-1]
+		}
+		i := slices.Index(all.Clusters(), previous)
+		if i < 0 || slices.Contains(chain.Clusters(), previous) {
+			return chain
+		}
+		chain = append(chain, all[i])
+	}
+}
+
+// Clusters returns the ids of the lines.
+func (all Outlines) Clusters() (ids []ClusterID) {
+	for _, o := range all {
+		ids = append(ids, o.Cluster)
+	}
+	return ids
+}
+
+// Members returns the raft addresses of the last members of the lines.
+func (all Outlines) Members() (addrs []string) {
+	for _, o := range all {
+		addrs = append(addrs, o.Roster.Members...)
+	}
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
+}
+
+// Newest returns a time of day that selects the last state of all lines.
+func (all Outlines) Newest() (newest time.Time) {
+	for _, o := range all {
+		if o.Newest().After(newest) {
+			newest = o.Newest()
+		}
+	}
+	return newest
+}
+
+// EndLike reports whether nothing was written between two readings.
+func (all Outlines) EndLike(other Outlines) bool {
+	return slices.EqualFunc(all, other, func(a, b Outline) bool {
+		return a.Cluster == b.Cluster && a.End == b.End && a.Base.equal(b.Base) && a.Roster.Index == b.Roster.Index
+	})
+}

@@ -1,0 +1,53 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"redoubt/internal/objectstore"
+)
+
+// Roster names the members of a cluster, so that a node can look for them without reading or decrypting a base. Lines of
+// release 0.8.0 have no roster.
+type Roster struct {
+	Format int `json:"format"`
+	// Index orders the rosters of a line. It is about the log entry at which the roster was written.
+	Index        uint64   `json:"index"`
+	Installation string   `json:"installation,omitempty"`
+	Members      []string `json:"members"` // the raft addresses, sorted
+}
+
+func rostersDir(line ClusterID) string { return line.String() + "/members/" }
+
+// newestRoster returns the newest intact roster of a line, or the zero Roster.
+func newestRoster(ctx context.Context, store objectstore.Store, line ClusterID) (Roster, error) {
+	for o, err := range store.List(ctx, rostersDir(line), "") {
+		if err != nil {
+			return Roster{}, fmt.Errorf("list the rosters: %w", err)
+		}
+		var r Roster
+		if err := getManifest(ctx, store, o.Name, &r); !IsLoss(err) {
+			return r, err
+		}
+	}
+	return Roster{}, nil
+}
+
+// RecordRoster adds a roster to the line, unless the line has an equal or a later one. A roster without an installation keeps
+// the installation of the previous roster. The caller need not set r.Format.
+func (w *Writer) RecordRoster(ctx context.Context, r Roster) error {
+	stored, err := newestRoster(ctx, w.store, w.line)
+	if err != nil || stored.Index > r.Index {
+		return err
+	}
+	if r.Installation == "" {
+		r.Installation = stored.Installation
+	}
+	if r.Installation == stored.Installation && slices.Equal(r.Members, stored.Members) {
+		return nil
+	}
+	r.Format = format
+	r.Index = max(r.Index, stored.Index+1) // a store may forbid overwriting
+	return putManifest(ctx, w.store, fmt.Sprintf("%s%016x.json", rostersDir(w.line), ^r.Index), r)
+}

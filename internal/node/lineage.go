@@ -1,0 +1,65 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/lineage"
+	"redoubt/raftnode/transport"
+)
+
+// watchLineage returns the watch of an empty node over its archive and its home shard. c must have its defaults.
+func (c Config) watchLineage(desk *inquiry.Desk) (*lineage.Watch, error) {
+	a, err := c.archiveConfig()
+	if err != nil {
+		return nil, err
+	}
+	cfg := lineage.Config{Location: a.Store, Encrypts: a.Recipients.Encrypts(), Installation: c.Installation, RestoreTo: c.RestoreTo,
+		Founders: append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),
+		Ask:      askForData(desk), Clock: system.clock, Logger: c.Logger.Named("archive")}
+	cfg.Recovery, err = c.RecoveryOptions()
+	if err != nil {
+		return nil, err
+	}
+	cfg.Identities, err = archive.ParseIdentities(c.RestoreIdentities)
+	if err != nil {
+		return nil, fmt.Errorf("read Config.RestoreIdentities: %w", err)
+	}
+	if c.Shards != nil && len(c.Shards.ShardOf) > 0 {
+		cfg.AskHome = c.askHome
+	}
+	return lineage.NewWatch(cfg), nil
+}
+
+// succession returns archiver.Config.Succession.
+func (n *Node) succession() *lineage.Succession {
+	if !n.cfg.SelfHeal {
+		return nil
+	}
+	var desk *inquiry.Desk
+	if tcp, ok := n.peers.(*transport.TCP); ok {
+		desk = inquiry.NewAsker(tcp)
+	}
+	return &lineage.Succession{Installation: n.cfg.Installation, Ask: askForData(desk)}
+}
+
+// askForData returns a function that looks for nodes with data. desk is nil for a node without a port for peers, which cannot ask.
+func askForData(desk *inquiry.Desk) lineage.Ask {
+	return func(ctx context.Context, addrs []string) (found []lineage.Sighting) {
+		if desk == nil {
+			return nil
+		}
+		for _, a := range desk.Ask(ctx, inquiry.Round{Raft: addrs}) {
+			switch a.State {
+			case inquiry.Absent, inquiry.Unreachable, inquiry.Empty, inquiry.Unborn:
+			default:
+				found = append(found, lineage.Sighting{Addr: a.Addr, Cluster: archive.ClusterID(a.ClusterID), HasLeader: a.Leader != 0})
+			}
+		}
+		return found
+	}
+}

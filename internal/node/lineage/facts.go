@@ -1,0 +1,44 @@
+// Package lineage tells an empty node whether its archive or its home shard knows an earlier cluster, and restores that cluster
+// when a person has chosen a moment. It also decides whether a restored cluster may succeed its parent in the archive. ADR 28
+// explains the rules.
+package lineage
+
+import "time"
+
+// State is what the archive and the home shard show of an earlier cluster.
+type State int
+
+// The values of State.
+const (
+	None    State = iota // the node has neither an archive nor a home shard
+	Unknown              // the archive cannot be listed, or the home shard does not answer
+	Clean                // there was no earlier cluster
+	History              // there was an earlier cluster
+)
+
+// Moment says whether Config.RestoreTo can be restored.
+type Moment int
+
+// The values of Moment.
+const (
+	Unset      Moment = iota
+	Restorable        // Watch.Restore may be called
+	Spent             // the moment was restored before
+	Pending           // the archive is being watched for writes, which takes QuietPeriod
+	Blocked           // something has to change first, usually by the hand of a person
+)
+
+// Facts are the result of Watch.Look.
+type Facts struct {
+	State  State
+	Moment Moment
+	// Why explains the facts to a person. It is empty if nothing speaks against founding a cluster.
+	Why string
+	// LastWrite is a moment that includes the last write of the archive.
+	LastWrite time.Time
+	// Clusters are the ids of all lines.
+	Clusters []uint64
+}
+
+// formatMoment returns a time in a form that Config.RestoreTo accepts, with the precision of the log.
+func formatMoment(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }

@@ -1,0 +1,180 @@
+package lineage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/recovery"
+	"redoubt/internal/objectstore"
+)
+
+var errIdentity = errors.New("the archive is encrypted: give its private key with Config.RestoreIdentities")
+
+// checkRestore returns what speaks against restoring the moment now. If nothing does, the target is known.
+func (w *Watch) checkRestore(ctx context.Context) error {
+	unrest := w.still.observe(w.own.lines, w.cfg.Clock())
+	heads := w.own.lines.Heads()
+	if err := checkOwner(heads, w.cfg.Installation); err != nil {
+		return fmt.Errorf("%w: correct Config.Installation", err)
+	}
+	for _, line := range w.own.lines {
+		if line.Fault != nil {
+			return fmt.Errorf("the order of the lines is unknown: %w. Run `redoubt restore` on one founder", line.Fault)
+		}
+	}
+	if len(heads) != 1 {
+		return fmt.Errorf("the history forks into the lines %v. Choose one with `redoubt restore --line` on one founder", heads.Clusters())
+	}
+	chain := w.own.lines.Chain(heads[0])
+	served := slices.DeleteFunc(slices.Clone(chain), archive.Outline.NeverServed)
+	if len(served) == 0 {
+		return fmt.Errorf("line %s has no base", heads[0].Cluster)
+	}
+	members := append(archive.Outlines{chain[0], served[0]}.Members(), w.members...)
+	if survivors := w.cfg.Ask.survivors(ctx, w.own.lines, members); len(survivors) > 0 {
+		return fmt.Errorf("%w. Use `redoubt recover` on that node, or stop it", survivorError(survivors[0]))
+	}
+	switch {
+	case ctx.Err() != nil: // the members were not heard
+		return ctx.Err()
+	case errors.Is(unrest, errWritten):
+		return unrest
+	case w.cfg.Clock() < w.retryAt:
+		return w.failure
+	case w.target.Line != 0:
+		return unrest
+	}
+	target, err := w.findTarget(ctx, served)
+	if err != nil {
+		return w.fail(err)
+	}
+	w.target = target
+	return unrest
+}
+
+// findTarget returns the last state at or before the moment, in the line of the chain that was in service then.
+func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none recovery.Target, _ error) {
+	at := w.cfg.RestoreTo
+	for len(chain) > 1 && chain[0].Created.UnixMilli() > at.UnixMilli() {
+		chain = chain[1:]
+	}
+	line := chain[0]
+	if err := w.checkKeys(ctx, line.Cluster); err != nil {
+		return none, err
+	}
+	reader, err := archive.OpenReader(ctx, w.own.store, w.cfg.Identities)
+	if err != nil {
+		return none, err
+	}
+	h, err := reader.History(ctx, line.Cluster)
+	if err != nil {
+		return none, err
+	}
+	if len(h.Segments) == 0 { // a line begins with a segment, and pruning keeps the last one
+		return none, fmt.Errorf("line %s has no log", line.Cluster)
+	}
+	index := h.End()
+	if at.Before(line.Newest()) {
+		index, err = h.IndexAt(ctx, at, at)
+	}
+	if err == nil {
+		_, err = h.BasesFor(index)
+	}
+	return recovery.Target{Line: line.Cluster, Before: index + 1}, err
+}
+
+// checkKeys returns an error if the node could not read a line, or would not be allowed to write its successor.
+func (w *Watch) checkKeys(ctx context.Context, line archive.ClusterID) error {
+	survey, err := archive.Look(ctx, objectstore.Timed(w.own.store), line)
+	switch {
+	case err != nil || !slices.Contains(survey.Encrypted, line):
+		return err
+	case !w.cfg.Identities.Decrypts():
+		return errIdentity
+	case !w.cfg.Encrypts:
+		return errors.New("the archive is encrypted, and the restored cluster needs --archive-recipient to continue it")
+	}
+	return nil
+}
+
+// fail delays the next attempt, and returns the error that is reported until then.
+func (w *Watch) fail(err error) error {
+	if errors.Is(err, archive.ErrIdentity) {
+		err = errIdentity
+	}
+	w.failure = err
+	w.target = recovery.Target{}
+	w.pause = min(max(2*w.pause, retryMin), retryMax)
+	w.retryAt = w.cfg.Clock() + w.pause
+	w.nextLook = 0
+	return err
+}
+
+// Restore makes the empty data directory that of the only member of a restored cluster. After a failure or a crash, the
+// directory is either still empty or complete. Look reports a failure until the next attempt is due.
+func (w *Watch) Restore(ctx context.Context) error {
+	if err := w.confirm(ctx); err != nil {
+		return err
+	}
+	w.cfg.Logger.Warn("restoring the cluster from the archive", zap.Stringer("archive", w.own.store),
+		zap.String("moment", formatMoment(w.cfg.RestoreTo)), zap.String("last write", formatMoment(w.facts.LastWrite)))
+	opts := w.cfg.Recovery
+	var restored recovery.Restored
+	err := datadir.Fill(opts.FS, opts.Rand, opts.Root, func(root string) (err error) {
+		restored, err = w.build(ctx, root)
+		return err
+	})
+	if err != nil {
+		return w.fail(err)
+	}
+	w.cfg.Logger.Info("restored", zap.Stringer("line", restored.Line), zap.Stringer("state", restored.Moment),
+		zap.Bool("newest", restored.Newest), zap.Errors("bad bases", restored.BadBases))
+	return nil
+}
+
+// confirm returns an error unless the moment is restorable according to a new reading.
+func (w *Watch) confirm(ctx context.Context) error {
+	w.refresh(ctx)
+	if w.facts.Moment != Restorable {
+		return errors.New(w.facts.Why)
+	}
+	return nil
+}
+
+// build restores the moment into a new data directory at root.
+func (w *Watch) build(ctx context.Context, root string) (none recovery.Restored, _ error) {
+	opts := w.cfg.Recovery
+	opts.Root = root
+	opts.Cluster = nil
+	opts.Hold = &datadir.Hold{Base: true}
+	opts.KeepTTL = false
+	opts.Now = func() time.Time { return w.cfg.RestoreTo } // a moment in the future selects the newest state
+	target, err := w.agreedTarget(ctx, opts)
+	if err != nil {
+		return none, err
+	}
+	reader, err := archive.OpenReader(ctx, w.own.store, w.cfg.Identities)
+	if err != nil {
+		return none, err
+	}
+	head := w.own.lines.Heads()[0]
+	restored, err := recovery.RestoreArchive(ctx, opts, reader, target, nil)
+	if err != nil {
+		return none, err
+	}
+	if head.Roster.Index == 0 {
+		w.members = restored.Members
+	}
+	if err := w.confirm(ctx); err != nil { // the cluster may have returned during a long replay
+		return none, err
+	}
+	return restored, datadir.RecordRestoration(opts.FS, root, datadir.Restoration{RestoredTo: w.cfg.RestoreTo.UnixMilli(),
+		Supersedes: uint64(head.Cluster), Installation: w.cfg.Installation})
+}

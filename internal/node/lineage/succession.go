@@ -1,0 +1,120 @@
+package lineage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/objectstore"
+)
+
+// QuietPeriod is for how long an archive must stay unchanged before its cluster counts as stopped. It exceeds the longest pause
+// of a node that has writes to ship.
+const QuietPeriod = 6 * time.Second
+
+// ErrWatching means that the archive has not been watched for QuietPeriod yet.
+var ErrWatching = errors.New("checking that no cluster writes to the archive")
+
+var errWritten = errors.New("a cluster still writes to the archive")
+
+// Sighting is a node that may have data.
+type Sighting struct {
+	Addr      string
+	Cluster   archive.ClusterID // 0 if the node does not tell
+	HasLeader bool
+}
+
+// Ask asks the nodes at some raft addresses, and leaves out those that are absent or empty.
+type Ask func(ctx context.Context, addrs []string) []Sighting
+
+// survivors returns the nodes at addrs that may have the data of one of the lines.
+func (ask Ask) survivors(ctx context.Context, lines archive.Outlines, addrs []string) []Sighting {
+	return slices.DeleteFunc(ask(ctx, addrs), func(s Sighting) bool {
+		return s.Cluster != 0 && !slices.Contains(lines.Clusters(), s.Cluster)
+	})
+}
+
+func survivorError(s Sighting) error {
+	return fmt.Errorf("%s, a member of the archived cluster, still answers and may have newer data", s.Addr)
+}
+
+// checkOwner returns an error if a line belongs to another installation.
+func checkOwner(lines archive.Outlines, installation string) error {
+	for _, line := range lines {
+		if owner := line.Owner(); owner != "" && owner != installation {
+			return fmt.Errorf("line %s belongs to the installation %q, not to %q", line.Cluster, owner, installation)
+		}
+	}
+	return nil
+}
+
+// stillness measures for how long an archive has not changed. It compares readings, because the clocks of the cluster that
+// wrote the archive may differ from the local one.
+type stillness struct {
+	last    archive.Outlines
+	since   time.Duration
+	written bool
+}
+
+// observe takes a reading, and returns nil once the archive is quiet.
+func (s *stillness) observe(lines archive.Outlines, now time.Duration) error {
+	if !lines.EndLike(s.last) {
+		*s = stillness{last: lines, since: now, written: s.last != nil}
+	}
+	switch {
+	case now-s.since >= QuietPeriod:
+		return nil
+	case s.written:
+		return errWritten
+	}
+	return ErrWatching
+}
+
+// ReadOutlines returns the outlines of the archive in a store.
+func ReadOutlines(ctx context.Context, store objectstore.Store) (archive.Outlines, error) {
+	reader, err := archive.OpenReader(ctx, store, archive.Identities{})
+	if err != nil {
+		return nil, err
+	}
+	return reader.Outlines(ctx)
+}
+
+// Succession decides whether a cluster that a person has restored or recovered replaces the cluster of an archive, or is a copy.
+type Succession struct {
+	Installation string
+	Ask          Ask
+
+	still  stillness
+	isCopy error
+}
+
+// IsCopy reports whether the objection of Check is final. A copy must not take the line during a later outage of the original.
+func (s *Succession) IsCopy() bool { return s.isCopy != nil }
+
+// Check takes a reading of the archive, and returns nil if the cluster may supersede its heads.
+func (s *Succession) Check(ctx context.Context, lines archive.Outlines, now time.Duration) error {
+	heads := lines.Heads()
+	if s.isCopy == nil {
+		s.isCopy = checkOwner(heads, s.Installation)
+	}
+	if s.isCopy != nil {
+		return s.isCopy
+	}
+	unrest := s.still.observe(lines, now)
+	if errors.Is(unrest, errWritten) {
+		s.isCopy = unrest
+		return s.isCopy
+	}
+	survivors := s.Ask.survivors(ctx, lines, heads.Members())
+	if i := slices.IndexFunc(survivors, func(s Sighting) bool { return s.HasLeader }); i >= 0 {
+		s.isCopy = survivorError(survivors[i])
+		return s.isCopy
+	}
+	if len(survivors) > 0 {
+		return survivorError(survivors[0])
+	}
+	return errors.Join(unrest, ctx.Err())
+}

@@ -1,0 +1,221 @@
+package lineage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/recovery"
+	"redoubt/internal/objectstore"
+	"redoubt/internal/shard"
+)
+
+const (
+	// lookInterval is the least time between two readings of an archive that has lines. Stores charge for each request.
+	lookInterval = 2 * time.Second
+	// The pause after a failed restore doubles from retryMin to retryMax, because each attempt may download the whole state.
+	retryMin, retryMax = 5 * time.Second, 10 * time.Minute
+)
+
+// Config describes an empty node.
+type Config struct {
+	Location     objectstore.Store // nil: the node has no archive
+	Encrypts     bool              // the node has recipients
+	Installation string
+	RestoreTo    time.Time
+	Identities   archive.Identities
+	Recovery     recovery.Options
+
+	// Founders are the raft addresses of the founders, or that of a single node.
+	Founders []string
+	// AskHome returns the map of the home shard, which is zero while sharding is off. It is nil unless the node is to be part
+	// of another shard.
+	AskHome func(context.Context) (shard.Map, error)
+	Ask     Ask
+	Clock   func() time.Duration // monotonic
+	Logger  *zap.Logger
+}
+
+// Watch observes the archive of an empty node. It is not safe for concurrent use.
+type Watch struct {
+	cfg Config
+
+	facts    Facts
+	nextLook time.Duration
+	own      part
+	others   []part
+	still    stillness
+	target   recovery.Target // zero until it is known for the lines of own
+	members  []string        // found by a replay, for a line without a roster
+
+	failure        error
+	pause, retryAt time.Duration
+}
+
+// NewWatch returns a watch. It makes no request.
+func NewWatch(cfg Config) *Watch { return &Watch{cfg: cfg} }
+
+// Look returns the current facts. It writes nothing, and may be called as often as the caller likes.
+func (w *Watch) Look(ctx context.Context) Facts {
+	if w.facts.State != History || w.cfg.Clock() >= w.nextLook {
+		w.refresh(ctx)
+	}
+	return w.facts
+}
+
+func (w *Watch) refresh(ctx context.Context) {
+	state, err := w.read(ctx)
+	f := Facts{State: state}
+	if !w.cfg.RestoreTo.IsZero() {
+		f.Moment = Blocked
+	}
+	switch {
+	case err != nil:
+		f.Why = oneline.Error(err).Error()
+		w.still = stillness{} // the writers may not have reached the store either
+	case state == History:
+		f = w.describeHistory(ctx)
+	case f.Moment == Blocked:
+		f.Why = "Config.RestoreTo is set, but Config.Archive has no history of this cluster: correct the location, or remove " +
+			"Config.RestoreTo to found an empty cluster"
+	}
+	w.facts = f
+	w.nextLook = w.cfg.Clock() + lookInterval
+}
+
+// read updates own and others. An error comes with the state Unknown or History.
+func (w *Watch) read(ctx context.Context) (State, error) {
+	if w.cfg.Location == nil && w.cfg.AskHome == nil {
+		return None, nil
+	}
+	id, state, err := w.identify(ctx)
+	if state != History || err != nil {
+		return state, err
+	}
+	parts, err := w.readParts(ctx)
+	if err != nil {
+		return History, fmt.Errorf("there was an earlier cluster, and its archive %s cannot be read: %w", w.cfg.Location, err)
+	}
+	i := slices.IndexFunc(parts, func(p part) bool { return p.shard == id })
+	switch {
+	case i < 0 && id == shard.Home:
+		return History, fmt.Errorf("%s has the archives of other shards, but none of the home: restore a backup, or choose an "+
+			"empty Config.Archive", w.cfg.Location)
+	case i < 0:
+		return History, fmt.Errorf("these nodes were shard %d, which has no archive: bring back its data directories, restore a "+
+			"backup, or give up its keys with SHARD REPAIR LOST %[1]d", id)
+	}
+	if !parts[i].lines.EndLike(w.own.lines) {
+		w.target = recovery.Target{}
+		w.retryAt = 0
+	}
+	w.own = parts[i]
+	w.others = slices.Delete(parts, i, i+1)
+	return History, nil
+}
+
+// identify finds out whether there was an earlier cluster, and which shard it was.
+func (w *Watch) identify(ctx context.Context) (shard.ID, State, error) {
+	if w.cfg.AskHome != nil {
+		return w.identifyShard(ctx)
+	}
+	store := objectstore.Timed(w.cfg.Location)
+	found, err := archive.HasLines(ctx, store)
+	if err == nil && !found {
+		var shards []uint32
+		shards, err = archive.ListShards(ctx, store)
+		found = len(shards) > 0
+	}
+	if found {
+		return shard.Home, History, nil
+	}
+	state, err := w.judgeEmpty(err)
+	return shard.Home, state, err
+}
+
+// judgeEmpty returns the state after a listing that has found no history, or has failed.
+func (w *Watch) judgeEmpty(err error) (State, error) {
+	if dir, isDir := w.cfg.Location.(objectstore.Dir); isDir && err == nil {
+		err = dir.CheckWritable()
+	}
+	if err != nil {
+		return Unknown, fmt.Errorf("the archive %s cannot be listed, and may have an earlier cluster: %w", w.cfg.Location, err)
+	}
+	return Clean, nil
+}
+
+func (w *Watch) describeHistory(ctx context.Context) Facts {
+	w.findLostShards(ctx)
+	f := Facts{State: History, LastWrite: w.lastWrite()}
+	for _, id := range w.own.lines.Clusters() {
+		f.Clusters = append(f.Clusters, uint64(id))
+	}
+	last, chosen := formatMoment(f.LastWrite), formatMoment(w.cfg.RestoreTo)
+	f.Why = fmt.Sprintf("the archive %s has an earlier cluster, and was last written at %s", w.own.store, last)
+	advice := fmt.Sprintf("Bring back the data directories, or set Config.RestoreTo %s on all founders, which gives up any later writes", last)
+	foreign := checkOwner(w.own.lines.Heads(), w.cfg.Installation)
+	switch {
+	case w.cfg.RestoreTo.IsZero() && foreign != nil:
+		f.Why += fmt.Sprintf(". Its %v: correct Config.Installation, or choose an empty Config.Archive", foreign)
+		return f
+	case w.cfg.RestoreTo.IsZero():
+		f.Why += ". " + advice
+		return f
+	case w.isSpent(w.cfg.RestoreTo):
+		f.Moment = Spent
+		f.Why += fmt.Sprintf(". %s. The moment %s was restored before, and is spent", advice, chosen)
+		return f
+	}
+	switch err := w.checkRestore(ctx); {
+	case err == nil:
+		f.Moment = Restorable
+	case errors.Is(err, ErrWatching):
+		f.Moment = Pending
+		f.Why += ": " + err.Error()
+	default:
+		f.Moment = Blocked
+		f.Why += fmt.Sprintf(". The moment %s is not restored: %v", chosen, oneline.Error(err))
+	}
+	return f
+}
+
+// lastWrite returns an unspent moment that includes the last writes of all lost shards, which need the same moment.
+func (w *Watch) lastWrite() time.Time {
+	lines := slices.Clone(w.own.lines)
+	for _, p := range w.others {
+		if p.lost {
+			lines = append(lines, p.lines...)
+		}
+	}
+	last := lines.Newest()
+	for w.isSpent(last) {
+		last = last.Add(time.Millisecond)
+	}
+	return last
+}
+
+// isSpent reports whether a moment was restored before. A restore of another shard counts if this shard has outlived it, since
+// all shards usually have the same settings.
+func (w *Watch) isSpent(moment time.Time) bool {
+	spends := func(line archive.Outline) bool { return records(line, moment) && !line.NeverServed() }
+	for _, p := range w.others {
+		for _, line := range p.lines {
+			outlives := func(own archive.Outline) bool { return !own.NeverServed() && own.LastWrite.After(line.Created) }
+			if spends(line) && slices.ContainsFunc(w.own.lines, outlives) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(w.own.lines, spends)
+}
+
+// records reports whether a line began with a restore to a moment.
+func records(line archive.Outline, moment time.Time) bool {
+	return !line.RestoredTo.IsZero() && line.RestoredTo.UnixMilli() == moment.UnixMilli()
+}
