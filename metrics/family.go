@@ -39,7 +39,7 @@ type family struct {
 
 // allFamilies has all metrics, except those of the Go runtime and the process.
 var allFamilies = slices.Concat(nodeFamilies, commandFamilies, clientFamilies, keyFamilies, raftFamilies, readFamilies, peerFamilies,
-	snapshotFamilies, archiveFamilies, shardFamilies, engineFamilies, workFamilies)
+	healingFamilies, snapshotFamilies, archiveFamilies, shardFamilies, engineFamilies, workFamilies)
 
 // out receives the metrics of a family.
 type out struct {

@@ -418,6 +418,19 @@ func infoRaft(t *infoText) {
 			m.ID, m.RaftAddr, m.ClientAddr, oneIf(m.Voter), oneIf(m.Leader), oneIf(m.Self),
 			oneIf(m.Active), m.Match, m.Lag, oneIf(m.Corrupt), m.Space))
 	}
+	infoHealings(t)
+}
+
+func infoHealings(t *infoText) {
+	var total uint64
+	for i, m := range t.status.Members {
+		if h, healed := t.status.Healings[m.ID]; healed {
+			total += h.Total()
+			t.line("raft_healed"+strconv.Itoa(i), fmt.Sprintf("id=%d,count=%d,last_cause=%s,last_time=%d,underway=%d,limit_reached=%d",
+				m.ID, h.Total(), h.Last.Cause, h.Last.At/1000, oneIf(h.Underway), oneIf(h.LimitReached)))
+		}
+	}
+	t.line("raft_healings", total)
 }
 
 func infoArchive(t *infoText) {

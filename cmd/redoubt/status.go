@@ -72,6 +72,8 @@ type nodeStatus struct {
 	// Unreached is the reason why the node at --addr cannot reach this node.
 	Unreached string `json:"unreached,omitempty"`
 
+	Healings *healingStatus `json:"healings,omitempty"`
+
 	cluster string // the id that the node at this address reports
 	archive *archiveStatus
 }
@@ -139,7 +141,7 @@ func (s *statusCmd) ask(flags *nodeFlags) (*clusterStatus, error) {
 func (s *statusCmd) askMember(m redisreply.Fields, cluster string, flags *nodeFlags) nodeStatus {
 	n := nodeStatus{ID: m.Number("id"), Address: m.Text("address"), RaftAddress: m.Text("raft_address"), Role: roleDown,
 		Active: m.Number("active") == 1, Lag: m.Number("lag"), Supports: m.Number("version"), Unreached: m.Text("unreached"),
-		Error: "it has no address for clients"}
+		Healings: newHealingStatus(m), Error: "it has no address for clients"}
 	for _, addr := range s.addressesOf(m, flags.clientFlags.TLS) {
 		err := n.ask(nodeAddr{addr, s.Timeout, s.loginFlags}, cluster, flags)
 		if err == nil {
@@ -317,6 +319,7 @@ func (c *clusterStatus) remarks() (lines string) {
 		case n.archive != nil && n.archive != c.Archive && n.archive.Error != "" && n.archive.Error != c.Archive.Error:
 			lines += n.archive.errorLine()
 		}
+		lines += n.healingLines()
 	}
 	return lines
 }

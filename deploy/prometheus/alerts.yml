@@ -48,6 +48,23 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The state of {{ $labels.instance }} is damaged: it serves no data"
+      - alert: RedoubtNodeHealed
+        # The counter would seem to rise whenever a node replays its log, so the rule uses the time of the healing.
+        expr: time() - max by (job, member, cause) (redoubt_last_healing_timestamp_seconds) < 900
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.member }} of {{ $labels.job }} has healed: its data directory was {{ $labels.cause }}"
+      - alert: RedoubtHealingStalled
+        expr: max by (job, member) (redoubt_healing_underway) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.member }} of {{ $labels.job }} has not regained its vote: no other node can heal"
+      - alert: RedoubtHealingLimitReached
+        expr: max by (job, member) (redoubt_healing_limit_reached) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.member }} of {{ $labels.job }} has healed too often, and may not heal again"
       - alert: RedoubtDiskLow
         expr: redoubt_disk_space_level > 0 or redoubt_disk_free_bytes < 2 * redoubt_disk_reserve_bytes
         for: 1m

@@ -152,6 +152,69 @@ tests:
           - exp_labels: {severity: critical, job: redoubt, instance: n1}
             exp_annotations:
               summary: "The state of n1 is damaged: it serves no data"
+  - name: RedoubtNodeHealed
+    interval: 1m
+    input_series:
+      - series: 'redoubt_last_healing_timestamp_seconds{job="redoubt", instance="n1", member="3", cause="lost"}'
+        values: '_ _ 100x27 1790x5'
+      - series: 'redoubt_last_healing_timestamp_seconds{job="redoubt", instance="n2", member="3", cause="lost"}'
+        values: '_ _ 100x27 1790x5'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RedoubtNodeHealed
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: RedoubtNodeHealed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt, member: "3", cause: lost}
+            exp_annotations:
+              summary: "Node 3 of redoubt has healed: its data directory was lost"
+      - eval_time: 20m
+        alertname: RedoubtNodeHealed
+        exp_alerts: []
+      - eval_time: 31m
+        alertname: RedoubtNodeHealed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt, member: "3", cause: lost}
+            exp_annotations:
+              summary: "Node 3 of redoubt has healed: its data directory was lost"
+  - name: RedoubtHealingStalled
+    interval: 1m
+    input_series:
+      - series: 'redoubt_healing_underway{job="redoubt", instance="n1", member="3"}'
+        values: '0x3 1x20'
+      - series: 'redoubt_healing_underway{job="redoubt", instance="n1", member="2"}'
+        values: '1 1 0x22'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: RedoubtHealingStalled
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RedoubtHealingStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt, member: "3"}
+            exp_annotations:
+              summary: "Node 3 of redoubt has not regained its vote: no other node can heal"
+  - name: RedoubtHealingLimitReached
+    interval: 1m
+    input_series:
+      - series: 'redoubt_healing_limit_reached{job="redoubt", instance="n1", member="3"}'
+        values: '0 0 1 1 0'
+      - series: 'redoubt_healing_limit_reached{job="redoubt", instance="n2", member="3"}'
+        values: '0 0 1 1 0'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RedoubtHealingLimitReached
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: RedoubtHealingLimitReached
+        exp_alerts:
+          - exp_labels: {severity: critical, job: redoubt, member: "3"}
+            exp_annotations:
+              summary: "Node 3 of redoubt has healed too often, and may not heal again"
+      - eval_time: 4m
+        alertname: RedoubtHealingLimitReached
+        exp_alerts: []
   - name: RedoubtDiskLow
     interval: 15s
     input_series:

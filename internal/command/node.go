@@ -99,6 +99,7 @@ var serverCommands = []Spec{
 			"LOG <start> <end>", "    Returns the entries of this node's log, from index to index.",
 			"NODES", "    Returns the members of the cluster, as this node knows them.",
 			"PROMOTE <id>", "    Gives a learner that has caught up a vote.",
+			"READMIT <raft-address>", "    Lets a node with --self-heal return after it was removed or has healed too often.",
 			"REMOVE <id>", "    Removes a member for good.",
 			"REPLACE <id> <incarnation>", "    Lets a node that lost its data take its old place. Such a node prints the command.",
 			"SHARD", "    Returns what this node knows of the shards, as JSON whose fields may change.",
@@ -119,6 +120,7 @@ var serverCommands = []Spec{
 			raftSpec("LOG", 4, "Returns entries of this node's log.").withSyntax("start:integer end:integer"),
 			raftSpec("NODES", 2, "Returns the members of the cluster."),
 			raftSpec("PROMOTE", 3, "Gives a learner a vote.").withSyntax("id"),
+			raftSpec("READMIT", 3, "Lets a node return that was removed or has healed too often.").withSyntax("raft-address").forHealing(),
 			raftSpec("REMOVE", 3, "Removes a member from the cluster.").withSyntax("id"),
 			raftSpec("REPLACE", 4, "Lets a node that lost its data take its old place.").withSyntax("id incarnation"),
 			raftSpec("SHARD", 2, "Returns what this node knows of the shards, for diagnosis.").forShards(),
@@ -132,6 +134,12 @@ var serverCommands = []Spec{
 // forShards returns a subcommand that begins with the cluster version of shards.
 func (s Spec) forShards() Spec {
 	s.Version, s.Since = gate.Shards, "0.8.0"
+	return s
+}
+
+// forHealing returns a subcommand that begins with the cluster version of healing.
+func (s Spec) forHealing() Spec {
+	s.Version, s.Since = gate.Healing, "0.9.0"
 	return s
 }
 

@@ -110,6 +110,7 @@ func (c *raftCommand) nodes() resp.Reply {
 		case !m.Voter:
 			role = "learner"
 		}
+		healed := s.Healings[m.ID]
 		out = append(out, resp.NewMap([]resp.Reply{
 			resp.NewBulkString("id"), resp.NewInt(int64(m.ID)),
 			resp.NewBulkString("role"), resp.NewBulkString(role),
@@ -125,6 +126,11 @@ func (c *raftCommand) nodes() resp.Reply {
 			resp.NewBulkString("space"), resp.NewBulkString(m.Space),
 			resp.NewBulkString("tls_address"), resp.NewBulkString(m.TLSAddr),
 			resp.NewBulkString("unreached"), resp.NewBulkString(peers[m.ID].Unreached),
+			resp.NewBulkString("healings"), resp.NewInt(int64(healed.Total())),
+			resp.NewBulkString("last_healing_cause"), resp.NewBulkString(string(healed.Last.Cause)),
+			resp.NewBulkString("last_healing_time"), resp.NewInt(healed.Last.At / 1000),
+			resp.NewBulkString("healing_underway"), resp.NewInt(boolInt(healed.Underway)),
+			resp.NewBulkString("healing_limit_reached"), resp.NewInt(boolInt(healed.LimitReached)),
 		}))
 	}
 	return resp.NewArray(out)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/healing"
 	"redoubt/internal/histogram"
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
@@ -26,6 +27,8 @@ type reporter struct {
 		Peers() map[uint64]raftnode.Peer
 		ClientTLSAddr(id uint64) string
 		SentinelAddrs(id uint64) (plain, tls string)
+		Ledger() healing.Ledger
+		TimeOfDay() time.Time
 		ClockSkew() time.Duration
 		Space() raftnode.Space
 		Corrupt() string
@@ -73,6 +76,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 			TookMS: made.Took.Milliseconds(), Bytes: made.Size, OK: s.LastSnapshotOK})
 	}
 	s.Members = r.members(g.Leader)
+	s.Healings = r.healings()
 	peers := r.group.Peers()
 	for _, m := range s.Members {
 		if peers[m.ID].Unreached != "" {
@@ -110,6 +114,15 @@ func (r *reporter) members(leader uint64) []nodeinfo.Member {
 			SentinelAddr: sentinel, SentinelTLSAddr: sentinelTLS,
 			Voter: !m.Learner, Leader: m.ID == leader, Self: m.ID == self, Incarnation: m.Incarnation, Version: m.Version,
 			Corrupt: m.ID == self && r.group.Corrupt() != ""})
+	}
+	return all
+}
+
+func (r *reporter) healings() map[uint64]nodeinfo.Healings {
+	ledger, now := r.group.Ledger(), r.group.TimeOfDay()
+	all := make(map[uint64]nodeinfo.Healings, len(ledger.Members))
+	for id, history := range ledger.Members {
+		all[id] = nodeinfo.Healings{History: history, Underway: ledger.Underway == id, LimitReached: now.Before(history.BarredUntil())}
 	}
 	return all
 }

@@ -2,7 +2,10 @@
 // package server, which presents them to clients, and package node, which fills them in.
 package nodeinfo
 
-import "redoubt/fsm"
+import (
+	"redoubt/fsm"
+	"redoubt/internal/healing"
+)
 
 // Member is one member of the cluster as a node knows it.
 type Member struct {
@@ -22,6 +25,13 @@ type Member struct {
 	Space       string // disk space: ok, low or none; empty if the leader does not know
 	// SentinelAddr and SentinelTLSAddr are where it answers as a Redis Sentinel; empty if it does not or if that is not known.
 	SentinelAddr, SentinelTLSAddr string
+}
+
+// Healings is what the cluster has recorded about the healings of one member.
+type Healings struct {
+	healing.History
+	Underway     bool // the member has not regained its vote yet
+	LimitReached bool // the next healing would be refused
 }
 
 // View is what a node knows about the leader. It is cheap to get.
@@ -109,6 +119,8 @@ type Status struct {
 
 	Members   []Member
 	Unreached []uint64 // members to which the last attempt of this node to connect has failed
+
+	Healings map[uint64]Healings // by id, of the members that have healed
 
 	Elections  uint64 // won by this node
 	LeaseReads uint64 // reads answered under the leader's lease
