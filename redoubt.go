@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"redoubt/internal/command"
+	"redoubt/internal/damage"
 	"redoubt/internal/node"
 	"redoubt/raftnode"
 )
@@ -48,6 +49,10 @@ var (
 	// ErrTxDone means that a Tx was used after its Command had returned, or by two goroutines at a time.
 	ErrTxDone = command.ErrTxDone
 )
+
+// ErrDamaged matches the errors of Open and Node.Err that report damage to the data directory. With Config.SelfHeal, close
+// the node and open it again: it then gets its data from the other members.
+var ErrDamaged = damage.Err
 
 // RemovedError is what Open and Node.Err return for a node that was removed from its cluster. Use errors.As
 // with a *RemovedError.

@@ -120,7 +120,7 @@ func (m *Machine) ExpireDue(now int64) bool {
 	}
 	due, err := m.env.expiry.Due(m.store, &state.Keyspace, now)
 	if err != nil {
-		_ = m.store.Fail(fmt.Errorf("read the expiry table: %w", layout.WithPath(err))) // the next Apply returns it
+		_ = m.store.Fail(fmt.Errorf("read the expiry table: %w", engine.Classify(err))) // the next Apply returns it
 	}
 	return due
 }

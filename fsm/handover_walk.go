@@ -151,7 +151,7 @@ func (w *walker) load(c *rowCursor, found bool) {
 
 func (w *walker) check(r storedRow, err error) {
 	if err != nil {
-		w.fail(fmt.Errorf("read key %q: %w", layout.Shorten(r.key), layout.WithPath(err)))
+		w.fail(fmt.Errorf("read key %q: %w", layout.Shorten(r.key), engine.Classify(err)))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/store"
+	"redoubt/internal/engine"
 	"redoubt/internal/gate"
 )
 
@@ -79,7 +80,7 @@ func (it *rowIterator) split() (position uint64, key []byte) {
 
 func (it *rowIterator) check(key []byte, err error) {
 	if err != nil {
-		it.call.Fail(fmt.Errorf("read key %q: %w", layout.Shorten(key), layout.WithPath(err)))
+		it.call.Fail(fmt.Errorf("read key %q: %w", layout.Shorten(key), engine.Classify(err)))
 	}
 }
 

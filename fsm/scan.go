@@ -9,6 +9,7 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/randomkey"
 	"redoubt/internal/datatype"
+	"redoubt/internal/engine"
 	"redoubt/internal/gate"
 )
 
@@ -45,7 +46,7 @@ func (tx *Txn) iterateRows(from uint64) *rowIterator {
 	return tx.iterateServed(layout.AppendRowKey(nil, tx.space(), from, nil))
 }
 
-func errWalk(err error) error { return fmt.Errorf("walk keys: %w", layout.WithPath(err)) }
+func errWalk(err error) error { return fmt.Errorf("walk keys: %w", engine.Classify(err)) }
 
 // Scan calls fn with the keys of the current database in storage order, from a cursor on, until fn returns
 // false. Cursor 0 is the beginning. Scan returns the cursor to continue from, or 0 at the end. A key that

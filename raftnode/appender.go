@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"redoubt/internal/engine"
 	"redoubt/internal/failpoint"
 	"redoubt/raftnode/raftlog"
 )
@@ -43,7 +44,7 @@ func (a *appender) submit(m *pb.Message) { a.queue.put(m) }
 func (a *appender) run() {
 	defer func() {
 		if p := recover(); p != nil { // Pebble panics when it cannot create a log file
-			a.life.fail(fmt.Errorf("log: %v", p))
+			a.life.fail(fmt.Errorf("log: %w", engine.Recovered(p)))
 		}
 	}()
 	var batch []*pb.Message

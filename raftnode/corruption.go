@@ -113,6 +113,13 @@ func (c *stateCheck) setCorrupt(why string) bool {
 	return true
 }
 
+// ProvenCorrupt reports whether this node's state is known to be wrong. After a comparison without a majority the node
+// is corrupt too, but its state may be the right one. The log stores only the reason, whose prefix tells the two apart.
+func (g *Group) ProvenCorrupt() bool {
+	why := g.Corrupt()
+	return why != "" && !strings.HasPrefix(why, undecidedWhy)
+}
+
 // advice tells the operator what to do about a corrupt node. If no majority can tell which state is right, that node
 // may hold the only correct copy.
 func (c *stateCheck) advice() string {

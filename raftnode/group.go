@@ -1,13 +1,14 @@
 package raftnode
 
 import (
-	"errors"
 	"fmt"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"redoubt/internal/damage"
+	"redoubt/internal/engine"
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
@@ -92,7 +93,7 @@ func open(cfg Config, stepped bool) (*Group, error) {
 // recover makes the log, the state and the received snapshots consistent after a start.
 func (g *Group) recover() error {
 	if g.cfg.Log.Empty() {
-		return errors.New("the log is empty or missing")
+		return damage.Errorf("the log is empty or missing")
 	}
 	pos, meta := g.cfg.Machine.State()
 	ms, err := decodeMembership(meta)
@@ -100,7 +101,7 @@ func (g *Group) recover() error {
 		return err
 	}
 	if ms.ClusterID != g.cfg.ClusterID {
-		return fmt.Errorf("the data directory is damaged: its state is of cluster %016x, and its node of cluster %016x", ms.ClusterID, g.cfg.ClusterID)
+		return damage.Errorf("the data directory is damaged: its state is of cluster %016x, and its node of cluster %016x", ms.ClusterID, g.cfg.ClusterID)
 	}
 	if g.cfg.Log.Removed() || ms.removed(g.cfg.NodeID) {
 		return &RemovedError{NodeID: g.cfg.NodeID, Detail: "as recorded in its data directory"}
@@ -125,7 +126,7 @@ func (g *Group) recover() error {
 func (g *Group) startRaft() (err error) {
 	defer func() { // as in loop.runOnce
 		if p := recover(); p != nil {
-			err = fmt.Errorf("start raft: %v", p)
+			err = fmt.Errorf("start raft: %w", engine.Recovered(p))
 		}
 	}()
 	rn, err := raft.NewRawNode(&raft.Config{

@@ -6,6 +6,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/internal/engine"
 )
 
 // loop is the goroutine that drives the RawNode. It decides nothing by itself: it passes messages, ticks and
@@ -74,7 +76,7 @@ func (l *loop) runOnce(tick bool) (ok bool) {
 		// Raft panics when a message contradicts its state. That means that this node or another one lost
 		// durable data.
 		if p := recover(); p != nil {
-			l.life.fail(fmt.Errorf("raft: %v", p))
+			l.life.fail(fmt.Errorf("raft: %w", engine.Recovered(p)))
 		}
 	}()
 	// Messages come before the tick. Otherwise a node that was suspended would campaign while

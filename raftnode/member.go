@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/damage"
 	"redoubt/internal/healing"
 )
 
@@ -132,7 +133,7 @@ func decodeMembership(meta []byte) (membership, error) {
 		return ms, fmt.Errorf("malformed membership in the state: %w", err)
 	}
 	if ms.ClusterID == 0 || len(ms.Members) == 0 {
-		return ms, fmt.Errorf("membership in the state is empty: %q", meta)
+		return ms, damage.Errorf("membership in the state is empty: %q", meta)
 	}
 	for _, m := range ms.Members { // states written before members could change lack it
 		ms.LastID = max(ms.LastID, m.ID)

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"redoubt/internal/damage"
 	"redoubt/raftnode/raftlog"
 )
 
@@ -128,8 +129,8 @@ func (v *validator) plausibleHeartbeat(m *pb.Message) bool {
 			zap.Uint64("commit", m.GetCommit()), zap.Uint64("last", last))
 	}
 	if now-v.contradictedSince > v.time.requestTimeout {
-		v.life.fail(fmt.Errorf("leader %d expects log index %d on this node, which must have acknowledged it, but the log ends at %d: "+
-			"the log was damaged, truncated or lost", m.GetFrom(), m.GetCommit(), last))
+		v.life.fail(fmt.Errorf("leader %d expects log index %d on this node, which must have acknowledged it, but the log ends at %d: %w",
+			m.GetFrom(), m.GetCommit(), last, damage.ErrForgotten))
 	}
 	return false
 }

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"syscall"
 
+	"redoubt/internal/damage"
 	"redoubt/internal/redisreply"
+	"redoubt/snapshot"
 )
 
 // advice maps errors of the operating system to a remedy.
@@ -29,13 +31,6 @@ var advice = []struct {
 // advisedTexts maps a substring of an error message to a remedy. The first match wins.
 var advisedTexts = []struct{ part, text string }{
 	{"apply entry", `if all nodes stop with this error, "redoubt skip" skips the entry`},
-	{"snapshot stream is corrupt", `copy the backup again, or take another one; "redoubt backup verify FILE" checks it`},
-	{"damaged", seeDamage},
-	{"corruption", seeDamage},
-	{"membership in the state", seeDamage},
-	{"the log is empty or missing", seeDamage},
-	{"damaged, truncated or lost", seeDamage},
-	{"tocommit", seeDamage},       // the log lacks entries that this node has acknowledged
 	{"start the newer build", ""}, // the error already has the remedy
 	{"made by a newer version", "use the version of redoubt that made it, or a newer one"},
 	{"written by a newer version", "start the newer build: there is no way back"},
@@ -76,6 +71,12 @@ func explain(err error) string {
 
 // advise returns what to do about an error, or "" if the error says enough.
 func advise(err error) string {
+	switch {
+	case errors.Is(err, snapshot.ErrCorrupt):
+		return `copy the backup again, or take another one; "redoubt backup verify FILE" checks it`
+	case errors.Is(err, damage.Err):
+		return seeDamage
+	}
 	for _, a := range advisedTexts {
 		if strings.Contains(err.Error(), a.part) {
 			return a.text

@@ -23,7 +23,7 @@ func newLogger(format string, level zap.AtomicLevel) (*zap.Logger, func()) {
 		encoder, dropped = zapcore.NewConsoleEncoder(enc), linesDropped
 	}
 	sink := newSink(os.Stderr, dropped)
-	return zap.New(zapcore.NewCore(encoder, sink, level)), func() { _ = sink.Sync() }
+	return zap.New(zapcore.NewCore(encoder, sink, level), zap.WithFatalHook(fatalHook{format})), func() { _ = sink.Sync() }
 }
 
 const (

@@ -71,6 +71,9 @@ func main() {
 		fail(fmt.Errorf("%w (see %s --help)", err, failedCommand(err)))
 	}
 	err = ctx.Run(&c.Node)
+	if needsRestart(err) {
+		err = restart(c.Node.LogFormat, err)
+	}
 	if err != nil && ctx.Command() == "serve" && c.Node.LogFormat == logJSON {
 		failJSON(err)
 	}

@@ -336,6 +336,9 @@ func (r *running) wait(signals chan os.Signal) error {
 	case failure = <-r.served:
 	case <-r.node.Failed():
 		failure = r.node.Err()
+		if needsRestart(failure) {
+			r.closeDamaged()
+		}
 		if removed := (*redoubt.RemovedError)(nil); !errors.As(failure, &removed) {
 			return stoppedError{failure} // nothing more is written: the next start checks what the disk holds
 		}

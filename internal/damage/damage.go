@@ -29,3 +29,9 @@ type found struct{ error }
 
 func (f *found) Unwrap() error      { return f.error }
 func (*found) Is(target error) bool { return target == Err }
+
+// Marked is damage that a self-healing node has recorded in its directory. The next start acts on the record.
+type Marked struct{ Err error }
+
+func (m *Marked) Error() string { return m.Err.Error() }
+func (m *Marked) Unwrap() error { return m.Err }

@@ -42,17 +42,17 @@ func Open(dir string, options *pebble.Options) (*pebble.DB, error) {
 		defer close(opened)
 		defer func() {
 			if p := recover(); p != nil {
-				results <- result{nil, fmt.Errorf("the engine's files are damaged: %v", p)}
+				results <- result{nil, BlameFiles(fmt.Errorf("the engine cannot open its files: %w", Recovered(p)))}
 			}
 		}()
 		db, err := pebble.Open(dir, options)
-		results <- result{db, err}
+		results <- result{db, classifyOpen(err, dir, options)}
 	}()
 	select {
 	case r := <-results:
 		return r.db, r.err
 	case err := <-failed:
-		return nil, err
+		return nil, Classify(err)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/await"
 	"redoubt/internal/command"
+	"redoubt/internal/damage"
 	"redoubt/internal/failpoint"
 	"redoubt/internal/memory"
 	"redoubt/internal/node/backup"
@@ -105,7 +106,7 @@ func (n *Node) stateOptions() fsm.Options {
 		LongRow:         memory.MakeRoom,
 		MemoryShort:     memory.Short,
 		Clock:           func() int64 { return int64(clock()) },
-		Logger:          pebbleLogger{n.cfg.Logger.Sugar()},
+		Logger:          pebbleLogger{n.cfg.Logger.Sugar(), n.marker},
 		Events:          timings.engine(),
 	}
 }
@@ -127,7 +128,7 @@ func (n *Node) openLog() (err error) {
 		return err
 	}
 	n.log, err = raftlog.Open(raftlog.Options{FS: n.dir.FS(), Dir: dir, Boot: n.platform.boot(),
-		TailBytes: n.cfg.logTailBytes(), MemTableBytes: logMemTable, Logger: pebbleLogger{n.cfg.Logger.Sugar()},
+		TailBytes: n.cfg.logTailBytes(), MemTableBytes: logMemTable, Logger: pebbleLogger{n.cfg.Logger.Sugar(), n.marker},
 		BeforePieces: n.dir.RecordPieces, Expect: expect, AcceptLoss: accept && !hasPeers, Stall: n.timings.recordLogStall,
 		Failed: n.life.fail})
 	if err != nil || !accept || !hasPeers {
@@ -150,7 +151,7 @@ func (n *Node) initializeLog() error {
 		return n.dir.MarkInitialized()
 	case !id.Initialized:
 	case !n.cfg.AcceptLoss:
-		return fmt.Errorf("%s is empty or missing: the data directory is damaged", dir)
+		return damage.Errorf("%s is empty or missing: the data directory is damaged", dir)
 	case pos.Index <= raftlog.InitialPosition.Index:
 		return fmt.Errorf("all data would be lost: the state is empty without the log, since there was no snapshot yet. Put the files "+
 			"that were in %s back", dir)
@@ -303,9 +304,3 @@ func (n *Node) warmCache(ctx context.Context) {
 		go func() { n.state.Machine().WarmCache() }()
 	}
 }
-
-// pebbleLogger passes Pebble's messages to zap. Pebble calls Fatalf when it cannot continue, for example after a failed fsync.
-// The process then exits, because nothing that was written before is certain to be on disk.
-type pebbleLogger struct{ *zap.SugaredLogger }
-
-func (l pebbleLogger) Infof(format string, args ...any) { l.Debugf(format, args...) }

@@ -49,6 +49,7 @@ type Node struct {
 
 	// Prepare creates these parts.
 	dir     *datadir.Dir
+	marker  *marker
 	peers   raftnode.Transport
 	state   *replica.Replica
 	timings *timings
@@ -132,6 +133,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg, platform: p, id: dir.Identity(), table: table, dir: dir, peers: peers, timings: newTimings(cfg.Logger),
 		catchUp: catchup.NewTracker(p.clock, cfg.RequestTimeout)}
+	n.marker = &marker{dir: dir, selfHeal: cfg.SelfHeal}
 	n.life = newLifecycle(n.close)
 	n.hub = &hub{self: n.id.NodeID, settings: settings.NewOffer(cfg.clusterSettings())}
 	n.relays = newRelays(peers, n.id, &cfg, p.clock, n.life)
@@ -149,15 +151,18 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 func (n *Node) Load() error {
 	err := n.life.start(func() ([]task, error) {
 		tasks, err := n.load()
-		if err == nil && n.versions.beginFounding() {
+		if err != nil {
+			return nil, n.marker.loadFailed(err)
+		}
+		if n.versions.beginFounding() {
 			tasks = append(tasks, n.versions.endFounding)
 		}
-		if err == nil && n.link != nil {
+		if n.link != nil {
 			tasks = append(tasks, n.startRepairer())
 			n.link.Start(n.life.ctx)
 			tasks = append(tasks, n.link.Run)
 		}
-		return tasks, err
+		return append(tasks, n.patrol()...), nil
 	})
 	if err != nil {
 		return oneline.Error(errors.Join(err, n.Close()))
@@ -186,7 +191,7 @@ func (n *Node) close() error {
 	if n.log != nil {
 		err = errors.Join(err, n.log.Close())
 	}
-	return errors.Join(err, n.dir.Close())
+	return errors.Join(err, n.marker.close(), n.dir.Close())
 }
 
 // Opened returns a channel that is closed when Load has opened the data. If Load fails, the channel stays open.
@@ -205,7 +210,7 @@ func (n *Node) Go(f func()) { n.life.run(f) }
 func (n *Node) Failed() <-chan struct{} { return n.group.Failed() }
 
 // Err returns why the node has failed, or nil.
-func (n *Node) Err() error { return oneline.Error(n.group.Err()) }
+func (n *Node) Err() error { return oneline.Error(n.marker.runFailed(n.group.Err())) }
 
 // Requests returns the executor of requests. It is nil before Load.
 func (n *Node) Requests() *request.Executor { return n.requests }

@@ -4,12 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/damage"
 	"redoubt/internal/engine"
 	"redoubt/internal/tablefs"
 )
@@ -41,7 +41,7 @@ func Open(opts Options) (_ *Log, err error) {
 	syncs := &walSyncs{lost: func() { _ = unsynced.write("") }} // the disk has failed already
 	db, err := openEngine(opts, walFS{FS: tablefs.New(opts.FS), syncs: syncs, kept: kept})
 	if err != nil {
-		return nil, fmt.Errorf("open log in %s: %w", opts.Dir, located(err))
+		return nil, fmt.Errorf("open log in %s: %w", opts.Dir, err)
 	}
 	l := &Log{store: &store{db: db, syncs: syncs}, kept: kept, unsynced: unsynced, tail: tailCache{limit: opts.TailBytes},
 		pieces:    pieceWriter{db: db, kept: kept, walBytes: MemTables * int64(opts.MemTableBytes), beforeFirst: opts.BeforePieces},
@@ -59,7 +59,7 @@ func Open(opts Options) (_ *Log, err error) {
 		err = kept.release(l.truncated.Index, 0)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("read log in %s: %w", opts.Dir, located(err)), db.Close())
+		return nil, errors.Join(fmt.Errorf("read log in %s: %w", opts.Dir, engine.Classify(err)), db.Close())
 	}
 	return l, nil
 }
@@ -75,20 +75,18 @@ func (l *Log) loadAll() (err error) {
 
 // checkFiles checks for damage before Pebble opens the directory and removes files.
 func (opts *Options) checkFiles(note acknowledgement, noted bool) error {
-	files, err := pebble.Peek(opts.Dir, opts.FS)
+	exists, err := engine.Exists(opts.FS, opts.Dir)
 	switch {
-	case err != nil && strings.Contains(err.Error(), "unknown format"):
-		return fmt.Errorf("%s was written by a newer version: %w", opts.Dir, err)
 	case err != nil:
-		return fmt.Errorf("%s: %w", opts.Dir, err)
-	case !files.Exists && (noted || opts.Expect != ExpectNothing && !opts.AcceptLoss):
-		return fmt.Errorf("%s: the files of the log are missing or damaged: there is no marker of a manifest", opts.Dir)
+		return err
+	case !exists && (noted || opts.Expect != ExpectNothing && !opts.AcceptLoss):
+		return damage.Errorf("%s: the files of the log are missing or damaged: there is no marker of a manifest", opts.Dir)
 	case !noted && opts.Expect == ExpectNote && !opts.AcceptLoss:
-		return fmt.Errorf("%s is missing: it says how much of the log was acknowledged", opts.FS.PathJoin(opts.Dir, ackedFile))
+		return damage.Errorf("%s is missing: it says how much of the log was acknowledged", opts.FS.PathJoin(opts.Dir, ackedFile))
 	}
 	err = checkWALs(opts.FS, opts.Dir, note)
-	for damage := (*DamageError)(nil); opts.AcceptLoss && errors.As(err, &damage); {
-		if err := cut(opts.FS, damage.Path, damage.Offset); err != nil {
+	for found := (*DamageError)(nil); opts.AcceptLoss && errors.As(err, &found); {
+		if err := cut(opts.FS, found.Path, found.Offset); err != nil {
 			return err
 		}
 		note.wal = 0 // acknowledged entries are known to be lost
@@ -125,9 +123,9 @@ func openEngine(opts Options, fs walFS) (*pebble.DB, error) {
 		EventListener: &pebble.EventListener{
 			WriteStallBegin: func(pebble.WriteStallBeginInfo) { stall(true) },
 			WriteStallEnd:   func() { stall(false) },
-			BackgroundError: func(err error) { failed(fmt.Errorf("log: %w", located(err))) },
+			BackgroundError: func(err error) { failed(fmt.Errorf("log: %w", engine.Classify(err))) },
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
-				failed(fmt.Errorf("log: %s: %w", info.Path, info.Details))
+				failed(fmt.Errorf("log: %w", engine.Corruption(info)))
 			},
 		},
 	}
@@ -166,14 +164,6 @@ func (l *Log) load() error {
 	return l.check()
 }
 
-// located adds the path of the damaged file to an error that reports damage.
-func located(err error) error {
-	if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
-		return fmt.Errorf("%s: %w", info.Path, info.Details)
-	}
-	return err
-}
-
 // check reads all entries and counts their size. None may be missing between the first and the last, and terms
 // must not decrease. If a loss is accepted, entries whose data are damaged are left to Recover.
 func (l *Log) check() error {
@@ -189,7 +179,7 @@ func (l *Log) check() error {
 		var e *pb.Entry
 		var from walPosition
 		e, from, err = readEntry(it, pieces)
-		if damage := (*DamageError)(nil); l.acceptLoss && errors.As(err, &damage) {
+		if l.acceptLoss && errors.As(err, new(*DamageError)) {
 			l.damaged, err = append(l.damaged, e.GetIndex()), nil
 			pieces.reset() // it may have searched beyond the next entries
 		}
@@ -201,9 +191,9 @@ func (l *Log) check() error {
 		}
 		switch {
 		case e.GetIndex() != at.Index+1:
-			err = fmt.Errorf("log entry %d is missing", at.Index+1)
+			err = damage.Errorf("log entry %d is missing", at.Index+1)
 		case e.GetTerm() < at.Term:
-			err = fmt.Errorf("log entry %d has term %d, the one before it %d", e.GetIndex(), e.GetTerm(), at.Term)
+			err = damage.Errorf("log entry %d has term %d, the one before it %d", e.GetIndex(), e.GetTerm(), at.Term)
 		}
 		at = Position{e.GetIndex(), e.GetTerm()}
 		l.size.add(at.Index, EntrySize(e))
@@ -240,11 +230,11 @@ func (l *Log) openAcked(opts Options, note acknowledgement, seq uint64, noted bo
 // lost returns an error if a log that ends at now lacks something acknowledged.
 func (a acknowledgement) lost(now acknowledgement) error {
 	if now.last.Before(a.last) {
-		return fmt.Errorf("the log ends at index %d of term %d, but index %d of term %d was acknowledged: log entries are missing",
+		return damage.Errorf("the log ends at index %d of term %d, but index %d of term %d was acknowledged: log entries are missing",
 			now.last.Index, now.last.Term, a.last.Index, a.last.Term)
 	}
 	if now.term < a.term || now.term == a.term && a.vote != 0 && now.vote != a.vote {
-		return fmt.Errorf("the log is at term %d with a vote for %d, but term %d with a vote for %d was acknowledged",
+		return damage.Errorf("the log is at term %d with a vote for %d, but term %d with a vote for %d was acknowledged",
 			now.term, now.vote, a.term, a.vote)
 	}
 	return nil

@@ -9,6 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/internal/damage"
 )
 
 // BeginInstall durably records that a snapshot at pos is about to replace the state machine, together with
@@ -134,11 +136,11 @@ func (l *Log) reconcile(applied Position) error {
 		return l.Reset(applied)
 	}
 	if applied.Index > l.lastIndex() {
-		return fmt.Errorf("the log ends at index %d, before the applied index %d of the state: "+
+		return damage.Errorf("the log ends at index %d, before the applied index %d of the state: "+
 			"log entries are missing", l.lastIndex(), applied.Index)
 	}
 	if applied.Index < l.truncated.Index {
-		return fmt.Errorf("the log starts after index %d, but the state holds only index %d: "+
+		return damage.Errorf("the log starts after index %d, but the state holds only index %d: "+
 			"the state lost what it had made durable", l.truncated.Index, applied.Index)
 	}
 	term, err := l.Term(applied.Index)
@@ -146,7 +148,7 @@ func (l *Log) reconcile(applied Position) error {
 		return err
 	}
 	if term != applied.Term {
-		return fmt.Errorf("the state applied term %d at index %d, the log has term %d there: "+
+		return damage.Errorf("the state applied term %d at index %d, the log has term %d there: "+
 			"they are not of the same node", applied.Term, applied.Index, term)
 	}
 	l.hard.Commit = new(max(l.hard.GetCommit(), applied.Index))

@@ -8,6 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/internal/damage"
+	"redoubt/internal/engine"
 )
 
 // InitialState is part of raft.Storage.
@@ -46,7 +49,7 @@ func (l *Log) Term(index uint64) (uint64, error) {
 	}
 	v, closer, err := l.store.db.Get(entryKey(index))
 	if err != nil {
-		return 0, fmt.Errorf("term of log entry %d: %w", index, err)
+		return 0, fmt.Errorf("term of log entry %d: %w", index, engine.Classify(err))
 	}
 	term, _ := binary.Uvarint(v)
 	return term, closer.Close()
@@ -72,7 +75,7 @@ func (l *Log) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 func (l *Log) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	it, err := l.store.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(lo), UpperBound: entryKey(hi)})
 	if err != nil {
-		return nil, fmt.Errorf("read log entries: %w", err)
+		return nil, fmt.Errorf("read log entries: %w", engine.Classify(err))
 	}
 	defer it.Close()
 	pieces := newPieceReader(l.kept)
@@ -85,7 +88,7 @@ func (l *Log) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 			return nil, err
 		}
 		if e.GetIndex() != lo+uint64(len(out)) {
-			return nil, fmt.Errorf("log entry %d is missing", lo+uint64(len(out)))
+			return nil, damage.Errorf("log entry %d is missing", lo+uint64(len(out)))
 		}
 		size += uint64(EntrySize(e))
 		if len(out) > 0 && size > maxSize {
@@ -94,10 +97,10 @@ func (l *Log) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 		out = append(out, e)
 	}
 	if err := it.Error(); err != nil {
-		return nil, fmt.Errorf("read log entries: %w", err)
+		return nil, fmt.Errorf("read log entries: %w", engine.Classify(err))
 	}
 	if uint64(len(out)) != hi-lo {
-		return nil, fmt.Errorf("log entry %d is missing", lo+uint64(len(out)))
+		return nil, damage.Errorf("log entry %d is missing", lo+uint64(len(out)))
 	}
 	return out, nil
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/damage"
 )
 
 // DamageError says where a file is damaged.
@@ -22,6 +24,9 @@ type DamageError struct {
 func (e *DamageError) Error() string {
 	return fmt.Sprintf("%s is damaged at offset %d: %s", e.Path, e.Offset, e.Detail)
 }
+
+// Is makes the error match redoubt.ErrDamaged.
+func (*DamageError) Is(target error) bool { return target == damage.Err }
 
 // The format of Pebble's write-ahead log, as far as it is needed here. It consists of blocks of 32 KiB, and
 // they of chunks. A chunk has a CRC (4 bytes), a length (2), a type (1), the number of the log (4), with some

@@ -311,10 +311,13 @@ func try(t *testing.T, m model, dir, name string, d damage) (result string, err 
 	return "served", err
 }
 
-// named checks that an error is a single line and tells the operator the damaged file, or at least its
+// named checks that an error reports damage, is a single line, and tells the operator the damaged file, or at least its
 // directory.
 func named(err error, dir, name string) error {
 	text := err.Error()
+	if !errors.Is(err, redoubt.ErrDamaged) {
+		return fmt.Errorf("the error does not match ErrDamaged: %s", text)
+	}
 	if strings.Contains(text, "\n") || strings.Contains(text, "goroutine ") {
 		return fmt.Errorf("the error is not one line: %s", text)
 	}

@@ -43,7 +43,7 @@ var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"
 // rules describes the architecture in terms of imports: see docs/ARCHITECTURE.md. It does not apply to tests
 // and the test directory.
 var rules = map[string]rule{
-	"cmd":      {inside: []string{".", "internal", "metrics", "server", "web", "wire"}, outside: anything, denied: []string{pebble, "redoubt/internal/node"}},
+	"cmd":      {inside: []string{".", "internal", "metrics", "server", "snapshot", "web", "wire"}, outside: anything, denied: []string{pebble, "redoubt/internal/node"}},
 	"examples": {inside: []string{".", "server"}, outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"}},
 	"metrics":  {inside: []string{".", "internal/histogram", "internal/nodeinfo", "internal/shard", "server"}, outside: []string{"github.com/prometheus", "go.uber.org/zap"}},
 	"web":      {inside: []string{"fsm", "internal/command", "internal/nodeinfo", "internal/resp", "internal/shard", "server", "wire"}, outside: []string{"go.uber.org/zap"}},

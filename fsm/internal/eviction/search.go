@@ -22,6 +22,7 @@ import (
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/store"
+	"redoubt/internal/engine"
 )
 
 // Source is what a search reads.
@@ -86,7 +87,7 @@ func Choose(src Source, cursor *Cursor, r uint64, size int64, limit int) (picked
 			s.pickSampled()
 		}
 		if err := errors.Join(s.closeWalk(), s.close()); err != nil {
-			return nil, src.Store.Fail(fmt.Errorf("choose keys to evict: %w", layout.WithPath(err)))
+			return nil, src.Store.Fail(fmt.Errorf("choose keys to evict: %w", engine.Classify(err)))
 		}
 		if len(s.picked) > 0 && !s.needsOrder {
 			return s.picked, nil

@@ -10,6 +10,7 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
+	"redoubt/internal/engine"
 )
 
 // CorruptError reports rows that differ from what the log has written: they do not add up to the sum that
@@ -42,7 +43,7 @@ func (ks *State) Check(r pebble.Reader, pause func() error) error {
 			detail, err = c.check(&want)
 		}
 		if err != nil {
-			return fmt.Errorf("check of database %d: %w", i, layout.WithPath(err))
+			return fmt.Errorf("check of database %d: %w", i, engine.Classify(err))
 		}
 		if detail != "" {
 			return &CorruptError{i, detail}

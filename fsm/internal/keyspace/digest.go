@@ -10,6 +10,7 @@ import (
 
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
+	"redoubt/internal/engine"
 	"redoubt/internal/gate"
 )
 
@@ -109,7 +110,7 @@ func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 		writeNumbers(h, uint64(db), uint64(d.Keys), uint64(d.Expires), uint64(d.Bytes))
 		for _, table := range []byte{layout.TableRow, layout.TablePage, layout.TableExpiry} {
 			if err := digestTable(h, r, table, d.Space); err != nil {
-				return 0, fmt.Errorf("digest of database %d: %w", db, layout.WithPath(err))
+				return 0, fmt.Errorf("digest of database %d: %w", db, engine.Classify(err))
 			}
 		}
 	}

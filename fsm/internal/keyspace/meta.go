@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/damage"
+	"redoubt/internal/engine"
 	"redoubt/internal/gate"
 )
 
@@ -42,7 +44,7 @@ func CheckFormat(r pebble.Reader) error {
 	case err != nil:
 		return err
 	case len(b) != 1:
-		return errors.New("no format version: not the state of a replica")
+		return damage.Errorf("no format version: not the state of a replica")
 	case b[0] > formatVersion:
 		return fmt.Errorf("the state has format %d: it was written by a newer version, this one reads %d", b[0], formatVersion)
 	case b[0] < formatVersion:
@@ -58,7 +60,7 @@ func readMeta(r pebble.Reader, name []byte) ([]byte, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read meta row %q: %w", name, layout.WithPath(err))
+		return nil, fmt.Errorf("read meta row %q: %w", name, engine.Classify(err))
 	}
 	b = bytes.Clone(b)
 	return b, closer.Close()

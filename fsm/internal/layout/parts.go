@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/internal/datatype"
+	"redoubt/internal/engine"
 	"redoubt/internal/gate"
 )
 
@@ -162,7 +163,7 @@ func HasValue(r Getter, key, value []byte) (bool, error) {
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
 	} else if err != nil {
-		return false, WithPath(err)
+		return false, engine.Classify(err)
 	}
 	has := HasHeader(stored) && WholeSize(stored) == int64(len(headerIn(stored))+len(value)) &&
 		binary.BigEndian.Uint64(stored[valueHashAt:]) == xxhash.Sum64(value)
@@ -174,7 +175,7 @@ func HasValue(r Getter, key, value []byte) (bool, error) {
 func ReadPart(r Getter, key []byte, row *datatype.Row, from int64) (part []byte, closer io.Closer, err error) {
 	head, closer, err := r.Get(key)
 	if err != nil {
-		return nil, nil, WithPath(err)
+		return nil, nil, engine.Classify(err)
 	}
 	if !HasHeader(head) {
 		from += int64(row.HeaderSize())
@@ -186,7 +187,7 @@ func ReadPart(r Getter, key []byte, row *datatype.Row, from int64) (part []byte,
 		err = datatype.ErrRow
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("part %d: %w", from/size, WithPath(err))
+		return nil, nil, fmt.Errorf("part %d: %w", from/size, engine.Classify(err))
 	}
 	return part[from%size:], closer, nil
 }
@@ -196,7 +197,7 @@ func eachPart(r Getter, key []byte, size int64, fn func(part []byte)) error {
 	for i := 0; size > 0; i++ {
 		part, closer, err := r.Get(AppendPartKey(nil, key, i))
 		if err != nil {
-			return fmt.Errorf("part %d: %w", i, WithPath(err))
+			return fmt.Errorf("part %d: %w", i, engine.Classify(err))
 		}
 		fn(part)
 		if size -= int64(len(part)); len(part) == 0 {
@@ -275,7 +276,7 @@ func Beginning(r Getter, key, head []byte) (datatype.Row, error) {
 	}
 	first, closer, err := r.Get(AppendPartKey(nil, key, 0))
 	if err != nil {
-		return datatype.Row{}, fmt.Errorf("part 0: %w", WithPath(err))
+		return datatype.Row{}, fmt.Errorf("part 0: %w", engine.Classify(err))
 	}
 	defer closer.Close() // can only fail with the error of the search
 	return DecodeRow(bytes.Clone(first))

@@ -1,10 +1,7 @@
 package layout
 
 import (
-	"fmt"
-
 	"github.com/cespare/xxhash/v2"
-	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/registry"
@@ -98,12 +95,3 @@ func unmix(x uint64) uint64 {
 
 // Shorten limits the length of keys in error messages.
 func Shorten(key []byte) []byte { return key[:min(len(key), 64)] }
-
-// WithPath adds the path of the damaged file to an error about damage. Pebble attaches the path without
-// printing it.
-func WithPath(err error) error {
-	if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
-		return fmt.Errorf("%s: %w", info.Path, info.Details)
-	}
-	return err
-}

@@ -2,15 +2,13 @@ package store
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"math"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
+	"redoubt/internal/damage"
 	"redoubt/internal/engine"
 	"redoubt/internal/tablefs"
 )
@@ -67,15 +65,12 @@ func engineOptions(o Options) *pebble.Options {
 // Pebble would create a new state.
 func openEngine(dir string, options *pebble.Options, mustExist bool) (*pebble.DB, error) {
 	if mustExist {
-		files, err := pebble.Peek(dir, options.FS)
-		if err != nil && strings.Contains(err.Error(), "unknown format") {
-			err = fmt.Errorf("the state was written by a newer version: %w", err)
-		}
+		exists, err := engine.Exists(options.FS, dir)
 		if err != nil {
 			return nil, err
 		}
-		if !files.Exists {
-			return nil, errors.New("the files of the state are missing or damaged: no manifest marker")
+		if !exists {
+			return nil, damage.Errorf("the files of the state are missing or damaged: no manifest marker")
 		}
 	}
 	return engine.Open(dir, options)

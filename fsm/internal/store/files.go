@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/keyspace"
+	"redoubt/internal/engine"
 	"redoubt/internal/failpoint"
 )
 
@@ -114,10 +115,10 @@ func (s *Store) Checkpoint(dir string) error {
 func (s *Store) checkpoint(dir string) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = s.Fail(fmt.Errorf("checkpoint to %s: %v", dir, p))
+			err = s.Fail(fmt.Errorf("checkpoint to %s: %w", dir, engine.Recovered(p)))
 		}
 	}()
-	return s.db.Checkpoint(dir)
+	return engine.Classify(s.db.Checkpoint(dir))
 }
 
 // Check compares all rows with the sums of their databases, and returns the position that it has checked. It calls pause

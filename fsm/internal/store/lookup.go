@@ -9,6 +9,7 @@ import (
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
+	"redoubt/internal/engine"
 )
 
 // Row returns the row of a key, expired or not, or nil. The row stays valid when the Reader is detached.
@@ -227,7 +228,7 @@ func (r *Reader) read(space uint32, hash uint64, key []byte, use func(stored []b
 		err = r.iter.Error()
 	}
 	if err != nil {
-		r.Fail(fmt.Errorf("read key %q: %w", layout.Shorten(key), layout.WithPath(err)))
+		r.Fail(fmt.Errorf("read key %q: %w", layout.Shorten(key), engine.Classify(err)))
 	}
 }
 

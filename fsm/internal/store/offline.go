@@ -12,7 +12,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm/internal/keyspace"
-	"redoubt/fsm/internal/layout"
 	"redoubt/internal/engine"
 )
 
@@ -57,7 +56,7 @@ func VerifyTable(fs vfs.FS, path string) error {
 		return nil
 	}
 	if err := verifyTable(fs, path); err != nil {
-		return fmt.Errorf("%s is damaged: %w", path, err)
+		return fmt.Errorf("%s is damaged: %w", path, engine.BlameFiles(err))
 	}
 	return nil
 }
@@ -97,7 +96,7 @@ func withEngine(fs vfs.FS, dir string, fn func(*pebble.DB) error) error {
 	}
 	db, err := openEngine(dir, options, true)
 	if err != nil {
-		return fmt.Errorf("open state in %s: %w", dir, layout.WithPath(err))
+		return fmt.Errorf("open state in %s: %w", dir, err)
 	}
 	if err = keyspace.CheckFormat(db); err == nil {
 		err = fn(db)

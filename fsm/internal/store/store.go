@@ -15,7 +15,7 @@ import (
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
-	"redoubt/fsm/internal/layout"
+	"redoubt/internal/engine"
 )
 
 // ErrClosed is returned by the methods of a closed store.
@@ -95,12 +95,12 @@ func Open(o Options) (_ *Store, err error) {
 	defer options.Cache.Unref()
 	s.blocks.cache, s.blocks.capacity = options.Cache, options.CacheSize
 	if s.db, err = openEngine(o.Dir, options, o.MustExist); err != nil {
-		return nil, fmt.Errorf("open state in %s: %w", o.Dir, layout.WithPath(err))
+		return nil, fmt.Errorf("open state in %s: %w", o.Dir, err)
 	}
 	options.EnsureDefaults()
 	tables := changeset.TableDir{FS: options.FS, Dir: o.Dir, Options: options.MakeWriterOptions(0, s.db.TableFormat())}
 	if err = errors.Join(tables.RemoveLeftovers(), s.state.load(s.db, &o)); err != nil {
-		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, err), s.db.Close())
+		return nil, errors.Join(fmt.Errorf("open state in %s: %w", o.Dir, engine.Classify(err)), s.db.Close())
 	}
 	s.writer = engineWriter{db: s.db, tables: tables, throttle: throttle, failure: s.failure, stored: s.state.Keyspace,
 		bufferBytes: cmp.Or(o.BufferBytes, defaultBufferBytes), ingestBytes: o.IngestBytes}
@@ -119,9 +119,9 @@ func (s *Store) engineEvents(t *throttle, more *pebble.EventListener) *pebble.Ev
 	events := pebble.EventListener{
 		FlushEnd:        s.flushEnded,
 		CompactionEnd:   t.compactionEnded,
-		BackgroundError: func(err error) { s.Fail(fmt.Errorf("state engine: %w", err)) },
+		BackgroundError: func(err error) { s.Fail(fmt.Errorf("state engine: %w", engine.Classify(err))) },
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
-			s.Fail(fmt.Errorf("state engine: %s: %w", info.Path, info.Details))
+			s.Fail(fmt.Errorf("state engine: %w", engine.Corruption(info)))
 		},
 	}
 	if more != nil {

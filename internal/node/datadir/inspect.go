@@ -128,17 +128,24 @@ func (d *Dir) walk(name string, visit func(name string, info os.FileInfo)) error
 	return err
 }
 
-// CheckInPlace reports damage if the files NODE or STATE of a running node are gone or damaged. The node would not notice
+// CheckInPlace reports damage if the directory of a running node, or its log/, was emptied. The node would not notice
 // otherwise, since it writes to files that it holds open.
 func (d *Dir) CheckInPlace() error {
 	for _, name := range []string{identityFile, stateFile} {
-		_, err := d.read(name)
-		if errors.Is(err, os.ErrNotExist) {
+		if d.Missing(name) {
 			return damage.Errorf("%s was removed while the node ran: the data directory is damaged", d.Path(name))
 		}
-		if err != nil {
-			return err
-		}
 	}
-	return nil
+	logFiles, err := d.list(LogDir)
+	if err == nil && len(logFiles) == 0 {
+		return damage.Errorf("%s was emptied while the node ran: the data directory is damaged", d.Path(LogDir))
+	}
+	return err
+}
+
+// CheckSmallFiles verifies the checksums of NODE and STATE.
+func (d *Dir) CheckSmallFiles() error {
+	_, identityErr := d.read(identityFile)
+	_, stateErr := d.read(stateFile)
+	return errors.Join(identityErr, stateErr)
 }

@@ -2,13 +2,16 @@ package datadir
 
 import (
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
+	"os"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/atomicfile"
+	"redoubt/internal/damage"
 	"redoubt/raftnode/raftlog"
 )
 
@@ -32,6 +35,9 @@ func CheckManifest(fs vfs.FS, dir string) error {
 		return nil // opening the engine will report that
 	}
 	data, err := atomicfile.ReadIn(fs, engine.ManifestFilename)
+	if errors.Is(err, os.ErrNotExist) {
+		return damage.Wrap(err)
+	}
 	if err != nil {
 		return err
 	}

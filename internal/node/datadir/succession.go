@@ -67,6 +67,9 @@ func (d *Dir) PendingIncarnation() (uint64, error) {
 	return s.Incarnation, atomicfile.SyncDir(d.fs, d.parent())
 }
 
+// HasPendingIncarnation reports whether the node has asked for a place that it has not taken.
+func (d *Dir) HasPendingIncarnation() bool { return !d.Missing(successionFile) }
+
 // TakePlace makes the directory that of the member with the pending incarnation. members must be committed. It returns
 // the path at which the old content was set aside, or "" if there was none.
 func (d *Dir) TakePlace(members []byte, founders map[uint64]string, now time.Time) (setAside string, err error) {

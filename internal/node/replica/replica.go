@@ -15,6 +15,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/await"
 	"redoubt/internal/command"
+	"redoubt/internal/damage"
 	"redoubt/internal/failpoint"
 	"redoubt/internal/node/datadir"
 	"redoubt/raftnode"
@@ -111,7 +112,7 @@ func (r *Replica) Load(meta []byte) error {
 		return r.initialize(meta)
 	}
 	if r.machine.Load().Applied() == (fsm.Position{}) && len(r.joinedMembers) == 0 {
-		return fmt.Errorf("the state in %s is empty: the data directory is damaged", dir.Path(name))
+		return damage.Errorf("the state in %s is empty: the data directory is damaged", dir.Path(name))
 	}
 	return nil
 }
