@@ -54,6 +54,9 @@ func askForData(desk *inquiry.Desk) lineage.Ask {
 			return nil
 		}
 		for _, a := range desk.Ask(ctx, inquiry.Round{Raft: addrs}) {
+			if a.State == inquiry.Loading && a.Desk != "" && a.ClusterID == 0 { // the founder that restores
+				continue
+			}
 			switch a.State {
 			case inquiry.Absent, inquiry.Unreachable, inquiry.Empty, inquiry.Unborn:
 			default:

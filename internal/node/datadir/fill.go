@@ -34,12 +34,8 @@ func Fill(fs vfs.FS, rand func() uint64, root string, build func(root string) er
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	names, err := d.content()
-	if err != nil {
-		return err
-	}
-	if len(names) > 0 {
-		return fmt.Errorf("data directory %s is not empty: it holds %s", root, names[0])
+	if d.checkUnused() != nil {
+		return fmt.Errorf("data directory %s is not known to be empty", root)
 	}
 	next, err := d.Replacement()
 	if err != nil {
