@@ -141,7 +141,7 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 		}
 		joinOnly := a.protection.refuses(client.Conn)
 		if joinOnly && !a.engine.HasSecret() {
-			a.refuse(client, errDenied)
+			a.refuse(client, a.state.denial())
 			return nil
 		}
 		c := a.newSession(client, id)
@@ -191,7 +191,7 @@ func (l clientListener) Accept() (net.Conn, error) {
 		conn, err := l.Listener.Accept()
 		if err == nil {
 			connection.SetKeepAlive(conn, a.keepAlive.Load())
-			if a.state.isReady() {
+			if a.state.isReady() || a.state.desk != nil {
 				return a.resources.newConn(arrival{conn, sentinel, plain}), nil
 			}
 			go a.place(arrival{conn, sentinel, plain})

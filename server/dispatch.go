@@ -101,11 +101,11 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 	}
 	switch {
 	case s.early && r != nil && !s.worksLoading(r): // whatever the initial users allow: the cluster may have others
-		refusal, s.misplaced = errLoading, true
+		refusal, s.misplaced = s.loadingError(), true
 		s.who.ForgetDenial()
 	case refusal.IsError():
 		if (command.IsNotYet(refusal) || s.who.Premature()) && s.isLoading() {
-			refusal, s.misplaced = errLoading, true
+			refusal, s.misplaced = s.loadingError(), true
 		}
 	case (s.options.kind != kindData || r.audience == forSentinel) && !s.options.kind.observe(r, &s.subs.subscriber):
 		refusal = command.Unknown(args)
@@ -415,7 +415,8 @@ func isWebRequest(name []byte) bool {
 // deny ends a session that protected mode excludes.
 func (s *session) deny() {
 	s.gateway.recorder.stats.Rejected.Add(1)
-	s.out.Emit(&errDenied)
+	denial := s.gateway.state.denial()
+	s.out.Emit(&denial)
 	s.leaving = true
 }
 

@@ -192,6 +192,9 @@ func parseAuth(args [][]byte, users *acl.Users, loading bool) (claim credentials
 
 func auth(s *session, args [][]byte) resp.Reply {
 	claim, refusal := parseAuth(args, s.gateway.users.Current(), s.isLoading())
+	if refusal.Text == errLoading.Text {
+		return s.loadingError()
+	}
 	if refusal.IsError() {
 		return refusal
 	}

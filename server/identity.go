@@ -43,7 +43,7 @@ func (s *session) logIn(command []byte, claim credentials) resp.Reply {
 	if user == nil {
 		users.Denials.Add(acl.DeniedAuth, s.multi.denialContext(), string(command), name, s.clientInfo())
 		if s.isLoading() { // this node may not know the right password yet
-			return errLoading
+			return s.loadingError()
 		}
 		return errWrongPass
 	}

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/await"
+	"redoubt/internal/command"
 	"redoubt/internal/gate"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/shard"
@@ -31,6 +32,7 @@ type stateEngine interface {
 // nodeState tells how far the node has come since its start, and at which version its cluster is.
 type nodeState struct {
 	engine    stateEngine
+	desk      command.Desk // nil unless the node waits to start
 	placement placement
 	stop      *stopStages
 	// loadUsers adopts the users of the node once its data is open. Only the first call has an effect.
@@ -127,6 +129,9 @@ func (s *session) noteStart() {
 // worksLoading reports whether a loading node executes a command for this session. A node that knows no users may
 // just have joined a cluster that has some, so nobody may change that node yet.
 func (s *session) worksLoading(r *route) bool {
+	if s.gateway.state.isForDesk(r) {
+		return true
+	}
 	if s.early {
 		return r.worksLoading() && !r.guarded && !r.alone && r.concernsConnection() || r.spec.Name == "INFO" && s.options.kind != kindSentinelPort
 	}

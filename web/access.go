@@ -32,16 +32,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, needs []string) *
 
 // caller authenticates the user of a request. If authentication fails, caller sends an error and returns nil.
 func (s *Server) caller(w http.ResponseWriter, r *http.Request) *server.Caller {
-	var c *server.Caller
-	name, password, given := credentials(r)
-	from, err := remote(r)
-	switch {
-	case err != nil:
-	case given:
-		c, err = s.node.Login(name, password, from)
-	default:
-		c, err = s.node.Guest(from)
-	}
+	c, err := s.authenticate(r)
 	switch {
 	case err != nil: // comes before the check of the host: a browser asks for a password only after a 401
 		refuse(w, resp.NewError(err.Error()))
@@ -54,6 +45,17 @@ func (s *Server) caller(w http.ResponseWriter, r *http.Request) *server.Caller {
 		return c
 	}
 	return nil
+}
+
+func (s *Server) authenticate(r *http.Request) (*server.Caller, error) {
+	from, err := remote(r)
+	if err != nil {
+		return nil, err
+	}
+	if name, password, given := credentials(r); given {
+		return s.node.Login(name, password, from)
+	}
+	return s.node.Guest(from)
 }
 
 // credentials returns the user and the password of a request. A bearer token is the password of the default

@@ -76,7 +76,13 @@ func probeSpace(r *server.Report) string {
 
 func (s *Server) healthz(w http.ResponseWriter, r *http.Request) { s.runProbes(w, r, liveProbes) }
 
-func (s *Server) readyz(w http.ResponseWriter, r *http.Request) { s.runProbes(w, r, readyProbes) }
+func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
+	probes := readyProbes
+	if s.node.WaitsFor() != "" {
+		probes = []probe{{"started", func(*server.Report) string { return "waiting: " + s.waitsFor(r) }}}
+	}
+	s.runProbes(w, r, probes)
+}
 
 // runProbes sends 200 if all probes succeed, and otherwise 503 with their reasons. The parameter "verbose"
 // lists all probes, and "exclude" names a probe to ignore.

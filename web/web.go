@@ -161,9 +161,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p, ok := s.find(r.URL)
-	switch {
-	case !s.node.IsOpen() && r.URL.Path != livePath && r.URL.Path != readyPath:
-		fail(w, http.StatusServiceUnavailable, errLoading)
+	switch unavailable := s.unavailable(r); {
+	case unavailable != "":
+		fail(w, http.StatusServiceUnavailable, unavailable)
 	case strings.HasPrefix(r.URL.Path, dbPath):
 		s.serveDB(w, r)
 	case !ok:

@@ -13,7 +13,7 @@ import (
 	"redoubt/internal/redisreply"
 )
 
-// healthCmd checks that a node answers and that its state is not corrupt.
+// healthCmd checks that a node answers, that it does not wait to start, and that its state is not corrupt.
 type healthCmd struct {
 	Addr       string        `help:"Client address of the node. Default: the local node that these settings describe."`
 	Timeout    time.Duration `help:"How long to wait." default:"10s"`
@@ -31,6 +31,9 @@ func (h *healthCmd) Run(flags *nodeFlags) error {
 	if err == nil {
 		defer conn.Close()
 		answer, err = redis.String(conn.Do("PING"))
+	}
+	if reason := waitReason(err); reason != "" {
+		return waitingError(h.Addr, reason)
 	}
 	var refused *net.OpError
 	switch {

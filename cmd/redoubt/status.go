@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,6 +41,9 @@ type clusterStatus struct {
 	Term    int64        `json:"term"`
 	Nodes   []nodeStatus `json:"nodes"`
 
+	// Waiting is what the node at --addr waits for. Such a node knows no cluster.
+	Waiting string `json:"waiting,omitempty"`
+
 	// OtherClusters has the ids of other clusters whose nodes answer at the addresses of members.
 	OtherClusters []string `json:"other_clusters,omitempty"`
 
@@ -68,7 +72,8 @@ type nodeStatus struct {
 	Priority    int64  `json:"leader_priority,omitempty"`
 	ReadOnly    bool   `json:"read_only,omitempty"`
 	Corrupt     string `json:"corrupt,omitempty"`
-	Error       string `json:"error,omitempty"` // why it did not answer
+	Waiting     string `json:"waiting,omitempty"` // what the node waits for before it starts
+	Error       string `json:"error,omitempty"`   // why it did not answer
 	// Unreached is the reason why the node at --addr cannot reach this node.
 	Unreached string `json:"unreached,omitempty"`
 
@@ -83,17 +88,24 @@ const roleDown = "down"
 // Run is called by kong.
 func (s *statusCmd) Run(flags *nodeFlags) error {
 	cluster, err := s.ask(flags)
+	if reason := waitReason(err); reason != "" {
+		return s.showWaiting(reason)
+	}
 	if err != nil {
 		return err
 	}
 	if s.JSON {
-		out := json.NewEncoder(os.Stdout)
-		out.SetIndent("", "  ")
-		err = out.Encode(cluster)
+		err = cluster.printJSON()
 	} else {
 		err = cluster.print(os.Stdout, term.IsTerminal(int(os.Stdout.Fd())))
 	}
 	return cmp.Or(err, cluster.fault())
+}
+
+func (c *clusterStatus) printJSON() error {
+	out := json.NewEncoder(os.Stdout)
+	out.SetIndent("", "  ")
+	return out.Encode(c)
 }
 
 // fault returns the reason why status fails, if there is one.
@@ -142,13 +154,20 @@ func (s *statusCmd) askMember(m redisreply.Fields, cluster string, flags *nodeFl
 	n := nodeStatus{ID: m.Number("id"), Address: m.Text("address"), RaftAddress: m.Text("raft_address"), Role: roleDown,
 		Active: m.Number("active") == 1, Lag: m.Number("lag"), Supports: m.Number("version"), Unreached: m.Text("unreached"),
 		Healings: newHealingStatus(m), Error: "it has no address for clients"}
-	for _, addr := range s.addressesOf(m, flags.clientFlags.TLS) {
+	for i, addr := range s.addressesOf(m, flags.clientFlags.TLS) {
+		if i > 0 && n.Unreached != "" && !s.resolves(addr) {
+			break
+		}
 		err := n.ask(nodeAddr{addr, s.Timeout, s.loginFlags}, cluster, flags)
 		if err == nil {
 			n.Error = ""
 			return n
 		}
 		n.Error = err.Error()
+		n.Waiting = waitReason(err)
+		if n.Waiting != "" {
+			return n
+		}
 	}
 	if n.Active { // it is only out of reach from here
 		n.Role = strings.Replace(m.Text("role"), "voter", "follower", 1)
@@ -167,7 +186,7 @@ func (s *statusCmd) addressesOf(m redisreply.Fields, secure bool) []string {
 		return []string{s.Addr} // this address is known to work from here
 	case addr == "":
 		return nil
-	case isLoopback(addr) && !isLoopback(m.Text("raft_address")) && m.Text("unreached") == "":
+	case isLoopback(addr) && !isLoopback(m.Text("raft_address")):
 		// A node in a container advertises a port that is published on the loopback interface of the host. Other containers
 		// find the node under its own name, and at the same port as their own node.
 		host, _, _ := net.SplitHostPort(m.Text("raft_address"))
@@ -175,6 +194,14 @@ func (s *statusCmd) addressesOf(m redisreply.Fields, secure bool) []string {
 		return []string{addr, net.JoinHostPort(host, port)}
 	}
 	return []string{addr}
+}
+
+// resolves reports whether the host of addr is found in time. The name of a stopped container may take long to fail.
+func (s *statusCmd) resolves(addr string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
+	defer cancel()
+	_, err := dialer.Resolve(ctx, addr)
+	return err == nil
 }
 
 func isLoopback(addr string) bool {
@@ -259,6 +286,8 @@ func (n *nodeStatus) state() (string, text.Colors) {
 	switch {
 	case n.Corrupt != "":
 		return "corrupt", text.Colors{text.FgRed, text.Bold}
+	case n.Waiting != "":
+		return "waiting", text.Colors{text.FgYellow}
 	case n.Error != "" && n.Active:
 		return "active, but not asked", text.Colors{text.FgYellow}
 	case n.Role == roleDown:
@@ -312,6 +341,8 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 func (c *clusterStatus) remarks() (lines string) {
 	for _, n := range c.Nodes {
 		switch {
+		case n.Waiting != "":
+			lines += fmt.Sprintf("node %d waits to start: %s\n", n.ID, n.Waiting)
 		case n.Unreached != "":
 			lines += fmt.Sprintf("the asked node does not reach node %d: %s\n", n.ID, n.Unreached)
 		case n.Error != "":

@@ -14,7 +14,7 @@ func TestAddressesOfMember(t *testing.T) {
 		want                    []string
 	}{
 		{"127.0.0.1:6380", "node2:16379", "", []string{"127.0.0.1:6380", "node2:6379"}},
-		{"127.0.0.1:6380", "node2:16379", "refused", []string{"127.0.0.1:6380"}},
+		{"127.0.0.1:6380", "node2:16379", "EOF", []string{"127.0.0.1:6380", "node2:6379"}}, // it may wait to start
 		{"127.0.0.1:6380", "127.0.0.1:16380", "", []string{"127.0.0.1:6380"}},
 		{"node2:6380", "node2:16379", "", []string{"node2:6380"}},
 		{"", "node2:16379", "", nil},

@@ -24,11 +24,12 @@ const (
 
 // Desk asks and answers for a node that has not started. It is safe for concurrent use.
 type Desk struct {
-	id    string
-	peers *transport.TCP
-	gate  *join.Gate
-	names dial.Dialer
-	clock func() time.Duration
+	id        string
+	peers     *transport.TCP
+	gate      *join.Gate
+	hasSecret bool
+	names     dial.Dialer
+	clock     func() time.Duration
 
 	mu      sync.Mutex
 	answer  Answer
@@ -44,7 +45,7 @@ type caller struct {
 // is nil if the cluster has none.
 func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
 	now := clock.Steady()
-	d := &Desk{id: rand.Text(), peers: peers, gate: join.NewGate(secrets, now), clock: now}
+	d := &Desk{id: rand.Text(), peers: peers, gate: join.NewGate(secrets, now), hasSecret: secrets != nil, clock: now}
 	d.Set(first)
 	peers.SetReception(transport.Reception{
 		Answer: func() ([]byte, error) { return d.Answer().Encode() },
@@ -71,7 +72,13 @@ func (d *Desk) Answer() Answer {
 	return d.answer
 }
 
-// Raft executes a subcommand of RAFT if it is part of an inquiry. args[0] is RAFT itself.
+// WaitsFor is part of command.Desk.
+func (d *Desk) WaitsFor() string { return strings.Join(strings.Fields(d.Answer().Waiting), " ") }
+
+// HasSecret is part of command.Desk.
+func (d *Desk) HasSecret() bool { return d.hasSecret }
+
+// Raft is part of command.Desk.
 func (d *Desk) Raft(args [][]byte) (reply resp.Reply, ok bool) {
 	switch sub := strings.ToUpper(string(args[1])); {
 	case sub == "CHALLENGE" && len(args) == 3:

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
+
+	"redoubt/internal/command"
 )
 
 // inquiryMark stands for the version in a RAFT JOIN that only asks a node about itself. The inquiry thus needs the same
@@ -14,6 +16,7 @@ const inquiryMark = "+ask"
 var (
 	ErrEarlierRelease = errors.New("it runs an earlier release")
 	ErrLoading        = errors.New("it is loading its data")
+	errNotLetIn       = errors.New("it waits too, and does not let this node in: check Config.JoinPassword, Config.Secrets and its protected mode")
 )
 
 // IsInquiry reports whether the arguments of a RAFT JOIN are those that Inquire sends.
@@ -24,16 +27,27 @@ func IsInquiry(request [][]byte) bool {
 
 // Inquire asks the node at a client address about itself. host is the name that has resolved to addr.
 func (c *Client) Inquire(ctx context.Context, host, addr string) ([]byte, error) {
-	answer, err := c.talk(ctx, host, addr, func(s seed) ([]byte, error) {
-		return s.join(c.Secrets, []string{"", "", "0", inquiryMark, ""})
-	})
+	ask := func(s seed) ([]byte, error) { return s.join(c.Secrets, []string{"", "", "0", inquiryMark, ""}) }
+	answer, err := c.talk(ctx, host, addr, ask)
 	var reply refusal
-	switch {
-	case !errors.As(err, &reply):
-	case reply == "ERR invalid address or incarnation":
+	if !errors.As(err, &reply) {
+		return answer, err
+	}
+	if reply == "ERR invalid address or incarnation" {
 		return nil, ErrEarlierRelease
-	case strings.HasPrefix(string(reply), "LOADING "):
+	}
+	if c.Password != "" { // a node that has no users yet refuses every password, and may need none
+		anonymous := *c
+		anonymous.Password = ""
+		if answer, err := anonymous.talk(ctx, host, addr, ask); err == nil {
+			return answer, nil
+		}
+	}
+	if _, waits := command.ParseNotStarted(string(reply)); waits {
+		return nil, errNotLetIn
+	}
+	if strings.HasPrefix(string(reply), "LOADING ") {
 		return nil, ErrLoading
 	}
-	return answer, err
+	return nil, err
 }

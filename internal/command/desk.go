@@ -1,0 +1,32 @@
+package command
+
+import (
+	"strings"
+
+	"redoubt/internal/resp"
+)
+
+// Desk stands for a node that has no data to run on yet, because it waits for other nodes, its archive or an operator.
+// Its methods do not block.
+type Desk interface {
+	// WaitsFor returns the reason of the wait in one line, or "" before the node has found one.
+	WaitsFor() string
+	// Raft executes a subcommand of RAFT if it is part of another node's inquiry. args[0] is RAFT itself.
+	Raft(args [][]byte) (reply resp.Reply, ok bool)
+	// HasSecret reports whether inquiries prove the cluster secret.
+	HasSecret() bool
+}
+
+// notStarted has the code LOADING, after which client libraries retry because nothing was executed.
+const notStarted = "LOADING Redoubt waits to start: "
+
+// HiddenReason replaces the reason of a wait for clients that may not learn the addresses in it.
+const HiddenReason = "log in, or see its log, for the reason"
+
+// NotStarted returns the reply of a node that waits.
+func NotStarted(reason string) resp.Reply { return resp.NewError(notStarted + reason) }
+
+// ParseNotStarted returns the reason in the text of an error reply, if that reply is from NotStarted.
+func ParseNotStarted(reply string) (reason string, ok bool) {
+	return strings.CutPrefix(reply, notStarted)
+}

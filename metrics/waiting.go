@@ -1,0 +1,19 @@
+package metrics
+
+import (
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+)
+
+var waitingFamily = family{name: "redoubt_waiting", kind: gauge,
+	help: "1 while the node waits to start, and then its only metric. /readyz has the reason.",
+	read: func(_ *sample, to *out) { to.add(0) }}
+
+// WaitingHandler is Handler for a node that waits to start.
+func WaitingHandler(logger *zap.Logger) http.Handler {
+	waiting := prometheus.NewGauge(prometheus.GaugeOpts{Name: waitingFamily.name, Help: waitingFamily.help})
+	waiting.Set(1)
+	return handlerOf(waiting, logger)
+}

@@ -1,0 +1,94 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/nodeinfo"
+	"redoubt/internal/resp"
+)
+
+// NewWaiting returns the server that the redoubt binary runs while its node waits to start. All its sessions are early
+// (see loading.go). They tell clients the reason, and answer the inquiries of other nodes.
+func NewWaiting(cfg Config, desk command.Desk) (*Server, error) {
+	table, err := command.NewTable()
+	if err != nil {
+		return nil, err
+	}
+	s := New(cfg, table, waitingEngine{desk: desk})
+	s.state.desk = desk
+	return s, nil
+}
+
+// WaitsFor returns what the node waits for, or "" if the server is not from NewWaiting.
+func (s *Server) WaitsFor() string {
+	if s.state.desk == nil {
+		return ""
+	}
+	return waitsFor(s.state.desk)
+}
+
+func waitsFor(desk command.Desk) string { return cmp.Or(desk.WaitsFor(), "it looks for its cluster") }
+
+// loadingError returns the reply to a call that the node cannot execute yet.
+func (s *session) loadingError() resp.Reply {
+	switch desk := s.gateway.state.desk; {
+	case desk == nil:
+		return errLoading
+	case s.who.Authenticated() || isLocal(s.conn.RemoteAddr()):
+		return command.NotStarted(waitsFor(desk))
+	}
+	return errWaiting
+}
+
+var errWaiting = command.NotStarted(command.HiddenReason)
+
+// denial returns the reply to a client that protected mode keeps out. The cluster of a waiting node may have a password
+// that admits the client, so the client is told to retry.
+func (n *nodeState) denial() resp.Reply {
+	if n.desk != nil {
+		return errWaiting
+	}
+	return errDenied
+}
+
+// isForDesk reports whether the node waits, and a command may be part of an inquiry.
+func (n *nodeState) isForDesk(r *route) bool {
+	return n.desk != nil && (r.spec.Name == "RAFT JOIN" || r.spec.Name == "RAFT CHALLENGE")
+}
+
+// waitingEngine is an Engine that never opens. It has the methods that a server calls before Engine.Opened.
+type waitingEngine struct {
+	Engine // nil
+	desk   command.Desk
+}
+
+func (waitingEngine) Opened() <-chan struct{}  { return nil }
+func (waitingEngine) Started() <-chan struct{} { return nil }
+func (waitingEngine) Behind() bool             { return true }
+func (waitingEngine) Loading() bool            { return true }
+func (waitingEngine) CanRelay() bool           { return false }
+func (waitingEngine) Staleness() time.Duration { return -1 }
+func (waitingEngine) Status() nodeinfo.Status  { return nodeinfo.Status{} }
+func (waitingEngine) View() nodeinfo.View      { return nodeinfo.View{} }
+func (waitingEngine) Users() *fsm.Users        { return fsm.NewUsers(0) }
+func (e waitingEngine) HasSecret() bool        { return e.desk.HasSecret() }
+
+func (waitingEngine) Observe(fsm.Observer)                            {}
+func (waitingEngine) Listen(command.BroadcastHandler)                 {}
+func (waitingEngine) Broadcast([]byte)                                {}
+func (waitingEngine) SetMaxStaleness(time.Duration)                   {}
+func (waitingEngine) SetRelayed(func(uint64, []byte, net.Conn) error) {}
+func (waitingEngine) Time(func(nodeinfo.Event, time.Duration))        {}
+
+// Raft hides the reason, because a RAFT JOIN with a proof needs no login.
+func (e waitingEngine) Raft(_ context.Context, args [][]byte) resp.Reply {
+	if reply, ok := e.desk.Raft(args); ok {
+		return reply
+	}
+	return command.NotStarted("it is no member of a cluster")
+}

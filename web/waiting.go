@@ -1,0 +1,36 @@
+package web
+
+import (
+	"net/http"
+	"net/netip"
+
+	"redoubt/internal/command"
+)
+
+// metricsPath is the only page beside the probes that a waiting node serves.
+const metricsPath = "/metrics"
+
+// unavailable returns the error for a request that the node cannot serve before it has opened its data, or "".
+func (s *Server) unavailable(r *http.Request) string {
+	switch path := r.URL.Path; {
+	case s.node.IsOpen(), path == livePath, path == readyPath:
+		return ""
+	case s.node.WaitsFor() == "":
+		return errLoading
+	case path == metricsPath:
+		return ""
+	}
+	return command.NotStarted(s.waitsFor(r)).Text
+}
+
+// waitsFor returns the reason of the wait for requests from this machine, and for those that the node lets in.
+func (s *Server) waitsFor(r *http.Request) string {
+	c, err := s.authenticate(r)
+	admitted := err == nil
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	local := err == nil && from.Addr().IsLoopback()
+	if admitted && c.Proven() || (admitted || local) && s.isOwnName(r.Host) {
+		return s.node.WaitsFor()
+	}
+	return command.HiddenReason
+}
