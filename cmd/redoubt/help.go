@@ -135,11 +135,13 @@ A flag without a value is written as "cluster-face yes". Sizes are written as 67
 
 The node has changed nothing. Check the disk and the system log first.
 
-A node of a cluster: the other nodes keep serving. Move the node's data directory away,
-and start the node on an empty directory with its --cluster, or with --join and the address
-of another node. The node prints a RAFT REPLACE or RAFT REMOVE command; send that command
-to another node. After RAFT REPLACE, start the node again. It receives all data from the
-leader.
+A node of a cluster: the other nodes keep serving. Start the node with --self-heal. Once
+they have admitted it, it moves its files to set-aside/ in its data directory, and receives
+all data from the leader.
+
+Below cluster version 4, move the directory away, and start the node on an empty one with
+its --cluster or --join. Send the RAFT REPLACE or RAFT REMOVE command that it prints to
+another node. After RAFT REPLACE, start the node again.
 
 Without --cluster and --join, the node would create a new, empty cluster. Never start a
 node on an older copy of its directory.
@@ -151,7 +153,8 @@ the damage in its log. Later writes are lost permanently.
 	"corrupt": `When nodes are corrupt
 
 A node is corrupt if its state differs from that of the majority or has damaged rows. It
-replies with CORRUPT. Replace the node ("redoubt help damage"); the others have all data.
+replies with CORRUPT. The others have all data. With --self-heal the node replaces its state
+as soon as they are a healthy majority; see also "redoubt help damage".
 
 If all nodes are corrupt, their states differ and no majority can decide which is right.
 Stop all nodes, choose the one whose state you trust, and make a new cluster from it:
