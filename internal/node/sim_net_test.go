@@ -88,20 +88,25 @@ func (n *simNet) connected(l *simStream, from, to *simNode) bool {
 	if l.boots == [2]int{from.boots, to.boots} {
 		return true
 	}
-	if !from.up() {
+	if !from.up() || !n.handshake(from, to) {
 		return false
 	}
+	l.boots, l.hello = [2]int{from.boots, to.boots}, from.node.group.Hello(l.to)
+	from.node.group.PeerUp(l.to)
+	return true
+}
+
+// handshake reports whether two nodes admit each other. Only the node that connects learns of a refusal.
+func (n *simNet) handshake(from, to *simNode) bool {
 	for _, pair := range [][2]*simNode{{from, to}, {to, from}} {
 		if err := pair[1].node.group.Admit(pair[0].node.group.Hello(pair[1].id)); err != nil {
 			n.w.note("refused: %v", err)
 			if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
-				pair[0].node.group.Refused(pair[1].id, refused)
+				from.node.group.Refused(to.id, refused)
 			}
 			return false
 		}
 	}
-	l.boots, l.hello = [2]int{from.boots, to.boots}, from.node.group.Hello(l.to)
-	from.node.group.PeerUp(l.to)
 	return true
 }
 
@@ -123,8 +128,16 @@ type simTransport struct {
 var errSimulated = errors.New("simulated failure")
 
 func (t *simTransport) Start(transport.Handler) error { return nil }
-func (t *simTransport) SetPeers(map[uint64]string)    {}
 func (t *simTransport) Close() error                  { return nil }
+
+// SetPeers is part of raftnode.Transport. The streams to other nodes than the given ones need a new handshake.
+func (t *simTransport) SetPeers(addrs map[uint64]string) {
+	for _, l := range t.node.w.net.streams {
+		if l.from == t.node.id && addrs[l.to] == "" {
+			l.boots = [2]int{}
+		}
+	}
+}
 
 // Send is part of raftnode.Transport.
 func (t *simTransport) Send(to uint64, class transport.Class, frame ...[]byte) {
@@ -142,6 +155,9 @@ func (t *simTransport) SendSnapshot(to uint64, write func(emit func([]byte) erro
 	}
 	target := w.nodes[to-1]
 	if t.node.doomed || w.net.cut[[2]uint64{t.node.id, to}] || !target.up() || target.paused {
+		return errSimulated
+	}
+	if !w.net.handshake(t.node, target) {
 		return errSimulated
 	}
 	// The snapshot would interrupt the draft, whose task would then run at the same time as the world.

@@ -573,6 +573,7 @@ func (w *world) observe() {
 		if v.Role != "leader" {
 			continue
 		}
+		n.checkMandate()
 		w.countVotes(n)
 		if old, ok := w.leaders[v.Term]; ok && old != n.id {
 			w.fail("nodes %d and %d both lead in term %d", old, n.id, v.Term)

@@ -1,0 +1,260 @@
+package node
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/fsm"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/resp"
+	"redoubt/raftnode"
+)
+
+// TestSimReplacement destroys one data directory after the other, and replaces its member while clients work and other things break.
+func TestSimReplacement(t *testing.T) {
+	if *simSeed != 0 {
+		newWorld(t, *simSeed, true).runReplacements()
+		return
+	}
+	runs := *simRuns / 8
+	if testing.Short() {
+		runs = 2
+	}
+	runs = eachSeed(t, runs, func(t *testing.T, seed uint64) { newWorld(t, seed, false).runReplacements() })
+	t.Logf("%d schedules", runs)
+}
+
+// simReplacements is the number of replacements in a run.
+const simReplacements = 5
+
+func (w *world) runReplacements() {
+	w.late, w.timing, w.strained, w.varied, w.archive, w.changes = false, false, false, nil, nil, 0
+	w.snapshotBytes = []int64{3 << 20, 1 << 30, 1 << 30}[w.rnd.IntN(3)]
+	joins := []int{0, 0, 1, 2}[w.rnd.IntN(4)]
+	if w.keepsWholeLog() {
+		w.snapshotBytes, joins = 1<<30, 0
+	}
+	defer w.end()
+	w.calm()
+	for range joins {
+		w.beginJoin()
+		w.runUntil("a node joins", func() bool { return w.joiner == nil })
+		w.calm()
+	}
+	rough := w.seed%6 != 3 // a change of the leader would free a node that is stuck
+	n := w.anyNode()
+	for range simReplacements {
+		if w.chance(0.7) {
+			n = w.anyNode()
+		}
+		if rough && w.chance(0.3) {
+			w.leaveAlone(n)
+		}
+		for range 1 + w.rnd.IntN(3) {
+			w.lengthenLog()
+		}
+		w.replace(n)
+		if rough {
+			w.disturbReturn(n)
+		}
+		w.calm()
+		if rough && w.chance(0.3) {
+			w.restartOthers(n)
+			w.calm()
+		}
+		if w.chance(0.7) {
+			w.leader().step.Transfer(n.id)
+			w.runFor(200 * time.Millisecond)
+			w.calm()
+		}
+	}
+	w.settle()
+	w.check()
+}
+
+// keepsWholeLog reports whether this run has no snapshots, so that each replaced node replays all earlier replacements.
+func (w *world) keepsWholeLog() bool { return w.seed%3 == 0 }
+
+// calm ends all faults, and waits until the cluster is at rest.
+func (w *world) calm() {
+	w.trap = nil
+	w.heal()
+	w.quiesce()
+}
+
+// leader returns the leader of a cluster that is at rest.
+func (w *world) leader() *simNode { return w.nodes[w.present()[0].node.group.View().Leader-1] }
+
+// runUntil lets events happen until done reports true. Nodes get more turns than in happen, so that they keep up with their clients.
+func (w *world) runUntil(what string, done func() bool) {
+	for start := w.now; !done(); {
+		if w.now-start > 2*time.Minute {
+			w.fail("waited in vain until %s: %s", what, w.describe())
+		}
+		w.happen()
+		for range 2 {
+			w.net.deliver()
+			w.anyNode().work()
+		}
+	}
+}
+
+func (w *world) runFor(d time.Duration) {
+	end := w.now + d
+	w.runUntil("time has passed", func() bool { return w.now >= end })
+}
+
+// enact asks for a change until a leader has applied it, and returns that leader.
+func (w *world) enact(c raftnode.Change, applied func(raftnode.Member) bool) (leader *simNode) {
+	w.runUntil("a leader applies "+string(c.Op), func() bool {
+		for _, n := range w.present() {
+			if !n.node.Leading() {
+				continue
+			}
+			if slices.ContainsFunc(n.node.group.Members(), func(m raftnode.Member) bool { return m.ID == c.Member.ID && applied(m) }) {
+				leader = n
+				return true
+			}
+			if w.events%simRepeat == 0 {
+				n.step.Change(c)
+			}
+		}
+		return false
+	})
+	return leader
+}
+
+// leaveAlone makes n the only voter for a long stretch of the log.
+func (w *world) leaveAlone(n *simNode) {
+	setRole := func(o *simNode, op raftnode.Op) {
+		w.enact(raftnode.Change{Op: op, Member: raftnode.Member{ID: o.id}},
+			func(m raftnode.Member) bool { return m.Learner == (op == raftnode.OpDemote) })
+	}
+	setRole(n, raftnode.OpPromote)
+	for _, o := range w.others(n) {
+		setRole(o, raftnode.OpDemote)
+	}
+	w.lengthenLog()
+	if !w.keepsWholeLog() {
+		if _, err := w.anyNode().node.group.MakeSnapshot(); err != nil {
+			w.fail("%v", err)
+		}
+	}
+	for _, o := range w.others(n) {
+		setRole(o, raftnode.OpPromote)
+	}
+}
+
+func (w *world) others(n *simNode) []*simNode {
+	return slices.DeleteFunc(w.present(), func(o *simNode) bool { return o == n })
+}
+
+// lengthenLog logs an entry that fills a message of raft. A node that catches up then applies the earlier entries before it
+// receives the later ones.
+func (w *world) lengthenLog() {
+	w.calm()
+	leader := w.leader()
+	call := fsm.Call{Args: [][]byte{[]byte("SET"), []byte("padding"), make([]byte, 1<<20), []byte("XX")}}
+	p := leader.propose(&fsm.Request{Calls: []fsm.Call{call}, Users: fsm.Unchecked, Replies: make([]resp.Reply, 1)})
+	w.runUntil("the long entry is applied", func() bool {
+		done, _ := leader.step.Finished(p)
+		return done
+	})
+	w.calm()
+}
+
+// swapDisk stops the node and gives it another disk. It returns the former disk.
+func (n *simNode) swapDisk(disk *vfs.MemFS) (former *vfs.MemFS) {
+	if n.node != nil {
+		n.crash()
+	}
+	for _, s := range n.w.net.streams {
+		if s.from == n.id { // the next handshake would ascribe these frames to the next process
+			s.frames = nil
+		}
+	}
+	former, n.disk = n.disk, disk
+	return former
+}
+
+// replace gives n an empty disk, and starts it once the cluster has admitted the new incarnation. The node begins without a state,
+// or as a founder that has not heard of the cluster. If the cluster can spare a voter, one may miss the replacement.
+func (w *world) replace(n *simNode) {
+	voters, _ := n.step.Counted()
+	n.swapDisk(vfs.NewCrashableMem())
+	if others := w.others(n); len(voters) == simMost && w.chance(0.7) {
+		others[w.rnd.IntN(len(others))].crash()
+	}
+	n.joined = n.id > simNodes || !w.keepsWholeLog() && w.chance(0.7)
+	opts := datadir.Options{Root: "data", NodeID: n.id, Cluster: w.cluster}
+	if n.joined {
+		opts = datadir.Options{Root: "data", Joining: true}
+	}
+	dir, err := datadir.Open(n.disk, w.rnd.Uint64, opts)
+	if err != nil {
+		w.fail("%v", err)
+	}
+	incarnation := dir.Identity().Incarnation
+	change := raftnode.Change{Op: raftnode.OpReplace, Member: raftnode.Member{ID: n.id, Incarnation: incarnation}}
+	leader := w.enact(change, func(m raftnode.Member) bool { return m.Incarnation == incarnation })
+	if n.joined {
+		if err := dir.Adopt([]byte(leader.members())); err != nil {
+			w.fail("%v", err)
+		}
+	}
+	if err := dir.Close(); err != nil {
+		w.fail("%v", err)
+	}
+	w.note("replace %d by %016x, without a state: %v", n.id, incarnation, n.joined)
+	n.start()
+}
+
+// disturbReturn breaks something while n catches up.
+func (w *world) disturbReturn(n *simNode) {
+	goal := 1 + w.rnd.Uint64N(w.others(n)[0].node.group.Status().Commit)
+	w.runUntil("the replaced node catches up", func() bool {
+		voters, _ := n.step.Counted()
+		return len(voters) == 1 || n.node.group.Status().Applied >= goal
+	})
+	w.healed = false
+	switch w.rnd.IntN(4) {
+	case 0:
+		w.restartOthers(n)
+	case 1:
+		w.faults, w.net.drop = 0.015, 0.02
+	default:
+		for _, o := range w.others(n) {
+			w.net.cut[[2]uint64{n.id, o.id}], w.net.cut[[2]uint64{o.id, n.id}] = true, true
+		}
+		if w.chance(0.3) {
+			n.crash()
+			n.start()
+		}
+	}
+	w.runFor(2 * n.config().ElectionTimeout)
+}
+
+// restartOthers restarts all nodes but n, which connects to them before they have replayed their logs.
+func (w *world) restartOthers(n *simNode) {
+	for _, o := range w.others(n) {
+		o.crash()
+		o.start()
+	}
+	for _, o := range w.others(n) {
+		w.net.handshake(n, o)
+	}
+	n.step.Loop()
+	n.reap()
+}
+
+// checkMandate fails if a leader acts on behalf of another incarnation.
+func (n *simNode) checkMandate() {
+	for _, m := range n.node.group.Members() {
+		if m.ID == n.id && m.Incarnation != 0 && m.Incarnation != n.node.id.Incarnation {
+			n.w.fail("node %d leads by the members from before its admission: %s", n.id, n.members())
+		}
+	}
+}
