@@ -1,7 +1,8 @@
 package raftnode
 
 import (
-	"redoubt/raftnode/raftlog"
+	"fmt"
+
 	"redoubt/raftnode/transport"
 )
 
@@ -9,18 +10,18 @@ import (
 type admission struct {
 	peers        *peerSet
 	time         *timing
-	log          *raftlog.Log
+	life         *lifecycle
+	incarnations *incarnations
 	runs         *runs
 	addresses    *addressBook
 	founding     *founding
 	admitProgram func(from uint64, description []byte) error // may be nil
 	matchOf      func(id, term uint64) uint64                // see loop.matchOf
-	connected    func(id, incarnation uint64)
 }
 
 // admit implements Group.Admit.
 func (a *admission) admit(h transport.Hello) error {
-	m, err := a.admitMember(h)
+	s, err := a.admitMember(h)
 	if err != nil {
 		return err
 	}
@@ -29,50 +30,65 @@ func (a *admission) admit(h transport.Hello) error {
 			return transport.Refuse(transport.RefusedProgram, h.From, "%s", err)
 		}
 	}
-	if err := a.admitRun(h, m); err != nil {
+	if s == standingSuccessor {
+		return a.admitSuccessor(h)
+	}
+	if err := a.admitRun(h); err != nil {
 		return err
 	}
 	a.addresses.noteHello(h)
 	a.runs.setCurrent(h)
-	a.connected(h.From, h.Incarnation)
 	return nil
 }
 
-// admitMember checks the identity of a node, and returns the member as this node knows it.
-func (a *admission) admitMember(h transport.Hello) (m Member, err error) {
+// admitSuccessor admits an incarnation whose admission this node has yet to apply. A leader has to apply it first if the former
+// incarnation has acknowledged entries: its heartbeats would commit whatever the successor has at those indexes.
+func (a *admission) admitSuccessor(h transport.Hello) error {
+	a.runs.setCurrent(h) // first, so that the former incarnation acknowledges no more
+	if a.matchOf(h.From, h.Term) > 0 {
+		return fmt.Errorf("node %d has to wait: the leader has yet to apply its replacement", h.From)
+	}
+	a.addresses.noteHello(h)
+	return nil
+}
+
+// admitMember checks the identity of a node, and returns its standing.
+func (a *admission) admitMember(h transport.Hello) (standing, error) {
+	if err := a.admitID(h); err != nil {
+		return standingRefused, err
+	}
+	if err := a.incarnations.checkHistory(h); err != nil {
+		a.life.fail(err)
+		return standingRefused, err
+	}
+	return a.incarnations.admit(h)
+}
+
+// admitID refuses a node that cannot be a member, whatever its incarnation. An unknown id may belong to a member whose entry
+// this node has not received yet.
+func (a *admission) admitID(h transport.Hello) error {
 	if err := a.admitVersion(h); err != nil {
-		return m, err
+		return err
 	}
 	if h.ClusterID != a.peers.clusterID {
 		err := transport.Refuse(transport.RefusedCluster, h.From, "node %d is of cluster %016x, this node of cluster %016x",
 			h.From, h.ClusterID, a.peers.clusterID)
 		a.founding.meetForeign(h.From, h.To, err)
-		return m, err
+		return err
 	}
 	if h.To != a.peers.self {
-		return m, transport.Refuse(transport.RefusedNode, h.From, "node %d looks for node %d, this is node %d",
+		return transport.Refuse(transport.RefusedNode, h.From, "node %d looks for node %d, this is node %d",
 			h.From, h.To, a.peers.self)
 	}
 	if h.From == a.peers.self || h.From == 0 || h.From > IDMax {
-		return m, transport.Refuse(transport.RefusedNode, h.From, "node %d is not another member of the cluster", h.From)
+		return transport.Refuse(transport.RefusedNode, h.From, "node %d is not another member of the cluster", h.From)
 	}
 	ms := a.peers.members()
 	if ms.removed(h.From) {
-		return m, transport.Refuse(transport.RefusedRemoved, h.From,
+		return a.peers.refuse(transport.RefusedRemoved, h,
 			"node %d is not a member any more: ids up to %d were assigned before", h.From, ms.LastID)
 	}
-	m, _ = ms.find(h.From) // if it is not found, this node has not received the entry that added it
-	known := m.Incarnation
-	if known == 0 {
-		if known, err = a.log.AdmitPeer(h.From, h.Incarnation); err != nil {
-			return m, err
-		}
-	}
-	if known != h.Incarnation {
-		return m, transport.Refuse(transport.RefusedIncarnation, h.From, "node %d was known as incarnation %016x and comes as %016x",
-			h.From, known, h.Incarnation)
-	}
-	return m, nil
+	return nil
 }
 
 // admitVersion refuses a node whose build has no version in common with this build, or does not know the

@@ -216,6 +216,7 @@ func (a *appender) install(m *pb.Message) (err error) {
 	hard := &pb.HardState{}
 	if m.GetTerm() != 0 {
 		hard = &pb.HardState{Term: new(m.GetTerm()), Vote: new(m.GetVote()), Commit: new(m.GetCommit())}
+		a.hard = hard
 	}
 	if err := failpoint.InstallBefore.Err(); err != nil {
 		return err

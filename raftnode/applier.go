@@ -40,9 +40,7 @@ type applier struct {
 	hasReader   bool // see Config.KeepLog
 	changed     func()
 	broadcaster *broadcaster
-	// These two must run on the loop.
-	applyChange   func(appliedChange)
-	awaitReplaced func(...Member)
+	applyChange func(appliedChange) // must run on the loop
 
 	queue fifo[applyTask]
 	batch applyBatch
@@ -144,7 +142,8 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 		return err
 	}
 	if changed {
-		a.setMembers(ms) // from here on a replaced member is admitted
+		ms.index = last.Index
+		a.setMembers(ms) // from here on the responses of a replaced member count
 	}
 	if len(ms.Members) == 1 && !a.hasReader { // nobody will ask for the entries
 		a.log.Release(last.Index)
@@ -235,11 +234,10 @@ func (a *applier) restore(dir string, pos Position) error {
 	if err != nil {
 		return err
 	}
-	// Members may have been replaced in the entries that the snapshot skips.
-	replaced := ms.replacedSince(a.peers.members())
-	if len(replaced) > 0 && !a.life.onLoop(func() { a.awaitReplaced(replaced...) }) {
-		return errStopping
+	for _, m := range ms.replacedSince(a.peers.members()) { // in the entries that the snapshot skips
+		a.mail.fence(m.ID, m.Incarnation)
 	}
+	ms.index = pos.Index
 	a.setMembers(ms)
 	a.pending.abort() // the skipped entries may contain proposals of this node
 	a.snapshots.resetLogCount()

@@ -19,7 +19,7 @@ func assemble(cfg Config, stepped bool) *Group {
 		state: raftState{time: t, self: cfg.NodeID, heard: map[uint64]time.Duration{}}}
 	g.life = lifecycle{logger: cfg.Logger, mail: &g.mail, stepped: stepped, ended: make(chan struct{}), failed: make(chan struct{})}
 	g.life.ctx, g.life.beginStop = context.WithCancel(context.Background())
-	g.mail = mailbox{wake: newSignal()}
+	g.mail = mailbox{wake: newSignal(), fences: map[uint64]uint64{}}
 	g.peers = peerSet{self: cfg.NodeID, clusterID: cfg.ClusterID, transport: cfg.Transport,
 		process: processID{incarnation: cfg.Incarnation, run: run}}
 	g.view = roleView{time: t, logger: cfg.Logger, stats: &g.stats, changed: cfg.Changed, onLeaderless: cfg.Timings.Leaderless}
@@ -44,11 +44,12 @@ func (g *Group) assembleNetwork(t *timing) {
 	g.addresses = addressBook{peers: peers, time: t, hints: cfg.Hints,
 		own: clientAddrs{cfg.ClientTLSAddr, cfg.SentinelAddr, cfg.SentinelTLSAddr}}
 	g.addresses.init()
-	g.admission = admission{peers: peers, time: t, log: cfg.Log, runs: runs, addresses: &g.addresses, founding: founding,
-		admitProgram: cfg.Program.Admit, matchOf: l.matchOf, connected: l.peerConnected}
+	g.admission = admission{peers: peers, time: t, life: &g.life, runs: runs, addresses: &g.addresses, founding: founding,
+		admitProgram: cfg.Program.Admit, matchOf: l.matchOf,
+		incarnations: &incarnations{peers: peers, index: &g.index, log: cfg.Log, listings: map[uint64]listing{}, used: map[uint64]uint64{}}}
 	g.links = links{peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, life: &g.life, addresses: &g.addresses,
 		founding: founding, lost: l.peerLost, yieldTo: func(id uint64) { g.mail.call(func() { l.handover.yieldTo(id) }) },
-		states: linkStates{peers: map[uint64]linkState{}}}
+		index: &g.index, states: linkStates{peers: map[uint64]linkState{}}}
 	g.broadcaster = broadcaster{peers: peers, time: t, life: &g.life, wake: newSignal(),
 		deliveries: newDeliveries(peers, t), askLeader: g.requests.send,
 		receiver: &broadcastReceiver{peers: peers, time: t, handler: cfg.Broadcasts, process: runs.current,
@@ -69,7 +70,7 @@ func (g *Group) assembleStorage(t *timing) {
 	g.appender.queue.init()
 	g.applier = applier{peers: peers, log: cfg.Log, machine: cfg.Machine, life: &g.life, mail: &g.mail, index: &g.index,
 		stats: &g.stats, pending: &g.pending, clock: &g.clock, snapshots: &g.snapshots, addresses: &g.addresses,
-		hasReader: cfg.KeepLog != nil, changed: cfg.Changed, applyChange: l.applyChange, awaitReplaced: l.changes.replacements.await,
+		hasReader: cfg.KeepLog != nil, changed: cfg.Changed, applyChange: l.applyChange,
 		broadcaster: &g.broadcaster, batch: applyBatch{origin: peers.process.run, pending: &g.pending}}
 	g.applier.queue.init()
 	g.snapshots = snapshotter{logger: cfg.Logger, log: cfg.Log, machine: cfg.Machine, store: cfg.Snapshots, life: &g.life,
@@ -89,8 +90,8 @@ func (g *Group) assembleConsensus(t *timing) {
 	l.validator = validator{state: state, peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, life: &g.life,
 		index: &g.index, roundsBegun: l.reads.roundsBegun}
 	l.elections = elections{state: state, peers: peers, time: t, index: &g.index, founding: g.admission.founding,
-		isCorrupt: l.check.isCorrupt,
-		tail:      lostTail{state: state, peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, index: &g.index}}
+		isCorrupt: l.check.isCorrupt, joined: cfg.Joined,
+		tail: lostTail{state: state, peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, index: &g.index}}
 	l.handover = handover{state: state, peers: peers, time: t, logger: cfg.Logger, lease: &g.lease,
 		links: &g.links.states, isCorruptMember: l.check.isCorruptMember}
 	l.proposer = proposer{state: state, peers: peers, time: t, index: &g.index, pending: &g.pending,
@@ -108,7 +109,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		admitProgram: cfg.Program.Admit, transfer: transfer, isCorruptMember: l.check.isCorruptMember, logMember: l.announcer.logMember,
 		isCorrupt: l.check.isCorrupt, timeOfDay: g.clock.timeOfDay,
 		learners:     learners{state: state, peers: peers, time: t, log: cfg.Log, rounds: map[uint64]*catchUp{}},
-		replacements: replacements{state: state, time: t, isConnected: g.admission.runs.isConnected, awaited: map[uint64]uint64{}}}
+		replacements: replacements{state: state, time: t, hasHistory: g.admission.incarnations.hasHistory}}
 	l.announcer = announcer{state: state, peers: peers, time: t, logger: cfg.Logger, addresses: &g.addresses,
 		raftAddr: cfg.RaftAddr, clientAddr: cfg.ClientAddr, program: cfg.Program.Version, versionLimit: cfg.VersionLimit}
 	l.retention = logRetention{state: state, peers: peers, time: t, logger: cfg.Logger, log: cfg.Log,

@@ -65,8 +65,6 @@ func (mc *memberChanges) newTerm() {
 	mc.learners.reset()
 }
 
-func (mc *memberChanges) fromReplacedProcess(id uint64) bool { return mc.replacements.isAwaited(id) }
-
 // isPending reports whether this leader has proposed a change that is not applied yet.
 func (mc *memberChanges) isPending() bool {
 	return mc.proposed > mc.state.rn.BasicStatus().Applied
@@ -159,6 +157,8 @@ func (mc *memberChanges) resolve(ms membership, c Change) (_ Change, done bool, 
 		return c, true, nil
 	case c.Op == OpReplace && m.ID == mc.peers.self:
 		return c, false, fmt.Errorf("node %d leads: it did not lose its data", m.ID)
+	case c.Op == OpReplace && mc.replacements.hasHistory(c.Member):
+		return c, false, fmt.Errorf("incarnation %016x has a history of its own: start node %d on an empty data directory", c.Member.Incarnation, m.ID)
 	case c.Op == OpPromote && m.Learner && mc.isCorruptMember(m.ID):
 		return c, false, fmt.Errorf("node %d is corrupt", m.ID)
 	case c.Op == OpPromote && m.Learner && !mc.learners.caughtUp(m.ID):
@@ -287,9 +287,6 @@ func (mc *memberChanges) apply(c appliedChange) {
 	}
 	if c.Op == OpRemove || c.Op == OpReplace {
 		mc.learners.forget(id)
-	}
-	if c.Op == OpReplace {
-		mc.replacements.await(c.Member)
 	}
 	if c.isHealing() {
 		mc.logger.Warn("a member heals with a new data directory", zap.Uint64("node", id), zap.String("cause", string(c.Healing.Cause)),

@@ -82,6 +82,9 @@ type Config struct {
 	RaftAddr, ClientAddr string
 	// Founder says that this node founds the cluster if its log is empty: see founding.go.
 	Founder bool
+	// Joined says that this data directory began without a state. The node then takes no part in elections until it has
+	// applied a membership with its incarnation.
+	Joined bool
 	// Hints has addresses at which other members may be found, by id, if they are not at those in the log.
 	Hints map[uint64]string
 	// ClientTLSAddr is the address for clients that use TLS, "" if there is none. Other nodes learn it from

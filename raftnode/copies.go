@@ -86,13 +86,6 @@ func (r *runs) ifCurrent(from transport.Hello, handle func()) bool {
 // current returns the process of a node that was admitted last. It may be called only from within ifCurrent.
 func (r *runs) current(id uint64) processID { return r.last[id] }
 
-// isConnected reports whether a member has connected with its current incarnation.
-func (r *runs) isConnected(m Member) bool {
-	r.switching.RLock()
-	defer r.switching.RUnlock()
-	return r.last[m.ID].incarnation == m.Incarnation
-}
-
 // admitted is the last run of one peer. Its lock is held while a new one is checked.
 type admitted struct {
 	mu     sync.Mutex
@@ -115,9 +108,12 @@ func (m Member) outdates(run, starts uint64) bool {
 	return run != m.Run && starts <= m.Starts && m.Starts > 0
 }
 
-// admitRun refuses a process that runs on a copy of the member's data directory. m is the member as this node knows it,
-// which may be empty.
-func (a *admission) admitRun(h transport.Hello, m Member) error {
+// admitRun refuses a process that runs on a copy of the member's data directory.
+func (a *admission) admitRun(h transport.Hello) error {
+	m, _ := a.peers.members().find(h.From)
+	if m.Incarnation != h.Incarnation { // the runs of another data directory prove nothing
+		m.Run, m.Starts = 0, 0
+	}
 	if h.Run == 0 || h.Run == m.Run { // the first release sends no run
 		return nil
 	}

@@ -66,7 +66,7 @@
 //
 // The goroutines of the transport call these, through receive.go:
 //
-//	admission          admission.go          the handshake, with copies.go
+//	admission          admission.go          the handshake, with incarnations.go and copies.go
 //	links              links.go              peers that are connected, unreachable or refused
 //	founding           founding.go           the wait before a new cluster is founded
 //	snapshotReceiver   snapshot_receive.go   receives and verifies snapshots

@@ -24,10 +24,11 @@ type elections struct {
 	index     *logIndexes
 	founding  *founding
 	isCorrupt func() bool
+	joined    bool // see Config.Joined
 
 	tail         lostTail
 	noVotesUntil time.Duration // a leader's lease may depend on this node until then: see heartbeatAnswered
-	wasFounding  bool          // at the last tick it was too early for an election
+	abstained    bool          // at the last tick it was too early for an election
 }
 
 // start is called once, when raft has started. The only voter of a group campaigns at once.
@@ -35,7 +36,8 @@ func (e *elections) start() error {
 	e.tail.start()
 	// This node may have answered a heartbeat just before it was restarted.
 	e.noVotesUntil = e.time.now() + e.time.election()
-	if e.peers.isOnlyVoter() && !e.founding.isWaiting() {
+	e.abstained = e.abstains()
+	if e.peers.isOnlyVoter() && !e.abstained {
 		return e.state.rn.Campaign()
 	}
 	e.tail.warnIfIncomplete()
@@ -44,18 +46,38 @@ func (e *elections) start() error {
 
 // tickRaft advances raft's clock, by which it calls elections.
 func (e *elections) tickRaft() {
-	waited := e.wasFounding
+	waited := e.abstained
 	if waited && e.state.lead != raft.None {
 		e.founding.end()
 	}
-	e.wasFounding = e.founding.isWaiting()
+	e.abstained = e.abstains()
 	switch {
-	case e.wasFounding:
+	case e.abstained:
 	case waited && e.peers.isOnlyVoter():
 		_ = e.state.rn.Campaign() // raft logs the reason of a failure
 	default:
 		e.state.rn.Tick()
 	}
+}
+
+// abstains reports whether this node must neither campaign nor vote.
+func (e *elections) abstains() bool { return e.founding.isWaiting() || !e.isAdmitted() }
+
+// isAdmitted reports whether the applied members include this data directory. Earlier members give their vote to a former
+// incarnation. The role does not matter: a learner must vote, because it may have been promoted without its knowledge.
+func (e *elections) isAdmitted() bool {
+	applied := e.index.applied()
+	listed := e.peers.members().incarnationOf(e.peers.self)
+	switch {
+	case applied == 0:
+		return false
+	case listed != 0 || e.joined:
+		return listed == e.peers.process.incarnation
+	case !e.peers.isOnlyVoter() || e.state.rn.BasicStatus().HardState.GetVote() == e.peers.self:
+		return true // a founder can announce itself only after the first election, and its peers check its incarnation
+	}
+	// No peer checks the only voter. If it gets entries without having been elected, they are those of a former incarnation.
+	return !e.state.followsLeader() && applied >= e.index.committed()
 }
 
 // heartbeatAnswered withholds this node's vote for as long as the leader's lease may last, which is the length of
@@ -70,7 +92,7 @@ func (e *elections) heartbeatAnswered(now time.Duration) {
 func (e *elections) accepts(m *pb.Message, now time.Duration) bool {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote:
-		return (now >= e.noVotesUntil || string(m.GetContext()) == transferContext) && !e.founding.isWaiting() &&
+		return (now >= e.noVotesUntil || string(m.GetContext()) == transferContext) && !e.abstains() &&
 			e.tail.mayElect(Position{Index: m.GetIndex(), Term: m.GetLogTerm()})
 	case pb.MsgTimeoutNow:
 		return e.mayTakeOver()
@@ -80,7 +102,7 @@ func (e *elections) accepts(m *pb.Message, now time.Duration) bool {
 
 // mayTakeOver reports whether this node accepts an offer of leadership.
 func (e *elections) mayTakeOver() bool {
-	return !e.isCorrupt() && !e.isLagging() && e.tail.mayElect(e.tail.ownEnd())
+	return !e.abstains() && !e.isCorrupt() && !e.isLagging() && e.tail.mayElect(e.tail.ownEnd())
 }
 
 // mayRequest reports whether this node may send a vote request. The delay of a corrupt or lagging node counts from

@@ -2,11 +2,13 @@ package raftnode
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/gate"
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
@@ -18,6 +20,7 @@ type links struct {
 	time      *timing
 	logger    *zap.Logger
 	log       *raftlog.Log
+	index     *logIndexes
 	life      *lifecycle
 	addresses *addressBook
 	founding  *founding
@@ -51,14 +54,9 @@ func (k *links) dialFailed(id uint64, addr string, err error) {
 	k.addresses.tryAlternative(id)
 }
 
-// refused handles a refused handshake. This node stops if it was removed, and if its incarnation is refused, since its
-// data directory is then not the original one.
-//
-// A peer that is behind with the log may not know that this node was replaced. So all peers must refuse the incarnation,
-// or one peer for a long time in which no other peer admits this node. One peer is also enough while this node is
-// founding a cluster, which it might otherwise do together with other nodes that have lost their data.
+// refused handles a refused handshake, and stops this node if the refusal shows that it must not run.
 func (k *links) refused(id uint64, err *transport.RefusedError) {
-	first, peers, lasted := k.states.noteRefusal(id, k.time.now())
+	first, lasted := k.states.noteRefusal(id, k.time.now())
 	k.states.noteFailure(id, err.Detail, k.time.now())
 	switch err.Code {
 	case transport.RefusedCluster:
@@ -85,20 +83,72 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 	} else if first {
 		k.logger.Error("peer refuses this node", zap.Uint64("peer", id), zap.Error(err))
 	}
-	if err.Code == transport.RefusedIncarnation {
+	switch err.Code {
+	case transport.RefusedRemoved:
+		if k.believesRemoval(id, err) {
+			k.life.fail(markRemoved(k.log, k.peers.self, fmt.Sprintf("as reported by node %d", id)))
+		}
+	case transport.RefusedCopy:
+		k.life.fail(markCopy(k.log, k.peers.self, fmt.Sprintf("node %d says: %s", id, err.Detail)))
+	case transport.RefusedIncarnation:
 		k.founding.note(id, founderSilent) // it appears to have a cluster
 		k.yieldTo(id)
+		if fatal := k.weighRefusal(id, err, lasted); fatal != nil {
+			k.life.fail(fatal)
+		}
 	}
-	all := peers >= len(k.peers.members().Members)-1
+}
+
+// isOfThisCluster reports whether a refusal proves its origin. The cluster id does not, because it may be derived from names that
+// another installation has too.
+func (k *links) isOfThisCluster(id uint64, err *transport.RefusedError) bool {
+	known := k.peers.members().incarnationOf(id)
+	if known == 0 {
+		known = k.log.AdmittedPeers()[id]
+	}
+	return err.Former || known != 0 && err.By == known
+}
+
+// believesRemoval reports whether this node takes a peer's word for its removal, which is permanent.
+func (k *links) believesRemoval(id uint64, err *transport.RefusedError) bool {
+	ms := k.peers.members()
+	olderRelease := err.By == 0 && ms.version() < gate.Healing // it cannot prove anything
+	nothingToLose := ms.incarnationOf(id) == 0 && !k.hasEntries()
+	return k.isOfThisCluster(id, err) || olderRelease || nothingToLose
+}
+
+func (k *links) hasEntries() bool { return lastIndex(k.log) > raftlog.InitialPosition.Index }
+
+// weighRefusal returns the error with which this node stops because a peer refuses its incarnation, or nil.
+//
+// One refusal is proof if it rests on a later membership than one that has this node. Without proof, the peer may be behind with
+// the log or belong to another cluster, so a node that was ever admitted stops only when all members have refused it for some time.
+// A new data directory gives up sooner, above all while it might found a cluster with other nodes that have lost their data.
+func (k *links) weighRefusal(id uint64, err *transport.RefusedError, lasted time.Duration) error {
+	self, incarnation := k.peers.self, k.peers.process.incarnation
+	ms, index := k.peers.membersAsOf(k.index.applied())
+	listed := ms.incarnationOf(self) == incarnation
+	decisive := listed && index > 0 && k.isOfThisCluster(id, err)
+	replaced := &ReplacedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	switch {
-	case err.Code == transport.RefusedRemoved:
-		k.life.fail(markRemoved(k.log, k.peers.self, fmt.Sprintf("as reported by node %d", id)))
-	case err.Code == transport.RefusedCopy:
-		k.life.fail(markCopy(k.log, k.peers.self, fmt.Sprintf("node %d says: %s", id, err.Detail)))
-	case err.Code == transport.RefusedIncarnation && (all || lasted > k.time.requestTimeout && !k.states.anyConnected() ||
-		lasted > foundingMax/3 && k.founding.isWaiting()):
-		k.life.fail(&WipedError{NodeID: k.peers.self, Incarnation: k.peers.process.incarnation, Peer: id, Detail: err.Detail})
+	case decisive && err.Index <= index:
+		return nil
+	case decisive || err.Former:
+		return replaced
 	}
+	k.states.update(id, func(s *linkState) { s.disowns = true })
+	all := !slices.ContainsFunc(ms.Members, func(m Member) bool { return m.ID != self && !k.states.get(m.ID).disowns })
+	isolated := lasted > k.time.requestTimeout && !k.states.anyConnected()
+	isNew := !listed && !k.hasEntries()
+	switch {
+	case isNew && (all || isolated || lasted > foundingMax/3 && k.founding.isWaiting()):
+		return &WipedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
+	case len(k.log.Changes(index)) > 0 && index < k.index.committed(): // the members are those of the past
+		return nil
+	case all && isolated, listed && len(ms.Members) == 1: // the latter is a second cluster that accepts writes
+		return replaced
+	}
+	return nil
 }
 
 // describe returns the statistics of all other members.
@@ -145,6 +195,7 @@ type linkState struct {
 
 	refused      bool // one of the two nodes has refused the other
 	refusedSince time.Duration
+	disowns      bool // the last attempt failed because the peer refuses this node's incarnation
 	yielded      bool // this node has transferred leadership because of the refusal: see handover.yieldTo
 }
 
@@ -174,7 +225,7 @@ func (l *linkStates) forget(id uint64) {
 // noteFailure records a failed attempt to connect, and reports whether to log it.
 func (l *linkStates) noteFailure(id uint64, why string, now time.Duration) (log bool) {
 	l.update(id, func(s *linkState) {
-		s.connected, s.why = false, why
+		s.connected, s.disowns, s.why = false, false, why
 		if s.logAt == 0 {
 			s.logAt = now + unreachedQuiet
 		}
@@ -185,31 +236,40 @@ func (l *linkStates) noteFailure(id uint64, why string, now time.Duration) (log 
 	return log
 }
 
-// noteRefusal records a refusal. It returns whether it is the first one, the number of peers with refusals, and how
-// long this one has lasted.
-func (l *linkStates) noteRefusal(id uint64, now time.Duration) (first bool, peers int, lasted time.Duration) {
+// noteRefusal records a refusal. It returns whether it is the first one, and how long the refusals have lasted.
+func (l *linkStates) noteRefusal(id uint64, now time.Duration) (first bool, lasted time.Duration) {
 	l.update(id, func(s *linkState) {
 		if first = !s.refused; first {
 			s.refused, s.refusedSince = true, now
 		}
 		s.connected, lasted = false, now-s.refusedSince
 	})
-	return first, l.count(func(s linkState) bool { return s.refused }), lasted
+	return first, lasted
 }
 
 func (l *linkStates) anyConnected() bool {
-	return l.count(func(s linkState) bool { return s.connected }) > 0
-}
-
-func (l *linkStates) count(match func(linkState) bool) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.peers {
-		if match(s) {
-			n++
+		if s.connected {
+			return true
 		}
 	}
-	return n
+	return false
+}
+
+// ReplacedError reports that this data directory is not that of the member: another one has replaced it, or it has a history
+// of its own. Such a directory must never take the member's place.
+type ReplacedError struct {
+	NodeID, Incarnation uint64
+	Peer                uint64 // the node from which this one has learned it
+	Detail              string
+}
+
+func (e *ReplacedError) Error() string {
+	return fmt.Sprintf("node %d is refused by node %d: %s. Another data directory has taken the place of this one, or this one has a "+
+		"history of its own. If node %d runs elsewhere, leave this process stopped. Otherwise check the addresses of the peers, and "+
+		"start the node on its newest data directory, or on an empty one", e.NodeID, e.Peer, e.Detail, e.NodeID)
 }
 
 // WipedError reports that this node has come back under its id without its data.

@@ -105,7 +105,7 @@ func (l *loop) handleMail() {
 	for i, m := range in.messages {
 		in.messages[i] = nil // the mailbox would keep large entries until the next mail
 		from := m.GetFrom()
-		if !l.elections.accepts(m, now) || l.changes.fromReplacedProcess(from) || !l.validator.plausible(m) || !l.space.canStore(m) {
+		if !l.elections.accepts(m, now) || !l.validator.plausible(m) || !l.space.canStore(m) {
 			continue
 		}
 		if from != s.self && !raft.IsLocalMsgTarget(from) {
@@ -189,6 +189,9 @@ func (l *loop) processQueues() {
 
 // applyChange tells raft and the parts of a change of members that the applier has applied.
 func (l *loop) applyChange(c appliedChange) {
+	if c.Op == OpReplace {
+		l.mail.fence(c.Member.ID, c.Member.Incarnation)
+	}
 	l.changes.apply(c)
 	l.reads.membersChanged()
 	if id := c.Member.ID; c.Op == OpRemove || c.Op == OpReplace {

@@ -1,8 +1,10 @@
 package raftnode
 
 import (
+	"slices"
 	"sync"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -25,6 +27,8 @@ type mailbox struct {
 	// expecting is set while the loop waits for an append to finish.
 	expecting bool
 	closed    bool // the loop has ended
+	// fences has the new incarnations of replaced members.
+	fences map[uint64]uint64
 }
 
 // put adds mail and wakes the loop. It returns false when the mailbox is closed.
@@ -36,6 +40,25 @@ func (b *mailbox) call(f func()) { b.put(func(in *mail) { in.calls = append(in.c
 // deliver queues a message for raft.
 func (b *mailbox) deliver(m *pb.Message) {
 	b.put(func(in *mail) { in.messages = append(in.messages, m) })
+}
+
+// deliverResponse is deliver for the response of a peer with this incarnation.
+func (b *mailbox) deliverResponse(m *pb.Message, incarnation uint64) {
+	b.put(func(in *mail) {
+		if current, replaced := b.fences[m.GetFrom()]; !replaced || current == incarnation {
+			in.messages = append(in.messages, m)
+		}
+	})
+}
+
+// fence drops the queued and the future responses of the former incarnations of a peer. Raft would credit them to the new one.
+func (b *mailbox) fence(id, incarnation uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.fences[id] = incarnation
+	b.in.messages = slices.DeleteFunc(b.in.messages, func(m *pb.Message) bool {
+		return m.GetFrom() == id && m.GetTo() != id && raft.IsResponseMsg(m.GetType())
+	})
 }
 
 // putNoWake adds mail that is not urgent: the loop finds it when something else wakes it, at the latest with

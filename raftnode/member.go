@@ -53,6 +53,8 @@ type membership struct {
 	Attendance map[uint64]attendance `json:"attendance,omitempty"`
 	// Ledger records healings and removals. It is empty before gate.Healing.
 	Ledger healing.Ledger `json:"ledger,omitzero"`
+
+	index uint64 // the applied index at which the applier has published this membership; not stored
 }
 
 // removedMax is how many removed incarnations are remembered. They are needed only while a request to join

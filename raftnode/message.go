@@ -3,6 +3,7 @@ package raftnode
 import (
 	"encoding/binary"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -104,4 +105,9 @@ func decodeRaft(body []byte, from, to uint64) (*pb.Message, bool) {
 		m.Entries = append(m.Entries, &e.Entry)
 	}
 	return &m.Message, !r.bad && wellFormed(&m.Message)
+}
+
+// isRaftResponse reports whether a frame has a vote, an acknowledgement or another response of raft.
+func isRaftResponse(frame []byte) bool {
+	return len(frame) > 1 && frame[0] == frameRaft && raft.IsResponseMsg(pb.MessageType(frame[1]))
 }

@@ -288,7 +288,7 @@ func TestStateCheckFindsTheMinority(t *testing.T) {
 
 func TestReplacementWaitsForSilence(t *testing.T) {
 	e := newTestEnv()
-	r := &replacements{state: e.state, time: e.time, isConnected: func(m Member) bool { return m.ID == 2 }, awaited: map[uint64]uint64{}}
+	r := &replacements{state: e.state, time: e.time}
 	m := Member{ID: 3, Incarnation: 14}
 	if a := r.awaitSilence(m); a.Again == "" {
 		t.Errorf("at first: %+v", a)
@@ -297,13 +297,6 @@ func TestReplacementWaitsForSilence(t *testing.T) {
 	e.state.heard[3] = e.now
 	if a := r.awaitSilence(m); a.Refused == "" {
 		t.Errorf("after the member was heard: %+v", a)
-	}
-	r.await(Member{ID: 1, Incarnation: 12}, Member{ID: 2, Incarnation: 13}, m)
-	if r.connected(3, 9); r.isAwaited(1) || r.isAwaited(2) || !r.isAwaited(3) {
-		t.Errorf("awaited: %v", r.awaited)
-	}
-	if r.connected(3, 14); r.isAwaited(3) {
-		t.Error("the new process is ignored")
 	}
 }
 
@@ -361,11 +354,11 @@ func TestLinkStates(t *testing.T) {
 	}
 	l.noteRefusal(2, time.Second)
 	l.noteRefusal(3, 2*time.Second)
-	if first, peers, lasted := l.noteRefusal(2, 5*time.Second); first || peers != 2 || lasted != 4*time.Second {
-		t.Errorf("a repeated refusal: first %v, %d peers, for %v", first, peers, lasted)
+	if first, lasted := l.noteRefusal(2, 5*time.Second); first || lasted != 4*time.Second {
+		t.Errorf("a repeated refusal: first %v, for %v", first, lasted)
 	}
 	l.forget(2)
-	if first, _, _ := l.noteRefusal(2, time.Minute); !first || l.get(2).why != "no route" {
+	if first, _ := l.noteRefusal(2, time.Minute); !first || l.get(2).why != "no route" {
 		t.Errorf("after the member was replaced: %+v", l.get(2))
 	}
 }

@@ -15,15 +15,17 @@ var _ transport.Handler = (*Group)(nil)
 // Hello is part of transport.Handler.
 func (g *Group) Hello(to uint64) transport.Hello {
 	last := lastIndex(g.cfg.Log) // read before the term, in which another leader may cut the log
-	return transport.Hello{Version: VersionMax, VersionMin: VersionMin, ClusterID: g.cfg.ClusterID, From: g.cfg.NodeID, To: to,
+	h := transport.Hello{Version: VersionMax, VersionMin: VersionMin, ClusterID: g.cfg.ClusterID, From: g.cfg.NodeID, To: to,
 		Incarnation: g.cfg.Incarnation, Addr: g.cfg.RaftAddr, ClientTLSAddr: g.cfg.ClientTLSAddr,
 		SentinelAddr: g.cfg.SentinelAddr, SentinelTLSAddr: g.cfg.SentinelTLSAddr,
 		Program: g.cfg.Program.Description, Run: g.peers.process.run, Starts: g.peers.process.starts, Last: last, Term: g.View().Term}
+	g.admission.incarnations.describe(&h)
+	return h
 }
 
-// Admit is part of transport.Handler. A node must come with the same incarnation as at the first contact. The
-// log has that incarnation, or until then a durable note of this node. A node with another incarnation has forgotten
-// its votes and the entries that it acknowledged. Admitting it could lose committed entries.
+// Admit is part of transport.Handler. A node must come with the incarnation that the log has for it, or until then with
+// that of the first contact. A node with another incarnation has forgotten its votes and the entries that it acknowledged.
+// Admitting it could lose committed entries.
 func (g *Group) Admit(h transport.Hello) error { return g.admission.admit(h) }
 
 // AdmitRelay is part of transport.Handler. It does not check for a copied data directory, because a node that relays a
@@ -55,7 +57,15 @@ func (g *Group) ReceiveSnapshot(from uint64, next func() ([]byte, error)) error 
 // Receive is part of transport.Handler. It drops malformed frames, as if the network had lost them, and
 // frames of nodes that were removed after the handshake.
 func (g *Group) Receive(from transport.Hello, frame []byte) bool {
-	return g.admission.runs.ifCurrent(from, func() { g.receive(from.From, frame) })
+	s, _, _ := g.admission.incarnations.judge(from) // the next handshake reports an error
+	if s == standingRefused {
+		return false
+	}
+	return g.admission.runs.ifCurrent(from, func() {
+		if s == standingMember || !isRaftResponse(frame) {
+			g.receive(from.From, frame)
+		}
+	})
 }
 
 // receive routes a frame to the part that handles it.
@@ -69,7 +79,10 @@ func (g *Group) receive(from uint64, frame []byte) {
 	}
 	switch kind, body := frame[0], frame[1:]; kind {
 	case frameRaft:
-		if m, ok := decodeRaft(body, from, g.cfg.NodeID); ok {
+		m, ok := decodeRaft(body, from, g.cfg.NodeID)
+		if ok && isRaftResponse(frame) {
+			g.mail.deliverResponse(m, g.admission.runs.current(from).incarnation)
+		} else if ok {
 			g.mail.deliver(m)
 		}
 	case frameBroadcast, frameNotice, framePassedOn, frameDetour, frameFarewell, frameDelivery, frameDeliveryPassedOn:
@@ -188,12 +201,5 @@ func (l *loop) peerLost(id uint64) {
 	l.mail.call(func() {
 		l.outbox.streamLost(id)
 		l.state.rn.ReportUnreachable(id)
-	})
-}
-
-// peerConnected records that a process has completed its handshake. It may be called from any goroutine.
-func (l *loop) peerConnected(id, incarnation uint64) {
-	l.mail.putNoWake(func(in *mail) {
-		in.calls = append(in.calls, func() { l.changes.replacements.connected(id, incarnation) })
 	})
 }

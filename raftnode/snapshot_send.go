@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"redoubt/internal/failpoint"
+	"redoubt/raftnode/transport"
 	"redoubt/snapshot"
 )
 
@@ -53,12 +54,27 @@ func (s *snapshotSender) send(m *pb.Message) {
 		if !s.life.sleep(min(max(retryFactor*time.Since(start), snapshotRetry), snapshotRetryMax)) {
 			return
 		}
+		s.renewIfSuspect(err)
 	} else {
 		s.stats.SnapshotsSent.Add(1)
 		s.logger.Info("snapshot sent", zap.Uint64("to", to), zap.Int64("bytes", size),
 			zap.Uint64("index", snapshotPosition(m).Index), zap.Duration("took", time.Since(start)))
 	}
 	s.life.onLoop(func() { s.retention.transferEnded(to, snapshotPosition(m).Index, err) })
+}
+
+// errUnreadable marks the failure of a transfer whose cause is the snapshot on this node's disk.
+var errUnreadable = errors.New("the snapshot cannot be read")
+
+// renewIfSuspect replaces the snapshot if it may be the cause of a failed transfer. A refusal has no type that would tell damage
+// from other reasons, and a needless snapshot costs little.
+func (s *snapshotSender) renewIfSuspect(failure error) {
+	if !errors.Is(failure, errUnreadable) && !errors.As(failure, new(transport.SnapshotRefusal)) {
+		return
+	}
+	if _, err := s.create(); err != nil && !errors.Is(err, ErrClosed) {
+		s.logger.Error("snapshot failed", zap.Error(err))
+	}
 }
 
 func (s *snapshotSender) stream(m *pb.Message) (size int64, err error) {
@@ -77,14 +93,21 @@ func (s *snapshotSender) stream(m *pb.Message) (size int64, err error) {
 		return 0, err
 	}
 	err = s.peers.transport.SendSnapshot(m.GetTo(), func(emit func([]byte) error) error {
-		size, err = snapshot.Send(s.fs, dir, header, emit)
+		var emitErr error
+		size, err = snapshot.Send(s.fs, dir, header, func(chunk []byte) error {
+			emitErr = emit(chunk)
+			return emitErr
+		})
+		if err != nil && emitErr == nil {
+			return fmt.Errorf("%w: %w", errUnreadable, err)
+		}
 		return failpoint.SnapshotSent.After(err)
 	})
 	return size, err
 }
 
 // hold protects the newest snapshot from removal and returns it with the members at its position. A
-// snapshot from before the receiver was a member is replaced by a new one.
+// snapshot from before the admission of the receiver's incarnation is replaced by a new one.
 func (s *snapshotSender) hold(to uint64) (meta *pb.SnapshotMetadata, dir string, release func(), err error) {
 	for range 2 {
 		id, dir, release, ok := s.store.Hold()
@@ -94,9 +117,9 @@ func (s *snapshotSender) hold(to uint64) (meta *pb.SnapshotMetadata, dir string,
 		_, ms, err := inspectCheckpoint(s.machine, dir, s.peers.clusterID)
 		if err != nil {
 			release()
-			return nil, "", nil, err
+			return nil, "", nil, fmt.Errorf("%w: %w", errUnreadable, err)
 		}
-		if _, member := ms.find(to); member {
+		if m, member := ms.find(to); member && m.Incarnation == s.peers.members().incarnationOf(to) {
 			return &pb.SnapshotMetadata{Index: new(id.Index), Term: new(id.Term), ConfState: ms.confState()}, dir, release, nil
 		}
 		release()

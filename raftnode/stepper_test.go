@@ -57,7 +57,7 @@ type steppedGroup struct {
 	wall  time.Time
 }
 
-func newSteppedGroup(t testing.TB) *steppedGroup {
+func newSteppedGroup(t testing.TB, configure ...func(*Config)) *steppedGroup {
 	fs := vfs.NewMem()
 	log, err := raftlog.Open(raftlog.Options{FS: fs, Dir: "/log", TailBytes: 1 << 20, MemTableBytes: 64 << 10, Logger: raftLogger{zap.NewNop().Sugar()}})
 	if err != nil {
@@ -75,12 +75,16 @@ func newSteppedGroup(t testing.TB) *steppedGroup {
 		t.Fatal(err)
 	}
 	s := &steppedGroup{t: t, wall: time.UnixMilli(1)}
-	s.Group, s.steps, err = OpenStepped(Config{NodeID: 1, ClusterID: 7, Incarnation: 11, RaftAddr: "a:1", Log: log, FS: fs,
+	cfg := Config{NodeID: 1, ClusterID: 7, Incarnation: 11, RaftAddr: "a:1", Log: log, FS: fs,
 		Snapshots: snaps, Machine: &nullMachine{pos: raftlog.InitialPosition, meta: meta}, IncomingDir: "/incoming", Transport: nowhere{},
 		Logger: zap.NewNop(), TickInterval: time.Millisecond, HeartbeatTicks: 2, ElectionTicks: 10,
 		RequestTimeout: time.Hour, SnapshotLogBytes: 1 << 40, Lease: true,
 		Clock: func() time.Duration { return s.now }, Wall: func() time.Time { return s.wall },
-		Rand: func() uint64 { return 5 }})
+		Rand: func() uint64 { return 5 }}
+	for _, f := range configure {
+		f(&cfg)
+	}
+	s.Group, s.steps, err = OpenStepped(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -182,7 +182,7 @@ func (n *Node) openGroup() (tasks []task, err error) {
 	tick := cfg.HeartbeatInterval / ticksPerHeartbeat
 	space := disk.NewMonitor(cfg.DataDir, uint64(max(cfg.MinFreeDisk, 0)), cfg.DiskUsage, cfg.Logger)
 	group := raftnode.Config{
-		NodeID: id, ClusterID: n.id.ClusterID, Incarnation: n.id.Incarnation,
+		NodeID: id, ClusterID: n.id.ClusterID, Incarnation: n.id.Incarnation, Joined: len(n.id.Members) > 0,
 		RaftAddr: cfg.RaftAdvertise, ClientAddr: cfg.ClientAdvertise, ClientTLSAddr: cfg.ClientTLSAdvertise,
 		SentinelAddr: cfg.SentinelAdvertise, SentinelTLSAddr: cfg.SentinelTLSAdvertise,
 		Hints: cfg.Cluster, Founder: hasFixedAddress(n.peers, cfg), Log: n.log, Machine: n.state, StateDir: n.dir.Path(n.state.Name()),

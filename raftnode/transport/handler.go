@@ -66,6 +66,10 @@ type Hello struct {
 	Starts uint64 `json:",omitempty"`
 	Last   uint64 `json:",omitempty"`
 	Term   uint64 `json:",omitempty"`
+	// Listed is the applied index of From, if the membership at that index has Incarnation. Knows is the incarnation that
+	// this membership has for To. Builds before cluster version 4 send neither.
+	Listed uint64 `json:",omitempty"`
+	Knows  uint64 `json:",omitempty"`
 }
 
 // RefusedError says why a node refuses another one. It is sent between nodes as JSON.
@@ -73,6 +77,10 @@ type RefusedError struct {
 	Code   RefusedCode
 	Node   uint64 // the node that is refused
 	Detail string
+	// What RefusedIncarnation and RefusedRemoved rest on. Builds before cluster version 4 do not send these fields.
+	By     uint64 `json:",omitempty"` // the incarnation of the node that refuses
+	Index  uint64 `json:",omitempty"` // a committed index at which the member has another incarnation
+	Former bool   `json:",omitempty"` // the log has the refused incarnation as that of a former member
 }
 
 // RefusedCode is the kind of a refusal.
@@ -95,5 +103,5 @@ func (e *RefusedError) Error() string { return e.Detail }
 
 // Refuse returns a RefusedError that refuses a node.
 func Refuse(code RefusedCode, node uint64, format string, args ...any) error {
-	return &RefusedError{code, node, fmt.Sprintf(format, args...)}
+	return &RefusedError{Code: code, Node: node, Detail: fmt.Sprintf(format, args...)}
 }
