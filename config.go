@@ -49,6 +49,9 @@ type Config struct {
 	ClientAdvertise string
 	// ClientTLSAdvertise is the address that is advertised to clients that use TLS. Default: none.
 	ClientTLSAdvertise string
+	// ClientListen and ClientTLSListen are the addresses on which the program serves the clients of this node. A node that
+	// heals connects to their ports, on the host of this node's Raft address. Default: it uses the advertised addresses.
+	ClientListen, ClientTLSListen string
 	// SentinelAdvertise and SentinelTLSAdvertise are the plaintext and TLS addresses of this node that other nodes
 	// advertise to Sentinel clients. They belong to listeners that were wrapped by server.Server.Sentinel. Default:
 	// none.
@@ -214,6 +217,7 @@ func (c Config) resolve() node.Config {
 		Join: c.Join, SelfHeal: c.SelfHeal, Installation: c.Installation, RestoreTo: c.RestoreTo, RestoreIdentities: c.RestoreIdentities,
 		RaftListen: c.RaftListen, RaftListener: c.RaftListener, RaftAdvertise: c.RaftAdvertise,
 		ClientAdvertise: c.ClientAdvertise, ClientTLSAdvertise: c.ClientTLSAdvertise,
+		ClientListen: c.ClientListen, ClientTLSListen: c.ClientTLSListen,
 		SentinelAdvertise: c.SentinelAdvertise, SentinelTLSAdvertise: c.SentinelTLSAdvertise,
 		PeerTLS: transport.TLSMode(c.PeerTLS), PeerCerts: c.PeerCerts, Secrets: c.Secrets,
 		JoinTLS: c.JoinTLS, JoinUser: c.JoinUser, JoinPassword: c.JoinPassword,

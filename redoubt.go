@@ -92,6 +92,16 @@ func Prepare(cfg Config) (*Node, error) {
 	return &Node{node: inner, hooks: cfg.Hooks}, nil
 }
 
+// PrepareContext is Prepare for a node that may have to wait for other nodes or for its archive: see Config.SelfHeal. The
+// node logs what it waits for, and waits until ctx ends. ctx has no effect after the call.
+func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
+	inner, err := node.PrepareContext(ctx, cfg.resolve())
+	if err != nil {
+		return nil, err
+	}
+	return &Node{node: inner, hooks: cfg.Hooks}, nil
+}
+
 // Load opens the data of a node that Prepare has returned, and starts it. After an error the node is closed.
 func (n *Node) Load() error {
 	if err := n.node.Load(); err != nil {

@@ -39,10 +39,8 @@ func (*checkConfigCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFil
 	if _, err := s.parameters(parsed, file); err != nil {
 		return err
 	}
-	if s.joins(&cfg) {
-		if err := s.checkJoin(); err != nil {
-			return err
-		}
+	if err := s.checkJoin(&cfg); err != nil {
+		return err
 	}
 	if err := cfg.Check(); err != nil {
 		return err

@@ -39,7 +39,7 @@ func (r *restoreCmd) Run(s *nodeFlags) error {
 	if err != nil {
 		return err
 	}
-	if s.joins(&cfg) {
+	if len(cfg.Join) > 0 && !cfg.Founder() {
 		return errRestoreJoin
 	}
 	cfg.RestoreAs, cfg.RestoreKeepTTL = r.As, r.KeepTTL

@@ -39,7 +39,7 @@ type nodeFlags struct {
 	RaftAdvertise string   `group:"network" placeholder:"HOST:PORT" help:"Address advertised to the other nodes. Default: this node's address in --cluster, or --raft-listen."`
 	DataDir       string   `group:"start" help:"Directory for all data." default:"./redoubt-data"`
 	Cluster       string   `group:"start" placeholder:"ID=HOST:PORT,..." help:"All nodes of a new cluster: 1=host:port,2=host:port,... (their ids and Raft addresses)."`
-	Join          []string `group:"start" placeholder:"HOST:PORT" help:"Join the cluster of the nodes at these client addresses: host:port,... Used on the first start only, and ignored by a node that is listed in --cluster."`
+	Join          []string `group:"start" placeholder:"HOST:PORT" help:"Join the cluster of the nodes at these client addresses: host:port,... Used only by a node without data. A node that is listed in --cluster asks there before it founds a cluster."`
 
 	ListenAlso []string `group:"network" placeholder:"HOST" help:"Further addresses of this machine on which the ports of --listen and --tls-listen are opened: host,... One that begins with - is skipped if the machine lacks it."`
 
@@ -145,10 +145,8 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	if err := s.shards(&cfg); err != nil {
 		return err
 	}
-	if s.joins(&cfg) {
-		if err := s.join(cfg); err != nil {
-			return err
-		}
+	if err := s.startLogin(&cfg); err != nil {
+		return err
 	}
 	listeners, err := s.listen()
 	if err != nil {
@@ -159,7 +157,7 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	}
 	go tuneGC(ctx, cfg.MemoryBytes())
 	go wire.Watch(ctx, protect.reload...)
-	node, err := redoubt.Prepare(cfg)
+	node, err := prepareNode(cfg)
 	if err != nil {
 		return err
 	}
@@ -239,28 +237,32 @@ func (s *nodeFlags) serveHTTP(r *running, certs *wire.Certs) error {
 	return nil
 }
 
-// joins reports whether the node joins a cluster on its first start instead of founding one. If so it clears
-// cfg.Cluster.
-func (s *nodeFlags) joins(cfg *redoubt.Config) bool {
-	if len(s.Join) == 0 || cfg.Founder() {
-		return false
-	}
-	cfg.Cluster = nil
-	return true
-}
-
-// join asks the cluster to accept the node as a member, and makes its data directory. SIGTERM and SIGINT end
-// it.
-func (s *nodeFlags) join(cfg redoubt.Config) error {
-	if err := s.checkJoin(); err != nil {
-		return err
-	}
-	if err := s.joinLogin(&cfg); err != nil {
-		return err
-	}
+// prepareNode returns when the node has a data directory to run on. SIGTERM and SIGINT end the wait.
+func prepareNode(cfg redoubt.Config) (*redoubt.Node, error) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	return redoubt.Join(ctx, cfg, s.Join)
+	node, err := redoubt.PrepareContext(ctx, cfg)
+	if err == nil && ctx.Err() != nil {
+		return nil, errors.Join(context.Cause(ctx), node.Close())
+	}
+	return node, err
+}
+
+// startLogin configures how a node without data asks other nodes on their client ports.
+func (s *nodeFlags) startLogin(cfg *redoubt.Config) error {
+	if len(s.Join) == 0 && !s.SelfHeal {
+		return nil
+	}
+	if err := s.checkJoin(cfg); err != nil {
+		return err
+	}
+	if err := s.joinLogin(cfg); err != nil {
+		return err
+	}
+	if cfg.JoinPassword == "" && cfg.JoinUser == "" && cfg.Secrets == nil && (s.SelfHeal || cfg.Founder()) {
+		cfg.JoinPassword = s.Requirepass
+	}
+	return nil
 }
 
 // joinLogin configures how the node connects to the addresses of --join and --shard-of.
@@ -290,13 +292,12 @@ func (s *nodeFlags) shards(cfg *redoubt.Config) error {
 }
 
 // checkJoin validates the settings of a joining node. The addresses are checked on the first start only.
-func (s *nodeFlags) checkJoin() error {
-	if s.ID != 0 {
+func (s *nodeFlags) checkJoin(cfg *redoubt.Config) error {
+	if len(cfg.Join) > 0 && s.ID != 0 && !cfg.Founder() {
 		return errors.New("--join and --id exclude each other: the cluster gives the id; leave --id out")
 	}
-	for i, addr := range s.Join {
-		s.Join[i] = strings.TrimSpace(addr)
-		_, port, err := net.SplitHostPort(s.Join[i])
+	for _, addr := range cfg.Join {
+		_, port, err := net.SplitHostPort(addr)
 		_, portErr := net.LookupPort("tcp", port) // it may be the name of a service
 		if (err != nil || port == "" || portErr != nil) && !redoubt.HasData(s.DataDir) {
 			return fmt.Errorf("--join: %q is not host:port, the address for clients of a running node", addr)
@@ -366,10 +367,14 @@ func (s *nodeFlags) config() (redoubt.Config, error) {
 	cfg := redoubt.Config{
 		ID: s.ID, DataDir: s.DataDir, RaftListen: s.RaftListen, RaftAdvertise: s.RaftAdvertise,
 		ClientAdvertise: s.Advertise, ClientTLSAdvertise: cmp.Or(s.TLSAdvertise, s.TLSListen),
+		ClientListen: s.Listen, ClientTLSListen: s.TLSListen,
 		Reads: redoubt.Reads(s.Reads), MaxStaleness: orNone(s.MaxStaleness), RequestTimeout: s.RequestTimeout,
 		HeartbeatInterval: s.HeartbeatInterval, ElectionTimeout: s.ElectionTimeout, MaxClusterVersion: s.MaxClusterVersion,
 		Learner: s.Learner, ReplicaReadOnly: s.ReplicaReadOnly == "yes", LeaderPriority: s.LeaderPriority,
 		MinFreeDisk: int64(orNone(s.MinFreeDisk)), AcceptLoss: s.AcceptLoss, SelfHeal: s.SelfHeal, Installation: s.Installation,
+	}
+	for _, addr := range s.Join {
+		cfg.Join = append(cfg.Join, strings.TrimSpace(addr))
 	}
 	s.archiveFlags.configure(&cfg)
 	if err := s.configureRestore(&cfg); err != nil {

@@ -9,7 +9,7 @@ import (
 // answer returns what a node with these settings tells other nodes in any state.
 func (c *Config) answer(state inquiry.State) inquiry.Answer {
 	return inquiry.Answer{State: state, RaftAddr: c.RaftAdvertise, ClientAddr: c.ClientAdvertise, ClientTLSAddr: c.ClientTLSAdvertise,
-		Founders: c.Cluster, Installation: c.Installation, RestoreTo: c.RestoreTo}
+		ClientListen: c.ClientListen, ClientTLSListen: c.ClientTLSListen, Founders: c.Cluster, Installation: c.Installation, RestoreTo: c.RestoreTo}
 }
 
 // answerInquiries makes the node answer on its port for peers, also while it loads.

@@ -42,6 +42,7 @@ type Config struct {
 	ClientAdvertise    string
 	ClientTLSAdvertise string
 
+	ClientListen, ClientTLSListen           string
 	SentinelAdvertise, SentinelTLSAdvertise string
 
 	PeerTLS                transport.TLSMode
@@ -88,6 +89,9 @@ type Config struct {
 
 	listenLate bool // RaftListen is the default, which a single node does not open
 
+	existing  bool   // see datadir.Options
+	clusterID uint64 // see datadir.Options
+
 	snapshotBurstBytes int64 // see raftnode.Config
 }
 
@@ -103,7 +107,7 @@ const (
 
 // dirOptions says which node is expected in the data directory.
 func (c Config) dirOptions() datadir.Options {
-	return datadir.Options{Root: c.DataDir, NodeID: c.ID, Cluster: c.Cluster}
+	return datadir.Options{Root: c.DataDir, NodeID: c.ID, Cluster: c.Cluster, Existing: c.existing, ClusterID: c.clusterID}
 }
 
 // closeListener closes RaftListener after a failed start.
@@ -124,15 +128,27 @@ const ticksPerHeartbeat = 2
 
 // Check returns the error that Prepare would find in the configuration. It opens nothing.
 func (c Config) Check() error {
-	_, err := c.withStoredID().withDefaults()
+	_, err := c.forStart()
 	return err
 }
+
+// forStart returns the complete configuration of a starting node. Only the decision to found lets it create a cluster.
+func (c Config) forStart() (Config, error) {
+	if c.onlyJoins() {
+		c.ID, c.Cluster = 0, nil
+	}
+	c.existing = true
+	return c.withStoredID().withDefaults()
+}
+
+func (c Config) onlyJoins() bool { return len(c.Join) > 0 && !c.Founder() }
 
 // withStoredID completes ID and Cluster for a node that was started before, and whose address may have changed since.
 // The data directory identifies the node. Cluster only says where the other nodes may be found.
 func (c Config) withStoredID() Config {
-	id := datadir.NodeIn(cmp.Or(c.DataDir, dataDirDefault))
-	if len(c.Cluster) == 0 || id == 0 || c.ID != 0 && c.ID != id {
+	stored := datadir.IdentityIn(cmp.Or(c.DataDir, dataDirDefault))
+	id := cmp.Or(stored.FounderID, stored.NodeID)
+	if len(c.Cluster) == 0 || id == 0 || c.ID != 0 && c.ID != id && c.ID != stored.NodeID {
 		return c
 	}
 	c.ID = id

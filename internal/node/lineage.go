@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/clock"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
 	"redoubt/raftnode/transport"
@@ -20,7 +21,7 @@ func (c Config) watchLineage(desk *inquiry.Desk) (*lineage.Watch, error) {
 	}
 	cfg := lineage.Config{Location: a.Store, Encrypts: a.Recipients.Encrypts(), Installation: c.Installation, RestoreTo: c.RestoreTo,
 		Founders: append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),
-		Ask:      askForData(desk), Clock: system.clock, Logger: c.Logger.Named("archive")}
+		Ask:      askForData(desk), Clock: clock.Steady(), Logger: c.Logger.Named("archive")}
 	cfg.Recovery, err = c.RecoveryOptions()
 	if err != nil {
 		return nil, err

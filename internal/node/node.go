@@ -99,22 +99,7 @@ var system = platform{
 	group:  raftnode.Open,
 }
 
-// Prepare locks the data directory, which it creates on the first start, and listens for other nodes. Until Load, the node only
-// relays clients to other nodes. It takes no part in Raft, so it votes for nobody and acknowledges nothing.
-func Prepare(cfg Config) (*Node, error) {
-	if err := cfg.reserveFounders(false); err != nil {
-		return nil, errors.Join(err, cfg.closeListener())
-	}
-	cfg, err := cfg.withStoredID().withDefaults()
-	if err != nil {
-		return nil, err
-	}
-	if cfg.Learner && !datadir.HasData(cfg.DataDir) {
-		return nil, errors.Join(errLearnerFounds, cfg.closeListener())
-	}
-	return prepareOn(system, cfg)
-}
-
+// prepareOn opens the data directory, and creates the parts that a node has before Load.
 func prepareOn(p platform, cfg Config) (*Node, error) {
 	table, err := command.NewTable(cfg.Commands...)
 	if err != nil {

@@ -2,14 +2,11 @@ package node
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"redoubt/internal/await"
 	"redoubt/raftnode"
 )
-
-var errLearnerFounds = errors.New("a learner can't found a cluster: start the node with redoubt.Join")
 
 func (n *Node) isLearner() bool {
 	return slices.ContainsFunc(n.group.Members(), func(m raftnode.Member) bool { return m.ID == n.id.NodeID && m.Learner })

@@ -51,10 +51,14 @@ func FormatCluster(cluster map[uint64]string) string {
 	return strings.Join(parts, ",")
 }
 
-// clusterID derives the id of a new cluster from its founders, so that all of them arrive at the same id without
-// talking to each other.
-func clusterID(cluster map[uint64]string) uint64 {
-	sum := sha256.Sum256([]byte(FormatCluster(cluster)))
+// DerivedClusterID returns the id at which the founders of a cluster arrive without talking to each other. Without an
+// installation, it is the same in all releases.
+func DerivedClusterID(cluster map[uint64]string, installation string) uint64 {
+	name := FormatCluster(cluster)
+	if installation != "" {
+		name += "\n" + installation
+	}
+	sum := sha256.Sum256([]byte(name))
 	return binary.BigEndian.Uint64(sum[:]) | 1 // never 0
 }
 

@@ -61,6 +61,8 @@ type Identity struct {
 	Incarnation uint64 `json:"incarnation"`
 	Cluster     string `json:"cluster"` // Config.Cluster of the first start
 	Initialized bool   `json:"initialized"`
+	// FounderID is the id under which Config.Cluster lists the node, if the cluster has given it another one.
+	FounderID uint64 `json:"founder_id,omitempty"`
 	// Others is set if the cluster has other members, which may remember what this node has lost.
 	Others bool `json:"others,omitempty"`
 	// Restored is set if the node began with the state of another cluster, taken from a backup or from a surviving
@@ -96,10 +98,12 @@ func (id Identity) UpToDate() bool { return id.Initialized && id.Format >= dirFo
 
 // Options say which node is expected in a directory.
 type Options struct {
-	Root    string
-	NodeID  uint64
-	Cluster map[uint64]string // the founders; empty for a single node and for one that has joined
-	Joining bool              // a cluster has yet to assign the node its id
+	Root      string
+	NodeID    uint64
+	Cluster   map[uint64]string // the founders; empty for a single node and for one that has joined
+	Joining   bool              // a cluster has yet to assign the node its id
+	Existing  bool              // the directory must have an identity
+	ClusterID uint64            // for a new identity; 0: derived from Cluster, or random without one
 }
 
 // Dir is an open data directory.
@@ -123,12 +127,15 @@ func Check(fs vfs.FS, root string) error {
 }
 
 // NodeIn returns the id of the node that a directory belongs to, or 0 if it has none yet.
-func NodeIn(dir string) uint64 {
+func NodeIn(dir string) uint64 { return IdentityIn(dir).NodeID }
+
+// IdentityIn returns the identity of a directory on which a node has started, or else zero.
+func IdentityIn(dir string) Identity {
 	d := Dir{fs: vfs.Default, root: dir}
 	if d.ReadIdentity() != nil || !d.id.Initialized {
-		return 0
+		return Identity{}
 	}
-	return d.id.NodeID
+	return d.id
 }
 
 // Open locks the directory, creates it if it is missing, and reads or creates its identity.
@@ -209,18 +216,15 @@ func (d *Dir) identify(opts Options) error {
 	if err := d.ReadIdentity(); err != nil {
 		return err
 	}
-	if d.id.NodeID == 0 {
-		if opts.Joining {
-			return nil
-		}
-		return fmt.Errorf("data directory %s is of a node that has not finished joining a cluster: start it with redoubt.Join", d.root)
+	if opts.Joining {
+		return nil
 	}
 	given := len(opts.Cluster) > 0
 	switch {
-	case d.id.NodeID != opts.NodeID && (given || opts.NodeID != 1):
+	case d.id.NodeID != opts.NodeID && d.id.FounderID != opts.NodeID && (given || opts.NodeID != 1):
 		return fmt.Errorf("data directory %s belongs to node %d, not to node %d: choose the directory of this node, or leave "+
 			"Config.ID and Config.Cluster out", d.root, d.id.NodeID, opts.NodeID)
-	case given && !d.id.Initialized && d.id.Cluster != FormatCluster(opts.Cluster):
+	case given && !d.id.Initialized && d.id.Members == nil && d.id.Cluster != FormatCluster(opts.Cluster):
 		return fmt.Errorf("data directory %s was begun for the cluster %q, not for %q, and has no data yet: remove it",
 			d.root, d.id.Cluster, FormatCluster(opts.Cluster))
 	case len(opts.Cluster) > 1 && !d.HasPeers():
@@ -252,13 +256,18 @@ func (d *Dir) create(opts Options) error {
 	if err := d.checkUnused(); err != nil {
 		return err
 	}
+	if opts.Existing {
+		return fmt.Errorf("%s is missing, and nothing was founded: start the node again", d.Path(identityFile))
+	}
 	d.id = Identity{Format: dirFormat, NodeID: opts.NodeID, Incarnation: d.rand() | 1, Cluster: FormatCluster(opts.Cluster)}
 	d.id.Others = len(opts.Cluster) > 1
 	switch {
 	case opts.Joining: // the cluster will give it an id
 		d.id.NodeID = 0
+	case opts.ClusterID != 0:
+		d.id.ClusterID = opts.ClusterID
 	case len(opts.Cluster) > 0:
-		d.id.ClusterID = clusterID(opts.Cluster)
+		d.id.ClusterID = DerivedClusterID(opts.Cluster, "")
 	default:
 		d.id.ClusterID = d.rand() | 1
 	}

@@ -46,7 +46,11 @@ func (d *Dir) storedIdentity() Identity {
 func (d *Dir) readSuccession() (succession, error) {
 	var s succession
 	err := d.readJSON(successionFile, &s)
-	present := d.storedIdentity().Incarnation
+	stored := d.storedIdentity()
+	present := stored.Incarnation
+	if s.Next == nil && present != 0 && stored.NodeID == 0 { // a node of an earlier release has not finished joining
+		return succession{Incarnation: present, Predecessor: present}, err
+	}
 	if s.Next == nil && present != 0 && present != s.Predecessor {
 		return succession{}, err
 	}
@@ -70,9 +74,34 @@ func (d *Dir) PendingIncarnation() (uint64, error) {
 // HasPendingIncarnation reports whether the node has asked for a place that it has not taken.
 func (d *Dir) HasPendingIncarnation() bool { return !d.Missing(successionFile) }
 
-// TakePlace makes the directory that of the member with the pending incarnation. members must be committed. It returns
+// Place is a place in a cluster.
+type Place struct {
+	Members []byte // a committed membership
+	Vacant  uint64 // the member to become, if Members does not have the pending incarnation yet
+	Hold    *Hold  // see Identity
+
+	Founders  map[uint64]string // from the settings of the node
+	FounderID uint64            // the id of the node in Founders, or 0
+}
+
+// identity returns the identity of the node that takes the place.
+func (p Place) identity(incarnation uint64) (id *Identity, err error) {
+	id = &Identity{Format: dirFormat, NodeID: p.Vacant, Incarnation: incarnation, Cluster: FormatCluster(p.Founders), Others: true,
+		Members: p.Members, Hold: p.Hold}
+	if p.Vacant != 0 {
+		id.ClusterID, err = raftnode.StateCluster(p.Members)
+	} else {
+		id.ClusterID, id.NodeID, err = raftnode.FindMember(p.Members, incarnation)
+	}
+	if p.FounderID != id.NodeID {
+		id.FounderID = p.FounderID
+	}
+	return id, err
+}
+
+// TakePlace makes the directory that of the member with the pending incarnation. It returns
 // the path at which the old content was set aside, or "" if there was none.
-func (d *Dir) TakePlace(members []byte, founders map[uint64]string, now time.Time) (setAside string, err error) {
+func (d *Dir) TakePlace(place Place, now time.Time) (setAside string, err error) {
 	s, err := d.readSuccession()
 	if err != nil {
 		return "", err
@@ -80,12 +109,11 @@ func (d *Dir) TakePlace(members []byte, founders map[uint64]string, now time.Tim
 	if s.Incarnation == 0 {
 		return "", fmt.Errorf("%s is missing", d.Path(successionFile))
 	}
-	s.Next = &Identity{Format: dirFormat, Incarnation: s.Incarnation, Cluster: FormatCluster(founders), Others: true,
-		Members: members, ArchiveDir: d.storedIdentity().ArchiveDir}
-	s.Next.ClusterID, s.Next.NodeID, err = raftnode.FindMember(members, s.Incarnation)
+	s.Next, err = place.identity(s.Incarnation)
 	if err != nil {
 		return "", err
 	}
+	s.Next.ArchiveDir = d.storedIdentity().ArchiveDir
 	if s.SetAside, err = d.chooseSetAside(now); err != nil {
 		return "", err
 	}

@@ -67,7 +67,7 @@ func takePlace(t *testing.T, d *Dir) (setAside string) {
 	succeed(t, err)
 	members, err := raftnode.InitialMembership(7, []raftnode.Member{{ID: 1, RaftAddr: "a:1", Incarnation: incarnation}, {ID: 2, RaftAddr: "b:1"}})
 	succeed(t, err)
-	setAside, err = d.TakePlace(members, twoFounders, time.Unix(0, 0))
+	setAside, err = d.TakePlace(Place{Members: members, Founders: twoFounders}, time.Unix(0, 0))
 	succeed(t, err)
 	return setAside
 }

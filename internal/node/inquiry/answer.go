@@ -57,6 +57,10 @@ type Answer struct {
 	Installation  string            `json:"installation,omitempty"`
 	RestoreTo     time.Time         `json:"restore_to,omitzero"`
 
+	// Where it listens for clients. The advertised addresses may be meant for another network.
+	ClientListen    string `json:"client_listen,omitempty"`
+	ClientTLSListen string `json:"client_tls_listen,omitempty"`
+
 	// The identity of its data directory.
 	NodeID      uint64        `json:"node_id,omitempty"`
 	Incarnation uint64        `json:"incarnation,omitempty"`

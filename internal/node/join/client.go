@@ -16,9 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"go.uber.org/zap"
-
-	"redoubt/internal/await"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
@@ -26,8 +23,6 @@ import (
 )
 
 const (
-	// retryMin and retryMax bound the exponential backoff between attempts to join.
-	retryMin, retryMax = 100 * time.Millisecond, 3 * time.Second
 	// dialTimeout bounds the time to connect to one address.
 	dialTimeout = 2 * time.Second
 	// replyMax limits the size of a reply, which is a list of members, in bytes.
@@ -47,27 +42,17 @@ type Client struct {
 	User, Password string
 	Secrets        *wire.Secrets // nil: the cluster has no secret
 	Timeout        time.Duration // for one attempt at one address
-	Logger         *zap.Logger
 }
 
-// Join asks the nodes at seeds, which are client addresses, until one of them admits the incarnation or ctx ends. A host
-// name may resolve to several addresses. adopt receives the encoded membership; if it fails, Join tries again.
-func (c *Client) Join(ctx context.Context, seeds []string, incarnation uint64, adopt func(members []byte) error) error {
-	ask := func(request []string) ([]byte, error) { return c.Ask(ctx, seeds, request) }
-	for backoff := retryMin; ; backoff = min(2*backoff, retryMax) {
-		members, err := c.offerVersions(incarnation, ask)
-		if err == nil {
-			if err = adopt(members); err == nil {
-				return nil
-			}
-		}
-		if ctx.Err() == nil {
-			c.Logger.Warn("not joined yet", zap.Error(err), zap.Duration("retry in", backoff))
-		}
-		if !await.Sleep(ctx, backoff) {
-			return fmt.Errorf("not joined: %w", err)
-		}
+// Join asks each address of the seeds, which are client addresses, to admit the incarnation as a new member. It returns the
+// encoded membership. After an error the admission may still happen, so the next attempt must have the same incarnation.
+func (c *Client) Join(ctx context.Context, seeds []string, incarnation uint64) ([]byte, error) {
+	members, err := c.offerVersions(incarnation, func(request []string) ([]byte, error) { return c.Ask(ctx, seeds, request) })
+	if err != nil {
+		return nil, err
 	}
+	_, _, err = raftnode.FindMember(members, incarnation)
+	return members, err
 }
 
 // request returns the arguments of RAFT JOIN.

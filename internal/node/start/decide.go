@@ -64,6 +64,8 @@ func (f Facts) enter(witness *Peer) Decision {
 	switch {
 	case f.Dir.ClusterID != 0 && f.Dir.ClusterID != witness.ClusterID:
 		return refuse(OtherCluster, witness)
+	case witness.Differs && s.FounderID != 0 && !s.SelfHeal:
+		return refuse(NotListed, witness)
 	case witness.Differs:
 		return wait(PeerDiffers, witness)
 	case s.FounderID == 0 && !s.SelfHeal: // the leader refuses the address of a member

@@ -70,7 +70,8 @@ const (
 	Removed      Reason = "{peer} reports that this node was removed"
 	Stale        Reason = "{peer} reports that another data directory has taken the place of this one"
 	OtherCluster Reason = "the data directory belongs to another cluster than {peer}, and is left as it is"
-	NotListed    Reason = "nothing was founded: {peer} has a cluster already. Start this node with redoubt.Join and without Config.Cluster"
+	NotListed    Reason = "nothing was founded: {peer} has a cluster already. To enter it, start this node with redoubt.Join " +
+		"and without Config.Cluster"
 	OnlyCopy     Reason = "the data directory has held a cluster, and there is no other node to get its data from"
 	LearnerAlone Reason = "a learner can't found a cluster: start the node with redoubt.Join"
 )

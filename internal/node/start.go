@@ -1,0 +1,238 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/join"
+	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/oneline"
+	"redoubt/internal/node/start"
+	"redoubt/raftnode"
+	"redoubt/raftnode/transport"
+)
+
+const (
+	// startPauseMin and startPauseMax bound the pause between two decisions, which grows while the reason to wait stays the same.
+	startPauseMin, startPauseMax = 50 * time.Millisecond, 500 * time.Millisecond
+	// startReminder is how often an unchanged reason to wait is logged.
+	startReminder = time.Minute
+)
+
+// Prepare decides how the node starts, locks the data directory, and listens for other nodes. Until Load, the node only relays
+// clients to other nodes. It takes no part in Raft, so it votes for nobody and acknowledges nothing.
+//
+// A founder that is not strict waits for RequestTimeout at most, and then returns what it waits for as an error.
+func Prepare(cfg Config) (*Node, error) {
+	s, err := newStarter(cfg)
+	if err != nil {
+		return nil, errors.Join(err, cfg.closeListener())
+	}
+	s.impatient = !s.settings.Strict() && s.settings.FounderID != 0
+	return s.prepare(context.Background())
+}
+
+// PrepareContext is Prepare for a node that waits until ctx ends.
+func PrepareContext(ctx context.Context, cfg Config) (*Node, error) {
+	s, err := newStarter(cfg)
+	if err != nil {
+		return nil, errors.Join(err, cfg.closeListener())
+	}
+	return s.prepare(ctx)
+}
+
+// Join creates the data directory of a node that joins the cluster at seeds, which are client addresses. It opens no port.
+func Join(ctx context.Context, cfg Config, seeds []string) error {
+	cfg.RaftAdvertise = cmp.Or(cfg.RaftAdvertise, cfg.Cluster[cfg.ID])
+	cfg.ID, cfg.Cluster, cfg.Join = 0, nil, seeds
+	s, err := newStarter(cfg)
+	if err != nil {
+		return err
+	}
+	s.settings.FounderID = 0 // even without seeds
+	if !s.needsAnswers() {
+		return nil
+	}
+	s.cfg.RaftListener = newLateListener(defaultRaftListen)
+	peers, err := listenTCP(s.cfg)
+	if err != nil {
+		return err
+	}
+	err = s.run(ctx, peers)
+	return errors.Join(err, peers.Close())
+}
+
+// starter gathers facts, calls start.Decide and acts, until the node has a data directory to run on.
+type starter struct {
+	given     Config // as the program has passed it
+	cfg       Config // with the defaults
+	settings  start.Settings
+	impatient bool
+	began     time.Time
+
+	desk    *inquiry.Desk
+	client  *join.Client
+	survey  *survey
+	lineage *lineage.Watch
+
+	found     datadir.Findings
+	history   lineage.Facts
+	archive   start.Archive // the verdict on history
+	newID     uint64        // see start.Facts
+	announced uint64
+
+	waitsFor string
+	loggedAt time.Time
+}
+
+// notYet is the reason why a decision has not ended the start.
+type notYet struct{ error }
+
+func newStarter(given Config) (*starter, error) {
+	if err := given.reserveFounders(false); err != nil {
+		return nil, err
+	}
+	cfg, err := given.forStart()
+	if err != nil {
+		return nil, err
+	}
+	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: system.rand() | 1}
+	s.settings = start.Settings{HasSeeds: len(cfg.Join) > 0, Learner: cfg.Learner, SelfHeal: cfg.SelfHeal, Restore: !cfg.RestoreTo.IsZero()}
+	if !given.onlyJoins() {
+		s.settings.FounderID = cfg.ID
+	}
+	if !s.settings.Strict() && len(cfg.Cluster) > 0 {
+		s.newID = datadir.DerivedClusterID(cfg.Cluster, cfg.Installation)
+	}
+	return s, nil
+}
+
+func (s *starter) prepare(ctx context.Context) (*Node, error) {
+	if !s.needsAnswers() {
+		return prepareOn(system, s.cfg)
+	}
+	peers, err := listen(system, &s.cfg, len(s.cfg.Cluster) > 1 || s.settings.HasSeeds || s.found.Identity.Others)
+	if err != nil {
+		return nil, oneline.Error(errors.Join(fmt.Errorf("listen for peers: %w", err), s.cfg.closeListener()))
+	}
+	s.cfg.listenLate = false
+	p := system
+	p.listen = func(Config) (raftnode.Transport, error) { return peers, nil }
+	var n *Node
+	err = s.run(ctx, peers)
+	if err == nil {
+		n, err = prepareOn(p, s.cfg)
+	}
+	if err != nil {
+		_ = peers.Close() // prepareOn may have closed the listener
+	}
+	return n, oneline.Error(err)
+}
+
+// needsAnswers inspects the directory. If that fails, opening the directory reports the cause.
+func (s *starter) needsAnswers() bool {
+	var err error
+	s.found, err = datadir.Inspect(system.fs, s.cfg.DataDir)
+	if s.given.onlyJoins() && s.found.Identity.RestoredAlone() {
+		// This is no error, because the pods of a StatefulSet have the same flags, including the one that was restored.
+		s.cfg.Logger.Warn("this node joins no cluster: it was restored, and is the only member of a cluster of its own. "+
+			"Restore only one node, and start the others on empty directories", zap.Strings("join", s.cfg.Join))
+	}
+	return err == nil && start.NeedsAnswers(directoryFacts(s.found), s.settings)
+}
+
+// run returns nil when the data directory is ready to be opened.
+func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
+	if err := s.openDesk(peers.(*transport.TCP)); err != nil {
+		return err
+	}
+	for pause := startPauseMin; ; pause = min(2*pause, startPauseMax) {
+		err := s.step(ctx)
+		why, waits := errors.AsType[notYet](err)
+		if !waits {
+			return err
+		}
+		if ctx.Err() == nil {
+			s.report(why.error)
+		}
+		if s.announced != 0 {
+			pause = startPauseMin
+		}
+		if s.impatient && time.Since(s.began) > s.cfg.RequestTimeout {
+			return fmt.Errorf("nothing was founded: %w", why.error)
+		}
+		if !await.Sleep(ctx, pause) {
+			return fmt.Errorf("not started (%w): %s", context.Cause(ctx), s.waitsFor)
+		}
+	}
+}
+
+func (s *starter) openDesk(peers *transport.TCP) (err error) {
+	s.settings.Addr = s.cfg.RaftAdvertise
+	s.waitsFor = "the node asks the other nodes and its archive"
+	s.client, err = s.cfg.joinClient()
+	if err != nil {
+		return err
+	}
+	s.desk = inquiry.NewDesk(peers, s.cfg.Secrets, s.answer())
+	s.survey = newSurvey(&s.cfg, s.settings, s.desk, s.client)
+	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
+	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
+	s.lineage, err = s.cfg.watchLineage(s.desk)
+	return err
+}
+
+// step makes one decision and acts on it.
+func (s *starter) step(ctx context.Context) error {
+	facts, err := s.gather(ctx)
+	if err != nil {
+		return err
+	}
+	if ctx.Err() != nil { // silence means nothing now
+		return notYet{ctx.Err()}
+	}
+	d := start.Decide(facts)
+	s.announced = d.ClusterID
+	s.desk.Set(s.answer())
+	return s.act(ctx, d)
+}
+
+// answer returns what the node tells others while it starts.
+func (s *starter) answer() inquiry.Answer {
+	a := s.cfg.answer(inquiry.Empty)
+	a.Waiting = s.waitsFor
+	a.Archive = archiveNames[s.archive]
+	switch dir := directoryFacts(s.found); {
+	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0:
+		a.State = inquiry.Bad
+	case s.announced != 0:
+		a.State = inquiry.Unborn
+		a.ClusterID = s.announced
+	}
+	return a
+}
+
+// report publishes what the node waits for.
+func (s *starter) report(why error) {
+	if why.Error() == s.waitsFor && time.Since(s.loggedAt) < startReminder {
+		return
+	}
+	s.waitsFor = why.Error()
+	s.loggedAt = time.Now()
+	s.desk.Set(s.answer())
+	message := "waiting to start"
+	if s.settings.FounderID == 0 {
+		message = "not joined yet"
+	}
+	s.cfg.Logger.Warn(message, zap.Error(why))
+}

@@ -1,0 +1,195 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/command"
+	"redoubt/internal/healing"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/join"
+	"redoubt/internal/node/start"
+	"redoubt/raftnode"
+)
+
+// act returns nil if the data directory is ready to be opened, and notYet if the node has to decide again.
+func (s *starter) act(ctx context.Context, d start.Decision) error {
+	switch d.Action {
+	case start.Resume: // the directory may have been restored while the node waited
+		return s.given.reserveFounders(d.Alone)
+	case start.Found:
+		s.cfg.existing = false
+		s.cfg.clusterID = d.ClusterID
+		return nil
+	case start.Join, start.TakePlace:
+		return s.enter(ctx, d)
+	case start.Restore:
+		return s.restore(ctx)
+	case start.Wait:
+		return notYet{s.explain(d)}
+	}
+	return s.refusal(d)
+}
+
+func (s *starter) restore(ctx context.Context) error {
+	s.report(errors.New("this node restores the archive: " + s.history.Why))
+	busy := s.answer()
+	busy.State = inquiry.Loading
+	s.desk.Set(busy)
+	if err := s.lineage.Restore(ctx); err != nil {
+		return notYet{err}
+	}
+	return s.given.reserveFounders(false)
+}
+
+// enter stores a new incarnation, has the cluster admit it, and only then sets the old content of the directory aside.
+func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
+	if d.Admission == start.ByLeader {
+		if err := datadir.CheckRoom(system.fs, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
+			return notYet{err}
+		}
+	}
+	dir, err := datadir.Lock(system.fs, system.rand, s.cfg.DataDir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(dir.Close(), err) }()
+	locked, err := datadir.Inspect(system.fs, s.cfg.DataDir)
+	if err != nil {
+		return err
+	}
+	if directoryFacts(locked) != directoryFacts(s.found) {
+		return notYet{errors.New("another process has changed the data directory")}
+	}
+	incarnation, err := dir.PendingIncarnation()
+	if err != nil {
+		return err
+	}
+	place := datadir.Place{Founders: s.cfg.Cluster, FounderID: s.settings.FounderID, Hold: s.survey.answerOf(d.Peer).Hold}
+	if d.Admission == start.Vacant {
+		place.Vacant = d.Member.ID
+	}
+	place.Members, err = s.admission(ctx, d, incarnation)
+	if err != nil {
+		return err
+	}
+	setAside, err := dir.TakePlace(place, system.wall())
+	if err != nil {
+		return err
+	}
+	if setAside != "" {
+		s.cfg.Logger.Warn("the content of the data directory was set aside", zap.String("path", setAside), zap.Error(s.found.Damage))
+	}
+	message := "joined"
+	if d.Action == start.TakePlace {
+		message = "took the place of a member"
+	}
+	s.cfg.Logger.Info(message, zap.Uint64("id", dir.Identity().NodeID), zap.String("cluster", hex(dir.Identity().ClusterID)))
+	return nil
+}
+
+// admission returns a committed membership in which the incarnation has a place.
+func (s *starter) admission(ctx context.Context, d start.Decision, incarnation uint64) (members []byte, err error) {
+	witness := s.survey.answerOf(d.Peer)
+	seeds := s.survey.seeds(d.Peer)
+	switch {
+	case d.Admission == start.Committed, d.Admission == start.Vacant:
+		return witness.Membership, nil
+	case d.Admission == start.ByOperator:
+		lost := &raftnode.WipedError{NodeID: d.Member.ID, Incarnation: incarnation, Peer: witness.NodeID,
+			Detail: "it was known with another data directory"}
+		if !s.settings.SelfHeal {
+			return nil, lost
+		}
+		err = fmt.Errorf("the cluster version is too low for healing: send RAFT REPLACE %d %016x to another node", d.Member.ID, incarnation)
+	case d.Admission == start.ByLeader:
+		claim := healing.Claim{Cluster: witness.ClusterID, Member: d.Member.ID, Old: d.Member.Incarnation, Cause: s.cause()}
+		members, err = s.client.Claim(ctx, seeds, incarnation, claim)
+	case s.settings.SelfHeal:
+		members, err = s.client.Claim(ctx, seeds, incarnation, healing.Claim{Cluster: witness.ClusterID, Member: s.settings.FounderID})
+	default:
+		members, err = s.client.Join(ctx, seeds, incarnation)
+	}
+	refused, isRefused := errors.AsType[*healing.Refusal](err)
+	switch {
+	case err == nil:
+		return members, nil
+	case isRefused && refused.Reason == healing.Removed:
+		return nil, s.removal(d)
+	case isRefused && refused.IsFinal():
+		return nil, refused
+	}
+	return nil, notYet{fmt.Errorf("the cluster has yet to admit this node: %w", err)}
+}
+
+func (s *starter) cause() healing.Cause {
+	switch {
+	case s.found.Corrupt:
+		return healing.Corrupt
+	case s.found.Damage != nil:
+		return healing.Damaged
+	}
+	return healing.Lost
+}
+
+// explain returns the reason of a decision, with the details that the facts omit.
+func (s *starter) explain(d start.Decision) error {
+	a := s.survey.answerOf(d.Peer)
+	text := strings.ReplaceAll(string(d.Reason), "{peer}", a.Addr)
+	switch {
+	case d.Reason == start.ArchiveObjects:
+		text = cmp.Or(s.history.Why, text)
+	case a.Err != nil:
+		text = fmt.Sprintf("%s (%s is %s: %v)", text, a.Addr, a.State, a.Err)
+	case d.Reason == start.NotFirst && s.settings.Restore:
+		text += ". " + s.history.Why
+	}
+	if s.found.Damage != nil {
+		text = fmt.Sprintf("%v; %s", s.found.Damage, text)
+	}
+	return errors.New(text)
+}
+
+func (s *starter) refusal(d start.Decision) error {
+	id := s.found.Identity
+	switch {
+	case d.Reason == start.Removed:
+		return s.removal(d)
+	case d.Reason == start.Stale:
+		return &raftnode.CopyError{NodeID: id.NodeID, Detail: s.explain(d).Error()}
+	case d.Reason == start.OnlyCopy && s.found.Damage != nil:
+		return s.found.Damage
+	}
+	return s.explain(d)
+}
+
+func (s *starter) removal(d start.Decision) error {
+	witness := s.survey.answerOf(d.Peer)
+	err := &raftnode.RemovedError{NodeID: cmp.Or(s.found.Identity.NodeID, s.settings.FounderID),
+		Detail: fmt.Sprintf("as reported by node %d", witness.NodeID)}
+	roster, _ := raftnode.DecodeRoster(witness.Membership) // only the advice depends on it
+	removal, isBarred := roster.Ledger.FindRemoval(err.NodeID, s.settings.Addr)
+	if isBarred && s.settings.SelfHeal {
+		err.NodeID = removal.ID
+		err.Detail += ", and is refused until RAFT READMIT " + removal.RaftAddr
+	}
+	return err
+}
+
+// joinClient returns the client with which the node asks at client addresses.
+func (c Config) joinClient() (*join.Client, error) {
+	table, err := command.NewTable(c.Commands...)
+	if err != nil {
+		return nil, err
+	}
+	commands, err := commandSetOf(table, c.CommandSet).encode()
+	return &join.Client{RaftAddr: c.RaftAdvertise, ClientAddr: c.ClientAdvertise, Commands: commands, TLS: c.JoinTLS,
+		User: c.JoinUser, Password: c.JoinPassword, Secrets: c.Secrets, Timeout: c.ElectionTimeout + c.RequestTimeout,
+		VersionLimit: c.MaxClusterVersion, Learner: c.Learner}, err
+}

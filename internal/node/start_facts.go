@@ -1,0 +1,100 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/start"
+)
+
+const (
+	// callersWait is how long the first strict founder listens for members of an earlier cluster, which dial every second.
+	callersWait = 1500 * time.Millisecond
+	// resumeWait is how long a node that could resume waits for something better, in addition to the time of an election.
+	resumeWait = 5 * time.Second
+	// briefLook bounds the wait for an archive whose silence does not keep the node from founding.
+	briefLook = 2 * time.Second
+)
+
+// archiveNames are the values of inquiry.Answer.Archive.
+var archiveNames = []string{
+	start.ArchiveUnknown: "", start.ArchiveClean: "clean", start.ArchiveUsed: "used", start.ArchiveRestorable: "restorable",
+}
+
+// gather returns the facts for one decision. It writes nothing.
+func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
+	s.found, err = datadir.Inspect(system.fs, s.cfg.DataDir)
+	if err != nil {
+		return f, err
+	}
+	waited := time.Since(s.began)
+	f = start.Facts{Dir: directoryFacts(s.found), Settings: s.settings, NewClusterID: s.newID, Announced: s.announced}
+	f.Listened = waited > callersWait
+	f.Overdue = s.impatient || waited > resumeWait+2*s.cfg.ElectionTimeout
+	if f.Dir.Condition == start.Restored && s.settings.Strict() {
+		f.Overdue = false
+	}
+	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
+	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
+	if !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
+		s.lookAtArchive(ctx)
+	}
+	f.Archive = s.archive
+	return f, nil
+}
+
+// roundLimit returns for how long the node waits for answers. The limit grows, so that a slow network delays a start but does
+// not prevent it.
+func (s *starter) roundLimit(waited time.Duration) time.Duration {
+	first := time.Second
+	switch {
+	case s.settings.Strict():
+	case s.settings.HasSeeds: // the first round may be the only one
+		first = 3 * time.Second
+	case s.given.RaftListener != nil: // the program may hold the ports of nodes that it opens next
+		first = 100 * time.Millisecond
+	}
+	return min(first+waited/4, 5*time.Second)
+}
+
+func (s *starter) lookAtArchive(ctx context.Context) {
+	if !s.settings.Strict() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, briefLook)
+		defer cancel()
+	}
+	s.history = s.lineage.Look(ctx)
+	switch {
+	case s.history.Moment == lineage.Restorable:
+		s.archive = start.ArchiveRestorable
+	case s.history.State == lineage.None, s.history.State == lineage.Clean:
+		s.archive = start.ArchiveClean
+	case s.history.State == lineage.History, s.archive == start.ArchiveUsed: // an outage does not undo history
+		s.archive = start.ArchiveUsed
+	default:
+		s.archive = start.ArchiveUnknown
+	}
+}
+
+func directoryFacts(found datadir.Findings) start.Directory {
+	id := found.Identity
+	dir := start.Directory{ClusterID: id.ClusterID, NodeID: id.NodeID, Incarnation: id.Incarnation, Pending: found.Pending}
+	switch {
+	case found.Condition == datadir.Suspect:
+		dir.Condition = start.Suspect
+	case found.Condition == datadir.Damaged:
+		dir.Condition = start.Damaged
+	case found.Condition == datadir.OnlySetAside:
+		dir.Condition = start.SetAside
+	case id.NodeID == 0:
+		return start.Directory{Condition: start.Empty, Pending: found.Pending}
+	case id.RestoredJointly():
+		dir.Condition = start.Restored
+	default:
+		dir.Condition = start.Sound
+	}
+	return dir
+}

@@ -1,0 +1,201 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"redoubt/internal/gate"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/join"
+	"redoubt/internal/node/start"
+	"redoubt/raftnode"
+)
+
+// survey asks all addresses that a starting node knows, and turns their answers into facts.
+type survey struct {
+	cfg      *Config
+	settings start.Settings
+	desk     *inquiry.Desk
+	client   *join.Client
+
+	known   []string        // the Raft addresses of founders, and of members that the directory or an answer has named
+	hadData map[string]bool // by address: the last answer showed a cluster, which later silence does not undo
+
+	// The last round. Both slices have the same order.
+	answers []inquiry.Answer
+	peers   []start.Peer
+}
+
+func newSurvey(cfg *Config, settings start.Settings, desk *inquiry.Desk, client *join.Client) *survey {
+	return &survey{cfg: cfg, settings: settings, desk: desk, client: client, hadData: map[string]bool{}}
+}
+
+// add makes later rounds ask these Raft addresses. A node that can only join needs nothing but its seeds.
+func (v *survey) add(addrs ...string) {
+	if v.settings.FounderID == 0 && !v.settings.SelfHeal {
+		return
+	}
+	for _, addr := range addrs {
+		isOwn := addr == v.cfg.RaftAdvertise || addr == v.cfg.Cluster[v.settings.FounderID]
+		if !isOwn && !slices.Contains(v.known, addr) {
+			v.known = append(v.known, addr)
+		}
+	}
+}
+
+// ask also asks the members that the answers name, because the leader has the newest membership.
+func (v *survey) ask(ctx context.Context, limit time.Duration) []start.Peer {
+	v.round(ctx, limit)
+	before := len(v.known)
+	for _, p := range v.peers {
+		isOurs := slices.ContainsFunc(p.View.Members, v.isSelf)
+		for _, m := range p.View.Members {
+			if isOurs {
+				v.add(m.Addr)
+			}
+		}
+	}
+	if len(v.known) > before {
+		v.round(ctx, limit)
+	}
+	return v.peers
+}
+
+func (v *survey) isSelf(m start.Member) bool { return m.Addr == v.settings.Addr }
+
+func (v *survey) round(ctx context.Context, limit time.Duration) {
+	r := inquiry.Round{Raft: slices.Clone(v.known), Client: v.client, Limit: limit}
+	r.Clients = slices.DeleteFunc(slices.Clone(v.cfg.Join), func(addr string) bool { return addr == v.cfg.ClientAdvertise })
+	called := map[string]bool{}
+	for _, h := range v.desk.Callers() {
+		if inquiry.StateOf(h) == inquiry.Unborn || v.settings.FounderID == 0 {
+			continue
+		}
+		called[h.Addr] = true
+		if !slices.Contains(r.Raft, h.Addr) {
+			r.Raft = append(r.Raft, h.Addr)
+		}
+	}
+	v.answers = slices.DeleteFunc(v.desk.Ask(ctx, r), func(a inquiry.Answer) bool { return a.Self })
+	v.peers = make([]start.Peer, len(v.answers))
+	hasData := map[string]bool{}
+	for i, a := range v.answers {
+		p := v.describe(a)
+		isSilent := p.State == start.Absent || p.State == start.Unclear
+		// A caller may have dialled an address that has changed hands. It speaks for this node's cluster only if it lists this node.
+		isStranger := !p.Seed && !slices.Contains(v.known, a.Addr) && !slices.ContainsFunc(p.View.Members, v.isSelf)
+		remembers := v.settings.FounderID != 0 && (v.hadData[a.Addr] || called[a.Addr])
+		if isSilent && remembers || isStranger && p.State != start.Blank {
+			p = start.Peer{Addr: p.Addr, FounderID: p.FounderID, Seed: p.Seed, State: start.HasData}
+		}
+		hasData[a.Addr] = hasData[a.Addr] || p.State == start.HasData || p.State == start.Running
+		v.peers[i] = p
+	}
+	v.hadData = hasData
+}
+
+var peerStates = map[inquiry.State]start.State{
+	inquiry.Absent: start.Absent, inquiry.Unreachable: start.Absent, inquiry.Silent: start.Unclear, inquiry.Unclear: start.Unclear,
+	inquiry.Earlier: start.Earlier, inquiry.Empty: start.Blank, inquiry.Bad: start.HasData, inquiry.Loading: start.HasData,
+	inquiry.Unborn: start.Unborn, inquiry.Member: start.Running,
+}
+
+func (v *survey) describe(a inquiry.Answer) start.Peer {
+	p := start.Peer{Addr: a.Addr, Seed: a.ClientPort, State: peerStates[a.State], ClusterID: a.ClusterID, Parent: a.Parent,
+		Met: slices.Collect(maps.Keys(a.Met)), Archive: start.Archive(max(slices.Index(archiveNames, a.Archive), 0))}
+	for id, addr := range v.cfg.Cluster {
+		if addr == a.Addr && !a.ClientPort {
+			p.FounderID = id
+		}
+	}
+	switch {
+	case a.Old && p.State != start.Unclear:
+		p.State = start.Earlier
+	case p.State == start.Running:
+		view, err := v.view(a)
+		if err != nil { // the cluster may have a newer version than this build
+			p.State = start.Unclear
+			if v.settings.FounderID != 0 {
+				p.State = start.HasData
+			}
+		}
+		p.View = view
+		p.Differs = v.isForeign(a, view)
+	default:
+		p.Differs = !maps.Equal(a.Founders, v.cfg.Cluster) || a.Installation != v.cfg.Installation || !a.RestoreTo.Equal(v.cfg.RestoreTo)
+	}
+	return p
+}
+
+// isForeign reports whether a running member belongs to another installation, or to another shard of this one. The settings of
+// a running cluster change node by node, so a mere difference proves nothing.
+func (v *survey) isForeign(a inquiry.Answer, view start.View) bool {
+	if a.Installation != v.cfg.Installation && a.Installation != "" && v.cfg.Installation != "" {
+		return true
+	}
+	if len(a.Founders) == 0 || len(v.cfg.Cluster) == 0 || slices.ContainsFunc(view.Members, v.isSelf) {
+		return false
+	}
+	for id, addr := range a.Founders {
+		if v.cfg.Cluster[id] == addr {
+			return false
+		}
+	}
+	return true
+}
+
+func (v *survey) view(a inquiry.Answer) (start.View, error) {
+	roster, err := raftnode.DecodeRoster(a.Membership)
+	if err != nil {
+		return start.View{}, err
+	}
+	view := start.View{Index: a.Index, LastID: roster.LastID, HasLeader: a.Leader != 0, Heals: roster.Version >= gate.Healing,
+		Bars: roster.Ledger.IsRemoved(v.settings.FounderID, v.settings.Addr)}
+	for _, m := range roster.Members {
+		view.Members = append(view.Members, start.Member{ID: m.ID, Addr: m.RaftAddr, Incarnation: m.Incarnation})
+	}
+	return view, nil
+}
+
+// answerOf returns the answer behind a peer of the last round, or zero if p is nil.
+func (v *survey) answerOf(p *start.Peer) inquiry.Answer {
+	for i := range v.peers {
+		if p == &v.peers[i] {
+			return v.answers[i]
+		}
+	}
+	return inquiry.Answer{}
+}
+
+// seeds returns client addresses of the cluster of a peer. Those that members advertise come last, because they may be meant
+// for another network.
+func (v *survey) seeds(of *start.Peer) []string {
+	if of.State != start.Running {
+		return v.cfg.Join
+	}
+	var given, direct, advertised []string
+	for _, a := range v.answers {
+		listen, advertise := a.ClientListen, a.ClientAddr
+		if v.cfg.JoinTLS != nil {
+			listen, advertise = a.ClientTLSListen, a.ClientTLSAddr
+		}
+		host, _, _ := net.SplitHostPort(a.Addr)
+		_, port, err := net.SplitHostPort(listen)
+		switch {
+		case a.State != inquiry.Member || a.ClusterID != of.ClusterID:
+			continue
+		case a.ClientPort:
+			given = append(given, a.Addr)
+			continue
+		case err == nil:
+			direct = append(direct, net.JoinHostPort(host, port))
+		}
+		if advertise != "" && !slices.Contains(direct, advertise) {
+			advertised = append(advertised, advertise)
+		}
+	}
+	return slices.Compact(slices.Concat(given, direct, advertised))
+}
