@@ -57,7 +57,7 @@ func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*
 	return r, nil
 }
 
-// HasLines reports whether a store has any trace of a line, even if the manifests are lost.
+// HasLines reports whether a store has any trace of a line, even if the manifests are lost or a later request fails.
 func HasLines(ctx context.Context, store objectstore.Store) (bool, error) {
 	ids, err := listLines(ctx, store)
 	return len(ids) > 0, err
@@ -83,7 +83,7 @@ func listLines(ctx context.Context, store objectstore.Store) (ids []ClusterID, _
 		after = ""
 		for o, err := range objects {
 			if err != nil {
-				return nil, err
+				return ids, err
 			}
 			if o.Name >= "g" {
 				break

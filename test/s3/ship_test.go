@@ -332,6 +332,15 @@ func TestOutage(t *testing.T) {
 	}
 }
 
+// foundWithoutArchive gives a node a cluster of its own, which the node would not found beside an archive with a line.
+func foundWithoutArchive(n *nodetest.Process) {
+	n.Args = append(n.Args, "--archive=")
+	n.Start()
+	n.MustDo("SET", "key", "other")
+	n.Kill()
+	n.Args = n.Args[:len(n.Args)-1]
+}
+
 // TestOtherClusters checks that only the cluster of an archive continues it.
 func TestOtherClusters(t *testing.T) {
 	s := newSite(t)
@@ -364,8 +373,11 @@ func TestOtherClusters(t *testing.T) {
 		n.Kill()
 	}
 	before := s.puts.Load()
-	refused(s.single(), "belongs to the unrelated cluster")
+	unrelated := s.single()
+	foundWithoutArchive(unrelated)
+	refused(unrelated, "belongs to the unrelated cluster")
 	n.Args = append(n.Args, "--data-dir", filepath.Join(t.TempDir(), "empty"))
+	foundWithoutArchive(n)
 	refused(n, "founded with the same addresses")
 	if puts := s.puts.Load() - before; puts != 0 {
 		t.Errorf("unrelated clusters have made %d changes", puts)
