@@ -50,6 +50,7 @@ const (
 var binary string
 
 func TestMain(m *testing.M) {
+	nodetest.MostlyWaiting()
 	dir, err := os.MkdirTemp("", "redoubt-test")
 	if err != nil {
 		panic(err)
@@ -60,13 +61,19 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// A pair of age keys that protects nothing but the archives of these tests.
+const (
+	identity  = "AGE-SECRET-KEY-1SFRX9U2TT99DHS267PKGK8ASX93UYQVWKLLJAT3ETWXR2RSL5SAQLGWZU4"
+	recipient = "age1lkfk48drp0cv52axxt59nz4c2wz42t89fyag699alkwg4q2v53gqfhl06c"
+)
+
 // Values that the tests combine. No test connects to the S3 endpoint.
 const (
 	ownSecret = "auth: {password: 'p$(POD): #', clusterSecret: 0123456789abcdef0123456789abcdef}\n"
 	withTLS   = "tls: {clients: {existingSecret: tls, serverName: localhost, authClients: 'yes'}, peers: {existingSecret: tls}}\n"
 	toVolume  = "archive: {existingClaim: shared, keep: 48h}\n"
 	toBucket  = "archive: {url: 's3://bucket/prefix', endpoint: 'http://127.0.0.1:1', region: here, existingSecret: s3,\n" +
-		"  recipient: age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p}\n"
+		"  recipient: " + recipient + "}\n"
 	monitored = "serviceMonitor: {enabled: true, existingSecret: prometheus, labels: {release: prometheus}}\n"
 	placed    = `
 image: {tag: v9, pullSecrets: [{name: registry}]}
@@ -89,7 +96,8 @@ networkPolicy: {from: [{namespaceSelector: {}}]}
 var variants = map[string]string{
 	"defaults":          "",
 	"one node":          "{replicas: 1, founders: 1, networkPolicy: {enabled: false}}",
-	"after a restore":   "founders: 0",
+	"no founders":       "founders: 0",
+	"restore":           "installation: old/shop\narchive: {existingClaim: shared, restoreTo: 2026-01-02T18:00:00Z, identitySecret: age}",
 	"shards":            "shards: 3\n" + monitored,
 	"existing secret":   "auth: {existingSecret: other}\n" + monitored,
 	"archive in volume": ownSecret + toVolume,
@@ -263,6 +271,10 @@ func TestWrongValues(t *testing.T) {
 		"tls: {clients: {authClients: true}}":             "authClients",
 		"serviceMonitor: {enabled: true}":                 "serviceMonitor.existingSecret",
 		"podLabels: {app: other}":                         "podLabels",
+
+		"archive: {existingClaim: a, restoreTo: 1h ago}":                            "restoreTo",
+		"archive: {existingClaim: a, identitySecret: b}":                            "needs archive.restoreTo",
+		"founders: 0\narchive: {existingClaim: a, restoreTo: 2026-01-02T18:00:00Z}": "needs founders",
 	} {
 		if _, err := render(t, "redoubt", values); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want an error about %q", values, err, want)

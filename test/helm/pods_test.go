@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,6 +42,7 @@ func newKubelet(t *testing.T, values string) *kubelet {
 	k.secrets = map[string]map[string]string{
 		"redoubt": auth,
 		"other":   auth,
+		"age":     {"identity": identity},
 		"s3":      {"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"},
 		"tls":     {"tls.crt": k.read(pair.Cert), "tls.key": k.read(pair.Key), "ca.crt": k.read(k.ca.File)},
 	}
@@ -135,13 +137,9 @@ func (k *kubelet) directory(dir string, files map[string]string) string {
 func (k *kubelet) pod(ordinal int) *nodetest.Process {
 	name := k.podName(ordinal)
 	p := nodetest.NewProcess(k.t, binary, ordinal+1, k.address(name, "redis"))
-	p.Args = nil
-	for _, arg := range k.container().Args {
-		p.Args = append(p.Args, k.localize(name, arg))
-	}
 	fields := map[string]string{"metadata.name": name, "metadata.namespace": namespace}
 	var references []string // pairs of $(NAME) and its value
-	for _, variable := range k.container().Env {
+	for _, variable := range append(k.variablesFromMaps(), k.container().Env...) {
 		value := strings.NewReplacer(references...).Replace(variable.Value)
 		switch from := variable.ValueFrom; {
 		case from == nil:
@@ -163,7 +161,44 @@ func (k *kubelet) pod(ordinal int) *nodetest.Process {
 		references = append(references, "$("+variable.Name+")", value)
 		p.Env = append(p.Env, variable.Name+"="+value)
 	}
+	p.Args = nil
+	for _, arg := range k.container().Args {
+		p.Args = append(p.Args, k.localize(name, strings.NewReplacer(references...).Replace(arg)))
+	}
 	return p
+}
+
+// pods prepares the processes of all replicas.
+func (k *kubelet) pods() (pods []*nodetest.Process) {
+	for ordinal := range int(*k.statefulSet().Spec.Replicas) {
+		pods = append(pods, k.pod(ordinal))
+	}
+	return pods
+}
+
+// variablesFromMaps returns the variables that the container takes from ConfigMaps.
+func (k *kubelet) variablesFromMaps() (variables []core.EnvVar) {
+	configMaps := all[*core.ConfigMap](k.release)
+	for _, source := range k.container().EnvFrom {
+		i := slices.IndexFunc(configMaps, func(m *core.ConfigMap) bool { return m.Name == source.ConfigMapRef.Name })
+		if i < 0 {
+			k.t.Fatalf("the release has no ConfigMap %s", source.ConfigMapRef.Name)
+		}
+		for name, value := range configMaps[i].Data {
+			variables = append(variables, core.EnvVar{Name: name, Value: value})
+		}
+	}
+	return variables
+}
+
+// upgradeWithoutRestart changes the values of the release, and checks that Kubernetes would restart no pod for that.
+func (k *kubelet) upgradeWithoutRestart(values string) {
+	k.t.Helper()
+	before := k.statefulSet().Spec.Template
+	k.release = install(k.t, "redoubt", values)
+	if !reflect.DeepEqual(k.statefulSet().Spec.Template, before) {
+		k.t.Error("the template of the pods has changed")
+	}
 }
 
 // execIn runs a subcommand as kubectl exec does.
@@ -198,11 +233,13 @@ func TestSettingsAreAccepted(t *testing.T) {
 	}
 }
 
-// start starts pods, and waits until they pass their probes and are voters of one cluster with the archive in some state.
+// start starts the stopped pods, and waits until all pass their probes and are voters of one cluster with the archive in some state.
 func (k *kubelet) start(archive string, pods ...*nodetest.Process) {
 	k.t.Helper()
 	for _, p := range pods {
-		p.Launch()
+		if !p.Running() {
+			p.Launch()
+		}
 	}
 	for i := range pods {
 		for _, probe := range []*core.Probe{k.container().StartupProbe, k.container().ReadinessProbe, k.container().LivenessProbe} {
@@ -231,51 +268,19 @@ func (k *kubelet) start(archive string, pods ...*nodetest.Process) {
 	})
 }
 
-// TestScaleUp starts the three founders and a fourth pod, which joins them.
-func TestScaleUp(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	k := newKubelet(t, "")
-	k.start("", k.pod(0), k.pod(1), k.pod(2), k.pod(3))
-}
-
 // TestSecondShard raises the number of shards of a running cluster with TLS. The pods of the home stay as they are.
 func TestSecondShard(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
 	const values = ownSecret + withTLS
 	k := newKubelet(t, values)
-	home, before := []*nodetest.Process{k.pod(0), k.pod(1), k.pod(2)}, k.statefulSet()
+	home := k.pods()
 	k.start("", home...)
-	if k.release = install(t, "redoubt", values+"shards: 2"); !reflect.DeepEqual(k.statefulSet(), before) {
-		t.Error("the StatefulSet of the home has changed")
-	}
+	k.upgradeWithoutRestart(values + "shards: 2")
 	k.shard = 1
-	k.start("", k.pod(0), k.pod(1), k.pod(2))
+	k.start("", k.pods()...)
 	nodetest.Eventually(t, "each shard has half of the slots", func() bool {
 		out, err := execIn(home[0], "status", "--json", "--addr", home[0].Addr)
 		return err == nil && strings.Count(string(out), `"slot_count": 8192`) == 2
 	})
-}
-
-// TestRestore loses all data volumes of a cluster with TLS, and follows the steps in docs/CLUSTER.md.
-func TestRestore(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	const values = ownSecret + withTLS + toVolume
-	k := newKubelet(t, values)
-	pods := []*nodetest.Process{k.pod(0), k.pod(1), k.pod(2)}
-	k.start("shipping", pods...)
-	for i, p := range pods {
-		p.Kill()
-		if err := os.RemoveAll(k.volume(fmt.Sprint("redoubt-", i), "data")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	k.release = install(t, "redoubt", values+"founders: 0\nextraArgs: [--archive-new-line]")
-	restore := exec.Command(binary, "restore", "--from", k.volume("", "archive"), "--data-dir", k.volume("redoubt-0", "data"))
-	if out, err := restore.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	k.start("shipping", k.pod(0), k.pod(1), k.pod(2))
 }

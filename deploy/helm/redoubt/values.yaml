@@ -8,9 +8,12 @@ image:
   pullSecrets: [] # such as [{name: registry}]
 
 replicas: 3
-# The first pods found the cluster, and further pods join it. Do not change this number later, except to 0 before pods
-# start on restored or recovered data: empty pods then join that cluster instead of founding a second one.
+# The first pods found the cluster once all replicas have met, and further pods join it. With 0, no pod founds or restores a
+# cluster. Do not change this number while any volume has data.
 founders: 3
+
+# The name that tells this cluster from others in its archive. Set it to restore the archive of another namespace or release.
+installation: "" # default: NAMESPACE/RELEASE
 
 # Each shard is a StatefulSet with this many replicas and founders: see docs/SHARDING.md. A second shard turns sharding on.
 # Before you lower this number, send SHARD REMOVE for the last shards, and wait until they have no slots.
@@ -37,6 +40,8 @@ archive:
   existingClaim: "" # a ReadWriteMany volume that all pods share
   keep: "" # as --archive-keep, such as 30d; default: 7d
   recipient: "" # the public age key that encrypts the archive
+  restoreTo: "" # a moment such as 2026-12-24T18:00:00Z, which the pods restore if all their volumes are empty; it may stay set
+  identitySecret: "" # for restoreTo from an encrypted archive: a Secret whose key "identity" has the private age key
 
 # Each Secret has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them. Nodes reload renewed certificates.
 tls:

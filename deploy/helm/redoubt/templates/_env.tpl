@@ -1,4 +1,5 @@
-{{/* The settings of a node of the StatefulSet .Name. They are variables rather than flags, so that subcommands in the pod see them, too. */}}
+{{/* The settings of a node of the StatefulSet .Name. They are variables rather than flags, so that subcommands in the pod see them, too,
+and so that an older image starts although it does not know them all. */}}
 {{- define "redoubt.env" -}}
 {{- $peers := print .Name "-peers" -}}
 - name: POD
@@ -11,6 +12,8 @@
   valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: password}}
 - name: REDOUBT_CLUSTER_SECRET
   valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: cluster-secret}}
+- {name: REDOUBT_SELF_HEAL, value: "true"}
+- {name: REDOUBT_INSTALLATION, value: {{ .Values.installation | default (print "$(NAMESPACE)/" .Release.Name) | quote }}}
 - {name: REDOUBT_DATA_DIR, value: /data}
 - {name: REDOUBT_HTTP_LISTEN, value: "0.0.0.0:8080"}
 - {name: REDOUBT_RAFT_LISTEN, value: "0.0.0.0:16379"}
@@ -42,6 +45,9 @@
 {{- if $value }}
 - {name: REDOUBT_{{ $name }}, value: {{ quote $value }}}
 {{- end }}
+{{- end }}
+{{- if .identitySecret }}
+- {name: REDOUBT_RESTORE_IDENTITY, value: /restore/identity}
 {{- end }}
 {{- with $secret := .existingSecret }}
 {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}

@@ -47,8 +47,12 @@
 {{- fail "archive.url and archive.existingClaim exclude each other" }}
 {{- else if and (not .url) (or .endpoint .region .existingSecret) }}
 {{- fail "archive.endpoint, archive.region and archive.existingSecret need archive.url" }}
-{{- else if and (not .url) (not .existingClaim) (or .keep .recipient) }}
-{{- fail "archive.keep and archive.recipient need archive.url or archive.existingClaim" }}
+{{- else if and (not .url) (not .existingClaim) (or .keep .recipient .restoreTo) }}
+{{- fail "archive.keep, archive.recipient and archive.restoreTo need archive.url or archive.existingClaim" }}
+{{- else if and .identitySecret (not .restoreTo) }}
+{{- fail "archive.identitySecret needs archive.restoreTo" }}
+{{- else if and .restoreTo (not $.Values.founders) }}
+{{- fail "archive.restoreTo needs founders, because only founders restore" }}
 {{- end }}
 {{- end }}
 {{- if and .Values.serviceMonitor.enabled (not .Values.serviceMonitor.existingSecret) }}

@@ -14,7 +14,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
-  podManagementPolicy: Parallel # the founders need a majority to become ready
+  podManagementPolicy: Parallel # no pod of a new cluster is ready until all have met
   selector:
     matchLabels: {app: {{ $name }}}
   template:
@@ -60,12 +60,13 @@ spec:
             capabilities: {drop: [ALL]}
           lifecycle: # keeps serving until the pod is removed from the Services
             preStop: {sleep: {seconds: 5}}
+          envFrom: [{configMapRef: {name: {{ $name }}-start}}]
           env: {{- include "redoubt.env" $shard | nindent 12 }}
           args:
             {{- if .Values.founders }}
             - --cluster={{ include "redoubt.founders" $shard }}
             {{- end }}
-            - --join={{ $name }}-peers:6379
+            - --join=$(PEERS)
             {{- if $index }}
             - --sharding
             - --shard-of={{ include "redoubt.name" . }}-peers:6379
@@ -95,15 +96,21 @@ spec:
             {{- if .Values.archive.existingClaim }}
             - {name: archive, mountPath: /archive}
             {{- end }}
+            {{- if .Values.archive.identitySecret }}
+            - {name: identity, mountPath: /restore, readOnly: true}
+            {{- end }}
             {{- range $use, $tls := .Values.tls }}
             {{- if $tls.existingSecret }}
             - {name: tls-{{ $use }}, mountPath: /tls/{{ $use }}, readOnly: true}
             {{- end }}
             {{- end }}
-      {{- if or .Values.archive.existingClaim .Values.tls.clients.existingSecret .Values.tls.peers.existingSecret }}
+      {{- if or .Values.archive.existingClaim .Values.archive.identitySecret .Values.tls.clients.existingSecret .Values.tls.peers.existingSecret }}
       volumes:
         {{- with .Values.archive.existingClaim }}
         - {name: archive, persistentVolumeClaim: {claimName: {{ quote . }}}}
+        {{- end }}
+        {{- with .Values.archive.identitySecret }}
+        - {name: identity, secret: {secretName: {{ quote . }}}}
         {{- end }}
         {{- range $use, $tls := .Values.tls }}
         {{- with $tls.existingSecret }}

@@ -1,0 +1,18 @@
+{{- range $index, $name := include "redoubt.shards" . | splitList "," }}
+{{- with $ }}
+{{- if $index }}
+---
+{{- end }}
+apiVersion: v1
+kind: ConfigMap # for settings that matter only at the start of a pod, so that a change restarts no pod
+metadata:
+  name: {{ $name }}-start
+  labels: {app: {{ $name }}}
+data:
+  # List every replica. The headless name omits pods that have no address at present, and those may have the data.
+  PEERS: {{ range until (int .Values.replicas) }}{{ $name }}-{{ . }}.{{ $name }}-peers:6379,{{ end }}{{ $name }}-peers:6379
+  {{- with .Values.archive.restoreTo }}
+  REDOUBT_RESTORE_TO: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- end }}
