@@ -25,6 +25,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
+      - alert: RedoubtNodeWaits
+        # If all nodes wait, no other alert fires: they are up, and have no metrics of Raft.
+        expr: redoubt_waiting == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} waits to start"
       - alert: RedoubtPeerLost
         expr: redoubt_peer_active == 0
         for: 1m

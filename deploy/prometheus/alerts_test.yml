@@ -88,6 +88,21 @@ tests:
           - exp_labels: {severity: warning, job: redoubt, instance: n1}
             exp_annotations:
               summary: "n1 does not answer"
+  - name: RedoubtNodeWaits
+    interval: 15s
+    input_series:
+      - series: 'redoubt_waiting{job="redoubt", instance="n1"}'
+        values: '0 1x12'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RedoubtNodeWaits
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: RedoubtNodeWaits
+        exp_alerts:
+          - exp_labels: {severity: critical, job: redoubt, instance: n1}
+            exp_annotations:
+              summary: "n1 waits to start"
   - name: RedoubtPeerLost
     interval: 15s
     input_series:
