@@ -56,6 +56,9 @@ type Config struct {
 	// UnixSocket and UnixSocketPerm are what CONFIG GET shows of a socket that the program listens on.
 	UnixSocket, UnixSocketPerm string
 	ACLFile                    string // the file of ACL LOAD and ACL SAVE, which also has the initial users; may be empty
+	// ACLFileMissing makes ACLFile mandatory for a cluster without users. If the file does not exist, nobody can log in to such a
+	// cluster, and the function is called once the leader has confirmed that there are no users. If nil, the file is optional.
+	ACLFileMissing func()
 	// Unprotected accepts connections from other machines although the default user has no password.
 	Unprotected bool
 

@@ -74,7 +74,8 @@ func New(cfg Config, table *command.Table, engine Engine) *Server {
 	s.state = &nodeState{engine: engine, placement: placementOf(engine), shards: shardsOf(engine), stop: stop}
 	s.clients = newRegistry(status.NodeID, s.clock)
 	users := access.New(access.Config{Table: table, Password: cmp.Or(cfg.RequirePass, cfg.Parameters["requirepass"]), File: cfg.ACLFile,
-		Logger: s.log, IsGuest: s.state.isGuest, Loading: s.state.isLoading, Changed: s.clients.usersChanged, Done: s.ctx.Done()}, engine)
+		FileMissing: cfg.ACLFileMissing,
+		Logger:      s.log, IsGuest: s.state.isGuest, Loading: s.state.isLoading, Changed: s.clients.usersChanged, Done: s.ctx.Done()}, engine)
 	s.state.loadUsers, s.state.refreshUsers = sync.OnceFunc(users.Refresh), users.Refresh
 	protection := &protection{users: users}
 	protection.on.Store(!cfg.Unprotected)

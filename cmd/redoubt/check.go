@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/alecthomas/kong"
+
+	"redoubt"
 )
 
 // checkConfigCmd checks the settings of a node as a start would, without changing anything.
@@ -48,6 +50,13 @@ func (*checkConfigCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFil
 	for _, note := range s.notes(parsed.Model, file, &cfg) {
 		fmt.Println(note)
 	}
-	fmt.Println("the settings are good")
+	switch err := s.checkACLFile(); {
+	case err == nil:
+		fmt.Println("the settings are good")
+	case redoubt.HasData(s.DataDir): // the systemd unit runs this check, which must not keep such a node from starting
+		fmt.Printf("%v\nthe node admits clients only if its cluster already has users\n", err)
+	default:
+		return err
+	}
 	return nil
 }

@@ -134,6 +134,9 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	if file.Parameters, err = s.parameters(parsed, file); err != nil {
 		return err
 	}
+	if err := s.requireACLFileToFound(&cfg); err != nil {
+		return err
+	}
 	cfg.Logger = logger
 	for _, note := range s.notes(parsed.Model, file, &cfg) {
 		logger.Warn(note)
@@ -161,7 +164,7 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	if err != nil {
 		return err
 	}
-	r := running{node: node, logger: logger, served: make(chan error, 2), shutdown: make(chan struct{})}
+	r := running{node: node, logger: logger, served: make(chan error, 3), shutdown: make(chan struct{})}
 	serving := s.serverConfig(&r, level, protect.clients, file)
 	serving.MaxMemoryClients, serving.Certificates = s.clientsMemory(&cfg), protect.certificates()
 	r.server = server.New(serving, node.Table(), node.Engine())
@@ -201,7 +204,8 @@ func (s *nodeFlags) serverConfig(r *running, level zap.AtomicLevel, certs *wire.
 		MasterUser: s.Masteruser, MasterAuth: s.Masterauth, Parameters: file.Parameters, File: file.Name,
 		ClusterFace: s.ClusterFace, MasterFace: s.MasterFace, NoSentinelFace: s.SentinelFace == "no", SentinelMaster: s.SentinelMaster, TrackingMaxLag: 2 * s.ElectionTimeout,
 		SplitKeys: s.SplitKeys, RequestTimeout: s.RequestTimeout,
-		Logger: r.logger, LogLevel: level, Shutdown: sync.OnceFunc(func() { close(r.shutdown) }),
+		ACLFileMissing: func() { r.served <- s.missingACLFile() },
+		Logger:         r.logger, LogLevel: level, Shutdown: sync.OnceFunc(func() { close(r.shutdown) }),
 	}
 }
 

@@ -27,7 +27,8 @@ type configured struct {
 	password *acl.PasswordHash // of the default user, or nil
 	file     []*acl.User       // the users of the ACL file
 	lock     *acl.User         // the default user if it needs a password or is off, or nil
-	unusable bool              // the ACL file is invalid
+	unusable bool              // the ACL file is invalid or missing
+	missing  bool              // the ACL file is mandatory, and does not exist
 }
 
 // readConfigured reads the password and the ACL file. The cluster may have users, so an invalid file does not keep the
@@ -44,6 +45,9 @@ func (u *Users) readConfigured() (c configured) {
 	var err error
 	c.file, err = u.ReadFile()
 	switch at := slices.IndexFunc(c.file, isDefault); {
+	case errors.Is(err, fs.ErrNotExist) && u.cfg.FileMissing != nil:
+		log.Warn("the ACL file does not exist: this node serves only if the cluster has users", zap.String("file", u.cfg.File))
+		c.unusable, c.missing = true, true
 	case errors.Is(err, fs.ErrNotExist):
 		log.Warn("there is no ACL file yet: ACL SAVE writes it", zap.String("file", u.cfg.File))
 	case err != nil:
@@ -120,6 +124,10 @@ func (u *Users) readLatest() error {
 // OfferInitial gives the cluster what it lacks of the configured users, and warns of the rest. It retries until it
 // succeeds or the context is done.
 func (u *Users) OfferInitial(ctx context.Context) {
+	if u.configured.missing && u.lacksUsers(ctx) {
+		u.cfg.FileMissing()
+		return
+	}
 	if u.configured.lock == nil && len(u.configured.file) == 0 {
 		return
 	}
@@ -129,6 +137,20 @@ func (u *Users) OfferInitial(ctx context.Context) {
 		}
 	}
 	u.warnOfDifferences()
+}
+
+// lacksUsers reports whether the cluster has no users. It waits for a leader, because the state on the disk may lag behind
+// the log. It returns false if the context ends first.
+func (u *Users) lacksUsers(ctx context.Context) bool {
+	for await.Sleep(ctx, retryInterval) {
+		if u.cfg.Loading() || u.engine.View().Leader == 0 {
+			continue
+		}
+		if err := u.readLatest(); err == nil {
+			return u.ofCluster().Version == 0
+		}
+	}
+	return false
 }
 
 // areInitial reports whether the current users come from the configuration, and are unknown to the log.

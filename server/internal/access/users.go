@@ -45,6 +45,8 @@ type Config struct {
 	Table *command.Table
 	// Password and File are the configured users: see initial.go. Either may be empty.
 	Password, File string
+	// FileMissing is server.Config.ACLFileMissing.
+	FileMissing func()
 	// IsGuest reports whether this node has joined a cluster of other nodes. It is called only after the node has
 	// opened its data.
 	IsGuest func() bool
