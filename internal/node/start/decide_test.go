@@ -1,0 +1,251 @@
+package start
+
+import (
+	"iter"
+	"slices"
+	"testing"
+)
+
+// The node under test is founder 1 or 2 of three, or no founder.
+const (
+	ours, theirs, fresh       = 0xa, 0xb, 0xf // cluster ids
+	stored, pending, usurping = 0x1, 0x2, 0x3 // incarnations
+	self                      = "self:1"
+)
+
+func directories(id uint64) []Directory {
+	all := []Directory{{Condition: Empty}, {Condition: Damaged}, {Condition: SetAside}}
+	for _, c := range []Condition{Sound, Restored, Suspect, Damaged} {
+		all = append(all, Directory{Condition: c, ClusterID: ours, NodeID: id, Incarnation: stored})
+	}
+	for _, d := range all {
+		d.Pending = pending
+		all = append(all, d)
+	}
+	return all
+}
+
+func running(members ...Member) Peer {
+	return Peer{State: Running, ClusterID: ours, View: View{Index: 7, Members: members, LastID: 3, HasLeader: true, Heals: true}}
+}
+
+// answers returns every kind of answer to the node with an id.
+func answers(id uint64) []Peer {
+	all := []Peer{{State: Absent}, {State: Unclear}, {State: HasData}, {State: HasData, ClusterID: theirs, Parent: ours},
+		{State: Earlier, ClusterID: fresh}, {State: Earlier, ClusterID: theirs},
+		{State: Blank, Archive: ArchiveUnknown}, {State: Blank, Archive: ArchiveClean}, {State: Blank, Archive: ArchiveUsed},
+		{State: Blank, Archive: ArchiveClean, Differs: true},
+		{State: Unborn, ClusterID: ours}, {State: Unborn, ClusterID: theirs}, {State: Unborn, ClusterID: ours, Differs: true},
+		{State: Unborn, ClusterID: ours, Met: []uint64{id}}, {State: Unborn, ClusterID: ours, Met: []uint64{3}}}
+	barred := running()
+	barred.View.Bars = true
+	all = append(all, running(), barred, running(Member{id, self, pending}), running(Member{id, self, usurping}))
+	for _, incarnation := range []uint64{0, stored} {
+		for _, change := range []func(*Peer){
+			func(*Peer) {},
+			func(p *Peer) { p.View.HasLeader, p.View.Index = false, 5 },
+			func(p *Peer) { p.View.Heals = false },
+			func(p *Peer) { p.Met = []uint64{id} },
+			func(p *Peer) { p.Differs = true },
+			func(p *Peer) { p.ClusterID = theirs },
+			func(p *Peer) { p.ClusterID, p.Parent = theirs, ours },
+		} {
+			p := running(Member{id, self, incarnation})
+			change(&p)
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// surroundings returns all pairs of answers from two founders, from a founder and a seed, and from two seeds.
+func surroundings(founder uint64) [][]Peer {
+	all := [][]Peer{nil}
+	kinds := answers(max(founder, 1))
+	for _, a := range kinds {
+		for _, b := range kinds {
+			a.FounderID, a.Seed, b.Seed = 0, true, true
+			if founder != 2 {
+				all = append(all, []Peer{a, b})
+			}
+			a.FounderID, a.Seed = 3-founder, false
+			if founder == 2 {
+				all = append(all, []Peer{a, b})
+			}
+			b.FounderID, b.Seed = 3, false
+			if founder != 0 {
+				all = append(all, []Peer{a, b})
+			}
+		}
+	}
+	return all
+}
+
+// circumstances yields f with all settings and times. Archives and announcements vary for the empty directory. Any other
+// directory gets the values that favour a new cluster.
+func circumstances(f Facts) iter.Seq[Facts] {
+	return func(yield func(Facts) bool) {
+		for bits := range 1 << 7 {
+			isSet := func(bit int) bool { return bits>>bit&1 == 1 }
+			if bits >= 1<<3 && f.Dir != (Directory{}) {
+				return
+			}
+			f.Settings.SelfHeal, f.Settings.Restore, f.Settings.Learner = isSet(0), isSet(1), isSet(3)
+			f.Overdue, f.Listened = isSet(2), isSet(2)
+			f.Archive = ArchiveClean
+			if f.Settings.Restore {
+				f.Archive = ArchiveRestorable
+			}
+			f.Archive ^= Archive(bits >> 5)
+			f.Announced = fresh
+			if isSet(4) {
+				f.Announced = ours
+			}
+			if !yield(f) {
+				return
+			}
+		}
+	}
+}
+
+func TestRulesHoldForAllInputs(t *testing.T) {
+	t.Parallel()
+	seen := map[Action]int{}
+	for founder := range uint64(3) {
+		dirs := directories(max(founder, 1))
+		for _, peers := range surroundings(founder) {
+			settings := Settings{Addr: self, FounderID: founder, HasSeeds: len(peers) > 0 && peers[1].Seed}
+			for _, dir := range dirs {
+				for f := range circumstances(Facts{Dir: dir, Settings: settings, Peers: peers, NewClusterID: fresh}) {
+					d := Decide(f)
+					seen[d.Action]++
+					if broken := brokenRule(f, d); broken != "" {
+						t.Fatalf("%s:\n%+v\n%+v", broken, f, d)
+					}
+				}
+			}
+		}
+	}
+	if len(seen) != 7 {
+		t.Errorf("not all actions occur: %v", seen)
+	}
+	t.Log(seen)
+}
+
+func brokenRule(f Facts, d Decision) string {
+	switch {
+	case f.Dir.Condition == Sound && d.Action != Resume && d.Admission != Committed:
+		return "a sound member does not resume"
+	case f.Dir.Condition == Suspect && f.Overdue && d.Action != Resume && d.Admission != Committed:
+		return "a log that still counts is withheld"
+	case (d.Reason != "") != (d.Action == Wait || d.Action == Refuse):
+		return "the reason is missing"
+	case d.Action == Found, d.Action == Restore:
+		return brokenRuleOfBeginning(f, d)
+	case d.Action == TakePlace:
+		return brokenRuleOfPlaces(f, d)
+	case d.Action == Resume && (f.Dir.Condition == Empty || f.Dir.Condition == SetAside || f.Dir.Condition == Damaged && f.Settings.SelfHeal):
+		return "it resumes without its promises"
+	case d.Alone && slices.ContainsFunc(f.Peers, func(p Peer) bool { return p.FounderID != 0 && p.State != Blank }):
+		return "it becomes the only voter beside a founder that may have data"
+	case d.Action == Join && (f.Dir.NodeID != 0 || f.Settings.SelfHeal && d.Peer.View.Bars):
+		return "a removed node returns"
+	}
+	return ""
+}
+
+func brokenRuleOfBeginning(f Facts, d Decision) string {
+	s := f.Settings
+	switch {
+	case f.Dir != Directory{}:
+		return "the directory shows an earlier cluster"
+	case s.FounderID == 0, s.Learner:
+		return "it is no founder"
+	case s.Restore != (d.Action == Restore), s.Restore && (f.Archive != ArchiveRestorable || s.FounderID != 1 && len(f.Peers) > 0):
+		return "only the first founder restores, and only what a person has asked for"
+	case !s.Restore && (f.Archive > ArchiveClean || f.Archive == ArchiveUnknown && s.SelfHeal):
+		return "the archive may show an earlier cluster"
+	case !s.Restore && s.SelfHeal && f.Announced != d.ClusterID:
+		return "the id was not announced"
+	}
+	for _, p := range f.Peers {
+		switch {
+		case p.State == Running, p.State == HasData, p.FounderID != 0 && p.Archive == ArchiveUsed && !s.Restore:
+			return "a peer shows an earlier cluster"
+		case slices.Contains(p.Met, s.FounderID):
+			return "it would vote with forgotten promises"
+		case p.ClusterID != 0 && p.ClusterID != d.ClusterID:
+			return "a peer has another cluster"
+		case p.FounderID != 0 && p.Differs:
+			return "the founders disagree"
+		case s.Strict() && p.State != Blank && p.State != Unborn:
+			return "not all have met"
+		case p.Seed && f.Peers[0].Seed && (p.State == Unclear || p.State == Earlier):
+			return "a single founder passes over a seed"
+		}
+	}
+	return ""
+}
+
+func brokenRuleOfPlaces(f Facts, d Decision) string {
+	some := func(match func(Peer) bool) bool { return slices.ContainsFunc(f.Peers, match) }
+	cluster := d.Peer.ClusterID
+	wasMet := some(func(p Peer) bool { return p.ClusterID == cluster && slices.Contains(p.Met, d.Member.ID) })
+	switch {
+	case !slices.Contains(d.Peer.View.Members, d.Member):
+		return "there is no such member"
+	case some(func(p Peer) bool { return p.Parent == cluster }):
+		return "the cluster was abandoned"
+	case some(func(p Peer) bool { return p.ClusterID == cluster && p.View.Index > d.Peer.View.Index }):
+		return "the membership is outdated"
+	case d.Admission == Committed && (f.Dir.Pending == 0 || d.Member.Incarnation != f.Dir.Pending):
+		return "another incarnation was admitted"
+	case d.Admission == Committed:
+		return ""
+	case d.Admission == Vacant && (d.Member.Incarnation != 0 || wasMet):
+		return "it would vote with forgotten promises"
+	case d.Admission == Vacant && f.Dir.Condition != Empty:
+		return "content is set aside without an admission"
+	case d.Admission == ByLeader && !(f.Settings.SelfHeal && d.Peer.View.Heals && d.Peer.View.HasLeader):
+		return "it heals without the setting, the version or a leader"
+	case f.Dir.ClusterID != 0 && (f.Dir.ClusterID != cluster || d.Member.Incarnation == usurping):
+		return "a stale or foreign directory heals"
+	case d.Peer.Differs, some(func(p Peer) bool { return p.State == Running && p.ClusterID != cluster && p.ClusterID != d.Peer.Parent }):
+		return "it may enter the wrong cluster"
+	}
+	return ""
+}
+
+// TestWaysIntoARunningCluster complements the rules, which a node that always waits would obey too.
+func TestWaysIntoARunningCluster(t *testing.T) {
+	t.Parallel()
+	me := Member{2, self, stored}
+	damaged := Directory{Condition: Damaged, ClusterID: ours, NodeID: 2, Incarnation: stored}
+	child := running(Member{ID: 2, Addr: self})
+	child.ClusterID, child.Parent = theirs, ours
+	barred := running()
+	barred.View.Bars = true
+	for name, c := range map[string]struct {
+		dir   Directory
+		peers []Peer
+		want  Decision
+	}{
+		"lost":                 {Directory{}, []Peer{running(me), {}}, takePlace(me, ByLeader, nil)},
+		"damaged":              {damaged, []Peer{running(me)}, takePlace(me, ByLeader, nil)},
+		"crashed in a healing": {Directory{Pending: stored}, []Peer{running(me)}, takePlace(me, Committed, nil)},
+		"readmitted, and lost": {Directory{}, []Peer{running(Member{4, self, stored})}, takePlace(Member{4, self, stored}, ByLeader, nil)},
+		"lost, and moved":      {Directory{}, []Peer{running(Member{2, "a:1", stored})}, takePlace(Member{2, "a:1", stored}, ByLeader, nil)},
+		"reserved":             {Directory{}, []Peer{running(me), child}, takePlace(child.View.Members[0], Vacant, nil)},
+		"readmitted":           {Directory{}, []Peer{running()}, Decision{Action: Join}},
+		"removed":              {Directory{}, []Peer{barred}, refuse(Removed, nil)},
+		"replaced":             {damaged, []Peer{running(Member{2, self, usurping})}, refuse(Stale, nil)},
+		"of the parent":        {damaged, []Peer{running(me), child}, refuse(OtherCluster, nil)},
+		"all set aside":        {Directory{Condition: SetAside}, []Peer{{State: HasData}}, wait(NoCluster, nil)},
+	} {
+		got := Decide(Facts{Dir: c.dir, Peers: c.peers, Settings: Settings{Addr: self, FounderID: 2, SelfHeal: true}})
+		got.Peer = nil
+		if got != c.want {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+}
