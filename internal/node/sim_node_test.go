@@ -34,16 +34,17 @@ type simNode struct {
 	step  *raftnode.Stepper
 	boots int
 
-	stepped bool // it has started or worked since it was last observed
-	joined  bool // it was not a founder
-	gone    bool // it was removed, and has stopped for good
-	paused  bool // suspended: nothing runs, and messages wait
-	erred   bool // its disk had an error, so it may give up
-	doomed  bool // it has crashed inside a step: nothing that it does from then on may have an effect
-	outages int  // of its power
-	lacks   bool // its log may lack entries that it has acknowledged
-	fuse    int  // file operations until the crash; 0: none is planned
-	after   *vfs.MemFS
+	stepped  bool // it has started or worked since it was last observed
+	joined   bool // it was not a founder
+	gone     bool // it was removed, and has stopped for good
+	replaced bool // it runs on the disk of a former incarnation, so it has to give up
+	paused   bool // suspended: nothing runs, and messages wait
+	erred    bool // its disk had an error, so it may give up
+	doomed   bool // it has crashed inside a step: nothing that it does from then on may have an effect
+	outages  int  // of its power
+	lacks    bool // its log may lack entries that it has acknowledged
+	fuse     int  // file operations until the crash; 0: none is planned
+	after    *vfs.MemFS
 
 	rate  float64       // of its steady clock
 	stood time.Duration // how long that has stood still
@@ -321,7 +322,7 @@ func (n *simNode) reap() {
 		n.crash()
 		n.leave()
 		return
-	} else if err != nil && n.erred {
+	} else if err != nil && n.erred || n.replaced && errors.As(err, new(*raftnode.ReplacedError)) {
 		n.crash()
 		return
 	} else if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm"
+	"redoubt/internal/gate"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
@@ -56,13 +57,17 @@ func (w *world) runReplacements() {
 		for range 1 + w.rnd.IntN(3) {
 			w.lengthenLog()
 		}
-		w.replace(n)
+		former := w.replace(n)
 		if rough {
 			w.disturbReturn(n)
 		}
 		w.calm()
 		if rough && w.chance(0.3) {
 			w.restartOthers(n)
+			w.calm()
+		}
+		if rough && w.chance(0.3) {
+			w.reviveFormer(n, former)
 			w.calm()
 		}
 		if w.chance(0.7) {
@@ -180,14 +185,31 @@ func (n *simNode) swapDisk(disk *vfs.MemFS) (former *vfs.MemFS) {
 	return former
 }
 
-// replace gives n an empty disk, and starts it once the cluster has admitted the new incarnation. The node begins without a state,
-// or as a founder that has not heard of the cluster. If the cluster can spare a voter, one may miss the replacement.
-func (w *world) replace(n *simNode) {
+// replace gives n an empty disk, and starts it once the cluster has admitted the new incarnation. If the cluster can spare a
+// voter, one may miss the replacement. replace returns the former disk.
+func (w *world) replace(n *simNode) (former *vfs.MemFS) {
+	heals := !w.keepsWholeLog() && n.node.group.Version() >= gate.Healing && w.chance(0.5)
 	voters, _ := n.step.Counted()
-	n.swapDisk(vfs.NewCrashableMem())
+	former = n.swapDisk(vfs.NewCrashableMem())
+	var laggard *simNode
 	if others := w.others(n); len(voters) == simMost && w.chance(0.7) {
-		others[w.rnd.IntN(len(others))].crash()
+		laggard = others[w.rnd.IntN(len(others))]
+		laggard.crash()
 	}
+	if heals {
+		w.selfHeal(n)
+	} else {
+		w.replaceByCommand(n)
+	}
+	n.start()
+	if laggard != nil && w.chance(0.5) {
+		w.relyOnLaggard(n, laggard)
+	}
+	return former
+}
+
+// replaceByCommand does what an operator does. The node begins without a state, or as a founder that has not heard of the cluster.
+func (w *world) replaceByCommand(n *simNode) {
 	n.joined = n.id > simNodes || !w.keepsWholeLog() && w.chance(0.7)
 	opts := datadir.Options{Root: "data", NodeID: n.id, Cluster: w.cluster}
 	if n.joined {
@@ -209,7 +231,6 @@ func (w *world) replace(n *simNode) {
 		w.fail("%v", err)
 	}
 	w.note("replace %d by %016x, without a state: %v", n.id, incarnation, n.joined)
-	n.start()
 }
 
 // disturbReturn breaks something while n catches up.
@@ -257,4 +278,41 @@ func (n *simNode) checkMandate() {
 			n.w.fail("node %d leads by the members from before its admission: %s", n.id, n.members())
 		}
 	}
+}
+
+// reviveFormer starts n on the disk of a replaced incarnation, which has to stop, and then gives n its present disk back.
+func (w *world) reviveFormer(n *simNode, former *vfs.MemFS) {
+	present, joined := n.swapDisk(former), n.joined
+	n.replaced, n.joined = true, n.id > simNodes
+	n.start()
+	w.runUntil("the former incarnation stops", func() bool {
+		for _, o := range w.others(n) {
+			if n.up() && w.events%simRepeat == 0 {
+				w.net.handshake(n, o)
+			}
+		}
+		return !n.up()
+	})
+	n.swapDisk(present)
+	n.replaced, n.joined = false, joined
+}
+
+// relyOnLaggard leaves the replaced node n, and a voter that has missed the replacement, in a bare majority. That majority has to
+// commit.
+func (w *world) relyOnLaggard(n, laggard *simNode) {
+	w.enact(raftnode.Change{Op: raftnode.OpPromote, Member: raftnode.Member{ID: n.id}},
+		func(m raftnode.Member) bool { return !m.Learner }).step.Transfer(n.id)
+	w.runUntil("all know of the promotion", func() bool {
+		return !slices.ContainsFunc(w.present(), func(o *simNode) bool {
+			voters, _ := o.step.Counted()
+			return len(voters) < simMost
+		})
+	})
+	w.runFor(200 * time.Millisecond)
+	goal := n.node.group.Status().LastIndex + 5
+	for _, o := range w.others(n)[1:] {
+		o.crash()
+	}
+	laggard.start()
+	w.runUntil("a bare majority commits", func() bool { return laggard.node.group.Status().Applied >= goal })
 }

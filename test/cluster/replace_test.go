@@ -92,7 +92,7 @@ func TestThawedMember(t *testing.T) {
 		n++
 		return !old.Running()
 	})
-	if !strings.Contains(old.LastOutput(), "must not return under its old id") {
+	if out := old.LastOutput(); !strings.Contains(out, "has taken the place of this one") || strings.Contains(out, "RAFT REPLACE") {
 		t.Error("the old process has ended without the reason")
 	}
 	rest[0].Kill()

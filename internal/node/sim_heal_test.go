@@ -1,0 +1,103 @@
+package node
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/gate"
+	"redoubt/internal/healing"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/start"
+	"redoubt/raftnode"
+)
+
+// selfHeal lets a node with an empty disk decide and act until it has its place again. Some peers stay silent in each round, and
+// the disk loses power after each round.
+func (w *world) selfHeal(n *simNode) {
+	n.joined = true
+	w.runUntil("the node heals", func() bool {
+		if w.events%simRepeat != 0 {
+			return false
+		}
+		decision := start.Decide(n.facts())
+		w.note("decision of %d: %s %s", n.id, decision.Action, decision.Reason)
+		switch decision.Action {
+		case start.Resume:
+			return true
+		case start.TakePlace:
+			n.takePlace(decision)
+		case start.Wait:
+		default:
+			w.fail("node %d has lost its disk, and decides to %s: %s", n.id, decision.Action, decision.Reason)
+		}
+		n.disk = n.disk.CrashClone(vfs.CrashCloneCfg{})
+		return false
+	})
+}
+
+func (n *simNode) facts() start.Facts {
+	found, err := datadir.Inspect(n.disk, "data")
+	if err != nil {
+		n.w.fail("%v", err)
+	}
+	facts := start.Facts{Dir: start.Directory{Pending: found.Pending}, Archive: start.ArchiveClean, Listened: true, NewClusterID: 1,
+		Settings: start.Settings{Addr: simAddr(n.id), FounderID: n.founderID(), HasSeeds: true, SelfHeal: true}}
+	if found.Condition == datadir.Sound {
+		facts.Dir.Condition = start.Sound
+	}
+	for _, o := range n.w.nodes {
+		if o != n {
+			facts.Peers = append(facts.Peers, o.answer())
+		}
+	}
+	return facts
+}
+
+func (n *simNode) founderID() uint64 {
+	if n.id > simNodes {
+		return 0
+	}
+	return n.id
+}
+
+func (n *simNode) answer() start.Peer {
+	p := start.Peer{Addr: simAddr(n.id), FounderID: n.founderID(), Seed: true}
+	if !n.up() || n.w.chance(0.3) {
+		return p
+	}
+	status := n.node.group.Status()
+	p.State, p.ClusterID = start.Running, n.node.id.ClusterID
+	p.View = start.View{Index: status.Applied, LastID: uint64(len(n.w.nodes)), HasLeader: status.Leader != 0,
+		Heals: n.node.group.Version() >= gate.Healing}
+	for _, m := range status.Members {
+		p.View.Members = append(p.View.Members, start.Member{ID: m.ID, Addr: m.RaftAddr, Incarnation: m.Incarnation})
+	}
+	return p
+}
+
+// takePlace asks for the node's admission, or completes the directory once the admission is committed.
+func (n *simNode) takePlace(decision start.Decision) {
+	w := n.w
+	witness := w.nodes[slices.IndexFunc(w.nodes, func(o *simNode) bool { return simAddr(o.id) == decision.Peer.Addr })]
+	dir, err := datadir.Lock(n.disk, w.rnd.Uint64, "data")
+	if err != nil {
+		w.fail("%v", err)
+	}
+	incarnation, err := dir.PendingIncarnation()
+	switch {
+	case err != nil:
+	case decision.Admission == start.Committed:
+		_, err = dir.TakePlace(datadir.Place{Members: []byte(witness.members())}, n.timeOfDay())
+	case decision.Admission == start.ByLeader:
+		claim := &healing.Claim{Cluster: decision.Peer.ClusterID, Member: n.id, Old: decision.Member.Incarnation, Cause: healing.Lost}
+		witness.step.Change(raftnode.Change{Op: raftnode.OpReplace, Claim: claim,
+			Member: raftnode.Member{ID: n.id, Incarnation: incarnation, RaftAddr: simAddr(n.id)}})
+	default:
+		w.fail("node %d decides %+v", n.id, decision)
+	}
+	if err := errors.Join(err, dir.Close()); err != nil {
+		w.fail("%v", err)
+	}
+}
