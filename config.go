@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/command"
 	"redoubt/internal/node"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/shard/link"
@@ -158,6 +159,8 @@ type Config struct {
 
 	// Shards is for the program redoubt. A node that another program embeds cannot be a shard.
 	Shards *link.Options
+	// Starting is for the program redoubt, which answers clients while the node waits to start. It must not block.
+	Starting func(command.Desk)
 
 	// Commands are added to the built-in ones. All nodes must have the same commands, or they reject each other. The
 	// exception is a command that a later version of the program adds (see Command.Added).
@@ -230,7 +233,7 @@ func (c Config) resolve() node.Config {
 		ArchiveNewLine: c.ArchiveNewLine, S3Endpoint: c.S3Endpoint, S3Region: c.S3Region,
 		LFULogFactor: c.LFULogFactor, LFUDecayTime: c.LFUDecayTime,
 		AppendFsync: c.AppendFsync, AcceptLoss: c.AcceptLoss, RestoreAs: c.RestoreAs, RestoreKeepTTL: c.RestoreKeepTTL,
-		Shards: c.Shards, Commands: specs(c.Commands), CommandSet: c.CommandSet, Logger: c.Logger}
+		Shards: c.Shards, Starting: c.Starting, Commands: specs(c.Commands), CommandSet: c.CommandSet, Logger: c.Logger}
 }
 
 // HasData reports whether a directory belongs to a node, so that Open finds its data there.

@@ -524,7 +524,7 @@ func (h *infoCommands) earlyInfo(s *session, args [][]byte) resp.Reply {
 		t.line("loading", 1)
 	}
 	if len(t.text) == 0 {
-		return errLoading
+		return s.loadingError()
 	}
 	return resp.NewVerbatim("txt", string(t.text))
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -151,31 +150,27 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	if err := s.startLogin(&cfg); err != nil {
 		return err
 	}
-	listeners, err := s.listen()
+	ports, err := s.openFront(&cfg, protect.clients)
 	if err != nil {
 		return err
 	}
-	if err := s.listenForSentinels(&listeners, &cfg); err != nil {
-		return err
-	}
+	defer ports.close()
 	go tuneGC(ctx, cfg.MemoryBytes())
 	go wire.Watch(ctx, protect.reload...)
-	node, err := prepareNode(cfg)
+	r := running{logger: logger, served: make(chan error, 3), shutdown: make(chan struct{})}
+	serving := s.serverConfig(&r, level, protect.clients, file)
+	serving.MaxMemoryClients, serving.Certificates = s.clientsMemory(&cfg), protect.certificates()
+	node, err := prepareNode(cfg, ports, serving)
+	if errors.Is(err, errStoppedWaiting) {
+		logger.Info("stopped")
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	r := running{node: node, logger: logger, served: make(chan error, 3), shutdown: make(chan struct{})}
-	serving := s.serverConfig(&r, level, protect.clients, file)
-	serving.MaxMemoryClients, serving.Certificates = s.clientsMemory(&cfg), protect.certificates()
+	r.node = node
 	r.server = server.New(serving, node.Table(), node.Engine())
-	var secure *tls.Config
-	if listeners.tls != nil {
-		secure = protect.clients.Server(wire.ClientAuth(s.TLSAuthClients), tls.VersionTLS12)
-	}
-	go func() { r.served <- r.server.Serve(listeners.prepare(r.server, secure)...) }()
-	if err := s.serveHTTP(&r, protect.clients); err != nil {
-		return errors.Join(err, r.server.Close(), node.Close())
-	}
+	r.pages = ports.serve(r.server, metrics.Handler(node, r.server, logger), r.served)
 	if err := node.Load(); err != nil { // during the load, other nodes serve this node's clients, and its probes succeed
 		return errors.Join(err, r.server.Close())
 	}
@@ -215,41 +210,6 @@ func (s *nodeFlags) clientsMemory(cfg *redoubt.Config) int64 {
 		return int64(*s.MaxmemoryClients)
 	}
 	return memory.ForClients(cfg.MemoryBytes())
-}
-
-// serveHTTP makes the HTTP server, and listens if the flags say so.
-func (s *nodeFlags) serveHTTP(r *running, certs *wire.Certs) error {
-	cfg := web.Config{Hosts: s.HTTPHosts, Logger: r.logger}
-	if s.HTTPTLS { // browsers and probes have passwords rather than certificates
-		cfg.TLS = certs.Server(wire.AuthNo, tls.VersionTLS12, "h2", "http/1.1")
-	}
-	r.pages = web.New(cfg, r.server)
-	r.pages.Handle("/metrics", []string{"INFO"}, metrics.Handler(r.node, r.server, r.logger))
-	if s.HTTPListen == "" {
-		return nil
-	}
-	ln, err := net.Listen("tcp", s.HTTPListen)
-	if err != nil {
-		return fmt.Errorf("listen for HTTP: %w", err)
-	}
-	r.logger.Info("listening for HTTP", zap.String("address", ln.Addr().String()))
-	go func() {
-		if err := r.pages.Serve(ln); err != nil {
-			r.served <- err
-		}
-	}()
-	return nil
-}
-
-// prepareNode returns when the node has a data directory to run on. SIGTERM and SIGINT end the wait.
-func prepareNode(cfg redoubt.Config) (*redoubt.Node, error) {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
-	defer stop()
-	node, err := redoubt.PrepareContext(ctx, cfg)
-	if err == nil && ctx.Err() != nil {
-		return nil, errors.Join(context.Cause(ctx), node.Close())
-	}
-	return node, err
 }
 
 // startLogin configures how a node without data asks other nodes on their client ports.

@@ -81,7 +81,8 @@ type Config struct {
 	ArchiveNewLine       bool
 	S3Endpoint, S3Region string
 
-	Shards *link.Options
+	Shards   *link.Options
+	Starting func(command.Desk)
 
 	Commands   []command.Spec
 	CommandSet string

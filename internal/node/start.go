@@ -185,6 +185,9 @@ func (s *starter) openDesk(peers *transport.TCP) (err error) {
 		return err
 	}
 	s.desk = inquiry.NewDesk(peers, s.cfg.Secrets, s.answer())
+	if s.cfg.Starting != nil {
+		s.cfg.Starting(s.desk)
+	}
 	s.survey = newSurvey(&s.cfg, s.settings, s.desk, s.client)
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
