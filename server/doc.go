@@ -30,6 +30,7 @@
 //	resources     budget.go            the memory and file descriptors that all clients share
 //	protection    protected.go         protected mode
 //	nodeState     loading.go           whether the node has started, and the version of the cluster
+//	waitingEngine waiting.go           stands for a node that waits to start
 //	origins       handback.go          returns relayed clients to their own nodes (resume.go)
 //	stopStages    stop.go              how far a graceful stop has come
 //	gateway       gateway.go           the checks that every call passes

@@ -27,7 +27,7 @@ type cli struct {
 	CheckConfig   checkConfigCmd   `cmd:"" help:"Check the settings of a node, or a redis.conf, without starting the node; exit with 0 if they are valid."`
 	ConvertConfig convertConfigCmd `cmd:"" help:"Convert a redis.conf into the settings of a node."`
 
-	Health  healthCmd  `cmd:"" help:"Check that a node answers and is not corrupt; exit with 0 if so."`
+	Health  healthCmd  `cmd:"" help:"Check that a node answers, and neither waits to start nor is corrupt; exit with 0 if so."`
 	Status  statusCmd  `cmd:"" help:"Show the nodes of a cluster; exit with 0 if it has a leader."`
 	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or check a backup."`
 	Restore restoreCmd `cmd:"" help:"Create the data directory of a new cluster's node from a backup or an archive (--data-dir, --id, --cluster)."`

@@ -10,5 +10,6 @@
 //   - handshake.go, protection.go: the handshake, TLS and the cluster secret
 //   - relay.go: connections of clients that another node serves
 //   - guest.go: streams to and from the nodes of other groups
+//   - inquiry.go: questions of nodes that have no cluster yet, and streams that arrive before Start
 //   - stream.go, record.go: connections that carry records with checksums
 package transport
