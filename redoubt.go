@@ -69,7 +69,7 @@ type Node struct {
 }
 
 // Open starts a node on its data directory, which it creates on the first start. It returns before there is a
-// leader: the first commands wait for one.
+// leader: the first commands wait for one. A node without data may have to wait for others: see PrepareContext.
 func Open(cfg Config) (*Node, error) {
 	n, err := Prepare(cfg)
 	if err != nil {

@@ -115,7 +115,8 @@ has caught up. To remove a node, send RAFT REMOVE to any node:
   redoubt --listen 10.0.0.4:6379 --data-dir /var/lib/redoubt --join 10.0.0.1:6379
   redis-cli -h 10.0.0.1 RAFT REMOVE 4
 
-RAFT REPLACE lets a node that lost its disk join again. "redoubt status" shows all nodes.
+With --self-heal, a node that lost its disk returns by itself. "redoubt status" shows all
+nodes, or what a starting node waits for.
 `,
 	"settings": `Settings of a node
 

@@ -4,6 +4,7 @@
 // The larger parts are packages:
 //
 //	datadir    the lock, the identity and the files of the data directory
+//	start      decides whether the node resumes, founds, joins, heals, restores, waits or refuses
 //	replica    the state machine that Raft drives, its replacement by a snapshot, and the watchdog of apply
 //	request    executes requests: admission, attempts, reads, writes, large values
 //	chore      logs the node's own commands, and sweeps expired keys
@@ -18,6 +19,7 @@
 //
 // The smaller parts are types of this package:
 //
+//	starter      gathers the facts for that decision, with a survey of other nodes, and acts on it
 //	lifecycle    orders Load, background tasks and Close
 //	versions     raises the versions of the cluster, and delays requests that depend on them
 //	settings     offers the node's configuration to a cluster that has none

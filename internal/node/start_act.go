@@ -145,6 +145,8 @@ func (s *starter) explain(d start.Decision) error {
 	switch {
 	case d.Reason == start.ArchiveObjects:
 		text = cmp.Or(s.history.Why, text)
+	case a.State == inquiry.Loading && a.Waiting != "":
+		text = a.Addr + " reports: " + a.Waiting
 	case a.Err != nil:
 		text = fmt.Sprintf("%s (%s is %s: %v)", text, a.Addr, a.State, a.Err)
 	case d.Reason == start.NotFirst && s.settings.Restore:

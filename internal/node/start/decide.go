@@ -47,11 +47,11 @@ func Decide(f Facts) Decision {
 	case f.Dir.Condition != Empty && len(f.Peers) == 0:
 		return refuse(OnlyCopy, nil)
 	case f.Dir.Condition != Empty:
-		return wait(NoCluster, nil)
+		return wait(NotEmpty, nil)
 	case f.Settings.FounderID == 0:
 		return f.joinUnseen()
 	case f.Dir.Pending != 0: // the node has seen a cluster before
-		return wait(NoCluster, nil)
+		return wait(NotEmpty, nil)
 	}
 	return f.begin()
 }

@@ -47,9 +47,12 @@ type Reason string
 
 // The reasons to wait.
 const (
-	NoAnswer      Reason = "{peer} has to answer before a cluster is founded or restored"
-	NoCluster     Reason = "no running member of the cluster answers"
-	NoLeader      Reason = "the cluster of {peer} has no leader, so no majority can admit this node"
+	NoAnswer  Reason = "{peer} has to answer before a cluster is founded or restored"
+	NoCluster Reason = "no running member of the cluster answers"
+	NoLeader  Reason = "the cluster of {peer} has no leader, so no majority can admit this node: start the members that are " +
+		"down, or recover the cluster if a majority is lost for good"
+	NotEmpty Reason = NoCluster + ", and this data directory shows that there was one: start the members, " +
+		"recover one of them, or use an empty directory"
 	TwoClusters   Reason = "nodes of two clusters answer, one of them at {peer}: stop those that do not belong here"
 	PeerHasData   Reason = "{peer} shows an earlier cluster, but no running member of that cluster answers"
 	PeerIsEarlier Reason = "{peer} runs an earlier release and may have a cluster: upgrade it, or start this node with redoubt.Join " +
