@@ -46,18 +46,20 @@ func (c Config) holdForBase(dir *datadir.Dir) error {
 	if !id.Restored || id.Hold == nil {
 		return nil
 	}
-	return dir.RecordHold(&datadir.Hold{Founders: id.Hold.Founders, Base: c.Archive != "" && (id.Hold.Base || c.ArchiveNewLine)})
+	beginsLine := id.Hold.Base || c.ArchiveNewLine || c.SelfHeal
+	return dir.RecordHold(&datadir.Hold{Founders: id.Hold.Founders, Base: c.Archive != "" && beginsLine})
 }
 
 // connectHold creates the keeper of the hold, and lets the keeper hear the gossip of the Raft group.
 func (n *Node) connectHold(group *raftnode.Config) {
 	n.hold = hold.NewKeeper(hold.Config{
-		Hold:    n.dir.Identity().Hold,
-		Record:  n.dir.RecordHold,
-		Members: func() []raftnode.Member { return n.group.Members() },
-		Gossip:  func(message []byte) { n.group.Gossip(message) },
-		Archive: func() nodeinfo.Archive { return n.archiver.Status() },
-		Logger:  n.cfg.Logger,
+		Hold:      n.dir.Identity().Hold,
+		MayBeCopy: n.id.Restored && n.id.Parent.RestoredTo == 0,
+		Record:    n.dir.RecordHold,
+		Members:   func() []raftnode.Member { return n.group.Members() },
+		Gossip:    func(message []byte) { n.group.Gossip(message) },
+		Archive:   func() nodeinfo.Archive { return n.archiver.Status() },
+		Logger:    n.cfg.Logger,
 	})
 	hear := group.Gossip
 	group.Gossip = func(from uint64, message []byte) {

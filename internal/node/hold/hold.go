@@ -35,6 +35,8 @@ type Config struct {
 	Gossip  func(message []byte)
 	Archive func() nodeinfo.Archive
 	Logger  *zap.Logger
+	// MayBeCopy is set on a node that a person has restored. If the archive grants its cluster no line, no base is awaited.
+	MayBeCopy bool
 }
 
 // Keeper keeps the hold of one node. Its methods are safe for concurrent use, but Tick must not run concurrently with itself.
@@ -123,6 +125,8 @@ func (k *Keeper) lacking() string {
 	}
 	switch archive := k.cfg.Archive(); {
 	case !k.cfg.Hold.Base || archive.BaseIndex != 0:
+		return ""
+	case k.cfg.MayBeCopy && (archive.State == nodeinfo.ArchiveWaiting || archive.State == nodeinfo.ArchiveRefused):
 		return ""
 	case archive.Error != "":
 		return "its first base in the archive (INFO archive shows an error)"
