@@ -46,6 +46,9 @@ type Config struct {
 	// Succession lets a restored cluster begin a line without NewLine, once its parent has stopped. It may be nil.
 	Succession *lineage.Succession
 
+	// LacksMajority reports that a restored cluster still waits for its founders. Such a cluster may never serve, so its line
+	// could fork the history, or spend the moment of a restore in vain. It may be nil.
+	LacksMajority func() bool
 	// Shard returns the number of the node's shard, which selects a part of Store, or 0 without sharding. It may be nil.
 	Shard func() (id uint32, known bool)
 

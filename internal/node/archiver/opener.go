@@ -63,6 +63,9 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 	if o.stage == stageDiverged || s.Applied == 0 || !slices.Contains(o.cfg.Group.Incarnations(), o.id.Incarnation) {
 		return false, nil // the other nodes could not recognize what this node writes
 	}
+	if o.cfg.LacksMajority != nil && o.cfg.LacksMajority() {
+		return false, nil
+	}
 	if o.cfg.Shard != nil && o.writer == nil {
 		if shard, known := o.cfg.Shard(); !known {
 			return false, nil

@@ -107,10 +107,12 @@ func (k *Keeper) check() {
 	}
 }
 
-// lacking describes the first condition that is not met, or returns "". Founders that an operator has removed do not count.
-func (k *Keeper) lacking() string {
+// LacksMajority reports whether the cluster still waits for founders.
+func (k *Keeper) LacksMajority() bool { return k.Awaited() != "" && len(k.awaitedFounders()) > 0 }
+
+// awaitedFounders returns the founders that do not vote, unless a majority does. Removed founders do not count.
+func (k *Keeper) awaitedFounders() (absent []string) {
 	voters := 0
-	var absent []string
 	for _, m := range k.cfg.Members() {
 		switch {
 		case !slices.Contains(k.cfg.Hold.Founders, m.ID):
@@ -120,7 +122,15 @@ func (k *Keeper) lacking() string {
 			voters++
 		}
 	}
-	if len(absent) > 0 && voters <= len(absent) {
+	if voters > len(absent) {
+		return nil
+	}
+	return absent
+}
+
+// lacking describes the first condition that is not met, or returns "".
+func (k *Keeper) lacking() string {
+	if absent := k.awaitedFounders(); len(absent) > 0 {
 		return fmt.Sprintf("a majority of its founders (not voting yet: %s)", strings.Join(absent, ", "))
 	}
 	switch archive := k.cfg.Archive(); {
