@@ -151,14 +151,15 @@ func (r *restoreCmd) fromArchive(ctx context.Context, cfg redoubt.Config, target
 // adviceToStart is the step after a restore or a recovery of one directory.
 const adviceToStart = `Start this node with its usual arguments, and then the others with theirs, on empty directories.
 With --cluster, the nodes serve once a majority of that list has the data. Without it, this node serves alone, and others need --join.
-To go on archiving in the same place, start this node once with --archive-new-line.
+To go on archiving in the same place, this node needs --self-heal, or --archive-new-line once.
 `
 
 // adviseFounders says what to do with the other nodes.
 func adviseFounders(cfg redoubt.Config, how string) {
 	fmt.Print(adviceToStart)
 	if len(cfg.Cluster) > 1 {
-		fmt.Printf("Since restore was given --cluster, all other nodes of that list have to start empty, or else be restored %s.\n", how)
+		fmt.Printf("Since restore was given --cluster, all other nodes of that list have to start empty, or else be restored %s.\n"+
+			"If they start empty and keep waiting, restart this node.\n", how)
 	}
 }
 

@@ -312,10 +312,6 @@ func TestRecover(t *testing.T) {
 		}
 	}
 	out := mustRun(t, "recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", id)
-	survivor.Launch()
-	if code := survivor.AwaitExit(nodetest.Patience); code != 1 { // it still has --cluster
-		t.Errorf("with the old --cluster the node exits with %d, want 1", code)
-	}
 	survivor.Args = []string{"--listen", survivor.Addr, "--data-dir", survivor.Dir, "--raft-listen", ports.Cluster.Free(t)}
 	survivor.Start()
 	checkBetween(t, survivor, counters, marks, marks)

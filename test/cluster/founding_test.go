@@ -3,7 +3,6 @@ package cluster_test
 import (
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -35,39 +34,6 @@ func (c cluster) launchInOrder(t *testing.T) {
 	})
 	for _, p := range c[1:] {
 		p.Launch()
-	}
-}
-
-// TestFoundersMeetRestoredNode: only one node of three was restored. The others are a majority of the list, and must not
-// become an empty cluster.
-func TestFoundersMeetRestoredNode(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := newCluster(t)
-	c.leader(t).MustDo("SET", "key", "value")
-	file := filepath.Join(t.TempDir(), "backup")
-	mustRun(t, "backup", "--addr", c[0].Addr, "--out", file)
-	for _, p := range c {
-		p.Kill()
-		if err := os.RemoveAll(p.Dir); err != nil {
-			t.Fatal(err)
-		}
-	}
-	mustRun(t, append([]string{"restore", "--from", file}, c[0].Args...)...)
-	c.launchInOrder(t)
-	for _, p := range c[1:] {
-		p.refusesToFound(t, "restore this node from the same one")
-		if err := os.RemoveAll(p.Dir); err != nil {
-			t.Fatal(err)
-		}
-		mustRun(t, append([]string{"restore", "--from", file}, p.Args...)...)
-		p.Launch()
-	}
-	for _, p := range c {
-		p.AwaitAnswer()
-		if got := p.MustDo("GET", "key"); got != "value" {
-			t.Errorf("node %d has %v", p.ID, got)
-		}
 	}
 }
 

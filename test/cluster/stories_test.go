@@ -58,7 +58,7 @@ func newStory(t *testing.T) *story {
 	}
 	go func() { _ = shell.Wait(); close(s.exited) }()
 	t.Cleanup(func() { s.end(shell.Process.Pid) })
-	s.run(s.section("## Three stories")[0])
+	s.run(s.section("## Four stories")[0])
 	return s
 }
 
@@ -171,10 +171,10 @@ func (s *story) awaitVoters() {
 	}
 }
 
-// newArchivedStory starts the cluster of the first two stories.
+// newArchivedStory starts the cluster of the first three stories.
 func newArchivedStory(t *testing.T) *story {
 	s := newStory(t)
-	s.run(s.section("## Three stories")[1])
+	s.run(s.section("## Four stories")[1])
 	s.awaitVoters()
 	s.node(1).awaitArchive()
 	return s
@@ -219,6 +219,18 @@ func TestStoryOfFlush(t *testing.T) {
 		s.expect(key, want)
 	}
 	s.node(1).awaitArchive()
+}
+
+func TestStoryOfLostDisk(t *testing.T) {
+	t.Parallel()
+	s := newArchivedStory(t)
+	lost := s.node(2).RaftField("incarnation")
+	s.run(s.tell("One disk is gone", 1)[0])
+	s.awaitVoters()
+	s.expect("cart:1", "apples")
+	if s.node(2).RaftField("incarnation") == lost {
+		t.Error("node 2 still has its directory")
+	}
 }
 
 func TestStoryOfLostDisks(t *testing.T) {
