@@ -168,10 +168,13 @@ func TestLateFounderTakesItsPlace(t *testing.T) {
 	c := unstartedFounders(t)
 	c[0].Start()
 	c[1].Start()
-	c[0].MustDo("SET", "key", "value")
+	c.leader(t)
 	c[2].Launch()
+	c.seedKey(t)
 	c.returnsWithKey(c[2], 1, 2, 3)
-	c.awaitKnown(t)
+	if !strings.Contains(c[2].Output(), "took the place of a member") {
+		t.Error("the late founder has begun with a state of its own")
+	}
 	c[0].Kill()
 	nodetest.Leader(t, c, c[0]).MustDo("SET", "key", "needs the late founder")
 }
