@@ -100,7 +100,7 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 		s.profile.last.Store(r)
 	}
 	switch {
-	case s.early && r != nil && !s.worksLoading(r): // whatever the initial users allow: the cluster may have others
+	case s.early && r != nil && !s.worksLoading(r, args): // whatever the initial users allow: the cluster may have others
 		refusal, s.misplaced = s.loadingError(), true
 		s.who.ForgetDenial()
 	case refusal.IsError():
@@ -111,7 +111,7 @@ func (s *session) admit(args [][]byte) (*route, resp.Reply) {
 		refusal = command.Unknown(args)
 	case s.relayed.IsCall() && !r.ofNode && !aboutAllNodes[r.spec.Name]:
 		refusal = errNotHere
-	case s.relayed == nil && s.isLoading() && !s.worksLoading(r):
+	case s.relayed == nil && s.isLoading() && !s.worksLoading(r, args):
 		refusal, s.misplaced = errLoading, true
 	case refusesAsRemoved(s, r):
 		refusal = errRemoved

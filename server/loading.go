@@ -128,9 +128,9 @@ func (s *session) noteStart() {
 
 // worksLoading reports whether a loading node executes a command for this session. A node that knows no users may
 // just have joined a cluster that has some, so nobody may change that node yet.
-func (s *session) worksLoading(r *route) bool {
-	if s.gateway.state.isForDesk(r) {
-		return true
+func (s *session) worksLoading(r *route, args [][]byte) bool {
+	if command.Inquires(r.spec, args) { // a new shard loads until its other founders have had an answer
+		return !s.early || s.gateway.state.desk != nil
 	}
 	if s.early {
 		return r.worksLoading() && !r.guarded && !r.alone && r.concernsConnection() || r.spec.Name == "INFO" && s.options.kind != kindSentinelPort

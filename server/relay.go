@@ -105,7 +105,7 @@ func (a *acceptor) place(client arrival) {
 			return
 		}
 	}
-	if (!a.state.hasStarted() || a.state.isJoining()) && a.protection.refuses(conn) { // the cluster may have a password that admits the client
+	if (!a.state.hasStarted() || a.state.isJoining() && !a.engine.HasSecret()) && a.protection.refuses(conn) { // the cluster may have a password that admits the client
 		closeAsLoading(conn)
 		return
 	}

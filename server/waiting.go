@@ -47,18 +47,16 @@ func (s *session) loadingError() resp.Reply {
 
 var errWaiting = command.NotStarted(command.HiddenReason)
 
-// denial returns the reply to a client that protected mode keeps out. The cluster of a waiting node may have a password
-// that admits the client, so the client is told to retry.
+// denial returns the reply to a client that protected mode keeps out. The cluster of a waiting node or of a new shard may
+// have a password that admits the client, so the client is told to retry.
 func (n *nodeState) denial() resp.Reply {
-	if n.desk != nil {
+	switch {
+	case n.desk != nil:
 		return errWaiting
+	case n.shards.Joining(): // isJoining may lock the registry, which the caller may hold
+		return errLoading
 	}
 	return errDenied
-}
-
-// isForDesk reports whether the node waits, and a command may be part of an inquiry.
-func (n *nodeState) isForDesk(r *route) bool {
-	return n.desk != nil && (r.spec.Name == "RAFT JOIN" || r.spec.Name == "RAFT CHALLENGE")
 }
 
 // waitingEngine is an Engine that never opens. It has the methods that a server calls before Engine.Opened.
@@ -85,10 +83,9 @@ func (waitingEngine) SetMaxStaleness(time.Duration)                   {}
 func (waitingEngine) SetRelayed(func(uint64, []byte, net.Conn) error) {}
 func (waitingEngine) Time(func(nodeinfo.Event, time.Duration))        {}
 
-// Raft hides the reason, because a RAFT JOIN with a proof needs no login.
 func (e waitingEngine) Raft(_ context.Context, args [][]byte) resp.Reply {
 	if reply, ok := e.desk.Raft(args); ok {
 		return reply
 	}
-	return command.NotStarted("it is no member of a cluster")
+	return errWaiting
 }

@@ -17,6 +17,16 @@ type Desk interface {
 	HasSecret() bool
 }
 
+// InquiryMark stands for the version in a RAFT JOIN that only asks a node about itself. The inquiry thus needs the same
+// rights and proof as joining. Its addresses are empty, so earlier releases refuse it before they change anything.
+const InquiryMark = "+ask"
+
+// Inquires reports whether a call may be part of an inquiry. Such a call changes nothing.
+func Inquires(spec *Spec, args [][]byte) bool {
+	const versionAt = 5
+	return spec.Name == "RAFT CHALLENGE" || spec.Name == "RAFT JOIN" && len(args) > versionAt && string(args[versionAt]) == InquiryMark
+}
+
 // notStarted has the code LOADING, after which client libraries retry because nothing was executed.
 const notStarted = "LOADING Redoubt waits to start: "
 

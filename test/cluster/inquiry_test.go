@@ -100,3 +100,16 @@ func TestNodeAnswersInquiriesWhileItLoads(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 }
+
+// A new shard answers LOADING until it has joined, for which it needs its other founders.
+func TestFoundersOfAShardMeetOnTheirClientPorts(t *testing.T) {
+	t.Parallel()
+	home := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t), "--sharding")
+	home.Start()
+	c := cluster{newProcess(t, 1), newProcess(t, 2)}
+	for _, p := range c {
+		p.Args = append(p.Args, "--self-heal", "--shard-of", home.Addr, "--join", c[0].Addr+","+c[1].Addr)
+	}
+	c.launch([]string{ports.Cluster.Free(t), ports.Cluster.Free(t)})
+	c.leader(t)
+}

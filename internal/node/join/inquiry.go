@@ -8,10 +8,6 @@ import (
 	"redoubt/internal/command"
 )
 
-// inquiryMark stands for the version in a RAFT JOIN that only asks a node about itself. The inquiry thus needs the same
-// rights and proof as joining. Its addresses are empty, so earlier releases refuse it before they change anything.
-const inquiryMark = "+ask"
-
 // The errors of Inquire for a node that has replied, but not with an answer.
 var (
 	ErrEarlierRelease = errors.New("it runs an earlier release")
@@ -22,12 +18,12 @@ var (
 // IsInquiry reports whether the arguments of a RAFT JOIN are those that Inquire sends.
 func IsInquiry(request [][]byte) bool {
 	_, ok := CommandsIn(request)
-	return ok && string(request[3]) == inquiryMark
+	return ok && string(request[3]) == command.InquiryMark
 }
 
 // Inquire asks the node at a client address about itself. host is the name that has resolved to addr.
 func (c *Client) Inquire(ctx context.Context, host, addr string) ([]byte, error) {
-	ask := func(s seed) ([]byte, error) { return s.join(c.Secrets, []string{"", "", "0", inquiryMark, ""}) }
+	ask := func(s seed) ([]byte, error) { return s.join(c.Secrets, []string{"", "", "0", command.InquiryMark, ""}) }
 	answer, err := c.talk(ctx, host, addr, ask)
 	var reply refusal
 	if !errors.As(err, &reply) {
