@@ -143,7 +143,7 @@ func TestLostVolumesHeal(t *testing.T) {
 			pods[1].Kill()
 			pods[2].Kill()
 			k.loseVolumes(pods[0])
-			k.startWaiting(pods[2].Addr, pods[0])
+			k.startWaiting("has to answer", pods[0])
 			k.start("", pods...)
 			k.loseVolumes(pods[2])
 			k.start("", pods...)
