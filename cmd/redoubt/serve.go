@@ -355,7 +355,7 @@ func (s *nodeFlags) config() (redoubt.Config, error) {
 		if cfg.Cluster, err = redoubt.ParseCluster(s.Cluster); err != nil {
 			return cfg, fmt.Errorf("--cluster: %w", err)
 		}
-		if cfg.ID == 0 && len(s.Join) == 0 {
+		if !cfg.Founder() && len(s.Join) == 0 { // the address of a founder overrules the id in a restored directory
 			cfg.ID = redoubt.NodeIn(s.DataDir)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,7 +89,9 @@ func TestRestoredNodeServesOnlyWithMajority(t *testing.T) {
 	t.Parallel()
 	c, _ := idleFounders(t, "--self-heal")
 	restored, web := c[1], ports.Cluster.Free(t)
-	restored.Args = append(restored.Args, "--http-listen", web)
+	// Only its address says that the node is founder 2. Its directory says 1.
+	raft := restored.Args[slices.Index(restored.Args, "--raft-listen")+1]
+	restored.Args = append(restored.Args, "--http-listen", web, "--id=0", "--raft-advertise", raft)
 	mustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", restored.Dir)
 	for range 2 {
 		restored.Kill()
