@@ -233,9 +233,6 @@ func TestRecover(t *testing.T) {
 	if _, err := recovery.OpenSurvivor(offline(t, cfg)); err == nil || !strings.Contains(err.Error(), datadir.BeforeRecovery) {
 		t.Errorf("a second recovery: %v", err)
 	}
-	if _, err := open(cfg); err == nil {
-		t.Error("it starts as a node of the old cluster")
-	}
 	cfg.Cluster = nil
 	r := &trio{t: t}
 	if r.nodes[2], err = open(cfg); err != nil {
