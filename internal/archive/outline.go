@@ -129,10 +129,10 @@ func (all Outlines) Members() (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Newest returns a time of day that selects the last state of all lines.
+// Newest returns a time of day that selects the last state of all lines that have served.
 func (all Outlines) Newest() (newest time.Time) {
 	for _, o := range all {
-		if o.Newest().After(newest) {
+		if !o.NeverServed() && o.Newest().After(newest) {
 			newest = o.Newest()
 		}
 	}

@@ -232,6 +232,7 @@ func TestMomentIsSpentOnceItsLineHasBase(t *testing.T) {
 	s.serve(1, first)
 	restored := archive.Line{Cluster: 2, Parent: 1, RestoredTo: minute(20), Created: minute(10)}
 	s.begin(1, restored)
+	s.want(History, Unset, formatMoment(minute(0)))
 	s.wantTarget(minute(20), 1, 1)
 	s.serve(1, restored).write(minute(20))
 	s.wantTarget(s.want(History, Spent, "spent").facts.LastWrite, 2, 2)

@@ -1,0 +1,161 @@
+package cluster_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+// relaunchEmpty kills the nodes, and starts them on empty directories with a moment to restore, which may be "".
+func relaunchEmpty(t *testing.T, moment string, nodes ...*nodetest.Process) {
+	t.Helper()
+	for _, p := range nodes {
+		p.Kill()
+	}
+	for _, p := range nodes {
+		if err := os.RemoveAll(p.Dir); err != nil {
+			t.Fatal(err)
+		}
+		p.Env = append(p.Env, "REDOUBT_RESTORE_TO="+moment)
+		p.Launch()
+	}
+}
+
+// awaitReason waits until a node logs a pattern, checks that its directory is still empty, and returns the last group.
+func awaitReason(t *testing.T, p *nodetest.Process, pattern string) string {
+	t.Helper()
+	var groups []string
+	nodetest.Eventually(t, "the node logs "+pattern, func() bool {
+		groups = regexp.MustCompile(pattern).FindStringSubmatch(p.LastOutput())
+		return groups != nil
+	})
+	if files, _ := os.ReadDir(p.Dir); len(files) > 0 {
+		t.Fatalf("the waiting node has written %v", files)
+	}
+	return groups[len(groups)-1]
+}
+
+func awaitKeyCount(t *testing.T, p *nodetest.Process, want int, keys ...string) {
+	t.Helper()
+	var got any
+	nodetest.Eventually(t, "the node serves keys", func() bool {
+		var err error
+		got, err = p.Do(append([]string{"EXISTS"}, keys...)...)
+		return err == nil
+	})
+	if got != want {
+		t.Fatalf("%v of %v exist, want %d", got, keys, want)
+	}
+}
+
+// setArchived writes a key, and waits until the archive can restore it.
+func setArchived(t *testing.T, p *nodetest.Process, key string) {
+	t.Helper()
+	awaitArchiveInfo(t, p, `archive_base_index:[1-9]`)
+	p.MustDo("SET", key, "1")
+	awaitArchiveInfo(t, p, `archive_lag_ms:0\r`)
+}
+
+func awaitArchiveInfo(t *testing.T, p *nodetest.Process, pattern string) {
+	t.Helper()
+	nodetest.Eventually(t, "INFO archive has "+pattern, func() bool {
+		info, _ := p.Do("INFO", "archive")
+		return regexp.MustCompile(pattern).MatchString(fmt.Sprint(info))
+	})
+}
+
+const namedMoment = `--restore-to (\d\S+Z)`
+
+// TestFoundersRestoreEachMomentOnce loses all disks of an encrypted cluster twice, while the first moment stays set.
+func TestFoundersRestoreEachMomentOnce(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	recipient, key := newAgeKey(t)
+	c := nodetest.NewCluster(t, binary, ports.Cluster, 3, "--self-heal", "--installation=own", "--archive", t.TempDir(),
+		"--archive-recipient", recipient, "--restore-identity", key)
+	c.Start()
+	setArchived(t, c.Leader(), "first")
+	relaunchEmpty(t, "", c.Nodes...)
+	moment := awaitReason(t, c.Nodes[2], namedMoment)
+	relaunchEmpty(t, moment, c.Nodes...)
+	for _, p := range c.Nodes {
+		awaitKeyCount(t, p, 1, "first")
+	}
+	setArchived(t, c.Leader(), "second")
+	c.Kill()
+	c.Start()
+	awaitKeyCount(t, c.Nodes[0], 2, "first", "second")
+
+	relaunchEmpty(t, moment, c.Nodes...)
+	relaunchEmpty(t, awaitReason(t, c.Nodes[0], namedMoment+".*is spent"), c.Nodes...)
+	awaitKeyCount(t, c.Nodes[1], 2, "first", "second")
+}
+
+func newHealingNode(t *testing.T, archive string, flags ...string) *nodetest.Process {
+	flags = append(flags, "--raft-listen", ports.Cluster.Free(t), "--self-heal", "--installation=own", "--archive", archive)
+	return nodetest.NewProcess(t, binary, 1, ports.Cluster.Free(t), flags...)
+}
+
+// TestIdleClusterKeepsItsLine: neither an empty node nor a restored copy takes over from a cluster that only answers.
+func TestIdleClusterKeepsItsLine(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	archive := t.TempDir()
+	original := newHealingNode(t, archive)
+	original.Start()
+	setArchived(t, original, "first")
+	_, early := awaitFound(t, archive, "--key", "first")
+	setArchived(t, original, "second")
+
+	empty := newHealingNode(t, archive)
+	relaunchEmpty(t, early, empty)
+	awaitReason(t, empty, "still answers")
+	empty.Kill()
+	copied := newHealingNode(t, archive)
+	mustRun(t, "restore", "--from", archive, "--data-dir", copied.Dir)
+	copied.Start()
+	awaitArchiveInfo(t, copied, "counts as a copy")
+	awaitKeyCount(t, copied, 2, "first", "second")
+
+	original.Kill()
+	copied.Kill()
+	copied.Start()
+	setArchived(t, copied, "third")
+	copied.Kill()
+
+	empty.Launch() // a moment of the first line supersedes the second line
+	awaitKeyCount(t, empty, 1, "first", "second", "third")
+	relaunchEmpty(t, "2200-01-01T00:00:00Z", empty)
+	awaitReason(t, empty, "checking that no cluster writes")
+}
+
+// TestArchiveOutlivesAllIncarnations heals every node without the archive, so that no member has ever written to it.
+func TestArchiveOutlivesAllIncarnations(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	archive := filepath.Join(t.TempDir(), "archive")
+	c := nodetest.NewCluster(t, binary, ports.Cluster, 3, "--self-heal")
+	for _, p := range c.Nodes {
+		p.Env = append(p.Env, "REDOUBT_ARCHIVE="+archive)
+	}
+	c.Start()
+	setArchived(t, c.Leader(), "first")
+	for _, p := range c.Nodes {
+		p.Env = append(p.Env, "REDOUBT_ARCHIVE=")
+		relaunchEmpty(t, "", p)
+		awaitKeyCount(t, p, 1, "first")
+		nodetest.Eventually(t, "the node votes", func() bool { return !strings.Contains(fmt.Sprint(p.MustDo("RAFT", "NODES")), "learner") })
+	}
+	c.Kill()
+	for _, p := range c.Nodes {
+		p.Env = append(p.Env, "REDOUBT_ARCHIVE="+archive)
+	}
+	c.Start()
+	setArchived(t, c.Leader(), "second")
+}
