@@ -52,6 +52,7 @@ func TestDamagedDirectoryStaysWithoutAMajority(t *testing.T) {
 	p, flip := c[0], injury{files: "log/MANIFEST-*", how: "flip"}
 	p.Kill()
 	c[1].Kill()
+	nodetest.Eventually(t, "the last node knows no leader", func() bool { return c[2].RaftField("leader") == "0" })
 	flip.inflict(t, p.Dir)
 	p.Launch()
 	p.awaitLogged("waiting to start")
