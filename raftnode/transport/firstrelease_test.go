@@ -30,7 +30,7 @@ func TestReleasedHandshake(t *testing.T) {
 		"opening-guest":    &opening{Hello: full, Guest: true},
 		"challenge":        &greeting{Nonce: nonce},
 		"greeting":         &greeting{Hello: releasedHello},
-		"refusal":          &greeting{Refused: &RefusedError{RefusedVersion, 3, "too old"}},
+		"refusal":          &greeting{Refused: &RefusedError{Code: RefusedVersion, Node: 3, Detail: "too old"}},
 	} {
 		got := reflect.New(reflect.TypeOf(want).Elem()).Interface()
 		if err := json.Unmarshal(body(t, name), got); err != nil || !reflect.DeepEqual(got, want) {
