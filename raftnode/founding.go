@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// A cluster must not be founded in the place of an older one: it would be empty, accept writes and seem healthy. So a
-// node with an empty log neither campaigns nor votes until it knows that no other founder belongs to another cluster,
-// and that no member of another cluster is trying to reach it.
+// A node may have decided to found while some addresses were silent (docs/adr/0033-start.md), or without knowing any. So a
+// founder with an empty log neither campaigns nor votes until the other founders have admitted it in the handshake or have
+// stayed away, and members of another cluster have had the time to reach it.
 
 const (
 	// foundingWait is how long a founder listens for members of another cluster, and for founders that cannot be reached.

@@ -13,12 +13,6 @@ import (
 // Ledger returns the record of healings and removals, as of the last applied entry. The caller must not modify it.
 func (g *Group) Ledger() healing.Ledger { return g.peers.members().Ledger }
 
-// StateLedger returns the record of healings and removals in the group's own data of a state.
-func StateLedger(meta []byte) (healing.Ledger, error) {
-	ms, err := decodeMembership(meta)
-	return ms.Ledger, err
-}
-
 // recorded returns the membership with the record of c, which has just taken effect. was is the member before c.
 func (ms membership) recorded(c Change, was Member) membership {
 	if ms.version() < gate.Healing {

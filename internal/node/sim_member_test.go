@@ -152,18 +152,26 @@ func (w *world) beginJoin() {
 	}
 	w.joiner = &simJoiner{disk: vfs.NewCrashableMem()}
 	dir := w.joiner.dir(w)
-	w.joiner.incarnation = dir.Identity().Incarnation
+	w.joiner.incarnation = w.pendingIncarnation(dir)
 	if err := dir.Close(); err != nil {
 		w.fail("%v", err)
 	}
 }
 
 func (j *simJoiner) dir(w *world) *datadir.Dir {
-	dir, err := datadir.Open(j.disk, w.rnd.Uint64, datadir.Options{Root: "data", Joining: true})
+	dir, err := datadir.Lock(j.disk, w.rnd.Uint64, "data")
 	if err != nil {
 		w.fail("%v", err)
 	}
 	return dir
+}
+
+func (w *world) pendingIncarnation(dir *datadir.Dir) uint64 {
+	incarnation, err := dir.PendingIncarnation()
+	if err != nil {
+		w.fail("%v", err)
+	}
+	return incarnation
 }
 
 // pollJoiner asks for an id again and again, and starts the node once a member knows it.
@@ -194,7 +202,7 @@ func (w *world) startJoiner(id uint64, members []byte) {
 		w.fail("a node that joined got the id %d, not %d", id, want)
 	}
 	dir := w.joiner.dir(w)
-	if err := dir.Adopt(members); err != nil {
+	if _, err := dir.TakePlace(datadir.Place{Members: members}, time.Time{}); err != nil {
 		w.fail("%v", err)
 	}
 	if err := dir.Close(); err != nil {

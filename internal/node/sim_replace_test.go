@@ -211,19 +211,24 @@ func (w *world) replace(n *simNode) (former *vfs.MemFS) {
 // replaceByCommand does what an operator does. The node begins without a state, or as a founder that has not heard of the cluster.
 func (w *world) replaceByCommand(n *simNode) {
 	n.joined = n.id > simNodes || !w.keepsWholeLog() && w.chance(0.7)
-	opts := datadir.Options{Root: "data", NodeID: n.id, Cluster: w.cluster}
+	var dir *datadir.Dir
+	var err error
 	if n.joined {
-		opts = datadir.Options{Root: "data", Joining: true}
+		dir, err = datadir.Lock(n.disk, w.rnd.Uint64, "data")
+	} else {
+		dir, err = datadir.Open(n.disk, w.rnd.Uint64, datadir.Options{Root: "data", NodeID: n.id, Cluster: w.cluster})
 	}
-	dir, err := datadir.Open(n.disk, w.rnd.Uint64, opts)
 	if err != nil {
 		w.fail("%v", err)
 	}
 	incarnation := dir.Identity().Incarnation
+	if n.joined {
+		incarnation = w.pendingIncarnation(dir)
+	}
 	change := raftnode.Change{Op: raftnode.OpReplace, Member: raftnode.Member{ID: n.id, Incarnation: incarnation}}
 	leader := w.enact(change, func(m raftnode.Member) bool { return m.Incarnation == incarnation })
 	if n.joined {
-		if err := dir.Adopt([]byte(leader.members())); err != nil {
+		if _, err := dir.TakePlace(datadir.Place{Members: []byte(leader.members())}, time.Time{}); err != nil {
 			w.fail("%v", err)
 		}
 	}

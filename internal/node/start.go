@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// startPauseMin and startPauseMax bound the pause between two decisions, which grows while the reason to wait stays the same.
+	// startPauseMin and startPauseMax bound the pause between two decisions.
 	startPauseMin, startPauseMax = 50 * time.Millisecond, 500 * time.Millisecond
 	// startReminder is how often an unchanged reason to wait is logged.
 	startReminder = time.Minute
@@ -92,6 +92,7 @@ type starter struct {
 	announced uint64
 
 	waitsFor string
+	logged   string
 	loggedAt time.Time
 }
 
@@ -188,7 +189,7 @@ func (s *starter) openDesk(peers *transport.TCP) (err error) {
 	if s.cfg.Starting != nil {
 		s.cfg.Starting(s.desk)
 	}
-	s.survey = newSurvey(&s.cfg, s.settings, s.desk, s.client)
+	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, desk: s.desk, client: s.client}
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
 	s.lineage, err = s.cfg.watchLineage(s.desk)
@@ -227,12 +228,17 @@ func (s *starter) answer() inquiry.Answer {
 
 // report publishes what the node waits for.
 func (s *starter) report(why error) {
-	if why.Error() == s.waitsFor && time.Since(s.loggedAt) < startReminder {
+	s.waitsFor = why.Error()
+	s.desk.Set(s.answer())
+	quiet := startReminder
+	if s.waitsFor != s.logged { // an error of the network may have another port every time
+		quiet = min(time.Since(s.began)/10, startReminder/10)
+	}
+	if time.Since(s.loggedAt) < quiet {
 		return
 	}
-	s.waitsFor = why.Error()
+	s.logged = s.waitsFor
 	s.loggedAt = time.Now()
-	s.desk.Set(s.answer())
 	message := "waiting to start"
 	if s.settings.FounderID == 0 {
 		message = "not joined yet"

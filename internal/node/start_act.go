@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -38,6 +39,7 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 }
 
 func (s *starter) restore(ctx context.Context) error {
+	s.loggedAt = time.Time{} // the restore may take long, so its line must not be skipped
 	s.report(errors.New("this node restores the archive: " + s.history.Why))
 	busy := s.answer()
 	busy.State = inquiry.Loading
@@ -164,7 +166,8 @@ func (s *starter) refusal(d start.Decision) error {
 	case d.Reason == start.Removed:
 		return s.removal(d)
 	case d.Reason == start.Stale:
-		return &raftnode.CopyError{NodeID: id.NodeID, Detail: s.explain(d).Error()}
+		return &raftnode.ReplacedError{NodeID: id.NodeID, Incarnation: id.Incarnation, Peer: s.survey.answerOf(d.Peer).NodeID,
+			Detail: s.explain(d).Error()}
 	case d.Reason == start.OnlyCopy && s.found.Damage != nil:
 		return s.found.Damage
 	}

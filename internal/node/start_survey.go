@@ -17,6 +17,7 @@ import (
 // survey asks all addresses that a starting node knows, and turns their answers into facts.
 type survey struct {
 	cfg      *Config
+	founders map[uint64]string // also on a node that only joins, unlike cfg.Cluster
 	settings start.Settings
 	desk     *inquiry.Desk
 	client   *join.Client
@@ -29,13 +30,12 @@ type survey struct {
 	peers   []start.Peer
 }
 
-func newSurvey(cfg *Config, settings start.Settings, desk *inquiry.Desk, client *join.Client) *survey {
-	return &survey{cfg: cfg, settings: settings, desk: desk, client: client, hadData: map[string]bool{}}
-}
+// reliesOnSeeds reports whether the node neither founds nor heals, and so joins whatever cluster its seeds have.
+func (v *survey) reliesOnSeeds() bool { return v.settings.FounderID == 0 && !v.settings.SelfHeal }
 
-// add makes later rounds ask these Raft addresses. A node that can only join needs nothing but its seeds.
+// add makes later rounds ask these Raft addresses.
 func (v *survey) add(addrs ...string) {
-	if v.settings.FounderID == 0 && !v.settings.SelfHeal {
+	if v.reliesOnSeeds() {
 		return
 	}
 	for _, addr := range addrs {
@@ -136,11 +136,11 @@ func (v *survey) isForeign(a inquiry.Answer, view start.View) bool {
 	if a.Installation != v.cfg.Installation && a.Installation != "" && v.cfg.Installation != "" {
 		return true
 	}
-	if len(a.Founders) == 0 || len(v.cfg.Cluster) == 0 || slices.ContainsFunc(view.Members, v.isSelf) {
+	if len(a.Founders) == 0 || len(v.founders) == 0 || v.reliesOnSeeds() || slices.ContainsFunc(view.Members, v.isSelf) {
 		return false
 	}
 	for id, addr := range a.Founders {
-		if v.cfg.Cluster[id] == addr {
+		if v.founders[id] == addr {
 			return false
 		}
 	}

@@ -142,6 +142,13 @@ var symptoms = map[string]func(t *testing.T) string{
 		return lastWords(c[2])
 	},
 
+	"LOADING Redoubt waits to start": func(t *testing.T) string {
+		p := unstartedFounders(t, "--self-heal")[0]
+		p.Launch()
+		p.waitsUntouched("has to answer")
+		_, err := p.Do("GET", "k")
+		return fmt.Sprint(err)
+	},
 	"CLUSTERDOWN": func(t *testing.T) string { return refusal(loneMember(t), "SET", "k", "v") },
 	"LOADING": func(t *testing.T) string {
 		p := newProcess(t, 1, "--request-timeout", "1s")

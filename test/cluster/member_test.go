@@ -255,6 +255,12 @@ func TestJoinRefusals(t *testing.T) {
 	if code := q.AwaitExit(nodetest.Patience); code == 0 {
 		t.Error("a node that has not joined exits with 0")
 	}
+
+	// A node that has sent its request may have been admitted, and founds no cluster of its own.
+	q.Args[len(q.Args)-1] = nodetest.Serve(t, func([]any) string { return "-UNCERTAIN\r\n" })
+	q.Launch()
+	nodetest.Eventually(t, "it has asked", func() bool { return strings.Contains(q.LastOutput(), "has yet to admit") })
+	q.Kill()
 	q.Args = q.Args[:len(q.Args)-2]
 	refused(t, q, "start it with --join")
 }

@@ -101,7 +101,6 @@ type Options struct {
 	Root      string
 	NodeID    uint64
 	Cluster   map[uint64]string // the founders; empty for a single node and for one that has joined
-	Joining   bool              // a cluster has yet to assign the node its id
 	Existing  bool              // the directory must have an identity
 	ClusterID uint64            // for a new identity; 0: derived from Cluster, or random without one
 }
@@ -193,16 +192,6 @@ func (d *Dir) Identity() Identity {
 	return d.id
 }
 
-// Adopt finds this directory's incarnation in the membership of a cluster that has admitted the node, and stores the
-// ids that it was given.
-func (d *Dir) Adopt(members []byte) (err error) {
-	if d.id.ClusterID, d.id.NodeID, err = raftnode.FindMember(members, d.id.Incarnation); err != nil {
-		return err
-	}
-	d.id.Members, d.id.Others = members, true
-	return d.saveIdentity()
-}
-
 // MarkInitialized records that the log and the state exist in the current format.
 func (d *Dir) MarkInitialized() error {
 	d.id.Initialized, d.id.Format = true, max(d.id.Format, dirFormat)
@@ -215,9 +204,6 @@ func (d *Dir) identify(opts Options) error {
 	}
 	if err := d.ReadIdentity(); err != nil {
 		return err
-	}
-	if opts.Joining {
-		return nil
 	}
 	given := len(opts.Cluster) > 0
 	switch {
@@ -262,8 +248,6 @@ func (d *Dir) create(opts Options) error {
 	d.id = Identity{Format: dirFormat, NodeID: opts.NodeID, Incarnation: d.rand() | 1, Cluster: FormatCluster(opts.Cluster)}
 	d.id.Others = len(opts.Cluster) > 1
 	switch {
-	case opts.Joining: // the cluster will give it an id
-		d.id.NodeID = 0
 	case opts.ClusterID != 0:
 		d.id.ClusterID = opts.ClusterID
 	case len(opts.Cluster) > 0:

@@ -50,6 +50,8 @@ func Decide(f Facts) Decision {
 		return wait(NotEmpty, nil)
 	case f.Settings.FounderID == 0:
 		return f.joinUnseen()
+	case f.Dir.Pending != 0 && len(f.Peers) == 0:
+		return refuse(HalfJoined, nil)
 	case f.Dir.Pending != 0: // the node has seen a cluster before
 		return wait(NotEmpty, nil)
 	}

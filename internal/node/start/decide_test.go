@@ -240,6 +240,7 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 		"removed":              {Directory{}, []Peer{barred}, refuse(Removed, nil)},
 		"replaced":             {damaged, []Peer{running(Member{2, self, usurping})}, refuse(Stale, nil)},
 		"of the parent":        {damaged, []Peer{running(me), child}, refuse(OtherCluster, nil)},
+		"half joined":          {Directory{Pending: pending}, nil, refuse(HalfJoined, nil)},
 		"all set aside":        {Directory{Condition: SetAside}, []Peer{{State: HasData}}, wait(NotEmpty, nil)},
 	} {
 		got := Decide(Facts{Dir: c.dir, Peers: c.peers, Settings: Settings{Addr: self, FounderID: 2, SelfHeal: true}})

@@ -76,6 +76,7 @@ const (
 	NotListed    Reason = "nothing was founded: {peer} has a cluster already. To enter it, start this node with redoubt.Join " +
 		"and without Config.Cluster"
 	OnlyCopy     Reason = "the data directory has held a cluster, and there is no other node to get its data from"
+	HalfJoined   Reason = "the data directory is of a node that has not finished joining a cluster: start it with redoubt.Join"
 	LearnerAlone Reason = "a learner can't found a cluster: start the node with redoubt.Join"
 )
 

@@ -1,0 +1,56 @@
+package node
+
+import (
+	"net"
+	"testing"
+	"time"
+
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/start"
+	"redoubt/raftnode"
+	"redoubt/raftnode/transport"
+)
+
+func listenWithDesk(t *testing.T, a inquiry.Answer) (*inquiry.Desk, *transport.TCP) {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	peers := transport.NewTCP(ln, transport.Protection{})
+	t.Cleanup(func() { _ = peers.Close() })
+	return inquiry.NewDesk(peers, nil, a), peers
+}
+
+func TestSilenceDoesNotUndoWhatAPeerHasShown(t *testing.T) {
+	t.Parallel()
+	desk, _ := listenWithDesk(t, inquiry.Answer{State: inquiry.Empty})
+	peer, port := listenWithDesk(t, inquiry.Answer{State: inquiry.Bad})
+	v := &survey{cfg: &Config{}, settings: start.Settings{FounderID: 1}, desk: desk}
+	v.add(port.Addr().String())
+	for i, c := range []struct {
+		says inquiry.State
+		want start.State
+	}{
+		{inquiry.Bad, start.HasData}, {"nonsense", start.HasData}, {"nonsense", start.HasData},
+		{inquiry.Empty, start.Blank}, {"nonsense", start.Unclear},
+	} {
+		peer.Set(inquiry.Answer{State: c.says})
+		if got := v.ask(t.Context(), time.Minute)[0].State; got != c.want {
+			t.Errorf("round %d: the state is %d, want %d", i, got, c.want)
+		}
+	}
+}
+
+// TestAddressOfAnotherShardIsForeign: a name may still resolve to an address that a pod of another shard has taken.
+func TestAddressOfAnotherShardIsForeign(t *testing.T) {
+	t.Parallel()
+	v := &survey{cfg: &Config{}, founders: map[uint64]string{1: "home-0:1"}, settings: start.Settings{Addr: "home-1:1", SelfHeal: true}}
+	for founder, want := range map[string]bool{"home-0:1": false, "shard-0:1": true} {
+		members, err := raftnode.InitialMembership(1, []raftnode.Member{{ID: 1, RaftAddr: founder}})
+		p := v.describe(inquiry.Answer{State: inquiry.Member, Founders: map[uint64]string{1: founder}, Membership: members})
+		if err != nil || p.Differs != want {
+			t.Errorf("%s: %+v, %v", founder, p, err)
+		}
+	}
+}
