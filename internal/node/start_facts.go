@@ -41,6 +41,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
 	if !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
 		s.lookAtArchive(ctx)
+		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the moment
 	}
 	f.Archive = s.archive
 	return f, nil

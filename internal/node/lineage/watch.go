@@ -72,7 +72,9 @@ func (w *Watch) Look(ctx context.Context) Facts {
 func (w *Watch) refresh(ctx context.Context) {
 	state, err := w.read(ctx)
 	f := Facts{State: state}
-	if !w.cfg.RestoreTo.IsZero() {
+	// A new shard may have the setting of an earlier restore. The home vouches that such a shard has nothing to restore.
+	isNewShard := w.cfg.AskHome != nil && state == Clean
+	if !w.cfg.RestoreTo.IsZero() && !isNewShard {
 		f.Moment = Blocked
 	}
 	switch {

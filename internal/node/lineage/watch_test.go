@@ -238,6 +238,20 @@ func TestMomentIsSpentOnceItsLineHasBase(t *testing.T) {
 	s.wantTarget(s.want(History, Spent, "spent").facts.LastWrite, 2, 2)
 }
 
+func TestNewShardIgnoresMoment(t *testing.T) {
+	s := newSite(t)
+	var home shard.Map
+	silence := errors.New("refused")
+	s.AskHome = func(context.Context) (shard.Map, error) { return home, silence }
+	s.RestoreTo = minute(5)
+	s.serve(1, first, "home:1")
+	s.want(Unknown, Blocked, "home shard")
+	silence = nil
+	s.want(Clean, Unset, "")
+	home = shard.Map{LastID: 2, Shards: []shard.Shard{{ID: 2, Peers: []string{"a:1"}}}}
+	s.want(History, Blocked, "SHARD REPAIR LOST 2")
+}
+
 func TestShardAsksHome(t *testing.T) {
 	s := newSite(t)
 	var home shard.Map
