@@ -45,6 +45,7 @@ type memberChanges struct {
 	transfer        func(to uint64) error
 	isCorruptMember func(id uint64) bool
 	isCorrupt       func() bool // of this node
+	isDisputed      func() bool // see stateCheck.isDisputed
 	timeOfDay       func() time.Time
 	logMember       func(Member)
 

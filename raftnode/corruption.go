@@ -230,9 +230,17 @@ func (c *stateCheck) compareHashes() {
 	}
 }
 
+// isDisputed reports whether the last comparison has found different states, and no majority for one of them.
+func (c *stateCheck) isDisputed() bool { return c.undecided > 0 || c.isRoundUndecided() }
+
+func (c *stateCheck) isRoundUndecided() bool {
+	_, decided := majority(c.peers.members().Members, c.round.answers)
+	return !decided && differ(c.round.answers)
+}
+
 // endRound ends a round. It counts rounds that found different states but no majority.
 func (c *stateCheck) endRound() {
-	if _, ok := majority(c.peers.members().Members, c.round.answers); !ok && differ(c.round.answers) {
+	if c.isRoundUndecided() {
 		if c.undecided++; c.undecided >= undecidedMax {
 			c.reportUndecided()
 		}

@@ -162,6 +162,8 @@ func (mc *memberChanges) checkHealing(ms membership, id uint64) error {
 			history.BarredUntil().UTC().Format(time.RFC3339), m.RaftAddr)
 	case mc.isCorrupt(): // a corrupt leader neither compares states nor sends snapshots
 		return healing.Refuse(healing.NoMajority, "the leader, node %d, is corrupt", mc.peers.self)
+	case mc.isDisputed(): // a copy of the leader's state would outvote a state that may be the right one
+		return healing.Refuse(healing.NoMajority, "the states of the members differ, and no majority shows which is right")
 	case healthy <= voters/2:
 		return healing.Refuse(healing.NoMajority, "without node %d, only %d of the %d voters are active and sound: no majority", id, healthy, voters)
 	case other != 0 && other != id:

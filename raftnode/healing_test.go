@@ -164,3 +164,19 @@ func TestCorruptMemberHealsOnceSilent(t *testing.T) {
 		t.Errorf("the ledger is %+v, and the corrupt members are %v", s.Ledger(), s.loop.check.bad)
 	}
 }
+
+// The healed node would get a copy of the leader's state, and then confirm that state whether it is right or not.
+func TestHealingDoesNotSettleDispute(t *testing.T) {
+	l := newHealingLeader(t)
+	check, c := &l.loop.check, healingOf(3, 13, 23)
+	compare := func(own, other uint64) {
+		check.round = hashRound{2, map[uint64]uint64{1: own}}
+		check.handleAnswer(2, 2, other, checkAnswer)
+	}
+	compare(7, 8)
+	l.refuses(c, healing.NoMajority)
+	check.endRound()
+	l.refuses(c, healing.NoMajority)
+	compare(7, 7)
+	l.admits(c)
+}

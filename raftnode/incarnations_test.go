@@ -267,3 +267,42 @@ func TestOwnHistoryIsNotAdmitted(t *testing.T) {
 		t.Errorf("the node answers %v, and has the error %v", err, alone.Err())
 	}
 }
+
+// A node begins with the members that a peer has told it, and its first snapshot may be from before they announced themselves.
+func TestOlderSnapshotReplacesNobody(t *testing.T) {
+	s := newAnnouncedGroup(t)
+	announced := *s.peers.members()
+	pos, _ := s.cfg.Machine.State() // this state has no incarnations
+	if err := s.applier.restore("", pos); err != nil {
+		t.Fatal(err)
+	}
+	s.peers.setMembers(announced)
+	s.mustAdmit(listedHello(2, 12, 1))
+	s.elect()
+}
+
+// A node admits an unknown id, which may be that of a new member, and then connects to the caller.
+func TestCallerOfTwinClusterIsNotBelieved(t *testing.T) {
+	for _, code := range []transport.RefusedCode{transport.RefusedIncarnation, transport.RefusedRemoved} {
+		s := newAnnouncedGroup(t)
+		twin := listedHello(4, 94, 50)
+		twin.Knows = 91
+		s.mustAdmit(twin)
+		s.Refused(4, &transport.RefusedError{Code: code, Node: 1, By: 94, Index: 50})
+		if err := s.Err(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestLeaderYieldsOnlyToItsOwnCluster(t *testing.T) {
+	for by, yields := range map[uint64]bool{0: true, 13: true, 93: false} {
+		s := newAnnouncedGroup(t)
+		s.elect()
+		s.Refused(3, &transport.RefusedError{Code: transport.RefusedIncarnation, Node: 1, By: by})
+		s.run()
+		if to := s.loop.state.rn.BasicStatus().LeadTransferee; (to != 0) != yields {
+			t.Errorf("after a refusal by incarnation %d, leadership goes to node %d", by, to)
+		}
+	}
+}

@@ -92,7 +92,9 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 		k.life.fail(markCopy(k.log, k.peers.self, fmt.Sprintf("node %d says: %s", id, err.Detail)))
 	case transport.RefusedIncarnation:
 		k.founding.note(id, founderSilent) // it appears to have a cluster
-		k.yieldTo(id)
+		if !k.isOfStranger(id, err) {
+			k.yieldTo(id)
+		}
 		if fatal := k.weighRefusal(id, err, lasted); fatal != nil {
 			k.life.fail(fatal)
 		}
@@ -102,18 +104,30 @@ func (k *links) refused(id uint64, err *transport.RefusedError) {
 // isOfThisCluster reports whether a refusal proves its origin. The cluster id does not, because it may be derived from names that
 // another installation has too.
 func (k *links) isOfThisCluster(id uint64, err *transport.RefusedError) bool {
-	known := k.peers.members().incarnationOf(id)
-	if known == 0 {
-		known = k.log.AdmittedPeers()[id]
+	return err.Former || err.By != 0 && err.By == k.knownIncarnation(id)
+}
+
+// isOfStranger reports whether a refusal comes from another node than the member that this node knows.
+func (k *links) isOfStranger(id uint64, err *transport.RefusedError) bool {
+	known := k.knownIncarnation(id)
+	return err.By != 0 && known != 0 && err.By != known
+}
+
+// knownIncarnation returns the incarnation of a member, or 0. The first contact of a node that is no member proves nothing,
+// because every caller with an unknown id is admitted.
+func (k *links) knownIncarnation(id uint64) uint64 {
+	m, isMember := k.peers.members().find(id)
+	if isMember && m.Incarnation == 0 {
+		return k.log.AdmittedPeers()[id]
 	}
-	return err.Former || known != 0 && err.By == known
+	return m.Incarnation
 }
 
 // believesRemoval reports whether this node takes a peer's word for its removal, which is permanent.
 func (k *links) believesRemoval(id uint64, err *transport.RefusedError) bool {
 	ms := k.peers.members()
 	olderRelease := err.By == 0 && ms.version() < gate.Healing // it cannot prove anything
-	nothingToLose := ms.incarnationOf(id) == 0 && !k.hasEntries()
+	nothingToLose := ms.incarnationOf(id) == 0 && ms.incarnationOf(k.peers.self) != k.peers.process.incarnation && !k.hasEntries()
 	return k.isOfThisCluster(id, err) || olderRelease || nothingToLose
 }
 

@@ -127,10 +127,11 @@ func (ms membership) after(c Change) (Member, bool) {
 	return m, is && m.Incarnation == c.Member.Incarnation
 }
 
-// replacedSince returns the members that have another incarnation than before.
+// replacedSince returns the members that have another incarnation than before. Either may be unknown, because the first snapshot
+// of a node can be older than the members with which the node began.
 func (ms *membership) replacedSince(before *membership) (replaced []Member) {
 	for _, m := range ms.Members {
-		if old, was := before.find(m.ID); was && old.Incarnation != 0 && old.Incarnation != m.Incarnation {
+		if old := before.incarnationOf(m.ID); old != 0 && m.Incarnation != 0 && old != m.Incarnation {
 			replaced = append(replaced, m)
 		}
 	}
