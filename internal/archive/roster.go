@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"redoubt/internal/objectstore"
 )
@@ -16,6 +17,8 @@ type Roster struct {
 	Index        uint64   `json:"index"`
 	Installation string   `json:"installation,omitempty"`
 	Members      []string `json:"members"` // the raft addresses, sorted
+	// RestoreTo is the moment in the settings of the running cluster. Such a moment was not chosen for a later loss.
+	RestoreTo time.Time `json:"restore_to,omitzero"`
 }
 
 func rostersDir(line ClusterID) string { return line.String() + "/members/" }
@@ -44,7 +47,7 @@ func (w *Writer) RecordRoster(ctx context.Context, r Roster) error {
 	if r.Installation == "" {
 		r.Installation = stored.Installation
 	}
-	if r.Installation == stored.Installation && slices.Equal(r.Members, stored.Members) {
+	if r.Installation == stored.Installation && slices.Equal(r.Members, stored.Members) && r.RestoreTo.Equal(stored.RestoreTo) {
 		return nil
 	}
 	r.Format = format

@@ -58,6 +58,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	cfg.Dir, cfg.Log, cfg.State, cfg.Verify = n.dir, n.log, n.state, fsm.VerifyTable
 	cfg.Clock, cfg.Rand, cfg.Logger = n.platform.clock, n.platform.rand, n.cfg.Logger.Named("archive")
 	cfg.Succession = n.succession()
+	cfg.RestoreTo = n.cfg.RestoreTo
 	if n.link != nil {
 		cfg.Shard = n.shardNumber
 	}

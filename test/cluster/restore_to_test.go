@@ -70,31 +70,21 @@ func awaitArchiveInfo(t *testing.T, p *nodetest.Process, pattern string) {
 	})
 }
 
-const namedMoment = `--restore-to (\d\S+Z)`
-
-// TestFoundersRestoreEachMomentOnce loses all disks of an encrypted cluster twice, while the first moment stays set.
-func TestFoundersRestoreEachMomentOnce(t *testing.T) {
+// TestUnusedMomentIsSpent: the disks have returned after the moment was set, and are lost much later.
+func TestUnusedMomentIsSpent(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
-	recipient, key := newAgeKey(t)
-	c := nodetest.NewCluster(t, binary, ports.Cluster, 3, "--self-heal", "--installation=own", "--archive", t.TempDir(),
-		"--archive-recipient", recipient, "--restore-identity", key)
-	c.Start()
-	setArchived(t, c.Leader(), "first")
-	relaunchEmpty(t, "", c.Nodes...)
-	moment := awaitReason(t, c.Nodes[2], namedMoment)
-	relaunchEmpty(t, moment, c.Nodes...)
-	for _, p := range c.Nodes {
-		awaitKeyCount(t, p, 1, "first")
-	}
-	setArchived(t, c.Leader(), "second")
-	c.Kill()
-	c.Start()
-	awaitKeyCount(t, c.Nodes[0], 2, "first", "second")
-
-	relaunchEmpty(t, moment, c.Nodes...)
-	relaunchEmpty(t, awaitReason(t, c.Nodes[0], namedMoment+".*is spent"), c.Nodes...)
-	awaitKeyCount(t, c.Nodes[1], 2, "first", "second")
+	const moment = "2200-01-01T00:00:00Z"
+	archive := t.TempDir()
+	p := newProcess(t, 1, "--archive", archive).Process
+	p.Start()
+	setArchived(t, p, "first")
+	p.Kill()
+	p.Env = append(p.Env, "REDOUBT_RESTORE_TO="+moment)
+	p.Start()
+	setArchived(t, p, "second")
+	relaunchEmpty(t, moment, p)
+	awaitReason(t, p, "is spent")
 }
 
 func newHealingNode(t *testing.T, archive string, flags ...string) *nodetest.Process {

@@ -43,6 +43,7 @@ type Config struct {
 	BaseInterval time.Duration
 
 	Installation string
+	RestoreTo    time.Time // see archive.Roster
 	// Succession lets a restored cluster begin a line without NewLine, once its parent has stopped. It may be nil.
 	Succession *lineage.Succession
 

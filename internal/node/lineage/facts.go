@@ -23,7 +23,7 @@ type Moment int
 const (
 	Unset      Moment = iota
 	Restorable        // Watch.Restore may be called
-	Spent             // the moment was restored before
+	Spent             // a cluster has served with the moment in its settings
 	Pending           // the archive is being watched for writes, which takes QuietPeriod
 	Blocked           // something has to change first, usually by the hand of a person
 )

@@ -171,7 +171,7 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 		return f
 	case w.isSpent(w.cfg.RestoreTo):
 		f.Moment = Spent
-		f.Why += fmt.Sprintf(". %s. The moment %s was restored before, and is spent", advice, chosen)
+		f.Why += fmt.Sprintf(". %s. The moment %s is spent, because the cluster has served with that setting", advice, chosen)
 		return f
 	}
 	switch err := w.checkRestore(ctx); {
@@ -202,8 +202,8 @@ func (w *Watch) lastWrite() time.Time {
 	return last
 }
 
-// isSpent reports whether a moment was restored before. A restore of another shard counts if this shard has outlived it, since
-// all shards usually have the same settings.
+// isSpent reports whether a moment was restored before, or was set while the cluster ran. A restore of another shard counts if
+// this shard has outlived it, since all shards usually have the same settings.
 func (w *Watch) isSpent(moment time.Time) bool {
 	spends := func(line archive.Outline) bool { return records(line, moment) && !line.NeverServed() }
 	for _, p := range w.others {
@@ -214,7 +214,10 @@ func (w *Watch) isSpent(moment time.Time) bool {
 			}
 		}
 	}
-	return slices.ContainsFunc(w.own.lines, spends)
+	wasSet := func(line archive.Outline) bool {
+		return !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment) && !line.NeverServed()
+	}
+	return slices.ContainsFunc(w.own.lines, spends) || slices.ContainsFunc(w.own.lines, wasSet)
 }
 
 // records reports whether a line began with a restore to a moment.
