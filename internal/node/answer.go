@@ -26,7 +26,7 @@ func (n *Node) answer() inquiry.Answer {
 	a.NodeID = id.NodeID
 	a.Incarnation = id.Incarnation
 	a.ClusterID = id.ClusterID
-	a.Parent = id.Parent.ClusterID
+	a.Parent = id.Parent
 	a.Restored = id.Restored
 	a.Hold = id.Hold
 	if !await.IsClosed(n.Opened()) {

@@ -40,14 +40,16 @@ func (c Config) reserveFounders(othersEmpty bool) error {
 	return err
 }
 
-// holdForBase lets the restored node decide whether its cluster awaits a base. A start without an archive ends that wait.
+// holdForBase lets the restored node decide whether its cluster awaits a base. A start without an archive ends that wait. A
+// recovered cluster awaits no base: its source cannot be used twice, and the store may have failed together with the majority.
 func (c Config) holdForBase(dir *datadir.Dir) error {
 	id := dir.Identity()
 	if !id.Restored || id.Hold == nil {
 		return nil
 	}
 	beginsLine := id.Hold.Base || c.ArchiveNewLine || c.SelfHeal
-	return dir.RecordHold(&datadir.Hold{Founders: id.Hold.Founders, Base: c.Archive != "" && beginsLine})
+	isRecovered := !dir.Missing(datadir.BeforeRecovery)
+	return dir.RecordHold(&datadir.Hold{Founders: id.Hold.Founders, Base: c.Archive != "" && beginsLine && !isRecovered})
 }
 
 // connectHold creates the keeper of the hold, and lets the keeper hear the gossip of the Raft group.

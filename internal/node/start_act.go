@@ -73,7 +73,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if err != nil {
 		return err
 	}
-	place := datadir.Place{Founders: s.cfg.Cluster, FounderID: s.settings.FounderID, Hold: s.survey.answerOf(d.Peer).Hold}
+	place := datadir.Place{Founders: s.cfg.Cluster, FounderID: s.settings.FounderID}
 	if d.Admission == start.Vacant {
 		place.Vacant = d.Member.ID
 	}
@@ -81,6 +81,13 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if err != nil {
 		return err
 	}
+	witness := s.survey.answerOf(d.Peer)
+	if d.Peer.State == start.Unclear { // a node without the hold would serve, and release all others
+		cluster, _ := raftnode.StateCluster(place.Members) // TakePlace reports the error
+		witness = s.survey.memberOf(ctx, cluster)
+	}
+	place.Hold = witness.Hold
+	place.Parent = witness.Parent
 	setAside, err := dir.TakePlace(place, system.wall())
 	if err != nil {
 		return err

@@ -104,7 +104,8 @@ var peerStates = map[inquiry.State]start.State{
 }
 
 func (v *survey) describe(a inquiry.Answer) start.Peer {
-	p := start.Peer{Addr: a.Addr, Seed: a.ClientPort, State: peerStates[a.State], ClusterID: a.ClusterID, Parent: a.Parent,
+	p := start.Peer{Addr: a.Addr, Seed: a.ClientPort, State: peerStates[a.State], ClusterID: a.ClusterID,
+		Parent: a.Parent.ClusterID, Branch: a.Parent.Index, Held: a.Hold != nil,
 		Met: slices.Collect(maps.Keys(a.Met)), Archive: start.Archive(max(slices.Index(archiveNames, a.Archive), 0))}
 	for id, addr := range v.cfg.Cluster {
 		if addr == a.Addr && !a.ClientPort {
@@ -165,6 +166,17 @@ func (v *survey) answerOf(p *start.Peer) inquiry.Answer {
 	for i := range v.peers {
 		if p == &v.peers[i] {
 			return v.answers[i]
+		}
+	}
+	return inquiry.Answer{}
+}
+
+// memberOf returns the answer of a node of a cluster from a new round, or zero.
+func (v *survey) memberOf(ctx context.Context, cluster uint64) inquiry.Answer {
+	v.round(ctx, v.cfg.RequestTimeout)
+	for _, a := range v.answers {
+		if a.ClusterID == cluster {
+			return a
 		}
 	}
 	return inquiry.Answer{}

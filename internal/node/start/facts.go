@@ -70,6 +70,8 @@ type Peer struct {
 	State     State
 
 	ClusterID, Parent uint64   // 0 if unknown
+	Branch            uint64   // the last entry that its cluster has from Parent
+	Held              bool     // its cluster was restored, and has yet to serve
 	Differs           bool     // it has other founders, another installation or another moment to restore
 	Archive           Archive  // its own verdict, if it is Blank
 	Met               []uint64 // the members whose incarnation it has recorded, as it does before any exchange with them
