@@ -4,14 +4,15 @@ import "redoubt/internal/healing"
 
 // Roster is what a node that is not a member needs to know about a membership.
 type Roster struct {
-	Members []Member
-	LastID  uint64 // the highest id ever assigned
-	Version uint32 // of the cluster
-	Ledger  healing.Ledger
+	ClusterID uint64
+	Members   []Member
+	LastID    uint64 // the highest id ever assigned
+	Version   uint32 // of the cluster
+	Ledger    healing.Ledger
 }
 
 // DecodeRoster decodes what Group.Membership has returned.
 func DecodeRoster(meta []byte) (Roster, error) {
 	ms, err := decodeMembership(meta)
-	return Roster{Members: ms.Members, LastID: ms.LastID, Version: ms.version(), Ledger: ms.Ledger}, err
+	return Roster{ClusterID: ms.ClusterID, Members: ms.Members, LastID: ms.LastID, Version: ms.version(), Ledger: ms.Ledger}, err
 }

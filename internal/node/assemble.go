@@ -244,10 +244,14 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 	reclaimer := &disk.Reclaimer{State: state, MakeSnapshot: g.MakeSnapshot, CompactLog: n.log.Compact, Logger: cfg.Logger,
 		SnapshotBytes: func() int64 { latest, _ := snapshots.Latest(); return snapshots.Size(latest) }}
 	return []task{
-		n.versions.raise, n.newReconciler(chores).Run, evictor.Run, reclaimer.Run, n.archiver.Run, n.warmCache, n.checkPlacement,
+		n.versions.raise, n.newReconciler(chores).Run, evictor.Run, reclaimer.Run, n.archiver.Run, n.checkPlacement,
+		n.auditor.onceCleared(n.warmCache),
 		func(context.Context) { n.life.awaitFailure(g.Fail) },
 		func(ctx context.Context) { n.catchUp.Run(ctx, g, cfg.HeartbeatInterval) },
-		func(ctx context.Context) { n.catchUp.AwaitLoaded(ctx); scrub.runOnce() }, // a node that is behind may get another state
+		n.auditor.onceCleared(func(ctx context.Context) {
+			n.catchUp.AwaitLoaded(ctx) // a node that is behind may get another state
+			scrub.runOnce()
+		}),
 		every(cfg.HeartbeatInterval, n.hold.Tick),
 		every(expireInterval, func() { n.expire(sweeper) }),
 		every(expireInterval, func() {

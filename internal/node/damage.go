@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/damage"
 	"redoubt/internal/engine"
+	"redoubt/internal/node/audit"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
 )
@@ -42,6 +43,10 @@ func (m *marker) runFailed(err error) error {
 }
 
 func (m *marker) record(err error, unusable bool) error {
+	if m.selfHeal && audit.IsUnreadable(m.dir.FS(), err) {
+		// The disk may recover without any change of the files, so the node has to remain free to resume.
+		err, unusable = damage.Wrap(err), false
+	}
 	if !errors.Is(err, damage.Err) || !m.heals() {
 		return err
 	}

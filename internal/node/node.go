@@ -50,6 +50,7 @@ type Node struct {
 	// Prepare creates these parts.
 	dir     *datadir.Dir
 	marker  *marker
+	auditor auditor
 	peers   raftnode.Transport
 	state   *replica.Replica
 	timings *timings
@@ -105,7 +106,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, cfg.closeListener())
 	}
-	dir, err := datadir.Open(p.fs, p.rand, cfg.dirOptions())
+	dir, auditor, err := openAudited(p.fs, p.rand, cfg)
 	if err != nil {
 		return nil, oneline.Error(errors.Join(err, cfg.closeListener()))
 	}
@@ -119,6 +120,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, platform: p, id: dir.Identity(), table: table, dir: dir, peers: peers, timings: newTimings(cfg.Logger),
 		catchUp: catchup.NewTracker(p.clock, cfg.RequestTimeout)}
 	n.marker = &marker{dir: dir, selfHeal: cfg.SelfHeal}
+	n.auditor = auditor
 	n.life = newLifecycle(n.close)
 	n.hub = &hub{self: n.id.NodeID, settings: settings.NewOffer(cfg.clusterSettings())}
 	n.relays = newRelays(peers, n.id, &cfg, p.clock, n.life)

@@ -6,40 +6,75 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
 	"redoubt/internal/await"
 	"redoubt/internal/damage"
+	"redoubt/internal/node/audit"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
 )
 
 const (
 	patrolInterval = time.Second
-	// auditPause is the pause after an audit, as a multiple of its duration.
-	auditPause = 20
-	// healAgainAfter is how long a corrupt node keeps voting after an attempt to heal that has come to nothing.
+	// hurryPause is the pause after an unpaced check of all files, as a multiple of its duration.
+	hurryPause = 20
+	// healAgainAfter is how long a node keeps voting after an attempt to heal that has come to nothing.
 	healAgainAfter = time.Minute
 )
+
+// auditor has what a self-healing node needs to check its files. It is zero on other nodes.
+type auditor struct {
+	files *audit.FS
+	// cleared is nil unless the node has resumed after damage. It is closed when all files have passed a check.
+	cleared chan struct{}
+}
+
+// openAudited opens the data directory, on a file system that watches the files if the node heals itself.
+func openAudited(fs vfs.FS, rand func() uint64, cfg Config) (dir *datadir.Dir, a auditor, err error) {
+	if !cfg.SelfHeal {
+		dir, err = datadir.Open(fs, rand, cfg.dirOptions())
+		return dir, a, err
+	}
+	found, _ := datadir.Inspect(fs, cfg.DataDir) // Open meets the same error
+	if found.Condition == datadir.Suspect {
+		a.cleared = make(chan struct{})
+	}
+	a.files = audit.New(fs, func(path string) bool { return datadir.IsVital(cfg.DataDir, path) }, fsm.VerifyTable)
+	dir, err = datadir.Open(a.files, rand, cfg.dirOptions())
+	if err != nil {
+		return nil, a, err
+	}
+	state, _ := dir.CurrentState() // Load meets the same error
+	for _, name := range []string{"", datadir.LogDir, state} {
+		a.files.Adopt(dir.Path(name))
+	}
+	return dir, a, nil
+}
+
+// onceCleared delays a task that reads the whole state. A node that has resumed in order to vote would stop at the same damage again.
+func (a auditor) onceCleared(t task) task {
+	return func(ctx context.Context) {
+		if a.cleared == nil || await.Receive(ctx, a.cleared) {
+			t(ctx)
+		}
+	}
+}
 
 // patrol returns the tasks that look for damage which no request meets, and that lead a node into healing.
 func (n *Node) patrol() []task {
 	tasks := []task{every(patrolInterval, n.checkInPlace)}
 	if n.cfg.SelfHeal {
-		tasks = append(tasks, n.markFailure, n.auditAfterFailedSnapshots, n.healWhenCorrupt)
+		tasks = append(tasks, n.markFailure, n.auditFiles, n.healWhenAdmissible)
 	}
 	return tasks
 }
 
-// checkInPlace stops a node whose files were removed, since it would acknowledge writes that no start can find. A wrong
-// checksum stops only a node that can heal: any other node can still make a backup as long as it runs.
+// checkInPlace stops a node whose files were removed, since it would acknowledge writes that no start can find.
 func (n *Node) checkInPlace() {
-	err := n.dir.CheckInPlace()
-	if err == nil && n.marker.heals() {
-		err = n.dir.CheckSmallFiles()
-	}
-	if errors.Is(err, damage.Err) {
+	if err := n.dir.CheckInPlace(); errors.Is(err, damage.Err) {
 		n.group.Fail(err)
 	}
 }
@@ -53,69 +88,99 @@ func (n *Node) markFailure(ctx context.Context) {
 	_ = n.marker.runFailed(n.group.Err()) // Err returns the same
 }
 
-// auditAfterFailedSnapshots checks the files of the state when snapshots fail. Caches can hide a damaged table from its
-// own node, while every snapshot inherits it. Such a node turns corrupt rather than stops, because the receiver of the
-// snapshot may be healing, and the cluster then needs this vote.
-func (n *Node) auditAfterFailedSnapshots(ctx context.Context) {
-	var audited uint64
-	for range await.Every(ctx, patrolInterval) {
-		stats := n.group.Stats()
+// auditFiles checks the files in the background. It reads them all at once if the node has resumed after damage, or if snapshots
+// fail: caches can hide a damaged table from its own node, while every snapshot inherits it.
+func (n *Node) auditFiles(ctx context.Context) {
+	files, cleared := n.auditor.files, n.auditor.cleared
+	if cleared != nil {
+		files.CheckAll(ctx)
+	}
+	var explained uint64
+	var restsUntil time.Time
+	for awake := true; awake; awake = await.Sleep(ctx, files.Interval()) {
+		files.Check(ctx)
+		if cleared != nil && files.Finding() == nil {
+			close(cleared)
+			cleared = nil
+		}
+		stats, start := n.group.Stats(), time.Now()
 		failures := stats.SnapshotsFailed.Load() + stats.SnapshotsUndelivered.Load()
-		if failures == audited || !n.marker.heals() || n.group.Corrupt() != "" {
+		if failures == explained || start.Before(restsUntil) {
 			continue
 		}
-		audited = failures
-		start := time.Now()
-		if err := n.audit(ctx); errors.Is(err, damage.Err) {
-			n.group.MarkCorrupt(oneline.Error(err).Error())
+		explained = failures
+		if files.Finding() == nil {
+			files.CheckAll(ctx)
+			restsUntil = time.Now().Add(hurryPause * time.Since(start))
 		}
-		await.Sleep(ctx, auditPause*time.Since(start))
+		n.yieldToHealing(files.Finding())
 	}
 }
 
-// audit verifies the tables of a new checkpoint.
-func (n *Node) audit(ctx context.Context) (err error) {
-	fs := n.dir.FS()
-	dir := fs.PathJoin(n.dir.Path(datadir.BackupDir), "audit")
-	defer func() { err = errors.Join(err, fs.RemoveAll(dir)) }()
-	if _, err := n.state.Checkpoint(dir); err != nil {
-		return err
+// yieldToHealing makes a leader corrupt whose damage keeps another member from healing, so that a sound node takes over. In all
+// other cases a node with damaged files stays a healthy member: two corrupt nodes of three could not admit each other.
+func (n *Node) yieldToHealing(finding error) {
+	if finding != nil && n.Leading() && n.group.Ledger().Underway != 0 {
+		n.group.MarkCorrupt(oneline.Error(finding).Error())
 	}
-	names, err := fs.List(dir)
-	for _, name := range names {
-		if err != nil || ctx.Err() != nil {
-			break
-		}
-		err = fsm.VerifyTable(fs, fs.PathJoin(dir, name))
-	}
-	return err
 }
 
-// healWhenCorrupt stops a corrupt node once the cluster would admit its healing. Until then its log and its vote count.
-func (n *Node) healWhenCorrupt(ctx context.Context) {
+// healWhenAdmissible stops a corrupt or damaged node once the cluster would admit its healing. Until then its log and its vote count.
+func (n *Node) healWhenAdmissible(ctx context.Context) {
+	notBefore := time.Now()
 	if n.dir.HasPendingIncarnation() {
-		await.Sleep(ctx, healAgainAfter)
+		notBefore = notBefore.Add(healAgainAfter)
 	}
 	var logged string
-	for range await.Every(ctx, patrolInterval) {
-		if !n.group.ProvenCorrupt() || !n.marker.heals() {
+	for range await.Every(ctx, patrolInterval/4) {
+		if n.defect() == nil {
+			logged = ""
 			continue
 		}
-		obstacle := n.obstacleToHealing()
-		if obstacle == nil {
-			n.group.Fail(fmt.Errorf("%w: %s", errCorruptState, n.group.Corrupt()))
-			return
+		obstacle := errors.New("the last attempt to heal has just failed")
+		if time.Now().After(notBefore) {
+			obstacle = n.obstacleToHealing(ctx)
 		}
-		if obstacle.Error() != logged {
+		switch defect := n.defect(); {
+		case defect == nil, ctx.Err() != nil:
+		case obstacle == nil:
+			n.group.Fail(defect)
+			return
+		case obstacle.Error() != logged:
 			logged = obstacle.Error()
-			n.cfg.Logger.Warn("this node is corrupt, and keeps voting until it can heal", zap.Error(obstacle))
+			n.cfg.Logger.Warn("this node has a defect, and keeps voting until it can heal",
+				zap.NamedError("defect", oneline.Error(defect)), zap.Error(obstacle))
 		}
 	}
 }
 
-func (n *Node) obstacleToHealing() error {
-	if refusal := n.group.CheckHealing(n.id.NodeID, n.cfg.ElectionTimeout); refusal != nil {
-		return refusal
+// defect returns why the node should heal, or nil. After a comparison without a majority its state may be the only right one.
+func (n *Node) defect() error {
+	switch {
+	case n.group.ProvenCorrupt():
+		return fmt.Errorf("%w: %s", errCorruptState, n.group.Corrupt())
+	case n.group.Corrupt() != "":
+		return nil
 	}
-	return datadir.CheckRoom(n.dir.FS(), n.cfg.DataDir, uint64(max(n.cfg.MinFreeDisk, 0)))
+	return n.auditor.files.Finding()
+}
+
+// obstacleToHealing asks the leader twice, because a member that has failed together with this node counts as active for an
+// election timeout. A damaged directory may never open again, so stopping in vain could cost the majority for good.
+func (n *Node) obstacleToHealing(ctx context.Context) error {
+	if !n.marker.heals() {
+		return errors.New("a single node cannot heal: make a backup while it runs")
+	}
+	if err := datadir.CheckRoom(n.dir.FS(), n.cfg.DataDir, uint64(max(n.cfg.MinFreeDisk, 0))); err != nil {
+		return err
+	}
+	for _, pause := range []time.Duration{0, n.cfg.ElectionTimeout * 3 / 2} {
+		if !await.Sleep(ctx, pause) {
+			return ctx.Err()
+		}
+		if refusal := n.group.CheckHealing(n.id.NodeID, n.cfg.ElectionTimeout); refusal != nil {
+			return refusal
+		}
+	}
+	return nil
 }

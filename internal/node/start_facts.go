@@ -31,7 +31,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 		return f, err
 	}
 	waited := time.Since(s.began)
-	f = start.Facts{Dir: directoryFacts(s.found), Settings: s.settings, NewClusterID: s.newID, Announced: s.announced}
+	f = start.Facts{Dir: s.identifyByState(directoryFacts(s.found)), Settings: s.settings, NewClusterID: s.newID, Announced: s.announced}
 	f.Listened = waited > callersWait
 	f.Overdue = s.impatient || waited > resumeWait+2*s.cfg.ElectionTimeout
 	if f.Dir.Condition == start.Restored && s.settings.Strict() {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -138,9 +137,9 @@ func (i injury) survive(t *testing.T) {
 	switch {
 	case !i.running:
 		p.Launch()
-	case slices.Contains([]string{"NODE", "STATE", "*", "log/*"}, i.files):
+	case !strings.HasPrefix(i.files, "snapshots") && i != injury{"log/ACKED", "flip", true}:
 		p.awaitLogged("restarting in order to heal")
-	default: // the node may never read the file again while it runs
+	default: // the node can do without a snapshot, and without one slot of ACKED
 		_, _ = p.Do("RAFT", "SNAPSHOT")
 		_, _ = p.Do("RAFT", "VERIFY")
 		if !p.Running() {

@@ -61,7 +61,8 @@ func VerifyTable(fs vfs.FS, path string) error {
 	return nil
 }
 
-func verifyTable(fs vfs.FS, path string) error {
+func verifyTable(fs vfs.FS, path string) (err error) {
+	defer engine.Catch(&err)
 	f, err := fs.Open(path)
 	if err != nil {
 		return err
@@ -74,7 +75,7 @@ func verifyTable(fs vfs.FS, path string) error {
 	options.EnsureDefaults()
 	r, err := sstable.NewReader(context.Background(), readable, options.MakeReaderOptions())
 	if err != nil {
-		return err // NewReader has closed the file
+		return errors.Join(err, readable.Close())
 	}
 	return errors.Join(r.ValidateBlockChecksums(), r.Close())
 }

@@ -143,9 +143,9 @@ func (d *Dir) CheckInPlace() error {
 	return err
 }
 
-// CheckSmallFiles verifies the checksums of NODE and STATE.
-func (d *Dir) CheckSmallFiles() error {
-	_, identityErr := d.read(identityFile)
-	_, stateErr := d.read(stateFile)
-	return errors.Join(identityErr, stateErr)
+// StateIn returns the path of the current state of a directory, without locking or changing the directory.
+func StateIn(fs vfs.FS, root string) (string, error) {
+	d := &Dir{fs: fs, root: root, id: Identity{Initialized: true}}
+	name, err := d.CurrentState()
+	return d.Path(name), err
 }

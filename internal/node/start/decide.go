@@ -38,7 +38,7 @@ func Decide(f Facts) Decision {
 		return Decision{Action: Resume}
 	case f.Dir.Condition == Restored:
 		return f.resumeRestored()
-	case f.Dir.Condition == Suspect && (f.Overdue || witness == nil || rival != nil || !witness.View.Heals):
+	case f.Dir.Condition == Suspect && (f.Overdue || witness == nil || rival != nil || !witness.View.Heals || f.lacksMajority(witness)):
 		return Decision{Action: Resume} // the others may need its vote
 	case rival != nil:
 		return wait(TwoClusters, rival)
@@ -56,6 +56,17 @@ func Decide(f Facts) Decision {
 		return wait(NotEmpty, nil)
 	}
 	return f.begin()
+}
+
+// lacksMajority reports whether the other members have no leader, and are too few to elect one.
+func (f Facts) lacksMajority(witness *Peer) bool {
+	running := 0
+	for _, p := range f.Peers {
+		if p.State == Running && !p.Seed { // a seed is a second address of a member
+			running++
+		}
+	}
+	return !witness.View.HasLeader && running <= len(witness.View.Members)/2
 }
 
 // enter decides for a node without a usable directory whose cluster exists.
