@@ -51,6 +51,7 @@ type memberChanges struct {
 
 	learners     learners
 	replacements replacements
+	turn         healingTurn
 	// proposed is the index of the last change that this leader has proposed in its term. It is unknownIndex until raft
 	// has assigned the index: raft silently drops a change while another one is not applied.
 	proposed  uint64

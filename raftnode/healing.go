@@ -14,7 +14,7 @@ import (
 // checks more than for other changes. The ledger has what the leader must remember for these checks: see ledger.go.
 
 // CheckHealing asks the leader whether it would admit the healing of a member, once that member is silent. The result is
-// nil if so. The call changes nothing.
+// nil if so. The leader then refuses the same question about other members for a while: see healingTurn.
 func (g *Group) CheckHealing(id uint64, timeout time.Duration) *healing.Refusal {
 	if refused := g.peers.members().supportsHealing(); refused != nil {
 		return refused
@@ -129,6 +129,16 @@ func (ms membership) checkSuccessor(node Member, old uint64) error {
 	return nil
 }
 
+// healingTurn names the member that was last told that it may stop in order to heal. Without turns, two members would stop together,
+// each relying on the other. A turn lasts until the silence of the member shows. A new leader refuses for that long anyway.
+type healingTurn struct {
+	member uint64
+	until  time.Duration
+}
+
+// turnElections is the length of a healingTurn, in election timeouts.
+const turnElections = 3
+
 // serveCheckHealing serves Group.CheckHealing, on the leader.
 func (mc *memberChanges) serveCheckHealing(id uint64) answer {
 	if mc.isPending() {
@@ -137,6 +147,11 @@ func (mc *memberChanges) serveCheckHealing(id uint64) answer {
 	if err := mc.checkHealing(*mc.peers.members(), id); err != nil {
 		return refusedBy(err)
 	}
+	now := mc.state.time.now()
+	if mc.turn.member != id && now < mc.turn.until {
+		return refusedBy(healing.Refuse(healing.Busy, "node %d is about to heal", mc.turn.member))
+	}
+	mc.turn = healingTurn{id, now + turnElections*mc.state.time.election()}
 	return answer{}
 }
 

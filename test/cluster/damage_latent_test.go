@@ -66,7 +66,7 @@ func TestStateIdentifiesAReplacedDirectory(t *testing.T) {
 	p.Kill()
 	p.Args = append(p.Args, "--data-dir", p.dirsSetAside()[0])
 	p.Launch()
-	if code := p.AwaitExit(nodetest.Patience); code == 0 || !strings.Contains(p.LastOutput(), "replaced") {
+	if code := p.AwaitExit(nodetest.Patience); code == 0 || !strings.Contains(p.LastOutput(), "has taken the place of this one") {
 		t.Errorf("exit code %d", code)
 	}
 }
