@@ -112,11 +112,11 @@ type damage struct {
 	good, bad []byte
 }
 
-// damage inverts some bytes in the largest file of the victim that matches a pattern.
+// damage inverts up to 64 KB of a file of the victim. A few bytes would often lie among rows that the node has cached.
 func (e *event) damage(pattern string) damage {
 	var d damage
 	e.await("the node has a file "+pattern, func() (err error) {
-		d.file, err = os.OpenFile(largest(filepath.Join(e.victim.volume, pattern)), os.O_RDWR, 0)
+		d.file, err = os.OpenFile(e.chooseFile(pattern), os.O_RDWR, 0)
 		return err
 	})
 	content, err := io.ReadAll(d.file)
@@ -124,7 +124,7 @@ func (e *event) damage(pattern string) damage {
 	used := max(1, len(bytes.TrimRight(content, "\x00"))) // logs are allocated in advance
 	offset := e.random.IntN(used)
 	d.offset = int64(offset)
-	d.good = content[offset:min(offset+16, used)]
+	d.good = content[offset:min(offset+64<<10, used)]
 	for _, b := range d.good {
 		d.bad = append(d.bad, ^b)
 	}
@@ -134,15 +134,22 @@ func (e *event) damage(pattern string) damage {
 	return d
 }
 
-func largest(pattern string) (found string) {
-	names, _ := filepath.Glob(pattern)
-	size := int64(0)
+// chooseFile returns one of the victim's files that match a pattern, with a chance in proportion to its size.
+func (e *event) chooseFile(pattern string) (chosen string) {
+	names, _ := filepath.Glob(filepath.Join(e.victim.volume, pattern))
+	total := int64(0)
 	for _, name := range names {
-		if info, err := os.Stat(name); err == nil && info.Size() > size {
-			found, size = name, info.Size()
+		info, err := os.Stat(name)
+		if err != nil || info.Size() == 0 {
+			continue
+		}
+		total += info.Size()
+		draw := e.random.Int64N(total)
+		if draw < info.Size() {
+			chosen = name
 		}
 	}
-	return found
+	return chosen
 }
 
 // awaitHealing reads all records from the victim, which finds damage only in what it reads. A damage that remains unnoticed is
