@@ -137,10 +137,14 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 // is closed. A concurrent Close waits for Load, because the lock of the data directory must outlast every use of the directory.
 func (n *Node) Load() error {
 	err := n.life.start(func() ([]task, error) {
+		if err := n.checkRivals(n.life.ctx, rivalWait); err != nil {
+			return nil, err
+		}
 		tasks, err := n.load()
 		if err != nil {
 			return nil, n.marker.loadFailed(err)
 		}
+		tasks = append(tasks, n.watchRivals)
 		if n.versions.beginFounding() {
 			tasks = append(tasks, n.versions.endFounding)
 		}

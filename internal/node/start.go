@@ -112,7 +112,7 @@ func newStarter(given Config) (*starter, error) {
 	if !given.onlyJoins() {
 		s.settings.FounderID = cfg.ID
 	}
-	if !s.settings.Strict() && len(cfg.Cluster) > 0 {
+	if !cfg.SelfHeal && len(cfg.Cluster) > 0 {
 		s.newID = datadir.DerivedClusterID(cfg.Cluster, cfg.Installation)
 	}
 	return s, nil

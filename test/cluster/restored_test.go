@@ -176,13 +176,13 @@ func TestOnlyOneOfTwoRestoredDirectoriesServes(t *testing.T) {
 	c[0].Start()
 	c[2].Launch()
 	c.others(c[1]).expectRestored(t, "saved and seen")
+	c[2].Kill()
+	c[0].Kill()
 	c[1].Start()
 	c[1].expectHeld(awaitsFounders)
-	if id := c[0].RaftField("cluster"); id == c[1].RaftField("cluster") {
-		t.Errorf("both copies are cluster %s", id)
-	}
-	c[2].MustDo("SET", "key", "later")
-	c[1].Stop()
+	c[0].Launch()
+	c[2].Launch()
+	c[1].expectDisplaced() // or a founder that loses its volume could join the second copy
 	if files, err := os.ReadDir(archive); err != nil || len(files) > 0 {
 		t.Errorf("the copy without a majority has archived %v, %v", files, err)
 	}
@@ -229,7 +229,6 @@ func TestFoundersJoinRecoveredGuest(t *testing.T) {
 	mustRun(t, "recover", "--data-dir", guest.Dir, "--lose-what-was-not-copied", parent)
 	guest.Start()
 	guest.expectHeld(awaitsFounders)
-	c[2].Launch() // returns as a member of the parent
 	for _, p := range c[:2] {
 		if err := os.RemoveAll(p.Dir); err != nil {
 			t.Fatal(err)

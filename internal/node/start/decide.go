@@ -137,13 +137,13 @@ func (f Facts) resumeRestored() Decision {
 }
 
 // witnesses returns the running member with the newest membership, and a running member of another cluster. Each may be nil.
-// A cluster from which an answering one was restored has been abandoned, and does not count.
+// A cluster that an answering one succeeds has been abandoned, and does not count.
 func (f Facts) witnesses() (witness, rival *Peer) {
 	for i := range f.Peers {
 		p := &f.Peers[i]
 		switch {
 		case p.State != Running:
-		case f.find(func(child *Peer) bool { return child.Parent == p.ClusterID }) != nil:
+		case f.find(func(child *Peer) bool { return child.succeeds(p) }) != nil:
 		case witness == nil:
 			witness = p
 		case p.ClusterID != witness.ClusterID:
@@ -183,6 +183,12 @@ func (f Facts) find(match func(*Peer) bool) *Peer {
 		}
 	}
 	return nil
+}
+
+// succeeds reports whether the cluster of p has replaced that of a running member. A parent may have returned to service after the
+// restore, so only a person can give up its later entries in favor of a child that has yet to serve.
+func (p *Peer) succeeds(parent *Peer) bool {
+	return p.Parent == parent.ClusterID && (!p.Held || parent.View.Index <= p.Branch)
 }
 
 func (p *Peer) isSilent() bool { return p.State == Absent || p.State == Unclear }

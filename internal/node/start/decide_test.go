@@ -223,6 +223,11 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 	damaged := Directory{Condition: Damaged, ClusterID: ours, NodeID: 2, Incarnation: stored}
 	child := running(Member{ID: 2, Addr: self})
 	child.ClusterID, child.Parent = theirs, ours
+	held := child
+	held.Held = true
+	held.Branch = running().View.Index
+	ahead := running(me)
+	ahead.View.Index++
 	barred := running()
 	barred.View.Bars = true
 	for name, c := range map[string]struct {
@@ -236,6 +241,8 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 		"readmitted, and lost": {Directory{}, []Peer{running(Member{4, self, stored})}, takePlace(Member{4, self, stored}, ByLeader, nil)},
 		"lost, and moved":      {Directory{}, []Peer{running(Member{2, "a:1", stored})}, takePlace(Member{2, "a:1", stored}, ByLeader, nil)},
 		"reserved":             {Directory{}, []Peer{running(me), child}, takePlace(child.View.Members[0], Vacant, nil)},
+		"held":                 {Directory{}, []Peer{running(me), held}, takePlace(child.View.Members[0], Vacant, nil)},
+		"held, but outdated":   {Directory{}, []Peer{ahead, held}, wait(TwoClusters, nil)},
 		"readmitted":           {Directory{}, []Peer{running()}, Decision{Action: Join}},
 		"removed":              {Directory{}, []Peer{barred}, refuse(Removed, nil)},
 		"replaced":             {damaged, []Peer{running(Member{2, self, usurping})}, refuse(Stale, nil)},

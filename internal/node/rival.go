@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"redoubt/internal/await"
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/inquiry"
+	"redoubt/raftnode"
+	"redoubt/raftnode/transport"
+)
+
+const (
+	// rivalWait bounds the delay of a start by peers that do not answer.
+	rivalWait     = 250 * time.Millisecond
+	rivalInterval = time.Second
+)
+
+// watchRivals repeats checkRivals while the cluster does not serve.
+func (n *Node) watchRivals(ctx context.Context) {
+	for range await.Every(ctx, rivalInterval) {
+		if n.group.View().Leader != 0 && n.hold.Awaited() == "" {
+			continue
+		}
+		if err := n.checkRivals(ctx, rivalInterval); err != nil {
+			n.group.Fail(err)
+			return
+		}
+	}
+}
+
+// checkRivals returns an error if another cluster has taken over the addresses of this one. The handshake keeps two clusters
+// apart, but each could still gain a majority in turn, and hide the writes of the other.
+func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
+	id := n.dir.Identity()
+	tcp, ok := n.peers.(*transport.TCP)
+	if !ok || !n.cfg.SelfHeal && id.Hold == nil {
+		return nil
+	}
+	round := inquiry.Round{Raft: slices.Collect(maps.Values(id.Peers)), Limit: limit}
+	for _, a := range inquiry.NewAsker(tcp).Ask(ctx, round) {
+		if displaces(a, id, n.cfg.RaftAdvertise) {
+			return fmt.Errorf("the data directory belongs to cluster %s, but %s belongs to cluster %s, which has gone into service at "+
+				"these addresses. Each may have writes that the other lacks. To join that cluster, move the directory away. To use the "+
+				"directory, first stop all nodes of that cluster", hex(id.ClusterID), a.Addr, hex(a.ClusterID))
+		}
+	}
+	return nil
+}
+
+// displaces reports whether the cluster of an answer takes precedence over a directory at addr. A parent yields to a child that
+// has served, and a cluster that has never served yields to one that serves. A copy at other addresses displaces nobody.
+func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
+	if a.State != inquiry.Member || a.ClusterID == id.ClusterID || a.Hold != nil {
+		return false
+	}
+	members, _ := raftnode.Members(a.Membership) // an unreadable membership proves nothing
+	claimsAddr := slices.ContainsFunc(members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
+	// Founders that were each restored have no hold. Their membership gets its first incarnation from a majority.
+	hasServed := slices.ContainsFunc(members, func(m raftnode.Member) bool { return m.Incarnation != 0 })
+	isChild := a.Parent.ClusterID == id.ClusterID || a.Parent.Supersedes == id.ClusterID
+	return claimsAddr && hasServed && (isChild || id.Hold != nil && a.Leader != 0)
+}
