@@ -2,6 +2,7 @@ package unattended_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -28,14 +29,13 @@ var faults = []struct {
 // event is one fault of one node.
 type event struct {
 	*cluster
-	data   *records
 	victim *node
 	random *rand.Rand
 	before fields // the status of the victim
 	begun  time.Time
 
-	lasted    time.Duration // until three voters were back
-	unnoticed bool          // a damage has led to no healing
+	lasted   time.Duration // until three voters were back
+	harmless bool          // a damage has needed no healing
 }
 
 // awaitReturn waits for three voters, and reports whether the victim has returned with a new data directory.
@@ -100,38 +100,27 @@ func (e *event) damageRunning() { e.awaitHealing(e.damage("state-*/*.sst")) }
 func (e *event) damageKilled() {
 	patterns := []string{"state-*/*.sst", "state-*/MANIFEST-*", "log/*.log", "log/MANIFEST-*", "STATE", "NODE"}
 	e.victim.kill()
-	d := e.damage(patterns[e.random.IntN(len(patterns))])
+	path := e.damage(patterns[e.random.IntN(len(patterns))])
 	e.victim.start()
-	e.awaitHealing(d)
+	e.awaitHealing(path)
 }
 
-// damage is a range of a file whose bits are inverted.
-type damage struct {
-	file      *os.File
-	offset    int64
-	good, bad []byte
-}
-
-// damage inverts up to 64 KB of a file of the victim. A few bytes would often lie among rows that the node has cached.
-func (e *event) damage(pattern string) damage {
-	var d damage
+// damage inverts one bit in a file of the victim, and returns the path of the file.
+func (e *event) damage(pattern string) string {
+	var file *os.File
 	e.await("the node has a file "+pattern, func() (err error) {
-		d.file, err = os.OpenFile(e.chooseFile(pattern), os.O_RDWR, 0)
+		file, err = os.OpenFile(e.chooseFile(pattern), os.O_RDWR, 0)
 		return err
 	})
-	content, err := io.ReadAll(d.file)
+	defer file.Close()
+	content, err := io.ReadAll(file)
 	e.must(err)
 	used := max(1, len(bytes.TrimRight(content, "\x00"))) // logs are allocated in advance
 	offset := e.random.IntN(used)
-	d.offset = int64(offset)
-	d.good = content[offset:min(offset+64<<10, used)]
-	for _, b := range d.good {
-		d.bad = append(d.bad, ^b)
-	}
-	_, err = d.file.WriteAt(d.bad, d.offset)
+	_, err = file.WriteAt([]byte{content[offset] ^ 1}, int64(offset))
 	e.must(err)
-	e.t.Logf("    %s at byte %d of %d", strings.TrimPrefix(d.file.Name(), e.dir+"/"), offset, used)
-	return d
+	e.t.Logf("    %s at byte %d of %d", strings.TrimPrefix(file.Name(), e.dir+"/"), offset, used)
+	return file.Name()
 }
 
 // chooseFile returns one of the victim's files that match a pattern, with a chance in proportion to its size.
@@ -152,31 +141,15 @@ func (e *event) chooseFile(pattern string) (chosen string) {
 	return chosen
 }
 
-// awaitHealing reads all records from the victim, which finds damage only in what it reads. A damage that remains unnoticed is
-// undone: found during the fault of another node, it would cost the majority, and no cluster heals without one.
-func (e *event) awaitHealing(d damage) {
-	defer d.file.Close()
-	healed := false
-	e.await("the node has healed or has answered all reads", func() error {
-		healed = e.awaitReturn()
-		if healed {
-			return nil
+// awaitHealing waits until the victim has healed, or runs without need of the damaged byte. A table is needed for as long as it
+// exists. The other files are read at the start, but may be obsolete or have unused parts.
+func (e *event) awaitHealing(path string) {
+	e.await("the node has healed or has dropped "+path, func() error {
+		_, gone := os.Stat(path)
+		e.harmless = !e.awaitReturn()
+		if e.harmless && gone == nil && filepath.Ext(path) == ".sst" {
+			return errors.New("the node runs with a damaged table")
 		}
-		return e.victim.verify(e.data.reads)
+		return nil
 	})
-	if healed {
-		return
-	}
-	present := make([]byte, len(d.bad))
-	_, err := d.file.ReadAt(present, d.offset)
-	if err == nil && bytes.Equal(present, d.bad) { // the node may have reused the file
-		_, err = d.file.WriteAt(d.good, d.offset)
-		e.must(err)
-	}
-	beforeReads := e.lasted
-	e.unnoticed = !e.awaitReturn()
-	if e.unnoticed {
-		e.lasted = beforeReads
-		e.t.Log("    NEVER NOTICED: the node has answered all reads without healing, and the damage was undone")
-	}
 }

@@ -34,7 +34,7 @@ func TestClusterHealsUnattended(t *testing.T) {
 	t.Logf("%d records with %d MB are loaded", len(data.reads), *megabytes)
 
 	clients := startClients(c, data)
-	injectFaults(c, data, rand.New(rand.NewPCG(chosen, 0)))
+	injectFaults(c, rand.New(rand.NewPCG(chosen, 0)))
 	written := clients.stop()
 
 	for _, n := range c.nodes {
@@ -45,7 +45,7 @@ func TestClusterHealsUnattended(t *testing.T) {
 }
 
 // injectFaults goes through all faults in a random order, again and again, and reports how long each has lasted.
-func injectFaults(c *cluster, data *records, random *rand.Rand) {
+func injectFaults(c *cluster, random *rand.Rand) {
 	times := map[string][]time.Duration{}
 	defer summarize(c.t, times)
 	var order []int
@@ -54,15 +54,15 @@ func injectFaults(c *cluster, data *records, random *rand.Rand) {
 			order = random.Perm(len(faults))
 		}
 		f := faults[order[i%len(faults)]]
-		e := &event{cluster: c, data: data, victim: c.nodes[random.IntN(len(c.nodes))], random: rand.New(rand.NewPCG(random.Uint64(), 0))}
+		e := &event{cluster: c, victim: c.nodes[random.IntN(len(c.nodes))], random: rand.New(rand.NewPCG(random.Uint64(), 0))}
 		e.before = c.awaitVoters()[e.victim.id-1]
 		c.t.Logf("fault %d: %s (%s) %s", i+1, e.victim.name, e.before["role"], f.name)
 		e.begun = time.Now()
 		f.inject(e)
 
 		name := f.name
-		if e.unnoticed {
-			name += ", NEVER NOTICED"
+		if e.harmless {
+			name += ", without a healing"
 		}
 		times[name] = append(times[name], e.lasted)
 		c.t.Logf("    three voters after %.1f s", e.lasted.Seconds())
