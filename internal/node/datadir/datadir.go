@@ -194,8 +194,10 @@ func (d *Dir) Identity() Identity {
 
 // MarkInitialized records that the log and the state exist in the current format.
 func (d *Dir) MarkInitialized() error {
-	d.id.Initialized, d.id.Format = true, max(d.id.Format, dirFormat)
-	return d.saveIdentity()
+	return d.amend(func(id *Identity) {
+		id.Initialized = true
+		id.Format = max(id.Format, dirFormat)
+	})
 }
 
 func (d *Dir) identify(opts Options) error {
