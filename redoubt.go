@@ -62,6 +62,10 @@ type RemovedError = raftnode.RemovedError
 // use or was used after the copy was made. Use errors.As with a *CopyError.
 type CopyError = raftnode.CopyError
 
+// ReplacedError is what Open and Node.Err return if another data directory has taken the place of the node's. Use errors.As
+// with a *ReplacedError.
+type ReplacedError = raftnode.ReplacedError
+
 // Node is one replica. Its methods may be called by any number of goroutines.
 type Node struct {
 	node  *node.Node

@@ -159,7 +159,10 @@ func (k *links) weighRefusal(id uint64, err *transport.RefusedError, lasted time
 		return &WipedError{NodeID: self, Incarnation: incarnation, Peer: id, Detail: err.Detail}
 	case len(k.log.Changes(index)) > 0 && index < k.index.committed(): // the members are those of the past
 		return nil
-	case all && isolated, listed && len(ms.Members) == 1: // the latter is a second cluster that accepts writes
+	case listed && len(ms.Members) == 1: // a second cluster that accepts writes
+		return replaced
+	case all && isolated:
+		replaced.Presumed = true
 		return replaced
 	}
 	return nil
@@ -278,6 +281,8 @@ type ReplacedError struct {
 	NodeID, Incarnation uint64
 	Peer                uint64 // the node from which this one has learned it
 	Detail              string
+	// Presumed says that no refusal was a proof. The addresses may have led to another installation, so a later start may succeed.
+	Presumed bool
 }
 
 func (e *ReplacedError) Error() string {

@@ -115,8 +115,16 @@ func failJSON(err error) {
 	exit(err)
 }
 
+// isPermanent reports whether every later start on the same data directory would fail too.
+func isPermanent(err error) bool {
+	if replaced, ok := errors.AsType[*redoubt.ReplacedError](err); ok {
+		return !replaced.Presumed
+	}
+	return errors.As(err, new(*redoubt.RemovedError)) || errors.As(err, new(*redoubt.CopyError))
+}
+
 func exit(err error) {
-	if errors.As(err, new(*redoubt.RemovedError)) || errors.As(err, new(*redoubt.CopyError)) {
+	if isPermanent(err) {
 		os.Exit(exitPermanent)
 	}
 	if errors.Is(err, errUndecided) {

@@ -95,6 +95,9 @@ func TestThawedMember(t *testing.T) {
 	if out := old.LastOutput(); !strings.Contains(out, "has taken the place of this one") || strings.Contains(out, "RAFT REPLACE") {
 		t.Error("the old process has ended without the reason")
 	}
+	if code := old.AwaitExit(nodetest.Patience); code != removedCode {
+		t.Errorf("the old process exits with %d, so a supervisor would restart it", code)
+	}
 	rest[0].Kill()
 	if got := fresh.MustDo("INCR", "n"); got != n+1 {
 		t.Errorf("the new process and one other node count %v, want %d", got, n+1)
