@@ -3,6 +3,7 @@ package redoubt_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"strings"
@@ -20,18 +21,8 @@ func TestContextEndsTheWaitForFounders(t *testing.T) {
 	t.Parallel()
 	configs := configure(t, 2)
 	_ = configs[1].RaftListener.Close()
-	core, seen := observer.New(zap.WarnLevel)
 	cfg := configs[0]
-	cfg.SelfHeal, cfg.Logger = true, zap.New(core)
-	ctx, cancel := context.WithCancel(background)
-	ended := make(chan error, 1)
-	go func() {
-		_, err := redoubt.PrepareContext(ctx, cfg)
-		ended <- err
-	}()
-	eventually(t, "the node waits", func() bool { return seen.FilterMessage("waiting to start").Len() > 0 })
-	cancel()
-	if err := <-ended; !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), cfg.Cluster[2]) {
+	if err := awaitReasonToWait(t, cfg, "has to answer"); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), cfg.Cluster[2]) {
 		t.Errorf("the error is %v", err)
 	}
 	if files, _ := os.ReadDir(cfg.DataDir); len(files) > 0 {
@@ -68,4 +59,47 @@ func TestInstallationsGetDifferentIDs(t *testing.T) {
 	if len(seen) != 3 {
 		t.Errorf("three installations have the ids %v", seen)
 	}
+}
+
+// TestLateFounderOpensBeforeThereIsALeader opens the nodes in turn, so no majority can form while the late founder waits.
+func TestLateFounderOpensBeforeThereIsALeader(t *testing.T) {
+	t.Parallel()
+	configs := configure(t, 3)
+	for i := range configs {
+		_ = configs[i].RaftListener.Close()
+		configs[i].RaftListener = nil
+	}
+	first, second := open(t, configs[0]), open(t, configs[1])
+	eventually(t, "two founders take a write", func() bool { return text(first, "SET", "key", "value") == "OK" })
+	if err := errors.Join(first.Close(), second.Close()); err != nil {
+		t.Fatal(err)
+	}
+	first = open(t, configs[0])
+	late := open(t, configs[2])
+	if err := first.Close(); err != nil {
+		t.Fatal(err)
+	}
+	lost := configs[0]
+	lost.DataDir = t.TempDir()
+	_ = awaitReasonToWait(t, lost, "has yet to receive the data")
+	open(t, configs[0])
+	open(t, configs[1])
+	eventually(t, "the late founder has the key", func() bool { return text(late, "GET", "key") == "value" })
+}
+
+// awaitReasonToWait runs a self-healing node until it logs the reason, and returns the error of the cancelled start.
+func awaitReasonToWait(t *testing.T, cfg redoubt.Config, reason string) error {
+	t.Helper()
+	core, seen := observer.New(zap.WarnLevel)
+	cfg.SelfHeal, cfg.Logger = true, zap.New(core)
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		_, err := redoubt.PrepareContext(ctx, cfg)
+		ended <- err
+	}()
+	hasReason := func(e observer.LoggedEntry) bool { return strings.Contains(fmt.Sprint(e.ContextMap()), reason) }
+	eventually(t, "the node waits", func() bool { return seen.FilterMessage("waiting to start").Filter(hasReason).Len() > 0 })
+	cancel()
+	return <-ended
 }

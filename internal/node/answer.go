@@ -36,7 +36,12 @@ func (n *Node) answer() inquiry.Answer {
 		return a
 	}
 	a.State = inquiry.Member
-	if !id.Restored && inquiry.StateOf(n.group.Hello(0)) == inquiry.Unborn {
+	hello := n.group.Hello(0)
+	if hello.Last == 0 {
+		a.Waiting = "it has entered a cluster, and has yet to receive the data. Start the other members; if they are lost for " +
+			"good, stop that node and empty its data directory"
+	}
+	if !id.Restored && inquiry.StateOf(hello) == inquiry.Unborn {
 		a.State = inquiry.Unborn
 	}
 	a.Index = n.group.Applied()

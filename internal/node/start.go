@@ -38,7 +38,7 @@ func Prepare(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, cfg.closeListener())
 	}
-	s.impatient = !s.settings.Strict() && s.settings.FounderID != 0
+	s.settings.Impatient = !s.settings.Strict() && s.settings.FounderID != 0
 	return s.prepare(context.Background())
 }
 
@@ -74,11 +74,10 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 
 // starter gathers facts, calls start.Decide and acts, until the node has a data directory to run on.
 type starter struct {
-	given     Config // as the program has passed it
-	cfg       Config // with the defaults
-	settings  start.Settings
-	impatient bool
-	began     time.Time
+	given    Config // as the program has passed it
+	cfg      Config // with the defaults
+	settings start.Settings
+	began    time.Time
 
 	desk    *inquiry.Desk
 	client  *join.Client
@@ -169,7 +168,7 @@ func (s *starter) run(ctx context.Context, peers raftnode.Transport) error {
 		if s.announced != 0 {
 			pause = startPauseMin
 		}
-		if s.impatient && time.Since(s.began) > s.cfg.RequestTimeout {
+		if s.settings.Impatient && time.Since(s.began) > s.cfg.RequestTimeout {
 			return fmt.Errorf("nothing was founded: %w", why.error)
 		}
 		if !await.Sleep(ctx, pause) {
@@ -214,10 +213,11 @@ func (s *starter) step(ctx context.Context) error {
 // answer returns what the node tells others while it starts.
 func (s *starter) answer() inquiry.Answer {
 	a := s.cfg.answer(inquiry.Empty)
+	a.NodeID = s.settings.FounderID
 	a.Waiting = s.waitsFor
 	a.Archive = archiveNames[s.archive]
 	switch dir := directoryFacts(s.found); {
-	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0:
+	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:
 		a.State = inquiry.Bad
 	case s.announced != 0:
 		a.State = inquiry.Unborn

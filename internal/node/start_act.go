@@ -25,6 +25,10 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 	case start.Resume: // the directory may have been restored while the node waited
 		return s.given.reserveFounders(d.Alone)
 	case start.Found:
+		if s.archive == start.ArchiveUnknown {
+			s.cfg.Logger.Warn("founding a cluster, although an earlier one cannot be ruled out: with --self-heal the node would wait",
+				zap.String("reason", s.history.Why))
+		}
 		s.cfg.existing = false
 		s.cfg.clusterID = d.ClusterID
 		return nil
@@ -74,7 +78,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 		return err
 	}
 	place := datadir.Place{Founders: s.cfg.Cluster, FounderID: s.settings.FounderID}
-	if d.Admission == start.Vacant {
+	if d.Admission == start.Vacant || d.Admission == start.ByHandshake {
 		place.Vacant = d.Member.ID
 	}
 	place.Members, err = s.admission(ctx, d, incarnation)
@@ -110,6 +114,8 @@ func (s *starter) admission(ctx context.Context, d start.Decision, incarnation u
 	switch {
 	case d.Admission == start.Committed, d.Admission == start.Vacant:
 		return witness.Membership, nil
+	case d.Admission == start.ByHandshake:
+		return raftnode.InitialMembership(witness.ClusterID, datadir.Founders(s.cfg.Cluster))
 	case d.Admission == start.ByOperator:
 		lost := &raftnode.WipedError{NodeID: d.Member.ID, Incarnation: incarnation, Peer: witness.NodeID,
 			Detail: "it was known with another data directory"}
@@ -154,7 +160,7 @@ func (s *starter) explain(d start.Decision) error {
 	switch {
 	case d.Reason == start.ArchiveObjects:
 		text = cmp.Or(s.history.Why, text)
-	case a.State == inquiry.Loading && a.Waiting != "":
+	case a.Waiting != "" && (a.State == inquiry.Loading || d.Reason == start.NoLeader):
 		text = a.Addr + " reports: " + a.Waiting
 	case a.Err != nil:
 		text = fmt.Sprintf("%s (%s is %s: %v)", text, a.Addr, a.State, a.Err)
@@ -173,8 +179,8 @@ func (s *starter) refusal(d start.Decision) error {
 	case d.Reason == start.Removed:
 		return s.removal(d)
 	case d.Reason == start.Stale:
-		return &raftnode.ReplacedError{NodeID: id.NodeID, Incarnation: id.Incarnation, Peer: s.survey.answerOf(d.Peer).NodeID,
-			Detail: s.explain(d).Error()}
+		return &raftnode.ReplacedError{NodeID: cmp.Or(id.NodeID, s.settings.FounderID), Incarnation: id.Incarnation,
+			Peer: s.survey.answerOf(d.Peer).NodeID, Detail: s.explain(d).Error()}
 	case d.Reason == start.OnlyCopy && s.found.Damage != nil:
 		return s.found.Damage
 	}

@@ -2,12 +2,15 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"redoubt/internal/gate"
+	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/start"
@@ -79,7 +82,14 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 			r.Raft = append(r.Raft, h.Addr)
 		}
 	}
-	v.answers = slices.DeleteFunc(v.desk.Ask(ctx, r), func(a inquiry.Answer) bool { return a.Self })
+	v.answers = v.desk.Ask(ctx, r)
+	for i, a := range v.answers {
+		if v.isMisdirected(a) {
+			v.answers[i] = inquiry.Answer{Addr: a.Addr, ClientPort: a.ClientPort, State: inquiry.Unreachable,
+				Err: fmt.Errorf("it leads to another node, %s", a.RaftAddr)}
+		}
+	}
+	v.answers = slices.DeleteFunc(v.answers, func(a inquiry.Answer) bool { return a.Self })
 	v.peers = make([]start.Peer, len(v.answers))
 	hasData := map[string]bool{}
 	for i, a := range v.answers {
@@ -91,10 +101,46 @@ func (v *survey) round(ctx context.Context, limit time.Duration) {
 		if isSilent && remembers || isStranger && p.State != start.Blank {
 			p = start.Peer{Addr: p.Addr, FounderID: p.FounderID, Seed: p.Seed, State: start.HasData}
 		}
-		hasData[a.Addr] = hasData[a.Addr] || p.State == start.HasData || p.State == start.Running
+		hasData[a.Addr] = hasData[a.Addr] || p.State == start.HasData || p.State == start.Running || p.State == start.EarlierFounder
 		v.peers[i] = p
 	}
 	v.hadData = hasData
+}
+
+// isMisdirected reports whether a node without a history has answered in the place of another node, which may have one. The name
+// of a node that is down may still resolve to an address that has changed hands.
+func (v *survey) isMisdirected(a inquiry.Answer) bool {
+	switch {
+	case a.State != inquiry.Empty && a.State != inquiry.Unborn:
+		return false
+	case a.ClientPort:
+		return v.isOfOtherInstallation(a) || areSiblings(a.Addr, a.RaftAddr)
+	}
+	id := v.founderAt(a)
+	return id != 0 && id != a.NodeID && maps.Equal(a.Founders, v.cfg.Cluster) // other founders are an objection of their own
+}
+
+// areSiblings reports whether two addresses name different pods of one StatefulSet. Other names may be aliases of each other.
+func areSiblings(a, b string) bool {
+	podA, _, _ := strings.Cut(a, ".")
+	podB, _, _ := strings.Cut(b, ".")
+	const digits = "0123456789"
+	set := strings.TrimRight(podA, digits)
+	return podA != podB && strings.HasSuffix(set, "-") && set == strings.TrimRight(podB, digits)
+}
+
+// founderAt returns the id under which the settings list the address that was asked, or 0.
+func (v *survey) founderAt(a inquiry.Answer) uint64 {
+	for id, addr := range v.cfg.Cluster {
+		if addr == a.Addr && !a.ClientPort {
+			return id
+		}
+	}
+	return 0
+}
+
+func (v *survey) isOfOtherInstallation(a inquiry.Answer) bool {
+	return a.Installation != v.cfg.Installation && a.Installation != "" && v.cfg.Installation != ""
 }
 
 var peerStates = map[inquiry.State]start.State{
@@ -107,12 +153,10 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 	p := start.Peer{Addr: a.Addr, Seed: a.ClientPort, State: peerStates[a.State], ClusterID: a.ClusterID,
 		Parent: a.Parent.ClusterID, Branch: a.Parent.Index, Held: a.Hold != nil,
 		Met: slices.Collect(maps.Keys(a.Met)), Archive: start.Archive(max(slices.Index(archiveNames, a.Archive), 0))}
-	for id, addr := range v.cfg.Cluster {
-		if addr == a.Addr && !a.ClientPort {
-			p.FounderID = id
-		}
-	}
+	p.FounderID = v.founderAt(a)
 	switch {
+	case a.Old && p.State == start.Running && p.FounderID != 0 && a.ClusterID == datadir.DerivedClusterID(v.cfg.Cluster, ""):
+		p.State = start.EarlierFounder
 	case a.Old && p.State != start.Unclear:
 		p.State = start.Earlier
 	case p.State == start.Running:
@@ -134,7 +178,7 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 // isForeign reports whether a running member belongs to another installation, or to another shard of this one. The settings of
 // a running cluster change node by node, so a mere difference proves nothing.
 func (v *survey) isForeign(a inquiry.Answer, view start.View) bool {
-	if a.Installation != v.cfg.Installation && a.Installation != "" && v.cfg.Installation != "" {
+	if v.isOfOtherInstallation(a) {
 		return true
 	}
 	if len(a.Founders) == 0 || len(v.founders) == 0 || v.reliesOnSeeds() || slices.ContainsFunc(view.Members, v.isSelf) {

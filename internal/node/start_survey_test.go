@@ -54,3 +54,20 @@ func TestAddressOfAnotherShardIsForeign(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyPodAnswersOnlyForItsOwnNames(t *testing.T) {
+	t.Parallel()
+	v := &survey{cfg: &Config{Installation: "own"}}
+	for _, c := range []struct {
+		seed, installation string
+		misdirected        bool
+	}{
+		{"db-1.db-peers:6379", "own", false}, {"db-peers:6379", "own", false}, {"10.0.0.2:6379", "", false},
+		{"db-2.db-peers:6379", "own", true}, {"db-1.db-peers:6379", "twin", true},
+	} {
+		a := inquiry.Answer{Addr: c.seed, ClientPort: true, State: inquiry.Empty, RaftAddr: "db-1.db-peers:16379", Installation: c.installation}
+		if got := v.isMisdirected(a); got != c.misdirected {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

@@ -61,7 +61,7 @@ type Answer struct {
 	ClientListen    string `json:"client_listen,omitempty"`
 	ClientTLSListen string `json:"client_tls_listen,omitempty"`
 
-	// The identity of its data directory.
+	// The identity of its data directory. A founder without one reports its id in Founders.
 	NodeID      uint64         `json:"node_id,omitempty"`
 	Incarnation uint64         `json:"incarnation,omitempty"`
 	ClusterID   uint64         `json:"cluster_id,omitempty"`

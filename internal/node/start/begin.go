@@ -44,7 +44,10 @@ func (f Facts) objection() (Reason, *Peer) {
 	if p := f.find(func(p *Peer) bool { return p.State == HasData || p.State == Running }); p != nil {
 		return PeerHasData, p
 	}
+	earlier := f.find(func(p *Peer) bool { return p.State == Earlier })
 	switch {
+	case earlier != nil && f.Archive == ArchiveUsed: // the advice to restore would be wrong beside a running cluster
+		return PeerIsEarlier, earlier
 	case f.Settings.Restore && f.Archive == ArchiveClean:
 		return NothingToRestore, nil
 	case f.Settings.Restore && f.Archive != ArchiveRestorable, !f.Settings.Restore && f.forbidsFounding(f.Archive):

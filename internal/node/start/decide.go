@@ -44,12 +44,23 @@ func Decide(f Facts) Decision {
 		return wait(TwoClusters, rival)
 	case witness != nil:
 		return f.enter(witness)
+	}
+	return f.withoutWitness()
+}
+
+// withoutWitness decides for a node without a usable directory that has learned no membership.
+func (f Facts) withoutWitness() Decision {
+	earlier := f.find(func(p *Peer) bool { return p.State == EarlierFounder })
+	switch {
+	case earlier != nil:
+		return f.enterEarlier(earlier)
 	case f.Dir.Condition != Empty && len(f.Peers) == 0:
 		return refuse(OnlyCopy, nil)
 	case f.Dir.Condition != Empty:
 		return wait(NotEmpty, nil)
 	case f.Settings.FounderID == 0:
 		return f.joinUnseen()
+	case f.Settings.Restore: // a request for a place has stored nothing that a restore could lose
 	case f.Dir.Pending != 0 && len(f.Peers) == 0:
 		return refuse(HalfJoined, nil)
 	case f.Dir.Pending != 0: // the node has seen a cluster before
@@ -85,7 +96,7 @@ func (f Facts) enter(witness *Peer) Decision {
 		return Decision{Action: Join, Peer: witness}
 	case isMember && !isVacant && !s.SelfHeal:
 		return takePlace(m, ByOperator, witness)
-	case !view.HasLeader:
+	case !view.HasLeader && !(isMember && s.Impatient):
 		return wait(NoLeader, witness)
 	case !isMember:
 		return f.enterAsStranger(witness)
@@ -115,6 +126,18 @@ func (f Facts) enterAsStranger(witness *Peer) Decision {
 		return refuse(NotListed, witness)
 	}
 	return Decision{Action: Join, Peer: witness}
+}
+
+// enterEarlier decides for a founder whose cluster answers only through an earlier release.
+func (f Facts) enterEarlier(earlier *Peer) Decision {
+	rival := f.find(func(p *Peer) bool { return p.ClusterID != 0 && p.ClusterID != earlier.ClusterID })
+	switch {
+	case rival != nil:
+		return wait(TwoClusters, rival)
+	case f.Dir.Condition != Empty:
+		return wait(CannotHeal, earlier)
+	}
+	return takePlace(Member{ID: f.Settings.FounderID}, ByHandshake, earlier)
 }
 
 // joinUnseen decides for a node that may only join, and has seen no membership. A seed may admit it all the same.

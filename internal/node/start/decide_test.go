@@ -32,7 +32,7 @@ func running(members ...Member) Peer {
 // answers returns every kind of answer to the node with an id.
 func answers(id uint64) []Peer {
 	all := []Peer{{State: Absent}, {State: Unclear}, {State: HasData}, {State: HasData, ClusterID: theirs, Parent: ours},
-		{State: Earlier, ClusterID: fresh}, {State: Earlier, ClusterID: theirs},
+		{State: Earlier, ClusterID: fresh}, {State: Earlier, ClusterID: theirs}, {State: EarlierFounder, ClusterID: fresh},
 		{State: Blank, Archive: ArchiveUnknown}, {State: Blank, Archive: ArchiveClean}, {State: Blank, Archive: ArchiveUsed},
 		{State: Blank, Archive: ArchiveClean, Differs: true},
 		{State: Unborn, ClusterID: ours}, {State: Unborn, ClusterID: theirs}, {State: Unborn, ClusterID: ours, Differs: true},
@@ -92,6 +92,7 @@ func circumstances(f Facts) iter.Seq[Facts] {
 			}
 			f.Settings.SelfHeal, f.Settings.Restore, f.Settings.Learner = isSet(0), isSet(1), isSet(3)
 			f.Overdue, f.Listened = isSet(2), isSet(2)
+			f.Settings.Impatient = f.Overdue && !f.Settings.Strict()
 			f.Archive = ArchiveClean
 			if f.Settings.Restore {
 				f.Archive = ArchiveRestorable
@@ -157,7 +158,7 @@ func brokenRule(f Facts, d Decision) string {
 func brokenRuleOfBeginning(f Facts, d Decision) string {
 	s := f.Settings
 	switch {
-	case f.Dir != Directory{}:
+	case f.Dir.Condition != Empty, f.Dir.Pending != 0 && !s.Restore:
 		return "the directory shows an earlier cluster"
 	case s.FounderID == 0, s.Learner:
 		return "it is no founder"
@@ -170,7 +171,7 @@ func brokenRuleOfBeginning(f Facts, d Decision) string {
 	}
 	for _, p := range f.Peers {
 		switch {
-		case p.State == Running, p.State == HasData, p.FounderID != 0 && p.Archive == ArchiveUsed && !s.Restore:
+		case p.State == Running, p.State == EarlierFounder, p.State == HasData, p.FounderID != 0 && p.Archive == ArchiveUsed && !s.Restore:
 			return "a peer shows an earlier cluster"
 		case slices.Contains(p.Met, s.FounderID):
 			return "it would vote with forgotten promises"
@@ -192,6 +193,10 @@ func brokenRuleOfPlaces(f Facts, d Decision) string {
 	cluster := d.Peer.ClusterID
 	wasMet := some(func(p Peer) bool { return p.ClusterID == cluster && slices.Contains(p.Met, d.Member.ID) })
 	switch {
+	case d.Admission == ByHandshake && (f.Dir.Condition != Empty || some(func(p Peer) bool { return p.State == Running })):
+		return "the handshake decides although content is at stake or a membership is known"
+	case d.Admission == ByHandshake:
+		return ""
 	case !slices.Contains(d.Peer.View.Members, d.Member):
 		return "there is no such member"
 	case some(func(p Peer) bool { return p.Parent == cluster }):

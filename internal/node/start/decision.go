@@ -36,10 +36,11 @@ type Admission int
 
 // The kinds of admission.
 const (
-	Committed  Admission = iota + 1 // the membership already has the pending incarnation
-	Vacant                          // no process has ever been known as that member
-	ByLeader                        // the node has to ask the leader
-	ByOperator                      // a person has to send RAFT REPLACE
+	Committed   Admission = iota + 1 // the membership already has the pending incarnation
+	Vacant                           // no process has ever been known as that member
+	ByLeader                         // the node has to ask the leader
+	ByOperator                       // a person has to send RAFT REPLACE
+	ByHandshake                      // peers of an earlier release refuse the node if they have known another incarnation
 )
 
 // Reason says why a node waits or refuses to start. The address of Decision.Peer takes the place of {peer}.
@@ -53,6 +54,7 @@ const (
 		"down, or recover the cluster if a majority is lost for good"
 	NotEmpty Reason = NoCluster + ", and this data directory shows that there was one: start the members, " +
 		"recover one of them, or use an empty directory"
+	CannotHeal    Reason = "{peer} runs an earlier release, which admits no healing: upgrade it, or use an empty data directory"
 	TwoClusters   Reason = "nodes of two clusters answer, one of them at {peer}: stop those that do not belong here"
 	PeerHasData   Reason = "{peer} shows an earlier cluster, but no running member of that cluster answers"
 	PeerIsEarlier Reason = "{peer} runs an earlier release and may have a cluster: upgrade it, or start this node with redoubt.Join " +

@@ -46,6 +46,7 @@ type Settings struct {
 	Learner   bool
 	SelfHeal  bool
 	Restore   bool // the node was given a moment to restore
+	Impatient bool // the program may open the other nodes only after this one
 }
 
 // Strict reports whether silence keeps the node from founding a cluster.
@@ -83,13 +84,14 @@ type State int
 
 // The states of a peer.
 const (
-	Absent  State = iota // nothing accepts connections
-	Unclear              // something accepts connections, but gives no answer that can be understood
-	Earlier              // a node of a release that does not tell its membership
-	Blank                // a node that waits with an empty directory
-	Unborn               // a founder that has neither voted nor logged an entry
-	HasData              // a node that shows an earlier cluster, but cannot speak for it
-	Running              // a member with history
+	Absent         State = iota // nothing accepts connections
+	Unclear                     // something accepts connections, but gives no answer that can be understood
+	Earlier                     // a node of a release that does not tell its membership
+	EarlierFounder              // like Earlier, but known to be a fellow founder with history
+	Blank                       // a node that waits with an empty directory
+	Unborn                      // a founder that has neither voted nor logged an entry
+	HasData                     // a node that shows an earlier cluster, but cannot speak for it
+	Running                     // a member with history
 )
 
 // View is a committed membership, as a running member has applied it.
