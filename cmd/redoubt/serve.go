@@ -220,6 +220,9 @@ func (s *nodeFlags) startLogin(cfg *redoubt.Config) error {
 	if err := s.checkJoin(cfg); err != nil {
 		return err
 	}
+	if s.Listen == "" && len(s.Join) == 0 && len(s.ShardOf) == 0 { // no flag names a port, and the other founders are like this one
+		s.TLS = true
+	}
 	if err := s.joinLogin(cfg); err != nil {
 		return err
 	}

@@ -74,9 +74,23 @@ func (s *nodeFlags) clientTLS() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--cert and --key: %w", err)
 		}
-		cfg.Certificates = []tls.Certificate{cert}
+		cfg.GetClientCertificate = renewedCertificate(cert, file, cmp.Or(s.Key, s.TLSKeyFile))
 	}
 	return cfg, nil
+}
+
+// renewedCertificate reads the files for each connection, because a node may outlive its first certificate.
+func renewedCertificate(first tls.Certificate, certFile, keyFile string) func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	return func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		cert, err := tls.LoadX509KeyPair(certFile, keyFile)
+		if err != nil { // the files may be half replaced
+			cert = first
+		}
+		if request.SupportsCertificate(&cert) != nil { // the other node may not require one
+			cert = tls.Certificate{}
+		}
+		return &cert, nil
+	}
 }
 
 // protection has the certificates for clients, and everything that is reloaded when its file changes.
