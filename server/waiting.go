@@ -78,6 +78,7 @@ func (e waitingEngine) HasSecret() bool        { return e.desk.HasSecret() }
 
 func (waitingEngine) Observe(fsm.Observer)                            {}
 func (waitingEngine) Listen(command.BroadcastHandler)                 {}
+func (waitingEngine) OfferSettings(map[string]string)                 {}
 func (waitingEngine) Broadcast([]byte)                                {}
 func (waitingEngine) SetMaxStaleness(time.Duration)                   {}
 func (waitingEngine) SetRelayed(func(uint64, []byte, net.Conn) error) {}

@@ -67,7 +67,7 @@ func (a auditor) onceCleared(t task) task {
 func (n *Node) patrol() []task {
 	tasks := []task{every(patrolInterval, n.checkInPlace)}
 	if n.cfg.SelfHeal {
-		tasks = append(tasks, n.markFailure, n.auditFiles, n.healWhenAdmissible)
+		tasks = append(tasks, n.markFailure, n.auditFiles, n.healWhenAdmissible, n.rehearseLogins)
 	}
 	return tasks
 }
@@ -172,6 +172,9 @@ func (n *Node) obstacleToHealing(ctx context.Context) error {
 		return errors.New("a single node cannot heal: make a backup while it runs")
 	}
 	if err := datadir.CheckRoom(n.dir.FS(), n.cfg.DataDir, uint64(max(n.cfg.MinFreeDisk, 0))); err != nil {
+		return err
+	}
+	if err := n.rehearseLogin(ctx); err != nil && !errors.Is(err, errNobodyToAsk) {
 		return err
 	}
 	for _, pause := range []time.Duration{0, n.cfg.ElectionTimeout * 3 / 2} {

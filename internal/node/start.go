@@ -90,6 +90,8 @@ type starter struct {
 	newID     uint64        // see start.Facts
 	announced uint64
 
+	incumbentSeen time.Time // see yieldToIncumbent
+
 	waitsFor string
 	logged   string
 	loggedAt time.Time

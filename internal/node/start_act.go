@@ -57,6 +57,9 @@ func (s *starter) restore(ctx context.Context) error {
 // enter stores a new incarnation, has the cluster admit it, and only then sets the old content of the directory aside.
 func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if d.Admission == start.ByLeader {
+		if err := s.yieldToIncumbent(ctx, d); err != nil {
+			return err
+		}
 		if err := datadir.CheckRoom(system.fs, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
 			return notYet{err}
 		}
@@ -165,7 +168,9 @@ func (s *starter) explain(d start.Decision) error {
 	case a.Err != nil:
 		text = fmt.Sprintf("%s (%s is %s: %v)", text, a.Addr, a.State, a.Err)
 	case d.Reason == start.NotFirst && s.settings.Restore:
-		text += ". " + s.history.Why
+		text += ": " + s.history.Why
+	case d.Reason == start.NoCluster && s.settings.HasSeeds:
+		text += ": Config.Join has to name one"
 	}
 	if s.found.Damage != nil {
 		text = fmt.Sprintf("%v; %s", s.found.Damage, text)

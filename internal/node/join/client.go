@@ -176,7 +176,7 @@ type seed struct {
 type refusal string
 
 func (r refusal) Error() string {
-	if strings.HasPrefix(string(r), "NOAUTH") {
+	if strings.HasPrefix(string(r), "NOAUTH") || strings.HasPrefix(string(r), "WRONGPASS") {
 		return "it answered: " + string(r) + " Set Config.JoinPassword, or the Config.Secrets of that cluster"
 	}
 	return "it answered: " + string(r)

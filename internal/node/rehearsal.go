@@ -1,0 +1,83 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/await"
+	"redoubt/internal/node/inquiry"
+	"redoubt/internal/node/start"
+	"redoubt/raftnode/transport"
+)
+
+// rehearsalsMax is how many rehearsals must fail before a warning. A single one may meet members that start or stop.
+const rehearsalsMax = 3
+
+var errNobodyToAsk = errors.New("no other member with a port for clients answers")
+
+// rehearseLogins warns while the node still has its data if the other members would not let it ask for a healing. It checks
+// after the start, and after each change of the users.
+func (n *Node) rehearseLogins(ctx context.Context) {
+	var checked *fsm.Users
+	failures := 0
+	for range await.Every(ctx, patrolInterval) {
+		users := n.Users()
+		if users == checked || n.group.View().Leader == 0 {
+			continue
+		}
+		switch err := n.rehearseLogin(ctx); {
+		case ctx.Err() != nil:
+			return
+		case err == nil:
+		case failures+1 < rehearsalsMax:
+			failures++
+			continue
+		case !errors.Is(err, errNobodyToAsk):
+			n.cfg.Logger.Warn("this node could not heal: check its cluster secret or join password, and its TLS settings", zap.Error(err))
+		case len(n.group.Members()) == 1: // others may join later
+			failures = 0
+			continue
+		}
+		checked = users
+		failures = 0
+	}
+}
+
+// rehearseLogin sends an inquiry to the addresses at which a start would claim the place of this node. Both need the same rights.
+func (n *Node) rehearseLogin(ctx context.Context) error {
+	tcp, ok := n.peers.(*transport.TCP)
+	members := n.group.Members()
+	if !ok || len(members) == 1 {
+		return errNobodyToAsk
+	}
+	var others []string
+	for _, m := range members {
+		if m.ID != n.id.NodeID {
+			others = append(others, m.RaftAddr)
+		}
+	}
+	desk := inquiry.NewAsker(tcp)
+	v := survey{cfg: &n.cfg, answers: desk.Ask(ctx, inquiry.Round{Raft: others})}
+	seeds := v.seeds(&start.Peer{State: start.Running, ClusterID: n.id.ClusterID})
+	if len(seeds) == 0 {
+		return errNobodyToAsk
+	}
+	client, err := n.cfg.joinClient()
+	if err != nil {
+		return err
+	}
+	err = errNobodyToAsk
+	for _, a := range desk.Ask(ctx, inquiry.Round{Clients: append(seeds, n.cfg.Join...), Client: client}) {
+		if a.State == inquiry.Member && a.NodeID != n.id.NodeID {
+			return nil
+		}
+		if a.Err != nil && errors.Is(err, errNobodyToAsk) {
+			err = fmt.Errorf("no other member lets this node in on its port for clients: %s: %w", a.Addr, a.Err)
+		}
+	}
+	return err
+}
