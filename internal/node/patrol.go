@@ -12,6 +12,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/await"
 	"redoubt/internal/damage"
+	"redoubt/internal/healing"
 	"redoubt/internal/node/audit"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
@@ -21,7 +22,7 @@ const (
 	patrolInterval = time.Second
 	// hurryPause is the pause after an unpaced check of all files, as a multiple of its duration.
 	hurryPause = 20
-	// healAgainAfter is how long a node keeps voting after an attempt to heal that has come to nothing.
+	// healAgainAfter is how long a node keeps voting after an attempt to heal that has failed for no visible reason.
 	healAgainAfter = time.Minute
 )
 
@@ -137,9 +138,14 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 			logged = ""
 			continue
 		}
-		obstacle := errors.New("the last attempt to heal has just failed")
-		if time.Now().After(notBefore) {
-			obstacle = n.obstacleToHealing(ctx)
+		obstacle := n.obstacleToHealing(ctx)
+		refusal, isRefusal := errors.AsType[*healing.Refusal](obstacle)
+		if isRefusal && (refusal.Reason == healing.NoMajority || refusal.Reason == healing.Busy) {
+			notBefore = time.Time{} // this explains the failure of the last attempt
+		}
+		if obstacle == nil && time.Now().Before(notBefore) {
+			await.Sleep(ctx, time.Until(notBefore))
+			continue
 		}
 		switch defect := n.defect(); {
 		case defect == nil, ctx.Err() != nil:

@@ -46,7 +46,8 @@ func TestNodeWithADamagedTableVotesUntilItCanHeal(t *testing.T) {
 	damaged.Launch()
 	nodetest.Eventually(t, "the node has resumed, and learns that it is needed", func() bool {
 		_, resumed, _ := strings.Cut(damaged.LastOutput(), "restarting in order to heal")
-		return strings.Contains(resumed, "keeps voting until it can heal")
+		_, waiting, _ := strings.Cut(resumed, "keeps voting until it can heal")
+		return strings.Contains(waiting, "no majority")
 	})
 	sound.MustDo("SET", "meanwhile", "yes")
 	if restarts := strings.Count(damaged.LastOutput(), "restarting in order to heal"); restarts != 1 {
