@@ -128,7 +128,7 @@ func (r *Replica) open(name string, expect bool) (*fsm.Machine, error) {
 	opts.FS, opts.Dir, opts.MustExist = r.dir.FS(), r.dir.Path(name), expect
 	m, err := fsm.Open(opts)
 	if err != nil {
-		return nil, fmt.Errorf("open state in %s: %w", opts.Dir, err)
+		return nil, err
 	}
 	if used := m.Settings().Commands; used > int64(r.newestCommands) {
 		return nil, errors.Join(command.CommandsTooNew(used, r.newestCommands), m.Close())
