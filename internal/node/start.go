@@ -27,6 +27,8 @@ const (
 	startPauseMin, startPauseMax = 50 * time.Millisecond, 500 * time.Millisecond
 	// startReminder is how often an unchanged reason to wait is logged.
 	startReminder = time.Minute
+	// routineWait is how long the steps of a founding may take before they are logged.
+	routineWait = 5 * time.Second
 )
 
 // Prepare decides how the node starts, locks the data directory, and listens for other nodes. Until Load, the node only relays
@@ -89,8 +91,7 @@ type starter struct {
 	archive   start.Archive // the verdict on history
 	newID     uint64        // see start.Facts
 	announced uint64
-
-	incumbentSeen time.Time // see yieldToIncumbent
+	incumbent sighting
 
 	waitsFor string
 	logged   string
@@ -99,6 +100,9 @@ type starter struct {
 
 // notYet is the reason why a decision has not ended the start.
 type notYet struct{ error }
+
+// routine is a reason to wait that occurs in every founding.
+type routine struct{ error }
 
 func newStarter(given Config) (*starter, error) {
 	if err := given.reserveFounders(false); err != nil {
@@ -232,6 +236,9 @@ func (s *starter) answer() inquiry.Answer {
 func (s *starter) report(why error) {
 	s.waitsFor = why.Error()
 	s.desk.Set(s.answer())
+	if errors.As(why, new(routine)) && time.Since(s.began) < routineWait {
+		return
+	}
 	quiet := startReminder
 	if s.waitsFor != s.logged { // an error of the network may have another port every time
 		quiet = min(time.Since(s.began)/10, startReminder/10)

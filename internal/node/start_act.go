@@ -37,6 +37,9 @@ func (s *starter) act(ctx context.Context, d start.Decision) error {
 	case start.Restore:
 		return s.restore(ctx)
 	case start.Wait:
+		if d.Reason.IsRoutine() && !s.settings.Restore {
+			return notYet{routine{s.explain(d)}}
+		}
 		return notYet{s.explain(d)}
 	}
 	return s.refusal(d)
@@ -57,9 +60,6 @@ func (s *starter) restore(ctx context.Context) error {
 // enter stores a new incarnation, has the cluster admit it, and only then sets the old content of the directory aside.
 func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if d.Admission == start.ByLeader {
-		if err := s.yieldToIncumbent(ctx, d); err != nil {
-			return err
-		}
 		if err := datadir.CheckRoom(system.fs, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
 			return notYet{err}
 		}
@@ -166,6 +166,9 @@ func (s *starter) explain(d start.Decision) error {
 	a := s.survey.answerOf(d.Peer)
 	text := strings.ReplaceAll(string(d.Reason), "{peer}", a.Addr)
 	switch {
+	case d.Reason == start.Occupied:
+		text = fmt.Sprintf("node %d still runs with its data at %s, or did within the last %v: %s",
+			d.Member.ID, s.incumbent.addr, incumbentGrace*s.cfg.ElectionTimeout, text)
 	case d.Reason == start.ArchiveObjects:
 		text = cmp.Or(s.history.Why, text)
 	case a.Waiting != "" && (a.State == inquiry.Loading || d.Reason == start.NoLeader):

@@ -38,6 +38,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 		f.Overdue = false
 	}
 	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
+	f.Incumbent = s.findIncumbent(ctx, f)
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
 	if !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
 		s.lookAtArchive(ctx)

@@ -1,33 +1,49 @@
 package node
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/start"
 )
 
-// incumbentGrace is how long a member that was seen at another address keeps its place, in election timeouts.
-const incumbentGrace = 50
+// incumbentGrace is how long a member that was seen at another address keeps its place, in election timeouts. It has to cover only
+// the restart of a process, because a member answers while it loads.
+const incumbentGrace = 16
 
-// yieldToIncumbent returns notYet if the member has lately answered at another address. The leader waits for only one election
-// timeout of silence, so a node with a mistaken id would otherwise displace a sound member at its first pause or restart.
-func (s *starter) yieldToIncumbent(ctx context.Context, d start.Decision) error {
-	if d.Member.Addr == s.settings.Addr {
-		return nil
+// sighting says where and when a member last answered.
+type sighting struct {
+	addr string
+	at   time.Time
+}
+
+// findIncumbent returns the value of start.Facts.Incumbent.
+func (s *starter) findIncumbent(ctx context.Context, f start.Facts) string {
+	if !f.Settings.SelfHeal {
+		return ""
 	}
-	for _, a := range s.desk.Ask(ctx, inquiry.Round{Raft: []string{d.Member.Addr}, Limit: s.cfg.ElectionTimeout}) {
-		hasData := a.State == inquiry.Member || a.State == inquiry.Loading
-		if hasData && a.ClusterID == d.Peer.ClusterID && a.NodeID == d.Member.ID {
-			s.incumbentSeen = time.Now()
+	id := cmp.Or(f.Dir.NodeID, f.Settings.FounderID)
+	clusterAt := map[string]uint64{}
+	for _, p := range f.Peers {
+		for _, m := range p.View.Members {
+			if m.ID == id && m.Addr != f.Settings.Addr {
+				clusterAt[m.Addr] = p.ClusterID
+			}
 		}
 	}
-	grace := incumbentGrace * s.cfg.ElectionTimeout
-	if time.Since(s.incumbentSeen) > grace {
-		return nil
+	round := inquiry.Round{Raft: slices.Sorted(maps.Keys(clusterAt)), Limit: s.cfg.ElectionTimeout}
+	for _, a := range s.desk.Ask(ctx, round) {
+		hasData := a.State == inquiry.Member || a.State == inquiry.Loading
+		if hasData && a.ClusterID == clusterAt[a.Addr] && a.NodeID == id {
+			s.incumbent = sighting{a.Addr, time.Now()}
+		}
 	}
-	return notYet{fmt.Errorf("node %d still runs with its data at %s, or did within the last %v: stop one of the two processes",
-		d.Member.ID, d.Member.Addr, grace)}
+	if time.Since(s.incumbent.at) > incumbentGrace*s.cfg.ElectionTimeout {
+		return ""
+	}
+	return s.incumbent.addr
 }

@@ -77,10 +77,12 @@ func (f Facts) objectionOf(p *Peer) (Reason, *Peer) {
 		return "", nil
 	case f.whoMet(p.FounderID) != nil:
 		return FounderLost, f.whoMet(p.FounderID)
-	case !s.Restore && f.forbidsFounding(p.Archive):
-		return PeerArchiveObjects, p
+	case s.Restore || !f.forbidsFounding(p.Archive):
+		return "", nil
+	case p.Archive == ArchiveUnknown:
+		return PeerArchiveUnknown, p
 	}
-	return "", nil
+	return PeerArchiveObjects, p
 }
 
 func (f Facts) forbidsFounding(a Archive) bool {

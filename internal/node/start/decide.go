@@ -108,6 +108,10 @@ func (f Facts) enter(witness *Peer) Decision {
 		return takePlace(m, Vacant, witness)
 	case !view.Heals:
 		return takePlace(m, ByOperator, witness)
+	case f.Incumbent != "" && m.Addr != s.Addr:
+		// The leader waits for only one election timeout of silence, so a node with a mistaken id would displace a sound member
+		// at its first pause or restart.
+		return Decision{Action: Wait, Reason: Occupied, Member: m}
 	}
 	return takePlace(m, ByLeader, witness)
 }

@@ -11,6 +11,7 @@ const (
 	ours, theirs, fresh       = 0xa, 0xb, 0xf // cluster ids
 	stored, pending, usurping = 0x1, 0x2, 0x3 // incarnations
 	self                      = "self:1"
+	elsewhere                 = "elsewhere:1"
 )
 
 func directories(id uint64) []Directory {
@@ -40,6 +41,7 @@ func answers(id uint64) []Peer {
 	barred := running()
 	barred.View.Bars = true
 	all = append(all, running(), barred, running(Member{id, self, pending}), running(Member{id, self, usurping}))
+	all = append(all, running(Member{id, elsewhere, stored}))
 	for _, incarnation := range []uint64{0, stored} {
 		for _, change := range []func(*Peer){
 			func(*Peer) {},
@@ -84,6 +86,10 @@ func surroundings(founder uint64) [][]Peer {
 // circumstances yields f with all settings and times. Archives and announcements vary for the empty directory. Any other
 // directory gets the values that favour a new cluster.
 func circumstances(f Facts) iter.Seq[Facts] {
+	incumbents := []string{""}
+	if slices.ContainsFunc(f.Peers, func(p Peer) bool { return len(p.View.Members) > 0 && p.View.Members[0].Addr == elsewhere }) {
+		incumbents = append(incumbents, elsewhere)
+	}
 	return func(yield func(Facts) bool) {
 		for bits := range 1 << 7 {
 			isSet := func(bit int) bool { return bits>>bit&1 == 1 }
@@ -102,8 +108,10 @@ func circumstances(f Facts) iter.Seq[Facts] {
 			if isSet(4) {
 				f.Announced = ours
 			}
-			if !yield(f) {
-				return
+			for _, f.Incumbent = range incumbents {
+				if !yield(f) {
+					return
+				}
 			}
 		}
 	}
@@ -141,6 +149,8 @@ func brokenRule(f Facts, d Decision) string {
 		return "a log that still counts is withheld"
 	case (d.Reason != "") != (d.Action == Wait || d.Action == Refuse):
 		return "the reason is missing"
+	case d.Reason == Occupied && (f.Incumbent == "" || d.Member.Addr == self):
+		return "it waits for a member that nobody has seen"
 	case d.Action == Found, d.Action == Restore:
 		return brokenRuleOfBeginning(f, d)
 	case d.Action == TakePlace:
@@ -213,6 +223,8 @@ func brokenRuleOfPlaces(f Facts, d Decision) string {
 		return "content is set aside without an admission"
 	case d.Admission == ByLeader && !(f.Settings.SelfHeal && d.Peer.View.Heals && d.Peer.View.HasLeader):
 		return "it heals without the setting, the version or a leader"
+	case d.Admission == ByLeader && d.Member.Addr == f.Incumbent:
+		return "it displaces a member that has its data"
 	case f.Dir.ClusterID != 0 && (f.Dir.ClusterID != cluster || d.Member.Incarnation == usurping):
 		return "a stale or foreign directory heals"
 	case d.Peer.Differs, some(func(p Peer) bool { return p.State == Running && p.ClusterID != cluster && p.ClusterID != d.Peer.Parent }):

@@ -63,12 +63,19 @@ const (
 	FounderLost Reason = "{peer} has met a founder that has lost its data since. The others have to elect a leader; if too few " +
 		"are left and the cluster was never used, empty all data directories"
 	ArchiveObjects     Reason = "the archive does not permit a new cluster"
-	PeerArchiveObjects Reason = "{peer} has not found its archive empty"
+	PeerArchiveObjects Reason = "the archive of {peer} shows an earlier cluster"
+	PeerArchiveUnknown Reason = "{peer} has yet to list its archive"
 	NothingToRestore   Reason = "Config.RestoreTo is set, but the archive has no history: check Config.Archive, or remove the setting"
 	NotFirst           Reason = "the first founder, {peer}, has to begin"
 	Listening          Reason = "members of an earlier cluster may still call"
 	Announcing         Reason = "the other founders have to agree on the id of the cluster"
+	Occupied           Reason = "two processes have the same id, so stop one of them"
 )
+
+// IsRoutine reports whether founders wait for this reason even if all of them run and nothing is wrong.
+func (r Reason) IsRoutine() bool {
+	return r == PeerArchiveUnknown || r == NotFirst || r == Listening || r == Announcing
+}
 
 // The reasons to refuse.
 const (

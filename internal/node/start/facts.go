@@ -15,6 +15,8 @@ type Facts struct {
 	Listened bool
 	// Overdue says that a node that could resume has waited long enough for something better.
 	Overdue bool
+	// Incumbent is another address at which a member with the id of this node has lately answered with its data, or "".
+	Incumbent string
 }
 
 // Directory describes the data directory. The ids are 0 if the directory has no readable identity.
