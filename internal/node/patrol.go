@@ -24,6 +24,8 @@ const (
 	hurryPause = 20
 	// healAgainAfter is how long a node keeps voting after an attempt to heal that has failed for no visible reason.
 	healAgainAfter = time.Minute
+	// loginPauseMax bounds the growing pause after a failed login, which the other members record in ACL LOG.
+	loginPauseMax = 30 * time.Second
 )
 
 // auditor has what a self-healing node needs to check its files. It is zero on other nodes.
@@ -133,6 +135,7 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 		notBefore = notBefore.Add(healAgainAfter)
 	}
 	var logged string
+	var loginPause time.Duration
 	for range await.Every(ctx, patrolInterval/4) {
 		if n.defect() == nil {
 			logged = ""
@@ -157,6 +160,12 @@ func (n *Node) healWhenAdmissible(ctx context.Context) {
 			n.cfg.Logger.Warn("this node has a defect, and keeps voting until it can heal",
 				zap.NamedError("defect", oneline.Error(defect)), zap.Error(obstacle))
 		}
+		if !errors.Is(obstacle, errLoginFails) {
+			loginPause = 0
+			continue
+		}
+		loginPause = min(2*loginPause+patrolInterval, loginPauseMax)
+		await.Sleep(ctx, loginPause)
 	}
 }
 

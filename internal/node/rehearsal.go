@@ -17,7 +17,10 @@ import (
 // rehearsalsMax is how many rehearsals must fail before a warning. A single one may meet members that start or stop.
 const rehearsalsMax = 3
 
-var errNobodyToAsk = errors.New("no other member with a port for clients answers")
+var (
+	errNobodyToAsk = errors.New("no other member with a port for clients answers")
+	errLoginFails  = errors.New("no other member lets this node in on its port for clients")
+)
 
 // rehearseLogins warns while the node still has its data if the other members would not let it ask for a healing. It checks
 // after the start, and after each change of the users.
@@ -71,12 +74,15 @@ func (n *Node) rehearseLogin(ctx context.Context) error {
 		return err
 	}
 	err = errNobodyToAsk
-	for _, a := range desk.Ask(ctx, inquiry.Round{Clients: append(seeds, n.cfg.Join...), Client: client}) {
-		if a.State == inquiry.Member && a.NodeID != n.id.NodeID {
-			return nil
-		}
-		if a.Err != nil && errors.Is(err, errNobodyToAsk) {
-			err = fmt.Errorf("no other member lets this node in on its port for clients: %s: %w", a.Addr, a.Err)
+	// The addresses are tried in turn, since those that are advertised or were once joined may lead the password to other servers.
+	for _, seed := range append(seeds, n.cfg.Join...) {
+		for _, a := range desk.Ask(ctx, inquiry.Round{Clients: []string{seed}, Client: client}) {
+			if a.State == inquiry.Member && a.ClusterID == n.id.ClusterID && a.NodeID != n.id.NodeID {
+				return nil
+			}
+			if a.Err != nil && errors.Is(err, errNobodyToAsk) {
+				err = fmt.Errorf("%w: %s: %w", errLoginFails, a.Addr, a.Err)
+			}
 		}
 	}
 	return err

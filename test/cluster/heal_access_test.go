@@ -1,7 +1,10 @@
 package cluster_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -62,13 +65,58 @@ func TestNodeWarnsOfAPasswordThatPreventsHealing(t *testing.T) {
 	nodetest.Eventually(t, "the node heals", func() bool { return strings.Contains(p.LastOutput(), "snapshot installed") })
 }
 
+func TestSecretHealsDespiteAnOutdatedPassword(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	secret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte("3f9a1c7e5b2d48069e1f7a3c5d8b2046"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := newCluster(t, "--self-heal", "--cluster-secret-file", secret, "--join-password", "old")
+	c.seedKey(t)
+	c.leader(t).MustDo("CONFIG", "SET", "requirepass", "new")
+	p := c[2]
+	p.dropVolume()
+	p.Launch()
+	nodetest.Eventually(t, "the node heals", func() bool { return strings.Contains(p.LastOutput(), "snapshot installed") })
+}
+
+// An advertised address may be meant for another network, and lead to another server in the network of the nodes.
+func TestHealingSparesAdvertisedAddresses(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	var sawPassword atomic.Bool
+	c := unstartedFounders(t, "--self-heal", "--join-password", "precious")
+	for _, p := range c {
+		advertised := nodetest.Delay(t, p.Addr, func(sent []byte) time.Duration {
+			if strings.Contains(string(sent), "precious") {
+				sawPassword.Store(true)
+			}
+			return 0
+		})
+		p.Args = append(p.Args, "--advertise", advertised)
+		p.Launch()
+	}
+	for _, p := range c {
+		p.AwaitAnswer()
+	}
+	c.seedKey(t)
+	p := c.others(c.leader(t))[0]
+	sawPassword.Store(false) // a member that was still starting may have made another try the next address
+	injury{files: "*/MANIFEST-*", how: "flip"}.inflict(t, p.Dir)
+	awaitLine(p, "restarting in order to heal")
+	if sawPassword.Load() {
+		t.Error("the password was sent to an advertised address")
+	}
+}
+
 func TestMistakenIDDoesNotDisplaceARestartingMember(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := newCluster(t, "--self-heal")
 	c.seedKey(t)
 	raft := ports.Cluster.Free(t)
-	twin := newProcess(t, 3, "--self-heal", "--election-timeout", "3s")
+	twin := newProcess(t, 3, "--self-heal", "--election-timeout", "10s")
 	twin.Found(raft, c[0].flagValue("--raft-listen"), c[1].flagValue("--raft-listen"), raft)
 	twin.Launch()
 	twin.waitsUntouched("node 3 still runs")

@@ -83,7 +83,8 @@ func (c *Client) claimAt(ctx context.Context, to target, incarnation uint64, cla
 	}
 	request := c.request(incarnation, c.VersionLimit)
 	request[3] += claimMark + string(terms)
-	encoded, err := c.talk(ctx, to.host, to.addr, func(s seed) ([]byte, error) { return s.join(c.Secrets, request) })
+	ask := func(s seed) ([]byte, error) { return s.join(c.Secrets, request) }
+	encoded, err := c.talkWithAnyRight(ctx, to.host, to.addr, ask)
 	if errors.Is(err, errInvalidVersion) {
 		return c.claimAtEarlierRelease(ctx, to, incarnation, claim)
 	}

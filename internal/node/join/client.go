@@ -142,6 +142,21 @@ func (c *Client) askNode(ctx context.Context, host, addr string, request []strin
 	return join(request)
 }
 
+// talkWithAnyRight is talk with a second attempt without the password. The secret suffices if the password is outdated, and a
+// node that has no users yet refuses every password.
+func (c *Client) talkWithAnyRight(ctx context.Context, host, addr string, ask func(seed) ([]byte, error)) ([]byte, error) {
+	answer, err := c.talk(ctx, host, addr, ask)
+	if c.Password == "" || !errors.As(err, new(refusal)) {
+		return answer, err
+	}
+	anonymous := *c
+	anonymous.Password = ""
+	if answer, err := anonymous.talk(ctx, host, addr, ask); err == nil {
+		return answer, nil
+	}
+	return nil, err
+}
+
 // talk connects to a node, logs in, and calls ask.
 func (c *Client) talk(ctx context.Context, host, addr string, ask func(seed) ([]byte, error)) ([]byte, error) {
 	dialer := net.Dialer{Timeout: dialTimeout}

@@ -24,20 +24,13 @@ func IsInquiry(request [][]byte) bool {
 // Inquire asks the node at a client address about itself. host is the name that has resolved to addr.
 func (c *Client) Inquire(ctx context.Context, host, addr string) ([]byte, error) {
 	ask := func(s seed) ([]byte, error) { return s.join(c.Secrets, []string{"", "", "0", command.InquiryMark, ""}) }
-	answer, err := c.talk(ctx, host, addr, ask)
+	answer, err := c.talkWithAnyRight(ctx, host, addr, ask)
 	var reply refusal
 	if !errors.As(err, &reply) {
 		return answer, err
 	}
 	if reply == "ERR invalid address or incarnation" {
 		return nil, ErrEarlierRelease
-	}
-	if c.Password != "" { // a node that has no users yet refuses every password, and may need none
-		anonymous := *c
-		anonymous.Password = ""
-		if answer, err := anonymous.talk(ctx, host, addr, ask); err == nil {
-			return answer, nil
-		}
 	}
 	if _, waits := command.ParseNotStarted(string(reply)); waits {
 		return nil, errNotLetIn
