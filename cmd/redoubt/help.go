@@ -171,7 +171,7 @@ docs/RECOVERY.md says how to compare the states first.
   1   failure; the last line on standard error says why, and often what to do
   2   compare has found no difference, but some keys kept changing
   3   do not start the node again on this directory: it was removed from its cluster, or
-      the directory is a copy of one that is in use
+      the directory was replaced or is a copy of one that is in use
 `,
 }
 
