@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"testing"
@@ -21,7 +22,8 @@ func (m storedMachine) Checkpoint(dir string) (Position, error) {
 	if err := m.fs.MkdirAll(dir, 0o755); err != nil {
 		return m.pos, err
 	}
-	return m.pos, atomicfile.WriteIn(m.fs, dir+"/members", m.meta, func() error { return nil })
+	// Under the race detector, a file in memory overwrites the buffer that it is given.
+	return m.pos, atomicfile.WriteIn(m.fs, dir+"/members", bytes.Clone(m.meta), func() error { return nil })
 }
 
 func (m storedMachine) Inspect(dir string) (Position, []byte, error) {
