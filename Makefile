@@ -50,7 +50,7 @@ test: ## Run the tests of all modules but test/helm, also those that -short skip
 
 test-long: export REDOUBT_TEST_LONG = 1
 test-long: ## Run the tests that make test leaves out, since each takes long.
-	go test -count=1 -run '^TestLong' ./internal/node ./test/cluster ./test/failpoints ./test/torture ./test/soak
+	go test -count=1 -timeout 30m -run '^TestLong' ./internal/node ./test/cluster ./test/failpoints ./test/torture ./test/soak
 
 api: ## Check that all exported names, signatures and interfaces of the last release are still there.
 	go test -count=1 -v -run '^TestAPIOfLastRelease$$' ./test/oldprogram
@@ -81,11 +81,11 @@ race-packages: ## Run the packages with concurrency under the race detector.
 
 # These tests set no failpoint, so one program serves all, and it is linked from what race-packages has compiled. Tests
 # kill their nodes and ignore the exit status, so the reports go to files.
-RACE_NODES = ClusterGrowsAndShrinks|UsersAndSettingsOfAllShards|Routing|Follow|FollowRedisCluster|RestoreAcrossUpgrade|StoryOfFlush
+RACE_NODES = ClusterGrowsAndShrinks|UsersAndSettingsOfAllShards|Routing|Follow|FollowRedisCluster|RestoreAcrossUpgrade|StoryOfFlush|TwoDamagedNodesHealInTurn
 race-nodes: export GORACE = atexit_sleep_ms=0 log_path=$(CURDIR)/bin/race/report
 race-nodes: export REDOUBT_BIN = $(CURDIR)/bin/race/redoubt
 race-nodes: export REDOUBT_BIN_FAILPOINTS = $(REDOUBT_BIN)
-race-nodes: ## Test shards, following and the archive on processes that run under the race detector.
+race-nodes: ## Test shards, following, healing and the archive on processes that run under the race detector.
 	rm -rf bin/race
 	CGO_ENABLED=1 go build $(RACE_FLAGS) -o $(REDOUBT_BIN) ./cmd/redoubt
 	go test -count=1 -p 1 -parallel 2 -run '^Test($(RACE_NODES))$$' ./test/shards ./test/cluster; status=$$?; \
