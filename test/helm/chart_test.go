@@ -3,25 +3,16 @@
 package helm_test
 
 import (
-	"bufio"
-	"context"
-	"errors"
 	"flag"
-	"io"
-	"maps"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"testing"
 
 	monitoring "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
 	"helm.sh/helm/v4/pkg/chart/common"
-	"helm.sh/helm/v4/pkg/chart/common/util"
 	"helm.sh/helm/v4/pkg/chart/v2/lint"
 	"helm.sh/helm/v4/pkg/chart/v2/lint/support"
-	"helm.sh/helm/v4/pkg/chart/v2/loader"
-	"helm.sh/helm/v4/pkg/engine"
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
 	networking "k8s.io/api/networking/v1"
@@ -29,11 +20,7 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/apimachinery/pkg/util/yaml"
-
-	"redoubt/test/nodetest"
 )
 
 var write = flag.Bool("write", false, "update deploy/kubernetes.yaml")
@@ -45,21 +32,6 @@ const (
 	// oldestKubernetes is the first version whose preStop hooks can sleep.
 	oldestKubernetes = "v1.30.0"
 )
-
-// binary is the program under test.
-var binary string
-
-func TestMain(m *testing.M) {
-	nodetest.MostlyWaiting()
-	dir, err := os.MkdirTemp("", "redoubt-test")
-	if err != nil {
-		panic(err)
-	}
-	binary = nodetest.Build(dir, "")
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
-}
 
 // A pair of age keys that protects nothing but the archives of these tests.
 const (
@@ -102,76 +74,6 @@ var variants = map[string]string{
 	"existing secret":   "auth: {existingSecret: other}\n" + monitored,
 	"archive in volume": ownSecret + toVolume,
 	"everything":        ownSecret + withTLS + toBucket + monitored + placed,
-}
-
-func parseValues(t *testing.T, text string) map[string]any {
-	t.Helper()
-	values, err := loader.LoadValues(strings.NewReader(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return values
-}
-
-// render returns the manifests of a release, as helm template does.
-func render(t *testing.T, name, values string) (string, error) {
-	t.Helper()
-	chart, err := loader.Load(chartDir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	options := common.ReleaseOptions{Name: name, Namespace: namespace, IsInstall: true}
-	all, err := util.ToRenderValues(chart, parseValues(t, values), options, nil)
-	if err != nil {
-		return "", err
-	}
-	files, err := engine.Engine{Strict: true}.RenderWithContext(context.Background(), chart, all)
-	var manifests []string
-	for _, file := range slices.Sorted(maps.Keys(files)) {
-		if text := strings.TrimSpace(files[file]); text != "" && path.Ext(file) == ".yaml" {
-			manifests = append(manifests, text+"\n")
-		}
-	}
-	return strings.Join(manifests, "---\n"), err
-}
-
-// release has the objects that the chart renders.
-type release []runtime.Object
-
-// install renders the chart and decodes the result. Unknown and duplicate fields are errors.
-func install(t *testing.T, name, values string) (r release) {
-	t.Helper()
-	text, err := render(t, name, values)
-	if err != nil {
-		t.Fatal(err)
-	}
-	scheme := runtime.NewScheme()
-	kinds := runtime.NewSchemeBuilder(apps.AddToScheme, core.AddToScheme, networking.AddToScheme, policy.AddToScheme, monitoring.AddToScheme)
-	if err := kinds.AddToScheme(scheme); err != nil {
-		t.Fatal(err)
-	}
-	decoder := serializer.NewCodecFactory(scheme, serializer.EnableStrict).UniversalDeserializer()
-	for documents := yaml.NewYAMLReader(bufio.NewReader(strings.NewReader(text))); ; {
-		document, err := documents.Read()
-		if errors.Is(err, io.EOF) {
-			return r
-		}
-		object, _, decodeErr := decoder.Decode(document, nil, nil)
-		if err := errors.Join(err, decodeErr); err != nil {
-			t.Fatalf("%v in\n%s", err, document)
-		}
-		r = append(r, object)
-	}
-}
-
-// all returns the objects of one kind.
-func all[T runtime.Object](r release) (found []T) {
-	for _, object := range r {
-		if o, ok := object.(T); ok {
-			found = append(found, o)
-		}
-	}
-	return found
 }
 
 func TestLint(t *testing.T) {
