@@ -3,6 +3,7 @@ package objectstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"iter"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -30,10 +32,14 @@ func (d Dir) path(name string) string { return filepath.Join(string(d), filepath
 
 // Put is part of Store.
 func (d Dir) Put(ctx context.Context, name string, r io.Reader, _ int64) error {
-	if err := makeDir(filepath.Dir(d.path(name))); err != nil {
-		return err
+	err := makeDir(filepath.Dir(d.path(name)))
+	if err == nil {
+		err = atomicfile.Write(d.path(name), 0o600, contextReader{ctx, r})
 	}
-	return atomicfile.Write(d.path(name), 0o600, contextReader{ctx, r})
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("%w: %w", ErrFull, err)
+	}
+	return err
 }
 
 // makeDir creates a directory and its parents, durably.
@@ -83,7 +89,7 @@ func (d Dir) Get(ctx context.Context, name string) (io.ReadCloser, int64, error)
 func (d Dir) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		err := d.walk(ctx, prefix, after, func(name string, info fs.FileInfo) error {
-			if !strings.Contains(name, incomplete) && !yield(Object{name, info.Size()}, nil) {
+			if !strings.Contains(name, incomplete) && !yield(Object{Name: name, Size: info.Size()}, nil) {
 				return fs.SkipAll
 			}
 			return nil

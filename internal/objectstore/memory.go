@@ -35,6 +35,7 @@ var ErrReplyLost = errors.New("the reply of the store was lost")
 type Memory struct {
 	mu      sync.Mutex
 	objects map[string][]byte
+	cold    map[string]bool
 	fault   Fault
 }
 
@@ -45,6 +46,16 @@ func (m *Memory) SetFault(f Fault) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.fault = f
+}
+
+// Freeze moves an object to cold storage, until a Put replaces the object.
+func (m *Memory) Freeze(name string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cold == nil {
+		m.cold = map[string]bool{}
+	}
+	m.cold[name] = true
 }
 
 // do runs an operation under the lock, unless a fault prevents it.
@@ -75,18 +86,26 @@ func (m *Memory) Put(ctx context.Context, name string, r io.Reader, _ int64) err
 			m.objects = map[string][]byte{}
 		}
 		m.objects[name] = content
+		delete(m.cold, name)
 	})
 }
 
 // Get is part of Store.
 func (m *Memory) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	var content []byte
-	var found bool
-	if err := m.do(ctx, OpGet, name, func() { content, found = m.objects[name] }); err != nil {
+	var found, cold bool
+	err := m.do(ctx, OpGet, name, func() {
+		content, found = m.objects[name]
+		cold = m.cold[name]
+	})
+	if err != nil {
 		return nil, 0, err
 	}
 	if !found {
 		return nil, 0, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+	}
+	if cold {
+		return nil, 0, fmt.Errorf("%s: %w", name, ErrCold)
 	}
 	return io.NopCloser(bytes.NewReader(content)), int64(len(content)), nil
 }
@@ -98,7 +117,7 @@ func (m *Memory) List(ctx context.Context, prefix, after string) iter.Seq2[Objec
 		err := m.do(ctx, OpList, prefix, func() {
 			for name, content := range m.objects {
 				if strings.HasPrefix(name, prefix) && name > after {
-					found = append(found, Object{name, int64(len(content))})
+					found = append(found, Object{Name: name, Size: int64(len(content)), Cold: m.cold[name]})
 				}
 			}
 		})

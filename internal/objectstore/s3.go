@@ -203,7 +203,7 @@ func (s *s3Store) List(ctx context.Context, prefix, after string) iter.Seq2[Obje
 				yield(Object{}, o.Err)
 				return
 			}
-			if previous = o.Key; o.Key > options.StartAfter && !yield(Object{strings.TrimPrefix(o.Key, s.prefix), o.Size}, nil) {
+			if previous = o.Key; o.Key > options.StartAfter && !yield(Object{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size}, nil) {
 				return
 			}
 		}

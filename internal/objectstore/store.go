@@ -37,6 +37,7 @@ type Store interface {
 type Object struct {
 	Name string
 	Size int64
+	Cold bool // its storage class has to be thawed before a Get, and a thawed copy expires
 }
 
 // leftoverAge is the age at which an unfinished upload counts as abandoned. It is longer than an upload takes, and

@@ -1,0 +1,5 @@
+//go:build !linux && !darwin
+
+package objectstore
+
+func spaceOf(dir string) (Space, error) { return bytesOf(dir) }
