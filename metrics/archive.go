@@ -3,11 +3,11 @@ package metrics
 import "redoubt/internal/nodeinfo"
 
 var archiveStates = []nodeinfo.ArchiveState{nodeinfo.ArchiveStandby, nodeinfo.ArchiveShipping, nodeinfo.ArchiveFailing,
-	nodeinfo.ArchiveRefused, nodeinfo.ArchiveWaiting}
+	nodeinfo.ArchiveRefused, nodeinfo.ArchiveWaiting, nodeinfo.ArchiveIncomplete}
 
 // archiveFamilies describe the archive. A node without one has none of them.
 var archiveFamilies = []family{
-	labelled(gauge, "redoubt_archive_state", "state", "1 for what this node does for the archive, 0 for the other states: standby, shipping, failing, refused, waiting.", func(s *sample, to *out) {
+	labelled(gauge, "redoubt_archive_state", "state", "1 for what this node does for the archive, 0 for the other states: standby, shipping, failing, refused, waiting, incomplete.", func(s *sample, to *out) {
 		if now := s.node.Status.Archive.State; now != "" {
 			for _, state := range archiveStates {
 				to.add(float64(boolToInt(state == now)), string(state))

@@ -49,6 +49,9 @@ func (m Manifest) Bytes() (total int64) {
 	return total
 }
 
+// RecipientsID returns the Recipients.ID of the node that made the base.
+func (m Manifest) RecipientsID() string { return Recipients{text: m.Recipients}.ID() }
+
 func (b Base) name(line ClusterID) string {
 	return fmt.Sprintf("%s%020d-%s.json", basesDir(line), b.Index, formatTime(b.Time.UnixMilli()))
 }
@@ -86,6 +89,7 @@ type storedFile struct {
 	content string // the name without the index
 	index   uint64
 	bytes   int64
+	cold    bool
 }
 
 func listFiles(ctx context.Context, store objectstore.Store, line ClusterID) (files []storedFile, _ error) {
@@ -96,7 +100,7 @@ func listFiles(ctx context.Context, store objectstore.Store, line ClusterID) (fi
 		object := strings.TrimPrefix(o.Name, filesDir(line))
 		if parts := strings.Split(object, "-"); len(parts) == 3 {
 			if index, err := strconv.ParseUint(parts[2], 10, 64); err == nil {
-				files = append(files, storedFile{object, parts[0] + "-" + parts[1], index, o.Size})
+				files = append(files, storedFile{object, parts[0] + "-" + parts[1], index, o.Size, o.Cold})
 			}
 		}
 	}

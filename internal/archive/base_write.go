@@ -60,7 +60,7 @@ func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent 
 		if err != nil {
 			return m, sent, err
 		}
-		content := f.SHA256 + "-" + w.to.id()
+		content := f.SHA256 + "-" + w.to.ID()
 		s, found := stored[content]
 		if !found {
 			s.object = fmt.Sprint(content, "-", c.Index)

@@ -252,7 +252,7 @@ func (h *History) downloadFile(ctx context.Context, f File, to io.Writer, progre
 	defer object.Close()
 	source := &sourceReader{r: object}
 	plain := io.Reader(source)
-	if !strings.Contains(f.Object, "-"+Recipients{}.id()+"-") {
+	if !strings.Contains(f.Object, "-"+Recipients{}.ID()+"-") {
 		plain, err = h.ids.Decrypt(source)
 	}
 	if err == nil {

@@ -39,9 +39,9 @@ func ParseRecipients(keys []string) (Recipients, error) {
 // Encrypts reports whether there are any recipients.
 func (r Recipients) Encrypts() bool { return len(r.keys) > 0 }
 
-// id distinguishes sets of recipients in the names of files.
-func (r Recipients) id() string {
-	if !r.Encrypts() {
+// ID distinguishes sets of recipients in the names of files.
+func (r Recipients) ID() string {
+	if len(r.text) == 0 {
 		return "plain"
 	}
 	sum := sha256.Sum256([]byte(strings.Join(r.text, "\n")))

@@ -12,6 +12,9 @@ const (
 	ArchiveFailing  ArchiveState = "failing"  // the last request to the store failed, and will be repeated
 	ArchiveRefused  ArchiveState = "refused"  // the location holds the archive of an unrelated cluster
 	ArchiveWaiting  ArchiveState = "waiting"  // the cluster was restored, and ships only when it is told to
+
+	// ArchiveIncomplete means that this node ships the log, but that a restore of the newest moment needs the next base.
+	ArchiveIncomplete ArchiveState = "incomplete"
 )
 
 // Archive is what a node knows about the archive of its cluster.
@@ -27,5 +30,5 @@ type Archive struct {
 	BaseIndex uint64    // last log entry in that base backup
 
 	Gaps  int    // ranges of the log that were dropped before they were archived, since this node started
-	Error string // why the last attempt to ship the log or a base backup failed; empty if it succeeded
+	Error string // why the last attempt to ship the log or a base backup failed, or why the archive is incomplete
 }

@@ -32,7 +32,7 @@ const (
 
 // Config is what an Archiver uses of its node.
 type Config struct {
-	Store      objectstore.Store // nil: the node has no archive, and only passes on the parent of its cluster
+	Store      objectstore.Store // nil: the node has no archive, and only reports its state hash and the parent of its cluster
 	Recipients archive.Recipients
 	Keep       time.Duration // for how long moments stay restorable; 0 or less: forever
 	NewLine    bool          // a restored cluster may begin a line in the archive of its parent, and any cluster in an emptied directory
@@ -94,6 +94,8 @@ type Archiver struct {
 	shipper *shipper
 	bases   *baseMaker
 
+	witnesses  *witnesses
+	disowned   bool // the others were told that this node is corrupt
 	reported   report
 	reportedAt time.Duration
 	running    atomic.Bool
@@ -103,16 +105,17 @@ type Archiver struct {
 // New returns an archiver. It makes no request.
 func New(cfg Config) *Archiver {
 	id := cfg.Dir.Identity()
-	b := &board{self: id.NodeID, clock: cfg.Clock, peers: map[uint64]*peer{}, own: report{Parent: id.Parent}}
-	pending := &backlog{cfg: &cfg, started: cfg.Group.Status().Applied}
+	b := &board{self: id.NodeID, clock: cfg.Clock, peers: map[uint64]*peer{}, own: report{Parent: id.Parent, Key: cfg.Recipients.ID()}}
+	seen := &witnesses{self: id.NodeID, state: cfg.State, peers: map[uint64]witness{}}
+	pending := &backlog{cfg: &cfg, witnesses: seen, started: cfg.Group.Status().Applied}
 	placed := &placedStore{location: cfg.Store, existed: func(dir string) bool { return id.ArchiveDir == dir && !cfg.NewLine }}
 	if cfg.Store != nil {
 		placed.moveTo(0)
 		cfg.Store = objectstore.Timed(placed)
 	}
-	return &Archiver{cfg: &cfg, board: b, backlog: pending, stopped: make(chan struct{}),
+	return &Archiver{cfg: &cfg, board: b, backlog: pending, witnesses: seen, stopped: make(chan struct{}),
 		shipper: &shipper{cfg: &cfg, board: b, backlog: pending, opener: opener{cfg: &cfg, board: b, id: id, placed: placed}},
-		bases:   &baseMaker{cfg: &cfg, board: b}}
+		bases:   &baseMaker{cfg: &cfg, board: b, witnesses: seen}}
 }
 
 // Run works until ctx ends, and then makes one short attempt to ship the rest of the log.
@@ -158,7 +161,7 @@ func (a *Archiver) Tick() {
 			a.cfg.Logger.Warn("failed to record the parent of the cluster", zap.Error(err))
 		}
 	}
-	if a.cfg.Store == nil && own.Parent == (datadir.Parent{}) {
+	if a.cfg.Store == nil && own.Parent == (datadir.Parent{}) && !a.board.hearsWriter() {
 		return
 	}
 	s := a.cfg.Group.Status()
@@ -166,6 +169,12 @@ func (a *Archiver) Tick() {
 		a.backlog.sampleHash(s, own.Index)
 		a.backlog.update(s, own.Index)
 	}
+	if s.Corrupt != "" && own.Index != 0 && !a.disowned {
+		a.disowned = true
+		a.board.disown()
+	}
+	hash := a.witnesses.own(s)
+	a.board.update(func(own *report, _ *troubles) { own.State = hash })
 	own = a.board.observe(s)
 	if now := a.cfg.Clock(); own != a.reported || now-a.reportedAt >= reportInterval {
 		a.reported, a.reportedAt = own, now
@@ -194,6 +203,7 @@ func (a *Archiver) Hear(from uint64, message []byte) {
 	var r report
 	if json.Unmarshal(message, &r) == nil {
 		a.board.hear(from, r)
+		a.witnesses.hear(from, r.State)
 	}
 }
 

@@ -91,11 +91,11 @@ func (c *cluster) history() *archive.History {
 	return must(must(archive.OpenReader(c.t.Context(), c.store, archive.Identities{})).History(c.t.Context(), archive.ClusterID(c.id)))
 }
 
-func (c *cluster) TimeOfDay() time.Time     { return time.Unix(1_800_000_000, 0).Add(c.now) }
-func (c *cluster) Durable() uint64          { return uint64(len(c.log)) }
-func (c *cluster) Incarnations() []uint64   { return c.incarnations }
-func (*cluster) BytesAfter(uint64) int64    { return 0 }
-func (*cluster) Hash(uint64) (uint64, bool) { return 0, false }
+func (c *cluster) TimeOfDay() time.Time           { return time.Unix(1_800_000_000, 0).Add(c.now) }
+func (c *cluster) Durable() uint64                { return uint64(len(c.log)) }
+func (c *cluster) Incarnations() []uint64         { return c.incarnations }
+func (*cluster) BytesAfter(uint64) int64          { return 0 }
+func (*cluster) Hash(index uint64) (uint64, bool) { return index, index != 0 }
 
 func (c *cluster) Entries(lo, hi, _ uint64) ([]*pb.Entry, error) {
 	if lo == 0 {

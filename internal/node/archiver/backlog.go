@@ -24,10 +24,11 @@ type write struct {
 
 // backlog tracks the writes that the archive lacks. It is safe for concurrent use.
 type backlog struct {
-	cfg     *Config
-	started uint64 // the applied index when the node started
-	first   atomic.Pointer[write]
-	clean   atomic.Uint64 // the archive lacks no write up to this entry
+	cfg       *Config
+	witnesses *witnesses
+	started   uint64 // the applied index when the node started
+	first     atomic.Pointer[write]
+	clean     atomic.Uint64 // the archive lacks no write up to this entry
 
 	mu       sync.Mutex
 	archived uint64 // as of the last update
@@ -75,8 +76,9 @@ func (b *backlog) update(s raftnode.Status, archived uint64) write {
 	return w
 }
 
-// sampleHash remembers the current state hash. The state machine forgets its hashes long before an outage ends.
-func (b *backlog) sampleHash(s raftnode.Status, archived uint64) {
+// sampleHash remembers the last confirmed state hash, and returns its index. The state machine forgets its hashes long before
+// an outage ends.
+func (b *backlog) sampleHash(s raftnode.Status, archived uint64) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.hashes = slices.DeleteFunc(b.hashes, func(h archive.Hash) bool { return h.Index <= archived })
@@ -86,24 +88,21 @@ func (b *backlog) sampleHash(s raftnode.Status, archived uint64) {
 		}
 		b.hashes = b.hashes[:hashesMax/2]
 	}
-	if n := len(b.hashes); s.Applied > archived && (n == 0 || b.hashes[n-1].Index < s.Applied) {
-		if sum, ok := b.cfg.State.Hash(s.Applied); ok {
-			b.hashes = append(b.hashes, archive.Hash{Index: s.Applied, Sum: sum})
-		}
+	h, _ := b.witnesses.confirmed(s)
+	if n := len(b.hashes); h.Index > archived && (n == 0 || b.hashes[n-1].Index < h.Index) {
+		b.hashes = append(b.hashes, h)
 	}
+	return h.Index
 }
 
-// hashesOf returns the known hashes for the entries from first to last.
+// hashesOf returns the confirmed hashes for the entries from first to last.
 func (b *backlog) hashesOf(first, last uint64) (hashes []archive.Hash) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, h := range b.hashes {
-		if first <= h.Index && h.Index < last {
+		if first <= h.Index && h.Index <= last {
 			hashes = append(hashes, h)
 		}
-	}
-	if sum, ok := b.cfg.State.Hash(last); ok {
-		hashes = append(hashes, archive.Hash{Index: last, Sum: sum})
 	}
 	return hashes
 }

@@ -12,7 +12,6 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/node/datadir"
-	"redoubt/raftnode"
 )
 
 const (
@@ -23,6 +22,11 @@ const (
 	baseAge = 24 * time.Hour
 	// agreeAfter is for how long a node must find that a base is up to it. By then it has the reports of the other nodes.
 	agreeAfter = 3 * reportInterval / 2
+	// confirmWait is how long a checkpoint waits for voters that report no hashes, such as those of release 0.8.0. The leader
+	// compares the states several times meanwhile.
+	confirmWait = 8 * time.Second
+	// The pause between bases that replace flawed ones doubles up to repairPauseMax, because a store may spoil every base.
+	repairPauseMax = time.Hour
 	// The pause after a failure doubles from baseRetryMin to baseRetryMax.
 	baseRetryMin, baseRetryMax = time.Second, time.Minute
 )
@@ -31,10 +35,13 @@ var errDiskLow = errors.New("the base was aborted: it keeps obsolete files, and 
 
 // baseMaker writes bases, and prunes after each. One goroutine uses it; abort may be called from any.
 type baseMaker struct {
-	cfg   *Config
-	board *board
+	cfg       *Config
+	board     *board
+	witnesses *witnesses
 
 	retry   backoff
+	repairs backoff
+	madeAt  time.Duration       // when pending was made
 	dueAt   time.Duration       // when to begin the base that is up to this node; 0 if there is none
 	pending *archive.Checkpoint // waits until the archive has the log up to its last entry
 	replay  int64               // progress.Replay when pending was made
@@ -43,7 +50,7 @@ type baseMaker struct {
 }
 
 func baseOf(m archive.Manifest) base {
-	return base{Index: m.Index, Time: m.Time.UnixMilli(), Node: m.Node, Bytes: m.Bytes()}
+	return base{Index: m.Index, Time: m.Time.UnixMilli(), Node: m.Node, Bytes: m.Bytes(), Key: m.RecipientsID()}
 }
 
 func (b *baseMaker) step(ctx context.Context) {
@@ -59,6 +66,9 @@ func (b *baseMaker) step(ctx context.Context) {
 	case b.pending == nil:
 	case writer == nil || trouble.ship != "": // the checkpoint must not keep obsolete files throughout an outage
 		b.finish(ctx, nil)
+	case b.cfg.Group.Status().Corrupt != "":
+		b.finish(ctx, nil)
+	case !b.isConfirmed():
 	case b.pending.Index <= min(own.Index, b.cfg.Group.Durable()): // a base beyond the end of the log would follow a gap
 		err := b.write(ctx, writer)
 		if b.finish(ctx, err); err == nil {
@@ -67,11 +77,18 @@ func (b *baseMaker) step(ctx context.Context) {
 	}
 }
 
+// isConfirmed reports whether the pending checkpoint has the state of the cluster.
+func (b *baseMaker) isConfirmed() bool {
+	s := b.cfg.Group.Status()
+	confirmed, disputed := b.witnesses.confirmed(s)
+	return confirmed.Index >= b.pending.Index || !disputed && s.Leader != 0 && b.cfg.Clock()-b.madeAt >= confirmWait
+}
+
 // isDue reports whether this node has to make a base now.
 func (b *baseMaker) isDue() bool {
 	own, writer, trouble := b.board.state()
 	s, now := b.cfg.Group.Status(), b.cfg.Clock()
-	needed := b.isNeeded(own.progress)
+	needed := own.Urgent && own.Index != 0 || b.isNeeded(own.progress)
 	if !needed && trouble.base != "" { // another node has made it
 		b.retry = backoff{}
 		b.board.update(func(_ *report, t *troubles) { t.base = "" })
@@ -83,6 +100,9 @@ func (b *baseMaker) isDue() bool {
 		return false
 	case b.dueAt == 0 && len(s.Members) > 1:
 		b.dueAt = now + agreeAfter
+	}
+	if own.Base.Flaw != "" && !own.Base.Outdated && now < b.repairs.until {
+		return false
 	}
 	return now >= max(b.dueAt, b.retry.until)
 }
@@ -105,18 +125,23 @@ func (b *baseMaker) dir() string {
 	return b.cfg.Dir.FS().PathJoin(b.cfg.Dir.Path(datadir.BackupDir), "base")
 }
 
-func (b *baseMaker) checkpoint() (err error) {
+func (b *baseMaker) checkpoint() error {
 	fs := b.cfg.Dir.FS()
 	b.board.update(func(own *report, _ *troubles) { own.Basing, b.replay = true, own.Replay })
 	if err := fs.MkdirAll(b.cfg.Dir.Path(datadir.BackupDir), 0o755); err != nil {
 		return err
 	}
-	var at raftnode.Position
-	if at, err = b.cfg.State.Checkpoint(b.dir()); err == nil {
-		b.pending = &archive.Checkpoint{FS: fs, Dir: b.dir(), Index: at.Index, Term: at.Term, Node: b.board.self,
-			Time: b.cfg.Group.TimeOfDay(), Verify: b.verify}
+	at, err := b.cfg.State.Checkpoint(b.dir())
+	if err != nil {
+		return err
 	}
-	return err
+	now := b.cfg.Group.TimeOfDay()
+	if last := b.board.report().Base; last.Index == at.Index && last.Time >= now.UnixMilli() {
+		now = time.UnixMilli(last.Time + 1) // only the time orders the bases of one index
+	}
+	b.pending = &archive.Checkpoint{FS: fs, Dir: b.dir(), Index: at.Index, Term: at.Term, Node: b.board.self, Time: now, Verify: b.verify}
+	b.madeAt = b.cfg.Clock()
+	return nil
 }
 
 // write makes a base of the pending checkpoint.
@@ -128,6 +153,11 @@ func (b *baseMaker) write(ctx context.Context, writer *archive.Writer) error {
 	m, sent, err := writer.WriteBase(ctx, *b.pending)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
+	}
+	if b.board.report().Base.Flaw == "" {
+		b.repairs = backoff{}
+	} else {
+		b.repairs.fail(b.cfg.Clock(), baseRetryMin, repairPauseMax)
 	}
 	b.board.advance(progress{Base: baseOf(m), Replay: max(b.board.report().Replay-b.replay, 0)})
 	b.cfg.Logger.Info("base archived", zap.Uint64("index", m.Index), zap.Int64("bytes", m.Bytes()), zap.Int64("sent_bytes", sent))

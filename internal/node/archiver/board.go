@@ -18,10 +18,12 @@ const reportLife = 5 * reportInterval / 2
 
 // progress is how far the archive has come.
 type progress struct {
-	Index  uint64 `json:"index"`  // of the last archived entry; 0 if there is none, or if the store was not read yet
-	Since  uint64 `json:"since"`  // the log after this entry has no gap, so a base must not be older
-	Replay int64  `json:"replay"` // the cost of replaying the log after Base, in bytes
-	Base   base   `json:"base"`   // the newest
+	Index  uint64 `json:"index"`            // of the last archived entry; 0 if there is none, or if the store was not read yet
+	Since  uint64 `json:"since"`            // the log after this entry has no gap, so a base must not be older
+	Replay int64  `json:"replay"`           // the cost of replaying the log after Base, in bytes
+	Base   base   `json:"base"`             // the newest
+	Wanted uint64 `json:"wanted,omitempty"` // a base with this entry was asked for
+	Mixed  uint64 `json:"mixed,omitempty"`  // up to this entry, the nodes had different recipients
 }
 
 type base struct {
@@ -29,19 +31,38 @@ type base struct {
 	Time  int64  `json:"time"` // of day, in ms
 	Node  uint64 `json:"node"` // that made it
 	Bytes int64  `json:"bytes"`
+
+	Key      string `json:"key,omitempty"`      // identifies its recipients; empty if they are unknown
+	Outdated bool   `json:"outdated,omitempty"` // a successor was asked for
+	Flaw     string `json:"flaw,omitempty"`     // why it cannot be restored
+}
+
+func (b base) compare(other base) int {
+	return cmp.Or(cmp.Compare(b.Index, other.Index), cmp.Compare(b.Time, other.Time))
 }
 
 // gainsFrom reports whether the state of a node would make a useful base.
-func (p *progress) gainsFrom(s raftnode.Status) bool {
-	return s.Corrupt == "" && s.Applied >= p.Since && s.Applied > p.Base.Index
+func (r *report) gainsFrom(s raftnode.Status) bool {
+	if r.Urgent {
+		return s.Corrupt == "" && s.Applied >= max(r.Since, r.Wanted, r.Base.Index)
+	}
+	return s.Corrupt == "" && s.Applied >= r.Since && s.Applied > r.Base.Index
 }
 
 // merge adds what another node knows.
 func (p *progress) merge(q progress) {
-	newer := cmp.Or(cmp.Compare(q.Base.Index, p.Base.Index), cmp.Compare(q.Base.Time, p.Base.Time))
-	if newer > 0 || newer == 0 && q.Index > p.Index {
+	switch q.Base.compare(p.Base) {
+	case 1:
 		p.Base, p.Replay = q.Base, q.Replay
+	case 0:
+		p.Base.Key = cmp.Or(p.Base.Key, q.Base.Key)
+		p.Base.Flaw = cmp.Or(p.Base.Flaw, q.Base.Flaw)
+		p.Base.Outdated = p.Base.Outdated || q.Base.Outdated
+		if q.Index > p.Index {
+			p.Replay = q.Replay
+		}
 	}
+	p.Wanted, p.Mixed = max(p.Wanted, q.Wanted), max(p.Mixed, q.Mixed)
 	p.Index, p.Since = max(p.Index, q.Index), max(p.Since, q.Since)
 }
 
@@ -56,6 +77,11 @@ type report struct {
 	CanBase bool           `json:"can_base"`
 	Basing  bool           `json:"basing"`
 	Parent  datadir.Parent `json:"parent,omitzero"`
+
+	// Release 0.8.0 reports none of the following.
+	Key    string       `json:"key,omitempty"`    // identifies the node's recipients
+	Urgent bool         `json:"urgent,omitempty"` // a base is due at once
+	State  archive.Hash `json:"state,omitzero"`   // see witnesses
 }
 
 // peer is the last report of another node.
@@ -134,6 +160,7 @@ func (b *board) merge(p progress) {
 		b.gaps++
 	}
 	b.own.merge(p)
+	b.refreshDemand()
 }
 
 func (b *board) mergeReports() {
@@ -193,6 +220,7 @@ func (b *board) observe(s raftnode.Status) report {
 
 func (b *board) refresh(s raftnode.Status) {
 	able := b.writer != nil && b.trouble.ship == "" && s.Leader != 0
+	b.refreshDemand()
 	b.own.First = s.FirstIndex
 	b.own.CanShip = able && (b.own.Index == 0 || s.FirstIndex <= b.own.Index+1)
 	b.own.CanBase = able && b.trouble.base == "" && b.own.gainsFrom(s)
@@ -217,6 +245,18 @@ func (b *board) hasCompany() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.ContainsFunc(slices.Collect(maps.Values(b.peers)), b.trusts)
+}
+
+// hearsWriter reports whether another member has opened an archive.
+func (b *board) hearsWriter() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, p := range b.peers {
+		if p.Token != 0 && b.isFresh(p) {
+			return true
+		}
+	}
+	return false
 }
 
 // shipsFirst reports whether this node is the one that ships without delay: the leader if it can, or else the first node
@@ -246,7 +286,7 @@ func (b *board) makesBase(s raftnode.Status) bool {
 	if len(b.able(s, func(r report) bool { return r.Basing })) > 0 {
 		return false
 	}
-	ids := b.able(s, func(r report) bool { return r.CanBase })
+	ids := b.able(s, func(r report) bool { return r.CanBase && (r.Urgent || !b.own.Urgent) })
 	if len(ids) > 1 {
 		ids = slices.DeleteFunc(ids, func(id uint64) bool { return id == s.Leader })
 	}
@@ -296,7 +336,11 @@ func (b *board) status(s raftnode.Status) nodeinfo.Archive {
 		a.State = t.refusal
 	case t.ship != "" || t.base != "":
 		a.State = nodeinfo.ArchiveFailing
-	case b.writer != nil && b.shipper(s) == b.self:
+	case b.writer == nil || b.shipper(s) != b.self:
+	case own.Base.Index == 0 || own.obstacle(s) != "":
+		a.State = nodeinfo.ArchiveIncomplete
+		a.Error = cmp.Or(own.obstacle(s), a.Error)
+	default:
 		a.State = nodeinfo.ArchiveShipping
 	}
 	return a

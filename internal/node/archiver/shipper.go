@@ -20,6 +20,8 @@ import (
 const (
 	// segmentInterval is the least time between two segments of a node that keeps up.
 	segmentInterval = 500 * time.Millisecond
+	// hashWait is how long a write waits for a confirmed hash, so that the segment of a single write has one too.
+	hashWait = 3 * StepInterval
 	// takeOverAfter is how long the other nodes leave a write to the node that ships first.
 	takeOverAfter = 3 * time.Second
 	// gapAfter is how long a node that lacks the next entry waits for a node that may have it.
@@ -105,8 +107,10 @@ func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more b
 	}
 	// The nodes take over in turn, and a failing node tries at once to find out whether it still fails.
 	overdue := now-oldest.noticed >= takeOverAfter+time.Duration(s.opener.id.NodeID%3)*segmentInterval
+	confirmed := s.backlog.sampleHash(status, own.Index)
+	due := now >= s.next && (confirmed >= oldest.index || now-oldest.noticed >= hashWait)
 	switch ready := oldest.index != 0 && oldest.index <= s.cfg.Group.Durable(); {
-	case ready && (trouble.ship != "" || now >= s.next && (overdue || s.board.shipsFirst(status))):
+	case ready && (trouble.ship != "" || due && (overdue || s.board.shipsFirst(status))):
 		return s.ship(ctx, status)
 	case trouble.ship != "":
 		return false, s.opener.enlist(ctx)
@@ -125,6 +129,7 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 		}
 		first, since = status.FirstIndex, status.FirstIndex-1
 	}
+	s.backlog.sampleHash(status, own.Index)
 	entries, size, err := s.read(first, durable)
 	if len(entries) == 0 || err != nil {
 		return false, err
