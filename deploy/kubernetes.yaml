@@ -1,4 +1,4 @@
-# The Helm chart in helm/redoubt with its default values, for use without Helm: see docs/CLUSTER.md. Set "image" below, then:
+# The Helm chart in helm/redoubt with its default values and without its hooks: see docs/KUBERNETES.md. Set "image" below, then:
 #   kubectl create secret generic redoubt --from-literal=password=$(openssl rand -hex 32) \
 #     --from-literal=cluster-secret=$(openssl rand -hex 32)
 #   kubectl apply -f deploy/kubernetes.yaml
@@ -9,6 +9,7 @@ metadata:
   name: redoubt-start
   labels: {app: redoubt}
 data:
+  FOUNDERS: "1=redoubt-0.redoubt-peers:16379,2=redoubt-1.redoubt-peers:16379,3=redoubt-2.redoubt-peers:16379"
   # List every replica. The headless name omits pods that have no address at present, and those may have the data.
   PEERS: redoubt-0.redoubt-peers:6379,redoubt-1.redoubt-peers:6379,redoubt-2.redoubt-peers:6379,redoubt-peers:6379
 ---
@@ -22,8 +23,9 @@ spec:
     matchLabels: {app: redoubt}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: raft}, {port: redis}] # between the nodes, which join through the port for clients
-      from:
+    - from: # the hooks and the nodes, on all ports
+        - podSelector:
+            matchLabels: {app: redoubt-rollout}
         - podSelector:
             matchLabels: {app: redoubt}
     - ports: [{port: redis}, {port: sentinel}, {port: http}] # clients and Prometheus
@@ -71,9 +73,11 @@ kind: StatefulSet
 metadata:
   name: redoubt
   labels: {app: redoubt}
+  annotations: {redoubt/pods-per-machine: "1"}
 spec:
   serviceName: redoubt-peers
   replicas: 3
+  minReadySeconds: 30
   podManagementPolicy: Parallel # no pod of a new cluster is ready until all have met
   selector:
     matchLabels: {app: redoubt}
@@ -82,15 +86,23 @@ spec:
       labels:
         app: redoubt
     spec:
-      terminationGracePeriodSeconds: 30
-      enableServiceLinks: false # their variables would look like settings
+      terminationGracePeriodSeconds: 300
       automountServiceAccountToken: false
+      enableServiceLinks: false # their variables would look like settings
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch # an archive has many files
         seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app: redoubt
+          maxSkew: 1
+          minDomains: 100000
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: DoNotSchedule
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -111,25 +123,51 @@ spec:
           envFrom: [{configMapRef: {name: redoubt-start}}]
           env:
             - name: POD
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
             - name: NAMESPACE
-              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: REDOUBT_INSTALLATION
+              value: $(NAMESPACE)/redoubt
+            - name: REDOUBT_MACHINE
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
             - name: REDOUBT_REQUIREPASS
-              valueFrom: {secretKeyRef: {name: "redoubt", key: password}}
-            - name: REDOUBT_PASSWORD # for subcommands such as "redoubt status" in the pod
-              valueFrom: {secretKeyRef: {name: "redoubt", key: password}}
-            - name: REDOUBT_CLUSTER_SECRET
-              valueFrom: {secretKeyRef: {name: "redoubt", key: cluster-secret}}
-            - {name: REDOUBT_SELF_HEAL, value: "true"}
-            - {name: REDOUBT_INSTALLATION, value: "$(NAMESPACE)/redoubt"}
-            - {name: REDOUBT_DATA_DIR, value: /data}
-            - {name: REDOUBT_HTTP_LISTEN, value: "0.0.0.0:8080"}
-            - {name: REDOUBT_RAFT_LISTEN, value: "0.0.0.0:16379"}
-            - {name: REDOUBT_RAFT_ADVERTISE, value: "$(POD).redoubt-peers:16379"}
-            - {name: REDOUBT_LISTEN, value: "0.0.0.0:6379"}
-            - {name: REDOUBT_ADVERTISE, value: "$(POD).redoubt-peers.$(NAMESPACE).svc:6379"}
+              valueFrom:
+                secretKeyRef:
+                  key: password
+                  name: redoubt
+            - name: REDOUBT_PASSWORD
+              valueFrom:
+                secretKeyRef:
+                  key: password
+                  name: redoubt
+            - name: REDOUBT_CLUSTER_SECRET_FILE
+              value: /auth/cluster-secret
+            - name: REDOUBT_SECRET_ROLLOVER
+              value: "true"
+            - name: REDOUBT_SELF_HEAL
+              value: "true"
+            - name: REDOUBT_STOP_WAIT
+              value: 270s
+            - name: REDOUBT_DATA_DIR
+              value: /data
+            - name: REDOUBT_HTTP_LISTEN
+              value: 0.0.0.0:8080
+            - name: REDOUBT_RAFT_LISTEN
+              value: 0.0.0.0:16379
+            - name: REDOUBT_RAFT_ADVERTISE
+              value: $(POD).redoubt-peers:16379
+            - name: REDOUBT_LISTEN
+              value: 0.0.0.0:6379
+            - name: REDOUBT_ADVERTISE
+              value: $(POD).redoubt-peers.$(NAMESPACE).svc:6379
           args:
-            - --cluster=1=redoubt-0.redoubt-peers:16379,2=redoubt-1.redoubt-peers:16379,3=redoubt-2.redoubt-peers:16379
+            - --cluster=$(FOUNDERS)
             - --join=$(PEERS)
           ports:
             - {name: redis, containerPort: 6379}
@@ -147,6 +185,7 @@ spec:
             httpGet: {path: "/healthz?exclude=state", port: http, scheme: HTTP}
             periodSeconds: 10
             timeoutSeconds: 5
+            terminationGracePeriodSeconds: 30
           resources:
             limits:
               memory: 2Gi
@@ -155,6 +194,9 @@ spec:
               memory: 1Gi
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: auth, mountPath: /auth, readOnly: true}
+      volumes:
+        - {name: auth, secret: {secretName: "redoubt", defaultMode: 288}} # 0440
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -46,6 +46,7 @@ const (
 	toVolume  = "archive: {existingClaim: shared, keep: 48h}\n"
 	toBucket  = "archive: {url: 's3://bucket/prefix', endpoint: 'http://127.0.0.1:1', region: here, existingSecret: s3,\n" +
 		"  recipient: " + recipient + "}\n"
+	numbers   = "{image: {tag: 20261229}, maxClusterVersion: 3, stopWaitSeconds: 0, archive: {existingClaim: shared, keep: 0}}"
 	monitored = "serviceMonitor: {enabled: true, existingSecret: prometheus, labels: {release: prometheus}}\n"
 	placed    = `
 image: {tag: v9, pullSecrets: [{name: registry}]}
@@ -55,6 +56,7 @@ extraArgs: [--reads=linearizable]
 extraEnv: [{name: REDOUBT_LOG_FORMAT, value: json}]
 storage: {size: 1Ti, className: fast}
 serviceAccountName: archiver
+supplementalGroups: [1000000]
 podAnnotations: {a: b}
 podLabels: {team: c}
 nodeSelector: {disk: ssd}
@@ -68,8 +70,11 @@ networkPolicy: {from: [{namespaceSelector: {}}]}
 var variants = map[string]string{
 	"defaults":          "",
 	"one node":          "{replicas: 1, founders: 1, networkPolicy: {enabled: false}}",
+	"both ports":        "tls: {clients: {existingSecret: tls, port: 6380, keepPlain: true}}\n" + monitored,
+	"other port":        "tls: {clients: {existingSecret: tls, port: 6380}}",
+	"numbers":           numbers,
 	"no founders":       "founders: 0",
-	"restore":           "installation: old/shop\narchive: {existingClaim: shared, restoreTo: 2026-01-02T18:00:00Z, identitySecret: age}",
+	"restore":           "installation: old/shop\narchive: {existingClaim: shared, restoreTo: 2026-01-02T18:00:00Z, restoreOver: true, identitySecret: age}",
 	"shards":            "shards: 3\n" + monitored,
 	"existing secret":   "auth: {existingSecret: other}\n" + monitored,
 	"archive in volume": ownSecret + toVolume,
@@ -157,11 +162,49 @@ func TestServiceMonitor(t *testing.T) {
 	}
 }
 
+func TestValuesReachThePod(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ values, variable, want string }{
+		{numbers, "REDOUBT_ARCHIVE_KEEP", "0"},
+		{numbers, "REDOUBT_STOP_WAIT", "0s"},
+		{"archive: {existingClaim: a, maxBytes: 50000000000}", "REDOUBT_ARCHIVE_MAX_BYTES", "50000000000"},
+		{"extraEnv: [{name: REDOUBT_SELF_HEAL, value: 'false'}]", "REDOUBT_SELF_HEAL", "false"},
+	} {
+		var got []string
+		for _, variable := range nodeSpec(t, c.values).Containers[0].Env {
+			if variable.Name == c.variable {
+				got = append(got, variable.Value)
+			}
+		}
+		if !slices.Equal(got, []string{c.want}) {
+			t.Errorf("%s: %s has the values %q, want %q", c.values, c.variable, got, c.want)
+		}
+	}
+	if image := nodeSpec(t, numbers).Containers[0].Image; !strings.HasSuffix(image, ":20261229") {
+		t.Errorf("the image is %s", image)
+	}
+}
+
+// nodeSpec returns the pod of the home shard.
+func nodeSpec(t *testing.T, values string) core.PodSpec {
+	return all[*apps.StatefulSet](install(t, "redoubt", values))[0].Spec.Template.Spec
+}
+
+func TestOwnSpreadReplacesThatOfTheChart(t *testing.T) {
+	t.Parallel()
+	const own = "topologySpreadConstraints: [{maxSkew: 7, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule}]"
+	if got := nodeSpec(t, own).TopologySpreadConstraints; len(got) != 1 || got[0].MaxSkew != 7 {
+		t.Errorf("the constraints are %v", got)
+	}
+	if got := nodeSpec(t, placed).TopologySpreadConstraints; len(got) != 2 {
+		t.Errorf("beside a constraint for zones, the constraints are %v", got)
+	}
+}
+
 func TestWrongValues(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
 		"replica: 3":                             "replica",
-		"replicas: 2":                            "at least founders",
 		"shards: 0":                              "shards",
 		"founders: 2":                            "founders",
 		"auth: {password: a}":                    "both auth.password and auth.clusterSecret",
@@ -175,6 +218,8 @@ func TestWrongValues(t *testing.T) {
 		"podLabels: {app: other}":                         "podLabels",
 
 		"archive: {existingClaim: a, restoreTo: 1h ago}":                            "restoreTo",
+		"archive: {existingClaim: a, restoreOver: true}":                            "needs archive.restoreTo",
+		"tls: {clients: {existingSecret: a, keepPlain: true}}":                      "another port",
 		"archive: {existingClaim: a, identitySecret: b}":                            "needs archive.restoreTo",
 		"founders: 0\narchive: {existingClaim: a, restoreTo: 2026-01-02T18:00:00Z}": "needs founders",
 	} {
@@ -184,7 +229,7 @@ func TestWrongValues(t *testing.T) {
 	}
 }
 
-const manifestHeader = `# The Helm chart in helm/redoubt with its default values, for use without Helm: see docs/CLUSTER.md. Set "image" below, then:
+const manifestHeader = `# The Helm chart in helm/redoubt with its default values and without its hooks: see docs/KUBERNETES.md. Set "image" below, then:
 #   kubectl create secret generic redoubt --from-literal=password=$(openssl rand -hex 32) \
 #     --from-literal=cluster-secret=$(openssl rand -hex 32)
 #   kubectl apply -f deploy/kubernetes.yaml
@@ -197,7 +242,9 @@ func TestManifestIsCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text = manifestHeader + text; *write {
+	isHook := func(document string) bool { return strings.Contains(document, "helm.sh/hook") }
+	text = manifestHeader + strings.Join(slices.DeleteFunc(strings.Split(text, "---\n"), isHook), "---\n")
+	if *write {
 		if err := os.WriteFile(manifestFile, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}

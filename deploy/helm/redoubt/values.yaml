@@ -1,4 +1,4 @@
-# The settings of the chart, which values.schema.json checks. docs/CLUSTER.md explains how to install and scale it.
+# The settings of the chart, which values.schema.json checks. docs/KUBERNETES.md has the steps of each task.
 
 # No registry has the image: build it with "make image", and push it to yours.
 image:
@@ -7,28 +7,38 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # such as [{name: registry}]
 
+# While this is the cluster version of the previous image, "helm rollback" can return to that image. 0 lets the version rise.
+maxClusterVersion: 0
+
 replicas: 3
 # The first pods found the cluster once all replicas have met, and further pods join it. With 0, no pod founds or restores a
 # cluster. Do not change this number while any volume has data.
 founders: 3
 
+# The most pods of one shard that a machine may run. Further pods stay Pending. A trial on one machine needs 3.
+podsPerMachine: 0 # default: 1, or as many as share a machine in the running release
+
+# How long a stopping pod waits until the cluster can spare it. Its grace period is 30 s longer.
+stopWaitSeconds: 270
+# The pause between two pods of an update. It outlasts the DNS cache, on which Sentinel and Cluster clients depend.
+minReadySeconds: 30
+
 # The name that tells this cluster from others in its archive. Set it to restore the archive of another namespace or release.
 installation: "" # default: NAMESPACE/RELEASE
 
 # Each shard is a StatefulSet with this many replicas and founders: see docs/SHARDING.md. A second shard turns sharding on.
-# Before you lower this number, send SHARD REMOVE for the last shards, and wait until they have no slots.
 shards: 1
 
 # The password of the default user, and the secret that the nodes prove to each other. By default both come from a Secret
-# that you create, with the keys "password" and "cluster-secret". The chart generates none, because the cluster keeps its
-# first password while a generated one may change whenever the chart is rendered.
+# that you create, with the keys "password" and "cluster-secret". Each install, upgrade and rollback gives the cluster
+# the password in that Secret. The chart generates none, because a generated one may change whenever the chart is rendered.
 auth:
   existingSecret: "" # default: the name of the StatefulSet
   password: "" # if this and clusterSecret are set, the chart creates the Secret
   clusterSecret: "" # such as the output of "openssl rand -hex 32"
 
 storage:
-  size: 20Gi
+  size: 20Gi # Kubernetes refuses a change: see "Larger disks" in docs/KUBERNETES.md
   className: "" # default: the default storage class
 
 # The continuous archive, from which "redoubt restore" returns to any moment. Set either url or existingClaim.
@@ -37,19 +47,23 @@ archive:
   endpoint: "" # default: Amazon S3
   region: ""
   existingSecret: "" # with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; default: the role of serviceAccountName
-  existingClaim: "" # a ReadWriteMany volume that all pods share
+  existingClaim: "" # a ReadWriteMany volume that all pods share, and to which user 65532 may write
   keep: "" # as --archive-keep, such as 30d; default: 7d
+  maxBytes: "" # as --archive-max-bytes, such as 500gb; default: no limit
   recipient: "" # the public age key that encrypts the archive
   restoreTo: "" # a moment such as 2026-12-24T18:00:00Z, which the pods restore if all their volumes are empty; it may stay set
+  restoreOver: false # whether pods with data restore that moment, too, and set their data aside
   identitySecret: "" # for restoreTo from an encrypted archive: a Secret whose key "identity" has the private age key
 
 # Each Secret has the keys tls.crt, tls.key and ca.crt, as cert-manager writes them. Nodes reload renewed certificates.
 tls:
-  clients: # with a Secret, all ports for clients and HTTP accept only TLS
+  clients: # with a Secret, all ports for clients and HTTP accept only TLS, unless keepPlain is set
     existingSecret: ""
+    port: 6379 # Sentinel clients add 20000
+    keepPlain: false # keeps port 6379 and HTTP without TLS, while clients move to another port such as 6380
     serverName: "" # a name in the certificate, which joining pods, subcommands and Prometheus check; default: the Service
     authClients: "no" # whether clients must present a certificate: "yes", "no" or "optional"
-  peers: # with a Secret, nodes require TLS from each other; its CA must sign nothing else
+  peers: # with a Secret, nodes require TLS from each other as soon as all have it; its CA must sign nothing else
     existingSecret: ""
 
 # Needs the Prometheus Operator. Create a user first: ACL SETUSER prometheus on >secret -@all +info
@@ -66,13 +80,14 @@ networkPolicy:
     - podSelector: {} # all pods in this namespace
 
 extraArgs: [] # further flags, such as [--maxmemory=10gb]: see docs/SETTINGS.md
-extraEnv: []
+extraEnv: [] # further variables, which take the place of the chart's variables with the same names
 
 resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 2Gi}
 
 serviceAccountName: ""
+supplementalGroups: [] # such as the group that may write to archive.existingClaim
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}

@@ -1,49 +1,95 @@
-{{/* The settings of a node of the StatefulSet .Name. They are variables rather than flags, so that subcommands in the pod see them, too,
-and so that an older image starts although it does not know them all. */}}
+{{/* The variables of the template .Own, and then extraEnv. Kubernetes refuses two variables of one name. */}}
 {{- define "redoubt.env" -}}
-{{- $peers := print .Name "-peers" -}}
-- name: POD
-  valueFrom: {fieldRef: {fieldPath: metadata.name}}
-- name: NAMESPACE
-  valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+{{- $extra := dict }}
+{{- range .Values.extraEnv }}
+{{- $_ := set $extra .name true }}
+{{- end }}
+{{- $all := list }}
+{{- range print (include "redoubt.commonEnv" .) "\n" (include .Own .) | fromYamlArray }}
+{{- if not (hasKey $extra .name) }}
+{{- $all = append $all . }}
+{{- end }}
+{{- end }}
+{{- concat $all (.Values.extraEnv | default list) | toYaml }}
+{{- end }}
+
+{{/* The settings of a node of the StatefulSet .Name. They are variables rather than flags, so that subcommands in the pod see them. */}}
+{{- define "redoubt.nodeEnv" -}}
+{{- $host := print "$(POD)." .Name "-peers" -}}
+- name: REDOUBT_MACHINE
+  valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
 - name: REDOUBT_REQUIREPASS
   valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: password}}
 - name: REDOUBT_PASSWORD # for subcommands such as "redoubt status" in the pod
   valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: password}}
-- name: REDOUBT_CLUSTER_SECRET
-  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: cluster-secret}}
+- {name: REDOUBT_CLUSTER_SECRET_FILE, value: /auth/cluster-secret} # a file follows the Secret without a restart
+- {name: REDOUBT_SECRET_ROLLOVER, value: "true"}
 - {name: REDOUBT_SELF_HEAL, value: "true"}
-- {name: REDOUBT_INSTALLATION, value: {{ .Values.installation | default (print "$(NAMESPACE)/" .Release.Name) | quote }}}
+- {name: REDOUBT_STOP_WAIT, value: {{ int .Values.stopWaitSeconds }}s}
 - {name: REDOUBT_DATA_DIR, value: /data}
 - {name: REDOUBT_HTTP_LISTEN, value: "0.0.0.0:8080"}
 - {name: REDOUBT_RAFT_LISTEN, value: "0.0.0.0:16379"}
-- {name: REDOUBT_RAFT_ADVERTISE, value: "$(POD).{{ $peers }}:16379"}
-{{- if .Values.tls.clients.existingSecret }}
+- {name: REDOUBT_RAFT_ADVERTISE, value: "{{ $host }}:16379"}
+{{- if include "redoubt.onlyTLS" . }}
 - {name: REDOUBT_LISTEN, value: ""}
-- {name: REDOUBT_TLS_LISTEN, value: "0.0.0.0:6379"}
-- {name: REDOUBT_TLS_ADVERTISE, value: "$(POD).{{ $peers }}.$(NAMESPACE).svc:6379"}
+- {name: REDOUBT_HTTP_TLS, value: "true"}
+{{- else }}
+- {name: REDOUBT_LISTEN, value: "0.0.0.0:6379"}
+- {name: REDOUBT_ADVERTISE, value: "{{ $host }}.$(NAMESPACE).svc:6379"}
+{{- end }}
+{{- with .Values.tls.clients }}
+{{- if .existingSecret }}
+- {name: REDOUBT_TLS_LISTEN, value: "0.0.0.0:{{ int .port }}"}
+- {name: REDOUBT_TLS_ADVERTISE, value: "{{ $host }}.$(NAMESPACE).svc:{{ int .port }}"}
+- {name: REDOUBT_TLS_AUTH_CLIENTS, value: {{ quote .authClients }}}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The settings of a hook, which may run before the Secret and the ConfigMap of its revision exist. */}}
+{{- define "redoubt.hookEnv" -}}
+- name: REDOUBT_PASSWORD
+  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: password, optional: true}}
+- name: REDOUBT_CLUSTER_SECRET
+  valueFrom: {secretKeyRef: {name: {{ include "redoubt.secret" . | quote }}, key: cluster-secret, optional: true}}
+{{- with .Values.archive.restoreTo }}
+- {name: REDOUBT_RESTORE_TO, value: {{ quote . }}}
+{{- end }}
+{{- if .Values.archive.restoreOver }}
+- {name: REDOUBT_RESTORE_OVER, value: "true"}
+{{- end }}
+{{- end }}
+
+{{/* The settings that nodes and hooks share. */}}
+{{- define "redoubt.commonEnv" -}}
+- name: POD
+  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+- name: NAMESPACE
+  valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+- {name: REDOUBT_INSTALLATION, value: {{ .Values.installation | default (print "$(NAMESPACE)/" .Release.Name) | quote }}}
+{{- with int .Values.maxClusterVersion }}
+- {name: REDOUBT_MAX_CLUSTER_VERSION, value: {{ quote . }}}
+{{- end }}
+{{- if .Values.tls.clients.existingSecret }}
 - {name: REDOUBT_TLS_CERT_FILE, value: /tls/clients/tls.crt}
 - {name: REDOUBT_TLS_KEY_FILE, value: /tls/clients/tls.key}
 - {name: REDOUBT_TLS_CA_CERT_FILE, value: /tls/clients/ca.crt}
-- {name: REDOUBT_TLS_AUTH_CLIENTS, value: {{ quote .Values.tls.clients.authClients }}}
-- {name: REDOUBT_HTTP_TLS, value: "true"}
+{{- end }}
+{{- if include "redoubt.onlyTLS" . }}
 - {name: REDOUBT_TLS, value: "true"} # for --join and subcommands
 - {name: REDOUBT_SNI, value: {{ include "redoubt.serverName" . | quote }}}
-{{- else }}
-- {name: REDOUBT_LISTEN, value: "0.0.0.0:6379"}
-- {name: REDOUBT_ADVERTISE, value: "$(POD).{{ $peers }}.$(NAMESPACE).svc:6379"}
 {{- end }}
 {{- if .Values.tls.peers.existingSecret }}
-- {name: REDOUBT_PEER_TLS, value: require}
+- {name: REDOUBT_PEER_TLS, value: auto}
 - {name: REDOUBT_PEER_TLS_CERT_FILE, value: /tls/peers/tls.crt}
 - {name: REDOUBT_PEER_TLS_KEY_FILE, value: /tls/peers/tls.key}
 - {name: REDOUBT_PEER_TLS_CA_CERT_FILE, value: /tls/peers/ca.crt}
 {{- end }}
 {{- with .Values.archive }}
 {{- $location := empty .existingClaim | ternary .url "/archive" }}
-{{- range $name, $value := dict "ARCHIVE" $location "ARCHIVE_KEEP" .keep "ARCHIVE_RECIPIENT" .recipient "S3_ENDPOINT" .endpoint "S3_REGION" .region }}
-{{- if $value }}
-- {name: REDOUBT_{{ $name }}, value: {{ quote $value }}}
+{{- range $name, $value := dict "ARCHIVE" $location "ARCHIVE_KEEP" .keep "ARCHIVE_MAX_BYTES" .maxBytes "ARCHIVE_RECIPIENT" .recipient "S3_ENDPOINT" .endpoint "S3_REGION" .region }}
+{{- with include "redoubt.text" (kindIs "invalid" $value | ternary "" $value) }}
+- {name: REDOUBT_{{ $name }}, value: {{ quote . }}}
 {{- end }}
 {{- end }}
 {{- if .identitySecret }}
@@ -55,8 +101,5 @@ and so that an older image starts although it does not know them all. */}}
   valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}
 {{- end }}
 {{- end }}
-{{- end }}
-{{- with .Values.extraEnv }}
-{{ toYaml . }}
 {{- end }}
 {{- end }}

@@ -22,40 +22,36 @@
 {{/* The value of --cluster for the StatefulSet .Name. */}}
 {{- define "redoubt.founders" -}}
 {{- $name := .Name }}
-{{- range $i := until (int .Values.founders) }}
+{{- range $i := until (int .Values.replicas | default .Values.founders | min .Values.founders | int) }}
 {{- if $i }},{{ end }}{{ add1 $i }}={{ $name }}-{{ $i }}.{{ $name }}-peers:16379
 {{- end }}
 {{- end }}
 
-{{/* Refuses values that contradict each other, or that would be ignored. */}}
-{{- define "redoubt.check" -}}
-{{- if lt 0 (int .Values.replicas) | and (lt (int .Values.replicas) (int .Values.founders)) }}
-{{- fail "replicas must be at least founders" }}
+{{/* A value as text. Helm reads the numbers of files and of earlier revisions as floats, which it would print with an exponent. */}}
+{{- define "redoubt.text" -}}
+{{- if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end }}
 {{- end }}
-{{- if lt 52 (include "redoubt.shards" . | splitList "," | last | len) }}
-{{- fail "the name of the release is too long for the names of its shards" }}
+
+{{/* Not empty if clients can connect only with TLS. */}}
+{{- define "redoubt.onlyTLS" -}}
+{{- if and .Values.tls.clients.existingSecret (not .Values.tls.clients.keepPlain) }}true{{ end }}
 {{- end }}
-{{- with .Values.auth }}
-{{- if and .existingSecret (or .password .clusterSecret) }}
-{{- fail "auth.existingSecret excludes auth.password and auth.clusterSecret" }}
-{{- else if ne (empty .password) (empty .clusterSecret) }}
-{{- fail "set both auth.password and auth.clusterSecret, or neither" }}
+
+{{/* The client port through which nodes and hooks talk to a node. */}}
+{{- define "redoubt.port" -}}
+{{- if include "redoubt.onlyTLS" . }}{{ int .Values.tls.clients.port }}{{ else }}6379{{ end }}
 {{- end }}
+
+{{/* The ports for clients by their names. During an update, a Service leads each name only to the pods that have it. */}}
+{{- define "redoubt.clientPorts" -}}
+{{- if eq (include "redoubt.port" .) "6379" }}
+redis: 6379
+sentinel: 26379
 {{- end }}
-{{- with .Values.archive }}
-{{- if and .url .existingClaim }}
-{{- fail "archive.url and archive.existingClaim exclude each other" }}
-{{- else if and (not .url) (or .endpoint .region .existingSecret) }}
-{{- fail "archive.endpoint, archive.region and archive.existingSecret need archive.url" }}
-{{- else if and (not .url) (not .existingClaim) (or .keep .recipient .restoreTo) }}
-{{- fail "archive.keep, archive.recipient and archive.restoreTo need archive.url or archive.existingClaim" }}
-{{- else if and .identitySecret (not .restoreTo) }}
-{{- fail "archive.identitySecret needs archive.restoreTo" }}
-{{- else if and .restoreTo (not $.Values.founders) }}
-{{- fail "archive.restoreTo needs founders, because only founders restore" }}
+{{- with .Values.tls.clients }}
+{{- if and .existingSecret (ne (int .port) 6379) }}
+tls: {{ int .port }}
+tls-sentinel: {{ add .port 20000 }}
 {{- end }}
-{{- end }}
-{{- if and .Values.serviceMonitor.enabled (not .Values.serviceMonitor.existingSecret) }}
-{{- fail "Prometheus needs a password: set serviceMonitor.existingSecret" }}
 {{- end }}
 {{- end }}

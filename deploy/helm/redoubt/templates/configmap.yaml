@@ -1,3 +1,4 @@
+{{- include "redoubt.values" . }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
 {{- if $index }}
@@ -9,10 +10,14 @@ metadata:
   name: {{ $name }}-start
   labels: {app: {{ $name }}}
 data:
+  FOUNDERS: {{ include "redoubt.founders" (dict "Name" $name "Values" .Values) | quote }}
   # List every replica. The headless name omits pods that have no address at present, and those may have the data.
-  PEERS: {{ range until (int .Values.replicas) }}{{ $name }}-{{ . }}.{{ $name }}-peers:6379,{{ end }}{{ $name }}-peers:6379
+  PEERS: {{ range until (int .Values.replicas) }}{{ $name }}-{{ . }}.{{ $name }}-peers:{{ include "redoubt.port" $ }},{{ end }}{{ $name }}-peers:{{ include "redoubt.port" $ }}
   {{- with .Values.archive.restoreTo }}
   REDOUBT_RESTORE_TO: {{ quote . }}
+  {{- end }}
+  {{- if .Values.archive.restoreOver }}
+  REDOUBT_RESTORE_OVER: "true"
   {{- end }}
 {{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- include "redoubt.values" . }}
 {{- if .Values.networkPolicy.enabled }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
@@ -14,14 +15,15 @@ spec:
     matchLabels: {app: {{ $name }}}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: raft}, {port: redis}] # between the nodes, which join through the port for clients
-      from:
+    - from: # the hooks and the nodes, on all ports
+        - podSelector:
+            matchLabels: {app: {{ include "redoubt.name" . }}-rollout}
         {{- range include "redoubt.shards" . | splitList "," }}
         - podSelector:
             matchLabels: {app: {{ . }}}
         {{- end }}
     {{- with .Values.networkPolicy.from }}
-    - ports: [{port: redis}, {port: sentinel}, {port: http}] # clients and Prometheus
+    - ports: [{{ range $port, $_ := include "redoubt.clientPorts" $ | fromYaml }}{port: {{ $port }}}, {{ end }}{port: http}] # clients and Prometheus
       from: {{- toYaml . | nindent 8 }}
     {{- end }}
 {{- end }}

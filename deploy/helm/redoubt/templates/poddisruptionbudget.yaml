@@ -1,3 +1,4 @@
+{{- include "redoubt.values" . }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
 {{- if $index }}

@@ -1,3 +1,4 @@
+{{- include "redoubt.values" . }}
 {{- if .Values.serviceMonitor.enabled }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
@@ -18,7 +19,7 @@ spec:
       basicAuth:
         username: {name: {{ quote .Values.serviceMonitor.existingSecret }}, key: username}
         password: {name: {{ quote .Values.serviceMonitor.existingSecret }}, key: password}
-      {{- with .Values.tls.clients.existingSecret }}
+      {{- with and (include "redoubt.onlyTLS" .) .Values.tls.clients.existingSecret }}
       scheme: https
       tlsConfig:
         serverName: {{ include "redoubt.serverName" $ | quote }}

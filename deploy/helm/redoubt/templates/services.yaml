@@ -1,3 +1,4 @@
+{{- include "redoubt.values" . }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
 {{- if $index }}
@@ -13,8 +14,9 @@ spec:
   publishNotReadyAddresses: true # nodes must find each other before they are ready
   selector: {app: {{ $name }}}
   ports:
-    - {name: redis, port: 6379, targetPort: redis}
-    - {name: sentinel, port: 26379, targetPort: sentinel}
+    {{- range $port, $number := include "redoubt.clientPorts" . | fromYaml }}
+    - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
+    {{- end }}
     - {name: raft, port: 16379, targetPort: raft}
     - {name: http, port: 8080, targetPort: http}
 ---
@@ -26,7 +28,8 @@ metadata:
 spec:
   selector: {app: {{ $name }}}
   ports:
-    - {name: redis, port: 6379, targetPort: redis}
-    - {name: sentinel, port: 26379, targetPort: sentinel}
+    {{- range $port, $number := include "redoubt.clientPorts" . | fromYaml }}
+    - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
+    {{- end }}
 {{- end }}
 {{- end }}

@@ -1,19 +1,22 @@
-{{- include "redoubt.check" . }}
-{{- $scheme := empty .Values.tls.clients.existingSecret | ternary "HTTP" "HTTPS" }}
+{{- include "redoubt.values" . }}
+{{- $scheme := include "redoubt.onlyTLS" . | empty | ternary "HTTP" "HTTPS" }}
 {{- range $index, $name := include "redoubt.shards" . | splitList "," }}
 {{- with $ }}
 {{- if $index }}
 ---
 {{- end }}
-{{- $shard := dict "Name" $name "Values" .Values "Release" .Release }}
+{{- $shard := dict "Name" $name "Own" "redoubt.nodeEnv" "Archive" true "Values" .Values "Release" .Release }}
+{{- $_ := set $shard "Limit" (include "redoubt.podsPerMachine" $shard) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {app: {{ $name }}}
+  annotations: {redoubt/pods-per-machine: {{ quote $shard.Limit }}}
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
+  minReadySeconds: {{ int .Values.minReadySeconds }}
   podManagementPolicy: Parallel # no pod of a new cluster is ready until all have met
   selector:
     matchLabels: {app: {{ $name }}}
@@ -24,16 +27,11 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      terminationGracePeriodSeconds: 30
-      enableServiceLinks: false # their variables would look like settings
+      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 30 }}
       automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch # an archive has many files
-        seccompProfile: {type: RuntimeDefault}
-      {{- range $field := list "serviceAccountName" "nodeSelector" "tolerations" "topologySpreadConstraints" "affinity" }}
+      {{- include "redoubt.pod" . | nindent 6 }}
+      topologySpreadConstraints: {{- include "redoubt.spread" $shard | nindent 8 }}
+      {{- range $field := list "serviceAccountName" "affinity" }}
       {{- with get $.Values $field }}
       {{- dict $field . | toYaml | nindent 6 }}
       {{- end }}
@@ -48,35 +46,29 @@ spec:
                 labelSelector:
                   matchLabels: {app: {{ $name }}}
       {{- end }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
       containers:
         - name: redoubt
-          image: {{ .Values.image.repository }}:{{ .Values.image.tag }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+          {{- include "redoubt.container" . | nindent 10 }}
           lifecycle: # keeps serving until the pod is removed from the Services
             preStop: {sleep: {seconds: 5}}
           envFrom: [{configMapRef: {name: {{ $name }}-start}}]
           env: {{- include "redoubt.env" $shard | nindent 12 }}
           args:
             {{- if .Values.founders }}
-            - --cluster={{ include "redoubt.founders" $shard }}
+            - --cluster=$(FOUNDERS)
             {{- end }}
             - --join=$(PEERS)
             {{- if $index }}
             - --sharding
-            - --shard-of={{ include "redoubt.name" . }}-peers:6379
+            - --shard-of={{ include "redoubt.name" . }}-peers:{{ include "redoubt.port" . }}
             {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
           ports:
-            - {name: redis, containerPort: 6379}
-            - {name: sentinel, containerPort: 26379}
+            {{- range $port, $number := include "redoubt.clientPorts" . | fromYaml }}
+            - {name: {{ $port }}, containerPort: {{ $number }}}
+            {{- end }}
             - {name: raft, containerPort: 16379}
             - {name: http, containerPort: 8080}
           startupProbe: # a new node first waits until the cluster admits it
@@ -90,34 +82,19 @@ spec:
             httpGet: {path: "/healthz?exclude=state", port: http, scheme: {{ $scheme }}}
             periodSeconds: 10
             timeoutSeconds: 5
+            terminationGracePeriodSeconds: 30
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
-            {{- if .Values.archive.existingClaim }}
-            - {name: archive, mountPath: /archive}
+            - {name: auth, mountPath: /auth, readOnly: true}
+            {{- with include "redoubt.mounts" $shard | trim }}
+            {{- nindent 12 . }}
             {{- end }}
-            {{- if .Values.archive.identitySecret }}
-            - {name: identity, mountPath: /restore, readOnly: true}
-            {{- end }}
-            {{- range $use, $tls := .Values.tls }}
-            {{- if $tls.existingSecret }}
-            - {name: tls-{{ $use }}, mountPath: /tls/{{ $use }}, readOnly: true}
-            {{- end }}
-            {{- end }}
-      {{- if or .Values.archive.existingClaim .Values.archive.identitySecret .Values.tls.clients.existingSecret .Values.tls.peers.existingSecret }}
       volumes:
-        {{- with .Values.archive.existingClaim }}
-        - {name: archive, persistentVolumeClaim: {claimName: {{ quote . }}}}
+        - {name: auth, secret: {secretName: {{ include "redoubt.secret" . | quote }}, defaultMode: 288}} # 0440
+        {{- with include "redoubt.volumes" $shard | trim }}
+        {{- nindent 8 . }}
         {{- end }}
-        {{- with .Values.archive.identitySecret }}
-        - {name: identity, secret: {secretName: {{ quote . }}}}
-        {{- end }}
-        {{- range $use, $tls := .Values.tls }}
-        {{- with $tls.existingSecret }}
-        - {name: tls-{{ $use }}, secret: {secretName: {{ quote . }}}}
-        {{- end }}
-        {{- end }}
-      {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

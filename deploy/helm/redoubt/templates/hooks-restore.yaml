@@ -1,0 +1,34 @@
+{{- include "redoubt.values" . }}
+{{- /* A restore needs all pods to start anew at once, whereas a rolling update stalls at the first pod that is not ready. So a hook
+deletes the StatefulSets, and the upgrade creates them again. The right to do so lasts only while the hooks run. */}}
+{{- if .Values.archive.restoreTo }}
+{{- $name := print (include "redoubt.name" .) "-restore" }}
+{{- $account := .Values.serviceAccountName | default $name }} {{- /* the account of the nodes may have the role for the bucket */}}
+{{- $hook := dict "helm.sh/hook" "pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $metadata := dict "name" $name "annotations" $hook | toJson }}
+{{- if not .Values.serviceAccountName }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{ $metadata }}
+---
+{{- end }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{ $metadata }}
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: {{ include "redoubt.shards" . | splitList "," | toJson }}
+    verbs: [get, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{ $metadata }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ quote $account }}, namespace: {{ quote .Release.Namespace }}}
+---
+{{ include "redoubt.hookJob" (dict "Step" (list "restore") "Events" "pre-upgrade" "Account" $account "Values" .Values "Release" .Release) }}
+---
+{{ include "redoubt.hookJob" (dict "Step" (list "restore" "--refuse") "Events" "pre-rollback" "Account" $account "Values" .Values "Release" .Release) }}
+{{- end }}
