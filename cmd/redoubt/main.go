@@ -29,6 +29,7 @@ type cli struct {
 
 	Health  healthCmd  `cmd:"" help:"Check that a node answers, and neither waits to start nor is corrupt; exit with 0 if so."`
 	Status  statusCmd  `cmd:"" help:"Show the nodes of a cluster; exit with 0 if it has a leader."`
+	Rollout rolloutCmd `cmd:"" help:"Make the members and shards of a cluster follow its pods. The Helm chart runs these commands."`
 	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or check a backup."`
 	Restore restoreCmd `cmd:"" help:"Create the data directory of a new cluster's node from a backup or an archive (--data-dir, --id, --cluster)."`
 	Archive archiveCmd `cmd:"" help:"List, verify or search a continuous archive."`

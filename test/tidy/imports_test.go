@@ -130,6 +130,8 @@ var rules = map[string]rule{
 	// Its functions of the calendar need package time.
 	"internal/search/aggregate": {inside: []string{"internal/datatype", "internal/detmath", "internal/geo", "internal/resp", "internal/search"}, denied: impure[1:]},
 
+	"internal/rollout": {inside: []string{"fsm", "internal/await", "internal/nodeinfo", "internal/redisreply", "internal/shard", "internal/slots", "raftnode"}, outside: []string{"github.com/gomodule/redigo"}},
+
 	"internal/shard/admin": {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/resp", "internal/shard"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/shard/link": {inside: []string{"raftnode/transport", "fsm", "internal/await", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"time"
+
+	"github.com/gomodule/redigo/redis"
+
+	"redoubt/internal/rollout"
+	"redoubt/internal/shard"
+)
+
+// rolloutCmd has the commands that the hooks of the chart and the Compose file run.
+type rolloutCmd struct {
+	Prepare rolloutPrepareCmd `cmd:"" help:"Before the pods change: wait until one can be spared, drain surplus shards, and demote surplus pods."`
+	Finish  rolloutFinishCmd  `cmd:"" help:"After the pods have changed: remove the members that have stopped, and wait for new ones."`
+	Apply   rolloutApplyCmd   `cmd:"" help:"Prepare and finish in one step, while all old and new nodes run. With --compose, it stops surplus nodes."`
+	Check   rolloutCheckCmd   `cmd:"" help:"Check that all pods are healthy voters, that writes commit and that the archive ships; exit with 0 if so."`
+}
+
+// rolloutFlags describe the pods that a cluster should have.
+type rolloutFlags struct {
+	Name       string        `env:"-" help:"Name of the StatefulSet of the first shard." default:"redoubt"`
+	Replicas   int           `env:"-" help:"Number of pods of each shard." required:""`
+	Shards     int           `env:"-" help:"Number of shards." required:""`
+	Port       int           `env:"-" help:"Client port of the pods." default:"6379"`
+	Compose    bool          `env:"-" help:"The nodes are named as in docker-compose.yml: node1, shard2-node1."`
+	Patience   time.Duration `help:"How long to wait for pods. The drain of a shard may take twice as long." default:"2m"`
+	Timeout    time.Duration `help:"How long to wait for each reply." default:"5s"`
+	loginFlags `embed:""`
+}
+
+// replicasMax keeps a typing error from adding thousands of members.
+const replicasMax = 99
+
+// Validate is called by kong.
+func (f *rolloutFlags) Validate() error {
+	switch {
+	case f.Replicas < 0 || f.Replicas > replicasMax:
+		return fmt.Errorf("--replicas must be from 0 to %d", replicasMax)
+	case f.Shards < 1 || f.Shards > shard.ShardsMax:
+		return fmt.Errorf("--shards must be from 1 to %d", shard.ShardsMax)
+	case f.Port < 1 || f.Port > math.MaxUint16:
+		return fmt.Errorf("--port must be from 1 to %d", math.MaxUint16)
+	case f.Timeout <= 0:
+		return errors.New("--timeout must be positive")
+	}
+	_, err := f.password()
+	return err
+}
+
+func (f *rolloutFlags) rollout(flags *nodeFlags) *rollout.Rollout {
+	password, _ := f.password() // Validate has reported the error
+	return &rollout.Rollout{
+		Layout: rollout.Layout{Name: f.Name, Replicas: f.Replicas, Shards: f.Shards, Port: f.Port, Compose: f.Compose},
+		Login:  func(addr string) (redis.Conn, error) { return nodeAddr{addr, f.Timeout, f.loginFlags}.dial(flags) },
+		User:   f.User, Password: password, Timeout: f.Timeout, Patience: f.Patience, Out: os.Stdout,
+	}
+}
+
+type (
+	rolloutPrepareCmd struct{ rolloutFlags }
+	rolloutFinishCmd  struct{ rolloutFlags }
+	rolloutApplyCmd   struct{ rolloutFlags }
+	rolloutCheckCmd   struct{ rolloutFlags }
+)
+
+// Run is called by kong.
+func (c *rolloutPrepareCmd) Run(flags *nodeFlags) error {
+	return c.rollout(flags).Prepare(context.Background())
+}
+
+// Run is called by kong.
+func (c *rolloutFinishCmd) Run(flags *nodeFlags) error {
+	return c.rollout(flags).Finish(context.Background())
+}
+
+// Run is called by kong.
+func (c *rolloutApplyCmd) Run(flags *nodeFlags) error {
+	return c.rollout(flags).Apply(context.Background())
+}
+
+// Run is called by kong.
+func (c *rolloutCheckCmd) Run(flags *nodeFlags) error {
+	return c.rollout(flags).Check(context.Background())
+}

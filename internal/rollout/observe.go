@@ -1,0 +1,181 @@
+package rollout
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gomodule/redigo/redis"
+
+	"redoubt/internal/await"
+	"redoubt/internal/gate"
+	"redoubt/internal/redisreply"
+)
+
+// headStart is how long an address is tried alone before the next one is tried too. The old address of a pod is silent.
+const headStart = 100 * time.Millisecond
+
+// errUnseen means that no node of a shard both accepts the login and has a leader.
+var errUnseen = errors.New("no node with a leader answers")
+
+// contact is a connection to a node that has a leader, with what the node has reported.
+type contact struct {
+	conn  redis.Conn
+	group *group
+}
+
+// reach returns the first contact that it can make with a shard. The error matches errUnseen.
+func (r *Rollout) reach(ctx context.Context, shard int) (contact, error) {
+	type result struct {
+		contact
+		err error
+	}
+	seeds := r.seeds(shard)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout+time.Duration(len(seeds))*headStart)
+	defer cancel()
+	results := make(chan result)
+	for i, addr := range seeds {
+		go func() {
+			if !await.Sleep(ctx, time.Duration(i)*headStart) {
+				return
+			}
+			c, err := r.contactAt(addr, shard)
+			select {
+			case results <- result{c, err}:
+			case <-ctx.Done():
+				if err == nil {
+					c.conn.Close()
+				}
+			}
+		}()
+	}
+	cause := context.DeadlineExceeded
+	for range seeds {
+		select {
+		case got := <-results:
+			if got.err == nil {
+				return got.contact, nil
+			}
+			if cause == context.DeadlineExceeded || !errors.As(got.err, new(*net.OpError)) { // an answer says more than silence
+				cause = got.err
+			}
+		case <-ctx.Done():
+		}
+	}
+	return contact{}, fmt.Errorf("%s: %w (%v)", r.Set(shard), errUnseen, cause)
+}
+
+// connect returns a connection to a node of a shard that has a leader.
+func (r *Rollout) connect(ctx context.Context, shard int) (redis.Conn, error) {
+	c, err := r.reach(ctx, shard)
+	return c.conn, err
+}
+
+// observe returns the state of a shard.
+func (r *Rollout) observe(ctx context.Context, shard int) (*group, error) {
+	return r.follow(ctx, shard, func(*group) *step { return nil })
+}
+
+func (r *Rollout) contactAt(addr string, shard int) (contact, error) {
+	conn, err := r.Login(addr)
+	if err != nil {
+		return contact{}, err
+	}
+	g, err := r.read(conn, shard)
+	if err != nil {
+		conn.Close()
+		return contact{}, err
+	}
+	return contact{conn, g}, nil
+}
+
+// read asks a node about its shard.
+func (r *Rollout) read(conn redis.Conn, shard int) (*group, error) {
+	nodes, err := redisreply.ToFieldsList(conn.Do("RAFT", "NODES"))
+	if err != nil {
+		return nil, err
+	}
+	g := &group{Layout: r.Layout, number: shard}
+	for _, n := range nodes {
+		m := member{id: n.Number("id"), name: n.Text("raft_address"), ordinal: foreign, votes: n.Text("role") != "learner",
+			active: n.Number("active") == 1, corrupt: n.Number("corrupt") == 1, vacant: strings.Trim(n.Text("incarnation"), "0") == ""}
+		if in, ordinal := r.locate(m.name); in == shard {
+			m.name = r.pod(shard, ordinal)
+			m.ordinal = ordinal
+		} else if n.Number("self") == 1 { // a stale name leads to a pod of another shard
+			return nil, fmt.Errorf("the node that answers is %s", m.name)
+		}
+		g.members = append(g.members, m)
+	}
+	if !slices.ContainsFunc(g.members, func(m member) bool { return m.active }) { // only a leader reports who is active
+		return nil, errors.New("the nodes have no leader")
+	}
+	status, err := redisreply.ToFields(conn.Do("RAFT", "STATUS"))
+	if err != nil {
+		return nil, err
+	}
+	g.version = status.Number("version")
+	if g.version < gate.Shards {
+		return g, nil
+	}
+	record, err := redis.Bytes(conn.Do("RAFT", "SHARD"))
+	if err != nil {
+		return nil, err
+	}
+	return g, json.Unmarshal(record, &g.record)
+}
+
+// probeClient accepts any certificate, as the probes of Kubernetes do. It sends no credentials.
+var probeClient = http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+
+// probe returns the HTTP status of the readiness probe of a pod, or 0 if the pod does not answer.
+func (r *Rollout) probe(ctx context.Context, shard, ordinal int) int {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	target := net.JoinHostPort(r.Host(shard, ordinal), httpPort) + "/readyz?exclude=space"
+	status := httpStatus(ctx, "http://"+target)
+	if status == 0 || status == http.StatusBadRequest {
+		return httpStatus(ctx, "https://"+target)
+	}
+	return status
+}
+
+func httpStatus(ctx context.Context, url string) int {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return 0
+	}
+	response, err := probeClient.Do(request)
+	if err != nil {
+		return 0
+	}
+	defer response.Body.Close()
+	return response.StatusCode
+}
+
+// probedSurplus is how many ordinals beyond the layout are probed, since the first surplus pods may be down.
+const probedSurplus = 4
+
+// guess describes a shard without a login. The pods up to the last ready one count as its voters.
+func (r *Rollout) guess(ctx context.Context, shard int) *group {
+	pods := make([]member, r.Replicas+probedSurplus)
+	var probes sync.WaitGroup
+	for i := range pods {
+		probes.Go(func() {
+			pods[i] = member{name: r.pod(shard, i), ordinal: i, votes: true, active: r.probe(ctx, shard, i) == http.StatusOK}
+		})
+	}
+	probes.Wait()
+	for len(pods) > 0 && !pods[len(pods)-1].active {
+		pods = pods[:len(pods)-1]
+	}
+	return &group{Layout: r.Layout, number: shard, members: pods}
+}

@@ -1,0 +1,110 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"redoubt/raftnode"
+)
+
+// electionWait is how long a shard must have been without a leader before it counts as out of service.
+const electionWait = 3 * time.Second
+
+// Prepare makes it safe to change the pods to the layout, or returns why it is not. A cluster that is out of service is no
+// obstacle, because the change may be its installation or its repair.
+func (r *Rollout) Prepare(ctx context.Context) error {
+	if r.Replicas == 0 {
+		r.say("all pods stop, and remain members")
+		return nil
+	}
+	seen, err := r.awaitSafety(ctx)
+	if err != nil {
+		return fmt.Errorf("refused, and no pod was changed: %w", err)
+	}
+	if seen[1] {
+		if err := r.drain(ctx); err != nil {
+			return err
+		}
+	}
+	err = r.until(ctx, r.Patience, func() error {
+		return r.eachShard(func(shard int) (err error) {
+			if seen[shard] {
+				_, err = r.follow(ctx, shard, (*group).resizing)
+			}
+			return err
+		})
+	})
+	if err == nil {
+		r.say("the pods may change")
+	}
+	return err
+}
+
+// awaitSafety waits until no shard objects to the change, and returns the shards that take commands.
+func (r *Rollout) awaitSafety(ctx context.Context) (seen map[int]bool, err error) {
+	seen = map[int]bool{}
+	err = r.until(ctx, r.Patience, func() error {
+		return r.eachShard(func(shard int) error {
+			var g *group
+			unseen := r.until(ctx, electionWait, func() (err error) {
+				g, err = r.observe(ctx, shard)
+				return err
+			})
+			seen[shard] = unseen == nil
+			if unseen != nil {
+				return r.checkUnseen(ctx, shard, unseen)
+			}
+			return r.checkSeen(ctx, g)
+		})
+	})
+	return seen, err
+}
+
+func (r *Rollout) checkSeen(ctx context.Context, g *group) error {
+	if g.version > raftnode.VersionMax {
+		return final{fmt.Errorf("%s is at cluster version %d, and this image supports at most version %d: keep the newer image",
+			r.Set(g.number), g.version, raftnode.VersionMax)}
+	}
+	if g.checkSpare() == nil {
+		return nil
+	}
+	g, err := r.follow(ctx, g.number, (*group).promotion)
+	if err != nil {
+		return err
+	}
+	return g.checkSpare()
+}
+
+// checkUnseen judges a shard by the probes of its pods. The running pods may have other credentials, ports or certificates.
+func (r *Rollout) checkUnseen(ctx context.Context, shard int, cause error) error {
+	g := r.guess(ctx, shard)
+	leaving := g.surplus()
+	if shard == 1 {
+		leaving = append(leaving, r.guess(ctx, r.Shards+1).members...)
+	}
+	switch {
+	case r.Compose:
+		return nil // no pod stops before Finish has succeeded
+	case len(leaving) == 0:
+		return g.checkSpare()
+	}
+	return errors.Join(cause, fmt.Errorf("%s cannot leave the cluster without that. Make two upgrades: one that repairs the cluster or "+
+		"changes its credentials, port or TLS, and one that shrinks it", names(leaving)))
+}
+
+// drain moves all slots off the surplus shards.
+func (r *Rollout) drain(ctx context.Context) error {
+	err := r.until(ctx, 2*r.Patience, func() error {
+		home, err := r.follow(ctx, 1, (*group).draining)
+		if err != nil {
+			return err
+		}
+		return home.checkDrained()
+	})
+	if err != nil {
+		return fmt.Errorf("no pod was changed: %w. A drain that has begun continues, so try again later", err)
+	}
+	return nil
+}
