@@ -2,7 +2,6 @@ package raftnode
 
 import (
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -30,17 +29,14 @@ type addressBook struct {
 	// gone has former members. They stay reachable for a while, so that they learn of their removal. That is
 	// longer than it takes to detect a dead connection, after which they have to repeat the handshake.
 	gone map[uint64]formerMember
-	// listens has the addresses on which connected nodes listen, which may differ from those that they advertise.
-	listens map[uint64]string
-	// fallback has the members that are being tried at an alternative address: 1 stands for the first result of
-	// alternatives. switchAt is when the next address may be tried.
-	fallback map[uint64]int
+	// fallback has the members that are being tried at the address in hints. switchAt is when the other address may be tried.
+	fallback map[uint64]bool
 	switchAt map[uint64]time.Duration
 }
 
 func (b *addressBook) init() {
-	b.moved, b.gone, b.listens = map[uint64]string{}, map[uint64]formerMember{}, map[uint64]string{}
-	b.fallback, b.switchAt = map[uint64]int{}, map[uint64]time.Duration{}
+	b.moved, b.gone = map[uint64]string{}, map[uint64]formerMember{}
+	b.fallback, b.switchAt = map[uint64]bool{}, map[uint64]time.Duration{}
 	b.clients.Store(&map[uint64]clientAddrs{})
 }
 
@@ -58,26 +54,15 @@ const (
 	switchEvery = time.Second
 )
 
-// alternatives returns where a member may be found besides its advertised address. The caller holds b.mu.
-func (b *addressBook) alternatives(id uint64) (addrs []string) {
-	for _, addr := range []string{b.hints[id], b.listens[id]} {
-		if addr != "" {
-			addrs = append(addrs, addr)
-		}
-	}
-	return addrs
-}
-
 // tryAlternative directs the next attempts to reach a member to another of its addresses, if there is one.
 func (b *addressBook) tryAlternative(id uint64) {
 	now := b.time.now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	others := b.alternatives(id)
-	if len(others) == 0 || now < b.switchAt[id] {
+	if b.hints[id] == "" || now < b.switchAt[id] {
 		return
 	}
-	b.fallback[id], b.switchAt[id] = (b.fallback[id]+1)%(len(others)+1), now+switchEvery
+	b.fallback[id], b.switchAt[id] = !b.fallback[id], now+switchEvery
 	b.setPeers()
 }
 
@@ -86,9 +71,6 @@ func (b *addressBook) noteHello(h transport.Hello) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.noteClientAddrs(h)
-	if host, _, err := net.SplitHostPort(h.Listen); err == nil && host != "" {
-		b.listens[h.From] = h.Listen
-	}
 	m, _ := b.peers.members().find(h.From)
 	at := m.RaftAddr
 	if heard := b.moved[h.From]; heard != "" {
@@ -210,8 +192,8 @@ func (b *addressBook) expireFormerMembers() {
 func (b *addressBook) setPeers(except ...uint64) {
 	peers := maps.Clone(b.moved)
 	for _, m := range b.peers.members().Members {
-		if at := b.fallback[m.ID]; at > 0 {
-			peers[m.ID] = b.alternatives(m.ID)[at-1]
+		if b.fallback[m.ID] {
+			peers[m.ID] = b.hints[m.ID]
 		} else if peers[m.ID] == "" {
 			peers[m.ID] = m.RaftAddr
 		}

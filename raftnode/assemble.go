@@ -44,6 +44,8 @@ func (g *Group) assembleNetwork(t *timing) {
 	g.addresses = addressBook{peers: peers, time: t, hints: cfg.Hints,
 		own: clientAddrs{cfg.ClientTLSAddr, cfg.SentinelAddr, cfg.SentinelTLSAddr}}
 	g.addresses.init()
+	endpoints, _ := cfg.Transport.(endpointTransport)
+	l.endpoints = endpointSearch{peers: peers, time: t, transport: endpoints}
 	g.admission = admission{peers: peers, time: t, life: &g.life, runs: runs, addresses: &g.addresses, founding: founding,
 		admitProgram: cfg.Program.Admit, matchOf: l.matchOf,
 		incarnations: &incarnations{peers: peers, index: &g.index, log: cfg.Log, listings: map[uint64]listing{}, used: map[uint64]uint64{}}}
@@ -93,7 +95,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		isCorrupt: l.check.isCorrupt, joined: cfg.Joined,
 		tail: lostTail{state: state, peers: peers, time: t, logger: cfg.Logger, log: cfg.Log, index: &g.index}}
 	l.handover = handover{state: state, peers: peers, time: t, logger: cfg.Logger, lease: &g.lease,
-		links: &g.links.states, isCorruptMember: l.check.isCorruptMember}
+		links: &g.links.states, isCorruptMember: l.check.isCorruptMember, reliability: l.departure.reliability}
 	l.proposer = proposer{state: state, peers: peers, time: t, index: &g.index, pending: &g.pending,
 		entryHead: g.clock.entryHead, timedOut: timedOut, nextSeq: 1, origins: map[uint64]uint64{},
 		forwarder: forwarder{state: state, peers: peers, pending: &g.pending}}
@@ -122,6 +124,9 @@ func (g *Group) assembleMaintenance(t *timing) {
 	l.handover.priorities = priorities{state: state, peers: peers, time: t, logger: cfg.Logger, index: &g.index, isFit: l.isFitToLead,
 		isChanging: l.changes.isPending, transfer: transfer, bids: map[uint64]*bid{}, offers: map[uint64]offerHistory{}}
 	g.SetPriority(cfg.Priority)
+	l.departure = departure{peers: peers, time: t, index: &g.index, view: &g.view, requests: &g.requests, cleared: make(chan struct{}),
+		roll: rollCall{peers: peers, time: t, links: &g.links.states, isFit: l.elections.mayTakeOver, answers: map[uint64]presence{},
+			isLeaving: func() bool { return l.departure.isCleared() || l.handover.priorities.hasWithdrawn() }}}
 	l.disk = diskMonitor{state: state, time: t, logger: cfg.Logger, index: &g.index, transfer: transfer}
 	l.space = spaceMonitor{state: state, peers: peers, time: t, logger: cfg.Logger, ownSpace: cfg.Space, transfer: transfer,
 		reclaim: g.snapshots.reclaim, isCorruptMember: l.check.isCorruptMember, reports: map[uint64]spaceReport{}}

@@ -54,6 +54,8 @@
 //	diskMonitor    slowdisk.go    a disk that is slow or hangs
 //	spaceMonitor   space.go       free disk space
 //	stateCheck     corruption.go  the comparison of state hashes
+//	endpointSearch endpoints.go   where the other members reach a member whose name is stale
+//	departure      departure.go   when the group can spare this node, with rollcall.go and spare.go
 //
 // These parts have goroutines of their own:
 //

@@ -37,6 +37,11 @@ const (
 	frameDelivery         = 26 // a frameBroadcast with deliveryTerms: see delivery.go
 	frameDeliveryPassedOn = 27 // a framePassedOn with them
 	frameReceipt          = 28 // the answer to both
+
+	frameWhere     = 32 // asks where the receiver reaches the other members: see endpoints.go
+	frameEndpoints = 33 // the answer, as JSON
+	frameRollCall  = 34 // a call, as JSON: see rollcall.go
+	framePresence  = 35 // the answer, as JSON
 )
 
 // forward is the body of a frameForward. The leader accepts the proposals of an origin in the order of their

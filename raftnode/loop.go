@@ -38,6 +38,8 @@ type loop struct {
 	disk      diskMonitor
 	space     spaceMonitor
 	check     stateCheck
+	endpoints endpointSearch
+	departure departure
 }
 
 // start hands the RawNode to the loop, before the loop runs.
@@ -170,6 +172,8 @@ func (l *loop) tick() {
 	l.appender.syncer.tick()
 	l.retention.durability.tick()
 	l.elections.tail.tick()
+	l.endpoints.tick()
+	l.departure.tick()
 }
 
 // processQueues proposes the queued proposals or forwards them to the leader, and does the same for reads.

@@ -81,6 +81,8 @@ func (p *priorities) withdraw() {
 	p.sendBid()
 }
 
+func (p *priorities) hasWithdrawn() bool { return p.time.now() < p.absentUntil }
+
 func (p *priorities) tick() {
 	if p.time.heartbeatDue(&p.ticks) {
 		p.sendBid()
@@ -93,7 +95,7 @@ func (p *priorities) sendBid() {
 	if !p.state.followsLeader() || priority == 0 && !p.bidding {
 		return
 	}
-	if p.time.now() < p.absentUntil || !p.isFit() {
+	if p.hasWithdrawn() || !p.isFit() {
 		priority = 0
 	}
 	if priority > 0 || p.bidding {
@@ -167,7 +169,7 @@ func (p *priorities) priorityOf(id uint64) uint64 {
 // chosen tells a voter that it gets leadership at an operator's request, and so is to keep it. A node that stops makes
 // the same request, but chooses nobody.
 func (p *priorities) chosen(id, requester uint64) {
-	if requester != p.peers.self || p.time.now() >= p.absentUntil {
+	if requester != p.peers.self || !p.hasWithdrawn() {
 		p.peers.send(id, encodeNumbers(frameChosen, p.state.term+1))
 	}
 }

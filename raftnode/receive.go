@@ -17,7 +17,7 @@ func (g *Group) Hello(to uint64) transport.Hello {
 	last := lastIndex(g.cfg.Log) // read before the term, in which another leader may cut the log
 	h := transport.Hello{Version: VersionMax, VersionMin: VersionMin, ClusterID: g.cfg.ClusterID, From: g.cfg.NodeID, To: to,
 		Incarnation: g.cfg.Incarnation, Addr: g.cfg.RaftAddr, ClientTLSAddr: g.cfg.ClientTLSAddr,
-		SentinelAddr: g.cfg.SentinelAddr, SentinelTLSAddr: g.cfg.SentinelTLSAddr,
+		SentinelAddr: g.cfg.SentinelAddr, SentinelTLSAddr: g.cfg.SentinelTLSAddr, RollCall: true,
 		Program: g.cfg.Program.Description, Run: g.peers.process.run, Starts: g.peers.process.starts, Last: last, Term: g.View().Term}
 	g.admission.incarnations.describe(&h)
 	return h
@@ -26,7 +26,13 @@ func (g *Group) Hello(to uint64) transport.Hello {
 // Admit is part of transport.Handler. A node must come with the incarnation that the log has for it, or until then with
 // that of the first contact. A node with another incarnation has forgotten its votes and the entries that it acknowledged.
 // Admitting it could lose committed entries.
-func (g *Group) Admit(h transport.Hello) error { return g.admission.admit(h) }
+func (g *Group) Admit(h transport.Hello) error {
+	err := g.admission.admit(h)
+	if err == nil {
+		g.loop.departure.roll.noteHello(h)
+	}
+	return err
+}
 
 // AdmitRelay is part of transport.Handler. It does not check for a copied data directory, because a node that relays a
 // client executes and acknowledges nothing.
@@ -89,6 +95,10 @@ func (g *Group) receive(from uint64, frame []byte) {
 		g.broadcaster.receiver.receive(from, kind, body)
 	case frameReceipt:
 		g.broadcaster.deliveries.handleReceipt(from, frame)
+	case frameWhere:
+		g.loop.endpoints.handleRequest(from)
+	case frameEndpoints:
+		g.loop.endpoints.handleAnswer(body)
 	case frameGossip:
 		g.cfg.Gossip(from, body)
 	default:
@@ -112,6 +122,14 @@ func (g *Group) decodeCall(from uint64, kind byte, body []byte) func() {
 	case frameAnswer:
 		if a := (answer{}); json.Unmarshal(body, &a) == nil {
 			return func() { g.requests.handleAnswer(a) }
+		}
+	case frameRollCall:
+		if c := (call{}); json.Unmarshal(body, &c) == nil {
+			return func() { g.loop.departure.roll.handleCall(from, c) }
+		}
+	case framePresence:
+		if p := (presence{}); json.Unmarshal(body, &p) == nil {
+			return func() { g.loop.departure.roll.handlePresence(from, p) }
 		}
 	case frameRemoved:
 		return func() { g.Fail(markRemoved(g.cfg.Log, g.cfg.NodeID, fmt.Sprintf("as reported by node %d", from))) }

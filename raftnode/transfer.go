@@ -38,14 +38,17 @@ type handover struct {
 	lease           *lease
 	links           *linkStates
 	isCorruptMember func(id uint64) bool
+	reliability     func(id uint64) int // see departure.reliability
 
 	priorities priorities
 	offered    uint64        // the member to which leadership was last offered
 	offerAgain time.Duration // when to try another member
 }
 
-// start begins a transfer of leadership, or returns why it cannot. If to is 0, it chooses the active voter with
-// the highest priority, and among equals the one with the longest log. The lease ends first, for the rest of the term,
+// start begins a transfer of leadership, or returns why it cannot. If to is 0, it chooses among the active voters that
+// stay the one with the highest priority, and among equals the one with the longest log.
+//
+// The lease ends first, for the rest of the term,
 // because the message that makes the other node campaign may arrive late.
 func (h *handover) start(to uint64) error {
 	if !h.state.isLeader() || to == h.peers.self || h.state.rn.BasicStatus().LeadTransferee != raft.None {
@@ -68,7 +71,8 @@ func (h *handover) start(to uint64) error {
 		case !h.state.isActive(m.ID):
 			why = "is not active"
 		}
-		order := cmp.Or(cmp.Compare(h.priorities.priorityOf(m.ID), h.priorities.priorityOf(best)),
+		order := cmp.Or(cmp.Compare(h.reliability(m.ID), h.reliability(best)),
+			cmp.Compare(h.priorities.priorityOf(m.ID), h.priorities.priorityOf(best)),
 			cmp.Compare(progress[m.ID].Match, progress[best].Match))
 		better := best == 0 || best == failed || m.ID != failed && order > 0
 		if why == "" && better {

@@ -1,5 +1,6 @@
 // Package dial connects to addresses whose host may be a name. A name server may take seconds to answer, for
-// example if the first of several is down, so the look-up has a limit of its own.
+// example if the first of several is down, so the look-up has a limit of its own. Its answer may also be stale, so a caller can
+// give hints.
 package dial
 
 import (
@@ -21,46 +22,60 @@ const (
 // Dialer opens connections, and remembers the addresses of hosts. If the name server is slow or fails, it uses
 // the last ones. The zero value is ready for use.
 type Dialer struct {
-	mu    sync.Mutex
-	hosts map[string]*host
+	mu     sync.Mutex
+	hosts  map[string]*host
+	routes map[string]*route // by address
 }
 
 // host is what is known about a name. Dialer.mu guards it.
 type host struct {
-	addrs []string      // of the last successful look-up; the one that was connected last comes first
+	addrs []string      // of the last successful look-up
 	err   error         // of the last look-up
 	asked chan struct{} // closed when the present look-up ends; nil if there is none
 }
 
-// Dial connects to addr, as host:port, by TCP. connect limits the time for the connection, without that for
-// looking up the host. Errors are of the type *net.OpError, with Op "dial".
+// Dial connects to addr, as host:port, by TCP. It races the addresses of the host and the hints. connect limits the time
+// for each connection, without that for looking up the host. Errors are of the type *net.OpError, with Op "dial".
 func (d *Dialer) Dial(ctx context.Context, addr string, connect time.Duration) (net.Conn, error) {
-	name, port, err := net.SplitHostPort(addr)
-	if err != nil || name == "" || net.ParseIP(name) != nil {
-		return (&net.Dialer{Timeout: connect}).DialContext(ctx, "tcp", addr)
-	}
-	addrs, err := d.lookup(ctx, name)
-	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
-	}
-	var first error
-	deadline := time.Now().Add(connect)
-	for i, ip := range addrs {
-		one := net.Dialer{Timeout: max(1, time.Until(deadline)/time.Duration(len(addrs)-i))}
-		conn, err := one.DialContext(ctx, "tcp", net.JoinHostPort(ip, port))
-		if err == nil {
-			d.prefer(name, ip)
-			return conn, nil
-		}
-		if first == nil {
-			first = err
+	for restarts := 0; ; restarts++ {
+		current, hinted := d.watchHints(addr)
+		attempt, cancel := context.WithCancel(ctx)
+		stop := context.AfterFunc(current, func() {
+			if restarts < hintsMax {
+				cancel()
+			}
+		})
+		conn, err := d.dialOnce(attempt, addr, hinted, connect)
+		outdated := attempt.Err() != nil && ctx.Err() == nil
+		stop()
+		cancel()
+		if err == nil || !outdated {
+			return conn, err
 		}
 	}
-	return nil, first
 }
 
-// Resolve returns all addresses that addr stands for, each as host:port.
+// dialOnce is Dial with the present hints. Its error is that of the name, which the operator knows.
+func (d *Dialer) dialOnce(ctx context.Context, addr string, hinted bool, connect time.Duration) (net.Conn, error) {
+	named, err := d.resolve(ctx, addr, hinted)
+	endpoints := d.candidates(addr, named)
+	conn, winner, errs := First(ctx, endpoints, connect)
+	switch {
+	case winner >= 0:
+		d.prefer(addr, endpoints[winner])
+		return conn, nil
+	case err != nil:
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+	}
+	return nil, errs[slices.Index(endpoints, named[0])]
+}
+
+// Resolve returns all addresses that addr stands for, each as host:port. It ignores hints.
 func (d *Dialer) Resolve(ctx context.Context, addr string) ([]string, error) {
+	return d.resolve(ctx, addr, false)
+}
+
+func (d *Dialer) resolve(ctx context.Context, addr string, hinted bool) ([]string, error) {
 	name, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
@@ -68,15 +83,15 @@ func (d *Dialer) Resolve(ctx context.Context, addr string) ([]string, error) {
 	if name == "" || net.ParseIP(name) != nil {
 		return []string{addr}, nil
 	}
-	addrs, err := d.lookup(ctx, name)
+	addrs, err := d.lookup(ctx, name, hinted)
 	for i, ip := range addrs {
 		addrs[i] = net.JoinHostPort(ip, port)
 	}
 	return addrs, err
 }
 
-// lookup returns the addresses of a host. It waits for the name server if none are known.
-func (d *Dialer) lookup(ctx context.Context, name string) ([]string, error) {
+// lookup returns the addresses of a host. It waits for the name server if none are known and there is no hint.
+func (d *Dialer) lookup(ctx context.Context, name string, hinted bool) ([]string, error) {
 	d.mu.Lock()
 	if d.hosts == nil {
 		d.hosts = make(map[string]*host)
@@ -91,7 +106,7 @@ func (d *Dialer) lookup(ctx context.Context, name string) ([]string, error) {
 		go d.ask(net.DefaultResolver, name, h)
 	}
 	asked, limit := h.asked, lookupMax
-	if len(h.addrs) > 0 {
+	if len(h.addrs) > 0 || hinted {
 		limit = lookupPatience
 	}
 	d.mu.Unlock()
@@ -126,27 +141,10 @@ func (d *Dialer) ask(resolver *net.Resolver, name string, h *host) {
 	addrs, err := resolver.LookupHost(ctx, name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if h.err = err; err == nil {
-		if len(h.addrs) > 0 {
-			moveToFront(addrs, h.addrs[0])
-		}
+	h.err = err
+	if err == nil {
 		h.addrs = addrs
 	}
 	close(h.asked)
 	h.asked = nil
-}
-
-// prefer notes the address of a host that was connected.
-func (d *Dialer) prefer(name, ip string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	moveToFront(d.hosts[name].addrs, ip)
-}
-
-// moveToFront moves ip to the front of addrs if it is among them. The others keep their order.
-func moveToFront(addrs []string, ip string) {
-	if i := slices.Index(addrs, ip); i > 0 {
-		copy(addrs[1:i+1], addrs[:i])
-		addrs[0] = ip
-	}
 }

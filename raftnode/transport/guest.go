@@ -14,7 +14,8 @@ import (
 type Guest struct {
 	t       *TCP
 	s       *stream
-	serving bool // the other node has opened the stream
+	serving bool   // the other node has opened the stream
+	listen  string // see Endpoint
 }
 
 // SetGuests sets the function that serves the streams which other nodes open with Visit. A stream is closed when serve
@@ -33,7 +34,7 @@ func (t *TCP) admitGuest(h Hello) error {
 func (t *TCP) Visit(ctx context.Context, addr string) (*Guest, error) {
 	open, cancel := context.WithCancel(t.ctx)
 	opening := context.AfterFunc(ctx, cancel)
-	s, _, err := (&peer{t: t, addr: addr}).connect(open, guestOpening(t.relays.self))
+	s, err := t.connectAsGuest(open, addr)
 	if !opening() {
 		err = ctx.Err()
 	}
@@ -47,6 +48,21 @@ func (t *TCP) Visit(ctx context.Context, addr string) (*Guest, error) {
 	stop := s.stop
 	s.stop = func() bool { defer cancel(); return stop() }
 	return &Guest{t: t, s: s}, nil
+}
+
+// connectAsGuest tries a second time if the node that answers advertises another address. That node may have inherited the
+// endpoint. It may also just have two names, so the second answer counts.
+func (t *TCP) connectAsGuest(ctx context.Context, addr string) (*stream, error) {
+	p, first := &peer{t: t, addr: addr}, guestOpening(t.relays.self)
+	first.Hello.Listen = listensAt(t.ln.Addr())
+	s, theirs, err := p.connect(ctx, first)
+	if err != nil || theirs.Addr == "" || theirs.Addr == addr || s.endpoint() == addr {
+		return s, err
+	}
+	t.dialer.Reject(addr, s.endpoint())
+	s.close()
+	s, _, err = p.connect(ctx, first)
+	return s, err
 }
 
 // guestOpening sets Relay too, so that a build without guests refuses the stream and keeps no state about its sender.
@@ -68,6 +84,9 @@ func (g *Guest) Receive() ([]byte, error) { return g.s.read(recordMax) }
 
 // SetTimeout sets a deadline for Send and Receive; 0 removes it.
 func (g *Guest) SetTimeout(d time.Duration) error { return g.s.setTimeout(d) }
+
+// Endpoint returns where the node that has opened the stream listens, or "".
+func (g *Guest) Endpoint() string { return g.listen }
 
 // IsTLS reports whether the stream is encrypted.
 func (g *Guest) IsTLS() bool { return g.s.tls != nil }

@@ -70,6 +70,8 @@ type Hello struct {
 	// this membership has for To. Builds before cluster version 4 send neither.
 	Listed uint64 `json:",omitempty"`
 	Knows  uint64 `json:",omitempty"`
+	// RollCall says that From answers the calls of a node that wants to stop.
+	RollCall bool `json:",omitempty"`
 }
 
 // RefusedError says why a node refuses another one. It is sent between nodes as JSON.

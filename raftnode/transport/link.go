@@ -109,15 +109,26 @@ func (l *link) use(s *stream) (was bool) {
 	return was
 }
 
+// closeUnless makes the link reconnect at once, unless its stream leads to the process with the given Hello.Run.
+func (l *link) closeUnless(run uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open != nil && l.open.run != run {
+		l.open.close()
+		await.Notify(l.again)
+	}
+}
+
 // serve opens a stream and sends frames on it until it breaks.
 func (l *link) serve() error {
 	ctx, cancel := context.WithCancel(l.peer.ctx)
 	defer cancel()
-	s, _, err := l.peer.open(ctx, opening{})
+	s, hello, err := l.peer.open(ctx, opening{})
 	if err != nil {
 		return err
 	}
 	defer s.close()
+	s.run = hello.Run
 	if l.class == Control {
 		l.peer.t.handler.PeerUp(l.peer.id)
 	}

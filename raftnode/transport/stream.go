@@ -20,6 +20,7 @@ type stream struct {
 	w       *bufio.Writer
 	in, out *wire.MAC // nil: records have only a checksum
 	stop    func() bool
+	run     uint64 // Hello.Run of the process to which a link sends
 }
 
 // newStream returns a stream on conn. It closes conn when ctx ends.

@@ -177,10 +177,10 @@ func (t *TCP) serve(conn net.Conn) {
 		return
 	}
 	if first.Guest {
-		(*t.serveGuest.Load())(&Guest{t: t, s: s, serving: true})
+		(*t.serveGuest.Load())(&Guest{t: t, s: s, serving: true, listen: first.Hello.Listen})
 		return
 	}
-	t.peer(first.Hello.From).retry()
+	t.dialBack(first.Hello)
 	if first.Snapshot {
 		_ = t.serveSnapshot(s, first.Hello.From)
 		return
@@ -273,6 +273,8 @@ type PeerStats struct {
 	SentFrames, SentBytes uint64
 	DroppedFrames         uint64 // the peer could not be reached, or too many frames were waiting
 	Connects              uint64 // streams opened
+
+	Endpoint string // the IP address and port at which the peer is reached; "" unless Up
 }
 
 // peer is another node at one address. If the address changes there is a new peer.
@@ -297,9 +299,6 @@ func (t *TCP) newPeer(id uint64, addr string) *peer {
 // retry makes the links that are backing off reconnect now, because the peer has connected. Otherwise a node that comes
 // back would hear from the leader up to a second later.
 func (p *peer) retry() {
-	if p == nil {
-		return
-	}
 	for _, l := range p.links {
 		l.mu.Lock()
 		if l.open == nil {
@@ -315,7 +314,10 @@ func (p *peer) stats() (sum PeerStats) {
 		l.mu.Lock()
 		s := l.stats
 		s.QueuedBytes = uint64(l.bytes)
-		sum.Up = sum.Up || l.open != nil && l.class == Control
+		if l.open != nil && l.class == Control {
+			sum.Up = true
+			sum.Endpoint = l.open.endpoint()
+		}
 		l.mu.Unlock()
 		sum.QueuedBytes += s.QueuedBytes
 		sum.SentFrames += s.SentFrames

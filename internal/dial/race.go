@@ -1,0 +1,64 @@
+package dial
+
+import (
+	"context"
+	"net"
+	"time"
+)
+
+// connectHeadStart is how long an attempt to connect runs alone. An address that is no longer in use often drops packets, so its
+// failure cannot be awaited.
+const connectHeadStart = 100 * time.Millisecond
+
+// First is Race for TCP connections, each of which may take up to limit.
+func First(ctx context.Context, endpoints []string, limit time.Duration) (conn net.Conn, index int, errs []error) {
+	connect := func(ctx context.Context, endpoint string) (net.Conn, error) {
+		return (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", endpoint)
+	}
+	return Race(ctx, endpoints, connectHeadStart, connect, func(c net.Conn) { _ = c.Close() })
+}
+
+// Race returns the result of the first attempt that succeeds and the index of its address. If all attempts fail, the index is -1,
+// and the errors are in the order of addrs. An attempt begins when an earlier one has failed or has had its head start. The
+// context of the attempts ends when Race returns, and discard receives the results that are not needed.
+func Race[T any](ctx context.Context, addrs []string, headStart time.Duration, attempt func(context.Context, string) (T, error),
+	discard func(T)) (result T, index int, errs []error) {
+	type outcome struct {
+		result T
+		index  int
+		err    error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	outcomes, decided := make(chan outcome), make(chan struct{})
+	defer close(decided)
+	run := func(i int) {
+		result, err := attempt(ctx, addrs[i])
+		select {
+		case outcomes <- outcome{result, i, err}:
+		case <-decided:
+			if err == nil {
+				discard(result)
+			}
+		}
+	}
+	errs = make([]error, len(addrs))
+	for begun, failed := 0, 0; failed < len(addrs); {
+		var next <-chan time.Time
+		if begun < len(addrs) {
+			go run(begun)
+			begun++
+			next = time.After(headStart)
+		}
+		select {
+		case <-next:
+		case o := <-outcomes:
+			if o.err == nil {
+				return o.result, o.index, nil
+			}
+			errs[o.index] = o.err
+			failed++
+		}
+	}
+	return result, -1, errs
+}

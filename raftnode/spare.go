@@ -1,0 +1,77 @@
+package raftnode
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// condition says whether a voter can carry the group after this node has stopped. The values complete a sentence.
+type condition string
+
+const (
+	voterReady    condition = "is ready"
+	voterDown     condition = "is down"
+	voterSilent   condition = "does not answer this node"
+	voterBehind   condition = "is catching up"
+	voterCorrupt  condition = "is corrupt"
+	voterStopping condition = "stops first"
+	voterFuture   condition = "does not vote yet"
+)
+
+// otherVoter is what a node that wants to stop knows about a present or future voter.
+type otherVoter struct {
+	id          uint64
+	condition   condition
+	wantsToStop bool
+	unreached   []uint64 // the members with which the voter has no round trip
+}
+
+func (v otherVoter) isLinkedWith(o otherVoter) bool {
+	return !slices.Contains(v.unreached, o.id) && !slices.Contains(o.unreached, v.id)
+}
+
+// otherVoters decides whether the group can spare this node.
+type otherVoters []otherVoter
+
+// linkedSet returns the ids of size ready voters that are all linked with each other, or nil. A majority that is linked only
+// through its leader would not survive a transfer of leadership.
+func (vs otherVoters) linkedSet(size int) []uint64 {
+	if size == 0 {
+		return []uint64{}
+	}
+	for i, v := range vs {
+		if v.condition != voterReady {
+			continue
+		}
+		linked := slices.DeleteFunc(slices.Clone(vs[i+1:]), func(o otherVoter) bool { return !v.isLinkedWith(o) })
+		if rest := linked.linkedSet(size - 1); rest != nil {
+			return append(rest, v.id)
+		}
+	}
+	return nil
+}
+
+// allStop reports whether every voter wants to stop. With exceptDown, those that are down do not count.
+func (vs otherVoters) allStop(exceptDown bool) bool {
+	return !slices.ContainsFunc(vs, func(v otherVoter) bool {
+		return !v.wantsToStop && (v.condition != voterDown || !exceptDown)
+	})
+}
+
+// obstacles describes the voters that are not ready, and the missing links between the others.
+func (vs otherVoters) obstacles() string {
+	var all []string
+	for i, v := range vs {
+		if v.condition != voterReady {
+			all = append(all, fmt.Sprintf("node %d %s", v.id, v.condition))
+			continue
+		}
+		for _, o := range vs[i+1:] {
+			if o.condition == voterReady && !v.isLinkedWith(o) {
+				all = append(all, fmt.Sprintf("nodes %d and %d do not reach each other", v.id, o.id))
+			}
+		}
+	}
+	return strings.Join(all, ", ")
+}

@@ -1,0 +1,65 @@
+package transport
+
+import "errors"
+
+// A node advertises an address, and listens at an endpoint, which is an IP address with a port. A name server may give the former
+// endpoint of a node for a while, or none. So every stream also tries the endpoint from which the node has connected, and
+// those at which others reach the node. Endpoints are only hints: the handshake decides who has answered.
+
+// Endpoints returns the endpoints of the connected peers, by address.
+func (t *TCP) Endpoints() map[string]string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := make(map[string]string, len(t.peers))
+	for _, p := range t.peers {
+		if s := p.stats(); s.Up {
+			all[p.addr] = s.Endpoint
+		}
+	}
+	return all
+}
+
+// LastEndpoints returns the last known endpoints of all nodes, also those of other groups. It works after Close.
+func (t *TCP) LastEndpoints() map[string]string { return t.dialer.Endpoints() }
+
+// HintEndpoints adds endpoints at which addresses may be reached. Peers without a stream are tried there at once.
+func (t *TCP) HintEndpoints(endpoints map[string]string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	isNew := map[string]bool{}
+	for addr, endpoint := range endpoints {
+		isNew[addr] = t.dialer.Hint(addr, endpoint)
+	}
+	for _, p := range t.peers {
+		if isNew[p.addr] {
+			p.retry()
+		}
+	}
+}
+
+// dialBack connects to a peer that was just admitted. Streams to a former process end, because they may take seconds to fail.
+func (t *TCP) dialBack(h Hello) {
+	p := t.peer(h.From)
+	if p == nil {
+		return
+	}
+	t.dialer.Hint(p.addr, h.Listen)
+	if h.Run != 0 { // relays and the first release do not identify their process
+		for _, l := range p.links {
+			l.closeUnless(h.Run)
+		}
+	}
+	p.retry()
+}
+
+// avoid makes the next stream prefer another endpoint than that of a failed handshake.
+func (p *peer) avoid(s *stream, err error) {
+	refused, ok := errors.AsType[*RefusedError](err)
+	if ok && (refused.Code == RefusedNode || refused.Code == RefusedCluster) {
+		p.t.dialer.Reject(p.addr, s.endpoint())
+		return
+	}
+	p.t.dialer.Demote(p.addr, s.endpoint())
+}
+
+func (s *stream) endpoint() string { return s.socket.RemoteAddr().String() }
