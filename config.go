@@ -150,6 +150,10 @@ type Config struct {
 	// need the same moment. It has no effect on a node with data, and none after it was used once. Default: founders that
 	// find their history in the archive do not start.
 	RestoreTo time.Time
+	// RestoreOver lets RestoreTo act on nodes with data too. Such a node waits until all members were restarted with both
+	// settings, and keeps its former content in the subdirectory set-aside. It has no effect without RestoreTo, or once that
+	// moment was used.
+	RestoreOver bool
 	// RestoreIdentities are the private keys for RestoreTo, if the archive is encrypted. Each is the content of a file that
 	// age-keygen has written.
 	RestoreIdentities []string
@@ -217,7 +221,8 @@ func (c Config) MemoryBytes() int64 { return c.resolve().MemoryBytes() }
 // resolve returns the configuration of the inner node, whose fields have the same names.
 func (c Config) resolve() node.Config {
 	return node.Config{ID: c.ID, DataDir: c.DataDir, Cluster: c.Cluster,
-		Join: c.Join, SelfHeal: c.SelfHeal, Installation: c.Installation, RestoreTo: c.RestoreTo, RestoreIdentities: c.RestoreIdentities,
+		Join: c.Join, SelfHeal: c.SelfHeal, Installation: c.Installation,
+		RestoreTo: c.RestoreTo, RestoreOver: c.RestoreOver, RestoreIdentities: c.RestoreIdentities,
 		RaftListen: c.RaftListen, RaftListener: c.RaftListener, RaftAdvertise: c.RaftAdvertise,
 		ClientAdvertise: c.ClientAdvertise, ClientTLSAdvertise: c.ClientTLSAdvertise,
 		ClientListen: c.ClientListen, ClientTLSListen: c.ClientTLSListen,

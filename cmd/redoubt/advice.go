@@ -55,7 +55,7 @@ var inFlags = strings.NewReplacer("redoubt.Join", "--join", "Config.ID", "--id",
 	"Config.JoinPassword", "--join-password-file", "Config.RestoreKeepTTL", "--keep-ttl",
 	"Config.Join", "--join", "Config.SelfHeal", "--self-heal", "Config.Installation", "--installation",
 	"Config.RestoreTo", "--restore-to", "Config.RestoreIdentities", "--restore-identity", "Config.ArchiveNewLine", "--archive-new-line",
-	"Config.Archive", "--archive")
+	"Config.RestoreOver", "--restore-over", "Config.Archive", "--archive")
 
 // explain returns the text of an error and what to do about it, on one line.
 func explain(err error) string {

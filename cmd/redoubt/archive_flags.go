@@ -20,6 +20,7 @@ type archiveFlags struct {
 	ArchiveNewLine   bool      `help:"Let a restored cluster begin its own line of history in the archive of its parent, or any cluster begin again in an emptied directory. Needed once, on one node."`
 
 	RestoreTo       string   `placeholder:"MOMENT" help:"If all founders are empty, restore the last state of --archive at or before this moment, such as 2026-12-24T18:00:00Z. It may stay set."`
+	RestoreOver     bool     `help:"Let --restore-to act on nodes with data too: once all were restarted with both flags, they set their data aside. It may stay set."`
 	RestoreIdentity []string `placeholder:"FILE" help:"Files with private keys of age, for --restore-to from an encrypted archive."`
 
 	S3Endpoint string `placeholder:"URL" name:"s3-endpoint" help:"URL of the S3-compatible storage." default:"https://s3.amazonaws.com" env:"REDOUBT_S3_ENDPOINT,AWS_ENDPOINT_URL_S3,AWS_ENDPOINT_URL"`
@@ -37,6 +38,7 @@ func (a archiveFlags) configureRestore(cfg *redoubt.Config) (err error) {
 	if a.RestoreTo == "" {
 		return nil
 	}
+	cfg.RestoreOver = a.RestoreOver
 	cfg.RestoreTo, err = parseAbsoluteMoment(a.RestoreTo)
 	if err != nil {
 		return fmt.Errorf("--restore-to: %w", err)

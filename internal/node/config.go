@@ -34,6 +34,7 @@ type Config struct {
 	SelfHeal          bool
 	Installation      string
 	RestoreTo         time.Time
+	RestoreOver       bool
 	RestoreIdentities []string
 
 	RaftListen         string
@@ -108,7 +109,8 @@ const (
 
 // dirOptions says which node is expected in the data directory.
 func (c Config) dirOptions() datadir.Options {
-	return datadir.Options{Root: c.DataDir, NodeID: c.ID, Cluster: c.Cluster, Existing: c.existing, ClusterID: c.clusterID}
+	return datadir.Options{Root: c.DataDir, NodeID: c.ID, Cluster: c.Cluster, Existing: c.existing, ClusterID: c.clusterID,
+		SpentMoment: c.overMoment()}
 }
 
 // closeListener closes RaftListener after a failed start.

@@ -13,8 +13,9 @@ import (
 	"redoubt/raftnode/transport"
 )
 
-// watchLineage returns the watch of an empty node over its archive and its home shard. c must have its defaults.
-func (c Config) watchLineage(desk *inquiry.Desk) (*lineage.Watch, error) {
+// watchLineage returns the watch of a starting node over its archive and its home shard. c must have its defaults. peers are the
+// members that the data directory names.
+func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string) (*lineage.Watch, error) {
 	a, err := c.archiveConfig()
 	if err != nil {
 		return nil, err
@@ -22,6 +23,8 @@ func (c Config) watchLineage(desk *inquiry.Desk) (*lineage.Watch, error) {
 	cfg := lineage.Config{Location: a.Store, Encrypts: a.Recipients.Encrypts(), Installation: c.Installation, RestoreTo: c.RestoreTo,
 		Founders: append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),
 		Ask:      askForData(desk), Clock: clock.Steady(), Logger: c.Logger.Named("archive")}
+	cfg.Over = c.RestoreOver
+	cfg.Founders = slices.AppendSeq(cfg.Founders, maps.Values(peers))
 	cfg.Recovery, err = c.RecoveryOptions()
 	if err != nil {
 		return nil, err

@@ -16,6 +16,14 @@ type repairNode struct {
 
 func (r repairNode) Hidden() fsm.Size { return r.n.state.Hidden() }
 func (r repairNode) Rand() uint64     { return r.n.platform.rand() }
+func (r repairNode) Leads() bool      { return r.n.group.View().Leader == r.n.id.NodeID }
+
+func (r repairNode) RestoredTo() int64 {
+	if r.n.hold.Awaited() != "" {
+		return 0
+	}
+	return r.n.id.Parent.RestoredTo
+}
 
 func (r repairNode) Measure(set slots.Set) (fsm.Size, error) {
 	snapshot, err := r.n.state.SnapshotSlots()

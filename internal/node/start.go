@@ -114,6 +114,7 @@ func newStarter(given Config) (*starter, error) {
 	}
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: system.rand() | 1}
 	s.settings = start.Settings{HasSeeds: len(cfg.Join) > 0, Learner: cfg.Learner, SelfHeal: cfg.SelfHeal, Restore: !cfg.RestoreTo.IsZero()}
+	s.settings.Over = cfg.overMoment()
 	if !given.onlyJoins() {
 		s.settings.FounderID = cfg.ID
 	}
@@ -126,6 +127,9 @@ func newStarter(given Config) (*starter, error) {
 func (s *starter) prepare(ctx context.Context) (*Node, error) {
 	if !s.needsAnswers() {
 		return prepareOn(system, s.cfg)
+	}
+	if s.mayGiveUp() {
+		s.adoptRestoredRole(s.found.Identity)
 	}
 	peers, err := listen(system, &s.cfg, len(s.cfg.Cluster) > 1 || s.settings.HasSeeds || s.found.Identity.Others)
 	if err != nil {
@@ -154,7 +158,9 @@ func (s *starter) needsAnswers() bool {
 		s.cfg.Logger.Warn("this node joins no cluster: it was restored, and is the only member of a cluster of its own. "+
 			"Restore only one node, and start the others on empty directories", zap.Strings("join", s.cfg.Join))
 	}
-	return err == nil && start.NeedsAnswers(directoryFacts(s.found), s.settings)
+	dir := directoryFacts(s.found)
+	dir.Borrowed = s.isBorrowed()
+	return err == nil && start.NeedsAnswers(dir, s.settings)
 }
 
 // run returns nil when the data directory is ready to be opened.
@@ -197,7 +203,7 @@ func (s *starter) openDesk(peers *transport.TCP) (err error) {
 	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, desk: s.desk, client: s.client}
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
-	s.lineage, err = s.cfg.watchLineage(s.desk)
+	s.lineage, err = s.cfg.watchLineage(s.desk, s.found.Identity.Peers)
 	return err
 }
 
@@ -223,6 +229,7 @@ func (s *starter) answer() inquiry.Answer {
 	a.Waiting = s.waitsFor
 	a.Archive = archiveNames[s.archive]
 	switch dir := directoryFacts(s.found); {
+	case s.mayGiveUp() && s.fate() == start.GivenUp:
 	case dir.Condition != start.Empty, dir.Pending != 0 && s.settings.FounderID != 0 && !s.settings.Restore:
 		a.State = inquiry.Bad
 	case s.announced != 0:
@@ -235,6 +242,9 @@ func (s *starter) answer() inquiry.Answer {
 // report publishes what the node waits for.
 func (s *starter) report(why error) {
 	s.waitsFor = why.Error()
+	if s.mayGiveUp() {
+		s.waitsFor += " (the data of this node is untouched, and a start without Config.RestoreOver resumes it)"
+	}
 	s.desk.Set(s.answer())
 	if errors.As(why, new(routine)) && time.Since(s.began) < routineWait {
 		return

@@ -22,8 +22,8 @@ import (
 // act returns nil if the data directory is ready to be opened, and notYet if the node has to decide again.
 func (s *starter) act(ctx context.Context, d start.Decision) error {
 	switch d.Action {
-	case start.Resume: // the directory may have been restored while the node waited
-		return s.given.reserveFounders(d.Alone)
+	case start.Resume:
+		return s.resume(d.Alone)
 	case start.Found:
 		if s.archive == start.ArchiveUnknown {
 			s.cfg.Logger.Warn("founding a cluster, although an earlier one cannot be ruled out: with --self-heal the node would wait",

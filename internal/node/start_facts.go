@@ -1,10 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"redoubt/internal/loan"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/start"
@@ -26,6 +28,10 @@ var archiveNames = []string{
 
 // gather returns the facts for one decision. It writes nothing.
 func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
+	if s.isBorrowed() {
+		f.Dir.Borrowed = true
+		return f, nil
+	}
 	s.found, err = datadir.Inspect(system.fs, s.cfg.DataDir)
 	if err != nil {
 		return f, err
@@ -40,13 +46,16 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
 	f.Incumbent = s.findIncumbent(ctx, f)
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
-	if !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
+	if s.mayGiveUp() || !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
 		s.lookAtArchive(ctx)
 		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the moment
 	}
 	f.Archive = s.archive
+	f.Fate = s.fate()
 	return f, nil
 }
+
+func (s *starter) isBorrowed() bool { return s.cfg.SelfHeal && loan.IsBorrowed(s.cfg.DataDir) }
 
 // roundLimit returns for how long the node waits for answers. The limit grows, so that a slow network delays a start but does
 // not prevent it.
@@ -84,6 +93,7 @@ func (s *starter) lookAtArchive(ctx context.Context) {
 func directoryFacts(found datadir.Findings) start.Directory {
 	id := found.Identity
 	dir := start.Directory{ClusterID: id.ClusterID, NodeID: id.NodeID, Incarnation: id.Incarnation, Pending: found.Pending}
+	dir.Spent = cmp.Or(id.SpentMoment, id.Parent.RestoredTo)
 	switch {
 	case found.Condition == datadir.Suspect:
 		dir.Condition = start.Suspect

@@ -154,6 +154,7 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		Parent: a.Parent.ClusterID, Branch: a.Parent.Index, Held: a.Hold != nil,
 		Met: slices.Collect(maps.Keys(a.Met)), Archive: start.Archive(max(slices.Index(archiveNames, a.Archive), 0))}
 	p.FounderID = v.founderAt(a)
+	p.SameMoment = a.RestoreTo.Equal(v.cfg.RestoreTo)
 	switch {
 	case a.Old && p.State == start.Running && p.FounderID != 0 && a.ClusterID == datadir.DerivedClusterID(v.cfg.Cluster, ""):
 		p.State = start.EarlierFounder
@@ -170,7 +171,7 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		p.View = view
 		p.Differs = v.isForeign(a, view)
 	default:
-		p.Differs = !maps.Equal(a.Founders, v.cfg.Cluster) || a.Installation != v.cfg.Installation || !a.RestoreTo.Equal(v.cfg.RestoreTo)
+		p.Differs = !maps.Equal(a.Founders, v.cfg.Cluster) || a.Installation != v.cfg.Installation || !p.SameMoment
 	}
 	return p
 }

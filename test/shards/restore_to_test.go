@@ -4,18 +4,23 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
+	"time"
 
 	"redoubt/test/nodetest"
 )
 
+func awaitAllShipped(t *testing.T, p *nodetest.Process) {
+	t.Helper()
+	complete := regexp.MustCompile(`(?s)archive_lag_ms:0\r.*archive_base_index:[1-9]`)
+	nodetest.Eventually(t, "the archive is complete", func() bool { return complete.MatchString(fmt.Sprint(p.MustDo("INFO", "archive"))) })
+}
+
 // loseArchived waits until the archive has all writes of the nodes, kills them, and removes their directories.
 func loseArchived(t *testing.T, nodes ...*nodetest.Process) {
 	t.Helper()
-	complete := regexp.MustCompile(`(?s)archive_lag_ms:0\r.*archive_base_index:[1-9]`)
 	for _, p := range nodes {
-		nodetest.Eventually(t, "the archive is complete", func() bool { return complete.MatchString(fmt.Sprint(p.MustDo("INFO", "archive"))) })
+		awaitAllShipped(t, p)
 		p.Kill()
 		if err := os.RemoveAll(p.Dir); err != nil {
 			t.Fatal(err)
@@ -27,6 +32,11 @@ func loseArchived(t *testing.T, nodes ...*nodetest.Process) {
 func launchWaiting(t *testing.T, p *nodetest.Process, pattern string) string {
 	t.Helper()
 	p.Launch()
+	return awaitLogged(t, p, pattern)
+}
+
+func awaitLogged(t *testing.T, p *nodetest.Process, pattern string) string {
+	t.Helper()
 	var groups []string
 	nodetest.Eventually(t, "the node logs "+pattern, func() bool {
 		groups = regexp.MustCompile(pattern).FindStringSubmatch(p.LastOutput())
@@ -35,19 +45,22 @@ func launchWaiting(t *testing.T, p *nodetest.Process, pattern string) string {
 	return groups[len(groups)-1]
 }
 
-// restoreTo restarts empty nodes with a moment, and waits until they ask for a repair.
-func restoreTo(t *testing.T, moment string, nodes ...*nodetest.Process) {
-	t.Helper()
+// restoreTo restarts nodes with a moment.
+func restoreTo(moment string, nodes ...*nodetest.Process) {
 	for _, p := range nodes {
 		p.Kill()
 		p.Env = append(p.Env, "REDOUBT_RESTORE_TO="+moment)
 		p.Launch()
 	}
+}
+
+func awaitRepaired(t *testing.T, nodes ...*nodetest.Process) {
+	t.Helper()
 	for _, p := range nodes {
-		nodetest.Eventually(t, "the shard awaits its repair", func() bool {
+		nodetest.Eventually(t, "all slots are served", func() bool {
 			_, lower := p.Do("GET", "b") // a key of each half of the slots
 			_, upper := p.Do("GET", "a")
-			return strings.Contains(fmt.Sprint(lower, upper), "SHARD REPAIR")
+			return lower == nil && upper == nil
 		})
 	}
 }
@@ -59,7 +72,8 @@ func TestLostShardRestoresItself(t *testing.T) {
 	c := startFilled(t, nil, "--self-heal", "--archive", t.TempDir())
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	loseArchived(t, second)
-	restoreTo(t, launchWaiting(t, second, "shard-2 .*"+namedMoment), second)
+	restoreTo(launchWaiting(t, second, "shard-2 .*"+namedMoment), second)
+	awaitLogged(t, second, "shard 1 has not completed such a restore")
 	wantRepair(t, second, "")
 	wantKeys(t, []*nodetest.Process{home, second})
 }
@@ -70,7 +84,25 @@ func TestAllShardsRestoreThemselves(t *testing.T) {
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	loseArchived(t, home, second)
 	launchWaiting(t, second, "the home shard has not said")
-	restoreTo(t, launchWaiting(t, home, namedMoment), home, second)
-	wantRepair(t, home, "")
+	restoreTo(launchWaiting(t, home, namedMoment), home, second)
+	awaitRepaired(t, home, second)
+	wantKeys(t, []*nodetest.Process{home, second})
+}
+
+func TestAllShardsRestoreOverData(t *testing.T) {
+	t.Parallel()
+	c := startFilled(t, nil, "--self-heal", "--restore-over", "--archive", t.TempDir())
+	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+	awaitAllShipped(t, home)
+	awaitAllShipped(t, second)
+	moment := time.Now().Add(50 * time.Millisecond)
+	time.Sleep(time.Until(moment) + 50*time.Millisecond)
+	home.MustDo("FLUSHALL")
+	awaitAllShipped(t, home)
+	awaitAllShipped(t, second)
+	restoreTo(moment.Format(time.RFC3339Nano), home)
+	awaitLogged(t, home, "shard 2 still runs")
+	restoreTo(moment.Format(time.RFC3339Nano), second)
+	awaitRepaired(t, home, second)
 	wantKeys(t, []*nodetest.Process{home, second})
 }

@@ -75,6 +75,9 @@ type Identity struct {
 	Hold *Hold `json:"hold,omitempty"`
 	// HasLine is set once a restored node has opened the line of its cluster in an archive.
 	HasLine bool `json:"has_line,omitempty"`
+	// SpentMoment is the last moment, in ms since the epoch, with which the node has run although it was allowed to restore over
+	// its data. Later starts with that moment need no archive.
+	SpentMoment int64 `json:"spent_moment,omitempty"`
 	// ArchiveDir is the last directory in which the node has opened an archive. If that directory is empty, its volume is
 	// probably not mounted.
 	ArchiveDir string `json:"archive_dir,omitempty"`
@@ -103,6 +106,8 @@ type Options struct {
 	Cluster   map[uint64]string // the founders; empty for a single node and for one that has joined
 	Existing  bool              // the directory must have an identity
 	ClusterID uint64            // for a new identity; 0: derived from Cluster, or random without one
+
+	SpentMoment int64 // is stored in the identity, unless it is 0
 }
 
 // Dir is an open data directory.
@@ -144,6 +149,9 @@ func Open(fs vfs.FS, rand func() uint64, opts Options) (*Dir, error) {
 		return nil, err
 	}
 	err = d.identify(opts)
+	if err == nil && opts.SpentMoment != 0 && opts.SpentMoment != d.id.SpentMoment {
+		err = d.amend(func(id *Identity) { id.SpentMoment = opts.SpentMoment })
+	}
 	if err == nil && !d.id.Initialized {
 		// If a power cut removed the new directory, the next start would create another incarnation.
 		err = atomicfile.SyncDir(fs, d.parent())

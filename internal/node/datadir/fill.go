@@ -3,6 +3,7 @@ package datadir
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -37,14 +38,61 @@ func Fill(fs vfs.FS, rand func() uint64, root string, build func(root string) er
 	if d.checkUnused() != nil {
 		return fmt.Errorf("data directory %s is not known to be empty", root)
 	}
+	return d.fill(build)
+}
+
+// FillOver is Fill for a directory that may have data, which remains valid until the new content appears. It returns the path
+// at which the data was set aside, or "" if there was none.
+func FillOver(fs vfs.FS, rand func() uint64, root string, now time.Time, build func(root string) error) (setAside string, err error) {
+	d, err := Lock(fs, rand, root)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, d.Close()) }()
+	name, err := d.chooseSetAside(now)
+	if err != nil {
+		return "", err
+	}
+	if name == "" {
+		return "", d.fill(build)
+	}
+	return d.Path(name), d.fill(func(root string) error {
+		if err := build(root); err != nil {
+			return err
+		}
+		if err := d.linkAside(d.Sub(name)); err != nil {
+			return errors.Join(err, d.Sub(name).Remove())
+		}
+		return nil
+	})
+}
+
+// linkAside is setAside for content that has to stay in place. It copies NODE as it is, because the file may be damaged.
+func (d *Dir) linkAside(to *Dir) error {
+	if err := errors.Join(d.Sub(SetAsideDir).makeRoot(), to.makeRoot()); err != nil {
+		return err
+	}
+	if err := d.copyTo(to); err != nil {
+		return err
+	}
+	if d.Missing(identityFile) {
+		return nil
+	}
+	if err := vfs.Copy(d.fs, d.Path(identityFile), to.Path(identityFile)); err != nil {
+		return err
+	}
+	return to.Sync()
+}
+
+func (d *Dir) fill(build func(root string) error) error {
 	next, err := d.Replacement()
 	if err != nil {
 		return err
 	}
 	if err := build(next.root); err != nil {
-		return errors.Join(err, next.Remove(), fs.Remove(d.Path(lockFile)))
+		return errors.Join(err, next.Remove(), d.fs.Remove(d.Path(lockFile)))
 	}
-	if err := atomicfile.SyncDir(fs, d.parent()); err != nil {
+	if err := atomicfile.SyncDir(d.fs, d.parent()); err != nil {
 		return err
 	}
 	return d.Replace()

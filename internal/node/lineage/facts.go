@@ -38,6 +38,8 @@ type Facts struct {
 	LastWrite time.Time
 	// Clusters are the ids of all lines.
 	Clusters []uint64
+	// Replaced are the ids of the lines that were in service before a restore of the moment.
+	Replaced []uint64
 }
 
 // formatMoment returns a time in a form that Config.RestoreTo accepts, with the precision of the log.

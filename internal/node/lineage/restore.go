@@ -20,26 +20,13 @@ var errIdentity = errors.New("the archive is encrypted: give its private key wit
 // checkRestore returns what speaks against restoring the moment now. If nothing does, the target is known.
 func (w *Watch) checkRestore(ctx context.Context) error {
 	unrest := w.still.observe(w.own.lines, w.cfg.Clock())
-	heads := w.own.lines.Heads()
-	if err := checkOwner(heads, w.cfg.Installation); err != nil {
-		return fmt.Errorf("%w: correct Config.Installation", err)
+	head, served, err := w.chain()
+	if err != nil {
+		return err
 	}
-	for _, line := range w.own.lines {
-		if line.Fault != nil {
-			return fmt.Errorf("the order of the lines is unknown: %w. Run `redoubt restore` on one founder", line.Fault)
-		}
-	}
-	if len(heads) != 1 {
-		return fmt.Errorf("the history forks into the lines %v. Choose one with `redoubt restore --line` on one founder", heads.Clusters())
-	}
-	chain := w.own.lines.Chain(heads[0])
-	served := slices.DeleteFunc(slices.Clone(chain), archive.Outline.NeverServed)
-	if len(served) == 0 {
-		return fmt.Errorf("line %s has no base", heads[0].Cluster)
-	}
-	members := append(archive.Outlines{chain[0], served[0]}.Members(), w.members...)
-	if survivors := w.cfg.Ask.survivors(ctx, w.own.lines, members); len(survivors) > 0 {
-		return fmt.Errorf("%w. Use `redoubt recover` on that node, or stop it", survivorError(survivors[0]))
+	members := append(archive.Outlines{head, served[0]}.Members(), w.members...)
+	if err := w.checkStopped(ctx, members); err != nil {
+		return err
 	}
 	switch {
 	case ctx.Err() != nil: // the members were not heard
@@ -59,6 +46,52 @@ func (w *Watch) checkRestore(ctx context.Context) error {
 	return unrest
 }
 
+// chain returns the line at which the history ends, and the lines of that history that have served, the newest first.
+func (w *Watch) chain() (head archive.Outline, served archive.Outlines, _ error) {
+	heads := w.own.lines.Heads()
+	if err := checkOwner(heads, w.cfg.Installation); err != nil {
+		return head, nil, fmt.Errorf("%w: correct Config.Installation", err)
+	}
+	for _, line := range w.own.lines {
+		if line.Fault != nil {
+			return head, nil, fmt.Errorf("the order of the lines is unknown: %w. Run `redoubt restore` on one founder", line.Fault)
+		}
+	}
+	if len(heads) != 1 {
+		return head, nil, fmt.Errorf("the history forks into the lines %v. Choose one with `redoubt restore --line` on one founder", heads.Clusters())
+	}
+	served = slices.DeleteFunc(w.own.lines.Chain(heads[0]), archive.Outline.NeverServed)
+	if len(served) == 0 {
+		return head, nil, fmt.Errorf("line %s has no base", heads[0].Cluster)
+	}
+	return heads[0], served, nil
+}
+
+// checkStopped returns an error if a node still runs whose data the restore would replace.
+func (w *Watch) checkStopped(ctx context.Context, members []string) error {
+	advice := "Use `redoubt recover` on that node, or stop it"
+	if w.cfg.Over {
+		advice = "Restart that node with the same settings, or stop it"
+	}
+	if survivors := w.cfg.Ask.survivors(ctx, w.own.lines, members); len(survivors) > 0 {
+		return fmt.Errorf("%w. %s", survivorError(survivors[0]), advice)
+	}
+	for _, p := range w.others {
+		if w.cfg.Over && p.unrestored != "" {
+			return fmt.Errorf("shard %d still runs at %s. %s", p.shard, p.unrestored, advice)
+		}
+	}
+	return nil
+}
+
+func (w *Watch) history(ctx context.Context, line archive.ClusterID) (*archive.History, error) {
+	reader, err := archive.OpenReader(ctx, w.own.store, w.cfg.Identities)
+	if err != nil {
+		return nil, err
+	}
+	return reader.History(ctx, line)
+}
+
 // findTarget returns the last state at or before the moment, in the line of the chain that was in service then.
 func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none recovery.Target, _ error) {
 	at := w.cfg.RestoreTo
@@ -69,11 +102,7 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 	if err := w.checkKeys(ctx, line.Cluster); err != nil {
 		return none, err
 	}
-	reader, err := archive.OpenReader(ctx, w.own.store, w.cfg.Identities)
-	if err != nil {
-		return none, err
-	}
-	h, err := reader.History(ctx, line.Cluster)
+	h, err := w.history(ctx, line.Cluster)
 	if err != nil {
 		return none, err
 	}
@@ -117,17 +146,16 @@ func (w *Watch) fail(err error) error {
 	return err
 }
 
-// Restore makes the empty data directory that of the only member of a restored cluster. After a failure or a crash, the
-// directory is either still empty or complete. Look reports a failure until the next attempt is due.
+// Restore makes the data directory that of the only member of a restored cluster. After a failure or a crash, the
+// directory is either unchanged or complete. Look reports a failure until the next attempt is due.
 func (w *Watch) Restore(ctx context.Context) error {
 	if err := w.confirm(ctx); err != nil {
 		return err
 	}
 	w.cfg.Logger.Warn("restoring the cluster from the archive", zap.Stringer("archive", w.own.store),
 		zap.String("moment", formatMoment(w.cfg.RestoreTo)), zap.String("last write", formatMoment(w.facts.LastWrite)))
-	opts := w.cfg.Recovery
 	var restored recovery.Restored
-	err := datadir.Fill(opts.FS, opts.Rand, opts.Root, func(root string) (err error) {
+	err := w.fill(func(root string) (err error) {
 		restored, err = w.build(ctx, root)
 		return err
 	})
@@ -137,6 +165,18 @@ func (w *Watch) Restore(ctx context.Context) error {
 	w.cfg.Logger.Info("restored", zap.Stringer("line", restored.Line), zap.Stringer("state", restored.Moment),
 		zap.Bool("newest", restored.Newest), zap.Errors("bad bases", restored.BadBases))
 	return nil
+}
+
+func (w *Watch) fill(build func(root string) error) error {
+	opts := w.cfg.Recovery
+	if !w.cfg.Over {
+		return datadir.Fill(opts.FS, opts.Rand, opts.Root, build)
+	}
+	setAside, err := datadir.FillOver(opts.FS, opts.Rand, opts.Root, opts.Now(), build)
+	if err == nil && setAside != "" {
+		w.cfg.Logger.Warn("the content of the data directory was set aside", zap.String("path", setAside))
+	}
+	return err
 }
 
 // confirm returns an error unless the moment is restorable according to a new reading.

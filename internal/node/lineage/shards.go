@@ -19,6 +19,8 @@ type part struct {
 	store objectstore.Store
 	lines archive.Outlines
 	lost  bool // no member of the shard answers
+	// unrestored is the address of a member that answers for a line that did not begin with the moment, or "".
+	unrestored string
 }
 
 // readParts returns the archives of all shards that have lines.
@@ -81,7 +83,7 @@ func (w *Watch) hasFounder(addrs []string) bool {
 	return slices.ContainsFunc(addrs, func(addr string) bool { return slices.Contains(w.cfg.Founders, addr) })
 }
 
-// findLostShards sets part.lost of the other shards.
+// findLostShards sets part.lost and part.unrestored of the other shards.
 func (w *Watch) findLostShards(ctx context.Context) {
 	var heads archive.Outlines
 	for _, p := range w.others {
@@ -90,6 +92,12 @@ func (w *Watch) findLostShards(ctx context.Context) {
 	running := w.cfg.Ask(ctx, heads.Members())
 	for i, p := range w.others {
 		w.others[i].lost = !slices.ContainsFunc(running, func(s Sighting) bool { return slices.Contains(p.lines.Clusters(), s.Cluster) })
+		for _, s := range running {
+			isOld := func(line archive.Outline) bool { return line.Cluster == s.Cluster && !records(line, w.cfg.RestoreTo) }
+			if slices.ContainsFunc(p.lines, isOld) {
+				w.others[i].unrestored = s.Addr
+			}
+		}
 	}
 }
 

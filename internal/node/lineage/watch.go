@@ -23,12 +23,13 @@ const (
 	retryMin, retryMax = 5 * time.Second, 10 * time.Minute
 )
 
-// Config describes an empty node.
+// Config describes a node that is empty, or that may restore over its data.
 type Config struct {
 	Location     objectstore.Store // nil: the node has no archive
 	Encrypts     bool              // the node has recipients
 	Installation string
 	RestoreTo    time.Time
+	Over         bool // the restore may replace data, and covers all shards
 	Identities   archive.Identities
 	Recovery     recovery.Options
 
@@ -171,6 +172,7 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 		return f
 	case w.isSpent(w.cfg.RestoreTo):
 		f.Moment = Spent
+		f.Replaced = w.replaced()
 		f.Why += fmt.Sprintf(". %s. The moment %s is spent, because the cluster has served with that setting", advice, chosen)
 		return f
 	}
@@ -205,19 +207,36 @@ func (w *Watch) lastWrite() time.Time {
 // isSpent reports whether a moment was restored before, or was set while the cluster ran. A restore of another shard counts if
 // this shard has outlived it, since all shards usually have the same settings.
 func (w *Watch) isSpent(moment time.Time) bool {
-	spends := func(line archive.Outline) bool { return records(line, moment) && !line.NeverServed() }
 	for _, p := range w.others {
 		for _, line := range p.lines {
 			outlives := func(own archive.Outline) bool { return !own.NeverServed() && own.LastWrite.After(line.Created) }
-			if spends(line) && slices.ContainsFunc(w.own.lines, outlives) {
+			if records(line, moment) && !line.NeverServed() && slices.ContainsFunc(w.own.lines, outlives) {
 				return true
 			}
 		}
 	}
-	wasSet := func(line archive.Outline) bool {
-		return !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment) && !line.NeverServed()
+	return hasSpent(w.own.lines, moment)
+}
+
+// hasSpent reports whether the cluster of any line has served after restoring a moment, or with the moment in its settings.
+func hasSpent(lines archive.Outlines, moment time.Time) bool {
+	return slices.ContainsFunc(lines, func(line archive.Outline) bool {
+		wasSet := !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment)
+		return (wasSet || records(line, moment)) && !line.NeverServed()
+	})
+}
+
+// replaced returns the value of Facts.Replaced.
+func (w *Watch) replaced() (ids []uint64) {
+	for _, line := range w.own.lines {
+		if !records(line, w.cfg.RestoreTo) {
+			continue
+		}
+		for _, earlier := range w.own.lines.Chain(line)[1:] {
+			ids = append(ids, uint64(earlier.Cluster))
+		}
 	}
-	return slices.ContainsFunc(w.own.lines, spends) || slices.ContainsFunc(w.own.lines, wasSet)
+	return ids
 }
 
 // records reports whether a line began with a restore to a moment.

@@ -15,6 +15,9 @@ import "slices"
 // NeedsAnswers reports whether Decide looks at more than the directory and the settings. A sound member asks nobody: its peers
 // refuse it in the handshake if it is stale. Without SelfHeal, opening a bad directory reports the damage.
 func NeedsAnswers(dir Directory, s Settings) bool {
+	if dir.Borrowed || MayGiveUp(dir, s) {
+		return true
+	}
 	switch dir.Condition {
 	case Sound:
 		return dir.Pending != 0
@@ -26,7 +29,12 @@ func NeedsAnswers(dir Directory, s Settings) bool {
 
 // Decide returns what a node with these facts does.
 func Decide(f Facts) Decision {
-	if !NeedsAnswers(f.Dir, f.Settings) {
+	switch {
+	case f.Dir.Borrowed:
+		return wait(Borrowed, nil)
+	case MayGiveUp(f.Dir, f.Settings):
+		return f.restoreOver()
+	case !NeedsAnswers(f.Dir, f.Settings):
 		return Decision{Action: Resume}
 	}
 	witness, rival := f.witnesses()

@@ -6,6 +6,7 @@ type Facts struct {
 	Settings Settings
 	Peers    []Peer // every address that was asked, except the node's own
 	Archive  Archive
+	Fate     Fate // if MayGiveUp holds
 
 	// NewClusterID is the id that a cluster gets if this node is the first to found it.
 	NewClusterID uint64
@@ -25,6 +26,10 @@ type Directory struct {
 	ClusterID, NodeID, Incarnation uint64
 	// Pending is the incarnation under which the node has asked for a place, or 0. It has never voted or stored an entry.
 	Pending uint64
+	// Spent is the value of Settings.Over with which the node has run, or else the moment to which its cluster was restored.
+	Spent int64
+	// Borrowed says that a tool is working on the directory.
+	Borrowed bool
 }
 
 // Condition is what a directory shows by itself. Only the cluster can tell that a directory is stale.
@@ -49,6 +54,8 @@ type Settings struct {
 	SelfHeal  bool
 	Restore   bool // the node was given a moment to restore
 	Impatient bool // the program may open the other nodes only after this one
+	// Over is the moment to restore, in ms since the epoch, if the restore may replace data. Otherwise it is 0.
+	Over int64
 }
 
 // Strict reports whether silence keeps the node from founding a cluster.
@@ -76,6 +83,7 @@ type Peer struct {
 	Branch            uint64   // the last entry that its cluster has from Parent
 	Held              bool     // its cluster was restored, and has yet to serve
 	Differs           bool     // it has other founders, another installation or another moment to restore
+	SameMoment        bool     // it has the same moment to restore
 	Archive           Archive  // its own verdict, if it is Blank
 	Met               []uint64 // the members whose incarnation it has recorded, as it does before any exchange with them
 	View              View     // if it is Running

@@ -19,6 +19,8 @@ type Standing struct {
 	Record *shard.Record
 	Group  uint64   // its cluster id
 	Peers  []string // the addresses at which its members listen for nodes, in order
+	// RestoredTo is the moment to which the group has restored itself, in ms since the epoch. It is 0 until the group could serve.
+	RestoredTo int64 `json:",omitempty"`
 }
 
 // restored reports whether the group was made by a restore or a recovery, and has not been repaired since.

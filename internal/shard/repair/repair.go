@@ -6,6 +6,7 @@
 //	claims.go     which shard has the most recent keys of a slot
 //	reconcile.go  the repaired map, as a pure function of all records
 //	repair.go     the node that leads a repair
+//	restored.go   the repair that follows a restore of all shards by itself
 //	serve.go      what every node does for that node
 //	watch.go      how a shard finds out that it was replaced
 package repair
@@ -44,6 +45,10 @@ type Node interface {
 	Hidden() fsm.Size
 	Measure(slots.Set) (fsm.Size, error)
 	Rand() uint64
+	// RestoredTo returns the value of Standing.RestoredTo.
+	RestoredTo() int64
+	// Leads reports whether the node is the leader of its shard.
+	Leads() bool
 }
 
 // Repairer is the part of one node in repairs. It is safe for concurrent use.
@@ -120,11 +125,14 @@ func (r *Repairer) repair(ctx context.Context, req Request) (*shard.Map, error) 
 	}) {
 		return newest, nil
 	}
-	var parties []*group
+	return r.reconcile(ctx, groupsOf(chosen, groups), req.Lost)
+}
+
+func groupsOf(chosen []Standing, groups []*group) (parties []*group) {
 	for _, s := range chosen {
 		parties = append(parties, groups[slices.IndexFunc(groups, func(g *group) bool { return g.Group == s.Group })])
 	}
-	return r.reconcile(ctx, parties, req.Lost)
+	return parties
 }
 
 // reconcile changes the records of all shards. The home comes first in both rounds, so that it orders concurrent repairs.

@@ -89,7 +89,7 @@ func (r *Repairer) standing() (Standing, error) {
 	if v == nil {
 		return Standing{}, shard.ErrOff
 	}
-	s := Standing{Record: v.Record, Group: r.node.Group()}
+	s := Standing{Record: v.Record, Group: r.node.Group(), RestoredTo: r.node.RestoredTo()}
 	if own := v.Report(v.Self); own != nil {
 		for _, m := range own.Members {
 			s.Peers = append(s.Peers, m.PeerAddr)

@@ -26,6 +26,7 @@ func (r *Repairer) Run(ctx context.Context) {
 	defer listening.Stop()
 	var looks sync.WaitGroup
 	defer looks.Wait()
+	looks.Go(func() { r.completeRestore(ctx) })
 	var busy sync.Map // by address, so that one that does not answer delays no other
 	for {
 		if changed := r.node.Changed(); r.node.View() == nil && !await.Receive(ctx, changed) {

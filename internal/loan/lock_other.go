@@ -1,0 +1,12 @@
+//go:build !unix
+
+package loan
+
+import (
+	"errors"
+	"os"
+)
+
+func lockExclusively(*os.File) error { return errors.ErrUnsupported }
+
+func isLockedExclusively(*os.File) bool { return false }

@@ -1,0 +1,80 @@
+package lineage
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/node/recovery"
+	"redoubt/internal/shard"
+)
+
+// Plan says what a restore of Config.RestoreTo would do once the cluster has stopped.
+type Plan struct {
+	Spent     bool // nothing would be restored
+	Shards    int  // the number of shards whose archives began before the moment
+	LastWrite time.Time
+}
+
+// Foresee checks, while the cluster may still run, that the archives of all shards have the moment and that the keys fit. It
+// replays nothing, and needs only the fields of cfg that describe the archive and the moment.
+func Foresee(ctx context.Context, cfg Config) (Plan, error) {
+	parts, err := NewWatch(cfg).readParts(ctx)
+	if err != nil {
+		return Plan{}, fmt.Errorf("the archive %s cannot be read: %w", cfg.Location, err)
+	}
+	if !slices.ContainsFunc(parts, func(p part) bool { return p.shard == shard.Home }) {
+		return Plan{}, fmt.Errorf("the archive %s has no history", cfg.Location)
+	}
+	var all archive.Outlines
+	for _, p := range parts {
+		all = append(all, p.lines...)
+	}
+	if hasSpent(all, cfg.RestoreTo) {
+		return Plan{Spent: true}, nil
+	}
+	plan := Plan{LastWrite: all.Newest()}
+	for _, p := range parts {
+		if p.shard != shard.Home && p.lines[0].Created.After(cfg.RestoreTo) {
+			continue
+		}
+		w := Watch{cfg: cfg, own: p}
+		if err := w.checkArchive(ctx); err != nil {
+			return Plan{}, fmt.Errorf("%s: %w", p.store, err)
+		}
+		plan.Shards++
+	}
+	return plan, nil
+}
+
+func (w *Watch) checkArchive(ctx context.Context) error {
+	_, served, err := w.chain()
+	if err != nil {
+		return err
+	}
+	target, err := w.findTarget(ctx, served)
+	if err != nil {
+		return err
+	}
+	return w.readSample(ctx, target)
+}
+
+// readSample reads the last entry of the target, since only a download shows whether a private key is the right one.
+func (w *Watch) readSample(ctx context.Context, target recovery.Target) error {
+	h, err := w.history(ctx, target.Line)
+	if err != nil {
+		return err
+	}
+	last := target.Before - 1
+	if h.LogBytes(last, last) == 0 { // the target is a base without the log before it
+		return nil
+	}
+	for _, err := range h.Read(ctx, last, last) {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"slices"
+
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/lineage"
+	"redoubt/internal/node/start"
+)
+
+// overMoment returns the value of start.Settings.Over.
+func (c Config) overMoment() int64 {
+	if !c.RestoreOver || c.RestoreTo.IsZero() {
+		return 0
+	}
+	return c.RestoreTo.UnixMilli()
+}
+
+func (s *starter) mayGiveUp() bool { return start.MayGiveUp(directoryFacts(s.found), s.settings) }
+
+// fate returns the value of start.Facts.Fate.
+func (s *starter) fate() start.Fate {
+	id, h := s.found.Identity, s.history
+	switch {
+	case h.State == lineage.Clean && h.Moment == lineage.Unset: // the home does not count these nodes as a shard
+		return start.Kept
+	case len(h.Clusters) == 0:
+		return start.FateUnknown
+	case h.Moment == lineage.Spent && !slices.Contains(h.Replaced, id.ClusterID):
+		return start.Kept
+	case id.ClusterID == 0, id.Hold != nil, slices.Contains(h.Clusters, id.ClusterID):
+		return start.GivenUp
+	}
+	return start.Unarchived
+}
+
+// adoptRestoredRole gives the node its role in the restored cluster, which the stored id must not determine.
+func (s *starter) adoptRestoredRole(stored datadir.Identity) {
+	switch {
+	case s.given.ID == 0 && s.given.Founder():
+		s.cfg.ID = s.given.founderID()
+		s.cfg.Cluster = s.given.Cluster
+		s.settings.FounderID = s.cfg.ID
+	case len(s.given.Cluster) == 0 && stored.Others && stored.NodeID != 1:
+		// A member needs neither Cluster nor Join for a restart. Each such node would restore a cluster of its own.
+		s.settings.FounderID = 0
+	}
+}
+
+// resume prepares the start on a directory that may have been restored or recovered while the node waited.
+func (s *starter) resume(alone bool) error {
+	if s.mayGiveUp() {
+		s.cfg.Logger.Warn("nothing is restored over this node's data: its cluster has served with that moment, or is newer. " +
+			"To restore, choose another moment")
+	}
+	if err := s.given.reserveFounders(alone); err != nil {
+		return err
+	}
+	cfg, err := s.given.forStart()
+	s.cfg.ID = cfg.ID
+	s.cfg.Cluster = cfg.Cluster
+	return err
+}

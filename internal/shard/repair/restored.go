@@ -1,0 +1,74 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/internal/shard"
+)
+
+// restoreInterval is how often a restored shard checks whether all other shards are restored too.
+const restoreInterval = time.Second
+
+// completeRestore repairs a cluster whose shards have all restored themselves to one moment. Their states agree, so the repair
+// leaves nothing for a person to decide. It returns when the node's shard needs no repair, or when ctx ends.
+func (r *Repairer) completeRestore(ctx context.Context) {
+	logged := ""
+	for range await.Every(ctx, restoreInterval) {
+		own, err := r.standing()
+		switch {
+		case err == nil && !own.restored():
+			return
+		case own.RestoredTo == 0 || !r.node.Leads():
+			continue
+		}
+		err = r.repairRestored(ctx)
+		if err != nil && err.Error() != logged && ctx.Err() == nil {
+			logged = err.Error()
+			r.logger.Info("this shard serves once all shards are restored to its moment, or after SHARD REPAIR", zap.Error(err))
+		}
+	}
+}
+
+func (r *Repairer) repairRestored(ctx context.Context) error {
+	groups, err := r.survey(ctx, nil)
+	if err != nil {
+		return err
+	}
+	chosen, err := choose(standings(groups), nil)
+	if err != nil {
+		return err
+	}
+	if err := checkRestoredTogether(groups[0].Standing, chosen); err != nil {
+		return err
+	}
+	_, err = r.reconcile(ctx, groupsOf(chosen, groups), nil)
+	return err
+}
+
+// checkRestoredTogether returns nil if the shard own may repair the cluster unasked. Concurrent repairs would interrupt each other,
+// so the first shard that still needs the repair leads it.
+func checkRestoredTogether(own Standing, all []Standing) error {
+	var records []*shard.Record
+	for _, s := range all {
+		if s.RestoredTo == 0 || s.RestoredTo != own.RestoredTo {
+			return fmt.Errorf("shard %d has not completed such a restore", s.Record.Self)
+		}
+		records = append(records, s.Record)
+	}
+	holdings := Weigh(records, func(r *shard.Record) bool { return !r.Suspended })
+	if !holdings.Lacking.Empty() {
+		return fmt.Errorf("no shard has the keys of the slots %s", holdings.Lacking)
+	}
+	first := slices.IndexFunc(all, Standing.restored)
+	if first < 0 || all[first].Group != own.Group {
+		return errors.New("another shard leads the repair")
+	}
+	return nil
+}
