@@ -81,6 +81,8 @@ type Config struct {
 	// LeaderPriority says where the leader should be. Leadership moves to the voter with the highest priority among those
 	// that are healthy and up to date. Default: 0, the lowest.
 	LeaderPriority uint32
+	// Machine names the machine on which the node runs, in its status and its metrics. Default: none.
+	Machine string
 
 	// Reads selects the read mode. Default: ReadsLease.
 	Reads Reads
@@ -229,7 +231,7 @@ func (c Config) resolve() node.Config {
 		SentinelAdvertise: c.SentinelAdvertise, SentinelTLSAdvertise: c.SentinelTLSAdvertise,
 		PeerTLS: transport.TLSMode(c.PeerTLS), PeerCerts: c.PeerCerts, Secrets: c.Secrets,
 		JoinTLS: c.JoinTLS, JoinUser: c.JoinUser, JoinPassword: c.JoinPassword,
-		Learner: c.Learner, ReplicaReadOnly: c.ReplicaReadOnly, LeaderPriority: c.LeaderPriority,
+		Learner: c.Learner, ReplicaReadOnly: c.ReplicaReadOnly, LeaderPriority: c.LeaderPriority, Machine: c.Machine,
 		Reads: node.Reads(c.Reads), MaxStaleness: c.MaxStaleness, RequestTimeout: c.RequestTimeout,
 		HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout, MaxClusterVersion: c.MaxClusterVersion,
 		CacheBytes: c.CacheBytes, SnapshotLogBytes: c.SnapshotLogBytes, MinFreeDisk: c.MinFreeDisk, DiskUsage: c.DiskUsage,

@@ -16,6 +16,11 @@ var nodeFamilies = []family{
 	labelled(gauge, "redoubt_node_info", "cluster_id node_id", "Always 1, labelled with the ids of the cluster and of this node.", func(s *sample, to *out) {
 		to.add(1, strconv.FormatUint(s.node.Status.ClusterID, 16), number(s.node.Status.NodeID))
 	}),
+	labelled(gauge, "redoubt_voter_info", "machine", "Always 1, labelled with --machine. Absent on learners, and without that setting.", func(s *sample, to *out) {
+		if status := &s.node.Status; status.Machine != "" && status.Role != "learner" {
+			to.add(1, strings.ToValidUTF8(status.Machine, "?"))
+		}
+	}),
 	single(gauge, "redoubt_uptime_seconds", "Time since the process started.", func(s *sample) float64 { return s.server.Uptime.Seconds() }),
 	single(gauge, "redoubt_cluster_version", "Cluster version in effect.", func(s *sample) uint64 { return uint64(s.node.Status.Version) }),
 	single(gauge, "redoubt_node_version", "Newest cluster version that this build supports.", func(s *sample) uint64 { return uint64(s.node.Status.VersionMax) }),

@@ -94,6 +94,7 @@ type nodeFlags struct {
 	Learner         bool   `group:"cluster" help:"With --join: join as a learner, which receives all writes but never votes or leads, until RAFT PROMOTE."`
 	ReplicaReadOnly string `group:"cluster" help:"Refuse writes with READONLY while this node is a learner: yes or no." default:"no" enum:"yes,no"`
 	LeaderPriority  uint32 `group:"cluster" help:"Leadership moves to the healthy voter with the highest priority." default:"0"`
+	Machine         string `group:"cluster" placeholder:"NAME" help:"Name of the machine on which this node runs. The status and an alert name voters that share a machine."`
 
 	Sharding bool     `group:"cluster" help:"Turn sharding on at the start, if it is off. This cluster becomes the home shard, or with --shard-of, the cluster named there."`
 	ShardOf  []string `group:"cluster" placeholder:"HOST:PORT" help:"Make this empty cluster a shard of the cluster whose nodes have these client addresses: host:port,... It logs in like --join. Ignored once it is a shard."`
@@ -337,7 +338,7 @@ func (s *nodeFlags) config() (redoubt.Config, error) {
 		ClientListen: s.Listen, ClientTLSListen: s.TLSListen,
 		Reads: redoubt.Reads(s.Reads), MaxStaleness: orNone(s.MaxStaleness), RequestTimeout: s.RequestTimeout,
 		HeartbeatInterval: s.HeartbeatInterval, ElectionTimeout: s.ElectionTimeout, MaxClusterVersion: s.MaxClusterVersion,
-		Learner: s.Learner, ReplicaReadOnly: s.ReplicaReadOnly == "yes", LeaderPriority: s.LeaderPriority,
+		Learner: s.Learner, ReplicaReadOnly: s.ReplicaReadOnly == "yes", LeaderPriority: s.LeaderPriority, Machine: s.Machine,
 		MinFreeDisk: int64(orNone(s.MinFreeDisk)), AcceptLoss: s.AcceptLoss, SelfHeal: s.SelfHeal, Installation: s.Installation,
 	}
 	for _, addr := range s.Join {

@@ -71,6 +71,7 @@ type nodeStatus struct {
 	Supports    int64  `json:"cluster_version"` // the newest cluster version that it has announced; 0: none yet
 	Priority    int64  `json:"leader_priority,omitempty"`
 	ReadOnly    bool   `json:"read_only,omitempty"`
+	Machine     string `json:"machine,omitempty"`
 	Corrupt     string `json:"corrupt,omitempty"`
 	Waiting     string `json:"waiting,omitempty"` // what the node waits for before it starts
 	Error       string `json:"error,omitempty"`   // why it did not answer
@@ -261,6 +262,7 @@ func (n *nodeStatus) ask(addr nodeAddr, cluster string, flags *nodeFlags) error 
 	}
 	n.Role, n.Term, n.Index = raft.Text("role"), raft.Number("term"), raft.Number("applied")
 	n.Corrupt = raft.Text("corrupt")
+	n.Machine = raft.Text("machine")
 	n.Priority, n.ReadOnly = raft.Number("leader_priority"), raft.Number("read_only") == 1
 	n.Version = cmp.Or(info.Text("redoubt_build"), info.Text("redoubt_version")) // redoubt_build is more detailed
 	n.Uptime, n.DiskBytes = info.Number("uptime_in_seconds"), info.Number("disk_bytes")
@@ -333,7 +335,7 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 		leader = fmt.Sprintf("led by node %d in term %d", c.Leader, c.Term)
 	}
 	_, err := fmt.Fprintf(w, "cluster %s, version %d, %s\n%s\n%s%s%s%s", c.Cluster, c.Version, leader, t.Render(),
-		c.Archive.lines(), c.Following.lines(), c.remarks(), shardLines(c.Sharding))
+		c.Archive.lines(), c.Following.lines(), c.remarks()+c.machineLines(), shardLines(c.Sharding))
 	return err
 }
 

@@ -25,3 +25,14 @@ func TestAddressesOfMember(t *testing.T) {
 		}
 	}
 }
+
+func TestVotersThatShareAMachine(t *testing.T) {
+	c := clusterStatus{Nodes: []nodeStatus{
+		{ID: 1, Role: "leader", Machine: "a"}, {ID: 2, Role: "follower", Machine: "b"}, {ID: 3, Role: "follower", Machine: "a"},
+		{ID: 4, Role: "learner", Machine: "b"}, {ID: 5, Role: "follower"}, {ID: 6, Role: "follower"},
+	}}
+	const want = "the voters 1 and 3 share the machine \"a\", and fail together\n"
+	if got := c.machineLines(); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

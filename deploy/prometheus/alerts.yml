@@ -32,6 +32,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} waits to start"
+      - alert: RedoubtVotersShareMachine
+        expr: redoubt_voter_info and on (job, machine) count by (job, machine) (redoubt_voter_info) > 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} shares the machine {{ $labels.machine }} with another voter"
       - alert: RedoubtPeerLost
         expr: redoubt_peer_active == 0
         for: 1m

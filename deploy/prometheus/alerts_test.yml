@@ -103,6 +103,30 @@ tests:
           - exp_labels: {severity: critical, job: redoubt, instance: n1}
             exp_annotations:
               summary: "n1 waits to start"
+  - name: RedoubtVotersShareMachine
+    interval: 15s
+    input_series:
+      - series: 'redoubt_voter_info{job="redoubt", instance="n1", machine="a"}'
+        values: '1x12'
+      - series: 'redoubt_voter_info{job="redoubt", instance="n2", machine="b"}'
+        values: '1x12'
+      - series: 'redoubt_voter_info{job="redoubt", instance="n3", machine="a"}'
+        values: '1x12'
+      - series: 'redoubt_voter_info{job="redoubt-shard2", instance="n1", machine="b"}'
+        values: '1x12'
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: RedoubtVotersShareMachine
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: RedoubtVotersShareMachine
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt, instance: n1, machine: a}
+            exp_annotations:
+              summary: "n1 shares the machine a with another voter"
+          - exp_labels: {severity: warning, job: redoubt, instance: n3, machine: a}
+            exp_annotations:
+              summary: "n3 shares the machine a with another voter"
   - name: RedoubtPeerLost
     interval: 15s
     input_series:

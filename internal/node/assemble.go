@@ -232,7 +232,7 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 			return backup.Header{ID: p.rand() | 1, ClusterID: n.id.ClusterID, NodeID: n.id.NodeID, Time: g.TimeOfDay().UTC()}
 		}})
 	n.reporter = &reporter{archive: n.archiver.Status, id: n.id, group: g, state: state, space: space, catchUp: n.catchUp, versions: n.versions, leading: n.Leading,
-		heartbeat: cfg.HeartbeatInterval, refusesWrites: n.refusesWrites, awaited: n.hold.Awaited}
+		heartbeat: cfg.HeartbeatInterval, refusesWrites: n.refusesWrites, awaited: n.hold.Awaited, machine: cfg.Machine}
 	late, _ := cfg.RaftListener.(*lateListener)
 	n.raft = &raftCommand{group: g, reporter: n.reporter, backups: n.backups, scrubber: scrub, reads: cfg.Reads, timeout: cfg.RequestTimeout, shards: n.Shards(),
 		members: &memberCommands{group: g, gate: join.NewGate(cfg.Secrets, p.clock), late: late, link: n.link, timeout: cfg.RequestTimeout}}

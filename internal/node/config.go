@@ -53,6 +53,7 @@ type Config struct {
 	JoinUser, JoinPassword string
 
 	Learner, ReplicaReadOnly bool
+	Machine                  string
 	LeaderPriority           uint32
 
 	Reads                              Reads

@@ -95,6 +95,7 @@ func (c *raftCommand) status() resp.Reply {
 	num("free_disk", s.FreeDisk)
 	num("leader_priority", uint64(s.LeaderPriority))
 	num("read_only", uint64(boolInt(s.ReadOnly)))
+	text("machine", s.Machine)
 	return resp.NewMap(m)
 }
 

@@ -45,6 +45,7 @@ type reporter struct {
 	leading   func() bool
 	archive   func() nodeinfo.Archive
 	heartbeat time.Duration
+	machine   string
 
 	refusesWrites func() bool
 	awaited       func() string
@@ -60,7 +61,7 @@ func (r *reporter) status(timeout time.Duration) (s nodeinfo.Status, hasProgress
 func (r *reporter) localStatus() nodeinfo.Status {
 	g := r.group.Status()
 	s := nodeinfo.Status{
-		ClusterID: r.id.ClusterID, NodeID: r.id.NodeID, Incarnation: r.id.Incarnation,
+		ClusterID: r.id.ClusterID, NodeID: r.id.NodeID, Incarnation: r.id.Incarnation, Machine: r.machine,
 		Version: r.state.Version(), VersionMax: raftnode.VersionMax, Role: g.Role, Term: g.Term, Leader: g.Leader,
 		Commit: g.Commit, Applied: g.Applied, FirstIndex: g.FirstIndex, LastIndex: g.LastIndex,
 		SnapshotIndex: g.Snapshot.Index, LogBytes: g.LogBytes, SnapshotInProgress: g.MakingSnapshot,

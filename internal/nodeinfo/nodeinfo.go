@@ -97,6 +97,7 @@ type Status struct {
 	Term, Leader     uint64
 	LeaderClientAddr string
 	LeaderPriority   uint32 // of this node
+	Machine          string // the name of this node's machine, or ""
 	ReadOnly         bool   // this node is a learner that refuses writes
 
 	Commit, Applied, AppliedTerm         uint64
