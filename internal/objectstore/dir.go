@@ -32,10 +32,15 @@ func (d Dir) path(name string) string { return filepath.Join(string(d), filepath
 
 // Put is part of Store.
 func (d Dir) Put(ctx context.Context, name string, r io.Reader, _ int64) error {
-	err := makeDir(filepath.Dir(d.path(name)))
-	if err == nil {
-		err = atomicfile.Write(d.path(name), 0o600, contextReader{ctx, r})
-	}
+	file := d.path(name)
+	source := &lentReader{ctx: ctx, r: r}
+	defer source.reclaim()
+	err := fileChange(ctx, file, func() error {
+		if err := makeDir(filepath.Dir(file)); err != nil {
+			return err
+		}
+		return atomicfile.Write(file, 0o600, source)
+	})
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
@@ -56,33 +61,22 @@ func makeDir(dir string) error {
 	return atomicfile.SyncDir(vfs.Default, filepath.Dir(dir))
 }
 
-// contextReader is a reader that fails when its context has ended.
-type contextReader struct {
-	ctx context.Context
-	r   io.Reader
-}
-
-func (c contextReader) Read(b []byte) (int, error) {
-	if err := c.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return c.r.Read(b)
-}
-
 // Get is part of Store.
 func (d Dir) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
-	f, err := os.Open(d.path(name))
+	file := d.path(name)
+	f, err := fileCall(ctx, file, func() (*os.File, error) { return os.Open(file) })
 	if err != nil {
 		return nil, 0, err
 	}
-	info, err := f.Stat()
+	info, err := fileCall(ctx, file, f.Stat)
+	if err == nil && info.IsDir() {
+		err = missingError{fmt.Errorf("%s is a directory", file)}
+	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
 	}
-	return struct {
-		io.Reader
-		io.Closer
-	}{contextReader{ctx, f}, f}, info.Size(), nil
+	const readBytes = 256 << 10
+	return &fileReader{ctx: ctx, file: f, buffer: make([]byte, min(info.Size()+1, readBytes))}, info.Size(), nil
 }
 
 // List is part of Store.
@@ -103,7 +97,7 @@ func (d Dir) List(ctx context.Context, prefix, after string) iter.Seq2[Object, e
 // walk visits the files whose names begin with prefix and sort after the name after, in order.
 func (d Dir) walk(ctx context.Context, prefix, after string, visit func(name string, info fs.FileInfo) error) error {
 	dir, _ := path.Split(prefix)
-	names, err := d.readDir(dir)
+	names, err := fileCall(ctx, d.path(dir), func() ([]string, error) { return d.readDir(dir) })
 	if err != nil {
 		return err
 	}
@@ -117,7 +111,7 @@ func (d Dir) walk(ctx context.Context, prefix, after string, visit func(name str
 			err = d.walk(ctx, name, after, visit)
 		default:
 			var info fs.FileInfo
-			if info, err = os.Stat(d.path(name)); err == nil {
+			if info, err = statFile(ctx, d.path(name)); err == nil {
 				err = visit(name, info)
 			}
 		}
@@ -145,7 +139,11 @@ func (d Dir) readDir(dir string) ([]string, error) {
 }
 
 // Delete is part of Store. It also removes the object's directory if that becomes empty.
-func (d Dir) Delete(_ context.Context, name string) error {
+func (d Dir) Delete(ctx context.Context, name string) error {
+	return fileChange(ctx, d.path(name), func() error { return d.remove(name) })
+}
+
+func (d Dir) remove(name string) error {
 	file := d.path(name)
 	err := os.Remove(file)
 	if err == nil {
@@ -165,7 +163,7 @@ func (d Dir) Delete(_ context.Context, name string) error {
 func (d Dir) Sweep(ctx context.Context, name string) error {
 	return d.walk(ctx, name, "", func(file string, info fs.FileInfo) error {
 		if object, _, is := strings.Cut(file, incomplete); is && covers(name, object) && time.Since(info.ModTime()) > leftoverAge {
-			return os.Remove(d.path(file))
+			return fileChange(ctx, d.path(file), func() error { return os.Remove(d.path(file)) })
 		}
 		return nil
 	})

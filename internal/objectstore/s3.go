@@ -1,14 +1,12 @@
 package objectstore
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"iter"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -26,12 +24,8 @@ const s3Scheme = "s3://"
 // IsS3 reports whether a location is in S3-compatible storage.
 func IsS3(location string) bool { return strings.HasPrefix(location, s3Scheme) }
 
-const (
-	uploadPart  = 16 << 20 // bytes of a part of an object, which is held in memory
-	uploadParts = 10000    // the maximum number of parts that S3 accepts
-	// uploadMark is the metadata key that holds the random id of the upload that created an object.
-	uploadMark = "Redoubt-Upload"
-)
+// amazonHost is the endpoint that stands for all regions of Amazon.
+const amazonHost = "s3.amazonaws.com"
 
 // S3Options select the service. The access keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from the variables
 // of MinIO, or from the files and services that the tools of AWS use.
@@ -45,6 +39,8 @@ type s3Store struct {
 	bucket, prefix string
 	host           string
 	options        minio.Options
+	keys           keyChain
+	versioning     versioning
 	connected      atomic.Pointer[minio.Client]
 }
 
@@ -53,7 +49,7 @@ func NewS3(bucket, prefix string, o S3Options) (Store, error) {
 	if err := s3utils.CheckValidBucketName(bucket); err != nil {
 		return nil, fmt.Errorf("%s%s: %w", s3Scheme, bucket, err)
 	}
-	endpoint, err := url.Parse(cmp.Or(o.Endpoint, "https://s3.amazonaws.com"))
+	endpoint, err := url.Parse(cmp.Or(o.Endpoint, "https://"+amazonHost))
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
 		return nil, fmt.Errorf("--s3-endpoint: %q is not of the form https://host", o.Endpoint)
 	}
@@ -61,15 +57,18 @@ func NewS3(bucket, prefix string, o S3Options) (Store, error) {
 		prefix += "/"
 	}
 	s := &s3Store{bucket: bucket, prefix: prefix, host: endpoint.Host}
-	s.options = minio.Options{Secure: endpoint.Scheme == "https", Region: o.Region,
-		Creds: credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.EnvMinio{},
-			&credentials.FileAWSCredentials{}, &credentials.IAM{}})}
-	if s.options.Transport, err = newTransport(s.options.Secure); err != nil {
+	s.options = minio.Options{Secure: endpoint.Scheme == "https", Region: o.Region, Creds: credentials.New(&s.keys)}
+	network, err := newTransport(s.options.Secure)
+	if err != nil {
 		return nil, err
 	}
+	s.keys.client = &http.Client{Transport: network}
+	adapted := &adapter{keys: s.options.Creds, versioning: &s.versioning, next: network}
 	if path := strings.Trim(endpoint.Path, "/"); path != "" {
-		useBasePath(&s.options, "/"+path)
+		adapted.basePath = "/" + path
+		s.options.BucketLookup = minio.BucketLookupPath
 	}
+	s.options.Transport = adapted
 	return s, nil
 }
 
@@ -80,13 +79,11 @@ func (s *s3Store) client(ctx context.Context) (*minio.Client, error) {
 	if c := s.connected.Load(); c != nil {
 		return c, nil
 	}
-	options := s.options
-	c, err := minio.New(s.host, &options)
+	c, err := s.newClient(s.options.Region)
 	// AWS_REGION is where programs run. The bucket may be elsewhere.
-	if fallback := os.Getenv("AWS_REGION"); err == nil && options.Region == "" && fallback != "" {
+	if fallback := os.Getenv("AWS_REGION"); err == nil && s.options.Region == "" && fallback != "" {
 		if _, err = c.GetBucketLocation(ctx, s.bucket); minio.ToErrorResponse(err).StatusCode != 0 { // the service does not tell
-			options.Region = fallback
-			c, err = minio.New(s.host, &options)
+			c, err = s.newClient(fallback)
 		}
 	}
 	if err != nil {
@@ -96,44 +93,16 @@ func (s *s3Store) client(ctx context.Context) (*minio.Client, error) {
 	return c, nil
 }
 
-// Put is part of Store. An object that is smaller than a part takes one request.
-func (s *s3Store) Put(ctx context.Context, name string, r io.Reader, size int64) error {
-	c, err := s.client(ctx)
+func (s *s3Store) newClient(region string) (*minio.Client, error) {
+	options := s.options
+	options.Region = region
+	c, err := minio.New(s.host, &options)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	// Each request has an MD5 sum, because not every service supports streaming signatures.
-	options := minio.PutObjectOptions{ContentType: "application/octet-stream", SendContentMd5: true, DisableContentSha256: true}
-	if size < uploadPart {
-		head := bytes.NewBuffer(make([]byte, 0, max(size, 0)+bytes.MinRead))
-		if _, err := head.ReadFrom(io.LimitReader(r, uploadPart)); err != nil {
-			return err
-		}
-		if head.Len() < uploadPart {
-			_, err := c.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(head.Bytes()), int64(head.Len()), options)
-			return err
-		}
-		r = io.MultiReader(head, r)
-	}
-	options.PartSize = uint64(max(uploadPart, size/(uploadParts/2)))
-	return s.putLarge(ctx, c, s.prefix+name, r, options)
-}
-
-// putLarge uploads an object in parts.
-func (s *s3Store) putLarge(ctx context.Context, c *minio.Client, key string, r io.Reader, options minio.PutObjectOptions) error {
-	if s3utils.IsGoogleEndpoint(*c.EndpointURL()) {
-		options.SendContentMd5 = false // the client sends the object in one piece, so no sum is known in advance
-	}
-	mark := rand.Text()
-	options.UserMetadata = map[string]string{uploadMark: mark}
-	// With the size -1, the end of r completes the object, and an error of r discards it.
-	_, err := c.PutObject(ctx, s.bucket, key, r, -1, options)
-	if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // perhaps it was completed, and the answer was lost
-		if info, statErr := c.StatObject(ctx, s.bucket, key, minio.StatObjectOptions{}); statErr == nil && info.UserMetadata[uploadMark] == mark {
-			return nil
-		}
-	}
-	return err
+	// The client would replace a regional endpoint by its dual-stack name, which a private network may not route.
+	c.SetS3EnableDualstack(s.host == amazonHost || strings.Contains(s.host, ".dualstack."))
+	return c, nil
 }
 
 // Sweep is part of Store. The parts of killed uploads are billed as storage. One call looks at up to 1,000 uploads. Sweep
@@ -141,7 +110,7 @@ func (s *s3Store) putLarge(ctx context.Context, c *minio.Client, key string, r i
 func (s *s3Store) Sweep(ctx context.Context, name string) error {
 	c, err := s.client(ctx)
 	if err != nil {
-		return err
+		return s.explain(ctx, err)
 	}
 	core := minio.Core{Client: c}
 	found, err := core.ListMultipartUploads(ctx, s.bucket, s.prefix+name, "", "", "", 0)
@@ -150,17 +119,17 @@ func (s *s3Store) Sweep(ctx context.Context, name string) error {
 			err = cmp.Or(err, core.AbortMultipartUpload(ctx, s.bucket, upload.Key, upload.UploadID))
 		}
 	}
-	if minio.ToErrorResponse(err).StatusCode != 0 {
-		return nil
+	if err != nil && minio.ToErrorResponse(err).StatusCode == 0 {
+		return s.explain(ctx, err)
 	}
-	return err
+	return s.versioning.retained()
 }
 
 // Get is part of Store.
 func (s *s3Store) Get(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	c, err := s.client(ctx)
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, s.explain(ctx, err)
 	}
 	d := &download{ctx: ctx, core: minio.Core{Client: c}, bucket: s.bucket, key: s.prefix + name}
 	err = d.begin()
@@ -169,7 +138,12 @@ func (s *s3Store) Get(ctx context.Context, name string) (io.ReadCloser, int64, e
 		err = missingError{err}
 	}
 	if err != nil {
-		return nil, 0, err
+		return nil, 0, s.explain(ctx, err)
+	}
+	// SeaweedFS answers for a prefix as for an empty object.
+	if d.size == 0 && s.isUnlisted(ctx, name) {
+		_ = d.Close() // there is nothing to read
+		return nil, 0, missingError{errors.New("the key is a prefix, and no object")}
 	}
 	return d, d.size, nil
 }
@@ -180,47 +154,4 @@ func (s *s3Store) isUnlisted(ctx context.Context, name string) bool {
 		return err == nil && o.Name != name
 	}
 	return true
-}
-
-// List is part of Store.
-func (s *s3Store) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
-	return func(yield func(Object, error) bool) {
-		c, err := s.client(ctx)
-		if err != nil {
-			yield(Object{}, err)
-			return
-		}
-		options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true, FetchOwner: new(false)}
-		if after != "" {
-			options.StartAfter = s.prefix + after
-		}
-		previous := ""
-		for o := range c.ListObjectsIter(ctx, s.bucket, options) {
-			if o.Err == nil && o.Key <= previous {
-				o.Err = errors.New("the storage does not list objects in the order of their names: a directory bucket can't be used")
-			}
-			if o.Err != nil {
-				yield(Object{}, o.Err)
-				return
-			}
-			if previous = o.Key; o.Key > options.StartAfter && !yield(Object{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size}, nil) {
-				return
-			}
-		}
-		if err := ctx.Err(); err != nil { // the client ends such a listing as if it were complete
-			yield(Object{}, err)
-		}
-	}
-}
-
-// Delete is part of Store.
-func (s *s3Store) Delete(ctx context.Context, name string) error {
-	c, err := s.client(ctx)
-	if err == nil {
-		err = c.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
-	}
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey { // Amazon reports success, but not every service does
-		return nil
-	}
-	return err
 }

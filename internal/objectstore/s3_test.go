@@ -1,110 +1,216 @@
 package objectstore
 
 import (
+	"cmp"
+	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
-	"github.com/minio/minio-go/v7/pkg/signer"
+
+	"redoubt/test/s3model"
 )
 
-// accepting is a storage in this process that takes every object.
-type accepting struct{ got string }
-
-func (a *accepting) RoundTrip(r *http.Request) (*http.Response, error) {
-	body, err := io.ReadAll(r.Body)
-	a.got = r.Method + " " + string(body)
-	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Etag": {`"1"`}}, Body: http.NoBody, Request: r}, err
-}
-
-// TestPutToGoogle: Google's storage takes an object of unknown length in one piece.
-func TestPutToGoogle(t *testing.T) {
-	storage := &accepting{}
-	client, err := minio.New("storage.googleapis.com", &minio.Options{Secure: true, Region: "auto", Transport: storage,
-		Creds: credentials.NewStaticV4("key", "secret", "")})
+func openS3(t *testing.T, endpoint string) subject {
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", s3model.SecretKey)
+	store, err := NewS3(s3model.Bucket, "prefix", S3Options{Endpoint: endpoint, Region: "eu-west-1"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &s3Store{bucket: "bucket"}
-	s.connected.Store(client)
-	err = s.Put(t.Context(), "key", io.MultiReader(strings.NewReader("back"), strings.NewReader("up")), uploadPart)
-	if err != nil || storage.got != "PUT backup" {
-		t.Errorf("%v, the storage got %q", err, storage.got)
-	}
+	return subject{T: t, store: store}
 }
 
-// denying is a storage that denies all objects. It lists the given key, if there is one.
-type denying string
+func startModel(t *testing.T, b s3model.Behaviour) (subject, *s3model.Server) {
+	model := s3model.New(b)
+	s := openS3(t, model.Listen(t))
+	s.behaviour = b
+	return s, model
+}
 
-func (d denying) RoundTrip(r *http.Request) (*http.Response, error) {
+// inProcess is a transport that calls a handler, and opens no connection.
+type inProcess http.HandlerFunc
+
+func (handle inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Body = cmp.Or[io.ReadCloser](r.Body, http.NoBody)
 	w := httptest.NewRecorder()
-	if d != "" && r.URL.Query().Has("list-type") {
-		fmt.Fprintf(w, "<ListBucketResult><Contents><Key>%s</Key></Contents></ListBucketResult>", d)
-	} else {
-		w.WriteHeader(http.StatusForbidden)
-	}
-	response := w.Result()
-	response.Request = r
-	return response, nil
+	handle(w, r)
+	reply := w.Result()
+	reply.Request = r
+	return reply, r.Context().Err()
 }
 
-// TestDeniedObject: an object that is denied counts as missing only if a listing lacks it.
-func TestDeniedObject(t *testing.T) {
-	for storage, missing := range map[denying]bool{"": false, "prefix/key": false, "prefix/key2": true} {
-		client, err := minio.New("127.0.0.1:1", &minio.Options{Region: "there", Transport: storage, Creds: credentials.NewStaticV4("key", "secret", "")})
-		if err != nil {
-			t.Fatal(err)
+// openInProcess returns a store whose requests all go to a handler, whatever its endpoint is.
+func openInProcess(t *testing.T, endpoint string, handle inProcess) subject {
+	s := openS3(t, endpoint)
+	options := &s.store.(*s3Store).options
+	options.Transport.(*adapter).next = handle
+	options.BucketLookup = minio.BucketLookupPath
+	return s
+}
+
+const anyEndpoint = "http://store.invalid"
+
+func TestDeletionMakesRoom(t *testing.T) {
+	for name, behaviour := range s3model.Behaviours {
+		if behaviour.NoDelete {
+			continue
 		}
-		s := &s3Store{bucket: "bucket", prefix: "prefix/"}
-		s.connected.Store(client)
-		if _, _, err := s.Get(t.Context(), "key"); err == nil || errors.Is(err, fs.ErrNotExist) != missing {
-			t.Errorf("with the listing %q: %v", storage, err)
-		}
-	}
-}
-
-// signedPath is a storage that checks signatures.
-type signedPath struct {
-	t   *testing.T
-	url string
-}
-
-func (s *signedPath) RoundTrip(r *http.Request) (*http.Response, error) {
-	s.url = r.URL.String()
-	for { // the signature has the second at which it was made
-		again := signer.SignV4(*r.Clone(r.Context()), "key", "secret", "", "there")
-		if again.Header.Get("X-Amz-Date") == r.Header.Get("X-Amz-Date") {
-			if got, want := r.Header.Get("Authorization"), again.Header.Get("Authorization"); got != want {
-				s.t.Errorf("signed %q, want %q", got, want)
+		t.Run(name, func(t *testing.T) {
+			s, model := startModel(t, behaviour)
+			s.create("first", "first", "second", "second")
+			model.SetQuota(model.Usage().Bytes)
+			s.want(s.put("new", "new"), ErrFull)
+			s.delete("first", "second", "never")
+			if behaviour.RetainsVersions() {
+				s.want(s.put("new", "new"), ErrFull)
+			} else if left := model.Usage(); left != (s3model.Usage{}) {
+				t.Errorf("the bucket still holds %+v", left)
 			}
-			break
-		}
-		r = signer.SignV4(*r.Clone(r.Context()), "key", "secret", "", regionOf(r.Header.Get("Authorization")))
+		})
 	}
-	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Etag": {`"1"`}}, Body: http.NoBody, Request: r}, nil
 }
 
-// TestBasePath: requests to a storage below a path have that path, and are signed with it.
-func TestBasePath(t *testing.T) {
-	storage := &signedPath{t: t}
-	options := minio.Options{Secure: true, Region: "there", Creds: credentials.NewStaticV4("key", "secret", "")}
-	useBasePath(&options, "/storage/v1/s3")
-	options.Transport.(*basePath).next = storage
-	client, err := minio.New("store.example", &options)
-	if err != nil {
-		t.Fatal(err)
+func TestFailedUploadLeavesNoParts(t *testing.T) {
+	s, model := startModel(t, s3model.Behaviour{})
+	s.want(s.store.Put(t.Context(), "a", brokenAfter(uploadPart), uploadPart), io.ErrUnexpectedEOF)
+	model.SetQuota(1)
+	s.want(s.put("a", strings.Repeat("x", uploadPart)), ErrFull)
+	if left := model.Usage(); left != (s3model.Usage{}) {
+		t.Errorf("the bucket holds %+v", left)
 	}
-	if _, err := client.PutObject(t.Context(), "bucket", "a key", strings.NewReader("x"), 1, minio.PutObjectOptions{DisableContentSha256: true}); err != nil {
-		t.Fatal(err)
+}
+
+func TestInterruptedDeleteRevivesNoVersion(t *testing.T) {
+	model := s3model.New(s3model.Behaviour{Versioned: true})
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	s := openInProcess(t, anyEndpoint, func(w http.ResponseWriter, r *http.Request) {
+		model.ServeHTTP(w, r)
+		if r.Method == http.MethodDelete && strings.HasSuffix(r.URL.Path, "/old") {
+			interrupt()
+		}
+	})
+	s.delete("other") // shows that the bucket is versioned
+	s.create("old")
+	s.want(s.put("old", "newer"), nil)
+	s.want(s.store.Delete(ctx, "old"), context.Canceled)
+	s.wantContent("old", "newer")
+}
+
+func TestGrantedRightEndsWarning(t *testing.T) {
+	model := s3model.New(s3model.Behaviour{Versioned: true})
+	granted := false
+	s := openInProcess(t, anyEndpoint, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("versionId") && !granted {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		model.ServeHTTP(w, r)
+	})
+	s.create("a", "b")
+	s.delete("a")
+	s.want(s.store.Sweep(t.Context(), ""), ErrRetained)
+	granted = true
+	s.delete("b")
+	s.want(s.store.Sweep(t.Context(), ""), nil)
+}
+
+func TestColdClasses(t *testing.T) {
+	s, model := startModel(t, s3model.Behaviour{})
+	s.create("table")
+	for class, want := range map[string]error{"GLACIER": ErrCold, "DEEP_ARCHIVE": ErrCold, "GLACIER_IR": nil, "STANDARD_IA": nil} {
+		model.SetClass("table", class)
+		s.want(s.getError("table"), want)
+		if o, err := first(t.Context(), s.store, ""); err != nil || o.Cold != (want != nil) {
+			t.Errorf("%s is listed as %+v, %v", class, o, err)
+		}
 	}
-	if want := "https://store.example/storage/v1/s3/bucket/a%20key"; storage.url != want {
-		t.Errorf("asked %s, want %s", storage.url, want)
+}
+
+func TestOnlyListingsCountAsEmpty(t *testing.T) {
+	s, model := startModel(t, s3model.Behaviour{})
+	const endless = "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>1</NextContinuationToken></ListBucketResult>"
+	for _, body := range []string{"<Error><Code>AccessDenied</Code></Error>", "<html>Please log in</html>", "<ListBucketResult>", " ", endless} {
+		model.SetListingBody(body)
+		if _, err := first(t.Context(), s.store, ""); err == nil {
+			t.Errorf("%q counts as a listing", body)
+		}
+	}
+	model.SetListingBody(`<?xml version="1.0"?><ListBucketResult><Contents><Key>prefix/folder/</Key></Contents></ListBucketResult>`)
+	s.wantListing("", "")
+}
+
+func TestEmptyPagesAreProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		model := s3model.New(s3model.Behaviour{Versioned: true, Locked: true})
+		delay := requestTimeout / 2
+		s := openInProcess(t, anyEndpoint, func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(delay)
+			model.ServeHTTP(w, r)
+		})
+		names := numbered(21)
+		s.create(names...)
+		s.delete(names[:20]...)
+		s.store = Timed(s.store)
+		s.wantListing("", "", names[20])
+		delay = 2 * requestTimeout
+		_, err := first(t.Context(), s.store, "")
+		s.want(err, context.DeadlineExceeded)
+	})
+}
+
+// TestPutToGoogle checks that a large object is sent with checksums, which the model demands, and that a part is retried.
+func TestPutToGoogle(t *testing.T) {
+	model := s3model.New(s3model.Behaviour{})
+	failed := false
+	s := openInProcess(t, "https://storage.googleapis.com", func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut && !failed {
+			failed = true
+			_, _ = io.Copy(io.Discard, r.Body)
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		model.ServeHTTP(w, r)
+	})
+	content := strings.Repeat("x", uploadPart)
+	s.want(s.put("large", content), nil)
+	s.wantContent("large", content)
+}
+
+func TestNamedEndpointIsKept(t *testing.T) {
+	const regional, dualStack = "s3.eu-west-1.amazonaws.com", "s3.dualstack.eu-west-1.amazonaws.com"
+	for host, want := range map[string]string{regional: regional, dualStack: dualStack, amazonHost: dualStack} {
+		got := ""
+		openInProcess(t, "https://"+host, func(_ http.ResponseWriter, r *http.Request) { got = r.URL.Host }).create("a")
+		if got != want {
+			t.Errorf("a request for %s goes to %s", host, got)
+		}
+	}
+}
+
+// TestDeniedObject checks that a denied object does not count as missing if it is listed, or if listings are denied too.
+func TestDeniedObject(t *testing.T) {
+	for _, mayList := range []bool{true, false} {
+		model := s3model.New(s3model.Behaviour{})
+		s := openInProcess(t, anyEndpoint, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut || mayList && r.URL.Query().Has("list-type") {
+				model.ServeHTTP(w, r)
+				return
+			}
+			w.WriteHeader(http.StatusForbidden)
+		})
+		s.create("key")
+		if err := s.getError("key"); err == nil || errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("mayList=%t: %v", mayList, err)
+		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -28,11 +27,6 @@ type download struct {
 	at, size    int64
 	body        io.ReadCloser // nil: not connected
 }
-
-// missingError is the error of the service for an object that does not exist.
-type missingError struct{ error }
-
-func (missingError) Is(target error) bool { return target == fs.ErrNotExist }
 
 // begin sends the first request.
 func (d *download) begin() error {

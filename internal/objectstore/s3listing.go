@@ -2,36 +2,87 @@ package objectstore
 
 import (
 	"bytes"
+	"context"
 	"encoding/xml"
+	"errors"
 	"io"
+	"iter"
 	"net/http"
 	"strings"
+
+	"github.com/minio/minio-go/v7"
 )
 
-// checkedListings turns a reply with status 200 that is no listing into an error reply. The MinIO client takes any XML
-// document for an empty listing, including an error of the service and the page of a proxy.
-type checkedListings struct{ next http.RoundTripper }
-
-// RoundTrip is part of http.RoundTripper.
-func (c checkedListings) RoundTrip(r *http.Request) (*http.Response, error) {
-	reply, err := c.next.RoundTrip(r)
-	if err != nil || reply.StatusCode != http.StatusOK || !r.URL.Query().Has("list-type") {
-		return reply, err
+// List is part of Store.
+func (s *s3Store) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		err := s.list(ctx, prefix, after, func(o Object) bool { return yield(o, nil) })
+		if err != nil {
+			yield(Object{}, s.explain(ctx, err))
+		}
 	}
+}
+
+// list visits objects until visit returns false.
+func (s *s3Store) list(ctx context.Context, prefix, after string, visit func(Object) bool) error {
+	c, err := s.client(ctx)
+	if err != nil {
+		return err
+	}
+	options := minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true, FetchOwner: new(false)}
+	if after != "" {
+		options.StartAfter = s.prefix + after
+	}
+	previous := ""
+	for o := range c.ListObjectsIter(ctx, s.bucket, options) {
+		switch {
+		case o.Err != nil:
+			return o.Err
+		case strings.HasSuffix(o.Key, "/"): // a folder, as consoles and file gateways make them
+			continue
+		case o.Key <= previous:
+			return errors.New("the storage does not list objects in the order of their names: a directory bucket can't be used")
+		}
+		previous = o.Key
+		if o.Key <= options.StartAfter {
+			continue
+		}
+		if !visit(Object{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Cold: isCold(o.StorageClass)}) {
+			return nil
+		}
+	}
+	return ctx.Err() // the client ends an interrupted listing as if it were complete
+}
+
+// isCold reports whether a storage class needs a thaw. GLACIER_IR and the cold classes of Google do not.
+func isCold(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
+
+// checkPage turns a reply with status 200 into an error reply, unless it advances a listing. The MinIO client takes any XML
+// document for an empty listing, including an error of the service and the page of a proxy.
+func checkPage(r *http.Request, reply *http.Response) error {
 	page, err := io.ReadAll(reply.Body)
 	_ = reply.Body.Close() // the page is complete, or err says why it is not
 	if err != nil {
-		return nil, err
+		return err
 	}
-	// Services differ in the rest of the name.
-	if root := rootElement(page); !strings.HasPrefix(root, "ListBucket") && !strings.HasPrefix(root, "ListObjects") {
+	root := rootElement(page)
+	isListing := strings.HasPrefix(root, "ListBucket") || strings.HasPrefix(root, "ListObjects") // services differ in the rest
+	switch {
+	case root == "Error":
 		reply.StatusCode = http.StatusFailedDependency
-		if root != "Error" {
-			page = []byte("<Error><Code>NoListing</Code><Message>the reply of the storage is no listing</Message></Error>")
-		}
+	case !isListing || leadsTo(page, r.URL.Query().Get("continuation-token")):
+		reply.StatusCode = http.StatusFailedDependency
+		page = []byte("<Error><Code>NoListing</Code><Message>the reply of the storage is no listing</Message></Error>")
+	default:
+		noteProgress(r.Context())
 	}
 	reply.Body = io.NopCloser(bytes.NewReader(page))
-	return reply, nil
+	return nil
+}
+
+// leadsTo reports whether a listing continues with the given token after a page.
+func leadsTo(page []byte, token string) bool {
+	return bytes.Contains(page, []byte("<IsTruncated>true<")) && bytes.Contains(page, []byte("<NextContinuationToken>"+token+"<"))
 }
 
 // rootElement returns the name of the first element of an XML document, or "".

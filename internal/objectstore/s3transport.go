@@ -9,6 +9,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/signer"
 )
 
@@ -29,7 +30,7 @@ func newTransport(secure bool) (http.RoundTripper, error) {
 		}
 		return idleConn{conn}, nil
 	}
-	return checkedListings{t}, nil
+	return t, nil
 }
 
 // idleConn is a connection with idleTimeout.
@@ -45,35 +46,60 @@ func (c idleConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// basePath supports an endpoint with a path, such as https://host/storage/v1/s3. The MinIO client only accepts a host, so
-// basePath prefixes the path of each request and signs the request again.
-type basePath struct {
-	path string
-	keys *credentials.Credentials
-	next http.RoundTripper
-}
-
-// useBasePath changes options so that the client sends all requests below path.
-func useBasePath(options *minio.Options, path string) {
-	options.Transport, options.BucketLookup = &basePath{path, options.Creds, options.Transport}, minio.BucketLookupPath
+// adapter stands between the MinIO client and the store, and does what the client has no option for.
+type adapter struct {
+	basePath   string // of an endpoint such as https://host/storage/v1/s3; the client accepts only a host
+	keys       *credentials.Credentials
+	versioning *versioning
+	next       http.RoundTripper
 }
 
 // RoundTrip is part of http.RoundTripper.
-func (b *basePath) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.URL.Path = b.path + r.URL.Path
-	if r.URL.RawPath != "" {
-		r.URL.RawPath = b.path + r.URL.RawPath
+func (a *adapter) RoundTrip(r *http.Request) (*http.Response, error) {
+	r, err := a.rewrite(r)
+	if err != nil {
+		return nil, err
 	}
-	if signed := r.Header.Get("Authorization"); signed != "" {
-		keys, err := b.keys.GetWithContext(nil)
-		if err != nil {
+	reply, err := a.next.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	a.versioning.observe(reply)
+	if reply.StatusCode == http.StatusOK && r.URL.Query().Has("list-type") {
+		if err := checkPage(r, reply); err != nil {
 			return nil, err
 		}
-		r.Header.Del("Authorization")
-		r = signer.SignV4(*r, keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken, regionOf(signed))
 	}
-	return b.next.RoundTrip(r)
+	return reply, nil
+}
+
+// rewrite returns a request with the URL that the store expects, and a signature for that URL.
+func (a *adapter) rewrite(r *http.Request) (*http.Request, error) {
+	target := *r.URL
+	target.Path = a.basePath + target.Path
+	if target.RawPath != "" {
+		target.RawPath = a.basePath + target.RawPath
+	}
+	// The client repeats start-after for each page. Some services refuse it beside a token.
+	if query := target.Query(); query.Has("continuation-token") && query.Has("start-after") {
+		query.Del("start-after")
+		target.RawQuery = s3utils.QueryEncode(query)
+	}
+	if target == *r.URL {
+		return r, nil
+	}
+	r = r.Clone(r.Context())
+	r.URL = &target
+	signed := r.Header.Get("Authorization")
+	if signed == "" {
+		return r, nil
+	}
+	keys, err := a.keys.GetWithContext(&credentials.CredContext{Context: r.Context()})
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Del("Authorization")
+	return signer.SignV4(*r, keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken, regionOf(signed)), nil
 }
 
 // regionOf returns the region in a header Authorization: Credential=KEY/DATE/REGION/s3/aws4_request.

@@ -3,6 +3,7 @@ package objectstore
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"iter"
 	"time"
@@ -33,16 +34,27 @@ func (s timedStore) Get(ctx context.Context, name string) (io.ReadCloser, int64,
 	return io.NopCloser(bytes.NewReader(content)), int64(len(content)), nil
 }
 
-// List limits the wait for each object, since a listing may be long.
+// progressKey is the key of the context value that noteProgress calls.
+type progressKey struct{}
+
+// noteProgress restarts the timeout of a listing. In a versioned bucket, many pages in a row may have no object.
+func noteProgress(ctx context.Context) {
+	if restart, isTimed := ctx.Value(progressKey{}).(func()); isTimed {
+		restart()
+	}
+}
+
+// List limits the wait for each object or page, since a listing may be long.
 func (s timedStore) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		timer := time.AfterFunc(requestTimeout, func() { cancel(context.DeadlineExceeded) })
 		defer timer.Stop()
+		ctx = context.WithValue(ctx, progressKey{}, func() { timer.Reset(requestTimeout) })
 		for o, err := range s.Store.List(ctx, prefix, after) {
 			timer.Stop()
-			if err != nil && ctx.Err() != nil {
+			if errors.Is(err, context.Canceled) && ctx.Err() != nil {
 				err = context.Cause(ctx)
 			}
 			if !yield(o, err) {

@@ -47,12 +47,15 @@ func (v *Volume) check() error {
 }
 
 // do runs an operation. Its result counts only if the directory is in its place both before and after it.
-func (v *Volume) do(operation func() error) error {
-	if err := v.check(); err != nil {
+func (v *Volume) do(ctx context.Context, operation func() error) error {
+	if err := fileChange(ctx, v.String(), v.check); err != nil {
 		return err
 	}
 	err := operation()
-	if away := v.check(); away != nil {
+	if err != nil && errors.Is(err, context.Cause(ctx)) {
+		return err
+	}
+	if away := fileChange(ctx, v.String(), v.check); away != nil {
 		return away
 	}
 	return err
@@ -60,12 +63,12 @@ func (v *Volume) do(operation func() error) error {
 
 // Put is part of Store.
 func (v *Volume) Put(ctx context.Context, name string, r io.Reader, size int64) error {
-	return v.do(func() error { return v.dir.Put(ctx, name, r, size) })
+	return v.do(ctx, func() error { return v.dir.Put(ctx, name, r, size) })
 }
 
 // Get is part of Store.
 func (v *Volume) Get(ctx context.Context, name string) (r io.ReadCloser, size int64, err error) {
-	err = v.do(func() error {
+	err = v.do(ctx, func() error {
 		r, size, err = v.dir.Get(ctx, name)
 		return err
 	})
@@ -79,7 +82,7 @@ func (v *Volume) Get(ctx context.Context, name string) (r io.ReadCloser, size in
 func (v *Volume) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		wanted := true
-		err := v.do(func() error {
+		err := v.do(ctx, func() error {
 			for o, err := range v.dir.List(ctx, prefix, after) {
 				if err != nil {
 					return err
@@ -98,10 +101,10 @@ func (v *Volume) List(ctx context.Context, prefix, after string) iter.Seq2[Objec
 
 // Delete is part of Store.
 func (v *Volume) Delete(ctx context.Context, name string) error {
-	return v.do(func() error { return v.dir.Delete(ctx, name) })
+	return v.do(ctx, func() error { return v.dir.Delete(ctx, name) })
 }
 
 // Sweep is part of Store.
 func (v *Volume) Sweep(ctx context.Context, name string) error {
-	return v.do(func() error { return v.dir.Sweep(ctx, name) })
+	return v.do(ctx, func() error { return v.dir.Sweep(ctx, name) })
 }

@@ -1,5 +1,0 @@
-//go:build !linux && !darwin
-
-package objectstore
-
-func spaceOf(dir string) (Space, error) { return bytesOf(dir) }
