@@ -320,6 +320,18 @@ func (f *fixture) fill() {
 	must(other.Append(f.Context(), []*pb.Entry{entry(1, 1)}, nil))
 }
 
+// prune removes what no moment from a time on needs.
+func (f *fixture) prune(from time.Time) error {
+	ctx, v := f.Context(), NewInventory(f.store, testLine)
+	if err := v.ListBases(ctx); err != nil {
+		return err
+	}
+	if _, err := v.DropBases(ctx, v.Expired(from)); err != nil {
+		return err
+	}
+	return errors.Join(v.PruneFiles(ctx), v.ListLog(ctx, 0, 0), v.PruneLog(ctx))
+}
+
 // TestPrune stops a Prune at each of its requests.
 func TestPrune(t *testing.T) {
 	f := newFixture(t)
@@ -334,18 +346,18 @@ func TestPrune(t *testing.T) {
 			}
 			return nil
 		})
-		_, err := f.w.Prune(t.Context(), at(29))
+		err := f.prune(at(29))
 		done = err == nil
 		f.store.SetFault(nil)
 		if r := f.history().Ranges(); len(r) != 1 || r[0].From.Index > 20 || r[0].To.Index != 40 || f.download() != nil {
 			t.Fatalf("after %d requests: %v, %v", stop, r, f.download())
 		}
-		must(f.w.Prune(t.Context(), at(29)))
+		must(0, f.prune(at(29)))
 		if h := f.history(); len(h.Bases) != 2 || h.Segments[0].First != 16 || len(f.names(filesDir(testLine))) != 3 {
 			t.Fatalf("after %d requests and another Prune: %q", stop, f.names(""))
 		}
 	}
-	must(f.w.Prune(t.Context(), at(1e6)))
+	must(0, f.prune(at(1e6)))
 	if r := f.history().Ranges(); r[0].From.Index != 30 || r[0].To.Index != 40 || f.download() != nil || len(f.names(logDir(2))) != 1 {
 		t.Errorf("much later: %q", f.names(""))
 	}
@@ -364,7 +376,7 @@ func TestPruneRacesWithBase(t *testing.T) {
 			if requests++; requests == when {
 				raced = true
 				_, _, _ = f.w.WriteBase(t.Context(), checkpoint(39, "of another node")) // it may come too late
-				must(f.w.Prune(t.Context(), at(1e6)))
+				must(0, f.prune(at(1e6)))
 			}
 			return nil
 		})

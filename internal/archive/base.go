@@ -56,6 +56,14 @@ func (b Base) name(line ClusterID) string {
 	return fmt.Sprintf("%s%020d-%s.json", basesDir(line), b.Index, formatTime(b.Time.UnixMilli()))
 }
 
+// parseBase is the inverse of name.
+func parseBase(line ClusterID, name string) (Base, bool) {
+	index, at, _ := strings.Cut(strings.TrimSuffix(path.Base(name), ".json"), "-")
+	b := Base{Time: time.UnixMilli(parseTime(at)).UTC()}
+	b.Index, _ = strconv.ParseUint(index, 10, 64)
+	return b, b.name(line) == name
+}
+
 func (b Base) equal(other Base) bool { return b.Index == other.Index && b.Time.Equal(other.Time) }
 
 // listBases returns the bases of a line in the order of their indexes.
@@ -64,9 +72,7 @@ func listBases(ctx context.Context, store objectstore.Store, line ClusterID) (ba
 		if err != nil {
 			return nil, fmt.Errorf("list bases: %w", err)
 		}
-		index, at, _ := strings.Cut(strings.TrimSuffix(path.Base(o.Name), ".json"), "-")
-		b := Base{Time: time.UnixMilli(parseTime(at)).UTC()}
-		if b.Index, _ = strconv.ParseUint(index, 10, 64); b.name(line) == o.Name {
+		if b, ok := parseBase(line, o.Name); ok {
 			bases = append(bases, b)
 		}
 	}

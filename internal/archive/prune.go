@@ -1,120 +1,197 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"slices"
 	"time"
+
+	"redoubt/internal/objectstore"
 )
 
-// Prune removes what no moment from the given time of day on needs: the bases before the newest base that is at least as
-// old, with their log and their files. It therefore never removes the newest base or the log after it. It also removes
-// what killed uploads have left. It touches no other line, and returns the number of objects that it has removed.
-func (w *Writer) Prune(ctx context.Context, from time.Time) (removed int, err error) {
-	remove := func(name string) error {
-		if err := w.store.Delete(ctx, name); err != nil {
-			return fmt.Errorf("delete %s: %w", name, err)
-		}
-		removed++
-		return nil
-	}
-	if err := w.pruneBases(ctx, from, remove); err != nil {
-		return removed, err
-	}
-	bases, err := w.Bases(ctx) // see base_write.go for why they are listed again
-	if err != nil || len(bases) == 0 {
-		return removed, err
-	}
-	if err := w.pruneLog(ctx, bases[0], remove); err != nil {
-		return removed, err
-	}
-	if err := w.pruneFiles(ctx, bases, remove); err != nil {
-		return removed, err
-	}
-	return removed, w.store.Sweep(ctx, w.line.String()+"/")
-}
-
-func (w *Writer) pruneBases(ctx context.Context, from time.Time, remove func(name string) error) error {
-	bases, err := w.Bases(ctx)
-	if err != nil {
-		return err
-	}
+// Expired returns the number of bases that no moment from the given time of day on needs.
+func (v *Inventory) Expired(from time.Time) (n int) {
 	// If clocks were set back, an old time may follow a recent one. The first recent time ends the search.
-	oldest := 0
-	for oldest+1 < len(bases) && !bases[oldest].Time.After(from) && !bases[oldest+1].Time.After(from) {
-		oldest++
+	for n+1 < len(v.bases) && !v.bases[n].Time.After(from) && !v.bases[n+1].Time.After(from) {
+		n++
 	}
-	for ; oldest > 0; oldest-- { // a base that has lost files can't take the place of its predecessors
-		whole, err := w.hasFiles(ctx, bases[oldest])
-		if err != nil {
-			return err
-		}
-		if whole {
-			break
-		}
-	}
-	for _, b := range bases[:oldest] {
-		if err := remove(b.name(w.line)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return n
 }
 
-// hasFiles reports whether the manifest of a base can be read, and all of its files exist.
-func (w *Writer) hasFiles(ctx context.Context, b Base) (bool, error) {
-	m, err := getBase(ctx, w.store, w.line, b)
-	if errors.Is(err, ErrDamaged) {
+// DropBases deletes the manifests of the n oldest bases, and reports whether it has. It deletes none unless the next base
+// is whole, so the newest whole base always stays.
+func (v *Inventory) DropBases(ctx context.Context, n int) (bool, error) {
+	if n >= len(v.bases) {
+		return false, nil
+	}
+	whole, err := v.isWhole(ctx, v.bases[n])
+	if err != nil || !whole {
+		return false, err
+	}
+	for _, b := range v.bases[:n] {
+		if err := v.remove(ctx, b.name(v.line), v.manifests.Bytes/v.manifests.Objects); err != nil {
+			return false, err
+		}
+		delete(v.read, b)
+		v.bases = v.bases[1:]
+	}
+	return true, v.ListBases(ctx) // see base_write.go for why they are listed again
+}
+
+// isWhole reports whether the manifest of a base and all of its files are there. An older base may be cold, or a rule
+// that moves objects by their age would end all pruning.
+func (v *Inventory) isWhole(ctx context.Context, b Base) (bool, error) {
+	m, err := getBase(ctx, v.store, v.line, b)
+	if isUnreadable(err) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	files, err := listFiles(ctx, w.store, w.line)
-	sizes := map[string]int64{}
-	for _, f := range files {
-		sizes[f.object] = f.bytes
+	isNewest := b == v.bases[len(v.bases)-1]
+	stored := map[string]storedFile{}
+	for _, f := range v.files {
+		stored[f.object] = f
 	}
 	return !slices.ContainsFunc(m.Files, func(f File) bool {
-		size, found := sizes[f.Object]
-		return !found || size != f.ObjectBytes
-	}), err
+		s, found := stored[f.Object]
+		return !found || s.cold && isNewest || s.bytes != f.ObjectBytes
+	}), nil
 }
 
-// pruneLog removes the segments that end before the oldest base, except for the end of the log, which End must find.
-func (w *Writer) pruneLog(ctx context.Context, oldest Base, remove func(name string) error) error {
-	end, err := w.End(ctx)
+func isUnreadable(err error) bool {
+	return errors.Is(err, ErrDamaged) || errors.Is(err, objectstore.ErrCold)
+}
+
+// PruneFiles deletes the files that no base needs. It reads each manifest only once.
+func (v *Inventory) PruneFiles(ctx context.Context) error {
+	unused := func(f storedFile) bool { return max(f.index, v.lastUse[f.object]) < v.bases[0].Index }
+	if len(v.bases) == 0 || !slices.ContainsFunc(v.files, unused) {
+		return nil
+	}
+	for i, b := range v.bases {
+		// An unreadable manifest must not stop the pruning for a week. A base has its old files from its predecessor, so only the
+		// oldest base has files for which no other manifest speaks.
+		switch err := v.noteFiles(ctx, b); {
+		case errors.Is(err, fs.ErrNotExist), isUnreadable(err) && i == 0:
+			return nil
+		case err != nil && !isUnreadable(err):
+			return err
+		}
+	}
+	var kept []storedFile
+	for _, f := range v.files {
+		if !unused(f) {
+			kept = append(kept, f)
+			continue
+		}
+		if err := v.remove(ctx, filesDir(v.line)+f.object, f.bytes); err != nil {
+			return err
+		}
+		delete(v.lastUse, f.object)
+	}
+	v.files = kept
+	return nil
+}
+
+func (v *Inventory) noteFiles(ctx context.Context, b Base) error {
+	if v.read[b] {
+		return nil
+	}
+	m, err := getBase(ctx, v.store, v.line, b)
 	if err != nil {
 		return err
 	}
-	for s, err := range listSegments(ctx, w.store, w.line, logDir(w.line)+sortKey(oldest.Index-1)) {
-		if err == nil && s.Last < min(oldest.Index, end.Last) {
-			err = remove(s.name(w.line))
+	for _, f := range m.Files {
+		v.lastUse[f.Object] = max(v.lastUse[f.Object], b.Index)
+	}
+	v.read[b] = true
+	return nil
+}
+
+// PruneLog deletes the segments that end before the oldest base, except for the end of the log, which Writer.End must find.
+func (v *Inventory) PruneLog(ctx context.Context) error {
+	if len(v.bases) == 0 {
+		return nil
+	}
+	bound := min(v.bases[0].Index, v.log.end)
+	if bound <= v.log.floor {
+		return nil
+	}
+	for _, s := range v.covered(func(s Segment, _ time.Duration) bool { return s.Last < bound }) {
+		if err := v.removeSegment(ctx, s); err != nil {
+			return err
+		}
+	}
+	for s, err := range listSegments(ctx, v.store, v.line, logDir(v.line)+sortKey(bound-1)) {
+		if err == nil && s.Last < bound {
+			err = v.removeSegment(ctx, s)
 		}
 		if err != nil {
 			return err
 		}
+		if s.First <= v.log.floor { // only the delete markers of a versioned bucket follow, and there may be millions
+			break
+		}
 	}
+	v.log.floor = bound
 	return nil
 }
 
-func (w *Writer) pruneFiles(ctx context.Context, bases []Base, remove func(name string) error) error {
-	used := map[string]bool{}
-	for _, b := range bases {
-		m, err := getBase(ctx, w.store, w.line, b)
-		if err != nil { // any file may belong to this base
+// PruneCovered deletes the segments that another has covered since the given time, and still covers.
+func (v *Inventory) PruneCovered(ctx context.Context, since time.Duration) error {
+	parts := v.covered(func(_ Segment, at time.Duration) bool { return at <= since })
+	if len(parts) == 0 {
+		return nil
+	}
+	for s, err := range listSegments(ctx, v.store, v.line, "") {
+		if err != nil {
 			return err
 		}
-		for _, f := range m.Files {
-			used[f.Object] = true
+		for len(parts) > 0 && s.covers(parts[0]) {
+			if err := v.removeSegment(ctx, parts[0]); err != nil {
+				return err
+			}
+			parts = parts[1:]
+		}
+		if len(parts) == 0 {
+			return nil
+		}
+		if s.Last < parts[0].Last {
+			break
 		}
 	}
-	files, err := listFiles(ctx, w.store, w.line)
-	for _, f := range files {
-		if err == nil && !used[f.object] && f.index < bases[0].Index {
-			err = remove(filesDir(w.line) + f.object)
-		}
+	v.log = newLogTally() // a covering segment was lost, so its parts are needed again
+	return errors.New("a merged segment has disappeared")
+}
+
+// covered returns the covered segments that match, in descending order.
+func (v *Inventory) covered(match func(s Segment, since time.Duration) bool) []Segment {
+	all := slices.SortedFunc(maps.Keys(v.log.covered), func(a, b Segment) int {
+		return cmp.Or(cmp.Compare(b.Last, a.Last), cmp.Compare(b.First, a.First))
+	})
+	return slices.DeleteFunc(all, func(s Segment) bool { return !match(s, v.log.covered[s]) })
+}
+
+// Sweep removes what killed uploads have left in the line, and the versions of deleted objects.
+func (v *Inventory) Sweep(ctx context.Context) error { return v.store.Sweep(ctx, v.line.String()+"/") }
+
+func (v *Inventory) removeSegment(ctx context.Context, s Segment) error {
+	err := v.remove(ctx, s.name(v.line), s.Bytes)
+	if err == nil {
+		v.log.forget(s)
 	}
 	return err
+}
+
+func (v *Inventory) remove(ctx context.Context, name string, bytes int64) error {
+	if err := v.store.Delete(ctx, name); err != nil {
+		return fmt.Errorf("delete %s: %w", name, err)
+	}
+	v.removed = v.removed.Plus(Size{bytes, 1})
+	return nil
 }

@@ -50,6 +50,7 @@ func newSimArchive(w *world) *simArchive {
 func (a *simArchive) configure(n *simNode, cfg *archiver.Config) {
 	cfg.Store, cfg.LogBytes, cfg.Logger = simStore{&a.store, a, n}, a.logBytes, a.logger
 	cfg.Keep, cfg.ReplayBytes, cfg.BaseInterval = time.Second, 1, time.Millisecond
+	cfg.MergeParts = 2
 }
 
 // step does what Archiver.Run does in one interval.
@@ -62,6 +63,9 @@ func (a *simArchive) step(n *simNode) {
 	}
 	if n.up() {
 		n.node.archiver.Base(context.Background())
+	}
+	if n.up() {
+		n.node.archiver.Prune(context.Background())
 	}
 	if n.up() {
 		n.node.archiver.Tick()

@@ -29,6 +29,13 @@ type Archive struct {
 	BaseAt    time.Time // when the newest base backup was taken; zero if there is none
 	BaseIndex uint64    // last log entry in that base backup
 
+	Bytes, Objects int64     // of this cluster's line of history
+	MaxBytes       int64     // the limit of Bytes; 0 if there is none
+	OldestAt       time.Time // the oldest moment that can be restored; zero if there is none
+	Shortened      bool      // moments within the retention were given up for lack of room
+	Encrypted      bool      // this node encrypts what it writes
+	Shipper        uint64    // the node that ships the log; 0 if none is known
+
 	Gaps  int    // ranges of the log that were dropped before they were archived, since this node started
 	Error string // why the last attempt to ship the log or a base backup failed, or why the archive is incomplete
 }

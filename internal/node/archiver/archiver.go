@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// StepInterval is how often Tick, Ship and Base are called. They make no request unless there is work.
+	// StepInterval is how often Tick, Ship, Base and Prune are called. They make no request unless there is work.
 	StepInterval = 100 * time.Millisecond
 	// reportInterval is how often an unchanged report is repeated.
 	reportInterval = time.Second
@@ -41,6 +41,10 @@ type Config struct {
 	// the defaults.
 	ReplayBytes  int64
 	BaseInterval time.Duration
+	MaxBytes     int64 // limits the size of the line; 0: no limit
+	MergeParts   int   // how many segments are merged into one; 0 selects the default
+	// Disk measures the file system of Store. It is nil unless Store is a directory.
+	Disk func(context.Context) (Disk, error)
 
 	Installation string
 	RestoreTo    time.Time // see archive.Roster
@@ -85,7 +89,7 @@ type State interface {
 	Checkpoint(dir string) (raftnode.Position, error)
 }
 
-// Archiver keeps the archive up to date. Run drives it. A simulation calls Tick, Ship and Base instead, none of which may
+// Archiver keeps the archive up to date. Run drives it. A simulation calls Tick, Ship, Base and Prune instead, none of which may
 // run concurrently with itself. The other methods are safe for concurrent use.
 type Archiver struct {
 	cfg     *Config
@@ -93,6 +97,7 @@ type Archiver struct {
 	backlog *backlog
 	shipper *shipper
 	bases   *baseMaker
+	pruner  *pruner
 
 	witnesses  *witnesses
 	disowned   bool // the others were told that this node is corrupt
@@ -111,10 +116,11 @@ func New(cfg Config) *Archiver {
 	placed := &placedStore{location: cfg.Store, existed: func(dir string) bool { return id.ArchiveDir == dir && !cfg.NewLine }}
 	if cfg.Store != nil {
 		placed.moveTo(0)
-		cfg.Store = objectstore.Timed(placed)
+		cfg.Store = objectstore.Timed(meteredStore{placed, &cfg, b})
 	}
 	return &Archiver{cfg: &cfg, board: b, backlog: pending, witnesses: seen, stopped: make(chan struct{}),
 		shipper: &shipper{cfg: &cfg, board: b, backlog: pending, opener: opener{cfg: &cfg, board: b, id: id, placed: placed}},
+		pruner:  &pruner{cfg: &cfg, board: b, merger: merger{&cfg, pending}},
 		bases:   &baseMaker{cfg: &cfg, board: b, witnesses: seen}}
 }
 
@@ -138,6 +144,11 @@ func (a *Archiver) Run(ctx context.Context) {
 		workers.Go(func() {
 			for range await.Every(ctx, StepInterval) {
 				a.Base(ctx)
+			}
+		})
+		workers.Go(func() {
+			for range await.Every(ctx, StepInterval) {
+				a.Prune(ctx)
 			}
 		})
 	}
@@ -195,6 +206,9 @@ func (a *Archiver) Ship(ctx context.Context) bool { return a.shipper.step(ctx) }
 // Base does the next piece of the work on bases.
 func (a *Archiver) Base(ctx context.Context) { a.bases.step(ctx) }
 
+// Prune measures, prunes and merges, if that is due.
+func (a *Archiver) Prune(ctx context.Context) { a.pruner.step(ctx) }
+
 // AbortBase ends the base that is being written, which releases its files.
 func (a *Archiver) AbortBase() { a.bases.abort() }
 
@@ -209,7 +223,7 @@ func (a *Archiver) Hear(from uint64, message []byte) {
 
 // KeepLog is raftnode.Config.KeepLog. The last archived entry stays too, so that a restart can compare it with the archive.
 func (a *Archiver) KeepLog() (after uint64, limit int64) {
-	return max(a.board.report().Index, 1) - 1, a.cfg.LogBytes
+	return max(a.pruner.merger.needsAfter(a.board.report()), 1) - 1, a.cfg.LogBytes
 }
 
 // Status describes the archive. It does not block.
@@ -220,6 +234,7 @@ func (a *Archiver) Status() nodeinfo.Archive {
 	s := a.cfg.Group.Status()
 	status := a.board.status(s)
 	status.Location = a.cfg.Store.String()
+	status.MaxBytes, status.Encrypted = a.cfg.MaxBytes, a.cfg.Recipients.Encrypts()
 	status.Lag, status.PendingBytes = a.backlog.size(s.Applied, status.Index)
 	return status
 }

@@ -77,6 +77,7 @@ func (c *cluster) step() {
 		for a.Ship(c.t.Context()) {
 		}
 		a.Base(c.t.Context())
+		a.Prune(c.t.Context())
 		a.Tick()
 	}
 }

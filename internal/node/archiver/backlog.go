@@ -12,7 +12,7 @@ import (
 )
 
 // hashesMax limits the sampled hashes. A longer backlog has them at longer intervals.
-const hashesMax = 4096
+const hashesMax = 8192
 
 // write is an applied entry that has proposals. Other entries, such as those of elections, change no data. They wait for the
 // next write, so that an idle cluster makes no request.
@@ -81,15 +81,18 @@ func (b *backlog) update(s raftnode.Status, archived uint64) write {
 func (b *backlog) sampleHash(s raftnode.Status, archived uint64) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.hashes = slices.DeleteFunc(b.hashes, func(h archive.Hash) bool { return h.Index <= archived })
-	if len(b.hashes) == hashesMax {
+	switch {
+	case len(b.hashes) < hashesMax:
+	case b.hashes[hashesMax/2].Index <= archived: // the later half stays for the merger
+		b.hashes = slices.Delete(b.hashes, 0, hashesMax/2)
+	default:
 		for i := range hashesMax / 2 {
 			b.hashes[i] = b.hashes[2*i]
 		}
 		b.hashes = b.hashes[:hashesMax/2]
 	}
 	h, _ := b.witnesses.confirmed(s)
-	if n := len(b.hashes); h.Index > archived && (n == 0 || b.hashes[n-1].Index < h.Index) {
+	if n := len(b.hashes); h.Index != 0 && (n == 0 || b.hashes[n-1].Index < h.Index) {
 		b.hashes = append(b.hashes, h)
 	}
 	return h.Index

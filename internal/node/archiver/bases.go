@@ -12,6 +12,7 @@ import (
 
 	"redoubt/internal/archive"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/objectstore"
 )
 
 const (
@@ -33,7 +34,7 @@ const (
 
 var errDiskLow = errors.New("the base was aborted: it keeps obsolete files, and disk space is running low")
 
-// baseMaker writes bases, and prunes after each. One goroutine uses it; abort may be called from any.
+// baseMaker writes bases. One goroutine uses it; abort may be called from any.
 type baseMaker struct {
 	cfg       *Config
 	board     *board
@@ -64,16 +65,15 @@ func (b *baseMaker) step(ctx context.Context) {
 	}
 	switch own, writer, trouble := b.board.state(); {
 	case b.pending == nil:
-	case writer == nil || trouble.ship != "": // the checkpoint must not keep obsolete files throughout an outage
+	case writer == nil || trouble.storeDown(): // the checkpoint must not keep obsolete files throughout an outage
 		b.finish(ctx, nil)
 	case b.cfg.Group.Status().Corrupt != "":
 		b.finish(ctx, nil)
 	case !b.isConfirmed():
-	case b.pending.Index <= min(own.Index, b.cfg.Group.Durable()): // a base beyond the end of the log would follow a gap
-		err := b.write(ctx, writer)
-		if b.finish(ctx, err); err == nil {
-			b.prune(ctx, writer)
-		}
+	case b.pending.Index > b.cfg.Group.Durable():
+	// A base beyond the end of the log follows a gap. But a full archive takes no more log until a base lets it shrink.
+	case b.pending.Index <= own.Index, b.board.isFull(b.cfg.Group.Status()):
+		b.finish(ctx, b.write(ctx, writer))
 	}
 }
 
@@ -88,12 +88,12 @@ func (b *baseMaker) isConfirmed() bool {
 func (b *baseMaker) isDue() bool {
 	own, writer, trouble := b.board.state()
 	s, now := b.cfg.Group.Status(), b.cfg.Clock()
-	needed := own.Urgent && own.Index != 0 || b.isNeeded(own.progress)
+	needed := own.Urgent && own.Index != 0 || b.isNeeded(own.progress) || own.isOutgrown()
 	if !needed && trouble.base != "" { // another node has made it
 		b.retry = backoff{}
 		b.board.update(func(_ *report, t *troubles) { t.base = "" })
 	}
-	able := writer != nil && trouble.ship == "" && own.gainsFrom(s)
+	able := writer != nil && !trouble.storeDown() && own.gainsFrom(s)
 	switch {
 	case !needed || !able || !b.board.makesBase(s):
 		b.dueAt = 0
@@ -146,6 +146,11 @@ func (b *baseMaker) checkpoint() error {
 
 // write makes a base of the pending checkpoint.
 func (b *baseMaker) write(ctx context.Context, writer *archive.Writer) error {
+	if b.board.report().Base.Index != 0 { // a restored cluster serves nobody before its first base
+		if err := b.cfg.admitBase(b.pending); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	b.cancel.Store(&cancel)
@@ -178,23 +183,10 @@ func (b *baseMaker) finish(ctx context.Context, err error) {
 		b.retry.fail(b.cfg.Clock(), baseRetryMin, baseRetryMax)
 		b.cfg.Logger.Warn("failed to archive a base: retrying", zap.Error(err))
 	}
-	b.board.update(func(own *report, t *troubles) { own.Basing, t.base = false, text })
-}
-
-// prune removes what is older than Config.Keep. After a failure, the next base prunes the rest.
-func (b *baseMaker) prune(ctx context.Context, writer *archive.Writer) {
-	if b.cfg.Keep <= 0 {
-		return
-	}
-	text := ""
-	removed, err := writer.Prune(ctx, b.cfg.Group.TimeOfDay().Add(-b.cfg.Keep))
-	if err != nil && ctx.Err() == nil {
-		text = "prune: " + err.Error()
-		b.cfg.Logger.Warn("failed to prune the archive", zap.Error(err))
-	} else if removed > 0 {
-		b.cfg.Logger.Info("archive pruned", zap.Int("objects", removed))
-	}
-	b.board.update(func(_ *report, t *troubles) { t.prune = text })
+	b.board.update(func(own *report, t *troubles) {
+		own.Basing = false
+		t.base, t.baseFull = text, errors.Is(err, objectstore.ErrFull)
+	})
 }
 
 // verify checks a file of the checkpoint. The node may also turn out to be corrupt during a long upload.

@@ -82,6 +82,7 @@ type report struct {
 	Key    string       `json:"key,omitempty"`    // identifies the node's recipients
 	Urgent bool         `json:"urgent,omitempty"` // a base is due at once
 	State  archive.Hash `json:"state,omitzero"`   // see witnesses
+	upkeep
 }
 
 // peer is the last report of another node.
@@ -93,9 +94,10 @@ type peer struct {
 
 // troubles are the reasons why this node does not do its work. They are empty if there is none.
 type troubles struct {
-	refusal           nodeinfo.ArchiveState // ArchiveRefused or ArchiveWaiting
-	why               string                // for the refusal
-	ship, base, prune string                // the last errors
+	refusal            nodeinfo.ArchiveState // ArchiveRefused or ArchiveWaiting
+	why                string                // for the refusal
+	ship, base, prune  string                // the last errors
+	shipFull, baseFull bool                  // the error is a lack of room
 }
 
 // board holds what this node knows of the archive and of the other nodes, and divides the work among them. It is safe for
@@ -179,6 +181,7 @@ func (b *board) hear(from uint64, r report) {
 	if b.peers[from] == nil {
 		b.peers[from] = &peer{}
 	}
+	b.hearUsage(b.peers[from], r)
 	b.peers[from].report, b.peers[from].at = r, b.clock()
 	b.own.Parent = cmp.Or(b.own.Parent, r.Parent)
 	b.mergeReports()
@@ -219,10 +222,11 @@ func (b *board) observe(s raftnode.Status) report {
 }
 
 func (b *board) refresh(s raftnode.Status) {
-	able := b.writer != nil && b.trouble.ship == "" && s.Leader != 0
+	able := b.writer != nil && !b.trouble.storeDown() && s.Leader != 0
 	b.refreshDemand()
 	b.own.First = s.FirstIndex
-	b.own.CanShip = able && (b.own.Index == 0 || s.FirstIndex <= b.own.Index+1)
+	b.own.Full = b.trouble.shipFull || b.trouble.base != "" && b.trouble.baseFull
+	b.own.CanShip = able && !b.trouble.shipFull && (b.own.Index == 0 || s.FirstIndex <= b.own.Index+1)
 	b.own.CanBase = able && b.trouble.base == "" && b.own.gainsFrom(s)
 }
 
@@ -325,6 +329,13 @@ func (b *board) status(s raftnode.Status) nodeinfo.Archive {
 	own, t := b.own, b.trouble
 	a := nodeinfo.Archive{State: nodeinfo.ArchiveStandby, Index: own.Index, BaseIndex: own.Base.Index, Gaps: b.gaps,
 		Error: cmp.Or(t.why, t.ship, t.base, t.prune)}
+	a.Bytes, a.Objects, a.Shortened = own.Usage.Bytes, own.Usage.Objects, own.Usage.Shortened
+	if own.Usage.Oldest != 0 {
+		a.OldestAt = time.UnixMilli(own.Usage.Oldest)
+	}
+	if id := b.shipper(s); id != b.self || b.own.CanShip {
+		a.Shipper = id
+	}
 	if own.Base.Index != 0 {
 		a.BaseAt = time.UnixMilli(own.Base.Time)
 	}

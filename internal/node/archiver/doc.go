@@ -9,6 +9,8 @@
 //	backlog     backlog.go    the writes that the archive lacks, and the state hashes for them
 //	opener      opener.go     decides whether the cluster may write to the archive, and reads how far it has come
 //	shipper     shipper.go    writes segments, and declares gaps
-//	baseMaker   bases.go      writes bases, and prunes
+//	baseMaker   bases.go      writes bases
+//	pruner      pruner.go     measures the line, and keeps it within its retention and its room
+//	merger      merger.go     writes many small segments again as one
 //	timedStore  timed.go      gives each request a timeout
 package archiver

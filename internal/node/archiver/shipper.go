@@ -88,7 +88,7 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 		text, s.stuckAt = err.Error(), 0
 		s.retry.fail(s.cfg.Clock(), retryMin, retryMax)
 	}
-	s.board.update(func(_ *report, t *troubles) { t.ship = text })
+	s.board.update(func(_ *report, t *troubles) { t.ship, t.shipFull = text, errors.Is(err, objectstore.ErrFull) })
 }
 
 func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more bool, err error) {
@@ -130,7 +130,7 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 		first, since = status.FirstIndex, status.FirstIndex-1
 	}
 	s.backlog.sampleHash(status, own.Index)
-	entries, size, err := s.read(first, durable)
+	entries, size, err := readLog(s.cfg.Log, first, durable, s.cfg.segmentLimit())
 	if len(entries) == 0 || err != nil {
 		return false, err
 	}
@@ -142,9 +142,12 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 	if _, err := writer.Append(ctx, entries, hashes); err != nil {
 		return false, err
 	}
-	s.board.update(func(own *report, _ *troubles) {
+	s.board.update(func(own *report, t *troubles) {
+		if !s.cfg.deletes() || t.prune != "" { // otherwise small segments are merged
+			size += segmentCost
+		}
 		if last > own.Index {
-			own.Index, own.Since, own.Replay = last, max(own.Since, since), own.Replay+size+segmentCost
+			own.Index, own.Since, own.Replay = last, max(own.Since, since), own.Replay+size
 		}
 	})
 	if last == durable {
@@ -153,10 +156,10 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 	return last < durable, nil
 }
 
-// read returns the entries of one segment, from first to at most last. It returns none if they have just been truncated.
-func (s *shipper) read(first, last uint64) (entries []*pb.Entry, size int64, _ error) {
-	for next := first; next <= last && size < segmentBytes; next = first + uint64(len(entries)) {
-		part, err := s.cfg.Log.Entries(next, last+1, readBytes)
+// readLog returns the entries from first to last, or about limit bytes of them. It returns none if they have just been truncated.
+func readLog(log Log, first, last uint64, limit int64) (entries []*pb.Entry, size int64, _ error) {
+	for next := first; next <= last && size < limit; next = first + uint64(len(entries)) {
+		part, err := log.Entries(next, last+1, uint64(min(readBytes, limit)))
 		if errors.Is(err, raft.ErrCompacted) {
 			break
 		}

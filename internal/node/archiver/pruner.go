@@ -1,0 +1,347 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/objectstore"
+	"redoubt/raftnode"
+)
+
+const (
+	// roundInterval is the longest time between two rounds while there are writes.
+	roundInterval = time.Minute
+	// roundPause follows a round that has deleted nothing, unless there is a new base.
+	roundPause = 2 * time.Second
+	// recountInterval is how often the whole line is listed, to find what others have added or deleted.
+	recountInterval = 24 * time.Hour
+)
+
+// pruner keeps the line within its retention and its room. It works in rounds, each of which measures, deletes and merges.
+// It is safe for concurrent use.
+type pruner struct {
+	cfg    *Config
+	board  *board
+	merger merger
+
+	mu        sync.Mutex
+	inventory *archive.Inventory
+	countedAt time.Duration // when the inventory was new
+	swept     bool          // since then, and since bases were dropped
+	sweepErr  error
+	quota     quota
+	retry     backoff
+	last      round
+}
+
+// round describes the line after a round.
+type round struct {
+	at        time.Duration
+	began     report
+	size      archive.Size
+	unsettled bool // segments were merged, and are not listed yet
+	deleted   bool
+	failed    bool
+	blocked   bool // a base has to stay, because its successor is not whole
+}
+
+// mayPrune reports whether the line is this cluster's, and the store answers. A full store may keep a node from opening the
+// archive, but only a node that was admitted to the line writes at all.
+func (p *pruner) mayPrune() bool {
+	_, writer, trouble := p.board.state()
+	return trouble.refusal == "" && (trouble.shipFull || writer != nil && trouble.ship == "")
+}
+
+func (p *pruner) step(ctx context.Context) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s, able := p.cfg.Group.Status(), p.mayPrune()
+	p.board.update(func(own *report, _ *troubles) {
+		own.CanPrune = able && p.cfg.deletes() && s.Corrupt == "" && p.retry.pause < baseRetryMax
+	})
+	if !p.board.prunes(s) {
+		p.inventory = nil
+		p.board.update(func(own *report, t *troubles) { own.Pruning, t.prune = false, "" })
+		return
+	}
+	if !able {
+		return
+	}
+	if p.isDue(ctx) {
+		_, _ = p.run(ctx, p.cfg.Keep) // the status shows the error
+	}
+	if p.inventory != nil && p.cfg.deletes() && !p.last.failed {
+		p.watchRoom(ctx, s)
+	}
+}
+
+// command prunes now, whether or not that is up to this node, and returns the size of what it has deleted.
+func (p *pruner) command(ctx context.Context, keep time.Duration) (archive.Size, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inventory = nil
+	removed, err := p.run(ctx, keep)
+	p.board.update(func(own *report, _ *troubles) { own.Commands++ })
+	return removed, cmp.Or(err, p.sweepErr)
+}
+
+// isOutdated reports whether the inventory may describe another content than the line has.
+func (p *pruner) isOutdated(own report) bool {
+	return p.inventory == nil || !own.Pruning || own.Token != p.last.began.Token
+}
+
+func (p *pruner) isDue(ctx context.Context) bool {
+	own, now := p.board.report(), p.cfg.Clock()
+	written := own.Index != p.last.began.Index
+	switch {
+	case now < p.retry.until:
+		return false
+	case p.isOutdated(own), p.last.failed, p.last.unsettled, own.Base != p.last.began.Base, written && now-p.last.at >= roundInterval:
+		return true
+	case !p.cfg.deletes(), !p.last.deleted && now-p.last.at < roundPause:
+		return false
+	}
+	since, covered := p.inventory.CoveredSince()
+	unmerged := len(p.inventory.Recent()) + int(own.Usage.Objects-p.last.size.Objects)
+	switch {
+	case covered && now-since >= p.merger.grace():
+		return true
+	case written && (unmerged >= p.merger.parts() || unmerged >= mergePartsMin && p.cfg.Log.BytesAfter(own.Usage.Merged) > segmentBytes):
+		return true
+	}
+	return (!p.last.blocked || now-p.last.at >= roundInterval) && p.hasSurplus(ctx)
+}
+
+// hasSurplus reports whether something has expired, or has to make room.
+func (p *pruner) hasSurplus(ctx context.Context) bool {
+	size := p.board.report().Usage.Size
+	_, covered := p.inventory.CoveredSince()
+	return p.expired(p.cfg.Keep) > 0 || (covered || p.droppable() > 0) && size.Exceeds(p.target(ctx, size))
+}
+
+// run makes a round, publishes its outcome, and returns the size of what it has deleted.
+func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, error) {
+	own, now := p.board.report(), p.cfg.Clock()
+	if p.isOutdated(own) || now-p.countedAt >= recountInterval {
+		p.inventory = archive.NewInventory(p.cfg.Store, archive.ClusterID(p.cfg.Dir.Identity().ClusterID))
+		p.countedAt, p.swept = now, false
+	}
+	p.board.update(func(own *report, _ *troubles) { own.Pruning = true })
+	p.last = round{at: now, began: own}
+	before := p.inventory.Removed()
+	err := p.work(ctx, keep)
+	removed := p.inventory.Removed().Minus(before)
+	p.last.deleted, p.last.failed = removed.Objects > 0, err != nil
+	if p.last.deleted {
+		p.cfg.Logger.Info("archive pruned", zap.Int64("objects", removed.Objects), zap.Int64("bytes", removed.Bytes))
+	}
+	if err == nil {
+		p.retry = backoff{}
+	} else {
+		p.retry.fail(p.cfg.Clock(), baseRetryMin, baseRetryMax)
+	}
+	if ctx.Err() == nil {
+		p.noteOutcome(cmp.Or(err, p.sweepErr))
+	}
+	return removed, err
+}
+
+func (p *pruner) noteOutcome(err error) {
+	text := ""
+	if err != nil {
+		text = "prune: " + err.Error()
+	}
+	if _, _, trouble := p.board.state(); err != nil && trouble.prune == "" {
+		p.cfg.Logger.Warn("failed to prune the archive", zap.Error(err))
+	}
+	p.board.update(func(_ *report, t *troubles) { t.prune = text })
+}
+
+// work measures even if deleting fails, and prunes the files even if the log cannot be listed. It merges only if deleting works.
+func (p *pruner) work(ctx context.Context, keep time.Duration) error {
+	if err := p.inventory.ListBases(ctx); err != nil {
+		return err
+	}
+	deletes := keep > 0 || p.cfg.deletes()
+	var err error
+	if deletes {
+		err = p.expire(ctx, keep)
+	}
+	err = cmp.Or(err, p.measure(ctx))
+	if err != nil || !deletes {
+		return err
+	}
+	err = p.shrink(ctx)
+	p.publish(p.last.size)
+	if err != nil {
+		return err
+	}
+	if !p.swept {
+		p.sweepErr = p.inventory.Sweep(ctx)
+		p.swept = p.sweepErr == nil || errors.Is(p.sweepErr, objectstore.ErrRetained)
+	}
+	return p.merge(ctx)
+}
+
+// droppable returns the number of bases that have a sound successor. A base that its maker has not reported may be withdrawn.
+func (p *pruner) droppable() int {
+	bases, reported := p.inventory.Bases(), p.board.report().Base
+	isSound := func(b archive.Base) bool {
+		order := base{Index: b.Index, Time: b.Time.UnixMilli()}.compare(reported)
+		return order < 0 || order == 0 && reported.Flaw == ""
+	}
+	n := len(bases) - 1
+	for n > 0 && reported.Index != 0 && !isSound(bases[n]) {
+		n--
+	}
+	return n
+}
+
+func (p *pruner) expired(keep time.Duration) int {
+	if keep <= 0 {
+		return 0
+	}
+	return min(p.inventory.Expired(p.cfg.Group.TimeOfDay().Add(-keep)), p.droppable())
+}
+
+// expire deletes the bases that no moment within the retention needs.
+func (p *pruner) expire(ctx context.Context, keep time.Duration) error {
+	for n := p.expired(keep); n > 0; n-- {
+		dropped, err := p.inventory.DropBases(ctx, n)
+		if err != nil {
+			return err
+		}
+		if dropped {
+			p.swept = false
+			break
+		}
+		p.last.blocked = true
+	}
+	return p.inventory.PruneFiles(ctx)
+}
+
+func (p *pruner) measure(ctx context.Context) error {
+	own := p.board.report()
+	settled := max(own.Usage.Merged+1, p.cfg.Group.Status().FirstIndex) - 1
+	if !p.cfg.deletes() {
+		settled = own.Index
+	}
+	if err := p.inventory.ListLog(ctx, settled, p.cfg.Clock()); err != nil {
+		return err
+	}
+	p.publish(own.Usage.Size)
+	return nil
+}
+
+// publish puts the size of the inventory in the place of an earlier size, and keeps what was written since.
+func (p *pruner) publish(earlier archive.Size) {
+	p.last.size = p.inventory.Size()
+	var oldest int64
+	if bases := p.inventory.Bases(); len(bases) > 0 {
+		oldest = bases[0].Time.UnixMilli()
+	}
+	young := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(oldest)) < p.cfg.Keep
+	p.board.update(func(own *report, _ *troubles) {
+		own.Usage.Size = own.Usage.Minus(earlier).Plus(p.last.size)
+		own.Usage.Oldest = oldest
+		own.Usage.Shortened = own.Usage.Shortened && young
+	})
+}
+
+// shrink deletes the segments that are not needed, and then gives up the oldest moments until the line has room to grow.
+func (p *pruner) shrink(ctx context.Context) error {
+	v := p.inventory
+	target := p.target(ctx, v.Size())
+	if err := v.PruneLog(ctx); err != nil {
+		return err
+	}
+	since := p.cfg.Clock()
+	if !v.Size().Exceeds(target) {
+		since -= p.merger.grace()
+	}
+	if err := v.PruneCovered(ctx, since); err != nil {
+		return err
+	}
+	for v.Size().Exceeds(target) {
+		dropped, err := p.dropOldest(ctx)
+		if err != nil || !dropped {
+			return err
+		}
+		if err := cmp.Or(v.PruneFiles(ctx), v.PruneLog(ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropOldest gives up the moments before the next whole base, if there is one.
+func (p *pruner) dropOldest(ctx context.Context) (dropped bool, err error) {
+	for n := 1; n <= p.droppable() && !dropped && err == nil; n++ {
+		dropped, err = p.inventory.DropBases(ctx, n)
+	}
+	if !dropped {
+		p.last.blocked = p.droppable() > 0
+		return false, err
+	}
+	if p.cfg.Keep > 0 && !p.board.report().Usage.Shortened {
+		p.cfg.Logger.Warn("the archive lacks the room for --archive-keep: giving up its oldest moments")
+	}
+	p.swept = false
+	p.board.update(func(own *report, _ *troubles) { own.Usage.Shortened = true })
+	return true, err
+}
+
+func (p *pruner) merge(ctx context.Context) error {
+	own, writer, trouble := p.board.state()
+	if writer == nil || trouble.ship != "" || !p.cfg.deletes() {
+		return nil
+	}
+	done, err := p.merger.merge(ctx, writer, p.inventory.Recent())
+	p.last.unsettled = done > own.Usage.Merged
+	p.board.update(func(own *report, _ *troubles) { own.Usage.Merged = max(own.Usage.Merged, done) })
+	return err
+}
+
+// capacity returns the size at which a line of the given size will take no more segments.
+func (p *pruner) capacity(ctx context.Context, size archive.Size) archive.Size {
+	capacity := size.Plus(p.cfg.disk(ctx).room(logMargin))
+	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.cfg.MaxBytes, unlimited))
+	if p.quota.reached { // at other times, the quota may have been raised
+		capacity.Bytes = min(capacity.Bytes, p.quota.bytes)
+	}
+	return capacity
+}
+
+// target returns the size that leaves room for more log and for the next base.
+func (p *pruner) target(ctx context.Context, size archive.Size) archive.Size {
+	capacity := p.capacity(ctx, size)
+	free := capacity.Over(shares)
+	free.Bytes = min(free.Bytes, freeShareMax) + p.board.report().Base.Bytes
+	return capacity.Minus(free)
+}
+
+// watchRoom notes whether the store is full, and asks for a base in time, since only a base lets the log before it go.
+func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
+	own := p.board.report()
+	full := p.board.isFull(s) && !errors.Is(p.sweepErr, objectstore.ErrRetained)
+	p.quota.observe(p.cfg.Clock(), own.Usage.Bytes, full)
+	if own.Base != p.last.began.Base || own.Index <= own.Base.Index && !full {
+		return
+	}
+	capacity := p.capacity(ctx, own.Usage.Size)
+	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.quota.bytes, unlimited))
+	tail := p.inventory.Tail().Plus(own.Usage.Minus(p.last.size))
+	long := own.Index > own.Base.Index && tail.Exceeds(capacity.Over(shares))
+	// With room for less than two bases, a new base costs all earlier moments, and therefore waits until nothing else helps.
+	stuck := full && p.droppable() == 0
+	old := p.cfg.Group.TimeOfDay().Sub(time.UnixMilli(own.Base.Time)) >= baseInterval
+	if long && 2*own.Base.Bytes <= capacity.Bytes || stuck && (long || old) {
+		p.board.update(func(r *report, _ *troubles) { r.Usage.Outgrown = own.Base.Index })
+	}
+}

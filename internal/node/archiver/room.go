@@ -1,0 +1,112 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/dustin/go-humanize"
+
+	"redoubt/internal/archive"
+	"redoubt/internal/objectstore"
+)
+
+const (
+	// unlimited is a size that no archive reaches, and that does not overflow in sums.
+	unlimited = 1 << 60
+	// shares is the number of parts in which a limited archive gives up its history. A base is due when the log after the last
+	// one fills a share, and pruning keeps a share free.
+	shares = 8
+	// freeShareMax limits the bytes of that free share, which only has to last until the next prune.
+	freeShareMax = 256 << 20
+	// Segments stop 1/logMargin of the data's reserve above that reserve, and bases stop 1/baseMargin above it. The difference
+	// leaves room for the base that lets a full archive shrink.
+	logMargin, baseMargin = 2, 4
+)
+
+// Disk describes the file system of an archive in a directory. Objects are inodes.
+type Disk struct {
+	Free    archive.Size
+	Reserve archive.Size // of the node's data; zero if the data is on another file system
+}
+
+// room returns what the archive may still take.
+func (d Disk) room(margin int64) archive.Size {
+	return d.Free.Minus(d.Reserve).Minus(d.Reserve.Over(margin))
+}
+
+// disk measures the file system of the archive. Without a measurement, only the store itself refuses writes.
+func (c *Config) disk(ctx context.Context) Disk {
+	if c.Disk != nil {
+		if d, err := c.Disk(ctx); err == nil {
+			return d
+		}
+	}
+	return Disk{Free: archive.Size{Bytes: unlimited, Objects: unlimited}}
+}
+
+// deletes reports whether the node may delete from the archive.
+func (c *Config) deletes() bool { return c.Keep > 0 || c.MaxBytes > 0 }
+
+// segmentLimit returns the most bytes of entries in a segment. One segment must not fill a small archive.
+func (c *Config) segmentLimit() int64 { return min(segmentBytes, cmp.Or(c.MaxBytes, unlimited)/shares) }
+
+// admitBase returns an error if a checkpoint would leave no room for the log, even with all else pruned.
+func (c *Config) admitBase(checkpoint *archive.Checkpoint) error {
+	if c.MaxBytes == 0 {
+		return nil
+	}
+	fs := checkpoint.FS
+	names, err := fs.List(checkpoint.Dir)
+	if err != nil {
+		return err
+	}
+	var bytes int64
+	for _, name := range names {
+		info, err := fs.Stat(fs.PathJoin(checkpoint.Dir, name))
+		if err != nil {
+			return err
+		}
+		bytes += info.Size()
+	}
+	if bytes > c.MaxBytes-c.MaxBytes/shares {
+		return fmt.Errorf("a base of %s and its log do not fit into %s: raise --archive-max-bytes", inBytes(bytes), inBytes(c.MaxBytes))
+	}
+	return nil
+}
+
+func inBytes(n int64) string { return humanize.IBytes(uint64(n)) }
+
+// meteredStore counts what this node writes, and refuses the objects for which there is no room.
+type meteredStore struct {
+	objectstore.Store
+	cfg   *Config
+	board *board
+}
+
+func (s meteredStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	if err := s.admit(ctx, name, archive.Size{Bytes: size, Objects: 1}); err != nil {
+		return err
+	}
+	counted := &io.LimitedReader{R: r, N: unlimited}
+	if err := s.Store.Put(ctx, name, counted, size); err != nil {
+		return err
+	}
+	s.board.wrote(archive.Size{Bytes: unlimited - counted.N, Objects: 1})
+	return nil
+}
+
+func (s meteredStore) admit(ctx context.Context, name string, size archive.Size) error {
+	margin := int64(baseMargin)
+	if archive.IsSegment(name) {
+		margin = logMargin
+		if limit := s.cfg.MaxBytes; limit > 0 && s.board.report().Usage.Bytes >= limit {
+			return fmt.Errorf("%w: the archive has reached --archive-max-bytes (%s)", objectstore.ErrFull, inBytes(limit))
+		}
+	}
+	if d := s.cfg.disk(ctx); d.Reserve != (archive.Size{}) && size.Exceeds(d.room(margin)) {
+		return fmt.Errorf("%w: the remaining bytes or inodes of its disk are reserved for the data (--min-free-disk)", objectstore.ErrFull)
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package archiver
+
+import (
+	"redoubt/internal/archive"
+	"redoubt/raftnode"
+)
+
+// usage is what the pruning node has found out about the line. The other nodes repeat it.
+type usage struct {
+	archive.Size
+	Oldest    int64  `json:"oldest"`    // the time of day of the oldest base, in ms
+	Shortened bool   `json:"shortened"` // moments within Config.Keep were given up for lack of room
+	Merged    uint64 `json:"merged"`    // no segment up to this entry is still to be merged
+	Outgrown  uint64 `json:"outgrown"`  // the index of a base that needs a successor, so that its log can be given up
+}
+
+// upkeep is the part of a report that concerns the size of the archive.
+type upkeep struct {
+	Usage    usage        `json:"usage"`
+	Written  archive.Size `json:"written"` // by the node since its start
+	Full     bool         `json:"full"`    // a write of the node fails for lack of room
+	CanPrune bool         `json:"can_prune"`
+	Pruning  bool         `json:"pruning"`  // the node has measured Usage
+	Commands int          `json:"commands"` // how often the node has pruned on a command
+}
+
+func (r *report) isOutgrown() bool { return r.Base.Index != 0 && r.Usage.Outgrown == r.Base.Index }
+
+// storeDown reports whether shipping fails for another reason than a lack of room.
+func (t troubles) storeDown() bool { return t.ship != "" && !t.shipFull }
+
+// wrote records an object that this node has written.
+func (b *board) wrote(size archive.Size) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.own.Written = b.own.Written.Plus(size)
+	b.own.Usage.Size = b.own.Usage.Plus(size)
+}
+
+// hearUsage follows the size of the archive from one report of a node to the next, which needs no request.
+func (b *board) hearUsage(p *peer, r report) {
+	if !b.trusts(p) || r.Token != p.Token {
+		return
+	}
+	switch {
+	case r.Pruning && !b.own.Pruning:
+		b.own.Usage = r.Usage
+	case b.own.Pruning:
+		b.own.Usage.Size = b.own.Usage.Plus(r.Written.Minus(p.Written))
+	}
+	if r.Commands != p.Commands {
+		b.own.Pruning = false // the line has to be measured again
+	}
+}
+
+// prunes reports whether pruning is up to this node. The choice ignores the leader, because a new pruner lists the whole line.
+func (b *board) prunes(s raftnode.Status) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	ids := b.able(s, func(r report) bool { return r.CanPrune })
+	return len(ids) == 0 || ids[0] == b.self
+}
+
+// isFull reports whether any node fails to write for lack of room.
+func (b *board) isFull(s raftnode.Status) bool {
+	return b.anyone(s, func(r report) bool { return r.Full })
+}
+
+func (b *board) anyone(s raftnode.Status, match func(report) bool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.able(s, match)) > 0
+}
