@@ -39,16 +39,21 @@ func parseValues(t *testing.T, text string) map[string]any {
 // render returns the manifests of a release, as helm template does.
 func render(t *testing.T, name, values string) (string, error) {
 	t.Helper()
-	chart, err := loader.Load(chartDir)
+	options := common.ReleaseOptions{Name: name, Namespace: namespace, IsInstall: true}
+	return renderChart(t, engine.Engine{Strict: true}, chartDir, options, values)
+}
+
+func renderChart(t *testing.T, renderer engine.Engine, dir string, options common.ReleaseOptions, values string) (string, error) {
+	t.Helper()
+	chart, err := loader.Load(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	options := common.ReleaseOptions{Name: name, Namespace: namespace, IsInstall: true}
 	all, err := util.ToRenderValues(chart, parseValues(t, values), options, nil)
 	if err != nil {
 		return "", err
 	}
-	files, err := engine.Engine{Strict: true}.RenderWithContext(context.Background(), chart, all)
+	files, err := renderer.RenderWithContext(context.Background(), chart, all)
 	var manifests []string
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		if text := strings.TrimSpace(files[file]); text != "" && path.Ext(file) == ".yaml" {
@@ -61,13 +66,19 @@ func render(t *testing.T, name, values string) (string, error) {
 // release has the objects that the chart renders.
 type release []runtime.Object
 
-// install renders the chart and decodes the result. Unknown and duplicate fields are errors.
-func install(t *testing.T, name, values string) (r release) {
+// install renders the chart and decodes the result.
+func install(t *testing.T, name, values string) release {
 	t.Helper()
 	text, err := render(t, name, values)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return decode(t, text)
+}
+
+// decode decodes manifests. Unknown and duplicate fields are errors.
+func decode(t *testing.T, text string) (r release) {
+	t.Helper()
 	scheme := runtime.NewScheme()
 	kinds := runtime.NewSchemeBuilder(apps.AddToScheme, batch.AddToScheme, rbac.AddToScheme,
 		core.AddToScheme, networking.AddToScheme, policy.AddToScheme, monitoring.AddToScheme)

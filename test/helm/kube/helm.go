@@ -1,0 +1,150 @@
+//go:build linux
+
+package kube
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	batch "k8s.io/api/batch/v1"
+	core "k8s.io/api/core/v1"
+)
+
+// helmTimeout is the default of --timeout, which applies to each hook and to --wait.
+const helmTimeout = 5 * time.Minute
+
+// Release is a release of Helm. Its methods take rendered manifests, including the hooks.
+type Release struct {
+	// Wait is the flag --wait. Without it, the hooks that follow a change run during the rolling update.
+	Wait bool
+
+	cluster   *Cluster
+	revisions [][]Object // including those that have failed
+	deployed  []Object
+}
+
+// NewRelease returns a release that is not installed yet.
+func (c *Cluster) NewRelease() *Release { return &Release{cluster: c} }
+
+// Revision returns the number of the latest revision, or 0.
+func (r *Release) Revision() int { return len(r.revisions) }
+
+// Upgrade is helm upgrade --install.
+func (r *Release) Upgrade(manifest []Object) error {
+	if r.Revision() == 0 {
+		return r.deploy("install", manifest)
+	}
+	return r.deploy("upgrade", manifest)
+}
+
+// Rollback is helm rollback. It renders nothing, and runs the hooks of the revision to which it returns.
+func (r *Release) Rollback(revision int) error { return r.deploy("rollback", r.revisions[revision-1]) }
+
+// Test is helm test.
+func (r *Release) Test() error { return r.runHooks("test", r.revisions[r.Revision()-1]) }
+
+// Uninstall is helm uninstall. It does not wait for the pods.
+func (r *Release) Uninstall() error {
+	err := r.deploy("delete", slices.DeleteFunc(slices.Clone(r.deployed), func(o Object) bool { return !isHook(o) }))
+	r.revisions = nil
+	return err
+}
+
+func isHook(o Object) bool { return o.GetAnnotations()["helm.sh/hook"] != "" }
+
+// annotated reports whether the list in one of Helm's annotations has a value.
+func annotated(o Object, annotation, value string) bool {
+	values := strings.ReplaceAll(o.GetAnnotations()["helm.sh/"+annotation], " ", "")
+	return slices.Contains(strings.Split(values, ","), value)
+}
+
+func (r *Release) deploy(action string, manifest []Object) error {
+	c := r.cluster
+	r.revisions = append(r.revisions, manifest)
+	c.Logf("helm %s, revision %d", action, r.Revision())
+	if err := r.runHooks("pre-"+action, manifest); err != nil {
+		return err
+	}
+	for _, o := range slices.DeleteFunc(slices.Clone(manifest), isHook) {
+		if err := c.apply(o); err != nil {
+			return err
+		}
+	}
+	for _, former := range r.deployed {
+		stays := slices.ContainsFunc(manifest, func(o Object) bool { return keyOf(o) == keyOf(former) })
+		if !stays && !isHook(former) && !annotated(former, "resource-policy", "keep") {
+			c.locked(func() { delete(c.objects, keyOf(former)) })
+		}
+	}
+	r.deployed = manifest
+	if r.Wait {
+		if err := c.AwaitRollout(); err != nil {
+			return err
+		}
+	}
+	return r.runHooks("post-"+action, manifest)
+}
+
+func (r *Release) runHooks(event string, manifest []Object) error {
+	c := r.cluster
+	weight := func(o Object) int {
+		n, _ := strconv.Atoi(o.GetAnnotations()["helm.sh/hook-weight"]) // the default is 0
+		return n
+	}
+	hooks := slices.DeleteFunc(slices.Clone(manifest), func(o Object) bool { return !annotated(o, "hook", event) })
+	slices.SortStableFunc(hooks, func(a, b Object) int { return cmp.Or(weight(a)-weight(b), strings.Compare(a.GetName(), b.GetName())) })
+	for _, hook := range hooks {
+		if err := c.runHook(hook); err != nil {
+			return fmt.Errorf("%s hook %s: %w", event, hook.GetName(), err)
+		}
+		if annotated(hook, "hook-delete-policy", "hook-succeeded") { // later hooks of the event may need the object
+			defer c.locked(func() { delete(c.objects, keyOf(hook)) })
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) runHook(hook Object) error {
+	ctx, cancel := context.WithTimeout(c.t.Context(), helmTimeout)
+	defer cancel()
+	switch o := hook.(type) {
+	case *core.Pod:
+		_, err := c.RunPod(ctx, o.Name, &core.PodTemplateSpec{ObjectMeta: o.ObjectMeta, Spec: o.Spec})
+		return err
+	case *batch.Job:
+		if limit := o.Spec.ActiveDeadlineSeconds; limit != nil {
+			defer time.AfterFunc(seconds(*limit), cancel).Stop()
+		}
+		for retries := int32(0); ; retries++ {
+			_, err := c.RunPod(ctx, o.Name, &o.Spec.Template)
+			if err == nil || retries == valueOr(o.Spec.BackoffLimit, 6) || !sleep(ctx, c.delay(10*time.Second<<retries)) {
+				return err
+			}
+		}
+	}
+	return c.apply(hook)
+}
+
+// RunPod runs a pod to its end, and returns its output. If the pod fails, the error has the output.
+func (c *Cluster) RunPod(ctx context.Context, name string, template *core.PodTemplateSpec) (string, error) {
+	if err := checkVariables(template.Spec); err != nil {
+		return "", err
+	}
+	var p *pod
+	c.locked(func() { p = c.createPod(name, template, nil) })
+	context.AfterFunc(ctx, p.terminate)
+	<-p.gone
+	if p.process == nil {
+		return "", errors.New("the pod has never started")
+	}
+	if err := errors.Join(ctx.Err(), p.process.err); err != nil {
+		return "", fmt.Errorf("%w\n%s", err, &p.process.output)
+	}
+	return p.process.output.String(), nil
+}
