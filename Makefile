@@ -185,8 +185,9 @@ unattended: ## Kill, wipe, damage and move containers for 20 minutes, and time t
 UNOPTIMISED = k8s.io sigs.k8s.io helm.sh github.com/prometheus-operator github.com/google/gnostic-models
 
 helm: export GOGC = 400
-helm: ## Lint, render and decode the Helm chart, and run its pods as processes; HELM=-write updates deploy/kubernetes.yaml.
-	go -C test/helm test -count=1 -vet=off $(foreach path,$(UNOPTIMISED),'-gcflags=$(path)/...=-N -l -dwarf=false') . $(HELM)
+helm: ## Check the Helm chart, and run it on a stand-in for Kubernetes (needs root); HELM=-write updates deploy/kubernetes.yaml.
+	go -C test/helm test -count=1 -vet=off -timeout 30m -parallel 10 \
+		$(foreach path,$(UNOPTIMISED),'-gcflags=$(path)/...=-N -l -dwarf=false') . $(HELM)
 
 bench: ## Compare nodes with one redis-server, as tables and docs/bench.svg; BENCH=--quick, BENCH=--help.
 	go -C test/bench build -o ../../bin/bench .

@@ -33,8 +33,7 @@ var (
 	S3         = newRange(4)
 	Web        = newRange(5)
 	Bench      = newRange(6)
-	Helm       = S3 // Free reserves its ports, so two small packages can share a range
-	Library    = Examples
+	Library    = Examples // Free reserves its ports, so small packages can share a range
 	Redis      = Examples
 	Shards     = Web
 	Search     = Bench
