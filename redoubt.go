@@ -128,6 +128,11 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 // idempotent.
 func (n *Node) Close() error { return n.node.Close() }
 
+// AwaitSpare tells the other members that this node is about to stop, and waits until they are a majority that works
+// without it. It also returns nil if waiting cannot help, as with fewer than three voters. The node serves meanwhile. Call
+// HandOver and Close next, also after an error, because other nodes that want to stop no longer count on this one.
+func (n *Node) AwaitSpare(ctx context.Context) error { return n.node.AwaitSpare(ctx) }
+
 // HandOver transfers leadership to another node if this node is the leader, and waits briefly for the transfer. Call it
 // before Close, so that the other nodes do not have to wait for an election timeout. For the next five minutes, the
 // node makes no use of its Config.LeaderPriority.

@@ -52,11 +52,11 @@ func (vs otherVoters) linkedSet(size int) []uint64 {
 	return nil
 }
 
-// allStop reports whether every voter wants to stop. With exceptDown, those that are down do not count.
+// allStop reports whether every voter wants to stop. With exceptDown, some may be down instead.
 func (vs otherVoters) allStop(exceptDown bool) bool {
-	return !slices.ContainsFunc(vs, func(v otherVoter) bool {
-		return !v.wantsToStop && (v.condition != voterDown || !exceptDown)
-	})
+	stops := func(v otherVoter) bool { return v.wantsToStop }
+	stays := func(v otherVoter) bool { return !v.wantsToStop && (v.condition != voterDown || !exceptDown) }
+	return slices.ContainsFunc(vs, stops) && !slices.ContainsFunc(vs, stays)
 }
 
 // obstacles describes the voters that are not ready, and the missing links between the others.

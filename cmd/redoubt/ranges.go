@@ -25,6 +25,7 @@ var bounds = map[string]struct{ low, high int64 }{
 	"election-timeout":   {1, math.MaxInt64},
 	"heartbeat-interval": {1, math.MaxInt64},
 	"request-timeout":    {1, math.MaxInt64},
+	"stop-wait":          {0, math.MaxInt64},
 	"max-staleness":      {0, math.MaxInt64},
 }
 
@@ -36,6 +37,8 @@ func checkRange(name string, value int64) error {
 		return nil
 	case b.high < math.MaxInt64:
 		return fmt.Errorf("argument must be between %d and %d inclusive", b.low, b.high)
+	case name == "stop-wait":
+		return errors.New("it must not be negative; 0 is no wait")
 	case b.low == 0:
 		return errors.New("it must not be negative; 0 is no bound")
 	}
@@ -48,6 +51,7 @@ func (s *nodeFlags) checkRanges() error {
 		"proto-max-bulk-len": int64(s.ProtoMaxBulkLen),
 		"election-timeout":   int64(s.ElectionTimeout),
 		"heartbeat-interval": int64(s.HeartbeatInterval), "request-timeout": int64(s.RequestTimeout), "max-staleness": int64(s.MaxStaleness)}
+	values["stop-wait"] = int64(s.StopWait)
 	values["archive-log-bytes"] = int64(s.ArchiveLogBytes)
 	values["lfu-log-factor"], values["lfu-decay-time"] = s.LFULogFactor, s.LFUDecayTime
 	if s.SnapshotLogBytes != nil {

@@ -96,6 +96,8 @@ type nodeFlags struct {
 	LeaderPriority  uint32 `group:"cluster" help:"Leadership moves to the healthy voter with the highest priority." default:"0"`
 	Machine         string `group:"cluster" placeholder:"NAME" help:"Name of the machine on which this node runs. The status and an alert name voters that share a machine."`
 
+	StopWait time.Duration `group:"cluster" help:"After SIGTERM or SIGINT, keep serving for up to this long, until the other voters are a majority without this node." default:"0s"`
+
 	Sharding bool     `group:"cluster" help:"Turn sharding on at the start, if it is off. This cluster becomes the home shard, or with --shard-of, the cluster named there."`
 	ShardOf  []string `group:"cluster" placeholder:"HOST:PORT" help:"Make this empty cluster a shard of the cluster whose nodes have these client addresses: host:port,... It logs in like --join. Ignored once it is a shard."`
 
@@ -158,7 +160,7 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	defer ports.close()
 	go tuneGC(ctx, cfg.MemoryBytes())
 	go wire.Watch(ctx, protect.reload...)
-	r := running{logger: logger, served: make(chan error, 3), shutdown: make(chan struct{})}
+	r := running{logger: logger, stopWait: s.StopWait, served: make(chan error, 3), shutdown: make(chan struct{})}
 	serving := s.serverConfig(&r, level, protect.clients, file)
 	serving.MaxMemoryClients, serving.Certificates = s.clientsMemory(&cfg), protect.certificates()
 	node, err := prepareNode(cfg, ports, serving)
@@ -187,6 +189,7 @@ type running struct {
 	server   *server.Server
 	pages    *web.Server
 	logger   *zap.Logger
+	stopWait time.Duration
 	served   chan error    // why a server has ended
 	shutdown chan struct{} // closed by the command SHUTDOWN
 }
@@ -300,6 +303,8 @@ func (r *running) wait(signals chan os.Signal) error {
 	select {
 	case sig := <-signals:
 		r.logger.Info("stopping", zap.String("signal", sig.String()))
+		signal.Stop(signals)
+		r.awaitSpare()
 	case <-r.shutdown:
 		r.logger.Info("stopping", zap.String("command", "SHUTDOWN"))
 	case failure = <-r.served:

@@ -77,6 +77,8 @@ type nodeStatus struct {
 	Error       string `json:"error,omitempty"`   // why it did not answer
 	// Unreached is the reason why the node at --addr cannot reach this node.
 	Unreached string `json:"unreached,omitempty"`
+	// StopAwaits is what the node waits for before it stops.
+	StopAwaits string `json:"stop_awaits,omitempty"`
 
 	Healings *healingStatus `json:"healings,omitempty"`
 
@@ -140,6 +142,7 @@ func (s *statusCmd) ask(flags *nodeFlags) (*clusterStatus, error) {
 	}
 	c := &clusterStatus{Cluster: status.Text("cluster"), Version: status.Number("version"), Nodes: make([]nodeStatus, len(members))}
 	c.RestoreAwaits = status.Text("restore_awaits")
+	hintEndpoints(members)
 	var asked sync.WaitGroup
 	for i, m := range members {
 		asked.Go(func() { c.Nodes[i] = s.askMember(m, c.Cluster, flags) })
@@ -262,6 +265,7 @@ func (n *nodeStatus) ask(addr nodeAddr, cluster string, flags *nodeFlags) error 
 	}
 	n.Role, n.Term, n.Index = raft.Text("role"), raft.Number("term"), raft.Number("applied")
 	n.Corrupt = raft.Text("corrupt")
+	n.StopAwaits = raft.Text("stop_awaits")
 	n.Machine = raft.Text("machine")
 	n.Priority, n.ReadOnly = raft.Number("leader_priority"), raft.Number("read_only") == 1
 	n.Version = cmp.Or(info.Text("redoubt_build"), info.Text("redoubt_version")) // redoubt_build is more detailed
@@ -345,6 +349,8 @@ func (c *clusterStatus) remarks() (lines string) {
 		switch {
 		case n.Waiting != "":
 			lines += fmt.Sprintf("node %d waits to start: %s\n", n.ID, n.Waiting)
+		case n.StopAwaits != "":
+			lines += fmt.Sprintf("node %d wants to stop, and waits for %s\n", n.ID, n.StopAwaits)
 		case n.Unreached != "":
 			lines += fmt.Sprintf("the asked node does not reach node %d: %s\n", n.ID, n.Unreached)
 		case n.Error != "":

@@ -129,6 +129,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	table.OnPanic(n.timings.recordPanic)
 	n.catchUp.SetMaxStaleness(cfg.MaxStaleness)
 	n.readOnly.Store(cfg.ReplicaReadOnly)
+	n.takeEndpoints()
 	n.answerInquiries()
 	return n, nil
 }
@@ -174,6 +175,7 @@ func (n *Node) close() error {
 	if n.group != nil {
 		n.archiver.Wait()
 		n.backups.Close()
+		n.leaveEndpoints()
 		stop = n.group.Close
 	}
 	err := stop()

@@ -90,6 +90,7 @@ func (c *raftCommand) status() resp.Reply {
 	num("checked", s.CheckedIndex)
 	text("corrupt", s.Corrupt)
 	text("restore_awaits", s.RestoreAwaits)
+	text("stop_awaits", s.StopAwaits)
 	text("space", s.Space)
 	text("node_space", s.NodeSpace)
 	num("free_disk", s.FreeDisk)
@@ -132,6 +133,7 @@ func (c *raftCommand) nodes() resp.Reply {
 			resp.NewBulkString("last_healing_time"), resp.NewInt(healed.Last.At / 1000),
 			resp.NewBulkString("healing_underway"), resp.NewInt(boolInt(healed.Underway)),
 			resp.NewBulkString("healing_limit_reached"), resp.NewInt(boolInt(healed.LimitReached)),
+			resp.NewBulkString("reached_at"), resp.NewBulkString(peers[m.ID].Endpoint),
 		}))
 	}
 	return resp.NewArray(out)

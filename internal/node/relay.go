@@ -68,7 +68,7 @@ func newRelays(t raftnode.Transport, id datadir.Identity, cfg *Config, clock fun
 	delete(peers, id.NodeID)
 	r.known = slices.Collect(maps.Keys(peers))
 	r.transport.RelayAs(transport.Hello{Version: raftnode.VersionMax, VersionMin: raftnode.VersionMin, ClusterID: id.ClusterID,
-		From: id.NodeID, Incarnation: id.Incarnation}, peers)
+		From: id.NodeID, Incarnation: id.Incarnation, Addr: cfg.RaftAdvertise}, peers)
 	return r
 }
 

@@ -32,6 +32,7 @@ type reporter struct {
 		ClockSkew() time.Duration
 		Space() raftnode.Space
 		Corrupt() string
+		StopAwaits() string
 	}
 	state interface {
 		Version() uint32
@@ -102,6 +103,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.DurableIndex = r.state.Durable().Index
 	s.Archive = r.archive()
 	s.RestoreAwaits = r.awaited()
+	s.StopAwaits = r.group.StopAwaits()
 	return s
 }
 

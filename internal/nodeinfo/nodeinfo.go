@@ -137,6 +137,8 @@ type Status struct {
 	Archive Archive
 	// RestoreAwaits is what a restored cluster waits for before it serves keys, or "".
 	RestoreAwaits string
+	// StopAwaits is what the node waits for before it stops, or "".
+	StopAwaits string
 
 	FSM fsm.Stats
 }

@@ -77,7 +77,7 @@ func (t *TCP) acceptHandshake(s *stream) (first opening, err error) {
 	if err == nil && first.Ask {
 		err = t.answerAsk(s, first.Hello)
 	} else if err == nil && first.Guest {
-		err = t.answer(s, greeting{Hello: Hello{Addr: t.handler.Hello(0).Addr}}, t.admitGuest(first.Hello))
+		err = t.answer(s, greeting{Hello: Hello{Addr: t.relays.self.Addr}}, t.admitGuest(first.Hello))
 	} else if err == nil && first.Relay {
 		err = t.answer(s, greeting{Hello: t.handler.Hello(first.Hello.From)}, t.handler.AdmitRelay(first.Hello))
 	} else if err == nil {

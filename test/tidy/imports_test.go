@@ -134,7 +134,7 @@ var rules = map[string]rule{
 
 	"internal/shard/admin": {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/resp", "internal/shard"}, outside: []string{"go.uber.org/zap"}},
 
-	"internal/shard/link": {inside: []string{"raftnode/transport", "fsm", "internal/await", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
+	"internal/shard/link": {inside: []string{"raftnode/transport", "fsm", "internal/await", "internal/dial", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/shard/cut":    {inside: []string{"internal/shard", "internal/slots"}, denied: impure},
 	"internal/shard/repair": {inside: []string{"fsm", "internal/await", "internal/shard", "internal/slots"}, outside: []string{"go.uber.org/zap"}},

@@ -140,6 +140,7 @@ func (d *Dir) CloneTo(to *Dir) error {
 func (d *Dir) CheckEmpty() error {
 	names, err := d.fs.List(d.root)
 	harmless := []string{lockFile, "lost+found", identityFile + ".tmp", successionFile, successionFile + ".tmp", replacementDir, SetAsideDir}
+	harmless = append(harmless, endpointsFile, endpointsFile+".tmp")
 	if logFiles, err := d.list(LogDir); err == nil && len(logFiles) == 0 { // a mount point
 		harmless = append(harmless, LogDir)
 	}

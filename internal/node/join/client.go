@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/internal/dial"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/resp"
 	"redoubt/raftnode"
@@ -84,12 +85,35 @@ func resolve(ctx context.Context, seeds []string) iter.Seq2[target, error] {
 			if err != nil && !yield(target{}, err) {
 				return
 			}
-			for _, addr := range addrs {
-				if !yield(target{host, net.JoinHostPort(addr, port)}, nil) {
+			for addr := range reachableFirst(ctx, addrs, port) {
+				if !yield(target{host, addr}, nil) {
 					return
 				}
 			}
 		}
+	}
+}
+
+// reachableFirst yields the IP addresses with the port, and those that accept no connection last. The name of a service may
+// still list pods that are gone, and each would cost dialTimeout.
+func reachableFirst(ctx context.Context, ips []string, port string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		var rest []string
+		for _, ip := range ips {
+			rest = append(rest, net.JoinHostPort(ip, port))
+		}
+		for len(rest) > 1 {
+			conn, i, _ := dial.First(ctx, rest, dialTimeout) // the caller meets the errors again
+			if i < 0 {
+				break
+			}
+			_ = conn.Close()
+			if !yield(rest[i]) {
+				return
+			}
+			rest = slices.Concat(rest[:i], rest[i+1:])
+		}
+		slices.Values(rest)(yield)
 	}
 }
 

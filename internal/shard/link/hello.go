@@ -131,6 +131,7 @@ func (l *Link) serve(g *transport.Guest) {
 		l.serveCalls(g, &h)
 	default:
 		if v := l.View(); v != nil && h.From == l.identityOf(v, h.From.Shard) {
+			l.cfg.Network.HintEndpoints(map[string]string{h.Addr: g.Endpoint()})
 			l.peerOf(v, h.From.Shard).heardFrom(h.Addr)
 		}
 		l.serveWatch(g, &h)

@@ -41,7 +41,7 @@ func (p *peer) lifeOf(addr string) *life {
 func (p *peer) guard(addr string, l *life) {
 	defer l.cancel()
 	heard := time.Now()
-	if w, err := p.openWatch(addr); err == nil {
+	if w, err := p.openWatch(p.ctx, addr); err == nil {
 		context.AfterFunc(l.ctx, w.Close)
 		for err == nil {
 			heard = time.Now()

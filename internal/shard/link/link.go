@@ -43,6 +43,8 @@ type Figures struct {
 type Network interface {
 	Visit(ctx context.Context, addr string) (*transport.Guest, error)
 	SetGuests(serve func(*transport.Guest))
+	Endpoints() map[string]string
+	HintEndpoints(map[string]string)
 }
 
 // Options are the settings of a node that can be a shard.

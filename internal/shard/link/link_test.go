@@ -280,7 +280,7 @@ func BenchmarkBulletin(b *testing.B) {
 				l.reports[s.ID] = r
 			}
 			l.publish(nil, &shard.Record{Self: 1, Map: m}, false)
-			encoded, _ := json.Marshal(bulletin{1, r})
+			encoded, _ := json.Marshal(bulletin{Node: 1, Report: r})
 			for b.Loop() {
 				var got bulletin
 				_ = json.Unmarshal(encoded, &got)

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/await"
+	"redoubt/internal/dial"
 	"redoubt/internal/shard"
 	"redoubt/raftnode/transport"
 )
@@ -21,6 +22,8 @@ const (
 	retryMin, retryMax = 25 * time.Millisecond, time.Second
 	// contactWait is how long a request waits for the first contact to a shard, or for the next one.
 	contactWait = time.Second
+	// watchHeadStart is how long one node of a shard is tried before the next one is tried too.
+	watchHeadStart = 250 * time.Millisecond
 	// warnAfter is how long a shard may be unreachable before that is logged. Shards do not all start at once.
 	warnAfter = 3 * time.Second
 	// idleMax and idleStreams bound the streams that are kept for later calls to a shard.
@@ -195,8 +198,8 @@ func (w *watch) receive() (news bool, err error) {
 	return true, json.Unmarshal(record, &w.last)
 }
 
-func (p *peer) openWatch(addr string) (*watch, error) {
-	g, err := p.link.open(p.ctx, addr, hello{To: p.identity, Kind: kindWatch})
+func (p *peer) openWatch(ctx context.Context, addr string) (*watch, error) {
+	g, err := p.link.open(ctx, addr, hello{To: p.identity, Kind: kindWatch})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
@@ -242,18 +245,15 @@ func (p *peer) note(change func(*shard.Report)) {
 
 // find opens a watch at any node of the shard. The node that was lost comes last, since it may take long to fail again.
 func (p *peer) find(lost string) (*watch, error) {
-	addrs, errs := p.addresses(), []error{ErrUnreachable}
+	addrs := p.addresses()
 	if i := slices.Index(addrs, lost); i >= 0 {
 		addrs = append(slices.Delete(addrs, i, i+1), lost)
 	}
-	for _, addr := range addrs {
-		w, err := p.openWatch(addr)
-		if err == nil {
-			return w, nil
-		}
-		errs = append(errs, err)
+	w, winner, errs := dial.Race(p.ctx, addrs, watchHeadStart, p.openWatch, (*watch).Close)
+	if winner < 0 {
+		return nil, errors.Join(ErrUnreachable, errors.Join(errs...))
 	}
-	return nil, errors.Join(errs...)
+	return w, nil
 }
 
 // listen follows a watch, and closes it. It returns a better one, or nil if the node has fallen silent.
@@ -264,6 +264,7 @@ func (p *peer) listen(w *watch) (better *watch) {
 	p.setContact(&contact{addr: w.addr, life: life})
 	for news, turn := true, 0; ; turn++ {
 		if news {
+			p.link.cfg.Network.HintEndpoints(w.last.Endpoints)
 			p.note(func(r *shard.Report) { *r = w.last.Report })
 		}
 		if better = p.improve(w, news, turn); better != nil {
@@ -289,7 +290,7 @@ func (p *peer) improve(w *watch, news bool, turn int) *watch {
 	if addr == "" || addr == w.addr {
 		return nil
 	}
-	other, err := p.openWatch(addr)
+	other, err := p.openWatch(p.ctx, addr)
 	if err != nil {
 		return nil
 	}

@@ -22,6 +22,8 @@ const (
 type bulletin struct {
 	Node   uint64 // the sender
 	Report shard.Report
+	// Endpoints says where the sender reaches the other nodes of its shard, whose names may be stale.
+	Endpoints map[string]string `json:",omitempty"`
 }
 
 // SetCommands is part of Cluster.
@@ -54,7 +56,7 @@ func (l *Link) report(v *shard.View, m *meter) (due time.Duration) {
 	m.report = r
 	l.note(v.Self, func(own *shard.Report) { *own = r })
 	if measured || isUrgent(&r, &old) {
-		l.herald.announce(bulletin{l.cfg.NodeID, r})
+		l.herald.announce(bulletin{l.cfg.NodeID, r, l.cfg.Network.Endpoints()})
 	}
 	if l.peerOf(v, v.Self).followLeader(&r, l.cfg.NodeID); measured {
 		l.closeIdle()

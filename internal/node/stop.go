@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/command"
+	"redoubt/raftnode/transport"
+)
+
+// AwaitSpare tells the other members that this node is about to stop, and waits until the cluster can spare it.
+func (n *Node) AwaitSpare(ctx context.Context) error {
+	cleared := n.group.RequestStop()
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for logged := ""; ; {
+		select {
+		case <-cleared:
+			return nil
+		case <-n.group.Failed():
+			return n.group.Err()
+		case <-n.life.ctx.Done():
+			return command.ErrClosed
+		case <-ctx.Done():
+			return fmt.Errorf("%w while the node waited for %s", ctx.Err(), n.group.StopAwaits())
+		case <-ticker.C:
+		}
+		if awaits := n.group.StopAwaits(); awaits != logged && awaits != "" {
+			n.cfg.Logger.Warn("the cluster cannot spare this node yet", zap.String("awaits", awaits))
+			logged = awaits
+		}
+	}
+}
+
+// leaveEndpoints lets the next process find the other nodes even if all of their names are stale.
+func (n *Node) leaveEndpoints() {
+	tcp, ok := n.peers.(*transport.TCP)
+	if !ok || n.group.Err() != nil {
+		return
+	}
+	if err := n.dir.LeaveEndpoints(tcp.LastEndpoints(), n.platform.wall()); err != nil {
+		n.cfg.Logger.Warn("failed to store the addresses of the other nodes", zap.Error(err))
+	}
+}
+
+// takeEndpoints gives the transport what the last process has left.
+func (n *Node) takeEndpoints() {
+	if tcp, ok := n.peers.(*transport.TCP); ok {
+		tcp.HintEndpoints(n.dir.TakeEndpoints(n.platform.wall()))
+	}
+}
