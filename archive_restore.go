@@ -124,6 +124,9 @@ type Restored struct {
 	ClusterID uint64
 	// BadBases names the bases that were missing files or were damaged. An earlier base has led to the same state.
 	BadBases []error
+	// Overruled counts the stretches of the log whose state hashes differed from the replay, although later hashes agreed. A
+	// corrupt node of release 0.8.0 leaves such hashes.
+	Overruled int
 }
 
 // Restore is the function Restore for a moment of the archive. It replays the log, so cfg must have the Commands of the
@@ -135,7 +138,7 @@ func (a *Archive) Restore(ctx context.Context, cfg Config, target RestoreTarget)
 	}
 	r, err := recovery.RestoreArchive(ctx, opts, a.reader,
 		recovery.Target{Line: archive.ClusterID(target.Line), At: target.At, Before: target.Before}, a.progress)
-	return Restored{uint64(r.Line), Moment(r.Moment), r.Newest, r.ClusterID, r.BadBases}, err
+	return Restored{uint64(r.Line), Moment(r.Moment), r.Newest, r.ClusterID, r.BadBases, r.Overruled}, err
 }
 
 // Verified is a sequence of moments that Archive.Verify has found intact.
@@ -143,6 +146,8 @@ type Verified struct {
 	From, To Moment
 	// Bases and Hashes count the bases and the state hashes that agree with the replay.
 	Bases, Hashes int
+	// Overruled is as in Restored. The moments within those stretches cannot be restored.
+	Overruled int
 }
 
 // Verify replays a line in a temporary directory, and compares the state with every base and with the hashes that the
@@ -155,7 +160,7 @@ func (a *Archive) Verify(ctx context.Context, cfg Config, line uint64) (intact [
 	}
 	all, err := recovery.VerifyArchive(ctx, opts, h, a.progress)
 	for _, v := range all {
-		intact = append(intact, Verified{Moment(v.From), Moment(v.To), v.Bases, v.Hashes})
+		intact = append(intact, Verified{Moment(v.From), Moment(v.To), v.Bases, v.Hashes, v.Overruled})
 	}
 	return intact, oneline.Error(err)
 }

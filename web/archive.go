@@ -35,7 +35,9 @@ func newArchive(a *nodeinfo.Archive) *archiveStatus {
 func (list *alarms) addArchive(a *nodeinfo.Archive) {
 	barred := a.State == nodeinfo.ArchiveRefused || a.State == nodeinfo.ArchiveWaiting
 	list.add(barred, warning, "Nothing is archived: %s", a.Error)
-	list.add(!barred && a.Error != "", warning, "Writing to the archive fails: %s", a.Error)
+	incomplete := a.State == nodeinfo.ArchiveIncomplete
+	list.add(incomplete && a.Error != "", warning, "The archive needs a new base: %s", a.Error)
+	list.add(!barred && !incomplete && a.Error != "", warning, "Writing to the archive fails: %s", a.Error)
 	list.add(a.Lag >= archiveLagMax, warning, "The writes of the last %v are not archived.", a.Lag.Round(time.Second))
 	list.add(a.Gaps > 0, warning, "The archive has a gap, so some moments cannot be restored.")
 }

@@ -165,6 +165,7 @@ func (v *verifyArchiveCmd) Run(flags *nodeFlags) error {
 			bar.clear()
 			for _, r := range intact {
 				fmt.Printf("  verified from %s to %s: %d bases, %d state hashes\n", r.From, r.To, r.Bases, r.Hashes)
+				warnOverruled(r.Overruled)
 			}
 			return err
 		})
@@ -256,4 +257,10 @@ func formatCall(args [][]byte) string {
 		shown = append(shown, fmt.Sprintf("...(%d arguments)", len(args)-1))
 	}
 	return strings.Join(shown, " ")
+}
+
+func warnOverruled(stretches int) {
+	if stretches > 0 {
+		fmt.Fprintln(os.Stderr, "Warning: some state hashes differ from the replay, but later ones agree. A corrupt node may have recorded them.")
+	}
 }

@@ -131,6 +131,7 @@ func (r *restoreCmd) fromArchive(ctx context.Context, cfg redoubt.Config, target
 		})
 	}
 	bar.clear()
+	warnOverruled(restored.Overruled)
 	for _, bad := range restored.BadBases {
 		fmt.Fprintf(os.Stderr, "Warning: %v. An earlier base was used instead.\n", bad)
 	}

@@ -122,7 +122,7 @@ func (c *clusterStatus) fault() error {
 	case c.RestoreAwaits != "":
 		return errors.New("the restored cluster serves no keys yet: it waits for " + c.RestoreAwaits)
 	}
-	return shardsFault(c.Sharding)
+	return cmp.Or(shardsFault(c.Sharding), c.Archive.fault())
 }
 
 // ask gets the list of members from one node, and then the state of each member.

@@ -44,10 +44,18 @@ func (a *archiveStatus) rank() int {
 		return 0
 	case a.State == nodeinfo.ArchiveStandby:
 		return 1
-	case a.State != nodeinfo.ArchiveShipping:
+	case a.State != nodeinfo.ArchiveShipping && a.State != nodeinfo.ArchiveIncomplete:
 		return 2
 	}
 	return 3
+}
+
+// fault returns an error if the newest writes cannot be restored from the archive. A first base that is under way is no fault.
+func (a *archiveStatus) fault() error {
+	if a == nil || a.Error == "" || a.State == nodeinfo.ArchiveShipping || a.State == nodeinfo.ArchiveStandby {
+		return nil
+	}
+	return fmt.Errorf("the cluster serves, but its archive is %s: %s", a.State, a.Error)
 }
 
 // lines returns the text below the table, if there is any.

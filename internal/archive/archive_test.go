@@ -396,6 +396,11 @@ func TestLostLineManifest(t *testing.T) {
 	f.put("0-notes", nil)
 	f.put("docs/notes", nil)
 	must(0, f.store.Delete(t.Context(), lineName(2)))
+	if lines := must(OpenReader(t.Context(), f.store, f.ids)).Lines(); lines[0].Parent != testLine {
+		t.Errorf("with the copy of a manifest, the lines are %+v", lines)
+	}
+	must(0, f.store.Delete(t.Context(), spareLineName(2)))
+	must(0, f.store.Delete(t.Context(), spareLineName(testLine)))
 	_, err := must(OpenReader(t.Context(), f.store, f.ids)).History(t.Context(), 0)
 	f.wantError(err, "several lines", "--line 0000000000000002  of unknown age")
 	if h := f.history(); h.Fault != nil {

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -65,6 +66,10 @@ func parseBase(line ClusterID, name string) (Base, bool) {
 }
 
 func (b Base) equal(other Base) bool { return b.Index == other.Index && b.Time.Equal(other.Time) }
+
+func (b Base) compare(other Base) int {
+	return cmp.Or(cmp.Compare(b.Index, other.Index), b.Time.Compare(other.Time))
+}
 
 // listBases returns the bases of a line in the order of their indexes.
 func listBases(ctx context.Context, store objectstore.Store, line ClusterID) (bases []Base, _ error) {

@@ -43,7 +43,7 @@ type Checkpoint struct {
 func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent int64, _ error) {
 	m := Manifest{Format: format, Cluster: w.line, Base: Base{c.Index, time.UnixMilli(c.Time.UnixMilli()).UTC()}, Term: c.Term,
 		Node: c.Node, Recipients: w.to.text}
-	predecessor, stored, err := w.borrowable(ctx)
+	predecessor, stored, err := w.stock(ctx)
 	if err != nil {
 		return m, 0, err
 	}
@@ -61,13 +61,13 @@ func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent 
 			return m, sent, err
 		}
 		content := f.SHA256 + "-" + w.to.ID()
-		s, found := stored[content]
-		if !found {
-			s.object = fmt.Sprint(content, "-", c.Index)
+		s, found := stored.borrowable[content]
+		if !found || s.bytes < f.Bytes {
+			s.object = stored.newName(content, c.Index)
 			if s.bytes, err = w.upload(ctx, c, f, s.object); err != nil {
 				return m, sent, fmt.Errorf("upload %s: %w", name, err)
 			}
-			stored[content] = s
+			stored.borrowable[content] = s
 			sent += s.bytes
 		}
 		f.Object, f.ObjectBytes = s.object, s.bytes
@@ -76,31 +76,49 @@ func (w *Writer) WriteBase(ctx context.Context, c Checkpoint) (_ Manifest, sent 
 	return m, sent, w.publish(ctx, m, predecessor)
 }
 
-// borrowable returns the newest base, which is zero if there is none, and the files that its successor may use.
-func (w *Writer) borrowable(ctx context.Context) (predecessor Base, byContent map[string]storedFile, _ error) {
+// stock describes the files of a line for its next base.
+type stock struct {
+	borrowable map[string]storedFile // by content
+	taken      map[string]bool       // the names of all objects
+}
+
+// newName returns a name for a file of the base at an index. An earlier base at that index may have left a cold or damaged
+// object, which a store may refuse to replace. A higher index only delays the pruning of the file.
+func (s stock) newName(content string, index uint64) string {
+	for s.taken[fmt.Sprint(content, "-", index)] {
+		index++
+	}
+	return fmt.Sprint(content, "-", index)
+}
+
+// stock returns the newest base, which is zero if there is none, and the files for its successor.
+func (w *Writer) stock(ctx context.Context) (predecessor Base, s stock, _ error) {
 	bases, err := w.Bases(ctx)
 	if err != nil {
-		return Base{}, nil, err
+		return Base{}, s, err
 	}
 	listed := map[string]int64{}
 	if len(bases) > 0 {
 		predecessor = bases[len(bases)-1]
 		m, err := getBase(ctx, w.store, w.line, predecessor)
-		if err != nil && !errors.Is(err, ErrDamaged) { // a damaged manifest must not prevent a good one
-			return Base{}, nil, err
+		if err != nil && !IsLoss(err) { // a damaged manifest must not prevent a good one
+			return Base{}, s, err
 		}
 		for _, f := range m.Files {
 			listed[f.Object] = f.ObjectBytes
 		}
 	}
 	files, err := listFiles(ctx, w.store, w.line)
-	byContent = map[string]storedFile{}
+	s = stock{map[string]storedFile{}, map[string]bool{}}
 	for _, f := range files {
-		if size, ok := listed[f.object]; ok && size == f.bytes || !ok && f.index >= predecessor.Index {
-			byContent[f.content] = f
+		s.taken[f.object] = true
+		size, isListed := listed[f.object]
+		_, hasOther := s.borrowable[f.content]
+		if !f.cold && (isListed && size == f.bytes || !isListed && !hasOther && f.index >= predecessor.Index) {
+			s.borrowable[f.content] = f
 		}
 	}
-	return predecessor, byContent, err
+	return predecessor, s, err
 }
 
 // publish writes the manifest of a base, unless its files may have been pruned.

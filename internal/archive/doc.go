@@ -3,6 +3,7 @@
 //
 //	redoubt-archive.json           identifies the archive
 //	lines/CLUSTER.json             one Line of history for each cluster id
+//	CLUSTER/line.json              a copy of that manifest
 //	CLUSTER/writers/...            an empty object for each node that writes the line
 //	CLUSTER/log/...                each Segment holds consecutive log entries
 //	CLUSTER/bases/INDEX-TIME.json  the manifest of a Base
@@ -13,5 +14,5 @@
 // optionally encrypted. A Writer reads only names and manifests, so it needs no private key.
 //
 // Read line.go, segment.go and base.go for the format; writer.go, base_write.go and prune.go for the writing side; and
-// history.go, moment.go and download.go for the reading side.
+// history.go, relist.go, moment.go and download.go for the reading side.
 package archive

@@ -49,14 +49,14 @@ func (e *GapError) Error() string {
 
 // IsLoss reports whether an error is about the content of the archive, as opposed to the access to it.
 func IsLoss(err error) bool {
-	return errors.Is(err, ErrDamaged) || errors.As(err, new(missingObject)) || errors.As(err, new(*ForkError)) ||
-		errors.As(err, new(*GapError))
+	return errors.Is(err, ErrDamaged) || errors.Is(err, objectstore.ErrCold) || isAbsence(err) || errors.As(err, new(*ForkError))
 }
 
 // missingObject is the name of an object that was listed, or that a manifest lists.
 type missingObject string
 
 func (m missingObject) Error() string { return string(m) + " is missing" }
+func (missingObject) Unwrap() error   { return fs.ErrNotExist }
 
 func getError(name string, err error) error {
 	switch {
@@ -76,9 +76,8 @@ type Chunk struct {
 	Hashes  []Hash // after some of the entries
 }
 
-// Read yields the log entries from first to last, and ends with the first error. It downloads and decodes segments ahead of
-// its caller. It reads all segments that have any of the entries, and checks that they agree.
-func (h *History) Read(ctx context.Context, first, last uint64) iter.Seq2[Chunk, error] {
+// readListed is Read for the segments that were listed.
+func (h *History) readListed(ctx context.Context, first, last uint64) iter.Seq2[Chunk, error] {
 	return func(yield func(Chunk, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		var workers sync.WaitGroup
@@ -205,10 +204,7 @@ func (s *splicer) add(c Chunk) (Chunk, error) {
 // Manifest reads the manifest of a base.
 func (h *History) Manifest(ctx context.Context, b Base) (Manifest, error) {
 	m, err := getBase(ctx, h.store, h.Line.Cluster, b)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = missingObject(b.name(h.Line.Cluster))
-	}
-	return m, err
+	return m, h.unlessExpired(ctx, err, b)
 }
 
 // Name returns the name of the manifest in the archive.
@@ -220,7 +216,7 @@ func (h *History) Download(ctx context.Context, m Manifest, to vfs.FS, dir strin
 	if err := to.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	group, ctx := errgroup.WithContext(ctx)
+	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(parallelFiles)
 	for _, f := range m.Files {
 		group.Go(func() error {
@@ -231,14 +227,14 @@ func (h *History) Download(ctx context.Context, m Manifest, to vfs.FS, dir strin
 			if err != nil {
 				return err
 			}
-			if err = h.downloadFile(ctx, f, file, progress); err == nil {
+			if err = h.downloadFile(groupCtx, f, file, progress); err == nil {
 				err = file.Sync()
 			}
 			return errors.Join(err, file.Close())
 		})
 	}
 	if err := group.Wait(); err != nil {
-		return err
+		return h.unlessExpired(ctx, err, m.Base)
 	}
 	return atomicfile.SyncDir(to, dir)
 }

@@ -1,11 +1,11 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -26,28 +26,22 @@ type Reader struct {
 
 // OpenReader reads the manifests of an archive and of its lines.
 func OpenReader(ctx context.Context, store objectstore.Store, ids Identities) (*Reader, error) {
-	err := getManifest(ctx, store, rootName, &root{})
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w at %s: it has no %s", ErrNoArchive, store, rootName)
-	}
-	if err != nil {
-		return nil, err
+	rootErr := getManifest(ctx, store, rootName, &root{})
+	if rootErr != nil && !IsLoss(rootErr) { // a restore needs nothing from this manifest
+		return nil, rootErr
 	}
 	clusters, err := listLines(ctx, store)
 	if err != nil {
 		return nil, fmt.Errorf("list the lines of %s: %w", store, err)
 	}
+	if len(clusters) == 0 && errors.Is(rootErr, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w at %s: it has no %s", ErrNoArchive, store, rootName)
+	}
 	r := &Reader{store: store, ids: ids, lost: map[ClusterID]error{}}
 	for _, id := range clusters {
-		var line Line
-		err := getManifest(ctx, store, lineName(id), &line)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = missingObject(lineName(id))
-		} else if err == nil && line.Cluster != id {
-			err = fmt.Errorf("%s is %w: it describes another line than its name says", lineName(id), ErrDamaged)
-		}
+		line, err := getLine(ctx, store, id)
 		if IsLoss(err) {
-			line, r.lost[id] = Line{Cluster: id}, err
+			r.lost[id] = err
 		} else if err != nil {
 			return nil, err
 		}
@@ -111,24 +105,20 @@ func (r *Reader) Only(ids []ClusterID) *Reader {
 
 // History lists the objects of a line. If id is 0, the archive must have only one line.
 func (r *Reader) History(ctx context.Context, id ClusterID) (*History, error) {
+	return r.HistoryFor(ctx, id, 0)
+}
+
+// Newest stands for the last entry of a line in a call of HistoryFor.
+const Newest = math.MaxUint64
+
+// HistoryFor is History without what precedes the last base at or before an index. Its cost does not grow with the retention.
+func (r *Reader) HistoryFor(ctx context.Context, id ClusterID, index uint64) (*History, error) {
 	i := slices.IndexFunc(r.lines, func(l Line) bool { return l.Cluster == id || id == 0 && len(r.lines) == 1 })
 	if i < 0 {
 		return nil, r.askForLine(id)
 	}
 	h := &History{Line: r.lines[i], Fault: r.lost[r.lines[i].Cluster], store: r.store, ids: r.ids}
-	// The bases come first. A base that is written meanwhile would look like one after a gap.
-	var err error
-	if h.Bases, err = listBases(ctx, r.store, h.Line.Cluster); err != nil {
-		return nil, err
-	}
-	for s, err := range listSegments(ctx, r.store, h.Line.Cluster, "") {
-		if err != nil {
-			return nil, err
-		}
-		h.Segments = append(h.Segments, s)
-	}
-	slices.SortStableFunc(h.Segments, func(a, b Segment) int { return cmp.Compare(a.First, b.First) })
-	return h, nil
+	return h.list(ctx, index)
 }
 
 func (r *Reader) askForLine(id ClusterID) error {

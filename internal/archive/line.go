@@ -23,7 +23,7 @@ const (
 // Volume returns a store for the archive in a directory, which fails while the archive is not in its place. existed says
 // that the directory is known to have held an archive.
 func Volume(dir objectstore.Dir, existed bool) objectstore.Store {
-	return objectstore.NewVolume(dir, rootName, existed)
+	return objectstore.NewVolume(dir, existed, rootName, linesDir)
 }
 
 // Errors that retrying does not cure.
@@ -78,6 +78,30 @@ func logDir(id ClusterID) string   { return id.String() + "/log/" }
 func basesDir(id ClusterID) string { return id.String() + "/bases/" }
 func filesDir(id ClusterID) string { return id.String() + "/files/" }
 
+// spareLineName names a copy of the manifest of a line. No node could reconstruct when the line began, or what it supersedes.
+func spareLineName(id ClusterID) string { return id.String() + "/line.json" }
+
+// getLine reads the manifest of a line, or else its copy.
+func getLine(ctx context.Context, store objectstore.Store, id ClusterID) (Line, error) {
+	line, err := getLineAt(ctx, store, lineName(id), id)
+	if !IsLoss(err) {
+		return line, err
+	}
+	line, spareErr := getLineAt(ctx, store, spareLineName(id), id)
+	if !IsLoss(spareErr) {
+		return line, spareErr
+	}
+	return Line{Cluster: id}, err
+}
+
+func getLineAt(ctx context.Context, store objectstore.Store, name string, id ClusterID) (line Line, _ error) {
+	err := getManifest(ctx, store, name, &line)
+	if err == nil && line.Cluster != id {
+		err = fmt.Errorf("%s is %w: it describes another line than its name says", name, ErrDamaged)
+	}
+	return line, err
+}
+
 // EncryptionMark returns the name of an empty object, which exists once a writer of the line has had recipients.
 func EncryptionMark(id ClusterID) string { return linesDir + id.String() + ".encrypted" }
 
@@ -85,7 +109,7 @@ func EncryptionMark(id ClusterID) string { return linesDir + id.String() + ".enc
 func getManifest(ctx context.Context, store objectstore.Store, name string, into any) error {
 	text, err := objectstore.ReadAll(ctx, store, name)
 	if err != nil {
-		return fmt.Errorf("read %s: %w", name, err)
+		return getError(name, err)
 	}
 	var head struct{ Format int }
 	if json.Unmarshal(text, &head) == nil && head.Format > format { // the other fields may have changed
@@ -109,8 +133,29 @@ func putManifest(ctx context.Context, store objectstore.Store, name string, mani
 	return put(ctx, store, name, append(text, '\n'))
 }
 
+// exists reports whether a listing shows an object.
+func exists(ctx context.Context, store objectstore.Store, name string) (bool, error) {
+	for o, err := range store.List(ctx, name, "") {
+		return o.Name == name, err
+	}
+	return false, nil
+}
+
+// unlessStored returns the error of a write, unless the object exists. A protected bucket refuses to replace the object of
+// another node, or of an attempt whose reply was lost.
+func unlessStored(ctx context.Context, store objectstore.Store, name string, failure error) error {
+	if failure == nil || errors.Is(failure, context.DeadlineExceeded) {
+		return failure
+	}
+	if found, err := exists(ctx, store, name); err != nil || !found {
+		return failure
+	}
+	return nil
+}
+
 func put(ctx context.Context, store objectstore.Store, name string, content []byte) error {
-	if err := store.Put(ctx, name, bytes.NewReader(content), int64(len(content))); err != nil {
+	err := store.Put(ctx, name, bytes.NewReader(content), int64(len(content)))
+	if err := unlessStored(ctx, store, name, err); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil

@@ -38,6 +38,7 @@ type Segment struct {
 	Earliest, Latest int64
 	Bytes            int64
 	mark             uint32 // of the last entry
+	cold             bool
 }
 
 // Hash is the hash of the state right after an entry: see ADR 9.

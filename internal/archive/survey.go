@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"redoubt/internal/objectstore"
@@ -58,6 +59,14 @@ func Look(ctx context.Context, store objectstore.Store, line ClusterID) (s Surve
 			s.Encrypted = append(s.Encrypted, id)
 		}
 	}
+	if slices.Contains(s.Lines, line) {
+		return s, nil
+	}
+	lines, err := listLines(ctx, store) // a line may have lost its manifest
+	if err != nil {
+		return Survey{}, fmt.Errorf("list the lines of history: %w", err)
+	}
+	s.Lines = lines
 	return s, nil
 }
 
@@ -71,6 +80,15 @@ func (w *Writer) Enlist(ctx context.Context, id WriterID, known []WriterID) erro
 			_ = w.store.Delete(ctx, old.name(w.line)) // it does no harm, and a store may forbid deletions
 		}
 	}
+	return nil
+}
+
+// Probe checks that the store takes writes. id needs a new token, because a store may refuse to replace an object.
+func (w *Writer) Probe(ctx context.Context, id WriterID) error {
+	if err := put(ctx, w.store, id.name(w.line), nil); err != nil {
+		return err
+	}
+	_ = w.store.Delete(ctx, id.name(w.line)) // the next Enlist tries again
 	return nil
 }
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"iter"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -21,6 +21,9 @@ type Writer struct {
 	store objectstore.Store
 	line  ClusterID
 	to    Recipients
+	// root and manifest are kept so that Mend can write them again.
+	root     root
+	manifest Line
 
 	mu      sync.Mutex
 	encoder *zstd.Encoder
@@ -29,42 +32,88 @@ type Writer struct {
 // OpenWriter returns the writer of a line, and creates the archive and the line if they are missing. It fails with
 // ErrUnrelated if the archive knows neither the cluster nor its parent. The caller need not set line.Format.
 func OpenWriter(ctx context.Context, store objectstore.Store, line Line, to Recipients) (*Writer, error) {
-	var r root
-	err := getManifest(ctx, store, rootName, &r)
-	if errors.Is(err, fs.ErrNotExist) {
+	w := &Writer{store: store, line: line.Cluster, to: to}
+	err := getManifest(ctx, store, rootName, &w.root)
+	if IsLoss(err) {
 		// If two clusters get here at once, both may be admitted. Each still has a line of its own.
-		r = root{format, line.Cluster}
-		err = putManifest(ctx, store, rootName, r)
+		w.root = root{format, line.Cluster}
+	} else if err != nil {
+		return nil, err
+	}
+	w.manifest, err = getLine(ctx, store, line.Cluster)
+	if IsLoss(err) {
+		w.manifest, err = w.beginLine(ctx, line)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err = getManifest(ctx, store, lineName(line.Cluster), &Line{}); errors.Is(err, fs.ErrNotExist) {
-		err = beginLine(ctx, store, r, line)
-	}
-	if err == nil && to.Encrypts() {
-		err = put(ctx, store, EncryptionMark(line.Cluster), nil)
-	}
-	if err != nil {
+	if _, err := w.mendEssentials(ctx); err != nil {
 		return nil, err
 	}
-	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
-	return &Writer{store: store, line: line.Cluster, to: to, encoder: encoder}, err
+	_, _ = w.mendLine(ctx, spareLineName(w.line)) // Mend tries again, and a full store has to be opened to be pruned
+	w.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
+	return w, err
 }
 
-func beginLine(ctx context.Context, store objectstore.Store, r root, line Line) error {
-	if r.Founder != line.Cluster {
-		err := getManifest(ctx, store, lineName(line.Parent), &Line{})
-		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w: %s was begun by cluster %s, and cluster %s was not restored from it. Choose another prefix",
-				ErrUnrelated, store, r.Founder, line.Cluster)
-		}
+// beginLine returns the manifest for a line that has none.
+func (w *Writer) beginLine(ctx context.Context, line Line) (Line, error) {
+	bases, err := w.Bases(ctx)
+	switch {
+	case err != nil:
+		return line, err
+	case len(bases) > 0: // the manifest was lost
+		line.Created = bases[0].Time
+	case w.root.Founder != line.Cluster:
+		ids, err := listLines(ctx, w.store)
 		if err != nil {
-			return err
+			return line, err
+		}
+		if !slices.Contains(ids, line.Parent) {
+			return line, fmt.Errorf("%w: %s was begun by cluster %s, and cluster %s was not restored from it. Choose another prefix",
+				ErrUnrelated, w.store, w.root.Founder, line.Cluster)
 		}
 	}
 	line.Format, line.Created = format, line.Created.UTC()
-	return putManifest(ctx, store, lineName(line.Cluster), line)
+	return line, nil
+}
+
+// Mend writes the small objects that describe the archive and the line, where they are lost. It reports whether any was.
+func (w *Writer) Mend(ctx context.Context) (lost bool, _ error) {
+	lost, err := w.mendEssentials(ctx)
+	if err != nil {
+		return lost, err
+	}
+	lostSpare, err := w.mendLine(ctx, spareLineName(w.line))
+	return lost || lostSpare, err
+}
+
+// mendEssentials is Mend for the objects without which a node must not write.
+func (w *Writer) mendEssentials(ctx context.Context) (lost bool, _ error) {
+	err := getManifest(ctx, w.store, rootName, &root{})
+	lost = IsLoss(err)
+	if lost {
+		err = putManifest(ctx, w.store, rootName, w.root)
+	}
+	if err != nil {
+		return lost, err
+	}
+	lostLine, err := w.mendLine(ctx, lineName(w.line))
+	lost = lost || lostLine
+	if err != nil || !w.to.Encrypts() {
+		return lost, err
+	}
+	marked, err := exists(ctx, w.store, EncryptionMark(w.line))
+	if err != nil || marked {
+		return lost, err
+	}
+	return true, put(ctx, w.store, EncryptionMark(w.line), nil)
+}
+
+func (w *Writer) mendLine(ctx context.Context, name string) (lost bool, _ error) {
+	if _, err := getLineAt(ctx, w.store, name, w.line); !IsLoss(err) {
+		return false, err
+	}
+	return true, putManifest(ctx, w.store, name, w.manifest)
 }
 
 // End returns the segment with the highest last index, or the zero Segment if the line has none. It takes one request.
@@ -87,7 +136,9 @@ func listSegments(ctx context.Context, store objectstore.Store, line ClusterID, 
 				yield(Segment{}, fmt.Errorf("list segments: %w", err))
 				return
 			}
-			if s, ok := parseSegment(line, o.Name, o.Size); ok && !yield(s, nil) {
+			s, ok := parseSegment(line, o.Name, o.Size)
+			s.cold = o.Cold
+			if ok && !yield(s, nil) {
 				return
 			}
 		}
@@ -117,7 +168,8 @@ func (w *Writer) Append(ctx context.Context, entries []*pb.Entry, hashes []Hash)
 	defer encoding.Wait()
 	defer in.Close()
 	object := &countingReader{r: in}
-	if err := w.store.Put(ctx, s.name(w.line), object, size); err != nil {
+	err := w.store.Put(ctx, s.name(w.line), object, size)
+	if err := unlessStored(ctx, w.store, s.name(w.line), err); err != nil {
 		return Segment{}, fmt.Errorf("write %s: %w", s.name(w.line), err)
 	}
 	s.Bytes = object.n

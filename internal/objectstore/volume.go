@@ -15,33 +15,37 @@ import (
 var ErrAway = errors.New("the volume is not mounted, or the directory was moved or emptied")
 
 // Volume is a Dir that may be unmounted or moved for a while. Its place then looks like an empty store, and would take
-// objects that are lost when the directory returns. A marker, which is an object that is never deleted, tells the two
-// apart: once the marker has existed, every operation fails with ErrAway while it is missing.
+// objects that are lost when the directory returns. Markers, which are files or directories that are never deleted, tell the
+// two apart: once a marker has existed, every operation fails with ErrAway while all of them are missing.
 type Volume struct {
-	dir    Dir
-	marker string
-	marked atomic.Bool
+	dir     Dir
+	markers []string
+	marked  atomic.Bool
 }
 
-// NewVolume returns the volume in a directory. marked says that the marker is known to have existed.
-func NewVolume(dir Dir, marker string, marked bool) *Volume {
-	v := &Volume{dir: dir, marker: marker}
+// NewVolume returns the volume in a directory. marked says that a marker is known to have existed.
+func NewVolume(dir Dir, marked bool, markers ...string) *Volume {
+	v := &Volume{dir: dir, markers: markers}
 	v.marked.Store(marked)
 	return v
 }
 
 func (v *Volume) String() string { return v.dir.String() }
 
-// check returns ErrAway if the marker has disappeared.
+// check returns ErrAway if the markers have disappeared.
 func (v *Volume) check() error {
 	marked := v.marked.Load()
-	switch _, err := os.Stat(v.dir.path(v.marker)); {
-	case err == nil:
-		v.marked.Store(true)
-	case !errors.Is(err, fs.ErrNotExist):
-		return err
-	case marked:
-		return fmt.Errorf("%s has lost %s: %w", v.dir, v.marker, ErrAway)
+	for _, marker := range v.markers {
+		_, err := os.Stat(v.dir.path(marker))
+		if err == nil {
+			v.marked.Store(true)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if marked {
+		return fmt.Errorf("%s has lost %s: %w", v.dir, v.markers[0], ErrAway)
 	}
 	return nil
 }

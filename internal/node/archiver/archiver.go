@@ -97,6 +97,7 @@ type Archiver struct {
 	backlog *backlog
 	shipper *shipper
 	bases   *baseMaker
+	auditor *auditor
 	pruner  *pruner
 
 	witnesses  *witnesses
@@ -121,6 +122,7 @@ func New(cfg Config) *Archiver {
 	return &Archiver{cfg: &cfg, board: b, backlog: pending, witnesses: seen, stopped: make(chan struct{}),
 		shipper: &shipper{cfg: &cfg, board: b, backlog: pending, opener: opener{cfg: &cfg, board: b, id: id, placed: placed}},
 		pruner:  &pruner{cfg: &cfg, board: b, merger: merger{&cfg, pending}},
+		auditor: &auditor{cfg: &cfg, board: b},
 		bases:   &baseMaker{cfg: &cfg, board: b, witnesses: seen}}
 }
 
@@ -204,7 +206,10 @@ func (a *Archiver) report(s raftnode.Status) {
 func (a *Archiver) Ship(ctx context.Context) bool { return a.shipper.step(ctx) }
 
 // Base does the next piece of the work on bases.
-func (a *Archiver) Base(ctx context.Context) { a.bases.step(ctx) }
+func (a *Archiver) Base(ctx context.Context) {
+	a.bases.step(ctx)
+	a.auditor.step(ctx)
+}
 
 // Prune measures, prunes and merges, if that is due.
 func (a *Archiver) Prune(ctx context.Context) { a.pruner.step(ctx) }

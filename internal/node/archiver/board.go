@@ -94,10 +94,10 @@ type peer struct {
 
 // troubles are the reasons why this node does not do its work. They are empty if there is none.
 type troubles struct {
-	refusal            nodeinfo.ArchiveState // ArchiveRefused or ArchiveWaiting
-	why                string                // for the refusal
-	ship, base, prune  string                // the last errors
-	shipFull, baseFull bool                  // the error is a lack of room
+	refusal                  nodeinfo.ArchiveState // ArchiveRefused or ArchiveWaiting
+	why                      string                // for the refusal
+	ship, base, prune, audit string                // the last errors
+	shipFull, baseFull       bool                  // the error is a lack of room
 }
 
 // board holds what this node knows of the archive and of the other nodes, and divides the work among them. It is safe for
@@ -353,6 +353,7 @@ func (b *board) status(s raftnode.Status) nodeinfo.Archive {
 		a.Error = cmp.Or(own.obstacle(s), a.Error)
 	default:
 		a.State = nodeinfo.ArchiveShipping
+		a.Error = cmp.Or(a.Error, t.audit)
 	}
 	return a
 }

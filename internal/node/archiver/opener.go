@@ -19,6 +19,8 @@ import (
 const (
 	// surveyInterval is how often a node that has writes to ship checks that the archive still is what it was.
 	surveyInterval = time.Minute
+	// idleSurveyInterval is how often the node that would ship does so without writes. Objects expire or turn cold by their age.
+	idleSurveyInterval = 10 * time.Minute
 	// A refusal counts when its reason has lasted for this many steps. A node that has just started may not know all members
 	// yet, or the parent of its cluster, and a leader may not know that it was deposed.
 	refusalSteps = 30
@@ -73,7 +75,9 @@ func (o *opener) step(ctx context.Context, s raftnode.Status, hasWrites bool) (w
 			o.proceed(stageSurvey)
 		}
 	}
-	outdated := o.wasAway || hasWrites && o.cfg.Clock()-o.surveyedAt >= surveyInterval && s.Applied != o.surveyedTo
+	age := o.cfg.Clock() - o.surveyedAt
+	outdated := o.wasAway || hasWrites && age >= surveyInterval && s.Applied != o.surveyedTo ||
+		age >= idleSurveyInterval && o.board.shipsFirst(s)
 	if sought := o.board.unchecked(); o.stage == stageSurvey || outdated || len(sought) > 0 {
 		return true, o.look(ctx, s, sought)
 	}
@@ -122,7 +126,20 @@ func (o *opener) look(ctx context.Context, s raftnode.Status, sought []uint64) e
 		o.stage = stageAdmit
 	}
 	o.stage = max(o.stage, stageAdmit)
+	if o.stage == stageOpen && o.board.shipsFirst(s) {
+		o.mend(ctx)
+	}
 	return nil
+}
+
+// mend replaces lost small objects. The node has just found its token, so the location has not become that of another cluster.
+// A failure does not hold up the log.
+func (o *opener) mend(ctx context.Context) {
+	o.roster = nil
+	lost, err := o.writer.Mend(ctx)
+	if lost {
+		o.cfg.Logger.Warn("the archive has lost a manifest or a mark: writing it again", zap.Stringer("archive", o.cfg.Store), zap.Error(err))
+	}
 }
 
 // admit opens the line of the cluster, or begins it, unless the cluster must not write to the archive.
@@ -202,6 +219,11 @@ func (o *opener) enlist(ctx context.Context) error {
 	return o.writer.Enlist(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.token}, o.survey.Writers)
 }
 
+// probe checks that the store takes writes.
+func (o *opener) probe(ctx context.Context) error {
+	return o.writer.Probe(ctx, archive.WriterID{Incarnation: o.id.Incarnation, Token: o.cfg.Rand()})
+}
+
 // compare checks that the log of this node continues the archive. It does not if all nodes were started from an old copy
 // of their files, or have accepted the loss of writes. A node that is behind has to wait.
 func (o *opener) compare(s raftnode.Status) {
@@ -256,7 +278,7 @@ const compression = 4
 // readProgress returns the last segment of a line, and how far the line has come.
 func readProgress(ctx context.Context, w *archive.Writer) (end archive.Segment, p progress, _ error) {
 	m, err := w.NewestBase(ctx)
-	if err != nil && !errors.Is(err, archive.ErrDamaged) { // a new base replaces a damaged one
+	if err != nil && !archive.IsLoss(err) { // a new base replaces a damaged one
 		return end, p, err
 	}
 	if m.Index != 0 {

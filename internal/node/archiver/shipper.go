@@ -113,7 +113,7 @@ func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more b
 	case ready && (trouble.ship != "" || due && (overdue || s.board.shipsFirst(status))):
 		return s.ship(ctx, status)
 	case trouble.ship != "":
-		return false, s.opener.enlist(ctx)
+		return false, s.opener.probe(ctx)
 	}
 	return false, nil
 }
@@ -185,7 +185,7 @@ func (s *shipper) awaitGap(ctx context.Context, status raftnode.Status, archived
 	if !due && !failing {
 		return false, nil
 	}
-	if err := s.opener.enlist(ctx); err != nil || !due { // while the store takes no writes, no other node has had its chance
+	if err := s.opener.probe(ctx); err != nil || !due { // while the store takes no writes, no other node has had its chance
 		return false, err
 	}
 	if err := s.reread(ctx); err != nil {

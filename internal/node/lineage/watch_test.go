@@ -124,7 +124,7 @@ func TestOnlyAnEmptyListingIsClean(t *testing.T) {
 	s.begin(1, first)
 	must(0, s.store.Delete(t.Context(), "redoubt-archive.json"))
 	must(0, s.store.Delete(t.Context(), "lines/0000000000000001.json"))
-	s.want(History, Unset, "cannot be read")
+	s.want(History, Unset, "has an earlier cluster")
 }
 
 func TestUnwritableDirectoryIsNotClean(t *testing.T) {

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,16 +31,64 @@ type Restored struct {
 	ClusterID uint64
 	// BadBases says why newer bases could not be used. The state is the same as it would have been with them.
 	BadBases []error
+	// Overruled counts the stretches of the log whose hashes differed from the replay, although later hashes agreed.
+	Overruled int
 	// Members are the raft addresses of the members at the moment.
 	Members []string
 }
 
+// attemptsMax is how often a restore or a verification begins if pruning overtakes it.
+const attemptsMax = 3
+
+// baseError means that all listed bases for a moment are bad.
+type baseError struct{ error }
+
+func (e baseError) Unwrap() error { return e.error }
+
 // RestoreArchive is Restore for a moment of an archive. report may be nil.
-func RestoreArchive(ctx context.Context, opts Options, from *archive.Reader, t Target, report func(done, total int64)) (r Restored, _ error) {
-	h, err := from.History(ctx, t.Line)
+func RestoreArchive(ctx context.Context, opts Options, from *archive.Reader, t Target, report func(done, total int64)) (Restored, error) {
+	h, err := t.history(ctx, from)
 	if err != nil {
-		return r, err
+		return Restored{}, err
 	}
+	r, err := restoreFrom(ctx, opts, h, t, report)
+	// The whole line may have an earlier base in the place of a bad one, or a later base in the place of a pruned one.
+	for attempt := 1; attempt < attemptsMax && (errors.Is(err, archive.ErrExpired) || errors.As(err, new(baseError))); attempt++ {
+		whole, listErr := h.Relist(ctx)
+		if listErr != nil {
+			return r, errors.Join(err, listErr)
+		}
+		if slices.Equal(whole.Bases, h.Bases) || !t.isIn(ctx, whole, opts.Now()) {
+			break
+		}
+		h = whole
+		r, err = restoreFrom(ctx, opts, h, t, report)
+	}
+	return r, err
+}
+
+// history lists as little of the line as the target needs. A time needs all of it, because it may have occurred twice, and so
+// does an error, which names all moments that can be restored.
+func (t Target) history(ctx context.Context, from *archive.Reader) (*archive.History, error) {
+	if t.At.IsZero() {
+		h, err := from.HistoryFor(ctx, t.Line, cmp.Or(t.Before, archive.Newest)-1)
+		if err != nil || t.isIn(ctx, h, time.Time{}) {
+			return h, err
+		}
+	}
+	return from.History(ctx, t.Line)
+}
+
+// isIn reports whether a base of the history leads to the target.
+func (t Target) isIn(ctx context.Context, h *archive.History, now time.Time) bool {
+	index, err := t.index(ctx, h, now)
+	if err == nil {
+		_, err = h.BasesFor(index)
+	}
+	return err == nil
+}
+
+func restoreFrom(ctx context.Context, opts Options, h *archive.History, t Target, report func(done, total int64)) (r Restored, _ error) {
 	index, err := t.index(ctx, h, opts.Now())
 	if err != nil {
 		return r, err
@@ -59,6 +108,7 @@ func RestoreArchive(ctx context.Context, opts Options, from *archive.Reader, t T
 		}
 		err = replay.replay(ctx, index)
 		r.Moment = replay.moment()
+		r.Overruled = replay.overruled
 		if t.Before != 0 && r.Moment.Index == index && archive.IsLoss(err) && !errors.As(err, new(*archive.ForkError)) {
 			err = nil // this is the last good moment: the lost segment only repeats some of its entries
 		}
@@ -80,6 +130,8 @@ func (t Target) index(ctx context.Context, h *archive.History, now time.Time) (u
 	switch {
 	case !t.At.IsZero() && t.Before != 0:
 		return 0, errors.New("a time and an index exclude each other")
+	case t.Before == 0 && h.CheckLog() != nil:
+		return 0, h.CheckLog()
 	case !t.At.IsZero():
 		return h.IndexAt(ctx, t.At, now)
 	case t.Before != 0:
@@ -102,7 +154,7 @@ func openNewestBase(ctx context.Context, opts Options, h *archive.History, bases
 		}
 		bad = append(bad, err)
 	}
-	err := fmt.Errorf("%w. No earlier base leads to index %d", errors.Join(bad...), index)
+	err := baseError{fmt.Errorf("%w. No earlier base leads to index %d", errors.Join(bad...), index)}
 	for _, earlier := range slices.Backward(h.Ranges()) {
 		if earlier.To.Index < index {
 			return nil, nil, archive.WithLastGood(err, earlier.To)
@@ -115,10 +167,12 @@ func openNewestBase(ctx context.Context, opts Options, h *archive.History, bases
 type Verified struct {
 	From, To      archive.Moment
 	Bases, Hashes int
+	Overruled     int // see Restored
 }
 
 // VerifyArchive replays a line in a temporary directory, and checks that every base and every hash agrees with the replay.
-// After a fault it continues with the next base. The error names all faults. report may be nil.
+// After a fault, and after moments that are pruned meanwhile, it continues with the next base. The error names all faults.
+// report may be nil.
 func VerifyArchive(ctx context.Context, opts Options, h *archive.History, report func(done, total int64)) ([]Verified, error) {
 	if len(h.Bases) == 0 {
 		_, err := h.BasesFor(h.End())
@@ -131,7 +185,13 @@ func VerifyArchive(ctx context.Context, opts Options, h *archive.History, report
 	defer os.RemoveAll(dir)
 	v := verifier{opts: opts, history: h, dir: dir, progress: progress{report: report}}
 	err = v.run(ctx)
-	return v.good, errors.Join(append(v.faults, h.Fault, err, v.endRange())...)
+	for attempt := 1; attempt < attemptsMax && err == nil && v.expired != nil; attempt++ {
+		v.history, err = h.Relist(ctx)
+		if err == nil {
+			err = v.run(ctx)
+		}
+	}
+	return v.good, errors.Join(append(v.faults, h.Fault, h.CheckLog(), v.expired, err, v.endRange())...)
 }
 
 type verifier struct {
@@ -143,10 +203,14 @@ type verifier struct {
 	state    string    // the directory of replay
 	good     []Verified
 	faults   []error
+	expired  error // pruning has overtaken the replay, and no base has begun another
 }
 
 func (v *verifier) run(ctx context.Context) error {
 	h := v.history
+	if len(h.Bases) == 0 {
+		return nil
+	}
 	var manifests []archive.Manifest
 	for _, b := range h.Bases {
 		m, err := h.Manifest(ctx, b)
@@ -159,18 +223,24 @@ func (v *verifier) run(ctx context.Context) error {
 	}
 	v.progress.total += h.LogBytes(h.Bases[0].Index+1, h.End())
 	for i, m := range manifests {
-		if err := v.replayTo(ctx, m.Index); err != nil {
+		if err := v.replayTo(ctx, m.Index, false); err != nil {
 			return err
 		}
 		if err := v.note(v.checkBase(ctx, m, filepath.Join(v.dir, fmt.Sprint(i)))); err != nil {
 			return err
 		}
 	}
-	return v.replayTo(ctx, h.End())
+	return v.replayTo(ctx, h.End(), true)
 }
 
 // note records a fault of the archive, and returns any other error.
 func (v *verifier) note(err error) error {
+	if errors.Is(err, archive.ErrExpired) {
+		if v.replay == nil {
+			v.expired = err
+		}
+		return nil
+	}
 	if archive.IsLoss(err) || errors.Is(err, errDiverged) {
 		v.faults = append(v.faults, err)
 		return nil
@@ -178,18 +248,28 @@ func (v *verifier) note(err error) error {
 	return err
 }
 
-func (v *verifier) replayTo(ctx context.Context, index uint64) error {
+// replayTo continues the range, if there is one. Before the end, a dispute is left to the base at the index.
+func (v *verifier) replayTo(ctx context.Context, index uint64, isEnd bool) error {
 	if v.replay == nil {
 		return nil
 	}
-	err := v.replay.replay(ctx, index)
+	err := v.replay.advance(ctx, index)
+	if v.replay.dispute != nil && (err == nil && isEnd || archive.IsLoss(err)) {
+		err = v.replay.dispute
+	}
 	if good := &v.good[len(v.good)-1]; err == nil && index > good.To.Index {
 		good.To = v.replay.moment()
 	} else if err != nil {
-		good.To = v.replay.checked
-		return errors.Join(v.note(err), v.endRange())
+		return v.breakRange(err)
 	}
 	return nil
+}
+
+// breakRange ends the range at its last checked moment.
+func (v *verifier) breakRange(why error) error {
+	v.good[len(v.good)-1].To = v.replay.checked
+	err := v.endRange()
+	return errors.Join(v.note(why), err)
 }
 
 // checkBase compares a base with the replay, which has reached its index. Without a replay, the base begins one.
@@ -204,6 +284,7 @@ func (v *verifier) checkBase(ctx context.Context, m archive.Manifest, dir string
 	}
 	if v.replay == nil {
 		v.replay, v.state = base, dir
+		v.expired = nil
 		v.good = append(v.good, Verified{From: archive.Moment(m.Base), To: archive.Moment(m.Base), Bases: 1})
 		base.warm()
 		return nil
@@ -212,7 +293,14 @@ func (v *verifier) checkBase(ctx context.Context, m archive.Manifest, dir string
 	if err = v.replay.check(archive.Hash{Index: m.Index, Sum: hash}, m.Name()); err == nil {
 		v.good[len(v.good)-1].Bases++
 	}
-	return errors.Join(err, base.close(), os.RemoveAll(dir))
+	closeErr := errors.Join(base.close(), os.RemoveAll(dir))
+	if v.replay.dispute == nil || closeErr != nil {
+		return errors.Join(err, closeErr)
+	}
+	if err := v.breakRange(v.replay.dispute); err != nil { // both the log and the base contradict the replay
+		return err
+	}
+	return v.checkBase(ctx, m, dir)
 }
 
 func (v *verifier) endRange() error {
@@ -221,6 +309,7 @@ func (v *verifier) endRange() error {
 	}
 	replay := v.replay
 	v.replay, v.good[len(v.good)-1].Hashes = nil, replay.hashes
+	v.good[len(v.good)-1].Overruled = replay.overruled
 	_ = replay.close() // the state is not needed, and a machine that has failed repeats its error
 	return os.RemoveAll(v.state)
 }

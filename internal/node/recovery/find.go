@@ -56,6 +56,14 @@ func Find(ctx context.Context, opts Options, h *archive.History, q Query, report
 	var faults []error
 	for next <= last {
 		for chunk, err := range h.Read(ctx, next, last) {
+			if errors.Is(err, archive.ErrExpired) {
+				h, err = h.Relist(ctx)
+				if err != nil {
+					return err
+				}
+				next = afterFault(h, next, last)
+				break
+			}
 			if archive.IsLoss(err) {
 				faults, next = append(faults, err), afterFault(h, next, last)
 				break

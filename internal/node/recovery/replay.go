@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,11 @@ type replayer struct {
 	unknown  []byte // the name of a logged command that this program lacks
 	hashes   int    // how many were checked
 	checked  archive.Moment
-	observe  func() error // is called after every entry, unless it is nil; its error ends the replay
+	// dispute is about the first of the hashes that have differed since the last one that agreed. A corrupt node of release 0.8.0
+	// may have shipped them, so the replay goes on, and a later hash that agrees overrules them.
+	dispute   error
+	overruled int          // disputes
+	observe   func() error // is called after every entry, unless it is nil; its error ends the replay
 }
 
 // progress counts the bytes of an archive that were processed.
@@ -127,6 +132,15 @@ func (r *replayer) moment() archive.Moment {
 
 // replay applies the log up to an index, and checks the hashes on the way.
 func (r *replayer) replay(ctx context.Context, last uint64) error {
+	err := r.advance(ctx, last)
+	if r.dispute != nil && (err == nil || archive.IsLoss(err)) {
+		return r.dispute
+	}
+	return err
+}
+
+// advance is replay, but leaves a dispute open.
+func (r *replayer) advance(ctx context.Context, last uint64) error {
 	for chunk, err := range r.history.Read(ctx, r.machine.Applied().Index+1, last) {
 		if fork, ok := errors.AsType[*archive.ForkError](err); ok {
 			return archive.WithLastGood(err, archive.Moment{Index: fork.Index - 1})
@@ -164,9 +178,8 @@ func (r *replayer) applyChunk(chunk archive.Chunk) error {
 		first, last := entries[0].Index, entries[len(entries)-1].Index
 		for _, want := range chunk.Hashes {
 			if want.Index >= first && want.Index <= last {
-				if err := r.check(want, chunk.Name); err != nil {
-					return err
-				}
+				err := r.check(want, chunk.Name)
+				r.dispute = cmp.Or(r.dispute, err)
 			}
 		}
 		if r.observe != nil {
@@ -187,6 +200,10 @@ func (r *replayer) check(want archive.Hash, name string) error {
 		return archive.WithLastGood(fmt.Errorf("%w after entry %d, according to %s (%w)", errDiverged, want.Index, name, errCommands), r.checked)
 	}
 	r.hashes++
+	if r.dispute != nil {
+		r.dispute = nil
+		r.overruled++
+	}
 	if r.checked = r.moment(); r.checked.Index != want.Index {
 		r.checked = archive.Moment{Index: want.Index}
 	}

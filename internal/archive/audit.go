@@ -1,0 +1,76 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+
+	"redoubt/internal/objectstore"
+)
+
+// AuditBase checks that the newest base is at least as new as a known one, and that a restore would find all of its files. It
+// reads only names and the manifest. IsLoss tells a flaw of the base from a failure of the store.
+func (w *Writer) AuditBase(ctx context.Context, known Base) error {
+	m, err := w.NewestBase(ctx)
+	if err != nil {
+		return err
+	}
+	if m.compare(known) < 0 {
+		return missingObject(known.name(w.line))
+	}
+	files, err := listFiles(ctx, w.store, w.line)
+	if err != nil {
+		return err
+	}
+	stored := map[string]storedFile{}
+	for _, f := range files {
+		stored[f.object] = f
+	}
+	for _, f := range m.Files {
+		name := filesDir(w.line) + f.Object
+		switch s, found := stored[f.Object]; {
+		case !found:
+			return missingObject(name)
+		case s.cold:
+			return fmt.Errorf("%s: %w", name, objectstore.ErrCold)
+		case s.bytes != f.ObjectBytes:
+			return fmt.Errorf("%s is %w: it has %d bytes instead of %d", name, ErrDamaged, s.bytes, f.ObjectBytes)
+		}
+	}
+	return nil
+}
+
+// LogAudit is what a listing shows to be wrong with a part of the log. The zero value means nothing.
+type LogAudit struct {
+	// FirstMissing and LastMissing bound the entries that no segment has.
+	FirstMissing, LastMissing uint64
+	// LastUnreadable is the last entry of the segments that are empty or in cold storage.
+	LastUnreadable uint64
+}
+
+// AuditLog lists the segments that a replay from the state at index base up to the entry last would read. That entry counts as
+// missing even if the base has it, because a reader doubts a line without a log.
+func (w *Writer) AuditLog(ctx context.Context, base, last uint64) (a LogAudit, _ error) {
+	first := min(base+1, last)
+	sought := last // the highest entry that is not accounted for
+	noteMissing := func(from uint64) {
+		if from <= sought {
+			a.FirstMissing = from
+			a.LastMissing = max(a.LastMissing, sought)
+		}
+	}
+	for s, err := range w.Segments(ctx) {
+		if err != nil {
+			return LogAudit{}, err
+		}
+		if s.Last < first {
+			break
+		}
+		if (s.cold || s.Bytes == 0) && s.Last > base {
+			a.LastUnreadable = max(a.LastUnreadable, s.Last)
+		}
+		noteMissing(s.Last + 1)
+		sought = min(sought, s.First-1)
+	}
+	noteMissing(first)
+	return a, nil
+}

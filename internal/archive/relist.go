@@ -1,0 +1,154 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+)
+
+// A cluster merges and prunes while its archive is read. A listing may then miss both a merged segment and its parts, and an
+// object may vanish after it was listed. A reader therefore reports a loss only when another listing has confirmed it.
+
+// ErrExpired means that the cluster has pruned a moment while it was being read. It is no sign of damage.
+var ErrExpired = errors.New("the moment has expired: the cluster has pruned it in the meantime")
+
+// listingsMax limits the listings of a line whose gaps keep changing.
+const listingsMax = 4
+
+// Relist returns what the whole line holds now.
+func (h *History) Relist(ctx context.Context) (*History, error) { return h.list(ctx, 0) }
+
+// list lists the line from the last base at or before an index, or all of it if there is no such base.
+func (h *History) list(ctx context.Context, index uint64) (*History, error) {
+	fresh := *h
+	var before []error
+	for range listingsMax {
+		if err := fresh.listOnce(ctx, index); err != nil {
+			return nil, err
+		}
+		gaps := fresh.gaps()
+		if len(gaps) == 0 || slices.EqualFunc(gaps, before, func(a, b error) bool { return a.Error() == b.Error() }) {
+			break
+		}
+		before = gaps
+	}
+	return &fresh, nil
+}
+
+func (h *History) listOnce(ctx context.Context, index uint64) error {
+	// The bases come first. A base that is written meanwhile would look like one after a gap.
+	bases, err := listBases(ctx, h.store, h.Line.Cluster)
+	if err != nil {
+		return err
+	}
+	h.Bases = bases
+	var from uint64
+	for i, b := range bases {
+		if b.Index <= index {
+			h.Bases, from = bases[i:], b.Index
+		}
+	}
+	h.Segments, err = h.listFrom(ctx, from)
+	return err
+}
+
+// listFrom returns the last segment and those that end at or after an entry, in the order of their first indexes.
+func (h *History) listFrom(ctx context.Context, index uint64) (segments []Segment, _ error) {
+	for s, err := range listSegments(ctx, h.store, h.Line.Cluster, "") {
+		if err != nil {
+			return nil, err
+		}
+		if s.Last < index && len(segments) > 0 {
+			break
+		}
+		segments = append(segments, s)
+	}
+	slices.SortStableFunc(segments, func(a, b Segment) int { return cmp.Compare(a.First, b.First) })
+	return segments, nil
+}
+
+func (h *History) gaps() (gaps []error) {
+	if err := h.CheckLog(); err != nil {
+		return []error{err}
+	}
+	for _, r := range h.Ranges() {
+		if err := r.Gap(); err != nil {
+			gaps = append(gaps, err)
+		}
+	}
+	return gaps
+}
+
+// CheckLog returns an error if the line has a base but no segment. A line begins with a segment, and pruning keeps the last one,
+// so the end of such a line is unknown.
+func (h *History) CheckLog() error {
+	if len(h.Segments) > 0 || len(h.Bases) == 0 {
+		return nil
+	}
+	return WithLastGood(missingObject(logDir(h.Line.Cluster)), Moment(h.Bases[len(h.Bases)-1]))
+}
+
+// Read yields the log entries from first to last, and ends with the first error. It downloads and decodes segments ahead of
+// its caller. It reads all segments that have any of the entries, and checks that they agree.
+func (h *History) Read(ctx context.Context, first, last uint64) iter.Seq2[Chunk, error] {
+	return func(yield func(Chunk, error) bool) {
+		view, next := h, first
+		for {
+			var failure error
+			for chunk, err := range view.readListed(ctx, next, last) {
+				failure = err
+				next += uint64(len(chunk.Entries))
+				if err == nil && !yield(chunk, nil) {
+					return
+				}
+			}
+			if failure == nil || isAbsence(failure) && next > last {
+				return
+			}
+			view, failure = view.detour(ctx, failure, next, last)
+			if failure != nil {
+				yield(Chunk{}, failure)
+				return
+			}
+		}
+	}
+}
+
+// detour returns a history with other segments for the entries whose reading has failed, or else the error to report.
+func (h *History) detour(ctx context.Context, failure error, first, last uint64) (*History, error) {
+	if !isAbsence(failure) {
+		return nil, failure
+	}
+	segments, err := h.listFrom(ctx, first)
+	if err != nil {
+		return nil, err
+	}
+	fresh := *h
+	fresh.Segments = segments
+	if slices.Equal(fresh.overlapping(first, last), h.overlapping(first, last)) {
+		return nil, h.unlessExpired(ctx, failure, Base{Index: first})
+	}
+	return &fresh, nil
+}
+
+func isAbsence(err error) bool {
+	return errors.As(err, new(missingObject)) || errors.As(err, new(*GapError))
+}
+
+// unlessExpired returns failure, unless it is about an absent object at a place before the oldest base.
+func (h *History) unlessExpired(ctx context.Context, failure error, at Base) error {
+	if !isAbsence(failure) {
+		return failure
+	}
+	bases, err := listBases(ctx, h.store, h.Line.Cluster)
+	if err != nil {
+		return err
+	}
+	if len(bases) == 0 || bases[0].compare(at) <= 0 {
+		return failure
+	}
+	return fmt.Errorf("%w, and the archive now begins at %s", ErrExpired, Moment(bases[0]))
+}

@@ -1,0 +1,87 @@
+package archive
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/objectstore"
+)
+
+func (f *fixture) readWith(h *History, first, last uint64) (entries int, _ error) {
+	for chunk, err := range h.Read(f.Context(), first, last) {
+		if err != nil {
+			return entries, err
+		}
+		entries += len(chunk.Entries)
+	}
+	return entries, nil
+}
+
+func TestSegmentVanishesAfterListing(t *testing.T) {
+	f := newFixture(t)
+	f.base(1, "a")
+	f.log(1, 3)
+	part := f.log(4, 6)
+	f.log(7, 9)
+	h := f.history()
+	must(0, f.store.Delete(t.Context(), part))
+	if n, err := f.readWith(h, 2, 9); n != 2 || !IsLoss(err) {
+		t.Errorf("after a loss: %d entries, %v", n, err)
+	}
+	f.log(1, 12)
+	if n, err := f.readWith(h, 2, 9); n != 8 || err != nil {
+		t.Errorf("after a merge: %d entries, %v", n, err)
+	}
+}
+
+func TestGapIsListedAgain(t *testing.T) {
+	f := newFixture(t)
+	f.base(1, "a")
+	f.wantError(f.history().CheckLog(), "log/ is missing", "--before 2")
+	f.log(7, 9)
+	listings := 0
+	f.store.SetFault(func(op objectstore.Op, name string) error {
+		if op == objectstore.OpList && name == logDir(testLine) {
+			listings++
+			if listings == 2 {
+				f.log(1, 9)
+			}
+		}
+		return nil
+	})
+	if r := f.history().Ranges(); r[0].To.Index != 9 {
+		t.Errorf("the ranges are %v", r)
+	}
+}
+
+func TestPrunedIsNotDamaged(t *testing.T) {
+	f := newFixture(t)
+	f.fill()
+	h := f.history()
+	m := must(h.Manifest(t.Context(), h.Bases[0]))
+	for _, name := range []string{m.Name(), filesDir(testLine) + m.Files[0].Object, h.Segments[0].name(testLine)} {
+		must(0, f.store.Delete(t.Context(), name))
+	}
+	_, manifestErr := h.Manifest(t.Context(), h.Bases[0])
+	_, logErr := f.readWith(h, 11, 40)
+	for _, err := range []error{manifestErr, logErr, h.Download(t.Context(), m, vfs.NewMem(), "/state", func(int64) {})} {
+		if !errors.Is(err, ErrExpired) || IsLoss(err) {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestHistoryStopsAtBase(t *testing.T) {
+	f := newFixture(t)
+	f.fill()
+	must(0, f.store.Delete(t.Context(), rootName))
+	r := must(OpenReader(t.Context(), f.store, f.ids))
+	for index, first := range map[uint64]uint64{Newest: 26, 29: 16, 5: 11} {
+		h := must(r.HistoryFor(t.Context(), testLine, index))
+		if h.Segments[0].First != first || len(h.Ranges()) != 1 || h.End() != 40 {
+			t.Errorf("for index %d: %v and %v", index, h.Bases, h.Segments)
+		}
+	}
+}

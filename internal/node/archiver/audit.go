@@ -1,0 +1,133 @@
+package archiver
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/archive"
+)
+
+// auditShare is the ratio of the pause after an audit to its duration. A large state may have a day of log after its base.
+const auditShare = 50
+
+// auditor checks that the store still has what a restore of the newest moment needs. It works on the node that ships, and shares
+// the goroutine of the baseMaker, so that a long listing does not delay the log.
+type auditor struct {
+	cfg   *Config
+	board *board
+
+	audited   progress      // as of the last audit that has reached a result
+	at, pause time.Duration // when that audit ended, and how long the next one has to wait at least
+	retry     backoff
+}
+
+func (a *auditor) step(ctx context.Context) {
+	own, writer, trouble := a.board.state()
+	if writer == nil || trouble.ship != "" || !a.isDue(own.progress) || !a.board.shipsFirst(a.cfg.Group.Status()) {
+		return
+	}
+	began := a.cfg.Clock()
+	err := a.auditBase(ctx, writer, own.Base)
+	if err == nil {
+		err = a.auditLog(ctx, writer, own.progress)
+	}
+	now := a.cfg.Clock()
+	text := ""
+	switch {
+	case err == nil:
+		a.audited = own.progress
+		a.at, a.pause = now, auditShare*(now-began)
+		a.retry = backoff{}
+	case ctx.Err() == nil:
+		text = "audit: " + err.Error()
+		a.retry.fail(now, baseRetryMin, baseRetryMax)
+		a.cfg.Logger.Warn("failed to audit the archive: retrying", zap.Error(err))
+	}
+	a.board.update(func(_ *report, t *troubles) { t.audit = text })
+}
+
+func (a *auditor) isDue(p progress) bool {
+	now := a.cfg.Clock()
+	switch {
+	case p.Index == 0 || p.Base.Index == 0 || now < a.retry.until:
+		return false
+	case p.Base.compare(a.audited.Base) != 0: // it may have borrowed a file that was lost meanwhile
+		return true
+	case p.Index == a.audited.Index:
+		return now-a.at >= max(a.pause, idleSurveyInterval)
+	}
+	return now-a.at >= max(a.pause, surveyInterval)
+}
+
+// auditBase condemns the newest base if it has a flaw.
+func (a *auditor) auditBase(ctx context.Context, w *archive.Writer, newest base) error {
+	known := archive.Base{Index: newest.Index, Time: time.UnixMilli(newest.Time)}
+	err := w.AuditBase(ctx, known)
+	if archive.IsLoss(err) { // another node may have replaced and pruned the base meanwhile
+		err = w.AuditBase(ctx, known)
+	}
+	if !archive.IsLoss(err) {
+		return err
+	}
+	a.cfg.Logger.Error("the newest base of the archive cannot be restored: a new one follows", zap.Error(err))
+	a.board.condemn(newest, err.Error())
+	return nil
+}
+
+// auditLog ships lost entries again, or else declares a gap, after which a base is due.
+func (a *auditor) auditLog(ctx context.Context, w *archive.Writer, p progress) error {
+	from := max(p.Base.Index, p.Since)
+	found, err := w.AuditLog(ctx, from, p.Index)
+	if err != nil || found == (archive.LogAudit{}) {
+		return err
+	}
+	// Another node may have merged segments, or have pruned them after a base that it has yet to report.
+	bases, err := w.Bases(ctx)
+	if err != nil || len(bases) > 0 && bases[0].Index > p.Index {
+		return err
+	}
+	if len(bases) > 0 {
+		from = max(from, bases[0].Index)
+	}
+	found, err = w.AuditLog(ctx, from, p.Index)
+	if err != nil {
+		return err
+	}
+	lost := found.LastUnreadable
+	if found.LastMissing != 0 {
+		shipped := a.reship(ctx, w, found.FirstMissing, found.LastMissing)
+		if !shipped {
+			lost = max(lost, found.LastMissing)
+		}
+	}
+	if lost > from && ctx.Err() == nil {
+		a.cfg.Logger.Error("the archive has a gap: segments are lost or in cold storage. Moments from there to the next base cannot "+
+			"be restored", zap.Uint64("last", lost))
+		a.board.loseLog(lost)
+	}
+	return nil
+}
+
+// reship writes the entries from first to last as one segment, and reports whether that was possible.
+func (a *auditor) reship(ctx context.Context, w *archive.Writer, first, last uint64) bool {
+	if last > a.cfg.Group.Durable() {
+		return false
+	}
+	entries, _, err := readLog(a.cfg.Log, first, last, a.cfg.segmentLimit())
+	if err != nil || uint64(len(entries)) <= last-first {
+		return false
+	}
+	_, err = w.Append(ctx, entries, nil)
+	a.cfg.Logger.Warn("the archive has lost log entries: shipping them again", zap.Uint64("first", first), zap.Uint64("last", last), zap.Error(err))
+	return err == nil
+}
+
+// loseLog records a gap that ends with an archived entry.
+func (b *board) loseLog(last uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.own.Since = max(b.own.Since, last)
+	b.gaps++
+}
