@@ -3,8 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -60,22 +58,17 @@ func parseAbsoluteMoment(text string) (time.Time, error) {
 	return here.UTC(), nil
 }
 
-// retention is a duration that may also be given in days.
+// retention is a duration that may also be given in days or weeks.
 type retention time.Duration
 
 // UnmarshalText is called by kong.
 func (r *retention) UnmarshalText(text []byte) error {
-	const day = 24 * time.Hour
 	d, err := time.ParseDuration(string(text))
-	if number, ok := strings.CutSuffix(string(text), "d"); ok {
-		var days uint64
-		if days, err = strconv.ParseUint(number, 10, 64); days > math.MaxInt64/uint64(day) {
-			return fmt.Errorf("%d days are too long: 0 means forever", days)
-		}
-		d = time.Duration(days) * day
+	if err != nil && len(text) > 0 {
+		d, err = parseSpan(string(text)) // in lower case only, since 1M may mean a month
 	}
 	if err != nil || d < 0 {
-		return errors.New("it must be a duration such as 90m, 36h or 7d")
+		return errors.New("it must be a duration such as 90m, 36h, 7d or 2w, or 0 for forever")
 	}
 	*r = retention(d)
 	return nil

@@ -3,15 +3,18 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
+	_ "time/tzdata" // the image has no zone files
 )
 
 // parseMoment parses a time as people write it. A time without a zone is in the zone of now.
 func parseMoment(text string, now time.Time) (time.Time, error) {
-	spelled := strings.ToUpper(strings.Join(strings.Fields(text), " "))
+	spelled := plainMoment(strings.ToUpper(strings.Join(strings.Fields(text), " ")))
 	if span, ok := strings.CutSuffix(spelled, " AGO"); ok {
 		ago, err := parseSpan(strings.ToLower(span))
 		if err != nil {
@@ -41,6 +44,12 @@ var momentPattern = regexp.MustCompile(`^(\d{4}-\d\d-\d\d|TODAY|YESTERDAY)?[T ]?
 
 // dateAndTime combines the parts that momentPattern has found.
 func dateAndTime(day, clock, zone string, now time.Time) (time.Time, error) {
+	if clock == "" && strings.ContainsAny(zone, "+-") {
+		return time.Time{}, fmt.Errorf(`%s would be an offset from UTC, which needs a time: write "2026-12-24 18:00"`, zone)
+	}
+	if zone == "AM" || zone == "PM" {
+		return time.Time{}, fmt.Errorf("%s needs an hour from 1 to 12", zone)
+	}
 	location, err := parseZone(zone, now)
 	if err != nil {
 		return time.Time{}, err
@@ -60,6 +69,9 @@ func dateAndTime(day, clock, zone string, now time.Time) (time.Time, error) {
 	written, err := time.Parse(time.DateTime, day+" "+clock)
 	if err != nil {
 		return time.Time{}, err
+	}
+	if written.Year() < 1970 { // such as the unset time of a program
+		return time.Time{}, fmt.Errorf("%s is before 1970", day)
 	}
 	// When summer time begins or ends, a local time occurs never or twice.
 	var found []time.Time
@@ -88,25 +100,37 @@ func isLocalName(zone string) bool {
 func parseZone(zone string, now time.Time) (*time.Location, error) {
 	switch {
 	case zone == "" || isLocalName(zone):
-		return now.Location(), nil
+		return now.Location(), checkLocalZone(now.Location())
 	case zone[0] != '+' && zone[0] != '-':
 		return time.UTC, nil
 	}
 	t, err := time.Parse("-0700", (strings.ReplaceAll(zone, ":", "") + "00")[:len("-0700")])
 	_, offset := t.Zone()
+	if distance := (time.Duration(offset) * time.Second).Abs(); distance > 14*time.Hour || distance%(15*time.Minute) != 0 {
+		return nil, fmt.Errorf("%s is not the offset of a time zone: give one time, and no range", zone)
+	}
 	return time.FixedZone("", offset), err
+}
+
+// checkLocalZone returns an error if a location stands for a TZ that is unknown. Go silently takes UTC in that case.
+func checkLocalZone(location *time.Location) error {
+	name := strings.TrimPrefix(os.Getenv("TZ"), ":")
+	if location != time.Local || location.String() != "UTC" || name == "" || name == "UTC" || name == "UTC0" {
+		return nil
+	}
+	return fmt.Errorf("TZ=%s is not a time zone such as Europe/Berlin: correct it, or add an offset, such as +01:00", name)
 }
 
 var (
 	spanPattern = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?([a-z]+) ?`)
 	spanUnits   = map[string]time.Duration{
 		"ms": time.Millisecond, "s": time.Second, "sec": time.Second, "second": time.Second, "m": time.Minute, "min": time.Minute,
-		"minute": time.Minute, "h": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour,
+		"minute": time.Minute, "h": time.Hour, "hr": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour,
 		"w": 7 * 24 * time.Hour, "week": 7 * 24 * time.Hour}
 )
 
 // spanMax keeps a span from overflowing.
-const spanMax = 100 * 365 * 24 * time.Hour
+const spanMax = math.MaxInt64 - time.Hour
 
 // parseSpan parses numbers with units, such as "1h30m" or "2 days".
 func parseSpan(text string) (span time.Duration, _ error) {

@@ -78,7 +78,7 @@ type Identities struct{ keys []age.Identity }
 func ParseIdentities(files []string) (Identities, error) {
 	var ids Identities
 	for _, text := range files {
-		parsed, err := age.ParseIdentities(strings.NewReader(text))
+		parsed, err := age.ParseIdentities(strings.NewReader(plainKeyFile(text)))
 		if err != nil { // the error may quote the key
 			return Identities{}, errors.New("an identity is not a private key of age, which begins with AGE-SECRET-KEY-")
 		}
