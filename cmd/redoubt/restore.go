@@ -49,6 +49,9 @@ func (r *restoreCmd) Run(s *nodeFlags) error {
 	if err != nil {
 		return err
 	}
+	if r.At != nil {
+		fmt.Fprintf(os.Stderr, "--at %q is %s.\n", *r.At, archive.FormatTime(target.At))
+	}
 	if r.Shard != nil {
 		return r.shardOfCluster(ctx, cfg, target)
 	} else if len(r.AlsoFrom) > 0 {
@@ -58,6 +61,9 @@ func (r *restoreCmd) Run(s *nodeFlags) error {
 		return r.fromArchive(ctx, cfg, target)
 	}
 	from, size, err := r.get(ctx, r.From)
+	if err == nil && size == 0 && objectstore.IsS3(r.From) { // some tools mark a folder with an empty object
+		err = errors.Join(fmt.Errorf("%s is empty", r.From), from.Close())
+	}
 	if err != nil && objectstore.IsS3(r.From) && ctx.Err() == nil && !errors.As(err, new(*net.OpError)) {
 		// The name may be a prefix. Depending on its permissions, a user is denied a missing object or told that it is missing.
 		archiveErr := r.fromArchive(ctx, cfg, target)
