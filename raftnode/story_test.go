@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"redoubt/internal/await"
 	"redoubt/raftnode"
 )
 
@@ -123,6 +124,12 @@ var verbs = map[string]verb{
 	}},
 	// resign 1: node 1 prepares to stop.
 	"resign": {1, func(s *story, args []string) { s.process(args[0]).steps.Resign() }},
+	// stop 1: node 1 asks whether it can be spared.
+	"stop": {1, (*story).requestStop},
+	// awaits 1: shows why node 1 cannot be spared.
+	"awaits": {1, func(s *story, args []string) {
+		s.waiting = append(s.waiting, request{args[0] + " awaits", func() (bool, string) { return true, s.process(args[0]).StopAwaits() }})
+	}},
 	// space 1 low: node 1 is short of disk space. With ok it has enough.
 	"space": {2, func(s *story, args []string) {
 		s.process(args[0]).space = map[string]raftnode.Space{"low": raftnode.SpaceLow}[args[1]]
@@ -220,6 +227,13 @@ func (s *story) propose(args []string) {
 		}
 		return done, "done"
 	}})
+}
+
+func (s *story) requestStop(names []string) {
+	for _, name := range names {
+		cleared := s.process(name).RequestStop()
+		s.waiting = append(s.waiting, request{name, func() (bool, string) { return await.IsClosed(cleared), "may stop" }})
+	}
 }
 
 func (s *story) read(args []string) {
