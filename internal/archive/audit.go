@@ -17,7 +17,12 @@ func (w *Writer) AuditBase(ctx context.Context, known Base) error {
 	if m.compare(known) < 0 {
 		return missingObject(known.name(w.line))
 	}
-	files, err := listFiles(ctx, w.store, w.line)
+	return checkFiles(ctx, w.store, m, func(name string) error { return fmt.Errorf("%s: %w", name, objectstore.ErrCold) })
+}
+
+// checkFiles checks that a listing shows all files of a base with their sizes. It calls checkCold for those in cold storage.
+func checkFiles(ctx context.Context, store objectstore.Store, m Manifest, checkCold func(name string) error) error {
+	files, err := listFiles(ctx, store, m.Cluster)
 	if err != nil {
 		return err
 	}
@@ -26,14 +31,16 @@ func (w *Writer) AuditBase(ctx context.Context, known Base) error {
 		stored[f.object] = f
 	}
 	for _, f := range m.Files {
-		name := filesDir(w.line) + f.Object
+		name := filesDir(m.Cluster) + f.Object
 		switch s, found := stored[f.Object]; {
 		case !found:
 			return missingObject(name)
-		case s.cold:
-			return fmt.Errorf("%s: %w", name, objectstore.ErrCold)
 		case s.bytes != f.ObjectBytes:
 			return fmt.Errorf("%s is %w: it has %d bytes instead of %d", name, ErrDamaged, s.bytes, f.ObjectBytes)
+		case s.cold:
+			if err := checkCold(name); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"filippo.io/age"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/objectstore"
@@ -84,4 +85,24 @@ func TestHistoryStopsAtBase(t *testing.T) {
 			t.Errorf("for index %d: %v and %v", index, h.Bases, h.Segments)
 		}
 	}
+}
+
+func TestSample(t *testing.T) {
+	f := newFixture(t)
+	old, next := must(age.GenerateX25519Identity()), must(age.GenerateX25519Identity())
+	f.encryptTo(old.Recipient().String())
+	f.base(1, "a")
+	f.log(1, 2)
+	f.encryptTo(next.Recipient().String())
+	f.base(2, "a", "table")
+	f.log(3, 4)
+	f.ids = must(ParseIdentities([]string{next.String()}))
+	for index, want := range map[uint64]error{1: ErrIdentity, 2: nil, 4: nil} {
+		if err := f.history().Sample(t.Context(), index); !errors.Is(err, want) {
+			t.Errorf("index %d: %v", index, err)
+		}
+	}
+	f.store.Freeze(filesDir(testLine) + must(f.w.NewestBase(t.Context())).Files[1].Object)
+	must(0, f.store.Delete(t.Context(), f.history().Bases[0].name(testLine)))
+	f.wantError(f.history().Sample(t.Context(), 4), "cold storage")
 }

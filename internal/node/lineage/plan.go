@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redoubt/internal/archive"
-	"redoubt/internal/node/recovery"
 	"redoubt/internal/shard"
 )
 
@@ -58,23 +57,9 @@ func (w *Watch) checkArchive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return w.readSample(ctx, target)
-}
-
-// readSample reads the last entry of the target, since only a download shows whether a private key is the right one.
-func (w *Watch) readSample(ctx context.Context, target recovery.Target) error {
-	h, err := w.history(ctx, target.Line)
+	h, err := w.history(ctx, target.Line, 0)
 	if err != nil {
 		return err
 	}
-	last := target.Before - 1
-	if h.LogBytes(last, last) == 0 { // the target is a base without the log before it
-		return nil
-	}
-	for _, err := range h.Read(ctx, last, last) {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return h.Sample(ctx, target.Before-1)
 }

@@ -84,12 +84,12 @@ func (w *Watch) checkStopped(ctx context.Context, members []string) error {
 	return nil
 }
 
-func (w *Watch) history(ctx context.Context, line archive.ClusterID) (*archive.History, error) {
+func (w *Watch) history(ctx context.Context, line archive.ClusterID, index uint64) (*archive.History, error) {
 	reader, err := archive.OpenReader(ctx, w.own.store, w.cfg.Identities)
 	if err != nil {
 		return nil, err
 	}
-	return reader.History(ctx, line)
+	return reader.HistoryFor(ctx, line, index)
 }
 
 // findTarget returns the last state at or before the moment, in the line of the chain that was in service then.
@@ -102,7 +102,11 @@ func (w *Watch) findTarget(ctx context.Context, chain archive.Outlines) (none re
 	if err := w.checkKeys(ctx, line.Cluster); err != nil {
 		return none, err
 	}
-	h, err := w.history(ctx, line.Cluster)
+	var from uint64
+	if !at.Before(line.Newest()) {
+		from = archive.Newest
+	}
+	h, err := w.history(ctx, line.Cluster, from)
 	if err != nil {
 		return none, err
 	}
