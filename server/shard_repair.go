@@ -18,6 +18,8 @@ func (h *shardCommands) repair(s *session, args [][]byte) resp.Reply {
 			req.Addrs = append(req.Addrs, string(args[i]))
 		case syntax.Is(args[i], "ALONE") && len(args) == 3:
 			req.Alone = true
+		case syntax.Is(args[i], "REJOIN") && len(args) == 3:
+			req.Rejoin = true
 		case syntax.Is(args[i], "LOST") && i+1 < len(args):
 			i++
 			id, ok := parseShardID(args[i])

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"redoubt"
 	"redoubt/internal/damage"
 )
 
@@ -31,6 +32,8 @@ var processStart = time.Now()
 
 func needsRestart(err error) bool { return errors.As(err, new(*damage.Marked)) }
 
+func isRemoval(err error) bool { return errors.As(err, new(*redoubt.RemovedError)) }
+
 // restartPause returns how long a process of the given age waits before it restarts, and the count for its successor.
 func restartPause(restarts int, age time.Duration) (pause time.Duration, next int) {
 	if restarts <= 0 || age > restartGapMax {
@@ -46,7 +49,11 @@ func restart(logFormat string, cause error) error {
 	restarts, _ := strconv.Atoi(os.Getenv(restartsVariable)) // the first process has none
 	pause, next := restartPause(restarts, time.Since(processStart))
 	logger, flush := newLogger(logFormat, zap.NewAtomicLevel())
-	logger.Error("restarting in order to heal", zap.Error(cause), zap.Duration("after", pause))
+	if isRemoval(cause) {
+		logger.Warn("this node was removed, and restarts in order to ask whether it was added again", zap.Duration("after", pause))
+	} else {
+		logger.Error("restarting in order to heal", zap.Error(cause), zap.Duration("after", pause))
+	}
 	flush()
 	time.Sleep(pause)
 	program, err := os.Executable()
@@ -61,6 +68,9 @@ func restart(logFormat string, cause error) error {
 
 // closeDamaged closes a node before a restart, which ties its mark to the present files, and sends its clients away.
 func (r *running) closeDamaged() {
+	if isRemoval(r.node.Err()) { // the files are sound, so the node stops gracefully
+		return
+	}
 	signal.Reset(syscall.SIGTERM, syscall.SIGINT)
 	closed := make(chan any, 1)
 	go func() {

@@ -29,7 +29,7 @@ type rolloutFlags struct {
 	Shards     int           `env:"-" help:"Number of shards." required:""`
 	Port       int           `env:"-" help:"Client port of the pods." default:"6379"`
 	Compose    bool          `env:"-" help:"The nodes are named as in docker-compose.yml: node1, shard2-node1."`
-	Patience   time.Duration `help:"How long to wait for pods. The drain of a shard may take twice as long." default:"2m"`
+	Patience   time.Duration `help:"How long to wait for pods, or for the next move of slots." default:"2m"`
 	Timeout    time.Duration `help:"How long to wait for each reply." default:"5s"`
 	loginFlags `embed:""`
 }

@@ -15,6 +15,7 @@ var shardCommands = []Spec{
 			"REPAIR [<host:port> ...] [LOST <id> ...]", "    Brings restored shards into service. Name a port for nodes of each shard that has moved,",
 			"    and the shards whose keys are gone for good.",
 			"REPAIR ALONE", "    Makes this restored shard a cluster of its own, without sharding.",
+			"REPAIR REJOIN", "    Makes this removed shard part of its cluster again.",
 		},
 		Sub: []Spec{
 			shardAdminSpec("BALANCE", 3, "Turns the balancing of slots on or off.").withSyntax("(state: ON | OFF)"),
@@ -23,7 +24,7 @@ var shardCommands = []Spec{
 			shardAdminSpec("LIST", -2, "Returns the shards and the move under way.").withSyntax("[JSON]"),
 			shardAdminSpec("MOVE", 5, "Moves a range of slots to a shard, and waits for that.").withSyntax("first:integer last:integer id:integer"),
 			shardAdminSpec("REMOVE", 3, "Drains a shard, which then leaves the cluster.").withSyntax("id:integer"),
-			shardAdminSpec("REPAIR", -2, "Brings restored shards into service.").withSyntax("[ALONE] [address...] [LOST id:integer]"),
+			shardAdminSpec("REPAIR", -2, "Brings restored shards into service.").withSyntax("[ALONE] [REJOIN] [address...] [LOST id:integer]"),
 		}},
 }
 

@@ -13,12 +13,13 @@ import (
 	"redoubt/internal/node/audit"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
+	"redoubt/raftnode"
 )
 
 // errCorruptState stops a corrupt node whose healing the cluster would admit.
 var errCorruptState = damage.Errorf("the state of this node is corrupt")
 
-// marker records damage in the directory of a self-healing node, so that the next start can act on it.
+// marker records damage or a removal in the directory of a self-healing node, so that the next start can act on it.
 type marker struct {
 	dir      *datadir.Dir
 	selfHeal bool
@@ -47,7 +48,8 @@ func (m *marker) record(err error, unusable bool) error {
 		// The disk may recover without any change of the files, so the node has to remain free to resume.
 		err, unusable = damage.Wrap(err), false
 	}
-	if !errors.Is(err, damage.Err) || !m.heals() {
+	isRemoved := errors.As(err, new(*raftnode.RemovedError)) // the next start finds out whether the node was added again
+	if !errors.Is(err, damage.Err) && !isRemoved || !m.heals() {
 		return err
 	}
 	m.mu.Lock()
@@ -59,6 +61,9 @@ func (m *marker) record(err error, unusable bool) error {
 		return err
 	}
 	mark := datadir.Mark{Why: oneline.Error(err).Error(), Corrupt: errors.Is(err, errCorruptState), Unusable: unusable}
+	if isRemoved {
+		mark = datadir.Mark{Why: "this node was removed from the cluster", Unusable: true}
+	}
 	if markErr := m.dir.MarkOpen(mark); markErr != nil {
 		return errors.Join(err, markErr)
 	}

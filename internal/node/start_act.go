@@ -59,7 +59,7 @@ func (s *starter) restore(ctx context.Context) error {
 
 // enter stores a new incarnation, has the cluster admit it, and only then sets the old content of the directory aside.
 func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
-	if d.Admission == start.ByLeader {
+	if d.Admission == start.ByLeader || d.Action == start.Join {
 		if err := datadir.CheckRoom(system.fs, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
 			return notYet{err}
 		}
@@ -206,7 +206,11 @@ func (s *starter) removal(d start.Decision) error {
 		Detail: fmt.Sprintf("as reported by node %d", witness.NodeID)}
 	roster, _ := raftnode.DecodeRoster(witness.Membership) // only the advice depends on it
 	removal, isBarred := roster.Ledger.FindRemoval(err.NodeID, s.settings.Addr)
-	if isBarred && s.settings.SelfHeal {
+	switch {
+	case !s.settings.SelfHeal:
+	case s.found.Identity.NodeID != 0:
+		err.Detail += ", and is refused until RAFT ADD * " + s.settings.Addr
+	case isBarred:
 		err.NodeID = removal.ID
 		err.Detail += ", and is refused until RAFT READMIT " + removal.RaftAddr
 	}

@@ -43,7 +43,7 @@ func (r *Rollout) settle(ctx context.Context) error {
 	failures := map[int]error{} // of each shard that was seen, as of the last time
 	late := r.until(ctx, r.Patience, func() error {
 		err := r.eachShard(func(shard int) error {
-			g, err := r.follow(ctx, shard, func(g *group) *step { return cmp.Or(g.resizing(), r.removal(ctx, g), g.readmission()) })
+			g, err := r.follow(ctx, shard, func(g *group) *step { return r.finishing(ctx, g) })
 			if errors.Is(err, errUnseen) {
 				return err
 			}
@@ -51,7 +51,8 @@ func (r *Rollout) settle(ctx context.Context) error {
 				err = g.checkShrunk()
 			}
 			failures[shard] = err
-			return cmp.Or(err, r.grow(ctx, shard))
+			lack := r.grow(ctx, shard)
+			return cmp.Or(err, lack)
 		})
 		if len(failures) == 0 && time.Since(began) > r.Patience/4 && len(r.guess(ctx, 1).members) == 0 {
 			return final{err}
@@ -63,6 +64,9 @@ func (r *Rollout) settle(ctx context.Context) error {
 	}
 	if late != nil {
 		r.say("not waiting any longer: %v", late)
+		if !r.Compose {
+			r.say(`a pod that is Pending may need a higher podsPerMachine, and "redoubt status" in a running pod says what it waits for`)
+		}
 		return nil
 	}
 	r.say("the members match the pods")
@@ -78,11 +82,11 @@ func (r *Rollout) grow(ctx context.Context, shard int) error {
 	return g.checkGrown()
 }
 
-// removal returns the step that removes a surplus member that has stopped. A node that is removed while it serves cannot learn
-// the outcome of its clients' writes.
-func (r *Rollout) removal(ctx context.Context, g *group) *step {
-	if g.demotion() != nil {
-		return nil
+// finishing returns the next step after the pods have changed. It removes a surplus member only after its stop, because a node that
+// is removed while it serves cannot learn the outcome of its clients' writes.
+func (r *Rollout) finishing(ctx context.Context, g *group) *step {
+	if s := g.resizing(); s != nil {
+		return s
 	}
 	for _, m := range g.surplus() {
 		var stopped bool
@@ -90,7 +94,8 @@ func (r *Rollout) removal(ctx context.Context, g *group) *step {
 		case m.vacant:
 			stopped = true
 		case !m.active: // a new leader may not have heard from the pod yet
-			stopped = r.probe(ctx, g.number, m.ordinal) == 0
+			c := r.probe(ctx, g.number, m.ordinal)
+			stopped = c == absent || c == silent
 		case r.Compose:
 			stopped = r.stop(ctx, g.number, m.ordinal)
 		}
@@ -98,7 +103,7 @@ func (r *Rollout) removal(ctx context.Context, g *group) *step {
 			return change("remove", []member{m})
 		}
 	}
-	return nil
+	return g.readmission()
 }
 
 // stopPoll is shorter than the restart of a container.

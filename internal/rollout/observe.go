@@ -2,15 +2,12 @@ package rollout
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
@@ -131,51 +128,4 @@ func (r *Rollout) read(conn redis.Conn, shard int) (*group, error) {
 		return nil, err
 	}
 	return g, json.Unmarshal(record, &g.record)
-}
-
-// probeClient accepts any certificate, as the probes of Kubernetes do. It sends no credentials.
-var probeClient = http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-
-// probe returns the HTTP status of the readiness probe of a pod, or 0 if the pod does not answer.
-func (r *Rollout) probe(ctx context.Context, shard, ordinal int) int {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
-	target := net.JoinHostPort(r.Host(shard, ordinal), httpPort) + "/readyz?exclude=space"
-	status := httpStatus(ctx, "http://"+target)
-	if status == 0 || status == http.StatusBadRequest {
-		return httpStatus(ctx, "https://"+target)
-	}
-	return status
-}
-
-func httpStatus(ctx context.Context, url string) int {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0
-	}
-	response, err := probeClient.Do(request)
-	if err != nil {
-		return 0
-	}
-	defer response.Body.Close()
-	return response.StatusCode
-}
-
-// probedSurplus is how many ordinals beyond the layout are probed, since the first surplus pods may be down.
-const probedSurplus = 4
-
-// guess describes a shard without a login. The pods up to the last ready one count as its voters.
-func (r *Rollout) guess(ctx context.Context, shard int) *group {
-	pods := make([]member, r.Replicas+probedSurplus)
-	var probes sync.WaitGroup
-	for i := range pods {
-		probes.Go(func() {
-			pods[i] = member{name: r.pod(shard, i), ordinal: i, votes: true, active: r.probe(ctx, shard, i) == http.StatusOK}
-		})
-	}
-	probes.Wait()
-	for len(pods) > 0 && !pods[len(pods)-1].active {
-		pods = pods[:len(pods)-1]
-	}
-	return &group{Layout: r.Layout, number: shard, members: pods}
 }

@@ -147,6 +147,13 @@ func (g *group) surplusShards() []shard.Shard {
 	return g.shards(func(number int) bool { return number > g.Shards })
 }
 
+func (g *group) surplusSlots() (count int) {
+	for _, s := range g.surplusShards() {
+		count += s.Slots.Len()
+	}
+	return count
+}
+
 // draining begins the removal of a surplus shard.
 func (g *group) draining() *step {
 	for _, s := range g.surplusShards() {

@@ -2,8 +2,8 @@ package rollout
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"redoubt/raftnode"
@@ -90,21 +90,26 @@ func (r *Rollout) checkUnseen(ctx context.Context, shard int, cause error) error
 	case len(leaving) == 0:
 		return g.checkSpare()
 	}
-	return errors.Join(cause, fmt.Errorf("%s cannot leave the cluster without that. Make two upgrades: one that repairs the cluster or "+
-		"changes its credentials, port or TLS, and one that shrinks it", names(leaving)))
+	return fmt.Errorf("%w, so %s cannot leave the cluster. Make two upgrades: one that repairs the cluster or "+
+		"changes its chart, credentials, port or TLS, and one that shrinks it", cause, names(leaving))
 }
 
-// drain moves all slots off the surplus shards.
+// drain moves all slots off the surplus shards. Each move renews the patience.
 func (r *Rollout) drain(ctx context.Context) error {
-	err := r.until(ctx, 2*r.Patience, func() error {
+	left := math.MaxInt
+	movedAt := time.Now()
+	return r.until(ctx, math.MaxInt64, func() error {
 		home, err := r.follow(ctx, 1, (*group).draining)
-		if err != nil {
-			return err
+		if err == nil && home.surplusSlots() < left {
+			left = home.surplusSlots()
+			movedAt = time.Now()
 		}
-		return home.checkDrained()
+		if err == nil {
+			err = home.checkDrained()
+		}
+		if err != nil && time.Since(movedAt) > r.Patience {
+			return final{fmt.Errorf("refused, and no pod was changed: %w", err)}
+		}
+		return err
 	})
-	if err != nil {
-		return fmt.Errorf("no pod was changed: %w. A drain that has begun continues, so try again later", err)
-	}
-	return nil
 }

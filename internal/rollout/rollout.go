@@ -4,6 +4,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,10 +79,11 @@ func (r *Rollout) follow(ctx context.Context, shard int, plan func(*group) *step
 	return g, nil
 }
 
-// eachShard calls f for every shard of the layout, and joins the errors.
-func (r *Rollout) eachShard(f func(shard int) error) (err error) {
+// eachShard calls f for every shard of the layout, and returns the first error.
+func (r *Rollout) eachShard(f func(shard int) error) error {
+	var errs []error
 	for shard := 1; shard <= r.Shards; shard++ {
-		err = errors.Join(err, f(shard))
+		errs = append(errs, f(shard))
 	}
-	return err
+	return cmp.Or(errs...)
 }

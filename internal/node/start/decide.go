@@ -129,9 +129,11 @@ func (f Facts) enterAsStranger(witness *Peer) Decision {
 	s, view := f.Settings, witness.View
 	wasFounder := s.FounderID != 0 && s.FounderID <= view.LastID
 	mayBeReadmitted := s.SelfHeal && view.Heals
+	_, isAwaited := witness.member(func(m Member) bool { return m.Addr == s.Addr && m.Incarnation == 0 })
 	switch {
 	case f.Dir.NodeID > view.LastID: // the witness is behind
 		return wait(NoCluster, nil)
+	case isAwaited && s.SelfHeal && !view.Bars: // RAFT ADD has named the address of this removed directory
 	case view.Bars, f.Dir.NodeID != 0, wasFounder && !mayBeReadmitted:
 		return refuse(Removed, witness)
 	case !s.SelfHeal && !s.HasSeeds:

@@ -159,7 +159,7 @@ func brokenRule(f Facts, d Decision) string {
 		return "it resumes without its promises"
 	case d.Alone && slices.ContainsFunc(f.Peers, func(p Peer) bool { return p.FounderID != 0 && p.State != Blank }):
 		return "it becomes the only voter beside a founder that may have data"
-	case d.Action == Join && (f.Dir.NodeID != 0 || f.Settings.SelfHeal && d.Peer.View.Bars):
+	case d.Action == Join && (f.Dir.NodeID != 0 && !awaitsSelf(d.Peer.View) || f.Settings.SelfHeal && d.Peer.View.Bars):
 		return "a removed node returns"
 	}
 	return ""
@@ -262,6 +262,9 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 		"held, but outdated":   {Directory{}, []Peer{ahead, held}, wait(TwoClusters, nil)},
 		"readmitted":           {Directory{}, []Peer{running()}, Decision{Action: Join}},
 		"removed":              {Directory{}, []Peer{barred}, refuse(Removed, nil)},
+		"removed, with data":   {damaged, []Peer{running()}, refuse(Removed, nil)},
+		"added again":          {damaged, []Peer{running(Member{4, self, 0})}, Decision{Action: Join}},
+		"succeeded":            {damaged, []Peer{running(Member{4, self, usurping})}, refuse(Removed, nil)},
 		"replaced":             {damaged, []Peer{running(Member{2, self, usurping})}, refuse(Stale, nil)},
 		"of the parent":        {damaged, []Peer{running(me), child}, refuse(OtherCluster, nil)},
 		"half joined":          {Directory{Pending: pending}, nil, refuse(HalfJoined, nil)},
@@ -273,4 +276,8 @@ func TestWaysIntoARunningCluster(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
+}
+
+func awaitsSelf(v View) bool {
+	return slices.ContainsFunc(v.Members, func(m Member) bool { return m.Addr == self && m.Incarnation == 0 })
 }

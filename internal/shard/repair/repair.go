@@ -5,6 +5,7 @@
 //
 //	claims.go     which shard has the most recent keys of a slot
 //	reconcile.go  the repaired map, as a pure function of all records
+//	rejoin.go     how a removed shard returns
 //	repair.go     the node that leads a repair
 //	restored.go   the repair that follows a restore of all shards by itself
 //	serve.go      what every node does for that node
@@ -69,9 +70,10 @@ func New(node Node, logger *zap.Logger) *Repairer {
 
 // Request has the arguments of SHARD REPAIR.
 type Request struct {
-	Addrs []string   // for nodes, of shards that are not where the map says
-	Lost  []shard.ID // shards whose keys are gone for good
-	Alone bool       // the shard leaves its cluster instead
+	Addrs  []string   // for nodes, of shards that are not where the map says
+	Lost   []shard.ID // shards whose keys are gone for good
+	Alone  bool       // the shard leaves its cluster instead
+	Rejoin bool       // the shard was removed, and becomes part of its cluster again
 }
 
 // Send runs SHARD REPAIR at the leader of the node's own shard. It returns the map of the cluster afterwards, or nil for
@@ -109,15 +111,16 @@ func (r *Repairer) repair(ctx context.Context, req Request) (*shard.Map, error) 
 	if err != nil {
 		return nil, err
 	}
-	chosen, err := choose(standings(groups), req.Lost)
+	all := r.standingsFor(req, groups)
+	chosen, err := choose(all, req.Lost)
 	if err != nil {
 		return nil, err
 	}
-	newest := newestMap(standings(groups))
+	newest := newestMap(all)
 	if !slices.ContainsFunc(chosen, func(s Standing) bool { return s.Group == r.node.Group() }) {
 		return nil, refusef("another cluster has taken the place of this shard: stop its nodes, or send SHARD REPAIR ALONE to read its keys")
 	}
-	if err := r.fence(ctx, groups, newest); err != nil {
+	if err := r.fence(ctx, groups, newestMap(standings(groups))); err != nil {
 		return nil, err
 	}
 	if len(chosen) == len(newest.Shards) && !slices.ContainsFunc(chosen, func(s Standing) bool {
@@ -125,7 +128,7 @@ func (r *Repairer) repair(ctx context.Context, req Request) (*shard.Map, error) 
 	}) {
 		return newest, nil
 	}
-	return r.reconcile(ctx, groupsOf(chosen, groups), req.Lost)
+	return r.reconcile(ctx, groupsOf(chosen, groups), req)
 }
 
 func groupsOf(chosen []Standing, groups []*group) (parties []*group) {
@@ -136,7 +139,7 @@ func groupsOf(chosen []Standing, groups []*group) (parties []*group) {
 }
 
 // reconcile changes the records of all shards. The home comes first in both rounds, so that it orders concurrent repairs.
-func (r *Repairer) reconcile(ctx context.Context, parties []*group, lost []shard.ID) (*shard.Map, error) {
+func (r *Repairer) reconcile(ctx context.Context, parties []*group, req Request) (*shard.Map, error) {
 	for _, g := range parties { // a shard without a leader must not leave the others halted
 		if err := r.ask(ctx, g, request{Op: opRead}); err != nil {
 			return nil, err
@@ -148,7 +151,7 @@ func (r *Repairer) reconcile(ctx context.Context, parties []*group, lost []shard
 			return nil, err
 		}
 	}
-	result, err := Reconcile(standings(parties), lost)
+	result, err := Reconcile(r.standingsFor(req, parties), req.Lost)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (r *Repairer) repairRestored(ctx context.Context) error {
 	if err := checkRestoredTogether(groups[0].Standing, chosen); err != nil {
 		return err
 	}
-	_, err = r.reconcile(ctx, groupsOf(chosen, groups), nil)
+	_, err = r.reconcile(ctx, groupsOf(chosen, groups), Request{})
 	return err
 }
 
