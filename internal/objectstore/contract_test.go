@@ -42,7 +42,7 @@ func TestContract(t *testing.T) {
 		"memory":    func(Dir) Store { return &Memory{} },
 		"below":     func(Dir) Store { return Below(&Memory{}, "part") },
 		"directory": func(d Dir) Store { return d },
-		"volume":    func(d Dir) Store { return Timed(NewVolume(d, "marker", false)) },
+		"volume":    func(d Dir) Store { return Timed(NewVolume(d, false, "marker")) },
 	} {
 		runContract(t, name, func(t *testing.T) subject {
 			return subject{T: t, store: open(Dir(filepath.Join(t.TempDir(), "new", "store")))}

@@ -14,7 +14,7 @@ import (
 func TestHangingFile(t *testing.T) {
 	t.Parallel()
 	d := Dir(t.TempDir())
-	s := subject{T: t, store: NewVolume(d, "marker", false)}
+	s := subject{T: t, store: NewVolume(d, false, "marker")}
 	s.want(syscall.Mkfifo(d.path("pipe"), 0o600), nil)
 	read := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
