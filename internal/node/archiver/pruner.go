@@ -33,7 +33,7 @@ type pruner struct {
 	mu        sync.Mutex
 	inventory *archive.Inventory
 	countedAt time.Duration // when the inventory was new
-	swept     bool          // since then, and since bases were dropped
+	swept     bool          // since then
 	sweepErr  error
 	quota     quota
 	retry     backoff
@@ -66,7 +66,6 @@ func (p *pruner) step(ctx context.Context) {
 		own.CanPrune = able && p.cfg.deletes() && s.Corrupt == "" && p.retry.pause < baseRetryMax
 	})
 	if !p.board.prunes(s) {
-		p.inventory = nil
 		p.board.update(func(own *report, t *troubles) { own.Pruning, t.prune = false, "" })
 		return
 	}
@@ -91,9 +90,10 @@ func (p *pruner) command(ctx context.Context, keep time.Duration) (archive.Size,
 	return removed, cmp.Or(err, p.sweepErr)
 }
 
-// isOutdated reports whether the inventory may describe another content than the line has.
+// isOutdated reports whether the inventory may describe another content than the line has. After a failure the inventory
+// stays, so that the next round repeats the failed request, and nodes that all fail do not list the line in turns.
 func (p *pruner) isOutdated(own report) bool {
-	return p.inventory == nil || !own.Pruning || own.Token != p.last.began.Token
+	return p.inventory == nil || !own.Pruning && !p.last.failed || own.Token != p.last.began.Token
 }
 
 func (p *pruner) isDue(ctx context.Context) bool {
@@ -103,6 +103,8 @@ func (p *pruner) isDue(ctx context.Context) bool {
 	case now < p.retry.until:
 		return false
 	case p.isOutdated(own), p.last.failed, p.last.unsettled, own.Base != p.last.began.Base, written && now-p.last.at >= roundInterval:
+		return true
+	case written && p.last.began.Index < own.Base.Index: // the former end of the log may go
 		return true
 	case !p.cfg.deletes(), !p.last.deleted && now-p.last.at < roundPause:
 		return false
@@ -168,6 +170,7 @@ func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 	if err := p.inventory.ListBases(ctx); err != nil {
 		return err
 	}
+	removed := p.inventory.Removed()
 	deletes := keep > 0 || p.cfg.deletes()
 	var err error
 	if deletes {
@@ -182,11 +185,20 @@ func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if !p.swept {
+	p.skipGivenUp()
+	if !p.swept || p.inventory.Removed() != removed {
 		p.sweepErr = p.inventory.Sweep(ctx)
 		p.swept = p.sweepErr == nil || errors.Is(p.sweepErr, objectstore.ErrRetained)
 	}
 	return p.merge(ctx)
+}
+
+// skipGivenUp spares the shipper the entries before the oldest base, which a full archive has made ahead of its log.
+func (p *pruner) skipGivenUp() {
+	bases, own := p.inventory.Bases(), p.board.report()
+	if len(bases) > 0 && own.Index != 0 && bases[0].Index <= own.Base.Index {
+		p.board.advance(progress{Index: bases[0].Index - 1})
+	}
 }
 
 // droppable returns the number of bases that have a sound successor. A base that its maker has not reported may be withdrawn.
@@ -218,7 +230,6 @@ func (p *pruner) expire(ctx context.Context, keep time.Duration) error {
 			return err
 		}
 		if dropped {
-			p.swept = false
 			break
 		}
 		p.last.blocked = true
@@ -292,7 +303,6 @@ func (p *pruner) dropOldest(ctx context.Context) (dropped bool, err error) {
 	if p.cfg.Keep > 0 && !p.board.report().Usage.Shortened {
 		p.cfg.Logger.Warn("the archive lacks the room for --archive-keep: giving up its oldest moments")
 	}
-	p.swept = false
 	p.board.update(func(own *report, _ *troubles) { own.Usage.Shortened = true })
 	return true, err
 }
@@ -311,7 +321,7 @@ func (p *pruner) merge(ctx context.Context) error {
 // capacity returns the size at which a line of the given size will take no more segments.
 func (p *pruner) capacity(ctx context.Context, size archive.Size) archive.Size {
 	capacity := size.Plus(p.cfg.disk(ctx).room(logMargin))
-	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.cfg.MaxBytes, unlimited))
+	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.cfg.MaxBytes, Unlimited))
 	if p.quota.reached { // at other times, the quota may have been raised
 		capacity.Bytes = min(capacity.Bytes, p.quota.bytes)
 	}
@@ -335,7 +345,7 @@ func (p *pruner) watchRoom(ctx context.Context, s raftnode.Status) {
 		return
 	}
 	capacity := p.capacity(ctx, own.Usage.Size)
-	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.quota.bytes, unlimited))
+	capacity.Bytes = min(capacity.Bytes, cmp.Or(p.quota.bytes, Unlimited))
 	tail := p.inventory.Tail().Plus(own.Usage.Minus(p.last.size))
 	long := own.Index > own.Base.Index && tail.Exceeds(capacity.Over(shares))
 	// With room for less than two bases, a new base costs all earlier moments, and therefore waits until nothing else helps.

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// unlimited is a size that no archive reaches, and that does not overflow in sums.
-	unlimited = 1 << 60
+	// Unlimited is a size that no archive reaches, and that does not overflow in sums.
+	Unlimited = 1 << 60
 	// shares is the number of parts in which a limited archive gives up its history. A base is due when the log after the last
 	// one fills a share, and pruning keeps a share free.
 	shares = 8
@@ -43,14 +43,14 @@ func (c *Config) disk(ctx context.Context) Disk {
 			return d
 		}
 	}
-	return Disk{Free: archive.Size{Bytes: unlimited, Objects: unlimited}}
+	return Disk{Free: archive.Size{Bytes: Unlimited, Objects: Unlimited}}
 }
 
 // deletes reports whether the node may delete from the archive.
 func (c *Config) deletes() bool { return c.Keep > 0 || c.MaxBytes > 0 }
 
 // segmentLimit returns the most bytes of entries in a segment. One segment must not fill a small archive.
-func (c *Config) segmentLimit() int64 { return min(segmentBytes, cmp.Or(c.MaxBytes, unlimited)/shares) }
+func (c *Config) segmentLimit() int64 { return min(segmentBytes, cmp.Or(c.MaxBytes, Unlimited)/shares) }
 
 // admitBase returns an error if a checkpoint would leave no room for the log, even with all else pruned.
 func (c *Config) admitBase(checkpoint *archive.Checkpoint) error {
@@ -89,11 +89,11 @@ func (s meteredStore) Put(ctx context.Context, name string, r io.Reader, size in
 	if err := s.admit(ctx, name, archive.Size{Bytes: size, Objects: 1}); err != nil {
 		return err
 	}
-	counted := &io.LimitedReader{R: r, N: unlimited}
+	counted := &io.LimitedReader{R: r, N: Unlimited}
 	if err := s.Store.Put(ctx, name, counted, size); err != nil {
 		return err
 	}
-	s.board.wrote(archive.Size{Bytes: unlimited - counted.N, Objects: 1})
+	s.board.wrote(archive.Size{Bytes: Unlimited - counted.N, Objects: 1})
 	return nil
 }
 
@@ -101,7 +101,10 @@ func (s meteredStore) admit(ctx context.Context, name string, size archive.Size)
 	margin := int64(baseMargin)
 	if archive.IsSegment(name) {
 		margin = logMargin
-		if limit := s.cfg.MaxBytes; limit > 0 && s.board.report().Usage.Bytes >= limit {
+		own := s.board.report()
+		// The end of the log is pruned only once it has a successor, and may be what fills the archive.
+		resumes := own.Index < own.Base.Index && own.Usage.Oldest == own.Base.Time
+		if limit := s.cfg.MaxBytes; limit > 0 && own.Usage.Bytes >= limit && !resumes {
 			return fmt.Errorf("%w: the archive has reached --archive-max-bytes (%s)", objectstore.ErrFull, inBytes(limit))
 		}
 	}
