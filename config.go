@@ -66,6 +66,9 @@ type Config struct {
 	// Secrets has the cluster's secret, which nodes prove to each other and when they join: see
 	// wire.LoadSecrets. Default: none.
 	Secrets *wire.Secrets
+	// SecretRollover lets the secret change in one step: the node also uses its former secret until all nodes have the new
+	// one. It stores the secrets in DataDir. Default: false.
+	SecretRollover bool
 	// JoinTLS makes Join connect to the seeds by TLS. Default: without TLS.
 	JoinTLS *tls.Config
 	// JoinUser and JoinPassword are the credentials with which Join authenticates at the seeds. Defaults: the user
@@ -188,6 +191,7 @@ type PeerTLS string
 const (
 	TLSOff     PeerTLS = "off"     // no TLS
 	TLSAllow   PeerTLS = "allow"   // TLS with the nodes that have it
+	TLSAuto    PeerTLS = "auto"    // as TLSAllow until all nodes use TLS, and then as TLSRequire
 	TLSRequire PeerTLS = "require" // TLS only
 )
 
@@ -229,7 +233,7 @@ func (c Config) resolve() node.Config {
 		ClientAdvertise: c.ClientAdvertise, ClientTLSAdvertise: c.ClientTLSAdvertise,
 		ClientListen: c.ClientListen, ClientTLSListen: c.ClientTLSListen,
 		SentinelAdvertise: c.SentinelAdvertise, SentinelTLSAdvertise: c.SentinelTLSAdvertise,
-		PeerTLS: transport.TLSMode(c.PeerTLS), PeerCerts: c.PeerCerts, Secrets: c.Secrets,
+		PeerTLS: transport.TLSMode(c.PeerTLS), PeerCerts: c.PeerCerts, Secrets: c.Secrets, SecretRollover: c.SecretRollover,
 		JoinTLS: c.JoinTLS, JoinUser: c.JoinUser, JoinPassword: c.JoinPassword,
 		Learner: c.Learner, ReplicaReadOnly: c.ReplicaReadOnly, LeaderPriority: c.LeaderPriority, Machine: c.Machine,
 		Reads: node.Reads(c.Reads), MaxStaleness: c.MaxStaleness, RequestTimeout: c.RequestTimeout,

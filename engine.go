@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/resp"
 	"redoubt/internal/shard/link"
 	"redoubt/raftnode"
+	"redoubt/raftnode/transport"
 )
 
 // Engine is a Node in the form that package server needs:
@@ -93,6 +94,12 @@ func (e Engine) Synced() func() bool { return e.node.Synced() }
 
 // HasSecret reports whether the cluster has a secret that joining nodes prove.
 func (e Engine) HasSecret() bool { return e.node.HasSecret() }
+
+// PeerTLS returns Config.PeerTLS as it was last set.
+func (e Engine) PeerTLS() PeerTLS { return PeerTLS(e.node.PeerTLS()) }
+
+// SetPeerTLS changes Config.PeerTLS. It turns TLS neither on nor off.
+func (e Engine) SetPeerTLS(mode PeerTLS) { e.node.SetPeerTLS(transport.TLSMode(mode)) }
 
 // ReplicaReadOnly returns the setting replica-read-only, and whether the node refuses writes because of it.
 func (e Engine) ReplicaReadOnly() (set, refuses bool) { return e.node.ReplicaReadOnly() }

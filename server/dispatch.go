@@ -320,6 +320,9 @@ func (s *session) runHandler(r *route, args *[][]byte) {
 	if !reply.IsError() {
 		reply = s.callHandler(r, *args)
 	}
+	if isLoginBySecret(s, r, *args) {
+		reply = s.logInBySecret(reply)
+	}
 	s.locate(&reply)
 	ran := s.noteRun(r, args, &reply)
 	s.cache.afterHandler(r.spec.Name)

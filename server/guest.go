@@ -82,7 +82,8 @@ func (s *session) becomeGuest() {
 func (s *session) asGuest() relay.Client {
 	client := relay.Describe(s.conn)
 	client.TLS, client.Proto = s.conn.IsTLS(), int32(s.out.Protocol())
-	client.Guest = &relay.Guest{User: s.who.Name(), Born: s.who.Born(), Name: s.profile.get().name, Farewell: true}
+	client.Guest = &relay.Guest{User: s.who.Name(), Born: s.who.Born(), Name: s.profile.get().name, Farewell: true,
+		Trusted: s.who.IsAdministrator()}
 	return client
 }
 

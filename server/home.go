@@ -58,6 +58,9 @@ func (g *gateway) executeChange(c admin.Change) resp.Reply {
 			return errUnknownUser
 		}
 		who.LogIn(users, user, nil, true)
+		if c.Administrator {
+			who.BeAdministrator(users)
+		}
 		if refusal := g.users.Permits(who, spec, c.Command); refusal.IsError() {
 			return refusal
 		}
@@ -81,7 +84,7 @@ func changeEverywhere(s *session, call fsm.Call) resp.Reply {
 			return reply
 		}
 		return g.copier.Forward(s.life.ctx, admin.Change{Call: call.Args, Command: slices.Clone(s.work.handling[:2]),
-			User: []byte(s.who.Name()), Born: s.who.Born()})
+			User: []byte(s.who.Name()), Born: s.who.Born(), Administrator: s.who.IsAdministrator()})
 	}
 	reply := s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Client: uint64(s.id)})
 	if g.state.shards.View() == nil {

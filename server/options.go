@@ -53,6 +53,8 @@ type Config struct {
 
 	// RequirePass is the password of the default user unless the cluster has another one. It may be empty.
 	RequirePass string
+	// ResetPassword makes RequirePass the only password of the default user at the start, and turns that user on.
+	ResetPassword bool
 	// UnixSocket and UnixSocketPerm are what CONFIG GET shows of a socket that the program listens on.
 	UnixSocket, UnixSocketPerm string
 	ACLFile                    string // the file of ACL LOAD and ACL SAVE, which also has the initial users; may be empty

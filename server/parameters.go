@@ -35,7 +35,7 @@ func (s *Server) newParameters() *params.Table {
 		members = func() []nodeinfo.Member { return s.engine.Status().Members }
 	}
 	return params.New(params.BufferLimits(&s.resources.limits.Pushed), s.liveParameters(), s.placementParameters(), commandLogParameters(s.recorder),
-		s.source.parameters(),
+		s.source.parameters(), []params.Parameter{s.peerTLSParameter()},
 		params.Settings(func() fsm.Settings { return s.engine.Settings() }), s.shardParameters(), s.fixedParameters(), params.Tuning(),
 		params.Unsupported(members))
 }

@@ -172,6 +172,9 @@ func (s *Server) startWhenOpen() {
 	go s.broker.remote.Run(s.ctx)
 	go s.topology.Run(s.ctx)
 	go s.gateway.users.OfferInitial(s.ctx)
+	if s.cfg.ResetPassword && s.cfg.RequirePass != "" {
+		go s.gateway.resetPassword(s.cfg.RequirePass)
+	}
 	go s.gateway.copier.Run(s.ctx)
 	go s.state.watchRemoval(s.ctx, s.log)
 	go s.source.follower.Run(s.ctx)

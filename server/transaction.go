@@ -301,7 +301,7 @@ func (t *transaction) recheck(who *access.Identity, users *access.Users, loading
 		switch {
 		case !q.isForEngine():
 			continue
-		case unknown:
+		case unknown, user == who.User() && !who.Limited():
 		case user == nil:
 			q.denied = access.ErrNoAuth
 		case !user.Unlimited():

@@ -58,11 +58,14 @@ var sideNames = [...]string{"opener", "accepter"}
 
 // Keys are derived from the secret and an exchange, so only the two sides know them. Each side has keys of
 // its own, so that a message can't be reflected to its sender.
-type Keys struct{ proofs, macs [2][]byte }
+type Keys struct {
+	secret       string
+	proofs, macs [2][]byte
+}
 
 // derive derives the keys with HKDF. The salt is the digest of the exchange.
-func derive(secret []byte, e Exchange) *Keys {
-	base, err := hkdf.Extract(sha256.New, secret, e.digest())
+func derive(secret string, e Exchange) *Keys {
+	base, err := hkdf.Extract(sha256.New, []byte(secret), e.digest())
 	if err != nil {
 		panic("wire: " + err.Error()) // only for an unapproved hash function
 	}
@@ -73,7 +76,7 @@ func derive(secret []byte, e Exchange) *Keys {
 		}
 		return key
 	}
-	k := &Keys{}
+	k := &Keys{secret: secret}
 	for _, side := range []Side{Opener, Accepter} {
 		k.proofs[side] = expand("proof", side, ProofBytes)
 		k.macs[side] = expand("records", side, macKeyBytes)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -24,11 +26,15 @@ const (
 type Secrets struct {
 	current atomic.Pointer[secrets]
 	source  source
+
+	mu        sync.Mutex // serializes changes of current
+	rollsOver bool
 }
 
 type secrets struct {
-	keys [][]byte
-	none bool
+	keys   []string
+	none   bool
+	former []string // see rollover.go
 }
 
 // LoadSecrets reads a file with one secret per line, and optionally the line none. Reload reads it again.
@@ -67,7 +73,7 @@ func (s *Secrets) take(texts [][]byte) error {
 			return fmt.Errorf("a line has fewer than %d bytes: use random text, "+
 				"for example from openssl rand -hex 32", secretMin)
 		default:
-			now.keys = append(now.keys, bytes.Clone(line))
+			now.keys = append(now.keys, string(line))
 		}
 	}
 	switch {
@@ -77,19 +83,28 @@ func (s *Secrets) take(texts [][]byte) error {
 	case len(now.keys) > secretsMax:
 		return fmt.Errorf("there are more than %d lines", secretsMax)
 	}
-	s.current.Store(&now)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var used []string
+	if s.rollsOver {
+		used = s.Used()
+	}
+	s.current.Store(now.after(used))
 	return nil
 }
 
 // Optional reports whether nodes without a proof are admitted.
-func (s *Secrets) Optional() bool { return s.current.Load().none }
+func (s *Secrets) Optional() bool {
+	now := s.load()
+	return now.none || slices.Contains(now.former, noSecret)
+}
 
 // Keys returns the keys with which this node proves its secret in an exchange.
 func (s *Secrets) Keys(exchange Exchange) *Keys { return derive(s.current.Load().keys[0], exchange) }
 
 // Check returns the keys of the secret that the opener has proven, or nil if the proof fits none.
 func (s *Secrets) Check(exchange Exchange, proof []byte) *Keys {
-	for _, secret := range s.current.Load().keys {
+	for _, secret := range s.load().provable() {
 		if k := derive(secret, exchange); k.Proves(Opener, proof) {
 			return k
 		}

@@ -37,7 +37,7 @@ func (s *nodeFlags) parameters(parsed *kong.Context, file *settingsFile) (map[st
 // defaultPassword returns the password for the default user. Nobody knows the random one that convert-config has written, so it
 // counts only at a first start whose settings name no ACL file. A file that is named but missing keeps clients out by itself.
 func (s *nodeFlags) defaultPassword(file *settingsFile) string {
-	if s.Requirepass == file.fallback && (s.Aclfile != "" || redoubt.NodeIn(s.DataDir) != 0) {
+	if !s.ResetPassword && s.Requirepass == file.fallback && (s.Aclfile != "" || redoubt.NodeIn(s.DataDir) != 0) {
 		return ""
 	}
 	return s.Requirepass

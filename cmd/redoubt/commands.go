@@ -66,6 +66,8 @@ var usedSettings = map[string][]string{
 	"archive verify": {"config", "archive", "cache-bytes"},
 	"archive find":   {"config", "archive"},
 	"recover":        {"config", "id", "data-dir", "raft-listen", "raft-advertise"},
+	"call":           {"config", "cluster-secret-file"},
+	"reset-password": {"config", "cluster-secret-file", "requirepass"},
 	"skip":           {"config", "data-dir"},
 }
 

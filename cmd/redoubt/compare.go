@@ -111,7 +111,7 @@ var withFlags = strings.NewReplacer("--password", "--with-password", "--cacert",
 // dialOther connects to the other server. The passwords and certificates for --addr are never sent to it.
 func (c *compareCmd) dialOther(addr string) (redis.Conn, error) {
 	other := nodeAddr{Addr: addr, Timeout: c.Timeout, loginFlags: loginFlags{c.WithUser, c.WithPassword, c.WithPasswordFile}}
-	conn, err := other.dial(&nodeFlags{clientFlags: clientFlags{TLS: c.WithTLS, Cacert: c.WithCacert, Cert: c.WithCert, Key: c.WithKey,
+	conn, err := other.dialByPassword(&nodeFlags{clientFlags: clientFlags{TLS: c.WithTLS, Cacert: c.WithCacert, Cert: c.WithCert, Key: c.WithKey,
 		SNI: c.WithSNI, Insecure: c.WithInsecure}})
 	if err != nil {
 		return nil, errors.New(withFlags.Replace(err.Error()))

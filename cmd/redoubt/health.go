@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"strings"
 	"time"
 
@@ -24,7 +23,8 @@ type healthCmd struct {
 func (h *healthCmd) Run(flags *nodeFlags) error {
 	own := h.Addr == ""
 	if own {
-		h.Addr = flags.useOwnAddress()
+		h.Addr = flags.findOwnNode()
+		flags.Insecure = flags.Insecure || flags.Listen == "" // no other program can listen at that address
 	}
 	conn, err := nodeAddr(*h).dial(flags)
 	answer := ""
@@ -77,18 +77,4 @@ func isLoading(err error) bool {
 	}
 	fmt.Println("ok, the node is loading its data")
 	return true
-}
-
-// useOwnAddress returns the local address of the node that these settings describe. It enables TLS if the node has no
-// plain listener. The certificate is not verified, because no other program can listen at that address.
-func (s *nodeFlags) useOwnAddress() string {
-	listen := s.Listen
-	if listen == "" {
-		listen, s.TLS, s.Insecure = s.TLSListen, true, true
-	}
-	host, port, err := net.SplitHostPort(listen)
-	if at, _ := netip.ParseAddr(host); err == nil && (host == "" || at.IsUnspecified()) {
-		return net.JoinHostPort("127.0.0.1", port)
-	}
-	return listen
 }

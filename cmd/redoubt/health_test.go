@@ -16,7 +16,7 @@ func TestOwnAddress(t *testing.T) {
 	} {
 		s := &nodeFlags{Listen: c.listen}
 		s.TLSListen = c.byTLS
-		if got := s.useOwnAddress(); got != c.want || s.TLS != c.tls {
+		if got := s.findOwnNode(); got != c.want || s.TLS != c.tls {
 			t.Errorf("%q and %q: %s, TLS %v", c.listen, c.byTLS, got, s.TLS)
 		}
 	}

@@ -50,6 +50,11 @@ the file that --config names (log-level debug): "redoubt help settings".
 `,
 	"health": `  redoubt health --addr 127.0.0.1:6379 && echo "it serves"
 `,
+	"call": `  redoubt call RAFT NODES
+  redoubt call --addr 10.0.0.1:6379 CONFIG SET maxmemory 4gb
+`,
+	"reset-password": `  REDOUBT_REQUIREPASS=... redoubt reset-password --cluster-secret-file /etc/redoubt/secret
+`,
 	"status": `  redoubt status --addr 10.0.0.1:6379
   redoubt status --json | jq .leader
 `,

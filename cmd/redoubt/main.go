@@ -39,6 +39,9 @@ type cli struct {
 	Export  exportCmd  `cmd:"" help:"Write the keys of a running cluster as commands for redis-cli --pipe, or as an RDB file."`
 	Compare compareCmd `cmd:"" help:"Compare the keys of a running cluster with those of a Redis; exit with 0 if they are the same."`
 
+	Call          callCmd          `cmd:"" help:"Send one command to a node, and print the reply; exit with 1 if it is an error."`
+	ResetPassword resetPasswordCmd `cmd:"" help:"Make --requirepass the password of the default user of a running cluster. The cluster secret replaces the old password."`
+
 	PrintVersion versionCmd    `cmd:"" name:"version" help:"Print the version, the commit and the version of Go."`
 	Completion   completionCmd `cmd:"" help:"Print a script that completes commands and flags in bash, zsh or fish."`
 	Man          manCmd        `cmd:"" help:"Print the manual page."`
@@ -87,7 +90,7 @@ func main() {
 }
 
 // movingTools are the commands that use no files of a node.
-var movingTools = []string{"import", "export", "compare", "convert-config"}
+var movingTools = []string{"import", "export", "compare", "convert-config", "call", "reset-password"}
 
 // failedCommand returns the command whose flags were wrong.
 func failedCommand(err error) string {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/credential"
 	"redoubt/internal/rollout"
 	"redoubt/internal/shard"
 )
@@ -32,6 +33,8 @@ type rolloutFlags struct {
 	Patience   time.Duration `help:"How long to wait for pods, or for the next move of slots." default:"2m"`
 	Timeout    time.Duration `help:"How long to wait for each reply." default:"5s"`
 	loginFlags `embed:""`
+
+	protection credential.Protection
 }
 
 // replicasMax keeps a typing error from adding thousands of members.
@@ -53,12 +56,25 @@ func (f *rolloutFlags) Validate() error {
 	return err
 }
 
+// AfterApply is called by kong.
+func (f *rolloutFlags) AfterApply(flags *nodeFlags) (err error) {
+	if f.Password == "" && f.User == "" {
+		f.Password = flags.Requirepass
+	}
+	f.protection.Secrets, err = flags.secrets(nil)
+	if err != nil {
+		return err
+	}
+	f.protection.Certs, err = flags.peerCerts(nil)
+	return err
+}
+
 func (f *rolloutFlags) rollout(flags *nodeFlags) *rollout.Rollout {
 	password, _ := f.password() // Validate has reported the error
 	return &rollout.Rollout{
 		Layout: rollout.Layout{Name: f.Name, Replicas: f.Replicas, Shards: f.Shards, Port: f.Port, Compose: f.Compose},
 		Login:  func(addr string) (redis.Conn, error) { return nodeAddr{addr, f.Timeout, f.loginFlags}.dial(flags) },
-		User:   f.User, Password: password, Timeout: f.Timeout, Patience: f.Patience, Out: os.Stdout,
+		User:   f.User, Password: password, Timeout: f.Timeout, Patience: f.Patience, Out: os.Stdout, Protection: f.protection,
 	}
 }
 

@@ -55,6 +55,7 @@ type nodeFlags struct {
 	HTTPHosts  []string `group:"network" placeholder:"NAME" name:"http-hosts" help:"Host names under which the node answers HTTP requests without a password: name,... Addresses, localhost and the hosts of --advertise always work."`
 
 	Requirepass      string `group:"security" placeholder:"PASSWORD" help:"Password of the default user, if that user has none yet. Use CONFIG SET or ACL SETUSER to change it later."`
+	ResetPassword    bool   `group:"security" help:"At the start, make --requirepass the only password of the default user of the cluster, and turn that user on."`
 	Aclfile          string `group:"security" placeholder:"FILE" help:"File for ACL LOAD and ACL SAVE. A cluster without users loads its initial users from it."`
 	ProtectedMode    string `group:"security" help:"Accept only clients of this machine while the default user has no password: yes or no." default:"yes" enum:"yes,no"`
 	JoinUser         string `group:"security" placeholder:"NAME" help:"User to log in as at --join. Default: default."`
@@ -202,7 +203,7 @@ func (s *nodeFlags) serverConfig(r *running, level zap.AtomicLevel, certs *wire.
 		UnixSocket: s.UnixSocket, UnixSocketPerm: s.UnixSocketPerm, RequirePass: s.defaultPassword(file), ACLFile: s.Aclfile, Unprotected: s.ProtectedMode == "no",
 		MasterUser: s.Masteruser, MasterAuth: s.Masterauth, Parameters: file.Parameters, File: file.Name,
 		ClusterFace: s.ClusterFace, MasterFace: s.MasterFace, NoSentinelFace: s.SentinelFace == "no", SentinelMaster: s.SentinelMaster, TrackingMaxLag: 2 * s.ElectionTimeout,
-		SplitKeys: s.SplitKeys, RequestTimeout: s.RequestTimeout,
+		ResetPassword: s.ResetPassword, SplitKeys: s.SplitKeys, RequestTimeout: s.RequestTimeout,
 		ACLFileMissing: func() { r.served <- s.missingACLFile() },
 		Logger:         r.logger, LogLevel: level, Shutdown: sync.OnceFunc(func() { close(r.shutdown) }),
 	}
@@ -335,6 +336,9 @@ func (r *running) wait(signals chan os.Signal) error {
 func (s *nodeFlags) config() (redoubt.Config, error) {
 	if err := s.checkRanges(); err != nil {
 		return redoubt.Config{}, err
+	}
+	if s.ResetPassword && s.Requirepass == "" {
+		return redoubt.Config{}, errors.New("--reset-password needs the new password in --requirepass")
 	}
 	s.resolveStars()
 	cfg := redoubt.Config{

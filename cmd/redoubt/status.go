@@ -27,10 +27,18 @@ import (
 
 // statusCmd shows the nodes of a cluster. It queries every node.
 type statusCmd struct {
-	Addr       string        `help:"Client address of any node." default:"127.0.0.1:6379"`
+	Addr       string        `help:"Client address of any node. Default: the local node that the settings describe, or 127.0.0.1:6379."`
 	Timeout    time.Duration `help:"How long to wait for each node." default:"2s"`
 	JSON       bool          `name:"json" help:"Print JSON."`
 	loginFlags `embed:""`
+}
+
+// AfterApply is called by kong.
+func (s *statusCmd) AfterApply(flags *nodeFlags) error {
+	if s.Addr == "" {
+		s.Addr = flags.findOwnNode()
+	}
+	return nil
 }
 
 // clusterStatus is what status --json prints.

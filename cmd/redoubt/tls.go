@@ -35,16 +35,19 @@ type tlsFlags struct {
 
 // peerFlags are the settings that protect connections between nodes.
 type peerFlags struct {
-	PeerTLS           string `name:"peer-tls" help:"TLS between nodes: off, allow (with nodes that support it) or require." default:"off" enum:"off,allow,require"`
+	PeerTLS           string `name:"peer-tls" help:"TLS between nodes: off, allow (with nodes that support it), auto (allow until all nodes use it, then require) or require." default:"off" enum:"off,allow,auto,require"`
 	PeerTLSCertFile   string `name:"peer-tls-cert-file" help:"Certificate of this node for the other nodes, PEM."`
 	PeerTLSKeyFile    string `name:"peer-tls-key-file" help:"Private key of --peer-tls-cert-file, PEM."`
 	PeerTLSCACertFile string `name:"peer-tls-ca-cert-file" help:"CA certificate that signs the certificates of all nodes, and nothing else, PEM."`
 	ClusterSecretFile string `name:"cluster-secret-file" help:"File with the secrets of the cluster, one per line. A node authenticates itself with the first secret, and accepts any of them."`
+	SecretRollover    bool   `name:"secret-rollover" help:"Let the cluster secret change in one step: keep the former secret, in --data-dir, until all nodes have the new one."`
 }
 
 // clientFlags are the settings of TLS for --join and for commands that connect to nodes. Their names are
 // those of redis-cli.
 type clientFlags struct {
+	ownAddr string // see findOwnNode
+
 	TLS      bool   `name:"tls" help:"Connect to nodes with TLS: status, health, backup, import, export and --join."`
 	Cacert   string `name:"cacert" help:"CA certificates that sign the nodes' certificates, PEM. Default: --tls-ca-cert-file, or those of the system."`
 	Cert     string `name:"cert" help:"Certificate to present, PEM. Default: --tls-cert-file."`
@@ -126,29 +129,49 @@ func (s *nodeFlags) protect(cfg *redoubt.Config, log *zap.Logger) (p protection,
 		}
 	}
 	cfg.PeerTLS = redoubt.PeerTLS(s.PeerTLS)
-	if s.PeerTLS != "off" {
-		files := wire.Files{Cert: s.PeerTLSCertFile, Key: s.PeerTLSKeyFile, CA: s.PeerTLSCACertFile}
-		if files.Cert == "" || files.Key == "" || files.CA == "" {
-			return p, fmt.Errorf("--peer-tls %s needs --peer-tls-cert-file, --peer-tls-key-file and --peer-tls-ca-cert-file", s.PeerTLS)
-		}
-		if cfg.PeerCerts, err = wire.LoadCerts(files, log); err != nil {
-			return p, fmt.Errorf("--peer-tls: %w", err)
-		}
+	cfg.PeerCerts, err = s.peerCerts(log)
+	if err != nil {
+		return p, err
+	}
+	if cfg.PeerCerts != nil {
 		p.reload = append(p.reload, cfg.PeerCerts)
 	}
+	cfg.SecretRollover = s.SecretRollover
+	cfg.Secrets, err = s.secrets(log)
+	if s.ClusterSecretFile != "" {
+		p.reload = append(p.reload, cfg.Secrets)
+	}
+	return p, err
+}
+
+// peerCerts returns the certificates for TLS between nodes, or nil if it is off. log may be nil.
+func (s *peerFlags) peerCerts(log *zap.Logger) (*wire.Certs, error) {
+	if s.PeerTLS == "off" {
+		return nil, nil
+	}
+	files := wire.Files{Cert: s.PeerTLSCertFile, Key: s.PeerTLSKeyFile, CA: s.PeerTLSCACertFile}
+	if files.Cert == "" || files.Key == "" || files.CA == "" {
+		return nil, fmt.Errorf("--peer-tls %s needs --peer-tls-cert-file, --peer-tls-key-file and --peer-tls-ca-cert-file", s.PeerTLS)
+	}
+	certs, err := wire.LoadCerts(files, log)
+	if err != nil {
+		return nil, fmt.Errorf("--peer-tls: %w", err)
+	}
+	return certs, nil
+}
+
+// secrets returns the cluster secrets, or nil if there are none. log may be nil.
+func (s *peerFlags) secrets(log *zap.Logger) (*wire.Secrets, error) {
 	secret := os.Getenv(secretVariable)
 	switch {
 	case s.ClusterSecretFile != "" && secret != "":
-		return p, fmt.Errorf("--cluster-secret-file and %s exclude each other", secretVariable)
+		return nil, fmt.Errorf("--cluster-secret-file and %s exclude each other", secretVariable)
 	case s.ClusterSecretFile != "":
-		if cfg.Secrets, err = wire.LoadSecrets(s.ClusterSecretFile, log); err != nil {
-			return p, err
-		}
-		p.reload = append(p.reload, cfg.Secrets)
+		return wire.LoadSecrets(s.ClusterSecretFile, log)
 	case secret != "":
-		cfg.Secrets, err = wire.ParseSecrets(secret)
+		return wire.ParseSecrets(secret)
 	}
-	return p, err
+	return nil, nil
 }
 
 // needsCertificate reports whether the settings require a certificate for clients.

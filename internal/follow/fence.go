@@ -110,7 +110,7 @@ func (f *Follower) inspectWithReplicas(ctx context.Context, m command.Master) (s
 	var asking errgroup.Group
 	for i, addr := range replicas {
 		asking.Go(func() error {
-			s, err := f.open(ctx, addr)
+			s, err := f.openWith(ctx, addr, (*source).logInIfAsked)
 			if err != nil {
 				return nil
 			}

@@ -90,6 +90,10 @@ func (f *Follower) visit(ctx context.Context, addr string, use func(s *source) e
 
 // open connects to a server that can be followed. The connection is closed when ctx ends.
 func (f *Follower) open(ctx context.Context, addr string) (*source, error) {
+	return f.openWith(ctx, addr, (*source).logIn)
+}
+
+func (f *Follower) openWith(ctx context.Context, addr string, logIn func(*source, Login) error) (*source, error) {
 	conn, err := f.dialer.Dial(ctx, addr, dialTimeout)
 	if err != nil {
 		return nil, err
@@ -106,7 +110,7 @@ func (f *Follower) open(ctx context.Context, addr string) (*source, error) {
 	}
 	s.client = redis.NewConn(s.Conn, commandTimeout, commandTimeout)
 	_ = conn.SetDeadline(time.Now().Add(commandTimeout)) // for the handshake of TLS; it fails only if the connection is closed
-	if err = s.logIn(login); err == nil {
+	if err = logIn(s, login); err == nil {
 		err = s.identify()
 	}
 	if err != nil {
@@ -145,6 +149,19 @@ func (s *source) logIn(login Login) (err error) {
 		return fmt.Errorf("it refuses masteruser and masterauth of this node: %w", err)
 	}
 	return err
+}
+
+// logInIfAsked sends the password only to a server that demands it for an inspection. The address that a replica announces
+// may lead to an unrelated program, for example behind NAT.
+func (s *source) logInIfAsked(login Login) error {
+	_, err := s.ask("INFO", "replication")
+	if err == nil {
+		_, err = s.ask("CONFIG", "GET", "min-replicas-*")
+	}
+	if redisreply.IsError(err, "NOAUTH", "NOPERM") {
+		return s.logIn(login)
+	}
+	return s.client.Err()
 }
 
 // identify finds out what kind of server it is.

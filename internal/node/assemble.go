@@ -236,6 +236,8 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 	late, _ := cfg.RaftListener.(*lateListener)
 	n.raft = &raftCommand{group: g, reporter: n.reporter, backups: n.backups, scrubber: scrub, reads: cfg.Reads, timeout: cfg.RequestTimeout, shards: n.Shards(),
 		members: &memberCommands{group: g, gate: join.NewGate(cfg.Secrets, p.clock), late: late, link: n.link, timeout: cfg.RequestTimeout}}
+	endRollovers, rolloverAwaits := n.newKeeper()
+	n.raft.rolloverAwaits = rolloverAwaits
 	n.group = g
 
 	watchdog := &replica.Watchdog{Replica: state, Logger: cfg.Logger}
@@ -244,7 +246,7 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 	reclaimer := &disk.Reclaimer{State: state, MakeSnapshot: g.MakeSnapshot, CompactLog: n.log.Compact, Logger: cfg.Logger,
 		SnapshotBytes: func() int64 { latest, _ := snapshots.Latest(); return snapshots.Size(latest) }}
 	return []task{
-		n.versions.raise, n.newReconciler(chores).Run, evictor.Run, reclaimer.Run, n.archiver.Run, n.checkPlacement,
+		n.versions.raise, n.newReconciler(chores).Run, evictor.Run, reclaimer.Run, n.archiver.Run, n.checkPlacement, endRollovers,
 		n.auditor.onceCleared(n.warmCache),
 		func(context.Context) { n.life.awaitFailure(g.Fail) },
 		func(ctx context.Context) { n.catchUp.Run(ctx, g, cfg.HeartbeatInterval) },

@@ -49,6 +49,8 @@ type Config struct {
 	PeerTLS                transport.TLSMode
 	PeerCerts              *wire.Certs
 	Secrets                *wire.Secrets
+	SecretRollover         bool
+	tlsSettled             bool // see rollover.Record
 	JoinTLS                *tls.Config
 	JoinUser, JoinPassword string
 
@@ -252,8 +254,8 @@ func (c Config) validate() error {
 			c.MaxMemoryPolicy, c.MaxMemorySamples)
 	case !slices.Contains([]string{"", "always", "everysec"}, c.AppendFsync):
 		return fmt.Errorf("appendfsync must be everysec or always, not %q", c.AppendFsync)
-	case !slices.Contains([]transport.TLSMode{"", transport.TLSOff, transport.TLSAllow, transport.TLSRequire}, c.PeerTLS):
-		return fmt.Errorf("peer TLS must be off, allow or require, not %q", c.PeerTLS)
+	case !slices.Contains([]transport.TLSMode{"", transport.TLSOff, transport.TLSAllow, transport.TLSAuto, transport.TLSRequire}, c.PeerTLS):
+		return fmt.Errorf("peer TLS must be off, allow, auto or require, not %q", c.PeerTLS)
 	case c.PeerTLS != "" && c.PeerTLS != transport.TLSOff && c.PeerCerts == nil:
 		return errors.New("peer TLS needs certificates (peer certs)")
 	case c.HeartbeatInterval < 10*time.Millisecond || c.HeartbeatInterval > time.Hour:

@@ -23,8 +23,12 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	return transport.NewTCP(ln, transport.Protection{TLS: cfg.PeerTLS, Certs: cfg.PeerCerts, Secrets: cfg.Secrets,
-		Logger: cfg.Logger.Named("raft")}), nil
+	tcp := transport.NewTCP(ln, transport.Protection{TLS: cfg.PeerTLS, Certs: cfg.PeerCerts, Secrets: cfg.Secrets,
+		Logger: cfg.Logger.Named("raft")})
+	if cfg.tlsSettled {
+		tcp.TLS().Settle()
+	}
+	return tcp, nil
 }
 
 // listen opens the transport, and updates cfg with the listener and with the port that the system has chosen, if any.

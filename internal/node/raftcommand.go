@@ -33,6 +33,8 @@ type raftCommand struct {
 	shards   link.Cluster
 	reads    Reads
 	timeout  time.Duration
+
+	rolloverAwaits func() string
 }
 
 // execute executes a subcommand of RAFT. args[0] is RAFT itself.
@@ -95,6 +97,7 @@ func (c *raftCommand) status() resp.Reply {
 	text("node_space", s.NodeSpace)
 	num("free_disk", s.FreeDisk)
 	num("leader_priority", uint64(s.LeaderPriority))
+	text("rollover_awaits", c.rolloverAwaits())
 	num("read_only", uint64(boolInt(s.ReadOnly)))
 	text("machine", s.Machine)
 	return resp.NewMap(m)

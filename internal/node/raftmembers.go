@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/internal/command"
 	"redoubt/internal/healing"
 	"redoubt/internal/node/join"
 	"redoubt/internal/resp"
@@ -139,6 +140,9 @@ func (c *memberCommands) joinCommand(args [][]byte) resp.Reply {
 	keys, refusal := c.gate.CheckProof(args)
 	if refusal.IsError() {
 		return refusal
+	}
+	if command.LogsIn(args) { // the server does the rest
+		return join.Answer(keys, nil)
 	}
 	if strings.HasSuffix(string(args[3]), join.ShardSuffix) {
 		ctx, cancel := context.WithTimeout(context.Background(), c.timeout)

@@ -112,6 +112,7 @@ func newStarter(given Config) (*starter, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.recallProtection()
 	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: system.rand() | 1}
 	s.settings = start.Settings{HasSeeds: len(cfg.Join) > 0, Learner: cfg.Learner, SelfHeal: cfg.SelfHeal, Restore: !cfg.RestoreTo.IsZero()}
 	s.settings.Over = cfg.overMoment()

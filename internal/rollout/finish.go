@@ -17,7 +17,8 @@ func (r *Rollout) Finish(ctx context.Context) error {
 	if r.Replicas == 0 {
 		return nil
 	}
-	return r.settle(ctx)
+	unsettled := r.settle(ctx)
+	return errors.Join(r.adoptCredentials(ctx), unsettled)
 }
 
 // Apply is Prepare and Finish for pods that nobody else starts or stops meanwhile. It fails unless the layout is reached.

@@ -20,6 +20,9 @@ func (r *Rollout) Prepare(ctx context.Context) error {
 		return nil
 	}
 	seen, err := r.awaitSafety(ctx)
+	if err == nil {
+		err = r.checkProtection(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("refused, and no pod was changed: %w", err)
 	}
@@ -36,6 +39,9 @@ func (r *Rollout) Prepare(ctx context.Context) error {
 			return err
 		})
 	})
+	if err == nil {
+		err = r.relaxTLS()
+	}
 	if err == nil {
 		r.say("the pods may change")
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt/internal/await"
+	"redoubt/internal/credential"
 )
 
 // pollInterval is the pause between two observations.
@@ -26,6 +27,8 @@ type Rollout struct {
 	Login func(addr string) (redis.Conn, error)
 	// User and Password are what clients log in with. Both may be empty.
 	User, Password string
+	// Protection is what the new pods use among themselves.
+	Protection credential.Protection
 	// Timeout bounds the wait for an answer.
 	Timeout time.Duration
 	// Patience bounds the wait for pods.

@@ -8,6 +8,7 @@
 //   - tcp.go: the listener, the peers, and the streams of snapshots
 //   - link.go: the frames of one class to one peer
 //   - handshake.go, protection.go: the handshake, TLS and the cluster secret
+//   - rollover.go: changing both while the cluster runs
 //   - relay.go: connections of clients that another node serves
 //   - guest.go: streams to and from the nodes of other groups
 //   - inquiry.go: questions of nodes that have no cluster yet, and streams that arrive before Start

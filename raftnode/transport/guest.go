@@ -42,7 +42,10 @@ func (t *TCP) Visit(ctx context.Context, addr string) (*Guest, error) {
 		err = s.shrink(relayBuffer)
 	}
 	if err != nil {
-		cancel() // closes the stream
+		if s != nil {
+			s.close()
+		}
+		cancel()
 		return nil, err
 	}
 	stop := s.stop

@@ -38,6 +38,9 @@ type opening struct {
 	Relay    bool   `json:",omitempty"` // the stream carries the connection of a client: see Relay
 	Guest    bool   `json:",omitempty"` // the opener need not be of this group: see Guest
 	Nonce    []byte `json:",omitempty"` // the opener has a secret and asks for a proof
+	Review   bool   `json:",omitempty"` // with Inquiry: see TCP.Review
+
+	offer *wire.Secrets // the secret that the opener proves, or nil
 }
 
 // greeting is the answer of the accepter. Refusals are part of it, so that the refused node learns the
@@ -64,12 +67,18 @@ func (t *TCP) acceptHandshake(s *stream) (first opening, err error) {
 	if err == nil {
 		err = t.readOpening(s, &first)
 	}
+	if err == nil {
+		err = t.register(s)
+	}
 	first.Hello.completeListen(s.socket.RemoteAddr())
-	if r := t.reception.Load(); err == nil && first.Ask && first.Inquiry && r != nil {
+	if r := t.reception.Load(); err == nil && first.Ask && first.Inquiry && !first.Review && r != nil {
 		return first, t.answerInquiry(s, r)
 	}
 	if err == nil {
 		err = t.awaitHandler(s, first)
+	}
+	if err == nil && first.Ask && first.Review {
+		return first, t.answerReview(s)
 	}
 	if err == nil && first.Relay {
 		err = s.shrink(relayBuffer)
@@ -184,9 +193,28 @@ func (p *peer) open(ctx context.Context, first opening) (*stream, Hello, error) 
 	return s, hello, nil
 }
 
-// connect opens a stream, and returns the other side's hello.
-func (p *peer) connect(ctx context.Context, first opening) (*stream, Hello, error) {
-	mode := p.t.protect.TLS
+// connect opens a stream, and returns the other side's hello. During a rollover it falls back on the former secrets.
+func (p *peer) connect(ctx context.Context, first opening) (s *stream, hello Hello, err error) {
+	for _, offer := range p.t.protect.Secrets.Offers() {
+		first.offer = offer
+		s, hello, err = p.negotiateTLS(ctx, first)
+		if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Code != RefusedSecret {
+			break
+		}
+	}
+	if err != nil {
+		return nil, hello, err
+	}
+	if err := p.t.register(s); err != nil {
+		s.close()
+		return nil, hello, err
+	}
+	return s, hello, nil
+}
+
+// negotiateTLS opens a stream with TLS if both nodes have it, and otherwise without, if the mode permits that.
+func (p *peer) negotiateTLS(ctx context.Context, first opening) (*stream, Hello, error) {
+	mode := p.t.tls.Mode()
 	if mode == TLSOff {
 		return p.dial(ctx, first, false)
 	}
@@ -195,14 +223,14 @@ func (p *peer) connect(ctx context.Context, first opening) (*stream, Hello, erro
 	switch {
 	case err == nil, ctx.Err() != nil, errors.As(err, new(*RefusedError)), errors.As(err, &dialled) && dialled.Op == "dial":
 		return s, hello, err
-	case mode == TLSRequire:
-		return nil, hello, Refuse(RefusedTLS, p.id, "TLS with node %d failed, and this node has Config.PeerTLS require: %v", p.id, err)
+	case p.t.tls.Required():
+		return nil, hello, Refuse(RefusedTLS, p.id, "TLS with node %d failed, and this node has Config.PeerTLS %s: %v", p.id, mode, err)
 	}
 	s, hello, plainErr := p.dial(ctx, first, false)
 	if plainErr != nil {
 		return nil, hello, fmt.Errorf("with TLS: %w; without: %w", err, plainErr)
 	}
-	p.t.protect.Logger.Warn("connected to a peer without TLS, as Config.PeerTLS allow permits",
+	p.t.protect.Logger.Warn("connected to a peer without TLS, as Config.PeerTLS "+string(mode)+" permits",
 		zap.Uint64("peer", p.id), zap.NamedError("tls", err))
 	return s, hello, nil
 }
@@ -241,7 +269,7 @@ func (p *peer) sayHello(s *stream, first opening) (theirs Hello, err error) {
 		first.Hello = p.t.handler.Hello(p.id)
 		first.Hello.Listen = listensAt(p.t.ln.Addr())
 	}
-	if p.t.protect.Secrets != nil {
+	if first.offer != nil {
 		first.Nonce = wire.NewNonce()
 	}
 	hello, err := json.Marshal(first)
@@ -255,7 +283,7 @@ func (p *peer) sayHello(s *stream, first opening) (theirs Hello, err error) {
 	if err != nil {
 		return theirs, err
 	}
-	if p.t.protect.Secrets != nil {
+	if first.offer != nil {
 		if reply, err = p.prove(s, first, hello, msg, reply); err != nil {
 			return theirs, err
 		}
@@ -282,7 +310,7 @@ func (p *peer) readGreeting(s *stream) (reply greeting, msg []byte, err error) {
 // prove answers the challenge in msg, checks the peer's proof, and returns its greeting. While a secret is
 // being introduced the answer may be the greeting already.
 func (p *peer) prove(s *stream, first opening, hello, msg []byte, reply greeting) (greeting, error) {
-	secrets, self := p.t.protect.Secrets, first.Hello.From
+	secrets, self := first.offer, first.Hello.From
 	switch {
 	case len(reply.Nonce) == wire.NonceBytes:
 	case secrets.Optional():

@@ -47,7 +47,7 @@ func (t *TCP) awaitHandler(s *stream, first opening) error {
 		return nil
 	}
 	if called := t.reception.Load().Called; called != nil {
-		if !first.Relay {
+		if !first.Relay && !first.Review {
 			called(first.Hello)
 		}
 		return errNotStarted

@@ -18,7 +18,8 @@ type stream struct {
 	tls     *tls.Conn // nil without TLS
 	r       *bufio.Reader
 	w       *bufio.Writer
-	in, out *wire.MAC // nil: records have only a checksum
+	in, out *wire.MAC  // nil: records have only a checksum
+	keys    *wire.Keys // nil without a proof of the secret
 	stop    func() bool
 	run     uint64 // Hello.Run of the process to which a link sends
 }
@@ -87,6 +88,7 @@ func (s *stream) binding() ([]byte, error) {
 
 // authenticate adds a MAC to all further records. TLS needs none.
 func (s *stream) authenticate(keys *wire.Keys, self, other wire.Side) {
+	s.keys = keys
 	if s.tls == nil {
 		s.out, s.in = keys.MAC(self), keys.MAC(other)
 	}

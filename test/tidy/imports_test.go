@@ -90,6 +90,7 @@ var rules = map[string]rule{
 	"internal/aof":         {inside: []string{"fsm", "internal/command", "internal/engine", "internal/rdb", "internal/rebuild", "internal/resp", "internal/search/index", "internal/words", "raftnode"}, outside: []string{pebble + "/vfs"}},
 	"internal/archive":     {inside: []string{"internal/atomicfile", "internal/objectstore", "raftnode"}, outside: []string{"filippo.io/age", "github.com/klauspost/compress", pebble + "/vfs", "go.etcd.io/raft/v3/raftpb", "golang.org/x/sync"}},
 	"internal/objectstore": {inside: []string{"internal/atomicfile", "internal/await"}, outside: []string{"github.com/minio/minio-go/v7", pebble + "/vfs"}},
+	"internal/credential":  {inside: []string{"internal/acl", "internal/command", "internal/redisreply", "wire"}, outside: []string{"github.com/gomodule/redigo"}},
 	"internal/redisreply":  {outside: []string{"github.com/gomodule/redigo"}},
 	"internal/compare":     {inside: []string{"fsm", "internal/await", "internal/datatype/bloomtype", "internal/rdb", "internal/redisreply", "internal/remote"}, outside: []string{"github.com/cespare/xxhash/v2", "github.com/gomodule/redigo"}},
 	"internal/export":      {inside: []string{"fsm", "internal/command", "internal/datatype/bloomtype", "internal/rdb", "internal/rebuild", "internal/redisreply", "internal/remote"}, outside: []string{"github.com/gomodule/redigo"}},
@@ -130,7 +131,7 @@ var rules = map[string]rule{
 	// Its functions of the calendar need package time.
 	"internal/search/aggregate": {inside: []string{"internal/datatype", "internal/detmath", "internal/geo", "internal/resp", "internal/search"}, denied: impure[1:]},
 
-	"internal/rollout": {inside: []string{"fsm", "internal/await", "internal/nodeinfo", "internal/redisreply", "internal/shard", "internal/slots", "raftnode"}, outside: []string{"github.com/gomodule/redigo"}},
+	"internal/rollout": {inside: []string{"internal/credential", "fsm", "internal/await", "internal/nodeinfo", "internal/redisreply", "internal/shard", "internal/slots", "raftnode"}, outside: []string{"github.com/gomodule/redigo"}},
 
 	"internal/shard/admin": {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/resp", "internal/shard"}, outside: []string{"go.uber.org/zap"}},
 

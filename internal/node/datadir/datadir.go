@@ -45,6 +45,8 @@ const (
 	IncomingDir  = "incoming"  // a snapshot that is being received
 	BackupDir    = "backups"   // checkpoints that backups are read from
 	statePrefix  = "state-"    // followed by a number that grows with each installed snapshot
+	// RolloverFile has the protection between nodes. It outlasts a replacement of the content.
+	RolloverFile = "ROLLOVER"
 	// FirstState is the name of the state in a new directory.
 	FirstState = statePrefix + "1"
 	// BeforeRecovery holds what a recovery has replaced. It is a complete data directory.

@@ -139,7 +139,7 @@ func (d *Dir) CloneTo(to *Dir) error {
 // CheckEmpty returns an error if the directory holds anything but what a waiting node may leave, and content that was set aside.
 func (d *Dir) CheckEmpty() error {
 	names, err := d.fs.List(d.root)
-	harmless := []string{lockFile, "lost+found", identityFile + ".tmp", successionFile, successionFile + ".tmp", replacementDir, SetAsideDir}
+	harmless := []string{lockFile, RolloverFile, "lost+found", identityFile + ".tmp", successionFile, successionFile + ".tmp", replacementDir, SetAsideDir}
 	harmless = append(harmless, endpointsFile, endpointsFile+".tmp")
 	if logFiles, err := d.list(LogDir); err == nil && len(logFiles) == 0 { // a mount point
 		harmless = append(harmless, LogDir)

@@ -229,12 +229,19 @@ func (s seed) login(user, password string) error {
 	return s.command("AUTH", cmp.Or(user, "default"), password)
 }
 
-// join sends RAFT JOIN, and returns the members.
-func (s seed) join(secrets *wire.Secrets, request []string) ([]byte, error) {
-	if secrets == nil {
-		return s.ask(append([]string{"RAFT", "JOIN"}, request...)...)
+// join sends RAFT JOIN, and returns the members. During a rollover it falls back on the former secrets.
+func (s seed) join(secrets *wire.Secrets, request []string) (members []byte, err error) {
+	for _, offer := range secrets.Offers() {
+		if offer == nil {
+			members, err = s.ask(append([]string{"RAFT", "JOIN"}, request...)...)
+		} else {
+			members, err = s.prove(offer, request)
+		}
+		if !errors.Is(err, refusal(errWrongSecret.Text)) && !errors.Is(err, refusal(errNoProof.Text)) {
+			break
+		}
 	}
-	return s.prove(secrets, request)
+	return members, err
 }
 
 // command sends a command that is answered with OK.

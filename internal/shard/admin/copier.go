@@ -45,6 +45,8 @@ type Change struct {
 	Command [][]byte // the name of the client's command and of its subcommand
 	User    []byte
 	Born    uint64
+	// Administrator is set if the rules of User do not apply, because the change comes from a holder of the secret or of a disk.
+	Administrator bool `json:",omitempty"`
 }
 
 // Config is what a Copier works with.

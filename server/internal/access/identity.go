@@ -18,9 +18,10 @@ type Identity struct {
 	authenticated bool
 	// confirmed is set once the log has had the same users after the login. Until then, this node may have
 	// accepted an outdated password.
-	confirmed bool
-	trusted   bool // another node has authorized the call
-	lockedOut bool // no login gives the client any rights
+	confirmed     bool
+	trusted       bool // another node has authorized the call
+	lockedOut     bool // no login gives the client any rights
+	administrator bool // see BeAdministrator
 
 	// These two are derived from the fields above by update.
 	mustLogIn bool
@@ -95,8 +96,21 @@ func (w *Identity) BeDefault(users *acl.Users) {
 // LogIn makes the client a user. confirmed says that the log has checked the password.
 func (w *Identity) LogIn(users *acl.Users, user *acl.User, password *acl.PasswordHash, confirmed bool) {
 	w.password, w.authenticated, w.confirmed = password, true, confirmed
+	w.administrator = false
 	w.setUser(users, user)
 }
+
+// BeAdministrator gives all rights to a client that has proven the cluster secret, until its next login. The client has the
+// name of the default user, which always exists.
+func (w *Identity) BeAdministrator(users *acl.Users) {
+	w.LogIn(users, users.Default(), nil, true)
+	w.administrator = true
+	w.lockedOut = false
+	w.update()
+}
+
+// IsAdministrator reports whether BeAdministrator is in effect.
+func (w *Identity) IsAdministrator() bool { return w.administrator }
 
 // Trust exempts the client from all checks, because another node has made them.
 func (w *Identity) Trust() {
@@ -122,7 +136,7 @@ func (w *Identity) setUser(users *acl.Users, user *acl.User) {
 func (w *Identity) update() {
 	loggedIn := w.user != nil && (w.authenticated || w.users.Default().NeedsNoAuth())
 	w.mustLogIn = w.lockedOut || !loggedIn && !w.trusted
-	w.limited = w.mustLogIn || !w.trusted && !w.user.Unlimited()
+	w.limited = w.mustLogIn || !w.trusted && !w.administrator && !w.user.Unlimited()
 }
 
 // Renew looks up the user of a connection in a new version of the users. It returns false if the user was deleted.

@@ -8,11 +8,12 @@ type Login struct {
 	Born                     uint64
 	Password                 *acl.PasswordHash
 	Authenticated, Confirmed bool
+	Administrator            bool `json:",omitempty"`
 }
 
 // Login returns what Resume needs.
 func (w *Identity) Login() Login {
-	return Login{[]byte(w.Name()), w.Born(), w.password, w.authenticated, w.confirmed}
+	return Login{[]byte(w.Name()), w.Born(), w.password, w.authenticated, w.confirmed, w.administrator}
 }
 
 // Resume continues a login that another node has accepted. It returns false if the user does not exist any more.
@@ -23,5 +24,6 @@ func (w *Identity) Resume(users *acl.Users, l Login) bool {
 	}
 	w.LogIn(users, user, l.Password, l.Confirmed)
 	w.authenticated = l.Authenticated
+	w.administrator = l.Administrator
 	return w.Renew(users)
 }

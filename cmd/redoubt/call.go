@@ -1,0 +1,49 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/gomodule/redigo/redis"
+	"golang.org/x/term"
+
+	"redoubt/internal/redisreply"
+)
+
+// callCmd sends one command to a node.
+type callCmd struct {
+	nodeAddr `embed:""`
+	Command  []string `arg:"" passthrough:"partial" help:"The command and its arguments. Flags must come before it."`
+}
+
+// Run is called by kong.
+func (c *callCmd) Run(flags *nodeFlags) error {
+	words := c.Command
+	if words[0] == "--" {
+		words = words[1:]
+	}
+	if len(words) == 0 || words[0] == "" {
+		return errors.New("the name of the command is missing")
+	}
+	conn, err := c.dial(flags)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	reply, err := conn.Do(words[0], redis.Args{}.AddFlat(words[1:])...)
+	if errors.Is(err, io.EOF) && strings.EqualFold(words[0], "SHUTDOWN") { // it has no reply
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	format := redisreply.Raw
+	if term.IsTerminal(int(os.Stdout.Fd())) && !strings.EqualFold(words[0], "INFO") {
+		format = redisreply.Readable
+	}
+	_, err = fmt.Println(format(reply))
+	return err
+}

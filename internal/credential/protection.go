@@ -1,0 +1,96 @@
+package credential
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/gomodule/redigo/redis"
+
+	"redoubt/wire"
+)
+
+const handshakeTimeout = 3 * time.Second
+
+// Protection is the protection between nodes with which the nodes are about to restart. In this file, conn is a connection to
+// the client port of a running node, or nil if the node is down or refuses the login.
+type Protection struct {
+	Secrets *wire.Secrets // nil: no secret
+	Certs   *wire.Certs   // nil: no TLS
+}
+
+// Check returns why a running node would not work with the restarted ones, even after RelaxTLS.
+func (p Protection) Check(ctx context.Context, conn redis.Conn, raftAddr string) error {
+	mode, answered := peerTLS(conn)
+	if isEarlier := answered && mode == ""; isEarlier && !p.Secrets.Optional() {
+		if err := p.CheckSecret(conn); err != nil {
+			return fmt.Errorf("%w, and its release cannot roll it over: upgrade with the former secret, and change that afterwards", err)
+		}
+	}
+	switch {
+	case mode == "off":
+	case p.Certs != nil:
+		if err := certificateError(ctx, raftAddr, p.Certs.Client(tls.VersionTLS13)); err != nil {
+			return fmt.Errorf("the node does not match the new certificates for peers (%w). A new CA takes three steps: "+
+				"add it to the CA file, replace the certificate, and remove the old CA", err)
+		}
+	case mode == "":
+		trustsNobody := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool()}
+		if certificateError(ctx, raftAddr, trustsNobody) != nil {
+			return errors.New("the node uses TLS with its peers, and refuses the login or runs an earlier release: " +
+				"turn that TLS off in a separate upgrade, after all other changes")
+		}
+	}
+	return nil
+}
+
+// CheckSecret returns an error if a node is known not to accept the secret.
+func (p Protection) CheckSecret(conn redis.Conn) error {
+	if conn == nil || p.Secrets == nil {
+		return nil
+	}
+	err := Prove(conn, p.Secrets)
+	if errors.Is(err, errNoSecret) || errors.Is(err, errOtherSecret) {
+		return err
+	}
+	return nil
+}
+
+// RelaxTLS makes a node admit peers without TLS until it restarts.
+func RelaxTLS(conn redis.Conn) error {
+	if mode, _ := peerTLS(conn); mode == "" || mode == "off" {
+		return nil
+	}
+	_, err := conn.Do("CONFIG", "SET", "peer-tls", "allow")
+	return err
+}
+
+// peerTLS returns the parameter peer-tls, which earlier releases lack.
+func peerTLS(conn redis.Conn) (mode string, answered bool) {
+	if conn == nil {
+		return "", false
+	}
+	settings, err := redis.StringMap(conn.Do("CONFIG", "GET", "peer-tls"))
+	return settings["peer-tls"], err == nil
+}
+
+// certificateError returns an error if the node at addr speaks TLS, and either side rejects the other's certificate.
+func certificateError(ctx context.Context, addr string, cfg *tls.Config) error {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
+	if err == nil { // in TLS 1.3, the server's verdict follows the handshake
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		_ = conn.(*tls.Conn).CloseWrite() // Read reports the cause
+		_, err = conn.Read(make([]byte, 1))
+	}
+	alert, ok := errors.AsType[*net.OpError](err)
+	if ok && alert.Op == "remote error" || errors.As(err, new(*tls.CertificateVerificationError)) {
+		return err
+	}
+	return nil
+}

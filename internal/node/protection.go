@@ -1,0 +1,81 @@
+package node
+
+import (
+	"context"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/rollover"
+	"redoubt/raftnode/transport"
+)
+
+// recallProtection continues the rollovers of an earlier process.
+func (c *Config) recallProtection() {
+	if !c.SecretRollover && c.PeerTLS != transport.TLSAuto {
+		return
+	}
+	record, err := rollover.Read(filepath.Join(c.DataDir, datadir.RolloverFile))
+	if err != nil {
+		c.Logger.Warn("the state of the rollover is unreadable: this node accepts no former protection", zap.Error(err))
+	}
+	c.tlsSettled = record.TLSSettled
+	if c.SecretRollover {
+		c.Secrets = c.Secrets.WithRollover(record.Secrets)
+	}
+}
+
+// newKeeper returns the task that ends rollovers, and a function that tells what they wait for.
+func (n *Node) newKeeper() (run task, awaited func() string) {
+	tcp, ok := n.peers.(*transport.TCP)
+	if !ok {
+		return func(context.Context) {}, func() string { return "" }
+	}
+	keeper := &rollover.Keeper{Transport: tcp, Secrets: n.cfg.Secrets, StoresSecrets: n.cfg.SecretRollover,
+		File: n.dir.Path(datadir.RolloverFile), Others: n.otherNodes, Logger: n.cfg.Logger}
+	return keeper.Run, keeper.Awaited
+}
+
+// otherNodes is rollover.Keeper.Others.
+func (n *Node) otherNodes() (others []rollover.Node, known bool) {
+	if !n.Current() || n.Shards().Joining() {
+		return nil, false
+	}
+	for _, m := range n.group.Members() {
+		if m.ID != n.id.NodeID {
+			others = append(others, rollover.Node{ClusterID: n.id.ClusterID, ID: m.ID, Addr: m.RaftAddr})
+		}
+	}
+	view := n.Shards().View()
+	if view == nil {
+		return others, true
+	}
+	for _, report := range view.Reports {
+		if report.ID == view.Self {
+			continue
+		}
+		if !report.Up {
+			return nil, false
+		}
+		for _, m := range report.Members {
+			others = append(others, rollover.Node{ClusterID: report.Group, ID: m.ID, Addr: m.PeerAddr})
+		}
+	}
+	return others, true
+}
+
+// PeerTLS returns Config.PeerTLS as it was last set.
+func (n *Node) PeerTLS() transport.TLSMode {
+	if tcp, ok := n.peers.(*transport.TCP); ok {
+		return tcp.TLS().Mode()
+	}
+	return transport.TLSOff
+}
+
+// SetPeerTLS changes Config.PeerTLS. It turns TLS neither on nor off.
+func (n *Node) SetPeerTLS(mode transport.TLSMode) {
+	if mode != transport.TLSOff && n.PeerTLS() != transport.TLSOff {
+		n.peers.(*transport.TCP).TLS().SetMode(mode)
+	}
+}

@@ -1,0 +1,64 @@
+package rollover
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+
+	"redoubt/internal/atomicfile"
+)
+
+// Record is what a node remembers of its protection across restarts.
+type Record struct {
+	Secrets    []string // see wire.Secrets.Used
+	TLSSettled bool     // see transport.TLSState.Settle
+}
+
+// storedRecord is the content of the file. Secrets need not be UTF-8, which the strings of JSON are.
+type storedRecord struct {
+	Secrets    [][]byte `json:"secrets,omitempty"`
+	TLSSettled bool     `json:"tls_settled,omitempty"`
+}
+
+// Read returns the record in a file, which may be missing. With an error it returns the record that admits the fewest nodes.
+func Read(file string) (Record, error) {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Record{}, nil
+	}
+	var stored storedRecord
+	if err == nil {
+		err = json.Unmarshal(text, &stored)
+	}
+	if err != nil {
+		return Record{TLSSettled: true}, err
+	}
+	r := Record{TLSSettled: stored.TLSSettled}
+	for _, secret := range stored.Secrets {
+		r.Secrets = append(r.Secrets, string(secret))
+	}
+	return r, nil
+}
+
+func (r Record) equal(other Record) bool {
+	return r.TLSSettled == other.TLSSettled && slices.Equal(r.Secrets, other.Secrets)
+}
+
+// write replaces the file. An empty record removes it, so that an outdated secret cannot return at a later start.
+func (r Record) write(file string) error {
+	if r.equal(Record{}) {
+		return os.RemoveAll(file)
+	}
+	stored := storedRecord{TLSSettled: r.TLSSettled}
+	for _, secret := range r.Secrets {
+		stored.Secrets = append(stored.Secrets, []byte(secret))
+	}
+	text, err := json.Marshal(stored)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(file, 0o600, bytes.NewReader(text))
+}

@@ -1,0 +1,142 @@
+// Package rollover ends the transitions between two cluster secrets, and from plaintext to TLS. A node accepts the former
+// protection until it has seen every other node with the new one. Each node decides for itself, and nothing is logged, so
+// a rollover works at every cluster version.
+package rollover
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/internal/await"
+	"redoubt/raftnode/transport"
+	"redoubt/wire"
+)
+
+const (
+	interval      = time.Second
+	reviewTimeout = 5 * time.Second
+)
+
+// Node is another member of the cluster, or of one of its shards.
+type Node struct {
+	ClusterID, ID uint64
+	Addr          string
+}
+
+// Keeper stores the Record of a node, and ends its rollovers.
+type Keeper struct {
+	Transport *transport.TCP
+	Secrets   *wire.Secrets
+	// StoresSecrets is set if the secrets roll over.
+	StoresSecrets bool
+	File          string
+	// Others returns all other nodes, or false while some of them may be unknown.
+	Others func() ([]Node, bool)
+	Logger *zap.Logger
+
+	stored  *Record // nil before the first write
+	failing bool    // the last write has failed
+	awaited atomic.Value
+}
+
+// Awaited returns what a rollover waits for, or "" if none is under way. Any goroutine may call it.
+func (k *Keeper) Awaited() string {
+	awaited, _ := k.awaited.Load().(string)
+	return awaited
+}
+
+// Run works until ctx ends.
+func (k *Keeper) Run(ctx context.Context) {
+	defer k.store()
+	for ctx.Err() == nil {
+		k.store()
+		awaited := strings.Join(k.advance(ctx), "; ")
+		k.store()
+		if awaited != "" && awaited != k.Awaited() && ctx.Err() == nil {
+			k.Logger.Info("this node still accepts the former protection between nodes", zap.String("awaits", awaited))
+		}
+		k.awaited.Store(awaited)
+		await.Sleep(ctx, interval)
+	}
+}
+
+func (k *Keeper) store() {
+	tls := k.Transport.TLS()
+	now := Record{TLSSettled: tls.Mode() == transport.TLSAuto && tls.Required()}
+	if k.StoresSecrets {
+		now.Secrets = k.Secrets.Used()
+	}
+	if k.stored != nil && k.stored.equal(now) {
+		return
+	}
+	err := now.write(k.File)
+	if err == nil {
+		k.stored = &now
+	} else if !k.failing {
+		k.Logger.Warn("the state of the rollover was not stored", zap.Error(err))
+	}
+	k.failing = err != nil
+}
+
+// advance ends the rollovers that all nodes have completed, and returns what the others wait for.
+func (k *Keeper) advance(ctx context.Context) (awaited []string) {
+	used, tls := k.Secrets.Used(), k.Transport.TLS()
+	changesSecret := len(used) > 1
+	beginsTLS := tls.Mode() == transport.TLSAuto && !tls.Required()
+	if !changesSecret && !beginsTLS {
+		return nil
+	}
+	nodes, known := k.Others()
+	if !known {
+		return []string{"the current list of nodes"}
+	}
+	reviews := k.review(ctx, nodes)
+	var lackSecret, lackTLS []string
+	for i, review := range reviews {
+		if changesSecret && !review.SameSecret {
+			lackSecret = append(lackSecret, nodes[i].Addr)
+		}
+		if beginsTLS && !review.KeepsTLS {
+			lackTLS = append(lackTLS, nodes[i].Addr)
+		}
+	}
+	if lackSecret != nil {
+		awaited = append(awaited, "the same cluster secret at "+strings.Join(lackSecret, ", "))
+	} else if changesSecret {
+		k.forget(used, reviews)
+	}
+	if lackTLS != nil {
+		awaited = append(awaited, "TLS at "+strings.Join(lackTLS, ", "))
+	} else if beginsTLS {
+		tls.Settle()
+		k.Transport.CloseOutdated(reviews)
+		k.Logger.Info("all nodes use TLS: this node now requires it")
+	}
+	return awaited
+}
+
+func (k *Keeper) forget(used []string, reviews []transport.Review) {
+	forgotten := k.Secrets.Forget(used)
+	if forgotten {
+		k.Transport.CloseOutdated(reviews)
+		k.Logger.Info("all nodes have changed their cluster secret: this node has forgotten the former one")
+	}
+}
+
+// review returns the review of each node. The review of a node that does not answer allows nothing.
+func (k *Keeper) review(ctx context.Context, nodes []Node) []transport.Review {
+	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
+	defer cancel()
+	reviews := make([]transport.Review, len(nodes))
+	var asking sync.WaitGroup
+	for i, n := range nodes {
+		asking.Go(func() { reviews[i], _ = k.Transport.Review(ctx, n.ClusterID, n.ID, n.Addr) })
+	}
+	asking.Wait()
+	return reviews
+}

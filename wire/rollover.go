@@ -1,0 +1,102 @@
+package wire
+
+import "slices"
+
+// During a rollover, Secrets also has the secrets that were the first one earlier. The lack of a secret counts as the secret
+// noSecret, so that introducing and removing a secret are rollovers too. The methods in this file accept nil, which stands for
+// a node that has only noSecret.
+
+// WithRollover makes s keep each replaced secret until Forget, beginning with the result of Used in an earlier process. It
+// returns s, or new Secrets if s is nil and a former secret has to be kept.
+func (s *Secrets) WithRollover(used []string) *Secrets {
+	if s == nil {
+		if !slices.ContainsFunc(used, func(secret string) bool { return secret != noSecret }) {
+			return nil
+		}
+		s = fixedSecrets(secrets{none: true})
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rollsOver = true
+	s.current.Store(s.load().after(used))
+	return s
+}
+
+func fixedSecrets(content secrets) *Secrets {
+	s := &Secrets{source: newSource(nil, "")}
+	s.current.Store(&content)
+	return s
+}
+
+func (s *Secrets) load() *secrets {
+	if s == nil {
+		return &secrets{none: true}
+	}
+	return s.current.Load()
+}
+
+func (s secrets) first() string {
+	if len(s.keys) == 0 {
+		return noSecret
+	}
+	return s.keys[0]
+}
+
+// after returns the secrets as the successors of those that were in use.
+func (s secrets) after(used []string) *secrets {
+	s.former = slices.DeleteFunc(slices.Clone(used), func(secret string) bool { return secret == s.first() })
+	return &s
+}
+
+// Used returns the first secret, followed by the former ones.
+func (s *Secrets) Used() []string {
+	now := s.load()
+	return append([]string{now.first()}, now.former...)
+}
+
+// Offers returns the secrets with which a node tries to connect, in order. An element is nil for an attempt without a proof.
+func (s *Secrets) Offers() []*Secrets {
+	used := s.Used()
+	offers := make([]*Secrets, len(used))
+	for i, secret := range used {
+		if secret != noSecret {
+			offers[i] = fixedSecrets(secrets{keys: []string{secret}, none: s.Optional()})
+		}
+	}
+	return offers
+}
+
+// IsFirst reports whether keys are derived from the first secret. They are nil if nothing was proven.
+func (s *Secrets) IsFirst(keys *Keys) bool {
+	if keys == nil {
+		return s.load().first() == noSecret
+	}
+	return s.load().first() == keys.secret
+}
+
+// Accepts reports whether the proof that has led to keys would still be accepted. They are nil if nothing was proven.
+func (s *Secrets) Accepts(keys *Keys) bool {
+	if keys == nil {
+		return s.Optional()
+	}
+	return slices.Contains(s.load().provable(), keys.secret)
+}
+
+// provable returns the secrets whose proofs are accepted.
+func (s secrets) provable() []string {
+	return slices.DeleteFunc(slices.Concat(s.keys, s.former), func(secret string) bool { return secret == noSecret })
+}
+
+// Forget drops the former secrets, and reports whether it has. It does nothing if Used no longer returns used.
+func (s *Secrets) Forget(used []string) bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Equal(used, s.Used()) {
+		return false
+	}
+	s.current.Store(s.load().after(nil))
+	return true
+}
