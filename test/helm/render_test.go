@@ -14,6 +14,7 @@ import (
 	monitoring "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
+	charts "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/engine"
 	apps "k8s.io/api/apps/v1"
@@ -40,15 +41,20 @@ func parseValues(t *testing.T, text string) map[string]any {
 func render(t *testing.T, name, values string) (string, error) {
 	t.Helper()
 	options := common.ReleaseOptions{Name: name, Namespace: namespace, IsInstall: true}
-	return renderChart(t, engine.Engine{Strict: true}, chartDir, options, values)
+	return renderChart(t, engine.Engine{Strict: true}, loadChart(t, chartDir), options, values)
 }
 
-func renderChart(t *testing.T, renderer engine.Engine, dir string, options common.ReleaseOptions, values string) (string, error) {
+func loadChart(t *testing.T, dir string) *charts.Chart {
 	t.Helper()
 	chart, err := loader.Load(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return chart
+}
+
+func renderChart(t *testing.T, renderer engine.Engine, chart *charts.Chart, options common.ReleaseOptions, values string) (string, error) {
+	t.Helper()
 	all, err := util.ToRenderValues(chart, parseValues(t, values), options, nil)
 	if err != nil {
 		return "", err

@@ -4,6 +4,7 @@ package helm_test
 
 import (
 	"context"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -33,5 +34,41 @@ func TestSettingsAreAccepted(t *testing.T) {
 				t.Errorf("%s: %v: %s", name, err, out)
 			}
 		}
+	})
+}
+
+// With --reuse-values, Helm replaces the defaults of the chart by those of the former revision.
+func TestDefaultsOfReleasedChartSuffice(t *testing.T) {
+	onKubernetes(t, setup{released: true}, func(s *site) {
+		reusing := loadChart(t, chartDir)
+		reusing.Values = s.releasedChart().Values
+		for name, values := range variants {
+			if !reflect.DeepEqual(s.manifest(reusing, values), s.manifest(loadChart(t, chartDir), values)) {
+				t.Errorf("%s: --reuse-values changes the manifest", name)
+			}
+		}
+	})
+}
+
+func TestRunningReleaseKeepsItsMachines(t *testing.T) {
+	onKubernetes(t, setup{released: true, machines: 1}, func(s *site) {
+		expectLimit := func(when, values string, want int32) {
+			t.Helper()
+			manifest := s.manifest(loadChart(t, chartDir), values)
+			for _, object := range manifest {
+				if set, ok := object.(*apps.StatefulSet); ok && set.Spec.Template.Spec.TopologySpreadConstraints[0].MaxSkew != want {
+					t.Errorf("%s: %v, want %d pods on a machine", when, set.Spec.Template.Spec.TopologySpreadConstraints, want)
+				}
+			}
+		}
+		expectLimit("a new release", "", 1)
+		s.complete(s.tryReleased(""))
+		expectLimit("a running release", "shards: 2", 3)
+		expectLimit("with the value", "podsPerMachine: 1", 1)
+		s.Cordon(s.Pod(pod2).Machine)
+		s.DeletePods(pod2)
+		expectLimit("with a pod that has no machine", "", 3)
+		s.complete(s.tryReleased("replicas: 0"))
+		expectLimit("without pods", "", 3)
 	})
 }

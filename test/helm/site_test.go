@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"helm.sh/helm/v4/pkg/chart/common"
+	charts "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/engine"
 
 	"redoubt/test/certs"
@@ -128,7 +129,7 @@ func (s *site) issue(secret string, ca *certs.CA, commonName string) {
 }
 
 // manifest renders the next revision.
-func (s *site) manifest(chart, values string) []kube.Object {
+func (s *site) manifest(chart *charts.Chart, values string) []kube.Object {
 	s.t.Helper()
 	s.Logf("values: %q", values)
 	revision := s.helm.Revision() + 1
@@ -139,11 +140,17 @@ func (s *site) manifest(chart, values string) []kube.Object {
 }
 
 // tryUpgrade is helm upgrade --install with the present chart.
-func (s *site) tryUpgrade(values string) error { return s.helm.Upgrade(s.manifest(chartDir, values)) }
+func (s *site) tryUpgrade(values string) error {
+	return s.helm.Upgrade(s.manifest(loadChart(s.t, chartDir), values))
+}
+
+func (s *site) releasedChart() *charts.Chart {
+	return loadChart(s.t, filepath.Join(*released, "deploy/helm/redoubt"))
+}
 
 // tryReleased is helm upgrade --install with the chart and the image of 0.8.0.
 func (s *site) tryReleased(values string) error {
-	return s.helm.Upgrade(s.manifest(filepath.Join(*released, "deploy/helm/redoubt"), "image: {tag: v0.8.0}\n"+values))
+	return s.helm.Upgrade(s.manifest(s.releasedChart(), "image: {tag: v0.8.0}\n"+values))
 }
 
 // complete expects that a command of Helm has succeeded, and that the release becomes ready and passes helm test.
