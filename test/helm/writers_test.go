@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -34,13 +35,14 @@ func (s *site) encrypted(port uint16) access {
 }
 
 func (a access) dial(host netip.Addr) (*nodetest.Conn, error) {
-	conn, err := nodetest.Dial(netip.AddrPortFrom(host, a.port).String())
+	socket, err := net.DialTimeout("tcp", netip.AddrPortFrom(host, a.port).String(), 5*time.Second)
 	if err != nil {
 		return nil, err
 	}
 	if a.tls != nil {
-		conn = nodetest.NewConn(tls.Client(conn.Conn, a.tls))
+		socket = tls.Client(socket, a.tls)
 	}
+	conn := nodetest.NewConn(socket)
 	conn.Timeout = 30 * time.Second
 	for _, password := range a.passwords {
 		if _, err = conn.Do("AUTH", password); err == nil {

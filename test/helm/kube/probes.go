@@ -71,12 +71,11 @@ func (p *pod) probeReadiness(ctx context.Context) {
 	defer p.setReady(false)
 	probe := p.container().ReadinessProbe
 	period, threshold := periodAndThreshold(probe)
-	for failures := 0; ctx.Err() == nil; sleep(ctx, p.cluster.delay(period)) {
-		failures++
+	for passed := time.Now(); ctx.Err() == nil; sleep(ctx, p.cluster.delay(period)) {
 		if p.passes(ctx, probe) {
-			failures = 0
+			passed = time.Now()
 			p.setReady(true)
-		} else if failures >= threshold {
+		} else if time.Since(passed) >= time.Duration(threshold)*period {
 			p.setReady(false)
 		}
 	}
