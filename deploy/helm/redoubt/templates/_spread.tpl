@@ -17,7 +17,10 @@ of the running release can return to their machines. */}}
 {{- end }}
 {{- end }}
 {{- if and $set $unplaced }} {{- /* the volume of a pod that is absent may be bound to any machine */}}
-{{- $limit = dig "metadata" "annotations" "redoubt/pods-per-machine" (add $limit $unplaced) $set | max $limit }}
+{{- $limit = dig "metadata" "annotations" "redoubt/pods-per-machine" (add $limit $unplaced | min $replicas) $set | max $limit }}
+{{- else if and (not $set) (ne .Name (include "redoubt.name" .)) }} {{- /* a new shard has no more machines than the home */}}
+{{- $home := dict "Name" (include "redoubt.name" .) "Values" .Values "Release" .Release }}
+{{- $limit = include "redoubt.podsPerMachine" $home | max $limit }}
 {{- end }}
 {{- end }}
 {{- $limit }}
