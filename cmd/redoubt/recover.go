@@ -28,7 +28,7 @@ func (r *recoverCmd) Run(s *nodeFlags) error {
 	if r.Undo {
 		return r.undo(s)
 	}
-	return s.withStoppedNode(func(node *redoubt.Survivor) error { return r.recover(node, s) })
+	return s.withLentNode(func(node *redoubt.Survivor) error { return r.recover(node, s) })
 }
 
 // withStoppedNode opens the data directory of a stopped node, calls do, and closes the directory.
@@ -99,7 +99,7 @@ func (r *recoverCmd) recover(survivor *redoubt.Survivor, s *nodeFlags) error {
 	fmt.Printf("%s is now node %d of the new cluster %016x, which has no other node.\n"+
 		"What was replaced is in %s/before-recovery.\n"+
 		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", s.DataDir, id, cluster, s.DataDir)
-	fmt.Print(adviceToStart)
+	adviseStart(s.SelfHeal)
 	return nil
 }
 
@@ -132,7 +132,7 @@ func reachableWarning(addr string) string {
 		return ""
 	}
 	_ = conn.Close()
-	return "  STILL ANSWERS: if a majority does, recover nothing; otherwise stop it first"
+	return "  STILL ANSWERS: if a majority has its data, recover nothing; a node that waits without data may run on"
 }
 
 // describe prints what recovery does, and what it may lose.

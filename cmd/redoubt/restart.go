@@ -30,7 +30,9 @@ const (
 
 var processStart = time.Now()
 
-func needsRestart(err error) bool { return errors.As(err, new(*damage.Marked)) }
+func needsRestart(err error) bool {
+	return errors.As(err, new(*damage.Marked)) || errors.Is(err, errLent)
+}
 
 func isRemoval(err error) bool { return errors.As(err, new(*redoubt.RemovedError)) }
 
@@ -66,8 +68,8 @@ func restart(logFormat string, cause error) error {
 	return fmt.Errorf("%w; the restart has failed: %v", cause, err)
 }
 
-// closeDamaged closes a node before a restart, which ties its mark to the present files, and sends its clients away.
-func (r *running) closeDamaged() {
+// closeForRestart closes a node, which ties a mark of damage to the present files, and sends its clients away.
+func (r *running) closeForRestart() {
 	if isRemoval(r.node.Err()) { // the files are sound, so the node stops gracefully
 		return
 	}

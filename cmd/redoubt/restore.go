@@ -42,6 +42,8 @@ func (r *restoreCmd) Run(s *nodeFlags) error {
 	if len(cfg.Join) > 0 && !cfg.Founder() {
 		return errRestoreJoin
 	}
+	giveBack := s.borrowDirectory()
+	defer giveBack()
 	cfg.RestoreAs, cfg.RestoreKeepTTL = r.As, r.KeepTTL
 	ctx, cancel := untilSignal()
 	defer cancel()
@@ -161,9 +163,16 @@ With --cluster, the nodes serve once a majority of that list has the data. Witho
 To go on archiving in the same place, this node needs --self-heal, or --archive-new-line once.
 `
 
+func adviseStart(selfHeal bool) {
+	if selfHeal {
+		fmt.Println("If the node is running, it now starts by itself, and the nodes that wait without data join it. Otherwise:")
+	}
+	fmt.Print(adviceToStart)
+}
+
 // adviseFounders says what to do with the other nodes.
 func adviseFounders(cfg redoubt.Config, how string) {
-	fmt.Print(adviceToStart)
+	adviseStart(cfg.SelfHeal)
 	if len(cfg.Cluster) > 1 {
 		fmt.Printf("Since restore was given --cluster, all other nodes of that list have to start empty, or else be restored %s.\n"+
 			"If they start empty and keep waiting, restart this node.\n", how)

@@ -20,6 +20,7 @@ type rolloutCmd struct {
 	Prepare rolloutPrepareCmd `cmd:"" help:"Before the pods change: wait until one can be spared, drain surplus shards, and demote surplus pods."`
 	Finish  rolloutFinishCmd  `cmd:"" help:"After the pods have changed: remove the members that have stopped, and wait for new ones."`
 	Apply   rolloutApplyCmd   `cmd:"" help:"Prepare and finish in one step, while all old and new nodes run. With --compose, it stops surplus nodes."`
+	Restore rolloutRestoreCmd `cmd:"" help:"Before prepare: check that the archive has --restore-to, and delete the StatefulSets whose pods have to restore it."`
 	Check   rolloutCheckCmd   `cmd:"" help:"Check that all pods are healthy voters, that writes commit and that the archive ships; exit with 0 if so."`
 }
 

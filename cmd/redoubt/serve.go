@@ -181,6 +181,7 @@ func (*serveCmd) Run(parsed *kong.Context, s *nodeFlags, file *settingsFile) err
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT) // before the node is announced: a signal may follow at once
 	s.announce(node.Status(), cfg, logger)
+	r.wanted = s.watchLoan(ctx, node)
 	return r.wait(signals)
 }
 
@@ -191,8 +192,9 @@ type running struct {
 	pages    *web.Server
 	logger   *zap.Logger
 	stopWait time.Duration
-	served   chan error    // why a server has ended
-	shutdown chan struct{} // closed by the command SHUTDOWN
+	served   chan error      // why a server has ended
+	shutdown chan struct{}   // closed by the command SHUTDOWN
+	wanted   <-chan struct{} // closed when the node has to lend its directory
 }
 
 // serverConfig returns the configuration of the server for Redis clients.
@@ -308,11 +310,14 @@ func (r *running) wait(signals chan os.Signal) error {
 		r.awaitSpare()
 	case <-r.shutdown:
 		r.logger.Info("stopping", zap.String("command", "SHUTDOWN"))
+	case <-r.wanted:
+		r.closeForRestart()
+		return errLent
 	case failure = <-r.served:
 	case <-r.node.Failed():
 		failure = r.node.Err()
 		if needsRestart(failure) {
-			r.closeDamaged()
+			r.closeForRestart()
 		}
 		if removed := (*redoubt.RemovedError)(nil); !errors.As(failure, &removed) {
 			return stoppedError{failure} // nothing more is written: the next start checks what the disk holds

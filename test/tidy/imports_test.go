@@ -83,7 +83,7 @@ var rules = map[string]rule{
 	"wire":     {inside: []string{"internal/await"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/node": {inside: []string{"fsm", "internal/archive", "internal/objectstore", "internal/atomicfile", "internal/await", "internal/clock", "internal/command", "internal/dial", "internal/engine", "internal/failpoint", "internal/histogram", "internal/memory",
-		"internal/healing", "internal/nodeinfo", "internal/predecessor", "internal/resp", "internal/scheduling", "internal/shard", "internal/slots", "raftnode", "snapshot", "wire"}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
+		"internal/healing", "internal/loan", "internal/nodeinfo", "internal/predecessor", "internal/resp", "internal/scheduling", "internal/shard", "internal/slots", "raftnode", "snapshot", "wire"}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
 	"internal/command": {inside: []string{"fsm", "internal/acl", "internal/datatype", "internal/detmath", "internal/geo", "internal/glob", "internal/rdb", "internal/resp", "internal/script", "internal/search", "internal/shard", "internal/slots"},
 		outside: anything, denied: append([]string{pebble, "github.com/tidwall/redcon"}, impure...)},
 	"internal/acl":         {inside: []string{"internal/glob"}, outside: []string{"github.com/tidwall/btree"}, denied: impure},
@@ -106,6 +106,8 @@ var rules = map[string]rule{
 	"internal/damage":      {},
 	"internal/dial":        {},
 	"internal/predecessor": {},
+	"internal/kube":        {},
+	"internal/loan":        {inside: []string{"internal/await", "internal/predecessor"}},
 	"internal/engine":      {inside: []string{"internal/await"}, outside: []string{pebble}},
 	"internal/failpoint":   {},
 	"internal/follow": {inside: []string{"fsm", "internal/await", "internal/command", "internal/dial", "internal/nodeinfo", "internal/rdb", "internal/rebuild", "internal/redisreply", "internal/resp"},

@@ -4,25 +4,28 @@ import (
 	"errors"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-func fillWithRestored(fs vfs.FS) error {
-	return Fill(fs, rand.Uint64, "/data", func(root string) error {
+func fillWithRestored(fs vfs.FS) error { return Fill(fs, rand.Uint64, "/data", buildRestored(fs, 7)) }
+
+// buildRestored returns a function that creates a directory whose only table holds the id of its cluster.
+func buildRestored(fs vfs.FS, cluster byte) func(root string) error {
+	return func(root string) error {
 		d := &Dir{fs: fs, rand: rand.Uint64, root: root}
-		d.BeginRestore(7, 1, nil)
-		return errors.Join(d.CheckEmpty(), fs.MkdirAll(d.Path(FirstState), 0o700), d.Sub(FirstState).write("table", []byte("rows")),
+		d.BeginRestore(uint64(cluster), 1, nil)
+		return errors.Join(d.CheckEmpty(), fs.MkdirAll(d.Path(FirstState), 0o700), d.Sub(FirstState).write("table", []byte{cluster}),
 			d.FinishRestore(), RecordRestoration(fs, root, Restoration{RestoredTo: 5}))
-	})
+	}
 }
 
-// TestFillSurvivesCrash: after a kill or a power cut before any operation, the directory is complete or can be filled again.
-func TestFillSurvivesCrash(t *testing.T) {
-	mem := vfs.NewCrashableMem()
-	var crashes []vfs.FS
-	err := fillWithRestored(errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
+// crashesDuring returns what a kill and a power cut before each operation of work would leave.
+func crashesDuring(t *testing.T, mem *vfs.MemFS, work func(vfs.FS) error) (crashes []vfs.FS) {
+	t.Helper()
+	err := work(errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
 		killed := vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))}
 		crashes = append(crashes, mem.CrashClone(killed), mem.CrashClone(vfs.CrashCloneCfg{}))
 		return nil
@@ -30,7 +33,12 @@ func TestFillSurvivesCrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, fs := range crashes {
+	return crashes
+}
+
+// TestFillSurvivesCrash: after any crash, the directory is complete or can be filled again.
+func TestFillSurvivesCrash(t *testing.T) {
+	for i, fs := range crashesDuring(t, vfs.NewCrashableMem(), fillWithRestored) {
 		found, err := Inspect(fs, "/data")
 		if err != nil || found.Condition != Empty && found.Condition != Sound {
 			t.Fatalf("crash %d leaves %+v: %v", i, found, err)
@@ -45,5 +53,37 @@ func TestFillSurvivesCrash(t *testing.T) {
 		if _, err := d.Sub(FirstState).read("table"); err != nil || d.Identity().Parent.RestoredTo != 5 {
 			t.Fatalf("crash %d leads to %+v: %v", i, d.Identity(), err)
 		}
+	}
+}
+
+// TestFillOverSurvivesCrash: after any crash, the old content is in place, or it is set aside and the new content is complete.
+func TestFillOverSurvivesCrash(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	if err := fillWithRestored(mem); err != nil {
+		t.Fatal(err)
+	}
+	var setAside string
+	crashes := crashesDuring(t, mem, func(fs vfs.FS) (err error) {
+		setAside, err = FillOver(fs, rand.Uint64, "/data", time.Now(), buildRestored(fs, 8))
+		return err
+	})
+	clusterIn := func(fs vfs.FS, root string) byte {
+		d, err := Open(fs, rand.Uint64, Options{Root: root, NodeID: 1, Existing: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		table, err := d.Sub(FirstState).read("table")
+		if err != nil || uint64(table[0]) != d.Identity().ClusterID {
+			t.Fatalf("%s has the table %v and %+v: %v", root, table, d.Identity(), err)
+		}
+		return table[0]
+	}
+	for i, fs := range crashes {
+		if clusterIn(fs, "/data") != 7 && clusterIn(fs, setAside) != 7 {
+			t.Fatalf("crash %d loses the old content", i)
+		}
+	}
+	if clusterIn(mem, "/data") != 8 {
+		t.Error("the content was not replaced")
 	}
 }

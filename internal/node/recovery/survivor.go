@@ -43,7 +43,7 @@ func OpenSurvivor(opts Options) (_ *Survivor, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if !d.Missing(datadir.BeforeRecovery) {
+	if hasFreshRecovery(d) {
 		err := fmt.Errorf("%s already exists: it has what an earlier recovery replaced. Undo that, or remove it", d.Path(datadir.BeforeRecovery))
 		return nil, errors.Join(err, d.Close())
 	}
@@ -52,6 +52,16 @@ func OpenSurvivor(opts Options) (_ *Survivor, err error) {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
+}
+
+// hasFreshRecovery reports whether the directory was recovered, and its cluster has yet to serve with other members. Later, what
+// that recovery has replaced moves into the next BeforeRecovery, since a container may have no tool to remove it.
+func hasFreshRecovery(d *datadir.Dir) bool {
+	if d.Missing(datadir.BeforeRecovery) {
+		return false
+	}
+	err := d.ReadIdentity()
+	return err != nil || !d.HasPeers() || d.Identity().Hold != nil
 }
 
 func (s *Survivor) open() error {

@@ -20,7 +20,7 @@ const restoreInterval = time.Second
 // leaves nothing for a person to decide. It returns when the node's shard needs no repair, or when ctx ends.
 func (r *Repairer) completeRestore(ctx context.Context) {
 	logged := ""
-	for range await.Every(ctx, restoreInterval) {
+	for r.awaitSharding(ctx) && await.Sleep(ctx, restoreInterval) {
 		own, err := r.standing()
 		switch {
 		case err == nil && !own.restored():

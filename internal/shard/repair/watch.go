@@ -29,7 +29,7 @@ func (r *Repairer) Run(ctx context.Context) {
 	looks.Go(func() { r.completeRestore(ctx) })
 	var busy sync.Map // by address, so that one that does not answer delays no other
 	for {
-		if changed := r.node.Changed(); r.node.View() == nil && !await.Receive(ctx, changed) {
+		if !r.awaitSharding(ctx) {
 			return
 		}
 		for _, addr := range missed(r.node.View()) {
@@ -44,6 +44,12 @@ func (r *Repairer) Run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// awaitSharding waits for a change if sharding is off. It returns false if ctx has ended meanwhile.
+func (r *Repairer) awaitSharding(ctx context.Context) bool {
+	changed := r.node.Changed()
+	return r.node.View() != nil || await.Receive(ctx, changed)
 }
 
 // missedMax is the number of missed shards that a node looks for. A shard that was replaced misses all, and any can tell it.

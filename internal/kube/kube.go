@@ -1,0 +1,100 @@
+// Package kube is the part of the Kubernetes API that a restore needs: it reads and deletes StatefulSets.
+package kube
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// ErrNotFound means that there is no such StatefulSet.
+var ErrNotFound = errors.New("not found")
+
+// Client acts in one namespace. It is for short tasks, because it never renews its token.
+type Client struct {
+	http  *http.Client
+	sets  string // the URL of the StatefulSets
+	token string
+}
+
+// InPod returns a client for the namespace of the pod in which the program runs. timeout bounds each request.
+func InPod(accountDir string, timeout time.Duration) (*Client, error) {
+	host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT")
+	if host == "" || port == "" {
+		return nil, errors.New("this is no pod of Kubernetes: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set")
+	}
+	account := map[string]string{}
+	for _, name := range []string{"token", "namespace", "ca.crt"} {
+		content, err := os.ReadFile(filepath.Join(accountDir, name))
+		if err != nil {
+			return nil, fmt.Errorf("read the service account: %w", err)
+		}
+		account[name] = strings.TrimSpace(string(content))
+	}
+	roots := x509.NewCertPool()
+	hasRoots := roots.AppendCertsFromPEM([]byte(account["ca.crt"]))
+	if !hasRoots {
+		return nil, fmt.Errorf("%s has no certificate", filepath.Join(accountDir, "ca.crt"))
+	}
+	return &Client{
+		http:  &http.Client{Timeout: timeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}},
+		sets:  "https://" + net.JoinHostPort(host, port) + "/apis/apps/v1/namespaces/" + account["namespace"] + "/statefulsets/",
+		token: account["token"],
+	}, nil
+}
+
+// ReadyPods returns the number of ready pods of a StatefulSet.
+func (c *Client) ReadyPods(ctx context.Context, set string) (int, error) {
+	body, err := c.do(ctx, http.MethodGet, set, "")
+	if err != nil {
+		return 0, fmt.Errorf("get the StatefulSet %s: %w", set, err)
+	}
+	var object struct{ Status struct{ ReadyReplicas int } }
+	err = json.Unmarshal(body, &object)
+	return object.Status.ReadyReplicas, err
+}
+
+// Delete begins to delete a StatefulSet, which exists until all its pods have ended. Its claims stay.
+func (c *Client) Delete(ctx context.Context, set string) error {
+	_, err := c.do(ctx, http.MethodDelete, set, `{"apiVersion":"v1","kind":"DeleteOptions","propagationPolicy":"Foreground"}`)
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return fmt.Errorf("delete the StatefulSet %s: %w", set, err)
+	}
+	return nil
+}
+
+func (c *Client) do(ctx context.Context, method, set, content string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, method, c.sets+url.PathEscape(set), strings.NewReader(content))
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Authorization", "Bearer "+c.token)
+	request.Header.Set("Accept", "application/json")
+	request.Header.Set("Content-Type", "application/json")
+	response, err := c.http.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode < http.StatusMultipleChoices {
+		return body, err
+	}
+	if response.StatusCode == http.StatusNotFound {
+		return nil, ErrNotFound
+	}
+	var status struct{ Message string }
+	_ = json.Unmarshal(body, &status) // a proxy may answer in another format
+	return nil, fmt.Errorf("%s: %s", response.Status, status.Message)
+}

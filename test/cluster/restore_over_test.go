@@ -1,0 +1,179 @@
+package cluster_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+// relaunchOver kills the nodes, and starts them on their data with a moment to restore, which may be "".
+func relaunchOver(moment string, nodes ...*nodetest.Process) {
+	for _, p := range nodes {
+		p.Kill()
+	}
+	for _, p := range nodes {
+		p.Env = append(p.Env, "REDOUBT_RESTORE_OVER=true", "REDOUBT_RESTORE_TO="+moment)
+		p.Launch()
+	}
+}
+
+func awaitInLog(t *testing.T, p *nodetest.Process, text string) {
+	t.Helper()
+	nodetest.Eventually(t, "the node logs "+text, func() bool { return strings.Contains(p.LastOutput(), text) })
+}
+
+// flushByMistake writes the key "early", flushes, and writes the key "late". It returns a moment before the flush.
+func flushByMistake(t *testing.T, p *nodetest.Process) string {
+	t.Helper()
+	setArchived(t, p, "early")
+	moment := time.Now().Add(50 * time.Millisecond)
+	time.Sleep(time.Until(moment) + 50*time.Millisecond)
+	p.MustDo("FLUSHALL")
+	setArchived(t, p, "late")
+	return moment.Format(time.RFC3339Nano)
+}
+
+// onlySetAside returns the one content that a node has set aside.
+func onlySetAside(t *testing.T, p *nodetest.Process) string {
+	t.Helper()
+	found, _ := filepath.Glob(filepath.Join(p.Dir, "set-aside", "*", "NODE"))
+	if len(found) != 1 {
+		t.Fatalf("node %d has set aside %v", p.ID, found)
+	}
+	return filepath.Dir(found[0])
+}
+
+func TestRestoreOverData(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	archive := filepath.Join(t.TempDir(), "archive")
+	flags := []string{"--self-heal", "--max-cluster-version=3", "--archive", archive}
+	c := nodetest.NewCluster(t, binary, ports.Cluster, 3, flags...)
+	c.Start()
+	all := c.Nodes
+	for id := 4; id <= 5; id++ {
+		p := nodetest.NewProcess(t, binary, id, ports.Cluster.Free(t), flags...)
+		p.Args = append(p.Args, "--raft-listen", ports.Cluster.Free(t), "--join", strings.Join(c.Addrs(), ","))
+		p.Start()
+		all = append(all, p)
+	}
+	moment := flushByMistake(t, c.Leader())
+
+	relaunchOver(moment, all[0])
+	awaitInLog(t, all[0], "still runs the cluster")
+	relaunchOver("", all[0])
+	awaitKeyCount(t, all[0], 1, "late")
+
+	absent := all[4]
+	absent.Kill()
+	relaunchOver(moment, all[:4]...)
+	for _, p := range all[:4] {
+		awaitKeyCount(t, p, 1, "early")
+		awaitKeyCount(t, p, 0, "late")
+	}
+	setArchived(t, all[0], "new")
+	relaunchOver(moment, absent) // the moment is spent by now
+	awaitKeyCount(t, absent, 2, "early", "new")
+
+	for _, p := range all {
+		p.Kill()
+	}
+	if err := os.Rename(archive, archive+".unmounted"); err != nil {
+		t.Fatal(err)
+	}
+	relaunchOver(moment, all...)
+	for _, p := range all {
+		awaitKeyCount(t, p, 2, "early", "new")
+	}
+
+	for _, p := range all {
+		p.Kill()
+		p.Args = append(p.Args, "--archive=", "--data-dir", onlySetAside(t, p))
+	}
+	relaunchOver("", all...)
+	for _, p := range all {
+		awaitKeyCount(t, p, 1, "late")
+	}
+}
+
+// TestRestoreOverKeepsData tries moments that must not be restored.
+func TestRestoreOverKeepsData(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	archive := filepath.Join(t.TempDir(), "archive")
+	p := newHealingNode(t, archive)
+	p.Start()
+	moment := flushByMistake(t, p)
+	relaunchOver("2001-01-01T00:00:00Z", p)
+	awaitInLog(t, p, "is not restored")
+
+	stranger := newHealingNode(t, "")
+	stranger.Start()
+	stranger.Args = append(stranger.Args, "--archive", archive)
+	relaunchOver(moment, stranger)
+	awaitInLog(t, stranger, "no line of the cluster of this data directory")
+
+	p.Kill()
+	p.Env = append(p.Env, "REDOUBT_RESTORE_OVER=false", "REDOUBT_RESTORE_TO="+moment)
+	p.Start()
+	setArchived(t, p, "spent")
+	relaunchOver(moment, p)
+	awaitKeyCount(t, p, 2, "late", "spent")
+	p.Kill()
+	if err := os.RemoveAll(archive); err != nil {
+		t.Fatal(err)
+	}
+	p.Launch()
+	awaitKeyCount(t, p, 2, "late", "spent")
+}
+
+// TestRecoverBesideRunningNode loses a majority twice, and never stops the survivor.
+func TestRecoverBesideRunningNode(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	c := nodetest.NewCluster(t, binary, ports.Cluster, 3, "--self-heal")
+	c.Start()
+	survivor := c.Nodes[2]
+	recoverSurvivor := func() (string, error) {
+		return run("recover", "--self-heal", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", survivor.RaftField("cluster_id"))
+	}
+	if out, err := recoverSurvivor(); err == nil || !strings.Contains(out, "the running node keeps") {
+		t.Fatalf("recover beside a leader: %v\n%s", err, out)
+	}
+	for round := range 2 {
+		key := fmt.Sprint("key", round)
+		survivor.MustDo("SET", key, "1")
+		nodetest.Eventually(t, "all vote", func() bool { return !strings.Contains(fmt.Sprint(survivor.MustDo("RAFT", "NODES")), "learner") })
+		relaunchEmpty(t, "", c.Nodes[:2]...)
+		if out, err := recoverSurvivor(); err != nil {
+			t.Fatalf("round %d: %v\n%s", round, err, out)
+		}
+		for _, p := range c.Nodes {
+			awaitKeyCount(t, p, 1, key)
+		}
+	}
+}
+
+func TestRestoreBackupBesideWaitingNode(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	source := newHealingNode(t, "")
+	source.Start()
+	source.MustDo("SET", "key", "1")
+	backup := filepath.Join(t.TempDir(), "backup")
+	mustRun(t, "backup", "--addr", source.Addr, "--out", backup)
+	first, second := newHealingNode(t, ""), newHealingNode(t, "")
+	for _, p := range []*nodetest.Process{first, second} {
+		p.Args = append(p.Args, "--join", first.Addr+","+second.Addr)
+		p.Launch()
+		awaitInLog(t, p, "not joined yet")
+	}
+	mustRun(t, "restore", "--self-heal", "--from", backup, "--data-dir", second.Dir)
+	awaitKeyCount(t, first, 1, "key")
+}
