@@ -15,7 +15,7 @@ import (
 const hashesMax = 8192
 
 // write is an applied entry that has proposals. Other entries, such as those of elections, change no data. They wait for the
-// next write, so that an idle cluster makes no request.
+// next write, so that an idle cluster writes nothing.
 type write struct {
 	index   uint64        // 0: there is none
 	at      time.Duration // when it was logged, on the monotonic clock
