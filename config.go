@@ -142,6 +142,9 @@ type Config struct {
 	Archive string
 	// ArchiveKeep is for how long every moment stays restorable. Default: 7 days. Negative: forever.
 	ArchiveKeep time.Duration
+	// ArchiveMaxBytes limits the size of this cluster's line in the archive, which gives up its oldest moments to stay below
+	// the limit. Default: no limit.
+	ArchiveMaxBytes int64
 	// ArchiveLogBytes is how much of the log the node keeps while it is not archived. Beyond that, the archive gets a gap.
 	// Default: 1 GiB.
 	ArchiveLogBytes int64
@@ -240,7 +243,8 @@ func (c Config) resolve() node.Config {
 		HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout, MaxClusterVersion: c.MaxClusterVersion,
 		CacheBytes: c.CacheBytes, SnapshotLogBytes: c.SnapshotLogBytes, MinFreeDisk: c.MinFreeDisk, DiskUsage: c.DiskUsage,
 		MaxMemory: c.MaxMemory, MaxMemoryPolicy: c.MaxMemoryPolicy, MaxMemorySamples: c.MaxMemorySamples,
-		Archive: c.Archive, ArchiveKeep: c.ArchiveKeep, ArchiveLogBytes: c.ArchiveLogBytes, ArchiveRecipients: c.ArchiveRecipients,
+		ArchiveMaxBytes: c.ArchiveMaxBytes,
+		Archive:         c.Archive, ArchiveKeep: c.ArchiveKeep, ArchiveLogBytes: c.ArchiveLogBytes, ArchiveRecipients: c.ArchiveRecipients,
 		ArchiveNewLine: c.ArchiveNewLine, S3Endpoint: c.S3Endpoint, S3Region: c.S3Region,
 		LFULogFactor: c.LFULogFactor, LFUDecayTime: c.LFUDecayTime,
 		AppendFsync: c.AppendFsync, AcceptLoss: c.AcceptLoss, RestoreAs: c.RestoreAs, RestoreKeepTTL: c.RestoreKeepTTL,

@@ -21,6 +21,12 @@ var archiveFamilies = []family{
 	ofArchive(gauge, "redoubt_archive_index", "Index of the last log entry in the archive.", func(a *nodeinfo.Archive) float64 { return float64(a.Index) }),
 	ofArchive(gauge, "redoubt_archive_base_index", "Index of the last log entry in the newest base backup.", func(a *nodeinfo.Archive) float64 { return float64(a.BaseIndex) }),
 	ofArchive(gauge, "redoubt_archive_base_timestamp_seconds", "Unix time of the newest base backup, or 0 if there is none.", func(a *nodeinfo.Archive) float64 { return float64(max(a.BaseAt.Unix(), 0)) }),
+	ofArchive(gauge, "redoubt_archive_bytes", "Size of this cluster's line in the archive.", func(a *nodeinfo.Archive) float64 { return float64(a.Bytes) }),
+	ofArchive(gauge, "redoubt_archive_objects", "Number of objects in this cluster's line in the archive.", func(a *nodeinfo.Archive) float64 { return float64(a.Objects) }),
+	ofArchive(gauge, "redoubt_archive_max_bytes", "Limit of the size of the archive (--archive-max-bytes), or 0 if there is none.", func(a *nodeinfo.Archive) float64 { return float64(a.MaxBytes) }),
+	ofArchive(gauge, "redoubt_archive_oldest_timestamp_seconds", "Unix time of the oldest moment that can be restored, or 0 if there is none.", func(a *nodeinfo.Archive) float64 { return float64(max(a.OldestAt.Unix(), 0)) }),
+	ofArchive(gauge, "redoubt_archive_shortened", "1 if the archive has given up moments within --archive-keep for lack of room, otherwise 0.", func(a *nodeinfo.Archive) float64 { return float64(boolToInt(a.Shortened)) }),
+	ofArchive(gauge, "redoubt_archive_encrypted", "1 if this node encrypts what it archives, otherwise 0.", func(a *nodeinfo.Archive) float64 { return float64(boolToInt(a.Encrypted)) }),
 }
 
 // ofArchive returns a metric that is absent without an archive.

@@ -95,7 +95,7 @@ var (
 	// aboutData.
 	aboutNode = nameSet("BGREWRITEAOF", "BGSAVE", "CLUSTER", "COMMANDLOG", "CONFIG", "DEBUG", "FAILOVER", "INFO", "LASTSAVE", "LATENCY",
 		"MEMORY", "REPLICAOF", "ROLE", "SAVE", "SHUTDOWN", "SLAVEOF", "SLOWLOG", "SENTINEL MYID", "SENTINEL SENTINELS",
-		"RAFT LOG", "RAFT NODES", "RAFT SHARD", "RAFT SNAPSHOT", "RAFT STATUS", "RAFT VERIFY")
+		"RAFT ARCHIVE", "RAFT LOG", "RAFT NODES", "RAFT SHARD", "RAFT SNAPSHOT", "RAFT STATUS", "RAFT VERIFY")
 	aboutData = nameSet("CLUSTER COUNTKEYSINSLOT", "CLUSTER GETKEYSINSLOT")
 	// relaysItself has the commands that are about a node or about the cluster, depending on their arguments. Their
 	// handlers decide whether to call session.askOwnNode.

@@ -446,6 +446,13 @@ func infoArchive(t *infoText) {
 	t.line("archive_index", a.Index)
 	t.line("archive_lag_ms", a.Lag.Milliseconds())
 	t.line("archive_pending_bytes", a.PendingBytes)
+	t.line("archive_shipping_node", a.Shipper)
+	t.line("archive_encrypted", oneIf(a.Encrypted))
+	t.line("archive_bytes", a.Bytes)
+	t.line("archive_objects", a.Objects)
+	t.line("archive_max_bytes", a.MaxBytes)
+	t.line("archive_oldest_time_ms", max(a.OldestAt.UnixMilli(), 0))
+	t.line("archive_shortened", oneIf(a.Shortened))
 	t.line("archive_base_index", a.BaseIndex)
 	if a.BaseAt.IsZero() {
 		t.line("archive_base_age_seconds", -1)

@@ -19,11 +19,13 @@ import (
 	"redoubt/internal/words"
 )
 
-// archiveCmd inspects a continuous archive.
+// archiveCmd inspects and maintains a continuous archive.
 type archiveCmd struct {
 	List   listArchiveCmd   `cmd:"" help:"Show the moments that can be restored."`
 	Verify verifyArchiveCmd `cmd:"" help:"Replay an archive and compare it with the state hashes of the cluster; exit with 0 if all of it can be restored."`
 	Find   findArchiveCmd   `cmd:"" help:"Show when a command was called or a key was written, with the index for restore --before."`
+	Base   baseArchiveCmd   `cmd:"" help:"Have the cluster of a running node make a base, and wait until the archive has it."`
+	Prune  pruneArchiveCmd  `cmd:"" help:"Have a running node delete what its archive no longer needs."`
 }
 
 // identityFlags name the private keys for encrypted backups and archives.

@@ -13,6 +13,7 @@ import (
 type archiveFlags struct {
 	Archive          string    `placeholder:"LOCATION" help:"Continuously archive the log and base backups to s3://bucket/prefix or to a directory. Default: no archive."`
 	ArchiveKeep      retention `placeholder:"TIME" help:"For how long every moment stays restorable, such as 36h or 30d; 0 means forever." default:"7d"`
+	ArchiveMaxBytes  size      `placeholder:"SIZE" help:"The archive gives up its oldest moments to stay below this size; 0 means no limit." default:"0"`
 	ArchiveLogBytes  size      `placeholder:"SIZE" help:"How much of the log is kept while the archive is down. Beyond that, the archive gets a gap." default:"1gb"`
 	ArchiveRecipient []string  `placeholder:"KEY" help:"Encrypt the archive to these public keys of age: age1...,... Default: no encryption."`
 	ArchiveNewLine   bool      `help:"Let a restored cluster begin its own line of history in the archive of its parent, or any cluster begin again in an emptied directory. Needed once, on one node."`
@@ -28,6 +29,7 @@ type archiveFlags struct {
 func (a archiveFlags) configure(cfg *redoubt.Config) {
 	cfg.Archive, cfg.ArchiveKeep, cfg.ArchiveLogBytes = a.Archive, time.Duration(orNone(a.ArchiveKeep)), int64(a.ArchiveLogBytes)
 	cfg.ArchiveRecipients, cfg.ArchiveNewLine = a.ArchiveRecipient, a.ArchiveNewLine
+	cfg.ArchiveMaxBytes = int64(a.ArchiveMaxBytes)
 	cfg.S3Endpoint, cfg.S3Region = a.S3Endpoint, a.S3Region
 }
 

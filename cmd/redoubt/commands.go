@@ -78,7 +78,7 @@ func usesSetting(command string, setting *kong.Flag) bool {
 		return true
 	}
 	if top, _, _ := strings.Cut(command, " "); strings.HasPrefix(setting.Name, "s3-") {
-		return top == "backup" || top == "restore" || top == "archive"
+		return top == "backup" || top == "restore" || slices.Contains(usedSettings[command], "archive")
 	}
 	return slices.Contains(usedSettings[command], setting.Name)
 }

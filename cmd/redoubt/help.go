@@ -73,6 +73,10 @@ The first node of each shard, with the same time for all; then send SHARD REPAIR
 `,
 	"archive verify": `  redoubt archive verify s3://bucket/archive --identity key.txt
 `,
+	"archive base": `  redoubt archive base --addr 10.0.0.1:6379
+`,
+	"archive prune": `  redoubt archive prune --older-than 2d
+`,
 	"archive find": `Find a mistake, and restore the state before it:
   redoubt archive find s3://bucket/archive --command FLUSHALL
   redoubt restore --from s3://bucket/archive --before INDEX --data-dir /var/lib/redoubt

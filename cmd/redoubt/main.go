@@ -32,7 +32,7 @@ type cli struct {
 	Rollout rolloutCmd `cmd:"" help:"Make the members and shards of a cluster follow its pods. The Helm chart runs these commands."`
 	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or check a backup."`
 	Restore restoreCmd `cmd:"" help:"Create the data directory of a new cluster's node from a backup or an archive (--data-dir, --id, --cluster)."`
-	Archive archiveCmd `cmd:"" help:"List, verify or search a continuous archive."`
+	Archive archiveCmd `cmd:"" help:"List, verify, search or prune a continuous archive, or add a base to it."`
 	Recover recoverCmd `cmd:"" help:"Abandon a cluster that has permanently lost its majority, and create a new one from a stopped node's --data-dir."`
 	Skip    skipCmd    `cmd:"" help:"Find a log entry that stops every node, and skip it (--data-dir of each stopped node)."`
 	Import  importCmd  `cmd:"" help:"Write the keys of an RDB or append-only file of Redis or Valkey into a running cluster."`

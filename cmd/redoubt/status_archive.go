@@ -6,6 +6,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"redoubt/internal/archive"
 	"redoubt/internal/nodeinfo"
 	"redoubt/internal/redisreply"
 )
@@ -22,6 +23,14 @@ type archiveStatus struct {
 	BaseAge      int64                 `json:"base_age_seconds"` // negative: there is no base backup
 	Gaps         int64                 `json:"gaps"`
 	Error        string                `json:"error,omitempty"`
+
+	Bytes        int64 `json:"bytes"`
+	Objects      int64 `json:"objects"`
+	MaxBytes     int64 `json:"max_bytes"`
+	OldestAtMS   int64 `json:"oldest_at_ms"` // Unix time; 0: unknown, or nothing can be restored
+	Shortened    bool  `json:"shortened"`
+	Encrypted    bool  `json:"encrypted"`
+	ShippingNode int64 `json:"shipping_node"`
 }
 
 // newArchiveStatus reads the section Archive of INFO. It returns nil if the node has no archive.
@@ -33,7 +42,9 @@ func newArchiveStatus(node int64, info redisreply.Fields) *archiveStatus {
 	}
 	return &archiveStatus{Node: node, Location: text("location"), State: nodeinfo.ArchiveState(text("state")), Index: number("index"),
 		LagMS: number("lag_ms"), PendingBytes: number("pending_bytes"), BaseIndex: number("base_index"), BaseAge: number("base_age_seconds"),
-		Gaps: number("gaps"), Error: text("error")}
+		Gaps: number("gaps"), Error: text("error"), Bytes: number("bytes"), Objects: number("objects"), MaxBytes: number("max_bytes"),
+		OldestAtMS: number("oldest_time_ms"), Shortened: number("shortened") == 1, Encrypted: number("encrypted") == 1,
+		ShippingNode: number("shipping_node")}
 }
 
 // rank orders the reports of the nodes by how much they say about the archive. One node that ships is enough, even if
@@ -74,6 +85,9 @@ func (a *archiveStatus) lines() string {
 	default:
 		text += fmt.Sprintf("%s, at index %d, %s; %s", a.State, a.Index, a.backlog(), a.base())
 	}
+	if a.OldestAtMS != 0 {
+		text += "\n" + a.contents()
+	}
 	if a.Gaps > 0 {
 		text += fmt.Sprintf("\ngaps in the archive since node %d started: %d", a.Node, a.Gaps)
 	}
@@ -99,4 +113,24 @@ func (a *archiveStatus) base() string {
 		return "no base backup yet"
 	}
 	return fmt.Sprintf("last base backup %v ago, at index %d", time.Duration(a.BaseAge)*time.Second, a.BaseIndex)
+}
+
+func (a *archiveStatus) contents() string {
+	text := "archive size: " + humanize.IBytes(uint64(a.Bytes))
+	if a.MaxBytes != 0 {
+		text += " of " + humanize.IBytes(uint64(a.MaxBytes))
+	}
+	text += fmt.Sprintf(" in %d objects; oldest moment %s", a.Objects, archive.FormatTime(time.UnixMilli(a.OldestAtMS)))
+	if a.Shortened {
+		text += ", for lack of room"
+	}
+	if a.Encrypted {
+		text += "; encrypted"
+	} else {
+		text += "; not encrypted"
+	}
+	if a.ShippingNode != 0 {
+		text += fmt.Sprintf("; node %d ships", a.ShippingNode)
+	}
+	return text
 }

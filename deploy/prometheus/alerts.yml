@@ -161,6 +161,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The archive of {{ $labels.job }} has a new gap: some moments cannot be restored"
+      - alert: RedoubtArchiveShort
+        expr: max by (job) (redoubt_archive_shortened) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.job }} lacks room, and gives up its oldest moments early"
       - alert: RedoubtArchiveBaseOld
         # A base backup is replaced after a day, but only if there were writes.
         expr: >

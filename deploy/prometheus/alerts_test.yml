@@ -501,6 +501,21 @@ tests:
           - exp_labels: {severity: warning, job: redoubt}
             exp_annotations:
               summary: "The archive of redoubt has a new gap: some moments cannot be restored"
+  - name: RedoubtArchiveShort
+    interval: 1m
+    input_series:
+      - series: 'redoubt_archive_shortened{job="redoubt", instance="n1"}'
+        values: '0x5 1x5'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RedoubtArchiveShort
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: RedoubtArchiveShort
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt}
+            exp_annotations:
+              summary: "The archive of redoubt lacks room, and gives up its oldest moments early"
   - name: RedoubtArchiveBaseOld
     interval: 4m
     input_series:

@@ -93,6 +93,8 @@ var serverCommands = []Spec{
 			"CHALLENGE <nonce>", "    What a node that joins a cluster with a secret has to answer, within seconds.",
 			"JOIN <raft-address> <client-address> <incarnation> <version> [<program>] [<nonce> <challenge> <proof>]",
 			"    What a node with --join asks for: makes it a member, and returns all members.",
+			"ARCHIVE BASE", "    Has a node add a base to the archive, waits for it, and returns its log index.",
+			"ARCHIVE PRUNE [<seconds>]", "    Prunes the archive to its retention, or to that age. Returns the objects and bytes deleted.",
 			"BACKUP BEGIN", "    Begins a backup of this node's state: returns its handle, size and log index.",
 			"BACKUP READ <handle> <offset>", "    Returns the next bytes of a backup, none at its end.",
 			"BACKUP END <handle>", "    Ends a backup, as a minute without a READ does.",
@@ -110,6 +112,8 @@ var serverCommands = []Spec{
 		},
 		Sub: []Spec{
 			raftSpec("ADD", -4, "Adds a member to the cluster.").withSyntax("id raft-address [client-address] [role: LEARNER | VOTER]"),
+			raftSpec("ARCHIVE", -3, "Adds a base to the archive, or prunes the archive.").
+				withSyntax("(operation: BASE | (prune: PRUNE [seconds:integer]))").forHealing(),
 			raftSpec("DEMOTE", 3, "Takes a member's vote.").withSyntax("id"),
 			raftSpec("BACKUP", -3, "Reads a backup of the state in pieces.").
 				withSyntax("(operation: BEGIN | (read: READ handle offset) | END handle)"),

@@ -15,15 +15,21 @@ import (
 // archiveLogMin is the least ArchiveLogBytes. The size of the log is known only roughly.
 const archiveLogMin = 1 << 20
 
+// archiveBytesMin is the least ArchiveMaxBytes. A smaller number most likely lacks its unit, and would cost the whole history.
+const archiveBytesMin = 1 << 20
+
 // archiveConfig returns the settings of the archiver, or what is wrong with them. It does not access the store.
 func (c Config) archiveConfig() (a archiver.Config, err error) {
 	a = archiver.Config{Keep: c.ArchiveKeep, NewLine: c.ArchiveNewLine, LogBytes: c.ArchiveLogBytes, Installation: c.Installation}
+	a.MaxBytes = c.ArchiveMaxBytes
 	if a.Recipients, err = archive.ParseRecipients(c.ArchiveRecipients); err != nil {
 		return a, fmt.Errorf("archive: %w", err)
 	}
 	switch {
 	case c.ArchiveLogBytes < archiveLogMin:
 		return a, fmt.Errorf("archive log bytes must be at least 1 MiB, not %d", c.ArchiveLogBytes)
+	case c.ArchiveMaxBytes != 0 && c.ArchiveMaxBytes < archiveBytesMin:
+		return a, fmt.Errorf("archive max bytes must be 0 or at least 1 MiB, not %d", c.ArchiveMaxBytes)
 	case c.Archive == "" && c.ArchiveNewLine:
 		return a, errors.New("a new line of history needs an archive")
 	case c.Archive == "" && !c.RestoreTo.IsZero():
@@ -59,6 +65,9 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	cfg.Clock, cfg.Rand, cfg.Logger = n.platform.clock, n.platform.rand, n.cfg.Logger.Named("archive")
 	cfg.Succession = n.succession()
 	cfg.RestoreTo = n.cfg.RestoreTo
+	if _, isDir := cfg.Store.(objectstore.Dir); isDir {
+		cfg.Disk = (&archiveDisk{dir: n.cfg.Archive, dataDir: n.cfg.DataDir, reserve: n.cfg.MinFreeDisk}).measure
+	}
 	if n.link != nil {
 		cfg.Shard = n.shardNumber
 	}

@@ -235,7 +235,8 @@ func (n *Node) assemble(g *raftnode.Group, space *disk.Monitor, snapshots *snaps
 		heartbeat: cfg.HeartbeatInterval, refusesWrites: n.refusesWrites, awaited: n.hold.Awaited, machine: cfg.Machine}
 	late, _ := cfg.RaftListener.(*lateListener)
 	n.raft = &raftCommand{group: g, reporter: n.reporter, backups: n.backups, scrubber: scrub, reads: cfg.Reads, timeout: cfg.RequestTimeout, shards: n.Shards(),
-		members: &memberCommands{group: g, gate: join.NewGate(cfg.Secrets, p.clock), late: late, link: n.link, timeout: cfg.RequestTimeout}}
+		archiver: n.archiver,
+		members:  &memberCommands{group: g, gate: join.NewGate(cfg.Secrets, p.clock), late: late, link: n.link, timeout: cfg.RequestTimeout}}
 	endRollovers, rolloverAwaits := n.newKeeper()
 	n.raft.rolloverAwaits = rolloverAwaits
 	n.group = g

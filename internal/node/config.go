@@ -80,6 +80,7 @@ type Config struct {
 
 	Archive              string
 	ArchiveKeep          time.Duration
+	ArchiveMaxBytes      int64
 	ArchiveLogBytes      int64
 	ArchiveRecipients    []string
 	ArchiveNewLine       bool

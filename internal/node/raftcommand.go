@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/internal/node/archiver"
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/request"
 	"redoubt/internal/resp"
@@ -29,6 +30,7 @@ type raftCommand struct {
 	reporter *reporter
 	members  *memberCommands
 	backups  *backup.Manager
+	archiver *archiver.Archiver
 	scrubber *scrubber
 	shards   link.Cluster
 	reads    Reads
@@ -55,6 +57,8 @@ func (c *raftCommand) execute(ctx context.Context, args [][]byte) resp.Reply {
 			return resp.NewError("ERR snapshot failed: " + err.Error())
 		}
 		return resp.NewInt(int64(pos.Index))
+	case sub == "ARCHIVE" && len(args) >= 3:
+		return c.archive(ctx, args[2:])
 	case sub == "BACKUP" && len(args) >= 3:
 		return c.backup(args[2:])
 	case sub == "VERIFY" && len(args) == 2:

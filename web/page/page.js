@@ -203,6 +203,10 @@ function showArchive(a) {
     ["Oldest unarchived write", a.lag_ms ? duration(a.lag_ms) + " ago" : "none"],
     ["Waiting to be archived", size(a.pending_bytes)],
     ["Last base backup", a.base_at_ms ? ago(a.base_at_ms) : "none yet"],
+    ["Oldest restorable moment", a.oldest_at_ms ? ago(a.oldest_at_ms) : "none yet"],
+    ["Size", size(a.bytes) + (a.max_bytes ? " of " + size(a.max_bytes) : "") + " in " + count.format(a.objects) + " objects"],
+    ["Encrypted", a.encrypted ? "yes" : "no"],
+    ["Shipped by", a.shipping_node ? "node " + a.shipping_node : "no node"],
   ]);
 }
 

@@ -31,6 +31,7 @@ type Monitor struct {
 	dir     string
 	reserve uint64 // bytes to keep free; 0: none
 	usage   func(dir string) (free uint64, err error)
+	inodes  func(dir string) Inodes
 	logger  *zap.Logger
 
 	mu       sync.Mutex // held while measuring
@@ -43,7 +44,7 @@ type Monitor struct {
 
 // NewMonitor returns a monitor that has made its first measurement. usage returns the free bytes of a directory.
 func NewMonitor(dir string, reserve uint64, usage func(dir string) (uint64, error), logger *zap.Logger) *Monitor {
-	m := &Monitor{dir: dir, reserve: reserve, usage: usage, logger: logger}
+	m := &Monitor{dir: dir, reserve: reserve, usage: usage, inodes: CountInodes, logger: logger}
 	m.Measure()
 	return m
 }
@@ -79,17 +80,21 @@ func (m *Monitor) Measure() {
 	}
 	m.free.Store(free)
 	was := m.Level()
-	is := m.levelOf(free, was)
+	is := levelOf(free, m.reserve, m.buffered.Load(), was)
+	inodes := m.inodes(m.dir)
+	if m.reserve > 0 {
+		is = max(is, levelOf(inodes.Free, inodes.Reserve(), 0, was))
+	}
 	m.level.Store(uint32(is))
 	if is != was {
 		m.logger.Warn("free disk space of this node", zap.String("dir", m.dir), zap.Uint64("free_bytes", free),
-			zap.Uint64("reserve_bytes", m.reserve), zap.Stringer("was", was), zap.Stringer("is", is))
+			zap.Uint64("reserve_bytes", m.reserve), zap.Uint64("free_inodes", inodes.Free), zap.Stringer("was", was), zap.Stringer("is", is))
 	}
 }
 
-// levelOf compares the free bytes with the thresholds. The buffered part of the state needs space in addition to the
+// levelOf compares the free bytes or inodes with the thresholds. The buffered part of the state needs space in addition to the
 // reserve.
-func (m *Monitor) levelOf(free uint64, was raftnode.Space) raftnode.Space {
+func levelOf(free, reserve, buffered uint64, was raftnode.Space) raftnode.Space {
 	limit := func(bytes uint64, below bool) uint64 {
 		if below {
 			bytes += bytes / hysteresisDivisor
@@ -97,9 +102,9 @@ func (m *Monitor) levelOf(free uint64, was raftnode.Space) raftnode.Space {
 		return bytes
 	}
 	switch {
-	case free < limit(m.reserve/compactionDivisor, was == raftnode.SpaceNone):
+	case free < limit(reserve/compactionDivisor, was == raftnode.SpaceNone):
 		return raftnode.SpaceNone
-	case m.reserve > 0 && free < limit(m.reserve, was != raftnode.SpaceOK)+m.buffered.Load():
+	case reserve > 0 && free < limit(reserve, was != raftnode.SpaceOK)+buffered:
 		return raftnode.SpaceLow
 	}
 	return raftnode.SpaceOK
