@@ -20,7 +20,7 @@ import (
 	"redoubt/test/partition"
 )
 
-const password = "the password"
+const password, clusterSecret = "the password", "0123456789abcdef0123456789abcdef"
 
 var program string
 
@@ -60,10 +60,12 @@ func inNamespaces(t *testing.T, compose bool, test func(r *release)) {
 		p := place{1 + i/5, i % 5}
 		hosts += p.ip() + " " + r.Host(p.shard, p.ordinal) + "\n"
 	}
-	file := filepath.Join(t.TempDir(), "hosts")
-	r.must(os.WriteFile(file, []byte(hosts), 0o644))
 	r.must(syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""))
-	r.must(syscall.Mount(file, "/etc/hosts", "", syscall.MS_BIND, ""))
+	for name, content := range map[string]string{"hosts": hosts, "resolv.conf": "nameserver 127.0.0.1\n"} {
+		file := filepath.Join(t.TempDir(), name)
+		r.must(os.WriteFile(file, []byte(content), 0o644))
+		r.must(syscall.Mount(file, "/etc/"+name, "", syscall.MS_BIND, ""))
+	}
 	r.must(exec.Command("ip", "link", "set", "lo", "up").Run())
 	test(r)
 }
@@ -93,11 +95,11 @@ func (r *release) start(replicas, shards int) {
 		}
 		p.Args = []string{"--listen", p.Addr, "--data-dir", p.Dir, "--raft-listen", at.ip() + ":16379", "--http-listen", at.ip() + ":8080",
 			"--raft-advertise", r.RaftAddr(at.shard, at.ordinal), "--cluster", strings.Join(founders, ","), "--join", strings.Join(seeds, ","),
-			"--requirepass", password, "--cluster-secret", strings.Repeat("secret", 8), "--request-timeout", "30s"}
+			"--requirepass", password, "--request-timeout", "30s"}
 		if at.shard > 1 {
 			p.Args = append(p.Args, "--sharding", "--shard-of", r.Addr(1, 0))
 		}
-		p.Env = append([]string{"REDOUBT_SELF_HEAL=true"}, r.env...)
+		p.Env = append([]string{"REDOUBT_SELF_HEAL=true", "REDOUBT_CLUSTER_SECRET=" + clusterSecret}, r.env...)
 		p.Launch()
 	}
 }
@@ -181,7 +183,7 @@ func (r *release) write(through ...place) (verify func()) {
 					return
 				}
 				acknowledged.Add(1)
-				time.Sleep(5 * time.Millisecond)
+				time.Sleep(20 * time.Millisecond)
 			}
 		})
 	}
