@@ -21,7 +21,7 @@ import (
 const headStart = 100 * time.Millisecond
 
 // errUnseen means that no node of a shard both accepts the login and has a leader.
-var errUnseen = errors.New("no node with a leader answers")
+var errUnseen = errors.New("no node has a leader and accepts the login")
 
 // contact is a connection to a node that has a leader, with what the node has reported.
 type contact struct {
@@ -67,7 +67,7 @@ func (r *Rollout) reach(ctx context.Context, shard int) (contact, error) {
 		case <-ctx.Done():
 		}
 	}
-	return contact{}, fmt.Errorf("%s: %w (%v)", r.Set(shard), errUnseen, cause)
+	return contact{}, fmt.Errorf("in %s, %w (%v)", r.Set(shard), errUnseen, cause)
 }
 
 // connect returns a connection to a node of a shard that has a leader.

@@ -73,8 +73,8 @@ func (r *Rollout) checkSeen(ctx context.Context, g *group) error {
 		return final{fmt.Errorf("%s is at cluster version %d, and this image supports at most version %d: keep the newer image",
 			r.Set(g.number), g.version, raftnode.VersionMax)}
 	}
-	if g.checkSpare() == nil {
-		return nil
+	if g.promotion() == nil {
+		return g.checkSpare()
 	}
 	g, err := r.follow(ctx, g.number, (*group).promotion)
 	if err != nil {

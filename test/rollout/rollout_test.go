@@ -72,7 +72,8 @@ func TestRefusals(t *testing.T) {
 		r.succeeds("prepare", 1, 1) // and Helm is interrupted
 		r.comesToFail("still members: redoubt-1, redoubt-2", "finish", 1, 1)
 		r.comesToFail("do not vote", "check", 3, 1)
-		r.upgrade(3, 1)
+		r.succeeds("prepare", 3, 1)
+		r.succeeds("check", 3, 1)
 
 		r.pods[place{1, 0}].Stop()
 		r.comesToFail("healthy voters: redoubt-0", "prepare", 3, 1)
@@ -86,9 +87,12 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-func TestCheckFindsAFailingArchive(t *testing.T) {
+func TestCheckFindsFaults(t *testing.T) {
 	inNamespaces(t, false, func(r *release) {
 		r.install(1, 1)
+		secret := filepath.Join(r.TempDir(), "secret")
+		r.must(os.WriteFile(secret, []byte(clusterSecret), 0o600))
+		r.comesToFail("refuses the password", "check", 1, 1, "--password=other", "--cluster-secret-file", secret)
 		r.pods[place{1, 0}].Stop()
 		r.env = []string{"REDOUBT_ARCHIVE=" + filepath.Join(program, "archive")}
 		r.start(1, 1)
