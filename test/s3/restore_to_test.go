@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -57,10 +56,7 @@ func readOnly(_ int, w http.ResponseWriter, r *http.Request, storage http.Handle
 // archive loses its volume before the new line begins. The moment stays set until all volumes are lost again.
 func TestFoundersRestoreMomentOnce(t *testing.T) {
 	s := newSite(t)
-	key := filepath.Join(t.TempDir(), "key")
-	if err := os.WriteFile(key, []byte(identity), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	key := identityFile(t)
 	nodes := s.cluster("--self-heal", "--installation=own", "--archive-recipient", recipient, "--restore-identity", key)
 	startAll(nodes)
 	mustWrite(nodes[0], "SET", "first", "1")
