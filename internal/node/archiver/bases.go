@@ -59,7 +59,7 @@ func (b *baseMaker) step(ctx context.Context) {
 		b.finish(ctx, errDiskLow)
 	}
 	if b.pending == nil && b.isDue() {
-		if err := b.checkpoint(); err != nil {
+		if err := b.checkpoint(ctx); err != nil {
 			b.finish(ctx, err)
 		}
 	}
@@ -125,7 +125,11 @@ func (b *baseMaker) dir() string {
 	return b.cfg.Dir.FS().PathJoin(b.cfg.Dir.Path(datadir.BackupDir), "base")
 }
 
-func (b *baseMaker) checkpoint() error {
+func (b *baseMaker) checkpoint(ctx context.Context) error {
+	// Each checkpoint adds a table to the state, so attempts that cannot succeed would use up the data's reserve.
+	if err := b.cfg.disk(ctx).admit(archive.Size{Objects: baseInodesMin}, baseMargin); err != nil {
+		return err
+	}
 	fs := b.cfg.Dir.FS()
 	b.board.update(func(own *report, _ *troubles) { own.Basing, b.replay = true, own.Replay })
 	if err := fs.MkdirAll(b.cfg.Dir.Path(datadir.BackupDir), 0o755); err != nil {

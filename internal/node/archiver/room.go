@@ -23,6 +23,8 @@ const (
 	// Segments stop 1/logMargin of the data's reserve above that reserve, and bases stop 1/baseMargin above it. The difference
 	// leaves room for the base that lets a full archive shrink.
 	logMargin, baseMargin = 2, 4
+	// baseInodesMin is what the smallest base takes, together with its checkpoint.
+	baseInodesMin = 20
 )
 
 // Disk describes the file system of an archive in a directory. Objects are inodes.
@@ -108,7 +110,12 @@ func (s meteredStore) admit(ctx context.Context, name string, size archive.Size)
 			return fmt.Errorf("%w: the archive has reached --archive-max-bytes (%s)", objectstore.ErrFull, inBytes(limit))
 		}
 	}
-	if d := s.cfg.disk(ctx); d.Reserve != (archive.Size{}) && size.Exceeds(d.room(margin)) {
+	return s.cfg.disk(ctx).admit(size, margin)
+}
+
+// admit returns an error if the archive would come too close to the data's reserve.
+func (d Disk) admit(size archive.Size, margin int64) error {
+	if d.Reserve != (archive.Size{}) && size.Exceeds(d.room(margin)) {
 		return fmt.Errorf("%w: the remaining bytes or inodes of its disk are reserved for the data (--min-free-disk)", objectstore.ErrFull)
 	}
 	return nil
