@@ -50,8 +50,7 @@ func (s *starter) adoptRestoredRole(stored datadir.Identity) {
 // resume prepares the start on a directory that may have been restored or recovered while the node waited.
 func (s *starter) resume(alone bool) error {
 	if s.mayGiveUp() {
-		s.cfg.Logger.Warn("nothing is restored over this node's data: its cluster has served with that moment, or is newer. " +
-			"To restore, choose another moment")
+		s.cfg.Logger.Warn("nothing is restored over this node's data: the moment was restored before. To restore, choose another moment")
 	}
 	if err := s.given.reserveFounders(alone); err != nil {
 		return err

@@ -39,7 +39,7 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoratio
 		return nil
 	}
 	plan, err := lineage.Foresee(ctx, lineage.Config{Location: want.Archive, Encrypts: want.Encrypts, Identities: want.Identities,
-		Installation: want.Installation, RestoreTo: want.Moment})
+		Installation: want.Installation, RestoreTo: want.Moment, Over: want.Over})
 	moment := archive.FormatTime(want.Moment)
 	switch {
 	case err != nil:

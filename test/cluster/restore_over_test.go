@@ -102,7 +102,7 @@ func TestRestoreOverData(t *testing.T) {
 	}
 }
 
-// TestRestoreOverKeepsData tries moments that must not be restored.
+// TestRestoreOverKeepsData tries starts that must not restore, before and after one that must.
 func TestRestoreOverKeepsData(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
@@ -122,15 +122,23 @@ func TestRestoreOverKeepsData(t *testing.T) {
 	p.Kill()
 	p.Env = append(p.Env, "REDOUBT_RESTORE_OVER=false", "REDOUBT_RESTORE_TO="+moment)
 	p.Start()
-	setArchived(t, p, "spent")
-	relaunchOver(moment, p)
-	awaitKeyCount(t, p, 2, "late", "spent")
+	setArchived(t, p, "later")
+	awaitKeyCount(t, p, 0, "early")
+	relaunchOver(moment, p) // the second flag was forgotten at first
+	awaitKeyCount(t, p, 1, "early")
+
+	p.MustDo("SET", "new", "1")
+	cluster := p.RaftField("cluster")
+	p.Kill()
+	mustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", cluster) // only the archive knows the moment now
+	p.Launch()
+	awaitKeyCount(t, p, 1, "new")
 	p.Kill()
 	if err := os.RemoveAll(archive); err != nil {
 		t.Fatal(err)
 	}
 	p.Launch()
-	awaitKeyCount(t, p, 2, "late", "spent")
+	awaitKeyCount(t, p, 1, "new")
 }
 
 // TestRecoverBesideRunningNode loses a majority twice, and never stops the survivor.
@@ -141,7 +149,7 @@ func TestRecoverBesideRunningNode(t *testing.T) {
 	c.Start()
 	survivor := c.Nodes[2]
 	recoverSurvivor := func() (string, error) {
-		return run("recover", "--self-heal", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", survivor.RaftField("cluster_id"))
+		return run("recover", "--self-heal", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", survivor.RaftField("cluster"))
 	}
 	if out, err := recoverSurvivor(); err == nil || !strings.Contains(out, "the running node keeps") {
 		t.Fatalf("recover beside a leader: %v\n%s", err, out)

@@ -133,7 +133,8 @@ var rules = map[string]rule{
 	// Its functions of the calendar need package time.
 	"internal/search/aggregate": {inside: []string{"internal/datatype", "internal/detmath", "internal/geo", "internal/resp", "internal/search"}, denied: impure[1:]},
 
-	"internal/rollout": {inside: []string{"internal/credential", "fsm", "internal/await", "internal/nodeinfo", "internal/redisreply", "internal/shard", "internal/slots", "raftnode"}, outside: []string{"github.com/gomodule/redigo"}},
+	"internal/rollout": {inside: []string{"internal/archive", "internal/kube", "internal/node/lineage", "internal/objectstore",
+		"internal/credential", "fsm", "internal/await", "internal/nodeinfo", "internal/redisreply", "internal/shard", "internal/slots", "raftnode"}, outside: []string{"github.com/gomodule/redigo"}},
 
 	"internal/shard/admin": {inside: []string{"fsm", "internal/acl", "internal/await", "internal/command", "internal/resp", "internal/shard"}, outside: []string{"go.uber.org/zap"}},
 

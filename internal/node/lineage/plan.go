@@ -31,7 +31,7 @@ func Foresee(ctx context.Context, cfg Config) (Plan, error) {
 	for _, p := range parts {
 		all = append(all, p.lines...)
 	}
-	if hasSpent(all, cfg.RestoreTo) {
+	if cfg.hasSpent(all, cfg.RestoreTo) {
 		return Plan{Spent: true}, nil
 	}
 	plan := Plan{LastWrite: all.Newest()}

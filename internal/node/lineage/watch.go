@@ -215,13 +215,14 @@ func (w *Watch) isSpent(moment time.Time) bool {
 			}
 		}
 	}
-	return hasSpent(w.own.lines, moment)
+	return w.cfg.hasSpent(w.own.lines, moment)
 }
 
-// hasSpent reports whether the cluster of any line has served after restoring a moment, or with the moment in its settings.
-func hasSpent(lines archive.Outlines, moment time.Time) bool {
+// hasSpent reports whether the cluster of any line has served after restoring a moment, or with the moment in its settings. The
+// settings do not count against Over: a person who has forgotten that setting adds it, and keeps the moment.
+func (c Config) hasSpent(lines archive.Outlines, moment time.Time) bool {
 	return slices.ContainsFunc(lines, func(line archive.Outline) bool {
-		wasSet := !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment)
+		wasSet := !c.Over && !line.Roster.RestoreTo.IsZero() && line.Roster.RestoreTo.Equal(moment)
 		return (wasSet || records(line, moment)) && !line.NeverServed()
 	})
 }
