@@ -135,15 +135,12 @@ func (d *Dialer) candidates(addr string, named []string) []string {
 	return all
 }
 
-// prefer gives the first place to an endpoint that has accepted a connection.
+// prefer gives the first place to an endpoint that has accepted a connection, unless the endpoint has a place.
 func (d *Dialer) prefer(addr, endpoint string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r := d.routeTo(addr)
-	if !r.first.holds(endpoint) {
+	if r.place(endpoint) == 0 {
 		r.first = rank{endpoint, time.Now()}
-	}
-	if r.last.endpoint == endpoint {
-		r.last = rank{}
 	}
 }

@@ -1,6 +1,9 @@
 package transport
 
-import "errors"
+import (
+	"errors"
+	"net"
+)
 
 // A node advertises an address, and listens at an endpoint, which is an IP address with a port. A name server may give the former
 // endpoint of a node for a while, or none. So every stream also tries the endpoint from which the node has connected, and
@@ -59,7 +62,9 @@ func (p *peer) avoid(s *stream, err error) {
 		p.t.dialer.Reject(p.addr, s.endpoint())
 		return
 	}
-	p.t.dialer.Demote(p.addr, s.endpoint())
+	if !errors.Is(err, net.ErrClosed) { // otherwise this node has abandoned the attempt
+		p.t.dialer.Demote(p.addr, s.endpoint())
+	}
 }
 
 func (s *stream) endpoint() string { return s.socket.RemoteAddr().String() }

@@ -59,7 +59,7 @@ func (t *TCP) connectAsGuest(ctx context.Context, addr string) (*stream, error) 
 	p, first := &peer{t: t, addr: addr}, guestOpening(t.relays.self)
 	first.Hello.Listen = listensAt(t.ln.Addr())
 	s, theirs, err := p.connect(ctx, first)
-	if err != nil || theirs.Addr == "" || theirs.Addr == addr || s.endpoint() == addr {
+	if err != nil || theirs.Addr == "" || theirs.Addr == addr {
 		return s, err
 	}
 	t.dialer.Reject(addr, s.endpoint())
