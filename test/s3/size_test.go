@@ -77,6 +77,10 @@ func TestBaseAndPruneCommands(t *testing.T) {
 	if v := s.restored("k", location); v != "v" {
 		t.Errorf("the pruned archive restores %v", v)
 	}
+	mustWrite(nodes[0], "ACL", "SETUSER", "app", "on", ">secret", "+@all", "-@admin")
+	if out, _ := s.run("archive", "prune", "--addr", nodes[0].Addr, "--user", "app", "--password", "secret"); !strings.Contains(out, "NOPERM") {
+		t.Errorf("a user without @admin gets: %s", out)
+	}
 	for _, bad := range []string{"x", "BASE 1", "PRUNE 0", "PRUNE -1", "PRUNE 9223372036854775807", "PRUNE 1 2"} {
 		if _, err := nodes[0].Do(strings.Fields("RAFT ARCHIVE " + bad)...); err == nil {
 			t.Errorf("RAFT ARCHIVE %s is accepted", bad)
