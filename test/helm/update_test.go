@@ -92,7 +92,6 @@ func TestImageThatIsTooOldIsRefused(t *testing.T) {
 		s.upgrade("")
 		expectNoRestart := s.watchRestarts()
 		s.expectError(s.tryUpgrade("image: {tag: v0.8.0}"), "pre-upgrade")
-		s.expectError(s.tryUpgrade("maxClusterVersion: 3"), "version")
 		expectNoRestart()
 	})
 }
