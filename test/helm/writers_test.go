@@ -188,9 +188,21 @@ func (s *site) writeKeys() []string {
 
 func (s *site) expectKeys(keys []string) {
 	s.t.Helper()
-	for some := range slices.Chunk(keys, 1000) {
-		if s.call(pod0, append([]string{"MGET"}, some...)...) != fmt.Sprint(some) {
-			s.t.Fatal("acknowledged writes are lost")
+	s.eventually("all keys are read", func() bool {
+		conn, err := s.access.dial(s.Pod(pod0).Addr)
+		if err != nil {
+			return false
 		}
-	}
+		defer conn.Close()
+		for ; len(keys) > 0; keys = keys[1:] { // shards refuse an MGET of several slots
+			value, err := conn.Do("GET", keys[0])
+			if err != nil {
+				return false
+			}
+			if fmt.Sprint(value) != keys[0] {
+				s.t.Fatal("acknowledged writes are lost")
+			}
+		}
+		return true
+	})
 }

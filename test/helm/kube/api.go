@@ -68,6 +68,11 @@ func (c *Cluster) serveStatefulSet(w http.ResponseWriter, r *http.Request, accou
 		refuse(w, http.StatusNotFound)
 		return
 	case r.Method != http.MethodDelete:
+		for _, p := range c.pods {
+			if p.owner != nil && p.owner.Name == set.Name && p.ready() {
+				set.Status.ReadyReplicas++
+			}
+		}
 	case *options.PropagationPolicy == meta.DeletePropagationForeground:
 		set.DeletionTimestamp = new(meta.Now())
 		c.objects[keyOf(set)] = set
