@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/alecthomas/kong"
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt/internal/credential"
@@ -48,10 +49,17 @@ func (c loginFlags) password() (string, error) {
 // dialer opens the connections of all commands.
 var dialer dial.Dialer
 
-// AfterApply is called by kong.
-func (a *nodeAddr) AfterApply(flags *nodeFlags) error {
-	if a.Addr == "" {
-		a.Addr = flags.findOwnNode()
+func (a *nodeAddr) addrFlag() *string { return &a.Addr }
+
+// AfterApply is called by kong, and gives --addr its default. A hook on nodeAddr would conflict with the hooks of other
+// embedded flags, and kong would call neither.
+func (c *cli) AfterApply(parsed *kong.Context) error {
+	if parsed.Selected() == nil {
+		return nil
+	}
+	command, connects := parsed.Selected().Target.Addr().Interface().(interface{ addrFlag() *string })
+	if connects && *command.addrFlag() == "" {
+		*command.addrFlag() = c.Node.findOwnNode()
 	}
 	return nil
 }

@@ -33,13 +33,7 @@ type statusCmd struct {
 	loginFlags `embed:""`
 }
 
-// AfterApply is called by kong.
-func (s *statusCmd) AfterApply(flags *nodeFlags) error {
-	if s.Addr == "" {
-		s.Addr = flags.findOwnNode()
-	}
-	return nil
-}
+func (s *statusCmd) addrFlag() *string { return &s.Addr }
 
 // clusterStatus is what status --json prints.
 type clusterStatus struct {
