@@ -177,7 +177,8 @@ var symptoms = map[string]func(t *testing.T) string{
 		})
 		return text
 	},
-	"NOAUTH": func(t *testing.T) string { return refusal(startedNode(t, "--requirepass", "secret"), "GET", "k") },
+	"NOAUTH":    func(t *testing.T) string { return refusal(startedNode(t, "--requirepass", "secret"), "GET", "k") },
+	"WRONGPASS": func(t *testing.T) string { return refusal(startedNode(t, "--requirepass", "secret"), "AUTH", "other") },
 	"OOM": func(t *testing.T) string {
 		p := startedNode(t, "--maxmemory", "1kb")
 		nodetest.Eventually(t, "the memory is full", func() bool { return refusal(p, "APPEND", "k", strings.Repeat("v", 500)) != "" })

@@ -1,0 +1,97 @@
+package cluster_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"redoubt/internal/credential"
+	"redoubt/test/certs"
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
+)
+
+func mustFailWith(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if out, err := run(args...); err == nil || !strings.Contains(out, want) {
+		t.Errorf("%q: %v, and %q is wanted in %s", args, err, want, out)
+	}
+}
+
+func TestPasswordIsResetBySecret(t *testing.T) {
+	t.Parallel()
+	secret := "--cluster-secret-file=" + secretFile(t, clusterSecret)
+	p := startedNode(t, secret, "--requirepass", "lost", "--max-cluster-version", "3")
+	addr := "--addr=" + p.Addr
+	mustRun(t, "call", addr, secret, "--password=stale", "ACL", "SETUSER", "default", "off", "-@admin", "-set")
+	mustRun(t, "status", addr, secret)
+	mustFailWith(t, "--reset-password", "reset-password", addr, "--requirepass=new", "--cluster-secret-file", secretFile(t, nextSecret))
+	mustFailWith(t, "WRONGPASS", "call", addr, secret, "--user=nobody", "--password=x", "PING")
+	mustFailWith(t, "REDOUBT_REQUIREPASS", "reset-password", addr, secret)
+
+	conn := p.dialRedigo(t)
+	if err := credential.Prove(conn, parseSecret(t, nextSecret)); err == nil {
+		t.Error("another secret is accepted")
+	}
+	wantRefusal(t, "NOAUTH")(conn.Do("PING"))
+	if err := credential.Prove(conn, parseSecret(t, clusterSecret)); err != nil {
+		t.Fatal(err)
+	}
+	ensure := func(password string, want bool) {
+		t.Helper()
+		if changed, err := credential.EnsurePassword(conn, password); err != nil || changed != want {
+			t.Fatalf("%s: changed %v, %v", password, changed, err)
+		}
+	}
+	ensure("new", false) // the user is off
+	mustRun(t, "reset-password", addr, secret, "--requirepass=new")
+	p.awaitLogin(t, "default", "new")
+	wantRefusal(t, "WRONGPASS")(p.Do("AUTH", "lost"))
+	ensure("new", false)
+	ensure("newer", true)
+
+	_ = conn.Send("MULTI")
+	_ = conn.Send("SET", "k", "v")
+	if replies, err := conn.Do("EXEC"); err != nil || replies.([]any)[0] != "OK" {
+		t.Errorf("the transaction of an administrator: %v, %v", replies, err)
+	}
+	if _, err := conn.Do("AUTH", "newer"); err != nil {
+		t.Fatal(err)
+	}
+	wantRefusal(t, "NOPERM")(conn.Do("SET", "k", "v"))
+}
+
+func TestPasswordIsResetAtTheStart(t *testing.T) {
+	t.Parallel()
+	p := startedNode(t)
+	p.MustDo("ACL", "SETUSER", "default", "off", ">lost")
+	mustFailWith(t, "needs the new password", "check-config", "--reset-password")
+	p.restartAdding("--reset-password", "--requirepass", "new")
+	p.awaitOutput("was reset")
+	p.awaitLogin(t, "default", "new")
+	wantRefusal(t, "WRONGPASS")(p.Do("AUTH", "lost"))
+}
+
+func TestCommandsFindTheirNode(t *testing.T) {
+	t.Parallel()
+	ca := certs.NewCA(t, "clients")
+	pair := ca.Issue("server", time.Now().Add(time.Hour))
+	settings := []string{"--requirepass=pw", "--tls-listen", ports.Cluster.Free(t), "--tls-cert-file", pair.Cert, "--tls-key-file", pair.Key,
+		"--tls-auth-clients=no"}
+	p := startedNode(t, settings...)
+	for _, listen := range []string{p.Addr, ""} {
+		with := func(args ...string) []string { return slices.Concat(settings, []string{"--listen=" + listen}, args) }
+		nodetest.Eventually(t, "status finds the node", func() bool {
+			_, err := run(with("status")...)
+			return err == nil
+		})
+		mustRun(t, with("call", "RPUSH", "list"+listen, "a,b", "--help")...)
+		if out := mustRun(t, with("call", "LRANGE", "list"+listen, "0", "-1")...); out != "a,b\n--help\n" {
+			t.Errorf("LRANGE prints %q", out)
+		}
+		mustFailWith(t, "WRONGTYPE", with("call", "GET", "list"+listen)...)
+		mustFailWith(t, "NOAUTH", with("call", "--addr", p.Addr, "PING")...)
+		mustRun(t, with("backup", "--out", t.TempDir()+"/backup")...)
+	}
+}
