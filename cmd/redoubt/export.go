@@ -25,6 +25,7 @@ type exportCmd struct {
 	Out      string      `help:"File to write, - for standard output." default:"-"`
 	DB       int         `name:"db" help:"Only this database. Default: all." default:"-1"`
 	Match    *string     `placeholder:"PATTERN" help:"Only the keys that match this pattern, as for SCAN. Loading the output replaces these keys and changes nothing else."`
+	Indexes  bool        `help:"Write the search indexes in spite of --match or --db."`
 	MoveDB   map[int]int `placeholder:"FROM=TO" help:"Write database FROM as database TO, which must have no keys of its own. May be repeated."`
 	Users    string      `placeholder:"FILE" help:"Also write the users, with the hashes of their passwords, to this file for --aclfile of the target."`
 	Dump     bool        `help:"Write values as DUMP returns them, for RESTORE: exact, but only for Redis 7.2 and later."`
@@ -39,6 +40,8 @@ func (e *exportCmd) Validate() error {
 	switch {
 	case e.RDB != "" && (e.Out != "-" || e.DB >= 0 || e.Dump || len(e.MoveDB) > 0):
 		return errors.New("--rdb writes all databases to the file that it names: it cannot be combined with --out, --db, --move-db or --dump")
+	case e.Indexes && (e.RDB != "" || !e.hasIndexes()):
+		return errors.New("--indexes cannot be combined with --rdb or a --move-db of database 0")
 	case e.Match != nil && *e.Match == "": // such as an unset variable of a script, which must not select all keys
 		return errors.New("--match needs a pattern")
 	case e.Users != "" && (e.Users == e.Out || e.Users == e.RDB):
@@ -81,7 +84,7 @@ func (e *exportCmd) Run(flags *nodeFlags) error {
 func (e *exportCmd) isWhole() bool { return e.DB < 0 && e.Match == nil }
 
 // hasIndexes reports whether the commands create the search indexes, which cover the keys of database 0.
-func (e *exportCmd) hasIndexes() bool { return e.isWhole() && target(e.MoveDB, 0) == 0 }
+func (e *exportCmd) hasIndexes() bool { return (e.Indexes || e.isWhole()) && target(e.MoveDB, 0) == 0 }
 
 // users writes the file of --users, and returns what the summary has to say about the users.
 func (e *exportCmd) users(ctx context.Context, flags *nodeFlags) (summary string, err error) {
@@ -151,7 +154,7 @@ func (e *exportCmd) summariseIndexes(r export.Result) error {
 	case len(r.Indexes) == 0:
 		return nil
 	case !e.hasIndexes():
-		say("%d search indexes were left out: they are not written with --db, --match or a --move-db of database 0", len(r.Indexes))
+		say("%d search indexes were left out: they need --indexes beside --db or --match, and no --move-db of database 0", len(r.Indexes))
 		return nil
 	}
 	lost := 0
