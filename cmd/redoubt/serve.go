@@ -346,6 +346,9 @@ func (s *nodeFlags) config() (redoubt.Config, error) {
 		return redoubt.Config{}, errors.New("--reset-password needs the new password in --requirepass")
 	}
 	s.resolveStars()
+	if s.Listen == "" {
+		s.TLSAdvertise = cmp.Or(s.TLSAdvertise, s.Advertise)
+	}
 	cfg := redoubt.Config{
 		ID: s.ID, DataDir: s.DataDir, RaftListen: s.RaftListen, RaftAdvertise: s.RaftAdvertise,
 		ClientAdvertise: s.Advertise, ClientTLSAdvertise: cmp.Or(s.TLSAdvertise, s.TLSListen),

@@ -24,7 +24,7 @@ type tlsFlags struct {
 	onlyIPv4 bool // see resolveStars
 
 	TLSListen      string `name:"tls-listen" help:"Address for clients that use TLS. With an empty --listen, this is the only client address."`
-	TLSAdvertise   string `name:"tls-advertise" help:"Address advertised to clients that use TLS. Default: --tls-listen."`
+	TLSAdvertise   string `name:"tls-advertise" help:"Address advertised to clients that use TLS. Default: --advertise if --listen is empty, or else --tls-listen."`
 	TLSCertFile    string `name:"tls-cert-file" help:"Certificate for clients, PEM."`
 	TLSKeyFile     string `name:"tls-key-file" help:"Private key of --tls-cert-file, PEM."`
 	TLSCACertFile  string `name:"tls-ca-cert-file" help:"CA certificates that sign the certificates of clients, PEM."`
