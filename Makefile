@@ -175,7 +175,7 @@ damage: ## Damage the files of stopped nodes at many more places than go test do
 	go test -count=1 -timeout 2h ./test/damage -damage.count $(or $(DAMAGE),50)
 	go test -count=1 -timeout 2h ./raftnode/raftlog -run TestLogDamage -log.damage $(or $(DAMAGE),50)
 
-container: ## Build the image, run the compose cluster, stop its leader; needs Docker.
+container: ## Build the image, and run the faults, stories and tasks of the compose cluster; needs Docker.
 	test/container/run
 
 unattended: ## Kill, wipe, damage and move containers for 20 minutes, and time their return; UNATTENDED='-duration 5m -seed 1'; needs Docker.

@@ -62,7 +62,7 @@ var linkVariable = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT(_|$)`)
 
 // strayVariables finds environment variables that look like settings but match none.
 func strayVariables(app *kong.Application, environ []string) (notes []string) {
-	known := []string{secretVariable, "REDOUBT_FAILPOINTS", "REDOUBT_HOST"} // the last one is for docker-compose.yml
+	known := []string{secretVariable, "REDOUBT_FAILPOINTS", "REDOUBT_HOST", "REDOUBT_IMAGE", "REDOUBT_FILES"} // the last three are for docker-compose.yml
 	for _, flag := range flagsOf(app) {
 		known = append(known, flag.Envs...)
 	}

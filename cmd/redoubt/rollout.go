@@ -27,8 +27,9 @@ type rolloutCmd struct {
 // rolloutFlags describe the pods that a cluster should have.
 type rolloutFlags struct {
 	Name       string        `env:"-" help:"Name of the StatefulSet of the first shard." default:"redoubt"`
-	Replicas   int           `env:"-" help:"Number of pods of each shard." required:""`
-	Shards     int           `env:"-" help:"Number of shards." required:""`
+	Replicas   int           `env:"-" help:"Number of pods of each shard." required:"" xor:"replicas"`
+	Shards     int           `env:"-" help:"Number of shards." required:"" xor:"shards"`
+	Profiles   *string       `env:"-" help:"Profiles of Compose, one of which is SHARDSxREPLICAS, such as 1x5." required:"" xor:"replicas,shards"`
 	Port       int           `env:"-" help:"Client port of the pods." default:"6379"`
 	Compose    bool          `env:"-" help:"The nodes are named as in docker-compose.yml: node1, shard2-node1."`
 	Patience   time.Duration `help:"How long to wait for pods, or for the next move of slots." default:"2m"`
@@ -42,7 +43,13 @@ type rolloutFlags struct {
 const replicasMax = 99
 
 // Validate is called by kong.
-func (f *rolloutFlags) Validate() error {
+func (f *rolloutFlags) Validate() (err error) {
+	if f.Profiles != nil {
+		f.Shards, f.Replicas, err = rollout.SizeOf(*f.Profiles)
+		if err != nil {
+			return err
+		}
+	}
 	switch {
 	case f.Replicas < 0 || f.Replicas > replicasMax:
 		return fmt.Errorf("--replicas must be from 0 to %d", replicasMax)
@@ -53,7 +60,7 @@ func (f *rolloutFlags) Validate() error {
 	case f.Timeout <= 0:
 		return errors.New("--timeout must be positive")
 	}
-	_, err := f.password()
+	_, err = f.password()
 	return err
 }
 

@@ -94,3 +94,13 @@ remove_base_image() {
 		fi
 	done
 }
+
+# image_from_program PROGRAM NAME builds the last stage of the Dockerfile around a program that is compiled already.
+image_from_program() {
+	local dir
+	dir=$(mktemp -d "$work/image.XXXXXX") && mkdir -p "$dir"/{out/data,out/tmp,etc/ssl/certs} &&
+		cp "$1" "$dir/out/redoubt" && cp -L /etc/ssl/certs/ca-certificates.crt "$dir/etc/ssl/certs/" &&
+		cp "$root"/{LICENSE,NOTICE,THIRD-PARTY.txt} "$dir" &&
+		sed -n 's/--from=build //; /^FROM scratch/,$p' "$root/Dockerfile" >"$dir/Dockerfile" &&
+		docker build --quiet --force-rm --tag "$2" "$dir"
+}
