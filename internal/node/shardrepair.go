@@ -25,6 +25,13 @@ func (r repairNode) RestoredTo() int64 {
 	return r.n.id.Parent.RestoredTo
 }
 
+func (r repairNode) Peers() (addrs []string) {
+	for _, m := range r.n.Members() {
+		addrs = append(addrs, m.RaftAddr)
+	}
+	return addrs
+}
+
 func (r repairNode) Measure(set slots.Set) (fsm.Size, error) {
 	snapshot, err := r.n.state.SnapshotSlots()
 	if err != nil {

@@ -69,7 +69,12 @@ func (r *Rollout) follow(ctx context.Context, shard int, plan func(*group) *step
 	}
 	defer c.conn.Close()
 	g := c.group
+	taken := map[string]bool{}
 	for s := plan(g); s != nil; s = plan(g) {
+		if taken[s.purpose] {
+			return nil, fmt.Errorf("the attempt to %s shows no effect yet", s.purpose)
+		}
+		taken[s.purpose] = true
 		if _, err := c.conn.Do(s.command, s.args...); err != nil {
 			return nil, fmt.Errorf("cannot %s: %w", s.purpose, err)
 		}

@@ -46,6 +46,8 @@ type Node interface {
 	Hidden() fsm.Size
 	Measure(slots.Set) (fsm.Size, error)
 	Rand() uint64
+	// Peers returns the addresses at which the members listen for nodes. The view lacks them if the shard was removed.
+	Peers() []string
 	// RestoredTo returns the value of Standing.RestoredTo.
 	RestoredTo() int64
 	// Leads reports whether the node is the leader of its shard.

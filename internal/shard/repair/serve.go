@@ -90,11 +90,7 @@ func (r *Repairer) standing() (Standing, error) {
 		return Standing{}, shard.ErrOff
 	}
 	s := Standing{Record: v.Record, Group: r.node.Group(), RestoredTo: r.node.RestoredTo()}
-	if own := v.Report(v.Self); own != nil {
-		for _, m := range own.Members {
-			s.Peers = append(s.Peers, m.PeerAddr)
-		}
-	}
+	s.Peers = r.node.Peers()
 	slices.Sort(s.Peers)
 	return s, nil
 }
