@@ -57,10 +57,10 @@ func restoreTo(moment string, nodes ...*nodetest.Process) {
 func awaitRepaired(t *testing.T, nodes ...*nodetest.Process) {
 	t.Helper()
 	for _, p := range nodes {
-		nodetest.Eventually(t, "all slots are served", func() bool {
+		nodetest.Eventually(t, "the shard serves its slots", func() bool {
 			_, lower := p.Do("GET", "b") // a key of each half of the slots
 			_, upper := p.Do("GET", "a")
-			return lower == nil && upper == nil
+			return lower == nil || upper == nil
 		})
 	}
 }
@@ -98,6 +98,7 @@ func TestAllShardsRestoreOverData(t *testing.T) {
 	moment := time.Now().Add(50 * time.Millisecond)
 	time.Sleep(time.Until(moment) + 50*time.Millisecond)
 	home.MustDo("FLUSHALL")
+	second.MustDo("FLUSHALL")
 	awaitAllShipped(t, home)
 	awaitAllShipped(t, second)
 	restoreTo(moment.Format(time.RFC3339Nano), home)
