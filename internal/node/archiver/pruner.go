@@ -196,7 +196,7 @@ func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 // skipGivenUp spares the shipper the entries before the oldest base, which a full archive has made ahead of its log.
 func (p *pruner) skipGivenUp() {
 	bases, own := p.inventory.Bases(), p.board.report()
-	if len(bases) > 0 && own.Index != 0 && bases[0].Index <= own.Base.Index {
+	if len(bases) > 0 && own.Index != 0 && bases[0].Index <= own.Base.Index && p.board.isFull(p.cfg.Group.Status()) {
 		p.board.advance(progress{Index: bases[0].Index - 1})
 	}
 }
