@@ -172,7 +172,7 @@ func (a *simArchive) check() {
 		}
 	}
 	for _, missing := range holes(segments, 0) {
-		if a.logs.FilterMessageSnippet("has a gap").FilterField(zap.Uint64("last", missing)).Len() == 0 {
+		if !a.reportedGap(missing) {
 			w.fail("the archive lacks entry %d, and nobody has reported that", missing)
 		}
 		if a.logBytes > 1<<20 && w.changes == 0 && !w.late {
@@ -182,6 +182,15 @@ func (a *simArchive) check() {
 	}
 	w.seen.segments, w.seen.bases = len(segments), len(bases)
 	w.seen.prunes = a.logs.FilterMessage("archive pruned").Len()
+}
+
+// reportedGap reports whether a node has logged a gap that includes an entry. An audit may later ship the end of a gap.
+func (a *simArchive) reportedGap(index uint64) bool {
+	return slices.ContainsFunc(a.logs.FilterMessageSnippet("has a gap").All(), func(e observer.LoggedEntry) bool {
+		first, _ := e.ContextMap()["first"].(uint64)
+		last, _ := e.ContextMap()["last"].(uint64)
+		return first <= index && index <= last
+	})
 }
 
 // complete reports whether the newest state can be restored, and all nodes know that.
