@@ -12,7 +12,7 @@ func BenchmarkMAC(b *testing.B) {
 	for _, size := range []int{64, 1 << 10, 64 << 10, 1 << 20} {
 		body := make([]byte, size)
 		b.Run(fmt.Sprintf("gmac/%d", size), func(b *testing.B) {
-			m := derive([]byte("secret"), nil).MAC(Opener)
+			m := derive("secret", nil).MAC(Opener)
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
 			for b.Loop() {
