@@ -60,9 +60,19 @@ func (p Protection) CheckSecret(conn redis.Conn) error {
 	return nil
 }
 
+// UsesTLS reports whether a node is known to use TLS with its peers.
+func UsesTLS(conn redis.Conn) bool {
+	mode, _ := peerTLS(conn)
+	return mode != "" && mode != "off"
+}
+
 // RelaxTLS makes a node admit peers without TLS until it restarts.
 func RelaxTLS(conn redis.Conn) error {
-	if mode, _ := peerTLS(conn); mode == "" || mode == "off" {
+	mode, answered := peerTLS(conn)
+	if !answered {
+		return errors.New("the node does not answer, and may still require TLS of its peers")
+	}
+	if mode == "" || mode == "off" {
 		return nil
 	}
 	_, err := conn.Do("CONFIG", "SET", "peer-tls", "allow")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
@@ -49,12 +50,35 @@ func (r *Rollout) checkProtection(ctx context.Context) error {
 	})
 }
 
-// relaxTLS makes the running pods admit new ones without TLS, if those have none.
-func (r *Rollout) relaxTLS() error {
+// relaxTLS makes the running pods admit new ones without TLS, if those have none. If any pod uses TLS, a silent pod counts as
+// down only after a wait, because it may be slow or have a stale name.
+func (r *Rollout) relaxTLS(ctx context.Context) error {
 	if r.Protection.Certs != nil {
 		return nil
 	}
-	return r.eachPod(func(shard, ordinal int) error { return r.withPod(shard, ordinal, credential.RelaxTLS) })
+	var inUse atomic.Bool
+	relax := func(shard, ordinal int) error {
+		return r.withPod(shard, ordinal, func(conn redis.Conn) error {
+			if credential.UsesTLS(conn) {
+				inUse.Store(true)
+			}
+			return credential.RelaxTLS(conn)
+		})
+	}
+	err := r.eachPod(relax)
+	if err == nil || !inUse.Load() {
+		return nil
+	}
+	err = r.until(ctx, r.Patience/2, func() error { return r.eachPod(relax) })
+	if err == nil {
+		return nil
+	}
+	return r.eachPod(func(shard, ordinal int) error {
+		if r.probe(ctx, shard, ordinal) == 0 {
+			return nil
+		}
+		return relax(shard, ordinal)
+	})
 }
 
 // adoptCredentials gives the default user the password, and waits until the running pods have the cluster secret.

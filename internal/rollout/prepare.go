@@ -40,7 +40,7 @@ func (r *Rollout) Prepare(ctx context.Context) error {
 		})
 	})
 	if err == nil {
-		err = r.relaxTLS()
+		err = r.relaxTLS(ctx)
 	}
 	if err == nil {
 		r.say("the pods may change")
