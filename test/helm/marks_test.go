@@ -35,7 +35,7 @@ func compareWithReleased(t *testing.T, scenario func(s *site, upgrade func(value
 func TestMarkRollingUpdates(t *testing.T) {
 	compareWithReleased(t, func(s *site, _ func(string) error) {
 		clients := s.startWriters()
-		for i := range 16 {
+		for i := range *updates {
 			s.restart()
 			s.Logf("after %d updates: %v", i+1, clients.soFar())
 		}

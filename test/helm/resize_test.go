@@ -27,7 +27,6 @@ func TestMoreAndFewerReplicas(t *testing.T) {
 	})
 }
 
-// The only pod restarts, so the clients must notice.
 func TestFewerReplicasThanFounders(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade("")
@@ -36,7 +35,7 @@ func TestFewerReplicasThanFounders(t *testing.T) {
 		s.awaitVoters(1)
 		s.upgrade("replicas: 3")
 		s.awaitVoters(3)
-		clients.stop()
+		clients.expectUndisturbed()
 	})
 }
 

@@ -107,7 +107,7 @@ func TestRestoreBackupInWaitingPod(t *testing.T) {
 		s.LoseVolumes("data", pod0, pod1, pod2)
 		s.must(s.helm.Uninstall())
 		s.eventually("the pods are gone", func() bool { return !s.Pod(pod0).Exists && !s.Pod(pod1).Exists && !s.Pod(pod2).Exists })
-		s.must(s.tryUpgrade("founders: 0"))
+		s.must(s.tryUpgrade(impatient + "founders: 0"))
 		s.eventually("the empty pod is alive", func() bool { return s.Live(pod0) })
 		if out, err := s.Exec(pod0, strings.NewReader(backup), "redoubt", "restore", "--from", "-"); err != nil {
 			t.Fatalf("%v: %s", err, out)

@@ -78,7 +78,7 @@ func TestPeerTLSOnAndOff(t *testing.T) {
 		clients := s.startWriters()
 		s.upgrade("tls: {peers: {existingSecret: tls}}")
 		s.issue("foreign", certs.NewCA(t, "foreign"), "node")
-		s.expectError(s.tryUpgrade("tls: {peers: {existingSecret: foreign}}"), "certificate")
+		s.expectError(s.tryUpgrade(impatient+"tls: {peers: {existingSecret: foreign}}"), "certificate")
 		s.complete(s.helm.Rollback(1))
 		clients.expectUndisturbed()
 	})

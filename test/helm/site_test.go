@@ -51,7 +51,10 @@ type setup struct {
 func onKubernetes(t *testing.T, with setup, test func(*site)) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
-	args := []string{"-program=" + buildProgram(), "-logs=" + *logs, fmt.Sprint("-speed=", *speed), fmt.Sprint("-marks=", *marks)}
+	args := []string{
+		"-program=" + buildProgram(), "-logs=" + *logs,
+		fmt.Sprint("-speed=", *speed), fmt.Sprint("-marks=", *marks), fmt.Sprint("-updates=", *updates),
+	}
 	current := imageOf(t, "../..", buildProgram())
 	var former kube.Image
 	if with.released {

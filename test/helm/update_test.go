@@ -9,6 +9,9 @@ import (
 // changed is a value that replaces all pods, and has no other effect.
 const changed = "podAnnotations: {changed: 'yes'}\n"
 
+// impatient is a value that shortens the wait of hooks for something that will not happen.
+const impatient = "extraEnv: [{name: REDOUBT_PATIENCE, value: 10s}]\n"
+
 // Without minReadySeconds and with names that stay stale, only the nodes themselves can keep the majority.
 func TestUpdateWithStaleNames(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {

@@ -53,13 +53,26 @@ func (a access) dial(host netip.Addr) (*nodetest.Conn, error) {
 	return nil, err
 }
 
-func (a access) do(host netip.Addr, args ...string) (any, error) {
+// begin connects, and sends a first command. A login counts only once the log has confirmed it, so that command gets NOAUTH if
+// the password has been replaced in between.
+func (a access) begin(host netip.Addr, args ...string) (*nodetest.Conn, any, error) {
 	conn, err := a.dial(host)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	defer conn.Close()
-	return conn.Do(args...)
+	reply, err := conn.Do(args...)
+	if len(a.passwords) > 1 && errors.Is(err, nodetest.ReplyError("NOAUTH Authentication required.")) {
+		conn.Close()
+		a.passwords = a.passwords[1:]
+		return a.begin(host, args...)
+	}
+	return conn, reply, err
+}
+
+func (a access) do(host netip.Addr, args ...string) (any, error) {
+	conn, reply, err := a.begin(host, args...)
+	conn.Close()
+	return reply, err
 }
 
 // writers are four clients of the Service that write new keys. One of them connects anew for each write, and so meets every
@@ -113,9 +126,8 @@ func (w *writers) write(ctx context.Context, reconnects bool) {
 		key, start := rand.Text(), time.Now()
 		var err error
 		if conn == nil {
-			conn, err = w.access.dial(service)
-		}
-		if err == nil {
+			conn, _, err = w.access.begin(service, "SET", key, key)
+		} else {
 			_, err = conn.Do("SET", key, key)
 		}
 		w.record(key, time.Since(start), err)

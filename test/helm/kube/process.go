@@ -50,7 +50,8 @@ func (p *pod) command(env environment, words []string) *exec.Cmd {
 	cmd := exec.CommandContext(p.cluster.t.Context(), file, words[1:]...)
 	cmd.Dir = "/"
 	cmd.Env = slices.Concat(p.image().Env, env.list())
-	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: p.path("/"), Credential: user}
+	// Linux can share the processors by session, which then stands in for the control group of a container.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: p.path("/"), Credential: user, Setsid: true}
 	return cmd
 }
 
