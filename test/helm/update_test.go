@@ -109,3 +109,25 @@ func TestRollbackRepairsStalledUpdate(t *testing.T) {
 		clients.expectUndisturbed()
 	})
 }
+
+func TestClusterVersionRisesWithoutLimit(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		s.upgrade("maxClusterVersion: 3")
+		isHeld := func() bool { return s.info(pod0, "raft_version") == "3" }
+		s.eventually("the version is held", isHeld)
+		clients := s.startWriters()
+		s.upgrade("")
+		s.eventually("the version rises", func() bool { return !isHeld() })
+		clients.expectUndisturbed()
+	})
+}
+
+func TestHelmTestNoticesUnwritableArchive(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		s.CreateSharedClaim("roots", 0o755)
+		s.upgrade("")
+		s.helm.Wait = true
+		s.must(s.tryUpgrade(impatient + "archive: {existingClaim: roots}"))
+		s.expectError(s.helm.Test(), "archive")
+	})
+}
