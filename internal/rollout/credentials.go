@@ -74,7 +74,7 @@ func (r *Rollout) relaxTLS(ctx context.Context) error {
 		return nil
 	}
 	return r.eachPod(func(shard, ordinal int) error {
-		if r.probe(ctx, shard, ordinal) == 0 {
+		if r.probe(ctx, shard, ordinal) == absent {
 			return nil
 		}
 		return relax(shard, ordinal)

@@ -12,12 +12,22 @@ import (
 // electionWait is how long a shard must have been without a leader before it counts as out of service.
 const electionWait = 3 * time.Second
 
+// pendingRollback precedes a refusal. Helm does not record that a hook of a rollback has failed.
+const pendingRollback = `if this is a rollback, Helm now refuses upgrades until you roll back to the revision that "helm history" shows as deployed`
+
 // Prepare makes it safe to change the pods to the layout, or returns why it is not. A cluster that is out of service is no
 // obstacle, because the change may be its installation or its repair.
 func (r *Rollout) Prepare(ctx context.Context) error {
+	err := r.prepare(ctx)
+	if err != nil && !r.Compose {
+		r.say(pendingRollback)
+	}
+	return err
+}
+
+func (r *Rollout) prepare(ctx context.Context) error {
 	if r.Replicas == 0 {
-		r.say("all pods stop, and remain members")
-		return nil
+		return r.until(ctx, r.Patience/2, func() error { return r.checkStop(ctx) }) // outlasts the stale names of a removed shard
 	}
 	seen, err := r.awaitSafety(ctx)
 	if err == nil {
@@ -46,6 +56,15 @@ func (r *Rollout) Prepare(ctx context.Context) error {
 		r.say("the pods may change")
 	}
 	return err
+}
+
+// checkStop returns an error if a stop of all pods would also drop a shard, whose slots would be missing at the next start.
+func (r *Rollout) checkStop(ctx context.Context) error {
+	if surplus := r.surplusSets(ctx); len(surplus) > 0 {
+		return fmt.Errorf("%s would leave with its slots. Make two upgrades: one that lowers shards, and one that stops the pods", surplus[0])
+	}
+	r.say("all pods stop, and remain members")
+	return nil
 }
 
 // awaitSafety waits until no shard objects to the change, and returns the shards that take commands.

@@ -79,3 +79,11 @@ func (r *Rollout) guess(ctx context.Context, shard int) *group {
 	}
 	return g
 }
+
+// surplusSets returns the StatefulSets beyond the layout whose pods may be serving.
+func (r *Rollout) surplusSets(ctx context.Context) (sets []string) {
+	for shard := r.Shards + 1; len(r.guess(ctx, shard).members) > 0; shard++ {
+		sets = append(sets, r.Set(shard))
+	}
+	return sets
+}

@@ -48,9 +48,17 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoratio
 		r.say("nothing is restored: the cluster has already served with the moment %s. To restore, choose another one", moment)
 		return nil
 	case want.Refuse:
+		r.say(pendingRollback)
 		return fmt.Errorf("nothing was changed: this revision would restore %s, and give up later writes. Only helm upgrade restores", moment)
 	case plan.Shards < len(sets):
 		return fmt.Errorf("nothing was changed: the cluster had fewer shards at %s, so also set shards=%d", moment, plan.Shards)
+	}
+	if want.Over { // Prepare could not drain a surplus shard once the home has stopped
+		surplus := r.surplusSets(ctx)
+		if len(surplus) > 0 && plan.Shards > r.Shards {
+			return fmt.Errorf("nothing was changed: %s may have had keys at %s, so lower shards in a separate upgrade", surplus[0], moment)
+		}
+		sets = append(surplus, sets...) // the home stays if the role does not name the surplus
 	}
 	r.say("the archive has %s, and was last written at %s", moment, archive.FormatTime(plan.LastWrite))
 	if err := r.deleteSets(ctx, api, sets); err != nil {

@@ -27,6 +27,20 @@ func TestMoreAndFewerReplicas(t *testing.T) {
 	})
 }
 
+// The first attempt lacks podsPerMachine, and leaves two pods Pending.
+func TestFiveReplicasOnThreeMachines(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		s.upgrade("")
+		clients := s.startWriters()
+		s.must(s.tryUpgrade("replicas: 5\nextraEnv: [{name: REDOUBT_PATIENCE, value: 20s}]"))
+		s.upgrade("replicas: 5\npodsPerMachine: 2")
+		s.awaitVoters(5)
+		s.upgrade("replicas: 3\npodsPerMachine: 1")
+		s.awaitVoters(3)
+		clients.expectUndisturbed()
+	})
+}
+
 func TestFewerReplicasThanFounders(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade("")

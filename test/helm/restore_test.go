@@ -98,6 +98,28 @@ func TestRestoreShardsOverData(t *testing.T) {
 	})
 }
 
+func TestRestoreToFewerShards(t *testing.T) {
+	onKubernetes(t, setup{}, func(s *site) {
+		const over = archived + "  restoreOver: true\n"
+		s.helm.Wait = true
+		s.upgrade(archived)
+		keys := s.writeKeys()
+		moment := restoreToNow()
+		s.upgrade("shards: 2\n" + archived)
+		s.writeKeys()
+		s.awaitArchived(pod0)
+		s.awaitArchived("redoubt-shard2-0")
+
+		expectNoRestart := s.watchRestarts()
+		s.expectError(s.tryUpgrade("shards: 2\n"+over+moment), "set shards=1")
+		s.expectError(s.tryUpgrade(over+restoreToNow()), "separate upgrade")
+		expectNoRestart()
+
+		s.upgrade(over + moment)
+		s.awaitHealed(keys)
+	})
+}
+
 func TestRestoreBackupInWaitingPod(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade(archived)

@@ -53,6 +53,8 @@ func TestShardReturnsOnKeptVolumes(t *testing.T) {
 		r.upgrade(2, 2)
 		awaitHalf()
 		r.comesToFail("two upgrades", "prepare", 2, 1, "--password=other")
+		r.comesToFail("would leave with its slots", "prepare", 0, 1)
+		r.succeeds("prepare", 0, 2)
 		r.upgrade(2, 1)
 		r.start(2, 2)
 		r.comesToFail("redoubt-shard2 is not a shard", "check", 2, 2)

@@ -6,6 +6,12 @@ deletes the StatefulSets, and the upgrade creates them again. The right to do so
 {{- $account := .Values.serviceAccountName | default $name }} {{- /* the account of the nodes may have the role for the bucket */}}
 {{- $hook := dict "helm.sh/hook" "pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $metadata := dict "name" $name "annotations" $hook | toJson }}
+{{- $sets := include "redoubt.shards" . | splitList "," }}
+{{- range untilStep (len $sets) 1024 1 }} {{- /* the shards that are younger than the moment stop, too */}}
+{{- $surplus := print (first $sets) "-shard" (add1 .) }}
+{{- if not (lookup "v1" "Service" $.Release.Namespace $surplus) }}{{ break }}{{ end }} {{- /* it outlasts an interrupted restore */}}
+{{- $sets = append $sets $surplus }}
+{{- end }}
 {{- if not .Values.serviceAccountName }}
 apiVersion: v1
 kind: ServiceAccount
@@ -18,7 +24,7 @@ metadata: {{ $metadata }}
 rules:
   - apiGroups: [apps]
     resources: [statefulsets]
-    resourceNames: {{ include "redoubt.shards" . | splitList "," | toJson }}
+    resourceNames: {{ toJson $sets }}
     verbs: [get, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
