@@ -110,6 +110,8 @@ func (r *Rollout) checkUnseen(ctx context.Context, shard int, cause error) error
 		leaving = append(leaving, r.guess(ctx, r.Shards+1).members...)
 	}
 	switch {
+	case r.Compose && shard == 1:
+		return cause // the nodes may have started together with the rollout, and only the home drains shards
 	case r.Compose:
 		return nil // no pod stops before Finish has succeeded
 	case len(leaving) == 0:

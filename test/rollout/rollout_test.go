@@ -104,6 +104,7 @@ func TestCheckFindsFaults(t *testing.T) {
 
 func TestApplyStopsSurplusContainers(t *testing.T) {
 	inNamespaces(t, true, func(r *release) {
+		r.comesToFail("refused, and no pod was changed", "apply", 3, 1)
 		r.install(3, 1)
 		verify := r.write(place{1, 0}, place{1, 1}, place{1, 2})
 		r.succeeds("apply", 1, 1)
