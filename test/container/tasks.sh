@@ -14,14 +14,14 @@ profiles_add_nodes() {
 		wait_until accepts_write 7 && read_keys 7 300 && read_keys 4 300
 }
 
-nothing_is_removed() { up && ! container_of_service rollout && has_voters 1 4 && wait_until expect 2 shard_lines 8192; }
+nothing_is_removed() { up && ! container_of_service rollout && wait_until has_voters 1 4 && wait_until expect 2 shard_lines 8192; }
 
-cluster_grows() { tell COMPOSE Sizes 1 && rollout_succeeds && has_voters 1 5 && has_voters 7 5; }
+cluster_grows() { tell COMPOSE Sizes 1 && rollout_succeeds && wait_until has_voters 1 5 && wait_until has_voters 7 5; }
 
 cluster_shrinks() {
 	local before
 	before=$(container_of 1)
-	tell COMPOSE Sizes 2 && rollout_succeeds && tell COMPOSE Sizes 3 && has_voters 1 3 && read_keys 2 300 &&
+	tell COMPOSE Sizes 2 && rollout_succeeds && tell COMPOSE Sizes 3 && wait_until has_voters 1 3 && read_keys 2 300 &&
 		expect "$before" container_of 1
 }
 
