@@ -25,7 +25,7 @@ var nodeFamilies = []family{
 	single(gauge, "redoubt_cluster_version", "Cluster version in effect.", func(s *sample) uint64 { return uint64(s.node.Status.Version) }),
 	single(gauge, "redoubt_node_version", "Newest cluster version that this build supports.", func(s *sample) uint64 { return uint64(s.node.Status.VersionMax) }),
 	single(gauge, "redoubt_corrupt", "1 if the state of this node is corrupt. It then serves no keys.", func(s *sample) int { return boolToInt(s.node.Status.Corrupt != "") }),
-	single(gauge, "redoubt_checked_index", "Last log index at which this node, as leader, found that the state hashes of a majority agreed.", func(s *sample) uint64 { return s.node.Status.CheckedIndex }),
+	single(gauge, "redoubt_checked_index", "Last log index at which this node had the same state hash as a majority.", func(s *sample) uint64 { return s.node.Status.CheckedIndex }),
 	single(gauge, "redoubt_disk_free_bytes", "Free space on the file system of the data directory.", func(s *sample) uint64 { return s.node.Status.FreeDisk }),
 	single(gauge, "redoubt_disk_reserve_bytes", "Disk space that is kept in reserve (--min-free-disk).", func(s *sample) uint64 { return s.node.Status.MinFreeDisk }),
 	single(gauge, "redoubt_disk_space_level", "Disk space level of this node: 0 sufficient, 1 low, 2 exhausted.", func(s *sample) int { return spaceLevel(s.node.Status.NodeSpace) }),

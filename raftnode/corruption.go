@@ -247,8 +247,23 @@ func (c *stateCheck) endRound() {
 	} else {
 		c.undecided = 0
 	}
+	c.reportAgreement()
 	c.round = hashRound{}
 }
+
+// reportAgreement tells the other members that have the hash of a majority. They only show that result in their status.
+func (c *stateCheck) reportAgreement() {
+	members := c.peers.members().Members
+	right, decided := majority(members, c.round.answers)
+	for _, m := range members {
+		hash, answered := c.round.answers[m.ID]
+		if decided && answered && hash == right && m.ID != c.peers.self {
+			c.peers.send(m.ID, encodeNumbers(frameAgreed, c.round.index))
+		}
+	}
+}
+
+func (c *stateCheck) handleAgreement(index uint64) { c.checked.Store(max(index, c.lastChecked())) }
 
 // reportCorrupt tells a member, or this node itself, that its state differs from that of a majority. If the
 // message is lost the next round repeats it.

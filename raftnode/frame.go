@@ -19,6 +19,7 @@ const (
 	frameCheck      = 11 // asks a member for the hash of its state after an entry: see corruption.go
 	frameCheckResp  = 12
 	frameVerdict    = 13 // tells a member that its state is corrupt
+	frameAgreed     = 36 // tells a member that a majority had the same hash
 	frameSpace      = 14 // a level of free space: a follower's own, or the group's from the leader
 	frameBroadcast  = 15 // messages outside the log: see broadcast.go
 	frameWall       = 16 // the wall clock of a follower, for the leader: see logtime.go

@@ -182,6 +182,8 @@ func (l *loop) decodeCall(from uint64, kind byte, body []byte) func() {
 		return func() { l.check.handleAnswer(from, a, b, c) }
 	case kind == frameVerdict && decodeNumbers(body, &a, &b, &c):
 		return func() { l.check.handleVerdict(from, a, b, c) }
+	case kind == frameAgreed && decodeNumbers(body, &a):
+		return func() { l.check.handleAgreement(a) }
 	case kind == frameTail:
 		if r, ask, ok := decodeReport(from, body); ok {
 			return func() { l.elections.tail.handleReport(r, ask) }

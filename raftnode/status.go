@@ -34,7 +34,7 @@ type Status struct {
 	Snapshot                               Position
 	Snapshots                              []SnapshotResult // the last attempts since the start, the newest last; read-only
 	MakingSnapshot                         bool
-	// Checked is the last entry after which this node, as leader, and a majority had the same state.
+	// Checked is the last entry after which this node and a majority had the same state.
 	Checked  uint64
 	Corrupt  string // why this node's state is corrupt, or ""
 	Priority uint32 // see Config.Priority

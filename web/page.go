@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The status page is a single document. It loads nothing but /status.json.
+// The status page is a single document. It loads nothing but /status.json and /history.json.
 var (
 	//go:embed page/page.html
 	pageHTML string

@@ -92,6 +92,9 @@ type clientStatus struct {
 	CommandRate int64 `json:"commands_per_second"`
 	InRate      int64 `json:"in_bytes_per_second"`
 	OutRate     int64 `json:"out_bytes_per_second"`
+
+	KeyHits   uint64 `json:"keyspace_hits"`
+	KeyMisses uint64 `json:"keyspace_misses"`
 }
 
 type memoryStatus struct {
@@ -170,7 +173,11 @@ func (s *Server) statusJSON(w http.ResponseWriter, r *http.Request) {
 	if c.Sees(slowNeeds...) {
 		st.Slow = newSlow(s.node.SlowCalls(slowCallsMax))
 	}
-	text, err := json.Marshal(st)
+	sendJSON(w, st)
+}
+
+func sendJSON(w http.ResponseWriter, value any) {
+	text, err := json.Marshal(value)
 	if err != nil {
 		fail(w, http.StatusInternalServerError, "ERR "+err.Error())
 		return
@@ -187,7 +194,7 @@ func newStatus(r *server.Report) status {
 		Cluster: clusterStatus{ID: fmt.Sprintf("%016x", st.ClusterID), Term: st.Term, Leader: r.View.Leader, LeaderLive: r.View.Live,
 			Commit: st.Commit, Version: st.Version, CheckedIndex: st.CheckedIndex, Space: st.Space},
 		Clients: clientStatus{Connected: r.Clients, Max: r.MaxClients, Blocked: r.Blocked, Commands: r.Commands, CommandRate: r.CommandRate,
-			InRate: r.InRate, OutRate: r.OutRate},
+			InRate: r.InRate, OutRate: r.OutRate, KeyHits: st.FSM.KeyHits, KeyMisses: st.FSM.KeyMisses},
 		Memory: memoryStatus{Data: r.DataBytes, Max: st.FSM.Memory.MaxMemory, Policy: st.FSM.Memory.Policy.String(), Process: r.ProcessBytes,
 			CacheHits: st.FSM.CacheHits, CacheMisses: st.FSM.CacheMisses},
 		Disk: diskStatus{Free: st.FreeDisk, MinFree: st.MinFreeDisk, State: st.FSM.DiskBytes, Log: st.LogBytes},

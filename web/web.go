@@ -61,6 +61,9 @@ type Server struct {
 	report cached[server.Report]
 	// busiest is cached separately from report, because it is more expensive to compute and few requests need it.
 	busiest cached[[]commandStatus]
+	history history
+	// startRecording starts the recording of the history once, however many listeners there are.
+	startRecording func()
 }
 
 // page answers the requests for a path.
@@ -88,9 +91,13 @@ func New(cfg Config, node *server.Server) *Server {
 		MaxHeaderBytes: headerBytesMax, ConnContext: withConn,
 		HTTP2:     &http.HTTP2Config{MaxReceiveBufferPerConnection: receiveWindow, MaxReceiveBufferPerStream: receiveWindow},
 		TLSConfig: cfg.TLS, ErrorLog: quiet}
+	recording, stopRecording := context.WithCancel(context.Background())
+	s.startRecording = sync.OnceFunc(func() { go s.record(recording) })
+	s.http.RegisterOnShutdown(stopRecording)
 	s.guard = http.NewCrossOriginProtection()
 	s.Handle("/", statusNeeds, http.HandlerFunc(s.statusPage))
 	s.Handle("/status.json", nil, http.HandlerFunc(s.statusJSON)) // the handler authorises the user
+	s.Handle("/history.json", statusNeeds, http.HandlerFunc(s.historyJSON))
 	s.Handle(pprofPath, nil, http.HandlerFunc(s.profiles))
 	s.Handle(livePath, nil, http.HandlerFunc(s.healthz))
 	s.Handle(readyPath, nil, http.HandlerFunc(s.readyz))
@@ -112,6 +119,7 @@ func (s *Server) Handle(path string, needs []string, h http.Handler) {
 
 // Serve answers requests until Shutdown, and then returns nil.
 func (s *Server) Serve(ln net.Listener) error {
+	s.startRecording()
 	bytes := int64(plainBytes)
 	if s.cfg.TLS != nil {
 		bytes = secureBytes

@@ -15,6 +15,7 @@ import (
 const longNames = `{
 	const ask = window.fetch, host = "a-node-with-a-long-name.of-a-department.in-a-region.internal.example";
 	window.fetch = async (...args) => {
+		if (!args[0].endsWith("/status.json")) return ask(...args);
 		const status = await (await ask(...args)).json();
 		for (const m of status.members) [m.client_addr, m.raft_addr] = [host + ":16379", host + ":17379"];
 		for (const c of status.slow.calls) c.addr = "[fe80:1234:5678:9abc:def0:1234:5678:9abc%enx0123456789ab]:65535";

@@ -233,7 +233,7 @@ func (b *browser) contrast() {
 			return .2126 * r + .7152 * g + .0722 * b;
 		};
 		const poor = [];
-		for (const back of ["--back", "--soft"]) for (const text of ["--text", "--faint", "--accent", "--bad"]) {
+		for (const back of ["--back", "--soft"]) for (const text of ["--text", "--faint", "--accent", "--bad", "--warn", "--good"]) {
 			const [a, b] = [light(back), light(text)].sort((a, b) => b - a);
 			const ratio = (a + .05) / (b + .05);
 			if (!(ratio >= 4.5)) poor.push(text + " on " + back + ": " + ratio);
@@ -279,7 +279,7 @@ func TestPageWithPassword(t *testing.T) {
 	b.await("a healthy node", state+` === "Healthy"`)
 	b.await("slow commands, for one who may do everything", `!document.getElementById("slow-part").hidden`)
 	b.clean(members[0].web)
-	for path, want := range map[string]int{"/": 401, "/status.json": 401, "/healthz": 200} {
+	for path, want := range map[string]int{"/": 401, "/status.json": 401, "/history.json": 401, "/healthz": 200} {
 		answer, err := http.Get("http://" + members[0].web + path)
 		if err != nil {
 			t.Fatal(err)

@@ -24,7 +24,7 @@ const (
 	// clientsPerNode is the number of clients of each node at the end. One more starts whenever the curves have grown
 	// by pointsPerStep points.
 	clientsPerNode = 4
-	pointsPerStep  = 8
+	pointsPerStep  = 14
 )
 
 // TestScreenshots takes the documentation's screenshots of three nodes under load.

@@ -1,17 +1,16 @@
 
-const pollInterval = 2000, span = 5 * 60 * 1000, spanMin = 60 * 1000; // milliseconds
+const pollInterval = 2000, span = 60 * 60 * 1000, spanMin = 60 * 1000, gapMax = 5000; // milliseconds
 const byId = id => document.getElementById(id);
 const count = new Intl.NumberFormat("en");
-const samples = [];
-let last = null, paused = false, timer = 0;
+let samples = [], last = null, paused = false, timer = 0;
 
 const series = [
-  { title: "Commands per second, this node", of: s => s.clients.commands_per_second, show: n => count.format(n) },
-  { title: "Bytes received per second", of: s => s.clients.in_bytes_per_second, show: size },
-  { title: "Bytes sent per second", of: s => s.clients.out_bytes_per_second, show: size },
-  { title: "Maximum replication lag (entries)", of: s => Math.max(0, ...s.members.filter(m => m.state === "up").map(m => m.lag_entries || 0)), show: n => count.format(n) },
-  { title: "Data set size", of: s => s.memory.data, show: size },
-  { title: "Connected clients, this node", of: s => s.clients.connected, show: n => count.format(n) },
+  { title: "Commands per second, this node", of: s => s.commands_per_second, show: n => count.format(n) },
+  { title: "Bytes received per second", of: s => s.in_bytes_per_second, show: size },
+  { title: "Bytes sent per second", of: s => s.out_bytes_per_second, show: size },
+  { title: "Maximum replication lag (entries)", of: s => s.lag_entries, show: n => count.format(n) },
+  { title: "Data set size", of: s => s.data, show: size },
+  { title: "Connected clients, this node", of: s => s.connected, show: n => count.format(n) },
 ];
 
 function size(n) {
@@ -118,40 +117,66 @@ function draw(s) {
   fill(byId("picture"), [make("svg:svg", { role: "img", "aria-label": label, viewBox: `0 0 ${width} ${height}`, height }, ...shapes)]);
 }
 
-function chart(one, i) {
-  const now = samples.length ? samples[samples.length - 1].at : 0, w = 300, h = 56;
-  const shown = samples.length ? Math.min(span, Math.max(spanMin, now - samples[0].at)) : span;
-  const peak = Math.max(1, ...samples.map(p => p.values[i]));
-  const points = samples.map(p => [w - (now - p.at) / shown * w, h - 1 - p.values[i] / peak * (h - 4)].map(n => n.toFixed(1)).join(" "));
+// runs splits the samples at the times when the node was stopped or frozen.
+function runs() {
+  const all = [];
+  samples.forEach((p, i) => {
+    if (i === 0 || p.at_ms - samples[i - 1].at_ms > gapMax) all.push([]);
+    all.at(-1).push(p);
+  });
+  return all;
+}
+
+// chart draws a series over the last `shown` milliseconds.
+function chart(one, shown) {
+  const newest = samples.at(-1), w = 300, h = 56;
+  const peak = Math.max(0, ...samples.map(one.of));
+  const x = p => (w - (newest.at_ms - p.at_ms) / shown * w).toFixed(1), y = p => (h - 1 - one.of(p) / (peak || 1) * (h - 4)).toFixed(1);
   const svg = make("svg:svg", { viewBox: `0 0 ${w} ${h}`, height: h, preserveAspectRatio: "none", "aria-hidden": "true" },
     make("svg:path", { class: "axis", d: `M0 ${h - .5}H${w}` }));
-  if (points.length > 1) {
-    const line = "M" + points.join("L");
-    svg.append(make("svg:path", { class: "area", d: line + `L${w} ${h}L${points[0].split(" ")[0]} ${h}Z` }), make("svg:path", { class: "curve", d: line }));
+  if (samples.length > 1) {
+    const line = run => "M" + run.map(p => x(p) + " " + y(p)).join("L"), area = run => line(run) + `V${h}H${x(run[0])}Z`;
+    svg.append(make("svg:path", { class: "area", d: runs().map(area).join("") }), make("svg:path", { class: "curve", d: runs().map(line).join("") }));
   }
-  const value = samples.length ? samples[samples.length - 1].values[i] : 0;
-  return make("div", { class: "chart" }, make("h3", {}, one.title), make("p", {}, one.show(value), make("small", {}, "peak " + one.show(Math.max(0, ...samples.map(p => p.values[i]))))), svg);
+  return make("div", { class: "chart" }, make("h3", {}, one.title), make("p", {}, one.show(newest ? one.of(newest) : 0), make("small", {}, "peak " + one.show(peak))), svg);
+}
+
+function showCharts() {
+  const recorded = samples.length ? samples.at(-1).at_ms - samples[0].at_ms : 0;
+  const shown = Math.max(1, Math.ceil(recorded / spanMin)) * spanMin;
+  change(byId("plots"), "Activity in the last " + duration(shown));
+  fill(byId("charts"), series.map(one => chart(one, shown)));
+}
+
+const hitRate = (hits, misses) => hits + misses ? (100 * hits / (hits + misses)).toFixed(1) + " %" : "no lookups yet";
+const counted = (n, noun) => count.format(n) + " " + noun + (n === 1 ? "" : "s");
+const keyCount = s => s.keys.reduce((sum, db) => sum + db.keys, 0);
+
+function verified(s) {
+  if (s.members.length === 1) return "no peer";
+  return s.cluster.checked_index ? count.format(s.cluster.checked_index) : "not yet";
 }
 
 function figures(s) {
-  const lookups = s.memory.cache_hits + s.memory.cache_misses;
   return [
     ["Uptime", duration(s.node.uptime_ms)],
     ["Build", s.node.version],
     ["Cluster version", s.cluster.version],
     ["Term", count.format(s.cluster.term)],
     ["Applied index", count.format(s.node.applied) + " of " + count.format(s.cluster.commit)],
-    ["State verified up to index", s.cluster.checked_index ? count.format(s.cluster.checked_index) : "not yet"],
+    ["State verified up to index", verified(s)],
     ["Connected clients", count.format(s.clients.connected) + " of " + count.format(s.clients.max)],
     ["Blocked clients", count.format(s.clients.blocked)],
     ["Commands processed", count.format(s.clients.commands)],
+    ["Keys", count.format(keyCount(s))],
     ["Data set size", size(s.memory.data) + (s.memory.max ? " of " + size(s.memory.max) : "")],
     ["Process memory", size(s.memory.process)],
-    ["Cache hit rate", lookups ? (100 * s.memory.cache_hits / lookups).toFixed(1) + " %" : "no lookups yet"],
-    ["Free disk space", size(s.disk.free)],
+    ["Keyspace hit rate", hitRate(s.clients.keyspace_hits, s.clients.keyspace_misses)],
+    ["Internal row cache hits", hitRate(s.memory.cache_hits, s.memory.cache_misses)],
+    ["Free disk space", size(s.disk.free), s.disk.free < s.disk.min_free && "bad"],
     ["State on disk", size(s.disk.state)],
     ["Log on disk", size(s.disk.log)],
-    ["Last snapshot", s.snapshot.in_progress ? "in progress" : s.snapshot.at_ms ? duration(Math.max(0, Date.now() - s.snapshot.at_ms)) + " ago" + (s.snapshot.ok ? "" : ", last attempt failed") : "none yet"],
+    ["Last snapshot", s.snapshot.in_progress ? "in progress" : s.snapshot.at_ms ? duration(Math.max(0, Date.now() - s.snapshot.at_ms)) + " ago" + (s.snapshot.ok ? "" : ", last attempt failed") : "none yet", !s.snapshot.ok && "bad"],
   ];
 }
 
@@ -162,13 +187,15 @@ function show(s) {
   const critical = s.alarms.filter(a => a.level === "critical").length;
   const title = critical ? "Critical problems" : s.alarms.length ? "Operational, with warnings" : "Healthy";
   change(byId("state"), title);
+  byId("state").className = critical ? "bad" : s.alarms.length ? "warn" : "good";
   document.title = (s.alarms.length ? "(" + s.alarms.length + ") " : "") + "Redoubt: " + title;
   fill(byId("alarms"), s.alarms.map(a => make("li", { class: a.level }, make("b", {}, a.level === "critical" ? "Critical. " : "Warning. "), a.text)));
-  if (!s.alarms.length && leader) fill(byId("alarms"), [make("li", { class: "calm" }, "Node " + leader.id + " is the leader. The cluster has " + s.members.length + (s.members.length === 1 ? " node." : " nodes."))]);
+  if (!s.alarms.length && leader) fill(byId("alarms"), [make("li", { class: "calm" }, "Node " + leader.id + " is the leader. " + (s.sharding ? "This shard" : "The cluster") + " has " + counted(s.members.length, "node") + ".")]);
+  change(byId("summary"), counted(keyCount(s), "key") + " in " + size(s.memory.data) + (s.sharding ? " in this shard." : "."));
   draw(s);
   rows("members", s.members.map(m => [head(m.id + (m.self ? " (this node)" : "")), cell(m.role), cell(stateOf(m), m.state === "up" ? "" : "bad"),
     cell(m.client_addr, "addr"), cell(m.raft_addr, "addr"), cell(m.lag_entries === undefined ? "" : count.format(m.lag_entries), "n")]), "No known members");
-  fill(byId("charts"), series.map(chart));
+  showCharts();
   terms("list", figures(s));
   showFollowing(s.following);
   showArchive(s.archive);
@@ -177,14 +204,15 @@ function show(s) {
   rows("databases", s.keys.map(k => [head(k.db), cell(count.format(k.keys), "n"), cell(count.format(k.expires), "n")]), "No keys");
 }
 
-const terms = (id, list) => fill(byId(id), list.map(([name, value]) => make("div", {}, make("dt", {}, name), make("dd", {}, value))));
+// terms fills a list of figures. Each has a name, a value, and optionally the class of the value.
+const terms = (id, list) => fill(byId(id), list.map(([name, value, kind]) => make("div", {}, make("dt", {}, name), make("dd", kind ? { class: kind } : {}, value))));
 
 function showFollowing(f) {
   byId("following-part").hidden = !f;
   if (!f) return;
   terms("follow-list", [
     ["Source", f.source],
-    ["State", f.state + (f.node ? ", connected through node " + f.node : "")],
+    ["State", f.state + (f.node ? ", connected through node " + f.node : ""), f.problem && "bad"],
     ["Full sync", count.format(f.loaded_keys) + " keys" + (f.state === "loading" ? ", " + size(f.loaded_bytes) + (f.total_bytes ? " of " + size(f.total_bytes) : " so far") : "")],
     ["Replication lag", f.behind_bytes < 0 ? "unknown" : size(f.behind_bytes) + ", " + (f.lag_ms ? formatMicros(f.lag_ms * 1000) : "0 ms")],
     ["Replication offset", count.format(f.offset)],
@@ -193,20 +221,22 @@ function showFollowing(f) {
   rows("left-out", f.left_out_named.map(what => [cell(what, "words")]), "None");
 }
 
+const archiveClasses = { shipping: "good", incomplete: "warn", waiting: "bad", refused: "bad", failing: "bad" };
+
 function showArchive(a) {
   byId("archive-part").hidden = !a;
   if (!a) return;
   terms("archive-list", [
     ["Location", a.location],
-    ["This node", a.state],
+    ["This node", a.state, archiveClasses[a.state]],
     ["Archived up to index", count.format(a.index)],
     ["Oldest unarchived write", a.lag_ms ? duration(a.lag_ms) + " ago" : "none"],
     ["Waiting to be archived", size(a.pending_bytes)],
     ["Last base backup", a.base_at_ms ? ago(a.base_at_ms) : "none yet"],
-    ["Oldest restorable moment", a.oldest_at_ms ? ago(a.oldest_at_ms) : "none yet"],
+    ["Oldest restorable moment", a.oldest_at_ms ? ago(a.oldest_at_ms) : "none yet", a.shortened && "warn"],
     ["Size", size(a.bytes) + (a.max_bytes ? " of " + size(a.max_bytes) : "") + " in " + count.format(a.objects) + " objects"],
     ["Encrypted", a.encrypted ? "yes" : "no"],
-    ["Shipped by", a.shipping_node ? "node " + a.shipping_node : "no node"],
+    ["Shipped by", a.shipping_node ? "node " + a.shipping_node : "no node", !a.shipping_node && "bad"],
   ]);
 }
 
@@ -247,19 +277,26 @@ function showTimes(s) {
 function lost(reason) {
   byId("main").classList.add("old");
   change(byId("state"), "This node is not responding");
+  byId("state").className = "bad";
   fill(byId("alarms"), [make("li", { class: "critical" }, make("b", {}, "Critical. "), reason + " The data below is stale.")]);
   document.title = "(1) Redoubt: not responding";
+}
+
+async function load(path) {
+  const answer = await fetch(location.origin + path, { cache: "no-store", signal: AbortSignal.timeout(5000) });
+  if (!answer.ok) throw new Error("The node responded with status " + answer.status + ".");
+  return answer.json();
 }
 
 async function update() {
   clearTimeout(timer);
   try {
-    const answer = await fetch(location.origin + "/status.json", { cache: "no-store", signal: AbortSignal.timeout(5000) });
-    if (!answer.ok) throw new Error("The node responded with status " + answer.status + ".");
-    last = await answer.json();
-    const at = performance.now();
-    samples.push({ at, values: series.map(one => one.of(last)) });
-    while (samples[0].at < at - span) samples.shift();
+    const after = samples.at(-1)?.at_ms ?? 0;
+    const [status, fresh] = await Promise.all([load("/status.json"), load("/history.json?after=" + after)]);
+    last = status;
+    // A click on the button can start a second update, which may have added these samples already.
+    const all = samples.filter(p => p.at_ms <= after).concat(fresh);
+    samples = all.filter(p => p.at_ms >= all.at(-1).at_ms - span);
     show(last);
   } catch (e) {
     lost(e.message.startsWith("The node responded") ? e.message : "The node is unreachable.");
