@@ -65,3 +65,23 @@ func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
 	isChild := a.Parent.ClusterID == id.ClusterID || a.Parent.Supersedes == id.ClusterID
 	return claimsAddr && hasServed && (isChild || id.Hold != nil && a.Leader != 0)
 }
+
+// checkSeeds refuses a restored directory if the node was told to join a cluster that serves, because both would take writes.
+// Seeds without a leader may be waiting for this node: the pods of a StatefulSet have the same flags, even the restored one.
+func (s *starter) checkSeeds(ctx context.Context) error {
+	id := s.found.Identity
+	if !s.given.onlyJoins() || !id.RestoredAlone() {
+		return nil
+	}
+	client, err := s.cfg.joinClient()
+	if err != nil {
+		return err
+	}
+	for _, a := range inquiry.NewAsker(nil).Ask(ctx, inquiry.Round{Clients: s.cfg.Join, Client: client}) {
+		if a.State == inquiry.Member && a.Leader != 0 && a.ClusterID != id.ClusterID {
+			return fmt.Errorf("the data directory was restored as a cluster of its own, but cluster %s serves at %s. To join that "+
+				"cluster, use an empty directory. To run the restored one, stop that cluster or leave Config.Join out", hex(a.ClusterID), a.Addr)
+		}
+	}
+	return nil
+}

@@ -127,6 +127,9 @@ func newStarter(given Config) (*starter, error) {
 
 func (s *starter) prepare(ctx context.Context) (*Node, error) {
 	if !s.needsAnswers() {
+		if err := s.checkSeeds(ctx); err != nil {
+			return nil, errors.Join(err, s.cfg.closeListener())
+		}
 		return prepareOn(system, s.cfg)
 	}
 	if s.mayGiveUp() {

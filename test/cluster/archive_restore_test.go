@@ -202,6 +202,12 @@ func TestEncryptedBackup(t *testing.T) {
 	mustRefuse(t, "need an archive", append(restore, "--at", "1m ago")...)
 	restored := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t), "--config", settings)
 	mustRun(t, "restore", "--data-dir", restored.Dir, "--from", file, "--identity", key, "--config", settings, "--join=")
+	restored.Launch()
+	if code := restored.AwaitExit(nodetest.Patience); code != 1 {
+		t.Errorf("beside the cluster that it should join, the restored node exits with %d", code)
+	}
+	mustContain(t, restored.Output(), "serves at "+p.Addr, "leave --join out")
+	p.Stop()
 	restored.Start()
 	if got := restored.MustDo("GET", "key"); got != "value" {
 		t.Errorf("the restored node has %v", got)
