@@ -33,13 +33,14 @@ func TestNotify(t *testing.T) {
 		}
 	}
 	t.Setenv("NOTIFY_SOCKET", name)
-	p := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t))
+	p := newProcess(t, 1, "--raft-listen", ports.Cluster.Free(t), "--stop-wait", "5m")
 	p.Launch()
 	told("READY=1")
 	if got := p.MustDo("SET", "key", "value"); got != "OK" {
 		t.Errorf("a node that is ready answers %v", got)
 	}
 	p.Signal(syscall.SIGTERM)
+	told("EXTEND_TIMEOUT_USEC=330000000")
 	told("STOPPING=1")
 	if code := p.AwaitExit(nodetest.Patience); code != 0 {
 		t.Errorf("exit code %d", code)
