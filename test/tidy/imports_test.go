@@ -46,7 +46,7 @@ var rules = map[string]rule{
 	"cmd":      {inside: []string{".", "internal", "metrics", "server", "snapshot", "web", "wire"}, outside: anything, denied: []string{pebble, "redoubt/internal/node"}},
 	"examples": {inside: []string{".", "server"}, outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"}},
 	"metrics":  {inside: []string{".", "internal/healing", "internal/histogram", "internal/nodeinfo", "internal/shard", "server"}, outside: []string{"github.com/prometheus", "go.uber.org/zap"}},
-	"web":      {inside: []string{"fsm", "internal/command", "internal/nodeinfo", "internal/resp", "internal/shard", "server", "wire"}, outside: []string{"go.uber.org/zap"}},
+	"web":      {inside: []string{"fsm", "internal/await", "internal/command", "internal/nodeinfo", "internal/resp", "internal/shard", "server", "wire"}, outside: []string{"go.uber.org/zap"}},
 	"server": {inside: []string{".", "fsm", "internal/acl", "internal/atomicfile", "internal/await", "internal/command", "internal/failpoint", "internal/follow", "internal/glob", "internal/histogram",
 		"internal/memory", "internal/node/disk", "internal/nodeinfo", "internal/resp", "internal/script", "internal/shard", "internal/slots", "wire"},
 		outside: anything, denied: []string{pebble, "go.etcd.io/raft/v3"}},
