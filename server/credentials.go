@@ -26,7 +26,6 @@ func (s *session) logInBySecret(verdict resp.Reply) resp.Reply {
 		return verdict
 	}
 	s.who.BeAdministrator(s.gateway.users.Current())
-	s.login.joinOnly = false
 	s.identityChanged()
 	return resp.OK
 }
@@ -65,9 +64,10 @@ func (g *gateway) changeAtHome(change admin.Change) resp.Reply {
 	return g.executeChange(change)
 }
 
-// isLoginBySecret reports whether the reply to a call is for logInBySecret.
+// isLoginBySecret reports whether the reply to a call is for logInBySecret. Only an engine with a secret checks proofs.
 func isLoginBySecret(s *session, r *route, args [][]byte) bool {
-	return r.spec.Name == "RAFT JOIN" && !r.spec.OfProgram() && command.LogsIn(args[2:]) && !s.relayed.IsCall()
+	return r.spec.Name == "RAFT JOIN" && !r.spec.OfProgram() && command.LogsIn(args[2:]) && !s.relayed.IsCall() &&
+		s.gateway.engine.HasSecret()
 }
 
 // peerTLSEngine is implemented by engines that can change their mode of TLS between nodes.

@@ -33,7 +33,7 @@ func (s *session) dispatch(commands []redcon.Command) int {
 	if s.relayed.IsGuest() && s.interceptGuest(args) {
 		return 1
 	}
-	if s.login.joinOnly {
+	if s.login.joinOnly && !s.who.IsAdministrator() {
 		if spec, _ := g.table.Resolve(args); spec == nil || !command.ProvesSecret(spec, args) || s.profile.received > joiningCalls {
 			s.deny()
 			return 1

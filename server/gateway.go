@@ -33,6 +33,7 @@ type gatewayEngine interface {
 	Memory() fsm.Memory
 	Loading() bool
 	CanRelay() bool
+	HasSecret() bool
 }
 
 // gateway is the path that every call takes between a client and the engine, whether the client is a session or a

@@ -72,7 +72,7 @@ const (
 
 // loginDeadline ends a connection that does not log in or join in time.
 type loginDeadline struct {
-	joinOnly bool   // the client may only join the cluster, so the deadline is never lifted
+	joinOnly bool   // protected mode admits the client only to prove the secret; constant, because the registry counts by it
 	cancel   func() // nil if no deadline is set
 }
 

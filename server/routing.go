@@ -273,7 +273,8 @@ func (z sleeper) ShowBlocked(unblock func(fail bool) bool) (end func()) {
 
 // User is part of router.Host.
 func (r *routing) User() router.User {
-	return router.User{Name: r.session.who.Name(), Born: r.session.who.Born()}
+	who := &r.session.who
+	return router.User{Name: who.Name(), Born: who.Born(), Administrator: who.IsAdministrator()}
 }
 
 // Mode is part of router.Host.

@@ -25,6 +25,8 @@ type Visit func(ctx context.Context, to shard.ID) (conn net.Conn, id int64, err 
 type User struct {
 	Name string
 	Born uint64
+	// Administrator is set if the rules of the user do not apply to the client.
+	Administrator bool
 }
 
 // Host is the client's session at its own node.

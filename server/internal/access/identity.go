@@ -20,7 +20,7 @@ type Identity struct {
 	// accepted an outdated password.
 	confirmed     bool
 	trusted       bool // another node has authorized the call
-	lockedOut     bool // no login gives the client any rights
+	lockedOut     bool // no password gives the client any rights
 	administrator bool // see BeAdministrator
 
 	// These two are derived from the fields above by update.
@@ -105,7 +105,6 @@ func (w *Identity) LogIn(users *acl.Users, user *acl.User, password *acl.Passwor
 func (w *Identity) BeAdministrator(users *acl.Users) {
 	w.LogIn(users, users.Default(), nil, true)
 	w.administrator = true
-	w.lockedOut = false
 	w.update()
 }
 
@@ -118,7 +117,7 @@ func (w *Identity) Trust() {
 	w.update()
 }
 
-// LockOut permanently treats the client as unauthenticated.
+// LockOut treats the client as unauthenticated whenever it is no administrator.
 func (w *Identity) LockOut() {
 	w.lockedOut = true
 	w.update()
@@ -135,7 +134,7 @@ func (w *Identity) setUser(users *acl.Users, user *acl.User) {
 
 func (w *Identity) update() {
 	loggedIn := w.user != nil && (w.authenticated || w.users.Default().NeedsNoAuth())
-	w.mustLogIn = w.lockedOut || !loggedIn && !w.trusted
+	w.mustLogIn = w.lockedOut && !w.administrator || !loggedIn && !w.trusted
 	w.limited = w.mustLogIn || !w.trusted && !w.administrator && !w.user.Unlimited()
 }
 
