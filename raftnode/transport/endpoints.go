@@ -55,15 +55,28 @@ func (t *TCP) dialBack(h Hello) {
 	p.retry()
 }
 
-// avoid makes the next stream prefer another endpoint than that of a failed handshake.
-func (p *peer) avoid(s *stream, err error) {
+// handshakeError is a failure at an endpoint that has accepted the connection.
+type handshakeError struct {
+	error
+	endpoint string
+}
+
+func (e handshakeError) Unwrap() error { return e.error }
+
+// avoid makes the next stream prefer another endpoint than that of a failed handshake. It must follow the last fallback on
+// plaintext or on a former secret, because those are meant for the same endpoint.
+func (p *peer) avoid(err error) {
+	failed, ok := errors.AsType[handshakeError](err)
+	if !ok {
+		return
+	}
 	refused, ok := errors.AsType[*RefusedError](err)
 	if ok && (refused.Code == RefusedNode || refused.Code == RefusedCluster) {
-		p.t.dialer.Reject(p.addr, s.endpoint())
+		p.t.dialer.Reject(p.addr, failed.endpoint)
 		return
 	}
 	if !errors.Is(err, net.ErrClosed) { // otherwise this node has abandoned the attempt
-		p.t.dialer.Demote(p.addr, s.endpoint())
+		p.t.dialer.Demote(p.addr, failed.endpoint)
 	}
 }
 

@@ -203,6 +203,7 @@ func (p *peer) connect(ctx context.Context, first opening) (s *stream, hello Hel
 		}
 	}
 	if err != nil {
+		p.avoid(err)
 		return nil, hello, err
 	}
 	if err := p.t.register(s); err != nil {
@@ -224,6 +225,7 @@ func (p *peer) negotiateTLS(ctx context.Context, first opening) (*stream, Hello,
 	case err == nil, ctx.Err() != nil, errors.As(err, new(*RefusedError)), errors.As(err, &dialled) && dialled.Op == "dial":
 		return s, hello, err
 	case p.t.tls.Required():
+		p.avoid(err)
 		return nil, hello, Refuse(RefusedTLS, p.id, "TLS with node %d failed, and this node has Config.PeerTLS %s: %v", p.id, mode, err)
 	}
 	s, hello, plainErr := p.dial(ctx, first, false)
@@ -256,9 +258,8 @@ func (p *peer) dial(ctx context.Context, first opening, secure bool) (_ *stream,
 		hello, err = p.sayHello(s, first)
 	}
 	if err != nil {
-		p.avoid(s, err)
 		s.close()
-		return nil, hello, err
+		return nil, hello, handshakeError{err, s.endpoint()}
 	}
 	return s, hello, nil
 }

@@ -88,3 +88,16 @@ func TestRolloverReviews(t *testing.T) {
 		t.Error("node 3 has answered for node 2")
 	}
 }
+
+// A stranger has inherited the address of a member that still has the former secret.
+func TestRolloverFallsBackAtTheSameEndpoint(t *testing.T) {
+	t.Parallel()
+	node, member := rollingNode(t, 1, laterSecret, earlierSecret), rollingNode(t, 2, earlierSecret)
+	stale := rollingNode(t, 3, "the secret of a stranger").Addr().String()
+	node.HintEndpoints(map[string]string{stale: member.Addr().String()})
+	for attempt := range 3 {
+		if _, err := node.Review(t.Context(), 1, 2, stale); err != nil && attempt > 0 {
+			t.Errorf("attempt %d: %v", attempt, err)
+		}
+	}
+}
