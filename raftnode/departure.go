@@ -125,6 +125,8 @@ func (d *departure) decide() (majority []uint64, awaits string) {
 		return nil, ""
 	case others.allStop(knowsWhoRuns), d.view.leaderless() > hopelessElections*d.time.election():
 		return nil, ""
+	case knowsWhoRuns && ms.voters(everyMember) == 1 && others.allDown(): // members that were added in advance may never come
+		return nil, ""
 	case d.progress == nil:
 		return nil, "an answer of the leader"
 	}

@@ -59,6 +59,10 @@ func (vs otherVoters) allStop(exceptDown bool) bool {
 	return slices.ContainsFunc(vs, stops) && !slices.ContainsFunc(vs, stays)
 }
 
+func (vs otherVoters) allDown() bool {
+	return !slices.ContainsFunc(vs, func(v otherVoter) bool { return v.condition != voterDown })
+}
+
 // obstacles describes the voters that are not ready, and the missing links between the others.
 func (vs otherVoters) obstacles() string {
 	var all []string

@@ -48,8 +48,7 @@ type handover struct {
 // start begins a transfer of leadership, or returns why it cannot. If to is 0, it chooses among the active voters that
 // stay the one with the highest priority, and among equals the one with the longest log.
 //
-// The lease ends first, for the rest of the term,
-// because the message that makes the other node campaign may arrive late.
+// The lease ends first, for the rest of the term, because the message that makes the other node campaign may arrive late.
 func (h *handover) start(to uint64) error {
 	if !h.state.isLeader() || to == h.peers.self || h.state.rn.BasicStatus().LeadTransferee != raft.None {
 		return nil // that node leads already, or a transfer is in progress
