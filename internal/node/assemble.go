@@ -77,7 +77,7 @@ func (n *Node) load() ([]task, error) {
 	if err := n.state.SetLog(n.log); err != nil {
 		return nil, err
 	}
-	if err := n.cfg.holdForBase(n.dir); err != nil {
+	if err := n.cfg.adjustHold(n.dir); err != nil {
 		return nil, err
 	}
 	return n.openGroup()

@@ -40,16 +40,35 @@ func (c Config) reserveFounders(othersEmpty bool) error {
 	return err
 }
 
-// holdForBase lets the restored node decide whether its cluster awaits a base. A start without an archive ends that wait. A
-// recovered cluster awaits no base: its source cannot be used twice, and the store may have failed together with the majority.
-func (c Config) holdForBase(dir *datadir.Dir) error {
+// adjustHold lets the restored node decide by its settings what its cluster awaits. A start without an archive ends the wait for a
+// base. A recovered cluster awaits no base: its source cannot be used twice, and the store may have failed together with the majority.
+func (c Config) adjustHold(dir *datadir.Dir) error {
 	id := dir.Identity()
+	voters := c.podMajority()
+	if id.Hold == nil && id.RestoredAlone() && voters > 1 {
+		id.Hold = new(datadir.Hold)
+	}
 	if !id.Restored || id.Hold == nil {
 		return nil
 	}
 	beginsLine := id.Hold.Base || c.ArchiveNewLine || c.SelfHeal
 	isRecovered := !dir.Missing(datadir.BeforeRecovery)
-	return dir.RecordHold(&datadir.Hold{Founders: id.Hold.Founders, Base: c.Archive != "" && beginsLine && !isRecovered})
+	return dir.RecordHold(&datadir.Hold{Founders: id.Hold.Founders, Voters: voters, Base: c.Archive != "" && beginsLine && !isRecovered})
+}
+
+// podMajority returns the value of datadir.Hold.Voters. Only the pods of the node's own StatefulSet count, because other seeds
+// may be aliases.
+func (c Config) podMajority() int {
+	if !c.SelfHeal || len(c.Cluster) > 1 {
+		return 0
+	}
+	pods := 1
+	for _, seed := range c.Join {
+		if areSiblings(seed, c.RaftAdvertise) {
+			pods++
+		}
+	}
+	return pods/2 + 1
 }
 
 // connectHold creates the keeper of the hold, and lets the keeper hear the gossip of the Raft group.

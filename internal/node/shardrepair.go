@@ -18,8 +18,9 @@ func (r repairNode) Hidden() fsm.Size { return r.n.state.Hidden() }
 func (r repairNode) Rand() uint64     { return r.n.platform.rand() }
 func (r repairNode) Leads() bool      { return r.n.group.View().Leader == r.n.id.NodeID }
 
+// RestoredTo hides a partial restore. The restored map may lack the shard that still runs, which a repair would then displace.
 func (r repairNode) RestoredTo() int64 {
-	if r.n.hold.Awaited() != "" {
+	if r.n.hold.Awaited() != "" || r.n.id.Parent.Partial {
 		return 0
 	}
 	return r.n.id.Parent.RestoredTo

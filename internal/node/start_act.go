@@ -102,6 +102,9 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if setAside != "" {
 		s.cfg.Logger.Warn("the content of the data directory was set aside", zap.String("path", setAside), zap.Error(s.found.Damage))
 	}
+	if !witness.RestoreTo.Equal(s.cfg.RestoreTo) { // the restore may be yet to come, so this start must not spend the moment
+		s.cfg.RestoreOver = false
+	}
 	message := "joined"
 	if d.Action == start.TakePlace {
 		message = "took the place of a member"

@@ -60,6 +60,9 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoratio
 		}
 		sets = append(surplus, sets...) // the home stays if the role does not name the surplus
 	}
+	if err := checkServing(ctx, api, sets, want.Moment, plan.LastWrite); err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
 	r.say("the archive has %s, and was last written at %s", moment, archive.FormatTime(plan.LastWrite))
 	if err := r.deleteSets(ctx, api, sets); err != nil {
 		return fmt.Errorf("%w. The volumes are untouched: repeat the upgrade to restore, or upgrade without archive.restoreTo to resume", err)

@@ -127,18 +127,36 @@ func TestRestoreOverKeepsData(t *testing.T) {
 	relaunchOver(moment, p) // the second flag was forgotten at first
 	awaitKeyCount(t, p, 1, "early")
 
-	p.MustDo("SET", "new", "1")
+	second := time.Now().Add(time.Hour).Format(time.RFC3339Nano)
+	setArchived(t, p, "new")
+	relaunchOver(second, p)
+	awaitKeyCount(t, p, 1, "new")
+	relaunchOver(moment, p) // a rollback: only the archive knows the first moment now
+	awaitKeyCount(t, p, 1, "new")
+
 	cluster := p.RaftField("cluster")
 	p.Kill()
-	mustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", cluster) // only the archive knows the moment now
-	p.Launch()
-	awaitKeyCount(t, p, 1, "new")
-	p.Kill()
+	mustRun(t, "recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", cluster)
 	if err := os.RemoveAll(archive); err != nil {
 		t.Fatal(err)
 	}
 	p.Launch()
 	awaitKeyCount(t, p, 1, "new")
+}
+
+// TestRestoreOverAfterJoining: an empty node with the settings joins the old cluster, and still takes part in the restore.
+func TestRestoreOverAfterJoining(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	archive := filepath.Join(t.TempDir(), "archive")
+	founder, joiner := newHealingNode(t, archive), newHealingNode(t, archive)
+	founder.Start()
+	moment := flushByMistake(t, founder)
+	joiner.Args = append(joiner.Args, "--join", founder.Addr, "--restore-over", "--restore-to", moment)
+	joiner.Start()
+	awaitKeyCount(t, joiner, 1, "late")
+	relaunchOver(moment, founder, joiner)
+	awaitKeyCount(t, joiner, 1, "early")
 }
 
 // TestRecoverBesideRunningNode loses a majority twice, and never stops the survivor.

@@ -19,7 +19,8 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// setServer is a Kubernetes API in which every StatefulSet has the same state. A deleted set outlasts one more reading.
+// setServer is a Kubernetes API in which every StatefulSet has the same state, except that the second shard is down.
+// A deleted set outlasts one more reading.
 type setServer struct {
 	ready                  int
 	deleted, ending, ended atomic.Bool
@@ -35,6 +36,8 @@ func (s *setServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case s.ending.Load():
 		s.ended.Store(true)
 		http.NotFound(w, r)
+	case strings.HasSuffix(r.URL.Path, "-shard2"):
+		fmt.Fprint(w, `{"status":{}}`)
 	default:
 		s.ending.Store(s.deleted.Load())
 		fmt.Fprintf(w, `{"status":{"readyReplicas":%d}}`, s.ready)
@@ -94,6 +97,7 @@ func TestRolloutRestore(t *testing.T) {
 		"--restore-over --restore-to=2200-01-01T00:00:00Z --restore-identity=" + filepath.Join(keys, "wrong"): "cannot be restored",
 
 		over + "--restore-to=2001-01-01T00:00:00Z": "cannot be restored",
+		over + "--restore-to=2200-01-01T00:00:00Z": "the archive ends before the moment",
 		over + "--archive=" + t.TempDir():          "has no history",
 		over + "--installation=other":              "belongs to the installation",
 		over + "--refuse":                          "Only helm upgrade restores",
@@ -102,6 +106,14 @@ func TestRolloutRestore(t *testing.T) {
 	} {
 		check(1, flags, says, outcome{fails: true})
 	}
+	p.Kill()
+	sharded := t.TempDir()
+	for _, dir := range []string{sharded, filepath.Join(sharded, "shard-2")} {
+		if err := os.CopyFS(dir, os.DirFS(archive)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(1, over+"--shards=2 --archive="+sharded, "redoubt-shard2 is down", outcome{fails: true})
 	relaunchOver(moment, p)
 	awaitKeyCount(t, p, 1, "early")
 	check(1, "--restore-over", "already served", outcome{})

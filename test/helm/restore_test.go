@@ -130,10 +130,16 @@ func TestRestoreBackupInWaitingPod(t *testing.T) {
 		s.must(s.helm.Uninstall())
 		s.eventually("the pods are gone", func() bool { return !s.Pod(pod0).Exists && !s.Pod(pod1).Exists && !s.Pod(pod2).Exists })
 		s.must(s.tryUpgrade(impatient + "founders: 0"))
-		s.eventually("the empty pod is alive", func() bool { return s.Live(pod0) })
+		s.eventually("the empty pods are alive", func() bool { return s.Live(pod0) && s.Live(pod1) && s.Live(pod2) })
+		resume := s.Crash(pod1, pod2)
 		if out, err := s.Exec(pod0, strings.NewReader(backup), "redoubt", "restore", "--from", "-"); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
+		s.eventually("the only copy refuses writes", func() bool {
+			out, _ := s.Exec(pod0, nil, "redoubt", "call", "SET", "alone", "1")
+			return strings.Contains(out, "a majority of its pods")
+		})
+		resume()
 		s.awaitHealed(keys)
 		s.LoseVolumes("data", pod0)
 		s.awaitHealed(keys)

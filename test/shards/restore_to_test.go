@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/internal/node/datadir"
 	"redoubt/test/nodetest"
 )
 
@@ -73,7 +74,10 @@ func TestLostShardRestoresItself(t *testing.T) {
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	loseArchived(t, second)
 	restoreTo(launchWaiting(t, second, "shard-2 .*"+namedMoment), second)
-	awaitLogged(t, second, "shard 1 has not completed such a restore")
+	awaitLogged(t, second, "the restored cluster serves keys")
+	if !datadir.IdentityIn(second.Dir).Parent.Partial {
+		t.Error("a shard that was restored beside a running one may repair the cluster unasked")
+	}
 	wantRepair(t, second, "")
 	wantKeys(t, []*nodetest.Process{home, second})
 }

@@ -15,6 +15,8 @@ type Restoration struct {
 	RestoredTo   int64  `json:"restored_to,omitempty"` // the chosen moment, in ms since the epoch
 	Supersedes   uint64 `json:"supersedes,omitempty"`  // the cluster that was in service last, which need not be the parent
 	Installation string `json:"installation,omitempty"`
+	// Partial says that another shard was still running. It is no part of the line.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // RecordRestoration completes the parent in a directory that the build function of Fill has restored.

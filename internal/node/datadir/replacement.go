@@ -140,7 +140,7 @@ func (d *Dir) CloneTo(to *Dir) error {
 func (d *Dir) CheckEmpty() error {
 	names, err := d.fs.List(d.root)
 	harmless := []string{lockFile, RolloverFile, "lost+found", identityFile + ".tmp", successionFile, successionFile + ".tmp", replacementDir, SetAsideDir}
-	harmless = append(harmless, endpointsFile, endpointsFile+".tmp")
+	harmless = append(harmless, endpointsFile, endpointsFile+".tmp", RolloverFile+".tmp")
 	if logFiles, err := d.list(LogDir); err == nil && len(logFiles) == 0 { // a mount point
 		harmless = append(harmless, LogDir)
 	}
@@ -159,6 +159,9 @@ func (d *Dir) BeginRestore(clusterID, nodeID uint64, founders map[uint64]string)
 
 // SetParent adds the parent to the identity that BeginRestore has begun.
 func (d *Dir) SetParent(parent Parent) { d.id.Parent = parent }
+
+// SetSpentMoment adds a spent moment to the identity that BeginRestore has begun.
+func (d *Dir) SetSpentMoment(moment int64) { d.id.SpentMoment = moment }
 
 // FinishRestore makes the directory usable. It writes the identity last, so no node starts on a partial directory.
 func (d *Dir) FinishRestore() error {

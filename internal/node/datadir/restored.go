@@ -11,6 +11,8 @@ import (
 type Hold struct {
 	// Founders are the ids of the members of which a majority has to vote.
 	Founders []uint64 `json:"founders,omitempty"`
+	// Voters is the number of members that have to vote. It stands in for Founders if the settings name no other founder.
+	Voters int `json:"voters,omitempty"`
 	// Base is set if the cluster begins a line in an archive, and that line has to have a base.
 	Base bool `json:"base,omitempty"`
 }

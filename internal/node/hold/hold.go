@@ -107,8 +107,20 @@ func (k *Keeper) check() {
 	}
 }
 
-// LacksMajority reports whether the cluster still waits for founders.
-func (k *Keeper) LacksMajority() bool { return k.Awaited() != "" && len(k.awaitedFounders()) > 0 }
+// LacksMajority reports whether the cluster still waits for members.
+func (k *Keeper) LacksMajority() bool {
+	return k.Awaited() != "" && (len(k.awaitedFounders()) > 0 || k.lacksVoters())
+}
+
+func (k *Keeper) lacksVoters() bool {
+	voters := 0
+	for _, m := range k.cfg.Members() {
+		if !m.Learner {
+			voters++
+		}
+	}
+	return voters < k.cfg.Hold.Voters
+}
 
 // awaitedFounders returns the founders that do not vote, unless a majority does. Removed founders do not count.
 func (k *Keeper) awaitedFounders() (absent []string) {
@@ -132,6 +144,9 @@ func (k *Keeper) awaitedFounders() (absent []string) {
 func (k *Keeper) lacking() string {
 	if absent := k.awaitedFounders(); len(absent) > 0 {
 		return fmt.Sprintf("a majority of its founders (not voting yet: %s)", strings.Join(absent, ", "))
+	}
+	if k.lacksVoters() {
+		return fmt.Sprintf("a majority of its pods (%d voters)", k.cfg.Hold.Voters)
 	}
 	switch archive := k.cfg.Archive(); {
 	case !k.cfg.Hold.Base || archive.BaseIndex != 0:

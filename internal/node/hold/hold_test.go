@@ -74,3 +74,13 @@ func TestHoldLastsUntilItsEndIsStored(t *testing.T) {
 		}
 	}
 }
+
+func TestHoldAwaitsVoters(t *testing.T) {
+	for roles, serves := range map[string]bool{"v": false, "vll": false, "vlv": true} {
+		k := keeperOf(&datadir.Hold{Founders: []uint64{1}, Voters: 2}, roles)
+		k.Tick()
+		if (k.Awaited() == "") != serves || k.LacksMajority() == serves {
+			t.Errorf("%s awaits %q", roles, k.Awaited())
+		}
+	}
+}

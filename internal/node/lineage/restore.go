@@ -78,7 +78,8 @@ func (w *Watch) checkStopped(ctx context.Context, members []string) error {
 	}
 	for _, p := range w.others {
 		if w.cfg.Over && p.unrestored != "" {
-			return fmt.Errorf("shard %d still runs at %s. %s", p.shard, p.unrestored, advice)
+			return fmt.Errorf("shard %d still runs at %s. To restore only the shards without data, remove Config.RestoreOver. To take "+
+				"all shards back, restart that node with the same settings", p.shard, p.unrestored)
 		}
 	}
 	return nil
@@ -219,6 +220,7 @@ func (w *Watch) build(ctx context.Context, root string) (none recovery.Restored,
 	if err := w.confirm(ctx); err != nil { // the cluster may have returned during a long replay
 		return none, err
 	}
+	isPartial := slices.ContainsFunc(w.others, func(p part) bool { return p.unrestored != "" })
 	return restored, datadir.RecordRestoration(opts.FS, root, datadir.Restoration{RestoredTo: w.cfg.RestoreTo.UnixMilli(),
-		Supersedes: uint64(head.Cluster), Installation: w.cfg.Installation})
+		Supersedes: uint64(head.Cluster), Installation: w.cfg.Installation, Partial: isPartial})
 }

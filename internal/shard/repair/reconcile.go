@@ -19,7 +19,8 @@ type Standing struct {
 	Record *shard.Record
 	Group  uint64   // its cluster id
 	Peers  []string // the addresses at which its members listen for nodes, in order
-	// RestoredTo is the moment to which the group has restored itself, in ms since the epoch. It is 0 until the group could serve.
+	// RestoredTo is the moment to which the group has restored itself, in ms since the epoch. It is 0 until the group could serve,
+	// and if another shard was running during the restore.
 	RestoredTo int64 `json:",omitempty"`
 }
 
