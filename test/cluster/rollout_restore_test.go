@@ -17,6 +17,7 @@ import (
 	"filippo.io/age"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/partition"
 )
 
 // setServer is a Kubernetes API in which every StatefulSet has the same state, except that the second shard is down.
@@ -70,6 +71,10 @@ func directoryWith(t *testing.T, files map[string]string) string {
 func TestRolloutRestore(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
+	if !partition.Inside(t) { // the hook looks up the names of pods
+		return
+	}
+	partition.New(t, 0)
 	right, _ := age.GenerateX25519Identity()
 	wrong, _ := age.GenerateX25519Identity()
 	keys := directoryWith(t, map[string]string{"right": right.String(), "wrong": wrong.String()})
