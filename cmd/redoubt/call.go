@@ -28,6 +28,9 @@ func (c *callCmd) Run(flags *nodeFlags) error {
 	if len(words) == 0 || words[0] == "" {
 		return errors.New("the name of the command is missing")
 	}
+	if len(words) > 1 && strings.EqualFold(words[0], "HELLO") && words[1] == "3" {
+		return errors.New("call reads only RESP2: send HELLO without a version")
+	}
 	conn, err := c.dial(flags)
 	if err != nil {
 		return err

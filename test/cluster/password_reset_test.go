@@ -90,6 +90,7 @@ func TestCommandsFindTheirNode(t *testing.T) {
 		if out := mustRun(t, with("call", "LRANGE", "list"+listen, "0", "-1")...); out != "a,b\n--help\n" {
 			t.Errorf("LRANGE prints %q", out)
 		}
+		mustFailWith(t, "RESP2", with("call", "HELLO", "3")...)
 		mustFailWith(t, "WRONGTYPE", with("call", "GET", "list"+listen)...)
 		mustFailWith(t, "NOAUTH", with("call", "--addr", p.Addr, "PING")...)
 		mustRun(t, with("backup", "--out", t.TempDir()+"/backup")...)
