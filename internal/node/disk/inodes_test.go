@@ -24,3 +24,12 @@ func TestInodesCountAsSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestUncountedInodes(t *testing.T) {
+	m := &Monitor{reserve: 1, logger: zap.NewNop(), usage: func(string) (uint64, error) { return 1 << 40, nil },
+		inodes: func(string) Inodes { return Inodes{Total: 1000} }}
+	m.Measure()
+	if m.Level() != raftnode.SpaceOK {
+		t.Errorf("the level is %v", m.Level())
+	}
+}

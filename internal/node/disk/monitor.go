@@ -34,10 +34,11 @@ type Monitor struct {
 	inodes  func(dir string) Inodes
 	logger  *zap.Logger
 
-	mu       sync.Mutex // held while measuring
-	free     atomic.Uint64
-	buffered atomic.Uint64 // bytes of the state that are not on the disk yet
-	level    atomic.Uint32
+	mu        sync.Mutex // held while measuring
+	hadInodes bool       // a file system that never reports a free inode does not count them
+	free      atomic.Uint64
+	buffered  atomic.Uint64 // bytes of the state that are not on the disk yet
+	level     atomic.Uint32
 
 	updated raftnode.Space // the level after the last Update
 }
@@ -82,7 +83,8 @@ func (m *Monitor) Measure() {
 	was := m.Level()
 	is := levelOf(free, m.reserve, m.buffered.Load(), was)
 	inodes := m.inodes(m.dir)
-	if m.reserve > 0 {
+	m.hadInodes = m.hadInodes || inodes.Free > 0
+	if m.reserve > 0 && m.hadInodes {
 		is = max(is, levelOf(inodes.Free, inodes.Reserve(), 0, was))
 	}
 	m.level.Store(uint32(is))
