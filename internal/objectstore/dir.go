@@ -82,7 +82,11 @@ func (d Dir) Get(ctx context.Context, name string) (io.ReadCloser, int64, error)
 // List is part of Store.
 func (d Dir) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
-		err := d.walk(ctx, prefix, after, func(name string, info fs.FileInfo) error {
+		err := d.walk(ctx, prefix, after, func(name string) error {
+			info, err := statFile(ctx, d.path(name))
+			if err != nil {
+				return err
+			}
 			if !strings.Contains(name, incomplete) && !yield(Object{Name: name, Size: info.Size()}, nil) {
 				return fs.SkipAll
 			}
@@ -95,7 +99,7 @@ func (d Dir) List(ctx context.Context, prefix, after string) iter.Seq2[Object, e
 }
 
 // walk visits the files whose names begin with prefix and sort after the name after, in order.
-func (d Dir) walk(ctx context.Context, prefix, after string, visit func(name string, info fs.FileInfo) error) error {
+func (d Dir) walk(ctx context.Context, prefix, after string, visit func(name string) error) error {
 	dir, _ := path.Split(prefix)
 	names, err := fileCall(ctx, d.path(dir), func() ([]string, error) { return d.readDir(dir) })
 	if err != nil {
@@ -110,10 +114,7 @@ func (d Dir) walk(ctx context.Context, prefix, after string, visit func(name str
 		case isDir:
 			err = d.walk(ctx, name, after, visit)
 		default:
-			var info fs.FileInfo
-			if info, err = statFile(ctx, d.path(name)); err == nil {
-				err = visit(name, info)
-			}
+			err = visit(name)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the file may just have been deleted
 			return err
@@ -159,12 +160,16 @@ func (d Dir) remove(name string) error {
 	return err
 }
 
-// Sweep is part of Store.
+// Sweep is part of Store. It reads only the names of complete files, of which there may be millions.
 func (d Dir) Sweep(ctx context.Context, name string) error {
-	return d.walk(ctx, name, "", func(file string, info fs.FileInfo) error {
-		if object, _, is := strings.Cut(file, incomplete); is && covers(name, object) && time.Since(info.ModTime()) > leftoverAge {
-			return fileChange(ctx, d.path(file), func() error { return os.Remove(d.path(file)) })
+	return d.walk(ctx, name, "", func(file string) error {
+		if object, _, is := strings.Cut(file, incomplete); !is || !covers(name, object) {
+			return nil
 		}
-		return nil
+		info, err := statFile(ctx, d.path(file))
+		if err != nil || time.Since(info.ModTime()) <= leftoverAge {
+			return err
+		}
+		return fileChange(ctx, d.path(file), func() error { return os.Remove(d.path(file)) })
 	})
 }
