@@ -76,9 +76,6 @@ func (g *gateway) admit(who *access.Identity, last *route, args [][]byte) (*rout
 			return nil, resp.NewError(string(args[1]))
 		}
 		spec, refusal := g.table.Admit(args, g.state)
-		if command.IsNotYet(refusal) && g.table.Find(args).Name == "RAFT ARCHIVE" {
-			spec, refusal = g.table.Resolve(args) // the call logs nothing, so only the ACL rules that name it need the version
-		}
 		if spec == nil && isForcedCutOver(args) {
 			spec, refusal = g.table.Admit(args[:3], g.state)
 		}

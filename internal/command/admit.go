@@ -15,7 +15,7 @@ func (t *Table) Admit(args [][]byte, cluster interface{ Version() uint32 }) (*Sp
 	if spec == nil {
 		return nil, refusal
 	}
-	if v := spec.NeedsVersion(args); v > 1 && v > cluster.Version() {
+	if v := spec.NeedsVersion(args); v > 1 && v > cluster.Version() && !spec.logsNothing {
 		return nil, NotYet(spec)
 	}
 	return spec, refusal

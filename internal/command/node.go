@@ -113,7 +113,7 @@ var serverCommands = []Spec{
 		Sub: []Spec{
 			raftSpec("ADD", -4, "Adds a member to the cluster.").withSyntax("id raft-address [client-address] [role: LEARNER | VOTER]"),
 			raftSpec("ARCHIVE", -3, "Adds a base to the archive, or prunes the archive.").
-				withSyntax("(operation: BASE | (prune: PRUNE [seconds:integer]))").forHealing(),
+				withSyntax("(operation: BASE | (prune: PRUNE [seconds:integer]))").forHealing().unlogged(),
 			raftSpec("DEMOTE", 3, "Takes a member's vote.").withSyntax("id"),
 			raftSpec("BACKUP", -3, "Reads a backup of the state in pieces.").
 				withSyntax("(operation: BEGIN | (read: READ handle offset) | END handle)"),
@@ -138,6 +138,12 @@ var serverCommands = []Spec{
 // forShards returns a subcommand that begins with the cluster version of shards.
 func (s Spec) forShards() Spec {
 	s.Version, s.Since = gate.Shards, "0.8.0"
+	return s
+}
+
+// unlogged returns a subcommand that works at any cluster version.
+func (s Spec) unlogged() Spec {
+	s.logsNothing = true
 	return s
 }
 

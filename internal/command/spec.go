@@ -96,6 +96,8 @@ type Spec struct {
 
 	// gatesOptions says that Run itself refuses the options that VersionOf names, because other errors take precedence.
 	gatesOptions bool
+	// logsNothing admits calls before the cluster has reached Version. Only the ACL rules that name the command have to wait.
+	logsNothing bool
 
 	custom   bool   // a program has added it
 	takes    bool   // see fsm.Call.Takes
