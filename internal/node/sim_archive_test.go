@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -130,7 +131,17 @@ func (s simStore) Put(ctx context.Context, name string, r io.Reader, size int64)
 		return err
 	}
 	copied, _, _ := s.Store.Get(ctx, name)
+	if s.a.loses(name) {
+		err = cmp.Or(err, s.Store.Delete(ctx, name))
+	}
 	return cmp.Or(s.a.ever.Put(ctx, name, copied, size), err)
+}
+
+// loses decides whether the store loses an object that it has just accepted. Only parts of bases are lost, because an audit follows
+// each base at once, and a run ends before the next one.
+func (a *simArchive) loses(name string) bool {
+	isOfBase := strings.Contains(name, "/bases/") || strings.Contains(name, "/files/")
+	return isOfBase && !a.w.healed && a.rnd.Float64() < a.failures
 }
 
 func (s simStore) Delete(ctx context.Context, name string) error {
@@ -187,9 +198,9 @@ func (a *simArchive) check() {
 // reportedGap reports whether a node has logged a gap that includes an entry. An audit may later ship the end of a gap.
 func (a *simArchive) reportedGap(index uint64) bool {
 	return slices.ContainsFunc(a.logs.FilterMessageSnippet("has a gap").All(), func(e observer.LoggedEntry) bool {
-		first, _ := e.ContextMap()["first"].(uint64)
+		first, byShipper := e.ContextMap()["first"].(uint64)
 		last, _ := e.ContextMap()["last"].(uint64)
-		return first <= index && index <= last
+		return byShipper && first <= index && index <= last || index == last
 	})
 }
 
@@ -210,16 +221,23 @@ func (a *simArchive) complete() bool {
 			return false
 		}
 	}
-	return len(holes(segments, base)) == 0
+	return len(holes(segments, base)) == 0 && a.open(&a.store).AuditBase(context.Background(), archive.Base{}) == nil
+}
+
+func (a *simArchive) open(store objectstore.Store) *archive.Writer {
+	line := archive.Line{Cluster: archive.ClusterID(a.w.present()[0].node.id.ClusterID)}
+	writer, err := archive.OpenWriter(context.Background(), store, line, archive.Recipients{})
+	if err != nil {
+		a.w.fail("%v", err)
+	}
+	return writer
 }
 
 // list returns the segments and the bases in a store, in the order of their last entries.
 func (a *simArchive) list(store objectstore.Store) (segments []archive.Segment, bases []archive.Base) {
 	ctx := context.Background()
-	writer, err := archive.OpenWriter(ctx, store, archive.Line{Cluster: archive.ClusterID(a.w.present()[0].node.id.ClusterID)}, archive.Recipients{})
-	if err == nil {
-		bases, err = writer.Bases(ctx)
-	}
+	writer := a.open(store)
+	bases, err := writer.Bases(ctx)
 	if err != nil {
 		a.w.fail("%v", err)
 	}
