@@ -83,6 +83,32 @@ func (v *Inventory) PruneFiles(ctx context.Context) error {
 			return err
 		}
 	}
+	return v.removeFiles(ctx, unused)
+}
+
+// PruneOrphans deletes the files that were uploaded for an index before the given one, and that no manifest lists. The rules in
+// base_write.go do not protect such files, so resting must report that no base is being written, or was since its first call.
+// A base that loses a file nevertheless is not whole, and DropBases keeps its predecessor.
+func (v *Inventory) PruneOrphans(ctx context.Context, before uint64, resting func() bool) error {
+	isOrphan := func(f storedFile) bool { return f.index < before && v.lastUse[f.object] == 0 && resting() }
+	if !slices.ContainsFunc(v.files, isOrphan) {
+		return nil
+	}
+	if err := v.ListBases(ctx); err != nil {
+		return err
+	}
+	for _, b := range v.bases {
+		switch err := v.noteFiles(ctx, b); {
+		case errors.Is(err, fs.ErrNotExist), isUnreadable(err):
+			return nil
+		case err != nil:
+			return err
+		}
+	}
+	return v.removeFiles(ctx, isOrphan)
+}
+
+func (v *Inventory) removeFiles(ctx context.Context, unused func(storedFile) bool) error {
 	var kept []storedFile
 	for _, f := range v.files {
 		if !unused(f) {

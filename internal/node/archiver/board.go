@@ -98,6 +98,7 @@ type troubles struct {
 	why                      string                // for the refusal
 	ship, base, prune, audit string                // the last errors
 	shipFull, baseFull       bool                  // the error is a lack of room
+	putFailed                bool                  // ship is the error of a write, so the store may still list and delete
 }
 
 // board holds what this node knows of the archive and of the other nodes, and divides the work among them. It is safe for

@@ -51,21 +51,21 @@ type round struct {
 	blocked   bool // a base has to stay, because its successor is not whole
 }
 
-// mayPrune reports whether the line is this cluster's, and the store answers. A full store may keep a node from opening the
-// archive, but only a node that was admitted to the line writes at all.
+// mayPrune reports whether the line is this cluster's. A full store may keep a node from opening the archive, and may not say
+// that it is full, but only a node that was admitted to the line writes at all.
 func (p *pruner) mayPrune() bool {
 	_, writer, trouble := p.board.state()
-	return trouble.refusal == "" && (trouble.shipFull || writer != nil && trouble.ship == "")
+	return trouble.refusal == "" && (trouble.putFailed || writer != nil && trouble.ship == "")
 }
 
 func (p *pruner) step(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s, able := p.cfg.Group.Status(), p.mayPrune()
-	p.board.update(func(own *report, _ *troubles) {
-		own.CanPrune = able && p.cfg.deletes() && s.Corrupt == "" && p.retry.pause < baseRetryMax
+	p.board.update(func(own *report, t *troubles) {
+		own.CanPrune = able && !t.storeDown() && p.cfg.deletes() && s.Corrupt == "" && p.retry.pause < baseRetryMax
 	})
-	if !p.board.prunes(s) {
+	if !p.board.prunes(s, p.cfg.deletes()) {
 		p.board.update(func(own *report, t *troubles) { own.Pruning, t.prune = false, "" })
 		return
 	}
@@ -112,7 +112,7 @@ func (p *pruner) isDue(ctx context.Context) bool {
 	since, covered := p.inventory.CoveredSince()
 	unmerged := len(p.inventory.Recent()) + int(own.Usage.Objects-p.last.size.Objects)
 	switch {
-	case covered && now-since >= p.merger.grace():
+	case covered && now-since >= p.merger.grace(), p.quota.reached && now-p.last.at >= roundInterval:
 		return true
 	case written && (unmerged >= p.merger.parts() || unmerged >= mergePartsMin && p.cfg.Log.BytesAfter(own.Usage.Merged) > segmentBytes):
 		return true
@@ -143,9 +143,13 @@ func (p *pruner) run(ctx context.Context, keep time.Duration) (archive.Size, err
 	if p.last.deleted {
 		p.cfg.Logger.Info("archive pruned", zap.Int64("objects", removed.Objects), zap.Int64("bytes", removed.Bytes))
 	}
-	if err == nil {
+	switch _, _, trouble := p.board.state(); {
+	case err == nil:
 		p.retry = backoff{}
-	} else {
+	case trouble.storeDown(): // the shipper reports the outage, and no error may outlast it
+		p.retry.fail(p.cfg.Clock(), baseRetryMin, retryMax)
+		return removed, err
+	default:
 		p.retry.fail(p.cfg.Clock(), baseRetryMin, baseRetryMax)
 	}
 	if ctx.Err() == nil {
@@ -180,8 +184,10 @@ func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 	if err != nil || !deletes {
 		return err
 	}
+	p.noteCatchingUp(p.countedAt == p.last.at)
 	err = p.shrink(ctx)
 	p.publish(p.last.size)
+	p.noteCatchingUp(false)
 	if err != nil {
 		return err
 	}
@@ -191,6 +197,10 @@ func (p *pruner) work(ctx context.Context, keep time.Duration) error {
 		p.swept = p.sweepErr == nil || errors.Is(p.sweepErr, objectstore.ErrRetained)
 	}
 	return p.merge(ctx)
+}
+
+func (p *pruner) noteCatchingUp(is bool) {
+	p.board.update(func(own *report, _ *troubles) { own.Usage.CatchingUp = is })
 }
 
 // skipGivenUp spares the shipper the entries before the oldest base, which a full archive has made ahead of its log.
@@ -279,16 +289,29 @@ func (p *pruner) shrink(ctx context.Context) error {
 	if err := v.PruneCovered(ctx, since); err != nil {
 		return err
 	}
+	if v.Size().Exceeds(target) {
+		if err := p.pruneOrphans(ctx, p.last.began.Base.Index); err != nil {
+			return err
+		}
+	}
 	for v.Size().Exceeds(target) {
 		dropped, err := p.dropOldest(ctx)
-		if err != nil || !dropped {
+		switch {
+		case err != nil, !dropped && !p.quota.reached:
 			return err
+		case !dropped: // the next attempt could use its own files, but those of several nodes may leave no room for any base
+			return p.pruneOrphans(ctx, Unlimited)
 		}
 		if err := cmp.Or(v.PruneFiles(ctx), v.PruneLog(ctx)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// pruneOrphans deletes the files of the bases before an index that have failed.
+func (p *pruner) pruneOrphans(ctx context.Context, before uint64) error {
+	return p.inventory.PruneOrphans(ctx, before, func() bool { return p.board.restsAt(p.cfg.Group.Status(), p.last.began.Base) })
 }
 
 // dropOldest gives up the moments before the next whole base, if there is one.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"flag"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -193,6 +194,9 @@ func TestKeepForeverDeletesNothing(t *testing.T) {
 	if size := c.stored(); size.Bytes > 700_000 {
 		t.Errorf("600 KB of writes take %+v", size)
 	}
+	if c.nodes[1].board.report().Pruning {
+		t.Error("both nodes list the line")
+	}
 }
 
 // TestRefusedDeletesEndMerging: merging would only double the size.
@@ -298,5 +302,79 @@ func TestLastWholeBaseStays(t *testing.T) {
 	c.load(2*time.Minute, nil)
 	if now := c.history(); len(now.Bases) != 2 || len(now.Segments) != len(h.Segments) {
 		t.Errorf("the archive has the bases %v and %d of %d segments", now.Bases, len(now.Segments), len(h.Segments))
+	}
+}
+
+// TestUnexplainedRefusal: moments expire in a store that does not say that it is full, as SeaweedFS does not.
+func TestUnexplainedRefusal(t *testing.T) {
+	c := newBusyCluster(t, func(cfg *Config) { cfg.ReplayBytes, cfg.BaseInterval = 1, 10*time.Second })
+	c.load(time.Minute, nil)
+	limit := c.stored().Bytes
+	c.memory.SetFault(func(op objectstore.Op, _ string) error {
+		if op == objectstore.OpPut && c.stored().Bytes >= limit {
+			return errors.New("access denied")
+		}
+		return nil
+	})
+	c.restart(0, false)
+	c.load(20*time.Second, nil)
+	if _, err := c.nodes[0].PruneNow(t.Context(), 0); err != nil || c.stored().Bytes != limit {
+		t.Fatalf("within the retention, a prune leaves %+v of %d bytes: %v", c.stored(), limit, err)
+	}
+	c.now += week
+	c.wantWhole()
+}
+
+// leaveOrphan stores a file as a base that fails now would.
+func (c *busyCluster) leaveOrphan(bytes int) {
+	name := fmt.Sprintf("%s/files/sum-plain-%d", archive.ClusterID(c.id), c.Durable())
+	must(0, c.store.Put(c.t.Context(), name, strings.NewReader(strings.Repeat("x", bytes)), int64(bytes)))
+}
+
+// TestOrphansGoBeforeMoments: the files of a failed base cost no history, but stay while a node may be writing a base.
+func TestOrphansGoBeforeMoments(t *testing.T) {
+	c := newBusyCluster(t, func(*Config) {})
+	c.leaveOrphan(1 << 20)
+	c.load(5*time.Second, nil)
+	c.nodes[0].RequestBase()
+	c.settle()
+	c.nodes[0].board.peers[2].Basing = true
+	must(0, c.nodes[0].pruner.pruneOrphans(t.Context(), Unlimited))
+	if c.stored().Bytes < 1<<20 {
+		t.Fatal("a file was deleted during a base")
+	}
+	c.settle()
+	c.nodes[0].cfg.MaxBytes = 1 << 20
+	c.wantWhole()
+	if bases := c.history().Bases; len(bases) != 2 || c.stored().Bytes > 1<<20 {
+		t.Errorf("the archive has %+v, and the bases %v", c.stored(), bases)
+	}
+}
+
+func TestOrphansFillTheStore(t *testing.T) {
+	c := newBusyCluster(t, func(*Config) {})
+	c.load(5*time.Second, nil)
+	c.leaveOrphan(1 << 20)
+	c.refuse(func() bool { return c.stored().Bytes > 1<<20 })
+	c.load(90*time.Second, nil)
+	c.wantWhole()
+}
+
+// TestNewLimitKeepsShipping: the log does not wait until a large line was cut to its limit.
+func TestNewLimitKeepsShipping(t *testing.T) {
+	c := newBusyCluster(t, func(cfg *Config) { cfg.ReplayBytes, cfg.BaseInterval = 1, 10*time.Second })
+	c.load(time.Minute, nil)
+	c.nodes[0].cfg.MaxBytes = 150_000
+	c.restart(0, false)
+	a, refusal := c.nodes[0], errors.New("no segment was deleted")
+	c.memory.SetFault(func(op objectstore.Op, name string) error {
+		if op == objectstore.OpDelete && archive.IsSegment(name) {
+			refusal = meteredStore{cfg: a.cfg, board: a.board}.admit(t.Context(), name, archive.Size{})
+		}
+		return nil
+	})
+	c.step()
+	if refusal != nil || a.board.report().Usage.CatchingUp {
+		t.Errorf("the usage is %+v: %v", a.board.report().Usage, refusal)
 	}
 }

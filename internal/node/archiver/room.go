@@ -80,6 +80,11 @@ func (c *Config) admitBase(checkpoint *archive.Checkpoint) error {
 
 func inBytes(n int64) string { return humanize.IBytes(uint64(n)) }
 
+// putError is the error of a write.
+type putError struct{ error }
+
+func (e putError) Unwrap() error { return e.error }
+
 // meteredStore counts what this node writes, and refuses the objects for which there is no room.
 type meteredStore struct {
 	objectstore.Store
@@ -89,11 +94,11 @@ type meteredStore struct {
 
 func (s meteredStore) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	if err := s.admit(ctx, name, archive.Size{Bytes: size, Objects: 1}); err != nil {
-		return err
+		return putError{err}
 	}
 	counted := &io.LimitedReader{R: r, N: Unlimited}
 	if err := s.Store.Put(ctx, name, counted, size); err != nil {
-		return err
+		return putError{err}
 	}
 	s.board.wrote(archive.Size{Bytes: Unlimited - counted.N, Objects: 1})
 	return nil
@@ -106,7 +111,7 @@ func (s meteredStore) admit(ctx context.Context, name string, size archive.Size)
 		own := s.board.report()
 		// The end of the log is pruned only once it has a successor, and may be what fills the archive.
 		resumes := own.Index < own.Base.Index && own.Usage.Oldest == own.Base.Time
-		if limit := s.cfg.MaxBytes; limit > 0 && own.Usage.Bytes >= limit && !resumes {
+		if limit := s.cfg.MaxBytes; limit > 0 && own.Usage.Bytes >= limit && !resumes && !own.Usage.CatchingUp {
 			return fmt.Errorf("%w: the archive has reached --archive-max-bytes (%s)", objectstore.ErrFull, inBytes(limit))
 		}
 	}

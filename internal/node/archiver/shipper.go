@@ -88,7 +88,11 @@ func (s *shipper) noteOutcome(ctx context.Context, err error) {
 		text, s.stuckAt = err.Error(), 0
 		s.retry.fail(s.cfg.Clock(), retryMin, retryMax)
 	}
-	s.board.update(func(_ *report, t *troubles) { t.ship, t.shipFull = text, errors.Is(err, objectstore.ErrFull) })
+	s.board.update(func(_ *report, t *troubles) {
+		t.ship = text
+		t.shipFull = errors.Is(err, objectstore.ErrFull)
+		t.putFailed = errors.As(err, new(putError))
+	})
 }
 
 func (s *shipper) shipIfDue(ctx context.Context, status raftnode.Status) (more bool, err error) {

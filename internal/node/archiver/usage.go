@@ -1,6 +1,8 @@
 package archiver
 
 import (
+	"slices"
+
 	"redoubt/internal/archive"
 	"redoubt/raftnode"
 )
@@ -12,6 +14,9 @@ type usage struct {
 	Shortened bool   `json:"shortened"` // moments within Config.Keep were given up for lack of room
 	Merged    uint64 `json:"merged"`    // no segment up to this entry is still to be merged
 	Outgrown  uint64 `json:"outgrown"`  // the index of a base that needs a successor, so that its log can be given up
+	// CatchingUp is set while a line that was just counted is cut to its limit. That takes hours if the limit is new, and the line
+	// has a million segments, so the log is shipped meanwhile.
+	CatchingUp bool `json:"catching_up"`
 }
 
 // upkeep is the part of a report that concerns the size of the archive.
@@ -54,11 +59,25 @@ func (b *board) hearUsage(p *peer, r report) {
 }
 
 // prunes reports whether pruning is up to this node. The choice ignores the leader, because a new pruner lists the whole line.
-func (b *board) prunes(s raftnode.Status) bool {
+func (b *board) prunes(s raftnode.Status, deletes bool) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	ids := b.able(s, func(r report) bool { return r.CanPrune })
+	if len(ids) == 0 && !deletes { // one node measures for all; a node of release 0.8.0, which reports no key, cannot
+		ids = b.able(s, func(r report) bool { return r.CanShip && r.Key != "" })
+	}
 	return len(ids) == 0 || ids[0] == b.self
+}
+
+// restsAt reports whether all members are known to write no base, and to have written none after the given one.
+func (b *board) restsAt(s raftnode.Status, newest base) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	isBusy := func(r report) bool { return r.Basing || r.Base.compare(newest) > 0 }
+	return !isBusy(b.own) && !slices.ContainsFunc(s.Members, func(m raftnode.Member) bool {
+		p := b.peers[m.ID]
+		return m.ID != b.self && (p == nil || !b.isFresh(p) || isBusy(p.report))
+	})
 }
 
 // isFull reports whether any node fails to write for lack of room.
