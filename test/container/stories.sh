@@ -12,7 +12,7 @@ tell() {
 	block=${block//docker compose/compose}
 	block=${block//redoubt_/${project}_}
 	block=${block//redoubt:/$project:}
-	block=${block//redis-cli/cli 1}
+	block=${block//redis-cli/patient_cli 1}
 	block=${block//\/srv\/redoubt/$work/mounted}
 	block=${block//nightly.backup/$work/nightly.backup}
 	block=${block//until /wait_until }
@@ -81,12 +81,11 @@ backup_is_restored() {
 
 # build_release makes the image of release 0.8.0, from the history of git unless $REDOUBT_OLD_BIN names its program.
 build_release() {
-	local program=${REDOUBT_OLD_BIN:-$work/release/redoubt}
-	if [[ ! -e $program ]]; then
+	if [[ ! -e $old_program ]]; then
 		mkdir "$work/release" && git -C "$root" archive 3a486da4 | tar -x -C "$work/release" &&
 			CGO_ENABLED=0 go -C "$work/release" build -trimpath ./cmd/redoubt || return 1
 	fi
-	image_from_program "$program" "$project:old"
+	image_from_program "$old_program" "$project:old"
 }
 
 # has_versions CLUSTER BUILD checks the version of the cluster, and the highest that node 1 supports.
