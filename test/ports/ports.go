@@ -33,7 +33,8 @@ var (
 	S3         = newRange(4)
 	Web        = newRange(5)
 	Bench      = newRange(6)
-	Library    = Examples // Free reserves its ports, so small packages can share a range
+	Helm       = S3 // Free reserves its ports, so two small packages can share a range
+	Library    = Examples
 	Redis      = Examples
 	Shards     = Web
 	Search     = Bench
