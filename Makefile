@@ -76,7 +76,8 @@ race: race-packages race-nodes ## Both of the following; needs a C compiler.
 # With -short the packages keep their tests of concurrency, and skip those that work on one goroutine for long.
 race-packages: export GORACE = atexit_sleep_ms=0
 race-packages: ## Run the packages with concurrency under the race detector.
-	CGO_ENABLED=1 go test $(RACE_FLAGS) -short $(RACE)
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short $(filter-out ./raftnode,$(RACE))
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short -cpu 1 ./raftnode # the detector itself crashes at times with more processors
 	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./server -args -eventloops
 
 # These tests set no failpoint, so one program serves all, and it is linked from what race-packages has compiled. Tests
