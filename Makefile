@@ -68,6 +68,9 @@ arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; ne
 # All packages of the product but the pure ones, the formats and the tools of developers, whose tests have one goroutine.
 SEQUENTIAL = test|examples|internal/(aof|command|datatype|detmath|geo|glob|rdb|rebuild|release|resp|script|search)
 RACE = $(shell go list -f '{{.Dir}}' ./... | sed 's|^$(CURDIR)|.|' | grep -vE '^\./($(SEQUENTIAL))(/|$$)')
+# The timers of a synctest bubble share one context of the race detector, which crashes if two processors fire them at once
+# (go.dev/issue/78156). These packages therefore get one processor. The bubbles of server have only one goroutine.
+FAKE_TIME = $(filter-out ./server,$(shell grep -rl --include='*_test.go' '"testing/synctest"' . | sed 's|/[^/]*$$||'))
 # Reports of races need no debug information, which takes an eighth of the time to compile.
 RACE_FLAGS = -race -gcflags=all=-dwarf=false
 
@@ -76,8 +79,8 @@ race: race-packages race-nodes ## Both of the following; needs a C compiler.
 # With -short the packages keep their tests of concurrency, and skip those that work on one goroutine for long.
 race-packages: export GORACE = atexit_sleep_ms=0
 race-packages: ## Run the packages with concurrency under the race detector.
-	CGO_ENABLED=1 go test $(RACE_FLAGS) -short $(filter-out ./raftnode,$(RACE))
-	CGO_ENABLED=1 go test $(RACE_FLAGS) -short -cpu 1 ./raftnode # the detector itself crashes at times with more processors
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short $(filter-out $(FAKE_TIME),$(RACE))
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short -cpu 1 $(filter $(FAKE_TIME),$(RACE))
 	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./server -args -eventloops
 
 # These tests set no failpoint, so one program serves all, and it is linked from what race-packages has compiled. Tests
