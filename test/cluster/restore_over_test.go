@@ -2,12 +2,16 @@ package cluster_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"redoubt/internal/node/datadir"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
@@ -183,6 +187,45 @@ func TestRecoverBesideRunningNode(t *testing.T) {
 		for _, p := range c.Nodes {
 			awaitKeyCount(t, p, 1, key)
 		}
+	}
+}
+
+// A leader outlives its majority by up to two election timeouts. Empty nodes that ask for their places meanwhile are left
+// with incarnations that the cluster never admits.
+func TestRecoverAfterUnansweredClaims(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	c := newCluster(t, "--self-heal")
+	c.seedKey(t)
+	survivor := c[2]
+	survivor.awaitValue("key", "value")
+	confirmation := "--lose-what-was-not-copied=" + survivor.RaftField("cluster")
+	for _, p := range c[:2] {
+		p.dropVolume()
+		storePendingIncarnation(t, p.Dir)
+	}
+	if out, err := run("recover", "--data-dir", c[0].Dir, confirmation); err == nil {
+		t.Fatalf("recover has accepted a directory without data:\n%s", out)
+	}
+	for _, p := range c[:2] {
+		p.Launch()
+		awaitInLog(t, p.Process, "has no leader")
+	}
+	mustRun(t, "recover", "--self-heal", "--data-dir", survivor.Dir, confirmation)
+	for _, p := range c {
+		awaitKeyCount(t, p.Process, 1, "key")
+	}
+}
+
+func storePendingIncarnation(t *testing.T, path string) {
+	t.Helper()
+	dir, err := datadir.Lock(vfs.Default, rand.Uint64, path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	if _, err := dir.PendingIncarnation(); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -250,11 +250,11 @@ func (s *site) info(pod, field string) string {
 	return match[1]
 }
 
-// leadFromFirstPod moves the leadership to the pod that an update replaces last.
-func (s *site) leadFromFirstPod() {
+// leadFrom moves the leadership to a pod.
+func (s *site) leadFrom(pod string) {
 	s.t.Helper()
-	s.call(pod0, "RAFT", "TRANSFER", "1")
-	s.eventually("the first pod leads", func() bool { return s.info(pod0, "raft_role") == "leader" })
+	s.call(pod, "RAFT", "TRANSFER", s.info(pod, "raft_node_id"))
+	s.eventually(pod+" leads", func() bool { return s.info(pod, "raft_role") == "leader" })
 }
 
 func containing(text string) func(string) bool {

@@ -92,7 +92,7 @@ func (w *writers) awaitOutage() {
 func TestReleasedUpdateLosesMajorityToStaleNames(t *testing.T) {
 	onKubernetes(t, setup{released: true}, func(s *site) {
 		s.complete(s.tryReleased(""))
-		s.leadFromFirstPod()
+		s.leadFrom(pod0)
 		clients := s.startWriters()
 		thaw := s.FreezeDNS()
 		s.RolloutRestart("redoubt")

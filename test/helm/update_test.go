@@ -16,7 +16,7 @@ const impatient = "extraEnv: [{name: REDOUBT_PATIENCE, value: 10s}]\n"
 func TestUpdateWithStaleNames(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade("minReadySeconds: 0")
-		s.leadFromFirstPod()
+		s.leadFrom(pod0)
 		clients := s.startWriters()
 		s.FreezeDNS()
 		s.restart()
@@ -46,7 +46,7 @@ func TestUpdateWaitsForPodThatIsDown(t *testing.T) {
 func TestTwoPodsAreDeletedAtOnce(t *testing.T) {
 	onKubernetes(t, setup{}, func(s *site) {
 		s.upgrade("")
-		s.leadFromFirstPod()
+		s.leadFrom(pod0)
 		clients := s.startWriters()
 		s.DeletePods(pod0, pod1)
 		s.must(s.AwaitRollout())

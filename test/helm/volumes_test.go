@@ -31,8 +31,13 @@ func (s *site) expectWaiting(reason string, pods ...string) {
 		if s.Pod(pod).Ready {
 			s.t.Errorf("the waiting pod %s is ready", pod)
 		}
-		if files, err := os.ReadDir(s.ClaimDir("data-" + pod)); err != nil || len(files) > 0 {
-			s.t.Errorf("the waiting pod %s has written %v (%v)", pod, files, err)
+		files, err := os.ReadDir(s.ClaimDir("data-" + pod))
+		s.must(err)
+		for _, file := range files {
+			// A pod stores its request for a place if it meets a leader that has yet to notice the loss of its majority.
+			if name := file.Name(); name != "LOCK" && name != "SUCCESSOR" {
+				s.t.Errorf("the waiting pod %s has written %s", pod, name)
+			}
 		}
 	}
 }
@@ -74,6 +79,7 @@ func TestInstallationsHaveDistinctIDs(t *testing.T) {
 func TestRecoverFromLastPod(t *testing.T) {
 	withFounders(t, func(s *site) {
 		keys := s.writeKeys()
+		s.leadFrom(pod2) // the empty pods may then ask for places that nobody can grant
 		s.call(pod2, "SET", "k", "this pod has the whole log")
 		confirmation := "--lose-what-was-not-copied=" + s.info(pod2, "raft_cluster_id")
 		s.LoseVolumes("data", pod0, pod1)
