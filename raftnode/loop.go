@@ -163,6 +163,7 @@ func (l *loop) tick() {
 	}
 	l.announcer.tickVersion()
 	l.disk.tick()
+	l.handover.repeatOffer()
 	l.handover.tick()
 	l.handover.priorities.tick()
 	l.check.tick()

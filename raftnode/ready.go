@@ -45,6 +45,7 @@ func (l *loop) handleReady() {
 		case raft.LocalApplyThread:
 			l.applier.submit(m)
 		default:
+			l.handover.noteSent(m)
 			l.outbox.submit(m)
 		}
 	}

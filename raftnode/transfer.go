@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 )
 
@@ -43,6 +44,7 @@ type handover struct {
 	priorities priorities
 	offered    uint64        // the member to which leadership was last offered
 	offerAgain time.Duration // when to try another member
+	offer      *pb.Message   // raft's MsgTimeoutNow of the last transfer; nil until the member has the whole log
 }
 
 // start begins a transfer of leadership, or returns why it cannot. If to is 0, it chooses among the active voters that
@@ -87,10 +89,25 @@ func (h *handover) start(to uint64) error {
 		return errors.New("no other voter is there to lead")
 	}
 	h.offered = best
+	h.offer = nil
 	h.offerAgain = h.time.now() + transferPause*h.time.election()
 	h.lease.bar(h.state.term)
 	h.state.rn.TransferLeader(best)
 	return nil
+}
+
+func (h *handover) noteSent(m *pb.Message) {
+	if m.GetType() == pb.MsgTimeoutNow {
+		h.offer = m
+	}
+}
+
+// repeatOffer repeats the message that makes the successor campaign. Raft sends it once, and the successor ignores it while it
+// has yet to apply a change of members. Writes would then wait for an election timeout.
+func (h *handover) repeatOffer() {
+	if h.offer != nil && h.state.rn.BasicStatus().LeadTransferee == h.offer.GetTo() {
+		h.peers.sendRaft(h.offer)
+	}
 }
 
 // tick offers leadership to another member if the last transfer has failed. Otherwise this leader would have no
