@@ -22,7 +22,7 @@ type forwarder struct {
 	base  uint64 // the leader need not wait for proposals before this one; 0 if none was sent
 	acked uint64 // the leader has all proposals before this one
 	next  uint64 // follows the last proposal that was sent
-	quiet int    // ticks since the last frame or acknowledgement
+	quiet int    // ticks for which the leader has owed an acknowledgement, since the last repetition
 }
 
 func (f *forwarder) newTerm() { f.base, f.acked, f.next, f.quiet = 0, 0, 0, 0 }
@@ -32,7 +32,7 @@ func (f *forwarder) forward(batch []*Proposal) {
 	if f.base == 0 {
 		f.base, f.acked = batch[0].seq, batch[0].seq
 	}
-	f.next, f.quiet = batch[len(batch)-1].seq+1, 0
+	f.next = batch[len(batch)-1].seq + 1
 	f.send(batch)
 }
 
