@@ -108,7 +108,8 @@ func (d *departure) followProgress() {
 	}
 }
 
-// decide returns a majority that works without this node, or what the node waits for, or neither if waiting cannot help.
+// decide returns the voters of all majorities that work without this node, or what the node waits for, or neither if waiting
+// cannot help.
 func (d *departure) decide() (majority []uint64, awaits string) {
 	ms := d.peers.members()
 	var others otherVoters
@@ -131,7 +132,7 @@ func (d *departure) decide() (majority []uint64, awaits string) {
 		return nil, "an answer of the leader"
 	}
 	quorum := ms.voters(everyMember)/2 + 1
-	if majority := others.linkedSet(quorum); majority != nil {
+	if majority := others.inLinkedSets(quorum); majority != nil {
 		return majority, ""
 	}
 	return nil, fmt.Sprintf("%d other voters that work together: %s", quorum, others.obstacles())

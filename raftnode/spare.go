@@ -34,22 +34,32 @@ func (v otherVoter) isLinkedWith(o otherVoter) bool {
 // otherVoters decides whether the group can spare this node.
 type otherVoters []otherVoter
 
-// linkedSet returns the ids of size ready voters that are all linked with each other, or nil. A majority that is linked only
-// through its leader would not survive a transfer of leadership.
-func (vs otherVoters) linkedSet(size int) []uint64 {
-	if size == 0 {
-		return []uint64{}
-	}
-	for i, v := range vs {
-		if v.condition != voterReady {
-			continue
-		}
-		linked := slices.DeleteFunc(slices.Clone(vs[i+1:]), func(o otherVoter) bool { return !v.isLinkedWith(o) })
-		if rest := linked.linkedSet(size - 1); rest != nil {
-			return append(rest, v.id)
+// inLinkedSets returns the ids of the voters that belong to any set of size ready voters that are all linked with each other. A
+// majority that is linked only through its leader would not survive a transfer of leadership.
+func (vs otherVoters) inLinkedSets(size int) (ids []uint64) {
+	for _, v := range vs {
+		if vs.completeSet(v, size) {
+			ids = append(ids, v.id)
 		}
 	}
-	return nil
+	return ids
+}
+
+// completeSet reports whether v forms such a set with some of these voters.
+func (vs otherVoters) completeSet(v otherVoter, size int) bool {
+	if v.condition != voterReady {
+		return false
+	}
+	if size == 1 {
+		return true
+	}
+	linked := slices.DeleteFunc(slices.Clone(vs), func(o otherVoter) bool { return o.id == v.id || !v.isLinkedWith(o) })
+	for i, next := range linked {
+		if linked[i+1:].completeSet(next, size-1) {
+			return true
+		}
+	}
+	return false
 }
 
 // allStop reports whether every voter wants to stop. With exceptDown, some may be down instead.
