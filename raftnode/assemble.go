@@ -109,7 +109,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 	transfer := l.handover.start
 	l.changes = memberChanges{state: state, peers: peers, logger: cfg.Logger, index: &g.index,
 		admitProgram: cfg.Program.Admit, transfer: transfer, isCorruptMember: l.check.isCorruptMember, logMember: l.announcer.logMember,
-		isCorrupt: l.check.isCorrupt, isDisputed: l.check.isDisputed, timeOfDay: g.clock.timeOfDay,
+		isCorrupt: l.check.isCorrupt, isDisputed: l.check.isDisputed, timeOfDay: g.clock.timeOfDay, isLeaving: l.departure.isLeaving,
 		learners:     learners{state: state, peers: peers, time: t, log: cfg.Log, rounds: map[uint64]*catchUp{}},
 		replacements: replacements{state: state, time: t, hasHistory: g.admission.incarnations.hasHistory}}
 	l.announcer = announcer{state: state, peers: peers, time: t, logger: cfg.Logger, addresses: &g.addresses,

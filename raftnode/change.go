@@ -44,6 +44,7 @@ type memberChanges struct {
 	admitProgram    func(from uint64, description []byte) error // may be nil
 	transfer        func(to uint64) error
 	isCorruptMember func(id uint64) bool
+	isLeaving       func(id uint64) bool
 	isCorrupt       func() bool // of this node
 	isDisputed      func() bool // see stateCheck.isDisputed
 	timeOfDay       func() time.Time
@@ -226,7 +227,7 @@ func (mc *memberChanges) checkBuild(ms membership, c Change) error {
 }
 
 // keepsQuorum refuses a change after which, as far as the leader knows, no majority of voters would be
-// active.
+// active. A voter whose stop has begun does not count: it was spared by the members before the change.
 func (mc *memberChanges) keepsQuorum(before, after membership, c Change) error {
 	if c.Op == OpAdd {
 		return nil // learners do not count for the majority
@@ -238,7 +239,8 @@ func (mc *memberChanges) keepsQuorum(before, after membership, c Change) error {
 	if voters == before.voters(everyMember) {
 		return nil
 	}
-	if active := after.voters(func(m Member) bool { return mc.state.isActive(m.ID) }); active <= voters/2 {
+	stays := func(m Member) bool { return mc.state.isActive(m.ID) && !mc.isLeaving(m.ID) }
+	if active := after.voters(stays); active <= voters/2 {
 		return fmt.Errorf("only %d of the %d remaining voters would be active: no majority", active, voters)
 	}
 	return nil

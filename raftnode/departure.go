@@ -69,6 +69,15 @@ func (d *departure) begin() {
 
 func (d *departure) isCleared() bool { return d.roll.ticket != 0 && !d.waiting }
 
+// isLeaving reports whether a member is known to have ended its wait.
+func (d *departure) isLeaving(id uint64) bool {
+	if id == d.peers.self {
+		return d.isCleared()
+	}
+	p, _ := d.roll.answerOf(id)
+	return p.Leaving
+}
+
 func (d *departure) tick() {
 	d.roll.tick()
 	if !d.waiting {
