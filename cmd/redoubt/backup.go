@@ -64,6 +64,10 @@ func (b *makeBackupCmd) Run(flags *nodeFlags) error {
 		begun.release()
 		return b.ofAllShards(ctx, flags, begun.conn, recipients)
 	}
+	if begun.Number("suspended") != 0 && !b.OneShard {
+		fmt.Fprintln(os.Stderr, "Warning: this backup holds only one shard, because that shard was restored or replaced, and waits for "+
+			"SHARD REPAIR. Back up again after the repair, or back up each shard with --one-shard.")
+	}
 	bar := newProgress(begun.Number("bytes"), "backup")
 	return b.write(ctx, begun, b.Out, recipients, func(n int) { _ = bar.Add(n) })
 }

@@ -50,11 +50,12 @@ func (n *Node) startRepairer() task {
 }
 
 // shardCount is backup.Env.Shards.
-func (n *Node) shardCount() int {
-	if v := n.Shards().View(); v != nil && v.Listed() && !v.Suspended {
-		return len(v.Map.Shards)
+func (n *Node) shardCount() (count int, suspended bool) {
+	v := n.Shards().View()
+	if v != nil && v.Listed() && !v.Suspended {
+		return len(v.Map.Shards), false
 	}
-	return 0
+	return 0, v != nil && v.Suspended
 }
 
 // shardNumber is archiver.Config.Shard. It reads the state, because the archiver may start before the link.

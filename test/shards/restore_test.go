@@ -153,6 +153,16 @@ func TestRestoreOneShard(t *testing.T) {
 	wantKeys(t, []*nodetest.Process{home}, lost, slots.Range{First: 8192, Last: 12999})
 }
 
+// wantBackupWarning makes a backup, and checks whether the command warns of missing shards.
+func wantBackupWarning(t *testing.T, p *nodetest.Process, want bool, flags ...string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "backup")
+	printed := runTool(t, append([]string{"backup", "--addr", p.Addr, "--out", file}, flags...)...)
+	if got := strings.Contains(printed, "holds only one shard"); got != want {
+		t.Fatalf("backup %q warns: %v, want %v\n%s", flags, got, want, printed)
+	}
+}
+
 // TestRestoreHome restores a home whose map lacks a shard that no other running shard knows.
 func TestRestoreHome(t *testing.T) {
 	t.Parallel()
@@ -163,12 +173,15 @@ func TestRestoreHome(t *testing.T) {
 	c.Shard(2).Kill()
 	file := filepath.Join(t.TempDir(), "backup")
 	runTool(t, "backup", "--addr", old.Addr, "--out", file)
+	wantBackupWarning(t, old, false)
 	third := c.Add(1).Nodes[0]
 	old.MustDo("SHARD", "MOVE", "0", "4999", "3")
 	before := c.Map()
 	old.Kill()
 
 	home, _, _ := restoredNode(t, c, c.Home().Peers[0], "--from", file)
+	wantBackupWarning(t, home, true)
+	wantBackupWarning(t, home, false, "--one-shard")
 	wantRepair(t, home, "")
 	if m := shardtest.RecordOf(home).Map; m.Epoch <= before.Epoch || m.Moves < before.Moves || m.LastID != 3 || m.Owner(0) != 3 {
 		t.Fatalf("the map %+v does not follow %+v", m, before)

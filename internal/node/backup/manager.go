@@ -37,8 +37,9 @@ var (
 
 // Env is what a Manager uses of its node.
 type Env struct {
-	// Shards returns the number of shards of the cluster, or 0 without sharding. It may be nil.
-	Shards func() int
+	// Shards returns the number of shards that can be backed up together, or 0 without sharding. A suspended shard waits for
+	// SHARD REPAIR, and cannot speak for the others. Shards may be nil.
+	Shards func() (count int, suspended bool)
 
 	FS  vfs.FS
 	Dir string // holds a checkpoint for each running backup
@@ -114,10 +115,21 @@ func (m *Manager) Begin() resp.Reply {
 		resp.NewBulkString("index"), resp.NewInt(int64(h.Index)),
 		resp.NewBulkString("term"), resp.NewInt(int64(h.Term)),
 		resp.NewBulkString("cluster"), resp.NewBulkString(fmt.Sprintf("%016x", h.ClusterID))}
-	if m.env.Shards != nil && m.env.Shards() > 0 {
-		fields = append(fields, resp.NewBulkString("shards"), resp.NewInt(int64(m.env.Shards())))
+	return resp.NewMap(append(fields, m.shardFields()...))
+}
+
+// shardFields returns the fields that tell a client that the backup may be only a part of the cluster.
+func (m *Manager) shardFields() []resp.Reply {
+	if m.env.Shards == nil {
+		return nil
 	}
-	return resp.NewMap(fields)
+	switch count, suspended := m.env.Shards(); {
+	case suspended:
+		return []resp.Reply{resp.NewBulkString("suspended"), resp.NewInt(1)}
+	case count > 0:
+		return []resp.Reply{resp.NewBulkString("shards"), resp.NewInt(int64(count))}
+	}
+	return nil
 }
 
 // start makes a checkpoint, and starts the goroutine that writes its archive.
