@@ -204,6 +204,7 @@ func TestRecoverAfterUnansweredClaims(t *testing.T) {
 		p.dropVolume()
 		storePendingIncarnation(t, p.Dir)
 	}
+	nodetest.Eventually(t, "the survivor has no leader", func() bool { return survivor.RaftField("leader") == "0" })
 	if out, err := run("recover", "--data-dir", c[0].Dir, confirmation); err == nil {
 		t.Fatalf("recover has accepted a directory without data:\n%s", out)
 	}
