@@ -1,4 +1,4 @@
-// Package delay is a TCP proxy that imitates the distance between two sites.
+// Package delay has a TCP proxy that imitates the distance between two machines, and the precise sleep that it needs.
 package delay
 
 import (
@@ -57,7 +57,7 @@ func carry(dst, src net.Conn, first []byte, delay time.Duration) {
 		}
 	}()
 	for c := range line {
-		time.Sleep(time.Until(c.due))
+		Until(c.due)
 		if _, err := dst.Write(c.data); err != nil {
 			_ = src.Close()
 		}
