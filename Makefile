@@ -198,7 +198,7 @@ helm: ## Check the Helm chart, and run it on a stand-in for Kubernetes (needs ro
 
 bench: ## Compare nodes with one redis-server, as tables and docs/bench.svg; BENCH=--quick, BENCH=--help.
 	go -C test/bench build -o ../../bin/bench .
-	bin/bench --svg docs/bench.svg $(BENCH)
+	REDOUBT_TEST_SERVERS="$(or $(REDOUBT_TEST_SERVERS),$(wildcard bin/servers))" bin/bench --svg docs/bench.svg $(BENCH)
 
 stages: ## Benchmarks of each stage that a command goes through, with what it allocates.
 	go test -run '^$$' -bench . -benchmem ./internal/redis/resp ./internal/system/scheduling ./server ./fsm ./internal/command ./raftnode/... ./internal/node

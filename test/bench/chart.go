@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"image/color"
 	"os"
@@ -40,9 +41,14 @@ type drawing struct {
 // drawChart writes the ratios to the peer as bars. The extension of the file sets its format.
 func drawChart(tables []*table, peer, file string) error {
 	var bars []bar
+	var peers []string
 	for _, t := range tables {
 		bars = append(bars, t.bars...)
+		if len(t.bars) > 0 {
+			peers = append(peers, cmp.Or(t.peer, peer))
+		}
 	}
+	peer = strings.Join(slices.Compact(peers), " or ")
 	if len(bars) == 0 {
 		return nil // no section that ran has bars
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -10,16 +11,19 @@ import (
 	"time"
 
 	"redoubt/test/bench/load"
+	"redoubt/test/internal/delay"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
 
 // cluster is a set of Redoubt nodes. Some of them may be stopped.
 type cluster struct {
-	b     *bench
-	dir   string
-	nodes []*node
-	flags []string
+	b       *bench
+	dir     string
+	nodes   []*node
+	flags   []string
+	program string
+	proxies []net.Listener
 }
 
 // node is a member of a cluster. It keeps its addresses and its data when its process ends.
@@ -38,16 +42,47 @@ func (b *bench) startCluster(n int, flags ...string) (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = c.launch()
+	if err = c.start(); err != nil {
+		c.close()
+	}
+	return c, err
+}
+
+// start starts all nodes and returns when each of them accepts writes.
+func (c *cluster) start() error {
+	err := c.launch()
 	for _, nd := range c.nodes {
 		if err == nil {
 			err = c.ready(nd)
 		}
 	}
-	if err != nil {
-		c.close()
+	return err
+}
+
+// moveAway makes the others reach some nodes, which have not started, through a delay.Proxy.
+func (c *cluster) moveAway(delayOf func(hello []byte) time.Duration, nodes ...*node) error {
+	for _, nd := range nodes {
+		proxy, err := delay.Proxy(nd.raftAddr, delayOf)
+		if err != nil {
+			return err
+		}
+		c.proxies = append(c.proxies, proxy)
+		nd.peerAddr = proxy.Addr().String()
 	}
-	return c, err
+	return nil
+}
+
+// always gives all connections of a proxy the same delay.
+func always(d time.Duration) func([]byte) time.Duration {
+	return func([]byte) time.Duration { return d }
+}
+
+// processes returns the processes of all nodes.
+func (c *cluster) processes() (list []*process) {
+	for _, nd := range c.nodes {
+		list = append(list, nd.process)
+	}
+	return list
 }
 
 // newCluster prepares n founders without starting them.
@@ -57,9 +92,10 @@ func (b *bench) newCluster(n int, flags ...string) (*cluster, error) {
 		return nil, err
 	}
 	c := &cluster{
-		b:     b,
-		dir:   dir,
-		flags: append(flags, b.nodeFlags...),
+		b:       b,
+		program: b.bin,
+		dir:     dir,
+		flags:   append(flags, b.nodeFlags...),
 	}
 	for id := 1; id <= n; id++ {
 		nd, err := c.newNode(id)
@@ -116,7 +152,7 @@ func (c *cluster) spawn(nd *node, args ...string) (err error) {
 		args = append(args, "--raft-advertise", nd.peerAddr)
 	}
 	args = append(args, c.flags...)
-	nd.process, err = c.b.spawn("node "+strconv.Itoa(nd.id), nd.dir+".out", c.b.bin, args...)
+	nd.process, err = c.b.spawn("node "+strconv.Itoa(nd.id), nd.dir+".out", c.program, args...)
 	return err
 }
 
@@ -137,6 +173,9 @@ func (c *cluster) close() {
 		if nd.process != nil {
 			nd.kill()
 		}
+	}
+	for _, proxy := range c.proxies {
+		_ = proxy.Close()
 	}
 	_ = os.RemoveAll(c.dir) // it lies in the directory of the run, which is removed again
 }

@@ -2,96 +2,39 @@ package main
 
 import (
 	"fmt"
-	"maps"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"redoubt/test/bench/load"
-	"redoubt/test/nodetest"
 )
 
-// serversVariable names a folder with programs like redis-server.
-const serversVariable = "REDOUBT_TEST_SERVERS"
-
-// findPeers returns the programs of --redis, or else the newest of each kind in the folder, or else redis-server.
-func (b *bench) findPeers(folder string) ([]string, error) {
-	if len(b.peers) > 0 || folder == "" {
-		return b.servers, nil
-	}
-	entries, err := os.ReadDir(folder)
-	if err != nil {
-		return nil, err
-	}
-	programs := map[string]string{}
-	versions := map[string][]int{}
-	for _, entry := range entries {
-		program, err := exec.LookPath(filepath.Join(folder, entry.Name()))
-		if err != nil {
-			continue // not a program
-		}
-		name, err := redisVersion(b.ctx, program)
-		if err != nil {
-			return nil, err
-		}
-		kind, dotted, _ := strings.Cut(name, " ")
-		var version []int
-		for part := range strings.SplitSeq(dotted, ".") {
-			n, _ := strconv.Atoi(part) // a part such as "0-rc1" counts as 0
-			version = append(version, n)
-		}
-		if slices.Compare(version, versions[kind]) > 0 {
-			programs[kind], versions[kind] = program, version
-		}
-	}
-	if len(programs) == 0 {
-		return b.servers, nil
-	}
-	return slices.Sorted(maps.Values(programs)), nil
-}
-
-// contender is a peer or a cluster.
-type contender struct {
-	name      string
-	addr      func() (string, error)
-	processes []*process
-	settle    func() error
-	close     func()
+// lineup says who takes part in a contest.
+type lineup struct {
+	rivals []build       // the peers
+	sizes  []int         // of the clusters that the working tree and each baseline have
+	oneWay time.Duration // the delay between nodes
 }
 
 // contest measures peers and clusters side by side, and keeps the figures of all rounds.
 type contest struct {
 	*bench
-	peerNames []string
-	samples   map[sampleKey][]float64 // by round
+	lineup
+	samples map[sampleKey][]float64 // by round
 }
 
-type sampleKey struct{ row, contender string }
+type sampleKey struct {
+	row string
+	of  entrant
+}
 
-// contest calls round once for each round, with new peers and new clusters of the given sizes. Their order is reversed
-// in every other round, so that a machine that slows down favours none.
-func (b *bench) contest(sizes []int, round func(*contest, []contender) error) (*contest, error) {
-	programs, err := b.findPeers(os.Getenv(serversVariable))
-	if err != nil {
-		return nil, err
-	}
-	c := &contest{bench: b, samples: map[sampleKey][]float64{}}
-	for _, program := range programs {
-		name, err := redisVersion(b.ctx, program)
-		if err != nil {
-			return nil, err
-		}
-		if slices.Contains(c.peerNames, name) {
-			return nil, fmt.Errorf("two of the programs are %s", name)
-		}
-		c.peerNames = append(c.peerNames, name)
-	}
+// contest calls round once for each round, with new contenders. Their order is reversed in every other round, so that a
+// machine that slows down favours none.
+func (b *bench) contest(l lineup, round func(*contest, []contender) error) (*contest, error) {
+	c := &contest{bench: b, lineup: l, samples: map[sampleKey][]float64{}}
 	for i := range b.rounds {
-		all, err := c.startAll(programs, sizes)
+		all, err := c.startAll()
 		if i%2 == 1 {
 			slices.Reverse(all)
 		}
@@ -108,134 +51,108 @@ func (b *bench) contest(sizes []int, round func(*contest, []contender) error) (*
 	return c, nil
 }
 
-// clusterNames are the names of clusters by their size.
-var clusterNames = map[int]string{1: systemNames[onOne], 3: systemNames[onThree]}
+// contestWithPeers holds a contest between the peers and clusters of the given sizes.
+func (b *bench) contestWithPeers(sizes []int, round func(*contest, []contender) error) (*contest, error) {
+	peers, err := b.peerBuilds()
+	if err != nil {
+		return nil, err
+	}
+	return b.contest(lineup{rivals: peers, sizes: sizes}, round)
+}
 
-// startAll returns the contenders that have started, also with an error.
-func (c *contest) startAll(programs []string, sizes []int) (all []contender, err error) {
-	for i, program := range programs {
-		r, err := c.startRedis(program)
-		if err != nil {
-			return all, err
+// startAll returns the contenders that have started, also with an error. They start together, since clusters spend that
+// time waiting for an election.
+func (c *contest) startAll() ([]contender, error) {
+	var starts []func() (contender, error)
+	for _, peer := range c.rivals {
+		starts = append(starts, func() (contender, error) { return c.startPeer(peer) })
+	}
+	for _, size := range c.sizes {
+		for _, of := range append([]build{{program: c.bin}}, c.baselines...) {
+			starts = append(starts, func() (contender, error) { return c.startNodes(of, size, c.oneWay) })
 		}
-		all = append(all, contender{
-			c.peerNames[i], func() (string, error) { return r.addr, nil }, []*process{r.process}, r.settle, r.close,
+	}
+	all := make([]contender, len(starts))
+	var group errgroup.Group
+	for i, start := range starts {
+		group.Go(func() (err error) {
+			all[i], err = start()
+			return err
 		})
 	}
-	for _, size := range sizes {
-		nodes, err := c.startCluster(size)
-		if err != nil {
-			return all, err
+	err := group.Wait()
+	return slices.DeleteFunc(all, func(s contender) bool { return s.close == nil }), err
+}
+
+func find(all []contender, who entrant) contender {
+	return all[slices.IndexFunc(all, func(s contender) bool { return s.entrant == who })]
+}
+
+// each calls do for one contender after the other. It passes over baselines that lack a command.
+func each(all []contender, do func(contender) error) error {
+	for _, s := range all {
+		if err := do(s); err != nil && !s.lacksCommand(err) {
+			return fmt.Errorf("%s: %w", s, err)
 		}
-		s := contender{
-			name:   clusterNames[size],
-			settle: nodes.settle,
-			close:  nodes.close,
-			addr: func() (string, error) {
-				leader, err := nodes.leader()
-				if err != nil {
-					return "", err
+	}
+	return nil
+}
+
+// record runs a load, and adds its figures to the current round.
+func (c *contest) record(s contender, run func(addr string) (load.Result, error), rows ...row) error {
+	u, err := s.measure(run)
+	if err != nil {
+		return err
+	}
+	for _, r := range rows {
+		key := sampleKey{r.name, s.entrant}
+		c.samples[key] = append(c.samples[key], r.figure(u))
+		c.say("round %d: %s: %s: %s", len(c.samples[key]), r.name, s, whole(r.figure(u)))
+	}
+	return nil
+}
+
+// latest returns the figure of the current round.
+func (c *contest) latest(row string, of entrant) float64 {
+	samples := c.samples[sampleKey{row, of}]
+	return samples[len(samples)-1]
+}
+
+// event is a load that all contenders get, with the rows that it fills.
+type event struct {
+	name    string
+	prepare func(addr string) error // may be nil
+	run     func(addr string) (load.Result, error)
+	rows    []row
+}
+
+// selected returns the events that --rows asks for.
+func (b *bench) selected(events []event) []event {
+	return slices.DeleteFunc(events, func(e event) bool { return !b.rows.MatchString(e.name) })
+}
+
+// compareEvents fills a table from a contest with the peers, in which each event begins on empty servers.
+func (b *bench) compareEvents(t *table, sizes []int, events []event, title, note string) error {
+	c, err := b.contestWithPeers(sizes, func(c *contest, all []contender) error {
+		for _, e := range events {
+			err := each(all, func(s contender) error {
+				if err := s.reset(e.prepare); err != nil {
+					return err
 				}
-				return leader.addr, nil
-			},
+				return c.record(s, e.run, e.rows...)
+			})
+			if err != nil {
+				return fmt.Errorf("%s on %w", e.name, err)
+			}
 		}
-		for _, nd := range nodes.nodes {
-			s.processes = append(s.processes, nd.process)
-		}
-		all = append(all, s)
-	}
-	return all, nil
-}
-
-// reset removes all keys, and calls prepare unless it is nil.
-func (s contender) reset(prepare func(addr string) error) error {
-	addr, err := s.addr()
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	if _, err := nodetest.Do(addr, snapshotTimeout, "FLUSHALL"); err != nil {
-		return err
+	c.begin(t, title, note)
+	for _, e := range events {
+		c.report(t, e.rows...)
 	}
-	if prepare != nil {
-		if err := prepare(addr); err != nil {
-			return err
-		}
-	}
-	return s.settle()
-}
-
-// usage is the result of a load, with what it has cost all processes of a contender.
-type usage struct {
-	load.Result
-	processor time.Duration
-}
-
-func (u usage) microsEach() float64 { return float64(u.processor.Microseconds()) / float64(u.Requests) }
-
-// measure runs a load. Its cost includes the background work that it leaves behind.
-func (s contender) measure(run func(addr string) (load.Result, error)) (u usage, err error) {
-	addr, err := s.addr()
-	if err != nil {
-		return u, err
-	}
-	before, err := processorTimes(s.processes)
-	if err != nil {
-		return u, err
-	}
-	result, err := run(addr)
-	if err != nil {
-		return u, err
-	}
-	if err := s.settle(); err != nil {
-		return u, err
-	}
-	after, err := processorTimes(s.processes)
-	u.Result = result
-	for i := range after {
-		u.processor += after[i] - before[i]
-	}
-	return u, err
-}
-
-// add records a figure of the current round.
-func (c *contest) add(row string, s contender, value float64) {
-	key := sampleKey{row, s.name}
-	c.samples[key] = append(c.samples[key], value)
-	c.say("round %d: %s: %s: %s", len(c.samples[key]), row, s.name, whole(value))
-}
-
-func (c *contest) median(row, name string) float64 { return median(c.samples[sampleKey{row, name}]) }
-
-// Whether the highest or the lowest figure of a row is the best.
-const (
-	highest = 1.0
-	lowest  = -1.0
-)
-
-// bestPeer returns the name of the peer with the best median in a row.
-func (c *contest) bestPeer(row string, best float64) string {
-	peer := c.peerNames[0]
-	for _, name := range c.peerNames {
-		if best*c.median(row, name) > best*c.median(row, peer) {
-			peer = name
-		}
-	}
-	return peer
-}
-
-// ratio returns the median of the ratios within each round, which a change of the machine's speed affects less than
-// the ratio of the medians.
-func (c *contest) ratio(row, name, peer string) float64 {
-	var ratios []float64
-	for round, theirs := range c.samples[sampleKey{row, peer}] {
-		ratios = append(ratios, c.samples[sampleKey{row, name}][round]/theirs)
-	}
-	return median(ratios)
-}
-
-// method returns the sentences that the notes of all contests begin with.
-func (c *contest) method() string {
-	return "The peer of a row is the best of: " + strings.Join(c.peerNames, ", ") +
-		". Each round starts new servers and " +
-		"measures them in turn. A ratio is the median of the ratios within each round. "
+	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,24 +14,34 @@ import (
 )
 
 // The sections verify their own work, so it is enough that they fill their tables.
-func TestJobsAndMarks(t *testing.T) {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("no redis-server")
-	}
-	o, err := parse(strings.Fields("--rounds 1 --scale 1 --redis redis-server"))
-	if err != nil {
-		t.Fatal(err)
+func TestContests(t *testing.T) {
+	for _, program := range []string{"redis-server", "redis-benchmark"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip("no " + program)
+		}
 	}
 	bin := nodetest.Build(t.TempDir(), "")
 	for name, c := range map[string]struct {
 		run  func(*bench, *table) error
+		args string
 		rows int
-	}{"jobs": {jobs, 16}, "marks": {marks, 10}} {
+	}{
+		"throughput": {throughput, "--rows SET,.1", 2},
+		"jobs":       {jobs, "", 20},
+		"marks":      {marks, "", 15},
+		"ranges":     {ranges, "--against " + bin, 8},
+		"juicefs":    {juiceFS, "", 10},
+		"distance":   {distance, "--round-trips 1ms --against " + bin, 9},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			o, err := parse(strings.Fields("--rounds 1 --scale 1 --redis redis-server --redoubt " + bin + " " + c.args))
+			if err != nil {
+				t.Fatal(err)
+			}
+			b := &bench{options: o, ctx: t.Context(), dir: t.TempDir(), start: time.Now()}
 			var tab table
-			if err := c.run(&bench{options: o, ctx: t.Context(), dir: t.TempDir(), bin: bin, start: time.Now()},
-				&tab); err != nil {
+			if err := errors.Join(b.build(), c.run(b, &tab)); err != nil {
 				t.Fatal(err)
 			}
 			if len(tab.rows) != c.rows ||
@@ -45,7 +56,7 @@ func TestWorkThatLeavesNoTraceFails(t *testing.T) {
 	addr := nodetest.Serve(t, func([]any) string { return "*0\r\n" })
 	s := contender{addr: func() (string, error) { return addr, nil }}
 	for _, w := range (&bench{options: options{scale: 1}}).workloads() {
-		if w.verify(s, 30) == nil {
+		if w.done != nil && w.verify(s, 30) == nil {
 			t.Errorf("%s: an empty server has done the work", w.name)
 		}
 	}
@@ -84,13 +95,52 @@ func TestFindPeers(t *testing.T) {
 	}
 }
 
-func TestBestPeerAndRatio(t *testing.T) {
-	c := &contest{peerNames: []string{"slow", "fast"}, samples: map[sampleKey][]float64{
-		{"row", "slow"}: {1, 99, 2}, {"row", "fast"}: {10, 20, 40}, {"row", "ours"}: {5, 30, 20}}}
-	if most, least := c.bestPeer("row", highest), c.bestPeer("row", lowest); most != "fast" || least != "slow" {
-		t.Errorf("the highest is %s, the lowest %s", most, least)
+func TestReportComparesWithinRounds(t *testing.T) {
+	c := &contest{
+		bench:  &bench{baselines: []build{{name: "old"}, {name: "lacking"}}},
+		lineup: lineup{rivals: []build{{name: "low"}, {name: "high"}}, sizes: []int{1}},
+		samples: map[sampleKey][]float64{
+			{"row", entrant{"low", 0}}:  {1, 60, 2},
+			{"row", entrant{"high", 0}}: {10, 20, 40},
+			{"row", entrant{"", 1}}:     {5, 30, 20},
+			{"row", entrant{"old", 1}}:  {10, 15, 25},
+		},
 	}
-	if got := c.ratio("row", "ours", "fast"); got != 0.5 {
-		t.Errorf("the ratio is %v", got)
+	var tab table
+	c.report(&tab, rateRow("row", atLeast(0.5), mark{}), costRow("row", atMost(2)))
+	for i, want := range []string{
+		"row|high|20|20|0.50 (0.50 to 1.50)|≥ 0.5|0.80 (0.50 to 2.00)|≥ 0.95 **missed**||",
+		"row|low|2|20|5.00 (0.50 to 10.00)|≤ 2 **missed**|0.80 (0.50 to 2.00)|≤ 1.05||",
+	} {
+		if got := strings.Join(tab.rows[i], "|"); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+func TestOnlyBaselinesMayLackCommands(t *testing.T) {
+	const unknown = nodetest.ReplyError("ERR unknown command 'XADD'")
+	for _, c := range []struct {
+		who   entrant
+		err   error
+		fails bool
+	}{
+		{entrant{"old", 1}, unknown, false},
+		{entrant{"old", 1}, os.ErrDeadlineExceeded, true},
+		{entrant{"", 1}, unknown, true},
+		{entrant{"Redis", 0}, unknown, true},
+	} {
+		if err := each([]contender{{entrant: c.who}}, func(contender) error { return c.err }); (err != nil) != c.fails {
+			t.Errorf("%v with %v: got %v", c.who, c.err, err)
+		}
+	}
+}
+
+func TestFloors(t *testing.T) {
+	want := map[string]float64{"SET at the leader": 1100, "SET at a follower": 2100, "GET at a follower": 1000}
+	for _, call := range distantCalls {
+		if got := call.floor(1000, 100); got != want[call.name] {
+			t.Errorf("%s: got %v, want %v", call.name, got, want[call.name])
+		}
 	}
 }

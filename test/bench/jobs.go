@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -19,7 +20,8 @@ type workload struct {
 	prepare func(addr string) error
 	// run does n jobs at a rate, or at full speed if the rate is 0.
 	run func(addr string, n int, rate float64) (load.Result, error)
-	// done returns the number of jobs that the server has on record as done since prepare.
+	// done returns the number of jobs that the server has on record as done since prepare. It is nil if the server
+	// keeps no record, and run itself has to notice lost jobs.
 	done func(addr string) (int, error)
 }
 
@@ -40,13 +42,22 @@ func (b *bench) workloads() []workload {
 		}
 	}
 	return []workload{
-		{name: "asynq", unit: "job", count: 3000, mark: atLeast(0.8), run: b.runAsynq, done: asynqDone},
-		{name: "consumer group", unit: "job", count: 6000, prepare: createGroup, run: b.runGroup, done: groupDone},
-		{name: "rate limiter", unit: "call", count: 21_000, run: calls(b.limiterCall()), done: b.limiterDone},
+		{name: "asynq", unit: "job", count: 2400, mark: atLeast(0.8), run: b.runAsynq, done: asynqDone},
+		{
+			name:    "consumer group",
+			unit:    "job",
+			count:   4500,
+			mark:    atLeast(0.7),
+			prepare: createGroup,
+			run:     b.runGroup,
+			done:    groupDone,
+		},
+		{name: "BLPOP queue", unit: "job", count: 6000, run: b.runList},
+		{name: "rate limiter", unit: "call", count: 12_000, run: calls(b.limiterCall()), done: b.limiterDone},
 		{
 			name:    "leaderboard",
 			unit:    "call",
-			count:   21_000,
+			count:   12_000,
 			prepare: b.fillRanking,
 			run:     calls(b.rankingCalls()),
 			done:    b.rankingDone,
@@ -54,23 +65,30 @@ func (b *bench) workloads() []workload {
 	}
 }
 
-// The rows of a workload.
-func (w workload) rateRow() string      { return w.name + ": " + w.unit + "s a second" }
-func (w workload) processorRow() string { return w.name + ": processor µs a " + w.unit }
-func (w workload) latencyRow(percent float64) string {
-	if w.unit == "job" {
-		return fmt.Sprintf("%s: µs from push to start, p%g", w.name, percent)
+// fullRows returns the figures at full speed.
+func (w workload) fullRows() []row {
+	return []row{
+		rateRow(w.name+": "+w.unit+"s a second", w.mark, mark{}),
+		costRow(w.name+": processor µs a "+w.unit, mark{}),
 	}
-	return fmt.Sprintf("%s: µs to the reply, p%g", w.name, percent)
 }
 
-var jobPercentiles = []float64{50, 99}
+// pacedRows returns the figures at a fixed rate.
+func (w workload) pacedRows() []row {
+	if w.unit == "job" {
+		return latencyRows(w.name + ": µs from push to start")
+	}
+	return latencyRows(w.name + ": µs to the reply")
+}
 
 // jobs compares the systems under job queues, a rate limiter and a leaderboard.
 func jobs(b *bench, t *table) error {
-	list := b.workloads()
+	list := slices.DeleteFunc(b.workloads(), func(w workload) bool { return !b.rows.MatchString(w.name) })
+	if len(list) == 0 {
+		return nil
+	}
 	paces := map[string][]float64{}
-	c, err := b.contest([]int{1, 3}, func(c *contest, all []contender) error {
+	c, err := b.contestWithPeers([]int{1, 3}, func(c *contest, all []contender) error {
 		for _, w := range list {
 			pace, err := c.measureWorkload(w, all)
 			if err != nil {
@@ -83,31 +101,23 @@ func jobs(b *bench, t *table) error {
 	if err != nil {
 		return err
 	}
-	t.title = "Jobs"
-	t.note = c.method() +
+	c.begin(t, "Jobs",
 		fmt.Sprintf("asynq has %d producers, and %d servers of %d workers that poll every %v while the queue "+
 			"is empty; its default of a second would hide the server. The consumer group has %d producers, and as "+
-			"many consumers that read and acknowledge one job at a time. The rate limiter is a script of two calls. "+
+			"many consumers that read and acknowledge one job at a time. The BLPOP queue has as many of both on "+
+			"one list. The rate limiter is a script of two calls. "+
 			"The leaderboard gets ZINCRBY, ZREVRANK and the top ten of %s players in turns. Both have %d "+
 			"connections. Rates and processor times, which are those of all nodes together, are at full speed. "+
 			"Latencies are at half the rate of the slowest system, and count from when a job or call was due.",
 			asynqProducers, asynqServers, asynqConcurrency,
 			asynqPoll, groupClients,
-			whole(b.players()), markConns)
-	t.head = []string{"", "peer", "its figure", "one node", "three nodes", "one / peer", "mark", "three / peer"}
-	one, three := clusterNames[1], clusterNames[3]
-	row := func(name, suffix string, best float64, m mark) {
-		peer := c.bestPeer(name, best)
-		part := c.ratio(name, one, peer)
-		t.row(name+suffix, peer, whole(c.median(name, peer)), whole(c.median(name, one)), whole(c.median(name, three)),
-			ratio(part), t.check("jobs: "+name, part, m), ratio(c.ratio(name, three, peer)))
-	}
+			whole(b.players()), markConns))
 	for _, w := range list {
-		row(w.rateRow(), "", highest, w.mark)
-		for _, p := range jobPercentiles {
-			row(w.latencyRow(p), ", at "+whole(median(paces[w.name]))+" a second", lowest, mark{})
+		c.report(t, w.fullRows()...)
+		for _, r := range w.pacedRows() {
+			r.suffix = ", at " + whole(median(paces[w.name])) + " a second"
+			c.report(t, r)
 		}
-		row(w.processorRow(), "", lowest, mark{})
 	}
 	return nil
 }
@@ -116,36 +126,37 @@ func jobs(b *bench, t *table) error {
 func (c *contest) measureWorkload(w workload, all []contender) (pace float64, err error) {
 	full := inTurns(c.count(w.count, 30))
 	pace = math.Inf(1)
-	for _, s := range all {
+	var able []contender
+	err = each(all, func(s contender) error {
 		if err := s.reset(w.prepare); err != nil {
-			return 0, fmt.Errorf("%s: %w", s.name, err)
+			return err
 		}
-		u, err := s.measure(func(addr string) (load.Result, error) { return w.run(addr, full, 0) })
-		if err != nil {
-			return 0, fmt.Errorf("%s: %w", s.name, err)
+		run := func(addr string) (load.Result, error) { return w.run(addr, full, 0) }
+		if err := c.record(s, run, w.fullRows()...); err != nil {
+			return err
 		}
-		c.add(w.rateRow(), s, u.PerSecond())
-		c.add(w.processorRow(), s, u.microsEach())
-		pace = min(pace, u.PerSecond()/2)
+		pace = min(pace, c.latest(w.fullRows()[0].name, s.entrant)/2)
+		able = append(able, s)
+		return nil
+	})
+	if err != nil {
+		return 0, err
 	}
-	paced := inTurns(int(pace*c.duration(time.Second, 0).Seconds()) + 1)
-	for _, s := range all {
-		u, err := s.measure(func(addr string) (load.Result, error) { return w.run(addr, paced, pace) })
-		if err == nil {
-			err = w.verify(s, full+paced)
+	paced := inTurns(int(pace*c.duration(400*time.Millisecond, 0).Seconds()) + 1)
+	return pace, each(able, func(s contender) error {
+		run := func(addr string) (load.Result, error) { return w.run(addr, paced, pace) }
+		if err := c.record(s, run, w.pacedRows()...); err != nil {
+			return err
 		}
-		if err != nil {
-			return 0, fmt.Errorf("%s: %w", s.name, err)
-		}
-		for _, p := range jobPercentiles {
-			c.add(w.latencyRow(p), s, u.Micros(p))
-		}
-	}
-	return pace, nil
+		return w.verify(s, full+paced)
+	})
 }
 
 // verify fails unless the server has n jobs on record, so that work that was refused or lost can't pass for speed.
 func (w workload) verify(s contender, n int) error {
+	if w.done == nil {
+		return nil
+	}
 	addr, err := s.addr()
 	if err != nil {
 		return err

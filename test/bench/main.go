@@ -15,9 +15,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -31,13 +30,18 @@ type options struct {
 	scale     int
 	quick     bool
 	only      []string
+	rows      regexp.Regexp
 	redoubt   string
+	against   []string // commits or programs
 	servers   []string // programs like redis-server
-	peers     []string // those of the jobs and marks sections; empty unless --redis names them
+	peers     []string // those of contests; empty unless --redis names them
 	fsync     string
 	nodeFlags []string
 	svg       string
 	dir       string
+
+	roundTrips []time.Duration
+	pool       int
 
 	shardNodes   int
 	shardCores   float64
@@ -53,7 +57,7 @@ type section struct {
 }
 
 var sections = []section{
-	{name: "throughput", run: throughput},
+	{name: "throughput", run: throughput, alone: true},
 	{name: "types", run: types},
 	{name: "mixed", run: mixed},
 	{name: "follower", run: follower},
@@ -63,6 +67,9 @@ var sections = []section{
 	{name: "cache", run: cache, alone: true},
 	{name: "jobs", run: jobs, alone: true},
 	{name: "marks", run: marks, alone: true},
+	{name: "ranges", run: ranges, alone: true},
+	{name: "juicefs", run: juiceFS, alone: true},
+	{name: "distance", run: distance, alone: true},
 	{name: "eviction", run: eviction, alone: true},
 	{name: "large", run: large, alone: true},
 	{name: "collections", run: collections, alone: true},
@@ -83,6 +90,9 @@ var sections = []section{
 	{name: "predictor", run: predictor, alone: true},
 }
 
+// contests names the sections that call bench.contest.
+const contests = "the contests (throughput, jobs, marks, ranges, juicefs, distance)"
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
@@ -94,17 +104,25 @@ func main() {
 
 func parse(args []string) (options, error) {
 	var o options
-	var only, redis, nodeFlags string
+	var only, redis, nodeFlags, roundTrips string
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	flags.IntVar(&o.rounds, "rounds", 3, "measurements of each load on each system; the tables show medians")
 	flags.IntVar(&o.scale, "scale", 100, "percentage of the usual number of requests, amount of data and time")
 	flags.BoolVar(&o.quick, "quick", false, "quick run: one round at a scale of 5 percent")
 	flags.StringVar(&only, "only", "", "sections to run, separated by commas: "+strings.Join(names(), ", "))
 	flags.StringVar(&o.redoubt, "redoubt", "", "program to measure; by default it is built from ./cmd/redoubt")
+	flags.TextVar(&o.rows, "rows", regexp.MustCompile(""), "`regexp` that selects loads by their names, in "+contests)
+	flags.Func("against", "`commits` or programs of Redoubt to compare with, separated by commas, in "+contests,
+		func(list string) error {
+			o.against = append(o.against, strings.Split(list, ",")...)
+			return nil
+		})
 	flags.StringVar(&redis, "redis", "",
-		"program to compare with; of several, separated by commas, the sections cache, jobs "+
-			"and marks take the fastest and all others the first; by default redis-server, but for jobs and marks the "+
-			"newest Redis and Valkey in the folder $"+serversVariable)
+		"program to compare with; of several, separated by commas, cache and the contests take the fastest and all "+
+			"other sections the first; by default redis-server, but for contests the newest Redis and Valkey in the "+
+			"folder $"+serversVariable)
+	flags.StringVar(&roundTrips, "round-trips", "0.5ms,1ms,2ms", "round trips between nodes in the distance section")
+	flags.IntVar(&o.pool, "pool", markConns, "connections of the client in the distance section")
 	flags.StringVar(&o.fsync, "appendfsync", fsyncAlways,
 		"appendfsync of all systems in the cache section: always or everysec")
 	flags.StringVar(&nodeFlags, "node-flags", "", "additional flags for all nodes")
@@ -130,6 +148,16 @@ func parse(args []string) (options, error) {
 		} else if !slices.Contains(names(), name) {
 			return o, fmt.Errorf("there is no section %q, only %s", name, strings.Join(names(), ", "))
 		}
+	}
+	for text := range strings.SplitSeq(roundTrips, ",") {
+		roundTrip, err := time.ParseDuration(text)
+		if err != nil || roundTrip <= 0 {
+			return o, fmt.Errorf("a round trip is a time such as 0.5ms, not %q", text)
+		}
+		o.roundTrips = append(o.roundTrips, roundTrip)
+	}
+	if o.pool < 1 {
+		return o, errors.New("a pool needs at least one connection")
 	}
 	if o.fsync != fsyncAlways && o.fsync != fsyncEverySecond {
 		return o, fmt.Errorf("appendfsync is always or everysec, not %q", o.fsync)
@@ -157,13 +185,14 @@ func names() (list []string) {
 // bench is one run.
 type bench struct {
 	options
-	ctx    context.Context
-	dir    string // data of this run, below options.dir
-	bin    string
-	peer   string   // the name and version of the first of servers
-	env    []string // of the processes, beside that of this one
-	start  time.Time
-	shared *systems // nil when they are not running
+	ctx       context.Context
+	dir       string // data of this run, below options.dir
+	bin       string
+	baselines []build  // what --against names
+	peer      string   // the name and version of the first of servers
+	env       []string // of the processes, beside that of this one
+	start     time.Time
+	shared    *systems // nil when they are not running
 }
 
 func run(ctx context.Context, args []string) (err error) {
@@ -226,27 +255,6 @@ func (b *bench) sections(out io.Writer) (tables []*table, failed error) {
 		tables = append(tables, t)
 	}
 	return tables, failed
-}
-
-// build provides the program to measure.
-func (b *bench) build() error {
-	b.bin = b.redoubt
-	if b.bin != "" {
-		return nil
-	}
-	b.bin = filepath.Join(b.dir, "redoubt")
-	return b.compile(b.bin)
-}
-
-// compile builds the program like a release, without cgo.
-func (b *bench) compile(program string, flags ...string) error {
-	args := slices.Concat([]string{"build", "-trimpath", "-o", program}, flags, []string{"./cmd/redoubt"})
-	command := exec.CommandContext(b.ctx, "go", args...)
-	command.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := command.CombinedOutput(); err != nil {
-		return fmt.Errorf("build redoubt, in the directory of its go.mod: %w\n%s", err, out)
-	}
-	return nil
 }
 
 // title prints the conditions of the run.

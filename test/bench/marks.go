@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ const (
 	markConns       = 50
 	markDepth       = 32
 	longMemberBytes = 2 << 10
+	manyKeys        = 1000
 
 	idleClients = 1000
 	idleQueues  = 300
@@ -27,54 +27,42 @@ const (
 	bytesSuffix = ": bytes written a call"
 )
 
-// markLoad is a row of the marks section.
-type markLoad struct {
-	name    string
-	prepare func(addr string) error
-	load    load.Load
-	// figure is compared with the peer's, and best tells which end of it is good.
-	figure func(usage) float64
-	best   float64
-	mark   mark
-}
-
-func (b *bench) markLoads() []markLoad {
-	rate := func(name string, depth, requests int, request load.Request, least float64) markLoad {
+func (b *bench) markEvents() []event {
+	rate := func(name string, depth, requests int, request load.Request, m mark) event {
 		if depth > 1 {
 			name += fmt.Sprintf(", pipelines of %d", depth)
 		}
-		return markLoad{
-			name:   name,
-			figure: usage.PerSecond,
-			best:   highest,
-			mark:   atLeast(least),
-			load:   load.Load{Conns: markConns, Depth: depth, Requests: b.count(requests, 100), Request: request},
-		}
+		l := load.Load{Conns: markConns, Depth: depth, Requests: b.count(requests, 100), Request: request}
+		return event{name: name, run: b.sender(l), rows: []row{rateRow(name, m, mark{})}}
+	}
+	piped := func(name string, requests int, least float64, numbers load.Keys, call string) event {
+		return rate(name, markDepth, requests, load.Call(numbers, strings.Fields(call)...), atLeast(least))
 	}
 	members := b.players()
 	value := strings.Repeat("x", valueBytes)
 	random := load.Random(uint64(members))
-	zadd := rate("ZADD among "+whole(members)+" members", markDepth, 200_000,
-		load.Call(random, "ZADD", ranking, "#", "player:#"), 0.55)
+	// Many keys together have as many elements as the hot one.
+	key, element := load.Random(manyKeys), load.Random(keyCount/manyKeys)
+	many := " on " + whole(manyKeys) + " keys"
+	zadd := piped("ZADD among "+whole(members)+" members", 100_000, 0.5, random, "ZADD "+ranking+" # player:#")
 	zadd.prepare = b.fillRanking
-	return []markLoad{
-		// It comes before the loads that leave tables to write in the background.
-		rate(emptyPopRow, 1, 50_000, load.Call(nil, "LPOP", "list"), 1),
-		rate("LPUSH", markDepth, 400_000, load.Call(nil, "LPUSH", "list", value), 0.7),
-		rate("HSET", markDepth, 300_000, load.Call(random, "HSET", "hash", "field:#", value), 0.7),
-		rate("XADD MAXLEN ~ 10000", markDepth, 300_000,
-			load.Call(nil, "XADD", "stream", "MAXLEN", "~", "10000", "*", "field", value), 0.7),
+	long := load.Load{Conns: markConns, Depth: markDepth, Requests: b.count(20_000, 100), Request: addLongMember}
+	longName := "ZADD of " + whole(long.Requests) + " new members of 2 KB, pipelines of 32"
+	return b.selected([]event{
+		rate(emptyPopRow, 1, 20_000, load.Call(nil, "LPOP", "list"), atLeast(1)),
+		piped("LPUSH", 250_000, 0.75, nil, "LPUSH list "+value),
+		piped("LPUSH"+many, 150_000, 0.75, key, "LPUSH list:# "+value),
+		piped("XADD MAXLEN ~ 10000", 200_000, 0.85, nil, "XADD stream MAXLEN ~ 10000 * field "+value),
+		piped("XADD"+many, 120_000, 0.85, key, "XADD stream:# MAXLEN ~ 10000 * field "+value),
+		piped("HSET", 200_000, 0.7, random, "HSET hash field:# "+value),
+		piped("HSET"+many, 120_000, 0.7, load.InTurn(key, element), "HSET hash:# field:# "+value),
 		zadd,
-		rate("rate limiter by EVAL", 1, 40_000, b.limiterCall(), 0.8),
-		rate("rate limiter by EVAL", markDepth, 120_000, b.limiterCall(), 0.65),
-		{
-			name:   "ZADD of " + whole(members) + " new members of 2 KB, pipelines of 32: processor µs a call",
-			figure: usage.microsEach,
-			best:   lowest,
-			mark:   atMost(2.5),
-			load:   load.Load{Conns: markConns, Depth: markDepth, Requests: members, Request: addLongMember},
-		},
-	}
+		piped("ZADD"+many, 100_000, 0.5, load.InTurn(key, random, element), "ZADD ranking:# # player:#"),
+		rate("MSET of ten values of 3 bytes", markDepth, 60_000, load.MSet(10, random, 3), atLeast(0.65)),
+		rate("rate limiter by EVAL", 1, 20_000, b.limiterCall(), atLeast(0.8)),
+		rate("rate limiter by EVAL", markDepth, 80_000, b.limiterCall(), atLeast(0.65)),
+		{name: longName, run: b.sender(long), rows: []row{costRow(longName+": processor µs a call", atMost(2.5))}},
+	})
 }
 
 // addLongMember adds a new member of random bytes with a random score.
@@ -91,95 +79,54 @@ func addLongMember(dst []byte, i uint64) []byte {
 
 // marks compares one node with the faster peer in the calls that queues, rankings and rate limiters consist of.
 func marks(b *bench, t *table) error {
-	loads := b.markLoads()
-	c, err := b.contest([]int{1}, func(c *contest, all []contender) error {
-		if err := c.measureIdle(all); err != nil {
-			return fmt.Errorf("%s: %w", idleRow, err)
-		}
-		for _, l := range loads {
-			for _, s := range all {
-				if err := c.measureMark(l, s); err != nil {
-					return fmt.Errorf("%s on %s: %w", l.name, s.name, err)
-				}
-			}
-		}
+	events := b.markEvents()
+	if err := b.compareEvents(t, []int{1}, events, "Calls of queues, rankings and rate limiters",
+		fmt.Sprintf("Calls a second on %d connections and one key, unless a row says otherwise. The members of 2 KB "+
+			"are random, and fill an empty set. The idle clients wait for %v at a time on %d empty lists. Bytes are "+
+			"those that reach the disk, so nothing else should write to it.", markConns, b.idleTimeout(), idleQueues),
+	); err != nil {
+		return err
+	}
+	pops := load.Load{Conns: markConns, Requests: b.count(50_000, 100), Request: load.Call(nil, "LPOP", "list")}
+	return errors.Join(
+		b.emptyPops(t, emptyPopRow, pops, atMost(0)),
+		b.emptyPops(t, idleRow, b.idleLoad(), atMost(idleBytes)),
+	)
+}
+
+// emptyPops adds a row with the bytes that a load which finds nothing makes a new node write. They do not depend on the
+// machine's speed, so one round is enough, and the peers log no call that changes nothing.
+func (b *bench) emptyPops(t *table, name string, l load.Load, m mark) error {
+	if !b.rows.MatchString(name) {
 		return nil
-	})
+	}
+	s, err := b.startNodes(build{program: b.bin}, 1, 0)
 	if err != nil {
 		return err
 	}
-	t.title = "Calls of queues, rankings and rate limiters"
-	t.note = c.method() +
-		fmt.Sprintf("Calls a second on %d connections, unless a row says otherwise. The members of 2 KB are "+
-			"random, and fill an empty set. The idle clients wait for %v at a time on %d empty lists. Bytes are "+
-			"those that reach the disk, so nothing else should write to it.", markConns, b.idleTimeout(), idleQueues)
-	t.head = []string{"", "peer", "its figure", "one node", "one / peer", "mark"}
-	one := clusterNames[1]
-	for _, l := range loads {
-		peer := c.bestPeer(l.name, l.best)
-		part := c.ratio(l.name, one, peer)
-		t.row(l.name, peer, whole(c.median(l.name, peer)), whole(c.median(l.name, one)), ratio(part),
-			t.check("marks: "+l.name, part, l.mark))
-	}
-	row := emptyPopRow + bytesSuffix
-	peer := c.bestPeer(row, lowest)
-	written := c.median(row, one)
-	t.row(row, peer, whole(c.median(row, peer)), whole(written), "", t.check("marks: "+row, written, atMost(0)))
-	row = idleRow + bytesSuffix
-	t.row(row, "", "", whole(c.median(row, one)), "", t.check("marks: "+row, c.median(row, one), atMost(idleBytes)))
-	return nil
-}
-
-func (c *contest) measureMark(l markLoad, s contender) error {
-	if err := s.reset(l.prepare); err != nil {
-		return err
-	}
-	var u usage
-	var err error
-	if l.name == emptyPopRow {
-		u, err = c.measureEmptyPops(l.name, l.load, s)
-	} else {
-		u, err = s.measure(c.sender(l.load))
-	}
-	if err == nil {
-		c.add(l.name, s, l.figure(u))
-	}
-	return err
-}
-
-// sender returns a function that sends a load to an address.
-func (b *bench) sender(l load.Load) func(addr string) (load.Result, error) {
-	return func(addr string) (load.Result, error) {
-		l.Addr = addr
-		return load.Run(b.ctx, l)
-	}
-}
-
-// measureEmptyPops measures a load that finds nothing, and records the bytes that it makes a single process write. The
-// count of the process is too coarse, and that of the disk includes other programs, so it takes the lower one.
-func (c *contest) measureEmptyPops(row string, l load.Load, s contender) (usage, error) {
+	defer s.close()
+	// The count of the process is too coarse, and that of the disk includes other programs, so the lower one holds.
 	counts := func() (own, disk int64, err error) {
 		own, err1 := s.processes[0].written()
-		disk, err2 := diskWritten(c.dir)
+		disk, err2 := diskWritten(b.dir)
 		if errors.Is(err2, fs.ErrNotExist) { // the file system has no disk of its own
 			return own, own, err1
 		}
 		return own, disk, errors.Join(err1, err2)
 	}
-	ownBefore, diskBefore, err := counts()
-	if err != nil {
-		return usage{}, err
-	}
-	u, err := s.measure(c.sender(l))
-	if err != nil {
-		return u, err
+	time.Sleep(b.duration(time.Second, 0)) // a node syncs some files a while after its last write
+	ownBefore, diskBefore, err1 := counts()
+	u, err2 := s.measure(b.sender(l))
+	own, disk, err3 := counts()
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
 	}
 	if u.Nils != u.Requests {
-		return u, fmt.Errorf("%d pops of empty lists found something", u.Requests-u.Nils)
+		return fmt.Errorf("%s: %d calls found something", name, u.Requests-u.Nils)
 	}
-	own, disk, err := counts()
-	c.add(row+bytesSuffix, s, float64(min(own-ownBefore, disk-diskBefore))/float64(u.Requests))
-	return u, err
+	written := float64(min(own-ownBefore, disk-diskBefore)) / float64(u.Requests)
+	t.row(name+bytesSuffix, "", "", whole(written), "", t.check(name+bytesSuffix, written, m))
+	return nil
 }
 
 // idleBytes is the mark for the bytes that a BRPOP writes if it finds nothing: a tenth of what it writes with synced
@@ -188,22 +135,16 @@ const idleBytes = 660
 
 func (b *bench) idleTimeout() time.Duration { return b.duration(idleTimeout, 100*time.Millisecond) }
 
-// measureIdle measures the node alone, since the peers log no call that changes nothing. The clients' calls are spread
-// evenly over time like those of independent workers: calls that came together would share their writes.
-func (c *contest) measureIdle(all []contender) error {
-	clients := c.count(idleClients, 10)
-	timeout := c.idleTimeout().Seconds()
+// idleLoad spreads its calls evenly over time like independent workers: calls that came together would share their
+// writes.
+func (b *bench) idleLoad() load.Load {
+	clients := b.count(idleClients, 10)
+	timeout := b.idleTimeout().Seconds()
 	// A client calls again shortly after its timeout, so that no call queues behind another.
-	l := load.Load{
+	return load.Load{
 		Conns:    clients,
 		Requests: 2 * clients,
 		Rate:     float64(clients) / (1.05 * timeout),
 		Request:  load.Call(load.Every(idleQueues), "BRPOP", "queue:#", fixed(timeout, 3)),
 	}
-	s := all[slices.IndexFunc(all, func(s contender) bool { return s.name == clusterNames[1] })]
-	if err := s.settle(); err != nil {
-		return err
-	}
-	_, err := c.measureEmptyPops(idleRow, l, s)
-	return err
 }

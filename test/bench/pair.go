@@ -22,16 +22,12 @@ type probe struct {
 
 // probe returns a load on a node of the cluster, with one call in flight on each connection.
 func (c *cluster) probe(nd *node, conns, requests int, request load.Request) probe {
-	p := probe{load: load.Load{
+	return probe{servers: c.processes(), load: load.Load{
 		Addr:     nd.addr,
 		Conns:    conns,
 		Requests: requests,
 		Request:  request,
 	}}
-	for _, member := range c.nodes {
-		p.servers = append(p.servers, member.process)
-	}
-	return p
 }
 
 // run returns the elapsed time and the servers' processor time for one call.

@@ -29,18 +29,21 @@ func predictor(b *bench, t *table) error {
 	t.title = "Always trying, relative to predicting"
 	t.note = "Three nodes; 50 connections."
 	t.head = pairHead
-	always := *b
-	always.bin = filepath.Join(b.dir, "redoubt-always")
-	if err := b.compileWithoutPredictor(always.bin); err != nil {
+	trying := filepath.Join(b.dir, "redoubt-always")
+	if err := b.compileWithoutPredictor(trying); err != nil {
 		return err
 	}
 	var clusters [2]*cluster
-	for i, variant := range []*bench{&always, b} {
-		c, err := variant.startCluster(3)
+	for i, program := range []string{trying, b.bin} {
+		c, err := b.newCluster(3)
 		if err != nil {
 			return err
 		}
 		defer c.close()
+		c.program = program
+		if err := c.start(); err != nil {
+			return err
+		}
 		clusters[i] = c
 	}
 	for _, name := range slices.Sorted(maps.Keys(predictedScripts)) {
@@ -78,7 +81,7 @@ func (b *bench) compileWithoutPredictor(program string) error {
 	if err != nil {
 		return err
 	}
-	return b.compile(program, "-overlay", overlay)
+	return b.compile(".", program, "-overlay", overlay)
 }
 
 // withoutPredictor returns the source of predictorFile, changed so that every try seems worth it.

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // memory returns the resident memory of a process in bytes: the current value and the peak.
@@ -44,19 +46,22 @@ const (
 )
 
 // settle waits until the nodes have finished the background work of a load, for settleTimeout at most.
-func (c *cluster) settle() error {
+func (c *cluster) settle() error { return c.awaitIdle(settleInterval) }
+
+// awaitIdle waits until the nodes have been idle for an interval, for settleTimeout at most.
+func (c *cluster) awaitIdle(interval time.Duration) error {
 	start := time.Now()
 	for time.Since(start) < settleTimeout {
 		before, err := c.processorTime()
 		if err != nil {
 			return err
 		}
-		time.Sleep(settleInterval)
+		time.Sleep(interval)
 		after, err := c.processorTime()
 		if err != nil || c.b.ctx.Err() != nil {
 			return errors.Join(err, context.Cause(c.b.ctx))
 		}
-		if (after - before).Seconds() < settleShare*settleInterval.Seconds()*float64(len(c.nodes)) {
+		if (after - before).Seconds() < settleShare*interval.Seconds()*float64(len(c.nodes)) {
 			break
 		}
 	}
@@ -85,21 +90,24 @@ func (p *process) processorTime() (sum time.Duration, err error) {
 	if err != nil {
 		return 0, err
 	}
-	// The process name is in parentheses and may contain spaces. User and system time, and those of the children, are
-	// fields 11 to 14 after it, counted from 0.
+	// The process name is in parentheses and may contain spaces. The user and system time of the children are
+	// fields 13 and 14 after it, counted from 0.
 	_, rest, _ := strings.Cut(string(text), ") ")
 	words := strings.Fields(rest)
 	if len(words) < 15 {
 		return 0, fmt.Errorf("unexpected process statistics %q", text)
 	}
-	for _, word := range words[11:15] {
+	for _, word := range words[13:15] {
 		ticks, err := strconv.ParseInt(word, 10, 64)
 		if err != nil {
 			return 0, err
 		}
 		sum += time.Duration(ticks) * clockTick
 	}
-	return sum, nil
+	// Ticks are too coarse for short loads. This is the clock that clock_getcpuclockid returns for the process.
+	var own unix.Timespec
+	err = unix.ClockGettime(int32(^p.pid()<<3|2), &own)
+	return sum + time.Duration(own.Nano()), err
 }
 
 // processorTimes returns the processor time of each process.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hibiken/asynq"
@@ -114,7 +115,20 @@ func createGroup(addr string) error {
 }
 
 func (b *bench) runGroup(addr string, n int, rate float64) (load.Result, error) {
-	queue := load.Jobs{Count: n, Rate: rate}
+	return b.runQueue(addr, load.Jobs{Count: n, Rate: rate}, consumer, "XADD", groupStream, "*", "payload")
+}
+
+const jobList = "queue"
+
+func (b *bench) runList(addr string, n int, rate float64) (load.Result, error) {
+	return b.runQueue(addr, load.Jobs{Count: n, Rate: rate}, popper, "RPUSH", jobList)
+}
+
+// newWorker makes a worker of a queue that has a connection of its own.
+type newWorker func(conn *nodetest.Conn, name string) load.Worker
+
+// runQueue runs jobs whose producers append the payload to the words of push.
+func (b *bench) runQueue(addr string, queue load.Jobs, worker newWorker, push ...string) (load.Result, error) {
 	for i := range 2 * groupClients {
 		conn, err := nodetest.Dial(addr)
 		if err != nil {
@@ -122,15 +136,30 @@ func (b *bench) runGroup(addr string, n int, rate float64) (load.Result, error) 
 		}
 		defer conn.Close()
 		if i < groupClients {
-			queue.Workers = append(queue.Workers, consumer(conn, fmt.Sprint("consumer:", i)))
+			queue.Workers = append(queue.Workers, worker(conn, fmt.Sprint("consumer:", i)))
 			continue
 		}
 		queue.Producers = append(queue.Producers, func(payload string) error {
-			_, err := conn.Do("XADD", groupStream, "*", "payload", payload)
+			_, err := conn.Do(append(slices.Clip(push), payload)...)
 			return err
 		})
 	}
 	return queue.Run(b.ctx)
+}
+
+func popper(conn *nodetest.Conn, _ string) load.Worker {
+	return func(ctx context.Context, start func(string) error) error {
+		for ctx.Err() == nil {
+			reply, err := conn.Do("BLPOP", jobList, "0.1")
+			if payload, ok := element(reply, 1).(string); ok {
+				err = start(payload)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 func consumer(conn *nodetest.Conn, name string) load.Worker {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"redoubt/test/internal/delay"
 	"redoubt/test/nodetest"
 )
 
@@ -32,13 +31,8 @@ func sites(b *bench, t *table) error {
 		}
 		return 0
 	}
-	for _, nd := range c.nodes {
-		proxy, err := delay.Proxy(nd.raftAddr, fromFar)
-		if err != nil {
-			return err
-		}
-		defer proxy.Close()
-		nd.peerAddr = proxy.Addr().String()
+	if err := c.moveAway(fromFar, c.nodes...); err != nil {
+		return err
 	}
 	if err := c.launch(); err != nil {
 		return err
@@ -53,12 +47,9 @@ func sites(b *bench, t *table) error {
 		return err
 	}
 	c.nodes = append(c.nodes, far)
-	proxy, err := delay.Proxy(far.raftAddr, func([]byte) time.Duration { return betweenSites })
-	if err != nil {
+	if err := c.moveAway(always(betweenSites), far); err != nil {
 		return err
 	}
-	defer proxy.Close()
-	far.peerAddr = proxy.Addr().String()
 	if err := c.spawn(far, "--join", leader.addr, "--learner"); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ type table struct {
 	rows        [][]string
 	missed      []string
 	bars        []bar
+	peer        string // what the bars compare with, unless that is the first program of --redis
 }
 
 // bar is a row of the chart: ratios to Redis.
@@ -23,7 +24,10 @@ type bar struct {
 	one, three float64
 }
 
-func (t *table) row(cells ...string) { t.rows = append(t.rows, cells) }
+// row adds a row. Cells that are missing at its end are empty.
+func (t *table) row(cells ...string) {
+	t.rows = append(t.rows, append(cells, make([]string, max(0, len(t.head)-len(cells)))...))
+}
 
 // String writes the table in Markdown.
 func (t *table) String() string {

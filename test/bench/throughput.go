@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"redoubt/test/bench/load"
 )
@@ -45,44 +46,76 @@ var throughputLoads = []struct {
 	args       string
 	one, three mark
 }{
-	{"SET, 50 connections", 200_000, "-t set -c 50", atLeast(0.70), atLeast(0.50)},
-	{"SET, 500 connections", 200_000, "-t set -c 500", atLeast(0.80), atLeast(0.65)},
-	{"SET, 50 connections, pipelines of 32", 1_000_000, "-t set -c 50 -P 32", atLeast(0.70), atLeast(0.35)},
-	{"GET, 50 connections", 400_000, "-t get -c 50", mark{}, atLeast(0.75)},
-	{"GET, 50 connections, pipelines of 32", 2_000_000, "-t get -c 50 -P 32", mark{}, atLeast(0.65)},
+	{"SET, 1 connection", 3000, "-t set -c 1", atLeast(0.85), mark{}},
+	{"SET, 50 connections", 40_000, "-t set -c 50", atLeast(1), atLeast(0.6)},
+	{"SET, 500 connections", 30_000, "-t set -c 500", atLeast(0.8), atLeast(0.65)},
+	{"SET, 50 connections, pipelines of 32", 480_000, "-t set -c 50 -P 32", atLeast(1), atLeast(0.55)},
+	{"GET, 50 connections", 30_000, "-t get -c 50", mark{}, atLeast(0.75)},
+	{"GET, 50 connections, pipelines of 32", 800_000, "-t get -c 50 -P 32", atLeast(1), atLeast(0.65)},
+}
+
+func (b *bench) throughputEvents() (events []event) {
+	for _, l := range throughputLoads {
+		requests := b.count(l.requests, l.requests/20)
+		events = append(events, event{
+			name: l.name,
+			rows: []row{rateRow(l.name, l.one, l.three)},
+			run: func(addr string) (load.Result, error) {
+				rate, err := redisBenchmark(b.ctx, addr, requests, valueBytes, keyCount, l.args)
+				elapsed := time.Duration(float64(requests) / rate * float64(time.Second))
+				return load.Result{Requests: requests, Elapsed: elapsed}, err
+			},
+		})
+	}
+	return b.selected(events)
 }
 
 // throughput compares the rates of small requests, and counts the elections during that load.
 func throughput(b *bench, t *table) error {
-	t.title = "Throughput"
-	t.note = "redis-benchmark; values of 64 bytes; random keys out of 100,000, all of which exist."
-	t.head = b.comparison()
-	s, err := b.startShared()
+	events := b.throughputEvents()
+	if len(events) == 0 {
+		return nil
+	}
+	one, three := entrant{size: 1}, entrant{size: 3}
+	var elections int64
+	c, err := b.contestWithPeers([]int{1, 3}, func(c *contest, all []contender) error {
+		if err := each(all, func(s contender) error { return s.reset(b.fillKeys(keyCount)) }); err != nil {
+			return err
+		}
+		before, err := find(all, three).nodes.term()
+		if err != nil {
+			return err
+		}
+		for _, e := range events {
+			if err := each(all, func(s contender) error { return c.record(s, e.run, e.rows...) }); err != nil {
+				return fmt.Errorf("%s on %w", e.name, err)
+			}
+		}
+		after, err := find(all, three).nodes.term()
+		elections += after - before
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	before, err := s.three.term()
-	if err != nil {
-		return err
+	c.begin(t, "Throughput",
+		"Requests a second of redis-benchmark; values of 64 bytes; random keys out of 100,000, all of which exist.")
+	for _, e := range events {
+		c.report(t, e.rows...)
+		peer := c.bestPeer(e.name, highest)
+		t.bars = append(t.bars, bar{e.name, median(c.ratios(e.name, one, peer)), median(c.ratios(e.name, three, peer))})
 	}
-	var trials []trial
-	for _, l := range throughputLoads {
-		trials = append(trials, benchmarkTrial(l.name, b.count(l.requests, 5000), valueBytes, keyCount, l.args))
-	}
-	rates, err := b.compare(s, trials)
-	if err != nil {
-		return err
-	}
-	for i, l := range throughputLoads {
-		t.compared(l.name, rates[i], l.one, l.three)
-	}
-	after, err := s.three.term()
-	if err != nil {
-		return err
-	}
-	const elections = "leader changes under this load"
-	t.row(elections, "", "", whole(after-before), "", "", "", t.check(elections, float64(after-before), atMost(0)))
+	const name = "leader changes under this load"
+	t.row(name, "", "", "", "", "", whole(elections), "", t.check(name, float64(elections), atMost(0)))
 	return nil
+}
+
+// fillKeys returns a function that gives the keys below n values of the usual size.
+func (b *bench) fillKeys(n int) func(addr string) error {
+	return func(addr string) error {
+		_, err := b.fill(addr, n, valueBytes)
+		return err
+	}
 }
 
 // values compares the rates of writes with larger values or several keys.

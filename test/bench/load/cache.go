@@ -10,6 +10,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/sync/errgroup"
 
+	"redoubt/test/internal/delay"
 	"redoubt/test/nodetest"
 )
 
@@ -99,9 +100,7 @@ func (r *cacheRun) next() (item Item, due time.Time, more bool) {
 	if due.Sub(r.start) >= r.Duration {
 		return Item{}, due, false
 	}
-	for wait := time.Until(due); wait > 0; wait = time.Until(due) {
-		sleep(wait)
-	}
+	delay.Until(due)
 	r.begun++
 	return r.Items(), due, true
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"redoubt/test/internal/delay"
 )
 
 // Jobs describes the producers and workers of a queue.
@@ -113,9 +115,7 @@ func (r *jobsRun) next() (payload string, more bool) {
 	if r.Rate > 0 {
 		due = r.begin.Add(time.Duration(float64(r.pushed) / r.Rate * float64(time.Second)))
 	}
-	for wait := time.Until(due); wait > 0; wait = time.Until(due) {
-		sleep(wait)
-	}
+	delay.Until(due)
 	payload = fmt.Sprintf(payloadFormat, r.pushed)
 	r.pushed++
 	r.mu.Lock()

@@ -4,12 +4,15 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"sync/atomic"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/sync/errgroup"
+
+	"redoubt/test/internal/delay"
 )
 
 // Load describes the requests and how to send them.
@@ -26,6 +29,9 @@ type Load struct {
 	// Rate is the number of requests per second on all connections together, whether earlier ones were
 	// answered or not. With 0, each connection sends its next requests once it has all replies.
 	Rate float64
+	// Pooled makes a load with a rate behave like an application with a pool of connections. Requests are due at random
+	// times. Each takes the idle connection that was used last, or waits for one.
+	Pooled bool
 }
 
 // Result holds the measurements of a load.
@@ -192,8 +198,9 @@ func (w *worker) receive(since time.Time) error {
 // waiting is the maximum number of unanswered requests on one connection.
 const waiting = 1 << 10
 
-// runOpen sends requests at the given rate from one goroutine, on the connections in turn.
+// runOpen sends requests at the given rate from one goroutine, on the connections in turn or from a pool.
 func runOpen(ctx context.Context, group *errgroup.Group, l *Load, workers []*worker, late *hdrhistogram.Histogram) {
+	idle := newStack(len(workers))
 	due := make([]chan time.Time, len(workers))
 	for i, w := range workers {
 		due[i] = make(chan time.Time, waiting)
@@ -201,6 +208,9 @@ func runOpen(ctx context.Context, group *errgroup.Group, l *Load, workers []*wor
 			for since := range due[i] {
 				if err := w.receive(since); err != nil {
 					return err
+				}
+				if l.Pooled {
+					idle.push(i)
 				}
 			}
 			return nil
@@ -213,18 +223,27 @@ func runOpen(ctx context.Context, group *errgroup.Group, l *Load, workers []*wor
 				close(c)
 			}
 		}()
+		var gaps float64 // from the start to the next request, in mean gaps between two requests
+		random := rand.New(rand.NewPCG(1, 1))
 		for i := 0; l.Requests == 0 || i < l.Requests; i++ {
-			at := start.Add(time.Duration(float64(i) / l.Rate * float64(time.Second)))
+			at := start.Add(time.Duration(gaps / l.Rate * float64(time.Second)))
 			if l.Duration > 0 && at.Sub(start) >= l.Duration {
 				return nil
 			}
-			for wait := time.Until(at); wait > 0; wait = time.Until(at) {
-				sleep(wait)
+			delay.Until(at)
+			conn, gap := i%len(workers), 1.0
+			if l.Pooled {
+				var err error
+				if conn, err = idle.pop(ctx); err != nil {
+					return err
+				}
+				gap = random.ExpFloat64()
 			}
-			w := workers[i%len(workers)]
+			gaps += gap
+			w := workers[conn]
 			w.buffer = l.Request(w.buffer[:0], uint64(i))
 			select {
-			case due[i%len(workers)] <- at:
+			case due[conn] <- at:
 			case <-ctx.Done():
 				return context.Cause(ctx)
 			}

@@ -33,6 +33,11 @@ func Every(n uint64) Keys {
 	return func(i uint64) uint64 { return i * scatter % n }
 }
 
+// InTurn takes numbers from each of the list in turn, for a Call with as many numbers of different kinds.
+func InTurn(list ...Keys) Keys {
+	return func(i uint64) uint64 { return list[i%uint64(len(list))](i) }
+}
+
 // Interleave alternates between the requests of the list.
 func Interleave(list ...Request) Request {
 	return func(dst []byte, i uint64) []byte { return list[i%uint64(len(list))](dst, i) }
