@@ -40,9 +40,11 @@ const (
 	FsyncEverySec              // within a second
 )
 
+const settingsNumbers = 18
+
 // numbers returns all numbers in the order of the stored row. The last number is stored only if it is not 0,
 // because the first release does not know it.
-func (s *Settings) numbers() [18]*int64 {
+func (s *Settings) numbers() [settingsNumbers]*int64 {
 	l, p := &s.Limit, &s.Packing
 	return [...]*int64{
 		&l.MaxMemory, &l.Samples, &l.LogFactor, &l.DecayTime,
@@ -66,9 +68,12 @@ func (s Settings) Valid() bool {
 	return true
 }
 
-func (s Settings) encode() []byte {
+// encode returns the stored row. It is short enough to be inlined, so that State.Hash allocates nothing.
+func (s *Settings) encode() []byte { return s.appendTo(make([]byte, 0, 1+8*settingsNumbers)) }
+
+func (s *Settings) appendTo(b []byte) []byte {
 	numbers := s.numbers()
-	b := append(make([]byte, 0, 1+8*len(numbers)), byte(s.Limit.Policy))
+	b = append(b, byte(s.Limit.Policy))
 	for i, n := range numbers {
 		if i < len(numbers)-1 || *n != 0 {
 			b = binary.BigEndian.AppendUint64(b, uint64(*n))

@@ -178,16 +178,18 @@ func mark(b []byte, start int, long []longArg) []byte {
 
 // Decoder reads a payload. The arguments that it returns share the payload's memory.
 type Decoder struct {
-	rest      []byte
-	args      [][]byte // reused for each call
-	calls     []Call   // returned by NextBatch
-	watched   uint64   // watched keys that are left to read
-	users     uint64   // see Content
-	caller    []byte
-	census    []byte
-	clustered bool
-	slot      uint16
-	hasSlot   bool
+	rest       []byte
+	args       [][]byte // reused for each call
+	argsUsed   int      // the greatest length of args since Release, and so a bound for that of calls
+	calls      []Call   // returned by NextBatch
+	watched    uint64   // watched keys that are left to read
+	users      uint64   // see Content
+	caller     []byte
+	lastCaller string // spares Header an allocation while the caller stays the same
+	census     []byte
+	clustered  bool
+	slot       uint16
+	hasSlot    bool
 }
 
 // Reset begins reading a payload.
@@ -292,14 +294,16 @@ func (d *Decoder) NextBatch() ([]Call, error) {
 	}
 	d.args, d.calls = d.args[:0], d.calls[:0]
 	for len(d.calls) < BatchCalls {
-		c, ok, err := d.decodeCall()
+		db, args, err := d.decodeCall()
 		if err != nil {
 			return nil, err
 		}
-		if !ok {
+		if args == nil {
 			break
 		}
-		d.calls = append(d.calls, c)
+		d.calls = d.calls[:len(d.calls)+1]
+		c := &d.calls[len(d.calls)-1]
+		c.DB, c.Args = db, args
 	}
 	return d.calls, nil
 }
@@ -307,41 +311,46 @@ func (d *Decoder) NextBatch() ([]Call, error) {
 // Next returns the next call, or ok = false at the end. Args is valid until Next is called again.
 func (d *Decoder) Next() (c Call, ok bool, err error) {
 	d.args = d.args[:0]
-	return d.decodeCall()
+	c.DB, c.Args, err = d.decodeCall()
+	return c, c.Args != nil, err
 }
 
-// decodeCall is Next without reusing the memory for the arguments of earlier calls.
-func (d *Decoder) decodeCall() (c Call, ok bool, err error) {
+// decodeCall appends the arguments of the next call to d.args, and returns them. It returns none at the end.
+func (d *Decoder) decodeCall() (db int, args [][]byte, err error) {
 	for d.HasWatched() { // skip the keys that the caller has not read
 		if _, err := d.NextWatched(); err != nil {
-			return Call{}, false, err
+			return 0, nil, err
 		}
 	}
 	if len(d.rest) == 0 {
-		return Call{}, false, nil
+		return 0, nil, nil
 	}
-	db, err := d.Number(keyspace.Databases - 1)
+	number, err := d.Number(keyspace.Databases - 1)
 	if err != nil {
-		return Call{}, false, err
+		return 0, nil, err
 	}
 	count, err := d.Number(uint64(len(d.rest))) // an argument takes at least one byte
 	if err != nil {
-		return Call{}, false, err
+		return 0, nil, err
 	}
 	if count == 0 {
-		return Call{}, false, fmt.Errorf("%w: a call without a name", errPayload)
+		return 0, nil, fmt.Errorf("%w: a call without a name", errPayload)
 	}
-	first := len(d.args)
+	first, rest := len(d.args), d.rest
 	// growing step by step would leave four times as much garbage
-	d.args = slices.Grow(d.args, int(min(count, argsAtOnceMax)))
+	args = slices.Grow(d.args, int(min(count, argsAtOnceMax)))
+	d.argsUsed = max(d.argsUsed, first+int(count))
 	for range count {
-		arg, err := d.text()
-		if err != nil {
-			return Call{}, false, err
+		size, n := binary.Uvarint(rest)
+		if n <= 0 || size > uint64(len(rest)-n) {
+			return 0, nil, fmt.Errorf("%w: cut short", errPayload)
 		}
-		d.args = append(d.args, arg)
+		end := n + int(size)
+		args = append(args, rest[n:end:end])
+		rest = rest[end:]
 	}
-	return Call{DB: int(db), Args: d.args[first:len(d.args):len(d.args)]}, true, nil
+	d.args, d.rest = args, rest
+	return int(number), slices.Clip(args[first:]), nil
 }
 
 // Number reads a varint that is not greater than limit.
@@ -358,7 +367,7 @@ func (d *Decoder) Number(limit uint64) (uint64, error) {
 const argsAtOnceMax = 1 << 20
 
 // argsKeepMax is the largest argument list that a decoder keeps for reuse.
-const argsKeepMax = 1 << 10
+const argsKeepMax = 1 << 12
 
 // Release drops all references to the payload.
 func (d *Decoder) Release() {
@@ -368,8 +377,9 @@ func (d *Decoder) Release() {
 	if cap(d.args) > argsKeepMax {
 		d.args = nil
 	}
-	clear(d.args[:cap(d.args)])
-	clear(d.calls[:cap(d.calls)])
+	clear(d.args[:min(d.argsUsed, cap(d.args))])
+	clear(d.calls[:min(d.argsUsed, cap(d.calls))])
+	d.argsUsed = 0
 }
 
 // EachCall calls f with each call of a payload until it returns an error. The arguments share the payload's
@@ -465,7 +475,10 @@ func IsUnit(payload []byte, version uint32) bool {
 
 // Header returns the parts of the Content that Reset has read.
 func (d *Decoder) Header() (users uint64, caller string, clustered bool) {
-	return d.users, string(d.caller), d.clustered
+	if d.lastCaller != string(d.caller) {
+		d.lastCaller = string(d.caller)
+	}
+	return d.users, d.lastCaller, d.clustered
 }
 
 // Census returns Content.Census.
