@@ -19,6 +19,7 @@ type applier struct {
 	start      *savepoint  // of the current unit
 	state      store.State // after the last entry; Meta is nil unless it has changed since the last publish
 	decoder    payload.Decoder
+	preloader  preloader
 	prefetcher Prefetcher // may be nil
 	executing  atomic.Uint64
 }
@@ -38,6 +39,7 @@ func newApplier(env *environment, s *store.Store, o *Options) *applier {
 		ks:      &a.state.Keyspace,
 		events:  eventLog{observer: o.Observer},
 	}
+	a.preloader = preloader{cache: s.Cache(), infos: s.Infos(), ks: a.tx.ks}
 	if o.Prefetcher != nil {
 		a.tx.rows.Clock = o.Clock
 	}
@@ -48,15 +50,6 @@ func (a *applier) executor() executor {
 	return executor{
 		tx:    a.tx,
 		start: a.start,
-	}
-}
-
-func (a *applier) preloader() preloader {
-	return preloader{
-		cache:    a.tx.store.Cache(),
-		infos:    a.tx.store.Infos(),
-		ks:       a.tx.ks,
-		isWriter: true,
 	}
 }
 
@@ -116,8 +109,8 @@ func (a *applier) apply(e *Entry) error {
 	a.beginEntry(e)
 	tx := a.tx
 	for i := range e.Batches {
-		if i%payload.BatchCalls == 0 {
-			a.preloader().preloadShort(e.Batches[i:min(i+payload.BatchCalls, len(e.Batches))])
+		if i%preloadBatch == 0 {
+			a.preloader.preloadFirst(e.Batches[i:min(i+preloadBatch, len(e.Batches))], &a.decoder)
 		}
 		b := &e.Batches[i]
 		tx.entry.lasting = b.lastingArgument(&a.decoder)
@@ -217,9 +210,9 @@ func (a *applier) runRequest(req *Request, together bool) error {
 		a.executor().checkUnitSlot(req.Slot, req.HasSlot)
 	}
 	last := lastWrite(req.Calls)
-	for i := 0; i < len(req.Calls) && !tx.failed(); i++ {
-		if i%payload.BatchCalls == 0 {
-			a.preloader().preload(req.Calls[i:min(i+payload.BatchCalls, len(req.Calls))])
+	for i, preloaded := 0, 0; i < len(req.Calls) && !tx.failed(); i++ {
+		if i == preloaded {
+			preloaded += a.preloader.preload(req.Calls[i:])
 		}
 		c := &req.Calls[i]
 		if !c.Read && !together && a.entryIsFull() {
@@ -275,8 +268,11 @@ func (a *applier) runPayload(data []byte) error {
 		if err != nil || len(calls) == 0 {
 			return err
 		}
-		a.preloader().preload(calls)
+		preloaded := 0
 		for i := range calls {
+			if i == preloaded {
+				preloaded += a.preloader.preload(calls[i:])
+			}
 			if !tx.InTransaction() && a.entryIsFull() {
 				return nil
 			}

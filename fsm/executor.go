@@ -3,7 +3,6 @@ package fsm
 import (
 	"fmt"
 
-	"redoubt/fsm/internal/payload"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 )
@@ -134,12 +133,9 @@ func (x executor) endUnit(reply *resp.Reply) {
 func (x executor) runReads(req *Request) error {
 	tx := x.tx
 	req.Stale = len(req.Watched) > 0 && x.compareInRead(req.Watched)
-	for i := 0; i < len(req.Calls) && !req.Stale && !tx.Aborted(); i++ {
-		if i%payload.BatchCalls == 0 && !tx.rows.Detached() { // without the lock, the writer may change cached rows
-			preloader{
-				cache: tx.store.Cache(),
-				ks:    tx.ks,
-			}.preloadRows(req.Calls[i:min(i+payload.BatchCalls, len(req.Calls))])
+	for i, preloaded := 0, 0; i < len(req.Calls) && !req.Stale && !tx.Aborted(); i++ {
+		if i == preloaded && !tx.rows.Detached() { // without the lock, the writer may change cached rows
+			preloaded += tx.preloadReads(req.Calls[i:])
 		}
 		c := &req.Calls[i]
 		tx.request.call = i

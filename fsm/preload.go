@@ -10,62 +10,101 @@ import (
 )
 
 // Most rows are not in the processor's caches, so each call of a pipeline would wait for memory in turn. A preloader
-// touches the rows of the next calls first, so that the processor fetches them in parallel. It assumes that the first
-// argument of a command is its key, or the third one for a script. That is nearly always right, and a wrong guess only
-// costs time.
+// touches the rows of the next calls first, so that the processor fetches them in parallel. It guesses the keys of a
+// call from its name. A wrong guess only costs time.
 
-// preloadMin is how many calls have to follow each other for preloadRows to pay.
-const preloadMin = 4
+const (
+	// preloadMin is how many keys have to follow each other for preloading to pay.
+	preloadMin = 4
+	// preloadBatch is how many rows are fetched in parallel.
+	preloadBatch = 64
+	// preloadMax limits the keys that are preloaded before a call runs. More would displace each other.
+	preloadMax = 1024
+)
 
-// preloader touches the memory that the next calls will read. It is for the writer, or for a read that holds the lock.
+// A preloader gathers keys, and touches the memory that their lookups will read. It is for the writer, or for a read
+// that holds the lock.
 type preloader struct {
-	cache    *cache.Cache
-	infos    *cache.Infos
-	ks       *keyspace.State
-	isWriter bool
+	cache *cache.Cache
+	infos *cache.Infos // nil for a read
+	ks    *keyspace.State
+
+	ids        [preloadBatch]uint64
+	count      int                 // of ids
+	prints     []cache.Fingerprint // of the same keys, if rows have left the cache
+	withValues bool                // one of the calls reads the value of its key
 }
 
-// preload prepares the lookups of calls that write. There are at most payload.BatchCalls.
-func (p preloader) preload(calls []Call) {
-	p.preloadRows(calls)
-	if len(calls) > 1 && !p.cache.Complete() {
-		p.preloadInfos(calls)
+// preload prepares the lookups of the first calls, and returns for how many it has done so.
+func (p *preloader) preload(calls []Call) (n int) {
+	if tooFewKeys(calls) {
+		return len(calls)
 	}
+	for keys := 0; n < len(calls) && keys < preloadBatch; n++ {
+		keys += p.add(&calls[n], preloadMax)
+	}
+	p.flush()
+	return n
 }
 
-// preloadShort is preload across the requests of this node that have too few calls to be preloaded alone. There are at
-// most payload.BatchCalls batches.
-func (p preloader) preloadShort(batches []Batch) {
+// preloadFirst prepares the first lookup of each batch. That is for requests that are too short to be preloaded alone.
+func (p *preloader) preloadFirst(batches []Batch, d *payload.Decoder) {
+	const shortPayload = 4 << 10 // the first call of a longer one may take long to decode
 	if len(batches) < preloadMin {
 		return
 	}
-	var buffer [payload.BatchCalls]Call
-	calls := buffer[:0]
-	for i := range batches {
-		if req := batches[i].Local; req != nil && len(req.Calls) > 0 && len(req.Calls) < preloadMin {
-			calls = append(calls, req.Calls[0])
+	for _, b := range batches {
+		if b.Local != nil && len(b.Local.Calls) > 0 {
+			p.add(&b.Local.Calls[0], 1)
+		} else if len(b.Payload) <= shortPayload && d.Reset(b.Payload) == nil {
+			c, _, _ := d.Next() // execution reports an error
+			p.add(&c, 1)
 		}
 	}
-	p.preload(calls)
+	p.flush()
 }
 
-// preloadRows reads the cached rows.
-func (p preloader) preloadRows(calls []Call) {
-	if len(calls) < preloadMin {
-		return
+// add gathers up to limit keys of a call, and returns their number.
+func (p *preloader) add(c *Call, limit int) (keys int) {
+	if len(c.Args) < 2 || c.DB < 0 || c.DB >= Databases {
+		return 0
 	}
-	var idBuffer [payload.BatchCalls]uint64
-	var buffer [payload.BatchCalls]*cache.Entry
-	ids, entries := idBuffer[:0], buffer[:0]
-	for i := range calls {
-		if space, key, ok := p.likelyKey(&calls[i]); ok {
-			ids = append(ids, cache.ID(space, layout.KeyHash(key)))
+	space := p.ks.DBs[c.DB].Space
+	first, step, withValues := likelyKeys(c.Args)
+	for i := first; i < len(c.Args) && keys < limit; i += step {
+		if p.count == len(p.ids) {
+			p.flush()
 		}
+		p.ids[p.count] = cache.ID(space, layout.KeyHash(c.Args[i]))
+		p.count++
+		p.withValues = p.withValues || withValues
+		if p.infos != nil && !p.cache.Complete() {
+			p.prints = append(p.prints, p.infos.Fingerprint(space, c.Args[i]))
+		}
+		keys++
 	}
-	if p.isWriter {
-		entries = p.cache.PeekAll(entries, ids)
+	return keys
+}
+
+// flush touches the memory of the gathered keys, and forgets them.
+func (p *preloader) flush() {
+	if p.count >= preloadMin {
+		p.touchRows()
+	}
+	if len(p.prints) > 1 {
+		p.infos.Preload(p.prints)
+	}
+	p.count = 0
+	p.prints = p.prints[:0]
+	p.withValues = false
+}
+
+func (p *preloader) touchRows() {
+	entries := make([]*cache.Entry, 0, preloadBatch)
+	if isWriter := p.infos != nil; isWriter {
+		entries = p.cache.PeekAll(entries, p.ids[:p.count])
 	} else {
-		for _, id := range ids {
+		for _, id := range p.ids[:p.count] {
 			if e := p.cache.Peek(id); e != nil {
 				entries = append(entries, e)
 			}
@@ -76,41 +115,46 @@ func (p preloader) preloadRows(calls []Call) {
 		read |= byte(e.Hash) | byte(len(e.Row.Value)) // it takes two cache lines
 	}
 	for _, e := range entries {
-		if v := e.Row.Value; len(v) > 0 {
+		if k := e.Key; len(k) > 0 {
+			read |= k[len(k)-1]
+		}
+		if v := e.Row.Value; p.withValues && len(v) > 0 {
 			read |= v[0]
 		}
 	}
 	runtime.KeepAlive(read)
 }
 
-// preloadInfos reads what is known of rows that have left the cache.
-func (p preloader) preloadInfos(calls []Call) {
-	var buffer [payload.BatchCalls]cache.Fingerprint
-	prints := buffer[:0]
-	for i := range calls {
-		if space, key, ok := p.likelyKey(&calls[i]); ok {
-			prints = append(prints, p.infos.Fingerprint(space, key))
-		}
+// likelyKeys guesses from the first letters of a command's name which arguments are keys, and whether their values are
+// read.
+func likelyKeys(args [][]byte) (first, step int, withValues bool) {
+	var start uint32
+	for _, c := range args[0][:min(len(args[0]), 4)] {
+		start = start<<8 | uint32(c|0x20)
 	}
-	p.infos.Preload(prints)
+	switch start {
+	case 's'<<16 | 'e'<<8 | 't':
+		return 1, len(args), false
+	case 'm'<<24 | 's'<<16 | 'e'<<8 | 't':
+		return 1, 2, false
+	case 'm'<<24 | 'g'<<16 | 'e'<<8 | 't':
+		return 1, 1, true
+	case 'd'<<16 | 'e'<<8 | 'l', 'u'<<24 | 'n'<<16 | 'l'<<8 | 'i':
+		return 1, 1, false
+	case 'e'<<24 | 'v'<<16 | 'a'<<8 | 'l', 'f'<<24 | 'c'<<16 | 'a'<<8 | 'l':
+		return 3, len(args), true
+	}
+	return 1, len(args), true
 }
 
-func (p preloader) likelyKey(c *Call) (space uint32, key []byte, ok bool) {
-	if len(c.Args) < 2 || c.DB < 0 || c.DB >= Databases {
-		return 0, nil, false
+// preloadReads is preloader.preload for a read that holds the lock.
+func (tx *Txn) preloadReads(calls []Call) int {
+	if tooFewKeys(calls) {
+		return len(calls)
 	}
-	key = c.Args[1]
-	if len(c.Args) > 3 && callsScript(c.Args[0]) {
-		key = c.Args[3]
-	}
-	return p.ks.DBs[c.DB].Space, key, true
+	p := preloader{cache: tx.store.Cache(), ks: tx.ks}
+	return p.preload(calls)
 }
 
-// callsScript reports whether the name of a command begins like EVAL or FCALL.
-func callsScript(name []byte) bool {
-	if len(name) < 2 {
-		return false
-	}
-	a, b := name[0]|0x20, name[1]|0x20
-	return a == 'e' && b == 'v' || a == 'f' && b == 'c'
-}
+// tooFewKeys recognizes most of the requests that are not worth preloading, without looking at their keys.
+func tooFewKeys(calls []Call) bool { return len(calls) == 1 && len(calls[0].Args) <= preloadMin }

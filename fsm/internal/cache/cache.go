@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"math/bits"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -10,7 +11,7 @@ import (
 )
 
 const (
-	shardCount = 64
+	shardCount = 64 // PeekAll has a bit of a uint64 for each
 	// EntryOverhead is the memory of an entry besides its key and value: the struct, the rounding of two
 	// allocations, and its place in a shard's table. TestEntryOverhead measures it.
 	EntryOverhead = 200
@@ -145,25 +146,24 @@ func (c *Cache) Get(space uint32, hash uint64, key []byte, noTouch bool) *Entry 
 func (c *Cache) Peek(id uint64) *Entry {
 	s := c.shard(id)
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.entries.Get(id)
+	e := s.entries.Get(id)
+	s.mu.Unlock()
+	return e
 }
 
 // PeekAll appends the cached entries for many ids. It locks all their shards first, because each lock is a memory
 // barrier that would serialize the cache misses. Readers that did so would contend, so only the writer may call it.
 func (c *Cache) PeekAll(entries []*Entry, ids []uint64) []*Entry {
-	var locked [shardCount]bool
+	shards := uint64(0) // a bit for each
 	for _, id := range ids {
-		if i := id % shardCount; !locked[i] {
-			c.shards[i].mu.Lock() // cannot deadlock: no other goroutine holds two shards
-			locked[i] = true
-		}
+		shards |= 1 << (id % shardCount)
+	}
+	for rest := shards; rest != 0; rest &= rest - 1 {
+		c.shards[bits.TrailingZeros64(rest)].mu.Lock() // cannot deadlock: no other goroutine holds two shards
 	}
 	read := uint64(0)
 	for _, id := range ids {
-		if t := &c.shard(id).entries; t.count > 0 {
-			read |= t.slots[t.place(id)].id
-		}
+		read |= c.shard(id).entries.Touch(id)
 	}
 	runtime.KeepAlive(read)
 	for _, id := range ids {
@@ -171,10 +171,8 @@ func (c *Cache) PeekAll(entries []*Entry, ids []uint64) []*Entry {
 			entries = append(entries, e)
 		}
 	}
-	for i := range locked {
-		if locked[i] {
-			c.shards[i].mu.Unlock()
-		}
+	for rest := shards; rest != 0; rest &= rest - 1 {
+		c.shards[bits.TrailingZeros64(rest)].mu.Unlock()
 	}
 	return entries
 }
@@ -240,25 +238,29 @@ func (c *Cache) InsertWithoutEviction(e *Entry) bool {
 // insert caches e in place of the entry with the same id, and reports whether that entry had the same key. The caller
 // enforces the limits.
 func (c *Cache) insert(s *shard, id uint64, e *Entry) (wasCached bool) {
-	if old := s.entries.Get(id); old == nil {
+	old := s.entries.Get(id)
+	wasCached = old != nil && old.Is(e.Space, e.Hash, e.Key)
+	switch {
+	case wasCached: // e takes the place in the queue, as if the row had been changed in place
+		e.visited = true
+		e.frequency = old.frequency
+		e.lastUse = old.lastUse
+		e.place = old.place
+		old.place = 0
+		s.used -= old.Cost()
+	case old != nil:
+		c.MarkIncomplete()
+		s.unlink(id, old)
+		e.place = s.queue.add(id)
+	default:
 		if r, found := s.history.take(id); found {
 			e.frequency = r.frequency
 			e.lastUse = r.lastUse
 		}
-	} else {
-		e.visited = old.visited
-		s.unlink(id, old)
-		wasCached = old.Is(e.Space, e.Hash, e.Key)
-		if wasCached {
-			e.frequency = old.frequency
-			e.lastUse = old.lastUse
-		} else {
-			c.MarkIncomplete()
-		}
+		e.place = s.queue.add(id)
 	}
 	s.entries.Set(id, e)
 	s.used += e.Cost()
-	e.place = s.queue.add(id)
 	return wasCached
 }
 

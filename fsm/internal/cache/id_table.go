@@ -37,6 +37,14 @@ func (t *IDTable[V]) Get(id uint64) (value V) {
 	return t.slots[t.find(id)].value
 }
 
+// Touch brings the slot of id into the processor's cache. The caller must keep the meaningless result alive.
+func (t *IDTable[V]) Touch(id uint64) uint64 {
+	if t.count == 0 {
+		return 0
+	}
+	return t.slots[t.place(id)].id
+}
+
 // Set gives id a value, which must not be the zero value.
 func (t *IDTable[V]) Set(id uint64, value V) {
 	if 4*t.count >= 3*len(t.slots) {
