@@ -397,6 +397,14 @@ func keysOfSET(args [][]byte) []Key {
 }
 
 func cmdSet(tx *fsm.Txn, args [][]byte) resp.Reply {
+	if len(args) > 3 {
+		return setWithOptions(tx, args)
+	}
+	setString(tx, args[1], args[2], 0)
+	return resp.OK
+}
+
+func setWithOptions(tx *fsm.Txn, args [][]byte) resp.Reply {
 	o, bad := parseStringOptions(args, 3, optionsOfSET)
 	if bad.IsError() {
 		return bad
@@ -418,7 +426,7 @@ func cmdSet(tx *fsm.Txn, args [][]byte) resp.Reply {
 	var old *fsm.Row
 	if o.match.given {
 		old, bad = toCompare(tx, key, tx.LookupLazy(key))
-	} else if o.nx || o.xx || o.keepTTL { // a plain SET does not look the key up
+	} else if o.nx || o.xx || o.keepTTL { // an expiry time alone needs no lookup
 		old = tx.LookupHeader(key)
 	}
 	holds := false

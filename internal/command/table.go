@@ -341,8 +341,8 @@ func (t *Table) Exec(tx *fsm.Txn, args [][]byte) resp.Reply {
 		tx.Fail(fmt.Errorf("execute %.100q: not a command of the keyspace", args))
 		return resp.Reply{}
 	}
-	if bad := spec.CheckArity(args); bad.IsError() {
-		return bad
+	if !spec.arityFits(len(args)) {
+		return wrongArity(spec.fullName)
 	}
 	if spec.Flags&Internal == 0 && tx.UsersChanged() {
 		if d := table.denies(tx, spec, args); d.Reason != acl.NotDenied {
