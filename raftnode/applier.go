@@ -27,6 +27,7 @@ const promptBytes = 64 << 10
 // thread, and has its own goroutine. The loop calls submit, and the appender calls restoreInOrder.
 type applier struct {
 	peers       *peerSet
+	time        *timing
 	log         *raftlog.Log
 	machine     StateMachine
 	life        *lifecycle
@@ -135,9 +136,11 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	if err := failpoint.ApplyBefore.Err(); err != nil {
 		return err
 	}
+	start := a.time.now()
 	if err := failpoint.ApplyAfter.After(a.machine.Apply(b.entries)); err != nil {
 		return fmt.Errorf("apply log entries up to %d: %w", last.Index, err)
 	}
+	a.index.noteApplyTime(len(entries), a.time.now()-start)
 	a.clock.noteApplied(a.machine.Time())
 	if err := a.applyChanges(b.changes, last.Index); err != nil {
 		b.finish(nil)

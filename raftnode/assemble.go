@@ -243,6 +243,7 @@ func (g *Group) assembleStorage(t *timing) {
 	}
 	g.appender.queue.init()
 	g.applier = applier{
+		time:        t,
 		peers:       peers,
 		log:         cfg.Log,
 		machine:     cfg.Machine,
@@ -301,12 +302,12 @@ func (g *Group) assembleConsensus(t *timing) {
 		isCorrupt: g.check.isCorrupt,
 	}
 	l.outbox = outbox{
-		peers:         peers,
-		time:          t,
-		roundTrips:    &g.links.roundTrips,
-		mayRequest:    l.elections.mayRequest,
-		nextEntrySoon: l.proposer.nextEntrySoon,
-		sendSnapshot:  sender.start,
+		peers:          peers,
+		time:           t,
+		roundTrips:     &g.links.roundTrips,
+		mayRequest:     l.elections.mayRequest,
+		mayDelayCommit: l.proposer.mayDelayCommit,
+		sendSnapshot:   sender.start,
 		long: longMessages{
 			Log:  cfg.Log,
 			last: map[uint64]sentMessage{},

@@ -14,7 +14,7 @@ const transferContext = "CampaignTransfer"
 // maxApplyLag is the backlog of committed entries above which a node delays campaigning. A leader answers nothing
 // before it has applied its whole log, and a node that has just returned may need a minute for that while another
 // node could lead at once. Raft compares only the logs.
-const maxApplyLag = 2000
+const maxApplyLag = time.Second
 
 // elections decides when this node votes and when it campaigns, beyond raft's own rules. The loop owns it.
 type elections struct {
@@ -115,4 +115,4 @@ func (e *elections) mayRequest(m *pb.Message) bool {
 		(m.GetType() != pb.MsgPreVote || mayStand(e.isCorrupt(), e.isLagging(), timeouts))
 }
 
-func (e *elections) isLagging() bool { return e.index.lag(0) > maxApplyLag }
+func (e *elections) isLagging() bool { return e.index.backlog(0) > maxApplyLag }

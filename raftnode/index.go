@@ -1,11 +1,19 @@
 package raftnode
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+)
+
+const (
+	// assumedEntryTime is the time to apply an entry, before any was measured.
+	assumedEntryTime = 500 * time.Microsecond
+	// entryTimeWindow is about the number of entries over which that time is averaged.
+	entryTimeWindow = 1024
 )
 
 // logIndexes publishes how far the log is committed and applied, and wakes the reads that wait for an index. The
@@ -14,6 +22,7 @@ type logIndexes struct {
 	commitIndex  atomic.Uint64
 	appliedIndex atomic.Uint64
 	markIndex    atomic.Uint64 // the last empty entry that was applied: see Group.SyncAll
+	entryNanos   atomic.Int64  // see entryTime; 0 until an entry is applied
 
 	mu      sync.Mutex
 	waiters []*appliedWaiter
@@ -41,6 +50,24 @@ func (x *logIndexes) setApplied(index uint64) {
 func (x *logIndexes) lag(index uint64) uint64 {
 	applied := x.applied()
 	return max(index, x.committed(), applied) - applied
+}
+
+// backlog estimates the time to apply the entries that lag counts. Their number alone says little, since an entry takes
+// from microseconds to a second.
+func (x *logIndexes) backlog(index uint64) time.Duration {
+	each := x.entryTime()
+	return time.Duration(min(x.lag(index), uint64(math.MaxInt64/each))) * each
+}
+
+// entryTime returns the moving average of the time to apply an entry.
+func (x *logIndexes) entryTime() time.Duration {
+	return cmp.Or(time.Duration(x.entryNanos.Load()), assumedEntryTime)
+}
+
+// noteApplyTime records how long a number of entries took to apply.
+func (x *logIndexes) noteApplyTime(entries int, took time.Duration) {
+	average := (x.entryTime()*entryTimeWindow + took) / time.Duration(entryTimeWindow+entries)
+	x.entryNanos.Store(max(1, int64(average)))
 }
 
 // whenApplied registers a waiter. It returns false if the waiter's index is applied already or never will be.

@@ -52,6 +52,9 @@ func (g *Group) Leaderless() time.Duration { return g.view.leaderless() }
 // Lag returns how many entries this node has yet to apply, up to index or the commit index, whichever is higher.
 func (g *Group) Lag(index uint64) uint64 { return g.index.lag(index) }
 
+// Backlog estimates how long this node needs to apply the entries that Lag counts.
+func (g *Internal) Backlog(index uint64) time.Duration { return g.index.backlog(index) }
+
 // Lacks reports whether this node has yet to apply entries up to an index, or others that it knows to be committed. A
 // new member has nothing until it gets a snapshot.
 func (g *Group) Lacks(index uint64) bool {

@@ -66,7 +66,7 @@ func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *d
 		n.checkPlacement,
 		n.auditor.onceCleared(n.warmCache),
 		func(context.Context) { n.life.awaitFailure(g.Fail) },
-		func(ctx context.Context) { n.catchUp.Run(ctx, g, cfg.HeartbeatInterval) },
+		func(ctx context.Context) { n.catchUp.Run(ctx, g.Internal(), cfg.HeartbeatInterval) },
 		n.auditor.onceCleared(func(ctx context.Context) {
 			n.catchUp.AwaitLoaded(ctx) // a node that is behind may get another state
 			scrub.runOnce()

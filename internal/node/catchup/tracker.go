@@ -18,9 +18,6 @@ const (
 	startGrace = time.Second
 	// startPoll and loadingPoll are the intervals at which awaitStart and AwaitLoaded check the progress.
 	startPoll, loadingPoll = 5 * time.Millisecond, 100 * time.Millisecond
-	// largeBacklog is roughly the number of entries that take startGrace to apply. Under writes a node always lacks a
-	// few.
-	largeBacklog = 2000
 	// openEnded is the value of Tracker.graceEnd until the node is found to lack entries.
 	openEnded = math.MaxInt64
 )
@@ -30,7 +27,7 @@ type Group interface {
 	ReadIndex() (uint64, error)
 	WaitApplied(index uint64) error
 	Lacks(index uint64) bool
-	Lag(index uint64) uint64
+	Backlog(index uint64) time.Duration
 	Peers() map[uint64]raftnode.Peer
 }
 
@@ -107,7 +104,7 @@ func (t *Tracker) confirm() {
 // limitGrace sets graceEnd if the node lacks entries, up to index or its own commit index.
 func (t *Tracker) limitGrace(index uint64) {
 	switch {
-	case t.group.Lag(index) > largeBacklog:
+	case t.group.Backlog(index) > startGrace:
 		t.graceEnd.Store(0)
 	case t.group.Lacks(index):
 		t.graceEnd.CompareAndSwap(openEnded, int64(t.clock()+startGrace))
@@ -128,7 +125,7 @@ func (t *Tracker) awaitStart(ctx context.Context) {
 		case !known:
 		case !reached && !lacks: // there is nobody to catch up with
 			return
-		case reached && t.group.Lag(commit) > largeBacklog && elapsed > startGrace/4:
+		case reached && t.group.Backlog(commit) > startGrace && elapsed > startGrace/4:
 			// Other nodes can serve the clients.
 			return
 		}
@@ -151,7 +148,7 @@ func (t *Tracker) Started() <-chan struct{} { return t.started }
 
 // Behind reports whether another node should serve the clients. That is the case if this node lacks acknowledged writes
 // and either has never caught up, or has been stale for longer than a request may wait. It is false until Started,
-// and until graceEnd.
+// and until graceEnd unless the node has caught up before.
 func (t *Tracker) Behind() bool {
 	if !await.IsClosed(t.started) {
 		return false

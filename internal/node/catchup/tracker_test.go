@@ -23,11 +23,14 @@ func (g *fakeGroup) ReadIndex() (uint64, error) {
 	return g.commit.Load(), nil
 }
 
-func (g *fakeGroup) Lacks(index uint64) bool { return g.Lag(index) > 0 }
+func (g *fakeGroup) Lacks(index uint64) bool { return g.Backlog(index) > 0 }
 
-func (g *fakeGroup) Lag(index uint64) uint64 {
+// largeBacklog is the number of entries that a fakeGroup applies in startGrace.
+const largeBacklog = 2000
+
+func (g *fakeGroup) Backlog(index uint64) time.Duration {
 	index = max(index, g.commit.Load())
-	return index - min(index, g.applied.Load())
+	return time.Duration(index-min(index, g.applied.Load())) * startGrace / largeBacklog
 }
 
 func (g *fakeGroup) Peers() map[uint64]raftnode.Peer {
