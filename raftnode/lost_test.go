@@ -330,7 +330,7 @@ func TestAnswerToLastRun(t *testing.T) {
 	if done, _ := read.Finished(); done {
 		t.Error("a late answer counts")
 	}
-	s.receive(2, encodeNumbers(frameReadResp, asked.id, 1))
+	s.receive(2, encodeNumbers(frameReadResp, asked[0].id, 1))
 	s.run()
 	if done, err := read.Finished(); !done || err != nil {
 		t.Errorf("after the answer: %v, %v", done, err)

@@ -189,6 +189,52 @@ func TestFollowerRepeatsRead(t *testing.T) {
 	}
 }
 
+// Each read asks at once. An answer serves the reads before its question, and never those after it.
+func TestFollowerOverlapsReads(t *testing.T) {
+	e := newTestEnv()
+	e.follow(2)
+	r := &reads{state: e.state, peers: e.peers, time: e.time, sharesHistory: func() bool { return true }}
+	var waiters [3]*readWaiter
+	for i := range waiters {
+		waiters[i] = &readWaiter{done: make(chan struct{})}
+		r.enqueue(waiters[i:i+1], e.now)
+		r.process()
+		e.expectSent(t, numbersTo(2, frameRead, uint64(i+1)))
+	}
+	r.handleResponse(2, 40)
+	r.handleResponse(1, 39)
+	r.handleResponse(2, 41)
+	for i, want := range []uint64{40, 40, 0} {
+		if waiters[i].index != want {
+			t.Errorf("read %d got index %d, want %d", i, waiters[i].index, want)
+		}
+	}
+	r.requeue()
+	r.process()
+	r.handleResponse(3, 42)
+	r.handleResponse(4, 43)
+	if waiters[2].index != 43 {
+		t.Errorf("after a change of leader, the last read got index %d", waiters[2].index)
+	}
+}
+
+func TestBacklogIsTime(t *testing.T) {
+	for _, c := range []struct {
+		each    time.Duration
+		entries uint64
+		lagging bool
+	}{{50 * time.Microsecond, 10_000, false}, {20 * time.Millisecond, 100, true}, {time.Second, 1 << 63, true}} {
+		e := elections{index: &logIndexes{}}
+		for range entryTimeWindow {
+			e.index.noteApplyTime(5, 5*c.each)
+		}
+		e.index.setCommitted(c.entries)
+		if e.isLagging() != c.lagging {
+			t.Errorf("%+v: the backlog is %v", c, e.index.backlog(0))
+		}
+	}
+}
+
 func TestForwarderRepeatsUnacknowledged(t *testing.T) {
 	e := newTestEnv()
 	e.follow(2)

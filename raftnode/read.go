@@ -131,8 +131,8 @@ type reads struct {
 	sendTime          func(to uint64)
 
 	queue  []*readWaiter
-	round  *readRound // the round in progress on a leader, through raft's ReadIndex
-	asked  *readRound // the round in progress on a follower, through the leader
+	round  *readRound   // the round in progress on a leader, through raft's ReadIndex
+	asked  []*readRound // the questions of a follower that the leader has not answered, the oldest first
 	nextID uint64
 	rounds uint64 // the number of ReadIndex rounds begun in this term
 	ticks  int    // since the last renewal of the lease
@@ -145,8 +145,8 @@ func (r *reads) enqueue(waiters []*readWaiter, now time.Duration) {
 	}
 }
 
-// process starts a round for the waiting reads, unless one is in progress. Reads cannot use a round that began
-// before them.
+// process starts a round for the waiting reads, which cannot use a round that began before them. A follower asks at
+// once, however many of its questions are unanswered.
 func (r *reads) process() {
 	if len(r.queue) == 0 {
 		return
@@ -160,9 +160,9 @@ func (r *reads) process() {
 		} else if r.round == nil {
 			r.beginRound()
 		}
-	case r.state.lead != raft.None && r.asked == nil && r.sharesHistory():
+	case r.state.lead != raft.None && r.sharesHistory():
 		r.nextID++
-		r.asked = &readRound{id: r.nextID, waiters: r.queue}
+		r.asked = append(r.asked, &readRound{id: r.nextID, waiters: r.queue})
 		r.queue = nil
 		r.peers.send(r.state.lead, encodeNumbers(frameRead, r.nextID))
 	}
@@ -197,11 +197,14 @@ func (r *reads) handleRequest(from, id uint64) {
 	}
 }
 
+// handleResponse completes a question and all earlier ones, whose reads also began before the leader chose the index.
 func (r *reads) handleResponse(id, index uint64) {
-	if asked := r.asked; asked != nil && asked.id == id {
-		r.asked = nil
-		r.finish(asked.waiters, index, nil)
+	answered := 1 + slices.IndexFunc(r.asked, func(round *readRound) bool { return round.id == id })
+	for _, round := range r.asked[:answered] {
+		r.finish(round.waiters, index, nil)
 	}
+	clear(r.asked[:answered])
+	r.asked = r.asked[answered:]
 }
 
 func (r *reads) finish(waiters []*readWaiter, index uint64, err error) {
@@ -223,10 +226,11 @@ func (r *reads) finish(waiters []*readWaiter, index uint64, err error) {
 // requeue requeues the reads whose answer may never come, after a change of leader. It drops the reads of followers,
 // which ask again by themselves.
 func (r *reads) requeue() {
-	for _, round := range []*readRound{r.round, r.asked} {
-		if round != nil {
-			r.queue = append(r.queue, round.waiters...)
-		}
+	if r.round != nil {
+		r.queue = append(r.queue, r.round.waiters...)
+	}
+	for _, round := range r.asked {
+		r.queue = append(r.queue, round.waiters...)
 	}
 	r.round = nil
 	r.asked = nil
@@ -243,18 +247,19 @@ func (r *reads) membersChanged() {
 	}
 }
 
+func (r *reads) isAsking() bool      { return len(r.asked) > 0 }
 func (r *reads) steppedDown()        { r.lease.end() }
 func (r *reads) newTerm()            { r.rounds = 0 }
 func (r *reads) roundsBegun() uint64 { return r.rounds }
 
 // tick renews the lease, repeats lost requests, and fails reads that have waited too long.
 func (r *reads) tick() {
-	if r.asked != nil {
-		r.asked.ticks++
-		if r.asked.ticks >= readRetryTicks {
+	if len(r.asked) > 0 {
+		last := r.asked[len(r.asked)-1]
+		last.ticks++
+		if last.ticks%readRetryTicks == 0 {
 			// The request keeps its number, so that a late answer counts: the leader may just be far away.
-			r.asked.ticks = 0
-			r.peers.send(r.state.lead, encodeNumbers(frameRead, r.asked.id))
+			r.peers.send(r.state.lead, encodeNumbers(frameRead, last.id))
 		}
 	}
 	if r.time.heartbeatDue(&r.ticks) && r.state.isLeader() && r.round == nil && r.state.ownTermApplied() &&
@@ -262,11 +267,13 @@ func (r *reads) tick() {
 		r.beginRound()
 	}
 	r.queue = r.expire(r.queue)
-	for _, round := range []*readRound{r.round, r.asked} {
-		if round != nil {
-			round.waiters = r.expire(round.waiters)
-		}
+	if r.round != nil {
+		r.round.waiters = r.expire(r.round.waiters)
 	}
+	for _, round := range r.asked {
+		round.waiters = r.expire(round.waiters)
+	}
+	r.asked = slices.DeleteFunc(r.asked, func(round *readRound) bool { return len(round.waiters) == 0 })
 }
 
 // expire fails the reads that have waited too long, and returns the others.
