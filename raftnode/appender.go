@@ -3,6 +3,7 @@ package raftnode
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -51,8 +52,18 @@ func (a *appender) run() {
 	for ok := true; ok; {
 		batch, ok = a.queue.take(batch)
 		if ok {
+			a.yieldToSenders()
 			ok = a.appendAll(batch)
 		}
+	}
+}
+
+// yieldToSenders lets a leader send entries before it syncs them. Go runs the goroutine that was woken last, which is
+// the appender, and a sync keeps its processor. Without a spare processor, the followers would sync after the leader
+// instead of at the same time.
+func (a *appender) yieldToSenders() {
+	if len(a.peers.members().Members) > 1 {
+		runtime.Gosched()
 	}
 }
 

@@ -157,6 +157,9 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 		a.log.Applied(last.Index)
 	}
 	a.index.setApplied(last.Index)
+	if a.index.lag(0)+uint64(len(entries)) > roundEntries {
+		a.mail.wake.notify() // the next round may have waited for these entries
+	}
 	a.index.setMarked(b.mark)
 	b.finish(nil)
 	a.stats.Batches.Note(int64(len(b.proposals)))
@@ -259,6 +262,7 @@ type applyBatch struct {
 	entries   []Entry
 	proposals []Committed
 	local     []*Proposal // the proposals of this node among them
+	calls     int         // of these proposals
 	changes   []appliedChange
 	mark      uint64 // the last empty entry so far
 }
@@ -276,13 +280,15 @@ const largeResultsMax = 4
 
 func hasLargeResult(c Committed) bool { return c.Local != nil && c.Local.LargeResult }
 
-// decode starts a new batch with as many of the entries as largeResultsMax allows. It returns the membership after
-// those, and whether that has changed.
+// decode starts a new batch with the first of the entries. The batch ends once it has enough calls of this node's
+// clients, whose replies are then written while the next batch is applied. decode returns the membership after the
+// batch, and whether that has changed.
 func (b *applyBatch) decode(entries []*pb.Entry, ms membership) (_ membership, changed bool, _ error) {
 	b.entries = b.entries[:0]
 	b.proposals = b.proposals[:0]
 	b.local = b.local[:0]
 	b.changes = b.changes[:0]
+	b.calls = 0
 	large := 0
 	for _, e := range entries {
 		next, differs, err := b.add(e, ms)
@@ -298,7 +304,7 @@ func (b *applyBatch) decode(entries []*pb.Entry, ms membership) (_ membership, c
 		if slices.ContainsFunc(b.entries[len(b.entries)-1].Proposals, hasLargeResult) {
 			large++
 		}
-		if large == largeResultsMax {
+		if large == largeResultsMax || b.calls >= entryCalls {
 			break
 		}
 	}
@@ -333,6 +339,7 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 				c.Local = b.pending.take(seq)
 				if c.Local != nil {
 					b.local = append(b.local, c.Local)
+					b.calls += c.Local.calls()
 				}
 			}
 			b.proposals = append(b.proposals, c)

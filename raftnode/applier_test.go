@@ -2,7 +2,6 @@ package raftnode
 
 import (
 	"testing"
-	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -72,7 +71,6 @@ func TestMembersWithTheirEntry(t *testing.T) {
 		t.Fatalf("%+v", a)
 	}
 	s.run()
-	s.now += time.Second // the next entry does not wait for the commit of this one
 	s.steps.Propose(NewProposal())
 	s.run()
 	s.acknowledge()

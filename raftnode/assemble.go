@@ -362,8 +362,8 @@ func (g *Group) assembleConsensus(t *timing) {
 		entryHead: g.clock.entryHead,
 		timedOut:  timedOut,
 		nextSeq:   1,
-		origins:   map[uint64]uint64{},
 		forwarder: &l.forwarder,
+		forwards:  newForwardReceiver(state, peers, t),
 	}
 	l.forwarder = forwarder{
 		state:   state,

@@ -47,6 +47,7 @@
 //	priorities     priority.go    which voter should lead
 //	proposer       propose.go     the queue of proposals, and the entries that are made of them
 //	forwarder      forward.go     a follower's proposals on their way to the leader
+//	               forward_receive.go: their arrival there
 //	reads          read.go        read indexes, and the renewal of the lease
 //	memberChanges  change.go      changes of members, with learners.go and replace.go
 //	announcer      announce.go    the addresses and versions in the log
@@ -94,5 +95,5 @@
 // testdata. version1.go has what only cluster version 1 needs, and released.go the names that only other programs use.
 //
 // Package raftlog is raft's log on Pebble, package transport carries frames between nodes over TCP, and package
-// internal/batching decides how long an entry waits for more proposals.
+// internal/batching decides how long a round of entries waits for more proposals.
 package raftnode

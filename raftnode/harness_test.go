@@ -28,6 +28,8 @@ import (
 // listMachine is a StateMachine that keeps every payload. Only checkpoints make it durable, so a restart
 // replays the log from the last one.
 type listMachine struct {
+	applyTime time.Duration // of each proposal
+
 	fs vfs.FS
 
 	mu     sync.Mutex
@@ -102,6 +104,9 @@ func (m *listMachine) State() (raftnode.Position, []byte) {
 }
 
 func (m *listMachine) Apply(entries []raftnode.Entry) error {
+	for _, e := range entries {
+		time.Sleep(time.Duration(len(e.Proposals)) * m.applyTime)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.broken != nil {
@@ -190,6 +195,8 @@ func (m *listMachine) items() []string {
 
 // network connects the nodes of a test. It can drop and duplicate frames, and isolate nodes.
 type network struct {
+	latency time.Duration // of every frame
+
 	mu    sync.Mutex
 	nodes map[uint64]*memTransport
 	cut   map[[2]uint64]bool // from, to
@@ -200,9 +207,10 @@ type network struct {
 
 func newNetwork(seed int64) *network {
 	return &network{
-		nodes: make(map[uint64]*memTransport),
-		cut:   make(map[[2]uint64]bool),
-		rnd:   rand.New(rand.NewSource(seed)),
+		latency: latency,
+		nodes:   make(map[uint64]*memTransport),
+		cut:     make(map[[2]uint64]bool),
+		rnd:     rand.New(rand.NewSource(seed)),
 	}
 }
 
@@ -296,7 +304,7 @@ func (t *memTransport) admitted(other *memTransport) bool {
 
 func (t *memTransport) Send(to uint64, _ transport.Class, frame ...[]byte) {
 	other, times := t.net.to(t.id, to)
-	arrival := time.Now().Add(latency)
+	arrival := time.Now().Add(t.net.latency)
 	for range times {
 		select {
 		case other.inbox <- func() {
@@ -363,6 +371,8 @@ type cluster struct {
 	boots map[uint64]int
 	// listen lets the nodes handle broadcasts.
 	listen bool
+	// syncTime is the length of each append to a log, and applyTime that of applying a proposal.
+	syncTime, applyTime time.Duration
 
 	initial []raftnode.Member
 	joined  map[uint64][]byte // the membership that joining nodes received
@@ -378,7 +388,7 @@ type node struct {
 }
 
 const (
-	latency = 200 * time.Microsecond // of every frame
+	latency = 200 * time.Microsecond // the default of network.latency
 	tick    = 4 * time.Millisecond
 	timeout = 20 * time.Second // for conditions that should be met much sooner
 )
@@ -473,6 +483,7 @@ func (c *cluster) open(id uint64) (*node, error) {
 		c.t.Fatal(err)
 	}
 	machine := openMachine(c.t, fs, pos, meta)
+	machine.applyTime = c.applyTime
 	heard := &audience{heard: make(map[uint64][]string)}
 	var listener raftnode.BroadcastHandler
 	if c.listen {
@@ -487,7 +498,8 @@ func (c *cluster) open(id uint64) (*node, error) {
 		SnapshotLogBytes: c.snap, Lease: c.lease, Space: func() raftnode.Space {
 			return raftnode.Space(c.space.Load())
 		},
-		Clock: func() time.Duration { return time.Since(c.began) }, Wall: time.Now})
+		Timings: raftnode.Timings{LogSync: func(time.Duration) { time.Sleep(c.syncTime) }},
+		Clock:   func() time.Duration { return time.Since(c.began) }, Wall: time.Now})
 	if err != nil {
 		return nil, errors.Join(err, log.Close())
 	}

@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"fmt"
+	"runtime"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -53,6 +54,8 @@ type loop struct {
 	announcer announcer
 	retention logRetention
 	disk      diskMonitor
+
+	waitLeft time.Duration // if positive, the queues have to be processed again after this time
 }
 
 // start creates the RawNode, before the loop runs.
@@ -76,18 +79,26 @@ func (l *loop) run() {
 	defer ticker.Stop()
 	batchTimer := time.NewTimer(0)
 	defer batchTimer.Stop()
-	l.proposer.useTimer(batchTimer)
+	armed := true
 	for ok := true; ok; {
 		tick := false
 		select {
 		case <-l.life.ctx.Done():
 			return
 		case <-batchTimer.C:
+			armed = false
 		case <-ticker.C:
 			tick = true
 		case <-l.mail.wake:
 		}
+		if l.reads.isAsking() {
+			runtime.Gosched() // clients that are about to read then share one question to the leader
+		}
 		ok = l.runOnce(tick)
+		if !armed && l.waitLeft > 0 { // a timer that is armed already fires no later
+			batchTimer.Reset(l.waitLeft)
+			armed = true
+		}
 	}
 }
 
@@ -199,17 +210,22 @@ func (l *loop) tick() {
 
 // processQueues proposes the queued proposals or forwards them to the leader, and does the same for reads.
 func (l *loop) processQueues() {
+	// The clock is read first, so that a deadline cannot pass unnoticed between the decision to wait and the timer.
+	l.waitLeft = l.proposer.waitLeft()
+	if l.waitLeft <= 0 {
+		l.outbox.flushCommitNotices()
+	}
 	switch s := &l.state; {
 	case s.isLeader() && !l.clock.canStamp():
-		l.outbox.flushCommitNotices()
 	case s.isLeader():
-		if !l.proposer.proposeQueued() && !l.proposer.nextEntrySoon() {
-			l.outbox.flushCommitNotices()
-		}
+		l.proposer.proposeQueued()
 	case s.lead != raft.None && l.index.applied() > 0: // a node that has just joined needs a snapshot first
 		l.proposer.forwardQueued()
 	}
 	l.reads.process()
+	if !l.proposer.hasQueued() && !l.outbox.holdsCommitNotices() {
+		l.waitLeft = 0
+	}
 }
 
 // applyChange tells raft and the parts of a change of members that the applier has applied.

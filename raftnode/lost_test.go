@@ -47,15 +47,12 @@ func TestLostWindow(t *testing.T) {
 		Index: new(last),
 	})
 	for !s.windowIsFull() {
-		s.now += time.Second // no entry waits for the commit of the previous one
 		s.steps.Propose(NewProposal())
 		s.run()
 		s.acknowledge()
 	}
-	s.now += time.Second
-	s.steps.Propose(NewProposal())
-	s.loop.runOnce(false) // the entry is being written, and the next one will follow at once
-	if s.loop.state.appending == 0 {
+	s.loop.outbox.flushCommitNotices()
+	if !s.loop.proposer.mayDelayCommit(3) {
 		t.Fatal("the leader is not busy")
 	}
 	sent := watchFrames(s)
@@ -221,7 +218,7 @@ func TestLostForward(t *testing.T) {
 	}
 }
 
-// TestRaftCopiesEntries: proposeEntry reuses the buffer of an entry as soon as raft has accepted it.
+// TestRaftCopiesEntries: proposeRound reuses the buffer of an entry as soon as raft has accepted it.
 func TestRaftCopiesEntries(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.elect()

@@ -13,12 +13,12 @@ import (
 
 // outbox sends raft's messages to peers, and holds back or drops those that are not needed. The loop owns it.
 type outbox struct {
-	peers         *peerSet
-	time          *timing
-	roundTrips    *roundTrips
-	mayRequest    func(m *pb.Message) bool // whether a request for votes may be sent
-	nextEntrySoon func() bool
-	sendSnapshot  func(m *pb.Message)
+	peers          *peerSet
+	time           *timing
+	roundTrips     *roundTrips
+	mayRequest     func(m *pb.Message) bool // whether a request for votes may be sent
+	mayDelayCommit func(follower uint64) bool
+	sendSnapshot   func(m *pb.Message)
 
 	long          longMessages
 	commitNotices map[uint64]*pb.Message // by follower: see holdCommitNotice
@@ -55,13 +55,15 @@ func (o *outbox) holdCommitNotice(m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp {
 		return false
 	}
-	if o.commitNotices[m.GetTo()] != nil || len(m.GetEntries()) > 0 || !o.nextEntrySoon() {
+	if o.commitNotices[m.GetTo()] != nil || len(m.GetEntries()) > 0 || !o.mayDelayCommit(m.GetTo()) {
 		delete(o.commitNotices, m.GetTo())
 		return false
 	}
 	o.commitNotices[m.GetTo()] = m
 	return true
 }
+
+func (o *outbox) holdsCommitNotices() bool { return len(o.commitNotices) > 0 }
 
 // flushCommitNotices sends what holdCommitNotice held back, if no entry has followed.
 func (o *outbox) flushCommitNotices() {

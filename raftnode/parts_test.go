@@ -258,9 +258,11 @@ func TestForwarderRepeatsUnacknowledged(t *testing.T) {
 
 func TestProposerTakesForwardsOnceAndInOrder(t *testing.T) {
 	e := newTestEnv()
-	p := &proposer{state: e.state, peers: e.peers, origins: map[uint64]uint64{}}
+	p := &proposer{state: e.state, peers: e.peers, forwards: newForwardReceiver(e.state, e.peers, e.time)}
 	for _, c := range []struct{ first, next uint64 }{{1, 3}, {1, 3}, {5, 3}, {2, 4}} {
 		p.handleForward(2, forward{term: 3, origin: 9, base: 1, first: c.first, payloads: make([][]byte, 2)})
+		p.forwards.tick()
+		p.forwards.tick()
 		e.expectSent(t, numbersTo(2, frameForwardAck, 3, 9, c.next))
 		if len(p.queue) != int(c.next-1) {
 			t.Errorf("%+v: %d proposals are queued", c, len(p.queue))
@@ -271,10 +273,10 @@ func TestProposerTakesForwardsOnceAndInOrder(t *testing.T) {
 func TestOutboxHoldsOneCommitNotice(t *testing.T) {
 	e := newTestEnv()
 	o := &outbox{
-		peers:         e.peers,
-		time:          e.time,
-		nextEntrySoon: func() bool { return true },
-		commitNotices: map[uint64]*pb.Message{},
+		peers:          e.peers,
+		time:           e.time,
+		mayDelayCommit: func(uint64) bool { return true },
+		commitNotices:  map[uint64]*pb.Message{},
 	}
 	notice := &pb.Message{Type: pb.MsgApp.Enum(), To: new(uint64(2))}
 	sent := sentFrame{2, string(raftFrame(notice))}

@@ -13,8 +13,7 @@ type Proposal struct {
 	Rest    [][]byte
 	// Context belongs to the proposer. This node's StateMachine finds it in Committed.Local.
 	Context any
-	// Client identifies the client that waits for the answer; 0 means none. Entries wait for clients that are
-	// known to send their next request immediately.
+	// Client identifies the client that waits for the answer; 0 means none. The group does not use it.
 	Client uint64
 	// Abandoned reports that the client no longer waits for the outcome, and so may send the same request again. A
 	// proposal that is still queued is then not logged. It must not block. nil means that the client always waits.
@@ -22,6 +21,8 @@ type Proposal struct {
 	// LargeResult says that the result may take much memory, however short the payload is. Only a few entries with such
 	// proposals are applied before their proposers get the results.
 	LargeResult bool
+	// Calls is the number of commands in the payload; 0 means one. The leader sizes its entries by calls.
+	Calls int
 
 	seq, term uint64        // identity in the log, once the proposal may be there
 	since     time.Duration // when it was first queued
@@ -38,6 +39,8 @@ func NewProposal() *Proposal {
 
 // Size returns how many bytes are logged.
 func (p *Proposal) Size() int { return len(p.Payload) + sizeOf(p.Rest) }
+
+func (p *Proposal) calls() int { return max(1, p.Calls) }
 
 func sizeOf(parts [][]byte) (n int) {
 	for _, part := range parts {

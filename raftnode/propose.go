@@ -5,16 +5,23 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/system/failpoint"
 	"redoubt/raftnode/internal/batching"
 )
 
 const (
-	// entryMax limits the proposals in one entry, in bytes. A larger proposal gets an entry of its own.
+	// entryMax limits the proposals in one round, in bytes. A larger proposal gets a round of its own.
 	entryMax = 1 << 20
-	// forwardedLately is how long a follower is assumed to have clients after it has forwarded a proposal.
-	forwardedLately = 50 * time.Millisecond
+	// entryCalls is the number of calls among which the fixed cost of an entry no longer matters. A round of that many
+	// does not wait for more, and a larger one is cut into entries, so that its first clients get their replies early.
+	entryCalls = 250
+	// roundEntries limits the entries of a round, and the committed entries that may wait for the applier when a round
+	// begins. Each entry has its own budget of cost, and a read waits for all that are committed.
+	roundEntries = 8
+	// forwardedCallBytes is the assumed size of a call in a forwarded proposal, which does not state their number.
+	forwardedCallBytes = 128
 	// abandonedAfter is how long a proposal is queued under one leader before Proposal.Abandoned is consulted.
 	abandonedAfter = time.Second
 )
@@ -29,6 +36,13 @@ type queuedProposal struct {
 
 func (q *queuedProposal) size() int { return len(q.payload) + sizeOf(q.rest) }
 
+func (q *queuedProposal) calls() int {
+	if q.local != nil {
+		return q.local.calls()
+	}
+	return max(1, q.size()/forwardedCallBytes)
+}
+
 // proposer queues proposals. On the leader it makes log entries of them, and on a follower it forwards them to the
 // leader. The loop owns it.
 type proposer struct {
@@ -38,125 +52,122 @@ type proposer struct {
 	index     *logIndexes
 	pending   *pendingSet
 	forwarder *forwarder
+	forwards  *forwardReceiver
 	entryHead func(dst []byte) []byte // starts an entry with the time of the log and a random seed
 	timedOut  func(since time.Duration) bool
 
 	queue    []queuedProposal // neither in the log nor on their way to the leader yet
 	nextSeq  uint64
-	buffer   []byte // for the next entry; raft copies it
+	buffer   []byte // for the entries of the next round; raft copies them
 	batching batching.Policy
-	origins  map[uint64]uint64 // on the leader: the next sequence number that is expected of each origin
-
-	forwardedAt time.Duration // when this leader last proposed something for a follower
 }
-
-// useTimer lets entries wait for more proposals. The timer has to wake the loop.
-func (p *proposer) useTimer(timer *time.Timer) { p.batching.UseTimer(timer) }
 
 func (p *proposer) enqueue(proposals []*Proposal, now time.Duration) {
 	p.queue = slices.Grow(p.queue, len(proposals))
 	for _, one := range proposals {
 		one.since = now
-		p.batching.Arrived(one.Client, one.Size(), now)
 		p.queue = append(p.queue, queuedProposal{local: one, payload: one.Payload, rest: one.Rest})
 	}
 }
 
-// proposeQueued makes log entries of the queued proposals, on the leader. All proposals that arrive while an
-// entry is being written go into the next one, so that one sync and one round of messages serve many
-// proposals. It reports whether it has proposed an entry, or will soon.
-func (p *proposer) proposeQueued() bool {
-	if len(p.queue) > 0 && p.batching.ShouldWait(len(p.queue), p.state.lastIndex > p.index.committed(), p.time.now()) {
-		return true
+// proposeQueued makes log entries of the queued proposals, on the leader, unless they should wait for more. Proposals
+// lose nothing by waiting while the leader's disk or applier is busy with earlier ones.
+func (p *proposer) proposeQueued() {
+	if len(p.queue) == 0 || p.state.appending > 0 || p.index.lag(0) > roundEntries {
+		return
 	}
-	if p.state.appending == 0 {
-		p.dropAbandoned()
+	if p.batching.ShouldWait(len(p.queue), p.time.now()) && entryLength(p.queue, entryCalls) == len(p.queue) {
+		return
 	}
-	proposed := false
-	for len(p.queue) > 0 && p.state.appending == 0 && p.proposeEntry() {
-		proposed = true
+	p.dropAbandoned()
+	for len(p.queue) > 0 {
+		if !p.proposeRound() {
+			return // leadership is being transferred: the queue waits until that has ended
+		}
 	}
-	if len(p.queue) == 0 {
-		p.queue = nil
-	}
-	return proposed
+	p.queue = nil
 }
 
-// proposeEntry proposes one entry made from the front of the queue. It returns whether raft has accepted it.
-func (p *proposer) proposeEntry() bool {
-	size, n := batchHeadMax, 0
-	for n < len(p.queue) && (n == 0 || size+p.queue[n].size()+proposalHeadMax <= entryMax) {
+// entryLength returns how many of the proposals an entry takes to reach a number of calls. A proposal is never split.
+func entryLength(proposals []queuedProposal, calls int) (n int) {
+	for ; n < len(proposals) && calls > 0; n++ {
+		calls -= proposals[n].calls()
+	}
+	return n
+}
+
+// proposeRound proposes the front of the queue in one message, so that its entries share one sync on every node. It
+// returns whether raft has accepted them.
+func (p *proposer) proposeRound() bool {
+	var n, size, calls int
+	for ; n < len(p.queue) && (n == 0 || size+p.queue[n].size()+proposalHeadMax <= entryMax); n++ {
 		size += p.queue[n].size() + proposalHeadMax
-		n++
+		calls += p.queue[n].calls()
 	}
-	data := p.entryHead(slices.Grow(p.buffer[:0], size))
-	p.buffer = data
+	round := p.queue[:n]
+	entries := p.encode(round, size, calls)
 	if size > 2*entryMax {
-		p.buffer = nil
-	}
-	first := p.nextSeq
-	p.batching.BeginEntry()
-	local := 0
-	for i, it := range p.queue[:n] {
-		origin, seq := it.origin, it.seq
-		if it.local != nil {
-			local++
-			p.batching.AddClient(it.local.Client)
-			origin, seq = p.peers.process.run, first+uint64(i)
-		}
-		data = appendProposal(data, origin, seq, it.payload, it.rest...)
-	}
-	if n == 1 && size > 2*entryMax {
 		// Raft copies the entry. Let the queued proposal refer to our copy in case it has to wait, so that the
 		// frame in which a follower sent it can be freed now.
-		it := &p.queue[0]
-		it.payload = data[len(data)-it.size():]
-		it.rest = nil
+		round[0].payload = p.buffer[len(p.buffer)-round[0].size():]
+		round[0].rest = nil
+		p.buffer = nil
 	}
-	if p.state.rn.Propose(data) != nil {
-		return false // leadership is being transferred: the queue waits until that has ended
+	if p.state.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &p.state.self, Entries: entries}) != nil {
+		return false
 	}
-	// No part of the entry can be applied before the loop handles the next Ready, so the proposals are
-	// registered in time.
-	for i, it := range p.queue[:n] {
+	// No entry can be applied before the loop handles the next Ready, so the proposals are registered in time.
+	for _, it := range round {
 		if it.local != nil {
-			it.local.seq = first + uint64(i)
+			it.local.seq = p.nextSeq
 			it.local.term = p.state.term
 			p.pending.add(it.local)
 		}
+		p.nextSeq++
 	}
-	p.nextSeq += uint64(n)
-	now := p.time.now()
-	p.batching.Proposed(local, now)
-	if local < n {
-		p.forwardedAt = now
-	}
+	p.batching.Proposed(p.state.lastIndex, len(entries), n, p.time.now())
 	p.queue = p.queue[n:]
 	return true
 }
 
-// nextEntrySoon reports whether the next entry follows immediately, or soon enough for the followers to wait.
-// Followers with clients of their own cannot wait long, because they answer those clients after the commit.
-func (p *proposer) nextEntrySoon() bool {
-	now := p.time.now()
-	if p.forwardedAt > 0 && now-p.forwardedAt < forwardedLately {
-		return p.state.appending > 0 || len(p.queue) > 0 && !p.batching.WaitsForClients(len(p.queue), now)
+// encode divides a round of the given size and number of calls into entries with about equally many calls. They are
+// valid until the next call.
+func (p *proposer) encode(round []queuedProposal, size, calls int) []*pb.Entry {
+	count := min(max(calls/entryCalls, 1), roundEntries)
+	entries := make([]*pb.Entry, 0, count)
+	data := slices.Grow(p.buffer[:0], size+count*batchHeadMax)
+	for next := p.nextSeq; len(round) > 0; {
+		start := len(data)
+		n := entryLength(round, (calls+count-1)/count)
+		data = p.entryHead(data)
+		for _, it := range round[:n] {
+			if it.local != nil {
+				it.origin = p.peers.process.run
+				it.seq = next
+			}
+			data = appendProposal(data, it.origin, it.seq, it.payload, it.rest...)
+			next++
+		}
+		entries = append(entries, &pb.Entry{Data: data[start:]})
+		round = round[n:]
 	}
-	return p.state.appending > 0 || len(p.queue) > 0 || p.batching.ExpectsEntry(now)
+	p.buffer = data
+	return entries
 }
 
-// appended is called on the leader when the log has grown to index.
-func (p *proposer) appended(index uint64) { p.batching.Appended(index, p.time.now()) }
-
-// committed is called on the leader when the commit index has advanced. isLast means that it has just reached the
-// last entry of the log.
-func (p *proposer) committed(index uint64, isLast bool) {
-	now := p.time.now()
-	p.batching.Committed(index, now)
-	if isLast {
-		p.batching.LastCommitted(len(p.queue), now)
-	}
+// mayDelayCommit reports whether a follower can wait for the next round to learn of a commit. A follower with clients
+// of its own cannot, because it answers them after the commit.
+func (p *proposer) mayDelayCommit(follower uint64) bool {
+	return p.batching.ExpectsRound(p.time.now()) && !p.forwards.hasWriters(follower)
 }
+
+// waitLeft returns for how long proposals and commit notices may still wait for the next round.
+func (p *proposer) waitLeft() time.Duration { return p.batching.Deadline() - p.time.now() }
+
+func (p *proposer) hasQueued() bool { return len(p.queue) > 0 }
+
+// committed is called when the commit index has advanced.
+func (p *proposer) committed(index uint64) { p.batching.Committed(index) }
 
 // forwardQueued sends the queued proposals to the leader. They stay pending until this node applies them, or an
 // entry of a later term.
@@ -184,23 +195,11 @@ func (p *proposer) handleForward(from uint64, f forward) {
 	if !p.state.isLeader() || f.term != p.state.term {
 		return // raft tells the follower of the new term
 	}
-	next := max(p.origins[f.origin], f.base)
-	// Frames of one class arrive in order or not at all, so a gap means a loss. The follower then repeats
-	// everything from the number that this acknowledgement names.
-	if f.first <= next {
-		for i, payload := range f.payloads {
-			if f.first+uint64(i) == next {
-				p.queue = append(p.queue, queuedProposal{origin: f.origin, seq: next, payload: payload})
-				next++
-			}
-		}
-		p.origins[f.origin] = next
+	first, payloads := p.forwards.receive(from, f)
+	for i, payload := range payloads {
+		p.queue = append(p.queue, queuedProposal{origin: f.origin, seq: first + uint64(i), payload: payload})
 	}
 	failpoint.ForwardTaken.Hit()
-	if failpoint.ForwardAck.Err() != nil {
-		return
-	}
-	p.peers.send(from, encodeNumbers(frameForwardAck, f.term, f.origin, next))
 }
 
 // dropForwarded forgets the queued proposals of other nodes. Those nodes notice the loss when they apply an entry
@@ -239,7 +238,7 @@ func (p *proposer) resolve(term uint64) {
 	p.queue = append(queue, p.queue...)
 }
 
-// tick fails the proposals that have waited too long, and repeats forwarded ones that the leader lacks.
+// tick fails the proposals that have waited too long, and repeats or acknowledges forwarded ones.
 func (p *proposer) tick() {
 	p.dropAbandoned()
 	p.queue = slices.DeleteFunc(p.queue, func(it queuedProposal) bool {
@@ -253,11 +252,12 @@ func (p *proposer) tick() {
 		one.finish(ErrUncertain)
 	}
 	p.forwarder.tick()
+	p.forwards.tick()
 }
 
 func (p *proposer) newTerm() {
-	clear(p.origins)
-	p.batching.NewTerm()
+	p.forwards.newTerm()
+	p.batching = batching.Policy{}
 	p.forwarder.newTerm()
 }
 

@@ -15,7 +15,6 @@ func (l *loop) handleReady() {
 	if !raft.IsEmptyHardState(rd.HardState) {
 		// The commit index must be published before a message tells other nodes of it. Otherwise a lease read
 		// on this node could miss a write that a client of a follower saw acknowledged.
-		before := l.index.committed()
 		commit := rd.HardState.GetCommit()
 		failpoint.CommitBefore.Hit()
 		l.index.setCommitted(commit)
@@ -23,15 +22,10 @@ func (l *loop) handleReady() {
 		if s.appending > 0 {
 			l.mail.expectAppend() // the committed entries may be part of that append
 		}
-		if s.isLeader() {
-			l.proposer.committed(commit, before < s.lastIndex && s.lastIndex <= commit && len(rd.Entries) == 0)
-		}
+		l.proposer.committed(commit)
 	}
 	if n := len(rd.Entries); n > 0 {
 		s.lastIndex = rd.Entries[n-1].GetIndex()
-		if s.isLeader() {
-			l.proposer.appended(s.lastIndex)
-		}
 	}
 	l.changes.locate(rd.Entries)
 	if term := s.rn.BasicStatus().HardState.GetTerm(); rd.SoftState != nil || term != s.term {

@@ -87,7 +87,7 @@ func (w *Writer) encode(req *fsm.Request) *raftnode.Proposal {
 	}
 	p.Payload, p.Rest = fsm.SplitRequest(p.Payload[:0], req, together)
 	p.Context = req
-	p.Client = req.Client
+	p.Calls = len(req.Calls)
 	p.Abandoned = req.Abandoned
 	p.LargeResult = command.MayDeliver(req.Calls)
 	if len(p.Rest) > 0 || len(p.Payload) >= largeWriteBytes {
