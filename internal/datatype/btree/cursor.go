@@ -99,8 +99,11 @@ func (c *Cursor) Entry() (key, value []byte) { return c.leaf().n.split(c.leaf().
 // Forward moves to the next entry.
 func (c *Cursor) Forward() {
 	c.t.Step()
-	c.leaf().i++
-	c.skipLeafEnd()
+	l := c.leaf()
+	l.i++
+	if l.i >= l.n.len() {
+		c.skipLeafEnd()
+	}
 }
 
 // Advance moves forward to the first entry whose key is not less than key, and reports whether it has that key. It

@@ -99,7 +99,7 @@ func (n Node) value(i int) []byte {
 }
 
 func (n Node) split(i int) (key, value []byte) {
-	e := n.entries(i, i+1)
+	e := n[n.body():][n.start(i):n.end(i)]
 	start, end := keyBounds(e)
 	return e[start:end], e[end:]
 }

@@ -49,12 +49,13 @@ func (t *Tree) Scan(from uint64, hidden int, fn func(rest, value []byte) bool) (
 	t.Seek(&c, binary.BigEndian.AppendUint64(nil, from))
 	more := true
 	for last := from; c.Valid(); c.Forward() {
-		position := binary.BigEndian.Uint64(c.Key())
+		key, value := c.Entry()
+		position := binary.BigEndian.Uint64(key)
 		if !more && position>>hidden != last>>hidden {
 			return position
 		}
 		last = position
-		more = fn(c.Key()[positionBytes:], c.Value()) && more
+		more = fn(key[positionBytes:], value) && more
 	}
 	return 0
 }

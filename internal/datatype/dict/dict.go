@@ -349,7 +349,7 @@ func (d *Dict) From(rank int64, fn func(name, value []byte) bool) {
 	}
 	var c btree.Cursor
 	for d.Tree().SeekRank(&c, uint64(rank)); c.Valid(); c.Forward() {
-		if !fn(c.Key()[8:], c.Value()) {
+		if key, value := c.Entry(); !fn(key[datatype.HashBytes:], value) {
 			return
 		}
 	}

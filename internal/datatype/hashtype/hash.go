@@ -97,7 +97,7 @@ func (h *Value) From(rank int64, p *Place, fn func(field, value []byte) bool) {
 	}
 	h.dict.From(p.place, func(field, value []byte) bool {
 		p.place++
-		if isExpired(field) {
+		if expired > 0 && isExpired(field) {
 			return true
 		}
 		p.rank++

@@ -179,12 +179,13 @@ func (s *Value) blockOf(value []byte) (block uint64, fields []byte) {
 
 // entry returns the entry at a cursor.
 func (s *Value) entry(c *btree.Cursor) Entry {
-	_, packed := s.blockOf(c.Value())
-	e := Entry{ID: idAtEnd(c.Key())}
+	key, value := c.Entry()
+	_, packed := s.blockOf(value)
+	fields := make([][]byte, 0, 16) // on the stack, so that most entries take one allocation
 	for _, kv := range datatype.PackedEntries(packed) {
-		e.Fields = append(e.Fields, kv[0], kv[1])
+		fields = append(fields, kv[0], kv[1])
 	}
-	return e
+	return Entry{ID: idAtEnd(key), Fields: append([][]byte(nil), fields...)}
 }
 
 // Range iterates over the entries from one id to another, both included.

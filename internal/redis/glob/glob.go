@@ -8,8 +8,11 @@ const depthMax = 1000
 // set, [^ab] for one outside a set, and \ escapes the next byte. fold ignores the case of ASCII letters.
 // No pattern is invalid: an unclosed set ends with the pattern.
 func Match(pattern, s []byte, fold bool) bool {
+	if string(pattern) == "*" {
+		return true
+	}
 	if len(s) == 0 { // as in Redis, "**" does not match an empty string
-		return len(pattern) == 0 || string(pattern) == "*"
+		return len(pattern) == 0
 	}
 	g := matcher{fold: fold}
 	return g.match(pattern, s, 0)
