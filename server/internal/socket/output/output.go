@@ -5,6 +5,8 @@ package output
 import (
 	"context"
 	"errors"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +18,8 @@ import (
 const (
 	// flushBytes is the size of buffered replies at which they are sent before the end of the pipeline.
 	flushBytes = resp.PartBytes
+	// longBytes is the size from which a reply does not fit into the buffer that the owner of a Writer lends.
+	longBytes = 64 << 10
 	// StreamBacklog bounds the bytes of a streamed reply that are queued for the client.
 	StreamBacklog = 4 << 20
 	// drainInterval is how often Drain polls the queue while the connection does not block.
@@ -45,6 +49,7 @@ type Writer struct {
 	// AfterFlush is called after each Flush, unless it is nil.
 	AfterFlush func()
 
+	lent    *[]byte // the owner's buffer while Buffer is one of longBuffers, and otherwise nil
 	conn    Conn
 	account *quota.Account
 	fail    func(error)
@@ -144,10 +149,35 @@ func (w *Writer) write(reply *resp.Reply) {
 	if reply.Kind == resp.Encoded && reply.Stream != nil {
 		err = w.pass(reply.Stream)
 	} else {
+		if size := textBytes(reply); size > longBytes {
+			w.useLongBuffer(min(size, flushBytes))
+		}
 		w.Buffer, err = reply.AppendTo(w.Buffer, w.Protocol(), w)
 	}
 	if err != nil && !errors.Is(err, errClientGone) {
 		w.fail(err)
+	}
+}
+
+// textBytes returns a lower bound of the encoded size of a reply.
+func textBytes(reply *resp.Reply) int {
+	size := len(reply.Bytes)
+	for i := range reply.Elems {
+		size += textBytes(&reply.Elems[i])
+	}
+	return size
+}
+
+// longBuffers has the buffers for long replies, which a client holds only until it has sent them.
+var longBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// useLongBuffer makes room for a little more than size further bytes, until the next call of Sent.
+func (w *Writer) useLongBuffer(size int) {
+	if w.lent == nil {
+		w.lent = longBuffers.Get().(*[]byte)
+		long := append(slices.Grow(*w.lent, len(w.Buffer)+size+size/4), w.Buffer...)
+		*w.lent = w.Buffer[:0]
+		w.Buffer = long
 	}
 }
 
@@ -172,9 +202,7 @@ func (w *Writer) TakePart(part []byte, wait bool) (next []byte, err error) {
 	if wait && w.spool == nil && !w.conn.AwaitSent(StreamBacklog) {
 		return w.Buffer, errClientGone
 	}
-	if w.Buffer == nil {
-		w.Buffer = make([]byte, 0, flushBytes+flushBytes/4)
-	}
+	w.useLongBuffer(flushBytes)
 	return w.Buffer, nil
 }
 
@@ -233,6 +261,11 @@ func (w *Writer) Sent(kept bool) {
 	w.Buffer = w.Buffer[:0]
 	if kept {
 		w.Buffer = nil
+	}
+	if w.lent != nil {
+		w.Buffer, *w.lent = *w.lent, w.Buffer
+		longBuffers.Put(w.lent)
+		w.lent = nil
 	}
 }
 

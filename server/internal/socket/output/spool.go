@@ -173,7 +173,8 @@ func (w *Writer) EndSpool() {
 		return
 	}
 	if w.spool.add(w.Buffer) == nil {
-		w.Sent(true) // a client that waits needs no buffer
+		w.Sent(false)
+		w.Buffer = nil // a client that waits needs no buffer
 	}
 	w.drainSpool()
 }
