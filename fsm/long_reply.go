@@ -21,35 +21,35 @@ type Elements func(tx *Txn, from int64, yield func(resp.Reply) bool)
 // large for memory, the reply is streamed: each is called again for every part, on a transaction that sees the same
 // state, and must look up its key itself. In the log, the elements are kept in a ReplyList: see LongReplyOf.
 func (tx *Txn) LongReply(kind resp.Kind, ranks int64, each Elements) resp.Reply {
-	p := replyPart{width: widthOf(kind), limit: tx.env.scaled(replyWholeMax)}
 	counted := tx.lookups.suspend() // the lookup of the key was counted already
 	if !tx.Streams() {
 		tx.WillVisit(ranks)
 	}
 	if !tx.InLog() && tx.replies.inScript {
 		// The script converts the elements before it continues, so the transaction itself can read them part by part.
-		return streamOf(kind, ranks, func(from int64, p *replyPart) error {
+		return streamOf(kind, ranks, 0, func(from int64, yield func(resp.Reply) bool) error {
 			if from < ranks {
-				each(tx, from, p.add)
+				each(tx, from, yield)
 			}
 			return tx.rows.Err()
 		}, func() {})
 	}
 	defer tx.lookups.resume(counted) // XREAD continues with the next key
 	if !tx.Streams() {
-		all := tx.NewList()
+		all := tx.newList(kind)
 		each(tx, 0, func(r resp.Reply) bool {
-			all.Add(r)
+			all.add(&r)
 			return true
 		})
 		return all.Reply(kind)
 	}
-	p.elems = make([]resp.Reply, 0, min(ranks*p.width, replyWholeMax/replyBytes))
+	p := newReplyPart(kind, ranks, tx.Internal().Protocol(), tx.env.scaled(replyWholeMax))
 	tx.cost.setLimit(0) // the reply needs no lock from here on
-	each(tx, 0, p.add)
-	if !p.full || int64(len(p.elems)) == ranks*p.width || !tx.rows.EnsureWritten() {
-		return resp.Reply{Kind: kind, Elems: p.elems}
+	each(tx, 0, p.adder())
+	if !p.isFull() || p.elems.Len() == ranks*p.width || !tx.rows.EnsureWritten() {
+		return p.elems.Reply(kind)
 	}
+	p.elems.Drop()
 	return tx.newView().stream(kind, ranks, each)
 }
 
@@ -61,17 +61,26 @@ func widthOf(kind resp.Kind) int64 {
 	return 1
 }
 
-// streamOf returns an aggregate whose elements are read while it is written. fill adds elements from a rank on to a
-// part.
-func streamOf(kind resp.Kind, ranks int64, fill func(from int64, p *replyPart) error, end func()) resp.Reply {
-	from, width := int64(0), widthOf(kind)
+// streamOf returns an aggregate whose elements are read while it is written. fill yields elements from a rank on.
+func streamOf(
+	kind resp.Kind, ranks int64, proto int, fill func(from int64, yield func(resp.Reply) bool) error, end func(),
+) resp.Reply {
+	var p *replyPart // nil while the reply waits for those before it, and after its end
+	from := int64(0)
 	next := func() ([]resp.Reply, error) {
-		p := replyPart{width: width, limit: replyPartBytes}
-		err := fill(from, &p)
-		from += int64(len(p.elems)) / width
-		return p.elems, err
+		if p == nil {
+			p = newReplyPart(kind, ranks, proto, replyPartBytes)
+		}
+		p.reset()
+		err := fill(from, p.adder())
+		from += p.elems.Len() / p.width
+		part := p.elems.Part()
+		if len(part) == 0 {
+			p = nil
+		}
+		return part, err
 	}
-	return resp.NewStream(&resp.Stream{Kind: kind, Len: ranks * width, Next: next, Close: end})
+	return resp.NewStream(&resp.Stream{Kind: kind, Len: ranks * widthOf(kind), Next: next, Close: end})
 }
 
 // Streams reports whether LongReply can stream a reply.
@@ -80,18 +89,36 @@ func (tx *Txn) Streams() bool { return !tx.InLog() && !tx.replies.inScript }
 // replyPart collects elements up to about limit bytes.
 type replyPart struct {
 	width, bytes, limit int64
-	elems               []resp.Reply
-	full                bool
+	each                int64 // the size of an element without its text
+	elems               resp.Builder
 }
 
-// replyBytes is about the size of an element without its text.
-const replyBytes = 128
+// These are about the sizes of an element without its text: as a resp.Reply, and at most when it is encoded.
+const replyBytes, encodedReplyBytes = 128, 32
 
-func (p *replyPart) add(r resp.Reply) bool {
-	p.elems = append(p.elems, r)
-	p.bytes += sizeOfReply(&r, replyBytes)
-	p.full = p.bytes >= p.limit && int64(len(p.elems))%p.width == 0
-	return !p.full
+func newReplyPart(kind resp.Kind, ranks int64, proto int, limit int64) *replyPart {
+	p := &replyPart{width: widthOf(kind), limit: limit, each: replyBytes, elems: resp.NewBuilder(kind, proto)}
+	if proto != 0 {
+		p.each = encodedReplyBytes
+	}
+	p.elems.Expect(int(min(ranks*p.width, limit/replyBytes)))
+	return p
+}
+
+// adder returns the yield function for Elements. A method value would copy each element once more.
+func (p *replyPart) adder() func(resp.Reply) bool {
+	return func(r resp.Reply) bool {
+		p.elems.Add(&r)
+		p.bytes += sizeOfReply(&r, p.each)
+		return !p.isFull()
+	}
+}
+
+func (p *replyPart) isFull() bool { return p.bytes >= p.limit && p.elems.Len()%p.width == 0 }
+
+func (p *replyPart) reset() {
+	p.elems.Reset()
+	p.bytes = 0
 }
 
 // LongReplyOf is LongReply for elements of the value at one key. each may look up that key and no other. Unlike
@@ -105,11 +132,11 @@ func (tx *Txn) LongReplyOf(key []byte, kind resp.Kind, ranks int64, each Element
 		return tx.LongReply(kind, ranks, each)
 	}
 	defer tx.lookups.resume(tx.lookups.suspend()) // the lookup of the key was counted already
-	list, width := tx.NewList(), widthOf(kind)
+	list, width := tx.newList(kind), widthOf(kind)
 	list.Expect(int(ranks * width))
 	each(tx, 0, func(r resp.Reply) bool {
-		list.Add(r)
-		return list.Len()%width != 0 || !list.IsLong()
+		list.add(&r)
+		return !list.IsLong() || list.Len()%width != 0
 	})
 	if list.Len() == ranks*width || tx.failed() {
 		return list.Reply(kind)

@@ -69,6 +69,9 @@ func (tx *Txn) Peek(key []byte) *Row { return tx.lookupAs(key, headerOnly|neverT
 // Touch is a LookupHeader that counts as a use of the key even if the client has set NO-TOUCH.
 func (tx *Txn) Touch(key []byte) *Row { return tx.lookupAs(key, headerOnly|alwaysTouch) }
 
+// Release ends the use of a row, but not of its value, so that a read of many keys needs memory for one row only.
+func (in Internal) Release(row *Row) { in.tx.rows.Release(row) }
+
 // lookupOptions vary a LookupLazy.
 type lookupOptions uint8
 

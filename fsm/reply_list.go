@@ -164,25 +164,47 @@ type ReplyList struct {
 	tx           *Txn
 	kept         resp.List
 	count, bytes int64
+	unchecked    int64 // up to this size of all replies, BoundReply has no effect
 }
 
-// NewList returns an empty list.
-func (tx *Txn) NewList() ReplyList { return ReplyList{tx: tx} }
+// NewList returns an empty list, for any aggregate but Pairs and PairMap.
+func (tx *Txn) NewList() ReplyList { return tx.newList(resp.Array) }
+
+func (tx *Txn) newList(kind resp.Kind) ReplyList {
+	return ReplyList{
+		tx:        tx,
+		kept:      resp.NewList(kind, tx.Internal().Protocol()),
+		unchecked: tx.UnitBytes() / turnShare,
+	}
+}
+
+// Protocol returns the version of RESP in which the current command may encode its elements, or 0: see resp.Builder.
+// Scripts and custom commands need values. So do writes, whose replies are counted and stored by all nodes alike.
+func (in Internal) Protocol() int {
+	if tx := in.tx; !tx.mode.intendsWrite() && !tx.replies.inScript {
+		return tx.request.protocol
+	}
+	return 0
+}
 
 // Expect announces that about n elements will be added.
 func (l *ReplyList) Expect(n int) { l.kept.Expect(n) }
 
 // Add appends an element.
-func (l *ReplyList) Add(r resp.Reply) {
+func (l *ReplyList) Add(r resp.Reply) { l.add(&r) }
+
+func (l *ReplyList) add(r *resp.Reply) {
 	each, kept := int64(replyBytes), true
 	if l.bytes >= listWideBytes { // from here on the reply is a resp.Stream on all nodes, which no command inspects
 		each, kept = packedReplyBytes, l.tx.wantsElements()
 	}
-	if each == replyBytes && l.count >= listSharedMax && len(r.Bytes) < btree.PageBytes {
+	if each == replyBytes && l.count >= listSharedMax && len(r.Bytes) < btree.PageBytes && !l.kept.Copies(r) {
 		r.Bytes = bytes.Clone(r.Bytes)
 	}
-	l.count, l.bytes = l.count+1, l.bytes+sizeOfReply(&r, each)
-	l.tx.BoundReply(l.bytes)
+	l.count, l.bytes = l.count+1, l.bytes+sizeOfReply(r, each)
+	if l.bytes+l.tx.replies.used(true) > l.unchecked {
+		l.tx.BoundReply(l.bytes)
+	}
 	if kept {
 		l.kept.Add(r)
 	}

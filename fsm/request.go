@@ -45,6 +45,13 @@ type Request struct {
 	Tentative Tentative // which writes Machine.Read tries
 	Client    uint64    // the client, for the Observer of this node; 0: none
 
+	// Internal is for Redoubt's own server, and may change in any release.
+	Internal struct {
+		// Protocol is the version of RESP in which the replies are sent, if nothing looks at their elements: see
+		// resp.Builder. Otherwise it is 0.
+		Protocol int
+	}
+
 	// Hooks of this node. Each may be nil, and none may block.
 
 	// OnRead is called with each key that a script is about to read: see Txn.TrackReads.

@@ -5,6 +5,7 @@ type requestInput struct {
 	caller    string
 	checked   uint64 // Request.Users
 	client    uint64
+	protocol  int
 	census    []byte
 	clustered bool
 	noWrites  bool

@@ -61,6 +61,7 @@ func (tx *Txn) setRequest(req *Request) {
 		caller:    req.Caller,
 		checked:   req.Users,
 		client:    req.Client,
+		protocol:  req.Internal.Protocol,
 		census:    req.Census,
 		clustered: req.Clustered,
 		noWrites:  req.NoWrites,

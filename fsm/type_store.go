@@ -166,7 +166,9 @@ func (s typeStore) Page(collection, number uint64) btree.Node {
 	if s.tx.failed() {
 		return nil
 	}
-	return btree.Node(row.Value)
+	n := btree.Node(row.Value)
+	s.tx.rows.Release(row)
+	return n
 }
 
 // setPage stores a page, or deletes it when n is nil, and returns by how many bytes the collection has grown

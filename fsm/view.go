@@ -22,6 +22,7 @@ func (tx *Txn) newView() *view {
 	v := &view{ks: *tx.ks}
 	v.tx = &Txn{env: tx.env, store: tx.store, rows: tx.rows.Fork(), ks: &v.ks, db: tx.db, clock: tx.clock}
 	v.tx.clock.needsLogTime = false
+	v.tx.request.protocol = tx.Internal().Protocol()
 	tx.env.views.open.Store(v, nil)
 	if tx.mode.writes() {
 		tx.unit.views = append(tx.unit.views, v)
@@ -33,8 +34,8 @@ func (tx *Txn) newView() *view {
 
 // stream returns an aggregate whose elements are read from the view while the reply is written.
 func (v *view) stream(kind resp.Kind, ranks int64, each Elements) resp.Reply {
-	return streamOf(kind, ranks, func(from int64, p *replyPart) error {
-		return v.read(func(tx *Txn) { each(tx, from, p.add) })
+	return streamOf(kind, ranks, v.tx.request.protocol, func(from int64, yield func(resp.Reply) bool) error {
+		return v.read(func(tx *Txn) { each(tx, from, yield) })
 	}, v.close)
 }
 

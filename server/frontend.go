@@ -20,6 +20,7 @@ import (
 type frontend struct{ *session }
 
 func (f frontend) Describe(req *fsm.Request)                      { f.describeClient(req) }
+func (f frontend) Protocol() int                                  { return f.out.Protocol() }
 func (f frontend) RenewIdentity()                                 { f.renewIdentity() }
 func (f frontend) LogDenial(args [][]byte)                        { f.logDenial(args) }
 func (f frontend) Dismiss()                                       { f.leaving = true }

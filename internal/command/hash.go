@@ -577,6 +577,6 @@ func sample(tx *fsm.Txn, n, k int64) []int64 {
 
 func cmdHScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return elementScan(tx, args, lookupHash, func(h *fsm.HashValue, from uint64, show showElement) uint64 {
-		return h.Scan(from, func(field, value []byte) bool { return show(field, resp.NewBulk(value)) })
+		return h.Scan(from, show)
 	})
 }

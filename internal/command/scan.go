@@ -140,8 +140,8 @@ func parseElementScan(tx *fsm.Txn, args [][]byte) (scanOptions, resp.Reply) {
 	return parseScanOptions(tx, args)
 }
 
-// showElement adds an element to the reply of a scan, and returns false if there are enough.
-type showElement func(name []byte, rest ...resp.Reply) bool
+// showElement adds an element to the reply of a scan, and returns false if there are enough. SSCAN ignores the value.
+type showElement func(name, value []byte) bool
 
 // elementScan executes HSCAN, SSCAN and ZSCAN. walk calls show for the elements from a cursor on, and returns
 // the next cursor.
@@ -168,19 +168,16 @@ func elementScan[C sized](tx *fsm.Txn, args [][]byte, lookup lookupFunc[C],
 		return errSyntax
 	}
 	elems := tx.NewList()
+	withValues := !o.noValues && !o.noScores && !isOption(args[0], "SSCAN")
 	var seen int64
-	next := walk(c, cursor, func(name []byte, rest ...resp.Reply) bool {
-		if o.pattern == nil || glob.Match(o.pattern, name, false) {
-			if o.noValues {
-				elems.Add(bulkWithout(name, rest[0].Bytes))
-			} else {
-				elems.Add(resp.NewBulk(name))
-			}
-			for _, r := range rest {
-				if !o.noValues && !o.noScores {
-					elems.Add(r)
-				}
-			}
+	next := walk(c, cursor, func(name, value []byte) bool {
+		switch {
+		case o.pattern != nil && !glob.Match(o.pattern, name, false):
+		case withValues:
+			elems.Add(resp.NewBulk(name))
+			elems.Add(resp.NewBulk(value))
+		default:
+			elems.Add(bulkWithout(name, value))
 		}
 		seen++
 		return seen < o.count && !elems.HasEnough()

@@ -126,6 +126,7 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 		DropsReply:   &c.dropsReply,
 		Limits:       script.Limits{Instructions: math.MaxInt64},
 	}
+	o.ReplyProtocol = c.tx.Internal().Protocol()
 	if c.tx.Replays() {
 		o.Seed = 0 // as in the versions of Redis that send scripts to their replicas
 	}

@@ -555,6 +555,6 @@ func repeatedMembers(tx *fsm.Txn, s *fsm.SetValue, count int64) resp.Reply {
 
 func cmdSScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return elementScan(tx, args, lookupSet, func(s *fsm.SetValue, from uint64, show showElement) uint64 {
-		return s.Scan(from, func(member []byte) bool { return show(member) })
+		return s.Scan(from, func(member []byte) bool { return show(member, nil) })
 	})
 }

@@ -267,9 +267,10 @@ func parseIntervalStart(from []byte) (first fsm.StreamID, bad resp.Reply) {
 }
 
 // idReply returns an id as a reply.
-func idReply(id fsm.StreamID) resp.Reply {
-	b := strconv.AppendUint(make([]byte, 0, 24), id.MS, 10)
-	return resp.NewBulk(strconv.AppendUint(append(b, '-'), id.Seq, 10))
+func idReply(id fsm.StreamID) resp.Reply { return resp.NewBulk(appendID(make([]byte, 0, 24), id)) }
+
+func appendID(dst []byte, id fsm.StreamID) []byte {
+	return strconv.AppendUint(append(strconv.AppendUint(dst, id.MS, 10), '-'), id.Seq, 10)
 }
 
 // entryReply returns an entry as a reply: its id, and its fields and values.
@@ -403,14 +404,36 @@ func xrange(tx *fsm.Txn, args [][]byte, from, to []byte, reverse bool) resp.Repl
 // which requires counting the entries first.
 const xrangeAtOnce = 1000
 
+// entryReplies returns an entryReply whose results have to go straight into a list of tx. It reuses the memory of those
+// that the list encodes.
+func entryReplies(tx *fsm.Txn) func(e fsm.StreamEntry) resp.Reply {
+	if tx.Internal().Protocol() == 0 {
+		return entryReply
+	}
+	var last resp.Reply
+	return func(e fsm.StreamEntry) resp.Reply {
+		if last.Elems == nil || len(last.Elems[1].Elems) != len(e.Fields) || !last.IsShort() {
+			last = entryReply(e)
+			return last
+		}
+		id, fields := &last.Elems[0], last.Elems[1].Elems
+		id.Bytes = appendID(id.Bytes[:0], e.ID)
+		for i := range fields {
+			fields[i].Bytes = e.Fields[i]
+		}
+		return last
+	}
+}
+
 // someEntries returns up to count entries, or all if count is 0. whole is false if entriesReply has to stream them.
 func someEntries(tx *fsm.Txn, entries iter.Seq[fsm.StreamEntry], count int64) (list fsm.ReplyList, whole bool) {
 	list = tx.NewList()
+	reply := entryReplies(tx)
 	for e := range entries {
 		if list.IsLong() {
 			return list, false
 		}
-		list.Add(entryReply(e))
+		list.Add(reply(e))
 		if list.Len() == count {
 			break
 		}
@@ -430,9 +453,10 @@ func entriesReply(tx *fsm.Txn, key []byte, from, to int64, reverse bool) resp.Re
 			at = to - 1 - rank
 		}
 		s, _ := lookupStream(tx, key)
+		reply := entryReplies(tx)
 		for e := range s.From(at, reverse) {
 			left--
-			if !yield(entryReply(e)) || left == 0 {
+			if !yield(reply(e)) || left == 0 {
 				return
 			}
 		}

@@ -527,30 +527,37 @@ func cmdGetEX(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func cmdMGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 	keys := args[1:]
-	reply := resp.NewArray(make([]resp.Reply, len(keys)))
+	values := resp.NewBuilder(resp.Array, tx.Internal().Protocol())
+	values.Expect(len(keys))
 	size := int64(0)
 	held := int64(0)
 	fits := true
-	for i, key := range keys {
-		row, _ := anyString(tx, key)
+	for _, key := range keys {
+		row := tx.LookupLazy(key)
+		if row != nil && !isString(row) {
+			row = nil
+		}
 		size += stringLen(tx, row)
 		fits = fits && (!tx.Streams() || size <= mgetWholeMax && tx.HasRoom(size))
-		if fits {
-			reply.Elems[i] = valueOrNil(tx, key, row)
+		if !fits {
+			continue
 		}
-		if refusal := reply.Elems[i]; refusal.IsError() {
-			reply.Drop()
-			return refusal
+		value := valueOrNil(tx, key, row)
+		tx.Internal().Release(row)
+		if value.Kind == resp.Error {
+			values.Drop()
+			return value
 		}
-		held += int64(len(reply.Elems[i].Bytes))
+		values.Add(&value)
+		held += int64(len(value.Bytes))
 		if held > fsm.RepliesFree && !tx.Streams() {
-			boundReply(tx, &reply, held)
+			boundReply(tx, &values, held)
 		}
 	}
 	if fits {
-		return reply
+		return values.Reply(resp.Array)
 	}
-	reply.Drop()
+	values.Drop()
 	keys = slices.Clone(keys)
 	for i := range keys { // the caller may reuse them
 		keys[i] = bytes.Clone(keys[i])
@@ -565,7 +572,7 @@ func cmdMGet(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 // boundReply is fsm.Txn.BoundReply for a reply with streamed elements, which have to be dropped if the call ends.
-func boundReply(tx *fsm.Txn, reply *resp.Reply, bytes int64) {
+func boundReply(tx *fsm.Txn, reply *resp.Builder, bytes int64) {
 	ended := true
 	defer func() {
 		if ended {

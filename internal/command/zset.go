@@ -719,9 +719,9 @@ func cmdZScan(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 // scannedScore returns a score as ZSCAN does: as a string, which has 17 digits for large sets.
-func scannedScore(z *fsm.ZSetValue, score float64) resp.Reply {
+func scannedScore(z *fsm.ZSetValue, score float64) []byte {
 	if z.Large() && !math.IsInf(score, 0) {
-		return resp.NewBulk(strconv.AppendFloat(nil, score, 'g', 17, 64))
+		return strconv.AppendFloat(nil, score, 'g', 17, 64)
 	}
-	return resp.NewBulk(resp.AppendDouble(nil, score))
+	return resp.AppendDouble(nil, score)
 }

@@ -217,6 +217,9 @@ func (r *run) tableReply(t *table, depth int) resp.Reply {
 		}
 	}
 	var elems resp.List
+	if depth == 1 { // each list that encodes has a buffer, and tables may be nested very deeply
+		elems = resp.NewList(resp.Array, r.replyProto)
+	}
 	n := 0
 	for n < min(len(t.array), expectedMax) && !t.array[n].isNil() {
 		n++
@@ -227,7 +230,7 @@ func (r *run) tableReply(t *table, depth int) resp.Reply {
 		if v.isNil() {
 			return elems.Reply(resp.Array)
 		}
-		elems.Add(r.replyAt(v, depth))
+		elems.Add(new(r.replyAt(v, depth)))
 	}
 }
 
@@ -258,9 +261,9 @@ func (r *run) textsOf(t *table) []string {
 func (r *run) entries(t *table, depth int, values bool) *resp.List {
 	elems := &resp.List{}
 	for k, v, more, _ := t.next(r, nilValue); more; k, v, more, _ = t.next(r, k) {
-		elems.Add(r.replyAt(k, depth))
+		elems.Add(new(r.replyAt(k, depth)))
 		if values {
-			elems.Add(r.replyAt(v, depth))
+			elems.Add(new(r.replyAt(v, depth)))
 		}
 	}
 	return elems

@@ -16,7 +16,7 @@ func (lister) Call(args [][]byte) (resp.Reply, int64) {
 	}
 	var out resp.List
 	for range 200_000 {
-		out.Add(resp.NewBulkString("member"))
+		out.Add(new(resp.NewBulkString("member")))
 	}
 	return out.Reply(resp.Array), 0
 }

@@ -155,6 +155,7 @@ func newRun(h Host, o *Options) *run {
 	r.stop = o.Stop
 	r.large = o.Large
 	r.used = o.Used
+	r.replyProto = o.ReplyProtocol
 	r.wrapInts = o.WrapInts
 	r.dropsReply = o.DropsReply
 	if r.limits.Instructions == 0 {

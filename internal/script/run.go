@@ -26,6 +26,7 @@ type state struct {
 	stop       func(more int64) error
 	large      func()
 	used       *int64 // see Options
+	replyProto int    // see Options
 	dropsReply *bool  // see Options
 	wrapInts   bool   // see Options
 	keys       value  // the globals of EVAL

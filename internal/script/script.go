@@ -102,6 +102,8 @@ type Options struct {
 	// DropsReply gets, before each call, whether that call is a statement, whose result the script never sees. It may
 	// be nil.
 	DropsReply *bool
+	// ReplyProtocol is the version of RESP in which the elements of the reply may be encoded, or 0: see resp.Builder.
+	ReplyProtocol int
 }
 
 // ErrKilled is the error that Stop returns after SCRIPT KILL and FUNCTION KILL.

@@ -43,6 +43,14 @@ func (r *Reader) copyRow(row *datatype.Row) *datatype.Row {
 	return &r.copies[len(r.copies)-1]
 }
 
+// Release reuses the memory of the last row that Row has returned. It ignores other rows. The value stays valid.
+func (r *Reader) Release(row *datatype.Row) {
+	if last := len(r.copies) - 1; last >= 0 && row == &r.copies[last] {
+		row.Value = nil
+		r.copies = r.copies[:last]
+	}
+}
+
 // Entry returns the published entry of a key, and caches it. For a missing key it returns nil or an entry without a
 // row. The Reader must not be detached.
 func (r *Reader) Entry(space uint32, hash uint64, key []byte) *cache.Entry {

@@ -6,7 +6,10 @@ import (
 	"strconv"
 )
 
-const crlf = "\r\n"
+const (
+	crlf     = "\r\n"
+	pairHead = "*2\r\n"
+)
 
 // Append writes the reply at the end of dst for protocol version 2 or 3 and returns the longer
 // slice. It allocates only to make dst longer.
@@ -72,6 +75,12 @@ func appendLine(dst []byte, s string) []byte {
 }
 
 func appendNumber(dst []byte, mark byte, n int64) []byte {
+	switch { // most numbers are lengths of short strings
+	case uint64(n) < 10:
+		return append(dst, mark, '0'+byte(n), '\r', '\n')
+	case uint64(n) < 100:
+		return append(dst, mark, '0'+byte(n)/10, '0'+byte(n)%10, '\r', '\n')
+	}
 	dst = strconv.AppendInt(append(dst, mark), n, 10)
 	return append(dst, crlf...)
 }
@@ -91,14 +100,23 @@ func (r *Reply) appendBulk(dst []byte) []byte {
 	return append(dst, crlf...)
 }
 
-func (r *Reply) appendElems(dst []byte, proto int) []byte {
-	elems := r.Elems
-	if r.Kind == Map || r.Kind == Pairs || r.Kind == PairMap {
-		elems = elems[:len(elems)&^1]
+// written returns those Elems of an aggregate that are written, and the number of elements in them.
+func (r *Reply) written() (elems []Reply, count int) {
+	count = len(r.Elems)
+	switch {
+	case r.count != 0:
+		return r.Elems, int(r.count)
+	case r.Kind == Map || r.Kind == Pairs || r.Kind == PairMap:
+		count &^= 1
 	}
-	mark, count := aggregateMark(r.Kind, len(elems), proto)
+	return r.Elems[:count], count
+}
+
+func (r *Reply) appendElems(dst []byte, proto int) []byte {
+	elems, count := r.written()
+	mark, count := aggregateMark(r.Kind, count, proto)
 	dst = appendNumber(dst, mark, int64(count))
-	if isNested(r.Kind, proto) {
+	if needsPairHeads(r.Kind, elems, proto) {
 		return appendPairs(dst, elems, proto)
 	}
 	for i := range elems {
@@ -184,6 +202,21 @@ func AppendDouble(dst []byte, f float64) []byte {
 	if math.Abs(f) <= math.MaxInt64/2 && f == math.Trunc(f) {
 		return strconv.AppendInt(dst, int64(f), 10)
 	}
+	// Most scores have few decimals. A number of up to 15 digits that reads back as f is the only such number.
+	const million = 1e6
+	if millionths := math.Floor(math.Abs(f)*million + 0.5); millionths < 1e15 && millionths/million == math.Abs(f) {
+		if f < 0 {
+			dst = append(dst, '-')
+		}
+		dst = append(strconv.AppendUint(dst, uint64(millionths)/million, 10), '.')
+		for rest := uint64(millionths) % million; rest > 0; rest = rest * 10 % million {
+			dst = append(dst, '0'+byte(rest*10/million))
+		}
+		return dst
+	}
+	if 1e-3 <= math.Abs(f) && math.Abs(f) < 1e4 { // no number of digits leads to an exponent
+		return strconv.AppendFloat(dst, f, 'f', -1, 64)
+	}
 	// Scientific notation of strconv: an optional sign, d.ddd, e, sign, exponent.
 	var scratch [32]byte
 	sci := strconv.AppendFloat(scratch[:0], f, 'e', -1, 64)
@@ -197,8 +230,7 @@ func AppendDouble(dst []byte, f float64) []byte {
 	}
 	scale := exponent - digits + 1 // f is its digits, as an integer, times 10^scale
 	switch {
-	case scale >= 0 && exponent < digits+7,
-		scale < 0 && (scale > -7 || -4 < exponent && exponent < 4):
+	case scale >= 0 && exponent < digits+7, -7 < scale && scale < 0:
 		return strconv.AppendFloat(dst, f, 'f', -1, 64)
 	case exponent >= 0:
 		dst = append(append(dst, sci[:e]...), "e+"...)
@@ -213,11 +245,17 @@ func isNested(kind Kind, proto int) bool {
 	return kind == Pairs && proto == 3 || kind == PairMap && proto != 3
 }
 
+// needsPairHeads is isNested for elements that may be the pieces of a Builder. Those include the heads of their pairs,
+// and so begin with encoded bytes.
+func needsPairHeads(kind Kind, elems []Reply, proto int) bool {
+	return isNested(kind, proto) && len(elems) > 0 && elems[0].Kind != Encoded
+}
+
 // appendPairs writes each two elements as an array of their own.
 func appendPairs(dst []byte, elems []Reply, proto int) []byte {
 	for i := range elems {
 		if i%2 == 0 {
-			dst = append(dst, "*2\r\n"...)
+			dst = append(dst, pairHead...)
 		}
 		dst = elems[i].append(dst, proto)
 	}

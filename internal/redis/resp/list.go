@@ -16,24 +16,31 @@ const (
 
 // List collects the elements of a reply whose length is not known in advance. A Reply takes a hundred bytes besides its
 // text, and often pins the much larger value that the text points into. A long list therefore keeps its elements in
-// their compact stored form until the reply is written.
+// a compact form until the reply is written: encoded if it knows the version of RESP, and stored otherwise.
 type List struct {
-	few    []Reply
+	few    Builder
 	packed []pack // the elements before few
 	count  int64
 	bytes  int    // of few
 	buffer []byte // for pack
 }
 
-// pack is a part of a List: stored forms one after the other or, if one of them has a Stream, the replies themselves.
+// pack is a part of a List. It has stored forms one after the other, or else pieces, or replies of which one has a
+// Stream.
 type pack struct {
 	stored []byte
 	elems  []Reply
 }
 
-// Add appends an element.
-func (l *List) Add(r Reply) {
-	l.few = append(l.few, r)
+// NewList returns an empty list: see NewBuilder. The zero List is the one for version 0.
+func NewList(kind Kind, proto int) List { return List{few: NewBuilder(kind, proto)} }
+
+// Copies reports whether Add would keep no memory of an element.
+func (l *List) Copies(r *Reply) bool { return l.few.Copies(r) }
+
+// Add appends an element. It does not keep the pointer.
+func (l *List) Add(r *Reply) {
+	l.few.Add(r)
 	l.count++
 	l.bytes += r.size(sizedDepth)
 	if l.count%2 == 0 && (l.bytes >= listFewBytes || l.packed != nil && l.bytes >= listPieceBytes) {
@@ -42,7 +49,7 @@ func (l *List) Add(r Reply) {
 }
 
 // Expect preallocates for up to n further elements.
-func (l *List) Expect(n int) { l.few = slices.Grow(l.few, min(n, listPieceBytes/replyBytes)) }
+func (l *List) Expect(n int) { l.few.Expect(min(n, listFewBytes/replyBytes)) }
 
 // sizedDepth is the depth to which a reply is examined to estimate its size. Scripts may nest replies thousands of
 // levels deep.
@@ -61,24 +68,46 @@ func (r *Reply) size(depth int) int {
 
 // pack moves few to packed. A pack does not end between the key and the value of a Map.
 func (l *List) pack() {
+	if l.few.proto == 0 {
+		l.packStored(l.few.Part())
+	} else {
+		l.packEncoded(l.few.Part())
+	}
+	l.few.Reset()
+	l.bytes = 0
+}
+
+// packEncoded also encodes the long elements, so that they pin nothing.
+func (l *List) packEncoded(few []Reply) {
+	for i := range few {
+		few[i].pooled = false // the pool would keep all of a long list
+		if r := &few[i]; r.Kind != Encoded && !r.hasStream() {
+			*r = NewEncoded(r.append(nil, l.few.proto))
+		}
+	}
+	l.packed = append(l.packed, pack{elems: slices.Clone(few)})
+}
+
+func (r *Reply) hasStream() bool {
+	return r.Stream != nil || slices.ContainsFunc(r.Elems, func(elem Reply) bool { return elem.hasStream() })
+}
+
+func (l *List) packStored(few []Reply) {
 	begin := 0
-	for i := range l.few {
+	for i := range few {
 		var ok bool
-		l.buffer, ok = AppendStored(l.buffer, &l.few[i], math.MaxInt)
+		l.buffer, ok = AppendStored(l.buffer, &few[i], math.MaxInt)
 		if !ok {
-			l.packed = append(l.packed, pack{elems: slices.Clone(l.few[begin:])})
+			l.packed = append(l.packed, pack{elems: slices.Clone(few[begin:])})
 			break
 		}
-		if i%2 == 1 && len(l.buffer) >= listPieceBytes || i == len(l.few)-1 {
+		if i%2 == 1 && len(l.buffer) >= listPieceBytes || i == len(few)-1 {
 			l.packed = append(l.packed, pack{stored: slices.Clone(l.buffer)})
 			l.buffer = l.buffer[:0]
 			begin = i + 1
 		}
 	}
 	l.buffer = l.buffer[:0]
-	clear(l.few)
-	l.few = l.few[:0]
-	l.bytes = 0
 }
 
 // Len returns the number of elements.
@@ -87,10 +116,7 @@ func (l *List) Len() int64 { return l.count }
 // Reply returns the elements as an aggregate, which is a Stream if there are many. The list must not be used again.
 func (l *List) Reply(kind Kind) Reply {
 	if l.packed == nil {
-		if l.few == nil {
-			l.few = []Reply{}
-		}
-		return Reply{Kind: kind, Elems: l.few}
+		return l.few.Reply(kind)
 	}
 	l.pack()
 	l.buffer = nil

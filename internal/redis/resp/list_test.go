@@ -13,7 +13,7 @@ import (
 func listOf(kind Kind, n int, at func(i int) Reply) (list, whole Reply) {
 	var l List
 	for i := range n {
-		l.Add(at(i))
+		l.Add(new(at(i)))
 		whole.Elems = append(whole.Elems, at(i))
 	}
 	whole.Kind = kind

@@ -214,7 +214,7 @@ func (r *Reader) readElems(h head, depth int) (Reply, error) {
 		if err != nil {
 			return Reply{}, err
 		}
-		list.Add(elem)
+		list.Add(&elem)
 	}
 	if r.in == nil || depth > 0 {
 		return list.Reply(h.kind), nil

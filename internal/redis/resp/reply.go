@@ -26,19 +26,21 @@ const (
 	BigNumber             // Text, decimal digits
 	Verbatim              // Text: three letters of format, ':', the text
 	Either                // Elems: the reply in RESP2, and the reply in RESP3
-	Encoded               // Bytes: the reply of another server as it came, in the right version of RESP
+	Encoded               // Bytes: RESP in the right version, from another server or a Builder
 )
 
 // Reply is the answer to a command. The zero value sends nothing. Bytes may be stored data: the holder of a
 // Reply must not change them.
 type Reply struct {
-	Kind  Kind
-	Cause Cause // of an Error
-	Int   int64
-	Float float64
-	Text  string
-	Bytes []byte
-	Elems []Reply
+	Kind   Kind
+	Cause  Cause  // of an Error
+	pooled bool   // Bytes returns to piecePool when AppendTo has written it
+	count  uint32 // of the elements of an aggregate whose Elems are pieces: see Builder
+	Int    int64
+	Float  float64
+	Text   string
+	Bytes  []byte
+	Elems  []Reply
 	// Stream is set for an aggregate or a Bulk that is produced while it is written. It replaces Elems or Bytes.
 	Stream *Stream
 }

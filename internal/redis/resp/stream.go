@@ -4,8 +4,9 @@ package resp
 type Stream struct {
 	Kind Kind  // Array, Set, Map, Pairs, PairMap or Bulk
 	Len  int64 // of elements, as in Reply.Elems; of a Bulk, in bytes
-	// Next returns the next elements, and none after the last one. For a Map or Pairs it returns whole pairs. The
-	// elements of a Bulk are the parts of its text, in their Bytes, and valid until Next is called again.
+	// Next returns the next elements, or the pieces of a Builder, and none after the last one. For a Map or Pairs it
+	// returns whole pairs. The slice is valid until Next is called again, and so are the elements of a Bulk, which are
+	// the parts of its text, in their Bytes.
 	// After an error the reply can't be completed, and the client has to be disconnected.
 	Next func() ([]Reply, error)
 	// Close releases the source of the elements. It may be called more than once.
@@ -42,12 +43,13 @@ func (r *Reply) AsStream() *Stream {
 	case len(r.Elems) == 0 || r.Kind == Either:
 		return nil
 	}
-	whole, rest := *r, r.Elems
+	whole := *r
+	rest, count := r.written()
 	next := func() (part []Reply, _ error) {
 		part, rest = rest, nil
 		return part, nil
 	}
-	return &Stream{Kind: r.Kind, Len: int64(len(rest)), Next: next, Close: whole.Drop}
+	return &Stream{Kind: r.Kind, Len: int64(count), Next: next, Close: whole.Drop}
 }
 
 // AppendHead appends what stands before the elements.
@@ -95,13 +97,17 @@ func (w *partWriter) write(r *Reply) error {
 	case r.Kind == Either:
 		return w.write(r.In(w.proto))
 	case len(r.Elems) > 0:
-		elems := r.Elems
-		if r.Kind == Map || r.Kind == Pairs || r.Kind == PairMap {
-			elems = elems[:len(elems)&^1]
-		}
-		mark, count := aggregateMark(r.Kind, len(elems), w.proto)
+		elems, count := r.written()
+		mark, count := aggregateMark(r.Kind, count, w.proto)
 		w.dst = appendNumber(w.dst, mark, int64(count))
 		return w.writeElems(r.Kind, elems)
+	case r.pooled:
+		w.dst = append(w.dst, r.Bytes...)
+		recycle(r.Bytes)
+		*r = Reply{}
+		return w.flush()
+	case r.Kind == Encoded:
+		return w.writeText(r.Bytes)
 	case r.Kind == Bulk && len(r.Bytes) > PartBytes:
 		return w.writeBytes(r.Bytes)
 	}
@@ -145,10 +151,10 @@ func (w *partWriter) writePart(kind Kind, elems []Reply) error {
 }
 
 func (w *partWriter) writeElems(kind Kind, elems []Reply) error {
-	nested := isNested(kind, w.proto)
+	nested := needsPairHeads(kind, elems, w.proto)
 	for i := range elems {
 		if nested && i%2 == 0 {
-			w.dst = append(w.dst, "*2\r\n"...)
+			w.dst = append(w.dst, pairHead...)
 		}
 		if err := w.write(&elems[i]); err != nil {
 			return err

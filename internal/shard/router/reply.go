@@ -126,7 +126,7 @@ func withoutForgedCause(call Call, reply resp.Reply) resp.Reply {
 }
 
 // eachElement calls f with the elements of a decoded aggregate, which it consumes.
-func eachElement(reply *resp.Reply, f func(elem resp.Reply)) error {
+func eachElement(reply *resp.Reply, f func(elem *resp.Reply)) error {
 	s := reply.AsStream()
 	if s == nil {
 		return nil
@@ -135,8 +135,8 @@ func eachElement(reply *resp.Reply, f func(elem resp.Reply)) error {
 		defer s.Close()
 	}
 	return s.EachPart(func(elems []resp.Reply) error {
-		for _, elem := range elems {
-			f(elem)
+		for i := range elems {
+			f(&elems[i])
 		}
 		return nil
 	})

@@ -71,7 +71,7 @@ func (c *Client) scanAt(
 	for end < slots.Count && a.served.Has(uint16(end)) {
 		end++
 	}
-	err := eachElement(&a.reply.Elems[1], func(key resp.Reply) {
+	err := eachElement(&a.reply.Elems[1], func(key *resp.Reply) {
 		if int(fsm.Slot(key.Content())) < end {
 			keys.Add(key)
 		}

@@ -20,7 +20,7 @@ type Async struct {
 func (c *Client) Prepare(a *Async, seg *Segment, writes bool) bool {
 	req := seg.Request
 	c.Who.Sign(req)
-	c.Front.Describe(req)
+	c.describe(seg)
 	c.Account.Offer(req, writes, false)
 	a.logged = writes && !req.MayChangeNothing()
 	a.passed = false

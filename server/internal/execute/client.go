@@ -31,6 +31,8 @@ type Frontend interface {
 	recorder.Origin
 	// Describe puts the options of the client into a request.
 	Describe(req *fsm.Request)
+	// Protocol returns the version of RESP in which Emit writes replies, or 0 if it passes on their values.
+	Protocol() int
 	// RenewIdentity looks up the user of the client again if the users have changed.
 	RenewIdentity()
 	// LogDenial adds a call to ACL LOG if the rules of the user have just denied it.
@@ -176,10 +178,22 @@ func (c *Client) Transact(b Backend, seg *Segment, recheck Recheck) error {
 	return err
 }
 
+// describe tells the engine about the client of a segment. The replies are only emitted, so the engine may encode them,
+// unless a handler such as that of HELLO runs between them.
+func (c *Client) describe(seg *Segment) {
+	c.Front.Describe(seg.Request)
+	for i := range seg.Queue {
+		if !seg.Queue[i].IsForEngine() {
+			return
+		}
+	}
+	seg.Request.Internal.Protocol = c.Front.Protocol()
+}
+
 // Here executes a segment at this node. Only a Backend may call it.
 func (c *Client) Here(seg *Segment) error {
 	req := seg.Request
-	c.Front.Describe(req)
+	c.describe(seg)
 	c.Cache.Begin(req)
 	return c.attempt(req, req.Atomic || !c.Pipelines)
 }

@@ -112,6 +112,9 @@ func (s *Standalone) Describe(req *fsm.Request) {
 	req.Clock = s.Config.Clock
 }
 
+// Protocol is part of Frontend.
+func (*Standalone) Protocol() int { return 0 }
+
 // RenewIdentity is part of Frontend.
 func (s *Standalone) RenewIdentity() {
 	if now := s.Config.Users.Current(); now != s.Who.Users() {
