@@ -15,7 +15,7 @@ const (
 	// parserBuffer is what redcon reads at once.
 	parserBuffer = 4 << 10
 	// parsedMax is the longest request, in bytes, that redcon gets to see: see setAside.
-	parsedMax = SmallBuffer
+	parsedMax = parserBuffer
 	// optionsSlack is left behind a long value for the options that may follow it, so that they cause no copy.
 	optionsSlack = 64
 	// largeCharge is the memory of a pipeline that fills a large buffer: redcon copies the requests, and each becomes a
