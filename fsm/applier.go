@@ -38,6 +38,8 @@ func newApplier(env *environment, s *store.Store, o *Options) *applier {
 		changes: changeset.New(cmp.Or(o.retainBytes, env.scaled(retainBytes))),
 		ks:      &a.state.Keyspace,
 		events:  eventLog{observer: o.Observer},
+
+		workspace: new(workspace),
 	}
 	a.preloader = preloader{cache: s.Cache(), infos: s.Infos(), ks: a.tx.ks}
 	if o.Prefetcher != nil {
@@ -133,7 +135,7 @@ func (a *applier) apply(e *Entry) error {
 		tx.events.effects.Messages[i].Index = e.Index
 	}
 	tx.entry.lasting = nil // the state may have dropped the value by the time of the next entry
-	tx.changes.UpdatePageSums(tx.ks)
+	tx.endEntry()
 	a.tx.env.readAhead.waited += tx.rows.Stats.DiskWait
 	return nil
 }

@@ -64,19 +64,42 @@ var DefaultPacking = datatype.DefaultPacking
 var MaxStreamID = streamtype.MaxID
 
 // Hash returns the hash at a key. row is its row, of Kind Hash, or nil.
-func (tx *Txn) Hash(key []byte, row *Row) *HashValue { return hashtype.Open(StoreOf(tx), key, row) }
+func (tx *Txn) Hash(key []byte, row *Row) *HashValue {
+	if v := tx.workspace.open(Hash); v != nil {
+		return hashtype.OpenIn(&v.hash, &v.trees, StoreOf(tx), key, row)
+	}
+	return hashtype.Open(StoreOf(tx), key, row)
+}
 
 // List returns the list at a key. row is its row, of Kind List, or nil.
-func (tx *Txn) List(key []byte, row *Row) *ListValue { return listtype.Open(StoreOf(tx), key, row) }
+func (tx *Txn) List(key []byte, row *Row) *ListValue {
+	if v := tx.workspace.open(List); v != nil {
+		return listtype.OpenIn(&v.list, &v.trees, StoreOf(tx), key, row)
+	}
+	return listtype.Open(StoreOf(tx), key, row)
+}
 
 // Set returns the set at a key. row is its row, of Kind Set, or nil.
-func (tx *Txn) Set(key []byte, row *Row) *SetValue { return settype.Open(StoreOf(tx), key, row) }
+func (tx *Txn) Set(key []byte, row *Row) *SetValue {
+	if v := tx.workspace.open(Set); v != nil {
+		return settype.OpenIn(&v.set, &v.trees, StoreOf(tx), key, row)
+	}
+	return settype.Open(StoreOf(tx), key, row)
+}
 
 // ZSet returns the sorted set at a key. row is its row, of Kind ZSet, or nil.
-func (tx *Txn) ZSet(key []byte, row *Row) *ZSetValue { return zsettype.Open(StoreOf(tx), key, row) }
+func (tx *Txn) ZSet(key []byte, row *Row) *ZSetValue {
+	if v := tx.workspace.open(ZSet); v != nil {
+		return zsettype.OpenIn(&v.zset, &v.trees, StoreOf(tx), key, row)
+	}
+	return zsettype.Open(StoreOf(tx), key, row)
+}
 
 // Stream returns the stream at a key. row is its row, of Kind Stream, or nil.
 func (tx *Txn) Stream(key []byte, row *Row) *StreamValue {
+	if v := tx.workspace.open(Stream); v != nil {
+		return streamtype.OpenIn(&v.stream, &v.trees, StoreOf(tx), key, row)
+	}
 	return streamtype.Open(StoreOf(tx), key, row)
 }
 

@@ -98,6 +98,7 @@
 //	mode.go               what a call may do
 //	visible.go            which rows are keys for a client
 //	lookup.go, write.go   find and change rows; savepoint.go undoes changes
+//	workspace.go          what the calls of an entry share when they use collections
 //	unit.go, cost.go      the limits of units and entries, and the cost of calls
 //	reply_list.go         the memory of replies; reply_quota.go enforces the server's budget for them
 //	event_log.go          messages and notifications for the Observer; messages.go bounds them

@@ -41,11 +41,11 @@ func (tx *Txn) AddToDraft(name []byte, piece [][]byte) {
 		}
 		trees.Tree[0].SetPage(binary.BigEndian.Uint64(piece[0]), page)
 	}
-	tx.swapRow(key, Row{
+	tx.swapRow(key, &Row{
 		Kind:     datatype.System,
 		ExpireAt: tx.clock.now + draftLease,
 		Value:    trees.Value(datatype.FormLarge),
-	})
+	}, new(replacement))
 }
 
 // Commit returns the changes for CommitDraft: the number of rows, for each its database, kind, expiry time, key and
@@ -119,7 +119,7 @@ func (tx *Txn) CommitDraft(name, changes []byte) bool {
 		return false
 	}
 	if d.size != 0 {
-		tx.swapRow(key, Row{}) // the pages get another owner
+		tx.swapRow(key, &Row{}, new(replacement)) // the pages get another owner
 	} else if pieces != nil {
 		tx.deleteRow(key)
 	}

@@ -125,7 +125,12 @@ type eventMark struct {
 
 func (l *eventLog) mark(m *eventMark) {
 	e := &l.effects
-	*m = eventMark{len(e.Messages), len(e.Waits), len(l.userChanges), e.Replaced, e.ReplacedBy, e.UsersBy}
+	m.messages = len(e.Messages)
+	m.waits = len(e.Waits)
+	m.userChanges = len(l.userChanges)
+	m.replaced = e.Replaced
+	m.replacedBy = e.ReplacedBy
+	m.usersBy = e.UsersBy
 }
 
 func (l *eventLog) rollback(to *eventMark) {

@@ -120,7 +120,7 @@ func (x executor) endUnit(reply *resp.Reply) {
 		reply.Drop()
 		*reply = u.failure
 	} else {
-		tx.changes.Keep(&x.start.changes)
+		tx.keep(x.start)
 	}
 	u.views.end(u.failure.IsError() || tx.mode == modeDraft && tx.draft.isAbandoned())
 	u.together = false

@@ -51,12 +51,19 @@ func (tx *Txn) StagedKeys() (staged, present int64) { return tx.ks.StagedKeys() 
 
 // SwitchToStaged replaces all keys and libraries by the staged ones.
 func (tx *Txn) SwitchToStaged() {
-	tx.ks.SwapStaged()
+	tx.swapStaged()
 	tx.DropStaged()
 	for db := range Databases {
 		tx.noteReplaced(db)
 		tx.noteArrival(db)
 	}
+}
+
+func (tx *Txn) swapStaged() {
+	for db := range tx.ks.DBs {
+		tx.changeDB(db)
+	}
+	tx.ks.SwapStaged()
 }
 
 // Replay runs commands of the server that the cluster follows. If there are staged databases, the commands work on
@@ -71,9 +78,9 @@ func (tx *Txn) Replay(run func()) {
 	}
 	events := tx.ks.Settings.Events
 	tx.ks.Settings.Events = 0
-	tx.ks.SwapStaged()
+	tx.swapStaged()
 	tx.runAs(modeReplay, run) // after a panic the unit is undone
-	tx.ks.SwapStaged()
+	tx.swapStaged()
 	tx.ks.Settings.Events = events
 }
 

@@ -75,7 +75,7 @@ func (s indexStore) SetIndexRow(id uint64, value []byte) { indexing.Store(s, id,
 
 func (s indexStore) CatalogCache() *index.Cache { return &s.tx.env.catalogs[s.tx.db] }
 
-func (s indexStore) Counters() *keyspace.Database { return &s.tx.ks.DBs[s.tx.db] }
+func (s indexStore) Counters() *keyspace.Database { return s.tx.changeDB(s.tx.db) }
 
 func (s indexStore) Find(key []byte) *Row { return s.tx.findKey(key) }
 

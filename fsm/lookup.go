@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/layout"
 )
 
@@ -101,18 +102,24 @@ const cleanMax = 512 << 10
 
 // find returns the row of a key, whether or not clients see it, or nil.
 func (tx *Txn) find(space uint32, hash uint64, key []byte) *Row {
+	row, _ := tx.findChange(space, hash, key)
+	return row
+}
+
+// findChange is find, and also returns the change that has the row, if there is one.
+func (tx *Txn) findChange(space uint32, hash uint64, key []byte) (*Row, *changeset.Change) {
 	tx.entry.work.Rows++
 	if !tx.InLog() {
-		return tx.rows.Row(space, hash, key)
+		return tx.rows.Row(space, hash, key), nil
 	}
 	if c := tx.changes.Find(space, hash, key); c != nil {
 		if tx.mode == modeBetween && tx.request.quota.ask != nil {
 			tx.replies.seen.add(c)
 		}
-		return c.Row.OrNil()
+		return c.Row.OrNil(), c
 	}
 	if tx.rows.Detached() {
-		return tx.rows.Row(space, hash, key)
+		return tx.rows.Row(space, hash, key), nil
 	}
 	e := tx.rows.Entry(space, hash, key)
 	// A write usually changes the row next, so keep the entry to save a second lookup.
@@ -121,9 +128,9 @@ func (tx *Txn) find(space uint32, hash uint64, key []byte) *Row {
 		if e == nil {
 			e = cache.NewEntry(space, hash, key)
 		}
-		tx.changes.Add(e, e.Info())
+		return e.Found(), tx.changes.Add(e, e.Info())
 	}
-	return e.Found()
+	return e.Found(), nil
 }
 
 // findKey is find for a key of the current database.

@@ -151,8 +151,7 @@ func (t slotTarget) Catalog() catalog.Rows           { return t.tx }
 func (t slotTarget) PutSession(name []byte, row Row) { t.tx.putSession(name, row) }
 
 func (t slotTarget) FindPage(collection, number uint64) *Row {
-	id := t.pageID(collection, number)
-	return t.tx.find(id.space, id.hash, id.key)
+	return t.findPage(t.pageID(collection, number))
 }
 
 func (t slotTarget) StoreHidden(key []byte, row Row) {

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
 )
@@ -22,7 +24,7 @@ func (tx *Txn) Attempt(run func() (keep bool)) {
 	done := false
 	defer func() {
 		if done {
-			tx.changes.Keep(&s.changes)
+			tx.keep(&s)
 		} else {
 			tx.rollback(&s)
 		}
@@ -35,7 +37,8 @@ func (tx *Txn) Attempts() int { return tx.attempts }
 
 // savepoint is the state of a transaction before an attempt or a unit.
 type savepoint struct {
-	ks          keyspace.State
+	globals     keyspace.Globals
+	databases   databaseMark
 	db          int
 	inScript    bool
 	collections uint64
@@ -46,7 +49,8 @@ type savepoint struct {
 }
 
 func (tx *Txn) save(s *savepoint) {
-	s.ks = *tx.ks
+	s.globals = tx.ks.Globals
+	s.databases = tx.savedDBs.begin()
 	s.db = tx.db
 	s.inScript = tx.replies.inScript
 	s.collections = tx.entry.collections
@@ -56,17 +60,90 @@ func (tx *Txn) save(s *savepoint) {
 	tx.changes.Save(&s.changes)
 }
 
+func (tx *Txn) keep(s *savepoint) {
+	tx.changes.Keep(&s.changes)
+	tx.savedDBs.keep(s.databases)
+}
+
 func (tx *Txn) rollback(s *savepoint) {
+	tx.workspace.forgetPages()
 	tx.changes.Rollback(&s.changes)
 	if tx.mode != modeDraft {
 		tx.cursors = *tx.env.expiry.Cursors()
 		tx.cursors.Lower(tx.changes.EarliestExpiry())
 	}
 	tx.events.rollback(&s.events)
-	*tx.ks = s.ks
+	tx.ks.Globals = s.globals
+	tx.savedDBs.rollback(s.databases, tx.ks)
 	tx.db = s.db
 	tx.replies.inScript = s.inScript
 	tx.entry.collections = s.collections
 	tx.request.caller = s.caller
 	tx.request.checked = s.checked
+}
+
+// changeDB returns a database for a change. A call must change databases in no other way, or it cannot be undone.
+func (tx *Txn) changeDB(db int) *keyspace.Database {
+	d := &tx.ks.DBs[db]
+	tx.savedDBs.record(db, d)
+	return d
+}
+
+// databaseLog has the databases as they were before the running attempts changed them. Most calls change one, and
+// copying all of them would be a good part of a short call.
+type databaseLog struct {
+	records []databaseRecord
+	unsaved databaseSet // those that the innermost attempt has not recorded; empty outside of attempts
+}
+
+// databaseSet has a bit for each database.
+type databaseSet uint32
+
+type databaseRecord struct {
+	db     int
+	before keyspace.Database
+}
+
+// databaseMark is the state of a databaseLog before an attempt.
+type databaseMark struct {
+	records int
+	unsaved databaseSet
+}
+
+func (l *databaseLog) begin() databaseMark {
+	m := databaseMark{len(l.records), l.unsaved}
+	l.unsaved = 1<<keyspace.AllDatabases - 1
+	return m
+}
+
+func (l *databaseLog) record(db int, d *keyspace.Database) {
+	if l.unsaved&(1<<db) != 0 {
+		l.unsaved &^= 1 << db
+		n := len(l.records)
+		l.records = slices.Grow(l.records, 1)[:n+1]
+		l.records[n].db = db
+		l.records[n].before = *d
+	}
+}
+
+// keep ends an attempt. The enclosing attempt inherits the records that it does not have itself.
+func (l *databaseLog) keep(m databaseMark) {
+	inner := l.end(m)
+	for i := range inner {
+		l.record(inner[i].db, &inner[i].before)
+	}
+}
+
+func (l *databaseLog) rollback(m databaseMark, ks *keyspace.State) {
+	for _, r := range l.end(m) {
+		ks.DBs[r.db] = r.before
+	}
+}
+
+// end removes and returns the records of the innermost attempt.
+func (l *databaseLog) end(m databaseMark) []databaseRecord {
+	inner := l.records[m.records:]
+	l.records = l.records[:m.records]
+	l.unsaved = m.unsaved
+	return inner
 }

@@ -24,6 +24,9 @@ type Txn struct {
 	events  eventLog
 	draft   *Draft // the result of modeDraft
 
+	workspace *workspace // nil except in the applier
+	savedDBs  databaseLog
+
 	// The entry, the request and the unit that the current call belongs to.
 	entry   entryState
 	request requestInput
@@ -75,10 +78,11 @@ func (tx *Txn) setRequest(req *Request) {
 }
 
 // NextCommand prepares for a command of the current call, of which a script may have many. For count and notify
-// see CountLookups.
+// see CountLookups. The rows and collections that earlier commands have got must not be used any more.
 func (tx *Txn) NextCommand(count, notify bool) {
 	if tx.InLog() {
 		tx.changes.FreeReplaced()
+		tx.workspace.endCommand()
 	}
 	tx.replies.beginCommand()
 	tx.CountLookups(count, notify)

@@ -19,7 +19,7 @@ func StoreOf(tx *Txn) datatype.Store { return typeStore{tx} }
 // to the interface allocates nothing.
 type typeStore struct{ tx *Txn }
 
-func (s typeStore) PutShared(key []byte, row Row) { s.tx.PutShared(key, row) }
+func (s typeStore) PutShared(key []byte, row Row) { s.tx.putShared(key, &row) }
 func (s typeStore) Delete(key []byte) bool        { return s.tx.Delete(key) }
 func (s typeStore) Fail(err error)                { s.tx.Fail(err) }
 
@@ -129,9 +129,14 @@ func (s storeIn) AddPage(collection, number uint64, n btree.Node) (grown uint64)
 	return s.typeStore.AddPage(collection, number, n)
 }
 
-func (s storeIn) SetCount(collection, number uint64, n btree.Node, i int, count uint64) {
+func (s storeIn) AddCount(collection, number uint64, n btree.Node, i int, more uint64) {
 	defer s.tx.Use(s.tx.Use(s.target))
-	s.typeStore.SetCount(collection, number, n, i, count)
+	s.typeStore.AddCount(collection, number, n, i, more)
+}
+
+func (s storeIn) Recycle(collection, number uint64) []byte {
+	defer s.tx.Use(s.tx.Use(s.target))
+	return s.typeStore.Recycle(collection, number)
 }
 
 func (s storeIn) DropPages(collection uint64) {
@@ -139,17 +144,25 @@ func (s storeIn) DropPages(collection uint64) {
 	s.typeStore.DropPages(collection)
 }
 
-// pageID locates a page among the rows.
-type pageID struct {
-	space uint32
-	hash  uint64
-	key   []byte // valid until the next call of typeStore.pageID
+func (s typeStore) pageID(collection, number uint64) pageID {
+	return pageID{collection, number, s.tx.space() | layout.PageBit}
 }
 
-func (s typeStore) pageID(collection, number uint64) pageID {
-	binary.BigEndian.PutUint64(s.tx.pageKeyBuffer[:], collection)
-	binary.BigEndian.PutUint64(s.tx.pageKeyBuffer[8:], number)
-	return pageID{s.tx.space() | layout.PageBit, layout.PageHash(collection, number), s.tx.pageKeyBuffer[:]}
+// locate returns where a page is among the rows. key is valid until the next call.
+func (s typeStore) locate(id pageID) (space uint32, hash uint64, key []byte) {
+	binary.BigEndian.PutUint64(s.tx.pageKeyBuffer[:], id.collection)
+	binary.BigEndian.PutUint64(s.tx.pageKeyBuffer[8:], id.number)
+	return id.space, layout.PageHash(id.collection, id.number), s.tx.pageKeyBuffer[:]
+}
+
+// findPage returns the row of a page, or nil, and tells the workspace where it is.
+func (s typeStore) findPage(id pageID) *Row {
+	row, c := s.tx.findChange(s.locate(id))
+	if c == nil {
+		return row
+	}
+	s.tx.workspace.notePage(id, c)
+	return c.ReadPage()
 }
 
 // Page makes the transaction fail if the page is missing. A damaged page makes it fail when the page is loaded.
@@ -158,7 +171,13 @@ func (s typeStore) Page(collection, number uint64) btree.Node {
 		s.tx.draft.needPages(collection)
 	}
 	id := s.pageID(collection, number)
-	row := s.tx.find(id.space, id.hash, id.key)
+	var row *Row
+	if c := s.tx.workspace.page(id); c != nil {
+		s.tx.entry.work.Rows++
+		row = c.ReadPage()
+	} else {
+		row = s.findPage(id)
+	}
 	s.tx.AddCost(s.tx.cost.page(row, s.tx.Version()))
 	if row == nil || row.Kind != Page {
 		s.tx.Fail(fmt.Errorf("page %d of collection %d: %w", number, collection, btree.ErrDamaged))
@@ -172,13 +191,19 @@ func (s typeStore) Page(collection, number uint64) btree.Node {
 }
 
 // setPage stores a page, or deletes it when n is nil, and returns by how many bytes the collection has grown
-// (modulo 2^64). The caller must not keep n if it is a branch, which SetCount may change in place.
+// (modulo 2^64). The caller must not keep n if it is a branch, which AddCount may change in place.
 func (s typeStore) setPage(collection, number uint64, n btree.Node) (grown uint64) {
 	if !s.tx.mayChange() {
 		return 0
 	}
 	id := s.pageID(collection, number)
-	c := s.tx.changeOf(id.space, id.hash, id.key, n == nil)
+	c := s.tx.workspace.page(id)
+	if c != nil && n != nil {
+		s.tx.entry.work.Rows++
+	} else {
+		space, hash, key := s.locate(id)
+		c = s.tx.changeOf(space, hash, key, n == nil)
+	}
 	if c == nil {
 		return 0
 	}
@@ -189,12 +214,23 @@ func (s typeStore) setPage(collection, number uint64, n btree.Node) (grown uint6
 	return uint64(c.Bytes() - before)
 }
 
-func (s typeStore) SetCount(collection, number uint64, n btree.Node, i int, count uint64) {
+func (s typeStore) AddCount(collection, number uint64, n btree.Node, i int, more uint64) {
 	id := s.pageID(collection, number)
-	if !s.tx.changes.SetCountInPlace(s.tx.changes.Find(id.space, id.hash, id.key), n, i, count, s.tx.entry.index) {
-		s.setPage(collection, number, n.WithCount(i, count))
+	c := s.tx.workspace.page(id)
+	if c == nil {
+		c = s.tx.changes.Find(s.locate(id))
+	}
+	if !s.tx.changes.AddCountInPlace(c, n, i, more, s.tx.entry.index) {
+		s.setPage(collection, number, n.WithMore(i, more))
 		return
 	}
 	s.tx.replies.stored += int64(len(n))
 	s.tx.boundBytes()
+}
+
+func (s typeStore) Recycle(collection, number uint64) []byte {
+	if c := s.tx.workspace.page(s.pageID(collection, number)); c != nil {
+		return s.tx.changes.Recycle(c)
+	}
+	return nil
 }

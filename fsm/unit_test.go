@@ -55,7 +55,7 @@ func unitExec(tx *Txn, args [][]byte) resp.Reply {
 		t := datatype.OpenTrees(StoreOf(tx), tx.Lookup(args[1]).Value)
 		top := t.Tree[0].Page(t.Tree[0].Top)
 		tx.unit.bytesMax = 1
-		t.Tree[0].SetCount(t.Tree[0].Top, top, 0, top.Count(0))
+		t.Tree[0].AddCount(t.Tree[0].Top, top, 0, 0)
 		return resp.OK
 	case "READ": // returns what it costs to read a string
 		text := tx.LongString(args[1], tx.LookupLazy(args[1]))

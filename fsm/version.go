@@ -33,7 +33,7 @@ func (tx *Txn) Succeed() {
 func (tx *Txn) VersionOf(row *Row) uint64 { return tx.ks.DBs[tx.db].VersionOf(row) }
 
 // noteArrival gives all keys of a database a new version, because they have come from another database as a whole.
-func (tx *Txn) noteArrival(db int) { tx.ks.BumpVersions(db, tx.entry.index, tx.clock.now) }
+func (tx *Txn) noteArrival(db int) { tx.ks.BumpVersions(tx.changeDB(db), tx.entry.index, tx.clock.now) }
 
 // HighestVersion returns a number that no version of a key exceeds.
 func (tx *Txn) HighestVersion() uint64 { return tx.ks.Version }

@@ -23,6 +23,7 @@ func (tx *Txn) newView() *view {
 	v.tx = &Txn{env: tx.env, store: tx.store, rows: tx.rows.Fork(), ks: &v.ks, db: tx.db, clock: tx.clock}
 	v.tx.clock.needsLogTime = false
 	v.tx.request.protocol = tx.Internal().Protocol()
+	tx.workspace.leaveValues()
 	tx.env.views.open.Store(v, nil)
 	if tx.mode.writes() {
 		tx.unit.views = append(tx.unit.views, v)

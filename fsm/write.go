@@ -20,16 +20,20 @@ func (tx *Txn) Put(key []byte, row Row) {
 	if v := row.Value; len(v) < payload.LongArgMin || len(v) != len(tx.entry.lasting) || &v[0] != &tx.entry.lasting[0] {
 		row.Value = bytes.Clone(v)
 	}
-	tx.PutShared(key, row)
+	tx.putShared(key, &row)
 }
 
 // PutShared is Put without a copy of Value. Value must never be changed afterwards, and may be shared
 // with another row.
-func (tx *Txn) PutShared(key []byte, row Row) {
+func (tx *Txn) PutShared(key []byte, row Row) { tx.putShared(key, &row) }
+
+func (tx *Txn) putShared(key []byte, row *Row) {
 	if row.Kind == 0 {
 		tx.Fail(errors.New("a row without a kind"))
 	}
-	tx.putRow(key, row)
+	var r replacement
+	tx.swapRow(key, row, &r)
+	tx.dropReplaced(&r)
 }
 
 // Delete deletes a key and reports whether it existed for clients.
@@ -74,17 +78,27 @@ func (tx *Txn) SetExpire(key []byte, at int64) bool {
 // counters and sums and returns the info of the old row. If the old row was a collection with pages, the
 // pages are deleted, unless row is the same collection.
 func (tx *Txn) putRow(key []byte, row Row) (before layout.RowInfo) {
-	before, after := tx.swapRow(key, row)
-	if before.Collection != 0 && before.Collection != after.Collection {
-		tx.changes.DropPages(tx.space(), before.Collection)
-	}
-	return before
+	var r replacement
+	tx.swapRow(key, &row, &r)
+	tx.dropReplaced(&r)
+	return r.before
 }
 
-// swapRow is putRow without deleting pages.
-func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
+// A replacement describes the old and the new row of a key. It stays zero if nothing is stored.
+type replacement struct{ before, after layout.RowInfo }
+
+// dropReplaced deletes the pages of the old row, unless the new row has them.
+func (tx *Txn) dropReplaced(r *replacement) {
+	if id := r.before.Collection; id != 0 && id != r.after.Collection {
+		tx.changes.DropPages(tx.space(), id)
+	}
+}
+
+// swapRow is putRow without deleting pages. It fills in r.
+func (tx *Txn) swapRow(key []byte, row *Row, r *replacement) {
 	tx.checkKey(key, true)
-	before, after = tx.storeRow(tx.space(), layout.KeyHash(key), key, row)
+	tx.storeRow(key, *row, r)
+	before, after := &r.before, &r.after
 	growth := after.Bytes - before.Bytes
 	if after.Collection != before.Collection && tx.Version() >= gate.ProportionalCost {
 		growth -= row.PageBytes() // they were paid for when they were stored, and RENAME leaves them where they are
@@ -93,8 +107,7 @@ func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
 	if before.Collection == 0 { // some nodes have to read the old row to get its sum
 		tx.AddWork(loadCost(before.Bytes - after.Bytes))
 	}
-	tx.ks.DBs[tx.db].Count(before, -1)
-	tx.ks.DBs[tx.db].Count(after, +1)
+	tx.changeDB(tx.db).Replace(&r.before, &r.after)
 	tx.respectLock(key, before, after)
 	tx.updateTimes(key, before.FieldsDue, after.FieldsDue)
 	if after.Collection != 0 && row.HasGarbage() {
@@ -110,15 +123,14 @@ func (tx *Txn) swapRow(key []byte, row Row) (before, after layout.RowInfo) {
 		}
 	}
 	if tx.HasIndexes() && !tx.failed() {
-		tx.indexes().Changed(key, row, before)
+		tx.indexes().Changed(key, *row, *before)
 	}
-	return before, after
 }
 
-// storeRow stores a row, or deletes it if its Kind is 0. It returns what was there before and what is there now.
-func (tx *Txn) storeRow(space uint32, hash uint64, key []byte, row Row) (before, after layout.RowInfo) {
+// storeRow stores a row, or deletes it if its Kind is 0. It fills in r.
+func (tx *Txn) storeRow(key []byte, row Row, r *replacement) {
 	if !tx.mayChange() {
-		return layout.RowInfo{}, layout.RowInfo{}
+		return
 	}
 	if row.Kind != 0 {
 		row.Version = tx.ks.NextVersion(tx.entry.index, tx.clock.now)
@@ -126,19 +138,18 @@ func (tx *Txn) storeRow(space uint32, hash uint64, key []byte, row Row) (before,
 			row.ExpireAt = 1
 		}
 	}
-	return tx.storeVersion(space, hash, key, row)
+	tx.storeVersion(key, &row, r)
 }
 
 // storeVersion is storeRow for a row that has its version already.
-func (tx *Txn) storeVersion(space uint32, hash uint64, key []byte, row Row) (before, after layout.RowInfo) {
-	c := tx.changeOf(space, hash, key, row.Kind == 0)
+func (tx *Txn) storeVersion(key []byte, row *Row, r *replacement) {
+	c := tx.changeOf(tx.space(), layout.KeyHash(key), key, row.Kind == 0)
 	if c == nil {
-		return before, after
+		return
 	}
-	before, after = c.Info(), c.InfoWith(&row)
-	tx.changes.SetRow(c, row, after.Sum, tx.store.MayBuffer(c.Entry))
+	c.Describe(row, &r.before, &r.after)
+	tx.changes.SetRow(c, row, r.after.Sum, tx.store.MayBuffer(c.Entry))
 	tx.boundBytes()
-	return before, after
 }
 
 // changeOf returns the change of a row or a page that is about to be stored or deleted. It returns nil if there is
@@ -175,7 +186,7 @@ func (tx *Txn) FlushDB(db int) {
 	if db < Databases {
 		tx.noteReplaced(db) // Redis reports the flush of an empty database, too
 	}
-	if d := &tx.ks.DBs[db]; d.Keys != 0 {
+	if d := tx.changeDB(db); d.Keys != 0 {
 		tx.changes.DropSpace(d.Space)
 		tx.Fail(tx.ks.Renew(db))
 	}
@@ -184,7 +195,8 @@ func (tx *Txn) FlushDB(db int) {
 // SwapDB exchanges the contents of two logical databases.
 func (tx *Txn) SwapDB(a, b int) {
 	if tx.mayChange() {
-		tx.ks.DBs[a], tx.ks.DBs[b] = tx.ks.DBs[b], tx.ks.DBs[a]
+		x, y := tx.changeDB(a), tx.changeDB(b)
+		*x, *y = *y, *x
 		tx.noteReplaced(a)
 		tx.noteReplaced(b)
 		if a != b {
@@ -202,7 +214,7 @@ func (tx *Txn) Rename(from, to []byte) bool {
 		return false
 	}
 	tx.supplant(to, *row)
-	tx.swapRow(from, Row{}) // the pages belong to the new key
+	tx.swapRow(from, &Row{}, new(replacement)) // the pages belong to the new key
 	return true
 }
 
@@ -229,21 +241,22 @@ func (tx *Txn) storeUnseen(key []byte, row Row) (before, after layout.RowInfo) {
 	space, hash := tx.space(), layout.KeyHash(key)
 	c := tx.changes.Find(space, hash, key)
 	unseen := c == nil || !c.Dirty || c.Unseen
-	before, after = tx.storeVersion(space, hash, key, row)
+	var r replacement
+	tx.storeVersion(key, &row, &r)
+	before, after = r.before, r.after
 	if !before.Exists && !after.Exists || tx.failed() {
 		return before, after
 	}
 	tx.changes.Find(space, hash, key).Unseen = unseen
 	tx.costStore(len(row.Value), 0)
-	tx.ks.DBs[tx.db].Count(before, -1)
-	tx.ks.DBs[tx.db].Count(after, +1)
+	tx.changeDB(tx.db).Replace(&r.before, &r.after)
 	return before, after
 }
 
 // storeSystem stores or deletes a row of the state machine itself in the current database. The caller charges for that.
 func (tx *Txn) storeSystem(key []byte, row Row) (before, after layout.RowInfo) {
-	before, after = tx.storeRow(tx.space(), layout.KeyHash(key), key, row)
-	tx.ks.DBs[tx.db].Count(before, -1)
-	tx.ks.DBs[tx.db].Count(after, +1)
-	return before, after
+	var r replacement
+	tx.storeRow(key, row, &r)
+	tx.changeDB(tx.db).Replace(&r.before, &r.after)
+	return r.before, r.after
 }

@@ -11,6 +11,9 @@ import (
 // parseDouble parses a number or an infinity. It refuses NaN, leading spaces, and numbers out of the range of
 // a double.
 func parseDouble(b []byte) (float64, bool) {
+	if n, ok := parseInt(b); ok { // most scores are integers, and the conversion rounds as strtod does
+		return float64(n), true
+	}
 	f, inRange, ok := strtod(b)
 	return f, ok && inRange
 }

@@ -62,7 +62,7 @@ options:
 	for ; i < len(args); i++ {
 		more, taken := len(args)-1-i, 0
 		switch opt := args[i]; {
-		case xadd && string(cString(opt)) == "*":
+		case xadd && isOption(opt, "*"):
 			break options
 		case isOption(opt, "MAXLEN") && more > 0, isOption(opt, "MINID") && more > 0:
 			taken, bad = o.addTrim(args[i:])
@@ -122,8 +122,8 @@ func (o *xaddArgs) addTrim(args [][]byte) (taken int, bad resp.Reply) {
 	}
 	taken = 1
 	o.about = false
-	if mark := string(cString(args[1])); len(args) > 2 && (mark == "~" || mark == "=") {
-		o.about = mark == "~"
+	if about := isOption(args[1], "~"); len(args) > 2 && (about || isOption(args[1], "=")) {
+		o.about = about
 		taken = 2
 	}
 	if isOption(args[0], "MINID") {

@@ -46,8 +46,10 @@ type Pages interface {
 	SetPage(collection, number uint64, n btree.Node) (grown uint64)
 	// AddPage is SetPage for a new page that the call will not read again, so the page may leave memory at once.
 	AddPage(collection, number uint64, n btree.Node) (grown uint64)
-	// SetCount stores the branch n with another number of entries below child i.
-	SetCount(collection, number uint64, n btree.Node, i int, count uint64)
+	// AddCount stores the branch n with more entries below child i, modulo 2^64.
+	AddCount(collection, number uint64, n btree.Node, i int, more uint64)
+	// Recycle is that of btree.Pages. It costs nothing.
+	Recycle(collection, number uint64) []byte
 	// DropPages deletes all pages of a collection.
 	DropPages(collection uint64)
 }

@@ -22,29 +22,40 @@ type Trees struct {
 
 // NewTrees returns empty trees. They get an id with their first page.
 func NewTrees(s Store) *Trees {
-	t := &Trees{pages: collectionPages{store: s, next: 1}}
+	t := new(Trees)
+	t.attach(s)
+	return t
+}
+
+func (t *Trees) attach(s Store) {
+	t.pages = collectionPages{store: s, next: 1}
 	for i := range t.Tree {
 		t.Tree[i].Pages = &t.pages
 	}
 	t.Garbage.Pages = &t.pages
-	return t
 }
 
 // OpenTrees decodes the value of a row with FormTree.
-func OpenTrees(s Store, value []byte) *Trees {
-	t := NewTrees(s)
+func OpenTrees(s Store, value []byte) *Trees { return OpenTreesIn(nil, s, value) }
+
+// OpenTreesIn is OpenTrees in the memory of t, which must be zero. It allocates if t is nil.
+func OpenTreesIn(t *Trees, s Store, value []byte) *Trees {
+	if t == nil {
+		t = new(Trees)
+	}
+	t.attach(s)
 	if len(value) == 0 || len(value) < headSize(value[0]) {
 		s.Fail(ErrCollection)
 		return t
 	}
-	number := func(i int) uint64 { return binary.BigEndian.Uint64(value[1+8*i:]) }
+	head := (*[TreesHead]byte)(value)
+	number := func(i int) uint64 { return binary.BigEndian.Uint64(head[1+8*i:]) }
 	t.pages.id = number(0)
 	t.pages.sum = number(1)
 	t.pages.bytes = number(2)
 	t.pages.next = number(3)
-	for i := range t.Tree {
-		t.Tree[i].Top, t.Tree[i].Count = number(4+2*i), number(5+2*i)
-	}
+	t.Tree[0].Top, t.Tree[0].Count = number(4), number(5)
+	t.Tree[1].Top, t.Tree[1].Count = number(6), number(7)
 	t.Extra = value[TreesHead:]
 	if value[0]&FormGarbage != 0 {
 		t.Garbage.Top, t.Extra = binary.BigEndian.Uint64(t.Extra), t.Extra[8:]
@@ -57,15 +68,22 @@ func OpenTrees(s Store, value []byte) *Trees {
 
 // Value returns the value for the row of the collection. It adds FormTree, FormGarbage and FormOffset to the form as
 // needed.
-func (t *Trees) Value(form byte) []byte {
-	b := append(make([]byte, 0, TreesHead+len(t.Extra)), form&^(FormGarbage|FormOffset)|FormTree)
-	for _, n := range []uint64{t.pages.id, t.pages.sum, t.pages.bytes, t.pages.next} {
-		b = binary.BigEndian.AppendUint64(b, n)
-	}
-	for i := range t.Tree {
-		b = binary.BigEndian.AppendUint64(b, t.Tree[i].Top)
-		b = binary.BigEndian.AppendUint64(b, t.Tree[i].Count)
-	}
+func (t *Trees) Value(form byte) []byte { return t.ValueWith(form, t.Extra) }
+
+// ValueWith is Value with other bytes in place of Extra.
+func (t *Trees) ValueWith(form byte, extra []byte) []byte {
+	b := make([]byte, TreesHead, TreesHead+len(extra))
+	b[0] = form&^(FormGarbage|FormOffset) | FormTree
+	head := (*[TreesHead]byte)(b)
+	put := func(i int, n uint64) { binary.BigEndian.PutUint64(head[1+8*i:], n) }
+	put(0, t.pages.id)
+	put(1, t.pages.sum)
+	put(2, t.pages.bytes)
+	put(3, t.pages.next)
+	put(4, t.Tree[0].Top)
+	put(5, t.Tree[0].Count)
+	put(6, t.Tree[1].Top)
+	put(7, t.Tree[1].Count)
 	if t.HasGarbage() {
 		b[0] |= FormGarbage
 		b = binary.BigEndian.AppendUint64(b, t.Garbage.Top)
@@ -74,7 +92,7 @@ func (t *Trees) Value(form byte) []byte {
 		b[0] |= FormOffset
 		b = binary.BigEndian.AppendUint64(b, uint64(t.Offset))
 	}
-	return append(b, t.Extra...)
+	return append(b, extra...)
 }
 
 // Bytes returns how much the pages contribute to the size of the data set.
@@ -170,9 +188,11 @@ func (p *collectionPages) AddPage(number uint64, n btree.Node) {
 	p.bytes += p.store.AddPage(p.ensureID(), number, n)
 }
 
-func (p *collectionPages) SetCount(number uint64, n btree.Node, i int, count uint64) {
-	p.store.SetCount(p.id, number, n, i, count)
+func (p *collectionPages) AddCount(number uint64, n btree.Node, i int, more uint64) {
+	p.store.AddCount(p.id, number, n, i, more)
 }
+
+func (p *collectionPages) Recycle(number uint64) []byte { return p.store.Recycle(p.id, number) }
 
 func (p *collectionPages) KeepsNeighbours() bool { return p.store.Version() >= gate.ProportionalCost }
 

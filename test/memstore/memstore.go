@@ -216,10 +216,13 @@ func (s *Store) AddPage(collection, number uint64, n btree.Node) (grown uint64) 
 	return s.SetPage(collection, number, bytes.Clone(n))
 }
 
-// SetCount implements datatype.Pages.
-func (s *Store) SetCount(collection, number uint64, n btree.Node, i int, count uint64) {
-	s.pages[collection][number] = n.WithCount(i, count)
+// AddCount implements datatype.Pages.
+func (s *Store) AddCount(collection, number uint64, n btree.Node, i int, more uint64) {
+	s.pages[collection][number] = n.WithMore(i, more)
 }
+
+// Recycle implements datatype.Pages.
+func (s *Store) Recycle(_, _ uint64) []byte { return nil }
 
 // DropPages implements datatype.Pages.
 func (s *Store) DropPages(collection uint64) { delete(s.pages, collection) }

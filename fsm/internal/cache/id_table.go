@@ -45,8 +45,8 @@ func (t *IDTable[V]) Touch(id uint64) uint64 {
 	return t.slots[t.place(id)].id
 }
 
-// Set gives id a value, which must not be the zero value.
-func (t *IDTable[V]) Set(id uint64, value V) {
+// Set gives id a value, which must not be the zero value, and returns the previous one.
+func (t *IDTable[V]) Set(id uint64, value V) (previous V) {
 	if 4*t.count >= 3*len(t.slots) {
 		t.moveTo(make([]tableSlot[V], max(2*len(t.slots), idTableMin)))
 	}
@@ -55,7 +55,18 @@ func (t *IDTable[V]) Set(id uint64, value V) {
 	if s.value == none {
 		t.count++
 	}
+	previous = s.value
 	*s = tableSlot[V]{id, value}
+	return previous
+}
+
+// IsSparse reports whether removing each id is faster than Clear.
+func (t *IDTable[V]) IsSparse() bool { return 32*t.count < len(t.slots) }
+
+// Clear removes all ids, and keeps the memory.
+func (t *IDTable[V]) Clear() {
+	clear(t.slots)
+	t.count = 0
 }
 
 // Inherit empties another table, and takes over its memory if that is larger.

@@ -2,6 +2,7 @@ package changeset
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
@@ -9,7 +10,8 @@ import (
 	"redoubt/internal/datatype/btree"
 )
 
-// pageSums defers hashing the pages that a log entry changes until the entry ends, so that each is hashed once.
+// pageSums defers hashing the pages that a log entry changes, and the rows of their collections, until the entry ends.
+// So each is hashed once.
 type pageSums struct {
 	stale       []int32           // numbers of the changes of pages
 	collections []int32           // numbers of the changes of collections with pages
@@ -23,8 +25,7 @@ func (p *pageSums) markStale(c *Change) {
 	}
 }
 
-// SetPage is SetRow for a page, which is deleted if n is nil. The sum of c is out of date until UpdatePageSums is
-// called.
+// SetPage is SetRow for a page, which is deleted if n is nil. The sum of c is out of date until EndEntry.
 func (s *Set) SetPage(c *Change, n btree.Node, version uint64) {
 	var page datatype.Row
 	if n != nil {
@@ -33,13 +34,15 @@ func (s *Set) SetPage(c *Change, n btree.Node, version uint64) {
 		page.Value = n
 	}
 	s.set(c, &page, c.Sum, false)
+	c.lent = s.leaves.takeLast(n)
+	c.readers = noReader
 	s.sums.markStale(c)
 }
 
-// SetCountInPlace changes the number of entries below child i of the branch n, whose change is c, without copying the
+// AddCountInPlace adds to the number of entries below child i of the branch n, whose change is c, without copying the
 // branch. That is safe if the branch is unpublished, because no part of a branch is ever handed out. It returns false,
 // and does nothing, if c is nil or not dirty, or if the undo log has no space left.
-func (s *Set) SetCountInPlace(c *Change, n btree.Node, i int, count, version uint64) bool {
+func (s *Set) AddCountInPlace(c *Change, n btree.Node, i int, more, version uint64) bool {
 	if c == nil || !c.Dirty {
 		return false
 	}
@@ -47,43 +50,66 @@ func (s *Set) SetCountInPlace(c *Change, n btree.Node, i int, count, version uin
 		if len(s.undo.counts) >= countsMax {
 			return false
 		}
-		s.undo.counts = append(s.undo.counts, countRecord{*c, int32(i), n.Count(i), c.Row.Version})
+		r := extend(&s.undo.counts)
+		r.number = c.Number
+		r.child = int32(i)
+		r.more = more
+		r.version = c.Row.Version
+		r.marks = c.changeMarks
 	}
 	s.charge(c, len(n), len(n))
-	n.ChangeCount(i, count)
+	n.AddCount(i, more)
 	c.Row.Version = version
 	s.markChanged(c)
 	s.sums.markStale(c)
 	return true
 }
 
-// UpdatePageSums hashes the changed pages, and updates the sums in the rows of their collections and in the databases
-// of ks. Every collection with changed pages must have been stored since the last call, or have lost its pages.
-func (s *Set) UpdatePageSums(ks *keyspace.State) {
+// hashedTogether is how many pages the processor loads at once. Most have left its cache by the end of an entry.
+const hashedTogether = 8
+
+// EndEntry makes the changes of a log entry ready to be published. It hashes the changed pages, and updates the sums in
+// the rows of their collections and in the databases of ks. Every collection with changed pages must have been stored
+// since the last call, or have lost its pages.
+func (s *Set) EndEntry(ks *keyspace.State) {
 	p := &s.sums
-	for _, i := range p.stale {
-		c := s.list.at(i)
-		sum := uint64(0)
-		if c.Row.Kind != 0 {
-			sum = layout.RowSum(c.Entry.Hash, c.Row)
+	for some := range slices.Chunk(p.stale, hashedTogether) {
+		var ids [hashedTogether]uint64
+		for k, i := range some {
+			c := s.list.at(i)
+			ids[k] = binary.BigEndian.Uint64(c.Entry.Key)
+			btree.Node(c.Row.Value).Preload()
 		}
-		p.deltas[binary.BigEndian.Uint64(c.Entry.Key)] += sum - c.Sum
-		c.Sum = sum
-		c.stale = false
+		for k, i := range some {
+			c := s.list.at(i)
+			s.leaves.settle(&c.changeState)
+			p.deltas[ids[k]] += c.updateSum()
+		}
 	}
 	for _, i := range p.collections {
 		c := s.list.at(i)
-		id := c.Row.CollectionID()
-		delta, d := p.deltas[id], ks.BySpace(c.Entry.Space)
-		if delta == 0 || d == nil {
+		c.stale = false
+		id, d := c.Row.CollectionID(), ks.BySpace(c.Entry.Space)
+		if id == 0 || d == nil {
 			continue
 		}
-		delete(p.deltas, id)
-		d.Sum -= c.Sum
-		datatype.AddPagesSum(c.Row, delta)
-		c.Sum = layout.RowSum(c.Entry.Hash, c.Row)
-		d.Sum += c.Sum
+		if delta := p.deltas[id]; delta != 0 { // otherwise the value may still be the published one
+			delete(p.deltas, id)
+			datatype.AddPagesSum(c.Row, delta)
+		}
+		d.Sum += c.updateSum()
 	}
 	clear(p.deltas)
 	p.stale, p.collections = p.stale[:0], p.collections[:0]
+}
+
+// updateSum hashes the row, and returns by how much Sum has grown.
+func (c *Change) updateSum() (delta uint64) {
+	before := c.Sum
+	c.Sum = 0
+	if c.Row.Kind != 0 {
+		c.Sum = layout.RowSum(c.Entry.Hash, c.Row)
+	}
+	c.stale = false
+	return c.Sum - before
 }

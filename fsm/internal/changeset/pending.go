@@ -40,7 +40,7 @@ func (p *Pending) Add(changes *Set, c *Change) (size int64) {
 	}
 	row := *c.Row
 	if id := row.CollectionID(); id != 0 {
-		row.Value = bytes.Clone(row.Value) // UpdatePageSums changes it in place
+		row.Value = bytes.Clone(row.Value) // EndEntry changes it in place
 		p.pages[id], size = changes.layerOf(id)
 	}
 	p.rows[spaceKey{c.Entry.Space, string(c.Entry.Key)}] = row.OrNil()
@@ -56,8 +56,8 @@ func (s *Set) layerOf(collection uint64) (_ *pageLayer, size int64) {
 			binary.BigEndian.Uint64(c.Entry.Key) != collection {
 			continue
 		}
-		page := *c.Row
-		if btree.Node(page.Value).IsBranch() { // SetCountInPlace may change it
+		page := *c.ReadPage()
+		if btree.Node(page.Value).IsBranch() { // AddCountInPlace may change it
 			page.Value = bytes.Clone(page.Value)
 		}
 		top.pages[binary.BigEndian.Uint64(c.Entry.Key[8:])] = page

@@ -10,23 +10,36 @@ import (
 
 // Change is the change of one key. If it is not dirty, it only records what was read.
 type Change struct {
-	Entry  *cache.Entry   // may still have the previous row
-	Row    *datatype.Row  // Kind 0: deleted
-	Sum    uint64         // layout.RowSum of Row
-	Stored layout.RowInfo // of the row before the first change in this set
-	Client uint64         // the client of this node that made all changes, or 0
+	changeState
 	Number int32          // the index in the set
+	prev   int32          // the previous change with the same cache.ID, counted from 1; 0: none
+	Stored layout.RowInfo // of the row before the first change in this set
+}
+
+// changeState is the part of a Change that a rollback restores.
+type changeState struct {
+	Entry *cache.Entry  // may still have the previous row
+	Row   *datatype.Row // Kind 0: deleted
+	Sum   uint64        // layout.RowSum of Row
+	changeMarks
+}
+
+// changeMarks is the part of a Change that also changes when its row is changed in place.
+type changeMarks struct {
+	Client    uint64 // the client of this node that made all changes, or 0
+	saved     uint32 // the attempt that has recorded how to restore the change, or has made its row
+	chargedBy uint32 // the last attempt that has counted the row in Charged
+
 	Dirty  bool
 	Unseen bool // no client can tell Row from the previous row, so observers are not told
 	// Written means that the key got a value in this set, even if it has been deleted since.
 	Written bool
 
-	rewritten bool   // the value is not the one that the key had before the first change in this set
-	stale     bool   // a page whose Sum is out of date: see UpdatePageSums
-	layered   bool   // the page is in a layer of its collection: see layerOf
-	prev      int32  // the previous change with the same cache.ID, counted from 1; 0: none
-	saved     uint32 // the attempt that has recorded how to restore the change, or has made its row
-	chargedBy uint32 // the last attempt that has counted the row in Charged
+	rewritten bool    // the value is not the one that the key had before the first change in this set
+	stale     bool    // Sum may be out of date: see EndEntry
+	layered   bool    // the page is in a layer of its collection: see layerOf
+	lent      bool    // the page is in one of the leafBuffers
+	readers   readers // of the page since it was stored
 }
 
 // changeList is a list that grows without copying. A write buffer may have half a million changes, and
@@ -43,14 +56,13 @@ func (l *changeList) at(i int32) *Change {
 	return &l.blocks[uint32(i)/changesBlock][uint32(i)%changesBlock]
 }
 
-func (l *changeList) add(c Change) *Change {
+// add appends a zero change.
+func (l *changeList) add() *Change {
 	if int(l.count) == len(l.blocks)*changesBlock {
 		l.blocks = append(l.blocks, new([changesBlock]Change))
 	}
 	l.count++
-	last := l.at(l.count - 1)
-	*last = c
-	return last
+	return l.at(l.count - 1)
 }
 
 // offer keeps a block of another list for the next changes, unless there is a spare one.
@@ -78,6 +90,7 @@ type Set struct {
 	sums     pageSums
 	undo     undoLog
 	arena    rowArena
+	leaves   leafBuffers
 	layers   map[uint64]*pageLayer // by the id of a collection; a rollback drops them
 	overlay  *overlay              // nil until the first iteration
 	client   uint64                // see SetClient
@@ -89,8 +102,9 @@ type Set struct {
 	retain     int64 // see New
 }
 
-// changesKeepMax is the size up to which memory is reused for the next batch.
-const changesKeepMax = 1 << 12
+// changesKeepMax is the size up to which memory is reused for the next batch. It is enough for an entry of
+// pipelines whose calls change ten rows each, and keeps about 6 MB.
+const changesKeepMax = 1 << 15
 
 // New returns an empty set. It keeps up to retainBytes of the rows that its changes replace, so that their cache
 // entries are reused. Without a limit, a call that reads and deletes a whole collection would keep all of it in memory.
@@ -160,14 +174,17 @@ func (s *Set) AdoptDeletions(from *Set) { s.dropped = append(s.dropped, from.dro
 // HasDeletions reports whether the set deletes a space or the pages of a collection.
 func (s *Set) HasDeletions() bool { return len(s.dropped) > 0 }
 
-// SetRow gives the key of c another row, whose layout.RowSum is sum. buffered means that a write buffer may have the
+// SetRow gives the key of c another row, with the sum from Describe. buffered means that a write buffer may have the
 // entry of c, by which it knows the expiry time of the key, so that c must keep the entry.
-func (s *Set) SetRow(c *Change, row datatype.Row, sum uint64, buffered bool) {
-	rewritten := c.rewritten || !c.hasValueOf(&row)
-	s.set(c, &row, sum, buffered)
+func (s *Set) SetRow(c *Change, row *datatype.Row, sum uint64, buffered bool) {
+	rewritten := c.rewritten || !c.hasValueOf(row)
+	s.set(c, row, sum, buffered)
 	c.Written = c.Written || row.Kind != 0 && row.Kind != datatype.System
 	c.rewritten = rewritten
-	if row.CollectionID() != 0 {
+	s.noteExpiry(c.Entry, c.Row)
+	s.overlay.update(c)
+	if !c.stale && row.CollectionID() != 0 {
+		c.stale = true
 		s.sums.collections = append(s.sums.collections, c.Number)
 	}
 }
@@ -189,15 +206,13 @@ func (s *Set) Find(space uint32, hash uint64, key []byte) *Change {
 // row.
 func (s *Set) Add(e *cache.Entry, stored layout.RowInfo) *Change {
 	id := cache.ID(e.Space, e.Hash)
-	c := s.list.add(Change{
-		Entry:  e,
-		Row:    &e.Row,
-		Sum:    stored.Sum,
-		Stored: stored,
-		Number: s.list.count,
-		prev:   s.index.Get(id),
-	})
-	s.index.Set(id, s.list.count)
+	c := s.list.add()
+	c.Entry = e
+	c.Row = &e.Row
+	c.Sum = stored.Sum
+	c.Stored = stored
+	c.Number = s.list.count - 1
+	c.prev = s.index.Set(id, s.list.count)
 	s.bytes += e.Cost()
 	s.clean += e.Cost()
 	return c
@@ -208,9 +223,12 @@ func (s *Set) set(c *Change, row *datatype.Row, sum uint64, buffered bool) {
 	before := len(c.Row.Value)
 	switch {
 	case s.undo.attempt.mustRestore(c.Number, c.saved):
-		s.undo.records = append(s.undo.records, undoRecord{c.Number, *c})
+		r := extend(&s.undo.records)
+		r.number = c.Number
+		r.change = c.changeState
 	case !c.Dirty:
 	case c.Entry.Space&layout.PageBit != 0: // commands keep values of pages, never their rows
+		s.leaves.reclaim(&c.changeState)
 		s.arena.free(c.Row)
 	default:
 		s.arena.retire(c.Row)
@@ -224,13 +242,14 @@ func (s *Set) set(c *Change, row *datatype.Row, sum uint64, buffered bool) {
 	}
 	s.charge(c, before, len(row.Value))
 	s.bytes += int64(len(row.Value) - before)
-	c.Row = s.arena.alloc()
+	to := s.arena.alloc()
+	to.Kind = row.Kind
+	to.ExpireAt = row.ExpireAt
+	to.Version = row.Version
+	to.Value = row.Value
+	c.Row = to
 	c.Sum = sum
 	c.saved = s.undo.attempt.serial
-	c.Row.Kind = row.Kind
-	c.Row.ExpireAt = row.ExpireAt
-	c.Row.Version = row.Version
-	c.Row.Value = row.Value
 	s.markChanged(c)
 }
 
@@ -254,8 +273,6 @@ func (s *Set) markChanged(c *Change) {
 	c.Dirty = true
 	c.Unseen = false
 	c.layered = false
-	s.noteExpiry(c.Entry, c.Row)
-	s.overlay.update(c)
 }
 
 // DropSpace deletes a whole space.
@@ -316,16 +333,19 @@ func (s *Set) Drain(heir *Set, move func(*Change)) {
 
 // Reset removes all changes.
 func (s *Set) Reset() {
-	if s.list.count > changesKeepMax {
+	switch {
+	case s.list.count > changesKeepMax:
 		s.index = cache.IDTable[int32]{}
 		s.list = changeList{}
-	} else {
-		for i := range s.list.count { // faster than clearing the whole table
+	case s.index.IsSparse():
+		for i := range s.list.count {
 			e := s.list.at(i).Entry
 			s.index.Remove(cache.ID(e.Space, e.Hash))
 		}
-		s.list.cut(0)
+	default:
+		s.index.Clear()
 	}
+	s.list.cut(0)
 	s.arena.reset()
 	s.dropped = s.dropped[:0]
 	s.layers = nil
@@ -344,13 +364,23 @@ func (c *Change) hasValueOf(r *datatype.Row) bool {
 		len(r.Value) == len(c.Row.Value) && len(r.Value) > 0 && &r.Value[0] == &c.Row.Value[0]
 }
 
-// InfoWith returns the info that the key of c gets with another row.
-func (c *Change) InfoWith(r *datatype.Row) layout.RowInfo {
+// Describe sets the infos of the current row of c, and of a row that is about to replace it. A collection in pages has
+// the sum 0 until EndEntry, which has to hash its row in any case.
+func (c *Change) Describe(r *datatype.Row, before, after *layout.RowInfo) {
 	e := c.Entry
-	if c.hasValueOf(r) {
-		return layout.InfoWithSum(e.Space, len(e.Key), r, layout.SumWithHeader(e.Hash, r, c.Row, c.Sum))
+	if c.Dirty {
+		before.Describe(e.Space, len(e.Key), c.Row, c.Sum)
+	} else {
+		*before = c.Stored
 	}
-	return layout.InfoOf(e.Space, e.Hash, len(e.Key), r)
+	after.Describe(e.Space, len(e.Key), r, 0)
+	switch {
+	case !after.Exists || after.Collection != 0:
+	case c.hasValueOf(r):
+		after.Sum = layout.SumWithHeader(e.Hash, r, c.Row, c.Sum)
+	default:
+		after.Sum = layout.RowSum(e.Hash, r)
+	}
 }
 
 // Info returns the info of the row after the change.
@@ -382,7 +412,8 @@ type rowArena struct {
 func (a *rowArena) alloc() *datatype.Row {
 	if n := len(a.spare); n > 0 {
 		r := a.spare[n-1]
-		a.spare[n-1], a.spare = nil, a.spare[:n-1]
+		a.spare[n-1] = nil
+		a.spare = a.spare[:n-1]
 		return r
 	}
 	if len(a.block) == cap(a.block) {
@@ -400,10 +431,10 @@ func (a *rowArena) free(r *datatype.Row) {
 func (a *rowArena) retire(r *datatype.Row) { a.retired = append(a.retired, r) }
 
 func (a *rowArena) freeReplaced() {
-	for _, r := range a.retired {
+	for i, r := range a.retired {
 		a.free(r)
+		a.retired[i] = nil
 	}
-	clear(a.retired)
 	a.retired = a.retired[:0]
 }
 

@@ -20,7 +20,7 @@ func put(s *Set, key, value string, expireAt int64) {
 	if c == nil {
 		c = s.Add(cache.NewEntry(0, 7, name), layout.RowInfo{})
 	}
-	s.SetRow(c, datatype.Row{Kind: datatype.String, Value: []byte(value), ExpireAt: expireAt}, 0, false)
+	s.SetRow(c, &datatype.Row{Kind: datatype.String, Value: []byte(value), ExpireAt: expireAt}, 0, false)
 }
 
 func contents(s *Set) map[string]string {
@@ -98,7 +98,7 @@ func TestExpiriesAreSortedOnDemand(t *testing.T) {
 			at := 1 + random.Int64N(3)
 			hash := layout.KeyHash(key[:len(key)-1]) // some keys share a position
 			s.SetRow(s.Add(cache.NewEntry(space, hash, key), layout.RowInfo{}),
-				datatype.Row{Kind: datatype.String, ExpireAt: at}, 0, false)
+				&datatype.Row{Kind: datatype.String, ExpireAt: at}, 0, false)
 			if space == 1 {
 				all = append(all, layout.ExpiryRow{
 					Space:    space,
@@ -157,7 +157,7 @@ func TestSerialsWrapAround(t *testing.T) {
 
 // TestDrainHandsMemoryOn: the changes of a large call get into a write buffer without being allocated again.
 func TestDrainHandsMemoryOn(t *testing.T) {
-	const early, keys = 300, 20_000
+	const early, keys = 300, 40_000
 	s, heir := New(0), New(0)
 	move := func(c *Change) { heir.Adopt(c, c.Entry, true) }
 	var entries []*cache.Entry
@@ -167,7 +167,7 @@ func TestDrainHandsMemoryOn(t *testing.T) {
 		}
 		key := fmt.Append(nil, i)
 		entries = append(entries, cache.NewEntry(0, layout.KeyHash(key), key))
-		s.SetRow(s.Add(entries[i], layout.RowInfo{}), datatype.Row{Kind: datatype.String}, 0, false)
+		s.SetRow(s.Add(entries[i], layout.RowInfo{}), &datatype.Row{Kind: datatype.String}, 0, false)
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

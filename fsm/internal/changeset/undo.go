@@ -29,34 +29,42 @@ func (a attempt) mustRestore(number int32, savedBy uint32) bool {
 // undoRecord is a change as it was before the attempt changed it.
 type undoRecord struct {
 	number int32
-	change Change
+	change changeState
 }
 
 // countsMax limits the recorded in-place changes, so that a call that changes many elements needs little memory.
 const countsMax = 256
 
-// countRecord is the number of entries below a child of a branch, before the attempt changed it in place.
+// countRecord is what the attempt has added in place to the number of entries below a child of a branch.
 type countRecord struct {
-	change  Change // as in undoRecord; its row is the one that was changed
-	child   int32
-	count   uint64
-	version uint64 // of the row
+	number, child int32
+	more          uint64
+	version       uint64      // of the row before
+	marks         changeMarks // of the change before
+}
+
+// extend appends an element for the caller to fill in, which is faster than copying a large one.
+func extend[T any](list *[]T) *T {
+	if n := len(*list); n < cap(*list) {
+		*list = (*list)[:n+1]
+	} else {
+		*list = append(*list, *new(T))
+	}
+	return &(*list)[len(*list)-1]
 }
 
 // Save begins an attempt.
 func (s *Set) Save(to *Savepoint) {
-	*to = Savepoint{
-		list:        s.list.count,
-		records:     len(s.undo.records),
-		counts:      len(s.undo.counts),
-		dropped:     len(s.dropped),
-		stale:       len(s.sums.stale),
-		collections: len(s.sums.collections),
-		bytes:       s.bytes,
-		clean:       s.clean,
-		charged:     s.charged,
-		outer:       s.undo.attempt,
-	}
+	to.list = s.list.count
+	to.records = len(s.undo.records)
+	to.counts = len(s.undo.counts)
+	to.dropped = len(s.dropped)
+	to.stale = len(s.sums.stale)
+	to.collections = len(s.sums.collections)
+	to.bytes = s.bytes
+	to.clean = s.clean
+	to.charged = s.charged
+	to.outer = s.undo.attempt
 	s.undo.serials = max(s.undo.serials+1, 1) // it wraps around after some hours of many writes
 	s.undo.attempt = attempt{s.undo.serials, s.list.count}
 }
@@ -64,38 +72,42 @@ func (s *Set) Save(to *Savepoint) {
 // Keep ends an attempt and keeps its changes. The enclosing attempt inherits the undo records that it does not have
 // itself.
 func (s *Set) Keep(from *Savepoint) {
-	s.undo.attempt = from.outer
+	outer := from.outer
+	s.undo.attempt = outer
 	records := s.undo.records[:from.records]
-	for _, r := range s.undo.records[from.records:] {
-		if s.undo.attempt.mustRestore(r.number, r.change.saved) {
-			records = append(records, r)
+	for i := from.records; i < len(s.undo.records); i++ {
+		r := &s.undo.records[i]
+		s.list.at(r.number).saved = outer.serial
+		if outer.mustRestore(r.number, r.change.saved) {
+			records = append(records, *r)
 		} else if r.change.Dirty {
+			s.leaves.reclaim(&r.change)
 			s.arena.retire(r.change.Row)
 		}
-		s.list.at(r.number).saved = s.undo.attempt.serial
 	}
 	clear(s.undo.records[len(records):])
 	counts := s.undo.counts[:from.counts]
-	for _, r := range s.undo.counts[from.counts:] {
-		if s.undo.attempt.mustRestore(r.change.Number, r.change.saved) {
-			counts = append(counts, r)
+	for i := from.counts; i < len(s.undo.counts); i++ {
+		if r := &s.undo.counts[i]; outer.mustRestore(r.number, r.marks.saved) {
+			counts = append(counts, *r)
 		}
 	}
-	clear(s.undo.counts[len(counts):])
-	s.undo.records = records
-	s.undo.counts = counts
+	s.undo.records = s.undo.records[:len(records)]
+	s.undo.counts = s.undo.counts[:len(counts)]
 }
 
 // Rollback ends an attempt and undoes its changes.
 func (s *Set) Rollback(to *Savepoint) {
 	for i := len(s.undo.records) - 1; i >= to.records; i-- {
-		*s.list.at(s.undo.records[i].number) = s.undo.records[i].change
+		c := s.list.at(s.undo.records[i].number)
+		c.changeState = s.undo.records[i].change
 	}
 	for i := len(s.undo.counts) - 1; i >= to.counts; i-- {
 		r := &s.undo.counts[i]
-		btree.Node(r.change.Row.Value).ChangeCount(int(r.child), r.count)
-		r.change.Row.Version = r.version
-		*s.list.at(r.change.Number) = r.change
+		c := s.list.at(r.number)
+		btree.Node(c.Row.Value).AddCount(int(r.child), -r.more)
+		c.Row.Version = r.version
+		c.changeMarks = r.marks
 	}
 	for i := s.list.count - 1; i >= to.list; i-- { // the index refers to the last change with an id
 		c := s.list.at(i)
@@ -116,7 +128,6 @@ func (s *Set) Rollback(to *Savepoint) {
 		}
 	}
 	clear(s.undo.records[to.records:])
-	clear(s.undo.counts[to.counts:])
 	s.undo.records = s.undo.records[:to.records]
 	s.undo.counts = s.undo.counts[:to.counts]
 	s.dropped = s.dropped[:to.dropped]

@@ -22,7 +22,7 @@ func setOf(times, stored map[string]int64) *changeset.Set {
 	s := changeset.New(0)
 	for key, at := range times {
 		e := cache.NewEntry(0, layout.KeyHash([]byte(key)), []byte(key))
-		s.SetRow(s.Add(e, layout.RowInfo{ExpireAt: stored[key]}), datatype.Row{Kind: datatype.String, ExpireAt: at}, 0,
+		s.SetRow(s.Add(e, layout.RowInfo{ExpireAt: stored[key]}), &datatype.Row{Kind: datatype.String, ExpireAt: at}, 0,
 			false)
 	}
 	return s

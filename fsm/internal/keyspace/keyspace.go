@@ -95,7 +95,12 @@ func decodeDatabase(b []byte) (Database, error) {
 // State is the state apart from the rows: all databases, the next free space, the highest version and the
 // settings.
 type State struct {
-	DBs       [AllDatabases]Database
+	DBs [AllDatabases]Database
+	Globals
+}
+
+// Globals is the part of a State that belongs to no single database.
+type Globals struct {
 	nextSpace uint32
 	Version   uint64 // the highest version of a row: see NextVersion
 	Settings  Settings
@@ -111,7 +116,7 @@ type State struct {
 
 // freshKeyspace returns the keyspace before the first entry.
 func freshKeyspace() State {
-	ks := State{nextSpace: Databases, Settings: Settings{Packing: datatype.DefaultPacking}}
+	ks := State{Globals: Globals{nextSpace: Databases, Settings: Settings{Packing: datatype.DefaultPacking}}}
 	for i := range Databases {
 		ks.DBs[i].Space = uint32(i)
 	}
@@ -225,7 +230,15 @@ func readNumber[N uint32 | uint64 | int64](r pebble.Reader, name []byte, n *N) e
 }
 
 // Count adds (sign +1) or subtracts (-1) a row. The sum wraps around.
-func (d *Database) Count(row layout.RowInfo, sign int64) {
+func (d *Database) Count(row layout.RowInfo, sign int64) { d.count(&row, sign) }
+
+// Replace counts one row in place of another.
+func (d *Database) Replace(before, after *layout.RowInfo) {
+	d.count(before, -1)
+	d.count(after, +1)
+}
+
+func (d *Database) count(row *layout.RowInfo, sign int64) {
 	if row.Exists {
 		d.Keys += sign
 		d.Sum += uint64(sign) * row.Sum

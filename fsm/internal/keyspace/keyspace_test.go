@@ -40,14 +40,17 @@ func TestHashCoversEverything(t *testing.T) {
 
 	hashes := map[uint64]string{}
 	for name, ks := range map[string]State{
-		"empty":    freshKeyspace(),
-		"db 0":     {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 1}}},
-		"db 1":     {DBs: [AllDatabases]Database{1: {Sum: 9, Keys: 1}}},
-		"sum":      {DBs: [AllDatabases]Database{0: {Sum: 8, Keys: 1}}},
-		"keys":     {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 2}}},
-		"expires":  {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 1, Expires: 1}}},
-		"bytes":    {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 1, Bytes: 1}}},
-		"limit":    {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 1}}, Settings: Settings{Limit: DefaultLimit}},
+		"empty":   freshKeyspace(),
+		"db 0":    {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 1}}},
+		"db 1":    {DBs: [AllDatabases]Database{1: {Sum: 9, Keys: 1}}},
+		"sum":     {DBs: [AllDatabases]Database{0: {Sum: 8, Keys: 1}}},
+		"keys":    {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 2}}},
+		"expires": {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 1, Expires: 1}}},
+		"bytes":   {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 1, Bytes: 1}}},
+		"limit": {
+			DBs:     [AllDatabases]Database{0: {Sum: 9, Keys: 1}},
+			Globals: Globals{Settings: Settings{Limit: DefaultLimit}},
+		},
 		"both dbs": {DBs: [AllDatabases]Database{0: {Sum: 9, Keys: 1}, 1: {Sum: 9, Keys: 1}}},
 	} {
 		for _, time := range []int64{1, 2} {

@@ -57,8 +57,8 @@ func (ks *State) Succeed(index uint64) {
 }
 
 // BumpVersions gives all keys of a database a new version, in the entry with the given index and time.
-func (ks *State) BumpVersions(db int, index uint64, now int64) {
-	if d := &ks.DBs[db]; d.Keys != 0 && ks.Settings.Version >= gate.SwapVersions {
+func (ks *State) BumpVersions(d *Database, index uint64, now int64) {
+	if d.Keys != 0 && ks.Settings.Version >= gate.SwapVersions {
 		d.Arrived = ks.NextVersion(index, now)
 	}
 }

@@ -27,12 +27,25 @@ func InfoOf(space uint32, hash uint64, keySize int, r *datatype.Row) RowInfo {
 }
 
 // InfoWithSum is InfoOf for a row whose RowSum is known.
-func InfoWithSum(space uint32, keySize int, r *datatype.Row, sum uint64) RowInfo {
+func InfoWithSum(space uint32, keySize int, r *datatype.Row, sum uint64) (info RowInfo) {
+	info.Describe(space, keySize, r, sum)
+	return info
+}
+
+// Describe is InfoWithSum in place.
+func (i *RowInfo) Describe(space uint32, keySize int, r *datatype.Row, sum uint64) {
+	*i = RowInfo{}
 	if r.Kind == 0 {
-		return RowInfo{}
+		return
 	}
-	return RowInfo{
-		true, r.Kind == datatype.System, r.CollectionID(), r.ExpireAt, sum, DataBytes(r, space, keySize), r.FieldsDue(),
+	i.Exists = true
+	i.System = r.Kind == datatype.System
+	i.Collection = r.CollectionID()
+	i.ExpireAt = r.ExpireAt
+	i.Sum = sum
+	i.Bytes = DataBytes(r, space, keySize)
+	if r.HasTimes() {
+		i.FieldsDue = r.FieldsDue()
 	}
 }
 

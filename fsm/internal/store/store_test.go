@@ -74,7 +74,7 @@ func (f *fixture) write(pairs ...string) {
 		}
 		e, before := r.Info(0, layout.KeyHash(key), key)
 		after := layout.InfoOf(0, e.Hash, len(key), &row)
-		changes.SetRow(changes.Add(e, before), row, after.Sum, f.s.MayBuffer(e))
+		changes.SetRow(changes.Add(e, before), &row, after.Sum, f.s.MayBuffer(e))
 		next.Keyspace.DBs[0].Count(before, -1)
 		next.Keyspace.DBs[0].Count(after, +1)
 	}

@@ -20,7 +20,7 @@ func (t *Tree) Build() *Builder { return &Builder{t: t} }
 
 // Add appends a copy of an entry.
 func (b *Builder) Add(key, value []byte) {
-	size := LengthBytes(len(key)) + len(key) + len(value)
+	size := entrySize(key, value)
 	if len(b.ends) > 0 && nodeHead+len(b.ends)+4+len(b.entries)+size > PageBytes {
 		b.endLeaf()
 	}
@@ -70,7 +70,7 @@ func (b *Builder) End() {
 		var above []child
 		for len(children) > 0 {
 			here := children[:branchSize(children)]
-			n := emptyNode(level).splice(0, 0, encodeChildren(here)...)
+			n := emptyNode(level).spliceChildren(0, 0, here)
 			above = append(above, b.store(n, here[0].bound))
 			children = children[len(here):]
 		}

@@ -3,7 +3,13 @@ package btree
 import "bytes"
 
 // Insert inserts an entry before the cursor.
-func (c *Cursor) Insert(key, value []byte) {
+func (c *Cursor) Insert(key, value []byte) { c.insert(key, value, false) }
+
+// Push is Insert for a caller that keeps no key or value that it has got from this cursor. Repeated pushes to one leaf
+// then allocate no memory: see Pages.Recycle.
+func (c *Cursor) Push(key, value []byte) { c.insert(key, value, true) }
+
+func (c *Cursor) insert(key, value []byte, recycle bool) {
 	if c.depth > 1 && c.leaf().i == 0 && c.t.ShortensBounds() {
 		c.stayWithinBound(key)
 	}
@@ -13,14 +19,18 @@ func (c *Cursor) Insert(key, value []byte) {
 		c.replaceLong(splicedLeaf(n, i, i, key, value))
 		return
 	}
-	c.grow(n.spliceEntry(i, i, key, value), i)
+	var buffer []byte
+	if recycle && c.depth > 0 && len(n)+4+entrySize(key, value) <= PageBytes {
+		buffer = c.t.Recycle(c.leaf().page)
+	}
+	c.grow(n.spliceEntry(buffer, i, i, key, value), i)
 }
 
 // stayWithinBound moves the cursor from the beginning of a leaf to the end of the previous leaf, if key is less than
 // the bound between the two. Otherwise the whole key would have to become the bound.
 func (c *Cursor) stayWithinBound(key []byte) {
 	d := c.lastTurn(c.depth - 1)
-	if d < 0 || bytes.Compare(key, c.steps[d].n.child(c.steps[d].i).bound) >= 0 {
+	if d < 0 || bytes.Compare(key, c.steps[d].n.childBound(c.steps[d].i)) >= 0 {
 		return
 	}
 	c.steps[d].i--
@@ -30,10 +40,10 @@ func (c *Cursor) stayWithinBound(key []byte) {
 	}
 }
 
-// InsertValues inserts entries without keys before the cursor.
+// InsertValues is Push for several entries without keys.
 func (c *Cursor) InsertValues(values [][]byte) {
 	if len(values) == 1 {
-		c.Insert(nil, values[0])
+		c.Push(nil, values[0])
 		return
 	}
 	size := 0
@@ -78,7 +88,7 @@ func (c *Cursor) Set(value []byte) {
 			return
 		}
 	}
-	c.replace(l.n.spliceEntry(l.i, l.i+1, l.n.key(l.i), value), l.i)
+	c.replace(l.n.spliceEntry(nil, l.i, l.i+1, l.n.key(l.i), value), l.i)
 }
 
 // Remove removes the entry.
@@ -94,7 +104,7 @@ func (c *Cursor) Move(key, value []byte) {
 		if i > l.i {
 			i--
 		}
-		c.replace(l.n.splice(l.i, l.i+1).spliceEntry(i, i, key, value), i)
+		c.replace(l.n.splice(l.i, l.i+1).spliceEntry(nil, i, i, key, value), i)
 		return
 	}
 	t := c.t
@@ -148,7 +158,10 @@ func (c *Cursor) replaceAt(d int, n Node, grown int, more uint64) {
 // keepsPlace reports whether n can replace the node of step d without a change of its parent other than a count.
 func (c *Cursor) keepsPlace(d int, n Node) bool {
 	up := &c.steps[d-1]
-	if n.len() == 0 || n.tooLarge() || bytes.Compare(up.n.child(up.i).bound, n.bound()) > 0 {
+	if n.len() == 0 || n.tooLarge() {
+		return false
+	}
+	if bound := up.n.childBound(up.i); len(bound) > 0 && bytes.Compare(bound, n.bound()) > 0 {
 		return false
 	}
 	if !n.isSmall() {
@@ -172,11 +185,11 @@ func (c *Cursor) replaceChildren(d int, children []child, from, to int) (_ Node,
 		if from == 0 && c.lastTurn(d) < 0 {
 			c.t.openFirst(children)
 		}
-		if old := n.child(from).bound; bytes.Compare(old, children[0].bound) < 0 {
+		if old := n.childBound(from); bytes.Compare(old, children[0].bound) < 0 {
 			children[0].bound = old
 		}
 	}
-	return n.splice(from, to, encodeChildren(children)...), from + len(children) - 1
+	return n.spliceChildren(from, to, children), from + len(children) - 1
 }
 
 // openFirst removes the bound of the first child, which is the leftmost of the tree.
@@ -189,7 +202,7 @@ func (t *Tree) openFirst(children []child) {
 // rootOf returns a new root of a level.
 func (t *Tree) rootOf(level int, children []child) Node {
 	t.openFirst(children)
-	return emptyNode(level).splice(0, 0, encodeChildren(children)...)
+	return emptyNode(level).spliceChildren(0, 0, children)
 }
 
 // replaceLong is replace for a leaf that has to be split. It does not build the leaf in one piece first.
@@ -211,7 +224,7 @@ func (c *Cursor) replaceLong(s spliced) {
 func (c *Cursor) addCounts(d int, more uint64) {
 	for d--; d >= 0; d-- {
 		s := &c.steps[d]
-		c.t.SetCount(s.page, s.n, s.i, s.n.Count(s.i)+more)
+		c.t.AddCount(s.page, s.n, s.i, more)
 	}
 }
 

@@ -22,25 +22,45 @@ type step struct {
 
 func (c *Cursor) leaf() *step { return &c.steps[c.depth-1] }
 
-// descend goes from the root to a leaf. pick chooses the entry of each node, and may stop at a branch.
-func (c *Cursor) descend(t *Tree, pick func(n Node) (i int, stop bool)) {
+// reset begins a descent from the root of a tree.
+func (c *Cursor) reset(t *Tree) {
 	c.t = t
 	c.depth = 0
+}
+
+// enter adds a step to the path. It returns nil if the node is missing or too deep, and abandon must follow.
+func (c *Cursor) enter(page uint64, n Node) *step {
+	if n == nil || c.depth == maxDepth {
+		return nil
+	}
+	s := &c.steps[c.depth]
+	s.page = page
+	s.n = n
+	c.depth++
+	return s
+}
+
+// abandon ends a descent as if the tree were empty.
+func (c *Cursor) abandon() {
+	if c.depth == maxDepth {
+		c.t.Fail(ErrDamaged)
+	}
+	c.depth = 0
+}
+
+// descend goes from the root to a leaf. pick chooses the entry of each node.
+func (c *Cursor) descend(t *Tree, pick func(n Node) int) {
+	c.reset(t)
 	for page := t.Top; page != 0; {
 		n := t.Page(page)
-		if n == nil {
-			c.depth = 0
+		s := c.enter(page, n)
+		if s == nil {
+			c.abandon()
 			return
 		}
-		if c.depth == maxDepth {
-			t.Fail(ErrDamaged)
-			c.depth = 0
-			return
-		}
-		i, stop := pick(n)
-		c.steps[c.depth] = step{page, n, i}
-		c.depth++
-		if stop || n.level() == 0 {
+		i := pick(n)
+		s.i = i
+		if n.level() == 0 {
 			return
 		}
 		page = n.childPage(i)

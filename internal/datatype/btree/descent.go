@@ -14,9 +14,9 @@ import (
 
 const cacheLine = 64
 
-// preload reads one byte of each cache line, so that the processor loads a node of the usual size at once. A
+// Preload reads one byte of each cache line, so that the processor loads a node of the usual size at once. A
 // search would wait for one line after the other.
-func (n Node) preload() {
+func (n Node) Preload() {
 	read := byte(0)
 	for i := 0; i < min(len(n), PageBytes); i += cacheLine {
 		read |= n[i]
@@ -38,7 +38,7 @@ func prefixOf(key []byte) (prefix uint64) {
 // search returns the first entry of a leaf whose key is not less than key, and whether it has that key. In a
 // branch it returns the child below which the key belongs.
 func (n Node) search(key []byte) (i int, found bool) {
-	n.preload()
+	n.Preload()
 	if n.level() > 0 {
 		return n.searchChild(key), false
 	}
@@ -74,26 +74,32 @@ func (n Node) searchChild(key []byte) (i int) {
 	return i
 }
 
-// searchRank returns the child below which the entry of a rank is, and the rank of the entry below that child. total is
-// the number of entries below the branch. The search begins at the nearer end, since queues and streams change at their
-// ends.
-func (n Node) searchRank(rank, total uint64) (i int, below uint64) {
+// searchRank returns the child below which the entry of a rank is, the rank of the entry below that child, and the
+// child's page and count. total is the number of entries below the branch. The search begins at the nearer end, since
+// queues and streams change at their ends.
+func (n Node) searchRank(rank, total uint64) (i int, below, page, count uint64) {
 	body, last := n[n.body():], n.len()-1
 	if rank > total/2 {
 		for i = last; i > 0; i-- {
-			total -= binary.BigEndian.Uint64(body[n.end(i-1)+8:])
+			page, count = childAt(body, n.end(i-1))
+			total -= count
 			if rank >= total {
-				return i, rank - total
+				return i, rank - total, page, count
 			}
 		}
-		return 0, rank
+		last = 0
 	}
-	for start := 0; i < last; start, i = n.end(i), i+1 {
-		count := binary.BigEndian.Uint64(body[start+8:])
-		if rank < count {
-			break
+	for start := 0; ; start, i = n.end(i), i+1 {
+		page, count = childAt(body, start)
+		if rank < count || i == last {
+			return i, rank, page, count
 		}
 		rank -= count
 	}
-	return i, rank
+}
+
+// childAt returns the page and the count of the child at an offset in the entries of a branch.
+func childAt(body []byte, at int) (page, count uint64) {
+	e := (*[childHead]byte)(body[at : at+childHead])
+	return binary.BigEndian.Uint64(e[:8]), binary.BigEndian.Uint64(e[8:])
 }

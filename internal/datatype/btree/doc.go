@@ -40,8 +40,11 @@ type Pages interface {
 	// ShortensBounds reports whether the bounds (separator keys) in branches are truncated. Otherwise many bounds are
 	// whole keys, and long keys make a deep tree.
 	ShortensBounds() bool
-	// SetCount stores n, the node of a branch, with another number of entries below child i.
-	SetCount(number uint64, n Node, i int, count uint64)
+	// AddCount stores n, the node of a branch, with more entries below child i, modulo 2^64.
+	AddCount(number uint64, n Node, i int, more uint64)
+	// Recycle announces that a leaf is replaced next, and that nothing refers to what the last call of Page has
+	// returned for it. It returns a buffer of PageBytes for the new leaf, or nil.
+	Recycle(number uint64) []byte
 	// Step is called whenever a cursor moves from one entry to the next.
 	Step()
 	// Fail reports an error that the tree has found.

@@ -20,7 +20,7 @@ const PageBytes = 1 << 10
 // bound, and all keys below the previous child are. The bound of the first child is never compared. Numbers
 // are big-endian, lengths are varints.
 //
-// A stored node does not change, except for its counts: see Pages.SetCount. Every other change makes a new
+// A stored node does not change, except for its counts: see Pages.AddCount. Every other change makes a new
 // node.
 type Node []byte
 
@@ -62,7 +62,7 @@ func validEntry(level int, e []byte) bool {
 func (n Node) IsBranch() bool { return n.level() > 0 }
 
 func (n Node) level() int    { return int(n[0]) }
-func (n Node) len() int      { return int(binary.BigEndian.Uint32(n[1:])) }
+func (n Node) len() int      { return int(binary.BigEndian.Uint32(n[1:nodeHead])) }
 func (n Node) body() int     { return nodeHead + 4*n.len() }
 func (n Node) end(i int) int { return int(binary.BigEndian.Uint32(n[nodeHead+4*i:])) }
 func (n Node) start(i int) int {
@@ -137,12 +137,22 @@ func (n Node) child(i int) child {
 // childPage returns the page of child i.
 func (n Node) childPage(i int) uint64 { return binary.BigEndian.Uint64(n.from(i)) }
 
-func encodeChildren(children []child) [][]byte {
-	out := make([][]byte, len(children))
-	for i, c := range children {
-		e := binary.BigEndian.AppendUint64(make([]byte, 0, childHead+len(c.bound)), c.page)
-		e = binary.BigEndian.AppendUint64(e, c.count)
-		out[i] = append(e, c.bound...)
+// childBound returns the bound of child i.
+func (n Node) childBound(i int) []byte { return n[n.body():][n.start(i)+childHead : n.end(i)] }
+
+// spliceChildren is splice for a branch.
+func (n Node) spliceChildren(i, j int, children []child) Node {
+	size := 0
+	for k := range children {
+		size += childHead + len(children[k].bound)
+	}
+	out, at := n.gap(nil, i, j, len(children), size)
+	for k := range children {
+		c := &children[k]
+		binary.BigEndian.PutUint64(out[at:], c.page)
+		binary.BigEndian.PutUint64(out[at+8:], c.count)
+		at += childHead + copy(out[at+childHead:], c.bound)
+		out.setEnd(i+k, at)
 	}
 	return out
 }
@@ -184,22 +194,23 @@ func (n Node) bound() []byte {
 	if n.level() == 0 {
 		return n.key(0)
 	}
-	return n.child(0).bound
+	return n.childBound(0)
 }
 
-// WithCount returns a copy of a branch with another number of entries below child i.
-func (n Node) WithCount(i int, count uint64) Node {
+// WithMore returns a copy of a branch after AddCount.
+func (n Node) WithMore(i int, more uint64) Node {
 	out := Node(bytes.Clone(n))
-	out.ChangeCount(i, count)
+	out.AddCount(i, more)
 	return out
 }
 
 // Count returns the number of entries below child i.
 func (n Node) Count(i int) uint64 { return binary.BigEndian.Uint64(n.from(i)[8:]) }
 
-// ChangeCount changes the number of entries below child i in place.
-func (n Node) ChangeCount(i int, count uint64) {
-	binary.BigEndian.PutUint64(n.from(i)[8:], count)
+// AddCount adds to the number of entries below child i, in place and modulo 2^64.
+func (n Node) AddCount(i int, more uint64) {
+	count := n.from(i)[8:childHead]
+	binary.BigEndian.PutUint64(count, binary.BigEndian.Uint64(count)+more)
 }
 
 // splice returns the node with the given entries in place of the entries i to j-1.
@@ -208,7 +219,7 @@ func (n Node) splice(i, j int, entries ...[]byte) Node {
 	for _, e := range entries {
 		size += len(e)
 	}
-	out, at := n.gap(i, j, len(entries), size)
+	out, at := n.gap(nil, i, j, len(entries), size)
 	for _, e := range entries {
 		at += copy(out[at:], e)
 		out.setEnd(i, at)
@@ -217,42 +228,58 @@ func (n Node) splice(i, j int, entries ...[]byte) Node {
 	return out
 }
 
-// spliceEntry is splice with one entry of a leaf, which may be too long for another copy.
-func (n Node) spliceEntry(i, j int, key, value []byte) Node {
-	size := LengthBytes(len(key)) + len(key) + len(value)
-	out, at := n.gap(i, j, 1, size)
+// spliceEntry is splice with one entry of a leaf, which may be too long for another copy. For buffer see gap.
+func (n Node) spliceEntry(buffer []byte, i, j int, key, value []byte) Node {
+	size := entrySize(key, value)
+	out, at := n.gap(buffer, i, j, 1, size)
 	appendEntry(out[at:at], key, value)
 	out.setEnd(i, at+size)
 	return out
 }
 
+func entrySize(key, value []byte) int { return LengthBytes(len(key)) + len(key) + len(value) }
+
 // gap returns a copy of the node with space for a number of entries in place of the entries i to j-1, and the offset of
-// that space. The caller writes the entries and their ends.
-func (n Node) gap(i, j, entries, size int) (out Node, at int) {
-	count := n.len() - (j - i) + entries
-	before := n.entries(0, i)
-	after := n.entries(j, n.len())
-	body := nodeHead + 4*count
-	at = body + len(before)
-	out = make(Node, 0, at+size+len(after))
-	out = append(out, n[0])
-	out = binary.BigEndian.AppendUint32(out, uint32(count))
-	out = append(out, n[nodeHead:nodeHead+4*i]...)
-	out = out[:len(out)+4*entries]
-	out = appendEnds(out, n[nodeHead+4*j:n.body()], uint32(len(before)+size-n.start(j)))
-	out = append(out, before...)
-	return append(out[:at+size], after...), at
+// that space. The caller writes the entries and their ends. The copy is made in buffer if that has the capacity.
+func (n Node) gap(buffer []byte, i, j, entries, size int) (_ Node, at int) {
+	body := n.body()
+	from, to := n.start(i), n.start(j)
+	more, shift := entries-(j-i), size-(to-from)
+	total := len(n) + 4*more + shift
+	at = body + 4*more + from
+	var out Node
+	if total <= cap(buffer) {
+		out = buffer[:total]
+		copy(out, n[:nodeHead+4*i])
+	} else {
+		out = make(Node, total)
+		copy(out, n) // the compiler then leaves out the clearing, which would take as long
+		if more == 0 && shift == 0 && entries == 1 {
+			return out, at
+		}
+	}
+	binary.BigEndian.PutUint32(out[1:], uint32(n.len()+more))
+	appendEnds(out[:nodeHead+4*(i+entries)], n[nodeHead+4*j:body], shift)
+	copy(out[at-from:], n[body:body+from])
+	copy(out[at+size:], n[body+to:])
+	return out, at
 }
 
 // setEnd sets the offset in the node at which entry i ends.
 func (n Node) setEnd(i, at int) { binary.BigEndian.PutUint32(n[nodeHead+4*i:], uint32(at-n.body())) }
 
-// appendEnds appends ends of entries, each moved by shift modulo 2^32.
-func appendEnds(out Node, ends []byte, shift uint32) Node {
-	for ; len(ends) >= 4; ends = ends[4:] {
-		out = binary.BigEndian.AppendUint32(out, binary.BigEndian.Uint32(ends)+shift)
+// appendEnds appends ends of entries, each moved by shift. out must have the capacity.
+func appendEnds(out Node, ends []byte, shift int) Node {
+	to := out[len(out):][:len(ends)]
+	both := uint64(shift)<<32 + uint64(shift) // no end becomes negative, so neither half borrows from the other
+	i := 0
+	for ; i+8 <= len(ends); i += 8 {
+		binary.BigEndian.PutUint64(to[i:i+8], binary.BigEndian.Uint64(ends[i:i+8])+both)
 	}
-	return out
+	if i < len(ends) {
+		binary.BigEndian.PutUint32(to[i:], binary.BigEndian.Uint32(ends[i:])+uint32(shift))
+	}
+	return out[:len(out)+len(ends)]
 }
 
 // emptyNode returns a node without entries, which is never stored.
@@ -263,7 +290,7 @@ func (n Node) cut(i, j int) Node {
 	out := make(Node, 0, n.size(i, j))
 	out = append(out, n[0])
 	out = binary.BigEndian.AppendUint32(out, uint32(j-i))
-	out = appendEnds(out, n[nodeHead+4*i:nodeHead+4*j], -uint32(n.start(i)))
+	out = appendEnds(out, n[nodeHead+4*i:nodeHead+4*j], -n.start(i))
 	return append(out, n.entries(i, j)...)
 }
 

@@ -7,23 +7,23 @@ import "encoding/binary"
 const longNode = 1 << 20
 
 // spliced is a leaf with one entry in place of the entries i to j-1 of another leaf, as Node.spliceEntry would return
-// it. It shares the memory of both.
+// it. It shares the memory of that leaf.
 type spliced struct {
-	Node        // only the header and the end offsets of the entries
-	old         Node
-	at, after   int // the indexes of the new entry and of the first old entry after it
-	name, value []byte
+	Node      // only the header and the end offsets of the entries
+	old       Node
+	at, after int  // the indexes of the new entry and of the first old entry after it
+	added     Node // a leaf with only the new entry
 }
 
 func splicedLeaf(n Node, i, j int, key, value []byte) spliced {
-	size := LengthBytes(len(key)) + len(key) + len(value)
+	size := entrySize(key, value)
 	count := n.len() - (j - i) + 1
 	head := append(make(Node, 0, nodeHead+4*count), n[0])
 	head = binary.BigEndian.AppendUint32(head, uint32(count))
 	head = append(head, n[nodeHead:nodeHead+4*i]...)
 	head = binary.BigEndian.AppendUint32(head, uint32(n.start(i)+size))
-	head = appendEnds(head, n[nodeHead+4*j:n.body()], uint32(n.start(i)+size-n.start(j)))
-	return spliced{Node: head, old: n, at: i, after: j, name: key, value: value}
+	head = appendEnds(head, n[nodeHead+4*j:n.body()], n.start(i)+size-n.start(j))
+	return spliced{Node: head, old: n, at: i, after: j, added: emptyNode(0).spliceEntry(nil, 0, 0, key, value)}
 }
 
 func (s spliced) key(i int) []byte {
@@ -31,7 +31,7 @@ func (s spliced) key(i int) []byte {
 	case i < s.at:
 		return s.old.key(i)
 	case i == s.at:
-		return s.name
+		return s.added.key(0)
 	}
 	return s.old.key(i - s.at - 1 + s.after)
 }
@@ -44,16 +44,16 @@ func (t *Tree) splitLong(page uint64, s spliced) []child {
 		(s.at != last || s.splitPoint(0, last) != last) {
 		return t.split(page, s, s.at)
 	}
-	added := s.cut(s.at, s.at+1)
-	n := child{t.NewPage(), 1, boundOf(s, added, s.at)}
-	t.SetPage(n.page, added)
+	n := child{page: t.NewPage(), count: 1, bound: s.added.bound()}
+	t.SetPage(n.page, s.added)
 	if s.at == 0 {
-		return []child{n, {page, s.old.count(), boundOf(s, s.old, 1)}}
+		return []child{n, {page, s.old.count(), separator(n.bound, s.old.bound())}}
 	}
+	n.bound = separator(s.old.key(last-1), n.bound)
 	return []child{{page, s.old.count(), s.old.bound()}, n}
 }
 
-// cut returns a node with the entries i to j-1. If these are exactly the entries of the old leaf, cut returns that
+// cut returns a node with the entries i to j-1. If these are exactly the entries of old or of added, cut returns that
 // leaf.
 func (s spliced) cut(i, j int) Node {
 	behind := s.after - s.at - 1 // converts an index after the new entry to an index in the old leaf
@@ -65,13 +65,16 @@ func (s spliced) cut(i, j int) Node {
 	if !hasNew && to-from == s.old.len() {
 		return s.old
 	}
+	if hasNew && j-i == 1 {
+		return s.added
+	}
 	out := make(Node, 0, s.size(i, j))
 	out = append(out, s.Node[0])
 	out = binary.BigEndian.AppendUint32(out, uint32(j-i))
-	out = appendEnds(out, s.Node[nodeHead+4*i:nodeHead+4*j], -uint32(s.start(i)))
+	out = appendEnds(out, s.Node[nodeHead+4*i:nodeHead+4*j], -s.start(i))
 	out = append(out, s.old.entries(from, to)...)
 	if hasNew {
-		out = appendEntry(out, s.name, s.value)
+		out = append(out, s.added.from(0)...)
 		out = append(out, s.old.entries(s.after, j+behind)...)
 	}
 	return out

@@ -16,12 +16,12 @@ func TestSplicedLeaf(t *testing.T) {
 	for range 500 {
 		n := emptyNode(0)
 		for range 1 + rnd.IntN(6) {
-			n = n.spliceEntry(n.len(), n.len(), text(300), text(600))
+			n = n.spliceEntry(nil, n.len(), n.len(), text(300), text(600))
 		}
 		i := rnd.IntN(n.len() + 1)
 		j := min(i+rnd.IntN(2), n.len())
 		key, value := text(300), text(3*PageBytes)
-		made, s := n.spliceEntry(i, j, key, value), splicedLeaf(n, i, j, key, value)
+		made, s := n.spliceEntry(nil, i, j, key, value), splicedLeaf(n, i, j, key, value)
 		if s.len() != made.len() || s.level() != 0 {
 			t.Fatalf("%d entries, not %d", s.len(), made.len())
 		}
@@ -60,11 +60,11 @@ func TestLongValues(t *testing.T) {
 			case found && i == 0:
 				c.Set(value)
 			case found:
-				c.replace(n.spliceEntry(at, at+1, key, value), at)
+				c.replace(n.spliceEntry(nil, at, at+1, key, value), at)
 			case i == 0:
 				c.Insert(key, value)
 			default:
-				c.grow(n.spliceEntry(at, at, key, value), at)
+				c.grow(n.spliceEntry(nil, at, at, key, value), at)
 			}
 		}
 		if trees[0].Top != trees[1].Top || !maps.EqualFunc(pages[0].nodes, pages[1].nodes, slices.Equal) {

@@ -14,9 +14,9 @@ type Tree struct {
 
 // Seek moves c to the first entry whose key is not less than key, and reports whether it has that key.
 func (t *Tree) Seek(c *Cursor, key []byte) (found bool) {
-	c.descend(t, func(n Node) (i int, _ bool) {
+	c.descend(t, func(n Node) (i int) {
 		i, found = n.search(key)
-		return i, false
+		return i
 	})
 	if c.depth > 0 && !found {
 		c.skipLeafEnd()
@@ -31,11 +31,11 @@ func (t *Tree) SeekRank(c *Cursor, rank uint64) { t.seekSubtree(c, rank, 0) }
 // none. match must return true for all keys after that one, too. It also gets bounds of branches, which may be
 // the first bytes of a key.
 func (t *Tree) SeekFirst(c *Cursor, match func(key []byte) bool) {
-	c.descend(t, func(n Node) (int, bool) {
+	c.descend(t, func(n Node) int {
 		if n.level() > 0 {
-			return sort.Search(n.len()-1, func(i int) bool { return match(n.child(i + 1).bound) }), false
+			return sort.Search(n.len()-1, func(i int) bool { return match(n.child(i + 1).bound) })
 		}
-		return sort.Search(n.len(), func(i int) bool { return match(n.key(i)) }), false
+		return sort.Search(n.len(), func(i int) bool { return match(n.key(i)) })
 	})
 }
 

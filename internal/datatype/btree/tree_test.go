@@ -59,14 +59,17 @@ func (m *memory) ShortensBounds() bool { return m.short }
 
 func (m *memory) AddPage(number uint64, n Node) { m.SetPage(number, n) }
 
-// SetCount changes half of the pages in place, as a transaction does with pages that only it has seen.
-func (m *memory) SetCount(number uint64, n Node, i int, count uint64) {
+// AddCount changes half of the pages in place, as a transaction does with pages that only it has seen.
+func (m *memory) AddCount(number uint64, n Node, i int, more uint64) {
 	if number%2 == 0 {
-		n.ChangeCount(i, count)
+		n.AddCount(i, more)
 	} else {
-		m.SetPage(number, n.WithCount(i, count))
+		m.SetPage(number, n.WithMore(i, more))
 	}
 }
+
+// Recycle returns a buffer that is not cleared.
+func (m *memory) Recycle(uint64) []byte { return []byte(strings.Repeat("?", PageBytes)) }
 
 func (m *memory) KeepsNeighbours() bool { return m.keeps && m.short }
 

@@ -48,15 +48,23 @@ func (t *Tree) Trim(from, to uint64, effort Effort, gone func(key, value []byte)
 // seekSubtree is SeekRank, except that it stops at a branch if one of its children begins at the rank and has at most
 // limit entries.
 func (t *Tree) seekSubtree(c *Cursor, rank, limit uint64) {
-	total := t.Count
-	c.descend(t, func(n Node) (i int, stop bool) {
-		if n.level() == 0 {
-			return int(min(rank, uint64(n.len()))), false
+	c.reset(t)
+	for page, total := t.Top, t.Count; page != 0; {
+		n := t.Page(page)
+		s := c.enter(page, n)
+		if s == nil {
+			c.abandon()
+			return
 		}
-		i, rank = n.searchRank(rank, total)
-		total = n.Count(i)
-		return i, rank == 0 && total <= limit
-	})
+		if n.level() == 0 {
+			s.i = int(min(rank, uint64(n.len())))
+			return
+		}
+		s.i, rank, page, total = n.searchRank(rank, total)
+		if rank == 0 && total <= limit {
+			return
+		}
+	}
 }
 
 // entriesAt returns how many entries of the tree an entry of the node stands for.
@@ -89,7 +97,7 @@ func (g *Garbage) Add(roots []uint64) {
 		stack = append(stack, child{page: page})
 	}
 	g.Top = g.NewPage()
-	g.SetPage(g.Top, emptyNode(1).splice(0, 0, encodeChildren(stack)...))
+	g.SetPage(g.Top, emptyNode(1).spliceChildren(0, 0, stack))
 }
 
 // Free deletes pages until the effort is spent, and at least one leaf. It calls gone with their entries, unless gone is

@@ -34,29 +34,31 @@ type Dict struct {
 	// MaxEntries and MaxLength are the limits of Redis's listpack: its number of entries, and the bytes of a name or
 	// value.
 	MaxEntries, MaxLength int64
-	// TreeKey returns the key of an entry in the tree: 8 bytes, then the name.
-	TreeKey func(name []byte) []byte
+	// Position returns the 8 bytes that precede the name in the key of an entry in the tree.
+	Position func(name []byte) uint64
 }
 
-// Open returns the collection at a key. row is the row of the key, or nil.
-func Open(store datatype.Store, key []byte, row *datatype.Row, kind datatype.Kind, maxEntries, maxLength int64) Dict {
-	d := Dict{
-		Store:      store,
-		Key:        key,
-		Row:        datatype.Row{Kind: kind},
-		MaxEntries: maxEntries,
-		MaxLength:  maxLength,
-		TreeKey:    datatype.NameKey,
-	}
+// Init makes a zero Dict the empty collection at a key.
+func (d *Dict) Init(store datatype.Store, key []byte, kind datatype.Kind, maxEntries, maxLength int64) {
+	d.Store = store
+	d.Key = key
+	d.Row.Kind = kind
+	d.MaxEntries = maxEntries
+	d.MaxLength = maxLength
+	d.Position = datatype.NameHash
+}
+
+// Open follows Init, and decodes the row of the key unless that is nil. For trees see datatype.OpenTreesIn.
+func (d *Dict) Open(trees *datatype.Trees, row *datatype.Row) {
 	if row == nil {
-		return d
+		return
 	}
 	d.Row = *row
 	switch {
 	case len(row.Value) == 0:
-		store.Fail(datatype.Damaged(key))
+		d.Store.Fail(datatype.Damaged(d.Key))
 	case row.CollectionID() != 0:
-		d.Trees, d.Large = datatype.OpenTrees(store, row.Value), row.Value[0]&datatype.FormLarge != 0
+		d.Trees, d.Large = datatype.OpenTreesIn(trees, d.Store, row.Value), row.Value[0]&datatype.FormLarge != 0
 		d.Count = d.Tree().Count
 	case row.Value[0]&datatype.FormInts == 0:
 		_, times := datatype.PackedTimes(row.Value)
@@ -65,7 +67,14 @@ func Open(store datatype.Store, key []byte, row *datatype.Row, kind datatype.Kin
 			d.Count++
 		}
 	}
-	return d
+}
+
+// keyBuffer has room for the key of an entry with a name of the usual length.
+type keyBuffer [64]byte
+
+// treeKey returns the key of an entry in the tree.
+func (d *Dict) treeKey(buffer *keyBuffer, name []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(buffer[:0], d.Position(name)), name...)
 }
 
 // Tree returns the tree of a collection that is not packed.
@@ -78,7 +87,7 @@ func (d *Dict) Len() int64 { return int64(d.Count) }
 func (d *Dict) Get(name []byte) ([]byte, bool) {
 	if d.Trees != nil {
 		var c btree.Cursor
-		if d.Tree().Seek(&c, d.TreeKey(name)) {
+		if d.Tree().Seek(&c, d.treeKey(new(keyBuffer), name)) {
 			return c.Value(), true
 		}
 		return nil, false
@@ -107,7 +116,7 @@ func (d *Dict) Set(name, value []byte) (created bool) {
 		d.ToTree()
 	}
 	var c btree.Cursor
-	at := d.TreeKey(name)
+	at := d.treeKey(new(keyBuffer), name)
 	found := d.Tree().Seek(&c, at)
 	if found {
 		c.Set(value)
@@ -137,7 +146,7 @@ func (d *Dict) Add(name []byte) (created bool) {
 		return !found && d.Set(name, nil)
 	}
 	var c btree.Cursor
-	at := d.TreeKey(name)
+	at := d.treeKey(new(keyBuffer), name)
 	if d.Tree().Seek(&c, at) {
 		return false
 	}
@@ -284,7 +293,7 @@ func (d *Dict) buildTree(all []datatype.HashedName) *btree.Builder {
 func (d *Dict) Delete(name []byte) bool {
 	if d.Trees != nil {
 		var c btree.Cursor
-		if !d.Tree().Seek(&c, d.TreeKey(name)) {
+		if !d.Tree().Seek(&c, d.treeKey(new(keyBuffer), name)) {
 			return false
 		}
 		c.Remove()

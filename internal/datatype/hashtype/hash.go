@@ -21,8 +21,14 @@ type Value struct {
 
 // Open returns the hash at a key. row is its row, of Kind Hash, or nil.
 func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
+	return OpenIn(new(Value), nil, store, key, row)
+}
+
+// OpenIn is Open in the memory of h and trees, which must be zero. trees may be nil.
+func OpenIn(h *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
 	p := store.Packing()
-	h := &Value{dict: dict.Open(store, key, row, datatype.Hash, p.HashEntries, p.HashValue)}
+	h.dict.Init(store, key, datatype.Hash, p.HashEntries, p.HashValue)
+	h.dict.Open(trees, row)
 	if row != nil && row.HasTimes() {
 		h.openTimes(row)
 	}

@@ -60,7 +60,13 @@ type Value struct {
 
 // Open returns the list at a key. row is its row, of Kind List, or nil.
 func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
-	l := &Value{store: store, key: key}
+	return OpenIn(new(Value), nil, store, key, row)
+}
+
+// OpenIn is Open in the memory of l and trees, which must be zero. trees may be nil.
+func OpenIn(l *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
+	l.store = store
+	l.key = key
 	if row == nil {
 		l.value = make([]byte, listHead)
 		return l
@@ -71,7 +77,7 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
 		store.Fail(datatype.Damaged(key))
 		l.value = make([]byte, listHead)
 	case row.CollectionID() != 0:
-		l.trees = datatype.OpenTrees(store, row.Value)
+		l.trees = datatype.OpenTreesIn(trees, store, row.Value)
 		l.count = l.tree().Count
 		if len(l.trees.Extra) != 8 {
 			store.Fail(datatype.Damaged(key))
@@ -471,8 +477,7 @@ func (l *Value) sizeUpTo(limit uint64) (size uint64) {
 
 // treeValue returns the value of the row of a list in pages.
 func (l *Value) treeValue() []byte {
-	l.trees.Extra = binary.BigEndian.AppendUint64(nil, l.size)
-	return l.trees.Value(datatype.FormOf(l.large))
+	return l.trees.ValueWith(datatype.FormOf(l.large), binary.BigEndian.AppendUint64(make([]byte, 0, 8), l.size))
 }
 
 // move copies elements to a new tree. Save drops the pages of the old one, all at once.

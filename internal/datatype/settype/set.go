@@ -26,12 +26,19 @@ type Value struct {
 
 // Open returns the set at a key. row is its row, of Kind Set, or nil.
 func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
+	return OpenIn(new(Value), nil, store, key, row)
+}
+
+// OpenIn is Open in the memory of s and trees, which must be zero. trees may be nil.
+func OpenIn(s *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
 	p := store.Packing()
-	s := &Value{dict: dict.Open(store, key, row, datatype.Set, p.SetEntries, p.SetValue), intset: row == nil}
+	s.dict.Init(store, key, datatype.Set, p.SetEntries, p.SetValue)
+	s.dict.Open(trees, row)
+	s.intset = row == nil
 	if row != nil && len(row.Value) > 0 && row.Value[0]&datatype.FormInts != 0 {
 		s.intset = true
 		if s.dict.Trees != nil {
-			s.dict.TreeKey = treeInt
+			s.dict.Position = intPosition
 		} else {
 			s.ints = row.Value[1:]
 			s.dict.Count = uint64(len(s.ints) / intBytes)
@@ -40,10 +47,15 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
 	return s
 }
 
-// treeInt is the TreeKey of an intset. It sorts the members by their numeric values.
-func treeInt(member []byte) []byte {
+// intPosition is the Position of an intset. It sorts the members by their numeric values.
+func intPosition(member []byte) uint64 {
 	n, _ := datatype.ParseInt(member)
-	return append(appendInt(make([]byte, 0, intBytes+len(member)), n), member...)
+	return uint64(n) ^ 1<<63
+}
+
+// treeInt returns the key of a member in the tree of an intset.
+func treeInt(member []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(make([]byte, 0, intBytes+len(member)), intPosition(member)), member...)
 }
 
 func appendInt(dst []byte, n int64) []byte {
@@ -146,7 +158,7 @@ func (s *Value) insertInt(member []byte) {
 func (s *Value) intsToTree() {
 	members := *s
 	s.dict.Trees = datatype.NewTrees(s.dict.Store)
-	s.dict.TreeKey = treeInt
+	s.dict.Position = intPosition
 	s.ints = nil
 	b := s.dict.Tree().Build()
 	for member := range members.All {
@@ -226,7 +238,7 @@ func (s *Value) toPacked() {
 	s.dict.Trees.DropUnsaved(&s.dict.Row)
 	s.dict.Packed = packed
 	s.dict.Trees = nil
-	s.dict.TreeKey = datatype.NameKey
+	s.dict.Position = datatype.NameHash
 	s.intset = false
 	s.ints = nil
 }
@@ -283,7 +295,8 @@ func (s *Value) ToIntset() {
 
 // fresh returns an empty Dict that will replace the set at its key.
 func (s *Value) fresh() dict.Dict {
-	d := dict.Open(s.dict.Store, s.dict.Key, nil, datatype.Set, s.dict.MaxEntries, s.dict.MaxLength)
+	var d dict.Dict
+	d.Init(s.dict.Store, s.dict.Key, datatype.Set, s.dict.MaxEntries, s.dict.MaxLength)
 	d.Row = s.dict.Row
 	d.Dirty = true
 	return d

@@ -48,7 +48,7 @@ func (b *lastBlock) add(id ID, fields [][]byte, open bool, p *datatype.Packing) 
 	for _, f := range fields {
 		total += uint64(len(f))
 	}
-	names, named := []byte{}, uint64(0)
+	names, named := make([]byte, 0, 64), uint64(0)
 	for i := 0; i < len(fields); i += 2 {
 		names = append(binary.AppendUvarint(names, uint64(len(fields[i]))), fields[i]...)
 		named += datatype.ListpackBytes(fields[i])
@@ -58,7 +58,7 @@ func (b *lastBlock) add(id ID, fields [][]byte, open bool, p *datatype.Packing) 
 	}
 	count := int64(len(fields) / 2)
 	if !open || b.full(total, p) {
-		*b = lastBlock{number: b.number + 1, first: id, fields: names}
+		*b = lastBlock{number: b.number + 1, first: id, fields: bytes.Clone(names)}
 		b.bytes = datatype.ListpackOverhead + 2 + 2 + datatype.ListpackInt(count) + named + 2
 	}
 	b.entries++
@@ -81,7 +81,9 @@ func (s *Value) TrimBlocks(below ID, length, limit int64) (removed int64) {
 	} else {
 		removed = s.blockStart(s.excess(below, length, limit))
 	}
-	s.trees.Trim(s.entries(), 0, uint64(removed), 0, nil)
+	if removed > 0 {
+		s.trees.Trim(s.entries(), 0, uint64(removed), 0, nil)
+	}
 	return removed
 }
 

@@ -91,12 +91,19 @@ type Value struct {
 
 // Open returns the stream at a key. row is its row, of Kind Stream, or nil.
 func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
-	s := &Value{store: store, key: key}
+	return OpenIn(new(Value), nil, store, key, row)
+}
+
+// OpenIn is Open in the memory of s and trees, which must be zero. trees may be nil.
+func OpenIn(s *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
+	s.store = store
+	s.key = key
 	if row == nil {
 		s.trees = datatype.NewTrees(store)
 		return s
 	}
-	s.row, s.trees = *row, datatype.OpenTrees(store, row.Value)
+	s.row = *row
+	s.trees = datatype.OpenTreesIn(trees, store, row.Value)
 	numbers := s.numbers()
 	s.tail.fields = s.uvarints(s.trees.Extra, numbers[:]...)
 	return s
@@ -118,12 +125,13 @@ func (s *Value) numbers() [11]*uint64 {
 
 // Save stores the stream, which may be empty.
 func (s *Value) Save() {
-	rest := make([]byte, 0, 64+len(s.tail.fields))
-	for _, n := range s.numbers() {
-		rest = binary.AppendUvarint(rest, *n)
+	var buffer [160]byte // for the longest numbers and the usual names of fields
+	size, numbers := 0, s.numbers()
+	for _, n := range &numbers {
+		size += binary.PutUvarint(buffer[size:], *n)
 	}
-	s.trees.Extra = append(rest, s.tail.fields...)
-	s.row.Kind, s.row.Value = datatype.Stream, s.trees.Value(datatype.FormLarge)
+	s.row.Kind = datatype.Stream
+	s.row.Value = s.trees.ValueWith(datatype.FormLarge, append(buffer[:size], s.tail.fields...))
 	s.store.PutShared(s.key, s.row)
 }
 
@@ -143,7 +151,7 @@ func (s *Value) Add(id ID, fields [][]byte) {
 		c.Forward()
 	}
 	s.tail.add(id, fields, open, s.store.Packing())
-	c.Insert(id.appendTo(nil), s.appendEntry(nil, fields))
+	c.Push(id.appendTo(make([]byte, 0, idBytes)), s.appendEntry(make([]byte, 0, 256), fields))
 	s.LastID = id
 	s.Added++
 }
@@ -173,8 +181,12 @@ func (s *Value) Fill(entries iter.Seq2[ID, [][]byte]) {
 
 // blockOf splits the stored value of an entry into its block and its fields.
 func (s *Value) blockOf(value []byte) (block uint64, fields []byte) {
-	fields = s.uvarints(value, &block)
-	return block, fields
+	block, size := binary.Uvarint(value)
+	if size <= 0 {
+		s.store.Fail(datatype.ErrCollection)
+		return 0, nil
+	}
+	return block, value[size:]
 }
 
 // entry returns the entry at a cursor.

@@ -57,7 +57,13 @@ type Value struct {
 
 // Open returns the sorted set at a key. row is its row, of Kind ZSet, or nil.
 func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
-	z := &Value{store: store, key: key}
+	return OpenIn(new(Value), nil, store, key, row)
+}
+
+// OpenIn is Open in the memory of z and trees, which must be zero. trees may be nil.
+func OpenIn(z *Value, trees *datatype.Trees, store datatype.Store, key []byte, row *datatype.Row) *Value {
+	z.store = store
+	z.key = key
 	if row == nil {
 		return z
 	}
@@ -66,7 +72,7 @@ func Open(store datatype.Store, key []byte, row *datatype.Row) *Value {
 	case len(row.Value) == 0:
 		store.Fail(datatype.Damaged(key))
 	case row.CollectionID() != 0:
-		z.trees, z.large = datatype.OpenTrees(store, row.Value), row.Value[0]&datatype.FormLarge != 0
+		z.trees, z.large = datatype.OpenTreesIn(trees, store, row.Value), row.Value[0]&datatype.FormLarge != 0
 	default:
 		z.large = row.Value[0]&datatype.FormLarge != 0
 		z.unpack(row.Value[1:])
@@ -136,6 +142,16 @@ func appendValue(dst []byte, by int, score float64, text uint64) []byte {
 		return append(dst, 1)
 	}
 	return dst
+}
+
+// entryBuffer has room for an entry of the usual size.
+type entryBuffer struct {
+	key   [64]byte
+	value [referenceBytes]byte
+}
+
+func (b *entryBuffer) entry(by int, m ScoredMember, text uint64) (key, value []byte) {
+	return appendKey(b.key[:0], by, m, text), appendValue(b.value[:0], by, m.Score, text)
 }
 
 // scored returns the element of an entry in the tree of scores.
@@ -349,12 +365,13 @@ func (z *Value) updateTrees(member []byte, change func(old float64, found bool) 
 		return
 	}
 	m, text := ScoredMember{member, z.normalize(score)}, textOf(c.Value())
-	c.Set(appendValue(nil, orderOfHashes, m.Score, text))
+	var buffer entryBuffer
+	c.Set(appendValue(buffer.value[:0], orderOfHashes, m.Score, text))
 	switch {
 	case !z.seek(&c, orderOfScores, ScoredMember{member, old}):
 		z.store.Fail(datatype.ErrCollection)
 	case z.isSorted(orderOfScores, member):
-		c.Move(appendKey(nil, orderOfScores, m, text), appendValue(nil, orderOfScores, m.Score, text))
+		c.Move(buffer.entry(orderOfScores, m, text))
 	default:
 		c.Remove()
 		z.insertScore(&c, m, text)
@@ -375,10 +392,11 @@ func (z *Value) add(c *btree.Cursor, listed bool, m ScoredMember) {
 	} else {
 		z.store.CheckSize(3 * int64(len(m.Member))) // a copy in each tree, and one for the lookup
 	}
-	if value := appendValue(nil, orderOfHashes, m.Score, text); listed {
+	var buffer entryBuffer
+	if value := appendValue(buffer.value[:0], orderOfHashes, m.Score, text); listed {
 		c.Set(value)
 	} else {
-		c.Insert(appendKey(nil, orderOfHashes, m, text), value)
+		c.Insert(appendKey(buffer.key[:0], orderOfHashes, m, text), value)
 	}
 	z.insertScore(c, m, text)
 }
@@ -386,7 +404,8 @@ func (z *Value) add(c *btree.Cursor, listed bool, m ScoredMember) {
 // insertScore inserts an element into the tree of scores. It uses c for the search.
 func (z *Value) insertScore(c *btree.Cursor, m ScoredMember, text uint64) {
 	z.seek(c, orderOfScores, m)
-	c.Insert(appendKey(nil, orderOfScores, m, text), appendValue(nil, orderOfScores, m.Score, text))
+	var buffer entryBuffer
+	c.Insert(buffer.entry(orderOfScores, m, text))
 }
 
 // remove removes an element that the tree of one of elementOrders must have.

@@ -1,0 +1,141 @@
+package fsm
+
+import (
+	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+)
+
+// A workspace saves the calls of a log entry from repeating each other's work on collections. It has the memory in
+// which commands open their values, and finds the pages that the entry has used by their numbers.
+//
+// Every change still goes to the change set at once. So the workspace has nothing that a lookup could miss or that a
+// rollback must restore, and neither results nor costs depend on it. See docs/adr/0036-workspace.md.
+//
+// Only the applier has a workspace. The methods accept nil, which holds nothing.
+type workspace struct {
+	values [openValuesMax]*openValue
+	opened int // how many of them the current command uses
+
+	pages  [pageSlots]pageSlot
+	filled []*pageSlot
+}
+
+const (
+	// openValuesMax is more than the keys of the usual commands. Further values are allocated.
+	openValuesMax = 4
+	// pageSlots is enough for the pages that most calls pass. A page that loses its slot is found by its key.
+	pageSlots = 1 << 9
+)
+
+// openValue is the memory for a value of one of the types. It is zero while it is not in use.
+type openValue struct {
+	kind   Kind
+	trees  datatype.Trees
+	hash   HashValue
+	list   ListValue
+	set    SetValue
+	zset   ZSetValue
+	stream StreamValue
+}
+
+func (v *openValue) clear() {
+	v.trees = datatype.Trees{}
+	switch v.kind {
+	case Hash:
+		v.hash = HashValue{}
+	case List:
+		v.list = ListValue{}
+	case Set:
+		v.set = SetValue{}
+	case ZSet:
+		v.zset = ZSetValue{}
+	case Stream:
+		v.stream = StreamValue{}
+	}
+}
+
+// open returns memory for a value that is valid until the command ends, or nil.
+func (w *workspace) open(kind Kind) *openValue {
+	if w == nil || w.opened == openValuesMax {
+		return nil
+	}
+	if w.values[w.opened] == nil {
+		w.values[w.opened] = new(openValue)
+	}
+	v := w.values[w.opened]
+	v.kind = kind
+	w.opened++
+	return v
+}
+
+// endCommand takes back the memory of the open values.
+func (w *workspace) endCommand() {
+	for ; w != nil && w.opened > 0; w.opened-- {
+		w.values[w.opened-1].clear()
+	}
+}
+
+// leaveValues lets the open values outlive the command, because a streamed reply may refer to them.
+func (w *workspace) leaveValues() {
+	if w != nil {
+		clear(w.values[:w.opened])
+		w.opened = 0
+	}
+}
+
+// pageID names a page.
+type pageID struct {
+	collection, number uint64
+	space              uint32 // with layout.PageBit
+}
+
+type pageSlot struct {
+	id     pageID
+	change *changeset.Change
+}
+
+// slot returns the only place for a page. Pages with consecutive numbers never compete for one.
+func (w *workspace) slot(id pageID) *pageSlot {
+	return &w.pages[(id.collection*layout.Golden>>52+id.number)%pageSlots]
+}
+
+// page returns the change of a page, or nil if the workspace does not know it.
+func (w *workspace) page(id pageID) *changeset.Change {
+	if w != nil {
+		if s := w.slot(id); s.id == id {
+			return s.change
+		}
+	}
+	return nil
+}
+
+// notePage remembers the change of a page.
+func (w *workspace) notePage(id pageID, c *changeset.Change) {
+	if w == nil {
+		return
+	}
+	s := w.slot(id)
+	if s.change == nil {
+		w.filled = append(w.filled, s)
+	}
+	*s = pageSlot{id, c}
+}
+
+// forgetPages must be called before the change set removes changes.
+func (w *workspace) forgetPages() {
+	if w == nil {
+		return
+	}
+	for _, s := range w.filled {
+		s.change = nil
+	}
+	w.filled = w.filled[:0]
+}
+
+// endEntry follows the last call of a log entry.
+func (tx *Txn) endEntry() {
+	tx.workspace.endCommand()
+	tx.workspace.forgetPages()
+	tx.changes.EndEntry(tx.ks)
+}
