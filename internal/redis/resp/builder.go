@@ -10,20 +10,22 @@ const (
 	// A short reply has texts of up to shortText bytes, and up to shortDepth levels of shortElems elements each. For a
 	// longer text, a Reply that refers to it is cheaper than a copy.
 	shortText, shortDepth, shortElems = 256, 2, 64
-// pieceBytes is the size of the buffer of a piece. It is full when a short string may no longer fit.
-pieceBytes = 8 << 10
-pieceFull = pieceBytes - shortText - 32
-// pooledMax limits the buffers that one aggregate returns to the pool.
-pooledMax = 128
+	// pieceBytes is the size of the buffer of a piece. It is full when a short string may no longer fit.
+	pieceBytes = 8 << 10
+	pieceFull  = pieceBytes - shortText - 32
+	// joinedText is the longest string that is copied to avoid the end of a piece.
+	joinedText = pieceBytes / 4
+	// pooledMax limits the buffers that one aggregate returns to the pool.
+	pooledMax = 128
 )
 
 var piecePool = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
 
 // recycle returns a buffer to the pool, unless it has grown.
 func recycle(buffer []byte) {
-if cap(buffer) == pieceBytes {
-piecePool.Put((*[pieceBytes]byte)(buffer[:pieceBytes]))
-}
+	if cap(buffer) == pieceBytes {
+		piecePool.Put((*[pieceBytes]byte)(buffer[:pieceBytes]))
+	}
 }
 
 // Builder collects the elements of an aggregate. If it knows the version of RESP in which they will be sent, it encodes
@@ -48,23 +50,24 @@ func NewBuilder(kind Kind, proto int) Builder {
 
 // IsShort reports whether a Builder with a version of RESP encodes the reply, and so keeps none of its memory.
 func (r *Reply) IsShort() bool {
- return r.hasShortText() && (r.Elems == nil || areShort(r.Elems, shortDepth)) }
+	return r.hasShortText() && (r.Elems == nil || areShort(r.Elems, shortDepth))
+}
 
 func (r *Reply) hasShortText() bool { return r.Stream == nil && len(r.Bytes)+len(r.Text) <= shortText }
 
 func areShort(elems []Reply, depth int) bool {
-if depth == 0 || len(elems) > shortElems {
-return false
-}
-for i := range elems {
-if r := &elems[i]; !r.hasShortText() || r.Elems != nil && !areShort(r.Elems, depth-1) {
-return false
-}
-}
-return true
+	if depth == 0 || len(elems) > shortElems {
+		return false
+	}
+	for i := range elems {
+		if r := &elems[i]; !r.hasShortText() || r.Elems != nil && !areShort(r.Elems, depth-1) {
+			return false
+		}
+	}
+	return true
 }
 
-// Copies reports whether Add would keep no memory of an element.
+// Copies reports whether Add is certain to keep no memory of an element.
 func (b *Builder) Copies(r *Reply) bool { return b.proto != 0 && r.IsShort() }
 
 // Expect preallocates for n further elements.
@@ -82,23 +85,30 @@ func (b *Builder) Add(r *Reply) {
 		return
 	}
 	if b.open == nil {
-b.open = piecePool.Get().(*[pieceBytes]byte)[:0]
-}
-if b.nested && b.count%2 == 1 {
-b.open = append(b.open, pairHead...)
-}
-switch {
-case r.Kind == Bulk && r.hasShortText():
-b.open = r.appendBulk(b.open)
-case r.IsShort():
-b.open = r.append(b.open, b.proto)
-default:
-b.endPiece()
-b.keep(r)
-}
-if len(b.open) >= pieceFull {
+		b.open = piecePool.Get().(*[pieceBytes]byte)[:0]
+	}
+	if b.nested && b.count%2 == 1 {
+		b.open = append(b.open, pairHead...)
+	}
+	switch {
+	case r.Kind == Bulk && (r.hasShortText() || b.joins(r)):
+		b.open = r.appendBulk(b.open)
+	case r.IsShort():
+		b.open = r.append(b.open, b.proto)
+	default:
+		b.endPiece()
+		b.keep(r)
+	}
+	if len(b.open) >= pieceFull {
 		b.endPiece()
 	}
+}
+
+// joins reports whether a string that is not short goes into a piece that has begun. Otherwise short fields with longer
+// values would take a piece each.
+func (b *Builder) joins(r *Reply) bool {
+	size := len(r.Bytes) + len(r.Text)
+	return r.Stream == nil && len(b.open) > 0 && size <= joinedText && len(b.open)+size <= pieceFull+shortText
 }
 
 func (b *Builder) keep(r *Reply) {
@@ -108,16 +118,16 @@ func (b *Builder) keep(r *Reply) {
 	b.elems = append(b.elems, *r)
 }
 
-// endPiece moves the encoded bytes to elems. Only a full buffer moves with them, since Reply.Memory counts lengths.
+// endPiece moves the encoded bytes to elems. Their buffer moves with them if they nearly fill it.
 func (b *Builder) endPiece() {
-switch {
-case len(b.open) >= pieceFull && cap(b.open) == pieceBytes:
-b.keep(&Reply{Kind: Encoded, Bytes: b.open, pooled: len(b.elems) < pooledMax})
-b.open = nil
-case len(b.open) > 0:
-b.keep(&Reply{Kind: Encoded, Bytes: bytes.Clone(b.open)})
-b.open = b.open[:0]
-}
+	switch {
+	case len(b.open) >= pieceFull-joinedText && cap(b.open) == pieceBytes:
+		b.keep(&Reply{Kind: Encoded, Bytes: b.open, pooled: len(b.elems) < pooledMax})
+		b.open = nil
+	case len(b.open) > 0:
+		b.keep(&Reply{Kind: Encoded, Bytes: bytes.Clone(b.open)})
+		b.open = b.open[:0]
+	}
 }
 
 // Len returns the number of elements since the last Reset.
@@ -127,7 +137,7 @@ func (b *Builder) Len() int64 { return b.count }
 func (b *Builder) Part() []Reply {
 	if b.open != nil {
 		b.endPiece()
-recycle(b.open)
+		recycle(b.open)
 		b.open = nil
 	}
 	return b.elems

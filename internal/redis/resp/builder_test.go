@@ -12,8 +12,8 @@ import (
 func mixedElement(i int) Reply {
 	text := func(n int) Reply { return NewBulk(bytes.Repeat([]byte{byte(i)}, n)) }
 	switch {
-	case i%1001 == 0:
-		return text(shortText + 1)
+	case i%101 == 0:
+		return text(shortText + 1 + i%joinedText)
 	case i%1003 == 1:
 		return ArrayOf(NewStream(new(text(9)).Parts()))
 	case i%2003 == 5:

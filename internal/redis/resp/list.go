@@ -35,7 +35,7 @@ type pack struct {
 // NewList returns an empty list: see NewBuilder. The zero List is the one for version 0.
 func NewList(kind Kind, proto int) List { return List{few: NewBuilder(kind, proto)} }
 
-// Copies reports whether Add would keep no memory of an element.
+// Copies reports whether Add is certain to keep no memory of an element.
 func (l *List) Copies(r *Reply) bool { return l.few.Copies(r) }
 
 // Add appends an element. It does not keep the pointer.

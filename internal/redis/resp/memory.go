@@ -7,6 +7,9 @@ const DeferredBytes = 8 << 10
 // the cache, which may drop it meanwhile.
 func (r *Reply) Memory() int64 {
 	size := int64(replyBytes + len(r.Bytes) + len(r.Text))
+	if r.Kind == Encoded && cap(r.Bytes) == pieceBytes {
+		size = replyBytes + pieceBytes
+	}
 	if r.Stream != nil && r.Stream.Deferred {
 		return DeferredBytes
 	}
