@@ -47,6 +47,9 @@ type Memory struct {
 	Evictable bool  // there are keys that the policy may evict
 	Evicted   int64 // bytes that were evicted since the start
 	Swept     int64 // keys and fields that sweeps have deleted since the start, and the equivalent of garbage
+
+	// Internal is not part of the API. HiddenBytes is the part of DataBytes whose slots are not served.
+	Internal struct{ HiddenBytes int64 } `json:"-"`
 }
 
 // Over reports whether the data set exceeds its limit.
@@ -54,10 +57,16 @@ func (m Memory) Over() bool { return m.MaxMemory > 0 && m.DataBytes > m.MaxMemor
 
 // memoryGauge has the size and the settings of the published state, so that they can be read without a lock.
 type memoryGauge struct {
-	bytes     atomic.Int64
-	peak      atomic.Int64 // see PeakDataBytes
-	evictable atomic.Bool
-	settings  atomic.Pointer[Settings]
+	size     atomic.Pointer[dataSize]
+	peak     atomic.Int64 // see PeakDataBytes
+	settings atomic.Pointer[Settings]
+}
+
+// dataSize is published as a whole, because a mix of two states could look full although neither is.
+type dataSize struct {
+	bytes     int64
+	hidden    int64
+	evictable bool
 }
 
 // Memory returns the current values. There is no limit while the cluster follows a server.
@@ -67,11 +76,17 @@ func (m *Machine) Memory() Memory {
 	if settings.Following.Active {
 		effective.MaxMemory = 0
 	}
-	c := &m.env.counters
-	return Memory{
-		effective, limit != (Limit{}), m.memory.bytes.Load(), m.memory.evictable.Load(),
-		c.evictedBytes.Load(), c.swept.Load(),
+	size := m.memory.size.Load()
+	memory := Memory{
+		Limit:     effective,
+		Set:       limit != (Limit{}),
+		DataBytes: size.bytes,
+		Evictable: size.evictable,
+		Evicted:   m.env.counters.evictedBytes.Load(),
+		Swept:     m.env.counters.swept.Load(),
 	}
+	memory.Internal.HiddenBytes = size.hidden
+	return memory
 }
 
 // PeakDataBytes returns the largest size of the data set since its last call, or 0 if nothing was applied
@@ -80,12 +95,13 @@ func (m *Machine) PeakDataBytes() int64 { return m.memory.peak.Swap(0) }
 
 // update takes the values of a state that is being published. It passes a changed limit on to the cache.
 func (g *memoryGauge) update(ks *keyspace.State, c *cache.Cache) {
-	bytes := ks.Bytes()
-	g.bytes.Store(bytes)
-	if bytes > g.peak.Load() {
-		g.peak.Store(bytes)
+	size := dataSize{bytes: ks.Bytes(), hidden: ks.Hidden.Bytes, evictable: ks.Evictable()}
+	if old := g.size.Load(); old == nil || *old != size {
+		g.size.Store(new(size))
 	}
-	g.evictable.Store(ks.Evictable())
+	if size.bytes > g.peak.Load() {
+		g.peak.Store(size.bytes)
+	}
 	if old := g.settings.Load(); old == nil || *old != ks.Settings {
 		g.settings.Store(new(ks.Settings))
 		c.SetLimit(ks.Settings.Limit.OrDefault())

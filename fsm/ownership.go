@@ -94,7 +94,7 @@ func (tx *Txn) HasKeys() bool { return tx.ks.DBs[0].Keys != 0 || tx.UsesOtherDat
 func (tx *Txn) HasRoomFor(size int64) bool {
 	limit := tx.ks.Settings.Limit.OrDefault()
 	switch {
-	case limit.MaxMemory == 0 || tx.ks.Bytes()+size <= limit.MaxMemory:
+	case limit.MaxMemory == 0 || tx.ks.ChargedBytes()+size <= limit.MaxMemory:
 		return true
 	case !tx.ks.Evictable():
 		return false

@@ -124,7 +124,7 @@ func (t *transaction) add(e *commands.Entry, args [][]byte, size int, memory *fs
 	switch {
 	case e.Spec.Flags&command.NoMulti != 0, e.Handled && e.Spec.Flags&command.AtNode != 0:
 		return errNoMulti
-	case memory.Over() && !memory.Evictable && e.Spec.Flags&command.DenyOOM != 0:
+	case command.IsOutOfMemory(*memory) && e.Spec.Flags&command.DenyOOM != 0:
 		return command.OutOfMemory
 	case t.failed:
 		return resp.Reply{}

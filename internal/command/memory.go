@@ -131,6 +131,17 @@ func cmdMemoryUsage(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return resp.NewInt(tx.DataSize(args[2], row))
 }
 
+// ServedMemory returns m without the hidden rows of a move, which is how the writes of clients are judged. No policy
+// can evict those rows, so they would make a cache look full.
+func ServedMemory(m fsm.Memory) fsm.Memory {
+	m.DataBytes -= m.Internal.HiddenBytes
+	m.Internal.HiddenBytes = 0
+	return m
+}
+
+// IsOutOfMemory reports whether the writes of clients find no room, and evictions cannot make any.
+func IsOutOfMemory(m fsm.Memory) bool { return ServedMemory(m).Over() && !m.Evictable }
+
 // EvictCalls returns the calls that evict keys, one for each database.
 func EvictCalls(keys []fsm.EvictionCandidate) (calls []fsm.Call) {
 	byDB := [fsm.Databases]int{} // index of the call for each database, plus 1

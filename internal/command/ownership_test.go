@@ -307,3 +307,20 @@ func TestWatchedKeyThatHasLeftCountsAsChanged(t *testing.T) {
 		t.Error("the transaction was executed")
 	}
 }
+
+// TestLeftoversAreNoLackOfRoom matters because a move that finds its target full is not tried again.
+func TestLeftoversAreNoLackOfRoom(t *testing.T) {
+	room := Spec{Name: "ROOM", Arity: 1, Flags: Write, Run: func(tx *fsm.Txn, _ [][]byte) resp.Reply {
+		if tx.HasRoomFor(500) {
+			return resp.OK
+		}
+		return resp.NewError("ERR full")
+	}}
+	m := newMachine(t, ownSpec(), room)
+	m.expect("SET t "+strings.Repeat("v", 2000), "+OK", "SETCONFIG ALWAYS maxmemory 1000", "+OK", "ROOM", "-ERR full")
+	m.own("away")
+	m.expect("ROOM", "+OK")
+	if IsOutOfMemory(m.fsm.Memory()) {
+		t.Error("hidden rows make the shard full")
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 )
 
@@ -266,6 +267,15 @@ func (ks *State) Bytes() (n int64) {
 	return n
 }
 
+// ChargedBytes returns the size by which the log refuses calls for lack of room. Hidden rows are no reason to refuse
+// one, because they are soon either purged or served, and no policy can evict them until then.
+func (ks *State) ChargedBytes() int64 {
+	if ks.Settings.Version < gate.UnchargedHiddenRows {
+		return ks.Bytes()
+	}
+	return ks.Bytes() - ks.Hidden.Bytes
+}
+
 // Evictable reports whether there are keys that the policy may evict.
 func (ks *State) Evictable() bool {
 	policy := ks.Settings.Limit.OrDefault().Policy
@@ -294,7 +304,7 @@ func (ks *State) FarOverLimit() bool {
 	if limit == 0 || ks.Settings.Following.Active {
 		return false
 	}
-	size := ks.Bytes()
+	size := ks.ChargedBytes()
 	return size > limit && (!ks.Evictable() || size-limit > limit/8)
 }
 

@@ -160,6 +160,9 @@ const (
 	// RoomForMoves lets the target of a move count on eviction only if that is certain to make enough room.
 	RoomForMoves = Next
 
+	// UnchargedHiddenRows refuses no script and no move for the room that the hidden rows of a move take.
+	UnchargedHiddenRows = Next
+
 	// Healing records in the membership when members were admitted and healed, and the addresses of removed members.
 	Healing = Next
 

@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/node/maxmemory"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
 	"redoubt/raftnode"
 )
 
@@ -49,7 +50,7 @@ func (a *admission) reserve(calls []fsm.Call) (l limits, reserved int64) {
 	l.space = a.space()
 	if l.space == raftnode.SpaceOK && a.memory().MaxMemory > 0 {
 		if size := a.addedBytes(calls); size > 0 {
-			l.full = !a.reserveBytes(size)
+			l.full = !a.reserveBytes(calls, size)
 			if !l.full {
 				reserved = size
 			}
@@ -60,15 +61,28 @@ func (a *admission) reserve(calls []fsm.Call) (l limits, reserved int64) {
 
 // reserveBytes reserves room in the data set, and reports whether there is any. Expired keys and the garbage of trims
 // take room until they are swept, but are no reason to refuse a write.
-func (a *admission) reserveBytes(size int64) bool {
-	for tries := 0; !a.waits.Reserve(&a.budget, size, a.memory, a.timeout); tries++ {
+func (a *admission) reserveBytes(calls []fsm.Call, size int64) bool {
+	memory := func() fsm.Memory { return a.memoryFor(calls) }
+	for tries := 0; !a.waits.Reserve(&a.budget, size, memory, a.timeout); tries++ {
 		a.reclaim(a.timeout)
-		if a.memory().Over() || tries == reclaimsMax {
+		if memory().Over() || tries == reclaimsMax {
 			return false
 		}
 	}
 	return true
 }
+
+// memoryFor returns the size by which calls are admitted. Hidden rows count only against the pieces that add them, so
+// it is the move that waits for evictions or fails, and not the clients.
+func (a *admission) memoryFor(calls []fsm.Call) fsm.Memory {
+	m := a.memory()
+	if m.Internal.HiddenBytes == 0 || slices.ContainsFunc(calls, isPiece) {
+		return m
+	}
+	return command.ServedMemory(m)
+}
+
+func isPiece(c fsm.Call) bool { return len(c.Args) > 0 && string(c.Args[0]) == shard.PieceCommand }
 
 // reclaimsMax is how often a write tries again after other writes have taken the room that sweeps have made.
 const reclaimsMax = 16
@@ -99,7 +113,7 @@ func (a *admission) tryReserve(calls []fsm.Call) (reserved int64, ok bool) {
 	if a.lacksCommands() || a.space() != raftnode.SpaceOK {
 		return 0, false
 	}
-	m := a.memory()
+	m := a.memoryFor(calls)
 	if failsScripts(m, calls) {
 		return 0, false
 	}

@@ -2,6 +2,7 @@ package request
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"strconv"
 	"strings"
@@ -26,14 +27,22 @@ func owning(exec fsm.Exec) fsm.Exec {
 		all := slots.All.Set()
 		tx.SetOwnership(map[string]*fsm.Ownership{"served": {Served: all}, "fenced": {Served: all, Fenced: k},
 			"awaited": {Served: all.Without(k), Awaited: k}, "away": {Served: all.Without(k)}}[string(args[1])])
+		var hidden fsm.Size
+		if _, err := fmt.Sscan(string(args[2]), &hidden.Rows, &hidden.Expires, &hidden.Bytes); err != nil {
+			tx.Fail(err)
+		}
+		tx.SetHidden(hidden)
 		return resp.OK
 	}
 }
 
-func (n *fakeNode) own(state string) {
+func (n *fakeNode) own(state string) { n.ownHiding(state, fsm.Size{}) }
+
+func (n *fakeNode) ownHiding(state string, hidden fsm.Size) {
+	size := fmt.Sprint(hidden.Rows, hidden.Expires, hidden.Bytes)
 	if err := n.machine.Apply([]fsm.Entry{
 		{Position: fsm.Position{Index: n.machine.Applied().Index + 1, Term: 1}, Time: fakeTime,
-			Batches: []fsm.Batch{{Payload: fsm.AppendCalls(nil, []fsm.Call{call("OWN", state)})}}},
+			Batches: []fsm.Batch{{Payload: fsm.AppendCalls(nil, []fsm.Call{call("OWN", state, size)})}}},
 	}); err != nil {
 		n.t.Fatal(err)
 	}

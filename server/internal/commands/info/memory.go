@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/monitoring/stats"
 	"redoubt/server/internal/socket/connection"
@@ -198,7 +199,7 @@ func (f *Family) memoryDoctor(Client, [][]byte) resp.Reply {
 			fmt.Fprintf(&text, "- "+format+"\n", args...)
 		}
 	}
-	say(m.Over() && !m.Evictable,
+	say(command.IsOutOfMemory(m),
 		"The data set has %d bytes, which is more than maxmemory, and the policy %s finds nothing to evict: writes "+
 			"are refused. Delete data, raise maxmemory, or choose a policy that evicts.", m.DataBytes, m.Policy)
 	say(m.Over() && m.Evictable, "The data set has %d bytes, which is more than maxmemory: keys are being evicted.",
