@@ -149,7 +149,9 @@ func TestParse(t *testing.T) {
 	if err != nil || o.rounds != 1 || !slices.Equal(o.only, []string{"throughput", "large"}) || o.svg != "x.svg" {
 		t.Errorf("got %+v, %v", o, err)
 	}
-	for _, bad := range []string{"--only no", "--rounds 0", "--scale 0", "--appendfsync no", "more"} {
+	for _, bad := range []string{
+		"--only no", "--rounds 0", "--scale 0", "--appendfsync no", "more", "--rows (", "--round-trips 1", "--pool 0",
+	} {
 		if _, err := parse(strings.Fields(bad)); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}

@@ -36,8 +36,14 @@ func (d distantCall) floor(roundTrip, sync float64) float64 {
 
 // The rows of a call.
 func (d distantCall) fullRow() row     { return rateRow(d.name+", full rate", mark{}, mark{}) }
-func (d distantCall) thirdRows() []row { return latencyRows(d.name + ", a third of it") }
-func (d distantCall) lightRows() []row { return latencyRows(d.name + ", light load") }
+func (d distantCall) thirdRows() []row { return pooledRows(d.name + ", a third of it") }
+func (d distantCall) lightRows() []row { return pooledRows(d.name + ", light load") }
+
+// pooledRows returns p50, p99, and the median of the part of the latency that has passed before a call is sent.
+func pooledRows(name string) []row {
+	late := func(u usage) float64 { return float64(u.Late.ValueAtPercentile(50)) }
+	return append(latencyRows(name), row{name: name + ", sent late", figure: late})
+}
 
 // distance compares the latencies of three nodes that are apart with the least that the network and the disk allow.
 func distance(b *bench, t *table) error {
@@ -46,7 +52,8 @@ func distance(b *bench, t *table) error {
 	t.title = "Distance"
 	t.note = fmt.Sprintf("Three nodes; a pool of %d connections. Times are µs from when a call was due. The floor is "+
 		"a round trip and a sync for SET at the leader, one more round trip at a follower, and one round trip for "+
-		"GET. A ratio to a baseline is that of the full rate, or of p50.", b.pool)
+		"GET. Late is the median time until the client sent a call. "+
+		"A ratio to a baseline is that of the full rate, or of p50.", b.pool)
 	for _, roundTrip := range b.roundTrips {
 		if err := b.atDistance(t, roundTrip); err != nil {
 			return err
@@ -74,7 +81,7 @@ func (b *bench) atDistance(t *table, roundTrip time.Duration) error {
 	var roundTrips, syncs []float64
 	floors := map[string][]float64{}
 	c, err := b.contest(lineup{sizes: []int{3}, oneWay: oneWay}, func(c *contest, all []contender) error {
-		if err := each(all, func(s contender) error { return s.reset(b.fillKeys(distantKeys)) }); err != nil {
+		if err := each(all, func(s contender) error { return s.reset(b.warmUp) }); err != nil {
 			return err
 		}
 		for _, call := range calls {
@@ -97,6 +104,13 @@ func (b *bench) atDistance(t *table, roundTrip time.Duration) error {
 		c.reportDistant(t, call, floors[call.name])
 	}
 	return nil
+}
+
+// warmUp stores the keys, and spares the first load the cost of a new process.
+func (b *bench) warmUp(addr string) error {
+	writes := load.Load{Conns: b.pool, Requests: b.count(1500, 1), Request: distantCalls[0].request}
+	_, err := b.sender(writes)(addr)
+	return errors.Join(err, b.fillKeys(distantKeys)(addr))
 }
 
 // measureDistant gives the baselines the rates of the working tree, so that their latencies can be compared.
@@ -129,7 +143,7 @@ func (c *contest) measureDistant(call distantCall, all []contender) error {
 }
 
 func (c *contest) reportDistant(t *table, call distantCall, floors []float64) {
-	t.head = append([]string{"", "calls a second", "floor", "p50", "p99", "p50 / floor", "mark", "p99 / floor"},
+	t.head = append([]string{"", "calls a second", "floor", "p50", "p99", "p50 / floor", "mark", "p99 / floor", "late"},
 		c.baselineHead()...)
 	ours := func(r row) []float64 { return c.samples[sampleKey{r.name, entrant{size: 3}}] }
 	paced := func(name string, rate float64, rows []row, m mark) {
@@ -138,11 +152,12 @@ func (c *contest) reportDistant(t *table, call distantCall, floors []float64) {
 		t.row(append([]string{
 			name, whole(rate), whole(median(floors)), whole(median(p50)), whole(median(p99)), withRange(ratios, ratio),
 			t.check(rows[0].name+" / floor", median(ratios), m), ratio(median(quotients(p99, floors))),
+			whole(median(ours(rows[2]))),
 		}, c.baselineCells(t, rows[0])...)...)
 	}
 	full := call.fullRow()
 	rate := median(ours(full))
-	t.row(append([]string{full.name, whole(rate), "", "", "", "", "", ""}, c.baselineCells(t, full)...)...)
+	t.row(append([]string{full.name, whole(rate), "", "", "", "", "", "", ""}, c.baselineCells(t, full)...)...)
 	paced("a third of it", rate/3, call.thirdRows(), atMost(floorMark))
 	paced("light load", lightRate, call.lightRows(), mark{})
 }

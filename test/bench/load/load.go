@@ -112,6 +112,10 @@ func Run(ctx context.Context, l Load) (Result, error) {
 	defer workers.close()
 	for _, w := range workers {
 		w.latency = newHistogram()
+		if l.Pooled { // it shares its thread with proxies, which have to be punctual
+			w.conn = delay.Direct(w.conn)
+			w.replies.Reset(w.conn)
+		}
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	stop := context.AfterFunc(ctx, workers.close) // unblocks reads and writes

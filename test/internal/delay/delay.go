@@ -31,6 +31,7 @@ func delayConn(in net.Conn, target string, delayOf func(first []byte) time.Durat
 	if err != nil {
 		return
 	}
+	in, out = Direct(in), Direct(out)
 	first := make([]byte, 64<<10)
 	n, _ := in.Read(first) // after an error the next read fails, too
 	delay := delayOf(first[:n])
