@@ -64,9 +64,10 @@ func (x *logIndexes) entryTime() time.Duration {
 	return cmp.Or(time.Duration(x.entryNanos.Load()), assumedEntryTime)
 }
 
-// noteApplyTime records how long a number of entries took to apply.
+// noteApplyTime records how long a number of entries took to apply. A single stall says little about the next entries,
+// so its weight is limited.
 func (x *logIndexes) noteApplyTime(entries int, took time.Duration) {
-	average := (x.entryTime()*entryTimeWindow + took) / time.Duration(entryTimeWindow+entries)
+	average := (x.entryTime()*entryTimeWindow + min(took, maxApplyLag)) / time.Duration(entryTimeWindow+entries)
 	x.entryNanos.Store(max(1, int64(average)))
 }
 

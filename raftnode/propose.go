@@ -17,6 +17,8 @@ const (
 	// entryCalls is the number of calls among which the fixed cost of an entry no longer matters. A round of that many
 	// does not wait for more, and a larger one is cut into entries, so that its first clients get their replies early.
 	entryCalls = 250
+	// enoughBytes is the size from which a round does not wait for more.
+	enoughBytes = 256 << 10
 	// roundEntries limits the entries of a round, and the committed entries that may wait for the applier when a round
 	// begins. Each entry has its own budget of cost, and a read waits for all that are committed.
 	roundEntries = 8
@@ -70,22 +72,46 @@ func (p *proposer) enqueue(proposals []*Proposal, now time.Duration) {
 	}
 }
 
-// proposeQueued makes log entries of the queued proposals, on the leader, unless they should wait for more. Proposals
-// lose nothing by waiting while the leader's disk or applier is busy with earlier ones.
+// proposeQueued makes log entries of the queued proposals, on the leader, unless they should wait for more.
 func (p *proposer) proposeQueued() {
-	if len(p.queue) == 0 || p.state.appending > 0 || p.index.lag(0) > roundEntries {
-		return
-	}
-	if p.batching.ShouldWait(len(p.queue), p.time.now()) && entryLength(p.queue, entryCalls) == len(p.queue) {
+	if len(p.queue) == 0 || p.shouldWait() {
 		return
 	}
 	p.dropAbandoned()
-	for len(p.queue) > 0 {
-		if !p.proposeRound() {
+	// Cutting helps only a round that the applier is about to begin.
+	entries := roundEntries - int(min(p.index.lag(0), roundEntries-1))
+	for ; len(p.queue) > 0; entries = 1 {
+		if !p.proposeRound(entries) {
 			return // leadership is being transferred: the queue waits until that has ended
 		}
 	}
 	p.queue = nil
+}
+
+// shouldWait reports whether the next round should wait. Proposals lose nothing while the leader's disk or applier is
+// busy with earlier ones. But the applier holds them for only about a tick: if it hangs, followers can still answer
+// their own clients.
+func (p *proposer) shouldWait() bool {
+	now := p.time.now()
+	switch {
+	case p.state.appending > 0:
+		return true
+	case p.index.lag(0) > roundEntries:
+		return now < p.batching.Deadline()+p.time.tick
+	case !p.batching.ShouldWait(len(p.queue), now):
+		return false
+	}
+	n, size, calls := p.nextRound()
+	return n == len(p.queue) && size < enoughBytes && calls < entryCalls
+}
+
+// nextRound returns how many of the queued proposals fit into a round, and their size and calls.
+func (p *proposer) nextRound() (n, size, calls int) {
+	for ; n < len(p.queue) && (n == 0 || size+p.queue[n].size()+proposalHeadMax <= entryMax); n++ {
+		size += p.queue[n].size() + proposalHeadMax
+		calls += p.queue[n].calls()
+	}
+	return n, size, calls
 }
 
 // entryLength returns how many of the proposals an entry takes to reach a number of calls. A proposal is never split.
@@ -98,14 +124,10 @@ func entryLength(proposals []queuedProposal, calls int) (n int) {
 
 // proposeRound proposes the front of the queue in one message, so that its entries share one sync on every node. It
 // returns whether raft has accepted them.
-func (p *proposer) proposeRound() bool {
-	var n, size, calls int
-	for ; n < len(p.queue) && (n == 0 || size+p.queue[n].size()+proposalHeadMax <= entryMax); n++ {
-		size += p.queue[n].size() + proposalHeadMax
-		calls += p.queue[n].calls()
-	}
+func (p *proposer) proposeRound(entriesMax int) bool {
+	n, size, calls := p.nextRound()
 	round := p.queue[:n]
-	entries := p.encode(round, size, calls)
+	entries := p.encode(round, size, calls, entriesMax)
 	if size > 2*entryMax {
 		// Raft copies the entry. Let the queued proposal refer to our copy in case it has to wait, so that the
 		// frame in which a follower sent it can be freed now.
@@ -132,8 +154,8 @@ func (p *proposer) proposeRound() bool {
 
 // encode divides a round of the given size and number of calls into entries with about equally many calls. They are
 // valid until the next call.
-func (p *proposer) encode(round []queuedProposal, size, calls int) []*pb.Entry {
-	count := min(max(calls/entryCalls, 1), roundEntries)
+func (p *proposer) encode(round []queuedProposal, size, calls, entriesMax int) []*pb.Entry {
+	count := min(max(calls/entryCalls, 1), entriesMax)
 	entries := make([]*pb.Entry, 0, count)
 	data := slices.Grow(p.buffer[:0], size+count*batchHeadMax)
 	for next := p.nextSeq; len(round) > 0; {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/raftnode/internal/batching"
 )
 
 // proposeCalls submits proposals with the given numbers of calls.
@@ -62,7 +64,7 @@ func TestRoundIsCutIntoEntries(t *testing.T) {
 	}
 }
 
-// A leader stops proposing while its applier is behind, and goes on without a tick.
+// A leader stops proposing while its applier is behind, and goes on when the applier does, or hangs.
 func TestRoundsWaitForApplier(t *testing.T) {
 	s := newSteppedGroup(t)
 	s.elect()
@@ -77,7 +79,18 @@ func TestRoundsWaitForApplier(t *testing.T) {
 	if unapplied := s.lastIndex() - s.index.applied(); unapplied != roundEntries+1 {
 		t.Fatalf("%d entries are proposed but not applied", unapplied)
 	}
+	s.now += batching.WaitMax + s.cfg.TickInterval
+	before := s.lastIndex()
+	s.proposeCalls(entryCalls, entryCalls, entryCalls)
 	for s.steps.Loop() || s.steps.Append() {
+	}
+	if added := s.lastIndex() - before; added != 1 {
+		t.Fatalf("%d entries were proposed while the applier hangs, want one", added)
+	}
+	s.proposeCalls(entryCalls)
+	s.steps.Loop()
+	if !s.loop.proposer.hasQueued() {
+		t.Fatal("the next round does not wait for the applier")
 	}
 	s.steps.Apply()
 	s.steps.Loop()

@@ -16,7 +16,7 @@ import (
 //
 // Without a lease, the leader confirms by a round of heartbeats, answered by a majority, that it still led
 // after the call began. The read waits until the commit index of that time is applied. A follower asks the
-// leader for that index. All reads that wait at the same time share one round.
+// leader for that index. Reads that arrive together share one round.
 //
 // With a lease, the leader answers immediately. The lease begins when a round of heartbeats is sent and lasts
 // for less than an election timeout. It is safe because a node that answers a heartbeat withholds its vote for
