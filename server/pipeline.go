@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -82,18 +83,12 @@ func parseLong(raw []byte) redcon.Command {
 func (p *pipeline) parse(input []byte) bool {
 	words := make([][]byte, 0, min(bytes.Count(input, []byte("$")), len(input)/8+1)) // enough for most inputs
 	for len(input) > 0 {
-		size := connection.UsualRequest(input)
+		first := len(words)
+		size := connection.UsualRequest(input, &words)
 		if input[0] != '*' || size == 0 {
 			return false
 		}
-		_, args, _, _, err := redcon.ReadNextCommand(input[:size], words[len(words):])
-		if err != nil || len(args) == 0 {
-			return false
-		}
-		if len(words)+len(args) <= cap(words) {
-			words = words[:len(words)+len(args)]
-		}
-		p.commands = append(p.commands, redcon.Command{Raw: input[:size], Args: args[:len(args):len(args)]})
+		p.commands = append(p.commands, redcon.Command{Raw: input[:size], Args: slices.Clip(words[first:])})
 		input = input[size:]
 	}
 	return true

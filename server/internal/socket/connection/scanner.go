@@ -67,7 +67,7 @@ type scanner struct {
 // stands before the next request, which must start with '*'.
 func (s *scanner) scan(b []byte, limits bounds) (int, verdict) {
 	if s.state == inCount && s.line == 0 && !limits.unauthenticated {
-		if n := UsualRequest(b); n > 0 {
+		if n := UsualRequest(b, nil); n > 0 {
 			return n, whole
 		}
 	}
@@ -120,8 +120,9 @@ type bounds struct {
 
 // UsualRequest returns the length of the request at the start of b if all of it is there, it is well-formed,
 // and no number in it has more than five digits, so that none can be too large. In all other cases it returns
-// 0, and the scanner has to handle the request. It exists for speed only.
-func UsualRequest(b []byte) int {
+// 0, and the scanner has to handle the request. It exists for speed only. Unless args is nil, the words are appended
+// to it.
+func UsualRequest(b []byte, args *[][]byte) int {
 	words, i := usualNumber(b, 1)
 	if words == 0 {
 		return 0
@@ -134,6 +135,9 @@ func UsualRequest(b []byte) int {
 		i = start + length + 2
 		if start == 0 || i > len(b) || b[i-2] != '\r' || b[i-1] != '\n' {
 			return 0
+		}
+		if args != nil {
+			*args = append(*args, b[start:i-2])
 		}
 	}
 	return i
