@@ -149,6 +149,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		failures: failures,
 	}
 	s.gateway.busyAfter.Store(busyDefault)
+	_, unwrapped := s.engine.(redoubt.Engine)
 	s.execution = &execute.Config{
 		Engine:   s.requests,
 		Table:    s.table,
@@ -158,6 +159,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Budget:   s.resources.Limits.Budget,
 		Failures: failures,
 		Clock:    s.clock.nanoseconds,
+		Encodes:  unwrapped,
 	}
 	s.home = backend.NewHome(backend.HomeConfig{
 		Context:    s.ctx,

@@ -68,7 +68,10 @@ func (m *writeMeter) add(bytes int) (most int) {
 	return m.most
 }
 
-func startSmallNode(t *testing.T) *smallNode {
+func startSmallNode(t *testing.T) *smallNode { return startWrappedNode(t, nil) }
+
+// startWrappedNode starts a smallNode whose engine is wrapped as a program may wrap it, unless wrap is nil.
+func startWrappedNode(t *testing.T, wrap func(server.Engine) server.Engine) *smallNode {
 	node, err := redoubt.Open(redoubt.Config{
 		DataDir:        t.TempDir(),
 		RaftListen:     "127.0.0.1:0",
@@ -85,12 +88,18 @@ func startSmallNode(t *testing.T) *smallNode {
 	}
 	core, logs := observer.New(zap.WarnLevel)
 	n := &smallNode{t: t, addr: ln.Addr().String(), logs: logs, engine: &writeMeter{Engine: node.Engine()}}
+	if wrap != nil {
+		n.engine.Engine = wrap(node.Engine())
+	}
 	n.Server = server.New(server.Config{
 		MaxMemoryClients: clientsMemory,
 		MaxMemoryReplies: clientsMemory / 4,
 		Logger:           zap.New(core),
 	},
 		node.Table(), n.engine)
+	if wrap == nil {
+		n.LetEngineEncode()
+	}
 	go func() { _ = n.Serve(ln) }()
 	t.Cleanup(func() {
 		_ = n.Close()

@@ -24,6 +24,8 @@ type Config struct {
 	Budget   *connection.Budget
 	Failures Failures
 	Clock    func() int64 // monotonic, in nanoseconds
+	// Encodes lets the engine encode the elements of replies. A program that wraps the engine may look at them.
+	Encodes bool
 }
 
 // Frontend is where the calls of a Client come from, and where its replies go.
@@ -182,6 +184,9 @@ func (c *Client) Transact(b Backend, seg *Segment, recheck Recheck) error {
 // unless a handler such as that of HELLO runs between them.
 func (c *Client) describe(seg *Segment) {
 	c.Front.Describe(seg.Request)
+	if !c.Config.Encodes {
+		return
+	}
 	for i := range seg.Queue {
 		if !seg.Queue[i].IsForEngine() {
 			return
