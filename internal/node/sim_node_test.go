@@ -440,7 +440,7 @@ func (n *simNode) expire() {
 func (n *simNode) propose(req *fsm.Request) *raftnode.Proposal {
 	p := raftnode.NewProposal()
 	p.Payload, p.Context = fsm.AppendRequest(nil, req), req
-	p.Calls = simCalls(p)
+	p.Calls = simProposalCalls(p)
 	n.step.Propose(p)
 	return p
 }

@@ -65,7 +65,7 @@ func (s simWaits) Propose(p *raftnode.Proposal) (err error) {
 		return raftnode.ErrClosed
 	}
 	step := t.node.step
-	p.Calls = simCalls(p)
+	p.Calls = simProposalCalls(p)
 	step.Propose(p)
 	t.proposed, t.logsPiece = true, string(req.Calls[0].Args[0]) == "ADDTODRAFT"
 	defer func() { t.logsPiece = false }()
@@ -119,5 +119,5 @@ func (simWaits) Reserve(b *maxmemory.Budget, size int64, _ func() fsm.Memory, _ 
 // Repeat does nothing. A hold that is not extended ends with its lease, as that of a node that has crashed.
 func (simWaits) Repeat(time.Duration, func()) (stop func()) { return func() {} }
 
-// simCalls lets some proposals pass for long pipelines, so that the leader cuts its rounds into entries.
-func simCalls(p *raftnode.Proposal) int { return p.Size() % 3 * 200 }
+// simProposalCalls lets some proposals pass for long pipelines, so that the leader cuts its rounds into entries.
+func simProposalCalls(p *raftnode.Proposal) int { return p.Size() % 3 * 200 }
