@@ -102,6 +102,7 @@ var hotWrites = []struct {
 	{"set-del", []string{"SET key:% $", "DEL key:%"}, "SET key:% $", 2.5}, // each SET creates a key
 	{"rpush-lpop", []string{"RPUSH list:% $", "LPOP list:%"}, "RPUSH list:% $ $ $", 4},
 	{"rpush-lpop-long", []string{"RPUSH list $", "LPOP list"}, "RPUSH list" + strings.Repeat(" $", 2000), 12},
+	{"hset-packed", []string{"HSET hash field:% $"}, "HSET hash field:% $", 1},
 	{"expire", []string{"EXPIRE key:% 100"}, "SET key:% $", 0},
 }
 

@@ -1,6 +1,9 @@
 package datatype
 
-import "encoding/binary"
+import (
+	"bytes"
+	"encoding/binary"
+)
 
 // Packing has the thresholds up to which Redis keeps values in their compact encodings. OBJECT ENCODING and the order
 // of elements depend on them. After a change of these settings, a value keeps its encoding until it is written.
@@ -43,14 +46,70 @@ const PackedLargeMax = 2 << 10
 func PackedEntries(b []byte) func(yield func(place [2]int, kv [2][]byte) bool) {
 	return func(yield func(place [2]int, kv [2][]byte) bool) {
 		for at := 0; at < len(b); {
-			name, n := PackedBytesAt(b[at:])
-			value, m := PackedBytesAt(b[at+n:])
-			if n == 0 || m == 0 || !yield([2]int{at, at + n + m}, [2][]byte{name, value}) {
+			name, value, end := PackedEntryAt(b, at)
+			if end == 0 || !yield([2]int{at, end}, [2][]byte{name, value}) {
 				return
 			}
-			at += n + m
+			at = end
 		}
 	}
+}
+
+// PackedEntryAt returns the entry at an offset below len(b), and the offset of its end, which is 0 if it is damaged.
+func PackedEntryAt(b []byte, at int) (name, value []byte, end int) {
+	if middle, end, ok := shortEntryAt(b, at); ok {
+		return b[at+1 : middle : middle], b[middle+1 : end : end], end
+	}
+	name, n := PackedBytesAt(b[at:])
+	value, m := PackedBytesAt(b[at+n:])
+	if n == 0 || m == 0 {
+		return nil, nil, 0
+	}
+	return name, value, at + n + m
+}
+
+// shortEntryAt returns where the name and the value of an entry end, if each of their lengths takes one byte. Nearly
+// all entries are like that, and a command may pass hundreds, so this function is small enough to be inlined.
+func shortEntryAt(b []byte, at int) (middle, end int, ok bool) {
+	middle = at + 1 + int(b[at])
+	if middle >= len(b) {
+		return 0, 0, false
+	}
+	end = middle + 1 + int(b[middle])
+	return middle, end, b[at]|b[middle] < 0x80 && end <= len(b)
+}
+
+// CountPacked returns the number of PackedEntries.
+func CountPacked(b []byte) (count int) {
+	for at := 0; at < len(b); count++ {
+		if _, end, ok := shortEntryAt(b, at); ok {
+			at = end
+		} else if _, _, at = PackedEntryAt(b, at); at == 0 {
+			break
+		}
+	}
+	return count
+}
+
+// FindPacked returns the first of the PackedEntries that has a name.
+func FindPacked(b, name []byte) (place [2]int, value []byte, found bool) {
+	for at := 0; at < len(b); {
+		// Most names differ in their length or in their last byte.
+		middle, end, ok := shortEntryAt(b, at)
+		if ok && (int(b[at]) != len(name) || len(name) > 0 && b[middle-1] != name[len(name)-1]) {
+			at = end
+			continue
+		}
+		other, value, end := PackedEntryAt(b, at)
+		if end == 0 {
+			break
+		}
+		if bytes.Equal(other, name) {
+			return [2]int{at, end}, value, true
+		}
+		at = end
+	}
+	return place, nil, false
 }
 
 // PackedBytesAt reads a byte string that is prefixed with its length. It returns the string and its encoded size, which

@@ -14,8 +14,16 @@ import (
 // So each is hashed once.
 type pageSums struct {
 	stale       []int32           // numbers of the changes of pages
-	collections []int32           // numbers of the changes of collections with pages
+	collections []int32           // numbers of the changes of other rows: see isHashedLate
 	deltas      map[uint64]uint64 // by the id of a collection: what to add to the sum over its pages
+}
+
+// lateHashBytes is the size from which hashing a packed collection takes longer than deferring that.
+const lateHashBytes = 512
+
+// isHashedLate reports whether EndEntry hashes the row of a key.
+func isHashedLate(r *datatype.Row) bool {
+	return r.CollectionID() != 0 || len(r.Value) >= lateHashBytes && datatype.Hash <= r.Kind && r.Kind <= datatype.ZSet
 }
 
 func (p *pageSums) markStale(c *Change) {
@@ -90,10 +98,10 @@ func (s *Set) EndEntry(ks *keyspace.State) {
 		c := s.list.at(i)
 		c.stale = false
 		id, d := c.Row.CollectionID(), ks.BySpace(c.Entry.Space)
-		if id == 0 || d == nil {
+		if d == nil || !isHashedLate(c.Row) {
 			continue
 		}
-		if delta := p.deltas[id]; delta != 0 { // otherwise the value may still be the published one
+		if delta := p.deltas[id]; id != 0 && delta != 0 { // otherwise the value may still be the published one
 			delete(p.deltas, id)
 			datatype.AddPagesSum(c.Row, delta)
 		}

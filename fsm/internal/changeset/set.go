@@ -183,7 +183,7 @@ func (s *Set) SetRow(c *Change, row *datatype.Row, sum uint64, buffered bool) {
 	c.rewritten = rewritten
 	s.noteExpiry(c.Entry, c.Row)
 	s.overlay.update(c)
-	if !c.stale && row.CollectionID() != 0 {
+	if !c.stale && isHashedLate(row) {
 		c.stale = true
 		s.sums.collections = append(s.sums.collections, c.Number)
 	}
@@ -364,8 +364,8 @@ func (c *Change) hasValueOf(r *datatype.Row) bool {
 		len(r.Value) == len(c.Row.Value) && len(r.Value) > 0 && &r.Value[0] == &c.Row.Value[0]
 }
 
-// Describe sets the infos of the current row of c, and of a row that is about to replace it. A collection in pages has
-// the sum 0 until EndEntry, which has to hash its row in any case.
+// Describe sets the infos of the current row of c, and of a row that is about to replace it. A row that isHashedLate has
+// the sum 0 until EndEntry.
 func (c *Change) Describe(r *datatype.Row, before, after *layout.RowInfo) {
 	e := c.Entry
 	if c.Dirty {
@@ -375,7 +375,7 @@ func (c *Change) Describe(r *datatype.Row, before, after *layout.RowInfo) {
 	}
 	after.Describe(e.Space, len(e.Key), r, 0)
 	switch {
-	case !after.Exists || after.Collection != 0:
+	case !after.Exists || isHashedLate(r):
 	case c.hasValueOf(r):
 		after.Sum = layout.SumWithHeader(e.Hash, r, c.Row, c.Sum)
 	default:

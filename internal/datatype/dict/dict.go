@@ -31,6 +31,8 @@ type Dict struct {
 	Form   byte   // bits for the form, besides those that Save sets
 	Head   []byte // precedes the packed entries in the row
 
+	spliced []byte // a byte for the form, and the result of the last splice; nil once it is stored
+
 	// MaxEntries and MaxLength are the limits of Redis's listpack: its number of entries, and the bytes of a name or
 	// value.
 	MaxEntries, MaxLength int64
@@ -63,9 +65,7 @@ func (d *Dict) Open(trees *datatype.Trees, row *datatype.Row) {
 	case row.Value[0]&datatype.FormInts == 0:
 		_, times := datatype.PackedTimes(row.Value)
 		d.Large, d.Packed = row.Value[0]&datatype.FormLarge != 0, row.Value[1+times:]
-		for range datatype.PackedEntries(d.Packed) {
-			d.Count++
-		}
+		d.Count = uint64(datatype.CountPacked(d.Packed))
 	}
 }
 
@@ -98,12 +98,7 @@ func (d *Dict) Get(name []byte) ([]byte, bool) {
 
 // Find searches a packed collection for a name.
 func (d *Dict) Find(name []byte) (place [2]int, value []byte, found bool) {
-	for place, kv := range datatype.PackedEntries(d.Packed) {
-		if bytes.Equal(kv[0], name) {
-			return place, kv[1], true
-		}
-	}
-	return place, nil, false
+	return datatype.FindPacked(d.Packed, name)
 }
 
 // Set sets the value of a name, and reports whether the name is new.
@@ -175,11 +170,30 @@ func (d *Dict) setPacked(name, value []byte) (created, done bool) {
 	if d.Store.Version() >= gate.PagesOnce { // a call may set the same name a million times
 		d.Store.AddByteCost(int64(size))
 	}
-	out := append(make([]byte, 0, size), d.Packed[:place[0]]...)
-	out = datatype.AppendPacked(out, name, value)
-	d.Packed = append(out, d.Packed[place[1]:]...)
+	d.splice(place, datatype.AppendPacked(make([]byte, 0, usualEntryBytes), name, value))
 	d.Count = count
 	return !found, true
+}
+
+// usualEntryBytes is enough for a packed entry with the default limits of a listpack.
+const usualEntryBytes = 2 * (1 + 64)
+
+// splice replaces a part of Packed in a copy, which can become the value of the row.
+func (d *Dict) splice(place [2]int, entry []byte) {
+	// Unlike make and slices.Concat, Join does not clear the memory first.
+	d.spliced = bytes.Join([][]byte{{0}, d.Packed[:place[0]], entry, d.Packed[place[1]:]}, nil)
+	d.Packed = d.spliced[1:]
+}
+
+// packedValue returns the value for the row of a packed collection that is not empty.
+func (d *Dict) packedValue(form byte) []byte {
+	value := d.spliced
+	d.spliced = nil
+	if len(d.Head) > 0 || len(value) != 1+len(d.Packed) || &value[1] != &d.Packed[0] {
+		return bytes.Join([][]byte{{form}, d.Head, d.Packed}, nil)
+	}
+	value[0] = form
+	return value
 }
 
 // Fill adds all entries of an empty collection. Each page is written once. If a name occurs twice, the first
@@ -263,8 +277,7 @@ func (d *Dict) keepOnly(some []datatype.HashedName) {
 
 // entryAt returns the entry at an offset in a packed collection.
 func (d *Dict) entryAt(at int) (name, value []byte) {
-	name, n := datatype.PackedBytesAt(d.Packed[at:])
-	value, _ = datatype.PackedBytesAt(d.Packed[at+n:])
+	name, value, _ = datatype.PackedEntryAt(d.Packed, at)
 	return name, value
 }
 
@@ -302,7 +315,7 @@ func (d *Dict) Delete(name []byte) bool {
 		if !found {
 			return false
 		}
-		d.Packed = append(append(make([]byte, 0, len(d.Packed)), d.Packed[:place[0]]...), d.Packed[place[1]:]...)
+		d.splice(place, nil)
 	}
 	d.Count--
 	d.Dirty = true
@@ -339,8 +352,7 @@ func (d *Dict) Save() {
 	if d.Trees != nil {
 		d.Row.Value = d.Trees.Value(form)
 	} else {
-		d.Row.Value = append(append(make([]byte, 0, 1+len(d.Head)+len(d.Packed)), form), d.Head...)
-		d.Row.Value = append(d.Row.Value, d.Packed...)
+		d.Row.Value = d.packedValue(form)
 	}
 	d.Store.PutShared(d.Key, d.Row)
 }

@@ -99,17 +99,18 @@ func Replace(store datatype.Store, key []byte, members *ScoredMembers) {
 
 func (z *Value) unpack(b []byte) {
 	z.bytes = len(b)
-	count := 0
-	for range datatype.PackedEntries(b) {
-		count++
-	}
-	z.packed = make([]ScoredMember, 0, count+1)
-	for _, kv := range datatype.PackedEntries(b) {
-		if len(kv[1]) != scoreBytes {
+	count := datatype.CountPacked(b)
+	z.packed = make([]ScoredMember, count, count+1)
+	at := 0
+	for i := range z.packed {
+		member, score, end := datatype.PackedEntryAt(b, at)
+		if len(score) != scoreBytes {
+			z.packed = z.packed[:i]
 			z.store.Fail(datatype.Damaged(z.key))
 			return
 		}
-		z.packed = append(z.packed, ScoredMember{kv[0], scoreOf(kv[1])})
+		z.packed[i] = ScoredMember{member, scoreOf(score)}
+		at = end
 	}
 }
 
@@ -511,9 +512,9 @@ func (z *Value) Save() {
 
 func (z *Value) pack(form byte) []byte {
 	b := append(make([]byte, 0, 1+z.bytes), form)
-	var score [scoreBytes]byte
-	for _, m := range z.packed {
-		b = datatype.AppendPacked(b, m.Member, appendScore(score[:0], m.Score))
+	for _, m := range z.packed { // as datatype.AppendPacked, without copying the score twice
+		b = append(binary.AppendUvarint(b, uint64(len(m.Member))), m.Member...)
+		b = appendScore(append(b, scoreBytes), m.Score)
 	}
 	return b
 }
