@@ -1,6 +1,9 @@
 package btree
 
-import "encoding/binary"
+import (
+	"bytes"
+	"encoding/binary"
+)
 
 // longNode is the size in bytes from which a leaf is split without building it first. An element may have 64 MB, and
 // every copy takes that much memory on all nodes of a cluster.
@@ -63,7 +66,7 @@ func (s spliced) cut(i, j int) Node {
 	}
 	hasNew := i <= s.at && s.at < j
 	if !hasNew && to-from == s.old.len() {
-		return s.old
+		return s.old.fitted()
 	}
 	if hasNew && j-i == 1 {
 		return s.added
@@ -78,4 +81,13 @@ func (s spliced) cut(i, j int) Node {
 		out = append(out, s.old.entries(s.after, j+behind)...)
 	}
 	return out
+}
+
+// fitted returns the node, or a copy if it leaves much of its memory unused, as a leaf in a buffer of Pages.Recycle
+// may. Caches count only the length of a page.
+func (n Node) fitted() Node {
+	if len(n) <= cap(n)-cap(n)/8 {
+		return bytes.Clone(n)
+	}
+	return n
 }

@@ -106,3 +106,12 @@ func TestLongLeavesKeepTheirPages(t *testing.T) {
 	checkEntries(t, tr, want)
 	checkPages(t, pages, tr)
 }
+
+// TestCutLeavesRecycledBuffer: a short leaf that is stored again does not keep a whole buffer in memory.
+func TestCutLeavesRecycledBuffer(t *testing.T) {
+	old := emptyNode(0).spliceEntry(make([]byte, PageBytes), 0, 0, nil, []byte("short"))
+	got := splicedLeaf(old, 1, 1, nil, make([]byte, PageBytes)).cut(0, 1)
+	if !bytes.Equal(got, old) || cap(got) > 2*len(got) {
+		t.Errorf("%q in %d bytes, want %q", got, cap(got), old)
+	}
+}
