@@ -1,10 +1,6 @@
 package changeset
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/binary"
-	"runtime"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -38,63 +34,6 @@ func (s *Set) WriteBatch(b *pebble.Batch, to Target) error {
 		}
 	}
 	return nil
-}
-
-// preload touches the beginning of these rows, which are scattered in memory, so that the processor loads them in
-// parallel.
-func (s *Set) preload(order []engineOrder) {
-	read := byte(0)
-	for _, at := range order {
-		c := s.list.at(at.number)
-		if v := c.Row.Value; len(v) > 0 {
-			read |= v[0]
-		}
-		read |= byte(c.Entry.Space)
-	}
-	runtime.KeepAlive(read)
-}
-
-// engineOrder is the sort key of a change.
-type engineOrder struct {
-	space    uint32 // with layout.PageBit inverted, because pages come first
-	number   int32  // of the change, so that the changes of one key keep their order
-	position uint64 // of a row; of a page, the id of its collection
-}
-
-// sorted returns the dirty changes in the engine's order. Pebble sorts large batches too, but it compares whole keys
-// that are scattered in memory. sorted calls step regularly, so that the caller can yield.
-func (s *Set) sorted(step func()) []engineOrder {
-	order := make([]engineOrder, 0, s.list.count)
-	for i := range s.list.count {
-		step()
-		c := s.list.at(i)
-		if !c.Dirty {
-			continue
-		}
-		at := engineOrder{c.Entry.Space ^ layout.PageBit, i, 0}
-		if c.Entry.Space&layout.PageBit != 0 {
-			at.position = binary.BigEndian.Uint64(c.Entry.Key)
-		} else {
-			at.position = layout.KeyPosition(c.Entry.Key, c.Entry.Hash)
-		}
-		order = append(order, at)
-	}
-	slices.SortFunc(order, func(a, b engineOrder) int {
-		step()
-		return cmp.Or(s.compareKeys(a, b), int(a.number-b.number))
-	})
-	return order
-}
-
-// compareKeys compares the keys that two changes have in the engine.
-func (s *Set) compareKeys(a, b engineOrder) int {
-	switch {
-	case a.space != b.space:
-		return cmp.Compare(a.space, b.space)
-	case a.position != b.position:
-		return cmp.Compare(a.position, b.position)
-	}
-	return bytes.Compare(s.list.at(a.number).Entry.Key, s.list.at(b.number).Entry.Key)
 }
 
 // engineKey returns the key of the row in the engine.
@@ -204,6 +143,3 @@ func (c *Change) writeParts(b *pebble.Batch, to Target) error {
 	}
 	return err
 }
-
-// preloadBatch is how many rows are preloaded at once.
-const preloadBatch = 64

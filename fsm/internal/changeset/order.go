@@ -1,0 +1,163 @@
+package changeset
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"math/bits"
+	"runtime"
+	"slices"
+
+	"redoubt/fsm/internal/layout"
+)
+
+const (
+	// preloadBatch is how many rows are preloaded at once.
+	preloadBatch = 64
+	// radixMin is the number of changes from which a pass of the radix sort is faster than comparisons.
+	radixMin = 16
+)
+
+// engineOrder is the sort key of a change.
+type engineOrder struct {
+	space    uint32 // with layout.PageBit inverted, because pages come first
+	number   int32  // of the change, so that the changes of one key keep their order
+	position uint64 // of a row; of a page, the id of its collection
+}
+
+// digit returns 8 bits of the number that consists of space and position. It takes all from one of the two.
+func (o engineOrder) digit(shift int) uint8 {
+	if shift >= 64 {
+		return uint8(o.space >> (shift - 64))
+	}
+	return uint8(o.position >> shift)
+}
+
+// sorted returns the dirty changes in the engine's order. Pebble sorts large batches too, but it compares whole keys
+// that are scattered in memory. sorted calls step regularly, so that the caller can yield.
+func (s *Set) sorted(step func()) []engineOrder {
+	order := make([]engineOrder, 0, s.list.count)
+	for c := range s.Dirty {
+		step()
+		order = append(order, engineOrder{number: c.Number})
+	}
+	for some := range slices.Chunk(order, preloadBatch) {
+		s.preloadEntries(some)
+		for i := range some {
+			step()
+			e := s.list.at(some[i].number).Entry
+			some[i].space = e.Space ^ layout.PageBit
+			if e.Space&layout.PageBit != 0 {
+				some[i].position = binary.BigEndian.Uint64(e.Key)
+			} else {
+				some[i].position = layout.KeyPosition(e.Key, e.Hash)
+			}
+		}
+	}
+	compare := func(a, b engineOrder) int {
+		step()
+		return cmp.Or(s.compareKeys(a, b), int(a.number-b.number))
+	}
+	byKeys := func(some []engineOrder) { slices.SortFunc(some, compare) }
+	radixSort(order, step, func(some []engineOrder) {
+		if len(some) < radixMin || some[0].space&layout.PageBit != 0 {
+			byKeys(some)
+			return
+		}
+		// These are pages of one collection. Their numbers stand in for its id meanwhile.
+		collection := some[0].position
+		for i := range some {
+			step()
+			some[i].position = binary.BigEndian.Uint64(s.list.at(some[i].number).Entry.Key[8:])
+		}
+		radixSort(some, step, byKeys)
+		for i := range some {
+			some[i].position = collection
+		}
+	})
+	return order
+}
+
+// radixSort sorts by space and position, in place and from the highest bits on. It leaves to finish the runs that are
+// shorter than radixMin, or in which both are equal.
+func radixSort(order []engineOrder, step func(), finish func([]engineOrder)) {
+	shift, differ := firstDigit(order)
+	if len(order) < radixMin || !differ {
+		finish(order)
+		return
+	}
+	var next, ends [256]int32 // by digit: the part of its run that is not filled yet
+	for _, o := range order {
+		ends[o.digit(shift)]++
+	}
+	for d := 1; d < len(ends); d++ {
+		next[d] = ends[d-1]
+		ends[d] += ends[d-1]
+	}
+	start := int32(0)
+	for d := range ends {
+		for next[d] < ends[d] {
+			step()
+			o := &order[next[d]]
+			to := &next[o.digit(shift)]
+			*o, order[*to] = order[*to], *o
+			*to++
+		}
+		if ends[d]-start > 1 {
+			radixSort(order[start:ends[d]], step, finish)
+		}
+		start = ends[d]
+	}
+}
+
+// firstDigit returns the shift of the highest digit in which the sort keys differ.
+func firstDigit(order []engineOrder) (shift int, differ bool) {
+	var spaces uint32
+	var positions uint64
+	for _, o := range order {
+		spaces |= o.space ^ order[0].space
+		positions |= o.position ^ order[0].position
+	}
+	if spaces != 0 {
+		return 64 + max(bits.Len32(spaces)-8, 0), true
+	}
+	return max(bits.Len64(positions)-8, 0), positions != 0
+}
+
+// compareKeys compares the keys that two changes have in the engine.
+func (s *Set) compareKeys(a, b engineOrder) int {
+	switch {
+	case a.space != b.space:
+		return cmp.Compare(a.space, b.space)
+	case a.position != b.position:
+		return cmp.Compare(a.position, b.position)
+	}
+	return bytes.Compare(s.list.at(a.number).Entry.Key, s.list.at(b.number).Entry.Key)
+}
+
+// preload touches these rows, which are scattered in memory, so that the processor loads them in parallel. Each loop
+// follows one more pointer, so that none of its loads waits for another.
+func (s *Set) preload(order []engineOrder) {
+	s.preloadEntries(order)
+	read := byte(0)
+	for _, at := range order {
+		if v := s.list.at(at.number).Row.Value; len(v) > 0 {
+			read |= v[0] | v[len(v)-1]
+		}
+	}
+	runtime.KeepAlive(read)
+}
+
+// preloadEntries is preload without the values.
+func (s *Set) preloadEntries(order []engineOrder) {
+	read := uint64(0)
+	for _, at := range order {
+		c := s.list.at(at.number)
+		read |= c.Sum | uint64(c.Stored.ExpireAt)
+	}
+	for _, at := range order {
+		e := s.list.at(at.number).Entry
+		read |= e.Hash | e.Sum // it takes two cache lines
+	}
+	runtime.KeepAlive(read)
+}
