@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	shardCount = 64 // PeekAll has a bit of a uint64 for each
+	shardCount = 64 // a Batch has a bit of a uint64 for each
 	// EntryOverhead is the memory of an entry besides its key and value: the struct, the rounding of two
 	// allocations, and its place in a shard's table. TestEntryOverhead measures it.
 	EntryOverhead = 200
@@ -154,12 +154,10 @@ func (c *Cache) Peek(id uint64) *Entry {
 // PeekAll appends the cached entries for many ids. It locks all their shards first, because each lock is a memory
 // barrier that would serialize the cache misses. Readers that did so would contend, so only the writer may call it.
 func (c *Cache) PeekAll(entries []*Entry, ids []uint64) []*Entry {
-	shards := uint64(0) // a bit for each
+	b := c.Batch()
+	defer b.Close()
 	for _, id := range ids {
-		shards |= 1 << (id % shardCount)
-	}
-	for rest := shards; rest != 0; rest &= rest - 1 {
-		c.shards[bits.TrailingZeros64(rest)].mu.Lock() // cannot deadlock: no other goroutine holds two shards
+		b.lock(id)
 	}
 	read := uint64(0)
 	for _, id := range ids {
@@ -171,19 +169,38 @@ func (c *Cache) PeekAll(entries []*Entry, ids []uint64) []*Entry {
 			entries = append(entries, e)
 		}
 	}
-	for rest := shards; rest != 0; rest &= rest - 1 {
-		c.shards[bits.TrailingZeros64(rest)].mu.Unlock()
-	}
 	return entries
 }
 
+// A Batch keeps the shards that it has used locked until Close, because locking takes as long as changing an entry.
+// Only the writer may have one. It cannot deadlock, since no other goroutine holds two shards.
+type Batch struct {
+	cache  *Cache
+	locked uint64 // a bit for each shard
+}
+
+// Batch begins a batch. Until it is closed, the caller must use the cache in no other way.
+func (c *Cache) Batch() Batch { return Batch{cache: c} }
+
+func (b *Batch) lock(id uint64) {
+	if bit := uint64(1) << (id % shardCount); b.locked&bit == 0 {
+		b.locked |= bit
+		b.cache.shard(id).mu.Lock()
+	}
+}
+
+// Close unlocks the shards.
+func (b *Batch) Close() {
+	for ; b.locked != 0; b.locked &= b.locked - 1 {
+		b.cache.shards[bits.TrailingZeros64(b.locked)].mu.Unlock()
+	}
+}
+
 // put gives e the row, and makes e the entry of its key in the cache. It calls evicted with each entry that
-// is evicted.
+// is evicted. The caller has locked the shard.
 func (c *Cache) put(e *Entry, row *datatype.Row, evicted func(*Entry)) {
 	id := ID(e.Space, e.Hash)
 	s := c.shard(id)
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if e.place != 0 {
 		s.used += int64(len(row.Value) - len(e.Row.Value))
 		e.Row = *row
@@ -284,18 +301,16 @@ func (c *Cache) enforceLimits(s *shard, id uint64, e *Entry, evicted func(*Entry
 	}
 }
 
-// remove removes a key.
+// remove removes a key. The caller has locked the shard.
 func (c *Cache) remove(e *Entry) {
 	id := ID(e.Space, e.Hash)
 	s := c.shard(id)
-	s.mu.Lock()
 	if old := s.entries.Get(id); old != nil && old.Is(e.Space, e.Hash, e.Key) {
 		s.unlink(id, old)
 	} else {
 		s.history.take(id)
 	}
 	e.lastUse = 0 // a key that is created again starts anew
-	s.mu.Unlock()
 }
 
 // Clear removes everything, because no rows are left.
@@ -374,7 +389,9 @@ func (c *Cache) Partial() bool { return c.coverage.Load() == coversSome }
 
 // Publish gives e a new row with the given sum, and makes e the entry of its key. A row of Kind 0 removes the key.
 // Unless the cache is complete, infos gets the info of the row. It also gets the infos of evicted rows that it lacks.
-func (c *Cache) Publish(e *Entry, row *datatype.Row, sum uint64, infos *Infos) {
+func (b *Batch) Publish(e *Entry, row *datatype.Row, sum uint64, infos *Infos) {
+	c := b.cache
+	b.lock(ID(e.Space, e.Hash))
 	e.Sum = sum
 	e.infoKnown = e.Space&layout.PageBit == 0 && !c.Complete()
 	if e.infoKnown {

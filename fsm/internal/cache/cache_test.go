@@ -136,3 +136,30 @@ func TestPeekAll(t *testing.T) {
 		}
 	}
 }
+
+// TestBatchLocks: a batch holds exactly the shards that it has changed, until it is closed.
+func TestBatchLocks(t *testing.T) {
+	c := New(1<<20, 0)
+	c.Start(true)
+	locked := func() (shards []int) {
+		for i := range c.shards {
+			if c.shards[i].mu.TryLock() {
+				c.shards[i].mu.Unlock()
+			} else {
+				shards = append(shards, i)
+			}
+		}
+		return shards
+	}
+	b := c.Batch()
+	b.Publish(NewEntry(0, 3, nil), &datatype.Row{Kind: datatype.String}, 0, nil)
+	b.Publish(NewEntry(0, 3+shardCount, nil), &datatype.Row{Kind: datatype.String}, 0, nil)
+	b.Publish(NewEntry(0, shardCount-1, nil), &datatype.Row{}, 0, nil)
+	if got := locked(); !slices.Equal(got, []int{3, shardCount - 1}) {
+		t.Errorf("the batch holds the shards %v", got)
+	}
+	b.Close()
+	if got := locked(); got != nil {
+		t.Errorf("the shards %v stay locked", got)
+	}
+}

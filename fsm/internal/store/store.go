@@ -258,9 +258,11 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	flushed := keys == 0 && changes.HasDeletions()
 	active, full := s.active.Load(), s.full.Load()
 	active.AdoptDeletions(changes)
+	cached := s.cache.Batch()
 	changes.Drain(active.Set, func(c *changeset.Change) {
-		s.cache.Publish(active.claim(c, full), c.Row, c.Sum, s.infos)
+		cached.Publish(active.claim(c, full), c.Row, c.Sum, s.infos)
 	})
+	cached.Close()
 	active.state.advance(next)
 	if flushed {
 		s.cache.Clear() // FLUSHALL frees the memory at once; rows of other dropped spaces are evicted over time
