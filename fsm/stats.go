@@ -130,8 +130,8 @@ func (st *Stats) Add(before *Stats) {
 func (m *Machine) EngineMetrics() *pebble.Metrics { return m.store.Metrics() }
 
 // hashesKept is the number of entries whose hashes are remembered. Replicas that keep up with each other are
-// less far apart.
-const hashesKept = 4096
+// less far apart: at the full rate of pipelines, these are the entries of several seconds.
+const hashesKept = 1 << 15
 
 // hashRing remembers the hashes of the state after the latest entries.
 type hashRing struct {
