@@ -300,7 +300,7 @@ func (t *Table) Known(args [][]byte, version int64) (refusal resp.Reply, ok bool
 // refuse to talk to each other.
 func (t *Table) Fingerprint(name string, version uint32) string {
 	var own []*Spec
-	for _, spec := range t.byName {
+	for spec := range t.byName.all {
 		if spec.custom {
 			own = append(append(own, spec), pointers(spec.Sub)...)
 		}

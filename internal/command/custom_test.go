@@ -224,7 +224,7 @@ func TestPanicsOfBuiltInCommandsAreUndone(t *testing.T) {
 	m := newFirstMachine(t, ownCommands()...)
 	m.do(fmt.Sprint("SETVERSION ", gate.Next))
 	m.do("SETCOMMANDS 2")
-	m.table.byName["set"].Run = func(*fsm.Txn, [][]byte) resp.Reply { panic("a mistake of ours") }
+	m.table.Lookup([]byte("set")).Run = func(*fsm.Txn, [][]byte) resp.Reply { panic("a mistake of ours") }
 	for _, call := range [][]string{
 		{"SET", "a", "1"},
 		{"OWN.PUT", "a", "1"},

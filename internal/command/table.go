@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -17,7 +16,7 @@ import (
 	"redoubt/internal/redis/resp"
 )
 
-// nameBytesMax bounds the names of commands, so that Lookup can convert them to lower case on the stack.
+// nameBytesMax bounds the names of commands, so that Lookup need not read a long word.
 const nameBytesMax = 48
 
 // Table has all commands that a node knows. It does not change and is safe for concurrent use.
@@ -47,8 +46,8 @@ func (v versions) has(s *Spec) bool {
 // versionTable has the commands of a cluster at some versions.
 type versionTable struct {
 	versions versions
-	byName   map[string]*Spec // by name in lower case, including Internal commands
-	public   []*Spec          // the commands for clients, ordered by name
+	byName   nameIndex // including Internal commands
+	public   []*Spec   // the commands for clients, ordered by name
 	users    userCompiler
 	*process
 }
@@ -111,7 +110,6 @@ var summariesOfVersion1 = map[string]string{
 func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, error) {
 	t := &versionTable{
 		versions: v,
-		byName:   map[string]*Spec{},
 		users:    userCompiler{rules: acl.NewIndex(v.aclCategories())},
 		process:  p,
 	}
@@ -188,12 +186,12 @@ func (t *versionTable) add(spec Spec) error {
 			return fmt.Errorf("command %q: there are two of this name", sub.Name)
 		}
 	}
-	if other := t.byName[spec.fullName]; other != nil && other.custom != spec.custom {
+	if other := t.byName.find([]byte(spec.fullName)); other != nil && other.custom != spec.custom {
 		return fmt.Errorf("command %q: Redoubt has one of this name, if only for its own use", spec.Name)
 	} else if other != nil {
 		return fmt.Errorf("command %q: there are two of this name", spec.Name)
 	}
-	t.byName[spec.fullName] = &spec
+	t.byName.add(&spec)
 	if spec.Flags&Internal == 0 {
 		t.public = append(t.public, &spec)
 		t.users.addCommand(&spec)
@@ -240,14 +238,7 @@ func (t *versionTable) Lookup(name []byte) *Spec {
 	if len(name) > nameBytesMax {
 		return nil
 	}
-	var folded [nameBytesMax]byte
-	for i, c := range name {
-		if 'A' <= c && c <= 'Z' {
-			c += 'a' - 'A'
-		}
-		folded[i] = c
-	}
-	return t.byName[string(folded[:len(name)])]
+	return t.byName.find(name)
 }
 
 // Find returns the Spec of a call: that of the subcommand, if there is one. It returns nil for an unknown name.
@@ -404,7 +395,7 @@ func (t *versionTable) All() []*Spec { return t.public }
 
 // Internal returns the commands that only nodes call, ordered by name.
 func (t *versionTable) Internal() []*Spec {
-	all := slices.DeleteFunc(slices.Collect(maps.Values(t.byName)), func(s *Spec) bool { return s.Flags&Internal == 0 })
+	all := slices.DeleteFunc(slices.Collect(t.byName.all), func(s *Spec) bool { return s.Flags&Internal == 0 })
 	slices.SortFunc(all, func(a, b *Spec) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }

@@ -66,7 +66,7 @@ func TestCombineLargeSortedSets(t *testing.T) {
 	}
 	m.do(fmt.Sprint("SETVERSION ", gate.Next))
 	cost := int64(0)
-	spec := m.table.byName["zinterstore"]
+	spec := m.table.Lookup([]byte("zinterstore"))
 	run := spec.Run
 	spec.Run = func(tx *fsm.Txn, args [][]byte) resp.Reply {
 		defer func() { cost = tx.Cost() }()
