@@ -134,7 +134,11 @@ func (tx *Txn) findChange(space uint32, hash uint64, key []byte) (*Row, *changes
 }
 
 // findKey is find for a key of the current database.
-func (tx *Txn) findKey(key []byte) *Row { return tx.find(tx.space(), layout.KeyHash(key), key) }
+func (tx *Txn) findKey(key []byte) *Row {
+	row, c := tx.findChange(tx.space(), layout.KeyHash(key), key)
+	tx.workspace.noteKey(c)
+	return row
+}
 
 // CountLookups sets whether the lookups of the current call count as keyspace hits and misses, and whether a
 // missing key causes a keymiss event, if the settings include that event.

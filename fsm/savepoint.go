@@ -66,7 +66,7 @@ func (tx *Txn) keep(s *savepoint) {
 }
 
 func (tx *Txn) rollback(s *savepoint) {
-	tx.workspace.forgetPages()
+	tx.workspace.forgetChanges()
 	tx.changes.Rollback(&s.changes)
 	if tx.mode != modeDraft {
 		tx.cursors = *tx.env.expiry.Cursors()

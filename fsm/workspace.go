@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"bytes"
+
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/datatype"
@@ -19,6 +21,8 @@ type workspace struct {
 
 	pages  [pageSlots]pageSlot
 	filled []*pageSlot
+
+	lastKey *changeset.Change // of the key that was looked up last, which a write usually stores next
 }
 
 const (
@@ -122,8 +126,23 @@ func (w *workspace) notePage(id pageID, c *changeset.Change) {
 	*s = pageSlot{id, c}
 }
 
-// forgetPages must be called before the change set removes changes.
-func (w *workspace) forgetPages() {
+// key returns the change of a key, or nil if the workspace does not know it.
+func (w *workspace) key(space uint32, key []byte) *changeset.Change {
+	if w == nil || w.lastKey == nil || w.lastKey.Entry.Space != space || !bytes.Equal(w.lastKey.Entry.Key, key) {
+		return nil
+	}
+	return w.lastKey
+}
+
+// noteKey remembers the change of a key. c may be nil.
+func (w *workspace) noteKey(c *changeset.Change) {
+	if w != nil {
+		w.lastKey = c
+	}
+}
+
+// forgetChanges must be called before the change set removes changes.
+func (w *workspace) forgetChanges() {
 	if w == nil {
 		return
 	}
@@ -131,11 +150,12 @@ func (w *workspace) forgetPages() {
 		s.change = nil
 	}
 	w.filled = w.filled[:0]
+	w.lastKey = nil
 }
 
 // endEntry follows the last call of a log entry.
 func (tx *Txn) endEntry() {
 	tx.workspace.endCommand()
-	tx.workspace.forgetPages()
+	tx.workspace.forgetChanges()
 	tx.changes.EndEntry(tx.ks)
 }

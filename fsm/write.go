@@ -143,7 +143,12 @@ func (tx *Txn) storeRow(key []byte, row Row, r *replacement) {
 
 // storeVersion is storeRow for a row that has its version already.
 func (tx *Txn) storeVersion(key []byte, row *Row, r *replacement) {
-	c := tx.changeOf(tx.space(), layout.KeyHash(key), key, row.Kind == 0)
+	c := tx.workspace.key(tx.space(), key)
+	if c != nil && row.Kind != 0 && !tx.failed() {
+		tx.entry.work.Rows++
+	} else {
+		c = tx.changeOf(tx.space(), layout.KeyHash(key), key, row.Kind == 0)
+	}
 	if c == nil {
 		return
 	}
