@@ -103,6 +103,10 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 			return s.blockHere(e, args, deadline, waiting, &outcome)
 		},
 	})
+	s.busy = outcome.atOnce
+	if !s.busy {
+		s.loop.endStreak()
+	}
 	if resumable && s.suspend(&reply, next, deadline) {
 		return
 	}
@@ -119,8 +123,11 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	ran.ReplyBytes = s.out.Emit(&reply)
 }
 
-// waitOutcome has the fields of recorder.Call that only the wait queues know.
-type waitOutcome struct{ shown, refused bool }
+// waitOutcome has what only the wait queues know about a call.
+type waitOutcome struct {
+	shown, refused bool // see recorder.Call
+	atOnce         bool // it has taken a job without waiting
+}
 
 // blockHere implements backend.Blocking.Here with the wait queues of this node.
 func (s *session) blockHere(
@@ -139,7 +146,8 @@ func (s *session) blockHere(
 	}
 	what, _ := e.Waits(args)
 	w := s.queues.Enter(client, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
-	reply, waits := w.Start(call)
+	reply, waits := w.Start(call, s.busy)
+	outcome.atOnce = e.Write && isJob(&reply)
 	if waits {
 		s.recorder.ShowWaiting(s, call.DB, e, args)
 		outcome.shown = true

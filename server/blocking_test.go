@@ -34,6 +34,8 @@ type machineEngine struct {
 
 	latestReads atomic.Int64           // requests that ask for all acknowledged writes
 	catchUp     atomic.Pointer[func()] // if set, it runs before such a request
+
+	afterWrite atomic.Pointer[func(*fsm.Request)] // if set, it runs before BeginWrite reports the outcome
 }
 
 func (e *machineEngine) Observe(o fsm.Observer) { e.observer = o }
@@ -80,7 +82,13 @@ func (e *machineEngine) TryRead(req *fsm.Request, _ bool, _ func(error)) nodeinf
 }
 
 func (e *machineEngine) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
-	go func() { done(e.Do(req)) }()
+	go func() {
+		err := e.Do(req)
+		if after := e.afterWrite.Load(); after != nil {
+			(*after)(req)
+		}
+		done(err)
+	}()
 	return nodeinfo.Later
 }
 

@@ -219,14 +219,14 @@ func (c *attachedConn) leaveToGoroutine() {
 // answer builds the reply, which sendReplies sends later.
 func (c *attachedConn) answer(err error) {
 	s, l := c.session, c.loop
-	switch {
-	case err == nil && !s.hasQuickReplies():
+	switch answered := s.finishTaking(err); {
+	case answered && err == nil && !s.hasQuickReplies():
 		c.replyOwed = true
 		l.detach(c, nil)
-	case s.finishQuick(err) > 0:
+	case answered && s.finishQuick(err) > 0:
 		c.busy = true
 		l.answered = append(l.answered, c)
-	default: // the request was not executed, and the goroutine of the session has to check the calls again
+	default: // the request has had no effect, and the goroutine of the session has to check the calls again
 		c.session.dropQuick()
 		l.detach(c, c.input)
 	}

@@ -34,9 +34,11 @@ type loopState struct {
 func (l *loopState) notePipeline(quick bool) {
 	l.streak++
 	if !quick {
-		l.streak = min(l.streak, 0)
+		l.endStreak()
 	}
 }
+
+func (l *loopState) endStreak() { l.streak = min(l.streak, 0) }
 
 // connectionClosed has the event loop, if there is one, detach the session. Any goroutine may call it.
 func (l *loopState) connectionClosed() {

@@ -5,6 +5,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/backend"
 	"redoubt/server/internal/execute"
@@ -19,6 +20,7 @@ import (
 func (s *session) prepareQuick(async *execute.Async, input []byte) (ok bool) {
 	defer func() {
 		if recover() != nil { // the goroutine of the session will panic again, and report it: see survivePanic
+			s.endTaking()
 			s.work = nil
 			s.out.Buffer = nil
 			ok = false
@@ -53,7 +55,55 @@ func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 	if !s.exec.Prepare(async, &p.Segment, writes) {
 		return false
 	}
+	if what, waits := first.Waits(p.commands[0].Args); waits {
+		if !s.beginTaking(what) {
+			return false
+		}
+		async.ExpectChange()
+	}
 	return !writes || s.conn.In.TryChargeCopies(quota.WriteCharge(len(input)))
+}
+
+// beginTaking reports whether the loop may attempt a blocking call. The call is then logged like any write, and never
+// enters the wait queues. If it finds nothing, the goroutine of the session executes it from the start.
+func (s *session) beginTaking(what command.Waiting) bool {
+	if !s.busy || len(s.work.commands) > 1 || s.restOfWait != 0 {
+		return false
+	}
+	s.taking = true
+	s.stop.jobs.taking.Add(1) // first, so that a stop that begins now waits for this call
+	return !s.isStopping() && s.queues.MayTakeAtOnce(int(s.options.db.Load()), what)
+}
+
+func (s *session) endTaking() {
+	if s.taking {
+		s.taking = false
+		s.stop.jobs.taking.Add(-1)
+	}
+}
+
+// finishTaking follows a request that has ended with err. It returns false if that was a blocking call which has taken
+// nothing, and whose outcome is not for the client: it has to wait, here or at another shard, or the node stops.
+func (s *session) finishTaking(err error) (answered bool) {
+	if !s.taking {
+		return true
+	}
+	defer s.endTaking()
+	s.busy = false
+	if err != nil {
+		return nodeinfo.ErrorReply(err).Cause != resp.CauseClosing || !s.isStopping()
+	}
+	replies := s.work.Request.Replies
+	if len(replies) != 1 { // finishQuick reports the fault of the engine
+		return true
+	}
+	if replies[0].IsNull() || !backend.IsFinal(replies) {
+		s.life.hasGivenUp() // the attempt may have waited for an election, and a client that has left gets no other
+		return false
+	}
+	s.busy = isJob(&replies[0])
+	s.noteJob(&replies[0])
+	return true
 }
 
 func isSlow(c recorder.Call) bool  { return !c.Entry.Quick }
@@ -102,6 +152,7 @@ func (s *session) sendQuick() {
 
 // dropQuick forgets a request that was not executed.
 func (s *session) dropQuick() {
+	s.endTaking()
 	s.resetRequest(nil)
 	s.work.Restart(0)
 	s.releasePipeline()

@@ -133,9 +133,14 @@ func (j *jobs) takenAfter(t time.Duration) bool {
 	return j.taking.Load() > 0 || j.last.Load() > max(int64(t), 0)
 }
 
+// isJob reports whether the reply to a blocking call delivers something.
+func isJob(reply *resp.Reply) bool {
+	return reply.Kind != resp.None && !reply.IsNull() && !reply.IsError()
+}
+
 // noteJob records the reply to a blocking call. Proxied workers are clients of other nodes.
 func (s *session) noteJob(reply *resp.Reply) {
-	if reply.Kind != resp.None && !reply.IsNull() && !reply.IsError() && s.class != classProxied {
+	if isJob(reply) && s.class != classProxied {
 		s.stop.jobs.last.Store(int64(s.clock.now()))
 	}
 }

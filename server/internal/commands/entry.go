@@ -22,7 +22,7 @@ type Entry struct {
 	Replicates  bool // waits during CLIENT PAUSE WRITE, like what Redis sends to its replicas
 	Script      bool // runs a script
 	Guarded     bool // is Handled, and must be checked against up-to-date users
-	Quick       bool // never blocks, and takes little time outside the log, so an event loop may execute it
+	Quick       bool // takes little time outside the log, so an event loop may execute a call that need not wait
 	Hidden      bool // is not shown by MONITOR
 	ToAllShards bool // goes to all shards even if the client speaks Cluster
 
@@ -88,7 +88,7 @@ func (e *Entry) mark(added Properties) {
 	e.WhileSubscribed = p&WhileSubscribed != 0
 	e.ChangesUsers = p&ChangesUsers != 0
 	e.Audience = p.audience()
-	e.Quick = !e.Handled && !e.Slow && spec.Wait == nil && spec.WritesWith == nil &&
+	e.Quick = !e.Handled && !e.Slow && (spec.Wait == nil || e.Write) && spec.WritesWith == nil &&
 		(e.Write || e.Script || spec.Flags&command.Fast != 0 || slices.Contains(collections, spec.Category))
 }
 

@@ -27,6 +27,9 @@ func (c *Client) Prepare(a *Async, seg *Segment, writes bool) bool {
 	return !writes || !c.Account.ExpectsReplies(req)
 }
 
+// ExpectChange sends a prepared write to the log without trying it as a read.
+func (a *Async) ExpectChange() { a.logged = true }
+
 // Advance has the engine begin or continue the request. After nodeinfo.MustWait nothing was executed, and the calls
 // have to go to Run.
 func (c *Client) Advance(a *Async, seg *Segment) nodeinfo.Progress {

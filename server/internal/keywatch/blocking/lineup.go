@@ -27,6 +27,25 @@ func (k *queue) isAwaited(kind fsm.Kind) bool {
 	return false
 }
 
+// MayTakeAtOnce reports whether a call would overtake nobody if it were attempted without Enter. Readers of streams
+// never line up.
+func (q *Queues) MayTakeAtOnce(db int, what command.Waiting) bool {
+	if what.Kind == fsm.Stream {
+		return true
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, n := range q.cluster.nodes {
+		if n.stale && !q.cluster.asked { // Enter has to ask for its waiters
+			return false
+		}
+	}
+	return !slices.ContainsFunc(what.Keys, func(key []byte) bool {
+		k := q.queues[db][string(key)]
+		return k != nil && k.isAwaited(what.Kind)
+	})
+}
+
 // peekCalls returns a call of PEEK for each place of the waiter, and the demand in each of these queues.
 func (w *Waiter) peekCalls() (calls []fsm.Call, demands []int64) {
 	w.queues.mu.Lock()

@@ -67,12 +67,13 @@ var TimedOut = resp.NilArray
 // Stopped ends a wait at a node that stops. The call has taken nothing.
 var Stopped = nodeinfo.ErrorReply(nodeinfo.ErrClosed)
 
-// Start answers the call, or reports that the client has to wait: see Await.
-func (w *Waiter) Start(call fsm.Call) (reply resp.Reply, waits bool) {
+// Start answers the call, or reports that the client has to wait: see Await. busy says that the call is likely to find
+// an element, so that a read before the attempt would be wasted.
+func (w *Waiter) Start(call fsm.Call, busy bool) (reply resp.Reply, waits bool) {
 	if !call.Read {
 		call = command.TryCall(call, w.queues.nodeID, w.number)
 	}
-	if w.looksIdle(call) {
+	if (!busy || w.behind) && w.looksIdle(call) {
 		found, err := w.client.ReadLatest(command.WouldWaitCall(call))
 		at, empty := command.ReadEmptiness(found)
 		if err == nil && !empty && w.client.HasLeft() { // the read may have waited for an election
