@@ -103,6 +103,8 @@ var hotWrites = []struct {
 	{"rpush-lpop", []string{"RPUSH list:% $", "LPOP list:%"}, "RPUSH list:% $ $ $", 4},
 	{"rpush-lpop-long", []string{"RPUSH list $", "LPOP list"}, "RPUSH list" + strings.Repeat(" $", 2000), 12},
 	{"hset-packed", []string{"HSET hash field:% $"}, "HSET hash field:% $", 1},
+	{"hset-long", []string{"HSET hash 7 $"}, "HSET hash 7 $ % " + strings.Repeat("v", 100), 1},
+	{"zincrby-long", []string{"ZINCRBY zset 1 m"}, "ZADD zset -1 %" + strings.Repeat("m", 70), 1},
 	{"expire", []string{"EXPIRE key:% 100"}, "SET key:% $", 0},
 }
 

@@ -19,11 +19,15 @@ func (c *Cursor) insert(key, value []byte, recycle bool) {
 		c.replaceLong(splicedLeaf(n, i, i, key, value))
 		return
 	}
-	var buffer []byte
-	if recycle && c.depth > 0 && len(n)+4+entrySize(key, value) <= PageBytes {
-		buffer = c.t.Recycle(c.leaf().page)
+	c.grow(n.spliceEntry(c.buffer(recycle, len(n)+4+entrySize(key, value)), i, i, key, value), i)
+}
+
+// buffer returns recycled memory for a node of this size that replaces the cursor's leaf next, or nil.
+func (c *Cursor) buffer(recycle bool, size int) []byte {
+	if !recycle || c.depth == 0 || size > PageBytes {
+		return nil
 	}
-	c.grow(n.spliceEntry(buffer, i, i, key, value), i)
+	return c.t.Recycle(c.leaf().page)
 }
 
 // stayWithinBound moves the cursor from the beginning of a leaf to the end of the previous leaf, if key is less than
@@ -80,7 +84,12 @@ func (c *Cursor) grow(n Node, grown int) {
 }
 
 // Set changes the value of the entry.
-func (c *Cursor) Set(value []byte) {
+func (c *Cursor) Set(value []byte) { c.set(value, false) }
+
+// Overwrite is Set for a caller that keeps nothing from this cursor: see Push.
+func (c *Cursor) Overwrite(value []byte) { c.set(value, true) }
+
+func (c *Cursor) set(value []byte, recycle bool) {
 	l := c.leaf()
 	if l.n.len() > 1 && len(l.n)+len(value) >= longNode {
 		if s := splicedLeaf(l.n, l.i, l.i+1, l.n.key(l.i), value); s.size(0, s.len()) > PageBytes {
@@ -88,29 +97,33 @@ func (c *Cursor) Set(value []byte) {
 			return
 		}
 	}
-	c.replace(l.n.spliceEntry(nil, l.i, l.i+1, l.n.key(l.i), value), l.i)
+	key, old := l.n.split(l.i)
+	buffer := c.buffer(recycle, len(l.n)-len(old)+len(value))
+	c.replace(l.n.spliceEntry(buffer, l.i, l.i+1, key, value), l.i)
 }
 
 // Remove removes the entry.
 func (c *Cursor) Remove() {
 	l := c.leaf()
-	c.replace(l.n.splice(l.i, l.i+1), -1)
+	c.replace(l.n.without(nil, l.i), -1)
 }
 
-// Move removes the entry and inserts one with another key where that key belongs.
+// Move removes the entry and inserts one with another key where that key belongs. The caller must keep nothing from
+// this cursor: see Push.
 func (c *Cursor) Move(key, value []byte) {
 	l := c.leaf()
 	if i, _ := l.n.search(key); i > 0 && i < l.n.len() { // the same leaf, as for a score that changes little
 		if i > l.i {
 			i--
 		}
-		c.replace(l.n.splice(l.i, l.i+1).spliceEntry(nil, i, i, key, value), i)
+		rest := l.n.without(make([]byte, PageBytes), l.i)
+		c.replace(rest.spliceEntry(c.buffer(true, len(rest)+4+entrySize(key, value)), i, i, key, value), i)
 		return
 	}
 	t := c.t
-	c.Remove()
+	c.replace(l.n.without(c.buffer(true, len(l.n)), l.i), -1)
 	t.Seek(c, key)
-	c.Insert(key, value)
+	c.Push(key, value)
 }
 
 // removeFromLeaf removes several entries of the cursor's leaf. Their places are in ascending order.

@@ -237,6 +237,12 @@ func (n Node) spliceEntry(buffer []byte, i, j int, key, value []byte) Node {
 	return out
 }
 
+// without returns the node without entry i. For buffer see gap.
+func (n Node) without(buffer []byte, i int) Node {
+	out, _ := n.gap(buffer, i, i+1, 0, 0)
+	return out
+}
+
 func entrySize(key, value []byte) int { return LengthBytes(len(key)) + len(key) + len(value) }
 
 // gap returns a copy of the node with space for a number of entries in place of the entries i to j-1, and the offset of

@@ -114,9 +114,9 @@ func (d *Dict) Set(name, value []byte) (created bool) {
 	at := d.treeKey(new(keyBuffer), name)
 	found := d.Tree().Seek(&c, at)
 	if found {
-		c.Set(value)
+		c.Overwrite(value)
 	} else {
-		c.Insert(at, value)
+		c.Push(at, value)
 		d.Count++
 	}
 	d.Large = d.Large || d.OutgrowsListpack(d.Count, name, value)
@@ -145,7 +145,7 @@ func (d *Dict) Add(name []byte) (created bool) {
 	if d.Tree().Seek(&c, at) {
 		return false
 	}
-	c.Insert(at, nil)
+	c.Push(at, nil)
 	d.Count++
 	d.Dirty = true
 	d.Large = d.Large || d.OutgrowsListpack(d.Count, name, nil)

@@ -367,7 +367,7 @@ func (z *Value) updateTrees(member []byte, change func(old float64, found bool) 
 	}
 	m, text := ScoredMember{member, z.normalize(score)}, textOf(c.Value())
 	var buffer entryBuffer
-	c.Set(appendValue(buffer.value[:0], orderOfHashes, m.Score, text))
+	c.Overwrite(appendValue(buffer.value[:0], orderOfHashes, m.Score, text))
 	switch {
 	case !z.seek(&c, orderOfScores, ScoredMember{member, old}):
 		z.store.Fail(datatype.ErrCollection)
@@ -395,9 +395,9 @@ func (z *Value) add(c *btree.Cursor, listed bool, m ScoredMember) {
 	}
 	var buffer entryBuffer
 	if value := appendValue(buffer.value[:0], orderOfHashes, m.Score, text); listed {
-		c.Set(value)
+		c.Overwrite(value)
 	} else {
-		c.Insert(appendKey(buffer.key[:0], orderOfHashes, m, text), value)
+		c.Push(appendKey(buffer.key[:0], orderOfHashes, m, text), value)
 	}
 	z.insertScore(c, m, text)
 }
@@ -406,7 +406,7 @@ func (z *Value) add(c *btree.Cursor, listed bool, m ScoredMember) {
 func (z *Value) insertScore(c *btree.Cursor, m ScoredMember, text uint64) {
 	z.seek(c, orderOfScores, m)
 	var buffer entryBuffer
-	c.Insert(buffer.entry(orderOfScores, m, text))
+	c.Push(buffer.entry(orderOfScores, m, text))
 }
 
 // remove removes an element that the tree of one of elementOrders must have.
