@@ -28,6 +28,7 @@ func newApplier(env *environment, s *store.Store, o *Options) *applier {
 	a := &applier{
 		start:      new(savepoint),
 		state:      *s.State(),
+		preloader:  preloader{isWriter: true},
 		prefetcher: o.Prefetcher,
 	}
 	a.state.Meta = nil
@@ -41,7 +42,6 @@ func newApplier(env *environment, s *store.Store, o *Options) *applier {
 
 		workspace: new(workspace),
 	}
-	a.preloader = preloader{cache: s.Cache(), infos: s.Infos(), ks: a.tx.ks}
 	if o.Prefetcher != nil {
 		a.tx.rows.Clock = o.Clock
 	}
@@ -112,7 +112,7 @@ func (a *applier) apply(e *Entry) error {
 	tx := a.tx
 	for i := range e.Batches {
 		if i%preloadBatch == 0 {
-			a.preloader.preloadFirst(e.Batches[i:min(i+preloadBatch, len(e.Batches))], &a.decoder)
+			a.preloader.preloadFirst(tx, e.Batches[i:min(i+preloadBatch, len(e.Batches))], &a.decoder)
 		}
 		b := &e.Batches[i]
 		tx.entry.lasting = b.lastingArgument(&a.decoder)
@@ -214,7 +214,7 @@ func (a *applier) runRequest(req *Request, together bool) error {
 	last := lastWrite(req.Calls)
 	for i, preloaded := 0, 0; i < len(req.Calls) && !tx.failed(); i++ {
 		if i == preloaded {
-			preloaded += a.preloader.preload(req.Calls[i:])
+			preloaded += a.preloader.preload(tx, req.Calls[i:])
 		}
 		c := &req.Calls[i]
 		if !c.Read && !together && a.entryIsFull() {
@@ -226,7 +226,8 @@ func (a *applier) runRequest(req *Request, together bool) error {
 			return err
 		}
 		limited := tx.limitTrailingRead(req, last)
-		reply := a.executor().execute(c.Args)
+		var reply resp.Reply
+		a.executor().execute(c.Args, &reply)
 		if limited && reply.Cause == resp.CauseCost {
 			req.postponeRest(tx.ks.Users)
 			return nil
@@ -273,7 +274,7 @@ func (a *applier) runPayload(data []byte) error {
 		preloaded := 0
 		for i := range calls {
 			if i == preloaded {
-				preloaded += a.preloader.preload(calls[i:])
+				preloaded += a.preloader.preload(tx, calls[i:])
 			}
 			if !tx.InTransaction() && a.entryIsFull() {
 				return nil
@@ -281,7 +282,8 @@ func (a *applier) runPayload(data []byte) error {
 			if err := a.begin(&calls[i]); err != nil {
 				return err
 			}
-			reply := a.executor().execute(calls[i].Args)
+			var reply resp.Reply
+			a.executor().execute(calls[i].Args, &reply)
 			reply.Drop()
 			if tx.failed() || tx.mustWait() {
 				return nil

@@ -118,7 +118,7 @@ func (m *Machine) Draft(req *Request, emit EmitPiece) (made *Draft, _ error) {
 	if err := x.begin(&req.Calls[0], modeDraft); err != nil {
 		return nil, err
 	}
-	d.Reply = x.execute(req.Calls[0].Args)
+	x.execute(req.Calls[0].Args, &d.Reply)
 	defer func() {
 		if made == nil {
 			d.Reply.Drop()

@@ -58,24 +58,25 @@ func (x executor) costLimit(c *Call) int64 {
 	return 0
 }
 
-// execute runs a call that begin has prepared.
-func (x executor) execute(args [][]byte) (reply resp.Reply) {
+// execute runs a call that begin has prepared, and fills in reply, which must be zero. Returning a reply would copy it,
+// and so does Reply.IsError.
+func (x executor) execute(args [][]byte, reply *resp.Reply) {
 	tx := x.tx
 	if !tx.mode.writes() {
-		return x.readWithinQuota(args)
+		*reply = x.readWithinQuota(args)
+		return
 	}
 	if !tx.unit.together {
 		x.beginUnit(false)
-		defer x.endUnit(&reply)
+		defer x.endUnit(reply)
 	}
-	reply = tx.env.exec(tx, args)
-	if tx.Version() >= gate.BoundedCalls && !reply.IsError() {
-		tx.replies.listReply(&reply)
+	*reply = tx.env.exec(tx, args)
+	if tx.Version() >= gate.BoundedCalls && reply.Kind != resp.Error {
+		tx.replies.listReply(reply)
 		tx.BoundReply(0)
 		tx.replies.endWrite()
 	}
 	tx.cost.endWrite()
-	return reply
 }
 
 // beginUnit begins a unit, which is a transaction if together is set and a single call otherwise.
@@ -115,14 +116,15 @@ func (x executor) endUnit(reply *resp.Reply) {
 	if tx.Version() >= gate.BoundedCalls {
 		tx.entry.bytes += tx.replies.ofUnit
 	}
-	if u.failure.IsError() {
+	failed := u.failure.Kind == resp.Error
+	if failed {
 		tx.rollback(x.start)
 		reply.Drop()
 		*reply = u.failure
 	} else {
 		tx.keep(x.start)
 	}
-	u.views.end(u.failure.IsError() || tx.mode == modeDraft && tx.draft.isAbandoned())
+	u.views.end(failed || tx.mode == modeDraft && tx.draft.isAbandoned())
 	u.together = false
 	u.bytesMax = 0
 	u.messageBytes = 0

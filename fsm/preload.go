@@ -4,7 +4,6 @@ import (
 	"runtime"
 
 	"redoubt/fsm/internal/cache"
-	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 	"redoubt/fsm/internal/payload"
 )
@@ -25,9 +24,7 @@ const (
 // A preloader gathers keys, and touches the memory that their lookups will read. It is for the writer, or for a read
 // that holds the lock.
 type preloader struct {
-	cache *cache.Cache
-	infos *cache.Infos // nil for a read
-	ks    *keyspace.State
+	isWriter bool
 
 	ids        [preloadBatch]uint64
 	count      int                 // of ids
@@ -36,50 +33,50 @@ type preloader struct {
 }
 
 // preload prepares the lookups of the first calls, and returns for how many it has done so.
-func (p *preloader) preload(calls []Call) (n int) {
+func (p *preloader) preload(tx *Txn, calls []Call) (n int) {
 	if tooFewKeys(calls) {
 		return len(calls)
 	}
 	for keys := 0; n < len(calls) && keys < preloadBatch; n++ {
-		keys += p.add(&calls[n], preloadMax)
+		keys += p.add(tx, &calls[n], preloadMax)
 	}
-	p.flush()
+	p.flush(tx)
 	return n
 }
 
 // preloadFirst prepares the first lookup of each batch. That is for requests that are too short to be preloaded alone.
-func (p *preloader) preloadFirst(batches []Batch, d *payload.Decoder) {
+func (p *preloader) preloadFirst(tx *Txn, batches []Batch, d *payload.Decoder) {
 	const shortPayload = 4 << 10 // the first call of a longer one may take long to decode
 	if len(batches) < preloadMin {
 		return
 	}
 	for _, b := range batches {
 		if b.Local != nil && len(b.Local.Calls) > 0 {
-			p.add(&b.Local.Calls[0], 1)
+			p.add(tx, &b.Local.Calls[0], 1)
 		} else if len(b.Payload) <= shortPayload && d.Reset(b.Payload) == nil {
 			c, _, _ := d.Next() // execution reports an error
-			p.add(&c, 1)
+			p.add(tx, &c, 1)
 		}
 	}
-	p.flush()
+	p.flush(tx)
 }
 
 // add gathers up to limit keys of a call, and returns their number.
-func (p *preloader) add(c *Call, limit int) (keys int) {
+func (p *preloader) add(tx *Txn, c *Call, limit int) (keys int) {
 	if len(c.Args) < 2 || c.DB < 0 || c.DB >= Databases {
 		return 0
 	}
-	space := p.ks.DBs[c.DB].Space
+	space := tx.ks.DBs[c.DB].Space
 	first, step, withValues := likelyKeys(c.Args)
 	for i := first; i < len(c.Args) && keys < limit; i += step {
 		if p.count == len(p.ids) {
-			p.flush()
+			p.flush(tx)
 		}
 		p.ids[p.count] = cache.ID(space, layout.KeyHash(c.Args[i]))
 		p.count++
 		p.withValues = p.withValues || withValues
-		if p.infos != nil && !p.cache.Complete() {
-			p.prints = append(p.prints, p.infos.Fingerprint(space, c.Args[i]))
+		if p.isWriter && !tx.store.Cache().Complete() {
+			p.prints = append(p.prints, tx.store.Infos().Fingerprint(space, c.Args[i]))
 		}
 		keys++
 	}
@@ -87,25 +84,25 @@ func (p *preloader) add(c *Call, limit int) (keys int) {
 }
 
 // flush touches the memory of the gathered keys, and forgets them.
-func (p *preloader) flush() {
+func (p *preloader) flush(tx *Txn) {
 	if p.count >= preloadMin {
-		p.touchRows()
+		p.touchRows(tx.store.Cache())
 	}
 	if len(p.prints) > 1 {
-		p.infos.Preload(p.prints)
+		tx.store.Infos().Preload(p.prints)
 	}
 	p.count = 0
 	p.prints = p.prints[:0]
 	p.withValues = false
 }
 
-func (p *preloader) touchRows() {
+func (p *preloader) touchRows(rows *cache.Cache) {
 	entries := make([]*cache.Entry, 0, preloadBatch)
-	if isWriter := p.infos != nil; isWriter {
-		entries = p.cache.PeekAll(entries, p.ids[:p.count])
+	if p.isWriter {
+		entries = rows.PeekAll(entries, p.ids[:p.count])
 	} else {
 		for _, id := range p.ids[:p.count] {
-			if e := p.cache.Peek(id); e != nil {
+			if e := rows.Peek(id); e != nil {
 				entries = append(entries, e)
 			}
 		}
@@ -152,8 +149,8 @@ func (tx *Txn) preloadReads(calls []Call) int {
 	if tooFewKeys(calls) {
 		return len(calls)
 	}
-	p := preloader{cache: tx.store.Cache(), ks: tx.ks}
-	return p.preload(calls)
+	var p preloader
+	return p.preload(tx, calls)
 }
 
 // tooFewKeys recognizes most of the requests that are not worth preloading, without looking at their keys.

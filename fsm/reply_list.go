@@ -25,7 +25,8 @@ const (
 	// higher than replyWholeMax, because the log has to wait for the write buffers before a reply can be streamed.
 	loggedWholeMax = 4 << 20
 	// loggedReadsMax is how much the reads between writes build in memory during one Apply. After that, every reply of
-	// at least loggedReadMin bytes is streamed, which is the memory that streaming itself takes.
+	// at least loggedReadMin bytes is streamed, which is the memory that streaming itself takes. The
+	// replies of earlier calls of Apply are with their clients by then, and Request.Room bounds their sum.
 	loggedReadsMax, loggedReadMin = 16 << 20, resp.PartBytes
 	// batchBytes is the size at which a call stops if its client will ask for more: see ReplyList.HasEnough.
 	batchBytes = 8 << 20
