@@ -82,11 +82,14 @@ func shortEntryAt(b []byte, at int) (middle, end int, ok bool) {
 // CountPacked returns the number of PackedEntries.
 func CountPacked(b []byte) (count int) {
 	for at := 0; at < len(b); count++ {
-		if _, end, ok := shortEntryAt(b, at); ok {
-			at = end
-		} else if _, _, at = PackedEntryAt(b, at); at == 0 {
+		_, end, ok := shortEntryAt(b, at)
+		if !ok {
+			_, _, end = PackedEntryAt(b, at)
+		}
+		if end == 0 {
 			break
 		}
+		at = end
 	}
 	return count
 }

@@ -364,8 +364,8 @@ func (c *Change) hasValueOf(r *datatype.Row) bool {
 		len(r.Value) == len(c.Row.Value) && len(r.Value) > 0 && &r.Value[0] == &c.Row.Value[0]
 }
 
-// Describe sets the infos of the current row of c, and of a row that is about to replace it. A row that isHashedLate has
-// the sum 0 until EndEntry.
+// Describe sets the infos of the current row of c, and of a row that is about to replace it. A row that isHashedLate
+// has the sum 0 until EndEntry.
 func (c *Change) Describe(r *datatype.Row, before, after *layout.RowInfo) {
 	e := c.Entry
 	if c.Dirty {
