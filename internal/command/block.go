@@ -1,8 +1,10 @@
 package command
 
 import (
+	"bytes"
 	"math"
 	"math/big"
+	"math/bits"
 	"slices"
 	"strconv"
 
@@ -186,6 +188,35 @@ var (
 
 // parseSeconds parses a timeout in seconds, and returns milliseconds, rounded up.
 func parseSeconds(arg []byte, now int64) (ms int64, bad resp.Reply) {
+	if ms, ok := parseExactSeconds(arg); ok && ms <= math.MaxInt64-now {
+		return ms, resp.Reply{}
+	}
+	return parseFloatSeconds(arg, now)
+}
+
+// parseExactSeconds parses the usual timeouts: short decimals that parseFloatSeconds converts without a rounding error.
+func parseExactSeconds(arg []byte) (ms int64, ok bool) {
+	const wholeDigits, fractionDigits = 9, 3
+	whole, fraction, _ := bytes.Cut(arg, []byte("."))
+	if len(whole) == 0 || len(whole) > wholeDigits || len(fraction) > fractionDigits {
+		return 0, false
+	}
+	for _, digits := range [...][]byte{whole, fraction, []byte("000")[len(fraction):]} {
+		for _, digit := range digits {
+			if digit < '0' || digit > '9' {
+				return 0, false
+			}
+			ms = 10*ms + int64(digit-'0')
+		}
+	}
+	// Eighths of a second are exact in binary. Other seconds are off by up to half of their last bit. The product with
+	// 1000 rounds that away if its exponent is higher by ten, and then its first ten bits are less than 1000.
+	const eighth, firstBits = 125, 10
+	return ms, ms%eighth == 0 || ms<<firstBits>>bits.Len64(uint64(ms)) < 1000
+}
+
+// parseFloatSeconds is parseSeconds with the long double of Redis.
+func parseFloatSeconds(arg []byte, now int64) (ms int64, bad resp.Reply) {
 	f, ok := parseFloat(arg)
 	if !ok {
 		return 0, errTimeoutFloat

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -52,5 +54,30 @@ func TestQueue(t *testing.T) {
 	}
 	if m.digest() != other.digest() {
 		t.Error("they have different states")
+	}
+}
+
+func TestExactSecondsAgreeWithFloats(t *testing.T) {
+	usual := []string{"0", "1", "2", "30", "0.1", "0.5", "0.01", "5.0"}
+	for _, text := range usual {
+		if _, ok := parseExactSeconds([]byte(text)); !ok {
+			t.Errorf("%s needs a float", text)
+		}
+	}
+	texts := slices.Concat(usual, []string{
+		"", ".", "1.", ".5", "1..", "1.2.3", "-0", "-1", "+1", " 1", "1e3", "0x1", "007", "0.0001", "inf",
+		"999999999.999", "9223372036854775", "9223372036854776",
+	})
+	for ms := int64(0); ms < 1e12; ms += 1 + ms/3000 {
+		texts = append(texts, fmt.Sprintf("%d.%03d", ms/1000, ms%1000))
+	}
+	for _, text := range texts {
+		for _, now := range []int64{0, math.MaxInt64 - 1000} {
+			got, bad := parseSeconds([]byte(text), now)
+			want, wantBad := parseFloatSeconds([]byte(text), now)
+			if got != want || bad.Text != wantBad.Text {
+				t.Fatalf("%q at %d: %d %q, want %d %q", text, now, got, bad.Text, want, wantBad.Text)
+			}
+		}
 	}
 }
