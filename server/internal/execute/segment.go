@@ -143,6 +143,7 @@ func (c *Client) Record(seg *Segment) {
 // Restart forgets the calls. The next segment begins at now.
 func (seg *Segment) Restart(now time.Duration) {
 	seg.Calls = truncate(seg.Calls, 0)
+	seg.Scripts.Release()
 	seg.Scripts = nil
 	seg.Begun = now
 	seg.busy = 0

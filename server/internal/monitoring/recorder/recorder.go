@@ -331,7 +331,10 @@ func (rec *Recorder) CountFailure(scripts *ScriptCalls, call int, text string) {
 
 // NewScriptCalls returns a tracer for a request with scripts.
 func (rec *Recorder) NewScriptCalls() *ScriptCalls {
-	return &ScriptCalls{entries: rec.Entries, shown: rec.Monitors.Count() > 0}
+	c := idleScriptCalls.Get().(*ScriptCalls)
+	c.entries = rec.Entries
+	c.shown = rec.Monitors.Count() > 0
+	return c
 }
 
 // ReportThreshold returns the shortest duration of a segment that is reported.

@@ -65,3 +65,16 @@ func TestCallsOfDiscardedScripts(t *testing.T) {
 		t.Errorf("%d errors, want 3", got)
 	}
 }
+
+func TestReleasedScriptCallsKeepOnlyMemory(t *testing.T) {
+	specs, err := command.NewTable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &ScriptCalls{entries: commands.NewTable(specs), shown: true}
+	c.Called(0, 0, [][]byte{[]byte("get"), []byte("key")}, new(resp.NewError("WRONGTYPE no")))
+	c.Release()
+	if len(c.counts)+len(c.lines)+len(c.failed)+c.bytes > 0 || cap(c.counts) == 0 {
+		t.Errorf("the next request gets %+v", c)
+	}
+}

@@ -3,6 +3,7 @@ package recorder
 import (
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"redoubt/internal/redis/resp"
@@ -23,6 +24,22 @@ type ScriptCalls struct {
 	lines   []scriptLine
 	bytes   int             // of the lines
 	failed  []scriptFailure // the last failure in each script
+}
+
+// idleScriptCalls spares the applier the growing of counts in each script.
+var idleScriptCalls = sync.Pool{New: func() any { return new(ScriptCalls) }}
+
+// keptCounts bounds the memory of an idle ScriptCalls.
+const keptCounts = 256
+
+// Release lets another request use c, which may be nil. The engine must be done with it.
+func (c *ScriptCalls) Release() {
+	if c == nil || cap(c.counts) > keptCounts {
+		return
+	}
+	clear(c.counts)
+	*c = ScriptCalls{counts: c.counts[:0]}
+	idleScriptCalls.Put(c)
 }
 
 // In the following, call is the index of the script in the request.
