@@ -48,7 +48,7 @@ func TestWorkspaceChangesNoResult(t *testing.T) {
 	}
 }
 
-// In these calls, K is the key, O another key of its type, V a value, N a small number, and M a member.
+// In these calls, K is the key, O another key of its type, V a value, N a small number, M a member, and I an id.
 var (
 	typeCalls = [][]string{
 		{"LPUSH K V", "RPUSH K V", "RPUSH K V V V V V V V V V V V V", "LPOP K", "RPOP K", "LPOP K N", "LINDEX K 0",
@@ -62,6 +62,10 @@ var (
 		{"ZADD K N M", "ZADD K N V", "ZADD K N M N M N M N V", "ZINCRBY K 1 M", "ZREM K M M", "ZPOPMIN K N",
 			"ZRANGE K 0 -1 WITHSCORES", "ZUNIONSTORE K 5 K O O O O"},
 		{"SADD K M", "SADD K N", "SADD K V V V V", "SREM K M", "SMOVE K O M", "SMEMBERS K", "SUNION K O"},
+		{"keep 6 XGROUP CREATE K g 0 MKSTREAM 5 XADD K 0-* f V", "XREADGROUP GROUP g N COUNT 2 STREAMS K >",
+			"XACK K g I I I I", "XPENDING K g - + 1000", "XPENDING K g", "XINFO STREAM K FULL", "XINFO CONSUMERS K g",
+			"XAUTOCLAIM K g M 0 I COUNT 5", "XGROUP DELCONSUMER K g N", "XGROUP SETID K g I",
+			"XREADGROUP GROUP g N COUNT 5 CLAIM 0 STREAMS K >"},
 	}
 	keyCalls = []string{
 		"DEL K", "RENAME K O", "COPY K O REPLACE", "MOVE K 1", "PEXPIRE K 1N", "SET K V PX 9", "DUMP K", "SCAN 0",
@@ -217,6 +221,8 @@ func (r *logRun) word(word string) []byte {
 		return fmt.Appendf(nil, "key%d:%d", r.key/2, r.random.IntN(2))
 	case "N", "1N":
 		return fmt.Appendf(nil, "%s%d", word[:len(word)-1], r.random.IntN(30))
+	case "I":
+		return fmt.Appendf(nil, "0-%d", r.random.IntN(100))
 	case "M":
 		return fmt.Appendf(nil, "m%d", r.random.IntN(300))
 	case "V":

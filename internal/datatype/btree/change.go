@@ -108,6 +108,12 @@ func (c *Cursor) Remove() {
 	c.replace(l.n.without(nil, l.i), -1)
 }
 
+// Discard is Remove for a caller that keeps nothing from this cursor: see Push.
+func (c *Cursor) Discard() {
+	l := c.leaf()
+	c.replace(l.n.without(c.buffer(true, len(l.n)), l.i), -1)
+}
+
 // Move removes the entry and inserts one with another key where that key belongs. The caller must keep nothing from
 // this cursor: see Push.
 func (c *Cursor) Move(key, value []byte) {
@@ -121,7 +127,7 @@ func (c *Cursor) Move(key, value []byte) {
 		return
 	}
 	t := c.t
-	c.replace(l.n.without(c.buffer(true, len(l.n)), l.i), -1)
+	c.Discard()
 	t.Seek(c, key)
 	c.Push(key, value)
 }

@@ -83,13 +83,14 @@ func (s *Value) put(key, value []byte) {
 	}
 }
 
-// insert inserts an entry of the second tree at a cursor, or collects it for FillGroups.
+// insert inserts an entry of the second tree at a cursor, or collects it for FillGroups. The caller must keep
+// nothing from the cursor.
 func (s *Value) insert(c *btree.Cursor, key, value []byte) {
 	if s.filling {
 		s.filled = append(s.filled, [2][]byte{key, value})
 		return
 	}
-	c.Insert(key, value)
+	c.Push(key, value)
 }
 
 // FillGroups stores all groups of a stream that had none, with their pending entries. fill creates them.
@@ -113,7 +114,7 @@ func (s *Value) FillGroups(fill func()) {
 func (s *Value) drop(key []byte) {
 	var c btree.Cursor
 	if s.groups().Seek(&c, key) {
-		c.Remove()
+		c.Discard()
 	}
 }
 
@@ -467,7 +468,7 @@ func (g *Group) Forget(id ID) bool {
 		return false
 	}
 	p := g.openPending(key, c.Value())
-	c.Remove()
+	c.Discard()
 	g.s.drop(id.appendTo(numberedKey(ownKey, p.consumer)))
 	if g.indexes(id) {
 		g.HideIdle(p)
