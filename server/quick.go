@@ -83,7 +83,7 @@ func (s *session) endTaking() {
 }
 
 // finishTaking follows a request that has ended with err. It returns false if that was a blocking call which has taken
-// nothing, and whose outcome is not for the client: it has to wait, here or at another shard, or the node stops.
+// nothing, and whose outcome is not for the client: it has to wait, its key has moved, or the node stops.
 func (s *session) finishTaking(err error) (answered bool) {
 	if !s.taking {
 		return true
