@@ -157,7 +157,9 @@ func (s *Set) preloadEntries(order []engineOrder) {
 	}
 	for _, at := range order {
 		e := s.list.at(at.number).Entry
-		read |= e.Hash | e.Sum // it takes two cache lines
+		if len(e.Key) > 0 { // the applier may be changing the other fields
+			read |= uint64(e.Key[0])
+		}
 	}
 	runtime.KeepAlive(read)
 }
