@@ -103,8 +103,8 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 			return s.blockHere(e, args, deadline, waiting, &outcome)
 		},
 	})
-	s.busy = outcome.atOnce
-	if !s.busy {
+	s.jobStreak.note(outcome.atOnce)
+	if !outcome.atOnce {
 		s.loop.endStreak()
 	}
 	if resumable && s.suspend(&reply, next, deadline) {
@@ -121,6 +121,21 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	ran.Refused = outcome.refused
 	s.keepReply(e, &reply)
 	ran.ReplyBytes = s.out.Emit(&reply)
+}
+
+// jobStreak counts the consecutive blocking calls of a client that have found a job at once, up to busyJobs.
+type jobStreak uint8
+
+// busyJobs is the streak after which the next call probably finds a job too. A wrong guess costs a log entry.
+const busyJobs = 8
+
+func (j *jobStreak) isBusy() bool { return *j == busyJobs }
+
+func (j *jobStreak) note(found bool) {
+	*j = min(*j+1, busyJobs)
+	if !found {
+		*j = 0
+	}
 }
 
 // waitOutcome has what only the wait queues know about a call.
@@ -146,7 +161,7 @@ func (s *session) blockHere(
 	}
 	what, _ := e.Waits(args)
 	w := s.queues.Enter(client, connection.NewParking(s.life.ctx, s.conn), call.DB, what)
-	reply, waits := w.Start(call, s.busy)
+	reply, waits := w.Start(call, s.jobStreak.isBusy())
 	outcome.atOnce = e.Write && isJob(&reply)
 	if waits {
 		s.recorder.ShowWaiting(s, call.DB, e, args)

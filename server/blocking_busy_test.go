@@ -139,3 +139,23 @@ func TestBusyWorkerTakesNothingAtStop(t *testing.T) {
 		t.Errorf("%q after %d entries", got, s.machine.logged()-before)
 	}
 }
+
+func TestOneJobMakesNoBusyWorker(t *testing.T) {
+	s, _ := startBusyWorker(t)
+	s.do("RPUSH q a")
+	c := s.dial(t)
+	c.call("BLPOP", "q", "0")
+	before := s.machine.logged()
+	if got := c.call("BLPOP", "q", "0.001"); got != nothing || s.machine.logged() != before {
+		t.Errorf("%q after %d entries", got, s.machine.logged()-before)
+	}
+}
+
+func TestBusyWorkerOfClosedNodeGetsNoReply(t *testing.T) {
+	s, c := startBusyWorker(t)
+	s.machine.refuse(nodeinfo.ErrClosed)
+	c.send(request("BLPOP", "q", "0"))
+	if got, _ := io.ReadAll(c); len(got) > 0 {
+		t.Errorf("got %q", got)
+	}
+}

@@ -67,7 +67,7 @@ func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 // beginTaking reports whether the loop may attempt a blocking call. The call is then logged like any write, and never
 // enters the wait queues. If it finds nothing, the goroutine of the session executes it from the start.
 func (s *session) beginTaking(what command.Waiting) bool {
-	if !s.busy || len(s.work.commands) > 1 || s.restOfWait != 0 {
+	if !s.jobStreak.isBusy() || len(s.work.commands) > 1 || s.restOfWait != 0 {
 		return false
 	}
 	s.taking = true
@@ -89,19 +89,18 @@ func (s *session) finishTaking(err error) (answered bool) {
 		return true
 	}
 	defer s.endTaking()
-	s.busy = false
 	if err != nil {
-		return nodeinfo.ErrorReply(err).Cause != resp.CauseClosing || !s.isStopping()
+		return nodeinfo.ErrorReply(err).Cause != resp.CauseClosing
 	}
 	replies := s.work.Request.Replies
 	if len(replies) != 1 { // finishQuick reports the fault of the engine
 		return true
 	}
+	s.jobStreak.note(isJob(&replies[0]))
 	if replies[0].IsNull() || !backend.IsFinal(replies) {
 		s.life.hasGivenUp() // the attempt may have waited for an election, and a client that has left gets no other
 		return false
 	}
-	s.busy = isJob(&replies[0])
 	s.noteJob(&replies[0])
 	return true
 }

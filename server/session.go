@@ -70,7 +70,7 @@ type session struct {
 	// author replaces id as the author of writes, unless it is 0: see router.Begin.
 	author int64
 
-	busy      bool // the last blocking call has found a job at once, so the next one probably will
+	jobStreak jobStreak
 	taking    bool // an event loop attempts a blocking call: see beginTaking
 	leaving   bool // the connection ends after the current reply
 	early     bool // the session has not seen the node start yet: see loading.go
