@@ -31,12 +31,12 @@ type Segment struct {
 // Add appends a call on the keyspace to a segment.
 func (c *Client) Add(seg *Segment, e *commands.Entry, db int, args *[][]byte) {
 	req := seg.Request
-	seg.Calls = append(seg.Calls, recorder.Call{
-		Entry: e,
-		Args:  args,
-		DB:    int32(db),
-		Index: int32(len(req.Calls)),
-	})
+	seg.Calls = append(seg.Calls, recorder.Call{})
+	call := &seg.Calls[len(seg.Calls)-1] // filled in place, since copying fields that were just written stalls
+	call.Entry = e
+	call.Args = args
+	call.DB = int32(db)
+	call.Index = int32(len(req.Calls))
 	req.Calls = append(req.Calls, e.Spec.CallOf(db, *args))
 	if e.Script {
 		seg.Trace(c.Config.Recorder)
