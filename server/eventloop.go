@@ -10,19 +10,16 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/server/internal/execute"
-	"redoubt/server/internal/socket/connection"
 	"redoubt/server/internal/socket/poller"
 )
 
 const (
-	// loopReadMax bounds the bytes that a loop reads from a socket at once: see eventLoop.read. The goroutine of the
+	// loopReadMax bounds the bytes that a loop reads from a socket at once: see loopIO.read. The goroutine of the
 	// session handles longer input.
 	loopReadMax = 32 << 10
 	// loopReplyMax is the approximate size of the longest reply that a loop writes. A longer reply may have to wait
 	// for the client, so the goroutine of the session writes it.
 	loopReplyMax = 64 << 10
-	// loopBatchMax is the number of connections that a loop serves before it sends their replies.
-	loopBatchMax = 64
 )
 
 // An eventLoop serves many sessions with one goroutine while their clients send quick calls only (see
@@ -35,7 +32,7 @@ const (
 type eventLoop struct {
 	ctx    context.Context // done when the server closes
 	poller *poller.Poller
-	input  []byte // the buffer for reads
+	io     loopIO
 	turn   loopTurn
 
 	found    []*attachedConn // the connections with input in this round
@@ -147,53 +144,33 @@ func (l *eventLoop) noteInput(number int32, ended bool) {
 
 // serveFound serves the connections that have input.
 func (l *eventLoop) serveFound() {
-	for conns := range slices.Chunk(l.found, loopBatchMax) {
-		for _, c := range conns {
-			l.serve(c)
-		}
+	for conns := range slices.Chunk(l.found, poller.BatchMax) {
+		l.serve(conns...)
 		l.sendReplies()
 	}
 	clear(l.found)
 	l.found = l.found[:0]
 }
 
-// serve reads a client's input and begins to execute it.
-func (l *eventLoop) serve(c *attachedConn) {
-	input, complete, blocked := l.read(c)
-	if blocked {
-		return
+// serve reads the input of some clients, and begins to execute it.
+func (l *eventLoop) serve(conns ...*attachedConn) {
+	for i, r := range l.io.read(conns) {
+		switch input := r.Bytes[:r.Done]; {
+		case isComplete(&r):
+			l.execute(conns[i], input)
+		case !r.Blocked:
+			l.detach(conns[i], input)
+		}
 	}
-	if !complete {
-		l.detach(c, input)
-		return
-	}
+}
+
+func (l *eventLoop) execute(c *attachedConn, input []byte) {
 	c.input = bytes.Clone(input) // the engine may keep it
 	if c.session.prepareQuick(&c.async, c.input) {
 		c.proceed(c.session.beginQuick(&c.async), nil)
 	} else {
 		l.detach(c, c.input)
 	}
-}
-
-// read reads from a client's socket. The input is valid until the next read. complete is false if the connection has
-// ended, or if the buffer was filled and more input may follow.
-//
-// Input beyond a small buffer counts towards maxmemory-clients. The loop therefore reads that much only from a client
-// whose previous input was large, and only if the budget allows it.
-func (l *eventLoop) read(c *attachedConn) (input []byte, complete, blocked bool) {
-	conn := c.session.conn
-	limit := connection.SmallBuffer
-	if c.large && conn.In.TryCharge(loopReadMax) {
-		limit = loopReadMax
-	}
-	n, blocked := l.poller.Read(conn.Socket(), l.input[:limit])
-	complete = 0 < n && n < limit
-	if !complete {
-		conn.In.Executed() // release the charge, for which the session's goroutine might otherwise wait
-	}
-	c.large = n >= connection.SmallBuffer || c.large && blocked
-	conn.CountRead(n)
-	return l.input[:n], complete, blocked
 }
 
 // proceed follows a step of the engine. err is the error of the request if that is done.
@@ -235,10 +212,13 @@ func (c *attachedConn) answer(err error) {
 // sendReplies sends the replies that were built. Serving the input that their clients have sent in the meantime may
 // append to l.answered.
 func (l *eventLoop) sendReplies() {
-	for i := 0; i < len(l.answered); i++ {
-		c := l.answered[i]
-		c.session.sendQuick()
-		c.replied()
+	for sent := 0; sent < len(l.answered); {
+		conns := l.answered[sent:min(sent+poller.BatchMax, len(l.answered))]
+		sent += len(conns)
+		l.io.write(conns)
+		for _, c := range conns {
+			c.replied()
+		}
 	}
 	clear(l.answered)
 	l.answered = l.answered[:0]

@@ -55,7 +55,7 @@ func (p *loopPool) start() {
 		if err != nil {
 			return
 		}
-		l := &eventLoop{ctx: p.ctx, poller: poll, input: make([]byte, loopReadMax), conns: map[int32]*attachedConn{}}
+		l := &eventLoop{ctx: p.ctx, poller: poll, io: loopIO{poller: poll}, conns: map[int32]*attachedConn{}}
 		p.loops = append(p.loops, l)
 		context.AfterFunc(p.ctx, func() { l.post(loopEvent{}) })
 		go l.run(count)

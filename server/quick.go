@@ -143,12 +143,6 @@ func (s *session) finishQuick(err error) int {
 	return n
 }
 
-// sendQuick queues the replies that finishQuick has written.
-func (s *session) sendQuick() {
-	kept, _ := s.conn.Out.Queue(s.out.Buffer)
-	s.out.Sent(kept)
-}
-
 // dropQuick forgets a request that was not executed.
 func (s *session) dropQuick() {
 	s.endTaking()

@@ -49,6 +49,7 @@ type Output struct {
 	writing   atomic.Bool // a goroutine is writing the queue; changes under mu
 	pooled    atomic.Bool // the queue is left to writeSome, and not to drain
 	turn      sync.Mutex  // held by writeSome, and taken before mu
+	direct    sync.Mutex  // held from BeginDirect to EndDirect, and taken before mu
 	mu        sync.Mutex
 	queueOnly bool // everything goes through the queue, so that pushes do not cut replies in two
 	held      heldPushes
@@ -134,11 +135,35 @@ func (o *Output) Queue(b []byte) (kept bool, queued int) {
 		}
 	}
 	defer o.mu.Unlock()
+	kept = o.queueRest(b, written)
+	return kept, o.queue.bytes
+}
+
+// BeginDirect reports whether the caller may write replies to the socket itself, instead of calling Queue. If so, it
+// must call EndDirect without waiting for anything.
+func (o *Output) BeginDirect() bool {
+	o.direct.Lock()
+	if o.queueOnly || o.writing.Load() || o.secure != nil {
+		o.direct.Unlock()
+		return false
+	}
+	return true
+}
+
+// EndDirect queues what the socket has not taken of b. For kept, see Send.
+func (o *Output) EndDirect(b []byte, written int) (kept bool) {
+	defer o.direct.Unlock()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.queueRest(b, written)
+}
+
+// queueRest counts replies, and queues those bytes that were not written. o.mu is held.
+func (o *Output) queueRest(b []byte, written int) (kept bool) {
 	o.traffic.Out.Add(int64(len(b)))
 	o.traffic.Writes.Add(1)
 	o.held.partial = o.held.active
-	kept = written < len(b) && o.enqueue(b, written)
-	return kept, o.queue.bytes
+	return written < len(b) && o.enqueue(b, written)
 }
 
 // try writes as much as the socket takes at once. unflushed reports that records of TLS are left for drain.
@@ -194,6 +219,8 @@ func (o *Output) added() {
 // EnablePush has to be called before Push. Afterwards the session does not write to the socket itself any
 // more.
 func (o *Output) EnablePush() {
+	o.direct.Lock()
+	defer o.direct.Unlock()
 	o.mu.Lock()
 	o.queueOnly = true
 	o.mu.Unlock()

@@ -12,21 +12,16 @@ import (
 )
 
 // Poller is an epoll instance. While Poll waits, its goroutine is parked in Go's poller, which watches the epoll
-// descriptor. Only one goroutine may call Poll, Event, Read and Yield.
+// descriptor. Only one goroutine may call Poll, Event, Read, Write and Yield.
 type Poller struct {
 	file   *os.File // the epoll descriptor
 	raw    syscall.RawConn
 	events [256]unix.EpollEvent
 	found  int
 	bell   *scheduling.Bell
+	batch  batch
 
-	// The callbacks for syscall.RawConn are created once, so that Poll and Read do not allocate.
-	collect  func(fd uintptr) bool
-	readOnce func(fd uintptr)
-	// The argument and the results of readOnce.
-	buffer    []byte
-	readBytes int
-	readErr   error
+	collect func(fd uintptr) bool // created once, so that Poll does not allocate
 }
 
 // New returns a poller without sockets.
@@ -43,12 +38,6 @@ func New() (*Poller, error) {
 		n, err := unix.EpollWait(int(fd), p.events[:], 0)
 		p.found = n
 		return n > 0 || err != nil && err != unix.EINTR
-	}
-	p.readOnce = func(fd uintptr) {
-		for p.readErr = unix.EINTR; p.readErr == unix.EINTR; {
-			// Unlike unix.Read, syscall.Read tells the race detector that it follows the writes of package net.
-			p.readBytes, p.readErr = syscall.Read(int(fd), p.buffer)
-		}
 	}
 	if p.raw, err = p.file.SyscallConn(); err == nil {
 		p.bell, err = scheduling.NewBell()
@@ -94,15 +83,11 @@ func (p *Poller) Event(i int) (number int32, ended bool) {
 	return e.Fd, e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0
 }
 
-// Read reads from a socket without blocking. It returns blocked if the socket has no data. Otherwise 0 bytes mean that
-// the connection has ended or failed.
-func (p *Poller) Read(socket syscall.RawConn, b []byte) (n int, blocked bool) {
-	p.buffer = b
-	if socket.Control(p.readOnce) != nil { // the socket is closed
-		return 0, false
-	}
-	return max(p.readBytes, 0), p.readErr == unix.EAGAIN
-}
+// Read fills up to BatchMax transfers with what their sockets have.
+func (p *Poller) Read(transfers []Transfer) { p.batch.run(aioRead, transfers) }
+
+// Write writes as much of up to BatchMax transfers as their sockets take.
+func (p *Poller) Write(transfers []Transfer) { p.batch.run(aioWrite, transfers) }
 
 // Wake interrupts the Poll that is waiting, or else the next Poll that waits. Any goroutine may call it.
 func (p *Poller) Wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
@@ -112,4 +97,7 @@ func (p *Poller) Wake() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
 func (p *Poller) Yield() { p.bell.Ring() }
 
 // Close releases the poller. No Poll may be in progress.
-func (p *Poller) Close() error { return errors.Join(p.file.Close(), p.bell.Close()) }
+func (p *Poller) Close() error {
+	p.batch.aio.close()
+	return errors.Join(p.file.Close(), p.bell.Close())
+}

@@ -56,38 +56,3 @@ func TestPollerFindsSocketsWithData(t *testing.T) {
 		t.Errorf("%d sockets have an event after Wake, want 0", n)
 	}
 }
-
-func TestRead(t *testing.T) {
-	p, err := New()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
-	conn, client := nodetest.Sockets(t)
-	raw, err := conn.SyscallConn()
-	if err == nil {
-		err = p.Add(raw, 0)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	expect := func(when, want string, wantBlocked bool) {
-		t.Helper()
-		b := make([]byte, 16)
-		if n, blocked := p.Read(raw, b); string(b[:n]) != want || blocked != wantBlocked {
-			t.Errorf("%s: read %q, blocked: %v", when, b[:n], blocked)
-		}
-	}
-	expect("without data", "", true)
-	if _, err := client.Write([]byte("hello")); err != nil {
-		t.Fatal(err)
-	}
-	p.Poll(true)
-	expect("with data", "hello", false)
-	expect("after the data", "", true)
-	client.Close()
-	p.Poll(true)
-	expect("closed by the peer", "", false)
-	conn.Close()
-	expect("closed locally", "", false)
-}

@@ -26,7 +26,10 @@ func (*Poller) Poll(bool) int { return 0 }
 func (*Poller) Event(int) (int32, bool) { return 0, false }
 
 // Read is never called.
-func (*Poller) Read(syscall.RawConn, []byte) (int, bool) { return 0, false }
+func (*Poller) Read([]Transfer) {}
+
+// Write is never called.
+func (*Poller) Write([]Transfer) {}
 
 // Wake is never called.
 func (*Poller) Wake() {}
