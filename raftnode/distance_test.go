@@ -39,7 +39,7 @@ func (n *node) write(calls int) error {
 // openLoop makes calls at random times, and returns their sorted latencies.
 func openLoop(t *testing.T, perSecond float64, call func() error) []time.Duration {
 	random := rand.New(rand.NewPCG(1, 2))
-	took := make([]time.Duration, 500)
+	took := make([]time.Duration, 1000)
 	var calls sync.WaitGroup
 	for i := range took {
 		time.Sleep(time.Duration(random.ExpFloat64() / perSecond * float64(time.Second)))

@@ -189,7 +189,7 @@ func (p *proposer) waitLeft() time.Duration { return p.batching.Deadline() - p.t
 func (p *proposer) hasQueued() bool { return len(p.queue) > 0 }
 
 // committed is called when the commit index has advanced.
-func (p *proposer) committed(index uint64) { p.batching.Committed(index) }
+func (p *proposer) committed(index uint64) { p.batching.Committed(index, len(p.queue)) }
 
 // forwardQueued sends the queued proposals to the leader. They stay pending until this node applies them, or an
 // entry of a later term.

@@ -1,10 +1,12 @@
 // Package batching decides when a leader proposes its next round. A round is the proposals that share one message to
 // each follower and one sync on each node.
 //
-// There is one rule: a round waits until it has a third of the concurrent writers, but for at most WaitMax after the
-// previous round. A few writers therefore never wait. Many writers form about three groups, whatever their rate and the
-// distance between the nodes, so that the network, the disks and the applier work at the same time. Without the rule, a
-// round would begin after every sync, and the fixed cost of rounds would take the processors away from the calls.
+// A round waits until it has its share of the concurrent writers, but for at most WaitMax after the previous round.
+// Otherwise a round would begin after every sync, and the fixed cost of rounds would take the processors away from the
+// calls.
+//
+// The share is a third, so that the network, the disks and the applier work at the same time. In a closed loop it is
+// all writers: they send nothing new until they are answered, so more rounds would carry no more calls.
 package batching
 
 import "time"
@@ -19,6 +21,8 @@ const (
 	peakRounds = 8
 	// steadyRounds is the number of rounds in close succession after which another one is expected.
 	steadyRounds = 16
+	// closedCommits is the number of commits after which a constant number of writers counts as a closed loop.
+	closedCommits = 16
 )
 
 // Policy observes rounds and commits. All times are on one monotonic clock. The zero value is ready to use. It is not
@@ -29,6 +33,7 @@ type Policy struct {
 	writers    int           // the recent peak of the proposals that were queued or in flight
 	proposedAt time.Duration // when the last round was proposed
 	streak     int           // how many rounds in a row were proposed before the deadline
+	ceiling    ceiling
 }
 
 type round struct {
@@ -42,13 +47,21 @@ func (p *Policy) Deadline() time.Duration { return p.proposedAt + WaitMax }
 // ShouldWait reports whether the queued proposals should wait for more.
 func (p *Policy) ShouldWait(queued int, now time.Duration) bool {
 	p.writers = max(p.writers, queued+p.inFlight)
-	return queued < p.writers/groups && now < p.Deadline()
+	p.ceiling.raise(queued + p.inFlight)
+	share := p.writers / groups
+	if p.ceiling.commits >= closedCommits {
+		share = p.writers
+	}
+	return queued < share && now < p.Deadline()
 }
 
 // Proposed records a round. Its entries follow the given index and all earlier rounds.
 func (p *Policy) Proposed(after uint64, entries, proposals int, now time.Duration) {
 	if n := len(p.rounds); n > 0 {
 		after = max(after, p.rounds[n-1].last)
+		if now >= p.Deadline() { // commits take too long for all writers to meet
+			p.ceiling.commits = 0
+		}
 	}
 	p.rounds = append(p.rounds, round{last: after + uint64(entries), proposals: proposals})
 	p.inFlight += proposals
@@ -61,8 +74,11 @@ func (p *Policy) Proposed(after uint64, entries, proposals int, now time.Duratio
 	p.proposedAt = now
 }
 
-// Committed records that the log is committed up to index.
-func (p *Policy) Committed(index uint64) {
+// Committed records that the log is committed up to index, while some proposals are queued.
+func (p *Policy) Committed(index uint64, queued int) {
+	if len(p.rounds) > 0 && p.rounds[0].last <= index {
+		p.ceiling.committed(queued + p.inFlight)
+	}
 	for len(p.rounds) > 0 && p.rounds[0].last <= index {
 		p.inFlight -= p.rounds[0].proposals
 		p.rounds = p.rounds[1:]
@@ -72,4 +88,24 @@ func (p *Policy) Committed(index uint64) {
 // ExpectsRound reports whether another round is likely before the deadline.
 func (p *Policy) ExpectsRound(now time.Duration) bool {
 	return p.streak >= steadyRounds && now < p.Deadline()
+}
+
+// ceiling recognizes a closed loop, in which the number of writers stays close below a limit. If calls arrive at their
+// own pace, that number varies more, and any wait for all of them makes it rise.
+type ceiling struct {
+	writers int
+	commits int // since the writers were last above the ceiling, or below half of it
+}
+
+func (c *ceiling) raise(writers int) {
+	if writers > c.writers {
+		*c = ceiling{writers: writers}
+	}
+}
+
+func (c *ceiling) committed(writers int) {
+	c.commits++
+	if writers > c.writers || 2*writers < c.writers {
+		*c = ceiling{writers: writers}
+	}
 }

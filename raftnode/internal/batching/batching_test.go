@@ -8,7 +8,7 @@ import (
 func TestRoundWaitsForItsShareOfWriters(t *testing.T) {
 	var p Policy
 	p.Proposed(0, 1, 10*groups, time.Second)
-	p.Committed(1)
+	p.Committed(1, 0)
 	for _, c := range []struct {
 		queued int
 		after  time.Duration
@@ -24,14 +24,14 @@ func TestRoundWaitsForItsShareOfWriters(t *testing.T) {
 	}
 }
 
-func TestFewWritersNeverWait(t *testing.T) {
+func TestFewWritersNeedNoShare(t *testing.T) {
 	var p Policy
-	for i := range uint64(100) {
+	for i := range uint64(closedCommits) {
 		if p.ShouldWait(1, 0) {
 			t.Fatalf("round %d waits, with %d writers", i, p.writers)
 		}
 		p.Proposed(0, 2, 1, 0)
-		p.Committed(2 * (i - min(i, groups)))
+		p.Committed(2*(i-min(i, groups)), 0)
 	}
 }
 
@@ -48,6 +48,30 @@ func TestOnlySteadyRoundsAreExpected(t *testing.T) {
 		}
 		if p.ExpectsRound(now) != want || p.ExpectsRound(now+WaitMax) {
 			t.Errorf("pauses of %v: a round should be expected until the deadline: %v", pause, want)
+		}
+	}
+}
+
+func TestOnlyClosedLoopWaitsForAllWriters(t *testing.T) {
+	const writers = 8
+	for _, c := range []struct {
+		name  string
+		last  int // the proposals of the last round
+		waits bool
+	}{
+		{"the same writers", writers, true},
+		{"another writer", writers + 1, false},
+		{"most writers pause", writers/2 - 1, false},
+	} {
+		var p Policy
+		for i := range uint64(closedCommits + 1) {
+			p.Proposed(i, 1, writers, 0)
+			p.Committed(i+1, 0)
+		}
+		p.Proposed(100, 1, c.last, 0)
+		p.Committed(101, 0)
+		if got := p.ShouldWait(3, 0); got != c.waits {
+			t.Errorf("%s: waiting is %v", c.name, got)
 		}
 	}
 }
