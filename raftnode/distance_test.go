@@ -112,6 +112,32 @@ func TestPipelinesKeepApplierBusy(t *testing.T) {
 	})
 }
 
+// A writer that pauses does not slow down one that does not.
+func TestSlowWriterHoldsNobodyBack(t *testing.T) {
+	const (
+		step   = 100 * time.Microsecond
+		length = 300 * time.Millisecond
+	)
+	for _, pause := range []time.Duration{15 * step, 50 * step} {
+		onFakeClock(t, func(t *testing.T) {
+			leader, _ := distantCluster(t, step, step, 0)
+			start := time.Now()
+			write := func(pause time.Duration) (writes int) {
+				for ; time.Since(start) < length && leader.write(1) == nil; writes++ {
+					time.Sleep(pause)
+				}
+				return writes
+			}
+			var slow sync.WaitGroup
+			slow.Go(func() { write(pause) })
+			if writes, alone := write(step), int(length/(3*step)); writes < alone*8/10 {
+				t.Errorf("%d writes beside pauses of %v, and %d alone", writes, pause, alone)
+			}
+			slow.Wait()
+		})
+	}
+}
+
 // After a burst, neither a lone write nor the notice of its commit waits for a tick.
 func TestWaitsEndWithoutMoreWrites(t *testing.T) {
 	const trip = 100 * time.Microsecond

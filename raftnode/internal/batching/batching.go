@@ -5,8 +5,8 @@
 // Otherwise a round would begin after every sync, and the fixed cost of rounds would take the processors away from the
 // calls.
 //
-// The share is a third, so that the network, the disks and the applier work at the same time. In a closed loop it is
-// all writers: they send nothing new until they are answered, so more rounds would carry no more calls.
+// The share is a third, so that the network, the disks and the applier work at the same time. In a small closed
+// loop it is all writers: they send nothing new until they are answered, so more rounds gain little.
 package batching
 
 import "time"
@@ -21,8 +21,6 @@ const (
 	peakRounds = 8
 	// steadyRounds is the number of rounds in close succession after which another one is expected.
 	steadyRounds = 16
-	// closedCommits is the number of commits after which a constant number of writers counts as a closed loop.
-	closedCommits = 16
 )
 
 // Policy observes rounds and commits. All times are on one monotonic clock. The zero value is ready to use. It is not
@@ -33,7 +31,8 @@ type Policy struct {
 	writers    int           // the recent peak of the proposals that were queued or in flight
 	proposedAt time.Duration // when the last round was proposed
 	streak     int           // how many rounds in a row were proposed before the deadline
-	ceiling    ceiling
+	loop       closedLoop
+	heldAt     time.Duration // when the round was first held for that loop since the last commit, or 0
 }
 
 type round struct {
@@ -47,22 +46,27 @@ func (p *Policy) Deadline() time.Duration { return p.proposedAt + WaitMax }
 // ShouldWait reports whether the queued proposals should wait for more.
 func (p *Policy) ShouldWait(queued int, now time.Duration) bool {
 	p.writers = max(p.writers, queued+p.inFlight)
-	p.ceiling.raise(queued + p.inFlight)
-	share := p.writers / groups
-	if p.ceiling.commits >= closedCommits {
-		share = p.writers
+	p.loop.noteWriters(queued + p.inFlight)
+	switch {
+	case queued >= p.writers || now >= p.Deadline():
+		return false
+	case !p.loop.isRecognized(now):
+		return queued < p.writers/groups
+	case p.heldAt == 0:
+		p.heldAt = now
 	}
-	return queued < share && now < p.Deadline()
+	return true
 }
 
 // Proposed records a round. Its entries follow the given index and all earlier rounds.
 func (p *Policy) Proposed(after uint64, entries, proposals int, now time.Duration) {
 	if n := len(p.rounds); n > 0 {
 		after = max(after, p.rounds[n-1].last)
-		if now >= p.Deadline() { // commits take too long for all writers to meet
-			p.ceiling.commits = 0
-		}
 	}
+	if waited := now - p.heldAt; p.heldAt > 0 && (now >= p.Deadline() || waited > p.heldAt-p.proposedAt) {
+		p.loop.backOff(waited, now) // another round would have taken less time
+	}
+	p.heldAt = 0
 	p.rounds = append(p.rounds, round{last: after + uint64(entries), proposals: proposals})
 	p.inFlight += proposals
 	p.streak++
@@ -77,7 +81,8 @@ func (p *Policy) Proposed(after uint64, entries, proposals int, now time.Duratio
 // Committed records that the log is committed up to index, while some proposals are queued.
 func (p *Policy) Committed(index uint64, queued int) {
 	if len(p.rounds) > 0 && p.rounds[0].last <= index {
-		p.ceiling.committed(queued + p.inFlight)
+		p.loop.noteCommit(queued + p.inFlight)
+		p.heldAt = 0
 	}
 	for len(p.rounds) > 0 && p.rounds[0].last <= index {
 		p.inFlight -= p.rounds[0].proposals
@@ -88,24 +93,4 @@ func (p *Policy) Committed(index uint64, queued int) {
 // ExpectsRound reports whether another round is likely before the deadline.
 func (p *Policy) ExpectsRound(now time.Duration) bool {
 	return p.streak >= steadyRounds && now < p.Deadline()
-}
-
-// ceiling recognizes a closed loop, in which the number of writers stays close below a limit. If calls arrive at their
-// own pace, that number varies more, and any wait for all of them makes it rise.
-type ceiling struct {
-	writers int
-	commits int // since the writers were last above the ceiling, or below half of it
-}
-
-func (c *ceiling) raise(writers int) {
-	if writers > c.writers {
-		*c = ceiling{writers: writers}
-	}
-}
-
-func (c *ceiling) committed(writers int) {
-	c.commits++
-	if writers > c.writers || 2*writers < c.writers {
-		*c = ceiling{writers: writers}
-	}
 }
