@@ -21,16 +21,17 @@ type loopIO struct {
 // Input beyond a small buffer counts towards maxmemory-clients. The loop therefore reads that much only from a client
 // whose previous input was large, and only if the budget allows it.
 func (l *loopIO) read(conns []*attachedConn) []poller.Transfer {
-	l.input = slices.Grow(l.input, len(conns)*loopReadMax)
+	l.input = l.input[:0]
 	l.reads = l.reads[:0]
-	for i, c := range conns {
+	for _, c := range conns {
 		conn := c.session.conn
 		limit := connection.SmallBuffer
 		if c.large && conn.In.TryCharge(loopReadMax) {
 			limit = loopReadMax
 		}
-		start := i * loopReadMax
-		l.reads = append(l.reads, poller.Transfer{Socket: conn.Socket(), Bytes: l.input[start : start+limit]})
+		start := len(l.input)
+		l.input = slices.Grow(l.input, limit)[:start+limit]
+		l.reads = append(l.reads, poller.Transfer{Socket: conn.Socket(), Bytes: l.input[start:]})
 	}
 	l.poller.Read(l.reads)
 	for i, c := range conns {
@@ -50,18 +51,14 @@ func isComplete(r *poller.Transfer) bool { return 0 < r.Done && r.Done < len(r.B
 // write sends or queues the replies that session.finishQuick has written.
 func (l *loopIO) write(conns []*attachedConn) {
 	for _, c := range conns {
-		s := c.session
-		if len(s.out.Buffer) > 0 && s.conn.Out.BeginDirect() {
-			l.writes = append(l.writes, poller.Transfer{Socket: s.conn.Socket(), Bytes: s.out.Buffer})
-			l.writers = append(l.writers, s)
-			continue
+		if write, ok := c.session.beginSend(); ok {
+			l.writes = append(l.writes, write)
+			l.writers = append(l.writers, c.session)
 		}
-		kept, _ := s.conn.Out.Queue(s.out.Buffer)
-		s.out.Sent(kept)
 	}
 	l.poller.Write(l.writes)
 	for i, s := range l.writers {
-		s.out.Sent(s.conn.Out.EndDirect(s.out.Buffer, l.writes[i].Done))
+		s.endSend(l.writes[i].Done)
 	}
 	clear(l.writes)
 	clear(l.writers)

@@ -11,6 +11,7 @@ import (
 	"redoubt/server/internal/execute"
 	"redoubt/server/internal/memory/quota"
 	"redoubt/server/internal/monitoring/recorder"
+	"redoubt/server/internal/socket/poller"
 )
 
 // This file has the steps of dispatch as an event loop takes them. None of them blocks, except for writeOwedReplies.
@@ -90,6 +91,7 @@ func (s *session) finishTaking(err error) (answered bool) {
 	}
 	defer s.endTaking()
 	if err != nil {
+		s.jobStreak.note(false)
 		return nodeinfo.ErrorReply(err).Cause != resp.CauseClosing
 	}
 	replies := s.work.Request.Replies
@@ -142,6 +144,19 @@ func (s *session) finishQuick(err error) int {
 	}
 	return n
 }
+
+// beginSend returns the transfer of the replies that finishQuick has written, after which endSend has to be called. It
+// returns false if it has queued them instead.
+func (s *session) beginSend() (write poller.Transfer, ok bool) {
+	if len(s.out.Buffer) > 0 && s.conn.Out.BeginDirect() {
+		return poller.Transfer{Socket: s.conn.Socket(), Bytes: s.out.Buffer}, true
+	}
+	kept, _ := s.conn.Out.Queue(s.out.Buffer)
+	s.out.Sent(kept)
+	return poller.Transfer{}, false
+}
+
+func (s *session) endSend(written int) { s.out.Sent(s.conn.Out.EndDirect(s.out.Buffer, written)) }
 
 // dropQuick forgets a request that was not executed.
 func (s *session) dropQuick() {
