@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -62,12 +63,31 @@ func (c *cluster) start() error {
 // moveAway makes the others reach some nodes, which have not started, through a delay.Proxy.
 func (c *cluster) moveAway(delayOf func(hello []byte) time.Duration, nodes ...*node) error {
 	for _, nd := range nodes {
-		proxy, err := delay.Proxy(nd.raftAddr, delayOf)
+		// After a failed handshake, a node would bypass the proxy: see docs/adr/0035-restarts.md.
+		proxy, err := delay.Proxy(nd.raftAddr, readyTimeout, delayOf)
 		if err != nil {
 			return err
 		}
 		c.proxies = append(c.proxies, proxy)
 		nd.peerAddr = proxy.Addr().String()
+	}
+	return nil
+}
+
+// checkProxies returns an error if a node reaches another without its proxy.
+func (c *cluster) checkProxies() error {
+	for _, from := range c.nodes {
+		reply, err := from.do("RAFT NODES")
+		if err != nil {
+			return err
+		}
+		members, _ := reply.([]any)
+		for _, member := range members {
+			at := fields(member)["reached_at"]
+			if slices.ContainsFunc(c.nodes, func(to *node) bool { return at == to.raftAddr }) {
+				return fmt.Errorf("node %d bypasses the proxy of %v", from.id, at)
+			}
+		}
 	}
 	return nil
 }

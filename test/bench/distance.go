@@ -93,7 +93,10 @@ func (b *bench) atDistance(t *table, roundTrip time.Duration) error {
 			roundTrips, syncs = append(roundTrips, trip), append(syncs, sync)
 			floors[call.name] = append(floors[call.name], call.floor(trip, sync))
 		}
-		return nil
+		if b.scale < 100 { // a trial, perhaps on a machine so busy that handshakes time out
+			return nil
+		}
+		return each(all, func(s contender) error { return s.nodes.checkProxies() })
 	})
 	if err != nil {
 		return err

@@ -60,7 +60,7 @@ func (b *bench) roundTripMicros(oneWay time.Duration) (float64, error) {
 			_ = conn.Close()
 		}
 	}()
-	proxy, err := delay.Proxy(echo.Addr().String(), always(oneWay))
+	proxy, err := delay.Proxy(echo.Addr().String(), 0, always(oneWay))
 	if err != nil {
 		return 0, err
 	}

@@ -11,7 +11,7 @@ import (
 // returns how long data takes in either direction. As on a long cable, the delay does not limit the throughput.
 func Delay(t testing.TB, target string, delayOf func(first []byte) time.Duration) (addr string) {
 	t.Helper()
-	ln, err := delay.Proxy(target, delayOf)
+	ln, err := delay.Proxy(target, 0, delayOf)
 	if err != nil {
 		t.Fatal(err)
 	}

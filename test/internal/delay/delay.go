@@ -8,7 +8,8 @@ import (
 
 // Proxy passes connections on to target until the listener is closed. delayOf sees the first bytes of each connection,
 // and returns how long data takes in either direction. As on a long cable, the delay does not limit the throughput.
-func Proxy(target string, delayOf func(first []byte) time.Duration) (net.Listener, error) {
+// A connection waits up to startWait for the target to listen.
+func Proxy(target string, startWait time.Duration, delayOf func(first []byte) time.Duration) (net.Listener, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
@@ -19,15 +20,19 @@ func Proxy(target string, delayOf func(first []byte) time.Duration) (net.Listene
 			if err != nil {
 				return
 			}
-			go delayConn(in, target, delayOf)
+			go delayConn(in, target, startWait, delayOf)
 		}
 	}()
 	return ln, nil
 }
 
-func delayConn(in net.Conn, target string, delayOf func(first []byte) time.Duration) {
+func delayConn(in net.Conn, target string, startWait time.Duration, delayOf func(first []byte) time.Duration) {
 	defer in.Close()
 	out, err := net.Dial("tcp", target)
+	for end := time.Now().Add(startWait); err != nil && time.Now().Before(end); {
+		time.Sleep(10 * time.Millisecond)
+		out, err = net.Dial("tcp", target)
+	}
 	if err != nil {
 		return
 	}
