@@ -33,7 +33,7 @@ func TestProxyCarriesMoreThanSocketsHold(t *testing.T) {
 			_ = conn.Close()
 		}
 	}()
-	proxy, err := Proxy(echo.Addr().String(), func([]byte) time.Duration { return 200 * time.Microsecond })
+	proxy, err := Proxy(echo.Addr().String(), 0, func([]byte) time.Duration { return 200 * time.Microsecond })
 	if err != nil {
 		t.Fatal(err)
 	}
