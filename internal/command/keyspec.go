@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"redoubt/fsm"
+	"redoubt/internal/redis/slots"
 )
 
 // Keys says which arguments of a command are keys.
@@ -192,12 +193,20 @@ func (k Keys) of(args [][]byte) (keys []Key) {
 // command would refuse the arguments. same is false if the keys are in several slots. It does not allocate,
 // for most commands.
 func (s *Spec) CallSlot(args [][]byte) (slot uint16, keyed, same bool) {
+	return s.CallPlace(nil, 0, args)
+}
+
+// CallPlace is CallSlot for a call in a database, but returns slots.Home for keys that are not spread.
+func (s *Spec) CallPlace(p *slots.Placement, db int, args [][]byte) (slot uint16, keyed, same bool) {
 	if s.anySlot != nil && s.anySlot(args) {
 		return 0, false, true
 	}
 	same = true
 	add := func(key []byte) {
-		own := fsm.Slot(key)
+		own := slots.Home
+		if s.Flags&PubSub != 0 || p.Spreads(db, key) { // shard channels belong to no database
+			own = fsm.Slot(key)
+		}
 		if !keyed {
 			slot, keyed = own, true
 		}

@@ -29,6 +29,8 @@ type Map struct {
 	Moves   uint64 // the number of the latest move, which may be under way
 	Move    *Move  `json:",omitempty"` // the one move under way
 
+	Placement *slots.Placement `json:",omitempty"` // SHARD SPREAD
+
 	Manual  bool      `json:",omitempty"` // SHARD BALANCE OFF
 	PauseMS int64     `json:",omitempty"` // move-pause; 0: the default
 	Order   *Order    `json:",omitempty"` // what SHARD MOVE has asked for, until it is done or has failed

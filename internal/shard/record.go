@@ -81,9 +81,16 @@ func (o *Outgoing) Decided(move uint64) bool {
 // Pending reports whether the target waits for pieces, or for the decision of the source.
 func (in *Incoming) Pending() bool { return in.Phase == Opened || in.Phase == Readied }
 
-// Owner returns the shard that serves a slot, as far as this shard knows, or 0.
+// Serves reports whether this shard serves a slot, or slots.Home.
+func (r *Record) Serves(place uint16) bool {
+	return r.Owned.Has(place) || place == slots.Home && r.Self == Home
+}
+
+// Owner returns the shard that serves a slot, or slots.Home, as far as this shard knows, or 0.
 func (r *Record) Owner(slot uint16) ID {
 	switch {
+	case slot == slots.Home:
+		return Home
 	case r.Owned.Has(slot):
 		return r.Self
 	case r.Out.Phase == Gone && r.Out.Range.Has(slot) && r.Map.moveNumbered(r.Out.Move) != nil:

@@ -51,7 +51,7 @@ func (r Range) String() string {
 type Set [Count / 64]uint64
 
 // Has reports whether a slot is in the set.
-func (s *Set) Has(slot uint16) bool { return s[slot/64%(Count/64)]>>(slot%64)&1 != 0 }
+func (s *Set) Has(slot uint16) bool { return slot < Count && s[slot/64]>>(slot%64)&1 != 0 }
 
 // Add adds a slot to the set.
 func (s *Set) Add(slot uint16) { s[slot/64%(Count/64)] |= 1 << (slot % 64) }
