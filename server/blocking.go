@@ -95,6 +95,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 	}
 	var outcome waitOutcome
 	reply, next := s.backend.Block(backend.Blocking{
+		DB:       int(s.options.db.Load()),
 		Entry:    e,
 		Args:     args,
 		Deadline: deadline,

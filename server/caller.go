@@ -186,6 +186,7 @@ func (c *Caller) Watch(db int, key []byte) (fsm.Watched, resp.Reply) {
 		return command.WatchedKeys(&call, reply)[0], resp.Reply{}
 	default: // the backend has executed VERSION itself
 		return fsm.Watched{
+			DB:      db,
 			Key:     key,
 			Version: uint64(reply.Int),
 		}, resp.Reply{}
@@ -286,6 +287,7 @@ func (c *Caller) add(b backend.Backend, r *callerRequest, args *[][]byte) resp.R
 		seg.Queue = append(seg.Queue, execute.Queued{
 			Entry: e,
 			Args:  *args,
+			DB:    r.db,
 		})
 	}
 	return resp.Reply{}

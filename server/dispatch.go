@@ -90,7 +90,7 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) (direct bool) {
 	db := int(s.options.db.Load())
 	size := len(calls[0].Raw)
-	direct = s.backend.Begin(first, calls[0].Args)
+	direct = s.backend.Begin(first, db, calls[0].Args)
 	s.exec.Add(&s.work.Segment, first, db, &calls[0].Args)
 	if len(calls) == 1 || s.runsAlone(first, calls[0].Args) {
 		return direct
@@ -100,7 +100,7 @@ func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) (di
 		size += len(calls[n].Raw)
 		next, _ := s.check(args) // not admit: one version of the users must permit all calls of a request
 		if next == nil || next.Handled || next.Slow != first.Slow || s.runsAlone(next, args) || s.isPaused(next) ||
-			next.MayWait(args) || size > requestBytesMax || !s.backend.Joins(next, args) {
+			next.MayWait(args) || size > requestBytesMax || !s.backend.Joins(next, db, args) {
 			break
 		}
 		s.exec.Add(&s.work.Segment, next, db, &calls[n].Args)

@@ -54,7 +54,7 @@ func (s *session) callHandler(e *commands.Entry, args [][]byte) (reply resp.Repl
 		return s.askOwnNode(args)
 	}
 	if e.Routed && !s.early {
-		return s.backend.Handle(e, args, func() resp.Reply { return s.handle(e, args) })
+		return s.backend.Handle(e, int(s.options.db.Load()), args, func() resp.Reply { return s.handle(e, args) })
 	}
 	return s.handle(e, args)
 }

@@ -80,6 +80,7 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	if t.failed {
 		return errExecAborted
 	}
+	t.assignDatabases(int(s.options.db.Load()), s.backends.HasOneDatabase())
 	if refusal := s.backend.AdmitTransaction(t.queue); refusal.IsError() {
 		return refusal
 	}
@@ -129,7 +130,7 @@ func (s *session) makeTransaction() {
 		Replies: req.Replies[:0],
 	}
 	s.work.Queue = s.multi.queue
-	hasScripts := s.multi.fill(req, &s.who, int(s.options.db.Load()), s.backends.HasOneDatabase(), &s.cache)
+	hasScripts := s.multi.fill(req, &s.who, &s.cache)
 	if hasScripts {
 		s.work.Trace(s.recorder)
 	}

@@ -135,6 +135,7 @@ func (s *session) beginProxiedCalls(args [][]byte) resp.Reply {
 	}
 	s.backends.EndRefusal()
 	s.author = begin.Author
+	s.options.db.Store(int32(begin.DB))
 	s.restOfWait = begin.Wait
 	mode := begin.Mode
 	s.out.SetProtocol(2 + syntax.OneIf(mode&router.RESP3 != 0))
@@ -171,7 +172,7 @@ func (s *session) expectVersion(key, version []byte) resp.Reply {
 	if err != nil {
 		return syntax.ErrNotInteger
 	}
-	reply := s.multi.watch(0, [][]byte{key}, func(call fsm.Call) resp.Reply {
+	reply := s.multi.watch(int(s.options.db.Load()), [][]byte{key}, func(call fsm.Call) resp.Reply {
 		return s.backends.ReadVersions(call, false)
 	})
 	if reply.IsError() {

@@ -324,11 +324,23 @@ func loginIn(q *execute.Queued, users *acl.Users, loading bool) (claim hello.Cre
 	return claim, claim.User != nil && !refusal.IsError()
 }
 
-// fill puts the queued calls on the keyspace into a request, and reports whether one of them runs a script. db is
-// the database at the start. A queued SELECT changes it for the following calls; its handler runs later.
-func (t *transaction) fill(
-	req *fsm.Request, who *access.Identity, db int, oneDatabase bool, cache *execute.Cache,
-) (hasScripts bool) {
+// assignDatabases gives each queued call its database. db is the one at the start. A queued SELECT changes it for the
+// following calls; its handler runs later.
+func (t *transaction) assignDatabases(db int, oneDatabase bool) {
+	for i := range t.queue {
+		q := &t.queue[i]
+		q.DB = db
+		if q.Entry.Spec.Name != "SELECT" {
+			continue
+		}
+		if selected, reply := hello.ParseSelect(q.Args[1], oneDatabase); !reply.IsError() {
+			db = selected
+		}
+	}
+}
+
+// fill puts the queued calls on the keyspace into a request, and reports whether one of them runs a script.
+func (t *transaction) fill(req *fsm.Request, who *access.Identity, cache *execute.Cache) (hasScripts bool) {
 	for i := range t.queue {
 		switch q := &t.queue[i]; {
 		case q.Denied.IsError():
@@ -341,12 +353,8 @@ func (t *transaction) fill(
 			if q.Entry.ChangesUsers { // see fsm.Txn.UsersChanged
 				req.Caller = who.Name()
 			}
-			req.Calls = append(req.Calls, q.EngineCall(db, t.writes))
+			req.Calls = append(req.Calls, q.EngineCall(t.writes))
 			hasScripts = hasScripts || q.Entry.Script
-		case q.Entry.Spec.Name == "SELECT":
-			if selected, reply := hello.ParseSelect(q.Args[1], oneDatabase); !reply.IsError() {
-				db = selected
-			}
 		case q.Entry.Spec.Name == "CLIENT CACHING":
 			cache.QueuedCaching(q.Args)
 		}

@@ -28,8 +28,7 @@ type Sleeper interface {
 func (c *Client) Block(
 	call Call, deadline time.Time, s Sleeper, here func(args [][]byte) (resp.Reply, [][]byte),
 ) resp.Reply {
-	scope, slot := call.Scope()
-	if scope != BySlot {
+	if scope, _ := c.scope(call); scope != BySlot {
 		return command.ErrCrossSlot
 	}
 	retry := newBackoff()
@@ -39,7 +38,8 @@ func (c *Client) Block(
 		}
 		return reply
 	}
-	return c.follow(&retry, slot, func() resp.Reply { return resume(here(call.Args)) }, func(to shard.ID) resp.Reply {
+	waitHere := func() resp.Reply { return resume(here(call.Args)) }
+	return c.follow(&retry, call.place, waitHere, func(to shard.ID) resp.Reply {
 		p, refusal := c.proxyAt(to)
 		if p == nil {
 			return refusal
@@ -49,7 +49,7 @@ func (c *Client) Block(
 			wait = max(time.Until(deadline), 1)
 		}
 		p.waiting.Store(nil)
-		c.send(p, wait, call.Args)
+		c.send(p, call.DB, wait, call.Args)
 		if !c.sleep(to, p, s) {
 			return errUncertain
 		}
@@ -127,7 +127,7 @@ func (c *Client) waitOnce(call Call, s Sleeper, here func() resp.Reply) resp.Rep
 	}
 	for _, p := range proxies {
 		p.waiting.Store(&call.Args)
-		c.send(p, 0, call.Args)
+		c.send(p, call.DB, 0, call.Args)
 	}
 	least := here()
 	for id, p := range proxies {

@@ -107,7 +107,7 @@ func (c *Client) owner(v *shard.View, slot uint16) shard.ID {
 		c.epoch = v.Map.Epoch
 		clear(c.hints)
 	}
-	if hint := c.hints[slot]; hint != 0 && !v.Owned.Has(slot) {
+	if hint := c.hints[slot]; hint != 0 && !v.Serves(slot) {
 		return hint
 	}
 	return v.Owner(slot)
@@ -150,8 +150,8 @@ func (c *Client) renewUser() {
 }
 
 // send sends calls that travel together, each of which has a reply. wait is the rest of the timeout of a blocking call.
-func (c *Client) send(p *proxy, wait time.Duration, calls ...[][]byte) {
-	begin := Begin{Mode: c.host.Mode(), Wait: wait}
+func (c *Client) send(p *proxy, db int, wait time.Duration, calls ...[][]byte) {
+	begin := Begin{Mode: c.host.Mode(), Wait: wait, DB: db}
 	if l := c.listener.proxyAt(p.shard); l != nil && begin.Mode&NoLoop != 0 {
 		begin.Author = l.id
 	}
@@ -171,7 +171,7 @@ func (c *Client) ask(to shard.ID, call Call) resp.Reply {
 	if p == nil {
 		return refusal
 	}
-	c.send(p, 0, call.Args)
+	c.send(p, call.DB, 0, call.Args)
 	return withoutForgedCause(call, c.settle(to, call.writes(), p.read()))
 }
 
@@ -192,19 +192,21 @@ func (c *Client) settle(to shard.ID, writes bool, reply resp.Reply) resp.Reply {
 
 // Forward executes a call on a slot that the server executes itself, such as SPUBLISH. here executes it at the node's
 // own shard.
-func (c *Client) Forward(call Call, slot uint16, here func() resp.Reply) resp.Reply {
+func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 	retry := newBackoff()
-	return c.follow(&retry, slot, here, func(to shard.ID) resp.Reply { return c.keep(c.ask(to, call), call.writes()) })
+	return c.follow(&retry, call.place, here, func(to shard.ID) resp.Reply {
+		return c.keep(c.ask(to, call), call.writes())
+	})
 }
 
 // Do executes a call of the keyspace, whatever its scope is. split is the setting split-keys.
 func (c *Client) Do(call Call, split bool) (reply resp.Reply) {
-	scope, slot := call.Scope()
+	scope, _ := c.scope(call)
 	retry := newBackoff()
 	here := func() resp.Reply { return c.host.Do([]Call{call})[0] }
 	switch {
 	case scope == BySlot:
-		return c.follow(&retry, slot, here, func(to shard.ID) resp.Reply { return c.ask(to, call) })
+		return c.follow(&retry, call.place, here, func(to shard.ID) resp.Reply { return c.ask(to, call) })
 	case scope == CrossSlot && split && commands[call.Spec.Name].join != nil:
 		return c.doSplit([]Call{call})[0]
 	case scope == CrossSlot:

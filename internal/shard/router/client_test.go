@@ -115,7 +115,7 @@ func (s *stage) serve(at shard.ID, conn net.Conn) {
 
 func (s *stage) calls(lines ...string) (calls []Call) {
 	for _, line := range lines {
-		calls = append(calls, Call{s.table.Find(words(line)), words(line)})
+		calls = append(calls, Call{s.table.Find(words(line)), words(line), 0})
 	}
 	return calls
 }

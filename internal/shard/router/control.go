@@ -57,26 +57,28 @@ type Begin struct {
 	Wait time.Duration // replaces the timeout of a blocking call unless it is 0
 	// Author is the session that counts as the author of the writes, for NOLOOP, or 0 for the proxy itself.
 	Author int64
+	DB     int // the selected database
 }
 
 func (b Begin) call() [][]byte {
 	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
-	return control(VerbBegin, number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author))
+	return control(VerbBegin, number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author), number(int64(b.DB)))
 }
 
 // ParseBegin parses the arguments of VerbBegin. It ignores further ones, which a later release may add.
 func ParseBegin(args [][]byte) (_ Begin, ok bool) {
-	var numbers [3]int64
-	for i := range numbers {
-		if i >= len(args) {
-			return Begin{}, false
-		}
+	if len(args) < 3 { // cluster version 3 names no database
+		return Begin{}, false
+	}
+	var numbers [4]int64
+	for i := range min(len(numbers), len(args)) {
 		numbers[i], ok = fsm.ParseInt(args[i])
 		if !ok {
 			return Begin{}, false
 		}
 	}
-	return Begin{Mode(numbers[0]), time.Duration(numbers[1]), numbers[2]}, true
+	db := numbers[3]
+	return Begin{Mode(numbers[0]), time.Duration(numbers[1]), numbers[2], int(db)}, db >= 0 && db < fsm.Databases
 }
 
 // movedMark begins MovedReply. It carries resp.CauseMoved between nodes, which no error can do, because a script may

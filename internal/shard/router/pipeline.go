@@ -56,8 +56,7 @@ func (c *Client) run(calls []Call, here func([]Call) []resp.Reply, emit func(i i
 		here:  here,
 	}
 	for i, call := range calls {
-		_, slot := call.Scope()
-		p.steps[i] = step{Call: call, slot: slot}
+		p.steps[i] = step{Call: call}
 	}
 	for retry := newBackoff(); p.next < len(p.steps); {
 		v, first := c.view(), p.next
@@ -84,11 +83,13 @@ func (c *Client) run(calls []Call, here func([]Call) []resp.Reply, emit func(i i
 
 // nextRun returns the shard of the next call, and the end of the calls that travel with it.
 func (c *Client) nextRun(v *shard.View, p *pipeline) (to shard.ID, end int) {
-	to = c.owner(v, p.steps[p.next].slot)
+	to = c.owner(v, p.steps[p.next].place(v))
 	batch, size := Batch{View: v}, 0
 	for end = p.next; end < len(p.steps) && end-p.next < runCallsMax && size < runBytesMax; end++ {
 		s := &p.steps[end]
-		if s.answered() || c.owner(v, s.slot) != to || to == v.Self && !batch.Add(BySlot, s.slot) {
+		s.slot = s.place(v)
+		if s.answered() || s.DB != p.steps[p.next].DB || c.owner(v, s.slot) != to ||
+			to == v.Self && !batch.Add(BySlot, s.slot) {
 			break
 		}
 		for _, arg := range s.Args {
@@ -130,7 +131,7 @@ func (c *Client) runThere(to shard.ID, p *pipeline, end int) (failure resp.Reply
 			lastWrite = i
 		}
 	}
-	c.send(conn, 0, calls...)
+	c.send(conn, p.steps[first].DB, 0, calls...)
 	for i := first; i < end; i++ {
 		// A read before a write of unknown outcome is not repeated either, because it might then see that write.
 		if reply := c.settle(to, i <= lastWrite, conn.read()); mustRetry(&reply) {

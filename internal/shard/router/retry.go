@@ -89,10 +89,11 @@ func (c *Client) again(retry *backoff, to shard.ID, reply *resp.Reply) bool {
 
 // follow makes attempts at the shard that serves a slot until one has a final reply.
 func (c *Client) follow(
-	retry *backoff, slot uint16, here func() resp.Reply, there func(shard.ID) resp.Reply,
+	retry *backoff, place func(*shard.View) uint16, here func() resp.Reply, there func(shard.ID) resp.Reply,
 ) resp.Reply {
 	for {
 		v, reply := c.view(), errUnserved
+		slot := place(v)
 		to := c.owner(v, slot)
 		if to == v.Self {
 			delete(c.hints, slot)

@@ -35,12 +35,12 @@ func (c *Client) scan(call Call) resp.Reply {
 	for goOn := true; goOn; goOn = goOn && cursor != 0 && keys.Len() < count {
 		call.Args[1] = strconv.AppendUint(nil, cursor, 10)
 		retry := newBackoff()
-		slot := command.SlotOfCursor(cursor)
+		place := func(*shard.View) uint16 { return uint16(command.SlotOfCursor(cursor)) }
 		step := func(to shard.ID) (refusal resp.Reply) {
 			cursor, goOn, refusal = c.scanAt(to, call, cursor, &keys)
 			return refusal
 		}
-		if refusal := c.follow(&retry, uint16(slot), func() resp.Reply { return step(c.view().Self) },
+		if refusal := c.follow(&retry, place, func() resp.Reply { return step(c.view().Self) },
 			step); refusal.IsError() {
 			return refusal
 		}

@@ -2,6 +2,7 @@ package router
 
 import (
 	"redoubt/internal/command"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
@@ -9,6 +10,7 @@ import (
 type Call struct {
 	Spec *command.Spec
 	Args [][]byte
+	DB   int
 }
 
 func (c Call) writes() bool { return c.Spec.MayWrite(c.Args) || c.Spec.Flags&command.PubSub != 0 }
@@ -25,7 +27,7 @@ type Scope uint8
 // The values of Scope.
 const (
 	Anywhere  Scope = iota // any shard can execute the call, so the node's own does
-	BySlot                 // the keys are in one slot
+	BySlot                 // the keys are in one slot, which may be slots.Home
 	CrossSlot              // the keys are in several slots
 	AllShards              // see properties.merge
 	ByCursor               // SCAN
@@ -34,12 +36,14 @@ const (
 )
 
 // Scope returns the scope of the call, and its slot if that is BySlot.
-func (c Call) Scope() (Scope, uint16) {
-	switch slot, keyed, same := c.Spec.CallSlot(c.Args); {
+func (c Call) Scope(p *slots.Placement) (Scope, uint16) {
+	switch slot, keyed, same := c.Spec.CallPlace(p, c.DB, c.Args); {
 	case !same:
 		return CrossSlot, 0
 	case keyed:
 		return BySlot, slot
+	case p != nil && c.staysAtHome(p):
+		return BySlot, slots.Home
 	case commands[c.name()].merge != nil:
 		return AllShards, 0
 	case c.Spec.Name == "SCAN":
@@ -49,6 +53,30 @@ func (c Call) Scope() (Scope, uint16) {
 	}
 	return Anywhere, 0
 }
+
+// staysAtHome reports whether a call without keys concerns only keys that are not spread.
+func (c Call) staysAtHome(p *slots.Placement) bool {
+	spec, _ := c.Spec.Unwrap(c.Args)
+	switch spec.Name {
+	case "DBSIZE", "KEYS", "RANDOMKEY", "SCAN", "FLUSHDB":
+		return c.DB != p.DB
+	case "SWAPDB":
+		return true
+	}
+	return spec.Flags&command.RunsScript != 0 || spec.Category == command.CategorySearch
+}
+
+// place returns the slot of a call that had the scope BySlot. Each attempt asks again, because the placement may have
+// changed. If the keys have no common place any more, the home refuses the call.
+func (c Call) place(v *shard.View) uint16 {
+	if scope, slot := c.Scope(v.Map.Placement); scope == BySlot {
+		return slot
+	}
+	return slots.Home
+}
+
+// scope is Call.Scope by the placement that the node knows.
+func (c *Client) scope(call Call) (Scope, uint16) { return call.Scope(c.view().Map.Placement) }
 
 // Batch decides which consecutive calls of a pipeline may share a request to the node's own shard. The calls of a
 // request are executed even if an earlier one finds that its slot has left, and would overtake that call. So a call on
@@ -66,12 +94,12 @@ func (b *Batch) Add(scope Scope, slot uint16) bool {
 		return !b.limited || scope == BySlot && slot == b.slot
 	}
 	move := b.View.Map.Move
-	b.limited = !b.View.Owned.Has(slot) || move != nil && move.From == b.View.Self && move.Range.Has(slot)
+	b.limited = !b.View.Serves(slot) || move != nil && move.From == b.View.Self && move.Range.Has(slot)
 	b.slot = slot
 	return true
 }
 
 // IsHere reports whether a call is for the node's own shard alone.
 func IsHere(view *shard.View, scope Scope, slot uint16) bool {
-	return scope == Anywhere || scope == BySlot && view.Owned.Has(slot)
+	return scope == Anywhere || scope == BySlot && view.Serves(slot)
 }

@@ -84,7 +84,7 @@ func TestScope(t *testing.T) {
 		AtHome:    {"ONCE s 1 0 EVAL x 0"},
 	} {
 		for _, line := range lines {
-			if got, _ := (Call{table.Find(words(line)), words(line)}).Scope(); got != want {
+			if got, _ := (Call{table.Find(words(line)), words(line), 0}).Scope(nil); got != want {
 				t.Errorf("%s: scope %d, want %d", line, got, want)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
@@ -20,7 +21,7 @@ type part struct {
 
 // divide returns the parts of a call of the scope BySlot or CrossSlot.
 func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
-	if scope, slot := call.Scope(); scope == BySlot {
+	if scope, slot := call.Scope(v.Map.Placement); scope == BySlot {
 		return []*part{{Call: call, owner: c.owner(v, slot)}}
 	}
 	words, bySlot := commands[call.Spec.Name].keyWords, map[uint16]*part{}
@@ -28,10 +29,13 @@ func (c *Client) divide(v *shard.View, call Call) (parts []*part) {
 		return nil
 	}
 	for i := 1; i < len(call.Args); i += words {
-		slot := fsm.Slot(call.Args[i])
+		slot := slots.Home
+		if v.Map.Placement.Spreads(call.DB, call.Args[i]) {
+			slot = fsm.Slot(call.Args[i])
+		}
 		p := bySlot[slot]
 		if p == nil {
-			p = &part{Call: Call{call.Spec, [][]byte{call.Args[0]}}, owner: c.owner(v, slot)}
+			p = &part{Call: Call{call.Spec, [][]byte{call.Args[0]}, call.DB}, owner: c.owner(v, slot)}
 			parts, bySlot[slot] = append(parts, p), p
 		}
 		p.Args, p.keys = append(p.Args, call.Args[i:i+words]...), append(p.keys, (i-1)/words)

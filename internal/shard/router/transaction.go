@@ -21,7 +21,7 @@ type watch struct {
 
 // Watch executes WATCH. here executes it at the node's own shard.
 func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
-	scope, slot := call.Scope()
+	scope, slot := c.scope(call)
 	if scope != BySlot {
 		return command.ErrCrossSlot
 	}
@@ -30,7 +30,7 @@ func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
 		return resp.OK
 	}
 	retry, at := newBackoff(), c.view().Self
-	reply := c.follow(&retry, slot, func() resp.Reply {
+	reply := c.follow(&retry, call.place, func() resp.Reply {
 		at = c.view().Self
 		return here()
 	},
@@ -94,7 +94,7 @@ func (c *Client) Exec(t Transaction) (replies []resp.Reply, whole resp.Reply) {
 		return resp.Reply{}
 	}
 	switch {
-	case refusal.IsError() && t.Split && !t.Bound && !c.watch.active && !slices.ContainsFunc(t.Calls, mustStayWhole):
+	case refusal.IsError() && t.Split && !t.Bound && !c.watch.active && !slices.ContainsFunc(t.Calls, c.mustStayWhole):
 		return c.doSplit(t.Calls), resp.Reply{}
 	case refusal.IsError():
 		return nil, refusal
@@ -105,7 +105,7 @@ func (c *Client) Exec(t Transaction) (replies []resp.Reply, whole resp.Reply) {
 		return c.execWatched(&t, here)
 	}
 	retry := newBackoff()
-	whole = c.follow(&retry, slot, here, func(to shard.ID) resp.Reply {
+	whole = c.follow(&retry, func(*shard.View) uint16 { return slot }, here, func(to shard.ID) resp.Reply {
 		p, refusal := c.proxyAt(to)
 		if p != nil {
 			replies, refusal = c.execAt(to, p, &t)
@@ -133,8 +133,8 @@ func (c *Client) execWatched(t *Transaction, here func() resp.Reply) (replies []
 	return replies, whole
 }
 
-func mustStayWhole(call Call) bool {
-	scope, _ := call.Scope()
+func (c *Client) mustStayWhole(call Call) bool {
+	scope, _ := c.scope(call)
 	p := commands[call.Spec.Name]
 	return scope != BySlot && scope != CrossSlot || p.join == nil && !p.separable
 }
@@ -146,7 +146,7 @@ func (c *Client) slotOf(calls []Call) (slot uint16, keyed bool, refusal resp.Rep
 	}
 	slot, keyed = c.watch.slot, c.watch.active
 	for _, call := range calls {
-		switch scope, own := call.Scope(); {
+		switch scope, own := c.scope(call); {
 		case scope == CrossSlot, scope == BySlot && keyed && own != slot:
 			return 0, false, command.ErrCrossSlot
 		case scope == BySlot:
@@ -173,7 +173,7 @@ func (c *Client) execAt(to shard.ID, p *proxy, t *Transaction) (replies []resp.R
 	for _, call := range t.Calls {
 		calls = append(calls, call.Args)
 	}
-	c.send(p, 0, append(calls, control(VerbExec))...)
+	c.send(p, 0, 0, append(calls, control(VerbExec))...)
 	var refusal resp.Reply // of the first call that was not queued
 	for range calls {
 		if reply := p.readShort(); reply.IsError() && !refusal.IsError() && reply.Cause != resp.CauseReplyLost {

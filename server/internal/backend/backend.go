@@ -20,7 +20,7 @@ type Backend interface {
 	// ChangeUsers makes a change of users or of common settings, for which the client has asked with call.
 	ChangeUsers(call [][]byte, change fsm.Call) resp.Reply
 	// Handle executes a call that has a handler, and the property commands.Routed. here calls the handler.
-	Handle(e *commands.Entry, args [][]byte, here func() resp.Reply) resp.Reply
+	Handle(e *commands.Entry, db int, args [][]byte, here func() resp.Reply) resp.Reply
 }
 
 // Admission is what a Backend is asked before it gets calls. Only Reconsider may block.
@@ -33,9 +33,9 @@ type Admission interface {
 	// AdmitTransaction is Admit for all calls of a transaction together. It may replace calls by equivalent ones.
 	AdmitTransaction(queue []execute.Queued) resp.Reply
 	// Begin begins a segment with a call on the keyspace. It reports whether Run will only pass it to the engine.
-	Begin(e *commands.Entry, args [][]byte) (direct bool)
+	Begin(e *commands.Entry, db int, args [][]byte) (direct bool)
 	// Joins reports whether a call may be appended to that segment.
-	Joins(e *commands.Entry, args [][]byte) bool
+	Joins(e *commands.Entry, db int, args [][]byte) bool
 	// IsOneRequest reports whether a transaction will be executed as a single request.
 	IsOneRequest(queue []execute.Queued) bool
 	// CanResume reports whether Block will know how to continue a wait of this command.
@@ -45,6 +45,7 @@ type Admission interface {
 // Blocking is a call that may wait for keys.
 type Blocking struct {
 	Entry    *commands.Entry
+	DB       int
 	Args     [][]byte
 	Deadline time.Time // the zero time is none
 	Cached   bool      // the client caches what the call reads
@@ -67,9 +68,12 @@ func firstMoved(replies []resp.Reply) int {
 
 func isMoved(reply *resp.Reply) bool { return reply.Cause == resp.CauseMoved }
 
-func callOf(e *commands.Entry, args [][]byte) router.Call {
+func callOf(e *commands.Entry, db int, args [][]byte) router.Call {
 	return router.Call{
 		Spec: e.Spec,
 		Args: args,
+		DB:   db,
 	}
 }
+
+func queuedCall(q *execute.Queued) router.Call { return callOf(q.Entry, q.DB, q.Args) }

@@ -68,9 +68,9 @@ func TestSegments(t *testing.T) {
 		for i, line := range pipeline {
 			args := bytes.Fields([]byte(line))
 			switch e := entries.Find(args); {
-			case i > 0 && b.Joins(e, args):
+			case i > 0 && b.Joins(e, 0, args):
 				got += "."
-			case b.Begin(e, args):
+			case b.Begin(e, 0, args):
 				got += "D"
 			default:
 				got += "R"

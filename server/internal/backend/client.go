@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/commands"
@@ -148,7 +149,18 @@ func (c *Client) Choose() Backend {
 func (c *Client) SpeaksCluster() bool { return c.cfg.ClusterFace.Load() && !c.traits.Plain }
 
 // HasOneDatabase reports whether the client may use only database 0.
-func (c *Client) HasOneDatabase() bool { return c.SpeaksCluster() || c.cfg.Shards.View() != nil }
+func (c *Client) HasOneDatabase() bool {
+	v := c.cfg.Shards.View()
+	return c.SpeaksCluster() || v != nil && v.Map.Placement == nil
+}
+
+// placement returns the rule of SHARD SPREAD, or nil.
+func (c *Client) placement() *slots.Placement {
+	if v := c.cfg.Shards.View(); v != nil {
+		return v.Map.Placement
+	}
+	return nil
+}
 
 // Complete makes a reply fit for the client: command.Moved gets the owner of its slot. That is the node's own shard
 // if the slot has arrived since the call was refused.

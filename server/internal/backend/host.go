@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 
+	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
@@ -134,19 +135,19 @@ func (h *host) Reserve(bytes int64) bool {
 }
 
 func (h *host) Do(calls []router.Call) []resp.Reply {
-	return h.exec.DoAll(argsOf(calls), !h.uncached)
+	return h.exec.DoAll(engineCalls(calls), !h.uncached)
 }
 
 func (h *host) DoSome(calls []router.Call) []resp.Reply {
-	return h.exec.DoSome(argsOf(calls), !h.uncached)
+	return h.exec.DoSome(engineCalls(calls), !h.uncached)
 }
 
-func argsOf(calls []router.Call) [][][]byte {
-	args := make([][][]byte, len(calls))
+func engineCalls(calls []router.Call) []fsm.Call {
+	all := make([]fsm.Call, len(calls))
 	for i, call := range calls {
-		args[i] = call.Args
+		all[i] = call.Spec.CallOf(call.DB, call.Args)
 	}
-	return args
+	return all
 }
 
 // standalone is the Origin of a client without a connection.

@@ -13,13 +13,13 @@ import (
 // local executes all calls at this node. The other backends embed it for the calls that they treat alike.
 type local struct{ *Client }
 
-func (local) Admit(*commands.Entry, int, [][]byte) resp.Reply { return resp.Reply{} }
-func (local) Reconsider(resp.Reply) (again, current bool)     { return false, false }
-func (local) AdmitTransaction([]execute.Queued) resp.Reply    { return resp.Reply{} }
-func (local) Begin(*commands.Entry, [][]byte) (direct bool)   { return true }
-func (local) Joins(*commands.Entry, [][]byte) bool            { return true }
-func (local) IsOneRequest([]execute.Queued) bool              { return true }
-func (local) CanResume(*commands.Entry) bool                  { return true }
+func (local) Admit(*commands.Entry, int, [][]byte) resp.Reply    { return resp.Reply{} }
+func (local) Reconsider(resp.Reply) (again, current bool)        { return false, false }
+func (local) AdmitTransaction([]execute.Queued) resp.Reply       { return resp.Reply{} }
+func (local) Begin(*commands.Entry, int, [][]byte) (direct bool) { return true }
+func (local) Joins(*commands.Entry, int, [][]byte) bool          { return true }
+func (local) IsOneRequest([]execute.Queued) bool                 { return true }
+func (local) CanResume(*commands.Entry) bool                     { return true }
 
 func (l local) Run(seg *execute.Segment) error { return l.exec.Here(seg) }
 
@@ -83,4 +83,6 @@ func (l local) ChangeUsers(call [][]byte, change fsm.Call) resp.Reply {
 	return l.cfg.Home.changeFor(l.ctx, l.exec, l.traits.ID, call, change)
 }
 
-func (local) Handle(_ *commands.Entry, _ [][]byte, here func() resp.Reply) resp.Reply { return here() }
+func (local) Handle(_ *commands.Entry, _ int, _ [][]byte, here func() resp.Reply) resp.Reply {
+	return here()
+}

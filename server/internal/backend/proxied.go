@@ -16,13 +16,14 @@ func (p proxied) Admit(e *commands.Entry, db int, _ [][]byte) resp.Reply {
 	return p.admitSharded(e, db)
 }
 
-func (p proxied) Begin(e *commands.Entry, args [][]byte) (direct bool) {
+func (p proxied) Begin(e *commands.Entry, db int, args [][]byte) (direct bool) {
 	p.beginPlan(e)
-	return p.Joins(e, args)
+	return p.Joins(e, db, args)
 }
 
-func (p proxied) Joins(e *commands.Entry, args [][]byte) bool {
-	return p.plan == runHere && (p.batch.View == nil || p.batch.Add(callOf(e, args).Scope()))
+func (p proxied) Joins(e *commands.Entry, db int, args [][]byte) bool {
+	v := p.batch.View
+	return p.plan == runHere && (v == nil || p.batch.Add(callOf(e, db, args).Scope(v.Map.Placement)))
 }
 
 func (p proxied) Run(seg *execute.Segment) error { return p.runPlan(seg) }

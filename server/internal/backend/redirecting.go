@@ -104,21 +104,21 @@ func (r redirecting) AdmitTransaction(queue []execute.Queued) resp.Reply {
 }
 
 // Begin routes the few commands that all shards must execute, because the client takes them for calls without keys.
-func (r redirecting) Begin(e *commands.Entry, _ [][]byte) (direct bool) {
+func (r redirecting) Begin(e *commands.Entry, _ int, _ [][]byte) (direct bool) {
 	if v := r.beginPlan(e); v != nil && e.ToAllShards {
 		r.plan = routeEach
 	}
 	return r.plan == runHere
 }
 
-func (r redirecting) Joins(e *commands.Entry, _ [][]byte) bool {
+func (r redirecting) Joins(e *commands.Entry, _ int, _ [][]byte) bool {
 	return r.plan == runHere && (r.batch.View == nil || !e.ToAllShards)
 }
 
 func (r redirecting) Run(seg *execute.Segment) error { return r.runPlan(seg) }
 
 // Handle sends WATCH to the node that will execute the transaction.
-func (r redirecting) Handle(e *commands.Entry, args [][]byte, here func() resp.Reply) resp.Reply {
+func (r redirecting) Handle(e *commands.Entry, _ int, args [][]byte, here func() resp.Reply) resp.Reply {
 	if e.Spec.Name == "WATCH" && !r.conn.InMulti() {
 		if refusal := r.redirect(e, args, false); refusal.IsError() {
 			return refusal

@@ -29,13 +29,13 @@ func (r routing) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
 }
 
 func (r routing) AdmitTransaction(queue []execute.Queued) resp.Reply {
-	r.scripts.supply(queue, r.cfg.Entries)
+	r.scripts.supply(queue, r.cfg.Entries, r.placement())
 	return resp.Reply{}
 }
 
-func (r routing) Begin(e *commands.Entry, args [][]byte) (direct bool) {
+func (r routing) Begin(e *commands.Entry, db int, args [][]byte) (direct bool) {
 	if v := r.beginPlan(e); v != nil {
-		switch scope, slot := callOf(e, args).Scope(); {
+		switch scope, slot := callOf(e, db, args).Scope(v.Map.Placement); {
 		case router.IsHere(v, scope, slot):
 			r.batch.Add(scope, slot)
 		case scope == router.BySlot && !r.exec.Cache.AppliesToNext(): // calls that travel together are cached alike
@@ -47,12 +47,12 @@ func (r routing) Begin(e *commands.Entry, args [][]byte) (direct bool) {
 	return r.plan == runHere
 }
 
-func (r routing) Joins(e *commands.Entry, args [][]byte) bool {
+func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
 	v := r.batch.View
 	if v == nil { // sharding has just ended
 		return false
 	}
-	scope, slot := callOf(e, args).Scope()
+	scope, slot := callOf(e, db, args).Scope(v.Map.Placement)
 	if router.IsHere(v, scope, slot) {
 		return r.plan == runHere && r.batch.Add(scope, slot)
 	}
@@ -61,10 +61,10 @@ func (r routing) Joins(e *commands.Entry, args [][]byte) bool {
 
 // IsOneRequest reports whether all keys and shard channels have the same slot. Otherwise the router may split the
 // transaction.
-func (routing) IsOneRequest(queue []execute.Queued) bool {
+func (r routing) IsOneRequest(queue []execute.Queued) bool {
 	first := -1
 	for i := range queue {
-		switch scope, slot := callOf(queue[i].Entry, queue[i].Args).Scope(); {
+		switch scope, slot := queuedCall(&queue[i]).Scope(r.placement()); {
 		case scope == router.CrossSlot, scope == router.BySlot && first >= 0 && int(slot) != first:
 			return false
 		case scope == router.BySlot:
@@ -84,7 +84,7 @@ func (r routing) Run(seg *execute.Segment) error { return r.runPlan(seg) }
 func (r routing) route(seg *execute.Segment, first, end int) {
 	calls := make([]router.Call, 0, end-first)
 	for _, call := range seg.Calls[first:end] {
-		calls = append(calls, callOf(call.Entry, *call.Args))
+		calls = append(calls, callOf(call.Entry, int(call.DB), *call.Args))
 	}
 	answer := func(i int, reply *resp.Reply) {
 		if r.conn == nil {
@@ -165,7 +165,7 @@ func (r routing) describeTransaction(seg *execute.Segment) router.Transaction {
 		t.Bound = t.Bound || q.Entry.ChangesUsers || q.ActAs != ""
 		t.Streamed = t.Streamed && !q.Entry.Handled
 		if q.IsForEngine() && !q.Denied.IsError() {
-			t.Calls = append(t.Calls, callOf(q.Entry, q.Args))
+			t.Calls = append(t.Calls, queuedCall(q))
 		}
 	}
 	if r.conn == nil && len(seg.Request.Watched) > 0 { // the router has seen no WATCH
@@ -180,7 +180,7 @@ func (r routing) resolveExpected(expected *fsm.Watched) (refusal resp.Reply) {
 	if expected == nil {
 		return resp.Reply{}
 	}
-	call := command.WatchCall(0, [][]byte{expected.Key})
+	call := command.WatchCall(expected.DB, [][]byte{expected.Key})
 	reply := r.ReadVersions(call, false)
 	if reply.IsError() {
 		return reply
@@ -195,12 +195,13 @@ func (r routing) Block(call Blocking) (reply resp.Reply, next [][]byte) {
 		return reply, next
 	}
 	r.beginRouting(call.Cached)
-	return r.router.Block(callOf(call.Entry, call.Args), call.Deadline, r.conn.NewSleeper(true), here), call.Args
+	reply = r.router.Block(callOf(call.Entry, call.DB, call.Args), call.Deadline, r.conn.NewSleeper(true), here)
+	return reply, call.Args
 }
 
-func (r routing) Handle(e *commands.Entry, args [][]byte, here func() resp.Reply) resp.Reply {
-	call := callOf(e, args)
-	switch scope, slot := call.Scope(); {
+func (r routing) Handle(e *commands.Entry, db int, args [][]byte, here func() resp.Reply) resp.Reply {
+	call := callOf(e, db, args)
+	switch scope, _ := call.Scope(r.placement()); {
 	case e.Spec.Name == "WAIT", e.Spec.Name == "WAITAOF":
 		if r.router != nil && !r.conn.InMulti() {
 			return r.openRouter().Wait(call, r.conn.NewSleeper(false), here)
@@ -212,7 +213,7 @@ func (r routing) Handle(e *commands.Entry, args [][]byte, here func() resp.Reply
 	case scope == router.CrossSlot:
 		return command.ErrCrossSlot
 	case scope == router.BySlot:
-		return r.openRouter().Forward(call, slot, here)
+		return r.openRouter().Forward(call, here)
 	}
 	return here()
 }

@@ -33,6 +33,7 @@ type sentScript struct {
 	text   unique.Handle[string]
 	digest string
 	stored *slots.Set // the slots whose shards have it; nil: none is known to
+	atHome bool
 }
 
 // noteScript follows the calls that are admitted.
@@ -62,16 +63,16 @@ func (l *sentScripts) add(text []byte) {
 }
 
 // supply turns the first queued EVALSHA of each script into an EVAL, unless its shard is known to have the script.
-func (l *sentScripts) supply(queue []execute.Queued, entries *commands.Table) {
+func (l *sentScripts) supply(queue []execute.Queued, entries *commands.Table, p *slots.Placement) {
 	if len(l.all) == 0 {
 		return
 	}
-	slot, keyed := firstSlot(queue)
+	slot, keyed := firstSlot(queue, p)
 	var supplied []*sentScript
 	for i := range queue {
 		q := &queue[i]
 		s := l.calledBy(q)
-		if s == nil || keyed && s.stored != nil && s.stored.Has(slot) || slices.Contains(supplied, s) {
+		if s == nil || keyed && s.isStoredAt(slot) || slices.Contains(supplied, s) {
 			continue
 		}
 		q.Args = slices.Concat([][]byte{
@@ -122,7 +123,15 @@ func (l *sentScripts) calledBy(q *execute.Queued) *sentScript {
 	return nil
 }
 
+func (s *sentScript) isStoredAt(slot uint16) bool {
+	return slot == slots.Home && s.atHome || s.stored != nil && s.stored.Has(slot)
+}
+
 func (s *sentScript) storedAt(slot uint16) {
+	if slot == slots.Home {
+		s.atHome = true
+		return
+	}
 	stored := slots.Range{First: slot, Last: slot}.Set()
 	if s.stored != nil {
 		stored = stored.Union(*s.stored)
@@ -130,9 +139,9 @@ func (s *sentScript) storedAt(slot uint16) {
 	s.stored = &stored
 }
 
-func firstSlot(queue []execute.Queued) (slot uint16, keyed bool) {
+func firstSlot(queue []execute.Queued, p *slots.Placement) (slot uint16, keyed bool) {
 	for i := range queue {
-		scope, slot := callOf(queue[i].Entry, queue[i].Args).Scope()
+		scope, slot := queuedCall(&queue[i]).Scope(p)
 		if scope == router.BySlot && queue[i].IsForEngine() {
 			return slot, true
 		}

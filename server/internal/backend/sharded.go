@@ -17,7 +17,7 @@ func (l local) admitSharded(e *commands.Entry, db int) resp.Reply {
 	switch {
 	case e.ChangesUsers && l.conn.InMulti():
 		refusal = errUsersInMulti
-	case db != 0 && l.needsData(e) && e.Spec.Flags&command.PubSub == 0:
+	case db != 0 && l.HasOneDatabase() && l.needsData(e) && e.Spec.Flags&command.PubSub == 0:
 		refusal = command.ErrOneDatabase // it was selected before sharding began
 	}
 	if refusal.IsError() && l.cfg.Shards.View() == nil {

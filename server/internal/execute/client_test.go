@@ -105,7 +105,7 @@ func TestCallsOfBackendsAreCharged(t *testing.T) {
 		req.Replies = []resp.Reply{resp.OK}
 		return nil
 	}
-	replies := c.DoAll([][][]byte{append(split("SET k"), make([]byte, size))}, false)
+	replies := c.DoAll([]fsm.Call{{Args: append(split("SET k"), make([]byte, size))}}, false)
 	if copies := budget.Taken(connection.Copies); replies[0].IsError() || copies != 0 {
 		t.Errorf("reply %q; %d bytes remain charged", replies[0].Text, copies)
 	}
@@ -125,7 +125,7 @@ func TestCallsOfBackendsOutlastChangesOfUsers(t *testing.T) {
 		}
 		return nil
 	}
-	replies := c.DoAll([][][]byte{split("INCR a"), split("INCR b"), split("INCR c")}, false)
+	replies := c.DoAll([]fsm.Call{{Args: split("INCR a")}, {Args: split("INCR b")}, {Args: split("INCR c")}}, false)
 	if executed != "abc" || len(replies) != 3 || replies[2].Int != 3 {
 		t.Errorf("executed %q, replies %v", executed, replies)
 	}

@@ -58,9 +58,9 @@ func (c *Client) CheckAgain(call [][]byte) resp.Reply {
 	return refusal
 }
 
-// DoAll executes calls in database 0 of this node that a Backend has made from admitted ones, such as the parts of an
+// DoAll executes calls at this node that a Backend has made from admitted ones, such as the parts of an
 // MGET, and returns a reply to each. cached says that the client caches what they read.
-func (c *Client) DoAll(calls [][][]byte, cached bool) (replies []resp.Reply) {
+func (c *Client) DoAll(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 	for len(replies) < len(calls) {
 		replies = append(replies, c.doCalls(calls[len(replies):], cached, true)...)
 	}
@@ -69,7 +69,7 @@ func (c *Client) DoAll(calls [][][]byte, cached bool) (replies []resp.Reply) {
 
 // DoSome is DoAll for a pipeline, whose replies need not be in memory together. It answers at least the first call. The
 // calls without a reply were not executed.
-func (c *Client) DoSome(calls [][][]byte, cached bool) (replies []resp.Reply) {
+func (c *Client) DoSome(calls []fsm.Call, cached bool) (replies []resp.Reply) {
 	for len(replies) == 0 {
 		replies = c.doCalls(calls, cached, !c.Pipelines)
 	}
@@ -77,18 +77,18 @@ func (c *Client) DoSome(calls [][][]byte, cached bool) (replies []resp.Reply) {
 }
 
 // doCalls makes one request of calls, and returns the replies up to where it has ended. For whole, see attempt.
-func (c *Client) doCalls(calls [][][]byte, cached, whole bool) []resp.Reply {
+func (c *Client) doCalls(calls []fsm.Call, cached, whole bool) []resp.Reply {
 	req := &fsm.Request{}
 	fill := func() error {
 		c.Front.RenewIdentity()
 		req.Calls = req.Calls[:0]
-		for _, args := range calls {
-			spec := c.Config.Table.Find(args)
-			if refusal := c.Config.Users.Permits(c.Who, spec, args); refusal.IsError() {
+		for _, call := range calls {
+			spec := c.Config.Table.Find(call.Args)
+			if refusal := c.Config.Users.Permits(c.Who, spec, call.Args); refusal.IsError() {
 				c.Who.ForgetDenial()
 				return ReplyError{Reply: refusal}
 			}
-			req.Calls = append(req.Calls, spec.CallOf(0, args))
+			req.Calls = append(req.Calls, call)
 		}
 		return nil
 	}

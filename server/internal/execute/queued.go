@@ -13,6 +13,7 @@ type Queued struct {
 	Args  [][]byte
 
 	// The rest is set by EXEC.
+	DB     int        // the database that is selected when the call is executed
 	Denied resp.Reply // the reply, if the call is not allowed any more
 	Login  *fsm.Call  // the call with which the log checks the password of this AUTH or HELLO, or nil
 	Logged bool       // it publishes a message through the log
@@ -24,14 +25,14 @@ type Queued struct {
 func (q *Queued) IsForEngine() bool { return !q.Entry.Handled || q.Logged || q.Timed }
 
 // EngineCall returns that part.
-func (q *Queued) EngineCall(db int, amongWrites bool) fsm.Call {
+func (q *Queued) EngineCall(amongWrites bool) fsm.Call {
 	if q.Timed {
 		return command.TimeCall(!amongWrites)
 	}
 	if q.Logged {
 		return command.PublishCall(q.Message())
 	}
-	return q.Entry.Spec.CallOf(db, q.Args)
+	return q.Entry.Spec.CallOf(q.DB, q.Args)
 }
 
 // Message returns what a call of PUBLISH or SPUBLISH publishes.

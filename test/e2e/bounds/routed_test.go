@@ -76,7 +76,7 @@ func (r *run) throughRouter() {
 		Spec: r.spec,
 		Args: r.value.call(node, r.testCase.template, 0),
 	}
-	scope, _ := call.Scope()
+	scope, _ := call.Scope(nil)
 	if scope == router.Anywhere {
 		return
 	}
