@@ -57,10 +57,13 @@ func (s indexStore) DeleteDocument(key []byte) {
 	}
 }
 
-// Scan includes expired and dropped keys. A step can't be refused, so it must be able to end among any number of them.
+// Scan includes expired and dropped keys, and the hidden ones, which no index covers. A step can't be
+// refused, so it must be able to end among any number of them.
 func (s indexStore) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
 	s.tx.detach()
-	return s.tx.scanRows(cursor, func(key []byte, row *Row) bool { return row.Kind == datatype.System || fn(key, row) })
+	return s.tx.scanRows(cursor, nil, func(key []byte, row *Row) bool {
+		return row.Kind == datatype.System || fn(key, row)
+	})
 }
 
 func (s indexStore) PrepareScan() { s.tx.store.WriteSoon() }

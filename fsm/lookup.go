@@ -215,7 +215,8 @@ func (tx *Txn) Watch(key []byte) Watched {
 // hasChanged reports whether a watched key has another version now. It runs in a mode that only reads, so it does not
 // even delete an expired key. A key that the shard does not serve counts as changed.
 func (tx *Txn) hasChanged(w Watched) bool {
-	if o := tx.Ownership(); o != nil && (o.Suspended || w.DB != 0 || o.Hides(Slot(w.Key))) {
+	if o := tx.Ownership(); o != nil &&
+		(o.Suspended || w.DB != 0 && o.Internal.Placement == nil || o.Hides(o.Internal.Place(w.DB, w.Key))) {
 		return true
 	}
 	tx.db = w.DB

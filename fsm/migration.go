@@ -36,6 +36,7 @@ func (m *Machine) SnapshotSlots() (*SlotSnapshot, error) {
 		store: m.store,
 		rows:  m.store.NewSnapshotReader(state),
 		ks:    &v.ks,
+		db:    v.ks.SpreadDB(),
 		clock: callClock{now: state.Time, logTime: state.Time},
 	}
 	m.env.views.open.Store(v, nil)
@@ -97,7 +98,7 @@ func (s *SlotSnapshot) Export(r Round, send func(piece []byte) error) (Tally, er
 // Import stores a piece of SlotSnapshot.Export as hidden rows of a range. An error means that the piece is malformed,
 // or does not fit the rows that are there. The caller must then undo the call. The move fails, and the node continues.
 func (tx *Txn) Import(r slots.Range, piece []byte) error {
-	defer tx.Use(tx.Use(0))
+	defer tx.Use(tx.Use(tx.ks.SpreadDB()))
 	tx.beginChore()
 	return slotcopy.Import(slotTarget{typeStore{tx}}, r, piece)
 }
@@ -115,7 +116,7 @@ func (tx *Txn) PurgeHidden(from PurgeCursor) (next PurgeCursor) {
 	if tx.Ownership() == nil || tx.Hidden().Rows == 0 || !tx.mayChange() {
 		return 0
 	}
-	defer tx.Use(tx.Use(0))
+	defer tx.Use(tx.Use(tx.ks.SpreadDB()))
 	tx.beginChore()
 	return PurgeCursor(slotcopy.Purge(slotTarget{typeStore{tx}}, tx.Hidden().Rows, uint64(from)))
 }
@@ -147,6 +148,7 @@ func (s slotSource) Enter() error {
 type slotTarget struct{ typeStore }
 
 func (t slotTarget) Find(key []byte) *Row            { return t.tx.findKey(key) }
+func (t slotTarget) Spreads(key []byte) bool         { return t.tx.ks.Placement().Spreads(t.tx.db, key) }
 func (t slotTarget) Catalog() catalog.Rows           { return t.tx }
 func (t slotTarget) PutSession(name []byte, row Row) { t.tx.putSession(name, row) }
 

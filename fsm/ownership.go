@@ -13,8 +13,8 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// A shard serves only some slots, all in database 0. Every lookup and every change of a key passes CheckSlot, so no
-// command can reach the rows of other slots.
+// A shard serves only some places: slots, and at the home slots.Home. Every lookup and every change of a key passes
+// CheckSlot, so no command can reach the rows of other places.
 
 type (
 	// Ownership says which slots a shard serves.
@@ -103,21 +103,21 @@ func (tx *Txn) HasRoomFor(size int64) bool {
 	}
 	// The size of the keys with an expiry time is known only if all keys have one. A guess could evict them all in
 	// vain.
-	keys, expires := tx.ks.Visible(0)
+	keys, expires := tx.ks.Visible(tx.ks.SpreadDB())
 	if limit.Policy.Volatile() && expires < keys {
 		return false
 	}
-	return tx.ks.Bytes()-tx.ks.DBs[0].Bytes+size <= limit.MaxMemory
+	return tx.ks.Bytes()-tx.ks.DBs[tx.ks.SpreadDB()].Bytes+size <= limit.MaxMemory
 }
 
-// CheckSlot ends the call unless the shard serves a slot now. A write is undone with its unit. Sharding must be on.
+// CheckSlot ends the call unless the shard serves a place now. A write is undone with its unit. Sharding must be on.
 func (tx *Txn) CheckSlot(slot uint16, changes bool) {
 	switch o := tx.Ownership(); {
 	case o.Suspended:
 		tx.refuse(ErrSuspended)
-	case tx.db != 0: // the client has selected it before sharding was turned on
+	case tx.db != 0 && o.Internal.Placement == nil: // the client has selected it before sharding was turned on
 		tx.refuse(errOtherDatabase)
-	case o.Served.Has(slot):
+	case !o.Hides(slot):
 		if changes && tx.mode.isReplicated() && o.Fenced.Has(slot) { // the commit of a draft waits instead
 			tx.awaitMigration()
 		}
@@ -141,25 +141,25 @@ func (tx *Txn) awaitMigration() {
 // itself belong to no slot. A client that names one has declared it as a key, unless a script names it.
 func (tx *Txn) checkKey(key []byte, changes bool) {
 	if tx.Ownership() != nil && tx.mode.isCall() && tx.db < Databases && (tx.InScript() || !layout.IsSystemKey(key)) {
-		tx.CheckSlot(Slot(key), changes)
+		tx.CheckSlot(tx.Internal().Place(tx.db, key), changes)
 	}
 }
 
 // isFrozen reports whether sweeps and evictions must leave a row alone. The companion row of a hash shares the fate of
 // the hash.
 func (tx *Txn) isFrozen(db int, key []byte) bool {
-	if tx.Ownership() == nil || db != 0 {
+	if tx.Ownership() == nil || db >= Databases || db != 0 && tx.ks.Placement() == nil {
 		return false
 	}
 	if layout.IsSystemKey(key) {
-		if row := tx.find(tx.ks.DBs[0].Space, layout.KeyHash(key), key); row == nil || row.Kind == datatype.System {
-			return layout.IsTimesKey(key) && tx.Ownership().Freezes(Slot(layout.TimedKey(key)))
+		if row := tx.find(tx.ks.DBs[db].Space, layout.KeyHash(key), key); row == nil || row.Kind == datatype.System {
+			return layout.IsTimesKey(key) && tx.ks.Freezes(db, layout.TimedKey(key))
 		}
 	}
-	return tx.Ownership().Freezes(Slot(key))
+	return tx.ks.Freezes(db, key)
 }
 
-// noteFlush prepares for the flush of database 0, which deletes the hidden rows too, and so ends a move.
+// noteFlush prepares for the flush of the spread database, which deletes the hidden rows too, and so ends a move.
 func (tx *Txn) noteFlush() {
 	if tx.Ownership().InHandover() {
 		tx.awaitMigration()
@@ -174,6 +174,9 @@ func slotsLeft(before, after *Ownership) *slots.Set {
 		return nil
 	}
 	left := before.Served
+	if before.Internal.IsHome && !before.Internal.Placement.Covers(after.Internal.Placement) {
+		left = slots.All.Set() // clients may wait for home keys that now belong to other shards
+	}
 	if !after.Suspended || before.Suspended {
 		left = left.Without(after.Served)
 	}

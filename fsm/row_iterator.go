@@ -41,14 +41,23 @@ func (it *rowIterator) Next() bool { return it.skipHidden(it.Iterator.Next()) }
 // SeekGE moves to the first row from an engine key on, and reports whether there is one.
 func (it *rowIterator) SeekGE(key []byte) bool { return it.skipHidden(it.Iterator.SeekGE(key)) }
 
-// skipHidden passes each range of hidden slots with one seek, however many rows the range has.
+// skipHidden passes each range of hidden slots with one seek, however many rows the range has. Where home keys
+// lie among the hidden rows, it has to pass those one by one.
 func (it *rowIterator) skipHidden(valid bool) bool {
 	for valid && it.owner != nil && !it.Failed() {
-		position, _ := it.split()
+		position, key := it.split()
 		slot := int(position >> layout.HashBits)
 		served := it.owner.Served.Next(slot)
 		if served == slot {
 			break
+		}
+		if rule := &it.owner.Internal; rule.IsHome && rule.Placement.HasHomeKeys(rule.Placement.DB) {
+			if !rule.Placement.Spreads(rule.Placement.DB, key) {
+				break
+			}
+			it.call.AddCost(rowCost + loadCost(int64(len(key))))
+			valid = it.Iterator.Next()
+			continue
 		}
 		it.call.AddCost(rowCost)
 		space := binary.BigEndian.Uint32(it.Key()[1:])

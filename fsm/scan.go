@@ -64,7 +64,7 @@ func (tx *Txn) Scan(cursor uint64, fn func(key []byte, row *Row) bool) (next uin
 func (tx *Txn) ScanSome(cursor uint64, count int64, fn func(key []byte, row *Row) bool) (next uint64) {
 	tx.detach()
 	dropped := tx.dropped()
-	return tx.scanRows(cursor, func(key []byte, row *Row) bool {
+	return tx.scanRows(cursor, tx.ownershipOf(tx.db), func(key []byte, row *Row) bool {
 		switch tx.visibilityOf(key, row, dropped) {
 		case visible:
 			count--
@@ -77,13 +77,17 @@ func (tx *Txn) ScanSome(cursor uint64, count int64, fn func(key []byte, row *Row
 	})
 }
 
-// scanRows is Scan for all rows of the served slots, visible or not. The caller has called detach.
-func (tx *Txn) scanRows(cursor uint64, fn func(key []byte, row *Row) bool) (next uint64) {
+// scanRows is Scan for all rows that owner does not hide, visible or not. The caller has called detach.
+func (tx *Txn) scanRows(cursor uint64, owner *Ownership, fn func(key []byte, row *Row) bool) (next uint64) {
 	from, hidden := datatype.CursorPosition(tx.Version(), cursor, layout.SlotBits+layout.HashBits)
 	if from >= layout.PositionEnd {
 		return 0
 	}
-	return datatype.CursorOf(tx.iterateRows(from).scan(hidden, fn), hidden)
+	it := tx.iterateRows(from)
+	if it != nil {
+		it.owner = owner
+	}
+	return datatype.CursorOf(it.scan(hidden, fn), hidden)
 }
 
 // ScanSlot calls fn with the keys of the current database in a hash slot until fn returns false. key is

@@ -111,7 +111,9 @@ func (tx *Txn) CanWrite() bool { return tx.mode.writes() }
 func (tx *Txn) InLog() bool { return tx.mode.seesChanges() }
 
 // Clustered reports whether the call has the restrictions of a Redis Cluster.
-func (tx *Txn) Clustered() bool { return tx.request.clustered || tx.Ownership() != nil }
+func (tx *Txn) Clustered() bool {
+	return tx.request.clustered || tx.Ownership() != nil && tx.ks.Placement() == nil
+}
 
 // SetInScript marks the following calls as those of a script, which needs whole replies from LongReply.
 func (tx *Txn) SetInScript(inScript bool) { tx.replies.setInScript(inScript) }

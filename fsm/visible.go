@@ -10,13 +10,13 @@ import (
 // This file decides which rows are keys for a client. Lookups, iterations, random keys and counts all ask here, so that
 // EXISTS, SCAN, KEYS, RANDOMKEY and DBSIZE agree. A stored row is invisible for one of four reasons:
 //
-//   - Its slot is hidden, because the row is arriving from another shard or has left for one.
+//   - It is spread and its slot is hidden, because the row is arriving from another shard or has left for one.
 //   - It is a system row.
 //   - It has expired, and no sweep has deleted it yet.
 //   - It is a document of an index that was dropped with its documents, and no step has deleted it yet.
 //
-// The first reason applies to a whole slot before any row is read. A lookup is redirected (checkKey), since the key may
-// exist elsewhere, and an iterator seeks past the slot (ownershipOf). visibilityOf judges the rows that remain.
+// The first reason follows from the name, before any row is read. A lookup is redirected (checkKey), since the key may
+// exist elsewhere, and an iterator skips the row (ownershipOf). visibilityOf judges the rows that remain.
 
 // visibility says whether clients see a row, or why they do not.
 type visibility uint8
@@ -109,7 +109,7 @@ func (tx *Txn) survivesDelete(key []byte) bool {
 
 // ownershipOf returns the ownership that hides slots of a database, or nil if none are hidden.
 func (tx *Txn) ownershipOf(db int) *Ownership {
-	if db != 0 {
+	if db != tx.ks.SpreadDB() {
 		return nil
 	}
 	return tx.Ownership()
@@ -133,7 +133,7 @@ func (tx *Txn) Count(db int) int64 {
 func (tx *Txn) countExpiring(until int64, test func(key []byte, at int64) bool) (n int64) {
 	o := tx.ownershipOf(tx.db)
 	tx.walkExpiring(tx.db, until, func(at int64, key []byte) bool {
-		if !layout.IsSystemKey(key) && (o == nil || !o.Hides(Slot(key))) && test(key, at) {
+		if !layout.IsSystemKey(key) && (o == nil || !o.Hides(o.Internal.Place(tx.db, key))) && test(key, at) {
 			n++
 		}
 		tx.AddWork(lookupCost + int64(len(key))/loadedBytesPerUnit)

@@ -96,7 +96,10 @@ func (tx *Txn) dropReplaced(r *replacement) {
 
 // swapRow is putRow without deleting pages. It fills in r.
 func (tx *Txn) swapRow(key []byte, row *Row, r *replacement) {
-	tx.checkKey(key, true)
+	if tx.Ownership() != nil {
+		tx.checkKey(key, true)
+		tx.checkProposal(key, row)
+	}
 	tx.storeRow(key, *row, r)
 	before, after := &r.before, &r.after
 	growth := after.Bytes - before.Bytes
@@ -185,7 +188,7 @@ func (tx *Txn) FlushDB(db int) {
 	if !tx.mayChange() {
 		return
 	}
-	if db == 0 {
+	if db == tx.ks.SpreadDB() {
 		tx.noteFlush()
 	}
 	if db < Databases {

@@ -5,6 +5,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/script"
 )
 
@@ -55,15 +56,22 @@ func (c *scriptCall) checkSlot(spec *Spec, args [][]byte) resp.Reply {
 	return resp.Reply{}
 }
 
-// checkSortPattern returns the error for a pattern of BY or GET that may make keys of another slot than that of the
-// sorted key.
-func checkSortPattern(option string, pattern, key []byte) resp.Reply {
-	if fixed, ok := slotPart(pattern); ok && fsm.Slot(fixed) == fsm.Slot(key) {
+// checkPattern returns the error for a pattern of BY or GET that may make keys of another place than that of
+// the sorted key.
+func (l sortLimits) checkPattern(option string, pattern, key []byte) resp.Reply {
+	own := slots.Home
+	if l.placement.Spreads(l.db, key) {
+		own = fsm.Slot(key)
+	}
+	if place, ok := patternPlace(l.placement, l.db, pattern); ok && place == own {
 		return resp.Reply{}
 	}
 	return errorf("%s option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.",
 		option)
 }
+
+// wildcards are the characters of a pattern that do not stand for themselves.
+const wildcards = `*?[\`
 
 // slotPart returns the beginning of a pattern that decides the slot of all its keys: up to the end of a tag, or all of
 // it. ok is false if that has a wildcard.
@@ -74,5 +82,5 @@ func slotPart(pattern []byte) (fixed []byte, ok bool) {
 			fixed = pattern[:open+length+1]
 		}
 	}
-	return fixed, !bytes.ContainsAny(fixed, `*?[\`)
+	return fixed, !bytes.ContainsAny(fixed, wildcards)
 }

@@ -146,8 +146,12 @@ func isAnyType(name []byte) bool {
 }
 
 func cmdClusterScan(tx *fsm.Txn, args [][]byte) resp.Reply {
-	if !tx.Clustered() {
+	switch {
+	case tx.Clustered():
+	case tx.Ownership() == nil:
 		return ErrNoCluster
+	case tx.Internal().Placement().HasHomeKeys(tx.DB()):
+		return errScanHome
 	}
 	o, only, bad := parseClusterScan(tx, args[2:])
 	if bad.IsError() {

@@ -264,6 +264,9 @@ func cmdCopy(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if tx.DB() != 0 && tx.Clustered() {
 		return NotInCluster("Copying to another database is")
 	}
+	if changesPlace(tx, args[1], db, args[2]) {
+		return ErrCrossSlot
+	}
 	if db == tx.DB() && bytes.Equal(args[1], args[2]) {
 		return errSameObject
 	}
@@ -290,6 +293,8 @@ func cmdMove(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return bad
 	case db == tx.DB():
 		return errSameObject
+	case changesPlace(tx, args[1], db, args[1]):
+		return ErrCrossSlot
 	}
 	row := tx.Lookup(args[1])
 	if row == nil || !putInto(tx, db, args[1], row, false) {
@@ -353,6 +358,9 @@ func cmdSwapDB(tx *fsm.Txn, args [][]byte) resp.Reply {
 	}
 	if min(first, second) < 0 || max(first, second) >= fsm.Databases {
 		return errDBRange
+	}
+	if p := tx.Internal().Placement(); p != nil && (first == p.DB || second == p.DB) {
+		return errSwapSpread
 	}
 	if (first == 0) != (second == 0) && keepsIndexes(tx) {
 		return errIndexSwapped

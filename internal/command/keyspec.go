@@ -204,7 +204,7 @@ func (s *Spec) CallPlace(p *slots.Placement, db int, args [][]byte) (slot uint16
 	same = true
 	add := func(key []byte) {
 		own := slots.Home
-		if s.Flags&PubSub != 0 || p.Spreads(db, key) { // shard channels belong to no database
+		if s.Flags&PubSub != 0 || s.anySlot != nil || p.Spreads(db, key) { // channels and cursors are no keys
 			own = fsm.Slot(key)
 		}
 		if !keyed {

@@ -4,6 +4,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 )
 
 // ErrCrossSlot is the reply to a call whose keys are in several slots.
@@ -15,26 +16,26 @@ func Moved(slot uint16) resp.Reply { return fsm.Moved(slot) }
 // MovedSlot is fsm.MovedSlot.
 func MovedSlot(reply *resp.Reply) (slot uint16, ok bool) { return fsm.MovedSlot(reply) }
 
-// SlotOf returns the slot of the keys that a call declares, if there are keys and all have the same slot.
-func (t *Table) SlotOf(args [][]byte) (slot uint16, ok bool) {
+// PlaceOf returns the place of the keys that a call declares, if there are keys and all have the same place.
+func (t *Table) PlaceOf(p *slots.Placement, db int, args [][]byte) (slot uint16, ok bool) {
 	spec := t.Find(args)
 	if spec == nil || !spec.arityFits(len(args)) {
 		return 0, false
 	}
-	slot, keyed, same := spec.innerSlot(args)
+	slot, keyed, same := spec.innerPlace(p, db, args)
 	return slot, keyed && same
 }
 
-// innerSlot is CallSlot, but for a wrapper such as TRY that of the wrapped call.
-func (s *Spec) innerSlot(args [][]byte) (slot uint16, keyed, same bool) {
+// innerPlace is CallPlace, but for a wrapper such as TRY that of the wrapped call.
+func (s *Spec) innerPlace(p *slots.Placement, db int, args [][]byte) (slot uint16, keyed, same bool) {
 	if s.Wrapped == nil {
-		return s.CallSlot(args)
+		return s.CallPlace(p, db, args)
 	}
 	inner, bad := s.Wrapped(args)
 	if bad.IsError() {
 		return 0, false, true // the command reports it
 	}
-	return inner.CallSlot(args[s.wrappedAt:])
+	return inner.CallPlace(p, db, args[s.wrappedAt:])
 }
 
 // checkOwnership ends a call, or returns its error, unless the shard serves its declared keys. That is decided before
@@ -46,12 +47,14 @@ func (s *Spec) checkOwnership(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if s.Name == "EVICT" && tx.Version() >= gate.EvictionAcrossSlots {
 		return resp.Reply{} // its keys are of any slots, and Txn.Evict passes over those that are fenced or have left
 	}
-	slot, keyed, same := s.innerSlot(args)
+	slot, keyed, same := s.innerPlace(tx.Internal().Placement(), tx.DB(), args)
 	if !same {
 		return ErrCrossSlot
 	}
 	if keyed {
 		tx.CheckSlot(slot, true)
+	} else if inner, _ := s.Unwrap(args); inner != nil && inner.needsHome(tx) {
+		tx.CheckSlot(slots.Home, true)
 	}
 	return resp.Reply{}
 }

@@ -114,6 +114,8 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	c.full = full && (compat || c.flags&script.AllowOOM == 0)
 	if c.tx.Clustered() {
 		c.slot = slotOfKeys(keys)
+	} else if c.tx.Ownership() != nil {
+		c.slot = placeOfScript(c.tx, keys)
 	}
 	before := c.tx.Cost()
 	o := script.Options{
@@ -304,6 +306,11 @@ func (c *scriptCall) do(spec *Spec, args [][]byte) {
 		c.reply = c.atNode(spec, args)
 		return
 	}
+	if c.tx.Ownership() != nil {
+		c.calling = true // so that a refusal is passed on
+		c.checkPlace(spec, args)
+		c.calling = false
+	}
 	spec.trackReads(c.tx, args)
 	if !spec.Flags.IsWrite() || c.tx.CanWrite() {
 		c.runCommand(spec, args)
@@ -361,7 +368,7 @@ func (c *scriptCall) atNode(spec *Spec, args [][]byte) resp.Reply {
 		c.tx.Use(db)
 		return resp.OK
 	case "CLUSTER KEYSLOT":
-		if c.tx.Clustered() {
+		if c.tx.Clustered() || c.tx.Ownership() != nil {
 			return resp.NewInt(int64(fsm.Slot(args[2])))
 		}
 	case "PING":

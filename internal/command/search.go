@@ -206,7 +206,8 @@ func (c indexCommands) onQuery(
 }
 
 func (c indexCommands) cmdCreateIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
-	if tx.Ownership() != nil {
+	p := tx.Internal().Placement()
+	if tx.Ownership() != nil && p == nil {
 		return errIndexSharded
 	}
 	if tx.DB() != 0 {
@@ -218,6 +219,11 @@ func (c indexCommands) cmdCreateIndex(tx *fsm.Txn, call [][]byte) resp.Reply {
 	}
 	if !c.mayUse(tx, call, d, acl.Reads) {
 		return errIndexKeys
+	}
+	for _, prefix := range d.Prefixes {
+		if p != nil && p.Overlaps(tx.DB(), []byte(prefix)) {
+			return errIndexSpread
+		}
 	}
 	return searchReply(resp.OK, index.Create(fsm.IndexesOf(tx), d))
 }

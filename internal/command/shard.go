@@ -26,6 +26,8 @@ var shardCommands = []Spec{
 			"    and the shards whose keys are gone for good.",
 			"REPAIR ALONE", "    Makes this restored shard a cluster of its own, without sharding.",
 			"REPAIR REJOIN", "    Makes this removed shard part of its cluster again.",
+			"SPREAD <db> [<prefix> ...]",
+			"    Divides only these keys among the shards, and keeps all others at the home. Turns sharding on.",
 		},
 		Sub: []Spec{
 			shardAdminSpec("BALANCE", 3, "Turns the balancing of slots on or off.").withSyntax("(state: ON | OFF)"),
@@ -37,6 +39,8 @@ var shardCommands = []Spec{
 			shardAdminSpec("REMOVE", 3, "Drains a shard, which then leaves the cluster.").withSyntax("id:integer"),
 			shardAdminSpec("REPAIR", -2, "Brings restored shards into service.").withSyntax(
 				"[ALONE] [REJOIN] [address...] [LOST id:integer]"),
+			shardAdminSpec("SPREAD", -3, "Names the keys that the shards divide. All others stay at the home.").
+				withSyntax("db:integer [prefix...]"),
 		},
 	},
 }
@@ -51,6 +55,9 @@ func shardAdminSpec(name string, arity int, summary string) Spec {
 		Since:      "0.8.0",
 		Complexity: "O(N), N shards",
 		Summary:    summary,
+	}
+	if name == "SPREAD" {
+		s.Version = gate.Placement
 	}
 	if name != "HELP" && name != "LIST" { // a transaction must not wait for other shards
 		s.Flags = Admin | NoScript | NoMulti

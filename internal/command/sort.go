@@ -11,6 +11,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 )
 
 const (
@@ -122,7 +123,9 @@ type sortOptions struct {
 // sortLimits say which keys BY and GET must not read.
 type sortLimits struct {
 	user      bool // the user must not read all keys
-	clustered bool // only those in the slot of the sorted key may be read
+	clustered bool // only those in the place of the sorted key may be read
+	placement *slots.Placement
+	db        int
 }
 
 // parseSortOptions parses the options of a call.
@@ -155,7 +158,7 @@ func parseSortOptions(call [][]byte, mayStore bool, limits sortLimits) (o sortOp
 			o.by = args[1]
 			constant := bytes.IndexByte(cString(o.by), '*') < 0
 			if limits.clustered && !constant {
-				bad = checkSortPattern("BY", o.by, call[1])
+				bad = limits.checkPattern("BY", o.by, call[1])
 				if bad.IsError() {
 					return o, bad
 				}
@@ -166,7 +169,7 @@ func parseSortOptions(call [][]byte, mayStore bool, limits sortLimits) (o sortOp
 			o.unsorted = o.unsorted || constant
 		case isOption(args[0], "GET"):
 			if limits.clustered && string(cString(args[1])) != "#" {
-				bad = checkSortPattern("GET", args[1], call[1])
+				bad = limits.checkPattern("GET", args[1], call[1])
 				if bad.IsError() {
 					return o, bad
 				}
@@ -194,7 +197,9 @@ func (o *sortOptions) limit(elements int64) (from, to int64) {
 func (t *versionTable) sort(tx *fsm.Txn, args [][]byte) resp.Reply {
 	o, bad := parseSortOptions(args, isOption(args[0], "SORT"), sortLimits{
 		user:      !t.readsAll(tx, args),
-		clustered: tx.Clustered(),
+		clustered: tx.Clustered() || tx.Ownership() != nil,
+		placement: tx.Internal().Placement(),
+		db:        tx.DB(),
 	})
 	if bad.IsError() {
 		return bad

@@ -102,7 +102,7 @@ func admitShard(ctx context.Context, l *link.Link, args [][]byte) ([]byte, resp.
 		slices.ContainsFunc(a.Peers, func(addr string) bool { return !isAddress(addr) }):
 		return nil, resp.NewError("ERR invalid addresses, cluster id or version of a shard")
 	case l == nil:
-		return nil, shard.Reply(link.Off{}.Enable(ctx))
+		return nil, shard.Reply(link.Off{}.Enable(ctx, nil))
 	}
 	a.Cluster = cluster
 	a.Group = group

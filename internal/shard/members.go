@@ -30,13 +30,17 @@ func (s *Enable) apply(r *Record, tx *fsm.Txn) error {
 	case tx.HasIndexes():
 		return refusef("sharding cannot be turned on while there are search indexes")
 	}
+	s.found(r, tx)
+	return nil
+}
+
+func (s *Enable) found(r *Record, tx *fsm.Txn) {
 	*r = Record{Self: Home, Group: s.Group, Owned: slots.All.Set(), Map: Map{
 		Cluster: tx.Rand() | 1,
 		Epoch:   1,
 		LastID:  Home,
 		Shards:  []Shard{{ID: Home, Group: s.Group, Peers: s.Peers, Slots: slots.All.Set()}},
 	}}
-	return nil
 }
 
 // Disable turns sharding off, which is possible while the home is the only shard.

@@ -141,7 +141,9 @@ func (r *Record) store(tx *fsm.Txn) {
 	o := &fsm.Ownership{Served: r.Owned, Suspended: r.Suspended}
 	if old := tx.Ownership(); old != nil {
 		o.Flushed = old.Flushed
+		o.Internal = old.Internal
 	}
+	r.storePlacement(tx, o)
 	if r.Out.Phase == Fenced {
 		o.Fenced = r.Out.Range.Set()
 	}

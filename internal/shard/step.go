@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 )
 
@@ -46,10 +47,12 @@ func Call(s Step) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte(StepCommand), []byte(nameOf(s)), body}}
 }
 
+var errUnknownStep = errors.New("unknown step")
+
 // Parse is the reverse of Call.
 func Parse(args [][]byte) (Step, error) {
 	if len(args) < 3 || steps[string(args[1])] == nil {
-		return nil, errors.New("unknown step")
+		return nil, errUnknownStep
 	}
 	s := reflect.New(steps[string(args[1])]).Interface().(Step)
 	if piece, ok := s.(*Piece); ok {
@@ -74,6 +77,9 @@ func Execute(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func execute(tx *fsm.Txn, step Step) error {
+	if _, ok := step.(*Spread); ok && tx.Version() < gate.Placement {
+		return errUnknownStep
+	}
 	r, err := Decode(tx.Ownership())
 	if err != nil {
 		tx.Fail(err)

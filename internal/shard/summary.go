@@ -10,6 +10,7 @@ type Summary struct {
 	Balance  bool   `json:"balance"`  // the balancer is on
 	Balanced bool   `json:"balanced"` // no move is under way or due
 	PauseMS  int64  `json:"move_pause_ms"`
+	Spread   string `json:"spread,omitempty"` // the arguments of SHARD SPREAD
 
 	Shards  []ShardSummary `json:"shards"`
 	Move    *MoveSummary   `json:"move,omitempty"`
@@ -79,6 +80,7 @@ func (v *View) Summary(m *Map) *Summary {
 		Balance:  !m.Manual,
 		Balanced: m.Balanced(),
 		PauseMS:  m.Pause(),
+		Spread:   m.Placement.String(),
 		Stuck:    m.Stuck,
 		Problem:  m.Problem,
 	}

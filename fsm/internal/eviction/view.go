@@ -71,7 +71,7 @@ type storedKey struct {
 // find returns the key that a sample stands for.
 func (v *view) find(c sample) storedKey {
 	db := v.ks.NumberOf(c.space)
-	if db < 0 || v.err != nil || v.ks.Ownership().Freezes(c.slot) {
+	if db < 0 || v.err != nil || !v.ks.Placement().HasHomeKeys(db) && v.ks.Ownership().Freezes(c.slot) {
 		return storedKey{}
 	}
 	key, row, found := v.Store.RowByHash(c.space, c.hash)
@@ -82,7 +82,7 @@ func (v *view) find(c sample) storedKey {
 	if key == nil && v.Store.Writes() == v.writes { // otherwise the row may have left the buffers after the snapshot
 		v.cache.Forget(c.id())
 	}
-	if v.err != nil || !v.limit.Policy.MayEvict(c.space, &row) {
+	if v.err != nil || !v.limit.Policy.MayEvict(c.space, &row) || v.ks.Freezes(db, key) {
 		return storedKey{}
 	}
 	candidate := Candidate{db, bytes.Clone(key), row.Version, layout.DataBytes(&row, c.space, len(key)) + missing}

@@ -122,7 +122,7 @@ func (v *view) appendExpiringFirst(dst []sample, db, limit int) []sample {
 			// Each hash with expiring fields has a system row.
 			var c sample
 			c, v.err = sampleAt(it.Key())
-			if !v.ks.Ownership().Freezes(c.slot) {
+			if !v.ks.Freezes(db, row.Key) {
 				dst, limit = append(dst, c), limit-1
 			}
 		}

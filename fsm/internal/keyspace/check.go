@@ -31,8 +31,8 @@ const checkChunk = 1 << 20
 func (ks *State) Check(r pebble.Reader, pause func() error) error {
 	for i, want := range ks.everyDB() {
 		fresh := checker{r: r, pause: pause, found: Database{Space: want.Space}}
-		if i == 0 && ks.ownership != nil {
-			fresh.ownership = ks.ownership
+		if i == ks.SpreadDB() && ks.ownership != nil {
+			fresh.hides = func(key []byte) bool { return ks.ownership.Hides(ks.ownership.Internal.Place(i, key)) }
 			fresh.uncounted = ks.Hidden
 		}
 		c := fresh
@@ -78,8 +78,8 @@ type checker struct {
 	// owners has the ids of all collections, to leave out pages that belong to none. nil: all pages count.
 	owners map[uint64]bool
 
-	ownership *Ownership // nil: no row is hidden
-	uncounted Size       // State.Hidden less the hidden rows that were found
+	hides     func(key []byte) bool // nil: no row is hidden
+	uncounted Size                  // State.Hidden less the hidden rows that were found
 }
 
 // differs describes the first difference, or returns "".
@@ -118,7 +118,7 @@ func (c *checker) rows() error {
 			return err
 		}
 		c.found.Count(h, +1)
-		if !h.System && c.ownership.Hides(uint16(position>>layout.HashBits)) {
+		if !h.System && c.hides != nil && c.hides(key) {
 			c.uncounted.Rows--
 			c.uncounted.Expires -= min(h.ExpireAt, 1)
 			c.uncounted.Bytes -= h.Bytes

@@ -112,7 +112,7 @@ type Globals struct {
 
 	ownership    *Ownership // nil: sharding is off
 	ownershipSum uint64     // the hash of ownership
-	Hidden       Size       // the rows of database 0 whose slots are not served
+	Hidden       Size       // the spread keys whose slots are not served
 }
 
 // freshKeyspace returns the keyspace before the first entry.

@@ -3,6 +3,7 @@ package keyspace
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -13,8 +14,8 @@ import (
 	"redoubt/internal/redis/slots"
 )
 
-// Ownership says which slots a shard serves. Rows of the other slots are hidden from commands, counts, sweeps, eviction
-// and events. An Ownership is immutable once it has been stored, so a change of it is a change of the pointer.
+// Ownership says which slots a shard serves. Spread keys of the other slots are hidden from commands, counts, sweeps,
+// eviction and events. A stored Ownership is immutable, so a change of it is a change of the pointer.
 type Ownership struct {
 	Served  slots.Set
 	Fenced  slots.Set // among Served: reads continue; writes, sweeps and evictions wait
@@ -24,14 +25,36 @@ type Ownership struct {
 	Suspended bool
 	Flushed   int64  // the log time of the last FLUSHALL or FLUSHDB
 	Note      []byte // the record of package shard, which the state machine only stores
+	// Internal is not part of the API.
+	Internal Rule
 }
 
-// Hides reports whether the rows of a slot are hidden. A nil Ownership hides nothing.
-func (o *Ownership) Hides(slot uint16) bool { return o != nil && !o.Served.Has(slot) }
+// Rule says which keys go by slot. It is zero until SHARD SPREAD.
+type Rule struct {
+	Placement *slots.Placement
+	IsHome    bool `json:",omitempty"` // the shard serves slots.Home
+	// Proposed is a wider placement that would spread none of the home keys before the position Searched. The write of
+	// a home key that it would spread withdraws it.
+	Proposed *slots.Placement `json:",omitempty"`
+	Searched uint64           `json:",omitempty"`
+}
 
-// Freezes reports whether the rows of a slot must stay as they are, even if they have expired.
+// Place returns the slot of a key that is spread, and otherwise slots.Home.
+func (r *Rule) Place(db int, key []byte) uint16 {
+	if r.Placement.Spreads(db, key) {
+		return layout.Slot(key)
+	}
+	return slots.Home
+}
+
+// Hides reports whether the keys of a slot, or of slots.Home, are hidden. A nil Ownership hides nothing.
+func (o *Ownership) Hides(slot uint16) bool {
+	return o != nil && !o.Served.Has(slot) && (slot != slots.Home || !o.Internal.IsHome)
+}
+
+// Freezes reports whether the keys of a slot, or of slots.Home, must stay as they are, even if they have expired.
 func (o *Ownership) Freezes(slot uint16) bool {
-	return o != nil && (o.Suspended || !o.Served.Has(slot) || o.Fenced.Has(slot))
+	return o != nil && (o.Suspended || o.Hides(slot) || o.Fenced.Has(slot))
 }
 
 // InHandover reports whether some calls wait for the decision about a move.
@@ -56,6 +79,22 @@ func (s Size) With(other Size, sign int64) Size {
 // Ownership returns the slots of this shard, or nil if sharding is off.
 func (ks *State) Ownership() *Ownership { return ks.ownership }
 
+// Placement returns the rule of SHARD SPREAD, or nil.
+func (ks *State) Placement() *slots.Placement {
+	if ks.ownership == nil {
+		return nil
+	}
+	return ks.ownership.Internal.Placement
+}
+
+// SpreadDB returns the number of the database that has the spread keys, and so all hidden rows.
+func (ks *State) SpreadDB() int { return ks.Placement().Database() }
+
+// Freezes reports whether a key of a client must stay as it is, even if it has expired.
+func (ks *State) Freezes(db int, key []byte) bool {
+	return ks.ownership != nil && ks.ownership.Freezes(ks.ownership.Internal.Place(db, key))
+}
+
 // SetOwnership stores the slots of this shard, or nil.
 func (ks *State) SetOwnership(o *Ownership) {
 	ks.ownership = o
@@ -68,7 +107,7 @@ func (ks *State) SetOwnership(o *Ownership) {
 // Visible returns how many rows of a database clients see, and how many of these have an expiry time.
 func (ks *State) Visible(db int) (keys, expires int64) {
 	keys, expires = ks.DBs[db].Visible()
-	if db == 0 {
+	if db == ks.SpreadDB() {
 		return keys - ks.Hidden.Rows, expires - ks.Hidden.Expires
 	}
 	return keys, expires
@@ -83,19 +122,31 @@ func (ks *State) shardSum() uint64 {
 		uint64(ks.Hidden.Bytes))
 }
 
+// The flags of a stored ownership.
+const (
+	flagSuspended = 1 << iota
+	flagRule
+)
+
 // encode returns the row of an ownership, which is empty for nil:
 //
-//	suspended 1 | flushed 8 | served, fenced and awaited as text, each followed by ';' | note
+//	flags 1 | flushed 8 | served, fenced and awaited as text, each followed by ';' | optional rule as JSON, ';' | note
 func (o *Ownership) encode() []byte {
 	if o == nil {
 		return nil
 	}
 	b := []byte{0}
 	if o.Suspended {
-		b[0] = 1
+		b[0] = flagSuspended
 	}
 	b = binary.BigEndian.AppendUint64(b, uint64(o.Flushed))
-	return append(fmt.Appendf(b, "%s;%s;%s;", o.Served, o.Fenced, o.Awaited), o.Note...)
+	b = fmt.Appendf(b, "%s;%s;%s;", o.Served, o.Fenced, o.Awaited)
+	if o.Internal != (Rule{}) {
+		rule, _ := json.Marshal(o.Internal) // cannot fail, and has no ';': prefixes are in base64
+		b[0] |= flagRule
+		b = fmt.Appendf(b, "%s;", rule)
+	}
+	return append(b, o.Note...)
 }
 
 // encode returns the row of a size: its three fields, 8 bytes each.
@@ -123,10 +174,17 @@ func (ks *State) readShard(r pebble.Reader) error {
 	if len(parts) != 4 {
 		return errOwnership
 	}
-	o := &Ownership{Suspended: b[0] != 0, Flushed: int64(binary.BigEndian.Uint64(b[1:])), Note: parts[3]}
+	o := &Ownership{Suspended: b[0]&flagSuspended != 0, Flushed: int64(binary.BigEndian.Uint64(b[1:])), Note: parts[3]}
 	if errors.Join(o.Served.UnmarshalText(parts[0]), o.Fenced.UnmarshalText(parts[1]),
 		o.Awaited.UnmarshalText(parts[2])) != nil {
 		return errOwnership
+	}
+	if b[0]&flagRule != 0 {
+		rule, note, found := bytes.Cut(o.Note, []byte{';'})
+		if !found || json.Unmarshal(rule, &o.Internal) != nil {
+			return errOwnership
+		}
+		o.Note = note
 	}
 	ks.SetOwnership(o)
 	return nil

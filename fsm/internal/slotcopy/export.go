@@ -34,7 +34,7 @@ var ErrFlushed = errors.New("the database was flushed during the move")
 func (s *Snapshot) Export(r Round, send func(piece []byte) error) (Tally, error) {
 	e := &exporter{walker: walker{since: r.Since, now: s}, round: r, send: send, pieceBytes: int(s.Scaled(PieceBytes))}
 	err := e.run(func() {
-		if r.Since != nil && r.Since.Keyspace().DBs[0].Space != s.Keyspace().DBs[0].Space {
+		if r.Since != nil && spreadDB(r.Since.Keyspace()).Space != spreadDB(s.Keyspace()).Space {
 			e.fail(ErrFlushed)
 		}
 		e.sessions()
@@ -90,6 +90,9 @@ func (e *exporter) flush() {
 
 // key counts a key, and sends what has changed of it.
 func (e *exporter) key(before, now storedRow) bool {
+	if e.isHomeKey(before) || e.isHomeKey(now) {
+		return true
+	}
 	var key []byte
 	row := e.peek(now)
 	if row.Kind != 0 {
@@ -123,7 +126,7 @@ func (e *exporter) key(before, now storedRow) bool {
 // translate gives a row the version that clients see of it, and the times of the target.
 func (e *exporter) translate(row *datatype.Row) {
 	if row.Kind != 0 {
-		row.Version = e.now.Keyspace().DBs[0].VersionOf(row)
+		row.Version = spreadDB(e.now.Keyspace()).VersionOf(row)
 		row.ExpireAt = datatype.ShiftTime(row.ExpireAt, e.round.Shift)
 		row.Value = registry.Of(row.Kind).Shift(e.now, row, e.round.Shift)
 	}

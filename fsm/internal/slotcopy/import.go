@@ -58,6 +58,9 @@ func (im *importer) changeKey(r *pieceRecord) error {
 	if !im.slots.Has(layout.Slot(r.key)) {
 		return errPieceMalformed
 	}
+	if !im.target.Spreads(r.key) {
+		return errPieceMisfit
+	}
 	if layout.IsSystemKey(r.key) { // only then may a row of the state machine be in the way
 		if row := im.target.Find(r.key); row != nil && row.Kind == datatype.System {
 			return errPieceMisfit

@@ -18,7 +18,7 @@ const (
 	purgedBytesPerRow = 2 << 10
 )
 
-// Purge deletes as many rows of the slots that are not served as fit into a log entry. rows is how many there are. It
+// Purge deletes as many spread keys of unserved slots as fit into a log entry. rows is how many there are. It
 // begins at a position, wraps around, and returns the position at which the next call should begin.
 func Purge(target Target, rows int64, from uint64) (next uint64) {
 	p := purge{
@@ -75,17 +75,23 @@ func (p *purge) collect(from, to uint64) (more bool) {
 	return true
 }
 
-// take counts the effort of a row, and collects its key unless it is a system row.
+// take counts the effort of a row, and collects its key unless it is a system row or a home key.
 func (p *purge) take(key []byte, row datatype.Row) {
+	p.left -= effortOf(key, &row)
+	if row.Kind != datatype.System && p.target.Spreads(key) {
+		p.keys = append(p.keys, bytes.Clone(key))
+	}
+}
+
+// effortOf returns the effort of reading and deleting a row, in small rows.
+func effortOf(key []byte, row *datatype.Row) int64 {
 	size := row.ValueSize()
 	if row.Kind == datatype.String || row.IsInParts() { // only some nodes have left it on disk
 		size = min(size, layout.LongStringRow)
 	}
-	p.left -= 1 + int64(len(key)+size)/purgedBytesPerRow
+	effort := 1 + int64(len(key)+size)/purgedBytesPerRow
 	if row.InPages() {
-		p.left -= purgedCollection
+		effort += purgedCollection
 	}
-	if row.Kind != datatype.System {
-		p.keys = append(p.keys, bytes.Clone(key))
-	}
+	return effort
 }

@@ -11,12 +11,12 @@ import (
 )
 
 // Fit returns the longest start of a range whose rows and bytes do not exceed those of limit, but at least one slot,
-// and its size.
+// and its size. Home keys count as rows without bytes, because each round has to pass them.
 func (s *Snapshot) Fit(r slots.Range, limit keyspace.Size) (slots.Range, keyspace.Size, error) {
 	var fitting, size keyspace.Size // without and with the current slot
 	fit, current := r, r.First
 	exceeds := func(s keyspace.Size) bool { return s.Rows > limit.Rows || s.Bytes > limit.Bytes }
-	err := s.eachSize(r, func(slot uint16, row keyspace.Size) bool {
+	err := s.eachSize(r, keyspace.Size{Rows: 1}, func(slot uint16, row keyspace.Size) bool {
 		if slot != current {
 			fitting, current = size, slot
 		}
@@ -37,7 +37,7 @@ func (s *Snapshot) Fit(r slots.Range, limit keyspace.Size) (slots.Range, keyspac
 // Size returns the size of some slots, whether they are served or not.
 func (s *Snapshot) Size(set slots.Set) (size keyspace.Size, err error) {
 	for _, r := range slices.Collect(set.Ranges()) {
-		err = cmp.Or(err, s.eachSize(r, func(_ uint16, row keyspace.Size) bool {
+		err = cmp.Or(err, s.eachSize(r, keyspace.Size{}, func(_ uint16, row keyspace.Size) bool {
 			size = size.With(row, +1)
 			return true
 		}))
@@ -45,12 +45,15 @@ func (s *Snapshot) Size(set slots.Set) (size keyspace.Size, err error) {
 	return size, err
 }
 
-// eachSize calls fn with the size of each key in a range, until fn returns false.
-func (s *Snapshot) eachSize(r slots.Range, fn func(slot uint16, row keyspace.Size) bool) error {
+// eachSize calls fn with the size of each key in a range, until fn returns false. home is that of a home key.
+func (s *Snapshot) eachSize(r slots.Range, home keyspace.Size, fn func(slot uint16, row keyspace.Size) bool) error {
 	w := &walker{now: s}
 	return w.run(func() {
 		w.compare(slotRows(r), func(_, now storedRow) bool {
 			position, key := w.split(now)
+			if w.isHomeKey(now) {
+				return fn(uint16(position>>layout.HashBits), home)
+			}
 			row := w.peek(now)
 			return row.Kind == 0 || fn(uint16(position>>layout.HashBits), sizeOfRow(key, &row))
 		})

@@ -1,4 +1,4 @@
-// Package slotcopy copies the rows of some slots from one shard to another.
+// Package slotcopy copies the spread keys of some slots from one shard to another.
 //
 // The source compares two snapshots of its state (walk.go), and exports the difference as pieces (export.go, piece.go).
 // The target imports each piece in a log entry (import.go). Sessions, scripts and libraries travel with the keys
@@ -19,7 +19,7 @@ import (
 
 // Source is one unchanging state of a shard.
 type Source interface {
-	// Store is database 0, as data types see it.
+	// Store is the spread database, as data types see it.
 	datatype.Store
 	// Err returns the first error that Fail has recorded.
 	Err() error
@@ -34,7 +34,7 @@ type Source interface {
 	Interrupted() bool
 }
 
-// Target is database 0 of a shard, in a call of the log.
+// Target is the spread database of a shard, in a call of the log.
 type Target interface {
 	datatype.Store
 	// Find returns the row of a key, whether or not clients see it, or nil.
@@ -48,6 +48,8 @@ type Target interface {
 	Iterate(from uint64) Iterator
 	// Served returns the slots that the shard serves.
 	Served() slots.Set
+	// Spreads reports whether a key goes by its slot. All others are home keys, which no move may touch.
+	Spreads(key []byte) bool
 
 	// Catalog returns the rows of sessions, scripts and libraries.
 	Catalog() catalog.Rows

@@ -36,9 +36,11 @@ func (r storedRow) exists() bool { return r.key != nil }
 // span returns a range of engine keys within one table and one space.
 type span func(ks *keyspace.State) layout.KeyRange
 
+func spreadDB(ks *keyspace.State) *keyspace.Database { return &ks.DBs[ks.SpreadDB()] }
+
 func slotRows(r slots.Range) span {
 	return func(ks *keyspace.State) layout.KeyRange {
-		space := ks.DBs[0].Space
+		space := spreadDB(ks).Space
 		return layout.KeyRange{
 			From: layout.AppendRowKey(nil, space, uint64(r.First)<<layout.HashBits, nil),
 			To:   layout.AppendRowKey(nil, space, (uint64(r.Last)+1)<<layout.HashBits, nil),
@@ -58,7 +60,7 @@ func databaseRows(db int) span {
 
 func collectionPages(id uint64) span {
 	return func(ks *keyspace.State) layout.KeyRange {
-		space := ks.DBs[0].Space
+		space := spreadDB(ks).Space
 		return layout.KeyRange{
 			From: layout.AppendCollection(nil, space, id),
 			To:   layout.AppendCollection(nil, space, id+1),
@@ -248,6 +250,16 @@ func (w *walker) split(r storedRow) (position uint64, key []byte) {
 	position, key, err := layout.SplitRowKey(r.key)
 	w.check(r, err)
 	return position, key
+}
+
+// isHomeKey reports whether a row of the spread database exists, and stays where it is whatever its slot.
+func (w *walker) isHomeKey(r storedRow) bool {
+	if !r.exists() {
+		return false
+	}
+	_, key := w.split(r)
+	ks := w.now.Keyspace()
+	return !ks.Placement().Spreads(ks.SpreadDB(), key)
 }
 
 // whole decodes a row. The result has Kind 0 if the row is missing or a system row, and after an error.

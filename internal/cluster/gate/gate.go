@@ -157,6 +157,10 @@ const (
 	// rows early.
 	OneVisibility = Next
 
+	// Placement lets SHARD SPREAD name the keys that shards divide, and keeps the scripts of plain clients from taking
+	// the keys of one shard for all.
+	Placement = Next
+
 	// RoomForMoves lets the target of a move count on eviction only if that is certain to make enough room.
 	RoomForMoves = Next
 

@@ -26,7 +26,7 @@ func (e *Executor) stateOf(o *fsm.Ownership, c *fsm.Call) (uint16, slotState) {
 	if o == nil || o.Suspended {
 		return 0, slotNone
 	}
-	switch slot, keyed := e.table.SlotOf(c.Args); {
+	switch slot, keyed := e.table.PlaceOf(o.Internal.Placement, c.DB, c.Args); {
 	case !keyed:
 		return 0, slotNone
 	case o.Awaited.Has(slot), !c.Read && o.Fenced.Has(slot):
@@ -53,8 +53,9 @@ func (e *Executor) servesAll(calls []fsm.Call) bool {
 // although its reads, of which only this node knows, are redirected.
 func (e *Executor) bindToSlot(req *fsm.Request) {
 	req.HasSlot = false
-	for i := 0; req.Atomic && !req.HasSlot && i < len(req.Calls) && e.writer.State.Ownership() != nil; i++ {
-		req.Slot, req.HasSlot = e.table.SlotOf(req.Calls[i].Args)
+	o := e.writer.State.Ownership()
+	for i := 0; req.Atomic && !req.HasSlot && i < len(req.Calls) && o != nil; i++ {
+		req.Slot, req.HasSlot = e.table.PlaceOf(o.Internal.Placement, req.Calls[i].DB, req.Calls[i].Args)
 	}
 }
 
@@ -83,7 +84,7 @@ func (e *Executor) checkSlots(req *fsm.Request) (calls []fsm.Call, away []resp.R
 func (e *Executor) sortOut(req *fsm.Request) (calls []fsm.Call, away []resp.Reply) {
 	var redirected slots.Set // later calls must not overtake the earlier ones, even if the slot has arrived since
 	for i := range req.Replies {
-		if slot, moved := command.MovedSlot(&req.Replies[i]); moved {
+		if slot, moved := command.MovedSlot(&req.Replies[i]); moved && slot != slots.Home {
 			redirected.Add(slot)
 		}
 	}

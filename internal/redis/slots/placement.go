@@ -1,6 +1,12 @@
 package slots
 
-import "bytes"
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // Home is the place of the keys that stay at the home shard. The place of any other key is its slot. No Range or Set
 // has Home.
@@ -39,3 +45,69 @@ func (p *Placement) Database() int {
 
 // HasHomeKeys reports whether a database can have keys that stay at the home.
 func (p *Placement) HasHomeKeys(db int) bool { return p != nil && (db != p.DB || len(p.Prefixes) > 0) }
+
+// Every access to a key compares it with the prefixes, and every step of a move stores them, so they are bounded.
+const prefixesMax, prefixBytesMax = 32, 128
+
+// NewPlacement returns a placement whose prefixes are sorted, without those that add no keys.
+func NewPlacement(db int, prefixes [][]byte) *Placement {
+	p := &Placement{DB: db}
+	for _, prefix := range slices.SortedFunc(slices.Values(prefixes), bytes.Compare) {
+		if n := len(p.Prefixes); n == 0 || !bytes.HasPrefix(prefix, p.Prefixes[n-1]) {
+			p.Prefixes = append(p.Prefixes, bytes.Clone(prefix))
+		}
+	}
+	return p
+}
+
+// CheckPrefixes returns an error unless the prefixes are within their bounds.
+func (p *Placement) CheckPrefixes() error {
+	if len(p.Prefixes) > prefixesMax {
+		return fmt.Errorf("at most %d prefixes can be spread", prefixesMax)
+	}
+	for _, prefix := range p.Prefixes {
+		if len(prefix) == 0 || len(prefix) > prefixBytesMax {
+			return fmt.Errorf("a prefix must have 1 to %d bytes", prefixBytesMax)
+		}
+	}
+	return nil
+}
+
+// Overlaps reports whether some keys that begin with a prefix are spread. Spreads says whether all are.
+func (p *Placement) Overlaps(db int, prefix []byte) bool {
+	longer := func(own []byte) bool { return bytes.HasPrefix(own, prefix) }
+	return p.Spreads(db, prefix) || db == p.DB && slices.ContainsFunc(p.Prefixes, longer)
+}
+
+// Covers reports whether p spreads every key that other spreads.
+func (p *Placement) Covers(other *Placement) bool {
+	db := other.Database()
+	if db != p.Database() {
+		return false
+	}
+	if !other.HasHomeKeys(db) {
+		return !p.HasHomeKeys(db)
+	}
+	return !slices.ContainsFunc(other.Prefixes, func(prefix []byte) bool { return !p.Spreads(db, prefix) })
+}
+
+// Equal reports whether two placements mean the same.
+func (p *Placement) Equal(other *Placement) bool {
+	return (p == nil) == (other == nil) && p.Covers(other) && other.Covers(p)
+}
+
+// String returns the arguments of SHARD SPREAD as they are typed into redis-cli, or "" for nil.
+func (p *Placement) String() string {
+	if p == nil {
+		return ""
+	}
+	words := []string{strconv.Itoa(p.DB)}
+	for _, prefix := range p.Prefixes {
+		word := string(prefix)
+		if quoted := strconv.Quote(word); quoted != `"`+word+`"` || strings.ContainsAny(word, " '") {
+			word = quoted
+		}
+		words = append(words, word)
+	}
+	return strings.Join(words, " ")
+}

@@ -97,6 +97,9 @@ func catalogOf(db Database) *catalog {
 	return c
 }
 
+// Stored returns the definitions of all indexes, including the dropped ones whose documents are not deleted yet.
+func Stored(db Database) []*Definition { return slices.Clone(catalogOf(db).all) }
+
 // decodeCatalog decodes a row. It parses only the schemas that an earlier catalog lacks.
 func decodeCatalog(stored []byte, earlier *catalog) (_ *catalog, err error) {
 	c := &catalog{stored: stored, byName: map[string]*Definition{}, byPrefix: map[string][]*Definition{}}

@@ -144,7 +144,7 @@ func (o Operator) SetSharding(ctx context.Context, on bool) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if on {
-		return o.Cluster.Enable(ctx)
+		return o.Cluster.Enable(ctx, nil)
 	}
 	// The log decides, because this node may not have applied the step that has turned sharding on.
 	self := shard.Home

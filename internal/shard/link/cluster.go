@@ -18,6 +18,7 @@ import (
 	"errors"
 	"net"
 
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
@@ -45,8 +46,9 @@ type Cluster interface {
 	// Submit logs a step in a shard, which may be the node's own, and returns the record of that shard after the step.
 	// A nil step only reads the record. The record is synced. A shard.Refusal means that the step was not executed.
 	Submit(ctx context.Context, to shard.ID, step shard.Step) (*shard.Record, error)
-	// Enable turns sharding on in the node's own cluster.
-	Enable(ctx context.Context) error
+	// Enable turns sharding on in the node's own cluster, with a rule unless that is nil. It does nothing if sharding
+	// is on.
+	Enable(ctx context.Context, rule *slots.Placement) error
 
 	// Handle registers the handler of a service. Call sends a request to that service at the leader of a shard, or at
 	// another member while no leader is known. The shard may be the node's own. After an error other than

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/mover"
 	"redoubt/internal/system/await"
@@ -32,16 +34,17 @@ const (
 type Application struct {
 	Group   uint64
 	Peers   []string
-	Version uint32 // its cluster version
-	Cluster uint64 // if it is a shard already, which then only asks whether this is its cluster
-	Enables bool   // the applicant has Options.Sharding, so the cluster may turn sharding on for it
+	Version uint32           // its cluster version
+	Cluster uint64           // if it is a shard already, which then only asks whether this is its cluster
+	Enables bool             // the applicant has Options.Sharding, so the cluster may turn sharding on for it
+	Spread  *slots.Placement `json:",omitempty"` // its Options.Spread
 }
 
 // Admit adds an applicant to the map, and returns the encoded map. The call may be repeated.
 func (l *Link) Admit(ctx context.Context, a Application) ([]byte, error) {
 	own, err := l.Submit(ctx, l.self(), nil)
 	if errors.Is(err, shard.ErrOff) && a.Enables {
-		if err = l.Enable(ctx); err == nil {
+		if err = l.Enable(ctx, cmp.Or(l.cfg.Spread, a.Spread)); err == nil {
 			own, err = l.Submit(ctx, l.self(), nil)
 		}
 	}
@@ -100,14 +103,21 @@ func (l *Link) Joining() bool {
 }
 
 // Enable is part of Cluster.
-func (l *Link) Enable(ctx context.Context) error {
+func (l *Link) Enable(ctx context.Context, rule *slots.Placement) error {
 	if l.View() == nil && l.Joining() {
 		return errJoining
 	}
 	if err := l.awaitVersion(ctx); err != nil {
 		return err
 	}
-	return l.logOwn(&shard.Enable{Group: l.cfg.Group, Peers: l.ownPeers()})
+	enable := &shard.Enable{Group: l.cfg.Group, Peers: l.ownPeers()}
+	if rule == nil {
+		return l.logOwn(enable)
+	}
+	if err := shard.CheckSpreadVersion(l.self(), l.cfg.Node.Version()); err != nil {
+		return err
+	}
+	return l.logOwn(&shard.Spread{Placement: *rule, Enable: enable})
 }
 
 func (l *Link) logOwn(step shard.Step) error {
@@ -144,7 +154,7 @@ func (l *Link) found(ctx context.Context) {
 	attempt := l.enter
 	failure := "this cluster is not a shard yet"
 	if len(l.cfg.ShardOf) == 0 {
-		attempt = l.Enable
+		attempt = func(ctx context.Context) error { return l.Enable(ctx, l.cfg.Spread) }
 		failure = "sharding is not on yet"
 	}
 	if len(l.cfg.ShardOf) == 0 && !l.cfg.Sharding {
@@ -195,6 +205,7 @@ func (l *Link) enter(ctx context.Context) error {
 		Peers:   l.ownPeers(),
 		Version: l.cfg.Node.Version(),
 		Enables: l.cfg.Sharding,
+		Spread:  l.cfg.Spread,
 	})
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/mover"
 	"redoubt/internal/system/await"
@@ -52,6 +53,7 @@ type Options struct {
 	Sharding bool // make this cluster the home of a sharded cluster
 	// make it a shard of the cluster that has these addresses for clients; Sharding then concerns that one
 	ShardOf []string
+	Spread  *slots.Placement // the rule with which Sharding turns sharding on, or nil
 }
 
 // Config is what a Link works with.

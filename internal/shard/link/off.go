@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
@@ -25,7 +26,7 @@ func (Off) Submit(context.Context, shard.ID, shard.Step) (*shard.Record, error) 
 }
 
 // Enable is part of Cluster.
-func (Off) Enable(context.Context) error {
+func (Off) Enable(context.Context, *slots.Placement) error {
 	return shard.Refusal("ERR sharding is not available in a node that a program embeds")
 }
 

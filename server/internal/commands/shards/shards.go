@@ -30,6 +30,7 @@ func Register[C commands.Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("SHARD REMOVE", f.remove, commands.Slow)
 	r.Add("SHARD BALANCE", f.balance, commands.Slow)
 	r.Add("SHARD REPAIR", f.repair, commands.Slow)
+	r.Add("SHARD SPREAD", f.spread, commands.Slow)
 	r.Add("SHARD HOLD", f.pauseMoves, commands.Slow)
 }
 
@@ -55,6 +56,15 @@ func (f *Family) list(c commands.Client, args [][]byte) resp.Reply {
 	}
 	text, _ := json.Marshal(summary) // cannot fail: a Summary has only plain fields
 	return resp.NewBulk(text)
+}
+
+func (f *Family) spread(c commands.Client, args [][]byte) resp.Reply {
+	db, bad := command.ParseDB(args[2])
+	if bad.IsError() {
+		return bad
+	}
+	defer c.BeginWait()()
+	return admin.Reply(f.Operator.Spread(c.Context(), slots.NewPlacement(db, args[3:])))
 }
 
 func (f *Family) move(c commands.Client, args [][]byte) resp.Reply {

@@ -1,0 +1,33 @@
+package slotcopy
+
+import (
+	"redoubt/fsm/internal/layout"
+	"redoubt/internal/datatype"
+	"redoubt/internal/redis/slots"
+)
+
+// searchedRows is how many small rows one call of FindHomeKey passes.
+const searchedRows = 8 * PurgedRows
+
+// FindHomeKey searches from a position on for a home key that a wider placement would spread, even an expired one. It
+// returns the position at which to continue, or layout.PositionEnd.
+func FindHomeKey(target Target, wider *slots.Placement, from uint64) (found bool, next uint64) {
+	it := target.Iterate(from)
+	if it == nil {
+		return false, from
+	}
+	defer it.Close()
+	left := max(target.Scaled(searchedRows), 1)
+	for ok := it.SeekPosition(from); ok; ok = it.Next() {
+		position, key := it.Key()
+		if left <= 0 && position > from {
+			return false, position
+		}
+		row := it.Row()
+		if row.Kind != datatype.System && wider.Spreads(wider.DB, key) && !target.Spreads(key) {
+			return true, position
+		}
+		left -= effortOf(key, &row)
+	}
+	return false, layout.PositionEnd
+}

@@ -1,0 +1,115 @@
+package command
+
+import (
+	"bytes"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
+)
+
+// Under a rule of SHARD SPREAD, a call of a plain client keeps to one place. The refusals depend only on the rule, and
+// not on where the slots are, so a program that works with one shard works with many.
+
+var (
+	errScriptPlace = resp.NewError("ERR Script attempted to access a non local key in a cluster node: " +
+		"a script may use either home keys, or spread keys in the slot of its declared keys")
+	errScriptWalks = resp.NewError("CROSSSLOT A script cannot walk, count or flush keys that are spread over shards")
+	errSwapSpread  = resp.NewError("ERR a database with spread keys cannot be swapped: see SHARD SPREAD")
+	errIndexSpread = resp.NewError("ERR an index cannot cover spread keys: give it a PREFIX that stays at the home")
+	errScanHome    = resp.NewError("ERR CLUSTERSCAN would miss the keys that stay at the home: use SCAN")
+)
+
+// needsHome reports whether only the home may execute a call that declares no keys.
+func (s *Spec) needsHome(tx *fsm.Txn) bool {
+	if tx.Internal().Placement() == nil {
+		return false
+	}
+	switch s.Name {
+	case "EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "FCALL", "FCALL_RO", "SWAPDB":
+		return !tx.Clustered()
+	}
+	return s.Category == CategorySearch
+}
+
+// changesPlace reports whether a key of the current database has another place than a key of db.
+func changesPlace(tx *fsm.Txn, from []byte, db int, to []byte) bool {
+	in := tx.Internal()
+	return in.Placement() != nil && in.Place(tx.DB(), from) != in.Place(db, to)
+}
+
+// patternPlace returns the place of the keys that match a pattern, if all have the same.
+func patternPlace(p *slots.Placement, db int, pattern []byte) (place uint16, ok bool) {
+	prefix := pattern
+	if i := bytes.IndexAny(pattern, wildcards); i >= 0 {
+		prefix = pattern[:i]
+	}
+	if !p.Overlaps(db, prefix) {
+		return slots.Home, true
+	}
+	fixed, ok := slotPart(pattern)
+	return fsm.Slot(fixed), ok && p.Spreads(db, prefix)
+}
+
+var matchAll = []byte("*")
+
+// walkPlace is CallPlace for the commands that concern keys without naming them.
+func (s *Spec) walkPlace(p *slots.Placement, db int, args [][]byte) (place uint16, walks, same bool) {
+	pattern := matchAll
+	switch s.Name {
+	case "DBSIZE", "RANDOMKEY", "FLUSHDB":
+	case "FLUSHALL":
+		db = p.Database()
+	case "KEYS":
+		pattern = args[1]
+	case "SCAN":
+		for i := 2; i+1 < len(args); i += 2 {
+			if isOption(args[i], "MATCH") {
+				pattern = args[i+1]
+			}
+		}
+	default:
+		return 0, false, true
+	}
+	place, same = patternPlace(p, db, pattern)
+	return place, true, same
+}
+
+// checkPlace ends and undoes the script of a plain client if a call would leave its place. Sharding must be on.
+func (c *scriptCall) checkPlace(spec *Spec, args [][]byte) {
+	tx := c.tx
+	if tx.Internal().SpeaksCluster() || tx.Version() < gate.Placement || spec.Flags&PubSub != 0 {
+		return
+	}
+	p := tx.Internal().Placement()
+	spec, args = spec.Unwrap(args)
+	if spec == nil || !spec.arityFits(len(args)) {
+		return // the wrapper reports it
+	}
+	place, keyed, same := spec.walkPlace(p, tx.DB(), args)
+	switch {
+	case p == nil: // without a rule, scripts may do whatever this shard answers correctly
+		if o := tx.Ownership(); keyed && (o.Hides(place) || !same && !o.Served.Covers(slots.All)) {
+			tx.Internal().Refuse(errScriptWalks)
+		}
+		return
+	case !same:
+		tx.Internal().Refuse(errScriptWalks)
+	case spec.needsHome(tx):
+		place, keyed = slots.Home, true
+	case !keyed:
+		place, keyed, same = spec.CallPlace(p, tx.DB(), args)
+	}
+	if !same || keyed && place != c.slot.slot {
+		tx.Internal().Refuse(errScriptPlace)
+	}
+}
+
+// placeOfScript returns the place to which a rule confines a script with these declared keys.
+func placeOfScript(tx *fsm.Txn, keys [][]byte) scriptSlot {
+	if len(keys) == 0 {
+		return scriptSlot{slots.Home, true}
+	}
+	return scriptSlot{tx.Internal().Place(tx.DB(), keys[0]), true}
+}

@@ -1,0 +1,77 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"redoubt/internal/redis/slots"
+	"redoubt/internal/shard"
+	"redoubt/internal/system/await"
+)
+
+// searchTimeout bounds the search for keys of a new prefix, which each write of such a key makes begin anew.
+const searchTimeout = time.Minute
+
+const errSearching shard.Refusal = "TRYAGAIN the home still searches for keys of the new prefixes: " +
+	"send the command again to continue"
+
+// Spread sets the rule of placement, and turns sharding on if it is off. It returns once all shards have the rule.
+func (o Operator) Spread(ctx context.Context, rule *slots.Placement) error {
+	if err := shard.CheckPlacement(rule); err != nil {
+		return err
+	}
+	if o.Cluster.View() == nil {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if err := o.Cluster.Enable(ctx, rule); err != nil {
+			return err
+		}
+	}
+	m, err := o.setRule(ctx, rule)
+	if err != nil {
+		return err
+	}
+	for _, s := range m.Shards[1:] {
+		if _, failure := submit(ctx, o.Cluster, s.ID, &shard.Learn{Map: m}, callTimeout); failure != nil {
+			err = unfinished(fmt.Sprintf("The rule is set, but shard %d has not confirmed it yet", s.ID))
+		}
+	}
+	return err
+}
+
+// setRule repeats the step at the home until the map has the rule.
+func (o Operator) setRule(ctx context.Context, rule *slots.Placement) (*shard.Map, error) {
+	begun := time.Now()
+	m, err := o.change(ctx, nil)
+	for err == nil && !rule.Equal(m.Placement) {
+		if time.Since(begun) > searchTimeout || ctx.Err() != nil {
+			return nil, errSearching
+		}
+		if err := o.checkVersions(ctx, m); err != nil {
+			return nil, err
+		}
+		m, err = o.change(ctx, &shard.Spread{Placement: *rule, LastID: m.LastID})
+		passes := errors.Is(err, shard.ErrMoveUnderWay) || errors.Is(err, shard.ErrNewShard)
+		if passes && time.Since(begun) < callTimeout && await.Sleep(ctx, retryInterval) {
+			m, err = o.change(ctx, nil)
+		}
+	}
+	return m, err
+}
+
+// checkVersions returns an error unless all shards of a map are up, and can store a rule.
+func (o Operator) checkVersions(ctx context.Context, m *shard.Map) error {
+	for _, s := range m.Shards {
+		up := awaitUp(ctx, o.Cluster, s.ID)
+		v := o.Cluster.View()
+		if !up || v == nil || v.Report(s.ID) == nil {
+			return refusef("CLUSTERDOWN Shard %d is unreachable; nothing was changed", s.ID)
+		}
+		if err := shard.CheckSpreadVersion(s.ID, v.Report(s.ID).Version); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+package shard
+
+import (
+	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/slots"
+)
+
+var _ = register(new(Spread))
+
+// Refusals of Spread that pass.
+const (
+	ErrMoveUnderWay Refusal = "TRYAGAIN the rule cannot change while slots move: wait, or send SHARD HOLD first"
+	ErrNewShard     Refusal = "TRYAGAIN a shard has joined meanwhile"
+)
+
+// Spread sets the rule that says which keys go by slot. No stored key changes its shard by that: either the home has
+// all slots, or the rule only adds prefixes without keys. The search for such keys may take several steps, so the
+// sender repeats the step until the map has the rule.
+type Spread struct {
+	Placement slots.Placement
+	// Enable, if set, makes the step turn sharding on. It then does nothing if sharding is on already.
+	Enable *Enable `json:",omitempty"`
+	// LastID is that of the map whose shards all have gate.Placement, as the sender has made sure.
+	LastID ID `json:",omitempty"`
+}
+
+func (*Spread) founds() {}
+
+func (s *Spread) apply(r *Record, tx *fsm.Txn) error {
+	p := &s.Placement
+	switch {
+	case s.Enable == nil && r.Self == 0:
+		return ErrOff
+	case s.Enable != nil && r.Self != 0, p.Equal(r.Map.Placement):
+		return nil
+	case s.Enable == nil && r.Self != Home:
+		return ErrNotHome
+	case tx.Following().Active:
+		return refusef("no keys can be spread while the cluster follows a server: cut over first")
+	}
+	if err := CheckPlacement(p); err != nil {
+		return err
+	}
+	if found := tx.Internal().OverlappingIndexes(p); len(found) > 0 {
+		return refusef("the search index %.100q covers keys that would be spread", found[0].Name)
+	}
+	if s.Enable != nil {
+		s.Enable.found(r, tx)
+	} else if ready, err := s.prepare(r, tx); !ready {
+		return err
+	}
+	return r.changeMap(func(m *Map) error {
+		m.Placement = p
+		return nil
+	})
+}
+
+// prepare reports whether the rule of a sharded cluster may change now.
+func (s *Spread) prepare(r *Record, tx *fsm.Txn) (ready bool, _ error) {
+	hasAll := r.Owned.Covers(slots.All)
+	switch {
+	case !hasAll && !s.Placement.Covers(r.Map.Placement):
+		return false, refusef("keys that are spread must stay so while other shards have slots: " +
+			"name their database and prefixes too, or move all slots to the home first")
+	case s.LastID != r.Map.LastID:
+		return false, ErrNewShard
+	case r.Map.Move != nil:
+		return false, ErrMoveUnderWay
+	case hasAll:
+		return true, nil
+	}
+	found, done := tx.Internal().Propose(&s.Placement)
+	if found {
+		return false, refusef("the home has keys that would be spread: delete them, or move all slots to the home first")
+	}
+	return done, nil
+}
+
+// CheckPlacement returns a Refusal unless a rule is within its bounds.
+func CheckPlacement(p *slots.Placement) error {
+	if p.DB < 0 || p.DB >= fsm.Databases {
+		return refusef("DB index is out of range")
+	}
+	if err := p.CheckPrefixes(); err != nil {
+		return refusef("%v", err)
+	}
+	return nil
+}
+
+// CheckSpreadVersion returns a Refusal if the cluster version of a shard knows no rules.
+func CheckSpreadVersion(id ID, version uint32) error {
+	if version >= gate.Placement {
+		return nil
+	}
+	return refusef("SHARD SPREAD needs cluster version %d, and shard %d is at %d: see version_held_by in RAFT STATUS",
+		gate.Placement, id, version)
+}
+
+// storePlacement gives the rule of the map to an ownership that has the former rule.
+func (r *Record) storePlacement(tx *fsm.Txn, o *fsm.Ownership) {
+	if tx.Version() < gate.Placement { // older builds do not decode the field
+		r.Map.Placement = nil
+	}
+	rule := &o.Internal
+	switch p := r.Map.Placement; {
+	case p.Equal(rule.Placement):
+	case r.Suspended: // the map may be that of a successor, and says nothing about these rows
+	case tx.Hidden().Rows != 0 && !p.Covers(rule.Placement):
+		// The shard has given all slots back, and needs the former rule to purge them. It gets none before that.
+	default:
+		r.setRule(o, p)
+	}
+}
+
+func (r *Record) setRule(o *fsm.Ownership, p *slots.Placement) {
+	o.Internal.Placement = p
+	o.Internal.IsHome = p != nil && r.Self == Home
+	o.Internal.Proposed = nil
+	o.Internal.Searched = 0
+}
