@@ -133,6 +133,10 @@ func (s slotSource) Engine() engine.Reader     { return s.tx.rows.Engine() }
 func (s slotSource) Leave()                    { s.tx.store.Leave() }
 func (s slotSource) Interrupted() bool         { return s.tx.env.interrupted.Err() != nil }
 
+func (s slotSource) Usage(key []byte) Usage {
+	return s.tx.store.Cache().Bequest(s.tx.space(), layout.KeyHash(key))
+}
+
 func (s slotSource) Enter() error {
 	if err := s.tx.store.Enter(); err != nil {
 		return err
@@ -151,6 +155,10 @@ func (t slotTarget) Find(key []byte) *Row            { return t.tx.findKey(key) 
 func (t slotTarget) Spreads(key []byte) bool         { return t.tx.ks.Placement().Spreads(t.tx.db, key) }
 func (t slotTarget) Catalog() catalog.Rows           { return t.tx }
 func (t slotTarget) PutSession(name []byte, row Row) { t.tx.putSession(name, row) }
+
+func (t slotTarget) InheritUsage(key []byte, u Usage) {
+	t.tx.store.Cache().Inherit(t.tx.space(), layout.KeyHash(key), u)
+}
 
 func (t slotTarget) FindPage(collection, number uint64) *Row {
 	return t.findPage(t.pageID(collection, number))

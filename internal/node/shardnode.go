@@ -52,6 +52,11 @@ func (s *shardNode) LogTime() (now int64, known bool)       { return s.group.Log
 func (s *shardNode) Clock() time.Duration                   { return s.clock() }
 func (s *shardNode) Rand() uint64                           { return s.rand() }
 
+func (s *shardNode) LogAhead() int64 {
+	_, ahead := s.state.Time()
+	return ahead
+}
+
 func (s *shardNode) Leading() bool {
 	return s.closing.Err() == nil && s.group.View().Leader == s.self && s.group.Corrupt() == ""
 }

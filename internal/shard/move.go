@@ -77,6 +77,8 @@ type Open struct {
 	Bytes   int64  // the size of the slots
 	Time    int64  // of the source's log, read before this step was sent
 	Version uint32 // the cluster version of the source
+	// Shift keeps all times of day. It is nil unless the clocks of the two shards agree: see gate.ExactTimes.
+	Shift *int64 `json:",omitempty"`
 }
 
 func (s *Open) apply(r *Record, tx *fsm.Txn) error {
@@ -108,6 +110,9 @@ func (s *Open) apply(r *Record, tx *fsm.Txn) error {
 		Begun: tx.Now(),
 		Heard: tx.Now(),
 	} // both times are rounded down
+	if s.Shift != nil {
+		r.In.Shift = *s.Shift
+	}
 	return nil
 }
 

@@ -67,7 +67,7 @@ type Incoming struct {
 	Range  slots.Range
 	Token  uint64 // of the mover that has opened the move
 	Pieces int64  // stored so far
-	Shift  int64  // by how many milliseconds the time of this log is ahead of the source's, at most
+	Shift  int64  // by how many milliseconds the time of this log is taken to be ahead of the source's
 	Begun  int64  // the time of this log at Opened
 	Heard  int64  // the time of this log at the last step of the mover
 	Total  int64  // the bytes that the mover has announced, for status reports

@@ -38,6 +38,7 @@ type Cache struct {
 	buckets  int   // of the history of each shard
 	coverage atomic.Int32
 	usage    usage
+	arrivals []arrival // see Inherit
 }
 
 // The values of Cache.coverage say which of the existing rows are in the cache.
@@ -117,6 +118,7 @@ func New(capacity, historyBytes int64) *Cache {
 	for i := range c.shards {
 		c.shards[i].capacity = c.capacity / shardCount
 	}
+	c.usage.clock.Store(clockOrigin)
 	return c
 }
 

@@ -23,12 +23,14 @@ const (
 	usageTick      = 100
 	ticksPerSecond = 1000 / usageTick
 	ticksPerMinute = 60 * ticksPerSecond
+	// clockOrigin is where the clock begins. Keys from other shards may have been idle for longer than this node runs.
+	clockOrigin = 365 * 24 * 60 * ticksPerMinute
 )
 
 // usage has the rules for counting uses. The clock is set from outside.
 type usage struct {
 	start          atomic.Int64  // the first time passed to SetClock
-	clock          atomic.Uint32 // ticks since the machine was opened, from 1 on; 0: not set
+	clock          atomic.Uint32 // clockOrigin, plus the ticks since the machine was opened
 	evictionPolicy atomic.Uint32 // the Policy
 	logFactor      atomic.Uint64
 	decayTime      atomic.Uint32 // minutes
@@ -45,7 +47,7 @@ func (u *usage) policy() keyspace.Policy { return keyspace.Policy(u.evictionPoli
 // touch records a use of e. The higher the LFU counter is, the less likely it is to grow. random is the state of a
 // generator.
 func (u *usage) touch(e *Entry, random *uint64) {
-	now := max(u.clock.Load(), 1)
+	now := max(u.clock.Load(), clockOrigin+1)
 	switch {
 	case !u.policy().LFU(): // a change to LFU finds counters near 0, as in Redis
 		e.frequency = uint8(min(e.lastUse, usedAgain))
@@ -108,7 +110,7 @@ func (c *Cache) UsageOf(space uint32, hash uint64) Usage {
 	r, _ := c.Known(ID(space, hash))
 	now := max(c.usage.clock.Load(), r.lastUse)
 	if r.lastUse == 0 {
-		return Usage{Idle: int64(now)}
+		return Usage{Idle: int64(now - clockOrigin)}
 	}
 	return Usage{int64(now - r.lastUse), c.usage.decayed(r.frequency, r.lastUse, now)}
 }
@@ -116,7 +118,7 @@ func (c *Cache) UsageOf(space uint32, hash uint64) Usage {
 // SetClock sets the clock by which uses are recorded, in milliseconds.
 func (c *Cache) SetClock(now int64) {
 	c.usage.start.CompareAndSwap(0, now)
-	c.usage.clock.Store(uint32(max(now-c.usage.start.Load(), 0)/usageTick) + 1)
+	c.usage.clock.Store(uint32(max(now-c.usage.start.Load(), 0)/usageTick) + clockOrigin + 1)
 }
 
 // SetLimit sets the eviction policy and the parameters by which uses are counted.

@@ -115,7 +115,7 @@ func (e *exporter) key(before, now storedRow) bool {
 	case row.Kind != 0:
 		e.encoded = slices.Grow(e.encoded[:0], row.EncodedSize())[:row.EncodedSize()]
 		row.Encode(e.encoded)
-		e.add(pieceRecord{op: opRow, key: key, value: e.encoded})
+		e.add(pieceRecord{op: opRow, number: packUsage(e.now.Usage(key)), key: key, value: e.encoded})
 	case old.Kind != 0:
 		_, key = e.split(before)
 		e.add(pieceRecord{op: opDelete, key: key})
@@ -152,7 +152,7 @@ func (e *exporter) longKey(key []byte, old, row *datatype.Row) {
 		})
 	}
 	parts, rest := e.parts(key, encoded)
-	e.add(pieceRecord{op: opRow, parts: parts, key: key, value: rest})
+	e.add(pieceRecord{op: opRow, number: packUsage(e.now.Usage(key)), parts: parts, key: key, value: rest})
 }
 
 func (e *exporter) page(key []byte, before, now storedRow) {

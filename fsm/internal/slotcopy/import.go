@@ -179,5 +179,8 @@ func (im *importer) store(r *pieceRecord) error {
 	}
 	im.row = datatype.Row{}
 	im.target.StoreHidden(r.key, row)
+	if usage, known := unpackUsage(r.number); known {
+		im.target.InheritUsage(r.key, usage)
+	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/payload"
 )
 
@@ -62,6 +63,14 @@ func (r *pieceRecord) appendTo(piece []byte) []byte {
 		piece = binary.AppendUvarint(piece, n)
 	}
 	return payload.AppendText(payload.AppendText(piece, r.key), r.value)
+}
+
+// packUsage returns the number of an opRow. The number 0 says nothing about the use of the key.
+func packUsage(u cache.Usage) uint64 { return uint64(u.Idle+1)<<8 | uint64(u.Frequency) }
+
+func unpackUsage(number uint64) (u cache.Usage, known bool) {
+	u = cache.Usage{Idle: int64(number>>8) - 1, Frequency: uint8(number)}
+	return u, u.Idle >= 0
 }
 
 // sealPiece appends the checksum to a list of records.

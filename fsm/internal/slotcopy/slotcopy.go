@@ -10,6 +10,7 @@
 package slotcopy
 
 import (
+	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/catalog"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/internal/datatype"
@@ -32,6 +33,8 @@ type Source interface {
 	Leave()
 	// Interrupted reports whether the engine waits for Leave in order to close.
 	Interrupted() bool
+	// Usage returns what the node knows about the use of a key now. That is no part of the state.
+	Usage(key []byte) cache.Usage
 }
 
 // Target is the spread database of a shard, in a call of the log.
@@ -44,6 +47,8 @@ type Target interface {
 	// StoreHidden stores the row of a key whose slot is not served, or deletes it if its Kind is 0. The row keeps its
 	// version, and clients notice nothing.
 	StoreHidden(key []byte, row datatype.Row)
+	// InheritUsage gives a key that was just stored the result of Source.Usage.
+	InheritUsage(key []byte, u cache.Usage)
 	// Iterate returns an iterator over all rows from a position on, or nil after an error.
 	Iterate(from uint64) Iterator
 	// Served returns the slots that the shard serves.

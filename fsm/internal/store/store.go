@@ -262,6 +262,7 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	changes.Drain(active.Set, func(c *changeset.Change) {
 		cached.Publish(active.claim(c, full), c.Row, c.Sum, s.infos)
 	})
+	cached.PublishInherited()
 	cached.Close()
 	active.state.advance(next)
 	if flushed {

@@ -167,6 +167,12 @@ const (
 	// UnchargedHiddenRows refuses no script and no move for the room that the hidden rows of a move take.
 	UnchargedHiddenRows = Next
 
+	// ExactTimes lets a move between shards whose clocks agree keep the times of day at which keys expire.
+	ExactTimes = Next
+
+	// NewHome lets a cluster take the place of a home shard that was lost.
+	NewHome = Next
+
 	// Healing records in the membership when members were admitted and healed, and the addresses of removed members.
 	Healing = Next
 

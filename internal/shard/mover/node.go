@@ -40,6 +40,8 @@ type Node interface {
 
 	// LogTime returns the time that the next entry would have, in milliseconds. Only the leader is sure to know it.
 	LogTime() (now int64, known bool)
+	// LogAhead returns by how many milliseconds the time of the log is ahead of the time of day.
+	LogAhead() int64
 	// Clock returns the time of a monotonic clock.
 	Clock() time.Duration
 	// Sleep waits. It returns false if the node is closing.

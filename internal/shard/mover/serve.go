@@ -16,10 +16,12 @@ type Answer struct {
 	Record  *shard.Record `json:",omitempty"` // synced; nil after a piece, and if sharding is off
 	Hidden  int64         `json:",omitempty"` // rows
 	Refusal shard.Refusal `json:",omitempty"`
+	Arrival logClock      `json:",omitzero"` // when the request arrived; only a leader tells
 }
 
 // Serve answers a request of Submit.
 func Serve(n Node, request []byte) ([]byte, error) {
+	arrival := readLogClock(n)
 	var step shard.Step
 	err := fsm.EachCall(request, func(c fsm.Call) (err error) {
 		step, err = shard.Parse(c.Args)
@@ -32,6 +34,7 @@ func Serve(n Node, request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	answer.Arrival = arrival
 	return json.Marshal(answer)
 }
 

@@ -41,6 +41,7 @@ type transfer struct {
 	token uint64
 
 	shift    int64
+	slack    int64 // by how much the time of the target may be further ahead than shift
 	pieces   int64
 	sent     *fsm.SlotSnapshot // what the target has
 	deadline time.Duration     // the end of the fence; 0 before it
@@ -77,7 +78,7 @@ func (t *transfer) run(limit fsm.Size) error {
 		Move:      t.move.Number,
 		Range:     t.move.Range,
 		Size:      tally.Source,
-		NotBefore: in.Heard - in.Shift - (in.Heard-in.Begun)/driftParts,
+		NotBefore: in.Heard - in.Shift - t.slack - (in.Heard-in.Begun)/driftParts,
 	})
 }
 
@@ -125,18 +126,26 @@ func (t *transfer) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, e
 	if _, err := t.call(&shard.Learn{Map: t.home}); err != nil {
 		return size, err
 	}
+	exact, err := t.exactShift()
+	if err != nil {
+		return size, err
+	}
+	if exact != nil {
+		t.slack = agreementMS + 1 // times are rounded down
+	}
 	now, known := t.node.LogTime()
 	if !known {
 		return size, errSucceeded
 	}
-	// The delay of Open adds to the life of the keys, and to the time for which the target waits before it serves them.
-	// So Open is not repeated, and has little time.
+	// Unless the shift is exact, the delay of Open adds to the life of the keys, and to the time for which the target
+	// waits before it serves them. So Open is not repeated, and has little time.
 	target, err := t.submitWithin(t.move.To, &shard.Open{
 		Move:    t.move.Number,
 		Token:   t.token,
 		Range:   fit,
 		Bytes:   size.Bytes,
 		Time:    now,
+		Shift:   exact,
 		Version: t.node.Version(),
 	}, max(t.pause(), openTimeout))
 	if err != nil {

@@ -64,13 +64,7 @@ func repliesEqualRedis(t *testing.T, d *deployment) {
 			calls := script.calls(d.keyInSlot(i, fmt.Sprint(i, ":", way, ":")))
 			protocol, pipelined := 2+way%2, way >= 2
 			want := replayCalls(oracle, calls, protocol, true)
-			var got []string
-			replay := func() { got = replayCalls(clients[i%len(clients)], calls, protocol, pipelined) }
-			if slices.ContainsFunc(script.steps, replyStep.comparesExpiry) {
-				d.betweenMoves(replay) // a move shifts expiry times: see knownFailures
-			} else {
-				replay()
-			}
+			got := replayCalls(clients[i%len(clients)], calls, protocol, pipelined)
 			for j, step := range script.steps {
 				if step.normalise(got[j]) != step.normalise(want[j]) {
 					t.Errorf("%s, RESP%d: %.200s\n\tRedis:   %.200q\n\tRedoubt: %.200q",
@@ -111,12 +105,6 @@ func (s replyScript) calls(prefix string) (calls [][]string) {
 		calls = append(calls, call)
 	}
 	return calls
-}
-
-// comparesExpiry reports whether the reply depends on the exact expiry time of a key or field.
-func (s replyStep) comparesExpiry() bool {
-	isComparison := func(arg string) bool { return strings.EqualFold(arg, "GT") || strings.EqualFold(arg, "LT") }
-	return strings.Contains(strings.ToUpper(s.args[0]), "EXPIRE") && slices.ContainsFunc(s.args, isComparison)
 }
 
 func (s replyStep) normalise(reply string) string {

@@ -29,8 +29,6 @@ var knownFailures = []knownFailure{
 	// Each shard has its own copy of a session, and a move deletes the copies that its source lacks.
 	{"TestFeatures/*/once/acknowledged", shapeRouted, "want the error OLDSEQUENCE", []shape{shapeMoving}},
 	{"TestSessionInUseStays/*", shapeRouted, "NOSESSION", nil},
-	// A move shifts expiry times.
-	{"TestFeatures/*/expiry/exact", shapeMoving, "PEXPIRETIME", nil},
 	// A shard gets libraries only with slots.
 	{"TestNewShardHasFunctions/*", shapeSharded, "Function not found", nil},
 	// The probes ignore the removal of a shard.
