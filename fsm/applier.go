@@ -64,7 +64,7 @@ func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) erro
 	err := tx.store.Publish(tx.changes, &a.state, func() {
 		tx.events.complete(tx.changes, tx.ks, &tx.env.users)
 		tx.env.expiry.Publish(&tx.cursors, tx.changes, &tx.store.State().Keyspace, tx.ks)
-		tx.events.effects.Left = slotsLeft(before, tx.Ownership())
+		tx.events.effects.Left, tx.events.effects.Internal = slotsLeft(before, tx.Ownership())
 		show(tx.ks)
 	})
 	if err != nil {

@@ -38,6 +38,9 @@ type Effects struct {
 	Waits      []WaitEvent // in the order of the log; always collected
 	Users      *Users      // all users, if one has changed
 	UsersBy    uint64      // the client of this node that changed them last; 0: another node's client
+
+	// Internal says which keys go with Left. It is not part of the API.
+	Internal slots.Departure
 }
 
 // WaitEvent is the outcome of a blocking call at some node: it was served, or it waits. It is not part of

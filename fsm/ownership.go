@@ -169,9 +169,9 @@ func (tx *Txn) noteFlush() {
 }
 
 // slotsLeft returns the slots that are served before a change of the ownership but not after it, or nil.
-func slotsLeft(before, after *Ownership) *slots.Set {
+func slotsLeft(before, after *Ownership) (*slots.Set, slots.Departure) {
 	if before == after || before == nil || after == nil {
-		return nil
+		return nil, slots.Departure{}
 	}
 	left := before.Served
 	if before.Internal.IsHome && !before.Internal.Placement.Covers(after.Internal.Placement) {
@@ -180,10 +180,14 @@ func slotsLeft(before, after *Ownership) *slots.Set {
 	if !after.Suspended || before.Suspended {
 		left = left.Without(after.Served)
 	}
-	if left.Empty() {
-		return nil
+	d := slots.Departure{
+		Placement: after.Internal.Placement,
+		Home:      before.Internal.IsHome && after.Suspended && !before.Suspended,
 	}
-	return &left
+	if left.Empty() && !d.Home {
+		return nil, slots.Departure{}
+	}
+	return &left, d
 }
 
 // ownershipGauge has the ownership of the published state, so that it can be read without a lock.

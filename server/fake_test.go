@@ -211,6 +211,8 @@ func (e *fakeEngine) call(db map[string][]byte, args [][]byte) resp.Reply {
 			}
 		}
 		return resp.OK
+	case "NODE|SERVES":
+		return resp.OK
 	case "WATCHED":
 		var elems []resp.Reply
 		for _, key := range args[1:] {

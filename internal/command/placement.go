@@ -54,8 +54,8 @@ func patternPlace(p *slots.Placement, db int, pattern []byte) (place uint16, ok 
 
 var matchAll = []byte("*")
 
-// walkPlace is CallPlace for the commands that concern keys without naming them.
-func (s *Spec) walkPlace(p *slots.Placement, db int, args [][]byte) (place uint16, walks, same bool) {
+// WalkPlace is CallPlace for the commands that concern keys without naming them.
+func (s *Spec) WalkPlace(p *slots.Placement, db int, args [][]byte) (place uint16, walks, same bool) {
 	pattern := matchAll
 	switch s.Name {
 	case "DBSIZE", "RANDOMKEY", "FLUSHDB":
@@ -87,7 +87,7 @@ func (c *scriptCall) checkPlace(spec *Spec, args [][]byte) {
 	if spec == nil || !spec.arityFits(len(args)) {
 		return // the wrapper reports it
 	}
-	place, keyed, same := spec.walkPlace(p, tx.DB(), args)
+	place, keyed, same := spec.WalkPlace(p, tx.DB(), args)
 	switch {
 	case p == nil: // without a rule, scripts may do whatever this shard answers correctly
 		if o := tx.Ownership(); keyed && (o.Hides(place) || !same && !o.Served.Covers(slots.All)) {

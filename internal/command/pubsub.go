@@ -89,6 +89,21 @@ var pubSubCommands = []Spec{
 		Summary:  "Publishes a message of a transaction.",
 		Run:      cmdNodePublish,
 	},
+	{
+		Name:     "NODE|SERVES",
+		Arity:    2,
+		Flags:    ReadOnly | Internal | PubSub,
+		Category: CategoryServer,
+		Since:    sinceNextRelease,
+		Keys:     oneKey(NotKey),
+		Summary:  "Checks that the shard serves the slot of a shard channel.",
+		Run:      func(*fsm.Txn, [][]byte) resp.Reply { return resp.OK }, // checkOwnership has done it
+	},
+}
+
+// ServesCall returns a read whose reply is Moved unless the shard serves the slot of a shard channel.
+func ServesCall(channel []byte) fsm.Call {
+	return fsm.Call{Read: true, Args: [][]byte{[]byte("NODE|SERVES"), channel}}
 }
 
 // PublishCall returns the call that publishes a message through the log. Its reply is OK.

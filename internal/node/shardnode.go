@@ -136,12 +136,16 @@ func (s *shardNode) Describe() shard.Report {
 func (s *shardNode) Measure() link.Figures {
 	stats := s.state.Stats()
 	f := link.Figures{
+		Databases: map[int]fsm.DBStats{},
 		Bytes:     stats.Memory.DataBytes,
 		MaxMemory: stats.Memory.MaxMemory,
 		Writes:    uint64(s.group.Stats().Batches.Read().Sum),
 	}
-	for _, db := range stats.DB {
+	for i, db := range stats.DB {
 		f.Keys += db.Keys
+		if db.Keys > 0 {
+			f.Databases[i] = db
+		}
 	}
 	return f
 }

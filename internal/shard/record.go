@@ -86,6 +86,11 @@ func (r *Record) Serves(place uint16) bool {
 	return r.Owned.Has(place) || place == slots.Home && r.Self == Home
 }
 
+// HasAllKeys reports whether no other shard serves keys.
+func (r *Record) HasAllKeys() bool {
+	return r.Owned.Covers(slots.All) && (r.Self == Home || r.Map.Placement == nil)
+}
+
 // Owner returns the shard that serves a slot, or slots.Home, as far as this shard knows, or 0.
 func (r *Record) Owner(slot uint16) ID {
 	switch {

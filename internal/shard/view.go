@@ -28,6 +28,8 @@ type Report struct {
 	Hidden    fsm.Size // the rows that are arriving, or wait to be deleted
 	Writes    int64    // logged requests per second; a pipeline counts once
 	Commands  int64    // commands per second at the reporting node
+
+	Databases map[int]fsm.DBStats `json:",omitempty"` // those that have keys
 }
 
 // Member is a node of a shard.
@@ -60,4 +62,23 @@ func (r *Report) Master() *Member {
 		}
 	}
 	return nil
+}
+
+// AddDatabases adds what the other shards have last reported to the counts of the node's own shard.
+func (v *View) AddDatabases(own *[fsm.Databases]fsm.DBStats) {
+	for i := range v.Reports {
+		if v.Reports[i].ID == v.Self {
+			continue
+		}
+		for db := range own {
+			sum, part := &own[db], v.Reports[i].Databases[db]
+			sum.Keys += part.Keys
+			sum.Expires += part.Expires
+			sum.FieldsExpire += part.FieldsExpire
+			if part.Expires > 0 {
+				share := float64(part.Expires) / float64(sum.Expires)
+				sum.AverageTTL += int64(share * float64(part.AverageTTL-sum.AverageTTL))
+			}
+		}
+	}
 }

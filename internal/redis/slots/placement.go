@@ -111,3 +111,17 @@ func (p *Placement) String() string {
 	}
 	return strings.Join(words, " ")
 }
+
+// Departure says which keys a shard stops serving when slots leave it.
+type Departure struct {
+	Placement *Placement
+	Home      bool // the home keys are no longer served either
+}
+
+// Takes returns the place of a key, and reports whether it goes with these slots. slot is the one that it hashes to.
+func (d Departure) Takes(left *Set, db int, key []byte, slot uint16) (place uint16, gone bool) {
+	if !d.Placement.Spreads(db, key) {
+		return Home, d.Home
+	}
+	return slot, left.Has(slot)
+}

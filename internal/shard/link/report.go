@@ -45,6 +45,7 @@ func (l *Link) describe(record *shard.Record, earlier shard.Report) shard.Report
 	r.Suspended = record.Suspended
 	r.In = record.In
 	r.Keys = earlier.Keys
+	r.Databases = earlier.Databases
 	r.Bytes = earlier.Bytes
 	r.MaxMemory = earlier.MaxMemory
 	r.Hidden = earlier.Hidden
@@ -81,6 +82,7 @@ func (l *Link) measure(r *shard.Report, m *meter) {
 		commands = (*count)()
 	}
 	r.Keys = f.Keys
+	r.Databases = f.Databases
 	r.Bytes = f.Bytes
 	r.MaxMemory = f.MaxMemory
 	r.Hidden = l.cfg.Node.Hidden()

@@ -13,7 +13,10 @@ type Call struct {
 	DB   int
 }
 
-func (c Call) writes() bool { return c.Spec.MayWrite(c.Args) || c.Spec.Flags&command.PubSub != 0 }
+// writes reports whether the call has an effect, and so must not be repeated.
+func (c Call) writes() bool {
+	return c.Spec.MayWrite(c.Args) || c.Spec.Flags&command.PubSub != 0 || c.Spec.Name == "FT.CURSOR READ"
+}
 
 // name returns the name of the command that the call executes.
 func (c Call) name() string {
@@ -56,14 +59,11 @@ func (c Call) Scope(p *slots.Placement) (Scope, uint16) {
 
 // staysAtHome reports whether a call without keys concerns only keys that are not spread.
 func (c Call) staysAtHome(p *slots.Placement) bool {
-	spec, _ := c.Spec.Unwrap(c.Args)
-	switch spec.Name {
-	case "DBSIZE", "KEYS", "RANDOMKEY", "SCAN", "FLUSHDB":
-		return c.DB != p.DB
-	case "SWAPDB":
-		return true
+	spec, args := c.Spec.Unwrap(c.Args)
+	if place, walks, same := spec.WalkPlace(p, c.DB, args); walks {
+		return same && place == slots.Home
 	}
-	return spec.Flags&command.RunsScript != 0 || spec.Category == command.CategorySearch
+	return spec.Flags&command.RunsScript != 0 || spec.Category == command.CategorySearch || spec.Name == "SWAPDB"
 }
 
 // place returns the slot of a call that had the scope BySlot. Each attempt asks again, because the placement may have

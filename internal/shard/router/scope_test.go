@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"redoubt/internal/command"
+	"redoubt/internal/redis/slots"
 )
 
 func words(line string) [][]byte { return bytes.Fields([]byte(line)) }
@@ -25,8 +26,8 @@ var atOwnShard = map[string][]string{
 	"all shards have the same libraries and sessions": {"FUNCTION LIST", "FUNCTION DUMP", "SESSION COUNT"},
 	"the home changes the users of all shards":        {"ACL SETUSER", "ACL DELUSER"},
 	"all shards have the same users":                  {"ACL DRYRUN", "ACL GETUSER", "ACL LIST", "ACL USERS"},
-	"it is refused with shards":                       {"SWAPDB", "FT.CREATE"},
-	"no shard has a search index": {"FT.AGGREGATE", "FT.ALIASADD", "FT.ALIASDEL", "FT.ALIASUPDATE", "FT.ALTER",
+	"it is refused without a placement":               {"SWAPDB", "FT.CREATE"},
+	"no shard has a search index without a placement": {"FT.AGGREGATE", "FT.ALIASADD", "FT.ALIASDEL", "FT.ALIASUPDATE", "FT.ALTER",
 		"FT.DROP", "FT.DROPINDEX",
 		"FT.INFO", "FT.SEARCH", "FT.TAGVALS", "FT._LIST"},
 }
@@ -86,6 +87,29 @@ func TestScope(t *testing.T) {
 		for _, line := range lines {
 			if got, _ := (Call{table.Find(words(line)), words(line), 0}).Scope(nil); got != want {
 				t.Errorf("%s: scope %d, want %d", line, got, want)
+			}
+		}
+	}
+}
+
+func TestScopeWithHomeKeys(t *testing.T) {
+	table, p := newTable(t), &slots.Placement{Prefixes: words("c:")}
+	for line, want := range map[string][2]bool{ // in the databases 0 and 1
+		"MGET a b":        {true, true},
+		"GET c:a":         {false, true},
+		"MGET a c:a":      {false, true},
+		"EVAL x 0":        {true, true},
+		"FT._LIST":        {true, true},
+		"DBSIZE":          {false, true},
+		"KEYS c*":         {false, true},
+		"SCAN 0 MATCH q*": {true, true},
+		"FLUSHALL":        {false, false},
+		"SPUBLISH a b":    {false, false},
+	} {
+		for db := range want {
+			scope, slot := Call{table.Find(words(line)), words(line), db}.Scope(p)
+			if got := scope == BySlot && slot == slots.Home; got != want[db] {
+				t.Errorf("%s in database %d goes to the home: %v", line, db, got)
 			}
 		}
 	}

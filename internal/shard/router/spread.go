@@ -20,12 +20,12 @@ type answer struct {
 	steady bool      // the slots were the same before and after
 }
 
-// concerned returns the shards that have slots, or may get some at any moment.
+// concerned returns the shards that have home keys or slots, or may get slots at any moment.
 func concerned(v *shard.View) (ids []shard.ID) {
 	for i := range v.Map.Shards {
 		s, report := &v.Map.Shards[i], v.Report(v.Map.Shards[i].ID)
 		if s.ID == v.Self || !s.Slots.Empty() || v.Map.Move != nil && v.Map.Move.To == s.ID ||
-			!s.Joining && report != nil && report.Up {
+			!s.Joining && report != nil && report.Up || s.ID == shard.Home && v.Map.Placement != nil {
 			ids = append(ids, s.ID)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
@@ -14,9 +15,10 @@ import (
 type watch struct {
 	active  bool
 	slot    uint16
-	crossed bool     // there are keys of other slots too
-	shard   shard.ID // 0 if the keys were watched at two shards, or by two proxies, which counts as a change
-	proxy   *proxy   // nil at the node's own shard
+	rule    *slots.Placement // by which the keys have that slot; another one counts as a change
+	crossed bool             // there are keys of other slots too
+	shard   shard.ID         // 0 if the keys were watched at two shards, or by two proxies, which counts as a change
+	proxy   *proxy           // nil at the node's own shard
 }
 
 // Watch executes WATCH. here executes it at the node's own shard.
@@ -38,10 +40,11 @@ func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
 			at = to
 			return c.ask(to, call)
 		})
+	v := c.view()
 	switch p := c.proxies[at]; {
 	case reply.IsError():
 	case !c.watch.active:
-		c.watch = watch{active: true, slot: slot, shard: at, proxy: p}
+		c.watch = watch{active: true, slot: call.place(v), rule: v.Map.Placement, shard: at, proxy: p}
 	case c.watch.shard != at || c.watch.proxy != p:
 		c.watch.shard = 0
 		if p != nil {
@@ -86,6 +89,18 @@ var errBound = resp.NewError("EXECABORT Transaction discarded because of: a tran
 // Exec executes a transaction. It returns the reply to each call, or the whole reply to EXEC, which is an error, or
 // null if a watched key has changed. It returns neither if t.Here has executed the transaction.
 func (c *Client) Exec(t Transaction) (replies []resp.Reply, whole resp.Reply) {
+	for retry := newBackoff(); ; {
+		var at shard.ID
+		replies, whole, at = c.execOnce(&t)
+		if !c.again(&retry, at, &whole) {
+			return replies, whole
+		}
+	}
+}
+
+// execOnce makes an attempt by the placement that the node knows now. It also returns the shard that it has asked.
+func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Reply, at shard.ID) {
+	v := c.view()
 	slot, keyed, refusal := c.slotOf(t.Calls)
 	here := func() resp.Reply {
 		if t.Here() {
@@ -93,26 +108,28 @@ func (c *Client) Exec(t Transaction) (replies []resp.Reply, whole resp.Reply) {
 		}
 		return resp.Reply{}
 	}
+	at = c.owner(v, slot)
 	switch {
+	case c.watch.active && !c.watch.rule.Equal(v.Map.Placement):
+		whole = resp.NilArray
 	case refusal.IsError() && t.Split && !t.Bound && !c.watch.active && !slices.ContainsFunc(t.Calls, c.mustStayWhole):
-		return c.doSplit(t.Calls), resp.Reply{}
+		replies = c.doSplit(t.Calls)
 	case refusal.IsError():
-		return nil, refusal
-	case !keyed:
-		t.Here()
-		return nil, resp.Reply{}
+		whole = refusal
 	case c.watch.active:
-		return c.execWatched(&t, here)
-	}
-	retry := newBackoff()
-	whole = c.follow(&retry, func(*shard.View) uint16 { return slot }, here, func(to shard.ID) resp.Reply {
-		p, refusal := c.proxyAt(to)
-		if p != nil {
-			replies, refusal = c.execAt(to, p, &t)
+		replies, whole = c.execWatched(t, here)
+	case !keyed, at == v.Self:
+		delete(c.hints, slot)
+		whole = here()
+	case at == 0:
+		whole = errUnserved
+	default:
+		var p *proxy
+		if p, whole = c.proxyAt(at); p != nil {
+			replies, whole = c.execAt(at, p, t)
 		}
-		return refusal
-	})
-	return replies, whole
+	}
+	return replies, whole, at
 }
 
 // execWatched executes a transaction where its keys were watched. If the slot has left, or the proxy is lost, they
@@ -165,15 +182,8 @@ func (c *Client) execAt(to shard.ID, p *proxy, t *Transaction) (replies []resp.R
 	if t.Bound {
 		return nil, errBound
 	}
-	var calls [][][]byte
-	if w := t.Expected; w != nil {
-		calls = append(calls, control(VerbExpect, w.Key, strconv.AppendUint(nil, w.Version, 10)))
-	}
-	calls = append(calls, control(VerbMulti))
-	for _, call := range t.Calls {
-		calls = append(calls, call.Args)
-	}
-	c.send(p, 0, 0, append(calls, control(VerbExec))...)
+	db, calls, selects := t.encode()
+	c.send(p, db, 0, append(calls, control(VerbExec))...)
 	var refusal resp.Reply // of the first call that was not queued
 	for range calls {
 		if reply := p.readShort(); reply.IsError() && !refusal.IsError() && reply.Cause != resp.CauseReplyLost {
@@ -192,5 +202,40 @@ func (c *Client) execAt(to shard.ID, p *proxy, t *Transaction) (replies []resp.R
 	case refusal.IsError():
 		return nil, resp.ExecAborted(refusal)
 	}
-	return replies, c.settle(to, writes, whole)
+	return withoutSelects(replies, selects), c.settle(to, writes, whole)
+}
+
+// encode returns the calls that precede VerbExec, and the database in which they begin. selects says for each queued
+// call whether it is a SELECT that was added.
+func (t *Transaction) encode() (db int, calls [][][]byte, selects []bool) {
+	if w := t.Expected; w != nil {
+		db = w.DB
+		calls = append(calls, control(VerbExpect, w.Key, strconv.AppendUint(nil, w.Version, 10)))
+	} else if len(t.Calls) > 0 {
+		db = t.Calls[0].DB
+	}
+	calls = append(calls, control(VerbMulti))
+	selected := db
+	for _, call := range t.Calls {
+		if call.DB != selected {
+			selected = call.DB
+			calls = append(calls, [][]byte{[]byte("SELECT"), strconv.AppendInt(nil, int64(selected), 10)})
+			selects = append(selects, true)
+		}
+		calls = append(calls, call.Args)
+		selects = append(selects, false)
+	}
+	return db, calls, selects
+}
+
+// withoutSelects removes the replies to the calls that encode has added. They have no Stream, since a transaction with
+// SELECT is not Streamed.
+func withoutSelects(replies []resp.Reply, selects []bool) []resp.Reply {
+	kept := replies[:0]
+	for i := range replies {
+		if !selects[i] {
+			kept = append(kept, replies[i])
+		}
+	}
+	return kept
 }

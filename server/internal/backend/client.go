@@ -190,14 +190,15 @@ func (c *Client) CheckServed(channel []byte) resp.Reply {
 	if c.cfg.Shards.View() == nil {
 		return resp.Reply{}
 	}
-	reply := c.ReadVersions(command.WatchCall(0, [][]byte{channel}), true)
+	reply := c.ReadVersions(command.ServesCall(channel), true)
 	if reply.IsError() {
 		return reply
 	}
 	return resp.Reply{}
 }
 
-// ReadVersions executes a command.WatchCall for which the user needs no right. For latest, see fsm.Request.
+// ReadVersions executes a read such as command.WatchCall, for which the user needs no right.
+// For latest, see fsm.Request.
 func (c *Client) ReadVersions(call fsm.Call, latest bool) resp.Reply {
 	req := &fsm.Request{
 		Calls:   []fsm.Call{call},

@@ -8,6 +8,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
@@ -15,6 +16,9 @@ import (
 )
 
 var errNotServed = resp.NewFailure(resp.CauseClusterDown, "CLUSTERDOWN Hash slot not served")
+
+var errHomeKeys = resp.NewError("ERR Cluster clients can use only the spread keys of database 0, and this call " +
+	"concerns keys that stay at the home: send it to the port of --plain-listen")
 
 // redirecting serves a client of Redis Cluster, with or without shards. It sends the client to the leader of the
 // shard that has its keys.
@@ -33,8 +37,11 @@ func (r redirecting) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply 
 // While there is no leader, or the leader may be dead, the call is executed here: the engine waits for the next
 // leader, and the client sees no error.
 func (r redirecting) redirect(e *commands.Entry, args [][]byte, anyNode bool) resp.Reply {
-	slot, keyed, same := e.Spec.CallSlot(args)
+	p := r.placement()
+	slot, keyed, same := e.Spec.CallPlace(p, 0, args)
 	switch {
+	case slot == slots.Home, p != nil && reachesHomeKeys(p, e.Spec, args):
+		return errHomeKeys
 	case !same:
 		return command.ErrCrossSlot
 	case keyed && r.isElsewhere(slot):
@@ -59,6 +66,18 @@ func (r redirecting) redirect(e *commands.Entry, args [][]byte, anyNode bool) re
 	return resp.Reply{}
 }
 
+// reachesHomeKeys reports whether a call in database 0 would show or delete home keys without naming them.
+func reachesHomeKeys(p *slots.Placement, spec *command.Spec, args [][]byte) bool {
+	spec, _ = spec.Unwrap(args)
+	switch spec.Name {
+	case "FLUSHALL":
+		return true
+	case "DBSIZE", "KEYS", "RANDOMKEY", "SCAN", "CLUSTERSCAN", "FLUSHDB":
+		return p.HasHomeKeys(0)
+	}
+	return spec.Category == command.CategorySearch
+}
+
 // isElsewhere reports whether a slot belongs to another shard, as far as this node knows. Calls on a slot that is
 // about to arrive go to the engine, where they wait: the source may already be sending its clients here.
 func (r redirecting) isElsewhere(slot uint16) bool {
@@ -68,6 +87,9 @@ func (r redirecting) isElsewhere(slot uint16) bool {
 
 // toOwner returns the error that sends the client to the shard of a slot.
 func (r redirecting) toOwner(v *shard.View, slot uint16) resp.Reply {
+	if slot == slots.Home {
+		return errHomeKeys
+	}
 	addr := r.cfg.Topology.MasterOf(v, v.Owner(slot), r.traits.TLS)
 	if addr == "" {
 		return errNotServed
@@ -79,7 +101,7 @@ func (r redirecting) toOwner(v *shard.View, slot uint16) resp.Reply {
 // back to the shard that has just sent it here, and clients follow only a few redirects. A node without a leader
 // names the owner that it knows.
 func (r redirecting) Reconsider(refusal resp.Reply) (again, current bool) {
-	if !isMoved(&refusal) || r.cfg.Node.View().Leader == 0 {
+	if !isMoved(&refusal) && refusal.Text != errHomeKeys.Text || r.cfg.Node.View().Leader == 0 {
 		return false, false
 	}
 	return true, r.cfg.Engine.Barrier(true) == nil

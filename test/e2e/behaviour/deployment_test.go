@@ -93,7 +93,7 @@ func (d *deployment) keyInSlot(i int, name string) string {
 	return tags[i%len(tags)] + d.prefix + name
 }
 
-// keyElsewhere names a key outside the slots of the tests. It stays at the shard to which the clients connect.
+// keyElsewhere names a key outside the slots of the tests. It stays at the first shard.
 func (d *deployment) keyElsewhere(name string) string { return "{b}" + d.prefix + name }
 
 // slotTags returns a hash tag for each slot of the tests.

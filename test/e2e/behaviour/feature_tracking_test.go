@@ -93,7 +93,8 @@ func TestInvalidationPrecedesReply(t *testing.T) {
 			t.Errorf("%d of %d invalidations arrived after the reply", late, rounds)
 		}
 	}, selected(shapeSingle),
-		except("the two connections pass another node independently", shapeRelayed, shapeRouted, shapeMoving))
+		except("the two connections pass another node independently", shapeRelayed, shapeRouted, shapeMoving,
+			shapeHome))
 }
 
 // hasInput reports whether a read of a socket would succeed at once.

@@ -24,12 +24,15 @@ const (
 	// two shards of one node, with plain clients at the first and their keys at the second
 	shapeRouted shape = "routed"
 	shapeMoving shape = "moving" // the same, while the slots of the keys move back and forth
+	// two shards of one node, with plain clients at the second and home keys, while the slots that those hash to move
+	shapeHome shape = "home"
 
 	shapeRedis shape = "redis" // a real Redis, which is the oracle
 )
 
 var allShapes = []shape{
 	shapeSingle, shapeLeader, shapeFollower, shapeSpread, shapeRelayed, shapeSharded, shapeRouted, shapeMoving,
+	shapeHome,
 }
 
 // suiteFlags keep the pauses of a busy machine from causing elections and timeouts.
@@ -65,6 +68,13 @@ func deploy(t *testing.T, s shape, flags []string) *deployment {
 		d.startHome(t, flags)
 		d.addShard()
 		d.mover = startMover(t, d.addr(0))
+	case shapeHome:
+		d.startHome(t, flags)
+		d.shards.Home().MustDo("SHARD", "SPREAD", "0", spreadPrefix)
+		d.addShard()
+		d.mover = startMover(t, d.addr(0))
+		d.cluster = d.shards.Shard(2).Cluster()
+		d.entries = d.cluster.Nodes
 	}
 	d.firstRuns = d.runs()
 	d.firstTerm = d.cluster.Leader().RaftField("term")
@@ -170,7 +180,7 @@ func (d *deployment) verifyShape(t *testing.T) {
 		holds = len(d.shards.Map().Shards) == 1
 	case shapeRouted:
 		holds = d.shards.Owner(d.key("")) != d.shards.Home()
-	case shapeMoving:
+	case shapeMoving, shapeHome:
 		d.awaitMove(t)
 	}
 	if !holds {

@@ -36,6 +36,7 @@ var internalCases = []internalCase{
 	{call: "NODE|WOULDWAIT 1 1 BLPOP { <key> } 0", kinds: "keys"},
 	{call: "NODE|WOULDWAIT 1 1 XREADGROUP GROUP pending reader BLOCK 0 STREAMS big >", kinds: "stream"},
 	{call: "NODE|SEEN big pending reader <huge>", kinds: "stream"},
+	{call: "NODE|SERVES news", kinds: "string"},
 	{call: "NODE|TIME 0", kinds: "string"},
 	{call: "SLOTCOUNT 1", kinds: "keys"},
 	{call: "SLOTKEYS 1 <huge>", kinds: "keys"},

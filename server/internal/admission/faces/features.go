@@ -37,8 +37,9 @@ func (f *Features) Modules() (names []string) {
 	if f.Version() < gate.Documents {
 		return nil
 	}
+	v := f.Shards.View()
 	for _, m := range command.Modules {
-		if m.Category != command.CategorySearch || f.Shards.View() == nil {
+		if m.Category != command.CategorySearch || v == nil || v.Map.Placement != nil {
 			names = append(names, m.Name)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
-	"redoubt/internal/redis/slots"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/socket/output"
@@ -134,7 +133,7 @@ func (f *Family) openSyncFile(c Client, args [][]byte) resp.Reply {
 	if err := c.Execute(req); err != nil {
 		return c.ErrorReply(err)
 	}
-	if v := f.Shards.View(); v != nil && !v.Owned.Covers(slots.All) && !c.SyncOptions().functionsOnly {
+	if v := f.Shards.View(); v != nil && !v.HasAllKeys() && !c.SyncOptions().functionsOnly {
 		req.Discard()
 		return errSyncShards
 	}

@@ -80,8 +80,13 @@ func infoStoreStats(t *infoText) {
 	t.line("read_amplification", st.ReadAmp)
 }
 
+// infoKeyspace covers all shards for a plain client under a rule of placement, since tools find the databases by it.
 func infoKeyspace(t *infoText) {
-	for db, count := range t.status.FSM.DB {
+	counts := t.status.FSM.DB
+	if v := t.Shards.View(); v != nil && v.Map.Placement != nil && !t.client.SpeaksCluster() {
+		v.AddDatabases(&counts)
+	}
+	for db, count := range counts {
 		if count.Keys > 0 {
 			t.line("db"+strconv.Itoa(db),
 				fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%d,subexpiry=%d",

@@ -15,8 +15,8 @@ type Family struct {
 // Register adds the commands of the family.
 func Register[C commands.Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) commands.Client { return c })
-	r.Add("FT.CURSOR READ", f.readCursor, commands.Plain)
-	r.Add("FT.CURSOR DEL", f.deleteCursor, commands.Plain)
+	r.Add("FT.CURSOR READ", f.readCursor, commands.Routed)
+	r.Add("FT.CURSOR DEL", f.deleteCursor, commands.Routed)
 }
 
 func (f *Family) readCursor(c commands.Client, args [][]byte) resp.Reply {

@@ -131,10 +131,11 @@ func (t *Table) Applied(e *fsm.Effects) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e.Left != nil {
-		for name, watches := range t.watches[0] {
+	for db := 0; e.Left != nil && db < len(t.watches); db++ {
+		for name, watches := range t.watches[db] {
+			_, gone := e.Internal.Takes(e.Left, db, []byte(name), fsm.Slot([]byte(name)))
 			for w := range watches {
-				w.made[key{0, name}] = w.made[key{0, name}] || e.Left.Has(fsm.Slot([]byte(name)))
+				w.made[key{db, name}] = w.made[key{db, name}] || gone
 			}
 		}
 	}

@@ -355,10 +355,10 @@ func (q *Queues) Applied(e *fsm.Effects) {
 			}
 		}
 	}
-	if e.Left != nil {
-		for _, k := range q.queues[0] {
-			if slot := fsm.Slot([]byte(k.key)); e.Left.Has(slot) {
-				q.dismiss(k, command.Moved(slot))
+	for db := 0; e.Left != nil && db < len(q.queues); db++ {
+		for _, k := range q.queues[db] {
+			if place, gone := e.Internal.Takes(e.Left, db, []byte(k.key), fsm.Slot([]byte(k.key))); gone {
+				q.dismiss(k, command.Moved(place))
 			}
 		}
 	}

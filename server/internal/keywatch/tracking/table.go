@@ -311,7 +311,7 @@ func (t *Table) announce(e *fsm.Effects) (receivers map[Client]bool) {
 		t.invalidateAll(e.ReplacedBy)
 	}
 	if e.Left != nil {
-		t.invalidateSlots(e.Left)
+		t.invalidateSlots(e.Left, e.Internal)
 	}
 	for i := range e.Changed {
 		t.invalidate(e.Changed[i].Key, e.Changed[i].Client)
@@ -387,15 +387,18 @@ func (t *Table) invalidateAll(by uint64) {
 
 // invalidateSlots invalidates the keys of slots that have left, since this node will not hear of their changes. The
 // keys that a client has under its prefixes are not known, so that client has to empty its cache.
-func (t *Table) invalidateSlots(left *slots.Set) {
+// Keys are tracked without their database, so each is taken for one of the spread database.
+func (t *Table) invalidateSlots(left *slots.Set, d slots.Departure) {
+	db := d.Placement.Database()
+	overlaps := func(prefix string) bool { return d.Home || d.Placement.Overlaps(db, []byte(prefix)) }
 	for key := range t.keys {
-		if left.Has(fsm.Slot([]byte(key))) {
+		if _, gone := d.Takes(left, db, []byte(key), fsm.Slot([]byte(key))); gone || d.Home {
 			t.invalidate([]byte(key), 0)
 		}
 	}
 	inv := &invalidation{all: true}
 	for _, tr := range t.clients {
-		if !tr.mode.Broadcast {
+		if !tr.mode.Broadcast || !slices.ContainsFunc(slices.Collect(maps.Keys(tr.prefixes)), overlaps) {
 			continue
 		}
 		t.send(tr, inv)
