@@ -61,7 +61,7 @@ func (s *session) admit(args [][]byte) (*commands.Entry, resp.Reply) {
 // check returns the entry of a call. If the call is refused, it returns nil and the error.
 func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
 	last := s.profile.Last.Load()
-	e, refusal := s.gateway.admit(&s.who, last, args)
+	e, refusal := s.gateway.admit(&s.who, last, s.nextDB(), args)
 	if e != nil && e != last {
 		s.profile.Last.Store(e)
 	}
@@ -82,6 +82,17 @@ func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
 		return nil, command.ErrFollowing
 	}
 	return e, resp.Reply{}
+}
+
+// SelectedDB is part of execute.Frontend.
+func (s *session) SelectedDB() int { return int(s.options.db.Load()) }
+
+// nextDB returns the database in which the next call will be executed.
+func (s *session) nextDB() int {
+	if s.multi.open {
+		return s.multi.db
+	}
+	return s.SelectedDB()
 }
 
 // isTooEarly reports whether the node knows too little of its cluster for the verdict of the gateway to count.

@@ -256,7 +256,7 @@ func (s *session) recheckWaiting(user *acl.User, call fsm.Call) resp.Reply {
 		args = command.WaitingCall(call).Args
 	}
 	spec := s.table.Find(args)
-	d := s.users.Recheck(&acl.Checker{}, user, spec, args, access.TopLevel, s.ClientInfo)
+	d := s.users.Recheck(&acl.Checker{}, user, spec, call.DB, args, access.TopLevel, s.ClientInfo)
 	if d.Reason != acl.NotDenied {
 		return s.table.NoPermission(user.Name, spec, args, d)
 	}

@@ -111,8 +111,9 @@ func (c *Caller) IsLocal() bool { return protected.IsLocal(c.client.Addr) }
 
 // May returns the error with which Redis would refuse a call, of any command: NOPERM, an unknown command, a
 // wrong number of arguments. The reply is of kind None if the user may make the call. Nothing is executed.
+// The right to the database of the call is left to Do.
 func (c *Caller) May(args ...[]byte) resp.Reply {
-	_, refusal := c.admit(args)
+	_, refusal := c.admit(acl.AnyDatabase, args)
 	return refusal
 }
 
@@ -121,17 +122,17 @@ func (c *Caller) May(args ...[]byte) resp.Reply {
 func (c *Caller) Sees(args ...[]byte) bool {
 	c.client.RenewIdentity()
 	spec, _ := c.table.Resolve(args)
-	return spec != nil && !c.users.Permits(c.client.Who, spec, args).IsError()
+	return spec != nil && !c.users.Permits(c.client.Who, spec, acl.AnyDatabase, args).IsError()
 }
 
 // admit finds the entry of a call, or the error that it is refused with, which is counted.
-func (c *Caller) admit(args [][]byte) (*commands.Entry, resp.Reply) {
+func (c *Caller) admit(db int, args [][]byte) (*commands.Entry, resp.Reply) {
 	c.client.RenewIdentity()
-	e, refusal := c.gateway.admit(c.client.Who, nil, args)
+	e, refusal := c.gateway.admit(c.client.Who, nil, db, args)
 	if refusal.IsError() &&
 		(c.users.RefreshAfterDenial(c.client.Who) || c.gateway.awaitVersionAfter(c.client.Context, &refusal)) {
 		c.client.RenewIdentity()
-		e, refusal = c.gateway.admit(c.client.Who, nil, args)
+		e, refusal = c.gateway.admit(c.client.Who, nil, db, args)
 	}
 	if refusal.IsError() {
 		c.client.LogDenial(args)
@@ -263,7 +264,7 @@ func (c *Caller) admitAll(b backend.Backend, r *callerRequest) error {
 
 // add puts a call into the segment of a request, or returns the error that it is refused with.
 func (c *Caller) add(b backend.Backend, r *callerRequest, args *[][]byte) resp.Reply {
-	e, refusal := c.admit(*args)
+	e, refusal := c.admit(r.db, *args)
 	if e == nil {
 		return refusal
 	}

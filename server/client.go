@@ -41,7 +41,7 @@ func (c handlerClient) Context() context.Context            { return c.life.ctx 
 func (c handlerClient) Conn() *connection.Conn              { return c.conn }
 func (c handlerClient) Relayed() *relay.Conn                { return c.relayed }
 func (c handlerClient) Identity() *access.Identity          { return &c.who }
-func (c handlerClient) DB() int                             { return int(c.options.db.Load()) }
+func (c handlerClient) DB() int                             { return c.SelectedDB() }
 func (c handlerClient) SpeaksCluster() bool                 { return c.backends.SpeaksCluster() }
 func (c handlerClient) InExec() bool                        { return c.multi.executing }
 func (c handlerClient) Execute(req *fsm.Request) error      { return c.executeForHandler(req) }

@@ -147,10 +147,11 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	shards.Register(h, &shards.Family{Operator: admin.Operator{Cluster: cluster}})
 	snapshots.Register(h, saver)
 	users.Register(h, &users.Family{
-		Users: s.users,
-		Table: s.table,
-		File:  cfg.ACLFile,
-		Log:   s.log,
+		Users:   s.users,
+		Table:   s.table,
+		File:    cfg.ACLFile,
+		Version: s.state.Version,
+		Log:     s.log,
 	})
 	wait.Register(h, &wait.Family{
 		WaitReplicas: s.engine.WaitReplicas,

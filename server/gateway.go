@@ -25,7 +25,9 @@ type gateway struct {
 
 // admit is the check that every call passes. It returns the entry, which is nil for an unknown command, and an error
 // if the call is refused. last is the entry of the client's previous call, which is usually the same command.
-func (g *gateway) admit(who *access.Identity, last *commands.Entry, args [][]byte) (*commands.Entry, resp.Reply) {
+func (g *gateway) admit(
+	who *access.Identity, last *commands.Entry, db int, args [][]byte,
+) (*commands.Entry, resp.Reply) {
 	who.BeginCall()
 	e := last
 	if !last.Fits(args) {
@@ -42,7 +44,7 @@ func (g *gateway) admit(who *access.Identity, last *commands.Entry, args [][]byt
 		e = g.entries.Of(spec)
 	}
 	if who.Limited() {
-		if refusal := g.users.Permits(who, e.Spec, args); refusal.IsError() {
+		if refusal := g.users.Permits(who, e.Spec, db, args); refusal.IsError() {
 			return e, refusal
 		}
 	}

@@ -33,7 +33,7 @@ func (s *session) beginMulti(_ [][]byte) resp.Reply {
 	if s.multi.open {
 		return errNestedMulti
 	}
-	s.multi.begin()
+	s.multi.begin(s.SelectedDB())
 	return resp.OK
 }
 
@@ -80,7 +80,6 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 	if t.failed {
 		return errExecAborted
 	}
-	t.assignDatabases(int(s.options.db.Load()), s.backends.HasOneDatabase())
 	if refusal := s.backend.AdmitTransaction(t.queue); refusal.IsError() {
 		return refusal
 	}
@@ -123,7 +122,7 @@ func (s *session) execQueued(_ [][]byte) resp.Reply {
 // the segment.
 func (s *session) makeTransaction() {
 	s.renewIdentity()
-	s.multi.recheck(&s.who, s.users, s.isLoading(), s.ClientInfo)
+	s.multi.recheck(&s.who, s.users, s.SelectedDB(), s.isLoading(), s.ClientInfo)
 	req := s.work.Request
 	*req = fsm.Request{
 		Calls:   req.Calls[:0],
@@ -189,7 +188,7 @@ func (s *session) writeTransaction(replies []resp.Reply) {
 func (s *session) handleQueued(q *execute.Queued) resp.Reply {
 	s.work.handling = q.Args
 	s.renewIdentity()
-	refusal := s.users.Permits(&s.who, q.Entry.Spec, q.Args)
+	refusal := s.users.Permits(&s.who, q.Entry.Spec, s.SelectedDB(), q.Args)
 	if !refusal.IsError() {
 		return s.callHandler(q.Entry, q.Args)
 	}

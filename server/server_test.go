@@ -144,11 +144,11 @@ func TestNewOptionIsRefused(t *testing.T) {
 	s := New(Config{}, table, engine)
 	defer s.Close()
 	who := &access.Identity{}
-	last, refusal := s.gateway.admit(who, nil, [][]byte{[]byte("PUT"), []byte("k")})
+	last, refusal := s.gateway.admit(who, nil, 0, [][]byte{[]byte("PUT"), []byte("k")})
 	if refusal.IsError() {
 		t.Fatal(refusal)
 	}
-	_, refusal = s.gateway.admit(who, last, [][]byte{[]byte("PUT"), []byte("k"), []byte("NEW")})
+	_, refusal = s.gateway.admit(who, last, 0, [][]byte{[]byte("PUT"), []byte("k"), []byte("NEW")})
 	if !refusal.IsError() {
 		t.Error("the option is accepted")
 	}

@@ -31,6 +31,7 @@ type transaction struct {
 	failed    bool // a call was refused: EXEC will execute none
 	executing bool // EXEC is being executed: handlers must not wait for anything
 	queue     []execute.Queued
+	db        int  // the database that is selected at the end of the queue
 	writes    bool // the queue has a write
 	users     bool // the queue changes ACL users
 	bytes     int64
@@ -82,7 +83,8 @@ const (
 )
 
 // begin implements MULTI.
-func (t *transaction) begin() {
+func (t *transaction) begin(db int) {
+	t.db = db
 	t.open = true
 	t.calls.Store(1)
 }
@@ -132,11 +134,22 @@ func (t *transaction) add(e *commands.Entry, args [][]byte, size int, memory *fs
 	if refusal := t.reserve(int64(size + queuedCallBytes + argumentBytes*len(args))); refusal.IsError() {
 		return refusal
 	}
-	t.queue = append(t.queue, execute.Queued{Entry: e, Args: e.Spec.CallOf(0, args).Args}) // without passwords
+	t.queue = append(t.queue, execute.Queued{Entry: e, Args: e.Spec.CallOf(0, args).Args, DB: t.db}) // without passwords
+	t.db = t.selectedAfter(&t.queue[len(t.queue)-1], t.db)
 	t.writes = t.writes || e.Write
 	t.users = t.users || e.ChangesUsers
 	t.calls.Store(int32(len(t.queue)) + 1)
 	return resp.Reply{}
+}
+
+// selectedAfter returns the database that is selected after a queued call, if db was before it.
+func (t *transaction) selectedAfter(q *execute.Queued, db int) int {
+	if q.Entry.Spec.Name == "SELECT" && !q.Denied.IsError() {
+		if selected, reply := hello.ParseSelect(q.Args[1], t.backends.HasOneDatabase()); !reply.IsError() {
+			return selected
+		}
+	}
+	return db
 }
 
 // reserve takes memory from the server's budget for what the transaction keeps.
@@ -272,12 +285,14 @@ func (t *transaction) denialContext() string {
 }
 
 // recheck checks the rights to the queued calls on the keyspace again. The users may have changed since the calls
-// were queued, and the client may log in as another user in the middle of the transaction.
-func (t *transaction) recheck(who *access.Identity, users *access.Users, loading bool, client func() string) {
+// were queued, and the client may log in as another user in the middle of the transaction. db is the database at the
+// start. SELECT is checked here too, since it decides where the following calls run.
+func (t *transaction) recheck(who *access.Identity, users *access.Users, db int, loading bool, client func() string) {
 	user, switched := who.User(), ""
 	unknown := false // the transaction changes users and logs in, so only the log knows the user
 	for i := range t.queue {
 		q := &t.queue[i]
+		q.DB = db
 		q.Denied = resp.Reply{}
 		q.Login = nil
 		q.ActAs = ""
@@ -292,18 +307,19 @@ func (t *transaction) recheck(who *access.Identity, users *access.Users, loading
 			}
 		}
 		switch {
-		case !q.IsForEngine():
+		case !q.IsForEngine() && q.Entry.Spec.Name != "SELECT":
 			continue
 		case unknown, user == who.User() && !who.Limited():
 		case user == nil:
 			q.Denied = access.ErrNoAuth
 		case !user.Unlimited():
-			if d := users.Recheck(who.Checker(), user, q.Entry.Spec, q.Args, access.InTransaction,
+			if d := users.Recheck(who.Checker(), user, q.Entry.Spec, db, q.Args, access.InTransaction,
 				client); d.Reason != acl.NotDenied {
 				q.Denied = command.RulesChanged(d)
 			}
 		}
-		if !q.Denied.IsError() {
+		db = t.selectedAfter(q, db)
+		if q.IsForEngine() && !q.Denied.IsError() {
 			q.ActAs = switched
 			switched = ""
 		}
@@ -322,21 +338,6 @@ func loginIn(q *execute.Queued, users *acl.Users, loading bool) (claim hello.Cre
 		claim = g.Claim
 	}
 	return claim, claim.User != nil && !refusal.IsError()
-}
-
-// assignDatabases gives each queued call its database. db is the one at the start. A queued SELECT changes it for the
-// following calls; its handler runs later.
-func (t *transaction) assignDatabases(db int, oneDatabase bool) {
-	for i := range t.queue {
-		q := &t.queue[i]
-		q.DB = db
-		if q.Entry.Spec.Name != "SELECT" {
-			continue
-		}
-		if selected, reply := hello.ParseSelect(q.Args[1], oneDatabase); !reply.IsError() {
-			db = selected
-		}
-	}
 }
 
 // fill puts the queued calls on the keyspace into a request, and reports whether one of them runs a script.

@@ -114,6 +114,9 @@ func aclSpec(name string, arity int, flags Flags, summary string, run func(*fsm.
 	switch name {
 	case "DRYRUN":
 		s.Since = "7.0.0"
+	case "SETUSER":
+		s.VersionOf = versionOfSetUser
+		s.gatesOptions = true
 	case "LOG":
 		s.Differs = "Each node has a log of its own."
 	case "LOAD", "SAVE":
@@ -168,14 +171,14 @@ func (t *versionTable) Users(stored *fsm.Users, before *acl.Users, first []*acl.
 	return t.users.update(stored, before, first)
 }
 
-// Permits checks whether a user may make a call.
-func (t *versionTable) Permits(c *acl.Checker, u *acl.User, spec *Spec, args [][]byte) acl.Denial {
-	d := c.Check(u, spec.rule, args)
+// Permits checks whether a user may make a call while db is selected.
+func (t *versionTable) Permits(c *acl.Checker, u *acl.User, spec *Spec, db int, args [][]byte) acl.Denial {
+	d := c.Check(u, spec.rule, db, args)
 	if d.Reason != acl.NotDenied || spec.Wrapped == nil {
 		return d
 	}
 	if inner, bad := spec.Wrapped(args); !bad.IsError() {
-		d = c.Check(u, inner.rule, args[spec.wrappedAt:])
+		d = c.Check(u, inner.rule, db, args[spec.wrappedAt:])
 		if d.Reason != acl.NotDenied {
 			d.Index += spec.wrappedAt
 		}
@@ -192,7 +195,7 @@ func (t *versionTable) denies(tx *fsm.Txn, spec *Spec, args [][]byte) acl.Denial
 	if u == nil {
 		return acl.Denial{Reason: acl.DeniedCommand}
 	}
-	return t.Permits(&acl.Checker{}, u, spec, args)
+	return t.Permits(&acl.Checker{}, u, spec, tx.DB(), args)
 }
 
 // readsAll reports whether the user of a transaction may make a call and read all keys.
@@ -201,7 +204,7 @@ func (t *versionTable) readsAll(tx *fsm.Txn, args [][]byte) bool {
 		return true
 	}
 	u := t.users.lookup(tx, tx.Caller())
-	return u != nil && (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, args)
+	return u != nil && (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, tx.DB(), args)
 }
 
 // deniedInScript notes that a script has made a call that its user must not make, and returns the error.
@@ -210,9 +213,10 @@ func (t *versionTable) deniedInScript(tx *fsm.Txn, spec *Spec, args [][]byte, d 
 	return errorf("ACL failure in script: %s", t.denialText(tx.Caller(), spec, args, d, false))
 }
 
-// DeniedObject returns the command, the key or the channel that a denial is about.
+// DeniedObject returns the command, the key, the channel or the database that a denial is about.
 func (t *versionTable) DeniedObject(spec *Spec, args [][]byte, d acl.Denial) string {
-	if d.Reason != acl.DeniedCommand {
+	isCommand := d.Reason == acl.DeniedCommand || d.Reason == acl.DeniedDatabase && t.Find(args[d.Index:]) != nil
+	if !isCommand {
 		return string(args[d.Index])
 	}
 	if d.Index > 0 { // the wrapped command
@@ -226,6 +230,10 @@ func (t *versionTable) denialText(user string, spec *Spec, args [][]byte, d acl.
 	switch {
 	case d.Reason == acl.DeniedCommand:
 		return fmt.Sprintf("User %s has no permissions to run the '%s' command", user, object)
+	case d.Reason == acl.DeniedDatabase && verbose:
+		return fmt.Sprintf("User %s has no permissions to access database %s", user, args[d.Index])
+	case d.Reason == acl.DeniedDatabase:
+		return "No permissions to access database"
 	case verbose:
 		return fmt.Sprintf("User %s has no permissions to access the '%s' %s", user, object, d.Reason)
 	}
@@ -240,9 +248,10 @@ func (t *versionTable) NoPermission(user string, spec *Spec, args [][]byte, d ac
 // RulesChanged returns the error for a call in a transaction that was allowed when it was queued.
 func RulesChanged(d acl.Denial) resp.Reply {
 	why := map[acl.Reason]string{
-		acl.DeniedCommand: "no permission to execute the command or subcommand",
-		acl.DeniedKey:     "no permission to touch the specified keys",
-		acl.DeniedChannel: "no permission to access one of the channels used as arguments",
+		acl.DeniedCommand:  "no permission to execute the command or subcommand",
+		acl.DeniedKey:      "no permission to touch the specified keys",
+		acl.DeniedChannel:  "no permission to access one of the channels used as arguments",
+		acl.DeniedDatabase: "no permission",
 	}[d.Reason]
 	return resp.NewError("NOPERM ACLs rules changed between the moment the transaction was accumulated and " +
 		"the EXEC call. This command is no longer allowed for the following reason: " + why)

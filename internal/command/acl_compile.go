@@ -25,10 +25,12 @@ func (c *userCompiler) addCommand(spec *Spec) {
 			Categories: uint32(s.aclCategories()),
 			Free:       s.Flags&NoAuth != 0,
 			Channels:   channelsOf[s.Name],
+			Databases:  databasesOf[s.Name],
 		}
 		if s.KeysOf != nil || slices.ContainsFunc(s.Keys, func(k KeySpec) bool { return k.Flags&NotKey == 0 }) {
 			s.rule.Keys = s.ruleKeys
 		}
+		s.rule.UsesSelected = s.usesSelectedDatabase()
 		c.rules.Add(s.rule, parent)
 		return s.rule
 	}

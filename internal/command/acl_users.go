@@ -71,21 +71,29 @@ func (t *versionTable) cmdGetUser(tx *fsm.Txn, args [][]byte) resp.Reply {
 		return resp.Nil
 	}
 	parts := u.Selectors()
-	selectors := resp.ArrayFrom(parts[1:], func(p acl.Selector) resp.Reply { return resp.NewMap(selectorFields(p)) })
+	confined := u.Confined()
+	selectors := resp.ArrayFrom(parts[1:], func(p acl.Selector) resp.Reply {
+		return resp.NewMap(selectorFields(p, confined))
+	})
 	fields := []resp.Reply{
 		resp.NewBulkString("flags"), resp.NewSet(resp.BulkArray(u.Flags()).Elems),
 		resp.NewBulkString("passwords"), resp.BulkArray(u.Passwords()),
 	}
-	fields = append(fields, selectorFields(parts[0])...)
+	fields = append(fields, selectorFields(parts[0], confined)...)
 	return resp.NewMap(append(fields, resp.NewBulkString("selectors"), selectors))
 }
 
-func selectorFields(p acl.Selector) []resp.Reply {
-	return []resp.Reply{
+// selectorFields has the fields of Redis, and for a user with rules about databases those of Valkey.
+func selectorFields(p acl.Selector, confined bool) []resp.Reply {
+	fields := []resp.Reply{
 		resp.NewBulkString("commands"), resp.NewBulkString(p.Commands),
 		resp.NewBulkString("keys"), resp.NewBulkString(p.Keys),
 		resp.NewBulkString("channels"), resp.NewBulkString(p.Channels),
 	}
+	if confined {
+		fields = append(fields, resp.NewBulkString("databases"), resp.NewBulkString(p.Databases))
+	}
+	return fields
 }
 
 func (t *versionTable) cmdDryRun(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -101,7 +109,7 @@ func (t *versionTable) cmdDryRun(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad := spec.CheckArity(call); bad.IsError() {
 		return bad
 	}
-	if d := t.Permits(&acl.Checker{}, u, spec, call); d.Reason != acl.NotDenied {
+	if d := t.Permits(&acl.Checker{}, u, spec, tx.DB(), call); d.Reason != acl.NotDenied {
 		return resp.NewBulkString(t.denialText(name, spec, call, d, true))
 	}
 	return resp.OK

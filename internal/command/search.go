@@ -158,7 +158,7 @@ func (c indexCommands) mayUse(tx *fsm.Txn, call [][]byte, d *index.Definition, a
 		return true
 	}
 	u := c.table.users.lookup(tx, tx.Caller())
-	return u != nil && (&acl.Checker{}).CoversPrefixes(u, c.table.Find(call).rule, call, d.Prefixes, access)
+	return u != nil && (&acl.Checker{}).CoversPrefixes(u, c.table.Find(call).rule, tx.DB(), call, d.Prefixes, access)
 }
 
 // findIndex returns the index with a name or an alias, if the user has an access to its keys. unknown is the error if

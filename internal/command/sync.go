@@ -93,7 +93,7 @@ func cmdSyncDump(tx *fsm.Txn, args [][]byte) resp.Reply {
 	})
 }
 
-// ReadsAll reports whether a user may make a call and read all keys.
+// ReadsAll reports whether a user may make a call that needs no selected database, and read all keys.
 func (t *versionTable) ReadsAll(u *acl.User, args [][]byte) bool {
-	return (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, args)
+	return (&acl.Checker{}).ReadsAll(u, t.Find(args).rule, acl.AnyDatabase, args)
 }

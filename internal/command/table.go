@@ -110,7 +110,7 @@ var summariesOfVersion1 = map[string]string{
 func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, error) {
 	t := &versionTable{
 		versions: v,
-		users:    userCompiler{rules: acl.NewIndex(v.aclCategories())},
+		users:    userCompiler{rules: acl.NewIndex(v.aclCategories(), v.cluster >= gate.DatabaseRules)},
 		process:  p,
 	}
 	families := [][]Spec{

@@ -64,12 +64,23 @@ func Redis(t *testing.T, minVersion string, args ...string) *Source {
 // comparison. It calls Missing if there is none.
 func RedisProgram(t *testing.T, minVersion string) string {
 	t.Helper()
+	return oldestProgram(t, "Redis", minVersion)
+}
+
+// Valkey is like Redis, for what only Valkey has.
+func Valkey(t *testing.T, minVersion string) *Source {
+	t.Helper()
+	return StartSource(t, oldestProgram(t, "Valkey", minVersion), ports.Redis.Free(t))
+}
+
+func oldestProgram(t *testing.T, name, minVersion string) string {
+	t.Helper()
 	for _, s := range servers() {
-		if s.isRedis && slices.Compare(s.version, parseVersion(minVersion)) >= 0 {
+		if s.isRedis == (name == "Redis") && slices.Compare(s.version, parseVersion(minVersion)) >= 0 {
 			return s.path
 		}
 	}
-	Missing(t, "Redis "+minVersion+" or later: run make servers")
+	Missing(t, name+" "+minVersion+" or later: run make servers")
 	return ""
 }
 

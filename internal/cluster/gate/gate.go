@@ -129,6 +129,9 @@ const (
 	// WatchTurns lets the leader order the clients that watch a contended key.
 	WatchTurns = Next
 
+	// DatabaseRules lets the rules of users confine them to databases.
+	DatabaseRules = Next
+
 	// RisingTime lets TIME give each script a later time than all scripts before it.
 	RisingTime = Next
 

@@ -84,7 +84,7 @@ func TestVerdicts(t *testing.T) {
 			"bind ::", `bind ""`,
 			"protected-mode secret", "include none.conf", "include redis.conf", "aclfile none.acl",
 			"aclfile users.acl;user a on", "user a on secret",
-			"user a (+get", "user a db=1", `user a "~a nopass"`, "tls-port 1", "tls-protocols TLSv1.3;tls-port 1",
+			"user a (+get", "user a db=x", `user a "~a nopass"`, "tls-port 1", "tls-protocols TLSv1.3;tls-port 1",
 			"tls-key-file-pass secret;tls-port 1"},
 	} {
 		for _, text := range texts {

@@ -270,7 +270,7 @@ func ownRules(table *command.Table, rules []string) (own []string) {
 	var raft []string
 	for _, rule := range rules {
 		raft = append(raft, likeRaft[strings.ToLower(rule)]...)
-		if rule != "" && !strings.EqualFold(rule, "alldbs") && !isUnknownCommand(table, rule) { // alldbs is of Valkey
+		if rule != "" && !isUnknownCommand(table, rule) {
 			own = append(own, rule)
 		}
 	}

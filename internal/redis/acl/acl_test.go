@@ -16,7 +16,7 @@ const (
 )
 
 func testBook() *Index {
-	b := NewIndex([]string{"read", "write", "admin"})
+	b := NewIndex([]string{"read", "write", "admin"}, true)
 	first := func(access Access) func(dst []Key, args [][]byte) []Key {
 		return func(dst []Key, _ [][]byte) []Key { return append(dst, Key{1, access}) }
 	}
@@ -88,7 +88,7 @@ func TestRulesAndWhatTheyAllow(t *testing.T) {
 						continue
 					}
 					args := words(call)
-					d := (&Checker{}).Check(user, index.command(args), args)
+					d := (&Checker{}).Check(user, index.command(args), 0, args)
 					if (d.Reason == NotDenied) != list.want {
 						t.Errorf("%q: %q is denied: %q", c.rules, call, d.Reason)
 					}
@@ -250,8 +250,8 @@ func TestCheckingCostsNoMemory(t *testing.T) {
 	}
 	c, args := &Checker{}, words("get b1")
 	command := index.command(args)
-	c.Check(u, command, args)
-	if n := testing.AllocsPerRun(100, func() { c.Check(u, command, args) }); n != 0 {
+	c.Check(u, command, 0, args)
+	if n := testing.AllocsPerRun(100, func() { c.Check(u, command, 0, args) }); n != 0 {
 		t.Errorf("a check allocates %v times", n)
 	}
 }
@@ -272,6 +272,24 @@ func TestPasswordsAreHashedWhereverTheyAre(t *testing.T) {
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%q becomes %q, want %q", rules, got, want)
+		}
+	}
+}
+
+func TestConfinedUserHasNoRightsWithoutDatabaseRules(t *testing.T) {
+	index, older := testBook(), testBook()
+	older.databases = false
+	if _, err := NewDefault(older).With(older, []string{"db=1"}); err == nil {
+		t.Error("the older index accepts db=1")
+	}
+	confined, err := NewDefault(index).With(index, []string{"db=1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for reader, want := range map[*Index]string{index: " ~* &* db=1 +@all", older: "payload resetchannels -@all"} {
+		u, err := Decode(reader, DefaultName, 0, confined.Encode())
+		if err != nil || !strings.HasSuffix(u.String(), want) {
+			t.Errorf("decoded %v, %v; want %s", u, err, want)
 		}
 	}
 }

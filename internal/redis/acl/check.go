@@ -8,7 +8,7 @@ import (
 	"redoubt/internal/redis/glob"
 )
 
-// Reason is why a call is denied. If selectors deny a call for different reasons, the greatest one is reported.
+// Reason is why a call is denied.
 type Reason uint8
 
 // The reasons, and NotDenied.
@@ -18,14 +18,25 @@ const (
 	DeniedKey
 	DeniedChannel
 	DeniedAuth // the password is wrong
+	DeniedDatabase
 )
 
 // String returns the reason as ACL LOG prints it.
 func (r Reason) String() string {
-	return [...]string{"", "command", "key", "channel", "auth"}[r]
+	return [...]string{"", "command", "key", "channel", "auth", "database"}[r]
 }
 
-// Denial says why a call is denied. Index is the argument with the key or channel that the user must not use.
+// rank is the order in which a selector checks a call. If selectors deny a call for different reasons, the one that got
+// furthest is reported.
+func (r Reason) rank() int {
+	if r == DeniedDatabase {
+		return 0
+	}
+	return int(r)
+}
+
+// Denial says why a call is denied. Index is the argument with the key, channel or database that the user must not
+// use, or else the name of the command.
 type Denial struct {
 	Reason Reason
 	Index  int
@@ -35,18 +46,20 @@ type Denial struct {
 type Checker struct {
 	keys  []Key // of the call that is being checked
 	known bool  // keys has been filled
+
+	databases []Database
 }
 
-// Check reports whether a user may make a call. The number of arguments must be right.
-func (c *Checker) Check(u *User, command *Command, args [][]byte) Denial {
+// Check reports whether a user may make a call while db is selected. The number of arguments must be right.
+func (c *Checker) Check(u *User, command *Command, db int, args [][]byte) Denial {
 	c.known = false
-	worst := Denial{Reason: DeniedCommand}
+	worst := Denial{Reason: DeniedDatabase}
 	for _, s := range u.selectors {
-		d := c.checkSelector(s, command, args)
+		d := c.checkSelector(s, command, db, args)
 		if d.Reason == NotDenied {
 			return Denial{}
 		}
-		if d.Reason > worst.Reason || d.Reason == worst.Reason && d.Index > worst.Index {
+		if d.Reason.rank() > worst.Reason.rank() || d.Reason == worst.Reason && d.Index > worst.Index {
 			worst = d
 		}
 	}
@@ -54,19 +67,21 @@ func (c *Checker) Check(u *User, command *Command, args [][]byte) Denial {
 }
 
 // ReadsAll reports whether a user may make a call and read all keys.
-func (c *Checker) ReadsAll(u *User, command *Command, args [][]byte) bool {
+func (c *Checker) ReadsAll(u *User, command *Command, db int, args [][]byte) bool {
 	c.known = false
 	return slices.ContainsFunc(u.selectors, func(s *selector) bool {
-		return c.checkSelector(s, command, args).Reason == NotDenied && s.readsAll()
+		return c.checkSelector(s, command, db, args).Reason == NotDenied && s.readsAll()
 	})
 }
 
 // CoversPrefixes reports whether one selector allows a call, and gives an access to all keys that begin with any of the
 // prefixes.
-func (c *Checker) CoversPrefixes(u *User, command *Command, args [][]byte, prefixes []string, access Access) bool {
+func (c *Checker) CoversPrefixes(
+	u *User, command *Command, db int, args [][]byte, prefixes []string, access Access,
+) bool {
 	c.known = false
 	return slices.ContainsFunc(u.selectors, func(s *selector) bool {
-		return c.checkSelector(s, command, args).Reason == NotDenied &&
+		return c.checkSelector(s, command, db, args).Reason == NotDenied &&
 			!slices.ContainsFunc(prefixes, func(prefix string) bool { return !s.coversPrefix(prefix, access) })
 	})
 }
@@ -84,7 +99,12 @@ func (s *selector) readsAll() bool {
 	})
 }
 
-func (c *Checker) checkSelector(s *selector, command *Command, args [][]byte) Denial {
+func (c *Checker) checkSelector(s *selector, command *Command, db int, args [][]byte) Denial {
+	if s.confined {
+		if d := c.checkDatabases(s, command, db, args); d.Reason != NotDenied {
+			return d
+		}
+	}
 	if !s.allCommands && !command.Free && !s.allows(command, args) {
 		return Denial{Reason: DeniedCommand}
 	}

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -26,14 +27,14 @@ func (u *User) Passwords() []string { return u.passwords }
 
 // Selector describes one set of permissions by its rules.
 type Selector struct {
-	Commands, Keys, Channels string
+	Commands, Keys, Channels, Databases string
 }
 
 // Selectors describes the permissions. The first element has the rules outside of parentheses.
 func (u *User) Selectors() []Selector {
 	all := make([]Selector, len(u.selectors))
 	for i, s := range u.selectors {
-		all[i] = Selector{s.describeCommands(), s.describeKeys(), s.describeChannels()}
+		all[i] = Selector{s.describeCommands(), s.describeKeys(), s.describeChannels(), s.describeDatabases()}
 	}
 	return all
 }
@@ -85,6 +86,9 @@ func (u *User) String() string {
 		if p.Channels != "" {
 			part = append(part, p.Channels)
 		}
+		if u.selectors[i].confined {
+			part = append(part, cmp.Or(p.Databases, "resetdbs"))
+		}
 		text := strings.Join(append(part, p.Commands), " ")
 		if i > 0 {
 			text = "(" + text + ")"
@@ -110,6 +114,11 @@ type (
 		Patterns    []storedPattern `json:"patterns,omitempty"`
 		Channels    [][]byte        `json:"channels,omitempty"`
 		Rules       [][]byte        `json:"rules,omitempty"`
+
+		// Confined has the permissions of a selector that is confined to Databases, and the fields above are empty
+		// then. A node or a shard that lacks such rules thus grants nothing instead of all databases.
+		Confined  *storedSelector `json:"confined,omitempty"`
+		Databases []int           `json:"databases,omitempty"`
 	}
 	storedPattern struct {
 		Access  Access `json:"access"`
@@ -127,6 +136,10 @@ func (u *User) Encode() []byte {
 		}
 		for _, r := range s.rules {
 			own.Rules = append(own.Rules, []byte(r))
+		}
+		if s.confined {
+			inner := own
+			own = storedSelector{Confined: &inner, Databases: s.databases}
 		}
 		stored.Selectors = append(stored.Selectors, own)
 	}
@@ -156,6 +169,11 @@ func Decode(index *Index, name string, born uint64, b []byte) (*User, error) {
 	}
 	for _, from := range stored.Selectors {
 		s := newSelector(index)
+		if from.Confined != nil && index.databases {
+			s.confined = true
+			s.databases = from.Databases
+			from = *from.Confined
+		}
 		s.setAll(from.Future)
 		for _, rule := range from.Rules {
 			if s.apply(index, string(rule)) != nil && len(rule) > 1 {

@@ -1,5 +1,5 @@
-// Package acl implements the rules of Redis's ACL SETUSER: users, their passwords, and the commands, keys and
-// channels that each may use. It knows of commands only what rules refer to, and nothing of connections or of
+// Package acl implements the rules of Redis's ACL SETUSER: users, their passwords, and the commands, keys, channels
+// and databases that each may use. It knows of commands only what rules refer to, and nothing of connections or of
 // the log. A User never changes and may be shared.
 package acl
 
@@ -34,6 +34,10 @@ type Command struct {
 	// Keys appends the keys of a call to dst. It is nil for a command without keys.
 	Keys     func(dst []Key, args [][]byte) []Key
 	Channels Channels
+	// UsesSelected says that a call uses the selected database.
+	UsesSelected bool
+	// Databases appends the other databases of a call to dst. It is nil for most commands.
+	Databases func(dst []Database, args [][]byte) []Database
 
 	id     int
 	parent *Command
@@ -45,11 +49,13 @@ type Index struct {
 	categories []string
 	commands   []*Command // by id
 	byName     map[string]*Command
+	databases  bool
 }
 
-// NewIndex returns an empty index. The names of the categories have no "@".
-func NewIndex(categories []string) *Index {
-	return &Index{categories: categories, byName: map[string]*Command{}}
+// NewIndex returns an empty index. The names of the categories have no "@". databases says that there are rules about
+// databases.
+func NewIndex(categories []string, databases bool) *Index {
+	return &Index{categories: categories, byName: map[string]*Command{}, databases: databases}
 }
 
 // Add adds a command. parent is the container of a subcommand, and nil for a command.

@@ -22,6 +22,7 @@ var (
 	ErrPasswordHash = errors.New(
 		"The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters")
 	ErrFirstArg = errors.New("Allowing first-arg of a subcommand is not supported")
+	ErrDatabase = errors.New("The provided database ID is out of range")
 )
 
 // RuleError says which rule is wrong, and why.
@@ -261,6 +262,8 @@ func (s *selector) apply(index *Index, rule string) error {
 		s.channels = nil
 	case word == "allcommands", word == "+@all", word == "nocommands", word == "-@all":
 		s.setAll(word == "allcommands" || word == "+@all")
+	case index.databases && isDatabaseRule(word):
+		return s.setDatabases(word)
 	case rule[0] == '~', rule[0] == '%':
 		return s.addPattern(rule)
 	case rule[0] == '&':

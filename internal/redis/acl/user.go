@@ -36,6 +36,9 @@ type selector struct {
 	channels  [][]byte
 	rules     []string // in their order, in lower case: "+get", "-@write"
 
+	confined  bool  // to databases
+	databases []int // in order; rules replace the slice, so copies share it
+
 	// Only while rules are applied:
 	patternPlaces, channelPlaces places
 	noted                        map[string]int // how many rules there are for a command, a part of it, or a category
@@ -105,7 +108,7 @@ func (u *User) NeedsNoAuth() bool { return u.noPass && u.on }
 // Unlimited reports whether the user may do everything.
 func (u *User) Unlimited() bool {
 	return slices.ContainsFunc(u.selectors, func(s *selector) bool {
-		return s.allCommands && s.allKeys && s.allChannels
+		return s.allCommands && s.allKeys && s.allChannels && !s.confined
 	})
 }
 

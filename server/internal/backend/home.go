@@ -143,7 +143,7 @@ func (h *Home) changeHere(change admin.Change) resp.Reply {
 		if change.Administrator {
 			client.Who.BeAdministrator(users)
 		}
-		if refusal := h.users.Permits(client.Who, spec, change.Command); refusal.IsError() {
+		if refusal := h.users.Permits(client.Who, spec, acl.AnyDatabase, change.Command); refusal.IsError() {
 			return execute.ReplyError{Reply: refusal}
 		}
 		return nil

@@ -35,6 +35,8 @@ type Frontend interface {
 	Describe(req *fsm.Request)
 	// Protocol returns the version of RESP in which Emit writes replies, or 0 if it passes on their values.
 	Protocol() int
+	// SelectedDB returns the database in which the handlers of the client work.
+	SelectedDB() int
 	// RenewIdentity looks up the user of the client again if the users have changed.
 	RenewIdentity()
 	// LogDenial adds a call to ACL LOG if the rules of the user have just denied it.

@@ -53,7 +53,7 @@ func (c *Client) CheckLatest(call [][]byte, timeout time.Duration) resp.Reply {
 func (c *Client) CheckAgain(call [][]byte) resp.Reply {
 	c.Config.Users.Refresh()
 	c.Front.RenewIdentity()
-	refusal := c.Config.Users.Permits(c.Who, c.Config.Table.Find(call), call)
+	refusal := c.Config.Users.Permits(c.Who, c.Config.Table.Find(call), c.Front.SelectedDB(), call)
 	c.Front.LogDenial(call)
 	return refusal
 }
@@ -84,7 +84,7 @@ func (c *Client) doCalls(calls []fsm.Call, cached, whole bool) []resp.Reply {
 		req.Calls = req.Calls[:0]
 		for _, call := range calls {
 			spec := c.Config.Table.Find(call.Args)
-			if refusal := c.Config.Users.Permits(c.Who, spec, call.Args); refusal.IsError() {
+			if refusal := c.Config.Users.Permits(c.Who, spec, call.DB, call.Args); refusal.IsError() {
 				c.Who.ForgetDenial()
 				return ReplyError{Reply: refusal}
 			}

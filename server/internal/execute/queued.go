@@ -11,9 +11,9 @@ import (
 type Queued struct {
 	Entry *commands.Entry
 	Args  [][]byte
+	DB    int // the database that is selected when the call is executed
 
 	// The rest is set by EXEC.
-	DB     int        // the database that is selected when the call is executed
 	Denied resp.Reply // the reply, if the call is not allowed any more
 	Login  *fsm.Call  // the call with which the log checks the password of this AUTH or HELLO, or nil
 	Logged bool       // it publishes a message through the log

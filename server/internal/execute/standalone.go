@@ -8,6 +8,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/memory/quota"
@@ -114,6 +115,9 @@ func (s *Standalone) Describe(req *fsm.Request) {
 
 // Protocol is part of Frontend.
 func (*Standalone) Protocol() int { return 0 }
+
+// SelectedDB is part of Frontend. Each request of the client names its own database.
+func (*Standalone) SelectedDB() int { return acl.AnyDatabase }
 
 // RenewIdentity is part of Frontend.
 func (s *Standalone) RenewIdentity() {

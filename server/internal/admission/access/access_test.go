@@ -78,7 +78,7 @@ func TestNewRightsAreFoundAfterDenial(t *testing.T) {
 	commit(1, "user ann on >old ~* +get")
 	who, call := logIn(t, u), split("SET k v")
 	for range 2 {
-		if reply := u.Permits(who, u.cfg.Table.Find(call), call); !strings.HasPrefix(reply.Text, "NOPERM") ||
+		if reply := u.Permits(who, u.cfg.Table.Find(call), 0, call); !strings.HasPrefix(reply.Text, "NOPERM") ||
 			u.RefreshAfterDenial(who) {
 			t.Fatalf("got %q", reply.Text)
 		}
@@ -88,8 +88,9 @@ func TestNewRightsAreFoundAfterDenial(t *testing.T) {
 		t.Errorf("ACL LOG has %v", entries)
 	}
 	commit(1, "user ann on >old ~* +set")
-	u.Permits(who, u.cfg.Table.Find(call), call)
-	if !u.RefreshAfterDenial(who) || !who.Renew(u.Current()) || u.Permits(who, u.cfg.Table.Find(call), call).IsError() {
+	u.Permits(who, u.cfg.Table.Find(call), 0, call)
+	if !u.RefreshAfterDenial(who) || !who.Renew(u.Current()) ||
+		u.Permits(who, u.cfg.Table.Find(call), 0, call).IsError() {
 		t.Error("the new right is not found")
 	}
 }

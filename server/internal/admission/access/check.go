@@ -10,8 +10,8 @@ import (
 // ErrNoAuth is the reply to a client that has to log in first.
 var ErrNoAuth = resp.NewError("NOAUTH Authentication required.")
 
-// Permits returns the error for a call that the client must not make, or a reply of kind None.
-func (u *Users) Permits(who *Identity, spec *command.Spec, args [][]byte) resp.Reply {
+// Permits returns the error for a call that the client must not make while db is selected, or a reply of kind None.
+func (u *Users) Permits(who *Identity, spec *command.Spec, db int, args [][]byte) resp.Reply {
 	who.denial = acl.Denial{}
 	switch {
 	case !who.limited || command.ProvesSecret(spec, args):
@@ -21,7 +21,7 @@ func (u *Users) Permits(who *Identity, spec *command.Spec, args [][]byte) resp.R
 	case who.mustLogIn:
 		return resp.Reply{}
 	}
-	who.denial = u.cfg.Table.Permits(&who.checker, who.user, spec, args)
+	who.denial = u.cfg.Table.Permits(&who.checker, who.user, spec, db, args)
 	if who.denial.Reason == acl.NotDenied {
 		return resp.Reply{}
 	}
@@ -58,9 +58,9 @@ func (u *Users) LogDenial(who *Identity, context string, args [][]byte, client f
 
 // Recheck checks a call that was queued or has been waiting against the current rules of a user, and adds a denial
 // to ACL LOG.
-func (u *Users) Recheck(checker *acl.Checker, user *acl.User, spec *command.Spec, args [][]byte, context string,
-	client func() string) acl.Denial {
-	d := u.cfg.Table.Permits(checker, user, spec, args)
+func (u *Users) Recheck(checker *acl.Checker, user *acl.User, spec *command.Spec, db int, args [][]byte,
+	context string, client func() string) acl.Denial {
+	d := u.cfg.Table.Permits(checker, user, spec, db, args)
 	if d.Reason != acl.NotDenied {
 		u.Denials.Add(d.Reason, context, u.cfg.Table.DeniedObject(spec, args, d), user.Name, client())
 	}

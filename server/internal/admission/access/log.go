@@ -33,7 +33,7 @@ type Log struct {
 	mu      sync.Mutex
 	entries []*entry
 	nextID  int64
-	counts  [acl.DeniedAuth + 1]atomic.Int64
+	counts  [acl.DeniedDatabase + 1]atomic.Int64
 }
 
 // entry is one denial, or several equal ones.
@@ -51,7 +51,7 @@ func (l *Log) SetMaxLen(entries int64) { l.max.Store(entries) }
 // Count returns how many calls were denied for a reason. Reset does not affect it.
 func (l *Log) Count(reason acl.Reason) int64 { return l.counts[reason].Load() }
 
-// Add records a denial. object is the command, key or channel, and client is a line of CLIENT LIST.
+// Add records a denial. object is the command, key, channel or database, and client is a line of CLIENT LIST.
 func (l *Log) Add(reason acl.Reason, context, object, user, client string) {
 	now := time.Now()
 	d := entry{

@@ -4,12 +4,15 @@ package users
 
 import (
 	"io/fs"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/storage/atomicfile"
 	"redoubt/server/internal/admission/access"
@@ -30,6 +33,8 @@ type Family struct {
 	Table *command.Table
 	File  string // the ACL file; empty if there is none
 	Log   *zap.Logger
+	// Version returns the cluster version.
+	Version func() uint32
 }
 
 // Register adds the commands of the family.
@@ -90,13 +95,16 @@ func aclGenPass(_ Client, args [][]byte) resp.Reply {
 }
 
 // load implements ACL LOAD. It replaces all users of the cluster by those in this node's file.
-func (f *Family) load(c Client, _ [][]byte) resp.Reply {
+func (f *Family) load(c Client, args [][]byte) resp.Reply {
 	if f.File == "" {
 		return errNoACLFile
 	}
 	all, err := f.Users.ReadFile()
 	if err != nil {
 		return syntax.Errorf("%s", err)
+	}
+	if f.Version() < gate.DatabaseRules && slices.ContainsFunc(all, (*acl.User).Confined) {
+		return command.NotYet(f.Table.Find(args))
 	}
 	return c.ChangeEverywhere(command.SetUsersCall(all))
 }
