@@ -61,6 +61,9 @@ func (a *applier) unpublishedBytes() int64 { return a.tx.changes.Bytes() + a.tx.
 // last. show runs while readers are excluded, so that none of them sees the new rows without what show derives.
 func (a *applier) publish(before *Ownership, show func(ks *keyspace.State)) error {
 	tx := a.tx
+	if !tx.ks.HasPoliciesOf(&tx.store.State().Keyspace) { // first, because publishing a row counts as its use
+		tx.store.Cache().SetPolicies(tx.ks)
+	}
 	err := tx.store.Publish(tx.changes, &a.state, func() {
 		tx.events.complete(tx.changes, tx.ks, &tx.env.users)
 		tx.env.expiry.Publish(&tx.cursors, tx.changes, &tx.store.State().Keyspace, tx.ks)

@@ -82,7 +82,7 @@ func (m *Machine) publish() error {
 	return m.applier.publish(m.Ownership(), func(ks *keyspace.State) {
 		m.lock.update(hasLock(ks))
 		m.ownership.update(ks.Ownership())
-		m.memory.update(ks, m.store.Cache())
+		m.memory.update(ks, &m.env.counters)
 	})
 }
 

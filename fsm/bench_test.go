@@ -160,7 +160,9 @@ func BenchmarkRead(b *testing.B) {
 			m := openBench(b, test.cache)
 			fill(b, m, keys)
 			if test.name == "cached-lfu" {
-				m.store.Cache().SetLimit(Limit{Policy: AllKeysLFU})
+				ks := m.store.State().Keyspace
+				ks.Settings.Limit.Policy = AllKeysLFU
+				m.store.Cache().SetPolicies(&ks)
 			}
 			req := &Request{Calls: []Call{{Args: [][]byte{[]byte("GET"), nil}, Read: true}}}
 			rng := rand.New(rand.NewPCG(1, 2))

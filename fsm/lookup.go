@@ -5,6 +5,7 @@ import (
 
 	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/changeset"
+	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
 )
 
@@ -47,7 +48,7 @@ func (tx *Txn) lookup(key []byte, pieces bool) *Row {
 		tx.putRow(key, Row{})
 		tx.Notify(EventGeneric, "del", key)
 	}
-	if tx.lookups.count(seen == visible) {
+	if tx.lookups.count(tx.db, seen == visible) {
 		tx.NotifyKeyMiss(key)
 	}
 	if seen != visible {
@@ -148,10 +149,11 @@ func (tx *Txn) CountLookups(count, notify bool) {
 
 // lookupCounter counts the keyspace hits and misses of a transaction, which are reported together.
 type lookupCounter struct {
-	hits, misses uint64
-	counts       bool // lookups are counted
-	notifies     bool // a counted miss causes a keymiss event
-	aside        bool // see Call.Aside
+	byDB     [keyspace.AllDatabases]struct{ hits, misses uint32 }
+	dbs      int  // from here on, byDB is zero
+	counts   bool // lookups are counted
+	notifies bool // a counted miss causes a keymiss event
+	aside    bool // see Call.Aside
 }
 
 func (c *lookupCounter) beginCall(aside bool) {
@@ -166,16 +168,17 @@ func (c *lookupCounter) enable(count, notify bool) {
 }
 
 // count counts a lookup, and reports whether it causes a keymiss event.
-func (c *lookupCounter) count(hit bool) (notify bool) {
-	switch {
-	case !c.counts:
-	case hit:
-		c.hits++
-	default:
-		c.misses++
-		return c.notifies
+func (c *lookupCounter) count(db int, hit bool) (notify bool) {
+	if !c.counts {
+		return false
 	}
-	return false
+	c.dbs = max(c.dbs, db+1)
+	if hit {
+		c.byDB[db].hits++
+		return false
+	}
+	c.byDB[db].misses++
+	return c.notifies
 }
 
 // suspend stops counting. It returns the argument for resume.
@@ -188,17 +191,19 @@ func (c *lookupCounter) suspend() (counted bool) {
 func (c *lookupCounter) resume(counted bool) { c.counts = counted }
 
 func (c *lookupCounter) discard() {
-	c.hits = 0
-	c.misses = 0
+	clear(c.byDB[:c.dbs])
+	c.dbs = 0
 }
 
 // report moves the counts to the statistics of the machine.
 func (c *lookupCounter) report(to *counters) {
-	if c.hits > 0 {
-		to.hits.Add(c.hits)
-	}
-	if c.misses > 0 {
-		to.misses.Add(c.misses)
+	for db, n := range c.byDB[:c.dbs] {
+		if n.hits > 0 {
+			to.databases[db].hits.Add(uint64(n.hits))
+		}
+		if n.misses > 0 {
+			to.databases[db].misses.Add(uint64(n.misses))
+		}
 	}
 	c.discard()
 }

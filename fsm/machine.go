@@ -163,7 +163,8 @@ func Open(o Options) (*Machine, error) {
 	m.applier = newApplier(env, s, &o)
 	state := s.State()
 	m.hashes.record(state.Applied.Index, state.Keyspace.Hash(state.Time))
-	m.memory.update(&state.Keyspace, s.Cache())
+	m.memory.update(&state.Keyspace, &env.counters)
+	s.Cache().SetPolicies(&state.Keyspace)
 	m.ownership.update(state.Keyspace.Ownership())
 	return m, nil
 }

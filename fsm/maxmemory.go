@@ -3,10 +3,10 @@ package fsm
 import (
 	"sync/atomic"
 
-	"redoubt/fsm/internal/cache"
 	"redoubt/fsm/internal/eviction"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
+	"redoubt/internal/cluster/gate"
 )
 
 // DataBytes returns the size of the data set: see layout.DataBytes.
@@ -18,11 +18,13 @@ func (tx *Txn) DataSize(key []byte, row *Row) int64 {
 }
 
 // Evict deletes a key of the current database, unless it was written after version. It returns false if the
-// data set is within its limit already.
+// database and the data set are within their limits already.
 func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
-	limit := tx.ks.Settings.Limit.OrDefault()
-	if tx.failed() || limit.MaxMemory == 0 || tx.ks.Bytes() <= limit.MaxMemory {
+	if tx.failed() || tx.ks.ExcessOf(tx.db) == 0 && tx.ks.SharedExcess() == 0 {
 		return false
+	}
+	if tx.ks.PolicyOf(tx.db) == NoEviction && tx.Version() >= gate.DatabaseLimits {
+		return false // the policy has changed since the key was chosen
 	}
 	if tx.isFrozen(tx.db, key) {
 		return true
@@ -32,7 +34,8 @@ func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	if row != nil && row.Version == version {
 		var before layout.RowInfo
 		tx.runAs(modeOverride, func() { before = tx.putRow(key, Row{}) })
-		tx.env.counters.evicted.Add(1)
+		tx.env.counters.databases[tx.db].evicted.Add(1)
+		tx.env.counters.databases[tx.db].evictedBytes.Add(before.Bytes)
 		tx.env.counters.evictedBytes.Add(before.Bytes)
 		tx.Notify(EventEvicted, "evicted", key)
 	}
@@ -48,8 +51,27 @@ type Memory struct {
 	Evicted   int64 // bytes that were evicted since the start
 	Swept     int64 // keys and fields that sweeps have deleted since the start, and the equivalent of garbage
 
-	// Internal is not part of the API. HiddenBytes is the part of DataBytes whose slots are not served.
-	Internal struct{ HiddenBytes int64 } `json:"-"`
+	// Internal is not part of the API.
+	Internal memoryDetails `json:"-"`
+}
+
+type memoryDetails struct {
+	HiddenBytes int64 // the part of DataBytes whose slots are not served
+	Excess      int64 // bytes that are to be evicted for all limits together
+	SpreadDB    int   // the database that moves add to
+
+	databases *[Databases]Memory // nil: no database has a limit or a policy
+}
+
+// LimitsDatabases reports whether any database may have a limit of its own.
+func (d *memoryDetails) LimitsDatabases() bool { return d.databases != nil }
+
+// Database describes a database as if it were the data set. The result is zero unless LimitsDatabases.
+func (d *memoryDetails) Database(db int) Memory {
+	if d.databases == nil || db < 0 || db >= Databases {
+		return Memory{}
+	}
+	return d.databases[db]
 }
 
 // Over reports whether the data set exceeds its limit.
@@ -65,8 +87,8 @@ type memoryGauge struct {
 // dataSize is published as a whole, because a mix of two states could look full although neither is.
 type dataSize struct {
 	bytes     int64
-	hidden    int64
 	evictable bool
+	memoryDetails
 }
 
 // Memory returns the current values. There is no limit while the cluster follows a server.
@@ -77,25 +99,51 @@ func (m *Machine) Memory() Memory {
 		effective.MaxMemory = 0
 	}
 	size := m.memory.size.Load()
-	memory := Memory{
+	return Memory{
 		Limit:     effective,
 		Set:       limit != (Limit{}),
 		DataBytes: size.bytes,
 		Evictable: size.evictable,
 		Evicted:   m.env.counters.evictedBytes.Load(),
 		Swept:     m.env.counters.swept.Load(),
+		Internal:  size.memoryDetails,
 	}
-	memory.Internal.HiddenBytes = size.hidden
-	return memory
 }
 
 // PeakDataBytes returns the largest size of the data set since its last call, or 0 if nothing was applied
 // since.
 func (m *Machine) PeakDataBytes() int64 { return m.memory.peak.Swap(0) }
 
-// update takes the values of a state that is being published. It passes a changed limit on to the cache.
-func (g *memoryGauge) update(ks *keyspace.State, c *cache.Cache) {
-	size := dataSize{bytes: ks.Bytes(), hidden: ks.Hidden.Bytes, evictable: ks.Evictable()}
+// sizeOf measures a state against its limits.
+func sizeOf(ks *keyspace.State, c *counters) dataSize {
+	size := dataSize{bytes: ks.Bytes(), evictable: ks.Evictable()}
+	size.HiddenBytes = ks.Hidden.Bytes
+	size.SpreadDB = ks.SpreadDB()
+	if ks.Settings.Following.Active {
+		return size
+	}
+	if size.evictable {
+		size.Excess = ks.SharedExcess()
+	}
+	if ks.Settings.Internal.Limits == "" {
+		return size
+	}
+	size.databases = new([Databases]Memory)
+	for db := range Databases {
+		size.Excess += ks.ExcessOf(db)
+		size.databases[db] = Memory{
+			Limit:     Limit{MaxMemory: ks.MaxMemoryOf(db), Policy: ks.PolicyOf(db)},
+			DataBytes: ks.BytesOf(db),
+			Evictable: ks.EvictableKeys(db) > 0,
+			Evicted:   c.databases[db].evictedBytes.Load(),
+		}
+	}
+	return size
+}
+
+// update takes the values of a state that is being published.
+func (g *memoryGauge) update(ks *keyspace.State, c *counters) {
+	size := sizeOf(ks, c)
 	if old := g.size.Load(); old == nil || *old != size {
 		g.size.Store(new(size))
 	}
@@ -104,13 +152,30 @@ func (g *memoryGauge) update(ks *keyspace.State, c *cache.Cache) {
 	}
 	if old := g.settings.Load(); old == nil || *old != ks.Settings {
 		g.settings.Store(new(ks.Settings))
-		c.SetLimit(ks.Settings.Limit.OrDefault())
 	}
 }
 
-// OverMemoryLimit reports whether the data set exceeds its limit so far that a script must not make it grow:
-// evictions are too slow, or there is nothing to evict.
-func (tx *Txn) OverMemoryLimit() bool { return tx.ks.FarOverLimit() }
+// OverMemoryLimit reports whether the data set or the current database exceeds its limit so far that a script must not
+// make it grow: evictions are too slow, or there is nothing to evict.
+func (tx *Txn) OverMemoryLimit() bool { return tx.ks.DataSetIsFull() || tx.ks.DatabaseIsFull(tx.db) }
+
+// DataSetIsFull is Txn.OverMemoryLimit for the limit of the data set alone.
+func (in Internal) DataSetIsFull() bool { return in.tx.ks.DataSetIsFull() }
+
+// DatabaseIsFull is Txn.OverMemoryLimit for the limit of one database alone.
+func (in Internal) DatabaseIsFull(db int) bool { return in.tx.ks.DatabaseIsFull(db) }
+
+// Policy returns the eviction policy of the current database.
+func (in Internal) Policy() Policy { return in.tx.ks.PolicyOf(in.tx.db) }
+
+// HasRoomFor reports whether the spread keys may grow by so many bytes: their database and the data set stay within
+// their limits, if need be by eviction.
+func (tx *Txn) HasRoomFor(size int64) bool { return tx.ks.HasRoomFor(size, false) }
+
+// HasRoomFor is Txn.HasRoomFor for keys of which it is known whether all have an expiry time.
+func (in Internal) HasRoomFor(size int64, expiring bool) bool {
+	return in.tx.ks.HasRoomFor(size, expiring)
+}
 
 // EvictionCandidates chooses keys by the eviction policy until they have size bytes together, but not more
 // than limit keys, and fewer if their names are long. There may be none. r is a random number.
@@ -121,8 +186,5 @@ func (m *Machine) EvictionCandidates(
 		return nil, err
 	}
 	defer m.store.Leave()
-	if m.Memory().Policy == NoEviction {
-		return nil, nil
-	}
 	return eviction.Choose(eviction.Source{Store: m.store, Bounds: &m.env.expiry}, cursor, r, size, limit)
 }

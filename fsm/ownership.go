@@ -7,7 +7,6 @@ import (
 
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
-	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
@@ -89,26 +88,6 @@ func (tx *Txn) UsesOtherDatabases() bool {
 
 // HasKeys reports whether any database of clients has keys.
 func (tx *Txn) HasKeys() bool { return tx.ks.DBs[0].Keys != 0 || tx.UsesOtherDatabases() }
-
-// HasRoomFor reports whether the data set may grow by so many bytes: it stays within maxmemory, if need be by eviction.
-func (tx *Txn) HasRoomFor(size int64) bool {
-	limit := tx.ks.Settings.Limit.OrDefault()
-	switch {
-	case limit.MaxMemory == 0 || tx.ks.ChargedBytes()+size <= limit.MaxMemory:
-		return true
-	case !tx.ks.Evictable():
-		return false
-	case tx.Version() < gate.RoomForMoves:
-		return size < limit.MaxMemory
-	}
-	// The size of the keys with an expiry time is known only if all keys have one. A guess could evict them all in
-	// vain.
-	keys, expires := tx.ks.Visible(tx.ks.SpreadDB())
-	if limit.Policy.Volatile() && expires < keys {
-		return false
-	}
-	return tx.ks.Bytes()-tx.ks.DBs[tx.ks.SpreadDB()].Bytes+size <= limit.MaxMemory
-}
 
 // CheckSlot ends the call unless the shard serves a place now. A write is undone with its unit. Sharding must be on.
 func (tx *Txn) CheckSlot(slot uint16, changes bool) {

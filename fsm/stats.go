@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/cache"
+	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/store"
 	"redoubt/internal/datatype"
 )
@@ -26,7 +27,7 @@ type Stats struct {
 	ExpiredKeys uint64 // deleted after their expiry time
 	// ExpiredFields are those of hashes that were deleted after their expiry time.
 	ExpiredFields uint64
-	EvictedKeys   uint64 // evicted because the data set exceeded its limit
+	EvictedKeys   uint64 // evicted because the data set or a database exceeded its limit
 	KeyHits       uint64 // reads of existing keys
 	KeyMisses     uint64 // reads of missing keys
 	Sessions      int64  // see Txn.Sessions
@@ -42,13 +43,44 @@ type Stats struct {
 	Compactions         int64
 	CompactionDebtBytes int64
 	ReadAmp             int64 // tables that a lookup may have to search, without bloom filters
+
+	// Internal is not part of the API.
+	Internal struct{ DB [Databases]databaseUse } `json:"-"`
+}
+
+// databaseUse has the size and the limit of a database, and its part of the counters of Stats.
+type databaseUse struct {
+	Bytes                 int64 // without hidden rows
+	MaxMemory             int64
+	Policy                Policy // its own, or the inherited one
+	Hits, Misses, Evicted uint64
+	// InUse is false for an empty database without settings and counts, which reports leave out.
+	InUse bool
 }
 
 // counters are the statistics that transactions add to.
 type counters struct {
-	hits, misses                    atomic.Uint64
-	expired, expiredFields, evicted atomic.Uint64
-	evictedBytes, swept             atomic.Int64
+	databases              [keyspace.AllDatabases]databaseCounters
+	expired, expiredFields atomic.Uint64
+	evictedBytes, swept    atomic.Int64
+}
+
+type databaseCounters struct {
+	hits, misses, evicted atomic.Uint64
+	evictedBytes          atomic.Int64
+}
+
+func useOf(ks *keyspace.State, db int, c *databaseCounters) databaseUse {
+	use := databaseUse{
+		Bytes:     ks.BytesOf(db),
+		MaxMemory: ks.MaxMemoryOf(db),
+		Hits:      c.hits.Load(),
+		Misses:    c.misses.Load(),
+		Evicted:   c.evicted.Load(),
+	}
+	use.InUse = use != databaseUse{} || ks.Settings.Internal.Limits.Of(db).HasPolicy
+	use.Policy = ks.PolicyOf(db)
+	return use
 }
 
 // Stats returns the current statistics. Those of a closed machine are zero.
@@ -61,9 +93,6 @@ func (m *Machine) Stats() Stats {
 	st := Stats{
 		ExpiredKeys:         c.expired.Load(),
 		ExpiredFields:       c.expiredFields.Load(),
-		EvictedKeys:         c.evicted.Load(),
-		KeyHits:             c.hits.Load(),
-		KeyMisses:           c.misses.Load(),
 		Memory:              m.Memory(),
 		CacheKeys:           rows.Keys,
 		CacheBytes:          rows.Bytes,
@@ -83,6 +112,15 @@ func (m *Machine) Stats() Stats {
 	for i := range st.DB {
 		st.DB[i].Keys, st.DB[i].Expires = state.Keyspace.Visible(i)
 		st.DB[i].FieldsExpire = state.Keyspace.DBs[i].Timed
+	}
+	for db := range c.databases {
+		use := useOf(&state.Keyspace, db, &c.databases[db])
+		st.KeyHits += use.Hits
+		st.KeyMisses += use.Misses
+		st.EvictedKeys += use.Evicted
+		if db < Databases {
+			st.Internal.DB[db] = use
+		}
 	}
 	st.Sessions = state.Keyspace.DBs[SessionDB].Keys
 	sampleTTLs(&st.DB, m.store.Cache(), state)
@@ -120,10 +158,18 @@ func (st *Stats) Add(before *Stats) {
 	st.ExpiredKeys += before.ExpiredKeys
 	st.ExpiredFields += before.ExpiredFields
 	st.EvictedKeys += before.EvictedKeys
+	st.KeyHits += before.KeyHits
+	st.KeyMisses += before.KeyMisses
 	st.CacheHits += before.CacheHits
 	st.CacheMisses += before.CacheMisses
 	st.Flushes += before.Flushes
 	st.Compactions += before.Compactions
+	for db := range st.Internal.DB {
+		use, earlier := &st.Internal.DB[db], &before.Internal.DB[db]
+		use.Hits += earlier.Hits
+		use.Misses += earlier.Misses
+		use.Evicted += earlier.Evicted
+	}
 }
 
 // EngineMetrics returns the metrics of Pebble, or nil if the machine is closed.

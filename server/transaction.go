@@ -126,7 +126,7 @@ func (t *transaction) add(e *commands.Entry, args [][]byte, size int, memory *fs
 	switch {
 	case e.Spec.Flags&command.NoMulti != 0, e.Handled && e.Spec.Flags&command.AtNode != 0:
 		return errNoMulti
-	case command.IsOutOfMemory(*memory) && e.Spec.Flags&command.DenyOOM != 0:
+	case t.lacksRoom(e.Spec, args, memory):
 		return command.OutOfMemory
 	case t.failed:
 		return resp.Reply{}
@@ -150,6 +150,13 @@ func (t *transaction) selectedAfter(q *execute.Queued, db int) int {
 		}
 	}
 	return db
+}
+
+// lacksRoom reports whether a call may add to a data set or a database that is full.
+func (t *transaction) lacksRoom(spec *command.Spec, args [][]byte, memory *fsm.Memory) bool {
+	db, grows := spec.GrownDatabase(t.db, args)
+	return spec.Flags&command.DenyOOM != 0 && command.IsOutOfMemory(*memory) ||
+		grows && command.IsOutOfMemory(memory.Internal.Database(db))
 }
 
 // reserve takes memory from the server's budget for what the transaction keeps.

@@ -41,7 +41,9 @@ func (m manual) Groups() (groups []settingGroup) {
 	for _, group := range settings.Groups() {
 		g := settingGroup{Title: group.Title}
 		for _, s := range group.Settings {
-			g.Flags = append(g.Flags, findFlag(m.App.DefaultCmd.Flags, s.Name))
+			if !s.Unlisted {
+				g.Flags = append(g.Flags, findFlag(m.App.DefaultCmd.Flags, s.Name))
+			}
 		}
 		groups = append(groups, g)
 	}

@@ -48,7 +48,7 @@ func addSettings(app *kong.Application, given map[string][]string) {
 				}
 				flag := settingMapper{setting: s, given: given}.flag()
 				flag.Group = heading
-				flag.Hidden = !slices.Contains(used, s.Name)
+				flag.Hidden = s.Unlisted || !slices.Contains(used, s.Name)
 				command.Flags = append(command.Flags, flag)
 			}
 		}

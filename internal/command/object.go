@@ -128,7 +128,7 @@ func cmdObjectEncoding(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func cmdObjectFreq(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return inspect(tx, args[2], func(*fsm.Row) resp.Reply {
-		if limit := tx.Settings().Limit; !limit.Policy.LFU() {
+		if !tx.Internal().Policy().LFU() {
 			return errNotLFU
 		}
 		node := tx.Node()
@@ -141,7 +141,7 @@ func cmdObjectFreq(tx *fsm.Txn, args [][]byte) resp.Reply {
 
 func cmdObjectIdleTime(tx *fsm.Txn, args [][]byte) resp.Reply {
 	return inspect(tx, args[2], func(*fsm.Row) resp.Reply {
-		if limit := tx.Settings().Limit; limit.Policy.LFU() {
+		if tx.Internal().Policy().LFU() {
 			return errLFU
 		}
 		node := tx.Node()

@@ -56,7 +56,8 @@ type scriptCall struct {
 	clock   scriptClock
 
 	readOnly   bool // commands that write are refused
-	full       bool // commands with DenyOOM are refused until one has written
+	needsRoom  bool // commands that lack room are refused until one has written
+	full       bool // the data set had no room at the start
 	wrote      bool
 	calling    bool // a command is running
 	stops      int
@@ -99,7 +100,6 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 	defer c.release()
 	compat := c.flags&script.Compat != 0
 	c.readOnly = ro || !compat && c.flags&script.NoWrites != 0
-	full := c.tx.OverMemoryLimit()
 	switch {
 	case compat:
 	case c.tx.Clustered() && c.flags&script.NoCluster != 0:
@@ -108,10 +108,11 @@ func (c *scriptCall) start(ro bool, keys, argv [][]byte) (reply resp.Reply) {
 		return errScriptRO
 	case c.tx.RefusesWrites() && c.flags&script.NoWrites == 0:
 		return errScriptFollowing
-	case full && c.flags&(script.AllowOOM|script.NoWrites) == 0:
+	case c.flags&(script.AllowOOM|script.NoWrites) == 0 && c.tx.OverMemoryLimit():
 		return errScriptOOM
 	}
-	c.full = full && (compat || c.flags&script.AllowOOM == 0)
+	c.needsRoom = compat || c.flags&script.AllowOOM == 0
+	c.full = c.tx.Internal().DataSetIsFull()
 	if c.tx.Clustered() {
 		c.slot = slotOfKeys(keys)
 	} else if c.tx.Ownership() != nil {
@@ -254,6 +255,12 @@ func (c *scriptCall) Call(args [][]byte) (reply resp.Reply, cost int64) {
 	return reply, c.tx.Cost() - before
 }
 
+// lacksRoom reports whether a command may add to a data set or a database that is full.
+func (c *scriptCall) lacksRoom(spec *Spec, args [][]byte) bool {
+	db, grows := spec.GrownDatabase(c.tx.DB(), args)
+	return c.full && spec.Flags&DenyOOM != 0 || grows && c.tx.Internal().DatabaseIsFull(db)
+}
+
 // admit returns the error for a command that the script must not call, and a reply of kind None otherwise.
 func (c *scriptCall) admit(spec *Spec, args [][]byte) resp.Reply {
 	if c.tx.Aborted() {
@@ -281,7 +288,7 @@ func (c *scriptCall) admit(spec *Spec, args [][]byte) resp.Reply {
 		return errAborted
 	case blocks(spec, args) && c.tx.Version() < gate.BlockInScripts:
 		return errorf("%s command is not allowed with BLOCK option from scripts", spec.FullName())
-	case c.full && !c.wrote && spec.Flags&DenyOOM != 0:
+	case c.needsRoom && !c.wrote && c.lacksRoom(spec, args):
 		return OutOfMemory
 	}
 	c.wrote = c.wrote || writes

@@ -39,7 +39,7 @@ const (
 var limitNames = []string{"maxmemory", policyName, "maxmemory-samples", "lfu-log-factor", "lfu-decay-time"}
 
 // chosenNames are the settings that have a bit in fsm.Settings.Chosen, in the order of the bits. New names go to the
-// end.
+// end. The databases have the highest bits.
 var chosenNames = []string{
 	eventsName, "lua-instruction-limit", "hash-max-listpack-entries", "hash-max-listpack-value",
 	"set-max-intset-entries", "set-max-listpack-entries", "set-max-listpack-value", "zset-max-listpack-entries",
@@ -52,12 +52,17 @@ func chosenBit(name string) uint32 {
 	if i := slices.Index(chosenNames, name); i >= 0 {
 		return 1 << i
 	}
+	if d, found := findDatabaseSetting(name); found {
+		return 1 << (31 - d.db)
+	}
 	return 0
 }
 
 // SettingGroups returns the names of all cluster-wide settings. WasSet is the same for all names in a group.
 func SettingGroups() [][]string {
-	return slices.AppendSeq([][]string{limitNames, {fsyncName}}, slices.Chunk(chosenNames, 1))
+	// The databases come first, so that the policy of the data set never applies to one that has its own.
+	groups := slices.Collect(slices.Chunk(databaseNames, 2))
+	return slices.AppendSeq(append(groups, limitNames, []string{fsyncName}), slices.Chunk(chosenNames, 1))
 }
 
 // IsOfOneShard reports whether each shard has a value of its own for a cluster-wide setting.
@@ -65,6 +70,9 @@ func IsOfOneShard(name string) bool { return slices.Contains(limitNames, name) }
 
 // HasSetting reports whether the version of the cluster allows changes of a cluster-wide setting.
 func HasSetting(s fsm.Settings, name string) bool {
+	if IsDatabaseLimit(name) {
+		return s.Version >= gate.DatabaseLimits
+	}
 	return name != fsyncName || s.Version >= gate.AppendFsync
 }
 
@@ -95,6 +103,9 @@ func limitOf(s *fsm.Settings) *fsm.Limit {
 // SettingValue returns the value of a parameter of CONFIG that is valid for the whole cluster. ok is false
 // for other parameters.
 func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
+	if d, found := findDatabaseSetting(name); found {
+		return d.value(&s), true
+	}
 	switch {
 	case name == policyName:
 		return limitOf(&s).Policy.String(), true
@@ -118,6 +129,9 @@ func SettingValue(s fsm.Settings, name string) (value string, ok bool) {
 func setSetting(s *fsm.Settings, name, value string) bool {
 	if s.Version >= gate.ChosenSettings {
 		s.Chosen |= chosenBit(name)
+	}
+	if d, found := findDatabaseSetting(name); found {
+		return HasSetting(*s, name) && d.set(s, value)
 	}
 	if name == policyName {
 		policy, ok := fsm.ParsePolicy(value)

@@ -3,6 +3,8 @@ package settings
 import (
 	"math"
 
+	"redoubt/fsm"
+	"redoubt/internal/command"
 	"redoubt/server"
 )
 
@@ -98,6 +100,30 @@ func (n *Node) memorySettings() []Setting {
 			More:        "See [memory of clients](#memory-of-clients).",
 		},
 	}
+}
+
+func databaseSettings() (all []Setting) {
+	policies := append([]string{command.InheritedPolicy}, server.EvictionPolicies...)
+	for db := range fsm.Databases {
+		maxMemory, policy := command.DatabaseLimitNames(db)
+		all = append(all, Setting{
+			Name:     maxMemory,
+			Value:    size(new(int64)),
+			Default:  "0",
+			InConfig: clusterWide,
+			Unlisted: db > 0,
+			Help:     "Like --maxmemory, but for database 0 alone. The same exists for db1 to db15.",
+			More:     "See [limits of databases](#limits-of-databases).",
+		}, Setting{
+			Name:     policy,
+			Value:    oneOf(new(string), policies...).lenient(),
+			Default:  command.InheritedPolicy,
+			InConfig: clusterWide,
+			Unlisted: db > 0,
+			Help:     "Replaces --maxmemory-policy for database 0. The same exists for db1 to db15.",
+		})
+	}
+	return all
 }
 
 func (n *Node) processorsSettings() []Setting {

@@ -67,7 +67,9 @@ func manual(t *testing.T, page string) string {
 	for _, group := range Groups() {
 		table := "| Flag | Default | Meaning |\n|---|---|---|\n"
 		for _, s := range group.Settings {
-			table += row(s)
+			if !s.Unlisted {
+				table += row(s)
+			}
 		}
 		page = splice(t, page, "<!-- make generate: "+group.Title+" -->\n", "<!-- end -->\n", table)
 	}
@@ -97,7 +99,7 @@ func exampleFile(*testing.T, string) string {
 	for _, group := range Groups() {
 		text += "\n### " + group.Title + "\n"
 		for _, s := range group.Settings {
-			if s.Name != "config" {
+			if s.Name != "config" && !s.Unlisted {
 				text += fmt.Sprintf("\n# %s\n#%s\n", s.Usage(), strings.TrimSpace(s.Name+" "+writtenDefault(s)))
 			}
 		}

@@ -16,6 +16,8 @@ type Setting struct {
 	// PerNode is set if docker-compose.yml must not pass the variable on to all nodes, because the value differs
 	// between them or follows from the layout of that file.
 	PerNode bool
+	// Unlisted leaves the setting out of the help and the manuals, where a similar one stands for it.
+	Unlisted bool
 
 	Help string // plain sentences, for the help and the manual
 	More string // further sentences in Markdown, for the manual only
@@ -77,7 +79,7 @@ func (n *Node) groups() []Group {
 		{Title: "Clients", Settings: n.clientsSettings()},
 		{Title: "Storage", Settings: n.storageSettings()},
 		{Title: "Archive", Settings: n.archiveSettings()},
-		{Title: "Memory", Settings: n.memorySettings()},
+		{Title: "Memory", Settings: append(n.memorySettings(), databaseSettings()...)},
 		{Title: "Processors", Settings: n.processorsSettings()},
 		{Title: "Cluster", Settings: n.clusterSettings()},
 		{Title: "Logging", Settings: n.loggingSettings()},

@@ -10,11 +10,29 @@ type Settings struct {
 	Events       fsm.EventClass
 	Instructions int64
 	EverySec     bool // appendfsync
+	// Databases is left out while it is zero, so that shards of older versions compute the same sum.
+	Databases [fsm.Databases]DatabaseLimit `json:",omitzero"`
+}
+
+// DatabaseLimit is the limit of a database, which each shard applies to its own part.
+type DatabaseLimit = struct {
+	MaxMemory int64
+	Policy    fsm.Policy
+	HasPolicy bool
 }
 
 // CommonSettings returns the part of the settings that all shards have in common.
 func CommonSettings(s fsm.Settings) Settings {
-	return Settings{s.Packing, s.Events, s.Instructions, s.Fsync == fsm.FsyncEverySec}
+	c := Settings{
+		Packing:      s.Packing,
+		Events:       s.Events,
+		Instructions: s.Instructions,
+		EverySec:     s.Fsync == fsm.FsyncEverySec,
+	}
+	for db := range c.Databases {
+		c.Databases[db] = s.Internal.Limits.Of(db)
+	}
+	return c
 }
 
 // into returns the settings of a shard with the common ones. All of these count as chosen, so that the configurations
@@ -25,6 +43,9 @@ func (c Settings) into(s fsm.Settings) fsm.Settings {
 	s.Instructions = c.Instructions
 	s.Fsync = fsm.FsyncAlways
 	s.Chosen = ^uint32(0)
+	for db, limit := range c.Databases {
+		s.Internal.Limits.Set(db, limit)
+	}
 	if c.EverySec {
 		s.Fsync = fsm.FsyncEverySec
 	}

@@ -79,6 +79,8 @@ type Open struct {
 	Version uint32 // the cluster version of the source
 	// Shift keeps all times of day. It is nil unless the clocks of the two shards agree: see gate.ExactTimes.
 	Shift *int64 `json:",omitempty"`
+	// Expiring means that all keys of the slots have an expiry time.
+	Expiring bool `json:",omitempty"`
 }
 
 func (s *Open) apply(r *Record, tx *fsm.Txn) error {
@@ -92,7 +94,7 @@ func (s *Open) apply(r *Record, tx *fsm.Txn) error {
 		return errOpened
 	case s.Version != tx.Version():
 		return ErrVersion
-	case !tx.HasRoomFor(s.Bytes):
+	case !tx.Internal().HasRoomFor(s.Bytes, s.Expiring):
 		return ErrFull
 	}
 	if err := checkQuiet(tx); err != nil {
@@ -193,6 +195,10 @@ func (s *Ready) apply(r *Record, tx *fsm.Txn) error {
 	}
 	if r.In.Pieces != s.Pieces || tx.Hidden() != s.Size {
 		return errMissing
+	}
+	// Both the slots and the target may have grown since Open.
+	if tx.Version() >= gate.RoomForMoves && !tx.Internal().HasRoomFor(s.Size.Bytes, s.Size.Expires == s.Size.Rows) {
+		return ErrFull
 	}
 	r.In.Phase, r.In.Heard = Readied, tx.Now()
 	return nil

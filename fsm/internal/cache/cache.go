@@ -119,6 +119,7 @@ func New(capacity, historyBytes int64) *Cache {
 		c.shards[i].capacity = c.capacity / shardCount
 	}
 	c.usage.clock.Store(clockOrigin)
+	c.usage.policies.Store(new(policies))
 	return c
 }
 

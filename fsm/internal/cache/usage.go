@@ -29,27 +29,56 @@ const (
 
 // usage has the rules for counting uses. The clock is set from outside.
 type usage struct {
-	start          atomic.Int64  // the first time passed to SetClock
-	clock          atomic.Uint32 // clockOrigin, plus the ticks since the machine was opened
-	evictionPolicy atomic.Uint32 // the Policy
-	logFactor      atomic.Uint64
-	decayTime      atomic.Uint32 // minutes
+	start     atomic.Int64  // the first time passed to SetClock
+	clock     atomic.Uint32 // clockOrigin, plus the ticks since the machine was opened
+	policies  atomic.Pointer[policies]
+	logFactor atomic.Uint64
+	decayTime atomic.Uint32 // minutes
 }
 
-func (u *usage) configure(l keyspace.Limit) {
-	u.evictionPolicy.Store(uint32(l.Policy))
+// policies has the eviction policy of each space. It is immutable.
+type policies struct {
+	inherited keyspace.Policy
+	others    []spacePolicy
+	onlyLFU   bool // no database evicts by another policy
+}
+
+type spacePolicy struct {
+	space  uint32
+	policy keyspace.Policy
+}
+
+func (u *usage) configure(ks *keyspace.State) {
+	l := ks.Settings.Limit.OrDefault()
+	p := &policies{inherited: l.Policy, onlyLFU: true}
+	for db := range keyspace.Databases {
+		policy := ks.PolicyOf(db)
+		if policy != p.inherited {
+			p.others = append(p.others, spacePolicy{space: ks.DBs[db].Space, policy: policy})
+		}
+		p.onlyLFU = p.onlyLFU && (policy.LFU() || policy == keyspace.NoEviction)
+	}
+	u.policies.Store(p)
 	u.logFactor.Store(uint64(min(l.LogFactor, math.MaxInt32)))
 	u.decayTime.Store(uint32(min(l.DecayTime, math.MaxInt32)))
 }
 
-func (u *usage) policy() keyspace.Policy { return keyspace.Policy(u.evictionPolicy.Load()) }
+func (u *usage) policy(space uint32) keyspace.Policy {
+	p := u.policies.Load()
+	for _, other := range p.others {
+		if other.space == space {
+			return other.policy
+		}
+	}
+	return p.inherited
+}
 
 // touch records a use of e. The higher the LFU counter is, the less likely it is to grow. random is the state of a
 // generator.
 func (u *usage) touch(e *Entry, random *uint64) {
 	now := max(u.clock.Load(), clockOrigin+1)
 	switch {
-	case !u.policy().LFU(): // a change to LFU finds counters near 0, as in Redis
+	case !u.policy(e.Space).LFU(): // a change to LFU finds counters near 0, as in Redis
 		e.frequency = uint8(min(e.lastUse, usedAgain))
 	case e.lastUse == 0:
 		e.frequency = lfuInitial
@@ -76,9 +105,9 @@ func (u *usage) decayed(frequency uint8, lastUse, now uint32) uint8 {
 
 // coldness orders keys by how soon LRU or LFU evicts them. Among keys with the same counter, LFU takes the one that was
 // used least recently. The coldness of a key falls only by a use.
-func (u *usage) coldness(r *UsageRecord) int64 {
+func (u *usage) coldness(r *UsageRecord, lfu bool) int64 {
 	coldness := int64(math.MaxUint32 - r.lastUse)
-	if u.policy().LFU() {
+	if lfu {
 		coldness |= int64(lfuMax-u.decayed(r.frequency, r.lastUse, u.clock.Load())) << 32
 	}
 	return coldness
@@ -86,13 +115,13 @@ func (u *usage) coldness(r *UsageRecord) int64 {
 
 // dispensability orders keys by how soon a full history forgets them. Under LRU most keys are never used a second
 // time. If such keys displaced the others, a history that holds only some keys would protect far fewer popular keys
-// than Redis does.
+// than Redis does. Databases with different policies share the history, so they are all judged in this way.
 func (u *usage) dispensability(r *UsageRecord) int64 {
-	if u.policy().LFU() {
-		return u.coldness(r)
+	if u.policies.Load().onlyLFU {
+		return u.coldness(r, true)
 	}
 	idle := int64(max(u.clock.Load(), r.lastUse)-r.lastUse) + 1
-	if r.frequency < usedAgain {
+	if r.frequency < usedAgain || r.frequency == lfuInitial {
 		return idle * usedOnceAging
 	}
 	return idle
@@ -121,8 +150,10 @@ func (c *Cache) SetClock(now int64) {
 	c.usage.clock.Store(uint32(max(now-c.usage.start.Load(), 0)/usageTick) + clockOrigin + 1)
 }
 
-// SetLimit sets the eviction policy and the parameters by which uses are counted.
-func (c *Cache) SetLimit(l keyspace.Limit) { c.usage.configure(l) }
+// SetPolicies takes the eviction policies of a state, and the parameters by which uses are counted.
+func (c *Cache) SetPolicies(ks *keyspace.State) { c.usage.configure(ks) }
 
 // Coldness orders keys for LRU or LFU: the key with the highest result is evicted first.
-func (c *Cache) Coldness(r *UsageRecord) int64 { return c.usage.coldness(r) }
+func (c *Cache) Coldness(r *UsageRecord, p keyspace.Policy) int64 {
+	return c.usage.coldness(r, p.LFU())
+}

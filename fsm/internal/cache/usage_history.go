@@ -92,7 +92,7 @@ func (h *usageHistory) add(r UsageRecord, buckets int, u *usage) {
 
 // remember records the usage of an entry that leaves the cache though its key remains.
 func (c *Cache) remember(s *shard, e *Entry) {
-	if e.lastUse == 0 || !c.usage.policy().MayEvict(e.Space, &e.Row) {
+	if e.lastUse == 0 || !c.usage.policy(e.Space).MayEvict(e.Space, &e.Row) {
 		return
 	}
 	r := recordOf(e)
@@ -141,7 +141,7 @@ func (c *Cache) AppendStrata(dst []UsageRecord, from int, p keyspace.Policy) (re
 	for i := from % c.buckets; i < c.buckets && len(dst) == before && visited < strataAtOnce; i++ {
 		visited++
 		for _, slot := range slots[i*len(slots)/c.buckets : (i+1)*len(slots)/c.buckets] {
-			if e := slot.value; e != nil && p.MayEvict(e.Space, &e.Row) {
+			if e := slot.value; e != nil && c.usage.policy(e.Space) == p && p.MayEvict(e.Space, &e.Row) {
 				r := recordOf(e)
 				r.Slot |= layout.Slot(e.Key)
 				dst = append(dst, r)

@@ -1,5 +1,5 @@
-// Package eviction chooses the keys to evict when the data set exceeds maxmemory. The choice is local to one node,
-// which then proposes the deletions, so it need not be deterministic.
+// Package eviction chooses the keys to evict when the data set or a database exceeds its limit. The choice is local to
+// one node, which then proposes the deletions, so it need not be deterministic.
 //
 // As in Redis, each eviction adds Limit.Samples random keys to a pool and takes the best key out of it. That spares hot
 // keys only if the samples are uniform. Neighbours in the engine are not, because keys are clustered by database, slot
@@ -39,10 +39,8 @@ type Candidate struct {
 	Bytes   int64 // its part of the data set
 }
 
-// Cursor is where the last search for candidates has ended, so that all keys get their turn. The zero value starts
-// anywhere.
-type Cursor struct {
-	policy  keyspace.Policy     // the policy by which the pool was scored
+// place is where the last search in a scope has ended.
+type place struct {
 	db      int                 // of the walk
 	key     []byte              // the engine key at which the walk continues
 	stratum int                 // the next stratum (hash bucket of known keys) to sample: see cache.Cache.AppendStrata
@@ -74,13 +72,28 @@ func (c sample) id() uint64 { return cache.ID(c.space, c.hash) }
 // Choose chooses keys by the eviction policy until they have size bytes together, but not more
 // than limit keys, and fewer if their names are long. There may be none. r is a random number.
 func Choose(src Source, cursor *Cursor, r uint64, size int64, limit int) (picked []Candidate, err error) {
+	state := src.Store.RLock()
+	demands := cursor.demands(&state.Keyspace, r)
+	src.Store.RUnlock()
+	for _, d := range demands {
+		d.bytes = min(d.bytes, size)
+		picked, err = d.choose(src, cursor.placeIn(d.scope, layout.Mix(r+layout.Golden)), r, limit)
+		if err != nil || len(picked) > 0 {
+			break
+		}
+	}
+	return picked, err
+}
+
+// choose is Choose for one demand.
+func (d demand) choose(src Source, cursor *place, r uint64, limit int) (picked []Candidate, err error) {
 	// Try without writing the buffers first: that takes longer than a search, and the buffered keys are in memory.
 	for _, written := range []bool{false, true} {
-		s := &search{cursor: cursor, random: r, wanted: size, maxKeys: limit, ids: map[uint64]bool{}}
-		if s.view, err = newView(src, written); err != nil {
+		s := &search{cursor: cursor, random: r, wanted: d.bytes, maxKeys: limit, ids: map[uint64]bool{}}
+		if s.view, err = newView(src, d.scope, written); err != nil {
 			return nil, err
 		}
-		if written && s.limit.Policy == keyspace.VolatileTTL {
+		if written && s.policy == keyspace.VolatileTTL {
 			s.pickExpiringFirst()
 		} else {
 			s.pickSampled()
@@ -99,7 +112,7 @@ func Choose(src Source, cursor *Cursor, r uint64, size int64, limit int) (picked
 type search struct {
 	*view
 	tableWalk
-	cursor *Cursor
+	cursor *place
 	random uint64
 	strata int // visited so far
 
@@ -133,12 +146,9 @@ func (s *search) pick(k storedKey) {
 // pickSampled picks the best keys among samples.
 func (s *search) pickSampled() {
 	c := s.cursor
-	if c.policy != s.limit.Policy {
-		*c = Cursor{policy: s.limit.Policy, stratum: int(s.rand() >> 33)}
-	}
 	s.beginWalk()
 	for !s.done() {
-		for n := int64(0); (n < s.limit.Samples || len(c.pool) < poolSize/2) && s.addSample(); n++ {
+		for n := int64(0); (n < s.samples || len(c.pool) < poolSize/2) && s.addSample(); n++ {
 		}
 		if len(c.pool) == 0 || s.needsOrder {
 			return
@@ -153,14 +163,14 @@ func (s *search) pickSampled() {
 
 // hasWarmed reports whether a key was used, or got a later expiry time, since it entered the pool.
 func (s *search) hasWarmed(c sample, k *storedKey) bool {
-	switch s.limit.Policy {
+	switch s.policy {
 	case keyspace.AllKeysRandom, keyspace.VolatileRandom:
 		return false
 	case keyspace.VolatileTTL:
 		return -k.expireAt < c.score
 	}
 	r, known := s.cache.Known(c.id())
-	return known && s.cache.Coldness(&r) < c.score
+	return known && s.cache.Coldness(&r, s.policy) < c.score
 }
 
 // addSample offers one more key to the pool. It returns false when all keys were visited.
@@ -170,8 +180,8 @@ func (s *search) addSample() bool {
 		return !s.needsOrder
 	}
 	r, found := s.nextKnown()
-	if found {
-		s.addKnown(&r)
+	for found && !s.addKnown(&r) {
+		r, found = s.nextKnown()
 	}
 	return (walked || found) && s.err == nil
 }
@@ -185,7 +195,7 @@ func (s *search) addUnknown(c sample) bool {
 	if !k.evictable {
 		return false
 	}
-	switch s.limit.Policy {
+	switch s.policy {
 	case keyspace.VolatileTTL:
 		s.needsOrder = true
 		return true
@@ -207,7 +217,7 @@ func (s *search) nextKnown() (r cache.UsageRecord, found bool) {
 		}
 		visited := 0
 		c.stratum %= cache.Strata()
-		c.pending, visited = cache.AppendStrata(c.pending, c.stratum, s.limit.Policy)
+		c.pending, visited = cache.AppendStrata(c.pending, c.stratum, s.policy)
 		c.stratum = c.stratum + visited
 		s.strata = s.strata + visited
 	}
@@ -217,8 +227,8 @@ func (s *search) nextKnown() (r cache.UsageRecord, found bool) {
 }
 
 // addKnown offers a known key to the pool. A record has only the lowest bits of its space, so it may match several
-// databases, or none if its database was flushed.
-func (s *search) addKnown(r *cache.UsageRecord) {
+// databases, or none if its database was flushed. It returns false for a key of another scope, which is no sample.
+func (s *search) addKnown(r *cache.UsageRecord) (isSample bool) {
 	matches := false
 	for db := range keyspace.Databases {
 		d := &s.ks.DBs[db]
@@ -226,8 +236,12 @@ func (s *search) addKnown(r *cache.UsageRecord) {
 			continue
 		}
 		matches = true
+		if !s.covers(db) {
+			continue
+		}
+		isSample = true
 		c := sample{space: d.Space, slot: r.Slot & layout.SlotMask, hash: r.ID ^ cache.ID(d.Space, 0)}
-		switch s.limit.Policy {
+		switch s.policy {
 		case keyspace.AllKeysRandom, keyspace.VolatileRandom:
 			c.score = int64(s.rand() >> 1)
 		case keyspace.VolatileTTL:
@@ -237,13 +251,14 @@ func (s *search) addKnown(r *cache.UsageRecord) {
 				continue
 			}
 		default:
-			c.score = s.cache.Coldness(r)
+			c.score = s.cache.Coldness(r, s.policy)
 		}
 		s.addToPool(c)
 	}
 	if !matches {
 		s.cache.Forget(r.ID)
 	}
+	return isSample || !matches
 }
 
 // addToPool adds a sample to the pool if it is among the best and not there yet.
@@ -271,7 +286,9 @@ func (s *search) rand() uint64 {
 func (s *search) pickExpiringFirst() {
 	var first []sample
 	for db := range keyspace.Databases {
-		first = s.appendExpiringFirst(first, db, s.maxKeys)
+		if s.covers(db) {
+			first = s.appendExpiringFirst(first, db, s.maxKeys)
+		}
 	}
 	slices.SortStableFunc(first, func(a, b sample) int { return cmp.Compare(b.score, a.score) })
 	for i := 0; i < len(first) && !s.done(); i++ {

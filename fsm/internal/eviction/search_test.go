@@ -6,7 +6,7 @@ import (
 )
 
 func TestPoolKeepsTheBestSamplesOnce(t *testing.T) {
-	s := search{cursor: &Cursor{}}
+	s := search{cursor: &place{}}
 	const samples = 3 * poolSize
 	for range 2 {
 		for _, score := range rand.New(rand.NewPCG(1, 2)).Perm(samples) {

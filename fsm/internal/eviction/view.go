@@ -19,25 +19,26 @@ import (
 // buffers. The writer continues meanwhile.
 type view struct {
 	Source
+	scope
 	cache    *cache.Cache
 	snapshot *store.Snapshot
 	writes   uint64 // Store.Writes before the snapshot was taken
 	ks       *keyspace.State
-	limit    keyspace.Limit
+	samples  int64            // for each eviction
 	from     expiry.Cursors   // for VolatileTTL, if the buffers were written
 	rows     *pebble.Iterator // for find; nil: not opened yet
 	err      error
 }
 
 // newView returns the current state. If written is set, it first writes the buffers to the engine.
-func newView(src Source, written bool) (*view, error) {
-	v := &view{Source: src, cache: src.Store.Cache()}
+func newView(src Source, of scope, written bool) (*view, error) {
+	v := &view{Source: src, scope: of, cache: src.Store.Cache()}
 	open := func() {
 		v.writes = src.Store.Writes()
 		v.snapshot = src.Store.NewSnapshot()
 		v.ks = &v.snapshot.Keyspace
-		v.limit = v.ks.Settings.Limit.OrDefault()
-		if written && v.limit.Policy == keyspace.VolatileTTL {
+		v.samples = v.ks.Settings.Limit.OrDefault().Samples
+		if written && v.policy == keyspace.VolatileTTL {
 			v.from, v.err = src.Bounds.Tighten(src.Store, v.ks)
 		}
 	}
@@ -58,6 +59,9 @@ func (v *view) close() error {
 	v.snapshot.Release()
 	return v.err
 }
+
+// covers reports whether a database is in the scope, and still has its policy.
+func (v *view) covers(db int) bool { return v.dbs.Has(db) && v.ks.PolicyOf(db) == v.policy }
 
 // storedKey is what the state says about a sample.
 type storedKey struct {
@@ -82,7 +86,7 @@ func (v *view) find(c sample) storedKey {
 	if key == nil && v.Store.Writes() == v.writes { // otherwise the row may have left the buffers after the snapshot
 		v.cache.Forget(c.id())
 	}
-	if v.err != nil || !v.limit.Policy.MayEvict(c.space, &row) || v.ks.Freezes(db, key) {
+	if v.err != nil || !v.covers(db) || !v.policy.MayEvict(c.space, &row) || v.ks.Freezes(db, key) {
 		return storedKey{}
 	}
 	candidate := Candidate{db, bytes.Clone(key), row.Version, layout.DataBytes(&row, c.space, len(key)) + missing}

@@ -19,8 +19,12 @@ type tableWalk struct {
 }
 
 // table returns the table that lists the candidates of the policy, and how many a database has.
-func (s *search) table(d *keyspace.Database) (table byte, keys int64) {
-	if s.limit.Policy.Volatile() {
+func (s *search) table(db int) (table byte, keys int64) {
+	if !s.covers(db) {
+		return layout.TableRow, 0
+	}
+	d := &s.ks.DBs[db]
+	if s.policy.Volatile() {
 		return layout.TableExpiry, d.Expires
 	}
 	return layout.TableRow, d.Keys
@@ -33,7 +37,7 @@ func (s *search) beginWalk() {
 	}
 	s.turnsLeft = keyspace.Databases + 1 // the walk may start in the middle of a database, and then visits it twice
 	for db := range keyspace.Databases {
-		_, keys := s.table(&s.ks.DBs[db])
+		_, keys := s.table(db)
 		s.stepsLeft += keys
 	}
 }
@@ -70,7 +74,7 @@ func sampleAt(engineKey []byte) (sample, error) {
 // candidates.
 func (s *search) openWalk() bool {
 	d := &s.ks.DBs[s.cursor.db]
-	table, keys := s.table(d)
+	table, keys := s.table(s.cursor.db)
 	if keys == 0 {
 		return false
 	}
@@ -102,7 +106,7 @@ func (s *search) closeWalk() error {
 	return it.Close()
 }
 
-func (c *Cursor) nextDatabase() {
+func (c *place) nextDatabase() {
 	c.db = (c.db + 1) % keyspace.Databases
 	c.key = nil
 }

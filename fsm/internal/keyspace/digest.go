@@ -44,7 +44,7 @@ func writeNumbers(h *xxhash.Digest, numbers ...uint64) {
 // Hash returns a hash of the whole logical state at a time of the log. An empty database adds nothing, so that
 // this is cheap enough for every entry.
 func (ks *State) Hash(time int64) uint64 {
-	h := layout.Mix(uint64(time)+layout.Golden) + ks.shardSum()
+	h := layout.Mix(uint64(time)+layout.Golden) + ks.shardSum() + ks.Settings.Internal.Limits.sum()
 	if ks.Settings != (Settings{Packing: datatype.DefaultPacking}) {
 		h += xxhash.Sum64(ks.Settings.encode())
 	}
@@ -100,6 +100,9 @@ func (ks *State) Digest(r pebble.Reader, time int64) (uint64, error) {
 		writeNumbers(h, uint64(ks.Timestamp))
 	}
 	if sum := ks.Settings.Following.sum(); sum != 0 {
+		writeNumbers(h, sum)
+	}
+	if sum := ks.Settings.Internal.Limits.sum(); sum != 0 {
 		writeNumbers(h, sum)
 	}
 	if sum := ks.shardSum(); sum != 0 {

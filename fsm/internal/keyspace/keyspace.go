@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"redoubt/fsm/internal/layout"
-	"redoubt/internal/cluster/gate"
 	"redoubt/internal/datatype"
 )
 
@@ -175,6 +174,9 @@ func (ks *State) WriteChanges(b *pebble.Batch, old *State) (err error) {
 	set(now.UnitMB != before.UnitMB, metaUnitMB, order.AppendUint32(nil, now.UnitMB))
 	set(now.Fsync != before.Fsync, metaFsync, order.AppendUint32(nil, uint32(now.Fsync)))
 	set(now.Chosen != before.Chosen, metaChosen, order.AppendUint32(nil, now.Chosen))
+	if now.Internal != before.Internal {
+		set(true, metaLimits, []byte(now.Internal.Limits))
+	}
 	set(now.Following != before.Following, metaFollowing, now.Following.encode())
 	set(ks.Ahead != old.Ahead, metaAhead, order.AppendUint64(nil, uint64(ks.Ahead)))
 	set(ks.Timestamp != old.Timestamp, metaTimestamp, order.AppendUint64(nil, uint64(ks.Timestamp)))
@@ -206,6 +208,9 @@ func Read(r pebble.Reader) (State, error) {
 		return ks, err
 	}
 	if ks.Settings.Following, err = readFollowing(r); err != nil {
+		return ks, err
+	}
+	if ks.Settings.Internal.Limits, err = readDatabaseLimits(r); err != nil {
 		return ks, err
 	}
 	s := &ks.Settings
@@ -267,26 +272,6 @@ func (ks *State) Bytes() (n int64) {
 	return n
 }
 
-// ChargedBytes returns the size by which the log refuses calls for lack of room. Hidden rows are no reason to refuse
-// one, because they are soon either purged or served, and no policy can evict them until then.
-func (ks *State) ChargedBytes() int64 {
-	if ks.Settings.Version < gate.UnchargedHiddenRows {
-		return ks.Bytes()
-	}
-	return ks.Bytes() - ks.Hidden.Bytes
-}
-
-// Evictable reports whether there are keys that the policy may evict.
-func (ks *State) Evictable() bool {
-	policy := ks.Settings.Limit.OrDefault().Policy
-	for i := range Databases {
-		if keys, expires := ks.Visible(i); policy != NoEviction && (expires > 0 || keys > 0 && !policy.Volatile()) {
-			return true
-		}
-	}
-	return false
-}
-
 // Renew makes a database empty by giving it a new space. The caller deletes the rows of the old space.
 func (ks *State) Renew(db int) error {
 	if ks.nextSpace == lastSpace {
@@ -295,17 +280,6 @@ func (ks *State) Renew(db int) error {
 	ks.DBs[db] = Database{Space: ks.nextSpace}
 	ks.nextSpace++
 	return nil
-}
-
-// FarOverLimit reports whether the data set exceeds its limit by more than an eighth, or exceeds it with nothing to
-// evict.
-func (ks *State) FarOverLimit() bool {
-	limit := ks.Settings.Limit.MaxMemory
-	if limit == 0 || ks.Settings.Following.Active {
-		return false
-	}
-	size := ks.ChargedBytes()
-	return size > limit && (!ks.Evictable() || size-limit > limit/8)
 }
 
 // FieldsExpire reports whether a hash of any database has a field with an expiry time.

@@ -130,6 +130,7 @@ var (
 	metaFsync    = []byte{layout.TableMeta, 'y'} // Settings.Fsync 4; missing: 0
 	metaChosen   = []byte{layout.TableMeta, 'h'} // Settings.Chosen 4; missing: 0
 
+	metaLimits    = []byte{layout.TableMeta, 'l'} // see DatabaseLimits
 	metaFollowing = []byte{layout.TableMeta, 'r'} // see Following
 	metaOwnership = []byte{layout.TableMeta, 'w'} // see Ownership; missing or empty: sharding is off
 	metaTimestamp = []byte{layout.TableMeta, 't'} // State.Timestamp 8; missing: 0

@@ -28,6 +28,9 @@ type Settings struct {
 	Chosen  uint32 // a bit for each of the other settings that was ever set: see command.WasSet
 
 	Following Following
+
+	// Internal is not part of the API.
+	Internal struct{ Limits DatabaseLimits } `json:"-"`
 }
 
 // Fsync says when the nodes sync their logs.
@@ -65,7 +68,7 @@ func (s Settings) Valid() bool {
 			return false
 		}
 	}
-	return true
+	return s.Internal.Limits.valid()
 }
 
 // encode returns the stored row. It is short enough to be inlined, so that State.Hash allocates nothing.

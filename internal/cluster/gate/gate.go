@@ -164,10 +164,11 @@ const (
 	// the keys of one shard for all.
 	Placement = Next
 
-	// RoomForMoves lets the target of a move count on eviction only if that is certain to make enough room.
+	// RoomForMoves lets the target of a move count on eviction only if that is certain to make enough room. It
+	// checks again before it promises to keep the rows, and refuses no script while it evicts.
 	RoomForMoves = Next
 
-	// UnchargedHiddenRows refuses no script and no move for the room that the hidden rows of a move take.
+	// UnchargedHiddenRows evicts no key, and refuses no script and no move, for the hidden rows of a move.
 	UnchargedHiddenRows = Next
 
 	// ExactTimes lets a move between shards whose clocks agree keep the times of day at which keys expire.
@@ -175,6 +176,9 @@ const (
 
 	// NewHome lets a cluster take the place of a home shard that was lost.
 	NewHome = Next
+
+	// DatabaseLimits has the settings dbN-maxmemory and dbN-maxmemory-policy.
+	DatabaseLimits = Next
 
 	// Healing records in the membership when members were admitted and healed, and the addresses of removed members.
 	Healing = Next

@@ -55,11 +55,11 @@ func (s *Sweeper) CatchUp(leading func() bool) {
 	}
 }
 
-// Reclaim sweeps for a write that would be refused, until the data set is within its limit, the backlog is gone or the
-// timeout has passed. Any node may call it.
-func (s *Sweeper) Reclaim(timeout time.Duration) {
+// Reclaim sweeps for a write that would be refused, until that is no longer needed, the backlog is gone or the timeout
+// has passed. Any node may call it.
+func (s *Sweeper) Reclaim(needed func() bool, timeout time.Duration) {
 	deadline := s.Proposer.clock() + timeout
-	for s.Memory().Over() && s.Due() && s.Proposer.clock() < deadline {
+	for needed() && s.Due() && s.Proposer.clock() < deadline {
 		found, _ := s.sweep(1)
 		if found < SweepMax { // keys that expire one by one must not keep the write waiting
 			return

@@ -1,5 +1,5 @@
-// Package maxmemory keeps the data set within its limit. Evictor deletes keys on the leader, and Budget delays or
-// refuses writes on every node.
+// Package maxmemory keeps the data set and each database within its limit. Evictor deletes keys on the leader, and a
+// Budget for each limit delays or refuses writes on every node.
 package maxmemory
 
 import (
@@ -42,13 +42,14 @@ type Budget struct {
 }
 
 // Reserve waits until a write of size bytes fits, and counts it. It returns false if the write must be refused,
-// because nothing can be evicted or the data set has not shrunk within the timeout.
+// because nothing can be evicted or nothing was evicted or deleted within the timeout.
 func (b *Budget) Reserve(size int64, memory func() fsm.Memory, timeout time.Duration, closing <-chan struct{}) bool {
 	b.waiting.Add(1)
 	defer b.waiting.Add(-1)
 	b.turn.Lock()
 	defer b.turn.Unlock()
 	smallest := int64(math.MaxInt64)
+	evicted := int64(0)
 	deadline := time.Time{}
 	for {
 		m := memory()
@@ -56,8 +57,10 @@ func (b *Budget) Reserve(size int64, memory func() fsm.Memory, timeout time.Dura
 		if ok || !wait {
 			return ok
 		}
-		if m.DataBytes < smallest {
-			smallest, deadline = m.DataBytes, time.Now().Add(timeout)
+		if m.DataBytes < smallest || m.Evicted > evicted { // arriving slots may outweigh the evictions
+			smallest = m.DataBytes
+			evicted = m.Evicted
+			deadline = time.Now().Add(timeout)
 		} else if time.Now().After(deadline) {
 			return false
 		}
@@ -83,7 +86,7 @@ func (b *Budget) add(m fsm.Memory, size int64) (ok, wait bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	limit := m.MaxMemory
-	if m.Policy != fsm.NoEviction {
+	if m.Policy != fsm.NoEviction || m.Evictable {
 		limit += margin(m.Limit)
 	}
 	b.credit = min(b.credit+(m.Evicted-b.evicted)/creditDivisor, margin(m.Limit))

@@ -22,7 +22,7 @@ const (
 	checkInterval = 100 * time.Millisecond
 )
 
-// Evictor keeps the data set within its limit while its node leads.
+// Evictor keeps the data set and the databases within their limits while its node leads.
 type Evictor struct {
 	State interface {
 		Memory() fsm.Memory
@@ -30,7 +30,7 @@ type Evictor struct {
 			cursor *fsm.EvictionCursor, random uint64, wanted int64, limit int,
 		) ([]fsm.EvictionCandidate, error)
 	}
-	OverLimit <-chan struct{} // receives a notice when entries leave the data set above its limit
+	OverLimit <-chan struct{} // receives a notice when entries leave something to evict
 	Leading   func() bool
 	Log       func(calls ...fsm.Call) (resp.Reply, error)
 	Rand      func() uint64
@@ -73,16 +73,28 @@ func (e *Evictor) pause(ctx context.Context) (noticed bool) {
 		case <-end.C:
 		case <-ctx.Done():
 		}
-		return noticed && e.State.Memory().Over()
+		return noticed && e.State.Memory().Internal.Excess > 0
 	}
 }
 
-// excess returns by how many bytes the data set will exceed its limit once inFlight bytes are evicted, and whether that
-// is slight enough to wait.
+// excess returns how many bytes are left to evict once inFlight bytes are evicted, and whether that is slight enough to
+// wait.
 func (e *Evictor) excess(inFlight int64) (bytes int64, slight bool) {
 	m := e.State.Memory()
-	bytes = m.DataBytes - inFlight - m.MaxMemory
-	return bytes, m.MaxMemory == 0 || bytes < margin(m.Limit)/slightDivisor
+	bytes = m.Internal.Excess - inFlight
+	return bytes, !anyEvictable(m, func(m fsm.Memory) bool {
+		return m.Over() && bytes >= margin(m.Limit)/slightDivisor
+	})
+}
+
+// anyEvictable reports whether the data set or any database has keys to evict, and meets a condition.
+func anyEvictable(m fsm.Memory, meets func(fsm.Memory) bool) bool {
+	for db := range fsm.Databases {
+		if d := m.Internal.Database(db); d.Evictable && meets(d) {
+			return true
+		}
+	}
+	return m.Evictable && meets(m)
 }
 
 // evict evicts keys until nothing is left to evict, or the data set is within its limit, apart from a slight excess
@@ -115,10 +127,10 @@ func (e *Evictor) evict(cursor *fsm.EvictionCursor) {
 // applied.
 func (e *Evictor) victims(cursor *fsm.EvictionCursor, wanted int64, inFlight bool) []fsm.EvictionCandidate {
 	m := e.State.Memory()
-	if !e.Leading() || !m.Over() || !m.Evictable || wanted <= 0 {
+	if !e.Leading() || wanted <= 0 {
 		return nil
 	}
-	if inFlight && m.Policy == fsm.VolatileTTL {
+	if inFlight && anyEvictable(m, func(m fsm.Memory) bool { return m.Policy == fsm.VolatileTTL }) {
 		return nil // the keys of the previous batch are still the first to expire
 	}
 	candidates, err := e.State.EvictionCandidates(cursor, e.Rand(), wanted, batchMax)

@@ -20,11 +20,13 @@ type fakeState struct {
 const keyBytes, testLimit = 1000, 1 << 20
 
 func (s *fakeState) Memory() fsm.Memory {
-	return fsm.Memory{
+	m := fsm.Memory{
 		Limit:     fsm.Limit{MaxMemory: testLimit, Policy: fsm.AllKeysLRU},
 		DataBytes: s.bytes.Load(),
 		Evictable: true,
 	}
+	m.Internal.Excess = max(m.DataBytes-testLimit, 0)
+	return m
 }
 
 func (s *fakeState) EvictionCandidates(

@@ -37,7 +37,7 @@ func (r *Replica) Apply(entries []raftnode.Entry) error {
 	if err == nil {
 		err = r.followFsync()
 	}
-	if m.Memory().Over() {
+	if m.Memory().Internal.Excess > 0 {
 		await.Notify(r.overLimit)
 	}
 	return err

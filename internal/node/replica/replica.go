@@ -181,7 +181,7 @@ func (r *Replica) followFsync() error {
 // Name returns the name of the current state in the data directory. It must not be called while Restore may run.
 func (r *Replica) Name() string { return r.name }
 
-// OverLimit returns a channel that receives a value when applied entries leave the data set above maxmemory.
+// OverLimit returns a channel that receives a value when applied entries leave something to evict.
 func (r *Replica) OverLimit() <-chan struct{} { return r.overLimit }
 
 // Cold returns a channel that receives a value when a machine with an empty cache was opened.

@@ -39,7 +39,7 @@ func TestSlotLeavesWhileWriteAwaitsEvictions(t *testing.T) {
 	n.expect(movedK+" ", "SET k v EX 100")
 }
 
-func TestHiddenRowsRefuseOnlyPieces(t *testing.T) {
+func TestHiddenRowsRefuseNothing(t *testing.T) {
 	for _, state := range []string{"away", "awaited"} {
 		n, size := newOverfullCache(t, gate.Next)
 		n.ownHiding(state, size)
@@ -47,8 +47,8 @@ func TestHiddenRowsRefuseOnlyPieces(t *testing.T) {
 		if !n.admission.admitsNow(clientRequest(n, "INCR other").Calls) {
 			t.Errorf("%s: a write has to wait", state)
 		}
-		if l, _ := n.admission.reserve([]fsm.Call{shard.Call(&shard.Piece{})}); !l.full {
-			t.Errorf("%s: a piece is admitted", state)
+		if l, _ := n.admission.reserve([]fsm.Call{shard.Call(&shard.Piece{})}); l.full != 0 {
+			t.Errorf("%s: a piece is refused", state)
 		}
 		n.expect("20001 ", "APPEND other "+strings.Repeat("v", 20_000))
 		if got, _ := runPipeline(n, "SET other v"); !strings.HasPrefix(got, "-OOM") {

@@ -53,9 +53,9 @@ type Config struct {
 	Versions      Versions
 	Freshness     Freshness
 	Embargo       *embargo.Keeper
-	AdvanceTime   func() error                // chore.Sweeper.AdvanceTime
-	Reclaim       func(timeout time.Duration) // chore.Sweeper.Reclaim
-	Publish       func(fsm.Message)           // for keymiss events
+	AdvanceTime   func() error                                    // chore.Sweeper.AdvanceTime
+	Reclaim       func(needed func() bool, timeout time.Duration) // chore.Sweeper.Reclaim
+	Publish       func(fsm.Message)                               // for keymiss events
 	LocalReads    bool
 	RefusesWrites func() bool // whether the node is a read-only learner; nil: never
 	DraftBytes    int64       // 0: draftBytes
@@ -149,8 +149,8 @@ func (e *Executor) Do(req *fsm.Request) error {
 	if req.NoWrites && slices.ContainsFunc(req.Calls, isScript) {
 		return e.runScriptsAsReads(req)
 	}
-	if slices.ContainsFunc(req.Calls, isScript) && failsScripts(e.state.Memory(), req.Calls) {
-		e.admission.reclaim(e.writer.Timeout)
+	if slices.ContainsFunc(req.Calls, isScript) {
+		e.admission.reclaimForScripts(req.Calls)
 	}
 	h := hintOf(e.table, req)
 	if e.hints.worthTrying(h) {
@@ -333,8 +333,8 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	} else {
 		defer e.admission.release(reserved)
 	}
-	if l.full && !isIndivisible(req) {
-		calls = calls[:e.admission.untilRoom(calls)]
+	if l.full != 0 && !isIndivisible(req) {
+		calls = calls[:e.admission.untilRoom(calls, l.full)]
 	}
 	l.readOnly = req.NoWrites
 	refusals, first := e.admission.refusals(calls, l)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/shard"
 )
 
@@ -147,6 +148,8 @@ func (t *transfer) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, e
 		Time:    now,
 		Shift:   exact,
 		Version: t.node.Version(),
+
+		Expiring: size.Expires == size.Rows && t.node.Version() >= gate.RoomForMoves,
 	}, max(t.pause(), openTimeout))
 	if err != nil {
 		return size, err

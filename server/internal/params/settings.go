@@ -28,7 +28,7 @@ func Settings(current func() fsm.Settings) []Parameter {
 	}
 	count := Int(0, math.MaxInt64)
 	size := Bytes(0, math.MaxInt64)
-	return []Parameter{
+	all := []Parameter{
 		setting("appendfsync", "", fsyncMode),
 		setting("hash-max-listpack-entries", "hash-max-ziplist-entries", count),
 		setting("hash-max-listpack-value", "hash-max-ziplist-value", size),
@@ -49,6 +49,12 @@ func Settings(current func() fsm.Settings) []Parameter {
 		setting("zset-max-listpack-entries", "zset-max-ziplist-entries", count),
 		setting("zset-max-listpack-value", "zset-max-ziplist-value", size),
 	}
+	policies := OneOf(append([]string{command.InheritedPolicy}, EvictionPolicies...)...)
+	for db := range fsm.Databases {
+		maxMemory, policy := command.DatabaseLimitNames(db)
+		all = append(all, setting(maxMemory, "", size), setting(policy, "", policies))
+	}
+	return all
 }
 
 // instructionsMax is the highest lua-instruction-limit. A script takes several minutes for that many instructions,

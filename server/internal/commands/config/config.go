@@ -12,6 +12,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/recorder"
@@ -84,6 +85,11 @@ func (f *Family) storeSettings(c Client, settings []string) resp.Reply {
 	mustSync := false // earlier writes may not be synced yet
 	for pair := range slices.Chunk(settings, 2) {
 		switch always := pair[1] == "always"; {
+		case command.IsDatabaseLimit(pair[0]) && !f.Reaches(c.Context(), gate.DatabaseLimits):
+			if pair[1] != "0" && pair[1] != command.InheritedPolicy {
+				return params.Failed(pair[0],
+					errors.New("some nodes run a version without limits for databases: upgrade them first"))
+			}
 		case pair[0] != "appendfsync":
 			pairs = append(pairs, pair...)
 		case f.Reaches(c.Context(), gate.AppendFsync):

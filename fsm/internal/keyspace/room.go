@@ -1,0 +1,134 @@
+package keyspace
+
+import "redoubt/internal/cluster/gate"
+
+// The data set has a limit, and so may each database: see docs/adr/0015-maxmemory.md.
+
+// ChargedBytes returns the size of the data set that counts against its limit. Hidden rows are no reason to refuse a
+// call or to evict a key, because their move may still fail.
+func (ks *State) ChargedBytes() int64 {
+	if ks.Settings.Version < gate.UnchargedHiddenRows {
+		return ks.Bytes()
+	}
+	return ks.Bytes() - ks.Hidden.Bytes
+}
+
+// BytesOf returns the size of a database without hidden rows.
+func (ks *State) BytesOf(db int) int64 {
+	if db == ks.SpreadDB() {
+		return ks.DBs[db].Bytes - ks.Hidden.Bytes
+	}
+	return ks.DBs[db].Bytes
+}
+
+// MaxMemoryOf returns the limit of a database, or 0.
+func (ks *State) MaxMemoryOf(db int) int64 { return ks.Settings.Internal.Limits.Of(db).MaxMemory }
+
+// PolicyOf returns the policy by which the keys of a database are evicted.
+func (ks *State) PolicyOf(db int) Policy {
+	return ks.Settings.Internal.Limits.Policy(db, ks.Settings.Limit.Policy)
+}
+
+// HasPoliciesOf reports whether each space has the same limits and policy as in another state.
+func (ks *State) HasPoliciesOf(other *State) bool {
+	return ks.Settings.Limit == other.Settings.Limit && ks.Settings.Internal == other.Settings.Internal &&
+		(ks.Settings.Internal.Limits == "" || ks.spacesSum() == other.spacesSum())
+}
+
+// EvictableKeys returns how many keys of a database its policy may evict.
+func (ks *State) EvictableKeys(db int) int64 {
+	policy := ks.PolicyOf(db)
+	if policy == NoEviction {
+		return 0
+	}
+	keys, expires := ks.Visible(db)
+	if policy.Volatile() {
+		return expires
+	}
+	return keys
+}
+
+// Evictable reports whether any database has keys that its policy may evict.
+func (ks *State) Evictable() bool {
+	for db := range Databases {
+		if ks.EvictableKeys(db) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// ExcessOf returns how many bytes are to be evicted for the limit of a database.
+func (ks *State) ExcessOf(db int) int64 {
+	limit := ks.MaxMemoryOf(db)
+	if limit == 0 || ks.EvictableKeys(db) == 0 {
+		return 0
+	}
+	return max(ks.BytesOf(db)-limit, 0)
+}
+
+// SharedExcess returns by how many bytes the data set will exceed its limit when each database has evicted its own
+// excess. Only for these bytes does one database give way to another.
+func (ks *State) SharedExcess() int64 {
+	limit := ks.Settings.Limit.MaxMemory
+	if limit == 0 {
+		return 0
+	}
+	excess := ks.ChargedBytes() - limit
+	for db := range Databases {
+		excess -= ks.ExcessOf(db)
+	}
+	return max(excess, 0)
+}
+
+// DataSetIsFull reports whether the log refuses to make the data set grow.
+func (ks *State) DataSetIsFull() bool {
+	limit := ks.Settings.Limit.MaxMemory
+	return limit != 0 && ks.isFull(ks.ChargedBytes(), limit, ks.Evictable())
+}
+
+// DatabaseIsFull reports whether the log refuses to make a database grow because of its own limit.
+func (ks *State) DatabaseIsFull(db int) bool {
+	limit := ks.MaxMemoryOf(db)
+	return limit != 0 && ks.isFull(ks.BytesOf(db), limit, ks.EvictableKeys(db) > 0)
+}
+
+// isFull reports whether a size exceeds its limit with nothing to evict, or by more than an eighth. At a shard, such an
+// excess does not show that evictions are too slow, since the keys of a move count all at once.
+func (ks *State) isFull(size, limit int64, evictable bool) bool {
+	if size <= limit || ks.Settings.Following.Active {
+		return false
+	}
+	takesMoves := ks.ownership != nil && ks.Settings.Version >= gate.RoomForMoves
+	return !evictable || size-limit > limit/8 && !takesMoves
+}
+
+// HasRoomFor reports whether a shard can serve spread keys of so many more bytes within its limits, if need be by
+// eviction. expiring means that all these keys have an expiry time.
+func (ks *State) HasRoomFor(size int64, expiring bool) bool {
+	limit := ks.Settings.Limit.MaxMemory
+	if ks.Settings.Version < gate.RoomForMoves {
+		return limit == 0 || ks.ChargedBytes()+size <= limit || ks.Evictable() && size < limit
+	}
+	spread := ks.SpreadDB()
+	ownLimit := ks.MaxMemoryOf(spread)
+	if policy := ks.PolicyOf(spread); policy != NoEviction && (expiring || !policy.Volatile()) {
+		// The keys bring as much to evict as they add, but a full shard would evict them all.
+		return !ks.DataSetIsFull() && !ks.DatabaseIsFull(spread)
+	}
+	lasting := ks.ChargedBytes()
+	for db := range Databases {
+		lasting -= ks.surelyEvictable(db)
+	}
+	ownLasting := ks.BytesOf(spread) - ks.surelyEvictable(spread)
+	return (limit == 0 || lasting+size <= limit) && (ownLimit == 0 || ownLasting+size <= ownLimit)
+}
+
+// surelyEvictable returns how many bytes evictions are certain to free in a database. The size of the keys with an
+// expiry time is known only if all keys have one. A guess could evict them all in vain.
+func (ks *State) surelyEvictable(db int) int64 {
+	if keys, _ := ks.Visible(db); keys == 0 || ks.EvictableKeys(db) < keys {
+		return 0
+	}
+	return ks.BytesOf(db)
+}
