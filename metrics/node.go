@@ -175,6 +175,17 @@ var clientFamilies = []family{
 		func(s *sample) int64 { return s.server.TrackedItems }),
 }
 
+// byDatabase returns a family with a value for each database that is in use.
+func byDatabase[N int64 | uint64](k kind, name, help string, value func(s *sample, db int) N) family {
+	return labelled(k, name, "db", help, func(s *sample, to *out) {
+		for db, use := range s.node.Status.FSM.Internal.DB {
+			if use.InUse || db == 0 {
+				to.add(float64(value(s, db)), strconv.Itoa(db))
+			}
+		}
+	})
+}
+
 // keyFamilies describe the data set, which is the same on all nodes.
 var keyFamilies = []family{
 	labelled(gauge, "redoubt_keys", "db", "Keys in a database.", func(s *sample, to *out) {
@@ -194,13 +205,23 @@ var keyFamilies = []family{
 	single(counter, "redoubt_keys_expired_total", "Keys deleted because they had expired.", func(s *sample) uint64 {
 		return s.node.Status.FSM.ExpiredKeys
 	}),
-	single(counter, "redoubt_keys_evicted_total", "Keys evicted because the data set exceeded maxmemory.",
+	single(counter, "redoubt_keys_evicted_total", "Keys evicted because the data set or a database was full.",
 		func(s *sample) uint64 { return s.node.Status.FSM.EvictedKeys }),
 	single(gauge, "redoubt_data_bytes", "Size of the data set.", func(s *sample) int64 {
 		return s.node.Status.FSM.Memory.DataBytes
 	}),
 	single(gauge, "redoubt_data_max_bytes", "Size limit of the data set (maxmemory), or 0 if there is no limit.",
 		func(s *sample) int64 { return s.node.Status.FSM.Memory.MaxMemory }),
+	byDatabase(gauge, "redoubt_database_bytes", "Size of a database.",
+		func(s *sample, db int) int64 { return s.node.Status.FSM.Internal.DB[db].Bytes }),
+	byDatabase(gauge, "redoubt_database_max_bytes", "Size limit of a database (dbN-maxmemory), or 0 if it has none.",
+		func(s *sample, db int) int64 { return s.node.Status.FSM.Internal.DB[db].MaxMemory }),
+	byDatabase(counter, "redoubt_database_hits_total", "Reads on this node that found their key in a database.",
+		func(s *sample, db int) uint64 { return s.node.Status.FSM.Internal.DB[db].Hits }),
+	byDatabase(counter, "redoubt_database_misses_total", "Reads on this node that missed their key in a database.",
+		func(s *sample, db int) uint64 { return s.node.Status.FSM.Internal.DB[db].Misses }),
+	byDatabase(counter, "redoubt_database_evicted_keys_total", "Keys evicted from a database.",
+		func(s *sample, db int) uint64 { return s.node.Status.FSM.Internal.DB[db].Evicted }),
 	single(gauge, "redoubt_cache_keys", "Rows in the cache.", func(s *sample) int64 {
 		return s.node.Status.FSM.CacheKeys
 	}),

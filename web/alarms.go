@@ -82,6 +82,10 @@ func findAlarms(s *status, r *server.Report) []alarm {
 	add(skew.Abs() >= clockSkewMax, warning, "This node's clock is off by %v.", skew.Round(time.Second))
 	add(!s.Snapshot.OK, warning, "The last snapshot of this node failed.")
 	add(s.Memory.Max > 0 && s.Memory.Data > s.Memory.Max, warning, "The data set exceeds maxmemory.")
+	for _, k := range s.Keys {
+		m := r.Status.FSM.Memory.Internal.Database(k.DB)
+		add(m.Over() && !m.Evictable, warning, "Database %d exceeds its limit, and refuses writes.", k.DB)
+	}
 	list.addArchive(&r.Status.Archive)
 	for _, file := range slices.Sorted(maps.Keys(r.CertificateExpiry)) {
 		end := r.CertificateExpiry[file]

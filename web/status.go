@@ -154,9 +154,15 @@ type slowCall struct {
 }
 
 type keyStatus struct {
-	DB      int   `json:"db"`
-	Keys    int64 `json:"keys"`
-	Expires int64 `json:"expires"`
+	DB      int    `json:"db"`
+	Keys    int64  `json:"keys"`
+	Expires int64  `json:"expires"`
+	Bytes   int64  `json:"bytes"`
+	Max     int64  `json:"max"` // 0: no limit of its own
+	Policy  string `json:"policy"`
+	Hits    uint64 `json:"hits"`
+	Misses  uint64 `json:"misses"`
+	Evicted uint64 `json:"evicted"`
 }
 
 // memberReportMaxAge is the age at which the leader's report on the members is too old to be shown.
@@ -247,8 +253,18 @@ func newStatus(r *server.Report) status {
 		out.Members = append(out.Members, newMember(&m, r))
 	}
 	for db, n := range st.FSM.DB {
-		if n.Keys > 0 {
-			out.Keys = append(out.Keys, keyStatus{db, n.Keys, n.Expires})
+		if use := st.FSM.Internal.DB[db]; n.Keys > 0 || use.InUse {
+			out.Keys = append(out.Keys, keyStatus{
+				DB:      db,
+				Keys:    n.Keys,
+				Expires: n.Expires,
+				Bytes:   use.Bytes,
+				Max:     use.MaxMemory,
+				Policy:  use.Policy.String(),
+				Hits:    use.Hits,
+				Misses:  use.Misses,
+				Evicted: use.Evicted,
+			})
 		}
 	}
 	out.Following = newFollow(r.Following)

@@ -201,7 +201,9 @@ function show(s) {
   showArchive(s.archive);
   showShards(s.sharding);
   showTimes(s);
-  rows("databases", s.keys.map(k => [head(k.db), cell(count.format(k.keys), "n"), cell(count.format(k.expires), "n")]), "No keys");
+  rows("databases", s.keys.map(k => [head(k.db), cell(count.format(k.keys), "n"), cell(count.format(k.expires), "n"),
+    cell(size(k.bytes) + (k.max ? " of " + size(k.max) : ""), "n"), cell(k.policy), cell(count.format(k.hits), "n"),
+    cell(count.format(k.misses), "n"), cell(count.format(k.evicted), "n")]), "No keys");
 }
 
 // terms fills a list of figures. Each has a name, a value, and optionally the class of the value.

@@ -150,6 +150,7 @@ var sections = []section{
 	{title: "CPU", ofSentinel: true, write: infoCPU},
 	{title: "Modules", write: infoModules},
 	{title: "Commandstats", extra: true, write: infoCommandStats},
+	{title: "Databases", write: infoDatabases},
 	{title: "Errorstats", write: infoErrorStats},
 	{title: "Latencystats", extra: true, write: infoLatencyStats},
 	{title: "Cluster", write: infoCluster},

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/monitoring/stats"
@@ -204,6 +205,12 @@ func (f *Family) memoryDoctor(Client, [][]byte) resp.Reply {
 			"are refused. Delete data, raise maxmemory, or choose a policy that evicts.", m.DataBytes, m.Policy)
 	say(m.Over() && m.Evictable, "The data set has %d bytes, which is more than maxmemory: keys are being evicted.",
 		m.DataBytes)
+	for db := range fsm.Databases {
+		d := m.Internal.Database(db)
+		say(command.IsOutOfMemory(d),
+			"Database %d has %d bytes, which is more than db%d-maxmemory, and the policy %s finds nothing to evict: "+
+				"writes to it are refused.", db, d.DataBytes, db, d.Policy)
+	}
 	say(peak > doctorSmall && float64(peak) > doctorPeak*float64(m.DataBytes),
 		"The data set had %s once, and has %s now. The space on disk comes "+
 			"back as the storage is compacted.", human(peak), human(m.DataBytes))

@@ -96,6 +96,20 @@ func infoKeyspace(t *infoText) {
 	}
 }
 
+// infoDatabases has lines of its own, whose names do not begin with "db": tools take all such lines for those of
+// Keyspace, and some count their fields.
+func infoDatabases(t *infoText) {
+	baseline := t.Recorder.Stats.StoreBaseline()
+	for db, use := range t.status.FSM.Internal.DB {
+		if before := baseline.Internal.DB[db]; use.InUse {
+			t.line("database_"+strconv.Itoa(db), fmt.Sprintf(
+				"used_memory=%d,maxmemory=%d,maxmemory_policy=%s,hits=%d,misses=%d,evicted_keys=%d",
+				use.Bytes, use.MaxMemory, use.Policy,
+				use.Hits-before.Hits, use.Misses-before.Misses, use.Evicted-before.Evicted))
+		}
+	}
+}
+
 func infoErrorStats(t *infoText) {
 	counts := t.Recorder.Stats.Errors()
 	for _, code := range slices.Sorted(maps.Keys(counts)) {
