@@ -134,7 +134,7 @@ func TestHomeWithoutSlots(t *testing.T) {
 		home.wantKeys("job", "spread:a")
 		c.wantExec("[[job] 1]", callsOf("KEYS j*", "GET job")...)
 		c.wantError("CROSSSLOT", "RENAME", "job", "spread:a")
-		c.must("REPLCONF", "capa", "eof")
+		c.must("REPLCONF", "capa", "eof", "rdb-only", "1")
 		c.wantError("ERR an RDB file", "SYNC")
 
 		for _, call := range callsOf("GET job", "BLPOP job 0", "WATCH job", "SCAN 0", "FLUSHALL", "FT._LIST") {
