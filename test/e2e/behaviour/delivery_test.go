@@ -36,5 +36,5 @@ func TestMessageOfTransaction(t *testing.T) {
 			subscriber.wantNext("[message __keyevent@0__:set " + key + "]")
 			subscriber.wantNext("[smessage " + key + " last]")
 		}
-	}, except("messages of different shards have no order", shapeMoving))
+	}, except("messages of different shards have no order", shapeMoving, shapeHome))
 }
