@@ -114,8 +114,18 @@ func (tx *Txn) Session(name []byte) (s *Session, expireAt int64) {
 
 // SaveSession stores a session and extends its expiry time. A new session may replace others: see SessionsMax.
 func (tx *Txn) SaveSession(name []byte, s *Session) {
-	tx.putSession(name, catalog.SessionRow(s, tx.clock.now))
+	if row := catalog.SessionRow(s, tx.clock.now); catalog.IsCopy(s) {
+		catalog.PutSession(tx, name, row)
+	} else {
+		tx.putSession(name, row)
+	}
 }
+
+// CopyOfSession returns this shard's copy of the home's session with a birth. own is the session of that name, or nil.
+func (Internal) CopyOfSession(own *Session, born uint64) *Session { return catalog.CopyOf(own, born) }
+
+// EachSession calls fn with the name of each session, which is valid until fn returns.
+func (in Internal) EachSession(fn func(name []byte)) { slotTarget{typeStore{in.tx}}.EachSession(fn) }
 
 func (tx *Txn) putSession(name []byte, row Row) {
 	defer tx.Use(tx.Use(SessionDB))

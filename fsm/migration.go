@@ -98,9 +98,21 @@ func (s *SlotSnapshot) Export(r Round, send func(piece []byte) error) (Tally, er
 // Import stores a piece of SlotSnapshot.Export as hidden rows of a range. An error means that the piece is malformed,
 // or does not fit the rows that are there. The caller must then undo the call. The move fails, and the node continues.
 func (tx *Txn) Import(r slots.Range, piece []byte) error {
+	return tx.importPiece(r, piece, slotcopy.OwnCatalog)
+}
+
+// ImportUnited is Txn.Import in a cluster whose home keeps the sessions and libraries.
+func (in Internal) ImportUnited(r slots.Range, piece []byte, atHome bool) error {
+	if atHome {
+		return in.tx.importPiece(r, piece, slotcopy.HomeCatalog)
+	}
+	return in.tx.importPiece(r, piece, slotcopy.CopiedCatalog)
+}
+
+func (tx *Txn) importPiece(r slots.Range, piece []byte, role slotcopy.Role) error {
 	defer tx.Use(tx.Use(tx.ks.SpreadDB()))
 	tx.beginChore()
-	return slotcopy.Import(slotTarget{typeStore{tx}}, r, piece)
+	return slotcopy.Import(slotTarget{typeStore{tx}}, r, piece, role)
 }
 
 // PurgeCursor is the place at which PurgeHidden continues. Without it, each call would pass the rows that the earlier

@@ -45,20 +45,21 @@ func (t *versionTable) functionCommands() []Spec {
 				"    with the same names. APPEND is the default, and fails if there is one with the same name.",
 			},
 			Sub: []Spec{
-				functionSub("DELETE", 3, Write, tipsFlush, "Removes a library.", cmdFunctionDelete).withSyntax(
-					"library-name"),
+				functionSub("DELETE", 3, Write, tipsFlush, "Removes a library.", s.atHome(cmdFunctionDelete)).
+					withSyntax("library-name"),
 				functionSub("DUMP", 2, ReadSystem, nil, "Returns all libraries in a serialised form.", cmdFunctionDump),
-				functionSub("FLUSH", -2, Write, tipsFlush, "Removes all libraries.", cmdFunctionFlush).withSyntax(
-					"[flush-type: ASYNC | SYNC]"),
+				functionSub("FLUSH", -2, Write, tipsFlush, "Removes all libraries.", s.atHome(cmdFunctionFlush)).
+					withSyntax("[flush-type: ASYNC | SYNC]"),
 				functionSub("HELP", 2, Loading|Stale, nil, "Lists the subcommands.", nil),
 				functionSub("KILL", 2, AllowBusy, killTips, "Ends a function that has not written.", nil),
 				functionSub("LIST", -2, ReadSystem, []string{"nondeterministic_output_order"},
 					"Describes the libraries.", s.cmdFunctionList).
 					withSyntax("[LIBRARYNAME library-name-pattern] [WITHCODE]"),
-				functionSub("LOAD", -3, Write|DenyOOM, tipsFlush, "Makes a library known.", s.cmdFunctionLoad).
+				functionSub("LOAD", -3, Write|DenyOOM, tipsFlush, "Makes a library known.",
+					s.atHome(s.cmdFunctionLoad)).
 					withSyntax("[REPLACE] function-code"),
 				functionSub("RESTORE", -3, Write|DenyOOM, tipsFlush, "Makes libraries of what DUMP returned.",
-					s.cmdFunctionRestore).
+					s.atHome(s.cmdFunctionRestore)).
 					withSyntax("serialized-value [policy: FLUSH | APPEND | REPLACE]"),
 				functionSub("STATS", 2, AllowBusy, []string{
 					"nondeterministic_output", "request_policy:all_shards",

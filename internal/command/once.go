@@ -78,7 +78,7 @@ func onceCommands(t *versionTable) []Spec {
 					Category:   CategoryGeneric,
 					Since:      "0.4.0",
 					Complexity: "O(1), mostly",
-					Run:        t.sessionOpen,
+					Run:        t.scripts.atHome(t.sessionOpen),
 					Summary: "Opens a session, which expires when it is not used for its time to live, or goes on " +
 						"with one, and returns the highest sequence number that it has executed.",
 				},
@@ -90,7 +90,7 @@ func onceCommands(t *versionTable) []Spec {
 					Category:   CategoryGeneric,
 					Since:      "0.4.0",
 					Complexity: "O(1)",
-					Run:        t.sessionClose,
+					Run:        t.scripts.atHome(t.sessionClose),
 					Summary:    "Forgets a session.",
 				},
 				{
@@ -163,15 +163,11 @@ func (t *versionTable) once(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if bad.IsError() {
 		return bad
 	}
-	sequence, acknowledged, bad := parseSequence(args)
+	call, bad := t.findSession(tx, args)
 	if bad.IsError() {
 		return bad
 	}
-	name := t.sessionKey(tx, args[1])
-	session, _ := tx.Session(name)
-	if session == nil {
-		return errNoSession
-	}
+	session, sequence := call.session, call.sequence
 	done := session.Find(sequence)
 	if done == nil && sequence <= session.Floor {
 		return errSequenceOld
@@ -183,16 +179,42 @@ func (t *versionTable) once(tx *fsm.Txn, args [][]byte) resp.Reply {
 		reply = spec.run(tx, args[onceArgs:])
 		session.Add(sequence, encodeReply(&reply))
 	}
-	session.Forget(acknowledged)
-	tx.SaveSession(name, session)
+	session.Forget(call.acknowledged)
+	tx.SaveSession(call.key, session)
 	return reply
+}
+
+// onceCall is a call of ONCE whose session exists.
+type onceCall struct {
+	key                    []byte
+	session                *fsm.Session
+	sequence, acknowledged uint64
+}
+
+func (t *versionTable) findSession(tx *fsm.Txn, args [][]byte) (onceCall, resp.Reply) {
+	if r := t.scripts.records.Of(tx); r.HasCopies() {
+		return t.copiedSession(tx, r, args)
+	}
+	sequence, acknowledged, bad := parseSequence(args)
+	if bad.IsError() {
+		return onceCall{}, bad
+	}
+	key := t.sessionKey(tx, args[1])
+	session, _ := tx.Session(key)
+	if session == nil {
+		return onceCall{}, errNoSession
+	}
+	return onceCall{key, session, sequence, acknowledged}, resp.Reply{}
 }
 
 // sessionKey returns the key under which the session with this name is stored. Since sessions keep replies,
 // each user with limited permissions has sessions of its own, which a later user of the same name does not
 // inherit. Users with all permissions share theirs.
 func (t *versionTable) sessionKey(tx *fsm.Txn, name []byte) []byte {
-	owner := tx.Caller()
+	return t.sessionKeyOf(tx, tx.Caller(), name)
+}
+
+func (t *versionTable) sessionKeyOf(tx *fsm.Txn, owner string, name []byte) []byte {
 	var born uint64
 	if owner != "" {
 		if u := t.users.lookup(tx, owner); u != nil && u.Unlimited() {
@@ -263,6 +285,9 @@ func (t *versionTable) sessionOpen(tx *fsm.Txn, args [][]byte) resp.Reply {
 	session, _ := tx.Session(name)
 	if session == nil {
 		session = &fsm.Session{TTL: ttl}
+		if r := t.scripts.records.Of(tx); r != nil && r.Map.HomeCatalog {
+			session.Born = tx.HighestVersion() + 1 // its row takes that version, or a higher one
+		}
 	} else if given {
 		session.TTL = ttl
 	}

@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/command/running"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/script"
+	"redoubt/internal/shard"
 )
 
 // Scripts is what a node keeps about scripts and functions outside of the state: compiled programs and running
@@ -23,6 +24,8 @@ type Scripts struct {
 	byText    map[string]*program
 	libraries map[string]*library
 	bytes     int // of the source of all programs
+
+	records shard.RecordCache
 
 	running.Scripts
 	Census census.Taker
@@ -148,7 +151,7 @@ func (s *Scripts) Remember(args [][]byte) (call fsm.Call, ok bool) {
 	if p == nil || p.stored.Load() {
 		return fsm.Call{}, false
 	}
-	return rememberCall(args[1]), true
+	return RememberCall(args[1]), true
 }
 
 // IsEvalRO reports whether a call brings a script that it cannot store, not even between writes in the log.
@@ -167,13 +170,14 @@ func (s *Scripts) RememberAhead(calls []fsm.Call) (store []fsm.Call) {
 		}
 		p := s.known(c.Args[1], nil)
 		if p == nil || !p.stored.Load() {
-			store = append(store, rememberCall(c.Args[1]))
+			store = append(store, RememberCall(c.Args[1]))
 		}
 	}
 	return store
 }
 
-func rememberCall(text []byte) fsm.Call {
+// RememberCall returns the call that stores a script as EVAL does.
+func RememberCall(text []byte) fsm.Call {
 	return fsm.Call{Args: [][]byte{[]byte("REMEMBERSCRIPT"), text}}
 }
 

@@ -123,7 +123,8 @@ func newVersionTable(v versions, custom []Spec, p *process) (*versionTable, erro
 		inspectCommands, commandCommands, shardCommands, jsonCommands, bloomCommands, indexCommands{t}.specs(),
 		clusterCommands, sentinelCommands, pubSubCommands, transactionCommands, blockingListCommands,
 		blockingZSetCommands,
-		internalBlockingCommands, queueCommands(t), idleCommands(t), onceCommands(t), versionCommands, shardLogCommands,
+		internalBlockingCommands, queueCommands(t), idleCommands(t), onceCommands(t),
+		t.catalogCommands(), versionCommands, shardLogCommands,
 		draftCommands, t.aclCommands(), t.scriptCommands(),
 		t.functionCommands(), t.followCommands(), customCommands(t),
 	}

@@ -90,6 +90,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	}
 	n.link = n.newLink()
 	n.shard.view = n.Shards().View
+	n.keeper = n.newShardKeeper()
 	table.OnPanic(n.timings.recordPanic)
 	n.catchUp.SetMaxStaleness(cfg.MaxStaleness)
 	n.readOnly.Store(cfg.ReplicaReadOnly)
@@ -371,6 +372,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		State:         state,
 		Writer:        writer,
 		Versions:      n.versions,
+		Keeper:        n.keeper,
 		Freshness:     n.catchUp,
 		AdvanceTime:   sweeper.AdvanceTime,
 		Reclaim:       sweeper.Reclaim,

@@ -28,6 +28,7 @@ import (
 	"redoubt/internal/node/request"
 	"redoubt/internal/node/settings"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/keeper"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/clock"
 	"redoubt/internal/system/scheduling"
@@ -61,6 +62,7 @@ type Node struct {
 	catchUp  *catchup.Tracker
 	relays   *relays
 	shard    *shardNode
+	keeper   *keeper.Keeper
 	link     *link.Link // nil if the node can never be a shard
 
 	// Load creates these parts. They are nil until then.
@@ -124,6 +126,7 @@ func (n *Node) Load() error {
 		}
 		if n.link != nil {
 			tasks = append(tasks, n.startRepairer())
+			tasks = append(tasks, n.startShardKeeper()...)
 			n.link.Start(n.life.ctx)
 			tasks = append(tasks, n.link.Run)
 		}

@@ -46,11 +46,13 @@ type simClientele struct {
 }
 
 type simShardClient struct {
-	request *simRequest // nil: idle
-	waiting bool        // for a reply
-	next    time.Duration
-	number  int // of its last ONCE
-	owners  [simSlots]shard.ID
+	request  *simRequest // nil: idle
+	waiting  bool        // for a reply
+	next     time.Duration
+	number   int // of its last ONCE
+	changes  int // of its session
+	changing bool
+	owners   [simSlots]shard.ID
 }
 
 // simKey is a key with all writes to it.
@@ -89,8 +91,7 @@ func (k *simKey) read() fsm.Call {
 	return simCall(true, "GET", k.name)
 }
 
-// fill opens the sessions and creates the keys. Each hash has pages. The other shards get the sessions with their first
-// slots.
+// fill opens the sessions and creates the keys. Each hash has pages.
 func (s *simShards) fill() {
 	req := &fsm.Request{Users: fsm.Unchecked}
 	for i := range s.clients {
@@ -138,7 +139,7 @@ func (s *simShards) clientsIdle() bool {
 func (s *simShards) serveClients() {
 	for i := range s.clients {
 		c := &s.clients[i]
-		if c.waiting || s.now < c.next {
+		if c.waiting || s.now < c.next || s.changeSession(i) {
 			continue
 		}
 		if c.request == nil && s.sending {
@@ -195,7 +196,7 @@ func (s *simShards) beginRequest(client int, key *simKey, kind string) {
 	case kind == "incr":
 		c.number++
 		r.once = true
-		r.call.Args = append(simCall(false, "ONCE", simSessionName(client), strconv.Itoa(c.number),
+		r.call.Args = append(simCall(false, "ONCE", sessionName(client, c.changes), strconv.Itoa(c.number),
 			strconv.Itoa(c.number-1)).Args, r.call.Args...)
 	}
 }
@@ -236,6 +237,9 @@ func (s *simShards) attempt(c *simShardClient) {
 			*owner, c.next = h.agents[n.id-1].applied().Owner(slot), s.now+s.between(0, 5)
 			s.seen["requests moved"]++
 		} else if !reply.IsError() {
+			if s.repeatsAnswered(c) {
+				return
+			}
 			r.Output = string(reply.Append(nil, 2))
 			r.Return = s.events
 			r.span.to = s.now

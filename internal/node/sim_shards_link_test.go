@@ -57,6 +57,8 @@ func (s *simShards) startAgents(h *simShard) {
 			a.Node = node
 			node.syncAll = a.syncAll
 			h.agents[i] = a
+			n.node.keeper.Peers = simKeeperPeers{a}
+			n.spawn(n.node.keeper.Sweep)
 			n.spawn(mover.New(mover.Config{Node: a, Peers: a, Limit: s.limit, Logger: zap.NewNop()}).Run)
 		}
 	}
@@ -120,17 +122,22 @@ func (a *simAgent) Sleep(d time.Duration) bool {
 }
 
 func (a *simAgent) Call(to shard.ID, request []byte, timeout time.Duration) ([]byte, error) {
+	step := "READ"
+	_ = fsm.EachCall(request, func(call fsm.Call) error {
+		step = string(call.Args[1])
+		return nil
+	})
+	return a.call(to, step, request, timeout)
+}
+
+func (a *simAgent) call(to shard.ID, step string, request []byte, timeout time.Duration) ([]byte, error) {
 	s := a.s
 	task := a.h.running
 	sent := a.s.now
 	if !a.n.up() || a.n.node.IsClosing() {
 		return nil, errSimulated
 	}
-	c := &simShardCall{from: a.h.id, to: to, request: request, step: "READ", due: sent + s.latency()}
-	_ = fsm.EachCall(request, func(call fsm.Call) error {
-		c.step = string(call.Args[1])
-		return nil
-	})
+	c := &simShardCall{from: a.h.id, to: to, request: request, step: step, due: sent + s.latency()}
 	s.calls = append(s.calls, c)
 	if s.lossy && s.chance(0.05) {
 		again := *c
@@ -172,7 +179,11 @@ func (s *simShards) deliverCalls() {
 		}
 		a := h.agents[n.id-1]
 		n.spawn(func() {
-			c.reply, c.err = mover.Serve(a, c.request)
+			if c.step == simKeeperStep {
+				c.reply, c.err = n.node.keeper.Serve(c.request)
+			} else {
+				c.reply, c.err = mover.Serve(a, c.request)
+			}
 			c.ended, c.due = true, s.now+s.latency()
 			if !n.up() {
 				c.reply, c.err = nil, errSimulated

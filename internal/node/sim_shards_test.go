@@ -27,6 +27,7 @@ import (
 //	sim_shards_link_test.go     what an agent sees of its node and of the other shards
 //	sim_shards_fault_test.go    faults at random times, and ambushes at the steps of a move
 //	sim_shards_client_test.go   clients that follow MOVED
+//	sim_shards_session_test.go  sessions that begin and end during moves
 //	sim_shards_evict_test.go    eviction in slots that move
 //	sim_shards_check_test.go    what must hold after each event, and at the end
 //	sim_shards_mutant_test.go   the proof that these checks notice the lack of each rule of a move
@@ -54,6 +55,7 @@ func TestSimShards(t *testing.T) {
 		"moves gone", "moves kept", "requests done", "requests moved", "requests held", "repeated ONCE", "expired keys",
 		"echoes", "crashes", "cuts between shards", "evictions across slots",
 	}
+	wanted = append(wanted, "sessions opened in moves")
 	for _, a := range simAmbushes {
 		wanted = append(wanted, a.String())
 	}

@@ -11,6 +11,7 @@
 //	step.go       the encoding and execution of steps
 //	members.go    the steps that change the shards and the settings of the map
 //	common.go     the step that copies users and settings from the home
+//	catalog.go    the steps that copy libraries, and delete the copies of sessions
 //	move.go       the steps of a move
 //	repair.go     the steps of SHARD REPAIR and SHARD HOLD
 //	plan.go       the choice of the next move
@@ -20,6 +21,7 @@
 // The packages below it run on single nodes:
 //
 //	mover    the leader's work: plans moves, copies slots, and settles what other shards have decided
+//	keeper   gives all shards the same sessions, libraries and scripts
 //	link     the connections between shards, and the leaders and members of each
 //	repair   brings restored shards back into service, and fences the shards that they replace
 //	cut      chooses the log entries at which the archives of all shards are restored

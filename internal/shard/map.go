@@ -31,6 +31,9 @@ type Map struct {
 
 	Placement *slots.Placement `json:",omitempty"` // SHARD SPREAD
 
+	// HomeCatalog is set once all shards have gate.HomeCatalog. Before, each has sessions and libraries of its own.
+	HomeCatalog bool `json:",omitempty"`
+
 	Manual  bool      `json:",omitempty"` // SHARD BALANCE OFF
 	PauseMS int64     `json:",omitempty"` // move-pause; 0: the default
 	Order   *Order    `json:",omitempty"` // what SHARD MOVE has asked for, until it is done or has failed

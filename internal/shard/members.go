@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/slots"
 )
 
@@ -41,6 +42,7 @@ func (s *Enable) found(r *Record, tx *fsm.Txn) {
 		LastID:  Home,
 		Shards:  []Shard{{ID: Home, Group: s.Group, Peers: s.Peers, Slots: slots.All.Set()}},
 	}}
+	r.Map.HomeCatalog = tx.Version() >= gate.HomeCatalog
 }
 
 // Disable turns sharding off, which is possible while the home is the only shard.

@@ -148,7 +148,7 @@ func (s *Piece) apply(r *Record, tx *fsm.Txn) error {
 	case s.Number > r.In.Pieces:
 		return errMissing
 	}
-	if err := tx.Import(r.In.Range, s.Data); err != nil {
+	if err := r.importPiece(tx, r.In.Range, s.Data); err != nil {
 		tx.CutOff(Reply(err)) // undoes the rows that were stored before the error
 	}
 	r.In.Pieces, r.In.Heard = r.In.Pieces+1, tx.Now()

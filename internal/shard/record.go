@@ -21,6 +21,10 @@ type Record struct {
 	Purged fsm.PurgeCursor `json:",omitempty"`
 	// Copied is how often the shard has taken the users and the settings of the home.
 	Copied uint64 `json:",omitempty"`
+	// CopiedLibraries is how often it has taken the libraries of the home.
+	CopiedLibraries uint64 `json:",omitempty"`
+	// Sweeps is the number of the last sweep of sessions that was announced, and Swept that of the last one to delete.
+	Sweeps, Swept uint64 `json:",omitempty"`
 	// Suspended is fsm.Ownership.Suspended: the shard serves nothing until SHARD REPAIR.
 	Suspended bool `json:",omitempty"`
 	// Halted is the token of the SHARD REPAIR that has frozen this record, or 0. The shard still serves its slots.

@@ -111,6 +111,9 @@ func (s *Resume) apply(r *Record, tx *fsm.Txn) error {
 	if entry.Slots != r.Owned {
 		tx.Succeed() // the keys that were lost had versions, too
 	}
+	if before, now := r.Map.Shard(Home), s.Map.Shard(Home); before != nil && now != nil && before.Group != now.Group {
+		r.CopiedLibraries = 0 // the shard offers the libraries that the home may have lost
+	}
 	r.Group = entry.Group
 	r.Map = *s.Map
 	r.Owned = entry.Slots

@@ -335,6 +335,9 @@ var rules = map[string]rule{
 		"internal/cluster/nodeinfo", "internal/redis/peer", "fsm", "internal/system/await", "internal/command",
 		"internal/datatype", "internal/redis/resp", "internal/shard", "internal/redis/slots",
 	}},
+	"internal/shard/keeper": {inside: []string{
+		"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/redis/resp", "internal/shard",
+	}, outside: []string{"go.uber.org/zap"}},
 	"internal/shard/mover": {inside: []string{
 		"fsm", "internal/system/failpoint", "internal/redis/resp", "internal/shard", "internal/redis/slots",
 	}, outside: []string{"go.uber.org/zap"}},

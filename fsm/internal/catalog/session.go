@@ -34,10 +34,27 @@ var errSession = errors.New("damaged session")
 
 // Session is the session of one client. SessionRow encodes it.
 type Session struct {
+	Born    uint64 // rises among the sessions of one name; 0 unless the home of shards has opened it
 	TTL     int64  // milliseconds without use until it expires
 	Floor   uint64 // calls up to this one are forgotten
 	Highest uint64 // highest sequence number that was executed
 	done    []Done // ordered by sequence number, all above Floor
+}
+
+// copyTTL marks the copy that a shard has of a session of the home. A copy neither expires nor makes room for others,
+// because its calls would be executed again.
+const copyTTL = 100 * 365 * 24 * 3600 * 1000
+
+// IsCopy reports whether CopyOf has made a session.
+func IsCopy(s *Session) bool { return s.TTL == copyTTL }
+
+// CopyOf returns the copy of the session with a birth. own is what the shard has under its name, or nil.
+func CopyOf(own *Session, born uint64) *Session {
+	if own == nil || own.Born != born {
+		own = &Session{Born: born}
+	}
+	own.TTL = copyTTL
+	return own
 }
 
 // Done is a call that was executed.
@@ -154,9 +171,13 @@ func WithoutReplies(stored []byte) ([]byte, error) {
 }
 
 // encode returns the stored session: its numbers and, for each call, the distance from the call before and
-// the reply. All numbers are varints.
+// the reply. All numbers are varints. A birth comes first, after a 0, which is no TTL.
 func (s *Session) encode() []byte {
-	b := binary.AppendUvarint(nil, uint64(s.TTL))
+	var b []byte
+	if s.Born != 0 {
+		b = binary.AppendUvarint([]byte{0}, s.Born)
+	}
+	b = binary.AppendUvarint(b, uint64(s.TTL))
 	b = binary.AppendUvarint(b, s.Floor)
 	b = binary.AppendUvarint(b, s.Highest)
 	last := s.Floor
@@ -181,7 +202,13 @@ func decodeSession(b []byte) (*Session, error) {
 		b = b[size:]
 		return n
 	}
-	s := &Session{TTL: int64(number()), Floor: number(), Highest: number()}
+	s := &Session{TTL: int64(number())}
+	if s.TTL == 0 {
+		s.Born = number()
+		s.TTL = int64(number())
+	}
+	s.Floor = number()
+	s.Highest = number()
 	last := s.Floor
 	for len(b) > 0 && !damaged {
 		step, size := number(), number()
@@ -219,3 +246,9 @@ func SessionRow(s *Session, now int64) datatype.Row {
 
 // DropSession deletes a session and reports whether it existed.
 func DropSession(r Rows, name []byte) bool { return table{r, keyspace.SessionDB}.delete(name) }
+
+// PutSession stores the row of a session, whatever their number is.
+func PutSession(r Rows, name []byte, row datatype.Row) {
+	defer r.Use(r.Use(keyspace.SessionDB))
+	r.PutShared(name, row)
+}

@@ -11,9 +11,20 @@ import (
 )
 
 // A call of ONCE may be repeated after its slot has moved, so the target must know all calls that the source has
-// executed. The last round therefore merges the sessions. A session that either shard lacks may have forgotten calls
-// there, and so does not exist at the target afterwards. A target without slots has executed no calls, and takes all
-// sessions.
+// executed. The last round therefore merges the sessions.
+
+// Role says what the sessions and libraries of the target are.
+type Role uint8
+
+const (
+	// OwnCatalog is that of a shard before gate.HomeCatalog. A session that either shard lacks may have forgotten calls
+	// there, and so does not exist at the target afterwards. A target without slots takes all sessions.
+	OwnCatalog Role = iota
+	// HomeCatalog decides which sessions and libraries exist. A move only adds calls to its sessions.
+	HomeCatalog
+	// CopiedCatalog takes all sessions, and loses none. Its libraries come from the home.
+	CopiedCatalog
+)
 
 // sessions sends the sessions. If they take more than a piece, the earlier rounds send them, too, so that the last
 // round needs only the numbers of the calls of those that have not changed. The target may have opened such a session
@@ -80,11 +91,11 @@ func (im *importer) mergeCatalog(r *pieceRecord) error {
 	case opSession:
 		valid = im.mergeSession(r.key, r.value, int64(r.number))
 	case opSessionNames:
-		valid = im.keepSessions(r.value)
+		valid = im.role != OwnCatalog || im.keepSessions(r.value)
 	case opScript:
 		valid = catalog.MergeScript(im.target.Catalog(), r.key, r.value)
 	case opLibrary:
-		valid = catalog.MergeLibrary(im.target.Catalog(), r.key, r.value)
+		valid = im.role != OwnCatalog || catalog.MergeLibrary(im.target.Catalog(), r.key, r.value)
 	}
 	if !valid {
 		return errPieceMalformed
@@ -94,11 +105,19 @@ func (im *importer) mergeCatalog(r *pieceRecord) error {
 
 func (im *importer) mergeSession(name, encoded []byte, expireAt int64) (valid bool) {
 	other, err := catalog.ParseSession(encoded)
-	if err != nil || expireAt <= 0 {
+	if err != nil || expireAt <= 0 || im.role == OwnCatalog && other.Born != 0 {
 		return false
 	}
 	own, ownExpiry := catalog.FindSession(im.target.Catalog(), name)
-	if own == nil && im.served.Empty() {
+	switch {
+	case im.role == CopiedCatalog:
+		im.mergeCopy(name, own, other)
+		return true
+	case im.role == HomeCatalog && (own == nil || own.Born != other.Born):
+		return true
+	case im.role == HomeCatalog:
+		expireAt = ownExpiry
+	case own == nil && im.served.Empty():
 		own = &catalog.Session{TTL: other.TTL}
 	}
 	if own != nil && (own.Merge(other) || expireAt > ownExpiry) {
@@ -107,6 +126,17 @@ func (im *importer) mergeSession(name, encoded []byte, expireAt int64) (valid bo
 		im.target.PutSession(name, row)
 	}
 	return true
+}
+
+// mergeCopy keeps the later of two sessions of one name, or the calls of both if they are the same. own may be nil.
+func (im *importer) mergeCopy(name []byte, own, other *catalog.Session) {
+	if own != nil && own.Born > other.Born {
+		return
+	}
+	merged := catalog.CopyOf(own, other.Born)
+	if merged.Merge(other) {
+		catalog.PutSession(im.target.Catalog(), name, catalog.SessionRow(merged, im.target.Now()))
+	}
 }
 
 // keepSessions deletes all sessions but those whose names have one of these hashes.

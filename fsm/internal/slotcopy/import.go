@@ -17,9 +17,10 @@ import (
 //
 // Import checks what the state machine relies on while rows are hidden. It trusts the source with the contents of a
 // value.
-func Import(target Target, r slots.Range, piece []byte) error {
+func Import(target Target, r slots.Range, piece []byte, role Role) error {
 	im := importer{
 		target: target,
+		role:   role,
 		slots:  r,
 		served: target.Served(),
 	}
@@ -34,6 +35,7 @@ func Import(target Target, r slots.Range, piece []byte) error {
 // An importer is one execution of Import.
 type importer struct {
 	target Target
+	role   Role
 	slots  slots.Range // that arrive
 	served slots.Set
 

@@ -160,6 +160,10 @@ const (
 	// rows early.
 	OneVisibility = Next
 
+	// HomeCatalog lets the home shard keep the sessions and libraries of all shards, and shards fetch scripts from each
+	// other.
+	HomeCatalog = Next
+
 	// Placement lets SHARD SPREAD name the keys that shards divide, and keeps the scripts of plain clients from taking
 	// the keys of one shard for all.
 	Placement = Next

@@ -44,6 +44,12 @@ type Versions interface {
 	Await(ctx context.Context) error
 }
 
+// Keeper executes the requests that need other shards. keeper.Keeper documents the methods.
+type Keeper interface {
+	Concerns(req *fsm.Request) bool
+	Do(req *fsm.Request) error
+}
+
 // Config is what an Executor uses of its node.
 type Config struct {
 	Table         *command.Table
@@ -51,6 +57,7 @@ type Config struct {
 	State         State
 	Writer        *Writer // its Waits, Closing and Timeout apply to all requests
 	Versions      Versions
+	Keeper        Keeper // may be nil
 	Freshness     Freshness
 	Embargo       *embargo.Keeper
 	AdvanceTime   func() error                                    // chore.Sweeper.AdvanceTime
@@ -68,6 +75,7 @@ type Executor struct {
 	group    Group
 	state    State
 	versions Versions
+	keeper   Keeper
 	embargo  *embargo.Keeper
 	publish  func(fsm.Message)
 	readOnly func() bool
@@ -121,6 +129,7 @@ func NewExecutor(c Config) *Executor {
 		group:     c.Group,
 		state:     c.State,
 		versions:  c.Versions,
+		keeper:    c.Keeper,
 		embargo:   c.Embargo,
 		publish:   c.Publish,
 		readOnly:  c.RefusesWrites,
@@ -144,6 +153,18 @@ func NewExecutor(c Config) *Executor {
 // After nodeinfo.ErrNoLeader, nodeinfo.ErrStale, nodeinfo.ErrClosed and nodeinfo.ErrCorrupt nothing was executed. After
 // nodeinfo.ErrUncertain the request must not be used again.
 func (e *Executor) Do(req *fsm.Request) error {
+	if e.needsKeeper(req) {
+		return e.keeper.Do(req)
+	}
+	return e.DoHere(req)
+}
+
+func (e *Executor) needsKeeper(req *fsm.Request) bool {
+	return e.keeper != nil && e.keeper.Concerns(req)
+}
+
+// DoHere is Do without the Keeper.
+func (e *Executor) DoHere(req *fsm.Request) error {
 	e.logScripts(e.table.Scripts().RememberAhead(req.Calls))
 	req.NoWrites = e.readOnly()
 	if req.NoWrites && slices.ContainsFunc(req.Calls, isScript) {
@@ -180,7 +201,7 @@ func (e *Executor) Do(req *fsm.Request) error {
 // if ready got an error. After nodeinfo.MustWait the request is unchanged, and Do has to execute it. A request with
 // writes gets nodeinfo.MustLog, and is unchanged too, unless it turns out to change nothing.
 func (e *Executor) TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
-	if e.group.Corrupt() != "" || e.admission.lacksCommands() || e.embargo.Awaited() != "" {
+	if e.group.Corrupt() != "" || e.admission.lacksCommands() || e.embargo.Awaited() != "" || e.needsKeeper(req) {
 		return nodeinfo.MustWait
 	}
 	if hasWrite(req) {
@@ -208,7 +229,7 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
-		e.versions.MustAwait(req) ||
+		e.versions.MustAwait(req) || e.needsKeeper(req) ||
 		e.embargo.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
 		e.firstCostly(req, req.Calls, false) >= 0 {
 		return nodeinfo.MustWait

@@ -68,7 +68,7 @@ func TestOutcomes(t *testing.T) {
 	ctx := context.Background()
 	balance := func(c link.Cluster) resp.Reply { return Reply(Operator{c}.Balance(ctx, true)) }
 	forward := func(c link.Cluster) resp.Reply { return NewCopier(Config{Cluster: c}).Forward(ctx, Change{}) }
-	spread := func(c link.Cluster) resp.Reply { return NewCopier(Config{Cluster: c}).Spread(ctx, resp.OK) }
+	spread := func(c link.Cluster) resp.Reply { return Spread(ctx, c, resp.OK) }
 	move := func(c link.Cluster) resp.Reply {
 		return Reply(Operator{c}.Move(ctx, shard.Order{Range: slots.Range{Last: 9}, To: 2}))
 	}

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
@@ -25,6 +26,9 @@ const (
 	serviceExport = "users-export" // at the home: answers a question
 	serviceFetch  = "users-fetch"  // at the other shards: copies from the home now
 )
+
+// LibrariesService has a shard copy the libraries of the home now: see keeper.Keeper.FetchLibraries.
+const LibrariesService = "libraries-fetch"
 
 const (
 	// compareInterval is how often the leader of a shard compares its users and settings with those of the home.
@@ -79,7 +83,10 @@ func NewCopier(cfg Config) *Copier {
 	cfg.Cluster.Handle(serviceChange, c.serveChange)
 	cfg.Cluster.Handle(serviceExport, c.serveExport)
 	cfg.Cluster.Handle(serviceFetch, func(ctx context.Context, _ shard.ID, _ []byte) ([]byte, error) {
-		return nil, c.fetch(ctx, true)
+		if err := c.fetch(ctx, true); err != nil {
+			return nil, err
+		}
+		return nil, c.fetchLibraries(ctx)
 	})
 	return c
 }
@@ -131,6 +138,11 @@ func (c *Copier) fetch(ctx context.Context, forced bool) error {
 		if err != nil {
 			return err
 		}
+		if !v.Prepared() { // the shard serves clients once it has the users
+			if err := c.fetchLibraries(ctx); err != nil {
+				return err
+			}
+		}
 		own := c.cache.of(c.cfg.Node, c.cfg.OpenDefault)
 		home := new(common)
 		reply, err := c.cfg.Cluster.Call(ctx, shard.Home, serviceExport, encode(question{own.digest, forced}))
@@ -150,12 +162,20 @@ func (c *Copier) fetch(ctx context.Context, forced bool) error {
 	}
 }
 
+func (c *Copier) fetchLibraries(ctx context.Context) error {
+	v, err := view(c.cfg.Cluster)
+	if err == nil && c.cfg.Node.Settings().Version >= gate.HomeCatalog {
+		_, err = c.cfg.Cluster.Call(ctx, v.Self, LibrariesService, nil)
+	}
+	return err
+}
+
 // readHome passes a read barrier at the home, and returns its record once all that the node has applied is synced.
-func (c *Copier) readHome(ctx context.Context) (*shard.Record, error) {
-	if v := c.cfg.Cluster.View(); v == nil || v.Self != shard.Home {
+func readHome(ctx context.Context, cluster link.Cluster) (*shard.Record, error) {
+	if v := cluster.View(); v == nil || v.Self != shard.Home {
 		return nil, shard.ErrNotHome
 	}
-	switch r, err := submit(ctx, c.cfg.Cluster, shard.Home, nil, callTimeout); {
+	switch r, err := submit(ctx, cluster, shard.Home, nil, callTimeout); {
 	case err != nil:
 		return nil, err
 	case r == nil:
@@ -175,14 +195,14 @@ func (c *Copier) serveExport(ctx context.Context, _ shard.ID, request []byte) ([
 	if !q.Latest && bytes.Equal(q.Digest, c.cache.of(c.cfg.Node, c.cfg.OpenDefault).digest) {
 		return nil, nil
 	}
-	if _, err := c.readHome(ctx); err != nil {
+	if _, err := readHome(ctx, c.cfg.Cluster); err != nil {
 		return nil, err
 	}
 	if err := c.cfg.StoreInitial(); err != nil {
 		return nil, err
 	}
 	state := c.cache.of(c.cfg.Node, c.cfg.OpenDefault)
-	if _, err := c.readHome(ctx); err != nil || bytes.Equal(q.Digest, state.digest) {
+	if _, err := readHome(ctx, c.cfg.Cluster); err != nil || bytes.Equal(q.Digest, state.digest) {
 		// The home must not lose what it has given out.
 		return nil, err
 	}
@@ -191,11 +211,11 @@ func (c *Copier) serveExport(ctx context.Context, _ shard.ID, request []byte) ([
 
 // Spread takes the reply to a change that this node of the home has executed. It returns that reply once all shards
 // have the change, and UNCERTAIN if some do not take it in time.
-func (c *Copier) Spread(ctx context.Context, reply resp.Reply) resp.Reply {
+func Spread(ctx context.Context, cluster link.Cluster, reply resp.Reply) resp.Reply {
 	if reply.IsError() {
 		return reply
 	}
-	home, err := c.readHome(ctx) // a shard that is admitted later begins with the change
+	home, err := readHome(ctx, cluster) // a shard that is admitted later begins with the change
 	if errors.Is(err, shard.ErrOff) {
 		return reply
 	} else if err != nil {
@@ -206,7 +226,7 @@ func (c *Copier) Spread(ctx context.Context, reply resp.Reply) resp.Reply {
 	for i := range home.Map.Shards {
 		if id := home.Map.Shards[i].ID; id != shard.Home {
 			all.Go(func() {
-				if !c.urge(ctx, id) {
+				if !urge(ctx, cluster, id) {
 					lacking[i] = id
 				}
 			})
@@ -222,13 +242,13 @@ func (c *Copier) Spread(ctx context.Context, reply resp.Reply) resp.Reply {
 }
 
 // urge has a shard fetch from the home, and reports whether the shard has done so or has left the cluster.
-func (c *Copier) urge(ctx context.Context, id shard.ID) bool {
+func urge(ctx context.Context, cluster link.Cluster, id shard.ID) bool {
 	begun := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	for {
-		_, err := c.cfg.Cluster.Call(ctx, id, serviceFetch, nil)
-		if v := c.cfg.Cluster.View(); err == nil || v == nil || v.Map.Shard(id) == nil {
+		_, err := cluster.Call(ctx, id, serviceFetch, nil)
+		if v := cluster.View(); err == nil || v == nil || v.Map.Shard(id) == nil {
 			return true
 		}
 		if time.Since(begun) > downAfter || !await.Sleep(ctx, retryInterval) {
@@ -275,11 +295,11 @@ func (c *Copier) serveChange(ctx context.Context, _ shard.ID, request []byte) ([
 	if err := json.Unmarshal(request, &change); err != nil || len(change.Call) == 0 || len(change.Command) == 0 {
 		return nil, shard.Refusal("ERR malformed change of users or settings")
 	}
-	if _, err := c.readHome(ctx); errors.Is(err, shard.ErrSuspended) {
+	if _, err := readHome(ctx, c.cfg.Cluster); errors.Is(err, shard.ErrSuspended) {
 		return nil, err
 	} else if err != nil {
 		return nil, errHomeDown
 	}
-	reply := c.Spread(ctx, c.cfg.Execute(change))
+	reply := Spread(ctx, c.cfg.Cluster, c.cfg.Execute(change))
 	return encode(outcome{reply.Kind, []byte(reply.Text), reply.Int}), nil
 }

@@ -215,13 +215,8 @@ func (c *Client) Do(call Call, split bool) (reply resp.Reply) {
 		return c.spread(call)
 	case scope == ByCursor:
 		return c.scan(call)
-	case scope == AtHome && c.view().Self != shard.Home:
-		for {
-			reply = c.ask(shard.Home, call)
-			if !c.again(&retry, shard.Home, &reply) {
-				return reply
-			}
-		}
+	case scope == AtHome:
+		return c.doAtHome(call)
 	}
 	return here()
 }

@@ -1,7 +1,6 @@
 package router
 
 import (
-	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 )
@@ -15,9 +14,11 @@ type properties struct {
 	// forClusterClients means that it goes to all shards for Cluster clients too, which take it for a call without
 	// keys.
 	forClusterClients bool
-	// oneShardSuffices means that it may be part of a transaction, which only one shard executes. Clients mend the
-	// difference: they load a missing script when they get NOSCRIPT.
+	// oneShardSuffices means that it may be part of a transaction, which only one shard executes. With
+	// shard.Map.HomeCatalog it also passes over shards that are down, since shards fetch the scripts that they lack.
 	oneShardSuffices bool
+	// atHome means that only the home executes it once shard.Map.HomeCatalog is set, for all kinds of clients.
+	atHome bool
 
 	// join is set if the setting split-keys divides the call by slot, and makes one reply of those to the parts.
 	join func(parts []*part, keys int) resp.Reply
@@ -31,6 +32,11 @@ type properties struct {
 var countsKeys = properties{
 	join:     sumReplies,
 	keyWords: 1,
+}
+
+var changesLibraries = properties{
+	merge:  first,
+	atHome: true,
 }
 
 var commands = map[string]properties{
@@ -59,15 +65,23 @@ var commands = map[string]properties{
 		merge:             highest,
 		exact:             true,
 		forClusterClients: true,
+		atHome:            true,
 	},
 	"SESSION CLOSE": {
 		merge:             highest,
 		exact:             true,
 		forClusterClients: true,
+		atHome:            true,
+	},
+	"SESSION COUNT": {
+		merge:            highest,
+		oneShardSuffices: true,
+		atHome:           true,
 	},
 	"SESSION INFO": {
 		merge:             latestSession,
 		forClusterClients: true,
+		atHome:            true,
 	},
 
 	"SCRIPT LOAD": {
@@ -75,14 +89,14 @@ var commands = map[string]properties{
 		oneShardSuffices: true,
 	},
 	"SCRIPT EXISTS": {
-		merge:            everywhere,
+		merge:            scriptsExist,
 		oneShardSuffices: true,
 	},
 	"SCRIPT FLUSH":     {merge: first},
-	"FUNCTION LOAD":    {merge: first},
-	"FUNCTION DELETE":  {merge: first},
-	"FUNCTION FLUSH":   {merge: first},
-	"FUNCTION RESTORE": {merge: first},
+	"FUNCTION LOAD":    changesLibraries,
+	"FUNCTION DELETE":  changesLibraries,
+	"FUNCTION FLUSH":   changesLibraries,
+	"FUNCTION RESTORE": changesLibraries,
 
 	"MGET": {
 		join:     mergeValues,
@@ -103,6 +117,3 @@ var commands = map[string]properties{
 	"EXPIRE":  {separable: true},
 	"PEXPIRE": {separable: true},
 }
-
-// SpreadsForAll reports whether a command goes to all shards even if the client speaks Cluster.
-func SpreadsForAll(spec *command.Spec) bool { return commands[spec.Name].forClusterClients }

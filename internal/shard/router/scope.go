@@ -63,7 +63,8 @@ func (c Call) staysAtHome(p *slots.Placement) bool {
 	if place, walks, same := spec.WalkPlace(p, c.DB, args); walks {
 		return same && place == slots.Home
 	}
-	return spec.Flags&command.RunsScript != 0 || spec.Category == command.CategorySearch || spec.Name == "SWAPDB"
+	return spec.Flags&command.RunsScript != 0 || spec.Category == command.CategorySearch || spec.Name == "SWAPDB" ||
+		commands[spec.Name].atHome
 }
 
 // place returns the slot of a call that had the scope BySlot. Each attempt asks again, because the placement may have

@@ -23,10 +23,10 @@ func newTable(t *testing.T) *command.Table {
 
 // atOwnShard has the commands of the keyspace without keys that the node's own shard executes alone, by the reason.
 var atOwnShard = map[string][]string{
-	"all shards have the same libraries and sessions": {"FUNCTION LIST", "FUNCTION DUMP", "SESSION COUNT"},
-	"the home changes the users of all shards":        {"ACL SETUSER", "ACL DELUSER"},
-	"all shards have the same users":                  {"ACL DRYRUN", "ACL GETUSER", "ACL LIST", "ACL USERS"},
-	"it is refused without a placement":               {"SWAPDB", "FT.CREATE"},
+	"all shards have the same libraries":       {"FUNCTION LIST", "FUNCTION DUMP"},
+	"the home changes the users of all shards": {"ACL SETUSER", "ACL DELUSER"},
+	"all shards have the same users":           {"ACL DRYRUN", "ACL GETUSER", "ACL LIST", "ACL USERS"},
+	"it is refused without a placement":        {"SWAPDB", "FT.CREATE"},
 	"no shard has a search index without a placement": {"FT.AGGREGATE", "FT.ALIASADD", "FT.ALIASDEL", "FT.ALIASUPDATE", "FT.ALTER",
 		"FT.DROP", "FT.DROPINDEX",
 		"FT.INFO", "FT.SEARCH", "FT.TAGVALS", "FT._LIST"},

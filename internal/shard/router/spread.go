@@ -94,6 +94,12 @@ func repliesOf(answers []answer) []resp.Reply {
 // spread executes a call of the scope AllShards.
 func (c *Client) spread(call Call) resp.Reply {
 	how := commands[call.name()]
+	switch united := c.view().Map.HomeCatalog; {
+	case united && how.atHome:
+		return c.doAtHome(call)
+	case united && how.oneShardSuffices:
+		return c.doWhereUp(call, how.merge)
+	}
 	var earlier []answer // of a write that is being repeated
 	for retry := newBackoff(); ; {
 		answers, failed, failure := c.askEach(concerned(c.view()), call)
@@ -162,21 +168,6 @@ func anyKey(v *shard.View, answers []answer) resp.Reply {
 		}
 	}
 	return key
-}
-
-// everywhere merges the replies to SCRIPT EXISTS. A script counts only if all shards have it.
-func everywhere(_ *shard.View, answers []answer) resp.Reply {
-	var exists []resp.Reply
-	for i := range answers {
-		whole, _ := answers[i].reply.Whole() // cannot fail: the elements are in memory
-		if i == 0 {
-			exists = slices.Clone(whole.Elems)
-		}
-		for j := range min(len(exists), len(whole.Elems)) {
-			exists[j].Int = min(exists[j].Int, whole.Elems[j].Int)
-		}
-	}
-	return resp.NewArray(exists)
 }
 
 // latestSession merges the replies to SESSION INFO: the record of the shard that has executed the highest number.

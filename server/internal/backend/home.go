@@ -105,7 +105,7 @@ func (h *Home) changeFor(ctx context.Context, c *execute.Client, id int64, call 
 	if h.cfg.Shards.View() == nil {
 		return reply
 	}
-	return h.copier.Spread(h.cfg.Context, reply) // the change may have ended ctx
+	return admin.Spread(h.cfg.Context, h.cfg.Shards, reply) // the change may have ended ctx
 }
 
 // storeInitialUsers keeps other shards from copying an open default user while this node's configuration protects it.

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"fmt"
+	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
@@ -10,6 +11,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/execute"
 	"redoubt/server/internal/syntax"
@@ -125,16 +127,33 @@ func (r redirecting) AdmitTransaction(queue []execute.Queued) resp.Reply {
 	return resp.Reply{}
 }
 
-// Begin routes the few commands that all shards must execute, because the client takes them for calls without keys.
-func (r redirecting) Begin(e *commands.Entry, _ int, _ [][]byte) (direct bool) {
-	if v := r.beginPlan(e); v != nil && e.ToAllShards {
+// Begin routes the few calls that concern other shards, because the client takes them for calls without keys.
+func (r redirecting) Begin(e *commands.Entry, db int, args [][]byte) (direct bool) {
+	if v := r.beginPlan(e); isRouted(v, e, db, args) {
 		r.plan = routeEach
 	}
 	return r.plan == runHere
 }
 
-func (r redirecting) Joins(e *commands.Entry, _ int, _ [][]byte) bool {
-	return r.plan == runHere && (r.batch.View == nil || !e.ToAllShards)
+func (r redirecting) Joins(e *commands.Entry, db int, args [][]byte) bool {
+	return r.plan == runHere && !isRouted(r.batch.View, e, db, args)
+}
+
+func isRouted(v *shard.View, e *commands.Entry, db int, args [][]byte) bool {
+	return v != nil && e.MayRoute && router.RoutesForAll(v, callOf(e, db, args))
+}
+
+// excuseRepetition returns the reply to a routed call. A Cluster client sends a change of libraries to each master, and
+// expects all to succeed, but the first has made it for all shards.
+func (r redirecting) excuseRepetition(call router.Call, reply resp.Reply) resp.Reply {
+	spec, args := call.Spec.Unwrap(call.Args)
+	if !strings.HasPrefix(spec.Name, "FUNCTION ") || !strings.HasPrefix(reply.Text, "ERR Library ") {
+		return reply
+	}
+	if success := r.ReadVersions(command.RepeatedCall(args), true); !success.IsNull() {
+		return success
+	}
+	return reply
 }
 
 func (r redirecting) Run(seg *execute.Segment) error { return r.runPlan(seg) }

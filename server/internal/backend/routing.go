@@ -100,6 +100,9 @@ func (r routing) route(seg *execute.Segment, first, end int) {
 	}
 	for i, call := range calls {
 		reply := r.router.Do(call, r.cfg.SplitKeys.Load())
+		if r.SpeaksCluster() {
+			reply = redirecting(r).excuseRepetition(call, reply)
+		}
 		answer(i, &reply)
 	}
 }

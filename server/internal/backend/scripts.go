@@ -18,8 +18,8 @@ const sentScriptsMax, sentBytesMax = 128, 2 << 20
 
 // sentScripts are the scripts that a plain client of several shards has sent with EVAL, which stores a script at one
 // shard only. Libraries such as ioredis send the digest from then on, and cannot mend a NOSCRIPT in the middle of a
-// transaction. So the first transaction on each slot gets the text in place of the digest. From there the script moves
-// with the slot.
+// transaction. So the first transaction on each slot gets the text in place of the digest. A shard can also fetch the
+// script, but not while the shard that has it is down, nor before shard.Map.HomeCatalog.
 type sentScripts struct {
 	all   []*sentScript // the oldest first
 	bytes int

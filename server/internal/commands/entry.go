@@ -17,14 +17,14 @@ type Entry struct {
 	upper, lower string
 
 	// These follow from the Spec.
-	Handled     bool // is executed by a handler in the goroutine of the client, not by the engine
-	Write       bool
-	Replicates  bool // waits during CLIENT PAUSE WRITE, like what Redis sends to its replicas
-	Script      bool // runs a script
-	Guarded     bool // is Handled, and must be checked against up-to-date users
-	Quick       bool // takes little time outside the log, so an event loop may execute a call that need not wait
-	Hidden      bool // is not shown by MONITOR
-	ToAllShards bool // goes to all shards even if the client speaks Cluster
+	Handled    bool // is executed by a handler in the goroutine of the client, not by the engine
+	Write      bool
+	Replicates bool // waits during CLIENT PAUSE WRITE, like what Redis sends to its replicas
+	Script     bool // runs a script
+	Guarded    bool // is Handled, and must be checked against up-to-date users
+	Quick      bool // takes little time outside the log, so an event loop may execute a call that need not wait
+	Hidden     bool // is not shown by MONITOR
+	MayRoute   bool // some calls go to other shards even if the client speaks Cluster
 
 	// These are the Properties of the same names.
 	Slow            bool
@@ -55,11 +55,11 @@ var collections = []command.Category{
 
 func newEntry(spec *command.Spec) *Entry {
 	e := &Entry{
-		Spec:        spec,
-		Handled:     spec.Run == nil,
-		Write:       spec.Flags.IsWrite(),
-		Script:      spec.Flags&command.RunsScript != 0,
-		ToAllShards: router.SpreadsForAll(spec),
+		Spec:     spec,
+		Handled:  spec.Run == nil,
+		Write:    spec.Flags.IsWrite(),
+		Script:   spec.Flags&command.RunsScript != 0,
+		MayRoute: router.MayRouteForAll(spec),
 	}
 	e.Replicates = e.Write
 	if !spec.OfProgram() { // a program's command may have the name of a built-in one

@@ -12,7 +12,7 @@ func repeatedCallsRunOnce(t *testing.T, d *deployment) {
 	a, b, c := d.trio(t)
 	session, n := d.key("session"), d.key("n")
 	once := func(i int) []string { return []string{"ONCE", session, fmt.Sprint(i), "0", "INCR", n} }
-	d.betweenMoves(func() { a.want(0, "SESSION", "OPEN", session) }) // see knownFailures
+	a.want(0, "SESSION", "OPEN", session)
 	for i := 1; i <= calls; i++ {
 		a.post(once(i)...)
 		b.want(i, once(i)...)
@@ -22,7 +22,7 @@ func repeatedCallsRunOnce(t *testing.T, d *deployment) {
 	for i := 1; i <= calls; i++ {
 		c.want(i, once(i)...)
 	}
-	d.betweenMoves(func() { b.want(1, "SESSION", "CLOSE", session) })
+	b.want(1, "SESSION", "CLOSE", session)
 	c.wantError("NOSESSION", once(1)...)
 	a.want(calls, "GET", n)
 }

@@ -26,11 +26,11 @@ func loadedScriptServesAll(t *testing.T, d *deployment) {
 func replacedFunctionServesAll(t *testing.T, d *deployment) {
 	const library = "#!lua name=lib\nredis.register_function('f', function(keys) return redis.call('incrby', keys[1], %d) end)"
 	a, b, c := d.trio(t)
-	a.want("lib", "FUNCTION", "LOAD", "REPLACE", fmt.Sprintf(library, 1))
+	a.want("lib", "FUNCTION", "LOAD", fmt.Sprintf(library, 1))
 	b.want(1, "FCALL", "f", "1", d.key("n"))
 	b.want("lib", "FUNCTION", "LOAD", "REPLACE", fmt.Sprintf(library, 10))
 	c.want(11, "FCALL", "f", "1", d.key("n"))
-	d.betweenMoves(func() { c.want("OK", "FUNCTION", "DELETE", "lib") })
+	c.want("OK", "FUNCTION", "DELETE", "lib")
 	a.wantError("ERR Function not found", "FCALL", "f", "1", d.key("n"))
 }
 

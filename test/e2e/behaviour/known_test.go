@@ -26,11 +26,6 @@ type knownFailure struct {
 var knownFailures = []knownFailure{
 	// A script without keys silently sees one shard.
 	{"TestFeatures/*/scripts/purge", shapeRouted, "the script has left", []shape{shapeMoving}},
-	// Each shard has its own copy of a session, and a move deletes the copies that its source lacks.
-	{"TestFeatures/*/once/acknowledged", shapeRouted, "want the error OLDSEQUENCE", []shape{shapeMoving}},
-	{"TestSessionInUseStays/*", shapeRouted, "NOSESSION", nil},
-	// A shard gets libraries only with slots.
-	{"TestNewShardHasFunctions/*", shapeSharded, "Function not found", nil},
 	// The probes ignore the removal of a shard.
 	{"TestRemovedShardIsUnready/*", shapeSharded, "the removed node is ready", nil},
 	// The router has a connection for each client and shard, and waits at each change of shard.

@@ -1,0 +1,139 @@
+package command
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
+)
+
+// With shards, a session lives at the home. Another shard executes a call of ONCE only with a ticket, which it gets
+// when the home logs a claim, and remembers the call in its copy of the session. See docs/adr/0018-sessions.md.
+
+// sessionCopiesMax leaves room for the copies of sessions that have ended since the last sweep.
+const sessionCopiesMax = 4 * fsm.SessionsMax
+
+var (
+	errTicketOld = resp.NewFailure(resp.CauseClusterDown,
+		"CLUSTERDOWN The home shard has not confirmed the session in time; nothing was executed")
+	errSessionCopies = resp.NewFailure(resp.CauseMaxMemory,
+		"OOM This shard has not deleted the sessions that have ended yet; nothing was executed")
+)
+
+// ticket takes the place of the acknowledged number in a logged call of ONCE. Its form is ticketMark, the numbers with
+// 8 bytes each, and the key.
+type ticket struct {
+	asked        shard.Moment // of the executing shard, before the claim
+	born, floor  uint64       // of the session, before the claim
+	acknowledged uint64
+	key          []byte // of the session; empty if the home has none
+}
+
+const (
+	ticketArg  = 3
+	ticketMark = 'T'
+)
+
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return b
+}
+
+func parseTicket(b []byte) (t ticket, ok bool) {
+	numbers := []*uint64{&t.asked.Sweeps, &t.asked.Moves, &t.born, &t.floor, &t.acknowledged}
+	if len(b) <= 8*len(numbers) || b[0] != ticketMark {
+		return t, false
+	}
+	for i, n := range numbers {
+		*n = binary.BigEndian.Uint64(b[1+8*i:])
+	}
+	t.key = b[1+8*len(numbers):]
+	return t, true
+}
+
+// IsOnce reports whether a call is one of ONCE.
+func IsOnce(c fsm.Call) bool { return len(c.Args) > onceArgs && isOption(c.Args[0], "ONCE") }
+
+// ClaimCalls returns a call for the home for each call of ONCE in a request.
+func ClaimCalls(req *fsm.Request) (claims []fsm.Call) {
+	caller := []byte(req.Caller)
+	for _, c := range req.Calls {
+		if IsOnce(c) {
+			args := [][]byte{[]byte(claimCommand), c.Args[1], c.Args[2], c.Args[3], caller}
+			claims = append(claims, fsm.Call{Args: args})
+		} else if string(c.Args[0]) == "ACTAS" {
+			caller = c.Args[1]
+		}
+	}
+	return claims
+}
+
+// WithTickets returns a copy of calls in which those of ONCE have the replies to ClaimCalls. asked precedes the claims.
+// The argument is always replaced, so no client can bring a ticket of its own.
+func WithTickets(calls []fsm.Call, asked shard.Moment, replies []resp.Reply) []fsm.Call {
+	calls = slices.Clone(calls)
+	for i, c := range calls {
+		if IsOnce(c) {
+			head := appendNumbers([]byte{ticketMark}, asked.Sweeps, asked.Moves)
+			calls[i].Args = slices.Clone(c.Args)
+			calls[i].Args[ticketArg] = append(head, replies[0].Bytes...)
+			replies = replies[1:]
+		}
+	}
+	return calls
+}
+
+// claim does to a session what a call of ONCE does, but for the call itself. It returns the home's part of the ticket.
+// That is empty for bad numbers, so that ONCE refuses them.
+func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
+	sequence, acknowledged, bad := parseSequence(args)
+	if bad.IsError() {
+		return resp.NewBulkString("")
+	}
+	key := t.sessionKeyOf(tx, string(args[4]), args[1])
+	session, _ := tx.Session(key)
+	if session == nil {
+		return resp.NewBulk(appendNumbers(nil, 0, 0, acknowledged))
+	}
+	part := append(appendNumbers(nil, session.Born, session.Floor, acknowledged), key...)
+	if sequence > session.Floor {
+		session.Merge(&fsm.Session{Floor: acknowledged, Highest: sequence})
+		tx.SaveSession(key, session)
+	}
+	return resp.NewBulk(part)
+}
+
+// copiedSession is findSession at a shard other than the home.
+func (t *versionTable) copiedSession(tx *fsm.Txn, r *shard.Record, args [][]byte) (onceCall, resp.Reply) {
+	ticket, found := parseTicket(args[ticketArg])
+	sequence, _, bad := parseSequence(args)
+	if found {
+		sequence, _, bad = parseSequence([][]byte{2: args[2], ticketArg: {'0'}})
+	}
+	if bad.IsError() {
+		return onceCall{}, bad
+	}
+	key := t.sessionKey(tx, args[1])
+	session, _ := tx.Session(key)
+	if found && (!bytes.Equal(ticket.key, key) || session != nil && session.Born > ticket.born) {
+		return onceCall{}, errNoSession
+	}
+	slot, keyed, _ := t.Lookup(args[0]).CallSlot(args)
+	if !found || r.SweptSince(ticket.asked) || keyed && r.ArrivedSince(ticket.asked, slot) {
+		if keyed {
+			tx.CutOff(Moved(slot)) // routers and Cluster clients repeat the call, which gets a new ticket
+		}
+		tx.CutOff(errTicketOld)
+	}
+	if session == nil && tx.Sessions() >= sessionCopiesMax {
+		tx.CutOff(errSessionCopies)
+	}
+	session = tx.Internal().CopyOfSession(session, ticket.born)
+	session.Forget(ticket.floor)
+	return onceCall{key, session, sequence, ticket.acknowledged}, resp.Reply{}
+}

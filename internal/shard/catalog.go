@@ -1,0 +1,148 @@
+package shard
+
+import (
+	"sync/atomic"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/slots"
+)
+
+// The steps by which the other shards follow the sessions and the libraries of the home. Package keeper makes them.
+var _ = register(new(Unite), new(Sweep), new(CopyLibraries))
+
+// errNotUnited has the text with which releases that lack these steps refuse them.
+const errNotUnited Refusal = "ERR unknown step"
+
+// Unite sets Map.HomeCatalog in a cluster that was sharded before gate.HomeCatalog.
+type Unite struct{}
+
+func (*Unite) apply(r *Record, tx *fsm.Txn) error {
+	if tx.Version() < gate.HomeCatalog {
+		return errNotUnited
+	}
+	return r.changeMap(func(m *Map) error {
+		if m.Move != nil {
+			return refusef("both sides of a move must treat sessions alike")
+		}
+		m.HomeCatalog = true
+		return nil
+	})
+}
+
+// HasCopies reports whether the sessions and libraries of this shard are copies of the home's. r may be nil.
+func (r *Record) HasCopies() bool { return r != nil && r.Map.HomeCatalog && r.Self != Home }
+
+// SessionID identifies a session. Once the home lacks that session, it never has it again.
+type SessionID struct {
+	Key  []byte
+	Born uint64
+}
+
+// Sweep deletes the copies of sessions that have ended. An empty Sweep announces that, and must have been logged since
+// the home has said so: see Moment.
+type Sweep struct {
+	Ended []SessionID `json:",omitempty"`
+}
+
+func (s *Sweep) apply(r *Record, tx *fsm.Txn) error {
+	if !r.HasCopies() {
+		return errNotUnited
+	}
+	for _, id := range s.Ended {
+		if session, _ := tx.Session(id.Key); session != nil && session.Born == id.Born {
+			tx.DropSession(id.Key)
+		}
+	}
+	if len(s.Ended) == 0 {
+		r.Sweeps++
+	} else {
+		r.Swept = r.Sweeps
+	}
+	return nil
+}
+
+// Moment is a place in the log of a shard. Shards forget only the calls of sessions that have ended. So if the home had
+// a session after some moment, the shard lacked none of its calls then. It may lack some after a sweep, or for a slot
+// that has arrived from a shard which has swept.
+type Moment struct {
+	Sweeps uint64
+	Moves  uint64 // the moves up to this one bring no further pieces
+}
+
+// Moment returns the moment of this record.
+func (r *Record) Moment() Moment {
+	m := Moment{Sweeps: r.Sweeps, Moves: r.Map.Moves}
+	if move := r.Map.Move; move != nil && move.To == r.Self && (r.In.Move != move.Number || r.In.Phase == Opened) {
+		m.Moves--
+	}
+	return m
+}
+
+// SweptSince reports whether the copy of a session that existed after a moment may have been deleted.
+func (r *Record) SweptSince(m Moment) bool { return r.Swept > m.Sweeps }
+
+// ArrivedSince reports whether the pieces of a slot may have arrived after a moment.
+func (r *Record) ArrivedSince(m Moment, slot uint16) bool {
+	return r.In.Move > m.Moves+1 || r.In.Move > m.Moves && r.In.Range.Has(slot)
+}
+
+// Library is a library of functions.
+type Library struct {
+	Name      string
+	Text      []byte   `json:",omitempty"` // nil: the library is deleted
+	Functions []string `json:",omitempty"`
+}
+
+// CopyLibraries gives a shard libraries of the home. After orders the copies, as it does for Copy.
+type CopyLibraries struct {
+	After   uint64    // Record.CopiedLibraries
+	Changes []Library `json:",omitempty"`
+}
+
+func (s *CopyLibraries) apply(r *Record, tx *fsm.Txn) error {
+	if !r.HasCopies() {
+		return errNotUnited
+	}
+	if s.After != r.CopiedLibraries {
+		return ErrOvertaken
+	}
+	for _, l := range s.Changes {
+		tx.DropLibrary(l.Name)
+		for _, f := range l.Functions { // it may come from a library whose own change follows
+			tx.DropLibrary(tx.LibraryOf([]byte(f)))
+		}
+		if l.Text != nil {
+			tx.SetLibrary(l.Name, l.Text, l.Functions)
+		}
+	}
+	r.CopiedLibraries++
+	return nil
+}
+
+// importPiece stores a piece of a move.
+func (r *Record) importPiece(tx *fsm.Txn, arriving slots.Range, piece []byte) error {
+	if r.Map.HomeCatalog {
+		return tx.Internal().ImportUnited(arriving, piece, r.Self == Home)
+	}
+	return tx.Import(arriving, piece)
+}
+
+// RecordCache spares commands the decoding of the record. It is safe for concurrent use.
+type RecordCache struct{ last atomic.Pointer[decodedRecord] }
+
+type decodedRecord struct {
+	ownership *fsm.Ownership
+	record    *Record
+}
+
+// Of returns the record of a state, or nil.
+func (c *RecordCache) Of(tx *fsm.Txn) *Record {
+	o := tx.Ownership()
+	if last := c.last.Load(); last != nil && last.ownership == o {
+		return last.record
+	}
+	r, _ := Decode(o) // the next step reports a damaged record
+	c.last.Store(&decodedRecord{o, r})
+	return r
+}

@@ -1,0 +1,146 @@
+package keeper
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/shard"
+)
+
+const (
+	// trustFor is shorter than the time after which the home gives up on a shard that does not take a change. So a
+	// node that was away for that long compares before it runs a function.
+	trustFor = 5 * interval / 2
+	// copyBytesMax bounds the libraries of one step. A single library may be larger.
+	copyBytesMax = 1 << 20
+)
+
+// doAndSpread executes a request at the home. A change of libraries is acknowledged once all shards have it. One that
+// is refused waits for them too, because the refusal tells of an earlier change.
+func (k *Keeper) doAndSpread(req *fsm.Request) error {
+	if !slices.ContainsFunc(req.Calls, command.ChangesLibraries) {
+		return k.Node.DoHere(req)
+	}
+	if !k.gathered.Load() { // a later offer would bring back a library that this request deletes
+		k.Spread()
+		k.gathered.Store(true)
+	}
+	if err := k.Node.DoHere(req); err != nil {
+		return err
+	}
+	outcome := k.Spread()
+	for i := range req.Replies {
+		if outcome.IsError() && command.ChangesLibraries(req.Calls[i]) && !req.Replies[i].IsError() {
+			req.Replies[i] = outcome
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) doubtsLibraries(v *shard.View) bool {
+	return v.HasCopies() && int64(k.Node.Clock()) >= k.trustedUntil.Load() &&
+		(isUp(v, shard.Home) || k.trustedUntil.Load() == 0)
+}
+
+// compareLibraries mends any difference to the home. If that fails, the shard runs the functions that it has.
+func (k *Keeper) compareLibraries() {
+	if err := k.copyLibraries(false); err != nil {
+		k.Logger.Debug("this shard cannot copy the libraries of the home", zap.Error(err))
+	}
+	k.trustedUntil.Store(int64(k.Node.Clock() + trustFor))
+}
+
+// FetchLibraries returns when the shard has the libraries that the home had at the call, or later ones.
+func (k *Keeper) FetchLibraries() error {
+	k.learnUnion()
+	return k.copyLibraries(true)
+}
+
+// copyLibraries logs steps until there is no difference. If forced, it logs at least one, which makes older steps that
+// are still under way fail.
+func (k *Keeper) copyLibraries(forced bool) error {
+	for {
+		v := k.view()
+		if v == nil || !v.HasCopies() {
+			return nil
+		}
+		own, err := k.here(command.LibrariesCall())
+		if err != nil {
+			return err
+		}
+		if k.Node.View().CopiedLibraries != v.CopiedLibraries {
+			continue
+		}
+		libraries, first := command.ReadLibraries(own[0]), v.CopiedLibraries == 0
+		if first {
+			if err := k.offer(v, libraries); err != nil {
+				return err
+			}
+		}
+		home, err := k.ask(shard.Home, k.patience(v, shard.Home), own, command.LibrariesCall())
+		if err != nil {
+			return err
+		}
+		changes, whole := difference(libraries, command.ReadLibraries(home[0]))
+		if changes == nil && !forced && !first {
+			return nil
+		}
+		err = k.log(&shard.CopyLibraries{After: v.CopiedLibraries, Changes: changes})
+		if err == nil && first {
+			k.warnOfConflicts(libraries, changes)
+		}
+		if err == nil && whole || err != nil && !errors.Is(err, shard.ErrOvertaken) {
+			return err
+		}
+	}
+}
+
+// offer loads libraries at the home, which refuses those whose names it has. Before shard.Unite, clients could load a
+// library at one shard alone.
+func (k *Keeper) offer(v *shard.View, libraries []shard.Library) error {
+	for _, l := range libraries {
+		load := fsm.Call{Args: [][]byte{[]byte("FUNCTION"), []byte("LOAD"), l.Text}}
+		if _, err := k.ask(shard.Home, k.patience(v, shard.Home), nil, load); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k *Keeper) warnOfConflicts(own, changes []shard.Library) {
+	for _, l := range own {
+		if slices.ContainsFunc(changes, func(c shard.Library) bool { return c.Name == l.Name }) {
+			k.Logger.Warn("a library of this shard has given way to one of the home", zap.String("library", l.Name))
+		}
+	}
+}
+
+// difference returns the first changes that turn own into home, and whether these are all.
+func difference(own, home []shard.Library) (changes []shard.Library, whole bool) {
+	unmatched := make(map[string][]byte, len(own))
+	for _, l := range own {
+		unmatched[l.Name] = l.Text
+	}
+	size := 0
+	for _, l := range home {
+		if !bytes.Equal(unmatched[l.Name], l.Text) {
+			size += len(l.Text)
+			if size > copyBytesMax && changes != nil {
+				return changes, false
+			}
+			changes = append(changes, l)
+		}
+		delete(unmatched, l.Name)
+	}
+	for _, l := range own {
+		if unmatched[l.Name] != nil {
+			changes = append(changes, shard.Library{Name: l.Name})
+		}
+	}
+	return changes, true
+}

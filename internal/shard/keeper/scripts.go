@@ -1,0 +1,107 @@
+package keeper
+
+import (
+	"slices"
+	"strings"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
+)
+
+var errScriptAway = nodeinfo.Refusal{Reply: resp.NewFailure(resp.CauseClusterDown,
+	"CLUSTERDOWN A script of this transaction may be at a shard that is unreachable; nothing was executed")}
+
+// hasScript reports whether the node has a script in memory.
+func (k *Keeper) hasScript(digest []byte) bool {
+	req := &fsm.Request{Calls: []fsm.Call{command.ScriptTextCall(digest)}, Users: fsm.Unchecked}
+	return k.Node.Peek(req) && req.Replies[0].Kind == resp.Bulk && !req.Replies[0].IsNull()
+}
+
+// fetchScripts stores the scripts that a request calls by their digests, and that only other shards have. Libraries
+// such as ioredis send the text once, and cannot mend a NOSCRIPT in the middle of a transaction. So a transaction is
+// refused as a whole if its script may exist. Cluster clients expect each shard to have its own scripts.
+func (k *Keeper) fetchScripts(v *shard.View, req *fsm.Request) error {
+	if req.Clustered {
+		return nil
+	}
+	missing := k.missingScripts(req.Calls)
+	if missing == nil {
+		return nil
+	}
+	own, err := k.here(missing...)
+	if err != nil {
+		return nil // the request meets the same error, unless it may read locally
+	}
+	missing, _ = sortOut(missing, own)
+	failed := false
+	for _, id := range othersByHealth(v) {
+		if missing == nil {
+			break
+		}
+		texts, err := k.ask(id, k.patience(v, id), slices.Repeat([]resp.Reply{resp.Nil}, len(missing)), missing...)
+		if err != nil {
+			failed = true
+			continue
+		}
+		rest, store := sortOut(missing, texts)
+		for _, call := range store {
+			if err == nil {
+				_, err = k.here(call)
+			}
+		}
+		if err != nil {
+			failed = true
+			break
+		}
+		missing = rest
+	}
+	if missing != nil && failed && req.Atomic {
+		return errScriptAway
+	}
+	return nil
+}
+
+// missingScripts returns a command.ScriptTextCall for each script that calls may not find.
+func (k *Keeper) missingScripts(calls []fsm.Call) (missing []fsm.Call) {
+	seen := map[string]bool{"": true}
+	for _, c := range calls {
+		digest := command.SoughtScript(c)
+		name := strings.ToLower(string(digest))
+		if !seen[name] && !k.hasScript(digest) {
+			missing = append(missing, command.ScriptTextCall(digest))
+		}
+		seen[name] = true
+		seen[command.BroughtScript(c)] = true
+	}
+	return missing
+}
+
+// sortOut returns the calls that have found no text, and calls that store the texts of the others.
+func sortOut(calls []fsm.Call, texts []resp.Reply) (rest, store []fsm.Call) {
+	for i, text := range texts {
+		if text.IsNull() {
+			rest = append(rest, calls[i])
+		} else {
+			store = append(store, command.RememberCall(text.Bytes))
+		}
+	}
+	return rest, store
+}
+
+// othersByHealth returns the other shards, and first those that are up.
+func othersByHealth(v *shard.View) []shard.ID {
+	var up, down []shard.ID
+	for i := range v.Map.Shards {
+		switch id := v.Map.Shards[i].ID; {
+		case id == v.Self:
+		case isUp(v, id):
+			up = append(up, id)
+		default:
+			down = append(down, id)
+		}
+	}
+	return append(up, down...)
+}

@@ -1,0 +1,125 @@
+package keeper
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
+)
+
+const (
+	// sessionsAtOnce bounds the sessions of one call or step of a sweep.
+	sessionsAtOnce = 256
+	// restPerSession prolongs the pause between two sweeps, so that many sessions do not keep the leader busy.
+	restPerSession = 250 * time.Microsecond
+)
+
+var errHomeDown = nodeinfo.Refusal{Reply: resp.NewFailure(resp.CauseClusterDown,
+	"CLUSTERDOWN The home shard, which keeps the sessions, is unavailable; nothing was executed")}
+
+// doWithTickets executes a request at a shard other than the home.
+func (k *Keeper) doWithTickets(req *fsm.Request) error {
+	claims := command.ClaimCalls(req)
+	if claims == nil {
+		return k.Node.DoHere(req)
+	}
+	asked, replies, err := k.claim(claims)
+	if err != nil {
+		return err
+	}
+	calls := req.Calls
+	req.Calls = command.WithTickets(calls, asked, replies)
+	err = k.Node.DoHere(req)
+	if !errors.Is(err, nodeinfo.ErrUncertain) { // otherwise the Raft group may still use the request
+		req.Calls = calls
+	}
+	return err
+}
+
+// claim has the home log claims, and waits for it through an election. The rest of the timeout is left for the request,
+// so that a router gets a certain reply.
+func (k *Keeper) claim(claims []fsm.Call) (asked shard.Moment, replies []resp.Reply, err error) {
+	if err := k.Node.Barrier(); err != nil { // the tickets of a node that lags would be too old
+		return asked, nil, err
+	}
+	for end := k.Node.Clock() + k.Timeout*3/4; ; {
+		asked = k.Node.View().Moment()
+		replies, err = k.ask(shard.Home, end-k.Node.Clock(), nil, claims...)
+		if err == nil && !slices.ContainsFunc(replies, resp.Reply.IsError) {
+			return asked, replies, nil
+		}
+		if !k.Node.Sleep(retryInterval) || k.Node.Clock() >= end {
+			return asked, nil, errHomeDown
+		}
+	}
+}
+
+// Sweep deletes the copies of sessions that the home no longer has, until the node closes.
+func (k *Keeper) Sweep() {
+	for alive := 0; k.Node.Sleep(interval + time.Duration(alive)*restPerSession); {
+		v := k.view()
+		if v == nil || !v.HasCopies() || !v.Listed() || !isUp(v, shard.Home) || !k.Node.Leading() {
+			continue
+		}
+		ended, all, err := k.endedSessions()
+		alive = all - len(ended)
+		if len(ended) > 0 {
+			err = k.forget(ended)
+		}
+		if err != nil {
+			k.Logger.Debug("a sweep of sessions has failed, and will be repeated", zap.Error(err))
+		}
+	}
+}
+
+// endedSessions reads the copies before it asks the home, so it cannot take a new session for one that has ended.
+func (k *Keeper) endedSessions() (ended []shard.SessionID, all int, err error) {
+	list, err := k.here(command.SessionKeysCall())
+	if err != nil {
+		return nil, 0, err
+	}
+	for some := range slices.Chunk(list[0].Elems, sessionsAtOnce) {
+		keys := make([][]byte, len(some))
+		for i := range some {
+			keys[i] = some[i].Bytes
+		}
+		call := command.SessionBirthsCall(keys)
+		own, err := k.here(call)
+		if err != nil {
+			return nil, 0, err
+		}
+		home, err := k.ask(shard.Home, k.Timeout, own, call)
+		if err != nil {
+			return nil, 0, err
+		}
+		for i, born := range own[0].Elems {
+			if born.Int >= 0 && born.Int != home[0].Elems[i].Int {
+				ended = append(ended, shard.SessionID{Key: keys[i], Born: uint64(born.Int)})
+			}
+		}
+	}
+	return ended, len(list[0].Elems), nil
+}
+
+// forget deletes copies. That voids all tickets from before its announcement, so it gives their calls time to end.
+func (k *Keeper) forget(ended []shard.SessionID) error {
+	if err := k.log(&shard.Sweep{}); err != nil {
+		return err
+	}
+	if !k.Node.Sleep(2 * interval) {
+		return nodeinfo.ErrClosed
+	}
+	for some := range slices.Chunk(ended, sessionsAtOnce) {
+		if err := k.log(&shard.Sweep{Ended: some}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

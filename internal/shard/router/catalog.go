@@ -1,0 +1,84 @@
+package router
+
+import (
+	"slices"
+
+	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
+)
+
+// MayRouteForAll reports whether RoutesForAll is true for some calls of a command.
+func MayRouteForAll(spec *command.Spec) bool {
+	return commands[spec.Name].atHome || spec.Name == "ONCE"
+}
+
+// RoutesForAll reports whether a call is routed even if its client speaks Cluster. Such a client sends a call without
+// keys to any shard.
+func RoutesForAll(v *shard.View, call Call) bool {
+	if !v.Map.HomeCatalog {
+		return commands[call.Spec.Name].forClusterClients
+	}
+	how := commands[call.name()]
+	_, keyed, _ := call.Spec.CallSlot(call.Args)
+	return len(v.Map.Shards) > 1 && (how.atHome || !keyed && how.merge == nil)
+}
+
+// doAtHome executes a call at the home.
+func (c *Client) doAtHome(call Call) resp.Reply {
+	if c.view().Self == shard.Home {
+		return c.host.Do([]Call{call})[0]
+	}
+	for retry := newBackoff(); ; {
+		reply := c.ask(shard.Home, call)
+		if !c.again(&retry, shard.Home, &reply) {
+			return reply
+		}
+	}
+}
+
+// doWhereUp executes a call at the shards that can be reached. It succeeds if it does so at one of them.
+func (c *Client) doWhereUp(call Call, merge func(*shard.View, []answer) resp.Reply) resp.Reply {
+	v := c.view()
+	ids := []shard.ID{v.Self}
+	for i := range v.Reports {
+		if r := &v.Reports[i]; r.Up && r.ID != v.Self {
+			ids = append(ids, r.ID)
+		}
+	}
+	answers, failed, refusal := c.askEach(ids, call)
+	for refusal.IsError() {
+		i := slices.Index(ids, failed)
+		if i <= 0 {
+			return final(refusal)
+		}
+		ids = slices.Delete(ids, i, i+1)
+		answers, failed, refusal = c.askEach(ids, call)
+	}
+	own := answers[0].reply
+	answers = slices.DeleteFunc(answers, func(a answer) bool { return a.reply.IsError() })
+	if len(answers) == 0 {
+		return own
+	}
+	return merge(v, answers)
+}
+
+// scriptsExist merges the replies to SCRIPT EXISTS. Until shards fetch scripts from each other, a script counts only if
+// all have it.
+func scriptsExist(v *shard.View, answers []answer) resp.Reply {
+	var exists []resp.Reply
+	for i := range answers {
+		whole, _ := answers[i].reply.Whole() // cannot fail: the elements are in memory
+		if i == 0 {
+			exists = slices.Clone(whole.Elems)
+		}
+		for j := range min(len(exists), len(whole.Elems)) {
+			if v.Map.HomeCatalog {
+				exists[j].Int |= whole.Elems[j].Int
+			} else {
+				exists[j].Int &= whole.Elems[j].Int
+			}
+		}
+	}
+	return resp.NewArray(exists)
+}
