@@ -145,7 +145,7 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 			client.Refuse(nil)
 			return nil
 		}
-		if full && !relayed.IsCall() ||
+		if full && !relayed.IsCall() && !relayed.IsProxied() ||
 			!a.resources.Connect(client.Share(), client.Conn, budget.SessionFootprint(relayed)) {
 			a.refuse(client, errMaxClients)
 			return nil

@@ -37,7 +37,7 @@ func (l *linkedShard) View() *shard.View                                      { 
 func (l *linkedShard) Changed() <-chan struct{}                               { return *l.changed.Load() }
 func (l *linkedShard) AcceptProxied(f func(shard.ID, []byte, net.Conn) error) { l.take = f }
 
-func (l *linkedShard) Connect(_ context.Context, _ shard.ID, about []byte, _ bool) (net.Conn, error) {
+func (l *linkedShard) Connect(_ context.Context, _ shard.ID, about []byte) (net.Conn, error) {
 	if l.cut.Load() {
 		return nil, link.ErrUnreachable
 	}

@@ -39,8 +39,6 @@ func (a *acceptor) takeProxied(_ shard.ID, about []byte, conn net.Conn) error {
 		return errStopping
 	case !a.state.isReady():
 		return errNotCurrent
-	case a.clients.isFull():
-		return errFull
 	}
 	knowsUser := func() bool { return backend.FindUser(a.users.Current(), c.Proxied.User, c.Proxied.Born) != nil }
 	if !knowsUser() {

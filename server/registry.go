@@ -33,7 +33,7 @@ type registry struct {
 	sessions map[int64]*session
 	// unplaced has the connections that wait for this node to start, or that another node serves.
 	unplaced  map[net.Conn]*connection.Share
-	joining   int           // sessions that may only join the cluster; they do not count towards max
+	exempt    int           // sessions that do not count towards max
 	lastStamp int64         // the timestamp in the last client ID
 	empty     chan struct{} // see whenEmpty
 }
@@ -71,19 +71,22 @@ func (r *registry) add(open func(id int64, full bool) *session) *session {
 	if c != nil {
 		r.sessions[c.id] = c
 		r.lastStamp = stamp
-		if c.login.joinOnly {
-			r.joining++
+		if isExempt(c) {
+			r.exempt++
 		}
 	}
 	return c
 }
 
+// isExempt reports whether a session takes no place of maxclients. A proxied client has one at its own node.
+func isExempt(c *session) bool { return c.login.joinOnly || c.class == classProxied }
+
 func (r *registry) remove(c *session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.sessions, c.id)
-	if c.login.joinOnly {
-		r.joining--
+	if isExempt(c) {
+		r.exempt--
 	}
 	r.signalIfEmpty()
 }
@@ -114,7 +117,7 @@ func (r *registry) isFull() bool {
 }
 
 func (r *registry) isFullLocked() bool {
-	return int64(len(r.sessions)-r.joining+len(r.unplaced)) >= r.max.Load()
+	return int64(len(r.sessions)-r.exempt+len(r.unplaced)) >= r.max.Load()
 }
 
 // all returns the sessions, in no particular order.

@@ -97,6 +97,9 @@ func (g *Guest) Endpoint() string { return g.listen }
 // IsTLS reports whether the stream is encrypted.
 func (g *Guest) IsTLS() bool { return g.s.tls != nil }
 
+// GrowBuffers prepares a stream from Visit for heavy traffic. Nothing may be unread.
+func (g *Guest) GrowBuffers() { _ = g.s.shrink(streamBuffer) } // cannot fail: Send leaves nothing to flush
+
 // Close closes the stream. Any goroutine may call it.
 func (g *Guest) Close() { g.s.close() }
 

@@ -132,6 +132,9 @@ const (
 	// DatabaseRules lets the rules of users confine them to databases.
 	DatabaseRules = Next
 
+	// Trunks lets the clients of another shard share connections to the nodes of this one.
+	Trunks = Next
+
 	// RisingTime lets TIME give each script a later time than all scripts before it.
 	RisingTime = Next
 

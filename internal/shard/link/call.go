@@ -68,7 +68,7 @@ func (l *Link) Call(ctx context.Context, to shard.ID, service string, request []
 	}
 	g := p.takeIdle(c)
 	if g == nil {
-		if g, err = p.open(ctx, c, hello{Kind: kindCall}, false); err != nil {
+		if g, err = p.open(ctx, c, hello{Kind: kindCall}); err != nil {
 			return nil, err
 		}
 	}

@@ -1,7 +1,7 @@
 // Package link connects a node to the other shards, at their ports for nodes.
 //
 // A node watches one node of every other shard, the leader if it can be reached. The watch brings the shard's report,
-// and shows that the node runs. Calls and routed clients go to that node, on streams of their own.
+// and shows that the node runs. Calls and routed clients go to that node.
 //
 //	cluster.go   the interface; off.go has it for nodes that cannot be shards
 //	link.go      Link, and the view
@@ -9,6 +9,7 @@
 //	peer.go      the watch of another shard
 //	life.go      ends the streams to a node that falls silent
 //	hello.go     how a stream begins, and who may open one; the streams of clients
+//	trunks.go    the connections that clients share
 //	call.go      requests and their handlers
 //	found.go     how a cluster becomes the home, or a shard
 package link
@@ -63,9 +64,9 @@ type Cluster interface {
 
 	// Connect returns a connection that the server of another shard serves as a client: the server of the leader, or of
 	// another member while no leader is known. about describes the client to the function that AcceptProxied has set
-	// there. If secret is set, the bytes may travel only over TLS. The connection is closed when contact to the node is
-	// lost.
-	Connect(ctx context.Context, to shard.ID, about []byte, secret bool) (net.Conn, error)
+	// there. The connection is closed when contact to the node is lost. From cluster version 4 on, it is a
+	// router.Stream.
+	Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error)
 	// ConnectAt is Connect to the member that listens for nodes at addr.
 	ConnectAt(ctx context.Context, to shard.ID, addr string, about []byte) (net.Conn, error)
 	// ReserveSpares reports whether the node can afford n connections that only serve redundancy, and counts them until

@@ -29,7 +29,8 @@ type identity struct {
 const (
 	kindWatch  = "watch"  // carries bulletins to the opener
 	kindCall   = "call"   // carries requests and replies in turn
-	kindClient = "client" // carries the connection of a client
+	kindTrunk  = "trunk"  // carries the connections of many clients
+	kindClient = "client" // carries the connection of one client, to or from a node without trunks
 )
 
 type hello struct {
@@ -136,11 +137,13 @@ func (l *Link) serve(g *transport.Guest) {
 		err = errUnlisted
 	case h.Kind == kindClient:
 		err = l.serveClient(g, &h)
-	case h.Kind != kindWatch && h.Kind != kindCall:
+	case h.Kind != kindWatch && h.Kind != kindCall && h.Kind != kindTrunk:
 		err = fmt.Errorf("it knows no streams of the kind %.20q", h.Kind)
 	case g.Send() != nil || g.SetTimeout(0) != nil:
 	case h.Kind == kindCall:
 		l.serveCalls(g, &h)
+	case h.Kind == kindTrunk:
+		l.serveTrunk(g, &h)
 	default:
 		if v := l.View(); v != nil && h.From == l.identityOf(v, h.From.Shard) {
 			l.cfg.Network.HintEndpoints(map[string]string{h.Addr: g.Endpoint()})
@@ -162,7 +165,7 @@ func (l *Link) AcceptProxied(take func(from shard.ID, about []byte, client net.C
 func (l *Link) serveClient(g *transport.Guest, h *hello) error {
 	take := l.proxied.Load()
 	if take == nil {
-		return errors.New("it serves no clients")
+		return errNoClients
 	}
 	conn, carry, err := g.Pipe()
 	if err != nil {
@@ -181,15 +184,15 @@ func (l *Link) serveClient(g *transport.Guest, h *hello) error {
 }
 
 // Connect is part of Cluster.
-func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte, secret bool) (net.Conn, error) {
+func (l *Link) Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error) {
 	p, c, err := l.reach(ctx, to)
 	if err != nil {
 		return nil, err
 	}
-	if c == nil {
-		c = &contact{addr: l.cfg.Addr, life: p.own}
+	if c == nil || c.life == p.own {
+		return nil, unreachable(errors.New("it is the shard of this node"))
 	}
-	return p.connect(ctx, c, about, secret)
+	return p.connect(ctx, c, about)
 }
 
 // ConnectAt is part of Cluster.
@@ -203,7 +206,7 @@ func (l *Link) ConnectAt(ctx context.Context, to shard.ID, addr string, about []
 	if refusal := c.refusal.Load(); refusal != nil {
 		return nil, *refusal
 	}
-	conn, err := p.connect(ctx, c, about, false)
+	conn, err := p.connect(ctx, c, about)
 	if err != nil && ctx.Err() == nil && c.refusal.CompareAndSwap(nil, &err) {
 		time.AfterFunc(refusalRest, func() { c.refusal.Store(nil) })
 	}
@@ -221,8 +224,9 @@ func (l *Link) ReserveSpares(ctx context.Context, n int) bool {
 	return true
 }
 
-func (p *peer) connect(ctx context.Context, c *contact, about []byte, secret bool) (net.Conn, error) {
-	g, err := p.open(ctx, c, hello{Kind: kindClient, About: about}, secret)
+// connectAlone gives a client a connection of its own.
+func (p *peer) connectAlone(ctx context.Context, c *contact, about []byte) (net.Conn, error) {
+	g, err := p.open(ctx, c, hello{Kind: kindClient, About: about})
 	if err != nil {
 		return nil, err
 	}

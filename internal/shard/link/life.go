@@ -11,12 +11,14 @@ import (
 // refusalRest is how long ConnectAt leaves a node alone after a failure. Thousands of subscribers may keep trying it.
 const refusalRest = 100 * time.Millisecond
 
-// life is what the streams to one node share. Clients stay at their node whichever node leads.
+// life is what the streams to one node share.
 type life struct {
 	ctx        context.Context // ends when the node falls silent
 	cancel     context.CancelFunc
 	handshakes chan struct{}         // a semaphore
 	refusal    atomic.Pointer[error] // of ConnectAt within the last refusalRest, or nil
+	contacted  atomic.Bool           // the node is the contact of its shard
+	trunks     trunkSet
 }
 
 func newLife(ctx context.Context) *life {

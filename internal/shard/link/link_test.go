@@ -130,14 +130,11 @@ func TestCallsAndClients(t *testing.T) {
 	if _, err := l.Call(ctx, 1, "echo", []byte("refuse")); err != shard.Refusal("ERR no") {
 		t.Errorf("refused call: %v", err)
 	}
-	if _, err := l.Connect(ctx, 1, nil, false); !errors.Is(err, ErrUnreachable) ||
+	if _, err := l.Connect(ctx, 1, nil); !errors.Is(err, ErrUnreachable) ||
 		!strings.Contains(err.Error(), "who?") {
 		t.Errorf("refused client: %v", err)
 	}
-	if _, err := l.Connect(ctx, 1, []byte("x"), true); err == nil || !strings.Contains(err.Error(), "no TLS") {
-		t.Errorf("client that needs TLS: %v", err)
-	}
-	conn, err := l.Connect(ctx, 1, []byte("x"), false)
+	conn, err := l.Connect(ctx, 1, []byte("x"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +213,7 @@ func TestWhoMayCall(t *testing.T) {
 	if mayCall(second) {
 		t.Error("a shard that was replaced may still call")
 	}
-	if _, err := second.link.Connect(ctx, 1, []byte("x"), false); err == nil {
+	if _, err := second.link.Connect(ctx, 1, []byte("x")); err == nil {
 		t.Error("a shard that was replaced may still send clients")
 	}
 	if _, err := second.link.Submit(ctx, 1, &shard.Balance{}); !errors.As(err, new(shard.Refusal)) {

@@ -45,7 +45,7 @@ func (Off) ConnectAt(context.Context, shard.ID, string, []byte) (net.Conn, error
 func (Off) ReserveSpares(context.Context, int) bool { return false }
 
 // Connect is part of Cluster.
-func (Off) Connect(context.Context, shard.ID, []byte, bool) (net.Conn, error) {
+func (Off) Connect(context.Context, shard.ID, []byte) (net.Conn, error) {
 	return nil, shard.ErrOff
 }
 

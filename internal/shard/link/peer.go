@@ -91,9 +91,13 @@ func (p *peer) setContact(c *contact) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.contact != nil {
+		p.contact.contacted.Store(false)
 		for _, s := range p.contact.idle {
 			s.Close()
 		}
+	}
+	if c != nil {
+		c.contacted.Store(true)
 	}
 	close(p.made)
 	p.contact = c
@@ -124,8 +128,8 @@ func (p *peer) awaitContact(ctx context.Context) (*contact, error) {
 	}
 }
 
-// open opens a stream for a call or a client. If secret is set, the stream must have TLS.
-func (p *peer) open(ctx context.Context, c *contact, h hello, secret bool) (*transport.Guest, error) {
+// open opens a stream for calls or clients.
+func (p *peer) open(ctx context.Context, c *contact, h hello) (*transport.Guest, error) {
 	select {
 	case c.handshakes <- struct{}{}:
 	case <-ctx.Done():
@@ -137,10 +141,6 @@ func (p *peer) open(ctx context.Context, c *contact, h hello, secret bool) (*tra
 	<-c.handshakes
 	if err != nil {
 		return nil, unreachable(err)
-	}
-	if secret && !g.IsTLS() {
-		g.Close()
-		return nil, unreachable(errors.New("there is no TLS between the nodes, and the client uses it"))
 	}
 	h.To = p.identity
 	if err := p.opener.greet(ctx, g, h); err != nil {

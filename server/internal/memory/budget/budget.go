@@ -123,6 +123,9 @@ func SessionFootprint(relayed *relay.Conn) connection.Footprint {
 	if relayed == nil {
 		return connection.Footprint{Bytes: SessionBytes, Files: 1}
 	}
+	if relayed.Stream() != nil {
+		return connection.Footprint{Bytes: SessionBytes}
+	}
 	return connection.Footprint{Bytes: SessionBytes + RelayFootprint.Bytes, Files: 3, Reserved: relayed.IsCall()}
 }
 

@@ -120,7 +120,7 @@ func (s *scene) View() *shard.View {
 		Reports: []shard.Report{{ID: 2, Version: s.version, Members: members}}}
 }
 
-func (s *scene) Connect(ctx context.Context, to shard.ID, about []byte, _ bool) (net.Conn, error) {
+func (s *scene) Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error) {
 	return s.ConnectAt(ctx, to, "lead", about)
 }
 

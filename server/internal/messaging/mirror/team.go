@@ -98,7 +98,7 @@ type oneNode struct {
 }
 
 // Connect is part of relay.Shards.
-func (n oneNode) Connect(ctx context.Context, to shard.ID, about []byte, _ bool) (net.Conn, error) {
+func (n oneNode) Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error) {
 	return n.shards.ConnectAt(ctx, to, n.addr, about)
 }
 

@@ -34,7 +34,7 @@ type Proxied struct {
 
 // Shards opens connections to the servers of other shards: see link.Cluster.
 type Shards interface {
-	Connect(ctx context.Context, to shard.ID, about []byte, secret bool) (net.Conn, error)
+	Connect(ctx context.Context, to shard.ID, about []byte) (net.Conn, error)
 }
 
 // Visit opens a session at another shard for a client whose field Proxied is set, and returns the connection and the ID
@@ -42,7 +42,7 @@ type Shards interface {
 func Visit(ctx context.Context, shards Shards, to shard.ID, client Client) (conn net.Conn, id int64, err error) {
 	about, _ := json.Marshal(client) // cannot fail: Client has only plain fields
 	// No login travels, so the connection needs no more protection than the log, which has the same data.
-	if conn, err = shards.Connect(ctx, to, about, false); err != nil {
+	if conn, err = shards.Connect(ctx, to, about); err != nil {
 		return nil, 0, err
 	}
 	opened := conn

@@ -88,6 +88,15 @@ func (c *Conn) SyscallConn() (syscall.RawConn, error) {
 	return nil, errors.ErrUnsupported
 }
 
+// Stream returns the stream of a trunk that carries the connection, or nil. c may be nil.
+func (c *Conn) Stream() connection.Stream {
+	if c == nil {
+		return nil
+	}
+	stream, _ := c.Conn.(connection.Stream)
+	return stream
+}
+
 // CloseWrite shuts down the writing side of the connection.
 func (c *Conn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {

@@ -19,6 +19,7 @@ const backlogMax = 1 << 30
 type source struct {
 	conn        net.Conn
 	raw         syscall.RawConn // below conn; nil if there is no socket
+	stream      Stream          // below conn, or nil
 	share       *Share
 	traffic     *Traffic
 	writeFailed func() bool // Output.HasFailed
@@ -73,9 +74,15 @@ func (s *source) receiveAhead(drained <-chan struct{}) bool {
 	return true
 }
 
+// seesInput reports whether clientSends can tell.
+func (s *source) seesInput() bool { return s.stream != nil || knowsInput && s.raw != nil }
+
 // clientSends reports whether the socket has unread input and the client may send more, as far as the operating
 // system can tell. A client that has closed its side is not blocked in a write, so it is able to read.
 func (s *source) clientSends() (sends bool) {
+	if s.stream != nil {
+		return s.stream.Readable() && !isClosed(s.stream.HungUp())
+	}
 	if s.raw == nil || s.raw.Control(func(fd uintptr) { sends = hasInput(fd) && !hungUp(fd) }) != nil {
 		return true
 	}

@@ -80,6 +80,7 @@ func New(conn net.Conn, l *Limits, t *Traffic) *Conn {
 	share.IsServed = c.isServed
 	c.Out = Output{
 		conn:         conn,
+		stream:       streamOf(conn),
 		traffic:      t,
 		share:        share,
 		limits:       l,
@@ -92,7 +93,14 @@ func New(conn net.Conn, l *Limits, t *Traffic) *Conn {
 	c.In = Input{
 		share:  share,
 		limits: l,
-		source: source{conn: conn, raw: c.Socket(), share: share, traffic: t, writeFailed: c.Out.HasFailed},
+		source: source{
+			conn:        conn,
+			raw:         c.Socket(),
+			stream:      c.Stream(),
+			share:       share,
+			traffic:     t,
+			writeFailed: c.Out.HasFailed,
+		},
 	}
 	return c
 }
@@ -103,7 +111,7 @@ func (c *Conn) isServed() bool {
 	if c.Executing() {
 		return !c.Out.AwaitsClient() && !c.parked.Load()
 	}
-	return knowsInput && c.Socket() != nil && !c.Ended() && c.In.source.clientSends()
+	return c.In.source.seesInput() && !c.Ended() && c.In.source.clientSends()
 }
 
 // Read returns one or more whole requests, or a part of a long one.

@@ -95,7 +95,7 @@ func (c *Conn) AwaitInput(timeout time.Duration) bool {
 		return true
 	}
 	smallBuffers.Put(buffer)
-	return !errors.Is(err, os.ErrDeadlineExceeded) || knowsInput && s.raw != nil && s.clientSends()
+	return !errors.Is(err, os.ErrDeadlineExceeded) || s.seesInput() && s.clientSends()
 }
 
 // finishDrain sends the queued replies and then the end of the stream. It discards input meanwhile, because a client

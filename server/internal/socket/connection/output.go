@@ -37,6 +37,7 @@ type Output struct {
 	conn    net.Conn
 	instant wire.Instant // to the socket
 	secure  *secureConn  // conn, if it is one
+	stream  Stream       // below conn, or nil
 	traffic *Traffic
 	share   *Share
 	limits  *Limits
@@ -143,7 +144,7 @@ func (o *Output) Queue(b []byte) (kept bool, queued int) {
 // must call EndDirect without waiting for anything.
 func (o *Output) BeginDirect() bool {
 	o.direct.Lock()
-	if o.queueOnly || o.writing.Load() || o.secure != nil {
+	if o.queueOnly || o.writing.Load() || o.secure != nil || o.stream != nil {
 		o.direct.Unlock()
 		return false
 	}
@@ -168,6 +169,9 @@ func (o *Output) queueRest(b []byte, written int) (kept bool) {
 
 // try writes as much as the socket takes at once. unflushed reports that records of TLS are left for drain.
 func (o *Output) try(b []byte) (n int, unflushed bool) {
+	if o.stream != nil {
+		return o.stream.TryWrite(b), false
+	}
 	if o.secure == nil {
 		return o.instant.Write(b), false
 	}
@@ -208,7 +212,7 @@ func (o *Output) added() {
 		return
 	}
 	o.writing.Store(true)
-	if o.queueOnly && o.instant.Raw != nil {
+	if o.queueOnly && (o.instant.Raw != nil || o.stream != nil) {
 		o.pooled.Store(true)
 		o.limits.writers.add(o)
 	} else {

@@ -16,7 +16,7 @@ import (
 // at the same time.
 type Parking struct {
 	conn  *Conn
-	ctx   context.Context // ends with the connection
+	ended <-chan struct{} // closed at the end of the connection
 	woken chan struct{}   // in place of the socket, for connections without one; nil for the others
 
 	mu     sync.Mutex
@@ -36,7 +36,10 @@ const (
 
 // NewParking returns a place to wait for the session of c. ctx ends with the connection.
 func NewParking(ctx context.Context, c *Conn) *Parking {
-	p := &Parking{conn: c, ctx: ctx}
+	p := &Parking{conn: c, ended: ctx.Done()}
+	if stream := c.Stream(); stream != nil {
+		p.ended = stream.HungUp()
+	}
 	if c.Socket() == nil {
 		p.woken = make(chan struct{}, 1)
 	}
@@ -72,6 +75,9 @@ func HasLeft(conn net.Conn) (left bool) {
 
 // HasLeft reports whether the client has closed its side of the connection, or this server has closed it.
 func (c *Conn) HasLeft() (left bool) {
+	if stream := c.Stream(); stream != nil {
+		return isClosed(stream.HungUp())
+	}
 	socket := c.Socket()
 	return socket != nil && (socket.Control(func(fd uintptr) { left = hungUp(fd) }) != nil || left)
 }
@@ -118,7 +124,7 @@ func (p *Parking) end(gone bool) WakeReason {
 		_ = p.conn.SetReadDeadline(time.Time{})
 	}
 	switch {
-	case gone, p.woken != nil && p.ctx.Err() != nil: // a server that closes still answers what is being executed
+	case gone, p.woken != nil && isClosed(p.ended): // a server that closes still answers what is being executed
 		return ClientGone
 	case called:
 		return Woken
@@ -134,6 +140,6 @@ func (p *Parking) awaitWoken(until time.Time) {
 	select {
 	case <-p.woken:
 	case <-end:
-	case <-p.ctx.Done():
+	case <-p.ended:
 	}
 }

@@ -1,0 +1,115 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"net"
+	"runtime"
+	"sync/atomic"
+
+	"golang.org/x/sync/singleflight"
+
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/shard/trunk"
+	"redoubt/raftnode/transport"
+)
+
+const (
+	// Two goroutines serve each end of a trunk, so a large machine needs several trunks to one node.
+	coresPerTrunk = 4
+	trunksMax     = 4
+)
+
+// trunkSet has the trunks to one node, which are opened on demand.
+type trunkSet struct {
+	turn  atomic.Uint32
+	slots [trunksMax]trunkSlot
+}
+
+type trunkSlot struct {
+	current atomic.Pointer[trunk.Trunk]
+	opening singleflight.Group
+}
+
+// next returns an open trunk. All callers that find it missing share one call of open.
+func (set *trunkSet) next(ctx context.Context, open func() (*trunk.Trunk, error)) (*trunk.Trunk, error) {
+	count := min(max(runtime.GOMAXPROCS(0)/coresPerTrunk, 1), trunksMax)
+	slot := &set.slots[set.turn.Add(1)%uint32(count)]
+	opened := slot.opening.DoChan("", func() (any, error) {
+		if t := slot.current.Load(); t != nil && !t.Closed() {
+			return nil, nil
+		}
+		t, err := open()
+		if err == nil {
+			slot.current.Store(t)
+		}
+		return nil, err
+	})
+	select {
+	case result := <-opened:
+		return slot.current.Load(), result.Err
+	case <-ctx.Done():
+		return nil, unreachable(context.Cause(ctx))
+	}
+}
+
+// clientStream implements router.Stream.
+type clientStream struct {
+	*trunk.Stream
+	node *life
+}
+
+// IsCurrent reports whether Connect still goes to the node of the stream.
+func (s clientStream) IsCurrent() bool { return s.node.contacted.Load() }
+
+// connect opens the connection of a client to a node.
+func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn, error) {
+	if p.lacksTrunks() {
+		return p.connectAlone(ctx, c, about)
+	}
+	t, err := c.trunks.next(ctx, func() (*trunk.Trunk, error) {
+		g, err := p.open(c.ctx, c, hello{Kind: kindTrunk})
+		if err != nil {
+			return nil, err
+		}
+		g.GrowBuffers()
+		return trunk.Start(c.ctx, g, reportInterval), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	s, err := t.Open(ctx, about)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	return clientStream{Stream: s, node: c.life}, nil
+}
+
+// lacksTrunks reports whether the shard may have nodes that know no trunks.
+func (p *peer) lacksTrunks() bool {
+	v := p.view()
+	if v == nil || v.Report(p.Shard) == nil {
+		return false
+	}
+	version := v.Report(p.Shard).Version
+	return version != 0 && version < gate.Trunks
+}
+
+// serveTrunk hands the streams of a trunk to the server. It checks the sender for each, since the map may have changed.
+func (l *Link) serveTrunk(g *transport.Guest, h *hello) {
+	trunk.Serve(l.ctx, g, func(about []byte, s *trunk.Stream) error {
+		listed, err := l.check(h)
+		switch take := l.proxied.Load(); {
+		case err != nil:
+			return err
+		case !listed:
+			return errUnlisted
+		case take == nil:
+			return errNoClients
+		default:
+			return (*take)(h.From.Shard, about, s)
+		}
+	})
+}
+
+var errNoClients = errors.New("it serves no clients")

@@ -1,0 +1,245 @@
+// Package trunk multiplexes many byte streams over one connection between two nodes.
+//
+// What the streams write while the connection is busy leaves as one record, so a system call serves many clients. Each
+// stream has its own flow control, and the connection is always read, so a slow reader delays no other stream. Unlike
+// those of common multiplexers, a stream can be used without blocking, as event loops need.
+//
+// A record is a sequence of frames:
+//
+//	kind 1 | stream 8 | length 4 | payload
+package trunk
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/internal/system/await"
+)
+
+type frameKind byte
+
+// A frame of an unknown kind, or for an unknown stream, is ignored.
+const (
+	frameOpen   frameKind = iota // the payload describes the stream
+	frameCredit                  // the receiver may write so many more bytes, in 4 bytes; the first accepts the stream
+	frameData
+	frameEnd   // the sender writes no more
+	frameClose // it reads no more either; the payload is the reason for refusing the stream
+	framePing
+	framePong
+)
+
+const (
+	headBytes = 1 + 8 + 4
+	// window bounds the bytes that one end of a stream has written, and the other end has not read.
+	window = 256 << 10
+	// recordBytes is the size from which a record takes no further frames.
+	recordBytes = 64 << 10
+	// missedPingsMax is the number of silent intervals after which the opening end closes the trunk.
+	missedPingsMax = 5
+)
+
+var errMalformed = errors.New("malformed frame")
+
+// Conn carries records: see transport.Guest.
+type Conn interface {
+	Send(body ...[]byte) error
+	Receive() ([]byte, error)
+	Close()
+}
+
+// Trunk is one end of a connection. One end opens the streams, and the other accepts them. It is safe for concurrent
+// use.
+type Trunk struct {
+	conn    Conn
+	accept  func(about []byte, s *Stream) error // nil at the end that opens
+	ctx     context.Context                     // done when the trunk is closed
+	cancel  context.CancelFunc
+	pending chan struct{} // wakes the sender
+	missed  atomic.Int32  // pings since the last record
+
+	mu      sync.Mutex
+	streams map[uint64]*Stream // nil when the trunk is closed
+	lastID  uint64
+	full    [][]byte // records that wait to be sent
+	filling []byte   // the record behind them
+}
+
+func newTrunk(ctx context.Context, conn Conn) *Trunk {
+	t := &Trunk{
+		conn:    conn,
+		pending: make(chan struct{}, 1),
+		streams: map[uint64]*Stream{},
+	}
+	t.ctx, t.cancel = context.WithCancel(ctx)
+	context.AfterFunc(t.ctx, conn.Close)
+	go t.send()
+	return t
+}
+
+// Start returns the end that opens streams. It owns conn, and lasts until ctx ends, conn fails, or the other end leaves
+// several pings unanswered.
+func Start(ctx context.Context, conn Conn, pingInterval time.Duration) *Trunk {
+	t := newTrunk(ctx, conn)
+	go t.receive()
+	go t.ping(pingInterval)
+	return t
+}
+
+// Serve is the other end of Start, and returns when the trunk is closed. accept may block, and owns the stream unless
+// it returns an error.
+func Serve(ctx context.Context, conn Conn, accept func(about []byte, s *Stream) error) {
+	t := newTrunk(ctx, conn)
+	t.accept = accept
+	t.receive()
+}
+
+// Closed reports whether the trunk opens no more streams.
+func (t *Trunk) Closed() bool { return t.ctx.Err() != nil }
+
+// Open returns a stream that the other end has accepted. ctx bounds only the opening.
+func (t *Trunk) Open(ctx context.Context, about []byte) (*Stream, error) {
+	t.mu.Lock()
+	if t.streams == nil {
+		t.mu.Unlock()
+		return nil, net.ErrClosed
+	}
+	t.lastID++
+	s := newStream(t, t.lastID, 0)
+	t.streams[s.id] = s
+	t.mu.Unlock()
+
+	t.queue(frameOpen, s.id, about)
+	stop := context.AfterFunc(ctx, func() { s.close("") })
+	err := s.awaitAcceptance()
+	if !stop() {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		s.close("")
+		return nil, err
+	}
+	return s, nil
+}
+
+// queue copies a frame into the next record. It never blocks: the windows bound the backlog.
+func (t *Trunk) queue(kind frameKind, id uint64, payload []byte) {
+	t.mu.Lock()
+	if t.streams == nil {
+		t.mu.Unlock()
+		return
+	}
+	first := len(t.filling) == 0
+	if len(t.filling) >= recordBytes {
+		t.full = append(t.full, t.filling)
+		t.filling = nil
+	}
+	b := binary.BigEndian.AppendUint64(append(t.filling, byte(kind)), id)
+	t.filling = append(binary.BigEndian.AppendUint32(b, uint32(len(payload))), payload...)
+	if kind == frameClose {
+		delete(t.streams, id)
+	}
+	t.mu.Unlock()
+	if first {
+		await.Notify(t.pending)
+	}
+}
+
+func (t *Trunk) grant(id uint64, bytes int) {
+	t.queue(frameCredit, id, binary.BigEndian.AppendUint32(nil, uint32(bytes)))
+}
+
+// send sends the queued records. After a failure it leaves the trunk to receive, since the other end's last replies may
+// be unread.
+func (t *Trunk) send() {
+	var last []byte
+	for await.Receive(t.ctx, t.pending) {
+		t.mu.Lock()
+		full := t.full
+		t.full = nil
+		last, t.filling = t.filling, last[:0]
+		t.mu.Unlock()
+		for _, record := range full {
+			if t.conn.Send(record) != nil {
+				return
+			}
+		}
+		if t.conn.Send(last) != nil {
+			return
+		}
+	}
+}
+
+// ping counts intervals instead of measuring the silence, so that a pause of this process does not close the trunk.
+func (t *Trunk) ping(interval time.Duration) {
+	defer t.cancel()
+	for await.Sleep(t.ctx, interval) && t.missed.Add(1) <= missedPingsMax {
+		t.queue(framePing, 0, nil)
+	}
+}
+
+func (t *Trunk) receive() {
+	for {
+		record, err := t.conn.Receive()
+		if err != nil || t.handleRecord(record) != nil {
+			break
+		}
+		t.missed.Store(0)
+	}
+	t.cancel()
+	t.mu.Lock()
+	streams := t.streams
+	t.streams = nil
+	t.mu.Unlock()
+	for _, s := range streams {
+		_ = s.handle(frameClose, nil) // cannot fail
+	}
+}
+
+func (t *Trunk) handleRecord(record []byte) error {
+	for len(record) > 0 {
+		if len(record) < headBytes {
+			return errMalformed
+		}
+		end := headBytes + int64(binary.BigEndian.Uint32(record[9:]))
+		if end > int64(len(record)) {
+			return errMalformed
+		}
+		err := t.handleFrame(frameKind(record[0]), binary.BigEndian.Uint64(record[1:]), record[headBytes:end])
+		if err != nil {
+			return err
+		}
+		record = record[end:]
+	}
+	return nil
+}
+
+func (t *Trunk) handleFrame(kind frameKind, id uint64, payload []byte) error {
+	t.mu.Lock()
+	s := t.streams[id]
+	if kind == frameOpen && s == nil && t.accept != nil {
+		t.streams[id] = newStream(t, id, window)
+		go t.offer(payload, t.streams[id])
+	}
+	t.mu.Unlock()
+	switch {
+	case kind == framePing:
+		t.queue(framePong, 0, nil)
+	case s != nil:
+		return s.handle(kind, payload)
+	}
+	return nil
+}
+
+func (t *Trunk) offer(about []byte, s *Stream) {
+	if err := t.accept(about, s); err != nil {
+		s.close(err.Error())
+		return
+	}
+	t.grant(s.id, window)
+}
