@@ -12,6 +12,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/shard/router"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/faces"
 	"redoubt/server/internal/admission/pause"
@@ -180,7 +181,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Shards:      s.shards,
 		Topology:    s.topology,
 		Home:        s.home,
-		Routers:     backend.NewRouters(),
+		Proxies:     router.NewPool(s.ctx),
 		Timeout:     s.cfg.RequestTimeout,
 		ClusterFace: &s.modes.Cluster,
 		SplitKeys:   &s.modes.SplitKeys,
@@ -288,6 +289,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 		id:         id,
 		class:      classOf(relayed),
 		relayed:    relayed,
+		addr:       conn.RemoteAddr().String(),
 		early:      relayed == nil && !s.state.started.Load(),
 	}
 	c.life.init(s.stop.draining, conn)

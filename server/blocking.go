@@ -156,6 +156,7 @@ func (s *session) blockHere(
 	}
 	client := &blockedCall{
 		session: s,
+		author:  s.authorID(),
 		users:   s.who.Users(),
 		user:    s.who.Name(),
 		born:    s.who.Born(),
@@ -196,13 +197,14 @@ func (s *session) cutForWaiters() {
 // because other goroutines check the call again while the session sleeps.
 type blockedCall struct {
 	session *session
+	author  uint64
 	users   *acl.Users
 	user    string
 	born    uint64 // see acl.User
 }
 
 // ID is part of blocking.Client.
-func (c *blockedCall) ID() uint64 { return uint64(c.session.id) }
+func (c *blockedCall) ID() uint64 { return c.author }
 
 // NoTouch is part of blocking.Client.
 func (c *blockedCall) NoTouch() bool { return c.session.profile.Get().NoTouch }

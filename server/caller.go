@@ -209,6 +209,7 @@ type callerRequest struct {
 func (c *Caller) execute(r *callerRequest) (replies []resp.Reply, stale bool) {
 	backends := backend.NewStandalone(c.backends, c.client)
 	defer backends.Close()
+	defer backends.Release()
 	b, seg := backends.Choose(), &r.segment
 	seg.Request = &fsm.Request{}
 	admit := func() error { return c.admitAll(b, r) }

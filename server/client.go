@@ -226,8 +226,12 @@ func (s *session) entry() *clientlist.Entry {
 
 // ShownAs is part of recorder.Origin.
 func (s *session) ShownAs() (addr, name string) {
-	return s.conn.RemoteAddr().String(), s.profile.Get().Name
+	return s.addr, s.profile.Get().Name
 }
 
 // ClientInfo is part of recorder.Origin.
-func (s *session) ClientInfo() string { return s.entry().String() }
+func (s *session) ClientInfo() string {
+	entry := s.entry()
+	entry.Addr = s.addr
+	return entry.String()
+}

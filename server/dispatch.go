@@ -30,7 +30,7 @@ func (s *session) dispatch(calls []redcon.Command) int {
 	}
 	s.pauses.Pause(s.life.ctx, s.queues)
 	if s.queues.AnyProducers() { // clients that wait for what this one has just written go first
-		s.queues.Yield(s.life.ctx, uint64(s.id), s.out.Flush)
+		s.queues.Yield(s.life.ctx, s.authorID(), s.out.Flush)
 	}
 	if s.isPaused(first) && !s.passesPause(first, args) && !s.awaitUnpaused(first) {
 		s.leaving = true
@@ -85,15 +85,14 @@ func (s *session) dispatchNow(first *commands.Entry, calls []redcon.Command) int
 	return n
 }
 
-// makeRequest fills the segment with as many of the first calls as may be executed together. It reports whether they
-// will go straight to the engine.
-func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) (direct bool) {
+// makeRequest fills the segment with as many of the first calls as may be executed together.
+func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) {
 	db := int(s.options.db.Load())
 	size := len(calls[0].Raw)
-	direct = s.backend.Begin(first, db, calls[0].Args)
+	s.backend.Begin(first, db, calls[0].Args)
 	s.exec.Add(&s.work.Segment, first, db, &calls[0].Args)
 	if len(calls) == 1 || s.runsAlone(first, calls[0].Args) {
-		return direct
+		return
 	}
 	for n := 1; n < min(len(calls), requestCallsMax); n++ {
 		args := calls[n].Args
@@ -106,7 +105,6 @@ func (s *session) makeRequest(first *commands.Entry, calls []redcon.Command) (di
 		s.exec.Add(&s.work.Segment, next, db, &calls[n].Args)
 	}
 	s.cutForWaiters()
-	return direct
 }
 
 func (s *session) runsAlone(e *commands.Entry, args [][]byte) bool {
@@ -146,6 +144,7 @@ func (s *session) noteRun(e *commands.Entry, args *[][]byte, reply *resp.Reply) 
 func (s *session) record() {
 	s.exec.Record(&s.work.Segment)
 	s.work.forgetChecks()
+	s.backends.Release()
 	s.account.Release()
 	s.out.EndSpool()
 }

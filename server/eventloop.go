@@ -52,6 +52,7 @@ type attachedConn struct {
 	session  *session
 	loop     *eventLoop
 	number   int32
+	notify   func()        // posts that its connection.Stream has input; nil for a socket
 	detached chan struct{} // tells the session's goroutine that it has the session again
 
 	// The rest belongs to the goroutine of the loop while the session is attached.
@@ -66,12 +67,15 @@ type attachedConn struct {
 	async     execute.Async
 }
 
-// loopEvent is what other goroutines tell a loop: the engine is done with a connection's request, or the
-// connection was closed.
+// loopEvent is what other goroutines tell a loop: the engine is done with a connection's request, the
+// connection was closed, or a connection.Stream has input.
 type loopEvent struct {
 	conn   *attachedConn
 	err    error
 	closed bool
+	// If hasInput is set, number takes the place of conn, which may have been detached since.
+	hasInput bool
+	number   int32
 }
 
 // run serves the attached sessions until the server is closed and none is left. loops is the number of event loops.
@@ -87,6 +91,12 @@ func (l *eventLoop) run(loops int) {
 		for i := range found {
 			l.noteInput(l.poller.Event(i))
 		}
+		for _, e := range l.taken {
+			if e.hasInput {
+				l.noteInput(e.number, false)
+			}
+		}
+		l.sendReplies()
 		l.serveFound()
 		l.turn.handled(len(l.taken) + found)
 		clear(l.taken)
@@ -117,7 +127,7 @@ func (l *eventLoop) post(e loopEvent) {
 func (l *eventLoop) handle(e loopEvent) {
 	c := e.conn
 	switch {
-	case c == nil: // only to wake the loop
+	case c == nil: // it only wakes the loop, or is for noteInput
 	case e.closed && c.busy:
 		c.closed = true
 	case e.closed:
@@ -137,7 +147,10 @@ func (l *eventLoop) noteInput(number int32, ended bool) {
 	}
 	c.readable = c.busy
 	c.ended = c.ended || ended
-	if !c.busy {
+	switch {
+	case c.notify != nil:
+		l.serveStream(c)
+	case !c.busy:
 		l.found = append(l.found, c)
 	}
 }
@@ -161,6 +174,15 @@ func (l *eventLoop) serve(conns ...*attachedConn) {
 		case !r.Blocked:
 			l.detach(conns[i], input)
 		}
+	}
+}
+
+// serveStream is serve for a connection.Stream that has input.
+func (l *eventLoop) serveStream(c *attachedConn) {
+	if input, complete := l.io.readStream(c); complete {
+		l.execute(c, input)
+	} else {
+		l.detach(c, input)
 	}
 }
 
@@ -235,6 +257,8 @@ func (c *attachedConn) replied() {
 	switch {
 	case c.closed || s.conn.Ending():
 		c.loop.detach(c, nil)
+	case c.notify != nil:
+		s.conn.Stream().Notify(c.notify)
 	case c.readable || c.ended: // the end of the stream is still to be read, behind the data
 		c.readable = false
 		c.loop.serve(c)
@@ -253,7 +277,9 @@ func (l *eventLoop) detach(c *attachedConn, rest []byte) {
 		return
 	}
 	conn := c.session.conn
-	_ = l.poller.Remove(conn.Socket()) // fails if the socket is closed
+	if c.notify == nil {
+		_ = l.poller.Remove(conn.Socket()) // fails if the socket is closed
+	}
 	conn.In.Unread(rest)
 	c.input = nil
 	c.busy = false
@@ -274,7 +300,16 @@ func (l *eventLoop) attach(c *attachedConn) bool {
 	}
 	c.number = l.last
 	l.conns[c.number] = c
+	stream := c.session.conn.Stream()
+	if stream != nil {
+		event := loopEvent{hasInput: true, number: c.number}
+		c.notify = func() { l.post(event) }
+	}
 	l.mu.Unlock()
+	if stream != nil {
+		stream.Notify(c.notify)
+		return true
+	}
 	err := l.poller.Add(c.session.conn.Socket(), c.number)
 	if err == nil {
 		return true

@@ -136,11 +136,14 @@ func (s *session) showBlockedElsewhere(forKeys bool, unblock func(fail bool) boo
 func (s *session) describeClient(req *fsm.Request) {
 	req.Local = s.readsLocally()
 	req.NoTouch = s.profile.Labels.NoTouch
-	req.Client = uint64(cmp.Or(s.author, s.id))
+	req.Client = s.authorID()
 	req.Abandoned = s.life.abandoned
 	req.Clock = s.nanoseconds
 	req.Clustered = s.backends.SpeaksCluster()
 }
+
+// authorID identifies the client in the effects of its writes.
+func (s *session) authorID() uint64 { return uint64(cmp.Or(s.author, s.id)) }
 
 // readsLocally reports whether reads may be answered from the state of this node as it is. The leader has no need
 // for that.

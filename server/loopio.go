@@ -17,32 +17,49 @@ type loopIO struct {
 }
 
 // read returns the input of each connection, which is valid until the next read.
-//
-// Input beyond a small buffer counts towards maxmemory-clients. The loop therefore reads that much only from a client
-// whose previous input was large, and only if the budget allows it.
 func (l *loopIO) read(conns []*attachedConn) []poller.Transfer {
 	l.input = l.input[:0]
 	l.reads = l.reads[:0]
 	for _, c := range conns {
-		conn := c.session.conn
-		limit := connection.SmallBuffer
-		if c.large && conn.In.TryCharge(loopReadMax) {
-			limit = loopReadMax
-		}
-		start := len(l.input)
-		l.input = slices.Grow(l.input, limit)[:start+limit]
-		l.reads = append(l.reads, poller.Transfer{Socket: conn.Socket(), Bytes: l.input[start:]})
+		l.reads = append(l.reads, poller.Transfer{Socket: c.session.conn.Socket(), Bytes: l.bufferFor(c)})
 	}
 	l.poller.Read(l.reads)
 	for i, c := range conns {
-		r := &l.reads[i]
-		if !isComplete(r) {
-			c.session.conn.In.Executed() // release the charge, for which the session's goroutine might otherwise wait
-		}
-		c.large = r.Done >= connection.SmallBuffer || c.large && r.Blocked
-		c.session.conn.CountRead(r.Done)
+		c.noteRead(&l.reads[i])
 	}
 	return l.reads
+}
+
+// readStream is read for a connection.Stream that is readable.
+func (l *loopIO) readStream(c *attachedConn) (input []byte, complete bool) {
+	l.input = l.input[:0]
+	r := poller.Transfer{Bytes: l.bufferFor(c)}
+	r.Done, _ = c.session.conn.Stream().Read(r.Bytes) // the goroutine of the session will get the same error
+	c.noteRead(&r)
+	return r.Bytes[:r.Done], isComplete(&r)
+}
+
+// bufferFor returns room for the input of a connection.
+//
+// Input beyond a small buffer counts towards maxmemory-clients. The loop therefore reads that much only from a client
+// whose previous input was large, and only if the budget allows it.
+func (l *loopIO) bufferFor(c *attachedConn) []byte {
+	limit := connection.SmallBuffer
+	if c.large && c.session.conn.In.TryCharge(loopReadMax) {
+		limit = loopReadMax
+	}
+	start := len(l.input)
+	l.input = slices.Grow(l.input, limit)[:start+limit]
+	return l.input[start:]
+}
+
+func (c *attachedConn) noteRead(r *poller.Transfer) {
+	conn := c.session.conn
+	if !isComplete(r) {
+		conn.In.Executed() // release the charge, for which the session's goroutine might otherwise wait
+	}
+	c.large = r.Done >= connection.SmallBuffer || c.large && r.Blocked
+	conn.CountRead(r.Done)
 }
 
 // isComplete is false if a read has found nothing, or if it has filled its buffer and more input may follow.

@@ -102,7 +102,7 @@ func (p *loopPool) serve(s *session) {
 
 // fitsLoop reports whether the session has no state that requires a goroutine of its own.
 func (s *session) fitsLoop() bool {
-	return s.conn.Socket() != nil && !s.conn.IsTLS() && !s.conn.In.Unauthenticated && !s.multi.open &&
-		s.multi.watched == nil &&
-		!s.subs.Active() && s.cache.Tracker == nil && !s.out.Muted() && s.class != classProxied
+	pollable := s.conn.Stream() != nil || s.conn.Socket() != nil && !s.conn.IsTLS()
+	return pollable && !s.conn.In.Unauthenticated && !s.inTransaction() && !s.subs.Active() &&
+		s.cache.Tracker == nil && !s.out.Muted()
 }

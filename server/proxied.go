@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"net"
+	"slices"
 	"strconv"
 
 	"redoubt/fsm"
@@ -20,7 +21,7 @@ import (
 	"redoubt/server/internal/syntax"
 )
 
-// A proxied session is one that another shard has opened here for one of its clients: see relay.Proxied.
+// A proxied session is one that another shard has opened here for its clients, one at a time: see relay.Proxied.
 
 var (
 	errNoUser      = errors.New("the connection names no user")
@@ -95,7 +96,12 @@ func (s *session) controlProxied(verb string, args [][]byte) resp.Reply {
 	case verb == mirror.VerbPosition, verb == mirror.VerbBarrier:
 		return s.feedPosition(verb == mirror.VerbBarrier)
 	case verb == router.VerbBegin:
-		return s.beginProxiedCalls(args)
+		if begin, ok := router.ParseBegin(args); ok {
+			s.beginProxiedCalls(begin)
+		} else {
+			s.leaving = true // the other node expects no reply
+		}
+		return resp.Reply{}
 	case verb == router.VerbSlots && s.shards.View() != nil:
 		return resp.NewBulkString(s.shards.View().Owned.String())
 	case verb == router.VerbUnwatch:
@@ -125,16 +131,17 @@ func (s *session) controlProxied(verb string, args [][]byte) resp.Reply {
 }
 
 // beginProxiedCalls gives the session the options that its client has now.
-func (s *session) beginProxiedCalls(args [][]byte) resp.Reply {
-	begin, ok := router.ParseBegin(args)
-	if !ok {
-		s.leaving = true // the other node expects no reply
-		return resp.Reply{}
-	}
+func (s *session) beginProxiedCalls(begin router.Begin) {
 	s.backends.EndRefusal()
 	s.author = begin.Author
 	s.options.db.Store(int32(begin.DB))
 	s.restOfWait = begin.Wait
+	if begin.Addr != "" {
+		s.addr = begin.Addr
+		if begin.Name != s.profile.Labels.Name {
+			s.profile.Update(func(l *clientlist.Labels) { l.Name = begin.Name })
+		}
+	}
 	mode := begin.Mode
 	s.out.SetProtocol(2 + syntax.OneIf(mode&router.RESP3 != 0))
 	if noTouch := mode&router.NoTouch != 0; noTouch != s.profile.Labels.NoTouch {
@@ -147,7 +154,23 @@ func (s *session) beginProxiedCalls(args [][]byte) resp.Reply {
 	case !s.cache.Tracker.On() || s.cache.Tracker.Mode() != tracks:
 		s.trackForProxied(tracks, nil)
 	}
-	return resp.Reply{}
+}
+
+// beginQuickProxied executes and removes the router.VerbBegin at the start of the pipeline, and reports whether an
+// event loop may execute the rest. Executing that verb again does no harm.
+func (s *session) beginQuickProxied() bool {
+	calls := s.work.commands
+	args := calls[0].Args
+	if len(calls) < 2 || len(args) < 2 || string(args[0]) != router.Command || string(args[1]) != router.VerbBegin {
+		return false
+	}
+	begin, ok := router.ParseBegin(args[2:])
+	if !ok || begin.Mode&router.Tracking != 0 {
+		return false
+	}
+	s.beginProxiedCalls(begin)
+	s.work.commands = slices.Delete(calls, 0, 1)
+	return true
 }
 
 // proxiedCache receives the invalidations for a proxied client. They are pushes whatever the client speaks, so that the

@@ -40,7 +40,10 @@ func (s *session) prepareQuick(async *execute.Async, input []byte) (ok bool) {
 
 func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 	p := s.work
-	if !p.parse(input) || s.conn.Out.IsWriting() || s.queues.MustYield(uint64(s.id)) {
+	if !p.parse(input) || s.class == classProxied && !s.beginQuickProxied() {
+		return false
+	}
+	if s.conn.Out.IsWriting() || s.queues.MustYield(s.authorID()) {
 		return false
 	}
 	s.beginPipeline(p.commands)
@@ -48,16 +51,16 @@ func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 	if !first.IsQuick() || s.isPaused(first) || s.leaving || s.life.killed.Load() {
 		return false
 	}
-	direct := s.makeRequest(first, p.commands)
-	if !direct || len(p.Calls) < len(p.commands) || slices.ContainsFunc(p.Calls, isSlow) {
+	s.makeRequest(first, p.commands)
+	if len(p.Calls) < len(p.commands) || slices.ContainsFunc(p.Calls, isSlow) || !s.backends.PlanAsync(&p.Segment) {
 		return false
 	}
-	writes := slices.ContainsFunc(p.Calls, isWrite)
+	writes := slices.ContainsFunc(p.Calls, isWrite) && slices.ContainsFunc(p.Request.Calls, isLogged)
 	if !s.exec.Prepare(async, &p.Segment, writes) {
 		return false
 	}
 	if what, waits := first.Waits(p.commands[0].Args); waits {
-		if !s.beginTaking(what) {
+		if !s.backends.IsDirect() || !s.beginTaking(what) {
 			return false
 		}
 		async.ExpectChange()
@@ -107,21 +110,22 @@ func (s *session) finishTaking(err error) (answered bool) {
 	return true
 }
 
+func isLogged(c fsm.Call) bool     { return !c.Read }
 func isSlow(c recorder.Call) bool  { return !c.Entry.Quick }
 func isWrite(c recorder.Call) bool { return c.Entry.Write }
 
 func (s *session) beginQuick(async *execute.Async) nodeinfo.Progress {
-	return s.exec.Advance(async, &s.work.Segment)
+	return s.backends.Advance(async, &s.work.Segment)
 }
 
 func (s *session) resumeQuick(async *execute.Async, err error) nodeinfo.Progress {
-	return s.exec.Resume(async, &s.work.Segment, err)
+	return s.backends.Resume(async, &s.work.Segment, err)
 }
 
 // hasQuickReplies reports whether finishQuick can write the replies of the engine without blocking.
 func (s *session) hasQuickReplies() bool {
 	replies := s.work.Request.Replies
-	return replyBytes(replies) <= loopReplyMax && backend.IsFinal(replies)
+	return replyBytes(replies) <= loopReplyMax && s.backends.HasAllReplies(&s.work.Segment, loopReplyMax)
 }
 
 // replyBytes returns the approximate size of replies. A streamed reply counts as too long for a loop, since the
@@ -138,7 +142,7 @@ func replyBytes(replies []resp.Reply) (size int) {
 
 // finishQuick writes the replies to a request that has ended with err, and returns how many calls it has answered.
 func (s *session) finishQuick(err error) int {
-	n := s.endRequest(s.exec.Finish(s.backend, &s.work.Segment, err))
+	n := s.endRequest(s.backends.Finish(s.backend, &s.work.Segment, err))
 	if n > 0 {
 		s.record()
 	}
@@ -163,6 +167,7 @@ func (s *session) dropQuick() {
 	s.endTaking()
 	s.resetRequest(nil)
 	s.work.Restart(0)
+	s.backends.Release()
 	s.releasePipeline()
 }
 

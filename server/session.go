@@ -69,6 +69,8 @@ type session struct {
 	restOfWait time.Duration
 	// author replaces id as the author of writes, unless it is 0: see router.Begin.
 	author int64
+	// addr is the address of the client, which changes with each request of a proxied session.
+	addr string
 
 	jobStreak jobStreak
 	taking    bool // an event loop attempts a blocking call: see beginTaking
@@ -279,6 +281,7 @@ func (s *session) acquirePipeline() {
 func (s *session) beginPipeline(calls []redcon.Command) {
 	s.work.Begun = s.clock.now()
 	s.pauses = blocking.Pipeline{}
+	s.backends.BeginPipeline()
 	s.profile.NotePipeline(calls, s.work.Begun)
 }
 

@@ -13,7 +13,7 @@ import (
 // yet to apply.
 func (s *session) settleWatched() error {
 	t := &s.multi
-	s.queues.YieldToMoves(s.life.ctx, uint64(s.id), t.watched, s.out.Flush)
+	s.queues.YieldToMoves(s.life.ctx, s.authorID(), t.watched, s.out.Flush)
 	if t.absent.IsEmpty() || s.readsLocally() {
 		return nil
 	}

@@ -338,6 +338,7 @@ var rules = map[string]rule{
 	"internal/shard/keeper": {inside: []string{
 		"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/redis/resp", "internal/shard",
 	}, outside: []string{"go.uber.org/zap"}},
+	"internal/shard/trunk": {inside: []string{"internal/system/await"}},
 	"internal/shard/mover": {inside: []string{
 		"fsm", "internal/system/failpoint", "internal/redis/resp", "internal/shard", "internal/redis/slots",
 	}, outside: []string{"go.uber.org/zap"}},

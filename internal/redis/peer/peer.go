@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"strconv"
+	"sync"
 
 	"redoubt/internal/redis/resp"
 )
@@ -15,12 +16,8 @@ import (
 // ValueMax is the limit for connections that carry the data of clients. No client can send a longer string.
 const ValueMax = math.MaxUint32
 
-const (
-	// copiedMax is the size of the longest argument that Send copies.
-	copiedMax = 16 << 10
-	// pendingMax is about how many bytes Send collects for one write.
-	pendingMax = 2 << 20
-)
+// pendingMax is about how many bytes Send copies for one write.
+const pendingMax = 256 << 10
 
 // Error is an error reply of the other server. The connection remains usable.
 type Error struct {
@@ -44,36 +41,36 @@ func New(conn io.ReadWriter, limit int64) *Conn {
 	}
 }
 
-// Send sends a pipeline of calls.
-func (c *Conn) Send(calls ...[][]byte) error {
-	for len(calls) > 0 {
-		pieces, n := encode(calls)
-		if _, err := pieces.WriteTo(c.out); err != nil {
-			return err
-		}
-		calls = calls[n:]
-	}
-	return nil
-}
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// encode encodes the first n calls, which fill one write.
-func encode(calls [][][]byte) (pieces net.Buffers, n int) {
-	var b []byte
-	for size := 0; n < len(calls) && size < pendingMax; n++ {
-		b = appendHead(b, '*', len(calls[n]))
-		for _, arg := range calls[n] {
-			size += len(arg)
+// Send sends a pipeline of calls.
+func (c *Conn) Send(calls ...[][]byte) error { return c.SendAfter(nil, calls...) }
+
+// SendAfter sends calls that are encoded already, followed by others.
+func (c *Conn) SendAfter(encoded []byte, calls ...[][]byte) error {
+	buffer := buffers.Get().(*[]byte)
+	defer buffers.Put(buffer)
+	b := append((*buffer)[:0], encoded...)
+	for _, call := range calls {
+		b = appendHead(b, '*', len(call))
+		for _, arg := range call {
 			b = appendHead(b, '$', len(arg))
-			if len(arg) > copiedMax {
-				pieces = append(pieces, b, arg)
-				b = nil
-			} else {
+			if len(b)+len(arg) <= pendingMax {
 				b = append(b, arg...)
+			} else if _, err := (&net.Buffers{b, arg}).WriteTo(c.out); err != nil {
+				return err
+			} else {
+				b = b[:0]
 			}
 			b = append(b, "\r\n"...)
 		}
 	}
-	return append(pieces, b), n
+	*buffer = b
+	if len(b) == 0 {
+		return nil
+	}
+	_, err := c.out.Write(b)
+	return err
 }
 
 func appendHead(dst []byte, mark byte, n int) []byte {

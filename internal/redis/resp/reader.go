@@ -55,6 +55,29 @@ func Parse(b []byte) (Reply, error) {
 	return r.Read()
 }
 
+// EncodedLen returns the length of the first value of b, or 0 if that is incomplete or malformed.
+func EncodedLen(b []byte) int {
+	r := Reader{
+		memory: b,
+		limit:  math.MaxInt64,
+	}
+	for values := int64(1); values > 0; values-- {
+		h, err := r.readHead()
+		if err != nil || h.length > int64(len(r.memory)) {
+			return 0
+		}
+		if !h.isString() {
+			values += h.length
+		} else if _, err := r.readString(h.length); err != nil {
+			return 0
+		}
+	}
+	return len(b) - len(r.memory)
+}
+
+// Buffered returns the number of bytes that the Reader has received and not consumed.
+func (r *Reader) Buffered() int { return r.in.Buffered() }
+
 // Offset returns the number of bytes that the Reader has consumed.
 func (r *Reader) Offset() int64 { return r.offset }
 

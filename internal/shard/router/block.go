@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/command"
@@ -70,10 +71,22 @@ func (c *Client) sleep(at shard.ID, p *proxy, s Sleeper) bool {
 	wake := s.Wake
 	p.wake.Store(&wake)
 	defer p.wake.Store(nil)
+	p.watch()
+	// An attempt to unblock the session must not meet the call of its next client.
+	var unblocked, ended atomic.Bool
+	defer func() {
+		ended.Store(true)
+		if unblocked.Load() && !p.closed() {
+			p.makePrivate(c.host.Invalidate)
+		}
+	}()
 	var end func()
 	for !p.hasReply() {
 		if d := c.dialer; end == nil && p.waiting.Load() != nil {
-			end = s.ShowBlocked(func(fail bool) bool { return d.unblock(c.ctx, at, p.id, fail) })
+			end = s.ShowBlocked(func(fail bool) bool {
+				unblocked.Store(true)
+				return !ended.Load() && d.unblock(c.ctx, at, p.id, fail)
+			})
 			defer end()
 		}
 		if !s.Sleep() {
@@ -96,7 +109,7 @@ func (d dialer) unblock(ctx context.Context, at shard.ID, id int64, fail bool) b
 	if fail {
 		reason = "ERROR"
 	}
-	p.send(1, control(VerbUnblock, strconv.AppendInt(nil, id, 10), []byte(reason)))
+	p.send(nil, control(VerbUnblock, strconv.AppendInt(nil, id, 10), []byte(reason)))
 	return p.readShort().Int == 1
 }
 

@@ -2,9 +2,12 @@ package router
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
+	"slices"
 	"time"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
@@ -26,12 +29,16 @@ type User struct {
 	Born uint64
 	// Administrator is set if the rules of the user do not apply to the client.
 	Administrator bool
+	// Standalone is set if the client lives for one request. It shares even the proxies that are no Stream.
+	Standalone bool
 }
 
 // Host is the client's session at its own node.
 type Host interface {
 	User() User
 	Mode() Mode
+	// ShownAs returns the address and the name of the client.
+	ShownAs() (addr, name string)
 	// Visitor returns the function that opens sessions for the current user.
 	Visitor() Visit
 	// Do executes calls at the node's own shard, as one request, and returns a reply to each.
@@ -57,7 +64,8 @@ type Client struct {
 
 	user    User
 	dialer  dialer // for user
-	proxies map[shard.ID]*proxy
+	pool    *Pool
+	proxies proxySet
 	down    map[shard.ID]time.Time // until when a shard counts as unreachable
 	written map[shard.ID]bool      // the other shards to which the client has sent writes
 
@@ -65,17 +73,24 @@ type Client struct {
 	hints map[uint16]shard.ID
 	epoch uint64
 
+	author       int64 // see Begin
+	begin        Begin // the last that was sent
+	encodedBegin []byte
+
+	refusesWrites bool
+
 	watch    watch
 	listener *listener // nil unless the client tracks prefixes
 }
 
 // NewClient returns a Client without proxies. timeout is how long a call waits for a shard or a slot.
-func NewClient(shards Shards, host Host, timeout time.Duration) *Client {
+func NewClient(shards Shards, pool *Pool, host Host, timeout time.Duration) *Client {
 	c := &Client{
 		shards:  shards,
 		host:    host,
 		timeout: timeout,
-		proxies: map[shard.ID]*proxy{},
+		pool:    pool,
+		author:  rand.Int64() | 1<<62, // above all IDs of sessions
 		down:    map[shard.ID]time.Time{},
 		written: map[shard.ID]bool{},
 		hints:   map[uint16]shard.ID{},
@@ -85,7 +100,34 @@ func NewClient(shards Shards, host Host, timeout time.Duration) *Client {
 }
 
 // Close ends all proxies, and the call that waits for one of them. Any goroutine may call it.
-func (c *Client) Close() { c.close() }
+func (c *Client) Close() {
+	c.close()
+	c.proxies.close()
+}
+
+// Release gives up the proxies whose sessions have no state of the client. All replies must have been consumed.
+func (c *Client) Release() {
+	if len(c.proxies.list) == 0 {
+		return
+	}
+	c.proxies.remove(func(p *proxy) bool {
+		switch lacksTrunk := p.stream == nil && !c.hasTrunks(p.shard); {
+		case p == c.watch.proxy, p.tracks.Load(), lacksTrunk && !c.user.Standalone:
+			return false
+		case p.private && !lacksTrunk, p.owed.Load() > 0:
+			p.close()
+		default:
+			p.hints = nil
+			c.pool.put(poolKey{p.shard, c.user}, p)
+		}
+		return true
+	})
+}
+
+func (c *Client) hasTrunks(id shard.ID) bool {
+	report := c.view().Report(id)
+	return report != nil && report.Version >= gate.Trunks
+}
 
 // alone is the view of a node whose cluster has just turned sharding off.
 var alone = &shard.View{
@@ -115,23 +157,49 @@ func (c *Client) owner(v *shard.View, slot uint16) shard.ID {
 
 // proxyAt returns the proxy at a shard, or nil and the error.
 func (c *Client) proxyAt(id shard.ID) (*proxy, resp.Reply) {
-	c.renewUser()
-	if p := c.proxies[id]; p != nil && !p.closed() && p.owed.Load() == 0 {
+	if p := c.findProxy(id); p != nil {
 		return p, resp.Reply{}
-	} else if p != nil {
-		p.close()
-		delete(c.proxies, id)
 	}
 	if time.Now().Before(c.down[id]) {
 		return nil, final(errUnreachable(id))
 	}
 	p := c.dialer.open(c.ctx, id)
-	if p == nil {
+	if p == nil || !c.adopt(p) {
 		return nil, errUnreachable(id)
 	}
-	p.learn = func(slot uint16, owner shard.ID) { c.hints[slot] = owner }
-	c.proxies[id] = p
 	return p, resp.Reply{}
+}
+
+// idleProxyAt is proxyAt for Async. It opens no proxy.
+func (c *Client) idleProxyAt(id shard.ID) (*proxy, resp.Reply) {
+	if p := c.findProxy(id); p != nil && !p.private {
+		return p, resp.Reply{}
+	}
+	return nil, errUnserved
+}
+
+// findProxy returns the client's proxy at a shard, one from the pool, or nil.
+func (c *Client) findProxy(id shard.ID) *proxy {
+	c.renewUser()
+	if p := c.proxies.at(id); p != nil && p.isReady() {
+		return p
+	} else if p != nil {
+		p.close()
+		c.proxies.remove((*proxy).closed)
+	}
+	if p := c.pool.take(poolKey{id, c.user}); p != nil && c.adopt(p) {
+		return p
+	}
+	return nil
+}
+
+// adopt makes a proxy the client's, unless the client is closed.
+func (c *Client) adopt(p *proxy) bool {
+	p.hints = c.hints
+	if p.stream == nil {
+		p.makePrivate(c.host.Invalidate)
+	}
+	return c.proxies.add(p)
 }
 
 // renewUser closes the proxies of an earlier user.
@@ -139,11 +207,11 @@ func (c *Client) renewUser() {
 	if user := c.host.User(); user != c.user || c.dialer.visit == nil {
 		c.user = user
 		c.dialer = dialer{
-			visit:      c.host.Visitor(),
-			timeout:    c.timeout,
-			invalidate: c.host.Invalidate,
+			visit:   c.host.Visitor(),
+			timeout: c.timeout,
+			life:    c.pool.ctx,
 		}
-		for _, p := range c.proxies {
+		for _, p := range c.proxies.list {
 			p.close()
 		}
 	}
@@ -152,17 +220,29 @@ func (c *Client) renewUser() {
 // send sends calls that travel together, each of which has a reply. wait is the rest of the timeout of a blocking call.
 func (c *Client) send(p *proxy, db int, wait time.Duration, calls ...[][]byte) {
 	begin := Begin{Mode: c.host.Mode(), Wait: wait, DB: db}
+	begin.Addr, begin.Name = c.host.ShownAs()
+	tracks := begin.Mode&Tracking != 0
 	if l := c.listener.proxyAt(p.shard); l != nil && begin.Mode&NoLoop != 0 {
 		begin.Author = l.id
+	} else if tracks {
+		p.makePrivate(c.host.Invalidate)
+	} else if !p.private {
+		begin.Author = c.author
 	}
-	p.tracks.Store(begin.Mode&Tracking != 0)
-	p.muted.Store(false)
-	all := append(make([][][]byte, 0, len(calls)+2), begin.call())
+	if p.private {
+		p.tracks.Store(tracks)
+		p.muted.Store(false)
+	}
+	if begin != c.begin || c.encodedBegin == nil {
+		c.begin = begin
+		c.encodedBegin = appendCall(c.encodedBegin[:0], begin.call())
+	}
+	preamble := c.encodedBegin
 	if p.unwatch {
-		all = append(all, control(VerbUnwatch))
+		preamble = appendCall(slices.Clip(preamble), control(VerbUnwatch))
 		p.unwatch = false
 	}
-	p.send(len(calls), append(all, calls...)...)
+	p.send(preamble, calls...)
 }
 
 // ask sends one call to another shard, and returns its reply.
@@ -201,6 +281,7 @@ func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 
 // Do executes a call of the keyspace, whatever its scope is. split is the setting split-keys.
 func (c *Client) Do(call Call, split bool) (reply resp.Reply) {
+	defer c.noteOutcome(&call, &reply)
 	scope, _ := c.scope(call)
 	retry := newBackoff()
 	here := func() resp.Reply { return c.host.Do([]Call{call})[0] }

@@ -49,7 +49,7 @@ const hangUp = "<hang up>"
 func newStage(t *testing.T, play func(at shard.ID, call string) string) *stage {
 	s := &stage{table: newTable(t), play: play}
 	s.room = math.MaxInt64
-	s.Client = NewClient(s, stageHost{s}, time.Minute)
+	s.Client = NewClient(s, NewPool(t.Context()), stageHost{s}, time.Minute)
 	t.Cleanup(s.Close)
 	return s
 }
@@ -64,6 +64,8 @@ func (stageHost) Mode() Mode             { return 0 }
 func (stageHost) Do([]Call) []resp.Reply { return []resp.Reply{resp.NewInt(0)} } // slot 0 has no keys
 func (stageHost) Abandoned() bool        { return false }
 func (stageHost) Invalidate([]string)    {}
+
+func (stageHost) ShownAs() (addr, name string) { return "", "" }
 
 func (h stageHost) DoSome(calls []Call) []resp.Reply { return h.Do(calls) }
 
@@ -204,7 +206,7 @@ func TestTransactionAtALostProxy(t *testing.T) {
 		return "+OK\r\n"
 	})
 	s.Watch(s.calls("WATCH a")[0], nil)
-	p := s.proxies[2]
+	p := s.proxies.at(2)
 	s.expect(t, []string{"GET a"}, "$-1")
 	<-p.ctx.Done()
 	writes := Transaction{Calls: s.calls("INCR a", "INCR a")}
@@ -228,6 +230,7 @@ func TestSplitWriteThatFailsInPart(t *testing.T) {
 	for line, want := range map[string]string{
 		"MSET a 1 b 2": "-UNCERTAIN", "MSET b 1 c 2": "-OOM", "MSET a 1 b": "-ERR wrong number",
 	} {
+		s.BeginPipeline()
 		if got := encoded(s.Do(s.calls(line)[0], true)); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}

@@ -39,6 +39,10 @@ func control(verb string, args ...[]byte) [][]byte {
 	return append([][]byte{[]byte(Command), []byte(verb)}, args...)
 }
 
+func appendCall(dst []byte, call [][]byte) []byte {
+	return resp.ArrayFrom(call, resp.NewBulk).Append(dst, 2)
+}
+
 // Mode has the options of a client's connection that its proxies share.
 type Mode uint32
 
@@ -55,14 +59,20 @@ const (
 type Begin struct {
 	Mode Mode
 	Wait time.Duration // replaces the timeout of a blocking call unless it is 0
-	// Author is the session that counts as the author of the writes, for NOLOOP, or 0 for the proxy itself.
+	// Author counts as the author of the writes, for NOLOOP and for the turns of blocked clients. 0 is the proxy.
 	Author int64
 	DB     int // the selected database
+	// Addr and Name are for MONITOR, SLOWLOG and ACL LOG. Cluster version 3 does not send them.
+	Addr, Name string
 }
+
+// nameMax bounds Begin.Name, which travels with each request.
+const nameMax = 256
 
 func (b Begin) call() [][]byte {
 	number := func(n int64) []byte { return strconv.AppendInt(nil, n, 10) }
-	return control(VerbBegin, number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author), number(int64(b.DB)))
+	return control(VerbBegin, number(int64(b.Mode)), number(int64(b.Wait)), number(b.Author), number(int64(b.DB)),
+		[]byte(b.Addr), []byte(b.Name[:min(len(b.Name), nameMax)]))
 }
 
 // ParseBegin parses the arguments of VerbBegin. It ignores further ones, which a later release may add.
@@ -77,8 +87,17 @@ func ParseBegin(args [][]byte) (_ Begin, ok bool) {
 			return Begin{}, false
 		}
 	}
-	db := numbers[3]
-	return Begin{Mode(numbers[0]), time.Duration(numbers[1]), numbers[2], int(db)}, db >= 0 && db < fsm.Databases
+	b := Begin{
+		Mode:   Mode(numbers[0]),
+		Wait:   time.Duration(numbers[1]),
+		Author: numbers[2],
+		DB:     int(numbers[3]),
+	}
+	if len(args) >= 6 {
+		b.Addr = string(args[4])
+		b.Name = string(args[5])
+	}
+	return b, b.DB >= 0 && b.DB < fsm.Databases
 }
 
 // movedMark begins MovedReply. It carries resp.CauseMoved between nodes, which no error can do, because a script may

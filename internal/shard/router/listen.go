@@ -31,6 +31,7 @@ func (c *Client) Listen(prefixes []string) {
 		l.call = append(l.call, []byte(prefix))
 	}
 	l.ctx, l.stop = context.WithCancel(c.ctx)
+	l.dialer.life = l.ctx
 	c.listener = l
 	l.connect()
 	go l.run()
@@ -45,7 +46,7 @@ func (c *Client) EndTracking() {
 		c.listener.stop()
 		c.listener = nil
 	}
-	for _, p := range c.proxies {
+	for _, p := range c.proxies.list {
 		p.tracks.Store(false)
 		p.muted.Store(true)
 	}
@@ -107,7 +108,8 @@ func (l *listener) connect() (added, complete bool) {
 			complete = false
 			continue
 		}
-		p.send(1, l.call)
+		p.makePrivate(l.invalidate)
+		p.send(nil, l.call)
 		if p.read().IsError() {
 			p.close()
 			complete = false

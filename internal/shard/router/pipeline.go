@@ -1,47 +1,114 @@
 package router
 
 import (
+	"slices"
+	"sync"
+
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
-// Bounds of the calls that travel together. A single call may be larger.
+// A pipeline is executed in stretches, one after the other. A stretch has calls on spread keys, or calls for a single
+// shard, so a call on home keys keeps its place among all calls. The calls of a stretch for one shard are a leg. All
+// legs are sent at once, and their replies are read in the order of the pipeline.
+
 const (
-	runCallsMax = 4096
-	runBytesMax = 1 << 20
+	// Bounds of a stretch. A single call may be larger.
+	stretchCallsMax = 4096
+	stretchBytesMax = 1 << 20
+	// keptSteps bounds the memory of a pipeline that is reused.
+	keptSteps = 1024
 )
+
+// ErrAfterFailure is the reply to a write while Client.RefusesWrites.
+var ErrAfterFailure = resp.NewFailure(resp.CauseTryAgain,
+	"CLUSTERDOWN An earlier write of the pipeline has found its shard unavailable; nothing was executed")
+
+// RefusesWrites reports whether a write has failed for lack of its shard since BeginPipeline. Later writes may depend
+// on it, as a job does on its data, and another shard would execute them.
+func (c *Client) RefusesWrites() bool { return c.refusesWrites }
+
+// BeginPipeline is called before calls that the client may have sent after it has read the earlier replies.
+func (c *Client) BeginPipeline() { c.refusesWrites = false }
+
+func (c *Client) noteOutcome(call *Call, reply *resp.Reply) {
+	switch reply.Cause {
+	case resp.CauseTryAgain, resp.CauseClusterDown, resp.CauseUncertain:
+		c.refusesWrites = c.refusesWrites || call.writes()
+	}
+}
 
 // step is a call of a pipeline. Its reply is kept only while an earlier call has none.
 type step struct {
 	Call
 	slot  uint16
+	leg   int // in the current stretch
 	reply resp.Reply
 }
 
 func (s *step) answered() bool { return s.reply.Kind != resp.None }
 
+// leg has what the calls of a stretch for one shard have in common.
+type leg struct {
+	to        shard.ID
+	proxy     *proxy     // nil for the node's own shard, and for one that was not reached
+	lastWrite int        // the index of a step, or -1
+	failure   resp.Reply // why some calls have to be attempted again
+}
+
 // pipeline has the calls whose replies have not been emitted.
 type pipeline struct {
-	steps []step
-	next  int
-	emit  func(i int, reply *resp.Reply)
-	keep  func(reply resp.Reply, writes bool) resp.Reply // Client.keep
-	here  func(calls []Call) []resp.Reply                // Host.Do or Host.DoSome
+	client *Client
+	steps  []step
+	next   int // the first step whose reply has not been emitted
+	emit   func(i int, reply *resp.Reply)
+	here   func(calls []Call) []resp.Reply // Host.Do or Host.DoSome
+
+	// The current stretch has the unanswered steps before end.
+	view *shard.View
+	end  int
+	legs []leg
+
+	givenUp map[shard.ID]resp.Reply // the shards for which a call has waited in vain
+	stalled bool                    // the first call of the last stretch has to be repeated
+
+	// These are memory for reuse.
+	args    [][][]byte
+	own     []int
+	arrived []byte
 }
 
-// answer gives a call its final reply, and emits all replies that are due.
-func (p *pipeline) answer(i int, reply resp.Reply) {
-	if i > p.next {
-		reply = p.keep(reply, p.steps[i].writes())
+var pipelines = sync.Pool{New: func() any { return new(pipeline) }}
+
+func (c *Client) newPipeline(count int, call func(i int) Call) *pipeline {
+	p := pipelines.Get().(*pipeline)
+	p.client = c
+	p.steps = slices.Grow(p.steps, count)[:count]
+	for i := range p.steps {
+		p.steps[i].Call = call(i)
 	}
-	for p.steps[i].reply = reply; p.next < len(p.steps) && p.steps[p.next].answered(); p.next++ {
-		p.emit(p.next, &p.steps[p.next].reply)
-		p.steps[p.next] = step{}
-	}
+	return p
 }
 
-// Run executes calls of the scope BySlot, each after the one before it. Consecutive calls for one shard travel
-// together. emit gets the replies in order. It has to consume or close a Stream of kind Encoded before it returns.
+func (p *pipeline) recycle() {
+	if cap(p.steps) > keptSteps {
+		return
+	}
+	clear(p.steps[p.next:])
+	clear(p.legs)
+	*p = pipeline{
+		steps:   p.steps[:0],
+		legs:    p.legs[:0],
+		args:    p.args,
+		own:     p.own,
+		arrived: p.arrived[:0],
+	}
+	pipelines.Put(p)
+}
+
+// Run executes calls of the scope BySlot. emit gets the replies in order. It has to consume or close a Stream of kind
+// Encoded before it returns.
 func (c *Client) Run(calls []Call, emit func(i int, reply *resp.Reply)) {
 	c.run(calls, c.host.DoSome, emit)
 }
@@ -49,96 +116,225 @@ func (c *Client) Run(calls []Call, emit func(i int, reply *resp.Reply)) {
 // run is Run with a function that executes calls at the node's own shard. A caller that keeps all replies passes
 // Host.Do, which charges them together.
 func (c *Client) run(calls []Call, here func([]Call) []resp.Reply, emit func(i int, reply *resp.Reply)) {
-	p := &pipeline{
-		steps: make([]step, len(calls)),
-		emit:  emit,
-		keep:  c.keep,
-		here:  here,
-	}
-	for i, call := range calls {
-		p.steps[i] = step{Call: call}
-	}
-	for retry := newBackoff(); p.next < len(p.steps); {
-		v, first := c.view(), p.next
-		to, end := c.nextRun(v, p)
-		failure := errUnserved
-		if to == v.Self {
-			failure = c.runHere(p, end)
-		} else if to != 0 {
-			failure = c.runThere(to, p, end)
-		}
-		if p.next > first {
-			retry = newBackoff()
-		}
-		if failure.IsError() && !c.again(&retry, to, &failure) {
-			for i := p.next; i < end; i = max(i+1, p.next) {
-				if !p.steps[i].answered() {
-					p.answer(i, failure)
-				}
-			}
-			retry = newBackoff()
-		}
-	}
+	p := c.newPipeline(len(calls), func(i int) Call { return calls[i] })
+	p.here = here
+	p.emit = emit
+	p.finish()
 }
 
-// nextRun returns the shard of the next call, and the end of the calls that travel with it.
-func (c *Client) nextRun(v *shard.View, p *pipeline) (to shard.ID, end int) {
-	to = c.owner(v, p.steps[p.next].place(v))
-	batch, size := Batch{View: v}, 0
-	for end = p.next; end < len(p.steps) && end-p.next < runCallsMax && size < runBytesMax; end++ {
-		s := &p.steps[end]
+// finish receives the replies to the stretch that was sent, if there is one, and executes the rest.
+func (p *pipeline) finish() {
+	p.receive()
+	for p.next < len(p.steps) {
+		retry := newBackoff()
+		for first := p.next; p.next == first; {
+			p.plan(p.client.proxyAt)
+			p.send()
+			p.receive()
+			p.stalled = p.next == first
+			if p.stalled {
+				p.pauseOrGiveUp(&retry)
+			}
+		}
+	}
+	p.recycle()
+}
+
+// pauseOrGiveUp follows a stretch whose first call has failed.
+func (p *pipeline) pauseOrGiveUp(retry *backoff) {
+	l := &p.legs[0]
+	if p.client.again(retry, l.to, &l.failure) {
+		return
+	}
+	if p.givenUp == nil {
+		p.givenUp = map[shard.ID]resp.Reply{}
+	}
+	p.givenUp[l.to] = l.failure
+	p.steps[p.next].reply = l.failure
+	p.emitDue()
+}
+
+// plan chooses the next stretch.
+func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
+	v := p.client.view()
+	p.view = v
+	p.legs = p.legs[:0]
+	db := p.steps[p.next].DB
+	size := 0
+	// If alone is set, the stretch may have only one leg. Replies must not pile up behind a call that is repeated.
+	alone := p.stalled
+	for p.end = p.next; p.end < min(len(p.steps), p.next+stretchCallsMax) && size < stretchBytesMax; p.end++ {
+		s := &p.steps[p.end]
+		if s.answered() {
+			continue
+		}
 		s.slot = s.place(v)
-		if s.answered() || s.DB != p.steps[p.next].DB || c.owner(v, s.slot) != to ||
-			to == v.Self && !batch.Add(BySlot, s.slot) {
-			break
+		to := p.client.owner(v, s.slot)
+		if p.refuse(s, to) {
+			continue
+		}
+		s.leg = p.legTo(to)
+		isNew := s.leg == len(p.legs)
+		alone = alone || s.slot == slots.Home || isNew && isDown(v, to)
+		if s.DB != db || alone && (s.leg > 0 || len(p.legs) > 1) || isNew && !p.addLeg(to, proxyAt) {
+			return
+		}
+		if s.writes() {
+			p.legs[s.leg].lastWrite = p.end
 		}
 		for _, arg := range s.Args {
 			size += len(arg)
 		}
 	}
-	return to, end
 }
 
-// runHere and runThere execute the calls up to end. They return the reason if some have to be attempted again.
-// runHere may also leave the last calls for the next run.
-func (c *Client) runHere(p *pipeline, end int) (failure resp.Reply) {
-	first := p.next
-	calls := make([]Call, end-first)
-	for i := range calls {
-		calls[i] = p.steps[first+i].Call
-		delete(c.hints, p.steps[first+i].slot)
-	}
-	for i, reply := range p.here(calls) {
-		if isMoved(&reply) {
-			failure = reply
-		} else {
-			p.answer(first+i, reply)
-		}
-	}
-	return failure
+func isDown(v *shard.View, id shard.ID) bool {
+	report := v.Report(id)
+	return report != nil && !report.Up
 }
 
-func (c *Client) runThere(to shard.ID, p *pipeline, end int) (failure resp.Reply) {
-	conn, refusal := c.proxyAt(to)
-	if conn == nil {
-		return refusal
+// refuse answers a call if the failure of an earlier one rules it out.
+func (p *pipeline) refuse(s *step, to shard.ID) bool {
+	if p.givenUp == nil && !p.client.refusesWrites {
+		return false
 	}
-	first, lastWrite := p.next, -1
-	calls := make([][][]byte, end-first)
-	for i := first; i < end; i++ {
-		calls[i-first] = p.steps[i].Args
-		if p.steps[i].writes() {
-			lastWrite = i
+	s.reply = p.givenUp[to]
+	switch {
+	case !s.writes():
+	case s.answered():
+		p.client.refusesWrites = true
+	case p.client.refusesWrites:
+		s.reply = ErrAfterFailure
+	}
+	return s.answered()
+}
+
+// legTo returns the index that the leg to a shard has, or would get.
+func (p *pipeline) legTo(id shard.ID) (i int) {
+	for i < len(p.legs) && p.legs[i].to != id {
+		i++
+	}
+	return i
+}
+
+// addLeg adds a leg, and reports whether calls can be sent on it.
+func (p *pipeline) addLeg(to shard.ID, proxyAt func(shard.ID) (*proxy, resp.Reply)) bool {
+	p.legs = append(p.legs, leg{to: to, lastWrite: -1})
+	l := &p.legs[len(p.legs)-1]
+	if to == 0 {
+		l.failure = errUnserved
+	} else if to != p.view.Self {
+		l.proxy, l.failure = proxyAt(to)
+	}
+	return !l.failure.IsError()
+}
+
+// nextOn returns the first unanswered step of a leg from start on, or p.end.
+func (p *pipeline) nextOn(leg, start int) int {
+	for start < p.end && (p.steps[start].leg != leg || p.steps[start].answered()) {
+		start++
+	}
+	return start
+}
+
+// send sends the legs to other shards.
+func (p *pipeline) send() {
+	for n := range p.legs {
+		l := &p.legs[n]
+		if l.proxy == nil {
+			continue
+		}
+		for i := p.nextOn(n, p.next); i < p.end; i = p.nextOn(n, i+1) {
+			p.args = append(p.args, p.steps[i].Args)
+		}
+		p.client.send(l.proxy, p.steps[p.next].DB, 0, p.args...)
+		clear(p.args)
+		p.args = p.args[:0]
+		if l.lastWrite >= 0 {
+			p.client.written[l.to] = true
 		}
 	}
-	c.send(conn, p.steps[first].DB, 0, calls...)
-	for i := first; i < end; i++ {
-		// A read before a write of unknown outcome is not repeated either, because it might then see that write.
-		if reply := c.settle(to, i <= lastWrite, conn.read()); mustRetry(&reply) {
-			failure = reply
+}
+
+// receive executes the leg for the node's own shard, reads the replies of the other legs, and emits all that are due.
+func (p *pipeline) receive() {
+	if p.end == p.next {
+		return
+	}
+	p.runHere()
+	p.emitDue()
+	for i := p.next; i < p.end; i = max(i+1, p.next) {
+		switch s := &p.steps[i]; {
+		case s.answered():
+		case p.legs[s.leg].proxy != nil:
+			p.read(i)
+		case i == p.next: // behind a call that has to be repeated, the replies would pile up
+			p.runHere()
+		}
+		p.emitDue()
+	}
+}
+
+func (p *pipeline) read(i int) {
+	s := &p.steps[i]
+	l := &p.legs[s.leg]
+	// A read before a write of unknown outcome is not repeated either, because it might then see that write.
+	reply := p.client.settle(l.to, i <= l.lastWrite, l.proxy.read())
+	p.client.noteOutcome(&s.Call, &reply)
+	switch {
+	case mustRetry(&reply):
+		l.failure = reply
+	case i > p.next:
+		s.reply = p.client.keep(withoutForgedCause(s.Call, reply), s.writes())
+	default:
+		s.reply = withoutForgedCause(s.Call, reply)
+	}
+}
+
+func (p *pipeline) emitDue() {
+	for ; p.next < len(p.steps) && p.steps[p.next].answered(); p.next++ {
+		s := &p.steps[p.next]
+		p.client.noteOutcome(&s.Call, &s.reply)
+		p.emit(p.next, &s.reply)
+		*s = step{}
+	}
+}
+
+// runHere executes the next calls for the node's own shard, as one request.
+func (p *pipeline) runHere() {
+	p.chooseOwn()
+	if len(p.own) == 0 {
+		return
+	}
+	calls := make([]Call, len(p.own))
+	for i, at := range p.own {
+		calls[i] = p.steps[at].Call
+	}
+	p.answerOwn(p.here(calls))
+}
+
+// chooseOwn sets p.own to the steps that can be the next request to the node's own shard.
+func (p *pipeline) chooseOwn() {
+	p.own = p.own[:0]
+	n := p.legTo(p.view.Self)
+	if n == len(p.legs) || p.legs[n].failure.IsError() {
+		return
+	}
+	batch := Batch{View: p.view}
+	for i := p.nextOn(n, p.next); i < p.end && batch.Add(BySlot, p.steps[i].slot); i = p.nextOn(n, i+1) {
+		p.own = append(p.own, i)
+	}
+}
+
+// answerOwn takes the replies to the first steps of p.own.
+func (p *pipeline) answerOwn(replies []resp.Reply) {
+	for i := range replies {
+		s := &p.steps[p.own[i]]
+		if isMoved(&replies[i]) {
+			delete(p.client.hints, s.slot)
+			p.legs[s.leg].failure = replies[i]
 		} else {
-			p.answer(i, withoutForgedCause(p.steps[i].Call, reply))
+			s.reply = replies[i]
 		}
 	}
-	return failure
 }

@@ -12,19 +12,29 @@ import (
 	"redoubt/internal/shard"
 )
 
+// Stream is a connection from Visit that shares a socket with others: see trunk.Stream.
+type Stream interface {
+	Readable() bool
+	Notify(f func())
+	Peek(dst []byte, n int) []byte
+	Discard(n int)
+	// IsCurrent is false once new connections go to another node of the shard.
+	IsCurrent() bool
+}
+
 // proxy is the connection to a session at another shard.
 //
-// While no reply is being read, the goroutine of proxy.watch reads from the connection, so that invalidations are
-// passed on, and no write is sent to a node that is known to be gone. When a reply begins, that goroutine leaves the
-// input to the client's goroutine, until all replies that are owed have been read.
+// The client's goroutine reads the replies. While pushes have to be handled without it, the goroutine of proxy.watch
+// reads instead, until a reply begins.
 type proxy struct {
+	stream     Stream // below conn; nil if the other shard has cluster version 3
 	shard      shard.ID
 	id         int64 // of the session
 	conn       *peer.Conn
 	ctx        context.Context // done when the connection is closed
 	close      context.CancelFunc
 	invalidate func(keys []string)
-	learn      func(slot uint16, owner shard.ID)
+	hints      map[uint16]shard.ID // of the client, or nil
 
 	owed    atomic.Int64             // replies that have not been read completely
 	tracks  atomic.Bool              // the client relies on invalidations from this proxy
@@ -34,20 +44,20 @@ type proxy struct {
 	// called after a WaitingNotice, at the start of a reply, and at the end of the connection
 	wake     atomic.Pointer[func()]
 	replying chan struct{} // passes the input to the client's goroutine
-	finished chan struct{} // passes it back
 
-	reading bool // the client's goroutine has the input
+	watched bool // the goroutine of watch has the input
+	private bool // see makePrivate
 	unwatch bool // the session has watched keys that the client has given up
 }
 
 // dialer opens proxies for one user. Any goroutine may use a copy of it.
 type dialer struct {
-	visit      Visit
-	timeout    time.Duration
-	invalidate func(keys []string)
+	life    context.Context // of the proxies
+	visit   Visit
+	timeout time.Duration
 }
 
-// open returns a new proxy that ends with ctx, or nil.
+// open returns a new proxy, or nil. ctx bounds only the opening.
 func (d dialer) open(ctx context.Context, at shard.ID) *proxy {
 	opening, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
@@ -56,15 +66,13 @@ func (d dialer) open(ctx context.Context, at shard.ID) *proxy {
 		return nil
 	}
 	p := &proxy{
-		shard:      at,
-		id:         id,
-		conn:       peer.New(conn, peer.ValueMax),
-		invalidate: d.invalidate,
-		learn:      func(uint16, shard.ID) {},
-		replying:   make(chan struct{}, 1),
-		finished:   make(chan struct{}, 1),
+		shard:    at,
+		id:       id,
+		conn:     peer.New(conn, peer.ValueMax),
+		replying: make(chan struct{}, 1),
 	}
-	p.ctx, p.close = context.WithCancel(ctx)
+	p.stream, _ = conn.(Stream)
+	p.ctx, p.close = context.WithCancel(d.life)
 	context.AfterFunc(p.ctx, func() {
 		_ = conn.Close()
 		p.wakeClient()
@@ -72,7 +80,6 @@ func (d dialer) open(ctx context.Context, at shard.ID) *proxy {
 			p.invalidate(nil)
 		}
 	})
-	go p.watch()
 	return p
 }
 
@@ -84,17 +91,35 @@ func (p *proxy) wakeClient() {
 	}
 }
 
+// isReady reports whether the proxy can take calls. Input that no call has caused is the end of its session.
+func (p *proxy) isReady() bool {
+	return !p.closed() && p.owed.Load() == 0 && (p.private || p.conn.Buffered() == 0 && !p.stream.Readable())
+}
+
+// makePrivate keeps the proxy out of the Pool, and has it watched between all replies. That passes on invalidations,
+// and finds the end of a connection that is no Stream.
+func (p *proxy) makePrivate(invalidate func(keys []string)) {
+	if !p.private {
+		p.private = true
+		p.invalidate = invalidate
+		p.watch()
+	}
+}
+
+// watch handles pushes in the background until a reply begins.
 func (p *proxy) watch() {
-	defer p.close()
-	for p.readPushes() == nil && p.owed.Load() > 0 {
-		p.replying <- struct{}{}
-		p.wakeClient()
-		select {
-		case <-p.finished:
-		case <-p.ctx.Done():
+	if p.watched {
+		return
+	}
+	p.watched = true
+	go func() {
+		if p.readPushes() != nil || p.owed.Load() == 0 {
+			p.close()
 			return
 		}
-	}
+		p.replying <- struct{}{}
+		p.wakeClient()
+	}()
 }
 
 // readPushes handles pushes until a reply begins.
@@ -129,7 +154,7 @@ func (p *proxy) handlePush(kind string, words []resp.Reply) {
 		p.wakeClient()
 		return
 	}
-	if p.muted.Load() {
+	if p.invalidate == nil || p.muted.Load() {
 		return
 	}
 	var keys []string
@@ -139,23 +164,22 @@ func (p *proxy) handlePush(kind string, words []resp.Reply) {
 	p.invalidate(keys)
 }
 
-// send sends calls, to which so many replies are due. A failure shows when the replies are read.
-func (p *proxy) send(replies int, calls ...[][]byte) {
-	p.owed.Add(int64(replies))
-	if err := p.conn.Send(calls...); err != nil {
-		p.close()
-	}
+// send sends encoded calls without replies, followed by calls that have one each. A failure shows when the replies are
+// read, behind a Farewell that may have arrived.
+func (p *proxy) send(preamble []byte, calls ...[][]byte) {
+	p.owed.Add(int64(len(calls)))
+	_ = p.conn.SendAfter(preamble, calls...)
 }
 
-// hasReply reports whether read would not wait for a reply to begin.
-func (p *proxy) hasReply() bool { return p.reading || len(p.replying) > 0 || p.closed() }
+// hasReply reports whether watch has ended.
+func (p *proxy) hasReply() bool { return len(p.replying) > 0 || p.closed() }
 
 // awaitReply waits until the next reply begins. It returns false if the connection is lost.
 func (p *proxy) awaitReply() bool {
-	if !p.reading {
+	if p.watched {
 		select {
 		case <-p.replying:
-			p.reading = true
+			p.watched = false
 		case <-p.ctx.Done():
 			return false
 		}
@@ -177,9 +201,8 @@ func (p *proxy) noReply() resp.Reply {
 
 // endReply notes that a reply has been read completely.
 func (p *proxy) endReply() {
-	if p.owed.Add(-1) == 0 {
-		p.reading = false
-		p.finished <- struct{}{}
+	if p.owed.Add(-1) == 0 && p.private {
+		p.watch()
 	}
 }
 
@@ -196,7 +219,7 @@ func (p *proxy) read() resp.Reply {
 		p.close()
 		return errLost
 	case !f.Done():
-		return p.stream(part, f)
+		return p.readInParts(part, f)
 	}
 	p.endReply()
 	return p.decodeFailure(part)
@@ -211,7 +234,9 @@ func (p *proxy) decodeFailure(encoded []byte) resp.Reply {
 		var slot uint16
 		var owner shard.ID
 		_, _ = fmt.Sscan(string(encoded[1:]), &slot, &owner) // MovedReply has written them
-		p.learn(slot, owner)
+		if p.hints != nil {
+			p.hints[slot] = owner
+		}
 		return command.Moved(slot)
 	}
 	return resp.NewEncoded(encoded)
@@ -227,8 +252,8 @@ func (p *proxy) readShort() resp.Reply {
 	return Decode(reply)
 }
 
-// stream returns a reply that is read while it is written to the client. first has been read already, and may be nil.
-func (p *proxy) stream(first []byte, rest resp.Frame) resp.Reply {
+// readInParts returns a reply that is read while it is written to the client. first has been read, and may be nil.
+func (p *proxy) readInParts(first []byte, rest resp.Frame) resp.Reply {
 	next := func() (_ []resp.Reply, err error) {
 		part := first
 		first = nil
@@ -275,7 +300,7 @@ func (p *proxy) readArray(keep func(resp.Reply) resp.Reply) (elems []resp.Reply,
 	elems = make([]resp.Reply, n)
 	for i, size := 0, 0; i < len(elems); i++ {
 		if keep == nil && size >= resp.PartBytes {
-			elems[i] = p.stream(nil, resp.NewFrame())
+			elems[i] = p.readInParts(nil, resp.NewFrame())
 			continue
 		}
 		elems[i] = p.read()

@@ -41,7 +41,7 @@ func (c *Client) Watch(call Call, here func() resp.Reply) resp.Reply {
 			return c.ask(to, call)
 		})
 	v := c.view()
-	switch p := c.proxies[at]; {
+	switch p := c.proxies.at(at); {
 	case reply.IsError():
 	case !c.watch.active:
 		c.watch = watch{active: true, slot: call.place(v), rule: v.Map.Placement, shard: at, proxy: p}
@@ -89,6 +89,9 @@ var errBound = resp.NewError("EXECABORT Transaction discarded because of: a tran
 // Exec executes a transaction. It returns the reply to each call, or the whole reply to EXEC, which is an error, or
 // null if a watched key has changed. It returns neither if t.Here has executed the transaction.
 func (c *Client) Exec(t Transaction) (replies []resp.Reply, whole resp.Reply) {
+	if i := slices.IndexFunc(t.Calls, Call.writes); i >= 0 {
+		defer c.noteOutcome(&t.Calls[i], &whole)
+	}
 	for retry := newBackoff(); ; {
 		var at shard.ID
 		replies, whole, at = c.execOnce(&t)
@@ -137,7 +140,7 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 func (c *Client) execWatched(t *Transaction, here func() resp.Reply) (replies []resp.Reply, whole resp.Reply) {
 	c.renewUser()
 	switch w := c.watch; {
-	case w.shard == 0 || w.proxy != nil && w.proxy.closed():
+	case w.shard == 0 || w.proxy != nil && !w.proxy.isReady():
 		return nil, resp.NilArray
 	case w.proxy == nil:
 		whole = here()

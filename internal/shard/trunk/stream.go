@@ -148,12 +148,18 @@ func (s *Stream) Read(p []byte) (int, error) {
 	}
 }
 
-// Scan passes the unread input to take, which returns how many bytes it has consumed. take must neither keep the input,
-// nor use the stream.
-func (s *Stream) Scan(take func(input []byte) int) {
+// Peek appends up to n bytes of the unread input to dst, without waiting for any.
+func (s *Stream) Peek(dst []byte, n int) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.consume(take(s.input.Bytes()))
+	return append(dst, s.input.Bytes()[:min(n, s.input.Len())]...)
+}
+
+// Discard consumes n bytes that Peek has returned.
+func (s *Stream) Discard(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.consume(n)
 }
 
 func (s *Stream) consume(n int) {

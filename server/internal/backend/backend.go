@@ -32,8 +32,8 @@ type Admission interface {
 	Reconsider(refusal resp.Reply) (again, current bool)
 	// AdmitTransaction is Admit for all calls of a transaction together. It may replace calls by equivalent ones.
 	AdmitTransaction(queue []execute.Queued) resp.Reply
-	// Begin begins a segment with a call on the keyspace. It reports whether Run will only pass it to the engine.
-	Begin(e *commands.Entry, db int, args [][]byte) (direct bool)
+	// Begin begins a segment with a call on the keyspace.
+	Begin(e *commands.Entry, db int, args [][]byte)
 	// Joins reports whether a call may be appended to that segment.
 	Joins(e *commands.Entry, db int, args [][]byte) bool
 	// IsOneRequest reports whether a transaction will be executed as a single request.

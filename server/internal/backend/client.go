@@ -35,7 +35,7 @@ type Config struct {
 	Shards   link.Cluster
 	Topology *topology.Tracker
 	Home     *Home
-	Routers  Routers
+	Proxies  *router.Pool
 	Timeout  time.Duration // how long a call waits for a shard or a slot
 
 	ClusterFace, SplitKeys *atomic.Bool  // the settings cluster-face and split-keys
@@ -90,11 +90,13 @@ type Client struct {
 	conn   Conn // nil for a standalone client
 	traits Traits
 
-	plan    plan
-	batch   router.Batch  // of the current segment
-	router  *clientRouter // nil until it is needed
-	scripts sentScripts
-	refusal *resp.Reply // see Refusal
+	plan     plan
+	stage    asyncStage
+	routable bool          // the router can execute all calls of the current segment together
+	batch    router.Batch  // of the current segment
+	router   *clientRouter // nil until it is needed
+	scripts  sentScripts
+	refusal  *resp.Reply // see Refusal
 }
 
 // plan says how the current segment is executed.
@@ -102,7 +104,7 @@ type plan uint8
 
 const (
 	routeEach   plan = iota // the calls may concern any shards
-	routeBySlot             // each call is for one slot of another shard
+	routeBySlot             // each call is for one slot, and some are for other shards
 	runHere                 // the calls go to the engine
 	changeUsers             // the only call changes users
 )
@@ -260,13 +262,25 @@ func (c *Client) EndTracking() {
 	}
 }
 
-// Close releases the client's connections to other shards.
+// BeginPipeline is router.Client.BeginPipeline.
+func (c *Client) BeginPipeline() {
+	if c.router != nil {
+		c.router.BeginPipeline()
+	}
+}
+
+// Release ends a segment, after its replies were consumed.
+func (c *Client) Release() {
+	if c.router != nil {
+		c.stage = notRouted
+		c.router.async.Drop()
+		c.router.Release()
+	}
+}
+
+// Close ends the client's sessions at other shards.
 func (c *Client) Close() {
-	switch {
-	case c.router == nil:
-	case c.conn == nil:
-		c.cfg.Routers.put(c.router)
-	default:
+	if c.router != nil {
 		c.router.Close()
 	}
 }

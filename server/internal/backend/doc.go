@@ -13,6 +13,7 @@
 // word. It answers with command.Moved if it has not executed a call, and the call is then redirected or routed.
 //
 //	client.go   Client, and what it needs of a connection
+//	async.go    segments of event loops
 //	sharded.go  what the backends of a sharded cluster have in common
 //	host.go     the client as the router sees it
 //	home.go     changes of users and settings, which all shards share

@@ -16,8 +16,8 @@ import (
 // clientRouter is the router of a client, with its connections to other shards.
 type clientRouter struct {
 	*router.Client
-	host host
-	keep func() bool // keeps the end of the server from closing it; only for Routers
+	host  host
+	async router.Async
 }
 
 func newRouter(cfg *Config, invalidate func(keys []string)) *clientRouter {
@@ -25,7 +25,7 @@ func newRouter(cfg *Config, invalidate func(keys []string)) *clientRouter {
 	r.host.shards = cfg.Shards
 	r.host.invalidate = invalidate
 	r.host.valueMax = cfg.ValueMax
-	r.Client = router.NewClient(cfg.Shards, &r.host, cfg.Timeout)
+	r.Client = router.NewClient(cfg.Shards, cfg.Proxies, &r.host, cfg.Timeout)
 	return r
 }
 
@@ -34,7 +34,7 @@ func (c *Client) openRouter() *clientRouter {
 	switch {
 	case c.router != nil:
 	case c.conn == nil:
-		c.router = c.cfg.Routers.take(c.cfg)
+		c.router = newRouter(c.cfg, func([]string) {})
 	default:
 		c.router = newRouter(c.cfg, c.conn.Invalidate)
 		c.conn.OnKill(c.router.Close) // a server that shuts down still answers what is being executed
@@ -48,36 +48,6 @@ func (c *Client) openRouter() *clientRouter {
 func (c *Client) beginRouting(cached bool) {
 	c.openRouter().host.uncached = !cached
 	c.exec.Cache.Defer()
-}
-
-// Routers keeps idle routers for standalone clients. Such a client lives for one request, and its connections to
-// other shards then serve the next client of the same user.
-type Routers chan *clientRouter
-
-const idleRoutersMax = 32
-
-// NewRouters returns an empty pool.
-func NewRouters() Routers { return make(Routers, idleRoutersMax) }
-
-func (idle Routers) take(cfg *Config) *clientRouter {
-	select {
-	case r := <-idle:
-		return r
-	default:
-		r := newRouter(cfg, func([]string) {})
-		r.keep = context.AfterFunc(cfg.Context, r.Close)
-		return r
-	}
-}
-
-func (idle Routers) put(r *clientRouter) {
-	r.host.serve(nil, nil)
-	select {
-	case idle <- r:
-	default:
-		r.keep()
-		r.Close()
-	}
 }
 
 // host implements router.Host. Other goroutines use only the first two fields, which never change.
@@ -105,6 +75,7 @@ func (h *host) User() router.User {
 		Name:          who.Name(),
 		Born:          who.Born(),
 		Administrator: who.IsAdministrator(),
+		Standalone:    !h.exec.Pipelines,
 	}
 }
 
@@ -114,6 +85,8 @@ func (h *host) Mode() router.Mode {
 	}
 	return h.origin.RouterMode()
 }
+
+func (h *host) ShownAs() (addr, name string) { return h.exec.Front.ShownAs() }
 
 func (h *host) Visitor() router.Visit {
 	client := h.origin.Introduce()

@@ -13,13 +13,14 @@ import (
 // local executes all calls at this node. The other backends embed it for the calls that they treat alike.
 type local struct{ *Client }
 
-func (local) Admit(*commands.Entry, int, [][]byte) resp.Reply    { return resp.Reply{} }
-func (local) Reconsider(resp.Reply) (again, current bool)        { return false, false }
-func (local) AdmitTransaction([]execute.Queued) resp.Reply       { return resp.Reply{} }
-func (local) Begin(*commands.Entry, int, [][]byte) (direct bool) { return true }
-func (local) Joins(*commands.Entry, int, [][]byte) bool          { return true }
-func (local) IsOneRequest([]execute.Queued) bool                 { return true }
-func (local) CanResume(*commands.Entry) bool                     { return true }
+func (local) Admit(*commands.Entry, int, [][]byte) resp.Reply { return resp.Reply{} }
+func (local) Reconsider(resp.Reply) (again, current bool)     { return false, false }
+func (local) AdmitTransaction([]execute.Queued) resp.Reply    { return resp.Reply{} }
+func (local) Joins(*commands.Entry, int, [][]byte) bool       { return true }
+func (local) IsOneRequest([]execute.Queued) bool              { return true }
+func (local) CanResume(*commands.Entry) bool                  { return true }
+
+func (l local) Begin(*commands.Entry, int, [][]byte) { l.plan = runHere }
 
 func (l local) Run(seg *execute.Segment) error { return l.exec.Here(seg) }
 

@@ -16,9 +16,9 @@ func (p proxied) Admit(e *commands.Entry, db int, _ [][]byte) resp.Reply {
 	return p.admitSharded(e, db)
 }
 
-func (p proxied) Begin(e *commands.Entry, db int, args [][]byte) (direct bool) {
+func (p proxied) Begin(e *commands.Entry, db int, args [][]byte) {
 	p.beginPlan(e)
-	return p.Joins(e, db, args)
+	p.Joins(e, db, args)
 }
 
 func (p proxied) Joins(e *commands.Entry, db int, args [][]byte) bool {

@@ -128,11 +128,10 @@ func (r redirecting) AdmitTransaction(queue []execute.Queued) resp.Reply {
 }
 
 // Begin routes the few calls that concern other shards, because the client takes them for calls without keys.
-func (r redirecting) Begin(e *commands.Entry, db int, args [][]byte) (direct bool) {
+func (r redirecting) Begin(e *commands.Entry, db int, args [][]byte) {
 	if v := r.beginPlan(e); isRouted(v, e, db, args) {
 		r.plan = routeEach
 	}
-	return r.plan == runHere
 }
 
 func (r redirecting) Joins(e *commands.Entry, db int, args [][]byte) bool {

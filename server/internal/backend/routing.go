@@ -4,6 +4,8 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
+	"redoubt/internal/shard"
 	"redoubt/internal/shard/admin"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/commands"
@@ -13,13 +15,16 @@ import (
 // errRemoved is only for routed clients. Those that follow redirects are sent to another shard.
 var errRemoved = admin.Reply(admin.ErrRemoved).WithCause(resp.CauseRemoved)
 
-// routing serves a client that knows nothing of shards. Calls for the node's own shard go straight to the engine, and
-// reach the router only if the engine answers with command.Moved.
+// routing serves a client that knows nothing of shards. A segment for the node's own shard goes straight to the engine,
+// and reaches the router only if the engine answers with command.Moved.
 type routing struct{ local }
 
 func (r routing) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
 	if r.cfg.Removed() && (r.needsData(e) || e.Spec.Flags&command.PubSub != 0) {
 		return errRemoved
+	}
+	if r.router != nil && r.router.RefusesWrites() && e.Spec.MayWrite(args) {
+		return router.ErrAfterFailure
 	}
 	refusal := r.admitSharded(e, db)
 	if !refusal.IsError() && r.conn != nil {
@@ -33,18 +38,22 @@ func (r routing) AdmitTransaction(queue []execute.Queued) resp.Reply {
 	return resp.Reply{}
 }
 
-func (r routing) Begin(e *commands.Entry, db int, args [][]byte) (direct bool) {
-	if v := r.beginPlan(e); v != nil {
-		switch scope, slot := callOf(e, db, args).Scope(v.Map.Placement); {
-		case router.IsHere(v, scope, slot):
-			r.batch.Add(scope, slot)
-		case scope == router.BySlot && !r.exec.Cache.AppliesToNext(): // calls that travel together are cached alike
-			r.plan = routeBySlot
-		default:
-			r.plan = routeEach
-		}
+func (r routing) Begin(e *commands.Entry, db int, args [][]byte) {
+	r.routable = false
+	v := r.beginPlan(e)
+	if v == nil {
+		return
 	}
-	return r.plan == runHere
+	scope, slot := callOf(e, db, args).Scope(v.Map.Placement)
+	r.routable = isRoutable(v, scope, slot) && !r.exec.Cache.AppliesToNext() // a stretch is cached as a whole
+	switch {
+	case router.IsHere(v, scope, slot):
+		r.batch.Add(scope, slot)
+	case r.routable:
+		r.plan = routeBySlot
+	default:
+		r.plan = routeEach
+	}
 }
 
 func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
@@ -53,10 +62,20 @@ func (r routing) Joins(e *commands.Entry, db int, args [][]byte) bool {
 		return false
 	}
 	scope, slot := callOf(e, db, args).Scope(v.Map.Placement)
-	if router.IsHere(v, scope, slot) {
-		return r.plan == runHere && r.batch.Add(scope, slot)
+	r.routable = r.routable && isRoutable(v, scope, slot)
+	if r.plan == runHere && router.IsHere(v, scope, slot) {
+		return r.batch.Add(scope, slot)
 	}
-	return r.plan == routeBySlot && scope == router.BySlot
+	if r.routable {
+		r.plan = routeBySlot
+	}
+	return r.routable
+}
+
+// isRoutable reports whether a call gains from sharing a segment with calls for other shards. One on home keys would
+// wait for them anyway.
+func isRoutable(v *shard.View, scope router.Scope, slot uint16) bool {
+	return scope == router.BySlot && (slot != slots.Home || v.Self != shard.Home)
 }
 
 // IsOneRequest reports whether all keys and shard channels have the same slot. Otherwise the router may split the
@@ -83,17 +102,10 @@ func (r routing) Run(seg *execute.Segment) error { return r.runPlan(seg) }
 // so long ones pass through without being gathered.
 func (r routing) route(seg *execute.Segment, first, end int) {
 	calls := make([]router.Call, 0, end-first)
-	for _, call := range seg.Calls[first:end] {
-		calls = append(calls, callOf(call.Entry, int(call.DB), *call.Args))
+	for i := first; i < end; i++ {
+		calls = append(calls, segmentCall(seg, i))
 	}
-	answer := func(i int, reply *resp.Reply) {
-		if r.conn == nil {
-			*reply = router.Decode(r.router.Gather(calls[i], *reply))
-		} else {
-			r.conn.KeepReply(seg.Calls[first+i].Entry, reply)
-		}
-		r.exec.Answer(seg, first+i, reply)
-	}
+	answer := func(i int, reply *resp.Reply) { r.answerRouted(seg, first+i, reply) }
 	if r.plan != routeEach {
 		r.router.Run(calls, answer)
 		return
@@ -105,6 +117,20 @@ func (r routing) route(seg *execute.Segment, first, end int) {
 		}
 		answer(i, &reply)
 	}
+}
+
+func segmentCall(seg *execute.Segment, i int) router.Call {
+	call := &seg.Calls[i]
+	return callOf(call.Entry, int(call.DB), *call.Args)
+}
+
+func (c *Client) answerRouted(seg *execute.Segment, i int, reply *resp.Reply) {
+	if c.conn == nil {
+		*reply = router.Decode(c.router.Gather(segmentCall(seg, i), *reply))
+	} else {
+		c.conn.KeepReply(seg.Calls[i].Entry, reply)
+	}
+	c.exec.Answer(seg, i, reply)
 }
 
 // reroute is Answer for a request of which the engine has refused some calls, because their slots have left.

@@ -1,8 +1,11 @@
 package execute
 
 import (
+	"slices"
+
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/redis/resp"
 )
 
 // Async is the state of a request that an event loop executes without waiting. The loop calls Client.Prepare,
@@ -64,4 +67,19 @@ func (c *Client) Finish(b Backend, seg *Segment, err error) error {
 	err = c.settle(seg.Request, checked(seg.Request, err))
 	c.answerAll(b, seg, err)
 	return err
+}
+
+// FinishPart is Finish for a request that has only some calls of its segment. It returns the replies, as DoSome does,
+// which may be none.
+func (c *Client) FinishPart(seg *Segment, err error) []resp.Reply {
+	count := len(seg.Request.Calls)
+	err = c.settle(seg.Request, checked(seg.Request, err))
+	if err == nil {
+		return executedReplies(seg.Request)
+	}
+	seg.ResetRequest(err)
+	if mustRepeat(err) {
+		return nil
+	}
+	return slices.Repeat([]resp.Reply{c.Config.Failures.Reply(err)}, count)
 }

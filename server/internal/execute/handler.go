@@ -103,12 +103,18 @@ func (c *Client) doCalls(calls []fsm.Call, cached, whole bool) []resp.Reply {
 	if err != nil {
 		return slices.Repeat([]resp.Reply{c.Config.Failures.Reply(err)}, len(calls))
 	}
+	if !whole {
+		c.Front.KeepReplies(req)
+	}
+	return executedReplies(req)
+}
 
-	// Even a whole request may end early if it takes several entries of the log: for lack of memory, or after a change
-	// of users.
+// executedReplies returns the replies to the calls that were executed. Even a whole request may end early if it takes
+// several entries of the log: for lack of memory, or after a change of users.
+func executedReplies(req *fsm.Request) []resp.Reply {
 	executed, _ := quota.AnsweredCalls(req)
 	if req.Outdated {
-		executed = min(executed, len(calls)-req.Unexecuted)
+		executed = min(executed, len(req.Calls)-req.Unexecuted)
 	}
 	return req.Replies[:executed]
 }

@@ -28,9 +28,6 @@ var knownFailures = []knownFailure{
 	{"TestFeatures/*/scripts/purge", shapeRouted, "the script has left", []shape{shapeMoving}},
 	// The probes ignore the removal of a shard.
 	{"TestRemovedShardIsUnready/*", shapeSharded, "the removed node is ready", nil},
-	// The router has a connection for each client and shard, and waits at each change of shard.
-	{"TestRoutedClientsTakeNoPlaces/*", shapeRouted, "is unreachable", nil},
-	{"TestPipelineAcrossShardsSharesEntries/*", shapeRouted, "entries for one pipeline", nil},
 }
 
 func (k knownFailure) nameIn(s shape) string { return strings.Replace(k.test, "*", string(s), 1) }

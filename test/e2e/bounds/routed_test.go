@@ -116,7 +116,7 @@ func (r *run) forward(
 		far:  far,
 		room: unitBytes(),
 	}
-	routing := router.NewClient(near, near, time.Minute)
+	routing := router.NewClient(near, router.NewPool(context.Background()), near, time.Minute)
 	defer near.sessions.Wait()
 	defer routing.Close()
 	var got int64
@@ -164,6 +164,7 @@ func (*nearShard) View() *shard.View        { return nearView }
 func (*nearShard) Changed() <-chan struct{} { return nil }
 func (*nearShard) User() router.User        { return router.User{} }
 func (*nearShard) Mode() router.Mode        { return 0 }
+func (*nearShard) ShownAs() (_, _ string)   { return "", "" }
 func (*nearShard) Abandoned() bool          { return false }
 func (*nearShard) Invalidate([]string)      {}
 

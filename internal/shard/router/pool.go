@@ -1,0 +1,132 @@
+package router
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"redoubt/internal/shard"
+)
+
+// idleMax is about how long a proxy stays in the pool without being used.
+const idleMax = 10 * time.Second
+
+// Pool has the proxies that no client of the node is using. Other shards thus have a session for each request in
+// flight, and none for an idle client. It is safe for concurrent use.
+type Pool struct {
+	ctx context.Context // of all proxies
+
+	mu   sync.Mutex
+	idle map[poolKey]*idleProxies
+}
+
+type poolKey struct {
+	shard shard.ID
+	user  User
+}
+
+type idleProxies struct {
+	stack  []*proxy
+	unused int // so many at its bottom were not needed since the last trim
+}
+
+// NewPool returns an empty pool, whose proxies end with ctx.
+func NewPool(ctx context.Context) *Pool {
+	return &Pool{
+		ctx:  ctx,
+		idle: map[poolKey]*idleProxies{},
+	}
+}
+
+// take returns a proxy at the node that leads a shard, or nil.
+func (pool *Pool) take(key poolKey) *proxy {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	for idle := pool.idle[key]; idle != nil && len(idle.stack) > 0; {
+		last := len(idle.stack) - 1
+		p := idle.stack[last]
+		idle.stack = slices.Delete(idle.stack, last, last+1)
+		idle.unused = min(idle.unused, last)
+		if p.isReady() && (p.stream == nil || p.stream.IsCurrent()) {
+			return p
+		}
+		p.close()
+	}
+	return nil
+}
+
+func (pool *Pool) put(key poolKey, p *proxy) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	idle := pool.idle[key]
+	if idle == nil {
+		idle = new(idleProxies)
+		pool.idle[key] = idle
+		pool.trimLater(key)
+	}
+	idle.stack = append(idle.stack, p)
+}
+
+func (pool *Pool) trimLater(key poolKey) { time.AfterFunc(idleMax/2, func() { pool.trim(key) }) }
+
+func (pool *Pool) trim(key poolKey) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	idle := pool.idle[key]
+	for _, p := range idle.stack[:idle.unused] {
+		p.close()
+	}
+	idle.stack = slices.Delete(idle.stack, 0, idle.unused)
+	idle.unused = len(idle.stack)
+	if len(idle.stack) == 0 {
+		delete(pool.idle, key)
+		return
+	}
+	pool.trimLater(key)
+}
+
+// proxySet has the proxies of one client, at most one for each shard. Other goroutines may only call close.
+type proxySet struct {
+	mu     sync.Mutex
+	list   []*proxy
+	closed bool
+}
+
+// at returns the proxy at a shard, or nil.
+func (set *proxySet) at(id shard.ID) *proxy {
+	for _, p := range set.list {
+		if p.shard == id {
+			return p
+		}
+	}
+	return nil
+}
+
+// add closes the proxy and returns false if the set is closed.
+func (set *proxySet) add(p *proxy) bool {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.closed {
+		p.close()
+		return false
+	}
+	set.list = append(set.list, p)
+	return true
+}
+
+// remove removes the proxies for which taken returns true.
+func (set *proxySet) remove(taken func(*proxy) bool) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.list = slices.DeleteFunc(set.list, taken)
+}
+
+func (set *proxySet) close() {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.closed = true
+	for _, p := range set.list {
+		p.close()
+	}
+}

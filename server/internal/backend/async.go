@@ -1,0 +1,103 @@
+package backend
+
+import (
+	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/router"
+	"redoubt/server/internal/execute"
+)
+
+// An event loop executes a segment with the methods in this file. They are those of execute.Async, and add the calls
+// for other shards.
+
+// asyncStage says what a segment of an event loop waits for.
+type asyncStage uint8
+
+const (
+	notRouted asyncStage = iota
+	awaitsOwnShard
+	awaitsOtherShards
+)
+
+// IsDirect reports whether the current segment will only be passed to the engine.
+func (c *Client) IsDirect() bool { return c.plan == runHere }
+
+// PlanAsync reports whether an event loop can execute a segment. If so, it leaves only the calls for the node's own
+// shard in the request.
+func (c *Client) PlanAsync(seg *execute.Segment) bool {
+	if c.plan != routeBySlot {
+		return c.IsDirect()
+	}
+	c.beginRouting(false)
+	own, ok := c.router.async.Plan(c.router.Client, len(seg.Calls), func(i int) router.Call {
+		return segmentCall(seg, i)
+	})
+	if !ok {
+		return false
+	}
+	req := seg.Request
+	for i, at := range own {
+		req.Calls[i] = req.Calls[at]
+	}
+	clear(req.Calls[len(own):])
+	req.Calls = req.Calls[:len(own)]
+	req.Trace = nil // it knows the calls by their places in the segment
+	c.stage = awaitsOwnShard
+	return true
+}
+
+// Advance is execute.Client.Advance.
+func (c *Client) Advance(a *execute.Async, seg *execute.Segment) nodeinfo.Progress {
+	if c.stage == notRouted {
+		return c.exec.Advance(a, seg)
+	}
+	c.router.async.Send()
+	progress := nodeinfo.MustWait
+	if len(seg.Request.Calls) > 0 {
+		progress = c.exec.Advance(a, seg)
+	}
+	c.afterOwnShard(a, seg, progress, nil)
+	return nodeinfo.Later
+}
+
+// Resume is execute.Client.Resume.
+func (c *Client) Resume(a *execute.Async, seg *execute.Segment, err error) nodeinfo.Progress {
+	switch c.stage {
+	case notRouted:
+		return c.exec.Resume(a, seg, err)
+	case awaitsOwnShard:
+		c.afterOwnShard(a, seg, c.exec.Resume(a, seg, err), err)
+		return nodeinfo.Later
+	}
+	return nodeinfo.Done
+}
+
+// afterOwnShard follows a step of the engine. The calls that the engine has declined are left to Finish.
+func (c *Client) afterOwnShard(a *execute.Async, seg *execute.Segment, progress nodeinfo.Progress, err error) {
+	if progress == nodeinfo.Later {
+		return
+	}
+	if progress == nodeinfo.Done {
+		c.router.async.AnswerOwn(c.exec.FinishPart(seg, err))
+	}
+	c.stage = awaitsOtherShards
+	c.router.async.Notify(a.Done)
+}
+
+// HasAllReplies reports whether Finish will not block, and has at most bytesMax of replies from other shards.
+func (c *Client) HasAllReplies(seg *execute.Segment, bytesMax int) bool {
+	if c.stage == notRouted {
+		return IsFinal(seg.Request.Replies)
+	}
+	return c.router.async.Collect(bytesMax)
+}
+
+// Finish is execute.Client.Finish.
+func (c *Client) Finish(b Backend, seg *execute.Segment, err error) error {
+	if c.stage == notRouted {
+		return c.exec.Finish(b, seg, err)
+	}
+	c.exec.Front.KeepReplies(seg.Request)
+	c.router.async.Finish(func(i int, reply *resp.Reply) { c.answerRouted(seg, i, reply) })
+	return nil
+}
