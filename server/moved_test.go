@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
+	"encoding/gob"
 	"net"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
@@ -15,6 +17,7 @@ import (
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
+	"redoubt/internal/shard/trunk"
 	"redoubt/test/nodetest"
 )
 
@@ -37,13 +40,41 @@ func (l *linkedShard) View() *shard.View                                      { 
 func (l *linkedShard) Changed() <-chan struct{}                               { return *l.changed.Load() }
 func (l *linkedShard) AcceptProxied(f func(shard.ID, []byte, net.Conn) error) { l.take = f }
 
-func (l *linkedShard) Connect(_ context.Context, _ shard.ID, about []byte) (net.Conn, error) {
+func (l *linkedShard) Connect(ctx context.Context, _ shard.ID, about []byte) (net.Conn, error) {
 	if l.cut.Load() {
 		return nil, link.ErrUnreachable
 	}
 	server, client := nodetest.Sockets(l.t)
 	l.guests.Store(net.Conn(server), true)
-	return client, l.other.take(l.View().Self, about, server)
+	go trunk.Serve(l.t.Context(), newRecordConn(server), func(about []byte, s *trunk.Stream) error {
+		return l.other.take(l.View().Self, about, s)
+	})
+	s, err := trunk.Start(l.t.Context(), newRecordConn(client), time.Minute).Open(ctx, about)
+	return currentStream{s}, err
+}
+
+// currentStream implements router.Stream.
+type currentStream struct{ *trunk.Stream }
+
+func (currentStream) IsCurrent() bool { return true }
+
+// recordConn implements trunk.Conn.
+type recordConn struct {
+	conn net.Conn
+	in   *gob.Decoder
+	out  *gob.Encoder
+}
+
+func newRecordConn(conn net.Conn) recordConn {
+	return recordConn{conn, gob.NewDecoder(conn), gob.NewEncoder(conn)}
+}
+
+func (c recordConn) Send(body ...[]byte) error { return c.out.Encode(slices.Concat(body...)) }
+func (c recordConn) Close()                    { _ = c.conn.Close() }
+
+func (c recordConn) Receive() (record []byte, err error) {
+	err = c.in.Decode(&record)
+	return record, err
 }
 
 // renewChanged replaces the channel of Changed, and returns the old one.
