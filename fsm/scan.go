@@ -91,19 +91,20 @@ func (tx *Txn) scanRows(cursor uint64, owner *Ownership, fn func(key []byte, row
 }
 
 // ScanSlot calls fn with the keys of the current database in a hash slot until fn returns false. key is
-// valid until fn returns.
+// valid until fn returns. Home keys are in no slot.
 func (tx *Txn) ScanSlot(slot uint16, fn func(key []byte) bool) {
 	if slot >= Slots {
 		return
 	}
 	tx.detach()
 	more, dropped := true, tx.dropped()
+	rule := tx.ks.Placement()
 	tx.iterateRows(uint64(slot)<<layout.HashBits).scan(0, func(key []byte, row *Row) bool {
 		if !more || Slot(key) != slot {
 			// The scan ends at the next key of a client. Ending earlier would change its cost.
 			return tx.visibilityOf(key, row, noneDropped) != visible
 		}
-		more = tx.visibilityOf(key, row, dropped) != visible || fn(key)
+		more = !rule.Spreads(tx.db, key) || tx.visibilityOf(key, row, dropped) != visible || fn(key)
 		return more
 	})
 }

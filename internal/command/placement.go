@@ -16,6 +16,7 @@ var (
 	errScriptPlace = resp.NewError("ERR Script attempted to access a non local key in a cluster node: " +
 		"a script may use either home keys, or spread keys in the slot of its declared keys")
 	errScriptWalks = resp.NewError("CROSSSLOT A script cannot walk, count or flush keys that are spread over shards")
+	errScriptHome  = resp.NewError("ERR The script of a Cluster client cannot use keys that stay at the home")
 	errSwapSpread  = resp.NewError("ERR a database with spread keys cannot be swapped: see SHARD SPREAD")
 	errIndexSpread = resp.NewError("ERR an index cannot cover spread keys: give it a PREFIX that stays at the home")
 	errScanHome    = resp.NewError("ERR CLUSTERSCAN would miss the keys that stay at the home: use SCAN")
@@ -26,11 +27,7 @@ func (s *Spec) needsHome(tx *fsm.Txn) bool {
 	if tx.Internal().Placement() == nil {
 		return false
 	}
-	switch s.Name {
-	case "EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "FCALL", "FCALL_RO", "SWAPDB":
-		return !tx.Clustered()
-	}
-	return s.Category == CategorySearch
+	return s.Category == CategorySearch || (s.Flags&RunsScript != 0 || s.Name == "SWAPDB") && !tx.Clustered()
 }
 
 // changesPlace reports whether a key of the current database has another place than a key of db.
@@ -76,34 +73,41 @@ func (s *Spec) WalkPlace(p *slots.Placement, db int, args [][]byte) (place uint1
 	return place, true, same
 }
 
-// checkPlace ends and undoes the script of a plain client if a call would leave its place. Sharding must be on.
+// checkPlace ends and undoes the script if a call would leave its place. Sharding must be on.
 func (c *scriptCall) checkPlace(spec *Spec, args [][]byte) {
-	tx := c.tx
-	if tx.Internal().SpeaksCluster() || tx.Version() < gate.Placement || spec.Flags&PubSub != 0 {
-		return
-	}
-	p := tx.Internal().Placement()
 	spec, args = spec.Unwrap(args)
-	if spec == nil || !spec.arityFits(len(args)) {
-		return // the wrapper reports it
-	}
-	place, keyed, same := spec.WalkPlace(p, tx.DB(), args)
-	switch {
-	case p == nil: // without a rule, scripts may do whatever this shard answers correctly
-		if o := tx.Ownership(); keyed && (o.Hides(place) || !same && !o.Served.Covers(slots.All)) {
-			tx.Internal().Refuse(errScriptWalks)
-		}
+	if spec == nil || !spec.arityFits(len(args)) || c.tx.Version() < gate.Placement { // a wrapper reports bad calls
 		return
-	case !same:
-		tx.Internal().Refuse(errScriptWalks)
-	case spec.needsHome(tx):
-		place, keyed = slots.Home, true
-	case !keyed:
+	}
+	if bad := c.placeError(spec, args); bad.IsError() {
+		c.calling = true // so that guarded passes the refusal on
+		c.tx.Internal().Refuse(bad)
+	}
+}
+
+func (c *scriptCall) placeError(spec *Spec, args [][]byte) resp.Reply {
+	tx := c.tx
+	p := tx.Internal().Placement()
+	place, walks, same := spec.WalkPlace(p, tx.DB(), args)
+	if p == nil { // without a rule, scripts may do whatever this shard answers correctly
+		o := tx.Ownership()
+		partial := walks && (o.Hides(place) || !same && !o.Served.Covers(slots.All))
+		return unless(!partial || tx.Internal().SpeaksCluster(), errScriptWalks)
+	}
+	keyed := true
+	if spec.needsHome(tx) {
+		place = slots.Home
+	} else if !walks {
 		place, keyed, same = spec.CallPlace(p, tx.DB(), args)
 	}
-	if !same || keyed && place != c.slot.slot {
-		tx.Internal().Refuse(errScriptPlace)
+	switch {
+	case tx.Clustered(): // checkSlot has the rules of Redis Cluster, which knows no home keys
+		mixed := !same && (p.HasHomeKeys(tx.DB()) || spec.Name == "FLUSHALL")
+		return unless(place != slots.Home && !mixed, errScriptHome)
+	case walks && !same:
+		return errScriptWalks
 	}
+	return unless(same && (!keyed || place == c.slot.slot), errScriptPlace)
 }
 
 // placeOfScript returns the place to which a rule confines a script with these declared keys.

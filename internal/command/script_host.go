@@ -314,9 +314,7 @@ func (c *scriptCall) do(spec *Spec, args [][]byte) {
 		return
 	}
 	if c.tx.Ownership() != nil {
-		c.calling = true // so that a refusal is passed on
 		c.checkPlace(spec, args)
-		c.calling = false
 	}
 	spec.trackReads(c.tx, args)
 	if !spec.Flags.IsWrite() || c.tx.CanWrite() {

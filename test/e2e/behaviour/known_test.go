@@ -24,8 +24,6 @@ type knownFailure struct {
 
 // knownFailures is the only list of its kind. Whoever mends a fault deletes its entry.
 var knownFailures = []knownFailure{
-	// A script without keys silently sees one shard.
-	{"TestFeatures/*/scripts/purge", shapeRouted, "the script has left", []shape{shapeMoving}},
 	// The probes ignore the removal of a shard.
 	{"TestRemovedShardIsUnready/*", shapeSharded, "the removed node is ready", nil},
 }
