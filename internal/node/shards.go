@@ -44,7 +44,8 @@ func (n *Node) Shards() link.Cluster {
 	return n.link
 }
 
-// anyCluster takes the place of the cluster in an application with link.Application.Enables.
+// anyCluster takes the place of the cluster in an application with link.Application.Enables. The rule, if there is
+// one, follows it as JSON.
 const anyCluster = "any"
 
 // applyAsShard sends an application as a RAFT JOIN, whose proof of the secret covers it.
@@ -52,6 +53,10 @@ func (n *Node) applyAsShard(ctx context.Context, a link.Application) ([]byte, er
 	cluster := hex(a.Cluster)
 	if a.Enables {
 		cluster = anyCluster
+	}
+	if a.Spread != nil {
+		rule, _ := json.Marshal(a.Spread) // cannot fail: it has only plain fields
+		cluster += string(rule)
 	}
 	return n.cfg.sendHome(ctx, []string{
 		strings.Join(a.Peers, ","), cluster, hex(a.Group),
@@ -91,9 +96,12 @@ func admitShard(ctx context.Context, l *link.Link, args [][]byte) ([]byte, resp.
 	}
 	a := link.Application{Peers: strings.Split(string(args[0]), ",")}
 	cluster, clusterErr := strconv.ParseUint(string(args[1]), 16, 64)
-	a.Enables = string(args[1]) == anyCluster
-	if a.Enables {
+	if rule, enables := strings.CutPrefix(string(args[1]), anyCluster); enables {
+		a.Enables = true
 		cluster, clusterErr = 0, nil
+		if rule != "" {
+			clusterErr = json.Unmarshal([]byte(rule), &a.Spread)
+		}
 	}
 	group, ok := parseIncarnation(args[2])
 	version, versionErr := strconv.ParseUint(strings.TrimSuffix(string(args[3]), join.ShardSuffix), 10, 32)

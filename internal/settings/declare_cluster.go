@@ -85,6 +85,14 @@ func (n *Node) clusterSettings() []Setting {
 			More: "Remove the flag before `CONFIG SET sharding no`. See [sharding](SHARDING.md).",
 		},
 		{
+			Name:        "spread",
+			Value:       list(&n.Spread),
+			Placeholder: "DB,PREFIX",
+			Help: "Like --sharding, but divide only one database among the shards, or some prefixes in it: " +
+				"db,prefix,... All other keys stay at the home. Ignored once sharding is on.",
+			More: "`--spread 0,cache:` is `SHARD SPREAD 0 cache:`. Give it to every node that has `--sharding`.",
+		},
+		{
 			Name:        "shard-of",
 			Value:       list(&n.ShardOf),
 			Placeholder: "HOST:PORT",

@@ -40,6 +40,7 @@ type Node struct {
 	ClusterSecretFile string
 
 	Sharding   bool
+	Spread     []string
 	ShardOf    []string
 	StopWait   time.Duration
 	Scheduling bool

@@ -27,6 +27,7 @@ minReadySeconds: 30
 installation: "" # default: NAMESPACE/RELEASE
 
 # Each shard is a StatefulSet with this many replicas and founders: see docs/SHARDING.md. A second shard turns sharding on.
+# To divide only a cache, name its database and prefixes first, as in extraArgs: ["--spread=0,cache:"].
 shards: 1
 
 # The password of the default user, and the secret that the nodes prove to each other. By default both come from a Secret

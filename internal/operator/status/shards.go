@@ -66,6 +66,9 @@ func shardLines(s *shard.Summary) string {
 		})
 	}
 	lines := fmt.Sprintf("these nodes are shard %d of:\n%s\n%s\n", s.Self, t.Render(), s.Activity())
+	if s.Spread != "" {
+		lines += "only these keys are spread: database " + s.Spread + "\n"
+	}
 	for _, p := range s.Problems() {
 		lines += p.Text + "\n"
 	}

@@ -37,7 +37,7 @@ type Application struct {
 	Version uint32           // its cluster version
 	Cluster uint64           // if it is a shard already, which then only asks whether this is its cluster
 	Enables bool             // the applicant has Options.Sharding, so the cluster may turn sharding on for it
-	Spread  *slots.Placement `json:",omitempty"` // its Options.Spread
+	Spread  *slots.Placement // its Options.Spread
 }
 
 // Admit adds an applicant to the map, and returns the encoded map. The call may be repeated.
@@ -160,6 +160,7 @@ func (l *Link) found(ctx context.Context) {
 	if len(l.cfg.ShardOf) == 0 && !l.cfg.Sharding {
 		return
 	}
+	defer l.checkRule()
 	logged := ""
 	for pause := foundRetryMin; ; pause = min(2*pause, foundRetryMax) {
 		changed, err := l.Changed(), l.cfg.Node.Barrier() // after a start, the record may still be in the log
@@ -215,6 +216,14 @@ func (l *Link) enter(ctx context.Context) error {
 		return fmt.Errorf("malformed map: %w", err)
 	}
 	return l.logOwn(step)
+}
+
+// checkRule tells the operator if the cluster has another rule than the options.
+func (l *Link) checkRule() {
+	if v := l.View(); v != nil && l.cfg.Spread != nil && !l.cfg.Spread.Equal(v.Map.Placement) {
+		l.cfg.Logger.Warn("--spread is ignored, because sharding is on already: change the rule with SHARD SPREAD",
+			zap.Stringer("ignored", l.cfg.Spread), zap.String("rule", v.Map.Placement.String()))
+	}
 }
 
 // checkCluster tells the operator if ShardOf names another cluster than the one that this shard belongs to.
