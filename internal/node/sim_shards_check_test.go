@@ -114,7 +114,7 @@ func (s *simShards) checkOwners() {
 func (s *simShards) checkWrites(h *simShard, n *simNode) {
 	req, keys := &fsm.Request{Users: fsm.Unchecked, NoTouch: true}, []*simKey(nil)
 	for _, k := range s.keys {
-		if h.newest != nil && h.newest.Owned.Has(k.slot) {
+		if h.newest != nil && h.newest.Serves(k.slot) {
 			req.Calls, keys = append(req.Calls, k.read()), append(keys, k)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
@@ -52,13 +53,14 @@ type simShardClient struct {
 	number   int // of its last ONCE
 	changes  int // of its session
 	changing bool
-	owners   [simSlots]shard.ID
+	owners   [simSlots + 1]shard.ID // the last is for home keys
 }
 
 // simKey is a key with all writes to it.
 type simKey struct {
 	name   string
-	slot   uint16
+	db     int
+	slot   uint16 // or slots.Home
 	writes []*simRequest
 }
 
@@ -86,9 +88,14 @@ func (k *simKey) counts() bool { return k.name[0] == 'n' || k.name[0] == 'h' }
 // read returns the call that reads the key.
 func (k *simKey) read() fsm.Call {
 	if k.name[0] == 'h' {
-		return simCall(true, "HGET", k.name, "count")
+		return inDB(k.db, simCall(true, "HGET", k.name, "count"))
 	}
-	return simCall(true, "GET", k.name)
+	return inDB(k.db, simCall(true, "GET", k.name))
+}
+
+func inDB(db int, call fsm.Call) fsm.Call {
+	call.DB = db
+	return call
 }
 
 // fill opens the sessions and creates the keys. Each hash has pages.
@@ -99,13 +106,19 @@ func (s *simShards) fill() {
 	}
 	for i, tag := range simTags() {
 		for _, name := range simNames {
-			s.keys = append(s.keys, &simKey{name: name + tag, slot: simFirstSlot + uint16(i)})
+			s.keys = append(s.keys, &simKey{name: name + tag, db: s.rule().Database(), slot: simFirstSlot + uint16(i)})
 		}
-		args := []string{"HSET", "h" + tag}
+	}
+	s.addHomeKeys()
+	for _, k := range s.keys {
+		if k.name[0] != 'h' {
+			continue
+		}
+		args := []string{"HSET", k.name}
 		for field := range 40 {
 			args = append(args, strconv.Itoa(field), strings.Repeat("v", 200))
 		}
-		req.Calls = append(req.Calls, simCall(false, args...))
+		req.Calls = append(req.Calls, inDB(k.db, simCall(false, args...)))
 	}
 	n, ended := s.shard(shard.Home).leader(), false
 	n.spawn(func() {
@@ -154,6 +167,9 @@ func (s *simShards) serveClients() {
 // drawRequest begins a request, mostly for a slot that is moving. Most slots keep their size, so that a lost
 // write does not show in the sums of the move.
 func (s *simShards) drawRequest(client int) {
+	if s.drawHomeRequest(client) {
+		return
+	}
 	slot := s.rnd.IntN(simSlots)
 	if r := s.shard(shard.Home).newest; r != nil && r.Map.Move != nil && s.chance(0.5) {
 		slot = min(max(int(r.Map.Move.Range.First)-simFirstSlot, 0), simSlots-1)
@@ -161,7 +177,8 @@ func (s *simShards) drawRequest(client int) {
 	key, kind := s.keys[slot*len(simNames)+s.rnd.IntN(len(simNames))], "set"
 	switch p, varies := s.rnd.IntN(100), slot < simSlots/3; {
 	case p < 6 && varies:
-		key, kind = &simKey{name: fmt.Sprintf("x%d%s", len(s.volatile), simTags()[slot]), slot: key.slot}, "setpx"
+		key = &simKey{name: fmt.Sprintf("x%d%s", len(s.volatile), simTags()[slot]), db: key.db, slot: key.slot}
+		kind = "setpx"
 		s.volatile = append(s.volatile, key)
 	case p < 18 && len(s.volatile) > 0:
 		key, kind = s.volatile[len(s.volatile)-1-s.rnd.IntN(min(len(s.volatile), 2))], "get"
@@ -203,7 +220,7 @@ func (s *simShards) beginRequest(client int, key *simKey, kind string) {
 
 // attempt sends the request of a client to the shard that the client takes for the owner.
 func (s *simShards) attempt(c *simShardClient) {
-	r, owner := c.request, &c.owners[c.request.key.slot-simFirstSlot]
+	r, owner := c.request, &c.owners[min(c.request.key.slot-simFirstSlot, simSlots)]
 	if *owner == 0 {
 		*owner = s.anyShard().id
 	}
@@ -215,11 +232,14 @@ func (s *simShards) attempt(c *simShardClient) {
 	}
 	c.waiting, r.before = true, h.index
 	n.spawn(func() {
-		req := &fsm.Request{Calls: []fsm.Call{r.call}, Atomic: r.atomic, Users: fsm.Unchecked}
+		req := &fsm.Request{Calls: []fsm.Call{inDB(r.key.db, r.call)}, Atomic: r.atomic, Users: fsm.Unchecked}
 		err := n.node.requests.Do(req)
 		c.waiting = false
 		if h.running.waited {
 			s.seen["requests held"]++
+			if r.key.slot == slots.Home {
+				h.fail("client %d: %q has waited for a move", r.ClientId, r.call.Args)
+			}
 		}
 		if !n.up() || n.node.IsClosing() || errors.Is(err, nodeinfo.ErrUncertain) {
 			r.repeated = r.once

@@ -27,7 +27,7 @@ func (s *simShards) evict() {
 			Users: fsm.Unchecked,
 		}
 		for _, tag := range simTags() {
-			req.Calls = append(req.Calls, simCall(false, "SET", simSpareName+tag, "v"))
+			req.Calls = append(req.Calls, inDB(s.rule().Database(), simCall(false, "SET", simSpareName+tag, "v")))
 		}
 		err := n.node.requests.Do(req)
 		if err == nil && n.up() && !n.node.IsClosing() {

@@ -19,8 +19,8 @@ type simMutant struct {
 	edits      []simEdit
 }
 
-// simEdit replaces a text that occurs once in a file of internal/shard. In the replacement, OLD stands for that text,
-// and MUTANT for an expression that is true while the mutant is switched on.
+// simEdit replaces a text that occurs once in a file, whose path begins at internal/shard. In the replacement, OLD
+// stands for that text, and MUTANT for an expression that is true while the mutant is switched on.
 type simEdit struct{ file, old, replacement string }
 
 var simMutants = []simMutant{
@@ -47,6 +47,13 @@ var simMutants = []simMutant{
 		{"move.go", "case r.In.Phase == Readied", "OLD && !MUTANT"}}},
 	{"leave-fenced", "the source logs Leave only while the slots are fenced", []simEdit{
 		{"move.go", "r.Out.Phase != Fenced", "OLD && !MUTANT"}}},
+	{"purge-home", "the purge spares home keys", []simEdit{
+		{"../../fsm/internal/slotcopy/purge.go", "p.target.Spreads(key)", "(OLD || MUTANT)"}}},
+	{"export-home", "the mover leaves home keys out", []simEdit{
+		{"../../fsm/internal/slotcopy/export.go", "e.isHomeKey(before) || e.isHomeKey(now)", "(OLD) && !MUTANT"}}},
+	{"export-database", "the mover walks the spread database", []simEdit{
+		{"../../fsm/internal/slotcopy/walk.go", "return &ks.DBs[ks.SpreadDB()]",
+			"if MUTANT { return &ks.DBs[0] }; OLD"}}},
 	{"ready-synced", "Ready is synced before the source hears of it", []simEdit{
 		unsynced("r.In.Move == r.Map.Move.Number && r.In.Phase == shard.Readied")}},
 	{"decision-synced", "the decision is synced before another shard hears of it", []simEdit{

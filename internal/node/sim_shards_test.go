@@ -29,6 +29,7 @@ import (
 //	sim_shards_client_test.go   clients that follow MOVED
 //	sim_shards_session_test.go  sessions that begin and end during moves
 //	sim_shards_evict_test.go    eviction in slots that move
+//	sim_shards_home_test.go     rules of placement, and keys that stay at the home
 //	sim_shards_check_test.go    what must hold after each event, and at the end
 //	sim_shards_mutant_test.go   the proof that these checks notice the lack of each rule of a move
 var simShardRuns = flag.Uint64("sim.shards", 12, "how many schedules with shards to run")
@@ -54,6 +55,7 @@ func TestSimShards(t *testing.T) {
 	wanted := []string{
 		"moves gone", "moves kept", "requests done", "requests moved", "requests held", "repeated ONCE", "expired keys",
 		"echoes", "crashes", "cuts between shards", "evictions across slots",
+		"requests for home keys", "added prefixes",
 	}
 	wanted = append(wanted, "sessions opened in moves")
 	for _, a := range simAmbushes {
@@ -200,12 +202,13 @@ func (s *simShards) found() {
 	for _, h := range s.shards {
 		s.await("the versions", func() bool {
 			return !slices.ContainsFunc(h.nodes, func(n *simNode) bool {
-				return n.node.Version() < gate.Shards || s.late && n.node.Settings().Fsync != fsm.FsyncEverySec
+				return n.node.state.Version() < gate.Placement ||
+					s.late && n.node.Settings().Fsync != fsm.FsyncEverySec
 			})
 		})
 		group := h.nodes[0].node.id.ClusterID
 		if h.id == shard.Home {
-			s.mustLog(h, &shard.Enable{Group: group})
+			s.mustLog(h, s.enable(group))
 			continue
 		}
 		s.mustLog(s.shard(shard.Home), &shard.Balance{})
@@ -296,6 +299,7 @@ func (s *simShards) pass(d time.Duration) {
 	if s.now >= s.nextPoll {
 		s.nextPoll = s.now + s.between(20, 80)
 		s.exchangeReports()
+		s.widen()
 		s.order()
 		s.evict()
 	}
