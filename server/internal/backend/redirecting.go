@@ -2,7 +2,6 @@ package backend
 
 import (
 	"fmt"
-	"strings"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
@@ -145,8 +144,9 @@ func isRouted(v *shard.View, e *commands.Entry, db int, args [][]byte) bool {
 // excuseRepetition returns the reply to a routed call. A Cluster client sends a change of libraries to each master, and
 // expects all to succeed, but the first has made it for all shards.
 func (r redirecting) excuseRepetition(call router.Call, reply resp.Reply) resp.Reply {
-	spec, args := call.Spec.Unwrap(call.Args)
-	if !strings.HasPrefix(spec.Name, "FUNCTION ") || !strings.HasPrefix(reply.Text, "ERR Library ") {
+	args := call.Args
+	wellFormed := len(args) == 3 || len(args) == 4 && syntax.Is(args[1], "RESTORE") && syntax.Is(args[3], "APPEND")
+	if !reply.IsError() || reply.Cause != resp.NoCause || !syntax.Is(args[0], "FUNCTION") || !wellFormed {
 		return reply
 	}
 	if success := r.ReadVersions(command.RepeatedCall(args), true); !success.IsNull() {

@@ -94,6 +94,10 @@ func (c catalogCluster) testSessions(t *testing.T) {
 	})
 	master.is("ONCE kept 2 0 INCR {a}kept", ":1")
 
+	// The last call moves the window past the others, so it must not overtake them.
+	p.send("SESSION OPEN far", "ONCE far 1 0 INCR {a}far", "ONCE far 2 0 INCR {a}far", "ONCE far 999 0 INCR {b}far")
+	p.gets(":0", ":1", ":2", ":1")
+
 	p.send("ACL SETUSER u on >p ~{a}* +@all", "AUTH u p", "ONCE kept 2 0 INCR {a}kept")
 	p.gets("+OK", "+OK", "-NOSESSION...")
 	p.send("SESSION OPEN kept", "ONCE kept 2 0 INCR {a}kept", "ONCE kept 2 0 INCR {a}kept")
@@ -116,6 +120,7 @@ func (c catalogCluster) testLibraries(t *testing.T) {
 	atEach("+OK", "FUNCTION", "DELETE", "f")
 	atEach("-ERR Function not found", "FCALL", "f", "0")
 	atEach("+OK", "FUNCTION", "RESTORE", dump)
+	atEach("-ERR Wrong restore policy...", "FUNCTION", "RESTORE", dump, "SOMEHOW")
 	atEach(":1", "FCALL", "f", "0")
 
 	long := " --" + strings.Repeat("x", 600<<10) // two need more than one entry
