@@ -24,6 +24,12 @@ func RoutesForAll(v *shard.View, call Call) bool {
 	return len(v.Map.Shards) > 1 && (how.atHome || !keyed && how.merge == nil)
 }
 
+// keepsPlace reports whether a call of a pipeline must not run beside calls at other shards. All shards share the
+// numbers of a session, and a later call may have only the digest of a script.
+func (c Call) keepsPlace() bool {
+	return c.Spec.Name == "ONCE" || c.Spec.Name == "EVAL" || c.Spec.Name == "EVAL_RO"
+}
+
 // doAtHome executes a call at the home.
 func (c *Client) doAtHome(call Call) resp.Reply {
 	if c.view().Self == shard.Home {

@@ -175,7 +175,7 @@ func (p *pipeline) plan(proxyAt func(shard.ID) (*proxy, resp.Reply)) {
 		}
 		s.leg = p.legTo(to)
 		isNew := s.leg == len(p.legs)
-		alone = alone || s.slot == slots.Home || isNew && isDown(v, to)
+		alone = alone || s.slot == slots.Home || s.keepsPlace() || isNew && isDown(v, to)
 		if s.DB != db || alone && (s.leg > 0 || len(p.legs) > 1) || isNew && !p.addLeg(to, proxyAt) {
 			return
 		}
