@@ -73,7 +73,7 @@ func cmdSessionKeys(tx *fsm.Txn, _ [][]byte) resp.Reply {
 	return resp.NewArray(keys)
 }
 
-// SessionBirthsCall returns the call whose reply has fsm.Session.Born for each key, or -1.
+// SessionBirthsCall returns the call whose reply has fsm.Session.Internal.Born for each key, or -1.
 func SessionBirthsCall(keys [][]byte) fsm.Call { return catalogRead(birthsCommand, keys...) }
 
 func cmdSessionBirths(tx *fsm.Txn, args [][]byte) resp.Reply {
@@ -81,7 +81,7 @@ func cmdSessionBirths(tx *fsm.Txn, args [][]byte) resp.Reply {
 	for i, key := range args[1:] {
 		births[i] = resp.NewInt(-1)
 		if session, _ := tx.Session(key); session != nil {
-			births[i].Int = int64(session.Born)
+			births[i].Int = int64(session.Internal.Born)
 		}
 	}
 	return resp.NewArray(births)

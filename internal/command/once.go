@@ -286,7 +286,7 @@ func (t *versionTable) sessionOpen(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if session == nil {
 		session = &fsm.Session{TTL: ttl}
 		if r := t.scripts.records.Of(tx); r != nil && r.Map.HomeCatalog {
-			session.Born = tx.HighestVersion() + 1 // its row takes that version, or a higher one
+			session.Internal.Born = tx.HighestVersion() + 1 // its row takes that version, or a higher one
 		}
 	} else if given {
 		session.TTL = ttl

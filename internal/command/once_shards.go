@@ -100,7 +100,7 @@ func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if session == nil {
 		return resp.NewBulk(appendNumbers(nil, 0, 0, acknowledged))
 	}
-	part := append(appendNumbers(nil, session.Born, session.Floor, acknowledged), key...)
+	part := append(appendNumbers(nil, session.Internal.Born, session.Floor, acknowledged), key...)
 	if sequence > session.Floor {
 		session.Merge(&fsm.Session{Floor: acknowledged, Highest: sequence})
 		tx.SaveSession(key, session)
@@ -120,7 +120,7 @@ func (t *versionTable) copiedSession(tx *fsm.Txn, r *shard.Record, args [][]byte
 	}
 	key := t.sessionKey(tx, args[1])
 	session, _ := tx.Session(key)
-	if found && (!bytes.Equal(ticket.key, key) || session != nil && session.Born > ticket.born) {
+	if found && (!bytes.Equal(ticket.key, key) || session != nil && session.Internal.Born > ticket.born) {
 		return onceCall{}, errNoSession
 	}
 	slot, keyed, _ := t.Lookup(args[0]).CallSlot(args)

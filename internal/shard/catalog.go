@@ -50,7 +50,7 @@ func (s *Sweep) apply(r *Record, tx *fsm.Txn) error {
 		return errNotUnited
 	}
 	for _, id := range s.Ended {
-		if session, _ := tx.Session(id.Key); session != nil && session.Born == id.Born {
+		if session, _ := tx.Session(id.Key); session != nil && session.Internal.Born == id.Born {
 			tx.DropSession(id.Key)
 		}
 	}

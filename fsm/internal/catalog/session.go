@@ -34,11 +34,15 @@ var errSession = errors.New("damaged session")
 
 // Session is the session of one client. SessionRow encodes it.
 type Session struct {
-	Born    uint64 // rises among the sessions of one name; 0 unless the home of shards has opened it
 	TTL     int64  // milliseconds without use until it expires
 	Floor   uint64 // calls up to this one are forgotten
 	Highest uint64 // highest sequence number that was executed
 	done    []Done // ordered by sequence number, all above Floor
+
+	// Internal is for Redoubt's own packages, and may change in any release.
+	Internal struct {
+		Born uint64 // rises among the sessions of one name; 0 unless the home of shards has opened it
+	}
 }
 
 // copyTTL marks the copy that a shard has of a session of the home. A copy neither expires nor makes room for others,
@@ -50,8 +54,9 @@ func IsCopy(s *Session) bool { return s.TTL == copyTTL }
 
 // CopyOf returns the copy of the session with a birth. own is what the shard has under its name, or nil.
 func CopyOf(own *Session, born uint64) *Session {
-	if own == nil || own.Born != born {
-		own = &Session{Born: born}
+	if own == nil || own.Internal.Born != born {
+		own = new(Session)
+		own.Internal.Born = born
 	}
 	own.TTL = copyTTL
 	return own
@@ -174,8 +179,8 @@ func WithoutReplies(stored []byte) ([]byte, error) {
 // the reply. All numbers are varints. A birth comes first, after a 0, which is no TTL.
 func (s *Session) encode() []byte {
 	var b []byte
-	if s.Born != 0 {
-		b = binary.AppendUvarint([]byte{0}, s.Born)
+	if s.Internal.Born != 0 {
+		b = binary.AppendUvarint([]byte{0}, s.Internal.Born)
 	}
 	b = binary.AppendUvarint(b, uint64(s.TTL))
 	b = binary.AppendUvarint(b, s.Floor)
@@ -204,7 +209,7 @@ func decodeSession(b []byte) (*Session, error) {
 	}
 	s := &Session{TTL: int64(number())}
 	if s.TTL == 0 {
-		s.Born = number()
+		s.Internal.Born = number()
 		s.TTL = int64(number())
 	}
 	s.Floor = number()
