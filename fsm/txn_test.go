@@ -50,20 +50,20 @@ func TestLookupCounter(t *testing.T) {
 	var c lookupCounter
 	var total counters
 	c.enable(true, true)
-	if c.count(true) || !c.count(false) {
+	if c.count(3, true) || !c.count(3, false) {
 		t.Error("only a miss causes an event")
 	}
 	counted := c.suspend()
-	c.count(true)
+	c.count(3, true)
 	c.resume(counted)
-	c.count(true)
+	c.count(3, true)
 	c.beginCall(true)
 	c.enable(true, true)
-	c.count(false)
+	c.count(3, false)
 	c.report(&total)
 	c.report(&total)
-	if total.hits.Load() != 2 || total.misses.Load() != 1 {
-		t.Errorf("%d hits and %d misses", total.hits.Load(), total.misses.Load())
+	if total.databases[3].hits.Load() != 2 || total.databases[3].misses.Load() != 1 {
+		t.Errorf("%d hits and %d misses", total.databases[3].hits.Load(), total.databases[3].misses.Load())
 	}
 }
 

@@ -49,9 +49,14 @@ func (s *simShards) evictSpares(n *simNode) {
 	if len(victims) == 0 {
 		return
 	}
+	limit := "maxmemory"
+	if own, _ := command.DatabaseLimitNames(victims[0].DB); s.seed%2 == 0 &&
+		command.HasSetting(n.node.Settings(), own) {
+		limit = own
+	}
 	req := &fsm.Request{Atomic: true, Users: fsm.Unchecked, Calls: []fsm.Call{
-		command.SetConfigCall(false, "maxmemory", "1"), command.EvictCalls(victims)[0],
-		command.SetConfigCall(false, "maxmemory", "0")}}
+		command.SetConfigCall(false, limit, "1"), command.EvictCalls(victims)[0],
+		command.SetConfigCall(false, limit, "0")}}
 	before := n.node.state.Memory().Evicted
 	err = n.node.requests.Do(req)
 	switch {

@@ -77,15 +77,22 @@ func (w *world) variedCalls(n *simNode, number string) []fsm.Call {
 	if n.node.Leading() && n.node.state.Memory().MaxMemory == 0 {
 		return []fsm.Call{command.SetConfigCall(false, "maxmemory", "15000", "maxmemory-policy", "allkeys-lru")}
 	}
+	if n.node.Leading() && w.seed%2 == 0 && command.HasSetting(n.node.Settings(), "db1-maxmemory") &&
+		!command.WasSet(n.node.Settings(), "db1-maxmemory") {
+		return []fsm.Call{command.SetConfigCall(false, "db1-maxmemory", "8000", "db1-maxmemory-policy", "allkeys-lfu",
+			"db0-maxmemory-policy", "noeviction", "db2-maxmemory-policy", "noeviction")}
+	}
 	var victims []fsm.EvictionCandidate
-	if m := n.node.Memory(); n.node.Leading() && m.Over() && m.Evictable {
+	if m := n.node.Memory(); n.node.Leading() && m.Internal.Excess > 0 {
 		var err error
-		if victims, err = n.node.state.EvictionCandidates(&w.varied.cursor, w.rnd.Uint64(), m.DataBytes-m.MaxMemory,
+		if victims, err = n.node.state.EvictionCandidates(&w.varied.cursor, w.rnd.Uint64(), m.Internal.Excess,
 			512); err != nil {
 			w.fail("%v", err)
 		}
 	}
-	victims = slices.DeleteFunc(victims, func(c fsm.EvictionCandidate) bool { return c.DB != simVariedDB })
+	if !command.WasSet(n.node.Settings(), "db1-maxmemory") { // otherwise the policies have to protect the model
+		victims = slices.DeleteFunc(victims, func(c fsm.EvictionCandidate) bool { return c.DB != simVariedDB })
+	}
 	if len(victims) > 0 {
 		return command.EvictCalls(victims) // the model knows nothing of eviction
 	}
