@@ -49,7 +49,7 @@ func (s *session) discard(_ [][]byte) resp.Reply {
 func (s *session) enqueue(first *commands.Entry, calls []redcon.Command) (n int) {
 	for e := first; ; {
 		var memory fsm.Memory
-		if s.state.hasStarted() && !s.multi.backends.MayRoute() { // otherwise the shard that gets EXEC decides
+		if s.state.hasStarted() && s.backends.WritesHere() { // otherwise the node that gets EXEC decides
 			memory = s.engine.Memory()
 		}
 		args := calls[n].Args

@@ -2,9 +2,8 @@ package settings
 
 import (
 	"math"
+	"strconv"
 
-	"redoubt/fsm"
-	"redoubt/internal/command"
 	"redoubt/server"
 )
 
@@ -103,9 +102,10 @@ func (n *Node) memorySettings() []Setting {
 }
 
 func databaseSettings() (all []Setting) {
-	policies := append([]string{command.InheritedPolicy}, server.EvictionPolicies...)
-	for db := range fsm.Databases {
-		maxMemory, policy := command.DatabaseLimitNames(db)
+	const databases = 16
+	policies := append([]string{"inherit"}, server.EvictionPolicies...)
+	for db := range databases {
+		maxMemory := "db" + strconv.Itoa(db) + "-maxmemory"
 		all = append(all, Setting{
 			Name:     maxMemory,
 			Value:    size(new(int64)),
@@ -115,9 +115,9 @@ func databaseSettings() (all []Setting) {
 			Help:     "Like --maxmemory, but for database 0 alone. The same exists for db1 to db15.",
 			More:     "See [limits of databases](#limits-of-databases).",
 		}, Setting{
-			Name:     policy,
+			Name:     maxMemory + "-policy",
 			Value:    oneOf(new(string), policies...).lenient(),
-			Default:  command.InheritedPolicy,
+			Default:  "inherit",
 			InConfig: clusterWide,
 			Unlisted: db > 0,
 			Help:     "Replaces --maxmemory-policy for database 0. The same exists for db1 to db15.",

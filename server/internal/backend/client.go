@@ -214,8 +214,8 @@ func (c *Client) ReadVersions(call fsm.Call, latest bool) resp.Reply {
 	return req.Replies[0]
 }
 
-// MayRoute reports whether the calls of the client may be executed by another shard.
-func (c *Client) MayRoute() bool { return c.cfg.Shards.View() != nil && !c.SpeaksCluster() }
+// WritesHere reports whether all writes of the client go to the data set of this node.
+func (c *Client) WritesHere() bool { return c.cfg.Shards.View() == nil || c.SpeaksCluster() }
 
 // StoreSettings stores the names and values for which the client has asked with call: the settings that each shard has
 // for itself in the node's own, and the others in all.
