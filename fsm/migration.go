@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"math"
+
 	"redoubt/fsm/internal/catalog"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/fsm/internal/layout"
@@ -15,9 +17,10 @@ import (
 // SlotSnapshot is one state of a shard, from which slots are copied to another shard. It must be closed, and only one
 // goroutine may use it. It does not delay Machine.Close, after which its methods that read rows return ErrClosed.
 type SlotSnapshot struct {
-	store *store.Store
-	view  *view
-	slots *slotcopy.Snapshot
+	store   *store.Store
+	view    *view
+	journal *store.Journal
+	slots   *slotcopy.Snapshot
 }
 
 // SnapshotSlots returns the published state.
@@ -26,8 +29,10 @@ func (m *Machine) SnapshotSlots() (*SlotSnapshot, error) {
 		return nil, err
 	}
 	defer m.store.Leave()
+	journal := m.store.OpenJournal() // first, so that it misses no write that the snapshot lacks
 	state, err := m.store.Freeze()
 	if err != nil {
+		journal.Close()
 		return nil, err
 	}
 	v := &view{ks: state.Keyspace}
@@ -45,14 +50,18 @@ func (m *Machine) SnapshotSlots() (*SlotSnapshot, error) {
 		closed:    &v.closed,
 	}
 	return &SlotSnapshot{
-		store: m.store,
-		view:  v,
-		slots: slotcopy.NewSnapshot(source),
+		store:   m.store,
+		view:    v,
+		journal: journal,
+		slots:   slotcopy.NewSnapshot(source),
 	}, nil
 }
 
 // Close releases the snapshot.
-func (s *SlotSnapshot) Close() { s.view.close() }
+func (s *SlotSnapshot) Close() {
+	s.journal.Close()
+	s.view.close()
+}
 
 // Ownership returns the slots of the shard in this state.
 func (s *SlotSnapshot) Ownership() *Ownership { return s.view.ks.Ownership() }
@@ -90,6 +99,7 @@ func (s *SlotSnapshot) Export(r Round, send func(piece []byte) error) (Tally, er
 			return Tally{}, ErrClosed
 		}
 		round.Since = r.Since.slots
+		round.Written = r.Since.journal.Written
 	}
 	tally, err := s.slots.Export(round, send)
 	return Tally(tally), err
@@ -113,6 +123,21 @@ func (tx *Txn) importPiece(r slots.Range, piece []byte, role slotcopy.Role) erro
 	defer tx.Use(tx.Use(tx.ks.SpreadDB()))
 	tx.beginChore()
 	return slotcopy.Import(slotTarget{typeStore{tx}}, r, piece, role)
+}
+
+// Room returns by how many bytes the current database can grow before it reaches a limit, and whether it has keys
+// without an expiry time.
+func (in Internal) Room() (free int64, lasting bool) {
+	ks, db := in.tx.ks, in.tx.db
+	free = math.MaxInt64
+	if limit := ks.Settings.Limit.MaxMemory; limit != 0 {
+		free = limit - ks.ChargedBytes()
+	}
+	if limit := ks.MaxMemoryOf(db); limit != 0 {
+		free = min(free, limit-ks.BytesOf(db))
+	}
+	keys, expires := ks.Visible(db)
+	return max(free, 0), expires < keys
 }
 
 // PurgeCursor is the place at which PurgeHidden continues. Without it, each call would pass the rows that the earlier

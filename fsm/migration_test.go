@@ -426,3 +426,30 @@ func BenchmarkMigration(b *testing.B) {
 		b.ReportMetric(float64(d.Nanoseconds())/float64(rows), name+"-ns/key")
 	}
 }
+
+// The pages that a journal names give the same pieces as all pages, and a round that passes all is not silent.
+func TestLaterRoundsPassOnlyWrittenPages(t *testing.T) {
+	h := newMigrationMachine(t, 0, slots.All.Set())
+	for first := 0; first < 12_000; first += 1000 {
+		h.do(func(tx *Txn) { setFields(tx, "{b}hash", first, first+1000, make([]byte, 2000)) })
+	}
+	since := h.snapshot()
+	h.do(func(tx *Txn) {
+		setFields(tx, "{b}hash", 11_990, 12_010, bytes.Repeat([]byte("x"), 3000))
+		hash := tx.Hash([]byte("{b}hash"), tx.Lookup([]byte("{b}hash")))
+		for i := range 20 {
+			hash.Delete(fmt.Append(nil, "field", 100+i))
+		}
+		hash.Save()
+	})
+	some, _, _ := h.export(Round{Since: since})
+	since.journal.Close()
+	all, _, _ := h.export(Round{Since: since})
+	isEmpty := func(piece []byte) bool { return len(piece) == 8 }
+	if !slices.ContainsFunc(all, isEmpty) {
+		t.Error("a long comparison has sent no empty piece")
+	}
+	if all = slices.DeleteFunc(all, isEmpty); len(some) == 0 || !slices.EqualFunc(some, all, bytes.Equal) {
+		t.Errorf("the %d pieces with a journal differ from the %d without", len(some), len(all))
+	}
+}

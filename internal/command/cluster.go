@@ -4,7 +4,9 @@ import (
 	"bytes"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard"
 )
 
 const clusterAdmin = Admin | Stale | NoAsyncLoading
@@ -34,6 +36,8 @@ var clusterCommands = []Spec{
 			"    <id> <ip:port@peer port> <flags> <master> <ping> <pong> <epoch> <link> <slots>",
 			"REPLICAS <node-id>", "    Returns the lines of the followers.",
 			"SHARDS", "    Returns the slots and the nodes of each shard.",
+			"SLOT-STATS SLOTSRANGE <first> <last> | ORDERBY <KEY-COUNT|MEMORY-BYTES> [LIMIT <count>] [ASC|DESC]",
+			"    Returns the number of keys and their bytes for each slot.",
 			"SLOTS", "    Returns the addresses of the leader and its followers.",
 		},
 		Sub: []Spec{
@@ -84,6 +88,21 @@ var clusterCommands = []Spec{
 				"Returns the slots and the nodes of each shard."),
 			deprecated(clusterSpec("SLAVES", 3, Admin|Stale, "3.0.0", tipsTime,
 				"Returns the followers of the leader."), "5.0.0", "`CLUSTER REPLICAS`").withSyntax("node-id"),
+			{
+				Name:  "CLUSTER SLOT-STATS",
+				Arity: -4,
+				Syntax: "(filter: SLOTSRANGE (slotsrange: start-slot end-slot) | " +
+					"ORDERBY (orderby: metric [LIMIT limit:integer] [order: ASC | DESC]))",
+				Flags:      Loading | Stale,
+				Version:    gate.BalancedBytes,
+				Category:   CategoryCluster,
+				Since:      "8.2.0",
+				Complexity: "O(N), N keys of the slots",
+				Tips:       []string{"nondeterministic_output", "request_policy:all_shards"},
+				Summary:    "Returns the number of keys and their bytes for each slot.",
+				Differs: "Has only key-count and memory-bytes. Walks the keys in bounded reads. Beyond 65,536 keys " +
+					"or 32 MB in a shard, the result is reused for 20 times as long as that took.",
+			},
 			deprecated(clusterSpec("SLOTS", 2, Loading|Stale, "3.0.0", tipsTime,
 				"Returns the addresses of the leader and its followers."), "7.0.0", "`CLUSTER SHARDS`"),
 		},
@@ -119,6 +138,16 @@ var clusterCommands = []Spec{
 		Complexity:    "O(1)",
 		Summary:       "Undoes READONLY.",
 		Differs:       "Works without cluster-face, too.",
+	},
+	{
+		Name:     shard.CensusCommand,
+		Arity:    2,
+		Flags:    ReadOnly | Scan | Internal,
+		Version:  gate.BalancedBytes,
+		Category: CategoryCluster,
+		Since:    "0.9.0",
+		Summary:  "Returns the sizes of some slots, and the room for more.",
+		Run:      cmdCensus,
 	},
 	{
 		Name:       "SLOTCOUNT",

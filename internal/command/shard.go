@@ -15,7 +15,8 @@ var shardCommands = []Spec{
 		Summary:    "Shows the shards of the cluster, and moves slots between them.",
 		Help: []string{
 			"BALANCE <ON|OFF>",
-			"    Lets slots move until all shards have equally many, or ends that. Both cancel a SHARD MOVE.",
+			"    Lets slots move until all shards are about equally large, or ends that. Both cancel a SHARD MOVE.",
+			"CANCEL", "    Ends the move under way, SHARD MOVE and SHARD REMOVE, and turns the balancer off.",
 			"HOLD <milliseconds>", "    Keeps moves from beginning for some time, as a backup does. 0 ends that.",
 			"LIST [JSON]", "    Returns the shards, the move under way, and what has gone wrong.",
 			"MOVE <first> <last> <id>",
@@ -31,6 +32,16 @@ var shardCommands = []Spec{
 		},
 		Sub: []Spec{
 			shardAdminSpec("BALANCE", 3, "Turns the balancing of slots on or off.").withSyntax("(state: ON | OFF)"),
+			{
+				Name:       "SHARD CANCEL",
+				Arity:      2,
+				Flags:      Admin | NoScript | NoMulti,
+				Version:    gate.BalancedBytes,
+				Category:   CategoryServer,
+				Since:      "0.9.0",
+				Complexity: "O(N), N shards",
+				Summary:    "Ends all moves and removals, and turns the balancer off.",
+			},
 			shardAdminSpec("HELP", 2, "Lists the subcommands."),
 			shardAdminSpec("HOLD", 3, "Keeps moves from beginning for some time.").withSyntax("milliseconds:integer"),
 			shardAdminSpec("LIST", -2, "Returns the shards and the move under way.").withSyntax("[JSON]"),

@@ -71,7 +71,10 @@ func (s *shardNode) Sleep(d time.Duration) bool {
 	return s.closing.Err() == nil
 }
 
-func (s *shardNode) Log(call fsm.Call) (resp.Reply, error) {
+func (s *shardNode) Log(call fsm.Call) (resp.Reply, error)  { return s.do(call) }
+func (s *shardNode) Read(call fsm.Call) (resp.Reply, error) { return s.do(call) }
+
+func (s *shardNode) do(call fsm.Call) (resp.Reply, error) {
 	req := &fsm.Request{
 		Calls: []fsm.Call{call},
 		Users: fsm.Unchecked,
@@ -139,6 +142,7 @@ func (s *shardNode) Measure() link.Figures {
 		Databases: map[int]fsm.DBStats{},
 		Bytes:     stats.Memory.DataBytes,
 		MaxMemory: stats.Memory.MaxMemory,
+		Evicted:   stats.Memory.Evicted,
 		Writes:    uint64(s.group.Stats().Batches.Read().Sum),
 	}
 	for i, db := range stats.DB {

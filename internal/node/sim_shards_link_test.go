@@ -203,6 +203,7 @@ func (s *simShards) exchangeReports() {
 		r := shard.Report{ID: h.id}
 		if n := h.leader(); n != nil && h.agents[n.id-1].applied() != nil {
 			r.Up, r.Epoch = true, h.agents[n.id-1].applied().Map.Epoch
+			r.Version = n.node.Version()
 		}
 		for _, n := range h.nodes {
 			r.Members = append(r.Members, shard.Member{ID: n.id, Voter: true, PeerAddr: h.cluster[n.id]})

@@ -231,6 +231,10 @@ func (s *simShards) conclude() {
 		s.mustLog(home, &shard.Balance{On: true})
 	case 2:
 		s.mustLog(home, &shard.Remove{ID: simShardCount})
+		if s.chance(0.3) {
+			s.runFor(s.between(0, 500))
+			s.mustLog(home, &shard.Cancel{})
+		}
 	}
 	s.await("the balance", idle)
 	s.sending = false

@@ -36,6 +36,7 @@ type Map struct {
 
 	Manual  bool      `json:",omitempty"` // SHARD BALANCE OFF
 	PauseMS int64     `json:",omitempty"` // move-pause; 0: the default
+	Goal    *Goal     `json:",omitempty"` // of the balancer: see HasGoal
 	Order   *Order    `json:",omitempty"` // what SHARD MOVE has asked for, until it is done or has failed
 	Stuck   slots.Set `json:",omitzero"`  // slots that are too large to move within move-pause
 	Problem Problem   `json:",omitzero"`  // why the last move has failed
@@ -57,6 +58,12 @@ type Move struct {
 	Number   uint64
 	From, To ID
 	Range    slots.Range
+}
+
+// Goal says which slots the balancer wants each shard to have.
+type Goal struct {
+	Slots  map[ID]slots.Set
+	Uneven bool `json:",omitempty"` // the sizes of the shards stay far apart, because no move would help
 }
 
 // Order asks for the slots of a range to be moved to a shard, in as many moves as that takes.

@@ -9,7 +9,7 @@ import (
 )
 
 var _ = register(new(Enable), new(Disable), new(Enter), new(Learn), new(Admit), new(Announce),
-	new(Remove), new(Balance),
+	new(Remove), new(Balance), new(Aim), new(Cancel),
 	new(SetPause), new(Place))
 
 // Enable makes a cluster the home of a sharded cluster, with all slots.
@@ -194,17 +194,51 @@ func (s *Remove) apply(r *Record, _ *fsm.Txn) error {
 	})
 }
 
-// Balance turns the balancer on or off. It also cancels an Order, and lets stuck slots be tried again.
+// Balance turns the balancer on or off. It also cancels an Order and a Goal, and lets stuck slots be tried again.
 type Balance struct{ On bool }
 
 func (s *Balance) apply(r *Record, _ *fsm.Txn) error {
 	return r.changeMap(func(m *Map) error {
 		m.Manual = !s.On
+		m.Goal = nil
 		m.Order = nil
 		m.Stuck = slots.Set{}
 		m.Problem = Problem{}
 		return nil
 	})
+}
+
+// Aim sets the goal of the balancer, unless the map has changed since it was planned.
+type Aim struct {
+	Epoch uint64
+	Goal  *Goal
+}
+
+func (*Aim) since() uint32 { return gate.BalancedBytes }
+
+func (s *Aim) apply(r *Record, _ *fsm.Txn) error {
+	return r.changeMap(func(m *Map) error {
+		if s.Epoch != m.Epoch || s.Goal == nil || !m.fits(s.Goal) {
+			return refusef("the goal does not fit the map")
+		}
+		m.Goal = s.Goal
+		return nil
+	})
+}
+
+// Cancel turns the balancer off, and lets the draining shards stay.
+type Cancel struct{}
+
+func (*Cancel) since() uint32 { return gate.BalancedBytes }
+
+func (*Cancel) apply(r *Record, tx *fsm.Txn) error {
+	if err := new(Balance).apply(r, tx); err != nil {
+		return err
+	}
+	for i := range r.Map.Shards {
+		r.Map.Shards[i].Draining = false
+	}
+	return nil
 }
 
 // SetPause sets move-pause, and lets stuck slots be tried again.

@@ -52,6 +52,9 @@ func (s *Begin) apply(r *Record, tx *fsm.Txn) error {
 			!s.Range.Valid() || !from.Slots.Covers(s.Range) {
 			return refusef("the move does not fit the map")
 		}
+		if m.Manual && m.Order == nil && !from.Draining && tx.Version() >= gate.BalancedBytes {
+			return refusef("the move was cancelled")
+		}
 		m.Move = (*Move)(s)
 		m.Moves = s.Number
 		return nil

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"redoubt/internal/redis/slots"
@@ -10,14 +11,17 @@ import (
 // Next returns the move that should begin, or nil. An order comes first, then the draining of shards, and then the
 // balance. usable reports whether a shard can take part in a move now.
 //
-// The shards with the lowest IDs are chosen until they have their share, so that the slots of a shard stay in few
-// ranges.
+// Without a goal, all shards get equally many slots. Those with the lowest IDs are chosen until they have their share,
+// so that the slots of a shard stay in few ranges.
 func (m *Map) Next(usable func(from, to ID) bool) *Move {
 	if m.Move != nil {
 		return nil
 	}
 	if m.Order != nil {
 		return m.nextOfOrder(usable)
+	}
+	if m.HasGoal() {
+		return m.nextOfGoal(usable)
 	}
 	shares := m.shares()
 	for _, draining := range []bool{true, false} {
@@ -39,6 +43,67 @@ func (m *Map) Next(usable func(from, to ID) bool) *Move {
 	}
 	return nil
 }
+
+// takers returns the shards among which the slots are divided. A home that an operator has left to its home keys is one
+// only if there is no other.
+func (m *Map) takers() (ids []ID) {
+	for i := range m.Shards {
+		if s := &m.Shards[i]; !s.Joining && !s.Draining {
+			ids = append(ids, s.ID)
+		}
+	}
+	if m.Manual && m.Placement != nil && len(ids) > 1 && ids[0] == Home && m.Shard(Home).Slots.Empty() {
+		return ids[1:]
+	}
+	return ids
+}
+
+// HasGoal reports whether the map has a goal that still applies: it divides all slots that can move among the shards
+// that take slots.
+func (m *Map) HasGoal() bool { return m.Goal != nil && m.fits(m.Goal) }
+
+func (m *Map) fits(g *Goal) bool {
+	var all slots.Set
+	count := 0
+	for _, set := range g.Slots {
+		all = all.Union(set)
+		count += set.Len()
+	}
+	covered := all.Union(m.Stuck)
+	return count == all.Len() && covered.Len() == slots.Count &&
+		slices.Equal(slices.Sorted(maps.Keys(g.Slots)), m.takers())
+}
+
+func (m *Map) nextOfGoal(usable func(from, to ID) bool) *Move {
+	for _, draining := range []bool{true, false} {
+		for i := range m.Shards {
+			from := &m.Shards[i]
+			excess := from.Slots.Without(m.Goal.Slots[from.ID]).Without(m.Stuck)
+			if from.Draining != draining || excess.Empty() || !draining && m.Manual {
+				continue
+			}
+			for _, to := range m.takers() {
+				if r, ok := lastSlots(excess.Intersect(m.Goal.Slots[to]), slots.Count); ok && usable(from.ID, to) {
+					return &Move{Number: m.Moves + 1, From: from.ID, To: to, Range: r}
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// withEqualShares returns the map as it would be after all moves, if it had neither a goal nor an order.
+func (m *Map) withEqualShares() *Map {
+	after := &Map{Shards: slices.Clone(m.Shards), Placement: m.Placement, Manual: m.Manual, Stuck: m.Stuck}
+	for move := after.Next(anyPair); move != nil; move = after.Next(anyPair) {
+		from, to := after.Shard(move.From), after.Shard(move.To)
+		from.Slots = from.Slots.Without(move.Range.Set())
+		to.Slots = to.Slots.Union(move.Range.Set())
+	}
+	return after
+}
+
+func anyPair(ID, ID) bool { return true }
 
 func (m *Map) nextOfOrder(usable func(from, to ID) bool) *Move {
 	for i := range m.Shards {
@@ -65,11 +130,10 @@ func (m *Map) shares() map[ID]int {
 	var members []member
 	total := 0
 	for i := range m.Shards {
-		s := &m.Shards[i]
-		total += s.Slots.Len()
-		if !s.Joining && !s.Draining {
-			members = append(members, member{s.ID, s.Slots.Len()})
-		}
+		total += m.Shards[i].Slots.Len()
+	}
+	for _, id := range m.takers() {
+		members = append(members, member{id, m.Shard(id).Slots.Len()})
 	}
 	slices.SortStableFunc(members, func(a, b member) int { return cmp.Compare(b.slots, a.slots) })
 	shares := make(map[ID]int, len(members))
@@ -95,5 +159,5 @@ func lastSlots(set slots.Set, count int) (last slots.Range, ok bool) {
 
 // Balanced reports whether no move is under way, and none would begin if all shards were up.
 func (m *Map) Balanced() bool {
-	return m.Move == nil && m.Next(func(ID, ID) bool { return true }) == nil
+	return m.Move == nil && m.Next(anyPair) == nil
 }

@@ -40,8 +40,6 @@ func (h *testHome) add(count int) {
 	}
 }
 
-func anyPair(ID, ID) bool { return true }
-
 // step makes the next move, of at most limit slots, and reports whether one was due.
 func (h *testHome) step(limit int, usable func(from, to ID) bool) bool {
 	h.t.Helper()

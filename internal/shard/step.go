@@ -77,7 +77,7 @@ func Execute(tx *fsm.Txn, args [][]byte) resp.Reply {
 }
 
 func execute(tx *fsm.Txn, step Step) error {
-	if _, ok := step.(*Spread); ok && tx.Version() < gate.Placement {
+	if s, ok := step.(interface{ since() uint32 }); ok && tx.Version() < s.since() {
 		return errUnknownStep
 	}
 	r, err := Decode(tx.Ownership())
@@ -99,6 +99,9 @@ func execute(tx *fsm.Txn, step Step) error {
 	}
 	if err := step.apply(r, tx); err != nil {
 		return err
+	}
+	if tx.Version() < gate.BalancedBytes { // older builds drop it from the map of a newer home
+		r.Map.Goal = nil
 	}
 	if r.Self == 0 {
 		tx.SetOwnership(nil)

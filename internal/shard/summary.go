@@ -1,6 +1,11 @@
 package shard
 
-import "redoubt/internal/redis/slots"
+import (
+	"slices"
+
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/redis/slots"
+)
 
 // Summary describes a sharded cluster for operators. SHARD LIST, INFO, redoubt status and the status page show it.
 type Summary struct {
@@ -78,7 +83,7 @@ func (v *View) Summary(m *Map) *Summary {
 		State:    StateRemoved,
 		Epoch:    m.Epoch,
 		Balance:  !m.Manual,
-		Balanced: m.Balanced(),
+		Balanced: m.Balanced() && !v.awaitsCensus(m),
 		PauseMS:  m.Pause(),
 		Spread:   m.Placement.String(),
 		Stuck:    m.Stuck,
@@ -102,6 +107,12 @@ func (v *View) Summary(m *Map) *Summary {
 		s.Order = &OrderSummary{Range: o.Range, To: o.To, Left: left.Len()}
 	}
 	return s
+}
+
+// awaitsCensus reports whether the sizes of the shards are far apart, and the balancer has yet to find out why.
+func (v *View) awaitsCensus(m *Map) bool {
+	isOld := func(r Report) bool { return r.Version < gate.BalancedBytes }
+	return !m.Manual && v.Uneven() && (!m.HasGoal() || !m.Goal.Uneven) && !slices.ContainsFunc(v.Reports, isOld)
 }
 
 // Lacking returns the slots of an order that its target does not have yet.

@@ -83,6 +83,7 @@ var sections = []section{
 	{name: "indexes", run: indexes, alone: true},
 	{name: "vectors", run: vectors, alone: true},
 	{name: "shards", run: shards, alone: true},
+	{name: "routing", run: routing, alone: true},
 	{name: "migration", run: migration, alone: true},
 	{name: "archive", run: archive, alone: true},
 	{name: "loss", run: loss, alone: true},

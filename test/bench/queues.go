@@ -115,22 +115,22 @@ func createGroup(addr string) error {
 }
 
 func (b *bench) runGroup(addr string, n int, rate float64) (load.Result, error) {
-	return b.runQueue(addr, load.Jobs{Count: n, Rate: rate}, consumer, "XADD", groupStream, "*", "payload")
+	return b.runQueue([]string{addr}, load.Jobs{Count: n, Rate: rate}, consumer, "XADD", groupStream, "*", "payload")
 }
 
 const jobList = "queue"
 
 func (b *bench) runList(addr string, n int, rate float64) (load.Result, error) {
-	return b.runQueue(addr, load.Jobs{Count: n, Rate: rate}, popper, "RPUSH", jobList)
+	return b.runQueue([]string{addr}, load.Jobs{Count: n, Rate: rate}, popper, "RPUSH", jobList)
 }
 
 // newWorker makes a worker of a queue that has a connection of its own.
 type newWorker func(conn *nodetest.Conn, name string) load.Worker
 
-// runQueue runs jobs whose producers append the payload to the words of push.
-func (b *bench) runQueue(addr string, queue load.Jobs, worker newWorker, push ...string) (load.Result, error) {
+// runQueue runs jobs whose producers append the payload to the words of push. The clients take the addresses in turn.
+func (b *bench) runQueue(addrs []string, queue load.Jobs, worker newWorker, push ...string) (load.Result, error) {
 	for i := range 2 * groupClients {
-		conn, err := nodetest.Dial(addr)
+		conn, err := nodetest.Dial(addrs[i%len(addrs)])
 		if err != nil {
 			return load.Result{}, err
 		}

@@ -18,6 +18,7 @@ type sharded struct {
 	b       *bench
 	shards  []*cluster
 	cgroups []string
+	plain   bool // each shard is one node, for plain clients
 }
 
 // add starts a shard, and waits until it has joined.
@@ -26,7 +27,11 @@ func (s *sharded) add() error {
 	if len(s.shards) > 0 {
 		role = "--shard-of=" + strings.Join(s.shards[0].addrs(), ",")
 	}
-	c, err := s.b.newCluster(s.b.shardNodes, role, "--cluster-face", "--sentinel-port=0")
+	nodes, flags := 1, []string{role, "--sentinel-port=0"}
+	if !s.plain {
+		nodes, flags = s.b.shardNodes, append(flags, "--cluster-face")
+	}
+	c, err := s.b.newCluster(nodes, flags...)
 	if err != nil {
 		return err
 	}

@@ -285,6 +285,15 @@ func (s *Set) DropPages(space uint32, collection uint64) {
 	s.dropped = append(s.dropped, rangeDeletion{space, collection})
 }
 
+// DroppedCollections iterates over the collections of DropPages.
+func (s *Set) DroppedCollections(yield func(uint64) bool) {
+	for _, d := range s.dropped {
+		if d.collection != 0 && !yield(d.collection) {
+			return
+		}
+	}
+}
+
 // rangeDeletion deletes a whole space, or the pages of a collection.
 type rangeDeletion struct {
 	space      uint32

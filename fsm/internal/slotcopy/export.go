@@ -19,6 +19,8 @@ type Round struct {
 	Since *Snapshot // what the earlier rounds have sent; nil in the first round
 	Shift int64     // milliseconds that are added to all times of the log; the same in all rounds
 	Last  bool      // the slots are fenced, and no round follows
+	// Written returns at least the pages of a collection that differ from Since, in order, if they are known.
+	Written func(collection uint64) (numbers []uint64, known bool)
 }
 
 // Tally is the size of the slots of a Round in the snapshot, and in the target once it has imported the pieces.
@@ -39,7 +41,7 @@ func (s *Snapshot) Export(r Round, send func(piece []byte) error) (Tally, error)
 		}
 		e.sessions()
 		e.programs()
-		e.compare(slotRows(r.Range), e.key)
+		e.compare(slotRows(r.Range), func(before, now storedRow) bool { return e.key(before, now) && e.pulse() })
 		e.flush()
 	})
 	return e.tally, err
@@ -55,6 +57,7 @@ type exporter struct {
 
 	piece   []byte
 	records int
+	quiet   int    // rows and pages that were passed since the last piece
 	opened  bool   // the piece has the opOpen of the current key
 	encoded []byte // the memory of the last short row
 }
@@ -85,7 +88,19 @@ func (e *exporter) flush() {
 	}
 	e.piece = e.piece[:0]
 	e.records = 0
+	e.quiet = 0
 	e.opened = false
+}
+
+// pulse follows each row and page. It sends an empty piece when many have passed without one, so that the caller can
+// show that it is alive, or give up. All storedRows become invalid. It reports whether the export continues.
+func (e *exporter) pulse() bool {
+	e.quiet++
+	if e.quiet > pieceRecords && !e.failed() {
+		e.quiet = 0
+		e.pause(func() error { return e.send(sealPiece(nil)) })
+	}
+	return !e.failed()
 }
 
 // key counts a key, and sends what has changed of it.
@@ -145,14 +160,48 @@ func (e *exporter) longKey(key []byte, old, row *datatype.Row) {
 			e.add(pieceRecord{op: opDelete, key: key})
 		}
 	}
-	if id != 0 {
-		e.compareWith(since, collectionPages(id), func(before, now storedRow) bool {
+	for _, pages := range e.pagesToCompare(since, id) {
+		e.compareWith(since, pages, func(before, now storedRow) bool {
 			e.page(key, before, now)
-			return true
+			return e.pulse()
 		})
 	}
 	parts, rest := e.parts(key, encoded)
 	e.add(pieceRecord{op: opRow, number: packUsage(e.now.Usage(key)), parts: parts, key: key, value: rest})
+}
+
+// pagesToCompare returns the pages of a collection that may differ from those in a snapshot, which may be nil.
+func (e *exporter) pagesToCompare(since *Snapshot, id uint64) (spans []span) {
+	if id == 0 {
+		return nil
+	}
+	if since == nil {
+		return []span{collectionPages(id)}
+	}
+	numbers, known := e.round.Written(id)
+	if !known {
+		return []span{collectionPages(id)}
+	}
+	const stepsPerSeek = 16
+	first := 0
+	for i, number := range numbers {
+		if i+1 == len(numbers) || numbers[i+1]-number > stepsPerSeek {
+			spans = append(spans, somePages(id, numbers[first], number))
+			first = i + 1
+		}
+	}
+	return spans
+}
+
+// somePages is the pages of a collection from first to last, inclusive.
+func somePages(id, first, last uint64) span {
+	return func(ks *keyspace.State) layout.KeyRange {
+		prefix := slices.Clip(collectionPages(id)(ks).From)
+		return layout.KeyRange{
+			From: binary.BigEndian.AppendUint64(prefix, first),
+			To:   append(binary.BigEndian.AppendUint64(prefix, last), 0),
+		}
+	}
 }
 
 func (e *exporter) page(key []byte, before, now storedRow) {

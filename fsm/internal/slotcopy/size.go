@@ -11,12 +11,13 @@ import (
 )
 
 // Fit returns the longest start of a range whose rows and bytes do not exceed those of limit, but at least one slot,
-// and its size. Home keys count as rows without bytes, because each round has to pass them.
+// and its size. Home keys count as rows without bytes, because each round has to pass them. They count as
+// expiring, so that the size still shows whether all keys that move do.
 func (s *Snapshot) Fit(r slots.Range, limit keyspace.Size) (slots.Range, keyspace.Size, error) {
 	var fitting, size keyspace.Size // without and with the current slot
 	fit, current := r, r.First
 	exceeds := func(s keyspace.Size) bool { return s.Rows > limit.Rows || s.Bytes > limit.Bytes }
-	err := s.eachSize(r, keyspace.Size{Rows: 1}, func(slot uint16, row keyspace.Size) bool {
+	err := s.eachSize(r, keyspace.Size{Rows: 1, Expires: 1}, func(slot uint16, row keyspace.Size) bool {
 		if slot != current {
 			fitting, current = size, slot
 		}

@@ -78,6 +78,7 @@ type Store struct {
 	mu           sync.RWMutex
 	closed       bool
 	state        State
+	journals     []*Journal
 	active, full atomic.Pointer[buffer] // full is nil unless a buffer is being written
 
 	writingSoon  atomic.Bool
@@ -257,6 +258,9 @@ func (s *Store) publish(changes *changeset.Set, next *State, locked func()) {
 	keys := next.Keyspace.Keys()
 	flushed := keys == 0 && changes.HasDeletions()
 	active, full := s.active.Load(), s.full.Load()
+	for _, j := range s.journals {
+		j.note(changes)
+	}
 	active.AdoptDeletions(changes)
 	cached := s.cache.Batch()
 	changes.Drain(active.Set, func(c *changeset.Change) {

@@ -190,6 +190,9 @@ const (
 	// Healing records in the membership when members were admitted and healed, and the addresses of removed members.
 	Healing = Next
 
+	// BalancedBytes has the census of slots, the goal of the balancer in the map, and SHARD CANCEL.
+	BalancedBytes = Next
+
 	// SaturatedCount gives PFCOUNT of a saturated HyperLogLog the same result on all processors.
 	SaturatedCount = Next
 

@@ -92,6 +92,15 @@ func (s Set) Without(other Set) Set {
 // Intersect returns the slots that are in both sets.
 func (s Set) Intersect(other Set) Set { return s.Without(s.Without(other)) }
 
+// Each returns the slots of the set, in order.
+func (s Set) Each() iter.Seq[uint16] {
+	return func(yield func(uint16) bool) {
+		for slot := s.Next(0); slot < Count && yield(uint16(slot)); {
+			slot = s.Next(slot + 1)
+		}
+	}
+}
+
 // Ranges returns the longest ranges that make up the set, in order.
 func (s Set) Ranges() iter.Seq[Range] {
 	return func(yield func(Range) bool) {

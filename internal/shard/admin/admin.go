@@ -187,15 +187,6 @@ func (o Operator) Balance(ctx context.Context, on bool) error {
 	return err
 }
 
-// Remove begins to drain a shard, which leaves the map when it has no slots.
-func (o Operator) Remove(ctx context.Context, id shard.ID) error {
-	m, err := o.change(ctx, nil)
-	if err == nil {
-		_, err = o.change(ctx, &shard.Remove{ID: id, Down: m.Shard(id) != nil && !awaitUp(ctx, o.Cluster, id)})
-	}
-	return err
-}
-
 // Summary describes the cluster by the map of the home, or by the node's copy if the home does not answer.
 func (o Operator) Summary(ctx context.Context) (*shard.Summary, error) {
 	var newest *shard.Map

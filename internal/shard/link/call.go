@@ -177,6 +177,14 @@ func (p moverPeers) Call(to shard.ID, request []byte, timeout time.Duration) ([]
 	return p.call(ctx, to, moverService, request)
 }
 
+// Ask is part of Cluster.
+func (l *Link) Ask(ctx context.Context, to shard.ID, q shard.Query) (*shard.Page, error) {
+	if l.View() == nil {
+		return nil, shard.ErrOff
+	}
+	return mover.Ask(l.cfg.Node, l.moverPeers(ctx), to, q, callTimeout)
+}
+
 // Submit is part of Cluster.
 func (l *Link) Submit(ctx context.Context, to shard.ID, step shard.Step) (*shard.Record, error) {
 	if l.state.Load() != nil && l.View() == nil { // the node may lag behind the entry that has turned sharding on

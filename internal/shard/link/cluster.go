@@ -50,6 +50,8 @@ type Cluster interface {
 	// Enable turns sharding on in the node's own cluster, with a rule unless that is nil. It does nothing if sharding
 	// is on.
 	Enable(ctx context.Context, rule *slots.Placement) error
+	// Ask reads a page about the slots of a shard, which may be the node's own.
+	Ask(ctx context.Context, to shard.ID, q shard.Query) (*shard.Page, error)
 
 	// Handle registers the handler of a service. Call sends a request to that service at the leader of a shard, or at
 	// another member while no leader is known. The shard may be the node's own. After an error other than

@@ -39,6 +39,7 @@ type Figures struct {
 	Keys, Bytes, MaxMemory int64
 	Databases              map[int]fsm.DBStats
 	Writes                 uint64 // since the node's start
+	Evicted                int64  // bytes, likewise
 }
 
 // Network opens and accepts streams at the ports for nodes: see transport.TCP.

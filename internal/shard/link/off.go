@@ -25,6 +25,9 @@ func (Off) Submit(context.Context, shard.ID, shard.Step) (*shard.Record, error) 
 	return nil, shard.ErrOff
 }
 
+// Ask is part of Cluster.
+func (Off) Ask(context.Context, shard.ID, shard.Query) (*shard.Page, error) { return nil, shard.ErrOff }
+
 // Enable is part of Cluster.
 func (Off) Enable(context.Context, *slots.Placement) error {
 	return shard.Refusal("ERR sharding is not available in a node that a program embeds")

@@ -16,6 +16,9 @@ const (
 	reportInterval = time.Second
 	// silenceMax is the silence after which a watcher gives up a node.
 	silenceMax = 3 * reportInterval
+	// evictingFor is how long a shard counts as a full cache after an eviction. Room that it has meanwhile, as when a
+	// queue has drained, it will soon fill by itself.
+	evictingFor = 10 * time.Minute
 )
 
 // bulletin is a record of a watch. An empty record says that the last one still holds.
@@ -33,6 +36,8 @@ func (l *Link) SetCommands(count func() uint64) { l.commands.Store(&count) }
 type meter struct {
 	at               time.Time
 	writes, commands uint64
+	evicted          int64
+	evictingUntil    time.Time
 	report           shard.Report // the latest
 }
 
@@ -48,6 +53,7 @@ func (l *Link) describe(record *shard.Record, earlier shard.Report) shard.Report
 	r.Databases = earlier.Databases
 	r.Bytes = earlier.Bytes
 	r.MaxMemory = earlier.MaxMemory
+	r.Evicting = earlier.Evicting
 	r.Hidden = earlier.Hidden
 	r.Writes = earlier.Writes
 	r.Commands = earlier.Commands
@@ -92,6 +98,11 @@ func (l *Link) measure(r *shard.Report, m *meter) {
 		}
 		r.Writes, r.Commands = rate(f.Writes, m.writes), rate(commands, m.commands)
 	}
+	if f.Evicted > m.evicted {
+		m.evictingUntil = now.Add(evictingFor)
+	}
+	r.Evicting = now.Before(m.evictingUntil)
+	m.evicted = f.Evicted
 	m.at = now
 	m.writes = f.Writes
 	m.commands = commands

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
@@ -75,8 +76,8 @@ func New(cfg Config) *Agent {
 	c := caller{cfg.Node, cfg.Peers, cfg.Logger}
 	return &Agent{
 		caller:  c,
-		planner: planner{caller: c, failures: map[direction]failure{}},
-		source:  source{caller: c, limit: cfg.Limit},
+		planner: planner{caller: c, weigher: weigher{caller: c}, failures: map[direction]failure{}},
+		source:  source{caller: c, limit: cfg.Limit, overruns: map[slots.Range]int{}},
 	}
 }
 

@@ -31,6 +31,8 @@ type Node interface {
 	// Log logs a call, and returns its reply once this node has applied it. A call that needs memory or disk space
 	// which the shard lacks gets the same error reply as a client's. After an error the call may still be executed.
 	Log(call fsm.Call) (resp.Reply, error)
+	// Read executes a read that sees everything that was committed before the call.
+	Read(call fsm.Call) (resp.Reply, error)
 	// Barrier returns when this node has applied everything that was committed before the call.
 	Barrier() error
 	// Sync returns when a majority has on disk what this node had applied before the call.

@@ -21,6 +21,7 @@ const (
 // planner begins and ends the moves, at the home.
 type planner struct {
 	caller
+	weigher  weigher
 	failures map[direction]failure
 	begun    time.Duration // when this node has logged the last Begin
 	rested   time.Duration // when the balancer may begin the next move
@@ -42,6 +43,9 @@ func (p *planner) step(v *shard.View) error {
 	}
 	if v.Map.Problem == (shard.Problem{}) { // an operator has acted, or the cause has passed
 		clear(p.failures)
+	}
+	if busy, err := p.weigher.step(v); busy {
+		return err
 	}
 	move := v.Map.Next(func(from, to shard.ID) bool {
 		return isUp(v, from) && isUp(v, to) && p.node.Clock() >= p.failures[direction{from, to}].until
@@ -104,6 +108,10 @@ func (p *planner) note(move *shard.Move, out *shard.Outgoing) {
 		zap.Uint32("to", uint32(move.To)))
 	if out.Phase == shard.Gone {
 		logger.Info("slots have moved")
+		return
+	}
+	if out.Problem == (shard.Problem{}) {
+		logger.Info("a move was cancelled, and the slots stay where they are")
 		return
 	}
 	r := direction{move.From, move.To}

@@ -15,22 +15,32 @@ import (
 type Answer struct {
 	Record  *shard.Record `json:",omitempty"` // synced; nil after a piece, and if sharding is off
 	Hidden  int64         `json:",omitempty"` // rows
+	Page    *shard.Page   `json:",omitempty"` // only after Ask
 	Refusal shard.Refusal `json:",omitempty"`
 	Arrival logClock      `json:",omitzero"` // when the request arrived; only a leader tells
 }
 
-// Serve answers a request of Submit.
+// Serve answers a request of Submit or Ask.
 func Serve(n Node, request []byte) ([]byte, error) {
 	arrival := readLogClock(n)
 	var step shard.Step
+	var query *shard.Query
 	err := fsm.EachCall(request, func(c fsm.Call) (err error) {
+		if len(c.Args) == 2 && string(c.Args[0]) == shard.CensusCommand {
+			return json.Unmarshal(c.Args[1], &query)
+		}
 		step, err = shard.Parse(c.Args)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("request of another shard: %w", err)
 	}
-	answer, err := execute(n, step)
+	var answer Answer
+	if query != nil {
+		answer.Page, err = readPage(n, *query)
+	} else {
+		answer, err = execute(n, step)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -91,10 +101,34 @@ func send(peers Peers, to shard.ID, step shard.Step, timeout time.Duration) (ans
 	if step != nil {
 		calls = append(calls, shard.Call(step))
 	}
+	return exchange(peers, to, calls, timeout)
+}
+
+func exchange(peers Peers, to shard.ID, calls []fsm.Call, timeout time.Duration) (answer Answer, err error) {
 	reply, err := peers.Call(to, fsm.AppendCalls(nil, calls), timeout)
 	if err != nil {
 		return answer, fmt.Errorf("shard %d: %w", to, err)
 	}
 	err = json.Unmarshal(reply, &answer)
 	return answer, err
+}
+
+// Ask reads a page of a shard, which may be the node's own.
+func Ask(n Node, peers Peers, to shard.ID, q shard.Query, timeout time.Duration) (*shard.Page, error) {
+	if view := n.View(); view == nil || view.Self == to {
+		return readPage(n, q)
+	}
+	answer, err := exchange(peers, to, []fsm.Call{{Args: q.Call().Args}}, timeout) // reads are not encoded
+	if err == nil && answer.Page == nil {
+		err = fmt.Errorf("shard %d has answered without a page", to)
+	}
+	return answer.Page, err
+}
+
+func readPage(n Node, q shard.Query) (*shard.Page, error) {
+	reply, err := n.Read(q.Call())
+	if err != nil {
+		return nil, err
+	}
+	return shard.DecodePage(reply)
 }

@@ -8,12 +8,15 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
 
 const (
 	// halvingsMax is how often the size of moves is halved when fences run out.
 	halvingsMax = 8
+	// overrunsMax is how often the fence may run out for a large slot before it counts as stuck.
+	overrunsMax = 2
 	// tellAttempts and tellInterval bound how long the source offers its decision. The target asks for it afterwards.
 	tellAttempts, tellInterval = 20, 5 * time.Millisecond
 )
@@ -22,7 +25,8 @@ const (
 type source struct {
 	caller
 	limit    fsm.Size
-	halvings int // of limit, for a shard that is too slow or too busy for it
+	overruns map[slots.Range]int // how often the fence has run out for a slot beyond limit, since the last success
+	halvings int                 // of limit, for a shard that is too slow or too busy for it
 }
 
 func (s *source) step(v *shard.View) error {
@@ -47,6 +51,7 @@ func (s *source) step(v *shard.View) error {
 		err = t.run(fsm.Size{Rows: max(s.limit.Rows>>s.halvings, 1), Bytes: max(s.limit.Bytes>>s.halvings, 1)})
 	}
 	s.adapt(t, err)
+	err = s.judge(t, err)
 	var keep shard.Step
 	if err != nil { // it has no effect if Leave was logged after all
 		keep = &shard.Keep{Move: move.Number, Range: t.move.Range, Problem: problemOf(t, err)}
@@ -65,6 +70,22 @@ func (s *source) adapt(t *transfer, err error) {
 	case err == nil && t.left() > t.pause()*3/4:
 		s.halvings = max(s.halvings-1, 0)
 	}
+}
+
+// judge returns the error of a transfer. No halving helps a single slot, which must not be copied again for ever.
+func (s *source) judge(t *transfer, err error) error {
+	if err == nil {
+		clear(s.overruns)
+	}
+	if !errors.Is(err, errFenceOver) || !exceeds(t.size, s.limit) || !isUp(s.node.View(), t.move.To) {
+		return err
+	}
+	s.overruns[t.move.Range]++
+	if s.overruns[t.move.Range] < overrunsMax {
+		return err
+	}
+	delete(s.overruns, t.move.Range)
+	return fmt.Errorf("%w: its last round has taken too long %d times", errTooLarge, overrunsMax)
 }
 
 // tell gives the target the decision from a synced record.

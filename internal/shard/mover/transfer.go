@@ -11,8 +11,12 @@ import (
 )
 
 const (
-	// roundsMax is the number of rounds before the fence.
-	roundsMax = 3
+	// roundsMax is the number of rounds before the fence. A large slot, whose first round is long, gets largeRoundsMax.
+	roundsMax, largeRoundsMax = 3, 6
+	// pulseInterval is the silence after which the target gets an empty piece, so that it does not abandon the move.
+	pulseInterval = abandonAfterMS * time.Millisecond / 10
+	// emptyPieceBytes is the size of a piece without records.
+	emptyPieceBytes = 8
 	// smallRound is the size of a round, in bytes, after which another one would hardly shorten the fence.
 	smallRound = 256 << 10
 	// retryTimeout is how long the mover repeats a call before the fence. It outlasts an election at the target.
@@ -31,6 +35,7 @@ var (
 	errFenceOver = errors.New("the last round did not end within move-pause")
 	errTooLarge  = errors.New("the slot is too large to move within move-pause")
 	errFlushed   = errors.New("the source was flushed a moment ago")
+	errCancelled = errors.New("the move was cancelled")
 	errLost      = errors.New("a step was lost in a failure")
 )
 
@@ -44,6 +49,8 @@ type transfer struct {
 	shift    int64
 	slack    int64 // by how much the time of the target may be further ahead than shift
 	pieces   int64
+	size     fsm.Size          // of the slots at Open
+	called   time.Duration     // when the target was last called
 	sent     *fsm.SlotSnapshot // what the target has
 	deadline time.Duration     // the end of the fence; 0 before it
 }
@@ -94,17 +101,17 @@ func (t *transfer) copy(limit fsm.Size) error {
 		snapshot.Close()
 		return err
 	}
-	oversized := size.Rows > limit.Rows || size.Bytes > limit.Bytes // a single slot
+	t.size = size
+	oversized := exceeds(size, limit) // a single slot
 	for n := 1; ; n++ {
 		r, err := t.round(snapshot, false)
 		switch {
 		case err != nil:
 			return err
-		case n > 1 && oversized && r.walked > t.pause() && n == roundsMax:
-			return fmt.Errorf("%w: it has %d keys and %d MB, and one pass over it takes %v",
-				errTooLarge, size.Rows, size.Bytes>>20,
-				r.walked.Round(time.Millisecond))
-		case n == roundsMax, r.bytes <= smallRound && (!oversized || n > 1 && r.walked <= t.pause()):
+		case n == largeRoundsMax && r.walked > t.pause():
+			return tooLarge(size, r.walked)
+		case n == largeRoundsMax, n == roundsMax && !oversized,
+			r.bytes <= smallRound && (!oversized || n > 1 && r.walked <= t.pause()):
 			return nil
 		}
 		if snapshot, err = t.node.Snapshot(); err != nil {
@@ -113,17 +120,39 @@ func (t *transfer) copy(limit fsm.Size) error {
 	}
 }
 
+func exceeds(size, limit fsm.Size) bool { return size.Rows > limit.Rows || size.Bytes > limit.Bytes }
+
+func tooLarge(size fsm.Size, pass time.Duration) error {
+	return fmt.Errorf("%w: it has %d keys and %d MB, and one pass over it takes %v",
+		errTooLarge, size.Rows, size.Bytes>>20, pass.Round(time.Millisecond))
+}
+
+// shorten cuts the range down to a limit, and returns the size of its slots.
+func (t *transfer) shorten(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, error) {
+	fit, size, err := snapshot.Fit(t.move.Range, limit)
+	t.move.Range = fit
+	if err != nil || size.Rows <= limit.Rows {
+		return size, err
+	}
+	// The last round passes all keys in two snapshots. If that cannot end in time, the copy would be in vain.
+	begun := t.node.Clock()
+	_, err = snapshot.Size(fit.Set())
+	if pass := 2 * (t.node.Clock() - begun); err == nil && pass > t.pause() {
+		err = tooLarge(size, pass)
+	}
+	return size, err
+}
+
 // open shortens the range to a limit, and opens the move at the target. It returns the size of the slots.
 func (t *transfer) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, error) {
 	if now, _ := t.node.LogTime(); snapshot.Ownership().Flushed != 0 &&
 		now < snapshot.Ownership().Flushed+shard.FlushQuietMS {
 		return fsm.Size{}, errFlushed // Fence would be refused after all the work
 	}
-	fit, size, err := snapshot.Fit(t.move.Range, limit)
+	size, err := t.shorten(snapshot, limit)
 	if err != nil {
 		return size, err
 	}
-	t.move.Range = fit
 	if _, err := t.call(&shard.Learn{Map: t.home}); err != nil {
 		return size, err
 	}
@@ -143,7 +172,7 @@ func (t *transfer) open(snapshot *fsm.SlotSnapshot, limit fsm.Size) (fsm.Size, e
 	target, err := t.submitWithin(t.move.To, &shard.Open{
 		Move:    t.move.Number,
 		Token:   t.token,
-		Range:   fit,
+		Range:   t.move.Range,
 		Bytes:   size.Bytes,
 		Time:    now,
 		Shift:   exact,
@@ -197,6 +226,9 @@ func (t *transfer) round(snapshot *fsm.SlotSnapshot, last bool) (r round, err er
 	r.tally, err = snapshot.Export(fsm.Round{Range: t.move.Range, Since: t.sent, Shift: t.shift, Last: last},
 		func(piece []byte) error {
 			start := t.node.Clock()
+			if len(piece) == emptyPieceBytes && start < t.called+pulseInterval {
+				return t.interruption()
+			}
 			_, err := t.call(&shard.Piece{Move: t.move.Number, Token: t.token, Number: t.pieces, Data: piece})
 			t.pieces = t.pieces + 1
 			r.bytes = r.bytes + len(piece)
@@ -215,6 +247,19 @@ func (t *transfer) advance(snapshot *fsm.SlotSnapshot) {
 	t.sent = snapshot
 }
 
+// interruption returns the reason why further work would be in vain, or nil.
+func (t *transfer) interruption() error {
+	switch v := t.node.View(); {
+	case !t.node.Leading():
+		return errSucceeded
+	case t.deadline != 0 && t.left() <= 0:
+		return errFenceOver
+	case t.deadline == 0 && (v == nil || v.Out.Decided(t.move.Number)):
+		return errCancelled
+	}
+	return nil
+}
+
 // call submits a step to the target, and repeats it while its outcome is unknown.
 func (t *transfer) call(step shard.Step) (answer Answer, err error) {
 	end := t.deadline
@@ -222,9 +267,10 @@ func (t *transfer) call(step shard.Step) (answer Answer, err error) {
 		end = t.node.Clock() + retryTimeout
 	}
 	for left := end - t.node.Clock(); left > 0; left = end - t.node.Clock() {
-		if !t.node.Leading() {
-			return answer, errSucceeded
+		if err := t.interruption(); err != nil {
+			return answer, err
 		}
+		t.called = t.node.Clock()
 		if answer, err = t.submitWithin(t.move.To, step, min(left, callTimeout)); err == nil || isRefusal(err) ||
 			!t.node.Sleep(retryInterval) {
 			return answer, err

@@ -126,6 +126,7 @@ func succeed(old *shard.Map, chosen []Standing) *shard.Map {
 	m.Move = nil
 	m.Order = nil
 	m.Stuck = slots.Set{}
+	m.Goal = nil
 	m.Problem = shard.Problem{}
 	for _, s := range chosen {
 		r, entry := s.Record, *old.Shard(s.Record.Self)

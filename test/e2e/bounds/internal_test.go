@@ -38,6 +38,7 @@ var internalCases = []internalCase{
 	{call: "NODE|SEEN big pending reader <huge>", kinds: "stream"},
 	{call: "NODE|SERVES news", kinds: "string"},
 	{call: "NODE|TIME 0", kinds: "string"},
+	{call: `NODE|CENSUS {"Range":{"Last":16383},"Names":1000000}`, kinds: "keys"},
 	{call: "SLOTCOUNT 1", kinds: "keys"},
 	{call: "SLOTKEYS 1 <huge>", kinds: "keys"},
 	{call: "SYNCDUMP redis-8.6 ALL"},

@@ -24,9 +24,10 @@ func registerCluster[C Client](r commands.Registrar[C, Client], f *Family, help 
 	r.Add("CLUSTER LINKS", inCluster(f.answer((*topology.Cluster).ClusterLinks)), commands.Plain)
 	r.Add("CLUSTER COUNT-FAILURE-REPORTS", inCluster(f.answer((*topology.Cluster).ClusterFailureReports)),
 		commands.Plain)
-	r.Add("CLUSTER KEYSLOT", inCluster(keySlot), commands.Plain)
-	r.Add("CLUSTER COUNTKEYSINSLOT", inCluster(countKeysInSlot), commands.Slow|commands.AboutData)
-	r.Add("CLUSTER GETKEYSINSLOT", inCluster(getKeysInSlot), commands.Slow|commands.AboutData)
+	r.Add("CLUSTER KEYSLOT", f.withSlots(keySlot), commands.Plain)
+	r.Add("CLUSTER COUNTKEYSINSLOT", f.withSlots(f.countKeysInSlot), commands.Slow|commands.AboutData)
+	r.Add("CLUSTER GETKEYSINSLOT", f.withSlots(f.getKeysInSlot), commands.Slow|commands.AboutData)
+	r.Add("CLUSTER SLOT-STATS", f.withSlots(f.slotStats), commands.Slow|commands.AboutData)
 	r.Add("CLUSTER MYID", inCluster(f.nameOf(f.NodeID)), commands.Plain)
 	r.Add("CLUSTER MYSHARDID", inCluster(f.nameOf(0)), commands.Plain)
 	r.Add("CLUSTER FAILOVER", inCluster(f.clusterFailover), commands.Slow)
@@ -44,6 +45,16 @@ func registerCluster[C Client](r commands.Registrar[C, Client], f *Family, help 
 func inCluster(run commands.Handler[Client]) commands.Handler[Client] {
 	return func(c Client, args [][]byte) resp.Reply {
 		if !c.SpeaksCluster() {
+			return command.ErrNoCluster
+		}
+		return run(c, args)
+	}
+}
+
+// withSlots is inCluster for a command that the plain clients of a sharded cluster have, too.
+func (f *Family) withSlots(run commands.Handler[Client]) commands.Handler[Client] {
+	return func(c Client, args [][]byte) resp.Reply {
+		if !c.SpeaksCluster() && f.Shards.View() == nil {
 			return command.ErrNoCluster
 		}
 		return run(c, args)
@@ -90,18 +101,20 @@ func setReadOnly(on bool) commands.Handler[Client] {
 
 func keySlot(_ Client, args [][]byte) resp.Reply { return resp.NewInt(int64(fsm.Slot(args[2]))) }
 
-func countKeysInSlot(c Client, args [][]byte) resp.Reply {
+func (f *Family) countKeysInSlot(c Client, args [][]byte) resp.Reply {
 	slot, ok := fsm.ParseInt(args[2])
 	switch {
 	case !ok:
 		return syntax.ErrNotInteger
 	case slot < 0 || slot >= fsm.Slots:
 		return errSlot
+	case !c.SpeaksCluster():
+		return f.countAtOwner(c, uint16(slot))
 	}
 	return slotCall(c, []byte("SLOTCOUNT"), args[2])
 }
 
-func getKeysInSlot(c Client, args [][]byte) resp.Reply {
+func (f *Family) getKeysInSlot(c Client, args [][]byte) resp.Reply {
 	slot, ok := fsm.ParseInt(args[2])
 	count, countOK := fsm.ParseInt(args[3])
 	switch {
@@ -109,6 +122,8 @@ func getKeysInSlot(c Client, args [][]byte) resp.Reply {
 		return syntax.ErrNotInteger
 	case slot < 0 || slot >= fsm.Slots || count < 0:
 		return errSlotOrCount
+	case !c.SpeaksCluster():
+		return f.keysAtOwner(c, uint16(slot), count)
 	}
 	return slotCall(c, []byte("SLOTKEYS"), args[2], args[3])
 }

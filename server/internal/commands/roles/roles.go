@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/admin"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/faces"
 	"redoubt/server/internal/commands"
@@ -52,11 +53,14 @@ type Family struct {
 	ClusterID, NodeID uint64
 	MasterName        string   // of the leader, for clients of Sentinel
 	Listeners         []string // the addresses that this node listens on
+
+	census *admin.SharedCensus
 }
 
 // Register adds the commands of the family.
 func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
+	f.census = admin.NewSharedCensus()
 	registerCluster(r, f, func(_ Client, args [][]byte) resp.Reply { return handlers.Help(args) })
 	registerSentinel(r, f)
 	registerReplication(r, f)

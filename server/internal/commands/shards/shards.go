@@ -29,6 +29,7 @@ func Register[C commands.Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("SHARD MOVE", f.move, commands.Slow)
 	r.Add("SHARD REMOVE", f.remove, commands.Slow)
 	r.Add("SHARD BALANCE", f.balance, commands.Slow)
+	r.Add("SHARD CANCEL", f.cancel, commands.Slow)
 	r.Add("SHARD REPAIR", f.repair, commands.Slow)
 	r.Add("SHARD SPREAD", f.spread, commands.Slow)
 	r.Add("SHARD HOLD", f.pauseMoves, commands.Slow)
@@ -97,6 +98,11 @@ func (f *Family) remove(c commands.Client, args [][]byte) resp.Reply {
 	}
 	defer c.BeginWait()()
 	return admin.Reply(f.Operator.Remove(c.Context(), id))
+}
+
+func (f *Family) cancel(c commands.Client, _ [][]byte) resp.Reply {
+	defer c.BeginWait()()
+	return admin.Reply(f.Operator.Cancel(c.Context()))
 }
 
 func (f *Family) balance(c commands.Client, args [][]byte) resp.Reply {

@@ -1,0 +1,236 @@
+package shard
+
+import (
+	"cmp"
+	"slices"
+
+	"redoubt/internal/redis/slots"
+)
+
+// The balancer plans afresh when a shard joins or leaves, and after SHARD BALANCE. It then gives all shards equally
+// many slots, and corrects that where their bytes would be far apart.
+//
+// At other times it only corrects, and judges a shard that would give by its bytes without its bulk: the home keys, the
+// stuck slots and the largest other slot. A shard that would take is judged by all its bytes. So a queue that swells
+// pushes no slots away, and none have to return when it drains.
+
+const (
+	// slackBytes is a difference between shards that is not worth a move, however small they are.
+	slackBytes = 2 << 20
+	// emptyRunMax is the number of empty slots that go along with their neighbours, to keep the ranges few.
+	emptyRunMax = 64
+	// shiftsPerShard bounds the work of a plan.
+	shiftsPerShard = 16
+)
+
+// farApart reports whether two sizes are a reason to move slots.
+func farApart(more, less int64) bool { return more > less+less/5+slackBytes }
+
+// apart reports whether two sizes are worth levelling once slots move anyway.
+func apart(more, less int64) bool { return more > less+less/20+slackBytes/8 }
+
+// Uneven reports whether the sizes in the reports are far apart. Only a census shows whether a move would help.
+func (v *View) Uneven() bool {
+	most, least := int64(0), int64(Unlimited)
+	for _, id := range v.Map.takers() {
+		r := v.Report(id)
+		if r == nil || !r.Up {
+			return false
+		}
+		most = max(most, r.Bytes-r.Hidden.Bytes)
+		if !r.Evicting {
+			least = min(least, r.Bytes-r.Hidden.Bytes)
+		}
+	}
+	return farApart(most, least)
+}
+
+// Plan returns the goal for the sizes in a census of all shards.
+func (v *View) Plan(c *Census) *Goal {
+	fresh := v.newScales(c, v.Map.withEqualShares(), true)
+	if !v.Map.HasGoal() {
+		fresh.level()
+		return fresh.goal()
+	}
+	corrected := v.newScales(c, &v.Map, false)
+	if corrected.level() && !fresh.level() && !slices.ContainsFunc(fresh.pans, (*pan).isCrowded) {
+		return fresh.goal()
+	}
+	return corrected.goal()
+}
+
+// scales shift slots between shards, on paper.
+type scales struct {
+	census *Census
+	pinned slots.Set // may not move
+	fresh  bool
+	pans   []*pan
+}
+
+// pan is a shard on the scales.
+type pan struct {
+	id       ID
+	owned    slots.Set // now
+	slots    slots.Set // as planned
+	home     int64     // the bytes of home keys
+	bytes    int64     // of those and the planned slots
+	bulk     int64     // the part of bytes that only a fresh plan counts against the shard
+	comfort  int64     // up to which the balancer fills the shard
+	capacity int64     // beyond which the shard refuses slots
+	evicting bool      // its size is that of its limit, and says nothing about its slots
+}
+
+func (p *pan) isCrowded() bool { return p.bytes > p.comfort }
+
+func (v *View) newScales(c *Census, start *Map, fresh bool) *scales {
+	s := &scales{census: c, pinned: v.Map.Stuck, fresh: fresh}
+	lasting := false
+	for _, usage := range c.Usage {
+		lasting = lasting || usage.Lasting
+	}
+	for _, id := range v.Map.takers() {
+		p := &pan{id: id, owned: v.Map.Shard(id).Slots, slots: start.Shard(id).Slots, evicting: v.Report(id).Evicting}
+		usage := c.Usage[id]
+		spread, _ := c.Weigh(p.owned)
+		if id == Home && v.Map.Placement != nil {
+			p.home = max(usage.Bytes-spread, 0)
+		}
+		p.capacity = p.home + spread + usage.Free
+		p.comfort = p.home + spread
+		if !p.evicting {
+			p.comfort = max(p.comfort, p.capacity-(spread+usage.Free)/4)
+		}
+		if usage.Absorbs(lasting) {
+			p.capacity = Unlimited
+		}
+		if v.Map.Manual {
+			s.pinned = s.pinned.Union(p.owned)
+		}
+		s.pans = append(s.pans, p)
+	}
+	s.weigh(s.pans...)
+	return s
+}
+
+func (s *scales) weigh(pans ...*pan) {
+	for _, p := range pans {
+		pinned, _ := s.census.Weigh(p.slots.Intersect(s.pinned))
+		loose, largest := s.census.Weigh(p.slots.Without(s.pinned))
+		p.bytes = p.home + pinned + loose
+		p.bulk = p.home + pinned + largest
+	}
+}
+
+func (s *scales) goal() *Goal {
+	g := &Goal{Slots: map[ID]slots.Set{}}
+	s.sort()
+	for _, p := range s.pans {
+		g.Slots[p.id] = p.slots
+	}
+	g.Uneven = farApart(s.pans[len(s.pans)-1].bytes, s.pans[0].bytes)
+	return g
+}
+
+// sort puts the lightest shard first.
+func (s *scales) sort() {
+	slices.SortStableFunc(s.pans, func(a, b *pan) int { return cmp.Compare(a.bytes, b.bytes) })
+}
+
+// level shifts slots until the shards are about equally large, and reports whether it has shifted any.
+func (s *scales) level() bool {
+	relieved := s.relieve()
+	if !s.levelPair(farApart) {
+		return relieved
+	}
+	for range shiftsPerShard * len(s.pans) {
+		if !s.levelPair(apart) {
+			break
+		}
+	}
+	return true
+}
+
+// relieve takes slots from the shards that could not hold theirs.
+func (s *scales) relieve() (shifted bool) {
+	s.sort()
+	for _, from := range s.pans {
+		for _, to := range s.pans {
+			if from.bytes > from.capacity && to != from {
+				shifted = s.shift(from, to, from.bytes-from.comfort, to.capacity) || shifted
+			}
+		}
+	}
+	return shifted
+}
+
+// levelPair shifts slots between the most unequal pair for which that helps, and reports whether there was one.
+func (s *scales) levelPair(differ func(more, less int64) bool) bool {
+	s.sort()
+	var mean int64
+	for _, p := range s.pans {
+		mean += p.bytes / int64(len(s.pans))
+	}
+	for _, from := range slices.Backward(s.pans) {
+		loose := from.bytes - from.bulk
+		weight := loose
+		if s.fresh && !from.evicting {
+			weight = from.bytes
+		}
+		for _, to := range s.pans {
+			if !differ(weight, to.bytes) || !differ(2*loose, 0) {
+				break
+			}
+			if !differ(2*(to.comfort-to.bytes), 0) {
+				continue
+			}
+			amount := (weight - to.bytes) / 2
+			if toMean := min(from.bytes-mean, mean-to.bytes); toMean > amount/4 { // spares a second shift
+				amount = min(amount, toMean)
+			}
+			if s.shift(from, to, amount, min(to.comfort, from.bytes-slackBytes/8)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// shift passes on slots until they have amount bytes, but none that would fill the taker beyond a limit. It reports
+// whether there were any.
+func (s *scales) shift(from, to *pan, amount, limit int64) bool {
+	var picked slots.Set
+	var sum int64
+	loose := from.slots.Without(s.pinned)
+	// The slots that the taker has now come first, because they need no move.
+	for _, set := range []slots.Set{loose.Intersect(to.owned), loose.Without(to.owned)} {
+		list := slices.Collect(set.Each())
+		empty := 0
+		for i := len(list) - 1; i >= 0 && sum < amount; i-- {
+			size := s.census.Sizes[list[i]].Bytes
+			if size == 0 {
+				empty++
+				continue
+			}
+			if empty > emptyRunMax {
+				empty = 0
+			}
+			grown := to.bytes + sum + size
+			// A slot that outweighs all others stays, since it is cheaper to move those.
+			helps := grown < from.bytes-sum && size <= from.bytes-from.bulk
+			if grown <= limit && (helps || from.bytes > from.capacity) {
+				sum += size
+				for _, slot := range list[i : i+1+empty] {
+					picked.Add(slot)
+				}
+			}
+			empty = 0
+		}
+	}
+	if sum > 0 && from.bytes-sum == from.home && from.home > 0 { // new spread keys belong elsewhere, too
+		picked = loose
+	}
+	from.slots = from.slots.Without(picked)
+	to.slots = to.slots.Union(picked)
+	s.weigh(from, to)
+	return sum > 0
+}
