@@ -75,7 +75,11 @@ func (s *session) check(args [][]byte) (*commands.Entry, resp.Reply) {
 	if refusal := s.checkConnection(e, args); refusal != nil {
 		return nil, *refusal
 	}
-	if refusal := s.backend.Admit(e, int(s.options.db.Load()), args); refusal.IsError() {
+	refusal = s.backend.Admit(e, int(s.options.db.Load()), args)
+	if s.state.removed.Load() {
+		refusal = s.admitRemoved(e, refusal)
+	}
+	if refusal.IsError() {
 		return nil, refusal
 	}
 	if s.state.refusesWrite(e.Spec, args) {

@@ -148,13 +148,14 @@ func (n *nodeState) isJoining() bool {
 	return false
 }
 
-// watchRemoval notes whether the node's shard has left its cluster, until ctx ends.
-func (n *nodeState) watchRemoval(ctx context.Context, log *zap.Logger) {
+// watchRemoval notes whether the node's shard has left its cluster, and dismisses its clients then, until ctx ends.
+func (n *nodeState) watchRemoval(ctx context.Context, clients *registry, log *zap.Logger) {
 	for {
 		changed, v := n.shards.Changed(), n.shards.View()
 		if removed := v != nil && v.Removed(); n.removed.Swap(removed) != removed && removed {
 			log.Warn("this shard was removed from its cluster: it has no slots, and its nodes can be stopped",
 				zap.Uint32("shard", uint32(v.Self)))
+			go dismissAll(ctx, clients)
 		}
 		if !await.Receive(ctx, changed) {
 			return

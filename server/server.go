@@ -114,7 +114,7 @@ func (s *Server) startWhenOpen() {
 		go s.resetPassword(s.cfg.RequirePass)
 	}
 	go s.home.Run()
-	go s.state.watchRemoval(s.ctx, s.log)
+	go s.state.watchRemoval(s.ctx, s.clients, s.log)
 	go s.source.Follower.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
 	go s.clients.checkMirrors(s.ctx, s.shards, s.broker)

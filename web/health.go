@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"redoubt/internal/shard"
 	"redoubt/server"
 )
 
@@ -30,7 +31,18 @@ var liveProbes = []probe{{"state", probeState}}
 // readyProbes fail if the node can't execute writes.
 var readyProbes = []probe{
 	{"state", probeState}, {"leader", probeLeader}, {"fresh", probeFresh}, {"space", probeSpace},
-	{"running", probeRunning},
+	{"running", probeRunning}, {"shard", probeShard},
+}
+
+func probeShard(r *server.Report) string {
+	switch {
+	case r.Shards == nil:
+	case r.Shards.State == shard.StateRemoved:
+		return "the shard was removed"
+	case r.Shards.Replaced:
+		return "the shard was replaced"
+	}
+	return ""
 }
 
 func probeRunning(r *server.Report) string {

@@ -26,6 +26,8 @@ var shardCommands = []Spec{
 			"    Brings restored shards into service. Name a port for nodes of each shard that has moved,",
 			"    and the shards whose keys are gone for good.",
 			"REPAIR ALONE", "    Makes this restored shard a cluster of its own, without sharding.",
+			"REPAIR HOME [<host:port> ...] [LOST <id> ...]",
+			"    Makes this cluster the home of shards that have lost theirs, and deletes its keys in their slots.",
 			"REPAIR REJOIN", "    Makes this removed shard part of its cluster again.",
 			"SPREAD <db> [<prefix> ...]",
 			"    Divides only these keys among the shards, and keeps all others at the home. Turns sharding on.",
@@ -49,7 +51,7 @@ var shardCommands = []Spec{
 				"first:integer last:integer id:integer"),
 			shardAdminSpec("REMOVE", 3, "Drains a shard, which then leaves the cluster.").withSyntax("id:integer"),
 			shardAdminSpec("REPAIR", -2, "Brings restored shards into service.").withSyntax(
-				"[ALONE] [REJOIN] [address...] [LOST id:integer]"),
+				"[ALONE] [REJOIN] [HOME] [address...] [LOST id:integer]"),
 			shardAdminSpec("SPREAD", -3, "Names the keys that the shards divide. All others stay at the home.").
 				withSyntax("db:integer [prefix...]"),
 		},

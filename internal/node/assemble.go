@@ -380,6 +380,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		LocalReads:    cfg.Reads == ReadsLocal,
 		RefusesWrites: n.refusesWrites,
 		Embargo:       n.embargo,
+		Tenure:        n.connectRepairer(g),
 		DraftBytes:    p.draftBytes,
 		Logger:        cfg.Logger,
 	})
@@ -409,7 +410,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		leading:       n.Leading,
 		heartbeat:     cfg.HeartbeatInterval,
 		refusesWrites: n.refusesWrites,
-		awaited:       n.embargo.Awaited,
+		awaited:       n.restoreAwaits,
 		machine:       cfg.Machine,
 	}
 	late, _ := cfg.RaftListener.(*lateListener)

@@ -30,6 +30,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/keeper"
 	"redoubt/internal/shard/link"
+	"redoubt/internal/shard/repair"
 	"redoubt/internal/system/clock"
 	"redoubt/internal/system/scheduling"
 	"redoubt/raftnode"
@@ -73,6 +74,7 @@ type Node struct {
 	backups  *backup.Manager
 	archiver *archiver.Archiver
 	embargo  *embargo.Keeper
+	repairer *repair.Repairer // nil if link is
 	reporter *reporter
 	raft     *raftCommand
 
@@ -125,7 +127,7 @@ func (n *Node) Load() error {
 			tasks = append(tasks, n.versions.endFounding)
 		}
 		if n.link != nil {
-			tasks = append(tasks, n.startRepairer())
+			tasks = append(tasks, n.repairer.Run)
 			tasks = append(tasks, n.startShardKeeper()...)
 			n.link.Start(n.life.ctx)
 			tasks = append(tasks, n.link.Run)

@@ -5,6 +5,7 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/embargo"
 	"redoubt/internal/node/replica"
+	"redoubt/internal/node/request"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
@@ -14,18 +15,30 @@ import (
 
 // repairNode is a node as SHARD REPAIR sees it.
 type repairNode struct {
-	link.Cluster
-	self    uint64
-	parent  datadir.Parent
-	state   *replica.Replica
-	group   *raftnode.Internal
-	embargo *embargo.Keeper
-	rand    func() uint64
+	*link.Link
+	shard       *shardNode
+	mayDisplace bool
+	self        uint64
+	parent      datadir.Parent
+	state       *replica.Replica
+	group       *raftnode.Internal
+	embargo     *embargo.Keeper
+	rand        func() uint64
 }
 
 func (r repairNode) Hidden() fsm.Size { return r.state.Hidden() }
 func (r repairNode) Rand() uint64     { return r.rand() }
 func (r repairNode) Leads() bool      { return r.group.View().Leader == r.self }
+
+func (r repairNode) Barrier() error        { return r.shard.Barrier() }
+func (r repairNode) MayDisplaceHome() bool { return r.mayDisplace }
+
+func (r repairNode) Placement() *slots.Placement {
+	if o := r.state.Ownership(); o != nil {
+		return o.Internal.Placement
+	}
+	return nil
+}
 
 // RestoredTo hides a partial restore. The restored map may lack the shard that still runs, which a repair would then
 // displace.
@@ -52,19 +65,32 @@ func (r repairNode) Measure(set slots.Set) (fsm.Size, error) {
 	return snapshot.Size(set)
 }
 
-// startRepairer lets the node take part in repairs. It returns the task that fences a shard which was replaced.
-func (n *Node) startRepairer() task {
-	r := repair.New(repairNode{
-		Cluster: n.link,
-		self:    n.id.NodeID,
-		parent:  n.id.Parent,
-		state:   n.state,
-		group:   n.group,
-		embargo: n.embargo,
-		rand:    n.platform.rand,
+// connectRepairer lets the node take part in repairs. It returns nil if the node can never be a shard.
+func (n *Node) connectRepairer(group *raftnode.Internal) request.Tenure {
+	if n.link == nil {
+		return nil
+	}
+	n.repairer = repair.New(repairNode{
+		Link:        n.link,
+		shard:       n.shard,
+		mayDisplace: n.id.Restored || n.cfg.Shards.Sharding,
+		self:        n.id.NodeID,
+		parent:      n.id.Parent,
+		state:       n.state,
+		group:       group,
+		embargo:     n.embargo,
+		rand:        n.platform.rand,
 	}, n.cfg.Logger.Named("shard"))
-	n.link.Handle(link.RepairService, r.Serve)
-	return r.Run
+	n.link.Handle(link.RepairService, n.repairer.Serve)
+	return n.repairer
+}
+
+// restoreAwaits returns nodeinfo.Status.RestoreAwaits.
+func (n *Node) restoreAwaits() string {
+	if what := n.embargo.Awaited(); what != "" || n.repairer == nil {
+		return what
+	}
+	return n.repairer.Awaited()
 }
 
 // shardCount is backup.Env.Shards.

@@ -29,6 +29,8 @@ type Record struct {
 	Suspended bool `json:",omitempty"`
 	// Halted is the token of the SHARD REPAIR that has frozen this record, or 0. The shard still serves its slots.
 	Halted uint64 `json:",omitempty"`
+	// Uncounted means that Respread may have hidden rows, which the next Narrow counts.
+	Uncounted bool `json:",omitempty"`
 	// PausedUntil is the time of the home's log before which no move begins.
 	PausedUntil int64 `json:"HeldUntil,omitempty"`
 }

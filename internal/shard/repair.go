@@ -10,6 +10,8 @@ import (
 //	every shard                  Halt
 //	every shard, the home first  Narrow, Clear..., Resume
 //
+// A restored home with an outdated rule of SHARD SPREAD first clears its hidden rows, and logs Respread.
+//
 // A halted record changes only by steps with the token of the halt. So the records from which a repair has computed its
 // result are still those that it changes, and a later repair makes the remaining steps of an earlier one fail.
 var _ = register(new(Halt), new(Narrow), new(Clear), new(Resume), new(Supersede), new(Hold))
@@ -44,7 +46,7 @@ type Narrow struct {
 	Token uint64
 	Take  bool      // the shard takes the slots for which it is ready
 	Drop  slots.Set // all among Record.Owned
-	Size  fsm.Size  // of the rows of Drop
+	Size  fsm.Size  // of the rows of Drop; with Record.Uncounted, of all slots that the shard does not keep
 }
 
 func (*Narrow) repairs() {}
@@ -62,12 +64,13 @@ func (s *Narrow) apply(r *Record, tx *fsm.Txn) error {
 	case r.In.Pending():
 		r.In.Phase = Dropped
 	}
-	if kept := r.Owned.Without(s.Drop); kept != r.Owned {
+	if kept := r.Owned.Without(s.Drop); kept != r.Owned || r.Uncounted {
 		hidden := tx.Hidden()
 		hidden.Rows = hidden.Rows + s.Size.Rows
 		hidden.Expires = hidden.Expires + s.Size.Expires
 		hidden.Bytes = hidden.Bytes + s.Size.Bytes
 		r.Owned = kept
+		r.Uncounted = false
 		tx.SetHidden(hidden)
 	}
 	return nil
@@ -98,7 +101,7 @@ func (s *Resume) apply(r *Record, tx *fsm.Txn) error {
 	switch err := r.checkHalted(s.Token); {
 	case err != nil:
 		return err
-	case r.In.Pending() || tx.Hidden().Rows != 0: // the rows would appear in the new slots
+	case r.In.Pending() || tx.Hidden().Rows != 0 || r.Uncounted: // the rows would appear in the new slots
 		return errLeftovers
 	case s.Map == nil:
 		*r = Record{}

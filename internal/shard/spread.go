@@ -25,7 +25,8 @@ type Spread struct {
 	LastID ID `json:",omitempty"`
 }
 
-func (*Spread) founds() {}
+func (*Spread) founds()       {}
+func (*Spread) since() uint32 { return gate.Placement }
 
 func (*Spread) since() uint32 { return gate.Placement }
 

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"redoubt/fsm"
-	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
 )
 

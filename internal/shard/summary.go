@@ -15,7 +15,8 @@ type Summary struct {
 	Balance  bool   `json:"balance"`  // the balancer is on
 	Balanced bool   `json:"balanced"` // no move is under way or due
 	PauseMS  int64  `json:"move_pause_ms"`
-	Spread   string `json:"spread,omitempty"` // the arguments of SHARD SPREAD
+	Spread   string `json:"spread,omitempty"`   // the arguments of SHARD SPREAD
+	Replaced bool   `json:"replaced,omitempty"` // a repair has given the slots of this shard to others
 
 	Shards  []ShardSummary `json:"shards"`
 	Move    *MoveSummary   `json:"move,omitempty"`
@@ -97,6 +98,7 @@ func (v *View) Summary(m *Map) *Summary {
 		}
 	}
 	if v.Suspended {
+		s.Replaced = !v.Listed()
 		s.State = StateSuspended
 	}
 	if m.Move != nil {

@@ -119,12 +119,15 @@ func (p *Process) Start() {
 	p.AwaitAnswer()
 }
 
-// AwaitAnswer waits until the node answers PING, be it by asking for a password.
+// AwaitAnswer waits until the node answers PING, be it by asking for a password, or as part of a removed shard.
 func (p *Process) AwaitAnswer() {
 	p.T.Helper()
 	Eventually(p.T, "node at "+p.Addr+" answers", func() bool {
 		reply, err := p.Do("PING")
-		return err == nil && reply == "PONG" || err != nil && strings.HasPrefix(err.Error(), "NOAUTH")
+		if err != nil {
+			return strings.HasPrefix(err.Error(), "NOAUTH") || strings.Contains(err.Error(), "shard was removed")
+		}
+		return reply == "PONG"
 	})
 }
 

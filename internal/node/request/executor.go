@@ -60,6 +60,7 @@ type Config struct {
 	Keeper        Keeper // may be nil
 	Freshness     Freshness
 	Embargo       *embargo.Keeper
+	Tenure        Tenure                                          // nil: the node is never a shard
 	AdvanceTime   func() error                                    // chore.Sweeper.AdvanceTime
 	Reclaim       func(needed func() bool, timeout time.Duration) // chore.Sweeper.Reclaim
 	Publish       func(fsm.Message)                               // for keymiss events
@@ -77,6 +78,7 @@ type Executor struct {
 	versions Versions
 	keeper   Keeper
 	embargo  *embargo.Keeper
+	tenure   Tenure
 	publish  func(fsm.Message)
 	readOnly func() bool
 	closing  context.Context
@@ -131,6 +133,7 @@ func NewExecutor(c Config) *Executor {
 		versions:  c.Versions,
 		keeper:    c.Keeper,
 		embargo:   c.Embargo,
+		tenure:    c.Tenure,
 		publish:   c.Publish,
 		readOnly:  c.RefusesWrites,
 		closing:   w.Closing,
@@ -201,7 +204,8 @@ func (e *Executor) DoHere(req *fsm.Request) error {
 // if ready got an error. After nodeinfo.MustWait the request is unchanged, and Do has to execute it. A request with
 // writes gets nodeinfo.MustLog, and is unchanged too, unless it turns out to change nothing.
 func (e *Executor) TryRead(req *fsm.Request, passed bool, ready func(error)) nodeinfo.Progress {
-	if e.group.Corrupt() != "" || e.admission.lacksCommands() || e.embargo.Awaited() != "" || e.needsKeeper(req) {
+	if e.group.Corrupt() != "" || e.admission.lacksCommands() || e.embargo.Awaited() != "" || e.needsKeeper(req) ||
+		e.lacksTenure() {
 		return nodeinfo.MustWait
 	}
 	if hasWrite(req) {
@@ -229,7 +233,7 @@ func (e *Executor) readNow(req *fsm.Request, passed bool, ready func(error)) nod
 func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progress {
 	req.NoWrites = e.readOnly()
 	if req.NoWrites || e.group.Corrupt() != "" || e.closing.Err() != nil || mayBeLarge(req) ||
-		e.versions.MustAwait(req) || e.needsKeeper(req) ||
+		e.versions.MustAwait(req) || e.needsKeeper(req) || e.lacksTenure() ||
 		e.embargo.Awaited() != "" || !e.servesAll(req.Calls) || slices.ContainsFunc(req.Calls, command.IsEvalRO) ||
 		e.firstCostly(req, req.Calls, false) >= 0 {
 		return nodeinfo.MustWait
@@ -250,12 +254,12 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 		if out.kind == answered {
 			e.hints.note(h, req)
 		}
-		if out.ends() {
+		if out.ends() && !e.lacksTenure() {
 			done(e.writer.pursue(req, out, e.attemptNext))
 			return
 		}
 		go func() {
-			err := e.writer.pursue(req, out, e.attemptNext)
+			err := e.writer.pursue(req, e.unlessReplaced(req, out), e.attemptNext)
 			if err == nil {
 				e.publishKeyMisses(req)
 			}
@@ -375,6 +379,9 @@ func (e *Executor) awaitReady(req *fsm.Request) error {
 	if what := e.embargo.Awaited(); what != "" && slices.ContainsFunc(req.Calls, e.isEmbargoed) {
 		return nodeinfo.RestoringError{Awaited: what}
 	}
+	if err := e.awaitTenure(req); err != nil {
+		return err
+	}
 	if e.versions.MustAwait(req) {
 		if err := e.versions.Await(context.Background()); err != nil || isAbandoned(req) {
 			return cmp.Or(err, nodeinfo.ErrNoLeader)
@@ -397,7 +404,7 @@ func (e *Executor) logOrRead(req *fsm.Request) outcome {
 	if hasWrite(req) {
 		release := e.attachCensus(req)
 		defer release()
-		return e.writer.unlessCorrupt(req, e.writer.propose(req))
+		return e.unlessReplaced(req, e.writer.unlessCorrupt(req, e.writer.propose(req)))
 	}
 	return outcomeOf(req, e.read(req))
 }
@@ -414,6 +421,10 @@ func (e *Executor) attachCensus(req *fsm.Request) (release func()) {
 
 func (e *Executor) read(req *fsm.Request) error {
 	err := e.reader.read(req)
+	if err == nil && !e.hadTenure(req) {
+		req.Discard()
+		return nodeinfo.ErrNoLeader
+	}
 	if err == nil && e.group.Corrupt() != "" {
 		return nodeinfo.ErrCorrupt
 	}

@@ -31,7 +31,7 @@ func (r *Rollout) probe(ctx context.Context, shard, ordinal int) condition {
 	if err != nil {
 		return absent
 	}
-	target := net.JoinHostPort(ips[0], httpPort) + "/readyz?exclude=space"
+	target := net.JoinHostPort(ips[0], httpPort) + "/readyz?exclude=space&exclude=shard"
 	status, err := httpStatus(ctx, "http://"+target)
 	if err != nil || status == http.StatusBadRequest {
 		status, err = httpStatus(ctx, "https://"+target)

@@ -82,6 +82,14 @@ func (l *Link) Call(ctx context.Context, to shard.ID, service string, request []
 	return decodeReply(reply, err)
 }
 
+// CallHere is part of Cluster.
+func (l *Link) CallHere(ctx context.Context, service string, request []byte) ([]byte, error) {
+	if l.state.Load() == nil {
+		return nil, errLoading
+	}
+	return l.handle(ctx, 0, service, request)
+}
+
 // CallAt is part of Cluster.
 func (l *Link) CallAt(ctx context.Context, addr, service string, request []byte) ([]byte, error) {
 	g, err := l.opener.open(ctx, addr, hello{Kind: kindCall})

@@ -12,6 +12,7 @@
 //	trunks.go    the connections that clients share
 //	call.go      requests and their handlers
 //	found.go     how a cluster becomes the home, or a shard
+//	orphan.go    how a cluster hears of shards whose home it has displaced, and adopts them
 package link
 
 import (
@@ -61,6 +62,8 @@ type Cluster interface {
 	// CallAt sends a request to RepairService at the node that listens for nodes at addr. The node must be of the same
 	// sharded cluster, but neither side need be in the other's map. The handler gets the sender 0.
 	CallAt(ctx context.Context, addr, service string, request []byte) (reply []byte, err error)
+	// CallHere passes a request to a service of this node, also while sharding is off.
+	CallHere(ctx context.Context, service string, request []byte) (reply []byte, err error)
 	// Group returns the cluster id of the node's Raft group. After a restore it differs from Record.Group.
 	Group() uint64
 

@@ -28,6 +28,7 @@ type identity struct {
 // The kinds of streams.
 const (
 	kindWatch  = "watch"  // carries bulletins to the opener
+	kindView   = "view"   // carries the view of the receiver to a cluster that is no shard yet
 	kindCall   = "call"   // carries requests and replies in turn
 	kindTrunk  = "trunk"  // carries the connections of many clients
 	kindClient = "client" // carries the connection of one client, to or from a node without trunks
@@ -36,10 +37,11 @@ const (
 type hello struct {
 	From, To identity
 	Kind     string
-	Addr     string // at which the opener listens for nodes
-	Epoch    uint64 // of the opener's map
-	Listed   bool   // that map lists From
-	About    []byte `json:",omitempty"` // describes the client
+	Addr     string     // at which the opener listens for nodes
+	Epoch    uint64     // of the opener's map
+	Seeks    soughtHome `json:",omitzero"`
+	Listed   bool       // that map lists From
+	About    []byte     `json:",omitempty"` // describes the client
 }
 
 var errUnlisted = errors.New("the map does not list the sender: it was removed, or a restored copy has taken its place")
@@ -59,6 +61,7 @@ func (o opener) open(ctx context.Context, addr string, h hello) (*transport.Gues
 	if err != nil {
 		return nil, err
 	}
+	h.Seeks = seekHome(o.view(), addr)
 	return g, o.greet(ctx, g, h)
 }
 
@@ -130,6 +133,11 @@ func (l *Link) serve(g *transport.Guest) {
 	if record, err := g.Receive(); err != nil || json.Unmarshal(record, &h) != nil {
 		return
 	}
+	if h.Kind == kindView {
+		l.serveView(g)
+		return
+	}
+	l.noteOrphan(&h)
 	listed, err := l.check(&h)
 	switch {
 	case err != nil:

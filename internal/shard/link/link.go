@@ -81,7 +81,8 @@ type Link struct {
 	services sync.Map              // of Handler, by name
 	proxied  atomic.Pointer[func(shard.ID, []byte, net.Conn) error]
 	commands atomic.Pointer[func() uint64]
-	spares   atomic.Int64 // see ReserveSpares
+	spares   atomic.Int64           // see ReserveSpares
+	orphan   atomic.Pointer[Orphan] // the last one that has called
 	herald   herald
 	ctx      context.Context // ends when the node closes; set by Start
 

@@ -58,6 +58,9 @@ func (Off) AcceptProxied(func(shard.ID, []byte, net.Conn) error) {}
 // CallAt is part of Cluster.
 func (Off) CallAt(context.Context, string, string, []byte) ([]byte, error) { return nil, shard.ErrOff }
 
+// CallHere is part of Cluster.
+func (Off) CallHere(context.Context, string, []byte) ([]byte, error) { return nil, shard.ErrOff }
+
 // Group is part of Cluster.
 func (Off) Group() uint64 { return 0 }
 

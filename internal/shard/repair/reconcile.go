@@ -50,7 +50,7 @@ func choose(all []Standing, lost []shard.ID) (chosen []Standing, _ error) {
 	m := newestMap(all)
 	for _, id := range lost {
 		if id == shard.Home {
-			return nil, refusef("the home shard cannot be given up: restore it from any backup")
+			return nil, refusef("the home shard cannot be given up: %s", adviceForHome)
 		} else if id == 0 || id > m.LastID {
 			return nil, refusef("there is no shard %d", id)
 		}
@@ -60,6 +60,10 @@ func choose(all []Standing, lost []shard.ID) (chosen []Standing, _ error) {
 			return nil,
 				refusef("shard %d (%s) has been removed from the cluster: SHARD REPAIR ALONE makes its keys readable",
 					s.Record.Self, s)
+		}
+		if r := s.Record; s.restored() && r.Self != shard.Home && !r.Owned.Empty() && !m.Placement.Covers(r.Map.Placement) {
+			return nil, refusef("shard %d (%s) has keys that are no longer spread: restore a backup from after SHARD SPREAD, "+
+				"or send it SHARD REPAIR ALONE to read them", r.Self, s)
 		}
 	}
 	for _, entry := range m.Shards {
@@ -71,9 +75,7 @@ func choose(all []Standing, lost []shard.ID) (chosen []Standing, _ error) {
 			return nil, refusef("shard %d is not lost: it answers as %s", entry.ID, found[0])
 		case isLost:
 		case len(found) == 0:
-			return nil,
-				refusef("shard %d does not answer at %s: start it, or restore it and add its address to SHARD REPAIR. "+
-					"If its keys are gone for good, add LOST %d", entry.ID, strings.Join(entry.Peers, ","), entry.ID)
+			return nil, errSilent(&entry)
 		case len(found) > 1:
 			return nil, refusef("shard %d runs twice, as %s and as %s: stop all nodes of one of them",
 				entry.ID, found[0], found[1])
@@ -82,6 +84,17 @@ func choose(all []Standing, lost []shard.ID) (chosen []Standing, _ error) {
 		}
 	}
 	return chosen, nil
+}
+
+const adviceForHome = "restore it, or send SHARD REPAIR HOME to a new cluster, with the address of a shard"
+
+func errSilent(s *shard.Shard) error {
+	advice := adviceForHome
+	if s.ID != shard.Home {
+		advice = fmt.Sprintf("restore it and add its address. Only if its keys are gone for good, add LOST %d", s.ID)
+	}
+	return refusef("shard %d does not answer at %s. It may just be busy or starting, so send SHARD REPAIR again. "+
+		"If it is down, start it, or %s", s.ID, strings.Join(s.Peers, ","), advice)
 }
 
 // Result is what a repair makes of a cluster.

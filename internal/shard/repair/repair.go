@@ -5,6 +5,8 @@
 // shard.
 //
 //	claims.go     which shard has the most recent keys of a slot
+//	doubt.go      when a node must hear from the other shards before it serves
+//	home.go       how shards get a new home
 //	reconcile.go  the repaired map, as a pure function of all records
 //	rejoin.go     how a removed shard returns
 //	repair.go     the node that leads a repair
@@ -20,6 +22,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -54,6 +57,15 @@ type Node interface {
 	RestoredTo() int64
 	// Leads reports whether the node is the leader of its shard.
 	Leads() bool
+	// Placement returns the rule by which the rows of the node are hidden.
+	Placement() *slots.Placement
+	// Barrier returns when the node has applied everything that was committed before the call.
+	Barrier() error
+	// MayDisplaceHome reports whether the cluster was restored, or the node was started as a home.
+	MayDisplaceHome() bool
+	// Orphan and Adopt are those of link.Link.
+	Orphan() *link.Orphan
+	Adopt(ctx context.Context, addr string) error
 }
 
 // Repairer is the part of one node in repairs. It is safe for concurrent use.
@@ -62,6 +74,11 @@ type Repairer struct {
 	logger *zap.Logger
 	// listened is closed when every shard that misses this node has had the time to call.
 	listened chan struct{}
+	vigil    vigil
+	// awaitsOrphans is set after a start, until a shard that misses its home at this address would have called.
+	awaitsOrphans atomic.Bool
+	successor     atomic.Pointer[shard.Map] // the last map that was found to supersede this shard
+	left          atomic.Uint64             // the sharded cluster whose orphans SHARD REPAIR ALONE has dismissed
 
 	mu      sync.Mutex
 	callers map[shard.ID][]string // the addresses of the shards that have looked for this node
@@ -69,7 +86,10 @@ type Repairer struct {
 
 // New returns the repairer of a node.
 func New(node Node, logger *zap.Logger) *Repairer {
-	return &Repairer{node: node, logger: logger, listened: make(chan struct{}), callers: map[shard.ID][]string{}}
+	r := &Repairer{node: node, logger: logger, listened: make(chan struct{}), callers: map[shard.ID][]string{}}
+	r.vigil.origin = time.Now()
+	r.awaitsOrphans.Store(node.MayDisplaceHome())
+	return r
 }
 
 // Request has the arguments of SHARD REPAIR.
@@ -78,19 +98,21 @@ type Request struct {
 	Lost   []shard.ID // shards whose keys are gone for good
 	Alone  bool       // the shard leaves its cluster instead
 	Rejoin bool       // the shard was removed, and becomes part of its cluster again
+	Home   bool       // this cluster takes the place of a home that was lost
 }
 
-// Send runs SHARD REPAIR at the leader of the node's own shard. It returns the map of the cluster afterwards, or nil
-// for Request.Alone. A repair may be interrupted and repeated at any point.
+// Send runs SHARD REPAIR in the node's own cluster. It returns the map afterwards, or nil for Request.Alone. A repair
+// may be interrupted and repeated at any point.
 func Send(ctx context.Context, cluster link.Cluster, req Request) (*shard.Map, error) {
-	v := cluster.View()
-	if v == nil {
-		return nil, shard.ErrOff
-	}
 	body, _ := json.Marshal(request{Op: opRepair, Repair: req}) // cannot fail: a request has only plain fields
 	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
 	defer cancel()
-	body, err := cluster.Call(ctx, v.Self, link.RepairService, body)
+	var err error
+	if v := cluster.View(); v == nil || req.Home || req.Alone {
+		body, err = cluster.CallHere(ctx, link.RepairService, body)
+	} else {
+		body, err = cluster.Call(ctx, v.Self, link.RepairService, body)
+	}
 	if errors.Is(err, link.ErrUnreachable) {
 		return nil, shard.Refusal("CLUSTERDOWN This shard has no leader; nothing was changed")
 	} else if err != nil {
@@ -110,6 +132,9 @@ type group struct {
 func (r *Repairer) repair(ctx context.Context, req Request) (*shard.Map, error) {
 	if req.Alone {
 		return nil, r.leave(ctx)
+	}
+	if err := r.adopt(ctx, req); err != nil {
+		return nil, err
 	}
 	groups, err := r.survey(ctx, req.Addrs)
 	if err != nil {
@@ -178,6 +203,12 @@ func (r *Repairer) reconcile(ctx context.Context, parties []*group, req Request)
 // leave makes the suspended shard of this node a cluster without sharding, which has the keys of the shard. It asks no
 // other shard.
 func (r *Repairer) leave(ctx context.Context) error {
+	if o := r.node.Orphan(); o != nil {
+		r.left.Store(o.Cluster)
+		if v := r.node.View(); v == nil || !v.Suspended {
+			return nil
+		}
+	}
 	own, err := r.standing()
 	if err != nil {
 		return err
@@ -185,6 +216,7 @@ func (r *Repairer) leave(ctx context.Context) error {
 	if !own.Record.Suspended {
 		return refusef("this shard is in service: only a shard that was restored or replaced can leave its cluster")
 	}
+	r.left.CompareAndSwap(0, own.Record.Map.Cluster)
 	g, token := &group{own, []string{""}}, r.node.Rand()|1
 	if err := r.ask(ctx, g, request{Op: opHalt, Token: token}); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"redoubt/internal/shard"
 )
 
-// op is what a request asks for. Every request is answered with the standing of the group afterwards.
+// op is what a request asks for. All but opRepair are answered with the standing of the group afterwards.
 type op string
 
 const (
@@ -58,16 +58,18 @@ func (r *Repairer) Serve(ctx context.Context, _ shard.ID, body []byte) ([]byte, 
 }
 
 func (r *Repairer) serve(ctx context.Context, req request) (answer reply, err error) {
+	if req.Op == opRepair { // sharding may be off
+		answer.Repaired, err = r.repair(ctx, req.Repair)
+		return answer, err
+	}
 	if answer.Standing, err = r.standing(); err != nil {
 		return answer, err
 	}
-	if req.Op != opLook && req.Op != opRepair && req.Group != answer.Group {
+	if req.Op != opLook && req.Group != answer.Group {
 		return answer, errors.New("the address now belongs to another cluster")
 	}
 	self := answer.Record.Self
 	switch req.Op {
-	case opRepair:
-		answer.Repaired, err = r.repair(ctx, req.Repair)
 	case opLook:
 		answer.Callers = r.noteCaller(req.From, req.Peers)
 	case opRead:
@@ -120,15 +122,24 @@ func (r *Repairer) takeResult(ctx context.Context, self shard.ID, req request) (
 		Drop:  record.Owned.Without(req.Kept),
 		Take:  record.In.Phase == shard.Readied && req.Kept.Covers(record.In.Range),
 	}
-	if record.In.Pending() || !narrow.Drop.Empty() {
+	var last shard.Step = &shard.Resume{Token: req.Token, Map: req.Map}
+	if self == shard.Home && record.Suspended && req.Map != nil && !req.Map.Placement.Equal(r.node.Placement()) {
+		last = &shard.Respread{Token: req.Token, Placement: req.Map.Placement}
+		narrow.Drop = slots.Set{} // until the next request
+	}
+	measured := narrow.Drop
+	if record.Uncounted {
+		measured = measured.Union(slots.All.Set().Without(record.Owned))
+	}
+	if record.In.Pending() || !narrow.Drop.Empty() || record.Uncounted {
 		// Only a suspended shard drops slots, so the rows stay as they are measured.
-		if narrow.Size, err = r.node.Measure(narrow.Drop); err == nil {
+		if narrow.Size, err = r.node.Measure(measured); err == nil {
 			record, err = r.node.Submit(ctx, self, narrow)
 		}
 	}
 	for i := 0; err == nil && i < clearsPerRequest; i++ {
 		if r.node.Hidden().Rows == 0 {
-			return r.node.Submit(ctx, self, &shard.Resume{Token: req.Token, Map: req.Map})
+			return r.node.Submit(ctx, self, last)
 		}
 		record, err = r.node.Submit(ctx, self, &shard.Clear{Token: req.Token})
 	}

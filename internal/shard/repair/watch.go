@@ -5,8 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"go.uber.org/zap"
-
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
 )
@@ -27,18 +25,28 @@ func (r *Repairer) Run(ctx context.Context) {
 	var looks sync.WaitGroup
 	defer looks.Wait()
 	looks.Go(func() { r.completeRestore(ctx) })
-	var busy sync.Map // by address, so that one that does not answer delays no other
+	looks.Go(func() { r.awaitOrphans(ctx) })
+	var busy sync.Map // so that an address that does not answer delays nothing else
+	unlessBusy := func(name string, task func()) {
+		if _, taken := busy.LoadOrStore(name, true); !taken {
+			looks.Go(func() {
+				task()
+				busy.Delete(name)
+			})
+		}
+	}
 	for {
 		if !r.awaitSharding(ctx) {
 			return
 		}
+		if stretch, confirmed := r.vigil.beat(); !confirmed {
+			unlessBusy("inquiry", func() { r.inquire(ctx, stretch) })
+		}
+		if r.isSuperseded() {
+			unlessBusy("retirement", func() { r.retire(ctx) })
+		}
 		for _, addr := range missed(r.node.View()) {
-			if _, taken := busy.LoadOrStore(addr, true); !taken {
-				looks.Go(func() {
-					r.lookFor(ctx, addr)
-					busy.Delete(addr)
-				})
-			}
+			unlessBusy(addr, func() { r.lookFor(ctx, addr) })
 		}
 		if !await.Sleep(ctx, watchInterval) {
 			return
@@ -71,19 +79,36 @@ func missed(v *shard.View) (addrs []string) {
 	return addrs
 }
 
-func (r *Repairer) lookFor(ctx context.Context, addr string) {
+// lookFor asks the node at an address for its map, and reports whether it has answered.
+func (r *Repairer) lookFor(ctx context.Context, addr string) bool {
 	own, err := r.standing()
 	if err != nil {
-		return
+		return false
 	}
 	other, err := r.call(ctx, addr, request{Op: opLook, From: own.Record.Self, Peers: own.Peers}, lookTimeout)
-	if err != nil || other.Record == nil || !own.Record.SupersededBy(&other.Record.Map) {
-		return
+	if err != nil || other.Record == nil {
+		return false
 	}
-	if _, err := r.call(ctx, "", request{Op: opSupersede, Group: own.Group, Map: &other.Record.Map},
-		stepTimeout); err == nil {
-		r.logger.Error("SHARD REPAIR has given the slots of this shard to another cluster: this node serves no keys, "+
-			"and must be stopped",
-			zap.String("heard from", addr))
+	if own.Record.SupersededBy(&other.Record.Map) {
+		r.successor.Store(&other.Record.Map)
+	}
+	return true
+}
+
+// isSuperseded reports whether the node knows that its shard was replaced, and the log does not say so yet.
+func (r *Repairer) isSuperseded() bool {
+	m := r.successor.Load()
+	if m == nil {
+		return false
+	}
+	v := r.node.View()
+	return v != nil && v.SupersededBy(m)
+}
+
+func (r *Repairer) retire(ctx context.Context) {
+	_, err := r.call(ctx, "", request{Op: opSupersede, Group: r.node.Group(), Map: r.successor.Load()}, stepTimeout)
+	if err == nil {
+		r.logger.Error("SHARD REPAIR has given the slots of this shard to another cluster: this node serves no keys, " +
+			"and must be stopped")
 	}
 }

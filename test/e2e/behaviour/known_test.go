@@ -23,10 +23,7 @@ type knownFailure struct {
 }
 
 // knownFailures is the only list of its kind. Whoever mends a fault deletes its entry.
-var knownFailures = []knownFailure{
-	// The probes ignore the removal of a shard.
-	{"TestRemovedShardIsUnready/*", shapeSharded, "the removed node is ready", nil},
-}
+var knownFailures = []knownFailure{}
 
 func (k knownFailure) nameIn(s shape) string { return strings.Replace(k.test, "*", string(s), 1) }
 

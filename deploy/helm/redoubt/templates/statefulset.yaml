@@ -76,7 +76,7 @@ spec:
             periodSeconds: 2
             failureThreshold: 300
           readinessProbe: # a node with a full disk still serves reads and deletes
-            httpGet: {path: "/readyz?exclude=space", port: http, scheme: {{ $scheme }}}
+            httpGet: {path: "/readyz?exclude=space&exclude=shard", port: http, scheme: {{ $scheme }}}
             periodSeconds: 5
           livenessProbe: # ignores corruption, which a restart does not repair
             httpGet: {path: "/healthz?exclude=state", port: http, scheme: {{ $scheme }}}

@@ -124,6 +124,8 @@ func (f *Family) repair(c commands.Client, args [][]byte) resp.Reply {
 			req.Alone = true
 		case syntax.Is(args[i], "REJOIN") && len(args) == 3:
 			req.Rejoin = true
+		case syntax.Is(args[i], "HOME") && i == 2:
+			req.Home = true
 		case syntax.Is(args[i], "LOST") && i+1 < len(args):
 			i++
 			id, ok := parseShardID(args[i])

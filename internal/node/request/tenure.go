@@ -1,0 +1,91 @@
+package request
+
+import (
+	"slices"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/shard"
+)
+
+// tenurePoll is how often a waiting request checks whether the doubt has ended.
+const tenurePoll = 10 * time.Millisecond
+
+// Tenure tells whether another cluster may serve the slots of this one. repair.Repairer documents the methods.
+type Tenure interface {
+	Doubts() bool
+	Awaited() string
+}
+
+func (e *Executor) lacksTenure() bool {
+	return e.tenure != nil && (e.tenure.Doubts() || e.tenure.Awaited() != "")
+}
+
+// needsTenure exempts the steps of shards, which end the doubt.
+func (e *Executor) needsTenure(c fsm.Call) bool {
+	return e.isEmbargoed(c) && (len(c.Args) == 0 || string(c.Args[0]) != shard.StepCommand)
+}
+
+// awaitTenure waits while the node doubts that the slots are still those of its shard.
+func (e *Executor) awaitTenure(req *fsm.Request) error {
+	if !e.lacksTenure() || !slices.ContainsFunc(req.Calls, e.needsTenure) {
+		return nil
+	}
+	if e.tenure.Doubts() && e.waitsInDoubt(req) {
+		if err := e.outlastDoubt(); err != nil {
+			return err
+		}
+		if isAbandoned(req) {
+			return nodeinfo.ErrNoLeader
+		}
+	}
+	if what := e.tenure.Awaited(); what != "" {
+		return nodeinfo.RestoringError{Awaited: what}
+	}
+	return nil
+}
+
+func (e *Executor) outlastDoubt() error {
+	w := e.writer
+	if err := w.Waits.ReadBarrier(); err != nil { // the doubt lasts while there is no leader
+		return ClientError(err)
+	}
+	for waited := time.Duration(0); e.tenure.Doubts(); waited += tenurePoll {
+		switch {
+		case e.closing.Err() != nil:
+			return nodeinfo.ErrClosed
+		case waited >= w.Timeout:
+			return nodeinfo.ErrNoLeader
+		}
+		w.Waits.Receive(nil, tenurePoll)
+	}
+	return nil
+}
+
+// hadTenure reports whether the replies of an executed request count. Since the request was admitted, the process may
+// have been frozen, or have learned from its log that it is a shard.
+func (e *Executor) hadTenure(req *fsm.Request) bool {
+	if e.tenure == nil || !e.tenure.Doubts() || !e.waitsInDoubt(req) {
+		return true
+	}
+	if e.outlastDoubt() != nil {
+		return false
+	}
+	o := e.writer.State.Ownership()
+	return o == nil || !o.Suspended
+}
+
+// waitsInDoubt exempts local reads, which may be stale, and work without a leader.
+func (e *Executor) waitsInDoubt(req *fsm.Request) bool {
+	return (hasWrite(req) || !e.reader.isLocal(req)) && slices.ContainsFunc(req.Calls, e.needsTenure)
+}
+
+// unlessReplaced returns the outcome of a proposal, unless the shard turns out to have been replaced.
+func (e *Executor) unlessReplaced(req *fsm.Request, out outcome) outcome {
+	if out.err != nil || e.hadTenure(req) {
+		return out
+	}
+	req.Discard()
+	return failure(nodeinfo.ErrUncertain)
+}

@@ -1,0 +1,117 @@
+package link
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"redoubt/internal/cluster/gate"
+	"redoubt/internal/shard"
+	"redoubt/raftnode/transport"
+)
+
+// orphanSilence is for how long an orphan counts after its last call. It calls several times a second.
+const orphanSilence = 10 * time.Second
+
+// soughtHome is the home that the opener of a stream expects to find.
+type soughtHome struct {
+	Addr  string
+	Group uint64
+}
+
+// seekHome returns the zero value unless the shard of a view serves slots, and its map has the home at an address.
+func seekHome(v *shard.View, addr string) soughtHome {
+	if v == nil || v.Self == shard.Home || v.Suspended || v.Owned.Empty() {
+		return soughtHome{}
+	}
+	home := v.Map.Shard(shard.Home)
+	if home == nil || !slices.Contains(home.Peers, addr) {
+		return soughtHome{}
+	}
+	return soughtHome{Addr: addr, Group: home.Group}
+}
+
+// Orphan is a shard that serves slots, and looks for its home at the address of this node.
+type Orphan struct {
+	Cluster uint64
+	Shard   shard.ID
+	Addr    string // of one of its nodes
+	heard   time.Time
+}
+
+// noteOrphan compares the advertised address, since a stale name may lead to a node of any cluster.
+func (l *Link) noteOrphan(h *hello) {
+	if h.Listed && h.Seeks.Addr != "" && h.Seeks.Addr == l.cfg.Addr && h.Seeks.Group != l.cfg.Group {
+		l.orphan.Store(&Orphan{Cluster: h.From.Cluster, Shard: h.From.Shard, Addr: h.Addr, heard: time.Now()})
+	}
+}
+
+// Orphan returns a shard that has called lately, and whose slots this cluster takes for its own, or nil.
+func (l *Link) Orphan() *Orphan {
+	o := l.orphan.Load()
+	if o == nil {
+		return nil
+	}
+	if v := l.View(); v != nil && (v.Map.Cluster == o.Cluster || !v.Solitary()) {
+		return nil
+	}
+	if time.Since(o.heard) > orphanSilence {
+		l.orphan.CompareAndSwap(o, nil)
+		return nil
+	}
+	return o
+}
+
+// Adopt logs shard.Adopt with the map of the node at an address.
+func (l *Link) Adopt(ctx context.Context, addr string) error {
+	if l.Joining() {
+		return errJoining
+	}
+	if err := l.awaitVersion(ctx); err != nil {
+		return err
+	}
+	if version := l.cfg.Node.Version(); version < gate.NewHome {
+		return shard.Refusal(fmt.Sprintf(
+			"ERR a new home needs cluster version %d, and the cluster is at %d: see version_held_by in RAFT STATUS",
+			gate.NewHome, version))
+	}
+	v, err := l.viewAt(ctx, addr)
+	if err != nil {
+		return shard.Refusal(fmt.Sprintf("ERR no shard answers at %s, which must be an address for nodes: %v", addr, err))
+	}
+	if own := l.View(); own != nil && own.Map.Cluster == v.Map.Cluster {
+		return nil
+	}
+	if home := v.Report(shard.Home); v.Self == shard.Home || home != nil && home.Up {
+		return shard.Refusal("ERR the home of the shard at " + addr + " is running")
+	}
+	return l.logOwn(&shard.Adopt{Map: &v.Map})
+}
+
+func (l *Link) viewAt(ctx context.Context, addr string) (*shard.View, error) {
+	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
+	defer cancel()
+	g, err := l.cfg.Network.Visit(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer g.Close()
+	encoded, _ := json.Marshal(hello{Kind: kindView}) // cannot fail: a hello has only plain fields
+	answer, err := exchange(ctx, g, encoded)
+	if err != nil {
+		return nil, err
+	}
+	v := new(shard.View)
+	if json.Unmarshal(answer, v) != nil || v.Record == nil {
+		return nil, errors.New("the node is no shard, or runs an older release")
+	}
+	return v, nil
+}
+
+func (l *Link) serveView(g *transport.Guest) {
+	encoded, _ := json.Marshal(l.View()) // cannot fail: a view has only plain fields
+	_ = g.Send(encoded)                  // the stream ends in any case
+}
