@@ -2,6 +2,7 @@ package request
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"redoubt/fsm"
@@ -40,10 +41,16 @@ func (e *Executor) awaitTenure(req *fsm.Request) error {
 			return nodeinfo.ErrNoLeader
 		}
 	}
-	if what := e.tenure.Awaited(); what != "" {
+	if what := e.tenure.Awaited(); what != "" && slices.ContainsFunc(req.Calls, e.isNoACL) {
 		return nodeinfo.RestoringError{Awaited: what}
 	}
 	return nil
+}
+
+// isNoACL lets a new home get its users before it passes them on to all shards.
+func (e *Executor) isNoACL(c fsm.Call) bool {
+	spec := e.table.Find(c.Args)
+	return spec == nil || !strings.HasPrefix(spec.Name, "ACL ")
 }
 
 func (e *Executor) outlastDoubt() error {

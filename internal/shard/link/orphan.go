@@ -80,7 +80,8 @@ func (l *Link) Adopt(ctx context.Context, addr string) error {
 	}
 	v, err := l.viewAt(ctx, addr)
 	if err != nil {
-		return shard.Refusal(fmt.Sprintf("ERR no shard answers at %s, which must be an address for nodes: %v", addr, err))
+		return shard.Refusal(fmt.Sprintf(
+			"ERR no shard answers at %s, which must be an address for nodes: %v", addr, err))
 	}
 	if own := l.View(); own != nil && own.Map.Cluster == v.Map.Cluster {
 		return nil

@@ -61,9 +61,10 @@ func choose(all []Standing, lost []shard.ID) (chosen []Standing, _ error) {
 				refusef("shard %d (%s) has been removed from the cluster: SHARD REPAIR ALONE makes its keys readable",
 					s.Record.Self, s)
 		}
-		if r := s.Record; s.restored() && r.Self != shard.Home && !r.Owned.Empty() && !m.Placement.Covers(r.Map.Placement) {
-			return nil, refusef("shard %d (%s) has keys that are no longer spread: restore a backup from after SHARD SPREAD, "+
-				"or send it SHARD REPAIR ALONE to read them", r.Self, s)
+		r := s.Record
+		if s.restored() && r.Self != shard.Home && !r.Owned.Empty() && !m.Placement.Covers(r.Map.Placement) {
+			return nil, refusef("shard %d (%s) has keys that are no longer spread: "+
+				"restore a backup from after SHARD SPREAD, or send it SHARD REPAIR ALONE to read them", r.Self, s)
 		}
 	}
 	for _, entry := range m.Shards {
