@@ -75,7 +75,7 @@ func (s *Spread) prepare(r *Record, tx *fsm.Txn) (ready bool, _ error) {
 	}
 	found, done := tx.Internal().Propose(&s.Placement)
 	if found {
-		return false, refusef("the home has keys that would be spread: delete them, or move all slots to the home first")
+		return false, refusef("the home has keys that would be spread: delete them, or first move all slots to it")
 	}
 	return done, nil
 }

@@ -423,7 +423,7 @@ var rules = map[string]rule{
 
 	"internal/shard/admin": {inside: []string{
 		"internal/cluster/nodeinfo", "fsm", "internal/redis/acl", "internal/system/await", "internal/command",
-		"internal/redis/resp", "internal/shard",
+		"internal/redis/resp", "internal/redis/slots", "internal/shard",
 	}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/shard/link": {inside: []string{

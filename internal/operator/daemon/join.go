@@ -4,12 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 	"strings"
 
 	"redoubt"
-	"redoubt/fsm"
-	"redoubt/internal/redis/slots"
 	"redoubt/internal/settings"
 	"redoubt/internal/shard/link"
 )
@@ -45,26 +42,9 @@ func joinLogin(s *settings.Node, cfg *redoubt.Config) (err error) {
 	return err
 }
 
-// parseSpread returns the rule that a database and prefixes stand for, or nil if there are no items.
-func parseSpread(items []string) (*slots.Placement, error) {
-	if len(items) == 0 {
-		return nil, nil
-	}
-	db, err := strconv.Atoi(strings.TrimSpace(items[0]))
-	if err != nil || db < 0 || db >= fsm.Databases {
-		return nil, fmt.Errorf("%q is not the number of a database, which commas separate from prefixes", items[0])
-	}
-	var prefixes [][]byte
-	for _, item := range items[1:] {
-		prefixes = append(prefixes, []byte(strings.TrimSpace(item)))
-	}
-	rule := slots.NewPlacement(db, prefixes)
-	return rule, rule.CheckPrefixes()
-}
-
 // configureShards lets the node be a shard.
 func configureShards(s *settings.Node, cfg *redoubt.Config) error {
-	rule, err := parseSpread(s.Spread)
+	rule, err := link.ParseSpread(s.Spread)
 	if err != nil {
 		return fmt.Errorf("--spread: %w", err)
 	}

@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
+	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
@@ -216,6 +219,23 @@ func (l *Link) enter(ctx context.Context) error {
 		return fmt.Errorf("malformed map: %w", err)
 	}
 	return l.logOwn(step)
+}
+
+// ParseSpread returns the rule that a database and prefixes stand for, or nil if there are no items.
+func ParseSpread(items []string) (*slots.Placement, error) {
+	if len(items) == 0 {
+		return nil, nil
+	}
+	db, err := strconv.Atoi(strings.TrimSpace(items[0]))
+	if err != nil || db < 0 || db >= fsm.Databases {
+		return nil, fmt.Errorf("%q is not the number of a database, which commas separate from prefixes", items[0])
+	}
+	var prefixes [][]byte
+	for _, item := range items[1:] {
+		prefixes = append(prefixes, []byte(strings.TrimSpace(item)))
+	}
+	rule := slots.NewPlacement(db, prefixes)
+	return rule, rule.CheckPrefixes()
 }
 
 // checkRule tells the operator if the cluster has another rule than the options.

@@ -1,0 +1,44 @@
+package shards_test
+
+import (
+	"testing"
+
+	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
+)
+
+func wantRule(t *testing.T, want string, nodes ...*nodetest.Process) {
+	t.Helper()
+	for _, p := range nodes {
+		if got := shardtest.RecordOf(p).Map.Placement.String(); got != want {
+			t.Fatalf("%s has the rule %q, want %q", p.Addr, got, want)
+		}
+	}
+}
+
+// TestRuleOfApplicant turns sharding on as containers do, by the flags of the second shard.
+func TestRuleOfApplicant(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	c := shardtest.NewShards(t, binary)
+	home := c.Found(1).Nodes[0]
+	home.MustDo("FT.CREATE", "i", "PREFIX", "1", "doc:", "SCHEMA", "f", "TAG")
+	home.MustDo("RPUSH", "queue", "job")
+	second := c.Add(1, "--spread", "0,b:,a:").Nodes[0]
+	wantRule(t, "0 a: b:", home, second)
+	home.MustDo("SHARD", "BALANCE", "OFF")
+	home.MustDo("SHARD", "MOVE", "0", "16383", "2")
+	wantRefusal(t, second, "has keys", "SHARD", "SPREAD", "0", "a:", "b:", "q")
+	second.MustDo("SHARD", "SPREAD", "0", "a:", "b:", "c:")
+	wantRule(t, "0 a: b: c:", home, second)
+	home.MustDo("SET", "c:1", "v")
+
+	home.Stop()
+	home.Start()
+	home.MustDo("SHARD", "REMOVE", "2")
+	nodetest.Eventually(t, "the second shard has left", func() bool { return len(c.Map().Shards) == 1 })
+	home.MustDo("CONFIG", "SET", "sharding", "no")
+	if got := home.MustDo("EXISTS", "queue", "c:1"); got != 2 {
+		t.Fatalf("%v of 2 keys are left", got)
+	}
+}
