@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/router"
 	"redoubt/internal/system/await"
@@ -112,6 +113,11 @@ func (s *session) sleep(parking *connection.Parking, forKeys bool) bool {
 }
 
 func (s *session) showBlockedElsewhere(forKeys bool, unblock func(fail bool) bool) (end func()) {
+	var what command.Waiting
+	if forKeys {
+		what, _ = s.entries.Find(s.work.handling).Waits(s.work.handling)
+	}
+	uncount := s.queues.CountElsewhere(int(s.options.db.Load()), what)
 	hide := s.wait.beginInterruptible(func(reply resp.Reply) bool { return unblock(reply.IsError()) })
 	stage := s.stop.draining // WAIT is served for as long as other calls are
 	if forKeys {
@@ -129,6 +135,7 @@ func (s *session) showBlockedElsewhere(forKeys bool, unblock func(fail bool) boo
 		stop()
 		endWaiting()
 		hide()
+		uncount()
 	}
 }
 

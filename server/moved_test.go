@@ -94,6 +94,8 @@ func (l *linkedShard) answer(args [][]byte) resp.Reply {
 	switch {
 	case has("{a}") && !l.View().Owned.Has(slotOfA):
 		return command.Moved(slotOfA)
+	case has("DBSIZE"):
+		return resp.NewInt(1)
 	case has("BLPOP"):
 		return resp.NilArray
 	}
@@ -182,6 +184,41 @@ func TestNodeThatLagsDoesNotRedirect(t *testing.T) {
 	c.exchange("GET {a}", "-MOVED 15495 one:1\r\n")
 	two.pending.Store(viewOf(2, 2))
 	c.exchange("GET {a}", "$-1\r\n")
+}
+
+// ruleOf returns the view of a shard in which the second has all slots.
+func ruleOf(self shard.ID, rule *slots.Placement) *shard.View {
+	v := viewOf(self, 2)
+	v.Map.Shard(2).Slots = slots.All.Set()
+	v.Owned = v.Map.Shard(self).Slots
+	v.Map.Placement = rule
+	return v
+}
+
+func TestNodeThatLagsLearnsThePlacement(t *testing.T) {
+	one, two := startLinked(t, Config{})
+	rule := &slots.Placement{DB: 1}
+	one.view.Store(ruleOf(1, rule))
+	for call, want := range map[string]string{
+		"SELECT 2": "+OK\r\n", "WATCH b c": "+OK\r\n", "BLPOP b c 0.001": "*-1\r\n",
+	} {
+		two.view.Store(ruleOf(2, nil))
+		two.pending.Store(ruleOf(2, rule))
+		two.dial(t).exchange(call, want)
+	}
+}
+
+func TestOutdatedPlacementMissesNoShard(t *testing.T) {
+	one, two := startLinked(t, Config{})
+	one.view.Store(ruleOf(1, &slots.Placement{}))
+	two.view.Store(ruleOf(2, &slots.Placement{DB: 1}))
+	c, atHome := two.dial(t), one.dial(t)
+	c.send(request("DBSIZE"))
+	eventually(t, "the home refuses to answer alone", func() bool {
+		return strings.Contains(atHome.call("INFO", "commandstats"), "cmdstat_dbsize:calls=0")
+	})
+	two.view.Store(ruleOf(2, &slots.Placement{}))
+	c.want(":2\r\n")
 }
 
 func TestEngineFindsThatASlotHasLeft(t *testing.T) {

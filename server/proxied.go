@@ -103,6 +103,7 @@ func (s *session) controlProxied(verb string, args [][]byte) resp.Reply {
 		}
 		return resp.Reply{}
 	case verb == router.VerbSlots && s.shards.View() != nil:
+		s.backends.ExpectMerge()
 		return resp.NewBulkString(s.shards.View().Owned.String())
 	case verb == router.VerbUnwatch:
 		s.multi.unwatch()

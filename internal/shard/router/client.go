@@ -37,6 +37,8 @@ type User struct {
 type Host interface {
 	User() User
 	Mode() Mode
+	// SplitsKeys returns the setting split-keys.
+	SplitsKeys() bool
 	// ShownAs returns the address and the name of the client.
 	ShownAs() (addr, name string)
 	// Visitor returns the function that opens sessions for the current user.
@@ -279,16 +281,25 @@ func (c *Client) Forward(call Call, here func() resp.Reply) resp.Reply {
 	})
 }
 
-// Do executes a call of the keyspace, whatever its scope is. split is the setting split-keys.
-func (c *Client) Do(call Call, split bool) (reply resp.Reply) {
+// Do executes a call of the keyspace, whatever its scope is.
+func (c *Client) Do(call Call) (reply resp.Reply) {
 	defer c.noteOutcome(&call, &reply)
 	scope, _ := c.scope(call)
 	retry := newBackoff()
 	here := func() resp.Reply { return c.host.Do([]Call{call})[0] }
 	switch {
 	case scope == BySlot:
-		return c.follow(&retry, call.place, here, func(to shard.ID) resp.Reply { return c.ask(to, call) })
-	case scope == CrossSlot && split && commands[call.Spec.Name].join != nil:
+		var last uint16
+		place := func(v *shard.View) uint16 {
+			last = call.place(v)
+			return last
+		}
+		reply = c.follow(&retry, place, here, func(to shard.ID) resp.Reply { return c.ask(to, call) })
+		if last == nowhere {
+			return c.Do(call)
+		}
+		return reply
+	case scope == CrossSlot && c.host.SplitsKeys() && commands[call.Spec.Name].join != nil:
 		return c.doSplit([]Call{call})[0]
 	case scope == CrossSlot:
 		return command.ErrCrossSlot

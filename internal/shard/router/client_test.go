@@ -62,6 +62,7 @@ type stageHost struct{ *stage }
 func (stageHost) User() User             { return User{} }
 func (stageHost) Mode() Mode             { return 0 }
 func (stageHost) Do([]Call) []resp.Reply { return []resp.Reply{resp.NewInt(0)} } // slot 0 has no keys
+func (stageHost) SplitsKeys() bool       { return true }
 func (stageHost) Abandoned() bool        { return false }
 func (stageHost) Invalidate([]string)    {}
 
@@ -231,7 +232,7 @@ func TestSplitWriteThatFailsInPart(t *testing.T) {
 		"MSET a 1 b 2": "-UNCERTAIN", "MSET b 1 c 2": "-OOM", "MSET a 1 b": "-ERR wrong number",
 	} {
 		s.BeginPipeline()
-		if got := encoded(s.Do(s.calls(line)[0], true)); !strings.HasPrefix(got, want) {
+		if got := encoded(s.Do(s.calls(line)[0])); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}
@@ -274,7 +275,7 @@ func TestReadOfAllShardsContinuesAfterAShutdown(t *testing.T) {
 		stopped = true
 		return string(Farewell()) + hangUp
 	})
-	got := encoded(s.Do(s.calls("DBSIZE")[0], false))
+	got := encoded(s.Do(s.calls("DBSIZE")[0]))
 	if got != ":7\r\n" {
 		t.Errorf("the reply is %q", got)
 	}
@@ -287,7 +288,7 @@ func TestWaitForReplicasContinuesAtAnotherNode(t *testing.T) {
 		answers = answers[1:]
 		return answer
 	})
-	encoded(s.Do(s.calls("SET a 1")[0], false))
+	encoded(s.Do(s.calls("SET a 1")[0]))
 	got := encoded(s.Wait(s.calls("WAIT 1 0")[0], busySleeper{}, func() resp.Reply { return resp.NewInt(2) }))
 	if got != ":1\r\n" {
 		t.Errorf("the reply is %q", got)
@@ -308,7 +309,7 @@ func TestScriptCannotHaveItselfRepeated(t *testing.T) {
 			}
 		}
 		s.Run(calls, check)
-		alone := s.Do(calls[0], false)
+		alone := s.Do(calls[0])
 		check(0, &alone)
 		s.expectReceived(t, "2: EVAL script 1 a", "2: EVAL script 1 a")
 	}
@@ -320,11 +321,11 @@ func TestKeptRepliesAreCharged(t *testing.T) {
 		s := newStage(t, func(shard.ID, string) string { return encoded(resp.BulkArray([]string{value})) })
 		mget := s.calls("MGET a b")[0]
 		s.room = int64(size) * 3 / 2
-		if got := s.Do(mget, true); got.Text != errNoRoom.Text {
+		if got := s.Do(mget); got.Text != errNoRoom.Text {
 			t.Errorf("values of %d bytes without room: %.80q", size, encoded(got))
 		}
 		s.room = int64(size) * 5 / 2
-		if got := encoded(s.Do(mget, true)); got != encoded(resp.BulkArray([]string{value, value})) {
+		if got := encoded(s.Do(mget)); got != encoded(resp.BulkArray([]string{value, value})) {
 			t.Errorf("values of %d bytes with room: %.80q", size, got)
 		}
 		local := resp.ArrayOf(resp.Nil, resp.NewBulk([]byte(value)))

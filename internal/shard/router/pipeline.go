@@ -142,6 +142,11 @@ func (p *pipeline) finish() {
 
 // pauseOrGiveUp follows a stretch whose first call has failed.
 func (p *pipeline) pauseOrGiveUp(retry *backoff) {
+	if s := &p.steps[p.next]; s.slot == nowhere {
+		s.reply = p.client.Do(s.Call)
+		p.emitDue()
+		return
+	}
 	l := &p.legs[0]
 	if p.client.again(retry, l.to, &l.failure) {
 		return

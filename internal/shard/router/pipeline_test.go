@@ -122,7 +122,7 @@ func TestClientsShareProxies(t *testing.T) {
 		check := func(when, user string, want int) {
 			t.Helper()
 			c := newClient(user)
-			got := encoded(c.Do(s.calls("SET a 1")[0], false))
+			got := encoded(c.Do(s.calls("SET a 1")[0]))
 			c.Release()
 			c.Close()
 			if got != "+OK\r\n" || len(opened) != want {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/await"
@@ -94,6 +95,9 @@ func (c *Client) follow(
 	for {
 		v, reply := c.view(), errUnserved
 		slot := place(v)
+		if slot == nowhere {
+			return command.ErrCrossSlot
+		}
 		to := c.owner(v, slot)
 		if to == v.Self {
 			delete(c.hints, slot)

@@ -67,13 +67,22 @@ func (c Call) staysAtHome(p *slots.Placement) bool {
 		commands[spec.Name].atHome
 }
 
-// place returns the slot of a call that had the scope BySlot. Each attempt asks again, because the placement may have
-// changed. If the keys have no common place any more, the home refuses the call.
+// nowhere is the place of a call that the placement no longer sends to one shard. No shard serves it.
+const nowhere = slots.Home + 1
+
+// place returns the slot of a call that had the scope BySlot, or nowhere. Each attempt asks again, because the
+// placement may have changed.
 func (c Call) place(v *shard.View) uint16 {
 	if scope, slot := c.Scope(v.Map.Placement); scope == BySlot {
 		return slot
 	}
-	return slots.Home
+	return nowhere
+}
+
+// IsMisrouted reports whether only a router with another placement would send a call to one shard alone.
+func (c Call) IsMisrouted(p *slots.Placement) bool {
+	scope, _ := c.Scope(p)
+	return scope == CrossSlot || scope == ByCursor || scope == AllShards && commands[c.name()].exact
 }
 
 // scope is Call.Scope by the placement that the node knows.

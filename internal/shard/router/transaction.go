@@ -73,7 +73,6 @@ type Transaction struct {
 	Calls []Call // on the keyspace
 	// Expected is a key that must still have its version, besides the keys of Watch. It may be nil.
 	Expected *fsm.Watched
-	Split    bool // the setting split-keys
 	// Streamed means that the replies are consumed in their order before the Client is used again, so long ones need
 	// not be held in memory.
 	Streamed bool
@@ -115,7 +114,8 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 	switch {
 	case c.watch.active && !c.watch.rule.Equal(v.Map.Placement):
 		whole = resp.NilArray
-	case refusal.IsError() && t.Split && !t.Bound && !c.watch.active && !slices.ContainsFunc(t.Calls, c.mustStayWhole):
+	case refusal.IsError() && c.host.SplitsKeys() && !t.Bound && !c.watch.active &&
+		!slices.ContainsFunc(t.Calls, c.mustStayWhole):
 		replies = c.doSplit(t.Calls)
 	case refusal.IsError():
 		whole = refusal

@@ -97,6 +97,7 @@ type Client struct {
 	router   *clientRouter // nil until it is needed
 	scripts  sentScripts
 	refusal  *resp.Reply // see Refusal
+	merged   bool        // see ExpectMerge
 }
 
 // plan says how the current segment is executed.

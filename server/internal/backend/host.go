@@ -24,6 +24,7 @@ func newRouter(cfg *Config, invalidate func(keys []string)) *clientRouter {
 	r := &clientRouter{}
 	r.host.shards = cfg.Shards
 	r.host.invalidate = invalidate
+	r.host.split = cfg.SplitKeys
 	r.host.valueMax = cfg.ValueMax
 	r.Client = router.NewClient(cfg.Shards, cfg.Proxies, &r.host, cfg.Timeout)
 	return r
@@ -55,6 +56,7 @@ type host struct {
 	shards     relay.Shards
 	invalidate func(keys []string)
 
+	split    *atomic.Bool
 	valueMax *atomic.Int64
 	exec     *execute.Client
 	origin   Origin
@@ -94,6 +96,8 @@ func (h *host) Visitor() router.Visit {
 		return relay.Visit(ctx, h.shards, to, client)
 	}
 }
+
+func (h *host) SplitsKeys() bool { return h.split.Load() }
 
 func (h *host) Abandoned() bool { return h.origin.HasLeft() }
 

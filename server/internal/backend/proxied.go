@@ -1,7 +1,9 @@
 package backend
 
 import (
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/router"
 	"redoubt/server/internal/commands"
@@ -12,7 +14,12 @@ import (
 // routed a second time: the engine refuses those for other shards, and that router tries again.
 type proxied struct{ local }
 
-func (p proxied) Admit(e *commands.Entry, db int, _ [][]byte) resp.Reply {
+// Admit makes the router try again if it has another placement than this node. The call would otherwise fail, or see
+// one shard in silence.
+func (p proxied) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
+	if rule := p.placement(); rule != nil && !p.merged && !e.Subscribes && callOf(e, db, args).IsMisrouted(rule) {
+		return command.Moved(slots.Home)
+	}
 	return p.admitSharded(e, db)
 }
 
@@ -50,4 +57,10 @@ func (p proxied) refuse(v *shard.View, slot uint16) resp.Reply {
 func (c *Client) Refusal() *resp.Reply { return c.refusal }
 
 // EndRefusal is called when the router sends calls that it has chosen after it has seen the Refusal.
-func (c *Client) EndRefusal() { c.refusal = nil }
+func (c *Client) EndRefusal() {
+	c.refusal = nil
+	c.merged = false
+}
+
+// ExpectMerge notes that the router merges the replies with those of other shards, until EndRefusal.
+func (c *Client) ExpectMerge() { c.merged = true }

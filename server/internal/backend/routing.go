@@ -34,6 +34,9 @@ func (r routing) Admit(e *commands.Entry, db int, args [][]byte) resp.Reply {
 }
 
 func (r routing) AdmitTransaction(queue []execute.Queued) resp.Reply {
+	if !r.cfg.SplitKeys.Load() && !r.IsOneRequest(queue) {
+		r.catchUp()
+	}
 	r.scripts.supply(queue, r.cfg.Entries, r.placement())
 	return resp.Reply{}
 }
@@ -78,6 +81,20 @@ func isRoutable(v *shard.View, scope router.Scope, slot uint16) bool {
 	return scope == router.BySlot && (slot != slots.Home || v.Self != shard.Home)
 }
 
+// catchUp precedes a refusal that a later placement may revoke, since a node that lags can lack one which SHARD SPREAD
+// has confirmed.
+func (r routing) catchUp() {
+	if r.cfg.Node.View().Leader != 0 {
+		_ = r.cfg.Engine.Barrier(true) // after an error, the refusal stands
+	}
+}
+
+func (r routing) catchUpFor(call router.Call) {
+	if scope, _ := call.Scope(r.placement()); scope == router.CrossSlot {
+		r.catchUp()
+	}
+}
+
 // IsOneRequest reports whether all keys and shard channels have the same slot. Otherwise the router may split the
 // transaction.
 func (r routing) IsOneRequest(queue []execute.Queued) bool {
@@ -111,7 +128,10 @@ func (r routing) route(seg *execute.Segment, first, end int) {
 		return
 	}
 	for i, call := range calls {
-		reply := r.router.Do(call, r.cfg.SplitKeys.Load())
+		if !r.cfg.SplitKeys.Load() {
+			r.catchUpFor(call)
+		}
+		reply := r.router.Do(call)
 		if r.SpeaksCluster() {
 			reply = redirecting(r).excuseRepetition(call, reply)
 		}
@@ -186,7 +206,6 @@ func (r routing) Transact(seg *execute.Segment) (err error) {
 
 func (r routing) describeTransaction(seg *execute.Segment) router.Transaction {
 	t := router.Transaction{
-		Split:    r.cfg.SplitKeys.Load(),
 		Streamed: r.conn != nil,
 	}
 	for i := range seg.Queue {
@@ -223,14 +242,21 @@ func (r routing) Block(call Blocking) (reply resp.Reply, next [][]byte) {
 		reply = call.Here(args, func(args [][]byte) { next = args })
 		return reply, next
 	}
+	routed := callOf(call.Entry, call.DB, call.Args)
+	r.catchUpFor(routed)
 	r.beginRouting(call.Cached)
-	reply = r.router.Block(callOf(call.Entry, call.DB, call.Args), call.Deadline, r.conn.NewSleeper(true), here)
+	reply = r.router.Block(routed, call.Deadline, r.conn.NewSleeper(true), here)
 	return reply, call.Args
 }
 
 func (r routing) Handle(e *commands.Entry, db int, args [][]byte, here func() resp.Reply) resp.Reply {
 	call := callOf(e, db, args)
+	r.catchUpFor(call)
 	switch scope, _ := call.Scope(r.placement()); {
+	case e.Spec.Name == "SELECT":
+		if r.HasOneDatabase() && string(args[1]) != "0" && !r.conn.InMulti() {
+			r.catchUp()
+		}
 	case e.Spec.Name == "WAIT", e.Spec.Name == "WAITAOF":
 		if r.router != nil && !r.conn.InMulti() {
 			return r.openRouter().Wait(call, r.conn.NewSleeper(false), here)

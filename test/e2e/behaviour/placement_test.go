@@ -60,6 +60,9 @@ func movesSpareHomeKeys(t *testing.T, d *deployment) {
 			return d.infoNumbers(t, "clients", "blocked_clients")[0] == i+1
 		})
 	}
+	nodetest.Eventually(t, "the node of the workers counts their keys", func() bool {
+		return infoField(c.must("INFO", "clients"), "total_blocking_keys") == "2"
+	})
 	c.must("WATCH", high, low)
 	d.awaitMove(t)
 	d.awaitMove(t) // there and back

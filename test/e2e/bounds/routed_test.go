@@ -31,7 +31,7 @@ type routedForm struct {
 var routedForms = []routedForm{
 	{
 		name:     "alone",
-		send:     func(c *router.Client, call router.Call, take func(...resp.Reply)) { take(c.Do(call, true)) },
+		send:     func(c *router.Client, call router.Call, take func(...resp.Reply)) { take(c.Do(call)) },
 		streamed: 1,
 	},
 	{
@@ -169,6 +169,8 @@ func (*nearShard) Abandoned() bool          { return false }
 func (*nearShard) Invalidate([]string)      {}
 
 // Do answers a call that concerns all shards, such as KEYS.
+func (*nearShard) SplitsKeys() bool { return true }
+
 func (*nearShard) Do([]router.Call) []resp.Reply { return []resp.Reply{resp.NewArray(nil)} }
 
 func (n *nearShard) DoSome(calls []router.Call) []resp.Reply { return n.Do(calls) }

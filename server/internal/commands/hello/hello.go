@@ -58,7 +58,7 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) Client { return c })
 	r.Add("HELLO", f.hello, commands.AlsoOnSentinel)
 	r.Add("AUTH", f.auth, commands.AlsoOnSentinel)
-	r.Add("SELECT", selectDB, commands.Plain)
+	r.Add("SELECT", selectDB, commands.Routed)
 	r.Add("PING", ping, commands.WhileSubscribed|commands.AlsoOnSentinel)
 	r.Add("ECHO", echo, commands.Plain)
 	r.Add("RESET", reset, commands.NeverQueued|commands.WhileSubscribed)

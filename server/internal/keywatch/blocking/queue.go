@@ -90,6 +90,8 @@ type Queues struct {
 	changed []*queue // to be examined by serve, in this order
 	serving bool     // serve is running
 	closed  bool
+	// elsewhere has the waits of CountElsewhere, with their databases.
+	elsewhere map[*command.Waiting]int
 	// producers are clients whose writes have made keys ready, with the number of rounds of serve that have to end
 	// before their next calls: see Yield.
 	producers map[uint64]int
@@ -186,6 +188,7 @@ func (q *Queues) Attempting() bool { return q.attempts.Load() }
 func (q *Queues) Keys() (all, deletions int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	all, deletions = q.keysElsewhere()
 	for db := range q.queues {
 		for _, k := range q.queues[db] {
 			if k.own > 0 {
