@@ -449,7 +449,8 @@ func TestLaterRoundsPassOnlyWrittenPages(t *testing.T) {
 	if !slices.ContainsFunc(all, isEmpty) {
 		t.Error("a long comparison has sent no empty piece")
 	}
-	if all = slices.DeleteFunc(all, isEmpty); len(some) == 0 || !slices.EqualFunc(some, all, bytes.Equal) {
+	all = slices.DeleteFunc(all, isEmpty)
+	if len(some) == 0 || !slices.EqualFunc(some, all, bytes.Equal) {
 		t.Errorf("the %d pieces with a journal differ from the %d without", len(some), len(all))
 	}
 }
