@@ -31,6 +31,9 @@ func (tx *Txn) Evict(key []byte, version uint64) (more bool) {
 	}
 	tx.beginChore()
 	row := tx.Peek(key)
+	if row != nil && row.ExpireAt == 0 && tx.ks.PolicyOf(tx.db).Volatile() && tx.Version() >= gate.DatabaseLimits {
+		return true // it was chosen under another policy
+	}
 	if row != nil && row.Version == version {
 		var before layout.RowInfo
 		tx.runAs(modeOverride, func() { before = tx.putRow(key, Row{}) })

@@ -112,7 +112,12 @@ func (ks *State) HasRoomFor(size int64, expiring bool) bool {
 	}
 	spread := ks.SpreadDB()
 	ownLimit := ks.MaxMemoryOf(spread)
-	if policy := ks.PolicyOf(spread); policy != NoEviction && (expiring || !policy.Volatile()) {
+	policy := ks.PolicyOf(spread)
+	evictable := policy != NoEviction && (expiring || !policy.Volatile())
+	if ks.endangersHomeKeys(size, evictable) {
+		return false
+	}
+	if evictable {
 		// The keys bring as much to evict as they add, but a full shard would evict them all.
 		return !ks.DataSetIsFull() && !ks.DatabaseIsFull(spread)
 	}
@@ -122,6 +127,39 @@ func (ks *State) HasRoomFor(size int64, expiring bool) bool {
 	}
 	ownLasting := ks.BytesOf(spread) - ks.surelyEvictable(spread)
 	return (limit == 0 || lasting+size <= limit) && (ownLimit == 0 || ownLasting+size <= ownLimit)
+}
+
+// endangersHomeKeys reports whether the arrival of spread keys may cause the eviction of home keys without an expiry
+// time. evictable means that the policy may evict all arriving keys.
+func (ks *State) endangersHomeKeys(size int64, evictable bool) bool {
+	if size == 0 || ks.ownership == nil || !ks.ownership.Internal.IsHome {
+		return false
+	}
+	spread := ks.SpreadDB()
+	if ownLimit := ks.MaxMemoryOf(spread); ownLimit != 0 && ks.BytesOf(spread)+size > ownLimit {
+		if ks.mayEvictLastingHomeKeys(spread) {
+			return true
+		}
+		if evictable {
+			size = max(ownLimit-ks.BytesOf(spread), 0) // the database evicts the rest by itself
+		}
+	}
+	if limit := ks.Settings.Limit.MaxMemory; limit == 0 || ks.ChargedBytes()+size <= limit {
+		return false
+	}
+	for db := range Databases {
+		if ks.mayEvictLastingHomeKeys(db) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayEvictLastingHomeKeys reports whether the policy of a database may choose a home key without an expiry time. Home
+// keys are not counted apart from spread keys, so any key without an expiry time may be one.
+func (ks *State) mayEvictLastingHomeKeys(db int) bool {
+	_, expires := ks.Visible(db)
+	return ks.Placement().HasHomeKeys(db) && ks.EvictableKeys(db) > expires
 }
 
 // surelyEvictable returns how many bytes evictions are certain to free in a database. The size of the keys with an
