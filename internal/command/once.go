@@ -286,6 +286,8 @@ func (t *versionTable) sessionOpen(tx *fsm.Txn, args [][]byte) resp.Reply {
 	if session == nil {
 		session = &fsm.Session{TTL: ttl}
 		if r := t.scripts.records.Of(tx); r != nil && r.Map.HomeCatalog {
+			// After a restore, only a write lifts the versions above the births that the home has lost.
+			tx.SaveSession(name, session)
 			session.Internal.Born = tx.HighestVersion() + 1 // its row takes that version, or a higher one
 		}
 	} else if given {

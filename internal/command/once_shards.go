@@ -24,12 +24,16 @@ var (
 )
 
 // ticket takes the place of the acknowledged number in a logged call of ONCE. Its form is ticketMark, the numbers with
-// 8 bytes each, and the key.
+// 8 bytes each, the reply, and the key.
 type ticket struct {
 	asked        shard.Moment // of the executing shard, before the claim
 	born, floor  uint64       // of the session, before the claim
 	acknowledged uint64
-	key          []byte // of the session; empty if the home has none
+	// done is 0, or 1 more than the length of reply if the home remembers the call. A wider rule of placement takes a
+	// deleted key from the home without a move, which would carry the sessions.
+	done  uint64
+	reply []byte
+	key   []byte // of the session; empty if the home has none
 }
 
 const (
@@ -45,14 +49,23 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 }
 
 func parseTicket(b []byte) (t ticket, ok bool) {
-	numbers := []*uint64{&t.asked.Sweeps, &t.asked.Moves, &t.born, &t.floor, &t.acknowledged}
+	numbers := []*uint64{&t.asked.Sweeps, &t.asked.Moves, &t.born, &t.floor, &t.acknowledged, &t.done}
 	if len(b) <= 8*len(numbers) || b[0] != ticketMark {
 		return t, false
 	}
 	for i, n := range numbers {
 		*n = binary.BigEndian.Uint64(b[1+8*i:])
 	}
-	t.key = b[1+8*len(numbers):]
+	rest, size := b[1+8*len(numbers):], max(t.done, 1)-1
+	if size > uint64(len(rest)) {
+		return t, false
+	}
+	t.reply, t.key = rest[:size], rest[size:]
+	if size > 0 { // a client's own argument gets here if the shard learns of shard.Unite while the call is on its way
+		if _, err := resp.ParseStored(t.reply); err != nil {
+			return t, false
+		}
+	}
 	return t, true
 }
 
@@ -98,9 +111,15 @@ func (t *versionTable) claim(tx *fsm.Txn, args [][]byte) resp.Reply {
 	key := t.sessionKeyOf(tx, string(args[4]), args[1])
 	session, _ := tx.Session(key)
 	if session == nil {
-		return resp.NewBulk(appendNumbers(nil, 0, 0, acknowledged))
+		return resp.NewBulk(appendNumbers(nil, 0, 0, acknowledged, 0))
 	}
-	part := append(appendNumbers(nil, session.Internal.Born, session.Floor, acknowledged), key...)
+	part := appendNumbers(nil, session.Internal.Born, session.Floor, acknowledged)
+	if done := session.Find(sequence); done != nil {
+		part = append(appendNumbers(part, uint64(1+len(done.Reply))), done.Reply...)
+	} else {
+		part = appendNumbers(part, 0)
+	}
+	part = append(part, key...)
 	if sequence > session.Floor {
 		session.Merge(&fsm.Session{Floor: acknowledged, Highest: sequence})
 		tx.SaveSession(key, session)
@@ -135,5 +154,8 @@ func (t *versionTable) copiedSession(tx *fsm.Txn, r *shard.Record, args [][]byte
 	}
 	session = tx.Internal().CopyOfSession(session, ticket.born)
 	session.Forget(ticket.floor)
+	if ticket.done != 0 && sequence > session.Floor && session.Find(sequence) == nil {
+		session.Add(sequence, ticket.reply)
+	}
 	return onceCall{key, session, sequence, ticket.acknowledged}, resp.Reply{}
 }

@@ -25,10 +25,17 @@ func (*Unite) apply(r *Record, tx *fsm.Txn) error {
 		if m.Move != nil {
 			return refusef("both sides of a move must treat sessions alike")
 		}
+		if !m.HomeCatalog && len(m.Shards) > 1 {
+			endSessions(tx)
+		}
 		m.HomeCatalog = true
 		return nil
 	})
 }
+
+// endSessions is for a home that does not know which calls the other shards have executed or forgotten. If its sessions
+// went on, a new call could get the reply of an old one, and an old call could be executed again.
+func endSessions(tx *fsm.Txn) { tx.FlushDB(fsm.SessionDB) }
 
 // HasCopies reports whether the sessions and libraries of this shard are copies of the home's. r may be nil.
 func (r *Record) HasCopies() bool { return r != nil && r.Map.HomeCatalog && r.Self != Home }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/slots"
 )
 
@@ -110,6 +111,22 @@ func (m *Map) Owner(slot uint16) ID {
 
 // Pause returns for how many milliseconds a move may fence slots.
 func (m *Map) Pause() int64 { return cmp.Or(m.PauseMS, DefaultPauseMS) }
+
+// strip clears the fields that some builds of a cluster version do not decode, so that all store the same bytes.
+func (m *Map) strip(version uint32) {
+	if version < gate.Placement {
+		m.Placement = nil
+	}
+	if version < gate.HomeCatalog {
+		m.HomeCatalog = false
+	}
+}
+
+// Completes reports whether other is a copy of m from which a shard of an earlier cluster version has stripped fields.
+func (m *Map) Completes(other *Map) bool {
+	return m.Epoch == other.Epoch &&
+		(m.HomeCatalog && !other.HomeCatalog || m.Placement != nil && other.Placement == nil)
+}
 
 // moveNumbered returns the move under way if it has this number, or nil.
 func (m *Map) moveNumbered(number uint64) *Move {

@@ -87,13 +87,16 @@ const errNoMap Refusal = "ERR the step lacks a map"
 // Learn stores a copy of the home's map, unless the shard has a newer one.
 type Learn struct{ Map *Map }
 
-func (s *Learn) apply(r *Record, _ *fsm.Txn) error {
+func (s *Learn) apply(r *Record, tx *fsm.Txn) error {
 	switch {
 	case s.Map == nil:
 		return errNoMap
 	case s.Map.Cluster != r.Map.Cluster:
 		return refusef("this shard belongs to another cluster")
-	case s.Map.Epoch <= r.Map.Epoch || r.Self == Home:
+	case r.Self == Home:
+		return nil
+	case s.Map.Completes(&r.Map) && tx.Version() >= gate.HomeCatalog:
+	case s.Map.Epoch <= r.Map.Epoch:
 		return nil
 	}
 	r.Map = *s.Map

@@ -154,6 +154,7 @@ func (r *Record) store(tx *fsm.Txn) {
 		o.Flushed = old.Flushed
 		o.Internal = old.Internal
 	}
+	r.Map.strip(tx.Version())
 	r.storePlacement(tx, o)
 	if r.Out.Phase == Fenced {
 		o.Fenced = r.Out.Range.Set()

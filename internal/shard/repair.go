@@ -2,6 +2,7 @@ package shard
 
 import (
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/slots"
 )
 
@@ -110,6 +111,12 @@ func (s *Resume) apply(r *Record, tx *fsm.Txn) error {
 	entry := s.Map.Shard(r.Self)
 	if entry == nil || s.Map.Cluster != r.Map.Cluster || r.Owned.Without(entry.Slots) != (slots.Set{}) {
 		return refusef("the repaired map does not fit shard %d", r.Self)
+	}
+	if r.Self == Home && r.Map.Placement != nil && s.Map.Placement == nil { // an older build has computed the map
+		return refusef("the repaired map lacks the rule of SHARD SPREAD: send SHARD REPAIR to the home")
+	}
+	if r.Self == Home && entry.Group != r.Group && s.Map.LastID > Home && tx.Version() >= gate.HomeCatalog {
+		endSessions(tx)
 	}
 	if entry.Slots != r.Owned {
 		tx.Succeed() // the keys that were lost had versions, too

@@ -102,9 +102,6 @@ func CheckSpreadVersion(id ID, version uint32) error {
 
 // storePlacement gives the rule of the map to an ownership that has the former rule.
 func (r *Record) storePlacement(tx *fsm.Txn, o *fsm.Ownership) {
-	if tx.Version() < gate.Placement { // older builds do not decode the field
-		r.Map.Placement = nil
-	}
 	rule := &o.Internal
 	switch p := r.Map.Placement; {
 	case p.Equal(rule.Placement):

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
 )
@@ -112,13 +113,19 @@ func isUp(v *shard.View, id shard.ID) bool {
 	return r != nil && r.Up && !r.Suspended
 }
 
-// learn fetches the map if the home has a newer one.
+// learn fetches the map if the home has a newer one, or if this shard may have stripped its copy before an upgrade.
 func (a *Agent) learn(v *shard.View) error {
-	if v.Self == shard.Home || !isUp(v, shard.Home) || v.Report(shard.Home).Epoch <= v.Map.Epoch {
+	if v.Self == shard.Home || !isUp(v, shard.Home) {
+		return nil
+	}
+	own, ofHome := v.Report(v.Self), v.Report(shard.Home)
+	newer := ofHome.Epoch > v.Map.Epoch
+	mayBeStripped := !v.Map.HomeCatalog && own != nil && min(own.Version, ofHome.Version) >= gate.HomeCatalog
+	if !newer && !mayBeStripped {
 		return nil
 	}
 	home, err := a.submit(shard.Home, nil)
-	if err != nil {
+	if err != nil || !newer && !home.Record.Map.Completes(&v.Map) {
 		return err
 	}
 	return logStep(a.node, &shard.Learn{Map: &home.Record.Map})

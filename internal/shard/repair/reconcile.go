@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,10 +37,15 @@ func refusef(format string, args ...any) error {
 	return shard.Refusal("ERR " + fmt.Sprintf(format, args...))
 }
 
-// newestMap returns the map with the highest epoch.
+// newestMap returns the most complete copy of the map with the highest epoch.
 func newestMap(all []Standing) *shard.Map {
-	return &slices.MaxFunc(all,
-		func(a, b Standing) int { return cmp.Compare(a.Record.Map.Epoch, b.Record.Map.Epoch) }).Record.Map
+	newest := &all[0].Record.Map
+	for _, s := range all[1:] {
+		if m := &s.Record.Map; m.Epoch > newest.Epoch || m.Completes(newest) {
+			newest = m
+		}
+	}
+	return newest
 }
 
 // choose returns one group for each shard of the newest map, in the order of their IDs, but none for the lost shards.

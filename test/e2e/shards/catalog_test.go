@@ -194,5 +194,7 @@ func TestCatalogUpgrade(t *testing.T) {
 	nodetest.Eventually(t, "the libraries are united", func() bool { return c.Shard(2).Record().CopiedLibraries > 0 })
 	p := dialPlain(t, c.plain)
 	p.send("FCALL own 1 a", "FCALL own 1 b", "FCALL both 1 a", "ONCE 0 1 0 INCR a", "ONCE 1 1 0 INCR a")
-	p.gets(":3", ":3", ":1", ":1", ":2")
+	p.gets(":3", ":3", ":1", "-NOSESSION...", "-NOSESSION...")
+	p.send("SESSION OPEN 0", "ONCE 0 1 0 INCR a")
+	p.gets(":0", ":3")
 }
