@@ -120,6 +120,9 @@ func (m *Map) strip(version uint32) {
 	if version < gate.HomeCatalog {
 		m.HomeCatalog = false
 	}
+	if version < gate.BalancedBytes {
+		m.Goal = nil
+	}
 }
 
 // Completes reports whether other is a copy of m from which a shard of an earlier cluster version has stripped fields.

@@ -28,8 +28,6 @@ type Spread struct {
 func (*Spread) founds()       {}
 func (*Spread) since() uint32 { return gate.Placement }
 
-func (*Spread) since() uint32 { return gate.Placement }
-
 func (s *Spread) apply(r *Record, tx *fsm.Txn) error {
 	p := &s.Placement
 	switch {

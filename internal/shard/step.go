@@ -99,9 +99,6 @@ func execute(tx *fsm.Txn, step Step) error {
 	if err := step.apply(r, tx); err != nil {
 		return err
 	}
-	if tx.Version() < gate.BalancedBytes { // older builds drop it from the map of a newer home
-		r.Map.Goal = nil
-	}
 	if r.Self == 0 {
 		tx.SetOwnership(nil)
 	} else {
