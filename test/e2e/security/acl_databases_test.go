@@ -15,6 +15,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/shardtest"
 )
 
 const deniedDatabase = "NOPERM No permissions to access database"
@@ -130,11 +131,58 @@ func TestConfinedUserOfAnACLFile(t *testing.T) {
 	checkConfined(t, p, web)
 }
 
+func TestConfinedUserAtAnotherShard(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	t.Parallel()
+	shards := shardtest.StartShards(t, harness.Binary, 1, 1, "--split-keys")
+	home, web := shards.Home(), ports.Cluster.Free(t)
+	home.MustDo("SHARD", "SPREAD", "1")
+	home.MustDo("FT.CREATE", "jobs", "SCHEMA", "name", "TEXT")
+	home.MustDo("HSET", "job", "name", "hidden")
+	other := shards.Add(1, "--http-listen", web)
+	shards.AwaitBalanced()
+	other.MustDo("ACL", "SETUSER", "cache", "on", ">secret", "~*", "+@all", "db=1,2")
+	p := &harness.Node{Process: other.Any()}
+	checkConfined(t, p, web)
+
+	near, far := shards.KeyOf(other, "near"), shards.KeyOf(home, "far")
+	c := login(t, p, "cache", "secret")
+	checkReplies(t, c, [][2]string{
+		{"SELECT 1", "OK"},
+		{"MSET " + near + " 1 " + far + " 2", "OK"},
+		{"MGET " + near + " " + far, "[1 2]"},
+		{"KEYS far*", far},
+		{"FLUSHALL", deniedDatabase},
+		{"FLUSHDB", "OK"},
+		{"SELECT 2", "OK"},
+		{"EVAL return(redis.call('select',0)) 0", "No permissions to access database"},
+		{"MULTI", "OK"},
+		{"SELECT 1", "QUEUED"},
+		{"SET " + near + " 3", "QUEUED"},
+	})
+	home.MustDo("ACL", "SETUSER", "cache", "db=2")
+	c.Do("EXEC") // SELECT is denied now, so SET runs in database 2
+	checkReplies(t, login(t, p, "cache", "secret"), [][2]string{{"SELECT 2", "OK"}, {"GET " + near, "3"}})
+}
+
+// checkReplies makes calls, each of which comes with a part of its reply.
+func checkReplies(t *testing.T, c *nodetest.Conn, steps [][2]string) {
+	t.Helper()
+	for _, step := range steps {
+		reply, err := c.DoInTime(strings.Fields(step[0])...)
+		if err != nil {
+			reply = err
+		}
+		if !strings.Contains(fmt.Sprint(reply), step[1]) {
+			t.Errorf("%s: %v, want %s", step[0], reply, step[1])
+		}
+	}
+}
+
 // checkConfined tries the ways to the data that Valkey does not have.
 func checkConfined(t *testing.T, p *harness.Node, web string) {
 	t.Helper()
-	c := login(t, p, "cache", "secret")
-	for _, step := range [][2]string{
+	checkReplies(t, login(t, p, "cache", "secret"), [][2]string{
 		{"FT.SEARCH jobs *", deniedDatabase},
 		{"FT.DROPINDEX jobs DD", deniedDatabase},
 		{"FT._LIST", deniedDatabase},
@@ -145,17 +193,14 @@ func checkConfined(t *testing.T, p *harness.Node, web string) {
 		{"ONCE s 1 0 DEL job", deniedDatabase},
 		{"SELECT 1", "OK"},
 		{"FT.SEARCH jobs *", "No such index"},
-		{"SESSION OPEN s", "<nil>"},
+		{"SESSION OPEN s", "0"},
 		{"ONCE s 1 0 SET k v", "OK"},
 		{"ONCE s 2 0 MOVE k 0", deniedDatabase},
 		{"ONCE s 2 0 FLUSHALL", deniedDatabase},
+		{"SESSION CLOSE s", "1"},
 		{"SYNC", deniedDatabase},
 		{"RAFT LOG 1 10", deniedDatabase},
-	} {
-		if got := fmt.Sprint(c.DoInTime(strings.Fields(step[0])...)); !strings.Contains(got, step[1]) {
-			t.Errorf("%s: %s, want %s", step[0], got, step[1])
-		}
-	}
+	})
 	for request, want := range map[string]int{
 		"GET k?db=1": 200, "PUT k?db=1": 204, "GET ?db=1": 200,
 		"GET job": 403, "PUT job": 403, "DELETE job": 403, "GET ?db=0": 403,
