@@ -2,16 +2,16 @@
 # Programs that use well-known libraries with their state in Redis. They run against three nodes while the leader is
 # killed and restarted, and the job queues also across a rolling restart. Their source is in apps/.
 # The ones in Python are rq_app.py with rq_jobs.py, celery_app.py with celery_tasks.py, django_app.py and channels_app.py.
-# They share application.py.
+# They share application.py with cache_app.py and search_app.py, which growth.sh runs.
 
 declare -A app_pid=()
 app_quota=
 
 # app NAME sets $app_command to the command line of a program. $app_addrs has the addresses of the nodes; the node that
-# will be killed is the last.
+# will be killed is the last. A suffix such as "-away" names a second instance.
 app() {
-	case $1 in
-	rq | celery | django | channels) app_command=(/usr/bin/python3 -B "$here/apps/${1}_app.py") ;;
+	case ${1%-*} in
+	rq | celery | django | channels | cache | search) app_command=(/usr/bin/python3 -B "$here/apps/${1%-*}_app.py") ;;
 	node) app_command=(env NODE_PATH=/usr/share/nodejs node "$here/apps/node_app.js") ;;
 	php) app_command=(php "$here/apps/php_app.php") ;;
 	sidekiq) app_command=(ruby "$here/apps/sidekiq_app.rb") ;;

@@ -12,6 +12,8 @@ import tempfile
 import threading
 import time
 
+import redis
+
 
 def parse(description):
     parser = argparse.ArgumentParser(description=description)
@@ -147,6 +149,24 @@ def run_quota(books, workers, enqueue, at_least_once=False):
     if lost or exits or twice and not at_least_once:
         books.broken(workers.tail())
     books.report(f"{len(books.orders)} jobs, {lost} lost, {twice} done twice, {exits} workers exited")
+
+
+def steadily(books, work):
+    """Calls work with 0, 1, 2 and so on until SIGTERM, and returns the number of rounds. A round that fails is repeated.
+    Every error is wrong, except that of the connection while a file says that the program's own node restarts."""
+    notice = os.path.join(os.path.dirname(books.options.journal), f"restarting.{books.options.nodes[0][1]}")
+    n = 0
+    while not books.stopping.wait(0.1):
+        try:
+            work(n)
+        except redis.RedisError as error:
+            books.trouble("round", error)
+            if type(error) is not redis.ConnectionError or not os.path.exists(notice):  # LOADING is a subclass
+                books.broken(f"round {n} at {time.strftime('%X')}: {error!r}")
+        else:
+            note("round", n)
+            n += 1
+    return n
 
 
 def attempt(number):
