@@ -134,8 +134,9 @@ func (t *transaction) add(e *commands.Entry, args [][]byte, size int, memory *fs
 	if refusal := t.reserve(int64(size + queuedCallBytes + argumentBytes*len(args))); refusal.IsError() {
 		return refusal
 	}
-	t.queue = append(t.queue, execute.Queued{Entry: e, Args: e.Spec.CallOf(0, args).Args, DB: t.db}) // without passwords
-	t.db = t.selectedAfter(&t.queue[len(t.queue)-1], t.db)
+	q := execute.Queued{Entry: e, Args: e.Spec.CallOf(0, args).Args, DB: t.db} // without passwords
+	t.queue = append(t.queue, q)
+	t.db = t.selectedAfter(&q, t.db)
 	t.writes = t.writes || e.Write
 	t.users = t.users || e.ChangesUsers
 	t.calls.Store(int32(len(t.queue)) + 1)

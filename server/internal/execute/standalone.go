@@ -8,7 +8,6 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
-	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/memory/quota"
@@ -116,8 +115,8 @@ func (s *Standalone) Describe(req *fsm.Request) {
 // Protocol is part of Frontend.
 func (*Standalone) Protocol() int { return 0 }
 
-// SelectedDB is part of Frontend. Each request of the client names its own database.
-func (*Standalone) SelectedDB() int { return acl.AnyDatabase }
+// SelectedDB is part of Frontend. The client calls no handlers, and its requests name their databases.
+func (*Standalone) SelectedDB() int { return 0 }
 
 // RenewIdentity is part of Frontend.
 func (s *Standalone) RenewIdentity() {
