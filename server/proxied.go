@@ -157,9 +157,12 @@ func (s *session) beginProxiedCalls(begin router.Begin) {
 	}
 }
 
-// beginQuickProxied executes and removes the router.VerbBegin at the start of the pipeline, and reports whether an
+// takePreamble executes and removes the router.VerbBegin that starts a proxied pipeline, and reports whether an
 // event loop may execute the rest. Executing that verb again does no harm.
-func (s *session) beginQuickProxied() bool {
+func (s *session) takePreamble() bool {
+	if s.class != classProxied {
+		return true
+	}
 	calls := s.work.commands
 	args := calls[0].Args
 	if len(calls) < 2 || len(args) < 2 || string(args[0]) != router.Command || string(args[1]) != router.VerbBegin {

@@ -40,7 +40,7 @@ func (s *session) prepareQuick(async *execute.Async, input []byte) (ok bool) {
 
 func (s *session) makeQuickRequest(async *execute.Async, input []byte) bool {
 	p := s.work
-	if !p.parse(input) || s.class == classProxied && !s.beginQuickProxied() {
+	if !p.parse(input) || !s.takePreamble() {
 		return false
 	}
 	if s.conn.Out.IsWriting() || s.queues.MustYield(s.authorID()) {

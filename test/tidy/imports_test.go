@@ -429,7 +429,7 @@ var rules = map[string]rule{
 	"internal/shard/link": {inside: []string{
 		"raftnode/transport", "fsm", "internal/system/await", "internal/system/dial", "internal/shard",
 		"internal/redis/slots",
-	}, outside: []string{"go.uber.org/zap"}},
+	}, outside: []string{"go.uber.org/zap", "golang.org/x/sync/singleflight"}},
 
 	"internal/shard/cut": {inside: []string{"internal/shard", "internal/redis/slots"}, denied: impure},
 	"internal/shard/repair": {inside: []string{
