@@ -128,7 +128,8 @@ func (c *Client) execOnce(t *Transaction) (replies []resp.Reply, whole resp.Repl
 		whole = errUnserved
 	default:
 		var p *proxy
-		if p, whole = c.proxyAt(at); p != nil {
+		p, whole = c.proxyAt(at)
+		if p != nil {
 			replies, whole = c.execAt(at, p, t)
 		}
 	}

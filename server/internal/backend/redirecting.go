@@ -18,8 +18,9 @@ import (
 
 var errNotServed = resp.NewFailure(resp.CauseClusterDown, "CLUSTERDOWN Hash slot not served")
 
-var errHomeKeys = resp.NewError("ERR Cluster clients can use only the spread keys of database 0, and this call " +
-	"concerns keys that stay at the home: send it to the port of --plain-listen")
+var errHomeKeys = resp.NewFailure(resp.CauseHomeKeys,
+	"ERR Cluster clients can use only the spread keys of database 0, and this call "+
+		"concerns keys that stay at the home: send it to the port of --plain-listen")
 
 // redirecting serves a client of Redis Cluster, with or without shards. It sends the client to the leader of the
 // shard that has its keys.
@@ -102,7 +103,7 @@ func (r redirecting) toOwner(v *shard.View, slot uint16) resp.Reply {
 // back to the shard that has just sent it here, and clients follow only a few redirects. A node without a leader
 // names the owner that it knows.
 func (r redirecting) Reconsider(refusal resp.Reply) (again, current bool) {
-	if !isMoved(&refusal) && refusal.Text != errHomeKeys.Text || r.cfg.Node.View().Leader == 0 {
+	if !isMoved(&refusal) && refusal.Cause != resp.CauseHomeKeys || r.cfg.Node.View().Leader == 0 {
 		return false, false
 	}
 	return true, r.cfg.Engine.Barrier(true) == nil

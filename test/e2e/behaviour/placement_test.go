@@ -125,7 +125,8 @@ func (c *client) wantKeys(want ...string) {
 func TestHomeWithoutSlots(t *testing.T) {
 	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
-		plain, web, home := shardtest.FreeAddr(t), shardtest.FreeAddr(t), d.dial(t, 0)
+		plain, web := shardtest.FreeAddr(t), shardtest.FreeAddr(t)
+		home := d.dial(t, 0)
 		home.mustAll(callsOf("SHARD BALANCE OFF", "SHARD SPREAD 0 spread:")...)
 		other := d.shards.Add(1, "--cluster-face", "--plain-listen="+plain, "--http-listen="+web).Any()
 		home.must("SHARD", "MOVE", "0", "16383", "2")

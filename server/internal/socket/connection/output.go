@@ -297,7 +297,7 @@ func (o *Output) drain() {
 			return
 		}
 		if piece == nil {
-			if err := o.secure.socket.flush(); err != nil {
+			if err := o.secure.flush(); err != nil {
 				o.Fail(err)
 			}
 			continue
@@ -315,7 +315,7 @@ func (o *Output) drain() {
 func (o *Output) nextPiece() (piece []byte, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.queue.pieces) == 0 && o.secure != nil && o.secure.socket.pending() {
+	if len(o.queue.pieces) == 0 && o.secure != nil && o.secure.pending() {
 		return nil, true
 	}
 	if len(o.queue.pieces) == 0 {

@@ -29,6 +29,9 @@ func (c *secureConn) Write(b []byte) (int, error) {
 	return len(b), c.socket.flush()
 }
 
+func (c *secureConn) flush() error  { return c.socket.flush() }
+func (c *secureConn) pending() bool { return c.socket.pending() }
+
 // try is Write that does not wait. It returns how much of b it has encrypted, and whether some of that is
 // left for flush.
 func (c *secureConn) try(b []byte) (n int, left bool) {
