@@ -172,8 +172,8 @@ class Producer:
 def worker(number):
     """Returns the command of a worker. The first worker has a pool of two processes; the others run tasks themselves."""
     pool = ["--pool", "prefork", "--concurrency", "2"] if number == 1 else ["--pool", "solo"]
-    # Celery 5.2 may stop fetching tasks if its only broker goes away while it greets the other workers.
-    alone = ["--without-mingle", "--without-gossip"] if len(options.nodes) == 1 else []
+    # With these features, Celery 5.2 may stop fetching tasks after a restart of its only broker, also of a Redis.
+    alone = ["--without-mingle", "--without-gossip", "--without-heartbeat"] if len(options.nodes) == 1 else []
     settings = [f"{name}={value}" for name, value in urls(number).items()]
     return ["env", *settings, sys.executable, "-m", "celery", "-A", "celery_tasks", "worker", "--loglevel", "WARNING",
             "--hostname", f"{options.prefix}-{number}@apps", *pool, *alone]
