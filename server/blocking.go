@@ -117,7 +117,7 @@ func (s *session) blockOn(e *commands.Entry, args [][]byte, what command.Waiting
 		s.leaving = true
 	}
 	s.backends.Complete(&reply)
-	ran := s.noteRun(e, &args, &reply)
+	ran := s.noteRun(e, &args, s.countedReply(&reply))
 	ran.Shown = outcome.shown
 	ran.Refused = outcome.refused
 	s.keepReply(e, &reply)

@@ -225,3 +225,12 @@ func (s *session) endsWithoutReply(reply *resp.Reply) bool {
 	}
 	return reply.Cause == resp.CauseClosing || reply.Cause == resp.CauseUnblocked && s.queues.Closed()
 }
+
+// countedReply returns what the statistics see of the reply to a blocking call. A node that stops unblocks its proxied
+// sessions with an error, and only that node knows whether a client gets it.
+func (s *session) countedReply(reply *resp.Reply) *resp.Reply {
+	if s.class == classProxied && reply.Cause == resp.CauseUnblocked {
+		return &resp.Reply{}
+	}
+	return reply
+}

@@ -52,7 +52,7 @@ func (c *Client) Block(
 		p.waiting.Store(nil)
 		c.send(p, call.DB, wait, call.Args)
 		if !c.sleep(to, p, s) {
-			return errUncertain
+			return resp.Reply{} // an error would count in the statistics, though nobody gets it
 		}
 		reply := c.settle(to, call.writes(), p.read())
 		if reply.Cause == resp.CauseClosing { // nothing was taken, so another node of the shard continues the wait
