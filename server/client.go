@@ -130,6 +130,9 @@ func (c handlerClient) BeginDelivery() resp.Reply {
 		return resp.Reply{}
 	}
 	return c.awaitCluster(func() (err error) {
+		if over := c.state.headStart.Load(); over != nil && !c.state.isJoining() {
+			<-*over
+		}
 		c.work.delivery.finish, err = c.broker.Deliveries.Begin()
 		return err
 	})

@@ -132,10 +132,14 @@ func (s *session) resumeSubscriptions(in *standIn, delivered pubsub.Cut) bool {
 		s.subs.Subscriber.FollowSlots()
 	}
 	for kind, names := range s.subs.All.Of(&s.subs.Subscriber) {
-		if len(s.mirroredNames(pubsub.Kind(kind), names)) > 0 {
-			refusal := s.openMirror() // so that a new shard is noticed
-			return !refusal.IsError() && !s.hasOtherShards() && in.intact()
+		mirrored := s.mirroredNames(pubsub.Kind(kind), names)
+		if len(mirrored) == 0 {
+			continue
 		}
+		if refusal := s.openMirror(); refusal.IsError() {
+			return false
+		}
+		s.subs.Mirror.Load().Subscribe(pubsub.Kind(kind), mirrored) // for shards that join later
 	}
-	return in.intact()
+	return !s.hasOtherShards() && in.intact()
 }

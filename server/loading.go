@@ -46,6 +46,8 @@ type nodeState struct {
 	refreshUsers func()
 	joined       atomic.Bool // isJoining has returned false
 	removed      atomic.Bool // the node's shard has left its cluster
+
+	headStart atomic.Pointer[chan struct{}] // closed at the end of mirror.HeadStart; nil unless the shard is new
 }
 
 func (n *nodeState) isOpen() bool  { return await.IsClosed(n.engine.Opened()) }

@@ -9,6 +9,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
+	"redoubt/internal/system/await"
 	"redoubt/server/internal/keywatch/tracking"
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/messaging/mirror"
@@ -47,7 +48,7 @@ func (s *session) openMirror() resp.Reply {
 		return resp.NewFailure(resp.CauseClusterDown, "CLUSTERDOWN a subscription needs all shards: "+err.Error())
 	}
 	s.subs.Mirror.Store(m)
-	m.Check(mirror.Others(shards.View())) // checkMirrors may have missed this client
+	m.Extend() // extendMirrors may have missed this client
 	return resp.Reply{}
 }
 
@@ -66,9 +67,39 @@ func (s *session) feedPosition(barrier bool) resp.Reply {
 	return resp.NewBulk(b.Feed.Position(nodes))
 }
 
-// checkMirrors disconnects the subscribers whenever the cluster gets a shard whose messages they would miss, until the
-// context is done. It also starts the feed for the subscribers of that shard.
-func (r *registry) checkMirrors(ctx context.Context, shards link.Cluster, b *broker.Broker) {
+// isFeedComplete implements mirror.VerbComplete.
+func (s *session) isFeedComplete() resp.Reply {
+	if _, err := s.broker.Deliveries.Attend(); err != nil {
+		return s.failures.Reply(err)
+	}
+	if s.broker.Feed.HasHadNone(s.subs.All.Of(&s.subs.Subscriber)) {
+		return resp.NewInt(1)
+	}
+	return resp.NewInt(0)
+}
+
+// expectMirrors prepares a node of a new shard for the subscribers that the other shards already have.
+func (n *nodeState) expectMirrors(ctx context.Context, b *broker.Broker) {
+	if !await.Receive(ctx, n.engine.Opened()) || !n.shards.Joining() {
+		return
+	}
+	b.Feeds.Store(true)
+	b.Feed.BeginShard()
+	over := make(chan struct{})
+	defer close(over)
+	n.headStart.Store(&over)
+	defer n.headStart.Store(nil)
+	for n.shards.Joining() {
+		if !await.Sleep(ctx, mirror.HeadStart/30) {
+			return
+		}
+	}
+	await.Sleep(ctx, mirror.HeadStart)
+}
+
+// extendMirrors subscribes the clients at each shard that joins, until the context is done. It also starts the feed for
+// the subscribers of that shard.
+func (r *registry) extendMirrors(ctx context.Context, shards link.Cluster, b *broker.Broker) {
 	var checked []shard.ID
 	for {
 		changed := shards.Changed()
@@ -77,7 +108,7 @@ func (r *registry) checkMirrors(ctx context.Context, shards link.Cluster, b *bro
 			b.Feeds.Store(true)
 			for _, c := range r.all() {
 				if m := c.subs.Mirror.Load(); m != nil {
-					m.Check(ids)
+					go m.Extend()
 				}
 			}
 		}

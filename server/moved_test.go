@@ -30,14 +30,12 @@ type linkedShard struct {
 	other   *linkedShard
 	view    atomic.Pointer[shard.View]
 	pending atomic.Pointer[shard.View] // the view after the next request, for a node that lags
-	changed atomic.Pointer[chan struct{}]
 	take    func(shard.ID, []byte, net.Conn) error
 	cut     atomic.Bool
 	guests  sync.Map // of net.Conn
 }
 
 func (l *linkedShard) View() *shard.View                                      { return l.view.Load() }
-func (l *linkedShard) Changed() <-chan struct{}                               { return *l.changed.Load() }
 func (l *linkedShard) AcceptProxied(f func(shard.ID, []byte, net.Conn) error) { l.take = f }
 
 func (l *linkedShard) Connect(ctx context.Context, _ shard.ID, about []byte) (net.Conn, error) {
@@ -75,12 +73,6 @@ func (c recordConn) Close()                    { _ = c.conn.Close() }
 func (c recordConn) Receive() (record []byte, err error) {
 	err = c.in.Decode(&record)
 	return record, err
-}
-
-// renewChanged replaces the channel of Changed, and returns the old one.
-func (l *linkedShard) renewChanged() *chan struct{} {
-	next := make(chan struct{})
-	return l.changed.Swap(&next)
 }
 
 // answer refuses the calls on a slot that is not served, and lets blocking calls wait.
@@ -121,7 +113,6 @@ func startLinked(t *testing.T, cfg Config) (one, two *linkedShard) {
 	one.other, two.other = two, one
 	for i, l := range []*linkedShard{one, two} {
 		l.t = t
-		l.renewChanged()
 		l.view.Store(viewOf(shard.ID(i+1), 1))
 		l.testServer = startNode(t, 1, cfg, func(e *fakeEngine) { e.shards, e.answer = l, l.answer })
 	}
@@ -276,22 +267,11 @@ func TestPlainClientKeepsItsShardChannels(t *testing.T) {
 
 func TestSubscriberThatMayMissAShardIsDisconnected(t *testing.T) {
 	one, _ := startLinked(t, Config{RequestTimeout: subscribeRetry})
-	subscribe := func() *client {
-		c := one.dial(t)
-		c.exchange("SUBSCRIBE news", confirmation("subscribe", "news", "1"))
-		return c
-	}
-	c := subscribe()
+	c := one.dial(t)
+	c.exchange("SUBSCRIBE news", confirmation("subscribe", "news", "1"))
 	for conn := range one.guests.Range {
 		_ = conn.(net.Conn).Close()
 	}
-	c.wantClosed()
-
-	c = subscribe()
-	grown := viewOf(1, 1)
-	grown.Map.Shards = append(grown.Map.Shards, shard.Shard{ID: 3})
-	one.view.Store(grown)
-	close(*one.renewChanged())
 	c.wantClosed()
 
 	one.cut.Store(true)

@@ -95,6 +95,8 @@ func (s *session) controlProxied(verb string, args [][]byte) resp.Reply {
 		return resp.NewInt(s.id)
 	case verb == mirror.VerbPosition, verb == mirror.VerbBarrier:
 		return s.feedPosition(verb == mirror.VerbBarrier)
+	case verb == mirror.VerbComplete:
+		return s.isFeedComplete()
 	case verb == router.VerbBegin:
 		if begin, ok := router.ParseBegin(args); ok {
 			s.beginProxiedCalls(begin)

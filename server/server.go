@@ -117,7 +117,8 @@ func (s *Server) startWhenOpen() {
 	go s.state.watchRemoval(s.ctx, s.clients, s.log)
 	go s.source.Follower.Run(s.ctx)
 	go s.tracking.Watch(s.ctx)
-	go s.clients.checkMirrors(s.ctx, s.shards, s.broker)
+	go s.state.expectMirrors(s.ctx, s.broker)
+	go s.clients.extendMirrors(s.ctx, s.shards, s.broker)
 }
 
 // Close ends all connections at once.

@@ -3,9 +3,11 @@ package shards_test
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/shardtest"
 )
 
 // TestFailureSparesOtherShards: the nodes of a shard fail in turn, and concern no subscriber of another shard.
@@ -55,4 +57,45 @@ func TestFailureSparesOtherShards(t *testing.T) {
 	next.Stop()
 	publish(second.Leader())
 	subscriber.expect("PING", "[pong ]")
+}
+
+// TestSubscriberOutlivesGrowth: a subscriber gets each message once, from before sharding until a shard has left.
+func TestSubscriberOutlivesGrowth(t *testing.T) {
+	nodetest.SkipIfShort(t)
+	c := shardtest.NewShards(t, binary)
+	home := c.Found(1).Nodes[0]
+	subscriber := connectTo(t, home.Addr)
+	subscriber.expect("SUBSCRIBE news", "[subscribe news 1]")
+	subscriber.expect("PSUBSCRIBE n*", "[psubscribe n* 2]")
+	publish := func(p *nodetest.Process, text string) {
+		t.Helper()
+		p.MustDo("PUBLISH", "news", text)
+		subscriber.expect("", "[message news "+text+"]", "[pmessage n* news "+text+"]")
+	}
+	home.MustDo("SHARD", "SPREAD", "1")
+	home.MustDo("SHARD", "BALANCE", "OFF")
+	publish(home, "spread")
+	second := c.Add(3)
+	for _, p := range second.Nodes {
+		publish(p, p.Addr)
+	}
+
+	away := second.Nodes[0]
+	worker := dialShard(t, second)
+	if err := worker.Send("BRPOP", "jobs", "0"); err != nil {
+		t.Fatal(err)
+	}
+	shows := func(section, text string) bool { return strings.Contains(fmt.Sprint(away.MustDo("INFO", section)), text) }
+	nodetest.Eventually(t, "the worker waits", func() bool { return shows("clients", "blocked_clients:1") })
+	worker.Close()
+	nodetest.Eventually(t, "its call has ended", func() bool { return shows("commandstats", "cmdstat_brpop") })
+	if shows("errorstats", "UNCERTAIN") {
+		t.Error("a worker that has gone counts as an error")
+	}
+
+	home.MustDo("SHARD", "REMOVE", "2")
+	nodetest.Eventually(t, "the shard has left", func() bool { return c.ViewOf(home).Map.Shard(2) == nil })
+	second.Kill()
+	subscriber.expect("SUBSCRIBE other", "[subscribe other 3]")
+	publish(home, "shrunk")
 }

@@ -46,10 +46,10 @@ func (t *team) endTrials() {
 	}
 }
 
-// keep replaces proxies that fail, until the mirror is closed.
+// keep replaces proxies that fail, until the team ends.
 func (t *team) keep() {
 	s := t.subscriber
-	for await.Sleep(s.ctx, checkInterval) {
+	for await.Sleep(t.ctx, checkInterval) {
 		changed := t.shards.Changed()
 		addrs := voters(t.shards.View(), t.shard)
 		s.mu.Lock()
@@ -65,7 +65,7 @@ func (t *team) keep() {
 		select {
 		case <-changed:
 		case <-t.work:
-		case <-s.ctx.Done():
+		case <-t.ctx.Done():
 		}
 	}
 }

@@ -7,7 +7,7 @@
 // shard while this node cannot afford the spare connections.
 //
 // A client that may have missed a message is disconnected, as within one shard. That happens when no proxy can take
-// over, and when the cluster gets a shard at which the client has none.
+// over, and when a new shard cannot show that the client has subscribed there in time: see Mirror.Extend.
 package mirror
 
 import (
@@ -18,7 +18,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -68,11 +67,15 @@ type Client interface {
 	Disconnect()
 }
 
-// Mirror has the proxied sessions of one subscriber. It belongs to the goroutine of the client, except for Check.
+// Mirror has the proxied sessions of one subscriber. It belongs to the goroutine of the client, except for Extend.
 type Mirror struct {
 	subscriber
-	teams  []*team // ordered by shard; immutable
+	shards Shards
+	about  relay.Client
 	cancel context.CancelFunc
+
+	changing sync.Mutex // held while the subscriptions or the list of teams change; taken before subscriber.mu
+	teams    []*team
 }
 
 // Others returns the shards at which a subscriber needs a proxied session. v may be nil.
@@ -109,7 +112,7 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 		client:     client,
 		events:     events,
 		subscribed: map[pubsub.Key]bool{},
-	}}
+	}, shards: shards, about: about}
 	m.ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, m.Close)()
 	m.mu.Lock()
@@ -127,31 +130,20 @@ func Open(ctx context.Context, shards Shards, about relay.Client, client Client,
 		}
 		go t.keep()
 	}
-	m.opened = true
+	for _, t := range m.teams {
+		t.opened = true
+	}
 	return m, nil
 }
 
 // Close ends the proxied sessions.
 func (m *Mirror) Close() { m.cancel() }
 
-// Check disconnects the client unless it has proxied sessions at each of these shards. Any goroutine may call it.
-func (m *Mirror) Check(ids []shard.ID) {
-	rest := m.teams
-	for _, id := range ids {
-		at := slices.IndexFunc(rest, func(t *team) bool { return t.shard == id })
-		if at < 0 {
-			m.fail()
-			return
-		}
-		rest = rest[at:]
-	}
-}
-
 // Subscribe subscribes at all shards, and waits until they count the client.
 func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
-	if len(m.teams) == 0 {
-		return
-	}
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	m.extend()
 	m.mu.Lock()
 	for _, name := range names {
 		m.subscribed[pubsub.KeyOf(kind, string(name))] = true
@@ -163,9 +155,9 @@ func (m *Mirror) Subscribe(kind pubsub.Kind, names [][]byte) {
 // Unsubscribe ends subscriptions, or all of the kind if there are no names. The client has then been given their last
 // messages.
 func (m *Mirror) Unsubscribe(kind pubsub.Kind, names [][]byte) {
-	if len(m.teams) == 0 {
-		return
-	}
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	m.extend()
 	call := newCall(unsubscribeWords[kind], names)
 	m.mu.Lock()
 	m.ending = call

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -80,13 +81,25 @@ func (n *node) hear(numbers ...uint64) {
 	synctest.Wait()
 }
 
+func (n *node) subscribe() {
+	sub := &pubsub.Subscriber{}
+	sub.Init(n)
+	n.feed.Mirrors.Subscribe(sub, pubsub.Channels, names("c"), func([]byte, int) {})
+}
+
 func (n *node) serve(conn io.Reader) {
+	var subscribed pubsub.Names
 	for in := redcon.NewReader(conn); ; {
 		switch call, err := in.ReadCommand(); {
 		case err != nil:
 			return
 		case string(call.Args[0]) != relay.ControlCommand:
-		case string(call.Args[1]) == "ID":
+			if kind := slices.Index(subscribeWords, string(call.Args[0])); kind >= 0 {
+				subscribed[kind] = append(subscribed[kind], bytes.Clone(call.Args[1]))
+			}
+		case string(call.Args[1]) == VerbComplete && !n.feed.HasHadNone(subscribed):
+			n.Push([]byte(":0\r\n"))
+		case string(call.Args[1]) == "ID", string(call.Args[1]) == VerbComplete:
 			n.Push([]byte(":1\r\n"))
 		default:
 			n.Push(redcon.AppendBulk(nil, n.feed.Position([]uint64{1})))
@@ -164,9 +177,7 @@ func play(t *testing.T, name string, version uint32, story func(s *scene)) {
 			s := &scene{t: t, version: version, lead: &node{}, spare: &node{}}
 			for _, n := range []*node{s.lead, s.spare} {
 				n.feed = pubsub.NewFeed(pubsub.NewRemote(pubsub.New(), nil))
-				sub := &pubsub.Subscriber{}
-				sub.Init(n)
-				n.feed.Mirrors.Subscribe(sub, pubsub.Channels, names("c"), func([]byte, int) {})
+				n.subscribe()
 			}
 			var err error
 			if s.Mirror, err = Open(t.Context(), s, relay.Client{Proxied: &relay.Proxied{}}, s, true); err != nil {
@@ -268,15 +279,52 @@ func TestCrowdedNodeOpensOneProxy(t *testing.T) {
 	})
 }
 
-func TestCheck(t *testing.T) {
-	client := &recorder{}
-	m := &Mirror{subscriber: subscriber{client: client, ctx: t.Context()}, teams: []*team{{shard: 2}, {shard: 4}}}
-	m.Check([]shard.ID{4})
-	if client.disconnected {
-		t.Error("a shard that has left disconnects the client")
-	}
-	m.Check([]shard.ID{2, 3, 4})
-	if !client.disconnected {
-		t.Error("the client would miss the messages of a new shard")
+func TestExtend(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		before func(s *scene)
+		stays  bool
+	}{
+		{"in time", func(*scene) {}, true},
+		{"other channel", func(s *scene) { s.lead.feed.Logged(1, pubsub.Channels, []byte("d"), nil) }, true},
+		{"missed channel", func(s *scene) { s.spare.hear(1) }, false},
+		{"missed pattern", func(s *scene) { s.lead.feed.Logged(1, pubsub.Channels, []byte("p1"), nil) }, false},
+		{"forgotten", func(s *scene) { s.lead.feed.Logged(1, pubsub.Channels, make([]byte, 1<<20), nil) }, false},
+		{"no majority", func(s *scene) { s.spare.freeze() }, false},
+		{"no stamps", func(s *scene) { s.version = gate.First }, false},
+		{"no spares", func(s *scene) { s.crowded = true }, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &scene{t: t, version: gate.AcknowledgedMessages, removed: true, lead: &node{}, spare: &node{}}
+				nodes := []*node{s.lead, s.spare}
+				for _, n := range nodes {
+					n.feed = pubsub.NewFeed(pubsub.NewRemote(pubsub.New(), nil))
+					n.feed.BeginShard()
+				}
+				m, err := Open(t.Context(), s, relay.Client{Proxied: &relay.Proxied{}}, s, true)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer time.Sleep(timeout)
+				defer m.Close()
+				m.Subscribe(pubsub.Channels, names("c"))
+				m.Subscribe(pubsub.Patterns, names("p*"))
+				c.before(s)
+				s.removed = false
+				m.Extend()
+				s.want("", !c.stays)
+				if !c.stays {
+					return
+				}
+				for _, n := range nodes {
+					n.subscribe()
+					n.hear(1, 2)
+				}
+				s.lead.hangUp()
+				s.spare.hear(3)
+				s.want("1 2 3", false)
+			})
+		})
 	}
 }

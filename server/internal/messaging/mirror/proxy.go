@@ -22,7 +22,8 @@ type proxy struct {
 	waitsSince      time.Time     // for the next answer
 	written         chan struct{} // closed when conn is set, and has all requests
 	conn            *peer.Conn
-	change          int // the request with the latest change of subscriptions; 0 until that is sent
+	change          int  // the request with the latest change of subscriptions; 0 until that is sent
+	complete        bool // it has answered VerbComplete with 1
 
 	queue  []message // what the lead has not delivered yet
 	queued int       // in bytes

@@ -16,7 +16,6 @@ type subscriber struct {
 	ctx    context.Context // done when the Mirror is closed
 
 	mu         sync.Mutex // also guards the teams and their proxies
-	opened     bool
 	subscribed map[pubsub.Key]bool
 	ending     [][]byte // the call of an Unsubscribe in progress, or nil
 }

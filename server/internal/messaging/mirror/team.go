@@ -33,12 +33,14 @@ func (p position) advance(stamps ...pubsub.Stamp) {
 }
 
 // team has the proxies at one shard. subscriber.mu guards it, and is held by the callers of all methods but run, take,
-// change and keep.
+// change, catchUp and keep.
 type team struct {
 	subscriber *subscriber
 	shards     Shards
 	about      relay.Client
 	shard      shard.ID
+	ctx        context.Context
+	end        context.CancelFunc
 	stamped    bool // otherwise there is only one proxy
 	frugal     bool // the shard has stamps, but this node cannot afford more proxies
 
@@ -48,6 +50,7 @@ type team struct {
 	seen     position // the client needs no message up to here
 	failure  error    // of the last proxy that has ended
 	changing bool
+	opened   bool // the client depends on the team
 
 	progress chan struct{} // wakes wait
 	work     chan struct{} // wakes keep
@@ -65,7 +68,8 @@ func newTeam(s *subscriber, shards Shards, about relay.Client, id shard.ID) *tea
 		progress:   make(chan struct{}, 1),
 		work:       make(chan struct{}, 1),
 	}
-	t.frugal = len(addrs) > 1 && !shards.ReserveSpares(s.ctx, len(addrs)-1)
+	t.ctx, t.end = context.WithCancel(s.ctx)
+	t.frugal = len(addrs) > 1 && !shards.ReserveSpares(t.ctx, len(addrs)-1)
 	t.stamped = addrs != nil && !t.frugal
 	if !t.stamped {
 		t.add("")
@@ -105,7 +109,7 @@ func (n oneNode) Connect(ctx context.Context, to shard.ID, about []byte) (net.Co
 // add opens a session at a node.
 func (t *team) add(addr string) *proxy {
 	p := &proxy{addr: addr, written: make(chan struct{})}
-	p.ctx, p.end = context.WithCancel(t.subscriber.ctx)
+	p.ctx, p.end = context.WithCancel(t.ctx)
 	t.proxies = append(t.proxies, p)
 	go t.run(p, p.written)
 	return p
@@ -134,7 +138,7 @@ func (t *team) run(p *proxy, connected chan<- struct{}) {
 		t.lead = nil
 		t.replaceLead()
 	}
-	lost := s.opened && t.isLost()
+	lost := t.opened && t.isLost()
 	s.mu.Unlock()
 	if lost && slices.Contains(Others(t.shards.View()), t.shard) { // the client outlives a shard that was removed
 		s.fail()
@@ -153,6 +157,7 @@ func (t *team) take(p *proxy, reply resp.Reply) {
 	t.subscriber.mu.Lock()
 	defer t.subscriber.mu.Unlock()
 	if reply.Kind != resp.Array {
+		p.complete = p.complete || t.stamped && reply.Int == 1
 		t.takeAnswer(p, pubsub.DecodeStamps(reply.Content()))
 	} else if m, ok := parseMessage(reply); ok {
 		t.takeMessage(p, m)

@@ -61,8 +61,10 @@ func (k Key) Name() string { return string(k[1:]) }
 type Feed struct {
 	Mirrors *Subscriptions
 
-	mu   sync.Mutex
-	last map[uint64]Stamp // by node; the log is 0
+	mu        sync.Mutex
+	last      map[uint64]Stamp // by node; the log is 0
+	used      map[Key]bool     // the channels of all messages that the shard has had; nil if they are not known
+	usedBytes int
 
 	standIns *Subscriptions
 	current  origin // of the message that standIns are getting
@@ -96,6 +98,7 @@ func (f *Feed) Heard(node uint64, stamp Stamp, kind Kind, channel, text []byte) 
 
 func (f *Feed) deliver(node uint64, stamp Stamp, kind Kind, channel, text []byte) {
 	f.last[node] = stamp
+	f.noteUse(kind, channel)
 	f.expected = max(f.expected-1, 0)
 	f.Mirrors.publishStamped(stamp, kind, channel, text)
 	f.current = origin{node, stamp}

@@ -1,0 +1,120 @@
+package mirror
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"redoubt/internal/shard"
+	"redoubt/internal/system/await"
+	"redoubt/server/internal/remote/relay"
+)
+
+// VerbComplete is a verb of relay.ControlCommand. It passes a read barrier, and returns 1 if pubsub.Feed.HasHadNone
+// holds for the subscriptions of the session, and otherwise 0.
+const VerbComplete = "COMPLETE"
+
+// HeadStart is how long a new shard delays PUBLISH, so that the subscribers of the others come first.
+const HeadStart = 3 * time.Second
+
+var (
+	errMissed = errors.New("the client may have missed a message")
+	errTooFew = errors.New("too few voters have answered")
+)
+
+// Extend subscribes at the shards that have joined since Open. The client is disconnected unless a majority of each
+// confirms afterwards that it has had no message for the client yet. Any goroutine may call it.
+func (m *Mirror) Extend() {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	m.extend()
+}
+
+func (m *Mirror) extend() {
+	ids := Others(m.shards.View())
+	m.dropRemoved(ids)
+	for _, id := range ids {
+		if slices.ContainsFunc(m.teams, func(t *team) bool { return t.shard == id }) {
+			continue
+		}
+		deadline := time.Now().Add(timeout)
+		err := m.addTeam(id)
+		for errors.Is(err, errTooFew) && time.Now().Before(deadline) && await.Sleep(m.ctx, checkInterval) {
+			err = m.addTeam(id)
+		}
+		if err != nil {
+			m.fail()
+			m.Close()
+			return
+		}
+	}
+}
+
+// dropRemoved ends the teams at other shards than these, unless messages may still be on their way.
+func (m *Mirror) dropRemoved(ids []shard.ID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.teams = slices.DeleteFunc(m.teams, func(t *team) bool {
+		if !t.isLost() || slices.Contains(ids, t.shard) {
+			return false
+		}
+		t.end()
+		return true
+	})
+}
+
+func (m *Mirror) addTeam(id shard.ID) error {
+	v := m.shards.View()
+	if voters(v, id) == nil {
+		return errTooFew
+	}
+	all := 0
+	for _, member := range v.Report(id).Members {
+		if member.Voter {
+			all++
+		}
+	}
+	m.mu.Lock()
+	t := newTeam(&m.subscriber, m.shards, m.about, id)
+	t.wait(nil, func() bool { return t.lead != nil })
+	calls := m.subscribeAll()
+	m.mu.Unlock()
+	go t.keep()
+	if err := t.catchUp(calls, all/2+1); err != nil {
+		t.end()
+		return err
+	}
+	m.teams = append(m.teams, t)
+	return nil
+}
+
+// catchUp subscribes with calls, and opens the team if the client has missed nothing.
+func (t *team) catchUp(calls [][][]byte, majority int) error {
+	if !t.stamped {
+		return errMissed
+	}
+	for _, call := range calls {
+		t.change(call)
+	}
+	t.subscriber.mu.Lock()
+	defer t.subscriber.mu.Unlock()
+	witnesses := slices.DeleteFunc(slices.Clone(t.proxies), func(p *proxy) bool { return p.trial != nil })
+	for _, p := range witnesses {
+		p.change = p.send(newCall(relay.ControlCommand, [][]byte{[]byte(VerbComplete)}))
+	}
+	await.Notify(t.work)
+	for _, p := range witnesses {
+		t.wait(nil, func() bool { return p.hasChanged() || p.ctx.Err() != nil })
+		if !p.hasChanged() {
+			return errTooFew
+		}
+		if !p.complete {
+			return errMissed
+		}
+	}
+	if len(witnesses) < majority || t.isLost() {
+		return errTooFew
+	}
+	t.opened = true
+	return nil
+}
