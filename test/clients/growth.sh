@@ -104,14 +104,22 @@ growth_remove() {
 	apps_go_on 10
 }
 
-# growth_restart ID announces the restart by a file: see steadily in apps/application.py.
+# growth_restart ID... restarts one node of each shard, and announces that by files: see steadily in apps/application.py.
 growth_restart() {
-	local notice=$work/restarting.${client_port[$1]}
-	if (($1 == growth_home_node || $1 == growth_away_node)); then growth_refused_nothing "$1" || return 1; fi
-	touch "$notice"
-	stop_node "$1" TERM
-	growth_start_node "$1"
-	wait_until growth_is_ready "$1" && apps_go_on 5 && rm "$notice"
+	local id
+	for id; do
+		if ((id == growth_home_node || id == growth_away_node)); then growth_refused_nothing "$id" || return 1; fi
+	done
+	for id; do
+		touch "$work/restarting.${client_port[id]}"
+		kill -s TERM "${node_pid[id]}"
+	done
+	for id; do
+		wait "${node_pid[id]}"
+		growth_start_node "$id"
+	done
+	for id; do wait_until growth_is_ready "$id" || return 1; done
+	apps_go_on 5 sleep 2 && rm "$work"/restarting.* # CLIENTS.md asks for this pause, for the sake of subscribers
 }
 
 # growth_end_programs ID NAME... lets the programs of a node finish, and shows their reports.
@@ -134,7 +142,9 @@ growth_checks() {
 	check "growth: shard 2 takes slots and evicts" growth_add 2
 	check "growth: programs start at shard 2" growth_start_programs "$growth_away_node" "${growth_away[@]}"
 	check "growth: shard 3 takes slots and evicts" growth_add 3
-	for id in {9..1}; do check "growth: node $id restarts" growth_restart "$id"; done
+	check "growth: nodes 9, 6 and 3 restart" growth_restart 9 6 3
+	check "growth: nodes 8, 2 and 4 restart" growth_restart 8 2 4
+	check "growth: nodes 7, 5 and 1 restart" growth_restart 7 5 1
 	check "growth: shard 3 leaves" growth_remove 3
 	growth_end_programs "$growth_away_node" "${growth_away[@]}"
 	app_names=("${growth_at_home[@]}")

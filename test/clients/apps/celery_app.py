@@ -23,7 +23,9 @@ def urls(number):
     if options.face == "sentinel":
         url = ";".join(f"sentinel://{host}:{port}" for host, port in nodes)
         return {"APPS_BROKER": url, "APPS_BACKEND": url, "APPS_QUEUE": options.prefix}
-    broker = ";".join(f"redis://{host}:{port}/0" for host, port in nodes)
+    # A single address is named twice. Otherwise kombu 5.2 keeps its transport after a refused connection, and stops
+    # polling when that connection is collected as garbage.
+    broker = ";".join(f"redis://{host}:{port}/0" for host, port in (nodes if len(nodes) > 1 else nodes * 2))
     # The result backend takes only one address, so it has to be that of a node that will not be killed.
     host, port = options.nodes[number % 2 % len(options.nodes)]
     return {"APPS_BROKER": broker, "APPS_BACKEND": f"redis://{host}:{port}/0", "APPS_QUEUE": options.prefix}
@@ -172,11 +174,9 @@ class Producer:
 def worker(number):
     """Returns the command of a worker. The first worker has a pool of two processes; the others run tasks themselves."""
     pool = ["--pool", "prefork", "--concurrency", "2"] if number == 1 else ["--pool", "solo"]
-    # With these features, Celery 5.2 may stop fetching tasks after a restart of its only broker, also of a Redis.
-    alone = ["--without-mingle", "--without-gossip", "--without-heartbeat"] if len(options.nodes) == 1 else []
     settings = [f"{name}={value}" for name, value in urls(number).items()]
     return ["env", *settings, sys.executable, "-m", "celery", "-A", "celery_tasks", "worker", "--loglevel", "WARNING",
-            "--hostname", f"{options.prefix}-{number}@apps", *pool, *alone]
+            "--hostname", f"{options.prefix}-{number}@apps", *pool]
 
 
 def main():
