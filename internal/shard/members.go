@@ -189,6 +189,7 @@ func (s *Remove) apply(r *Record, _ *fsm.Txn) error {
 				"shard %d is down, and its keys would be lost: start it, or restore it and send SHARD REPAIR", s.ID)
 		default:
 			e.Draining = true
+			m.Goal = nil
 		}
 		if m.Order != nil && m.Order.To == s.ID {
 			m.Order = nil

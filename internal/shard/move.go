@@ -308,7 +308,7 @@ func (*Purge) apply(r *Record, tx *fsm.Txn) error {
 // End records the decision of the source in the map. If the slots are gone, the target must have taken them.
 type End Outgoing
 
-func (s *End) apply(r *Record, _ *fsm.Txn) error {
+func (s *End) apply(r *Record, tx *fsm.Txn) error {
 	return r.changeMap(func(m *Map) error {
 		move := m.moveNumbered(s.Move)
 		if move == nil || !move.Range.Covers(s.Range) || s.Phase != Gone && s.Phase != Kept {
@@ -322,7 +322,8 @@ func (s *End) apply(r *Record, _ *fsm.Txn) error {
 		} else if s.Problem.Cause == CauseLarge {
 			m.Stuck = m.Stuck.Union(moved)
 		}
-		if s.Phase == Kept && s.Problem.Cause != CausePassing {
+		cancelled := s.Problem.Cause == "" && tx.Version() >= gate.BalancedBytes // an order is newer then
+		if s.Phase == Kept && s.Problem.Cause != CausePassing && !cancelled {
 			m.Order = nil
 		}
 		m.endFilledOrder()

@@ -254,7 +254,7 @@ func (e *Executor) BeginWrite(req *fsm.Request, done func(error)) nodeinfo.Progr
 		if out.kind == answered {
 			e.hints.note(h, req)
 		}
-		if out.ends() && !e.lacksTenure() {
+		if out.ends() && !e.lacksTenure() && (out.err != nil || !e.wroteBeforeSuspension(req)) {
 			done(e.writer.pursue(req, out, e.attemptNext))
 			return
 		}

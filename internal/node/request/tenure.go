@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
 	"redoubt/internal/shard"
 )
 
@@ -88,9 +89,25 @@ func (e *Executor) waitsInDoubt(req *fsm.Request) bool {
 	return (hasWrite(req) || !e.reader.isLocal(req)) && slices.ContainsFunc(req.Calls, e.needsTenure)
 }
 
+// wroteBeforeSuspension reports whether a write has succeeded, and the node has since applied the news that its shard
+// was replaced.
+func (e *Executor) wroteBeforeSuspension(req *fsm.Request) bool {
+	if o := e.writer.State.Ownership(); e.tenure == nil || o == nil || !o.Suspended {
+		return false
+	}
+	for i := range req.Replies {
+		spec := e.table.Find(req.Calls[i].Args)
+		writes := req.Calls[i].Script || spec != nil && spec.Flags&(command.Write|command.Internal) == command.Write
+		if writes && !req.Replies[i].IsError() {
+			return true
+		}
+	}
+	return false
+}
+
 // unlessReplaced returns the outcome of a proposal, unless the shard turns out to have been replaced.
 func (e *Executor) unlessReplaced(req *fsm.Request, out outcome) outcome {
-	if out.err != nil || e.hadTenure(req) {
+	if out.err != nil || e.hadTenure(req) && !e.wroteBeforeSuspension(req) {
 		return out
 	}
 	req.Discard()

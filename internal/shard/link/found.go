@@ -45,6 +45,9 @@ type Application struct {
 
 // Admit adds an applicant to the map, and returns the encoded map. The call may be repeated.
 func (l *Link) Admit(ctx context.Context, a Application) ([]byte, error) {
+	if l.Orphan() != nil { // with a second shard, this cluster would serve the slots of the orphan for good
+		return nil, errOrphan
+	}
 	own, err := l.Submit(ctx, l.self(), nil)
 	if errors.Is(err, shard.ErrOff) && a.Enables {
 		if err = l.Enable(ctx, cmp.Or(l.cfg.Spread, a.Spread)); err == nil {

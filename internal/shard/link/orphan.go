@@ -16,6 +16,8 @@ import (
 // orphanSilence is for how long an orphan counts after its last call. It calls several times a second.
 const orphanSilence = 10 * time.Second
 
+const errOrphan shard.Refusal = "TRYAGAIN another shard looks for its home here: see SHARD REPAIR HOME"
+
 // soughtHome is the home that the opener of a stream expects to find.
 type soughtHome struct {
 	Addr  string

@@ -98,6 +98,8 @@ func (w *weigher) isDue(v *shard.View) bool {
 		return false
 	case !m.HasGoal():
 		return !m.Manual || !m.Balanced()
+	case m.Problem.Cause == shard.CauseFull && !m.Balanced(): // another shard may have room
+		return w.census != nil || now >= w.rested
 	case m.Manual || !v.Uneven() || !m.Balanced():
 		w.even = now
 		return false
