@@ -289,7 +289,6 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 		id:         id,
 		class:      classOf(relayed),
 		relayed:    relayed,
-		addr:       conn.RemoteAddr().String(),
 		early:      relayed == nil && !s.state.started.Load(),
 	}
 	c.life.init(s.stop.draining, conn)

@@ -229,12 +229,17 @@ func (s *session) entry() *clientlist.Entry {
 
 // ShownAs is part of recorder.Origin.
 func (s *session) ShownAs() (addr, name string) {
+	if s.addr == "" {
+		s.addr = s.conn.RemoteAddr().String()
+	}
 	return s.addr, s.profile.Get().Name
 }
 
 // ClientInfo is part of recorder.Origin.
 func (s *session) ClientInfo() string {
 	entry := s.entry()
-	entry.Addr = s.addr
+	if s.class == classProxied && s.addr != "" {
+		entry.Addr = s.addr
+	}
 	return entry.String()
 }

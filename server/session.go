@@ -69,7 +69,7 @@ type session struct {
 	restOfWait time.Duration
 	// author replaces id as the author of writes, unless it is 0: see router.Begin.
 	author int64
-	// addr is the address of the client, which changes with each request of a proxied session.
+	// addr caches the address of the client. It changes with each request of a proxied session.
 	addr string
 
 	jobStreak jobStreak
