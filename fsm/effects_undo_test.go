@@ -25,7 +25,9 @@ func causeEffects(tx *Txn, db int) {
 	tx.NoteWait(WaitEvent{Number: uint64(db)})
 	tx.SetUser(string(name), name, true)
 	if db == 2 { // the last calls of the entry, since a shard refuses keys in this database
-		tx.SetOwnership(&Ownership{})
+		o := &Ownership{}
+		o.Internal.Placement = &slots.Placement{}
+		tx.SetOwnership(o)
 	}
 }
 

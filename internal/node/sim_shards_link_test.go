@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/mover"
@@ -245,8 +246,20 @@ func (s *simShards) tryLog(h *simShard, call fsm.Call) error {
 	return out.err
 }
 
-// mustLog logs and syncs a step while there are no faults.
+// mustLog logs and syncs a step while there are no faults. The first leader that it finds may have lost its
+// majority in the last fault.
 func (s *simShards) mustLog(h *simShard, step shard.Step) {
+	err := s.submit(h, step)
+	if errors.Is(err, nodeinfo.ErrNoLeader) {
+		err = s.submit(h, step)
+	}
+	if err != nil {
+		h.fail("%T: %v", step, err)
+	}
+	s.simFaults.steps = nil // what an operator has ordered is not repeated
+}
+
+func (s *simShards) submit(h *simShard, step shard.Step) (err error) {
 	var n *simNode
 	s.await("a leader", func() bool {
 		n = h.leader()
@@ -254,11 +267,9 @@ func (s *simShards) mustLog(h *simShard, step shard.Step) {
 	})
 	ended := false
 	n.spawn(func() {
-		if _, err := mover.Submit(h.agents[n.id-1], nil, h.id, step, 0); err != nil {
-			h.fail("%T: %v", step, err)
-		}
+		_, err = mover.Submit(h.agents[n.id-1], nil, h.id, step, 0)
 		ended = true
 	})
 	s.await("a step", func() bool { return ended })
-	s.simFaults.steps = nil // what an operator has ordered is not repeated
+	return err
 }

@@ -442,11 +442,12 @@ func routeFailure(t *testing.T, c routeCluster) {
 	c.Shard(2).Kill()
 	waiter.gets("-UNCERTAIN...")
 	cache.gets(">2 $10 invalidate _")
-	// Each client has its own connection to the shard, and a write is uncertain until the node has seen that connection
-	// end.
+	// A write is uncertain until the node has seen the connection end.
 	p.is("GET a", "-CLUSTERDOWN...")
-	p.send("GET a", "INCR a", "SET c 1", "DBSIZE")
-	p.gets("-CLUSTERDOWN...", "-CLUSTERDOWN...", "+OK", "-CLUSTERDOWN Shard 2 is unreachable; nothing was executed")
+	p.send("GET a", "SET c 1", "INCR a", "SET c 2", "DBSIZE", "SET c 3", "GET c")
+	p.gets("-CLUSTERDOWN...", "+OK", "-CLUSTERDOWN...", "-CLUSTERDOWN An earlier write...",
+		"-CLUSTERDOWN Shard 2 is unreachable; nothing was executed", "-CLUSTERDOWN An earlier write...", "$1 1")
+	p.is("SET c 4", "+OK")
 	c.Shard(2).Start()
 	if reply, err := p.DoInTime("GET", "a"); reply != "1" {
 		t.Fatalf("after the restart: %v, %v", reply, err)
