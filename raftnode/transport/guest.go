@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -79,6 +80,9 @@ func (g *Guest) Send(body ...[]byte) error {
 	if len(body) == 0 {
 		return g.s.send(nil)
 	}
+	if len(body[0]) > relayBuffer && g.s.w.Size() < streamBuffer { // or each such record takes two system calls
+		g.s.w = bufio.NewWriterSize(g.s.conn, streamBuffer)
+	}
 	if err := g.s.write(body...); err != nil {
 		return err
 	}
@@ -96,9 +100,6 @@ func (g *Guest) Endpoint() string { return g.listen }
 
 // IsTLS reports whether the stream is encrypted.
 func (g *Guest) IsTLS() bool { return g.s.tls != nil }
-
-// GrowBuffers prepares a stream from Visit for heavy traffic. Nothing may be unread.
-func (g *Guest) GrowBuffers() { _ = g.s.shrink(streamBuffer) } // cannot fail: Send leaves nothing to flush
 
 // Close closes the stream. Any goroutine may call it.
 func (g *Guest) Close() { g.s.close() }

@@ -72,7 +72,6 @@ func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn,
 		if err != nil {
 			return nil, err
 		}
-		g.GrowBuffers()
 		return trunk.Start(c.ctx, g, reportInterval), nil
 	})
 	if err != nil {
