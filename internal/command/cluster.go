@@ -97,6 +97,7 @@ var clusterCommands = []Spec{
 				Version:    gate.BalancedBytes,
 				Category:   CategoryCluster,
 				Since:      "8.2.0",
+				Origin:     LaterRedis,
 				Complexity: "O(N), N keys of the slots",
 				Tips:       []string{"nondeterministic_output", "request_policy:all_shards"},
 				Summary:    "Returns the number of keys and their bytes for each slot.",

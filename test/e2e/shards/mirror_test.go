@@ -85,7 +85,9 @@ func TestSubscriberOutlivesGrowth(t *testing.T) {
 	if err := worker.Send("BRPOP", "jobs", "0"); err != nil {
 		t.Fatal(err)
 	}
-	shows := func(section, text string) bool { return strings.Contains(fmt.Sprint(away.MustDo("INFO", section)), text) }
+	shows := func(section, text string) bool {
+		return strings.Contains(fmt.Sprint(away.MustDo("INFO", section)), text)
+	}
 	nodetest.Eventually(t, "the worker waits", func() bool { return shows("clients", "blocked_clients:1") })
 	worker.Close()
 	nodetest.Eventually(t, "its call has ended", func() bool { return shows("commandstats", "cmdstat_brpop") })
