@@ -8,7 +8,7 @@ import (
 )
 
 // ErrCrossSlot is the reply to a call whose keys are in several slots.
-var ErrCrossSlot = resp.NewError("CROSSSLOT Keys in request don't hash to the same slot")
+var ErrCrossSlot = resp.NewFailure(resp.CauseCrossSlot, "CROSSSLOT Keys in request don't hash to the same slot")
 
 // Moved is fsm.Moved.
 func Moved(slot uint16) resp.Reply { return fsm.Moved(slot) }

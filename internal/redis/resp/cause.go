@@ -21,6 +21,7 @@ const (
 	CauseNoLogin        // the client has not logged in, or with a wrong password
 	CauseOneDatabase    // a cluster has only database 0
 	CauseHomeKeys       // a client of Redis Cluster cannot use the keys that are not spread
+	CauseCrossSlot      // its keys are in several slots
 	CauseMaxMemory      // the data set has reached maxmemory
 	CauseDiskFull       // too many nodes lack disk space
 	CauseReadOnly       // the node or its cluster refuses all writes

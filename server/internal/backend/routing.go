@@ -153,11 +153,12 @@ func (c *Client) answerRouted(seg *execute.Segment, i int, reply *resp.Reply) {
 	c.exec.Answer(seg, i, reply)
 }
 
-// reroute is Answer for a request of which the engine has refused some calls, because their slots have left.
+// reroute is Answer for a request of which the engine has refused some calls, because their slots have left, or
+// their keys were spread while it waited.
 func (r routing) reroute(seg *execute.Segment) {
 	r.beginRouting(true)
 	r.plan = routeBySlot
-	replies := seg.Request.Replies
+	replies := seg.Request.Replies[:r.firstToSplit(seg)]
 	for i := 0; i < len(replies); {
 		if !isMoved(&replies[i]) {
 			r.exec.Answer(seg, i, &replies[i])
@@ -170,6 +171,22 @@ func (r routing) reroute(seg *execute.Segment) {
 		}
 		r.route(seg, first, i)
 	}
+	if end := len(seg.Request.Replies); len(replies) < end {
+		r.plan = routeEach
+		r.route(seg, len(replies), end)
+	}
+}
+
+// firstToSplit returns the index from which the engine has refused all calls for having keys of several slots. An
+// earlier refusal stands, because later calls have overtaken that call.
+func (r routing) firstToSplit(seg *execute.Segment) int {
+	i := len(seg.Request.Replies)
+	for ; i > 0 && isCrossSlot(&seg.Request.Replies[i-1]); i-- {
+		if scope, _ := segmentCall(seg, i-1).Scope(r.placement()); scope != router.CrossSlot {
+			break
+		}
+	}
+	return i
 }
 
 func (r routing) Transact(seg *execute.Segment) (err error) {
