@@ -15,6 +15,8 @@ import (
 var (
 	errScriptPlace = resp.NewError("ERR Script attempted to access a non local key in a cluster node: " +
 		"a script may use either home keys, or spread keys in the slot of its declared keys")
+	errScriptTrial = resp.NewError("ERR Script attempted to access a non local key in a cluster node: " +
+		"the key is not in the slot of the declared keys")
 	errScriptWalks = resp.NewError("CROSSSLOT A script cannot walk, count or flush keys that are spread over shards")
 	errScriptHome  = resp.NewError("ERR The script of a Cluster client cannot use keys that stay at the home")
 	errSwapSpread  = resp.NewError("ERR a database with spread keys cannot be swapped: see SHARD SPREAD")
@@ -89,6 +91,9 @@ func (c *scriptCall) placeError(spec *Spec, args [][]byte) resp.Reply {
 	tx := c.tx
 	p := tx.Internal().Placement()
 	place, walks, same := spec.WalkPlace(p, tx.DB(), args)
+	if p == nil && c.failsTrial(spec, args) {
+		return errScriptTrial
+	}
 	if p == nil { // without a rule, scripts may do whatever this shard answers correctly
 		o := tx.Ownership()
 		partial := walks && (o.Hides(place) || !same && !o.Served.Covers(slots.All))
@@ -108,6 +113,16 @@ func (c *scriptCall) placeError(spec *Spec, args [][]byte) resp.Reply {
 		return errScriptWalks
 	}
 	return unless(same && (!keyed || place == c.slot.slot), errScriptPlace)
+}
+
+// failsTrial reports whether the script of a plain client leaves the slot of its declared keys while one shard has all
+// slots. That is when operators try their programs, and the script would fail once slots have moved.
+func (c *scriptCall) failsTrial(spec *Spec, args [][]byte) bool {
+	if !c.slot.known || c.tx.Internal().SpeaksCluster() {
+		return false
+	}
+	slot, keyed, _ := spec.CallSlot(args)
+	return keyed && slot != c.slot.slot && c.tx.Ownership().Served.Len() == slots.Count
 }
 
 // placeOfScript returns the place to which a rule confines a script with these declared keys.

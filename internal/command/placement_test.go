@@ -196,3 +196,13 @@ func TestPlacementNeedsVersion(t *testing.T) {
 	}
 	m.expect("EVAL return(redis.call('dbsize')) 0", ":0")
 }
+
+func TestTrialWithOneShardRefusesUndeclaredSlots(t *testing.T) {
+	const script = "EVAL redis.call('incr',KEYS[1]);return(redis.call('incr',ARGV[1])) 1 a "
+	m := newShard(t)
+	m.expect(script+"{a}2", ":1")
+	m.wantPart("non local", words(script+"b"))
+	m.expect("GET a", "$1\r\n1")
+	m.own("away")
+	m.expect(script+"b", ":1")
+}
