@@ -322,7 +322,8 @@ func (s *End) apply(r *Record, tx *fsm.Txn) error {
 		} else if s.Problem.Cause == CauseLarge {
 			m.Stuck = m.Stuck.Union(moved)
 		}
-		cancelled := s.Problem.Cause == "" && tx.Version() >= gate.BalancedBytes // an order is newer then
+		// An order that exists at the end of a cancelled move is newer than that move.
+		cancelled := s.Phase == Kept && s.Problem.Cause == "" && tx.Version() >= gate.BalancedBytes
 		if s.Phase == Kept && s.Problem.Cause != CausePassing && !cancelled {
 			m.Order = nil
 		}
