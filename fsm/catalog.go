@@ -125,7 +125,7 @@ func (tx *Txn) SaveSession(name []byte, s *Session) {
 func (Internal) CopyOfSession(own *Session, born uint64) *Session { return catalog.CopyOf(own, born) }
 
 // EachSession calls fn with the name of each session, which is valid until fn returns.
-func (in Internal) EachSession(fn func(name []byte)) { slotTarget{typeStore{in.tx}}.EachSession(fn) }
+func (in Internal) EachSession(fn func(name []byte)) { slotTarget{typeStore(in)}.EachSession(fn) }
 
 func (tx *Txn) putSession(name []byte, row Row) {
 	defer tx.Use(tx.Use(SessionDB))
