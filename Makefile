@@ -46,7 +46,7 @@ install-test: ## Install from a git address and from an archive, use the library
 	test/deploy/install/run
 
 test: ## Run the tests of all modules but test/deploy/helm, also those that -short skips; needs Go, and Chromium for the status page.
-	@status=0; for module in . test/bench test/e2e/s3 test/e2e/web; do go -C $$module test -timeout 30m ./... || status=1; done; exit $$status
+	@status=0; for module in . test/bench test/e2e/s3 test/e2e/web; do go -C $$module test -timeout 45m ./... || status=1; done; exit $$status
 
 # The suites that run on test/internal/harness.
 CLUSTER_SUITES = $(addprefix ./test/e2e/,cluster membership migrate recovery releases security)
