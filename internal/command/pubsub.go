@@ -85,7 +85,7 @@ var pubSubCommands = []Spec{
 		Flags:    Write | Internal | WhileFollowing,
 		Version:  gate.AcknowledgedMessages,
 		Category: CategoryServer,
-		Since:    sinceNextRelease,
+		Since:    "0.9.0",
 		Summary:  "Publishes a message of a transaction.",
 		Run:      cmdNodePublish,
 	},
@@ -94,7 +94,7 @@ var pubSubCommands = []Spec{
 		Arity:    2,
 		Flags:    ReadOnly | Internal | PubSub,
 		Category: CategoryServer,
-		Since:    sinceNextRelease,
+		Since:    "0.9.0",
 		Keys:     oneKey(NotKey),
 		Summary:  "Checks that the shard serves the slot of a shard channel.",
 		Run:      func(*fsm.Txn, [][]byte) resp.Reply { return resp.OK }, // checkOwnership has done it

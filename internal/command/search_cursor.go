@@ -24,7 +24,7 @@ func (c indexCommands) checkCursorSpec() Spec {
 		Flags:    ReadOnly | Internal,
 		Version:  gate.Documents,
 		Category: CategorySearch,
-		Since:    sinceNextRelease,
+		Since:    "0.9.0",
 		Summary:  "Tells whether the user may continue a cursor.",
 		Run:      c.cmdCheckCursor,
 	}

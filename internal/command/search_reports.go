@@ -22,7 +22,7 @@ func (c indexCommands) reportSpecs() []Spec {
 		Flags:    ReadOnly | Internal,
 		Version:  gate.SearchLanguage,
 		Category: CategoryServer,
-		Since:    sinceNextRelease,
+		Since:    "0.9.0",
 		Summary:  "Returns the lines of INFO that describe the search indexes.",
 		Run:      func(tx *fsm.Txn, _ [][]byte) resp.Reply { return resp.BulkArray(search.Totals(fsm.IndexesOf(tx))) },
 	}}

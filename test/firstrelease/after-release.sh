@@ -31,7 +31,7 @@ gates=$(sed -En 's/^\t(\w+) += Next$/\1/p' internal/cluster/gate/gate.go | sort 
 edit internal/cluster/gate/gate.go "s/^(\tReleased = ).*/\1$version/; s/= Next$/= $version/"
 edit internal/cluster/gate/gate_test.go "/^var released/,/^}/ s/^}/\t$version: \`$gates\`,\n}/"
 
-for file in $(git grep -l sinceNextRelease -- '*.go' ':!internal/command/spec.go' ':!internal/command/doc.go'); do
+for file in $(git grep -l sinceNextRelease -- '*.go' ':!internal/command/spec.go' ':!*/doc.go'); do
 	edit "$file" "s/sinceNextRelease/\"$number\"/g"
 	gofmt -w "$file"
 done

@@ -8,7 +8,7 @@ const (
 	// First is the cluster version of the first release, which has none of what is listed here.
 	First = 1
 	// Released is the cluster version of the last release.
-	Released = 3
+	Released = 4
 	// Next is the cluster version that all changes since the last release share.
 	Next = Released + 1
 )
@@ -127,84 +127,84 @@ const (
 // The gates of cluster version 4.
 const (
 	// WatchTurns lets the leader order the clients that watch a contended key.
-	WatchTurns = Next
+	WatchTurns = 4
 
 	// DatabaseRules lets the rules of users confine them to databases.
-	DatabaseRules = Next
+	DatabaseRules = 4
 
 	// Trunks lets the clients of another shard share connections to the nodes of this one.
-	Trunks = Next
+	Trunks = 4
 
 	// RisingTime lets TIME give each script a later time than all scripts before it.
-	RisingTime = Next
+	RisingTime = 4
 
 	// ClampedEntriesRead limits ENTRIESREAD of XGROUP to the number of entries that were added to the stream.
-	ClampedEntriesRead = Next
+	ClampedEntriesRead = 4
 
 	// ScriptSubscribers gives PUBLISH and PUBSUB in scripts the counts of subscribers that their entry carries.
-	ScriptSubscribers = Next
+	ScriptSubscribers = 4
 
 	// BoundedMessages counts the messages of a logged call, and the notifications of a script, against its limit of
 	// memory.
-	BoundedMessages = Next
+	BoundedMessages = 4
 
 	// BlockInScripts lets scripts call XREAD and XREADGROUP with BLOCK, which does not wait there.
-	BlockInScripts = Next
+	BlockInScripts = 4
 
 	// AcknowledgedMessages acknowledges a PUBLISH once the other nodes have its message, or the log says that they do
 	// not.
-	AcknowledgedMessages = Next
+	AcknowledgedMessages = 4
 
 	// EvictionAcrossSlots lets one eviction delete keys of several slots while sharding is on.
-	EvictionAcrossSlots = Next
+	EvictionAcrossSlots = 4
 
 	// OneVisibility hides the documents of dropped indexes from DBSIZE and RANDOMKEY, and the pieces of drafts from
 	// lookups, as they are hidden from scans. DEL spares system rows, and RANDOMKEY ends its search among invisible
 	// rows early.
-	OneVisibility = Next
+	OneVisibility = 4
 
 	// HomeCatalog lets the home shard keep the sessions and libraries of all shards, and shards fetch scripts from each
 	// other.
-	HomeCatalog = Next
+	HomeCatalog = 4
 
 	// Placement lets SHARD SPREAD name the keys that shards divide, and keeps the scripts of plain clients from taking
 	// the keys of one shard for all.
-	Placement = Next
+	Placement = 4
 
 	// RoomForMoves lets the target of a move count on eviction only if that is certain to make enough room. It
 	// checks again before it promises to keep the rows, and refuses no script while it evicts.
-	RoomForMoves = Next
+	RoomForMoves = 4
 
 	// UnchargedHiddenRows evicts no key, and refuses no script and no move, for the hidden rows of a move.
-	UnchargedHiddenRows = Next
+	UnchargedHiddenRows = 4
 
 	// ExactTimes lets a move between shards whose clocks agree keep the times of day at which keys expire.
-	ExactTimes = Next
+	ExactTimes = 4
 
 	// NewHome lets a cluster take the place of a home shard that was lost.
-	NewHome = Next
+	NewHome = 4
 
 	// DatabaseLimits has the settings dbN-maxmemory and dbN-maxmemory-policy.
-	DatabaseLimits = Next
+	DatabaseLimits = 4
 
 	// Healing records in the membership when members were admitted and healed, and the addresses of removed members.
-	Healing = Next
+	Healing = 4
 
 	// BalancedBytes has the census of slots, the goal of the balancer in the map, and SHARD CANCEL.
-	BalancedBytes = Next
+	BalancedBytes = 4
 
 	// IndexStructures gives search indexes their second format, to which steps convert the existing ones, and lets
 	// queries use its structures.
-	IndexStructures = Next
+	IndexStructures = 4
 
 	// SearchLanguage has the commands, options, syntax, scores and replies of search that Documents lacks, or has
 	// otherwise than Redis.
-	SearchLanguage = Next
+	SearchLanguage = 4
 
 	// SaturatedCount gives PFCOUNT of a saturated HyperLogLog the same result on all processors.
-	SaturatedCount = Next
+	SaturatedCount = 4
 
 	// Causes treats an error that only reads like a limit of scripts, or like a duplicate in a followed search index,
 	// as any other error.
-	Causes = Next
+	Causes = 4
 )

@@ -19,6 +19,10 @@ var released = map[int]string{
 	3: `BoundedCalls BoundedChores CheapScans ChosenSettings ClockVersions ClusterRules CostOfWork Documents
 		FormerMasterID GatheredBytes GroupLag LongMembers ProportionalCost Redis810 ReportedVoters Shards ShortBounds
 		SwapVersions TimeArguments UniformRandomKey UnloggedWaits WholeTransactions`,
+	4: `AcknowledgedMessages BalancedBytes BlockInScripts BoundedMessages Causes ClampedEntriesRead
+		DatabaseLimits DatabaseRules EvictionAcrossSlots ExactTimes Healing HomeCatalog
+		IndexStructures NewHome OneVisibility Placement RisingTime RoomForMoves
+		SaturatedCount ScriptSubscribers SearchLanguage Trunks UnchargedHiddenRows WatchTurns`,
 }
 
 // TestGates demands that the gates of released versions are those above, and that all others have the value Next.
