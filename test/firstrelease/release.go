@@ -1,9 +1,7 @@
 package firstrelease
 
 import (
-	"fmt"
-	"os/exec"
-	"path/filepath"
+	"slices"
 	"testing"
 
 	"redoubt/test/nodetest"
@@ -29,6 +27,16 @@ var First = All[0]
 // Last is the newest release.
 var Last = All[len(All)-1]
 
+// LastBefore returns the newest release that lacks a gate.
+func LastBefore(gate uint32) Release {
+	for _, r := range slices.Backward(All) {
+		if r.Version < gate {
+			return r
+		}
+	}
+	panic("every release has the gate")
+}
+
 // Each runs a parallel subtest for each release.
 func Each(t *testing.T, test func(*testing.T, Release)) {
 	t.Helper()
@@ -49,26 +57,16 @@ func EachSince(t *testing.T, version uint32, test func(*testing.T, Release)) {
 	}
 }
 
-// Sources returns a directory with the sources of the release. They come from the history of git, which an archive of
-// the sources lacks: see nodetest.Missing.
+// Sources returns a directory with the sources of the release: see nodetest.CheckOut.
 func (r Release) Sources(t testing.TB) string {
 	t.Helper()
-	archive := filepath.Join(t.TempDir(), "sources.tar")
-	sources := t.TempDir()
-	if out, err := exec.Command("git", "-C", nodetest.Root(), "archive", "--output", archive,
-		r.commit).CombinedOutput(); err != nil {
-		nodetest.Missing(t, fmt.Sprintf("the history of git with release %s: %v: %s", r.Name, err, out))
-	}
-	if out, err := exec.Command("tar", "xf", archive, "-C", sources).CombinedOutput(); err != nil {
-		t.Fatalf("unpack the sources: %v: %s", err, out)
-	}
-	return sources
+	return nodetest.CheckOut(t, r.commit)
 }
 
-// Program builds the program of the release from its Sources, and returns its path.
+// Program returns the path of the release's program, or skips the test in a lower tier: see nodetest.BuildRelease.
 func (r Release) Program(t testing.TB) string {
 	t.Helper()
-	return nodetest.BuildFrom(r.Sources(t), t.TempDir(), "cmd/redoubt", "")
+	return nodetest.BuildRelease(t, r.commit, r == Last)
 }
 
 // Logs returns the logs of the first release.

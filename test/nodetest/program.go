@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"redoubt/test/tier"
 )
 
 // Patience is how long a condition may take that should come much sooner. The variable REDOUBT_TEST_PATIENCE changes
@@ -62,14 +64,66 @@ func BuildFrom(sources, dir, command, tags string) string {
 	build := exec.Command("go", "run", "-tags", tags, "-exec", "cp", "./"+command, binary)
 	build.Dir = sources
 	// Builds that run at the same time would each compile the packages that the cache lacks.
-	if lock, err := os.Open(Root()); err == nil {
-		defer lock.Close()
-		_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
-	}
+	defer lockDir(Root())()
 	if out, err := build.CombinedOutput(); err != nil {
 		panic(fmt.Sprintf("build: %v\n%s", err, out))
 	}
 	return binary
+}
+
+// BuildRelease returns the program of a released commit. Compiling one takes minutes, so the test is skipped below tier
+// 2 for the latest release, and below tier 3 for any other. The program is kept in the user's cache directory, where
+// other test packages and later runs find it.
+func BuildRelease(t testing.TB, commit string, latest bool) string {
+	t.Helper()
+	if !latest {
+		tier.Long(t)
+	}
+	tier.E2E(t)
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		cache = t.TempDir()
+	}
+	dir := filepath.Join(cache, "redoubt-test", commit+"-"+runtime.GOARCH)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	defer lockDir(dir)()
+	binary := filepath.Join(dir, "released")
+	if _, err := os.Stat(binary); err == nil {
+		return binary
+	}
+	// Renaming ensures that an interrupted build is never mistaken for the program.
+	if err := os.Rename(BuildFrom(CheckOut(t, commit), dir, "cmd/redoubt", ""), binary); err != nil {
+		t.Fatal(err)
+	}
+	return binary
+}
+
+// CheckOut returns a temporary directory with the sources of a commit. It needs the git history, so it skips the test
+// in tier 1, and calls Missing in a shallow clone.
+func CheckOut(t testing.TB, commit string) string {
+	t.Helper()
+	tier.E2E(t)
+	archive := filepath.Join(t.TempDir(), "sources.tar")
+	if out, err := exec.Command("git", "-C", Root(), "archive", "-o", archive, commit).CombinedOutput(); err != nil {
+		Missing(t, fmt.Sprintf("the git history with commit %.8s: %v: %s", commit, err, out))
+	}
+	sources := t.TempDir()
+	if out, err := exec.Command("tar", "xf", archive, "-C", sources).CombinedOutput(); err != nil {
+		t.Fatalf("unpack the sources: %v: %s", err, out)
+	}
+	return sources
+}
+
+// lockDir takes an advisory lock on a directory, if its file system has such locks.
+func lockDir(dir string) (unlock func()) {
+	lock, err := os.Open(dir)
+	if err != nil {
+		return func() {}
+	}
+	_ = syscall.Flock(int(lock.Fd()), syscall.LOCK_EX)
+	return func() { _ = lock.Close() }
 }
 
 // Root returns the directory of redoubt's module. It panics if the go command does not find the module.

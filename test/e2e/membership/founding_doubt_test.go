@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
@@ -42,14 +43,14 @@ func askForReplacement(p *harness.Node) []string {
 	return strings.Fields(command)
 }
 
-// TestLongFounderEntersClusterOfLastRelease starts a founder late, and then without its volume, with and without
+// TestLongFounderEntersClusterWithoutHealing starts a founder late, and then without its volume, with and without
 // --self-heal.
-func TestLongFounderEntersClusterOfLastRelease(t *testing.T) {
+func TestLongFounderEntersClusterWithoutHealing(t *testing.T) {
 	nodetest.Long(t)
 	t.Parallel()
 	c := harness.NewFounders(t, "--archive", t.TempDir(), "--max-cluster-version=3")
 	for _, p := range c[:2] {
-		p.Program = firstrelease.Last.Program(t)
+		p.Program = firstrelease.LastBefore(gate.Healing).Program(t)
 		p.Start()
 	}
 	c.Leader(t).MustDo("SET", "key", "value")

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/healing"
 	"redoubt/internal/node/join"
 	"redoubt/raftnode"
@@ -201,7 +202,7 @@ func TestHeldClusterDoesNotHeal(t *testing.T) {
 	nodetest.SkipIfShort(t)
 	t.Parallel()
 	first := harness.NewMember(t, 1)
-	first.Env = harness.CapAt(harness.ReleasedVersion)
+	first.Env = harness.CapAt(fmt.Sprint(gate.Healing - 1))
 	testWithoutLedger(t, first)
 }
 
@@ -209,6 +210,9 @@ func TestLongSelfHealBesideReleases(t *testing.T) {
 	nodetest.Long(t)
 	t.Parallel()
 	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
+		if r.Version >= gate.Healing {
+			t.Skip("the release has a ledger")
+		}
 		first := harness.NewMember(t, 1)
 		first.Program = r.Program(t)
 		testWithoutLedger(t, first)

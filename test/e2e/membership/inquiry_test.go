@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"redoubt"
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/join"
 	"redoubt/raftnode/transport"
@@ -41,8 +42,13 @@ func TestInquiriesLeaveFoundersOfAllReleasesAlone(t *testing.T) {
 			before, after = inquiry.Earlier, inquiry.Earlier
 		}
 		p, a := inquireDuringFounding(t, r.Program(t), before, after)
-		awaitInquiry(t, inquiry.Round{Clients: []string{p.Addr}}, inquiry.Earlier)
-		if members := p.MustDo("RAFT", "NODES").([]any); !a.Old || len(members) != 2 {
+		lacksInquiries := r.Version < gate.Healing
+		onClientPort := inquiry.Member
+		if lacksInquiries {
+			onClientPort = inquiry.Earlier
+		}
+		awaitInquiry(t, inquiry.Round{Clients: []string{p.Addr}}, onClientPort)
+		if members := p.MustDo("RAFT", "NODES").([]any); a.Old != lacksInquiries || len(members) != 2 {
 			t.Errorf("answer %+v, members %v", a, members)
 		}
 	})
