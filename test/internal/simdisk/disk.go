@@ -1,0 +1,137 @@
+// Package simdisk is the disk of a simulated machine, for nodes that run in a testing/synctest bubble.
+//
+// Its files are real and at their real paths, so that a test can inspect and damage them with package os. It never
+// syncs them. It records how to undo each change until the change is synced, and a power cut undoes some of them.
+//
+// # Delayed syncs
+//
+// A goroutine that waits for a sync.Mutex is not durably blocked, so a delay under a contended mutex would stop the
+// fake clock for ever. Slow and Hang therefore apply only to syncs of Pebble's write-ahead logs, which make Raft log
+// appends durable, and not to the syncs that close such a log, which run under the commit mutex. Pebble syncs
+// directories, markers, manifests and options under its mutexes too, and holds the commit mutex while a write stall
+// or Close waits for the tables of a flush.
+//
+// The rotation of a write-ahead log waits under the commit mutex for a sync that is under way. The clock thus still
+// stops if a third commit arrives while one waits for its sync and another one rotates the log.
+package simdisk
+
+import (
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+const (
+	defaultFreeBytes = 100 << 30
+	totalBytes       = 128 << 30
+)
+
+// Disk outlives the processes that mount it. It is safe for concurrent use.
+type Disk struct {
+	scratch string
+
+	mu       sync.Mutex // also guards all mounts and their files; never held over a wait
+	journal  journal
+	attached int // mounts
+	delay    time.Duration
+	repaired chan struct{} // nil unless the disk hangs
+	filled   bool
+	free     int64 // bytes, if filled
+}
+
+// New returns a disk on which all existing files are durable. scratch is a real directory for its private use.
+func New(scratch string, seed uint64) *Disk {
+	return &Disk{
+		scratch: absolute(scratch),
+		journal: journal{rand: rand.New(rand.NewPCG(seed, 0)), inodes: map[fileID]*inode{}},
+	}
+}
+
+// Mount returns the view of a new process. It must be called in the bubble of that process.
+func (d *Disk) Mount() *Mount {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.attached++
+	return &Mount{disk: d, detached: make(chan struct{}), used: treeSet{}, files: map[*file]bool{}}
+}
+
+// CutPower drops a random part, and often all, of what was never synced. All mounts must be detached.
+func (d *Disk) CutPower() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.attached > 0 {
+		panic("simdisk: power cut with an attached mount")
+	}
+	d.journal.rollBack()
+	d.journal.commitAll()
+}
+
+// Forget declares everything durable, and closes the descriptors that the disk has kept to undo changes.
+func (d *Disk) Forget() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.journal.commitAll()
+}
+
+// Slow sets the duration of delayed syncs. A sync takes effect at its end, for what was written before it began.
+func (d *Disk) Slow(delay time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.delay = delay
+}
+
+// Hang blocks delayed syncs until Repair, or until their mount is detached.
+func (d *Disk) Hang() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.repaired == nil {
+		d.repaired = make(chan struct{})
+	}
+}
+
+// Fill sets the free bytes, which then follow the writes and removals of mounts. Growth beyond them gets ENOSPC.
+func (d *Disk) Fill(free int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.filled = true
+	d.free = max(free, 0)
+}
+
+// Repair ends Slow, Hang and Fill.
+func (d *Disk) Repair() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.delay = 0
+	d.filled = false
+	if d.repaired != nil {
+		close(d.repaired)
+		d.repaired = nil
+	}
+}
+
+// awaitSync waits for as long as a sync takes, or until cancel is closed. It releases d.mu meanwhile.
+func (d *Disk) awaitSync(cancel <-chan struct{}) {
+	if delay := d.delay; delay > 0 {
+		d.mu.Unlock()
+		select {
+		case <-time.After(delay):
+		case <-cancel:
+		}
+		d.mu.Lock()
+	}
+	if repaired := d.repaired; repaired != nil {
+		d.mu.Unlock()
+		select {
+		case <-repaired:
+		case <-cancel:
+		}
+		d.mu.Lock()
+	}
+}
+
+// must panics on a failure of the real disk, which would silently falsify the simulation.
+func must(err error) {
+	if err != nil {
+		panic("simdisk: " + err.Error())
+	}
+}
