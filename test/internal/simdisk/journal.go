@@ -204,7 +204,8 @@ func (j *journal) rollBack() {
 	}
 }
 
-// endsWith reports whether the file looks as w has left it.
+// endsWith reports whether the file has the size and the bytes that w has left. Foreign changes of other bytes count
+// as damage rather than as a replacement.
 func (n *inode) endsWith(w write) bool {
 	p := make([]byte, w.end-w.offset)
 	_, err := n.file.ReadAt(p, w.offset)
