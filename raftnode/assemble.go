@@ -328,6 +328,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		state:     state,
 		peers:     peers,
 		time:      t,
+		log:       cfg.Log,
 		index:     &g.index,
 		founding:  &g.founding,
 		isCorrupt: g.check.isCorrupt,

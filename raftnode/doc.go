@@ -9,8 +9,8 @@
 // # Durable before sent
 //
 // Raft is safe only if a node never claims more than its disk holds. Every message that vouches for durable
-// state (an acknowledgement of entries, a vote) is attached to the write that it depends on. The appender
-// sends it after the sync of that write: see loop.handleReady and appender.appendAll. Messages that promise
+// state (an acknowledgement of entries, a vote, a request for votes) is attached to the write that it depends on. The
+// appender sends it after the sync of that write: see loop.dispatch and appender.appendAll. Messages that promise
 // nothing, such as new entries on their way from the leader to its followers, leave at once, so that the leader
 // and its followers write at the same time. After a failed write or sync nothing is sent, and the node stops.
 //

@@ -5,6 +5,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"redoubt/raftnode/raftlog"
 )
 
 // transferContext marks the vote requests of an election that the old leader asked for. That leader has given up
@@ -21,6 +23,7 @@ type elections struct {
 	state     *raftState
 	peers     *peerSet
 	time      *timing
+	log       *raftlog.Log
 	index     *logIndexes
 	founding  *founding
 	tail      *lostTail
@@ -55,9 +58,22 @@ func (e *elections) tickRaft() {
 	case e.abstained:
 	case waited && e.peers.isOnlyVoter():
 		_ = e.state.rn.Campaign() // raft logs the reason of a failure
+	case e.awaitsDisk():
 	default:
 		e.state.rn.Tick()
 	}
+}
+
+// awaitsDisk reports whether an election waits for this node to store its term or vote. That time does not count
+// towards the election timeout. An election takes two syncs in series, the candidate's and then a voter's, so on slow
+// disks every election would time out.
+func (e *elections) awaitsDisk() bool {
+	status := e.state.rn.BasicStatus()
+	if status.Lead != raft.None {
+		return false
+	}
+	stored, _, _ := e.log.InitialState()
+	return status.HardState.GetTerm() != stored.GetTerm() || status.HardState.GetVote() != stored.GetVote()
 }
 
 // abstains reports whether this node must neither campaign nor vote.

@@ -16,7 +16,7 @@ type outbox struct {
 	peers          *peerSet
 	time           *timing
 	roundTrips     *roundTrips
-	mayRequest     func(m *pb.Message) bool // whether a request for votes may be sent
+	mayRequest     func(m *pb.Message) bool // whether a request for pre-votes may be sent
 	mayDelayCommit func(follower uint64) bool
 	sendSnapshot   func(m *pb.Message)
 
@@ -37,7 +37,7 @@ func (o *outbox) send(m *pb.Message) {
 	switch t := m.GetType(); {
 	case t == pb.MsgSnap:
 		o.sendSnapshot(m)
-	case (t == pb.MsgVote || t == pb.MsgPreVote) && !o.mayRequest(m):
+	case t == pb.MsgPreVote && !o.mayRequest(m):
 	case t == pb.MsgApp && !o.long.isNew(m, o.time.now(), o.time.tick):
 	default:
 		o.peers.sendRaft(m)

@@ -8,7 +8,7 @@ import (
 )
 
 // handleReady distributes what raft has ready: messages to the appender, the applier and the peers. It never
-// blocks. Raft attaches messages that need a durable write to that write, and the appender sends them.
+// blocks.
 func (l *loop) handleReady() {
 	s := &l.state
 	rd := s.rn.Ready()
@@ -34,11 +34,28 @@ func (l *loop) handleReady() {
 	for _, rs := range rd.ReadStates {
 		l.reads.finishRound(rs)
 	}
-	for _, m := range rd.Messages {
-		switch m.GetTo() {
-		case raft.LocalAppendThread:
+	l.dispatch(rd.Messages)
+}
+
+// dispatch routes the messages of a Ready. A message that depends on a write travels with that write, and the appender
+// sends it after the sync.
+//
+// Raft arranges that for responses, but not for vote requests, and it lets a candidate win without its own vote. A node
+// could then lead a term that its disk knows nothing of, crash, win the same term again, and log different entries
+// under the same index and term. Holding back the answers would not be enough: a vote for the log that the candidate
+// had in memory could arrive after a crash has shortened that log.
+func (l *loop) dispatch(messages []*pb.Message) {
+	var voteRequests []*pb.Message
+	for _, m := range messages {
+		switch {
+		case m.GetType() == pb.MsgVote:
+			if l.elections.mayRequest(m) {
+				voteRequests = append(voteRequests, m)
+			}
+		case m.GetTo() == raft.LocalAppendThread: // it follows all messages to peers, and has the candidate's vote
+			m.Responses = append(m.Responses, voteRequests...)
 			l.submitAppend(m)
-		case raft.LocalApplyThread:
+		case m.GetTo() == raft.LocalApplyThread:
 			l.applier.submit(m)
 		default:
 			l.transfer.noteSent(m)
