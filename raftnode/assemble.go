@@ -324,6 +324,18 @@ func (g *Group) assembleConsensus(t *timing) {
 		index:       &g.index,
 		roundsBegun: l.reads.roundsBegun,
 	}
+	l.promise = ownPromise{
+		time:   t,
+		logger: cfg.Logger,
+		log:    cfg.Log.Internal(),
+		life:   &g.life,
+	}
+	g.promises = peerPromises{
+		state:  state,
+		time:   t,
+		logger: cfg.Logger,
+		peers:  map[uint64]peerPromise{},
+	}
 	l.elections = elections{
 		state:     state,
 		peers:     peers,
@@ -334,6 +346,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		isCorrupt: g.check.isCorrupt,
 		joined:    cfg.Joined,
 		tail:      &l.tail,
+		promise:   &l.promise,
 	}
 	l.tail = lostTail{
 		state:  state,
@@ -376,6 +389,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		peers:             peers,
 		time:              t,
 		lease:             &g.lease,
+		promises:          &g.promises,
 		timedOut:          timedOut,
 		sharesHistory:     l.tail.sharesHistory,
 		flushCommitNotice: l.outbox.flushCommitNotice,

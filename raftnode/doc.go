@@ -42,6 +42,8 @@
 //	outbox         outbox.go      raft's messages to peers
 //	validator      validate.go    what is checked before raft sees a message
 //	elections      elections.go   when this node votes and campaigns
+//	ownPromise     promise.go     for how long this node withholds its vote
+//	peerPromises   promise.go     for how long the other voters do, which bounds the lease
 //	lostTail       losttail.go    elections after a power failure, by the rules of ballot.go
 //	leaderTransfer transfer.go    transfers of leadership
 //	priorities     priority.go    which voter should lead

@@ -27,18 +27,16 @@ type elections struct {
 	index     *logIndexes
 	founding  *founding
 	tail      *lostTail
+	promise   *ownPromise
 	isCorrupt func() bool
 	joined    bool // see Config.Joined
 
-	noVotesUntil time.Duration // a leader's lease may depend on this node until then: see heartbeatAnswered
-	abstained    bool          // at the last tick it was too early for an election
+	abstained bool // at the last tick it was too early for an election
 }
 
 // start is called once, when raft has started. The only voter of a group campaigns at once.
 func (e *elections) start() error {
 	e.tail.start()
-	// This node may have answered a heartbeat just before it was restarted.
-	e.noVotesUntil = e.time.now() + e.time.election()
 	e.abstained = e.abstains()
 	if e.peers.isOnlyVoter() && !e.abstained {
 		return e.state.rn.Campaign()
@@ -98,24 +96,22 @@ func (e *elections) isAdmitted() bool {
 	return !e.state.followsLeader() && applied >= e.index.committed()
 }
 
-// heartbeatAnswered withholds this node's vote for as long as the leader's lease may last, which is the length of
-// a lease on a clock without drift. Raft ignores vote requests for an election timeout too, but only while it knows
-// the leader, and a message of a later term makes it forget the leader.
-func (e *elections) heartbeatAnswered(now time.Duration) {
-	e.noVotesUntil = max(e.noVotesUntil, now+time.Duration(e.time.electionTicks-leaseSlackTicks)*e.time.tick)
-}
-
 // accepts reports whether a message may go to raft. It drops vote requests that this node must not grant, and
 // offers of leadership that it must not take.
 func (e *elections) accepts(m *pb.Message, now time.Duration) bool {
 	switch m.GetType() {
 	case pb.MsgVote, pb.MsgPreVote:
-		return (now >= e.noVotesUntil || string(m.GetContext()) == transferContext) && !e.abstains() &&
+		return !e.breaksPromise(m, now) && !e.abstains() &&
 			e.tail.mayElect(Position{Index: m.GetIndex(), Term: m.GetLogTerm()})
 	case pb.MsgTimeoutNow:
 		return e.mayTakeOver()
 	}
 	return true
+}
+
+// breaksPromise reports whether granting or sending a vote request could elect a node during another's lease.
+func (e *elections) breaksPromise(m *pb.Message, now time.Duration) bool {
+	return e.promise.sinceEnd(now) < 0 && string(m.GetContext()) != transferContext
 }
 
 // mayTakeOver reports whether this node accepts an offer of leadership.
@@ -126,8 +122,9 @@ func (e *elections) mayTakeOver() bool {
 // mayRequest reports whether this node may send a vote request. The delay of a corrupt or lagging node counts from
 // the end of its last promise to a leader.
 func (e *elections) mayRequest(m *pb.Message) bool {
-	timeouts := int((e.time.now() - e.noVotesUntil) / e.time.election())
-	return e.tail.mayElect(e.tail.ownEnd()) &&
+	now := e.time.now()
+	timeouts := int(e.promise.sinceEnd(now) / e.time.election())
+	return !e.breaksPromise(m, now) && e.tail.mayElect(e.tail.ownEnd()) &&
 		(m.GetType() != pb.MsgPreVote || mayStand(e.isCorrupt(), e.isLagging(), timeouts))
 }
 

@@ -120,7 +120,7 @@ func TestReleasedFrames(t *testing.T) {
 			t.Errorf("%s is sent as %q, releases send %q", name, frame, released)
 		}
 		if !slices.Contains([]byte{frameBroadcast, frameFarewell, frameNotice, frameGossip}, released[0]) &&
-			g.decodeCall(2, released[0], released[1:]) == nil {
+			g.decodeCall(transport.Hello{From: 2}, released[0], released[1:]) == nil {
 			t.Errorf("%s is dropped", name)
 		}
 	}

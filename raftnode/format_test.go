@@ -8,6 +8,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"redoubt/raftnode/transport"
 )
 
 func TestBatchRoundTrip(t *testing.T) {
@@ -114,7 +116,7 @@ func FuzzFrame(f *testing.F) {
 				t.Fatal("a forward does not survive its encoding")
 			}
 		}
-		group.decodeCall(2, frame[0], frame[1:])
+		group.decodeCall(transport.Hello{From: 2}, frame[0], frame[1:])
 	})
 }
 

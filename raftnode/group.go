@@ -49,6 +49,7 @@ type Group struct {
 	endpoints  endpointSearch
 	departure  departure
 	roll       rollCall
+	promises   peerPromises
 
 	// The parts that the transport's goroutines call.
 	admission         admission

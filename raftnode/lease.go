@@ -14,7 +14,7 @@ const (
 	leaseDrift = 0.1
 )
 
-// lease is the time in which no other node can become the leader. See Group.ReadBarrier for why it is safe. The loop
+// lease is the time in which no other node can become the leader. See promise.go for why it is safe. The loop
 // extends and ends it; readIndex and remaining may be called from any goroutine.
 type lease struct {
 	time     *timing
@@ -50,11 +50,12 @@ func (l *lease) remaining() time.Duration {
 	return 0
 }
 
-// extend is called when a majority has answered a round of heartbeats that began at start.
-func (l *lease) extend(term uint64, start time.Duration) {
-	if !l.isBarred(term) && start >= l.notBefore {
-		ticks := float64(l.time.electionTicks-leaseSlackTicks) * (1 - leaseDrift)
-		l.until.Store(int64(start) + int64(ticks*float64(l.time.tick)))
+// extend is called when a majority has answered a round of heartbeats that began at start, and withholds its votes for
+// at least promise. It never shortens the lease, because earlier promises still hold.
+func (l *lease) extend(term uint64, start, promise time.Duration) {
+	if promise > 0 && !l.isBarred(term) && start >= l.notBefore {
+		until := int64(start) + int64(float64(promise)*(1-leaseDrift))
+		l.until.Store(max(l.until.Load(), until))
 	}
 }
 

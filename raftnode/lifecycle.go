@@ -77,7 +77,7 @@ func (l *lifecycle) onLoop(f func()) bool {
 	return await.Receive(l.ctx, done)
 }
 
-// spawn runs f, which sends a snapshot, on a goroutine of its own.
+// spawn runs f, which may wait for a peer or the disk, on a goroutine of its own.
 func (l *lifecycle) spawn(f func()) {
 	if l.stepped {
 		l.tasks = append(l.tasks, f)

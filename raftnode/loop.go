@@ -45,6 +45,7 @@ type loop struct {
 	outbox    outbox
 	validator validator
 	elections elections
+	promise   ownPromise
 	tail      lostTail
 	transfer  leaderTransfer
 	proposer  proposer
@@ -71,6 +72,9 @@ func (l *loop) start(cfg *raft.Config) error {
 	l.state.role = raft.StateFollower
 	l.index.setCommitted(hard.GetCommit())
 	l.view.start(hard.GetTerm())
+	if err := l.promise.recover(); err != nil {
+		return err
+	}
 	return l.elections.start()
 }
 
@@ -170,7 +174,7 @@ func (l *loop) step(m *pb.Message, now time.Duration) {
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		if m.GetTerm() == rn.BasicStatus().HardState.GetTerm() { // raft has answered it
-			l.elections.heartbeatAnswered(now)
+			l.promise.renew(now)
 		}
 	case pb.MsgSnap:
 		// Raft may have adopted the members of the snapshot. That must be recorded before the applier reports the
@@ -184,6 +188,7 @@ func (l *loop) step(m *pb.Message, now time.Duration) {
 // tick advances raft's clock, and lets each part handle its timeouts, renewals and retries.
 func (l *loop) tick() {
 	l.elections.tickRaft()
+	l.promise.tick()
 	l.proposer.tick()
 	l.reads.tick()
 	l.announcer.tickAddresses()

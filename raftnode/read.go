@@ -20,8 +20,8 @@ import (
 //
 // With a lease, the leader answers immediately. The lease begins when a round of heartbeats is sent and lasts
 // for less than an election timeout. It is safe because a node that answers a heartbeat withholds its vote for
-// longer than that. A restarted node may have forgotten its answer, so it withholds its vote for one election
-// timeout. A transfer of leadership ends the lease before the transfer begins.
+// longer than that, whatever its settings and even if it restarts: see promise.go. A transfer of leadership ends the
+// lease before the transfer begins.
 func (g *Group) ReadBarrier() error {
 	index, err := g.ReadIndex()
 	if err != nil {
@@ -73,7 +73,7 @@ func (g *Group) WaitApplied(index uint64) error {
 
 // LeaderLease returns the current term and for how much longer no other node can lead. The time is 0 or
 // negative if this node does not lead or cannot know. It comes from the lease, which is kept up by reads even
-// where reads do not rely on it.
+// where reads do not rely on it. There is no lease while a voter runs release 0.9.0 or an earlier one.
 func (g *Group) LeaderLease() (term uint64, left time.Duration) {
 	view, left := g.View(), g.lease.remaining()
 	if view.Leader != g.cfg.NodeID {
@@ -93,12 +93,13 @@ const readRetryTicks = 4
 
 // readWaiter is a read that waits for a read index, on this node or on a follower.
 type readWaiter struct {
-	since time.Duration
-	index uint64
-	err   error
-	done  chan struct{} // nil for a follower's read
-	from  uint64        // the follower
-	id    uint64        // the follower's number for the request
+	since   time.Duration
+	index   uint64
+	err     error
+	done    chan struct{} // nil for a follower's read
+	from    uint64        // the follower
+	id      uint64        // the follower's number for the request
+	byRound bool          // the follower does not rely on leases
 }
 
 func (w *readWaiter) wait(stop <-chan struct{}) (uint64, error) {
@@ -125,6 +126,7 @@ type reads struct {
 	peers             *peerSet
 	time              *timing
 	lease             *lease
+	promises          *peerPromises
 	timedOut          func(since time.Duration) bool
 	sharesHistory     func() bool // see lostTail.sharesHistory
 	flushCommitNotice func(to uint64)
@@ -155,9 +157,9 @@ func (r *reads) process() {
 	case r.state.isLeader() && !r.state.ownTermApplied():
 	case r.state.isLeader():
 		if index, ok := r.lease.readIndex(); ok {
-			r.finish(r.queue, index, nil)
-			r.queue = nil
-		} else if r.round == nil {
+			r.finishByLease(index)
+		}
+		if len(r.queue) > 0 && r.round == nil {
 			r.beginRound()
 		}
 	case r.state.lead != raft.None && r.sharesHistory():
@@ -166,6 +168,16 @@ func (r *reads) process() {
 		r.queue = nil
 		r.peers.send(r.state.lead, encodeNumbers(frameRead, r.nextID))
 	}
+}
+
+// finishByLease completes the waiting reads that may rely on the lease.
+func (r *reads) finishByLease(index uint64) {
+	r.queue = slices.DeleteFunc(r.queue, func(w *readWaiter) bool {
+		if !w.byRound {
+			r.finish([]*readWaiter{w}, index, nil)
+		}
+		return !w.byRound
+	})
 }
 
 // beginRound starts a round that confirms the leader, for the waiting reads and for the lease.
@@ -185,15 +197,20 @@ func (r *reads) finishRound(rs raft.ReadState) {
 	}
 	r.round = nil
 	if r.state.isLeader() && r.state.term == round.term {
-		r.lease.extend(round.term, round.start)
+		r.lease.extend(round.term, round.start, r.promises.shortest(round.start))
 	}
 	r.finish(round.waiters, rs.Index, nil)
 }
 
 // handleRequest queues a follower's request for a read index.
-func (r *reads) handleRequest(from, id uint64) {
+func (r *reads) handleRequest(from, id uint64, byRound bool) {
 	if r.state.isLeader() {
-		r.queue = append(r.queue, &readWaiter{from: from, id: id, since: r.time.now()})
+		r.queue = append(r.queue, &readWaiter{
+			from:    from,
+			id:      id,
+			byRound: byRound,
+			since:   r.time.now(),
+		})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"redoubt/raftnode/transport"
@@ -33,6 +34,8 @@ func (g *Group) Hello(to uint64) transport.Hello {
 		Last:            last,
 		Term:            g.View().Term,
 	}
+	h.Internal.Promise = g.loop.time.promise()
+	h.Internal.ReadsByRound = !g.cfg.Lease
 	g.incarnations.describe(&h)
 	return h
 }
@@ -83,13 +86,14 @@ func (g *Group) Receive(from transport.Hello, frame []byte) bool {
 	}
 	return g.runs.ifCurrent(from, func() {
 		if s == standingMember || !isRaftResponse(frame) {
-			g.receive(from.From, frame)
+			g.receive(from, frame)
 		}
 	})
 }
 
 // receive routes a frame to the part that handles it.
-func (g *Group) receive(from uint64, frame []byte) {
+func (g *Group) receive(sender transport.Hello, frame []byte) {
+	from := sender.From
 	if len(frame) == 0 {
 		return
 	}
@@ -100,6 +104,9 @@ func (g *Group) receive(from uint64, frame []byte) {
 	switch kind, body := frame[0], frame[1:]; kind {
 	case frameRaft:
 		m, ok := decodeRaft(body, from, g.cfg.NodeID)
+		if ok && m.GetType() == pb.MsgHeartbeatResp {
+			g.promises.noteAnswer(sender)
+		}
 		if ok && isRaftResponse(frame) {
 			g.mail.deliverResponse(m, g.runs.current(from).incarnation)
 		} else if ok {
@@ -116,14 +123,15 @@ func (g *Group) receive(from uint64, frame []byte) {
 	case frameGossip:
 		g.cfg.Gossip(from, body)
 	default:
-		if f := g.decodeCall(from, kind, body); f != nil {
+		if f := g.decodeCall(sender, kind, body); f != nil {
 			g.mail.call(f)
 		}
 	}
 }
 
 // decodeCall returns the function with which the loop handles a frame, or nil if the frame is malformed.
-func (g *Group) decodeCall(from uint64, kind byte, body []byte) func() {
+func (g *Group) decodeCall(sender transport.Hello, kind byte, body []byte) func() {
+	from := sender.From
 	switch kind {
 	case frameRequest:
 		if r := (request{}); json.Unmarshal(body, &r) == nil {
@@ -144,7 +152,7 @@ func (g *Group) decodeCall(from uint64, kind byte, body []byte) func() {
 	case frameRemoved:
 		return func() { g.Fail(markRemoved(g.cfg.Log, g.cfg.NodeID, fmt.Sprintf("as reported by node %d", from))) }
 	}
-	return g.loop.decodeCall(from, kind, body)
+	return g.loop.decodeCall(sender, kind, body)
 }
 
 // validForward reports whether the state machine can apply all forwarded proposals.
@@ -163,7 +171,8 @@ func (g *Group) validForward(from uint64, f forward) bool {
 
 // decodeCall is Group.decodeCall for the frames that concern only the parts of the loop. It may be called from any
 // goroutine.
-func (l *loop) decodeCall(from uint64, kind byte, body []byte) func() {
+func (l *loop) decodeCall(sender transport.Hello, kind byte, body []byte) func() {
+	from := sender.From
 	var a, b, c uint64
 	switch {
 	case kind == frameForward:
@@ -173,7 +182,8 @@ func (l *loop) decodeCall(from uint64, kind byte, body []byte) func() {
 	case kind == frameForwardAck && decodeNumbers(body, &a, &b, &c):
 		return func() { l.forwarder.handleAck(a, b, c) }
 	case kind == frameRead && decodeNumbers(body, &a):
-		return func() { l.reads.handleRequest(from, a) }
+		byRound := sender.Internal.ReadsByRound // capturing sender would move it to the heap for every frame
+		return func() { l.reads.handleRequest(from, a, byRound) }
 	case kind == frameReadResp && decodeNumbers(body, &a, &b):
 		return func() { l.reads.handleResponse(a, b) }
 	case kind == frameSpace && decodeNumbers(body, &a, &b):

@@ -1,6 +1,7 @@
 package raftnode_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -57,6 +58,11 @@ type process struct {
 	outages  int  // of its power
 	accepts  bool // its operator accepts that the end of its log may be missing
 	priority uint32
+	timeout  time.Duration // its election timeout, if not the usual one
+	released bool          // its hello is that of release 0.9.0
+	byRound  bool          // its reads do not rely on leases
+	syncTime time.Duration // how long its disk takes to store a term or a vote
+	syncEnds time.Duration // when the write in progress ends, or 0
 	space    raftnode.Space
 	peers    map[uint64]string // the names of the processes that it sends to
 	dials    bool              // it has new peers, and connects to them
@@ -158,8 +164,9 @@ func (p *process) start() {
 	p.Group, p.steps, err = raftnode.OpenStepped(raftnode.Config{
 		NodeID: p.id, ClusterID: 77, Incarnation: p.inc, RaftAddr: p.name + ":1", Log: p.log, Machine: p.machine,
 		Snapshots: snaps, IncomingDir: "/incoming", FS: p.fs, Transport: p, Logger: zap.New(warnings),
-		TickInterval: stageTick, HeartbeatTicks: stageHeartbeatTicks, ElectionTicks: stageElectionTicks,
-		RequestTimeout: time.Minute, SnapshotLogBytes: 1 << 30, Lease: true,
+		TickInterval: stageTick, HeartbeatTicks: stageHeartbeatTicks,
+		ElectionTicks:  cmp.Or(int(p.timeout/stageTick), stageElectionTicks),
+		RequestTimeout: time.Minute, SnapshotLogBytes: 1 << 30, Lease: !p.byRound,
 		Priority: p.priority, Space: func() raftnode.Space { return p.space },
 		Clock: func() time.Duration { return s.now }, Wall: func() time.Time { return time.Unix(0, 0).Add(s.now) },
 		Rand: func() uint64 {
@@ -261,13 +268,21 @@ func (p *process) dial() {
 	}
 }
 
+func (p *process) hello(to uint64) transport.Hello {
+	h := p.Hello(to)
+	if p.released {
+		h.Internal = transport.Hello{}.Internal
+	}
+	return h
+}
+
 // connected performs a handshake unless there is a stream already.
 func (p *process) connected(to *process) bool {
 	if p.streams[to.name] == [2]int{p.boots, to.boots} {
 		return true
 	}
 	for _, pair := range [][2]*process{{p, to}, {to, p}} {
-		err := pair[1].Admit(pair[0].Hello(pair[1].id))
+		err := pair[1].Admit(pair[0].hello(pair[1].id))
 		if refused := (*transport.RefusedError)(nil); errors.As(err, &refused) {
 			pair[0].Refused(pair[1].id, refused)
 		}
@@ -290,7 +305,7 @@ func (s *stage) deliver() bool {
 		s.frames = slices.Delete(s.frames, i, i+1)
 		if o == nil && f.from.Group != nil && f.to.Group != nil && f.boots == [2]int{f.from.boots, f.to.boots} &&
 			(f.sent || f.from.connected(f.to)) {
-			if !f.to.Receive(f.from.Hello(f.to.id), f.data) {
+			if !f.to.Receive(f.from.hello(f.to.id), f.data) {
 				delete(f.from.streams, f.to.name)
 			}
 		}
@@ -320,8 +335,38 @@ func (p *process) work(part string) bool {
 	if p.Group == nil || p.Err() != nil || p.still["all"] || p.still[part] {
 		return false
 	}
-	return map[string]func() bool{"loop": p.steps.Loop, "append": p.steps.Append, "apply": p.steps.Apply,
-		"sync": p.steps.Sync, "snapshot": p.steps.Snapshot, "send": p.steps.Send}[part]()
+	switch part {
+	case "loop":
+		return p.steps.Loop()
+	case "append":
+		return !p.isSyncing() && p.steps.Append()
+	case "apply":
+		return p.steps.Apply()
+	case "sync":
+		return p.steps.Sync()
+	case "snapshot":
+		return p.steps.Snapshot()
+	default:
+		return p.steps.Send()
+	}
+}
+
+// isSyncing reports whether a slow disk is still writing a term or a vote.
+func (p *process) isSyncing() bool {
+	if p.syncTime == 0 {
+		return false
+	}
+	stored, _, _ := p.log.InitialState()
+	hard := p.Internal().StepStatus().HardState
+	if hard.GetTerm() == stored.GetTerm() && hard.GetVote() == stored.GetVote() {
+		return false
+	}
+	p.syncEnds = cmp.Or(p.syncEnds, p.stage.now+p.syncTime)
+	if p.stage.now < p.syncEnds {
+		return true
+	}
+	p.syncEnds = 0
+	return false
 }
 
 // pass lets time pass.

@@ -70,7 +70,7 @@ func runIfDue(due signal, work func()) bool {
 	}
 }
 
-// Send sends a snapshot to a peer if one is due.
+// Send runs a background task if one is due, such as sending a snapshot to a peer.
 func (s *Stepper) Send() bool {
 	if len(s.g.life.tasks) == 0 {
 		return false
@@ -182,3 +182,6 @@ func (g *Internal) StepAttend() bool {
 	g.requests.send(request{Attendance: new(ms.nextAttendance(self))})
 	return false
 }
+
+// StepStatus returns the state that raft has in memory. It is for a group with a Stepper.
+func (g *Internal) StepStatus() raft.BasicStatus { return g.loop.state.rn.BasicStatus() }

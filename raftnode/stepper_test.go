@@ -147,6 +147,11 @@ func (s *steppedGroup) elect() {
 	}
 }
 
+// receive hands over a frame of a peer that has the same settings.
+func (s *steppedGroup) receive(from uint64, frame []byte) {
+	s.Group.receive(transport.Hello{From: from, Internal: s.Hello(from).Internal}, frame)
+}
+
 func (s *steppedGroup) fromPeer(m *pb.Message) {
 	m.To = new(uint64(1))
 	s.receive(m.GetFrom(), raftFrame(m))

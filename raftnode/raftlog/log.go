@@ -29,6 +29,7 @@ const (
 	keyStarts    = 's' // how often a node has started on this log
 	keyCopy      = 'd' // why this directory counts as a copy
 	keyLost      = 'l' // see Log.Incomplete
+	keyPromise   = 'v' // see Internal.SetPromise; releases up to 0.9.0 ignore it
 	keyEntry     = 'z' // index -> term, type, data
 )
 

@@ -1,6 +1,9 @@
 package transport
 
-import "fmt"
+import (
+	"fmt"
+	"time"
+)
 
 // Class is a class of frames. Each has a stream of its own to every peer, which keeps the order, so that
 // urgent frames do not wait behind large ones.
@@ -74,6 +77,13 @@ type Hello struct {
 	Knows  uint64 `json:",omitempty"`
 	// RollCall says that From answers the calls of a node that wants to stop.
 	RollCall bool `json:",omitempty"`
+	// Internal is no part of the API, but a transport has to carry it. Releases up to 0.9.0 do not send it.
+	Internal struct {
+		// Promise is for how long From withholds its vote after it has answered a heartbeat.
+		Promise time.Duration `json:",omitempty"`
+		// ReadsByRound says that the reads of From must not rely on the leader's lease.
+		ReadsByRound bool `json:",omitempty"`
+	} `json:",omitzero"`
 }
 
 // RefusedError says why a node refuses another one. It is sent between nodes as JSON.

@@ -1,0 +1,30 @@
+package raftlog
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+)
+
+// Internal has the methods of a Log that are for Redoubt's own packages. Unlike the other names of this package, they
+// may change in any release.
+type Internal struct{ store *store }
+
+// Internal returns the methods that are no part of the API.
+func (l *Log) Internal() *Internal { return &Internal{store: l.store} }
+
+// Promise returns what SetPromise has recorded, or 0.
+func (l *Internal) Promise() (time.Duration, error) {
+	var length uint64
+	err := l.store.getNumbers(keyPromise, "length of the promise", &length)
+	return time.Duration(length), err
+}
+
+// SetPromise durably records for how long the node withholds its vote after it has answered a leader. It may run
+// concurrently with all methods of the Log but Close.
+func (l *Internal) SetPromise(length time.Duration) error {
+	if err := l.store.set(logKey(keyPromise), binary.BigEndian.AppendUint64(nil, uint64(length))); err != nil {
+		return fmt.Errorf("record for how long this node withholds its vote: %w", err)
+	}
+	return nil
+}
