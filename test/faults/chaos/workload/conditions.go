@@ -1,0 +1,74 @@
+package workload
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// replyLimit is how long a calm cluster may take to answer.
+	replyLimit = 400 * time.Millisecond
+	// noticeLimit is how long it may take to wake a blocked client, or to deliver a message or an invalidation.
+	noticeLimit = 200 * time.Millisecond
+)
+
+// conditions tells the checkers what the cluster has been through.
+type conditions struct {
+	calms     journal[calm]
+	powerCuts journal[time.Time]
+	silent    func(addr string, from, to time.Time) bool
+	addrs     sync.Map // has a key for each node that was ever listed
+}
+
+// calm is a period in which the cluster is healthy.
+type calm struct {
+	from, to time.Time
+	nodes    []Node
+	voters   *journal[Node]
+}
+
+func (p calm) covers(from, to time.Time) bool { return !from.Before(p.from) && to.Before(p.to) }
+
+// calmDuring reports whether one calm period covers an interval, with node as a member.
+func (c *conditions) calmDuring(node Node, from, to time.Time) bool {
+	return slices.ContainsFunc(c.calms.all(), func(p calm) bool {
+		return p.covers(from, to) && slices.Contains(p.nodes, node)
+	})
+}
+
+// calmVoter is calmDuring for a node that is known to be a voter.
+func (c *conditions) calmVoter(node Node, from, to time.Time) bool {
+	return slices.ContainsFunc(c.calms.all(), func(p calm) bool {
+		return p.covers(from, to) && slices.Contains(p.voters.all(), node)
+	})
+}
+
+// calmFor reports whether the cluster was calm from d before a call until its end.
+func (c *conditions) calmFor(d time.Duration, k *call) bool {
+	return c.calmDuring(k.node, k.begin.at.Add(-d), k.end.at)
+}
+
+// anySilent reports whether any node may have been silent. A client cannot tell which nodes its call has passed.
+func (c *conditions) anySilent(from, to time.Time) bool {
+	for addr := range c.addrs.Range {
+		if c.silent != nil && c.silent(addr.(string), from, to) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkCalm requires prompt success on connections that have worked in the same calm period.
+func (c *conditions) checkCalm(calls []*call) error {
+	for _, k := range calls {
+		due := k.begin.at.Add(k.blocks + replyLimit)
+		switch {
+		case k.end.at.After(due) && c.calmDuring(k.node, k.proven, due):
+			return violation("a call was slow in a calm cluster", k)
+		case !k.done() && !k.abandoned && c.calmDuring(k.node, k.proven, k.end.at):
+			return violation("a call failed in a calm cluster", k)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,18 @@
+package workload
+
+// This file has the known bugs that the checkers tolerate. Delete each function with the fix of its bug.
+
+// orphanedPopTakesJob: a shard keeps the blocked calls of a router that has gone silent, and pops jobs for them.
+func (c *conditions) orphanedPopTakesJob(pop *call, key string) bool {
+	return mayBeRouted(pop, key) && c.anySilent(pop.begin.at, pop.end.at.Add(closeNotice))
+}
+
+// idlePopIsUncertain: a routed call that only waits gets UNCERTAIN when its node at the other shard fails.
+func idlePopIsUncertain(pop *call, key string) bool { return mayBeRouted(pop, key) }
+
+// ownInvalidationIsLate: a routed client gets the invalidation for its own write some time after the reply.
+func ownInvalidationIsLate(write *call, key string) bool { return mayBeRouted(write, key) }
+
+// publisherIsReordered: outside the home, a connection's PUBLISH and the messages of its transactions take different
+// routes, and overtake each other.
+func publisherIsReordered(publish *call) bool { return publish.node.Shard != homeShard }

@@ -1,0 +1,138 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// networkDelay is what a slow link may add to tracking-max-lag.
+const networkDelay = 500 * time.Millisecond
+
+// silentShardLag is how long a router may take to notice that the node which tracks its keys is silent.
+const silentShardLag = 3 * time.Second
+
+// tracking checks client-side caches. A PING collects the invalidations, and what remains cached counts as read.
+type tracking struct {
+	freshness
+	maxLags journal[time.Duration] // the values of tracking-max-lag that nodes have reported
+	hits    journal[sighting]
+}
+
+type trackingClient struct {
+	*tracking
+	broadcast bool
+	cached    map[string]*call // the GET of each key
+}
+
+func newTracking() *workload {
+	t := &tracking{}
+	w := &workload{
+		record: record{name: "tracking"},
+		rate:   1,
+		goals:  []string{"write", "hit", "invalidation"},
+		roles:  []role{{step: func(c *client) { t.set(c, trackedKey(c), c.env.unique()) }}},
+		setup:  t.askAllForLag,
+		finish: t.finish,
+	}
+	for _, broadcast := range []bool{false, false, true} {
+		r := &trackingClient{tracking: t, broadcast: broadcast}
+		w.roles = append(w.roles, role{greet: r.greet, step: r.step, leave: r.useCache, settled: true, resp3: true})
+	}
+	return w
+}
+
+func trackedKey(c *client) string { return fmt.Sprint(c.burstPrefix(), "tracked:", c.burst.IntN(2)) }
+
+func (t *tracking) askForLag(c *client) {
+	if k := c.do("CONFIG", "GET", "tracking-max-lag"); k.done() {
+		lag, err := time.ParseDuration(k.reply.at(1).text)
+		c.require(err == nil, "want a duration", k)
+		t.maxLags.add(lag)
+	}
+}
+
+func (t *tracking) askAllForLag(c *client) error {
+	for _, node := range c.env.Nodes() {
+		c.connectTo(node)
+		t.askForLag(c)
+		c.disconnect()
+	}
+	if len(t.maxLags.all()) == 0 {
+		return violation("no node has reported tracking-max-lag", c.record.calls.all()...)
+	}
+	return nil
+}
+
+func (r *trackingClient) greet(c *client) bool {
+	r.cached = make(map[string]*call)
+	c.conn.onPush = func(push *call) {
+		c.require(push.reply.at(0).text == "invalidate", "want an invalidation", push)
+		if push.reply.at(1).null() {
+			clear(r.cached)
+		}
+		for _, key := range push.reply.at(1).texts() {
+			c.reach("invalidation", r.cached[key] != nil)
+			delete(r.cached, key)
+		}
+	}
+	r.askForLag(c)
+	args := command("CLIENT", "TRACKING", "ON")
+	if r.broadcast {
+		args = append(args, "BCAST", "PREFIX", "tracked:", "PREFIX", SpreadPrefix+"tracked:")
+	}
+	return c.do(args...).done()
+}
+
+func (r *trackingClient) step(c *client) {
+	key := trackedKey(c)
+	r.fill(c, key) // races with the writer
+	c.pause(beat / 2)
+	r.useCache(c)
+	r.fill(c, key)
+	if read := r.cached[key]; read != nil && c.oneIn(6) {
+		write := r.set(c, key, c.env.unique())
+		if ping := c.do("PING"); write.done() && ping.done() && !ownInvalidationIsLate(write, key) {
+			c.require(r.cached[key] == nil, "a client's own write did not invalidate its cache", read, write, ping)
+		}
+	}
+	if c.oneIn(30) {
+		c.disconnect()
+	}
+}
+
+func (r *trackingClient) fill(c *client, key string) {
+	if r.cached[key] != nil {
+		return
+	}
+	if k := c.do("GET", key); k.done() {
+		r.noteGet(k, 0)
+		r.cached[key] = k
+	}
+}
+
+func (r *trackingClient) useCache(c *client) {
+	if ping := c.do("PING"); ping.done() {
+		for key, read := range r.cached {
+			r.hits.add(sighting{call: ping, key: key, matches: equals(read.reply.text), source: read})
+		}
+		c.reach("hit", len(r.cached) > 0)
+	}
+}
+
+func (t *tracking) finish(c *client) error {
+	if err := t.askAllForLag(c); err != nil {
+		return err
+	}
+	bound := slices.Max(t.maxLags.all()) + networkDelay
+	for _, hit := range t.hits.all() {
+		hit.lag = bound
+		if c.env.calmFor(noticeLimit, hit.call) {
+			hit.lag = noticeLimit
+		} else if mayBeRouted(hit.call, hit.key) && c.env.anySilent(hit.source.begin.at, hit.end.at) {
+			hit.lag += silentShardLag
+		}
+		t.sightings.add(hit)
+	}
+	return t.check()
+}
