@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/system/poller"
 	"redoubt/server/internal/execute"
-	"redoubt/server/internal/socket/poller"
 )
 
 const (

@@ -3,8 +3,8 @@ package server
 import (
 	"slices"
 
+	"redoubt/internal/system/poller"
 	"redoubt/server/internal/socket/connection"
-	"redoubt/server/internal/socket/poller"
 )
 
 // loopIO reads and writes the sockets of an event loop, up to poller.BatchMax at a time.

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"sync/atomic"
 
-	"redoubt/server/internal/socket/poller"
+	"redoubt/internal/system/poller"
 )
 
 const (

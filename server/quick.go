@@ -7,11 +7,11 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/poller"
 	"redoubt/server/internal/backend"
 	"redoubt/server/internal/execute"
 	"redoubt/server/internal/memory/quota"
 	"redoubt/server/internal/monitoring/recorder"
-	"redoubt/server/internal/socket/poller"
 )
 
 // This file has the steps of dispatch as an event loop takes them. None of them blocks, except for writeOwedReplies.

@@ -187,7 +187,7 @@ var rules = map[string]rule{
 	}},
 	"server/internal/monitoring/latency": {inside: []string{"internal/cluster/nodeinfo"}},
 	"server/internal/monitoring/slowlog": {},
-	"server/internal/socket/poller": {inside: []string{"internal/system/scheduling"},
+	"internal/system/poller": {inside: []string{"internal/system/scheduling"},
 		outside: []string{"golang.org/x/sys"}},
 	"server/internal/messaging/pubsub": {inside: []string{
 		"internal/command/census", "internal/redis/glob", "internal/redis/resp",
