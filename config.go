@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/node"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/shard/link"
+	"redoubt/internal/system/osenv"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
 )
@@ -178,6 +179,8 @@ type Config struct {
 	Shards *link.Options
 	// Starting is for the program redoubt, which answers clients while the node waits to start. It must not block.
 	Starting func(command.Desk)
+	// Internal is for the program redoubt, and no part of the API.
+	Internal *osenv.Env
 
 	// Commands are added to the built-in ones. All nodes must have the same commands, or they reject each other. The
 	// exception is a command that a later version of the program adds (see Command.Added).
@@ -297,6 +300,7 @@ func (c Config) resolve() node.Config {
 		Commands:             specs(c.Commands),
 		CommandSet:           c.CommandSet,
 		Logger:               c.Logger,
+		Env:                  c.Internal,
 	}
 }
 

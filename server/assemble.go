@@ -122,6 +122,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 		Shards:       s.shards.View,
 	}, engine)
 	s.source = source.New(source.Config{
+		Network:      cfg.env().Network,
 		Engine:       s.selfEngine(),
 		NodeID:       status.NodeID,
 		Table:        s.table,
@@ -225,6 +226,7 @@ func (s *Server) assembleConnections() {
 		recorder:     s.recorder,
 	}
 	s.loops = &loopPool{
+		newPoller:   s.cfg.env().Network.NewPoller,
 		ctx:         s.ctx,
 		attachAfter: attachAfterDefault,
 	}
@@ -373,5 +375,6 @@ func newResources(cfg *Config, counters *stats.Server, log *zap.Logger) *budget.
 		ProtoMaxBulkLen:  cfg.ProtoMaxBulkLen,
 		ClientsPossible:  cmp.Or(cfg.ClientsPossible, redoubt.ClientsPossible()),
 		DataDir:          cfg.DataDir,
+		FreeBytes:        cfg.env().FreeBytes,
 	}, counters, log)
 }

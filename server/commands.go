@@ -87,6 +87,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Shards:     cluster,
 		Source:     s.source,
 		MigrateTLS: cfg.TLS.Migrate,
+		Network:    cfg.env().Network,
 		Log:        s.log,
 	})
 	hello.Register(h, &hello.Family{
@@ -130,6 +131,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Log:      s.log,
 	})
 	roles.Register(h, &roles.Family{
+		Network:    cfg.env().Network,
 		Engine:     s.engine,
 		Tracker:    s.topology,
 		Source:     s.source,

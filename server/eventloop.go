@@ -31,7 +31,7 @@ const (
 // request that may have to wait is detached and continues in its own goroutine.
 type eventLoop struct {
 	ctx    context.Context // done when the server closes
-	poller *poller.Poller
+	poller poller.Poller
 	io     loopIO
 	turn   loopTurn
 

@@ -9,7 +9,7 @@ import (
 
 // loopIO reads and writes the sockets of an event loop, up to poller.BatchMax at a time.
 type loopIO struct {
-	poller  *poller.Poller
+	poller  poller.Poller
 	input   []byte
 	reads   []poller.Transfer
 	writes  []poller.Transfer

@@ -20,6 +20,7 @@ const (
 type loopPool struct {
 	ctx         context.Context // done when the server closes
 	attachAfter int             // attachAfterDefault, unless a test overrides it
+	newPoller   func() (poller.Poller, error)
 
 	loops []*eventLoop  // set by start; empty on platforms without a poller
 	next  atomic.Uint32 // assigns the loops round-robin
@@ -51,7 +52,7 @@ func (l *loopState) connectionClosed() {
 func (p *loopPool) start() {
 	count := max(1, runtime.GOMAXPROCS(0)/2)
 	for range count {
-		poll, err := poller.New()
+		poll, err := p.newPoller()
 		if err != nil {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt"
+	"redoubt/internal/system/osenv"
 	"redoubt/wire"
 )
 
@@ -87,6 +88,9 @@ type Config struct {
 
 	// Shutdown is called by SHUTDOWN, in a goroutine of its own. It should stop the process.
 	Shutdown func()
+
+	// Internal is for the program redoubt, and no part of the API.
+	Internal *osenv.Env
 }
 
 const (
@@ -94,6 +98,8 @@ const (
 	bulkMaxDefault        = 64 << 20
 	sentinelMasterDefault = "mymaster"
 )
+
+func (cfg *Config) env() *osenv.Env { return cmp.Or(cfg.Internal, osenv.System) }
 
 // withDefaults replaces zero values by the defaults.
 func (cfg Config) withDefaults() Config {

@@ -68,6 +68,7 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	if err != nil {
 		return err
 	}
+	cfg.Mount = n.cfg.env().Mount
 	cfg.Dir = n.dir
 	cfg.Log = n.log
 	cfg.State = n.state
@@ -78,7 +79,8 @@ func (n *Node) connectArchiver(group *raftnode.Config) error {
 	cfg.Succession = n.succession()
 	cfg.RestoreTo = n.cfg.RestoreTo
 	if _, isDir := cfg.Store.(objectstore.Dir); isDir {
-		cfg.Disk = (&archiveDisk{dir: n.cfg.Archive, dataDir: n.cfg.DataDir, reserve: n.cfg.MinFreeDisk}).measure
+		volume := &archiveDisk{env: n.cfg.env(), dir: n.cfg.Archive, dataDir: n.cfg.DataDir, reserve: n.cfg.MinFreeDisk}
+		cfg.Disk = volume.measure
 	}
 	if n.link != nil {
 		cfg.Shard = n.shardNumber

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/node/archiver"
 	"redoubt/internal/node/disk"
+	"redoubt/internal/system/osenv"
 )
 
 const (
@@ -21,6 +22,7 @@ const (
 
 // archiveDisk measures the file system of an archive in a directory.
 type archiveDisk struct {
+	env          *osenv.Env
 	dir, dataDir string
 	reserve      int64
 	calls        singleflight.Group // so a mount that hangs holds only one thread
@@ -39,8 +41,8 @@ func (a *archiveDisk) measure(ctx context.Context) (archiver.Disk, error) {
 }
 
 func (a *archiveDisk) ask() (d archiver.Disk, _ error) {
-	free, err := disk.FreeBytes(a.dir)
-	dataFree, dataErr := disk.FreeBytes(a.dataDir)
+	free, err := a.env.FreeBytes(a.dir)
+	dataFree, dataErr := a.env.FreeBytes(a.dataDir)
 	if err != nil || dataErr != nil {
 		return d, errors.Join(err, dataErr)
 	}

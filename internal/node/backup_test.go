@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/recovery"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/osenv"
 	"redoubt/snapshot"
 )
 
@@ -336,7 +337,7 @@ func TestVerifyFindsWhatRestoreRefuses(t *testing.T) {
 	}
 	archive := func() []byte {
 		var b bytes.Buffer
-		if err := snapshot.WriteArchive(&b, system.fs, dir, []byte(`{"format":1}`)); err != nil {
+		if err := snapshot.WriteArchive(&b, osenv.System.FS, dir, []byte(`{"format":1}`)); err != nil {
 			t.Fatal(err)
 		}
 		return b.Bytes()

@@ -17,8 +17,8 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
-	"redoubt/internal/node/disk"
 	"redoubt/internal/shard/link"
+	"redoubt/internal/system/osenv"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
@@ -92,6 +92,7 @@ type Config struct {
 	Commands   []command.Spec
 	CommandSet string
 	Logger     *zap.Logger
+	Env        *osenv.Env // nil: osenv.System
 
 	listenLate bool // RaftListen is the default, which a single node does not open
 
@@ -100,6 +101,8 @@ type Config struct {
 
 	snapshotBurstBytes int64 // see raftnode.Config
 }
+
+func (c Config) env() *osenv.Env { return cmp.Or(c.Env, osenv.System) }
 
 // Reads says what a read waits for.
 type Reads string
@@ -221,7 +224,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.ArchiveLogBytes = cmp.Or(c.ArchiveLogBytes, 1<<30)
 	c.MinFreeDisk = cmp.Or(c.MinFreeDisk, 256<<20)
 	if c.DiskUsage == nil {
-		c.DiskUsage = disk.FreeBytes
+		c.DiskUsage = c.env().FreeBytes
 	}
 	c.HeartbeatInterval = cmp.Or(c.HeartbeatInterval, 100*time.Millisecond)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, 600*time.Millisecond)

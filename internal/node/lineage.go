@@ -21,7 +21,6 @@ func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string) (*line
 		return nil, err
 	}
 	cfg := lineage.Config{
-		Location:     a.Store,
 		Encrypts:     a.Recipients.Encrypts(),
 		Installation: c.Installation,
 		RestoreTo:    c.RestoreTo,
@@ -29,6 +28,9 @@ func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string) (*line
 		Ask:          askForData(desk),
 		Clock:        clock.Steady(),
 		Logger:       c.Logger.Named("archive"),
+	}
+	if a.Store != nil {
+		cfg.Location = c.env().Mount(a.Store)
 	}
 	cfg.Over = c.RestoreOver
 	cfg.Founders = slices.AppendSeq(cfg.Founders, maps.Values(peers))

@@ -10,13 +10,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"redoubt/fsm"
+	"redoubt/internal/system/osenv"
 )
 
 // TestNoHardLinks makes a snapshot on a file system that refuses hard links as exFAT does.
 func TestNoHardLinks(t *testing.T) {
 	t.Parallel()
 	refused := 0
-	n := openOnDisk(t, linkingFS{errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	n := openOnDisk(t, osenv.LinkingFS{FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind != errorfs.OpLink {
 			return nil
 		}

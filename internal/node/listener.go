@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 
+	"redoubt/internal/system/network"
 	"redoubt/internal/system/predecessor"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
@@ -16,9 +17,10 @@ var defaultRaftListen = net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 16379}
 
 // listenTCP is the transport of real nodes.
 func listenTCP(cfg Config) (raftnode.Transport, error) {
+	via := cfg.env().Network
 	ln, err := cfg.RaftListener, error(nil)
 	if ln == nil {
-		ln, err = predecessor.Await(func() (net.Listener, error) { return net.Listen("tcp", cfg.RaftListen) })
+		ln, err = predecessor.Await(func() (net.Listener, error) { return via.Listen("tcp", cfg.RaftListen) })
 	}
 	if err != nil {
 		return nil, err
@@ -29,6 +31,7 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 		Secrets: cfg.Secrets,
 		Logger:  cfg.Logger.Named("raft"),
 	})
+	tcp.Internal().SetNetwork(via)
 	if cfg.tlsSettled {
 		tcp.Internal().SettleTLS()
 	}
@@ -38,7 +41,7 @@ func listenTCP(cfg Config) (raftnode.Transport, error) {
 // listen opens the transport, and updates cfg with the listener and with the port that the system has chosen, if any.
 func listen(p platform, cfg *Config, hasPeers bool) (raftnode.Transport, error) {
 	if cfg.listenLate && !hasPeers {
-		cfg.RaftListener = newLateListener(defaultRaftListen)
+		cfg.RaftListener = newLateListener(cfg.env().Network, defaultRaftListen)
 	}
 	peers, err := p.listen(*cfg)
 	if tcp, ok := peers.(*transport.TCP); ok {
@@ -60,6 +63,7 @@ func hasFixedAddress(peers raftnode.Transport, cfg *Config) bool {
 // lateListener opens its port when the first other node is about to become a member. Until then a single node takes no
 // port, so that several programs on one machine can each embed a node.
 type lateListener struct {
+	via   network.Network
 	addr  net.TCPAddr
 	ready chan struct{} // closed by open or Close
 
@@ -68,8 +72,8 @@ type lateListener struct {
 	closed bool
 }
 
-func newLateListener(addr net.TCPAddr) *lateListener {
-	return &lateListener{addr: addr, ready: make(chan struct{})}
+func newLateListener(via network.Network, addr net.TCPAddr) *lateListener {
+	return &lateListener{via: via, addr: addr, ready: make(chan struct{})}
 }
 
 // open opens the port, unless it is open.
@@ -79,7 +83,7 @@ func (l *lateListener) open() error {
 	if l.ln != nil || l.closed {
 		return nil
 	}
-	ln, err := net.Listen("tcp", l.addr.String())
+	ln, err := l.via.Listen("tcp", l.addr.String())
 	if err != nil {
 		return fmt.Errorf("this node can't listen for other nodes, set Config.RaftListen: %w", err)
 	}

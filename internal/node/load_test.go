@@ -15,7 +15,7 @@ func prepareWith(t *testing.T, dir string, group func(n *Node, cfg raftnode.Conf
 		t.Fatal(err)
 	}
 	var n *Node
-	p := system
+	p := cfg.platform()
 	p.group = func(cfg raftnode.Config) (*raftnode.Group, error) { return group(n, cfg) }
 	if n, err = prepareOn(p, cfg); err != nil {
 		t.Fatal(err)

@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -31,8 +29,6 @@ import (
 	"redoubt/internal/shard/keeper"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/shard/repair"
-	"redoubt/internal/system/clock"
-	"redoubt/internal/system/scheduling"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
 )
@@ -83,8 +79,8 @@ type Node struct {
 	deliveries deliveries
 }
 
-// platform is everything that a node takes from its environment: files, clocks, random numbers and the network. The
-// simulation has its own.
+// platform has the dependencies that the stepped simulation replaces, so that it can drive a node from one goroutine.
+// All other nodes derive theirs from Config.Env.
 type platform struct {
 	fs      vfs.FS
 	rand    func() uint64        // for ids and seeds
@@ -101,13 +97,16 @@ type platform struct {
 	draftBytes    int64 // see request.Config
 }
 
-var system = platform{
-	fs:     scheduling.CountDiskWaits(linkingFS{vfs.Default}),
-	rand:   rand.Uint64,
-	wall:   clock.Wall,
-	boot:   clock.Boot,
-	listen: listenTCP,
-	group:  raftnode.Open,
+func (c Config) platform() platform {
+	env := c.env()
+	return platform{
+		fs:     env.FS,
+		rand:   rand.Uint64,
+		wall:   env.Wall,
+		boot:   env.Boot,
+		listen: listenTCP,
+		group:  raftnode.Open,
+	}
 }
 
 // Load opens the data and starts the node. It returns before there is a leader; requests wait for one. After an error
@@ -282,21 +281,4 @@ func (n *Node) Backup(ctx context.Context, w io.Writer) (h backup.Header, err er
 	defer context.AfterFunc(n.life.ctx, func() { cancel(nodeinfo.ErrClosed) })()
 	h, err = n.backups.Write(ctx, w)
 	return h, request.ClientError(err)
-}
-
-// linkingFS makes Pebble copy files where a file system has no hard links. Pebble falls back to copying after most
-// errors, but takes EPERM to mean that a copy would be refused too. exFAT and some network volumes answer every link
-// with EPERM.
-type linkingFS struct{ vfs.FS }
-
-// Unwrap is part of vfs.FS.
-func (fs linkingFS) Unwrap() vfs.FS { return fs.FS }
-
-// Link is part of vfs.FS.
-func (fs linkingFS) Link(from, to string) error {
-	err := fs.FS.Link(from, to)
-	if errors.Is(err, syscall.EPERM) {
-		return fmt.Errorf("no hard links here: %v", err) // it must not be recognized as EPERM
-	}
-	return err
 }

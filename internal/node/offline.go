@@ -1,6 +1,7 @@
 package node
 
 import (
+	"math/rand/v2"
 	"time"
 
 	"redoubt/internal/node/recovery"
@@ -11,8 +12,9 @@ import (
 func (c Config) RecoveryOptions() (recovery.Options, error) {
 	c, err := c.withDefaults()
 	return recovery.Options{
-		FS:       system.fs,
-		Rand:     system.rand,
+		FS:       c.env().FS,
+		Boot:     c.env().Boot(),
+		Rand:     rand.Uint64,
 		Root:     c.DataDir,
 		Commands: c.Commands,
 		RaftAddr: c.RaftAdvertise,

@@ -14,7 +14,7 @@ import (
 // other founders. It leaves all other directories alone. c must lack the defaults and the stored id. For othersEmpty,
 // see recovery.Reservation.
 func (c Config) reserveFounders(othersEmpty bool) error {
-	found, err := datadir.Inspect(system.fs, cmp.Or(c.DataDir, dataDirDefault))
+	found, err := datadir.Inspect(c.env().FS, cmp.Or(c.DataDir, dataDirDefault))
 	if err != nil || len(c.Cluster) == 0 || !found.Identity.Restored {
 		return nil // opening the directory reports the error
 	}

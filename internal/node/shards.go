@@ -80,6 +80,7 @@ func (c *Config) askHome(ctx context.Context) (m shard.Map, _ error) {
 // sendHome sends a RAFT JOIN to the cluster of which this node's cluster is to be a shard.
 func (c *Config) sendHome(ctx context.Context, request []string) ([]byte, error) {
 	client := join.Client{
+		Network:  c.env().Network,
 		TLS:      c.JoinTLS,
 		User:     c.JoinUser,
 		Password: c.JoinPassword,

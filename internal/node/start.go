@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -68,7 +69,7 @@ func Join(ctx context.Context, cfg Config, seeds []string) error {
 	if !s.needsAnswers() {
 		return nil
 	}
-	s.cfg.RaftListener = newLateListener(defaultRaftListen)
+	s.cfg.RaftListener = newLateListener(s.cfg.env().Network, defaultRaftListen)
 	peers, err := listenTCP(s.cfg)
 	if err != nil {
 		return err
@@ -116,7 +117,7 @@ func newStarter(given Config) (*starter, error) {
 		return nil, err
 	}
 	cfg.recallProtection()
-	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: system.rand() | 1}
+	s := &starter{given: given, cfg: cfg, began: time.Now(), newID: rand.Uint64() | 1}
 	s.settings = start.Settings{
 		HasSeeds: len(cfg.Join) > 0,
 		Learner:  cfg.Learner,
@@ -138,17 +139,17 @@ func (s *starter) prepare(ctx context.Context) (*Node, error) {
 		if err := s.checkSeeds(ctx); err != nil {
 			return nil, errors.Join(err, s.cfg.closeListener())
 		}
-		return prepareOn(system, s.cfg)
+		return prepareOn(s.cfg.platform(), s.cfg)
 	}
 	if s.mayGiveUp() {
 		s.adoptRestoredRole(s.found.Identity)
 	}
-	peers, err := listen(system, &s.cfg, len(s.cfg.Cluster) > 1 || s.settings.HasSeeds || s.found.Identity.Others)
+	p := s.cfg.platform()
+	peers, err := listen(p, &s.cfg, len(s.cfg.Cluster) > 1 || s.settings.HasSeeds || s.found.Identity.Others)
 	if err != nil {
 		return nil, oneline.Error(errors.Join(fmt.Errorf("listen for peers: %w", err), s.cfg.closeListener()))
 	}
 	s.cfg.listenLate = false
-	p := system
 	p.listen = func(Config) (raftnode.Transport, error) { return peers, nil }
 	var n *Node
 	err = s.run(ctx, peers)
@@ -164,7 +165,7 @@ func (s *starter) prepare(ctx context.Context) (*Node, error) {
 // needsAnswers inspects the directory. If that fails, opening the directory reports the cause.
 func (s *starter) needsAnswers() bool {
 	var err error
-	s.found, err = datadir.Inspect(system.fs, s.cfg.DataDir)
+	s.found, err = datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
 	if s.given.onlyJoins() && s.found.Identity.RestoredAlone() {
 		// This is no error, because the pods of a StatefulSet have the same flags, including the one that was restored.
 		s.cfg.Logger.Warn("this node joins no cluster: it was restored, and is the only member of a cluster "+

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -61,16 +62,16 @@ func (s *starter) restore(ctx context.Context) error {
 // enter stores a new incarnation, has the cluster admit it, and only then sets the old content of the directory aside.
 func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	if d.Admission == start.ByLeader || d.Action == start.Join {
-		if err := datadir.CheckRoom(system.fs, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
+		if err := datadir.CheckRoom(s.cfg.env().FS, s.cfg.DataDir, uint64(max(s.cfg.MinFreeDisk, 0))); err != nil {
 			return notYet{err}
 		}
 	}
-	dir, err := datadir.Lock(system.fs, system.rand, s.cfg.DataDir)
+	dir, err := datadir.Lock(s.cfg.env().FS, rand.Uint64, s.cfg.DataDir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(dir.Close(), err) }()
-	locked, err := datadir.Inspect(system.fs, s.cfg.DataDir)
+	locked, err := datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 	}
 	place.Embargo = witness.Embargo
 	place.Parent = witness.Parent
-	setAside, err := dir.TakePlace(place, system.wall())
+	setAside, err := dir.TakePlace(place, s.cfg.env().Wall())
 	if err != nil {
 		return err
 	}
@@ -251,6 +252,7 @@ func (c Config) joinClient() (*join.Client, error) {
 	}
 	commands, err := commandSetOf(table, c.CommandSet).encode()
 	return &join.Client{
+		Network:      c.env().Network,
 		RaftAddr:     c.RaftAdvertise,
 		ClientAddr:   c.ClientAdvertise,
 		Commands:     commands,

@@ -35,7 +35,7 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 		f.Dir.Borrowed = true
 		return f, nil
 	}
-	s.found, err = datadir.Inspect(system.fs, s.cfg.DataDir)
+	s.found, err = datadir.Inspect(s.cfg.env().FS, s.cfg.DataDir)
 	if err != nil {
 		return f, err
 	}

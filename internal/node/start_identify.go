@@ -3,6 +3,8 @@ package node
 import (
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"redoubt/fsm"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/start"
@@ -16,7 +18,7 @@ func (s *starter) identifyByState(dir start.Directory) start.Directory {
 	if dir.Condition != start.Damaged || dir.ClusterID != 0 {
 		return dir
 	}
-	roster, err := storedRoster(s.cfg.DataDir)
+	roster, err := storedRoster(s.cfg.env().FS, s.cfg.DataDir)
 	if err != nil { // nothing tells the directory from a lost one
 		return dir
 	}
@@ -32,13 +34,13 @@ func (s *starter) identifyByState(dir start.Directory) start.Directory {
 }
 
 // storedRoster reads the membership in the state of a data directory. It writes nothing.
-func storedRoster(root string) (roster raftnode.Roster, err error) {
+func storedRoster(fs vfs.FS, root string) (roster raftnode.Roster, err error) {
 	defer engine.Catch(&err)
-	state, err := datadir.StateIn(system.fs, root)
+	state, err := datadir.StateIn(fs, root)
 	if err != nil {
 		return roster, err
 	}
-	_, meta, err := fsm.Inspect(system.fs, state)
+	_, meta, err := fsm.Inspect(fs, state)
 	if err != nil {
 		return roster, err
 	}

@@ -255,9 +255,9 @@ func (t *TCP) dial(ctx context.Context, to target, first opening, secure bool) (
 	switch {
 	case first.Snapshot: // the receiver may wait for a slow disk
 	case first.Relay:
-		limitUnacknowledged(conn, relayLostAfter)
+		t.dialer.Network.LimitUnacknowledged(conn, relayLostAfter)
 	default:
-		limitUnacknowledged(conn, lostAfter)
+		t.dialer.Network.LimitUnacknowledged(conn, lostAfter)
 	}
 	err = s.setTimeout(helloTimeout)
 	if err == nil && secure {

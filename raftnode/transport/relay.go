@@ -175,7 +175,7 @@ func (t *TCP) connectLocally(s *stream, from uint64) (client net.Conn, err error
 	}
 	// The server gets a socket, since it serves sockets best: it waits for many at once, and learns when a client
 	// leaves while a command waits.
-	client, theirs, err := socketPair()
+	client, theirs, err := t.dialer.Network.Pair()
 	if err != nil {
 		return nil, err
 	}

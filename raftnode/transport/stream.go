@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"redoubt/internal/system/network"
 	"redoubt/wire"
 )
 
@@ -26,7 +27,7 @@ type stream struct {
 
 // newStream returns a stream on conn. It closes conn when ctx ends.
 func newStream(ctx context.Context, conn net.Conn) *stream {
-	if tcp, ok := conn.(*net.TCPConn); ok {
+	if tcp, ok := conn.(network.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive) // without it dead peers are only detected later
 	}
 	return &stream{

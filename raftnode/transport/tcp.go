@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 
 	"redoubt/internal/system/await"
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/network"
 	"redoubt/wire"
 )
 
@@ -68,6 +70,7 @@ type TCP struct {
 // NewTCP returns a transport that listens on ln once it is started.
 func NewTCP(ln net.Listener, protect Protection) *TCP {
 	t := &TCP{ln: ln, protect: protect.withDefaults(), gate: wire.NewGate(handshakesMax), peers: make(map[uint64]*peer)}
+	t.dialer.Network = network.System
 	t.tls.setMode(t.protect.TLS)
 	t.started = make(chan struct{})
 	t.relays.all = make(map[*Relay]struct{})
@@ -150,13 +153,16 @@ func (t *TCP) Peers() map[uint64]PeerStats {
 
 // Close is part of raftnode.Transport. It first writes the queued frames, such as a farewell.
 func (t *TCP) Close() error {
-	t.mu.Lock() // SetPeers adds no more peers
+	t.mu.Lock()
+	peers := maps.Clone(t.peers)
+	t.mu.Unlock()
 	deadline := time.Now().Add(drainTimeout)
-	for _, p := range t.peers {
+	for _, p := range peers {
 		for _, l := range p.links {
 			l.drain(deadline)
 		}
 	}
+	t.mu.Lock() // SetPeers adds no more peers
 	t.cancel()
 	t.mu.Unlock()
 	err := t.ln.Close()

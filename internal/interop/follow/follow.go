@@ -52,8 +52,8 @@ type Follower struct {
 	Table  *command.Table
 	Login  func() Login // is asked for each connection
 	Log    *zap.Logger
+	Dialer dial.Dialer
 
-	dialer    dial.Dialer
 	logged    string   // the last problem in the log of this node
 	masterIDs []string // the replication ids that this node was last connected to
 }

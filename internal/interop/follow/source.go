@@ -95,7 +95,7 @@ func (f *Follower) open(ctx context.Context, addr string) (*source, error) {
 }
 
 func (f *Follower) openWith(ctx context.Context, addr string, logIn func(*source, Login) error) (*source, error) {
-	conn, err := f.dialer.Dial(ctx, addr, dialTimeout)
+	conn, err := f.Dialer.Dial(ctx, addr, dialTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ const (
 type Config struct {
 	// nil: the node has no archive, and only reports its state hash and the parent of its cluster
 	Store      objectstore.Store
+	Mount      func(objectstore.Store) objectstore.Store // see osenv.Env
 	Recipients archive.Recipients
 	Keep       time.Duration // for how long moments stay restorable; 0 or less: forever
 	// A restored cluster may begin a line in the archive of its parent, and any cluster in an emptied directory.
@@ -129,7 +130,7 @@ func New(cfg Config) *Archiver {
 	}
 	if cfg.Store != nil {
 		placed.moveTo(0)
-		cfg.Store = objectstore.Timed(meteredStore{placed, &cfg, b})
+		cfg.Store = objectstore.Timed(meteredStore{cfg.Mount(placed), &cfg, b})
 	}
 	merges := merger{
 		cfg:     &cfg,

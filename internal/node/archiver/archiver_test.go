@@ -21,6 +21,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/storage/atomicfile"
+	"redoubt/internal/system/osenv"
 	"redoubt/raftnode"
 )
 
@@ -62,6 +63,7 @@ func (c *cluster) add(recipients ...string) *Archiver {
 	dir.SetParent(c.parent)
 	c.id, c.incarnations = dir.Identity().ClusterID, append(c.incarnations, dir.Identity().Incarnation)
 	a := New(Config{
+		Mount:      osenv.System.Mount,
 		Store:      c.store,
 		Recipients: must(archive.ParseRecipients(recipients)),
 		NewLine:    true,

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/zap"
 
 	"redoubt/raftnode"
@@ -19,12 +18,6 @@ const (
 	// threshold by this fraction to recover. Otherwise writes would be refused and accepted in turns.
 	hysteresisDivisor = 8
 )
-
-// FreeBytes asks the operating system for the free space of a directory.
-func FreeBytes(dir string) (uint64, error) {
-	usage, err := vfs.Default.GetDiskUsage(dir)
-	return usage.AvailBytes, err
-}
 
 // Monitor measures the free space of the data directory's file system, and classifies it as a raftnode.Space.
 type Monitor struct {

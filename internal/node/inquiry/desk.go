@@ -44,15 +44,19 @@ type caller struct {
 // NewDesk answers inquiries on a transport that has not been started, until the node takes the transport over. secrets
 // is nil if the cluster has none.
 func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
-	now := clock.Steady()
-	d := &Desk{id: rand.Text(), peers: peers, gate: join.NewGate(secrets, now), hasSecret: secrets != nil, clock: now}
+	d := NewAsker(peers)
+	d.clock = clock.Steady()
+	d.gate = join.NewGate(secrets, d.clock)
+	d.hasSecret = secrets != nil
 	d.Set(first)
 	peers.Internal().SetReception(func() ([]byte, error) { return d.Answer().Encode() }, d.noteCaller)
 	return d
 }
 
 // NewAsker returns a desk that only asks, for a running node that answers by itself.
-func NewAsker(peers *transport.TCP) *Desk { return &Desk{id: rand.Text(), peers: peers} }
+func NewAsker(peers *transport.TCP) *Desk {
+	return &Desk{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Internal().Network()}}
+}
 
 // Set replaces the answer of this node.
 func (d *Desk) Set(a Answer) {

@@ -57,7 +57,7 @@ func (c *Client) Claim(ctx context.Context, seeds []string, incarnation uint64, 
 		return nil, healing.Refuse(healing.Unavailable, "no client address of a member is known")
 	}
 	var errs []error
-	for to, err := range resolve(ctx, seeds) {
+	for to, err := range c.resolve(ctx, seeds) {
 		if err != nil {
 			errs = append(errs, err)
 			continue

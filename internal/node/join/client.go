@@ -18,6 +18,7 @@ import (
 	"redoubt/internal/redis/peer"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/network"
 	"redoubt/raftnode"
 	"redoubt/wire"
 )
@@ -36,11 +37,14 @@ type Client struct {
 	Learner              bool   // the node is to remain a learner
 	VersionLimit         uint32 // see raftnode.Config
 
-	TLS            *tls.Config // nil: plain TCP
+	Network        network.Network // nil: network.System
+	TLS            *tls.Config     // nil: plain TCP
 	User, Password string
 	Secrets        *wire.Secrets // nil: the cluster has no secret
 	Timeout        time.Duration // for one attempt at one address
 }
+
+func (c *Client) network() network.Network { return cmp.Or(c.Network, network.System) }
 
 // Join asks each address of the seeds, which are client addresses, to admit the incarnation as a new member. It returns
 // the encoded membership. After an error the admission may still happen, so the next attempt must have the same
@@ -76,18 +80,18 @@ func (c *Client) offerVersions(incarnation uint64, ask func(request []string) ([
 type target struct{ host, addr string }
 
 // resolve yields the addresses of the seeds, or an error for a seed that has none.
-func resolve(ctx context.Context, seeds []string) iter.Seq2[target, error] {
+func (c *Client) resolve(ctx context.Context, seeds []string) iter.Seq2[target, error] {
 	return func(yield func(target, error) bool) {
 		for _, seed := range seeds {
 			var addrs []string
 			host, port, err := net.SplitHostPort(seed)
 			if err == nil {
-				addrs, err = net.DefaultResolver.LookupHost(ctx, host)
+				addrs, err = c.network().LookupHost(ctx, host)
 			}
 			if err != nil && !yield(target{}, err) {
 				return
 			}
-			for addr := range reachableFirst(ctx, addrs, port) {
+			for addr := range c.reachableFirst(ctx, addrs, port) {
 				if !yield(target{host, addr}, nil) {
 					return
 				}
@@ -98,14 +102,14 @@ func resolve(ctx context.Context, seeds []string) iter.Seq2[target, error] {
 
 // reachableFirst yields the IP addresses with the port, and those that accept no connection last. The name of a service
 // may still list pods that are gone, and each would cost dialTimeout.
-func reachableFirst(ctx context.Context, ips []string, port string) iter.Seq[string] {
+func (c *Client) reachableFirst(ctx context.Context, ips []string, port string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		var rest []string
 		for _, ip := range ips {
 			rest = append(rest, net.JoinHostPort(ip, port))
 		}
 		for len(rest) > 1 {
-			conn, i, _ := dial.First(ctx, rest, dialTimeout) // the caller meets the errors again
+			conn, i, _ := dial.First(ctx, c.network(), rest, dialTimeout) // the caller meets the errors again
 			if i < 0 {
 				break
 			}
@@ -122,7 +126,7 @@ func reachableFirst(ctx context.Context, ips []string, port string) iter.Seq[str
 // Ask sends the arguments of a RAFT JOIN to each address of the seeds, and returns the first answer that is no error.
 func (c *Client) Ask(ctx context.Context, seeds []string, request []string) ([]byte, error) {
 	var errs []error
-	for to, err := range resolve(ctx, seeds) {
+	for to, err := range c.resolve(ctx, seeds) {
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -188,8 +192,7 @@ func (c *Client) talkWithAnyRight(
 
 // talk connects to a node, logs in, and calls ask.
 func (c *Client) talk(ctx context.Context, host, addr string, ask func(seed) ([]byte, error)) ([]byte, error) {
-	dialer := net.Dialer{Timeout: dialTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", addr)
+	conn, err := c.network().Dial(ctx, addr, dialTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -149,7 +149,7 @@ func (w *Watch) identify(ctx context.Context) (shard.ID, State, error) {
 
 // judgeEmpty returns the state after a listing that has found no history, or has failed.
 func (w *Watch) judgeEmpty(err error) (State, error) {
-	if dir, isDir := w.cfg.Location.(objectstore.Dir); isDir && err == nil {
+	if dir, isDir := w.cfg.Location.(interface{ CheckWritable() error }); isDir && err == nil {
 		err = dir.CheckWritable()
 	}
 	if err != nil {

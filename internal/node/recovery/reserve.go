@@ -55,7 +55,7 @@ func Reserve(opts Options, r Reservation) (err error) {
 
 func (s *Survivor) reserve(r Reservation) error {
 	if s.dir.HasPeers() {
-		ran, err := hasRun(s.dir)
+		ran, err := hasRun(s.dir, s.opts.Boot)
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,6 @@ import (
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/node/oneline"
 	"redoubt/internal/storage/engine"
-	"redoubt/internal/system/clock"
 	"redoubt/raftnode"
 	"redoubt/raftnode/raftlog"
 )
@@ -28,6 +27,7 @@ import (
 type Options struct {
 	FS       vfs.FS
 	Rand     func() uint64 // for ids
+	Boot     string        // identifies the current boot of the machine
 	Root     string
 	Commands []command.Spec // of the embedding program
 	RaftAddr string
@@ -199,11 +199,11 @@ func foundCluster(
 const logMemTableBytes, logTailBytes = 4 << 20, 16 << 20
 
 // openLog opens the existing log of a directory.
-func openLog(d *datadir.Dir) (*raftlog.Log, error) {
+func openLog(d *datadir.Dir, boot string) (*raftlog.Log, error) {
 	return raftlog.Open(raftlog.Options{
 		FS:            d.FS(),
 		Dir:           d.Path(datadir.LogDir),
-		Boot:          clock.Boot(),
+		Boot:          boot,
 		TailBytes:     logTailBytes,
 		MemTableBytes: logMemTableBytes,
 		Logger:        engine.Quiet{},

@@ -87,7 +87,7 @@ func (s *Survivor) open() error {
 			return err
 		}
 	}
-	s.log, err = openLog(d)
+	s.log, err = openLog(d, s.opts.Boot)
 	if err != nil {
 		return err
 	}
@@ -227,10 +227,10 @@ func Undo(opts Options) error {
 	if err != nil {
 		return err
 	}
-	return oneline.Error(errors.Join(undo(d), d.Close()))
+	return oneline.Error(errors.Join(undo(d, opts.Boot), d.Close()))
 }
 
-func undo(d *datadir.Dir) error {
+func undo(d *datadir.Dir, boot string) error {
 	before := d.Sub(datadir.BeforeRecovery)
 	err := before.ReadIdentity()
 	if err == nil {
@@ -245,7 +245,7 @@ func undo(d *datadir.Dir) error {
 	if err := d.ReadIdentity(); err != nil {
 		return err
 	}
-	ran, err := hasRun(d)
+	ran, err := hasRun(d, boot)
 	if err != nil {
 		return err
 	}
@@ -265,8 +265,8 @@ func undo(d *datadir.Dir) error {
 
 // hasRun reports whether a recovered node has elected itself, under any build. A power failure may have erased its
 // vote, but not the fact that a term followed that of the recovery.
-func hasRun(d *datadir.Dir) (bool, error) {
-	log, err := openLog(d)
+func hasRun(d *datadir.Dir, boot string) (bool, error) {
+	log, err := openLog(d, boot)
 	if err != nil {
 		return false, err
 	}

@@ -4,12 +4,15 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"os"
 	"slices"
 	"sync"
 	"time"
+
+	"redoubt/internal/system/network"
 )
 
 const (
@@ -22,10 +25,14 @@ const (
 // Dialer opens connections, and remembers the addresses of hosts. If the name server is slow or fails, it uses
 // the last ones. The zero value is ready for use.
 type Dialer struct {
+	Network network.Network // nil: network.System
+
 	mu     sync.Mutex
 	hosts  map[string]*host
 	routes map[string]*route // by address
 }
+
+func (d *Dialer) network() network.Network { return cmp.Or(d.Network, network.System) }
 
 // host is what is known about a name. Dialer.mu guards it.
 type host struct {
@@ -59,7 +66,7 @@ func (d *Dialer) Dial(ctx context.Context, addr string, connect time.Duration) (
 func (d *Dialer) dialOnce(ctx context.Context, addr string, hinted bool, connect time.Duration) (net.Conn, error) {
 	named, err := d.resolve(ctx, addr, hinted)
 	endpoints := d.candidates(addr, named)
-	conn, winner, errs := First(ctx, endpoints, connect)
+	conn, winner, errs := First(ctx, d.network(), endpoints, connect)
 	switch {
 	case winner >= 0:
 		d.prefer(addr, endpoints[winner])
@@ -103,7 +110,7 @@ func (d *Dialer) lookup(ctx context.Context, name string, hinted bool) ([]string
 	}
 	if h.asked == nil {
 		h.asked = make(chan struct{})
-		go d.ask(net.DefaultResolver, name, h)
+		go d.ask(name, h)
 	}
 	asked, limit := h.asked, lookupMax
 	if len(h.addrs) > 0 || hinted {
@@ -135,10 +142,10 @@ func late(name string) error {
 }
 
 // ask looks a host up, for all that wait for it.
-func (d *Dialer) ask(resolver *net.Resolver, name string, h *host) {
+func (d *Dialer) ask(name string, h *host) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupMax)
 	defer cancel()
-	addrs, err := resolver.LookupHost(ctx, name)
+	addrs, err := d.network().LookupHost(ctx, name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	h.err = err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"time"
+
+	"redoubt/internal/system/network"
 )
 
 // connectHeadStart is how long an attempt to connect runs alone. An address that is no longer in use often drops
@@ -11,9 +13,11 @@ import (
 const connectHeadStart = 100 * time.Millisecond
 
 // First is Race for TCP connections, each of which may take up to limit.
-func First(ctx context.Context, endpoints []string, limit time.Duration) (conn net.Conn, index int, errs []error) {
+func First(
+	ctx context.Context, via network.Network, endpoints []string, limit time.Duration,
+) (conn net.Conn, index int, errs []error) {
 	connect := func(ctx context.Context, endpoint string) (net.Conn, error) {
-		return (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", endpoint)
+		return via.Dial(ctx, endpoint, limit)
 	}
 	return Race(ctx, endpoints, connectHeadStart, connect, func(c net.Conn) { _ = c.Close() })
 }

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/command"
 	"redoubt/internal/shard/link"
+	"redoubt/internal/system/network"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/remote/source"
@@ -33,6 +34,7 @@ type Family struct {
 	Denials    *access.Log
 	Shards     link.Cluster
 	Source     *source.Source
+	Network    network.Network
 	MigrateTLS *tls.Config // for the targets of MIGRATE; nil disables TLS
 	Log        *zap.Logger
 }

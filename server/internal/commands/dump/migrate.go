@@ -16,12 +16,13 @@ func (f *Family) migrate(c Client, args [][]byte) resp.Reply {
 	if f.Source.Active() && !m.Copy { // the log would refuse to delete the keys that the target has received
 		return command.ErrFollowing
 	}
-	source := migrate.Source{TLS: f.MigrateTLS, Call: func(read bool, args ...[]byte) (reply, failure resp.Reply) {
+	source := migrate.Source{TLS: f.MigrateTLS, Network: f.Network}
+	source.Call = func(read bool, args ...[]byte) (reply, failure resp.Reply) {
 		req := &fsm.Request{Calls: []fsm.Call{{DB: c.DB(), Args: args, Read: read}}}
 		if err := c.Execute(req); err != nil {
 			return reply, c.ErrorReply(err)
 		}
 		return req.Replies[0], failure
-	}}
+	}
 	return source.Migrate(c.Context(), m)
 }

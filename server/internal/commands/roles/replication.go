@@ -82,7 +82,7 @@ func (f *Family) replicaOf(c Client, args [][]byte) resp.Reply {
 	case leader == nil:
 		return syntax.Errorf(
 			"REPLICAOF: this node replicates the leader of its cluster, which it does not know at the moment")
-	case !leader.IsAt(c.Context(), string(args[1]), port):
+	case !leader.IsAt(c.Context(), f.Network, string(args[1]), port):
 		return syntax.Errorf("REPLICAOF: this node replicates the leader of its cluster, %s, and no other member",
 			leader.Addr())
 	}
@@ -151,7 +151,7 @@ func (f *Family) failover(c Client, args [][]byte) resp.Reply {
 		return f.transfer(c)
 	}
 	for i := range others {
-		if !others[i].IsAt(c.Context(), o.host, o.port) {
+		if !others[i].IsAt(c.Context(), f.Network, o.host, o.port) {
 			continue
 		}
 		if others[i].Down {
@@ -202,7 +202,7 @@ func (f *Family) isMember(ctx context.Context, host string, port int64) bool {
 	return slices.ContainsFunc(addrs, func(addr string) bool {
 		var p topology.Node
 		p.Host, p.Port = syntax.SplitAddr(addr)
-		return p.Host != "" && p.IsAt(ctx, host, port)
+		return p.Host != "" && p.IsAt(ctx, f.Network, host, port)
 	})
 }
 

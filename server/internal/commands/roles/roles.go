@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/admin"
 	"redoubt/internal/shard/link"
+	"redoubt/internal/system/network"
 	"redoubt/server/internal/admission/faces"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/monitoring/clientlist"
@@ -43,6 +44,7 @@ type Engine interface {
 
 // Family has the parts of the server that the handlers use.
 type Family struct {
+	Network network.Network
 	Engine  Engine
 	Tracker *topology.Tracker
 	Source  *source.Source

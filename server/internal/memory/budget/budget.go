@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"redoubt/internal/node/disk"
 	"redoubt/internal/system/memory"
 	"redoubt/server/internal/monitoring/stats"
 	"redoubt/server/internal/remote/relay"
@@ -46,6 +45,8 @@ type Config struct {
 	ProtoMaxBulkLen  int64
 	ClientsPossible  int
 	DataDir          string
+
+	FreeBytes func(dir string) (uint64, error) // see osenv.Env
 }
 
 // New returns resources of which nothing is taken.
@@ -65,7 +66,7 @@ func New(cfg Config, stats *stats.Server, log *zap.Logger) *Resources {
 	r.Spools = output.SpoolSpace{
 		Budget:    r.Limits.Budget,
 		Dir:       cmp.Or(cfg.DataDir, os.TempDir()),
-		FreeBytes: disk.FreeBytes,
+		FreeBytes: cfg.FreeBytes,
 		OnFailure: func(err error) {
 			r.log.Warn("a long reply to a write stays in memory until its client reads", zap.Error(err))
 		},

@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/redis/peer"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/network"
 	"redoubt/server/internal/syntax"
 )
 
@@ -32,8 +33,9 @@ const (
 // Source is the database that keys are migrated from.
 type Source struct {
 	// Call executes one call as a request of its own. If the engine fails the request, failure is an error reply.
-	Call func(read bool, args ...[]byte) (reply, failure resp.Reply)
-	TLS  *tls.Config // for connections to the target; nil disables TLS
+	Call    func(read bool, args ...[]byte) (reply, failure resp.Reply)
+	TLS     *tls.Config // for connections to the target; nil disables TLS
+	Network network.Network
 }
 
 // movedKey is a key as it was when it was read.
@@ -122,7 +124,7 @@ func (s *Source) sendKeys(
 	ctx context.Context, m *command.Migration, keys []movedKey,
 ) (sent []movedKey, reply resp.Reply) {
 	timeout := time.Duration(m.Timeout) * time.Millisecond
-	var dialer dial.Dialer // a shared dialer would cache the names of all targets
+	dialer := dial.Dialer{Network: s.Network} // a shared dialer would cache the names of all targets
 	conn, err := dialer.Dial(ctx, net.JoinHostPort(m.Host, m.Port), timeout)
 	if err != nil {
 		return nil, errConnect

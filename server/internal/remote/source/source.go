@@ -20,6 +20,8 @@ import (
 	"redoubt/internal/command/following"
 	"redoubt/internal/interop/follow"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/dial"
+	"redoubt/internal/system/network"
 	"redoubt/server/internal/admission/faces"
 	"redoubt/server/internal/params"
 	"redoubt/server/internal/syntax"
@@ -33,11 +35,12 @@ type Engine interface {
 
 // Config has what a Source is made of.
 type Config struct {
-	Engine Engine
-	NodeID uint64
-	Table  *command.Table
-	Modes  *faces.Modes
-	Log    *zap.Logger
+	Engine  Engine
+	NodeID  uint64
+	Table   *command.Table
+	Modes   *faces.Modes
+	Log     *zap.Logger
+	Network network.Network
 
 	Advertise, AdvertiseTLS string      // the addresses of this node for clients
 	TLS                     *tls.Config // for the connection to the source; nil trusts what the system trusts
@@ -72,6 +75,7 @@ func New(cfg Config) *Source {
 		Table:  cfg.Table,
 		Login:  s.login,
 		Log:    cfg.Log.Named("follow"),
+		Dialer: dial.Dialer{Network: cfg.Network},
 	}
 	return s
 }

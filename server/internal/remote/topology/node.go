@@ -6,12 +6,12 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/system/network"
 	"redoubt/server/internal/syntax"
 )
 
@@ -58,14 +58,14 @@ const resolveTimeout = time.Second
 
 // IsAt reports whether clients reach the node at an address. It resolves names, because Sentinels refer to nodes by
 // IP address.
-func (p *Node) IsAt(ctx context.Context, host string, port int64) bool {
+func (p *Node) IsAt(ctx context.Context, names network.Network, host string, port int64) bool {
 	if int64(p.Port) != port || strings.EqualFold(p.Host, host) {
 		return int64(p.Port) == port
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	own, _ := net.DefaultResolver.LookupHost(ctx, p.Host) // a name that is not found has no addresses
-	asked, _ := net.DefaultResolver.LookupHost(ctx, host)
+	own, _ := names.LookupHost(ctx, p.Host) // a name that is not found has no addresses
+	asked, _ := names.LookupHost(ctx, host)
 	return slices.ContainsFunc(asked, func(ip string) bool { return slices.Contains(own, ip) })
 }
 

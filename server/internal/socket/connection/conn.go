@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"redoubt/internal/system/network"
 )
 
 // lingerMax is how long a refused client may keep sending before it is cut off.
@@ -268,7 +270,7 @@ func SetKeepAlive(conn net.Conn, seconds int64) {
 	if c, ok := conn.(*secureConn); ok {
 		conn = c.socket.Conn
 	}
-	tcp, ok := conn.(*net.TCPConn)
+	tcp, ok := conn.(network.TCPConn)
 	if !ok {
 		return
 	}

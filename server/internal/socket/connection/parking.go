@@ -65,6 +65,9 @@ func (p *Parking) Wake() {
 
 // HasLeft reports whether a client that nothing reads from will send nothing more.
 func HasLeft(conn net.Conn) (left bool) {
+	if stream := streamOf(conn); stream != nil {
+		return isClosed(stream.HungUp())
+	}
 	if c, ok := conn.(syscall.Conn); ok {
 		if socket, err := c.SyscallConn(); err == nil {
 			_ = socket.Control(func(fd uintptr) { left = hungUp(fd) })

@@ -2,7 +2,7 @@ package connection
 
 import "net"
 
-// Stream takes the place of the socket for a client that shares its connection with others: see trunk.Stream.
+// Stream takes the place of the socket for a connection that has no descriptor of its own: see trunk.Stream.
 type Stream interface {
 	Read(p []byte) (int, error)
 	Readable() bool
@@ -15,7 +15,8 @@ func streamOf(conn net.Conn) Stream {
 	if c, ok := conn.(interface{ Stream() Stream }); ok {
 		return c.Stream()
 	}
-	return nil
+	stream, _ := conn.(Stream)
+	return stream
 }
 
 // Stream returns the stream below the connection, or nil.

@@ -1,6 +1,6 @@
 //go:build unix
 
-package transport
+package network
 
 import (
 	"errors"
@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// socketPair returns the two ends of a connection within this process.
-func socketPair() (a, b net.Conn, err error) {
+// Pair returns the two ends of a connection within this process.
+func (system) Pair() (a, b net.Conn, err error) {
 	syscall.ForkLock.RLock() // no child process may inherit them
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	if err == nil {

@@ -1,4 +1,4 @@
-package transport
+package network
 
 import (
 	"net"
@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limitUnacknowledged makes the kernel close a connection if sent data is not acknowledged within d. If that
+// LimitUnacknowledged makes the kernel close a connection if sent data is not acknowledged within d. If that
 // fails, a dead connection is only detected later.
-func limitUnacknowledged(conn net.Conn, d time.Duration) {
+func (system) LimitUnacknowledged(conn net.Conn, d time.Duration) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
 		return
