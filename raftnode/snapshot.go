@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"redoubt/internal/system/await"
 	"redoubt/raftnode/raftlog"
 	"redoubt/snapshot"
 )
@@ -52,7 +52,7 @@ type snapshotter struct {
 
 	due              signal
 	logSinceSnapshot atomic.Int64 // bytes of log applied since the last snapshot
-	mu               sync.Mutex   // held while a snapshot is made
+	mu               await.Mutex  // held while a snapshot is made
 	making           atomic.Bool
 	results          atomic.Pointer[[]SnapshotResult] // the newest is the last
 }

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/system/await"
 )
 
 // Writer writes the line of one cluster. It is safe for concurrent use, and reads no clock. Any method
@@ -25,7 +26,7 @@ type Writer struct {
 	root     root
 	manifest Line
 
-	mu      sync.Mutex
+	mu      await.Mutex
 	encoder *zstd.Encoder
 }
 

@@ -30,7 +30,7 @@ type lifecycle struct {
 	opened     context.Context // ends when start has succeeded, and only then
 	markOpened context.CancelFunc
 
-	mu      sync.Mutex // held during start and close
+	mu      await.Mutex // held during start and close
 	tasks   sync.WaitGroup
 	failure chan error
 }
@@ -40,11 +40,12 @@ func newLifecycle(release func() error) *lifecycle {
 	l := &lifecycle{failure: make(chan error, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.opened, l.markOpened = context.WithCancel(context.Background())
-	l.close = sync.OnceValue(func() error {
+	release = sync.OnceValue(release)
+	l.close = func() error {
 		l.mu.Lock() // start notices the end of ctx, but cannot stop while it opens a database
 		defer l.mu.Unlock()
 		return release()
-	})
+	}
 	return l
 }
 

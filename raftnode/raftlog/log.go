@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
 )
 
@@ -64,7 +65,7 @@ type Log struct {
 	acceptLoss bool
 	damaged    []uint64 // indexes of entries that have lost their data, if acceptLoss is set: see Recover
 
-	ackMu sync.Mutex // orders writes that move the durable end of the log with their records in acked
+	ackMu await.Mutex // orders writes that move the durable end of the log with their records in acked
 
 	mu        sync.Mutex
 	hard      *pb.HardState

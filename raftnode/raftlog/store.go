@@ -3,9 +3,10 @@ package raftlog
 import (
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/system/await"
 )
 
 // store is the Pebble engine of a log. Its commit and set are durable even while the log is synced late.
@@ -13,7 +14,7 @@ type store struct {
 	db    *pebble.DB
 	syncs *walSyncs
 
-	closeMu sync.Mutex // excludes metrics and close from each other
+	closeMu await.Mutex // excludes metrics and close from each other
 	closed  bool
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
 )
 
@@ -44,8 +45,8 @@ type walSyncs struct {
 	urgent atomic.Int32 // writes that wait for a real sync
 	newest atomic.Pointer[walFile]
 
-	syncing sync.Mutex // held to sync a log for late writes, and to close it
-	lost    func()     // called when a sync has failed that late writes relied on
+	syncing await.Mutex // held to sync a log for late writes, and to close it
+	lost    func()      // called when a sync has failed that late writes relied on
 
 	mu     sync.Mutex
 	number uint64

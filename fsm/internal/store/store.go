@@ -16,6 +16,7 @@ import (
 	"redoubt/fsm/internal/changeset"
 	"redoubt/fsm/internal/keyspace"
 	"redoubt/internal/storage/engine"
+	"redoubt/internal/system/await"
 )
 
 // ErrClosed is returned by the methods of a closed store.
@@ -71,7 +72,7 @@ type Store struct {
 	failure   *failure
 	onLongRow func(bytes int)
 
-	writerMu sync.Mutex
+	writerMu await.Mutex
 	entered  sync.WaitGroup // goroutines that use the engine without mu; incremented under mu
 
 	// mu lets a reader see state, the caches, the buffers and the engine as of one position of the log.

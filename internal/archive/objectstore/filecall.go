@@ -6,9 +6,10 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"redoubt/internal/system/await"
 )
 
 const (
@@ -87,7 +88,7 @@ func (r *fileReader) Close() error { return r.file.Close() }
 // lentReader lends a reader to a call that may be abandoned. It fails when its context has ended.
 type lentReader struct {
 	ctx context.Context
-	mu  sync.Mutex
+	mu  await.Mutex
 	r   io.Reader
 }
 

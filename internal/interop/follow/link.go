@@ -19,6 +19,7 @@ import (
 
 	"redoubt/internal/command/following"
 	"redoubt/internal/redis/redisreply"
+	"redoubt/internal/system/await"
 )
 
 const (
@@ -49,7 +50,7 @@ type link struct {
 	conn   net.Conn
 	in     *bufio.Reader
 
-	asking sync.Mutex
+	asking await.Mutex
 	asked  *source // another connection, for questions; nil: there is none
 	hangUp context.CancelFunc
 

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
 	"redoubt/internal/archive"
 	"redoubt/internal/archive/objectstore"
+	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 )
 
@@ -30,7 +30,7 @@ type pruner struct {
 	board  *board
 	merger merger
 
-	mu        sync.Mutex
+	mu        await.Mutex
 	inventory *archive.Inventory
 	countedAt time.Duration // when the inventory was new
 	swept     bool          // since then

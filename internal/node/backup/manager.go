@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 	"redoubt/snapshot"
 )
@@ -58,7 +59,7 @@ type Manager struct {
 	env     Env
 	writers sync.WaitGroup
 
-	mu      sync.Mutex
+	mu      await.Mutex
 	closed  bool
 	open    map[string]*stream // backups that clients read, by handle
 	running int                // writers, including those of Write
@@ -73,7 +74,7 @@ type stream struct {
 	// stalls is when the backup counts as stalled, unless it is read before. The mutex of the Manager guards it.
 	stalls time.Time
 
-	mu     sync.Mutex // held during a read
+	mu     await.Mutex // held during a read
 	offset int64
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/system/await"
 )
 
 const (
@@ -32,7 +33,7 @@ func margin(l fsm.Limit) int64 { return min(max(l.MaxMemory/marginDivisor, margi
 // Budget decides when writes may add data. The size of the data set includes a write only after it was applied, so the
 // budget counts the bytes of writes in flight. The zero value is ready for use.
 type Budget struct {
-	turn    sync.Mutex // held by the write that has waited longest
+	turn    await.Mutex // held by the write that has waited longest
 	waiting atomic.Int32
 
 	mu       sync.Mutex

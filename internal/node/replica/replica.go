@@ -35,7 +35,7 @@ type Replica struct {
 	// Restore takes swap, mu and statsMu in this order. swap excludes flushes, compactions and checkpoints. Readers of
 	// data hold mu, so they wait while the machine is replaced, which can take seconds. Reports must not wait that
 	// long: they load machine without a lock, and may get their answer from a closed machine.
-	swap    sync.Mutex
+	swap    await.Mutex
 	mu      sync.RWMutex
 	machine atomic.Pointer[fsm.Machine]
 	name    string // of the machine's directory

@@ -74,7 +74,7 @@ type Config struct {
 type Copier struct {
 	cfg      Config
 	cache    commonCache
-	fetching sync.Mutex // concurrent copies would overtake each other
+	fetching await.Mutex // concurrent copies would overtake each other
 }
 
 // NewCopier returns a Copier, and registers its services.

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -20,6 +19,7 @@ import (
 	"redoubt/internal/redis/glob"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/words"
+	"redoubt/internal/system/await"
 	"redoubt/server/internal/syntax"
 )
 
@@ -100,7 +100,7 @@ func Switch(name string, on *atomic.Bool) Parameter {
 
 // Table has all parameters of a server. It is safe for concurrent use.
 type Table struct {
-	mu     sync.Mutex // guards the values, and serializes calls of Check and Apply
+	mu     await.Mutex // guards the values, and serializes calls of Check and Apply
 	all    []*Parameter
 	byName map[string]*Parameter // also by alias
 }

@@ -23,6 +23,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/shard"
+	"redoubt/internal/system/await"
 	"redoubt/server/internal/messaging/pubsub"
 	"redoubt/server/internal/remote/relay"
 )
@@ -74,7 +75,7 @@ type Mirror struct {
 	about  relay.Client
 	cancel context.CancelFunc
 
-	changing sync.Mutex // held while the subscriptions or the list of teams change; taken before subscriber.mu
+	changing await.Mutex // held while the subscriptions or the list of teams change; taken before subscriber.mu
 	teams    []*team
 }
 
