@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"strings"
@@ -30,7 +30,7 @@ func TestSettingsOutOfRange(t *testing.T) {
 		"--request-timeout=1ms":           "shorter than the election timeout",
 		"--proto-max-bulk-len=9999999999": "between 1048576 and",
 	} {
-		err := run(newParser(&cli{}), []string{"check-config", flag})
+		err := run(newParser(&cli{}, builtAs(Stamp{})), []string{"check-config", flag})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", flag, err, want)
 		}

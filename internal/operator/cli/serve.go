@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"github.com/alecthomas/kong"
@@ -14,7 +14,7 @@ type serveCmd struct{}
 func (*serveCmd) uses() []string { return namesIn(settings.Groups()) }
 
 // Run is called by kong.
-func (*serveCmd) Run(node *settings.Node) error { return daemon.Run(node, builtAs().Version) }
+func (*serveCmd) Run(node *settings.Node, built build) error { return daemon.Run(node, built.Version) }
 
 // checkConfigCmd checks the settings of a node as a start would, without changing anything.
 type checkConfigCmd struct {

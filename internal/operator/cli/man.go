@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"strings"
@@ -13,8 +13,8 @@ import (
 type manCmd struct{}
 
 // Run is called by kong.
-func (*manCmd) Run(ctx *kong.Context) error {
-	return manPage.Execute(ctx.Stdout, manual{ctx.Model, commandDocs(ctx.Model)[1:], builtAs()})
+func (*manCmd) Run(ctx *kong.Context, built build) error {
+	return manPage.Execute(ctx.Stdout, manual{ctx.Model, commandDocs(ctx.Model)[1:], built})
 }
 
 // manual is the data of the page.

@@ -1,4 +1,4 @@
-package main
+package cli
 
 // examples are shown below the help of a command; "" is the program.
 var examples = map[string]string{

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -14,7 +14,7 @@ import (
 func parse(t *testing.T, line string) (*cli, *kong.Context) {
 	t.Helper()
 	c := new(cli)
-	parser := newParser(c)
+	parser := newParser(c, builtAs(Stamp{}))
 	ctx, err := parser.Parse(commandFirst(parser.Model, strings.Fields(line)))
 	if err != nil {
 		t.Fatalf("%s: %v", line, err)

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -9,12 +9,12 @@ import (
 	"runtime/debug"
 )
 
-// Set by the linker in releases: see the Makefile.
-var (
-	version string // as git describe has it
-	commit  string // hash
-	date    string // of the commit, RFC 3339
-)
+// Stamp is what the linker records in a release. It is zero in other builds.
+type Stamp struct {
+	Version string // as git describe has it
+	Commit  string // hash
+	Date    string // of the commit, RFC 3339
+}
 
 // build describes how the program was built.
 type build struct {
@@ -26,17 +26,17 @@ type build struct {
 }
 
 // builtAs returns what the Makefile told the linker, or else what Go records by itself.
-func builtAs() build {
+func builtAs(stamp Stamp) build {
 	b := build{
-		Version:  version,
-		Commit:   commit,
-		Date:     date,
+		Version:  stamp.Version,
+		Commit:   stamp.Commit,
+		Date:     stamp.Date,
 		Go:       runtime.Version(),
 		Platform: runtime.GOOS + "/" + runtime.GOARCH,
 	}
 	info, ok := debug.ReadBuildInfo()
-	if !ok || version != "" {
-		b.Version = cmp.Or(version, "dev")
+	if !ok || b.Version != "" {
+		b.Version = cmp.Or(b.Version, "dev")
 		return b
 	}
 	modified := false
@@ -78,10 +78,10 @@ type versionCmd struct {
 }
 
 // Run is called by kong.
-func (v *versionCmd) Run() error {
+func (v *versionCmd) Run(built build) error {
 	if v.JSON {
-		return json.NewEncoder(os.Stdout).Encode(builtAs())
+		return json.NewEncoder(os.Stdout).Encode(built)
 	}
-	fmt.Println("redoubt", builtAs())
+	fmt.Println("redoubt", built)
 	return nil
 }

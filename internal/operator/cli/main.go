@@ -1,0 +1,104 @@
+// Package cli declares the command line of the program redoubt. The other packages of internal/operator do the work,
+// and internal/settings declares the settings of a node.
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"reflect"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"redoubt/internal/operator/advice"
+	"redoubt/internal/settings"
+	"redoubt/internal/system/console"
+)
+
+// cli is the command line. Every flag is also an environment variable (--log-level is REDOUBT_LOG_LEVEL) and
+// a line of the file that --config names (log-level debug). Flags take precedence over the environment, and
+// the environment over the file.
+type cli struct {
+	Version kong.VersionFlag `env:"-" help:"Print the version and exit."`
+
+	Serve         serveCmd         `cmd:"" default:"1" help:"Run a node. This is the default command."`
+	CheckConfig   checkConfigCmd   `cmd:"" help:"Check the settings of a node, or a redis.conf, without starting the node; exit with 0 if they are valid."`
+	ConvertConfig convertConfigCmd `cmd:"" help:"Convert a redis.conf into the settings of a node."`
+
+	Health  healthCmd  `cmd:"" help:"Check that a node answers, and neither waits to start nor is corrupt; exit with 0 if so."`
+	Status  statusCmd  `cmd:"" help:"Show the nodes of a cluster; exit with 0 if it has a leader."`
+	Rollout rolloutCmd `cmd:"" help:"Make the members and shards of a cluster follow its pods. The Helm chart runs these commands."`
+	Backup  backupCmd  `cmd:"" help:"Back up a running cluster, or check a backup."`
+	Restore restoreCmd `cmd:"" help:"Create the data directory of a new cluster's node from a backup or an archive (--data-dir, --id, --cluster)."`
+	Archive archiveCmd `cmd:"" help:"List, verify, search or prune a continuous archive, or add a base to it."`
+	Recover recoverCmd `cmd:"" help:"Abandon a cluster that has permanently lost its majority, and create a new one from a stopped node's --data-dir."`
+	Skip    skipCmd    `cmd:"" help:"Find a log entry that stops every node, and skip it (--data-dir of each stopped node)."`
+	Import  importCmd  `cmd:"" help:"Write the keys of an RDB or append-only file of Redis or Valkey into a running cluster."`
+	Export  exportCmd  `cmd:"" help:"Write the keys of a running cluster as commands for redis-cli --pipe, or as an RDB file."`
+	Compare compareCmd `cmd:"" help:"Compare the keys of a running cluster with those of a Redis; exit with 0 if they are the same."`
+
+	Call          callCmd          `cmd:"" help:"Send one command to a node, and print the reply; exit with 1 if it is an error."`
+	ResetPassword resetPasswordCmd `cmd:"" help:"Make --requirepass the password of the default user of a running cluster. The cluster secret replaces the old password."`
+
+	PrintVersion versionCmd    `cmd:"" name:"version" help:"Print the version, the commit and the version of Go."`
+	Completion   completionCmd `cmd:"" help:"Print a script that completes commands and flags in bash, zsh or fish."`
+	Man          manCmd        `cmd:"" help:"Print the manual page."`
+	Explain      helpCmd       `cmd:"" name:"help" help:"Explain a command or a topic: cluster, settings, damage, corrupt, exit."`
+
+	given map[string][]string // the settings of a node that the command line has
+}
+
+// newParser returns the parser of the command line.
+func newParser(c *cli, built build) *kong.Kong {
+	parser, err := kong.New(c, kong.Name("redoubt"),
+		kong.Description("A replicated cache and key-value store that speaks the Redis protocol and does not lose "+
+			"acknowledged writes."),
+		kong.Help(printHelp), kong.ValueFormatter(withoutEnv),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true}),
+		kong.Vars{"version": "redoubt " + built.String()},
+		kong.Bind(built),
+		kong.DefaultEnvars("REDOUBT"),
+		kong.TypeMapper(reflect.TypeFor[bool](), kong.MapperFunc(decodeSwitch)),
+		kong.BindSingletonProvider(console.UntilSignal))
+	if err != nil {
+		panic(err) // the definition above is wrong
+	}
+	c.given = make(map[string][]string)
+	addSettings(parser.Model, c.given)
+	return parser
+}
+
+// Main runs the program. args does not include its name.
+func Main(stamp Stamp, args []string) {
+	if err := run(newParser(&cli{}, builtAs(stamp)), args); err != nil {
+		advice.Fail(err)
+	}
+}
+
+func run(parser *kong.Kong, args []string) error {
+	ctx, err := parser.Parse(commandFirst(parser.Model, args))
+	switch {
+	case err == nil:
+		return ctx.Run()
+	case errors.As(err, new(*settings.FileError)):
+		return err
+	case len(args) > 0 && isConfFile(args[0]): // redis-server takes its file as the first argument
+		return fmt.Errorf("a node takes its settings by --config %s\n%s", args[0], settings.AdviceForRedis(args[0]))
+	}
+	return fmt.Errorf("%w (see %s --help)", err, failedCommand(err)) // kong would print a page of usage before it
+}
+
+func isConfFile(name string) bool {
+	_, err := os.Stat(name)
+	return err == nil && strings.HasSuffix(name, ".conf")
+}
+
+// failedCommand returns the command whose flags were wrong.
+func failedCommand(err error) string {
+	if parse, ok := errors.AsType[*kong.ParseError](err); ok && parse.Context != nil &&
+		parse.Context.Selected() != nil {
+		return parse.Context.Selected().FullPath()
+	}
+	return "redoubt"
+}
