@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"redoubt/internal/operator/cli"
+	"redoubt/internal/system/osenv"
 )
 
 // Set by the linker in releases: see the Makefile.
@@ -12,5 +13,5 @@ var version, commit, date string
 
 func main() {
 	stamp := cli.Stamp{Version: version, Commit: commit, Date: date}
-	cli.Main(stamp, os.Args[1:])
+	os.Exit(cli.Main(osenv.System, stamp, os.Args[1:]))
 }

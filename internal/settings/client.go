@@ -18,7 +18,8 @@ func (n *Node) Client(timeout time.Duration, login client.Login) client.Target {
 		Timeout: timeout,
 		Login:   login,
 		TLS:     n.ClientTLS(),
-		Dialer:  new(dial.Dialer),
+		Dialer:  &dial.Dialer{Network: n.Env.Network},
+		Env:     n.Env,
 	}
 	if secrets, err := n.Secrets(nil); err == nil { // the file may be readable only by the node
 		t.Secrets = secrets
@@ -60,5 +61,8 @@ func (n *Node) ClientTLS() client.TLS {
 
 // Store returns the service behind s3:// names.
 func (n *Node) Store() location.Store {
-	return location.Store{S3: objectstore.S3Options{Endpoint: n.Config.S3Endpoint, Region: n.Config.S3Region}}
+	return location.Store{
+		Env: n.Env,
+		S3:  objectstore.S3Options{Endpoint: n.Config.S3Endpoint, Region: n.Config.S3Region},
+	}
 }

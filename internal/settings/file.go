@@ -70,6 +70,7 @@ func readFile(name string, in Input) (file, error) {
 			parameters: make(map[string]string),
 			fallback:   redisconf.FallbackPassword(text),
 		},
+		env:   in.Env,
 		flags: fileFlags(in.ToolFlags),
 		first: make(map[string]int),
 	}

@@ -3,18 +3,19 @@ package settings
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"redoubt"
 	"redoubt/internal/redis/conffile"
 	"redoubt/internal/redis/words"
+	"redoubt/internal/system/osenv"
 	"redoubt/server"
 )
 
 // fileReader reads the lines of a settings file.
 type fileReader struct {
 	file
+	env     *osenv.Env
 	flags   map[string]*fileFlag
 	first   map[string]int // the line number of each setting, by conffile.Key
 	hasData bool           // the node was started before
@@ -104,7 +105,7 @@ func (r *fileReader) takeFlag(flag *fileFlag, l *conffile.Line) error {
 		r.values[flag.Name] = value
 	}
 	for _, env := range flag.envs {
-		if other, isSet := os.LookupEnv(env); isSet && other != value {
+		if other, isSet := r.env.LookupEnv(env); isSet && other != value {
 			r.note(l, env+" in the environment wins")
 		}
 	}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
+
+	"redoubt/internal/system/osenv"
 )
 
-// Input is what the command line contributes to the settings.
+// Input is what the command line and the environment contribute to the settings.
 type Input struct {
+	Env       *osenv.Env
 	Flags     map[string][]string // the values of the settings that it has, in their order
 	ToolFlags []ToolFlag
 }
@@ -32,7 +34,7 @@ func (in Input) lookup(s Setting) (values []string, variable string) {
 		return given[len(given)-1:], ""
 	}
 	for _, env := range s.Envs() {
-		if value, isSet := os.LookupEnv(env); isSet {
+		if value, isSet := in.Env.LookupEnv(env); isSet {
 			return []string{value}, env
 		}
 	}
@@ -41,7 +43,9 @@ func (in Input) lookup(s Setting) (values []string, variable string) {
 
 // Load returns the settings of the command line, the environment and the file that either of them names.
 func Load(in Input) (*Node, error) {
-	n := &Node{toolFlags: in.ToolFlags}
+	n := &Node{Env: in.Env, toolFlags: in.ToolFlags}
+	n.Config.Internal = in.Env
+	n.Server.Internal = in.Env
 	if names, _ := in.lookup(Setting{Name: "config"}); names != nil {
 		file, err := readFile(names[0], in)
 		if err != nil {

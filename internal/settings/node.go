@@ -14,12 +14,16 @@ import (
 	"redoubt/internal/operator/location"
 	"redoubt/internal/operator/moment"
 	"redoubt/internal/system/memory"
+	"redoubt/internal/system/osenv"
 	"redoubt/server"
 	"redoubt/wire"
 )
 
 // Node has the values of all settings. Their declarations say what they mean.
 type Node struct {
+	// Env is the environment of the process that has loaded the settings.
+	Env *osenv.Env
+
 	// Config and Server have the values that the library takes as they are. NodeConfig and ServerConfig add those that
 	// are derived.
 	Config redoubt.Config

@@ -15,7 +15,7 @@ import (
 
 // Notes returns warnings about valid settings, such as those that have no effect or leave the node short of memory.
 func (n *Node) Notes(cfg *redoubt.Config) []string {
-	notes := slices.Concat(n.file.notes, strayVariables(n.toolFlags, os.Environ()))
+	notes := slices.Concat(n.file.notes, strayVariables(n.toolFlags, n.Env.Environ()))
 	notes = append(notes, n.unused()...)
 	if len(n.Config.Join) == 0 { // a joining node gets its data from the cluster
 		notes = append(notes, redisFiles(n.Config.DataDir))
@@ -31,6 +31,7 @@ func (n *Node) Notes(cfg *redoubt.Config) []string {
 
 // unused returns warnings about settings that have no effect because a setting that they depend on is missing.
 func (n *Node) unused() (notes []string) {
+	toolPassword, _ := n.Env.LookupEnv("REDOUBT_PASSWORD")
 	for _, c := range []struct {
 		isUnused bool
 		note     string
@@ -53,7 +54,7 @@ func (n *Node) unused() (notes []string) {
 			"--unixsocketperm has no effect without --unixsocket",
 		},
 		{
-			n.Server.RequirePass == "" && os.Getenv("REDOUBT_PASSWORD") != "" && len(n.Config.Join) == 0 &&
+			n.Server.RequirePass == "" && toolPassword != "" && len(n.Config.Join) == 0 &&
 				!redoubt.HasData(n.Config.DataDir),
 			"REDOUBT_PASSWORD is for commands that connect to a node: REDOUBT_REQUIREPASS protects the node itself",
 		},

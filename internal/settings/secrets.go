@@ -2,7 +2,6 @@ package settings
 
 import (
 	"fmt"
-	"os"
 
 	"go.uber.org/zap"
 
@@ -31,7 +30,7 @@ func (n *Node) PeerCerts(log *zap.Logger) (*wire.Certs, error) {
 
 // Secrets returns the cluster secrets, or nil if there are none. log may be nil.
 func (n *Node) Secrets(log *zap.Logger) (*wire.Secrets, error) {
-	secret := os.Getenv(secretVariable)
+	secret, _ := n.Env.LookupEnv(secretVariable)
 	switch {
 	case n.ClusterSecretFile != "" && secret != "":
 		return nil, fmt.Errorf("--cluster-secret-file and %s exclude each other", secretVariable)

@@ -19,10 +19,12 @@ import (
 	"redoubt/internal/redis/rdb"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/system/console"
+	"redoubt/internal/system/process"
 )
 
 // Options describe an import.
 type Options struct {
+	Process     process.Process
 	To          remote.Server
 	File        string // an RDB file, an append-only file, or the directory of such files
 	MoveDB      remote.MovedDatabases
@@ -36,16 +38,16 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	found := survey{dbs: make(map[int]bool)} // a first pass, so that nothing is imported from a damaged file
-	ignored, err := readFiles(ctx, files, &found, "check")
+	ignored, err := o.readFiles(ctx, files, &found, "check")
 	if err != nil {
 		return nothingWritten(err)
 	}
-	left := newLeftOut(ignored)
+	left := newLeftOut(o.Process.Stderr(), ignored)
 	if found.hasCommands {
 		err = o.replay(ctx, files, left)
 	} else {
 		err = o.write(ctx, slices.Sorted(maps.Keys(found.dbs)), left, func(to aof.Handler) error {
-			_, err := readFiles(ctx, files, to, "import")
+			_, err := o.readFiles(ctx, files, to, "import")
 			return err
 		})
 	}
@@ -78,7 +80,7 @@ func (s *survey) Command(int, [][]byte) error {
 }
 
 // readFiles reads files with a progress bar, until a signal comes.
-func readFiles(ctx context.Context, files []string, to aof.Handler, what string) (aof.Ignored, error) {
+func (o *Options) readFiles(ctx context.Context, files []string, to aof.Handler, what string) (aof.Ignored, error) {
 	var size int64
 	for _, name := range files {
 		info, err := os.Stat(name)
@@ -87,7 +89,7 @@ func readFiles(ctx context.Context, files []string, to aof.Handler, what string)
 		}
 		size += info.Size()
 	}
-	bar := console.NewProgress(max(size, 1), what)
+	bar := console.NewProgress(o.Process.Stderr(), max(size, 1), what)
 	ignored, err := aof.Read(files, to, progressUntil{ctx, bar})
 	if ctx.Err() != nil {
 		return ignored, console.ErrInterrupted
@@ -123,7 +125,7 @@ func (o *Options) replay(ctx context.Context, files []string, left *leftOut) (er
 		return err
 	}
 	defer func() { err = errors.Join(err, replay.Close()) }()
-	if _, err := readFiles(ctx, files, usableKeys{replay, left}, "replay"); err != nil {
+	if _, err := o.readFiles(ctx, files, usableKeys{replay, left}, "replay"); err != nil {
 		return nothingWritten(err)
 	}
 	dbs, err := replay.End()
@@ -173,12 +175,12 @@ func (o *Options) write(ctx context.Context, dbs []int, left *leftOut, source fu
 		}
 		return fmt.Errorf("%w (%d keys were written%s; the import can be repeated)", err, im.written, partly)
 	}
-	fmt.Printf("%d keys written\n", im.written)
+	fmt.Fprintf(o.Process.Stdout(), "%d keys written\n", im.written)
 	if im.libraries > 0 {
-		fmt.Printf("%d libraries of functions loaded\n", im.libraries)
+		fmt.Fprintf(o.Process.Stdout(), "%d libraries of functions loaded\n", im.libraries)
 	}
 	if im.indexes > 0 {
-		fmt.Printf("%d search indexes created\n", im.indexes)
+		fmt.Fprintf(o.Process.Stdout(), "%d search indexes created\n", im.indexes)
 	}
 	return nil
 }

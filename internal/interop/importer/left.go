@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
-	"os"
 	"slices"
 
 	"redoubt/internal/command/following"
@@ -16,6 +16,7 @@ import (
 
 // leftOut names and counts what an import leaves out.
 type leftOut struct {
+	out     io.Writer
 	counts  map[string]int // by kind
 	unknown int            // items that --skip-unknown accepts
 	failed  int            // items that are damaged, too large or refused
@@ -29,8 +30,8 @@ const moduleData = "pieces of data of modules"
 // namedKeys is the maximum number of items of one kind that are reported individually.
 const namedKeys = 20
 
-func newLeftOut(ignored aof.Ignored) *leftOut {
-	return &leftOut{counts: map[string]int{
+func newLeftOut(out io.Writer, ignored aof.Ignored) *leftOut {
+	return &leftOut{out: out, counts: map[string]int{
 		moduleData: ignored.Modules,
 		"bytes of a last command or transaction that is not complete": int(ignored.CutOff),
 		"bytes behind the end of the dump":                            int(ignored.Trailer),
@@ -41,7 +42,7 @@ func newLeftOut(ignored aof.Ignored) *leftOut {
 func (l *leftOut) name(kind, format string, args ...any) {
 	l.counts[kind]++
 	if l.counts[kind] <= namedKeys {
-		fmt.Fprintf(os.Stderr, format+"\n", args...)
+		fmt.Fprintf(l.out, format+"\n", args...)
 	}
 }
 
@@ -107,7 +108,7 @@ func (l *leftOut) valueOf(e *rdb.Entry) (v *rdb.Value, ok bool) {
 func (l *leftOut) report(skip bool) error {
 	for _, what := range slices.Sorted(maps.Keys(l.counts)) {
 		if l.counts[what] > 0 {
-			fmt.Fprintf(os.Stderr, "%d %s were left out\n", l.counts[what], what)
+			fmt.Fprintf(l.out, "%d %s were left out\n", l.counts[what], what)
 		}
 	}
 	switch {

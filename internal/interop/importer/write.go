@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
@@ -128,7 +127,7 @@ func (i *importer) Index(x *rebuild.Index) error {
 		case !isSearchRefusal(err):
 			return err
 		case following.IsHarmless(args, following.DecodeSearchError(args, err.Error())):
-			fmt.Fprintf(os.Stderr, "%s %.100q: the name exists already, and keeps its meaning\n", args[0], args[1])
+			fmt.Fprintf(i.left.out, "%s %.100q: the name exists already, and keeps its meaning\n", args[0], args[1])
 		default:
 			i.left.index("command %.100q is refused: %.200s", args[:2], err)
 			if creates {

@@ -3,7 +3,7 @@ package advice
 import (
 	"errors"
 	"fmt"
-	"os"
+	"io"
 
 	"redoubt"
 )
@@ -17,10 +17,10 @@ const (
 // ErrUndecided is returned by a comparison that found no difference but could not compare all keys.
 var ErrUndecided = errors.New("no difference was found, but some keys kept changing: compare again when nothing writes")
 
-// Fail explains an error on standard error, and ends the process.
-func Fail(err error) {
-	fmt.Fprintln(os.Stderr, "redoubt: "+Explain(err))
-	os.Exit(ExitCode(err))
+// Report explains the error that ends the program, and returns its ExitCode.
+func Report(stderr io.Writer, err error) int {
+	fmt.Fprintln(stderr, "redoubt: "+Explain(err))
+	return ExitCode(err)
 }
 
 // ExitCode returns the code with which the program ends after an error.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 
 	"github.com/dustin/go-humanize"
 
@@ -12,7 +12,7 @@ import (
 	"redoubt/internal/archive"
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/system/console"
-	"redoubt/internal/system/gctune"
+	"redoubt/internal/system/osenv"
 )
 
 // Archive names an archive to inspect.
@@ -20,6 +20,8 @@ type Archive struct {
 	Source Source
 	Line   archive.ClusterID // 0 selects no line
 }
+
+func (a Archive) env() *osenv.Env { return a.Source.Store.Env }
 
 // inspect opens the archive and runs a command on it.
 func (a Archive) inspect(ctx context.Context, bar *console.GrowingProgress, run func(*redoubt.Archive) error) error {
@@ -39,7 +41,7 @@ func (a Archive) eachLine(opened *redoubt.Archive, run func(line uint64) error) 
 	var errs []error
 	for _, l := range opened.Lines() {
 		if line := archive.ClusterID(l.ClusterID); a.Line == 0 || a.Line == line {
-			fmt.Printf("line %s, %s\n", line, archive.Line{
+			fmt.Fprintf(a.env().Stdout(), "line %s, %s\n", line, archive.Line{
 				Cluster:     line,
 				Parent:      archive.ClusterID(l.Parent),
 				ParentIndex: l.ParentIndex,
@@ -67,19 +69,21 @@ func ArchiveError(ctx context.Context, what string, err error) error {
 
 // List prints the moments that can be restored.
 func (a Archive) List(ctx context.Context) error {
-	return a.inspect(ctx, &console.GrowingProgress{}, func(opened *redoubt.Archive) error {
+	return a.inspect(ctx, &console.GrowingProgress{Out: a.env().Stderr()}, func(opened *redoubt.Archive) error {
 		return a.eachLine(opened, func(line uint64) error {
 			ranges, err := opened.Ranges(ctx, line)
 			if err == nil && len(ranges) == 0 {
-				fmt.Println("  nothing can be restored: the line has no base yet")
+				fmt.Fprintln(a.env().Stdout(), "  nothing can be restored: the line has no base yet")
 			}
 			for _, r := range ranges {
-				fmt.Printf("  from %s to %s, with %s of log\n", r.From, r.To, humanize.IBytes(uint64(r.LogBytes)))
+				fmt.Fprintf(a.env().Stdout(),
+					"  from %s to %s, with %s of log\n", r.From, r.To, humanize.IBytes(uint64(r.LogBytes)))
 				for _, base := range r.Bases {
-					fmt.Printf("    base of %s\n", base)
+					fmt.Fprintf(a.env().Stdout(), "    base of %s\n", base)
 				}
 				if r.Missing > 0 {
-					fmt.Printf("  gap: log entries %d-%d are missing, and a restore can't pass them\n",
+					fmt.Fprintf(a.env().Stdout(),
+						"  gap: log entries %d-%d are missing, and a restore can't pass them\n",
 						r.To.Index+1, r.To.Index+r.Missing)
 				}
 			}
@@ -90,16 +94,17 @@ func (a Archive) List(ctx context.Context) error {
 
 // Verify replays the archive, and compares it with its state hashes. cacheBytes is that of redoubt.Config.
 func (a Archive) Verify(ctx context.Context, cacheBytes int64) error {
-	cfg := redoubt.Config{CacheBytes: cacheBytes}
-	bar := &console.GrowingProgress{What: "verify"}
+	cfg := redoubt.Config{CacheBytes: cacheBytes, Internal: a.env()}
+	bar := &console.GrowingProgress{Out: a.env().Stderr(), What: "verify"}
 	return a.inspect(ctx, bar, func(opened *redoubt.Archive) error {
-		go gctune.Run(ctx, cfg.MemoryBytes())
+		a.env().TuneGC(ctx, cfg.MemoryBytes())
 		return a.eachLine(opened, func(line uint64) error {
 			intact, err := opened.Verify(ctx, cfg, line)
 			bar.Clear()
 			for _, r := range intact {
-				fmt.Printf("  verified from %s to %s: %d bases, %d state hashes\n", r.From, r.To, r.Bases, r.Hashes)
-				WarnOverruled(r.Overruled)
+				fmt.Fprintf(a.env().Stdout(),
+					"  verified from %s to %s: %d bases, %d state hashes\n", r.From, r.To, r.Bases, r.Hashes)
+				WarnOverruled(a.env().Stderr(), r.Overruled)
 			}
 			return err
 		})
@@ -107,9 +112,9 @@ func (a Archive) Verify(ctx context.Context, cacheBytes int64) error {
 }
 
 // WarnOverruled warns if a replay has passed over state hashes.
-func WarnOverruled(stretches int) {
+func WarnOverruled(out io.Writer, stretches int) {
 	if stretches > 0 {
-		fmt.Fprintln(os.Stderr,
+		fmt.Fprintln(out,
 			"Warning: some state hashes differ from the replay, but later ones agree. "+
 				"A corrupt node may have recorded them.")
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -28,23 +27,24 @@ func (a Archive) Find(ctx context.Context, what Query) error {
 	if err != nil {
 		return err
 	}
-	bar := &console.GrowingProgress{What: "find"}
+	bar := &console.GrowingProgress{Out: a.env().Stderr(), What: "find"}
 	return a.inspect(ctx, bar, func(opened *redoubt.Archive) error {
 		found := 0
 		var printErr error
-		err := opened.Find(ctx, redoubt.Config{}, uint64(a.Line), query, func(c redoubt.LoggedCall) bool {
+		cfg := redoubt.Config{Internal: a.env()}
+		err := opened.Find(ctx, cfg, uint64(a.Line), query, func(c redoubt.LoggedCall) bool {
 			bar.Clear()
 			found++
 			if found == 1 {
-				fmt.Fprintf(os.Stderr, "%-10s %-*s DB CALL\n", "INDEX", len(archive.FormatTime(c.Time)), "TIME")
+				fmt.Fprintf(a.env().Stderr(), "%-10s %-*s DB CALL\n", "INDEX", len(archive.FormatTime(c.Time)), "TIME")
 			}
-			_, printErr = fmt.Printf("%-10d %s %-2d %s\n",
+			_, printErr = fmt.Fprintf(a.env().Stdout(), "%-10d %s %-2d %s\n",
 				c.Index, archive.FormatTime(c.Time), c.DB, formatCall(c.Args))
 			return printErr == nil
 		})
 		bar.Clear()
 		if found == 0 && err == nil {
-			fmt.Fprintln(os.Stderr, "No call in the log matches. The log has only writes.")
+			fmt.Fprintln(a.env().Stderr(), "No call in the log matches. The log has only writes.")
 		}
 		return errors.Join(err, printErr)
 	})

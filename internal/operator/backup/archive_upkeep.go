@@ -18,7 +18,7 @@ func MakeBase(node client.Target) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("the archive has a new base at index %d\n", index)
+	fmt.Fprintf(node.Env.Stdout(), "the archive has a new base at index %d\n", index)
 	return nil
 }
 
@@ -40,7 +40,7 @@ func Prune(node client.Target, olderThan *time.Duration) error {
 	if _, err := redis.Scan(reply, &objects, &bytes); err != nil {
 		return err
 	}
-	fmt.Printf("deleted %d objects with %s\n", objects, humanize.IBytes(bytes))
+	fmt.Fprintf(node.Env.Stdout(), "deleted %d objects with %s\n", objects, humanize.IBytes(bytes))
 	return nil
 }
 

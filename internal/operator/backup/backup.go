@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/gomodule/redigo/redis"
 
@@ -42,11 +41,11 @@ func Make(ctx context.Context, o Options) error {
 		return o.ofAllShards(ctx, begun.conn, recipients)
 	}
 	if begun.Number("suspended") != 0 && !o.OneShard {
-		fmt.Fprintln(os.Stderr,
+		fmt.Fprintln(o.Node.Env.Stderr(),
 			"Warning: this backup holds only one shard, because that shard was restored or replaced, and waits for "+
 				"SHARD REPAIR. Back up again after the repair, or back up each shard with --one-shard.")
 	}
-	bar := console.NewProgress(begun.Number("bytes"), "backup")
+	bar := console.NewProgress(o.Node.Env.Stderr(), begun.Number("bytes"), "backup")
 	return o.write(ctx, begun, o.Out, recipients, func(n int) { _ = bar.Add(n) })
 }
 
@@ -95,7 +94,7 @@ func (o *Options) write(
 	_ = checked.Close() // ends the check, too
 	<-ended
 	if err == nil {
-		fmt.Fprintf(os.Stderr, "%s holds log index %d of cluster %s, %d bytes\n",
+		fmt.Fprintf(o.Node.Env.Stderr(), "%s holds log index %d of cluster %s, %d bytes\n",
 			name, begun.Number("index"), begun.Text("cluster"), size)
 	}
 	return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
@@ -51,7 +50,7 @@ func (o *Options) ofAllShards(ctx context.Context, conn redis.Conn, recipients a
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("the backup is incomplete: %w", err)
 	}
-	fmt.Fprintf(os.Stderr,
+	fmt.Fprintf(o.Node.Env.Stderr(),
 		"These %d files belong together. Restore each as a shard of its own, and then send SHARD REPAIR.\n",
 		len(shards))
 	return nil

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
+
+	"redoubt/internal/system/osenv"
 )
 
 func parse(t *testing.T, line string) (*cli, *kong.Context) {
 	t.Helper()
 	c := new(cli)
-	parser := newParser(c, builtAs(Stamp{}))
+	parser := newParser(c, osenv.System, builtAs(Stamp{}))
 	ctx, err := parser.Parse(commandFirst(parser.Model, strings.Fields(line)))
 	if err != nil {
 		t.Fatalf("%s: %v", line, err)

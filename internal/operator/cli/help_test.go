@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"redoubt/internal/system/osenv"
 )
 
 // output runs a command of the program that prints something and returns that.
@@ -13,7 +15,7 @@ func output(t *testing.T, args ...string) string {
 	t.Helper()
 	var c cli
 	var out bytes.Buffer
-	parser := newParser(&c, builtAs(Stamp{}))
+	parser := newParser(&c, osenv.System, builtAs(Stamp{}))
 	parser.Stdout = &out
 	parser.Exit = func(int) { panic("exit") } // --help ends the program
 	func() {
@@ -31,7 +33,7 @@ func output(t *testing.T, args ...string) string {
 
 // TestHelpNamesWhatExists finds examples of unknown commands, and commands that use unknown settings.
 func TestHelpNamesWhatExists(t *testing.T) {
-	app := newParser(&cli{}, builtAs(Stamp{})).Model
+	app := newParser(&cli{}, osenv.System, builtAs(Stamp{})).Model
 	known := make(map[string]bool)
 	for _, s := range commandDocs(app) {
 		known[s.Name] = true
@@ -80,7 +82,7 @@ func TestHelp(t *testing.T) {
 // TestManual finds flags and commands that the manual page lacks.
 func TestManual(t *testing.T) {
 	page := output(t, "man")
-	for _, s := range commandDocs(newParser(&cli{}, builtAs(Stamp{})).Model) {
+	for _, s := range commandDocs(newParser(&cli{}, osenv.System, builtAs(Stamp{})).Model) {
 		if s.Name != "" && !strings.Contains(page, `.SS "redoubt `+roff(s.Name)+`"`) {
 			t.Errorf("the page has no %q", s.Name)
 		}

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/console"
+	"redoubt/internal/system/osenv"
 )
 
 // cli is the command line. Every flag is also an environment variable (--log-level is REDOUBT_LOG_LEVEL) and
@@ -50,30 +52,34 @@ type cli struct {
 }
 
 // newParser returns the parser of the command line.
-func newParser(c *cli, built build) *kong.Kong {
+func newParser(c *cli, env *osenv.Env, built build) *kong.Kong {
 	parser, err := kong.New(c, kong.Name("redoubt"),
 		kong.Description("A replicated cache and key-value store that speaks the Redis protocol and does not lose "+
 			"acknowledged writes."),
 		kong.Help(printHelp), kong.ValueFormatter(withoutEnv),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true}),
 		kong.Vars{"version": "redoubt " + built.String()},
-		kong.Bind(built),
+		kong.Bind(env, built),
+		kong.Writers(env.Stdout(), env.Stderr()),
+		kong.Exit(env.Exit),
 		kong.DefaultEnvars("REDOUBT"),
 		kong.TypeMapper(reflect.TypeFor[bool](), kong.MapperFunc(decodeSwitch)),
-		kong.BindSingletonProvider(console.UntilSignal))
+		kong.BindSingletonProvider(func() context.Context { return console.UntilSignal(env) }))
 	if err != nil {
 		panic(err) // the definition above is wrong
 	}
+	hideVariables(parser.Model)
 	c.given = make(map[string][]string)
 	addSettings(parser.Model, c.given)
 	return parser
 }
 
-// Main runs the program. args does not include its name.
-func Main(stamp Stamp, args []string) {
-	if err := run(newParser(&cli{}, builtAs(stamp)), args); err != nil {
-		advice.Fail(err)
+// Main runs the program, whose name is not among args. Some paths end in env.Exit or env.Restart and do not return.
+func Main(env *osenv.Env, stamp Stamp, args []string) (exitCode int) {
+	if err := run(newParser(&cli{}, env, builtAs(stamp)), args); err != nil {
+		return advice.Report(env.Stderr(), err)
 	}
+	return 0
 }
 
 func run(parser *kong.Kong, args []string) error {

@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/operator/moving"
 	"redoubt/internal/settings"
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/osenv"
 )
 
 // importCmd writes the keys, functions and search indexes in Redis's data files into a running cluster.
@@ -23,6 +24,7 @@ type importCmd struct {
 // Run is called by kong.
 func (i *importCmd) Run(ctx context.Context, node *settings.Node) error {
 	return advice.OfTool(importer.Run(ctx, importer.Options{
+		Process:     node.Env,
 		To:          i.target(node).Server(),
 		File:        i.File,
 		MoveDB:      i.MoveDB,
@@ -44,8 +46,9 @@ type exportCmd struct {
 	For      string      `help:"Server that will load the RDB file: redis (7.0), redis-7.2, redis-8.6 or valkey. Later versions can load it as well." enum:"redis,redis-7.2,redis-8.6,valkey" default:"redis"`
 }
 
-func (e *exportCmd) options() *moving.Export {
+func (e *exportCmd) options(env *osenv.Env) *moving.Export {
 	return &moving.Export{
+		Env:     env,
 		Out:     e.Out,
 		DB:      e.DB,
 		Match:   e.Match,
@@ -59,11 +62,11 @@ func (e *exportCmd) options() *moving.Export {
 }
 
 // Validate is called by kong.
-func (e *exportCmd) Validate() error { return e.options().Check() }
+func (e *exportCmd) Validate() error { return e.options(nil).Check() }
 
 // Run is called by kong.
 func (e *exportCmd) Run(ctx context.Context, node *settings.Node) error {
-	return advice.OfTool(e.options().Run(ctx, e.target(node)))
+	return advice.OfTool(e.options(node.Env).Run(ctx, e.target(node)))
 }
 
 // compareCmd compares the keys of a running cluster with those of another server.
@@ -106,7 +109,8 @@ func (c *compareCmd) Run(ctx context.Context, node *settings.Node) error {
 			SNI:      c.WithSNI,
 			Insecure: c.WithInsecure,
 		},
-		Dialer: new(dial.Dialer),
+		Dialer: &dial.Dialer{Network: node.Env.Network},
+		Env:    node.Env,
 	}
 	return advice.OfTool(moving.Compare(ctx, moving.Comparison{
 		Here:      c.target(node),
@@ -125,6 +129,6 @@ type convertConfigCmd struct {
 }
 
 // Run is called by kong.
-func (c *convertConfigCmd) Run() error {
-	return advice.OfTool(moving.ConvertRedisConf(c.File, c.Out))
+func (c *convertConfigCmd) Run(env *osenv.Env) error {
+	return advice.OfTool(moving.ConvertRedisConf(env, c.File, c.Out))
 }

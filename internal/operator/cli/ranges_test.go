@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"redoubt/internal/system/osenv"
 )
 
 // TestSettingsOutOfRange: what a node can't have is refused, and never taken for the default.
@@ -30,7 +32,7 @@ func TestSettingsOutOfRange(t *testing.T) {
 		"--request-timeout=1ms":           "shorter than the election timeout",
 		"--proto-max-bulk-len=9999999999": "between 1048576 and",
 	} {
-		err := run(newParser(&cli{}, builtAs(Stamp{})), []string{"check-config", flag})
+		err := run(newParser(&cli{}, osenv.System, builtAs(Stamp{})), []string{"check-config", flag})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", flag, err, want)
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"redoubt/internal/operator/client"
@@ -77,8 +76,9 @@ func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, con
 		Login:      node.Client(f.Timeout, login).DialAt,
 		User:       login.User,
 		Password:   password,
-		Protection: credential.Protection{Secrets: secrets, Certs: certs},
-		Out:        os.Stdout,
+		Protection: credential.Protection{Secrets: secrets, Certs: certs, Network: node.Env.Network},
+		Network:    node.Env.Network,
+		Out:        node.Env.Stdout(),
 		Timeout:    f.Timeout,
 		Patience:   f.Patience,
 	}, context.Background())

@@ -8,14 +8,14 @@ func TestSizeFromProfiles(t *testing.T) {
 		"": {}, "join": {}, "1x3,join": {}, "shards,1x3": {}, "1x3,1x5": {}, "1x0": {}, "*": {},
 	} {
 		var c cli
-		_, err := newParser(&c, builtAs(Stamp{})).Parse([]string{"rollout", "apply", "--compose", "--profiles=" + profiles})
+		_, err := newParser(&c, osenv.System, builtAs(Stamp{})).Parse([]string{"rollout", "apply", "--compose", "--profiles=" + profiles})
 		got := [2]int{c.Rollout.Apply.Shards, c.Rollout.Apply.Replicas}
 		if got != want || (err != nil) != (want == [2]int{}) {
 			t.Errorf("%q gives %v and %v, want %v", profiles, got, err, want)
 		}
 	}
 	for _, flags := range [][]string{{"--shards=1"}, {"--replicas=3"}, {"--profiles=1x5", "--replicas=3"}} {
-		if _, err := newParser(&cli{}, builtAs(Stamp{})).Parse(append([]string{"rollout", "apply"}, flags...)); err == nil {
+		if _, err := newParser(&cli{}, osenv.System, builtAs(Stamp{})).Parse(append([]string{"rollout", "apply"}, flags...)); err == nil {
 			t.Errorf("%v was accepted", flags)
 		}
 	}

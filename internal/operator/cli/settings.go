@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"errors"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"redoubt/internal/settings"
+	"redoubt/internal/system/osenv"
 )
 
 // settingsUser is a command that has settings of a node among its flags.
@@ -104,7 +104,10 @@ func (m settingMapper) Decode(ctx *kong.DecodeContext, _ reflect.Value) error {
 
 // BeforeResolve is called by kong when it has read the command line. It loads the settings, and makes their file a
 // source of the flags of commands too.
-func (c *cli) BeforeResolve(ctx *kong.Context) error {
+func (c *cli) BeforeResolve(ctx *kong.Context, env *osenv.Env) error {
+	if err := applyVariables(env, ctx.Flags()); err != nil {
+		return err
+	}
 	checksFile := false
 	for _, path := range ctx.Path {
 		if path.Positional != nil && nameOf(path.Parent) == "check-config" {
@@ -112,7 +115,7 @@ func (c *cli) BeforeResolve(ctx *kong.Context) error {
 			checksFile = true
 		}
 	}
-	node, err := settings.Load(settings.Input{Flags: c.given, ToolFlags: toolFlags(ctx.Model)})
+	node, err := settings.Load(settings.Input{Env: env, Flags: c.given, ToolFlags: toolFlags(ctx.Model)})
 	ctx.Bind(node)
 	if wrong, ok := errors.AsType[*settings.FileError](err); ok && wrong.OfRedis && checksFile {
 		c.CheckConfig.redisConf = wrong.File
@@ -123,17 +126,12 @@ func (c *cli) BeforeResolve(ctx *kong.Context) error {
 	}
 	ctx.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 		value, ok := node.ToolValue(flag.Name)
-		if !ok || slices.ContainsFunc(flag.Envs, isSet) { // kong would let the file win over the environment
+		if name, _ := variableOf(env, flag); !ok || name != "" { // kong would let the file win over the environment
 			return nil, nil
 		}
 		return value, nil
 	}))
 	return nil
-}
-
-func isSet(variable string) bool {
-	_, ok := os.LookupEnv(variable)
-	return ok
 }
 
 // toolFlags describes the flags that the commands declare themselves.

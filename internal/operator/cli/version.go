@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"os"
 	"runtime"
 	"runtime/debug"
+
+	"redoubt/internal/system/osenv"
 )
 
 // Stamp is what the linker records in a release. It is zero in other builds.
@@ -78,10 +79,10 @@ type versionCmd struct {
 }
 
 // Run is called by kong.
-func (v *versionCmd) Run(built build) error {
+func (v *versionCmd) Run(env *osenv.Env, built build) error {
 	if v.JSON {
-		return json.NewEncoder(os.Stdout).Encode(built)
+		return json.NewEncoder(env.Stdout()).Encode(built)
 	}
-	fmt.Println("redoubt", built)
+	fmt.Fprintln(env.Stdout(), "redoubt", built)
 	return nil
 }

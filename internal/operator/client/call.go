@@ -4,13 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/gomodule/redigo/redis"
-	"golang.org/x/term"
 
 	"redoubt/internal/redis/redisreply"
+	"redoubt/internal/system/console"
 )
 
 // Call sends one command, and prints the reply as redis-cli would.
@@ -34,9 +33,9 @@ func Call(node Target, words []string) error {
 		return err
 	}
 	format := redisreply.Raw
-	if term.IsTerminal(int(os.Stdout.Fd())) && !strings.EqualFold(words[0], "INFO") {
+	if console.IsTerminal(node.Env.Stdout()) && !strings.EqualFold(words[0], "INFO") {
 		format = redisreply.Readable
 	}
-	_, err = fmt.Println(format(reply))
+	_, err = fmt.Fprintln(node.Env.Stdout(), format(reply))
 	return err
 }

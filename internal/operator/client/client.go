@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/operator/credential"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/osenv"
 	"redoubt/wire"
 )
 
@@ -48,6 +49,7 @@ type Target struct {
 	Secrets *wire.Secrets // nil without a cluster secret
 	Local   LocalNode     // zero if the user has named an address
 	Dialer  *dial.Dialer  // shared by all connections of a tool, since it remembers what names resolve to
+	Env     *osenv.Env    // of the tool
 }
 
 // LocalNode is the node that the settings of this machine describe. A tool that was given no address is meant for the

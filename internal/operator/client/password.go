@@ -25,6 +25,6 @@ func ResetPassword(node Target, password string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println("the default user is on, and its only password is that of --requirepass")
+	fmt.Fprintln(node.Env.Stdout(), "the default user is on, and its only password is that of --requirepass")
 	return nil
 }

@@ -1,6 +1,7 @@
 package credential
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/system/network"
 	"redoubt/wire"
 )
 
@@ -19,8 +21,9 @@ const handshakeTimeout = 3 * time.Second
 // Protection is the protection between nodes with which the nodes are about to restart. In this file, conn is a
 // connection to the client port of a running node, or nil if the node is down or refuses the login.
 type Protection struct {
-	Secrets *wire.Secrets // nil: no secret
-	Certs   *wire.Certs   // nil: no TLS
+	Secrets *wire.Secrets   // nil: no secret
+	Certs   *wire.Certs     // nil: no TLS
+	Network network.Network // nil: network.System
 }
 
 // Check returns why a running node would not work with the restarted ones, even after RelaxTLS.
@@ -35,13 +38,13 @@ func (p Protection) Check(ctx context.Context, conn redis.Conn, raftAddr string)
 	switch {
 	case mode == "off":
 	case p.Certs != nil:
-		if err := certificateError(ctx, raftAddr, p.Certs.Client(tls.VersionTLS13)); err != nil {
+		if err := p.certificateError(ctx, raftAddr, p.Certs.Client(tls.VersionTLS13)); err != nil {
 			return fmt.Errorf("the node does not match the new certificates for peers (%w). A new CA takes "+
 				"three steps: add it to the CA file, replace the certificate, and remove the old CA", err)
 		}
 	case mode == "":
 		trustsNobody := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool()}
-		if certificateError(ctx, raftAddr, trustsNobody) != nil {
+		if p.certificateError(ctx, raftAddr, trustsNobody) != nil {
 			return errors.New("the node uses TLS with its peers, and refuses the login or runs an earlier release: " +
 				"turn that TLS off in a separate upgrade, after all other changes")
 		}
@@ -90,13 +93,23 @@ func peerTLS(conn redis.Conn) (mode string, answered bool) {
 }
 
 // certificateError returns an error if the node at addr speaks TLS, and either side rejects the other's certificate.
-func certificateError(ctx context.Context, addr string, cfg *tls.Config) error {
+func (p Protection) certificateError(ctx context.Context, addr string, cfg *tls.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
+	raw, err := cmp.Or(p.Network, network.System).Dial(ctx, addr, 0)
+	if err != nil {
+		return nil
+	}
+	defer raw.Close()
+	if cfg.ServerName == "" {
+		cfg = cfg.Clone()
+		cfg.ServerName, _, _ = net.SplitHostPort(addr)
+	}
+	conn := tls.Client(raw, cfg)
+	err = conn.HandshakeContext(ctx)
 	if err == nil { // in TLS 1.3, the server's verdict follows the handshake
 		context.AfterFunc(ctx, func() { _ = conn.Close() })
-		_ = conn.(*tls.Conn).CloseWrite() // Read reports the cause
+		_ = conn.CloseWrite() // Read reports the cause
 		_, err = conn.Read(make([]byte, 1))
 	}
 	alert, ok := errors.AsType[*net.OpError](err)

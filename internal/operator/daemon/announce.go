@@ -10,11 +10,11 @@ import (
 
 	systemd "github.com/coreos/go-systemd/v22/daemon"
 	"go.uber.org/zap"
-	"golang.org/x/term"
 
 	"redoubt"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/settings"
+	"redoubt/internal/system/console"
 )
 
 // announce reports to the log, the terminal and systemd that the node accepts commands.
@@ -31,9 +31,9 @@ func announce(s *settings.Node, version string, status nodeinfo.Status, cfg redo
 		zap.String("peer TLS", string(s.PeerTLS)), zap.Bool("cluster secret", cfg.Secrets != nil),
 		zap.String("data", data), zap.String("version", version),
 		zap.Int("pid", os.Getpid()))
-	if s.LogFormat != logJSON && term.IsTerminal(int(os.Stderr.Fd())) {
+	if s.LogFormat != logJSON && console.IsTerminal(s.Env.Stderr()) {
 		_ = logger.Sync() // the greeting comes after all log lines
-		greet(s, os.Stderr, status, version, peers, data)
+		greet(s, s.Env.Stderr(), status, version, peers, data)
 	}
 	notify(systemd.SdNotifyReady, logger)
 }

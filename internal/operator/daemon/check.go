@@ -20,14 +20,14 @@ func Check(s *settings.Node) error {
 		return err
 	}
 	for _, note := range s.Notes(&cfg) {
-		fmt.Println(note)
+		fmt.Fprintln(s.Env.Stdout(), note)
 	}
 	switch err := checkACLFile(s); {
 	case err == nil:
-		fmt.Println("the settings are good")
+		fmt.Fprintln(s.Env.Stdout(), "the settings are good")
 	case redoubt.HasData(s.Config.DataDir):
 		// The systemd unit runs this check, which must not keep such a node from starting.
-		fmt.Printf("%v\nthe node admits clients only if its cluster already has users\n", err)
+		fmt.Fprintf(s.Env.Stdout(), "%v\nthe node admits clients only if its cluster already has users\n", err)
 	default:
 		return err
 	}

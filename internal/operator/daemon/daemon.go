@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/signal"
 	"sync"
 	"syscall"
 	"time"
@@ -16,8 +15,7 @@ import (
 
 	"redoubt"
 	"redoubt/internal/settings"
-	"redoubt/internal/system/gctune"
-	"redoubt/internal/system/scheduling"
+	"redoubt/internal/system/osenv"
 	"redoubt/metrics"
 	"redoubt/server"
 	"redoubt/web"
@@ -27,28 +25,41 @@ import (
 // Run runs a node, and returns when it has stopped. A node that heals itself replaces the process instead. version is
 // that of the program.
 func Run(s *settings.Node, version string) error {
-	err := serve(s, version)
+	p := &program{env: s.Env, logFormat: s.LogFormat, started: time.Now(), signals: make(chan os.Signal, 1)}
+	err := p.serve(s, version)
 	if needsRestart(err) {
-		err = restart(s.LogFormat, err)
+		err = p.restart(err)
 	}
 	if err != nil && s.LogFormat == logJSON {
-		failJSON(err)
+		p.failJSON(err)
 	}
 	return err
 }
 
-func serve(s *settings.Node, version string) error {
+// program is the state of the process, which outlasts its node.
+type program struct {
+	env       *osenv.Env
+	logFormat string
+	started   time.Time
+	signals   chan os.Signal // the only channel that is registered for signals
+}
+
+// resetSignals lets the next signal end the process at once.
+func (p *program) resetSignals() { p.env.StopNotify(p.signals) }
+
+func (p *program) serve(s *settings.Node, version string) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	if s.Scheduling {
-		scheduling.Start(ctx)
+		p.env.TuneScheduler(ctx)
 	}
 	level := zap.NewAtomicLevel()
 	if l, err := zapcore.ParseLevel(s.LogLevel); err == nil { // package settings has checked it
 		level.SetLevel(l)
 	}
-	logger, flush := newLogger(s.LogFormat, level)
-	defer flush()
+	logger, out := p.newLogger(level)
+	p.env.Own(out.close) // a failed node logs until the process ends
+	defer func() { _ = out.Sync() }()
 	cfg, err := s.NodeConfig()
 	if err != nil {
 		return err
@@ -71,13 +82,19 @@ func serve(s *settings.Node, version string) error {
 		return err
 	}
 	ports, err := openFront(s, &cfg, protect.clients)
+	defer ports.close()
 	if err != nil {
 		return err
 	}
-	defer ports.close()
-	go gctune.Run(ctx, cfg.MemoryBytes())
+	p.env.TuneGC(ctx, cfg.MemoryBytes())
 	go wire.Watch(ctx, protect.reload...)
-	r := running{logger: logger, stopWait: s.StopWait, served: make(chan error, 3), shutdown: make(chan struct{})}
+	r := running{
+		program:  p,
+		logger:   logger,
+		stopWait: s.StopWait,
+		served:   make(chan error, 3),
+		shutdown: make(chan struct{}),
+	}
 	serving := s.ServerConfig()
 	serving.Version = version
 	serving.TLS = tlsConfig(s, protect.clients)
@@ -87,7 +104,7 @@ func serve(s *settings.Node, version string) error {
 	serving.LogLevel = level
 	serving.ACLFileMissing = func() { r.served <- missingACLFile(s) }
 	serving.Shutdown = sync.OnceFunc(func() { close(r.shutdown) })
-	node, err := prepareNode(cfg, ports, serving)
+	node, err := p.prepareNode(cfg, ports, serving)
 	if errors.Is(err, errStoppedWaiting) {
 		logger.Info("stopped")
 		return nil
@@ -98,19 +115,20 @@ func serve(s *settings.Node, version string) error {
 	r.node = node
 	r.server = server.New(serving, node.Table(), node.Engine())
 	r.pages = ports.serve(r.server, metrics.Handler(node, r.server, logger), r.served)
+	r.closeAtExit()
 	if err := node.Load(); err != nil {
 		// during the load, other nodes serve this node's clients, and its probes succeed
 		return errors.Join(err, r.server.Close())
 	}
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT) // before the node is announced: a signal may follow at once
+	p.env.Notify(p.signals, syscall.SIGTERM, syscall.SIGINT) // a signal may follow the announcement at once
 	announce(s, version, node.Status(), cfg, logger)
 	r.wanted = watchLoan(ctx, s, node)
-	return r.wait(signals)
+	return r.wait()
 }
 
 // running is a node with its servers.
 type running struct {
+	*program
 	node     *redoubt.Node
 	server   *server.Server
 	pages    *web.Server

@@ -2,17 +2,16 @@ package daemon
 
 import (
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 
 	"go.uber.org/zap"
 
 	"redoubt"
 	"redoubt/internal/settings"
+	"redoubt/internal/system/network"
 	"redoubt/internal/system/predecessor"
 	"redoubt/server"
 	"redoubt/web"
@@ -21,14 +20,17 @@ import (
 
 // front has the ports for clients and for HTTP. They stay open from before the node's wait until its stop.
 type front struct {
+	network    network.Network
 	clients    clientListeners
 	clientsTLS *tls.Config
 	pages      net.Listener // nil without --http-listen
 	web        web.Config
 }
 
-// openFront opens the ports, and stores the addresses for clients of Redis Sentinel in cfg.
+// openFront opens the ports, and stores the addresses for clients of Redis Sentinel in cfg. The caller closes the
+// front even after an error.
 func openFront(s *settings.Node, cfg *redoubt.Config, certs *wire.Certs) (f front, err error) {
+	f.network = s.Env.Network
 	f.clients, err = listen(s)
 	if err != nil {
 		return f, err
@@ -46,7 +48,7 @@ func openFront(s *settings.Node, cfg *redoubt.Config, certs *wire.Certs) (f fron
 	if s.HTTPListen == "" {
 		return f, nil
 	}
-	f.pages, err = predecessor.Await(func() (net.Listener, error) { return net.Listen("tcp", s.HTTPListen) })
+	f.pages, err = predecessor.Await(func() (net.Listener, error) { return f.network.Listen("tcp", s.HTTPListen) })
 	if err != nil {
 		return f, fmt.Errorf("listen for HTTP: %w", err)
 	}
@@ -81,8 +83,10 @@ func (f *front) listeners() []*net.Listener {
 	return slices.DeleteFunc(all, func(ln *net.Listener) bool { return *ln == nil })
 }
 
-func (f front) close() {
-	for _, ln := range f.listeners() {
+func (f front) close() { closeListeners(f.listeners()) }
+
+func closeListeners(all []*net.Listener) {
+	for _, ln := range all {
 		_ = (*ln).Close() // a server may have closed it
 	}
 }
@@ -92,24 +96,21 @@ func (f front) duplicate() (_ front, err error) {
 	f.clients.morePlain = slices.Clone(f.clients.morePlain)
 	f.clients.moreTLS = slices.Clone(f.clients.moreTLS)
 	f.web.TLS = f.web.TLS.Clone() // net/http modifies it
-	for _, ln := range f.listeners() {
-		*ln, err = duplicateListener(*ln)
+	all := f.listeners()
+	for i, ln := range all {
+		*ln, err = f.duplicateListener(*ln)
 		if err != nil {
+			closeListeners(all[:i])
 			return front{}, err
 		}
 	}
 	return f, nil
 }
 
-func duplicateListener(ln net.Listener) (net.Listener, error) {
+func (f front) duplicateListener(ln net.Listener) (net.Listener, error) {
 	if local, ok := ln.(localListener); ok {
-		inner, err := duplicateListener(local.Listener)
+		inner, err := f.duplicateListener(local.Listener)
 		return localListener{inner}, err
 	}
-	file, err := ln.(interface{ File() (*os.File, error) }).File()
-	if err != nil {
-		return nil, err
-	}
-	ln, err = net.FileListener(file)
-	return ln, errors.Join(err, file.Close())
+	return f.network.Duplicate(ln)
 }

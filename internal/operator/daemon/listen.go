@@ -74,7 +74,7 @@ func listen(s *settings.Node) (l clientListeners, err error) {
 		return l, err
 	}
 	if s.Server.UnixSocket != "" {
-		l.local, err = listenLocally(s.Server.UnixSocket, s.Server.UnixSocketPerm)
+		l.local, err = listenLocally(s.Env.Network, s.Server.UnixSocket, s.Server.UnixSocketPerm)
 	}
 	return l, err
 }
@@ -95,7 +95,7 @@ func listenAlso(s *settings.Node, like net.Listener) (more []net.Listener, err e
 		case err == nil:
 			more = append(more, ln)
 		case !isOptional || !errors.Is(err, syscall.EADDRNOTAVAIL) && !errors.Is(err, syscall.EAFNOSUPPORT):
-			return nil, fmt.Errorf("--listen-also: %w", err)
+			return more, fmt.Errorf("--listen-also: %w", err)
 		}
 	}
 	return more, nil
@@ -109,7 +109,7 @@ func listenWhenFree(s *settings.Node, addr string) (net.Listener, error) {
 // listenAt opens a port for clients.
 func listenAt(s *settings.Node, addr string) (net.Listener, error) {
 	if s.OnlyIPv4 && strings.HasPrefix(addr, "0.0.0.0:") {
-		return net.Listen("tcp4", addr)
+		return s.Env.Network.Listen("tcp4", addr)
 	}
-	return net.Listen("tcp", addr)
+	return s.Env.Network.Listen("tcp", addr)
 }

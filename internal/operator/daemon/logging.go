@@ -1,7 +1,7 @@
 package daemon
 
 import (
-	"os"
+	"io"
 	"sync/atomic"
 	"time"
 
@@ -14,22 +14,20 @@ import (
 // logJSON is the machine-readable log format.
 const logJSON = "json"
 
-// newLogger returns the logger of the process, and a function that writes out queued lines.
-func newLogger(format string, level zap.AtomicLevel) (*zap.Logger, func()) {
+// newLogger returns the logger of the process, and its sink, which the caller must close.
+func (p *program) newLogger(level zap.AtomicLevel) (*zap.Logger, *sink) {
 	enc := zap.NewProductionEncoderConfig()
 	enc.EncodeTime = zapcore.ISO8601TimeEncoder
 	enc.EncodeDuration = zapcore.StringDurationEncoder
 	encoder := zapcore.NewJSONEncoder(enc)
 	dropped := `{"level":"warn","msg":"` + linesDropped + `"}`
-	if format != logJSON {
+	if p.logFormat != logJSON {
 		enc.EncodeLevel = zapcore.CapitalLevelEncoder
 		encoder = zapcore.NewConsoleEncoder(enc)
 		dropped = linesDropped
 	}
-	sink := newSink(os.Stderr, dropped)
-	return zap.New(zapcore.NewCore(encoder, sink, level), zap.WithFatalHook(fatalHook{format})), func() {
-		_ = sink.Sync()
-	}
+	out := newSink(p.env.Stderr(), dropped)
+	return zap.New(zapcore.NewCore(encoder, out, level), zap.WithFatalHook(fatalHook{program: p})), out
 }
 
 const (
@@ -44,14 +42,17 @@ const (
 type sink struct {
 	lines   chan []byte
 	flush   chan chan struct{}
+	closed  chan struct{}
 	dropped atomic.Int64
 }
 
-func newSink(out *os.File, dropped string) *sink {
-	s := &sink{lines: make(chan []byte, sinkLines), flush: make(chan chan struct{})}
+func newSink(out io.Writer, dropped string) *sink {
+	s := &sink{lines: make(chan []byte, sinkLines), flush: make(chan chan struct{}), closed: make(chan struct{})}
 	go func() {
 		for {
 			select {
+			case <-s.closed:
+				return
 			case line := <-s.lines:
 				_, _ = out.Write(line) // there is no place to report an error
 			case done := <-s.flush:
@@ -61,7 +62,7 @@ func newSink(out *os.File, dropped string) *sink {
 				close(done)
 			}
 			if n := s.dropped.Swap(0); n > 0 {
-				_, _ = out.WriteString(dropped + "\n")
+				_, _ = io.WriteString(out, dropped+"\n")
 			}
 		}
 	}()
@@ -84,6 +85,8 @@ func (s *sink) Sync() error {
 	limit := time.After(sinkTimeout)
 	select {
 	case s.flush <- done:
+	case <-s.closed:
+		return nil
 	case <-limit:
 		return nil
 	}
@@ -94,10 +97,16 @@ func (s *sink) Sync() error {
 	return nil
 }
 
+// close writes out the queued lines. Later ones are dropped.
+func (s *sink) close() {
+	_ = s.Sync()
+	close(s.closed)
+}
+
 // failJSON reports the error as a line of a JSON log, and ends the process.
-func failJSON(err error) {
-	logger, flush := newLogger(logJSON, zap.NewAtomicLevel())
+func (p *program) failJSON(err error) {
+	logger, out := p.newLogger(zap.NewAtomicLevel())
 	logger.Error("failed", zap.String("error", advice.Explain(err)))
-	flush()
-	os.Exit(advice.ExitCode(err))
+	out.close()
+	p.env.Exit(advice.ExitCode(err))
 }

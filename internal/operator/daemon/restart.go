@@ -3,10 +3,7 @@ package daemon
 import (
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"strconv"
-	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -29,8 +26,6 @@ const (
 	closeTimeout = 3 * time.Second
 )
 
-var processStart = time.Now()
-
 func needsRestart(err error) bool {
 	return errors.As(err, new(*damage.Marked)) || errors.Is(err, errLent)
 }
@@ -47,26 +42,21 @@ func restartPause(restarts int, age time.Duration) (pause time.Duration, next in
 }
 
 // restart replaces the process. It returns only if that fails.
-func restart(logFormat string, cause error) error {
-	signal.Reset(syscall.SIGTERM, syscall.SIGINT)
-	restarts, _ := strconv.Atoi(os.Getenv(restartsVariable)) // the first process has none
-	pause, next := restartPause(restarts, time.Since(processStart))
-	logger, flush := newLogger(logFormat, zap.NewAtomicLevel())
+func (p *program) restart(cause error) error {
+	p.resetSignals()
+	count, _ := p.env.LookupEnv(restartsVariable)
+	restarts, _ := strconv.Atoi(count) // the first process has none
+	pause, next := restartPause(restarts, time.Since(p.started))
+	logger, out := p.newLogger(zap.NewAtomicLevel())
 	if isRemoval(cause) {
 		logger.Warn("this node was removed, and restarts in order to ask whether it was added again",
 			zap.Duration("after", pause))
 	} else {
 		logger.Error("restarting in order to heal", zap.Error(cause), zap.Duration("after", pause))
 	}
-	flush()
+	out.close()
 	time.Sleep(pause)
-	program, err := os.Executable()
-	if err == nil {
-		err = os.Setenv(restartsVariable, strconv.Itoa(next))
-	}
-	if err == nil {
-		err = syscall.Exec(program, os.Args, os.Environ())
-	}
+	err := p.env.Restart(restartsVariable, strconv.Itoa(next))
 	return fmt.Errorf("%w; the restart has failed: %v", cause, err)
 }
 
@@ -75,7 +65,7 @@ func (r *running) closeForRestart() {
 	if isRemoval(r.node.Err()) { // the files are sound, so the node stops gracefully
 		return
 	}
-	signal.Reset(syscall.SIGTERM, syscall.SIGINT)
+	r.resetSignals()
 	closed := make(chan any, 1)
 	go func() {
 		defer func() { closed <- recover() }() // Pebble panics if its directory is gone
@@ -89,14 +79,14 @@ func (r *running) closeForRestart() {
 }
 
 // fatalHook ends the process after a fatal error of the storage engine, or restarts it.
-type fatalHook struct{ logFormat string }
+type fatalHook struct{ *program }
 
 // OnWrite is part of zapcore.CheckWriteHook.
 func (h fatalHook) OnWrite(_ *zapcore.CheckedEntry, fields []zapcore.Field) {
 	for _, field := range fields {
 		if err, ok := field.Interface.(error); ok && needsRestart(err) {
-			advice.Fail(restart(h.logFormat, err))
+			h.env.Exit(advice.Report(h.env.Stderr(), h.restart(err)))
 		}
 	}
-	os.Exit(1)
+	h.env.Exit(1)
 }

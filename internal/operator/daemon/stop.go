@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"time"
 
 	systemd "github.com/coreos/go-systemd/v22/daemon"
@@ -26,12 +24,12 @@ const (
 )
 
 // wait returns when the node has stopped, with an error unless the stop was requested.
-func (r *running) wait(signals chan os.Signal) error {
+func (r *running) wait() error {
 	var failure error
 	select {
-	case sig := <-signals:
+	case sig := <-r.signals:
 		r.logger.Info("stopping", zap.String("signal", sig.String()))
-		signal.Stop(signals)
+		r.resetSignals()
 		r.awaitSpare()
 	case <-r.shutdown:
 		r.logger.Info("stopping", zap.String("command", "SHUTDOWN"))
@@ -49,7 +47,7 @@ func (r *running) wait(signals chan os.Signal) error {
 		}
 	}
 	notify(systemd.SdNotifyStopping, r.logger)
-	signal.Stop(signals) // a second signal ends the process at once
+	r.resetSignals() // a second signal ends the process at once
 	r.server.BeginShutdown()
 	r.node.HandOver()
 	if err := r.endClients(); err != nil {
@@ -71,6 +69,13 @@ func (r *running) endClients() error {
 	drainErr := r.server.Drain(ctx)
 	pagesErr := r.pages.Shutdown(ctx)
 	return errors.Join(drainErr, pagesErr, r.server.Close())
+}
+
+// closeAtExit hands the node and its servers to the process, because a failure leaves them open.
+func (r *running) closeAtExit() {
+	r.env.Own(func() { closePages(r.pages) })
+	r.env.Own(func() { _ = r.server.Close() })
+	r.env.Own(func() { _ = r.node.Close() })
 }
 
 // stopAllowance is the time that a supervisor should allow for the stop itself.

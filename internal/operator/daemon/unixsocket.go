@@ -6,11 +6,13 @@ import (
 	"net"
 	"os"
 	"strconv"
+
+	"redoubt/internal/system/network"
 )
 
 // listenLocally opens the Unix socket for clients of this machine. As in Redis, a stale socket is replaced, and perm
 // is an octal mode; 0 leaves the permissions unchanged.
-func listenLocally(path, perm string) (net.Listener, error) {
+func listenLocally(on network.Network, path, perm string) (net.Listener, error) {
 	mode, err := strconv.ParseUint(perm, 8, 32)
 	if err != nil || mode > 0o777 {
 		return nil, fmt.Errorf("--unixsocketperm: %q is not between 0 and 777", perm)
@@ -20,7 +22,7 @@ func listenLocally(path, perm string) (net.Listener, error) {
 			return nil, fmt.Errorf("--unixsocket: %w", err)
 		}
 	}
-	ln, err := net.Listen("unix", path)
+	ln, err := on.Listen("unix", path)
 	if err != nil {
 		return nil, fmt.Errorf("--unixsocket: %w", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/signal"
 	"syscall"
 	"time"
 
@@ -15,8 +14,10 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/operator/advice"
 	"redoubt/internal/system/await"
+	"redoubt/internal/system/console"
 	"redoubt/metrics"
 	"redoubt/server"
+	"redoubt/web"
 )
 
 const (
@@ -34,8 +35,8 @@ var errStoppedWaiting = errors.New("stopped before the start")
 
 // prepareNode returns when the node has a data directory to run on. Until then, the front says what the node waits for.
 // SIGTERM and SIGINT end the wait.
-func prepareNode(cfg redoubt.Config, f front, serving server.Config) (*redoubt.Node, error) {
-	signalled, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+func (p *program) prepareNode(cfg redoubt.Config, f front, serving server.Config) (*redoubt.Node, error) {
+	signalled, stop := console.NotifyContext(p.env, p.signals, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	waiting, endWait := context.WithCancel(signalled)
 	telling, waiting := errgroup.WithContext(waiting)
@@ -84,10 +85,14 @@ func serveWaiting(ctx context.Context, f front, cfg server.Config, desk command.
 	pages := f.serve(srv, metrics.WaitingHandler(cfg.Logger), make(chan error, 2))
 	notifyWaiting(ctx, desk, cfg.Logger)
 	err = srv.Close()
+	closePages(pages)
+	return err
+}
+
+func closePages(pages *web.Server) {
 	last, cancel := context.WithTimeout(context.Background(), lastPages)
 	defer cancel()
 	_ = pages.Shutdown(last) // it cuts the requests that remain
-	return err
 }
 
 // notifyWaiting keeps systemd informed until ctx ends.

@@ -14,11 +14,15 @@ import (
 
 	"redoubt/internal/archive/objectstore"
 	"redoubt/internal/storage/atomicfile"
+	"redoubt/internal/system/osenv"
 )
 
-// Store resolves names. The zero value takes s3:// to mean Amazon S3. The access keys come from AWS_ACCESS_KEY_ID and
+// Store resolves names. By default it takes s3:// to mean Amazon S3. The access keys come from AWS_ACCESS_KEY_ID and
 // AWS_SECRET_ACCESS_KEY, from the variables of MinIO, or from the files and services that the tools of AWS use.
-type Store struct{ S3 objectstore.S3Options }
+type Store struct {
+	Env *osenv.Env
+	S3  objectstore.S3Options
+}
 
 // object returns the bucket and the key that a name of the form s3://bucket/key stands for.
 func (s Store) object(name string) (objectstore.Store, string, error) {
@@ -38,7 +42,7 @@ const sweepTimeout = 10 * time.Second
 func (s Store) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	switch {
 	case name == "-":
-		_, err := io.Copy(os.Stdout, r)
+		_, err := io.Copy(s.Env.Stdout(), r)
 		return err
 	case objectstore.IsS3(name):
 		bucket, key, err := s.object(name)
@@ -80,7 +84,7 @@ func PutFile(name string, r io.Reader) error {
 func (s Store) Get(ctx context.Context, name string) (r io.ReadCloser, size int64, err error) {
 	switch {
 	case name == "-":
-		return os.Stdin, -1, nil
+		return io.NopCloser(s.Env.Stdin()), -1, nil
 	case objectstore.IsS3(name):
 		bucket, key, err := s.object(name)
 		if err != nil {
@@ -104,11 +108,11 @@ func (s Store) Get(ctx context.Context, name string) (r io.ReadCloser, size int6
 }
 
 // PutFrom stores the output of write under a name. A file appears only if write succeeds.
-func PutFrom(ctx context.Context, name string, write func(io.Writer) error) error {
+func (s Store) PutFrom(ctx context.Context, name string, write func(io.Writer) error) error {
 	in, out := io.Pipe()
 	var writer sync.WaitGroup
 	writer.Go(func() { _ = out.CloseWithError(write(out)) })
 	defer writer.Wait()
 	defer in.Close()
-	return Store{}.Put(ctx, name, in, 0)
+	return s.Put(ctx, name, in, 0)
 }

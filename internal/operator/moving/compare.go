@@ -31,7 +31,7 @@ func Compare(ctx context.Context, c Comparison) error {
 	if c.Tolerance < 0 || c.Settle < 0 {
 		return errors.New("--tolerance and --settle must not be negative")
 	}
-	bar := console.NewCounter("compare")
+	bar := console.NewCounter(c.Here.Env.Stderr(), "compare")
 	differ, change := 0, 0
 	counts, err := compare.Compare(ctx, compare.Options{
 		Here:      c.Here.Server(),
@@ -48,7 +48,7 @@ func Compare(ctx context.Context, c Comparison) error {
 			*count++
 			if *count <= c.Show {
 				_ = bar.Clear()
-				fmt.Println(differenceText(d))
+				fmt.Fprintln(c.Here.Env.Stdout(), differenceText(d))
 			}
 		},
 	})
@@ -59,15 +59,16 @@ func Compare(ctx context.Context, c Comparison) error {
 	case err != nil:
 		return err
 	}
-	fmt.Printf("%d keys and %d libraries compared: %d differ, %d kept changing\n",
+	fmt.Fprintf(c.Here.Env.Stdout(), "%d keys and %d libraries compared: %d differ, %d kept changing\n",
 		counts.Keys, counts.Libraries, differ, change)
 	if counts.IndexesErr != nil {
-		fmt.Printf("search indexes were not compared: %v\n", counts.IndexesErr)
+		fmt.Fprintf(c.Here.Env.Stdout(), "search indexes were not compared: %v\n", counts.IndexesErr)
 	} else if counts.Indexes > 0 {
-		fmt.Printf("%d search indexes were compared by their names only\n", counts.Indexes)
+		fmt.Fprintf(c.Here.Env.Stdout(), "%d search indexes were compared by their names only\n", counts.Indexes)
 	}
 	if counts.Unread > 0 {
-		fmt.Printf("%d keys have types that can't be read: their values were not compared\n", counts.Unread)
+		fmt.Fprintf(c.Here.Env.Stdout(),
+			"%d keys have types that can't be read: their values were not compared\n", counts.Unread)
 	}
 	switch {
 	case differ > 0:

@@ -14,22 +14,23 @@ import (
 
 	"redoubt/internal/interop/redisconf"
 	"redoubt/internal/operator/location"
+	"redoubt/internal/system/osenv"
 )
 
 // ConvertRedisConf writes the settings of a node that replaces a Redis server. out is a file, or "-".
-func ConvertRedisConf(file, out string) error {
+func ConvertRedisConf(env *osenv.Env, file, out string) error {
 	converted, err := redisconf.Convert(file)
 	if err != nil {
 		return err
 	}
-	if printFindings(os.Stderr, converted.Findings, redisconf.NoEquivalent, redisconf.Blocks) == redisconf.Blocks {
+	if printFindings(env.Stderr(), converted.Findings, redisconf.NoEquivalent, redisconf.Blocks) == redisconf.Blocks {
 		return fmt.Errorf("%w: nothing was written", errUnsettled)
 	}
 	if out == "-" {
 		if converted.Users != "" {
 			return errors.New("users and renamed commands need a second file: name the settings file with --out")
 		}
-		_, err := fmt.Print(converted.File(""))
+		_, err := fmt.Fprint(env.Stdout(), converted.File(""))
 		return err
 	}
 	aclFile, err := filepath.Abs(out + ".acl")
@@ -44,12 +45,12 @@ func ConvertRedisConf(file, out string) error {
 		if err := location.PutFile(aclFile, strings.NewReader(converted.Users)); err != nil {
 			return err
 		}
-		fmt.Fprintf(os.Stderr, "%s has the users\n", aclFile)
+		fmt.Fprintf(env.Stderr(), "%s has the users\n", aclFile)
 	}
 	if err := location.PutFile(out, strings.NewReader(converted.File(aclFile))); err != nil {
 		return err
 	}
-	fmt.Fprintf(os.Stderr, "%s is written, for its owner only: redoubt --config %[1]s\n", out)
+	fmt.Fprintf(env.Stderr(), "%s is written, for its owner only: redoubt --config %[1]s\n", out)
 	return nil
 }
 

@@ -7,12 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/gomodule/redigo/redis"
-	"golang.org/x/term"
 
 	"redoubt/internal/interop/export"
 	"redoubt/internal/interop/remote"
@@ -21,10 +19,13 @@ import (
 	"redoubt/internal/redis/rdb"
 	"redoubt/internal/redis/redisreply"
 	"redoubt/internal/system/console"
+	"redoubt/internal/system/osenv"
 )
 
 // Export describes an export of a running cluster, as commands for any Redis or as an RDB file.
 type Export struct {
+	Env *osenv.Env
+
 	Out     string  // the file for commands; "-" is standard output
 	DB      int     // negative: all databases
 	Match   *string // a pattern as for SCAN; nil: all keys
@@ -71,17 +72,20 @@ func (e *Export) Run(ctx context.Context, node client.Target) error {
 	default:
 		err = e.writeCommands(ctx, node)
 	}
-	if err != nil && e.RDB == "" && e.Out == "-" && !term.IsTerminal(int(os.Stdout.Fd())) {
-		fmt.Print(incomplete)
+	if err != nil && e.RDB == "" && e.Out == "-" && !console.IsTerminal(e.Env.Stdout()) {
+		fmt.Fprint(e.Env.Stdout(), incomplete)
 	}
 	if err == nil && e.isWhole() { // no command lists them
-		fmt.Fprintln(os.Stderr, "scripts for EVALSHA, if there are any, were left out: clients have to load them again")
+		fmt.Fprintln(e.Env.Stderr(),
+			"scripts for EVALSHA, if there are any, were left out: clients have to load them again")
 	}
 	if err == nil && aboutUsers != "" {
-		fmt.Fprintln(os.Stderr, aboutUsers)
+		fmt.Fprintln(e.Env.Stderr(), aboutUsers)
 	}
 	return err
 }
+
+func (e *Export) store() location.Store { return location.Store{Env: e.Env} }
 
 // isWhole reports whether the export is meant to carry all that the server has.
 func (e *Export) isWhole() bool { return e.DB < 0 && e.Match == nil }
@@ -105,7 +109,7 @@ func (e *Export) users(ctx context.Context, node client.Target) (summary string,
 		return "", fmt.Errorf("--users: %w", err)
 	case e.Users != "":
 		file := strings.NewReader(strings.Join(users, "\n") + "\n")
-		return fmt.Sprintf("%d users written to %s", len(users), e.Users), location.Store{}.Put(ctx, e.Users, file, 0)
+		return fmt.Sprintf("%d users written to %s", len(users), e.Users), e.store().Put(ctx, e.Users, file, 0)
 	case redisreply.Is(err, redisreply.Any):
 		return "users and passwords, if there are any, were left out: protect the target yourself", nil
 	case len(users) == 1 && isOpen(strings.Fields(users[0])):
@@ -122,7 +126,7 @@ func isOpen(rules []string) bool {
 }
 
 func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
-	bar := console.NewProgress(-1, "export")
+	bar := console.NewProgress(e.Env.Stderr(), -1, "export")
 	unknown := 0
 	ofKind := make(map[string]int)
 	o := export.Options{
@@ -137,7 +141,7 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 			unknown++
 			ofKind[kind]++
 			if ofKind[kind] <= namedMax {
-				say("key %.100q of database %d is of type %s", key, db, kind)
+				e.say("key %.100q of database %d is of type %s", key, db, kind)
 			}
 		},
 	}
@@ -145,7 +149,7 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 		o.Match = *e.Match
 	}
 	var result export.Result
-	err := location.PutFrom(ctx, e.Out, func(out io.Writer) (err error) {
+	err := e.store().PutFrom(ctx, e.Out, func(out io.Writer) (err error) {
 		result, err = export.Write(ctx, out, o)
 		return err
 	})
@@ -167,12 +171,12 @@ func (e *Export) writeCommands(ctx context.Context, node client.Target) error {
 func (e *Export) summariseIndexes(r export.Result) error {
 	switch {
 	case r.IndexesErr != nil:
-		say("search indexes, if there are any, were left out: %v", r.IndexesErr)
+		e.say("search indexes, if there are any, were left out: %v", r.IndexesErr)
 		return nil
 	case len(r.Indexes) == 0:
 		return nil
 	case !e.hasIndexes():
-		say("%d search indexes were left out: they need --indexes beside --db or --match, "+
+		e.say("%d search indexes were left out: they need --indexes beside --db or --match, "+
 			"and no --move-db of database 0", len(r.Indexes))
 		return nil
 	}
@@ -183,12 +187,12 @@ func (e *Export) summariseIndexes(r export.Result) error {
 		}
 		if x.Lost != "" {
 			lost++
-			say("left out: %s", x.Lost)
+			e.say("left out: %s", x.Lost)
 		}
 	}
-	say("%d search indexes written", written)
+	e.say("%d search indexes written", written)
 	if r.HidesAliases {
-		say("aliases, TEMPORARY and PHONETIC of search indexes, if there are any, were left out: " +
+		e.say("aliases, TEMPORARY and PHONETIC of search indexes, if there are any, were left out: " +
 			"FT.INFO does not tell them")
 	}
 	if lost > 0 {
@@ -198,7 +202,7 @@ func (e *Export) summariseIndexes(r export.Result) error {
 }
 
 // say prints a line of a summary.
-func say(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+func (e *Export) say(format string, args ...any) { fmt.Fprintf(e.Env.Stderr(), format+"\n", args...) }
 
 // targets applies --move-db. A database that a node does not have needs that flag, so that the export fails before
 // anything is loaded.
@@ -216,19 +220,19 @@ func (e *Export) targets(addr string, dbs []int) (map[int]int, error) {
 // summarise says what was written, and what the target will lack.
 func (e *Export) summarise(r export.Result) {
 	if r.Masters > 1 {
-		say("%d keys written, from %d masters", r.Keys, r.Masters)
+		e.say("%d keys written, from %d masters", r.Keys, r.Masters)
 	} else {
-		say("%d keys written", r.Keys)
+		e.say("%d keys written", r.Keys)
 	}
 	switch {
 	case r.LibrariesErr != nil:
-		say("libraries of functions, if there are any, were left out: %v", r.LibrariesErr)
+		e.say("libraries of functions, if there are any, were left out: %v", r.LibrariesErr)
 	case r.Libraries > 0 && e.isWhole():
-		say("%d libraries of functions written", r.Libraries)
+		e.say("%d libraries of functions written", r.Libraries)
 	case r.Libraries > 0:
-		say("%d libraries of functions were left out: --db and --match select only keys", r.Libraries)
+		e.say("%d libraries of functions were left out: --db and --match select only keys", r.Libraries)
 	}
 	if r.Longest > rdb.StringBytesMax {
-		say("a key or an element has %d bytes: proto-max-bulk-len of the target must allow that", r.Longest)
+		e.say("a key or an element has %d bytes: proto-max-bulk-len of the target must allow that", r.Longest)
 	}
 }

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
 
 	"redoubt/internal/interop/remote"
 	"redoubt/internal/operator/client"
-	"redoubt/internal/operator/location"
 	"redoubt/internal/redis/glob"
 	"redoubt/internal/redis/rdb"
 	"redoubt/internal/system/console"
@@ -34,9 +32,9 @@ func (e *Export) writeRDB(ctx context.Context, node client.Target) error {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	file, bar := &syncReader{conn: conn}, console.NewProgress(-1, "export")
+	file, bar := &syncReader{conn: conn}, console.NewProgress(e.Env.Stderr(), -1, "export")
 	keys := 0
-	err = location.PutFrom(ctx, e.RDB, func(out io.Writer) (err error) {
+	err = e.store().PutFrom(ctx, e.RDB, func(out io.Writer) (err error) {
 		if e.Match == nil {
 			_, err = io.Copy(out, io.TeeReader(file, bar))
 			return err
@@ -57,9 +55,9 @@ func (e *Export) writeRDB(ctx context.Context, node client.Target) error {
 	if e.Match != nil {
 		written = fmt.Sprintf("%d keys", keys)
 	}
-	fmt.Fprintf(os.Stderr, "%s written, for %s\n", written, loadedBy[file.head])
+	fmt.Fprintf(e.Env.Stderr(), "%s written, for %s\n", written, loadedBy[file.head])
 	if len(indexes) > 0 {
-		say("%d search indexes were left out, because the file can't hold them; "+
+		e.say("%d search indexes were left out, because the file can't hold them; "+
 			"an export without --rdb writes them: %.100q",
 			len(indexes), indexes[:min(len(indexes), namedMax)])
 	}

@@ -5,14 +5,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
+	"io"
 	"strings"
 	"time"
 
-	"golang.org/x/term"
-
 	"redoubt"
+	"redoubt/internal/system/console"
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/osenv"
 )
 
 // Recovery has the decisions of the operator who gives up a cluster.
@@ -33,7 +33,7 @@ func UndoRecovery(cfg redoubt.Config) error {
 	if err := keepOwner(cfg.DataDir, func() error { return redoubt.UndoRecovery(cfg) }); err != nil {
 		return err
 	}
-	fmt.Printf("%s is what it was before it was recovered.\n", cfg.DataDir)
+	fmt.Fprintf(cfg.Internal.Stdout(), "%s is what it was before it was recovered.\n", cfg.DataDir)
 	return nil
 }
 
@@ -45,22 +45,22 @@ func (r Recovery) recover(survivor *redoubt.Survivor, cfg redoubt.Config) error 
 		return fmt.Errorf("nothing was changed: the state of this node is corrupt, %s. "+
 			"\"redoubt help corrupt\" says what to do", survivor.Corrupt)
 	}
-	describe(survivor, cfg.DataDir)
-	fmt.Fprintf(os.Stderr, "%s\n\n", compareWithArchive(cfg, survivor))
+	describe(cfg.Internal, survivor, cfg.DataDir)
+	fmt.Fprintf(cfg.Internal.Stderr(), "%s\n\n", compareWithArchive(cfg, survivor))
 	typed, others := r.Confirmed, r.OtherLogEnds
 	if typed == "" {
-		if !term.IsTerminal(int(os.Stdin.Fd())) {
+		if !console.IsTerminal(cfg.Internal.Stdin()) {
 			return fmt.Errorf("nothing was changed: say --lose-what-was-not-copied=%s to go on", old)
 		}
-		in := bufio.NewReader(os.Stdin)
-		ends, err := ask(in,
+		in := bufio.NewReader(cfg.Internal.Stdin())
+		ends, err := ask(cfg.Internal.Stderr(), in,
 			"Where do the logs of the other survivors end? Type TERM/INDEX of each, "+
 				"or nothing if this is the only one: ")
 		if err != nil {
 			return err
 		}
 		others = append(others, strings.Fields(ends)...)
-		if typed, err = ask(in, "Type the id of the cluster to give it up: "); err != nil {
+		if typed, err = ask(cfg.Internal.Stderr(), in, "Type the id of the cluster to give it up: "); err != nil {
 			return err
 		}
 	}
@@ -78,16 +78,16 @@ func (r Recovery) recover(survivor *redoubt.Survivor, cfg redoubt.Config) error 
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%s is now node %d of the new cluster %016x, which has no other node.\n"+
+	fmt.Fprintf(cfg.Internal.Stdout(), "%s is now node %d of the new cluster %016x, which has no other node.\n"+
 		"What was replaced is in %s/before-recovery.\n"+
 		"Until the node has run, \"redoubt recover --undo\" puts it back.\n", cfg.DataDir, id, cluster, cfg.DataDir)
-	adviseStart(cfg.SelfHeal)
+	adviseStart(cfg)
 	return nil
 }
 
 // ask asks a person at the terminal.
-func ask(in *bufio.Reader, question string) (string, error) {
-	fmt.Fprint(os.Stderr, question)
+func ask(out io.Writer, in *bufio.Reader, question string) (string, error) {
+	fmt.Fprint(out, question)
 	line, err := in.ReadString('\n')
 	return strings.TrimSpace(line), err
 }
@@ -110,8 +110,8 @@ func checkMostRecent(survivor *redoubt.Survivor, ends []string) error {
 
 // reachableWarning returns a warning if a member still accepts connections. Either no recovery is needed then, or that
 // member has to be stopped first.
-func reachableWarning(addr string) string {
-	conn, err := new(dial.Dialer).Dial(context.Background(), addr, time.Second)
+func reachableWarning(env *osenv.Env, addr string) string {
+	conn, err := (&dial.Dialer{Network: env.Network}).Dial(context.Background(), addr, time.Second)
 	if err != nil {
 		return ""
 	}
@@ -120,18 +120,18 @@ func reachableWarning(addr string) string {
 }
 
 // describe prints what recovery does, and what it may lose.
-func describe(survivor *redoubt.Survivor, dir string) {
-	fmt.Fprintf(os.Stderr, `%s is of node %d of cluster %016x, which has these nodes:
+func describe(env *osenv.Env, survivor *redoubt.Survivor, dir string) {
+	fmt.Fprintf(env.Stderr(), `%s is of node %d of cluster %016x, which has these nodes:
 `, dir, survivor.NodeID, survivor.ClusterID)
 	for _, m := range survivor.Members {
-		fmt.Fprintf(os.Stderr, "  %d  %s  %s%s\n", m.ID, m.RaftAddr, m.ClientAddr, reachableWarning(m.RaftAddr))
+		fmt.Fprintf(env.Stderr(), "  %d  %s  %s%s\n", m.ID, m.RaftAddr, m.ClientAddr, reachableWarning(env, m.RaftAddr))
 	}
 	executed := ""
 	if survivor.Last.Index > survivor.Committed {
 		executed = fmt.Sprintf(" Those after index %d are executed now, even if clients were told otherwise.",
 			survivor.Committed)
 	}
-	fmt.Fprintf(os.Stderr, `
+	fmt.Fprintf(env.Stderr(), `
 Its log ends at index %d, in term %d. In short that is %d/%d. If the log of another survivor ends in a higher term, or in this
 term at a higher index, recover that one.
 

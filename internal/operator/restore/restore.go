@@ -1,5 +1,6 @@
 // Package restore has the tools that write the data directory of a stopped node. Run fills it from a backup or an
-// archive, Recover makes a new cluster of it, and Skip marks a log entry that no node can execute.
+// archive, Recover makes a new cluster of it, and Skip marks a log entry that no node can execute. All of them need
+// the environment in Config.Internal.
 package restore
 
 import (
@@ -18,7 +19,6 @@ import (
 	"redoubt/internal/operator/backup"
 	"redoubt/internal/operator/moment"
 	"redoubt/internal/system/console"
-	"redoubt/internal/system/gctune"
 )
 
 // Options select the state to restore.
@@ -47,7 +47,7 @@ func Run(ctx context.Context, cfg redoubt.Config, o Options) error {
 		return err
 	}
 	if o.At != nil {
-		fmt.Fprintf(os.Stderr, "--at %q is %s.\n", *o.At, archive.FormatTime(target.At))
+		fmt.Fprintf(cfg.Internal.Stderr(), "--at %q is %s.\n", *o.At, archive.FormatTime(target.At))
 	}
 	if o.Shard != nil {
 		return o.shardOfCluster(ctx, cfg, target)
@@ -105,7 +105,7 @@ func (o *Options) target() (t redoubt.RestoreTarget, err error) {
 }
 
 func (o *Options) fromBackup(cfg redoubt.Config, from io.Reader, size int64) error {
-	bar := console.NewProgress(size, "restore")
+	bar := console.NewProgress(cfg.Internal.Stderr(), size, "restore")
 	var h redoubt.BackupHeader
 	var cluster uint64
 	plain, err := o.From.Decrypt(io.TeeReader(from, bar))
@@ -119,15 +119,16 @@ func (o *Options) fromBackup(cfg redoubt.Config, from io.Reader, size int64) err
 		return fmt.Errorf("restore %s: %w", o.From.Name, err)
 	}
 	_ = bar.Finish()
-	fmt.Printf("%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", cfg.DataDir, h.Index,
+	fmt.Fprintf(cfg.Internal.Stdout(),
+		"%s holds log index %d of cluster %016x, as cluster %016x: start the node\n", cfg.DataDir, h.Index,
 		h.ClusterID, cluster)
 	adviseFounders(cfg, "from the same backup")
 	return nil
 }
 
 func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target redoubt.RestoreTarget) error {
-	go gctune.Run(ctx, cfg.MemoryBytes())
-	bar := &console.GrowingProgress{What: "restore"}
+	cfg.Internal.TuneGC(ctx, cfg.MemoryBytes())
+	bar := &console.GrowingProgress{Out: cfg.Internal.Stderr(), What: "restore"}
 	var restored redoubt.Restored
 	a, err := o.From.OpenArchive(ctx, bar)
 	if err == nil {
@@ -137,20 +138,21 @@ func (o *Options) fromArchive(ctx context.Context, cfg redoubt.Config, target re
 		})
 	}
 	bar.Clear()
-	backup.WarnOverruled(restored.Overruled)
+	backup.WarnOverruled(cfg.Internal.Stderr(), restored.Overruled)
 	for _, bad := range restored.BadBases {
-		fmt.Fprintf(os.Stderr, "Warning: %v. An earlier base was used instead.\n", bad)
+		fmt.Fprintf(cfg.Internal.Stderr(), "Warning: %v. An earlier base was used instead.\n", bad)
 	}
 	if err != nil {
 		return backup.ArchiveError(ctx, "restore "+o.From.Name, err)
 	}
-	fmt.Printf("%s holds log index %d of cluster %016x, as cluster %016x: start the node\n",
+	fmt.Fprintf(cfg.Internal.Stdout(), "%s holds log index %d of cluster %016x, as cluster %016x: start the node\n",
 		cfg.DataDir, restored.Moment.Index,
 		restored.Line, restored.ClusterID)
 	if at := restored.Moment.Time; !at.IsZero() && restored.Newest {
-		fmt.Printf("Its last write is of %s. The archive has no later one.\n", archive.FormatTime(at))
+		fmt.Fprintf(cfg.Internal.Stdout(),
+			"Its last write is of %s. The archive has no later one.\n", archive.FormatTime(at))
 	} else if !at.IsZero() {
-		fmt.Printf("Its last write is of %s.\n", archive.FormatTime(at))
+		fmt.Fprintf(cfg.Internal.Stdout(), "Its last write is of %s.\n", archive.FormatTime(at))
 	}
 	adviseFounders(cfg, fmt.Sprint("with --before ", restored.Moment.Index+1))
 	return nil
@@ -162,19 +164,20 @@ With --cluster, the nodes serve once a majority of that list has the data. Witho
 To go on archiving in the same place, this node needs --self-heal, or --archive-new-line once.
 `
 
-func adviseStart(selfHeal bool) {
-	if selfHeal {
-		fmt.Println("If the node is running, it now starts by itself, " +
+func adviseStart(cfg redoubt.Config) {
+	if cfg.SelfHeal {
+		fmt.Fprintln(cfg.Internal.Stdout(), "If the node is running, it now starts by itself, "+
 			"and the nodes that wait without data join it. Otherwise:")
 	}
-	fmt.Print(adviceToStart)
+	fmt.Fprint(cfg.Internal.Stdout(), adviceToStart)
 }
 
 // adviseFounders says what to do with the other nodes.
 func adviseFounders(cfg redoubt.Config, how string) {
-	adviseStart(cfg.SelfHeal)
+	adviseStart(cfg)
 	if len(cfg.Cluster) > 1 {
-		fmt.Printf("Since restore was given --cluster, all other nodes of that list have to start empty, or else be "+
-			"restored %s.\nIf they start empty and keep waiting, restart this node.\n", how)
+		fmt.Fprintf(cfg.Internal.Stdout(),
+			"Since restore was given --cluster, all other nodes of that list have to start empty, or else be "+
+				"restored %s.\nIf they start empty and keep waiting, restart this node.\n", how)
 	}
 }

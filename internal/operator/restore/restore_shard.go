@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"redoubt"
@@ -26,33 +27,35 @@ func (o *Options) shardOfCluster(ctx context.Context, cfg redoubt.Config, target
 	}
 	i := slices.IndexFunc(all, func(t redoubt.ShardTarget) bool { return t.Shard == *o.Shard && t.Location != "" })
 	if i < 0 {
-		printShardTargets(all)
+		printShardTargets(cfg.Internal.Stdout(), all)
 		return fmt.Errorf("nothing was restored: the cluster had no shard %d with an archive at that time", *o.Shard)
 	}
 	o.From.Name = all[i].Location
 	if err := o.fromArchive(ctx, cfg, all[i].Target); err != nil {
 		return err
 	}
-	printShardTargets(all)
+	printShardTargets(cfg.Internal.Stdout(), all)
 	return nil
 }
 
 // printShardTargets says how to restore the other shards without reading all archives again.
-func printShardTargets(all []redoubt.ShardTarget) {
-	fmt.Println(
+func printShardTargets(out io.Writer, all []redoubt.ShardTarget) {
+	fmt.Fprintln(out,
 		"These states of the shards agree about all slots. Restore and start every shard, and then send SHARD REPAIR:")
 	for _, t := range all {
 		if t.Location == "" {
-			fmt.Printf("  shard %d: it was still joining, and had no keys: add LOST %[1]d to SHARD REPAIR\n", t.Shard)
+			fmt.Fprintf(out,
+				"  shard %d: it was still joining, and had no keys: add LOST %[1]d to SHARD REPAIR\n", t.Shard)
 			continue
 		}
-		fmt.Printf("  shard %d: --from %s --line %016x --before %d\n",
+		fmt.Fprintf(out, "  shard %d: --from %s --line %016x --before %d\n",
 			t.Shard, t.Location, t.Target.Line, t.Target.Before)
 		if t.Shift > 0 {
-			fmt.Printf("    This is %d log entries later, to complete a move of slots.\n", t.Shift)
+			fmt.Fprintf(out, "    This is %d log entries later, to complete a move of slots.\n", t.Shift)
 		} else if t.Shift < 0 {
-			fmt.Printf("    This LEAVES OUT %d log entries, because the archive of another shard lacks slots that "+
-				"moved to it.\n", -t.Shift)
+			fmt.Fprintf(out,
+				"    This LEAVES OUT %d log entries, because the archive of another shard lacks slots that "+
+					"moved to it.\n", -t.Shift)
 		}
 	}
 }

@@ -2,9 +2,10 @@ package restore
 
 import (
 	"fmt"
-	"os"
+	"io"
 
 	"redoubt"
+	"redoubt/internal/system/osenv"
 )
 
 // Skipping selects a log entry.
@@ -15,12 +16,12 @@ type Skipping struct {
 
 // Skip makes a stopped node skip a log entry that no node can execute.
 func Skip(cfg redoubt.Config, s Skipping) error {
-	return withStoppedNode(cfg, func(node *redoubt.Survivor) error { return s.skip(node, cfg.DataDir) })
+	return withStoppedNode(cfg, func(node *redoubt.Survivor) error { return s.skip(cfg.Internal, node, cfg.DataDir) })
 }
 
-func (s Skipping) skip(node *redoubt.Survivor, dir string) error {
+func (s Skipping) skip(env *osenv.Env, node *redoubt.Survivor, dir string) error {
 	if !s.Untried || s.Entry == 0 {
-		index, why, err := firstFailing(node)
+		index, why, err := firstFailing(env.Stderr(), node)
 		switch {
 		case err != nil:
 			return err
@@ -28,18 +29,20 @@ func (s Skipping) skip(node *redoubt.Survivor, dir string) error {
 			return fmt.Errorf("nothing was changed: entry %d is not the first that fails on this node, which is %s",
 				s.Entry, orNoEntry(index))
 		case index == 0:
-			fmt.Println("This node can execute all entries of its log.")
+			fmt.Fprintln(env.Stdout(), "This node can execute all entries of its log.")
 			return nil
 		case s.Entry == 0:
-			fmt.Printf("Log entry %d fails: %v\nIf it fails on all nodes, stop them and skip it on each: "+
-				"redoubt skip --data-dir DIR --entry %d\n", index, why, index)
+			fmt.Fprintf(env.Stdout(),
+				"Log entry %d fails: %v\nIf it fails on all nodes, stop them and skip it on each: "+
+					"redoubt skip --data-dir DIR --entry %d\n", index, why, index)
 			return nil
 		}
 	}
 	if err := node.Skip(s.Entry); err != nil {
 		return err
 	}
-	fmt.Printf("%s skips log entry %d. Do the same on all other nodes before you start any.\n", dir, s.Entry)
+	fmt.Fprintf(env.Stdout(),
+		"%s skips log entry %d. Do the same on all other nodes before you start any.\n", dir, s.Entry)
 	return nil
 }
 
@@ -52,14 +55,14 @@ func orNoEntry(index uint64) string {
 
 // firstFailing finds the first entry that cannot be executed. It prints each index before executing the entry, so that
 // the last index printed identifies an entry that crashes this process.
-func firstFailing(node *redoubt.Survivor) (index uint64, why, err error) {
+func firstFailing(out io.Writer, node *redoubt.Survivor) (index uint64, why, err error) {
 	named := false
 	index, why, err = node.FirstFailing(func(at uint64) {
-		fmt.Fprintf(os.Stderr, "\rexecuting log entry %d", at)
+		fmt.Fprintf(out, "\rexecuting log entry %d", at)
 		named = true
 	})
 	if named {
-		fmt.Fprintln(os.Stderr)
+		fmt.Fprintln(out)
 	}
 	return index, why, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/system/network"
 	"redoubt/test/nodetest"
 )
 
@@ -16,6 +17,7 @@ func TestSlowPodIsRelaxedToo(t *testing.T) {
 	var relaxed [2]atomic.Bool
 	var logins atomic.Int64
 	r := &Rollout{
+		Network:  network.System,
 		Layout:   Layout{Name: "redoubt", Replicas: 2, Shards: 1, Port: 6379},
 		Patience: time.Hour,
 		Out:      io.Discard,

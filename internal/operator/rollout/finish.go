@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"redoubt/internal/system/await"
@@ -122,7 +121,7 @@ func (r *Rollout) stop(ctx context.Context, shard, ordinal int) bool {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	for range await.Every(ctx, stopPoll) {
-		peer, err := net.DialTimeout("tcp", r.RaftAddr(shard, ordinal), stopPoll*10)
+		peer, err := r.Network.Dial(context.WithoutCancel(ctx), r.RaftAddr(shard, ordinal), stopPoll*10)
 		if err != nil {
 			return true
 		}

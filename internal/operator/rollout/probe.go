@@ -18,23 +18,18 @@ const (
 	ready
 )
 
-// probeClient accepts any certificate, as the probes of Kubernetes do. It sends no credentials.
-var probeClient = http.Client{
-	Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
-}
-
 // probe runs the readiness probe of a pod.
 func (r *Rollout) probe(ctx context.Context, shard, ordinal int) condition {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	ips, err := net.DefaultResolver.LookupHost(ctx, r.Host(shard, ordinal))
+	ips, err := r.Network.LookupHost(ctx, r.Host(shard, ordinal))
 	if err != nil {
 		return absent
 	}
 	target := net.JoinHostPort(ips[0], httpPort) + "/readyz?exclude=space&exclude=shard"
-	status, err := httpStatus(ctx, "http://"+target)
+	status, err := r.httpStatus(ctx, "http://"+target)
 	if err != nil || status == http.StatusBadRequest {
-		status, err = httpStatus(ctx, "https://"+target)
+		status, err = r.httpStatus(ctx, "https://"+target)
 	}
 	switch {
 	case status == http.StatusOK:
@@ -47,12 +42,20 @@ func (r *Rollout) probe(ctx context.Context, shard, ordinal int) condition {
 	return absent
 }
 
-func httpStatus(ctx context.Context, url string) (int, error) {
+// httpStatus accepts any certificate, as the probes of Kubernetes do. It sends no credentials.
+func (r *Rollout) httpStatus(ctx context.Context, url string) (int, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return 0, err
 	}
-	response, err := probeClient.Do(request)
+	client := http.Client{Transport: &http.Transport{
+		DialContext: func(_ context.Context, _, addr string) (net.Conn, error) {
+			return r.Network.Dial(ctx, addr, 0) // the transport's own context outlives the request
+		},
+		DisableKeepAlives: true,
+		TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
+	}}
+	response, err := client.Do(request)
 	if err != nil {
 		return 0, err
 	}

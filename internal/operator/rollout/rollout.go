@@ -15,6 +15,7 @@ import (
 
 	"redoubt/internal/operator/credential"
 	"redoubt/internal/system/await"
+	"redoubt/internal/system/network"
 )
 
 // pollInterval is the pause between two observations.
@@ -29,6 +30,8 @@ type Rollout struct {
 	User, Password string
 	// Protection is what the new pods use among themselves.
 	Protection credential.Protection
+	// Network carries the probes of pods.
+	Network network.Network
 	// Timeout bounds the wait for an answer.
 	Timeout time.Duration
 	// Patience bounds the wait for pods.

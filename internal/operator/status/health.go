@@ -28,14 +28,14 @@ func Health(node client.Target) error {
 	}
 	var refused *net.OpError
 	switch {
-	case isLoading(err):
+	case isLoading(node, err):
 		return nil
 	case err == nil:
 	case redisreply.Is(err, redisreply.NoAuth):
-		fmt.Println("ok, as far as the node tells without a password")
+		fmt.Fprintln(node.Env.Stdout(), "ok, as far as the node tells without a password")
 		return nil
 	case own && errors.As(err, &refused) && refused.Op == "remote error": // an alert of TLS
-		fmt.Println("ok, as far as the node tells without a certificate that it accepts")
+		fmt.Fprintln(node.Env.Stdout(), "ok, as far as the node tells without a certificate that it accepts")
 		return nil
 	default:
 		return err
@@ -44,11 +44,11 @@ func Health(node client.Target) error {
 		return fmt.Errorf("%s answered %q", node.Addr, answer)
 	}
 	status, err := redisreply.ToFields(conn.Do("RAFT", "STATUS"))
-	if isLoading(err) { // another node has answered the PING
+	if isLoading(node, err) { // another node has answered the PING
 		return nil
 	}
 	if redisreply.Is(err, redisreply.NoPerm) {
-		fmt.Println("ok, as far as the node tells a user who may not call RAFT STATUS")
+		fmt.Fprintln(node.Env.Stdout(), "ok, as far as the node tells a user who may not call RAFT STATUS")
 		return nil
 	}
 	if err != nil {
@@ -57,15 +57,15 @@ func Health(node client.Target) error {
 	if why := status.Text("corrupt"); why != "" {
 		return fmt.Errorf(`%s is corrupt: %s; "redoubt help corrupt" says what to do`, node.Addr, why)
 	}
-	fmt.Println("ok")
+	fmt.Fprintln(node.Env.Stdout(), "ok")
 	return nil
 }
 
 // isLoading reports whether err comes from a node that is alive but still loading its data. If so, it prints a message.
-func isLoading(err error) bool {
+func isLoading(node client.Target, err error) bool {
 	if !redisreply.Is(err, redisreply.Loading) {
 		return false
 	}
-	fmt.Println("ok, the node is loading its data")
+	fmt.Fprintln(node.Env.Stdout(), "ok, the node is loading its data")
 	return true
 }

@@ -6,14 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"slices"
 	"strings"
 
-	"golang.org/x/term"
-
 	"redoubt/internal/operator/client"
 	"redoubt/internal/shard"
+	"redoubt/internal/system/console"
 )
 
 // clusterStatus is what status --json prints.
@@ -76,21 +75,21 @@ const roleDown = "down"
 func Show(node client.Target, asJSON bool) error {
 	cluster, err := askCluster(node)
 	if reason := decodeWaiting(err); reason != "" {
-		return showWaiting(node.Addr, reason, asJSON)
+		return showWaiting(node.Env.Stdout(), node.Addr, reason, asJSON)
 	}
 	if err != nil {
 		return err
 	}
 	if asJSON {
-		err = cluster.printJSON()
+		err = cluster.printJSON(node.Env.Stdout())
 	} else {
-		err = cluster.print(os.Stdout, term.IsTerminal(int(os.Stdout.Fd())))
+		err = cluster.print(node.Env.Stdout(), console.IsTerminal(node.Env.Stdout()))
 	}
 	return cmp.Or(err, cluster.fault())
 }
 
-func (c *clusterStatus) printJSON() error {
-	out := json.NewEncoder(os.Stdout)
+func (c *clusterStatus) printJSON(w io.Writer) error {
+	out := json.NewEncoder(w)
 	out.SetIndent("", "  ")
 	return out.Encode(c)
 }

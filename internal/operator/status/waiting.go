@@ -3,6 +3,7 @@ package status
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/gomodule/redigo/redis"
 
@@ -27,9 +28,9 @@ func waitingError(addr, reason string) error {
 }
 
 // showWaiting is Show for a node that waits.
-func showWaiting(addr, reason string, asJSON bool) error {
+func showWaiting(w io.Writer, addr, reason string, asJSON bool) error {
 	if asJSON {
-		if err := (&clusterStatus{Waiting: reason, Nodes: []nodeStatus{}}).printJSON(); err != nil {
+		if err := (&clusterStatus{Waiting: reason, Nodes: []nodeStatus{}}).printJSON(w); err != nil {
 			return err
 		}
 	}

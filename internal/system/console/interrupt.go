@@ -6,7 +6,10 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
+
+	"redoubt/internal/system/process"
 )
 
 // ErrInterrupted is the error of work that a signal has ended.
@@ -14,14 +17,40 @@ var ErrInterrupted = errors.New("interrupted")
 
 // UntilSignal returns a context that is canceled by SIGINT, SIGTERM and SIGHUP, so that commands can remove partial
 // files. SIGHUP remains ignored under nohup.
-func UntilSignal() context.Context {
+func UntilSignal(p process.Process) context.Context {
 	signals := []os.Signal{syscall.SIGINT, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
 		signals = append(signals, syscall.SIGHUP)
 	}
-	ctx, _ := signal.NotifyContext(context.Background(), signals...) // it is needed until the process ends
+	ctx, stop := NotifyContext(p, make(chan os.Signal, 1), signals...)
+	p.Own(stop) // it is needed until the process ends
 	return ctx
 }
+
+// NotifyContext is signal.NotifyContext for a Process. It receives from c until stop has returned.
+func NotifyContext(p process.Process, c chan os.Signal, signals ...os.Signal) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	p.Notify(c, signals...)
+	var receiver sync.WaitGroup
+	receiver.Go(func() {
+		select {
+		case sig := <-c:
+			cancel(signalError(sig.String()))
+		case <-ctx.Done():
+		}
+	})
+	return ctx, func() {
+		p.StopNotify(c)
+		cancel(nil)
+		receiver.Wait()
+	}
+}
+
+// signalError is the name of the signal that has canceled a context.
+type signalError string
+
+func (e signalError) Error() string { return string(e) + " signal received" }
+func (signalError) Unwrap() error   { return context.Canceled }
 
 // Interruptible returns a reader of r that fails with ErrInterrupted once ctx is done.
 func Interruptible(ctx context.Context, r io.Reader) io.Reader {

@@ -10,18 +10,24 @@ import (
 	"golang.org/x/term"
 )
 
+// IsTerminal reports whether a standard stream, which is a reader or a writer, is a terminal.
+func IsTerminal(stream any) bool {
+	file, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(file.Fd()))
+}
+
 // NewProgress returns a progress bar for this number of bytes, which shows only on a terminal. The number is -1 if
 // it is unknown.
-func NewProgress(bytes int64, what string) *progressbar.ProgressBar {
-	if !term.IsTerminal(int(os.Stderr.Fd())) {
+func NewProgress(stderr io.Writer, bytes int64, what string) *progressbar.ProgressBar {
+	if !IsTerminal(stderr) {
 		return newSilentProgress(bytes)
 	}
 	return progressbar.DefaultBytes(bytes, what)
 }
 
 // NewCounter is NewProgress for an unknown number of keys.
-func NewCounter(what string) *progressbar.ProgressBar {
-	if !term.IsTerminal(int(os.Stderr.Fd())) {
+func NewCounter(stderr io.Writer, what string) *progressbar.ProgressBar {
+	if !IsTerminal(stderr) {
 		return newSilentProgress(-1)
 	}
 	return progressbar.Default(-1, what)
@@ -36,6 +42,7 @@ func newSilentProgress(total int64) *progressbar.ProgressBar {
 
 // GrowingProgress is a progress bar whose total is known only when the work has begun.
 type GrowingProgress struct {
+	Out  io.Writer // standard error
 	What string
 	bar  *progressbar.ProgressBar
 }
@@ -44,7 +51,7 @@ type GrowingProgress struct {
 func (g *GrowingProgress) Report(done, total int64) {
 	if g.bar == nil || g.bar.GetMax64() != total {
 		g.Clear()
-		g.bar = NewProgress(total, g.What)
+		g.bar = NewProgress(g.Out, total, g.What)
 	}
 	_ = g.bar.Set64(done)
 }
