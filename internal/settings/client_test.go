@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"redoubt/internal/operator/client"
+	"redoubt/internal/system/osenv"
 )
 
 // Without an address, health asks the node with the same settings, as in a container.
@@ -18,7 +19,7 @@ func TestOwnAddress(t *testing.T) {
 		{"", "[::]:7001", "127.0.0.1:7001", true},
 		{"", "10.0.0.1:7001", "10.0.0.1:7001", true},
 	} {
-		n := new(Node)
+		n := &Node{Env: osenv.System}
 		n.Server.Listen = c.listen
 		n.Server.TLS.Listen = c.byTLS
 		if got := n.Target("", 0, client.Login{}); got.Addr != c.want || got.TLS.Enabled != c.tls {

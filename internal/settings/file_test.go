@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"redoubt"
+	"redoubt/internal/system/osenv"
 )
 
 // read reads a settings file with this text.
@@ -17,6 +18,7 @@ func read(t *testing.T, text string) (*Node, file, error) {
 		t.Fatal(err)
 	}
 	n, err := Load(Input{
+		Env:       osenv.System,
 		Flags:     map[string][]string{"config": {name}},
 		ToolFlags: []ToolFlag{{Name: "user", Kind: Text}},
 	})

@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/internal/system/osenv"
 	"redoubt/server"
 )
 
 func TestValues(t *testing.T) {
 	t.Setenv("REDOUBT_MACHINE", "environment")
 	t.Setenv("REDOUBT_MIN_FREE_DISK", "0")
-	n, err := Load(Input{Flags: map[string][]string{
+	n, err := Load(Input{Env: osenv.System, Flags: map[string][]string{
 		"machine":          {"first", "last"},
 		"http-hosts":       {`a,,b\,c,`, "", "d"},
 		"appendfsync":      {"always"},
@@ -33,7 +34,7 @@ func TestValues(t *testing.T) {
 	for name, value := range map[string]string{
 		"id": "-1", "sentinel-port": "65536", "maxmemory": "1bb", "cache-bytes": "9999999999gb", "tls": "", "reads": "",
 	} {
-		if _, err := Load(Input{Flags: map[string][]string{name: {value}}}); err == nil {
+		if _, err := Load(Input{Env: osenv.System, Flags: map[string][]string{name: {value}}}); err == nil {
 			t.Errorf("--%s=%s is accepted", name, value)
 		}
 	}
@@ -41,18 +42,18 @@ func TestValues(t *testing.T) {
 
 func TestNumbersFillTheirFields(t *testing.T) {
 	large := []string{"9223372036854775809"}
-	n, err := Load(Input{Flags: map[string][]string{"id": large}})
+	n, err := Load(Input{Env: osenv.System, Flags: map[string][]string{"id": large}})
 	if err != nil || n.Config.ID != 1<<63+1 {
 		t.Errorf("a large id is lost: %v", err)
 	}
-	if _, err := Load(Input{Flags: map[string][]string{"lfu-decay-time": large}}); err == nil {
+	if _, err := Load(Input{Env: osenv.System, Flags: map[string][]string{"lfu-decay-time": large}}); err == nil {
 		t.Error("a signed field overflows")
 	}
 }
 
 func TestRangesStopOnlyTheNode(t *testing.T) {
 	for name, value := range map[string]string{"maxclients": "0", "maxmemory-policy": "oldest"} {
-		n, err := Load(Input{Flags: map[string][]string{name: {value}}})
+		n, err := Load(Input{Env: osenv.System, Flags: map[string][]string{name: {value}}})
 		if err != nil {
 			t.Fatalf("tools fail: %v", err)
 		}

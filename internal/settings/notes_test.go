@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"redoubt/internal/system/osenv"
 )
 
 func TestStrayVariables(t *testing.T) {
@@ -65,7 +67,7 @@ func TestMovedNode(t *testing.T) {
 
 func TestUnusedSettings(t *testing.T) {
 	port := uint16(26380)
-	n := Node{TLSSentinelPort: &port}
+	n := Node{Env: osenv.System, TLSSentinelPort: &port}
 	n.Server.UnixSocketPerm = "770"
 	if got := strings.Join(n.unused(), "\n"); !strings.Contains(got, "--tls-sentinel-port has no") ||
 		!strings.Contains(got, "--unixsocketperm has no") {

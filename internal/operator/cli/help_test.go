@@ -97,7 +97,7 @@ func TestManual(t *testing.T) {
 
 // TestExampleSettings reads deploy/redoubt.conf with all its defaults in effect.
 func TestExampleSettings(t *testing.T) {
-	example, err := os.ReadFile("../../deploy/redoubt.conf")
+	example, err := os.ReadFile("../../../deploy/redoubt.conf")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,10 @@
 package cli
 
-import "testing"
+import (
+	"testing"
+
+	"redoubt/internal/system/osenv"
+)
 
 func TestSizeFromProfiles(t *testing.T) {
 	for profiles, want := range map[string][2]int{

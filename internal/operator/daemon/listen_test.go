@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"redoubt/internal/settings"
+	"redoubt/internal/system/osenv"
 )
 
 // TestListenAtStar: * leaves IPv6 out, as in Redis.
 func TestListenAtStar(t *testing.T) {
-	s, err := settings.Load(settings.Input{Flags: map[string][]string{"listen": {"*:0"}}})
+	s, err := settings.Load(settings.Input{Env: osenv.System, Flags: map[string][]string{"listen": {"*:0"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ func (p *program) newLogger(level zap.AtomicLevel) (*zap.Logger, *sink) {
 		dropped = linesDropped
 	}
 	out := newSink(p.env.Stderr(), dropped)
-	return zap.New(zapcore.NewCore(encoder, out, level), zap.WithFatalHook(fatalHook{program: p})), out
+	return zap.New(zapcore.NewCore(encoder, out, level), zap.WithFatalHook(fatalHook(p.onFatal))), out
 }
 
 const (

@@ -78,15 +78,18 @@ func (r *running) closeForRestart() {
 	}
 }
 
-// fatalHook ends the process after a fatal error of the storage engine, or restarts it.
-type fatalHook struct{ *program }
+// fatalHook is called with the fields of a fatal log entry.
+type fatalHook func([]zapcore.Field)
 
 // OnWrite is part of zapcore.CheckWriteHook.
-func (h fatalHook) OnWrite(_ *zapcore.CheckedEntry, fields []zapcore.Field) {
+func (h fatalHook) OnWrite(_ *zapcore.CheckedEntry, fields []zapcore.Field) { h(fields) }
+
+// onFatal ends the process after a fatal error of the storage engine, or restarts it.
+func (p *program) onFatal(fields []zapcore.Field) {
 	for _, field := range fields {
 		if err, ok := field.Interface.(error); ok && needsRestart(err) {
-			h.env.Exit(advice.Report(h.env.Stderr(), h.restart(err)))
+			p.env.Exit(advice.Report(p.env.Stderr(), p.restart(err)))
 		}
 	}
-	h.env.Exit(1)
+	p.env.Exit(1)
 }

@@ -9,6 +9,7 @@ import (
 
 	"redoubt"
 	"redoubt/internal/settings"
+	"redoubt/internal/system/osenv"
 )
 
 const dataPort = 9379
@@ -25,7 +26,7 @@ func TestSentinelPortLeavesOthers(t *testing.T) {
 		{RaftListen: beside}, {Cluster: map[uint64]string{1: "127.0.0.1:9380", 2: beside}},
 	} {
 		cfg.Logger = zap.NewNop()
-		s := new(settings.Node)
+		s := &settings.Node{Env: osenv.System}
 		s.Server.Listen = "127.0.0.1:" + strconv.Itoa(dataPort)
 		l := clientListeners{plain: dataListener{}}
 		if err := listenForSentinels(s, &l, &cfg); err != nil || l.sentinel != nil || cfg.SentinelAdvertise != "" {

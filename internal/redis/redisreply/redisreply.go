@@ -1,5 +1,5 @@
 // Package redisreply interprets the replies that a redigo client receives from Redis, Valkey or a node. The tools of
-// cmd/redoubt, the comparison and the follower share it.
+// internal/operator, the comparison and the follower share it.
 package redisreply
 
 import (
