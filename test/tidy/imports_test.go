@@ -43,8 +43,12 @@ var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"
 // rules describes the architecture in terms of imports: see docs/ARCHITECTURE.md. It does not apply to tests
 // and the test directory.
 var rules = map[string]rule{
-	"cmd": {inside: []string{".", "internal", "metrics", "server", "snapshot", "web", "wire"}, outside: anything,
-		denied: []string{pebble, "redoubt/internal/node"}},
+	"cmd": {inside: []string{"internal/operator/cli", "internal/system/osenv"}},
+	"internal/operator/cli": {
+		inside: []string{"internal/archive", "internal/interop/importer", "internal/operator", "internal/settings",
+			"internal/system"},
+		outside: []string{"github.com/alecthomas/kong"},
+	},
 	"examples": {inside: []string{".", "server"}, outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"}},
 	"metrics": {inside: []string{
 		".", "internal/cluster/healing", "internal/numeric/histogram", "internal/cluster/nodeinfo",
@@ -55,10 +59,11 @@ var rules = map[string]rule{
 		"internal/shard", "server", "wire",
 	}, outside: []string{"go.uber.org/zap"}},
 	"server": {inside: []string{
-		".", "fsm", "internal/redis/acl", "internal/storage/atomicfile", "internal/system/await", "internal/command",
-		"internal/system/failpoint", "internal/interop/follow", "internal/redis/glob", "internal/numeric/histogram",
-		"internal/system/memory", "internal/node/disk", "internal/cluster/nodeinfo", "internal/redis/resp",
-		"internal/script", "internal/shard", "internal/redis/slots", "wire",
+		".", "fsm", "internal/redis/acl", "internal/storage/atomicfile", "internal/system/await",
+		"internal/command", "internal/system/failpoint", "internal/interop/follow", "internal/redis/glob",
+		"internal/numeric/histogram", "internal/system/memory", "internal/node/disk", "internal/cluster/nodeinfo",
+		"internal/redis/resp", "internal/script", "internal/shard", "internal/redis/slots", "wire",
+		"internal/system/osenv", "internal/system/poller",
 	},
 		outside: anything, denied: []string{pebble, "go.etcd.io/raft/v3"}},
 	"server/internal/messaging/broker": {
@@ -93,14 +98,14 @@ var rules = map[string]rule{
 			"internal/system/failpoint", "internal/system/memory", "server/internal/admission/access",
 			"server/internal/keywatch/blocking", "server/internal/messaging/broker", "server/internal/memory/budget",
 			"server/internal/monitoring/clientlist", "server/internal/socket/connection",
-			"server/internal/memory/cursors", "internal/search",
-			"server/internal/admission/faces", "server/internal/monitoring/latency", "server/internal/remote/migrate",
+			"server/internal/memory/cursors", "internal/search", "server/internal/admission/faces",
+			"server/internal/monitoring/latency", "server/internal/remote/migrate",
 			"server/internal/monitoring/monitor", "server/internal/socket/output", "server/internal/params",
-			"server/internal/admission/pause",
-			"server/internal/messaging/pubsub", "server/internal/monitoring/recorder", "server/internal/remote/relay",
+			"server/internal/admission/pause", "server/internal/messaging/pubsub",
+			"server/internal/monitoring/recorder", "server/internal/remote/relay",
 			"server/internal/monitoring/slowlog", "server/internal/remote/source", "server/internal/monitoring/stats",
-			"server/internal/syntax",
-			"server/internal/remote/topology", "server/internal/keywatch/tracking",
+			"server/internal/syntax", "server/internal/remote/topology", "server/internal/keywatch/tracking",
+			"internal/system/network",
 		},
 		outside: []string{"go.uber.org/zap"},
 	},
@@ -127,8 +132,8 @@ var rules = map[string]rule{
 	"server/internal/remote/source": {
 		inside: []string{
 			"fsm", "internal/command", "internal/interop/follow", "internal/redis/resp",
-			"server/internal/admission/faces",
-			"server/internal/params", "server/internal/syntax",
+			"server/internal/admission/faces", "server/internal/params", "server/internal/syntax",
+			"internal/system/dial", "internal/system/network",
 		},
 		outside: []string{"go.uber.org/zap"},
 	},
@@ -138,7 +143,7 @@ var rules = map[string]rule{
 	}, outside: []string{"go.uber.org/zap"}},
 	"server/internal/remote/migrate": {inside: []string{
 		"internal/redis/peer", "internal/command", "internal/system/dial", "internal/redis/resp",
-		"server/internal/syntax",
+		"server/internal/syntax", "internal/system/network",
 	}},
 	"server/internal/messaging/mirror": {inside: []string{
 		"internal/redis/peer", "internal/system/await", "internal/cluster/gate", "internal/redis/resp",
@@ -153,9 +158,9 @@ var rules = map[string]rule{
 		"server/internal/memory/quota",
 	}},
 	"server/internal/params": {inside: []string{
-		"fsm", "internal/storage/atomicfile", "internal/command", "internal/redis/conffile", "internal/redis/glob",
-		"internal/cluster/nodeinfo", "internal/redis/resp", "internal/redis/words", "server/internal/socket/connection",
-		"server/internal/syntax",
+		"fsm", "internal/storage/atomicfile", "internal/command", "internal/redis/conffile",
+		"internal/redis/glob", "internal/cluster/nodeinfo", "internal/redis/resp", "internal/redis/words",
+		"server/internal/socket/connection", "server/internal/syntax", "internal/system/await",
 	}, outside: []string{"go.uber.org/zap"}},
 	"server/internal/admission/pause": {inside: []string{"server/internal/socket/connection"}},
 	"server/internal/memory/quota": {inside: []string{
@@ -173,13 +178,16 @@ var rules = map[string]rule{
 	"server/internal/remote/topology": {inside: []string{
 		"fsm", "internal/system/await", "internal/cluster/nodeinfo", "internal/redis/resp", "internal/shard",
 		"internal/redis/slots", "server/internal/remote/relay", "server/internal/syntax",
+		"internal/system/network",
 	}},
 	"server/internal/keywatch/absentkeys": {inside: []string{"fsm", "internal/redis/slots"}},
 	"server/internal/keywatch/blocking": {inside: []string{
 		"fsm", "internal/redis/acl", "internal/system/await", "internal/command", "internal/cluster/nodeinfo",
 		"internal/redis/resp", "server/internal/socket/connection",
 	}, outside: []string{"go.uber.org/zap"}},
-	"server/internal/socket/connection": {inside: []string{"internal/redis/words", "wire"},
+	"server/internal/socket/connection": {inside: []string{
+		"internal/redis/words", "wire", "internal/system/network",
+	},
 		outside: []string{"golang.org/x/sys", "go.uber.org/zap"}},
 	"server/internal/keywatch/contention": {outside: []string{"github.com/cespare/xxhash/v2"}},
 	"server/internal/memory/cursors": {inside: []string{
@@ -217,19 +225,20 @@ var rules = map[string]rule{
 
 	".": {inside: []string{
 		"fsm", "internal/archive", "internal/archive/objectstore", "internal/command", "internal/redis/glob",
-		"internal/node", "internal/cluster/nodeinfo", "internal/redis/resp", "internal/shard", "internal/redis/slots",
-		"raftnode", "wire",
+		"internal/node", "internal/cluster/nodeinfo", "internal/redis/resp", "internal/shard",
+		"internal/redis/slots", "raftnode", "wire", "internal/system/osenv",
 	}, outside: []string{"go.uber.org/zap"}},
 	"fsm": {inside: []string{
 		"internal/datatype", "internal/storage/engine", "internal/system/failpoint", "internal/redis/resp",
 		"internal/system/scheduling", "internal/search/index", "internal/redis/slots", "internal/storage/tablefs",
+		"internal/system/await",
 	}, outside: anything,
 		denied: append([]string{"go.etcd.io/raft/v3", "github.com/tidwall/redcon"}, impure...)},
 	"raftnode": {inside: []string{
-		"internal/cluster/protection", "internal/storage/atomicfile", "internal/system/await", "internal/system/clock",
-		"internal/system/dial", "internal/storage/engine", "internal/system/failpoint", "internal/cluster/healing",
-		"internal/numeric/histogram", "internal/system/memory", "internal/system/scheduling",
-		"internal/storage/tablefs", "snapshot", "wire",
+		"internal/cluster/protection", "internal/storage/atomicfile", "internal/system/await",
+		"internal/system/clock", "internal/system/dial", "internal/storage/engine", "internal/system/failpoint",
+		"internal/cluster/healing", "internal/numeric/histogram", "internal/system/memory",
+		"internal/system/scheduling", "internal/storage/tablefs", "snapshot", "wire", "internal/system/network",
 	}, outside: anything,
 		denied: []string{"github.com/tidwall/redcon"}},
 	"snapshot": {inside: []string{"internal/storage/atomicfile", "internal/system/failpoint"},
@@ -237,13 +246,14 @@ var rules = map[string]rule{
 	"wire": {inside: []string{"internal/system/await"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/node": {inside: []string{
-		"internal/cluster/protection", "internal/redis/peer", "fsm", "internal/archive", "internal/archive/objectstore",
-		"internal/storage/atomicfile", "internal/system/await", "internal/system/clock", "internal/command",
-		"internal/system/dial", "internal/storage/engine", "internal/system/failpoint", "internal/numeric/histogram",
-		"internal/system/memory",
-		"internal/cluster/healing", "internal/system/loan", "internal/cluster/nodeinfo", "internal/system/predecessor",
-		"internal/redis/resp", "internal/system/scheduling", "internal/shard", "internal/redis/slots", "raftnode",
-		"snapshot", "wire",
+		"internal/cluster/protection", "internal/redis/peer", "fsm", "internal/archive",
+		"internal/archive/objectstore", "internal/storage/atomicfile", "internal/system/await",
+		"internal/system/clock", "internal/command", "internal/system/dial", "internal/storage/engine",
+		"internal/system/failpoint", "internal/numeric/histogram", "internal/system/memory",
+		"internal/cluster/healing", "internal/system/loan", "internal/cluster/nodeinfo",
+		"internal/system/predecessor", "internal/redis/resp", "internal/system/scheduling", "internal/shard",
+		"internal/redis/slots", "raftnode", "snapshot", "wire", "internal/system/network",
+		"internal/system/osenv",
 	}, outside: anything, denied: []string{"github.com/tidwall/redcon"}},
 	"internal/command": {inside: []string{
 		"fsm", "internal/redis/acl", "internal/datatype", "internal/numeric/detmath", "internal/numeric/geo",
@@ -262,7 +272,7 @@ var rules = map[string]rule{
 		"internal/redis/resp", "internal/search/index", "internal/redis/words", "raftnode",
 	}, outside: []string{pebble + "/vfs"}},
 	"internal/archive": {inside: []string{
-		"internal/storage/atomicfile", "internal/archive/objectstore", "raftnode",
+		"internal/storage/atomicfile", "internal/archive/objectstore", "raftnode", "internal/system/await",
 	}, outside: []string{
 		"filippo.io/age", "github.com/klauspost/compress", pebble + "/vfs", "go.etcd.io/raft/v3/raftpb",
 		"golang.org/x/sync",
@@ -271,7 +281,7 @@ var rules = map[string]rule{
 		outside: []string{"github.com/minio/minio-go/v7", pebble + "/vfs"}},
 	"internal/archive/s3model": {},
 	"internal/operator/credential": {inside: []string{
-		"internal/redis/acl", "internal/command", "internal/redis/redisreply", "wire",
+		"internal/redis/acl", "internal/command", "internal/redis/redisreply", "wire", "internal/system/network",
 	}, outside: []string{"github.com/gomodule/redigo"}},
 	"internal/redis/peer":       {inside: []string{"internal/redis/resp"}},
 	"internal/redis/redisreply": {outside: []string{"github.com/gomodule/redigo"}},
@@ -302,14 +312,18 @@ var rules = map[string]rule{
 	"internal/datatype/suggesttype": {inside: []string{
 		"internal/datatype", "internal/redis/rdb", "internal/redis/resp", "internal/search/text", "internal/search/top",
 	}, denied: impure},
-	"internal/numeric/detmath":    {denied: impure},
-	"internal/storage/damage":     {},
-	"internal/system/console":     {outside: []string{"github.com/schollz/progressbar/v3", "golang.org/x/term"}},
-	"internal/system/gctune":      {inside: []string{"internal/system/await", "internal/system/memory"}},
-	"internal/operator/moment":    {},
-	"internal/system/fault":       {},
-	"internal/operator/advice":    {inside: []string{".", "internal/redis/redisreply", "raftnode", "snapshot"}},
-	"internal/system/dial":        {},
+	"internal/numeric/detmath": {denied: impure},
+	"internal/storage/damage":  {},
+	"internal/system/console": {inside: []string{
+		"internal/system/process",
+	}, outside: []string{"github.com/schollz/progressbar/v3", "golang.org/x/term"}},
+	"internal/system/gctune":   {inside: []string{"internal/system/await", "internal/system/memory"}},
+	"internal/operator/moment": {},
+	"internal/system/fault":    {},
+	"internal/operator/advice": {inside: []string{".", "internal/redis/redisreply", "raftnode", "snapshot"}},
+	"internal/system/dial": {inside: []string{
+		"internal/system/network",
+	}},
 	"internal/system/predecessor": {},
 	"internal/operator/kube":      {},
 	"internal/system/loan":        {inside: []string{"internal/system/await", "internal/system/predecessor"}},
@@ -364,66 +378,81 @@ var rules = map[string]rule{
 	}, denied: impure[1:]},
 
 	"internal/interop/importer": {
-		inside: []string{"internal/command", "internal/interop/aof", "internal/interop/rebuild",
-			"internal/interop/remote", "internal/redis/rdb", "internal/redis/redisreply",
-			"internal/redis/resp", "internal/system/console"},
+		inside: []string{
+			"internal/command", "internal/interop/aof", "internal/interop/rebuild", "internal/interop/remote",
+			"internal/redis/rdb", "internal/redis/redisreply", "internal/redis/resp", "internal/system/console",
+			"internal/system/process",
+		},
 		outside: []string{"github.com/gomodule/redigo"},
 	},
 	"internal/operator/backup": {
-		inside: []string{".", "internal/archive", "internal/operator/advice", "internal/operator/client",
+		inside: []string{
+			".", "internal/archive", "internal/operator/advice", "internal/operator/client",
 			"internal/operator/location", "internal/operator/moment", "internal/redis/redisreply",
-			"internal/redis/words", "internal/system/await", "internal/system/console",
-			"internal/system/gctune"},
+			"internal/redis/words", "internal/system/await", "internal/system/console", "internal/system/osenv",
+		},
 		outside: []string{"github.com/dustin/go-humanize", "github.com/gomodule/redigo"},
 	},
 	"internal/operator/client": {
-		inside: []string{"internal/interop/remote", "internal/operator/credential", "internal/redis/redisreply",
-			"internal/system/dial", "wire"},
-		outside: []string{"github.com/gomodule/redigo", "golang.org/x/term"},
+		inside: []string{
+			"internal/interop/remote", "internal/operator/credential", "internal/redis/redisreply",
+			"internal/system/dial", "wire", "internal/system/console", "internal/system/osenv",
+		},
+		outside: []string{"github.com/gomodule/redigo"},
 	},
 	"internal/operator/location": {
-		inside: []string{"internal/archive/objectstore", "internal/operator/advice", "internal/storage/atomicfile"},
+		inside: []string{
+			"internal/archive/objectstore", "internal/operator/advice", "internal/storage/atomicfile",
+			"internal/system/osenv",
+		},
 	},
 	"internal/operator/moving": {
-		inside: []string{"internal/interop/compare", "internal/interop/export", "internal/interop/redisconf",
+		inside: []string{
+			"internal/interop/compare", "internal/interop/export", "internal/interop/redisconf",
 			"internal/interop/remote", "internal/operator/advice", "internal/operator/client",
-			"internal/operator/location", "internal/redis/glob", "internal/redis/rdb",
-			"internal/redis/redisreply", "internal/system/console"},
-		outside: []string{"github.com/gomodule/redigo", "github.com/jedib0t/go-pretty", "golang.org/x/term"},
+			"internal/operator/location", "internal/redis/glob", "internal/redis/rdb", "internal/redis/redisreply",
+			"internal/system/console", "internal/system/osenv",
+		},
+		outside: []string{"github.com/gomodule/redigo", "github.com/jedib0t/go-pretty"},
 	},
 	"internal/operator/restore": {
-		inside: []string{".", "internal/archive", "internal/archive/objectstore", "internal/operator/backup",
-			"internal/operator/moment", "internal/system/console", "internal/system/dial",
-			"internal/system/gctune", "internal/system/loan"},
-		outside: []string{"golang.org/x/term"},
+		inside: []string{
+			".", "internal/archive", "internal/archive/objectstore", "internal/operator/backup",
+			"internal/operator/moment", "internal/system/console", "internal/system/dial", "internal/system/loan",
+			"internal/system/osenv",
+		},
 	},
 	"internal/operator/status": {
-		inside: []string{"internal/archive", "internal/cluster/nodeinfo", "internal/command",
-			"internal/operator/client", "internal/redis/redisreply", "internal/shard",
-			"internal/system/dial"},
+		inside: []string{
+			"internal/archive", "internal/cluster/nodeinfo", "internal/command", "internal/operator/client",
+			"internal/redis/redisreply", "internal/shard", "internal/system/dial", "internal/system/console",
+		},
 		outside: []string{"github.com/dustin/go-humanize", "github.com/gomodule/redigo",
-			"github.com/jedib0t/go-pretty", "golang.org/x/term"},
+			"github.com/jedib0t/go-pretty"},
 	},
 	"internal/operator/daemon": {
-		inside: []string{".", "internal/cluster/nodeinfo", "internal/command", "internal/operator/advice",
-			"internal/settings", "internal/shard/link", "internal/storage/damage",
-			"internal/system/await", "internal/system/gctune", "internal/system/loan",
-			"internal/system/predecessor", "internal/system/scheduling", "metrics", "server", "web",
-			"wire"},
-		outside: []string{"github.com/coreos/go-systemd", "go.uber.org/zap", "golang.org/x/sync",
-			"golang.org/x/term"},
+		inside: []string{
+			".", "internal/cluster/nodeinfo", "internal/command", "internal/operator/advice", "internal/settings",
+			"internal/shard/link", "internal/storage/damage", "internal/system/await", "internal/system/loan",
+			"internal/system/predecessor", "metrics", "server", "web", "wire", "internal/system/console",
+			"internal/system/network", "internal/system/osenv",
+		},
+		outside: []string{"github.com/coreos/go-systemd", "go.uber.org/zap", "golang.org/x/sync"},
 	},
 	"internal/settings": {
-		inside: []string{".", "internal/archive/objectstore", "internal/interop/redisconf",
-			"internal/operator/advice", "internal/operator/client", "internal/operator/location",
-			"internal/operator/moment", "internal/redis/conffile", "internal/redis/words",
-			"internal/system/dial", "internal/system/memory", "server", "wire"},
+		inside: []string{
+			".", "internal/archive/objectstore", "internal/interop/redisconf", "internal/operator/advice",
+			"internal/operator/client", "internal/operator/location", "internal/operator/moment",
+			"internal/redis/conffile", "internal/redis/words", "internal/system/dial", "internal/system/memory",
+			"server", "wire", "internal/system/osenv",
+		},
 		outside: []string{"go.uber.org/zap"},
 	},
 	"internal/operator/rollout": {inside: []string{
-		".", "internal/archive", "internal/operator/kube", "internal/node/lineage", "internal/archive/objectstore",
-		"internal/operator/credential", "fsm", "internal/system/await", "internal/cluster/nodeinfo",
-		"internal/redis/redisreply", "internal/shard", "internal/redis/slots", "raftnode",
+		".", "internal/archive", "internal/operator/kube", "internal/node/lineage",
+		"internal/archive/objectstore", "internal/operator/credential", "fsm", "internal/system/await",
+		"internal/cluster/nodeinfo", "internal/redis/redisreply", "internal/shard", "internal/redis/slots",
+		"raftnode", "internal/system/network",
 	}, outside: []string{"github.com/gomodule/redigo"}},
 
 	"internal/shard/admin": {inside: []string{
@@ -442,6 +471,13 @@ var rules = map[string]rule{
 	}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/shard/internal/history": {inside: []string{"internal/shard", "internal/redis/slots"}},
+
+	"internal/system/network": {inside: []string{"internal/system/poller"}, outside: []string{"golang.org/x/sys"}},
+	"internal/system/process": {inside: []string{"internal/system/gctune", "internal/system/scheduling"}},
+	"internal/system/osenv": {
+		inside:  []string{"internal/archive/objectstore", "internal/system"},
+		outside: []string{pebble + "/vfs"},
+	},
 
 	"internal/redis/slots":     {denied: impure},
 	"internal/storage/tablefs": {inside: []string{"internal/system/scheduling"}, outside: []string{pebble + "/vfs"}},

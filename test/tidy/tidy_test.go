@@ -55,7 +55,7 @@ type example struct {
 
 // checks collects the checks of all files.
 var checks = slices.Concat(importChecks, statementChecks, causeChecks, pathChecks, fileChecks,
-	linkChecks, functionChecks,
+	linkChecks, functionChecks, environmentChecks,
 	versionChecks, wallChecks)
 
 // notSource lists directories without source: the Git history, build output and data.
