@@ -161,8 +161,10 @@ func (v *validator) plausibleAppend(m *pb.Message) bool {
 	if at == commit {
 		return true
 	}
-	// Raft would acknowledge everything up to the commit index, also what was not compared.
-	if m.GetTerm() == v.state.term {
+	// Raft would acknowledge everything up to the commit index, also what was not compared. This answer bypasses the
+	// appender, so it needs a term that is on the disk already.
+	stored, _, _ := v.log.InitialState()
+	if m.GetTerm() == v.state.term && m.GetTerm() == stored.GetTerm() {
 		v.peers.sendRaft(&pb.Message{
 			Type:  pb.MsgAppResp.Enum(),
 			From:  new(v.peers.self),
