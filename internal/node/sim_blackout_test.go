@@ -79,6 +79,9 @@ func (w *world) darken() time.Duration {
 		}
 	}
 	w.blackout = false
+	if w.late {
+		w.raft.excuseLoss()
+	}
 	w.watch = [simClients]*simWatch{}
 	w.fresh = [simClients]string{}
 	w.sessions = [simClients]simSession{}

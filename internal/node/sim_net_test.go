@@ -122,6 +122,15 @@ func (n *simNet) lose(id uint64) {
 	}
 }
 
+// loseFrom drops the frames that a node has sent.
+func (n *simNet) loseFrom(id uint64) {
+	for _, l := range n.streams {
+		if l.from == id {
+			l.frames = nil
+		}
+	}
+}
+
 // simTransport is one start of one node in the network.
 type simTransport struct {
 	node *simNode
@@ -145,6 +154,7 @@ func (t *simTransport) SetPeers(addrs map[uint64]string) {
 // Send is part of raftnode.Transport.
 func (t *simTransport) Send(to uint64, class transport.Class, frame ...[]byte) {
 	if !t.node.doomed && t.boot == t.node.boots {
+		t.node.checkSent(frame[0])
 		t.node.w.net.send(t.node.id, to, class, slices.Concat(frame...))
 	}
 }

@@ -51,8 +51,12 @@ type simNode struct {
 	wall  simWall
 	ticks float64 // ticks that it has yet to get
 
-	slowUntil time.Duration // until then its disk is slow
-	diskFree  time.Duration // when that takes the next piece of work
+	slowUntil    time.Duration // until then its disk is slow
+	diskFree     time.Duration // when that takes the next piece of work
+	stalledUntil time.Duration // until then its log confirms no write
+
+	settings simSettings // of its present start
+	checked  simChecked
 
 	archiveAt time.Duration // when its archiver takes the next step
 	recorded  uint64        // see simArchive.record
@@ -90,6 +94,8 @@ func (n *simNode) onDisk(step func() bool) func() bool {
 	}
 }
 
+func (n *simNode) appendLog() bool { return n.w.now >= n.stalledUntil && n.step.Append() }
+
 // start opens the node on the files of its disk.
 func (n *simNode) start() {
 	n.boots++
@@ -99,6 +105,11 @@ func (n *simNode) start() {
 	n.doomed = false
 	n.after = nil
 	n.paused = false
+	n.stalledUntil = 0
+	n.checked = simChecked{}
+	if n.w.uneven {
+		n.changeSettings()
+	}
 	cfg := n.config()
 	p := platform{
 		fs:            errorfs.Wrap(memfs.AtomicRenames(n.disk), n),
@@ -157,11 +168,23 @@ func (n *simNode) start() {
 		n.w.seen.forgetful++
 	}
 	n.w.note("start %d at %v", n.id, n.node.state.Machine().Applied())
+	n.checkRaft()
 }
 
 func (n *simNode) config() Config {
-	cfg := Config{ID: n.id, DataDir: "data", Cluster: n.w.cluster, CacheBytes: 1 << 20,
-		Reads: n.w.reads, DiskUsage: simDiskUsage}
+	cfg := Config{
+		ID:                n.id,
+		DataDir:           "data",
+		Cluster:           n.w.cluster,
+		CacheBytes:        1 << 20,
+		Reads:             n.w.reads,
+		DiskUsage:         simDiskUsage,
+		HeartbeatInterval: n.settings.heartbeat,
+		ElectionTimeout:   n.settings.election,
+	}
+	if n.settings.linearizable {
+		cfg.Reads = ReadsLinearizable
+	}
 	if n.joined {
 		cfg.Cluster, cfg.RaftListen = nil, simAddr(n.id)
 	}
@@ -369,7 +392,7 @@ func (n *simNode) work() bool {
 	if !n.up() || n.paused {
 		return false
 	}
-	steps := []func() bool{n.step.Loop, n.onDisk(n.step.Append), n.onDisk(n.step.Apply), n.step.Snapshot, n.step.Send}
+	steps := []func() bool{n.step.Loop, n.onDisk(n.appendLog), n.onDisk(n.step.Apply), n.step.Snapshot, n.step.Send}
 	names := []string{"loop", "append", "apply", "snapshot", "send"}
 	if n.w.late {
 		steps, names = append(steps, n.step.Sync), append(names, "sync")
@@ -380,6 +403,7 @@ func (n *simNode) work() bool {
 			n.stepped = true
 			n.w.note("%s %d", names[k], n.id)
 			n.reap()
+			n.checkRaft()
 			n.poll()
 			return true
 		}
@@ -395,6 +419,7 @@ func (n *simNode) tick(passed time.Duration) {
 		n.ticks -= float64(int(n.ticks)) // a node that was paused gets one tick
 		n.step.Tick()
 		n.reap()
+		n.checkRaft()
 	}
 }
 

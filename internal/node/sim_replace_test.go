@@ -184,11 +184,7 @@ func (n *simNode) swapDisk(disk *vfs.MemFS) (former *vfs.MemFS) {
 	if n.node != nil {
 		n.crash()
 	}
-	for _, s := range n.w.net.streams {
-		if s.from == n.id { // the next handshake would ascribe these frames to the next process
-			s.frames = nil
-		}
-	}
+	n.w.net.loseFrom(n.id) // the next handshake would ascribe these frames to the next process
 	former, n.disk = n.disk, disk
 	return former
 }

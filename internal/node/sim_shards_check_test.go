@@ -24,9 +24,7 @@ type simHead struct {
 // doubt notes that a shard may have lost the end of its log, as appendfsync everysec allows.
 func (s *simShards) doubt(h *simShard) {
 	h.simHead = simHead{}
-	for term := range h.leaders {
-		h.lostTerm = max(h.lostTerm, term)
-	}
+	h.lostTerm = h.raft.lastTerm
 	for _, r := range s.requests {
 		if r.shard == h {
 			h.doubted = append(h.doubted, r)

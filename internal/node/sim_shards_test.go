@@ -123,7 +123,7 @@ func newSimShards(t *testing.T, seed uint64, verbose bool, trace hash.Hash64) *s
 		w := new(common)
 		w.name = fmt.Sprintf("shard %d: ", id)
 		w.cluster = map[uint64]string{}
-		w.leaders = map[uint64]uint64{}
+		w.raft = newSimRaft()
 		w.votes = map[uint64]bool{}
 		w.net = &simNet{w: w, cut: map[[2]uint64]bool{}, twice: 0.01, swap: 0.02}
 		w.snapshotBytes = []int64{64 << 10, 1 << 20, 1 << 20}[rnd.IntN(3)]
@@ -148,11 +148,6 @@ func (s *simShards) anyShard() *simShard         { return s.shards[s.rnd.IntN(le
 
 // homeMap returns the newest map. It must not be called while the home recovers from a power failure.
 func (s *simShards) homeMap() *shard.Map { return &s.shard(shard.Home).newest.Map }
-
-// between draws a duration of up to so many milliseconds.
-func (s *simShards) between(least, most int) time.Duration {
-	return time.Duration(least+s.rnd.IntN(most-least+1)) * time.Millisecond
-}
 
 // leader returns the running node that believes to lead in the highest term, or nil.
 func (h *simShard) leader() (leader *simNode) {

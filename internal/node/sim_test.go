@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/raftnode"
+	"redoubt/test/tier"
 )
 
 // A simulation runs three nodes in one process: the real code from the data directory to the state
@@ -27,7 +28,7 @@ import (
 //	go test ./internal/node -run 'TestSim$' -seed 42 -v
 var (
 	simSeed = flag.Uint64("seed", 0, "run this one schedule of the simulation, and say what happens in it")
-	simRuns = flag.Uint64("sim.runs", 50, "how many schedules to run")
+	simRuns = flag.Uint64("sim.runs", tier.Pick[uint64](30, 100, 300), "how many schedules to run")
 	simFrom = flag.Uint64("sim.from", 1, "the first one's seed")
 	simFor  = flag.Duration("sim.for", 0, "run schedules for this long instead")
 )
@@ -201,6 +202,7 @@ type world struct {
 	blackout      bool      // all nodes lose power
 	timing        bool      // most requests are about volatile keys, and most faults about clocks
 	strained      bool      // entries fill up, and calls run beside the log
+	uneven        bool      // each start of a node draws its settings, and logs stall
 	halvings      uint8     // see fsm.Options
 	heldVersion   uint32    // the state rises no further; 0: no limit
 	healed        bool
@@ -216,9 +218,9 @@ type world struct {
 	sessions [simClients]simSession
 	serial   int
 	history  []porcupine.Operation
-	spans    []simSpan         // when the requests of history began and ended
-	leaders  map[uint64]uint64 // term -> node
-	votes    map[uint64]bool   // whether a node has a vote, as far as leaders knew
+	spans    []simSpan // when the requests of history began and ended
+	raft     *simRaft
+	votes    map[uint64]bool // whether a node has a vote, as far as leaders knew
 	seen     simSeen
 }
 
@@ -228,7 +230,7 @@ const simClients = 9
 func newWorld(t *testing.T, seed uint64, verbose bool) *world {
 	cryptotest.SetGlobalRandom(t, seed) // raft's election timeouts
 	w := &world{t: t, seed: seed, verbose: verbose, rnd: rand.New(rand.NewPCG(seed, 1)),
-		cluster: map[uint64]string{}, leaders: map[uint64]uint64{}, votes: map[uint64]bool{}}
+		cluster: map[uint64]string{}, raft: newSimRaft(), votes: map[uint64]bool{}}
 	w.net = &simNet{w: w, cut: map[[2]uint64]bool{}}
 	w.choose()
 	w.late = seed%4 == 3
@@ -260,6 +262,7 @@ func newWorld(t *testing.T, seed uint64, verbose bool) *world {
 
 // run runs the schedule of a seed.
 func (w *world) run() {
+	w.uneven = w.seed%3 == 1 && !w.timing && !w.strained
 	for _, n := range w.nodes {
 		n.start()
 	}
@@ -307,6 +310,11 @@ func (w *world) choose() {
 
 func (w *world) chance(p float64) bool { return p > 0 && w.rnd.Float64() < p }
 
+// between draws a duration of up to so many milliseconds.
+func (w *world) between(least, most int) time.Duration {
+	return time.Duration(least+w.rnd.IntN(most-least+1)) * time.Millisecond
+}
+
 // note adds a line to the trace.
 func (w *world) note(format string, args ...any) {
 	if w.trace == nil && !w.verbose {
@@ -344,6 +352,8 @@ func (w *world) happen() {
 	switch p := w.rnd.Float64(); {
 	case w.trap == nil && w.chance(w.faults):
 		w.breakSomething()
+	case w.uneven && w.chance(w.faults/4):
+		w.anyNode().stallLog()
 	case w.chance(w.changes):
 		w.changeMembers()
 	case w.varied != nil && w.chance(0.03):
@@ -383,6 +393,7 @@ func (w *world) pass(d time.Duration) {
 			w.archive.step(n)
 		}
 	}
+	w.checkLeases()
 }
 
 // request lets an idle client send a request.
@@ -612,15 +623,9 @@ func (w *world) observe() {
 		if v.Role != "leader" {
 			continue
 		}
+		n.checkLeader()
 		n.checkMandate()
 		w.countVotes(n)
-		if old, ok := w.leaders[v.Term]; ok && old != n.id {
-			w.fail("nodes %d and %d both lead in term %d", old, n.id, v.Term)
-		} else if !ok {
-			w.leaders[v.Term] = n.id
-			w.seen.leaders++
-			w.note("leader %d in term %d", n.id, v.Term)
-		}
 	}
 }
 
@@ -635,6 +640,7 @@ func (w *world) heal() {
 	clear(w.net.cut)
 	for _, n := range w.nodes {
 		n.fuse, n.paused = 0, false
+		n.stalledUntil = 0
 		if n.node == nil && !n.gone {
 			n.start()
 		}
