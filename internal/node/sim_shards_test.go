@@ -31,7 +31,7 @@ import (
 //	sim_shards_evict_test.go    eviction in slots that move
 //	sim_shards_home_test.go     rules of placement, and keys that stay at the home
 //	sim_shards_check_test.go    what must hold after each event, and at the end
-//	sim_shards_mutant_test.go   the proof that these checks notice the lack of each rule of a move
+//	sim_mutant_test.go          the proof that these checks notice the lack of each rule of a move
 var simShardRuns = flag.Uint64("sim.shards", 12, "how many schedules with shards to run")
 
 func TestSimShards(t *testing.T) {
