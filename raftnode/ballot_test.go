@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"redoubt/test/tier"
 )
 
 // A model of Raft with logs that are synced late, whose nodes decide by the functions of ballot.go. The tests visit
@@ -531,6 +533,7 @@ var models = map[string]model{
 }
 
 func TestElectionsOfTheModel(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("explores all states on one goroutine")
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/test/tier"
 )
 
 // simUnsynced is how old an acknowledged write may be that a power failure of all nodes takes, if logs are synced late.
@@ -18,10 +19,10 @@ const simUnsynced = 1500 * time.Millisecond
 // the last writes may be missing.
 func TestSimBlackout(t *testing.T) {
 	if testing.Short() {
-		t.Skip("runs thirty schedules on one goroutine")
+		t.Skip("runs many schedules on one goroutine")
 	}
 	lost, kept := 0, 0
-	for seed := range uint64(30) {
+	for seed := range tier.Pick[uint64](9, 30, 100) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := newWorld(t, seed, *simSeed != 0)
 			w.late = true

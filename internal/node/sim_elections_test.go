@@ -11,7 +11,7 @@ func TestSimElections(t *testing.T) {
 		newWorld(t, *simSeed, true).runElections()
 		return
 	}
-	eachSeed(t, max(2, *simRuns/4), func(t *testing.T, seed uint64) { newWorld(t, seed, false).runElections() })
+	eachSeed(t, max(2, *simRuns/3), func(t *testing.T, seed uint64) { newWorld(t, seed, false).runElections() })
 }
 
 // simSettings are the settings in which nodes may differ. The zero value has the defaults.
@@ -28,6 +28,9 @@ func (n *simNode) changeSettings() {
 		heartbeat:    []time.Duration{70, 100, 120}[w.rnd.IntN(3)] * time.Millisecond,
 		election:     []time.Duration{480, 600, 2000, 2500}[w.rnd.IntN(4)] * time.Millisecond,
 		linearizable: w.chance(0.15),
+	}
+	if w.nextElection != 0 {
+		n.settings.election = w.nextElection
 	}
 }
 
@@ -56,7 +59,7 @@ func (w *world) runElections() {
 		w.runUntil("a node joins", func() bool { return w.joiner == nil })
 		w.calm()
 	}
-	episodes := []func(leader *simNode){w.crashCandidate, w.abandonLeader, w.restartSupporters, w.electOnSlowDisks}
+	episodes := []func(leader *simNode){w.crashCandidate, w.abandonLeader, w.lowerTimeouts, w.electOnSlowDisks}
 	for range simEpisodes {
 		w.leader().step.Transfer(w.anyNode().id) // or nodes with long timeouts would rarely lead
 		w.runBriskly(300 * time.Millisecond)
@@ -101,11 +104,19 @@ func (w *world) abandonLeader(leader *simNode) {
 	}
 }
 
-// restartSupporters lets the lease rest on all followers but one, and restarts those with other settings, some twice.
-func (w *world) restartSupporters(leader *simNode) {
+// lowerTimeouts lets a long lease rest on all followers but one, and restarts those once or twice with a short timeout.
+func (w *world) lowerTimeouts(leader *simNode) {
+	w.nextElection = 2500 * time.Millisecond
+	for _, n := range append(w.others(leader), leader) {
+		n.crash()
+		n.start()
+		w.calm()
+	}
+	leader = w.leader()
 	outsider := w.anyOther(leader)
 	w.net.cut[[2]uint64{leader.id, outsider.id}] = true
-	w.runWithoutClients(max(leader.settings.election, outsider.settings.election), func() bool { return false })
+	w.runWithoutClients(w.nextElection, func() bool { return false })
+	w.nextElection = 480 * time.Millisecond
 	leader.paused = true
 	for range 1 + w.rnd.IntN(2) {
 		for _, n := range w.others(leader) {
@@ -116,6 +127,7 @@ func (w *world) restartSupporters(leader *simNode) {
 		}
 		w.runBriskly(150 * time.Millisecond)
 	}
+	w.nextElection = 0
 	w.abandonLeader(leader)
 }
 

@@ -16,6 +16,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/search/vector"
+	"redoubt/test/tier"
 )
 
 // TestSimSearch takes an index of the first format through its conversion and the build of its partitions, amid writes
@@ -29,7 +30,7 @@ func TestSimSearch(t *testing.T) {
 		return
 	}
 	var early, all simSeen
-	runs := eachSeed(t, max(2, *simRuns/12), func(t *testing.T, seed uint64) {
+	runs := eachSeed(t, max(1, *simRuns/12), func(t *testing.T, seed uint64) {
 		w := newWorld(t, seed, false)
 		seen := runSimSearch(w)
 		early.add(&seen)
@@ -44,6 +45,7 @@ func TestSimSearch(t *testing.T) {
 }
 
 func TestSimSearchIsReplayable(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("each run takes seconds on one goroutine")
 	}

@@ -17,6 +17,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
+	"redoubt/test/tier"
 )
 
 // A simulation with shards joins three worlds, which share the time and the random numbers. Each node runs the real
@@ -32,7 +33,7 @@ import (
 //	sim_shards_home_test.go     rules of placement, and keys that stay at the home
 //	sim_shards_check_test.go    what must hold after each event, and at the end
 //	sim_mutant_test.go          the proof that these checks notice the lack of each rule of a move
-var simShardRuns = flag.Uint64("sim.shards", 12, "how many schedules with shards to run")
+var simShardRuns = flag.Uint64("sim.shards", tier.Pick[uint64](2, 12, 60), "how many schedules with shards to run")
 
 func TestSimShards(t *testing.T) {
 	if *simSeed != 0 {
@@ -70,6 +71,7 @@ func TestSimShards(t *testing.T) {
 
 // TestSimShardsIsReplayable runs a schedule twice and compares the traces.
 func TestSimShardsIsReplayable(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

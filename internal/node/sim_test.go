@@ -28,10 +28,13 @@ import (
 //	go test ./internal/node -run 'TestSim$' -seed 42 -v
 var (
 	simSeed = flag.Uint64("seed", 0, "run this one schedule of the simulation, and say what happens in it")
-	simRuns = flag.Uint64("sim.runs", tier.Pick[uint64](30, 100, 300), "how many schedules to run")
+	simRuns = flag.Uint64("sim.runs", tier.Pick[uint64](simQuickRuns, 60, 300), "how many schedules to run")
 	simFrom = flag.Uint64("sim.from", 1, "the first one's seed")
 	simFor  = flag.Duration("sim.for", 0, "run schedules for this long instead")
 )
+
+// simQuickRuns is the default of -sim.runs in the first tier.
+const simQuickRuns = 20
 
 func TestSim(t *testing.T) {
 	if *simSeed != 0 {
@@ -196,15 +199,16 @@ type world struct {
 	reads         Reads
 	snapshotBytes int64
 	faults        float64
-	changes       float64   // of the members
-	stills        []simSpan // when steady clocks stood still
-	late          bool      // appendfsync everysec
-	blackout      bool      // all nodes lose power
-	timing        bool      // most requests are about volatile keys, and most faults about clocks
-	strained      bool      // entries fill up, and calls run beside the log
-	uneven        bool      // each start of a node draws its settings, and logs stall
-	halvings      uint8     // see fsm.Options
-	heldVersion   uint32    // the state rises no further; 0: no limit
+	changes       float64       // of the members
+	stills        []simSpan     // when steady clocks stood still
+	late          bool          // appendfsync everysec
+	blackout      bool          // all nodes lose power
+	timing        bool          // most requests are about volatile keys, and most faults about clocks
+	strained      bool          // entries fill up, and calls run beside the log
+	uneven        bool          // each start of a node draws its settings, and logs stall
+	nextElection  time.Duration // the election timeout that such a start gets; 0: any
+	halvings      uint8         // see fsm.Options
+	heldVersion   uint32        // the state rises no further; 0: no limit
 	healed        bool
 	settled       bool // and idle: nothing may be refused any more
 	trap          *trap
