@@ -37,6 +37,13 @@ func TestReleasedHandshake(t *testing.T) {
 		"challenge":        &greeting{Nonce: nonce},
 		"greeting":         &greeting{Hello: releasedHello},
 		"refusal":          &greeting{Refused: &RefusedError{Code: RefusedVersion, Node: 3, Detail: "too old"}},
+		"refusal-proven":   &greeting{Refused: &RefusedError{Node: 3, By: 77, Index: 302, Former: true}},
+		"opening-inquiry": &opening{
+			Hello:   Hello{Listed: 77, Knows: 302, RollCall: true},
+			Ask:     true,
+			Inquiry: true,
+			Review:  true,
+		},
 	} {
 		got := reflect.New(reflect.TypeOf(want).Elem()).Interface()
 		if err := json.Unmarshal(body(t, name), got); err != nil || !reflect.DeepEqual(got, want) {

@@ -40,11 +40,25 @@ edit internal/command/spec.go "s/^(const sinceNextRelease = ).*/\1\"$next\"/"
 edit CHANGELOG.md "s/^## Unreleased$/&\n\nCluster version $((version + 1)).\n\n## Release $number/"
 edit docs/RELEASING.md "s/^\| $number \| not released .*/| $number | $name | $version |\n| $next | not released | $((version + 1)) |/"
 edit docs/RECOVERY.md "s/release [0-9.]+, which has cluster version [0-9]+/release $number, which has cluster version $version/"
-edit docs/RECOVERY.md "s/(export REDOUBT_MAX_CLUSTER_VERSION=)[0-9]+/\1$version/"
+for page in RECOVERY COMPOSE KUBERNETES; do
+	edit "docs/$page.md" "s/(REDOUBT_MAX_CLUSTER_VERSION=|NEW,maxClusterVersion=)[0-9]+/\1$version/"
+done
+edit test/deploy/container/stories.sh "s/^(released_commit=).*/\1$name/; s/^(released_version=).*/\1$version/"
 
 edit test/firstrelease/release.go "/^var All/,/^}/ s/^}/\t{\"$name\", $version, \"$commit\"},\n}/"
 mkdir "test/firstrelease/testdata/$name"
-cp -r "test/firstrelease/testdata/$previous/make" "test/firstrelease/testdata/$name/"
-echo "Release $number is $name. To record what is new in it, extend test/firstrelease/testdata/$name/make,"
+cat >"test/firstrelease/testdata/$name/inherit.sh" <<EOF
+#!/usr/bin/env bash
+# Adds the recorders of the previous release to the sources in the current directory: see make.sh.
+set -euo pipefail
+earlier=\$(dirname "\$0")/../$previous
+"\$earlier/inherit.sh"
+[[ ! -e \$earlier/make ]] || cp -r "\$earlier/make/." .
+EOF
+chmod +x "test/firstrelease/testdata/$name/inherit.sh"
+echo "Release $number is $name. To record what is new in it, add recorders to test/firstrelease/testdata/$name/make,"
 echo "and run test/firstrelease/make.sh $name before you commit."
-[[ ${2:-} == --no-fixtures ]] || test/firstrelease/make.sh "$name"
+if [[ ${2:-} != --no-fixtures ]]; then
+	go test -tags e2e ./test/exports -run TestListsMatchLastRelease -write
+	test/firstrelease/make.sh "$name"
+fi

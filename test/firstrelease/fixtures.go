@@ -57,6 +57,7 @@ type Batch struct {
 	Clustered bool
 	Slot      uint16
 	HasSlot   bool
+	Census    []byte
 
 	Replies [][]byte // by RESP3; long ones may be abridged
 	Outcome string   // why not all calls were executed
@@ -77,6 +78,7 @@ func (b *Batch) Request() (*fsm.Request, error) {
 		Clustered: b.Clustered,
 		Slot:      b.Slot,
 		HasSlot:   b.HasSlot,
+		Census:    b.Census,
 	}, err
 }
 

@@ -12,6 +12,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // entry returns the entry of an index.
@@ -25,9 +26,12 @@ func (l *Log) entry(index int) fsm.Entry {
 	return e
 }
 
-// eachLog runs a subtest for each log of each release.
-func eachLog(t *testing.T, test func(*testing.T, *Log)) {
+// eachLog runs a subtest for each log of each release. olderTier is the tier of all releases but the last.
+func eachLog(t *testing.T, olderTier func(testing.TB), test func(*testing.T, *Log)) {
 	Each(t, func(t *testing.T, r Release) {
+		if r != Last {
+			olderTier(t)
+		}
 		for _, log := range r.Logs(t) {
 			t.Run(fmt.Sprint(cmp.Or(log.Name, "seed"), " ", log.Seed), func(t *testing.T) { test(t, &log) })
 		}
@@ -38,7 +42,7 @@ func eachLog(t *testing.T, test func(*testing.T, *Log)) {
 // the release: a reply may have become a part of the state, by a script for example.
 func TestLogReplay(t *testing.T) {
 	t.Parallel()
-	eachLog(t, func(t *testing.T, log *Log) {
+	eachLog(t, tier.E2E, func(t *testing.T, log *Log) {
 		m := openMachine(t, fsm.Options{FS: vfs.NewMem(), Dir: "state", CacheBytes: 16 << 20})
 		for index := 1; index <= len(log.Entries) && !t.Failed(); index++ {
 			e, recorded := log.entry(index), &log.Entries[index-1]
@@ -68,8 +72,9 @@ func TestLogReplay(t *testing.T) {
 
 // TestLogReplayMerged applies many entries at once, as a node does that was away, on a machine with little memory.
 func TestLogReplayMerged(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
-	eachLog(t, func(t *testing.T, log *Log) {
+	eachLog(t, tier.Long, func(t *testing.T, log *Log) {
 		m := openMachine(t, fsm.Options{FS: vfs.NewMem(), Dir: "state", CacheBytes: 64 << 10, BufferBytes: 64 << 10})
 		var entries []fsm.Entry
 		for index := 1; index <= len(log.Entries); index++ {

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Makes the fixtures of a release, by that release itself: make.sh 870e2c1. Its sources come from the history of git; the
 # tests below testdata/RELEASE/make are added to them and write the files. A second argument selects some of these tests.
+# If the release has an inherit.sh, that script first adds the recorders of earlier releases.
 #
 # Times, seeds and ids are new each time, so the files differ from those before.
 set -euo pipefail
@@ -12,8 +13,10 @@ export FIXTURES
 sources=$(mktemp -d)
 trap 'rm -rf "$sources"' EXIT
 git -C ../.. archive "$release" | tar x -C "$sources"
-cp -r "$FIXTURES/make/." "$sources"
-mapfile -t packages < <(cd "$FIXTURES/make" && find . -name '*.go' -exec dirname {} \; | sort -u)
 cd "$sources"
-go test -v -p 1 -count=1 -run "${2:-^TestMake}" "${packages[@]}" # one by one, since some append to a file
+[[ ! -e $FIXTURES/inherit.sh ]] || "$FIXTURES/inherit.sh"
+[[ ! -e $FIXTURES/make ]] || cp -r "$FIXTURES/make/." .
+# Package raftnode creates frames.txt, and others append to it, so it comes first and they run one by one.
+mapfile -t packages < <(find . -name 'make_*_test.go' -not -path '*/testdata/*' -exec dirname {} \; | sort -u)
+go test -v -tags e2e -p 1 -count=1 -run "${2:-^TestMake}" ./raftnode "${packages[@]}"
 ls -l "$FIXTURES"

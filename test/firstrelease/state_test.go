@@ -259,6 +259,7 @@ func testDirectoryEntries(t *testing.T, r Release) {
 		_, op, _ := bytes.Cut(data, []byte(`"op":"`))
 		op, _, _ = bytes.Cut(op, []byte(`"`))
 		found[string(op)]++
+		found["healing"] += bytes.Count(data, []byte(`"healing":`))
 	}
 	if err := raftnode.Replay(l, stateMachine{
 		state:   openState(t, dir),
@@ -270,8 +271,12 @@ func testDirectoryEntries(t *testing.T, r Release) {
 	if r.Version >= gate.Bounds {
 		transaction = "payload 4"
 	}
-	for _, kind := range []string{"kind 0", "kind 1", "kind 2", "kind 4", "payload 1", transaction, "payload 3",
-		"add", "promote", "demote", "replace", "remove"} {
+	kinds := []string{"kind 0", "kind 1", "kind 2", "kind 4", "payload 1", transaction, "payload 3",
+		"add", "promote", "demote", "replace", "remove"}
+	if r.Version >= gate.Healing {
+		kinds = append(kinds, "kind 6", "healing")
+	}
+	for _, kind := range kinds {
 		if found[kind] == 0 {
 			t.Errorf("no entry of the kind %q, but %v", kind, found)
 		}
