@@ -65,8 +65,8 @@ var codeSpan = regexp.MustCompile("`([\\w.]+)[`(]")
 
 // unoffered returns the names that a module has gained and that a manual does not name in backquotes. The manual may
 // leave out the name of the top package. It offers a new type with all its members, and a member under all its names.
-func unoffered(old, now module, manual string) (names []string) {
-	before, after := old.surface(), now.surface()
+func unoffered(before []string, now module, manual string) (names []string) {
+	after := now.surface()
 	offered := map[types.Object]bool{}
 	for _, span := range codeSpan.FindAllStringSubmatch(manual, -1) {
 		offered[after[span[1]]] = true
@@ -74,8 +74,8 @@ func unoffered(old, now module, manual string) (names []string) {
 	}
 	for name, o := range after {
 		outer := name[:strings.LastIndex(name, ".")]
-		isOfNewType := after[outer] != nil && before[outer] == nil
-		if before[name] == nil && !isOfNewType && !offered[o] {
+		isOfNewType := after[outer] != nil && !slices.Contains(before, outer)
+		if !slices.Contains(before, name) && !isOfNewType && !offered[o] {
 			names = append(names, name)
 		}
 	}
@@ -100,7 +100,7 @@ func moduleOf(t *testing.T, declarations string) module {
 
 func TestAdditions(t *testing.T) {
 	const manual = "`p.Offered(ctx)` and `p.T.Offered`, but not p.F, `F`, `T.M` or `p.Fine`"
-	old := moduleOf(t, "type T struct{}")
+	old := []string{"p.T"}
 	for declarations, want := range map[string]string{
 		"type T struct{ a int }; func f() {}":             "",
 		"type T struct{ Offered int }; func Offered() {}": "",

@@ -115,12 +115,25 @@ func (m module) exported() map[string]types.Object {
 	return all
 }
 
-// breaks returns a line for each thing that a program could rely on in the old module, and that is gone or different in
-// the new one.
-func breaks(old, now module) (lines []string) {
-	names := slices.Sorted(maps.Keys(old.exported()))
-	before, after := describe(old, names), describe(now, names)
-	for _, name := range slices.Sorted(maps.Keys(before)) {
+// api returns a sorted line for each thing that a program can rely on: its name, a tab, and its description.
+func (m module) api() (lines []string) {
+	for name, text := range describe(m, slices.Sorted(maps.Keys(m.exported()))) {
+		lines = append(lines, name+"\t"+text)
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// breaks returns a line for each part of an earlier api that is gone or different in a module.
+func breaks(api []string, now module) (lines []string) {
+	before := map[string]string{}
+	for _, line := range api {
+		name, text, _ := strings.Cut(line, "\t")
+		before[name] = text
+	}
+	names := slices.Sorted(maps.Keys(before))
+	after := describe(now, names)
+	for _, name := range names {
 		if is, ok := after[name]; !ok {
 			lines = append(lines, fmt.Sprintf("%s is gone; it was %s", name, before[name]))
 		} else if is != before[name] {

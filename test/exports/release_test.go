@@ -9,29 +9,19 @@ import (
 	"strings"
 	"testing"
 
-	"redoubt/test/firstrelease"
 	"redoubt/test/nodetest"
 )
 
 // TestAPIOfLastRelease compares what the packages outside of internal export with what they did in the last release.
 func TestAPIOfLastRelease(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	old := loadModule(t, firstrelease.Last.Sources(t))
-	if old.exported()[". Open"] == nil {
-		t.Fatalf("release %s has no function Open", firstrelease.Last.Name)
-	}
 	now := loadModule(t, nodetest.Root())
-	for _, line := range breaks(old, now) {
+	for _, line := range breaks(readList(t, apiList), now) {
 		t.Error(line)
 	}
-	manual, err := os.ReadFile(filepath.Join(nodetest.Root(), "docs", "EMBEDDING.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range unoffered(old, now, string(manual)) {
+	manual := readFile(t, nodetest.Root(), "docs", "EMBEDDING.md")
+	for _, name := range unoffered(readList(t, surfaceList), now, manual) {
 		t.Errorf("%s is new, and would stay for ever: move it below internal, or offer it in docs/EMBEDDING.md", name)
 	}
-	t.Logf("%d names in %d packages of release %s", len(old.exported()), len(old.packages), firstrelease.Last.Name)
 }
 
 // apiChange is a change of one package.
@@ -116,7 +106,7 @@ func TestAPIChanges(t *testing.T) {
 			write("package p; "+c.now, now, dir(name), "a.go")
 		}
 	}
-	all := breaks(loadModule(t, old), loadModule(t, now))
+	all := breaks(loadModule(t, old).api(), loadModule(t, now))
 	for name, c := range apiChanges {
 		var own []string
 		all = slices.DeleteFunc(all, func(line string) bool {

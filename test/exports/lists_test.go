@@ -1,0 +1,108 @@
+package exports
+
+import (
+	"encoding/json"
+	"flag"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"redoubt/test/firstrelease"
+	"redoubt/test/nodetest"
+)
+
+// These files list what the last release exports, so that comparing with it needs no git history.
+const (
+	apiList      = "testdata/api.txt"      // see module.api
+	surfaceList  = "testdata/surface.txt"  // see module.surface
+	operatorList = "testdata/operator.txt" // see operatorNames
+)
+
+var writeLists = flag.Bool("write", false, "write the lists in testdata from the sources of the last release")
+
+// TestListsMatchLastRelease keeps the lists from being adapted to a change.
+func TestListsMatchLastRelease(t *testing.T) {
+	sources := firstrelease.Last.Sources(t)
+	released := loadModule(t, sources)
+	for path, want := range map[string][]string{
+		apiList:      released.api(),
+		surfaceList:  slices.Sorted(maps.Keys(released.surface())),
+		operatorList: operatorNames(t, sources),
+	} {
+		if *writeLists {
+			if err := os.WriteFile(path, []byte(strings.Join(want, "\n")+"\n"), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !slices.Equal(readList(t, path), want) {
+			t.Errorf("%s is not the list of release %s", path, firstrelease.Last.Name)
+		}
+	}
+}
+
+func TestOperatorNamesOfLastRelease(t *testing.T) {
+	now := operatorNames(t, nodetest.Root())
+	for _, name := range readList(t, operatorList) {
+		if !slices.Contains(now, name) {
+			t.Errorf("the %s is gone", name)
+		}
+	}
+}
+
+// operatorNames returns the settings, metrics, HTTP routes and chart values of a source tree. All but the last come
+// from the manual, whose tables of settings and metrics are generated from the code.
+func operatorNames(t *testing.T, sources string) []string {
+	t.Helper()
+	var chart valueSchema
+	schema := readFile(t, sources, "deploy/helm/redoubt/values.schema.json")
+	if err := json.Unmarshal([]byte(schema), &chart); err != nil {
+		t.Fatal(err)
+	}
+	names := chart.paths("chart value ")
+	addTable := func(kind, page, prefix string) {
+		firstCell := regexp.MustCompile("(?m)^\\| `" + prefix + "[^|]*")
+		cells := firstCell.FindAllString(readFile(t, sources, "docs", page), -1)
+		if len(cells) == 0 {
+			t.Fatalf("%s lists no %s", page, kind)
+		}
+		for _, name := range regexp.MustCompile("`"+prefix+"[^`{ ]*").FindAllString(strings.Join(cells, " "), -1) {
+			names = append(names, kind+" "+name[1:])
+		}
+	}
+	addTable("setting", "SETTINGS.md", "--")
+	addTable("metric", "METRICS.md", "redoubt_")
+	addTable("route", "HTTP.md", "/")
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// valueSchema is the part of a JSON schema that names values.
+type valueSchema struct {
+	Properties map[string]valueSchema
+}
+
+func (s valueSchema) paths(prefix string) (paths []string) {
+	for name, inner := range s.Properties {
+		paths = append(paths, prefix+name)
+		paths = append(paths, inner.paths(prefix+name+".")...)
+	}
+	return paths
+}
+
+func readList(t *testing.T, path string) []string {
+	t.Helper()
+	return strings.Split(strings.TrimSuffix(readFile(t, path), "\n"), "\n")
+}
+
+func readFile(t *testing.T, path ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(path...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
