@@ -1,3 +1,5 @@
+//go:build e2e
+
 package releases_test
 
 import (
@@ -38,7 +40,6 @@ func admitLateFounder(t *testing.T, c harness.Nodes) {
 
 // TestLateFounder: the first write of a cluster has the newest version, although a founder has never started.
 func TestLateFounder(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := foundWithTwo(t, harness.Binary)
 	c[0].MustDo("JSON.SET", "first", "$", "1")
@@ -46,10 +47,9 @@ func TestLateFounder(t *testing.T) {
 	admitLateFounder(t, c)
 }
 
-// TestLongLateFounderOfRelease: a late founder with an older build is told why it is refused, and enters after its
+// TestLateFounderOfRelease: a late founder with an older build is told why it is refused, and enters after its
 // upgrade.
-func TestLongLateFounderOfRelease(t *testing.T) {
-	nodetest.Long(t)
+func TestLateFounderOfRelease(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
 		old := r.Program(t)
@@ -65,10 +65,9 @@ func TestLongLateFounderOfRelease(t *testing.T) {
 	})
 }
 
-// TestLongUpgradeWithoutFounder: a cluster of a release, one of whose founders has never started, does not rise above
+// TestUpgradeWithoutFounder: a cluster of a release, one of whose founders has never started, does not rise above
 // that release before its last node is upgraded.
-func TestLongUpgradeWithoutFounder(t *testing.T) {
-	nodetest.Long(t)
+func TestUpgradeWithoutFounder(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
 		c := foundWithTwo(t, r.Program(t))

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package releases_test runs this build on the data and beside the nodes of earlier releases, and upgrades it to the
 // next cluster version.
 package releases_test

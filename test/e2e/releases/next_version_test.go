@@ -1,3 +1,5 @@
+//go:build e2e
+
 package releases_test
 
 import (
@@ -14,6 +16,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // nextVersion is the cluster version of the next build.
@@ -60,7 +63,7 @@ func (w *failoverClient) run(prefix string, at int) {
 // TestRollingUpgrade upgrades one node after the other under load. Commands of the next version must be
 // refused until all nodes have it, clients must not see an error, and a downgrade must be refused.
 func TestRollingUpgrade(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.Long(t) // the build tag recompiles most of the program
 	t.Parallel()
 	next := nodetest.Build(t.TempDir(), "nextversion")
 	c := harness.StartCluster(t)

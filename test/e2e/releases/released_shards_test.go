@@ -1,3 +1,5 @@
+//go:build e2e
+
 package releases_test
 
 import (
@@ -19,7 +21,6 @@ import (
 // TestReleasedMoves starts two shards of a release that have crashed in the middle of a move. They finish the move
 // while their cluster versions rise, and both serve all keys.
 func TestReleasedMoves(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	firstrelease.EachSince(t, gate.Shards, func(t *testing.T, r firstrelease.Release) {
 		for _, move := range r.Moves(t) {
@@ -81,10 +82,9 @@ func insist(p *harness.Node, args ...string) {
 	})
 }
 
-// TestLongShardsUpgrade exchanges the nodes of two shards one by one, while plain clients write to all slots. Slots
+// TestShardsUpgrade exchanges the nodes of two shards one by one, while plain clients write to all slots. Slots
 // move between leaders of both builds, and for a while the shards have different cluster versions.
-func TestLongShardsUpgrade(t *testing.T) {
-	nodetest.Long(t)
+func TestShardsUpgrade(t *testing.T) {
 	t.Parallel()
 	firstrelease.EachSince(t, gate.Shards, testShardsUpgrade)
 }
@@ -97,9 +97,10 @@ func testShardsUpgrade(t *testing.T, r firstrelease.Release) {
 	move := func(first, last, to string) { insist(home[0], "SHARD", "MOVE", first, last, to) }
 	move("8192", "16383", "2")
 	load := startUpgradeLoad(t, harness.Nodes{home[0], second[1], home[2]}, nil)
+	stop := func(p *harness.Node) { p.Signal(syscall.SIGTERM) }
 	upgrade := func(nodes ...*harness.Node) {
 		for _, p := range nodes {
-			load.exchange(p, func(p *harness.Node) { p.Signal(syscall.SIGTERM) }, harness.Binary)
+			load.exchange(p, stop, harness.Binary)
 		}
 	}
 	compare := func() {
@@ -114,7 +115,13 @@ func testShardsUpgrade(t *testing.T, r firstrelease.Release) {
 	move("9000", "9999", "1")
 	compare()
 
-	upgrade(second[1:]...)
+	// The release takes back both sides of the moves that this build has applied.
+	load.exchange(home[0], stop, old)
+	load.exchange(second[0], stop, old)
+	compare()
+
+	upgrade(home[0])
+	upgrade(second...)
 	second.AwaitNewestVersion(t)
 	load.lead(home[1])
 	home.AwaitVersion(t, fmt.Sprint(r.Version))

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package releases_test
 
 import (
@@ -64,7 +66,6 @@ func compareCalls(p *harness.Node, calls []firstrelease.Call) {
 
 // TestReleasedArchive verifies and searches the archive of each release, and restores it to two moments.
 func TestReleasedArchive(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	firstrelease.EachSince(t, gate.Shards, func(t *testing.T, r firstrelease.Release) {
 		dir, found := r.Archive(t)
@@ -90,20 +91,20 @@ func TestReleasedArchive(t *testing.T) {
 	})
 }
 
-// TestLongNoWayBack starts each release on a directory of this build. It must refuse before it touches the log.
-func TestLongNoWayBack(t *testing.T) {
-	nodetest.Long(t)
+// TestNoWayBack starts each release on a directory of this build. It must refuse before it touches the log.
+func TestNoWayBack(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, testNoWayBack)
 }
 
 func testNoWayBack(t *testing.T, r firstrelease.Release) {
+	old := r.Program(t)
 	p, value := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t)), strings.Repeat("v", 10_000)
 	p.Start()
 	harness.Nodes{p}.AwaitNewestVersion(t)
 	p.MustDo("SET", "key", value)
 	p.Kill()
-	p.Program = r.Program(t)
+	p.Program = old
 	p.Launch()
 	if code := p.AwaitExit(nodetest.Patience); code == 0 || !strings.Contains(p.Output(), "newer") {
 		t.Errorf("the release ends with %d: %s", code, p.Output())
@@ -115,11 +116,10 @@ func testNoWayBack(t *testing.T, r firstrelease.Release) {
 	}
 }
 
-// TestLongReleaseUpgrade exchanges three nodes of each release one by one, under load. Both builds lead meanwhile, send
+// TestReleaseUpgrade exchanges three nodes of each release one by one, under load. Both builds lead meanwhile, send
 // snapshots to each other, and execute the calls that the release has recorded: random ones of all types, and trims,
 // pops and scripts on large collections.
-func TestLongReleaseUpgrade(t *testing.T) {
-	nodetest.Long(t)
+func TestReleaseUpgrade(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, testReleaseUpgrade)
 }

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package releases_test
 
 import (
@@ -20,7 +22,6 @@ import (
 // TestHeldVersion: the version stays for as long as any member holds it, even one that is down or has only just joined.
 // Once the version has risen, the flag keeps no node from starting or joining.
 func TestHeldVersion(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	var c harness.Nodes
 	for id := 1; id <= 3; id++ {
@@ -73,7 +74,6 @@ func TestHeldVersion(t *testing.T) {
 // TestRecoveryKeepsRisenVersion: the entry that raised the version is only in the log of the survivor. The new cluster
 // must not claim the older version, or it would admit older builds to a state that they misread.
 func TestRecoveryKeepsRisenVersion(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
 	p.RestartWith(harness.CapAt(harness.ReleasedVersion))
@@ -98,9 +98,8 @@ func TestUnknownVersionLimit(t *testing.T) {
 	}
 }
 
-// TestLongWayBack returns from this build to each release.
-func TestLongWayBack(t *testing.T) {
-	nodetest.Long(t)
+// TestWayBack returns from this build to each release.
+func TestWayBack(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
 		old := r.Program(t)
@@ -122,7 +121,7 @@ func testClusterReturns(t *testing.T, r firstrelease.Release, old string) {
 	}
 	c.Found(t)
 	c.AwaitVersion(t, version)
-	// TestLongReleaseUpgrade takes a node back under the two costliest logs.
+	// TestReleaseUpgrade takes a node back under the two costliest logs.
 	load := startUpgradeLoad(t, c,
 		slices.DeleteFunc(r.Logs(t), func(l firstrelease.Log) bool { return l.Name == "large" || l.Name == "search" }))
 	stop := func(p *harness.Node) {
