@@ -79,10 +79,13 @@ backup_is_restored() {
 	tell RECOVERY "Only a backup is left" 1 && remove_project && tell RECOVERY "Only a backup is left" 2 && cluster_is_back
 }
 
-# build_release makes the image of release 0.8.0, from the history of git unless $REDOUBT_OLD_BIN names its program.
+released_commit=6988fce
+released_version=4
+
+# build_release makes the image of the last release, from the history of git unless $REDOUBT_OLD_BIN names its program.
 build_release() {
 	if [[ ! -e $old_program ]]; then
-		mkdir "$work/release" && git -C "$root" archive 3a486da4 | tar -x -C "$work/release" &&
+		mkdir "$work/release" && git -C "$root" archive "$released_commit" | tar -x -C "$work/release" &&
 			CGO_ENABLED=0 go -C "$work/release" build -trimpath ./cmd/redoubt || return 1
 	fi
 	image_from_program "$old_program" "$project:old"
@@ -92,11 +95,12 @@ build_release() {
 has_versions() { [[ $(cli 1 RAFT STATUS | paste -s -d ' ') == *" version $1 "*"version_max $2 "* ]]; }
 
 upgrade_has_way_back() {
-	build_release && remove_project && REDOUBT_IMAGE=$project:old up && nodes_answer && wait_until has_versions 3 3 &&
+	local old=$released_version new=$((released_version + 1))
+	build_release && remove_project && REDOUBT_IMAGE=$project:old up && nodes_answer && wait_until has_versions "$old" "$old" &&
 		write_keys 1 1 100 || return 1
-	tell RECOVERY "The new image was bad" 1 && nodes_answer && write_keys 2 101 200 && has_versions 3 4 &&
-		tell RECOVERY "The new image was bad" 2 && nodes_answer && write_keys 3 201 300 && has_versions 3 3 &&
-		tell RECOVERY "The new image was bad" 3 && cluster_is_back && wait_until has_versions 4 4
+	tell RECOVERY "The new image was bad" 1 && nodes_answer && write_keys 2 101 200 && has_versions "$old" "$new" &&
+		tell RECOVERY "The new image was bad" 2 && nodes_answer && write_keys 3 201 300 && has_versions "$old" "$old" &&
+		tell RECOVERY "The new image was bad" 3 && cluster_is_back && wait_until has_versions "$new" "$new"
 }
 
 check_stories() {

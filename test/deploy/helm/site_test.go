@@ -21,6 +21,7 @@ import (
 	"redoubt/test/certs"
 	"redoubt/test/deploy/helm/kube"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 const (
@@ -59,6 +60,7 @@ func onKubernetes(t *testing.T, with setup, test func(*site)) {
 	current := imageOf(t, "../../..", buildProgram())
 	var former kube.Image
 	if with.released {
+		tier.Long(t) // as for every release but the last: see nodetest.BuildRelease
 		dir, err := buildReleased()
 		if err != nil {
 			nodetest.Missing(t, fmt.Sprint("the history of git: ", err))
