@@ -9,7 +9,7 @@ import (
 	"redoubt/test/ports"
 )
 
-// Cluster is one Raft group of real nodes, which are killed when the test ends.
+// Cluster is one Raft group of whole nodes, which are killed when the test ends.
 type Cluster struct {
 	T     *testing.T
 	Nodes []*Process // ordered by id, from 1

@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -37,7 +38,7 @@ func Dial(addr string) (*Conn, error) {
 		// loopback answers at once, so only a pause of this process could use up the time
 		timeout = Patience
 	}
-	c, err := net.DialTimeout("tcp", addr, timeout)
+	c, err := DialTCP(context.Background(), addr, timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package nodetest
 import (
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,18 +20,20 @@ type Process struct {
 	ID      int
 	Addr    string   // for clients
 	Prefix  []string // words in front of the program
-	Program string
+	Program string   // see Invocation
 	Args    []string
 	Env     []string // beside that of the test
 	Dir     string   // of its data
 
-	Cmd      *exec.Cmd     // nil: it was never started
-	Exited   chan struct{} // closed when Cmd has ended
+	Cmd      *exec.Cmd     // nil: it was never started, or is simulated
+	Exited   chan struct{} // closed when the present run has ended
 	ExitCode int
 
-	out    *os.File // what all its runs printed
-	from   int64    // where the output of the present run begins
-	frozen atomic.Bool
+	machine Machine  // nil unless the node is simulated
+	run     Run      // nil: it was never started
+	out     *os.File // what all its runs printed
+	from    int64    // where the output of the present run begins
+	frozen  atomic.Bool
 }
 
 // NewProcess prepares a node without starting it. When the test ends the node is killed, and what it printed is logged
@@ -51,6 +54,7 @@ func NewProcessIn(t *testing.T, root, program string, id int, addr string, args 
 		t.Fatal(err)
 	}
 	p := &Process{T: t, ID: id, Addr: addr, Program: program, Dir: filepath.Join(root, "data"), out: out}
+	p.machine = newMachine(sourceIP(addr))
 	p.Args = append([]string{"--listen", p.Addr, "--data-dir", p.Dir}, args...)
 	t.Cleanup(func() {
 		p.saveCoverage()
@@ -63,12 +67,20 @@ func NewProcessIn(t *testing.T, root, program string, id int, addr string, args 
 	return p
 }
 
+// sourceIP returns the address from which the connections of a node come. As on Linux, all of loopback shares one.
+func sourceIP(listen string) string {
+	if addr, err := netip.ParseAddrPort(listen); err == nil && addr.Addr().IsGlobalUnicast() {
+		return addr.Addr().String()
+	}
+	return "127.0.0.1"
+}
+
 // saveCoverage lets the process exit by itself under make cover, because only then does it write its counters.
 func (p *Process) saveCoverage() {
 	if os.Getenv("GOCOVERDIR") == "" || !p.Running() {
 		return
 	}
-	_ = p.Cmd.Process.Signal(syscall.SIGTERM)
+	_ = p.run.Signal(syscall.SIGTERM)
 	select {
 	case <-p.Exited:
 	case <-time.After(15 * time.Second):
@@ -95,21 +107,27 @@ func (p *Process) Launch() {
 	p.T.Helper()
 	p.frozen.Store(false)
 	p.from, _ = p.out.Seek(0, io.SeekEnd)
-	words := append(append(p.Prefix[:len(p.Prefix):len(p.Prefix)], p.Program), p.Args...)
-	p.Cmd = exec.Command(words[0], words[1:]...)
-	p.Cmd.Stdout = p.out
-	p.Cmd.Stderr = p.out
-	p.Cmd.Env = append(os.Environ(), p.Env...)
-	if err := p.Cmd.Start(); err != nil {
-		p.Cmd = nil
+	run, err := Invocation{
+		Prefix:  p.Prefix,
+		Program: p.Program,
+		Args:    p.Args,
+		Env:     p.Env,
+		Stdout:  p.out,
+		Stderr:  p.out,
+	}.startOn(p.machine)
+	if err != nil {
 		p.T.Fatal(err)
 	}
-	p.Exited = make(chan struct{})
-	go func(cmd *exec.Cmd, exited chan struct{}) {
-		_ = cmd.Wait()
-		p.ExitCode = cmd.ProcessState.ExitCode()
+	if c, isReal := run.(child); isReal {
+		p.Cmd = c.cmd
+	}
+	exited := make(chan struct{})
+	p.Exited = exited
+	p.run = run
+	go func() {
+		p.ExitCode = run.Wait()
 		close(exited)
-	}(p.Cmd, p.Exited)
+	}()
 }
 
 // Start starts the process and waits until it answers.
@@ -151,7 +169,7 @@ func (p *Process) AwaitCaughtUp() {
 
 // Running reports whether the process was started and has not ended.
 func (p *Process) Running() bool {
-	if p.Cmd == nil {
+	if p.run == nil {
 		return false
 	}
 	select {
@@ -164,17 +182,17 @@ func (p *Process) Running() bool {
 
 // Kill ends the process as kill -9 does, if it runs.
 func (p *Process) Kill() {
-	if p.Cmd == nil {
+	if p.run == nil {
 		return
 	}
-	_ = p.Cmd.Process.Kill()
+	_ = p.run.Signal(syscall.SIGKILL)
 	<-p.Exited
 }
 
 // Signal sends a signal.
 func (p *Process) Signal(sig syscall.Signal) {
 	p.T.Helper()
-	if err := p.Cmd.Process.Signal(sig); err != nil {
+	if err := p.run.Signal(sig); err != nil {
 		p.T.Fatal(err)
 	}
 }
@@ -184,6 +202,23 @@ func (p *Process) Freeze() {
 	p.T.Helper()
 	p.frozen.Store(true)
 	p.Signal(syscall.SIGSTOP)
+}
+
+// Suspend sends SIGSTOP and waits until all threads have stopped, so that the process reads nothing sent after
+// the call before it continues.
+func (p *Process) Suspend() {
+	p.T.Helper()
+	p.Signal(syscall.SIGSTOP)
+	Eventually(p.T, "the process is stopped", func() bool {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Cmd.Process.Pid))
+		for _, name := range threads {
+			stat, err := os.ReadFile(name)
+			if _, state, found := strings.Cut(string(stat), ") "); err != nil || !found || state[0] != 'T' {
+				return false
+			}
+		}
+		return err == nil && len(threads) > 0
+	})
 }
 
 // Frozen reports whether the process is suspended.

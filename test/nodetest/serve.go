@@ -12,7 +12,7 @@ import (
 // several connections at a time.
 func Serve(t testing.TB, reply func(args []any) string) (addr string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func Serve(t testing.TB, reply func(args []any) string) (addr string) {
 // FakeMaster starts a server that answers PSYNC with some bytes, and then sends nothing more.
 func FakeMaster(t *testing.T, sync string) (addr string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package nodetest
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/binary"
 	"io"
 	"net"
@@ -20,7 +21,7 @@ type LogFilter struct {
 // FilterLog puts a LogFilter in front of a node that has not started yet.
 func (c *Cluster) FilterLog(p *Process) *LogFilter {
 	c.T.Helper()
-	ln, err := net.Listen("tcp", c.Peers[p.ID-1])
+	ln, err := Listen(c.Peers[p.ID-1])
 	if err != nil {
 		c.T.Fatal(err)
 	}
@@ -29,7 +30,7 @@ func (c *Cluster) FilterLog(p *Process) *LogFilter {
 	// must be the filter.
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	f := &LogFilter{target: net.JoinHostPort("127.0.0.2", port)}
-	probe, err := net.Listen("tcp", "127.0.0.2:0")
+	probe, err := Listen("127.0.0.2:0")
 	if err != nil {
 		Missing(c.T, "the loopback address 127.0.0.2")
 	}
@@ -64,7 +65,7 @@ const (
 
 func (f *LogFilter) carry(in net.Conn) {
 	defer in.Close()
-	out, err := net.Dial("tcp", f.target)
+	out, err := DialTCP(context.Background(), f.target, 0)
 	if err != nil {
 		return
 	}

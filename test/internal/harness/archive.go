@@ -2,7 +2,7 @@ package harness
 
 import (
 	"fmt"
-	"os/exec"
+	"io"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -27,8 +27,12 @@ func AwaitBaseIn(t *testing.T, archive string) {
 func AwaitFound(t *testing.T, args ...string) (index, at string) {
 	t.Helper()
 	nodetest.Eventually(t, "the archive has "+strings.Join(args, " "), func() bool {
-		out, _ := exec.Command(Binary, append([]string{"archive", "find"}, args...)...).Output()
-		if _, err := fmt.Sscan(string(out), &index, &at); err != nil {
+		out, _ := nodetest.Invocation{
+			Program: Binary,
+			Args:    append([]string{"archive", "find"}, args...),
+			Stderr:  io.Discard,
+		}.CombinedOutput()
+		if _, err := fmt.Sscan(out, &index, &at); err != nil {
 			time.Sleep(200 * time.Millisecond) // each attempt starts a process
 		}
 		return at != ""

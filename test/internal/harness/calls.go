@@ -133,7 +133,7 @@ func WebRequest(t *testing.T, method, url string) (status int, body string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := http.DefaultClient.Do(req)
+	answer, err := nodetest.HTTPClient().Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -33,27 +32,12 @@ func CRCLine(body string) string {
 	return fmt.Sprintf("crc32c %08x\n", crc32.Checksum([]byte(body), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// DropVolume kills the node and removes its directory.
-func (p *Node) DropVolume() {
-	p.T.Helper()
-	p.Kill()
-	if err := os.RemoveAll(p.Dir); err != nil {
-		p.T.Fatal(err)
-	}
-}
-
 // CopyOf returns a node on a copy of p's directory, as a backup or a snapshot of its disk would have it. It has the
 // arguments of p, but its own ports, and is not started yet.
 func CopyOf(t *testing.T, p *Node) *Node {
 	t.Helper()
 	c, _ := p.Elsewhere(t)
-	if p.Running() {
-		p.Suspend()
-		defer p.Signal(syscall.SIGCONT)
-	}
-	if err := os.CopyFS(c.Dir, os.DirFS(p.Dir)); err != nil {
-		t.Fatal(err)
-	}
+	c.RestoreVolume(p.SnapshotVolume())
 	return c
 }
 

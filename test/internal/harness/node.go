@@ -1,11 +1,7 @@
 package harness
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"redoubt/test/nodetest"
@@ -43,23 +39,6 @@ func NewMember(t *testing.T, id int, seeds ...string) *Node {
 		p.Args = append(p.Args, "--join", strings.Join(seeds, ","))
 	}
 	return p
-}
-
-// Suspend sends SIGSTOP and waits until all threads have stopped, so that the process reads nothing sent after
-// the call before it continues.
-func (p *Node) Suspend() {
-	p.T.Helper()
-	p.Signal(syscall.SIGSTOP)
-	nodetest.Eventually(p.T, "the process is stopped", func() bool {
-		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Cmd.Process.Pid))
-		for _, name := range threads {
-			stat, err := os.ReadFile(name)
-			if _, state, found := strings.Cut(string(stat), ") "); err != nil || !found || state[0] != 'T' {
-				return false
-			}
-		}
-		return err == nil && len(threads) > 0
-	})
 }
 
 // RestartWith kills a node and starts it with another environment.

@@ -1,18 +1,18 @@
 package harness
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
+
+	"redoubt/test/nodetest"
 )
 
-// Binary is the program under test.
+// Binary is the program under test. It is empty in a suite of scenarios: see nodetest.Invocation.
 var Binary string
 
 // Run runs a redoubt command and returns its output.
 func Run(args ...string) (string, error) {
-	out, err := exec.Command(Binary, args...).CombinedOutput()
-	return string(out), err
+	return nodetest.Invocation{Program: Binary, Args: args}.CombinedOutput()
 }
 
 // MustRun is Run for a command that must succeed.

@@ -1,0 +1,81 @@
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"redoubt/internal/system/osenv"
+	"redoubt/test/internal/simdisk"
+	"redoubt/test/internal/simnet"
+	"redoubt/test/nodetest"
+)
+
+// lingerMax is how long a goroutine may outlive its process, for example to wait for a timeout.
+const lingerMax = time.Minute
+
+// world has the machines of one simulation. It is a nodetest.Simulation.
+type world struct {
+	scratch string
+	network *simnet.Network
+	clients *simnet.Stack
+	reaping sync.WaitGroup // counts the processes that still have goroutines
+	crashed atomic.Bool    // a process has failed, and may have abandoned goroutines
+
+	mu       sync.Mutex
+	machines []*machine
+}
+
+// current is the world of the simulation that is running.
+var current *world
+
+// Network returns the network of the calling test, which must be simulated.
+func Network() *simnet.Network { return current.network }
+
+// Env returns an environment for a node, a transport or a client that the test creates through Go interfaces.
+func Env() *osenv.Env {
+	if !nodetest.Simulated() {
+		return osenv.System
+	}
+	return current.newMachine("127.0.0.1").embed()
+}
+
+func (w *world) open() {
+	current = w
+	w.network = simnet.New()
+	w.clients = w.network.NewHost("127.0.0.1").NewStack()
+}
+
+func (w *world) close() {
+	w.mu.Lock()
+	machines := w.machines
+	w.mu.Unlock()
+	for _, m := range machines {
+		m.killAll()
+	}
+	w.clients.Close()
+	w.reaping.Wait()
+	time.Sleep(lingerMax)
+	current = nil
+}
+
+func (w *world) Clients() *simnet.Stack { return w.clients }
+
+func (w *world) NewMachine(ip string) nodetest.Machine { return w.newMachine(ip) }
+
+func (w *world) newMachine(ip string) *machine {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m := &machine{
+		host:    w.network.NewHost(ip),
+		disk:    simdisk.New(filepath.Join(w.scratch, fmt.Sprint(len(w.machines))), rand.Uint64()),
+		reaping: &w.reaping,
+		crashed: &w.crashed,
+		running: make(map[*process]bool),
+	}
+	w.machines = append(w.machines, m)
+	return m
+}
