@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -67,7 +66,7 @@ type Log struct {
 
 	ackMu await.Mutex // orders writes that move the durable end of the log with their records in acked
 
-	mu        sync.Mutex
+	mu        await.Mutex
 	hard      *pb.HardState
 	truncated Position // the entry before the first one
 	last      uint64   // truncated.Index if the log is empty

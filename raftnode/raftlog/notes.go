@@ -4,9 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redoubt/internal/system/await"
 )
 
 // notes holds the facts that a node has to remember beside its entries, each in a row of its own. It is safe for
@@ -14,7 +15,7 @@ import (
 type notes struct {
 	store *store
 
-	mu     sync.Mutex
+	mu     await.Mutex
 	peers  map[uint64]uint64 // node id -> incarnation
 	marks  map[byte]string   // the permanent marks, by the kind of their row
 	closed bool

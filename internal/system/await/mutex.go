@@ -1,26 +1,37 @@
 package await
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // Mutex is a first-come, first-served lock for critical sections that wait for a disk, the network or a timer. Its
 // waiters block on a channel. Those of a sync.Mutex count as running under testing/synctest, so the fake clock would
 // never reach the event that the holder waits for. The zero value is unlocked.
 type Mutex struct {
-	init sync.Once
-	held chan struct{}
+	users atomic.Int32 // the holder and the waiters
+	init  sync.Once
+	turn  chan struct{}
 }
 
 // Lock waits until the mutex is free, and takes it.
 func (m *Mutex) Lock() {
-	m.init.Do(func() { m.held = make(chan struct{}, 1) })
-	m.held <- struct{}{}
+	if m.users.Add(1) > 1 {
+		<-m.handover()
+	}
 }
 
 // Unlock releases the mutex.
 func (m *Mutex) Unlock() {
-	select {
-	case <-m.held:
-	default:
+	switch waiters := m.users.Add(-1); {
+	case waiters < 0:
 		panic("await: unlock of an unlocked mutex")
+	case waiters > 0:
+		m.handover() <- struct{}{}
 	}
+}
+
+func (m *Mutex) handover() chan struct{} {
+	m.init.Do(func() { m.turn = make(chan struct{}, 1) })
+	return m.turn
 }
