@@ -4,7 +4,6 @@ package metrics
 
 import (
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +14,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"redoubt"
+	"redoubt/internal/system/await"
 	"redoubt/server"
 )
 
@@ -74,7 +74,7 @@ func handlerOf(own prometheus.Collector, logger *zap.Logger) http.Handler {
 // serialGatherer serves one scrape at a time, so that concurrent scrapes use no more memory and CPU than a
 // single one.
 type serialGatherer struct {
-	mu sync.Mutex
+	mu await.Mutex
 	of prometheus.Gatherer
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"redoubt/internal/system/await"
 	"redoubt/raftnode/raftlog"
 	"redoubt/raftnode/transport"
 )
@@ -88,7 +89,7 @@ func (r *runs) current(id uint64) processID { return r.last[id] }
 
 // admitted is the last run of one peer. Its lock is held while a new one is checked.
 type admitted struct {
-	mu     sync.Mutex
+	mu     await.Mutex
 	run    uint64
 	doubt  uint64 // a new run that is not admitted yet, because an earlier run may be alive
 	waited time.Duration

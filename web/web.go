@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/system/await"
 	"redoubt/server"
 )
 
@@ -214,7 +215,7 @@ const reportMaxAge = 200 * time.Millisecond
 type cached[T any] struct {
 	compute func() T
 
-	mu    sync.Mutex
+	mu    await.Mutex
 	value T
 	at    time.Time
 }

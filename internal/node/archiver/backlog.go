@@ -3,11 +3,11 @@ package archiver
 import (
 	"cmp"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"redoubt/internal/archive"
+	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 )
 
@@ -30,7 +30,7 @@ type backlog struct {
 	first     atomic.Pointer[write]
 	clean     atomic.Uint64 // the archive lacks no write up to this entry
 
-	mu       sync.Mutex
+	mu       await.Mutex
 	archived uint64 // as of the last update
 	hashes   []archive.Hash
 }

@@ -429,6 +429,18 @@ func (r *Replica) Restore(dir string) error {
 	if err := failpoint.RestoreSwitched.After(r.dir.SetCurrentState(name)); err != nil {
 		return err
 	}
+	old := r.name
+	if err := r.switchTo(name); err != nil {
+		return err
+	}
+	if err := r.followFsync(); err != nil {
+		return err
+	}
+	return r.dir.FS().RemoveAll(r.dir.Path(old))
+}
+
+// switchTo replaces the machine with the state in another directory, while readers wait.
+func (r *Replica) switchTo(name string) error {
 	r.machine.Load().Interrupt()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -444,17 +456,13 @@ func (r *Replica) Restore(dir string) error {
 	if err = failpoint.RestoreOpened.After(err); err != nil {
 		return err // readers still find the old machine, which returns that it is closed
 	}
-	old := r.name
 	r.statsMu.Lock()
 	r.machine.Store(m)
 	r.name = name
 	r.replacing = false
 	r.statsMu.Unlock()
-	if err := r.followFsync(); err != nil {
-		return err
-	}
 	r.opts.Observer.Skipped()
-	return r.dir.FS().RemoveAll(r.dir.Path(old))
+	return nil
 }
 
 // Close closes the machine, if there is one.
