@@ -1,0 +1,203 @@
+package chaos
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"redoubt/test/internal/harness"
+	"redoubt/test/nodetest"
+)
+
+// idleGauges are the fields of INFO that return to 0 when all clients have left.
+var idleGauges = []string{
+	"blocked_clients", "total_blocking_keys", "relayed_clients", "tracking_clients", "tracking_total_prefixes",
+	"pubsub_clients", "pubsub_channels", "pubsub_patterns", "mem_clients_requests", "mem_clients_replies",
+}
+
+const (
+	// connsPerPeer bounds the connections between two idle nodes: those of Raft, or the links and trunks of shards.
+	connsPerPeer = 12
+	// filesMax bounds the open files of a node with little data.
+	filesMax = 60
+)
+
+// checkLeaks checks that the nodes hold nothing for clients that have left. scenario.Simulate checks the goroutines.
+func (c *cluster) checkLeaks() {
+	for _, n := range c.nodes() {
+		c.await(func() error {
+			conns, files := n.Machine().Descriptors()
+			if len(conns) > connsPerPeer*len(c.nodes()) || len(files) > filesMax {
+				return fmt.Errorf("%v leaks descriptors: %v, %v", n, conns, files)
+			}
+			gauges := n.info("clients", "stats", "memory")
+			for _, name := range idleGauges {
+				if gauges[name] != "0" {
+					return fmt.Errorf("%v has no clients, but %s is %q", n, name, gauges[name])
+				}
+			}
+			if count := gauges.number("connected_clients"); count != 1 {
+				return fmt.Errorf("%v counts %d clients instead of the one that asks", n, count)
+			}
+			return nil
+		})
+	}
+}
+
+// databases is how many databases the workloads use.
+const databases = 4
+
+// content maps each key without a time to live, with its database, to its serialized value.
+type content map[string]string
+
+// content reads the keys from the node's own state, as far as its shard has them.
+func (n *node) content() (content, error) {
+	conn, err := n.dial()
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	if _, err := conn.Do("READONLY"); err != nil {
+		return nil, err
+	}
+	all := content{}
+	for db := range databases {
+		if err := all.read(conn, db); err != nil {
+			return nil, fmt.Errorf("read database %d at %v: %w", db, n, err)
+		}
+	}
+	return all, nil
+}
+
+func (c content) read(conn *nodetest.Conn, db int) error {
+	if _, err := conn.Do("SELECT", fmt.Sprint(db)); err != nil {
+		return err
+	}
+	reply, err := conn.Do("KEYS", "*")
+	if err != nil {
+		return err
+	}
+	keys, _ := reply.([]any)
+	var pipeline []byte
+	for _, key := range keys {
+		pipeline = append(pipeline, nodetest.Command("PTTL", fmt.Sprint(key))...)
+		pipeline = append(pipeline, nodetest.Command("DUMP", fmt.Sprint(key))...)
+	}
+	if _, err := conn.Write(pipeline); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		ttl, ttlErr := conn.Receive()
+		value, err := conn.Receive()
+		if err := errors.Join(ttlErr, err); err != nil {
+			return err
+		}
+		if ttl == -1 {
+			c[fmt.Sprint(db, "/", key)] = fmt.Sprint(value)
+		}
+	}
+	return nil
+}
+
+func (n *node) compare(want content) error {
+	got, err := n.content()
+	if err != nil {
+		return err
+	}
+	for key, value := range want {
+		if got[key] != value {
+			return fmt.Errorf("%v has %.200q at %s, want %.200q", n, got[key], key, value)
+		}
+	}
+	if len(got) != len(want) || len(got) == 0 {
+		return fmt.Errorf("%v has %d keys, want %d, and more than none", n, len(got), len(want))
+	}
+	return nil
+}
+
+// checkReplicas compares the nodes by their own hashes and by their keys, which it returns.
+func (c *cluster) checkReplicas() content {
+	for _, g := range c.groups {
+		applied := g.leader().info("raft").number("raft_applied_index")
+		c.await(func() error {
+			if checked := g.leader().info("raft").number("raft_checked_index"); checked < applied {
+				return fmt.Errorf("shard %d has compared its states up to %d of %d", g.shard, checked, applied)
+			}
+			return nil
+		})
+	}
+	c.settled = false
+	c.settle()
+	want, err := c.nodes()[0].content()
+	c.must(err)
+	for _, n := range c.nodes() {
+		_, err := n.call("RAFT", "VERIFY")
+		c.must(err)
+		c.must(n.compare(want))
+	}
+	return want
+}
+
+// awaitArchive waits until the archive has a base, and the writes that a group has applied so far.
+func (c *cluster) awaitArchive(g *group) {
+	n := g.leader()
+	applied := n.info("raft").number("raft_applied_index")
+	c.await(func() error {
+		s := n.info("archive")
+		if s.number("archive_base_index") <= 0 || s.number("archive_index") < applied && s["archive_lag_ms"] != "0" {
+			return fmt.Errorf("the archive of %v lacks entry %d: %v", n, applied, s)
+		}
+		return nil
+	})
+}
+
+// checkArchive destroys all volumes, and lets the founders restore the cluster.
+func (c *cluster) checkArchive(want content) {
+	for _, g := range c.groups {
+		c.awaitArchive(g)
+	}
+	c.logf("lose all volumes, and restore")
+	for _, n := range c.nodes() {
+		n.kill()
+	}
+	moment := time.Now().Add(2 * time.Hour).Format(time.RFC3339) // later than any skewed clock
+	for _, g := range c.groups {
+		location := archiveIn(c.dir)
+		if g != c.home() {
+			location = filepath.Join(location, fmt.Sprint("shard-", g.shard))
+		}
+		harness.MustRun(c.t, "archive", "verify", location)
+		g.nodes = slices.Clone(g.founders)
+		g.clusterID = ""
+		for _, n := range g.nodes {
+			n.DropVolume()
+			n.learner = false
+			n.incarnation = ""
+			n.flags = append(n.flags, "--restore-to", moment)
+			c.launch(n)
+		}
+	}
+	if c.oneIn(3) {
+		time.Sleep(c.upTo(2 * time.Second))
+		n := pick(c.dice, c.nodes()...)
+		c.logf("kill %v during the restore", n)
+		n.kill()
+	}
+	c.settle()
+	c.await(func() error { return pick(c.dice, c.nodes()...).compare(want) })
+}
+
+// checkStop checks that all nodes stop gracefully and in time.
+func (c *cluster) checkStop() {
+	c.logf("stop all nodes")
+	for _, n := range c.nodes() {
+		stop(c, victim{node: n})
+	}
+	for _, n := range c.nodes() {
+		if code := n.AwaitExit(stopLimit); code != 0 {
+			c.must(fmt.Errorf("%v has stopped with %d", n, code))
+		}
+	}
+}

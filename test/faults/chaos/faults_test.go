@@ -1,0 +1,155 @@
+package chaos
+
+import (
+	"time"
+
+	"redoubt/test/internal/simnet"
+)
+
+func kill(_ *cluster, v victim) { v.kill() }
+
+func bounce(c *cluster, v victim) {
+	v.kill()
+	c.restart(v.node)
+}
+
+func killGroup(_ *cluster, v victim) {
+	for _, n := range v.group.nodes {
+		n.kill()
+	}
+}
+
+func cutPower(c *cluster, v victim) {
+	c.directory.beginSilence(v.node)
+	v.cutPower()
+}
+
+// blackout cuts the power of all nodes. Under everysec that may undo the last second, which only one workload can
+// account for.
+func blackout(c *cluster, _ victim) {
+	if c.plan.everysec {
+		defer c.clients.Quiesce()()
+		time.Sleep(2*time.Second + c.upTo(time.Second))
+		c.clients.AllowLoss(time.Now())
+	}
+	for _, n := range c.nodes() {
+		cutPower(c, victim{node: n})
+	}
+	if c.plan.everysec {
+		c.settled = false
+		c.settle()
+	}
+}
+
+// disturb applies a fault to the links from some nodes to others. Clients still reach them all.
+func (c *cluster) disturb(from, to []*node, fault func(*simnet.Link)) {
+	c.logf("  links from %v to %v", from, to)
+	c.directory.beginSilence(from...)
+	c.directory.beginSilence(to...)
+	for _, a := range from {
+		for _, b := range to {
+			fault(a.LinkTo(b.Process))
+		}
+	}
+}
+
+// disturbAround applies a fault in both directions between some nodes and all others.
+func (c *cluster) disturbAround(fault func(*simnet.Link), side ...*node) {
+	others := without(c.nodes(), side...)
+	c.disturb(side, others, fault)
+	c.disturb(others, side, fault)
+}
+
+// disturbOneWay applies a fault to what a node sends to its peers, or to what it receives from them.
+func (c *cluster) disturbOneWay(fault func(*simnet.Link), n *node, peers []*node) {
+	peers = without(peers, n)
+	if c.oneIn(3) {
+		peers = c.someOf(peers)
+	}
+	if c.oneIn(2) {
+		c.disturb([]*node{n}, peers, fault)
+	} else {
+		c.disturb(peers, []*node{n}, fault)
+	}
+}
+
+func (c *cluster) someOf(nodes []*node) (some []*node) {
+	for _, n := range nodes {
+		if c.oneIn(2) {
+			some = append(some, n)
+		}
+	}
+	return some
+}
+
+func isolate(c *cluster, v victim)     { c.disturbAround((*simnet.Link).Cut, v.node) }
+func partition(c *cluster, _ victim)   { c.disturbAround((*simnet.Link).Cut, c.someOf(c.nodes())...) }
+func cutOffShard(c *cluster, v victim) { c.disturbAround((*simnet.Link).Cut, v.group.nodes...) }
+func cutOneWay(c *cluster, v victim)   { c.disturbOneWay((*simnet.Link).Cut, v.node, c.nodes()) }
+
+// halfOpen spares the links between shards, because the serving end of a trunk has no deadline for silence.
+func halfOpen(c *cluster, v victim) { c.disturbOneWay((*simnet.Link).HalfOpen, v.node, v.group.nodes) }
+
+func delay(c *cluster, v victim) {
+	d := 10*time.Millisecond + c.upTo(600*time.Millisecond)
+	c.logf("  by %v", d)
+	c.disturbOneWay(func(l *simnet.Link) { l.Delay(d) }, v.node, c.nodes())
+}
+
+const mtu = 1400
+
+func dropLargePackets(c *cluster, v victim) {
+	c.disturbAround(func(l *simnet.Link) { l.DropLarge(mtu) }, v.node)
+}
+
+// resetConnections first delays the links, so that the reset catches requests and replies in flight.
+func resetConnections(c *cluster, v victim) {
+	c.disturbAround(func(l *simnet.Link) { l.Delay(50 * time.Millisecond) }, v.node)
+	time.Sleep(300 * time.Millisecond)
+	c.disturbAround((*simnet.Link).Reset, v.node)
+}
+
+func slowDisk(c *cluster, v victim) {
+	d := 20*time.Millisecond + c.upTo(800*time.Millisecond)
+	c.logf("  syncs take %v", d)
+	c.directory.beginSilence(v.node)
+	v.Machine().Disk().Slow(d)
+}
+
+func hangDisk(c *cluster, v victim) {
+	c.directory.beginSilence(v.node)
+	v.Machine().Disk().Hang()
+}
+
+// fillDisk leaves one disk, or all disks of the group, with less than --min-free-disk.
+func fillDisk(c *cluster, v victim) {
+	for _, n := range pick(c.dice, []*node{v.node}, v.group.nodes) {
+		free := pick[int64](c.dice, 10<<20, 200<<20)
+		c.logf("  %v has %d bytes free", n, free)
+		n.diskFull = true
+		n.Machine().Disk().Fill(free)
+	}
+}
+
+// restartBehind restarts a node that cannot catch up, so that it relays its clients and later takes them back.
+func restartBehind(c *cluster, v victim) {
+	v.kill()
+	time.Sleep(300 * time.Millisecond)
+	hangDisk(c, v)
+	c.restart(v.node)
+	time.Sleep(1500 * time.Millisecond)
+}
+
+// skewClock leaves all other clocks right, since expiry after a restart of all nodes depends on a majority of them.
+func skewClock(c *cluster, v victim) {
+	for _, n := range c.nodes() {
+		n.Machine().SkewClock(0)
+	}
+	v.Machine().SkewClock(pick(c.dice, -time.Hour, time.Hour))
+}
+
+func cutArchive(c *cluster, v victim) {
+	for _, n := range pick(c.dice, []*node{v.node}, c.nodes()) {
+		n.Machine().SetArchiveDown(true)
+	}
+}
