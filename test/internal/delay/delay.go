@@ -14,38 +14,52 @@ func Proxy(target string, startWait time.Duration, delayOf func(first []byte) ti
 	if err != nil {
 		return nil, err
 	}
-	go func() {
-		for {
-			in, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			go delayConn(in, target, startWait, delayOf)
+	dial := func() (net.Conn, error) {
+		conn, err := net.Dial("tcp", target)
+		for end := time.Now().Add(startWait); err != nil && time.Now().Before(end); {
+			time.Sleep(10 * time.Millisecond)
+			conn, err = net.Dial("tcp", target)
 		}
-	}()
+		return conn, err
+	}
+	go Forwarder{Dial: dial, DelayOf: delayOf, SleepUntil: Until}.Serve(ln)
 	return ln, nil
 }
 
-func delayConn(in net.Conn, target string, startWait time.Duration, delayOf func(first []byte) time.Duration) {
-	defer in.Close()
-	out, err := net.Dial("tcp", target)
-	for end := time.Now().Add(startWait); err != nil && time.Now().Before(end); {
-		time.Sleep(10 * time.Millisecond)
-		out, err = net.Dial("tcp", target)
+// Forwarder is Proxy for any network and clock.
+type Forwarder struct {
+	Dial       func() (net.Conn, error) // connects to the target
+	DelayOf    func(first []byte) time.Duration
+	SleepUntil func(time.Time)
+}
+
+// Serve forwards connections until the listener is closed.
+func (f Forwarder) Serve(ln net.Listener) {
+	for {
+		in, err := ln.Accept()
+		if err != nil {
+			return
+		}
+		go f.forward(in)
 	}
+}
+
+func (f Forwarder) forward(in net.Conn) {
+	defer in.Close()
+	out, err := f.Dial()
 	if err != nil {
 		return
 	}
 	in, out = Direct(in), Direct(out)
 	first := make([]byte, 64<<10)
 	n, _ := in.Read(first) // after an error the next read fails, too
-	delay := delayOf(first[:n])
-	go carry(out, in, first[:n], delay)
-	carry(in, out, nil, delay)
+	delay := f.DelayOf(first[:n])
+	go f.carry(out, in, first[:n], delay)
+	f.carry(in, out, nil, delay)
 }
 
 // carry writes first, and then all that src sends, to dst after a delay. It closes dst at the end.
-func carry(dst, src net.Conn, first []byte, delay time.Duration) {
+func (f Forwarder) carry(dst, src net.Conn, first []byte, delay time.Duration) {
 	type chunk struct {
 		data []byte
 		due  time.Time
@@ -63,7 +77,7 @@ func carry(dst, src net.Conn, first []byte, delay time.Duration) {
 		}
 	}()
 	for c := range line {
-		Until(c.due)
+		f.SleepUntil(c.due)
 		if _, err := dst.Write(c.data); err != nil {
 			_ = src.Close()
 		}

@@ -10,7 +10,7 @@ import (
 // Direct makes a TCP connection read and write without telling Go's scheduler, which is safe as the calls never block.
 // Otherwise each message wakes the monitor thread of an idle process, which hands slow calls' work to further threads.
 func Direct(conn net.Conn) net.Conn {
-	raw, err := conn.(*net.TCPConn).SyscallConn()
+	raw, err := conn.(syscall.Conn).SyscallConn()
 	if err != nil {
 		return conn
 	}
