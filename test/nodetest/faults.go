@@ -68,3 +68,19 @@ func (p *Process) RestoreVolume(snapshot string) {
 		p.T.Fatal(err)
 	}
 }
+
+// Silence stops the node from sending and answering, but leaves its connections open. It isolates a simulated machine,
+// and freezes a process.
+func (p *Process) Silence() (resume func()) {
+	p.T.Helper()
+	p.frozen.Store(true)
+	if p.machine == nil {
+		p.Suspend()
+		return p.Thaw
+	}
+	p.machine.Host().Isolate()
+	return func() {
+		p.machine.Host().Rejoin()
+		p.frozen.Store(false)
+	}
+}

@@ -221,7 +221,7 @@ func (p *Process) Suspend() {
 	})
 }
 
-// Frozen reports whether the process is suspended.
+// Frozen reports whether the node is frozen or silenced.
 func (p *Process) Frozen() bool { return p.frozen.Load() }
 
 // Thaw lets a frozen process continue.
