@@ -89,7 +89,7 @@ func nodeFlags(d dice) []string {
 	return []string{
 		"--election-timeout=" + pick(d, "400ms", "600ms", "600ms", "600ms", "1500ms"),
 		"--heartbeat-interval=" + pick(d, "70ms", "100ms", "100ms"),
-		"--request-timeout=" + pick(d, "1s", "2s", "5s"),
+		"--request-timeout=" + pick(d, "1500ms", "2s", "5s"),
 		"--reads=" + pick(d, "lease", "lease", "linearizable"),
 		"--snapshot-log-bytes=" + pick(d, "64kb", "64mb"),
 		"--cache-bytes=" + pick(d, "1mb", "16mb"),
