@@ -102,7 +102,7 @@ func (c *client) connect() bool {
 func (c *client) connectTo(node Node) bool {
 	c.node = node
 	dial := c.newCall(command("connect"), now())
-	socket, err := nodetest.Dial(node.Addr)
+	socket, err := nodetest.DialTCP(c.env.ctx, node.Addr, dialTimeout)
 	if err != nil {
 		if !c.awaitsNode() {
 			dial.err = err
@@ -114,7 +114,7 @@ func (c *client) connectTo(node Node) bool {
 	}
 	c.conns++
 	c.loyalUntil = time.Time{}
-	c.conn = &conn{Conn: socket, node: node, proto: 2, proven: dial.begin.at}
+	c.conn = &conn{Conn: nodetest.NewConn(socket), node: node, proto: 2, proven: dial.begin.at}
 	c.conn.release = context.AfterFunc(c.env.ctx, c.conn.Close)
 	c.conn.Timeout = pick(c.random, replyTimeouts...)
 	if !c.logIn() || c.role.greet != nil && !c.role.greet(c) {

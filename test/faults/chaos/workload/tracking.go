@@ -7,7 +7,7 @@ import (
 )
 
 // networkDelay is what a slow link may add to tracking-max-lag.
-const networkDelay = 500 * time.Millisecond
+const networkDelay = 700 * time.Millisecond
 
 // silentShardLag is how long a router may take to notice that the node which tracks its keys is silent.
 const silentShardLag = 3 * time.Second
