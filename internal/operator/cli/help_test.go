@@ -15,7 +15,7 @@ func output(t *testing.T, args ...string) string {
 	t.Helper()
 	var c cli
 	var out bytes.Buffer
-	parser := newParser(&c, osenv.System, builtAs(Stamp{}))
+	parser := newParser(&c, osenv.System, builtAs(Stamp{}), args...)
 	parser.Stdout = &out
 	parser.Exit = func(int) { panic("exit") } // --help ends the program
 	func() {

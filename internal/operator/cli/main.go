@@ -52,7 +52,7 @@ type cli struct {
 }
 
 // newParser returns the parser of the command line.
-func newParser(c *cli, env *osenv.Env, built build) *kong.Kong {
+func newParser(c *cli, env *osenv.Env, built build, args ...string) *kong.Kong {
 	parser, err := kong.New(c, kong.Name("redoubt"),
 		kong.Description("A replicated cache and key-value store that speaks the Redis protocol and does not lose "+
 			"acknowledged writes."),
@@ -70,13 +70,13 @@ func newParser(c *cli, env *osenv.Env, built build) *kong.Kong {
 	}
 	hideVariables(parser.Model)
 	c.given = make(map[string][]string)
-	addSettings(parser.Model, c.given)
+	addSettings(parser.Model, c.given, args)
 	return parser
 }
 
 // Main runs the program, whose name is not among args. Some paths end in env.Exit or env.Restart and do not return.
 func Main(env *osenv.Env, stamp Stamp, args []string) (exitCode int) {
-	if err := run(newParser(&cli{}, env, builtAs(stamp)), args); err != nil {
+	if err := run(newParser(&cli{}, env, builtAs(stamp), args...), args); err != nil {
 		return advice.Report(env.Stderr(), err)
 	}
 	return 0

@@ -31,8 +31,10 @@ func namesIn(groups []settings.Group) (names []string) {
 
 // addSettings gives each command the settings that it uses as flags, whose values are collected in given. A command
 // accepts the other settings as hidden flags, so that the arguments of a node serve all commands. A flag that the
-// command declares itself keeps its name.
-func addSettings(app *kong.Application, given map[string][]string) {
+// command declares itself keeps its name. Hidden flags that args do not mention are left out: there are thousands, and
+// they would take most of the time to parse a command line.
+func addSettings(app *kong.Application, given map[string][]string, args []string) {
+	line := strings.Join(args, " ")
 	groups := settings.Groups()
 	for _, command := range app.Leaves(false) {
 		var used []string
@@ -43,12 +45,13 @@ func addSettings(app *kong.Application, given map[string][]string) {
 		for _, group := range groups {
 			heading := &kong.Group{Key: group.Title, Title: group.Title + ":"}
 			for _, s := range group.Settings {
-				if findFlag(declared, s.Name) != nil {
+				isUsed := slices.Contains(used, s.Name)
+				if findFlag(declared, s.Name) != nil || !isUsed && !strings.Contains(line, s.Name) {
 					continue
 				}
 				flag := settingMapper{setting: s, given: given}.flag()
 				flag.Group = heading
-				flag.Hidden = s.Unlisted || !slices.Contains(used, s.Name)
+				flag.Hidden = s.Unlisted || !isUsed
 				command.Flags = append(command.Flags, flag)
 			}
 		}
