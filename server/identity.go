@@ -44,7 +44,7 @@ func (s *session) logIn(command []byte, claim hello.Credentials) resp.Reply {
 	}
 	if user == nil {
 		users.Denials.Add(acl.DeniedAuth, s.multi.denialContext(), string(command), name, s.ClientInfo())
-		if s.isLoading() { // this node may not know the right password yet
+		if s.isLoading() || !s.state.hasCaughtUp() { // this node may not know the right password yet
 			return s.loadingError()
 		}
 		return errWrongPass

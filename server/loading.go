@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -29,6 +30,7 @@ type stateEngine interface {
 	Members() []nodeinfo.Member
 	Behind() bool
 	Loading() bool
+	Staleness() time.Duration
 	Version() uint32
 	Settings() fsm.Settings
 }
@@ -55,6 +57,10 @@ func (n *nodeState) isReady() bool { return n.hasStarted() && !n.engine.Behind()
 
 // isLoading reports whether the node has not been up to date since it started.
 func (n *nodeState) isLoading() bool { return !n.hasStarted() || n.engine.Loading() || n.isJoining() }
+
+// hasCaughtUp reports whether a leader has confirmed the state since the start. A node without a leader is not loading,
+// but may have yet to apply the end of its own log.
+func (n *nodeState) hasCaughtUp() bool { return n.engine.Staleness() >= 0 }
 
 // hasStarted reports whether the node has its data and knows whether it is behind. If so, the server has its users.
 func (n *nodeState) hasStarted() bool {
