@@ -46,6 +46,7 @@ func runSeed(t *testing.T, seed uint64) {
 	c := newCluster(t, seed)
 	defer c.reportFailure()
 	c.found()
+	c.awaitCalm()
 	clients, err := workload.Start(workload.Config{
 		Seed:      seed,
 		Nodes:     c.directory.nodes,
@@ -65,7 +66,7 @@ func runSeed(t *testing.T, seed uint64) {
 	c.settle()
 	c.logf("the faults have ended")
 	c.must(clients.AwaitProgress(nodetest.Patience))
-	c.awaitStableLeaders()
+	c.awaitCalm()
 	clients.ExpectCalm(calmTime)
 	c.must(clients.Finish())
 

@@ -122,7 +122,8 @@ func (c *cluster) checkReplicas() content {
 	for _, g := range c.groups {
 		applied := g.leader().info("raft").number("raft_applied_index")
 		c.await(func() error {
-			if checked := g.leader().info("raft").number("raft_checked_index"); checked < applied {
+			checked := g.leader().info("raft").number("raft_checked_index")
+			if checked < applied && len(g.voters()) > 1 {
 				return fmt.Errorf("shard %d has compared its states up to %d of %d", g.shard, checked, applied)
 			}
 			return nil

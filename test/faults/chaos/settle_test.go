@@ -171,8 +171,11 @@ func (c *cluster) checkShards() error {
 	return nil
 }
 
-// awaitStableLeaders keeps priorities and the balancer from disturbing the cluster any further.
-func (c *cluster) awaitStableLeaders() {
+// headStart is how long a new shard delays PUBLISH.
+const headStart = 3 * time.Second
+
+// awaitCalm keeps priorities and the balancer from disturbing the cluster, and waits until it is healthy.
+func (c *cluster) awaitCalm() {
 	for _, n := range c.nodes() {
 		c.await(func() error {
 			_, err := n.call("CONFIG", "SET", "leader-priority", "0")
@@ -181,6 +184,10 @@ func (c *cluster) awaitStableLeaders() {
 	}
 	if c.plan.sharded {
 		c.insist(c.home(), "SHARD", "BALANCE", "OFF")
+	}
+	if c.hasNewShard {
+		time.Sleep(headStart)
+		c.hasNewShard = false
 	}
 	time.Sleep(200 * time.Millisecond)
 	c.settled = false

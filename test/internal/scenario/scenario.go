@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -45,6 +46,9 @@ func Run(t *testing.T, body func(t *testing.T)) {
 	Simulate(t, body)
 }
 
+// gcPercent trades memory for CPU time. A simulation has a small heap, and starting nodes makes much garbage.
+const gcPercent = 400
+
 // exclusive admits one simulation at a time. The sync.Pools of the product and of Pebble hold channels, and a channel
 // must not leave the bubble that made it.
 var exclusive sync.Mutex
@@ -57,6 +61,7 @@ func Simulate(t *testing.T, body func(t *testing.T)) {
 	defer exclusive.Unlock()
 	// The goroutines mostly run in turn, so a second thread would spend its time looking for work.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
 	emptyPools()
 	defer emptyPools()
 	dog := startWatchdog(t.Name())
