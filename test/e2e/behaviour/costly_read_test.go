@@ -8,9 +8,8 @@ import (
 )
 
 // TestCostlyReadBetweenWrites checks that other clients go on while a script that never ends stands between two writes
-// of a pipeline, and that the second write waits for it.
+// of a pipeline, and that the second write waits for it. Such a script would stop the fake clock.
 func TestCostlyReadBetweenWrites(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		for _, eval := range []string{"EVAL_RO", "EVAL"} {
 			key := d.key(eval)
@@ -32,7 +31,7 @@ func TestCostlyReadBetweenWrites(t *testing.T) {
 			}
 			reader.wantNext(12)
 		}
-	}, selected(shapeSingle, shapeFollower, shapeRouted))
+	}, onProcesses, selected(shapeSingle, shapeFollower, shapeRouted))
 }
 
 // killReadingScript ends a script at whichever node runs it.

@@ -11,7 +11,6 @@ import (
 // TestMessageOfTransaction checks that a message is logged with the writes of its transaction, and is counted and
 // ordered as any other.
 func TestMessageOfTransaction(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		publisher := d.dial(t, 0)
 		subscriber := d.dial(t, 1)

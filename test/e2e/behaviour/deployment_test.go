@@ -2,7 +2,6 @@ package behaviour
 
 import (
 	"fmt"
-	"os/exec"
 	"sync"
 	"testing"
 
@@ -22,23 +21,31 @@ type deployment struct {
 	entries   []*nodetest.Process // the nodes to which clients connect in turn
 	redisAddr string
 	mover     *slotMover // nil unless slots move
-	firstRuns []*exec.Cmd
+	firstRuns []chan struct{}
 	firstTerm string
-	prefix    string // keeps apart the keys of tests that share the nodes
+	prefix    string    // keeps apart the keys of tests that share the nodes
+	clients   []*client // from dial
 }
 
 // redisAt returns a deployment that is backed by a real Redis. It has no nodes.
 func redisAt(addr string) *deployment { return &deployment{shape: shapeRedis, redisAddr: addr} }
 
-// run runs a subtest on the same nodes, with keys of its own.
+// run runs one step of a test on the same nodes, with keys and clients of its own. A failure ends the test. Steps take
+// the place of subtests, which a simulation cannot have.
 func (d *deployment) run(t *testing.T, name string, body func(t *testing.T, d *deployment)) {
 	t.Helper()
-	own := *d
-	own.prefix += name + ":"
-	t.Run(name, func(t *testing.T) {
-		skipKnownFailure(t)
-		body(t, &own)
-	})
+	step := *d
+	step.prefix += name + ":"
+	step.clients = nil
+	defer func() {
+		for _, c := range step.clients {
+			c.Close()
+		}
+		if t.Failed() {
+			t.Fatalf("in step %q", name)
+		}
+	}()
+	body(t, &step)
 }
 
 // node returns the node to which the i-th client connects.
@@ -63,10 +70,12 @@ func (d *deployment) nodes() (nodes []*nodetest.Process) {
 	return nodes
 }
 
-// dial opens a connection of the i-th client, which is closed when the test ends.
+// dial opens a connection of the i-th client, which is closed when the step or the test ends.
 func (d *deployment) dial(t testing.TB, i int) *client {
 	t.Helper()
-	return dialAddr(t, d.addr(i))
+	c := dialAddr(t, d.addr(i))
+	d.clients = append(d.clients, c)
+	return c
 }
 
 // configure sets parameters at every node, since some concern only one node or one shard.

@@ -10,9 +10,8 @@ import (
 	"redoubt/internal/command"
 	"redoubt/test/compat"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
-
-var replyCases = []featureCase{{"compat", repliesEqualRedis}}
 
 const changedInRedis8 = "Redis 8 treats some odd arguments differently from 7.2, whose replies Redoubt gives"
 
@@ -50,34 +49,65 @@ type replyStep struct {
 	unordered bool
 }
 
-// repliesEqualRedis compares the bytes of replies with those of Redis, in both protocols, call by call and in
+// recording is one way to run a script, with the replies of Redis.
+type recording struct {
+	script    replyScript
+	calls     [][]string
+	protocol  int
+	pipelined bool
+	replies   []string
+}
+
+// TestRepliesEqualRedis compares the bytes of replies with those of Redis, in both protocols, call by call and in
 // pipelines. In the selection, each script takes one of these four ways.
-func repliesEqualRedis(t *testing.T, d *deployment) {
-	oracle := dialAddr(t, nodetest.Redis(t, "8.0").Addr)
-	clients := []*client{d.dial(t, 0), d.dial(t, 1), d.dial(t, 2)}
-	compared := 0
+func TestRepliesEqualRedis(t *testing.T) {
+	tier.E2E(t) // needs Redis
+	recordings := recordReplies(t, redisAt(nodetest.Redis(t, "8.0").Addr))
+	inShapes(t, func(t *testing.T, d *deployment) {
+		d.acrossMove(t, func(t *testing.T, d *deployment) {
+			d.deleteKeys(t)
+			clients := []*client{d.dial(t, 0), d.dial(t, 1), d.dial(t, 2)}
+			for i, r := range recordings {
+				r.compare(clients[i%len(clients)])
+			}
+		})
+	}, smallClientMemory)
+}
+
+func recordReplies(t *testing.T, redis *deployment) (recordings []recording) {
+	oracle := redis.dial(t, 0)
+	recorded := 0
 	for i, script := range readReplyScripts(t) {
 		for way := range 4 {
 			if !*everything && way != i%4 {
 				continue
 			}
-			calls := script.calls(d.keyInSlot(i, fmt.Sprint(i, ":", way, ":")))
-			protocol, pipelined := 2+way%2, way >= 2
-			want := replayCalls(oracle, calls, protocol, true)
-			got := replayCalls(clients[i%len(clients)], calls, protocol, pipelined)
-			for j, step := range script.steps {
-				if step.normalise(got[j]) != step.normalise(want[j]) {
-					t.Errorf("%s, RESP%d: %.200s\n\tRedis:   %.200q\n\tRedoubt: %.200q",
-						script.name, protocol, fmt.Sprintf("%q", step.args), want[j], got[j])
-					break
-				}
+			r := recording{
+				script:    script,
+				calls:     script.calls(redis.keyInSlot(i, fmt.Sprint(i, ":", way, ":"))),
+				protocol:  2 + way%2,
+				pipelined: way >= 2,
 			}
-			compared += len(calls)
+			r.replies = replayCalls(oracle, r.calls, r.protocol, true)
+			recordings = append(recordings, r)
+			recorded += len(r.calls)
 		}
 	}
-	t.Logf("%d replies compared", compared)
-	if compared < 2000 {
-		t.Error("most calls of test/compat were left out")
+	if recorded < 2000 {
+		t.Fatalf("only %d calls of test/compat are compared", recorded)
+	}
+	return recordings
+}
+
+// compare replays the calls, and reports the first reply that differs.
+func (r recording) compare(c *client) {
+	got := replayCalls(c, r.calls, r.protocol, r.pipelined)
+	for i, step := range r.script.steps {
+		if step.normalise(got[i]) != step.normalise(r.replies[i]) {
+			c.t.Errorf("%s, RESP%d: %.200s\n\tRedis:   %.200q\n\tRedoubt: %.200q",
+				r.script.name, r.protocol, fmt.Sprintf("%q", step.args), r.replies[i], got[i])
+			return
+		}
 	}
 }
 

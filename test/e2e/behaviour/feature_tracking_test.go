@@ -68,9 +68,9 @@ func prefixesInvalidate(t *testing.T, d *deployment) {
 	d.awaitInvalidation(cache, d.key("user:1"))
 }
 
-// A program that writes on one connection and caches on another reads its own writes.
+// A program that writes on one connection and caches on another reads its own writes. On the fake clock the reply and
+// the invalidation would arrive at the same instant.
 func TestInvalidationPrecedesReply(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		key := d.key("cached")
 		cache := d.dial(t, 0)
@@ -92,7 +92,7 @@ func TestInvalidationPrecedesReply(t *testing.T) {
 		if late > rounds/50 { // a busy kernel may reorder the packets of two connections
 			t.Errorf("%d of %d invalidations arrived after the reply", late, rounds)
 		}
-	}, selected(shapeSingle),
+	}, onProcesses, selected(shapeSingle),
 		except("the two connections pass another node independently", shapeRelayed, shapeRouted, shapeMoving,
 			shapeHome))
 }

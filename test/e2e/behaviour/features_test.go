@@ -16,27 +16,28 @@ var features = []struct {
 	name  string
 	cases []featureCase
 }{
-	{"replies", replyCases}, {"scripts", scriptCases}, {"transactions", transactionCases}, {"blocking", blockingCases},
+	{"scripts", scriptCases}, {"transactions", transactionCases}, {"blocking", blockingCases},
 	{"messages", messageCases}, {"tracking", trackingCases}, {"expiry", expiryCases}, {"eviction", evictionCases},
 	{"users", userCases}, {"once", onceCases}, {"memory", memoryCases},
 }
 
 // TestFeatures runs each feature in each shape. It omits none, so every selection covers all pairs.
 func TestFeatures(t *testing.T) {
-	t.Parallel()
-	inShapes(t, func(t *testing.T, d *deployment) {
-		for _, feature := range features {
-			d.run(t, feature.name, func(t *testing.T, d *deployment) {
+	for _, feature := range features {
+		t.Run(feature.name, func(t *testing.T) {
+			inShapes(t, func(t *testing.T, d *deployment) {
 				for _, c := range feature.cases {
 					d.run(t, c.name, func(t *testing.T, d *deployment) {
 						d.deleteKeys(t)
 						d.acrossMove(t, c.run)
 					})
 				}
-			})
-		}
-	}, withFlags("--maxmemory-clients=32mb"))
+			}, smallClientMemory)
+		})
+	}
 }
+
+var smallClientMemory = withFlags("--maxmemory-clients=32mb")
 
 // deleteKeys deletes all keys. FLUSHALL would keep slots from moving for ten seconds.
 func (d *deployment) deleteKeys(t *testing.T) {

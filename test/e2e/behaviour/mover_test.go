@@ -14,7 +14,7 @@ import (
 // slotMover moves the slots of the tests back and forth between the shards 1 and 2.
 type slotMover struct {
 	moves atomic.Int64 // how often all slots have changed their owner
-	turn  sync.Mutex   // held during a move
+	turn  await.Mutex  // held during a move
 }
 
 // moveCall returns the call that gives the slots of the tests to a shard.
@@ -75,9 +75,7 @@ func (d *deployment) acrossMove(t *testing.T, body func(t *testing.T, d *deploym
 	enough, rounds := d.mover.moves.Load()+2, 0
 	nodetest.Eventually(t, "the slots move", func() bool {
 		rounds++
-		round := *d
-		round.prefix += fmt.Sprint(rounds, ":")
-		body(t, &round)
-		return t.Failed() || d.mover.moves.Load() >= enough
+		d.run(t, fmt.Sprint(rounds), body)
+		return d.mover.moves.Load() >= enough
 	})
 }

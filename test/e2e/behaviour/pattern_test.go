@@ -11,44 +11,49 @@ import (
 	"time"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
-// patterns are what programs are made of. Each checks its invariant, and counts outcomes that no schedule may change.
-var patterns = map[string]func(*crowd){
-	"fixed-window":       fixedWindowLimiter,
-	"sliding-window":     slidingWindowLimiter,
-	"token-bucket":       tokenBucketLimiter,
-	"lock":               expiringLock,
-	"semaphore":          timestampSemaphore,
-	"optimistic-counter": optimisticCounter,
-	"plain-queue":        plainQueue,
-	"reliable-queue":     reliableQueue,
-	"delayed-queue":      delayedQueue,
-	"consumer-group":     consumerGroup,
-	"fan-out":            fanOut,
-	"client-cache":       trackedCache,
+// pattern is a building block of applications. It checks its invariant, and counts outcomes that no schedule may
+// change.
+type pattern struct {
+	name string
+	run  func(*crowd)
+	want outcomes
 }
 
-// TestPatterns runs each pattern on Redis, and demands the same outcomes in every shape.
-func TestPatterns(t *testing.T) {
-	t.Parallel()
-	nodetest.SkipIfShort(t)
-	oracle := redisAt(nodetest.Redis(t, "7.0").Addr)
-	want := map[string]outcomes{}
-	for name, pattern := range patterns {
-		oracle.prefix = name + ":"
-		want[name] = runPattern(t, oracle, pattern)
+var (
+	limiterOutcomes = outcomes{"admitted": 100, "refused": 400}
+	queueOutcomes   = outcomes{"producers done": crowdProducers, "satisfied": crowdConsumers}
+)
+
+var patterns = []pattern{
+	{name: "fixed-window", run: fixedWindowLimiter, want: outcomes{"admitted": 100, "refused": 400, "windows": 1}},
+	{name: "sliding-window", run: slidingWindowLimiter, want: limiterOutcomes},
+	{name: "token-bucket", run: tokenBucketLimiter, want: limiterOutcomes},
+	{name: "lock", run: expiringLock, want: outcomes{"held": 2 * crowdSize}},
+	{name: "semaphore", run: timestampSemaphore, want: outcomes{"held": 3 * crowdSize}},
+	{name: "optimistic-counter", run: optimisticCounter, want: outcomes{"satisfied": crowdSize}},
+	{name: "plain-queue", run: plainQueue, want: queueOutcomes},
+	{name: "reliable-queue", run: reliableQueue, want: queueOutcomes},
+	{name: "delayed-queue", run: delayedQueue, want: queueOutcomes},
+	{name: "consumer-group", run: consumerGroup, want: queueOutcomes},
+	{name: "fan-out", run: fanOut, want: outcomes{"PUBLISH reaches 40": 50, "EVAL reaches 40": 50, "heard": 4000}},
+	{name: "client-cache", run: trackedCache, want: outcomes{"current": crowdConsumers}},
+}
+
+func TestPatterns(t *testing.T) { inShapes(t, testPatterns) }
+
+// TestPatternsOnRedis confirms that the expected outcomes are those of Redis.
+func TestPatternsOnRedis(t *testing.T) {
+	tier.E2E(t)
+	testPatterns(t, redisAt(nodetest.Redis(t, "7.0").Addr))
+}
+
+func testPatterns(t *testing.T, d *deployment) {
+	for _, p := range patterns {
+		d.run(t, p.name, p.check)
 	}
-	inShapes(t, func(t *testing.T, d *deployment) {
-		for name, pattern := range patterns {
-			d.run(t, name, func(t *testing.T, d *deployment) {
-				got := runPattern(t, d, pattern)
-				if len(got) == 0 || !maps.Equal(got, want[name]) {
-					t.Errorf("the outcomes are %v, and with Redis %v", got, want[name])
-				}
-			})
-		}
-	})
 }
 
 const crowdSize = 50
@@ -68,17 +73,18 @@ type crowd struct {
 	outcomes outcomes
 }
 
-func runPattern(t *testing.T, d *deployment, pattern func(*crowd)) outcomes {
+func (p pattern) check(t *testing.T, d *deployment) {
 	c := &crowd{deployment: d, t: t, outcomes: outcomes{}}
 	for i := range crowdSize {
 		m := &crowdMember{crowd: c, conn: d.dial(t, i), id: i, random: rand.New(rand.NewPCG(1, uint64(i)))}
 		m.conn.must("EXISTS", d.key(""))
 		c.members = append(c.members, m)
 	}
-	defer c.close()
 	c.deadline = time.Now().Add(4 * nodetest.Patience)
-	pattern(c)
-	return c.outcomes
+	p.run(c)
+	if !maps.Equal(c.outcomes, p.want) {
+		t.Errorf("the outcomes are %v, want %v", c.outcomes, p.want)
+	}
 }
 
 func (c *crowd) close() {

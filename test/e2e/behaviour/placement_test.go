@@ -3,7 +3,6 @@ package behaviour
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +21,6 @@ var homeCases = []featureCase{
 
 // TestHomeKeys checks the features that spread keys lack. One node is the oracle.
 func TestHomeKeys(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		for _, c := range homeCases {
 			d.run(t, c.name, c.run)
@@ -123,7 +121,6 @@ func (c *client) wantKeys(want ...string) {
 
 // TestHomeWithoutSlots has each kind of client at the shard that has all slots.
 func TestHomeWithoutSlots(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		plain, web := shardtest.FreeAddr(t), shardtest.FreeAddr(t)
 		home := d.dial(t, 0)
@@ -148,7 +145,7 @@ func TestHomeWithoutSlots(t *testing.T) {
 		home.want(1, "SPUBLISH", "news", "text")
 		cluster.wantNext("[smessage news text]")
 
-		response, err := http.Get("http://" + web + "/db/job?db=2")
+		response, err := nodetest.HTTPClient().Get("http://" + web + "/db/job?db=2")
 		if err != nil {
 			t.Fatal(err)
 		}

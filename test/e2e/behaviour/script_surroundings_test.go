@@ -11,7 +11,6 @@ import (
 
 // TestScriptSurroundings checks what scripts learn of things outside the keyspace.
 func TestScriptSurroundings(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		d.run(t, "time", timeRises)
 		d.run(t, "unique time", timeIsUnique)

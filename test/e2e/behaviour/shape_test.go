@@ -2,7 +2,6 @@ package behaviour
 
 import (
 	"fmt"
-	"os/exec"
 	"slices"
 	"testing"
 
@@ -83,7 +82,7 @@ func deploy(t *testing.T, s shape, flags []string) *deployment {
 }
 
 func (d *deployment) startCluster(t *testing.T, size int, flags []string) {
-	d.cluster = nodetest.NewCluster(t, program(), ports.Behaviour, size, flags...)
+	d.cluster = nodetest.NewCluster(t, "", ports.Behaviour, size, flags...)
 	startFounders(t, d.cluster)
 	d.entries = append([]*nodetest.Process{d.cluster.Leader()}, d.cluster.Followers()...)
 }
@@ -103,7 +102,7 @@ func startFounders(t *testing.T, c *nodetest.Cluster) {
 }
 
 func (d *deployment) startHome(t *testing.T, flags []string) {
-	d.shards = shardtest.StartShards(t, program(), 1, 1, flags...)
+	d.shards = shardtest.StartShards(t, "", 1, 1, flags...)
 	d.cluster = d.shards.Home().Cluster()
 	d.entries = d.cluster.Nodes
 }
@@ -119,7 +118,7 @@ func (d *deployment) addShard() {
 
 // startRelayed starts three nodes, and restarts one so that it lacks a write, which it does not get.
 func (d *deployment) startRelayed(t *testing.T, flags []string) {
-	d.cluster = nodetest.NewCluster(t, program(), ports.Behaviour, 3, flags...)
+	d.cluster = nodetest.NewCluster(t, "", ports.Behaviour, 3, flags...)
 	d.entries = d.cluster.Nodes[2:]
 	behind := d.node(0)
 	d.logFilter = d.cluster.FilterLog(behind)
@@ -145,10 +144,10 @@ func isRelaying(p *nodetest.Process) bool {
 }
 
 // runs identifies the processes that run now and are not frozen.
-func (d *deployment) runs() (runs []*exec.Cmd) {
+func (d *deployment) runs() (runs []chan struct{}) {
 	for _, p := range d.nodes() {
 		if p.Running() && !p.Frozen() {
-			runs = append(runs, p.Cmd)
+			runs = append(runs, p.Exited)
 		}
 	}
 	return runs

@@ -16,7 +16,6 @@ var betweenTwoShards = only("it is about two shards whose slots stay where the t
 
 // TestMoveIntoFullShard checks that a target evicts keys only for a move that it can take.
 func TestMoveIntoFullShard(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		c := d.dial(t, 0)
 		atTarget := func(name string) func(int) string {
@@ -39,7 +38,6 @@ func TestMoveIntoFullShard(t *testing.T) {
 
 // TestSessionInUseStays uses a session at one shard for longer than its time to live, and then at another.
 func TestSessionInUseStays(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		const calls, pause = 40, 100 * time.Millisecond
 		c := d.dial(t, 0)
@@ -53,7 +51,6 @@ func TestSessionInUseStays(t *testing.T) {
 }
 
 func TestNewShardHasFunctions(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		c := d.dial(t, 0)
 		c.must("SHARD", "BALANCE", "OFF")
@@ -64,7 +61,6 @@ func TestNewShardHasFunctions(t *testing.T) {
 
 // TestRemovedShardIsUnready checks that load balancers give up a node that can serve no key.
 func TestRemovedShardIsUnready(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		probes := shardtest.FreeAddr(t)
 		d.shards.Home().MustDo("SHARD", "BALANCE", "OFF")
@@ -74,7 +70,7 @@ func TestRemovedShardIsUnready(t *testing.T) {
 			_, err := removed.Do("GET", d.key("n"))
 			return err != nil
 		})
-		response, err := http.Get("http://" + probes + "/readyz")
+		response, err := nodetest.HTTPClient().Get("http://" + probes + "/readyz")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +83,6 @@ func TestRemovedShardIsUnready(t *testing.T) {
 
 // TestFormerLeaderOfOtherShardFreezes checks that a routed client depends on no follower.
 func TestFormerLeaderOfOtherShardFreezes(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		c := d.dial(t, 0)
 		c.must("SHARD", "BALANCE", "OFF")
@@ -100,14 +95,13 @@ func TestFormerLeaderOfOtherShardFreezes(t *testing.T) {
 			_, _ = former.Do("RAFT", "TRANSFER", fmt.Sprint(next.ID))
 			return d.shards.ViewOf(d.node(0)).Report(2).Leader == uint64(next.ID)
 		})
-		former.Freeze()
+		former.Silence()
 		c.want(1, "GET", d.key("n"))
 	}, only("it adds the second shard", shapeSharded))
 }
 
 // TestRoutedClientsTakeNoPlaces checks that maxclients of a shard does not limit the clients of another.
 func TestRoutedClientsTakeNoPlaces(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		d.shards.Shard(2).MustDo("CONFIG", "SET", "maxclients", "20")
 		for i := range 40 {
@@ -117,7 +111,6 @@ func TestRoutedClientsTakeNoPlaces(t *testing.T) {
 }
 
 func TestPipelineAcrossShardsSharesEntries(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		const pairs = 32
 		applied := func() int {

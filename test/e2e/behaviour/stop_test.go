@@ -71,7 +71,6 @@ func TestGracefulStopCutsNoPipeline(t *testing.T) {
 
 // The node that serves a relayed worker stops, and the worker's own node cannot take it back.
 func TestStopOfServingNodeCutsNoPipeline(t *testing.T) {
-	t.Parallel()
 	inShapes(t, func(t *testing.T, d *deployment) {
 		worker := d.dial(t, 0)
 		serving := d.cluster.Nodes[worker.must("CLIENT", "ID").(int)%clientIDNodes-1]

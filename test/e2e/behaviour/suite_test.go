@@ -5,21 +5,22 @@ import (
 	"slices"
 	"testing"
 
-	"redoubt/test/nodetest"
+	"redoubt/test/internal/scenario"
+	"redoubt/test/tier"
 )
 
-var everything = flag.Bool("shapes.all", false, "run all tests in all their shapes, instead of the selection of CI")
+var everything = flag.Bool("shapes.all", tier.Pick(false, false, true), "run all tests in all their shapes")
 
 // shapePlan says where and how a test runs.
 type shapePlan struct {
 	omitted map[shape]string // with the reasons
 	flags   []string
+	run     func(t *testing.T, body func(*testing.T))
 }
 
 type shapeOption func(*shapePlan)
 
-// except keeps a test from shapes in which it makes no sense. A shape in which it fails belongs in knownFailures
-// instead.
+// except keeps a test from shapes in which it makes no sense.
 func except(reason string, shapes ...shape) shapeOption {
 	if reason == "" {
 		panic("a test needs a reason to omit a shape")
@@ -50,12 +51,20 @@ func withFlags(flags ...string) shapeOption {
 	return func(p *shapePlan) { p.flags = append(p.flags, flags...) }
 }
 
-// inShapes runs a test in all shapes, as parallel subtests. Each has its own nodes, which it may configure, stop and
-// kill. Small tests share nodes as subtests of one body: see deployment.run.
+// onProcesses runs a test on real processes, and therefore only from tier 2 on.
+func onProcesses(p *shapePlan) {
+	p.run = func(t *testing.T, body func(*testing.T)) {
+		tier.E2E(t)
+		t.Parallel()
+		body(t)
+	}
+}
+
+// inShapes runs a test in all shapes, as subtests. Each has its own nodes, which it may configure, stop and kill. Small
+// tests share nodes as steps of one body: see deployment.run.
 func inShapes(t *testing.T, body func(t *testing.T, d *deployment), options ...shapeOption) {
 	t.Helper()
-	nodetest.SkipIfShort(t)
-	plan := shapePlan{omitted: map[shape]string{}}
+	plan := shapePlan{omitted: map[shape]string{}, run: scenario.Run}
 	for _, apply := range options {
 		apply(&plan)
 	}
@@ -64,11 +73,11 @@ func inShapes(t *testing.T, body func(t *testing.T, d *deployment), options ...s
 			if plan.omitted[s] != "" {
 				t.Skip(plan.omitted[s])
 			}
-			skipKnownFailure(t)
-			t.Parallel()
-			d := deploy(t, s, plan.flags)
-			body(t, d)
-			d.verifyShape(t)
+			plan.run(t, func(t *testing.T) {
+				d := deploy(t, s, plan.flags)
+				body(t, d)
+				d.verifyShape(t)
+			})
 		})
 	}
 }
