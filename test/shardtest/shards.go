@@ -1,4 +1,4 @@
-// Package shardtest runs sharded clusters of real nodes. It is apart from package nodetest, whose users in other
+// Package shardtest runs sharded clusters of whole nodes. It is apart from package nodetest, whose users in other
 // modules must not depend on the state machine.
 package shardtest
 
@@ -16,17 +16,17 @@ import (
 	"redoubt/test/ports"
 )
 
-// Shards is a sharded cluster of real nodes.
+// Shards is a sharded cluster of whole nodes.
 type Shards struct {
 	T        *testing.T
-	Program  string
+	Program  string   // see nodetest.Invocation
 	Flags    []string // of the nodes that are prepared from now on
 	Env      []string // likewise
 	Password string   // of the default user, for the calls of these helpers
 	All      []*Shard
 }
 
-// Shard is one Raft group of real nodes.
+// Shard is one Raft group of whole nodes.
 type Shard struct {
 	ID    shard.ID // its position in Shards.All, from 1
 	Nodes []*nodetest.Process
@@ -97,10 +97,7 @@ func (c *Shards) ShardOf() string { return "--shard-of=" + strings.Join(c.Home()
 func (c *Shards) Add(nodes int, flags ...string) *Shard {
 	c.T.Helper()
 	s := c.Found(nodes, append([]string{c.ShardOf()}, flags...)...)
-	nodetest.Eventually(c.T, "the new shard has joined", func() bool {
-		v := c.ViewOf(s.Any())
-		return v != nil && v.Listed() && !v.Map.Shard(v.Self).Joining
-	})
+	s.AwaitJoined()
 	return s
 }
 
@@ -271,6 +268,15 @@ func (s *Shard) Launch() { s.Cluster().Launch() }
 
 // Start is Launch, and waits until all nodes answer.
 func (s *Shard) Start() { s.Cluster().Start() }
+
+// AwaitJoined waits until a new shard can get slots.
+func (s *Shard) AwaitJoined() {
+	s.shards.T.Helper()
+	nodetest.Eventually(s.shards.T, "the new shard has joined", func() bool {
+		v := s.shards.ViewOf(s.Any())
+		return v != nil && v.Listed() && !v.Map.Shard(v.Self).Joining
+	})
+}
 
 // Kill ends all nodes of the shard as kill -9 does.
 func (s *Shard) Kill() { s.Cluster().Kill() }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -14,8 +13,10 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/redis/slots"
 	"redoubt/internal/shard"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
+	"redoubt/test/tier"
 )
 
 // operator sends the commands of an operator to one shard.
@@ -54,10 +55,17 @@ func (o operator) summary() (s shard.Summary) {
 	return s
 }
 
-func TestClusterGrowsAndShrinks(t *testing.T) {
-	nodetest.SkipIfShort(t)
+func TestClusterGrowsAndShrinks(t *testing.T) { scenario.Run(t, testClusterGrowsAndShrinks) }
+
+func TestClusterGrowsAndShrinksOnProcesses(t *testing.T) {
+	tier.E2E(t)
+	t.Parallel()
+	testClusterGrowsAndShrinks(t)
+}
+
+func testClusterGrowsAndShrinks(t *testing.T) {
 	const keys = 500
-	c := shardtest.NewShards(t, binary)
+	c := shardtest.NewShards(t, "")
 	home := operator{t, c, c.Found(1)}
 	home.s.MustDo("EVAL", "for i = 1, ARGV[1] do redis.call('SET', 'k' .. i, i) end", "0", strconv.Itoa(keys))
 	wantData := func(at operator) {
@@ -102,7 +110,9 @@ func TestClusterGrowsAndShrinks(t *testing.T) {
 	home.want("MOVE k1 3", "1")
 }
 
-func TestMistakesOfOperators(t *testing.T) {
+func TestMistakesOfOperators(t *testing.T) { scenario.Run(t, testMistakesOfOperators) }
+
+func testMistakesOfOperators(t *testing.T) {
 	c := start(t, 2, 1)
 	c.AwaitBalanced()
 	home, second := operator{t, c, c.Home()}, operator{t, c, c.Shard(2)}
@@ -152,9 +162,10 @@ func TestMistakesOfOperators(t *testing.T) {
 	home.await("DBSIZE", "60000")
 }
 
-func TestUsersAndSettingsOfAllShards(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	c := shardtest.NewShards(t, binary)
+func TestUsersAndSettingsOfAllShards(t *testing.T) { scenario.Run(t, testUsersAndSettingsOfAllShards) }
+
+func testUsersAndSettingsOfAllShards(t *testing.T) {
+	c := shardtest.NewShards(t, "")
 	c.Password = "first"
 	home := operator{t, c, c.Found(1, "--sharding", "--requirepass=first")}
 	home.await("CONFIG GET sharding", "yes")
@@ -242,7 +253,9 @@ func dialShard(t *testing.T, s *shardtest.Shard, calls ...[]string) *nodetest.Co
 }
 
 // The tools either cover all shards or refuse.
-func TestToolsWithShards(t *testing.T) {
+func TestToolsWithShards(t *testing.T) { scenario.Run(t, testToolsWithShards) }
+
+func testToolsWithShards(t *testing.T) {
 	const keys = 300
 	c := start(t, 1, 1)
 	c.Home().MustDo("EVAL", "for i = 1, ARGV[1] do redis.call('SET', 'k' .. i, i) end", "0", strconv.Itoa(keys))
@@ -250,13 +263,13 @@ func TestToolsWithShards(t *testing.T) {
 	rdb, commands := filepath.Join(dir, "all.rdb"), filepath.Join(dir, "all.aof")
 	tool := func(succeeds bool, want string, args ...string) {
 		t.Helper()
-		out, err := exec.Command(binary, args...).CombinedOutput()
-		if (err == nil) != succeeds || !strings.Contains(string(out), want) {
+		out, err := tryTool(args...)
+		if (err == nil) != succeeds || !strings.Contains(out, want) {
 			t.Errorf("redoubt %s: %v\n%s\nwant %q", strings.Join(args, " "), err, out, want)
 		}
 	}
 	tool(true, "written", "export", "--addr", addr, "--rdb", rdb)
-	single := shardtest.NewShards(t, binary).Found(1)
+	single := shardtest.NewShards(t, "").Found(1)
 	single.MustDo("SET", "k1", "until it serves")
 	tool(true, "300 keys written", "import", "--addr", single.Any().Addr, rdb)
 	c.Add(1)

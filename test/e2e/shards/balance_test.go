@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"redoubt/internal/shard"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 )
 
@@ -24,7 +25,9 @@ func (o operator) storeMB(mb int) {
 	}
 }
 
-func TestBalancerCountsBytes(t *testing.T) {
+func TestBalancerCountsBytes(t *testing.T) { scenario.Run(t, testBalancerCountsBytes) }
+
+func testBalancerCountsBytes(t *testing.T) {
 	home, second := twoEvenShards(t)
 	home.want("SHARD HOLD 600000", "")
 	home.storeMB(6)
@@ -44,7 +47,9 @@ func TestBalancerCountsBytes(t *testing.T) {
 	}
 }
 
-func TestRemovalNeedsRoom(t *testing.T) {
+func TestRemovalNeedsRoom(t *testing.T) { scenario.Run(t, testRemovalNeedsRoom) }
+
+func testRemovalNeedsRoom(t *testing.T) {
 	home, second := twoEvenShards(t)
 	home.want("SHARD BALANCE OFF", "OK")
 	second.storeMB(3)
@@ -58,20 +63,22 @@ func TestRemovalNeedsRoom(t *testing.T) {
 	home.await("INFO sharding", "shards:1\r\n")
 }
 
-func TestCancelEndsARemoval(t *testing.T) {
+func TestCancelEndsARemoval(t *testing.T) { scenario.Run(t, testCancelEndsARemoval) }
+
+func testCancelEndsARemoval(t *testing.T) {
 	home, second := twoEvenShards(t)
 	second.want("SET a 1", "OK")
 	home.want("SHARD BALANCE OFF", "OK")
-	// A target that is frozen keeps the move under way.
+	// A target that is silent keeps the move under way.
 	third := home.c.Add(1)
 	home.c.AwaitBalanced()
-	third.Any().Freeze()
+	resume := third.Any().Silence()
 	moved := make(chan string, 1)
 	go func() { moved <- home.try("SHARD MOVE 15495 15495 3") }()
 	nodetest.Eventually(t, "a move has begun", func() bool { return home.c.Map().Move != nil || len(moved) > 0 })
 	home.want("SHARD HOLD 600000", "")
 	second.want("SHARD CANCEL", "OK")
-	third.Any().Thaw()
+	resume()
 	if reply := <-moved; !strings.Contains(reply, "cancelled") && !strings.Contains(reply, "Shard 3 is down") {
 		t.Errorf("SHARD MOVE: %s", reply)
 	}
@@ -87,7 +94,9 @@ func TestCancelEndsARemoval(t *testing.T) {
 	home.want("INCR a", "2")
 }
 
-func TestSlotStats(t *testing.T) {
+func TestSlotStats(t *testing.T) { scenario.Run(t, testSlotStats) }
+
+func testSlotStats(t *testing.T) {
 	home, second := twoEvenShards(t)
 	home.want("SHARD BALANCE OFF", "OK")
 	home.s.MustDo("SET", "b", strings.Repeat("v", 5<<20))

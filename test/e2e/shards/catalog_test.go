@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"redoubt/internal/shard"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 	"redoubt/test/shardtest"
@@ -21,7 +22,7 @@ type catalogCluster struct {
 
 func startCatalogCluster(t *testing.T, flags ...string) catalogCluster {
 	c := catalogCluster{second: ports.Shards.Free(t)}
-	c.Shards = shardtest.NewShards(t, binary, append(flags, "--cluster-face")...)
+	c.Shards = shardtest.NewShards(t, "", append(flags, "--cluster-face")...)
 	c.plain = ports.Shards.Free(t)
 	c.Found(1, "--sharding", "--plain-listen", c.plain)
 	c.Add(1, "--plain-listen", c.second)
@@ -61,12 +62,11 @@ func (c catalogCluster) awaitReport(t *testing.T, at, of shard.ID, up bool) {
 }
 
 func TestCatalog(t *testing.T) {
-	t.Parallel()
-	c := startCatalogCluster(t)
-	t.Run("sessions", c.testSessions)
-	t.Run("libraries", c.testLibraries)
-	t.Run("scripts", c.testScripts)
-	t.Run("down", c.testShardsDown)
+	start := func(t *testing.T) catalogCluster { return startCatalogCluster(t) }
+	runCase(t, "sessions", start, catalogCluster.testSessions)
+	runCase(t, "libraries", start, catalogCluster.testLibraries)
+	runCase(t, "scripts", start, catalogCluster.testScripts)
+	runCase(t, "down", start, catalogCluster.testShardsDown)
 }
 
 func (c catalogCluster) testSessions(t *testing.T) {
@@ -174,8 +174,9 @@ func (c catalogCluster) testShardsDown(t *testing.T) {
 }
 
 // TestCatalogUpgrade raises the cluster version of one shard after the other.
-func TestCatalogUpgrade(t *testing.T) {
-	t.Parallel()
+func TestCatalogUpgrade(t *testing.T) { scenario.Run(t, testCatalogUpgrade) }
+
+func testCatalogUpgrade(t *testing.T) {
 	const limit = "--max-cluster-version=3"
 	c := startCatalogCluster(t, limit)
 	c.master(t, 1).answers("$4 both", "FUNCTION", "LOAD", library("both", 1))

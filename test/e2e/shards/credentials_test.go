@@ -2,16 +2,19 @@ package shards_test
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 )
 
 // TestCredentialsChangeInAllShards changes the secret and resets the password at a shard other than the home.
 func TestCredentialsChangeInAllShards(t *testing.T) {
-	t.Parallel()
+	scenario.Run(t, testCredentialsChangeInAllShards)
+}
+
+func testCredentialsChangeInAllShards(t *testing.T) {
 	secret, next := secretFlag(t, "first"), secretFlag(t, "second")
 	c := start(t, 2, 1, secret, "--secret-rollover")
 	c.AwaitBalanced()
@@ -21,7 +24,8 @@ func TestCredentialsChangeInAllShards(t *testing.T) {
 	succeed := func(args ...string) {
 		t.Helper()
 		nodetest.Eventually(t, strings.Join(args, " "), func() bool {
-			return exec.Command(binary, args...).Run() == nil
+			_, err := tryTool(args...)
+			return err == nil
 		})
 	}
 	succeed("call", "--addr", other.Addr, secret, "ACL", "SETUSER", "default", "off", "-@all")

@@ -14,9 +14,11 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 	"redoubt/test/shardtest"
+	"redoubt/test/tier"
 )
 
 // peer is a connection whose replies are compared as text.
@@ -173,33 +175,42 @@ func (c faceCluster) place(key string, id int) {
 	c.AwaitBalanced()
 }
 
-func TestClusterClients(t *testing.T) {
+func startFaceCluster(t *testing.T) faceCluster {
 	c := faceCluster{Shards: start(t, 2, 1, "--cluster-face")}
 	c.addrs = [2]string{c.Home().Nodes[0].Addr, c.Shard(2).Nodes[0].Addr}
 	c.AwaitBalanced()
 	c.Home().MustDo("SHARD", "BALANCE", "OFF")
-	t.Run("as Redis", c.testAsRedis)
-	t.Run("redis-cli", c.testRedisCLI)
-	t.Run("tracking and WATCH", c.testCaches)
-	t.Run("redirects", c.testRedirects)
-	t.Run("CLUSTERSCAN", c.testClusterScan)
-	t.Run("publish", c.testPublish)
-	t.Run("plain subscribers", c.testPlainSubscribers)
-	t.Run("shards come and fail", c.testSubscribersAreDisconnected)
+	return c
 }
 
-func (c faceCluster) testAsRedis(t *testing.T) {
+func TestClusterClients(t *testing.T) {
+	runCase(t, "tracking and WATCH", startFaceCluster, faceCluster.testCaches)
+	runCase(t, "redirects", startFaceCluster, faceCluster.testRedirects)
+	runCase(t, "CLUSTERSCAN", startFaceCluster, faceCluster.testClusterScan)
+	runCase(t, "publish", startFaceCluster, faceCluster.testPublish)
+	runCase(t, "plain subscribers", startFaceCluster, faceCluster.testPlainSubscribers)
+	runCase(t, "shards come and fail", startFaceCluster, faceCluster.testSubscribersAreDisconnected)
+}
+
+func TestClusterRepliesEqualRedis(t *testing.T) {
+	tier.E2E(t) // needs Redis
 	want := redisTranscript(t)
-	c.place("a", 1)
-	for i, got := range whileSlotLeaves(t, c.addrs[0], c.addrs[1], func() { c.place("a", 2) }) {
-		if got != want[i] {
-			t.Errorf("reply %d is %q, and that of Redis %q", i, got, want[i])
+	scenario.Run(t, func(t *testing.T) {
+		c := startFaceCluster(t)
+		c.place("a", 1)
+		for i, got := range whileSlotLeaves(t, c.addrs[0], c.addrs[1], func() { c.place("a", 2) }) {
+			if got != want[i] {
+				t.Errorf("reply %d is %q, and that of Redis %q", i, got, want[i])
+			}
 		}
-	}
+	})
 }
 
-func (c faceCluster) testRedisCLI(t *testing.T) {
+func TestRedisCLI(t *testing.T) {
+	tier.E2E(t) // redis-cli needs real sockets
+	t.Parallel()
 	nodetest.Tool(t, "redis-cli")
+	c := startFaceCluster(t)
 	c.place("a", 2)
 	host, port, _ := net.SplitHostPort(c.addrs[0])
 	for command, want := range map[string]string{
@@ -388,7 +399,9 @@ func (c faceCluster) testSubscribersAreDisconnected(t *testing.T) {
 	}
 }
 
-func TestClusterClientsOfReplicas(t *testing.T) {
+func TestClusterClientsOfReplicas(t *testing.T) { scenario.Run(t, testClusterClientsOfReplicas) }
+
+func testClusterClientsOfReplicas(t *testing.T) {
 	c := faceCluster{Shards: start(t, 1, 1, "--cluster-face")}
 	c.Home().MustDo("SHARD", "BALANCE", "OFF")
 	second := c.Add(3)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
 )
@@ -24,8 +25,11 @@ func converse(t *testing.T, conn *nodetest.Conn, dialogue ...string) {
 }
 
 func TestFullDatabaseRefusesOnlyItsWrites(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	c := shardtest.NewShards(t, binary)
+	scenario.Run(t, testFullDatabaseRefusesOnlyItsWrites)
+}
+
+func testFullDatabaseRefusesOnlyItsWrites(t *testing.T) {
+	c := shardtest.NewShards(t, "")
 	home := operator{t, c, c.Found(1, "--db2-maxmemory=1kb")}
 	home.await("CONFIG GET db2-maxmemory", "1024")
 	converse(t, dialShard(t, home.s),
@@ -64,9 +68,10 @@ func TestFullDatabaseRefusesOnlyItsWrites(t *testing.T) {
 }
 
 // TestFullCachesShrinkToOneShard has a queue at the home, and writes to a spread cache all the time.
-func TestFullCachesShrinkToOneShard(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	c := shardtest.NewShards(t, binary)
+func TestFullCachesShrinkToOneShard(t *testing.T) { scenario.Run(t, testFullCachesShrinkToOneShard) }
+
+func testFullCachesShrinkToOneShard(t *testing.T) {
+	c := shardtest.NewShards(t, "")
 	home := operator{t, c, c.Found(1)}
 	home.want("CONFIG SET maxmemory 400kb maxmemory-policy allkeys-random db0-maxmemory-policy noeviction", "OK")
 	home.want("CONFIG SET db1-maxmemory-policy allkeys-lru", "OK")

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/internal/shard"
 	"redoubt/test/certs"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
 )
@@ -36,10 +37,10 @@ func awaitOutput(t *testing.T, p *nodetest.Process, text string) {
 	nodetest.Eventually(t, "the node prints "+text, func() bool { return strings.Contains(p.LastOutput(), text) })
 }
 
-func TestClusterWithDataGrows(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := shardtest.NewShards(t, binary, "--cluster-face", "--appendfsync=everysec")
+func TestClusterWithDataGrows(t *testing.T) { scenario.Run(t, testClusterWithDataGrows) }
+
+func testClusterWithDataGrows(t *testing.T) {
+	c := shardtest.NewShards(t, "", "--cluster-face", "--appendfsync=everysec")
 	home := c.Found(1)
 	check := fill(t, c, 100)
 
@@ -76,12 +77,8 @@ func secretFlag(t *testing.T, secret string) string {
 }
 
 func TestRefusedShards(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
 	secret := secretFlag(t, "right")
-	c := shardtest.NewShards(t, binary)
-	c.Found(1, "--sharding", secret)
-	epoch := c.Map().Epoch
+	startHome := func(t *testing.T) *shardtest.Shards { return start(t, 1, 1, secret) }
 	for _, test := range []struct {
 		name, message string
 		flags         []string
@@ -92,8 +89,9 @@ func TestRefusedShards(t *testing.T) {
 		{"keys", "a new shard must be empty", []string{secret}, true},
 		{"other cluster", "a shard of another cluster", []string{secret, "--sharding"}, true},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			other := shardtest.NewShards(t, binary)
+		runCase(t, test.name, startHome, func(c *shardtest.Shards, t *testing.T) {
+			epoch := c.Map().Epoch
+			other := shardtest.NewShards(t, "")
 			p := other.Prepare(1, test.flags...).Nodes[0]
 			if test.hasData {
 				p.Start()
@@ -116,8 +114,9 @@ func TestRefusedShards(t *testing.T) {
 	}
 }
 
-func TestShardOutlivesHomeAndMembers(t *testing.T) {
-	t.Parallel()
+func TestShardOutlivesHomeAndMembers(t *testing.T) { scenario.Run(t, testShardOutlivesHomeAndMembers) }
+
+func testShardOutlivesHomeAndMembers(t *testing.T) {
 	c := start(t, 1, 1, "--cluster-face")
 	second := c.Add(3)
 	c.AwaitBalanced()
@@ -174,12 +173,12 @@ func TestShardOutlivesHomeAndMembers(t *testing.T) {
 	write()
 }
 
-func TestShardsWithTLSAndPassword(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
+func TestShardsWithTLSAndPassword(t *testing.T) { scenario.Run(t, testShardsWithTLSAndPassword) }
+
+func testShardsWithTLSAndPassword(t *testing.T) {
 	ca := certs.NewCA(t, "nodes")
 	pair := ca.Issue("node", time.Now().Add(time.Hour))
-	c := shardtest.NewShards(t, binary, secretFlag(t, "right"), "--peer-tls=require", "--peer-tls-cert-file="+pair.Cert,
+	c := shardtest.NewShards(t, "", secretFlag(t, "right"), "--peer-tls=require", "--peer-tls-cert-file="+pair.Cert,
 		"--peer-tls-key-file="+pair.Key, "--peer-tls-ca-cert-file="+ca.File, "--tls-cert-file="+pair.Cert,
 		"--tls-key-file="+pair.Key,
 		"--tls-ca-cert-file="+ca.File)

@@ -1,34 +1,29 @@
-// Package shards_test tests sharded clusters of real processes.
+// Package shards_test tests sharded clusters of whole nodes, on a fake clock unless -processes is given.
 package shards_test
 
 import (
-	"os"
+	"sync"
 	"testing"
 
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
 )
 
-// binary is the program, with failpoints.
-var binary string
+func TestMain(m *testing.M) { scenario.Main(m) }
 
-func TestMain(m *testing.M) {
-	nodetest.MostlyWaiting()
-	dir, err := os.MkdirTemp("", "shards")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	if !testing.Short() {
-		binary = nodetest.Build(dir, "failpoints")
-	}
-	m.Run()
+// failpointProgram returns the path of a build with failpoints.
+var failpointProgram = sync.OnceValue(func() string { return nodetest.Build(nodetest.BuildDir, "failpoints") })
+
+// runCase runs a scenario as a subtest, on a cluster of its own.
+func runCase[C any](t *testing.T, name string, start func(*testing.T) C, body func(C, *testing.T)) {
+	t.Run(name, func(t *testing.T) {
+		scenario.Run(t, func(t *testing.T) { body(start(t), t) })
+	})
 }
 
 // start starts a cluster, and waits until all shards have joined.
 func start(t *testing.T, shards, nodes int, flags ...string) *shardtest.Shards {
 	t.Helper()
-	nodetest.SkipIfShort(t)
-	nodetest.ReadSources(t, "../../../cmd/redoubt")
-	return shardtest.StartShards(t, binary, shards, nodes, flags...)
+	return shardtest.StartShards(t, "", shards, nodes, flags...)
 }

@@ -6,12 +6,15 @@ import (
 	"strings"
 	"testing"
 
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
 )
 
 // TestFailureSparesOtherShards: the nodes of a shard fail in turn, and concern no subscriber of another shard.
-func TestFailureSparesOtherShards(t *testing.T) {
+func TestFailureSparesOtherShards(t *testing.T) { scenario.Run(t, testFailureSparesOtherShards) }
+
+func testFailureSparesOtherShards(t *testing.T) {
 	c := faceCluster{Shards: start(t, 1, 1)}
 	c.Home().MustDo("SHARD", "BALANCE", "OFF")
 	second := c.Add(3)
@@ -48,11 +51,11 @@ func TestFailureSparesOtherShards(t *testing.T) {
 		_, _ = first.Do("RAFT", "TRANSFER", strconv.Itoa(next.ID)) // the condition tells the outcome
 		return c.ViewOf(home).Report(2).Leader == uint64(next.ID)
 	})
-	first.Freeze()
+	resume := first.Silence()
 	publish(next)
 	subscriber.expect("SUBSCRIBE other", "[subscribe other 3]")
 	cache.expect("", "[message __redis__:invalidate <nil>]")
-	first.Thaw()
+	resume()
 	first.AwaitCaughtUp()
 	next.Stop()
 	publish(second.Leader())
@@ -60,9 +63,10 @@ func TestFailureSparesOtherShards(t *testing.T) {
 }
 
 // TestSubscriberOutlivesGrowth: a subscriber gets each message once, from before sharding until a shard has left.
-func TestSubscriberOutlivesGrowth(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	c := shardtest.NewShards(t, binary)
+func TestSubscriberOutlivesGrowth(t *testing.T) { scenario.Run(t, testSubscriberOutlivesGrowth) }
+
+func testSubscriberOutlivesGrowth(t *testing.T) {
+	c := shardtest.NewShards(t, "")
 	home := c.Found(1).Nodes[0]
 	subscriber := connectTo(t, home.Addr)
 	subscriber.expect("SUBSCRIBE news", "[subscribe news 1]")

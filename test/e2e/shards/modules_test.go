@@ -4,14 +4,16 @@ import (
 	"fmt"
 	"testing"
 
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 )
 
 // TestMoveModules moves the types of modules to another shard and back, and changes them in between.
-func TestMoveModules(t *testing.T) {
-	t.Parallel()
+func TestMoveModules(t *testing.T) { scenario.Run(t, testMoveModules) }
+
+func testMoveModules(t *testing.T) {
 	const prefix = "{b}" // of slot 3300, which the first shard has
-	c := startFilled(t, nil)
+	c := startFilled(t)
 	do := func(args ...string) any { return c.MustDo(args[1], args...) }
 	for _, call := range nodetest.ModuleCalls(prefix) {
 		do(call...)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -12,8 +11,10 @@ import (
 	"time"
 
 	"redoubt/internal/redis/slots"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
+	"redoubt/test/tier"
 )
 
 func backUp(t *testing.T, p *nodetest.Process) (file string) {
@@ -46,8 +47,9 @@ func wantOnlyRefusals(t *testing.T, p *nodetest.Process, wake func(), key, reaso
 }
 
 func TestReplacedShardAcknowledgesNothing(t *testing.T) {
+	tier.E2E(t) // only a process can be paused
 	t.Parallel()
-	c := startFilled(t, nil)
+	c := startFilled(t)
 	first := c.Shard(2).Nodes[0]
 	key := c.KeyOf(c.Shard(2), "n")
 	file := backUp(t, first)
@@ -71,9 +73,10 @@ func TestReplacedShardAcknowledgesNothing(t *testing.T) {
 }
 
 // TestEmptyHome starts a home that has lost its disk at its old address.
-func TestEmptyHome(t *testing.T) {
-	t.Parallel()
-	c := startFilled(t, nil)
+func TestEmptyHome(t *testing.T) { scenario.Run(t, testEmptyHome) }
+
+func testEmptyHome(t *testing.T) {
+	c := startFilled(t)
 	second := c.Shard(2).Nodes[0]
 	key := c.KeyOf(c.Shard(2), "n")
 	c.Home().Kill()
@@ -97,11 +100,11 @@ func TestEmptyHome(t *testing.T) {
 }
 
 // TestRestoredHomeKeepsHomeKeys restores homes from backups with all the rules that their cluster has had.
-func TestRestoredHomeKeepsHomeKeys(t *testing.T) {
-	t.Parallel()
-	nodetest.SkipIfShort(t)
+func TestRestoredHomeKeepsHomeKeys(t *testing.T) { scenario.Run(t, testRestoredHomeKeepsHomeKeys) }
+
+func testRestoredHomeKeepsHomeKeys(t *testing.T) {
 	const keys = 10
-	c := shardtest.NewShards(t, binary)
+	c := shardtest.NewShards(t, "")
 	home := c.Found(1).Nodes[0]
 	each := func(prefix string, f func(key string)) {
 		for i := range keys {
@@ -151,13 +154,14 @@ func TestRestoredHomeKeepsHomeKeys(t *testing.T) {
 	}
 }
 
-func TestRemovedNodeDismissesClients(t *testing.T) {
-	t.Parallel()
+func TestRemovedNodeDismissesClients(t *testing.T) { scenario.Run(t, testRemovedNodeDismissesClients) }
+
+func testRemovedNodeDismissesClients(t *testing.T) {
 	c := start(t, 1, 1)
 	c.Home().MustDo("SHARD", "BALANCE", "OFF")
 	removed := c.Add(1).Any()
 	send := func(calls string) net.Conn {
-		conn, err := net.Dial("tcp", removed.Addr)
+		conn, err := nodetest.DialTCP(t.Context(), removed.Addr, nodetest.Patience)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -178,7 +182,7 @@ func TestRemovedNodeDismissesClients(t *testing.T) {
 	c.Home().MustDo("SHARD", "REMOVE", "2")
 	wantEnd(pooled, 0)
 	wantEnd(send("GET a\r\nSET a 1\r\nPING\r\n"), 3)
-	if out, err := exec.Command(binary, "health", "--addr", removed.Addr).CombinedOutput(); err == nil {
+	if out, err := tryTool("health", "--addr", removed.Addr); err == nil {
 		t.Errorf("the removed node is healthy: %s", out)
 	}
 	removed.MustDo("SHARD", "REPAIR", "REJOIN")

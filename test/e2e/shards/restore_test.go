@@ -3,7 +3,6 @@ package shards_test
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,18 +11,25 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/slots"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
+	"redoubt/test/tier"
 )
 
 // restoreKeys is the number of keys in the tests of restores. Key i is "k<i>", and has itself as its value.
 const restoreKeys = 200
 
 // startFilled starts two shards of one node. The second has the upper half of the slots, and the balancer is off.
-func startFilled(t *testing.T, secondEnv []string, flags ...string) *shardtest.Shards {
+func startFilled(t *testing.T, flags ...string) *shardtest.Shards {
 	t.Helper()
-	nodetest.SkipIfShort(t)
-	c := shardtest.NewShards(t, binary, append(flags, "--cluster-face")...)
+	return startSkewed(t, 0, flags...)
+}
+
+// startSkewed is startFilled with the clock of the second shard ahead by skew.
+func startSkewed(t *testing.T, skew time.Duration, flags ...string) *shardtest.Shards {
+	t.Helper()
+	c := shardtest.NewShards(t, "", append(flags, "--cluster-face")...)
 	c.Found(1, "--sharding")
 	nodetest.Eventually(t, "sharding is on", func() bool {
 		_, err := c.Home().Any().Do("SHARD", "BALANCE", "OFF")
@@ -32,21 +38,31 @@ func startFilled(t *testing.T, secondEnv []string, flags ...string) *shardtest.S
 	for i := range restoreKeys {
 		c.Home().MustDo("SET", fmt.Sprint("k", i), fmt.Sprint("k", i), "EX", "100000")
 	}
-	c.Env = secondEnv
-	c.Add(1)
-	c.Env = nil
+	second := c.Prepare(1, c.ShardOf())
+	switch p := second.Nodes[0]; {
+	case nodetest.Simulated():
+		p.Machine().SkewClock(skew)
+	case skew != 0:
+		p.Program = failpointProgram()
+		p.Env = append(p.Env, fmt.Sprint("REDOUBT_FAILPOINTS=wall-clock=shift ", skew))
+	}
+	second.Start()
+	second.AwaitJoined()
 	c.Home().MustDo("SHARD", "MOVE", "8192", "16383", "2")
 	return c
 }
 
-// runTool runs a subcommand, and returns what it has printed.
+// tryTool runs a subcommand, and returns what it has printed.
+func tryTool(args ...string) (string, error) { return nodetest.Invocation{Args: args}.CombinedOutput() }
+
+// runTool is tryTool for a subcommand that must succeed.
 func runTool(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := exec.Command(binary, args...).CombinedOutput()
+	out, err := tryTool(args...)
 	if err != nil {
 		t.Fatalf("redoubt %q: %v\n%s", args, err, out)
 	}
-	return string(out)
+	return out
 }
 
 // restoredNode restores a node that listens for nodes at peer, or at a new address if that is empty, and starts it.
@@ -59,7 +75,7 @@ func restoredNode(
 	if peer == "" {
 		peer = spare.Peers[0]
 	}
-	p = nodetest.NewProcess(t, binary, 1, spare.Nodes[0].Addr, "--raft-listen", peer, "--cluster-face")
+	p = nodetest.NewProcess(t, "", 1, spare.Nodes[0].Addr, "--raft-listen", peer, "--cluster-face")
 	printed = runTool(t, append([]string{"restore", "--data-dir", p.Dir, "--raft-listen", peer}, source...)...)
 	p.Start()
 	return p, peer, printed
@@ -117,9 +133,10 @@ func wantKeys(t *testing.T, nodes []*nodetest.Process, lost ...slots.Range) {
 	}
 }
 
-func TestRestoreOneShard(t *testing.T) {
-	t.Parallel()
-	c := startFilled(t, nil)
+func TestRestoreOneShard(t *testing.T) { scenario.Run(t, testRestoreOneShard) }
+
+func testRestoreOneShard(t *testing.T) {
+	c := startFilled(t)
 	home, old := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	file := filepath.Join(t.TempDir(), "backup")
 	runTool(t, "backup", "--addr", old.Addr, "--out", file)
@@ -172,9 +189,10 @@ func wantBackupWarning(t *testing.T, p *nodetest.Process, want bool, flags ...st
 }
 
 // TestRestoreHome restores a home whose map lacks a shard that no other running shard knows.
-func TestRestoreHome(t *testing.T) {
-	t.Parallel()
-	c := startFilled(t, nil)
+func TestRestoreHome(t *testing.T) { scenario.Run(t, testRestoreHome) }
+
+func testRestoreHome(t *testing.T) {
+	c := startFilled(t)
 	old := c.Home().Nodes[0]
 	old.MustDo("SHARD", "REMOVE", "2")
 	nodetest.Eventually(t, "the second shard has left", func() bool { return len(c.Map().Shards) == 1 })
@@ -201,9 +219,11 @@ func TestRestoreHome(t *testing.T) {
 
 // TestRecoverDuringMove recovers a shard that has died in a move, and kills it again during the repair.
 func TestRecoverDuringMove(t *testing.T) {
+	tier.E2E(t) // failpoints need processes
 	t.Parallel()
-	c := startFilled(t, nil)
+	c := startFilled(t)
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
+	second.Program = failpointProgram()
 	for _, phase := range []struct{ move, repair, first, last, to string }{
 		{"move-fence-after", "repair-halt-after", "9000", "9999", "1"},
 		{"move-leave-before", "repair-resume-after", "10000", "10999", "1"},
@@ -252,10 +272,11 @@ func awaitArchived(t *testing.T, nodes ...*nodetest.Process) {
 
 // TestRestoreAllShards restores whole clusters at new addresses. The clock of the second shard is an hour behind, so
 // any time selects its newest state.
-func TestRestoreAllShards(t *testing.T) {
-	t.Parallel()
+func TestRestoreAllShards(t *testing.T) { scenario.Run(t, testRestoreAllShards) }
+
+func testRestoreAllShards(t *testing.T) {
 	location, file := filepath.Join(t.TempDir(), "archive"), filepath.Join(t.TempDir(), "backup")
-	c := startFilled(t, []string{"REDOUBT_FAILPOINTS=wall-clock=shift -1h"}, "--archive", location)
+	c := startSkewed(t, -time.Hour, "--archive", location)
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	awaitArchived(t, home, second)
 	early := filepath.Join(t.TempDir(), "early")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redoubt/internal/node/datadir"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 )
 
@@ -70,9 +71,10 @@ func awaitRepaired(t *testing.T, nodes ...*nodetest.Process) {
 
 const namedMoment = `--restore-to (\d\S+Z)`
 
-func TestLostShardRestoresItself(t *testing.T) {
-	t.Parallel()
-	c := startFilled(t, nil, "--self-heal", "--archive", t.TempDir())
+func TestLostShardRestoresItself(t *testing.T) { scenario.Run(t, testLostShardRestoresItself) }
+
+func testLostShardRestoresItself(t *testing.T) {
+	c := startFilled(t, "--self-heal", "--archive", t.TempDir())
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	loseArchived(t, second)
 	restoreTo(launchWaiting(t, second, "shard-2 .*"+namedMoment), second)
@@ -84,9 +86,10 @@ func TestLostShardRestoresItself(t *testing.T) {
 	wantKeys(t, []*nodetest.Process{home, second})
 }
 
-func TestAllShardsRestoreThemselves(t *testing.T) {
-	t.Parallel()
-	c := startFilled(t, nil, "--self-heal", "--archive", t.TempDir())
+func TestAllShardsRestoreThemselves(t *testing.T) { scenario.Run(t, testAllShardsRestoreThemselves) }
+
+func testAllShardsRestoreThemselves(t *testing.T) {
+	c := startFilled(t, "--self-heal", "--archive", t.TempDir())
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	loseArchived(t, home, second)
 	launchWaiting(t, second, "the home shard has not said")
@@ -95,9 +98,10 @@ func TestAllShardsRestoreThemselves(t *testing.T) {
 	wantKeys(t, []*nodetest.Process{home, second})
 }
 
-func TestAllShardsRestoreOverData(t *testing.T) {
-	t.Parallel()
-	c := startFilled(t, nil, "--self-heal", "--restore-over", "--archive", t.TempDir())
+func TestAllShardsRestoreOverData(t *testing.T) { scenario.Run(t, testAllShardsRestoreOverData) }
+
+func testAllShardsRestoreOverData(t *testing.T) {
+	c := startFilled(t, "--self-heal", "--restore-over", "--archive", t.TempDir())
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]
 	awaitAllShipped(t, home)
 	awaitAllShipped(t, second)

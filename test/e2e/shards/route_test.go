@@ -16,9 +16,11 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/shard"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 	"redoubt/test/shardtest"
+	"redoubt/test/tier"
 )
 
 // plainClient is a client that knows nothing of shards. It sees replies as bytes.
@@ -122,32 +124,33 @@ func (c routeCluster) awaitBlocked(t *testing.T, id, n int) {
 	})
 }
 
-func TestRouting(t *testing.T) {
-	c := routeCluster{shardtest.NewShards(t, binary, "--cluster-face"), ports.Shards.Free(t), ports.Shards.Free(t)}
+func startRouteCluster(t *testing.T) routeCluster {
+	c := routeCluster{shardtest.NewShards(t, "", "--cluster-face"), ports.Shards.Free(t), ports.Shards.Free(t)}
 	c.Found(1, "--sharding", "--plain-listen", c.plain, "--http-listen", c.web, "--request-timeout", "3s")
 	c.Add(1)
 	c.Add(1)
 	c.AwaitBalanced()
 	c.Home().MustDo("SHARD", "BALANCE", "OFF")
-	for _, test := range []struct {
-		name string
-		run  func(*testing.T, routeCluster)
-	}{
-		{"calls", routeCalls}, {"later calls", routeLaterCalls}, {"split", routeSplit},
-		{"transactions", routeTransactions},
-		{"blocking", routeBlocking}, {"tracking", routeTracking}, {"programs", routePrograms}, {"http", routeHTTP},
-		{"random", routeRandom}, {"keyspace", routeKeyspace}, {"failure", routeFailure},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			c.move(t, "a", 2)
-			c.move(t, "b", 1)
-			c.move(t, "c", 3)
-			test.run(t, c)
-		})
-	}
+	c.move(t, "a", 2)
+	c.move(t, "b", 1)
+	c.move(t, "c", 3)
+	return c
 }
 
-func routeCalls(t *testing.T, c routeCluster) {
+func TestRouting(t *testing.T) {
+	runCase(t, "calls", startRouteCluster, routeCluster.testCalls)
+	runCase(t, "later calls", startRouteCluster, routeCluster.testLaterCalls)
+	runCase(t, "split", startRouteCluster, routeCluster.testSplit)
+	runCase(t, "transactions", startRouteCluster, routeCluster.testTransactions)
+	runCase(t, "blocking", startRouteCluster, routeCluster.testBlocking)
+	runCase(t, "tracking", startRouteCluster, routeCluster.testTracking)
+	runCase(t, "programs", startRouteCluster, routeCluster.testPrograms)
+	runCase(t, "http", startRouteCluster, routeCluster.testHTTP)
+	runCase(t, "keyspace", startRouteCluster, routeCluster.testKeyspace)
+	runCase(t, "failure", startRouteCluster, routeCluster.testFailure)
+}
+
+func (c routeCluster) testCalls(t *testing.T) {
 	p := dialPlain(t, c.plain)
 	p.send("SET a 1", "SET b 2", "INCR a", "SET c 3", "GET a", "LPUSH c x", "PING", "GET b", "ZADD {a}z 1.5 m",
 		"ZSCORE {a}z m")
@@ -164,8 +167,8 @@ func routeCalls(t *testing.T, c routeCluster) {
 		"*3 $3145728 "+long+" $3145728 "+long+" $1 3", ":1")
 }
 
-// routeLaterCalls has commands that routeRandom can't compare with Redis 7.0.
-func routeLaterCalls(t *testing.T, c routeCluster) {
+// testLaterCalls has commands that TestRoutedRepliesEqualRedis can't compare with Redis 7.0.
+func (c routeCluster) testLaterCalls(t *testing.T) {
 	p, other := dialPlain(t, c.plain), dialPlain(t, c.plain)
 	p.send("INCREX {c}n BYINT 7 UBOUND 5 SATURATE EX 1000", "PERSIST {c}n", "INCREX {a}n BYFLOAT 1.5")
 	p.gets("*2 :5 :5", ":1", "*2 $3 1.5 $3 1.5")
@@ -191,7 +194,7 @@ func routeLaterCalls(t *testing.T, c routeCluster) {
 	p.gets("*5 $1 1 $1 2 $1 3 $1 4 $1 5", ":4", ":1")
 }
 
-func routeSplit(t *testing.T, c routeCluster) {
+func (c routeCluster) testSplit(t *testing.T) {
 	p := dialPlain(t, c.plain)
 	p.send("MGET a b", "MULTI", "SET a 1", "SET b 1", "EXEC", "CONFIG SET split-keys yes")
 	p.gets("-CROSSSLOT...", "+OK", "+QUEUED", "+QUEUED", "-CROSSSLOT...", "+OK")
@@ -202,7 +205,7 @@ func routeSplit(t *testing.T, c routeCluster) {
 	p.gets("+OK", "+QUEUED", "+QUEUED", "+QUEUED", "*3 +OK :1 :1", "+OK", "+QUEUED", "+QUEUED", "-CROSSSLOT...", "+OK")
 }
 
-func routeTransactions(t *testing.T, c routeCluster) {
+func (c routeCluster) testTransactions(t *testing.T) {
 	p := dialPlain(t, c.plain)
 	exec := func(want string) {
 		t.Helper()
@@ -222,7 +225,7 @@ func routeTransactions(t *testing.T, c routeCluster) {
 	p.gets("+OK", "+QUEUED", "-CROSSSLOT 'dbsize' concerns all shards...")
 }
 
-func routeBlocking(t *testing.T, c routeCluster) {
+func (c routeCluster) testBlocking(t *testing.T) {
 	p := dialPlain(t, c.plain)
 	reader := dialPlain(t, c.plain)
 	other := dialPlain(t, c.plain)
@@ -252,7 +255,7 @@ func routeBlocking(t *testing.T, c routeCluster) {
 	c.awaitBlocked(t, 2, 0)
 }
 
-func routeTracking(t *testing.T, c routeCluster) {
+func (c routeCluster) testTracking(t *testing.T) {
 	listener, other := dialPlain(t, c.plain), dialPlain(t, c.plain)
 	other.is("SET a 2", "+OK")
 	listener.send("CLIENT ID", "SUBSCRIBE __redis__:invalidate")
@@ -263,7 +266,7 @@ func routeTracking(t *testing.T, c routeCluster) {
 	listener.gets("*3 $7 message $20 __redis__:invalidate *1 $1 a")
 }
 
-func routePrograms(t *testing.T, c routeCluster) {
+func (c routeCluster) testPrograms(t *testing.T) {
 	p := dialPlain(t, c.plain)
 	for _, key := range []string{"{a}forged", "{b}forged"} {
 		moved := fmt.Sprint("MOVED ", fsm.Slot([]byte(key)))
@@ -282,14 +285,14 @@ func routePrograms(t *testing.T, c routeCluster) {
 	p.gets(":1", ":2", ":1", "-NOSESSION...")
 }
 
-func routeHTTP(t *testing.T, c routeCluster) {
+func (c routeCluster) testHTTP(t *testing.T) {
 	do := func(method, path, ifMatch string, want int) (body, version string) {
 		t.Helper()
 		req, _ := http.NewRequest(method, "http://"+c.web+"/db/"+path, strings.NewReader("value"))
 		if ifMatch != "" {
 			req.Header.Set("If-Match", ifMatch)
 		}
-		res, err := http.DefaultClient.Do(req)
+		res, err := nodetest.HTTPClient().Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -353,31 +356,47 @@ func randomCalls(rng *rand.Rand) []string {
 	return strings.Split(fill.Replace(forms[rng.IntN(len(forms))]), ";")
 }
 
-func routeRandom(t *testing.T, c routeCluster) {
+// exchange is a pipeline with its replies.
+type exchange struct{ calls, replies []string }
+
+// TestRoutedRepliesEqualRedis sends random pipelines while their slots move, and then replays them on Redis.
+func TestRoutedRepliesEqualRedis(t *testing.T) {
+	tier.E2E(t) // needs Redis
 	redis := nodetest.StartSource(t, nodetest.SourcePrograms(t)[0], ports.Shards.Free(t))
-	p := dialPlain(t, c.plain)
+	var history []exchange
+	scenario.Run(t, func(t *testing.T) { history = startRouteCluster(t).sendRandomPipelines(t) })
 	oracle := dialPlain(t, redis.Addr)
-	rng := rand.New(rand.NewPCG(1, 2))
-	moves, stop := c.keepMoving(t)
-	defer stop()
-	for round := 0; moves.Load() < 18 && !t.Failed(); round++ {
-		hello := fmt.Sprint("HELLO ", 2+round%2)
-		lines := []string{hello}
-		for range 1 + rng.IntN(30) {
-			lines = append(lines, randomCalls(rng)...)
-		}
-		p.send(lines...)
-		oracle.send(lines...)
-		for _, line := range lines {
-			if got, want := p.next(), oracle.next(); got != want && line != hello &&
-				!strings.HasPrefix(want, "-WRONGTYPE") {
-				t.Fatalf("round %d, %s: got %.200q, want %.200q", round, line, got, want)
+	for round, e := range history {
+		oracle.send(e.calls...)
+		for i, call := range e.calls {
+			got, want := e.replies[i], oracle.next()
+			if got != want && !strings.HasPrefix(call, "HELLO") && !strings.HasPrefix(want, "-WRONGTYPE") {
+				t.Fatalf("round %d, %s: got %.200q, want %.200q", round, call, got, want)
 			}
 		}
 	}
 }
 
-func routeKeyspace(t *testing.T, c routeCluster) {
+func (c routeCluster) sendRandomPipelines(t *testing.T) (history []exchange) {
+	p := dialPlain(t, c.plain)
+	rng := rand.New(rand.NewPCG(1, 2))
+	moves, stop := c.keepMoving(t)
+	defer stop()
+	for round := 0; moves.Load() < 18 && !t.Failed(); round++ {
+		e := exchange{calls: []string{fmt.Sprint("HELLO ", 2+round%2)}}
+		for range 1 + rng.IntN(30) {
+			e.calls = append(e.calls, randomCalls(rng)...)
+		}
+		p.send(e.calls...)
+		for range e.calls {
+			e.replies = append(e.replies, p.next())
+		}
+		history = append(history, e)
+	}
+	return history
+}
+
+func (c routeCluster) testKeyspace(t *testing.T) {
 	p := dialPlain(t, c.plain)
 	for i := range 60 {
 		p.is(fmt.Sprintf("SET {%c}%d 1", "abcdef"[i%6], i), "+OK")
@@ -420,15 +439,11 @@ func routeKeyspace(t *testing.T, c routeCluster) {
 		}
 	}
 	stop()
-	for key, to := range map[string]int{"a": 2, "b": 1, "c": 3} {
-		// For the next test, which would have to wait after the flush.
-		c.move(t, key, to)
-	}
 	p.send("FLUSHALL", "DBSIZE", "RANDOMKEY", "SCAN 0")
 	p.gets("+OK", ":0", "$-1", "*2 $1 0 *0")
 }
 
-func routeFailure(t *testing.T, c routeCluster) {
+func (c routeCluster) testFailure(t *testing.T) {
 	p := dialPlain(t, c.plain)
 	watcher := dialPlain(t, c.plain)
 	waiter := dialPlain(t, c.plain)

@@ -3,6 +3,7 @@ package shards_test
 import (
 	"testing"
 
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
 )
@@ -17,10 +18,10 @@ func wantRule(t *testing.T, want string, nodes ...*nodetest.Process) {
 }
 
 // TestRuleOfApplicant turns sharding on as containers do, by the flags of the second shard.
-func TestRuleOfApplicant(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := shardtest.NewShards(t, binary)
+func TestRuleOfApplicant(t *testing.T) { scenario.Run(t, testRuleOfApplicant) }
+
+func testRuleOfApplicant(t *testing.T) {
+	c := shardtest.NewShards(t, "")
 	home := c.Found(1).Nodes[0]
 	home.MustDo("FT.CREATE", "i", "PREFIX", "1", "doc:", "SCHEMA", "f", "TAG")
 	home.MustDo("RPUSH", "queue", "job")

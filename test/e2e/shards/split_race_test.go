@@ -5,14 +5,15 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"redoubt/test/nodetest"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/shardtest"
 )
 
 // TestSpreadSplitsCallsInFlight: calls on several keys are split even if SHARD SPREAD overtakes them.
-func TestSpreadSplitsCallsInFlight(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	home := shardtest.NewShards(t, binary, "--split-keys").Found(3)
+func TestSpreadSplitsCallsInFlight(t *testing.T) { scenario.Run(t, testSpreadSplitsCallsInFlight) }
+
+func testSpreadSplitsCallsInFlight(t *testing.T) {
+	home := shardtest.NewShards(t, "", "--split-keys").Found(3)
 	calls := [][]string{{"MSET", "a", "1", "b", "2"}, {"MGET", "a", "b"}, {"DEL", "a", "b"}}
 	var clients sync.WaitGroup
 	var done atomic.Bool

@@ -5,15 +5,16 @@ import (
 	"testing"
 	"time"
 
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
 )
 
 // TestMovesKeepUsage moves keys to a shard that is younger than their idle time.
-func TestMovesKeepUsage(t *testing.T) {
-	t.Parallel()
-	nodetest.SkipIfShort(t)
-	c := shardtest.StartShards(t, binary, 1, 1)
+func TestMovesKeepUsage(t *testing.T) { scenario.Run(t, testMovesKeepUsage) }
+
+func testMovesKeepUsage(t *testing.T) {
+	c := shardtest.StartShards(t, "", 1, 1)
 	home := c.Home()
 	home.MustDo("SHARD", "BALANCE", "OFF")
 	home.MustDo("SET", "cold", "1")
@@ -41,10 +42,11 @@ func TestMovesKeepUsage(t *testing.T) {
 }
 
 // TestMovesBetweenDifferentClocks checks that a key then keeps its time to live instead of its time of day.
-func TestMovesBetweenDifferentClocks(t *testing.T) {
-	t.Parallel()
+func TestMovesBetweenDifferentClocks(t *testing.T) { scenario.Run(t, testMovesBetweenDifferentClocks) }
+
+func testMovesBetweenDifferentClocks(t *testing.T) {
 	const life = 30 * time.Minute
-	c := startFilled(t, []string{"REDOUBT_FAILPOINTS=wall-clock=shift 1h"})
+	c := startSkewed(t, time.Hour)
 	begun := time.Now()
 	c.MustDo("b", "SET", "b", "1", "PX", fmt.Sprint(life.Milliseconds()))
 	for _, to := range []string{"2", "1"} {
