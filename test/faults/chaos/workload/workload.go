@@ -12,7 +12,7 @@ import (
 const (
 	beat     = 100 * time.Millisecond
 	jitter   = 3 * time.Millisecond
-	emphasis = 3 // multiplies the rate of the workloads that a seed favours
+	emphasis = 2.5 // multiplies the rate of the workloads that a seed favours
 	// failuresShown limits the report of one workload, because later failures tend to follow from the first.
 	failuresShown = 3
 )
@@ -96,7 +96,8 @@ func (w *workload) run(env *environment, index int) {
 		awaited := env.awaited.Load()
 		urgent := awaited != 0 && c.age/beat%2 == 0 && len(w.unmet(awaited)) > 0
 		due := c.burst.Float64() < w.rate*beat.Seconds()
-		if due || urgent || env.paused.Load() || c.awaitsNode() {
+		atRisk := w.survivesLoss && env.paused.Load() // a power failure is coming, and should meet recent writes
+		if due || urgent || atRisk || c.awaitsNode() {
 			w.step(c)
 		}
 	}
