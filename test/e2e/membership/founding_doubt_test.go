@@ -11,25 +11,27 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // TestNoFounderAnswersForAnother: the name of the third founder, which may have the data, still resolves to an address
 // that the second founder has taken.
 func TestNoFounderAnswersForAnother(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	raft := []string{ports.Cluster.Free(t), ports.Cluster.Free(t)}
-	stale := nodetest.Delay(t, raft[1], func([]byte) time.Duration { return 0 })
-	c := harness.Nodes{harness.NewNode(t, 1, "--self-heal"), harness.NewNode(t, 2, "--self-heal")}
-	for i, p := range c {
-		p.Found(raft[i], raft[0], raft[1], stale)
-		p.Launch()
-	}
-	for _, p := range c {
-		p.WaitsUntouched("it leads to another node, " + raft[1])
-	}
+	scenario.Run(t, func(t *testing.T) {
+		raft := []string{ports.Cluster.Free(t), ports.Cluster.Free(t)}
+		stale := nodetest.Delay(t, raft[1], func([]byte) time.Duration { return 0 })
+		c := harness.Nodes{harness.NewNode(t, 1, "--self-heal"), harness.NewNode(t, 2, "--self-heal")}
+		for i, p := range c {
+			p.Found(raft[i], raft[0], raft[1], stale)
+			p.Launch()
+		}
+		for _, p := range c {
+			p.WaitsUntouched("it leads to another node, " + raft[1])
+		}
+	})
 }
 
 // askForReplacement starts a node that has lost its volume, and returns the command that it names as it exits.
@@ -46,7 +48,7 @@ func askForReplacement(p *harness.Node) []string {
 // TestLongFounderEntersClusterWithoutHealing starts a founder late, and then without its volume, with and without
 // --self-heal.
 func TestLongFounderEntersClusterWithoutHealing(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	c := harness.NewFounders(t, "--archive", t.TempDir(), "--max-cluster-version=3")
 	for _, p := range c[:2] {
@@ -71,35 +73,35 @@ func TestLongFounderEntersClusterWithoutHealing(t *testing.T) {
 
 // TestRequestForAPlaceDoesNotPreventARestore loses the volumes one after the other.
 func TestRequestForAPlaceDoesNotPreventARestore(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := harness.StartCluster(t, "--installation=own", "--archive", t.TempDir())
-	c.SeedKey(t)
-	harness.SetArchived(t, c.Leader(t).Process, "archived")
-	for _, p := range c[:2] {
-		p.DropVolume()
-		askForReplacement(p)
-	}
-	c[2].DropVolume()
-	moment := time.Now().UTC().Format(time.RFC3339Nano)
-	for _, p := range c {
-		p.Args = append(p.Args, "--restore-to", moment)
-		p.Launch()
-	}
-	for _, p := range c {
-		harness.AwaitKeyCount(t, p.Process, 1, "archived")
-	}
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t, "--installation=own", "--archive", t.TempDir())
+		c.SeedKey(t)
+		harness.SetArchived(t, c.Leader(t).Process, "archived")
+		for _, p := range c[:2] {
+			p.DropVolume()
+			askForReplacement(p)
+		}
+		c[2].DropVolume()
+		moment := time.Now().UTC().Format(time.RFC3339Nano)
+		for _, p := range c {
+			p.Args = append(p.Args, "--restore-to", moment)
+			p.Launch()
+		}
+		for _, p := range c {
+			harness.AwaitKeyCount(t, p.Process, 1, "archived")
+		}
+	})
 }
 
 func TestFounderWarnsOfAnUnlistedArchive(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	p := harness.StartNode(t, "--archive", filepath.Join(file, "archive"))
-	nodetest.Eventually(t, "the node warns", func() bool {
-		return strings.Contains(p.Output(), "an earlier one cannot be ruled out")
+	scenario.Run(t, func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "file")
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p := harness.StartNode(t, "--archive", filepath.Join(file, "archive"))
+		nodetest.Eventually(t, "the node warns", func() bool {
+			return strings.Contains(p.Output(), "an earlier one cannot be ruled out")
+		})
 	})
 }

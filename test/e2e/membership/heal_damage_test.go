@@ -11,7 +11,9 @@ import (
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // fileKinds has a pattern for each kind of file in a data directory.
@@ -75,8 +77,6 @@ func (i injury) inflictOn(path string) error {
 // newClusterToDamage starts three self-healing nodes, whose "key" has the value "truth".
 func newClusterToDamage(t *testing.T) harness.Nodes {
 	t.Helper()
-	nodetest.SkipIfShort(t)
-	t.Parallel()
 	c := harness.StartCluster(t, "--self-heal", "--min-free-disk", "0")
 	c.AwaitNewestVersion(t)
 	c[0].MustDo("SET", "key", "truth")
@@ -154,16 +154,22 @@ func (i injury) survive(t *testing.T) {
 }
 
 func TestNodeReturnsAfterDamage(t *testing.T) {
-	t.Parallel()
 	all := allInjuries()
 	for _, i := range []injury{{"*", "delete", true}, {"state-*/*.sst", "flip", false}, all[rand.IntN(len(all))]} {
-		t.Run(fmt.Sprint(i), i.survive)
+		t.Run(fmt.Sprint(i), func(t *testing.T) { scenario.Run(t, i.survive) })
 	}
 }
 
+// A real node restarts by replacing its process image, and must release its locks and ports in doing so.
+func TestProcessReturnsAfterDamage(t *testing.T) {
+	tier.E2E(t)
+	t.Parallel()
+	injury{files: "*", how: "delete", running: true}.survive(t)
+}
+
 func TestLongNodeReturnsAfterEveryDamage(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	for _, i := range append(allInjuries(), injury{"log/*", "delete", true}) {
-		t.Run(fmt.Sprint(i), i.survive)
+		t.Run(fmt.Sprint(i), func(t *testing.T) { scenario.Run(t, i.survive) })
 	}
 }

@@ -2,7 +2,6 @@ package membership_test
 
 import (
 	"fmt"
-	"net"
 	"testing"
 
 	"redoubt"
@@ -12,6 +11,7 @@ import (
 	"redoubt/raftnode/transport"
 	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
@@ -19,14 +19,16 @@ import (
 // awaitInquiry asks one address until the node there is in a state.
 func awaitInquiry(t *testing.T, round inquiry.Round, want inquiry.State) (a inquiry.Answer) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	network := scenario.Env().Network
+	ln, err := network.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	tcp := transport.NewTCP(ln, transport.Protection{})
+	tcp.Internal().SetNetwork(network)
 	defer tcp.Close()
 	desk := inquiry.NewDesk(tcp, nil, inquiry.Answer{State: inquiry.Empty})
-	round.Client = &join.Client{Timeout: nodetest.Patience}
+	round.Client = &join.Client{Network: network, Timeout: nodetest.Patience}
 	nodetest.Eventually(t, fmt.Sprint(round.Raft, round.Clients, " is ", want), func() bool {
 		a = desk.Ask(t.Context(), round)[0]
 		return a.State == want
@@ -55,15 +57,16 @@ func TestInquiriesLeaveFoundersOfAllReleasesAlone(t *testing.T) {
 }
 
 func TestMemberAnswersInquiriesOnBothPorts(t *testing.T) {
-	t.Parallel()
-	p, byPeerPort := inquireDuringFounding(t, harness.Binary, inquiry.Unborn, inquiry.Member)
-	for _, a := range []inquiry.Answer{
-		byPeerPort, awaitInquiry(t, inquiry.Round{Clients: []string{p.Addr}}, inquiry.Member),
-	} {
-		if a.Old || a.Index < 2 || a.Membership == nil || len(a.Met) != 1 || len(a.Founders) != 2 {
-			t.Errorf("%+v", a)
+	scenario.Run(t, func(t *testing.T) {
+		p, byPeerPort := inquireDuringFounding(t, "", inquiry.Unborn, inquiry.Member)
+		for _, a := range []inquiry.Answer{
+			byPeerPort, awaitInquiry(t, inquiry.Round{Clients: []string{p.Addr}}, inquiry.Member),
+		} {
+			if a.Old || a.Index < 2 || a.Membership == nil || len(a.Met) != 1 || len(a.Founders) != 2 {
+				t.Errorf("%+v", a)
+			}
 		}
-	}
+	})
 }
 
 // inquireDuringFounding asks the first of two founders before and after the second has come.
@@ -76,7 +79,7 @@ func inquireDuringFounding(t *testing.T, program string, before, after inquiry.S
 	}
 	c[0].Launch()
 	first := awaitInquiry(t, inquiry.Round{Raft: raft[:1]}, before)
-	if program == harness.Binary {
+	if program == "" {
 		c[0].AwaitAnswer()
 		awaitInquiry(t, inquiry.Round{Clients: []string{c[0].Addr}}, before)
 	}
@@ -91,35 +94,37 @@ func inquireDuringFounding(t *testing.T, program string, before, after inquiry.S
 }
 
 func TestNodeAnswersInquiriesWhileItLoads(t *testing.T) {
-	t.Parallel()
-	cfg := redoubt.Config{DataDir: t.TempDir(), RaftListen: ports.Cluster.Free(t)}
-	node, err := redoubt.Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := node.Close(); err != nil {
-		t.Fatal(err)
-	}
-	node, err = redoubt.Prepare(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer node.Close()
-	if a := awaitInquiry(t, inquiry.Round{Raft: []string{cfg.RaftListen}},
-		inquiry.Loading); a.ClusterID != node.Status().ClusterID {
-		t.Errorf("%+v", a)
-	}
+	scenario.Run(t, func(t *testing.T) {
+		cfg := redoubt.Config{DataDir: t.TempDir(), RaftListen: ports.Cluster.Free(t), Internal: scenario.Env()}
+		node, err := redoubt.Open(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := node.Close(); err != nil {
+			t.Fatal(err)
+		}
+		node, err = redoubt.Prepare(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer node.Close()
+		if a := awaitInquiry(t, inquiry.Round{Raft: []string{cfg.RaftListen}},
+			inquiry.Loading); a.ClusterID != node.Status().ClusterID {
+			t.Errorf("%+v", a)
+		}
+	})
 }
 
 // A new shard answers LOADING until it has joined, for which it needs its other founders.
 func TestFoundersOfAShardMeetOnTheirClientPorts(t *testing.T) {
-	t.Parallel()
-	home := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t), "--sharding")
-	home.Start()
-	c := harness.Nodes{harness.NewNode(t, 1), harness.NewNode(t, 2)}
-	for _, p := range c {
-		p.Args = append(p.Args, "--self-heal", "--shard-of", home.Addr, "--join", c[0].Addr+","+c[1].Addr)
-	}
-	c.Found(t)
-	c.Leader(t)
+	scenario.Run(t, func(t *testing.T) {
+		home := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t), "--sharding")
+		home.Start()
+		c := harness.Nodes{harness.NewNode(t, 1), harness.NewNode(t, 2)}
+		for _, p := range c {
+			p.Args = append(p.Args, "--self-heal", "--shard-of", home.Addr, "--join", c[0].Addr+","+c[1].Addr)
+		}
+		c.Found(t)
+		c.Leader(t)
+	})
 }

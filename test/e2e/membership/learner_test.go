@@ -13,8 +13,10 @@ import (
 
 	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // betweenSites is the delay in each direction.
@@ -50,57 +52,57 @@ func newSites(t *testing.T, farArgs ...string) (main harness.Nodes, far *harness
 }
 
 func TestTwoSites(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	web := ports.Cluster.Free(t)
-	main, far := newSites(t, "--http-listen", web)
-	checkIsReadOnly(t, far, web)
-	checkShowsLearner(t, main[0], far)
+	scenario.Run(t, func(t *testing.T) {
+		web := ports.Cluster.Free(t)
+		main, far := newSites(t, "--http-listen", web)
+		checkIsReadOnly(t, far, web)
+		checkShowsLearner(t, main[0], far)
 
-	// The setting can be changed, and a client that is blocked at that moment takes nothing.
-	far.MustDo("CONFIG", "SET", "replica-read-only", "no")
-	far.AwaitReply("OK", "SET", "k", "from afar")
-	blocked := harness.Dial(t, far.Addr)
-	if err := blocked.Send("BLPOP", "jobs", "0"); err != nil {
-		t.Fatal(err)
-	}
-	far.AwaitReply("blocked_clients:1", "INFO", "clients")
-	far.MustDo("CONFIG", "SET", "slave-read-only", "yes")
-	main[0].AwaitReply("<nil>", "RPUSH", "jobs", "a")
-	harness.WantRefusal(t, "READONLY")(blocked.Receive())
-	far.AwaitReply("a <nil>", "LINDEX", "jobs", "0")
+		// The setting can be changed, and a client that is blocked at that moment takes nothing.
+		far.MustDo("CONFIG", "SET", "replica-read-only", "no")
+		far.AwaitReply("OK", "SET", "k", "from afar")
+		blocked := harness.Dial(t, far.Addr)
+		if err := blocked.Send("BLPOP", "jobs", "0"); err != nil {
+			t.Fatal(err)
+		}
+		far.AwaitReply("blocked_clients:1", "INFO", "clients")
+		far.MustDo("CONFIG", "SET", "slave-read-only", "yes")
+		main[0].AwaitReply("<nil>", "RPUSH", "jobs", "a")
+		harness.WantRefusal(t, "READONLY")(blocked.Receive())
+		far.AwaitReply("a <nil>", "LINDEX", "jobs", "0")
 
-	// Leadership moves to the voter with a priority, and returns to it after a restart.
-	preferred := main.Others(main.Leader(t))[0]
-	preferred.MustDo("CONFIG", "SET", "leader-priority", "7")
-	awaitLeads(t, preferred)
-	preferred.Kill()
-	preferred.Args = append(preferred.Args, "--leader-priority", "7")
-	preferred.Start()
-	awaitLeads(t, preferred)
-	nodetest.Eventually(t, "status shows the priority and the learner", func() bool {
-		out, err := harness.Run("status", "--addr", preferred.Addr)
-		return err == nil && strings.Contains(out, "(priority 7)") && strings.Contains(out, "learner (read-only)")
-	})
+		// Leadership moves to the voter with a priority, and returns to it after a restart.
+		preferred := main.Others(main.Leader(t))[0]
+		preferred.MustDo("CONFIG", "SET", "leader-priority", "7")
+		awaitLeads(t, preferred)
+		preferred.Kill()
+		preferred.Args = append(preferred.Args, "--leader-priority", "7")
+		preferred.Start()
+		awaitLeads(t, preferred)
+		nodetest.Eventually(t, "status shows the priority and the learner", func() bool {
+			out, err := harness.Run("status", "--addr", preferred.Addr)
+			return err == nil && strings.Contains(out, "(priority 7)") && strings.Contains(out, "learner (read-only)")
+		})
 
-	// The main site is lost. Local reads go on, and the learner becomes a cluster of its own with its old flags.
-	far.MustDo("CONFIG", "SET", "max-staleness", "0s")
-	id := far.RaftField("cluster")
-	for _, p := range main {
-		p.Kill()
-	}
-	local := harness.Dial(t, far.Addr)
-	_, _ = local.Do("READONLY")
-	if got, err := local.Do("GET", "k"); got != "from afar" {
-		t.Errorf("a local read without the main site: %v, %v", got, err)
-	}
-	far.Kill()
-	harness.MustRun(t, "recover", "--data-dir", far.Dir, "--lose-what-was-not-copied", id)
-	far.Start()
-	far.AwaitValue("k", "from afar")
-	far.MustDo("SET", "k", "recovered")
-	nodetest.Eventually(t, "a warning", func() bool {
-		return strings.Contains(far.LastOutput(), "the setting learner has no effect")
+		// The main site is lost. Local reads go on, and the learner becomes a cluster of its own with its old flags.
+		far.MustDo("CONFIG", "SET", "max-staleness", "0s")
+		id := far.RaftField("cluster")
+		for _, p := range main {
+			p.Kill()
+		}
+		local := harness.Dial(t, far.Addr)
+		_, _ = local.Do("READONLY")
+		if got, err := local.Do("GET", "k"); got != "from afar" {
+			t.Errorf("a local read without the main site: %v, %v", got, err)
+		}
+		far.Kill()
+		harness.MustRun(t, "recover", "--data-dir", far.Dir, "--lose-what-was-not-copied", id)
+		far.Start()
+		far.AwaitValue("k", "from afar")
+		far.MustDo("SET", "k", "recovered")
+		nodetest.Eventually(t, "a warning", func() bool {
+			return strings.Contains(far.LastOutput(), "the setting learner has no effect")
+		})
 	})
 }
 
@@ -160,46 +162,46 @@ func checkShowsLearner(t *testing.T, voter, far *harness.Node) {
 
 // A read-only learner that is behind does not relay its clients to a node that would take their writes.
 func TestReadOnlyLearnerRelaysNobody(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	voter := harness.NewMember(t, 1)
-	voter.Start()
-	voter.MustDo("SET", "k", "v")
-	// The learner has no disk space for a snapshot, so it stays behind.
-	for _, readOnly := range []string{"no", "yes"} {
-		learner := harness.NewMember(t, 2, voter.Addr)
-		learner.Args = append(learner.Args, "--learner", "--replica-read-only", readOnly,
-			"--min-free-disk", "1000000gb")
-		learner.Launch()
-		if readOnly == "no" {
-			var relayed *nodetest.Conn
-			learner.AwaitAnswer()
-			nodetest.Eventually(t, "a client is relayed", func() bool {
-				relayed = harness.Dial(t, learner.Addr)
-				reply, _ := relayed.Do("SET", "k", "v")
-				return reply == "OK"
-			})
-			nodetest.Eventually(t, "the relayed client is disconnected", func() bool {
-				// This connection is closed too, and perhaps first.
-				_, _ = learner.Do("CONFIG", "SET", "replica-read-only", "yes")
-				_, err := relayed.Do("PING")
-				return err != nil
-			})
+	scenario.Run(t, func(t *testing.T) {
+		voter := harness.NewMember(t, 1)
+		voter.Start()
+		voter.MustDo("SET", "k", "v")
+		// The learner has no disk space for a snapshot, so it stays behind.
+		for _, readOnly := range []string{"no", "yes"} {
+			learner := harness.NewMember(t, 2, voter.Addr)
+			learner.Args = append(learner.Args, "--learner", "--replica-read-only", readOnly,
+				"--min-free-disk", "1000000gb")
+			learner.Launch()
+			if readOnly == "no" {
+				var relayed *nodetest.Conn
+				learner.AwaitAnswer()
+				nodetest.Eventually(t, "a client is relayed", func() bool {
+					relayed = harness.Dial(t, learner.Addr)
+					reply, _ := relayed.Do("SET", "k", "v")
+					return reply == "OK"
+				})
+				nodetest.Eventually(t, "the relayed client is disconnected", func() bool {
+					// This connection is closed too, and perhaps first.
+					_, _ = learner.Do("CONFIG", "SET", "replica-read-only", "yes")
+					_, err := relayed.Do("PING")
+					return err != nil
+				})
+			}
+			learner.AwaitReply("LOADING", "SET", "k", "written")
+			learner.Kill()
 		}
-		learner.AwaitReply("LOADING", "SET", "k", "written")
-		learner.Kill()
-	}
-	voter.AwaitValue("k", "v")
+		voter.AwaitValue("k", "v")
+	})
 }
 
 func TestLearnerStays(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	testLearnerStays(t, harness.Binary)
+	scenario.Run(t, func(t *testing.T) {
+		testLearnerStays(t, "")
+	})
 }
 
 func TestLongLearnerStaysUnderRelease(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	testLearnerStays(t, firstrelease.Last.Program(t))
 }
@@ -241,36 +243,37 @@ func testLearnerStays(t *testing.T, program string) {
 
 // The secret alone admits a learner to a cluster with a password.
 func TestLearnerJoinsBySecret(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	secret := harness.WriteFile(t, t.TempDir(), "secret", strings.Repeat("s", 40))
-	first := harness.NewMember(t, 1)
-	first.Args = append(first.Args, "--cluster-secret-file", secret, "--requirepass", "pw")
-	first.Start()
-	learner := harness.NewMember(t, 2, first.Addr)
-	learner.Args = append(learner.Args, "--cluster-secret-file", secret, "--learner", "--replica-read-only", "yes")
-	learner.Launch()
-	nodetest.Eventually(t, "the learner refuses a write", func() bool {
-		c, err := nodetest.Dial(learner.Addr)
-		if err != nil {
-			return false
-		}
-		defer c.Close()
-		_, _ = c.Do("AUTH", "pw")
-		_, err = c.Do("SET", "k", "v")
-		return strings.HasPrefix(fmt.Sprint(err), "READONLY")
+	scenario.Run(t, func(t *testing.T) {
+		secret := harness.WriteFile(t, t.TempDir(), "secret", strings.Repeat("s", 40))
+		first := harness.NewMember(t, 1)
+		first.Args = append(first.Args, "--cluster-secret-file", secret, "--requirepass", "pw")
+		first.Start()
+		learner := harness.NewMember(t, 2, first.Addr)
+		learner.Args = append(learner.Args, "--cluster-secret-file", secret, "--learner", "--replica-read-only", "yes")
+		learner.Launch()
+		nodetest.Eventually(t, "the learner refuses a write", func() bool {
+			c, err := nodetest.Dial(learner.Addr)
+			if err != nil {
+				return false
+			}
+			defer c.Close()
+			_, _ = c.Do("AUTH", "pw")
+			_, err = c.Do("SET", "k", "v")
+			return strings.HasPrefix(fmt.Sprint(err), "READONLY")
+		})
 	})
 }
 
 func TestLearnerFoundsNothing(t *testing.T) {
-	t.Parallel()
-	p := harness.NewNode(t, 1, "--learner")
-	p.Launch()
-	if code := p.AwaitExit(nodetest.Patience); code == 0 ||
-		!regexp.MustCompile(`learner can't found.*--join`).MatchString(p.Output()) {
-		t.Errorf("exit code %d: %s", code, p.Output())
-	}
-	if _, err := os.Stat(p.Dir); err == nil {
-		t.Error("a data directory was created")
-	}
+	scenario.Run(t, func(t *testing.T) {
+		p := harness.NewNode(t, 1, "--learner")
+		p.Launch()
+		if code := p.AwaitExit(nodetest.Patience); code == 0 ||
+			!regexp.MustCompile(`learner can't found.*--join`).MatchString(p.Output()) {
+			t.Errorf("exit code %d: %s", code, p.Output())
+		}
+		if _, err := os.Stat(p.Dir); err == nil {
+			t.Error("a data directory was created")
+		}
+	})
 }

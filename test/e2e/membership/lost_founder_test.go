@@ -1,13 +1,12 @@
 package membership_test
 
 import (
-	"net"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
@@ -19,7 +18,7 @@ func launchInOrder(t *testing.T, c harness.Nodes) {
 	c[0].Launch()
 	raft := c[0].Args[slices.Index(c[0].Args, "--raft-listen")+1]
 	nodetest.Eventually(t, "the first node listens", func() bool {
-		conn, err := net.Dial("tcp", raft)
+		conn, err := nodetest.DialTCP(t.Context(), raft, nodetest.Patience)
 		return err == nil && conn.Close() == nil
 	})
 	for _, p := range c[1:] {
@@ -30,62 +29,56 @@ func launchInOrder(t *testing.T, c harness.Nodes) {
 // TestLostFounder: a node that was begun alone, and joined by others, loses its data and starts again as it did at
 // first.
 func TestLostFounder(t *testing.T) {
-	t.Parallel()
-	first := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
-	first.Start()
-	first.MustDo("SET", "key", "value")
-	c := harness.Nodes{first}
-	for id := 2; id <= 3; id++ {
-		p := harness.NewNode(t, id, "--raft-listen", ports.Cluster.Free(t), "--join", first.Addr)
-		p.Start()
-		c = append(c, p)
-	}
-	for _, p := range c { // a node that does not know of the last promotion would wait for the vote of node 1
-		p.AwaitVoters(1, 2, 3)
-	}
-	first.Kill()
-	if err := os.RemoveAll(first.Dir); err != nil {
-		t.Fatal(err)
-	}
-	// The advice depends on whether a member calls before or after the node has decided how to start.
-	if says := harness.LastWords(first); !strings.Contains(says, "send RAFT REMOVE 1 ") &&
-		!strings.Contains(says, "send RAFT REPLACE 1 ") {
-		t.Errorf("the founder says: %s", says)
-	}
-	if err := os.RemoveAll(first.Dir); err != nil {
-		t.Fatal(err)
-	}
-	c[1].MustDo("RAFT", "REMOVE", "1")
-	first.Args = append(first.Args, "--join", c[1].Addr)
-	first.Start()
-	if got := first.MustDo("GET", "key"); got != "value" {
-		t.Errorf("the node that has joined again has %v", got)
-	}
+	scenario.Run(t, func(t *testing.T) {
+		first := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
+		first.Start()
+		first.MustDo("SET", "key", "value")
+		c := harness.Nodes{first}
+		for id := 2; id <= 3; id++ {
+			p := harness.NewNode(t, id, "--raft-listen", ports.Cluster.Free(t), "--join", first.Addr)
+			p.Start()
+			c = append(c, p)
+		}
+		for _, p := range c { // a node that does not know of the last promotion would wait for the vote of node 1
+			p.AwaitVoters(1, 2, 3)
+		}
+		first.DropVolume()
+		// The advice depends on whether a member calls before or after the node has decided how to start.
+		if says := harness.LastWords(first); !strings.Contains(says, "send RAFT REMOVE 1 ") &&
+			!strings.Contains(says, "send RAFT REPLACE 1 ") {
+			t.Errorf("the founder says: %s", says)
+		}
+		first.DropVolume()
+		c[1].MustDo("RAFT", "REMOVE", "1")
+		first.Args = append(first.Args, "--join", c[1].Addr)
+		first.Start()
+		if got := first.MustDo("GET", "key"); got != "value" {
+			t.Errorf("the node that has joined again has %v", got)
+		}
+	})
 }
 
 // TestLostMajority: two nodes of three have lost their data. They must not become an empty cluster, which the third one
 // could never join.
 func TestLostMajority(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := harness.StartCluster(t)
-	c.Leader(t).MustDo("SET", "key", "value")
-	c.AwaitKnown(t) // the first node can refuse only nodes that it has known with their data
-	for _, p := range c {
-		p.Kill()
-	}
-	for _, p := range c[1:] {
-		if err := os.RemoveAll(p.Dir); err != nil {
-			t.Fatal(err)
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		c.Leader(t).MustDo("SET", "key", "value")
+		c.AwaitKnown(t) // the first node can refuse only nodes that it has known with their data
+		for _, p := range c {
+			p.Kill()
 		}
-	}
-	launchInOrder(t, c)
-	for _, p := range c[1:] {
-		if code := p.AwaitExit(nodetest.Patience); code == 0 {
-			t.Errorf("node %d ends with exit code 0", p.ID)
+		for _, p := range c[1:] {
+			p.DropVolume()
 		}
-		if out := p.LastOutput(); !strings.Contains(out, "data directory was lost or replaced") {
-			t.Errorf("node %d does not say why it ends", p.ID)
+		launchInOrder(t, c)
+		for _, p := range c[1:] {
+			if code := p.AwaitExit(nodetest.Patience); code == 0 {
+				t.Errorf("node %d ends with exit code 0", p.ID)
+			}
+			if out := p.LastOutput(); !strings.Contains(out, "data directory was lost or replaced") {
+				t.Errorf("node %d does not say why it ends", p.ID)
+			}
 		}
-	}
+	})
 }

@@ -1,4 +1,4 @@
-// Package membership_test checks how real nodes found a cluster, join and leave it, change their addresses, and heal
+// Package membership_test checks how whole nodes found a cluster, join and leave it, change their addresses, and heal
 // after they have lost their data.
 package membership_test
 
@@ -6,8 +6,10 @@ import (
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 )
 
-func TestMain(m *testing.M) { harness.Main(m) }
-
-func TestSources(t *testing.T) { harness.ReadSources(t) }
+func TestMain(m *testing.M) {
+	harness.RaiseRequestTimeout()
+	scenario.Main(m)
+}

@@ -1,14 +1,14 @@
 package membership_test
 
 import (
-	"os"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // replaceAsAdvised starts a node without data under the id of a member. It must exit and print the command that lets it
@@ -35,40 +35,43 @@ func replaceAsAdvised(t *testing.T, p *harness.Node, other *harness.Node) {
 
 // TestWipedNode restarts a node without its data.
 func TestWipedNode(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	// A node counts as running if it was heard within the election timeout.
-	c := harness.StartCluster(t, harness.SteadyLeader...)
-	p := c.Others(c.Leader(t))[0]
-	p.MustDo("SET", "key", "value")
-	c.AwaitKnown(t)
-	other := c.Others(p)[0]
-	if _, err := other.Do("RAFT", "REPLACE", strconv.Itoa(p.ID), "00000000000000ff"); err == nil ||
-		!strings.Contains(err.Error(), "still runs") {
-		t.Errorf("a node that runs is replaced: %v", err)
-	}
-	p.Kill()
-	if err := os.RemoveAll(p.Dir); err != nil {
-		t.Fatal(err)
-	}
-	replaceAsAdvised(t, p, other)
-	for _, n := range c {
-		if got := n.MustDo("GET", "key"); got != "value" {
-			t.Errorf("GET through node %d: %v", n.ID, got)
+	scenario.Run(t, func(t *testing.T) {
+		// A node counts as running if it was heard within the election timeout.
+		c := harness.StartCluster(t, harness.SteadyLeader...)
+		p := c.Others(c.Leader(t))[0]
+		p.MustDo("SET", "key", "value")
+		c.AwaitKnown(t)
+		other := c.Others(p)[0]
+		if _, err := other.Do("RAFT", "REPLACE", strconv.Itoa(p.ID), "00000000000000ff"); err == nil ||
+			!strings.Contains(err.Error(), "still runs") {
+			t.Errorf("a node that runs is replaced: %v", err)
 		}
-	}
+		p.DropVolume()
+		replaceAsAdvised(t, p, other)
+		for _, n := range c {
+			if got := n.MustDo("GET", "key"); got != "value" {
+				t.Errorf("GET through node %d: %v", n.ID, got)
+			}
+		}
+	})
 }
 
-// TestThawedMember: the process of a member stands still, is replaced on another machine, and goes on, with its data
-// and its connections. It ends, and counts for nothing until then.
+func TestSilentMemberIsReplaced(t *testing.T) { scenario.Run(t, testSilentMemberIsReplaced) }
+
 func TestThawedMember(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t) // only a process can be paused
 	t.Parallel()
+	testSilentMemberIsReplaced(t)
+}
+
+// testSilentMemberIsReplaced replaces a silent member on another machine. The old node then returns with its data and
+// its connections. It must exit, and count for nothing until then.
+func testSilentMemberIsReplaced(t *testing.T) {
 	c := harness.StartCluster(t)
 	old := c.Others(c.Leader(t))[0]
 	rest := c.Others(old)
 	c.AwaitKnown(t)
-	old.Signal(syscall.SIGSTOP)
+	resume := old.Silence()
 	fresh, addr := old.Elsewhere(t)
 	fresh.Args = append(fresh.Args, "--raft-advertise", addr)
 	replaceAsAdvised(t, fresh, rest[0])
@@ -76,7 +79,7 @@ func TestThawedMember(t *testing.T) {
 		p.MustDo("GET", "n") // after a read, a node no longer lists the old process as the voter
 		p.AwaitVoters(1, 2, 3)
 	}
-	old.Signal(syscall.SIGCONT)
+	resume()
 	n := 0
 	nodetest.Eventually(t, "the old process ends", func() bool {
 		rest[n%2].MustDo("INCR", "n")

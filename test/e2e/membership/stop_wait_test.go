@@ -1,12 +1,12 @@
 package membership_test
 
 import (
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 )
 
@@ -30,39 +30,41 @@ func awaitStop(p *harness.Node, forced bool) {
 }
 
 func TestStopWaitsForVoterThatIsDown(t *testing.T) {
-	t.Parallel()
-	c := harness.StartCluster(t, "--stop-wait=1h", "--election-timeout=2s")
-	c[0].Stop()
-	awaitRefusedStop(c[2], "node 1 is down")
-	c[2].MustDo("SET", "key", "value")
-	c[2].AwaitOutput("the cluster cannot spare this node yet")
-	out, err := exec.Command(harness.Binary, "status", "--addr", c[1].Addr, "--timeout=30s").CombinedOutput()
-	if !strings.Contains(string(out), "node 3 wants to stop, and waits for 2 other voters") {
-		t.Errorf("status: %v\n%s", err, out)
-	}
-	c[0].Start()
-	awaitStop(c[2], false)
-	if got := c[0].MustDo("GET", "key"); got != "value" {
-		t.Errorf("GET: %v", got)
-	}
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t, "--stop-wait=1h", "--election-timeout=2s")
+		c[0].Stop()
+		awaitRefusedStop(c[2], "node 1 is down")
+		c[2].MustDo("SET", "key", "value")
+		c[2].AwaitOutput("the cluster cannot spare this node yet")
+		out, err := harness.Run("status", "--addr", c[1].Addr, "--timeout=30s")
+		if !strings.Contains(out, "node 3 wants to stop, and waits for 2 other voters") {
+			t.Errorf("status: %v\n%s", err, out)
+		}
+		c[0].Start()
+		awaitStop(c[2], false)
+		if got := c[0].MustDo("GET", "key"); got != "value" {
+			t.Errorf("GET: %v", got)
+		}
 
-	awaitRefusedStop(c[1], "node 3 is down")
-	c[0].Signal(syscall.SIGTERM) // no voter wants to stay
-	awaitStop(c[0], false)
-	awaitStop(c[1], false)
+		awaitRefusedStop(c[1], "node 3 is down")
+		c[0].Signal(syscall.SIGTERM) // no voter wants to stay
+		awaitStop(c[0], false)
+		awaitStop(c[1], false)
+	})
 }
 
 func TestStopWaitEnds(t *testing.T) {
-	t.Parallel()
-	c := harness.StartCluster(t, "--stop-wait=1h", "--election-timeout=2s")
-	c[0].Stop()
-	awaitRefusedStop(c[1], "node 1 is down")
-	_, _ = c[1].Do("SHUTDOWN") // it has no reply
-	awaitStop(c[1], true)
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t, "--stop-wait=1h", "--election-timeout=2s")
+		c[0].Stop()
+		awaitRefusedStop(c[1], "node 1 is down")
+		_, _ = c[1].Do("SHUTDOWN") // it has no reply
+		awaitStop(c[1], true)
 
-	c[1].Args = append(c[1].Args, "--stop-wait=200ms")
-	c[1].Start()
-	c[1].MustDo("SET", "key", "value")
-	c[1].Signal(syscall.SIGTERM)
-	awaitStop(c[1], true)
+		c[1].Args = append(c[1].Args, "--stop-wait=200ms")
+		c[1].Start()
+		c[1].MustDo("SET", "key", "value")
+		c[1].Signal(syscall.SIGTERM)
+		awaitStop(c[1], true)
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,14 +12,17 @@ import (
 
 	"redoubt/test/certs"
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // awaitPage waits until a page has a status and contains a text.
 func awaitPage(t *testing.T, url string, status int, text string) {
 	t.Helper()
-	client := http.Client{Timeout: nodetest.Patience}
+	client := nodetest.HTTPClient()
+	client.Timeout = nodetest.Patience
 	nodetest.Eventually(t, fmt.Sprintf("%s has the status %d and %q", url, status, text), func() bool {
 		r, err := client.Get(url)
 		if err != nil {
@@ -47,7 +49,8 @@ func awaitNotice(t *testing.T, systemd net.PacketConn, text string) string {
 	}
 }
 
-func TestWaitIsVisible(t *testing.T) {
+func TestWaitingNodeUsesUnixSockets(t *testing.T) {
+	tier.E2E(t) // a simulation has only TCP
 	t.Parallel()
 	sockets := t.TempDir()
 	systemd, err := net.ListenPacket("unixgram", filepath.Join(sockets, "notify"))
@@ -55,15 +58,10 @@ func TestWaitIsVisible(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer systemd.Close()
-	ca := certs.NewCA(t, "clients")
-	pair := ca.Issue("node", time.Now().Add(time.Hour))
-	raft := []string{ports.Cluster.Free(t), ports.Cluster.Free(t)}
-	pages := ports.Cluster.Free(t)
-	secure := ports.Cluster.Free(t)
 	local := filepath.Join(sockets, "clients")
-	p := harness.NewNode(t, 1, "--self-heal", "--http-listen", pages, "--unixsocket", local,
-		"--tls-listen", secure, "--tls-cert-file", pair.Cert, "--tls-key-file", pair.Key, "--tls-auth-clients", "no")
-	p.Found(raft[0], raft...)
+	p := harness.NewNode(t, 1, "--self-heal", "--unixsocket", local)
+	q := harness.NewNode(t, 2, "--self-heal")
+	raft := nodetest.ClusterOf(t, ports.Cluster, p.Process, q.Process).Peers
 	p.Env = []string{"NOTIFY_SOCKET=" + systemd.LocalAddr().String()}
 	p.Launch()
 	if notice := awaitNotice(t, systemd, raft[1]); !strings.Contains(notice, "\nEXTEND_TIMEOUT_USEC=") {
@@ -76,28 +74,8 @@ func TestWaitIsVisible(t *testing.T) {
 
 	p.Env = nil
 	p.Launch()
-	awaitPage(t, "http://"+pages+"/readyz", 503, raft[1])
-	awaitPage(t, "http://"+pages+"/healthz", 200, "ok")
-	awaitPage(t, "http://"+pages+"/metrics", 200, "\nredoubt_waiting 1")
-	if _, err := p.Do("SET", "k", "refused"); err == nil || !strings.HasPrefix(err.Error(), "LOADING ") {
-		t.Errorf("SET: %v", err)
-	}
-	byTLS := []string{"health", "--addr", secure, "--tls", "--insecure"}
-	for _, args := range [][]string{byTLS, {"status", "--addr", p.Addr}, {"status", "--json", "--addr", p.Addr}} {
-		if out, err := harness.Run(args...); err == nil || !strings.Contains(out, "waits to start") ||
-			!strings.Contains(out, raft[1]) {
-			t.Errorf("%s: %v: %s", args, err, out)
-		}
-	}
-
-	q := harness.NewNode(t, 2, "--self-heal")
-	q.Found(raft[1], raft...)
+	p.AwaitReply("LOADING ", "SET", "k", "refused")
 	q.Launch()
-	awaitPage(t, "http://"+pages+"/readyz", 200, "ok")
-	awaitPage(t, "http://"+pages+"/metrics", 200, "\nredoubt_waiting 0")
-	if out, err := harness.Run(byTLS...); err != nil {
-		t.Errorf("%v: %s", err, out)
-	}
 	p.AwaitCaughtUp()
 	conn, err := net.Dial("unix", local)
 	if err != nil {
@@ -109,22 +87,58 @@ func TestWaitIsVisible(t *testing.T) {
 	}
 }
 
+func TestWaitIsVisible(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		ca := certs.NewCA(t, "clients")
+		pair := ca.Issue("node", time.Now().Add(time.Hour))
+		raft := []string{ports.Cluster.Free(t), ports.Cluster.Free(t)}
+		pages := ports.Cluster.Free(t)
+		secure := ports.Cluster.Free(t)
+		p := harness.NewNode(t, 1, "--self-heal", "--http-listen", pages, "--tls-listen", secure,
+			"--tls-cert-file", pair.Cert, "--tls-key-file", pair.Key, "--tls-auth-clients", "no")
+		p.Found(raft[0], raft...)
+		p.Launch()
+		awaitPage(t, "http://"+pages+"/readyz", 503, raft[1])
+		awaitPage(t, "http://"+pages+"/healthz", 200, "ok")
+		awaitPage(t, "http://"+pages+"/metrics", 200, "\nredoubt_waiting 1")
+		if _, err := p.Do("SET", "k", "refused"); err == nil || !strings.HasPrefix(err.Error(), "LOADING ") {
+			t.Errorf("SET: %v", err)
+		}
+		byTLS := []string{"health", "--addr", secure, "--tls", "--insecure"}
+		for _, args := range [][]string{byTLS, {"status", "--addr", p.Addr}, {"status", "--json", "--addr", p.Addr}} {
+			if out, err := harness.Run(args...); err == nil || !strings.Contains(out, "waits to start") ||
+				!strings.Contains(out, raft[1]) {
+				t.Errorf("%s: %v: %s", args, err, out)
+			}
+		}
+
+		q := harness.NewNode(t, 2, "--self-heal")
+		q.Found(raft[1], raft...)
+		q.Launch()
+		awaitPage(t, "http://"+pages+"/readyz", 200, "ok")
+		awaitPage(t, "http://"+pages+"/metrics", 200, "\nredoubt_waiting 0")
+		if out, err := harness.Run(byTLS...); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+		p.AwaitCaughtUp()
+		p.MustAnswer("0", "EXISTS", "k")
+	})
+}
+
 // One of two voters is no majority, and admits no healing.
 func TestStatusShowsAWaitingMember(t *testing.T) {
-	t.Parallel()
-	c := harness.Nodes{harness.NewNode(t, 1, "--self-heal"), harness.NewNode(t, 2, "--self-heal")}
-	c.Found(t)
-	awaitStatus := func(text string) {
-		nodetest.Eventually(t, "status shows "+text, func() bool {
-			out, _ := harness.Run("status", "--addr", c[0].Addr)
-			return strings.Contains(out, text)
-		})
-	}
-	awaitStatus(c[1].Addr)
-	c[1].Kill()
-	if err := os.RemoveAll(c[1].Dir); err != nil {
-		t.Fatal(err)
-	}
-	c[1].Launch()
-	awaitStatus("node 2 waits to start: ")
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.Nodes{harness.NewNode(t, 1, "--self-heal"), harness.NewNode(t, 2, "--self-heal")}
+		c.Found(t)
+		awaitStatus := func(text string) {
+			nodetest.Eventually(t, "status shows "+text, func() bool {
+				out, _ := harness.Run("status", "--addr", c[0].Addr)
+				return strings.Contains(out, text)
+			})
+		}
+		awaitStatus(c[1].Addr)
+		c[1].DropVolume()
+		c[1].Launch()
+		awaitStatus("node 2 waits to start: ")
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
@@ -59,115 +60,115 @@ func advice(t *testing.T, p *harness.Node) []string {
 // TestDamagedNode damages the end of a killed node's log, which holds acknowledged entries. The node must not
 // rejoin by itself. The recovery follows docs/CLUSTER.md.
 func TestDamagedNode(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := harness.StartCluster(t)
-	p := c.Others(c.Leader(t))[0]
-	for i := range 50 {
-		p.MustDo("SET", fmt.Sprint("key", i), fmt.Sprint("value", i))
-	}
-	path := damageLog(t, p)
-	harness.MustNotStart(t, p, path+" is damaged at offset ")
-	c.Others(p)[0].MustDo("SET", "meanwhile", "yes")
-
-	if err := os.RemoveAll(p.Dir); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.Others(p)[0].MustDo(advice(t, p)...); got != "OK" {
-		t.Fatalf("RAFT REPLACE: %v", got)
-	}
-	p.Start()
-	for i := range 50 {
-		if got := p.MustDo("GET", fmt.Sprint("key", i)); got != fmt.Sprint("value", i) {
-			t.Errorf("key%d: %v", i, got)
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		p := c.Others(c.Leader(t))[0]
+		for i := range 50 {
+			p.MustDo("SET", fmt.Sprint("key", i), fmt.Sprint("value", i))
 		}
-	}
-	// The replaced node votes again: with another node down, the remaining two are a majority.
-	p.AwaitVoters(1, 2, 3)
-	c.Others(p)[1].MustDo("GET", "meanwhile") // after a read, the node that remains knows of the promotion, too
-	c.Others(p)[0].Kill()
-	if got := p.MustDo("GET", "meanwhile"); got != "yes" {
-		t.Errorf("GET: %v", got)
-	}
+		path := damageLog(t, p)
+		harness.MustNotStart(t, p, path+" is damaged at offset ")
+		c.Others(p)[0].MustDo("SET", "meanwhile", "yes")
+
+		p.DropVolume()
+		if got := c.Others(p)[0].MustDo(advice(t, p)...); got != "OK" {
+			t.Fatalf("RAFT REPLACE: %v", got)
+		}
+		p.Start()
+		for i := range 50 {
+			if got := p.MustDo("GET", fmt.Sprint("key", i)); got != fmt.Sprint("value", i) {
+				t.Errorf("key%d: %v", i, got)
+			}
+		}
+		// The replaced node votes again: with another node down, the remaining two are a majority.
+		p.AwaitVoters(1, 2, 3)
+		c.Others(p)[1].MustDo("GET", "meanwhile") // after a read, the node that remains knows of the promotion, too
+		c.Others(p)[0].Kill()
+		if got := p.MustDo("GET", "meanwhile"); got != "yes" {
+			t.Errorf("GET: %v", got)
+		}
+	})
 }
 
 // TestAcceptLoss damages the log of a single node. The node starts only after the operator accepts the loss.
 func TestAcceptLoss(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
-	p.Start()
-	for i := range 50 {
-		p.MustDo("SET", fmt.Sprint("key", i), fmt.Sprint("value", i))
-	}
-	path := damageLog(t, p)
-	harness.MustNotStart(t, p, path+" is damaged at offset ")
-	harness.MustNotStart(t, p, path+" is damaged at offset ") // the first refusal must not change anything
-	args := p.Args
-	p.Args = append(p.Args[:len(args):len(args)], "--accept-loss")
-	p.Start()
-	if got := p.MustDo("GET", "key49"); got != "value49" {
-		t.Errorf("before the damage: %v", got)
-	}
-	if got := p.MustDo("GET", "damaged"); got != nil {
-		t.Errorf("after the damage: %v", got)
-	}
-	p.MustDo("SET", "later", "x")
-	p.MustDo("RAFT", "SNAPSHOT")
-	p.Kill()
-	p.Args = args
-	p.Start() // the loss is accepted once; this start finds no damage
-	if got := p.MustDo("GET", "later"); got != "x" {
-		t.Errorf("GET: %v", got)
-	}
-	p.Kill()
+	scenario.Run(t, func(t *testing.T) {
+		p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
+		p.Start()
+		for i := range 50 {
+			p.MustDo("SET", fmt.Sprint("key", i), fmt.Sprint("value", i))
+		}
+		path := damageLog(t, p)
+		harness.MustNotStart(t, p, path+" is damaged at offset ")
+		harness.MustNotStart(t, p, path+" is damaged at offset ") // the first refusal must not change anything
+		args := p.Args
+		p.Args = append(p.Args[:len(args):len(args)], "--accept-loss")
+		p.Start()
+		if got := p.MustDo("GET", "key49"); got != "value49" {
+			t.Errorf("before the damage: %v", got)
+		}
+		if got := p.MustDo("GET", "damaged"); got != nil {
+			t.Errorf("after the damage: %v", got)
+		}
+		p.MustDo("SET", "later", "x")
+		p.MustDo("RAFT", "SNAPSHOT")
+		p.Kill()
+		p.Args = args
+		p.Start() // the loss is accepted once; this start finds no damage
+		if got := p.MustDo("GET", "later"); got != "x" {
+			t.Errorf("GET: %v", got)
+		}
+		p.Kill()
 
-	if err := os.RemoveAll(filepath.Join(p.Dir, "log")); err != nil {
-		t.Fatal(err)
-	}
-	harness.MustNotStart(t, p, filepath.Join(p.Dir, "log"))
-	p.Args = append(p.Args[:len(args):len(args)], "--accept-loss")
-	p.Start()
-	if got := p.MustDo("GET", "later"); got != "x" {
-		t.Errorf("what the state holds: %v", got)
-	}
-	p.MustDo("SET", "last", "y")
-	p.Kill()
-	p.Args = args
-	p.Start()
-	if got := p.MustDo("GET", "last"); got != "y" {
-		t.Errorf("GET: %v", got)
-	}
+		if err := os.RemoveAll(filepath.Join(p.Dir, "log")); err != nil {
+			t.Fatal(err)
+		}
+		harness.MustNotStart(t, p, filepath.Join(p.Dir, "log"))
+		p.Args = append(p.Args[:len(args):len(args)], "--accept-loss")
+		p.Start()
+		if got := p.MustDo("GET", "later"); got != "x" {
+			t.Errorf("what the state holds: %v", got)
+		}
+		p.MustDo("SET", "last", "y")
+		p.Kill()
+		p.Args = args
+		p.Start()
+		if got := p.MustDo("GET", "last"); got != "y" {
+			t.Errorf("GET: %v", got)
+		}
+	})
 }
 
 // TestAcceptLossOfEverything: without a snapshot all data are in the log, and the node does not go on without it.
 func TestAcceptLossOfEverything(t *testing.T) {
-	t.Parallel()
-	p := harness.NewNode(t, 1)
-	p.Start()
-	p.MustDo("SET", "key", "value")
-	p.Kill()
-	log := filepath.Join(p.Dir, "log")
-	if err := os.Rename(log, log+".moved"); err != nil {
-		t.Fatal(err)
-	}
-	args := p.Args
-	p.Args = append(p.Args[:len(args):len(args)], "--accept-loss")
-	harness.MustNotStart(t, p, "all data would be lost")
-	if err := errors.Join(os.RemoveAll(log), os.Rename(log+".moved", log)); err != nil {
-		t.Fatal(err)
-	}
-	p.Args = args
-	p.Start()
-	if got := p.MustDo("GET", "key"); got != "value" {
-		t.Errorf("with its log the node has %v", got)
-	}
+	scenario.Run(t, func(t *testing.T) {
+		p := harness.NewNode(t, 1)
+		p.Start()
+		p.MustDo("SET", "key", "value")
+		p.Kill()
+		log := filepath.Join(p.Dir, "log")
+		if err := os.Rename(log, log+".moved"); err != nil {
+			t.Fatal(err)
+		}
+		args := p.Args
+		p.Args = append(p.Args[:len(args):len(args)], "--accept-loss")
+		harness.MustNotStart(t, p, "all data would be lost")
+		if err := errors.Join(os.RemoveAll(log), os.Rename(log+".moved", log)); err != nil {
+			t.Fatal(err)
+		}
+		p.Args = args
+		p.Start()
+		if got := p.MustDo("GET", "key"); got != "value" {
+			t.Errorf("with its log the node has %v", got)
+		}
+	})
 }
 
 // TestAcceptLossAmongOthers tries to accept a loss on a node that has peers.
 func TestAcceptLossAmongOthers(t *testing.T) {
-	t.Parallel()
-	p := harness.NewNode(t, 1, "--accept-loss", "--id", "1")
-	p.Args = append(p.Args, "--cluster", "1="+ports.Cluster.Free(t)+",2=127.0.0.1:1,3=127.0.0.1:2")
-	harness.MustNotStart(t, p, "must not accept a loss")
+	scenario.Run(t, func(t *testing.T) {
+		p := harness.NewNode(t, 1, "--accept-loss", "--id", "1")
+		p.Args = append(p.Args, "--cluster", "1="+ports.Cluster.Free(t)+",2=127.0.0.1:1,3=127.0.0.1:2")
+		harness.MustNotStart(t, p, "must not accept a loss")
+	})
 }

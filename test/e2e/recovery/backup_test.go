@@ -3,9 +3,9 @@ package recovery_test
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // counter is a client that sets its own key to 1, 2, 3 and so on.
@@ -103,11 +105,16 @@ func restoreCluster(t *testing.T, c harness.Nodes, backup string) harness.Nodes 
 	return out
 }
 
-// TestBackupUnderLoad takes a backup from a follower while all nodes take writes, and restores it to three
-// nodes.
-func TestBackupUnderLoad(t *testing.T) {
-	nodetest.SkipIfShort(t)
+func TestBackupUnderLoad(t *testing.T) { scenario.Run(t, testBackupUnderLoad) }
+
+func TestBackupOfProcessUnderLoad(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
+	testBackupUnderLoad(t)
+}
+
+// testBackupUnderLoad takes a backup from a follower while all nodes take writes, and restores it to three nodes.
+func testBackupUnderLoad(t *testing.T) {
 	c := harness.StartCluster(t, "--snapshot-log-bytes", "1mb")
 	leader := c.Leader(t)
 	file := filepath.Join(t.TempDir(), "backup")
@@ -118,6 +125,9 @@ func TestBackupUnderLoad(t *testing.T) {
 	before := mark(counters)
 	harness.MustRun(t, "backup", "--addr", c.Others(leader)[0].Addr, "--out", file)
 	after := mark(counters)
+	if nodetest.Simulated() && slices.Equal(before, after) {
+		t.Error("no write overlapped the backup")
+	}
 	stop()
 	if out := harness.MustRun(t, "backup", "verify", file); !strings.Contains(out, "is whole") {
 		t.Error(out)
@@ -141,36 +151,51 @@ func TestBackupUnderLoad(t *testing.T) {
 	}
 }
 
+// startBackup starts "redoubt backup", for which the caller must wait.
+func startBackup(p *harness.Node, out string, stdout io.Writer) nodetest.Run {
+	p.T.Helper()
+	run, err := nodetest.Invocation{
+		Args:   []string{"backup", "--addr", p.Addr, "--out", out},
+		Stdout: stdout,
+		Stderr: p.T.Output(),
+	}.Start()
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	return run
+}
+
 // TestBackupOfLaggard takes a backup from a node that lags behind: the backup must contain everything
 // acknowledged before it was requested.
 func TestBackupOfLaggard(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := harness.StartCluster(t)
-	leader := c.Leader(t)
-	laggard := c.Others(leader)[0]
-	laggard.Signal(syscall.SIGSTOP)
-	for i := range 50 {
-		leader.MustDo("SET", "large", fmt.Sprint(i, strings.Repeat("x", 100<<10)))
-	}
-	leader.MustDo("SET", "last", "1")
-	file := filepath.Join(t.TempDir(), "backup")
-	backup := exec.Command(harness.Binary, "backup", "--addr", laggard.Addr, "--out", file)
-	var out bytes.Buffer
-	backup.Stderr = &out
-	if err := backup.Start(); err != nil {
-		t.Fatal(err)
-	}
-	laggard.Signal(syscall.SIGCONT)
-	if err := backup.Wait(); err != nil {
-		t.Fatalf("%v\n%s", err, out.String())
-	}
-	p := harness.NewNode(t, 1)
-	harness.MustRun(t, "restore", "--from", file, "--data-dir", p.Dir)
-	p.Start()
-	if got := p.MustDo("GET", "last"); got != "1" {
-		t.Errorf("the last key is %v", got)
-	}
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		leader := c.Leader(t)
+		laggard := c.Others(leader)[0]
+		if nodetest.Simulated() {
+			leader.LinkTo(laggard.Process).Delay(200 * time.Millisecond)
+		} else {
+			laggard.Freeze()
+		}
+		for i := range 50 {
+			leader.MustDo("SET", "large", fmt.Sprint(i, strings.Repeat("x", 100<<10)))
+		}
+		leader.MustDo("SET", "last", "1")
+		file := filepath.Join(t.TempDir(), "backup")
+		backup := startBackup(laggard, file, nil)
+		if laggard.Frozen() {
+			laggard.Thaw()
+		}
+		if code := backup.Wait(); code != 0 {
+			t.Fatalf("the backup exits with %d", code)
+		}
+		p := harness.NewNode(t, 1)
+		harness.MustRun(t, "restore", "--from", file, "--data-dir", p.Dir)
+		p.Start()
+		if got := p.MustDo("GET", "last"); got != "1" {
+			t.Errorf("the last key is %v", got)
+		}
+	})
 }
 
 // damagedRefused flips bits in a backup and truncates it at random places: verify and restore must refuse it.
@@ -208,153 +233,155 @@ func damagedRefused(t *testing.T, file string) {
 // TestBackupInterrupted kills the node, or terminates the command, during a backup: no partial file may be
 // left.
 func TestBackupInterrupted(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	p := harness.NewNode(t, 1)
-	p.Start()
-	for i := range 24 {
-		p.MustDo("SET", fmt.Sprint("large", i), harness.Incompressible(uint64(i), 1<<20))
-	}
-	dir := t.TempDir()
-	for _, interrupt := range []func(backup *exec.Cmd){
-		func(backup *exec.Cmd) { _ = backup.Process.Signal(syscall.SIGTERM) },
-		func(*exec.Cmd) { p.Kill() },
-	} {
-		backup := exec.Command(harness.Binary, "backup", "--addr", p.Addr, "--out", "-")
-		out, err := backup.StdoutPipe() // nobody reads this pipe, so that this backup never completes
-		if err != nil {
-			t.Fatal(err)
+	scenario.Run(t, func(t *testing.T) {
+		p := harness.NewNode(t, 1)
+		p.Start()
+		for i := range tier.Pick(8, 8, 24) {
+			p.MustDo("SET", fmt.Sprint("large", i), harness.Incompressible(uint64(i), 1<<20))
 		}
-		file := exec.Command(harness.Binary, "backup", "--addr", p.Addr, "--out", filepath.Join(dir, "backup"))
-		if err := backup.Start(); err != nil {
-			t.Fatal(err)
+		dir := t.TempDir()
+		if nodetest.Simulated() {
+			scenario.Network().SetLatency(100 * time.Millisecond) // only the network makes a backup take time
 		}
-		if _, err := out.Read(make([]byte, 1)); err != nil {
-			t.Fatal(err)
+		for _, interrupt := range []func(backup nodetest.Run){
+			func(backup nodetest.Run) { _ = backup.Signal(syscall.SIGTERM) },
+			func(nodetest.Run) { p.Kill() },
+		} {
+			out, stdout := io.Pipe() // nobody drains this pipe, so that this backup never completes
+			stalled := startBackup(p, "-", stdout)
+			var waiting sync.WaitGroup
+			waiting.Go(func() { stdout.CloseWithError(fmt.Errorf("the backup exits with %d", stalled.Wait())) })
+			if _, err := out.Read(make([]byte, 1)); err != nil {
+				t.Fatal(err)
+			}
+			file := startBackup(p, filepath.Join(dir, "backup"), nil)
+			nodetest.Eventually(t, "the file is being written", func() bool {
+				names, _ := os.ReadDir(dir)
+				return len(names) > 0
+			})
+			interrupt(file)
+			code := file.Wait()
+			if code == 0 && nodetest.Simulated() {
+				t.Error("the backup was not interrupted")
+			}
+			if _, err := os.Stat(filepath.Join(dir, "backup")); err == nil {
+				// The backup completed before the interruption.
+				harness.MustRun(t, "backup", "verify", filepath.Join(dir, "backup"))
+				_ = os.Remove(filepath.Join(dir, "backup"))
+			} else if code == 0 {
+				t.Error("the backup succeeded without a file")
+			}
+			if names, _ := os.ReadDir(dir); len(names) > 0 {
+				t.Errorf("%s is left", names[0].Name())
+			}
+			_ = stalled.Signal(syscall.SIGKILL)
+			_ = out.Close()
+			waiting.Wait()
 		}
-		if err := file.Start(); err != nil {
-			t.Fatal(err)
-		}
-		nodetest.Eventually(t, "the file is being written", func() bool {
-			names, _ := os.ReadDir(dir)
-			return len(names) > 0
-		})
-		interrupt(file)
-		fileErr := file.Wait()
-		if _, err := os.Stat(filepath.Join(dir, "backup")); err == nil {
-			// The backup completed before the interruption.
-			harness.MustRun(t, "backup", "verify", filepath.Join(dir, "backup"))
-			_ = os.Remove(filepath.Join(dir, "backup"))
-		} else if fileErr == nil {
-			t.Error("the backup succeeded without a file")
-		}
-		if names, _ := os.ReadDir(dir); len(names) > 0 {
-			t.Errorf("%s is left", names[0].Name())
-		}
-		_ = backup.Process.Kill()
-		_ = backup.Wait()
-	}
+	})
 }
 
 // TestRecover turns one node of three into a new cluster after the other two are lost.
 func TestRecover(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := harness.StartCluster(t)
-	leader := c.Leader(t)
-	id := leader.RaftField("cluster")
-	counters, stop := startCounters(t, c)
-	nodetest.Eventually(t, "writes are taken", func() bool { return counters[0].acked.Load() > 50 })
-	survivor := c.Others(leader)[0]
-	if out, err := harness.Run("recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", id); err == nil ||
-		!strings.Contains(out, "in use") {
-		t.Errorf("a running node: %v, %s", err, out)
-	}
-	stop()
-	marks := mark(counters)
-	nodetest.Eventually(t, "the survivor has everything", func() bool {
-		return survivor.RaftField("applied") == leader.RaftField("applied")
-	})
-	survivor.Kill()
-	if out, err := harness.Run("recover", "--data-dir", survivor.Dir); err == nil ||
-		strings.Count(out, "STILL ANSWERS") != 2 {
-		t.Errorf("recover while the others serve: %v, %s", err, out)
-	}
-	for _, p := range c {
-		p.Kill()
-	}
-	survivor.Start() // one node of three has no majority
-	if out, err := harness.Run("status", "--addr", survivor.Addr); err == nil || !strings.Contains(out, "no leader") ||
-		strings.Count(out, "│ down") != 2 {
-		t.Errorf("status of a cluster without a leader: %v\n%s", err, out)
-	}
-	survivor.Kill()
-	for _, typed := range []string{"", "0000000000000001"} {
-		if out, err := harness.Run("recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied",
-			typed); err == nil ||
-			!strings.Contains(out, "nothing was changed") {
-			t.Errorf("recover with the id %q: %v, %s", typed, err, out)
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		leader := c.Leader(t)
+		id := leader.RaftField("cluster")
+		counters, stop := startCounters(t, c)
+		nodetest.Eventually(t, "writes are taken", func() bool { return counters[0].acked.Load() > 50 })
+		survivor := c.Others(leader)[0]
+		out, err := harness.Run("recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", id)
+		if err == nil || !strings.Contains(out, "in use") {
+			t.Errorf("a running node: %v, %s", err, out)
 		}
-	}
-	out := harness.MustRun(t, "recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", id)
-	survivor.Args = []string{
-		"--listen", survivor.Addr, "--data-dir", survivor.Dir, "--raft-listen", ports.Cluster.Free(t),
-	}
-	survivor.Start()
-	checkBetween(t, survivor, counters, marks, marks)
-	if now := survivor.RaftField("cluster"); now == id || !strings.Contains(out, now) {
-		t.Errorf("the cluster was %s and is %s: %s", id, now, out)
-	}
-	survivor.MustDo("SET", "after", "1")
-	if out := harness.MustRun(t, "status", "--addr", survivor.Addr); !strings.Contains(out, "led by node") {
-		t.Error(out)
-	}
+		stop()
+		marks := mark(counters)
+		nodetest.Eventually(t, "the survivor has everything", func() bool {
+			return survivor.RaftField("applied") == leader.RaftField("applied")
+		})
+		survivor.Kill()
+		if out, err := harness.Run("recover", "--data-dir", survivor.Dir); err == nil ||
+			strings.Count(out, "STILL ANSWERS") != 2 {
+			t.Errorf("recover while the others serve: %v, %s", err, out)
+		}
+		for _, p := range c {
+			p.Kill()
+		}
+		survivor.Start() // one node of three has no majority
+		if out, err := harness.Run("status", "--addr", survivor.Addr); err == nil ||
+			!strings.Contains(out, "no leader") || strings.Count(out, "│ down") != 2 {
+			t.Errorf("status of a cluster without a leader: %v\n%s", err, out)
+		}
+		survivor.Kill()
+		for _, typed := range []string{"", "0000000000000001"} {
+			if out, err := harness.Run("recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied",
+				typed); err == nil ||
+				!strings.Contains(out, "nothing was changed") {
+				t.Errorf("recover with the id %q: %v, %s", typed, err, out)
+			}
+		}
+		out = harness.MustRun(t, "recover", "--data-dir", survivor.Dir, "--lose-what-was-not-copied", id)
+		survivor.Args = []string{
+			"--listen", survivor.Addr, "--data-dir", survivor.Dir, "--raft-listen", ports.Cluster.Free(t),
+		}
+		survivor.Start()
+		checkBetween(t, survivor, counters, marks, marks)
+		if now := survivor.RaftField("cluster"); now == id || !strings.Contains(out, now) {
+			t.Errorf("the cluster was %s and is %s: %s", id, now, out)
+		}
+		survivor.MustDo("SET", "after", "1")
+		if out := harness.MustRun(t, "status", "--addr", survivor.Addr); !strings.Contains(out, "led by node") {
+			t.Error(out)
+		}
+	})
 }
 
 // TestRecoverUnacknowledged checks that recover keeps log entries of the survivor that were never
 // acknowledged.
 func TestRecoverUnacknowledged(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := harness.StartCluster(t, harness.SteadyLeader...) // the leader has to outlast its followers
-	leader := c.Leader(t)
-	id := leader.RaftField("cluster")
-	c.AwaitKnown(t)
-	leader.MustDo("SET", "acknowledged", "1")
-	for _, p := range c.Others(leader) {
-		p.Kill()
-	}
-	last := leader.RaftField("last")
-	conn, err := nodetest.Dial(leader.Addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	if err := conn.Send("SET", "unacknowledged", "1"); err != nil {
-		t.Fatal(err)
-	}
-	nodetest.Eventually(t, "the write is in the log", func() bool { // a new cluster also logs entries of its own
-		entries, _ := leader.Do("RAFT", "LOG", last, leader.RaftField("last"))
-		return strings.Contains(fmt.Sprint(entries), "unacknowledged")
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t, harness.SteadyLeader...) // the leader has to outlast its followers
+		leader := c.Leader(t)
+		id := leader.RaftField("cluster")
+		c.AwaitKnown(t)
+		leader.MustDo("SET", "acknowledged", "1")
+		for _, p := range c.Others(leader) {
+			p.Kill()
+		}
+		last := leader.RaftField("last")
+		conn, err := nodetest.Dial(leader.Addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if err := conn.Send("SET", "unacknowledged", "1"); err != nil {
+			t.Fatal(err)
+		}
+		nodetest.Eventually(t, "the write is in the log", func() bool { // a new cluster also logs entries of its own
+			entries, _ := leader.Do("RAFT", "LOG", last, leader.RaftField("last"))
+			return strings.Contains(fmt.Sprint(entries), "unacknowledged")
+		})
+		term := leader.RaftField("term")
+		leader.Kill()
+		recovery := []string{
+			"recover", "--data-dir", leader.Dir, "--lose-what-was-not-copied", id, "--id", "9", "--other-log-end",
+		}
+		if out, err := harness.Run(append(recovery, "99/1")...); err == nil ||
+			!strings.Contains(out, "recover the survivor whose log ends at 99/1") {
+			t.Errorf("recover although another log has a later entry: %v, %s", err, out)
+		}
+		out := harness.MustRun(t, append(recovery, "1/999999")...)
+		_, end, _ := strings.Cut(out, "Its log ends at index ")
+		index, end, _ := strings.Cut(end, ",") // later entries may have been under way
+		if !strings.Contains(out, "now node 9") || !strings.HasPrefix(end, " in term "+term+".") || index == last {
+			t.Error(out)
+		}
+		leader.Args = []string{
+			"--listen", leader.Addr, "--data-dir", leader.Dir, "--raft-listen", ports.Cluster.Free(t),
+		}
+		leader.Start()
+		if got := leader.MustDo("GET", "unacknowledged"); got != "1" {
+			t.Errorf("GET unacknowledged: %v", got)
+		}
 	})
-	term := leader.RaftField("term")
-	leader.Kill()
-	recovery := []string{
-		"recover", "--data-dir", leader.Dir, "--lose-what-was-not-copied", id, "--id", "9", "--other-log-end",
-	}
-	if out, err := harness.Run(append(recovery, "99/1")...); err == nil ||
-		!strings.Contains(out, "recover the survivor whose log ends at 99/1") {
-		t.Errorf("recover although another log has a later entry: %v, %s", err, out)
-	}
-	out := harness.MustRun(t, append(recovery, "1/999999")...)
-	_, end, _ := strings.Cut(out, "Its log ends at index ")
-	index, end, _ := strings.Cut(end, ",") // later entries may have been under way
-	if !strings.Contains(out, "now node 9") || !strings.HasPrefix(end, " in term "+term+".") || index == last {
-		t.Error(out)
-	}
-	leader.Args = []string{"--listen", leader.Addr, "--data-dir", leader.Dir, "--raft-listen", ports.Cluster.Free(t)}
-	leader.Start()
-	if got := leader.MustDo("GET", "unacknowledged"); got != "1" {
-		t.Errorf("GET unacknowledged: %v", got)
-	}
 }

@@ -2,7 +2,6 @@ package recovery_test
 
 import (
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"syscall"
@@ -11,6 +10,7 @@ import (
 	"redoubt"
 	"redoubt/raftnode/raftlog"
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
@@ -25,7 +25,7 @@ func stopTogether(t *testing.T, c harness.Nodes) (last uint64) {
 			c[0].RaftField("last") == c[0].RaftField("applied")
 	})
 	leader := c.Leader(t)
-	leader.Suspend() // now no entries are added
+	leader.Silence() // now the others get no more entries
 	nodetest.Eventually(t, "the others have the same entries", func() bool {
 		others := c.Others(leader)
 		end := others[0].RaftField("last")
@@ -33,10 +33,13 @@ func stopTogether(t *testing.T, c harness.Nodes) (last uint64) {
 		return last > 0 && others[1].RaftField("last") == end
 	})
 	for _, p := range c {
-		p.Signal(syscall.SIGSTOP) // so that no node becomes leader while the others stop
+		p.Silence() // so that no node becomes leader while the others stop
 	}
 	for _, p := range c {
 		p.Kill()
+	}
+	if nodetest.Simulated() {
+		scenario.Network().Heal() // the isolation of a machine outlasts its process
 	}
 	return last
 }
@@ -44,176 +47,181 @@ func stopTogether(t *testing.T, c harness.Nodes) (last uint64) {
 // TestSkipEntry: an entry that no node can apply ends all of them at each start. They go on without it after "redoubt
 // skip".
 func TestSkipEntry(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := harness.StartCluster(t, harness.SteadyLeader...) // a new leader would add an entry while the nodes stop
-	// The entries of the founding must not be on their way either: the leader sends an entry before it has written it.
-	c.AwaitNewestVersion(t)
-	c[0].MustDo("SET", "before", "1")
-	last := stopTogether(t, c)
-	for _, p := range c {
-		p.Args = append(p.Args, "--election-timeout", "600ms")
-		p.EditLog(t, func(log *raftlog.Log) error { return harness.AppendNonsense(log, last) })
-	}
-	entry := fmt.Sprint(last + 1)
-	for _, p := range c {
-		p.Launch()
-	}
-	for _, p := range c {
-		if code := p.AwaitExit(nodetest.Patience); code != 1 ||
-			!strings.Contains(p.LastOutput(), "apply entry "+entry) ||
-			!strings.Contains(p.LastOutput(), "redoubt skip") {
-			t.Errorf("node %d exits with %d", p.ID, code)
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t, harness.SteadyLeader...) // a new leader would add an entry while the nodes stop
+		// No entry of the founding may be in flight either: the leader sends an entry before it has written it.
+		c.AwaitNewestVersion(t)
+		c[0].MustDo("SET", "before", "1")
+		last := stopTogether(t, c)
+		for _, p := range c {
+			p.Args = append(p.Args, "--election-timeout", "600ms")
+			p.EditLog(t, func(log *raftlog.Log) error { return harness.AppendNonsense(log, last) })
 		}
-	}
-	for _, p := range c {
-		if out := harness.MustRun(t, "skip", "--data-dir",
-			p.Dir); !strings.Contains(out, "Log entry "+entry+" fails") ||
-			!strings.Contains(out, "executing log entry "+entry+"\n") { // in case it ends the process
-			t.Errorf("redoubt skip: %s", out)
+		entry := fmt.Sprint(last + 1)
+		for _, p := range c {
+			p.Launch()
 		}
-		if out, err := harness.Run("skip", "--data-dir", p.Dir, "--entry", "2"); err == nil {
-			t.Errorf("an entry that was executed is passed over: %s", out)
+		for _, p := range c {
+			if code := p.AwaitExit(nodetest.Patience); code != 1 ||
+				!strings.Contains(p.LastOutput(), "apply entry "+entry) ||
+				!strings.Contains(p.LastOutput(), "redoubt skip") {
+				t.Errorf("node %d exits with %d", p.ID, code)
+			}
 		}
-		args := []string{"skip", "--data-dir", p.Dir, "--entry", entry}
-		if p == c[2] {
-			args = append(args, "--untried")
+		for _, p := range c {
+			if out := harness.MustRun(t, "skip", "--data-dir",
+				p.Dir); !strings.Contains(out, "Log entry "+entry+" fails") ||
+				!strings.Contains(out, "executing log entry "+entry+"\n") { // in case it ends the process
+				t.Errorf("redoubt skip: %s", out)
+			}
+			if out, err := harness.Run("skip", "--data-dir", p.Dir, "--entry", "2"); err == nil {
+				t.Errorf("an entry that was executed is passed over: %s", out)
+			}
+			args := []string{"skip", "--data-dir", p.Dir, "--entry", entry}
+			if p == c[2] {
+				args = append(args, "--untried")
+			}
+			harness.MustRun(t, args...)
+			if out := harness.MustRun(t, "skip", "--data-dir", p.Dir); !strings.Contains(out, "can execute all") {
+				t.Errorf("redoubt skip after the entry is passed over: %s", out)
+			}
 		}
-		harness.MustRun(t, args...)
-		if out := harness.MustRun(t, "skip", "--data-dir", p.Dir); !strings.Contains(out, "can execute all") {
-			t.Errorf("redoubt skip after the entry is passed over: %s", out)
+		for _, p := range c {
+			p.Start()
 		}
-	}
-	for _, p := range c {
-		p.Start()
-	}
-	c[1].MustDo("SET", "after", "1")
-	for _, p := range c {
-		if before, after := p.MustDo("GET", "before"), p.MustDo("GET", "after"); before != "1" || after != "1" {
-			t.Errorf("node %d has %v and %v", p.ID, before, after)
+		c[1].MustDo("SET", "after", "1")
+		for _, p := range c {
+			if before, after := p.MustDo("GET", "before"), p.MustDo("GET", "after"); before != "1" || after != "1" {
+				t.Errorf("node %d has %v and %v", p.ID, before, after)
+			}
 		}
-	}
-	nodetest.Eventually(t, "the states are compared", func() bool { return c.Leader(t).RaftField("checked") != "0" })
+		nodetest.Eventually(t, "the states are compared", func() bool {
+			return c.Leader(t).RaftField("checked") != "0"
+		})
+	})
 }
 
 // TestTrustState: all nodes of a cluster are corrupt. One of them becomes a new cluster with its data, and the others
 // join it.
 func TestTrustState(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
-	c := harness.StartCluster(t)
-	id := c[0].RaftField("cluster")
-	c[0].MustDo("SET", "key", "value")
-	stopTogether(t, c)
-	for _, p := range c {
-		p.EditLog(t, func(log *raftlog.Log) error { return log.MarkCorrupt("the states of the nodes differ") })
-		p.Launch()
-	}
-	for _, p := range c {
-		nodetest.Eventually(t, "no node serves its data", func() bool { return refusesAll(p) })
-		if !strings.Contains(p.LastOutput(), "keep all data directories") {
-			t.Errorf("node %d does not say that its directory may be the only one", p.ID)
+	scenario.Run(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		id := c[0].RaftField("cluster")
+		c[0].MustDo("SET", "key", "value")
+		stopTogether(t, c)
+		for _, p := range c {
+			p.EditLog(t, func(log *raftlog.Log) error { return log.MarkCorrupt("the states of the nodes differ") })
+			p.Launch()
 		}
-	}
-	for _, p := range c {
-		p.Kill()
-	}
-	chosen, give := c[1], []string{"--lose-what-was-not-copied", id}
-	if out, err := harness.Run(append([]string{"recover", "--data-dir", chosen.Dir}, give...)...); err == nil ||
-		!strings.Contains(out, "redoubt help corrupt") {
-		t.Errorf("recover without --trust-state: %v, %s", err, out)
-	}
-	harness.MustRun(t, append([]string{"recover", "--data-dir", chosen.Dir, "--trust-state"}, give...)...)
-	chosen.Args = []string{"--listen", chosen.Addr, "--data-dir", chosen.Dir, "--raft-listen", ports.Cluster.Free(t)}
-	chosen.Start()
-	for _, p := range c.Others(chosen) {
-		if err := os.RemoveAll(p.Dir); err != nil {
-			t.Fatal(err)
+		for _, p := range c {
+			nodetest.Eventually(t, "no node serves its data", func() bool { return refusesAll(p) })
+			if !strings.Contains(p.LastOutput(), "keep all data directories") {
+				t.Errorf("node %d does not say that its directory may be the only one", p.ID)
+			}
 		}
-		p.Args = []string{
-			"--listen", p.Addr, "--data-dir", p.Dir, "--raft-listen", ports.Cluster.Free(t), "--join", chosen.Addr,
+		for _, p := range c {
+			p.Kill()
 		}
-		p.Start()
-		if got := p.MustDo("GET", "key"); got != "value" {
-			t.Errorf("node %d has %v", p.ID, got)
+		chosen, give := c[1], []string{"--lose-what-was-not-copied", id}
+		if out, err := harness.Run(append([]string{"recover", "--data-dir", chosen.Dir}, give...)...); err == nil ||
+			!strings.Contains(out, "redoubt help corrupt") {
+			t.Errorf("recover without --trust-state: %v, %s", err, out)
 		}
-	}
-	chosen.MustDo("SET", "key", "again")
+		harness.MustRun(t, append([]string{"recover", "--data-dir", chosen.Dir, "--trust-state"}, give...)...)
+		chosen.Args = []string{
+			"--listen", chosen.Addr, "--data-dir", chosen.Dir, "--raft-listen", ports.Cluster.Free(t),
+		}
+		chosen.Start()
+		for _, p := range c.Others(chosen) {
+			p.DropVolume()
+			p.Args = []string{
+				"--listen", p.Addr, "--data-dir", p.Dir, "--raft-listen", ports.Cluster.Free(t), "--join", chosen.Addr,
+			}
+			p.Start()
+			if got := p.MustDo("GET", "key"); got != "value" {
+				t.Errorf("node %d has %v", p.ID, got)
+			}
+		}
+		chosen.MustDo("SET", "key", "again")
+	})
 }
 
 // TestDamagedRowsAreNotTrusted: a state whose rows do not add up can't become that of a new cluster.
 func TestDamagedRowsAreNotTrusted(t *testing.T) {
-	t.Parallel()
-	p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
-	p.Start()
-	id := p.RaftField("cluster")
-	p.MustDo("SET", "key", "truth")
-	p.Signal(syscall.SIGTERM)
-	p.AwaitExit(nodetest.Patience)
-	harness.Falsify(t, p, "truth", "false")
-	p.Start()
-	nodetest.Eventually(t, "the changed row is found", func() bool { return refusesAll(p) })
-	p.Kill()
-	if out, err := harness.Run("recover", "--data-dir", p.Dir, "--trust-state", "--lose-what-was-not-copied",
-		id); err == nil ||
-		!strings.Contains(out, "can't be used") {
-		t.Errorf("recover: %v, %s", err, out)
-	}
-	p.Start()
-	nodetest.Eventually(t, "the node is as it was before the failed recovery", func() bool { return refusesAll(p) })
+	scenario.Run(t, func(t *testing.T) {
+		p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t))
+		p.Start()
+		id := p.RaftField("cluster")
+		p.MustDo("SET", "key", "truth")
+		p.Signal(syscall.SIGTERM)
+		p.AwaitExit(nodetest.Patience)
+		harness.Falsify(t, p, "truth", "false")
+		p.Start()
+		nodetest.Eventually(t, "the changed row is found", func() bool { return refusesAll(p) })
+		p.Kill()
+		if out, err := harness.Run("recover", "--data-dir", p.Dir, "--trust-state", "--lose-what-was-not-copied",
+			id); err == nil ||
+			!strings.Contains(out, "can't be used") {
+			t.Errorf("recover: %v, %s", err, out)
+		}
+		p.Start()
+		nodetest.Eventually(t, "the node is as it was before the failed recovery", func() bool { return refusesAll(p) })
+	})
 }
 
 // TestChooseState: of nodes with different states, the one that was chosen gives the new cluster its data.
 func TestChooseState(t *testing.T) {
-	t.Parallel()
-	dice := redoubt.Command{
-		Name:  "DICE",
-		Arity: 2,
-		Flags: redoubt.Write,
-		Func: func(tx *redoubt.Tx, args [][]byte) redoubt.Reply {
-			return tx.Call("SET", args[1], "x")
-		},
-	}
-	dirs, nodes := embeddedIn(t, func(id uint64) string { return fmt.Sprint(id) })
-	if err := nodes[leadingNode(t, nodes)].Engine().Do(harness.Request("DICE", "key")); err != nil {
-		t.Fatal(err)
-	}
-	nodetest.Eventually(t, "all are found", func() bool { return len(corruptOnes(nodes)) == 3 })
-	for _, n := range nodes {
-		if err := n.Close(); err != nil {
+	scenario.Run(t, func(t *testing.T) {
+		dice := redoubt.Command{
+			Name:  "DICE",
+			Arity: 2,
+			Flags: redoubt.Write,
+			Func: func(tx *redoubt.Tx, args [][]byte) redoubt.Reply {
+				return tx.Call("SET", args[1], "x")
+			},
+		}
+		dirs, nodes := embeddedIn(t, func(id uint64) string { return fmt.Sprint(id) })
+		if err := nodes[leadingNode(t, nodes)].Engine().Do(harness.Request("DICE", "key")); err != nil {
 			t.Fatal(err)
 		}
-	}
-	cfg := redoubt.Config{
-		DataDir:    dirs[2],
-		CacheBytes: 1 << 20,
-		RaftListen: ports.Cluster.Free(t),
-		Commands:   []redoubt.Command{dice},
-	}
-	s, err := redoubt.OpenSurvivor(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Recover(1); err == nil {
-		t.Error("a corrupt state is used without being trusted")
-	}
-	s.Trust()
-	if _, err := s.Recover(1); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	n, err := redoubt.Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
-	req := harness.Request("GET", "key")
-	if err := n.Engine().Do(req); err != nil {
-		t.Fatal(err)
-	}
-	if got := string(req.Replies[0].Append(nil, 2)); got != "$1\r\n2\r\n" {
-		t.Errorf("the new cluster has %q, the chosen node had 2", got)
-	}
+		nodetest.Eventually(t, "all are found", func() bool { return len(corruptOnes(nodes)) == 3 })
+		for _, n := range nodes {
+			if err := n.Close(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		cfg := redoubt.Config{
+			DataDir:    dirs[2],
+			CacheBytes: 1 << 20,
+			RaftListen: ports.Cluster.Free(t),
+			Commands:   []redoubt.Command{dice},
+			Internal:   scenario.Env(),
+		}
+		s, err := redoubt.OpenSurvivor(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Recover(1); err == nil {
+			t.Error("a corrupt state is used without being trusted")
+		}
+		s.Trust()
+		if _, err := s.Recover(1); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		n, err := redoubt.Open(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		req := harness.Request("GET", "key")
+		if err := n.Engine().Do(req); err != nil {
+			t.Fatal(err)
+		}
+		if got := string(req.Replies[0].Append(nil, 2)); got != "$1\r\n2\r\n" {
+			t.Errorf("the new cluster has %q, the chosen node had 2", got)
+		}
+	})
 }

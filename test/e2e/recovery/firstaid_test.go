@@ -2,19 +2,21 @@ package recovery_test
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"redoubt/raftnode/raftlog"
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 const firstAid = "docs/FIRST-AID.md"
@@ -22,8 +24,6 @@ const firstAid = "docs/FIRST-AID.md"
 // TestFirstAid provokes what docs/FIRST-AID.md lists. A node that ends has to name the next step itself, as the page
 // does.
 func TestFirstAid(t *testing.T) {
-	nodetest.SkipIfShort(t)
-	t.Parallel()
 	page, err := os.ReadFile(harness.Path(firstAid))
 	if err != nil {
 		t.Fatal(err)
@@ -34,8 +34,7 @@ func TestFirstAid(t *testing.T) {
 		for _, row := range regexp.MustCompile("(?m)^\\| `(.+?)` \\|.*\\| (.+) \\|$").FindAllStringSubmatch(section,
 			-1) {
 			listed++
-			t.Run(row[1], func(t *testing.T) {
-				t.Parallel()
+			check := func(t *testing.T) {
 				provoke := symptoms[row[1]]
 				if provoke == nil {
 					t.Fatal("nothing provokes this")
@@ -47,6 +46,15 @@ func TestFirstAid(t *testing.T) {
 				case ends && !namesStep(seen, row[2]):
 					t.Errorf("none of %s is in %s", row[2], seen)
 				}
+			}
+			t.Run(row[1], func(t *testing.T) {
+				if !needsProcess[row[1]] {
+					scenario.Run(t, check)
+					return
+				}
+				tier.E2E(t)
+				t.Parallel()
+				check(t)
 			})
 		}
 	}
@@ -64,10 +72,17 @@ func namesStep(message, advice string) bool {
 	})
 }
 
+// needsProcess has the symptoms that a simulation cannot provoke.
+var needsProcess = map[string]bool{
+	"cannot assign requested address": true, // an error of the kernel
+	"is not writable":                 true, // likewise
+	"LOADING":                         true, // a failpoint
+}
+
 // symptoms return what the user sees.
 var symptoms = map[string]func(t *testing.T) string{
 	"address already in use": func(t *testing.T) string {
-		ln, err := net.Listen("tcp", ports.Cluster.Free(t))
+		ln, err := nodetest.Listen(ports.Cluster.Free(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,10 +155,7 @@ var symptoms = map[string]func(t *testing.T) string{
 		c := harness.StartCluster(t)
 		c[0].MustDo("SET", "k", "v")
 		nodetest.Eventually(t, "the node is known", func() bool { return c[2].MustDo("GET", "k") == "v" })
-		c[2].Kill()
-		if err := os.RemoveAll(c[2].Dir); err != nil {
-			t.Fatal(err)
-		}
+		c[2].DropVolume()
 		return harness.LastWords(c[2])
 	},
 
@@ -168,19 +180,28 @@ var symptoms = map[string]func(t *testing.T) string{
 		return text
 	},
 	"DENIED": func(t *testing.T) string {
-		if !partition.Inside(t) {
+		dial := nodetest.DialTCP
+		switch {
+		case nodetest.Simulated():
+			dial = scenario.Network().NewHost(partition.Host(partition.Clients)).NewStack().Dial
+		case harness.InNamespaces(t):
+			partition.New(t, 1)
+		default:
 			return ""
 		}
-		partition.New(t, 1)
-		p := harness.NewNodeAt(t, 1, partition.Host(1)+":7000")
-		p.Prefix = partition.Command(1)
+		p := harness.NewNodeOnHost(t, 1, 1)
 		p.Launch()
-		text := ""
+		var refusal error
 		nodetest.Eventually(t, "the node answers", func() bool {
-			text = harness.Refusal(p, "PING")
-			return !strings.Contains(text, "connection refused")
+			conn, err := dial(t.Context(), p.Addr, nodetest.Patience)
+			if err != nil {
+				return false
+			}
+			defer conn.Close()
+			_, refusal = nodetest.NewConn(conn).Do("PING")
+			return true
 		})
-		return text
+		return fmt.Sprint(refusal)
 	},
 	"NOAUTH": func(t *testing.T) string {
 		return harness.Refusal(harness.StartNode(t, "--requirepass", "secret"), "GET", "k")
@@ -228,21 +249,17 @@ var symptoms = map[string]func(t *testing.T) string{
 
 	"peer not reached": func(t *testing.T) string { return harness.AwaitLine(loneMember(t), "peer not reached") },
 	"the clock of this node is wrong": func(t *testing.T) string {
-		var raft []string
-		for range 3 {
-			raft = append(raft, ports.Cluster.Free(t))
+		c := harness.NewFounders(t)
+		if nodetest.Simulated() {
+			c[2].Machine().SkewClock(240 * time.Hour)
+		} else {
+			c[2].Program = nodetest.Build(t.TempDir(), "failpoints")
+			c[2].Env = []string{"REDOUBT_FAILPOINTS=wall-clock=shift 240h"}
 		}
-		var last *harness.Node
-		for id := 1; id <= 3; id++ {
-			last = harness.NewNode(t, id)
-			if id == 3 {
-				last.Program = nodetest.Build(t.TempDir(), "failpoints")
-				last.Env = []string{"REDOUBT_FAILPOINTS=wall-clock=shift 240h"}
-			}
-			last.Found(raft[id-1], raft...)
-			last.Launch()
+		for _, p := range c {
+			p.Launch()
 		}
-		return harness.AwaitLine(last, "the clock of this node is wrong")
+		return harness.AwaitLine(c[2], "the clock of this node is wrong")
 	},
 	"free disk space of this node": func(t *testing.T) string {
 		return harness.AwaitLine(harness.StartNode(t, "--min-free-disk", "1000000gb"), "free disk space of this node")

@@ -6,8 +6,10 @@ import (
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 )
 
-func TestMain(m *testing.M) { harness.Main(m) }
-
-func TestSources(t *testing.T) { harness.ReadSources(t) }
+func TestMain(m *testing.M) {
+	harness.RaiseRequestTimeout()
+	scenario.Main(m)
+}

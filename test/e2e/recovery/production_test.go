@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/archive/s3model"
 	"redoubt/test/internal/harness"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // productionHosts stands in for systemd. Host N has the settings etcN/redoubt.conf and the data directory dN, and the
@@ -48,6 +49,7 @@ func onThisMachine(t *testing.T) *strings.Replacer {
 
 // TestProduction runs the settings and the drill of docs/PRODUCTION.md.
 func TestProduction(t *testing.T) {
+	tier.E2E(t) // a shell runs the commands
 	t.Parallel()
 	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(readManual(t, "docs/PRODUCTION.md"), -1)
 	if len(blocks) != 6 {

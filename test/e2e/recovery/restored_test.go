@@ -2,7 +2,6 @@ package recovery_test
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 )
@@ -19,8 +19,7 @@ const awaitsFounders = "waits for a majority of its founders"
 
 // idleFounders prepares three founders without starting them, and returns their --cluster.
 func idleFounders(t *testing.T, args ...string) (c harness.Nodes, list string) {
-	nodetest.SkipIfShort(t)
-	prepared := nodetest.NewCluster(t, harness.Binary, ports.Cluster, 3, args...)
+	prepared := nodetest.NewCluster(t, "", ports.Cluster, 3, args...)
 	for _, p := range prepared.Nodes {
 		c = append(c, &harness.Node{Process: p})
 	}
@@ -75,66 +74,53 @@ func expectRestored(t *testing.T, c harness.Nodes, want string) {
 	}
 }
 
-func probeOf(t *testing.T, url string) (status int, text string) {
-	t.Helper()
-	response, err := http.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return response.StatusCode, string(body)
-}
-
 func TestRestoredNodeServesOnlyWithMajority(t *testing.T) {
-	t.Parallel()
-	c, _ := idleFounders(t, "--self-heal")
-	restored, web := c[1], ports.Cluster.Free(t)
-	// Only its address says that the node is founder 2. Its directory says 1.
-	raft := restored.Args[slices.Index(restored.Args, "--raft-listen")+1]
-	restored.Args = append(restored.Args, "--http-listen", web, "--id=0", "--raft-advertise", raft)
-	harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", restored.Dir)
-	for range 2 {
-		restored.Kill()
+	scenario.Run(t, func(t *testing.T) {
+		c, _ := idleFounders(t, "--self-heal")
+		restored, web := c[1], ports.Cluster.Free(t)
+		// Only its address says that the node is founder 2. Its directory says 1.
+		raft := restored.Args[slices.Index(restored.Args, "--raft-listen")+1]
+		restored.Args = append(restored.Args, "--http-listen", web, "--id=0", "--raft-advertise", raft)
+		harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", restored.Dir)
+		for range 2 {
+			restored.Kill()
+			restored.Start()
+			expectHeld(restored, awaitsFounders)
+		}
+		site := "http://" + web
+		if status, text := harness.WebRequest(t, http.MethodGet, site+"/readyz"); status == http.StatusOK ||
+			!strings.Contains(text, awaitsFounders) {
+			t.Errorf("/readyz: %d %s", status, text)
+		}
+		if status, text := harness.WebRequest(t, http.MethodGet, site+"/healthz"); status != http.StatusOK {
+			t.Errorf("/healthz: %d %s", status, text)
+		}
+		if out, err := harness.Run("status", "--addr", restored.Addr); err == nil ||
+			!strings.Contains(out, awaitsFounders) {
+			t.Errorf("status: %v, %s", err, out)
+		}
+		nodetest.Eventually(t, "the log has the reason", func() bool {
+			return strings.Contains(restored.Output(), awaitsFounders)
+		})
+
+		c[2].Launch()
+		expectRestored(t, c[1:], "saved")
+		restored.MustDo("SET", "key", "later")
+		c[0].Launch()
+		expectRestored(t, c, "later")
+
+		// The hold has ended for good, even if the node is the only voter again.
+		restored.MustDo("RAFT", "DEMOTE", "1")
+		restored.MustDo("RAFT", "DEMOTE", "3")
+		for _, p := range c {
+			p.Kill()
+		}
 		restored.Start()
-		expectHeld(restored, awaitsFounders)
-	}
-	if status, text := probeOf(t, "http://"+web+"/readyz"); status == http.StatusOK ||
-		!strings.Contains(text, awaitsFounders) {
-		t.Errorf("/readyz: %d %s", status, text)
-	}
-	if status, text := probeOf(t, "http://"+web+"/healthz"); status != http.StatusOK {
-		t.Errorf("/healthz: %d %s", status, text)
-	}
-	if out, err := harness.Run("status", "--addr", restored.Addr); err == nil ||
-		!strings.Contains(out, awaitsFounders) {
-		t.Errorf("status: %v, %s", err, out)
-	}
-	nodetest.Eventually(t, "the log has the reason", func() bool {
-		return strings.Contains(restored.Output(), awaitsFounders)
+		expectRestored(t, harness.Nodes{restored}, "later")
 	})
-
-	c[2].Launch()
-	expectRestored(t, c[1:], "saved")
-	restored.MustDo("SET", "key", "later")
-	c[0].Launch()
-	expectRestored(t, c, "later")
-
-	// The hold has ended for good, even if the node is the only voter again.
-	restored.MustDo("RAFT", "DEMOTE", "1")
-	restored.MustDo("RAFT", "DEMOTE", "3")
-	for _, p := range c {
-		p.Kill()
-	}
-	restored.Start()
-	expectRestored(t, harness.Nodes{restored}, "later")
 }
 
 func TestFoundersKeepTheirIDsAfterRestore(t *testing.T) {
-	t.Parallel()
 	for name, tc := range map[string]struct {
 		args     []string
 		withList bool
@@ -144,162 +130,168 @@ func TestFoundersKeepTheirIDsAfterRestore(t *testing.T) {
 		"with the list, strict": {args: []string{"--self-heal"}, withList: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c, list := idleFounders(t, tc.args...)
-			restore := []string{"restore", "--from", backupOfKey(t, tc.args...), "--data-dir", c[2].Dir, "--id=3"}
-			if tc.withList {
-				restore = append(restore, "--cluster", list)
-			}
-			harness.MustRun(t, restore...)
-			c[2].Launch()
-			if !tc.withList { // founders without --self-heal do not wait for an absent node
-				c[2].AwaitAnswer()
-			}
-			c[0].Launch()
-			c[1].Launch()
-			expectRestored(t, c, "saved")
-			c[0].Kill()
-			c[0].Launch()
-			expectRestored(t, c, "saved")
+			scenario.Run(t, func(t *testing.T) { testFoundersKeepTheirIDsAfterRestore(t, tc.args, tc.withList) })
 		})
 	}
 }
 
-// The directory has served alone before it is copied, so the copies also have a log.
-func TestOnlyOneOfTwoRestoredDirectoriesServes(t *testing.T) {
-	t.Parallel()
-	c, _ := idleFounders(t, "--self-heal")
-	alone := harness.NewNode(t, 1)
-	harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", alone.Dir)
-	alone.Start()
-	alone.MustDo("APPEND", "key", " and seen")
-	alone.Kill()
-	archive := t.TempDir()
-	c[1].Args = append(c[1].Args, "--archive", archive)
-	for _, p := range c[:2] {
-		if err := os.CopyFS(p.Dir, os.DirFS(alone.Dir)); err != nil {
-			t.Fatal(err)
-		}
+func testFoundersKeepTheirIDsAfterRestore(t *testing.T, args []string, withList bool) {
+	c, list := idleFounders(t, args...)
+	restore := []string{"restore", "--from", backupOfKey(t, args...), "--data-dir", c[2].Dir, "--id=3"}
+	if withList {
+		restore = append(restore, "--cluster", list)
 	}
-	c[0].Start()
+	harness.MustRun(t, restore...)
 	c[2].Launch()
-	expectRestored(t, c.Others(c[1]), "saved and seen")
-	c[2].Kill()
-	c[0].Kill()
-	c[1].Start()
-	expectHeld(c[1], awaitsFounders)
+	if !withList { // founders without --self-heal do not wait for an absent node
+		c[2].AwaitAnswer()
+	}
 	c[0].Launch()
-	c[2].Launch()
-	expectDisplaced(c[1]) // or a founder that loses its volume could join the second copy
-	if files, err := os.ReadDir(archive); err != nil || len(files) > 0 {
-		t.Errorf("the copy without a majority has archived %v, %v", files, err)
-	}
-}
-
-func TestRestoredClusterAwaitsItsBase(t *testing.T) {
-	t.Parallel()
-	obstacle := filepath.Join(t.TempDir(), "volume")
-	if err := os.WriteFile(obstacle, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c, _ := idleFounders(t, "--self-heal", "--archive", filepath.Join(obstacle, "archive"))
-	harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", c[0].Dir)
-	c[0].Args = append(c[0].Args, "--archive-new-line")
-	for _, p := range c {
-		p.Launch()
-	}
-	for _, p := range c {
-		expectHeld(p, "waits for its first base")
-	}
-	if err := os.Remove(obstacle); err != nil {
-		t.Fatal(err)
-	}
+	c[1].Launch()
+	expectRestored(t, c, "saved")
+	c[0].Kill()
+	c[0].Launch()
 	expectRestored(t, c, "saved")
 }
 
-func TestFoundersJoinRecoveredGuest(t *testing.T) {
-	t.Parallel()
-	c, list := idleFounders(t, "--self-heal")
-	raft := ports.Cluster.Free(t)
-	guest := harness.NewNode(t, 4, "--self-heal", "--cluster", list, "--raft-listen", raft, "--raft-advertise", raft)
-	all := append(harness.Nodes{guest}, c...)
-	for _, p := range all {
-		p.Args = append(p.Args, "--join", c[0].Addr+","+guest.Addr)
-		p.Launch()
-	}
-	c[0].AwaitAnswer()
-	c[0].MustDo("SET", "key", "saved")
-	expectRestored(t, all, "saved")
-	parent := guest.RaftField("cluster")
-	for _, p := range all {
-		p.Kill()
-	}
-	harness.MustRun(t, "recover", "--data-dir", guest.Dir, "--lose-what-was-not-copied", parent)
-	guest.Start()
-	expectHeld(guest, awaitsFounders)
-	for _, p := range c[:2] {
-		if err := os.RemoveAll(p.Dir); err != nil {
+// The directory has served alone before it is copied, so the copies also have a log.
+func TestOnlyOneOfTwoRestoredDirectoriesServes(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c, _ := idleFounders(t, "--self-heal")
+		alone := harness.NewNode(t, 1)
+		harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", alone.Dir)
+		alone.Start()
+		alone.MustDo("APPEND", "key", " and seen")
+		alone.Kill()
+		archive := t.TempDir()
+		c[1].Args = append(c[1].Args, "--archive", archive)
+		for _, p := range c[:2] {
+			if err := os.CopyFS(p.Dir, os.DirFS(alone.Dir)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c[0].Start()
+		c[2].Launch()
+		expectRestored(t, c.Others(c[1]), "saved and seen")
+		c[2].Kill()
+		c[0].Kill()
+		c[1].Start()
+		expectHeld(c[1], awaitsFounders)
+		c[0].Launch()
+		c[2].Launch()
+		expectDisplaced(c[1]) // or a founder that loses its volume could join the second copy
+		if files, err := os.ReadDir(archive); err != nil || len(files) > 0 {
+			t.Errorf("the copy without a majority has archived %v, %v", files, err)
+		}
+	})
+}
+
+func TestRestoredClusterAwaitsItsBase(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		obstacle := filepath.Join(t.TempDir(), "volume")
+		if err := os.WriteFile(obstacle, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		p.Launch()
-	}
-	expectRestored(t, all.Others(c[2]), "saved")
-	guest.MustDo("SET", "key", "later")
-	if _, err := os.Stat(filepath.Join(guest.Dir, "before-recovery", "NODE")); err != nil {
-		t.Error(err)
-	}
+		c, _ := idleFounders(t, "--self-heal", "--archive", filepath.Join(obstacle, "archive"))
+		harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", c[0].Dir)
+		c[0].Args = append(c[0].Args, "--archive-new-line")
+		for _, p := range c {
+			p.Launch()
+		}
+		for _, p := range c {
+			expectHeld(p, "waits for its first base")
+		}
+		if err := os.Remove(obstacle); err != nil {
+			t.Fatal(err)
+		}
+		expectRestored(t, c, "saved")
+	})
+}
+
+func TestFoundersJoinRecoveredGuest(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c, list := idleFounders(t, "--self-heal")
+		raft := ports.Cluster.Free(t)
+		guest := harness.NewNode(t, 4, "--self-heal", "--cluster", list,
+			"--raft-listen", raft, "--raft-advertise", raft)
+		all := append(harness.Nodes{guest}, c...)
+		for _, p := range all {
+			p.Args = append(p.Args, "--join", c[0].Addr+","+guest.Addr)
+			p.Launch()
+		}
+		c[0].AwaitAnswer()
+		c[0].MustDo("SET", "key", "saved")
+		expectRestored(t, all, "saved")
+		parent := guest.RaftField("cluster")
+		for _, p := range all {
+			p.Kill()
+		}
+		harness.MustRun(t, "recover", "--data-dir", guest.Dir, "--lose-what-was-not-copied", parent)
+		guest.Start()
+		expectHeld(guest, awaitsFounders)
+		for _, p := range c[:2] {
+			p.DropVolume()
+			p.Launch()
+		}
+		expectRestored(t, all.Others(c[2]), "saved")
+		guest.MustDo("SET", "key", "later")
+		if _, err := os.Stat(filepath.Join(guest.Dir, "before-recovery", "NODE")); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestDirectoryWithoutEntriesIsRestoredButNotRecovered(t *testing.T) {
-	t.Parallel()
-	c, _ := idleFounders(t)
-	p := c[0]
-	p.Start()
-	nodetest.Eventually(t, "the founder has opened its data", func() bool { return p.RaftField("last") == "1" })
-	id := p.RaftField("cluster")
-	p.Kill()
-	out, err := harness.Run("recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", id)
-	if err == nil || !strings.Contains(out, "has never held an acknowledged entry") {
-		t.Fatalf("recover: %v, %s", err, out)
-	}
-	harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", p.Dir)
-	p.Start()
-	expectHeld(p, awaitsFounders)
-	p.MustDo("RAFT", "REMOVE", "2")
-	p.MustDo("RAFT", "REMOVE", "3")
-	expectRestored(t, harness.Nodes{p}, "saved")
+	scenario.Run(t, func(t *testing.T) {
+		c, _ := idleFounders(t)
+		p := c[0]
+		p.Start()
+		nodetest.Eventually(t, "the founder has opened its data", func() bool { return p.RaftField("last") == "1" })
+		id := p.RaftField("cluster")
+		p.Kill()
+		out, err := harness.Run("recover", "--data-dir", p.Dir, "--lose-what-was-not-copied", id)
+		if err == nil || !strings.Contains(out, "has never held an acknowledged entry") {
+			t.Fatalf("recover: %v, %s", err, out)
+		}
+		harness.MustRun(t, "restore", "--from", backupOfKey(t), "--data-dir", p.Dir)
+		p.Start()
+		expectHeld(p, awaitsFounders)
+		p.MustDo("RAFT", "REMOVE", "2")
+		p.MustDo("RAFT", "REMOVE", "3")
+		expectRestored(t, harness.Nodes{p}, "saved")
+	})
 }
 
 func TestRecoverComparesWithArchive(t *testing.T) {
-	t.Parallel()
-	nodetest.SkipIfShort(t)
-	archive, behind := t.TempDir(), t.TempDir()
-	p := harness.NewNode(t, 1, "--archive", archive)
-	p.Start()
-	p.MustDo("SET", "key", "early")
-	file := filepath.Join(t.TempDir(), "backup")
-	harness.MustRun(t, "backup", "--addr", p.Addr, "--out", file)
-	p.Kill()
-	if out, err := harness.Run("restore", "--from", file, "--data-dir", p.Dir); err == nil ||
-		!strings.Contains(out, "is not empty") {
-		t.Fatalf("restore over data: %v, %s", err, out)
-	}
-	if err := os.CopyFS(behind, os.DirFS(p.Dir)); err != nil {
-		t.Fatal(err)
-	}
-	p.Start()
-	p.MustDo("SET", "key", "late")
-	p.AwaitArchive()
-	p.Kill()
-	for _, tc := range []struct{ dir, archive, want string }{
-		{behind, archive, "THE ARCHIVE IS LONGER"},
-		{p.Dir, archive, "This log is at least as long"},
-		{p.Dir, t.TempDir(), "The archive could not be read"},
-	} {
-		// fails for lack of a confirmation
-		out, _ := harness.Run("recover", "--data-dir", tc.dir, "--archive", tc.archive)
-		if !strings.Contains(out, tc.want) {
-			t.Errorf("recover does not say %q: %s", tc.want, out)
+	scenario.Run(t, func(t *testing.T) {
+		archive, behind := t.TempDir(), t.TempDir()
+		p := harness.NewNode(t, 1, "--archive", archive)
+		p.Start()
+		p.MustDo("SET", "key", "early")
+		file := filepath.Join(t.TempDir(), "backup")
+		harness.MustRun(t, "backup", "--addr", p.Addr, "--out", file)
+		p.Kill()
+		if out, err := harness.Run("restore", "--from", file, "--data-dir", p.Dir); err == nil ||
+			!strings.Contains(out, "is not empty") {
+			t.Fatalf("restore over data: %v, %s", err, out)
 		}
-	}
+		if err := os.CopyFS(behind, os.DirFS(p.Dir)); err != nil {
+			t.Fatal(err)
+		}
+		p.Start()
+		p.MustDo("SET", "key", "late")
+		p.AwaitArchive()
+		p.Kill()
+		for _, tc := range []struct{ dir, archive, want string }{
+			{behind, archive, "THE ARCHIVE IS LONGER"},
+			{p.Dir, archive, "This log is at least as long"},
+			{p.Dir, t.TempDir(), "The archive could not be read"},
+		} {
+			// fails for lack of a confirmation
+			out, _ := harness.Run("recover", "--data-dir", tc.dir, "--archive", tc.archive)
+			if !strings.Contains(out, tc.want) {
+				t.Errorf("recover does not say %q: %s", tc.want, out)
+			}
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
 )
 
@@ -37,49 +38,49 @@ func recoverFirst(t *testing.T) harness.Nodes {
 
 // The archive is out of order, which does not hold a recovered cluster.
 func TestParentDoesNotServeBesideItsChild(t *testing.T) {
-	t.Parallel()
-	c := recoverFirst(t)
-	old := filepath.Join(t.TempDir(), "old")
-	if err := os.Rename(c[1].Dir, old); err != nil {
-		t.Fatal(err)
-	}
-	c[0].Args = append(c[0].Args, "--archive", filepath.Join(os.DevNull, "archive"))
-	c[0].Launch()
-	c[1].Launch()
-	expectRestored(t, c[:2], "saved")
-	c[0].MustDo("SET", "key", "later")
+	scenario.Run(t, func(t *testing.T) {
+		c := recoverFirst(t)
+		old := filepath.Join(t.TempDir(), "old")
+		if err := os.Rename(c[1].Dir, old); err != nil {
+			t.Fatal(err)
+		}
+		c[0].Args = append(c[0].Args, "--archive", filepath.Join(os.DevNull, "archive"))
+		c[0].Launch()
+		c[1].Launch()
+		expectRestored(t, c[:2], "saved")
+		c[0].MustDo("SET", "key", "later")
 
-	c[0].Kill()
-	c[1].Kill()
-	c[2].Launch()
-	nodetest.Eventually(t, "the old node runs", func() bool { return c[2].RaftField("last") != "" })
-	c[0].Launch()
-	expectDisplaced(c[2])
+		c[0].Kill()
+		c[1].Kill()
+		c[2].Launch()
+		nodetest.Eventually(t, "the old node runs", func() bool { return c[2].RaftField("last") != "" })
+		c[0].Launch()
+		expectDisplaced(c[2])
 
-	if err := os.RemoveAll(c[1].Dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(old, c[1].Dir); err != nil {
-		t.Fatal(err)
-	}
-	c[1].Launch()
-	c[2].Launch()
-	expectDisplaced(c[1])
-	expectDisplaced(c[2])
+		c[1].DropVolume()
+		if err := os.Rename(old, c[1].Dir); err != nil {
+			t.Fatal(err)
+		}
+		c[1].Launch()
+		c[2].Launch()
+		expectDisplaced(c[1])
+		expectDisplaced(c[2])
+	})
 }
 
 // The old majority returns before the recovered cluster has served, takes a write, and then loses a volume.
 func TestHeldChildDoesNotOutvoteNewerParent(t *testing.T) {
-	t.Parallel()
-	c := recoverFirst(t)
-	c[1].Launch()
-	c[2].Start()
-	expectRestored(t, c[1:], "saved")
-	c[2].MustDo("SET", "key", "later")
-	c[1].Kill()
-	nodetest.Eventually(t, "the parent has no leader", func() bool { return c[2].RaftField("leader") == "0" })
-	c[0].Start()
-	expectHeld(c[0], awaitsFounders)
-	relaunchEmpty(t, "", c[1].Process)
-	awaitReason(t, c[1].Process, "two clusters")
+	scenario.Run(t, func(t *testing.T) {
+		c := recoverFirst(t)
+		c[1].Launch()
+		c[2].Start()
+		expectRestored(t, c[1:], "saved")
+		c[2].MustDo("SET", "key", "later")
+		c[1].Kill()
+		nodetest.Eventually(t, "the parent has no leader", func() bool { return c[2].RaftField("leader") == "0" })
+		c[0].Start()
+		expectHeld(c[0], awaitsFounders)
+		relaunchEmpty(t, "", c[1].Process)
+		awaitReason(t, c[1].Process, "two clusters")
+	})
 }

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
+	"redoubt/test/tier"
 )
 
 // setServer is a Kubernetes API in which every StatefulSet has the same state, except that the second shard is down.
@@ -54,11 +54,10 @@ func (s *setServer) runHook(t *testing.T, flags string) (string, error) {
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: api.Certificate().Raw})
 	account := directoryWith(t, map[string]string{"token": "own", "namespace": "shop", "ca.crt": string(ca)})
 	host, port, _ := net.SplitHostPort(api.Listener.Addr().String())
-	hook := exec.Command(harness.Binary,
-		strings.Fields("rollout restore --replicas=1 --shards=1 --account-dir="+account+" "+flags)...)
-	hook.Env = append(os.Environ(), "KUBERNETES_SERVICE_HOST="+host, "KUBERNETES_SERVICE_PORT="+port)
-	out, err := hook.CombinedOutput()
-	return string(out), err
+	return nodetest.Invocation{
+		Args: strings.Fields("rollout restore --replicas=1 --shards=1 --account-dir=" + account + " " + flags),
+		Env:  []string{"KUBERNETES_SERVICE_HOST=" + host, "KUBERNETES_SERVICE_PORT=" + port},
+	}.CombinedOutput()
 }
 
 func directoryWith(t *testing.T, files map[string]string) string {
@@ -72,9 +71,9 @@ func directoryWith(t *testing.T, files map[string]string) string {
 }
 
 func TestRolloutRestore(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t) // the client of Kubernetes uses real sockets
 	t.Parallel()
-	if !partition.Inside(t) { // the hook looks up the names of pods
+	if !harness.InNamespaces(t) { // the hook looks up the names of pods
 		return
 	}
 	partition.New(t, 0)

@@ -16,6 +16,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 const recoveryPage = "docs/RECOVERY.md"
@@ -36,12 +37,12 @@ type story struct {
 
 // newStory starts the shell, and defines the functions that all stories use.
 func newStory(t *testing.T) *story {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t) // a shell starts real processes
 	for _, program := range []string{"bash", "redis-cli"} {
 		nodetest.Tool(t, program)
 	}
 	s := &story{t: t, dir: t.TempDir(), client: freePortPrefix(t), raft: freePortPrefix(t), exited: make(chan struct{})}
-	s.install("redoubt", harness.Binary)
+	s.install("redoubt", nodetest.Program())
 	out, err := os.Create(filepath.Join(s.dir, "shell.log"))
 	if err != nil {
 		t.Fatal(err)
@@ -253,7 +254,7 @@ func TestStoryOfLostDisks(t *testing.T) {
 }
 
 func TestLongStoryOfBadUpgrade(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	old := firstrelease.Last.Program(t)
 	s := newStory(t)

@@ -1,5 +1,5 @@
 // Package harness has the steps and checks that several suites in test/e2e share: cluster, membership, migrate,
-// recovery, releases and security. Package nodetest runs the processes. A step that only one suite needs belongs to
+// recovery, releases and security. Package nodetest runs the nodes. A step that only one suite needs belongs to
 // that suite.
 package harness
 
@@ -15,12 +15,10 @@ import (
 	"redoubt/test/nodetest"
 )
 
-// Main is the TestMain of a suite. It builds Binary, and runs the tests.
+// Main is the TestMain of a suite on processes. It builds Binary, and runs the tests.
 func Main(m *testing.M) {
 	nodetest.MostlyWaiting()
-	// On a busy machine a node may be without a leader, or lag, for longer than the default. Tests that are about the
-	// request timeout set the flag, which takes precedence.
-	os.Setenv("REDOUBT_REQUEST_TIMEOUT", "30s")
+	RaiseRequestTimeout()
 	dir, err := os.MkdirTemp("", "redoubt-test")
 	if err != nil {
 		panic(err)
@@ -30,6 +28,10 @@ func Main(m *testing.M) {
 	os.Setenv("REDOUBT_BIN", Binary) // for the test processes that partition.Inside starts
 	m.Run()
 }
+
+// RaiseRequestTimeout changes the default of all nodes, which on a busy machine may lag or lack a leader for long.
+// Tests that are about the request timeout set the flag, which takes precedence.
+func RaiseRequestTimeout() { os.Setenv("REDOUBT_REQUEST_TIMEOUT", "30s") }
 
 // ReadSources reads the sources of the program, so that Go does not reuse a cached result after they change.
 func ReadSources(t *testing.T) {
