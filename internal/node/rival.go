@@ -80,7 +80,8 @@ func (s *starter) checkSeeds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, a := range inquiry.NewAsker(nil).Ask(ctx, inquiry.Round{Clients: s.cfg.Join, Client: client}) {
+	desk := inquiry.NewClientAsker(s.cfg.env().Network)
+	for _, a := range desk.Ask(ctx, inquiry.Round{Clients: s.cfg.Join, Client: client}) {
 		if a.State == inquiry.Member && a.Leader != 0 && a.ClusterID != id.ClusterID {
 			return fmt.Errorf("the data directory was restored as a cluster of its own, but cluster %s serves at %s. "+
 				"To join that cluster, use an empty directory. To run the restored one, "+

@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/clock"
 	"redoubt/internal/system/dial"
+	"redoubt/internal/system/network"
 	"redoubt/raftnode/transport"
 	"redoubt/wire"
 )
@@ -56,6 +57,11 @@ func NewDesk(peers *transport.TCP, secrets *wire.Secrets, first Answer) *Desk {
 // NewAsker returns a desk that only asks, for a running node that answers by itself.
 func NewAsker(peers *transport.TCP) *Desk {
 	return &Desk{id: rand.Text(), peers: peers, names: dial.Dialer{Network: peers.Internal().Network()}}
+}
+
+// NewClientAsker returns a desk without a transport, which can ask only client ports.
+func NewClientAsker(via network.Network) *Desk {
+	return &Desk{id: rand.Text(), names: dial.Dialer{Network: via}}
 }
 
 // Set replaces the answer of this node.
