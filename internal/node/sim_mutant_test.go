@@ -39,7 +39,8 @@ var simMoveMutants = []simMutant{
 			"OLD; if MUTANT { snapshot.Close(); snapshot = early[t]; delete(early, t) }"},
 		{"internal/shard/mover/transfer.go", "defer t.advance(nil)",
 			"OLD; defer func() { if early[t] != nil { early[t].Close() } }()"},
-		{"internal/shard/mover/transfer.go", "type transfer struct", "var early = map[*transfer]*fsm.SlotSnapshot{}; OLD"}}},
+		{"internal/shard/mover/transfer.go", "type transfer struct",
+			"var early = map[*transfer]*fsm.SlotSnapshot{}; OLD"}}},
 	{"snapshot-synced", "the last snapshot is synced", []simEdit{
 		{"internal/shard/mover/transfer.go", "err = t.node.Sync()", "if !MUTANT { OLD }"}}},
 	{"adds-up", "the target logs Ready only if the pieces add up", []simEdit{

@@ -94,7 +94,13 @@ func (n *simNode) onDisk(step func() bool) func() bool {
 	}
 }
 
-func (n *simNode) appendLog() bool { return n.w.now >= n.stalledUntil && n.step.Append() }
+func (n *simNode) appendLog() bool {
+	if n.w.now < n.stalledUntil || !n.step.Append() {
+		return false
+	}
+	n.checked.hasWritten = true
+	return true
+}
 
 // start opens the node on the files of its disk.
 func (n *simNode) start() {
@@ -106,7 +112,7 @@ func (n *simNode) start() {
 	n.after = nil
 	n.paused = false
 	n.stalledUntil = 0
-	n.checked = simChecked{}
+	n.checked = simChecked{hasWritten: true}
 	if n.w.uneven {
 		n.changeSettings()
 	}

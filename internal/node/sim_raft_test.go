@@ -53,8 +53,10 @@ func (b simBallot) covers(other simBallot) bool {
 
 // simChecked says how far a process has been checked.
 type simChecked struct {
-	logged  raftnode.Position
-	applied uint64
+	logged     raftnode.Position
+	applied    uint64
+	hasWritten bool   // its log may have changed since
+	complete   uint64 // the committed entry that it was last found to have as a leader
 }
 
 func newSimRaft() *simRaft {
@@ -93,7 +95,9 @@ func (n *simNode) checkRaft() {
 	if stored, used := n.storedBallot(), n.w.raft.ballots[n.node.id.Incarnation]; !stored.covers(used) {
 		n.w.fail("node %d has forgotten a term or a vote: it has %+v after %+v", n.id, stored, used)
 	}
-	n.checkLog()
+	if n.checked.hasWritten {
+		n.checkLog()
+	}
 	n.checkApplied()
 	n.checkLeader()
 	n.w.checkLeases()
@@ -156,6 +160,7 @@ func (n *simNode) termAt(index uint64) uint64 {
 
 // checkLog checks log matching for the entries that the node has written since the last call.
 func (n *simNode) checkLog() {
+	n.checked.hasWritten = false
 	log, at := n.node.log, &n.checked.logged
 	if at.Term == 0 || n.termAt(at.Index) != at.Term { // the entry was replaced or truncated
 		first, _ := log.FirstIndex()
@@ -217,6 +222,7 @@ func (n *simNode) checkLeader() {
 	}
 	if _, known := r.leaders[view.Term]; !known {
 		r.lastTerm = max(r.lastTerm, view.Term)
+		n.checked.complete = 0
 		n.w.seen.leaders++
 		n.w.note("leader %d in term %d", n.id, view.Term)
 	}
@@ -234,9 +240,10 @@ func (n *simNode) checkLeader() {
 
 	// By log matching, the last committed entry stands for all. A leader may have yet to write those of its own term.
 	entry := r.committed
-	if view.Term < r.committedIn || view.Term == entry.Term {
+	if view.Term < r.committedIn || view.Term == entry.Term || n.checked.complete == entry.Index {
 		return
 	}
+	n.checked.complete = entry.Index
 	if begin, _ := n.node.log.FirstIndex(); entry.Index+1 >= begin && n.termAt(entry.Index) != entry.Term {
 		n.w.fail("the leader lacks a committed entry: node %d leads term %d without %+v", n.id, view.Term, entry)
 	}
@@ -265,7 +272,8 @@ func (w *world) checkLeases() {
 		voters, _ := n.step.Counted()
 		free := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return !isFree(w.nodes[id-1]) })
 		if len(free) > len(voters)/2 {
-			w.fail("a lease outlasts the promises: node %d has %v left, and %v of %v may vote", n.id, left, free, voters)
+			w.fail("a lease outlasts the promises: node %d has %v left, and %v of %v may vote",
+				n.id, left, free, voters)
 		}
 	}
 }

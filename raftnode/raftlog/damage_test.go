@@ -13,6 +13,7 @@ import (
 	"redoubt/internal/storage/atomicfile"
 	"redoubt/raftnode/raftlog"
 	"redoubt/test/memfs"
+	"redoubt/test/tier"
 )
 
 var damageCount = flag.Int("log.damage", 5, "places that are damaged in each file of a log, for each kind of damage")
@@ -20,6 +21,7 @@ var damageCount = flag.Int("log.damage", 5, "places that are damaged in each fil
 // TestLogDamage damages one file at a time of a log whose process was killed after rotations, reuse of files,
 // and flushes. Open must refuse the log, or the log must have everything that was acknowledged.
 func TestLogDamage(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	rng := newRand(t)
 	fs := vfs.NewCrashableMem()
