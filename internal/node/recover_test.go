@@ -41,7 +41,7 @@ func (c *crashes) String() string { return "crashes" }
 // openOnDisk opens a node on a disk.
 func openOnDisk(t *testing.T, disk vfs.FS) *Node {
 	t.Helper()
-	p := cfg.platform()
+	p := Config{}.platform()
 	p.fs = disk
 	cfg, err := Config{
 		DataDir:        "data",

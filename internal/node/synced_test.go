@@ -18,7 +18,7 @@ import (
 func TestSyncedOnlyAfterTheSync(t *testing.T) {
 	t.Parallel()
 	var disk sync.RWMutex // syncs hang while it is locked
-	p := cfg.platform()
+	p := Config{}.platform()
 	p.fs = errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".log") {
 			disk.RLock()
