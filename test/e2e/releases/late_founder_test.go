@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/test/firstrelease"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
@@ -47,8 +48,7 @@ func TestLateFounder(t *testing.T) {
 	admitLateFounder(t, c)
 }
 
-// TestLateFounderOfRelease: a late founder with an older build is told why it is refused, and enters after its
-// upgrade.
+// TestLateFounderOfRelease: a late founder with an older build is kept out, and enters after its upgrade.
 func TestLateFounderOfRelease(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
@@ -58,8 +58,12 @@ func TestLateFounderOfRelease(t *testing.T) {
 		c[:2].AwaitNewestVersion(t)
 		c[2].Program = old
 		c[2].Launch()
-		c[2].AwaitOutput(fmt.Sprintf("the cluster is at version %s, and the build of node 3 knows versions up to %d",
-			harness.NewestVersion, r.Version))
+		refusal := fmt.Sprintf("the cluster is at version %s, and the build of node 3 knows versions up to %d",
+			harness.NewestVersion, r.Version)
+		if r.Version == gate.Healing { // release 0.9.0 waits before the handshake that would tell it the reason
+			refusal = "shows an earlier cluster, but no running member of that cluster answers"
+		}
+		c[2].AwaitOutput(refusal)
 		c[2].Kill()
 		admitLateFounder(t, c)
 	})
