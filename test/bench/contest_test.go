@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,9 +15,7 @@ import (
 // The sections verify their own work, so it is enough that they fill their tables.
 func TestContests(t *testing.T) {
 	for _, program := range []string{"redis-server", "redis-benchmark"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip("no " + program)
-		}
+		nodetest.Tool(t, program)
 	}
 	bin := nodetest.Build(t.TempDir(), "")
 	for name, c := range map[string]struct {

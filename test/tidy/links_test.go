@@ -18,7 +18,7 @@ var (
 	heading = regexp.MustCompile(`(?m)^#+ +(.+?) *$`)
 	fenced  = regexp.MustCompile("(?ms)^```.*?^```")
 	// testRun matches a command that runs a test.
-	testRun = regexp.MustCompile(`go test \./([\w/]+) -run (\w+)`)
+	testRun = regexp.MustCompile(`go test (?:-tags e2e )?\./([\w/]+) -run '?(\w+)`)
 )
 
 // archiveReadme is the README of a release. Its links are relative to the top of the release archive, which

@@ -29,11 +29,18 @@ var pathChecks = []check{
 	{
 		name: "shards below the backends",
 		run:  checkAboveBackends,
-		examples: []example{{
-			reject: map[string]string{"server/multi.go": "package server\nvar _ = s.shards.View()\n"},
-			reason: `server/multi.go:2 mentions "shard"`,
-			accept: map[string]string{"server/multi.go": "package server\n// The goroutine is removed.\n"},
-		}},
+		examples: []example{
+			{
+				reject: serverWith("multi.go", "var _ = s.shards.View()"),
+				reason: `server/multi.go:2 mentions "shard"`,
+				accept: serverWith("multi.go", "// The goroutine is removed."),
+			},
+			{
+				reject: serverWith("renamed.go", ""),
+				reason: "server/multi.go is missing",
+				accept: serverWith("multi.go", ""),
+			},
+		},
 	},
 }
 
@@ -74,12 +81,27 @@ var aboveBackends = []string{
 	"watch.go",
 }
 
+// serverWith returns those files, with the given one in place of multi.go.
+func serverWith(name, line string) map[string]string {
+	files := map[string]string{"server/" + name: "package server\n" + line}
+	for _, other := range aboveBackends {
+		if other != "multi.go" {
+			files["server/"+other] = "package server\n"
+		}
+	}
+	return files
+}
+
 var ofShards = regexp.MustCompile(`(?i:shard|slot|route|routing|redirect|proxied|speaksCluster)|MOVED|CauseMoved`)
 
 // checkAboveBackends finds the words of sharding in those files, in code and in comments.
 func checkAboveBackends(source tree) (problems []string) {
 	for _, name := range aboveBackends {
-		for i, line := range strings.Split(source.texts["server/"+name], "\n") {
+		text, ok := source.texts["server/"+name]
+		if !ok {
+			problems = append(problems, "server/"+name+" is missing: update aboveBackends")
+		}
+		for i, line := range strings.Split(text, "\n") {
 			if word := ofShards.FindString(line); word != "" {
 				problems = append(problems, fmt.Sprintf("server/%s:%d mentions %q", name, i+1, word))
 			}

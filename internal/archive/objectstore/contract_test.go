@@ -15,6 +15,7 @@ import (
 	"testing/iotest"
 
 	"redoubt/internal/archive/s3model"
+	"redoubt/test/tier"
 )
 
 // subject is an empty store under test.
@@ -57,10 +58,15 @@ func TestContract(t *testing.T) {
 }
 
 // TestContractOfEndpoint checks a real server, below random prefixes of an existing bucket. See docs/STORES.md.
+// Without one it checks the model, so that the procedure itself is known to work.
 func TestContractOfEndpoint(t *testing.T) {
 	endpoint := os.Getenv("REDOUBT_TEST_S3_ENDPOINT")
 	if endpoint == "" {
-		t.Skip("it needs REDOUBT_TEST_S3_ENDPOINT")
+		tier.E2E(t)
+		endpoint = s3model.New(s3model.Behaviour{}).Listen(t)
+		t.Setenv("REDOUBT_TEST_S3_BUCKET", s3model.Bucket)
+		t.Setenv("AWS_ACCESS_KEY_ID", "key")
+		t.Setenv("AWS_SECRET_ACCESS_KEY", s3model.SecretKey)
 	}
 	// Without keys, the client would look for a role of the machine.
 	for _, variable := range []string{"REDOUBT_TEST_S3_BUCKET", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {

@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -46,6 +46,10 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Parallel()
+	return newSerialSite(t)
+}
+
+func newSerialSite(t *testing.T) *site {
 	s := &site{T: t, store: &objectstore.Memory{}}
 	s.Config = Config{Location: s.store, Founders: []string{"a:1"}, Clock: func() time.Duration { return s.now }}
 	s.Ask = func(_ context.Context, addrs []string) []Sighting {
@@ -130,12 +134,19 @@ func TestOnlyAnEmptyListingIsClean(t *testing.T) {
 }
 
 func TestUnwritableDirectoryIsNotClean(t *testing.T) {
-	if os.Geteuid() == 0 {
-		t.Skip("root may write to every directory")
+	if os.Getuid() == 0 {
+		// Root may write everywhere, but access(2) judges by the real user, which root can change and change back.
+		const nobody, unchanged = 65534, -1
+		if err := syscall.Setreuid(nobody, unchanged); err != nil {
+			t.Skipf("needs a user other than root: %v", err)
+		}
+		t.Cleanup(func() { must(0, syscall.Setreuid(0, unchanged)) })
 	}
-	s := newSite(t)
+	s := newSerialSite(t)
 	mountPoint := t.TempDir()
-	s.Location = objectstore.Dir(filepath.Join(mountPoint, "archive"))
+	must(0, os.Chmod(mountPoint, 0o777))
+	t.Chdir(mountPoint) // only the owner may search its parents
+	s.Location = objectstore.Dir("archive")
 	s.want(Clean, Unset, "")
 	must(0, os.Chmod(mountPoint, 0o555))
 	s.want(Unknown, Unset, "not mounted")

@@ -17,5 +17,3 @@ func TestMain(m *testing.M) {
 	}
 	harness.Main(m)
 }
-
-func TestSources(t *testing.T) { harness.ReadSources(t) }

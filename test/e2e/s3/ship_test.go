@@ -463,15 +463,19 @@ func TestSeparateDirectories(t *testing.T) {
 func TestStopShipsTheRest(t *testing.T) {
 	s := newSite(t)
 	n := s.single()
-	n.Start()
-	awaitArchived(n)
-	n.MustDo("SET", "key", "value")
-	n.Signal(syscall.SIGTERM)
-	n.AwaitExit(nodetest.Patience)
-	if strings.Contains(n.Output(), "before stopping") {
-		t.Skip("the machine was too slow for the last attempt")
-	}
-	if got := s.restored("key", location); got != "value" {
+	var value string
+	// A node gives up if the machine is too slow for its last attempt, but it must not do so every time.
+	nodetest.Eventually(t, "a stop reports no failure to archive", func() bool {
+		n.Start()
+		awaitArchived(n)
+		failures := strings.Count(n.Output(), "before stopping")
+		value += "x"
+		n.MustDo("SET", "key", value)
+		n.Signal(syscall.SIGTERM)
+		n.AwaitExit(nodetest.Patience)
+		return strings.Count(n.Output(), "before stopping") == failures
+	})
+	if got := s.restored("key", location); got != value {
 		t.Errorf("the newest state has %v", got)
 	}
 }

@@ -36,15 +36,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// TestSources reads the sources of the program, so that Go does not reuse a cached result after they change.
-func TestSources(t *testing.T) {
-	nodetest.ReadSources(t, "../../../cmd/redoubt")
-	nodetest.ReadSources(t, "../../../internal/system/failpoint")
-}
-
 // TestUnit runs the unit tests of internal/system/failpoint, which need the build tag.
 func TestUnit(t *testing.T) {
 	t.Parallel()
+	nodetest.ReadSources(t, "../../../internal/system/failpoint")
 	if out, err := exec.Command("go", "test", "-tags", "failpoints",
 		"redoubt/internal/system/failpoint").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

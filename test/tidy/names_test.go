@@ -1,0 +1,113 @@
+package tidy
+
+import (
+	"fmt"
+	"go/types"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const architecturePage = "docs/ARCHITECTURE.md"
+
+var (
+	codeSpan = regexp.MustCompile("`([\\w./]+)`")
+	// goName matches qualified names and names in mixed case. A single word may as well be a setting or a command.
+	goName = regexp.MustCompile(`^\w*[a-z]\w*(\.\w+)+$|^\w*[a-z][A-Z]\w*$`)
+)
+
+// luaNames look like names in Go.
+var luaNames = []string{"redis.call"}
+
+// describing returns a small package and an architecture page with the given text.
+func describing(text string) map[string]string {
+	return map[string]string{
+		architecturePage: text,
+		"b/b.go":         "package b\ntype T struct{ size int }\nfunc (*T) New() {}\nfunc runAll() {}\n",
+		"b/b_test.go":    "package b\nfunc TestNew() {}\n",
+	}
+}
+
+var nameChecks = []check{{
+	name: "names in the architecture",
+	run:  checkNames,
+	examples: []example{
+		{
+			reject: describing("`T.Old`"),
+			reason: "names T.Old, which the source does not have",
+			accept: describing("`T.New`, `b.T.size`, `FT.SEARCH`"),
+		},
+		{
+			reject: describing("`runOne`"),
+			reason: "names runOne",
+			accept: describing("`runAll`, `b.runAll`, `TestNew`, `maxmemory`"),
+		},
+		{
+			reject: describing("`b/c.go`"),
+			reason: "names b/c.go",
+			accept: describing("`b/b.go`, `b.go`, `log/ACKED`"),
+		},
+		{
+			reject: describing("Only prose."),
+			reason: "names nothing",
+			accept: describing("`b.T`"),
+		},
+	},
+}}
+
+// checkNames finds declarations, files and directories that the architecture page names and the source lacks.
+func checkNames(source tree) (problems []string) {
+	checked := 0
+	for _, span := range codeSpan.FindAllStringSubmatch(source.texts[architecturePage], -1) {
+		name := span[1]
+		top, _, isPath := strings.Cut(name, "/")
+		found := source.texts[name] != "" || hasDirectory(source, path.Clean(name))
+		switch {
+		case found, isPath && hasDirectory(source, top):
+		case path.Ext(name) == ".go":
+			found = slices.ContainsFunc(source.goFiles, func(f goFile) bool { return path.Base(f.path) == name })
+		case strings.HasPrefix(name, "Test"):
+			found = named(source, architecturePage, "func "+name+"(")
+		case goName.MatchString(name) && !slices.Contains(luaNames, name):
+			found = source.product().declares(name)
+		default:
+			continue
+		}
+		checked++
+		if !found {
+			problems = append(problems,
+				fmt.Sprintf("%s names %s, which the source does not have", architecturePage, name))
+		}
+	}
+	if checked == 0 {
+		problems = append(problems, architecturePage+" names nothing in the source")
+	}
+	return problems
+}
+
+// declares reports whether a name of the form [package.][Type.]name exists.
+func (p *product) declares(name string) bool {
+	for _, object := range p.info.Defs {
+		if object == nil || object.Pkg() == nil {
+			continue
+		}
+		if object.Name() == name {
+			return true
+		}
+		if object.Parent() != object.Pkg().Scope() {
+			continue
+		}
+		for _, local := range []string{name, strings.TrimPrefix(name, object.Pkg().Name()+".")} {
+			owner, member, _ := strings.Cut(local, ".")
+			if owner != object.Name() {
+				continue
+			}
+			selected, _, _ := types.LookupFieldOrMethod(object.Type(), true, object.Pkg(), member)
+			if member == "" || selected != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
