@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package examples_test runs the example programs as three processes each, and kills the leader.
 package examples_test
 
@@ -24,9 +26,6 @@ type process struct{ *nodetest.Process }
 // start builds an example and starts three nodes of it.
 func start(t *testing.T, name string) []process {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds a program and runs three processes")
-	}
 	nodetest.ReadSources(t, name)
 	return startNodes(t, nodetest.BuildCommand(t.TempDir(), "examples/"+name, ""))
 }

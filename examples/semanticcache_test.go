@@ -1,3 +1,5 @@
+//go:build e2e
+
 package examples_test
 
 import (
@@ -30,7 +32,6 @@ func (c cacheProgram) run(nodes []process, args ...string) (string, error) {
 func question(i int) string { return fmt.Sprintf("What is %x?", sha256.Sum256(fmt.Append(nil, i))) }
 
 func TestSemanticCache(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	nodetest.ReadSources(t, "semanticcache")
 	cache := cacheProgram(nodetest.BuildCommand(t.TempDir(), "examples/semanticcache", ""))
 	nodes := startNodes(t, nodetest.Build(t.TempDir(), ""))

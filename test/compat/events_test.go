@@ -11,6 +11,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // allEvents enables all events, including keymiss.
@@ -167,7 +168,7 @@ func withoutOtherCalls(c testCase) testCase {
 
 // TestEvents compares the keyspace events of all cases, and of random ones, with those of a running Redis.
 func TestEvents(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	addr := startRedis(t, "8.0")
 	redis := dialRedis(t, addr)
 	tested := newNewestLocal(t)

@@ -16,6 +16,7 @@ import (
 	"redoubt/server"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 var followRuns = flag.Uint64("follow.runs", 16, "cases that TestFollowRandomCalls sends to each server")
@@ -23,7 +24,7 @@ var followRuns = flag.Uint64("follow.runs", 16, "cases that TestFollowRandomCall
 // TestFollowRandomCalls has a node follow real servers that execute random calls, and compares all keys: after the
 // commands that the server has sent for them, and now and then after a new copy.
 func TestFollowRandomCalls(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	random := readGrammar(t, "random", "replicas")
 	for _, program := range nodetest.SourcePrograms(t) {
 		t.Run(filepath.Base(program), func(t *testing.T) {

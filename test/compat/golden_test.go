@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 var record = flag.Bool("record", false, "write the replies of redis-server to testdata")
@@ -164,7 +164,7 @@ func TestGolden(t *testing.T) {
 		for _, c := range casesFor(tested, cases) {
 			t.Run(fmt.Sprintf("RESP%d/%s", proto, c.name), func(t *testing.T) {
 				if c.name == "string: the longest string" {
-					nodetest.SkipIfShort(t)
+					tier.E2E(t)
 				}
 				compareGolden(t, tested, proto, c, golden[c.name])
 			})

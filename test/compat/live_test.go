@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // recordedSeeds is how many random cases are recorded, liveSeeds how many more are run against a
@@ -27,7 +27,7 @@ var (
 // openLive starts a redis-server and the tested target, and says whether the former is old.
 func openLive(t *testing.T) (redis, tested target, old bool) {
 	t.Helper()
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	addr := startRedis(t, "7.0")
 	redis = dialRedis(t, addr)
 	return redis, openTarget(t), isOld(redisVersion(t, redis))

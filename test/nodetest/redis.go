@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 const (
@@ -34,9 +35,11 @@ func Missing(t testing.TB, what string) {
 	t.Skipf("needs %s", what)
 }
 
-// Tool returns the path of an installed program, such as redis-cli. It calls Missing if there is none.
+// Tool returns the path of an installed program, such as redis-cli. It calls Missing if there is none. Like all
+// that needs more than Go, it skips the test in the first tier.
 func Tool(t testing.TB, name string) string {
 	t.Helper()
+	tier.E2E(t)
 	path, err := exec.LookPath(name)
 	if err != nil {
 		Missing(t, name)
@@ -44,12 +47,14 @@ func Tool(t testing.TB, name string) string {
 	return path
 }
 
-// Recordings returns the directory with the recordings of Redis's modules. It calls Missing if there is none.
+// Recordings returns the directory with the recordings of Redis's modules. It skips the test if there is none, even if
+// all comparisons are required, since no script can fetch the recordings.
 func Recordings(t testing.TB) string {
 	t.Helper()
+	tier.E2E(t)
 	dir := os.Getenv(recordingsVariable)
 	if dir == "" {
-		Missing(t, "the recordings that "+recordingsVariable+" names")
+		t.Skip("needs the recordings of Redis's modules in " + recordingsVariable)
 	}
 	return dir
 }
@@ -75,6 +80,7 @@ func Valkey(t *testing.T, minVersion string) *Source {
 
 func oldestProgram(t *testing.T, name, minVersion string) string {
 	t.Helper()
+	tier.E2E(t)
 	for _, s := range servers() {
 		if s.isRedis == (name == "Redis") && slices.Compare(s.version, parseVersion(minVersion)) >= 0 {
 			return s.path
@@ -88,6 +94,7 @@ func oldestProgram(t *testing.T, name, minVersion string) string {
 // Missing if there is none.
 func SourcePrograms(t *testing.T) (paths []string) {
 	t.Helper()
+	tier.E2E(t)
 	for _, s := range servers() {
 		paths = append(paths, s.path)
 	}

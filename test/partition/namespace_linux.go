@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"redoubt/test/tier"
 )
 
 // Environment variables of the tests. insideVariable is set for the process inside the namespaces. With
@@ -25,12 +27,13 @@ const (
 // Inside reports whether the test runs in its own namespaces. If not, it runs the test again inside new
 // namespaces, as a process with the given additional arguments, and reports the result; the caller then just
 // returns. If the machine can't create namespaces, the test is skipped with the reason, or fails if
-// RequiredVariable is set.
+// RequiredVariable is set. The first tier always skips it.
 func Inside(t *testing.T, args ...string) bool {
 	t.Helper()
 	if os.Getenv(insideVariable) != "" {
 		return true
 	}
+	tier.E2E(t)
 	for _, tool := range []string{"ip", "nft"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			skipOrFail(t, "%v: install iproute2 and nftables", err)

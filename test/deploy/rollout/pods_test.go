@@ -1,4 +1,4 @@
-//go:build linux
+//go:build e2e && linux
 
 // Package rollout tests "redoubt rollout" with processes that have the names and ports of pods. test/deploy/helm runs
 // the whole chart.
@@ -50,7 +50,6 @@ type release struct {
 
 // inNamespaces runs a test with a network and a table of hosts of its own.
 func inNamespaces(t *testing.T, compose bool, test func(r *release)) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	if !partition.Inside(t) {
 		return

@@ -15,7 +15,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
-	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // heapMax is what a request may keep in memory: its changes, what it returns, and buffers of a fixed size.
@@ -32,7 +32,7 @@ const (
 
 // TestBounds runs the cases of every command that reaches the state machine.
 func TestBounds(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	table := newTable(t)
 	all := &values{dir: t.TempDir(), exec: table.Exec, made: map[string]*value{}}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in measureHeap

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // products are documents for queries. All have the tag wide and the word common, and each has a tag of its own.
@@ -48,7 +48,7 @@ var steadyCursors = []string{
 // TestGrowthOfQueries is TestGrowth for indexes that are large enough to tell a walk from a scan. Nothing is cached, so
 // the bytes read are those of all the rows that a call needs.
 func TestGrowthOfQueries(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	table := newTable(t)
 	all := &values{dir: t.TempDir(), exec: table.Exec, made: map[string]*value{}}
 	probeOf := func(count int) *probe {

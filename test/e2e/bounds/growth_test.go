@@ -11,7 +11,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
-	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // baseShape is that of the values which TestGrowth begins with. An element fills a page, so that a call that reads more
@@ -152,7 +152,7 @@ func (p *probe) measure(t *testing.T, call template) *outcome {
 // TestGrowth makes calls of every command on a base data set, and on one that is ten times as large in each dimension.
 // Their work must not grow faster than their volume, except as growthOfRedis and growthBeyondRedis say.
 func TestGrowth(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	table := newTable(t)
 	all := &values{dir: t.TempDir(), exec: table.Exec, made: map[string]*value{}}
 	var sets [][]*probe // for each kind: the base, and the dimensions

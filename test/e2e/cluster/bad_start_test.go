@@ -8,13 +8,13 @@ import (
 	"testing"
 
 	"redoubt/test/internal/harness"
-	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // TestBadStarts starts nodes with bad flags, busy addresses and damaged directories: all must refuse.
 func TestBadStarts(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	p := harness.NewNode(t, 1)
 	p.Args = append(p.Args, "--raft-listen", ports.Cluster.Free(t))

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // blockedAt returns how many clients are blocked on a node, or -1 if the node does not answer.
@@ -226,7 +227,7 @@ func TestQueueWithMovesAndErrors(t *testing.T) {
 // TestQueueThroughFailover kills the leader: clients of the other nodes are served in order, and clients of
 // all nodes again after it restarts.
 func TestQueueThroughFailover(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := newFairCluster(t)
 	leader := c.Leader(t)
@@ -260,7 +261,7 @@ func TestQueueThroughFailover(t *testing.T) {
 // TestQueuePassesStoppedNode stops the node of the first clients in the queue. The other clients are still
 // served, and the stopped node takes none of their elements when it continues.
 func TestQueuePassesStoppedNode(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := newFairCluster(t)
 	leader := c.Leader(t)

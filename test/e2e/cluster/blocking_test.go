@@ -12,6 +12,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // producer pushes each of its own jobs once and records the outcome.
@@ -115,7 +116,7 @@ func (l *reconnectingConn) do(args ...string) (any, error) {
 // TestBlockingConsumers runs producers and blocked consumers on all nodes while leaders are killed and
 // consumers disconnect during their waits. Every job must be moved exactly once.
 func TestBlockingConsumers(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	var pushed, consumed atomic.Int64

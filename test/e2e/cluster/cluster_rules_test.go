@@ -9,6 +9,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 const (
@@ -105,7 +106,7 @@ func checkClusterSteps(t *testing.T, addr string, steps []clusterStep) {
 
 // TestRestrictionsOfRedisCluster: only one node has cluster-face, and the others refuse what that one refuses.
 func TestRestrictionsOfRedisCluster(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t, harness.SteadyLeader...)
 	c.AwaitNewestVersion(t)

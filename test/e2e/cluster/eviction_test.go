@@ -12,6 +12,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // marginOf returns how far writes may exceed a small maxmemory: see internal/node/maxmemory/budget.go.
@@ -70,7 +71,7 @@ func flood(p *harness.Node, prefix string, stop <-chan struct{}, written *atomic
 // TestEviction writes many times maxmemory through all nodes at full speed and kills the leader meanwhile. No
 // node may exceed maxmemory by more than the documented margin, and in the end all nodes hold the same data.
 func TestEviction(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	const maxMemory = 2 << 20
 	c := harness.StartCluster(t, "--maxmemory", "2mb", "--maxmemory-policy", "allkeys-lru")
@@ -168,7 +169,7 @@ func TestEvictionsShareEntries(t *testing.T) {
 
 // TestEvictionSparesHotKeys reads some keys again and again while writes of other keys exceed maxmemory several times.
 func TestEvictionSparesHotKeys(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	for _, policy := range []string{"allkeys-lru", "allkeys-lfu"} {
 		t.Run(policy, func(t *testing.T) {
@@ -205,7 +206,7 @@ const outOfMemory = "OOM command not allowed when used memory > 'maxmemory'."
 // another --maxmemory. With noeviction, every node refuses writes that need memory and takes all others. With a
 // volatile policy, only keys with an expiry time are evicted.
 func TestLongMaxMemory(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--maxmemory", "7mb")
 	nodetest.Eventually(t, "the limit of the flags is set", func() bool { return c[0].Info("maxmemory") == 7<<20 })

@@ -8,12 +8,13 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // TestExpiryAcrossFailover reads expiring keys while the leader is killed. A key that has expired on one node
 // must never reappear on any node, and in the end the number of keys must be exact.
 func TestExpiryAcrossFailover(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	p := c.Leader(t)

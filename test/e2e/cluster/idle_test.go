@@ -8,6 +8,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 const pollScript = "return redis.call('rpoplpush', KEYS[1], KEYS[2])"
@@ -27,7 +28,7 @@ func poll(t *testing.T, conn *nodetest.Conn) {
 }
 
 func TestIdleWorkersWriteNothing(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t, append([]string{"--reads", "local"}, harness.SteadyLeader...)...)
 	leader := c.Leader(t)

@@ -14,6 +14,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // TestKillLeader kills leaders while all nodes take writes.
@@ -43,7 +44,7 @@ func TestKillLeader(t *testing.T) {
 
 // TestKillAll kills all nodes at once during writes and snapshots.
 func TestKillAll(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	for _, fsync := range []string{"always", "everysec"} {
 		t.Run(fsync, func(t *testing.T) { killAll(t, fsync) })
@@ -107,7 +108,7 @@ func TestKillSingle(t *testing.T) {
 // TestPausedLeader stops the leader with SIGSTOP until the others have elected a new leader and changed a
 // value. Then it continues the old leader and reads through an old connection: the reply must not be stale.
 func TestPausedLeader(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	for _, mode := range []string{"lease", "linearizable"} {
 		t.Run(mode, func(t *testing.T) {
@@ -149,7 +150,7 @@ func TestPausedLeader(t *testing.T) {
 // TestPausesUnderLoad pauses random nodes for random times while clients write and read a register through
 // all nodes. Reads must never go back in time.
 func TestPausesUnderLoad(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t).MustDo("SET", "register", "0")

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // bigTypes lists the types of large collections, with the calls that fill them and the command that counts
@@ -74,7 +75,7 @@ func loadBig(t *testing.T, p *harness.Node) map[string]int {
 // moment when the leader is killed. Each operation must take effect completely or not at all, and equally on
 // all nodes.
 func TestLongBigCollectionsAndKills(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--snapshot-log-bytes", "4mb", "--cache-bytes", "16mb")
 	stop := make(chan struct{})

@@ -16,6 +16,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // holderVariable passes the addresses of the nodes to a process of this program that runs as a lock holder.
@@ -223,7 +224,7 @@ func (h *holderProcess) isFenced(token int) bool {
 // TestFencedLock pauses each lock holder until another has taken the lock, and kills leaders meanwhile.
 // Writes of the paused holder must be refused when it continues.
 func TestFencedLock(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	var all holders

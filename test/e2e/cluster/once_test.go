@@ -13,6 +13,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // retrier is a client that numbers its writes and retries each of them, on random nodes, until it has the
@@ -96,7 +97,7 @@ func (r *retrier) run(stop <-chan struct{}, progress *atomic.Int64) error {
 // TestOnce sends every increment several times, through all nodes, while leaders are killed. Each must be
 // executed exactly once.
 func TestOnce(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	var progress atomic.Int64

@@ -14,6 +14,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
+	"redoubt/test/tier"
 )
 
 // split is a cluster in a network with links that the test can cut. Each client talks to one node, on
@@ -103,7 +104,7 @@ func (s *split) moment() time.Duration {
 // TestLongPartitionedData runs bank transfers, job queues, retried calls and lock holders through all nodes
 // while the network between the nodes fails in all ways. No data may be lost or duplicated.
 func TestLongPartitionedData(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	if !partition.Inside(t) {
 		return
@@ -164,7 +165,7 @@ func TestLongPartitionedData(t *testing.T) {
 // nodes fails in all ways. A node that is cut off must empty its clients' caches and disconnect its
 // subscribers.
 func TestLongPartitionedMessages(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	if !partition.Inside(t) {
 		return

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 func subscribeAt(t *testing.T, p *harness.Node, call ...string) *nodetest.Conn {
@@ -26,7 +27,7 @@ func subscribeAt(t *testing.T, p *harness.Node, call ...string) *nodetest.Conn {
 
 // TestFailureSparesOtherSubscribers kills, restarts and freezes a node, which leads at first, while all nodes publish.
 func TestFailureSparesOtherSubscribers(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--election-timeout", "1500ms")
 	c.AwaitNewestVersion(t)
@@ -65,7 +66,7 @@ func TestFailureSparesOtherSubscribers(t *testing.T) {
 
 // Before cluster version 4, a node acknowledges messages that it has yet to send, so its crash may lose some.
 func TestCrashDisconnectsWithoutReceipts(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--max-cluster-version", "3")
 	leader := c.Leader(t)
@@ -77,7 +78,7 @@ func TestCrashDisconnectsWithoutReceipts(t *testing.T) {
 }
 
 func TestClusterClientsSeeOneNode(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--cluster-face")
 	leader := c.Leader(t)

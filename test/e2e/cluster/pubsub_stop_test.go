@@ -8,6 +8,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // upgrade stops a node in order, as for an upgrade, and starts it again.
@@ -21,7 +22,7 @@ func upgrade(p *harness.Node) {
 // TestSubscribersStay: a subscriber keeps its connection while another node is stopped and started again. The long
 // election timeout allows for pauses of a busy machine, after which messages may have been lost.
 func TestSubscribersStay(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t, harness.SteadyLeader...)
 	leader := c.Leader(t)
@@ -40,7 +41,7 @@ func TestSubscribersStay(t *testing.T) {
 // TestPubSubStop is TestPubSub with nodes that are stopped in order: they must not say that all was heard if it was
 // not.
 func TestPubSubStop(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t)

@@ -11,6 +11,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
+	"redoubt/test/tier"
 )
 
 // channelOf returns the channel of a node's publisher.
@@ -223,7 +224,7 @@ func (m *messages) finish() {
 
 // TestPubSub publishes and subscribes through all nodes while nodes are killed and paused.
 func TestPubSub(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t)
@@ -290,7 +291,7 @@ func (s *subscriber) awaitLast() {
 // TestMessagesThroughLeader cuts the network between two followers that both hear the leader. Their subscribers must go
 // on to hear what is published at the other one.
 func TestMessagesThroughLeader(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	if !partition.Inside(t) {
 		return

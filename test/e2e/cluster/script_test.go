@@ -12,6 +12,7 @@ import (
 	"redoubt/raftnode"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 const (
@@ -76,7 +77,7 @@ func (w *transfers) run(addr, sha, counter string, stop <-chan struct{}, progres
 // the same in every read, every acknowledged transfer must be executed exactly once, and the script must stay
 // loaded.
 func TestScriptsAndKills(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	const accounts, each = 5, 100
 	c := harness.StartCluster(t)
@@ -139,7 +140,7 @@ func TestScriptsAndKills(t *testing.T) {
 // TestScriptsSurvive restarts all nodes: every node must still know the scripts and functions, and no scripts
 // after SCRIPT FLUSH.
 func TestScriptsSurvive(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	sha := scriptSHA(t, c[0], "return redis.call('incr', KEYS[1])")
@@ -181,7 +182,7 @@ func TestScriptsSurvive(t *testing.T) {
 // TestRunawayScripts runs endless scripts on the leader and on a follower. SCRIPT KILL or the instruction
 // limit must end them, other clients must be served meanwhile, and the nodes must agree afterwards.
 func TestRunawayScripts(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	leader := c.Leader(t)

@@ -10,12 +10,13 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // TestLongSnapshotAfterAbsence keeps a node down until the others have truncated the log that it lacks. Then
 // it kills the node repeatedly while the node receives and installs a snapshot.
 func TestLongSnapshotAfterAbsence(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--snapshot-log-bytes", "1mb")
 	away := c.Others(c.Leader(t))[0]
@@ -53,7 +54,7 @@ func TestLongSnapshotAfterAbsence(t *testing.T) {
 
 // TestLongLargeSnapshot transfers a snapshot that is larger than all buffers on its way.
 func TestLongLargeSnapshot(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	const n, size = 96, 1 << 20
 	c := harness.StartCluster(t, "--snapshot-log-bytes", "8mb", "--cache-bytes", "16mb")

@@ -13,6 +13,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // awaitStatus waits until redoubt status at a node succeeds or fails as expected, and prints all the patterns.
@@ -39,7 +40,7 @@ func awaitStatus(t *testing.T, p *harness.Node, succeeds bool, patterns ...strin
 // TestStatusOfNodesOutOfReach: a node whose advertised address does not work from here is not down, and a node that is
 // down has no lag.
 func TestStatusOfNodesOutOfReach(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--advertise", ports.Cluster.Free(t))
 	asked := c.Others(c.Leader(t))[0]
@@ -53,7 +54,7 @@ func TestStatusOfNodesOutOfReach(t *testing.T) {
 // TestStatusOfTwoClusters: status fails although its cluster has a leader, if another cluster has the client address or
 // the Raft address of a member.
 func TestStatusOfTwoClusters(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	raft := ports.Cluster.Free(t)
 	other := harness.NewNode(t, 1, "--raft-listen", raft)
@@ -71,7 +72,7 @@ func TestStatusOfTwoClusters(t *testing.T) {
 
 // TestCertificateExpiry: the metrics have the expiry of each file in use, also after it was renewed.
 func TestCertificateExpiry(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	ca := certs.NewCA(t, "ca")
 	soon := time.Now().Add(time.Hour)

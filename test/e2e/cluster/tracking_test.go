@@ -14,6 +14,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // cachingClient caches what it reads until the node invalidates it, or until the connection breaks.
@@ -222,7 +223,7 @@ func (all *caches) finish() {
 
 // TestCachesAreRight runs caching clients while nodes are killed and paused.
 func TestCachesAreRight(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t)

@@ -15,6 +15,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // The bank's clients move money between accounts with transactions only, so that the sum of all balances
@@ -254,7 +255,7 @@ func openBank(t *testing.T, c harness.Nodes) *bank {
 
 // TestLongTransfers moves money through all nodes while leaders are killed and paused.
 func TestLongTransfers(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	b := openBank(t, c)
@@ -292,7 +293,7 @@ func TestLongTransfers(t *testing.T) {
 // transactions. A transaction must abort if the next leader has changed its key meanwhile, and must run if
 // not.
 func TestWatchAcrossFailover(t *testing.T) {
-	nodetest.SkipIfShort(t)
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	for round := range 3 {

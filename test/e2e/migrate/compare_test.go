@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -39,7 +41,6 @@ var comparedKeys = []struct{ both, change, says string }{
 
 // TestCompare finds each kind of difference, and no others.
 func TestCompare(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	withEachRedis(t, func(t *testing.T, program string) {
 		p := harness.NewNode(t, 1)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -72,7 +74,6 @@ func TestConvertConfig(t *testing.T) {
 // TestConvertedConfigWithoutPassword: the node listens on all addresses of bind, and does not demand the random
 // password that stands in for a missing ACL file.
 func TestConvertedConfigWithoutPassword(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	dir, addr := t.TempDir(), ports.Cluster.Free(t)
 	_, port, _ := net.SplitHostPort(addr)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -192,7 +194,6 @@ func newFollowing(t *testing.T, source string) *harness.Node {
 
 // TestCutOverUnderLag: the cut-over fails while nothing arrives, and waits for as long as something does.
 func TestCutOverUnderLag(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t)
 	addr, stalled := slowLink(t, source.Addr)
@@ -214,7 +215,6 @@ func TestCutOverUnderLag(t *testing.T) {
 // TestForcedCutOverUnderLag: a replica whose master can't be asked may lag itself, so the cut-over needs FORCE. That
 // still waits for the writes that the replica has.
 func TestForcedCutOverUnderLag(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	master := newSource(t)
 	replica := newReplica(t, master)
@@ -235,7 +235,6 @@ func TestForcedCutOverUnderLag(t *testing.T) {
 
 // TestCutOverWithSentinel: a pause is no fence, and the fence of the manual leaves no acknowledged write behind.
 func TestCutOverWithSentinel(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t)
 	replica, p := newReplica(t, source), newFollowing(t, source.Addr)
@@ -258,7 +257,6 @@ func TestCutOverWithSentinel(t *testing.T) {
 }
 
 func TestCutOverFromRedisCluster(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	programs := nodetest.SourcePrograms(t)
 	nodes := newRedisCluster(t, programs[len(programs)-1])
@@ -271,7 +269,6 @@ func TestCutOverFromRedisCluster(t *testing.T) {
 
 // TestCutOverWithoutFence: the reply promises nothing while any server of the source may acknowledge a write.
 func TestCutOverWithoutFence(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t)
 	replica := newReplica(t, source)
@@ -295,7 +292,6 @@ func TestCutOverWithoutFence(t *testing.T) {
 
 // TestCutOverWithLoss: the reply does not call a copy complete from which something was left out.
 func TestCutOverWithLoss(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t, "--databases", "32")
 	onNewConn(t, source.Addr, "SELECT 20; SET k v")
@@ -307,7 +303,6 @@ func TestCutOverWithLoss(t *testing.T) {
 // TestCutOverInFailOver: a source whose replica was promoted is not the last word, and neither is a replica without its
 // master.
 func TestCutOverInFailOver(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t)
 	replica := newReplica(t, source)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -144,7 +146,6 @@ func TestDumps(t *testing.T) {
 
 // TestImport imports dumps of a redis-server.
 func TestImport(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := harness.NewNode(t, 1)
 	p.Start()
@@ -198,7 +199,6 @@ func refusedDumps(t *testing.T, p *harness.Node) {
 
 // TestExport loads an export into another node, and with redis-cli into a redis-server.
 func TestExport(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	from, to := harness.NewNode(t, 1), harness.NewNode(t, 1)
 	from.Start()

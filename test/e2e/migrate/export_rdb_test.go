@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -19,6 +21,7 @@ import (
 	"redoubt/internal/redis/rdb"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 const exportedLibrary = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)"
@@ -102,7 +105,6 @@ func awaitReplConf(t *testing.T, p *harness.Node) {
 
 // TestExportRDB has real servers and another node load the files of redoubt export and of redis-cli.
 func TestExportRDB(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := startOfVersion2(t)
 	loadKeys(t, p.Addr)
@@ -153,7 +155,6 @@ func TestExportRDB(t *testing.T) {
 
 // TestExportRDBOfNewerTypes: what Redis 7.0 does not have goes to the servers that have it.
 func TestExportRDBOfNewerTypes(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := startOfVersion2(t)
 	c := typesConn(t, p.Addr)
@@ -226,7 +227,6 @@ func rdbStrings(file io.Reader) (map[string]string, error) {
 // TestExportRDBIsOneMoment exports at all nodes while transactions count in two databases, between which lies much
 // data. The nodes read locally, which an export must not do.
 func TestExportRDBIsOneMoment(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--reads", "local", "--request-timeout", "3s")
 	leader := c.Leader(t)
@@ -310,7 +310,7 @@ func TestSyncOfClientThatLeaves(t *testing.T) {
 
 // TestLongSyncOfClientThatStalls: the node gives up by itself, and what the client gets then is no file.
 func TestLongSyncOfClientThatStalls(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	p := startOfVersion2(t)
 	c := stalledSync(t, p)

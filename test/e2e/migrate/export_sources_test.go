@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -39,7 +41,6 @@ func mustNotExport(t *testing.T, why, addr string, flags ...string) {
 
 // TestExportOfRedisCluster reads all masters, though it is told of one, or else fails.
 func TestExportOfRedisCluster(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	masters, p := startRedisCluster(t), harness.NewNode(t, 1)
 	p.Start()
@@ -56,7 +57,6 @@ func TestExportOfRedisCluster(t *testing.T) {
 // TestExportOfManagedRedis reads a server with many databases, which lacks the commands of administrators and of Redis
 // 7.0.
 func TestExportOfManagedRedis(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	args := []string{"--databases", "32"}
 	for _, name := range []string{"CONFIG", "INFO", "CLUSTER", "ACL", "TIME", "PEXPIRETIME", "FUNCTION"} {
@@ -80,7 +80,6 @@ func TestExportOfManagedRedis(t *testing.T) {
 // TestExportIntoClusterFace: the keys of a database that the target can't select replace no others. A user who may only
 // read keys can export from that target.
 func TestExportIntoClusterFace(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source, p := newSource(t), harness.NewNode(t, 1, "--cluster-face")
 	p.Start()
@@ -110,7 +109,6 @@ func TestExportIntoClusterFace(t *testing.T) {
 
 // TestExportIntoProtectedNode follows the recipe for a downgrade, with a stream whose pending entries were deleted.
 func TestExportIntoProtectedNode(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	from := harness.NewNode(t, 1)
 	from.Start()
@@ -146,7 +144,6 @@ func TestExportIntoProtectedNode(t *testing.T) {
 
 // TestExportOfLongString: a string that is longer than an argument of a node may be comes in pieces.
 func TestExportOfLongString(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	const size, argumentMax = 64<<20 + 1, 64 << 20
 	p := harness.NewNode(t, 1)

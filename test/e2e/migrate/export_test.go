@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -17,7 +19,6 @@ import (
 
 // TestExportOfExpiringKey: a hash that expires while it is exported does not come out as one that stays for ever.
 func TestExportOfExpiringKey(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := harness.NewNode(t, 1)
 	p.Start()
@@ -55,7 +56,6 @@ func TestExportOfExpiringKey(t *testing.T) {
 
 // TestExportMatch carries some keys into a node that has other values under the same names, in each format.
 func TestExportMatch(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	from := harness.NewNode(t, 1)
 	live := harness.NewNode(t, 1)

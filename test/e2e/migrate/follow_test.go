@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -195,7 +197,6 @@ func TestFollowRefuses(t *testing.T) {
 
 // TestCutOverWithoutSource: only FORCE cuts over from a source that is gone.
 func TestCutOverWithoutSource(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source, p := newSource(t), harness.NewNode(t, 1)
 	p.Start()
@@ -287,7 +288,6 @@ redis.call('set', 'noise', table.concat(noise)) -- it is not compressed
 for _, key in ipairs({'list', 'set', 'zset', 'hash', 'string', 'stream'}) do redis.call('pexpireat', key, 4100000000000) end`
 
 func TestFollowLargeValues(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	for _, program := range nodetest.SourcePrograms(t) {
 		t.Run(filepath.Base(program), func(t *testing.T) {
@@ -348,7 +348,6 @@ func awaitProgress(p *harness.Node, source string) map[string]string {
 
 // TestFollowThroughKills kills the node with the connection, all nodes, and the source, under load.
 func TestFollowThroughKills(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t, "--repl-backlog-size", "100mb", "--appendonly", "yes")
 	c := harness.StartCluster(t)
@@ -401,7 +400,6 @@ func TestFollowThroughKills(t *testing.T) {
 
 // TestFollowKilledWhileLoading: nobody sees a part of a copy, and the next one is whole.
 func TestFollowKilledWhileLoading(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	source := newSource(t, "--rdb-key-save-delay", "100000", "--rdbcompression", "no")
 	source.MustDo("EVAL", "for i = 1, 600 do redis.call('setrange', i, 100000, 'x') end", "0")
@@ -464,7 +462,6 @@ func newRedisCluster(t *testing.T, program string) (nodes []*nodetest.Source) {
 
 // TestFollowRedisCluster follows three masters while one is replaced, a slot moves, and one is flushed.
 func TestFollowRedisCluster(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	programs := nodetest.SourcePrograms(t)
 	nodes := newRedisCluster(t, programs[len(programs)-1])

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -33,7 +35,6 @@ func mustBeSame(t *testing.T, addr, with string, flags ...string) {
 
 // TestImportAppendOnly imports the directory of a server that runs, with a dump as its base and with commands.
 func TestImportAppendOnly(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	withEachRedis(t, func(t *testing.T, program string) {
 		p := harness.NewNode(t, 1)

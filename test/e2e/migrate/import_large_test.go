@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -13,6 +15,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // typesDB is the database that holds the collections.
@@ -229,7 +232,7 @@ func dumpFile(t *testing.T, addr string, more string) string {
 
 // TestLongImportLarge imports collections that are too large for a single RESTORE.
 func TestLongImportLarge(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	want, from := loadedTypes(t, 5000, 250)
 	to := harness.NewNode(t, 1)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package migrate_test moves data between real nodes and Redis: import, export, compare, following and the cut-over.
 package migrate_test
 

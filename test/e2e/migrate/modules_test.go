@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -161,7 +163,6 @@ func TestModulesBeforeTheirVersion(t *testing.T) {
 }
 
 func TestRestoreModules(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	archive, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
 	p := startEmpty(t, "--raft-listen", ports.Cluster.Free(t), "--archive", archive)

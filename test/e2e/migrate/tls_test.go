@@ -1,3 +1,5 @@
+//go:build e2e
+
 package migrate_test
 
 import (
@@ -55,7 +57,6 @@ func (s *secureOnly) dial(t *testing.T) *nodetest.Conn {
 
 // TestMigrateToSecurePort migrates keys to a node that accepts clients only by TLS.
 func TestMigrateToSecurePort(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	target := startSecureOnly(t)
 	host, port, _ := net.SplitHostPort(target.Addr)
@@ -98,7 +99,6 @@ func TestMigrateToSecurePort(t *testing.T) {
 
 // TestMoveBySecurePort imports a dump into a node that accepts clients only by TLS, and exports it again.
 func TestMoveBySecurePort(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	p := startSecureOnly(t)
 	if out, err := harness.Run("import", "--addr", p.Addr, "--timeout", "5s", stringsDump); err == nil {

@@ -16,7 +16,6 @@ import (
 
 func newModelSite(t *testing.T, b s3model.Behaviour) (*site, *s3model.Server) {
 	t.Helper()
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	model := s3model.New(b)
 	return &site{t: t, program: build(t, storage{url: model.Listen(t)})}, model

@@ -35,7 +35,6 @@ type fault func(node int, w http.ResponseWriter, r *http.Request, storage http.H
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	s := &site{t: t}
 	s.program = build(t, startStorageBehind(t, func(storage http.Handler) http.Handler {

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package search_test tests search indexes on real processes.
 package search_test
 
@@ -19,16 +21,13 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	defer os.RemoveAll(dir)
-	if !testing.Short() {
-		program = nodetest.Build(dir, "")
-	}
+	program = nodetest.Build(dir, "")
 	m.Run()
 }
 
 // start starts a cluster of so many nodes.
 func start(t *testing.T, size int, flags ...string) (nodes []*nodetest.Process) {
 	t.Helper()
-	nodetest.SkipIfShort(t)
 	nodetest.ReadSources(t, "../../../cmd/redoubt")
 	c := nodetest.NewCluster(t, program, ports.Search, size, flags...)
 	c.Start()

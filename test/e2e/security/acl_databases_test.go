@@ -1,3 +1,5 @@
+//go:build e2e
+
 package security_test
 
 import (
@@ -132,7 +134,6 @@ func TestConfinedUserOfAnACLFile(t *testing.T) {
 }
 
 func TestConfinedUserAtAnotherShard(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	shards := shardtest.StartShards(t, harness.Binary, 1, 1, "--split-keys")
 	home, web := shards.Home(), ports.Cluster.Free(t)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package security_test
 
 import (
@@ -30,7 +32,6 @@ func login(t *testing.T, p *harness.Node, user, password string) *nodetest.Conn 
 // TestUsersAreThoseOfTheCluster changes users through one node: the change holds on all nodes at once, and
 // still after kills and snapshots.
 func TestUsersAreThoseOfTheCluster(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t)

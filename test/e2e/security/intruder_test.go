@@ -1,3 +1,5 @@
+//go:build e2e
+
 package security_test
 
 import (
@@ -102,7 +104,6 @@ func (n *target) memory() int {
 // TestIntruder sends requests to all ports of a cluster as a client without any credentials. Afterwards every
 // node must still run and answer, and its memory must not have grown much.
 func TestIntruder(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	nodes, c, heard := newTargets(t)
 	before := make([]int, len(nodes))

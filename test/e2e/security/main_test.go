@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package security_test checks users, passwords, protected mode, the cluster secret and TLS on real nodes.
 package security_test
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package security_test
 
 import (
@@ -74,7 +76,6 @@ func awaitAll(t *testing.T, c harness.Nodes) {
 // TestRollingProtection adds TLS and a cluster secret to an unprotected cluster, one node at a time and under
 // load. Afterwards a node without them must be refused.
 func TestRollingProtection(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t)
@@ -138,7 +139,6 @@ func TestRollingProtection(t *testing.T) {
 // TestSecretIsReplaced changes the cluster secret by editing the secret file only. A node that restarts
 // afterwards must reconnect to the others.
 func TestSecretIsReplaced(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	file := secretFile(t, clusterSecret)
 	c := harness.StartCluster(t, "--cluster-secret-file", file)
@@ -217,7 +217,6 @@ func TestJoinWithSecret(t *testing.T) {
 // TestCertificatesAreReplaced gives a running cluster new certificates from a new CA. A node that starts afterwards
 // trusts only the new CA, so it finds the others only if they have read their files again.
 func TestCertificatesAreReplaced(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	nodes := certs.NewCA(t, "nodes")
 	clients := certs.NewCA(t, "clients")
@@ -302,7 +301,6 @@ func TestRaftPortTellsStrangersNothing(t *testing.T) {
 // TestSnapshotOnTheWire sends a snapshot to a node that was down, with a cluster secret and with TLS between
 // the nodes.
 func TestSnapshotOnTheWire(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	const n, size = 600, 10_000
 	ca := certs.NewCA(t, "nodes")

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package security_test
 
 import (
@@ -47,7 +49,6 @@ func awaitActive(t *testing.T, id, count int) {
 // TestJoinInProtectedMode forms a cluster of three machines that have a cluster secret but no passwords, so
 // that protected mode is on. Other clients on other machines must be refused.
 func TestJoinInProtectedMode(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	if !partition.Inside(t) {
 		return

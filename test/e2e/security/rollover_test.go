@@ -1,3 +1,5 @@
+//go:build e2e
+
 package security_test
 
 import (
@@ -57,7 +59,6 @@ func parseSecret(t *testing.T, text string) *wire.Secrets {
 
 // TestSecretRollsOver introduces a secret, begins a change and takes it back, changes the secret, and removes it.
 func TestSecretRollsOver(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--secret-rollover", "--max-cluster-version", "3")
 	c.Leader(t)
@@ -105,7 +106,6 @@ func TestSecretRollsOver(t *testing.T) {
 
 // TestPeerTLSAuto turns TLS on and off with one restart of each node.
 func TestPeerTLSAuto(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--max-cluster-version", "3")
 	c.Leader(t)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package security_test
 
 import (
@@ -38,7 +40,6 @@ func mustRepeat(t *testing.T, p *harness.Node, words ...string) {
 
 // TestFlagsCountWhenAllNodesAgree follows the flags of a node that joins, leads, and is then matched by the other node.
 func TestFlagsCountWhenAllNodesAgree(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	file := harness.WriteFile(t, t.TempDir(), "redoubt.conf", "notify-keyspace-events KEA\nset-max-intset-entries 7\n")
 	flags := []string{
@@ -96,7 +97,6 @@ func awaitLogin(t *testing.T, p *harness.Node, user, password string) {
 
 // TestPasswordThatIsGivenLater gives a password to a cluster that has users, first at a node that has joined.
 func TestPasswordThatIsGivenLater(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	first := harness.NewMember(t, 1)
 	first.Start()
@@ -140,7 +140,6 @@ func TestPasswordThatIsGivenLater(t *testing.T) {
 
 // TestACLFileThatIsGivenLater: the file protects an open cluster without taking users away, and never keeps it open.
 func TestACLFileThatIsGivenLater(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	p := harness.NewMember(t, 1)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package tutorial types the commands of docs/TUTORIAL.md into a shell, and compares their outputs with the page.
 package tutorial
 
@@ -15,7 +17,6 @@ import (
 const page = "../../../docs/TUTORIAL.md"
 
 func TestTutorial(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

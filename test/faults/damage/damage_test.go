@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package damage_test damages the files of a stopped node in many ways and starts the node again. The node
 // must either refuse to run, or serve all acknowledged writes and nothing else.
 package damage_test
@@ -241,7 +243,6 @@ func damages(data []byte, rng *rand.Rand, count int) []damage {
 
 // TestDamage damages one file at a time.
 func TestDamage(t *testing.T) {
-	nodetest.SkipIfShort(t)
 	s := *seed
 	if s == 0 {
 		s = rand.Uint64()

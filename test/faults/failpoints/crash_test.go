@@ -1,3 +1,5 @@
+//go:build e2e
+
 package failpoints_test
 
 import (
@@ -9,6 +11,7 @@ import (
 
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // where says on which node a point is armed, and what makes that node reach it.
@@ -169,7 +172,7 @@ func (p *process) otherAddress() {
 // TestLongCrash crashes a node at every point in turn and restarts it. At points that every node reaches, a
 // follower crashes a second time during its recovery.
 func TestLongCrash(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t)
 	// Only shards reach the steps of moves and repairs. TestLongShards in test/faults/torture and TestRecoverDuringMove

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package failpoints_test
 
 import (
@@ -5,6 +7,7 @@ import (
 	"testing"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // effect is what an error at a point does to the node.
@@ -30,7 +33,7 @@ var effects = map[string]effect{
 
 // TestLongError injects an error at every point that can return one.
 func TestLongError(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	t.Parallel()
 	c := newCluster(t)
 	var fallible []nodetest.Failpoint

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package failpoints_test runs three nodes that are built with failpoints. At each failpoint in turn it makes
 // a node crash, fail or wait while clients write through all nodes. Then it checks that every acknowledged
 // write is there exactly once, and that no refused write is there.
@@ -23,9 +25,6 @@ var binary string
 
 func TestMain(m *testing.M) {
 	nodetest.MostlyWaiting()
-	if testing.Short() {
-		return // all tests need a second build of the whole program
-	}
 	dir, err := os.MkdirTemp("", "redoubt-failpoints")
 	if err != nil {
 		panic(err)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package soak_test runs a cluster as in production, for as long as wanted. Programs use it in the usual ways
 // while clocks jump, the name server is slow, disks fill, certificates are renewed, networks fail, nodes restart
 // and members change. In the end it says what was lost, doubled or late, and how the memory, the files and the
@@ -18,6 +20,7 @@ import (
 
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
+	"redoubt/test/tier"
 )
 
 var (
@@ -30,7 +33,7 @@ const outDir = "out"
 
 // TestLongSoak fails if anything is lost, doubled or late, or if a node exits by itself.
 func TestLongSoak(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	nodetest.BuildOnce(t)
 	seed := *seedFlag
 	if seed == 0 {

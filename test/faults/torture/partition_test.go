@@ -8,12 +8,13 @@ import (
 
 	"redoubt/test/nodetest"
 	"redoubt/test/partition"
+	"redoubt/test/tier"
 )
 
 // TestLongPartitions checks that a cluster stays linearizable when a real network drops packets and leaves the
 // connections open.
 func TestLongPartitions(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	nodetest.BuildOnce(t)
 	seed := *seedFlag
 	if seed == 0 {

@@ -13,12 +13,13 @@ import (
 
 	"redoubt/test/nodetest"
 	"redoubt/test/shardtest"
+	"redoubt/test/tier"
 )
 
 // TestLongShards moves slots among three shards without pause, while faults hit the shards, the links between them, and
 // both sides of every step of a move. The clients know nothing of shards, and talk to all nine nodes.
 func TestLongShards(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	defer func(before int64) { clockSlack, slotsMove = before, false }(clockSlack)
 	clockSlack, slotsMove = messageDelay, true
 	eachSeed(t, func(t *testing.T, _ int, seed int64) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 var (
@@ -29,7 +30,7 @@ const outDir = "out"
 // TestLongTorture checks that a cluster stays linearizable under every kind of fault. Each round has a new cluster
 // and its own seed, and injects every fault once. The test stops at the first round that fails.
 func TestLongTorture(t *testing.T) {
-	nodetest.Long(t)
+	tier.Long(t)
 	nodetest.BuildOnce(t)
 	defer func(before int64) { clockSlack = before }(clockSlack)
 	clockSlack = messageDelay

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package unattended_test kills, wipes, damages and moves the nodes of a cluster in containers, while clients check
 // every reply. The cluster must return to three voters without any command. Run it with make unattended, which needs
 // Docker on Linux.
