@@ -11,13 +11,13 @@ REVIVE      = go run github.com/mgechev/revive@v1.17.1 -config $(CURDIR)/revive.
 # Releases have no cgo, so nothing else has: with it, a node's memory grows beyond its plan (docs/adr/0011-memory.md).
 export CGO_ENABLED = 0
 
-.PHONY: help build generate install uninstall install-test test test-long api arm race race-packages race-nodes cover servers macos lint fuzz simulate soak torture partitions compat clients metrics damage container unattended helm bench stages screenshots image release reproduce notices vuln man cli
+.PHONY: help build generate install uninstall install-test test test-all processes api arm race race-quick race-packages race-nodes cover servers macos lint lint-modules fuzz simulate soak torture partitions compat clients metrics damage container unattended helm bench stages screenshots image release reproduce notices vuln man cli
 
 help: ## Show this list.
 	@awk -F ':.*## ' '/^[a-z-]+:.*##/ { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## Build bin/redoubt.
-	go build -ldflags "$(STAMP)" -o bin/redoubt ./cmd/redoubt
+	go build -ldflags "$(STAMP) $(GO_LDFLAGS)" -o bin/redoubt ./cmd/redoubt
 	@touch bin/redoubt
 
 # What the program is made of, and what its version is made of. "make build && sudo make install" needs no Go
@@ -42,26 +42,26 @@ uninstall: ## Remove what make install has installed. It does not touch data.
 	rm -rf $(DESTDIR)$(PREFIX)/bin/redoubt $(SHARE)/man/man1/redoubt.1 $(SHARE)/bash-completion/completions/redoubt \
 		$(SHARE)/zsh/site-functions/_redoubt $(SHARE)/fish/vendor_completions.d/redoubt.fish $(SHARE)/doc/redoubt
 
-install-test: ## Install from a git address and from an archive, use the library elsewhere, and move the module.
-	test/deploy/install/run
+install-test: ## The first tier of tests; needs only Go. The second is .ci/run.
+	go test ./...
 
-test: ## Run the tests of all modules but test/deploy/helm, also those that -short skips; needs Go, and Chromium for the status page.
-	@status=0; for module in . test/bench test/e2e/s3 test/e2e/web; do go -C $$module test -timeout 45m ./... || status=1; done; exit $$status
+test-all: ## The third tier: all tests and checks, for hours; needs root on Debian, and Docker.
+	.ci/run --all
 
-# The suites that run on test/internal/harness.
-CLUSTER_SUITES = $(addprefix ./test/e2e/,cluster membership migrate recovery releases security)
+# These suites run on a fake clock, and on real processes with the flag -processes.
+SCENARIOS = $(addprefix ./test/e2e/,behaviour membership recovery shards)
 
-test-long: export REDOUBT_TEST_LONG = 1
-test-long: ## Run the tests that make test leaves out, since each takes long.
-	go test -count=1 -timeout 30m -run '^TestLong' ./internal/node $(CLUSTER_SUITES) ./test/faults/failpoints ./test/faults/torture ./test/faults/soak
+processes: ## Run the scenario suites on real processes.
+	go test -count=1 -tags e2e -timeout 2h $(SCENARIOS) -processes
 
 api: ## Check that the API of the last release is intact, and that EMBEDDING.md offers every addition.
-	go test -count=1 -v -run '^TestAPIOfLastRelease$$' ./test/exports
+	go test -count=1 -tags e2e -v -run '^TestAPIOfLastRelease$$' ./test/exports
 
 # Packages whose numbers must have the same digits on every processor. Where a compiler may fuse a product and a
 # sum into one operation, which rounds once, the product has to be converted to float64.
 PURE = ./fsm/... ./internal/command ./internal/datatype/... ./internal/numeric/detmath ./internal/numeric/geo ./internal/redis/rdb ./internal/redis/resp ./internal/script ./internal/search/...
 
+arm: export REDOUBT_TEST_LONG = 1
 arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; needs qemu-user-static.
 	@fused=$$(GOARCH=arm64 go build -gcflags=-S $(PURE) 2>&1 | grep -E 'FN?M(ADD|SUB)[SD]' | grep -v detmath/wide.go); \
 	if [ -n "$$fused" ]; then echo "fused operations:"; echo "$$fused"; exit 1; fi
@@ -76,42 +76,55 @@ RACE = $(shell go list -f '{{.Dir}}' ./... | sed 's|^$(CURDIR)|.|' | grep -vE '^
 # (go.dev/issue/78156). These packages therefore get one processor. The bubbles of server have only one goroutine.
 FAKE_TIME = $(filter-out ./server,$(shell grep -rl --include='*_test.go' '"testing/synctest"' . | sed 's|/[^/]*$$||'))
 # Reports of races need no debug information, which takes an eighth of the time to compile.
-RACE_FLAGS = -race -gcflags=all=-dwarf=false
+# Other modules also compile faster without inlining.
+RACE_FLAGS = -race -gcflags=all=-dwarf=false '-gcflags=github.com/...=-l -dwarf=false'
+
+race-quick: export GORACE = atexit_sleep_ms=0
+race-quick: ## Run the server, Raft and a few randomized clusters under the race detector; needs a C compiler.
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./server -args -eventloops
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -short -cpu 1 ./raftnode
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -cpu 1 ./test/faults/chaos -seeds 2
 
 race: race-packages race-nodes ## Both of the following; needs a C compiler.
 
 # With -short the packages keep their tests of concurrency, and skip those that work on one goroutine for long.
 race-packages: export GORACE = atexit_sleep_ms=0
 race-packages: ## Run the packages with concurrency under the race detector.
-	CGO_ENABLED=1 go test $(RACE_FLAGS) -short $(filter-out $(FAKE_TIME),$(RACE))
-	CGO_ENABLED=1 go test $(RACE_FLAGS) -short -cpu 1 $(filter $(FAKE_TIME),$(RACE))
-	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./server -args -eventloops
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -tags e2e -short $(filter-out $(FAKE_TIME),$(RACE))
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -tags e2e -short -cpu 1 $(filter $(FAKE_TIME),$(RACE))
+	CGO_ENABLED=1 go test $(RACE_FLAGS) -tags e2e -short ./server -args -eventloops
 
 # These tests set no failpoint, so one program serves all, and it is linked from what race-packages has compiled. Tests
 # kill their nodes and ignore the exit status, so the reports go to files.
 RACE_NODES = ClusterGrowsAndShrinks|UsersAndSettingsOfAllShards|Routing|Follow|FollowRedisCluster|RestoreAcrossUpgrade|StoryOfFlush|TwoDamagedNodesHealInTurn
+RACE_TEST = go test -count=1 -tags e2e -p 1 -parallel 2 -run '^Test($(RACE_NODES))$$'
 race-nodes: export GORACE = atexit_sleep_ms=0 log_path=$(CURDIR)/bin/race/report
+race-nodes: export REDOUBT_TEST_LONG = 1
 race-nodes: export REDOUBT_BIN = $(CURDIR)/bin/race/redoubt
 race-nodes: export REDOUBT_BIN_FAILPOINTS = $(REDOUBT_BIN)
 race-nodes: ## Test shards, following, healing and the archive on processes that run under the race detector.
 	rm -rf bin/race
 	CGO_ENABLED=1 go build $(RACE_FLAGS) -o $(REDOUBT_BIN) ./cmd/redoubt
-	go test -count=1 -p 1 -parallel 2 -run '^Test($(RACE_NODES))$$' $(addprefix ./test/e2e/,membership migrate recovery shards); status=$$?; \
-	go test -count=1 -run '^Test(Counter|MessageOfTransaction|Workers)$$/^(spread|moving)$$' ./test/e2e/behaviour || status=1; \
+	$(RACE_TEST) ./test/e2e/migrate; status=$$?; \
+	$(RACE_TEST) $(filter-out %/behaviour,$(SCENARIOS)) -processes || status=1; \
+	go test -count=1 -tags e2e -run '^Test(Counter|MessageOfTransaction|Workers)$$/^(spread|moving)$$' ./test/e2e/behaviour -processes || status=1; \
 	! cat bin/race/report.* 2>/dev/null && exit $$status
 
 # A node writes its counters when it exits, so the work of one that a test kills on purpose does not count.
 PRODUCT = . ./cmd/... ./fsm/... ./internal/... ./metrics/... ./raftnode/... ./server/... ./snapshot/... ./web/... ./wire/...
 COVER_FLAGS = -coverpkg=$(shell echo $(PRODUCT) | tr ' ' ,)
 COVER_PACKAGES = $(PRODUCT) ./test/compat ./test/firstrelease
-COVER_NODES = ./test/e2e/behaviour $(CLUSTER_SUITES) ./test/faults/failpoints ./test/e2e/search ./test/e2e/shards
+COVER_NODES = $(addprefix ./test/e2e/,cluster migrate releases search security) ./test/faults/failpoints
 COVER = $(CURDIR)/bin/cover
+COVER_TEST = GOCOVERDIR=$(COVER)/counters REDOUBT_BIN=$(COVER)/redoubt REDOUBT_BIN_FAILPOINTS=$(COVER)/redoubt \
+	go test -count=1 -tags e2e -timeout 1h
+cover: export REDOUBT_TEST_LONG = 1
 cover: ## Measure which statements the tests execute, also in real nodes; writes bin/cover/index.html.
 	rm -rf $(COVER) && mkdir -p $(COVER)/counters
 	go build $(COVER_FLAGS) -tags failpoints -o $(COVER)/redoubt ./cmd/redoubt
-	-go test -count=1 -timeout 1h $(COVER_FLAGS) $(COVER_PACKAGES) -args -test.gocoverdir=$(COVER)/counters
-	-GOCOVERDIR=$(COVER)/counters REDOUBT_BIN=$(COVER)/redoubt REDOUBT_BIN_FAILPOINTS=$(COVER)/redoubt \
-		go test -count=1 -timeout 1h $(COVER_NODES)
+	-go test -count=1 -tags e2e -timeout 1h $(COVER_FLAGS) $(COVER_PACKAGES) -args -test.gocoverdir=$(COVER)/counters
+	-$(COVER_TEST) $(COVER_NODES)
+	-$(COVER_TEST) $(SCENARIOS) -processes
 	go tool covdata percent -i $(COVER)/counters
 	go tool covdata textfmt -i $(COVER)/counters -o $(COVER)/profile
 	go tool cover -html $(COVER)/profile -o $(COVER)/index.html
@@ -122,17 +135,22 @@ macos: ## Check that the program can be compiled for macOS.
 	GOBIN=$(CURDIR)/bin go install golang.org/x/tools/cmd/deadcode@v0.50.0
 	GOOS=darwin bin/deadcode ./cmd/redoubt >/dev/null
 
-lint: export GOGC = 300
-lint: ## gofmt, go vet, staticcheck (staticcheck.conf) and revive (revive.toml), in all modules, with and without failpoints.
+# revive knows no build tags, so it gets the tagged files by name.
+lint lint-modules: export GOGC = 300
+lint: ## gofmt, go vet, staticcheck (staticcheck.conf) and revive (revive.toml), also for files with build tags.
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "not formatted:"; echo "$$files"; exit 1; fi
-	go vet ./... && go vet -tags failpoints ./internal/system/failpoint ./test/faults/failpoints
-	$(STATICCHECK) ./... && $(STATICCHECK) -tags failpoints ./internal/system/failpoint
-	$(REVIVE) ./...
+	go vet -tags e2e ./... && go vet -tags failpoints ./internal/system/failpoint ./test/tier
+	$(STATICCHECK) -tags e2e ./... && $(STATICCHECK) -tags failpoints ./internal/system/failpoint ./test/tier
+	$(REVIVE) ./... $$(grep -rlE --include='*_test.go' '^//go:build (e2e|failpoints)' .)
+	go -C test/bench vet ./... && go -C test/e2e/s3 vet ./...
+
+lint-modules: ## The same for the modules below test, whose dependencies take minutes to compile.
 	@for module in test/clients/gored test/clients/apps test/bench test/e2e/s3 test/e2e/web; do \
 		(cd $$module && go vet ./... && $(STATICCHECK) ./... && $(REVIVE) ./...) || exit 1; \
 	done
-	cd test/deploy/helm && $(REVIVE) ./... # go vet and staticcheck would compile Kubernetes for minutes
+	cd test/deploy/helm && $(REVIVE) ./... # go vet and staticcheck would compile Kubernetes
 
+fuzz: export REDOUBT_TEST_LONG = 1
 fuzz: ## Run every fuzz target for FUZZTIME (20s).
 	@for package in $$(go list ./...); do \
 		for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz'); do \
@@ -141,8 +159,9 @@ fuzz: ## Run every fuzz target for FUZZTIME (20s).
 		done; \
 	done
 
+simulate: export REDOUBT_TEST_LONG = 1
 simulate: ## All tests of behaviour in all shapes; then simulated clusters with and without shards, replicas of random logs, and bounds at full size, for DURATION (30m), from a seed that is new each time.
-	go test -count=1 -timeout 1h ./test/e2e/behaviour -shapes.all
+	go test -count=1 -tags e2e -timeout 1h ./test/e2e/behaviour -shapes.all
 	@from=$$(date +%s)000; \
 	go test ./test/compat -run TestReplicasAgree -replicas.for $(DURATION) -replicas.from $$from -timeout 0 & replicas=$$!; \
 	go test ./test/e2e/bounds -run TestBounds -bounds.halvings 0 -bounds.for $(DURATION) -bounds.seed $$from -timeout 0 & bounds=$$!; \
@@ -156,7 +175,7 @@ simulate: ## All tests of behaviour in all shapes; then simulated clusters with 
 
 soak: export REDOUBT_TEST_LONG = 1
 soak: ## Real nodes under everyday load and faults for DURATION (30m); needs root. See test/faults/soak/out meanwhile.
-	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -timeout 0 -v ./test/faults/soak -args -duration $(DURATION) -seed $(or $(SEED),0)
+	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -tags e2e -timeout 0 -v ./test/faults/soak -args -duration $(DURATION) -seed $(or $(SEED),0)
 
 torture: export REDOUBT_TEST_LONG = 1
 torture: ## Faults and checked histories for DURATION (30m), round after round; SEED=n begins with that one; ROUND=Shards moves slots.
@@ -166,14 +185,14 @@ partitions: export REDOUBT_TEST_LONG = 1
 partitions: ## Cut the network of real processes in all ways; needs root, iproute2, nftables.
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./test/partition
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./raftnode/transport -run TestTCPCutOff
-	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./test/e2e/cluster ./test/e2e/security -run 'TestLongPartition|TestJoinInProtectedMode'
+	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -tags e2e -v ./test/e2e/cluster ./test/e2e/security -run 'TestLongPartition|TestJoinInProtectedMode'
 	REDOUBT_TEST_NAMESPACE_REQUIRED=1 go test -count=1 -v ./test/faults/torture -run TestLongPartition
 
 servers: ## Fetch the versions of Redis and Valkey that tests compare with into bin/servers; needs Debian.
 	test/compat/fetch-servers.sh bin/servers
 
 compat: ## Compare replies and events with live servers, byte by byte; needs make servers.
-	go test -count=1 ./test/compat/...
+	go test -count=1 -tags e2e ./test/compat/...
 
 metrics: ## What Prometheus sees of three nodes, with kill -9; needs redis, curl and promtool.
 	test/e2e/metrics/run
@@ -181,20 +200,22 @@ metrics: ## What Prometheus sees of three nodes, with kill -9; needs redis, curl
 clients: ## Client programs against three nodes, with kill -9; needs what test/clients/run lists.
 	test/clients/run
 
+damage: export REDOUBT_TEST_LONG = 1
 damage: ## Damage the files of stopped nodes at many more places than go test does; DAMAGE=50 of each kind.
-	go test -count=1 -timeout 2h ./test/faults/damage -damage.count $(or $(DAMAGE),50)
+	go test -count=1 -tags e2e -timeout 2h ./test/faults/damage -damage.count $(or $(DAMAGE),50)
 	go test -count=1 -timeout 2h ./raftnode/raftlog -run TestLogDamage -log.damage $(or $(DAMAGE),50)
 
 container: ## Build the image, and run the faults, stories and tasks of the compose cluster; needs Docker.
 	test/deploy/container/run
 
 unattended: ## Kill, wipe, damage and move containers for 20 minutes, and time their return; UNATTENDED='-duration 5m -seed 1'; needs Docker.
-	go test -count=1 -timeout 0 -v ./test/faults/unattended -args -duration 20m $(UNATTENDED)
+	go test -count=1 -tags e2e -timeout 0 -v ./test/faults/unattended -args -duration 20m $(UNATTENDED)
 
 # Without optimisation and debug information, the packages of Kubernetes compile much faster.
 UNOPTIMISED = k8s.io sigs.k8s.io helm.sh github.com/prometheus-operator github.com/google/gnostic-models
 
 helm: export GOGC = 400
+helm: export REDOUBT_TEST_LONG = 1
 helm: ## Check the Helm chart, and run it on a stand-in for Kubernetes (needs root); HELM=-write updates deploy/kubernetes.yaml.
 	go -C test/deploy/helm test -count=1 -vet=off -timeout 30m -parallel 10 \
 		$(foreach path,$(UNOPTIMISED),'-gcflags=$(path)/...=-N -l -dwarf=false') . $(HELM)
