@@ -14,7 +14,7 @@ const architecturePage = "docs/ARCHITECTURE.md"
 var (
 	codeSpan = regexp.MustCompile("`([\\w./]+)`")
 	// goName matches qualified names and names in mixed case. A single word may as well be a setting or a command.
-	goName = regexp.MustCompile(`^\w*[a-z]\w*(\.\w+)+$|^\w*[a-z][A-Z]\w*$`)
+	goName = regexp.MustCompile(`^(\w+\.)+\w*[a-z]\w*$|^\w*[a-z][A-Z]\w*$`)
 )
 
 // luaNames look like names in Go.
@@ -58,6 +58,7 @@ var nameChecks = []check{{
 
 // checkNames finds declarations, files and directories that the architecture page names and the source lacks.
 func checkNames(source tree) (problems []string) {
+	declared := source.product().declaredNames()
 	checked := 0
 	for _, span := range codeSpan.FindAllStringSubmatch(source.texts[architecturePage], -1) {
 		name := span[1]
@@ -70,7 +71,7 @@ func checkNames(source tree) (problems []string) {
 		case strings.HasPrefix(name, "Test"):
 			found = named(source, architecturePage, "func "+name+"(")
 		case goName.MatchString(name) && !slices.Contains(luaNames, name):
-			found = source.product().declares(name)
+			found = declared[name]
 		default:
 			continue
 		}
@@ -86,28 +87,36 @@ func checkNames(source tree) (problems []string) {
 	return problems
 }
 
-// declares reports whether a name of the form [package.][Type.]name exists.
-func (p *product) declares(name string) bool {
-	for _, object := range p.info.Defs {
-		if object == nil || object.Pkg() == nil {
+// declaredNames returns all identifiers, and the forms package.Name, Type.member and package.Type.member.
+func (p *product) declaredNames() map[string]bool {
+	names := map[string]bool{}
+	for identifier, object := range p.info.Defs {
+		names[identifier.Name] = true
+		if object == nil || object.Pkg() == nil || object.Parent() != object.Pkg().Scope() {
 			continue
 		}
-		if object.Name() == name {
-			return true
-		}
-		if object.Parent() != object.Pkg().Scope() {
-			continue
-		}
-		for _, local := range []string{name, strings.TrimPrefix(name, object.Pkg().Name()+".")} {
-			owner, member, _ := strings.Cut(local, ".")
-			if owner != object.Name() {
-				continue
-			}
-			selected, _, _ := types.LookupFieldOrMethod(object.Type(), true, object.Pkg(), member)
-			if member == "" || selected != nil {
-				return true
-			}
+		qualified := object.Pkg().Name() + "." + object.Name()
+		names[qualified] = true
+		for _, member := range membersOf(object.Type()) {
+			names[object.Name()+"."+member] = true
+			names[qualified+"."+member] = true
 		}
 	}
-	return false
+	return names
+}
+
+// membersOf returns the names of a type's fields and methods.
+func membersOf(t types.Type) (names []string) {
+	if s := structOf(t); s != nil {
+		for _, field := range fieldsOf(s) {
+			names = append(names, field.Name())
+		}
+	}
+	if !types.IsInterface(t) {
+		t = types.NewPointer(t)
+	}
+	for method := range types.NewMethodSet(t).Methods() {
+		names = append(names, method.Obj().Name())
+	}
+	return names
 }
