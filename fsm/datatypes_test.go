@@ -9,12 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 func openHash(tx *Txn, key string) *HashValue { return tx.Hash([]byte(key), tx.Lookup([]byte(key))) }
 
 // TestReadsInTheLogAreNotKept reads a large set in a call that may write.
 func TestReadsInTheLogAreNotKept(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	tm := newTxnMachine(t, 1<<20)
 	const members, size = 20_000, 2 << 10

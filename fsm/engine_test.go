@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"redoubt/test/tier"
 )
 
 // TestMemTablesLeaveTheBlockCache: blocks keep their part of the memory when there are memtables.
@@ -36,6 +38,7 @@ func TestMemTablesLeaveTheBlockCache(t *testing.T) {
 
 // TestManyTablesStayOpen: a state with more tables than Pebble has open by default can have all of them open.
 func TestManyTablesStayOpen(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	const tables = 1100
 	o := testOptions(t, vfs.NewMem())

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"redoubt/fsm/internal/layout"
+	"redoubt/test/tier"
 )
 
 // cacheUser drives a machine as an application uses a cache, and evicts as the leader does. The keys lie together in
@@ -160,6 +161,7 @@ var demands = map[string]func(r *rand.Rand, i int) int{
 // TestHitRates holds the hit rate of each policy against that of Redis's algorithm, with much more data than cache, and
 // with the smallest history, which has room for half of the keys.
 func TestHitRates(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	const calls = 12 * userKeys
 	for _, test := range []struct {
@@ -202,6 +204,7 @@ func TestHitRates(t *testing.T) {
 // TestKeysInUseStay uses a fifth of the keys all the time, while others replace each other. The hot keys lie together,
 // and the cache has no room for them.
 func TestKeysInUseStay(t *testing.T) {
+	tier.E2E(t)
 	for _, policy := range []Policy{AllKeysLRU, AllKeysLFU, VolatileLRU, VolatileLFU} {
 		t.Run(policy.String(), func(t *testing.T) {
 			t.Parallel()

@@ -8,6 +8,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 func TestExpiredKeysAreGone(t *testing.T) {
@@ -166,6 +167,7 @@ func TestAverageTTL(t *testing.T) {
 // TestSweepsAlwaysGetOn has more expired than a unit may change, in each way that takes bytes. Every sweep deletes
 // something, and ends soon after it has changed enough.
 func TestSweepsAlwaysGetOn(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	const count, size, due = 100, 100 << 10, 2000
 	long := func(i int) []byte { return append(fmt.Append(nil, i), make([]byte, size)...) }

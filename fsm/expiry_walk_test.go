@@ -12,6 +12,7 @@ import (
 
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // undoExec is testExec with two commands that undo what they do. UNDO limit key expire-at sweeps twice, and sets the
@@ -44,6 +45,7 @@ func undoExec(tx *Txn, args [][]byte) resp.Reply {
 // in calls that are undone. Sweeps must delete the same keys wherever the rows are: in the batch that is being
 // applied, in a buffer or in the engine.
 func TestSweepsFindEverything(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	now := int64(1000)

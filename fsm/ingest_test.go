@@ -12,10 +12,12 @@ import (
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // TestTablesHaveWhatABatchWrites makes the same changes on two machines. One writes batches and the other tables.
 func TestTablesHaveWhatABatchWrites(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	for seed := range uint64(6) {
 		var machines []*txnMachine

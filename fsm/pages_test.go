@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/datatype"
 	"redoubt/internal/datatype/btree"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // checkPages fails unless the engine has exactly the pages that the trees of the only collection use, and the
@@ -120,6 +121,7 @@ func pagesExec(tx *Txn, args [][]byte) resp.Reply {
 // TestPageSums applies entries one by one and in batches. The sums must be the same after every entry, and
 // the rows in the engine must add up to them.
 func TestPageSums(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		call := rapid.Custom(func(rt *rapid.T) Call {

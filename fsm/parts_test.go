@@ -8,6 +8,7 @@ import (
 
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
+	"redoubt/test/tier"
 )
 
 // storedParts counts the parts in the engine, and fails if any row there is long.
@@ -96,6 +97,7 @@ func testLongRows(t *testing.T, batchBytes int64) {
 
 // TestLongRowOfLongKey: the parts of a row repeat its key, which may be as long as the value.
 func TestLongRowOfLongKey(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	tm := newTxnMachine(t, 0)
 	tm.do(func(tx *Txn) { tx.SetVersion(gate.RowsInParts) })

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm/internal/layout"
 	"redoubt/internal/cluster/gate"
+	"redoubt/test/tier"
 )
 
 // stringModel has the strings that two databases must contain.
@@ -90,6 +91,7 @@ func (m *stringModel) compare(t *testing.T, tx *Txn) (parts int) {
 // TestPartsOfStrings makes the same changes on machines that differ in their caches, and in when and how they write
 // their buffers. All must charge the same, and have exactly the parts of their strings in the engine.
 func TestPartsOfStrings(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("it works on one goroutine for long")
 	}

@@ -19,6 +19,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/server"
 	"redoubt/server/internal/socket/connection"
+	"redoubt/test/tier"
 )
 
 // These tests look at a server with a real node from outside, and at the heap of the process.
@@ -205,6 +206,7 @@ func (n *smallNode) largeReads() map[string][2]string {
 
 // TestClientsThatDoNotRead: however their replies are built, such clients together hold about maxmemory-clients.
 func TestClientsThatDoNotRead(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("moves gigabytes, which takes minutes under the race detector")
 	}
@@ -376,6 +378,7 @@ func TestSlowSubscribers(t *testing.T) {
 // TestPipelineThatIsSentFirst: a client that reads only when it has sent everything is served while its requests have
 // room, and disconnected when they have none.
 func TestPipelineThatIsSentFirst(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("waits for a timeout of seconds")
 	}

@@ -10,6 +10,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
 	"redoubt/server/internal/socket/connection"
+	"redoubt/test/tier"
 )
 
 // startRouting starts two shards, of which the first has all slots. One client may have 16 MB of replies.
@@ -31,6 +32,7 @@ func startRouting(t *testing.T, valueMax int64) (one, two *linkedShard) {
 // A reply of another shard that passes through takes no memory. One that the router has to gather is charged, and is
 // refused if it exceeds what one client may have.
 func TestRoutedRepliesStayWithinTheBudget(t *testing.T) {
+	tier.E2E(t)
 	const refusal = "larger than maxmemory-clients"
 	one, two := startRouting(t, 8<<20)
 	value := resp.NewBulk(make([]byte, 1<<20))

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/command"
 	"redoubt/server/internal/admission/protected"
+	"redoubt/test/tier"
 )
 
 // farListener makes clients appear to connect from another machine.
@@ -170,6 +171,7 @@ func startWithPassword(t *testing.T, cfg Config, timeout time.Duration) *testSer
 
 // A client that does not log in within the timeout is disconnected, even if it sends other commands.
 func TestLoginTimeout(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("waits for the timeout of logins")
 	}

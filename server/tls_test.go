@@ -20,6 +20,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/server/internal/socket/connection"
 	"redoubt/test/certs"
+	"redoubt/test/tier"
 	"redoubt/wire"
 )
 
@@ -287,6 +288,7 @@ func TestTLSIntruders(t *testing.T) {
 
 // TestTLSSlowHandshakes: clients can connect while more handshakes hang than may run at once. Those are closed.
 func TestTLSSlowHandshakes(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("waits for the timeout of handshakes")
 	}

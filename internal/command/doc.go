@@ -58,10 +58,10 @@
 //
 // These tests generate calls of the new command from Syntax:
 //
-//	go test -short ./internal/command                     arity, keys and options agree with Syntax
+//	go test ./internal/command                            arity, keys and options agree with Syntax
 //	go test ./test/compat -run TestReplicasAgree          replicas reach the same state
 //	go test ./test/e2e/bounds -run TestBounds/HINCRBYMAX  memory and work stay within the bounds and the cost
-//	go test ./test/e2e/bounds -run TestGrowth             work grows only with what the call returns or changes
+//	go test -tags e2e ./test/e2e/bounds -run TestGrowth   work grows only with what the call returns or changes
 //
 // If the work grows with more, TestGrowth fails until a sixth file, test/e2e/bounds/growths_test.go, names the command
 // beside the reason. HINCRBYMAX needs that entry, since the lookup of a field grows with the size of its neighbours.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/test/tier"
 )
 
 // draftRun is a call beside the log whose pieces are logged one by one.
@@ -30,6 +31,7 @@ type draftScene struct {
 // TestRandomDrafts logs the pieces of several drafts in random order, with other calls between them. A draft that is
 // committed must have done what the call does in the log at that moment; one that is not must leave nothing behind.
 func TestRandomDrafts(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	committed := 0
 	for seed := range uint64(12) {

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // draft executes a call beside the log, as a node does with a large one, and then what it logs. between comes before
@@ -99,6 +100,7 @@ var draftedCalls = []string{
 
 // TestDrafts executes calls in the log and beside it: replies, values and events have to be the same.
 func TestDrafts(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	inLog, beside := newFirstMachine(t), newFirstMachine(t)
 	both := func(args ...string) {
@@ -146,6 +148,7 @@ func TestDrafts(t *testing.T) {
 
 // TestDraftsInPieces makes values of several pieces, most of which are logged while the call runs.
 func TestDraftsInPieces(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	inLog, beside := newFirstMachine(t), newFirstMachine(t)
 	members, scores := []string{"SADD", "s"}, []string{"ZADD", "z"}

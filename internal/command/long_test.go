@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // longSize is a number of elements for which a reply is created while it is sent.
@@ -51,6 +52,7 @@ func isStreamed(r *resp.Reply) bool {
 // TestLongReplies compares replies that are created while they are sent with those that are created as a
 // whole, as in a transaction that writes.
 func TestLongReplies(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	m := longMachine(t)
 	for _, line := range []string{

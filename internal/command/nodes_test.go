@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // nodes are the state machines of a cluster: that of the node which clients ask, and that of another one.
@@ -184,6 +185,7 @@ func TestStringsThatOneNodeHasInTheEngine(t *testing.T) {
 // TestStringsAboveTheDefaultLimit: with a higher proto-max-bulk-len, SET stores strings that commands could not build.
 // All nodes have to read them, also one that has them in the engine alone.
 func TestStringsAboveTheDefaultLimit(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	n := newNodes(t, 2, nil, nil)
 	n.write([]string{"SET", "k", strings.Repeat("t", MaxStringBytes+1)})

@@ -11,6 +11,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // slowDisk delays each read of a table, and counts the concurrent ones.
@@ -135,6 +136,7 @@ func (p *pipeline) useCold(line string, round int) {
 
 // Calls that need data from a slow disk must read it concurrently.
 func TestColdCallsReadAtOnce(t *testing.T) {
+	tier.E2E(t)
 	fs := coldState(t)
 	for _, line := range coldLines {
 		own := fs.CrashClone(vfs.CrashCloneCfg{})

@@ -15,6 +15,7 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/numeric/geo"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // The model of a search reads the documents with HGETALL and JSON.GET, and tests each of them.
@@ -319,7 +320,7 @@ func (m *searchModel) checkNothingIsLeft(create string) {
 }
 
 func TestSearchAgreesWithData(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range tier.Pick[uint64](1, 4, 10) {
 		t.Run(fmt.Sprint(seed+3), func(t *testing.T) { runSearchModel(t, gate.Next, seed+3) })
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // whole returns a reply with all elements in memory.
@@ -205,6 +206,7 @@ func TestRemoveMany(t *testing.T) {
 
 // TestPopMany pops large parts of a set, in the log and beside it.
 func TestPopMany(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	const all = 70_000
 	for _, c := range []struct {

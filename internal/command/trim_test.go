@@ -10,6 +10,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // smallNodes returns nodes whose bounds are a 64th of the usual ones: 2 MB for a unit, 16 KB for what a trim deletes at
@@ -142,6 +143,7 @@ func (g *trimCalls) next() []string {
 // TestTrimsAndLongReplies compares nodes that cut ranges off and stream replies with nodes of the version before, which
 // do neither. Replies are read after further calls have changed the state.
 func TestTrimsAndLongReplies(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	for seed, g := range []trimCalls{{padding: "-", most: 3000}, {padding: strings.Repeat("p", 300), most: 400},
 		{padding: strings.Repeat("p", 3000), most: 40}} {
@@ -221,6 +223,7 @@ func (n *nodes) fill(command, element string) {
 // TestTrimOfAnySize: elements vanish at once and at a low cost, and sweeps give their room back without a client
 // noticing.
 func TestTrimOfAnySize(t *testing.T) {
+	tier.E2E(t)
 	skipIfShort(t)
 	for _, c := range []struct{ add, element, trim, length string }{
 		{"RPUSH k", "%d", "LTRIM k 3000 3499", "LLEN k"},

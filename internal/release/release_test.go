@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"redoubt/test/tier"
 )
 
 // TestNotices checks that THIRD-PARTY.txt is current, and that every module has a known licence that goes
@@ -74,6 +76,7 @@ func TestArchive(t *testing.T) {
 
 // TestReadme follows the links of the README in an archive.
 func TestReadme(t *testing.T) {
+	tier.E2E(t) // git lists the files
 	files, err := contents("../..", os.Args[0], nil)
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/search/index"
+	"redoubt/test/tier"
 )
 
 // A growingChat is a document with two arrays of texts, and a short text between them.
@@ -47,6 +48,7 @@ func (c *growingChat) change(p prose) {
 
 // TestAppendsEqualFreshIndex compares with a new index of the first format, which splits the whole text.
 func TestAppendsEqualFreshIndex(t *testing.T) {
+	tier.E2E(t)
 	db, p := newDatabase(t), newProse(2, 80)
 	db.create(growingChatSchema)
 	var c growingChat

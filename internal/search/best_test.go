@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"redoubt/internal/cluster/gate"
+	"redoubt/test/tier"
 )
 
 // prose makes texts whose words follow Zipf's law. Some of the common ones share a stem.
@@ -114,6 +115,7 @@ func (db *database) pagesOfSearch(line string) int {
 }
 
 func TestBestReadsFewPages(t *testing.T) {
+	tier.E2E(t)
 	db, p := newDatabase(t), newProse(1, 1000)
 	db.Halvings = 1
 	db.create("SCHEMA t TEXT g TAG")

@@ -10,6 +10,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/search/vector"
+	"redoubt/test/tier"
 )
 
 const exactly = "HYBRID_POLICY ADHOC_BF"
@@ -79,6 +80,7 @@ func (db *database) fillVectors(from, to int, draw func() string) {
 }
 
 func TestRecallWithoutTuning(t *testing.T) {
+	tier.E2E(t)
 	const count = 16_000
 	for _, c := range []struct {
 		metric          vector.Metric
@@ -104,6 +106,7 @@ func TestRecallWithoutTuning(t *testing.T) {
 
 // TestRecallWithUnequalLengths has vectors whose lengths decide the greatest inner products more than their angles do.
 func TestRecallWithUnequalLengths(t *testing.T) {
+	tier.E2E(t)
 	for name, change := range map[string]func(x, luck float64) float64{
 		"a shared component": func(x, _ float64) float64 { return x + 4 },
 		"a heavy tail":       func(x, luck float64) float64 { return x / math.Cbrt(luck) },
@@ -129,6 +132,7 @@ func TestRecallWithUnequalLengths(t *testing.T) {
 
 // TestShortVectorsHideNoOthers has too few short vectors to fill partitions of their own.
 func TestShortVectorsHideNoOthers(t *testing.T) {
+	tier.E2E(t)
 	const count = 6000
 	space := vector.Space{Type: vector.Float32, Metric: vector.Cosine}
 	for _, every := range []int{60, 90, 120} {

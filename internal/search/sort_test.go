@@ -12,6 +12,7 @@ import (
 	"redoubt/internal/datatype/hashtype"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/search/index"
+	"redoubt/test/tier"
 )
 
 // callWords splits a call at its spaces. A semicolon stands for a space within an argument.
@@ -170,6 +171,7 @@ func (s *sortTrial) check() {
 }
 
 func TestWalksEqualSorts(t *testing.T) {
+	tier.E2E(t)
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := &sortTrial{newDatabase(t), rand.New(rand.NewPCG(seed, 1)), seed&1 != 0, seed&2 != 0}

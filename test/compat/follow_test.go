@@ -19,7 +19,8 @@ import (
 	"redoubt/test/tier"
 )
 
-var followRuns = flag.Uint64("follow.runs", 16, "cases that TestFollowRandomCalls sends to each server")
+var followRuns = flag.Uint64("follow.runs", tier.Pick[uint64](8, 8, 16),
+	"cases that TestFollowRandomCalls sends to each server")
 
 // TestFollowRandomCalls has a node follow real servers that execute random calls, and compares all keys: after the
 // commands that the server has sent for them, and now and then after a new copy.

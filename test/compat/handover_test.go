@@ -17,9 +17,10 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/redis/slots"
+	"redoubt/test/tier"
 )
 
-var movedRuns = flag.Uint64("moved.runs", 2, "how many seeds TestMovedSlots runs")
+var movedRuns = flag.Uint64("moved.runs", tier.Pick[uint64](1, 2, 2), "how many seeds TestMovedSlots runs")
 
 // TestMovedSlots moves slots back and forth between two state machines whose logs have different times, while random
 // calls change the keys. The replies must be those of one machine that has all slots.

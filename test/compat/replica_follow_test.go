@@ -13,7 +13,7 @@ import (
 // TestReplicasAgreeWhileFollowing is TestReplicasAgree with a cluster that follows a server for most of the log.
 func TestReplicasAgreeWhileFollowing(t *testing.T) {
 	random := readGrammar(t, "random", "replicas")
-	for seed := *replicasFrom; seed < *replicasFrom+max(replicaLogs()/4, 1); seed++ {
+	for seed := *replicasFrom; seed < *replicasFrom+max(*replicasRuns/4, 1); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			l := newReplicaLog(t, random, seed)
 			l.follows = true

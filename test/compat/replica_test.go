@@ -14,21 +14,14 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
+	"redoubt/test/tier"
 )
 
 var (
 	replicasFrom = flag.Uint64("replicas.from", 1, "the seed of the first log that TestReplicasAgree applies")
-	replicasRuns = flag.Uint64("replicas.runs", 20, "how many logs")
+	replicasRuns = flag.Uint64("replicas.runs", tier.Pick[uint64](2, 8, 20), "how many logs")
 	replicasFor  = flag.Duration("replicas.for", 0, "apply logs for this long instead")
 )
-
-// replicaLogs returns how many logs to apply.
-func replicaLogs() uint64 {
-	if testing.Short() {
-		return min(*replicasRuns, 4)
-	}
-	return *replicasRuns
-}
 
 // TestReplicasAgree applies random logs to state machines that differ in everything that may differ between the
 // nodes of a cluster, and compares their states after each entry.
@@ -40,7 +33,7 @@ func TestReplicasAgree(t *testing.T) {
 	random := readGrammar(t, "random", "replicas")
 	random.deriveMissing(t, "replicas", table)
 	end := time.Now().Add(*replicasFor)
-	for i := uint64(0); *replicasFor == 0 && i < replicaLogs() || *replicasFor != 0 && time.Now().Before(end); i++ {
+	for i := uint64(0); *replicasFor == 0 && i < *replicasRuns || *replicasFor != 0 && time.Now().Before(end); i++ {
 		seed := *replicasFrom + i
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { newReplicaLog(t, random, seed).run() })
 		if t.Failed() {

@@ -51,6 +51,9 @@ func TestContract(t *testing.T) {
 	}
 	for name, behaviour := range s3model.Behaviours {
 		runContract(t, name, func(t *testing.T) subject {
+			if behaviour != (s3model.Behaviour{}) {
+				tier.E2E(t)
+			}
 			s, _ := startModel(t, behaviour)
 			return s
 		})

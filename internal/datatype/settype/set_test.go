@@ -12,6 +12,7 @@ import (
 
 	"redoubt/internal/datatype"
 	"redoubt/test/memstore"
+	"redoubt/test/tier"
 )
 
 // setModel is a set of Redis: its members, in order unless they are in a hash table, and its encoding.
@@ -250,6 +251,7 @@ func TestSetExpect(t *testing.T) {
 // TestLargeIntset has an intset that is too large for its row. It keeps its order, and can get any other
 // encoding.
 func TestLargeIntset(t *testing.T) {
+	tier.E2E(t)
 	if testing.Short() {
 		t.Skip("builds large sets one member at a time")
 	}

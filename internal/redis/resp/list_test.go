@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"redoubt/test/tier"
 )
 
 // listOf returns a List as a reply, and the same reply in memory.
@@ -42,6 +44,7 @@ func (p *parts) TakePart(part []byte, _ bool) ([]byte, error) {
 
 // TestLongLists has replies of a List and of Sequence that are too long for memory.
 func TestLongLists(t *testing.T) {
+	tier.E2E(t)
 	text := func(i int) Reply { return NewBulk(fmt.Appendf(nil, "element %090d", i)) }
 	nested := func(i int) Reply { return ArrayOf(NewInt(int64(i)), ArrayOf(text(i), Nil, NewDouble(0.5))) }
 	for _, kind := range []Kind{Array, Set, Map, Pairs, PairMap} {

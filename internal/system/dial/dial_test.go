@@ -9,11 +9,13 @@ import (
 
 	"redoubt/internal/system/dial"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // TestSlowNameServer: the time that a name server takes does not count as time for the connection, and later
 // connections do not wait for it.
 func TestSlowNameServer(t *testing.T) {
+	tier.E2E(t)
 	names := nodetest.UseNameServer(t)
 	names.Set("node.test", "127.0.0.1")
 	names.Delay(3 * time.Second)

@@ -30,9 +30,10 @@ const (
 	timePerUnit, freeTime           = time.Microsecond, 100 * time.Millisecond
 )
 
-// TestBounds runs the cases of every command that reaches the state machine.
+// TestBounds runs the cases of every command that reaches the state machine. The first tier runs the heaviest case of
+// each, on a value of few large elements. The second runs that case in all forms and through a router. The third adds
+// the other cases, and values of many small elements.
 func TestBounds(t *testing.T) {
-	tier.E2E(t)
 	table := newTable(t)
 	all := &values{dir: t.TempDir(), exec: table.Exec, made: map[string]*value{}}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in measureHeap
@@ -54,7 +55,8 @@ func TestBounds(t *testing.T) {
 			}
 			for i, c := range cases {
 				for j, s := range shapes() {
-					if c.variant && !soaks() && i%2 != j {
+					first := i == 0 && s.name == "large"
+					if !soaks() && !tier.Pick(first, first, !c.variant || i%2 == j) {
 						continue
 					}
 					if soaks() && time.Now().After(end) {
@@ -63,9 +65,9 @@ func TestBounds(t *testing.T) {
 					t.Run(c.kind.name+"-"+s.name, func(t *testing.T) {
 						r := run{T: t, table: table, spec: spec, testCase: c, value: all.get(t, c.kind, s)}
 						slow := s.name == "small" && i > 0 && !c.isLight()
-						r.inForms(i/2, (c.variant || slow) && !soaks())
+						r.inForms(i/2, tier.Pick(true, false, c.variant || slow) && !soaks())
 					})
-					if c.isRouted(s) {
+					if c.isRouted(s) && (soaks() || tier.Pick(false, true, true)) {
 						t.Run(c.kind.name+"-"+s.name+"-routed", func(t *testing.T) {
 							r := run{
 								T:        t,

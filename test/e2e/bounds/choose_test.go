@@ -10,6 +10,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/test/tier"
 )
 
 // testCase is a template that works on a kind of value.
@@ -173,6 +174,10 @@ func (c *testCase) reachesValue() bool { return c.changes || c.depends }
 func (tr *trials) choose(t *testing.T, spec *command.Spec) []*testCase {
 	syntax := syntaxOf(tr.table, spec)
 	templates, unused := templatesOf(spec, syntax), tokensOf(syntax)
+	if spec.Name == "JSON.GET" && !soaks() && tier.Pick(true, true, false) {
+		// Trying each combination of long separators takes longer than the trials of all other commands.
+		templates = slices.DeleteFunc(templates, func(t template) bool { return slices.Contains(t, "<long>") })
+	}
 	var all []*testCase
 	for _, k := range kinds {
 		if len(spec.Keys) > 0 || k.keys {

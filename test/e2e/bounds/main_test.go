@@ -14,9 +14,9 @@
 //	routed_test.go    the same bound on memory for a node that forwards the calls to another shard
 //	growth_test.go    a second test: how the work of usual calls grows with the data; growths_test.go has where it may
 //
-// This repeats the cases of one command, and prints their figures:
+// This repeats all cases of one command, and prints their figures:
 //
-//	go test ./test/e2e/bounds -v -run 'TestBounds/^LPOP$'
+//	REDOUBT_TEST_LONG=1 go test ./test/e2e/bounds -v -run 'TestBounds/^LPOP$'
 package bounds
 
 import (

@@ -137,6 +137,7 @@ func TestQueueServesInTurn(t *testing.T) {
 // TestQueueWithManyElements pushes more elements at once than are handed out in order: the first clients get them in
 // any order, one each, and the remaining clients are still served in order.
 func TestQueueWithManyElements(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := newFairCluster(t)
 	const n, more = 60, 6
@@ -159,6 +160,7 @@ func TestQueueWithManyElements(t *testing.T) {
 // TestQueueSkipsDepartedClients removes blocked clients by timeout, CLIENT UNBLOCK, CLIENT KILL and disconnect:
 // the next client in the queue gets the turn.
 func TestQueueSkipsDepartedClients(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := newFairCluster(t)
 	impatient := send(t, c[0], "BLPOP", "q", "1") // it may time out before wait could see it blocked
@@ -195,6 +197,7 @@ func TestQueueSkipsDepartedClients(t *testing.T) {
 // TestQueueWithMovesAndErrors checks that an element goes to the next client if the first gets an error, and that
 // chained moves work across nodes.
 func TestQueueWithMovesAndErrors(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := newFairCluster(t)
 	c[0].MustDo("SET", "string", "x")
@@ -300,6 +303,7 @@ func TestQueuePassesStoppedNode(t *testing.T) {
 
 // TestIdleClientsLogNothing lets clients wait and time out on all nodes.
 func TestIdleClientsLogNothing(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := newFairCluster(t)
 	applied := func() int {

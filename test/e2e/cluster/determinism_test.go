@@ -6,11 +6,13 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // TestNodesExecuteAlike logs calls whose results could depend on the node that executes them. Each node answers the
 // reads from its own state.
 func TestNodesExecuteAlike(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t)

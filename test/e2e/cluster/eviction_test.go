@@ -126,6 +126,7 @@ func TestEviction(t *testing.T) {
 // TestEvictionsShareEntries writes small values to a full cache. Evictions must not follow each write with an entry of
 // their own.
 func TestEvictionsShareEntries(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	const maxMemory, writes = 1 << 20, 500
 	p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t), "--maxmemory", "1mb",

@@ -12,6 +12,7 @@ import (
 	inline "redoubt/internal/redis/words"
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 var exampleBlock = regexp.MustCompile("(?ms)^```redis\n(.*?)^```$")
@@ -20,6 +21,7 @@ var exampleBlock = regexp.MustCompile("(?ms)^```redis\n(.*?)^```$")
 // and one connection with RESP2. A line that begins with "> " is a call, quoted as for redis-cli. A backslash at the
 // end of a line continues the call. The lines up to the next call are the reply, as printReply prints it.
 func TestExamplesOfDocs(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	pages, err := filepath.Glob(harness.Path("docs/*.md"))
 	if err != nil {

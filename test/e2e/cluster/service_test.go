@@ -12,6 +12,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // TestNotify checks that a node notifies systemd when it is ready and when it stops.
@@ -50,6 +51,7 @@ func TestNotify(t *testing.T) {
 
 // TestJSON checks that nodes with JSON logs print nothing but JSON, even if they can't start.
 func TestJSON(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	p := harness.NewNode(t, 1, "--raft-listen", ports.Cluster.Free(t), "--log-format", "json")
 	p.Start()

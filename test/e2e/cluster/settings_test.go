@@ -11,6 +11,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // TestSettingsFile: what CONFIG SET knows counts from a file, lasts by CONFIG REWRITE, and a node names the lines that
@@ -70,6 +71,7 @@ func TestSettingsFile(t *testing.T) {
 
 // TestRewriteOfAllParameters: a node starts with what CONFIG REWRITE has made of each parameter that can be set.
 func TestRewriteOfAllParameters(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "redoubt.conf")
 	if err := os.WriteFile(file, []byte("log-level debug\nprotected-mode on\ncluster-face off\nmax-staleness 2s\n"),

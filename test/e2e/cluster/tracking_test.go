@@ -397,6 +397,7 @@ func (c *cachingClient) isRight(nodes harness.Nodes, all []*written) bool {
 // TestCachesOfACutOffNode isolates a leader and a follower. Each must tell its clients to empty their caches,
 // and clients must not cache what they read from it until it is connected again.
 func TestCachesOfACutOffNode(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--election-timeout=500ms", "--max-staleness=0", "--request-timeout=1s")
 	for _, cut := range []*harness.Node{c.Leader(t), c.Others(c.Leader(t))[0]} {

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"redoubt/test/internal/harness"
+	"redoubt/test/tier"
 )
 
 // TestWaitWithoutLeader: a write that was acknowledged is on another node, whether the leader can say so or not.
 func TestWaitWithoutLeader(t *testing.T) {
+	tier.E2E(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	leader := c.Leader(t)

@@ -247,7 +247,7 @@ func TestDamage(t *testing.T) {
 	if s == 0 {
 		s = rand.Uint64()
 	}
-	t.Logf("go test ./test/faults/damage -damage.seed %d", s)
+	t.Logf("go test -tags e2e ./test/faults/damage -damage.seed %d", s)
 	rng := rand.New(rand.NewPCG(s, 0))
 	m, killed, stopped := build(t, rng)
 	for name, dir := range map[string]string{"killed": killed, "stopped": stopped} {
