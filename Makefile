@@ -42,7 +42,10 @@ uninstall: ## Remove what make install has installed. It does not touch data.
 	rm -rf $(DESTDIR)$(PREFIX)/bin/redoubt $(SHARE)/man/man1/redoubt.1 $(SHARE)/bash-completion/completions/redoubt \
 		$(SHARE)/zsh/site-functions/_redoubt $(SHARE)/fish/vendor_completions.d/redoubt.fish $(SHARE)/doc/redoubt
 
-install-test: ## The first tier of tests; needs only Go. The second is .ci/run.
+install-test: ## Install from a git address and from an archive, use the library elsewhere, and move the module.
+	test/deploy/install/run
+
+test: ## The first tier of tests; needs only Go. The second is .ci/run.
 	go test ./...
 
 test-all: ## The third tier: all tests and checks, for hours; needs root on Debian, and Docker.
