@@ -10,5 +10,5 @@
 // differences and their reasons.
 //
 // After a change of cases, or of templates for random calls, record the replies again: go test ./test/compat
-// -record. It needs a redis-server 7.2 in the PATH or at -redis. -seeds n runs more random cases.
+// -record -redis PATH, with the path of a redis-server 7.2. -seeds n runs more random cases.
 package compat

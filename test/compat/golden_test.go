@@ -24,7 +24,7 @@ var protocols = []int{2, 3}
 // TestRecord writes the golden files if the flag -record is set.
 func TestRecord(t *testing.T) {
 	if !*record {
-		t.Skip("it needs -record")
+		t.Skip("rewrites fixtures: needs -record")
 	}
 	addr := startRedis(t, "7.2")
 	redis := dialRedis(t, addr)

@@ -161,16 +161,10 @@ func MostlyWaiting() {
 	}
 }
 
-// longVariable makes Long tests run.
-const longVariable = "REDOUBT_TEST_LONG"
-
-// Long is for tests that would make go test ./... take more than a few minutes: make test-long runs them. Their names
-// begin with TestLong.
+// Long is tier.Long.
 func Long(t *testing.T) {
 	t.Helper()
-	if os.Getenv(longVariable) == "" {
-		t.Skip("takes long: make test-long")
-	}
+	tier.Long(t)
 }
 
 // SkipIfShort skips a test that takes seconds if go test runs with -short.

@@ -51,7 +51,7 @@ var nameChecks = []check{{
 		{
 			reject: describing("Only prose."),
 			reason: "names nothing",
-			accept: describing("`b.T`"),
+			accept: describing("`T.New`"),
 		},
 	},
 }}

@@ -126,7 +126,7 @@ func withEachRedis(t *testing.T, test func(t *testing.T, program string)) {
 func TestDumps(t *testing.T) {
 	t.Parallel()
 	if !*writeDumps {
-		t.Skip("it needs -dumps")
+		t.Skip("rewrites fixtures: needs -dumps")
 	}
 	dir := t.TempDir()
 	addr := nodetest.Redis(t, "7.0", "--dir", dir).Addr

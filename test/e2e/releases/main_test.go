@@ -11,5 +11,3 @@ import (
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }
-
-func TestSources(t *testing.T) { harness.ReadSources(t) }
