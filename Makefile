@@ -68,7 +68,7 @@ arm: export REDOUBT_TEST_LONG = 1
 arm: ## Repeat logs of all releases, and compute, as an arm64 processor does; needs qemu-user-static.
 	@fused=$$(GOARCH=arm64 go build -gcflags=-S $(PURE) 2>&1 | grep -E 'FN?M(ADD|SUB)[SD]' | grep -v detmath/wide.go); \
 	if [ -n "$$fused" ]; then echo "fused operations:"; echo "$$fused"; exit 1; fi
-	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./test/firstrelease ./internal/numeric/detmath ./internal/search/text ./internal/search/vector \
+	GOARCH=arm64 go test -tags e2e -count=1 -exec qemu-aarch64-static ./test/firstrelease ./internal/numeric/detmath ./internal/search/text ./internal/search/vector \
 		./internal/search/partition
 	GOARCH=arm64 go test -count=1 -exec qemu-aarch64-static ./internal/command ./internal/script -run 'TestDigits|NotANumber|SaturatedCount'
 
