@@ -38,12 +38,21 @@ func (l local) Answer(seg *execute.Segment) {
 	}
 }
 
+// Transact chooses the backend again as Answer does.
 func (l local) Transact(seg *execute.Segment) error {
 	moved, err := l.transactHere(seg)
-	if moved.IsError() {
-		return execute.ReplyError{Reply: moved}
+	if !moved.IsError() {
+		return err
 	}
-	return err
+	switch r, routes := l.Choose().(routing); {
+	case !routes:
+		return execute.ReplyError{Reply: moved}
+	case len(seg.Request.Watched) > 0: // a key whose slot has left counts as changed
+		seg.Request.Stale = true
+		return nil
+	default:
+		return r.Transact(seg)
+	}
 }
 
 // transactHere has the engine execute a transaction. If its slot has left, nothing was executed, moved says so, and
@@ -84,6 +93,11 @@ func (l local) ChangeUsers(call [][]byte, change fsm.Call) resp.Reply {
 	return l.cfg.Home.changeFor(l.ctx, l.exec, l.traits.ID, call, change)
 }
 
-func (local) Handle(_ *commands.Entry, _ int, _ [][]byte, here func() resp.Reply) resp.Reply {
-	return here()
+// Handle chooses the backend again as Answer does.
+func (l local) Handle(e *commands.Entry, db int, args [][]byte, here func() resp.Reply) resp.Reply {
+	reply := here()
+	if r, routes := l.Choose().(routing); routes && isMoved(&reply) {
+		return r.Handle(e, db, args, here)
+	}
+	return reply
 }
