@@ -52,7 +52,7 @@ var rules = map[string]rule{
 	"examples": {inside: []string{".", "server"}, outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"}},
 	"metrics": {inside: []string{
 		".", "internal/cluster/healing", "internal/numeric/histogram", "internal/cluster/nodeinfo",
-		"internal/shard", "server",
+		"internal/shard", "internal/system/await", "server",
 	}, outside: []string{"github.com/prometheus", "go.uber.org/zap"}},
 	"web": {inside: []string{
 		"fsm", "internal/system/await", "internal/command", "internal/cluster/nodeinfo", "internal/redis/resp",
