@@ -112,6 +112,9 @@ func addShard(c *cluster, _ victim) {
 }
 
 func removeShard(c *cluster, v victim) {
+	for _, n := range v.group.nodes {
+		c.directory.remove(n)
+	}
 	c.insist(c.home(), "SHARD", "REMOVE", fmt.Sprint(v.group.shard))
 	c.await(func() error {
 		view, err := c.home().nodes[0].shardView()
@@ -121,9 +124,6 @@ func removeShard(c *cluster, v victim) {
 		return err
 	})
 	c.groups = c.groups[:len(c.groups)-1]
-	for _, n := range v.group.nodes {
-		c.directory.remove(n)
-	}
 	time.Sleep(c.upTo(time.Second))
 	killGroup(c, v)
 }

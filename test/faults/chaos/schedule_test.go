@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// beat is the interval at which the clients begin their bursts.
+const beat = 100 * time.Millisecond
+
 // victim is the node at which an event aims, with its group.
 type victim struct {
 	*node
@@ -109,6 +112,8 @@ func (c *cluster) runOneOf(events []event) {
 		}
 	}
 	e := pick(c.dice, lots...)
+	// Most calls begin within a few milliseconds after a beat, so that is when an event can catch them in flight.
+	time.Sleep(time.Until(time.Now().Truncate(beat).Add(beat + time.Duration(c.Int64N(int64(beat/10))))))
 	c.logf("%s: %v", e.name, v.node)
 	e.run(c, v)
 	c.settled = false

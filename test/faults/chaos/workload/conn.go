@@ -48,7 +48,7 @@ func (c *conn) judge(k *call, provoked string) (legal bool) {
 	case code == "MASTERDOWN":
 		legal = c.localReads
 	case code != "":
-		legal = legal && !strings.HasSuffix(name, "SUBSCRIBE")
+		legal = legal && (!strings.HasSuffix(name, "SUBSCRIBE") || strings.Contains(k.reply.text, "shard was removed"))
 	case name == "EXEC":
 		legal = legal && !c.doomed && (k.reply.null() || len(k.reply.elems) == c.queued)
 	case c.inMulti && name != "DISCARD":

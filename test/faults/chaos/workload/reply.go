@@ -135,6 +135,9 @@ var shapes = map[string]string{
 
 // classify applies the table of errors in GUARANTEES.md. legal is false for a reply that no fault explains.
 func classify(args []string, r reply) (result outcome, legal bool) {
+	if r.is("-") && r.text == "ERR Server is shutting down" {
+		return refused, true
+	}
 	switch r.code() {
 	case "":
 	case "CLUSTERDOWN", "LOADING", "MASTERDOWN", "TRYAGAIN", "OOM", "MISCONF", "READONLY", "CORRUPT":

@@ -27,9 +27,21 @@ const (
 
 type message struct {
 	*call
-	id     string
-	topics []string // the channels and patterns that match
-	route  route
+	id      string
+	topics  []string // the channels and patterns that match
+	route   route
+	excused bool // subscribers may miss it
+}
+
+// directMessage describes a PUBLISH that has just ended.
+func directMessage(c *client, publish *call) message {
+	return message{
+		call:    publish,
+		id:      publish.args[2],
+		topics:  []string{publish.args[1], newsPattern},
+		route:   direct,
+		excused: leavingShardLosesMessage(publish, c.env.Nodes()),
+	}
 }
 
 // subscription is what one connection has received for one topic.
@@ -111,7 +123,7 @@ func (p *subscriptions) publish(c *client) {
 		commands = append(commands, command("PUBLISH", channel, c.env.unique()))
 	}
 	for _, k := range c.pipeline(commands...) {
-		p.messages.add(message{call: k, id: k.args[2], topics: news, route: direct})
+		p.messages.add(directMessage(c, k))
 		c.reach("publish", k.done())
 	}
 }
@@ -151,9 +163,8 @@ func (s *subscriber) change(c *client, verb, topic string) {
 	s.active[topic] = sub
 	s.all.add(sub)
 	if verb == "SUBSCRIBE" { // the confirmation must hold for all nodes at once
-		id := c.env.unique()
-		k := c.elsewhere().do("PUBLISH", topic, id)
-		s.messages.add(message{call: k, id: id, topics: []string{topic, newsPattern}, route: direct})
+		k := c.elsewhere().do("PUBLISH", topic, c.env.unique())
+		s.messages.add(directMessage(c, k))
 	}
 }
 
@@ -209,7 +220,7 @@ func (s *subscriber) leave(c *client) {
 }
 
 func (s *subscription) isOwed(m message) bool {
-	return m.done() && s.confirmed.precedes(m.call) && slices.Contains(m.topics, s.topic)
+	return m.done() && !m.excused && s.confirmed.precedes(m.call) && slices.Contains(m.topics, s.topic)
 }
 
 func (s *subscription) check(messages []message, c *conditions) error {
