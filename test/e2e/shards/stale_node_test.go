@@ -1,4 +1,4 @@
-package shards
+package shards_test
 
 import (
 	"fmt"
