@@ -169,7 +169,10 @@ func (c *cluster) checkArchive(want content) {
 		if g != c.home() {
 			location = filepath.Join(location, fmt.Sprint("shard-", g.shard))
 		}
-		harness.MustRun(c.t, "archive", "verify", location)
+		out, err := harness.Run("archive", "verify", location)
+		if mayHaveGap := g.wasFull && strings.Contains(out, "is missing"); err != nil && !mayHaveGap {
+			c.must(fmt.Errorf("archive verify: %w\n%s", err, out))
+		}
 		g.nodes = slices.Clone(g.founders)
 		g.clusterID = ""
 		for _, n := range g.nodes {

@@ -35,6 +35,7 @@ type group struct {
 	nodes     []*node
 	founders  []*node // includes those that were removed
 	clusterID string
+	wasFull   bool // a node may have given up entries that were not archived
 }
 
 func (g *group) voters() []*node {

@@ -123,6 +123,7 @@ func hangDisk(c *cluster, v victim) {
 
 // fillDisk leaves one disk, or all disks of the group, with less than --min-free-disk.
 func fillDisk(c *cluster, v victim) {
+	v.group.wasFull = true
 	for _, n := range pick(c.dice, []*node{v.node}, v.group.nodes) {
 		free := pick[int64](c.dice, 10<<20, 200<<20)
 		c.logf("  %v has %d bytes free", n, free)

@@ -138,6 +138,9 @@ func classify(args []string, r reply) (result outcome, legal bool) {
 	if r.is("-") && r.text == "ERR Server is shutting down" {
 		return refused, true
 	}
+	if r.is("-") && strings.HasPrefix(r.text, "ERR the node that this client has connected to does not answer") {
+		return unknown, args[0] == "CONFIG" || args[0] == "INFO" // these go back through the relay
+	}
 	switch r.code() {
 	case "":
 	case "CLUSTERDOWN", "LOADING", "MASTERDOWN", "TRYAGAIN", "OOM", "MISCONF", "READONLY", "CORRUPT":
