@@ -166,15 +166,16 @@ func TestLongerPromiseIsNotBackdated(t *testing.T) {
 	}
 }
 
-func TestNoLeaseBesideVoterWithoutPromise(t *testing.T) {
+func TestNoLeaseReadsBesideVoterWithoutPromise(t *testing.T) {
 	s := newStory(t, "cluster 1 2 3", "campaign 1", "propose 1 x")
 	expect := func(when string, leased bool) {
 		t.Helper()
 		if news := s.do("wait 2s", "read 1"); !strings.Contains(news, "read on 1: [x]") {
 			t.Errorf("%s, a read is not answered: %s", when, news)
 		}
-		if left := s.process("1").lease(); (left > 0) != leased {
-			t.Errorf("%s, the lease lasts for %v", when, left)
+		leader := s.process("1")
+		if byLease, _ := leader.TryReadBarrier(func(error) {}); byLease != leased || leader.lease() <= 0 {
+			t.Errorf("%s, reads use the lease: %v, and leader-only work has %v left", when, byLease, leader.lease())
 		}
 	}
 	s.restart(func(p *process) { p.released = true }, "3")

@@ -23,6 +23,8 @@ type lease struct {
 	changed  func() // called when the lease ends early
 
 	until atomic.Int64 // when the lease ends, on the monotonic clock, in ns; 0 means no lease
+	// assumedUntil is like until, but also counts on voters that announce no promise. Only leader-only work uses it.
+	assumedUntil atomic.Int64
 
 	barredTerm uint64        // the term in which this node began to transfer leadership, and so takes no lease
 	notBefore  time.Duration // rounds that began earlier grant no lease, because the members have changed since
@@ -44,7 +46,7 @@ func (l *lease) readIndex() (uint64, bool) {
 
 // remaining returns how much longer the lease lasts. The result is not positive if there is no lease.
 func (l *lease) remaining() time.Duration {
-	if until := l.until.Load(); until != 0 {
+	if until := max(l.until.Load(), l.assumedUntil.Load()); until != 0 {
 		return time.Duration(until) - l.time.now()
 	}
 	return 0
@@ -52,17 +54,21 @@ func (l *lease) remaining() time.Duration {
 
 // extend is called when a majority has answered a round of heartbeats that began at start, and withholds its votes for
 // at least promise. It never shortens the lease, because earlier promises still hold.
-func (l *lease) extend(term uint64, start, promise time.Duration) {
+func (l *lease) extend(term uint64, start, promise time.Duration, assumed bool) {
+	end := &l.until
+	if assumed {
+		end = &l.assumedUntil
+	}
 	if promise > 0 && !l.isBarred(term) && start >= l.notBefore {
 		until := int64(start) + int64(float64(promise)*(1-leaseDrift))
-		l.until.Store(max(l.until.Load(), until))
+		end.Store(max(end.Load(), until))
 	}
 }
 
 // end ends the lease, because another node may lead from now on. Work that runs only on the leader is notified at
 // once: the new leader may start the same work before the view of this node changes.
 func (l *lease) end() {
-	if l.until.Swap(0) != 0 {
+	if max(l.until.Swap(0), l.assumedUntil.Swap(0)) != 0 {
 		l.changed()
 	}
 }

@@ -20,7 +20,8 @@ import (
 //
 //   - Each process announces the length of its promise in its Hello, which comes with every frame that it sends.
 //   - The leader bases a lease on the shortest promise among the voters that answer it. Releases up to 0.9.0 announce
-//     none, so there is no lease beside such a voter, and reads are confirmed by rounds.
+//     none, so beside such a voter reads are confirmed by rounds. Leader-only work has no such fallback. It assumes,
+//     as those releases do, that the voter has the settings of the leader.
 //   - A process may have answered a heartbeat just before it ended, so its successor begins by keeping that promise.
 //     The log stores the length: a longer one before it is announced, a shorter one after the former has run out.
 //   - A log without a stored length has never announced one. It is new, or was written by an older release, whose
@@ -118,8 +119,9 @@ func (p *peerPromises) noteAnswer(from transport.Hello) {
 
 // shortest returns how long all answers to the round that began at start are binding, or 0 if that is unknown. It asks
 // raft for the voters, because the applied members may be ahead of those by which raft has counted the answers.
-func (p *peerPromises) shortest(start time.Duration) time.Duration {
-	shortest := p.time.promise()
+// assumed reports that a voter has announced no promise.
+func (p *peerPromises) shortest(start time.Duration) (shortest time.Duration, assumed bool) {
+	shortest = p.time.promise()
 	p.state.rn.WithProgress(func(id uint64, role raft.ProgressType, _ tracker.Progress) {
 		peer, known := p.get(id)
 		switch {
@@ -127,13 +129,13 @@ func (p *peerPromises) shortest(start time.Duration) time.Duration {
 		case peer.since > start: // the round may have counted the answer of an earlier process
 			shortest = 0
 		case peer.length <= 0:
-			shortest = 0
+			assumed = true
 			p.warnOfMissing(id)
 		default:
 			shortest = min(shortest, peer.length)
 		}
 	})
-	return shortest
+	return shortest, assumed
 }
 
 func (p *peerPromises) get(id uint64) (peerPromise, bool) {
@@ -146,7 +148,6 @@ func (p *peerPromises) get(id uint64) (peerPromise, bool) {
 func (p *peerPromises) warnOfMissing(id uint64) {
 	if p.warnedTerm != p.state.term {
 		p.warnedTerm = p.state.term
-		p.logger.Warn("this leader has no lease while a voter runs an older release: reads take a round trip, and "+
-			"work that needs the lease waits", zap.Uint64("voter", id))
+		p.logger.Warn("reads take a round trip while a voter runs an older release", zap.Uint64("voter", id))
 	}
 }

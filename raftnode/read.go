@@ -73,7 +73,7 @@ func (g *Group) WaitApplied(index uint64) error {
 
 // LeaderLease returns the current term and for how much longer no other node can lead. The time is 0 or
 // negative if this node does not lead or cannot know. It comes from the lease, which is kept up by reads even
-// where reads do not rely on it. There is no lease while a voter runs release 0.9.0 or an earlier one.
+// where reads do not rely on it. Voters of release 0.9.0 or earlier must have the timeouts of the leader.
 func (g *Group) LeaderLease() (term uint64, left time.Duration) {
 	view, left := g.View(), g.lease.remaining()
 	if view.Leader != g.cfg.NodeID {
@@ -197,7 +197,8 @@ func (r *reads) finishRound(rs raft.ReadState) {
 	}
 	r.round = nil
 	if r.state.isLeader() && r.state.term == round.term {
-		r.lease.extend(round.term, round.start, r.promises.shortest(round.start))
+		promise, assumed := r.promises.shortest(round.start)
+		r.lease.extend(round.term, round.start, promise, assumed)
 	}
 	r.finish(round.waiters, rs.Index, nil)
 }

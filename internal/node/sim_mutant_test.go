@@ -82,7 +82,7 @@ var simElectionMutants = []simMutant{
 		simEarlyVoteRequest,
 		{"internal/node/sim_raft_test.go", "!stored.covers(needed)", "OLD && !MUTANT"}}},
 	{"lease-shortest", "a lease ends with the shortest promise", []simEdit{
-		{"raftnode/promise.go", "shortest := p.time.promise()", "OLD; if MUTANT { return shortest }"}}},
+		{"raftnode/promise.go", "shortest = p.time.promise()", "OLD; if MUTANT { return shortest, false }"}}},
 	{"lease-restart", "a node keeps the promise of its previous process", []simEdit{
 		{"raftnode/promise.go", "stored, err := p.log.Promise()", "OLD; if MUTANT { stored = 0 }"}}},
 	{"lease-shorten", "a shorter promise is stored only after the former has run out", []simEdit{
