@@ -144,7 +144,6 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Log:     s.log,
 	}
 	s.gateway = &gateway{
-		requests: s.requests,
 		table:    s.table,
 		entries:  s.entries,
 		state:    s.state,

@@ -65,16 +65,19 @@ var (
 
 // Login returns a Caller for the user with this name and password, at this address. The name "" is the
 // default user. The error is ErrWrongPass, or ErrProtected if the default user has no password and the
-// address is not of this machine.
+// address is not of this machine. A node that may not know the password yet returns a LOADING error.
 func (s *Server) Login(name, password string, from net.Addr) (*Caller, error) {
 	if s.protection.RefusesAddr(from) {
 		return nil, ErrProtected
 	}
 	c := s.newCaller(from)
 	name, hash := cmp.Or(name, acl.DefaultName), acl.HashPassword([]byte(password))
-	users, user := s.users.Authenticate(name, hash)
+	users, user, unsure := s.state.authenticate(s.users, name, hash)
 	if user == nil {
 		s.users.Denials.Add(acl.DeniedAuth, access.TopLevel, "AUTH", name, c.client.InfoAs(name))
+		if unsure {
+			return nil, errors.New(commands.ErrLoading.Text)
+		}
 		return nil, ErrWrongPass
 	}
 	c.client.Who.LogIn(users, user, &hash, false)

@@ -19,7 +19,6 @@ type gateway struct {
 	entries   *commands.Table
 	state     *nodeState
 	users     *access.Users
-	requests  *execute.Engine
 	failures  execute.Failures
 	busyAfter atomic.Int64 // busy-reply-threshold in milliseconds
 }
@@ -66,9 +65,6 @@ func (g *gateway) awaitVersionAfter(ctx context.Context, refusal *resp.Reply) (a
 		return false
 	}
 	err := g.state.awaitVersions(ctx)
-	if err == nil && !g.state.hasCaughtUp() { // the entry that has raised the version may not be applied yet
-		err = g.requests.Barrier(true)
-	}
 	if ctx.Err() != nil {
 		err = nodeinfo.ErrNoLeader
 	}

@@ -34,9 +34,10 @@ func (s *session) logIn(command []byte, claim hello.Credentials) resp.Reply {
 	password := acl.HashPassword(claim.Password)
 	var now *acl.Users
 	var user *acl.User
+	var unsure bool
 	switch s.multi.login { // in a transaction the log may have checked the password already
 	case notChecked:
-		now, user = users.Authenticate(name, password)
+		now, user, unsure = s.state.authenticate(users, name, password)
 	case rightPassword:
 		users.Refresh()
 		now = users.Current()
@@ -44,7 +45,7 @@ func (s *session) logIn(command []byte, claim hello.Credentials) resp.Reply {
 	}
 	if user == nil {
 		users.Denials.Add(acl.DeniedAuth, s.multi.denialContext(), string(command), name, s.ClientInfo())
-		if s.isLoading() || !s.state.hasCaughtUp() { // this node may not know the right password yet
+		if s.isLoading() || unsure { // this node may not know the right password yet
 			return s.loadingError()
 		}
 		return errWrongPass

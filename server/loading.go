@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -11,9 +10,11 @@ import (
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/acl"
 	"redoubt/internal/shard"
 	"redoubt/internal/shard/link"
 	"redoubt/internal/system/await"
+	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/faces"
 	"redoubt/server/internal/commands"
 )
@@ -30,7 +31,6 @@ type stateEngine interface {
 	Members() []nodeinfo.Member
 	Behind() bool
 	Loading() bool
-	Staleness() time.Duration
 	Version() uint32
 	Settings() fsm.Settings
 }
@@ -58,9 +58,20 @@ func (n *nodeState) isReady() bool { return n.hasStarted() && !n.engine.Behind()
 // isLoading reports whether the node has not been up to date since it started.
 func (n *nodeState) isLoading() bool { return !n.hasStarted() || n.engine.Loading() || n.isJoining() }
 
-// hasCaughtUp reports whether a leader has confirmed the state since the start. A node without a leader is not loading,
-// but may have yet to apply the end of its own log.
-func (n *nodeState) hasCaughtUp() bool { return n.engine.Staleness() >= 0 }
+// mayLackUsers reports whether the cluster may have had users before this node's start that the node does not know yet.
+// A node without a leader is not loading, but has not even applied the end of its own log.
+func (n *nodeState) mayLackUsers(users *access.Users) bool {
+	return n.isOpen() && !users.IsConfirmed() && len(n.engine.Members()) > 1
+}
+
+// authenticate is access.Users.Authenticate. It also reports whether a refusal may be due to outdated users.
+func (n *nodeState) authenticate(
+	users *access.Users, name string, password acl.PasswordHash,
+) (now *acl.Users, user *acl.User, unsure bool) {
+	unsure = n.mayLackUsers(users)
+	now, user = users.Authenticate(name, password)
+	return now, user, unsure && (n.mayLackUsers(users) || users.Current() != now)
+}
 
 // hasStarted reports whether the node has its data and knows whether it is behind. If so, the server has its users.
 func (n *nodeState) hasStarted() bool {

@@ -197,7 +197,13 @@ func (n *Node) Current() bool {
 }
 
 // AwaitVersions waits while the version of the cluster, or that of the program's commands, is about to be raised.
-func (n *Node) AwaitVersions(ctx context.Context) error { return n.versions.Await(ctx) }
+func (n *Node) AwaitVersions(ctx context.Context) error {
+	if err := n.versions.Await(ctx); err != nil || n.catchUp.Staleness() >= 0 {
+		return err
+	}
+	// A node that has not caught up since its start may have yet to apply the entry that has raised the version.
+	return request.ClientError(n.group.ReadBarrier())
+}
 
 // Raft executes a subcommand of RAFT. args[0] is RAFT itself.
 func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply {

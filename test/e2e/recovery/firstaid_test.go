@@ -207,9 +207,7 @@ var symptoms = map[string]func(t *testing.T) string{
 		return harness.Refusal(harness.StartNode(t, "--requirepass", "secret"), "GET", "k")
 	},
 	"WRONGPASS": func(t *testing.T) string {
-		p := harness.StartNode(t, "--requirepass", "secret")
-		_, err := p.DoInTime("AUTH", "other") // the reply is LOADING until the node has caught up
-		return fmt.Sprint(err)
+		return harness.Refusal(harness.StartNode(t, "--requirepass", "secret"), "AUTH", "other")
 	},
 	"OOM": func(t *testing.T) string {
 		p := harness.StartNode(t, "--maxmemory", "1kb")

@@ -70,6 +70,7 @@ type Users struct {
 	engine     Engine
 	configured configured
 	current    atomic.Pointer[acl.Users] // cluster, with the lock
+	confirmed  atomic.Bool               // a read barrier has succeeded
 	// pending is set until the initial users have been proposed. Until then the log knows nothing of their rules.
 	pending atomic.Bool
 	locked  atomic.Bool // configured.lock applies
@@ -175,9 +176,13 @@ func (u *Users) read(latest bool) error {
 	err := u.engine.Barrier(latest)
 	if err == nil {
 		u.Refresh()
+		u.confirmed.Store(true)
 	}
 	return err
 }
+
+// IsConfirmed reports whether the users have been up to date at least once since the start of the node.
+func (u *Users) IsConfirmed() bool { return u.confirmed.Load() || u.engine.Staleness() >= 0 }
 
 // ReadLatest waits until this node has all acknowledged writes, and their users.
 func (u *Users) ReadLatest() error { return u.read(true) }
