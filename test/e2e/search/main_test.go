@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 // start starts a cluster of so many nodes.
 func start(t *testing.T, size int, flags ...string) (nodes []*nodetest.Process) {
 	t.Helper()
-	nodetest.ReadSources(t, "../../../cmd/redoubt")
+	nodetest.ReadSources(t, "../../../internal/operator/cli")
 	c := nodetest.NewCluster(t, program, ports.Search, size, flags...)
 	c.Start()
 	for _, p := range c.Nodes {

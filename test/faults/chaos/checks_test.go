@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -121,7 +122,7 @@ func (n *node) compare(want content) error {
 // checkReplicas compares the nodes by their own hashes and by their keys, which it returns.
 func (c *cluster) checkReplicas() content {
 	for _, g := range c.groups {
-		applied := g.leader().info("raft").number("raft_applied_index")
+		applied := c.appliedAt(g.leader())
 		c.await(func() error {
 			checked := g.leader().info("raft").number("raft_checked_index")
 			if checked < applied && len(g.voters()) > 1 {
@@ -142,16 +143,32 @@ func (c *cluster) checkReplicas() content {
 	return want
 }
 
+func (c *cluster) appliedAt(n *node) int {
+	applied := n.info("raft").number("raft_applied_index")
+	if applied <= 0 {
+		c.must(fmt.Errorf("%v does not report its applied index", n))
+	}
+	return applied
+}
+
 // awaitArchive waits until the archive has a base, and the writes that a group has applied so far.
 func (c *cluster) awaitArchive(g *group) {
 	n := g.leader()
-	applied := n.info("raft").number("raft_applied_index")
+	applied := c.appliedAt(n)
 	c.await(func() error {
 		s := n.info("archive")
 		if s.number("archive_base_index") <= 0 || s.number("archive_index") < applied && s["archive_lag_ms"] != "0" {
 			return fmt.Errorf("the archive of %v lacks entry %d: %v", n, applied, s)
 		}
 		return nil
+	})
+}
+
+var gapError = regexp.MustCompile(`redoubt: \S+ the segment with log entries \d+-\d+ is missing`)
+
+func (c *cluster) hasReportedGap() bool {
+	return slices.ContainsFunc(c.created, func(n *node) bool {
+		return strings.Contains(n.Output(), "the archive has a gap")
 	})
 }
 
@@ -171,7 +188,7 @@ func (c *cluster) checkArchive(want content) {
 			location = filepath.Join(location, fmt.Sprint("shard-", g.shard))
 		}
 		out, err := harness.Run("archive", "verify", location)
-		if mayHaveGap := g.wasFull && strings.Contains(out, "is missing"); err != nil && !mayHaveGap {
+		if err != nil && !(g.wasFull && c.hasReportedGap() && gapError.MatchString(out)) {
 			c.must(fmt.Errorf("archive verify: %w\n%s", err, out))
 		}
 		g.nodes = slices.Clone(g.founders)

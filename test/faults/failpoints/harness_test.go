@@ -14,8 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	_ "redoubt"
-	_ "redoubt/server"
+	_ "redoubt/internal/operator/cli"
 
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"

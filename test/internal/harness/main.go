@@ -9,8 +9,7 @@ import (
 	"testing"
 
 	// Go reuses the result of a test until a package changes that the test imports.
-	_ "redoubt"
-	_ "redoubt/server"
+	_ "redoubt/internal/operator/cli"
 
 	"redoubt/test/nodetest"
 )
@@ -32,12 +31,6 @@ func Main(m *testing.M) {
 // RaiseRequestTimeout changes the default of all nodes, which on a busy machine may lag or lack a leader for long.
 // Tests that are about the request timeout set the flag, which takes precedence.
 func RaiseRequestTimeout() { os.Setenv("REDOUBT_REQUEST_TIMEOUT", "30s") }
-
-// ReadSources reads the sources of the program, so that Go does not reuse a cached result after they change.
-func ReadSources(t *testing.T) {
-	t.Helper()
-	nodetest.ReadSources(t, Path("cmd/redoubt"))
-}
 
 // Path returns the absolute path of a file of the repository.
 func Path(name string) string { return filepath.Join(nodetest.Root(), name) }

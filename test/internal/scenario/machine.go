@@ -109,16 +109,17 @@ func (m *machine) end(p *process) bool {
 	}
 	delete(m.running, p)
 	p.isolate()
-	m.reaping.Go(p.reap)
+	m.reaping.Go(func() {
+		if !p.reap() {
+			m.crashed.Store(true)
+		}
+	})
 	return true
 }
 
 // exit ends a process and its run. m.mu is held.
 func (m *machine) exit(p *process, code int) {
 	if m.end(p) {
-		if code > 0 {
-			m.crashed.Store(true)
-		}
 		p.run.code <- code
 	}
 }

@@ -74,14 +74,15 @@ func (p *process) isolate() {
 	p.files.Detach()
 }
 
-func (p *process) reap() {
+// reap reports whether the process could be stopped.
+func (p *process) reap() (clean bool) {
 	p.deliver(syscall.SIGTERM)
 	awaitBriefly(p.returned)
 	p.mu.Lock()
 	owned := p.owned
 	p.owned = nil
 	p.mu.Unlock()
-	clean := true
+	clean = true
 	for _, release := range slices.Backward(owned) {
 		released := make(chan struct{})
 		go func() {
@@ -94,6 +95,7 @@ func (p *process) reap() {
 	if clean { // otherwise an engine may still be using the files
 		p.files.Release()
 	}
+	return clean
 }
 
 func awaitBriefly(done <-chan struct{}) bool {
@@ -153,7 +155,6 @@ func (p *process) Restart(variable, value string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.end(p) {
-		m.crashed.Store(true)
 		p.run.in.Env = append(p.run.in.Env, variable+"="+value)
 		m.exec(p.run)
 	}

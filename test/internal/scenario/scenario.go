@@ -9,6 +9,7 @@ package scenario
 import (
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -67,7 +68,7 @@ func Simulate(t *testing.T, body func(t *testing.T)) {
 	dog := startWatchdog(t.Name())
 	defer dog.stop()
 
-	w := &world{scratch: t.TempDir()}
+	w := &world{scratch: t.TempDir(), seed: uint64(crc32.ChecksumIEEE([]byte(t.Name())))}
 	defer nodetest.Simulate(w)()
 	defer func() {
 		switch p := recover(); {

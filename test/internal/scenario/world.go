@@ -2,7 +2,6 @@ package scenario
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -20,10 +19,11 @@ const lingerMax = time.Minute
 // world has the machines of one simulation. It is a nodetest.Simulation.
 type world struct {
 	scratch string
+	seed    uint64 // decides what power cuts lose
 	network *simnet.Network
 	clients *simnet.Stack
 	reaping sync.WaitGroup // counts the processes that still have goroutines
-	crashed atomic.Bool    // a process has failed, and may have abandoned goroutines
+	crashed atomic.Bool    // a process has a broken engine, whose goroutines cannot be stopped
 
 	mu       sync.Mutex
 	machines []*machine
@@ -71,7 +71,7 @@ func (w *world) newMachine(ip string) *machine {
 	defer w.mu.Unlock()
 	m := &machine{
 		host:    w.network.NewHost(ip),
-		disk:    simdisk.New(filepath.Join(w.scratch, fmt.Sprint(len(w.machines))), rand.Uint64()),
+		disk:    simdisk.New(filepath.Join(w.scratch, fmt.Sprint(len(w.machines))), w.seed+uint64(len(w.machines))),
 		reaping: &w.reaping,
 		crashed: &w.crashed,
 		running: make(map[*process]bool),
