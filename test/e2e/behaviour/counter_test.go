@@ -4,7 +4,9 @@ import "testing"
 
 func TestCounter(t *testing.T) { inShapes(t, testCounter) }
 
-func TestCounterOnProcesses(t *testing.T) { inShapes(t, testCounter, onProcesses) }
+func TestCounterOnProcesses(t *testing.T) {
+	inShapes(t, testCounter, onProcesses, selected(shapeSpread, shapeRelayed, shapeMoving))
+}
 
 // testCounter checks that each of many clients sees the writes of all before it.
 func testCounter(t *testing.T, d *deployment) {

@@ -29,7 +29,7 @@ func greedyScriptIsStopped(t *testing.T, d *deployment) {
 }
 
 // unreadRepliesAreBounded asks for a gigabyte, and reads only a little of it. No node on the way may hold the rest, and
-// other clients are served meanwhile.
+// other clients are served meanwhile. Simulated nodes share a process, so there the bound applies to their sum.
 func unreadRepliesAreBounded(t *testing.T, d *deployment) {
 	const valueBytes, asked, read, growthMax = 256 << 10, 4096, 64, 256 << 20
 	other, slow, _ := d.trio(t)

@@ -71,7 +71,7 @@ func TestRepliesEqualRedis(t *testing.T) {
 				r.compare(clients[i%len(clients)])
 			}
 		})
-	}, smallClientMemory)
+	}, smallMemory)
 }
 
 func recordReplies(t *testing.T, redis *deployment) (recordings []recording) {

@@ -21,7 +21,7 @@ var features = []struct {
 	{"users", userCases}, {"once", onceCases}, {"memory", memoryCases},
 }
 
-// TestFeatures runs each feature in each shape. It omits none, so every selection covers all pairs.
+// TestFeatures runs each feature in each shape.
 func TestFeatures(t *testing.T) {
 	for _, feature := range features {
 		t.Run(feature.name, func(t *testing.T) {
@@ -32,12 +32,14 @@ func TestFeatures(t *testing.T) {
 						d.acrossMove(t, c.run)
 					})
 				}
-			}, smallClientMemory)
+			}, sampled, smallMemory)
 		})
 	}
 }
 
-var smallClientMemory = withFlags("--maxmemory-clients=32mb")
+// smallMemory lets clients reach their limit. It also makes eviction cheap, which with few keys scans a table that is
+// proportional to the cache.
+var smallMemory = withFlags("--maxmemory-clients=32mb", "--cache-bytes=16mb")
 
 // deleteKeys deletes all keys. FLUSHALL would keep slots from moving for ten seconds.
 func (d *deployment) deleteKeys(t *testing.T) {

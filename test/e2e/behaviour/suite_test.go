@@ -46,6 +46,13 @@ func selected(shapes ...shape) shapeOption {
 	return only("not in the selection: use -shapes.all", shapes...)
 }
 
+// sampled limits a test in tier 1 to the shapes that differ most.
+func sampled(p *shapePlan) {
+	if tier.Pick(true, false, false) {
+		selected(shapeSingle, shapeSpread, shapeRelayed, shapeRouted, shapeMoving)(p)
+	}
+}
+
 // withFlags starts all nodes with further flags, which take precedence over those of the suite.
 func withFlags(flags ...string) shapeOption {
 	return func(p *shapePlan) { p.flags = append(p.flags, flags...) }
