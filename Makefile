@@ -83,9 +83,8 @@ FAKE_TIME = $(filter-out ./server,$(shell grep -rl --include='*_test.go' '"testi
 RACE_FLAGS = -race -gcflags=all=-dwarf=false '-gcflags=github.com/...=-l -dwarf=false'
 
 race-quick: export GORACE = atexit_sleep_ms=0
-race-quick: ## Run the server, Raft and a few randomized clusters under the race detector; needs a C compiler.
+race-quick: ## Run the server and two randomized clusters under the race detector; needs a C compiler.
 	CGO_ENABLED=1 go test $(RACE_FLAGS) -short ./server -args -eventloops
-	CGO_ENABLED=1 go test $(RACE_FLAGS) -short -cpu 1 ./raftnode
 	CGO_ENABLED=1 go test $(RACE_FLAGS) -cpu 1 ./test/faults/chaos -seeds 2
 
 race: race-packages race-nodes ## Both of the following; needs a C compiler.

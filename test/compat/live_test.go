@@ -12,15 +12,11 @@ import (
 	"redoubt/test/tier"
 )
 
-// recordedSeeds is how many random cases are recorded, liveSeeds how many more are run against a
-// live Redis.
-const (
-	recordedSeeds = 12
-	liveSeeds     = 100
-)
+// recordedSeeds is how many random cases are recorded.
+const recordedSeeds = 12
 
 var (
-	seeds     = flag.Int("seeds", liveSeeds, "random cases to compare with a live redis-server")
+	seeds     = flag.Int("seeds", tier.Pick(30, 30, 100), "random cases to compare with a live redis-server")
 	firstSeed = flag.Uint64("seed", recordedSeeds, "the first of them")
 )
 

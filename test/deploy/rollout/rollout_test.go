@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 const held = "REDOUBT_MAX_CLUSTER_VERSION=3"
@@ -16,6 +17,7 @@ const held = "REDOUBT_MAX_CLUSTER_VERSION=3"
 func TestReplicasReturnOnKeptVolumes(t *testing.T) { inNamespaces(t, false, shrinkAndGrow) }
 
 func TestReplicasReturnWhileTheVersionIsHeld(t *testing.T) {
+	tier.Long(t)
 	inNamespaces(t, false, func(r *release) {
 		r.env = []string{held}
 		shrinkAndGrow(r)
@@ -40,6 +42,7 @@ func shrinkAndGrow(r *release) {
 }
 
 func TestShardReturnsOnKeptVolumes(t *testing.T) {
+	tier.Long(t)
 	inNamespaces(t, false, func(r *release) {
 		r.env = []string{held, "REDOUBT_ARCHIVE=" + r.TempDir()}
 		awaitHalf := func() {

@@ -170,7 +170,7 @@ func TestEvictionsShareEntries(t *testing.T) {
 
 // TestEvictionSparesHotKeys reads some keys again and again while writes of other keys exceed maxmemory several times.
 func TestEvictionSparesHotKeys(t *testing.T) {
-	tier.E2E(t)
+	tier.Long(t)
 	t.Parallel()
 	for _, policy := range []string{"allkeys-lru", "allkeys-lfu"} {
 		t.Run(policy, func(t *testing.T) {

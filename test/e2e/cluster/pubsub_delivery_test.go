@@ -27,7 +27,7 @@ func subscribeAt(t *testing.T, p *harness.Node, call ...string) *nodetest.Conn {
 
 // TestFailureSparesOtherSubscribers kills, restarts and freezes a node, which leads at first, while all nodes publish.
 func TestFailureSparesOtherSubscribers(t *testing.T) {
-	tier.E2E(t)
+	tier.Long(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--election-timeout", "1500ms")
 	c.AwaitNewestVersion(t)

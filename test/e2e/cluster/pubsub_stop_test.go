@@ -41,7 +41,7 @@ func TestSubscribersStay(t *testing.T) {
 // TestPubSubStop is TestPubSub with nodes that are stopped in order: they must not say that all was heard if it was
 // not.
 func TestPubSubStop(t *testing.T) {
-	tier.E2E(t)
+	tier.Long(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t)

@@ -291,7 +291,7 @@ func (s *subscriber) awaitLast() {
 // TestMessagesThroughLeader cuts the network between two followers that both hear the leader. Their subscribers must go
 // on to hear what is published at the other one.
 func TestMessagesThroughLeader(t *testing.T) {
-	tier.E2E(t)
+	tier.Long(t)
 	t.Parallel()
 	if !partition.Inside(t) {
 		return

@@ -227,6 +227,7 @@ func rdbStrings(file io.Reader) (map[string]string, error) {
 // TestExportRDBIsOneMoment exports at all nodes while transactions count in two databases, between which lies much
 // data. The nodes read locally, which an export must not do.
 func TestExportRDBIsOneMoment(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := harness.StartCluster(t, "--reads", "local", "--request-timeout", "3s")
 	leader := c.Leader(t)

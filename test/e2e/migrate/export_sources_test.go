@@ -14,6 +14,7 @@ import (
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // exported returns the commands and the messages of an export that must succeed.
@@ -144,6 +145,7 @@ func TestExportIntoProtectedNode(t *testing.T) {
 
 // TestExportOfLongString: a string that is longer than an argument of a node may be comes in pieces.
 func TestExportOfLongString(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const size, argumentMax = 64<<20 + 1, 64 << 20
 	p := harness.NewNode(t, 1)

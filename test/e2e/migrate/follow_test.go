@@ -19,6 +19,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // newSource starts the first real server that there is.
@@ -288,6 +289,7 @@ redis.call('set', 'noise', table.concat(noise)) -- it is not compressed
 for _, key in ipairs({'list', 'set', 'zset', 'hash', 'string', 'stream'}) do redis.call('pexpireat', key, 4100000000000) end`
 
 func TestFollowLargeValues(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, program := range nodetest.SourcePrograms(t) {
 		t.Run(filepath.Base(program), func(t *testing.T) {

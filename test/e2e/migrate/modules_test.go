@@ -13,6 +13,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 // startEmpty starts a node, and waits until it has the types of modules.
@@ -108,6 +109,7 @@ func TestExportAndImportModules(t *testing.T) {
 }
 
 func TestCompareModules(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	here, there := startEmpty(t), startEmpty(t)
 	fillModules(here, "")

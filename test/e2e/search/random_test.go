@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 // The index h has the hashes h:0, h:1 and so on, and the index j has as many JSON documents.
@@ -256,6 +257,7 @@ func infoNumber(p *nodetest.Process, field string) (n int) {
 // TestIndexesEqualData compares indexes with their documents on all nodes, while clients write, keys and fields expire,
 // keys are evicted and nodes are killed.
 func TestIndexesEqualData(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	nodes, d := start(t, 3, "--snapshot-log-bytes", "256kb"), dice{rand.New(rand.NewPCG(43, 0))}
 	leader := func() *nodetest.Process { return nodetest.Leader(t, nodes, nil) }

@@ -12,6 +12,7 @@ import (
 
 	"redoubt/internal/cluster/gate"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 const (
@@ -57,6 +58,7 @@ func awaitPartitions(t *testing.T, p *nodetest.Process) {
 
 // TestPartitionsSurviveKills kills the leader when the steps have begun, and all nodes after further writes.
 func TestPartitionsSurviveKills(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	nodes := start(t, 3)
 	fillVectors(t, nodes[0])
@@ -91,6 +93,7 @@ func TestPartitionsSurviveKills(t *testing.T) {
 }
 
 func TestUpgradedClusterStaysExact(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const limit = "--max-cluster-version="
 	p := start(t, 1, fmt.Sprint(limit, gate.Documents))[0]

@@ -20,6 +20,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
 const (
@@ -76,6 +77,7 @@ func awaitAll(t *testing.T, c harness.Nodes) {
 // TestRollingProtection adds TLS and a cluster secret to an unprotected cluster, one node at a time and under
 // load. Afterwards a node without them must be refused.
 func TestRollingProtection(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	c := harness.StartCluster(t)
 	c.Leader(t)
@@ -301,6 +303,7 @@ func TestRaftPortTellsStrangersNothing(t *testing.T) {
 // TestSnapshotOnTheWire sends a snapshot to a node that was down, with a cluster secret and with TLS between
 // the nodes.
 func TestSnapshotOnTheWire(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const n, size = 600, 10_000
 	ca := certs.NewCA(t, "nodes")

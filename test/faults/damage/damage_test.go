@@ -26,6 +26,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/redis/resp"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 var (
@@ -243,11 +244,12 @@ func damages(data []byte, rng *rand.Rand, count int) []damage {
 
 // TestDamage damages one file at a time.
 func TestDamage(t *testing.T) {
+	tier.Long(t)
 	s := *seed
 	if s == 0 {
 		s = rand.Uint64()
 	}
-	t.Logf("go test -tags e2e ./test/faults/damage -damage.seed %d", s)
+	t.Logf("REDOUBT_TEST_LONG=1 go test -tags e2e ./test/faults/damage -damage.seed %d", s)
 	rng := rand.New(rand.NewPCG(s, 0))
 	m, killed, stopped := build(t, rng)
 	for name, dir := range map[string]string{"killed": killed, "stopped": stopped} {

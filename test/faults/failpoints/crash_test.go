@@ -214,6 +214,7 @@ func (p *process) checkCrash(point string) {
 
 // TestCrashAtFirstStart crashes a node while it creates its data directory. The next start must complete it.
 func TestCrashAtFirstStart(t *testing.T) {
+	tier.Long(t)
 	for _, point := range []string{"file-rename-before=crash", "file-rename-before=crash after 1",
 		"file-rename-before=crash after 2", "state-write-before=crash", "state-write-after=crash",
 		"state-flush-before=crash", "state-flush-after=crash", "publish-before=crash", "log-sync-before=crash",
