@@ -17,8 +17,8 @@ var (
 	goName = regexp.MustCompile(`^(\w+\.)+\w*[a-z]\w*$|^\w*[a-z][A-Z]\w*$`)
 )
 
-// luaNames look like names in Go.
-var luaNames = []string{"redis.call"}
+// foreignName matches names in Lua and in the standard library.
+var foreignName = regexp.MustCompile(`^(redis|context|io|net|os|sync|synctest|syscall|time)\.`)
 
 // describing returns a small package and an architecture page with the given text.
 func describing(text string) map[string]string {
@@ -36,7 +36,7 @@ var nameChecks = []check{{
 		{
 			reject: describing("`T.Old`"),
 			reason: "names T.Old, which the source does not have",
-			accept: describing("`T.New`, `b.T.size`, `FT.SEARCH`"),
+			accept: describing("`T.New`, `b.T.size`, `FT.SEARCH`, `os.Exit`"),
 		},
 		{
 			reject: describing("`runOne`"),
@@ -70,7 +70,7 @@ func checkNames(source tree) (problems []string) {
 			found = slices.ContainsFunc(source.goFiles, func(f goFile) bool { return path.Base(f.path) == name })
 		case strings.HasPrefix(name, "Test"):
 			found = named(source, architecturePage, "func "+name+"(")
-		case goName.MatchString(name) && !slices.Contains(luaNames, name):
+		case goName.MatchString(name) && !foreignName.MatchString(name):
 			found = declared[name]
 		default:
 			continue
