@@ -104,6 +104,9 @@ type peerPromise struct {
 	since    time.Duration // all answers from then on came with this length
 }
 
+// own returns the length of the promise that this node announces. Any goroutine may call it.
+func (p *peerPromises) own() time.Duration { return p.time.promise() }
+
 // noteAnswer must be called before raft sees an answer to a heartbeat.
 func (p *peerPromises) noteAnswer(from transport.Hello) {
 	p.mu.Lock()

@@ -34,7 +34,7 @@ func (g *Group) Hello(to uint64) transport.Hello {
 		Last:            last,
 		Term:            g.View().Term,
 	}
-	h.Internal.Promise = g.loop.time.promise()
+	h.Internal.Promise = g.promises.own()
 	h.Internal.ReadsByRound = !g.cfg.Lease
 	g.incarnations.describe(&h)
 	return h

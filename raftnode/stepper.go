@@ -184,7 +184,11 @@ func (g *Internal) StepAttend() bool {
 }
 
 // StepStatus returns the state that raft has in memory. It is for a group with a Stepper.
-func (g *Internal) StepStatus() raft.BasicStatus { return g.loop.state.rn.BasicStatus() }
+func (g *Internal) StepStatus() raft.BasicStatus { return g.loop.raftStatus() }
+
+func (l *loop) raftStatus() raft.BasicStatus { return l.state.rn.BasicStatus() }
 
 // StepWithholdsVote reports whether a promise to a leader binds this node. It is for a group with a Stepper.
-func (g *Internal) StepWithholdsVote() bool { return g.loop.promise.sinceEnd(g.cfg.Clock()) < 0 }
+func (g *Internal) StepWithholdsVote() bool { return g.loop.withholdsVote() }
+
+func (l *loop) withholdsVote() bool { return l.promise.sinceEnd(l.time.now()) < 0 }
