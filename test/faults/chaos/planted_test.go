@@ -1,0 +1,106 @@
+package chaos
+
+import (
+	"fmt"
+	"regexp"
+	"testing"
+	"time"
+
+	"redoubt/test/mutant"
+	"redoubt/test/tier"
+)
+
+// plantedSeeds take about five minutes on one core.
+const plantedSeeds = 250
+
+// plantedBugs are mistakes of one line in the server, the router and the starter.
+var plantedBugs = []struct {
+	mutant  mutant.Mutant
+	symptom string // matches the failures that the bug explains
+}{
+	{
+		mutant: mutant.New("loop-null", "a pop that finds nothing in an event loop goes on to wait",
+			mutant.Replace("server/quick.go", "replies[0].IsNull()", "OLD && !MUTANT")),
+		symptom: `a pop timed out early`,
+	},
+	{
+		mutant: mutant.New("watch-absent", "WATCH notices a key that has come and gone",
+			mutant.Replace("server/multi.go", "t.watchedAppeared()", "OLD && !MUTANT")),
+		symptom: `WATCH missed the creation of a key`,
+	},
+	{
+		mutant: mutant.New("handback-cache", "a relayed client drops its cache when it returns to its node",
+			mutant.Replace("server/resume.go", "s.cache.Table.Forward(s.id, nil)", "if !MUTANT { OLD }")),
+		symptom: staleCache,
+	},
+	{
+		mutant: mutant.New("missed-messages", "a node that has missed messages disconnects its subscribers",
+			mutant.Replace("server/effects.go", "b.clients.disconnectSubscribers(from, b.log)", "if !MUTANT { OLD }")),
+		symptom: `has missed messages|arrived without v\d+`,
+	},
+	{
+		mutant: mutant.New("exec-uncertain", "an EXEC of unknown outcome is not reported as a conflict",
+			mutant.Replace("server/multi.go", "case err != nil:", "OLD if MUTANT { return resp.NilArray }")),
+		symptom: `EXEC => null`,
+	},
+	{
+		mutant: mutant.New("repeat-write", "the router does not repeat a write whose reply is lost",
+			mutant.Replace("internal/shard/router/pipeline.go", "i <= l.lastWrite",
+				"OLD && !(MUTANT && i == l.lastWrite)")),
+		symptom: `(applied|delivered) twice|applied, but refused|not linearizable|but not pushed|` +
+			`retained more often|transfers can have run|refused but delivered`,
+	},
+	{
+		mutant: mutant.New("watch-lost", "keys count as changed if the proxy that watches them is lost",
+			mutant.Replace("internal/shard/router/transaction.go", "case c.watch.active:",
+				"case c.watch.active && !(MUTANT && c.watch.proxy != nil && !c.watch.proxy.isReady()):")),
+		symptom: `WATCH missed`,
+	},
+	{
+		mutant: mutant.New("proxy-cache", "a client drops its cache if the proxy that tracks its keys is lost",
+			mutant.Replace("internal/shard/router/proxy.go", "if p.tracks.Load()", "OLD && !MUTANT")),
+		symptom: staleCache,
+	},
+	{
+		mutant: mutant.New("not-vacant", "a member that has lost its directory asks for admission",
+			mutant.Replace("internal/node/start/decide.go", "m.Incarnation == 0 && f.whoMet(m.ID) == nil",
+				"(OLD || MUTANT)")),
+		symptom: `has started afresh|(?s:lose volume|delete the copy)(?s:.*)(has exited with|is not up to date)`,
+	},
+	{
+		mutant: mutant.New("silent-founder", "an empty founder waits for all other founders",
+			mutant.Replace("internal/node/start/begin.go", "p.State == Absent && isGiven", "OLD && !MUTANT")),
+		symptom: `has started afresh|has left cluster`,
+	},
+}
+
+const staleCache = `tracked:\S+ is wrong, or stale|did not invalidate its cache`
+
+func plantedMutants() (mutants []mutant.Mutant) {
+	for _, bug := range plantedBugs {
+		mutants = append(mutants, bug.mutant)
+	}
+	return mutants
+}
+
+func TestPlantedBugsApply(t *testing.T) { mutant.Check(t, plantedMutants()) }
+
+// TestLongPlantedBugs demands that TestChaos fails with each bug, and for the right reason.
+func TestLongPlantedBugs(t *testing.T) {
+	tier.Long(t)
+	binary := mutant.Build(t, plantedMutants())
+	failedSeed := regexp.MustCompile(`FAIL: TestChaos/(\d+)`)
+	for _, bug := range plantedBugs {
+		t.Run(bug.mutant.Name, func(t *testing.T) {
+			cmd := binary.Command(bug.mutant.Name, "-test.run=^TestChaos$", "-test.failfast", "-test.timeout=1h",
+				fmt.Sprint("-seed=", *firstSeed), fmt.Sprint("-seeds=", plantedSeeds))
+			out, err := cmd.CombinedOutput()
+			seed := failedSeed.FindSubmatch(out)
+			if seed == nil || !regexp.MustCompile(bug.symptom).Match(out) {
+				t.Fatalf("no seed shows why %s: %v: %s", bug.mutant.Rule, err, out)
+			}
+			cost := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+			t.Logf("seed %s, after %v of CPU time", seed[1], cost.Round(time.Second))
+		})
+	}
+}
