@@ -24,10 +24,17 @@ func stop(_ *cluster, v victim) {
 	}
 }
 
+// rollingRestart slows the disks down a little, so that each stage of a stop meets writes in flight.
 func rollingRestart(c *cluster, v victim) {
 	for _, n := range v.group.nodes {
+		for _, member := range v.group.nodes {
+			member.Machine().Disk().Slow(beat / 4)
+		}
+		end := c.clients.ExpectAnswers(n.Addr)
+		time.Sleep(beat)
 		stop(c, victim{node: n})
 		n.AwaitExit(stopLimit)
+		end()
 		c.restart(n)
 		c.settle()
 	}

@@ -212,6 +212,9 @@ func (c *client) send(opts sendOptions, commands ...[]string) (calls []*call) {
 		k.end = now()
 		k.err = err
 		k.outcome = unknown
+		if c.env.stopping.Load().dismissed(k) {
+			k.outcome = refused
+		}
 		k.proven = proven
 		k.blocks = opts.blocks
 		k.abandoned = opts.abandonAfter > 0 && errors.Is(err, os.ErrDeadlineExceeded)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 const (
@@ -91,7 +92,22 @@ func (s *session) step(c *client) {
 		k := c.do(append(command("EXISTS", "marker:absent"), markerKeys()...)...)
 		c.require(!k.done() || k.reply.number() == markers, "want "+strconv.Itoa(markers), k)
 	default:
-		scanMarkers(c)
+		pick(c.random, scanMarkers, listMarkers)(c)
+	}
+	if c.oneIn(20) {
+		s.readLongReply(c, key)
+	}
+}
+
+// readLongReply checks a reply that relays and routers pass on in parts, and the reply behind it.
+func (s *session) readLongReply(c *client, key string) {
+	const repeats = 40_000
+	id := c.env.unique()
+	calls := c.pipeline(
+		command("EVAL_RO", "return string.rep(ARGV[1], tonumber(ARGV[2]))", "1", key, id, strconv.Itoa(repeats)),
+		command("HGET", key, "db"))
+	for i, want := range []string{strings.Repeat(id, repeats), s.db} {
+		c.require(!calls[i].done() || calls[i].reply.text == want, "want "+abbreviate(want), calls...)
 	}
 }
 
@@ -123,6 +139,13 @@ func checkDenial(c *client, key string) {
 	k := c.do("EVAL", "return type(redis.pcall('HLEN', KEYS[1]))", "1", key)
 	c.require(!k.done() || k.reply.text == "table", "a script has run a forbidden command", k)
 	c.reach("denial", k.done())
+}
+
+// listMarkers checks that KEYS finds each constant key once, even while its slot moves.
+func listMarkers(c *client) {
+	k := c.do("KEYS", "*marker:*")
+	found := slices.Sorted(slices.Values(k.reply.texts()))
+	c.require(!k.done() || slices.Equal(found, markerKeys()), "want each marker once", k)
 }
 
 // scanMarkers checks that a complete SCAN finds the constant keys of all shards.

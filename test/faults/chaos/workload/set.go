@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -62,6 +63,8 @@ type environment struct {
 	conditions
 	ctx context.Context // done when all connections must close
 	ids atomic.Int64
+
+	stopping atomic.Pointer[gracefulStop] // nil unless one is under way
 
 	paused    atomic.Bool
 	finishing atomic.Bool
@@ -156,6 +159,24 @@ func (s *Set) ExpectCalm(d time.Duration) {
 		c.disconnect()
 	}
 	time.Sleep(time.Until(period.to))
+}
+
+// gracefulStop is the stop of a node in a healthy cluster.
+type gracefulStop struct {
+	addr  string
+	began moment
+}
+
+// ExpectAnswers declares that a node stops gracefully, and that no fault occurs until end is called. The node answers
+// all that it executes, so the calls on which it hangs up count as refused.
+func (s *Set) ExpectAnswers(addr string) (end func()) {
+	s.env.stopping.Store(&gracefulStop{addr: addr, began: now()})
+	return func() { s.env.stopping.Store(nil) }
+}
+
+// dismissed reports whether the stop has ended a call without a reply. g may be nil.
+func (g *gracefulStop) dismissed(k *call) bool {
+	return g != nil && k.node.Addr == g.addr && k.begin.seq > g.began.seq && errors.Is(k.err, io.EOF)
 }
 
 // Quiesce pauses all workloads but the ledger, and waits for their calls to end.

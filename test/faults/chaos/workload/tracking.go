@@ -3,6 +3,7 @@ package workload
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -90,14 +91,40 @@ func (r *trackingClient) step(c *client) {
 	c.pause(beat / 2)
 	r.useCache(c)
 	r.fill(c, key)
-	if read := r.cached[key]; read != nil && c.oneIn(6) {
-		write := r.set(c, key, c.env.unique())
-		if ping := c.do("PING"); write.done() && ping.done() && !ownInvalidationIsLate(write, key) {
-			c.require(r.cached[key] == nil, "a client's own write did not invalidate its cache", read, write, ping)
-		}
+	// No other client writes this key, so it is in the cache whenever a fault makes the nodes forget what they track.
+	private := fmt.Sprint("tracked:private", c.index)
+	if c.oneIn(8) {
+		r.overwrite(c, key)
+	} else if !r.broadcast && c.oneIn(3) {
+		r.overwrite(c, private)
 	}
+	r.fill(c, private)
 	if c.oneIn(30) {
 		c.disconnect()
+	}
+}
+
+// overwrite checks that a cached key is still tracked. The node that acknowledges the write has applied it, so
+// tracking-max-lag excuses nothing.
+func (r *trackingClient) overwrite(c *client, key string) {
+	read := r.cached[key]
+	if read == nil {
+		return
+	}
+	write := r.set(c, key, c.env.unique())
+	ping := c.do("PING")
+	if r.cached[key] != nil && ownInvalidationIsLate(write, key) {
+		if r.broadcast || strings.HasPrefix(key, SpreadPrefix) { // another node may track the key
+			return
+		}
+		c.env.sleep(noticeLimit)
+		ping = c.do("PING")
+		if c.env.anySilent(write.begin.at, ping.end.at) {
+			return
+		}
+	}
+	if write.done() && ping.done() {
+		c.require(r.cached[key] == nil, "a client's own write did not invalidate its cache", read, write, ping)
 	}
 }
 

@@ -51,11 +51,12 @@ func (b bank) transfer(amount string) [][]string {
 
 func newTransactions() *workload {
 	t := &transactions{}
+	held := role{step: new(heldWatch).step, settled: true}
 	return &workload{
 		record: record{name: "transactions"},
 		rate:   0.8,
 		goals:  []string{"transaction", "script"},
-		roles:  []role{{step: t.transact}, {step: t.transact}, {step: t.script}, {step: t.abort}},
+		roles:  []role{{step: t.transact}, {step: t.transact}, {step: t.script}, {step: t.abort}, held},
 		setup: func(c *client) error {
 			return c.insistOnAll(
 				command("SCRIPT", "LOAD", transferScript), command("FUNCTION", "LOAD", "REPLACE", transferLibrary))
@@ -143,6 +144,36 @@ func (t *transactions) watchAbsent(c *client, b bank) {
 	}
 	// Either way the watch has ended, so this cannot have a conflict.
 	t.ops.add(bankOp{call: c.exec(command("GET", b.from), command("GET", b.to), command("GET", b.serial)), bank: b})
+}
+
+// heldWatch keeps a WATCH open from each step to the next, so that every fault meets one. Another client changes the
+// key at the start or at the end of that time.
+type heldWatch struct {
+	key          string
+	watch, write *call
+}
+
+func (h *heldWatch) step(c *client) {
+	if h.watch != nil && h.watch.conn == c.conns {
+		if h.write == nil {
+			h.change(c)
+		}
+		k := c.exec(pick(c.random, command("GET", h.key), command("DEL", h.key)))
+		c.require(!h.write.done() || !k.done() || k.reply.null(), "WATCH missed a write", h.watch, h.write, k)
+	}
+	h.key = fmt.Sprint(c.burstPrefix(), "watched:", c.env.Seed%100)
+	h.write = nil
+	h.watch = c.send(sendOptions{blocks: watchTurn}, command("WATCH", h.key))[0]
+	if !h.watch.done() {
+		c.disconnect()
+	} else if c.oneIn(2) {
+		h.change(c)
+	}
+}
+
+func (h *heldWatch) change(c *client) {
+	commands := [][]string{{"SET", h.key, "present"}, {"DEL", h.key}}
+	h.write = c.elsewhere().pipeline(commands[:1+c.random.IntN(2)]...)[0]
 }
 
 func (t *transactions) finish(c *client) error {
