@@ -3,6 +3,7 @@ package chaos
 import (
 	"time"
 
+	"redoubt/test/faults/chaos/workload"
 	"redoubt/test/internal/simnet"
 )
 
@@ -138,6 +139,7 @@ func restartBehind(c *cluster, v victim) {
 	time.Sleep(300 * time.Millisecond)
 	hangDisk(c, v)
 	c.restart(v.node)
+	c.clients.Attract(workload.Node{Addr: v.Addr, Shard: v.group.shard})
 	time.Sleep(1500 * time.Millisecond)
 }
 

@@ -48,7 +48,7 @@ var plantedBugs = []struct {
 			mutant.Replace("internal/shard/router/pipeline.go", "i <= l.lastWrite",
 				"OLD && !(MUTANT && i == l.lastWrite)")),
 		symptom: `(applied|delivered) twice|applied, but refused|not linearizable|but not pushed|` +
-			`retained more often|transfers can have run|refused but delivered`,
+			`wrong count|retained more often|transfers can have run|refused but delivered`,
 	},
 	{
 		mutant: mutant.New("watch-lost", "keys count as changed if the proxy that watches them is lost",
@@ -65,7 +65,7 @@ var plantedBugs = []struct {
 		mutant: mutant.New("not-vacant", "a member that has lost its directory asks for admission",
 			mutant.Replace("internal/node/start/decide.go", "m.Incarnation == 0 && f.whoMet(m.ID) == nil",
 				"(OLD || MUTANT)")),
-		symptom: `has started afresh|(?s:lose volume|delete the copy)(?s:.*)(has exited with|is not up to date)`,
+		symptom: `has exited with 1:(.*\n){1,8}.*was known as incarnation`,
 	},
 	{
 		mutant: mutant.New("silent-founder", "an empty founder waits for all other founders",

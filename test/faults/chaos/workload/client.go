@@ -42,6 +42,7 @@ type client struct {
 	conns      int
 	node       Node // of the latest connection
 	loyalUntil time.Time
+	lure       *Node // the latest that it has considered
 	second     *client
 }
 
@@ -82,6 +83,16 @@ func (c *client) require(holds bool, what string, evidence ...*call) {
 
 func (c *client) awaitsNode() bool {
 	return c.conn == nil && time.Now().Before(c.loyalUntil) && c.env.awaited.Load() == 0
+}
+
+func (c *client) followLure() {
+	lure := c.env.lure.Load()
+	if lure != c.lure && (c.oneIn(6) || c.role.settled && c.oneIn(3)) {
+		c.disconnect()
+		c.node = *lure
+		c.loyalUntil = time.Now().Add(loyalty)
+	}
+	c.lure = lure
 }
 
 // connect makes one attempt to connect, unless the client is connected.

@@ -30,8 +30,9 @@ type jobOp struct {
 }
 
 func newQueues(cfg Config) (workloads []*workload) {
+	verbs := []string{"BLPOP", "BLMOVE", "XREADGROUP"}
 	for _, prefix := range cfg.prefixes() {
-		for _, verb := range []string{"BLPOP", "BLMOVE", "XREADGROUP"} {
+		for _, verb := range verbs {
 			q := &queue{verb: verb, key: fmt.Sprintf("%s{%s%d}", prefix, verb, cfg.Seed%100)}
 			workloads = append(workloads, &workload{
 				record: record{name: "queue-" + prefix + verb},
@@ -43,7 +44,15 @@ func newQueues(cfg Config) (workloads []*workload) {
 			})
 		}
 	}
-	return workloads
+	busy := &queue{verb: verbs[cfg.Seed%uint64(len(verbs))], key: "{busy}"}
+	return append(workloads, &workload{
+		record: record{name: "queue-busy"},
+		rate:   0.6,
+		goals:  []string{"push", "pop"},
+		roles:  []role{{greet: busy.becomeBusy, step: busy.stayBusy, settled: true}},
+		setup:  busy.setup,
+		finish: busy.finish,
+	})
 }
 
 func (q *queue) isStream() bool { return q.verb == "XREADGROUP" }
@@ -84,22 +93,46 @@ func (q *queue) push(c *client, jobs int) {
 }
 
 func (q *queue) work(c *client) {
-	if c.oneIn(8) {
+	switch {
+	case c.oneIn(8):
 		q.abandon(c)
-		return
-	}
-	rounds := 3
-	if c.oneIn(60) && c.enterLoop(q.key) {
+	case c.oneIn(100):
 		q.push(c, 2*busyJobs)
-		rounds += 2 * busyJobs
+		q.take(c, 3*busyJobs)
+	default:
+		q.take(c, 3)
 	}
-	for range rounds {
+}
+
+// becomeBusy has an event loop serve the next pops. A loop gives up a worker that is not yet busy, so the jobs come
+// first.
+func (q *queue) becomeBusy(c *client) bool {
+	if !c.do("EXISTS", q.key).done() { // spares the jobs during an outage
+		return false
+	}
+	q.push(c, busyJobs)
+	return q.take(c, busyJobs) && c.enterLoop(q.key)
+}
+
+// stayBusy supplies a lone worker with its own jobs, until it lets the queue run empty.
+func (q *queue) stayBusy(c *client) {
+	q.push(c, 2)
+	if q.take(c, 2) && c.oneIn(10) {
+		q.take(c, busyJobs)
+		c.disconnect()
+	}
+}
+
+// take reports whether it has popped a number of jobs in a row.
+func (q *queue) take(c *client, jobs int) bool {
+	for range jobs {
 		op := q.pop(c, sendOptions{blocks: pick(c.random, beat, 8*beat, 15*beat)})
 		q.pops.add(op)
 		if op.job == "" || c.env.paused.Load() || c.env.finishing.Load() {
-			return
+			return false
 		}
 	}
+	return true
 }
 
 // abandon disconnects while it is blocked, and then pushes a job that the dead call must not take.

@@ -94,7 +94,7 @@ func (s *session) step(c *client) {
 	default:
 		pick(c.random, scanMarkers, listMarkers)(c)
 	}
-	if c.oneIn(20) {
+	if c.oneIn(60) {
 		s.readLongReply(c, key)
 	}
 }

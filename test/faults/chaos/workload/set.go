@@ -64,6 +64,7 @@ type environment struct {
 	ctx context.Context // done when all connections must close
 	ids atomic.Int64
 
+	lure     atomic.Pointer[Node]         // the latest argument of Attract
 	stopping atomic.Pointer[gracefulStop] // nil unless one is under way
 
 	paused    atomic.Bool
@@ -160,6 +161,9 @@ func (s *Set) ExpectCalm(d time.Duration) {
 	}
 	time.Sleep(time.Until(period.to))
 }
+
+// Attract makes some clients of each kind reconnect to a node, after the step that they are taking.
+func (s *Set) Attract(node Node) { s.env.lure.Store(&node) }
 
 // gracefulStop is the stop of a node in a healthy cluster.
 type gracefulStop struct {

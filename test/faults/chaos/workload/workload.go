@@ -93,6 +93,7 @@ func (w *workload) run(env *environment, index int) {
 	for env.sleep(beat-time.Since(origin)%beat) && !env.finishing.Load() {
 		c.age = time.Since(origin)
 		c.burst = rand.New(rand.NewPCG(w.seed, uint64(c.age)))
+		c.followLure()
 		awaited := env.awaited.Load()
 		urgent := awaited != 0 && c.age/beat%2 == 0 && len(w.unmet(awaited)) > 0
 		due := c.burst.Float64() < w.rate*beat.Seconds()
