@@ -16,7 +16,7 @@ import (
 func parse(t *testing.T, line string) (*cli, *kong.Context) {
 	t.Helper()
 	c := new(cli)
-	parser := newParser(c, osenv.System, builtAs(Stamp{}), line)
+	parser := newParser(c, osenv.System, builtAs(Stamp{}), strings.Fields(line)...)
 	ctx, err := parser.Parse(commandFirst(parser.Model, strings.Fields(line)))
 	if err != nil {
 		t.Fatalf("%s: %v", line, err)

@@ -31,22 +31,23 @@ func namesIn(groups []settings.Group) (names []string) {
 
 // addSettings gives each command the settings that it uses as flags, whose values are collected in given. A command
 // accepts the other settings as hidden flags, so that the arguments of a node serve all commands. A flag that the
-// command declares itself keeps its name. Hidden flags that args do not mention are left out: there are thousands, and
-// they would take most of the time to parse a command line.
+// command declares itself keeps its name. Only the commands that args name get hidden flags: those of all commands
+// would take most of the time to parse a command line.
 func addSettings(app *kong.Application, given map[string][]string, args []string) {
-	line := strings.Join(args, " ")
 	groups := settings.Groups()
 	for _, command := range app.Leaves(false) {
 		var used []string
 		if user, ok := command.Target.Addr().Interface().(settingsUser); ok {
 			used = user.uses()
 		}
+		verb, _, _ := strings.Cut(nameOf(command), " ")
+		mayRun := slices.Contains(args, verb)
 		declared := command.Flags
 		for _, group := range groups {
 			heading := &kong.Group{Key: group.Title, Title: group.Title + ":"}
 			for _, s := range group.Settings {
 				isUsed := slices.Contains(used, s.Name)
-				if findFlag(declared, s.Name) != nil || !isUsed && !strings.Contains(line, s.Name) {
+				if findFlag(declared, s.Name) != nil || !isUsed && !mayRun {
 					continue
 				}
 				flag := settingMapper{setting: s, given: given}.flag()
