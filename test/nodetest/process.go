@@ -197,7 +197,8 @@ func (p *Process) Signal(sig syscall.Signal) {
 	}
 }
 
-// Freeze suspends the process. Its connections stay open, and nothing answers on them.
+// Freeze suspends the process. Its connections stay open, and nothing answers on them. A simulated node cannot be
+// suspended: see Silence.
 func (p *Process) Freeze() {
 	p.T.Helper()
 	p.frozen.Store(true)
