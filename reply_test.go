@@ -104,9 +104,13 @@ func TestConfigIsPassedOn(t *testing.T) {
 		if field.Name == "Hooks" {
 			continue
 		}
+		name := field.Name
+		if name == "Internal" {
+			name = "Env"
+		}
 		var cfg Config
 		reflect.ValueOf(&cfg).Elem().FieldByIndex(field.Index).Set(nonZero(field.Type))
-		if got := reflect.ValueOf(cfg.resolve()).FieldByName(field.Name); !got.IsValid() || got.IsZero() {
+		if got := reflect.ValueOf(cfg.resolve()).FieldByName(name); !got.IsValid() || got.IsZero() {
 			t.Errorf("Config.resolve does not pass on %s", field.Name)
 		}
 	}
