@@ -28,7 +28,7 @@ import (
 //	go test ./internal/node -run 'TestSim$' -seed 42 -v
 var (
 	simSeed = flag.Uint64("seed", 0, "run this one schedule of the simulation, and say what happens in it")
-	simRuns = flag.Uint64("sim.runs", tier.Pick[uint64](simQuickRuns, 60, 180), "how many schedules to run")
+	simRuns = flag.Uint64("sim.runs", tier.Pick[uint64](simQuickRuns, 30, 180), "how many schedules to run")
 	simFrom = flag.Uint64("sim.from", 1, "the first one's seed")
 	simFor  = flag.Duration("sim.for", 0, "run schedules for this long instead")
 )

@@ -168,6 +168,7 @@ var symptoms = map[string]func(t *testing.T) string{
 	},
 	"CLUSTERDOWN": func(t *testing.T) string { return harness.Refusal(loneMember(t), "SET", "k", "v") },
 	"LOADING": func(t *testing.T) string {
+		tier.Long(t) // the build with failpoints takes minutes
 		p := harness.NewNode(t, 1, "--request-timeout", "1s")
 		p.Program = nodetest.Build(t.TempDir(), "failpoints")
 		p.Env = []string{"REDOUBT_FAILPOINTS=open-before=delay 10m"}

@@ -219,7 +219,7 @@ func testRestoreHome(t *testing.T) {
 
 // TestRecoverDuringMove recovers a shard that has died in a move, and kills it again during the repair.
 func TestRecoverDuringMove(t *testing.T) {
-	tier.E2E(t) // failpoints need processes
+	tier.Long(t) // failpoints need processes, and a build of their own
 	t.Parallel()
 	c := startFilled(t)
 	home, second := c.Home().Nodes[0], c.Shard(2).Nodes[0]

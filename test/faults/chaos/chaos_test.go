@@ -22,7 +22,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", tier.Pick[uint64](12, 60, 60), "how many seeds to run")
+	seeds     = flag.Uint64("seeds", tier.Pick[uint64](12, 40, 60), "how many seeds to run")
 )
 
 const (

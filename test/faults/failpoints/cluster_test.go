@@ -42,7 +42,7 @@ func newCluster(t *testing.T, args ...string) *cluster {
 // newFounders prepares the nodes of a cluster without starting them.
 func newFounders(t *testing.T, size int, args ...string) (nodes []*process) {
 	t.Helper()
-	for _, p := range nodetest.NewCluster(t, binary, ports.Failpoints, size, args...).Nodes {
+	for _, p := range nodetest.NewCluster(t, failpointProgram(t), ports.Failpoints, size, args...).Nodes {
 		nodes = append(nodes, &process{p})
 	}
 	return nodes

@@ -12,15 +12,24 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	_ "redoubt/internal/operator/cli"
 
 	"redoubt/test/nodetest"
 	"redoubt/test/ports"
+	"redoubt/test/tier"
 )
 
-var binary string
+var build = sync.OnceValue(func() string { return nodetest.Build(nodetest.BuildDir, "failpoints") })
+
+// failpointProgram skips the test below the third tier, because the build tag recompiles the whole program.
+func failpointProgram(t *testing.T) string {
+	t.Helper()
+	tier.Long(t)
+	return build()
+}
 
 func TestMain(m *testing.M) {
 	nodetest.MostlyWaiting()
@@ -28,7 +37,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	binary = nodetest.Build(dir, "failpoints")
+	nodetest.BuildDir = dir
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
@@ -47,6 +56,7 @@ func TestUnit(t *testing.T) {
 // TestNothingInReleases checks that a binary built without the tag contains no failpoints.
 func TestNothingInReleases(t *testing.T) {
 	t.Parallel()
+	binary := failpointProgram(t)
 	has := func(binary string) bool {
 		program, err := os.ReadFile(binary)
 		if err != nil {
@@ -69,7 +79,7 @@ type process struct{ *nodetest.Process }
 // newProcess prepares a node without starting it.
 func newProcess(t *testing.T, id int, args ...string) *process {
 	t.Helper()
-	return &process{nodetest.NewProcess(t, binary, id, ports.Failpoints.Free(t), args...)}
+	return &process{nodetest.NewProcess(t, failpointProgram(t), id, ports.Failpoints.Free(t), args...)}
 }
 
 // launch starts the process with the given points armed, without waiting until it answers.

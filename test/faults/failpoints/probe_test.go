@@ -31,7 +31,7 @@ func TestProbesDuringInstallation(t *testing.T) {
 		return err == nil && strings.HasPrefix(string(name), "state-2\n")
 	})
 
-	said, err := exec.Command(binary, "health", "--addr", joining.Addr, "--timeout",
+	said, err := exec.Command(joining.Program, "health", "--addr", joining.Addr, "--timeout",
 		nodetest.Patience.String()).CombinedOutput()
 	if err != nil || string(said) != "ok\n" {
 		t.Errorf("redoubt health: %v, %s", err, said)
