@@ -92,8 +92,8 @@ type handback struct {
 	// suspended is the blocking call that was interrupted, with the arguments that continue it.
 	suspended [][]byte
 
-	mu         sync.Mutex
-	recallable bool // the session is in a blocking call that can continue elsewhere
+	mu         await.Mutex // held while another shard interrupts the call
+	recallable bool        // the session is in a blocking call that can continue elsewhere
 	recalled   bool
 }
 
