@@ -26,7 +26,7 @@ func (s *session) hangsUpOn(refusal *resp.Reply) bool {
 	if !refusal.IsError() || refusal.Cause == resp.CauseRemoved {
 		return false
 	}
-	passes := refusal.Cause.IsTransient() || s.ctx.Err() != nil
+	passes := refusal.Cause.IsTransient() || refusal.Cause == resp.CauseClosing || s.ctx.Err() != nil
 	s.leaving = s.leaving || passes
 	if passes && s.multi.executing { // the reply to EXEC has begun
 		s.life.kill()
