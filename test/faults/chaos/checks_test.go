@@ -188,7 +188,7 @@ func (c *cluster) checkArchive(want content) {
 			location = filepath.Join(location, fmt.Sprint("shard-", g.shard))
 		}
 		out, err := harness.Run("archive", "verify", location)
-		if err != nil && !(g.wasFull && c.hasReportedGap() && gapError.MatchString(out)) {
+		if err != nil && !(g.mayHaveGap && c.hasReportedGap() && gapError.MatchString(out)) {
 			c.must(fmt.Errorf("archive verify: %w\n%s", err, out))
 		}
 		g.nodes = slices.Clone(g.founders)

@@ -15,27 +15,26 @@ import (
 // cluster is the deployment of one seed. Only the goroutine of the test uses it.
 type cluster struct {
 	dice
-	t           *testing.T
-	seed        uint64
-	plan        plan
-	dir         string
-	flags       []string // of all nodes
-	groups      []*group // the home comes first
-	lastShard   int
-	hasNewShard bool    // its head start may not have ended
-	created     []*node // includes those that were removed
-	directory   directory
-	clients     *workload.Set
-	settled     bool // nothing has happened since the cluster was last found healthy
+	t         *testing.T
+	seed      uint64
+	plan      plan
+	dir       string
+	flags     []string // of all nodes
+	groups    []*group // the home comes first
+	lastShard int
+	created   []*node // includes those that were removed
+	directory directory
+	clients   *workload.Set
+	settled   bool // nothing has happened since the cluster was last found healthy
 }
 
 // group is the Raft group of one shard.
 type group struct {
-	shard     int
-	nodes     []*node
-	founders  []*node // includes those that were removed
-	clusterID string
-	wasFull   bool // a node may have given up entries that were not archived
+	shard      int
+	nodes      []*node
+	founders   []*node // includes those that were removed
+	clusterID  string
+	mayHaveGap bool // a full disk, or a blackout under everysec, may have taken entries that were not archived
 }
 
 func (g *group) voters() []*node {
@@ -127,7 +126,6 @@ func (c *cluster) found() {
 // foundGroup starts founders in any order, and may interrupt one of them.
 func (c *cluster) foundGroup(voters int, flags ...string) {
 	c.lastShard++
-	c.hasNewShard = c.lastShard > 1
 	g := &group{shard: c.lastShard}
 	c.groups = append(c.groups, g)
 	var list []string

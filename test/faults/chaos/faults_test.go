@@ -32,6 +32,9 @@ func blackout(c *cluster, _ victim) {
 		defer c.clients.Quiesce()()
 		time.Sleep(2*time.Second + c.upTo(time.Second))
 		c.clients.AllowLoss(time.Now())
+		for _, g := range c.groups {
+			g.mayHaveGap = true
+		}
 	}
 	for _, n := range c.nodes() {
 		cutPower(c, victim{node: n})
@@ -124,7 +127,7 @@ func hangDisk(c *cluster, v victim) {
 
 // fillDisk leaves one disk, or all disks of the group, with less than --min-free-disk.
 func fillDisk(c *cluster, v victim) {
-	v.group.wasFull = true
+	v.group.mayHaveGap = true
 	for _, n := range pick(c.dice, []*node{v.node}, v.group.nodes) {
 		free := pick[int64](c.dice, 10<<20, 200<<20)
 		c.logf("  %v has %d bytes free", n, free)

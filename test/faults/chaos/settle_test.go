@@ -171,8 +171,8 @@ func (c *cluster) checkShards() error {
 	return nil
 }
 
-// headStart is how long a new shard delays PUBLISH.
-const headStart = 3 * time.Second
+// shardLag is how long a new shard delays PUBLISH, and how long a trunk to a former process may go unnoticed.
+const shardLag = 3 * time.Second
 
 // awaitCalm keeps priorities and the balancer from disturbing the cluster, and waits until it is healthy.
 func (c *cluster) awaitCalm() {
@@ -185,9 +185,8 @@ func (c *cluster) awaitCalm() {
 	if c.plan.sharded {
 		c.insist(c.home(), "SHARD", "BALANCE", "OFF")
 	}
-	if c.hasNewShard {
-		time.Sleep(headStart)
-		c.hasNewShard = false
+	if len(c.groups) > 1 {
+		time.Sleep(shardLag)
 	}
 	time.Sleep(200 * time.Millisecond)
 	c.settled = false
