@@ -91,8 +91,17 @@ func partition(c *cluster, _ victim)   { c.disturbAround((*simnet.Link).Cut, c.s
 func cutOffShard(c *cluster, v victim) { c.disturbAround((*simnet.Link).Cut, v.group.nodes...) }
 func cutOneWay(c *cluster, v victim)   { c.disturbOneWay((*simnet.Link).Cut, v.node, c.nodes()) }
 
-// halfOpen spares the links between shards, because the serving end of a trunk has no deadline for silence.
-func halfOpen(c *cluster, v victim) { c.disturbOneWay((*simnet.Link).HalfOpen, v.node, v.group.nodes) }
+// halfOpen spares trunks and relays. Their serving ends have no deadline for silence, and would keep their sessions for
+// a quarter of an hour.
+func halfOpen(c *cluster, v victim) {
+	for _, n := range v.group.nodes {
+		if s := n.info("clients", "persistence"); n.Running() && (s["loading"] != "0" || s["relayed_clients"] != "0") {
+			c.logf("  left out, because %v may be relaying", n)
+			return
+		}
+	}
+	c.disturbOneWay((*simnet.Link).HalfOpen, v.node, v.group.nodes)
+}
 
 func delay(c *cluster, v victim) {
 	d := 10*time.Millisecond + c.upTo(600*time.Millisecond)
