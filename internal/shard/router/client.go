@@ -223,6 +223,7 @@ func (c *Client) renewUser() {
 func (c *Client) send(p *proxy, db int, wait time.Duration, calls ...[][]byte) {
 	begin := Begin{Mode: c.host.Mode(), Wait: wait, DB: db}
 	begin.Addr, begin.Name = c.host.ShownAs()
+	c.listener.noteCall(p.shard)
 	tracks := begin.Mode&Tracking != 0
 	if l := c.listener.proxyAt(p.shard); l != nil && begin.Mode&NoLoop != 0 {
 		begin.Author = l.id

@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"redoubt/internal/shard"
@@ -62,6 +63,16 @@ type listener struct {
 	stop       context.CancelFunc
 	proxies    sync.Map // from shard.ID to *proxy
 	lost       chan struct{}
+	// exposed is set while the client may cache replies of a shard that reports no changes. A pooled proxy can still
+	// serve calls at a node that accepts no new one.
+	exposed atomic.Bool
+}
+
+// noteCall is called before the client sends a call to a shard. l may be nil.
+func (l *listener) noteCall(to shard.ID) {
+	if p := l.proxyAt(to); l != nil && (p == nil || p.closed()) {
+		l.exposed.Store(true)
+	}
 }
 
 // proxyAt returns the proxy at a shard, or nil. l may be nil. Any goroutine may call it.
@@ -79,7 +90,10 @@ func (l *listener) run() {
 	for {
 		changed := l.shards.Changed()
 		added, complete := l.connect()
-		if added {
+		if complete {
+			l.exposed.Store(false)
+		}
+		if added || l.exposed.Load() {
 			l.invalidate(nil)
 		}
 		var retry <-chan time.Time
