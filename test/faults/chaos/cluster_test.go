@@ -15,17 +15,18 @@ import (
 // cluster is the deployment of one seed. Only the goroutine of the test uses it.
 type cluster struct {
 	dice
-	t         *testing.T
-	seed      uint64
-	plan      plan
-	dir       string
-	flags     []string // of all nodes
-	groups    []*group // the home comes first
-	lastShard int
-	created   []*node // includes those that were removed
-	directory directory
-	clients   *workload.Set
-	settled   bool // nothing has happened since the cluster was last found healthy
+	t          *testing.T
+	seed       uint64
+	plan       plan
+	dir        string
+	flags      []string // of all nodes
+	groups     []*group // the home comes first
+	lastShard  int
+	halfOpened time.Time // when connections were last left half-open
+	created    []*node   // includes those that were removed
+	directory  directory
+	clients    *workload.Set
+	settled    bool // nothing has happened since the cluster was last found healthy
 }
 
 // group is the Raft group of one shard.

@@ -100,6 +100,7 @@ func halfOpen(c *cluster, v victim) {
 			return
 		}
 	}
+	c.halfOpened = time.Now()
 	c.disturbOneWay((*simnet.Link).HalfOpen, v.node, v.group.nodes)
 }
 

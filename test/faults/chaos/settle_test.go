@@ -174,6 +174,9 @@ func (c *cluster) checkShards() error {
 // shardLag is how long a new shard delays PUBLISH, and how long a trunk to a former process may go unnoticed.
 const shardLag = 3 * time.Second
 
+// keepAliveLag is how long an idle half-open connection between members may go unnoticed.
+const keepAliveLag = 16 * time.Second
+
 // awaitCalm keeps priorities and the balancer from disturbing the cluster, and waits until it is healthy.
 func (c *cluster) awaitCalm() {
 	for _, n := range c.nodes() {
@@ -185,6 +188,7 @@ func (c *cluster) awaitCalm() {
 	if c.plan.sharded {
 		c.insist(c.home(), "SHARD", "BALANCE", "OFF")
 	}
+	time.Sleep(time.Until(c.halfOpened.Add(keepAliveLag)))
 	if len(c.groups) > 1 {
 		time.Sleep(shardLag)
 	}
