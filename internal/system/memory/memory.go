@@ -3,6 +3,7 @@ package memory
 
 import (
 	"math"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -11,14 +12,14 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// Available returns the memory of the machine, or the limit of its container if that is lower. It returns 0 where the
+// Available returns the memory of the machine, or the lowest limit of the process's cgroups. It returns 0 where the
 // system does not say.
 func Available() int64 {
-	machine, _ := memlimit.FromSystem() // 0 with an error
-	if container, err := memlimit.FromCgroup(); err == nil && (machine == 0 || container < machine) {
-		return int64(container)
+	available, _ := memlimit.FromSystem() // 0 with an error
+	if container, err := memlimit.FromCgroup(); err == nil && (available == 0 || container < available) {
+		available = container
 	}
-	return int64(machine)
+	return int64(min(available, throttledFrom(os.DirFS("/"))))
 }
 
 const (
