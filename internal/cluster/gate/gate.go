@@ -208,3 +208,9 @@ const (
 	// as any other error.
 	Causes = 4
 )
+
+// The gates of cluster version 5.
+const (
+	// HotKeys lets the rules of users name HOTKEYS.
+	HotKeys = Next
+)
