@@ -6,6 +6,7 @@ package nodeinfo
 import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/healing"
+	"redoubt/internal/cluster/health"
 )
 
 // Member is one member of the cluster as a node knows it.
@@ -122,6 +123,9 @@ type Status struct {
 
 	Members   []Member
 	Unreached []uint64 // members to which the last attempt of this node to connect has failed
+
+	// Internal is no part of the API.
+	Internal struct{ Health health.Summary }
 
 	Healings map[uint64]Healings // by id, of the members that have healed
 

@@ -1,0 +1,2 @@
+// Package health judges the members of a Raft group by their progress.
+package health
