@@ -61,16 +61,3 @@ func (t *Table) MayChange(args [][]byte, key []byte) bool {
 	return slices.ContainsFunc(args[1:], isKey) &&
 		slices.ContainsFunc(spec.CallKeys(args), func(k Key) bool { return isKey(args[k.Index]) })
 }
-
-// WithoutSecrets returns a copy of the arguments of a call, without those that may hold a password or its hash.
-func (t *Table) WithoutSecrets(args [][]byte) [][]byte {
-	if spec := t.Find(args); spec != nil {
-		switch spec.Name {
-		case "ACL SETUSER":
-			args = args[:min(3, len(args))]
-		case "SETUSERS", "SETPASSWORD", "LOGIN":
-			args = args[:1]
-		}
-	}
-	return slices.Clone(args)
-}
