@@ -7,6 +7,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
@@ -57,6 +58,9 @@ func (e Engine) Broadcast(message []byte) { e.node.BroadcastFromClient(message) 
 
 // Deliveries returns the node's means to confirm that messages reach the other nodes.
 func (e Engine) Deliveries() nodeinfo.Deliveries { return e.node.Deliveries() }
+
+// InternalStalls returns what has held up the node during a wait that ends now. It may change in any release.
+func (e Engine) InternalStalls(wait time.Duration) phase.Times { return e.node.Stalls(wait) }
 
 // Opened is closed once Load has opened the data.
 func (e Engine) Opened() <-chan struct{} { return e.node.Opened() }

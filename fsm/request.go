@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"redoubt/fsm/internal/payload"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
 )
 
@@ -54,6 +55,8 @@ type Request struct {
 		SearchTimeout int64
 		// Timer returns a channel that is closed after some time. If it is nil, a TIMEOUT interrupts no wait.
 		Timer func(nanos int64) (expired <-chan struct{}, stop func())
+		// Waits gets the time for which the request was blocked. It may be nil.
+		Waits *phase.Times
 	}
 
 	// Hooks of this node. Each may be nil, and none may block.

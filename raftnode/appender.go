@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/failpoint"
 	"redoubt/raftnode/raftlog"
@@ -37,6 +38,7 @@ type appender struct {
 	queue    fifo[*pb.Message]
 	hard     *pb.HardState // the last hard state that raft has provided
 	ownEntry uint64        // the last entry in the log that is not from clients: see loop.mark
+	history  phase.History
 }
 
 func (a *appender) submit(m *pb.Message) { a.queue.put(m) }
@@ -53,7 +55,9 @@ func (a *appender) run() {
 		batch, ok = a.queue.take(batch)
 		if ok {
 			a.yieldToSenders()
+			a.history.Begin()
 			ok = a.appendAll(batch)
+			a.history.End()
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/scheduling"
 	"redoubt/raftnode/raftlog"
@@ -46,6 +47,8 @@ type applier struct {
 	queue fifo[applyTask]
 	batch applyBatch
 	term  uint64 // of the last applied entry
+
+	history phase.History
 }
 
 func (a *applier) submit(m *pb.Message) { a.queue.put(applyTask{message: m}) }
@@ -57,7 +60,9 @@ func (a *applier) run() {
 	for ok := true; ok; turn.Pass() {
 		tasks, ok = a.queue.take(tasks)
 		if ok {
+			a.history.Begin()
 			ok = a.applyAll(tasks)
+			a.history.End()
 		}
 	}
 }

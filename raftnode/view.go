@@ -36,6 +36,7 @@ type roleView struct {
 
 	current         atomic.Pointer[View]
 	leaderlessSince atomic.Int64  // on the monotonic clock, in ns; 0 while a leader is known
+	ledSince        atomic.Int64  // when the last leader became known, likewise
 	leaderLost      time.Duration // when the last leader was lost; 0 before the first one
 }
 
@@ -66,6 +67,7 @@ func (v *roleView) update(view View) {
 		v.leaderlessSince.Store(max(1, int64(now)))
 	default:
 		v.stats.LeaderChanges.Add(1)
+		v.ledSince.Store(int64(now))
 		v.leaderlessSince.Store(0)
 		if was.Leader == raft.None && v.leaderLost > 0 {
 			v.onLeaderless(now - v.leaderLost)
@@ -84,4 +86,12 @@ func (v *roleView) leaderless() time.Duration {
 		return 0
 	}
 	return max(1, v.time.now()-time.Duration(since))
+}
+
+// ledFor returns for how long this node has known its current leader; 0 if it knows none.
+func (v *roleView) ledFor() time.Duration {
+	if v.leaderless() > 0 {
+		return 0
+	}
+	return v.time.now() - time.Duration(v.ledSince.Load())
 }

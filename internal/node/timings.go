@@ -9,7 +9,9 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/numeric/histogram"
+	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 )
 
@@ -60,6 +62,14 @@ func (s *stall) end(now time.Duration) time.Duration {
 // Time sets a function that is called with the duration of each piece of background work. The function must not block,
 // and must be safe for concurrent use.
 func (n *Node) Time(note func(event nodeinfo.Event, took time.Duration)) { n.timings.to.Store(&note) }
+
+// Stalls is raftnode.Internal.Stalls. It may be called before the node has opened its data.
+func (n *Node) Stalls(wait time.Duration) phase.Times {
+	if !await.IsClosed(n.Opened()) {
+		return phase.Times{}
+	}
+	return n.group.Stalls(wait)
+}
 
 func (t *timings) record(event nodeinfo.Event, took time.Duration) {
 	t.took[event].Note(int64(took))

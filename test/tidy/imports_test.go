@@ -34,8 +34,10 @@ type rule struct {
 
 const pebble = "github.com/cockroachdb/pebble/v2"
 
-// everywhere lists the packages that all others may import. They have constants and errors only.
-var everywhere = []string{"internal/system/fault", "internal/storage/damage", "internal/cluster/gate"}
+// everywhere lists the packages that all others may import. They import nothing of this module.
+var everywhere = []string{
+	"internal/system/fault", "internal/storage/damage", "internal/cluster/gate", "internal/cluster/phase",
+}
 
 // impure lists packages that are not allowed in code whose results must be the same on every replica.
 var impure = []string{"time", "math/rand", "crypto/rand", "os", "net", "syscall"}
@@ -342,6 +344,7 @@ var rules = map[string]rule{
 	"internal/system/memory":     {outside: []string{"github.com/KimMachineGun/automemlimit"}},
 	"internal/cluster/nodeinfo":  {inside: []string{"fsm", "internal/cluster/healing", "internal/redis/resp"}},
 	"internal/redis/rdb":         {denied: impure},
+	"internal/cluster/phase":     {},
 	"internal/release":           {},
 	"internal/redis/resp":        {},
 	"internal/system/scheduling": {inside: []string{"internal/system/await"}, outside: []string{

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/node/maxmemory"
 	"redoubt/internal/redis/resp"
@@ -40,14 +41,14 @@ func (a *admission) lacksCommands() bool { return int64(a.table.Newest()) > a.se
 
 // reserve returns the limits that apply to calls, and reserves the bytes that they may add until release. It may wait
 // for evictions and sweeps.
-func (a *admission) reserve(calls []fsm.Call) (l limits, reserved []room) {
+func (a *admission) reserve(calls []fsm.Call, waited *phase.Times) (l limits, reserved []room) {
 	l = noLimits
 	if a.lacksCommands() {
 		l.commands = a.settings().Commands
 	}
 	l.space = a.space()
 	if l.space == raftnode.SpaceOK {
-		reserved, l.full = a.reserveRoom(calls)
+		reserved, l.full = a.reserveRoom(calls, waited)
 	}
 	return l, reserved
 }

@@ -1,8 +1,11 @@
 package request
 
 import (
+	"time"
+
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 )
 
 // blocker is a state of the keyspace that keeps a call from being executed for a while.
@@ -12,11 +15,13 @@ type blocker struct {
 	changed func(w *Writer) <-chan struct{}
 	// timeout is the error of a call that has waited for Writer.Timeout. If it is nil, the call keeps waiting.
 	timeout error
+	phase   phase.Phase
 }
 
 // lockedKey has no timeout, because the log itself ends a lock when its lease runs out.
 var lockedKey = &blocker{
 	changed: func(w *Writer) <-chan struct{} { return w.State.Released() },
+	phase:   phase.LockedKey,
 }
 
 // migratingSlot has a timeout, because the decision about the slot depends on another shard, which may be down.
@@ -29,10 +34,12 @@ var migratingSlot = &blocker{
 		return changed
 	},
 	timeout: nodeinfo.Refusal{Reply: fsm.ErrMoving},
+	phase:   phase.Migration,
 }
 
 // await waits until it is worth making another attempt at a blocked call.
-func (w *Writer) await(b *blocker) error {
+func (w *Writer) await(b *blocker, waited *phase.Times) error {
+	defer waited.AddSince(b.phase, time.Now())
 	changed := b.changed(w)
 	for changed != nil && !w.Waits.Receive(changed, w.Timeout) {
 		switch {

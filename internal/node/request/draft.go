@@ -11,6 +11,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 )
@@ -104,7 +105,7 @@ func (d *drafter) isLarge(c *fsm.Call) bool {
 // the call has to be logged as it is.
 func (d *drafter) execute(req *fsm.Request) (err error) {
 	// While the cluster follows a Redis, the state machine refuses the call.
-	if d.state.Settings().Following.Active || !d.awaitTurn() {
+	if d.state.Settings().Following.Active || !d.awaitTurn(req) {
 		return errNoDraft
 	}
 	defer func() { d.turn <- struct{}{} }()
@@ -129,7 +130,8 @@ func (d *drafter) execute(req *fsm.Request) (err error) {
 
 // awaitTurn waits until no other call of this node is being drafted, since each draft takes the memory of its value. It
 // gives up after the request timeout, but not while keys are locked, because the call might write to them.
-func (d *drafter) awaitTurn() bool {
+func (d *drafter) awaitTurn(req *fsm.Request) bool {
+	defer req.Internal.Waits.AddSince(phase.Memory, time.Now())
 	for w := d.writer; !w.Waits.Receive(d.turn, w.Timeout); {
 		if w.Closing.Err() != nil || !w.anyLocked() {
 			return false
@@ -153,7 +155,7 @@ type draftTry struct {
 // run is draft within a lock, and cleans up after a failure.
 func (d *drafter) run(t *draftTry) error {
 	if len(t.locked) > 0 {
-		release, err := d.lock(t.name, t.locked)
+		release, err := d.lock(t.name, t.locked, t.req.Internal.Waits)
 		if err != nil {
 			return err
 		}
@@ -188,7 +190,11 @@ func (d *drafter) draft(t *draftTry) error {
 	if t.inMemory {
 		emit = nil
 	}
+	begun := time.Now()
 	made, err := d.state.Draft(t.req, emit)
+	if t.req.Clock != nil {
+		t.req.Ran += int64(time.Since(begun))
+	}
 	var refused nodeinfo.Refusal
 	switch {
 	case errors.Is(err, fsm.ErrClosed) && d.writer.Closing.Err() == nil:
@@ -242,12 +248,12 @@ func (d *drafter) commit(t *draftTry, made *fsm.Draft) error {
 }
 
 // lock makes all writes to the keys wait until release is called: see fsm.Txn.Hold.
-func (d *drafter) lock(name []byte, keys []fsm.Watched) (release func(), err error) {
+func (d *drafter) lock(name []byte, keys []fsm.Watched, waited *phase.Times) (release func(), err error) {
 	for locked := false; !locked; {
 		if locked, err = d.logLock(name, keys); err != nil {
 			_, _ = d.logLock(name, nil) // the lock may have been executed
 		} else if !locked {
-			err = d.writer.await(lockedKey)
+			err = d.writer.await(lockedKey, waited)
 		}
 		if err != nil {
 			return nil, err

@@ -352,7 +352,7 @@ func (e *Executor) attemptNext(req *fsm.Request) outcome {
 	} else if costly > 0 {
 		calls = calls[:costly]
 	}
-	l, reserved := e.admission.reserve(calls)
+	l, reserved := e.admission.reserve(calls, req.Internal.Waits)
 	if large == 0 {
 		e.admission.release(reserved) // only one piece of a draft is in flight at a time
 	} else {

@@ -17,7 +17,7 @@ import (
 // lockKey holds a key as another node would do it.
 func lockKey(t *testing.T, n *fakeNode, key string) (release func()) {
 	t.Helper()
-	release, err := n.drafter.lock([]byte(strings.Repeat("x", 26)), []fsm.Watched{{Key: []byte(key)}})
+	release, err := n.drafter.lock([]byte(strings.Repeat("x", 26)), []fsm.Watched{{Key: []byte(key)}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,15 +83,15 @@ func TestHoldOfManyKeys(t *testing.T) {
 	keys := slices.Repeat([]fsm.Watched{{Key: []byte("k")}}, 8)
 	before := n.machine.Memory().DataBytes
 	for _, first := range "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567" {
-		release, err := n.drafter.lock(fsm.DraftName(string(first)+strings.Repeat("A", 25)), keys)
+		release, err := n.drafter.lock(fsm.DraftName(string(first)+strings.Repeat("A", 25)), keys, nil)
 		if err != nil || !n.writer.anyLocked() || n.machine.Memory().DataBytes > before+1000 {
 			t.Fatalf("%c: %v, anyLocked %v, %d bytes of data",
 				first, err, n.writer.anyLocked(), n.machine.Memory().DataBytes)
 		}
 		release()
 	}
-	if _, err := n.drafter.lock(fsm.DraftName(strings.Repeat("A", 26)), []fsm.Watched{{DB: -1}}); !errors.Is(err,
-		errNoDraft) {
+	if _, err := n.drafter.lock(fsm.DraftName(strings.Repeat("A", 26)), []fsm.Watched{{DB: -1}},
+		nil); !errors.Is(err, errNoDraft) {
 		t.Errorf("a refused hold: %v", err)
 	}
 }

@@ -115,7 +115,7 @@ func (w *Writer) pursue(req *fsm.Request, out outcome, next attempt) error {
 				req.Replies = append(req.Replies, resp.Nil)
 				skipped = true
 				out = outcome{kind: answered}
-			} else if err := w.await(out.by); err != nil {
+			} else if err := w.await(out.by, req.Internal.Waits); err != nil {
 				out = failure(err)
 			} else if isAbandoned(req) {
 				out = failure(nodeinfo.ErrNoLeader)

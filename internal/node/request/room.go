@@ -2,9 +2,11 @@ package request
 
 import (
 	"slices"
+	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/shard"
 )
@@ -32,10 +34,10 @@ func (s limitSet) has(limit int) bool { return s&(1<<limit) != 0 }
 const reclaimsMax = 16
 
 // reserveRoom reserves the bytes that calls may add, and returns the limits that have no room.
-func (a *admission) reserveRoom(calls []fsm.Call) (reserved []room, full limitSet) {
+func (a *admission) reserveRoom(calls []fsm.Call, waited *phase.Times) (reserved []room, full limitSet) {
 	m := a.memory()
 	for _, r := range a.neededRoom(&m, calls) {
-		if a.awaitRoom(calls, r) {
+		if a.awaitRoom(calls, r, waited) {
 			reserved = append(reserved, r)
 		} else {
 			full |= 1 << r.limit
@@ -46,8 +48,12 @@ func (a *admission) reserveRoom(calls []fsm.Call) (reserved []room, full limitSe
 
 // awaitRoom reserves room, and reports whether there is any. Expired keys and the garbage of trims take room until they
 // are swept, but are no reason to refuse a write.
-func (a *admission) awaitRoom(calls []fsm.Call, r room) bool {
+func (a *admission) awaitRoom(calls []fsm.Call, r room, waited *phase.Times) bool {
 	memory := func() fsm.Memory { return a.memoryFor(new(a.memory()), r.limit, calls) }
+	if a.budgets[r.limit].TryReserve(memory(), r.bytes) {
+		return true
+	}
+	defer waited.AddSince(phase.Memory, time.Now())
 	over := func() bool { return memory().Over() }
 	for tries := 0; !a.waits.Reserve(&a.budgets[r.limit], r.bytes, memory, a.timeout); tries++ {
 		a.reclaim(over, a.timeout)

@@ -1,0 +1,107 @@
+// Package phase names what a call can wait for, and measures those waits for the log of slow waits.
+//
+// Reading a clock at each step of each call would slow down the fast ones. So a call times only its rare waits. The
+// goroutines that serve all calls keep a [History] of their long batches, which a slow call consults afterwards.
+package phase
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// Phase is what a call waits for. docs/MONITORING.md describes each.
+type Phase uint8
+
+// The phases.
+const (
+	Disk Phase = iota
+	Applier
+	Leader
+	Commit
+	LockedKey
+	Migration
+	Memory
+	Shard
+	Delivery
+	Reply
+)
+
+var names = [...]string{
+	"disk", "applier", "leader", "commit", "locked-key", "migration", "memory", "shard", "delivery", "reply",
+}
+
+func (p Phase) String() string { return names[p] }
+
+// Times has the time spent in each phase.
+type Times [len(names)]time.Duration
+
+// AddSince adds a wait that ends now. t may be nil.
+func (t *Times) AddSince(p Phase, begun time.Time) {
+	if t != nil {
+		t[p] += time.Since(begun)
+	}
+}
+
+// Longest returns the longest phase of a wait. The part of the total that t does not explain counts for rest.
+func (t *Times) Longest(total time.Duration, rest Phase) Phase {
+	all := *t
+	for _, d := range all {
+		total -= d
+	}
+	all[rest] += max(total, 0)
+	return Phase(slices.Index(all[:], slices.Max(all[:])))
+}
+
+const (
+	// A History forgets batches that are shorter than batchMin. Those of batchLong count for a wait of any length.
+	batchMin  = 2 * time.Millisecond
+	batchLong = 100 * time.Millisecond
+	// batchesKept is enough for a wait of several seconds.
+	batchesKept = 128
+)
+
+// History remembers when one goroutine was held up by a batch of work. It is safe for concurrent use.
+type History struct {
+	mu      sync.Mutex
+	begun   time.Time // of the current batch; zero between batches
+	batches [batchesKept]struct{ begun, ended time.Time }
+	next    int
+}
+
+// Begin notes that a batch begins.
+func (h *History) Begin() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.begun = time.Now()
+}
+
+// End notes that the batch has ended.
+func (h *History) End() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if took := time.Since(h.begun); took >= batchMin {
+		h.batches[h.next].begun = h.begun
+		h.batches[h.next].ended = h.begun.Add(took)
+		h.next = (h.next + 1) % batchesKept
+	}
+	h.begun = time.Time{}
+}
+
+// Stalled returns how much of a wait that ends now is explained by long batches, including an unfinished one. Under
+// load the goroutine is never idle, but a call waits for only two of its batches, so much shorter ones do not count.
+func (h *History) Stalled(wait time.Duration) (total time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := time.Now()
+	add := func(begun, ended time.Time) {
+		if took := ended.Sub(begun); !begun.IsZero() && took >= min(wait/4, batchLong) {
+			total += max(0, min(took, wait-now.Sub(ended)))
+		}
+	}
+	add(h.begun, now)
+	for _, b := range &h.batches {
+		add(b.begun, b.ended)
+	}
+	return total
+}
