@@ -37,6 +37,7 @@ const pebble = "github.com/cockroachdb/pebble/v2"
 // everywhere lists the packages that all others may import. They import nothing of this module.
 var everywhere = []string{
 	"internal/system/fault", "internal/storage/damage", "internal/cluster/gate", "internal/cluster/phase",
+	"internal/cluster/health",
 }
 
 // impure lists packages that are not allowed in code whose results must be the same on every replica.
@@ -237,6 +238,7 @@ var rules = map[string]rule{
 	}, outside: anything,
 		denied: append([]string{"go.etcd.io/raft/v3", "github.com/tidwall/redcon"}, impure...)},
 	"raftnode": {inside: []string{
+		"internal/system/cpu",
 		"internal/cluster/protection", "internal/storage/atomicfile", "internal/system/await",
 		"internal/system/clock", "internal/system/dial", "internal/storage/engine", "internal/system/failpoint",
 		"internal/cluster/healing", "internal/numeric/histogram", "internal/system/memory",
@@ -340,6 +342,8 @@ var rules = map[string]rule{
 	"internal/numeric/geo":       {inside: []string{"internal/numeric/detmath"}, denied: impure},
 	"internal/redis/glob":        {},
 	"internal/cluster/healing":   {},
+	"internal/cluster/health":    {},
+	"internal/system/cpu":        {},
 	"internal/numeric/histogram": {},
 	"internal/system/memory":     {outside: []string{"github.com/KimMachineGun/automemlimit"}},
 	"internal/cluster/nodeinfo":  {inside: []string{"fsm", "internal/cluster/healing", "internal/redis/resp"}},
