@@ -114,6 +114,9 @@ func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
 	term, size := a.term, entriesSize(entries)
 	for len(entries) > 0 {
 		ms, changed, err := a.batch.decode(entries, *a.peers.members())
+		if errors.Is(err, errRolledBack) {
+			return markCopy(a.log, a.peers.self, err.Error())
+		}
 		if err != nil {
 			return err
 		}
@@ -338,10 +341,13 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		b.mark = e.GetIndex()
 	case isBatch(data):
 		first := len(b.proposals)
+		forgotten := false
 		batch, err := decodeBatch(data, func(origin, seq uint64, payload []byte) {
 			c := Committed{Payload: payload}
 			if origin == b.origin {
-				c.Local = b.pending.take(seq)
+				local, ok := b.pending.take(seq, out.Term, payload)
+				forgotten = forgotten || !ok
+				c.Local = local
 				if c.Local != nil {
 					b.local = append(b.local, c.Local)
 					b.calls += c.Local.calls()
@@ -351,6 +357,9 @@ func (b *applyBatch) add(e *pb.Entry, ms membership) (membership, bool, error) {
 		})
 		if err != nil {
 			return ms, false, err
+		}
+		if forgotten {
+			return ms, false, errRolledBack
 		}
 		out.Time = batch.Time
 		out.Ahead = batch.Ahead

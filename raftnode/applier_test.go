@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"errors"
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -86,7 +87,7 @@ func TestLargeResultsEndBatch(t *testing.T) {
 		b := applyBatch{origin: origin, pending: &pendingSet{}}
 		var entries []*pb.Entry
 		for seq := range uint64(count) {
-			b.pending.add(&Proposal{seq: seq, LargeResult: large})
+			b.pending.add(&Proposal{seq: seq, Payload: []byte("pop"), LargeResult: large})
 			entries = append(entries, &pb.Entry{
 				Data: appendProposal(entryHead(nil, 1, 0, 2), origin, seq, []byte("pop")),
 			})
@@ -95,6 +96,37 @@ func TestLargeResultsEndBatch(t *testing.T) {
 		if err != nil || len(b.entries) != want || len(b.local) != want {
 			t.Errorf("large results: %v: %d entries and %d proposals, want %d: %v",
 				large, len(b.entries), len(b.local), want, err)
+		}
+	}
+}
+
+// A process that has returned to a snapshot of its memory finds proposals in the log that it has forgotten.
+func TestForgottenProposalStopsNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		laterSeq, earlierTerm uint64
+		payload               string
+		stops                 bool
+	}{
+		"the pending proposal": {payload: "new"},
+		"another payload":      {payload: "old", stops: true},
+		"a longer payload":     {payload: "newer", stops: true},
+		"an unused number":     {payload: "new", laterSeq: 1, stops: true},
+		"an earlier term":      {payload: "new", earlierTerm: 1, stops: true},
+	} {
+		s := newSteppedGroup(t)
+		s.follow()
+		p := NewProposal()
+		p.Payload = []byte("new")
+		s.steps.Propose(p)
+		s.run()
+		err := s.applier.apply([]*pb.Entry{{
+			Index: new(s.lastIndex() + 1),
+			Term:  new(p.term - c.earlierTerm),
+			Data:  appendProposal(entryHead(nil, 1, 0, 2), s.peers.process.run, p.seq+c.laterSeq, []byte(c.payload)),
+		}}, nil)
+		acknowledged := len(p.done) > 0 && p.err == nil
+		if errors.As(err, new(*CopyError)) != c.stops || acknowledged == c.stops {
+			t.Errorf("%s: acknowledged: %v, error: %v", name, acknowledged, err)
 		}
 	}
 }

@@ -24,6 +24,14 @@ import (
 //
 // Any one of these proofs is enough for a peer to refuse the later run, which then stops permanently. An ordinary
 // restart gives no such proof, because the earlier run has ended, on whatever machine.
+//
+// A virtual machine that returns to a snapshot with its memory keeps its run, so peers admit it. The end of its log
+// proves nothing to them, because a known run may acknowledge more while its hello is on the way. Such a process stops
+// by itself: if the leader expects entries that it lacks (validator.plausibleHeartbeat), or with errRolledBack. It uses
+// sequence numbers a second time, and would otherwise mistake its forgotten proposals for the new ones.
+
+var errRolledBack = errors.New("this process has forgotten that it proposed the entry, " +
+	"as after its virtual machine has returned to a snapshot")
 
 const (
 	// askMax is how long a peer waits for an earlier run of a node to answer. An address that is no longer in

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"bytes"
 	"sync"
 	"time"
 )
@@ -106,17 +107,22 @@ func (s *pendingSet) add(p *Proposal) {
 	s.list = append(s.list, p)
 }
 
-func (s *pendingSet) take(seq uint64) *Proposal {
+// take takes out the proposal that the log has in a term with this payload. It returns nil if that was taken out
+// before. ok is false if it was never added.
+func (s *pendingSet) take(seq, term uint64, payload []byte) (p *Proposal, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i := seq - s.first
 	if i >= uint64(len(s.list)) {
-		return nil
+		return nil, seq < s.first
 	}
-	p := s.list[i]
+	p = s.list[i]
+	if p != nil && (term < p.term || len(payload) != p.Size() || !bytes.HasPrefix(payload, p.Payload)) {
+		return nil, false
+	}
 	s.list[i] = nil
 	s.trim()
-	return p
+	return p, true
 }
 
 // takeAll takes out all proposals that match, ordered by sequence number.
