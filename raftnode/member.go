@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/healing"
 	"redoubt/internal/storage/damage"
 )
@@ -53,6 +54,9 @@ type membership struct {
 	Attendance map[uint64]attendance `json:"attendance,omitempty"`
 	// Ledger records healings and removals. It is empty before gate.Healing.
 	Ledger healing.Ledger `json:"ledger,omitzero"`
+	// Ancestors has the clusters from which this one descends by restores, its parent first. It lacks those that were
+	// restored before gate.Ancestors.
+	Ancestors []uint64 `json:"ancestors,omitempty"`
 
 	index uint64 // the applied index at which the applier has published this membership; not stored
 }
@@ -60,6 +64,9 @@ type membership struct {
 // removedMax is how many removed incarnations are remembered. They are needed only while a request to join
 // may still be in progress.
 const removedMax = 64
+
+// ancestorsMax is how many ancestors are remembered.
+const ancestorsMax = 64
 
 // InitialMembership encodes the membership of a new cluster: the group's data in the state at
 // raftlog.InitialPosition, before any entry.
@@ -85,6 +92,10 @@ func SucceedingMembership(old []byte, clusterID uint64, members []Member) ([]byt
 		return nil, err
 	}
 	ms := membership{ClusterID: clusterID, Members: sorted(members), Version: before.Version}
+	if ms.version() >= gate.Ancestors {
+		ancestors := slices.Insert(before.Ancestors, 0, before.ClusterID)
+		ms.Ancestors = ancestors[:min(len(ancestors), ancestorsMax)]
+	}
 	ms.LastID = ms.Members[len(ms.Members)-1].ID
 	return json.Marshal(ms)
 }

@@ -9,6 +9,12 @@ type Roster struct {
 	LastID    uint64 // the highest id ever assigned
 	Version   uint32 // of the cluster
 	Ledger    healing.Ledger
+	// Internal is no part of the API.
+	Internal rosterInternal
+}
+
+type rosterInternal struct {
+	Ancestors []uint64 // the clusters from which this one descends by restores
 }
 
 // DecodeRoster decodes what Group.Membership has returned.
@@ -20,5 +26,6 @@ func DecodeRoster(meta []byte) (Roster, error) {
 		LastID:    ms.LastID,
 		Version:   ms.version(),
 		Ledger:    ms.Ledger,
+		Internal:  rosterInternal{Ancestors: ms.Ancestors},
 	}, err
 }

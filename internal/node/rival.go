@@ -53,19 +53,23 @@ func (n *Node) checkRivals(ctx context.Context, limit time.Duration) error {
 	return nil
 }
 
-// displaces reports whether the cluster of an answer takes precedence over a directory at addr. A parent yields to a
-// child that has served, and a cluster that has never served yields to one that serves. A copy at other addresses
+// displaces reports whether the cluster of an answer takes precedence over a directory at addr. A cluster yields to a
+// descendant that has served, and a cluster that has never served yields to one that serves. A copy at other addresses
 // displaces nobody.
 func displaces(a inquiry.Answer, id datadir.Identity, addr string) bool {
 	if a.State != inquiry.Member || a.ClusterID == id.ClusterID || a.Embargo != nil {
 		return false
 	}
-	members, _ := raftnode.Members(a.Membership) // an unreadable membership proves nothing
-	claimsAddr := slices.ContainsFunc(members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
+	roster, err := raftnode.DecodeRoster(a.Membership)
+	if err != nil { // an unreadable membership proves nothing
+		return false
+	}
+	claimsAddr := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.RaftAddr == addr })
 	// Founders that were each restored have no embargo. Their membership gets its first incarnation from a majority.
-	hasServed := slices.ContainsFunc(members, func(m raftnode.Member) bool { return m.Incarnation != 0 })
-	isChild := a.Parent.ClusterID == id.ClusterID || a.Parent.Supersedes == id.ClusterID
-	return claimsAddr && hasServed && (isChild || id.Embargo != nil && a.Leader != 0)
+	hasServed := slices.ContainsFunc(roster.Members, func(m raftnode.Member) bool { return m.Incarnation != 0 })
+	descends := a.Parent.ClusterID == id.ClusterID || a.Parent.Supersedes == id.ClusterID ||
+		slices.Contains(roster.Internal.Ancestors, id.ClusterID)
+	return claimsAddr && hasServed && (descends || id.Embargo != nil && a.Leader != 0)
 }
 
 // checkSeeds refuses a restored directory if the node was told to join a cluster that serves, because both would take

@@ -213,4 +213,7 @@ const (
 const (
 	// HotKeys lets the rules of users name HOTKEYS.
 	HotKeys = Next
+
+	// Ancestors records in the membership of a restored cluster which clusters its state has come from.
+	Ancestors = Next
 )

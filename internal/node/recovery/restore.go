@@ -157,15 +157,15 @@ func foundCluster(
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	meta, err := raftnode.SucceedingMembership(m.Meta(), d.Identity().ClusterID, members)
-	if err != nil {
-		return err
-	}
+	meta := m.Meta()
 	first := fsm.Entry{Succeeds: len(members) == 1 || foundersMayJump(m)}
 	if err := prepare(m, &first); err != nil {
 		return err
 	}
 	if meta, err = raftnode.MembershipFrom(m.Version(), meta); err != nil {
+		return err
+	}
+	if meta, err = raftnode.SucceedingMembership(meta, d.Identity().ClusterID, members); err != nil {
 		return err
 	}
 	at := m.Applied()

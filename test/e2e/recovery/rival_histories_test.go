@@ -84,3 +84,23 @@ func TestHeldChildDoesNotOutvoteNewerParent(t *testing.T) {
 		awaitReason(t, c[1].Process, "two clusters")
 	})
 }
+
+func TestClusterYieldsToItsGrandchild(t *testing.T) {
+	scenario.Run(t, func(t *testing.T) {
+		c := recoverFirst(t)
+		serve := func() {
+			c[1].DropVolume()
+			c[0].Launch()
+			c[1].Launch()
+			expectRestored(t, c[:2], "saved")
+		}
+		serve()
+		child := c[0].RaftField("cluster")
+		c[0].Kill()
+		c[1].Kill()
+		harness.MustRun(t, "recover", "--data-dir", c[0].Dir, "--lose-what-was-not-copied", child)
+		serve()
+		c[2].Launch()
+		expectDisplaced(c[2])
+	})
+}
