@@ -186,6 +186,7 @@ func (s *starter) cause() healing.Cause {
 func (s *starter) explain(d start.Decision) error {
 	a := s.survey.answerOf(d.Peer)
 	text := strings.ReplaceAll(string(d.Reason), "{peer}", a.Addr)
+	_, unreadable := s.survey.view(a)
 	switch {
 	case d.Reason == start.Occupied:
 		text = fmt.Sprintf("node %d still runs with its data at %s, or did within the last %v: %s",
@@ -196,6 +197,8 @@ func (s *starter) explain(d start.Decision) error {
 		text = a.Addr + " reports: " + a.Waiting
 	case a.Err != nil:
 		text = fmt.Sprintf("%s (%s is %s: %v)", text, a.Addr, a.State, a.Err)
+	case errors.As(unreadable, new(*raftnode.VersionError)):
+		text = a.Addr + " reports: " + unreadable.Error()
 	case d.Reason == start.NotFirst && s.settings.Restore:
 		text += ": " + s.history.Why
 	case d.Reason == start.NoCluster && s.settings.HasSeeds:

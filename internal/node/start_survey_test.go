@@ -2,6 +2,7 @@ package node
 
 import (
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,5 +84,19 @@ func TestEmptyPodAnswersOnlyForItsOwnNames(t *testing.T) {
 		if got := v.isMisdirected(a); got != c.misdirected {
 			t.Errorf("%+v: got %v", c, got)
 		}
+	}
+}
+
+func TestWaitNamesNewerVersion(t *testing.T) {
+	t.Parallel()
+	desk, _ := listenWithDesk(t, inquiry.Answer{State: inquiry.Empty})
+	_, port := listenWithDesk(t, inquiry.Answer{State: inquiry.Member, Membership: []byte(`{"version":99}`)})
+	var s starter
+	s.survey = &survey{cfg: &Config{}, settings: start.Settings{FounderID: 1}, desk: desk}
+	s.survey.add(port.Addr().String())
+	peers := s.survey.ask(t.Context(), time.Minute)
+	reason := s.explain(start.Decision{Reason: start.PeerHasData, Peer: &peers[0]}).Error()
+	if !strings.Contains(reason, "the cluster is at version 99") {
+		t.Error(reason)
 	}
 }
