@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"time"
 
 	"go.uber.org/zap"
@@ -16,13 +17,35 @@ import (
 // logInBySecret makes the client an administrator if verdict, the node's reply to a call with command.LoginMark,
 // accepts the proof. It returns the reply for the client. Only this function replies OK, so a client notices if it is
 // relayed to an earlier release.
-func (s *session) logInBySecret(verdict resp.Reply) resp.Reply {
+func (s *session) logInBySecret(args [][]byte, verdict resp.Reply) resp.Reply {
 	if verdict.IsError() || verdict.Kind == resp.None {
 		return verdict
 	}
 	s.who.BeAdministrator(s.users.Current())
 	s.identityChanged()
+	s.watchSecret(args[2:])
 	return resp.OK
+}
+
+// secretCheckInterval is for how long a login may outlast its secret.
+const secretCheckInterval = 100 * time.Millisecond
+
+// watchSecret disconnects the client once the node no longer accepts the secret of its login, whose arguments are
+// proof. The watch ends with the next login.
+func (s *session) watchSecret(proof [][]byte) {
+	check := [][]byte{[]byte("RAFT"), []byte(command.CheckLogin)}
+	for _, arg := range proof {
+		check = append(check, bytes.Clone(arg))
+	}
+	watched := new(check[2:])
+	s.secretProof.Store(watched)
+	go func() {
+		for await.Sleep(s.life.ctx, secretCheckInterval) && s.secretProof.Load() == watched {
+			if s.engine.Raft(s.life.ctx, check).IsError() {
+				s.life.kill()
+			}
+		}
+	}()
 }
 
 // resetRetry is the time between two attempts to reset the password.

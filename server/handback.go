@@ -271,6 +271,7 @@ func (s *session) export() *relay.Session {
 		NoEvict:    l.NoEvict,
 		NoTouch:    l.NoTouch,
 	}
+	state.SecretProof = s.secretProof.Load()
 	if s.cache.Tracker.On() {
 		mode := s.cache.Tracker.Mode()
 		state.Tracking = &mode

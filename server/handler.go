@@ -30,7 +30,7 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 		reply = s.callHandler(e, *args)
 	}
 	if s.isLoginBySecret(e, *args) {
-		reply = s.logInBySecret(reply)
+		reply = s.logInBySecret(*args, reply)
 	}
 	s.backends.Complete(&reply)
 	ran := s.noteRun(e, args, &reply)

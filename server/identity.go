@@ -15,6 +15,9 @@ func (s *session) identityChanged() {
 	if !s.conn.In.Unauthenticated {
 		s.login.stop()
 	}
+	if !s.who.IsAdministrator() {
+		s.secretProof.Store(nil)
+	}
 }
 
 // renewIdentity looks up the user of the session again if the users have changed. The session ends if its user was

@@ -123,6 +123,9 @@ func (s *session) resume(state *relay.Session) {
 		return
 	}
 	s.identityChanged()
+	if state.SecretProof != nil {
+		s.watchSecret(*state.SecretProof)
+	}
 	s.restOfWait = state.Wait
 	s.out.SetProtocol(state.Proto)
 	s.options.db.Store(state.DB)

@@ -11,6 +11,7 @@ import (
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/admission/faces"
@@ -71,6 +72,8 @@ type session struct {
 	author int64
 	// addr caches the address of the client. It changes with each request of a proxied session.
 	addr string
+	// secretProof is nil unless the client has logged in by the cluster secret: see watchSecret. It is shared.
+	secretProof atomic.Pointer[[][]byte]
 
 	jobStreak jobStreak
 	taking    bool // an event loop attempts a blocking call: see beginTaking
@@ -111,6 +114,7 @@ type sessionEngine interface {
 	Loading() bool
 	CanRelay() bool
 	HasSecret() bool
+	Raft(ctx context.Context, args [][]byte) resp.Reply
 }
 
 // sessionEnv lists the dependencies of sessions. They share one copy, which keeps idle connections small.

@@ -9,3 +9,7 @@ func LogsIn(request [][]byte) bool {
 	const versionAt, withProof = 3, 8
 	return len(request) == withProof && string(request[versionAt]) == LoginMark
 }
+
+// CheckLogin is a subcommand of RAFT that only the server can send to its node. Its arguments are those of an earlier
+// login. The reply is an error if the secret of that login is no longer accepted.
+const CheckLogin = "CHECKLOGIN"

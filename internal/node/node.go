@@ -210,6 +210,9 @@ func (n *Node) Raft(ctx context.Context, args [][]byte) resp.Reply {
 	if strings.EqualFold(string(args[1]), "JOIN") && join.IsInquiry(args[2:]) {
 		return n.answer().Reply(n.joinGate, args[2:])
 	}
+	if string(args[1]) == command.CheckLogin {
+		return n.joinGate.Recheck(args[2:])
+	}
 	return n.raft.execute(ctx, args)
 }
 

@@ -122,11 +122,7 @@ func (g *Gate) CheckProof(request [][]byte) (*wire.Keys, resp.Reply) {
 	if !g.valid(challenge, nonce, g.clock()) {
 		return nil, errChallenge
 	}
-	proof, err := decodeHex(request[last])
-	if err != nil {
-		return nil, errWrongSecret
-	}
-	keys := secrets.Check(exchange(request[:last]), proof)
+	keys := g.keysOf(request)
 	switch {
 	case keys == nil:
 		return nil, errWrongSecret
@@ -134,6 +130,24 @@ func (g *Gate) CheckProof(request [][]byte) (*wire.Keys, resp.Reply) {
 		return nil, errChallenge
 	}
 	return keys, resp.Reply{}
+}
+
+// Recheck returns an error reply unless the secret of a request that has passed CheckProof is still accepted.
+func (g *Gate) Recheck(request [][]byte) resp.Reply {
+	if len(request) <= joinArgs || g.keysOf(request) == nil {
+		return errWrongSecret
+	}
+	return resp.OK
+}
+
+// keysOf returns the keys of the secret that the last argument of a request proves, or nil.
+func (g *Gate) keysOf(request [][]byte) *wire.Keys {
+	last := len(request) - 1
+	proof, err := decodeHex(request[last])
+	if err != nil {
+		return nil
+	}
+	return g.secrets.Check(exchange(request[:last]), proof)
 }
 
 // joinArgs is the number of arguments of RAFT JOIN without a proof. Older builds omit the last one, which describes

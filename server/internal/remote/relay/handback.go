@@ -52,6 +52,7 @@ type Session struct {
 	ID                        int64
 	Age                       time.Duration
 	Login                     access.Login
+	SecretProof               *[][]byte `json:",omitempty"` // the arguments of a login by the cluster secret
 	Proto                     int
 	DB                        int32
 	Kind                      uint8 // whether the client looks for a database or for a Sentinel
