@@ -312,6 +312,7 @@ func (s *Server) newSession(conn *connection.Conn, id int64) *session {
 		Cache:     &c.cache,
 		Pipelines: true,
 		IsPeer:    c.class == classPeer,
+		IsProxied: c.class == classProxied,
 	}
 	c.backends = backend.NewClient(c.life.ctx, s.backends, &c.exec, front, backend.Traits{
 		ID:      id,

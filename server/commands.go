@@ -80,6 +80,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 	diagnostics.Register(h, &diagnostics.Family{
 		Recorder: s.recorder,
 		Peers:    peers,
+		Shards:   cluster,
 	})
 	dump.Register(h, &dump.Family{
 		Table:      s.table,

@@ -124,6 +124,7 @@ var inspectCommands = []Spec{
 				"[event...]"),
 		},
 	},
+	hotKeysCommand,
 	{
 		Name:       "MONITOR",
 		Arity:      1,

@@ -43,7 +43,7 @@ func TestSyntaxOfEveryCommand(t *testing.T) {
 			if err != nil {
 				t.Errorf("%s: %v", s.fullName, err)
 			}
-			if s.Sub != nil {
+			if s.Sub != nil || s.Name == "HOTKEYS START" { // which has its own error for missing arguments
 				continue
 			}
 			least, more := lengthOf(args)

@@ -108,7 +108,7 @@ var rules = map[string]rule{
 			"server/internal/monitoring/recorder", "server/internal/remote/relay",
 			"server/internal/monitoring/slowlog", "server/internal/remote/source", "server/internal/monitoring/stats",
 			"server/internal/syntax", "server/internal/remote/topology", "server/internal/keywatch/tracking",
-			"internal/system/network",
+			"internal/system/network", "server/internal/monitoring/hotkeys",
 		},
 		outside: []string{"go.uber.org/zap"},
 	},
@@ -129,7 +129,7 @@ var rules = map[string]rule{
 			"server/internal/commands", "server/internal/socket/connection", "server/internal/monitoring/latency",
 			"server/internal/monitoring/monitor", "server/internal/params", "server/internal/monitoring/slowlog",
 			"server/internal/monitoring/stats",
-			"server/internal/syntax",
+			"server/internal/syntax", "server/internal/monitoring/hotkeys",
 		},
 	},
 	"server/internal/remote/source": {
@@ -152,6 +152,10 @@ var rules = map[string]rule{
 		"internal/redis/peer", "internal/system/await", "internal/cluster/gate", "internal/redis/resp",
 		"internal/shard", "server/internal/socket/connection", "server/internal/messaging/pubsub",
 		"server/internal/remote/relay",
+	}},
+	"server/internal/monitoring/hotkeys": {inside: []string{
+		"fsm", "internal/command", "internal/redis/resp", "internal/redis/slots", "server/internal/monitoring/stats",
+		"server/internal/syntax",
 	}},
 	"server/internal/monitoring/monitor": {inside: []string{
 		"internal/system/await", "server/internal/socket/connection", "server/internal/remote/relay",

@@ -8,7 +8,7 @@
 //	channels     SUBSCRIBE, PUBLISH, PUBSUB and their variants
 //	clients      the rest of CLIENT
 //	config       CONFIG
-//	diagnostics  MONITOR, SLOWLOG, COMMANDLOG, LATENCY
+//	diagnostics  MONITOR, SLOWLOG, COMMANDLOG, LATENCY, HOTKEYS
 //	dump         SYNC, PSYNC, REPLCONF, MIGRATE
 //	hello        HELLO, AUTH, SELECT, PING, ECHO, RESET, QUIT
 //	info         INFO, MEMORY

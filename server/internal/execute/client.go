@@ -77,6 +77,8 @@ type Client struct {
 	Pipelines bool
 	// IsPeer is set if the client is another node, which shows the calls to MONITOR itself.
 	IsPeer bool
+	// IsProxied is set if the client is the router of another shard.
+	IsProxied bool
 }
 
 // Recheck checks the calls of a request against changed users. It may replace the calls. If it returns an error, the

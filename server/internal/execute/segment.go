@@ -136,6 +136,7 @@ func (c *Client) Record(seg *Segment) {
 		Took:    now - seg.Begun,
 		Busy:    seg.busy,
 		ForPeer: c.IsPeer,
+		Proxied: c.IsProxied,
 	})
 	seg.Restart(now)
 }

@@ -1,4 +1,5 @@
-// Package diagnostics implements MONITOR, SLOWLOG, COMMANDLOG and LATENCY, which show what the recorder has observed.
+// Package diagnostics implements MONITOR, SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS, which show what the recorder has
+// observed.
 package diagnostics
 
 import (
@@ -10,6 +11,7 @@ import (
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/numeric/histogram"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/shard/link"
 	"redoubt/server/internal/commands"
 	"redoubt/server/internal/messaging/broker"
 	"redoubt/server/internal/monitoring/latency"
@@ -34,6 +36,7 @@ type Client interface {
 type Family struct {
 	Recorder *recorder.Recorder
 	Peers    commands.Peers
+	Shards   link.Cluster
 }
 
 // Register adds the commands of the family.
@@ -50,6 +53,11 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("COMMANDLOG GET", f.commandLogGet, commands.Plain)
 	r.Add("COMMANDLOG LEN", f.logLen, commands.Plain)
 	r.Add("COMMANDLOG RESET", f.logReset, commands.Plain)
+
+	r.Add("HOTKEYS GET", f.hotKeysGet, commands.Slow|commands.AboutAllNodes)
+	r.Add("HOTKEYS RESET", f.hotKeysReset, commands.Slow|commands.AboutAllNodes)
+	r.Add("HOTKEYS START", f.hotKeysStart, commands.Slow|commands.AboutAllNodes)
+	r.Add("HOTKEYS STOP", f.hotKeysStop, commands.Slow|commands.AboutAllNodes)
 
 	r.Mark("LATENCY", commands.AboutNode)
 	r.Add("LATENCY DOCTOR", f.latencyDoctor, commands.Plain)

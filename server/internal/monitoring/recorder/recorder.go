@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
+	"redoubt/server/internal/monitoring/hotkeys"
 	"redoubt/server/internal/monitoring/latency"
 	"redoubt/server/internal/monitoring/monitor"
 	"redoubt/server/internal/monitoring/slowlog"
@@ -30,6 +31,7 @@ type Recorder struct {
 	Stats    *stats.Server
 	Latency  latency.Monitor
 	Monitors monitor.Set
+	HotKeys  hotkeys.Tracker
 
 	SlowLog, LargeRequests, LargeReplies slowlog.Log // of COMMANDLOG; SLOWLOG shows the first
 
@@ -136,6 +138,7 @@ type Segment struct {
 	Took    time.Duration
 	Busy    time.Duration // the part of took in which the engine ran them; 0 if unknown
 	ForPeer bool          // the calls were sent by another node, which shows them to MONITOR itself
+	Proxied bool          // the calls were routed by another shard, which records them too
 }
 
 // Record adds a segment to the statistics, and reports it if it has reached reportThreshold.
@@ -148,6 +151,9 @@ func (rec *Recorder) Record(e *Segment) {
 		rec.reportCalls(e)
 	}
 	rec.noteLarge(e)
+	if rec.HotKeys.Active() {
+		rec.noteHotKeys(e)
+	}
 	latency := e.Took
 	if !rec.LatencyTracking.Load() {
 		latency = -1

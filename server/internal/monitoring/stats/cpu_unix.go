@@ -1,14 +1,14 @@
 //go:build unix
 
-package info
+package stats
 
 import (
 	"syscall"
 	"time"
 )
 
-// cpuTimes returns what this process has used of the processors so far.
-func cpuTimes() (user, system time.Duration) {
+// CPUTimes returns what this process has used of the processors so far.
+func CPUTimes() (user, system time.Duration) {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
 		return 0, 0
