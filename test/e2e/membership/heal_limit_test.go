@@ -209,7 +209,7 @@ func TestLongSelfHealBesideReleases(t *testing.T) {
 	t.Parallel()
 	firstrelease.Each(t, func(t *testing.T, r firstrelease.Release) {
 		if r.Version >= gate.Healing {
-			t.Skip("the release has a ledger")
+			t.Skip("the test is for releases without healing")
 		}
 		first := harness.NewMember(t, 1)
 		first.Program = r.Program(t)
