@@ -157,6 +157,7 @@ func (s *session) refuse(args [][]byte, refusal resp.Reply) {
 	} else if s.multi.open {
 		s.multi.fail()
 	}
+	s.exec.AuditOutcome(args, &refusal) // the call may have been admitted by outdated users
 	s.recorder.CountRefusal(args, refusal.Text)
 	s.out.Emit(&refusal)
 }

@@ -107,6 +107,9 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 	counters := &stats.Server{}
 	s.resources = newResources(cfg, counters, s.log)
 	s.recorder = recorder.New(counters, s.entries, &s.resources.Limits)
+	s.recorder.Stalls = s.extensions.InternalStalls
+	s.recorder.Audit.Logger = cfg.Logger.Named("audit")
+	s.users.Denials.Audit = &s.recorder.Audit
 	s.cursors = cursors.New(s.resources.Limits.Budget)
 	s.broker = broker.New(engine.Broadcast, s.extensions.Deliveries(), &s.modes.Sentinel)
 	s.contention = newContention(engine.Broadcast, s.isLeading)
@@ -152,6 +155,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 	}
 	s.gateway.busyAfter.Store(busyDefault)
 	_, unwrapped := s.engine.(redoubt.Engine)
+	_, measures := s.engine.(stallReporter)
 	s.execution = &execute.Config{
 		Engine:   s.requests,
 		Table:    s.table,
@@ -162,6 +166,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 		Failures: failures,
 		Clock:    s.clock.nanoseconds,
 		Encodes:  unwrapped,
+		Measures: measures,
 	}
 	s.home = backend.NewHome(backend.HomeConfig{
 		Context:    s.ctx,

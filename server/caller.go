@@ -74,7 +74,7 @@ func (s *Server) Login(name, password string, from net.Addr) (*Caller, error) {
 	name, hash := cmp.Or(name, acl.DefaultName), acl.HashPassword([]byte(password))
 	users, user, unsure := s.state.authenticate(s.users, name, hash)
 	if user == nil {
-		s.users.Denials.Add(acl.DeniedAuth, access.TopLevel, "AUTH", name, c.client.InfoAs(name))
+		s.users.Denials.Add(acl.DeniedAuth, access.TopLevel, "AUTH", "AUTH", name, c.client.InfoAs(name))
 		if unsure {
 			return nil, errors.New(commands.ErrLoading.Text)
 		}

@@ -3,11 +3,15 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
@@ -297,5 +301,27 @@ func TestPauseAwaitsCallers(t *testing.T) {
 	<-written
 	if s.pause.Writing() {
 		t.Error("CLIENT PAUSE would wait for a write that has ended")
+	}
+}
+
+func TestCallersAreAudited(t *testing.T) {
+	s, c := newGuest(t, newFakeEngine())
+	core, lines := observer.New(zap.InfoLevel)
+	s.recorder.Audit.Logger = zap.New(core)
+	for _, on := range []bool{true, false} {
+		s.recorder.Audit.On.Store(on)
+		c.Do(0, []byte("FLUSHALL"))
+		c.DoAll(0, true, [][]byte{[]byte("FLUSHALL")})
+		_, _ = s.Login("ann", "wrong", c.client.Addr)
+	}
+	var got string
+	for _, line := range lines.FilterField(zap.String("addr", "127.0.0.1:0")).All() {
+		fields := line.ContextMap()
+		got += fmt.Sprintln(fields["user"], fields["call"], fields["outcome"])
+	}
+	const want = "default FLUSHALL intent\ndefault FLUSHALL ok\ndefault FLUSHALL intent\ndefault FLUSHALL ok\n" +
+		"ann AUTH denied\n"
+	if got != want {
+		t.Errorf("audited:\n%swant:\n%s", got, want)
 	}
 }

@@ -81,7 +81,11 @@ func (c handlerClient) Select(db int) {
 }
 
 func (c handlerClient) BeginInterruptibleWait(unblock func(resp.Reply) bool) (end func()) {
-	return c.wait.beginInterruptible(unblock)
+	hide, asleep := c.wait.beginInterruptible(unblock), c.clock.now()
+	return func() {
+		hide()
+		c.work.Begun += c.clock.now() - asleep // the statistics do not count the time spent waiting
+	}
 }
 
 // These methods concern users and settings.

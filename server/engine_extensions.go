@@ -2,11 +2,13 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"go.uber.org/zap"
 
 	"redoubt"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/execute"
 )
@@ -18,6 +20,7 @@ type extensions interface {
 	joiner
 	versionWaiter
 	lateSyncer
+	stallReporter
 	sharder
 	deliverer
 	placement
@@ -48,6 +51,10 @@ type (
 		// Synced returns a function that says whether this node has on disk what it had answered before the call.
 		// Engine.WaitReplicas waits for that, too.
 		Synced() func() bool
+	}
+	stallReporter interface {
+		// InternalStalls returns what has held up the node during a wait that ends now.
+		InternalStalls(wait time.Duration) phase.Times
 	}
 	sharder interface {
 		// Shards returns the access to the other shards, which may be used before Engine.Opened.
@@ -80,6 +87,7 @@ func extensionsOf(engine Engine, substitutes noExtensions) extensions {
 		joiner:        ownOr[joiner](engine, substitutes),
 		versionWaiter: ownOr[versionWaiter](engine, substitutes),
 		lateSyncer:    ownOr[lateSyncer](engine, substitutes),
+		stallReporter: ownOr[stallReporter](engine, substitutes),
 		sharder:       ownOr[sharder](engine, substitutes),
 		deliverer:     ownOr[deliverer](engine, substitutes),
 		placement:     ownOr[placement](engine, substitutes),
@@ -99,6 +107,7 @@ type someExtensions struct {
 	joiner
 	versionWaiter
 	lateSyncer
+	stallReporter
 	sharder
 	deliverer
 	placement
@@ -117,6 +126,8 @@ func (n noExtensions) OfferSettings(values map[string]string) {
 			"the engine lacks the method OfferSettings of redoubt.Engine")
 	}
 }
+
+func (noExtensions) InternalStalls(time.Duration) phase.Times { return phase.Times{} }
 
 func (noExtensions) IsGuest() bool                        { return false }
 func (noExtensions) AwaitVersions(context.Context) error  { return nil }

@@ -20,7 +20,7 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 	var reply resp.Reply
 	if e.Guarded && !s.work.usersCurrent && !(e.ShowsNode && s.isLoading()) {
 		timeout := time.Duration(0)
-		if s.options.kind.AsksForLeader(e, *args) {
+		if e.ShowsNode || s.options.kind.AsksForLeader(e, *args) {
 			timeout = access.LoginTimeout
 		}
 		reply = s.exec.CheckLatest(s.work.handling, timeout)
@@ -41,9 +41,14 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 	ran.ReplyBytes = s.out.Emit(&reply)
 }
 
-// callHandler calls the handler of a command. If the command is about a node and the client is relayed, the node
+// callHandler audits and executes a call that has a handler.
+func (s *session) callHandler(e *commands.Entry, args [][]byte) resp.Reply {
+	return s.exec.Handle(e, args, func() resp.Reply { return s.routeHandler(e, args) })
+}
+
+// routeHandler calls the handler of a command. If the command is about a node and the client is relayed, the node
 // that the client has connected to executes it instead.
-func (s *session) callHandler(e *commands.Entry, args [][]byte) (reply resp.Reply) {
+func (s *session) routeHandler(e *commands.Entry, args [][]byte) (reply resp.Reply) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			s.table.NotePanic(e.Spec.Name, cause)

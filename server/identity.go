@@ -47,7 +47,8 @@ func (s *session) logIn(command []byte, claim hello.Credentials) resp.Reply {
 		user = now.Find(name)
 	}
 	if user == nil {
-		users.Denials.Add(acl.DeniedAuth, s.multi.denialContext(), string(command), name, s.ClientInfo())
+		users.Denials.Add(acl.DeniedAuth, s.multi.denialContext(), string(command), string(command), name,
+			s.ClientInfo())
 		if s.isLoading() || unsure { // this node may not know the right password yet
 			return s.loadingError()
 		}

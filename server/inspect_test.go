@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/monitoring/slowlog"
 )
@@ -177,10 +178,11 @@ func TestSlowPipeline(t *testing.T) {
 		{[]string{"EXEC"}, time.Second, nil},
 	} {
 		s.recorder.Record(&recorder.Segment{
-			From: s.clients.listed()[0],
-			Ran:  ran(step.names...),
-			Took: time.Hour,
-			Busy: step.took,
+			From:  s.clients.listed()[0],
+			Ran:   ran(step.names...),
+			Took:  time.Hour,
+			Waits: &phase.Times{},
+			Busy:  step.took,
 		})
 		if got := s.slowWords(); !slices.Equal(got, step.want) {
 			t.Errorf("%q that took %v: noted %q, want %q", step.names, step.took, got, step.want)
@@ -269,6 +271,8 @@ func TestLatencyEvents(t *testing.T) {
 	s := startServer(t, Config{})
 	c := s.dial(t)
 	l := &s.recorder.Latency
+	c.call("CONFIG", "SET", "latency-monitor-threshold", "0")
+	c.call("LATENCY", "RESET")
 	l.Note(nodeinfo.EventApply, time.Hour)
 	if got := c.call("LATENCY", "LATEST"); got != "*0\r\n" {
 		t.Errorf("events are recorded although the threshold is 0: %q", got)

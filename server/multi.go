@@ -177,6 +177,7 @@ func (s *session) writeTransaction(replies []resp.Reply) {
 			})
 			next++
 		}
+		s.exec.AuditOutcome(args, &reply)
 		if i == len(s.multi.queue)-1 {
 			s.confirmTransaction()
 		}

@@ -21,6 +21,7 @@ import (
 	"redoubt/server/internal/admission/protected"
 	"redoubt/server/internal/keywatch/blocking"
 	"redoubt/server/internal/keywatch/tracking"
+	"redoubt/server/internal/monitoring/latency"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/monitoring/slowlog"
 	"redoubt/server/internal/params"
@@ -70,6 +71,7 @@ func (s *Server) liveParameters() []params.Parameter {
 	}
 	return []params.Parameter{
 		params.Number("acllog-max-len", access.DefaultLogLen, 0, math.MaxInt64, s.users.Denials.SetMaxLen),
+		params.Switch("audit-log", &rec.Audit.On),
 		params.Number("search-timeout", 0, 0, math.MaxInt64, func(ms int64) { s.execution.SearchTimeout.Store(ms) }),
 		params.Switch("protected-mode", &s.protection.On),
 		requirePass(s.users),
@@ -77,7 +79,7 @@ func (s *Server) liveParameters() []params.Parameter {
 		params.Switch("split-keys", &s.modes.SplitKeys),
 		params.Switch("master-face", &s.modes.Master),
 		params.Switch("sentinel-face", &s.modes.Sentinel),
-		params.Number("latency-monitor-threshold", 0, 0, math.MaxInt64, func(ms int64) {
+		params.Number("latency-monitor-threshold", latency.ThresholdDefault, 0, math.MaxInt64, func(ms int64) {
 			rec.Latency.SetThreshold(ms)
 			rec.UpdateThreshold()
 		}),
@@ -115,6 +117,11 @@ func commandLogParameters(rec *recorder.Recorder) []params.Parameter {
 	length.Alias = "commandlog-slow-execution-max-len"
 	return []params.Parameter{
 		slower, length,
+		params.Number("commandlog-wait-slower-than", slowlog.WaitDefault, -1, math.MaxInt64, func(us int64) {
+			rec.SlowWaits.SetThreshold(us)
+			rec.UpdateThreshold()
+		}),
+		params.Number("commandlog-slow-wait-max-len", slowlog.MaxDefault, 0, math.MaxInt64, rec.SlowWaits.SetMax),
 		params.Number("commandlog-request-larger-than", slowlog.BytesDefault, -1, math.MaxInt64,
 			rec.LargeRequests.SetThreshold),
 		params.Number("commandlog-large-request-max-len", slowlog.MaxDefault, 0, math.MaxInt64,

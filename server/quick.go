@@ -111,7 +111,7 @@ func (s *session) finishTaking(err error) (answered bool) {
 }
 
 func isLogged(c fsm.Call) bool     { return !c.Read }
-func isSlow(c recorder.Call) bool  { return !c.Entry.Quick }
+func isSlow(c recorder.Call) bool  { return !c.Entry.Quick || c.IsAudited() }
 func isWrite(c recorder.Call) bool { return c.Entry.Write }
 
 func (s *session) beginQuick(async *execute.Async) nodeinfo.Progress {

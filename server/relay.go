@@ -190,7 +190,8 @@ func (s *session) askOwnNode(args [][]byte) resp.Reply {
 	case errors.Is(err, os.ErrDeadlineExceeded): // that node is still opening its data
 		return commands.ErrLoading
 	case err != nil:
-		return syntax.Errorf("the node that this client has connected to does not answer: %s", err)
+		return syntax.Errorf("the node that this client has connected to does not answer: %s", err).
+			WithCause(resp.CauseUncertain)
 	case len(reply) == 0: // SHUTDOWN has no reply
 		s.leaving = true
 		return resp.Reply{}

@@ -126,6 +126,7 @@ func (s *Server) Close() error {
 	s.cancel()
 	err := s.acceptor.closeListeners()
 	s.clients.killAll()
+	s.recorder.Audit.Flush()
 	return err
 }
 

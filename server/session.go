@@ -26,6 +26,7 @@ import (
 	"redoubt/server/internal/memory/budget"
 	"redoubt/server/internal/memory/quota"
 	"redoubt/server/internal/messaging/broker"
+	"redoubt/server/internal/monitoring/auditlog"
 	"redoubt/server/internal/monitoring/clientlist"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/remote/relay"
@@ -247,7 +248,8 @@ func (s *session) executePipeline(calls []redcon.Command) {
 		}
 		calls = calls[s.dispatch(calls):]
 	}
-	if s.misplaced { // disconnect the client, so that its next connection is relayed
+	s.exec.EndAudit(auditlog.Failed) // the connection has ended before a call was attempted again
+	if s.misplaced {                 // disconnect the client, so that its next connection is relayed
 		s.misplaced = false
 		s.leaving = s.leaving || s.engine.CanRelay()
 	}

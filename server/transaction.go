@@ -363,7 +363,7 @@ func (t *transaction) fill(req *fsm.Request, who *access.Identity, cache *execut
 				req.Caller = who.Name()
 			}
 			req.Calls = append(req.Calls, q.EngineCall(t.writes))
-			hasScripts = hasScripts || q.Entry.Script
+			hasScripts = hasScripts || q.Entry.MayRunScript()
 		case q.Entry.Spec.Name == "CLIENT CACHING":
 			cache.QueuedCaching(q.Args)
 		}

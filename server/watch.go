@@ -1,9 +1,12 @@
 package server
 
 import (
+	"time"
+
 	"redoubt/fsm"
 	"redoubt/internal/cluster/gate"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/keywatch/contention"
 )
@@ -25,7 +28,9 @@ func (s *session) watchKeys(args [][]byte) resp.Reply {
 		return errWatchInMulti
 	}
 	db := int(s.options.db.Load())
+	begun := time.Now()
 	s.multi.awaitTurn(s.life.ctx, db, args[1:], s.out.Flush)
+	s.exec.Waits.AddSince(phase.LockedKey, begun)
 	return s.multi.watch(db, args[1:], func(call fsm.Call) resp.Reply {
 		return s.replyTo(&fsm.Request{Calls: []fsm.Call{call}, Local: s.readsLocally(), NoTouch: true})
 	})

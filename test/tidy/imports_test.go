@@ -128,8 +128,8 @@ var rules = map[string]rule{
 			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/redis/resp",
 			"server/internal/commands", "server/internal/socket/connection", "server/internal/monitoring/latency",
 			"server/internal/monitoring/monitor", "server/internal/params", "server/internal/monitoring/slowlog",
-			"server/internal/monitoring/stats",
-			"server/internal/syntax", "server/internal/monitoring/hotkeys",
+			"server/internal/monitoring/hotkeys",
+			"server/internal/monitoring/stats", "server/internal/monitoring/auditlog",
 		},
 	},
 	"server/internal/remote/source": {
@@ -142,8 +142,9 @@ var rules = map[string]rule{
 	},
 	"server/internal/admission/access": {inside: []string{
 		"fsm", "internal/redis/acl", "internal/system/await", "internal/command", "internal/cluster/nodeinfo",
-		"internal/redis/resp",
+		"internal/redis/resp", "server/internal/monitoring/auditlog",
 	}, outside: []string{"go.uber.org/zap"}},
+	"server/internal/monitoring/auditlog": {outside: []string{"go.uber.org/zap"}},
 	"server/internal/remote/migrate": {inside: []string{
 		"internal/redis/peer", "internal/command", "internal/system/dial", "internal/redis/resp",
 		"server/internal/syntax", "internal/system/network",
@@ -217,6 +218,7 @@ var rules = map[string]rule{
 			"internal/system/failpoint", "server/internal/admission/access", "server/internal/commands",
 			"server/internal/socket/connection", "server/internal/memory/cursors", "server/internal/memory/quota",
 			"server/internal/monitoring/recorder", "server/internal/syntax", "server/internal/keywatch/tracking",
+			"server/internal/monitoring/auditlog", "server/internal/monitoring/stats",
 		},
 		outside: []string{"go.uber.org/zap"},
 	},

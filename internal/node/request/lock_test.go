@@ -11,6 +11,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 )
 
@@ -64,6 +65,8 @@ func TestWritesToHeldKeysWait(t *testing.T) {
 	}
 	release := lockKey(t, n, "k")
 	req := clientRequest(n, "SET a 1", "APPEND k "+strings.Repeat("v", large), "SET b 1")
+	waits := new(phase.Times)
+	req.Internal.Waits = waits
 	done := start(n, req)
 	awaitKey(t, n, "a")
 	other := clientRequest(n, "SET other 1", "EXISTS b k")
@@ -73,6 +76,9 @@ func TestWritesToHeldKeysWait(t *testing.T) {
 	release()
 	if err := <-done; err != nil || texts(req) != fmt.Sprintf("OK0 %d OK0 ", large) {
 		t.Errorf("%v, %s", err, texts(req))
+	}
+	if got := waits.Longest(0, phase.Commit); got != phase.LockedKey {
+		t.Errorf("the longest phase is %v", got)
 	}
 }
 

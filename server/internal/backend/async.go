@@ -41,7 +41,7 @@ func (c *Client) PlanAsync(seg *execute.Segment) bool {
 	}
 	clear(req.Calls[len(own):])
 	req.Calls = req.Calls[:len(own)]
-	req.Trace = nil // it knows the calls by their places in the segment
+	seg.Scripts = nil // the places of the calls have changed, so only the audit log can use the trace
 	c.stage = awaitsOwnShard
 	return true
 }

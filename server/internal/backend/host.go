@@ -40,6 +40,7 @@ func (c *Client) openRouter() *clientRouter {
 		c.router = newRouter(c.cfg, c.conn.Invalidate)
 		c.conn.OnKill(c.router.Close) // a server that shuts down still answers what is being executed
 	}
+	c.exec.Routed = true
 	c.router.host.serve(c.exec, c.origin)
 	return c.router
 }

@@ -40,8 +40,9 @@ type Entry struct {
 	ChangesUsers    bool
 	Audience        Audience
 
-	properties Properties
-	index      int // in Table.all, and in Handlers.byEntry
+	mayBeAudited bool // see IsAudited
+	properties   Properties
+	index        int // in Table.all, and in Handlers.byEntry
 
 	Stats stats.Command
 }
@@ -68,6 +69,7 @@ func newEntry(spec *command.Spec) *Entry {
 	e.Hidden = !e.Script && spec.Flags&(command.Admin|command.SkipMonitor) != 0
 	e.Guarded = e.Handled &&
 		(spec.Flags&(command.Admin|command.PubSub) != 0 || spec.ACLCategories&command.ACLDangerous != 0)
+	e.mayBeAudited = isAudited(spec) || spec.Wrapped != nil
 	e.mark(Plain)
 	return e
 }
@@ -103,6 +105,9 @@ func (e *Entry) Fits(args [][]byte) bool {
 func (e *Entry) WorksLoading() bool {
 	return e.Handled && e.Spec.Flags&command.Loading != 0 && e.Spec.Flags&command.PubSub == 0
 }
+
+// MayRunScript reports whether the command runs a script, or wraps a command that may.
+func (e *Entry) MayRunScript() bool { return e.Script || e.Spec.Wrapped != nil }
 
 // IsQuick is Quick for an entry that may be nil.
 func (e *Entry) IsQuick() bool { return e != nil && e.Quick }

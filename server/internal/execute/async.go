@@ -23,6 +23,7 @@ type Async struct {
 func (c *Client) Prepare(a *Async, seg *Segment, writes bool) bool {
 	req := seg.Request
 	c.Who.Sign(req)
+	req.Internal.Waits = &c.Waits
 	c.describe(seg)
 	c.Account.Offer(req, writes, false)
 	a.logged = writes && !req.MayChangeNothing()

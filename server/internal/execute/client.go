@@ -8,8 +8,10 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
+	"redoubt/internal/system/failpoint"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/memory/cursors"
 	"redoubt/server/internal/memory/quota"
@@ -29,6 +31,8 @@ type Config struct {
 	Clock    func() int64 // monotonic, in nanoseconds
 	// Encodes lets the engine encode the elements of replies. A program that wraps the engine may look at them.
 	Encodes bool
+	// Measures is set if the engine is known to fill in Request.Ran. Otherwise its whole time may count as busy.
+	Measures bool
 	// SearchTimeout is the parameter search-timeout.
 	SearchTimeout atomic.Int64
 }
@@ -73,6 +77,13 @@ type Client struct {
 	Who     *access.Identity
 	Account *quota.Account
 	Cache   *Cache
+
+	// These describe the current segment. A Backend sets Routed when it turns to the router.
+	Waits   phase.Times
+	Routed  bool
+	busy    time.Duration // how long the engine has run its requests
+	intents []intent
+
 	// Pipelines is set if the client submits again the calls that Run has left unanswered.
 	Pipelines bool
 	// IsPeer is set if the client is another node, which shows the calls to MONITOR itself.
@@ -102,6 +113,10 @@ func (c *Client) do(req *fsm.Request, to target, recheck Recheck) error {
 	caching := c.Cache.AppliesToNext()
 	for {
 		c.Who.Sign(req)
+		req.Internal.Waits = &c.Waits
+		if to.segment != nil {
+			c.auditSegment(to.segment)
+		}
 		var err error
 		switch {
 		case to.segment == nil:
@@ -156,6 +171,8 @@ func (c *Client) settle(req *fsm.Request, err error) error {
 	switch {
 	case err == nil:
 		c.Who.Executed(req)
+		c.busy += time.Duration(req.Ran)
+		c.auditScripts(req)
 		if len(req.Denied) > 0 {
 			c.Config.Users.LogDeniedInRequest(req, c.Front.ClientInfo())
 		}
@@ -171,6 +188,7 @@ func (c *Client) settle(req *fsm.Request, err error) error {
 
 // Do executes at this node a request that is not that of a Segment.
 func (c *Client) Do(req *fsm.Request, recheck Recheck) error {
+	c.Routed = false
 	return c.do(req, target{whole: true}, recheck)
 }
 
@@ -185,7 +203,8 @@ func (c *Client) Run(b Backend, seg *Segment, recheck Recheck) error {
 // Transact executes the transaction in a segment, and leaves the replies in its request.
 func (c *Client) Transact(b Backend, seg *Segment, recheck Recheck) error {
 	err := c.do(seg.Request, target{backend: b, segment: seg}, recheck)
-	seg.noteOutcome(err)
+	failpoint.ReplyBefore.Hit()
+	c.auditUnanswered(seg.Request, err)
 	return err
 }
 
@@ -214,6 +233,7 @@ func startTimer(nanos int64) (expired <-chan struct{}, stop func()) {
 // Here executes a segment at this node. Only a Backend may call it.
 func (c *Client) Here(seg *Segment) error {
 	req := seg.Request
+	c.Routed = false
 	c.describe(seg)
 	c.Cache.Begin(req)
 	return c.attempt(req, req.Atomic || !c.Pipelines)

@@ -89,6 +89,9 @@ func (c *Client) doCalls(calls []fsm.Call, cached, whole bool) []resp.Reply {
 				return ReplyError{Reply: refusal}
 			}
 			req.Calls = append(req.Calls, call)
+			if req.Trace == nil && (call.Script || spec.Wrapped != nil) {
+				req.Trace = c.Config.Recorder.NewScriptCalls() // for auditScripts
+			}
 		}
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/system/failpoint"
 	"redoubt/server/internal/commands"
@@ -23,8 +24,6 @@ type Segment struct {
 	Calls   []recorder.Call
 	Scripts *recorder.ScriptCalls // what its scripts have called; nil if it has none
 	Begun   time.Duration         // by Config.Clock, plus the time for which the client was blocked
-
-	busy time.Duration // how long the engine has run it
 }
 
 // Add appends a call on the keyspace to a segment.
@@ -37,7 +36,7 @@ func (c *Client) Add(seg *Segment, e *commands.Entry, db int, args *[][]byte) {
 	call.DB = int32(db)
 	call.Index = int32(len(req.Calls))
 	req.Calls = append(req.Calls, e.Spec.CallOf(db, *args))
-	if e.Script {
+	if e.MayRunScript() {
 		seg.Trace(c.Config.Recorder)
 	}
 }
@@ -66,19 +65,12 @@ func truncate[T any](list []T, n int) []T {
 	return list[:n]
 }
 
-// noteOutcome is called between the execution of the request and its replies.
-func (seg *Segment) noteOutcome(err error) {
-	if err == nil {
-		seg.busy += time.Duration(seg.Request.Ran)
-	}
-	failpoint.ReplyBefore.Hit()
-}
-
 // answerAll emits the replies to a request that has ended with err.
 func (c *Client) answerAll(b Backend, seg *Segment, err error) {
-	seg.noteOutcome(err)
+	failpoint.ReplyBefore.Hit()
 	switch req := seg.Request; {
 	case err == nil && req.Stale:
+		c.auditUnanswered(req, err)
 	case err == nil:
 		if n, lacking := quota.AnsweredCalls(req); lacking > 0 && c.Pipelines {
 			seg.Truncate(n)
@@ -92,6 +84,7 @@ func (c *Client) answerAll(b Backend, seg *Segment, err error) {
 		c.Config.Recorder.FailedAll(seg.Calls, failure.Text, !errors.Is(err, nodeinfo.ErrUncertain))
 		for i := range seg.Calls {
 			reply := failure
+			c.AuditOutcome(*seg.Calls[i].Args, &reply)
 			seg.Calls[i].ReplyBytes = c.Front.Emit(&reply)
 		}
 	}
@@ -105,6 +98,9 @@ func (c *Client) Answer(seg *Segment, i int, reply *resp.Reply) {
 	}
 	if reply.IsError() {
 		c.Config.Recorder.Failed(call, seg.Scripts, reply)
+	}
+	if len(c.intents) > 0 {
+		c.AuditOutcome(*call.Args, reply)
 	}
 	call.ReplyBytes = c.Front.Emit(reply)
 }
@@ -129,15 +125,23 @@ func (seg *Segment) ResetRequest(err error) {
 // Record adds the calls of a segment to the statistics, SLOWLOG and MONITOR, and begins the next segment.
 func (c *Client) Record(seg *Segment) {
 	now := time.Duration(c.Config.Clock())
+	if c.busy == 0 && !c.Config.Measures {
+		c.busy = now - seg.Begun
+	}
 	c.Config.Recorder.Record(&recorder.Segment{
 		From:    c.Front,
 		Ran:     seg.Calls,
 		Scripts: seg.Scripts,
+		Waits:   &c.Waits,
+		Routed:  c.Routed,
 		Took:    now - seg.Begun,
-		Busy:    seg.busy,
+		Busy:    c.busy,
 		ForPeer: c.IsPeer,
 		Proxied: c.IsProxied,
 	})
+	c.Waits = phase.Times{}
+	c.Routed = false
+	c.busy = 0
 	seg.Restart(now)
 }
 
@@ -147,5 +151,4 @@ func (seg *Segment) Restart(now time.Duration) {
 	seg.Scripts.Release()
 	seg.Scripts = nil
 	seg.Begun = now
-	seg.busy = 0
 }

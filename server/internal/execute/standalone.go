@@ -11,6 +11,7 @@ import (
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/memory/quota"
+	"redoubt/server/internal/monitoring/auditlog"
 	"redoubt/server/internal/socket/connection"
 )
 
@@ -80,6 +81,7 @@ func (s *Standalone) Execute(b Backend, seg *Segment, recheck Recheck) (replies 
 			s.Account.Keep(s.replies...)
 		})
 	}
+	s.EndAudit(auditlog.Failed) // calls that were denied when they were checked again
 	if err == nil && seg.Request.Stale {
 		return nil, true
 	}

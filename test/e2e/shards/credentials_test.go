@@ -29,6 +29,7 @@ func testCredentialsChangeInAllShards(t *testing.T) {
 		})
 	}
 	succeed("call", "--addr", other.Addr, secret, "ACL", "SETUSER", "default", "off", "-@all")
+	awaitOutput(t, other, `"user": "(cluster secret)"`)
 	succeed("reset-password", "--addr", other.Addr, secret, "--requirepass=by-secret")
 	home.MustDo("AUTH", "by-secret")
 

@@ -52,7 +52,8 @@ func (u *Users) RefreshAfterDenial(who *Identity) bool {
 func (u *Users) LogDenial(who *Identity, context string, args [][]byte, client func() string) {
 	if d := who.denial; d.Reason != acl.NotDenied {
 		who.denial = acl.Denial{}
-		u.Denials.Add(d.Reason, context, u.cfg.Table.DeniedObject(u.cfg.Table.Find(args), args, d), who.name, client())
+		spec := u.cfg.Table.Find(args)
+		u.Denials.Add(d.Reason, context, spec.Name, u.cfg.Table.DeniedObject(spec, args, d), who.name, client())
 	}
 }
 
@@ -62,7 +63,7 @@ func (u *Users) Recheck(checker *acl.Checker, user *acl.User, spec *command.Spec
 	context string, client func() string) acl.Denial {
 	d := u.cfg.Table.Permits(checker, user, spec, db, args)
 	if d.Reason != acl.NotDenied {
-		u.Denials.Add(d.Reason, context, u.cfg.Table.DeniedObject(spec, args, d), user.Name, client())
+		u.Denials.Add(d.Reason, context, spec.Name, u.cfg.Table.DeniedObject(spec, args, d), user.Name, client())
 	}
 	return d
 }
@@ -75,7 +76,7 @@ func (u *Users) LogDeniedInRequest(req *fsm.Request, client string) {
 		if d.Script {
 			context = inScript
 		}
-		u.Denials.Add(acl.Reason(d.Reason), context, d.Object, d.Caller, client)
+		u.Denials.Add(acl.Reason(d.Reason), context, "", d.Object, d.Caller, client)
 	}
 	req.Denied = nil
 }

@@ -2,12 +2,14 @@ package access
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
+	"redoubt/server/internal/monitoring/auditlog"
 )
 
 // The contexts of denied calls in ACL LOG.
@@ -28,7 +30,8 @@ const (
 
 // Log has the calls that this node has denied, newest first, for ACL LOG. It is safe for concurrent use.
 type Log struct {
-	max atomic.Int64 // entries, acllog-max-len
+	Audit *auditlog.Log // also gets the denials; may be nil
+	max   atomic.Int64  // entries, acllog-max-len
 
 	mu      sync.Mutex
 	entries []*entry
@@ -51,8 +54,22 @@ func (l *Log) SetMaxLen(entries int64) { l.max.Store(entries) }
 // Count returns how many calls were denied for a reason. Reset does not affect it.
 func (l *Log) Count(reason acl.Reason) int64 { return l.counts[reason].Load() }
 
-// Add records a denial. object is the command, key, channel or database, and client is a line of CLIENT LIST.
-func (l *Log) Add(reason acl.Reason, context, object, user, client string) {
+// Add records a denial. call is the name of the command, if it is known. object is the command, key, channel or
+// database, and client is a line of CLIENT LIST.
+func (l *Log) Add(reason acl.Reason, context, call, object, user, client string) {
+	if l.Audit != nil {
+		_, addr, _ := strings.Cut(client, " addr=")
+		addr, _, _ = strings.Cut(addr, " ")
+		l.Audit.Aggregate(auditlog.Event{
+			User:    user,
+			Addr:    addr,
+			Call:    strings.ToUpper(call),
+			Context: context,
+			Outcome: auditlog.Denied,
+			Reason:  reason.String(),
+			Object:  object,
+		})
+	}
 	now := time.Now()
 	d := entry{
 		reason:  reason,

@@ -50,8 +50,8 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("SLOWLOG RESET", f.logReset, commands.Plain)
 
 	r.Mark("COMMANDLOG", commands.AboutNode)
-	r.Add("COMMANDLOG GET", f.commandLogGet, commands.Plain)
-	r.Add("COMMANDLOG LEN", f.logLen, commands.Plain)
+	r.Add("COMMANDLOG GET", f.commandLogGet, commands.ShowsNode)
+	r.Add("COMMANDLOG LEN", f.logLen, commands.ShowsNode)
 	r.Add("COMMANDLOG RESET", f.logReset, commands.Plain)
 
 	r.Add("HOTKEYS GET", f.hotKeysGet, commands.Slow|commands.AboutAllNodes)
@@ -116,7 +116,7 @@ func (f *Family) commandLogGet(_ Client, args [][]byte) resp.Reply {
 
 var (
 	errSlowCount = resp.NewError("ERR count should be greater than or equal to -1")
-	errLogType   = resp.NewError("ERR type should be one of the following: slow, large-request, large-reply")
+	errLogType   = resp.NewError("ERR type should be one of the following: slow, large-request, large-reply, slow-wait")
 )
 
 // logOf returns the log that the last argument of COMMANDLOG names, or nil. SLOWLOG LEN and RESET have no argument.
@@ -124,6 +124,8 @@ func (f *Family) logOf(args [][]byte) *slowlog.Log {
 	switch name := args[len(args)-1]; {
 	case len(args) == 2, syntax.Is(name, "SLOW"):
 		return &f.Recorder.SlowLog
+	case syntax.Is(name, "SLOW-WAIT"):
+		return &f.Recorder.SlowWaits
 	case syntax.Is(name, "LARGE-REQUEST"):
 		return &f.Recorder.LargeRequests
 	case syntax.Is(name, "LARGE-REPLY"):
@@ -144,9 +146,13 @@ func newestEntries(log *slowlog.Log, countArg []byte) resp.Reply {
 		count = math.MaxInt64
 	}
 	return resp.ArrayFrom(log.Newest(count), func(e slowlog.Entry) resp.Reply {
-		return resp.ArrayOf(resp.NewInt(e.ID), resp.NewInt(e.At.Unix()), resp.NewInt(e.Amount),
+		entry := resp.ArrayOf(resp.NewInt(e.ID), resp.NewInt(e.At.Unix()), resp.NewInt(e.Amount),
 			resp.ArrayFrom(e.Args, resp.NewBulk),
 			resp.NewBulkString(e.Addr), resp.NewBulkString(e.Name))
+		if e.Phase != "" {
+			entry.Elems = append(entry.Elems, resp.NewBulkString(e.Phase))
+		}
+		return entry
 	})
 }
 

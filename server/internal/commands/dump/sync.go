@@ -140,7 +140,7 @@ func (f *Family) openSyncFile(c Client, args [][]byte) resp.Reply {
 	// The check comes after the request, so that it uses the rules that were in force when the file was made.
 	if c.Identity().Limited() && !c.SyncOptions().functionsOnly && !f.Table.ReadsAll(c.Identity().User(), args) {
 		req.Discard()
-		f.Denials.Add(acl.DeniedKey, access.TopLevel, "*", c.Identity().Name(), c.ClientInfo())
+		f.Denials.Add(acl.DeniedKey, access.TopLevel, "SYNC", "*", c.Identity().Name(), c.ClientInfo())
 		return errSyncKeys
 	}
 	return req.Replies[0]

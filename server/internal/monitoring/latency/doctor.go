@@ -75,8 +75,7 @@ func (m *Monitor) Doctor(slowLogOff bool) string {
 			return "The latency monitor is off. CONFIG SET latency-monitor-threshold 100 makes this node " +
 				"note what takes 100 milliseconds or more.\n"
 		}
-		return fmt.Sprintf("Nothing has taken %d ms or more on this node since latency-monitor-threshold was set.\n",
-			m.Threshold())
+		return fmt.Sprintf("Nothing has taken %d ms or more on this node.\n", m.Threshold())
 	}
 	var text strings.Builder
 	text.WriteString("These events took long on this node:\n\n")

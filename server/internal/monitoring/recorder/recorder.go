@@ -11,9 +11,11 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/cluster/phase"
 	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
+	"redoubt/server/internal/monitoring/auditlog"
 	"redoubt/server/internal/monitoring/hotkeys"
 	"redoubt/server/internal/monitoring/latency"
 	"redoubt/server/internal/monitoring/monitor"
@@ -28,22 +30,25 @@ type Recorder struct {
 	Entries *commands.Table // has the counters of each command
 	limits  *connection.Limits
 
+	Audit    auditlog.Log
 	Stats    *stats.Server
 	Latency  latency.Monitor
 	Monitors monitor.Set
 	HotKeys  hotkeys.Tracker
 
-	SlowLog, LargeRequests, LargeReplies slowlog.Log // of COMMANDLOG; SLOWLOG shows the first
+	SlowLog, SlowWaits, LargeRequests, LargeReplies slowlog.Log // of COMMANDLOG; SLOWLOG shows the first
+	// Stalls returns what has held up the node during a wait that ends now.
+	Stalls func(wait time.Duration) phase.Times
 
 	LatencyTracking atomic.Bool               // whether the latencies of commands are measured
 	percentiles     atomic.Pointer[[]float64] // that INFO shows, from 0 to 100
-	// reportThreshold is the shortest duration, in nanoseconds, for which SLOWLOG, LATENCY or MONITOR wants to hear
+	// reportThreshold is the shortest duration, in nanoseconds, for which COMMANDLOG, LATENCY or MONITOR wants to hear
 	// of a segment. Faster segments cost a single comparison.
 	reportThreshold atomic.Int64
 	mu              sync.Mutex // serializes UpdateThreshold
 }
 
-// New returns a recorder with the default thresholds of Redis.
+// New returns a recorder with the default thresholds.
 func New(counters *stats.Server, entries *commands.Table, limits *connection.Limits) *Recorder {
 	rec := &Recorder{Stats: counters, Entries: entries, limits: limits}
 	rec.Stats.Reset(&fsm.Stats{})
@@ -51,6 +56,10 @@ func New(counters *stats.Server, entries *commands.Table, limits *connection.Lim
 	rec.SetPercentiles(PercentilesDefault)
 	rec.SlowLog.SetThreshold(slowlog.ThresholdDefault)
 	rec.SlowLog.SetMax(slowlog.MaxDefault)
+	rec.SlowWaits.SetThreshold(slowlog.WaitDefault)
+	rec.SlowWaits.SetMax(slowlog.MaxDefault)
+	rec.Latency.SetThreshold(latency.ThresholdDefault)
+	rec.Audit.On.Store(true)
 	for _, log := range []*slowlog.Log{&rec.LargeRequests, &rec.LargeReplies} {
 		log.SetThreshold(slowlog.BytesDefault)
 		log.SetMax(slowlog.MaxDefault)
@@ -72,8 +81,10 @@ func (rec *Recorder) UpdateThreshold() {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	threshold := int64(math.MaxInt64)
-	if us := rec.SlowLog.Threshold(); us >= 0 && us < math.MaxInt64/1000 {
-		threshold = us * 1000
+	for _, us := range []int64{rec.SlowLog.Threshold(), rec.SlowWaits.Threshold()} {
+		if us >= 0 && us < math.MaxInt64/1000 {
+			threshold = min(threshold, us*1000)
+		}
 	}
 	if ms := rec.Latency.Threshold(); ms > 0 && ms < math.MaxInt64/1_000_000 {
 		threshold = min(threshold, ms*1_000_000)
@@ -123,6 +134,9 @@ type Call struct {
 	Shown      bool // MONITOR has shown the call already, when it began to wait
 }
 
+// IsAudited reports whether the call belongs in the audit log.
+func (c *Call) IsAudited() bool { return c.Entry.IsAudited(*c.Args) }
+
 func hasFastFlag(c Call) bool   { return c.Entry.Spec.Flags&command.Fast != 0 }
 func lacksFastFlag(c Call) bool { return !hasFastFlag(c) }
 
@@ -130,11 +144,13 @@ func lacksFastFlag(c Call) bool { return !hasFastFlag(c) }
 const NoIndex = -1
 
 // Segment is a segment: calls of one client that were executed together. Only their total time is known. In the
-// statistics, each call has an equal share of that time as its cost, and the whole time as its latency.
+// statistics, each call has an equal share of the busy time as its cost, and the whole time as its latency.
 type Segment struct {
 	From    Origin
 	Ran     []Call       // at least one
 	Scripts *ScriptCalls // what their scripts have called, or nil
+	Waits   *phase.Times // what has blocked their requests
+	Routed  bool         // the router has executed them
 	Took    time.Duration
 	Busy    time.Duration // the part of took in which the engine ran them; 0 if unknown
 	ForPeer bool          // the calls were sent by another node, which shows them to MONITOR itself
@@ -158,7 +174,7 @@ func (rec *Recorder) Record(e *Segment) {
 	if !rec.LatencyTracking.Load() {
 		latency = -1
 	}
-	share := e.Took / time.Duration(len(e.Ran))
+	share := e.busyTime() / time.Duration(len(e.Ran))
 	for i := 0; i < len(e.Ran); {
 		r := e.Ran[i].Entry
 		var calls, failed int64
@@ -178,9 +194,10 @@ func (rec *Recorder) Record(e *Segment) {
 	}
 }
 
-// reportCalls passes a segment to SLOWLOG, LATENCY and MONITOR.
+// reportCalls passes a segment to COMMANDLOG, LATENCY and MONITOR.
 func (rec *Recorder) reportCalls(e *Segment) {
 	rec.noteSlow(e)
+	rec.noteWait(e)
 	if rec.Latency.Wants(e.Took) {
 		if slices.ContainsFunc(e.Ran, lacksFastFlag) {
 			rec.Latency.Note(nodeinfo.EventCommand, e.Took)
@@ -259,10 +276,10 @@ func (rec *Recorder) showCalls(e *Segment) {
 
 // noteSlow adds the calls of a slow segment to SLOWLOG. If the share of each call exceeds the threshold, all calls
 // are added. Otherwise it is unknown which call was slow, and the first call of a command without the flag Fast
-// stands for the segment. As in Redis, time spent waiting does not count; LATENCY shows that.
+// stands for the segment. As in Redis, time spent waiting does not count: see noteWait.
 func (rec *Recorder) noteSlow(e *Segment) {
 	threshold := rec.SlowLog.Threshold()
-	took := cmp.Or(e.Busy, e.Took)
+	took := e.busyTime()
 	if threshold < 0 || took.Microseconds() < threshold {
 		return
 	}
@@ -309,9 +326,21 @@ func requestBytes(args [][]byte) int64 {
 // addTo adds the call to a log of COMMANDLOG, unless its command is never logged.
 func (c *Call) addTo(log *slowlog.Log, from Origin, amount int64) {
 	if c.Entry.Spec.Flags&command.SkipSlowlog == 0 {
-		addr, name := from.ShownAs()
-		log.Add(slowlog.Entry{Amount: amount, Args: redacted(c.Entry, *c.Args), Addr: addr, Name: name})
+		log.Add(c.entry(from, amount))
 	}
+}
+
+func (c *Call) entry(from Origin, amount int64) slowlog.Entry {
+	addr, name := from.ShownAs()
+	return slowlog.Entry{Amount: amount, Args: redacted(c.Entry, *c.Args), Addr: addr, Name: name}
+}
+
+// redacted returns a call as other clients may see it. They need not have the right to list the users.
+func redacted(r *commands.Entry, args [][]byte) [][]byte {
+	if r.Spec.Name == "ACL SETUSER" {
+		return append(args[:2:2], slices.Repeat([][]byte{[]byte(command.Redacted)}, len(args)-2)...)
+	}
+	return r.Spec.WithoutSecrets(args)
 }
 
 // recordScripts adds the commands that scripts have called to the statistics. Their time is charged to the script.

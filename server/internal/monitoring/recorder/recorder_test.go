@@ -1,7 +1,9 @@
 package recorder
 
 import (
+	"bytes"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,5 +78,24 @@ func TestReleasedScriptCallsKeepOnlyMemory(t *testing.T) {
 	c.Release()
 	if len(c.counts)+len(c.lines)+len(c.failed)+c.bytes > 0 || cap(c.counts) == 0 {
 		t.Errorf("the next request gets %+v", c)
+	}
+}
+
+func TestRedacted(t *testing.T) {
+	specs, err := command.NewTable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, call := range []string{
+		"ACL,SETUSER,u,on,SECRET,~k,db=1,(+get %R~k),resetpass", "CONFIG,SET,timeout,1,primaryauth,SECRET",
+		"CONFIG,SET,timeout,SECRET,SECRET", "SENTINEL,SET,m,auth-pass,SECRET", "RAFT,JOIN,a,b,1,5,SECRET,SECRET,SECRET",
+	} {
+		for _, secret := range []string{"x", ">x", "<x", "#x", "!x", "(>x)", "~k >x", "onx"} {
+			args := bytes.Split([]byte(strings.ReplaceAll(call, "SECRET", secret)), []byte(","))
+			got := string(bytes.Join(specs.WithoutSecrets(args), []byte(",")))
+			if got != strings.ReplaceAll(call, "SECRET", command.Redacted) {
+				t.Errorf("%q is shown as %s", args, got)
+			}
+		}
 	}
 }

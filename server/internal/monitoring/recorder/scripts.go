@@ -8,6 +8,7 @@ import (
 
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands"
+	"redoubt/server/internal/monitoring/auditlog"
 	"redoubt/server/internal/monitoring/monitor"
 	"redoubt/server/internal/monitoring/stats"
 )
@@ -15,8 +16,8 @@ import (
 // scriptTextMax bounds the bytes that a request keeps for MONITOR of the commands that its scripts call.
 const scriptTextMax = 16 << 20
 
-// ScriptCalls notes which commands the scripts of a request call, for the statistics and MONITOR. It is the
-// request's fsm.Tracer.
+// ScriptCalls notes which commands the scripts of a request call, for the statistics, MONITOR and the audit log. It
+// is the request's fsm.Tracer.
 type ScriptCalls struct {
 	entries *commands.Table
 	shown   bool // some client has called MONITOR
@@ -46,10 +47,12 @@ func (c *ScriptCalls) Release() {
 
 // scriptCount is how often a script has called a command with the same outcome.
 type scriptCount struct {
-	call  int
-	entry *commands.Entry
-	code  string // of the error, if there was one
-	calls int64
+	call    int
+	entry   *commands.Entry
+	code    string // of the error, if there was one
+	calls   int64
+	audited string // the text of the call, if it is audited
+	db      int    // of an audited call
 }
 
 // scriptLine is a command as MONITOR shows it.
@@ -88,7 +91,14 @@ func (c *ScriptCalls) Called(call, db int, args [][]byte, reply *resp.Reply) {
 			c.failed = append(c.failed, scriptFailure{call, reply.Text})
 		}
 	}
-	c.count(scriptCount{call: call, entry: r, code: code, calls: 1})
+	n := scriptCount{call: call, entry: r, code: code, calls: 1}
+	if r.IsAudited(args) {
+		n.audited, n.db = r.Spec.Name, db
+		if len(c.counts) < keptCounts { // a loop can make any number of different calls
+			n.audited = auditlog.Format(r.Spec.WithoutSecrets(args))
+		}
+	}
+	c.count(n)
 	if c.shown && !r.Hidden && c.bytes < scriptTextMax {
 		words := string(monitor.AppendWords(nil, redacted(r, args)))
 		c.bytes += len(words)
@@ -98,12 +108,38 @@ func (c *ScriptCalls) Called(call, db int, args [][]byte, reply *resp.Reply) {
 
 func (c *ScriptCalls) count(n scriptCount) {
 	for i := len(c.counts) - 1; i >= 0 && c.counts[i].call == n.call; i-- {
-		if old := &c.counts[i]; old.entry == n.entry && old.code == n.code {
+		if old := &c.counts[i]; old.entry == n.entry && old.code == n.code && old.audited == n.audited &&
+			old.db == n.db {
 			old.calls++
 			return
 		}
 	}
 	c.counts = append(c.counts, n)
+}
+
+// Audited returns the audited calls of the scripts that have these replies.
+func (c *ScriptCalls) Audited(replies []resp.Reply) (events []auditlog.Event) {
+	for i := range c.counts {
+		n := &c.counts[i]
+		if n.audited == "" || n.call >= len(replies) {
+			continue
+		}
+		outcome := auditlog.OK
+		if n.code != "" {
+			outcome = auditlog.Failed
+		} else if replies[n.call].IsError() { // some errors undo the script
+			outcome = auditlog.Unknown
+		}
+		events = append(events, auditlog.Event{
+			DB:      n.db,
+			Call:    n.audited,
+			Context: "lua",
+			Outcome: outcome,
+			Reason:  n.code,
+			Count:   n.calls,
+		})
+	}
+	return events
 }
 
 // appendShown appends the lines that MONITOR shows of one script.

@@ -20,6 +20,9 @@ const (
 	wordBytesMax = 128
 )
 
+// WaitDefault is the default threshold of slow waits, in microseconds.
+const WaitDefault = 100_000
+
 // Log has entries up to a limit. The zero value has a limit of 0.
 type Log struct {
 	threshold atomic.Int64 // in the unit of Entry.Amount
@@ -38,6 +41,7 @@ type Entry struct {
 	Args   [][]byte
 	Addr   string // of the client
 	Name   string // that the client has given itself, or ""
+	Phase  string // the longest one of a slow wait; "" in other logs
 }
 
 // Threshold returns the amount from which a call is logged. A negative value disables the log.

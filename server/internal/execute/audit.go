@@ -1,0 +1,178 @@
+package execute
+
+import (
+	"cmp"
+	"slices"
+
+	"redoubt/fsm"
+	"redoubt/internal/command"
+	"redoubt/internal/redis/resp"
+	"redoubt/server/internal/commands"
+	"redoubt/server/internal/monitoring/auditlog"
+	"redoubt/server/internal/monitoring/recorder"
+	"redoubt/server/internal/monitoring/stats"
+)
+
+// The node that admits a call audits it, and the nodes to which it passes the call do not. The calls of a script are
+// the exception: only the node that runs the script learns of them.
+
+const (
+	// secretHolder is the user of a client that has proven the cluster secret. No ACL user has a space in its name.
+	secretHolder = "(cluster secret)"
+	// auditBurst is how many intents or outcomes a client writes before it waits for the process log, which drops
+	// lines when its queue is full.
+	auditBurst = 64
+)
+
+// intent is an audited call that has no outcome yet.
+type intent struct {
+	call  *[]byte // the address of its first argument, which identifies a call that is attempted again
+	event auditlog.Event
+}
+
+// attribute adds the client to an event.
+func (c *Client) attribute(e auditlog.Event) auditlog.Event {
+	e.Addr, _ = c.Front.ShownAs()
+	e.User = c.Who.Name()
+	if c.Who.IsAdministrator() || c.Who.Trusted() {
+		e.User = secretHolder
+	}
+	return e
+}
+
+func (c *Client) findIntent(args [][]byte) int {
+	return slices.IndexFunc(c.intents, func(i intent) bool { return i.call == &args[0] })
+}
+
+// auditIntent announces a call if it is audited. actAs replaces the user, unless it is empty.
+func (c *Client) auditIntent(e *commands.Entry, db int, args [][]byte, actAs string) {
+	log := &c.Config.Recorder.Audit
+	if !e.IsAudited(args) || !log.On.Load() || c.IsPeer || c.IsProxied || c.findIntent(args) >= 0 {
+		return
+	}
+	event := c.attribute(auditlog.Event{
+		ID:      log.NextID(),
+		DB:      db,
+		Call:    auditlog.Format(e.Spec.WithoutSecrets(args)),
+		Outcome: auditlog.Intent,
+	})
+	event.User = cmp.Or(actAs, event.User)
+	log.Write(event)
+	c.intents = append(c.intents, intent{
+		call:  &args[0],
+		event: event,
+	})
+	if len(c.intents)%auditBurst == 0 {
+		c.syncAudit()
+	}
+}
+
+// auditSegment announces the audited calls that a segment passes to the engine.
+func (c *Client) auditSegment(seg *Segment) {
+	actAs := ""
+	for i := range seg.Queue {
+		if q := &seg.Queue[i]; q.IsForEngine() && !q.Denied.IsError() {
+			actAs = cmp.Or(q.ActAs, actAs)
+			c.auditIntent(q.Entry, q.DB, q.Args, actAs)
+		}
+	}
+	for i := range seg.Calls {
+		if call := &seg.Calls[i]; seg.Queue == nil && call.Index != recorder.NoIndex && call.IsAudited() {
+			c.auditIntent(call.Entry, int(call.DB), *call.Args, "")
+		}
+	}
+	c.syncAudit()
+}
+
+// syncAudit waits until the intents have left the process, which may die as soon as their calls are committed.
+func (c *Client) syncAudit() {
+	if len(c.intents) > 0 {
+		_ = c.Config.Recorder.Audit.Logger.Sync() // a broken log must not lock the operators out
+	}
+}
+
+// AuditOutcome writes the outcome of a call, if it was announced.
+func (c *Client) AuditOutcome(args [][]byte, reply *resp.Reply) {
+	i := c.findIntent(args)
+	if i < 0 {
+		return
+	}
+	event := c.attribute(c.intents[i].event) // a transaction may have logged in meanwhile
+	event.Outcome = auditlog.OK
+	if reply.IsError() {
+		event.Outcome = auditlog.Failed
+		event.Reason = stats.ErrorCode(reply.Text)
+	}
+	if reply.Cause == resp.CauseUncertain {
+		event.Outcome = auditlog.Unknown
+	}
+	c.Config.Recorder.Audit.Write(event)
+	c.intents = slices.Delete(c.intents, i, i+1)
+	if len(c.intents)%auditBurst == 0 {
+		c.syncAudit()
+	}
+}
+
+// EndAudit gives an outcome to the announced calls that have got no reply of their own.
+func (c *Client) EndAudit(outcome auditlog.Outcome) {
+	for _, i := range c.intents {
+		i.event.Outcome = outcome
+		c.Config.Recorder.Audit.Write(i.event)
+	}
+	c.intents = nil
+}
+
+// auditUnanswered writes the outcomes of a transaction that has ended without replies.
+func (c *Client) auditUnanswered(req *fsm.Request, err error) {
+	switch {
+	case len(c.intents) == 0:
+	case err != nil && c.Config.Failures.Reply(err).Cause == resp.CauseUncertain:
+		c.EndAudit(auditlog.Unknown)
+	case err != nil || req.Stale:
+		c.EndAudit(auditlog.Failed)
+	}
+}
+
+// Handle audits a call that handler executes.
+func (c *Client) Handle(e *commands.Entry, args [][]byte, handler func() resp.Reply) resp.Reply {
+	if e.IsAudited(args) {
+		c.auditIntent(e, c.Front.SelectedDB(), args, "")
+		c.syncAudit()
+	}
+	reply := handler()
+	c.AuditOutcome(args, &reply)
+	if e.Spec.Name == "RAFT JOIN" && !command.Inquires(e.Spec, args) {
+		c.auditJoin(e.Spec, args, &reply)
+	}
+	return reply
+}
+
+// auditJoin audits a request to join, or a failed login by the cluster secret. Nodes and tools repeat both.
+func (c *Client) auditJoin(spec *command.Spec, args [][]byte, reply *resp.Reply) {
+	event := c.attribute(auditlog.Event{
+		Call:    spec.Name,
+		Outcome: auditlog.Denied,
+	})
+	if command.ProvesSecret(spec, args) {
+		event.User = secretHolder
+	}
+	switch {
+	case reply.IsError():
+		event.Reason = stats.ErrorCode(reply.Text)
+	case command.LogsIn(args[2:]):
+		return
+	default:
+		event.Call = auditlog.Format(spec.WithoutSecrets(args))
+		event.Outcome = auditlog.Answered
+	}
+	c.Config.Recorder.Audit.Aggregate(event)
+}
+
+// auditScripts audits what the scripts of an executed request have called. It does not wait for the process log.
+func (c *Client) auditScripts(req *fsm.Request) {
+	if scripts, ok := req.Trace.(*recorder.ScriptCalls); ok && c.Config.Recorder.Audit.On.Load() {
+		for _, event := range scripts.Audited(req.Replies) {
+			c.Config.Recorder.Audit.Write(c.attribute(event))
+		}
+	}
+}
