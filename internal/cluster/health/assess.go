@@ -1,0 +1,231 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Facts are what one member, the observer, knows about its group.
+type Facts struct {
+	Self, Leader uint64        // Leader is 0 if none is known
+	Election     time.Duration // the election timeout
+	Members      []*Member     // ordered by id
+}
+
+// Member is what the observer knows about one member.
+type Member struct {
+	ID      uint64
+	Voter   bool
+	Corrupt bool
+	Space   uint8 // a raftnode.Space
+
+	Heard   bool          // the observer hears it
+	Silence time.Duration // since the observer last did
+	Refuses bool          // its host answers, but nothing listens at its address
+	Report  *Report       // nil without a recent one
+
+	// Match is the last entry that it has acknowledged to the observer, if the observer leads.
+	Match uint64
+	// StoreLag is how long ago the first entry that it has not stored was committed. ApplyLag is how long ago a peer
+	// applied the first entry that it has not.
+	StoreLag, ApplyLag time.Duration
+}
+
+// Fitness ranks members as leaders.
+type Fitness uint8
+
+// The ranks, from the worst to the best.
+const (
+	Unable   Fitness = iota // it could not serve writes
+	Degraded                // it would delay them
+	Fit
+)
+
+// Verdict is the judgement of one member.
+type Verdict struct {
+	Alive bool
+	// Dependable means that a quorum can count on it. A corrupt member is dependable, because its log is intact.
+	Dependable bool
+	Fitness    Fitness
+	// Stall is why it cannot follow the leader at all, although it is alive; otherwise "".
+	Stall Cause
+}
+
+// Assessment is the judgement of a group.
+type Assessment struct {
+	Verdicts map[uint64]Verdict
+	Findings []Finding
+	NoQuorum bool // see Summary
+
+	quorum int
+}
+
+// assessor holds the intermediate results of Assess.
+type assessor struct {
+	*Facts
+	quorum int
+	leader *Member          // nil unless it is alive
+	alive  []*Member        // ordered by id
+	causes map[uint64]Cause // by member: the result of diagnoseNode
+}
+
+// Assess judges a group.
+func Assess(f *Facts) Assessment {
+	a := assessor{
+		Facts:  f,
+		quorum: countVoters(f.Members, func(*Member) bool { return true })/2 + 1,
+		causes: map[uint64]Cause{},
+	}
+	findings := a.findAlive()
+	findings = append(findings, f.blameLinks(a.alive)...)
+	for _, m := range a.alive {
+		findings = append(findings, a.examine(m)...)
+	}
+	verdicts := make(map[uint64]Verdict, len(a.alive))
+	for _, m := range a.alive {
+		verdicts[m.ID] = a.judge(m)
+	}
+	return Assessment{
+		Verdicts: verdicts,
+		Findings: findings,
+		NoQuorum: a.leader != nil && countVoters(a.alive, a.acknowledges) < a.quorum,
+		quorum:   a.quorum,
+	}
+}
+
+func countVoters(members []*Member, match func(*Member) bool) (n int) {
+	for _, m := range members {
+		if m.Voter && match(m) {
+			n++
+		}
+	}
+	return n
+}
+
+// findAlive sets alive and leader, and returns findings about the other members.
+func (a *assessor) findAlive() (findings []Finding) {
+	anyRefuses := false
+	for _, m := range a.Members {
+		hears := func(witness *Member) bool {
+			l := witness.Report.link(m.ID)
+			return l.Peer == m.ID && !l.Silent
+		}
+		if !m.Heard && !slices.ContainsFunc(a.Members, hears) {
+			evidence := fmt.Sprintf("nothing has arrived from it for %v", round(m.Silence))
+			findings = append(findings, Finding{Fault{Cause: NodeDown, Node: m.ID}, evidence})
+			anyRefuses = anyRefuses || m.Refuses
+			continue
+		}
+		a.alive = append(a.alive, m)
+		if m.ID == a.Leader {
+			a.leader = m
+		}
+	}
+	if len(a.alive) == 1 && len(findings) > 1 && !anyRefuses { // one fault is likelier than several
+		return []Finding{{Fault{Cause: LinkDown, Node: a.Self}, "it hears no other member, unless all of them are down"}}
+	}
+	return findings
+}
+
+// examine records and returns the faults of a live member itself.
+func (a *assessor) examine(m *Member) (findings []Finding) {
+	add := func(cause Cause, evidence string) {
+		findings = append(findings, Finding{Fault{Cause: cause, Node: m.ID}, evidence})
+	}
+	if m.Corrupt {
+		add(Corrupt, "its state has failed a check")
+	}
+	if m.Space > 0 {
+		add(DiskLow, "its free space is below min-free-disk")
+	}
+	cause, evidence := a.diagnoseNode(m)
+	a.causes[m.ID] = cause
+	explained := cause == Behind && (m.Space > 0 || a.linkFault(a.leader, m) != "")
+	if cause != "" && !explained {
+		add(cause, evidence)
+	}
+	return findings
+}
+
+func (a *assessor) linkFault(from, to *Member) Cause {
+	if from == nil || from == to {
+		return ""
+	}
+	cause, _ := a.diagnoseLink(from, to)
+	return cause
+}
+
+// acknowledges reports whether the leader's entries reach a member's disk, and its answers the leader.
+func (a *assessor) acknowledges(m *Member) bool {
+	return a.causes[m.ID] != DiskStalled && a.linkFault(a.leader, m) != LinkDown &&
+		(a.leader == nil || !a.isStalled(a.leader, m))
+}
+
+func (a *assessor) judge(m *Member) Verdict {
+	cause := a.causes[m.ID]
+	stalled := cause == DiskStalled || cause == ApplierStalled
+	// A shortage that a majority shares is no fault of one member. Otherwise nobody could lead while keys are deleted.
+	lacksRoom := countVoters(a.alive, func(o *Member) bool { return o.Space < m.Space }) >= a.quorum
+	v := Verdict{
+		Alive:      true,
+		Dependable: a.acknowledges(m) && !stalled && !lacksRoom && m.StoreLag <= StallTime(a.Election),
+	}
+	if stalled {
+		v.Stall = cause
+	} else if a.linkFault(a.leader, m) == LinkStalled {
+		v.Stall = LinkStalled
+	}
+	switch {
+	case !m.Voter, m.Corrupt, stalled, lacksRoom, !a.reachesQuorum(m, LinkSlow):
+		v.Fitness = Unable
+	case cause != "", m.Report != nil && m.Report.Reluctant, !a.reachesQuorum(m, ""):
+		v.Fitness = Degraded
+	default:
+		v.Fitness = Fit
+	}
+	return v
+}
+
+// reachesQuorum reports whether m has links to a majority with working disks. The links may have the tolerated fault.
+func (a *assessor) reachesQuorum(m *Member, tolerated Cause) bool {
+	return countVoters(a.alive, func(o *Member) bool {
+		fault := a.linkFault(m, o)
+		return a.causes[o.ID] != DiskStalled && (fault == "" || fault == tolerated)
+	}) >= a.quorum
+}
+
+// ShouldYield reports whether the group is better off with another leader than this member. A slow member yields only
+// to a fit majority, because otherwise every commit would wait for it as a follower too.
+func (a *Assessment) ShouldYield(id uint64) bool {
+	switch a.Verdicts[id].Fitness {
+	case Unable:
+		return a.countOthers(id, Degraded) > 0
+	case Degraded:
+		return a.countOthers(id, Fit) >= a.quorum
+	}
+	return false
+}
+
+// CanElectWithout reports whether a majority of the other members is able to lead, so that they need neither the vote
+// nor the log of this one.
+func (a *Assessment) CanElectWithout(id uint64) bool { return a.countOthers(id, Degraded) >= a.quorum }
+
+func (a *Assessment) countOthers(id uint64, atLeast Fitness) (n int) {
+	for other, v := range a.Verdicts {
+		if other != id && v.Fitness >= atLeast {
+			n++
+		}
+	}
+	return n
+}
+
+// Explain returns the findings that involve a member, as text.
+func (a *Assessment) Explain(id uint64) (reasons []string) {
+	for _, f := range a.Findings {
+		if f.involves(id) {
+			reasons = append(reasons, fmt.Sprintf("%s: %s", f.Cause, f.Evidence))
+		}
+	}
+	return reasons
+}

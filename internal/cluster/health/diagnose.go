@@ -1,0 +1,200 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// A member is slow if it takes slowRatio times as long as its peers, plus slowFloor.
+	slowRatio = 3
+	slowFloor = 15 * time.Millisecond
+	// handoffs is about how often a sync or a round trip has to wait for a CPU in one process.
+	handoffs = 6
+	// slowSync and endlessApply need no comparison, so they also cover single nodes and faults that all members share.
+	slowSync     = 250 * time.Millisecond
+	endlessApply = time.Minute
+)
+
+// StallTime is how long a disk or an applier may make no progress.
+func StallTime(election time.Duration) time.Duration { return max(4*time.Second, 2*election) }
+
+// diagnoseNode returns the most fundamental fault in a member's progress, or "".
+func (f *Facts) diagnoseNode(m *Member) (_ Cause, evidence string) {
+	stall := StallTime(f.Election)
+	r := m.Report
+	if r == nil {
+		if m.StoreLag > stall {
+			return Behind, fmt.Sprintf("it lacks entries that were committed %v ago", round(m.StoreLag))
+		}
+		return "", ""
+	}
+	applyLimit := stall + slowRatio*f.longestApplyAfter(r.Applied)
+	switch {
+	case r.Writing > stall:
+		return DiskStalled, fmt.Sprintf("a write to its log has been pending for %v", round(r.Writing))
+	case r.Snapshot > 0:
+		return Snapshot, fmt.Sprintf("it has received %.1f MiB of a snapshot", float64(r.Snapshot)/(1<<20))
+	case r.Applying > applyLimit && m.ApplyLag > stall, r.Applying > max(applyLimit, endlessApply):
+		return ApplierStalled, fmt.Sprintf("it has applied nothing for %v, after entry %d", round(r.Applying), r.Applied)
+	}
+	if cause, evidence := f.diagnoseSlowness(m); cause != "" {
+		return cause, evidence
+	}
+	if m.ApplyLag > applyLimit {
+		return Behind, fmt.Sprintf("it lacks entries that its peers applied %v ago", round(m.ApplyLag))
+	}
+	return "", ""
+}
+
+// longestApplyAfter returns the longest time that any member has spent on one entry beyond an index.
+func (f *Facts) longestApplyAfter(index uint64) (longest time.Duration) {
+	for _, m := range f.Members {
+		if r := m.Report; r != nil && r.Applied > index {
+			longest = max(longest, r.Applying)
+			if r.LongIndex > index {
+				longest = max(longest, r.LongApply)
+			}
+		}
+	}
+	return longest
+}
+
+func (f *Facts) diagnoseSlowness(m *Member) (_ Cause, evidence string) {
+	r := m.Report
+	if p := f.outpacedBy(m, starves); p != nil {
+		return CPUStarved, fmt.Sprintf("it waits %v for a CPU while it uses %.2f cores; node %d waits %v",
+			round(r.Wakeup.Mean), r.CPUUsed, p.ID, round(p.Report.Wakeup.Mean))
+	}
+	if p := f.outpacedBy(m, syncsSlower); p != nil {
+		return DiskSlow, fmt.Sprintf("its syncs take %v; those of node %d take %v",
+			round(r.Sync.Mean), p.ID, round(p.Report.Sync.Mean))
+	}
+	cpuWait := handoffs * r.Wakeup.Mean
+	if r.Sync.Sustained > slowSync+cpuWait {
+		return DiskSlow, fmt.Sprintf("its syncs take %v", round(r.Sync.Mean))
+	}
+	// A disk that has begun to hang yields no samples.
+	if min(r.Writing, m.StoreLag) > f.Election+cpuWait {
+		return DiskSlow, fmt.Sprintf("it is still writing entries that were committed %v ago", round(m.StoreLag))
+	}
+	if p := f.outpacedBy(m, appliesSlower); p != nil {
+		return ApplierSlow, fmt.Sprintf("it takes %v to apply an entry; node %d takes %v",
+			round(r.Apply.Mean), p.ID, round(p.Report.Apply.Mean))
+	}
+	return "", ""
+}
+
+// outpacedBy returns a faster voter if m is slower than at least half of the other voters that report.
+func (f *Facts) outpacedBy(m *Member, slower func(own, peer *Report) bool) (faster *Member) {
+	balance := 0
+	for _, p := range f.Members {
+		switch {
+		case p == m, !p.Voter, p.Report == nil:
+		case slower(m.Report, p.Report):
+			faster = p
+			balance++
+		default:
+			balance--
+		}
+	}
+	if balance < 0 {
+		return nil
+	}
+	return faster
+}
+
+func starves(own, peer *Report) bool {
+	return peer.Wakeup.Known && exceeds(own.Wakeup.Sustained, peer.Wakeup.Mean) && !isOverloaded(own, peer)
+}
+
+func syncsSlower(own, peer *Report) bool {
+	return peer.Sync.Known && exceeds(own.Sync.Sustained-extraCPUWait(own, peer), peer.Sync.Mean)
+}
+
+// appliesSlower compares with the peak, because entries differ in cost and members batch them differently.
+func appliesSlower(own, peer *Report) bool {
+	return peer.Apply.Known && exceeds(own.Apply.Sustained-extraCPUWait(own, peer), peer.Apply.Peak) &&
+		!isOverloaded(own, peer)
+}
+
+func exceeds(own, peer time.Duration) bool { return own > slowRatio*peer+slowFloor }
+
+func extraCPUWait(own, peer *Report) time.Duration {
+	return handoffs * max(0, own.Wakeup.Mean-peer.Wakeup.Mean)
+}
+
+// isOverloaded reports whether a member uses so much CPU time that the peer would do little better with its load. Only
+// one core of the peer counts, since others may be busy or absent.
+func isOverloaded(own, peer *Report) bool {
+	return own.CPUUsed > min(cmp.Or(peer.CPULimit, 1), 1)/slowRatio
+}
+
+// diagnoseLink returns the worst fault in either direction between two members, or "".
+func (f *Facts) diagnoseLink(a, b *Member) (_ Cause, evidence string) {
+	directions := [][2]*Member{{a, b}, {b, a}}
+	for _, d := range directions {
+		if from, to := d[0], d[1]; to.Report.link(from.ID).Silent {
+			return LinkDown, fmt.Sprintf("node %d does not hear node %d", to.ID, from.ID)
+		}
+	}
+	for _, d := range directions {
+		if from, to := d[0], d[1]; f.isStalled(from, to) {
+			return LinkStalled, fmt.Sprintf("only small frames of node %d have reached node %d for %v",
+				from.ID, to.ID, round(to.Report.link(from.ID).Stalled))
+		}
+	}
+	if a.Report == nil || b.Report == nil {
+		return "", ""
+	}
+	delay := max(a.Report.link(b.ID).Delay, b.Report.link(a.ID).Delay)
+	if delay > slowFloor+handoffs*(a.Report.Wakeup.Mean+b.Report.Wakeup.Mean) {
+		return LinkSlow, fmt.Sprintf("round trips between nodes %d and %d take over %v longer than usual",
+			a.ID, b.ID, round(delay))
+	}
+	return "", ""
+}
+
+func (f *Facts) isStalled(from, to *Member) bool {
+	return to.Report.link(from.ID).Stalled >= max(2*suspectAfter, 2*f.Election)
+}
+
+// blameLinks returns the findings about the network between live members. One link cannot show which of its ends is at
+// fault. A node is blamed if all its links fail, while a link between two others works.
+func (f *Facts) blameLinks(alive []*Member) (findings []Finding) {
+	var faulty []Finding
+	for i, a := range alive {
+		for _, b := range alive[i+1:] {
+			if cause, evidence := f.diagnoseLink(a, b); cause != "" {
+				faulty = append(faulty, Finding{Fault{cause, a.ID, b.ID}, evidence})
+			}
+		}
+	}
+	others := len(alive) - 1
+	if len(faulty) == len(alive)*others/2 {
+		return faulty
+	}
+	unexplained := slices.Clone(faulty)
+	for _, m := range alive {
+		own := slices.DeleteFunc(slices.Clone(faulty), func(l Finding) bool { return !l.involves(m.ID) })
+		if len(own) == others {
+			evidence := "all its links are affected: " + own[0].Evidence
+			findings = append(findings, Finding{Fault{Cause: own[0].Cause, Node: m.ID}, evidence})
+			unexplained = slices.DeleteFunc(unexplained, func(l Finding) bool { return l.involves(m.ID) })
+		}
+	}
+	return append(findings, unexplained...)
+}
+
+func (f Fault) involves(id uint64) bool { return f.Node == id || f.Peer == id }
+
+// round keeps two significant digits.
+func round(d time.Duration) time.Duration {
+	unit := time.Microsecond
+	for d/unit >= 100 {
+		unit *= 10
+	}
+	return d.Round(unit)
+}

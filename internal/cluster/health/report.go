@@ -1,0 +1,84 @@
+package health
+
+import (
+	"encoding/binary"
+	"time"
+)
+
+// Report is what a member tells the others about itself. Its encoding is the fields of Vitals and of each Link, in
+// order and at their full width, so a change of these types needs a new kind of frame.
+type Report struct {
+	Vitals
+	Links []Link
+}
+
+// Vitals are a member's measurements of itself.
+type Vitals struct {
+	// Stored counts only committed entries.
+	Commit, Stored, Applied uint64
+
+	Space     uint8 // a raftnode.Space
+	Corrupt   bool
+	Reluctant bool   // it would decline leadership
+	Snapshot  uint64 // the bytes so far of the snapshot that it is receiving or installing
+
+	Writing  time.Duration // how long the current write to the log has taken, beyond what its size explains
+	Applying time.Duration // how long the applier has worked on the current entry
+	// LongApply is the longest time that a recent entry took to apply. No entry after LongIndex took long.
+	LongApply time.Duration
+	LongIndex uint64
+
+	Sync   Latency // of the log
+	Apply  Latency // per entry
+	Wakeup Latency // how late the Raft loop gets its ticks
+
+	CPUUsed, CPULimit float32 // in cores; a limit of 0 means none
+
+	// Backoff is how long a leader keeps its office although it is slow. Followers inherit it from their leader.
+	Backoff time.Duration
+}
+
+// Link is what a member measures about one peer.
+type Link struct {
+	Peer     uint64
+	Silent   bool          // nothing arrives from the peer
+	Stalled  time.Duration // how long its bulk stream has delivered nothing while its reports arrived
+	Delay    time.Duration // by how much round trips exceed twice their usual time
+	Received uint64        // bytes from the peer, cumulative
+	Echo     time.Duration // the timestamp of the peer's last probe plus the time since its arrival, or 0
+}
+
+// link returns the zero Link if there is no report, or if it lacks the peer.
+func (r *Report) link(peer uint64) Link {
+	if r != nil {
+		for _, l := range r.Links {
+			if l.Peer == peer {
+				return l
+			}
+		}
+	}
+	return Link{}
+}
+
+// Append appends the encoded report to dst.
+func (r *Report) Append(dst []byte) []byte {
+	// Encoding cannot fail for types of a fixed size.
+	dst, _ = binary.Append(dst, binary.BigEndian, &r.Vitals)
+	dst, _ = binary.Append(dst, binary.BigEndian, r.Links)
+	return dst
+}
+
+// DecodeReport returns nil if data is malformed.
+func DecodeReport(data []byte) *Report {
+	r := &Report{}
+	n, err := binary.Decode(data, binary.BigEndian, &r.Vitals)
+	linkSize := binary.Size(Link{})
+	if err != nil || len(data[n:])%linkSize != 0 {
+		return nil
+	}
+	r.Links = make([]Link, len(data[n:])/linkSize)
+	if _, err := binary.Decode(data[n:], binary.BigEndian, r.Links); err != nil {
+		return nil
+	}
+	return r
+}
