@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -45,6 +46,9 @@ type acknowledgement struct {
 // more than the log has on disk. See ADR 10.
 type ackFile struct {
 	synced func() (wal uint64, bytes int64) // returns how far the write-ahead log is durable
+
+	// lastIndex is now.last.Index, for readers that must not wait for the disk.
+	lastIndex atomic.Uint64
 
 	mu    sync.Mutex
 	file  vfs.File
@@ -110,6 +114,7 @@ func openAcked(
 		return nil, err
 	}
 	a := &ackFile{synced: synced, file: f, seq: seq, now: now, stop: make(chan struct{}), done: make(chan struct{})}
+	a.lastIndex.Store(now.last.Index)
 	go a.runSync()
 	return a, nil
 }
@@ -144,6 +149,7 @@ func (a *ackFile) write(sync bool, change func(*acknowledgement)) error {
 		return a.err
 	}
 	change(&a.now)
+	a.lastIndex.Store(a.now.last.Index)
 	a.seq++
 	a.buf = appendAcked(a.buf[:0], a.now, a.seq)
 	_, err := a.file.WriteAt(a.buf, int64(a.seq%2)*ackedSlotBytes)

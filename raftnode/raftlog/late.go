@@ -83,7 +83,7 @@ func (l *Log) SyncsLate() bool { return l.syncs.late.Load() }
 func (l *Log) Unsynced() bool { return l.syncs.pending() }
 
 // Synced returns the index of the last entry whose sync is known to have ended.
-func (l *Log) Synced() uint64 { return l.acked.last().Index }
+func (l *Log) Synced() uint64 { return l.acked.lastIndex.Load() }
 
 // Sync makes durable what was written before the call. It is safe to call concurrently with all other methods but
 // Close.
