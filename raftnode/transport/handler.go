@@ -83,6 +83,8 @@ type Hello struct {
 		Promise time.Duration `json:",omitempty"`
 		// ReadsByRound says that the reads of From must not rely on the leader's lease.
 		ReadsByRound bool `json:",omitempty"`
+		// Monitors says that From sends health reports, and pings and confirms its streams of frames.
+		Monitors bool `json:",omitempty"`
 	} `json:",omitzero"`
 }
 

@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"errors"
-	"io"
 	"sync"
 	"time"
 
@@ -135,17 +134,20 @@ func (l *link) serve() error {
 	}
 	l.use(s)
 	broken := make(chan error, 1)
-	go func() { // the peer sends nothing on this stream, so reading returns only when it ends
-		_, err := s.r.ReadByte()
-		if err == nil || errors.Is(err, io.EOF) {
-			err = errors.New("the peer closed the stream")
-		}
-		broken <- err
-	}()
+	go func() { broken <- s.awaitEnd(hello.Internal.Monitors) }()
+	var pings <-chan time.Time
+	if hello.Internal.Monitors {
+		ticker := time.NewTicker(pingInterval)
+		defer ticker.Stop()
+		pings = ticker.C
+	}
 	for {
 		select {
 		case err := <-broken:
 			return err
+		case <-pings:
+			l.send(nil)
+			continue
 		case <-l.wakeup:
 		}
 		if err := l.flush(s); err != nil {

@@ -17,6 +17,7 @@ type stream struct {
 	socket  net.Conn
 	conn    net.Conn  // socket, or TLS on it
 	tls     *tls.Conn // nil without TLS
+	inflow  *inflow
 	r       *bufio.Reader
 	w       *bufio.Writer
 	in, out *wire.MAC  // nil: records have only a checksum
@@ -30,10 +31,12 @@ func newStream(ctx context.Context, conn net.Conn) *stream {
 	if tcp, ok := conn.(network.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive) // without it dead peers are only detected later
 	}
+	in := &inflow{socket: conn}
 	return &stream{
+		inflow: in,
 		socket: conn,
 		conn:   conn,
-		r:      bufio.NewReaderSize(conn, streamBuffer),
+		r:      bufio.NewReaderSize(in, streamBuffer),
 		w:      bufio.NewWriterSize(conn, streamBuffer),
 		stop:   context.AfterFunc(ctx, func() { conn.Close() }),
 	}
@@ -133,6 +136,7 @@ func (s *stream) send(body []byte) error {
 
 // read returns the body of the next record, of at most limit bytes. The caller owns it.
 func (s *stream) read(limit int) ([]byte, error) {
+	s.inflow.inRecord = 0
 	if s.in != nil {
 		return readSealed(s.r, s.in, limit)
 	}

@@ -25,7 +25,7 @@ const (
 	// helloTimeout limits the time for connecting, without that for looking up the host, and then for the
 	// handshake.
 	helloTimeout = 2 * time.Second
-	// streamIdle is how long a write, or a chunk of a snapshot, may take.
+	// streamIdle is how long a chunk of a snapshot may take, or a write that the peer does not confirm.
 	streamIdle = 30 * time.Second
 	// verifyTimeout is how long the receiver of a snapshot may take to verify it.
 	verifyTimeout = 10 * streamIdle
@@ -63,13 +63,15 @@ type TCP struct {
 	serveGuest  atomic.Pointer[func(*Guest)]
 	relays      relays
 
-	mu    sync.Mutex
-	peers map[uint64]*peer
+	mu      sync.Mutex
+	peers   map[uint64]*peer
+	inflows map[uint64]*inflowCounters // by sender
 }
 
 // NewTCP returns a transport that listens on ln once it is started.
 func NewTCP(ln net.Listener, protect Protection) *TCP {
 	t := &TCP{ln: ln, protect: protect.withDefaults(), gate: wire.NewGate(handshakesMax), peers: make(map[uint64]*peer)}
+	t.inflows = make(map[uint64]*inflowCounters)
 	t.dialer.Network = network.System
 	t.tls.setMode(t.protect.TLS)
 	t.started = make(chan struct{})
@@ -191,6 +193,7 @@ func (t *TCP) serve(conn net.Conn) {
 	}
 	t.dialBack(first.Hello)
 	if first.Snapshot {
+		s.watchInput(t.countersOf(first.Hello.From), false)
 		_ = t.serveSnapshot(s, first.Hello.From)
 		return
 	}
@@ -198,6 +201,7 @@ func (t *TCP) serve(conn net.Conn) {
 		t.serveRelay(s, first.Hello.From)
 		return
 	}
+	s.watchInput(t.countersOf(first.Hello.From), first.Hello.Internal.Monitors)
 	for {
 		frame, err := s.read(recordMax)
 		if err != nil {

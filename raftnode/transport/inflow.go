@@ -1,0 +1,97 @@
+package transport
+
+import (
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"redoubt/internal/cluster/health"
+)
+
+// TCP's own timeouts miss a peer that is frozen, and a proxy that acknowledges bytes without forwarding them. So the
+// sender on a stream of frames sends an empty frame every pingInterval, and the receiver returns a byte whenever
+// anything arrives, at most twice per interval. Either end closes the stream after silenceMax without input. A large
+// frame may take any time as long as its bytes arrive.
+const (
+	pingInterval = 2 * time.Second
+	silenceMax   = 10 * time.Second
+)
+
+// Traffic returns how much has arrived from a peer.
+func (t Internal) Traffic(from uint64) health.Traffic {
+	c := t.countersOf(from)
+	return health.Traffic{Bytes: c.bytes.Load(), Large: c.large.Load()}
+}
+
+type inflowCounters struct{ bytes, large atomic.Uint64 }
+
+func (t *TCP) countersOf(id uint64) *inflowCounters {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.inflows[id] == nil {
+		t.inflows[id] = &inflowCounters{}
+	}
+	return t.inflows[id]
+}
+
+// inflow reads from the socket of a stream, and so sees the progress within a record.
+type inflow struct {
+	socket   io.Reader
+	counters *inflowCounters // nil if nothing is counted
+	confirm  func() error    // nil if the sender expects no confirmations
+
+	inRecord    int // the bytes since the last complete record
+	confirmedAt time.Time
+}
+
+func (in *inflow) Read(p []byte) (int, error) {
+	if in.confirm != nil && time.Since(in.confirmedAt) >= pingInterval/2 {
+		in.confirmedAt = time.Now()
+		if err := in.confirm(); err != nil {
+			return 0, err
+		}
+	}
+	n, err := in.socket.Read(p)
+	if in.counters != nil {
+		in.counters.bytes.Add(uint64(n))
+		in.inRecord += n
+		if in.inRecord > health.LargeFrame {
+			in.counters.large.Add(uint64(n))
+		}
+	}
+	return n, err
+}
+
+// watchInput begins to count what arrives. With confirm, it also limits the sender's silence.
+func (s *stream) watchInput(counters *inflowCounters, confirm bool) {
+	s.inflow.counters = counters
+	if confirm {
+		s.inflow.confirm = s.confirmInput
+	}
+}
+
+func (s *stream) confirmInput() error {
+	if err := s.setTimeout(silenceMax); err != nil {
+		return err
+	}
+	_, _ = s.conn.Write([]byte{0}) // if the sender has closed the stream, its last frames are still to be read
+	return nil
+}
+
+// awaitEnd returns why the stream on which this node sends has ended. Each confirmation extends the deadline of reads
+// and writes.
+func (s *stream) awaitEnd(confirmed bool) error {
+	for {
+		if confirmed {
+			if err := s.setTimeout(silenceMax); err != nil {
+				return err
+			}
+		}
+		if _, err := s.r.ReadByte(); errors.Is(err, io.EOF) {
+			return errors.New("the peer closed the stream")
+		} else if err != nil {
+			return err
+		}
+	}
+}
