@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/storage/engine"
 	"redoubt/internal/system/failpoint"
@@ -31,6 +32,8 @@ type appender struct {
 	view     *roleView
 	stats    *Stats
 	onSync   func(took time.Duration)
+	writing  *pendingWrite
+	syncs    *health.Gauge
 	incoming *incomingDir
 	syncer   *syncer
 	restore  func(dir string, pos Position) error // replaces the state, on the applier
@@ -41,7 +44,12 @@ type appender struct {
 	history  phase.History
 }
 
-func (a *appender) submit(m *pb.Message) { a.queue.put(m) }
+func (a *appender) submit(m *pb.Message) {
+	if len(m.GetEntries()) > 0 {
+		a.writing.queue(a.time.now())
+	}
+	a.queue.put(m)
+}
 
 // run executes the queued messages until the queue is closed or the group fails.
 func (a *appender) run() {
@@ -154,18 +162,21 @@ func (a *appender) append(messages []*pb.Message, entries []*pb.Entry) error {
 		return nil
 	}
 	a.stats.AppendedEntries.Add(uint64(len(entries)))
-	a.stats.AppendedBytes.Add(uint64(entriesSize(entries)))
-	start := a.time.now()
-	defer func() { a.onSync(a.time.now() - start) }()
+	size := entriesSize(entries)
+	a.stats.AppendedBytes.Add(uint64(size))
 	for _, e := range entries {
 		if isOwn(e) {
 			a.ownEntry = e.GetIndex()
 		}
 	}
 	late := a.log.SyncsLate()
-	if late && !promise && a.syncer.unsyncedFor() < unsyncedMax && a.index.applied() >= a.ownEntry {
+	deferSync := late && !promise && a.syncer.unsyncedFor() < unsyncedMax && a.index.applied() >= a.ownEntry
+	start := a.time.now()
+	a.writing.begin(start, size)
+	defer a.noteWritten(start, size, !deferSync)
+	if deferSync {
 		err := a.log.Append(nil, entries, false)
-		a.syncer.noteUnsynced()
+		a.syncer.noteUnsynced(size)
 		return err
 	}
 	if late && hard != nil && !slices.ContainsFunc(entries, isChange) {
@@ -179,6 +190,18 @@ func (a *appender) append(messages []*pb.Message, entries []*pb.Entry) error {
 	}
 	return failpoint.HardStateAfter.After(a.log.Append(hard, entries, true))
 }
+
+func (a *appender) noteWritten(start time.Duration, size int64, synced bool) {
+	now := a.time.now()
+	a.writing.end()
+	a.onSync(now - start)
+	if synced {
+		a.syncs.Add(now, now-start, roundsIn(size))
+	}
+}
+
+// roundsIn returns for how many syncs a write counts, so that one that merges many rounds does not look slow.
+func roundsIn(size int64) int { return 1 + int(size/entryMax) }
 
 func entriesSize(entries []*pb.Entry) (size int64) {
 	for _, e := range entries {
@@ -220,6 +243,8 @@ func (a *appender) deliver(responses []*pb.Message, appended bool) {
 // atomic switch leaves the old state and the old log. After a later crash, Log.Recover finds the note of
 // BeginInstall and completes the installation.
 func (a *appender) install(m *pb.Message) (err error) {
+	a.writing.suspend() // the installation also waits for the applier
+	defer a.writing.end()
 	pos := snapshotPosition(m)
 	if err := a.incoming.claim(pos); err != nil {
 		return err
@@ -269,17 +294,23 @@ const (
 // syncer performs the deferred syncs of the log (raftlog.Log.SyncLate) within a second of each append. It has its own
 // goroutine, which the loop wakes. The appender reports the appends.
 type syncer struct {
-	time *timing
-	log  *raftlog.Log
-	life *lifecycle
+	time    *timing
+	log     *raftlog.Log
+	life    *lifecycle
+	writing *pendingWrite
+	syncs   *health.Gauge
 
-	due signal
+	due   signal
+	bytes atomic.Int64 // appended since the last background sync began
 	// When the oldest unsynced entry was written, on the monotonic clock, in ns; 0 if there is none.
 	unsynced atomic.Int64
 }
 
 // noteUnsynced records that the log has entries that are not synced.
-func (s *syncer) noteUnsynced() { s.unsynced.CompareAndSwap(0, max(1, int64(s.time.now()))) }
+func (s *syncer) noteUnsynced(size int64) {
+	s.bytes.Add(size)
+	s.unsynced.CompareAndSwap(0, max(1, int64(s.time.now())))
+}
 
 // unsyncedFor returns for how long the log has had entries that are not synced.
 func (s *syncer) unsyncedFor() time.Duration {
@@ -298,14 +329,20 @@ func (s *syncer) tick() {
 func (s *syncer) run() { s.due.serve(s.life.ctx, s.sync) }
 
 func (s *syncer) sync() {
-	began := max(1, int64(s.time.now()))
+	began := s.time.now()
+	size := s.bytes.Swap(0)
+	s.writing.begin(began, size)
+	defer s.writing.end()
 	if err := s.log.Sync(); err != nil {
 		s.life.fail(fmt.Errorf("sync log: %w", err))
 		return
 	}
+	if now := s.time.now(); size > 0 {
+		s.syncs.Add(now, now-began, roundsIn(size))
+	}
 	s.unsynced.Store(0)
 	if s.log.Unsynced() {
-		s.unsynced.CompareAndSwap(0, began)
+		s.unsynced.CompareAndSwap(0, max(1, int64(began)))
 	}
 }
 

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/cluster/phase"
 	"redoubt/internal/system/failpoint"
 	"redoubt/internal/system/scheduling"
@@ -24,6 +26,13 @@ type applyTask struct {
 // promptBytes is the size of applied entries above which the loop is woken at once.
 const promptBytes = 64 << 10
 
+// Progress is visible only between batches, and reads give up on a node that shows none. A batch is therefore sized to
+// take about batchTime. batchEntriesMax bounds the error when costly entries follow cheap ones.
+const (
+	batchTime       = 100 * time.Millisecond
+	batchEntriesMax = 32
+)
+
 // applier applies committed entries to the state machine and to the membership, in order. It is raft's apply
 // thread, and has its own goroutine. The loop calls submit, and the appender calls restoreInOrder.
 type applier struct {
@@ -35,6 +44,7 @@ type applier struct {
 	mail        *mailbox
 	index       *logIndexes
 	stats       *Stats
+	latency     *health.Gauge
 	pending     *pendingSet
 	clock       *logClock
 	snapshots   *snapshotter
@@ -44,9 +54,10 @@ type applier struct {
 	broadcaster *broadcaster
 	applyChange func(appliedChange) // must run on the loop
 
-	queue fifo[applyTask]
-	batch applyBatch
-	term  uint64 // of the last applied entry
+	queue     fifo[applyTask]
+	batch     applyBatch
+	term      uint64        // of the last applied entry
+	entryTime time.Duration // the mean of the last batch
 
 	history phase.History
 }
@@ -109,11 +120,12 @@ func mergeApplies(tasks []applyTask) (n int, entries []*pb.Entry, responses []*p
 	return n, entries, responses
 }
 
-// apply applies entries in as few batches as possible. Raft gets the responses after the last one.
+// apply applies entries in batches. Raft gets the responses after the last one.
 func (a *applier) apply(entries []*pb.Entry, responses []*pb.Message) error {
 	term, size := a.term, entriesSize(entries)
 	for len(entries) > 0 {
-		ms, changed, err := a.batch.decode(entries, *a.peers.members())
+		limit := min(len(entries), batchEntriesMax, 1+int(batchTime/(a.entryTime+1)))
+		ms, changed, err := a.batch.decode(entries[:limit], *a.peers.members())
 		if errors.Is(err, errRolledBack) {
 			return markCopy(a.log, a.peers.self, err.Error())
 		}
@@ -148,7 +160,10 @@ func (a *applier) applyDecoded(entries []*pb.Entry, ms membership, changed bool)
 	if err := failpoint.ApplyAfter.After(a.machine.Apply(b.entries)); err != nil {
 		return fmt.Errorf("apply log entries up to %d: %w", last.Index, err)
 	}
-	a.index.noteApplyTime(len(entries), a.time.now()-start)
+	now := a.time.now()
+	a.entryTime = (now - start) / time.Duration(len(entries))
+	a.latency.Add(now, now-start, len(entries))
+	a.index.noteApplyTime(len(entries), now-start)
 	a.clock.noteApplied(a.machine.Time())
 	if err := a.applyChanges(b.changes, last.Index); err != nil {
 		b.finish(nil)

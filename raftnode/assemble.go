@@ -6,6 +6,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/cluster/health"
+	"redoubt/internal/system/cpu"
 	"redoubt/raftnode/transport"
 )
 
@@ -45,6 +47,7 @@ func assemble(cfg Config, stepped bool) *Group {
 		check:        &g.check,
 		endpoints:    &g.endpoints,
 		departure:    &g.departure,
+		health:       &g.health,
 		state: raftState{
 			time:  t,
 			self:  cfg.NodeID,
@@ -105,6 +108,7 @@ func assemble(cfg Config, stepped bool) *Group {
 	g.assembleStorage(t)
 	g.assembleConsensus(t)
 	g.assembleMaintenance(t)
+	g.assembleHealth(t, stepped)
 	// Answers to the previous run of this node may still arrive. Their numbers must mean nothing to this run.
 	l.reads.nextID = run
 	g.requests.lastID.Store(run)
@@ -231,15 +235,19 @@ func (g *Group) assembleStorage(t *timing) {
 		view:     &g.view,
 		stats:    &g.stats,
 		onSync:   cfg.Timings.LogSync,
+		writing:  &l.vitals.appending,
+		syncs:    &l.vitals.syncs,
 		incoming: &g.incomingDir,
 		restore:  g.applier.restoreInOrder,
 		syncer:   &g.syncer,
 	}
 	g.syncer = syncer{
-		time: t,
-		log:  cfg.Log,
-		life: &g.life,
-		due:  newSignal(),
+		time:    t,
+		log:     cfg.Log,
+		life:    &g.life,
+		writing: &l.vitals.syncing,
+		syncs:   &l.vitals.syncs,
+		due:     newSignal(),
 	}
 	g.appender.queue.init()
 	g.applier = applier{
@@ -255,6 +263,7 @@ func (g *Group) assembleStorage(t *timing) {
 		clock:       &g.clock,
 		snapshots:   &g.snapshots,
 		addresses:   &g.addresses,
+		latency:     &l.vitals.applies,
 		hasReader:   cfg.KeepLog != nil,
 		changed:     cfg.Changed,
 		applyChange: l.applyChange,
@@ -288,7 +297,7 @@ func (g *Group) assembleConsensus(t *timing) {
 	l := &g.loop
 	state := &l.state
 	peers := &g.peers
-	timedOut := func(since time.Duration) bool { return state.timedOut(since, l.disk.isHung()) }
+	timedOut := func(since time.Duration) bool { return state.timedOut(since, g.health.isCutOff()) }
 	sender := &snapshotSender{
 		peers:     peers,
 		logger:    cfg.Logger,
@@ -347,6 +356,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		joined:    cfg.Joined,
 		tail:      &l.tail,
 		promise:   &l.promise,
+		stepDown:  &l.stepDown,
 	}
 	l.tail = lostTail{
 		state:  state,
@@ -366,18 +376,20 @@ func (g *Group) assembleConsensus(t *timing) {
 		isCorruptMember: g.check.isCorruptMember,
 		reliability:     g.departure.reliability,
 		priorities:      &g.priorities,
+		health:          &g.health,
 	}
 	l.proposer = proposer{
-		state:     state,
-		peers:     peers,
-		time:      t,
-		index:     &g.index,
-		pending:   &g.pending,
-		entryHead: g.clock.entryHead,
-		timedOut:  timedOut,
-		nextSeq:   1,
-		forwarder: &l.forwarder,
-		forwards:  newForwardReceiver(state, peers, t),
+		state:       state,
+		peers:       peers,
+		time:        t,
+		index:       &g.index,
+		pending:     &g.pending,
+		entryHead:   g.clock.entryHead,
+		timedOut:    timedOut,
+		lacksQuorum: g.health.lacksQuorum,
+		nextSeq:     1,
+		forwarder:   &l.forwarder,
+		forwards:    newForwardReceiver(state, peers, t),
 	}
 	l.forwarder = forwarder{
 		state:   state,
@@ -418,6 +430,8 @@ func (g *Group) assembleMaintenance(t *timing) {
 		isDisputed:      g.check.isDisputed,
 		timeOfDay:       g.clock.timeOfDay,
 		isLeaving:       g.departure.isLeaving,
+		isDependable:    g.health.isDependable,
+		proof:           &l.proof,
 		learners: learners{
 			state:  state,
 			peers:  peers,
@@ -488,6 +502,7 @@ func (g *Group) assembleMaintenance(t *timing) {
 		requests: &g.requests,
 		cleared:  make(chan struct{}),
 		roll:     &g.roll,
+		health:   &g.health,
 	}
 	g.roll = rollCall{
 		peers:     peers,
@@ -497,23 +512,14 @@ func (g *Group) assembleMaintenance(t *timing) {
 		answers:   map[uint64]presence{},
 		isLeaving: func() bool { return g.departure.isCleared() || g.priorities.hasWithdrawn() },
 	}
-	l.disk = diskMonitor{
+	g.space = spaceMonitor{
 		state:    state,
+		peers:    peers,
 		time:     t,
 		logger:   cfg.Logger,
-		index:    &g.index,
-		transfer: transfer,
-	}
-	g.space = spaceMonitor{
-		state:           state,
-		peers:           peers,
-		time:            t,
-		logger:          cfg.Logger,
-		ownSpace:        cfg.Space,
-		transfer:        transfer,
-		reclaim:         g.snapshots.reclaim,
-		isCorruptMember: g.check.isCorruptMember,
-		reports:         map[uint64]spaceReport{},
+		ownSpace: cfg.Space,
+		reclaim:  g.snapshots.reclaim,
+		reports:  map[uint64]spaceReport{},
 	}
 	g.check = stateCheck{
 		state:         state,
@@ -532,5 +538,51 @@ func (g *Group) assembleMaintenance(t *timing) {
 			}
 			return err == nil
 		},
+	}
+}
+
+// assembleHealth creates the parts that judge the members, and act on the verdict.
+func (g *Group) assembleHealth(t *timing, stepped bool) {
+	cfg := &g.cfg
+	l := &g.loop
+	readCPU := cpu.Read
+	if stepped { // a simulation must be repeatable
+		readCPU = func() cpu.Stats { return cpu.Stats{} }
+	}
+	traffic := func(uint64) health.Traffic { return health.Traffic{} }
+	if tcp, ok := cfg.Transport.(*transport.TCP); ok {
+		traffic = tcp.Internal().Traffic
+	}
+	l.vitals = vitals{
+		time:     t,
+		log:      cfg.Log,
+		index:    &g.index,
+		incoming: &g.incomingDir,
+		machine:  cfg.Machine,
+		readCPU:  readCPU,
+	}
+	g.health = healthMonitor{
+		state:       &l.state,
+		peers:       &g.peers,
+		time:        t,
+		links:       &g.links.states,
+		vitals:      &l.vitals,
+		space:       &g.space,
+		check:       &g.check,
+		stepDown:    &l.stepDown,
+		mayTakeOver: l.elections.mayTakeOver,
+		traffic:     traffic,
+	}
+	l.stepDown = stepDown{
+		state:    &l.state,
+		time:     t,
+		logger:   cfg.Logger,
+		lease:    &g.lease,
+		health:   &g.health,
+		transfer: l.transfer.start,
+	}
+	l.proof = syncProof{
+		state: &l.state,
+		time:  t,
 	}
 }

@@ -261,7 +261,7 @@ func (b *broadcastReceiver) sendReceipt(to uint64, s *broadcastSource, index uin
 	}
 	if index > s.awaited && b.index.lag(index) <= receiptLagMax {
 		s.awaited = index
-		b.index.whenApplied(&appliedWaiter{index, send})
+		b.index.whenApplied(&appliedWaiter{index: index, then: func(error) { send() }})
 	}
 	send()
 }

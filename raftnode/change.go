@@ -50,6 +50,8 @@ type memberChanges struct {
 	isDisputed      func() bool // see stateCheck.isDisputed
 	timeOfDay       func() time.Time
 	logMember       func(Member)
+	isDependable    func(id uint64) bool
+	proof           *syncProof
 
 	learners     learners
 	replacements replacements
@@ -57,7 +59,14 @@ type memberChanges struct {
 	// proposed is the index of the last change that this leader has proposed in its term. It is unknownIndex until raft
 	// has assigned the index: raft silently drops a change while another one is not applied.
 	proposed  uint64
-	requester requestID // of that change
+	requester requestID        // of that change
+	unproven  *requestedChange // waits for a syncProof
+}
+
+type requestedChange struct {
+	Change
+	by      requestID
+	expires time.Duration // unless the request is repeated
 }
 
 const unknownIndex = math.MaxUint64
@@ -66,6 +75,7 @@ const changeUnderWay = "another change of the members is under way"
 
 func (mc *memberChanges) newTerm() {
 	mc.proposed = 0
+	mc.unproven = nil
 	mc.learners.reset()
 }
 
@@ -90,6 +100,19 @@ func (mc *memberChanges) locate(entries []*pb.Entry) {
 // propose starts a change, on the leader. The requesting node sees the effect in its log. The answer says only whether
 // there will be no effect, and why.
 func (mc *memberChanges) propose(by requestID, c Change) answer {
+	return mc.attempt(&requestedChange{c, by, mc.time.now() + mc.time.election()})
+}
+
+// resume continues a change that waits for acknowledgements, so that it need not wait for its request to be repeated.
+func (mc *memberChanges) resume() {
+	if r := mc.unproven; r != nil && mc.time.now() < r.expires && mc.state.isLeader() {
+		mc.attempt(r)
+	}
+}
+
+func (mc *memberChanges) attempt(r *requestedChange) answer {
+	mc.unproven = nil
+	c := r.Change
 	ms := mc.peers.members()
 	m, _ := ms.find(c.Member.ID)
 	switch {
@@ -99,7 +122,7 @@ func (mc *memberChanges) propose(by requestID, c Change) answer {
 		return answer{Again: "the previous change is being applied"}
 	case c.Op == OpPromote && m.Learner && !mc.learners.isMeasured(m.ID):
 		return answer{Again: "the progress of the learner is not known yet"}
-	case mc.isPending() && mc.requester == by:
+	case mc.isPending() && mc.requester == r.by:
 		return answer{Wait: true}
 	}
 	c, done, err := mc.resolve(*ms, c)
@@ -125,6 +148,10 @@ func (mc *memberChanges) propose(by requestID, c Change) answer {
 		}
 		return answer{Again: "the leader transfers leadership first"}
 	}
+	if after.voters(everyMember) < ms.voters(everyMember) && !mc.proof.isGiven(after, mc.stays) {
+		mc.unproven = r
+		return answer{Wait: true}
+	}
 	c.Description = nil
 	c.Claim = nil
 	cc, err := c.conf()
@@ -135,7 +162,7 @@ func (mc *memberChanges) propose(by requestID, c Change) answer {
 		return answer{Again: "leadership is being handed over"}
 	}
 	mc.proposed = unknownIndex
-	mc.requester = by
+	mc.requester = r.by
 	return answer{Wait: true}
 }
 
@@ -236,7 +263,7 @@ func (mc *memberChanges) checkBuild(ms membership, c Change) error {
 }
 
 // keepsQuorum refuses a change after which, as far as the leader knows, no majority of voters would be
-// active. A voter whose stop has begun does not count: it was spared by the members before the change.
+// dependable.
 func (mc *memberChanges) keepsQuorum(before, after membership, c Change) error {
 	if c.Op == OpAdd {
 		return nil // learners do not count for the majority
@@ -248,12 +275,15 @@ func (mc *memberChanges) keepsQuorum(before, after membership, c Change) error {
 	if voters == before.voters(everyMember) {
 		return nil
 	}
-	stays := func(m Member) bool { return mc.state.isActive(m.ID) && !mc.isLeaving(m.ID) }
-	if active := after.voters(stays); active <= voters/2 {
+	if active := after.voters(mc.stays); active <= voters/2 {
 		return fmt.Errorf("only %d of the %d remaining voters would be active: no majority", active, voters)
 	}
 	return nil
 }
+
+// stays reports whether the members after a change can count on a voter. One whose stop has begun was spared by the
+// members before the change.
+func (mc *memberChanges) stays(m Member) bool { return mc.isDependable(m.ID) && !mc.isLeaving(m.ID) }
 
 // tick measures the progress of all learners on the leader, and promotes those that have caught up and are to vote.
 func (mc *memberChanges) tick() {

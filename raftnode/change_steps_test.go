@@ -89,6 +89,7 @@ func TestReadsOfTheLastMember(t *testing.T) {
 	s.acknowledge()
 	s.loop.changes.propose(requestID{1, 1}, Change{Op: OpRemove, Member: Member{ID: 3}})
 	s.run()
+	s.acknowledge() // the proof
 	s.acknowledge()
 	s.loop.changes.propose(requestID{1, 2}, Change{Op: OpRemove, Member: Member{ID: 2}})
 	s.run()
@@ -138,6 +139,7 @@ func TestReplacedMemberIsLeft(t *testing.T) {
 		t.Fatalf("%+v", a)
 	}
 	s.run()
+	s.acknowledge() // the proof
 	if len(streams.left) > 0 {
 		t.Errorf("the streams to %v end before the change is committed", streams.left)
 	}

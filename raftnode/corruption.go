@@ -100,7 +100,7 @@ func (c *stateCheck) forget(id uint64) {
 // markCorrupt declares this node corrupt, permanently.
 func (c *stateCheck) markCorrupt(why string) {
 	if c.setCorrupt(why) && c.persist(why) {
-		_ = c.transfer(0) // without another candidate this node remains the leader, and tries again later
+		_ = c.transfer(0) // without another candidate this node remains the leader, until stepDown finds one
 	}
 }
 
@@ -144,8 +144,7 @@ func (c *stateCheck) tick() {
 		return
 	}
 	c.since = c.time.now()
-	if c.corruptReason() != "" { // there was no other candidate before
-		_ = c.transfer(0)
+	if c.isCorrupt() {
 		return
 	}
 	c.endRound()

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -33,6 +34,7 @@ type departure struct {
 	view     *roleView
 	requests *requests
 	roll     *rollCall
+	health   *healthMonitor
 
 	cleared chan struct{}
 	awaits  atomic.Value // a string
@@ -47,10 +49,8 @@ type departure struct {
 	release    func()
 	progress   map[uint64]Progress // nil without a recent answer
 	progressAt time.Duration
-
-	// A voter has caught up if it has the entry goal, which was committed at most two election timeouts ago.
-	goal, nextGoal uint64
-	goalAt         time.Duration
+	goal       uint64 // the entry that a voter must have stored
+	commit     uint64 // as of the previous answer; the goal if the leader provides no proof
 }
 
 func (d *departure) begin() {
@@ -59,10 +59,8 @@ func (d *departure) begin() {
 	}
 	d.waiting = true
 	d.since = d.time.now()
-	d.goal = d.index.committed()
-	d.nextGoal = d.goal
-	d.goalAt = d.since
-	d.query = request{Status: true}
+	d.commit = d.index.committed()
+	d.query = request{Status: true, Proof: d.peers.members().voters(everyMember) > 1}
 	d.answers, d.release = d.requests.register(&d.query)
 	d.requests.send(d.query)
 	d.roll.drawTicket()
@@ -105,16 +103,13 @@ func (d *departure) followProgress() {
 		if a.Status != nil {
 			d.progress = a.Status.Progress
 			d.progressAt = now
+			d.goal = cmp.Or(a.Status.Proof, d.commit)
+			d.commit = a.Status.Commit
 		}
 	default:
 	}
 	if now-d.progressAt > d.time.election() {
 		d.progress = nil
-	}
-	if now-d.goalAt > d.time.election() {
-		d.goal = d.nextGoal
-		d.nextGoal = d.index.committed()
-		d.goalAt = now
 	}
 }
 
@@ -153,6 +148,7 @@ func (d *departure) decide() (majority []uint64, awaits string) {
 func (d *departure) describe(m Member) otherVoter {
 	p, answered := d.roll.answerOf(m.ID)
 	progress := d.progress[m.ID]
+	verdict := d.health.verdict(m.ID)
 	v := otherVoter{id: m.ID, condition: voterReady, wantsToStop: p.Ticket != 0 || p.Leaving, unreached: p.Unreached}
 	switch {
 	case !answered && !progress.Active:
@@ -165,7 +161,9 @@ func (d *departure) describe(m Member) otherVoter {
 		v.condition = voterStopping
 	case progress.Corrupt:
 		v.condition = voterCorrupt
-	case !progress.Active, progress.Match < d.goal, answered && !p.Fit:
+	case verdict.Stall != "":
+		v.condition = voterStalled
+	case !progress.Active, progress.Match < d.goal, !verdict.Dependable, answered && !p.Fit:
 		v.condition = voterBehind
 	}
 	return v

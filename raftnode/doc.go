@@ -55,7 +55,8 @@
 //	announcer      announce.go    the addresses and versions in the log
 //	logRetention   retention.go   how much of the log is kept for followers
 //	durability     durable.go     which entries a majority has synced
-//	diskMonitor    slowdisk.go    a disk that is slow or hangs
+//	healthMonitor  health.go      which members work, by their reports and this node's vitals.go
+//	stepDown       stepdown.go    the end of a leader that holds the group back
 //	spaceMonitor   space.go       free disk space
 //	stateCheck     corruption.go  the comparison of state hashes
 //	endpointSearch endpoints.go   where the other members reach a member whose name is stale

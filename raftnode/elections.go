@@ -28,6 +28,7 @@ type elections struct {
 	founding  *founding
 	tail      *lostTail
 	promise   *ownPromise
+	stepDown  *stepDown
 	isCorrupt func() bool
 	joined    bool // see Config.Joined
 
@@ -123,9 +124,9 @@ func (e *elections) mayTakeOver() bool {
 // the end of its last promise to a leader.
 func (e *elections) mayRequest(m *pb.Message) bool {
 	now := e.time.now()
-	timeouts := int(e.promise.sinceEnd(now) / e.time.election())
-	return !e.breaksPromise(m, now) && e.tail.mayElect(e.tail.ownEnd()) &&
-		(m.GetType() != pb.MsgPreVote || mayStand(e.isCorrupt(), e.isLagging(), timeouts))
+	free := e.promise.sinceEnd(now)
+	stands := mayStand(e.isCorrupt(), e.isLagging(), int(free/e.time.election())) && !e.stepDown.holdsBack(free)
+	return !e.breaksPromise(m, now) && e.tail.mayElect(e.tail.ownEnd()) && (m.GetType() != pb.MsgPreVote || stands)
 }
 
 func (e *elections) isLagging() bool { return e.index.backlog(0) > maxApplyLag }

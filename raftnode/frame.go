@@ -43,6 +43,9 @@ const (
 	frameEndpoints = 33 // the answer, as JSON
 	frameRollCall  = 34 // a call, as JSON: see rollcall.go
 	framePresence  = 35 // the answer, as JSON
+
+	frameHealth = 37 // a health.Report
+	frameProbe  = 38 // a timestamp and optional padding, on the bulk stream
 )
 
 // forward is the body of a frameForward. The leader accepts the proposals of an origin in the order of their

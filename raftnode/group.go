@@ -50,6 +50,7 @@ type Group struct {
 	departure  departure
 	roll       rollCall
 	promises   peerPromises
+	health     healthMonitor
 
 	// The parts that the transport's goroutines call.
 	admission         admission
@@ -75,6 +76,7 @@ func Open(cfg Config) (*Group, error) {
 	for _, run := range []func(){g.broadcaster.run, g.appender.run, g.applier.run, g.syncer.run, g.snapshots.run} {
 		g.life.running.Go(run)
 	}
+	g.life.running.Go(g.expireWaits)
 	loopEnded := make(chan struct{})
 	g.life.running.Go(func() {
 		defer close(loopEnded)

@@ -163,7 +163,15 @@ func (mc *memberChanges) serveCheckHealing(id uint64) answer {
 		return refusedBy(healing.Refuse(healing.Busy, "node %d is about to heal", mc.turn.member))
 	}
 	mc.turn = healingTurn{id, now + turnElections*mc.time.election()}
+	if !mc.proof.isGiven(*mc.peers.members(), mc.soundWithout(id)) {
+		return answer{Again: "the other voters have yet to sync a fresh entry"}
+	}
 	return answer{}
+}
+
+// soundWithout selects the members on which the healing of another one can rely.
+func (mc *memberChanges) soundWithout(id uint64) func(Member) bool {
+	return func(m Member) bool { return m.ID != id && mc.isDependable(m.ID) && !mc.isCorruptMember(m.ID) }
 }
 
 // checkHealing decides whether the cluster can do without the data of a member now, on the leader.
@@ -175,9 +183,7 @@ func (mc *memberChanges) checkHealing(ms membership, id uint64) error {
 	history := ms.Ledger.Members[id]
 	other := ms.Ledger.Underway
 	voters := ms.voters(everyMember)
-	healthy := ms.voters(func(o Member) bool {
-		return o.ID != id && mc.state.isActive(o.ID) && !mc.isCorruptMember(o.ID)
-	})
+	healthy := ms.voters(mc.soundWithout(id))
 	switch {
 	case !mc.state.ownTermApplied() || mc.time.now()-mc.state.leadsSince <= mc.time.election():
 		return healing.Refuse(healing.Unavailable, "the leader is new, and does not know yet which members are healthy")

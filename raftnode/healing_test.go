@@ -156,6 +156,11 @@ func TestCorruptMemberHealsOnceSilent(t *testing.T) {
 	s.now += time.Minute
 	s.acknowledge()
 	s.loop.check.bad[3], s.loop.state.heard[3] = true, s.now
+	if a := s.loop.serve(3, request{CheckHealing: 3}); a.Again == "" {
+		t.Errorf("before node 2 has synced a fresh entry: %+v", a)
+	}
+	s.run()
+	s.acknowledge()
 	if a := s.loop.serve(3, request{CheckHealing: 3}); a != (answer{}) {
 		t.Errorf("the question of the running member: %+v", a)
 	}
@@ -169,6 +174,7 @@ func TestCorruptMemberHealsOnceSilent(t *testing.T) {
 	s.acknowledge()
 	s.loop.changes.propose(requestID{2, 1}, healingOf(3, 13, 23))
 	s.run()
+	s.acknowledge() // the proof
 	s.acknowledge()
 	if s.Internal().Ledger().Underway != 3 || s.loop.check.isCorruptMember(3) {
 		t.Errorf("the ledger is %+v, and the corrupt members are %v", s.Internal().Ledger(), s.loop.check.bad)

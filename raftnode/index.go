@@ -27,11 +27,16 @@ type logIndexes struct {
 	mu      sync.Mutex
 	waiters []*appliedWaiter
 	closed  bool // nothing will be applied any more
+
+	// The applied index as of the last call of expire, and since when it has had that value.
+	seen   uint64
+	seenAt time.Duration
 }
 
 type appliedWaiter struct {
 	index uint64
-	then  func() // called once, also when the group ends first; must not block
+	then  func(error)   // called once, with nil, ErrBehind or ErrClosed; must not block
+	since time.Duration // when expire first saw the waiter
 }
 
 func (x *logIndexes) committed() uint64         { return x.commitIndex.Load() }
@@ -43,7 +48,7 @@ func (x *logIndexes) setMarked(index uint64)    { x.markIndex.Store(index) }
 // setApplied publishes the applied index and wakes the reads that wait for it.
 func (x *logIndexes) setApplied(index uint64) {
 	x.appliedIndex.Store(index)
-	x.wake(index)
+	x.release(nil, func(w *appliedWaiter) bool { return w.index <= index })
 }
 
 // lag returns how many entries are yet to be applied, up to index or the commit index, whichever is higher.
@@ -87,64 +92,46 @@ func (x *logIndexes) close() {
 	x.mu.Lock()
 	x.closed = true
 	x.mu.Unlock()
-	x.wake(math.MaxUint64)
+	x.release(ErrClosed, func(*appliedWaiter) bool { return true })
 }
 
-func (x *logIndexes) wake(index uint64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	keep := x.waiters[:0]
-	for _, one := range x.waiters {
-		if one.index <= index {
-			one.then()
-		} else {
-			keep = append(keep, one)
-		}
+// expire fails the waiters that have seen no progress for the timeout, or have waited for hardTimeoutFactor times as
+// long. Only one goroutine may call it.
+func (x *logIndexes) expire(now, timeout time.Duration) {
+	if applied := x.applied(); applied != x.seen {
+		x.seen = applied
+		x.seenAt = now
 	}
-	clear(x.waiters[len(keep):])
-	x.waiters = keep
+	x.release(ErrBehind, func(w *appliedWaiter) bool {
+		w.since = cmp.Or(w.since, now)
+		return now-max(w.since, x.seenAt) >= timeout || now-w.since >= hardTimeoutFactor*timeout
+	})
 }
 
-// remove forgets a waiter that has given up. Its index may never be reached.
-func (x *logIndexes) remove(one *appliedWaiter) {
+// release removes the waiters that match, and calls them with err.
+func (x *logIndexes) release(err error, match func(*appliedWaiter) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.waiters = slices.DeleteFunc(x.waiters, func(other *appliedWaiter) bool { return other == one })
+	x.waiters = slices.DeleteFunc(x.waiters, func(w *appliedWaiter) bool {
+		matches := match(w)
+		if matches {
+			w.then(err)
+		}
+		return matches
+	})
 }
 
-// wait implements Group.WaitApplied. It gives up after an interval in which nothing was applied.
-func (x *logIndexes) wait(index uint64, interval time.Duration, stop <-chan struct{}) error {
+// wait implements Group.WaitApplied.
+func (x *logIndexes) wait(index uint64) error {
 	if x.applied() >= index {
 		return nil
 	}
-	ready := make(chan struct{})
-	waiter := &appliedWaiter{index, func() { close(ready) }}
-	if !x.whenApplied(waiter) {
-		close(ready)
+	result := make(chan error, 1)
+	switch {
+	case x.whenApplied(&appliedWaiter{index: index, then: func(err error) { result <- err }}):
+		return <-result
+	case x.applied() < index:
+		return ErrClosed
 	}
-	timeout := time.NewTicker(interval)
-	defer timeout.Stop()
-	before := x.applied()
-	for range hardTimeoutFactor {
-		timedOut := false
-		select {
-		case <-ready:
-		case <-stop:
-		case <-timeout.C:
-			timedOut = true
-		}
-		now := x.applied()
-		if now >= index {
-			return nil
-		}
-		if !timedOut {
-			return ErrClosed
-		}
-		if now == before {
-			break
-		}
-		before = now
-	}
-	x.remove(waiter)
-	return ErrBehind
+	return nil
 }

@@ -1,9 +1,11 @@
 package raftnode
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -31,9 +33,13 @@ type links struct {
 	roundTrips roundTrips
 }
 
+func (k *links) noteHello(h transport.Hello) {
+	k.states.update(h.From, func(s *linkState) { s.reports = h.Internal.Monitors })
+}
+
 // peerUp records that a peer and this node have admitted each other.
 func (k *links) peerUp(id uint64) {
-	k.states.update(id, func(s *linkState) { *s = linkState{connected: true} })
+	k.states.update(id, func(s *linkState) { *s = linkState{connected: true, reports: s.reports} })
 	k.founding.note(id, founderAgrees)
 	k.logger.Info("peer connected", zap.Uint64("peer", id))
 }
@@ -48,6 +54,7 @@ func (k *links) peerDown(id uint64, err error) {
 // dialFailed records a failed attempt to reach a peer.
 func (k *links) dialFailed(id uint64, addr string, err error) {
 	k.founding.noteAbsent(id, err)
+	k.states.update(id, func(s *linkState) { s.portClosed = errors.Is(err, syscall.ECONNREFUSED) })
 	if k.states.noteFailure(id, addr+": "+err.Error(), k.time.now()) {
 		k.logger.Warn("peer not reached", zap.Uint64("peer", id), zap.String("address", addr), zap.Error(err))
 	}
@@ -208,9 +215,11 @@ type linkStates struct {
 
 // linkState is what has happened since this node and a peer last admitted each other.
 type linkState struct {
-	connected bool
-	why       string        // the reason of the last failed attempt to connect
-	logAt     time.Duration // when to log a failed attempt; 0 before the first one
+	connected  bool
+	reports    bool          // the peer sends health reports
+	portClosed bool          // its host refused the last attempt to connect
+	why        string        // the reason of the last failed attempt to connect
+	logAt      time.Duration // when to log a failed attempt; 0 before the first one
 
 	refused      bool // one of the two nodes has refused the other
 	refusedSince time.Duration

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/storage/engine"
 )
 
@@ -39,6 +40,7 @@ type loop struct {
 	check      *stateCheck
 	endpoints  *endpointSearch
 	departure  *departure
+	health     *healthMonitor
 
 	// Parts that only the loop uses.
 	state     raftState
@@ -54,7 +56,9 @@ type loop struct {
 	changes   memberChanges
 	announcer announcer
 	retention logRetention
-	disk      diskMonitor
+	vitals    vitals
+	stepDown  stepDown
+	proof     syncProof
 
 	waitLeft time.Duration // if positive, the queues have to be processed again after this time
 }
@@ -91,7 +95,8 @@ func (l *loop) run() {
 			return
 		case <-batchTimer.C:
 			armed = false
-		case <-ticker.C:
+		case due := <-ticker.C:
+			l.vitals.noteWakeup(time.Since(due))
 			tick = true
 		case <-l.mail.wake:
 		}
@@ -135,14 +140,11 @@ func (l *loop) runOnce(tick bool) (ok bool) {
 func (l *loop) handleMail() {
 	s := &l.state
 	in, now := l.mail.take(), l.time.now()
-	if in.appended > 0 {
-		s.appending -= in.appended
-		l.disk.appendFinished(now)
-	}
+	s.appending -= in.appended
 	for i, m := range in.messages {
 		in.messages[i] = nil // the mailbox would keep large entries until the next mail
 		from := m.GetFrom()
-		if !l.elections.accepts(m, now) || !l.validator.plausible(m) || !l.space.canStore(m) {
+		if !l.elections.accepts(m, now) || !l.validator.plausible(m) || !l.canStore(m) || l.stepDown.suppresses(m) {
 			continue
 		}
 		if from != s.self && !raft.IsLocalMsgTarget(from) {
@@ -162,6 +164,12 @@ func (l *loop) handleMail() {
 	}
 }
 
+// canStore reports whether a message may go to raft. Every append would wait in memory for a stalled disk, even an
+// empty one. The leader repeats what is dropped.
+func (l *loop) canStore(m *pb.Message) bool {
+	return m.GetType() != pb.MsgApp || l.health.own().Stall != health.DiskStalled && l.space.canStore(m)
+}
+
 // step hands a message to raft.
 func (l *loop) step(m *pb.Message, now time.Duration) {
 	rn := l.state.rn
@@ -176,6 +184,8 @@ func (l *loop) step(m *pb.Message, now time.Duration) {
 		if m.GetTerm() == rn.BasicStatus().HardState.GetTerm() { // raft has answered it
 			l.promise.renew(now)
 		}
+	case pb.MsgAppResp:
+		l.changes.resume()
 	case pb.MsgSnap:
 		// Raft may have adopted the members of the snapshot. That must be recorded before the applier reports the
 		// next change of members: see memberChanges.apply.
@@ -198,7 +208,8 @@ func (l *loop) tick() {
 		l.step(m, l.time.now())
 	}
 	l.announcer.tickVersion()
-	l.disk.tick()
+	l.health.tick()
+	l.stepDown.tick()
 	l.transfer.repeatOffer()
 	l.transfer.tick()
 	l.priorities.tick()
@@ -221,7 +232,7 @@ func (l *loop) processQueues() {
 		l.outbox.flushCommitNotices()
 	}
 	switch s := &l.state; {
-	case s.isLeader() && !l.clock.canStamp():
+	case s.isLeader() && !l.clock.canStamp(), l.stepDown.hasResigned():
 	case s.isLeader():
 		l.proposer.proposeQueued()
 	case s.lead != raft.None && l.index.applied() > 0: // a node that has just joined needs a snapshot first
@@ -251,6 +262,7 @@ func (l *loop) applyChange(c appliedChange) {
 		l.links.forget(id)
 		l.priorities.forget(id)
 		l.durability.forget(id)
+		l.health.forget(id)
 	}
 }
 

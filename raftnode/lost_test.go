@@ -302,10 +302,13 @@ func TestNoRequestAfterItsEffect(t *testing.T) {
 // TestReadsThatGiveUp: a node that stays behind forgets the reads that have waited for it in vain.
 func TestReadsThatGiveUp(t *testing.T) {
 	s := newSteppedGroup(t)
-	s.cfg.RequestTimeout = time.Millisecond
+	s.cfg.RequestTimeout = 0
+	s.life.running.Go(s.expireWaits)
 	if err := s.WaitApplied(s.index.applied() + 1); !errors.Is(err, ErrBehind) {
 		t.Errorf("got %v", err)
 	}
+	s.index.mu.Lock()
+	defer s.index.mu.Unlock()
 	if n := len(s.index.waiters); n != 0 {
 		t.Errorf("%d reads are remembered", n)
 	}

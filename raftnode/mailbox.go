@@ -3,6 +3,7 @@ package raftnode
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -21,6 +22,7 @@ type mail struct {
 // mailbox collects mail from any goroutine until the loop takes it all at once.
 type mailbox struct {
 	wake signal
+	size atomic.Int64 // of in, in messages and calls
 	mu   sync.Mutex
 	in   mail
 	out  mail // the mail taken last, whose slices are reused
@@ -30,6 +32,12 @@ type mailbox struct {
 	// fences has the new incarnations of replaced members.
 	fences map[uint64]uint64
 }
+
+// mailMax is the backlog from which frames of peers are dropped. Only a loop that hangs, as on a read of the log, gets
+// that far behind.
+const mailMax = 1 << 16
+
+func (b *mailbox) isFull() bool { return b.size.Load() >= mailMax }
 
 // put adds mail and wakes the loop. It returns false when the mailbox is closed.
 func (b *mailbox) put(add func(*mail)) bool { return b.add(add, true) }
@@ -74,6 +82,7 @@ func (b *mailbox) add(add func(*mail), wake bool) bool {
 		return false
 	}
 	add(&b.in)
+	b.size.Store(int64(len(b.in.messages) + len(b.in.calls)))
 	wake = wake || b.expecting && b.in.appended > 0
 	b.mu.Unlock()
 	if wake {
@@ -103,6 +112,7 @@ func (b *mailbox) take() mail {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.expecting = false
+	b.size.Store(0)
 	b.out = b.in
 	b.in = mail{
 		messages:    old.messages[:0],

@@ -107,7 +107,7 @@ func TestIndexesWakeWaiters(t *testing.T) {
 	var x logIndexes
 	var woken []uint64
 	wait := func(index uint64) bool {
-		return x.whenApplied(&appliedWaiter{index, func() { woken = append(woken, index) }})
+		return x.whenApplied(&appliedWaiter{index: index, then: func(error) { woken = append(woken, index) }})
 	}
 	wait(7)
 	wait(5)
@@ -293,60 +293,72 @@ func TestOutboxHoldsOneCommitNotice(t *testing.T) {
 	e.expectSent(t)
 }
 
-func TestDiskMonitorTransfersWhenSlow(t *testing.T) {
+func TestFullLeaderLetsFollowerRepeat(t *testing.T) {
 	e := newTestEnv()
-	m := &diskMonitor{state: e.state, time: e.time, logger: zap.NewNop(), index: e.index, transfer: e.transfer}
-	slowAppends := func(n int, othersCommit bool) {
-		for range n {
-			index := e.index.committed() + 1
-			m.appendStarted([]*pb.Entry{{Index: &index}})
-			e.now += e.time.election() / 2
-			if othersCommit {
-				e.index.setCommitted(index)
-			}
-			m.appendFinished(e.now)
-			m.tick()
+	p := &proposer{state: e.state, peers: e.peers, forwards: newForwardReceiver(e.state, e.peers, e.time)}
+	for _, c := range []struct {
+		drained bool
+		seq     uint64
+		size    int
+		queued  int
+	}{
+		{seq: 1, size: forwardedMax + 1, queued: 1}, // an empty queue admits any size
+		{seq: 2, queued: 1},
+		{drained: true, seq: 3}, // it must not overtake the dropped one
+		{seq: 2, queued: 1},
+		{seq: 3, queued: 2},
+	} {
+		if c.drained {
+			p.dropForwarded()
+		}
+		p.handleForward(2, forward{term: 3, origin: 9, base: 1, first: c.seq, payloads: [][]byte{make([]byte, c.size)}})
+		if len(p.queue) != c.queued {
+			t.Errorf("%+v: %d proposals are queued", c, len(p.queue))
 		}
 	}
-	slowAppends(2*slowMax, false)
-	slowAppends(slowMax-1, true)
-	if len(e.transfers) != 0 {
-		t.Error("leadership is transferred too early, or although all disks are slow")
-	}
-	slowAppends(1+slowMax, true)
-	if len(e.transfers) != 1 {
-		t.Errorf("%d transfers, want one and then a pause", len(e.transfers))
+}
+
+func TestWaitersExpireWithoutProgress(t *testing.T) {
+	const timeout = 5 * time.Second
+	for step, want := range map[uint64]time.Duration{0: timeout, 1: hardTimeoutFactor * timeout} {
+		var x logIndexes
+		var result error
+		x.whenApplied(&appliedWaiter{index: 1000, then: func(err error) { result = err }})
+		for waited := time.Duration(0); waited <= want; waited += time.Second {
+			x.setApplied(x.applied() + step)
+			x.expire(time.Hour+waited, timeout)
+			if errors.Is(result, ErrBehind) != (waited == want) {
+				t.Fatalf("%d entries a second: %v after %v", step, result, waited)
+			}
+		}
 	}
 }
 
 func TestSpaceOfTheGroup(t *testing.T) {
 	for _, c := range []struct {
-		levels    [3]Space // the first is the leader's
-		want      Space
-		transfers int
+		levels [3]Space // the first is the leader's
+		want   Space
 	}{
-		{[3]Space{SpaceOK, SpaceOK, SpaceNone}, SpaceOK, 0},
-		{[3]Space{SpaceOK, SpaceLow, SpaceNone}, SpaceLow, 0},
-		{[3]Space{SpaceOK, SpaceNone, SpaceNone}, SpaceNone, 0},
-		{[3]Space{SpaceLow, SpaceOK, SpaceOK}, SpaceLow, 1},
+		{[3]Space{SpaceOK, SpaceOK, SpaceNone}, SpaceOK},
+		{[3]Space{SpaceOK, SpaceLow, SpaceNone}, SpaceLow},
+		{[3]Space{SpaceOK, SpaceNone, SpaceNone}, SpaceNone},
+		{[3]Space{SpaceLow, SpaceOK, SpaceOK}, SpaceLow},
 	} {
 		e, reclaimed := newTestEnv(), false
 		m := &spaceMonitor{
-			state:           e.state,
-			peers:           e.peers,
-			time:            e.time,
-			logger:          zap.NewNop(),
-			transfer:        e.transfer,
-			reports:         map[uint64]spaceReport{},
-			isCorruptMember: func(uint64) bool { return false },
-			ownSpace:        func() Space { return c.levels[0] },
-			reclaim:         func() { reclaimed = true },
+			state:    e.state,
+			peers:    e.peers,
+			time:     e.time,
+			logger:   zap.NewNop(),
+			reports:  map[uint64]spaceReport{},
+			ownSpace: func() Space { return c.levels[0] },
+			reclaim:  func() { reclaimed = true },
 		}
 		m.handleReport(2, 3, uint64(c.levels[1]))
 		m.handleReport(3, 3, uint64(c.levels[2]))
 		m.tick()
-		if m.groupLevel() != c.want || len(e.transfers) != c.transfers || reclaimed != (c.levels[0] != SpaceOK) {
-			t.Errorf("%+v: level %v, transfers %v, reclaimed %v", c, m.groupLevel(), e.transfers, reclaimed)
+		if m.groupLevel() != c.want || reclaimed != (c.levels[0] != SpaceOK) {
+			t.Errorf("%+v: level %v, reclaimed %v", c, m.groupLevel(), reclaimed)
 		}
 		e.expectSent(t, numbersTo(2, frameSpace, 3, uint64(c.want)), numbersTo(3, frameSpace, 3, uint64(c.want)))
 	}

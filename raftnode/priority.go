@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"redoubt/internal/cluster/health"
 )
 
 // A voter with a priority above 0 bids for leadership with every heartbeat, as long as it is fit to lead. The leader
@@ -184,9 +186,5 @@ func (p *priorities) handleChosen(term uint64) {
 
 // isFitToLead reports whether this node would win an election at once, and has no reason to give leadership away again.
 func (l *loop) isFitToLead() bool {
-	ms := l.peers.members()
-	self, _ := ms.find(l.state.self)
-	reached := ms.voters(func(m Member) bool { return l.links.get(m.ID).why == "" })
-	return !self.Learner && reached > ms.voters(everyMember)/2 && l.elections.mayTakeOver() &&
-		l.space.ownSpace() == SpaceOK && !l.disk.isSlow()
+	return l.health.own().Fitness == health.Fit && l.elections.mayTakeOver()
 }

@@ -24,6 +24,8 @@ const (
 	roundEntries = 8
 	// forwardedCallBytes is the assumed size of a call in a forwarded proposal, which does not state their number.
 	forwardedCallBytes = 128
+	// forwardedMax is the size of queued proposals from which the leader takes no more from followers.
+	forwardedMax = 64 << 20
 	// abandonedAfter is how long a proposal is queued under one leader before Proposal.Abandoned is consulted.
 	abandonedAfter = time.Second
 )
@@ -48,20 +50,22 @@ func (q *queuedProposal) calls() int {
 // proposer queues proposals. On the leader it makes log entries of them, and on a follower it forwards them to the
 // leader. The loop owns it.
 type proposer struct {
-	state     *raftState
-	peers     *peerSet
-	time      *timing
-	index     *logIndexes
-	pending   *pendingSet
-	forwarder *forwarder
-	forwards  *forwardReceiver
-	entryHead func(dst []byte) []byte // starts an entry with the time of the log and a random seed
-	timedOut  func(since time.Duration) bool
+	state       *raftState
+	peers       *peerSet
+	time        *timing
+	index       *logIndexes
+	pending     *pendingSet
+	forwarder   *forwarder
+	forwards    *forwardReceiver
+	entryHead   func(dst []byte) []byte // starts an entry with the time of the log and a random seed
+	timedOut    func(since time.Duration) bool
+	lacksQuorum func() bool
 
-	queue    []queuedProposal // neither in the log nor on their way to the leader yet
-	nextSeq  uint64
-	buffer   []byte // for the entries of the next round; raft copies them
-	batching batching.Policy
+	queue     []queuedProposal // neither in the log nor on their way to the leader yet
+	forwarded int              // about the memory that other nodes' proposals take in the queue
+	nextSeq   uint64
+	buffer    []byte // for the entries of the next round; raft copies them
+	batching  batching.Policy
 }
 
 func (p *proposer) enqueue(proposals []*Proposal, now time.Duration) {
@@ -86,6 +90,7 @@ func (p *proposer) proposeQueued() {
 		}
 	}
 	p.queue = nil
+	p.forwarded = 0
 }
 
 // shouldWait reports whether the next round should wait. Proposals lose nothing while the leader's disk or applier is
@@ -95,6 +100,8 @@ func (p *proposer) shouldWait() bool {
 	now := p.time.now()
 	switch {
 	case p.state.appending > 0:
+		return true
+	case p.lacksQuorum() && p.state.lastIndex > p.index.committed(): // the log would grow with every retry of a client
 		return true
 	case p.index.lag(0) > roundEntries:
 		return now < p.batching.Deadline()+p.time.tick
@@ -217,7 +224,11 @@ func (p *proposer) handleForward(from uint64, f forward) {
 	if !p.state.isLeader() || f.term != p.state.term {
 		return // raft tells the follower of the new term
 	}
+	if p.forwarded >= forwardedMax {
+		return // before the frame is counted as received, so that the follower repeats it
+	}
 	first, payloads := p.forwards.receive(from, f)
+	p.forwarded += sizeOf(payloads) + len(payloads)*forwardedCallBytes
 	for i, payload := range payloads {
 		p.queue = append(p.queue, queuedProposal{origin: f.origin, seq: first + uint64(i), payload: payload})
 	}
@@ -227,6 +238,7 @@ func (p *proposer) handleForward(from uint64, f forward) {
 // dropForwarded forgets the queued proposals of other nodes. Those nodes notice the loss when they apply an entry
 // of a later term.
 func (p *proposer) dropForwarded() {
+	p.forwarded = 0
 	p.queue = slices.DeleteFunc(p.queue, func(it queuedProposal) bool { return it.local == nil })
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"redoubt/internal/system/await"
 	"redoubt/internal/system/failpoint"
 )
 
@@ -55,20 +56,28 @@ func (g *Group) TryReadBarrier(then func(error)) (passed, soon bool) {
 		return false, false
 	}
 	g.stats.LeaseReads.Add(1)
-	soon = g.index.applied() < index && g.index.whenApplied(&appliedWaiter{index, func() {
-		if g.index.applied() < index {
-			then(ErrClosed)
-			return
-		}
-		then(nil)
-	}})
+	soon = g.index.applied() < index && g.index.whenApplied(&appliedWaiter{index: index, then: then})
 	return !soon && g.index.applied() >= index, soon
 }
 
 // WaitApplied waits until index is applied on this node. It gives up early if nothing is applied meanwhile: a
 // node without free space for the snapshot that it needs may never catch up.
 func (g *Group) WaitApplied(index uint64) error {
-	return g.index.wait(index, g.cfg.RequestTimeout, g.life.ctx.Done())
+	return g.index.wait(index)
+}
+
+// expireWaits bounds the waits for the applier until the group stops. It does not run on the loop, which the same disk
+// may block.
+func (g *Group) expireWaits() {
+	const checksPerTimeout = 20
+	defer g.index.close()
+	for range await.Every(g.life.ctx, max(g.cfg.TickInterval, g.cfg.RequestTimeout/checksPerTimeout)) {
+		timeout := g.cfg.RequestTimeout
+		if g.health.summary().CutOff { // the clients are better off at another node
+			timeout = 0
+		}
+		g.index.expire(g.cfg.Clock(), timeout)
+	}
 }
 
 // LeaderLease returns the current term and for how much longer no other node can lead. The time is 0 or

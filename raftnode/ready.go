@@ -57,7 +57,7 @@ func (l *loop) dispatch(messages []*pb.Message) {
 			l.submitAppend(m)
 		case m.GetTo() == raft.LocalApplyThread:
 			l.applier.submit(m)
-		default:
+		case !l.stepDown.suppresses(m):
 			l.transfer.noteSent(m)
 			l.outbox.submit(m)
 		}
@@ -65,8 +65,7 @@ func (l *loop) dispatch(messages []*pb.Message) {
 }
 
 func (l *loop) submitAppend(m *pb.Message) {
-	if entries := m.GetEntries(); len(entries) > 0 {
-		l.disk.appendStarted(entries)
+	if len(m.GetEntries()) > 0 {
 		l.state.appending++
 	}
 	if m.GetSnapshot() != nil {
@@ -109,7 +108,6 @@ func (l *loop) updateRole(soft *raft.SoftState, term uint64) {
 	if s.isLeader() && wasRole != raft.StateLeader {
 		s.leadsSince = l.time.now()
 		l.retention.becameLeader()
-		l.disk.becameLeader()
 	}
 	if wasTerm != term || wasLead != s.lead {
 		l.clock.leaderChanged()

@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/health"
 	"redoubt/raftnode/transport"
 )
 
@@ -36,6 +37,7 @@ func (g *Group) Hello(to uint64) transport.Hello {
 	}
 	h.Internal.Promise = g.promises.own()
 	h.Internal.ReadsByRound = !g.cfg.Lease
+	h.Internal.Monitors = true
 	g.incarnations.describe(&h)
 	return h
 }
@@ -47,6 +49,7 @@ func (g *Group) Admit(h transport.Hello) error {
 	err := g.admission.admit(h)
 	if err == nil {
 		g.roll.noteHello(h)
+		g.links.noteHello(h)
 	}
 	return err
 }
@@ -94,7 +97,7 @@ func (g *Group) Receive(from transport.Hello, frame []byte) bool {
 // receive routes a frame to the part that handles it.
 func (g *Group) receive(sender transport.Hello, frame []byte) {
 	from := sender.From
-	if len(frame) == 0 {
+	if len(frame) == 0 || g.mail.isFull() {
 		return
 	}
 	if g.peers.members().removed(from) {
@@ -208,6 +211,12 @@ func (l *loop) decodeCall(sender transport.Hello, kind byte, body []byte) func()
 		return func() { l.check.handleVerdict(from, a, b, c) }
 	case kind == frameAgreed && decodeNumbers(body, &a):
 		return func() { l.check.handleAgreement(a) }
+	case kind == frameProbe:
+		return func() { l.health.handleProbe(from, body) }
+	case kind == frameHealth:
+		if r := health.DecodeReport(body); r != nil {
+			return func() { l.health.handleReport(from, r) }
+		}
 	case kind == frameTail:
 		if r, ask, ok := decodeReport(from, body); ok {
 			return func() { l.tail.handleReport(r, ask) }

@@ -21,6 +21,7 @@ type request struct {
 	Transfer *uint64 `json:"transfer,omitempty"` // the new leader; 0 lets the leader choose
 	Status   bool    `json:"status,omitempty"`
 	Sync     bool    `json:"sync,omitempty"`
+	Proof    bool    `json:"proof,omitempty"` // with Status: see leaderStatus.Proof
 
 	Attendance *attendanceEntry `json:"attendance,omitempty"`
 	Overdue    bool             `json:"overdue,omitempty"` // see loop.logAttendance
@@ -156,6 +157,7 @@ func (l *loop) serve(from uint64, r request) answer {
 	case !l.state.isLeader():
 		a.Again = "this node does not lead"
 	case r.Change != nil:
+		l.health.refresh()
 		a = l.changes.propose(requestID{from, r.ID}, *r.Change)
 	case r.CheckHealing != 0:
 		a = l.changes.serveCheckHealing(r.CheckHealing)
@@ -168,6 +170,9 @@ func (l *loop) serve(from uint64, r request) answer {
 		}
 	case r.Status:
 		a.Status = l.leaderStatus()
+		if r.Proof {
+			a.Status.Proof = l.proof.demand()
+		}
 	case r.Sync:
 		a = l.mark()
 	case r.Attendance != nil:
@@ -190,11 +195,15 @@ func (l *loop) leaderStatus() *leaderStatus {
 	st := l.state.rn.Status()
 	s := &leaderStatus{Commit: st.HardState.GetCommit(), Progress: make(map[uint64]Progress)}
 	for node, pr := range st.Progress {
+		space := ""
+		if level, known := l.space.levelOf(node); known {
+			space = level.String()
+		}
 		s.Progress[node] = Progress{
 			Match:   pr.Match,
 			Active:  l.state.isActive(node),
 			State:   pr.State.String(),
-			Space:   l.space.levelOf(node),
+			Space:   space,
 			Corrupt: l.check.isCorruptMember(node) || node == l.state.self && l.check.isCorrupt(),
 		}
 	}

@@ -28,6 +28,7 @@ type incomingDir struct {
 	busy    bool     // a snapshot is being received, or was handed to raft
 	ready   Position // the position of the complete snapshot, if there is one
 	expires time.Duration
+	bytes   uint64 // received so far
 	clock   func() time.Duration
 }
 
@@ -53,17 +54,42 @@ func (in *incomingDir) clear() error {
 func (in *incomingDir) path() string { return in.fs.PathJoin(in.dir, "state") }
 
 func (in *incomingDir) begin() error {
+	if !in.reserve() {
+		return errBusy
+	}
+	err := in.clear() // without the lock, for which the loop must not wait if the disk hangs
+	if err != nil {
+		in.end()
+	}
+	return err
+}
+
+func (in *incomingDir) reserve() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.busy && (in.ready == (Position{}) || in.clock() < in.expires) {
-		return errBusy
-	}
-	if err := in.clear(); err != nil {
-		return err
+		return false
 	}
 	in.busy = true
 	in.ready = Position{}
-	return nil
+	in.bytes = 0
+	return true
+}
+
+func (in *incomingDir) count(bytes int) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.bytes += uint64(bytes)
+}
+
+// progress returns the size so far of the snapshot that is being received or installed, or 0.
+func (in *incomingDir) progress() uint64 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !in.busy || in.ready != (Position{}) {
+		return 0
+	}
+	return in.bytes
 }
 
 func (in *incomingDir) offer(pos Position) {
@@ -134,6 +160,7 @@ func (r *snapshotReceiver) receive(from uint64, chunks func() ([]byte, error)) e
 		}
 		chunk, err := chunks()
 		r.stats.SnapshotBytesHere.Add(uint64(len(chunk)))
+		r.dir.count(len(chunk))
 		return chunk, err
 	}
 	if err := r.dir.begin(); err != nil {

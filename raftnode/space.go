@@ -54,17 +54,13 @@ type spaceMonitor struct {
 	time     *timing
 	logger   *zap.Logger
 	ownSpace func() Space
-	transfer func(to uint64) error
 	reclaim  func() // frees disk space in the background
 
-	isCorruptMember func(id uint64) bool
-
-	level      atomic.Uint32 // the Space of the group
-	ticks      int
-	reports    map[uint64]spaceReport // on the leader: the levels of the followers, in this term
-	verdict    spaceReport            // on a follower: the level of the group, from the leader
-	transferAt time.Duration          // when the leader may try again to transfer leadership
-	reclaimAt  time.Duration          // when to call reclaim again
+	level     atomic.Uint32 // the Space of the group
+	ticks     int
+	reports   map[uint64]spaceReport // on the leader: the levels of the followers, in this term
+	verdict   spaceReport            // on a follower: the level of the group, from the leader
+	reclaimAt time.Duration          // when to call reclaim again
 }
 
 func (s *spaceMonitor) groupLevel() Space { return Space(s.level.Load()) }
@@ -126,11 +122,10 @@ func (s *spaceMonitor) handleReport(from, term, level uint64) {
 func (s *spaceMonitor) isFresh(r spaceReport) bool { return s.time.now()-r.at <= 2*s.time.election() }
 
 // decideLevel returns the level of the group, on the leader. One full node does not stop the others, since a
-// majority suffices to commit. A leader that is short of space itself transfers leadership. If too few nodes
+// majority suffices to commit. A leader that is short of space itself steps down. If too few nodes
 // can store an entry, nothing is proposed, because clients would only wait until their requests time out.
 func (s *spaceMonitor) decideLevel(own Space) Space {
 	voters, able := 0, [SpaceNone + 1]int{} // by level: how many voters have at least as much free space
-	best := uint64(0)
 	lowest := own
 	for _, m := range s.peers.members().Members {
 		if m.Learner {
@@ -140,9 +135,6 @@ func (s *spaceMonitor) decideLevel(own Space) Space {
 		level, heard := own, true
 		if r, known := s.reports[m.ID]; m.ID != s.peers.self {
 			level, heard = r.level, !known || s.isFresh(r)
-			if known && heard && level == SpaceOK && !s.isCorruptMember(m.ID) {
-				best = m.ID
-			}
 		}
 		lowest = max(lowest, level)
 		for at := level; heard && at <= SpaceNone; at++ {
@@ -156,13 +148,6 @@ func (s *spaceMonitor) decideLevel(own Space) Space {
 	for verdict < SpaceNone && able[verdict] <= voters/2 {
 		verdict++
 	}
-	if now := s.time.now(); own != SpaceOK && best != 0 && able[SpaceOK] > voters/2 && now >= s.transferAt {
-		s.transferAt = now + s.time.requestTimeout
-		s.logger.Warn("short of disk space: transferring leadership", zap.Uint64("to", best))
-		if err := s.transfer(best); err != nil {
-			s.logger.Warn("failed to transfer leadership", zap.Error(err))
-		}
-	}
 	return verdict
 }
 
@@ -175,13 +160,13 @@ func (s *spaceMonitor) canStore(m *pb.Message) bool {
 	return entriesSize(m.GetEntries()) <= smallAppend
 }
 
-// levelOf returns the level of a member for the status, on the leader.
-func (s *spaceMonitor) levelOf(id uint64) string {
+// levelOf returns the level of a member, on the leader.
+func (s *spaceMonitor) levelOf(id uint64) (_ Space, known bool) {
 	if id == s.peers.self {
-		return s.ownSpace().String()
+		return s.ownSpace(), true
 	}
 	if r, known := s.reports[id]; known && s.isFresh(r) {
-		return r.level.String()
+		return r.level, true
 	}
-	return ""
+	return SpaceOK, false
 }

@@ -14,6 +14,7 @@ const (
 	voterDown     condition = "is down"
 	voterSilent   condition = "does not answer this node"
 	voterBehind   condition = "is catching up"
+	voterStalled  condition = "makes no progress"
 	voterCorrupt  condition = "is corrupt"
 	voterStopping condition = "stops first"
 	voterFuture   condition = "does not vote yet"

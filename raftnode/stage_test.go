@@ -76,6 +76,7 @@ type stageFrame struct {
 	boots    [2]int
 	sent     bool // on a stream: it arrives even if that ends
 	data     []byte
+	class    transport.Class
 }
 
 // obstacle loses frames, or holds them back, or is an exception. Empty fields match all.
@@ -96,7 +97,7 @@ func (s *stage) obstacle(f *stageFrame) *obstacle {
 	for i := range s.obstacles {
 		o := &s.obstacles[i]
 		if (o.from == "" || o.from == f.from.name) && (o.to == "" || o.to == f.to.name) &&
-			(o.kind == "" || o.kind == f.kind()) {
+			(o.kind == "" || o.kind == f.kind() || o.kind == "bulk" && f.class == transport.Bulk) {
 			if o.passes {
 				return nil
 			}
@@ -218,12 +219,12 @@ func (p *process) SetPeers(addrs map[uint64]string) {
 }
 
 // Send is part of raftnode.Transport.
-func (p *process) Send(to uint64, _ transport.Class, frame ...[]byte) {
+func (p *process) Send(to uint64, class transport.Class, frame ...[]byte) {
 	for _, other := range p.stage.processes {
 		if p.Group != nil && other.name == p.peers[to] {
 			boots := [2]int{p.boots, other.boots}
 			p.stage.frames = append(p.stage.frames, stageFrame{
-				p, other, boots, p.streams[other.name] == boots, slices.Concat(frame...),
+				p, other, boots, p.streams[other.name] == boots, slices.Concat(frame...), class,
 			})
 		}
 	}

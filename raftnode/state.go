@@ -61,7 +61,8 @@ func (s *raftState) hasLeader() bool {
 	return s.lead != raft.None && (s.role != raft.StateFollower || s.isActive(s.lead))
 }
 
-// isActive reports whether this node has heard from a node within an election timeout.
+// isActive reports whether this node has heard from a node within an election timeout. That shows only that the node is
+// alive: see healthMonitor for whether it works.
 func (s *raftState) isActive(id uint64) bool {
 	at, ever := s.heard[id]
 	return id == s.self || ever && s.time.now()-at <= s.time.election()
@@ -76,9 +77,9 @@ func (s *raftState) ownTermApplied() bool { return s.appliedTerm >= s.term }
 const hardTimeoutFactor = 6
 
 // timedOut reports whether a request that has waited since the given time must fail.
-func (s *raftState) timedOut(since time.Duration, diskHangs bool) bool {
+func (s *raftState) timedOut(since time.Duration, cutOff bool) bool {
 	waited := s.time.now() - since
-	return waited > s.time.requestTimeout && (!s.hasLeader() || diskHangs) ||
+	return waited > s.time.requestTimeout && (!s.hasLeader() || cutOff) ||
 		waited > hardTimeoutFactor*s.time.requestTimeout
 }
 

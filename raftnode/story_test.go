@@ -1,7 +1,6 @@
 package raftnode_test
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/system/await"
 	"redoubt/raftnode"
 )
@@ -136,17 +136,20 @@ var verbs = map[string]verb{
 	"space": {2, func(s *story, args []string) {
 		s.process(args[0]).space = map[string]raftnode.Space{"low": raftnode.SpaceLow}[args[1]]
 	}},
-	// unreached 1 2 3: node 1 fails to connect to the nodes 2 and 3.
-	"unreached": {2, func(s *story, args []string) {
-		for _, name := range args[1:] {
-			s.process(args[0]).Unreached(s.process(name).id, name+":1", errors.New("no route"))
+	// findings 1: shows the faults that node 1 would raise alarms for.
+	"findings": {1, func(s *story, args []string) {
+		var faults []health.Fault
+		for _, f := range s.process(args[0]).Internal().Health().Findings {
+			faults = append(faults, f.Fault)
 		}
+		s.waiting = append(s.waiting, request{args[0] + " finds", func() (bool, string) { return true, fmt.Sprint(faults) }})
 	}},
 	// propose 1 x: a client writes x through node 1.
 	"propose": {2, (*story).propose},
 	// read 1: a client reads everything from node 1.
 	"read": {1, (*story).read},
-	// lose 1 any MsgApp: messages of this kind from node 1 to all are lost. Without a kind all messages are.
+	// lose 1 any MsgApp: messages of this kind from node 1 to all are lost. Without a kind all messages are. The kind
+	// "bulk" has entries, forwarded proposals and probes.
 	"lose": {2, func(s *story, args []string) { s.block(args, false) }},
 	// hold 1 2 MsgVote: messages of this kind are slow: they wait for release.
 	"hold": {2, func(s *story, args []string) { s.block(args, true) }},

@@ -42,6 +42,7 @@ type leaderTransfer struct {
 	isCorruptMember func(id uint64) bool
 	reliability     func(id uint64) int // see departure.reliability
 	priorities      *priorities
+	health          *healthMonitor
 
 	offered    uint64        // the member to which leadership was last offered
 	offerAgain time.Duration // when to try another member
@@ -49,7 +50,7 @@ type leaderTransfer struct {
 }
 
 // start begins a transfer of leadership, or returns why it cannot. If to is 0, it chooses among the active voters that
-// stay the one with the highest priority, and among equals the one with the longest log.
+// stay: the fittest, then the one with the highest priority, and then the one with the longest log.
 //
 // The lease ends first, for the rest of the term, because the message that makes the other node campaign may arrive
 // late.
@@ -74,8 +75,11 @@ func (t *leaderTransfer) start(to uint64) error {
 			why = "is corrupt"
 		case !t.state.isActive(m.ID):
 			why = "is not active"
+		case t.health.verdict(m.ID).Stall != "":
+			why = fmt.Sprintf("makes no progress (%s)", t.health.verdict(m.ID).Stall)
 		}
 		order := cmp.Or(cmp.Compare(t.reliability(m.ID), t.reliability(best)),
+			cmp.Compare(t.health.verdict(m.ID).Fitness, t.health.verdict(best).Fitness),
 			cmp.Compare(t.priorities.priorityOf(m.ID), t.priorities.priorityOf(best)),
 			cmp.Compare(progress[m.ID].Match, progress[best].Match))
 		better := best == 0 || best == failed || m.ID != failed && order > 0

@@ -129,7 +129,7 @@ func (n *Node) obstacleToHealing(ctx context.Context) error {
 		if !await.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
-		if refusal := n.group.CheckHealing(n.id.NodeID, n.cfg.ElectionTimeout); refusal != nil {
+		if refusal := n.group.CheckHealing(n.id.NodeID, n.cfg.RequestTimeout); refusal != nil {
 			return refusal
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/healing"
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
@@ -33,6 +34,8 @@ type reporter struct {
 		Space() raftnode.Space
 		Corrupt() string
 		StopAwaits() string
+		Health() health.Summary
+		HearsLeader() bool
 	}
 	state interface {
 		Version() uint32
@@ -128,6 +131,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.Archive = r.archive()
 	s.RestoreAwaits = r.awaited()
 	s.StopAwaits = r.group.StopAwaits()
+	s.Internal.Health = r.group.Health()
 	return s
 }
 
@@ -206,7 +210,8 @@ func (r *reporter) view() nodeinfo.View {
 		}
 	}
 	age := r.catchUp.Staleness()
-	view.Live = v.Leader == r.id.NodeID || age >= 0 && age < liveHeartbeats*r.heartbeat
+	// A node that is slow or catching up is stale through no fault of the leader.
+	view.Live = v.Leader == r.id.NodeID || age >= 0 && age < liveHeartbeats*r.heartbeat || r.group.HearsLeader()
 	return view
 }
 

@@ -108,8 +108,11 @@ type Progress struct {
 
 // Progress returns the progress of Apply at this moment.
 func (r *Replica) Progress() Progress {
-	return Progress{r.applying.Load(), r.machine.Load().Executing()}
+	return Progress{r.applying.Load(), r.Executing()}
 }
+
+// Executing is fsm.Machine.Executing. The Raft group uses it to tell a long batch from a stuck entry.
+func (r *Replica) Executing() uint64 { return r.machine.Load().Executing() }
 
 // Blame records that the operator is about to be told that an entry is stuck. It returns false if Apply has moved on.
 func (r *Replica) Blame(at Progress) bool {

@@ -57,7 +57,7 @@ func TestSlowDisk(t *testing.T) {
 		old.arm(f.Name, "delay 200ms")
 		nodetest.Eventually(c.t, "the leader logs that it hands over", func() bool {
 			leader := c.leader()
-			if old.logged("leadership is handed over: this node's disk is slower") {
+			if old.logged("leadership is handed over: this node holds the cluster back") {
 				return true
 			}
 			if leader != old { // a busy machine has caused an election before the disk was found slow
@@ -96,5 +96,5 @@ func TestHungDisk(t *testing.T) {
 	if got := other.MustDo("GET", "k"); got != "after" {
 		t.Errorf("the other nodes have %v", got)
 	}
-	awaitLogged(t, "the disk of this node hangs", hung)
+	awaitLogged(t, "disk-stalled", hung)
 }

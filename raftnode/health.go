@@ -1,0 +1,179 @@
+package raftnode
+
+import (
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+
+	"redoubt/internal/cluster/health"
+	"redoubt/raftnode/transport"
+)
+
+// Health returns this node's view of the health of its group. It does not block.
+func (g *Internal) Health() health.Summary { return g.health.summary() }
+
+// HearsLeader reports whether this node and its leader currently exchange heartbeats. It does not block.
+func (g *Internal) HearsLeader() bool { return g.health.hearsLeader() }
+
+// liveHeartbeats is for how many heartbeat intervals a message shows that its sender runs.
+const liveHeartbeats = 3
+
+var probePadding [health.LargeFrame]byte
+
+// healthMonitor connects the group to package health, which explains the model. It exchanges reports and probes, and
+// holds the current assessment. The loop drives it; summary and hearsLeader may be called from any goroutine.
+type healthMonitor struct {
+	state       *raftState
+	peers       *peerSet
+	time        *timing
+	links       *linkStates
+	vitals      *vitals
+	space       *spaceMonitor
+	check       *stateCheck
+	stepDown    *stepDown
+	mayTakeOver func() bool
+	traffic     func(from uint64) health.Traffic
+
+	health.Assessment
+	tracker   health.Tracker
+	debouncer health.Debouncer
+	due       time.Duration // of the next report
+
+	published      atomic.Value // a health.Summary
+	leaderLiveTill atomic.Int64 // on the monotonic clock, in ns
+}
+
+func (h *healthMonitor) summary() health.Summary {
+	s, _ := h.published.Load().(health.Summary)
+	return s
+}
+
+func (h *healthMonitor) hearsLeader() bool { return int64(h.time.now()) < h.leaderLiveTill.Load() }
+
+func (h *healthMonitor) verdict(id uint64) health.Verdict { return h.Verdicts[id] }
+func (h *healthMonitor) own() health.Verdict              { return h.Verdicts[h.peers.self] }
+func (h *healthMonitor) lacksQuorum() bool                { return h.NoQuorum }
+func (h *healthMonitor) forget(id uint64)                 { h.tracker.Forget(id) }
+
+// isCutOff reports whether this node is stalled while the others can commit, so that its clients should go there.
+func (h *healthMonitor) isCutOff() bool { return h.own().Stall != "" && !h.NoQuorum }
+
+// isDependable reports whether a quorum can count on a member, on the leader.
+func (h *healthMonitor) isDependable(id uint64) bool {
+	v := h.Verdicts[id]
+	return h.state.isActive(id) && (v.Dependable || !v.Alive) // it may have returned since the assessment
+}
+
+func (h *healthMonitor) tick() {
+	if lead := h.state.lead; h.state.followsLeader() {
+		h.leaderLiveTill.Store(int64(h.state.heard[lead] + liveHeartbeats*h.time.heartbeat()))
+	}
+	if h.time.now() >= h.due {
+		h.refresh()
+	}
+}
+
+// refresh assesses the group, and sends this node's report and probes.
+func (h *healthMonitor) refresh() {
+	now := h.time.now()
+	h.due = now + health.Interval - h.time.tick/2 // ticks jitter
+	own := h.vitals.measure(now)
+	own.Space = uint8(h.space.ownSpace())
+	own.Corrupt = h.check.isCorrupt()
+	own.Reluctant = !h.state.isLeader() && !h.mayTakeOver()
+	own.Backoff = h.stepDown.backoff
+	facts := h.raftFacts()
+	report := h.tracker.Complete(now, facts, own).Append([]byte{frameHealth})
+	h.Assessment = health.Assess(facts)
+	h.published.Store(h.debouncer.Summarize(now, facts, &h.Assessment))
+
+	for _, m := range facts.Members {
+		if m.ID == h.peers.self {
+			continue
+		}
+		probe := [][]byte{encodeNumbers(frameProbe, uint64(now))}
+		if facts.NeedsPadding(m.ID) {
+			probe = append(probe, probePadding[:])
+		}
+		h.peers.send(m.ID, report)
+		h.peers.sendOn(m.ID, transport.Bulk, probe...)
+	}
+}
+
+// raftFacts returns what this node knows without reports.
+func (h *healthMonitor) raftFacts() *health.Facts {
+	f := &health.Facts{Self: h.peers.self, Leader: h.state.lead, Election: h.time.election()}
+	matches := h.state.matches()
+	for _, m := range h.peers.members().Members {
+		link := h.links.get(m.ID)
+		space, _ := h.space.levelOf(m.ID)
+		// Between followers, the connection is the only sign of life of a member that sends no reports.
+		mute := !h.state.isLeader() && m.ID != h.state.lead && !link.reports
+		f.Members = append(f.Members, &health.Member{
+			ID:      m.ID,
+			Voter:   !m.Learner,
+			Corrupt: h.check.isCorruptMember(m.ID),
+			Space:   uint8(space),
+			Heard:   h.state.isActive(m.ID) || mute && link.connected,
+			Refuses: link.portClosed,
+			Match:   matches[m.ID],
+		})
+	}
+	return f
+}
+
+func (h *healthMonitor) handleReport(from uint64, r *health.Report) {
+	h.tracker.NoteReport(h.time.now(), from, h.peers.self, r, h.traffic(from))
+	if from == h.state.lead {
+		h.stepDown.inheritBackoff(r.Backoff)
+	}
+}
+
+func (h *healthMonitor) handleProbe(from uint64, body []byte) {
+	r := reader{b: body}
+	h.tracker.NoteProbe(h.time.now(), from, time.Duration(r.uvarint()), len(body))
+}
+
+// matches returns the last entry that each member has acknowledged to this node as its leader.
+func (s *raftState) matches() map[uint64]uint64 {
+	all := map[uint64]uint64{}
+	s.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { all[id] = pr.Match })
+	return all
+}
+
+// syncProof has members prove that their disks work, before the group gives up another member. In an idle group, a
+// hung disk lacks no entry. The loop owns it.
+type syncProof struct {
+	state *raftState
+	time  *timing
+
+	term, index uint64
+	expires     time.Duration
+}
+
+// demand returns the index of a fresh entry, on the leader. It logs an empty one if necessary, which members sync
+// whatever their settings.
+func (p *syncProof) demand() uint64 {
+	if now := p.time.now(); p.term != p.state.term || now >= p.expires {
+		if p.state.rn.Propose(nil) != nil { // leadership is being transferred
+			return unknownIndex
+		}
+		p.term = p.state.term
+		p.index = p.state.lastIndex + 1
+		p.expires = now + health.StallTime(p.time.election())
+	}
+	return p.index
+}
+
+// isGiven reports whether a majority of the voters is eligible and has synced a fresh entry.
+func (p *syncProof) isGiven(ms membership, eligible func(Member) bool) bool {
+	index := p.demand()
+	matches := p.state.matches()
+	if ms.voters(func(m Member) bool { return eligible(m) && matches[m.ID] >= index }) <= ms.voters(everyMember)/2 {
+		return false
+	}
+	p.expires = 0 // the next decision needs its own proof
+	return true
+}
