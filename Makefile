@@ -241,8 +241,8 @@ release: ## Archives for Linux and macOS with bills of materials and checksums, 
 reproduce: ## Build a release twice, in two directories and without what is cached, and compare all bytes.
 	test/deploy/cli/reproduce.sh
 
-generate: ## Write the files that follow from the declarations of settings, commands and metrics.
-	go test -count=1 ./internal/settings ./internal/command ./metrics -run Docs -write
+generate: ## Write the files that follow from the declarations of settings, commands, alarms and metrics.
+	go test -count=1 ./internal/settings ./internal/command ./internal/cluster/alarm ./metrics -run Docs -write
 
 notices: ## Write THIRD-PARTY.txt anew, after modules have changed.
 	go run ./internal/release -notices

@@ -121,6 +121,9 @@ func (e Engine) Progress(ctx context.Context) ([]nodeinfo.Member, error) { retur
 // Status returns what INFO, ROLE and RAFT STATUS report. Only the leader knows the progress of the other members.
 func (e Engine) Status() nodeinfo.Status { return e.node.Status() }
 
+// InternalStatus is no part of the API.
+func (e Engine) InternalStatus() nodeinfo.Status { return e.node.BriefStatus() }
+
 // Version returns the version of the cluster, which is the newest version that all nodes support.
 func (e Engine) Version() uint32 { return e.node.Version() }
 

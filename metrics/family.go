@@ -38,8 +38,8 @@ type family struct {
 }
 
 // allFamilies has all metrics, except those of the Go runtime and the process.
-var allFamilies = slices.Concat([]family{waitingFamily}, nodeFamilies, commandFamilies, clientFamilies, keyFamilies,
-	raftFamilies, readFamilies, peerFamilies,
+var allFamilies = slices.Concat([]family{waitingFamily, alarmFamily}, nodeFamilies, commandFamilies, clientFamilies,
+	keyFamilies, raftFamilies, readFamilies, peerFamilies,
 	healingFamilies, snapshotFamilies, archiveFamilies, shardFamilies, engineFamilies, workFamilies)
 
 // out receives the metrics of a family.

@@ -47,15 +47,16 @@ var _ certificateHolder = (*server.Server)(nil)
 
 // Handler returns the HTTP handler for scrapes. It supports Prometheus's text format and OpenMetrics.
 func Handler(node Node, srv Server, logger *zap.Logger) http.Handler {
-	return handlerOf(newCollector(node, srv), logger)
+	return handlerOf(logger, newCollector(node, srv))
 }
 
-func handlerOf(own prometheus.Collector, logger *zap.Logger) http.Handler {
+func handlerOf(logger *zap.Logger, own ...prometheus.Collector) http.Handler {
 	if logger == nil {
 		logger = zap.NewNop()
 	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(own, collectors.NewGoCollector(),
+	registry.MustRegister(own...)
+	registry.MustRegister(collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// A client that disconnects during a scrape causes one error per metric, so the log is sampled.
 	sampled := logger.Named("metrics").WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {

@@ -200,6 +200,7 @@ func TestAlertsAreExplained(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	rules, _, _ = bytes.Cut(rules, []byte("rules are generated")) // as is their documentation
 	text, err := os.ReadFile(alertsPage)
 	if err != nil {
 		t.Fatal(err)

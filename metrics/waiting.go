@@ -5,12 +5,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
+
+	"redoubt/internal/cluster/alarm"
 )
 
 var waitingFamily = family{
 	name: "redoubt_waiting",
 	kind: gauge,
-	help: "1 while the node waits to start, and then its only metric. /readyz has the reason.",
+	help: "1 while the node waits to start, and then its only metric beside the alarm. /readyz has the reason.",
 	read: func(_ *sample, to *out) { to.add(0) },
 }
 
@@ -18,5 +20,8 @@ var waitingFamily = family{
 func WaitingHandler(logger *zap.Logger) http.Handler {
 	waiting := prometheus.NewGauge(prometheus.GaugeOpts{Name: waitingFamily.name, Help: waitingFamily.help})
 	waiting.Set(1)
-	return handlerOf(waiting, logger)
+	opts := prometheus.GaugeOpts{Name: alarmFamily.name, Help: alarmFamily.help}
+	alarms := prometheus.NewGaugeVec(opts, alarmFamily.labels)
+	alarms.WithLabelValues(alarmLabels(alarm.OfWaiting(""))...).Set(1)
+	return handlerOf(logger, waiting, alarms)
 }

@@ -80,7 +80,8 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 			engine:   engine,
 			requests: s.requests,
 		},
-		log: s.log,
+		status: engine.Status,
+		log:    s.log,
 	})
 	s.shards = s.extensions.Shards()
 	s.state = &nodeState{

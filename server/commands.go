@@ -113,6 +113,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Source:         s.source,
 		Topology:       s.topology,
 		Tracking:       s.tracking,
+		Alarms:         s.alarms,
 		Clients:        others.totals,
 		CountPrograms:  s.requests.CountPrograms,
 		CountCursors:   s.execution.Cursors.Len,

@@ -25,6 +25,7 @@ type extensions interface {
 	deliverer
 	placement
 	peerSecurity
+	briefReporter
 }
 
 var (
@@ -71,6 +72,10 @@ type (
 		SetReplicaReadOnly(on bool)
 		SetLeaderPriority(priority uint32)
 	}
+	briefReporter interface {
+		// InternalStatus is cheap enough for polling. It lacks the figures of the state and the members' progress.
+		InternalStatus() nodeinfo.Status
+	}
 	peerSecurity interface {
 		PeerTLS() redoubt.PeerTLS
 		SetPeerTLS(mode redoubt.PeerTLS)
@@ -91,6 +96,7 @@ func extensionsOf(engine Engine, substitutes noExtensions) extensions {
 		sharder:       ownOr[sharder](engine, substitutes),
 		deliverer:     ownOr[deliverer](engine, substitutes),
 		placement:     ownOr[placement](engine, substitutes),
+		briefReporter: ownOr[briefReporter](engine, substitutes),
 		peerSecurity:  ownOr[peerSecurity](engine, substitutes),
 	}
 }
@@ -112,11 +118,13 @@ type someExtensions struct {
 	deliverer
 	placement
 	peerSecurity
+	briefReporter
 }
 
 // noExtensions describes an engine that syncs each write before it answers, and has neither shards nor TLS.
 type noExtensions struct {
 	deliveries noReceipts
+	status     func() nodeinfo.Status
 	log        *zap.Logger
 }
 
@@ -127,6 +135,7 @@ func (n noExtensions) OfferSettings(values map[string]string) {
 	}
 }
 
+func (n noExtensions) InternalStatus() nodeinfo.Status        { return n.status() }
 func (noExtensions) InternalStalls(time.Duration) phase.Times { return phase.Times{} }
 
 func (noExtensions) IsGuest() bool                        { return false }

@@ -52,10 +52,16 @@ func (g *gateway) admit(
 		return e, nodeinfo.ErrorReply(nodeinfo.ErrNoLeader)
 	}
 	// The reply is BUSY while a logged script has been running for longer than busy-reply-threshold.
-	if busy := g.table.Scripts().Busy(g.busyAfter.Load()); busy.IsError() && e.Spec.Flags&command.AllowBusy == 0 {
+	busy := g.table.Scripts().Busy(g.busyAfter.Load())
+	if busy.IsError() && e.Spec.Flags&command.AllowBusy == 0 && !isDiagnostic(e, args) {
 		return e, busy
 	}
 	return e, resp.Reply{}
+}
+
+// isDiagnostic reports whether a call inspects the node, or belongs to the login by which tools get to do so.
+func isDiagnostic(e *commands.Entry, args [][]byte) bool {
+	return e.Diagnoses || e.Spec.Name == "RAFT CHALLENGE" || e.Spec.Name == "RAFT JOIN" && command.LogsIn(args[2:])
 }
 
 // awaitVersionAfter waits for the version of the cluster to rise if a call was refused because of it, and reports

@@ -20,7 +20,7 @@ func (s *session) runHandler(e *commands.Entry, args *[][]byte) {
 	var reply resp.Reply
 	if e.Guarded && !s.work.usersCurrent && !(e.ShowsNode && s.isLoading()) {
 		timeout := time.Duration(0)
-		if e.ShowsNode || s.options.kind.AsksForLeader(e, *args) {
+		if isDiagnostic(e, *args) || s.options.kind.AsksForLeader(e, *args) {
 			timeout = access.LoginTimeout
 		}
 		reply = s.exec.CheckLatest(s.work.handling, timeout)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/command/following"
@@ -39,6 +40,9 @@ type Report struct {
 	OutRate      int64
 	DataBytes    int64 // of the data set
 	ProcessBytes int64 // of memory that the process holds
+
+	// Internal is no part of the API.
+	Internal struct{ Alarms alarm.List }
 }
 
 // Report returns the current report. It does not wait for other nodes. Before the node has opened its data, the report
@@ -63,6 +67,7 @@ func (s *Server) Report() Report {
 		DataBytes:    s.engine.Memory().DataBytes,
 		ProcessBytes: stats.ResidentBytes(),
 	}
+	r.Internal.Alarms = s.alarms(&r.Status)
 	r.Following = s.source.Status()
 	r.CertificateExpiry = s.CertificateExpiry()
 	r.Shards = s.shardSummary()
@@ -128,6 +133,9 @@ type Figures struct {
 	Programs    fsm.Programs
 	HasPrograms bool
 	Shards      *shard.Summary // nil while sharding is off
+
+	// Internal is no part of the API. The pointer keeps Figures comparable, and is nil without alarms.
+	Internal struct{ Alarms *alarm.List }
 }
 
 // Figures returns the current figures. It does not wait for other nodes.
@@ -164,6 +172,9 @@ func (s *Server) Figures() Figures {
 	f.Programs = p
 	f.HasPrograms = err == nil
 	f.Shards = s.shardSummary()
+	if alarms := s.presentAlarms(); len(alarms) > 0 {
+		f.Internal.Alarms = &alarms
+	}
 	return f
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -51,6 +52,8 @@ type Server struct {
 	shards  link.Cluster
 	state   *nodeState
 	stop    *stopStages
+
+	throttled atomic.Int64 // see alarm.Facts
 
 	// Connections.
 	acceptor   *acceptor
@@ -113,6 +116,8 @@ func (s *Server) startWhenOpen() {
 	if s.cfg.ResetPassword && s.cfg.RequirePass != "" {
 		go s.resetPassword(s.cfg.RequirePass)
 	}
+	go s.logAlarms()
+	go s.sampleThrottling()
 	go s.home.Run()
 	go s.state.watchRemoval(s.ctx, s.clients, s.log)
 	go s.source.Follower.Run(s.ctx)

@@ -1,13 +1,6 @@
 package web
 
-import (
-	"time"
-
-	"redoubt/internal/cluster/nodeinfo"
-)
-
-// archiveLagMax is the age of an unarchived write at which the page shows an alarm.
-const archiveLagMax = time.Minute
+import "redoubt/internal/cluster/nodeinfo"
 
 // archiveStatus reports what this node knows of the archive.
 type archiveStatus struct {
@@ -53,16 +46,4 @@ func newArchive(a *nodeinfo.Archive) *archiveStatus {
 		Encrypted:    a.Encrypted,
 		ShippingNode: a.Shipper,
 	}
-}
-
-// addArchive adds the problems of the archive. None of them impairs service.
-func (list *alarms) addArchive(a *nodeinfo.Archive) {
-	barred := a.State == nodeinfo.ArchiveRefused || a.State == nodeinfo.ArchiveWaiting
-	list.add(barred, warning, "Nothing is archived: %s", a.Error)
-	incomplete := a.State == nodeinfo.ArchiveIncomplete
-	list.add(incomplete && a.Error != "", warning, "The archive needs a new base: %s", a.Error)
-	list.add(!barred && !incomplete && a.Error != "", warning, "Writing to the archive fails: %s", a.Error)
-	list.add(a.Lag >= archiveLagMax, warning, "The writes of the last %v are not archived.", a.Lag.Round(time.Second))
-	list.add(a.Shortened, warning, "The archive lacks room, and gives up its oldest moments early.")
-	list.add(a.Gaps > 0, warning, "The archive has a gap, so some moments cannot be restored.")
 }

@@ -31,7 +31,7 @@ var liveProbes = []probe{{"state", probeState}}
 // readyProbes fail if the node can't execute writes.
 var readyProbes = []probe{
 	{"state", probeState}, {"leader", probeLeader}, {"fresh", probeFresh}, {"space", probeSpace},
-	{"running", probeRunning}, {"shard", probeShard},
+	{"running", probeRunning}, {"shard", probeShard}, {"commit", probeCommit},
 }
 
 func probeShard(r *server.Report) string {
@@ -65,6 +65,16 @@ func probeLeader(r *server.Report) string {
 		return "no leader"
 	case !r.View.Live:
 		return "the leader does not answer"
+	}
+	return ""
+}
+
+func probeCommit(r *server.Report) string {
+	switch h := &r.Status.Internal.Health; {
+	case h.NoQuorum:
+		return "no majority can store writes"
+	case h.CutOff:
+		return "writes through this node do not complete"
 	}
 	return ""
 }

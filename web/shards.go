@@ -14,13 +14,3 @@ func newShards(s *shard.Summary) *shardsStatus {
 	}
 	return &shardsStatus{s, s.Activity()}
 }
-
-func (list *alarms) addShards(s *shard.Summary) {
-	if s == nil {
-		return
-	}
-	for _, p := range s.Problems() {
-		list.add(p.Impairs, critical, "%s", p.Text)
-		list.add(!p.Impairs, warning, "%s", p.Text)
-	}
-}

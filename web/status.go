@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"redoubt/internal/cluster/alarm"
 	"redoubt/server"
 )
 
@@ -30,7 +31,7 @@ type status struct {
 	Node     nodeStatus     `json:"node"`
 	Cluster  clusterStatus  `json:"cluster"`
 	Members  []memberStatus `json:"members"`
-	Alarms   []alarm        `json:"alarms"`
+	Alarms   alarm.List     `json:"alarms"`
 	Clients  clientStatus   `json:"clients"`
 	Memory   memoryStatus   `json:"memory"`
 	Disk     diskStatus     `json:"disk"`
@@ -131,12 +132,13 @@ type snapshotAttempt struct {
 // commandStatus has the times of a command in microseconds. The percentiles are missing if no latency was
 // measured.
 type commandStatus struct {
-	Name   string `json:"name"`
-	Calls  int64  `json:"calls"`
-	Failed int64  `json:"failed"`
-	BusyUS int64  `json:"busy_us"`
-	P50US  *int64 `json:"p50_us,omitempty"`
-	P99US  *int64 `json:"p99_us,omitempty"`
+	Name     string `json:"name"`
+	Calls    int64  `json:"calls"`
+	Failed   int64  `json:"failed"`
+	Rejected int64  `json:"rejected"`
+	BusyUS   int64  `json:"busy_us"`
+	P50US    *int64 `json:"p50_us,omitempty"`
+	P99US    *int64 `json:"p99_us,omitempty"`
 }
 
 type slowStatus struct {
@@ -270,7 +272,7 @@ func newStatus(r *server.Report) status {
 	out.Following = newFollow(r.Following)
 	out.Archive = newArchive(&st.Archive)
 	out.Sharding = newShards(r.Shards)
-	out.Alarms = findAlarms(&out, r)
+	out.Alarms = r.Internal.Alarms
 	return out
 }
 
@@ -281,7 +283,13 @@ func newCommands(all []server.CommandStat) []commandStatus {
 	})
 	list := []commandStatus{}
 	for _, c := range all[:min(commandsMax, len(all))] {
-		out := commandStatus{Name: c.Name, Calls: c.Calls, Failed: c.Failed, BusyUS: c.Busy.Microseconds()}
+		out := commandStatus{
+			Name:     c.Name,
+			Calls:    c.Calls,
+			Failed:   c.Failed,
+			Rejected: c.Rejected,
+			BusyUS:   c.Busy.Microseconds(),
+		}
 		if c.Took.Count > 0 {
 			p50 := c.Took.Quantile(.5).Microseconds()
 			p99 := c.Took.Quantile(.99).Microseconds()

@@ -340,69 +340,6 @@ type brokenReader struct{}
 
 func (brokenReader) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 
-func TestAlarms(t *testing.T) {
-	member := func(id uint64, active bool) server.MemberReport {
-		return server.MemberReport{
-			Member: nodeinfo.Member{ID: id, Voter: true, Active: active, Self: id == 1, Version: 1, Space: "ok"},
-		}
-	}
-	archive := func(a nodeinfo.Archive) func(*server.Report) { return func(r *server.Report) { r.Status.Archive = a } }
-	certificate := func(left time.Duration) func(*server.Report) {
-		return func(r *server.Report) { r.CertificateExpiry = map[string]time.Time{"node.pem": time.Now().Add(left)} }
-	}
-	for _, c := range []struct {
-		name   string
-		change func(r *server.Report)
-		want   string
-		level  string
-	}{
-		{"well", func(*server.Report) {}, "", ""},
-		{"no leader", func(r *server.Report) { r.View = nodeinfo.View{} }, "no leader", "critical"},
-		{"silent leader", func(r *server.Report) { r.View.Live = false }, "node 2, is not responding", "critical"},
-		{"corrupt", func(r *server.Report) { r.Status.Corrupt = "why" }, "This node's state is corrupt", "critical"},
-		{"other corrupt", func(r *server.Report) { r.Members[2].Corrupt = true }, "Node 3 is corrupt", "critical"},
-		{"down", func(r *server.Report) { r.Members[2].Active = false }, "Node 3 is down", "warning"},
-		{"one left", func(r *server.Report) { r.Members[2].Active = false }, "2 of 3", "warning"},
-		{"full", func(r *server.Report) { r.Status.Space = "none" }, "no disk space left", "critical"},
-		{"nearly full", func(r *server.Report) { r.Members[1].Space = "low" },
-			"Node 2 is low on disk space", "warning"},
-		{"versions", func(r *server.Report) { r.Members[1].Version = 2 }, "different cluster versions", "warning"},
-		{"snapshot", func(r *server.Report) { r.Status.LastSnapshotOK = false }, "snapshot", "warning"},
-		{"no majority", func(r *server.Report) { r.View, r.Status.Unreached = nodeinfo.View{}, []uint64{3} },
-			"Node 3 is down", "warning"},
-		{"only the leader reaches a node", func(r *server.Report) { r.Status.Unreached = []uint64{3} }, "", ""},
-		{"idle archive", archive(nodeinfo.Archive{State: nodeinfo.ArchiveShipping, BaseAt: time.Unix(1, 0)}), "", ""},
-		{"archive behind", archive(nodeinfo.Archive{State: nodeinfo.ArchiveShipping, Lag: time.Hour}),
-			"last 1h0m0s are not archived", "warning"},
-		{"archive fails", archive(nodeinfo.Archive{State: nodeinfo.ArchiveFailing, Error: "why"}),
-			"archive fails: why", "warning"},
-		{"archive refuses", archive(nodeinfo.Archive{State: nodeinfo.ArchiveRefused, Error: "why"}),
-			"Nothing is archived: why", "warning"},
-		{"restored", archive(nodeinfo.Archive{State: nodeinfo.ArchiveWaiting, Error: "why"}),
-			"Nothing is archived: why", "warning"},
-		{"gap", archive(nodeinfo.Archive{State: nodeinfo.ArchiveShipping, Gaps: 1}), "has a gap", "warning"},
-		{"new certificate", certificate(30 * 24 * time.Hour), "", ""},
-		{"old certificate", certificate(time.Hour), "certificate in node.pem", "warning"},
-	} {
-		r := server.Report{
-			View:    nodeinfo.View{Leader: 2, Live: true},
-			Members: []server.MemberReport{member(1, true), member(2, true), member(3, true)},
-		}
-		r.Status.Space = "ok"
-		r.Status.LastSnapshotOK = true
-		r.Status.LastSave = 1
-		c.change(&r)
-		st := newStatus(&r)
-		found := c.want == "" && len(st.Alarms) == 0
-		for _, a := range st.Alarms {
-			found = found || c.want != "" && strings.Contains(a.Text, c.want) && a.Level == c.level
-		}
-		if !found {
-			t.Errorf("%s: %v", c.name, st.Alarms)
-		}
-	}
-}
-
 // listen makes the node serve the Redis protocol and returns its address.
 func (s *Server) listen(t *testing.T) string {
 	t.Helper()
@@ -456,7 +393,6 @@ func TestSnapshotsOfStatus(t *testing.T) {
 	for _, want := range []string{
 		`"snapshot":{"index":7,"at_ms":1000000,"ok":false,"in_progress":false}`,
 		`"snapshots":[{"index":0,"at_ms":2000000,"took_ms":3,"bytes":0,"ok":false},{"index":7,"at_ms":1000001,"took_ms":12,"bytes":345,"ok":true}]`,
-		`{"level":"warning","text":"The last snapshot of this node failed."}`,
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%s is missing in %s", want, text)

@@ -45,17 +45,25 @@ groups:
         annotations:
           summary: "The leader {{ $labels.instance }} does not hear from node {{ $labels.peer }}"
       - alert: RedoubtApplyLag
-        expr: redoubt_raft_apply_lag_entries > 10000
+        # The alerts on lag are silent while an alarm names the cause.
+        expr: >
+          redoubt_raft_apply_lag_entries > 10000
+          unless on (job) redoubt_alarm{name=~"(disk|applier|link)-(stalled|slow)|cpu-starved|entry-stuck|no-quorum"}
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has yet to apply {{ $value }} committed entries"
       - alert: RedoubtFollowerLag
-        expr: redoubt_peer_lag_entries > 10000
+        expr: >
+          (redoubt_peer_lag_entries > 10000
+          or on (job) redoubt_raft_staleness_seconds > 30 unless redoubt_raft_leaderless_seconds > 0)
+          unless on (job) redoubt_alarm{name=~"(disk|applier|link)-(stalled|slow)|cpu-starved|entry-stuck|no-quorum"}
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.peer }} has yet to get {{ $value }} log entries"
+          summary: >-
+            {{ if $labels.peer }}Node {{ $labels.peer }} has yet to get {{ $value }} log entries
+            {{- else }}{{ $labels.instance }} is {{ $value | humanizeDuration }} behind{{ end }}
       - alert: RedoubtCorrupt
         expr: redoubt_corrupt == 1
         labels: {severity: critical}
@@ -200,3 +208,116 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Move {{ $value }} of {{ $labels.job }} does not end"
+      # The remaining rules are generated from the catalog of alarms: make generate
+      - alert: RedoubtApplierSlow
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="applier-slow"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node applies entries much more slowly than its peers."
+          description: "Give it the same CPU and memory as its peers. Check the read latency of its disk."
+      - alert: RedoubtApplierStalled
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="applier-stalled"}) unless on (job) ALERTS{alertname="RedoubtEntryStuck"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node does not finish an entry that its peers have applied."
+          description: "Check its disk and its memory. Then restart the node."
+      - alert: RedoubtCpuStarved
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="cpu-starved"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node waits for a CPU, although it uses little CPU time."
+          description: "Raise its CPU limit or move other work off its machine."
+      - alert: RedoubtCpuThrottled
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="cpu-throttled"}) unless on (job) ALERTS{alertname="RedoubtCpuStarved"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The CPU limit of the node's cgroup throttles it in a quarter of all periods, or more."
+          description: "Raise or remove the CPU limit of its container."
+      - alert: RedoubtDatabaseFull
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="database-full"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A database exceeds its own limit and nothing can be evicted, so writes get OOM."
+          description: "Delete keys or raise dbN-maxmemory. The error names 'maxmemory' for this limit too."
+      - alert: RedoubtDiskSlow
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="disk-slow"}) unless on (job) ALERTS{alertname="RedoubtLogSyncSlow"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node's syncs take much longer than those of its peers."
+          description: "Look for other writers and for an IOPS limit on its disk. Otherwise replace the disk."
+      - alert: RedoubtDiskStalled
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="disk-stalled"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A write to the node's log does not finish."
+          description: "Check its volume and the kernel's log. Replace the node if the disk does not recover."
+      - alert: RedoubtEntryStuck
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="entry-stuck"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node has been executing one log entry for 30 s. Later writes wait."
+          description: "Restart the node if it alone is affected. If all nodes name the entry then see redoubt skip."
+      - alert: RedoubtFollowSkipped
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="follow-skipped"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Keys or commands of that Redis were not copied."
+          description: "Review them in INFO replication before you cut over."
+      - alert: RedoubtFollowStalled
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="follow-stalled"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Replication from that Redis makes no progress."
+          description: "Correct the reported problem."
+      - alert: RedoubtLinkDown
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="link-down"}) unless on (job) ALERTS{alertname="RedoubtPeerLost"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Nothing arrives over a link, in at least one direction."
+          description: "Check firewalls and routes to the Raft ports in both directions."
+      - alert: RedoubtLinkSlow
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="link-slow"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Round trips take much longer than usual."
+          description: "Look for congestion and packet loss on the path."
+      - alert: RedoubtLinkStalled
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="link-stalled"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Heartbeats arrive over a link, but large frames do not."
+          description: "Compare the MTU of the interfaces and tunnels on the path. Test it with ping -M do -s 1472."
+      - alert: RedoubtNoQuorum
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="no-quorum"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: There is a leader, but no majority can store its entries."
+          description: "Repair the nodes or links that the other alarms name."
+      - alert: RedoubtRestoreWaiting
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="restore-waiting"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A restored cluster serves no keys yet."
+          description: "Provide what it waits for: see RECOVERY.md."
+      - alert: RedoubtScriptStuck
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="script-stuck"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A script that has not written has been running for a minute."
+          description: "Send SCRIPT KILL or FUNCTION KILL to the node. SLOWLOG GET then names the client."

@@ -625,3 +625,29 @@ tests:
           - exp_labels: {severity: warning, job: redoubt}
             exp_annotations:
               summary: "Move 20 of redoubt does not end"
+  - name: a stale follower pages once, with the cause if that is known
+    interval: 15s
+    input_series:
+      - series: 'redoubt_raft_staleness_seconds{job="redoubt", instance="n2"}'
+        values: '0 60x40'
+      - series: 'redoubt_alarm{job="redoubt", instance="n1", name="link-slow", node_id="1", peer="2", shard="0"}'
+        values: '_x16 1x20'
+      - series: 'redoubt_alarm{job="redoubt", instance="n2", name="link-slow", node_id="1", peer="2", shard="0"}'
+        values: '_x16 1x20'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RedoubtFollowerLag
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt, instance: n2}
+            exp_annotations:
+              summary: "n2 is 1m 0s behind"
+      - eval_time: 6m
+        alertname: RedoubtFollowerLag
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: RedoubtLinkSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: redoubt, node_id: "1", peer: "2", shard: "0"}
+            exp_annotations:
+              summary: "redoubt, node 1 and node 2: Round trips take much longer than usual."
+              description: "Look for congestion and packet loss on the path."

@@ -399,7 +399,12 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 			}
 		},
 	})
+	watchdog := &replica.Watchdog{
+		Replica: state,
+		Logger:  cfg.Logger,
+	}
 	n.reporter = &reporter{
+		stuckEntry:    watchdog.StuckEntry,
 		archive:       n.archiver.Status,
 		id:            n.id,
 		group:         g,
@@ -444,5 +449,5 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 		return err
 	}
 	n.group = g
-	return append(n.backgroundTasks(sweeper, scrub, space, snapshots), endRollovers)
+	return append(n.backgroundTasks(sweeper, scrub, space, snapshots, watchdog), endRollovers)
 }

@@ -14,6 +14,7 @@ import (
 	"redoubt/internal/node/replica"
 	"redoubt/internal/node/request"
 	"redoubt/internal/numeric/histogram"
+	"redoubt/internal/system/lastknown"
 	"redoubt/raftnode"
 )
 
@@ -22,6 +23,7 @@ type reporter struct {
 	id    datadir.Identity
 	group interface {
 		Status() raftnode.Status
+		Stats() *raftnode.Stats
 		View() raftnode.View
 		Members() []raftnode.Member
 		Progress(timeout time.Duration) (commit uint64, members map[uint64]raftnode.Progress, err error)
@@ -53,17 +55,47 @@ type reporter struct {
 
 	refusesWrites func() bool
 	awaited       func() string
+	stuckEntry    func() uint64
+
+	// These figures need the disk, or locks that are held during I/O.
+	ofLog     lastknown.Value[logFigures]
+	ofState   lastknown.Value[stateFigures]
+	ofEngines lastknown.Value[engineFigures]
 }
 
-// status is localStatus with the progress of the members, if this node leads. hasProgress reports whether it was added.
+type logFigures struct {
+	raftnode.Status
+	archive nodeinfo.Archive
+}
+
+type stateFigures struct {
+	stats                fsm.Stats
+	appliedTerm, durable uint64
+}
+
+type engineFigures struct{ state, log replica.EngineFigures }
+
+// status adds the figures of the state to briefStatus, and the progress of the members if this node leads.
 func (r *reporter) status(timeout time.Duration) (s nodeinfo.Status, hasProgress bool) {
-	s = r.localStatus()
+	s = r.briefStatus()
+	state, fresh := r.ofState.Get(func() stateFigures {
+		pos, _ := r.state.State()
+		return stateFigures{stats: r.state.Stats(), appliedTerm: pos.Term, durable: r.state.Durable().Index}
+	})
+	s.FSM = state.stats
+	s.AppliedTerm = state.appliedTerm
+	s.DurableIndex = state.durable
+	s.Internal.Outdated = !fresh
 	return s, r.leading() && r.addProgress(s.Members, timeout) == nil
 }
 
-// localStatus returns the status without the fields that only the leader knows.
-func (r *reporter) localStatus() nodeinfo.Status {
-	g := r.group.Status()
+func (r *reporter) briefStatus() nodeinfo.Status {
+	g, fresh := r.ofLog.Get(func() logFigures { return logFigures{Status: r.group.Status(), archive: r.archive()} })
+	if !fresh {
+		g.View = r.group.View()
+		g.Corrupt = r.group.Corrupt()
+		g.Stats = r.group.Stats()
+	}
 	s := nodeinfo.Status{
 		ClusterID:          r.id.ClusterID,
 		NodeID:             r.id.NodeID,
@@ -89,10 +121,7 @@ func (r *reporter) localStatus() nodeinfo.Status {
 		LeaseReads:         g.Stats.LeaseReads.Load(),
 		RoundReads:         g.Stats.RoundReads.Load(),
 		SnapshotsSent:      g.Stats.SnapshotsSent.Load(),
-		FSM:                r.state.Stats(),
 	}
-	pos, _ := r.state.State()
-	s.AppliedTerm = pos.Term
 	s.VersionLimit, s.VersionHeldBy = r.versions.limit, r.versions.cappedBy()
 	for _, made := range g.Snapshots {
 		s.LastSnapshotOK = made.Err == nil
@@ -127,8 +156,8 @@ func (r *reporter) localStatus() nodeinfo.Status {
 	s.ClockSkewMS = r.group.ClockSkew().Milliseconds()
 	s.Space, s.NodeSpace = r.group.Space().String(), r.space.Level().String()
 	s.FreeDisk, s.MinFreeDisk = r.space.Bytes()
-	s.DurableIndex = r.state.Durable().Index
-	s.Archive = r.archive()
+	s.Internal.StuckEntry = r.stuckEntry()
+	s.Archive = g.archive
 	s.RestoreAwaits = r.awaited()
 	s.StopAwaits = r.group.StopAwaits()
 	s.Internal.Health = r.group.Health()
@@ -225,6 +254,9 @@ func (n *Node) Status() nodeinfo.Status {
 	return s
 }
 
+// BriefStatus is Status without the figures of the state and the members' progress. It needs Load.
+func (n *Node) BriefStatus() nodeinfo.Status { return n.reporter.briefStatus() }
+
 // View returns who leads, as far as this node knows.
 func (n *Node) View() nodeinfo.View { return n.reporter.view() }
 
@@ -270,21 +302,25 @@ const figuresTimeout = 200 * time.Millisecond
 
 // Figures returns the current figures. It asks no other node.
 func (n *Node) Figures() Figures {
+	engines, _ := n.reporter.ofEngines.Get(func() engineFigures {
+		log := replica.FiguresOf(n.log.Engine())
+		log.DiskBytes += uint64(n.log.KeptBytes())
+		return engineFigures{state: n.state.Engine(), log: log}
+	})
 	f := Figures{
 		Leaderless: n.group.Leaderless(),
 		Raft:       n.group.Stats(),
 		Pending:    n.group.Pending(),
 		Peers:      n.group.Peers(),
 		Took:       map[nodeinfo.Event]histogram.Counts{},
-		State:      n.state.Engine(),
-		Log:        replica.FiguresOf(n.log.Engine()),
+		State:      engines.state,
+		Log:        engines.log,
 	}
 	f.Status, f.Progress = n.reporter.status(figuresTimeout)
 	for event, took := range n.timings.took {
 		f.Took[event] = took.Read()
 	}
 	f.State.Stalls, f.Log.Stalls = f.Took[nodeinfo.EventWriteStall], n.timings.logStalls.Read()
-	f.Log.DiskBytes += uint64(n.log.KeptBytes())
 	f.Panics = n.timings.panics.Load()
 	f.BackupsRunning, f.BackupsBegun = n.backups.Counts()
 	return f

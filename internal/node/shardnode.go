@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/node/replica"
 	"redoubt/internal/node/request"
@@ -142,6 +143,7 @@ func (s *shardNode) Measure() link.Figures {
 		Databases: map[int]fsm.DBStats{},
 		Bytes:     stats.Memory.DataBytes,
 		MaxMemory: stats.Memory.MaxMemory,
+		Full:      alarm.IsAnyFull(stats.Memory),
 		Evicted:   stats.Memory.Evicted,
 		Writes:    uint64(s.group.Stats().Batches.Read().Sum),
 	}

@@ -28,16 +28,12 @@ const (
 
 // backgroundTasks returns the work that a node does for as long as it runs.
 func (n *Node) backgroundTasks(sweeper *chore.Sweeper, scrub *scrubber, space *disk.Monitor,
-	snapshots *snapshot.Store) []task {
+	snapshots *snapshot.Store, watchdog *replica.Watchdog) []task {
 	cfg := &n.cfg
 	p := n.platform
 	g := n.group
 	state := n.state
 	chores := sweeper.Proposer
-	watchdog := &replica.Watchdog{
-		Replica: state,
-		Logger:  cfg.Logger,
-	}
 	evictor := &maxmemory.Evictor{
 		State:     state,
 		OverLimit: state.OverLimit(),

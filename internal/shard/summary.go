@@ -49,6 +49,7 @@ type ShardSummary struct {
 	Keys      int64     `json:"keys"`
 	Bytes     int64     `json:"bytes"`
 	MaxMemory int64     `json:"maxmemory"`
+	Full      bool      `json:"full,omitempty"`
 	Writes    int64     `json:"writes_per_sec"`
 	Commands  int64     `json:"commands_per_sec"`
 }
@@ -138,6 +139,7 @@ func summarize(entry *Shard, r *Report) ShardSummary {
 		Keys:      r.Keys,
 		Bytes:     r.Bytes,
 		MaxMemory: r.MaxMemory,
+		Full:      r.Full,
 		Writes:    r.Writes,
 		Commands:  r.Commands,
 	}

@@ -25,6 +25,7 @@ type Report struct {
 	Keys      int64    // that clients see
 	Bytes     int64    // the size of its data set
 	MaxMemory int64    // 0: no limit
+	Full      bool     // it refuses writes because of maxmemory, or of the limit of a database
 	Evicting  bool     // it has evicted keys in the last minutes
 	Hidden    fsm.Size // the rows that are arriving, or wait to be deleted
 	Writes    int64    // logged requests per second; a pipeline counts once

@@ -55,18 +55,18 @@ var rules = map[string]rule{
 	"examples": {inside: []string{".", "server"}, outside: []string{"github.com/gomodule/redigo", "go.uber.org/zap"}},
 	"metrics": {inside: []string{
 		".", "internal/cluster/healing", "internal/numeric/histogram", "internal/cluster/nodeinfo",
-		"internal/shard", "internal/system/await", "server",
+		"internal/shard", "internal/system/await", "server", "internal/cluster/alarm",
 	}, outside: []string{"github.com/prometheus", "go.uber.org/zap"}},
 	"web": {inside: []string{
 		"fsm", "internal/system/await", "internal/command", "internal/cluster/nodeinfo", "internal/redis/resp",
-		"internal/shard", "server", "wire",
+		"internal/shard", "server", "wire", "internal/cluster/alarm",
 	}, outside: []string{"go.uber.org/zap"}},
 	"server": {inside: []string{
 		".", "fsm", "internal/redis/acl", "internal/storage/atomicfile", "internal/system/await",
 		"internal/command", "internal/system/failpoint", "internal/interop/follow", "internal/redis/glob",
 		"internal/numeric/histogram", "internal/system/memory", "internal/node/disk", "internal/cluster/nodeinfo",
 		"internal/redis/resp", "internal/script", "internal/shard", "internal/redis/slots", "wire",
-		"internal/system/osenv", "internal/system/poller",
+		"internal/system/osenv", "internal/system/poller", "internal/cluster/alarm", "internal/system/cpu",
 	},
 		outside: anything, denied: []string{pebble, "go.etcd.io/raft/v3"}},
 	"server/internal/messaging/broker": {
@@ -95,6 +95,7 @@ var rules = map[string]rule{
 	},
 	"server/internal/commands": {
 		inside: []string{
+			"internal/cluster/alarm",
 			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/numeric/histogram",
 			"internal/redis/acl", "internal/redis/glob", "internal/redis/resp", "internal/redis/slots",
 			"internal/script", "internal/shard", "internal/storage/atomicfile", "internal/system/await",
@@ -214,6 +215,7 @@ var rules = map[string]rule{
 
 	"server/internal/execute": {
 		inside: []string{
+			"internal/system/lastknown",
 			"fsm", "internal/cluster/nodeinfo", "internal/command", "internal/redis/resp",
 			"internal/system/failpoint", "server/internal/admission/access", "server/internal/commands",
 			"server/internal/socket/connection", "server/internal/memory/cursors", "server/internal/memory/quota",
@@ -256,6 +258,7 @@ var rules = map[string]rule{
 	"wire": {inside: []string{"internal/system/await"}, outside: []string{"go.uber.org/zap"}},
 
 	"internal/node": {inside: []string{
+		"internal/cluster/alarm", "internal/system/lastknown",
 		"internal/cluster/protection", "internal/redis/peer", "fsm", "internal/archive",
 		"internal/archive/objectstore", "internal/storage/atomicfile", "internal/system/await",
 		"internal/system/clock", "internal/command", "internal/system/dial", "internal/storage/engine",
@@ -435,8 +438,13 @@ var rules = map[string]rule{
 			"internal/system/osenv",
 		},
 	},
+	"internal/system/lastknown": {},
+	"internal/cluster/alarm": {inside: []string{
+		"fsm", "internal/cluster/health", "internal/cluster/nodeinfo", "internal/command/following", "internal/shard",
+	}, outside: []string{"go.uber.org/zap"}},
 	"internal/operator/status": {
 		inside: []string{
+			"internal/cluster/alarm",
 			"internal/archive", "internal/cluster/nodeinfo", "internal/command", "internal/operator/client",
 			"internal/redis/redisreply", "internal/shard", "internal/system/dial", "internal/system/console",
 		},

@@ -67,7 +67,8 @@ function fill(e, children) {
 
 function stateOf(m) {
   if (m.state === "down") return "down" + (m.heard_ms >= 1000 ? " for " + duration(m.heard_ms) : "");
-  return m.state;
+  const alarm = last.alarms.find(a => a.name !== "no-leader" && (a.node === m.id || a.peer === m.id));
+  return alarm ? alarm.name : m.state;
 }
 
 function behind(m) {
@@ -89,7 +90,7 @@ function node(m, x, y, w, h) {
     line(26, "name", "Node " + m.id + (m.self ? " (this node)" : "")),
     line(26, "role " + m.role, m.role, true),
     line(50, "faint", truncate(m.client_addr || m.raft_addr, w - 28)),
-    line(74, bad ? "bad" : "", stateOf(m)),
+    line(74, bad ? "bad" : stateOf(m) === "up" ? "" : "warn", stateOf(m)),
     line(74, "faint", behind(m), true));
 }
 
@@ -189,11 +190,12 @@ function show(s) {
   change(byId("state"), title);
   byId("state").className = critical ? "bad" : s.alarms.length ? "warn" : "good";
   document.title = (s.alarms.length ? "(" + s.alarms.length + ") " : "") + "Redoubt: " + title;
-  fill(byId("alarms"), s.alarms.map(a => make("li", { class: a.level }, make("b", {}, a.level === "critical" ? "Critical. " : "Warning. "), a.text)));
+  fill(byId("alarms"), s.alarms.map(a => make("li", { class: a.level }, make("b", {}, a.level === "critical" ? "Critical. " : "Warning. "), a.text,
+    make("small", {}, make("code", {}, a.name), ": ", a.remedy))));
   if (!s.alarms.length && leader) fill(byId("alarms"), [make("li", { class: "calm" }, "Node " + leader.id + " is the leader. " + (s.sharding ? "This shard" : "The cluster") + " has " + counted(s.members.length, "node") + ".")]);
   change(byId("summary"), counted(keyCount(s), "key") + " in " + size(s.memory.data) + (s.sharding ? " in this shard." : "."));
   draw(s);
-  rows("members", s.members.map(m => [head(m.id + (m.self ? " (this node)" : "")), cell(m.role), cell(stateOf(m), m.state === "up" ? "" : "bad"),
+  rows("members", s.members.map(m => [head(m.id + (m.self ? " (this node)" : "")), cell(m.role), cell(stateOf(m), stateOf(m) === "up" ? "" : "bad"),
     cell(m.client_addr, "addr"), cell(m.raft_addr, "addr"), cell(m.lag_entries === undefined ? "" : count.format(m.lag_entries), "n")]), "No known members");
   showCharts();
   terms("list", figures(s));
@@ -246,10 +248,12 @@ function showShards(all) {
   byId("shards-part").hidden = !all;
   if (!all) return;
   change(byId("move"), all.activity);
+  change(byId("spread"), all.spread ? "Only these keys are spread: database " + all.spread + ". All others stay at shard 1, even if it has no slots." : "");
   rows("shard-list", all.shards.map(s => [head(s.id + (s.id === all.self ? " (this shard)" : "")),
-    cell(s.state, s.state === "down" || s.state === "suspended" ? "bad" : ""), cell(s.leader?.address || s.leader?.tls_address || "", "addr"),
+    s.full && s.state === "ok" ? cell("full", "warn") : cell(s.state, s.state === "down" || s.state === "suspended" ? "bad" : ""),
+    cell(s.leader?.address || s.leader?.tls_address || "", "addr"),
     cell(count.format(s.slot_count), "n"), cell(truncate(s.slots.replaceAll(",", ", "), 600), "words"), cell(count.format(s.keys), "n"),
-    cell(size(s.bytes), "n"), cell(count.format(s.writes_per_sec), "n")]), "None");
+    cell(size(s.bytes) + (s.maxmemory ? " of " + size(s.maxmemory) : ""), "n"), cell(count.format(s.writes_per_sec), "n")]), "None");
 }
 
 const cell = (value, kind) => make("td", kind ? { class: kind } : {}, value);
@@ -266,7 +270,8 @@ function rows(id, list, emptyText) {
 function showTimes(s) {
   const measured = us => cell(us === undefined ? "not measured" : formatMicros(us), "n");
   rows("commands", s.commands.map(c => [head(c.name.replace("|", " ").toUpperCase()), cell(count.format(c.calls), "n"),
-    cell(count.format(c.failed), c.failed ? "n bad" : "n"), measured(c.p50_us), measured(c.p99_us)]), "None yet");
+    cell(count.format(c.failed), c.failed ? "n bad" : "n"), measured(c.p50_us), measured(c.p99_us),
+    cell(count.format(c.rejected), c.rejected ? "n bad" : "n")]), "None yet");
   byId("slow-part").hidden = !s.slow;
   if (s.slow) {
     change(byId("slow-above"), s.slow.above_us < 0 ? "The slow log is disabled: slowlog-log-slower-than is negative." : "Commands that took " + formatMicros(s.slow.above_us) + " or more. SLOWLOG GET lists older entries.");

@@ -125,7 +125,11 @@ type Status struct {
 	Unreached []uint64 // members to which the last attempt of this node to connect has failed
 
 	// Internal is no part of the API.
-	Internal struct{ Health health.Summary }
+	Internal struct {
+		Health     health.Summary
+		StuckEntry uint64 // the log entry whose execution does not finish, or 0
+		Outdated   bool   // the state did not answer in time, so FSM has the last known figures
+	}
 
 	Healings map[uint64]Healings // by id, of the members that have healed
 

@@ -242,6 +242,14 @@ func (s *Scripts) Kill(eval bool) resp.Reply {
 	return answer
 }
 
+// OldestRead returns for how many milliseconds the oldest read-only script or function has been running, or 0.
+func (s *Scripts) OldestRead() (age int64) {
+	for r := range s.slow.Range {
+		age = max(age, s.now()-r.(*listing).start)
+	}
+	return age
+}
+
 // longest returns a slow script or function, or nil if there is none.
 func (s *Scripts) longest() (r *listing) {
 	r = s.inLog.Load()

@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -36,8 +37,12 @@ func (t *turn) checkRestart(ctx context.Context, before *following.Following, ma
 		restarted = restarted || !slices.Contains(t.masterIDs, info.Text("master_replid"))
 		keys += keysOf(info)
 	}
+	status := t.Engine.Status()
+	if restarted && status.Internal.Outdated {
+		return errors.New("the source seems to have restarted, and this node is too busy to count its own keys")
+	}
 	present := int64(0)
-	for _, db := range t.Engine.Status().FSM.DB {
+	for _, db := range status.FSM.DB {
 		present += db.Keys
 	}
 	if restarted && following.HasLostKeys(keys, present, len(masters)) {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -22,7 +23,11 @@ type Watchdog struct {
 	last     Progress      // at the previous check
 	since    time.Duration // when last was first seen
 	reported bool
+	stuck    atomic.Uint64
 }
+
+// StuckEntry returns the entry that does not finish, or 0. Any goroutine may call it.
+func (w *Watchdog) StuckEntry() uint64 { return w.stuck.Load() }
 
 // Check is called periodically with the time of a monotonic clock. It logs once when Apply is stuck, and once when
 // Apply has resumed.
@@ -34,6 +39,7 @@ func (w *Watchdog) Check(now time.Duration) {
 		w.last = at
 		w.since = now
 		w.reported = false
+		w.stuck.Store(0)
 	}
 	switch {
 	case w.last.First == 0 || w.reported || now-w.since < stuckAfter:
@@ -42,6 +48,7 @@ func (w *Watchdog) Check(now time.Duration) {
 		w.Logger.Error("applying the log has made no progress, and later writes are not answered: the node is "+
 			"waiting for the disk or for memory, not for a command", zap.Duration("for", stuckAfter))
 	case w.Replica.Blame(w.last):
+		w.stuck.Store(w.last.Entry)
 		w.reported = true
 		w.Logger.Error("applying the log has made no progress, and later writes are not answered: "+
 			"if all nodes report this "+

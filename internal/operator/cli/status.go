@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"time"
 
 	"redoubt/internal/operator/client"
@@ -10,15 +11,21 @@ import (
 
 // statusCmd shows the nodes of a cluster. It queries every node.
 type statusCmd struct {
-	Addr       string        `help:"Client address of any node. Default: the local node that the settings describe, or 127.0.0.1:6379."`
-	Timeout    time.Duration `help:"How long to wait for each node." default:"2s"`
-	JSON       bool          `name:"json" help:"Print JSON."`
-	loginFlags `embed:""`
+	Addr            string        `help:"Client address of any node. Default: the local node that the settings describe, or 127.0.0.1:6379."`
+	Timeout         time.Duration `help:"How long to wait for each node." default:"2s"`
+	JSON            bool          `name:"json" help:"Print JSON."`
+	Report          string        `placeholder:"FILE" help:"Also write a support report, with the INFO, settings and diagnostic logs of all nodes."`
+	ReportArguments bool          `help:"Include the arguments of commands in the report. They may contain keys and values."`
+	loginFlags      `embed:""`
 }
 
 // Run is called by kong.
 func (s *statusCmd) Run(node *settings.Node) error {
-	return status.Show(node.Target(s.Addr, s.Timeout, client.Login(s.loginFlags)), s.JSON)
+	if s.ReportArguments && s.Report == "" {
+		return errors.New("--report-arguments needs --report FILE")
+	}
+	opts := status.Options{JSON: s.JSON, Report: s.Report, ReportArguments: s.ReportArguments}
+	return status.Show(node.Target(s.Addr, s.Timeout, client.Login(s.loginFlags)), opts)
 }
 
 // healthCmd checks that a node answers, that it does not wait to start, and that its state is not corrupt.

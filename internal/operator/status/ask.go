@@ -7,6 +7,7 @@ import (
 
 	"redoubt/internal/operator/client"
 	"redoubt/internal/redis/redisreply"
+	"redoubt/internal/shard"
 )
 
 // askCluster gets the list of members from one node, and then the state of each member.
@@ -35,13 +36,20 @@ func askCluster(node client.Target) (*clusterStatus, error) {
 	for i, m := range members {
 		asked.Go(func() { c.Nodes[i] = askMember(node, m, c.Cluster) })
 	}
+	c.Following, c.Sharding = askFollowing(conn), askShards(conn)
+	others := membersOfOtherShards(c.Sharding)
+	c.others = make([]nodeStatus, len(others))
+	for i, m := range others {
+		asked.Go(func() { c.others[i] = askMember(node, m, "") })
+	}
 	asked.Wait()
 	c.summarize(status.Number("term"))
-	c.Following, c.Sharding = askFollowing(conn), askShards(conn)
+	c.mergeAlarms()
 	return c, nil
 }
 
-// askMember completes what RAFT NODES says about a member with what the member says itself.
+// askMember completes what RAFT NODES says about a member with what the member says itself. cluster is "" for
+// a member of another shard, which is recognised by the number of that shard.
 func askMember(node client.Target, m member, cluster string) nodeStatus {
 	n := m.nodeStatus
 	n.Role = roleDown
@@ -79,16 +87,24 @@ func (n *nodeStatus) ask(node client.Target, cluster string) error {
 		return err
 	}
 	n.cluster = raft.Text("cluster")
-	if n.cluster != cluster {
+	if cluster != "" && n.cluster != cluster {
 		return fmt.Errorf("a node of cluster %s answers at %s", n.cluster, node.Addr)
 	}
 	if id := raft.Number("id"); id != n.ID {
 		return fmt.Errorf("node %d answers at this address", id)
 	}
-	info, err := redisreply.ToInfo(conn.Do("INFO", "server", "stats", "archive"))
+	info, err := redisreply.ToInfo(conn.Do("INFO", "server", "memory", "stats", "archive", "sharding", "alarms"))
 	if err != nil {
 		return err
 	}
+	in := shard.ID(info.Number("shard_id"))
+	if cluster == "" && in != n.shard {
+		return fmt.Errorf("a node of shard %d answers at this address", in)
+	}
+	n.shard = in
+	n.answersAt = node.Addr
+	n.alarms = decodeAlarms(info)
+	n.DataBytes = info.Number("used_memory")
 	n.Role = raft.Text("role")
 	n.Term = raft.Number("term")
 	n.Index = raft.Number("applied")

@@ -21,6 +21,28 @@ func askShards(conn redis.Conn) *shard.Summary {
 	return summary
 }
 
+func membersOfOtherShards(s *shard.Summary) (all []member) {
+	if s == nil {
+		return nil
+	}
+	for i := range s.Shards {
+		for _, m := range s.Shards[i].Members {
+			n := nodeStatus{ID: int64(m.ID), Address: m.ClientAddr, RaftAddress: m.PeerAddr, shard: s.Shards[i].ID}
+			if n.shard != s.Self {
+				all = append(all, member{nodeStatus: n, tlsAddress: m.TLSAddr})
+			}
+		}
+	}
+	return all
+}
+
+func (n *nodeStatus) name() string {
+	if n.shard == 0 {
+		return fmt.Sprintf("node %d", n.ID)
+	}
+	return fmt.Sprintf("node %d of shard %d", n.ID, n.shard)
+}
+
 // shardsFault returns an error if some slots are not served.
 func shardsFault(s *shard.Summary) error {
 	if s == nil {
@@ -38,7 +60,7 @@ func shardsFault(s *shard.Summary) error {
 const rangesWidth = 40
 
 // shardLines returns the table of the shards and the lines below it, if sharding is on.
-func shardLines(s *shard.Summary) string {
+func shardLines(s *shard.Summary, others []nodeStatus) string {
 	if s == nil {
 		return ""
 	}
@@ -69,8 +91,10 @@ func shardLines(s *shard.Summary) string {
 	if s.Spread != "" {
 		lines += "only these keys are spread: database " + s.Spread + "\n"
 	}
-	for _, p := range s.Problems() {
-		lines += p.Text + "\n"
+	for _, n := range others {
+		if n.Error != "" {
+			lines += fmt.Sprintf("%s could not be asked: %s\n", n.name(), n.Error)
+		}
 	}
 	return lines
 }

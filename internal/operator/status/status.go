@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/shard"
 	"redoubt/internal/system/console"
@@ -22,6 +23,7 @@ type clusterStatus struct {
 	Leader  int64        `json:"leader"` // 0: there is none
 	Term    int64        `json:"term"`
 	Nodes   []nodeStatus `json:"nodes"`
+	Alarms  alarm.List   `json:"alarms"` // of all nodes of all shards
 
 	// Waiting is what the node at --addr waits for. Such a node knows no cluster.
 	Waiting string `json:"waiting,omitempty"`
@@ -35,6 +37,8 @@ type clusterStatus struct {
 	Following *followStatus  `json:"following,omitempty"`
 	Archive   *archiveStatus `json:"archive,omitempty"`
 	Sharding  *shard.Summary `json:"sharding,omitempty"`
+
+	others []nodeStatus // the members of the other shards
 }
 
 // nodeStatus is the state of one node. If the node does not reply, the fields hold what the node at --addr knows.
@@ -47,6 +51,7 @@ type nodeStatus struct {
 	Term        int64  `json:"term"`
 	Index       int64  `json:"index"` // applied
 	Lag         int64  `json:"lag"`   // log entries that it lacks, as the leader knows it; -1 without a leader
+	DataBytes   int64  `json:"data_bytes"`
 	DiskBytes   int64  `json:"disk_bytes"`
 	Uptime      int64  `json:"uptime_seconds"`
 	Version     string `json:"version"`         // of the build
@@ -67,20 +72,35 @@ type nodeStatus struct {
 	cluster         string   // the id that the node at this address reports
 	refusedClusters []string // the ids of both sides, if Unreached is a refusal by another cluster
 	archive         *archiveStatus
+	shard           shard.ID
+	alarms          alarm.List // that this node reports
+	answersAt       string     // "" if it does not answer
 }
 
 const roleDown = "down"
 
+// Options are the flags of the status command.
+type Options struct {
+	JSON            bool
+	Report          string // the file for a support report, or ""
+	ReportArguments bool   // the report may contain keys and values
+}
+
 // Show prints the state of the cluster of a node. It returns an error unless the cluster serves.
-func Show(node client.Target, asJSON bool) error {
+func Show(node client.Target, opts Options) error {
 	cluster, err := askCluster(node)
+	if opts.Report != "" {
+		if err := writeReport(node, cluster, err, opts); err != nil {
+			return fmt.Errorf("--report: %w", err)
+		}
+	}
 	if reason := decodeWaiting(err); reason != "" {
-		return showWaiting(node.Env.Stdout(), node.Addr, reason, asJSON)
+		return showWaiting(node.Env.Stdout(), node.Addr, reason, opts.JSON)
 	}
 	if err != nil {
 		return err
 	}
-	if asJSON {
+	if opts.JSON {
 		err = cluster.printJSON(node.Env.Stdout())
 	} else {
 		err = cluster.print(node.Env.Stdout(), console.IsTerminal(node.Env.Stdout()))
@@ -104,6 +124,8 @@ func (c *clusterStatus) fault() error {
 	case c.Leader == 0:
 		return errors.New(
 			"the cluster has no leader: start the nodes that are down, and check that they can reach each other")
+	case c.Alarms.Has(alarm.NoQuorum):
+		return errors.New("no majority can store writes: repair the nodes or links that the alarms name")
 	case c.RestoreAwaits != "":
 		return errors.New("the restored cluster serves no keys yet: it waits for " + c.RestoreAwaits)
 	}

@@ -26,13 +26,15 @@ func (n *nodeStatus) placement() string {
 	return ""
 }
 
-// state returns the last column of the table, and its colour.
-func (n *nodeStatus) state() (string, text.Colors) {
+// state returns the last column of the table, and its colour. alarms are the names of those about the node.
+func (n *nodeStatus) state(alarms []string) (string, text.Colors) {
 	switch {
 	case n.Corrupt != "":
 		return "corrupt", text.Colors{text.FgRed, text.Bold}
 	case n.Waiting != "":
 		return "waiting", text.Colors{text.FgYellow}
+	case n.Role != roleDown && len(alarms) > 0:
+		return strings.Join(alarms, ", "), text.Colors{text.FgYellow}
 	case n.Error != "" && n.Active:
 		return "active, but not asked", text.Colors{text.FgYellow}
 	case n.Role == roleDown:
@@ -69,18 +71,19 @@ func (c *clusterStatus) print(w io.Writer, colour bool) error {
 		case n.Error != "":
 			row = append(row, role, "", "", lag, "", "", "", supports)
 		default:
-			row = append(row, role, n.Term, n.Index, lag, humanize.IBytes(uint64(n.DiskBytes)),
+			row = append(row, role, n.Term, n.Index, lag, humanize.IBytes(uint64(n.DataBytes)),
 				(time.Duration(n.Uptime) * time.Second).String(), n.Version, supports)
 		}
-		state, colors := n.state()
+		state, colors := n.state(c.Alarms.About(n.shard, uint64(n.ID)))
 		t.AppendRow(append(row, paint(colors, state)))
 	}
 	leader := "no leader"
 	if c.Leader != 0 {
 		leader = fmt.Sprintf("led by node %d in term %d", c.Leader, c.Term)
 	}
-	_, err := fmt.Fprintf(w, "cluster %s, version %d, %s\n%s\n%s%s%s%s", c.Cluster, c.Version, leader, t.Render(),
-		c.Archive.lines(), c.Following.lines(), c.remarks()+c.machineLines(), shardLines(c.Sharding))
+	_, err := fmt.Fprintf(w, "cluster %s, version %d, %s\n%s\n%s%s%s%s%s", c.Cluster, c.Version, leader, t.Render(),
+		c.Archive.lines(), c.Following.lines(), c.remarks()+c.machineLines(), shardLines(c.Sharding, c.others),
+		alarmLines(c.Alarms))
 	return err
 }
 

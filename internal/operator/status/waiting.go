@@ -7,6 +7,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/command"
 )
 
@@ -30,7 +31,8 @@ func waitingError(addr, reason string) error {
 // showWaiting is Show for a node that waits.
 func showWaiting(w io.Writer, addr, reason string, asJSON bool) error {
 	if asJSON {
-		if err := (&clusterStatus{Waiting: reason, Nodes: []nodeStatus{}}).printJSON(w); err != nil {
+		c := clusterStatus{Waiting: reason, Nodes: []nodeStatus{}, Alarms: alarm.List{alarm.OfWaiting(reason)}}
+		if err := c.printJSON(w); err != nil {
 			return err
 		}
 	}

@@ -37,6 +37,7 @@ type Node interface {
 // Figures are the measurements in a report.
 type Figures struct {
 	Keys, Bytes, MaxMemory int64
+	Full                   bool
 	Databases              map[int]fsm.DBStats
 	Writes                 uint64 // since the node's start
 	Evicted                int64  // bytes, likewise

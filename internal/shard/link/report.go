@@ -53,6 +53,7 @@ func (l *Link) describe(record *shard.Record, earlier shard.Report) shard.Report
 	r.Databases = earlier.Databases
 	r.Bytes = earlier.Bytes
 	r.MaxMemory = earlier.MaxMemory
+	r.Full = earlier.Full
 	r.Evicting = earlier.Evicting
 	r.Hidden = earlier.Hidden
 	r.Writes = earlier.Writes
@@ -91,6 +92,7 @@ func (l *Link) measure(r *shard.Report, m *meter) {
 	r.Databases = f.Databases
 	r.Bytes = f.Bytes
 	r.MaxMemory = f.MaxMemory
+	r.Full = f.Full
 	r.Hidden = l.cfg.Node.Hidden()
 	if !m.at.IsZero() {
 		rate := func(count, before uint64) int64 { // CONFIG RESETSTAT lowers a counter

@@ -32,6 +32,7 @@ type Entry struct {
 	RelaysItself    bool
 	AboutAllNodes   bool
 	ShowsNode       bool
+	Diagnoses       bool
 	Routed          bool
 	NeverQueued     bool
 	Subscribes      bool
@@ -83,6 +84,7 @@ func (e *Entry) mark(added Properties) {
 	e.RelaysItself = p&RelaysItself != 0
 	e.AboutAllNodes = p&AboutAllNodes != 0
 	e.ShowsNode = p&ShowsNode != 0
+	e.Diagnoses = p&(Diagnoses|ShowsNode) != 0
 	e.Routed = p&Routed != 0
 	e.NeverQueued = p&NeverQueued != 0
 	e.Subscribes = p&Subscribes != 0

@@ -2,7 +2,7 @@ package commands
 
 // Properties say how the server treats the calls of a command. What concerns clients, such as arity, flags and
 // categories, is in its command.Spec.
-type Properties uint16
+type Properties uint32
 
 // Plain is the absence of properties: the command is short, and runs on whichever node serves the client.
 const Plain Properties = 0
@@ -23,6 +23,9 @@ const (
 	// ShowsNode marks a command that only inspects the node. It works while the node loads, even if the users are
 	// not known to be current, because operators need it most while nothing else works.
 	ShowsNode
+	// Diagnoses marks a command that must answer on a stalled node. It never gets BUSY, and waits for the newest users
+	// no longer than a login does. ShowsNode implies it.
+	Diagnoses
 	// Routed marks a command that may concern other shards.
 	Routed
 	// NeverQueued marks a command that is executed at once between MULTI and EXEC.

@@ -1,11 +1,13 @@
 package execute
 
 import (
+	"errors"
 	"fmt"
 
 	"redoubt/fsm"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
+	"redoubt/internal/system/lastknown"
 )
 
 // Store has the methods of server.Engine that execute requests.
@@ -17,7 +19,10 @@ type Store interface {
 
 // Engine is the server's only access to its Store. The exported methods make the node's own requests, which belong
 // to no user and are charged to no client. It is safe for concurrent use.
-type Engine struct{ store Store }
+type Engine struct {
+	store      Store
+	statistics lastknown.Value[error]
+}
 
 // NewEngine returns the Engine of a store.
 func NewEngine(store Store) *Engine { return &Engine{store: store} }
@@ -49,6 +54,16 @@ func barrier(latest bool) *fsm.Request {
 	}
 }
 
+// readStatistics executes a local read for diagnostics, which must not wait for a hung disk. After an error, the store
+// may still use the request.
+func (e *Engine) readStatistics(req *fsm.Request) error {
+	err, fresh := e.statistics.Get(func() error { return e.do(req) })
+	if !fresh {
+		return errors.New("the state of this node does not answer")
+	}
+	return err
+}
+
 // CountPrograms counts the scripts and libraries of the cluster. With local it reads the state of this node as it is.
 func (e *Engine) CountPrograms(local bool) (fsm.Programs, error) {
 	req := &fsm.Request{
@@ -56,7 +71,11 @@ func (e *Engine) CountPrograms(local bool) (fsm.Programs, error) {
 		Local: local,
 		Users: fsm.Unchecked,
 	}
-	if err := e.do(req); err != nil {
+	do := e.do
+	if local {
+		do = e.readStatistics
+	}
+	if err := do(req); err != nil {
 		return fsm.Programs{}, err
 	}
 	return command.ReadPrograms(req.Replies[0]), nil
@@ -65,7 +84,7 @@ func (e *Engine) CountPrograms(local bool) (fsm.Programs, error) {
 // IndexTotals returns the lines of INFO about the search indexes in the state of this node, or none if it can't tell.
 func (e *Engine) IndexTotals() (lines []string) {
 	req := &fsm.Request{Calls: []fsm.Call{command.IndexTotalsCall()}, Local: true, Users: fsm.Unchecked}
-	if e.do(req) != nil || req.Stale {
+	if e.readStatistics(req) != nil || req.Stale {
 		return nil
 	}
 	for _, line := range req.Replies[0].Elems {

@@ -45,7 +45,7 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("MONITOR", f.monitor, commands.AboutAllNodes)
 
 	r.Mark("SLOWLOG", commands.AboutNode)
-	r.Add("SLOWLOG GET", f.slowLogGet, commands.Plain)
+	r.Add("SLOWLOG GET", f.slowLogGet, commands.Diagnoses)
 	r.Add("SLOWLOG LEN", f.logLen, commands.Plain)
 	r.Add("SLOWLOG RESET", f.logReset, commands.Plain)
 
@@ -60,11 +60,11 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("HOTKEYS STOP", f.hotKeysStop, commands.Slow|commands.AboutAllNodes)
 
 	r.Mark("LATENCY", commands.AboutNode)
-	r.Add("LATENCY DOCTOR", f.latencyDoctor, commands.Plain)
-	r.Add("LATENCY GRAPH", f.latencyGraph, commands.Plain)
-	r.Add("LATENCY HISTOGRAM", f.latencyHistogram, commands.Plain)
-	r.Add("LATENCY HISTORY", f.latencyHistory, commands.Plain)
-	r.Add("LATENCY LATEST", f.latencyLatest, commands.Plain)
+	r.Add("LATENCY DOCTOR", f.latencyDoctor, commands.Diagnoses)
+	r.Add("LATENCY GRAPH", f.latencyGraph, commands.Diagnoses)
+	r.Add("LATENCY HISTOGRAM", f.latencyHistogram, commands.Diagnoses)
+	r.Add("LATENCY HISTORY", f.latencyHistory, commands.Diagnoses)
+	r.Add("LATENCY LATEST", f.latencyLatest, commands.Diagnoses)
 	r.Add("LATENCY RESET", f.latencyReset, commands.Plain)
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/shard"
 	"redoubt/server/internal/syntax"
 )
@@ -96,6 +97,13 @@ func infoArchive(t *infoText) {
 		t.line("archive_base_age_seconds", -1)
 	} else {
 		t.line("archive_base_age_seconds", max(int64(t.Engine.TimeOfDay().Sub(a.BaseAt).Seconds()), 0))
+	}
+}
+
+func infoAlarms(t *infoText, alarms alarm.List) {
+	t.line("alarms", len(alarms))
+	for i, a := range alarms {
+		t.line("alarm"+strconv.Itoa(i), a.Encode())
 	}
 }
 

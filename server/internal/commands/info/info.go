@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/command"
 	"redoubt/internal/redis/resp"
 	"redoubt/internal/shard/link"
 	"redoubt/server/internal/admission/access"
@@ -75,6 +77,7 @@ type Family struct {
 	Topology  *topology.Tracker
 	Tracking  *tracking.Table
 
+	Alarms        func(*nodeinfo.Status) alarm.List
 	Clients       func() ClientTotals
 	CountPrograms func(local bool) (fsm.Programs, error)
 	CountCursors  func() int
@@ -149,6 +152,7 @@ var sections = []section{
 	{title: "Raft", write: infoRaft},
 	{title: "Sharding", write: infoSharding},
 	{title: "Archive", write: infoArchive},
+	{title: "Alarms", write: func(t *infoText) { infoAlarms(t, t.Alarms(&t.status)) }},
 	{title: "CPU", ofSentinel: true, write: infoCPU},
 	{title: "Modules", write: infoModules},
 	{title: "Search", extra: true, write: infoSearch},
@@ -214,6 +218,10 @@ func (f *Family) earlyInfo(c Client, args [][]byte) resp.Reply {
 	if wanted("PERSISTENCE") {
 		t.beginSection("Persistence")
 		t.line("loading", 1)
+	}
+	if reason, waits := command.DecodeNotStarted(c.LoadingError().Text); waits && wanted("ALARMS") {
+		t.beginSection("Alarms")
+		infoAlarms(&t, alarm.List{alarm.OfWaiting(reason)})
 	}
 	if len(t.text) == 0 {
 		return c.LoadingError()

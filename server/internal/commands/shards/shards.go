@@ -25,7 +25,7 @@ type Family struct {
 // Register adds the commands of the family.
 func Register[C commands.Client](handlers *commands.Handlers[C], f *Family) {
 	r := commands.Narrow(handlers, func(c C) commands.Client { return c })
-	r.Add("SHARD LIST", f.list, commands.Slow)
+	r.Add("SHARD LIST", f.list, commands.Slow|commands.Diagnoses)
 	r.Add("SHARD MOVE", f.move, commands.Slow)
 	r.Add("SHARD REMOVE", f.remove, commands.Slow)
 	r.Add("SHARD BALANCE", f.balance, commands.Slow)

@@ -46,7 +46,7 @@ func Register[C Client](handlers *commands.Handlers[C], f *Family) {
 	r.Add("ACL CAT", f.cat, commands.Plain)
 	r.Add("ACL GENPASS", aclGenPass, commands.Plain)
 	r.Add("ACL LOAD", f.load, commands.Plain)
-	r.Add("ACL LOG", f.showLog, commands.Plain)
+	r.Add("ACL LOG", f.showLog, commands.Diagnoses)
 	r.Add("ACL SAVE", f.save, commands.Plain)
 	r.Add("ACL WHOAMI", aclWhoAmI, commands.Plain)
 }

@@ -156,7 +156,7 @@ func expressions(file, out string, urls []string) error {
 	for _, expr := range all {
 		for _, name := range metricName.FindAllString(labelPart.ReplaceAllString(expr, ""), -1) {
 			used++
-			if !names[name] {
+			if !names[name] && name != "redoubt_alarm" { // healthy nodes have no alarms
 				err = errors.Join(err, fmt.Errorf("no node has the metric %s, which is used by %s", name, expr))
 			}
 		}

@@ -1,0 +1,125 @@
+// Package alarm names the problems that need an operator's attention. The status page, redoubt status, INFO, the
+// process log, the metrics, the alerting rules and the manual all derive from it. Alarms are computed from the current
+// facts, and never stored.
+//
+// To add an alarm, describe it in catalog.go, raise it in find.go, and run make generate.
+package alarm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"redoubt/internal/shard"
+)
+
+// Level is the severity of an alarm.
+type Level string
+
+// The values of Level.
+const (
+	Critical Level = "critical" // service is impaired
+	Warning  Level = "warning"
+)
+
+// ID identifies an alarm, whichever node reports it.
+type ID struct {
+	Name  Name     `json:"name"`
+	Shard shard.ID `json:"shard"` // 0 while sharding is off
+	Node  uint64   `json:"node"`  // 0 if no single node is at fault
+	Peer  uint64   `json:"peer"`  // the other end of a faulty link, or 0
+}
+
+// Alarm is a present problem.
+type Alarm struct {
+	ID
+	Level    Level  `json:"level"`
+	Evidence string `json:"text"` // whole sentences
+	Remedy   string `json:"remedy"`
+}
+
+// New returns an alarm with the level and the remedy of the catalog.
+func New(id ID, evidence string) Alarm {
+	kind := Catalog[id.Name]
+	return Alarm{ID: id, Level: kind.Level, Evidence: evidence, Remedy: kind.Remedy}
+}
+
+// String returns the name and the location.
+func (id ID) String() string {
+	text := string(id.Name)
+	if id.Shard != 0 {
+		text += fmt.Sprintf(", shard %d", id.Shard)
+	}
+	switch {
+	case id.Peer != 0:
+		text += fmt.Sprintf(", nodes %d and %d", id.Node, id.Peer)
+	case id.Node != 0:
+		text += fmt.Sprintf(", node %d", id.Node)
+	}
+	return text
+}
+
+// List is a list of alarms.
+type List []Alarm
+
+// Has reports whether an alarm has the name.
+func (l List) Has(name Name) bool {
+	return slices.ContainsFunc(l, func(a Alarm) bool { return a.Name == name })
+}
+
+// About returns the names of the alarms that blame a node, or one of its links.
+func (l List) About(in shard.ID, node uint64) (names []string) {
+	for _, a := range l {
+		if a.Shard == in && (a.Node == node || a.Peer == node) {
+			names = append(names, string(a.Name))
+		}
+	}
+	return slices.Compact(names)
+}
+
+// Union returns the first alarm of each ID, critical ones first. The result is not nil.
+func Union(lists ...List) List {
+	all := List{}
+	seen := map[ID]bool{}
+	for _, a := range slices.Concat(lists...) {
+		if !seen[a.ID] {
+			seen[a.ID] = true
+			all = append(all, a)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Alarm) int {
+		return cmp.Or(cmp.Compare(a.Level, b.Level), cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// Clients split a line of INFO at commas and equals signs.
+var separators = strings.NewReplacer(",", `\x2c`, "=", `\x3d`)
+
+func escape(text string) string {
+	quoted := strconv.Quote(text)
+	return separators.Replace(quoted[1 : len(quoted)-1])
+}
+
+// Encode returns the value of the alarm's line in INFO.
+func (a Alarm) Encode() string {
+	return fmt.Sprintf("name=%s,level=%s,node=%d,peer=%d,shard=%d,evidence=%s,remedy=%s",
+		a.Name, a.Level, a.Node, a.Peer, a.Shard, escape(a.Evidence), escape(a.Remedy))
+}
+
+// Decode is the inverse of Encode. It accepts the names and fields of later releases. Malformed fields remain zero.
+func Decode(line string) Alarm {
+	fields := map[string]string{}
+	for field := range strings.SplitSeq(line, ",") {
+		name, value, _ := strings.Cut(field, "=")
+		fields[name], _ = strconv.Unquote(`"` + value + `"`)
+	}
+	number := func(name string) uint64 {
+		n, _ := strconv.ParseUint(fields[name], 10, 64)
+		return n
+	}
+	id := ID{Name: Name(fields["name"]), Shard: shard.ID(number("shard")), Node: number("node"), Peer: number("peer")}
+	return Alarm{ID: id, Level: Level(fields["level"]), Evidence: fields["evidence"], Remedy: fields["remedy"]}
+}

@@ -1,0 +1,147 @@
+package alarm
+
+import (
+	"redoubt/internal/cluster/health"
+	"redoubt/internal/shard"
+)
+
+// Name is the name of a kind of alarm. Released names never change.
+type Name string
+
+// The names, besides the values of health.Cause and shard.Fault.
+const (
+	NoLeader            Name = "no-leader"
+	NoQuorum            Name = "no-quorum"
+	cutOff              Name = "cut-off"
+	noRedundancy        Name = "no-redundancy"
+	waiting             Name = "waiting"
+	restoreWaiting      Name = "restore-waiting"
+	healingStalled      Name = "healing-stalled"
+	healingLimit        Name = "healing-limit"
+	versionsDiffer      Name = "versions-differ"
+	diskFull            Name = "disk-full"
+	memoryFull          Name = "memory-full"
+	databaseFull        Name = "database-full"
+	clientsFull         Name = "clients-full"
+	cpuThrottled        Name = "cpu-throttled"
+	entryStuck          Name = "entry-stuck"
+	scriptStuck         Name = "script-stuck"
+	clockSkew           Name = "clock-skew"
+	snapshotFailing     Name = "snapshot-failing"
+	certificateExpiring Name = "certificate-expiring"
+	followsSource       Name = "following"
+	followStalled       Name = "follow-stalled"
+	followSkipped       Name = "follow-skipped"
+	archiveFailing      Name = "archive-failing"
+	archiveIncomplete   Name = "archive-incomplete"
+	archiveBehind       Name = "archive-behind"
+	archiveShort        Name = "archive-short"
+	archiveGap          Name = "archive-gap"
+)
+
+// Kind describes the alarms of one name.
+type Kind struct {
+	Level   Level
+	Meaning string
+	Remedy  string // without commas, which INFO would have to escape
+}
+
+func critical(meaning, remedy string) Kind {
+	return Kind{Level: Critical, Meaning: meaning, Remedy: remedy}
+}
+func warning(meaning, remedy string) Kind {
+	return Kind{Level: Warning, Meaning: meaning, Remedy: remedy}
+}
+
+// Catalog has all kinds of alarms.
+var Catalog = map[Name]Kind{
+	Name(health.NodeDown): warning("No member hears the node.",
+		"Read its log and restart it. If it runs then check its network. Replace it if its disk is lost."),
+	Name(health.Corrupt): critical("The node's state is damaged, or differs from the majority's. It serves no keys.",
+		"Keep its files and check its disk. Then replace the node: see redoubt help corrupt."),
+	Name(health.DiskLow): warning("The node has less free space than --min-free-disk.",
+		"Enlarge its disk or delete keys. Also look for an old set-aside directory."),
+	Name(health.DiskStalled): warning("A write to the node's log does not finish.",
+		"Check its volume and the kernel's log. Replace the node if the disk does not recover."),
+	Name(health.DiskSlow): warning("The node's syncs take much longer than those of its peers.",
+		"Look for other writers and for an IOPS limit on its disk. Otherwise replace the disk."),
+	Name(health.ApplierStalled): warning("The node does not finish an entry that its peers have applied.",
+		"Check its disk and its memory. Then restart the node."),
+	Name(health.ApplierSlow): warning("The node applies entries much more slowly than its peers.",
+		"Give it the same CPU and memory as its peers. Check the read latency of its disk."),
+	Name(health.CPUStarved): warning("The node waits for a CPU, although it uses little CPU time.",
+		"Raise its CPU limit or move other work off its machine."),
+	Name(health.Snapshot): warning("The node lacks more than the log holds, and receives a snapshot.",
+		"Wait. If the transfer repeats then check the node's free space and bandwidth."),
+	Name(health.Behind): warning("The node lags, and no other alarm explains why.",
+		"Check the bandwidth from the leader and the load of the node's machine."),
+	Name(health.LinkDown): warning("Nothing arrives over a link, in at least one direction.",
+		"Check firewalls and routes to the Raft ports in both directions."),
+	Name(health.LinkStalled): warning("Heartbeats arrive over a link, but large frames do not.",
+		"Compare the MTU of the interfaces and tunnels on the path. Test it with ping -M do -s 1472."),
+	Name(health.LinkSlow): warning("Round trips take much longer than usual.",
+		"Look for congestion and packet loss on the path."),
+	NoLeader: critical("The node knows no leader, so its clients get CLUSTERDOWN.",
+		"Start the nodes that are down and check that they reach each other."),
+	NoQuorum: critical("There is a leader, but no majority can store its entries.",
+		"Repair the nodes or links that the other alarms name."),
+	cutOff: critical("The cluster commits, but the writes of this node's clients do not complete.",
+		"Send its clients to other nodes. Repair the node or link that the other alarms name."),
+	noRedundancy: warning("The failure of one more voter would stop the cluster.",
+		"Restart no healthy voter until the others are repaired. Add a voter if there are only two."),
+	waiting: critical("The node has no usable data, and cannot yet found, join or restore a cluster.",
+		"Provide what it waits for. Its log has the details."),
+	restoreWaiting: critical("A restored cluster serves no keys yet.", "Provide what it waits for: see RECOVERY.md."),
+	healingStalled: warning("A healed voter has not regained its vote for 15 minutes.",
+		"Read its log. Send RAFT REMOVE if it is gone for good."),
+	healingLimit: warning("The node has healed too often. After its next loss it stays down.",
+		"Replace its disk or correct its volume. Then send RAFT READMIT with its Raft address."),
+	versionsDiffer: warning("An upgrade is incomplete, so new commands are unavailable.",
+		"Finish the upgrade or roll it back."),
+	diskFull: critical("No majority has enough disk space, so writes get MISCONF.",
+		"Enlarge the disks or delete keys. Service resumes automatically."),
+	memoryFull: warning("The data set exceeds maxmemory and nothing can be evicted, so writes get OOM.",
+		"Delete keys or raise maxmemory. A cache needs a maxmemory-policy that evicts."),
+	databaseFull: warning("A database exceeds its own limit and nothing can be evicted, so writes get OOM.",
+		"Delete keys or raise dbN-maxmemory. The error names 'maxmemory' for this limit too."),
+	clientsFull: warning("The node has reached maxclients, and refuses new clients.",
+		"Look for leaked connections with CLIENT LIST. Otherwise raise maxclients and the open-file limit."),
+	cpuThrottled: warning("The CPU limit of the node's cgroup throttles it in a quarter of all periods, or more.",
+		"Raise or remove the CPU limit of its container."),
+	entryStuck: critical("The node has been executing one log entry for 30 s. Later writes wait.",
+		"Restart the node if it alone is affected. If all nodes name the entry then see redoubt skip."),
+	scriptStuck: warning("A script that has not written has been running for a minute.",
+		"Send SCRIPT KILL or FUNCTION KILL to the node. SLOWLOG GET then names the client."),
+	clockSkew: warning("The node's clock differs from the cluster's by 2 s or more.",
+		"Restore time synchronisation on its machine. Keys still expire on time."),
+	snapshotFailing: warning("The node cannot take a snapshot.",
+		"Read the reason in its log. A full disk is typical."),
+	certificateExpiring: warning("A certificate or CA in use expires within 7 days.",
+		"Replace the file. The node reloads it or logs why it cannot."),
+	followsSource: warning("The cluster follows a Redis, and rejects writes.",
+		"Cut over when the cluster has caught up: see FOLLOWING.md."),
+	followStalled: critical("Replication from that Redis makes no progress.", "Correct the reported problem."),
+	followSkipped: warning("Keys or commands of that Redis were not copied.",
+		"Review them in INFO replication before you cut over."),
+	archiveFailing: warning("The node cannot or may not write to the archive.",
+		"Correct the reported error. Compare the credentials and permissions of the nodes."),
+	archiveIncomplete: warning("The newest moment cannot be restored before the next base backup.",
+		"Wait for that base. Correct the reported error if the alarm lasts."),
+	archiveBehind: warning("Writes have waited for the archive for a minute.",
+		"Look for archive-failing. Without it the store or the network is slower than the writes."),
+	archiveShort: warning("The archive lacks the room for --archive-keep.",
+		"Raise --archive-max-bytes or enlarge the store. Otherwise lower --archive-keep."),
+	archiveGap: warning("A part of the log was dropped before it was archived.",
+		"Repair the store. A new base follows. See redoubt archive list for what can be restored."),
+	Name(shard.FaultDown): critical(
+		"A shard has no leader, or cannot be reached. This is a warning if it has no slots.",
+		"Start its nodes and check that the Raft ports are open between the shards."),
+	Name(shard.FaultSuspended): critical("A shard was restored or replaced, and serves nothing.",
+		"Send SHARD REPAIR."),
+	Name(shard.FaultFull): warning("Another shard has memory-full or database-full.",
+		"Run redoubt status to see which limit it has reached."),
+	Name(shard.FaultRemoved): warning("The shard is no longer part of the cluster.", "Stop its nodes."),
+	Name(shard.FaultStuck):   warning("Slots are too large to move. Clients are not affected.", "Raise move-pause."),
+	Name(shard.FaultMove): warning("The last move of slots was given up. Clients are not affected.",
+		"Correct the reported problem. The target may need more room."),
+}

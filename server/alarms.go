@@ -1,0 +1,62 @@
+package server
+
+import (
+	"time"
+
+	"redoubt/internal/cluster/alarm"
+	"redoubt/internal/cluster/nodeinfo"
+	"redoubt/internal/system/await"
+	"redoubt/internal/system/cpu"
+	"redoubt/internal/system/osenv"
+)
+
+// alarmInterval is how often the alarms are computed for the process log.
+const alarmInterval = 2 * time.Second
+
+// alarms returns the alarms of a node that has opened its data. It does not block.
+func (s *Server) alarms(status *nodeinfo.Status) alarm.List {
+	return alarm.Find(alarm.Facts{
+		Now:          s.engine.TimeOfDay(),
+		Status:       status,
+		Memory:       s.engine.Memory(),
+		Following:    s.source.Status(),
+		Shards:       s.shardSummary(),
+		Certificates: s.CertificateExpiry(),
+		Throttled:    s.throttled.Load(),
+		ClientsFull:  s.clients.isFull(),
+		MaxClients:   s.clients.max.Load(),
+		Script:       time.Duration(s.table.Scripts().OldestRead()) * time.Millisecond,
+	})
+}
+
+// presentAlarms is alarms for callers that have no status.
+func (s *Server) presentAlarms() alarm.List {
+	if !s.IsOpen() {
+		return nil
+	}
+	status := s.extensions.InternalStatus()
+	return s.alarms(&status)
+}
+
+func (s *Server) logAlarms() {
+	log := alarm.Log{Logger: s.cfg.Logger.Named("alarm")}
+	for range await.Every(s.ctx, alarmInterval) {
+		log.Update(s.presentAlarms())
+	}
+}
+
+// sampleThrottling measures how often the process hits the CPU limit of its cgroup.
+func (s *Server) sampleThrottling() {
+	if s.cfg.env() != osenv.System { // a simulated machine has no cgroup
+		return
+	}
+	// The kernel counts only periods in which the cgroup runs, so one burst of an idle node would be a large share.
+	const window, periodsMin = 10 * time.Second, 100
+	before := cpu.Read()
+	for range await.Every(s.ctx, window) {
+		now := cpu.Read()
+		periods := max(int64(now.Periods-before.Periods), periodsMin)
+		s.throttled.Store(100 * int64(now.Throttled-before.Throttled) / periods)
+		before = now
+	}
+}
