@@ -356,6 +356,7 @@ func (g *Group) assembleConsensus(t *timing) {
 		joined:    cfg.Joined,
 		tail:      &l.tail,
 		promise:   &l.promise,
+		health:    &g.health,
 		stepDown:  &l.stepDown,
 	}
 	l.tail = lostTail{

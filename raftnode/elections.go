@@ -29,6 +29,7 @@ type elections struct {
 	tail      *lostTail
 	promise   *ownPromise
 	stepDown  *stepDown
+	health    *healthMonitor
 	isCorrupt func() bool
 	joined    bool // see Config.Joined
 
@@ -63,13 +64,16 @@ func (e *elections) tickRaft() {
 	}
 }
 
-// awaitsDisk reports whether an election waits for this node to store its term or vote. That time does not count
-// towards the election timeout. An election takes two syncs in series, the candidate's and then a voter's, so on slow
-// disks every election would time out.
+// awaitsDisk reports whether an election waits for this node to store its term or vote, or for a voter that it needs.
+// That time does not count towards the election timeout. An election takes two syncs in series, the candidate's and
+// then a voter's, so on slow disks every election would time out.
 func (e *elections) awaitsDisk() bool {
 	status := e.state.rn.BasicStatus()
 	if status.Lead != raft.None {
 		return false
+	}
+	if status.RaftState == raft.StateCandidate && e.health.awaitsDisks() {
+		return true
 	}
 	stored, _, _ := e.log.InitialState()
 	return status.HardState.GetTerm() != stored.GetTerm() || status.HardState.GetVote() != stored.GetVote()

@@ -55,6 +55,7 @@ func (h *healthMonitor) hearsLeader() bool { return int64(h.time.now()) < h.lead
 func (h *healthMonitor) verdict(id uint64) health.Verdict { return h.Verdicts[id] }
 func (h *healthMonitor) own() health.Verdict              { return h.Verdicts[h.peers.self] }
 func (h *healthMonitor) lacksQuorum() bool                { return h.NoQuorum }
+func (h *healthMonitor) awaitsDisks() bool                { return h.AwaitsDisks }
 func (h *healthMonitor) forget(id uint64)                 { h.tracker.Forget(id) }
 
 // isCutOff reports whether this node is stalled while the others can commit, so that its clients should go there.

@@ -57,6 +57,8 @@ type Assessment struct {
 	Verdicts map[uint64]Verdict
 	Findings []Finding
 	NoQuorum bool // see Summary
+	// AwaitsDisks means that every majority of the live voters has a member that is in the middle of a write.
+	AwaitsDisks bool
 
 	quorum int
 }
@@ -74,7 +76,7 @@ type assessor struct {
 func Assess(f *Facts) Assessment {
 	a := assessor{
 		Facts:  f,
-		quorum: countVoters(f.Members, func(*Member) bool { return true })/2 + 1,
+		quorum: countVoters(f.Members, everyMember)/2 + 1,
 		causes: map[uint64]Cause{},
 	}
 	findings := a.findAlive()
@@ -87,12 +89,16 @@ func Assess(f *Facts) Assessment {
 		verdicts[m.ID] = a.judge(m)
 	}
 	return Assessment{
-		Verdicts: verdicts,
-		Findings: findings,
-		NoQuorum: a.leader != nil && countVoters(a.alive, a.acknowledges) < a.quorum,
-		quorum:   a.quorum,
+		Verdicts:    verdicts,
+		Findings:    findings,
+		NoQuorum:    a.leader != nil && countVoters(a.alive, a.acknowledges) < a.quorum,
+		AwaitsDisks: countVoters(a.alive, everyMember) >= a.quorum && countVoters(a.alive, hasIdleDisk) < a.quorum,
+		quorum:      a.quorum,
 	}
 }
+
+func everyMember(*Member) bool   { return true }
+func hasIdleDisk(m *Member) bool { return m.Report == nil || m.Report.Writing == 0 }
 
 func countVoters(members []*Member, match func(*Member) bool) (n int) {
 	for _, m := range members {
@@ -141,6 +147,9 @@ func (a *assessor) examine(m *Member) (findings []Finding) {
 	}
 	cause, evidence := a.diagnoseNode(m)
 	a.causes[m.ID] = cause
+	if cause == "" {
+		cause, evidence = diagnoseAlone(m.Report)
+	}
 	explained := cause == Behind && (m.Space > 0 || a.linkFault(a.leader, m) != "")
 	if cause != "" && !explained {
 		add(cause, evidence)
@@ -177,9 +186,9 @@ func (a *assessor) judge(m *Member) Verdict {
 		v.Stall = LinkStalled
 	}
 	switch {
-	case !m.Voter, m.Corrupt, stalled, lacksRoom, !a.reachesQuorum(m, LinkSlow):
+	case !m.Voter, m.Corrupt, stalled, lacksRoom, !a.reachesQuorum(m, false):
 		v.Fitness = Unable
-	case cause != "", m.Report != nil && m.Report.Reluctant, !a.reachesQuorum(m, ""):
+	case cause != "", m.Report != nil && m.Report.Reluctant, !a.reachesQuorum(m, true):
 		v.Fitness = Degraded
 	default:
 		v.Fitness = Fit
@@ -187,11 +196,15 @@ func (a *assessor) judge(m *Member) Verdict {
 	return v
 }
 
-// reachesQuorum reports whether m has links to a majority with working disks. The links may have the tolerated fault.
-func (a *assessor) reachesQuorum(m *Member, tolerated Cause) bool {
+// reachesQuorum reports whether m has links to a majority with working disks. A disk is discounted well before it
+// counts as stalled, so that a stall of all disks leaves no member looking better for a moment.
+func (a *assessor) reachesQuorum(m *Member, promptly bool) bool {
 	return countVoters(a.alive, func(o *Member) bool {
+		if o.Report != nil && o.Report.Writing > StallTime(a.Election)/2 {
+			return false
+		}
 		fault := a.linkFault(m, o)
-		return a.causes[o.ID] != DiskStalled && (fault == "" || fault == tolerated)
+		return fault == "" || fault == LinkSlow && !(promptly && a.hasFasterLink(delayBetween(m, o)))
 	}) >= a.quorum
 }
 

@@ -29,7 +29,9 @@ type episode struct {
 
 // Summarize returns what operators should see.
 func (d *Debouncer) Summarize(now time.Duration, f *Facts, a *Assessment) (s Summary) {
-	maps.DeleteFunc(d.episodes, func(_ Fault, e episode) bool { return now-e.last > max(clearAfter, f.Election) })
+	maps.DeleteFunc(d.episodes, func(fault Fault, e episode) bool {
+		return now-e.last > max(clearAfter, fault.Cause.raiseAfter()/3, f.Election)
+	})
 	for _, finding := range a.Findings {
 		d.note(now, finding)
 	}

@@ -13,7 +13,7 @@ const (
 	slowFloor = 15 * time.Millisecond
 	// handoffs is about how often a sync or a round trip has to wait for a CPU in one process.
 	handoffs = 6
-	// slowSync and endlessApply need no comparison, so they also cover single nodes and faults that all members share.
+	// The limits of diagnoseAlone.
 	slowSync     = 250 * time.Millisecond
 	endlessApply = time.Minute
 )
@@ -37,14 +37,32 @@ func (f *Facts) diagnoseNode(m *Member) (_ Cause, evidence string) {
 		return DiskStalled, fmt.Sprintf("a write to its log has been pending for %v", round(r.Writing))
 	case r.Snapshot > 0:
 		return Snapshot, fmt.Sprintf("it has received %.1f MiB of a snapshot", float64(r.Snapshot)/(1<<20))
-	case r.Applying > applyLimit && m.ApplyLag > stall, r.Applying > max(applyLimit, endlessApply):
-		return ApplierStalled, fmt.Sprintf("it has applied nothing for %v, after entry %d", round(r.Applying), r.Applied)
+	case r.Applying > applyLimit && m.ApplyLag > stall:
+		return ApplierStalled, describeApplier(r)
 	}
 	if cause, evidence := f.diagnoseSlowness(m); cause != "" {
 		return cause, evidence
 	}
 	if m.ApplyLag > applyLimit {
 		return Behind, fmt.Sprintf("it lacks entries that its peers applied %v ago", round(m.ApplyLag))
+	}
+	return "", ""
+}
+
+func describeApplier(r *Report) string {
+	return fmt.Sprintf("it has applied nothing for %v, after entry %d", round(r.Applying), r.Applied)
+}
+
+// diagnoseAlone applies absolute limits, for single nodes and for faults that all members share. The result must not
+// affect verdicts, because members cross a limit one after another.
+func diagnoseAlone(r *Report) (_ Cause, evidence string) {
+	switch {
+	case r == nil:
+	case r.Applying > endlessApply:
+		return ApplierStalled, describeApplier(r)
+		// Syncs of several seconds would take long to fill the gauge.
+	case max(r.Sync.Sustained, min(r.Writing, r.Sync.Mean)) > slowSync+handoffs*r.Wakeup.Mean:
+		return DiskSlow, fmt.Sprintf("its syncs take %v", round(r.Sync.Mean))
 	}
 	return "", ""
 }
@@ -72,12 +90,8 @@ func (f *Facts) diagnoseSlowness(m *Member) (_ Cause, evidence string) {
 		return DiskSlow, fmt.Sprintf("its syncs take %v; those of node %d take %v",
 			round(r.Sync.Mean), p.ID, round(p.Report.Sync.Mean))
 	}
-	cpuWait := handoffs * r.Wakeup.Mean
-	if r.Sync.Sustained > slowSync+cpuWait {
-		return DiskSlow, fmt.Sprintf("its syncs take %v", round(r.Sync.Mean))
-	}
 	// A disk that has begun to hang yields no samples.
-	if min(r.Writing, m.StoreLag) > f.Election+cpuWait {
+	if min(r.Writing, m.StoreLag) > max(f.Election, slowRatio*r.Sync.Mean)+handoffs*r.Wakeup.Mean {
 		return DiskSlow, fmt.Sprintf("it is still writing entries that were committed %v ago", round(m.StoreLag))
 	}
 	if p := f.outpacedBy(m, appliesSlower); p != nil {
@@ -149,12 +163,35 @@ func (f *Facts) diagnoseLink(a, b *Member) (_ Cause, evidence string) {
 	if a.Report == nil || b.Report == nil {
 		return "", ""
 	}
-	delay := max(a.Report.link(b.ID).Delay, b.Report.link(a.ID).Delay)
+	delay := delayBetween(a, b).Sustained
 	if delay > slowFloor+handoffs*(a.Report.Wakeup.Mean+b.Report.Wakeup.Mean) {
 		return LinkSlow, fmt.Sprintf("round trips between nodes %d and %d take over %v longer than usual",
 			a.ID, b.ID, round(delay))
 	}
 	return "", ""
+}
+
+// delayBetween returns the worse of the measurements at the two ends of a link.
+func delayBetween(a, b *Member) Latency {
+	atA := a.Report.link(b.ID).Delay
+	atB := b.Report.link(a.ID).Delay
+	return Latency{
+		Known:     atA.Known && atB.Known,
+		Sustained: max(atA.Sustained, atB.Sustained),
+		Mean:      max(atA.Mean, atB.Mean),
+	}
+}
+
+// hasFasterLink reports whether some link between voters is much faster than one with the given delay.
+func (f *Facts) hasFasterLink(than Latency) bool {
+	for i, a := range f.Members {
+		for _, b := range f.Members[i+1:] {
+			if d := delayBetween(a, b); a.Voter && b.Voter && d.Known && exceeds(than.Sustained, d.Mean) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (f *Facts) isStalled(from, to *Member) bool {

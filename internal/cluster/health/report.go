@@ -43,9 +43,9 @@ type Link struct {
 	Peer     uint64
 	Silent   bool          // nothing arrives from the peer
 	Stalled  time.Duration // how long its bulk stream has delivered nothing while its reports arrived
-	Delay    time.Duration // by how much round trips exceed twice their usual time
+	Delay    Latency       // by how much round trips exceed twice their usual time
 	Received uint64        // bytes from the peer, cumulative
-	Echo     time.Duration // the timestamp of the peer's last probe plus the time since its arrival, or 0
+	Echo     time.Duration // the timestamp of the peer's oldest unanswered probe plus the time it was held, or 0
 }
 
 // link returns the zero Link if there is no report, or if it lacks the peer.

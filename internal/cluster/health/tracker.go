@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -47,6 +48,7 @@ type peer struct {
 	probeSent, probeAt time.Duration // on the peer's clock and on ours; probeSent is 0 once it is echoed
 
 	delay                Gauge
+	probedAt             time.Duration // when the first probe since the last echo was sent, or 0
 	baseline, baselineAt time.Duration
 	sampledAt            time.Duration // when the last round trip ended
 	sampledBytes         uint64        // the traffic in both directions until then
@@ -68,8 +70,10 @@ func (t *Tracker) Forget(id uint64) { delete(t.peers, id) }
 // NoteProbe records the arrival of a probe with the sender's timestamp.
 func (t *Tracker) NoteProbe(now time.Duration, from uint64, sent time.Duration, size int) {
 	p := t.peer(from, now)
-	p.probeSent = sent
-	p.probeAt = now
+	if p.probeSent == 0 { // the first of a burst has waited longest
+		p.probeSent = sent
+		p.probeAt = now
+	}
 	if p.stalled < suspectAfter || size >= LargeFrame {
 		p.stalled = 0
 	}
@@ -87,16 +91,25 @@ func (t *Tracker) NoteReport(now time.Duration, from, self uint64, r *Report, tr
 	p.report = r
 	p.reportAt = now
 	p.heardAt = now
-	if l := r.link(self); l.Echo > p.since && l.Echo <= now { // any other echo is meant for an earlier process
+	l := r.link(self)
+	switch {
+	case l.Echo > p.since && l.Echo <= now: // any other echo is meant for an earlier process
+		p.noteBaseline(now, now-l.Echo)
 		p.noteRoundTrip(now, now-l.Echo, traffic.Bytes+l.Received)
+		p.probedAt = 0
+	case p.probedAt != 0 && p.baselineAt != 0: // a lossy link completes too few round trips to fill the gauge
+		p.noteRoundTrip(now, now-p.probedAt, traffic.Bytes+l.Received)
+	}
+}
+
+func (p *peer) noteBaseline(now, roundTrip time.Duration) {
+	if p.baselineAt == 0 || roundTrip < p.baseline || now-p.baselineAt > baselineExpiry {
+		p.baseline = roundTrip
+		p.baselineAt = now
 	}
 }
 
 func (p *peer) noteRoundTrip(now, took time.Duration, bytes uint64) {
-	if p.baselineAt == 0 || took < p.baseline || now-p.baselineAt > baselineExpiry {
-		p.baseline = took
-		p.baselineAt = now
-	}
 	delay := max(0, took-2*p.baseline)
 	if float64(bytes-p.sampledBytes) > busyRate*max(now-p.sampledAt, Interval).Seconds() {
 		delay = 0
@@ -106,7 +119,8 @@ func (p *peer) noteRoundTrip(now, took time.Duration, bytes uint64) {
 	p.sampledBytes = bytes
 }
 
-// Complete adds what the tracker knows to the facts that Raft provides, and returns the observer's report.
+// Complete adds what the tracker knows to the facts that Raft provides, and returns the observer's report. The caller
+// sends that to all members, together with a probe.
 func (t *Tracker) Complete(now time.Duration, f *Facts, own Vitals) *Report {
 	maps.DeleteFunc(t.peers, func(id uint64, _ *peer) bool {
 		return !slices.ContainsFunc(f.Members, func(m *Member) bool { return m.ID == id })
@@ -150,8 +164,9 @@ func (p *peer) observe(now time.Duration, m *Member, silenceMax time.Duration) (
 	if now-p.reportAt <= silenceMax {
 		m.Report = p.report
 		l.Stalled = p.stalled
-		l.Delay = p.delay.Read(now).Sustained
+		l.Delay = p.delay.Read(now)
 	}
+	p.probedAt = cmp.Or(p.probedAt, now)
 	if p.probeSent != 0 {
 		l.Echo = p.probeSent + now - p.probeAt
 		p.probeSent = 0
