@@ -59,9 +59,6 @@ func (e Engine) Broadcast(message []byte) { e.node.BroadcastFromClient(message) 
 // Deliveries returns the node's means to confirm that messages reach the other nodes.
 func (e Engine) Deliveries() nodeinfo.Deliveries { return e.node.Deliveries() }
 
-// InternalStalls returns what has held up the node during a wait that ends now. It may change in any release.
-func (e Engine) InternalStalls(wait time.Duration) phase.Times { return e.node.Stalls(wait) }
-
 // Opened is closed once Load has opened the data.
 func (e Engine) Opened() <-chan struct{} { return e.node.Opened() }
 
@@ -121,8 +118,16 @@ func (e Engine) Progress(ctx context.Context) ([]nodeinfo.Member, error) { retur
 // Status returns what INFO, ROLE and RAFT STATUS report. Only the leader knows the progress of the other members.
 func (e Engine) Status() nodeinfo.Status { return e.node.Status() }
 
-// InternalStatus is no part of the API.
-func (e Engine) InternalStatus() nodeinfo.Status { return e.node.BriefStatus() }
+// Internal is what Redoubt's own server needs beyond the API. It may change in any release.
+type Internal interface {
+	// BriefStatus is cheap enough for polling. It lacks the figures of the state and the members' progress.
+	BriefStatus() nodeinfo.Status
+	// Stalls returns what has held up the node during a wait that ends now.
+	Stalls(wait time.Duration) phase.Times
+}
+
+// Internal returns the methods that are no part of the API.
+func (e Engine) Internal() Internal { return e.node }
 
 // Version returns the version of the cluster, which is the newest version that all nodes support.
 func (e Engine) Version() uint32 { return e.node.Version() }

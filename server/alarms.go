@@ -34,7 +34,7 @@ func (s *Server) presentAlarms() alarm.List {
 	if !s.IsOpen() {
 		return nil
 	}
-	status := s.extensions.InternalStatus()
+	status := s.extensions.Internal().BriefStatus()
 	return s.alarms(&status)
 }
 

@@ -108,7 +108,7 @@ func (s *Server) assembleState(status nodeinfo.Status) {
 	counters := &stats.Server{}
 	s.resources = newResources(cfg, counters, s.log)
 	s.recorder = recorder.New(counters, s.entries, &s.resources.Limits)
-	s.recorder.Stalls = s.extensions.InternalStalls
+	s.recorder.Stalls = s.extensions.Internal().Stalls
 	s.recorder.Audit.Logger = cfg.Logger.Named("audit")
 	s.users.Denials.Audit = &s.recorder.Audit
 	s.cursors = cursors.New(s.resources.Limits.Budget)
@@ -156,7 +156,7 @@ func (s *Server) assemblePath(status nodeinfo.Status) {
 	}
 	s.gateway.busyAfter.Store(busyDefault)
 	_, unwrapped := s.engine.(redoubt.Engine)
-	_, measures := s.engine.(stallReporter)
+	_, measures := s.engine.(internals)
 	s.execution = &execute.Config{
 		Engine:   s.requests,
 		Table:    s.table,

@@ -20,12 +20,11 @@ type extensions interface {
 	joiner
 	versionWaiter
 	lateSyncer
-	stallReporter
 	sharder
 	deliverer
 	placement
 	peerSecurity
-	briefReporter
+	internals
 }
 
 var (
@@ -53,10 +52,6 @@ type (
 		// Engine.WaitReplicas waits for that, too.
 		Synced() func() bool
 	}
-	stallReporter interface {
-		// InternalStalls returns what has held up the node during a wait that ends now.
-		InternalStalls(wait time.Duration) phase.Times
-	}
 	sharder interface {
 		// Shards returns the access to the other shards, which may be used before Engine.Opened.
 		Shards() link.Cluster
@@ -72,9 +67,8 @@ type (
 		SetReplicaReadOnly(on bool)
 		SetLeaderPriority(priority uint32)
 	}
-	briefReporter interface {
-		// InternalStatus is cheap enough for polling. It lacks the figures of the state and the members' progress.
-		InternalStatus() nodeinfo.Status
+	internals interface {
+		Internal() redoubt.Internal
 	}
 	peerSecurity interface {
 		PeerTLS() redoubt.PeerTLS
@@ -92,11 +86,10 @@ func extensionsOf(engine Engine, substitutes noExtensions) extensions {
 		joiner:        ownOr[joiner](engine, substitutes),
 		versionWaiter: ownOr[versionWaiter](engine, substitutes),
 		lateSyncer:    ownOr[lateSyncer](engine, substitutes),
-		stallReporter: ownOr[stallReporter](engine, substitutes),
 		sharder:       ownOr[sharder](engine, substitutes),
 		deliverer:     ownOr[deliverer](engine, substitutes),
 		placement:     ownOr[placement](engine, substitutes),
-		briefReporter: ownOr[briefReporter](engine, substitutes),
+		internals:     ownOr[internals](engine, substitutes),
 		peerSecurity:  ownOr[peerSecurity](engine, substitutes),
 	}
 }
@@ -113,12 +106,11 @@ type someExtensions struct {
 	joiner
 	versionWaiter
 	lateSyncer
-	stallReporter
 	sharder
 	deliverer
 	placement
 	peerSecurity
-	briefReporter
+	internals
 }
 
 // noExtensions describes an engine that syncs each write before it answers, and has neither shards nor TLS.
@@ -135,8 +127,9 @@ func (n noExtensions) OfferSettings(values map[string]string) {
 	}
 }
 
-func (n noExtensions) InternalStatus() nodeinfo.Status        { return n.status() }
-func (noExtensions) InternalStalls(time.Duration) phase.Times { return phase.Times{} }
+func (n noExtensions) Internal() redoubt.Internal     { return n }
+func (n noExtensions) BriefStatus() nodeinfo.Status   { return n.status() }
+func (noExtensions) Stalls(time.Duration) phase.Times { return phase.Times{} }
 
 func (noExtensions) IsGuest() bool                        { return false }
 func (noExtensions) AwaitVersions(context.Context) error  { return nil }

@@ -136,7 +136,7 @@ func breaks(api []string, now module) (lines []string) {
 	for _, name := range names {
 		if is, ok := after[name]; !ok {
 			lines = append(lines, fmt.Sprintf("%s is gone; it was %s", name, before[name]))
-		} else if is != before[name] {
+		} else if is != before[name] && !strings.HasSuffix(name, "."+internalName) {
 			lines = append(lines, fmt.Sprintf("%s has changed from %s to %s", name, before[name], is))
 		}
 	}

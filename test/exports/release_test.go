@@ -36,6 +36,7 @@ var apiChanges = map[string]apiChange{
 	"more members": {old: "type T struct{ A int }", now: "type T struct{ A, B int }; func (T) M() {}"},
 	"unexported names": {old: "func a() {}; type T struct{ a int }; func (T) m() {}",
 		now: "type T struct{ b string }"},
+	"internal field":      {old: "type T struct{ Internal int }", now: "type T struct{ Internal bool }"},
 	"names of parameters": {old: "func F(a byte, f func(b any)) {}", now: "func F(b uint8, g func(interface{})) {}"},
 	"value of a constant": {old: "const Max = 2", now: "const Max = 3"},
 	"value receiver":      {old: "type T int; func (*T) M() {}", now: "type T int; func (T) M() {}"},
