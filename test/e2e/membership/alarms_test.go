@@ -1,13 +1,17 @@
 package membership_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
+	"redoubt/test/ports"
 )
 
 func TestAlarmIsRaisedAndCleared(t *testing.T) {
@@ -49,6 +53,37 @@ func TestSupportReportWithoutMajority(t *testing.T) {
 			if strings.Contains(report, "hunter2") || strings.Contains(report, "private-") != shown {
 				t.Errorf("with %s, the report is:\n%s", flag, report)
 			}
+		}
+	})
+}
+
+func TestHungDisksFailProbesOnlyWithoutQuorum(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.NewFounders(t)
+		web := map[*harness.Node]string{}
+		for _, n := range c {
+			web[n] = ports.Cluster.Free(t)
+			n.Args = append(n.Args, "--http-listen", web[n])
+			n.Launch()
+		}
+		c.AwaitNewestVersion(t)
+		leader := c.Leader(t)
+		for hung, n := range c.Others(leader) {
+			n.Machine().Disk().Hang()
+			defer n.Machine().Disk().Repair()
+			_, _ = nodetest.Do(leader.Addr, time.Second, "INCR", "n") // the second one cannot commit
+			leader.AwaitReply(fmt.Sprintf("name=disk-stalled,level=warning,node=%d,", n.ID), "INFO", "alarms")
+			leader.AwaitReply([]string{"no-redundancy", "no-quorum"}[hung], "INFO", "alarms")
+			time.Sleep(time.Second) // probes are cached
+			out, err := harness.Run("status", "--addr", n.Addr)
+			harness.MustContain(t, out, fmt.Sprintf("warning disk-stalled, node %d", n.ID))
+			ready, _ := harness.WebRequest(t, "GET", "http://"+web[leader]+"/readyz")
+			live, _ := harness.WebRequest(t, "GET", "http://"+web[n]+"/healthz")
+			if commits := hung == 0; (err == nil) != commits || (ready == 200) != commits || live != 200 {
+				t.Errorf("%d hung disks: status %v, /readyz %d, /healthz %d", hung+1, err, ready, live)
+			}
+			_, metrics := harness.WebRequest(t, "GET", "http://"+web[leader]+"/metrics")
+			harness.MustContain(t, metrics, fmt.Sprintf(`name="disk-stalled",node_id="%d",peer="0",shard="0"} 1`, n.ID))
 		}
 	})
 }
