@@ -63,6 +63,10 @@ func runSeed(t *testing.T, seed uint64) {
 		c.dice = newDice(seed, i+1) // the course of one episode does not change the choices of the next
 		c.runEpisode()
 	}
+	c.dice = newDice(seed, episodes+2)
+	if c.oneIn(2) {
+		c.runLastingFault()
+	}
 	c.settle()
 	c.logf("the faults have ended")
 	c.must(clients.AwaitProgress(nodetest.Patience))
@@ -71,6 +75,9 @@ func runSeed(t *testing.T, seed uint64) {
 	c.must(clients.Finish())
 
 	c.dice = newDice(seed, episodes+1)
+	for _, g := range c.groups {
+		c.await(func() error { return c.checkAlarms(g) })
+	}
 	c.checkLeaks()
 	content := c.checkReplicas()
 	if c.plan.archive {

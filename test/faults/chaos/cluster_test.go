@@ -26,6 +26,7 @@ type cluster struct {
 	created    []*node   // includes those that were removed
 	directory  directory
 	clients    *workload.Set
+	faults     []fault
 	settled    bool // nothing has happened since the cluster was last found healthy
 }
 

@@ -45,35 +45,50 @@ func blackout(c *cluster, _ victim) {
 	}
 }
 
+// linkFault is a disturbance of a link, with the alarm that it raises if it lasts.
+type linkFault struct {
+	alarm string
+	apply func(*simnet.Link)
+}
+
+var cut = linkFault{"link-down", (*simnet.Link).Cut}
+
+func delayBy(d time.Duration) linkFault {
+	return linkFault{"link-slow", func(l *simnet.Link) { l.Delay(d) }}
+}
+
 // disturb applies a fault to the links from some nodes to others. Clients still reach them all.
-func (c *cluster) disturb(from, to []*node, fault func(*simnet.Link)) {
+func (c *cluster) disturb(from, to []*node, f linkFault) {
 	c.logf("  links from %v to %v", from, to)
 	c.directory.beginSilence(from...)
 	c.directory.beginSilence(to...)
 	for _, a := range from {
 		for _, b := range to {
-			fault(a.LinkTo(b.Process))
+			f.apply(a.LinkTo(b.Process))
+			if f.alarm != "" {
+				c.faults = append(c.faults, fault{f.alarm, a, b})
+			}
 		}
 	}
 }
 
 // disturbAround applies a fault in both directions between some nodes and all others.
-func (c *cluster) disturbAround(fault func(*simnet.Link), side ...*node) {
+func (c *cluster) disturbAround(f linkFault, side ...*node) {
 	others := without(c.nodes(), side...)
-	c.disturb(side, others, fault)
-	c.disturb(others, side, fault)
+	c.disturb(side, others, f)
+	c.disturb(others, side, f)
 }
 
 // disturbOneWay applies a fault to what a node sends to its peers, or to what it receives from them.
-func (c *cluster) disturbOneWay(fault func(*simnet.Link), n *node, peers []*node) {
+func (c *cluster) disturbOneWay(f linkFault, n *node, peers []*node) {
 	peers = without(peers, n)
 	if c.oneIn(3) {
 		peers = c.someOf(peers)
 	}
 	if c.oneIn(2) {
-		c.disturb([]*node{n}, peers, fault)
+		c.disturb([]*node{n}, peers, f)
 	} else {
-		c.disturb(peers, []*node{n}, fault)
+		c.disturb(peers, []*node{n}, f)
 	}
 }
 
@@ -86,10 +101,10 @@ func (c *cluster) someOf(nodes []*node) (some []*node) {
 	return some
 }
 
-func isolate(c *cluster, v victim)     { c.disturbAround((*simnet.Link).Cut, v.node) }
-func partition(c *cluster, _ victim)   { c.disturbAround((*simnet.Link).Cut, c.someOf(c.nodes())...) }
-func cutOffShard(c *cluster, v victim) { c.disturbAround((*simnet.Link).Cut, v.group.nodes...) }
-func cutOneWay(c *cluster, v victim)   { c.disturbOneWay((*simnet.Link).Cut, v.node, c.nodes()) }
+func isolate(c *cluster, v victim)     { c.disturbAround(cut, v.node) }
+func partition(c *cluster, _ victim)   { c.disturbAround(cut, c.someOf(c.nodes())...) }
+func cutOffShard(c *cluster, v victim) { c.disturbAround(cut, v.group.nodes...) }
+func cutOneWay(c *cluster, v victim)   { c.disturbOneWay(cut, v.node, c.nodes()) }
 
 // halfOpen spares trunks and relays. Their serving ends have no deadline for silence, and would keep their sessions for
 // a quarter of an hour.
@@ -101,30 +116,34 @@ func halfOpen(c *cluster, v victim) {
 		}
 	}
 	c.halfOpened = time.Now()
-	c.disturbOneWay((*simnet.Link).HalfOpen, v.node, v.group.nodes)
+	c.disturbOneWay(linkFault{apply: (*simnet.Link).HalfOpen}, v.node, v.group.nodes)
 }
 
 func delay(c *cluster, v victim) {
-	d := 10*time.Millisecond + c.upTo(600*time.Millisecond)
+	d := 20*time.Millisecond + c.upTo(600*time.Millisecond)
 	c.logf("  by %v", d)
-	c.disturbOneWay(func(l *simnet.Link) { l.Delay(d) }, v.node, c.nodes())
+	c.disturbOneWay(delayBy(d), v.node, c.nodes())
 }
 
 const mtu = 1400
 
 func dropLargePackets(c *cluster, v victim) {
-	c.disturbAround(func(l *simnet.Link) { l.DropLarge(mtu) }, v.node)
+	c.disturbAround(linkFault{"link-stalled", func(l *simnet.Link) { l.DropLarge(mtu) }}, v.node)
 }
 
 // resetConnections first delays the links, so that the reset catches requests and replies in flight.
 func resetConnections(c *cluster, v victim) {
-	c.disturbAround(func(l *simnet.Link) { l.Delay(50 * time.Millisecond) }, v.node)
+	c.disturbAround(delayBy(50*time.Millisecond), v.node)
 	time.Sleep(300 * time.Millisecond)
-	c.disturbAround((*simnet.Link).Reset, v.node)
+	c.disturbAround(linkFault{apply: (*simnet.Link).Reset}, v.node)
 }
 
 func slowDisk(c *cluster, v victim) {
-	d := 20*time.Millisecond + c.upTo(800*time.Millisecond)
+	d := 40*time.Millisecond + c.upTo(800*time.Millisecond)
+	if len(v.group.voters()) == 1 { // there is no disk to compare with
+		d += 250 * time.Millisecond
+	}
+	c.note("disk-slow", v.node)
 	c.logf("  syncs take %v", d)
 	c.directory.beginSilence(v.node)
 	v.Machine().Disk().Slow(d)
@@ -132,6 +151,7 @@ func slowDisk(c *cluster, v victim) {
 
 func hangDisk(c *cluster, v victim) {
 	c.directory.beginSilence(v.node)
+	c.note("disk-stalled", v.node)
 	v.Machine().Disk().Hang()
 }
 
@@ -141,6 +161,7 @@ func fillDisk(c *cluster, v victim) {
 	for _, n := range pick(c.dice, []*node{v.node}, v.group.nodes) {
 		free := pick[int64](c.dice, 10<<20, 200<<20)
 		c.logf("  %v has %d bytes free", n, free)
+		c.note("disk-low", n)
 		n.diskFull = true
 		n.Machine().Disk().Fill(free)
 	}
@@ -161,11 +182,13 @@ func skewClock(c *cluster, v victim) {
 	for _, n := range c.nodes() {
 		n.Machine().SkewClock(0)
 	}
+	c.note("clock-skew", v.node)
 	v.Machine().SkewClock(pick(c.dice, -time.Hour, time.Hour))
 }
 
 func cutArchive(c *cluster, v victim) {
 	for _, n := range pick(c.dice, []*node{v.node}, c.nodes()) {
+		c.note("archive-failing", n)
 		n.Machine().SetArchiveDown(true)
 	}
 }

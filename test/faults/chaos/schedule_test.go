@@ -19,6 +19,8 @@ type event struct {
 	name   string
 	weight int
 	run    func(*cluster, victim)
+	// brief means that its effect ends by itself. All other minor events must raise an alarm.
+	brief bool
 	// applies says whether the guarantees cover the event in this cluster. nil means always.
 	applies func(*cluster, victim) bool
 }
@@ -26,7 +28,7 @@ type event struct {
 // minorEvents may overlap in any number, since none of them destroys data.
 var minorEvents = []event{
 	{name: "kill", weight: 5, run: kill},
-	{name: "kill and restart", weight: 4, run: bounce},
+	{name: "kill and restart", weight: 4, run: bounce, brief: true},
 	{name: "kill the group", weight: 1, run: killGroup},
 	{name: "cut power", weight: 3, run: cutPower, applies: syncsAlways},
 	{name: "stop", weight: 4, run: stop},
@@ -36,17 +38,17 @@ var minorEvents = []event{
 	{name: "cut off the shard", weight: 2, run: cutOffShard, applies: hasShards},
 	{name: "delay", weight: 4, run: delay},
 	{name: "drop large packets", weight: 2, run: dropLargePackets},
-	{name: "half-open", weight: 1, run: halfOpen},
-	{name: "reset connections", weight: 4, run: resetConnections},
+	{name: "half-open", weight: 1, run: halfOpen, brief: true},
+	{name: "reset connections", weight: 4, run: resetConnections, brief: true},
 	{name: "slow disk", weight: 3, run: slowDisk},
 	{name: "hang disk", weight: 2, run: hangDisk},
 	{name: "fill disk", weight: 1, run: fillDisk},
 	{name: "restart behind", weight: 4, run: restartBehind, applies: isRedundant},
 	{name: "skew clock", weight: 1, run: skewClock, applies: isRedundant},
 	{name: "archive outage", weight: 1, run: cutArchive, applies: hasArchive},
-	{name: "transfer leadership", weight: 3, run: transfer},
-	{name: "maintenance", weight: 3, run: maintain},
-	{name: "move slots", weight: 12, run: moveSlots, applies: hasShards},
+	{name: "transfer leadership", weight: 3, run: transfer, brief: true},
+	{name: "maintenance", weight: 3, run: maintain, brief: true},
+	{name: "move slots", weight: 12, run: moveSlots, brief: true, applies: hasShards},
 }
 
 // majorEvents use up the redundancy of a group, or change its members. Each begins and ends with a healthy cluster, and
@@ -92,7 +94,11 @@ func (c *cluster) runEpisode() {
 		time.Sleep(c.upTo(600 * time.Millisecond))
 		c.runOneOf(minorEvents)
 	}
+	disturbed := time.Now()
 	time.Sleep(200*time.Millisecond + c.upTo(4*time.Second))
+	if !major && c.oneIn(3) {
+		c.checkService(disturbed)
+	}
 	c.repair()
 	if major || c.oneIn(2) {
 		c.settle()

@@ -16,6 +16,7 @@ import (
 // repair ends all faults of links, disks and archives, and starts the nodes that are down.
 func (c *cluster) repair() {
 	c.logf("repair")
+	c.faults = nil
 	scenario.Network().Heal()
 	for _, n := range c.nodes() {
 		n.repairDisk()

@@ -1,0 +1,246 @@
+package chaos
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"redoubt/fsm"
+	"redoubt/internal/shard"
+	"redoubt/test/faults/chaos/workload"
+)
+
+const (
+	// serviceLimit is how long a healthy, connected majority may fail to serve its keys.
+	serviceLimit = 15 * time.Second
+	// alarmLimit is how long a fault may last without its alarm.
+	alarmLimit = 30 * time.Second
+)
+
+// fault is a disturbance that lasts until the next repair.
+type fault struct {
+	alarm string // that it has to raise
+	node  *node
+	peer  *node // the other end of a link, or nil
+}
+
+func (f fault) joins(a, b *node) bool {
+	return f.node == a && f.peer == b || f.node == b && f.peer == a
+}
+
+func (c *cluster) note(alarm string, n *node) {
+	c.faults = append(c.faults, fault{alarm: alarm, node: n})
+}
+
+func (c *cluster) isLinkFaulty(a, b *node) bool {
+	return slices.ContainsFunc(c.faults, func(f fault) bool { return f.joins(a, b) })
+}
+
+// isSound reports whether a node should serve. Neither its clock nor its archive is needed for that.
+func (c *cluster) isSound(n *node) bool {
+	return n.Running() && !n.stopped && !slices.ContainsFunc(c.faults, func(f fault) bool {
+		return f.node == n && strings.HasPrefix(f.alarm, "disk-")
+	})
+}
+
+// hasClique reports whether size of the nodes have sound links to each other.
+func (c *cluster) hasClique(nodes []*node, size int) bool {
+	for i := 0; size > 0 && i < len(nodes); i++ {
+		linked := slices.DeleteFunc(slices.Clone(nodes[i+1:]), func(n *node) bool { return c.isLinkFaulty(nodes[i], n) })
+		if c.hasClique(linked, size-1) {
+			return true
+		}
+	}
+	return size == 0
+}
+
+// checkService requires each shard with a sound, connected majority to serve its keys at a majority of its voters.
+func (c *cluster) checkService(since time.Time) {
+	for _, g := range c.groups {
+		quorum := len(g.voters())/2 + 1
+		sound := slices.DeleteFunc(g.voters(), func(n *node) bool { return !c.isSound(n) })
+		if !c.hasClique(sound, quorum) {
+			continue
+		}
+		for {
+			begun := time.Now()
+			errs := c.writeAtAll(g)
+			if len(g.voters())-len(errs) >= quorum {
+				break
+			}
+			if begun.Sub(since) > serviceLimit {
+				c.must(fmt.Errorf("shard %d does not serve after %v:\n%w", g.shard, serviceLimit, errors.Join(errs...)))
+			}
+			time.Sleep(beat)
+		}
+		c.logf("shard %d serves", g.shard)
+	}
+}
+
+// writeAtAll writes and reads at each voter, and returns the failures.
+func (c *cluster) writeAtAll(g *group) []error {
+	errs := make([]error, len(g.voters()))
+	var calls sync.WaitGroup
+	for i, n := range g.voters() {
+		calls.Go(func() {
+			if err := n.useOwnKey(g.shard); err != nil {
+				errs[i] = fmt.Errorf("%v: %w", n, err)
+			}
+		})
+	}
+	calls.Wait()
+	return slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+}
+
+// useOwnKey writes a value that needs several packets to a key of the node's shard, if the shard has any.
+func (n *node) useOwnKey(id int) error {
+	key := "canary"
+	if id > 1 {
+		view, err := n.shardView()
+		if err != nil {
+			return err
+		}
+		if key = keyOf(&view.Map, shard.ID(id)); key == "" {
+			return nil
+		}
+	}
+	if _, err := n.call("SET", key, strings.Repeat("x", 2*mtu)); err != nil {
+		return err
+	}
+	_, err := n.call("STRLEN", key)
+	return err
+}
+
+// keyOf avoids moving slots, which may wait for another shard.
+func keyOf(m *shard.Map, id shard.ID) string {
+	for i := range 1000 {
+		key := fmt.Sprint(workload.SpreadPrefix, "canary", i)
+		if slot := fsm.Slot([]byte(key)); m.Owner(slot) == id && (m.Move == nil || !m.Move.Range.Has(slot)) {
+			return key
+		}
+	}
+	return ""
+}
+
+// alarm is a line of INFO alarms.
+type alarm struct {
+	name              string
+	node, peer, shard int
+}
+
+func (n *node) alarms() (all []alarm) {
+	for _, line := range n.info("alarms") {
+		fields := map[string]string{}
+		for field := range strings.SplitSeq(line, ",") {
+			name, value, _ := strings.Cut(field, "=")
+			fields[name] = value
+		}
+		if a := (alarm{name: fields["name"]}); a.name != "" {
+			a.node, _ = strconv.Atoi(fields["node"])
+			a.peer, _ = strconv.Atoi(fields["peer"])
+			a.shard, _ = strconv.Atoi(fields["shard"])
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// names reports whether an alarm at the observer has the cause and the location of a fault in its group.
+func (c *cluster) names(a alarm, observer *node, f fault, g *group) bool {
+	if f.peer == nil {
+		return a.name == f.alarm && (a.node == f.node.ID || a.node == 0 && observer == f.node)
+	}
+	for _, end := range []*node{f.node, f.peer} {
+		faulty := slices.DeleteFunc(without(g.nodes, end), func(n *node) bool { return !c.isLinkFaulty(end, n) })
+		switch {
+		case a.node != end.ID:
+		case a.name == "node-down": // which is how a node beyond a partition looks
+			return f.alarm == "link-down" && c.isLinkFaulty(observer, end)
+		case a.peer == 0:
+			return a.name == f.alarm && len(faulty) > 1
+		default:
+			return a.name == f.alarm && a.peer == max(f.node.ID, f.peer.ID)
+		}
+	}
+	return false
+}
+
+// blames reports whether an alarm puts a fault on a member or a link. Other alarms describe consequences.
+func (a alarm) blames() bool {
+	subject, _, _ := strings.Cut(a.name, "-")
+	return slices.Contains([]string{"node", "disk", "link", "applier", "cpu", "corrupt", "clock"}, subject) && a.node != 0
+}
+
+// checkAlarms returns an error unless each fault within a group is named, and nobody else is blamed.
+func (c *cluster) checkAlarms(g *group) error {
+	faults := slices.DeleteFunc(slices.Clone(c.faults), func(f fault) bool {
+		return !slices.Contains(g.nodes, f.node) || f.peer != nil && !slices.Contains(g.nodes, f.peer)
+	})
+	running := slices.DeleteFunc(slices.Clone(g.nodes), func(n *node) bool { return !n.Running() || n.stopped })
+	if len(running) == 0 {
+		return nil
+	}
+	for _, n := range without(g.nodes, running...) {
+		faults = append(faults, fault{alarm: "node-down", node: n})
+	}
+	unnamed := slices.Clone(faults)
+	seen := map[string][]alarm{}
+	for _, n := range running {
+		seen[n.ip] = n.alarms()
+		for _, a := range seen[n.ip] {
+			named := func(f fault) bool { return c.names(a, n, f, g) }
+			if a.blames() && !slices.ContainsFunc(faults, named) {
+				return fmt.Errorf("%v raises the false alarm %+v", n, a)
+			}
+			unnamed = slices.DeleteFunc(unnamed, named)
+		}
+	}
+	if len(unnamed) > 0 {
+		f := unnamed[0]
+		return fmt.Errorf("no alarm %s for %v (peer %v) among %+v", f.alarm, f.node, f.peer, seen)
+	}
+	return nil
+}
+
+// checkShardAlarms returns an error if a node that reaches no member of another shard does not say so.
+func (c *cluster) checkShardAlarms(g *group) error {
+	for _, n := range without(c.nodes(), g.nodes...) {
+		reaches := slices.ContainsFunc(g.nodes, func(member *node) bool {
+			return member.Running() && !slices.Contains(c.faults, fault{"link-down", n, member})
+		})
+		names := func(a alarm) bool { return a.name == "shard-down" && a.shard == g.shard }
+		if !reaches && n.Running() && !slices.ContainsFunc(n.alarms(), names) {
+			return fmt.Errorf("%v has no alarm about shard %d among %+v", n, g.shard, n.alarms())
+		}
+	}
+	return nil
+}
+
+// runLastingFault keeps one fault in a healthy cluster until it is diagnosed.
+func (c *cluster) runLastingFault() {
+	c.settle()
+	c.runOneOf(slices.DeleteFunc(slices.Clone(minorEvents), func(e event) bool { return e.brief }))
+	begun := time.Now()
+	c.checkService(begun)
+	for {
+		var errs []error
+		for _, g := range c.groups {
+			errs = append(errs, c.checkAlarms(g), c.checkShardAlarms(g))
+		}
+		err := errors.Join(errs...)
+		if err == nil {
+			break
+		}
+		if time.Since(begun) > alarmLimit {
+			c.must(err)
+		}
+		time.Sleep(time.Second)
+	}
+	c.logf("diagnosed")
+	c.checkService(begun)
+	c.repair()
+}
