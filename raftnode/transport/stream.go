@@ -121,7 +121,7 @@ func (s *stream) write(body ...[]byte) error {
 	if s.out == nil {
 		return writeRecord(s.w, body...)
 	}
-	if len(body) > 1 { // a MAC needs the record in one piece
+	if len(body) != 1 { // a MAC needs the record in one piece
 		body = [][]byte{slices.Concat(body...)}
 	}
 	return writeSealed(s.w, s.out, body[0])
