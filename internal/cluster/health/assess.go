@@ -129,7 +129,8 @@ func (a *assessor) findAlive() (findings []Finding) {
 		}
 	}
 	if len(a.alive) == 1 && len(findings) > 1 && !anyRefuses { // one fault is likelier than several
-		return []Finding{{Fault{Cause: LinkDown, Node: a.Self}, "it hears no other member, unless all of them are down"}}
+		const evidence = "it hears no other member, so it is cut off or they are all down"
+		return []Finding{{Fault{Cause: LinkDown, Node: a.Self}, evidence}}
 	}
 	return findings
 }

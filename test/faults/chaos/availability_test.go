@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/alarm"
 	"redoubt/internal/shard"
 	"redoubt/test/faults/chaos/workload"
 )
@@ -23,7 +23,7 @@ const (
 
 // fault is a disturbance that lasts until the next repair.
 type fault struct {
-	alarm string // that it has to raise
+	alarm alarm.Name // that it has to raise
 	node  *node
 	peer  *node // the other end of a link, or nil
 }
@@ -43,15 +43,15 @@ func (c *cluster) isLinkFaulty(a, b *node) bool {
 // isSound reports whether a node should serve. Neither its clock nor its archive is needed for that.
 func (c *cluster) isSound(n *node) bool {
 	return n.Running() && !n.stopped && !slices.ContainsFunc(c.faults, func(f fault) bool {
-		return f.node == n && strings.HasPrefix(f.alarm, "disk-")
+		return f.node == n && strings.HasPrefix(string(f.alarm), "disk-")
 	})
 }
 
 // hasClique reports whether size of the nodes have sound links to each other.
 func (c *cluster) hasClique(nodes []*node, size int) bool {
 	for i := 0; size > 0 && i < len(nodes); i++ {
-		linked := slices.DeleteFunc(slices.Clone(nodes[i+1:]), func(n *node) bool { return c.isLinkFaulty(nodes[i], n) })
-		if c.hasClique(linked, size-1) {
+		unlinked := func(n *node) bool { return c.isLinkFaulty(nodes[i], n) }
+		if c.hasClique(slices.DeleteFunc(slices.Clone(nodes[i+1:]), unlinked), size-1) {
 			return true
 		}
 	}
@@ -126,53 +126,42 @@ func keyOf(m *shard.Map, id shard.ID) string {
 	return ""
 }
 
-// alarm is a line of INFO alarms.
-type alarm struct {
-	name              string
-	node, peer, shard int
-}
-
-func (n *node) alarms() (all []alarm) {
+func (n *node) alarms() (all []alarm.ID) {
 	for _, line := range n.info("alarms") {
-		fields := map[string]string{}
-		for field := range strings.SplitSeq(line, ",") {
-			name, value, _ := strings.Cut(field, "=")
-			fields[name] = value
-		}
-		if a := (alarm{name: fields["name"]}); a.name != "" {
-			a.node, _ = strconv.Atoi(fields["node"])
-			a.peer, _ = strconv.Atoi(fields["peer"])
-			a.shard, _ = strconv.Atoi(fields["shard"])
-			all = append(all, a)
+		if a := alarm.Decode(line); a.Name != "" {
+			all = append(all, a.ID)
 		}
 	}
 	return all
 }
 
+func (n *node) id() uint64 { return uint64(n.ID) }
+
 // names reports whether an alarm at the observer has the cause and the location of a fault in its group.
-func (c *cluster) names(a alarm, observer *node, f fault, g *group) bool {
+func (c *cluster) names(a alarm.ID, observer *node, f fault, g *group) bool {
 	if f.peer == nil {
-		return a.name == f.alarm && (a.node == f.node.ID || a.node == 0 && observer == f.node)
+		return a.Name == f.alarm && (a.Node == f.node.id() || a.Node == 0 && observer == f.node)
 	}
 	for _, end := range []*node{f.node, f.peer} {
 		faulty := slices.DeleteFunc(without(g.nodes, end), func(n *node) bool { return !c.isLinkFaulty(end, n) })
 		switch {
-		case a.node != end.ID:
-		case a.name == "node-down": // which is how a node beyond a partition looks
+		case a.Node != end.id():
+		case a.Name == "node-down": // which is how a node beyond a partition looks
 			return f.alarm == "link-down" && c.isLinkFaulty(observer, end)
-		case a.peer == 0:
-			return a.name == f.alarm && len(faulty) > 1
+		case a.Peer == 0:
+			return a.Name == f.alarm && len(faulty) > 1
 		default:
-			return a.name == f.alarm && a.peer == max(f.node.ID, f.peer.ID)
+			return a.Name == f.alarm && a.Peer == max(f.node.id(), f.peer.id())
 		}
 	}
 	return false
 }
 
 // blames reports whether an alarm puts a fault on a member or a link. Other alarms describe consequences.
-func (a alarm) blames() bool {
-	subject, _, _ := strings.Cut(a.name, "-")
-	return slices.Contains([]string{"node", "disk", "link", "applier", "cpu", "corrupt", "clock"}, subject) && a.node != 0
+func blames(a alarm.ID) bool {
+	subject, _, _ := strings.Cut(string(a.Name), "-")
+	return slices.Contains([]string{"node", "disk", "link", "applier", "cpu", "corrupt", "clock"}, subject) &&
+		a.Node != 0
 }
 
 // checkAlarms returns an error unless each fault within a group is named, and nobody else is blamed.
@@ -188,12 +177,12 @@ func (c *cluster) checkAlarms(g *group) error {
 		faults = append(faults, fault{alarm: "node-down", node: n})
 	}
 	unnamed := slices.Clone(faults)
-	seen := map[string][]alarm{}
+	seen := map[string][]alarm.ID{}
 	for _, n := range running {
 		seen[n.ip] = n.alarms()
 		for _, a := range seen[n.ip] {
 			named := func(f fault) bool { return c.names(a, n, f, g) }
-			if a.blames() && !slices.ContainsFunc(faults, named) {
+			if blames(a) && !slices.ContainsFunc(faults, named) {
 				return fmt.Errorf("%v raises the false alarm %+v", n, a)
 			}
 			unnamed = slices.DeleteFunc(unnamed, named)
@@ -212,7 +201,7 @@ func (c *cluster) checkShardAlarms(g *group) error {
 		reaches := slices.ContainsFunc(g.nodes, func(member *node) bool {
 			return member.Running() && !slices.Contains(c.faults, fault{"link-down", n, member})
 		})
-		names := func(a alarm) bool { return a.name == "shard-down" && a.shard == g.shard }
+		names := func(a alarm.ID) bool { return a.Name == "shard-down" && a.Shard == shard.ID(g.shard) }
 		if !reaches && n.Running() && !slices.ContainsFunc(n.alarms(), names) {
 			return fmt.Errorf("%v has no alarm about shard %d among %+v", n, g.shard, n.alarms())
 		}

@@ -3,6 +3,7 @@ package chaos
 import (
 	"time"
 
+	"redoubt/internal/cluster/alarm"
 	"redoubt/test/faults/chaos/workload"
 	"redoubt/test/internal/simnet"
 )
@@ -47,7 +48,7 @@ func blackout(c *cluster, _ victim) {
 
 // linkFault is a disturbance of a link, with the alarm that it raises if it lasts.
 type linkFault struct {
-	alarm string
+	alarm alarm.Name
 	apply func(*simnet.Link)
 }
 

@@ -27,8 +27,8 @@ func (c *cluster) repair() {
 }
 
 var (
-	replaceAdvice = regexp.MustCompile(`RAFT REPLACE \d+ [0-9a-f]{16}`)
-	removeAdvice  = regexp.MustCompile(`RAFT REMOVE \d+`)
+	replaceAdvice = regexp.MustCompile(`send (RAFT REPLACE \d+ [0-9a-f]{16})`)
+	removeAdvice  = regexp.MustCompile(`remove it first \((RAFT REMOVE \d+)`)
 )
 
 // supervise restarts nodes, and follows the advice in their messages.
@@ -50,8 +50,8 @@ func (c *cluster) followAdvice(g *group, n *node) {
 	if slices.Contains(g.founders, n) {
 		advice = replaceAdvice
 	}
-	if command := advice.FindString(n.LastOutput()); command != "" {
-		_ = c.try(pick(c.dice, without(g.nodes, n)...), strings.Fields(command)...) // the node asks again
+	if match := advice.FindStringSubmatch(n.LastOutput()); match != nil {
+		_ = c.try(pick(c.dice, without(g.nodes, n)...), strings.Fields(match[1])...) // the node asks again
 	}
 }
 
