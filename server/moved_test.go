@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
@@ -47,7 +46,7 @@ func (l *linkedShard) Connect(ctx context.Context, _ shard.ID, about []byte) (ne
 	go trunk.Serve(l.t.Context(), newRecordConn(server), func(about []byte, s *trunk.Stream) error {
 		return l.other.take(l.View().Self, about, s)
 	})
-	s, err := trunk.Start(l.t.Context(), newRecordConn(client), time.Minute).Open(ctx, about)
+	s, err := trunk.Start(l.t.Context(), newRecordConn(client)).Open(ctx, about)
 	return currentStream{s}, err
 }
 

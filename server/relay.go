@@ -192,7 +192,7 @@ func (s *session) askOwnNode(args [][]byte) resp.Reply {
 	case err != nil:
 		return syntax.Errorf("the node that this client has connected to does not answer: %s", err).
 			WithCause(resp.CauseUncertain)
-	case len(reply) == 0: // SHUTDOWN has no reply
+	case len(reply) == 0: // SHUTDOWN has no reply, or the relay has broken
 		s.leaving = true
 		return resp.Reply{}
 	case reply[0] == '-':

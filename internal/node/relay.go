@@ -101,7 +101,11 @@ func (r *relays) relay(to uint64, about []byte, secret bool) (carry func(client 
 	if r.transport == nil {
 		return nil, errNoRelay
 	}
-	r.handshakes <- struct{}{}
+	select {
+	case r.handshakes <- struct{}{}:
+	case <-time.After(r.timeout): // calls to a frozen node may arrive faster than they fail
+		return nil, os.ErrDeadlineExceeded
+	}
 	defer func() { <-r.handshakes }()
 	ctx := r.closing
 	if r.opened.Err() == nil {

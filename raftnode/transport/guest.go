@@ -123,6 +123,7 @@ func (g *Guest) Pipe() (conn net.Conn, carry func(ctx context.Context), err erro
 	g.t.relays.add(r)
 	return conn, func(ctx context.Context) {
 		defer context.AfterFunc(ctx, r.cancel)()
+		r.watch()
 		r.Carry(ours)
 	}, nil
 }

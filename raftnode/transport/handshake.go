@@ -39,6 +39,8 @@ type opening struct {
 	Guest    bool   `json:",omitempty"` // the opener need not be of this group: see Guest
 	Nonce    []byte `json:",omitempty"` // the opener has a secret and asks for a proof
 	Review   bool   `json:",omitempty"` // with Inquiry: see Internal.Review
+	// Heartbeats offers them for a Relay on this stream. They are used if the greeting agrees.
+	Heartbeats bool `json:",omitempty"`
 
 	offer *wire.Secrets // the secret that the opener proves, or nil
 }
@@ -49,6 +51,8 @@ type greeting struct {
 	Hello   Hello
 	Refused *RefusedError `json:",omitempty"`
 	Nonce   []byte        `json:",omitempty"` // a challenge
+
+	Heartbeats bool `json:",omitempty"` // see opening
 }
 
 // exchange returns what the proofs of a stream are derived from, besides the secret.
@@ -81,6 +85,8 @@ func (t *TCP) acceptHandshake(s *stream) (first opening, err error) {
 		return first, t.answerReview(s)
 	}
 	if err == nil && first.Relay {
+		s.heartbeats = first.Heartbeats
+		t.dialer.Network.LimitUnacknowledged(s.socket, relayLostAfter)
 		err = s.shrink(relayBuffer)
 	}
 	if err == nil && first.Ask {
@@ -124,6 +130,7 @@ func (t *TCP) answer(s *stream, reply greeting, err error) error {
 	} else if err != nil {
 		return err
 	}
+	reply.Heartbeats = s.heartbeats
 	body, encodeErr := json.Marshal(reply)
 	if encodeErr != nil {
 		return encodeErr
@@ -284,6 +291,7 @@ func (t *TCP) sayHello(to target, s *stream, first opening) (theirs Hello, err e
 	if first.offer != nil {
 		first.Nonce = wire.NewNonce()
 	}
+	first.Heartbeats = first.Relay
 	hello, err := json.Marshal(first)
 	if err != nil {
 		return theirs, err
@@ -306,6 +314,7 @@ func (t *TCP) sayHello(to target, s *stream, first opening) (theirs Hello, err e
 		}
 		return theirs, refused
 	}
+	s.heartbeats = reply.Heartbeats
 	return reply.Hello, s.setTimeout(0)
 }
 

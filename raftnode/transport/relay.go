@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/internal/cluster/gate"
+	"redoubt/internal/system/await"
 )
 
 // A node that cannot serve a client at the moment may relay the client's connection: it opens a stream to a peer,
@@ -26,6 +27,10 @@ import (
 //	description of client   ->
 //	                        <-   why it is refused, or an empty record
 //	bytes                  <-->  bytes
+//
+// If both nodes support heartbeats, the bytes of a record follow one byte of padding, and a record with nothing else
+// is a heartbeat. The accepter sends them until its direction ends, and the opener until it closes the stream. The
+// accepter closes last, because a heartbeat to a closed socket would reset the connection and discard the last replies.
 
 // TakeRelayed serves a client that another node relays, as described by that node. It owns the connection unless
 // it returns an error, and must not wait.
@@ -37,9 +42,11 @@ const (
 	relayBuffer, relayPiece = 4 << 10, 64 << 10
 	// relayLinger is how long a client may keep sending after the other direction has ended.
 	relayLinger = 5 * time.Second
-	// relayLostAfter is lostAfter for a relay. The other node stops reading while the client does not take its replies,
-	// or while a command waits, which looks the same. Most relays end sooner: see relays.
+	// relayLostAfter is lostAfter for guests, and for the opener of a relay without heartbeats. It is long because the
+	// other node stops reading while a command waits, which looks the same.
 	relayLostAfter = time.Minute
+	// A relay sends a heartbeat every relayHeartbeat, and ends when it has waited relaySilence for the next byte.
+	relayHeartbeat, relaySilence = time.Second, 5 * time.Second
 )
 
 // Relay is a stream that carries the connection of one client.
@@ -50,6 +57,10 @@ type Relay struct {
 	serving bool // this node serves the client
 	ctx     context.Context
 	cancel  func() // ends the relay
+	padding int    // bytes at the start of each record that is not empty
+
+	sendMu await.Mutex
+	muted  bool // the accepter has sent its last record
 }
 
 // SetRelayed sets the function that serves the clients that other nodes relay. Without it they are refused.
@@ -85,6 +96,7 @@ func (t *TCP) Relay(ctx context.Context, to uint64, about []byte, secret bool) (
 	r.ctx = open
 	r.cancel = cancel
 	t.relays.add(r)
+	r.watch()
 	return r, nil
 }
 
@@ -154,6 +166,7 @@ func (t *TCP) serveRelay(s *stream, from uint64) {
 		t.protect.Logger.Debug("a client of another node is refused", zap.Uint64("node", from), zap.Error(err))
 		return
 	}
+	r.watch()
 	r.Carry(client)
 }
 
@@ -185,6 +198,33 @@ func (t *TCP) connectLocally(s *stream, from uint64) (client net.Conn, err error
 	return client, nil
 }
 
+// watch starts the heartbeats and limits the silence of the other node, if that node supports them.
+func (r *Relay) watch() {
+	if r.s.heartbeats || r.serving {
+		r.t.Internal().Network().LimitUnacknowledged(r.s.socket, 0) // it would also end a client that is slow to read
+	}
+	if !r.s.heartbeats {
+		return
+	}
+	r.padding = 1
+	r.s.limitSilence(relaySilence)
+	go func() {
+		for range await.Every(r.ctx, relayHeartbeat) {
+			_ = r.send(make([]byte, r.padding)) // the reader notices a failure, after the last replies
+		}
+	}()
+}
+
+func (r *Relay) send(record []byte) error {
+	r.sendMu.Lock()
+	defer r.sendMu.Unlock()
+	if r.muted {
+		return nil
+	}
+	r.muted = r.serving && len(record) == 0
+	return r.s.send(record)
+}
+
 // Carry copies bytes between the client and the other node until both directions have ended. If either connection
 // breaks, it closes the other one too. It closes client.
 func (r *Relay) Carry(client net.Conn) {
@@ -200,14 +240,19 @@ func (r *Relay) Carry(client net.Conn) {
 	sending.Go(func() {
 		if r.sendFrom(client) != nil {
 			end()
-		} else if r.serving { // the server has closed the connection
+		} else if r.serving && !r.s.heartbeats { // the server has closed the connection
 			_ = r.s.conn.SetReadDeadline(time.Now().Add(relayLinger))
 		}
 	})
-	if r.receiveFor(client) != nil {
+	switch {
+	case r.receiveFor(client) != nil:
 		end()
-	} else if !r.serving {
+	case !r.serving:
 		_ = client.SetReadDeadline(time.Now().Add(relayLinger))
+		_ = r.s.conn.SetWriteDeadline(time.Now().Add(relayLinger + relaySilence))
+	case r.s.heartbeats:
+		_, _ = io.Copy(io.Discard, r.s.r) // until the opener closes or falls silent
+		end()
 	}
 	sending.Wait()
 }
@@ -216,16 +261,17 @@ func (r *Relay) Carry(client net.Conn) {
 func (r *Relay) sendFrom(client net.Conn) error {
 	small := make([]byte, relayBuffer)
 	for b := small; ; {
-		n, err := client.Read(b)
-		if n > 0 {
-			if err := r.s.send(b[:n]); err != nil {
+		n, err := client.Read(b[r.padding:])
+		n += r.padding
+		if n > r.padding {
+			if err := r.send(b[:n]); err != nil {
 				return err
 			}
 		}
 		switch {
 		case errors.Is(err, io.EOF), errors.Is(err, os.ErrDeadlineExceeded),
 			err != nil && r.serving: // the server has closed the connection before it has read everything
-			return r.s.send(nil)
+			return r.send(nil)
 		case err != nil:
 			return err
 		case n == len(b) && n < relayPiece:
@@ -247,8 +293,8 @@ func (r *Relay) receiveFor(client net.Conn) error {
 		if len(b) == 0 {
 			break
 		}
-		if gone == nil {
-			_, gone = client.Write(b)
+		if gone == nil && len(b) > r.padding {
+			_, gone = client.Write(b[r.padding:])
 		}
 		if gone != nil && !r.serving {
 			return gone
@@ -260,9 +306,8 @@ func (r *Relay) receiveFor(client net.Conn) error {
 	return nil
 }
 
-// relays is the set of open relays. They end when the node loses its control stream to the peer, because TCP alone may
-// take a quarter of an hour to notice that a machine is gone. Before the node has opened its data there is no control
-// stream, and only relayLostAfter applies.
+// relays is the set of open relays. They end when the node loses its control stream to the peer. That covers relays
+// without heartbeats, and those that do not read because they wait for their client.
 type relays struct {
 	self  Hello // see RelayAs
 	known map[uint64]string

@@ -24,6 +24,8 @@ type stream struct {
 	keys    *wire.Keys // nil without a proof of the secret
 	stop    func() bool
 	run     uint64 // Hello.Run of the process to which a link sends
+
+	heartbeats bool // see opening.Heartbeats
 }
 
 // newStream returns a stream on conn. It closes conn when ctx ends.

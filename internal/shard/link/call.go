@@ -128,13 +128,16 @@ func decodeReply(reply []byte, err error) ([]byte, error) {
 
 // serveCalls answers requests until the stream ends.
 func (l *Link) serveCalls(g *transport.Guest, h *hello) {
+	l.cfg.Network.LimitSilence(g, 2*idleMax) // a live caller closes an idle stream first
 	for {
 		record, err := g.Receive()
 		if err != nil || len(record) < 4 {
 			return
 		}
 		service, request, _ := bytes.Cut(record[4:], []byte(" "))
-		ctx, cancel := context.WithTimeout(l.ctx, time.Duration(binary.BigEndian.Uint32(record))*time.Millisecond)
+		timeout := time.Duration(binary.BigEndian.Uint32(record)) * time.Millisecond
+		abandon := time.AfterFunc(timeout+silenceMax, g.Close) // the caller has given up by then
+		ctx, cancel := context.WithTimeout(l.ctx, timeout)
 		reply, err := l.answer(ctx, h, string(service), request)
 		cancel()
 		kind := replyOK
@@ -143,7 +146,8 @@ func (l *Link) serveCalls(g *transport.Guest, h *hello) {
 		} else if err != nil {
 			kind, reply = replyError, []byte(err.Error())
 		}
-		if g.Send([]byte{kind}, reply) != nil {
+		err = g.Send([]byte{kind}, reply)
+		if !abandon.Stop() || err != nil {
 			return
 		}
 	}

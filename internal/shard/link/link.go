@@ -47,6 +47,7 @@ type Figures struct {
 type Network interface {
 	Visit(ctx context.Context, addr string) (*transport.Guest, error)
 	SetGuests(serve func(*transport.Guest))
+	LimitSilence(g *transport.Guest, limit time.Duration)
 	Endpoints() map[string]string
 	HintEndpoints(map[string]string)
 }

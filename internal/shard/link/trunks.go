@@ -6,6 +6,7 @@ import (
 	"net"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/singleflight"
 
@@ -18,6 +19,8 @@ const (
 	// Two goroutines serve each end of a trunk, so a large machine needs several trunks to one node.
 	coresPerTrunk = 4
 	trunksMax     = 4
+	// trunkSilence is the silence after which either end closes a trunk.
+	trunkSilence = 5 * time.Second
 )
 
 // trunkSet has the trunks to one node, which are opened on demand.
@@ -72,7 +75,8 @@ func (p *peer) connect(ctx context.Context, c *contact, about []byte) (net.Conn,
 		if err != nil {
 			return nil, err
 		}
-		return trunk.Start(c.ctx, g, reportInterval), nil
+		p.network.LimitSilence(g, trunkSilence)
+		return trunk.Start(c.ctx, g), nil
 	})
 	if err != nil {
 		return nil, err
@@ -96,6 +100,7 @@ func (p *peer) lacksTrunks() bool {
 
 // serveTrunk hands the streams of a trunk to the server. It checks the sender for each, since the map may have changed.
 func (l *Link) serveTrunk(g *transport.Guest, h *hello) {
+	l.cfg.Network.LimitSilence(g, trunkSilence)
 	trunk.Serve(l.ctx, g, func(about []byte, s *trunk.Stream) error {
 		listed, err := l.check(h)
 		switch take := l.proxied.Load(); {

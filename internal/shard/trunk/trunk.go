@@ -15,7 +15,6 @@ import (
 	"errors"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"redoubt/internal/system/await"
@@ -40,13 +39,13 @@ const (
 	window = 256 << 10
 	// recordBytes is the size from which a record takes no further frames.
 	recordBytes = 64 << 10
-	// missedPingsMax is the number of silent intervals after which the opening end closes the trunk.
-	missedPingsMax = 5
+	// pingInterval is how often each end shows that it is alive. A pong would not do: its ping may wait behind data.
+	pingInterval = time.Second
 )
 
 var errMalformed = errors.New("malformed frame")
 
-// Conn carries records: see transport.Guest.
+// Conn carries records: see transport.Guest. Receive must fail if the other end is silent for several pings.
 type Conn interface {
 	Send(body ...[]byte) error
 	Receive() ([]byte, error)
@@ -61,7 +60,6 @@ type Trunk struct {
 	ctx     context.Context                     // done when the trunk is closed
 	cancel  context.CancelFunc
 	pending chan struct{} // wakes the sender
-	missed  atomic.Int32  // pings since the last record
 
 	mu      sync.Mutex
 	streams map[uint64]*Stream // nil when the trunk is closed
@@ -79,15 +77,14 @@ func newTrunk(ctx context.Context, conn Conn) *Trunk {
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	context.AfterFunc(t.ctx, conn.Close)
 	go t.send()
+	go t.ping()
 	return t
 }
 
-// Start returns the end that opens streams. It owns conn, and lasts until ctx ends, conn fails, or the other end leaves
-// several pings unanswered.
-func Start(ctx context.Context, conn Conn, pingInterval time.Duration) *Trunk {
+// Start returns the end that opens streams. It owns conn, and lasts until ctx ends or conn fails.
+func Start(ctx context.Context, conn Conn) *Trunk {
 	t := newTrunk(ctx, conn)
 	go t.receive()
-	go t.ping(pingInterval)
 	return t
 }
 
@@ -175,10 +172,8 @@ func (t *Trunk) send() {
 	}
 }
 
-// ping counts intervals instead of measuring the silence, so that a pause of this process does not close the trunk.
-func (t *Trunk) ping(interval time.Duration) {
-	defer t.cancel()
-	for await.Sleep(t.ctx, interval) && t.missed.Add(1) <= missedPingsMax {
+func (t *Trunk) ping() {
+	for range await.Every(t.ctx, pingInterval) {
 		t.queue(framePing, 0, nil)
 	}
 }
@@ -189,7 +184,6 @@ func (t *Trunk) receive() {
 		if err != nil || t.handleRecord(record) != nil {
 			break
 		}
-		t.missed.Store(0)
 	}
 	t.cancel()
 	t.mu.Lock()

@@ -43,6 +43,8 @@ func (p *pipe) Receive() ([]byte, error) {
 	select {
 	case record := <-p.in:
 		return record, nil
+	case <-time.After(5 * pingInterval):
+		return nil, os.ErrDeadlineExceeded
 	case <-p.ctx.Done():
 		return nil, net.ErrClosed
 	}
@@ -65,7 +67,7 @@ func withEcho(t *testing.T, test func(t *testing.T, trunk *Trunk, near *pipe)) {
 			}()
 			return nil
 		})
-		test(t, Start(ctx, near, time.Second), near)
+		test(t, Start(ctx, near), near)
 		cancel()
 		time.Sleep(time.Second)
 	})

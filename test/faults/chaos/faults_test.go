@@ -107,17 +107,9 @@ func partition(c *cluster, _ victim)   { c.disturbAround(cut, c.someOf(c.nodes()
 func cutOffShard(c *cluster, v victim) { c.disturbAround(cut, v.group.nodes...) }
 func cutOneWay(c *cluster, v victim)   { c.disturbOneWay(cut, v.node, c.nodes()) }
 
-// halfOpen spares trunks and relays. Their serving ends have no deadline for silence, and would keep their sessions for
-// a quarter of an hour.
 func halfOpen(c *cluster, v victim) {
-	for _, n := range v.group.nodes {
-		if s := n.info("clients", "persistence"); n.Running() && (s["loading"] != "0" || s["relayed_clients"] != "0") {
-			c.logf("  left out, because %v may be relaying", n)
-			return
-		}
-	}
 	c.halfOpened = time.Now()
-	c.disturbOneWay(linkFault{apply: (*simnet.Link).HalfOpen}, v.node, v.group.nodes)
+	c.disturbOneWay(linkFault{apply: (*simnet.Link).HalfOpen}, v.node, c.nodes())
 }
 
 func delay(c *cluster, v victim) {

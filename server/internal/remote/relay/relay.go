@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net"
 	"syscall"
 	"time"
@@ -148,7 +149,8 @@ func (c *Conn) NotifyEnded(engine Engine) {
 	}
 }
 
-// Call has another node execute one call on behalf of a client, and returns the encoded reply.
+// Call has another node execute one call on behalf of a client, and returns the encoded reply. That is empty unless
+// all of it has arrived.
 func Call(engine Engine, node uint64, client Client, args ...[]byte) ([]byte, error) {
 	client.Call = true
 	client.Proto = cmp.Or(client.Proto, 2)
@@ -158,6 +160,10 @@ func Call(engine Engine, node uint64, client Client, args ...[]byte) ([]byte, er
 	}
 	call := &exchange{request: bytes.NewReader(connection.AppendRequest(nil, args))}
 	carry(call)
+	_, err = peer.New(bytes.NewBuffer(call.reply.Bytes()), peer.ValueMax).Receive()
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return nil, nil
+	}
 	return call.reply.Bytes(), nil
 }
 
