@@ -91,6 +91,7 @@ func (p *program) serve(s *settings.Node, version string) error {
 	r := running{
 		program:  p,
 		logger:   logger,
+		dataDir:  s.Config.DataDir,
 		stopWait: s.StopWait,
 		served:   make(chan error, 3),
 		shutdown: make(chan struct{}),
@@ -133,6 +134,7 @@ type running struct {
 	server   *server.Server
 	pages    *web.Server
 	logger   *zap.Logger
+	dataDir  string
 	stopWait time.Duration
 	served   chan error      // why a server has ended
 	shutdown chan struct{}   // closed by the command SHUTDOWN

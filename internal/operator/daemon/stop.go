@@ -48,6 +48,9 @@ func (r *running) wait() error {
 	}
 	notify(systemd.SdNotifyStopping, r.logger)
 	r.resetSignals() // a second signal ends the process at once
+	stopping, stopped := context.WithCancel(context.Background())
+	defer stopped()
+	go watchStop(stopping, r.dataDir, r.logger)
 	r.server.BeginShutdown()
 	r.node.HandOver()
 	if err := r.endClients(); err != nil {

@@ -38,6 +38,9 @@ var errStoppedWaiting = errors.New("stopped before the start")
 func (p *program) prepareNode(cfg redoubt.Config, f front, serving server.Config) (*redoubt.Node, error) {
 	signalled, stop := console.NotifyContext(p.env, p.signals, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	preparing, prepared := context.WithCancel(context.Background())
+	defer prepared()
+	defer context.AfterFunc(signalled, func() { watchStop(preparing, cfg.DataDir, cfg.Logger) })()
 	waiting, endWait := context.WithCancel(signalled)
 	telling, waiting := errgroup.WithContext(waiting)
 	cfg.Starting = func(desk command.Desk) {
