@@ -134,7 +134,7 @@ var clientFamilies = []family{
 	single(gauge, "redoubt_clients_monitor", "Clients in MONITOR.", func(s *sample) int64 { return s.server.Monitor }),
 	single(counter, "redoubt_connections_total", "Accepted connections, including those that were then rejected.",
 		func(s *sample) int64 { return s.server.Connections }),
-	single(counter, "redoubt_connections_rejected_total", "Connections rejected because of maxclients.",
+	single(counter, "redoubt_connections_rejected_total", "Connections or TLS handshakes rejected at a limit.",
 		func(s *sample) int64 { return s.server.Rejected }),
 	single(counter, "redoubt_clients_stalled_total",
 		"Clients disconnected to enforce --maxmemory-clients. The process log has the reasons.", func(s *sample) int64 {

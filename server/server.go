@@ -138,7 +138,7 @@ func (s *Server) Close() error {
 // Secure returns a listener for Serve whose clients speak TLS. Connections that fail the TLS handshake are
 // not counted as clients.
 func (s *Server) Secure(ln net.Listener, cfg *tls.Config) net.Listener {
-	return connection.NewTLSListener(s.ctx, ln, cfg, s.resources.Limits.Budget, s.log)
+	return connection.NewTLSListener(s.ctx, ln, cfg, s.resources.Limits.Budget, &s.recorder.Stats.Rejected, s.log)
 }
 
 // Sentinel returns a listener for Serve whose clients find a Redis Sentinel and no data. Passwords, protected mode

@@ -18,7 +18,6 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"redoubt/internal/command"
-	"redoubt/server/internal/socket/connection"
 	"redoubt/test/certs"
 	"redoubt/test/tier"
 	"redoubt/wire"
@@ -293,11 +292,12 @@ func TestTLSSlowHandshakes(t *testing.T) {
 		t.Skip("waits for the timeout of handshakes")
 	}
 	t.Parallel()
-	s, addr := startSecureServer(t, Config{})
+	const hanging = 80
+	s, addr := startSecureServer(t, Config{ClientsPossible: 100})
 	var ended atomic.Int32
 	var all sync.WaitGroup
-	opened := make(chan struct{}, 3*connection.HandshakesMax)
-	for range 3 * connection.HandshakesMax {
+	opened := make(chan struct{}, hanging)
+	for range hanging {
 		all.Go(func() {
 			conn, err := net.Dial("tcp", addr)
 			opened <- struct{}{}
@@ -313,15 +313,18 @@ func TestTLSSlowHandshakes(t *testing.T) {
 			}
 		})
 	}
-	for range 3 * connection.HandshakesMax {
+	for range hanging {
 		<-opened
 	}
 	if got := dialSecure(t, addr).call("PING"); got != "+PONG\r\n" {
 		t.Error(got)
 	}
 	all.Wait()
-	if ended.Load() != 3*connection.HandshakesMax {
-		t.Errorf("%d of %d hanging connections were closed", ended.Load(), 3*connection.HandshakesMax)
+	if s.recorder.Stats.Rejected.Load() == 0 {
+		t.Error("the aborted handshakes are not counted")
+	}
+	if ended.Load() != hanging {
+		t.Errorf("%d of %d hanging connections were closed", ended.Load(), hanging)
 	}
 	if s.clients.count() > 1 {
 		t.Errorf("%d clients are counted, want at most 1", s.clients.count())

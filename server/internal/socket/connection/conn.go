@@ -211,6 +211,14 @@ func (c *Conn) Refuse(reply []byte) {
 	c.Out.closeShare()
 }
 
+// Dismiss is Close with a last reply. That is omitted if it could pass for the reply to a request in progress.
+func (c *Conn) Dismiss(reply []byte) {
+	if c.phase.CompareAndSwap(reading, ended) {
+		c.Out.Queue(reply)
+	}
+	_ = c.Close()
+}
+
 // EndAfterReply marks the connection as ending before its last reply is sent, so that a client that has the
 // reply does not find its connection alive.
 func (c *Conn) EndAfterReply() { c.ending.Store(true) }
