@@ -68,6 +68,7 @@ type acceptor struct {
 	keepAlive   atomic.Int64 // tcp-keepalive in seconds; 0 disables it
 	handed      chan arrival // see serveHere
 	joiningGate *wire.Gate   // bounds the connections that may only join the cluster
+	reserve     *reserve
 	// The timeouts are the constants with the same names. Tests override them.
 	loginTimeout, loadingTimeout time.Duration
 
@@ -145,8 +146,9 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 			client.Refuse(nil)
 			return nil
 		}
-		if full && !relayed.IsCall() && !relayed.IsProxied() ||
-			!a.resources.Connect(client.Share(), client.Conn, budget.SessionFootprint(relayed)) {
+		full = full && !relayed.IsCall() && !relayed.IsProxied() ||
+			!a.resources.Connect(client.Share(), client.Conn, budget.SessionFootprint(relayed))
+		if full && relayed != nil {
 			a.refuse(client, errMaxClients)
 			return nil
 		}
@@ -161,8 +163,14 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 			client.ViolationReply = protected.ErrDenied.Text
 			c.who.LockOut()
 			c.identityChanged()
+		}
+		switch {
+		case full:
+			c.reserved = a.reserve.newReservation(&c.life, &a.stats.Rejected)
+			client.BeforeWait = nil // an event loop would bypass dispatchCandidate
+		case joinOnly:
 			c.login.start(&c.life, joiningTimeout, a.joiningGate)
-		} else if client.In.Unauthenticated {
+		case client.In.Unauthenticated:
 			c.login.start(&c.life, a.loginTimeout, a.loginGate)
 		}
 		if relayed.IsReturnable() {
@@ -171,6 +179,9 @@ func (a *acceptor) accept(conn redcon.Conn) bool {
 		conn.SetContext(c)
 		return c
 	})
+	if c != nil && c.reserved != nil { // outside the registry's lock, since it may wait
+		c.reserved.begin()
+	}
 	return c != nil
 }
 
@@ -203,7 +214,7 @@ func (l clientListener) Accept() (net.Conn, error) {
 		conn, err := l.Listener.Accept()
 		if err == nil {
 			connection.SetKeepAlive(conn, a.keepAlive.Load())
-			if a.state.isReady() || a.state.isWaiting() {
+			if a.state.isReady() || a.state.isWaiting() || a.clients.isFull() {
 				return a.resources.NewConn(conn, sentinel, plain), nil
 			}
 			go a.place(arrival{conn, sentinel, plain})

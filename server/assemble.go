@@ -253,6 +253,7 @@ func (s *Server) assembleConnections() {
 		newSession:     s.newSession,
 		handed:         make(chan arrival),
 		joiningGate:    wire.NewGate(joiningMax),
+		reserve:        newReserve(&s.cfg),
 		loginGate:      s.clients.loginGate,
 		placement:      s.extensions,
 		loginTimeout:   loginTimeout,

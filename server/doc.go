@@ -37,6 +37,7 @@
 //
 //	acceptor       accept.go    the listeners; refuses, relays or admits new connections
 //	registry       registry.go  the clients, their IDs, maxclients and the idle timeout
+//	reserve        reserve.go   the connections of operators and joining nodes beyond maxclients
 //	gateway        gateway.go   the checks that every call passes
 //	loopPool       looppool.go  the event loops (eventloop.go)
 //	nodeState      loading.go   whether the node has started, and the version of the cluster

@@ -6,6 +6,7 @@ import (
 	"redoubt/internal/redis/acl"
 	"redoubt/internal/redis/resp"
 	"redoubt/server/internal/commands/hello"
+	"redoubt/server/internal/socket/connection"
 	"redoubt/wire"
 )
 
@@ -54,6 +55,10 @@ func (s *session) logIn(command []byte, claim hello.Credentials) resp.Reply {
 		}
 		return errWrongPass
 	}
+	if s.reserved.isPending() && !s.mayAdminister(user) {
+		s.refuseCandidate()
+		return errMaxClients
+	}
 	s.who.LogIn(now, user, &password, s.multi.login == rightPassword)
 	s.identityChanged()
 	return resp.OK
@@ -81,7 +86,7 @@ type loginDeadline struct {
 
 // start sets the deadline. The connection also ends if the gate is full and this is its oldest connection.
 func (d *loginDeadline) start(life *lifetime, timeout time.Duration, gate *wire.Gate) {
-	leave := gate.Enter(closerFunc(life.kill))
+	leave := gate.Enter(connection.CloserFunc(life.kill))
 	timer := time.AfterFunc(timeout, func() { _ = life.conn.Close() }) // a call in progress is still answered
 	d.cancel = func() {
 		leave()
@@ -95,11 +100,4 @@ func (d *loginDeadline) stop() {
 		d.cancel()
 		d.cancel = nil
 	}
-}
-
-type closerFunc func()
-
-func (f closerFunc) Close() error {
-	f()
-	return nil
 }

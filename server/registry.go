@@ -79,7 +79,9 @@ func (r *registry) add(open func(id int64, full bool) *session) *session {
 }
 
 // isExempt reports whether a session takes no place of maxclients. A proxied client has one at its own node.
-func isExempt(c *session) bool { return c.login.joinOnly || c.class == classProxied }
+func isExempt(c *session) bool {
+	return c.login.joinOnly || c.reserved != nil || c.class == classProxied
+}
 
 func (r *registry) remove(c *session) {
 	r.mu.Lock()
@@ -127,11 +129,11 @@ func (r *registry) all() []*session {
 	return slices.Collect(maps.Values(r.sessions))
 }
 
-// listed returns the sessions that count as clients. The others have ended, carry a call of another node, or
-// are proxied.
+// listed returns the sessions that count as clients. The others have ended, carry a call of another node, are
+// proxied, or are candidates for the reserve.
 func (r *registry) listed() []*session {
 	return slices.DeleteFunc(r.all(), func(c *session) bool {
-		return c.life.gone() || c.class == classPeer || c.class == classProxied
+		return c.life.gone() || c.class == classPeer || c.class == classProxied || c.reserved.isPending()
 	})
 }
 

@@ -56,6 +56,7 @@ type session struct {
 	options  options
 	who      access.Identity
 	login    loginDeadline
+	reserved *reservation // nil unless the node was full when the client connected
 	out      output.Writer
 	account  quota.Account
 	multi    transaction
@@ -246,6 +247,10 @@ func (s *session) executePipeline(calls []redcon.Command) {
 			calls = calls[1:]
 			continue
 		}
+		if s.reserved.isPending() {
+			calls = calls[s.dispatchCandidate(calls[:1]):]
+			continue
+		}
 		calls = calls[s.dispatch(calls):]
 	}
 	s.exec.EndAudit(auditlog.Failed) // the connection has ended before a call was attempted again
@@ -321,6 +326,9 @@ func (s *session) end() {
 		go s.relayed.NotifyEnded(s.engine)
 	}
 	s.login.stop()
+	if s.reserved != nil {
+		s.reserved.leave()
+	}
 	for _, f := range s.life.onClose {
 		f()
 	}

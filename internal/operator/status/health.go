@@ -31,6 +31,12 @@ func Health(node client.Target) error {
 	case isLoading(node, err):
 		return nil
 	case err == nil:
+	case redisreply.Is(err, redisreply.MaxClients): // a full node admits an administrator who begins with RAFT STATUS
+		if conn, err = node.Dial(); err != nil {
+			return err
+		}
+		defer conn.Close()
+		return checkState(node, conn)
 	case redisreply.Is(err, redisreply.NoAuth):
 		fmt.Fprintln(node.Env.Stdout(), "ok, as far as the node tells without a password")
 		return nil
@@ -43,11 +49,15 @@ func Health(node client.Target) error {
 	if answer != "PONG" {
 		return fmt.Errorf("%s answered %q", node.Addr, answer)
 	}
+	return checkState(node, conn)
+}
+
+func checkState(node client.Target, conn redis.Conn) error {
 	status, err := redisreply.ToFields(conn.Do("RAFT", "STATUS"))
 	if isLoading(node, err) { // another node has answered the PING
 		return nil
 	}
-	if redisreply.Is(err, redisreply.NoPerm) {
+	if redisreply.Is(err, redisreply.NoPerm) || redisreply.Is(err, redisreply.MaxClients) {
 		fmt.Fprintln(node.Env.Stdout(), "ok, as far as the node tells a user who may not call RAFT STATUS")
 		return nil
 	}

@@ -36,6 +36,7 @@ var (
 	Unknown        = Cause{prefix: "ERR unknown"}
 	UnknownCommand = Cause{prefix: "ERR unknown command"}
 	UnknownOption  = Cause{prefix: "ERR Unrecognized"}
+	MaxClients     = Cause{prefix: "ERR max number of clients reached"}
 	NoSuchKey      = Cause{prefix: "ERR no such key"}
 	NoSuchFilter   = Cause{prefix: "ERR not found"}
 	Protocol       = Cause{prefix: "ERR Protocol error"}

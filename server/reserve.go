@@ -1,0 +1,157 @@
+package server
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"redoubt/internal/command"
+	"redoubt/internal/redis/acl"
+	"redoubt/server/internal/socket/connection"
+)
+
+// A full node keeps a reserve of connections for operators and joining nodes. The user does not identify those,
+// because many programs log in with all rights, or need no login. So a connection is a candidate until it proves the
+// cluster secret, or an administrator sends a command that connection pools do not send. Each stage has its own gate,
+// so that a pool competes only with other candidates.
+
+const (
+	// reservedMax bounds the operators, and the proofs of the secret in progress.
+	reservedMax = 8
+	// candidatesMax bounds the candidates. Beyond it, one is evicted per evictionInterval at most.
+	candidatesMax    = 256
+	evictionInterval = 2 * time.Millisecond
+	candidateTimeout = time.Second
+)
+
+// reserve has the gate of each stage.
+type reserve struct{ candidates, proving, operators *connection.Gate }
+
+// newReserve shrinks the reserve under a low open-file limit. It is outside the budget of clients, and must leave the
+// node most of its own files.
+func newReserve(cfg *Config) *reserve {
+	places, candidates := reservedMax, candidatesMax
+	if cfg.ClientsPossible > 0 {
+		const clientsPerPlace, candidatesPerPlace = 64, 4
+		places = min(places, 1+cfg.ClientsPossible/clientsPerPlace)
+		candidates = min(candidates, max(cfg.ClientsPossible-cfg.MaxClients, candidatesPerPlace*places))
+	}
+	grace := time.Duration(candidates) * evictionInterval
+	return &reserve{
+		candidates: connection.NewGate(candidates, grace),
+		proving:    connection.NewGate(places, grace),
+		operators:  connection.NewGate(places, grace),
+	}
+}
+
+// reservation is the place of a session in the reserve.
+type reservation struct {
+	*reserve
+	life         *lifetime
+	countRefusal func()
+	stage        *connection.Gate
+	leave        func()      // leaves stage
+	granted      atomic.Bool // shared; the session is that of an operator
+}
+
+func (r *reserve) newReservation(life *lifetime, rejected *atomic.Int64) *reservation {
+	return &reservation{
+		reserve:      r,
+		life:         life,
+		countRefusal: sync.OnceFunc(func() { rejected.Add(1) }),
+		leave:        func() {},
+	}
+}
+
+// isPending reports whether the session may yet be refused. r may be nil.
+func (r *reservation) isPending() bool { return r != nil && !r.granted.Load() }
+
+// enter moves the session to a stage, which may take a wait. It is dismissed after timeout, unless that is 0.
+func (r *reservation) enter(stage *connection.Gate, timeout time.Duration) {
+	leave := stage.Enter(func() {
+		r.dismiss()
+		r.life.kill()
+	})
+	r.leave()
+	r.stage = stage
+	r.leave = leave
+	if timeout > 0 {
+		timer := time.AfterFunc(timeout, r.dismiss)
+		r.leave = func() {
+			timer.Stop()
+			leave()
+		}
+	}
+}
+
+func (r *reservation) begin() { r.enter(r.candidates, candidateTimeout) }
+
+func (r *reservation) beginProof() {
+	if r.stage != r.proving {
+		r.enter(r.proving, joiningTimeout)
+	}
+}
+
+func (r *reservation) grant() {
+	r.enter(r.operators, 0)
+	r.granted.Store(true)
+}
+
+func (r *reservation) dismiss() {
+	r.countRefusal()
+	r.life.conn.Dismiss(errMaxClients.Append(nil, 2))
+}
+
+// dispatchCandidate is dispatch for one call of a session whose reservation is pending.
+func (s *session) dispatchCandidate(call []redcon.Command) int {
+	if !s.admitCandidate(call[0].Args) {
+		s.refuseCandidate()
+		s.out.Emit(&errMaxClients)
+		return 1
+	}
+	n := s.dispatch(call)
+	if s.who.IsAdministrator() && s.reserved.isPending() {
+		s.reserved.grant()
+	}
+	return n
+}
+
+func (s *session) refuseCandidate() {
+	s.reserved.countRefusal()
+	s.leaving = true
+}
+
+// greetings are what libraries send on a new connection. They ignore some errors there, and would miss the refusal.
+var greetings = []string{"CLIENT SETINFO", "CLIENT SETNAME", "CLIENT NO-EVICT", "SELECT", "INFO", "CONFIG GET"}
+
+// admitCandidate reports whether a call may go on to the usual checks, and advances the reservation.
+func (s *session) admitCandidate(args [][]byte) bool {
+	spec, _ := s.table.Resolve(args)
+	switch {
+	case spec == nil, spec.Name == "AUTH", spec.Name == "HELLO": // see logIn
+	case command.ProvesSecret(spec, args):
+		s.reserved.beginProof()
+	case s.who.MustLogIn() || !s.mayAdminister(s.who.User()):
+		return false
+	case slices.Contains(greetings, spec.Name), spec.Name == "PING" && s.who.GavePassword():
+	case spec.Flags&command.Admin != 0 && spec.Category != command.CategorySentinel,
+		spec.Name == "COMMAND DOCS": // an interactive redis-cli begins with it
+		s.reserved.grant()
+	default:
+		return false
+	}
+	return true
+}
+
+// mayAdminister reports whether a user may inspect or relieve a full node, or join its cluster.
+func (s *session) mayAdminister(user *acl.User) bool {
+	calls := []string{"CLIENT LIST", "CONFIG SET maxclients 1", "RAFT STATUS", "RAFT JOIN - - - -"}
+	return slices.ContainsFunc(calls, func(call string) bool {
+		args := bytes.Fields([]byte(call))
+		return s.table.Permits(s.who.Checker(), user, s.table.Find(args), acl.AnyDatabase, args).Reason == acl.NotDenied
+	})
+}
