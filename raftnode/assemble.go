@@ -579,7 +579,8 @@ func (g *Group) assembleHealth(t *timing, stepped bool) {
 		time:     t,
 		logger:   cfg.Logger,
 		lease:    &g.lease,
-		health:   &g.health,
+		health:   &g.health.Assessment,
+		report:   g.health.refresh,
 		transfer: l.transfer.start,
 	}
 	l.proof = syncProof{

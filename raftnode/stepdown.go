@@ -39,7 +39,8 @@ type stepDown struct {
 	time     *timing
 	logger   *zap.Logger
 	lease    *lease
-	health   *healthMonitor
+	health   *health.Assessment
+	report   func() // sends a health report at once
 	transfer func(to uint64) error
 
 	backoff      time.Duration
@@ -66,7 +67,7 @@ func (s *stepDown) tick() {
 	}
 	s.unfitAt = now
 	tenure := now - s.state.leadsSince
-	onlySlow := s.health.own().Fitness == health.Degraded
+	onlySlow := s.health.Verdicts[s.state.self].Fitness == health.Degraded
 	switch {
 	case s.hasResigned(), tenure < s.time.election(): // the reports may be from before the election
 	case s.triedTerm == s.state.term && now-s.triedAt < transferPause*s.time.election():
@@ -77,7 +78,7 @@ func (s *stepDown) tick() {
 		s.yield()
 	case tenure >= s.backoff:
 		s.backoff = min(max(2*s.backoff, backoffMin), backoffMax)
-		s.health.refresh() // the successor has to learn the backoff first
+		s.report() // the successor has to learn the backoff first
 		s.yield()
 	}
 }

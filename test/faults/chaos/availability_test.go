@@ -32,8 +32,8 @@ func (f fault) joins(a, b *node) bool {
 	return f.node == a && f.peer == b || f.node == b && f.peer == a
 }
 
-func (c *cluster) note(alarm string, n *node) {
-	c.faults = append(c.faults, fault{alarm: alarm, node: n})
+func (c *cluster) note(name alarm.Name, n *node) {
+	c.faults = append(c.faults, fault{alarm: name, node: n})
 }
 
 func (c *cluster) isLinkFaulty(a, b *node) bool {
@@ -104,7 +104,8 @@ func (n *node) useOwnKey(id int) error {
 		if err != nil {
 			return err
 		}
-		if key = keyOf(&view.Map, shard.ID(id)); key == "" {
+		key = keyOf(&view.Map, shard.ID(id))
+		if key == "" {
 			return nil
 		}
 	}

@@ -1,0 +1,109 @@
+package recovery_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"redoubt/test/internal/harness"
+	"redoubt/test/internal/scenario"
+	"redoubt/test/nodetest"
+)
+
+// grayFault makes a node slow or stalled while its heartbeats still pass.
+type grayFault func(sick, peer *nodetest.Process)
+
+func slowSyncs(d time.Duration) grayFault {
+	return func(sick, _ *nodetest.Process) { sick.Machine().Disk().Slow(d) }
+}
+
+func hungDisk(sick, _ *nodetest.Process)      { sick.Machine().Disk().Hang() }
+func slowLinks(sick, peer *nodetest.Process)  { sick.LinkTo(peer).Delay(50 * time.Millisecond) }
+func outgoingMTU(sick, peer *nodetest.Process) { sick.LinkTo(peer).DropLarge(1400) }
+func incomingMTU(sick, peer *nodetest.Process) { peer.LinkTo(sick).DropLarge(1400) }
+
+// keepWriting returns how long the last write took, on the fake clock.
+func keepWriting(p *nodetest.Process, d time.Duration) (took time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		begun := time.Now()
+		p.MustDo("SET", "key", strings.Repeat("x", 3000))
+		took = time.Since(begun)
+	}
+	return took
+}
+
+func TestSickLeaderStepsDown(t *testing.T) {
+	for name, tc := range map[string]struct {
+		fault  grayFault
+		within time.Duration
+	}{
+		"outgoing MTU": {outgoingMTU, 6 * time.Second}, // allows for split votes
+		"incoming MTU": {incomingMTU, 6 * time.Second},
+		"hung disk":    {hungDisk, 2 * time.Second},
+		"slow disk":    {slowSyncs(50 * time.Millisecond), 10 * time.Second},
+		"slow links":   {slowLinks, 10 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) {
+				c := harness.StartCluster(t)
+				sick := c.Leader(t)
+				sick.MustDo("CONFIG", "SET", "leader-priority", "9")
+				healthy := c.Others(sick)[0]
+				before := keepWriting(healthy.Process, 2*time.Second)
+				for _, peer := range c.Others(sick) {
+					tc.fault(sick.Process, peer.Process)
+				}
+				if after := keepWriting(healthy.Process, tc.within); after > 2*before {
+					t.Errorf("a write takes %v instead of %v", after, before)
+				}
+				term := healthy.RaftField("term")
+				keepWriting(healthy.Process, 10*time.Second)
+				if term == "" || healthy.RaftField("term") != term {
+					t.Error("the sick node leads again because of its priority")
+				}
+			})
+		})
+	}
+}
+
+func TestEquallySlowNodesKeepTheirLeader(t *testing.T) {
+	for name, fault := range map[string]grayFault{
+		"slow disks":    slowSyncs(300 * time.Millisecond),
+		"stalled disks": slowSyncs(6 * time.Second),
+		"slow links":    slowLinks,
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) {
+				c := harness.StartCluster(t)
+				leader := c.Leader(t)
+				keepWriting(leader.Process, 2*time.Second)
+				term := leader.RaftField("term")
+				for _, n := range append(c.Others(leader), leader) {
+					for _, peer := range c.Others(n) {
+						fault(n.Process, peer.Process)
+					}
+				}
+				keepWriting(leader.Process, 20*time.Second)
+				if term == "" || leader.RaftField("term") != term {
+					t.Error("the leader has changed")
+				}
+			})
+		})
+	}
+}
+
+func TestElectionWaitsForSlowVoters(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		leader := c.Leader(t)
+		others := c.Others(leader)
+		for _, n := range others {
+			n.Machine().Disk().Slow(3 * time.Second)
+		}
+		leader.Kill()
+		nodetest.Eventually(t, "a write succeeds", func() bool {
+			_, err := others[0].Do("SET", "key", "value")
+			return err == nil
+		})
+	})
+}
