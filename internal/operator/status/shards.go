@@ -82,9 +82,13 @@ func shardLines(s *shard.Summary, others []nodeStatus) string {
 		if leader == "" {
 			leader = one.Leader.TLSAddr
 		}
+		state := string(one.State)
+		if one.Full && one.State == shard.StateOK {
+			state = "full"
+		}
 		t.AppendRow(table.Row{
 			one.ID, leader, fmt.Sprintf("%d of %d", up, len(one.Members)), one.Slots.Len(), ranges,
-			humanize.Comma(one.Keys), humanize.IBytes(uint64(one.Bytes)), humanize.Comma(one.Writes), one.State,
+			humanize.Comma(one.Keys), humanize.IBytes(uint64(one.Bytes)), humanize.Comma(one.Writes), state,
 		})
 	}
 	lines := fmt.Sprintf("these nodes are shard %d of:\n%s\n%s\n", s.Self, t.Render(), s.Activity())
