@@ -54,10 +54,11 @@ var inspections = []struct {
 	{call: "INFO everything", format: formatInfo},
 	{call: "CONFIG GET *", format: formatSettings},
 	{call: "SLOWLOG GET 128", format: formatCalls},
-	{call: "COMMANDLOG GET 128 slow-wait", format: formatCalls},
 	{call: "LATENCY LATEST", format: func(reply any, _ bool) string { return redisreply.Readable(reply) }},
 	{call: "LATENCY DOCTOR", format: formatInfo},
 	{call: "ACL LOG 128", format: formatDenials},
+	// This call is last, because it may time out in a cluster that has never had a leader to enable it.
+	{call: "COMMANDLOG GET 128 slow-wait", format: formatCalls},
 }
 
 // inspect returns one node's part of the report. An old release, or the user's permissions, may refuse some calls.
