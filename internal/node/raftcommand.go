@@ -70,7 +70,7 @@ func (c *raftCommand) execute(ctx context.Context, args [][]byte) resp.Reply {
 }
 
 func (c *raftCommand) status() resp.Reply {
-	s := c.reporter.briefStatus()
+	s := c.reporter.localStatus()
 	var m []resp.Reply
 	text := func(name, value string) { m = append(m, resp.NewBulkString(name), resp.NewBulkString(value)) }
 	num := func(name string, value uint64) { m = append(m, resp.NewBulkString(name), resp.NewInt(int64(value))) }
@@ -108,7 +108,7 @@ func (c *raftCommand) status() resp.Reply {
 }
 
 func (c *raftCommand) nodes() resp.Reply {
-	s := c.reporter.briefStatus()
+	s := c.reporter.localStatus()
 	_ = c.reporter.addProgress(s.Members, progressTimeout)
 	peers := c.group.Peers()
 	out := make([]resp.Reply, 0, len(s.Members))

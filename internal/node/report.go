@@ -75,9 +75,9 @@ type stateFigures struct {
 
 type engineFigures struct{ state, log replica.EngineFigures }
 
-// status adds the figures of the state to briefStatus, and the progress of the members if this node leads.
+// status adds the figures of the state to localStatus, and the progress of the members if this node leads.
 func (r *reporter) status(timeout time.Duration) (s nodeinfo.Status, hasProgress bool) {
-	s = r.briefStatus()
+	s = r.localStatus()
 	state, fresh := r.ofState.Get(func() stateFigures {
 		pos, _ := r.state.State()
 		return stateFigures{stats: r.state.Stats(), appliedTerm: pos.Term, durable: r.state.Durable().Index}
@@ -89,7 +89,8 @@ func (r *reporter) status(timeout time.Duration) (s nodeinfo.Status, hasProgress
 	return s, r.leading() && r.addProgress(s.Members, timeout) == nil
 }
 
-func (r *reporter) briefStatus() nodeinfo.Status {
+// localStatus returns the status without the figures of the state, and the fields that only the leader knows.
+func (r *reporter) localStatus() nodeinfo.Status {
 	g, fresh := r.ofLog.Get(func() logFigures { return logFigures{Status: r.group.Status(), archive: r.archive()} })
 	if !fresh {
 		g.View = r.group.View()
@@ -255,7 +256,7 @@ func (n *Node) Status() nodeinfo.Status {
 }
 
 // BriefStatus is Status without the figures of the state and the members' progress. It needs Load.
-func (n *Node) BriefStatus() nodeinfo.Status { return n.reporter.briefStatus() }
+func (n *Node) BriefStatus() nodeinfo.Status { return n.reporter.localStatus() }
 
 // View returns who leads, as far as this node knows.
 func (n *Node) View() nodeinfo.View { return n.reporter.view() }
