@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"sync/atomic"
@@ -37,22 +38,20 @@ func (t *TCP) countersOf(id uint64) *inflowCounters {
 
 // inflow reads from the socket of a stream, and so sees the progress within a record.
 type inflow struct {
-	socket   io.Reader
-	counters *inflowCounters // nil if nothing is counted
-	confirm  func() error    // nil if the sender expects no confirmations
+	socket        io.Reader
+	counters      *inflowCounters // nil if nothing is counted
+	confirmations io.Writer       // nil if the sender expects no confirmations
 
 	inRecord    int // the bytes since the last complete record
 	confirmedAt time.Time
 }
 
 func (in *inflow) Read(p []byte) (int, error) {
-	if in.confirm != nil && time.Since(in.confirmedAt) >= pingInterval/2 {
-		in.confirmedAt = time.Now()
-		if err := in.confirm(); err != nil {
-			return 0, err
-		}
-	}
 	n, err := in.socket.Read(p)
+	if n > 0 && in.confirmations != nil && time.Since(in.confirmedAt) >= pingInterval/2 {
+		in.confirmedAt = time.Now()
+		_, _ = in.confirmations.Write([]byte{0}) // if the sender has closed the stream, its last frames still count
+	}
 	if in.counters != nil {
 		in.counters.bytes.Add(uint64(n))
 		in.inRecord += n
@@ -63,35 +62,21 @@ func (in *inflow) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// watchInput begins to count what arrives. With confirm, it also limits the sender's silence.
-func (s *stream) watchInput(counters *inflowCounters, confirm bool) {
+// watchInput begins to count what arrives, and to limit the silence of a sender that pings.
+func (s *stream) watchInput(counters *inflowCounters) {
 	s.inflow.counters = counters
-	if confirm {
-		s.inflow.confirm = s.confirmInput
+	if s.heartbeats {
+		s.inflow.confirmations = s.conn
+		s.limitSilence(silenceMax)
 	}
 }
 
-func (s *stream) confirmInput() error {
-	if err := s.setTimeout(silenceMax); err != nil {
-		return err
+// awaitEnd returns why the stream on which this node sends has ended. It closes the stream, which ends a blocked write.
+func (s *stream) awaitEnd() error {
+	defer s.close()
+	if s.heartbeats {
+		s.limitSilence(silenceMax)
 	}
-	_, _ = s.conn.Write([]byte{0}) // if the sender has closed the stream, its last frames are still to be read
-	return nil
-}
-
-// awaitEnd returns why the stream on which this node sends has ended. Each confirmation extends the deadline of reads
-// and writes.
-func (s *stream) awaitEnd(confirmed bool) error {
-	for {
-		if confirmed {
-			if err := s.setTimeout(silenceMax); err != nil {
-				return err
-			}
-		}
-		if _, err := s.r.ReadByte(); errors.Is(err, io.EOF) {
-			return errors.New("the peer closed the stream")
-		} else if err != nil {
-			return err
-		}
-	}
+	_, err := io.Copy(io.Discard, s.r)
+	return cmp.Or(err, errors.New("the peer closed the stream"))
 }

@@ -26,9 +26,11 @@ func TestStreamLimitsSilenceNotDuration(t *testing.T) {
 		sender := newStream(t.Context(), senderEnd)
 		receiver := newStream(t.Context(), receiverEnd)
 		var counters inflowCounters
-		receiver.watchInput(&counters, true)
+		sender.heartbeats = true
+		receiver.heartbeats = true
+		receiver.watchInput(&counters)
 		ended := make(chan error, 1)
-		go func() { ended <- sender.awaitEnd(true) }()
+		go func() { ended <- sender.awaitEnd() }()
 		go func() { _ = sender.sendAll([][][]byte{{make([]byte, chunk*chunks-recordHeader)}}) }()
 		time.AfterFunc(chunks/2*time.Second, func() {
 			if counters.large.Load() == 0 {
@@ -42,7 +44,7 @@ func TestStreamLimitsSilenceNotDuration(t *testing.T) {
 		stopped := time.Now()
 		_, err := receiver.read(recordMax)
 		for _, err := range []error{err, <-ended} {
-			if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(stopped) > silenceMax {
+			if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(stopped) > silenceMax+2*silenceTick {
 				t.Errorf("after %v: %v", time.Since(stopped), err)
 			}
 		}

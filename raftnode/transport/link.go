@@ -129,14 +129,15 @@ func (l *link) serve() error {
 	}
 	defer s.close()
 	s.run = hello.Run
+	s.heartbeats = hello.Internal.Monitors
 	if l.class == Control {
 		l.handler.PeerUp(l.to.id)
 	}
 	l.use(s)
 	broken := make(chan error, 1)
-	go func() { broken <- s.awaitEnd(hello.Internal.Monitors) }()
+	go func() { broken <- s.awaitEnd() }()
 	var pings <-chan time.Time
-	if hello.Internal.Monitors {
+	if s.heartbeats {
 		ticker := time.NewTicker(pingInterval)
 		defer ticker.Stop()
 		pings = ticker.C

@@ -25,7 +25,7 @@ type stream struct {
 	stop    func() bool
 	run     uint64 // Hello.Run of the process to which a link sends
 
-	heartbeats bool // see opening.Heartbeats
+	heartbeats bool // both ends limit silence: see relay.go and inflow.go
 }
 
 // newStream returns a stream on conn. It closes conn when ctx ends.
@@ -46,8 +46,10 @@ func newStream(ctx context.Context, conn net.Conn) *stream {
 
 // sendAll sends records with as few writes as possible.
 func (s *stream) sendAll(bodies [][][]byte) error {
-	if err := s.conn.SetWriteDeadline(time.Now().Add(streamIdle)); err != nil {
-		return err
+	if !s.heartbeats {
+		if err := s.conn.SetWriteDeadline(time.Now().Add(streamIdle)); err != nil {
+			return err
+		}
 	}
 	for _, body := range bodies {
 		if err := s.write(body...); err != nil {

@@ -193,7 +193,7 @@ func (t *TCP) serve(conn net.Conn) {
 	}
 	t.dialBack(first.Hello)
 	if first.Snapshot {
-		s.watchInput(t.countersOf(first.Hello.From), false)
+		s.watchInput(t.countersOf(first.Hello.From))
 		_ = t.serveSnapshot(s, first.Hello.From)
 		return
 	}
@@ -201,7 +201,8 @@ func (t *TCP) serve(conn net.Conn) {
 		t.serveRelay(s, first.Hello.From)
 		return
 	}
-	s.watchInput(t.countersOf(first.Hello.From), first.Hello.Internal.Monitors)
+	s.heartbeats = first.Hello.Internal.Monitors
+	s.watchInput(t.countersOf(first.Hello.From))
 	for {
 		frame, err := s.read(recordMax)
 		if err != nil {
