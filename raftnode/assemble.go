@@ -483,16 +483,16 @@ func (g *Group) assembleMaintenance(t *timing) {
 		g.durability.requestSync = func() { g.requests.send(request{Sync: true}) }
 	}
 	g.priorities = priorities{
-		state:      state,
-		peers:      peers,
-		time:       t,
-		logger:     cfg.Logger,
-		index:      &g.index,
-		isFit:      l.isFitToLead,
-		isChanging: l.changes.isPending,
-		transfer:   transfer,
-		bids:       map[uint64]*bid{},
-		offers:     map[uint64]offerHistory{},
+		state:    state,
+		peers:    peers,
+		time:     t,
+		logger:   cfg.Logger,
+		index:    &g.index,
+		isFit:    l.isFitToLead,
+		mustWait: func() bool { return l.changes.isPending() || l.stepDown.isBackingOff() },
+		transfer: transfer,
+		bids:     map[uint64]*bid{},
+		offers:   map[uint64]offerHistory{},
 	}
 	g.SetPriority(cfg.Priority)
 	g.departure = departure{
@@ -550,7 +550,7 @@ func (g *Group) assembleHealth(t *timing, stepped bool) {
 	if stepped { // a simulation must be repeatable
 		readCPU = func() cpu.Stats { return cpu.Stats{} }
 	}
-	traffic := func(uint64) health.Traffic { return health.Traffic{} }
+	traffic := func(uint64) health.Traffic { return health.Traffic{Unknown: !stepped} }
 	if tcp, ok := cfg.Transport.(*transport.TCP); ok {
 		traffic = tcp.Internal().Traffic
 	}

@@ -39,14 +39,14 @@ func (g *Group) Resign(timeout time.Duration) error {
 // priorities moves leadership to the voter with the highest priority. The loop drives it; own may be used from any
 // goroutine.
 type priorities struct {
-	state      *raftState
-	peers      *peerSet
-	time       *timing
-	logger     *zap.Logger
-	index      *logIndexes
-	isFit      func() bool // whether this node could lead at once
-	isChanging func() bool // whether a change of members is under way
-	transfer   func(to uint64) error
+	state    *raftState
+	peers    *peerSet
+	time     *timing
+	logger   *zap.Logger
+	index    *logIndexes
+	isFit    func() bool // whether this node could lead at once
+	mustWait func() bool // whether the members are changing, or a slow leader has just yielded
+	transfer func(to uint64) error
 
 	own         atomic.Uint32
 	ticks       int
@@ -144,7 +144,7 @@ func (p *priorities) handleBid(from, term, priority, applied uint64) {
 // isDue reports whether a bidder is to lead now. It is not if a higher bidder is about to end its probation, too.
 func (p *priorities) isDue(id uint64) bool {
 	now, b := p.time.now(), p.bids[id]
-	if b.priority <= uint64(p.own.Load()) || now < b.since+p.probation(id) || p.isChanging() ||
+	if b.priority <= uint64(p.own.Load()) || now < b.since+p.probation(id) || p.mustWait() ||
 		p.state.term == p.restTerm && now < p.restUntil {
 		return false
 	}

@@ -34,6 +34,7 @@ const (
 //
 // Slowness may come with the office, in ways that the model cannot tell from a fault. Each leader that yields for
 // slowness therefore doubles the time for which its successor will not, and one that stays fit resets that time.
+// Priorities wait for that reset, or a slow node would return to office under the protection of its own backoff.
 type stepDown struct {
 	state    *raftState
 	time     *timing
@@ -52,6 +53,8 @@ type stepDown struct {
 }
 
 func (s *stepDown) inheritBackoff(backoff time.Duration) { s.backoff = min(backoff, backoffMax) }
+
+func (s *stepDown) isBackingOff() bool { return s.backoff > 0 }
 
 func (s *stepDown) tick() {
 	if !s.state.isLeader() {

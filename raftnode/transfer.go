@@ -139,7 +139,7 @@ func (t *leaderTransfer) yieldTo(id uint64) {
 	}
 	next := uint64(0)
 	for _, m := range t.peers.members().Members {
-		if m.ID != t.peers.self && m.ID != id && !m.Learner && t.state.isActive(m.ID) &&
+		if m.ID != t.peers.self && m.ID != id && !m.Learner && t.health.isDependable(m.ID) &&
 			(next == 0 || next < t.peers.self && m.ID > t.peers.self) {
 			next = m.ID
 		}

@@ -115,6 +115,15 @@ func TestAssess(t *testing.T) {
 	check("all disks hang", 3, "[{disk-stalled 1 0}] [2 3]", writes(4100*ms, 1), writes(3900*ms, 2, 3))
 	check("hung and down", 3, "[{node-down 3 0} {disk-stalled 2 0}] [1] no quorum", writes(5000*ms, 2), down(3))
 	check("stuck applier", 3, "[{node-down 3 0} {applier-stalled 1 0}] [2] yields", stuck(1), down(3))
+	check("two stuck appliers", 5, "[{applier-stalled 1 0} {applier-stalled 2 0}] [3 4 5] yields",
+		stuck(1), stuck(1), stuck(2))
+	check("lower quota", 3, "[{cpu-starved 1 0}] [1 2 3] yields", waitsForCPU(0.5, 1),
+		at(func(_ *Member, r *Report) { r.CPULimit = 0.5 }, 1))
+	old := at(func(m *Member, _ *Report) { m.Report = nil }, 2, 3)
+	committed := at(func(_ *Member, r *Report) { r.Commit++ }, 1)
+	check("faster old followers", 3, "[{disk-slow 1 0}] [1 2 3] yields",
+		syncs(200*ms, 1), writes(10*ms, 1), committed, old)
+	check("equal old followers", 3, "[] [1 2 3]", syncs(200*ms, 1), writes(190*ms, 1), committed, old)
 	check("long script", 3, "[] [1 2 3]", stuck(1), ranScript)
 	check("slow applier", 3, "[{applier-slow 1 0}] [1 2 3] yields", slowApplier)
 	check("starved", 3, "[{cpu-starved 1 0}] [1 2 3] yields", waitsForCPU(0.1, 1))

@@ -31,7 +31,7 @@ func (f *Facts) diagnoseNode(m *Member) (_ Cause, evidence string) {
 		}
 		return "", ""
 	}
-	applyLimit := stall + slowRatio*f.longestApplyAfter(r.Applied)
+	applyLimit := stall + slowRatio*f.applyTimeAfter(r.Applied)
 	switch {
 	case r.Writing > stall:
 		return DiskStalled, fmt.Sprintf("a write to its log has been pending for %v", round(r.Writing))
@@ -67,17 +67,23 @@ func diagnoseAlone(r *Report) (_ Cause, evidence string) {
 	return "", ""
 }
 
-// longestApplyAfter returns the longest time that any member has spent on one entry beyond an index.
-func (f *Facts) longestApplyAfter(index uint64) (longest time.Duration) {
+// applyTimeAfter bounds the time that an entry beyond an index needs. It takes the fastest member that is ahead, since
+// the others may be stuck too.
+func (f *Facts) applyTimeAfter(index uint64) time.Duration {
+	var times []time.Duration
 	for _, m := range f.Members {
-		if r := m.Report; r != nil && r.Applied > index {
-			longest = max(longest, r.Applying)
-			if r.LongIndex > index {
-				longest = max(longest, r.LongApply)
-			}
+		switch r := m.Report; {
+		case r == nil, r.Applied <= index:
+		case r.LongIndex > index:
+			times = append(times, max(r.Applying, r.LongApply))
+		default:
+			times = append(times, r.Applying)
 		}
 	}
-	return longest
+	if len(times) == 0 {
+		return 0
+	}
+	return slices.Min(times)
 }
 
 func (f *Facts) diagnoseSlowness(m *Member) (_ Cause, evidence string) {
@@ -90,6 +96,9 @@ func (f *Facts) diagnoseSlowness(m *Member) (_ Cause, evidence string) {
 		return DiskSlow, fmt.Sprintf("its syncs take %v; those of node %d take %v",
 			round(r.Sync.Mean), p.ID, round(p.Report.Sync.Mean))
 	}
+	if f.trailsOlderFollowers(m) {
+		return DiskSlow, fmt.Sprintf("its syncs take %v, and its followers commit sooner", round(r.Sync.Mean))
+	}
 	// A disk that has begun to hang yields no samples.
 	if min(r.Writing, m.StoreLag) > max(f.Election, slowRatio*r.Sync.Mean)+handoffs*r.Wakeup.Mean {
 		return DiskSlow, fmt.Sprintf("it is still writing entries that were committed %v ago", round(m.StoreLag))
@@ -99,6 +108,15 @@ func (f *Facts) diagnoseSlowness(m *Member) (_ Cause, evidence string) {
 			round(r.Apply.Mean), p.ID, round(p.Report.Apply.Mean))
 	}
 	return "", ""
+}
+
+// trailsOlderFollowers judges a leader's disk without reports: the followers have committed an entry in a fraction of
+// the time that its own write usually takes.
+func (f *Facts) trailsOlderFollowers(m *Member) bool {
+	r := m.Report
+	return m.ID == f.Leader && r.Commit > r.Stored && r.Writing > 0 &&
+		exceeds(r.Sync.Sustained-handoffs*r.Wakeup.Mean, r.Writing) &&
+		countVoters(f.Members, func(o *Member) bool { return o.Report != nil }) == 1
 }
 
 // outpacedBy returns a faster voter if m is slower than at least half of the other voters that report.
@@ -143,7 +161,9 @@ func extraCPUWait(own, peer *Report) time.Duration {
 // isOverloaded reports whether a member uses so much CPU time that the peer would do little better with its load. Only
 // one core of the peer counts, since others may be busy or absent.
 func isOverloaded(own, peer *Report) bool {
-	return own.CPUUsed > min(cmp.Or(peer.CPULimit, 1), 1)/slowRatio
+	capacity := min(cmp.Or(peer.CPULimit, 1), 1)
+	hasLowerQuota := own.CPULimit > 0 && own.CPULimit <= capacity/2
+	return own.CPUUsed > capacity/slowRatio && !hasLowerQuota
 }
 
 // diagnoseLink returns the worst fault in either direction between two members, or "".

@@ -26,6 +26,8 @@ type Traffic struct {
 	Bytes uint64
 	// Large counts only the bytes that follow the first LargeFrame of a frame.
 	Large uint64
+	// Unknown means that the transport counts nothing. A large frame then looks like a fault, so the link is trusted.
+	Unknown bool
 }
 
 // Tracker turns the reports and probes that a member receives into Facts. It has no clock, and is not safe for
@@ -97,6 +99,8 @@ func (t *Tracker) NoteReport(now time.Duration, from, self uint64, r *Report, tr
 		p.noteBaseline(now, now-l.Echo)
 		p.noteRoundTrip(now, now-l.Echo, traffic.Bytes+l.Received)
 		p.probedAt = 0
+	case l.Silent:
+		p.probedAt = 0
 	case p.probedAt != 0 && p.baselineAt != 0: // a lossy link completes too few round trips to fill the gauge
 		p.noteRoundTrip(now, now-p.probedAt, traffic.Bytes+l.Received)
 	}
@@ -163,6 +167,8 @@ func (p *peer) observe(now time.Duration, m *Member, silenceMax time.Duration) (
 	l := Link{Peer: m.ID, Silent: m.Silence > silenceMax, Received: p.traffic.Bytes}
 	if now-p.reportAt <= silenceMax {
 		m.Report = p.report
+	}
+	if m.Report != nil && !p.traffic.Unknown {
 		l.Stalled = p.stalled
 		l.Delay = p.delay.Read(now)
 	}
