@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"sync/atomic"
 
@@ -61,6 +62,9 @@ func (g *gateway) admit(
 
 // isDiagnostic reports whether a call inspects the node, or belongs to the login by which tools get to do so.
 func isDiagnostic(e *commands.Entry, args [][]byte) bool {
+	if e.Spec.Name == "ACL LOG" && bytes.EqualFold(args[len(args)-1], []byte("RESET")) {
+		return false
+	}
 	return e.Diagnoses || e.Spec.Name == "RAFT CHALLENGE" || e.Spec.Name == "RAFT JOIN" && command.LogsIn(args[2:])
 }
 

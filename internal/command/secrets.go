@@ -47,6 +47,9 @@ func (s *Spec) WithoutSecrets(args [][]byte) [][]byte {
 	case "RAFT JOIN":
 		hide(-s.Arity, len(args))
 	case "ACL SETUSER":
+		if len(args) > 2 && bytes.IndexAny(args[2], "><#!") == 0 { // a rule, after a forgotten name
+			hide(2, 1)
+		}
 		for i := 3; i < len(args); i++ {
 			if slices.ContainsFunc(bytes.Fields(args[i]), func(word []byte) bool { return !publicRule.Match(word) }) {
 				hide(i, 1)
