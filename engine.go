@@ -124,6 +124,8 @@ type Internal interface {
 	BriefStatus() nodeinfo.Status
 	// Stalls returns what has held up the node during a wait that ends now.
 	Stalls(wait time.Duration) phase.Times
+	// OpeningStall returns the id of the node, and how long the writes that open its data have made no progress.
+	OpeningStall() (id uint64, stalled time.Duration)
 }
 
 // Internal returns the methods that are no part of the API.

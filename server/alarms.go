@@ -21,6 +21,7 @@ func (s *Server) alarms(status *nodeinfo.Status) alarm.List {
 		Memory:       s.engine.Memory(),
 		Following:    s.source.Status(),
 		Shards:       s.shardSummary(),
+		Stalled:      s.shards.Stalled(),
 		Certificates: s.CertificateExpiry(),
 		Throttled:    s.throttled.Load(),
 		ClientsFull:  s.clients.isFull(),
@@ -32,10 +33,14 @@ func (s *Server) alarms(status *nodeinfo.Status) alarm.List {
 // presentAlarms is alarms for callers that have no status.
 func (s *Server) presentAlarms() alarm.List {
 	if !s.IsOpen() {
-		return nil
+		return s.openingAlarms()
 	}
 	status := s.extensions.Internal().BriefStatus()
 	return s.alarms(&status)
+}
+
+func (s *Server) openingAlarms() alarm.List {
+	return alarm.OfOpening(s.extensions.Internal().OpeningStall())
 }
 
 func (s *Server) logAlarms() {

@@ -114,6 +114,7 @@ func (s *Server) newHandlers(status nodeinfo.Status) *commands.Handlers[handlerC
 		Topology:       s.topology,
 		Tracking:       s.tracking,
 		Alarms:         s.alarms,
+		OpeningAlarms:  s.openingAlarms,
 		Clients:        others.totals,
 		CountPrograms:  s.requests.CountPrograms,
 		CountCursors:   s.execution.Cursors.Len,

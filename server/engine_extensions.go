@@ -127,9 +127,10 @@ func (n noExtensions) OfferSettings(values map[string]string) {
 	}
 }
 
-func (n noExtensions) Internal() redoubt.Internal     { return n }
-func (n noExtensions) BriefStatus() nodeinfo.Status   { return n.status() }
-func (noExtensions) Stalls(time.Duration) phase.Times { return phase.Times{} }
+func (n noExtensions) Internal() redoubt.Internal          { return n }
+func (n noExtensions) BriefStatus() nodeinfo.Status        { return n.status() }
+func (noExtensions) Stalls(time.Duration) phase.Times      { return phase.Times{} }
+func (noExtensions) OpeningStall() (uint64, time.Duration) { return 0, 0 }
 
 func (noExtensions) IsGuest() bool                        { return false }
 func (noExtensions) AwaitVersions(context.Context) error  { return nil }

@@ -49,7 +49,9 @@ type Report struct {
 // has only the version and the uptime.
 func (s *Server) Report() Report {
 	if !s.IsOpen() {
-		return Report{Staleness: -1, MembersAge: -1, Version: s.cfg.Version, Uptime: s.clock.now()}
+		r := Report{Staleness: -1, MembersAge: -1, Version: s.cfg.Version, Uptime: s.clock.now()}
+		r.Internal.Alarms = s.openingAlarms()
+		return r
 	}
 	r := Report{
 		View:         s.engine.View(),

@@ -97,6 +97,7 @@ func (s *Server) Serve(listeners ...net.Listener) error {
 	}
 	s.loops.start()
 	go s.startWhenOpen()
+	go s.logAlarms()
 	go s.clients.closeIdle(s.ctx)
 	return s.acceptor.serve(listeners)
 }
@@ -116,7 +117,6 @@ func (s *Server) startWhenOpen() {
 	if s.cfg.ResetPassword && s.cfg.RequirePass != "" {
 		go s.resetPassword(s.cfg.RequirePass)
 	}
-	go s.logAlarms()
 	go s.sampleThrottling()
 	go s.home.Run()
 	go s.state.watchRemoval(s.ctx, s.clients, s.log)

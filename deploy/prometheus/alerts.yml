@@ -256,7 +256,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A write to the node's log does not finish."
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A write to the node's disk does not finish."
           description: "Check its volume and the kernel's log. Replace the node if the disk does not recover."
       - alert: RedoubtEntryStuck
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="entry-stuck"})
@@ -321,3 +321,10 @@ groups:
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: A script that has not written has been running for a minute."
           description: "Send SCRIPT KILL or FUNCTION KILL to the node. SLOWLOG GET then names the client."
+      - alert: RedoubtShardLinkStalled
+        expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="shard-link-stalled"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: The node hears another shard, but its requests to that shard get no answer."
+          description: "Check firewalls and the MTU between the node and the reported address in both directions."

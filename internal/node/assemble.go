@@ -43,7 +43,8 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, cfg.closeListener())
 	}
-	dir, auditor, err := openAudited(p.fs, p.rand, cfg)
+	watchdog := &disk.Watchdog{FS: p.fs}
+	dir, auditor, err := openAudited(watchdog, p.rand, cfg)
 	if err != nil {
 		return nil, oneline.Error(errors.Join(err, cfg.closeListener()))
 	}
@@ -62,6 +63,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 		table:    table,
 		dir:      dir,
 		peers:    peers,
+		watchdog: watchdog,
 		timings:  newTimings(cfg.Logger),
 		catchUp:  catchup.NewTracker(p.clock, cfg.RequestTimeout),
 	}
@@ -102,6 +104,7 @@ func prepareOn(p platform, cfg Config) (*Node, error) {
 // load opens the log and the state, and starts the Raft group. It returns the background tasks of the node, which have
 // yet to be started.
 func (n *Node) load() ([]task, error) {
+	defer n.watchdog.Stop()
 	if err := failpoint.OpenBefore.Err(); err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"redoubt/internal/node/backup"
 	"redoubt/internal/node/catchup"
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/disk"
 	"redoubt/internal/node/embargo"
 	"redoubt/internal/node/join"
 	"redoubt/internal/node/oneline"
@@ -56,6 +57,7 @@ type Node struct {
 	offer    *settings.Offer
 	joinGate *join.Gate
 	hub      *hub
+	watchdog *disk.Watchdog
 	catchUp  *catchup.Tracker
 	relays   *relays
 	shard    *shardNode

@@ -71,6 +71,11 @@ func (n *Node) Stalls(wait time.Duration) phase.Times {
 	return n.group.Stalls(wait)
 }
 
+// OpeningStall returns the id of the node, and how long the writes of Load have made no progress.
+func (n *Node) OpeningStall() (id uint64, stalled time.Duration) {
+	return n.hub.self, n.watchdog.Stalled()
+}
+
 func (t *timings) record(event nodeinfo.Event, took time.Duration) {
 	t.took[event].Note(int64(took))
 	if to := t.to.Load(); to != nil {

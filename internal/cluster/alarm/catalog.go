@@ -37,6 +37,7 @@ const (
 	archiveBehind       Name = "archive-behind"
 	archiveShort        Name = "archive-short"
 	archiveGap          Name = "archive-gap"
+	shardLinkStalled    Name = "shard-link-stalled"
 )
 
 // Kind describes the alarms of one name.
@@ -61,7 +62,7 @@ var Catalog = map[Name]Kind{
 		"Keep its files and check its disk. Then replace the node: see redoubt help corrupt."),
 	Name(health.DiskLow): warning("The node has less free space than --min-free-disk.",
 		"Enlarge its disk or delete keys. Also look for an old set-aside directory."),
-	Name(health.DiskStalled): warning("A write to the node's log does not finish.",
+	Name(health.DiskStalled): warning("A write to the node's disk does not finish.",
 		"Check its volume and the kernel's log. Replace the node if the disk does not recover."),
 	Name(health.DiskSlow): warning("The node's syncs take much longer than those of its peers.",
 		"Look for other writers and for an IOPS limit on its disk. Otherwise replace the disk."),
@@ -136,6 +137,8 @@ var Catalog = map[Name]Kind{
 	Name(shard.FaultDown): critical(
 		"A shard has no leader, or cannot be reached. This is a warning if it has no slots.",
 		"Start its nodes and check that the Raft ports are open between the shards."),
+	shardLinkStalled: critical("The node hears another shard, but its requests to that shard get no answer.",
+		"Check firewalls and the MTU between the node and the reported address in both directions."),
 	Name(shard.FaultSuspended): critical("A shard was restored or replaced, and serves nothing.",
 		"Send SHARD REPAIR."),
 	Name(shard.FaultFull): warning("Another shard has memory-full or database-full.",

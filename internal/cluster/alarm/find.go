@@ -14,13 +14,14 @@ import (
 	"redoubt/internal/shard"
 )
 
-// The thresholds of alarms. The catalog states them too.
+// The thresholds of alarms. The manual states them too.
 const (
 	clockSkewMax      = 2 * time.Second
 	certificateNotice = 7 * 24 * time.Hour
 	archiveLagMax     = time.Minute
 	healingMax        = 15 * time.Minute
 	scriptMax         = time.Minute
+	openingStallMax   = 10 * time.Second
 	throttledMax      = 25 // percent
 )
 
@@ -31,6 +32,7 @@ type Facts struct {
 	Memory       fsm.Memory
 	Following    *following.Following
 	Shards       *shard.Summary       // nil while sharding is off
+	Stalled      map[shard.ID]string  // see link.Cluster.Stalled
 	Certificates map[string]time.Time // their expiry, by file
 
 	MaxClients  int64
@@ -72,6 +74,14 @@ func OfShards(s *shard.Summary) (list List) {
 // OfWaiting returns the alarm of a node that waits to start. Such a node may not know its id.
 func OfWaiting(reason string) Alarm {
 	return New(ID{Name: waiting}, "This node waits to start: "+reason)
+}
+
+// OfOpening returns the alarms of a node that is opening its data. Such a node does not know its shard.
+func OfOpening(node uint64, stalled time.Duration) List {
+	var f finder
+	f.add(stalled >= openingStallMax, Name(health.DiskStalled), node,
+		"This node cannot open its data: a write has been pending for %v.", stalled.Round(time.Second))
+	return f.found
 }
 
 type finder struct {
@@ -120,6 +130,9 @@ func (f *finder) checkNode() {
 	skew := time.Duration(s.ClockSkewMS) * time.Millisecond
 	f.add(skew.Abs() >= clockSkewMax, clockSkew, self, "This node's clock is off by %v.", skew.Round(time.Second))
 	f.add(!s.LastSnapshotOK, snapshotFailing, self, "The last snapshot of this node failed.")
+	for _, id := range slices.Sorted(maps.Keys(f.Stalled)) {
+		f.add(true, shardLinkStalled, self, "Shard %d does not answer this node at %s.", id, f.Stalled[id])
+	}
 	for _, file := range slices.Sorted(maps.Keys(f.Certificates)) {
 		end := f.Certificates[file]
 		f.add(end.Sub(f.Now) < certificateNotice, certificateExpiring, self,

@@ -43,6 +43,9 @@ func (c *clusterStatus) mergeAlarms() {
 		// To an isolated node, everybody else seems to be down.
 		isolated := led[n.shard] && n.alarms.Has(alarm.NoLeader)
 		for _, a := range n.alarms {
+			if a.Name == alarm.Name(shard.FaultDown) {
+				a.Evidence = fmt.Sprintf("Node %d of shard %d reports: %s", n.ID, n.shard, a.Evidence)
+			}
 			if !isolated || a.Node == uint64(n.ID) {
 				all = append(all, a)
 			}

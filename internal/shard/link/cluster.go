@@ -7,6 +7,7 @@
 //	link.go      Link, and the view
 //	report.go    the report of the own shard, and its watchers
 //	peer.go      the watch of another shard
+//	probe.go     finds shards that are heard, but do not answer
 //	life.go      ends the streams to a node that falls silent
 //	hello.go     how a stream begins, and who may open one; the streams of clients
 //	trunks.go    the connections that clients share
@@ -42,6 +43,8 @@ type Cluster interface {
 	// Joining reports whether the node was founded as a shard of another cluster, and is not in its map yet, or lacks
 	// the users and settings of the home.
 	Joining() bool
+	// Stalled returns the shards whose reports arrive although requests to them fail, with the address in use.
+	Stalled() map[shard.ID]string
 	// SetCommands sets the function that counts the commands of the node's clients, for Report.Commands.
 	SetCommands(count func() uint64)
 

@@ -120,6 +120,7 @@ func New(cfg Config) *Link {
 	l.Handle(moverService, func(_ context.Context, _ shard.ID, request []byte) ([]byte, error) {
 		return mover.Serve(cfg.Node, request)
 	})
+	l.Handle(echoService, func(_ context.Context, _ shard.ID, request []byte) ([]byte, error) { return request, nil })
 	cfg.Network.SetGuests(l.serve)
 	return l
 }
@@ -290,6 +291,7 @@ func (l *Link) follow(v *shard.View, running *sync.WaitGroup) {
 		if p := l.peerLocked(v, entry.ID); entry.ID != v.Self && !p.watched {
 			p.watched = true
 			running.Go(p.watch)
+			running.Go(func() { l.probe(p) })
 		}
 	}
 }

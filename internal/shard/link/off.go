@@ -66,3 +66,6 @@ func (Off) Group() uint64 { return 0 }
 
 // SetCommands is part of Cluster.
 func (Off) SetCommands(func() uint64) {}
+
+// Stalled is part of Cluster.
+func (Off) Stalled() map[shard.ID]string { return nil }

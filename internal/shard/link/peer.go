@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -48,6 +49,8 @@ type peer struct {
 	wake    chan struct{}
 	own     *life // of all nodes, if the shard is this node's own
 	watched bool  // guarded by Link.mu
+
+	failedProbes atomic.Int64 // consecutive ones
 
 	mu      sync.Mutex
 	lives   map[string]*life // by address

@@ -87,3 +87,23 @@ func TestHungDisksFailProbesOnlyWithoutQuorum(t *testing.T) {
 		}
 	})
 }
+
+func TestStartOnHungDiskRaisesAlarm(t *testing.T) {
+	scenario.Simulate(t, func(t *testing.T) {
+		c := harness.StartCluster(t)
+		for _, n := range c {
+			n.Kill()
+		}
+		n, web := c[0], ports.Cluster.Free(t)
+		n.Args = append(n.Args, "--http-listen", web)
+		n.Machine().Disk().Hang()
+		defer n.Machine().Disk().Repair()
+		n.Launch()
+		n.AwaitOutput("cannot open its data")
+		n.AwaitReply("name=disk-stalled,level=warning,node=1,", "INFO", "alarms")
+		_, page := harness.WebRequest(t, "GET", "http://"+web+"/status.json")
+		harness.MustContain(t, page, "alarm disk-stalled")
+		n.Machine().Disk().Repair()
+		n.AwaitOutput("alarm cleared")
+	})
+}

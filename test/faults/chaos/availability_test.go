@@ -136,6 +136,16 @@ func (n *node) alarms() (all []alarm.ID) {
 	return all
 }
 
+// isStuckOpening reads the log, because a node that relays its clients does not answer INFO before it has its data.
+func (n *node) isStuckOpening() (stuck bool) {
+	for line := range strings.Lines(n.Output()) {
+		if strings.Contains(line, fmt.Sprintf(`"alarm": "disk-stalled", "severity": "warning", "member": %d,`, n.ID)) {
+			stuck = strings.Contains(line, "cannot open its data")
+		}
+	}
+	return stuck
+}
+
 func (n *node) id() uint64 { return uint64(n.ID) }
 
 // names reports whether an alarm at the observer has the cause and the location of a fault in its group.
@@ -178,6 +188,12 @@ func (c *cluster) checkAlarms(g *group) error {
 		faults = append(faults, fault{alarm: "node-down", node: n})
 	}
 	unnamed := slices.Clone(faults)
+	for _, n := range running {
+		if i := slices.Index(unnamed, fault{alarm: "disk-stalled", node: n}); i >= 0 && n.isStuckOpening() {
+			unnamed = slices.Delete(unnamed, i, i+1)
+			faults = append(faults, fault{alarm: "node-down", node: n}) // which is how its peers see it
+		}
+	}
 	seen := map[string][]alarm.ID{}
 	for _, n := range running {
 		seen[n.ip] = n.alarms()
@@ -196,15 +212,31 @@ func (c *cluster) checkAlarms(g *group) error {
 	return nil
 }
 
-// checkShardAlarms returns an error if a node that reaches no member of another shard does not say so.
+// checkShardAlarms returns an error if a node that reaches no member of another shard does not say so, or if a node
+// blames sound links to that shard.
 func (c *cluster) checkShardAlarms(g *group) error {
 	for _, n := range without(c.nodes(), g.nodes...) {
-		reaches := slices.ContainsFunc(g.nodes, func(member *node) bool {
-			return member.Running() && !slices.Contains(c.faults, fault{"link-down", n, member})
-		})
-		names := func(a alarm.ID) bool { return a.Name == "shard-down" && a.Shard == shard.ID(g.shard) }
-		if !reaches && n.Running() && !slices.ContainsFunc(n.alarms(), names) {
+		if !n.Running() || n.stopped {
+			continue
+		}
+		unreachable := func(member *node) bool {
+			return !member.Running() || slices.ContainsFunc(c.faults, func(f fault) bool {
+				return f.joins(n, member) && f.alarm != "link-slow"
+			})
+		}
+		reached := len(slices.DeleteFunc(slices.Clone(g.nodes), unreachable))
+		var down, stalled bool
+		for _, line := range n.info("alarms") {
+			a := alarm.Decode(line)
+			down = down || a.Name == "shard-down" && a.Shard == shard.ID(g.shard)
+			stalled = stalled || a.Name == "shard-link-stalled" && a.Node == n.id() &&
+				strings.Contains(a.Evidence, fmt.Sprintf("Shard %d ", g.shard))
+		}
+		switch {
+		case reached == 0 && !down && !stalled:
 			return fmt.Errorf("%v has no alarm about shard %d among %+v", n, g.shard, n.alarms())
+		case reached == len(g.nodes) && (stalled || down && len(c.faults) == 0):
+			return fmt.Errorf("%v has a false alarm about shard %d among %+v", n, g.shard, n.alarms())
 		}
 	}
 	return nil

@@ -77,6 +77,7 @@ func runSeed(t *testing.T, seed uint64) {
 	c.dice = newDice(seed, episodes+1)
 	for _, g := range c.groups {
 		c.await(func() error { return c.checkAlarms(g) })
+		c.await(func() error { return c.checkShardAlarms(g) })
 	}
 	c.checkLeaks()
 	content := c.checkReplicas()

@@ -78,6 +78,7 @@ type Family struct {
 	Tracking  *tracking.Table
 
 	Alarms        func(*nodeinfo.Status) alarm.List
+	OpeningAlarms func() alarm.List
 	Clients       func() ClientTotals
 	CountPrograms func(local bool) (fsm.Programs, error)
 	CountCursors  func() int
@@ -219,9 +220,13 @@ func (f *Family) earlyInfo(c Client, args [][]byte) resp.Reply {
 		t.beginSection("Persistence")
 		t.line("loading", 1)
 	}
-	if reason, waits := command.DecodeNotStarted(c.LoadingError().Text); waits && wanted("ALARMS") {
+	alarms := f.OpeningAlarms()
+	if reason, waits := command.DecodeNotStarted(c.LoadingError().Text); waits {
+		alarms = append(alarms, alarm.OfWaiting(reason))
+	}
+	if len(alarms) > 0 && wanted("ALARMS") {
 		t.beginSection("Alarms")
-		infoAlarms(&t, alarm.List{alarm.OfWaiting(reason)})
+		infoAlarms(&t, alarms)
 	}
 	if len(t.text) == 0 {
 		return c.LoadingError()
