@@ -77,7 +77,7 @@ var simElectionMutants = []mutant.Mutant{
 	mutant.New("lease-shorten", "a shorter promise is stored only after the former has run out",
 		mutant.Replace("raftnode/promise.go", "case stored < p.time.promise()", "OLD || MUTANT")),
 	mutant.New("lease-candidate", "a node does not campaign within its promise",
-		mutant.Replace("raftnode/elections.go", "timeouts := int(",
+		mutant.Replace("raftnode/elections.go", "free := e.promise",
 			"if MUTANT { now = max(now, e.promise.until) }; OLD")),
 }
 
