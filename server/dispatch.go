@@ -114,7 +114,8 @@ func (s *session) runsAlone(e *commands.Entry, args [][]byte) bool {
 // endRequest follows a request of makeRequest that has ended with err, and returns how many calls were answered. The
 // others were not executed, and have to be dispatched again.
 func (s *session) endRequest(err error) int {
-	s.misplaced = s.misplaced || errors.Is(err, nodeinfo.ErrBehind)
+	s.misplaced = s.misplaced || errors.Is(err, nodeinfo.ErrBehind) ||
+		errors.Is(err, nodeinfo.ErrUncertain) && s.engine.Behind()
 	s.resetRequest(err)
 	return len(s.work.Calls)
 }

@@ -114,6 +114,7 @@ type sessionEngine interface {
 	Version() uint32
 	Memory() fsm.Memory
 	Loading() bool
+	Behind() bool
 	CanRelay() bool
 	HasSecret() bool
 	Raft(ctx context.Context, args [][]byte) resp.Reply

@@ -352,6 +352,7 @@ func (n *Node) assemble(g *raftnode.Internal, space *disk.Monitor, snapshots *sn
 	n.hub.group = g
 	n.deliveries.group = g
 	n.relays.members = g.Peers
+	n.relays.health = g.Health
 	n.timestamps.self = n.id.NodeID
 	n.timestamps.group = g
 	n.versions = &versions{

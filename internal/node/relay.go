@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/node/datadir"
 	"redoubt/raftnode"
 	"redoubt/raftnode/transport"
@@ -33,6 +34,7 @@ type relays struct {
 	// The other members as the data directory remembers them, for use before Load.
 	known   []uint64
 	members func() map[uint64]raftnode.Peer // the other members after Load
+	health  func() health.Summary           // likewise
 	opened  context.Context                 // ends when Load has opened the data
 	closing context.Context
 	clock   func() time.Duration
@@ -152,8 +154,9 @@ func (r *relays) substitutes() (ids []uint64) {
 	if r.opened.Err() == nil {
 		ids = slices.Clone(r.known)
 	} else {
+		summary := r.health()
 		for id, p := range r.members() {
-			if p.Up {
+			if p.Up && !summary.IsLinkStalled(r.self, id) {
 				ids = append(ids, id)
 			}
 		}
@@ -181,5 +184,10 @@ func (n *Node) SetRelayed(take func(from uint64, about []byte, client net.Conn) 
 	n.relays.setReceiver(take)
 }
 
-// CanRelay reports whether another node has accepted the latest client that this node tried to relay.
-func (n *Node) CanRelay() bool { return n.relays.last.Load() != 0 }
+// CanRelay reports whether another node has accepted the latest client that this node tried to relay, or is likely to
+// accept one because only this node is stalled.
+func (n *Node) CanRelay() bool { return n.relays.canRelay() }
+
+func (r *relays) canRelay() bool {
+	return r.last.Load() != 0 || r.opened.Err() != nil && r.health().CutOff && len(r.substitutes()) > 0
+}

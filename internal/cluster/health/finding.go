@@ -1,5 +1,7 @@
 package health
 
+import "slices"
+
 // Cause is a kind of fault. Its value is the name of the alarm.
 type Cause string
 
@@ -51,4 +53,12 @@ type Summary struct {
 	// CutOff means that the others commit, but that a stall of this node or of its link to the leader keeps its own
 	// clients' writes from completing.
 	CutOff bool
+}
+
+// IsLinkStalled reports whether large frames do not pass between two members.
+func (s *Summary) IsLinkStalled(a, b uint64) bool {
+	return slices.ContainsFunc(s.Findings, func(f Finding) bool {
+		isEnd := func(id uint64) bool { return id == a || id == b }
+		return f.Cause == LinkStalled && isEnd(f.Node) && (f.Peer == 0 || isEnd(f.Peer))
+	})
 }

@@ -1,6 +1,9 @@
 package recovery_test
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -17,8 +20,8 @@ func slowSyncs(d time.Duration) grayFault {
 	return func(sick, _ *nodetest.Process) { sick.Machine().Disk().Slow(d) }
 }
 
-func hungDisk(sick, _ *nodetest.Process)      { sick.Machine().Disk().Hang() }
-func slowLinks(sick, peer *nodetest.Process)  { sick.LinkTo(peer).Delay(50 * time.Millisecond) }
+func hungDisk(sick, _ *nodetest.Process)       { sick.Machine().Disk().Hang() }
+func slowLinks(sick, peer *nodetest.Process)   { sick.LinkTo(peer).Delay(50 * time.Millisecond) }
 func outgoingMTU(sick, peer *nodetest.Process) { sick.LinkTo(peer).DropLarge(1400) }
 func incomingMTU(sick, peer *nodetest.Process) { peer.LinkTo(sick).DropLarge(1400) }
 
@@ -36,12 +39,13 @@ func TestSickLeaderStepsDown(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault  grayFault
 		within time.Duration
+		alarm  string
 	}{
-		"outgoing MTU": {outgoingMTU, 6 * time.Second}, // allows for split votes
-		"incoming MTU": {incomingMTU, 6 * time.Second},
-		"hung disk":    {hungDisk, 2 * time.Second},
-		"slow disk":    {slowSyncs(50 * time.Millisecond), 10 * time.Second},
-		"slow links":   {slowLinks, 10 * time.Second},
+		"outgoing MTU": {outgoingMTU, 6 * time.Second, "link-stalled"}, // allows for split votes
+		"incoming MTU": {incomingMTU, 6 * time.Second, "link-stalled"},
+		"hung disk":    {hungDisk, 2 * time.Second, "disk-stalled"},
+		"slow disk":    {slowSyncs(50 * time.Millisecond), 10 * time.Second, "disk-slow"},
+		"slow links":   {slowLinks, 10 * time.Second, "link-slow"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			scenario.Simulate(t, func(t *testing.T) {
@@ -60,6 +64,9 @@ func TestSickLeaderStepsDown(t *testing.T) {
 				keepWriting(healthy.Process, 10*time.Second)
 				if term == "" || healthy.RaftField("term") != term {
 					t.Error("the sick node leads again because of its priority")
+				}
+				if info := fmt.Sprint(sick.MustDo("INFO", "everything")); !strings.Contains(info, "name="+tc.alarm) {
+					t.Errorf("the sick node does not show %s:\n%s", tc.alarm, info)
 				}
 			})
 		})
@@ -106,4 +113,32 @@ func TestElectionWaitsForSlowVoters(t *testing.T) {
 			return err == nil
 		})
 	})
+}
+
+// TestStalledNodeDisconnectsItsClients lets a pool reconnect, so that its calls are relayed.
+func TestStalledNodeDisconnectsItsClients(t *testing.T) {
+	for _, call := range [][]string{{"GET", "key"}, {"SET", "key", "value"}} {
+		t.Run(call[0], func(t *testing.T) {
+			scenario.Simulate(t, func(t *testing.T) {
+				c := harness.StartCluster(t)
+				sick := c.Leader(t)
+				conn := harness.Dial(t, sick.Addr)
+				for range 100 { // until an event loop serves the connection
+					if _, err := conn.Do(call...); err != nil {
+						t.Fatal(err)
+					}
+				}
+				sick.Machine().Disk().Hang()
+				c.Others(sick)[0].MustDo("SET", "key", "new")
+				begun := time.Now()
+				for err := error(nil); !errors.Is(err, io.EOF); {
+					_, err = conn.Do(call...)
+					if err == nil || time.Since(begun) > 15*time.Second {
+						t.Fatalf("after %v: %v", time.Since(begun), err)
+					}
+				}
+				sick.MustDo(call...)
+			})
+		})
+	}
 }
