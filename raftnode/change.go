@@ -276,7 +276,9 @@ func (mc *memberChanges) keepsQuorum(before, after membership, c Change) error {
 		return nil
 	}
 	if active := after.voters(mc.stays); active <= voters/2 {
-		return fmt.Errorf("only %d of the %d remaining voters would be active: no majority", active, voters)
+		i := slices.IndexFunc(after.Members, func(m Member) bool { return !m.Learner && !mc.stays(m) })
+		return fmt.Errorf("only %d of the %d remaining voters would be active: no majority without node %d",
+			active, voters, after.Members[i].ID)
 	}
 	return nil
 }

@@ -85,17 +85,20 @@ func (h *healthMonitor) refresh() {
 	own.Corrupt = h.check.isCorrupt()
 	own.Reluctant = !h.state.isLeader() && !h.mayTakeOver()
 	own.Backoff = h.stepDown.backoff
+	own.Resigned = h.stepDown.resignedTerm
 	facts := h.raftFacts()
 	report := h.tracker.Complete(now, facts, own).Append([]byte{frameHealth})
 	h.Assessment = health.Assess(facts)
 	h.published.Store(h.debouncer.Summarize(now, facts, &h.Assessment))
 
+	// A follower sends little, so a congested or lossy link would look repaired. It is tested while no quorum needs it.
+	onProbation := !h.state.isLeader() && h.own().Fitness == health.Degraded && h.ShouldYield(h.peers.self)
 	for _, m := range facts.Members {
 		if m.ID == h.peers.self {
 			continue
 		}
 		probe := [][]byte{encodeNumbers(frameProbe, uint64(now))}
-		if facts.NeedsPadding(m.ID) {
+		if onProbation || facts.NeedsPadding(m.ID) {
 			probe = append(probe, probePadding[:])
 		}
 		h.peers.send(m.ID, report)
@@ -128,7 +131,7 @@ func (h *healthMonitor) raftFacts() *health.Facts {
 func (h *healthMonitor) handleReport(from uint64, r *health.Report) {
 	h.tracker.NoteReport(h.time.now(), from, h.peers.self, r, h.traffic(from))
 	if from == h.state.lead {
-		h.stepDown.inheritBackoff(r.Backoff)
+		h.stepDown.noteLeader(r)
 	}
 }
 

@@ -3,7 +3,6 @@ package raftnode
 import (
 	"time"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
@@ -25,7 +24,8 @@ const (
 // themselves, the leader then resigns. Raft has no call for that, so the leader acts as if it were cut off:
 //
 //  1. It gives up its lease for the rest of the term.
-//  2. It sends no more heartbeats or entries. The followers' promises run out as after a crash, and they campaign.
+//  2. It sends no more heartbeats or entries. Its reports tell the followers to ignore those that a slow link still
+//     holds. The followers' promises run out as after a crash, and they campaign.
 //  3. It withholds their responses from raft, whose quorum check demotes it. From then on it votes.
 //  4. While it should still yield, it delays its own campaign by a few election timeouts. It does campaign in the end,
 //     because after a second failure only its log may be able to win.
@@ -52,7 +52,13 @@ type stepDown struct {
 	resignedTerm uint64
 }
 
-func (s *stepDown) inheritBackoff(backoff time.Duration) { s.backoff = min(backoff, backoffMax) }
+// noteLeader handles a report of the current leader, on a follower.
+func (s *stepDown) noteLeader(r *health.Report) {
+	s.backoff = min(r.Backoff, backoffMax)
+	if r.Resigned == s.state.term {
+		s.resignedTerm = r.Resigned
+	}
+}
 
 func (s *stepDown) isBackingOff() bool { return s.backoff > 0 }
 
@@ -100,16 +106,20 @@ func (s *stepDown) resign() {
 	if s.health.CanElectWithout(s.state.self) {
 		s.lease.bar(s.state.term)
 		s.resignedTerm = s.state.term
+		s.report()
 		s.logger.Warn("this node resigns, because it cannot transfer leadership")
 	}
 }
 
 func (s *stepDown) hasResigned() bool { return s.resignedTerm == s.state.term && s.state.isLeader() }
 
-// suppresses reports whether a message to or from a peer would prolong a term from which this node has resigned.
+// suppresses reports whether a message to or from a peer would prolong a term whose leader has resigned.
 func (s *stepDown) suppresses(m *pb.Message) bool {
-	return s.hasResigned() && m.GetTerm() == s.resignedTerm && m.GetFrom() != m.GetTo() &&
-		!raft.IsLocalMsgTarget(m.GetFrom())
+	switch m.GetType() {
+	case pb.MsgApp, pb.MsgAppResp, pb.MsgHeartbeat, pb.MsgHeartbeatResp:
+		return m.GetTerm() == s.resignedTerm && s.resignedTerm == s.state.term
+	}
+	return false
 }
 
 // holdsBack reports whether this node should leave an election to the others. promiseEnded is how long ago its promise

@@ -299,7 +299,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}{{ if ne $labels.node_id `0` }}, node {{ $labels.node_id }}{{ end }}{{ if ne $labels.peer `0` }} and node {{ $labels.peer }}{{ end }}: Heartbeats arrive over a link, but large frames do not."
-          description: "Compare the MTU of the interfaces and tunnels on the path. Test it with ping -M do -s 1472."
+          description: "Check the MTU along the path with ping -M do -s 1472. Otherwise look for heavy congestion or packet loss."
       - alert: RedoubtNoQuorum
         expr: max by (job, shard, node_id, peer) (redoubt_alarm{name="no-quorum"})
         for: 15s

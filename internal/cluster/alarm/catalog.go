@@ -79,7 +79,7 @@ var Catalog = map[Name]Kind{
 	Name(health.LinkDown): warning("Nothing arrives over a link, in at least one direction.",
 		"Check firewalls and routes to the Raft ports in both directions."),
 	Name(health.LinkStalled): warning("Heartbeats arrive over a link, but large frames do not.",
-		"Compare the MTU of the interfaces and tunnels on the path. Test it with ping -M do -s 1472."),
+		"Check the MTU along the path with ping -M do -s 1472. Otherwise look for heavy congestion or packet loss."),
 	Name(health.LinkSlow): warning("Round trips take much longer than usual.",
 		"Look for congestion and packet loss on the path."),
 	NoLeader: critical("The node knows no leader, so its clients get CLUSTERDOWN.",

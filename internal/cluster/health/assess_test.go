@@ -224,7 +224,7 @@ func TestReportEncoding(t *testing.T) {
 			valid = append(valid, n)
 		}
 	}
-	if want := []int{158, 216, 274}; !slices.Equal(valid, want) {
+	if want := []int{166, 224, 282}; !slices.Equal(valid, want) {
 		t.Errorf("reports have the lengths %v, but other builds expect %v", valid, want)
 	}
 }

@@ -12,8 +12,9 @@ const (
 	// has to outlast a compaction or a burst of load.
 	raiseAfter     = 2 * time.Second
 	raiseSlowAfter = 10 * time.Second
-	// clearAfter bridges the gaps of an intermittent fault.
-	clearAfter = time.Second
+	// The same fault continues after a gap, such as a few missing reports.
+	briefGap = time.Second
+	longGap  = 4 * time.Second
 )
 
 // noQuorum tracks Assessment.NoQuorum like a finding.
@@ -30,7 +31,7 @@ type episode struct {
 // Summarize returns what operators should see.
 func (d *Debouncer) Summarize(now time.Duration, f *Facts, a *Assessment) (s Summary) {
 	maps.DeleteFunc(d.episodes, func(fault Fault, e episode) bool {
-		return now-e.last > max(clearAfter, fault.Cause.raiseAfter()/3, f.Election)
+		return now-e.last > max(fault.Cause.clearAfter(), f.Election)
 	})
 	for _, finding := range a.Findings {
 		d.note(now, finding)
@@ -81,4 +82,12 @@ func (c Cause) raiseAfter() time.Duration {
 		return raiseSlowAfter
 	}
 	return raiseAfter
+}
+
+func (c Cause) clearAfter() time.Duration {
+	switch c {
+	case NodeDown, LinkDown, Snapshot, Corrupt, DiskLow: // their end is unambiguous
+		return briefGap
+	}
+	return longGap
 }

@@ -92,6 +92,9 @@ func (f *Facts) diagnoseSlowness(m *Member) (_ Cause, evidence string) {
 		return CPUStarved, fmt.Sprintf("it waits %v for a CPU while it uses %.2f cores; node %d waits %v",
 			round(r.Wakeup.Mean), r.CPUUsed, p.ID, round(p.Report.Wakeup.Mean))
 	}
+	if m.StoreLag > StallTime(f.Election) && r.Writing == 0 {
+		return "", "" // it gets no entries, so its samples are older than those of its peers
+	}
 	if p := f.outpacedBy(m, syncsSlower); p != nil {
 		return DiskSlow, fmt.Sprintf("its syncs take %v; those of node %d take %v",
 			round(r.Sync.Mean), p.ID, round(p.Report.Sync.Mean))

@@ -36,6 +36,8 @@ type Vitals struct {
 
 	// Backoff is how long a leader keeps its office although it is slow. Followers inherit it from their leader.
 	Backoff time.Duration
+	// Resigned is the last term whose leader is known to have resigned.
+	Resigned uint64
 }
 
 // Link is what a member measures about one peer.
