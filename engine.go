@@ -79,7 +79,7 @@ func (e Engine) Relay(to uint64, about []byte, secret bool) (carry func(client n
 	return e.node.Relay(to, about, secret)
 }
 
-// CanRelay reports whether another node has accepted the latest client that this node tried to relay.
+// CanRelay reports whether another node is likely to accept a client that this node relays.
 func (e Engine) CanRelay() bool { return e.node.CanRelay() }
 
 // SetRelayed sets the receiver of the clients that other nodes relay to this one.

@@ -98,7 +98,7 @@ func (h *healthMonitor) refresh() {
 			continue
 		}
 		probe := [][]byte{encodeNumbers(frameProbe, uint64(now))}
-		if onProbation || facts.NeedsPadding(m.ID) {
+		if facts.NeedsPadding(m.ID) || onProbation && h.tracker.BeginLoadTest(now, m.ID) {
 			probe = append(probe, probePadding[:])
 		}
 		h.peers.send(m.ID, report)

@@ -51,6 +51,8 @@ type peer struct {
 
 	delay                Gauge
 	probedAt             time.Duration // when the first probe since the last echo was sent, or 0
+	echo                 time.Duration // the last valid Link.Echo
+	testedAt             time.Duration // see BeginLoadTest
 	baseline, baselineAt time.Duration
 	sampledAt            time.Duration // when the last round trip ended
 	sampledBytes         uint64        // the traffic in both directions until then
@@ -99,6 +101,7 @@ func (t *Tracker) NoteReport(now time.Duration, from, self uint64, r *Report, tr
 		p.noteBaseline(now, now-l.Echo)
 		p.noteRoundTrip(now, now-l.Echo, traffic.Bytes+l.Received)
 		p.probedAt = 0
+		p.echo = l.Echo
 	case l.Silent:
 		p.probedAt = 0
 	case p.probedAt != 0 && p.baselineAt != 0: // a lossy link completes too few round trips to fill the gauge
@@ -178,6 +181,17 @@ func (p *peer) observe(now time.Duration, m *Member, silenceMax time.Duration) (
 		p.probeSent = 0
 	}
 	return l, l.Silent || p.heardAt > p.since
+}
+
+// BeginLoadTest reports whether the next probe to a member may be padded in order to measure a slow link. Only one such
+// probe is in flight, so that the test cannot congest the link.
+func (t *Tracker) BeginLoadTest(now time.Duration, to uint64) bool {
+	p := t.peer(to, now)
+	if p.echo < p.testedAt {
+		return false
+	}
+	p.testedAt = now
+	return true
 }
 
 // NeedsPadding reports whether the observer's probes to a member have to be large, because a link from the former or

@@ -120,7 +120,7 @@ func TestStalledNodeDisconnectsItsClients(t *testing.T) {
 	for _, call := range [][]string{{"GET", "key"}, {"SET", "key", "value"}} {
 		t.Run(call[0], func(t *testing.T) {
 			scenario.Simulate(t, func(t *testing.T) {
-				c := harness.StartCluster(t)
+				c := harness.StartCluster(t, "--request-timeout", "5s")
 				sick := c.Leader(t)
 				conn := harness.Dial(t, sick.Addr)
 				for range 100 { // until an event loop serves the connection
