@@ -27,7 +27,7 @@ func (s *session) prepareQuick(async *execute.Async, input []byte) (ok bool) {
 			ok = false
 		}
 	}()
-	if s.conn.Draining() || !s.conn.BeginExecuting() {
+	if s.misplaced || s.conn.Draining() || !s.conn.BeginExecuting() {
 		return false
 	}
 	s.acquirePipeline()

@@ -255,7 +255,8 @@ func (s *session) executePipeline(calls []redcon.Command) {
 		calls = calls[s.dispatch(calls):]
 	}
 	s.exec.EndAudit(auditlog.Failed) // the connection has ended before a call was attempted again
-	if s.misplaced {                 // disconnect the client, so that its next connection is relayed
+
+	if s.misplaced { // disconnect the client, so that its next connection is relayed
 		s.misplaced = false
 		s.leaving = s.leaving || s.engine.CanRelay()
 	}

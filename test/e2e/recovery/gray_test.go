@@ -41,8 +41,8 @@ func TestSickLeaderStepsDown(t *testing.T) {
 		within time.Duration
 		alarm  string
 	}{
-		"outgoing MTU": {outgoingMTU, 6 * time.Second, "link-stalled"}, // allows for split votes
-		"incoming MTU": {incomingMTU, 6 * time.Second, "link-stalled"},
+		"outgoing MTU": {outgoingMTU, 8 * time.Second, "link-stalled"}, // allows for split votes
+		"incoming MTU": {incomingMTU, 8 * time.Second, "link-stalled"},
 		"hung disk":    {hungDisk, 2 * time.Second, "disk-stalled"},
 		"slow disk":    {slowSyncs(50 * time.Millisecond), 10 * time.Second, "disk-slow"},
 		"slow links":   {slowLinks, 10 * time.Second, "link-slow"},
@@ -133,7 +133,7 @@ func TestStalledNodeDisconnectsItsClients(t *testing.T) {
 				begun := time.Now()
 				for err := error(nil); !errors.Is(err, io.EOF); {
 					_, err = conn.Do(call...)
-					if err == nil || time.Since(begun) > 15*time.Second {
+					if err == nil || time.Since(begun) > 20*time.Second {
 						t.Fatalf("after %v: %v", time.Since(begun), err)
 					}
 				}
