@@ -242,15 +242,28 @@ func (c *cluster) checkShardAlarms(g *group) error {
 	return nil
 }
 
+func (c *cluster) hasIdleShard() bool {
+	return slices.ContainsFunc(c.groups[1:], func(g *group) bool {
+		view, err := g.nodes[0].shardView()
+		c.must(err)
+		return keyOf(&view.Map, shard.ID(g.shard)) == ""
+	})
+}
+
 // runLastingFault keeps one fault in a healthy cluster until it is diagnosed.
 func (c *cluster) runLastingFault() {
 	c.settle()
+	if c.hasIdleShard() {
+		return // its disks show no fault without writes
+	}
+	time.Sleep(time.Second) // new members measure their usual round trips
 	c.runOneOf(slices.DeleteFunc(slices.Clone(minorEvents), func(e event) bool { return e.brief }))
 	begun := time.Now()
 	c.checkService(begun)
 	for {
 		var errs []error
 		for _, g := range c.groups {
+			_ = g.leader().useOwnKey(g.shard) // the clients may have few keys there
 			errs = append(errs, c.checkAlarms(g), c.checkShardAlarms(g))
 		}
 		err := errors.Join(errs...)

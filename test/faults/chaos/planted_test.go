@@ -13,7 +13,7 @@ import (
 // plantedSeeds take about five minutes on one core.
 const plantedSeeds = 250
 
-// plantedBugs are mistakes of one line in the server, the router and the starter.
+// plantedBugs are mistakes of one line in the server, the router, the starter and the health model.
 var plantedBugs = []struct {
 	mutant  mutant.Mutant
 	symptom string // matches the failures that the bug explains
@@ -71,6 +71,11 @@ var plantedBugs = []struct {
 		mutant: mutant.New("silent-founder", "an empty founder waits for all other founders",
 			mutant.Replace("internal/node/start/begin.go", "p.State == Absent && isGiven", "OLD && !MUTANT")),
 		symptom: `has started afresh|has left cluster`,
+	},
+	{
+		mutant: mutant.New("sick-leader", "a leader that holds its shard back steps down",
+			mutant.Replace("raftnode/stepdown.go", "if !s.state.isLeader()", "OLD || MUTANT")),
+		symptom: `does not serve after`,
 	},
 }
 
