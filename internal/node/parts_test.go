@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/cluster/nodeinfo"
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
@@ -95,6 +96,8 @@ func TestOrderOfSubstitutes(t *testing.T) {
 	r := &relays{self: 3, known: []uint64{1, 2, 4}, opened: opened, members: func() map[uint64]raftnode.Peer {
 		return map[uint64]raftnode.Peer{1: up, 2: up, 4: {}, 5: up}
 	}}
+	var summary health.Summary
+	r.health = func() health.Summary { return summary }
 	expect := func(when string, want ...uint64) {
 		if got := r.substitutes(); !slices.Equal(got, want) {
 			t.Errorf("%s: %v, want %v", when, got, want)
@@ -105,6 +108,8 @@ func TestOrderOfSubstitutes(t *testing.T) {
 	expect("after Load", 5, 1, 2)
 	r.last.Store(2)
 	expect("after node 2 has served a client", 2, 5, 1)
+	summary.Findings = []health.Finding{{Fault: health.Fault{Cause: health.LinkStalled, Node: 2, Peer: 3}}}
+	expect("while the link to node 2 is stalled", 5, 1)
 }
 
 // fakeCluster is the group and the state of versions.
