@@ -164,11 +164,14 @@ type Config struct {
 	// founders need the same moment. It has no effect on a node with data, and none after it was used once. Default:
 	// founders that find their history in the archive do not start.
 	RestoreTo time.Time
-	// RestoreOver lets RestoreTo act on nodes with data too. Such a node waits until all members were restarted with
-	// both settings, and keeps its former content in the subdirectory set-aside. It has no effect without RestoreTo, or
-	// once that moment was used.
+	// OverwriteTo is like RestoreTo, but acts on nodes with data too. Such a node waits until all members were
+	// restarted with the same moment, and keeps its former content in the subdirectory set-aside. It refuses a moment
+	// in the future. A moment that was restored or refused has no further effect. Any other overrides RestoreTo.
+	OverwriteTo time.Time
+	// RestoreOver makes RestoreTo the default of OverwriteTo. It is deprecated: if it stays set, any later RestoreTo
+	// overwrites the data too.
 	RestoreOver bool
-	// RestoreIdentities are the private keys for RestoreTo, if the archive is encrypted. Each is the content of a file
+	// RestoreIdentities are the private keys for a restore, if the archive is encrypted. Each is the content of a file
 	// that age-keygen has written.
 	RestoreIdentities []string
 	// S3Endpoint is the URL of the S3-compatible storage, and S3Region the region of the bucket. Defaults: Amazon S3,
@@ -291,6 +294,7 @@ func (c Config) resolve() node.Config {
 		ArchiveRecipients:    c.ArchiveRecipients,
 		ArchiveNewLine:       c.ArchiveNewLine,
 		RestoreTo:            c.RestoreTo,
+		OverwriteTo:          c.OverwriteTo,
 		RestoreOver:          c.RestoreOver,
 		RestoreIdentities:    c.RestoreIdentities,
 		S3Endpoint:           c.S3Endpoint,

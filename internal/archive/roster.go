@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -19,6 +20,8 @@ type Roster struct {
 	Members      []string `json:"members"` // the raft addresses, sorted
 	// RestoreTo is the moment in the settings of the running cluster. Such a moment was not chosen for a later loss.
 	RestoreTo time.Time `json:"restore_to,omitzero"`
+	// RefusedMoment is the last moment, in ms since the epoch, that the cluster has refused to restore over its data.
+	RefusedMoment int64 `json:"refused_moment,omitempty"`
 }
 
 func rostersDir(line ClusterID) string { return line.String() + "/members/" }
@@ -38,17 +41,16 @@ func newestRoster(ctx context.Context, store objectstore.Store, line ClusterID) 
 }
 
 // RecordRoster adds a roster to the line, unless the line has an equal or a later one. A roster without an installation
-// keeps the installation of the previous roster. The caller need not set r.Format.
+// or a refused moment keeps that of the previous roster. The caller need not set r.Format.
 func (w *Writer) RecordRoster(ctx context.Context, r Roster) error {
 	stored, err := newestRoster(ctx, w.store, w.line)
 	if err != nil || stored.Index > r.Index {
 		return err
 	}
-	if r.Installation == "" {
-		r.Installation = stored.Installation
-	}
+	r.Installation = cmp.Or(r.Installation, stored.Installation)
+	r.RefusedMoment = cmp.Or(r.RefusedMoment, stored.RefusedMoment)
 	if r.Installation == stored.Installation && slices.Equal(r.Members, stored.Members) &&
-		r.RestoreTo.Equal(stored.RestoreTo) {
+		r.RestoreTo.Equal(stored.RestoreTo) && r.RefusedMoment == stored.RefusedMoment {
 		return nil
 	}
 	r.Format = format

@@ -17,7 +17,7 @@ func (c *Config) answer(state inquiry.State) inquiry.Answer {
 		ClientTLSListen: c.ClientTLSListen,
 		Founders:        c.Cluster,
 		Installation:    c.Installation,
-		RestoreTo:       c.RestoreTo,
+		RestoreTo:       c.moment(),
 	}
 }
 
@@ -38,6 +38,7 @@ func (n *Node) answer() inquiry.Answer {
 	a.Parent = id.Parent
 	a.Restored = id.Restored
 	a.Embargo = id.Embargo
+	a.RefusedMoment = id.RefusedMoment
 	if !await.IsClosed(n.Opened()) {
 		if !id.Initialized && !id.Restored && id.Members == nil {
 			a.State = inquiry.Unborn

@@ -40,6 +40,8 @@ func (c Config) archiveConfig() (a archiver.Config, err error) {
 		return a, errors.New("a new line of history needs an archive")
 	case c.Archive == "" && !c.RestoreTo.IsZero():
 		return a, errors.New("a restore to Config.RestoreTo needs Config.Archive")
+	case c.Archive == "" && !c.OverwriteTo.IsZero():
+		return a, errors.New("a restore to Config.OverwriteTo needs Config.Archive")
 	case c.Archive == "":
 		return a, nil
 	}

@@ -34,6 +34,7 @@ type Config struct {
 	SelfHeal          bool
 	Installation      string
 	RestoreTo         time.Time
+	OverwriteTo       time.Time
 	RestoreOver       bool
 	RestoreIdentities []string
 
@@ -99,6 +100,8 @@ type Config struct {
 	existing  bool   // see datadir.Options
 	clusterID uint64 // see datadir.Options
 
+	spentMoment, refusedMoment int64 // see datadir.Options
+
 	snapshotBurstBytes int64 // see raftnode.Config
 }
 
@@ -117,12 +120,13 @@ const (
 // dirOptions says which node is expected in the data directory.
 func (c Config) dirOptions() datadir.Options {
 	return datadir.Options{
-		Root:        c.DataDir,
-		NodeID:      c.ID,
-		Cluster:     c.Cluster,
-		Existing:    c.existing,
-		ClusterID:   c.clusterID,
-		SpentMoment: c.overMoment(),
+		Root:          c.DataDir,
+		NodeID:        c.ID,
+		Cluster:       c.Cluster,
+		Existing:      c.existing,
+		ClusterID:     c.clusterID,
+		SpentMoment:   c.spentMoment,
+		RefusedMoment: c.refusedMoment,
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // watchLineage returns the watch of a starting node over its archive and its home shard. c must have its defaults.
 // peers are the members that the data directory names.
-func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string) (*lineage.Watch, error) {
+func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string, hasData bool) (*lineage.Watch, error) {
 	a, err := c.archiveConfig()
 	if err != nil {
 		return nil, err
@@ -23,7 +23,9 @@ func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string) (*line
 	cfg := lineage.Config{
 		Encrypts:     a.Recipients.Encrypts(),
 		Installation: c.Installation,
-		RestoreTo:    c.RestoreTo,
+		RestoreTo:    c.moment(),
+		Over:         c.overMoment() != 0,
+		Armed:        c.RestoreOver,
 		Founders:     append(slices.Collect(maps.Values(c.Cluster)), c.RaftAdvertise),
 		Ask:          askForData(desk),
 		Clock:        clock.Steady(),
@@ -32,7 +34,9 @@ func (c Config) watchLineage(desk *inquiry.Desk, peers map[uint64]string) (*line
 	if a.Store != nil {
 		cfg.Location = c.env().Mount(a.Store)
 	}
-	cfg.Over = c.RestoreOver
+	if !hasData && !c.OverwriteTo.IsZero() {
+		cfg.Fallback = c.RestoreTo
+	}
 	cfg.Founders = slices.AppendSeq(cfg.Founders, maps.Values(peers))
 	cfg.Recovery, err = c.RecoveryOptions()
 	if err != nil {

@@ -122,9 +122,11 @@ func newStarter(given Config) (*starter, error) {
 		HasSeeds: len(cfg.Join) > 0,
 		Learner:  cfg.Learner,
 		SelfHeal: cfg.SelfHeal,
-		Restore:  !cfg.RestoreTo.IsZero(),
+		Restore:  !cfg.moment().IsZero(),
+		Over:     cfg.overMoment(),
 	}
-	s.settings.Over = cfg.overMoment()
+	s.settings.Future = s.settings.Over > cfg.env().Wall().Add(futureSlack).UnixMilli()
+	s.cfg.spentMoment = s.settings.Over
 	if !given.onlyJoins() {
 		s.settings.FounderID = cfg.ID
 	}
@@ -173,6 +175,9 @@ func (s *starter) needsAnswers() bool {
 			zap.Strings("join", s.cfg.Join))
 	}
 	dir := directoryFacts(s.found)
+	if s.settings.Future && dir.Condition != start.Empty && dir.Spent != s.settings.Over {
+		s.refuseMoment()
+	}
 	dir.Borrowed = s.isBorrowed()
 	return err == nil && start.NeedsAnswers(dir, s.settings)
 }
@@ -210,14 +215,16 @@ func (s *starter) openDesk(peers *transport.TCP) (err error) {
 	if err != nil {
 		return err
 	}
+	s.history.At = s.cfg.moment()
 	s.desk = inquiry.NewDesk(peers, s.cfg.Secrets, s.answer())
 	if s.cfg.Starting != nil {
 		s.cfg.Starting(s.desk)
 	}
 	s.survey = &survey{cfg: &s.cfg, founders: s.given.Cluster, settings: s.settings, desk: s.desk, client: s.client}
+	s.survey.moment = s.history.At
 	s.survey.add(slices.Sorted(maps.Values(s.given.Cluster))...)
 	s.survey.add(slices.Sorted(maps.Values(s.found.Identity.Peers))...)
-	s.lineage, err = s.cfg.watchLineage(s.desk, s.found.Identity.Peers)
+	s.lineage, err = s.cfg.watchLineage(s.desk, s.found.Identity.Peers, s.mayGiveUp())
 	return err
 }
 
@@ -240,6 +247,7 @@ func (s *starter) step(ctx context.Context) error {
 func (s *starter) answer() inquiry.Answer {
 	a := s.cfg.answer(inquiry.Empty)
 	a.NodeID = s.settings.FounderID
+	a.RestoreTo = s.history.At
 	a.Waiting = s.waitsFor
 	a.Archive = archiveNames[s.archive]
 	switch dir := directoryFacts(s.found); {
@@ -257,7 +265,8 @@ func (s *starter) answer() inquiry.Answer {
 func (s *starter) report(why error) {
 	s.waitsFor = why.Error()
 	if s.mayGiveUp() {
-		s.waitsFor += " (the data of this node is untouched, and a start without Config.RestoreOver resumes it)"
+		s.waitsFor += " (the data of this node is untouched, and a start without " + s.cfg.overSettings() +
+			" resumes it)"
 	}
 	s.desk.Set(s.answer())
 	if errors.As(why, new(routine)) && time.Since(s.began) < routineWait {

@@ -105,10 +105,7 @@ func (s *starter) enter(ctx context.Context, d start.Decision) (err error) {
 		s.cfg.Logger.Warn("the content of the data directory was set aside", zap.String("path", setAside),
 			zap.Error(s.found.Damage))
 	}
-	if !witness.RestoreTo.Equal(s.cfg.RestoreTo) {
-		// The restore may be yet to come, so this start must not spend the moment.
-		s.cfg.RestoreOver = false
-	}
+	s.inheritMoment(witness)
 	message := "joined"
 	if d.Action == start.TakePlace {
 		message = "took the place of a member"

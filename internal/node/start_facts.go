@@ -54,7 +54,8 @@ func (s *starter) gather(ctx context.Context) (f start.Facts, err error) {
 	f.Peers = s.survey.ask(ctx, s.roundLimit(waited))
 	f.Incumbent = s.findIncumbent(ctx, f)
 	hasCluster := slices.ContainsFunc(f.Peers, func(p start.Peer) bool { return p.State == start.Running })
-	if s.mayGiveUp() || !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
+	mayGiveUp := s.mayGiveUp() && !start.IsRefused(f.Dir, f.Peers)
+	if mayGiveUp || !hasCluster && f.Dir.Condition == start.Empty && s.settings.FounderID != 0 {
 		s.lookAtArchive(ctx)
 		f.Settings.Restore = s.history.Moment != lineage.Unset // a new shard ignores the moment
 	}
@@ -86,6 +87,7 @@ func (s *starter) lookAtArchive(ctx context.Context) {
 		defer cancel()
 	}
 	s.history = s.lineage.Look(ctx)
+	s.survey.moment = s.history.At
 	switch {
 	case s.history.Moment == lineage.Restorable:
 		s.archive = start.ArchiveRestorable
@@ -105,6 +107,7 @@ func directoryFacts(found datadir.Findings) start.Directory {
 		NodeID:      id.NodeID,
 		Incarnation: id.Incarnation,
 		Pending:     found.Pending,
+		Refused:     id.RefusedMoment,
 	}
 	dir.Spent = cmp.Or(id.SpentMoment, id.Parent.RestoredTo)
 	switch {

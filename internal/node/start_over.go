@@ -1,19 +1,62 @@
 package node
 
 import (
+	"cmp"
 	"slices"
+	"time"
+
+	"go.uber.org/zap"
 
 	"redoubt/internal/node/datadir"
+	"redoubt/internal/node/inquiry"
 	"redoubt/internal/node/lineage"
 	"redoubt/internal/node/start"
 )
 
+// futureSlack is by how much the clock of a node may lag behind the clock from which a moment was taken.
+const futureSlack = 2 * time.Second
+
+// moment returns the moment that the node restores unless it is spent, or zero.
+func (c Config) moment() time.Time { return cmp.Or(c.OverwriteTo, c.RestoreTo) }
+
 // overMoment returns the value of start.Settings.Over.
 func (c Config) overMoment() int64 {
-	if !c.RestoreOver || c.RestoreTo.IsZero() {
+	if c.OverwriteTo.IsZero() && (!c.RestoreOver || c.RestoreTo.IsZero()) {
 		return 0
 	}
-	return c.RestoreTo.UnixMilli()
+	return c.moment().UnixMilli()
+}
+
+// overSettings names the settings that permit a restore over data.
+func (c Config) overSettings() string {
+	switch {
+	case !c.RestoreOver:
+		return "Config.OverwriteTo"
+	case c.OverwriteTo.IsZero():
+		return "Config.RestoreOver"
+	}
+	return "Config.OverwriteTo and Config.RestoreOver"
+}
+
+// refuseMoment makes the node record that its moment must never be restored.
+func (s *starter) refuseMoment() {
+	s.cfg.refusedMoment = s.settings.Over
+	s.cfg.Logger.Warn("nothing is restored: the moment was in the future when it was set. Check its zone, and "+
+		"choose another moment", zap.Time("moment", s.cfg.moment()))
+}
+
+// inheritMoment takes over what the cluster that the node enters has made of the moment.
+func (s *starter) inheritMoment(witness inquiry.Answer) {
+	switch {
+	case s.settings.Over == 0:
+	case witness.RefusedMoment == s.settings.Over:
+		s.refuseMoment()
+	case witness.RestoreTo.Equal(s.cfg.moment()):
+	case s.settings.Future:
+		s.refuseMoment()
+	default: // the restore may be yet to come
+		s.cfg.spentMoment = 0
+	}
 }
 
 func (s *starter) mayGiveUp() bool { return start.MayGiveUp(directoryFacts(s.found), s.settings) }
@@ -49,7 +92,11 @@ func (s *starter) adoptRestoredRole(stored datadir.Identity) {
 
 // resume prepares the start on a directory that may have been restored or recovered while the node waited.
 func (s *starter) resume(alone bool) error {
-	if s.mayGiveUp() {
+	switch {
+	case !s.mayGiveUp():
+	case s.history.Refused, start.IsRefused(directoryFacts(s.found), s.survey.peers):
+		s.refuseMoment()
+	default:
 		s.cfg.Logger.Warn("nothing is restored over this node's data: the moment was restored before. To restore, " +
 			"choose another moment")
 	}

@@ -22,6 +22,7 @@ type survey struct {
 	cfg      *Config
 	founders map[uint64]string // also on a node that only joins, unlike cfg.Cluster
 	settings start.Settings
+	moment   time.Time // see lineage.Facts.At
 	desk     *inquiry.Desk
 	client   *join.Client
 
@@ -174,7 +175,8 @@ func (v *survey) describe(a inquiry.Answer) start.Peer {
 		Archive:   start.Archive(max(slices.Index(archiveNames, a.Archive), 0)),
 	}
 	p.FounderID = v.founderAt(a)
-	p.SameMoment = a.RestoreTo.Equal(v.cfg.RestoreTo)
+	p.SameMoment = a.RestoreTo.Equal(v.moment)
+	p.Refused = a.RefusedMoment != 0 && a.RefusedMoment == v.settings.Over
 	switch {
 	case a.Old && p.State == start.Running && p.FounderID != 0 &&
 		a.ClusterID == datadir.DerivedClusterID(v.cfg.Cluster, ""):

@@ -51,17 +51,23 @@ func (n *Node) archiveSettings() []Setting {
 			More: "The moment needs a date and a zone.",
 		},
 		{
+			Name:        "overwrite-to",
+			Value:       text(&n.overwriteTo),
+			Placeholder: "MOMENT",
+			Help: "Like --restore-to, but also on nodes with data: once all were restarted with this moment, they " +
+				"set their data aside. It may stay set.",
+			More: "See [restoring over data](ARCHIVE.md#restoring-over-data).",
+		},
+		{
 			Name:  "restore-over",
 			Value: yesNo(&n.Config.RestoreOver),
-			Help: "Let --restore-to act on nodes with data too: once all were restarted with both flags, they set" +
-				" their data aside. It may stay set.",
-			More: "See [restoring over data](ARCHIVE.md#restoring-over-data).",
+			Help:  "Deprecated: use --overwrite-to. While this is set, every new --restore-to overwrites data.",
 		},
 		{
 			Name:        "restore-identity",
 			Value:       list(&n.restoreKeyFiles),
 			Placeholder: "FILE",
-			Help:        "Files with private keys of age, for --restore-to from an encrypted archive.",
+			Help:        "Files with private keys of age, for a restore from an encrypted archive.",
 		},
 		{
 			Name:    "s3-endpoint",

@@ -52,6 +52,7 @@ type Node struct {
 	LogFormat  string
 
 	cluster         string
+	overwriteTo     string
 	restoreTo       string
 	restoreKeyFiles []string
 	peerFiles       wire.Files
@@ -111,13 +112,18 @@ func (n *Node) NodeConfig() (redoubt.Config, error) {
 // configureRestore reads the private keys only if a restore is requested, so that the files may be absent at other
 // times.
 func (n *Node) configureRestore(cfg *redoubt.Config) (err error) {
-	if n.restoreTo == "" {
-		cfg.RestoreOver = false
+	if n.restoreTo == "" && n.overwriteTo == "" {
 		return nil
 	}
-	cfg.RestoreTo, err = moment.ParseAbsolute(n.restoreTo)
-	if err != nil {
-		return fmt.Errorf("--restore-to: %w", err)
+	if n.restoreTo != "" {
+		if cfg.RestoreTo, err = moment.ParseAbsolute(n.restoreTo); err != nil {
+			return fmt.Errorf("--restore-to: %w", err)
+		}
+	}
+	if n.overwriteTo != "" {
+		if cfg.OverwriteTo, err = moment.ParseAbsolute(n.overwriteTo); err != nil {
+			return fmt.Errorf("--overwrite-to: %w", err)
+		}
 	}
 	cfg.RestoreIdentities, err = location.ReadKeys("--restore-identity", n.restoreKeyFiles)
 	return err

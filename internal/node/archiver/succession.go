@@ -86,10 +86,11 @@ func (o *opener) recordRoster(ctx context.Context, s raftnode.Status) error {
 		return nil
 	}
 	roster := archive.Roster{
-		Index:        s.Applied,
-		Installation: o.cfg.Installation,
-		Members:      members,
-		RestoreTo:    o.cfg.RestoreTo,
+		Index:         s.Applied,
+		Installation:  o.cfg.Installation,
+		Members:       members,
+		RestoreTo:     o.cfg.RestoreTo,
+		RefusedMoment: o.id.RefusedMoment,
 	}
 	if err := o.writer.RecordRoster(ctx, roster); err != nil {
 		return err

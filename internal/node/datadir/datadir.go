@@ -81,6 +81,8 @@ type Identity struct {
 	// SpentMoment is the last moment, in ms since the epoch, with which the node has run although it was allowed to
 	// restore over its data. Later starts with that moment need no archive.
 	SpentMoment int64 `json:"spent_moment,omitempty"`
+	// RefusedMoment is the last moment that was not restored over the data of the cluster because it was in the future.
+	RefusedMoment int64 `json:"refused_moment,omitempty"`
 	// ArchiveDir is the last directory in which the node has opened an archive. If that directory is empty, its volume
 	// is probably not mounted.
 	ArchiveDir string `json:"archive_dir,omitempty"`
@@ -110,7 +112,7 @@ type Options struct {
 	Existing  bool              // the directory must have an identity
 	ClusterID uint64            // for a new identity; 0: derived from Cluster, or random without one
 
-	SpentMoment int64 // is stored in the identity, unless it is 0
+	SpentMoment, RefusedMoment int64 // each is stored in the identity, unless it is 0
 }
 
 // Dir is an open data directory.
@@ -154,6 +156,9 @@ func Open(fs vfs.FS, rand func() uint64, opts Options) (*Dir, error) {
 	err = d.identify(opts)
 	if err == nil && opts.SpentMoment != 0 && opts.SpentMoment != d.id.SpentMoment {
 		err = d.amend(func(id *Identity) { id.SpentMoment = opts.SpentMoment })
+	}
+	if err == nil && opts.RefusedMoment != 0 {
+		err = d.amend(func(id *Identity) { id.RefusedMoment = opts.RefusedMoment })
 	}
 	if err == nil && !d.id.Initialized {
 		// If a power cut removed the new directory, the next start would create another incarnation.

@@ -55,7 +55,7 @@ type Answer struct {
 	ClientTLSAddr string            `json:"client_tls_addr,omitempty"`
 	Founders      map[uint64]string `json:"founders,omitempty"`
 	Installation  string            `json:"installation,omitempty"`
-	RestoreTo     time.Time         `json:"restore_to,omitzero"`
+	RestoreTo     time.Time         `json:"restore_to,omitzero"` // or Config.OverwriteTo
 
 	// Where it listens for clients. The advertised addresses may be meant for another network.
 	ClientListen    string `json:"client_listen,omitempty"`
@@ -68,6 +68,8 @@ type Answer struct {
 	Parent      datadir.Parent   `json:"parent,omitzero"`    // the cluster from which ClusterID was restored
 	Restored    bool             `json:"restored,omitempty"` // the directory itself was restored or recovered
 	Embargo     *datadir.Embargo `json:"hold,omitempty"`     // which a node that joins has to store
+
+	RefusedMoment int64 `json:"refused_moment,omitempty"` // see datadir.Identity
 
 	// What a running node knows about its cluster.
 	Membership []byte `json:"membership,omitempty"` // as of Index, or of a later entry

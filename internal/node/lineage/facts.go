@@ -32,6 +32,10 @@ const (
 type Facts struct {
 	State  State
 	Moment Moment
+	// At is the moment in effect: Config.RestoreTo or Config.Fallback.
+	At time.Time
+	// Refused says that the moment is spent because it was in the future.
+	Refused bool
 	// Why explains the facts to a person. It is empty if nothing speaks against founding a cluster.
 	Why string
 	// LastWrite is a moment that includes the last write of the archive.

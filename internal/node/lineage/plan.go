@@ -6,42 +6,47 @@ import (
 	"slices"
 	"time"
 
-	"redoubt/internal/archive"
 	"redoubt/internal/shard"
 )
 
 // Plan says what a restore of Config.RestoreTo would do once the cluster has stopped.
 type Plan struct {
-	Spent     bool // nothing would be restored
-	Shards    int  // the number of shards whose archives began before the moment
+	At        time.Time // see Facts.At
+	Over      bool      // At may replace data
+	Spent     bool      // nothing would be restored
+	Shards    int       // the number of shards whose archives began before the moment
 	LastWrite time.Time
 }
 
 // Foresee checks, while the cluster may still run, that the archives of all shards have the moment and that the keys
-// fit. It replays nothing, and needs only the fields of cfg that describe the archive and the moment.
+// fit. It replays nothing, and needs only the fields of cfg that describe the archive and the moment. Plan.At and
+// Plan.Over are valid even after an error.
 func Foresee(ctx context.Context, cfg Config) (Plan, error) {
-	parts, err := NewWatch(cfg).readParts(ctx)
+	plan := Plan{At: cfg.RestoreTo, Over: cfg.Over}
+	all := NewWatch(cfg)
+	parts, err := all.readParts(ctx)
 	if err != nil {
-		return Plan{}, fmt.Errorf("the archive %s cannot be read: %w", cfg.Location, err)
+		return plan, fmt.Errorf("the archive %s cannot be read: %w", cfg.Location, err)
 	}
 	if !slices.ContainsFunc(parts, func(p part) bool { return p.shard == shard.Home }) {
-		return Plan{}, fmt.Errorf("the archive %s has no history", cfg.Location)
+		return plan, fmt.Errorf("the archive %s has no history", cfg.Location)
 	}
-	var all archive.Outlines
-	for _, p := range parts {
-		all = append(all, p.lines...)
+	all.others = parts
+	lines := all.allLines()
+	isSpent := func() bool { return all.cfg.hasSpent(lines, all.cfg.RestoreTo) || all.isRefused(all.cfg.RestoreTo) }
+	all.fallBack(isSpent())
+	cfg = all.cfg
+	plan = Plan{At: cfg.RestoreTo, Over: cfg.Over, Spent: isSpent(), LastWrite: lines.Newest()}
+	if plan.Spent {
+		return plan, nil
 	}
-	if cfg.hasSpent(all, cfg.RestoreTo) {
-		return Plan{Spent: true}, nil
-	}
-	plan := Plan{LastWrite: all.Newest()}
 	for _, p := range parts {
 		if p.shard != shard.Home && p.lines[0].Created.After(cfg.RestoreTo) {
 			continue
 		}
 		w := Watch{cfg: cfg, own: p}
 		if err := w.checkArchive(ctx); err != nil {
-			return Plan{}, fmt.Errorf("%s: %w", p.store, err)
+			return plan, fmt.Errorf("%s: %w", p.store, err)
 		}
 		plan.Shards++
 	}

@@ -30,7 +30,9 @@ type Config struct {
 	Encrypts     bool              // the node has recipients
 	Installation string
 	RestoreTo    time.Time
-	Over         bool // the restore may replace data, and covers all shards
+	Over         bool      // the restore may replace data, and covers all shards
+	Fallback     time.Time // replaces a RestoreTo that is left from an earlier restore, and turns Over off
+	Armed        bool      // the deprecated switch is set, with which any new moment replaces data
 	Identities   archive.Identities
 	Recovery     recovery.Options
 
@@ -73,6 +75,7 @@ func (w *Watch) Look(ctx context.Context) Facts {
 
 func (w *Watch) refresh(ctx context.Context) {
 	state, err := w.read(ctx)
+	w.fallBack(w.isSpent(w.cfg.RestoreTo))
 	f := Facts{State: state}
 	// A new shard may have the setting of an earlier restore. The home vouches that such a shard has nothing to
 	// restore.
@@ -87,11 +90,23 @@ func (w *Watch) refresh(ctx context.Context) {
 	case state == History:
 		f = w.describeHistory(ctx)
 	case f.Moment == Blocked:
-		f.Why = "Config.RestoreTo is set, but Config.Archive has no history of this cluster: correct the " +
-			"location, or remove Config.RestoreTo to found an empty cluster"
+		f.Why = "a moment to restore is set, but Config.Archive has no history of this cluster: correct the " +
+			"location, or remove the moment to found an empty cluster"
 	}
+	f.At = w.cfg.RestoreTo
 	w.facts = f
 	w.nextLook = w.cfg.Clock() + lookInterval
+}
+
+// fallBack puts Fallback into effect if RestoreTo is spent, or is older than all lines that could tell.
+func (w *Watch) fallBack(spent bool) {
+	lines := w.allLines()
+	covers := func(line archive.Outline) bool { return !line.Created.After(w.cfg.RestoreTo) }
+	if w.cfg.Over && !w.cfg.Fallback.IsZero() && len(lines) > 0 && (spent || !slices.ContainsFunc(lines, covers)) {
+		w.cfg.RestoreTo = w.cfg.Fallback
+		w.cfg.Over = false
+		w.target = recovery.Target{}
+	}
 }
 
 // read updates own and others. An error comes with the state Unknown or History.
@@ -170,6 +185,9 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 	f.Why = fmt.Sprintf("the archive %s has an earlier cluster, and was last written at %s", w.own.store, last)
 	advice := fmt.Sprintf("Bring back the data directories, or set Config.RestoreTo %s on all founders, "+
 		"which gives up any later writes", last)
+	if w.cfg.Armed {
+		advice = "First remove Config.RestoreOver from all nodes, or a new moment overwrites their data. " + advice
+	}
 	foreign := checkOwner(w.own.lines.Heads(), w.cfg.Installation)
 	switch {
 	case w.cfg.RestoreTo.IsZero() && foreign != nil:
@@ -180,6 +198,7 @@ func (w *Watch) describeHistory(ctx context.Context) Facts {
 		return f
 	case w.isSpent(w.cfg.RestoreTo):
 		f.Moment = Spent
+		f.Refused = w.isRefused(w.cfg.RestoreTo)
 		f.Replaced = w.replaced()
 		f.Why += fmt.Sprintf(". %s. The moment %s is spent, because the cluster has served with that setting",
 			advice, chosen)
@@ -226,7 +245,23 @@ func (w *Watch) isSpent(moment time.Time) bool {
 			}
 		}
 	}
-	return w.cfg.hasSpent(w.own.lines, moment)
+	return w.cfg.hasSpent(w.own.lines, moment) || w.isRefused(moment)
+}
+
+// isRefused reports whether any shard has refused to restore a moment over its data.
+func (w *Watch) isRefused(moment time.Time) bool {
+	return slices.ContainsFunc(w.allLines(), func(line archive.Outline) bool {
+		return line.Roster.RefusedMoment != 0 && line.Roster.RefusedMoment == moment.UnixMilli()
+	})
+}
+
+// allLines returns the lines of all shards.
+func (w *Watch) allLines() archive.Outlines {
+	lines := slices.Clone(w.own.lines)
+	for _, p := range w.others {
+		lines = append(lines, p.lines...)
+	}
+	return lines
 }
 
 // hasSpent reports whether the cluster of any line has served after restoring a moment, or with the moment in its

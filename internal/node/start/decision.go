@@ -61,13 +61,13 @@ const (
 	PeerHasData   Reason = "{peer} shows an earlier cluster, but no running member of that cluster answers"
 	PeerIsEarlier Reason = "{peer} runs an earlier release and may have a cluster: upgrade it, or start this node " +
 		"with redoubt.Join and without Config.Cluster"
-	PeerDiffers Reason = "{peer} was started with another Config.Cluster, Config.Installation or Config.RestoreTo"
+	PeerDiffers Reason = "{peer} was started with another Config.Cluster, Config.Installation or moment to restore"
 	FounderLost Reason = "{peer} has met a founder that has lost its data since. The others have to elect a " +
 		"leader; if too few are left and the cluster was never used, empty all data directories"
 	ArchiveObjects     Reason = "the archive does not permit a new cluster"
 	PeerArchiveObjects Reason = "the archive of {peer} shows an earlier cluster"
 	PeerArchiveUnknown Reason = "{peer} has yet to list its archive"
-	NothingToRestore   Reason = "Config.RestoreTo is set, but the archive has no history: check Config.Archive, " +
+	NothingToRestore   Reason = "a moment to restore is set, but the archive has no history: check Config.Archive, " +
 		"or remove the setting"
 	NotFirst   Reason = "the first founder, {peer}, has to begin"
 	Listening  Reason = "members of an earlier cluster may still call"

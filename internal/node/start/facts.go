@@ -30,6 +30,8 @@ type Directory struct {
 	// Spent is the value of Settings.Over with which the node has run, or else the moment to which its cluster was
 	// restored.
 	Spent int64
+	// Refused is the last value of Settings.Over that the node has refused.
+	Refused int64
 	// Borrowed says that a tool is working on the directory.
 	Borrowed bool
 }
@@ -58,6 +60,8 @@ type Settings struct {
 	BoundedWait bool // the program may open the other nodes only after this one
 	// Over is the moment to restore, in ms since the epoch, if the restore may replace data. Otherwise it is 0.
 	Over int64
+	// Future says that Over was in the future when the node started.
+	Future bool
 }
 
 // Strict reports whether silence keeps the node from founding a cluster.
@@ -86,6 +90,7 @@ type Peer struct {
 	Embargoed         bool    // its cluster was restored, and has yet to serve
 	Differs           bool    // it has other founders, another installation or another moment to restore
 	SameMoment        bool    // it has the same moment to restore
+	Refused           bool    // it has refused the moment in Settings.Over
 	Archive           Archive // its own verdict, if it is Blank
 	// The members whose incarnation it has recorded, as it does before any exchange with them.
 	Met  []uint64

@@ -1,5 +1,7 @@
 package start
 
+import "slices"
+
 // Fate is what a restore over data means for a directory, according to the archive.
 type Fate int
 
@@ -13,7 +15,7 @@ const (
 
 // The reasons to wait that only a restore over data has.
 const (
-	OldClusterRuns Reason = "{peer} still runs the cluster that Config.RestoreOver replaces: " +
+	OldClusterRuns Reason = "{peer} still runs the cluster that the restore replaces: " +
 		"restart all nodes with the same settings"
 	NotInArchive Reason = "the archive has no line of the cluster of this data directory: correct Config.Archive, " +
 		"or use an empty directory"
@@ -22,7 +24,12 @@ const (
 // MayGiveUp reports whether a restore may replace the content of a directory. Only the archive can tell whether it
 // does.
 func MayGiveUp(dir Directory, s Settings) bool {
-	return s.Over != 0 && dir.Condition != Empty && dir.Spent != s.Over
+	return s.Over != 0 && !s.Future && dir.Condition != Empty && dir.Spent != s.Over && dir.Refused != s.Over
+}
+
+// IsRefused reports whether another member has refused the moment, which may have passed since.
+func IsRefused(dir Directory, peers []Peer) bool {
+	return slices.ContainsFunc(peers, func(p Peer) bool { return p.Refused && p.ClusterID == dir.ClusterID })
 }
 
 // restoreOver decides for a directory for which MayGiveUp holds. A directory that is given up counts as empty, but only
@@ -30,13 +37,13 @@ func MayGiveUp(dir Directory, s Settings) bool {
 // it.
 func (f Facts) restoreOver() Decision {
 	f.Settings.Over = 0
-	switch f.Fate {
-	case FateUnknown:
-		return wait(ArchiveObjects, nil)
-	case Unarchived:
-		return wait(NotInArchive, nil)
-	case Kept:
+	switch {
+	case f.Fate == Kept, IsRefused(f.Dir, f.Peers):
 		return Decide(f)
+	case f.Fate == FateUnknown:
+		return wait(ArchiveObjects, nil)
+	case f.Fate == Unarchived:
+		return wait(NotInArchive, nil)
 	}
 	witness, _ := f.witnesses()
 	if witness != nil && (!witness.SameMoment || witness.ClusterID == f.Dir.ClusterID) {

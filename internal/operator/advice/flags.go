@@ -21,6 +21,7 @@ var flagNames = strings.NewReplacer(
 	"Config.RestoreTo", "--restore-to",
 	"Config.RestoreIdentities", "--restore-identity",
 	"Config.ArchiveNewLine", "--archive-new-line",
+	"Config.OverwriteTo", "--overwrite-to",
 	"Config.RestoreOver", "--restore-over",
 	"Config.Archive", "--archive",
 )

@@ -119,7 +119,8 @@ type rolloutRestoreCmd struct {
 }
 
 func (*rolloutRestoreCmd) uses() []string {
-	return toConnect(toStore("archive", "restore-to", "restore-over", "restore-identity", "installation")...)
+	return toConnect(
+		toStore("archive", "restore-to", "overwrite-to", "restore-over", "restore-identity", "installation")...)
 }
 
 // Run is called by kong.

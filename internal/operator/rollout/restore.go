@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"redoubt"
 	"redoubt/internal/archive"
@@ -15,63 +14,55 @@ import (
 
 // Restoration is the restore that the settings of a revision ask for.
 type Restoration struct {
-	Archive      objectstore.Store
-	Encrypts     bool // the nodes have recipients
-	Identities   archive.Identities
-	Installation string
-	Moment       time.Time
-	Over         bool // pods with data restore too
-	Refuse       bool // a restore that is due is an error
+	Archive lineage.Config // as lineage.Foresee needs it
+	Refuse  bool           // a restore that is due is an error
 }
 
 // RestorationOf returns the restoration that the settings of the new pods ask for.
 func RestorationOf(cfg redoubt.Config) (Restoration, error) {
-	if cfg.RestoreTo.IsZero() || cfg.Archive == "" {
-		return Restoration{}, errors.New("rollout restore needs --archive and --restore-to")
+	if cfg.RestoreTo.IsZero() && cfg.OverwriteTo.IsZero() || cfg.Archive == "" {
+		return Restoration{}, errors.New("rollout restore needs --archive, and --restore-to or --overwrite-to")
 	}
 	store, err := objectstore.Open(cfg.Archive, objectstore.S3Options{Endpoint: cfg.S3Endpoint, Region: cfg.S3Region})
 	if err != nil {
 		return Restoration{}, err
 	}
 	identities, err := archive.ParseIdentities(cfg.RestoreIdentities)
-	return Restoration{
-		Archive:      store,
+	want := lineage.Config{
+		Location:     store,
 		Identities:   identities,
 		Encrypts:     len(cfg.ArchiveRecipients) > 0,
-		Moment:       cfg.RestoreTo,
+		RestoreTo:    cfg.RestoreTo,
 		Over:         cfg.RestoreOver,
 		Installation: cfg.Installation,
-	}, err
+	}
+	if !cfg.OverwriteTo.IsZero() {
+		want.RestoreTo = cfg.OverwriteTo
+		want.Fallback = cfg.RestoreTo
+		want.Over = true
+	}
+	return Restoration{Archive: want}, err
 }
 
 // Restore deletes the StatefulSets whose pods have to restore, and Helm then creates them with the new settings. A
 // rolling update would stall, because no pod is ready before all have restarted.
 func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoration) error {
+	plan, unfit := lineage.Foresee(ctx, want.Archive)
 	var sets []string
 	err := r.until(ctx, r.Patience/8, func() (err error) { // a new role may not be in effect yet
-		sets, err = r.setsToRestart(ctx, api, want.Over)
+		sets, err = r.setsToRestart(ctx, api, plan.Over)
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	if len(sets) == 0 && !want.Over {
-		r.say("nothing is restored: pods with data restore only with archive.restoreOver=true")
-		return nil
-	}
-	plan, err := lineage.Foresee(ctx, lineage.Config{
-		Location:     want.Archive,
-		Encrypts:     want.Encrypts,
-		Identities:   want.Identities,
-		Installation: want.Installation,
-		RestoreTo:    want.Moment,
-		Over:         want.Over,
-	})
-	moment := archive.FormatTime(want.Moment)
+	moment := archive.FormatTime(plan.At)
 	switch {
 	case err != nil:
-		return fmt.Errorf("nothing was changed: correct the values, or unset archive.restoreTo. "+
-			"%s cannot be restored: %w", moment, err)
+		return err
+	case len(sets) == 0 && !plan.Over:
+		r.say("nothing is restored: pods with data restore only with a new archive.overwriteTo")
+		return nil
+	case unfit != nil:
+		return fmt.Errorf("nothing was changed: correct the values, or unset the moment. "+
+			"%s cannot be restored: %w", moment, unfit)
 	case plan.Spent:
 		r.say("nothing is restored: the cluster has already served with the moment %s. To restore, choose another one",
 			moment)
@@ -84,7 +75,7 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoratio
 		return fmt.Errorf("nothing was changed: the cluster had fewer shards at %s, so also set shards=%d",
 			moment, plan.Shards)
 	}
-	if want.Over { // Prepare could not drain a surplus shard once the home has stopped
+	if plan.Over { // Prepare could not drain a surplus shard once the home has stopped
 		surplus := r.surplusSets(ctx)
 		if len(surplus) > 0 && plan.Shards > r.Shards {
 			return fmt.Errorf("nothing was changed: %s may have had keys at %s, so lower shards in a separate upgrade",
@@ -92,13 +83,13 @@ func (r *Rollout) Restore(ctx context.Context, api *kube.Client, want Restoratio
 		}
 		sets = append(surplus, sets...) // the home stays if the role does not name the surplus
 	}
-	if err := checkServing(ctx, api, sets, want.Moment, plan.LastWrite); err != nil {
+	if err := checkServing(ctx, api, sets, plan.At, plan.LastWrite); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
 	r.say("the archive has %s, and was last written at %s", moment, archive.FormatTime(plan.LastWrite))
 	if err := r.deleteSets(ctx, api, sets); err != nil {
 		return fmt.Errorf("%w. The volumes are untouched: repeat the upgrade to restore, "+
-			"or upgrade without archive.restoreTo to resume", err)
+			"or upgrade without the moment to resume", err)
 	}
 	r.say("done: the pods have stopped, and restore at their next start")
 	return nil

@@ -29,11 +29,11 @@ func checkServing(ctx context.Context, api *kube.Client, sets []string, moment, 
 	case serving == "":
 	case down != "":
 		return fmt.Errorf("%s is down, but %s serves and would be taken back too. To restore only the shards "+
-			"without data, set archive.restoreOver=false. To restore all, "+
-			"first upgrade with replicas=0 and without archive.restoreTo", down, serving)
+			"without data, set archive.restoreTo, without archive.overwriteTo and archive.restoreOver. "+
+			"To restore all, first upgrade with replicas=0 and without the moment", down, serving)
 	case moment.After(lastWrite):
 		return fmt.Errorf("the archive ends before the moment, at %s, and %s may have later writes. Check the "+
-			"moment's zone and the archive's status. To restore that end, set archive.restoreTo=%s",
+			"moment's zone and the archive's status. To restore that end, set archive.overwriteTo=%s",
 			archive.FormatTime(lastWrite), serving,
 			lastWrite.UTC().Format(time.RFC3339Nano))
 	}

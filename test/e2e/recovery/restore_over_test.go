@@ -24,7 +24,7 @@ func relaunchOver(moment string, nodes ...*nodetest.Process) {
 		p.Kill()
 	}
 	for _, p := range nodes {
-		p.Env = append(p.Env, "REDOUBT_RESTORE_OVER=true", "REDOUBT_RESTORE_TO="+moment)
+		p.Env = append(p.Env, "REDOUBT_OVERWRITE_TO="+moment)
 		p.Launch()
 	}
 }
@@ -125,16 +125,15 @@ func TestRestoreOverKeepsData(t *testing.T) {
 		awaitInLog(t, stranger, "no line of the cluster of this data directory")
 
 		p.Kill()
-		p.Env = append(p.Env, "REDOUBT_RESTORE_OVER=false", "REDOUBT_RESTORE_TO="+moment)
+		p.Env = append(p.Env, "REDOUBT_OVERWRITE_TO=", "REDOUBT_RESTORE_TO="+moment)
 		p.Start()
 		harness.SetArchived(t, p, "later")
 		harness.AwaitKeyCount(t, p, 0, "early")
-		relaunchOver(moment, p) // the second flag was forgotten at first
+		relaunchOver(moment, p) // the wrong flag was used at first
 		harness.AwaitKeyCount(t, p, 1, "early")
 
-		second := time.Now().Add(time.Hour).Format(time.RFC3339Nano)
 		harness.SetArchived(t, p, "new")
-		relaunchOver(second, p)
+		relaunchOver(time.Now().Format(time.RFC3339Nano), p)
 		harness.AwaitKeyCount(t, p, 1, "new")
 		relaunchOver(moment, p) // a rollback: only the archive knows the first moment now
 		harness.AwaitKeyCount(t, p, 1, "new")

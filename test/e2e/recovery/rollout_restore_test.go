@@ -98,7 +98,7 @@ func TestRolloutRestore(t *testing.T) {
 		t.Log(out)
 	}
 	over := key + " --restore-over "
-	check(1, "", "only with archive.restoreOver", outcome{})
+	check(1, "", "only with a new archive.overwriteTo", outcome{})
 	check(0, key, "the pods have stopped", outcome{stops: true})
 	check(1, over, "the pods have stopped", outcome{stops: true})
 	for flags, says := range map[string]string{
