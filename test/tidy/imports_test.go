@@ -109,7 +109,7 @@ var rules = map[string]rule{
 			"server/internal/monitoring/recorder", "server/internal/remote/relay",
 			"server/internal/monitoring/slowlog", "server/internal/remote/source", "server/internal/monitoring/stats",
 			"server/internal/syntax", "server/internal/remote/topology", "server/internal/keywatch/tracking",
-			"internal/system/network", "server/internal/monitoring/hotkeys",
+			"internal/system/cpu", "internal/system/network", "server/internal/monitoring/hotkeys",
 		},
 		outside: []string{"go.uber.org/zap"},
 	},
@@ -156,7 +156,7 @@ var rules = map[string]rule{
 		"server/internal/remote/relay",
 	}},
 	"server/internal/monitoring/hotkeys": {inside: []string{
-		"fsm", "internal/command", "internal/redis/resp", "internal/redis/slots", "server/internal/monitoring/stats",
+		"fsm", "internal/command", "internal/redis/resp", "internal/redis/slots", "internal/system/cpu",
 		"server/internal/syntax",
 	}},
 	"server/internal/monitoring/monitor": {inside: []string{

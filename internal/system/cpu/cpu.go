@@ -24,11 +24,16 @@ type Stats struct {
 // Read returns the current statistics. Values that the system does not provide are 0.
 func Read() Stats {
 	s := readCgroups(os.DirFS("/"))
-	var usage syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) == nil {
-		s.Time = time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-	}
+	user, system := Times()
+	s.Time = user + system
 	return s
+}
+
+// Times returns the CPU time that this process has used.
+func Times() (user, system time.Duration) {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // a failure leaves zeros
+	return time.Duration(usage.Utime.Nano()), time.Duration(usage.Stime.Nano())
 }
 
 func readCgroups(root fs.FS) (s Stats) {

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"redoubt/internal/system/cpu"
 	"redoubt/server/internal/admission/faces"
-	"redoubt/server/internal/monitoring/stats"
 	"redoubt/server/internal/syntax"
 )
 
@@ -108,7 +108,7 @@ func okOrErr(ok bool) string {
 }
 
 func infoCPU(t *infoText) {
-	user, system := stats.CPUTimes()
+	user, system := cpu.Times()
 	t.line("used_cpu_sys", fmt.Sprintf("%.6f", system.Seconds()))
 	t.line("used_cpu_user", fmt.Sprintf("%.6f", user.Seconds()))
 	t.lines("0.000000", "used_cpu_sys_children", "used_cpu_user_children")

@@ -10,7 +10,7 @@ import (
 
 	"redoubt/fsm"
 	"redoubt/internal/command"
-	"redoubt/server/internal/monitoring/stats"
+	"redoubt/internal/system/cpu"
 )
 
 // reportedKeys is well above countMax, because a key that is heavy in the sum may rank low on some nodes.
@@ -39,7 +39,7 @@ func (t *Tracker) Start(o Options) {
 	t.report = &Report{Options: o}
 	t.cpu, t.net = table{}, table{}
 	t.started = time.Now()
-	t.user, t.system = stats.CPUTimes()
+	t.user, t.system = cpu.Times()
 	if o.Seconds > 0 {
 		t.timer = time.AfterFunc(time.Duration(o.Seconds)*time.Second, func() { t.Stop() })
 	}
@@ -112,7 +112,7 @@ func (t *Tracker) Report() *Report {
 
 func (t *Tracker) updateLocked() {
 	if r := t.report; t.Active() {
-		user, system := stats.CPUTimes()
+		user, system := cpu.Times()
 		r.User, r.System = user-t.user, system-t.system
 		r.Elapsed = time.Since(t.started)
 		r.CPU.Keys, r.Net.Keys = t.cpu.heaviest(reportedKeys), t.net.heaviest(reportedKeys)
