@@ -11,12 +11,15 @@ const Redacted = "(redacted)"
 
 var (
 	// secretParameter also matches parameters that only other servers have, since a refused call is shown too.
-	secretParameter = regexp.MustCompile(`(?i)(pass|password|auth|secret|masteruser)$`)
+	secretParameter = regexp.MustCompile(`(?i)(pass|password|auth|secret|token|masteruser)$`)
 	// publicRule matches one word of the ACL rules that are not about a password. An invalid rule may be a password
 	// whose ">" was forgotten.
 	publicRule = regexp.MustCompile(`(?i)^[("']*([-+~%&].*|db=.*|on|off|nopass|nocommands|reset|clearselectors|` +
 		`(all|reset)(keys|channels|commands|dbs|pass)|(skip-)?sanitize-payload)?[)"']*$`)
 )
+
+// IsSecretParameter reports whether the value of a CONFIG parameter must not be shown.
+func IsSecretParameter(name string) bool { return secretParameter.MatchString(name) }
 
 // WithoutSecrets is Spec.WithoutSecrets for a call of any command. It always returns a copy.
 func (t *Table) WithoutSecrets(args [][]byte) [][]byte {
@@ -64,7 +67,7 @@ func (s *Spec) WithoutSecrets(args [][]byte) [][]byte {
 		}
 	case "CONFIG SET", "SENTINEL SET":
 		for i := -s.Arity - 2; i < len(args); i += 2 { // the shortest call has one name and one value
-			if secretParameter.Match(args[i]) {
+			if IsSecretParameter(string(args[i])) {
 				hide(i+1, 1)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gomodule/redigo/redis"
 
+	"redoubt/internal/command"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/redis/redisreply"
 )
@@ -80,10 +81,7 @@ func inspect(node client.Target, opts Options) (text string) {
 	return text
 }
 
-var (
-	skippedKey    = regexp.MustCompile(`(?m)^follow_left_out\d+:.*\n`)
-	secretSetting = regexp.MustCompile(`(pass|password|auth|secret|token)$`)
-)
+var skippedKey = regexp.MustCompile(`(?m)^follow_left_out\d+:.*\n`)
 
 func formatInfo(reply any, withArguments bool) string {
 	text := strings.ReplaceAll(redisreply.Raw(reply), "\r\n", "\n")
@@ -96,8 +94,8 @@ func formatInfo(reply any, withArguments bool) string {
 func formatSettings(reply any, _ bool) (text string) {
 	settings, _ := redis.StringMap(reply, nil)
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		if settings[name] != "" && secretSetting.MatchString(name) {
-			settings[name] = "(redacted)"
+		if settings[name] != "" && command.IsSecretParameter(name) {
+			settings[name] = command.Redacted
 		}
 		text += fmt.Sprintf("%s %q\n", name, settings[name])
 	}
