@@ -17,9 +17,6 @@ func (g *Internal) Health() health.Summary { return g.health.summary() }
 // HearsLeader reports whether this node and its leader currently exchange heartbeats. It does not block.
 func (g *Internal) HearsLeader() bool { return g.health.hearsLeader() }
 
-// liveHeartbeats is for how many heartbeat intervals a message shows that its sender runs.
-const liveHeartbeats = 3
-
 var probePadding [health.LargeFrame]byte
 
 // healthMonitor connects the group to package health, which explains the model. It exchanges reports and probes, and
@@ -69,7 +66,7 @@ func (h *healthMonitor) isDependable(id uint64) bool {
 
 func (h *healthMonitor) tick() {
 	if lead := h.state.lead; h.state.followsLeader() {
-		h.leaderLiveTill.Store(int64(h.state.heard[lead] + liveHeartbeats*h.time.heartbeat()))
+		h.leaderLiveTill.Store(int64(h.state.heard[lead] + health.LiveHeartbeats*h.time.heartbeat()))
 	}
 	if h.time.now() >= h.due {
 		h.refresh()

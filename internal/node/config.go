@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"redoubt/fsm"
+	"redoubt/internal/cluster/health"
 	"redoubt/internal/command"
 	"redoubt/internal/node/datadir"
 	"redoubt/internal/shard/link"
@@ -288,9 +289,9 @@ func (c Config) validate() error {
 	case c.ElectionTimeout < 4*c.HeartbeatInterval:
 		return fmt.Errorf("election timeout must be at least four heartbeat intervals (%v), not %v",
 			4*c.HeartbeatInterval, c.ElectionTimeout)
-	case c.MaxStaleness > 0 && c.MaxStaleness < liveHeartbeats*c.HeartbeatInterval:
-		return fmt.Errorf("max staleness must be at least %d heartbeat intervals (%v), not %v", liveHeartbeats,
-			liveHeartbeats*c.HeartbeatInterval, c.MaxStaleness)
+	case c.MaxStaleness > 0 && c.MaxStaleness < health.LiveHeartbeats*c.HeartbeatInterval:
+		return fmt.Errorf("max staleness must be at least %d heartbeat intervals (%v), not %v",
+			health.LiveHeartbeats, health.LiveHeartbeats*c.HeartbeatInterval, c.MaxStaleness)
 	case c.RequestTimeout < c.ElectionTimeout:
 		return fmt.Errorf("request timeout %v is shorter than the election timeout %v",
 			c.RequestTimeout, c.ElectionTimeout)

@@ -228,9 +228,6 @@ func (r *reporter) addProgress(members []nodeinfo.Member, timeout time.Duration)
 	return nil
 }
 
-// liveHeartbeats is for how many heartbeats after its latest answer the leader counts as live.
-const liveHeartbeats = 3
-
 func (r *reporter) view() nodeinfo.View {
 	v := r.group.View()
 	view := nodeinfo.View{Role: v.Role, Term: v.Term, Leader: v.Leader}
@@ -241,7 +238,8 @@ func (r *reporter) view() nodeinfo.View {
 	}
 	age := r.catchUp.Staleness()
 	// A node that is slow or catching up is stale through no fault of the leader.
-	view.Live = v.Leader == r.id.NodeID || age >= 0 && age < liveHeartbeats*r.heartbeat || r.group.HearsLeader()
+	view.Live = v.Leader == r.id.NodeID || age >= 0 && age < health.LiveHeartbeats*r.heartbeat ||
+		r.group.HearsLeader()
 	return view
 }
 

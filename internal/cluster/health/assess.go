@@ -42,6 +42,9 @@ const (
 	Fit
 )
 
+// LiveHeartbeats is for how many heartbeat intervals a message shows that its sender runs.
+const LiveHeartbeats = 3
+
 // Verdict is the judgement of one member.
 type Verdict struct {
 	Alive bool
