@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"sync/atomic"
 
@@ -62,10 +61,8 @@ func (g *gateway) admit(
 
 // isDiagnostic reports whether a call inspects the node, or belongs to the login by which tools get to do so.
 func isDiagnostic(e *commands.Entry, args [][]byte) bool {
-	if e.Spec.Name == "ACL LOG" && bytes.EqualFold(args[len(args)-1], []byte("RESET")) {
-		return false
-	}
-	return e.Diagnoses || e.Spec.Name == "RAFT CHALLENGE" || e.Spec.Name == "RAFT JOIN" && command.LogsIn(args[2:])
+	return e.Diagnoses && !e.IsAudited(args) ||
+		e.Spec.Name == "RAFT CHALLENGE" || e.Spec.Name == "RAFT JOIN" && command.LogsIn(args[2:])
 }
 
 // awaitVersionAfter waits for the version of the cluster to rise if a call was refused because of it, and reports
