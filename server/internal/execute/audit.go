@@ -2,6 +2,7 @@ package execute
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"redoubt/fsm"
@@ -24,12 +25,6 @@ const (
 	auditBurst = 64
 )
 
-// intent is an audited call that has no outcome yet.
-type intent struct {
-	call  *[]byte // the address of its first argument, which identifies a call that is attempted again
-	event auditlog.Event
-}
-
 // attribute adds the client to an event.
 func (c *Client) attribute(e auditlog.Event) auditlog.Event {
 	e.Addr, _ = c.Front.ShownAs()
@@ -40,14 +35,10 @@ func (c *Client) attribute(e auditlog.Event) auditlog.Event {
 	return e
 }
 
-func (c *Client) findIntent(args [][]byte) int {
-	return slices.IndexFunc(c.intents, func(i intent) bool { return i.call == &args[0] })
-}
-
 // auditIntent announces a call if it is audited. actAs replaces the user, unless it is empty.
 func (c *Client) auditIntent(e *commands.Entry, db int, args [][]byte, actAs string) {
 	log := &c.Config.Recorder.Audit
-	if !e.IsAudited(args) || !log.On.Load() || c.IsPeer || c.IsProxied || c.findIntent(args) >= 0 {
+	if !e.IsAudited(args) || !log.On.Load() || c.IsPeer || c.IsProxied || c.intents[&args[0]] != nil {
 		return
 	}
 	event := c.attribute(auditlog.Event{
@@ -58,10 +49,10 @@ func (c *Client) auditIntent(e *commands.Entry, db int, args [][]byte, actAs str
 	})
 	event.User = cmp.Or(actAs, event.User)
 	log.Write(event)
-	c.intents = append(c.intents, intent{
-		call:  &args[0],
-		event: event,
-	})
+	if c.intents == nil {
+		c.intents = make(map[*[]byte]*auditlog.Event)
+	}
+	c.intents[&args[0]] = &event
 	if len(c.intents)%auditBurst == 0 {
 		c.syncAudit()
 	}
@@ -93,11 +84,10 @@ func (c *Client) syncAudit() {
 
 // AuditOutcome writes the outcome of a call, if it was announced.
 func (c *Client) AuditOutcome(args [][]byte, reply *resp.Reply) {
-	i := c.findIntent(args)
-	if i < 0 {
+	if len(c.intents) == 0 || c.intents[&args[0]] == nil {
 		return
 	}
-	event := c.attribute(c.intents[i].event) // a transaction may have logged in meanwhile
+	event := c.attribute(*c.intents[&args[0]]) // a transaction may have logged in meanwhile
 	event.Outcome = auditlog.OK
 	if reply.IsError() {
 		event.Outcome = auditlog.Failed
@@ -107,7 +97,7 @@ func (c *Client) AuditOutcome(args [][]byte, reply *resp.Reply) {
 		event.Outcome = auditlog.Unknown
 	}
 	c.Config.Recorder.Audit.Write(event)
-	c.intents = slices.Delete(c.intents, i, i+1)
+	delete(c.intents, &args[0])
 	if len(c.intents)%auditBurst == 0 {
 		c.syncAudit()
 	}
@@ -115,9 +105,13 @@ func (c *Client) AuditOutcome(args [][]byte, reply *resp.Reply) {
 
 // EndAudit gives an outcome to the announced calls that have got no reply of their own.
 func (c *Client) EndAudit(outcome auditlog.Outcome) {
-	for _, i := range c.intents {
-		i.event.Outcome = outcome
-		c.Config.Recorder.Audit.Write(i.event)
+	if c.intents == nil {
+		return
+	}
+	byID := func(a, b *auditlog.Event) int { return cmp.Compare(a.ID, b.ID) }
+	for _, event := range slices.SortedFunc(maps.Values(c.intents), byID) {
+		event.Outcome = outcome
+		c.Config.Recorder.Audit.Write(*event)
 	}
 	c.intents = nil
 }

@@ -15,6 +15,7 @@ import (
 	"redoubt/server/internal/admission/access"
 	"redoubt/server/internal/memory/cursors"
 	"redoubt/server/internal/memory/quota"
+	"redoubt/server/internal/monitoring/auditlog"
 	"redoubt/server/internal/monitoring/recorder"
 	"redoubt/server/internal/socket/connection"
 )
@@ -79,10 +80,12 @@ type Client struct {
 	Cache   *Cache
 
 	// These describe the current segment. A Backend sets Routed when it turns to the router.
-	Waits   phase.Times
-	Routed  bool
-	busy    time.Duration // how long the engine has run its requests
-	intents []intent
+	Waits  phase.Times
+	Routed bool
+	busy   time.Duration // how long the engine has run its requests
+	// intents are the audited calls that have no outcome yet. The key is the address of the first argument, which
+	// identifies a call that is attempted again.
+	intents map[*[]byte]*auditlog.Event
 
 	// Pipelines is set if the client submits again the calls that Run has left unanswered.
 	Pipelines bool
