@@ -1,6 +1,7 @@
 package s3model
 
 import (
+	"cmp"
 	"crypto/md5"
 	"encoding/base64"
 	"fmt"
@@ -28,6 +29,7 @@ type Server struct {
 	uploads     map[string]map[int][]byte
 	lastID      int
 	quota       int
+	scanned     int // the bytes at the last Scan, or 0
 	listingBody string
 }
 
@@ -48,6 +50,13 @@ func (s *Server) SetQuota(bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.quota = bytes
+}
+
+// Scan counts the bytes of a bucket that is not empty. From then on the quota applies to the last count, as in MinIO.
+func (s *Server) Scan() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scanned = s.usage().Bytes
 }
 
 // SetListingBody makes the server answer listings with status 200 and this body, unless the body is empty.
@@ -135,7 +144,7 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, key string, body 
 	switch query := r.URL.Query(); {
 	case s.behaviour.NoVersionRights && (query.Has("versions") || query.Has("versionId")):
 		deny(w)
-	case r.Method == http.MethodPut && s.quota > 0 && s.usage().Bytes+len(body) >= s.quota:
+	case r.Method == http.MethodPut && s.quota > 0 && cmp.Or(s.scanned, s.usage().Bytes)+len(body) >= s.quota:
 		refuse(w, http.StatusBadRequest, "XMinioAdminBucketQuotaExceeded")
 	case query.Has("location"):
 		fmt.Fprint(w, "<LocationConstraint/>")

@@ -284,6 +284,7 @@ func (p *pruner) publish(earlier archive.Size) {
 	p.board.update(func(own *report, _ *troubles) {
 		own.Usage.Size = own.Usage.Minus(earlier).Plus(p.last.size)
 		own.Usage.Oldest = oldest
+		own.Usage.Quota = p.quota.bytes
 		own.Usage.Shortened = own.Usage.Shortened && young
 	})
 }

@@ -264,19 +264,19 @@ func TestBurstFillsTheLimit(t *testing.T) {
 	}
 }
 
-// TestFullStore: a store that stays full costs a part of the history once, also if no node can open the archive.
+// TestFullStore: a store that stays full does not cost the whole history, also if no node can open the archive.
 func TestFullStore(t *testing.T) {
 	c := newBusyCluster(t, func(cfg *Config) { cfg.ReplayBytes, cfg.BaseInterval = 1, 10*time.Second })
-	c.load(2*time.Minute, nil)
+	c.load(4*time.Minute, nil)
 	before := c.stored().Bytes
 	c.refuse(func() bool { return true })
 	c.restart(0, false)
 	c.restart(1, false)
 	for range 10 {
 		c.load(10*time.Second, nil)
-		c.now += quotaLife
+		c.now += time.Hour
 	}
-	if after := c.stored().Bytes; after >= before || after < before/2 {
+	if after := c.stored().Bytes; after > before/shares || after < before/shares/2 {
 		t.Fatalf("the archive has gone from %d to %d bytes", before, after)
 	}
 	c.now += week
@@ -287,7 +287,7 @@ func TestFullStore(t *testing.T) {
 	for _, a := range c.nodes {
 		a.cfg.ReplayBytes = 0
 	}
-	c.refuse(func() bool { return c.stored().Bytes > 2*before })
+	c.refuse(func() bool { return c.stored().Bytes > before })
 	c.load(10*time.Minute, nil)
 	c.wantWhole()
 }

@@ -3,6 +3,7 @@ package archiver
 import (
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -66,4 +67,55 @@ func TestLimitBelowTheQuota(t *testing.T) {
 	c.refuse(c.exceedsQuota)
 	c.load(5*time.Minute, nil)
 	c.wantWhole()
+}
+
+// newLongHistory returns a cluster with many bases, which makes further ones only for lack of room.
+func newLongHistory(t *testing.T) *busyCluster {
+	c := newBusyCluster(t, func(cfg *Config) { cfg.ReplayBytes, cfg.BaseInterval = 1, 5*time.Second })
+	c.load(2*time.Minute, nil)
+	for _, a := range c.nodes {
+		a.cfg.ReplayBytes = 0
+	}
+	c.valueBytes = 1
+	return c
+}
+
+// TestQuotaBelowTheSize: the archive shrinks to a quota that it has long passed, and not much further.
+func TestQuotaBelowTheSize(t *testing.T) {
+	for percent, pauses := range map[int64]int{95: 0, 60: 0, 30: 3} {
+		t.Run(fmt.Sprint(percent), func(t *testing.T) {
+			c := newLongHistory(t)
+			quota := c.stored().Bytes * percent / 100
+			c.refuse(func() bool { return c.stored().Bytes > quota })
+			c.load(40*time.Second, nil)
+			for range pauses {
+				c.now += quotaLife
+				c.load(10*time.Second, nil)
+			}
+			c.wantWhole()
+			if size := c.stored().Bytes; size < quota*2/3 {
+				t.Errorf("a quota of %d bytes has left %d", quota, size)
+			}
+		})
+	}
+}
+
+// TestDeletionsNoticedLate: a store that counts its bytes after minutes keeps half of the history. The log of those
+// minutes comes in segments that fit.
+func TestDeletionsNoticedLate(t *testing.T) {
+	c := newLongHistory(t)
+	before := c.stored().Bytes
+	c.refuse(func() bool { return true })
+	c.valueBytes = 100
+	c.load(quotaLife/2, nil)
+	if size := c.stored().Bytes; size < before*45/100 {
+		t.Errorf("the archive has gone from %d to %d bytes", before, size)
+	}
+	c.memory.SetFault(nil)
+	c.wantWhole()
+	for o := range c.store.List(t.Context(), "", "") {
+		if o.Size > before/shares {
+			t.Errorf("%s has %d bytes under a quota of %d", o.Name, o.Size, before)
+		}
+	}
 }

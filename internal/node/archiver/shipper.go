@@ -142,7 +142,8 @@ func (s *shipper) ship(ctx context.Context, status raftnode.Status) (more bool, 
 		since = status.FirstIndex - 1
 	}
 	s.backlog.sampleHash(status, own.Index)
-	entries, size, err := readLog(s.cfg.Log, first, durable, s.cfg.segmentLimit())
+	limit := min(s.cfg.segmentLimit(), cmp.Or(own.Usage.Quota/shares, Unlimited)) // it has to fit what pruning frees
+	entries, size, err := readLog(s.cfg.Log, first, durable, limit)
 	if len(entries) == 0 || err != nil {
 		return false, err
 	}

@@ -14,6 +14,7 @@ type usage struct {
 	Shortened bool   `json:"shortened"` // moments within Config.Keep were given up for lack of room
 	Merged    uint64 `json:"merged"`    // no segment up to this entry is still to be merged
 	Outgrown  uint64 `json:"outgrown"`  // the index of a base that needs a successor, so that its log can be given up
+	Quota     int64  `json:"quota"`     // the estimated bytes that the store grants, or 0
 	// CatchingUp is set while a line that was just counted is cut to its limit. That takes hours if the limit is new,
 	// and the line has a million segments, so the log is shipped meanwhile.
 	CatchingUp bool `json:"catching_up"`

@@ -1,6 +1,7 @@
 package s3_test
 
 import (
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -96,6 +97,30 @@ func TestFullBucketRecovers(t *testing.T) {
 	n.Args = append(n.Args, "--archive-keep", "1s")
 	n.Start()
 	s.wantRestorable(n, "--identity", identityFile(t))
+}
+
+// TestLateQuota lets a bucket grow far beyond its quota before it refuses a write.
+func TestLateQuota(t *testing.T) {
+	s, model := newModelSite(t, s3model.Behaviour{})
+	n := s.single()
+	n.Start()
+	awaitArchived(n)
+	model.Scan()
+	model.SetQuota(3 << 20)
+	value := make([]byte, 50_000)
+	for range 8 {
+		for range 10 {
+			_, _ = rand.Read(value)
+			n.MustDo("SET", "v", value)
+		}
+		before := archiveOf(n)["base_index"]
+		n.MustDo("RAFT", "ARCHIVE", "BASE")
+		writeUntil(n, "another base", func() bool { return archiveOf(n)["base_index"] != before })
+	}
+	model.Scan()
+	writeUntil(n, "the archive fits", func() bool { return model.Usage().Bytes < 2900<<10 })
+	model.Scan()
+	s.wantRestorable(n)
 }
 
 // awaitLaterBase waits for a base that was begun after the call. The next one may be under way already.
