@@ -3,6 +3,9 @@ package advice
 
 import (
 	"errors"
+	"fmt"
+	"io/fs"
+	"os"
 	"strings"
 
 	"redoubt"
@@ -49,7 +52,7 @@ func advise(err error) string {
 			continue
 		}
 		if r.ofNode && errors.As(err, new(toolError)) {
-			return ""
+			return adviseOnFile(err)
 		}
 		return r.text
 	}
@@ -60,6 +63,16 @@ func advise(err error) string {
 		return `start it again; if it stops once more, "redoubt help damage" says how to replace it`
 	}
 	return ""
+}
+
+// adviseOnFile is advise for a file outside the data directory.
+func adviseOnFile(err error) string {
+	file, ok := errors.AsType[*fs.PathError](err)
+	if !ok || !errors.Is(file, fs.ErrPermission) {
+		return ""
+	}
+	return fmt.Sprintf(`this user needs access to that path and the directories above it, as by "chown %d %s"`,
+		os.Geteuid(), file.Path)
 }
 
 // isRefusedByCluster reports whether the other nodes do not admit this one. Such errors name their own remedies.

@@ -3,6 +3,7 @@ package advice
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 	"syscall"
 	"testing"
@@ -47,5 +48,12 @@ func TestAdvice(t *testing.T) {
 			c.want == "" && got != "" {
 			t.Errorf("%v: %q, want %q in it", c.err, got, c.want)
 		}
+	}
+}
+
+func TestUnreadableKey(t *testing.T) {
+	got := Explain(OfTool(&fs.PathError{Op: "open", Path: "/etc/node.key", Err: syscall.EACCES}))
+	if !strings.Contains(got, "chown") || strings.Contains(got, "--data-dir") {
+		t.Errorf("the advice is %q", got)
 	}
 }

@@ -1,26 +1,57 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
 	"redoubt"
+	"redoubt/internal/operator/advice"
 	"redoubt/internal/settings"
 )
 
+// configure is the part of a start that changes nothing: it checks the settings, and reads the files that they name.
+func configure(s *settings.Node, logger *zap.Logger) (cfg redoubt.Config, protect protection, err error) {
+	defer func() { err = advice.OfTool(err) }()
+	cfg, err = s.NodeConfig()
+	if err != nil {
+		return cfg, protect, err
+	}
+	if err := errors.Join(checkListeners(s), requireACLFileToFound(s, &cfg)); err != nil {
+		return cfg, protect, err
+	}
+	cfg.Logger = logger
+	for _, note := range s.Notes(&cfg) {
+		logger.Warn(note)
+	}
+	protect, err = loadProtection(s, &cfg, logger)
+	if err != nil {
+		return cfg, protect, err
+	}
+	if err := configureShards(s, &cfg); err != nil {
+		return cfg, protect, err
+	}
+	err = startLogin(s, &cfg)
+	return cfg, protect, err
+}
+
 // Check checks the settings as a start would, and prints its warnings. It changes nothing.
 func Check(s *settings.Node) error {
-	cfg, err := s.NodeConfig()
+	plain := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{
+		MessageKey: "message",
+		EncodeTime: zapcore.RFC3339TimeEncoder,
+	})
+	cfg, protect, err := configure(s, zap.New(zapcore.NewCore(plain, zapcore.AddSync(s.Env.Stdout()), zap.WarnLevel)))
 	if err != nil {
-		return err
-	}
-	if err := checkJoin(s, &cfg); err != nil {
 		return err
 	}
 	if err := cfg.Check(); err != nil {
 		return err
 	}
-	for _, note := range s.Notes(&cfg) {
-		fmt.Fprintln(s.Env.Stdout(), note)
+	for _, certs := range protect.certificates() {
+		certs.Reload() // it warns of a near expiry
 	}
 	switch err := checkACLFile(s); {
 	case err == nil:
@@ -29,7 +60,7 @@ func Check(s *settings.Node) error {
 		// The systemd unit runs this check, which must not keep such a node from starting.
 		fmt.Fprintf(s.Env.Stdout(), "%v\nthe node admits clients only if its cluster already has users\n", err)
 	default:
-		return err
+		return advice.OfTool(err)
 	}
 	return nil
 }

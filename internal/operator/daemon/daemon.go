@@ -60,25 +60,8 @@ func (p *program) serve(s *settings.Node, version string) error {
 	logger, out := p.newLogger(level)
 	p.env.Own(out.close) // a failed node logs until the process ends
 	defer func() { _ = out.Sync() }()
-	cfg, err := s.NodeConfig()
+	cfg, protect, err := configure(s, logger)
 	if err != nil {
-		return err
-	}
-	if err := requireACLFileToFound(s, &cfg); err != nil {
-		return err
-	}
-	cfg.Logger = logger
-	for _, note := range s.Notes(&cfg) {
-		logger.Warn(note)
-	}
-	protect, err := loadProtection(s, &cfg, logger)
-	if err != nil {
-		return err
-	}
-	if err := configureShards(s, &cfg); err != nil {
-		return err
-	}
-	if err := startLogin(s, &cfg); err != nil {
 		return err
 	}
 	ports, err := openFront(s, &cfg, protect.clients)

@@ -32,7 +32,7 @@ func startLogin(s *settings.Node, cfg *redoubt.Config) error {
 func joinLogin(s *settings.Node, cfg *redoubt.Config) (err error) {
 	cfg.JoinUser = s.JoinLogin.User
 	if cfg.JoinPassword, err = s.JoinLogin.ReadPassword(); err != nil {
-		return err
+		return fmt.Errorf("--join-password-file: %w", errors.Unwrap(err)) // err names the flag of the tools
 	}
 	secure := s.ClientTLS()
 	if s.Server.Listen == "" && len(s.Config.Join) == 0 && len(s.ShardOf) == 0 {

@@ -47,11 +47,19 @@ func (l clientListeners) prepare(s *server.Server, secure *tls.Config) (all []ne
 	return all
 }
 
+// checkListeners finds the errors of listen that need no socket.
+func checkListeners(s *settings.Node) (err error) {
+	if s.Server.Listen == "" && s.Server.TLS.Listen == "" {
+		return errors.New("--listen is empty and there is no --tls-listen: clients need one of them")
+	}
+	if s.Server.UnixSocket != "" {
+		_, err = parseSocketMode(s.Server.UnixSocketPerm)
+	}
+	return err
+}
+
 // listen opens the listeners for clients. The TLS listener is a plain TCP listener until prepare wraps it.
 func listen(s *settings.Node) (l clientListeners, err error) {
-	if s.Server.Listen == "" && s.Server.TLS.Listen == "" {
-		return l, errors.New("--listen is empty and there is no --tls-listen: clients need one of them")
-	}
 	if s.Server.Listen != "" {
 		if l.plain, err = listenWhenFree(s, s.Server.Listen); err != nil {
 			return l, fmt.Errorf("listen for clients: %w", err)

@@ -13,9 +13,9 @@ import (
 // listenLocally opens the Unix socket for clients of this machine. As in Redis, a stale socket is replaced, and perm
 // is an octal mode; 0 leaves the permissions unchanged.
 func listenLocally(on network.Network, path, perm string) (net.Listener, error) {
-	mode, err := strconv.ParseUint(perm, 8, 32)
-	if err != nil || mode > 0o777 {
-		return nil, fmt.Errorf("--unixsocketperm: %q is not between 0 and 777", perm)
+	mode, err := parseSocketMode(perm)
+	if err != nil {
+		return nil, err
 	}
 	if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeSocket != 0 {
 		if err := os.Remove(path); err != nil {
@@ -27,12 +27,20 @@ func listenLocally(on network.Network, path, perm string) (net.Listener, error) 
 		return nil, fmt.Errorf("--unixsocket: %w", err)
 	}
 	if mode != 0 {
-		if err := os.Chmod(path, fs.FileMode(mode)); err != nil {
+		if err := os.Chmod(path, mode); err != nil {
 			_ = ln.Close()
 			return nil, fmt.Errorf("--unixsocketperm: %w", err)
 		}
 	}
 	return localListener{ln}, nil
+}
+
+func parseSocketMode(perm string) (fs.FileMode, error) {
+	mode, err := strconv.ParseUint(perm, 8, 32)
+	if err != nil || mode > 0o777 {
+		return 0, fmt.Errorf("--unixsocketperm: %q is not between 0 and 777", perm)
+	}
+	return fs.FileMode(mode), nil
 }
 
 // localListener gives its clients an address, which a Unix socket does not have.
