@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode"
 
 	"redoubt"
 	"redoubt/internal/redis/conffile"
@@ -24,7 +25,12 @@ type fileReader struct {
 // take reads a line.
 func (r *fileReader) take(l *conffile.Line) error {
 	flag := r.flags[l.Name]
-	isParameter, err := server.CheckParameter(l.Name, l.Value())
+	value := l.Value()
+	isParameter, err := server.CheckParameter(l.Name, value)
+	if err != nil {
+		value = sizesInBytes(value)
+		_, err = server.CheckParameter(l.Name, value)
+	}
 	switch {
 	case flag != nil && (!flag.ofTool || !isParameter || err != nil):
 		// "timeout 5s" is a flag, "timeout 300" a parameter
@@ -40,15 +46,27 @@ func (r *fileReader) take(l *conffile.Line) error {
 		return fmt.Errorf("%s: %w", l.Name, err)
 	}
 	if l.Name == "loglevel" { // as a flag, so that the environment wins
-		r.values["log-level"] = logLevels[strings.ToLower(l.Value())]
+		r.values["log-level"] = logLevels[strings.ToLower(value)]
 		return r.once(l)
 	}
 	if before, isThere := r.parameters[l.Name]; isThere && server.TakesLines(l.Name) {
-		r.parameters[l.Name] = before + " " + l.Value()
+		r.parameters[l.Name] = before + " " + value
 		return nil
 	}
-	r.parameters[l.Name] = l.Value()
+	r.parameters[l.Name] = value
 	return r.once(l)
+}
+
+// sizesInBytes rewrites the sizes in a value for CONFIG SET, which knows only the units of Redis. They keep a unit, so
+// that "5m" does not pass for a number of seconds.
+func sizesInBytes(value string) string {
+	fields := strings.Split(value, " ")
+	for i, field := range fields {
+		if n, ok := parseSize(field); ok && strings.ContainsFunc(field, unicode.IsLetter) {
+			fields[i] = fmt.Sprintf("%db", n)
+		}
+	}
+	return strings.Join(fields, " ")
 }
 
 // logLevels maps the values of Redis's loglevel to those of log-level.

@@ -2,12 +2,14 @@ package settings
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"redoubt"
 	"redoubt/internal/system/memory"
@@ -15,8 +17,7 @@ import (
 
 // Notes returns warnings about valid settings, such as those that have no effect or leave the node short of memory.
 func (n *Node) Notes(cfg *redoubt.Config) []string {
-	notes := slices.Concat(n.file.notes, strayVariables(n.toolFlags, n.Env.Environ()))
-	notes = append(notes, n.unused()...)
+	notes := slices.Concat(n.file.notes, strayVariables(n.toolFlags, n.Env.Environ()), n.unused(), n.implausible())
 	if len(n.Config.Join) == 0 { // a joining node gets its data from the cluster
 		notes = append(notes, redisFiles(n.Config.DataDir))
 	}
@@ -65,6 +66,31 @@ func (n *Node) unused() (notes []string) {
 	}
 	return notes
 }
+
+// implausible returns warnings about values that are probably not what was meant.
+func (n *Node) implausible() (notes []string) {
+	const tiny = "--%s is only %d bytes: give it a unit, such as mb or gb"
+	total, _ := parseSize(n.Server.Parameters["maxmemory"])
+	for _, name := range slices.Sorted(maps.Keys(n.Server.Parameters)) {
+		switch limit, _ := parseSize(n.Server.Parameters[name]); {
+		case limit == 0 || !strings.HasSuffix(name, "maxmemory"):
+		case limit < minPlausibleLimit:
+			notes = append(notes, fmt.Sprintf(tiny, name, limit))
+		case total > 0 && limit > total:
+			notes = append(notes, "--"+name+" is above --maxmemory, which limits all databases together")
+		}
+	}
+	if limit := n.Server.MaxMemoryClients; limit > 0 && limit < minPlausibleLimit {
+		notes = append(notes, fmt.Sprintf(tiny, "maxmemory-clients", limit))
+	}
+	if keep := n.Config.ArchiveKeep; keep > 0 && keep < time.Hour {
+		notes = append(notes, fmt.Sprintf("--archive-keep is only %v: m means minutes, and a month is 30d", keep))
+	}
+	return notes
+}
+
+// minPlausibleLimit is above the numbers that people mean as megabytes.
+const minPlausibleLimit = 100_000
 
 // hasMoved reports whether the node listens on a specific address that differs from its advertised address.
 func hasMoved(told, listen string) bool {

@@ -89,3 +89,23 @@ func TestLowMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestImplausibleValues(t *testing.T) {
+	for lines, want := range map[string]string{
+		"maxmemory 10gb\ndb1-maxmemory 20gb": "--db1-maxmemory is above",
+		"maxmemory 10gb\ndb1-maxmemory 10gb": "",
+		"db1-maxmemory 20gb\narchive-keep 0": "",
+		"db1-maxmemory 2":                    "--db1-maxmemory is only 2 bytes",
+		"maxmemory 4096":                     "--maxmemory is only",
+		"maxmemory-clients 10":               "--maxmemory-clients is only",
+		"archive-keep 1m":                    "m means minutes",
+	} {
+		n, err := loadLines(t, lines)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(n.implausible(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%q: the notes are %q, want %q", lines, got, want)
+		}
+	}
+}

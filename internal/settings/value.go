@@ -3,7 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
-	"math"
+	"math/big"
 	"regexp"
 	"slices"
 	"strconv"
@@ -154,20 +154,34 @@ func retention(field *time.Duration, rules ...rule) Value {
 	})
 }
 
-// sizeUnits are those of Redis.
+// sizeUnits extend those of Redis.
 var sizeUnits = map[string]int64{
-	"": 1, "k": 1e3, "m": 1e6, "g": 1e9,
-	"b": 1, "kb": 1 << 10, "mb": 1 << 20, "gb": 1 << 30,
+	"": 1, "k": 1e3, "m": 1e6, "g": 1e9, "t": 1e12,
+	"b": 1, "kb": 1 << 10, "mb": 1 << 20, "gb": 1 << 30, "tb": 1 << 40,
+	"ki": 1 << 10, "mi": 1 << 20, "gi": 1 << 30, "ti": 1 << 40,
+	"kib": 1 << 10, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40,
 }
 
+var sizeSyntax = regexp.MustCompile(`^([-+]?\d+(\.\d+)?)([a-z]*)$`)
+
 func size(field *int64, rules ...rule) Value {
-	return numeric(field, rules, "a size such as 67108864, 64mb or 1gb", func(text string) (int64, bool) {
-		text = strings.ToLower(text)
-		digits := strings.TrimRight(text, "kmgb")
-		unit, known := sizeUnits[text[len(digits):]]
-		n, err := strconv.ParseInt(digits, 10, 64)
-		return n * unit, known && err == nil && n >= 0 && n <= math.MaxInt64/unit
-	})
+	return numeric(field, rules, "a size such as 67108864, 64mb or 1.5gb", parseSize)
+}
+
+// parseSize rounds down to whole bytes. It refuses a fraction without a unit, which was probably forgotten.
+func parseSize(text string) (int64, bool) {
+	match := sizeSyntax.FindStringSubmatch(strings.ToLower(text))
+	if match == nil {
+		return 0, false
+	}
+	n, ok := new(big.Rat).SetString(match[1])
+	unit := sizeUnits[match[3]]
+	if !ok || n.Sign() < 0 || unit == 0 || unit == 1 && match[2] != "" {
+		return 0, false
+	}
+	n.Mul(n, big.NewRat(unit, 1))
+	bytes := new(big.Int).Quo(n.Num(), n.Denom())
+	return bytes.Int64(), bytes.IsInt64()
 }
 
 func numeric[T integer](field *T, rules []rule, expected string, parse func(string) (T, bool)) Value {
