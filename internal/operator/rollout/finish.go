@@ -29,13 +29,17 @@ func (r *Rollout) Apply(ctx context.Context) error {
 	if err := r.Finish(ctx); err != nil {
 		return err
 	}
-	return r.eachShard(func(shard int) error {
+	err := r.eachShard(func(shard int) error {
 		g, err := r.observe(ctx, shard)
 		if err != nil {
 			return err
 		}
 		return cmp.Or(g.checkShrunk(), g.checkGrown())
 	})
+	if err == nil {
+		r.say("the rollout is complete")
+	}
+	return err
 }
 
 // settle removes the surplus members as they stop, and waits for new voters and shards.

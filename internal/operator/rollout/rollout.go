@@ -52,6 +52,9 @@ func (r *Rollout) until(ctx context.Context, limit time.Duration, attempt func()
 	said := ""
 	for {
 		err := attempt()
+		if err == nil && said != "" {
+			r.say("the wait is over")
+		}
 		if err == nil || errors.As(err, new(final)) || time.Since(began) > limit {
 			return err
 		}
