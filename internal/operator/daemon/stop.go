@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,6 +97,9 @@ func (r *running) awaitSpare() {
 		await.Receive(ctx, r.shutdown)
 		cancel()
 	}()
+	go notifyWaiting(ctx, r.logger, func() string {
+		return "STATUS=stopping: waiting for " + cmp.Or(r.node.Status().StopAwaits, "the other nodes")
+	})
 	if err := r.node.AwaitSpare(ctx); err != nil {
 		r.logger.Warn("stopping although the cluster may need this node", zap.Error(err))
 	}

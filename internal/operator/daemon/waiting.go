@@ -86,7 +86,10 @@ func serveWaiting(ctx context.Context, f front, cfg server.Config, desk command.
 		return err
 	}
 	pages := f.serve(srv, metrics.WaitingHandler(cfg.Logger), make(chan error, 2))
-	notifyWaiting(ctx, desk, cfg.Logger)
+	notifyWaiting(ctx, cfg.Logger, func() string {
+		return fmt.Sprintf("STATUS=waiting: %s\nEXTEND_TIMEOUT_USEC=%d",
+			desk.WaitsFor(), statusExtension.Microseconds())
+	})
 	err = srv.Close()
 	closePages(pages)
 	return err
@@ -99,11 +102,10 @@ func closePages(pages *web.Server) {
 }
 
 // notifyWaiting keeps systemd informed until ctx ends.
-func notifyWaiting(ctx context.Context, desk command.Desk, logger *zap.Logger) {
+func notifyWaiting(ctx context.Context, logger *zap.Logger, state func() string) {
 	told := false
 	for await.Sleep(ctx, statusInterval) {
-		notify(fmt.Sprintf("STATUS=waiting: %s\nEXTEND_TIMEOUT_USEC=%d",
-			desk.WaitsFor(), statusExtension.Microseconds()), logger)
+		notify(state(), logger)
 		told = true
 		logger = zap.NewNop() // one warning is enough
 	}
