@@ -53,7 +53,7 @@ var remedies = []struct {
 	{
 		cause: syscall.ECONNREFUSED,
 		text: "nothing listens at this address: check that the node is running and that this is its --listen " +
-			"address",
+			"address, which a subcommand takes from --addr or from the file of --config",
 	},
 	{
 		cause: syscall.EACCES,

@@ -30,7 +30,7 @@ func Call(node Target, words []string) error {
 		return nil
 	}
 	if err != nil {
-		return err
+		return node.explainHangUp(err)
 	}
 	format := redisreply.Raw
 	if console.IsTerminal(node.Env.Stdout()) && !strings.EqualFold(words[0], "INFO") {

@@ -3,11 +3,14 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/gomodule/redigo/redis"
@@ -73,7 +76,8 @@ func (t Target) DialAt(addr string) (redis.Conn, error) { return t.At(addr).Dial
 func (t Target) Server() remote.Server { return remote.Server{Addr: t.Addr, Dial: t.DialAt} }
 
 // Dial connects to the node. Without a user it logs in by the cluster secret if it can, and otherwise by a password.
-func (t Target) Dial() (redis.Conn, error) {
+func (t Target) Dial() (_ redis.Conn, err error) {
+	defer func() { err = t.explainHangUp(err) }()
 	if t.Secrets == nil || t.Login.User != "" {
 		return t.dialByPassword()
 	}
@@ -91,6 +95,14 @@ func (t Target) Dial() (redis.Conn, error) {
 		return nil, err
 	}
 	return t.dialByPassword()
+}
+
+// explainHangUp names the usual reason why a node closes a connection instead of sending its first reply.
+func (t Target) explainHangUp(err error) error {
+	if !t.TLS.Enabled && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
+		return fmt.Errorf("%s closed the connection: %w; if that port uses TLS, add --tls", t.Addr, err)
+	}
+	return err
 }
 
 func (t Target) dialByPassword() (redis.Conn, error) {

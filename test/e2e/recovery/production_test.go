@@ -9,6 +9,7 @@ import (
 
 	"redoubt/internal/archive/s3model"
 	"redoubt/test/internal/harness"
+	"redoubt/test/nodetest"
 	"redoubt/test/ports"
 	"redoubt/test/tier"
 )
@@ -38,6 +39,7 @@ func readManual(t *testing.T, path string) string {
 // onThisMachine replaces the addresses, the paths and the store of docs/PRODUCTION.md with those of a story.
 func onThisMachine(t *testing.T) *strings.Replacer {
 	pairs := []string{"/etc/redoubt", "etc1", "/var/lib/redoubt", "d1", "s3://bucket", "s3://" + s3model.Bucket,
+		"IP:10.0.0.$n", "IP:127.0.0.1", "-g redoubt", "",
 		"SECRET-KEY", "secret", "https://s3.example", s3model.New(s3model.Behaviour{}).Listen(t)}
 	for _, n := range []string{"1", "2", "3"} {
 		host := "10.0.0." + n
@@ -51,25 +53,46 @@ func onThisMachine(t *testing.T) *strings.Replacer {
 func TestProduction(t *testing.T) {
 	tier.E2E(t) // a shell runs the commands
 	t.Parallel()
+	t.Run("plain", func(t *testing.T) { runProduction(t, false) })
+	t.Run("TLS", func(t *testing.T) { runProduction(t, true) })
+}
+
+func runProduction(t *testing.T, withTLS bool) {
 	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(readManual(t, "docs/PRODUCTION.md"), -1)
-	if len(blocks) != 6 {
-		t.Fatalf("the page has %d blocks, not the settings, the secrets, the formula and three steps", len(blocks))
+	if len(blocks) != 10 {
+		t.Fatalf("the page has %d blocks, not 3 of settings, 3 of TLS, the formula and 3 steps", len(blocks))
 	}
 	settings := blocks[0]
 	secrets := blocks[1]
-	check := blocks[3]
-	loseDisk := blocks[4]
-	restoreCopy := blocks[5]
+	defineLive := blocks[2]
+	makeCerts := blocks[3]
+	installCerts := blocks[4]
+	tlsSettings := blocks[5]
+	check := blocks[7]
+	loseDisk := blocks[8]
+	restoreCopy := blocks[9]
 	local := onThisMachine(t)
 	s := newStory(t)
+	s.run("mkdir etc1 etc2 etc3; export REDOUBT_TLS_SENTINEL_PORT=0")
+	stranger := "redis-cli -p 7002"
+	if withTLS {
+		nodetest.Tool(t, "openssl")
+		s.run(local.Replace(makeCerts + strings.Replace(installCerts, "1", "{1,2,3}", 1)))
+		settings = strings.Replace(settings, "    listen 10.0.0.1:6379\n", tlsSettings, 1)
+		stranger = "redoubt call --addr 127.0.0.1:7002 --tls --cacert node-ca.crt"
+	}
 	for _, n := range []string{"1", "2", "3"} {
-		own := strings.NewReplacer("id 1", "id "+n, "listen 10.0.0.1", "listen 10.0.0."+n).Replace(settings)
-		s.run(fmt.Sprintf("mkdir etc%s; cat >etc%[1]s/redoubt.conf <<'END'\n%sEND", n, local.Replace(own)))
+		own := strings.NewReplacer("id 1", "id "+n, "listen 10.0.0.1", "listen 10.0.0."+n,
+			"node1", "node"+n, "peer1", "peer"+n).Replace(settings)
+		s.run(fmt.Sprintf("cat >etc%s/redoubt.conf <<'END'\n%sEND", n, local.Replace(own)))
 	}
 	s.run(local.Replace(secrets) + productionHosts)
 	s.run("boot 1; boot 2; boot 3; until (unit 1 status) | grep -c shipping; do sleep 0.5; done")
-	harness.MustContain(t, s.run(local.Replace(check)), "leader", "follower")
-	harness.MustContain(t, s.run("redis-cli -p 7002 GET drill || true"), "NOAUTH")
+	harness.MustContain(t, s.run(stranger+" GET drill || true"), "NOAUTH")
+	harness.MustContain(t, s.run(local.Replace(defineLive+check)), "leader", "follower")
+	if withTLS {
+		harness.MustContain(t, s.run("redoubt status --addr 127.0.0.1:7002 || true"), "add --tls")
+	}
 	s.run("until live call CONFIG GET maxmemory | grep -cx 10737418240; do sleep 0.5; done")
 
 	before := s.read("d1/NODE")
@@ -79,6 +102,12 @@ func TestProduction(t *testing.T) {
 	}
 	harness.MustContain(t, s.run(local.Replace(restoreCopy)), "verified from", value)
 	s.run("live status")
+
+	// After a real restore, the archive has two lines.
+	s.run(`kill -9 ${pid[@]}; wait; rm -r d1 d2 d3
+for n in 1 2 3; do REDOUBT_RESTORE_TO=2999-01-01T00:00:00Z boot $n; done
+until live call SET drill "in the second line"; do sleep 0.5; done`)
+	harness.MustContain(t, s.run(local.Replace(restoreCopy)), "in the second line")
 }
 
 func TestProductionAlertsExist(t *testing.T) {
