@@ -71,7 +71,7 @@ func adviseOnFile(err error) string {
 	if !ok || !errors.Is(file, fs.ErrPermission) {
 		return ""
 	}
-	return fmt.Sprintf(`this user needs access to that path and the directories above it, as by "chown %d %s"`,
+	return fmt.Sprintf(`give the user with id %d access by chown or chmod: "namei -l %s" shows who has it now`,
 		os.Geteuid(), file.Path)
 }
 

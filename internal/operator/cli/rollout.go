@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"redoubt/internal/operator/advice"
 	"redoubt/internal/operator/client"
 	"redoubt/internal/operator/credential"
 	"redoubt/internal/operator/kube"
@@ -69,7 +70,7 @@ func (f *rolloutFlags) run(node *settings.Node, phase func(*rollout.Rollout, con
 	secrets, secretsErr := node.Secrets(nil)
 	certs, certsErr := node.PeerCerts(nil)
 	if err := cmp.Or(passwordErr, secretsErr, certsErr); err != nil {
-		return err
+		return advice.OfTool(err)
 	}
 	return phase(&rollout.Rollout{
 		Layout:     f.layout(),
