@@ -1,6 +1,8 @@
 package membership_test
 
 import (
+	"net"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -8,6 +10,7 @@ import (
 	"redoubt/test/internal/harness"
 	"redoubt/test/internal/scenario"
 	"redoubt/test/nodetest"
+	"redoubt/test/tier"
 )
 
 const forcedStop = "stopping although the cluster may need this node"
@@ -67,4 +70,23 @@ func TestStopWaitEnds(t *testing.T) {
 		c[1].Signal(syscall.SIGTERM)
 		awaitStop(c[1], true)
 	})
+}
+
+func TestStopWaitIsShownBySystemd(t *testing.T) {
+	tier.E2E(t) // a simulation has only TCP
+	t.Parallel()
+	systemd, err := net.ListenPacket("unixgram", filepath.Join(t.TempDir(), "notify"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer systemd.Close()
+	c := harness.StartCluster(t, "--stop-wait=1h")
+	c[0].Kill()
+	c[1].Kill()
+	c[1].Env = []string{"NOTIFY_SOCKET=" + systemd.LocalAddr().String()}
+	c[1].Start()
+	c[1].Signal(syscall.SIGTERM)
+	if notice := awaitNotice(t, systemd, "node 1 is down"); !strings.HasPrefix(notice, "STATUS=stopping") {
+		t.Errorf("systemd has received %q", notice)
+	}
 }
