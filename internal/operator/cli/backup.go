@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 
+	"redoubt/internal/operator/advice"
 	"redoubt/internal/operator/backup"
 	"redoubt/internal/settings"
 )
@@ -25,13 +26,13 @@ func (*makeBackupCmd) uses() []string { return toConnect(toStore()...) }
 
 // Run is called by kong.
 func (b *makeBackupCmd) Run(ctx context.Context, node *settings.Node) error {
-	return backup.Make(ctx, backup.Options{
+	return advice.OfTool(backup.Make(ctx, backup.Options{
 		Node:       b.target(node),
 		Store:      node.Store(),
 		Recipients: b.Recipient,
 		Out:        b.Out,
 		OneShard:   b.OneShard,
-	})
+	}))
 }
 
 // checkBackupCmd checks a backup.
