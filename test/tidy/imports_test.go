@@ -38,6 +38,7 @@ const pebble = "github.com/cockroachdb/pebble/v2"
 var everywhere = []string{
 	"internal/system/fault", "internal/storage/damage", "internal/cluster/gate", "internal/cluster/phase",
 	"internal/cluster/health",
+	"internal/cluster/history",
 }
 
 // impure lists packages that are not allowed in code whose results must be the same on every replica.
@@ -352,6 +353,7 @@ var rules = map[string]rule{
 	"internal/redis/glob":        {},
 	"internal/cluster/healing":   {},
 	"internal/cluster/health":    {},
+	"internal/cluster/history":   {},
 	"internal/system/cpu":        {},
 	"internal/numeric/histogram": {},
 	"internal/system/memory":     {outside: []string{"github.com/KimMachineGun/automemlimit"}},

@@ -1,0 +1,80 @@
+package history
+
+import (
+	"maps"
+	"slices"
+)
+
+// Report is what a member says about its copy of the log, or what an archiver has read.
+type Report struct {
+	Holder Holder `json:"holder"`
+	Timeline
+
+	// An archive has none of the following.
+	Run    uint64 `json:"run,omitempty"`
+	Term   uint64 `json:"term,omitempty"`
+	Last   uint64 `json:"last,omitempty"`   // the end of the member's log
+	Led    bool   `json:"led,omitempty"`    // it has a leader
+	Halted bool   `json:"halted,omitempty"` // it waits for the operator
+}
+
+// Log returns the timeline that the member would commit as a leader.
+func (r Report) Log() Timeline {
+	r.Durable = max(r.Durable, r.Last)
+	return r.Timeline
+}
+
+// Evidence is what a halted member stores beside its log, as long as its log does not record the loss.
+type Evidence struct {
+	Losses  []Loss   `json:"losses,omitempty"`
+	Reports []Report `json:"reports,omitempty"`
+}
+
+// Findings are the result of Examine.
+type Findings struct {
+	Halt     *Halt // nil if the member may serve
+	Evidence Evidence
+	Forked   []Report // of members
+	// Suspect says that a loss may be proven once the member, as a leader, has committed its epoch.
+	Suspect bool
+}
+
+// Examine decides whether a member halts. logged are the losses in its log, and reports has the last report of each
+// holder. timeAt returns the time of the member's last write up to an index.
+func Examine(own Report, logged []Loss, reports map[uint64]Report, timeAt func(index uint64) int64) (f Findings) {
+	state := State{Epochs: own.Epochs, Losses: logged}
+	var witness *Halt
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		other := reports[id]
+		c := Compare(own.Timeline, other.Timeline)
+		if c.Relation == Ahead && own.Current().Term != own.Term {
+			f.Suspect = f.Suspect || Compare(own.Log(), other.Timeline).Relation != Contained
+		}
+		if c.Relation != Forked {
+			continue
+		}
+		if id != 0 {
+			f.Forked = append(f.Forked, other)
+		}
+		loss := Loss{Fork: c.Fork, Branch: c.Branch, Shared: Write{Index: c.Index, Time: timeAt(c.Index)}}
+		loss.Holder = other.Holder
+		loss.LastWrite = other.LastWrite
+		switch {
+		case c.Holds && other.Led && !own.Led:
+			loss.Holder = own.Holder
+			loss.LastWrite = own.LastWrite
+			witness = &Halt{Losses: []Loss{loss}, LastWrite: other.LastWrite, Rival: other.Holder}
+		case c.Lacks && !state.Knows(loss):
+			state = state.Apply(0, 0, Event{Loss: &loss})
+		default:
+			continue
+		}
+		f.Evidence.Losses = append(f.Evidence.Losses, loss)
+		f.Evidence.Reports = append(f.Evidence.Reports, other)
+	}
+	f.Halt = witness
+	if witness == nil && len(state.Losses) > 0 {
+		f.Halt = &Halt{Losses: state.Losses, LastWrite: own.LastWrite}
+	}
+	return f
+}

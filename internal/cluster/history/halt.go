@@ -1,0 +1,74 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Halt says why a member waits for the operator.
+type Halt struct {
+	Losses []Loss // not empty
+	// LastWrite is that of the branch that lacks the writes.
+	LastWrite Write
+	// Rival is a member of that branch if this member is a witness. Otherwise it is zero.
+	Rival Holder
+}
+
+// Concerns reports whether a fork is among the reasons. h may be nil.
+func (h *Halt) Concerns(id ForkID) bool {
+	return h != nil && slices.ContainsFunc(h.Losses, func(l Loss) bool { return l.Fork == id })
+}
+
+// Describe says who has what, and gives the command for each choice. Of several forks it describes the first. It returns
+// "" if h is nil.
+func (h *Halt) Describe(cluster uint64) string {
+	if h == nil {
+		return ""
+	}
+	fork := h.Losses[0]
+	losses := slices.DeleteFunc(slices.Clone(h.Losses), func(l Loss) bool { return l.Fork != fork.Fork })
+	slices.SortStableFunc(losses, func(a, b Loss) int { return cmp.Compare(b.LastWrite.Index, a.LastWrite.Index) })
+
+	taken, forfeit := "no writes since", ""
+	if h.LastWrite.Index > fork.Shared.Index {
+		taken = fmt.Sprintf("new writes since, up to %v", h.LastWrite)
+		forfeit = " and the new ones"
+	}
+	var text strings.Builder
+	fmt.Fprintf(&text, "The cluster has lost the acknowledged writes after %v, as when it starts from old copies of "+
+		"its volumes. It has taken %s. Choose what to keep.", fork.Shared, taken)
+	for i, l := range losses {
+		command := fmt.Sprintf("run `redoubt recover --lose-what-was-not-copied=%016x` on that node", cluster)
+		if l.Holder.Node == 0 {
+			command = fmt.Sprintf("restart all members with `--overwrite-to %s`", formatTime(l.LastWrite.Time))
+		}
+		fmt.Fprintf(&text, " (%d) The lost writes up to %v are in %v. To keep them, and give up any later ones%s, %s.",
+			i+1, l.LastWrite, l.Holder, forfeit, command)
+	}
+	where := "this node"
+	if h.Rival.Node != 0 {
+		where = h.Rival.String()
+	}
+	fmt.Fprintf(&text, " (%d) To keep the cluster as it is, and give up all lost writes, run "+
+		"`redoubt call RAFT ACCEPT-LOSS %v` on %s.", len(losses)+1, fork.Fork, where)
+	return text.String()
+}
+
+func (h Holder) String() string {
+	if h.Node == 0 {
+		return "the archive " + h.Addr
+	}
+	return fmt.Sprintf("node %d at %s", h.Node, h.Addr)
+}
+
+func (w Write) String() string {
+	if w.Time == 0 {
+		return fmt.Sprintf("entry %d", w.Index)
+	}
+	return fmt.Sprintf("entry %d (%s)", w.Index, formatTime(w.Time))
+}
+
+func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }

@@ -1,0 +1,103 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+)
+
+// ForkID names the point at which two branches part. Both sides compute the same id.
+type ForkID uint64
+
+func (id ForkID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
+
+// Holder is a member or an archive that has a copy of the log.
+type Holder struct {
+	Node uint64 `json:"node,omitempty"` // 0 for an archive
+	Addr string `json:"addr"`           // the Raft address, or the location of the archive
+}
+
+// Loss says that a holder has writes which the cluster lacks.
+type Loss struct {
+	Fork      ForkID `json:"fork"`
+	Branch    uint64 `json:"branch"` // see Comparison
+	Shared    Write  `json:"shared"` // the last shared entry, with the time of the last write up to there
+	Holder    Holder `json:"holder"`
+	LastWrite Write  `json:"last_write"`
+}
+
+// Waiver is the operator's consent to the losses at a fork.
+type Waiver struct {
+	Fork ForkID `json:"fork"`
+	Time int64  `json:"time"`
+}
+
+// EntryKind is the first byte of a log entry with an Event.
+const EntryKind = 8
+
+// Event is the content of a log entry that changes the State. One of its fields is set.
+type Event struct {
+	Epoch  *Epoch  `json:"epoch,omitempty"` // its term and indexes follow from the entry
+	Loss   *Loss   `json:"loss,omitempty"`
+	Waiver *Waiver `json:"waiver,omitempty"`
+}
+
+// State is a part of the replicated state. Its methods never modify the slices.
+type State struct {
+	Epochs []Epoch `json:"epochs,omitempty"`
+	Losses []Loss  `json:"losses,omitempty"` // the cluster is halted while there are any
+}
+
+// OpenTerm returns the term of the epoch that has yet to end, or 0.
+func (s State) OpenTerm() uint64 {
+	if last := epochAt(s.Epochs, len(s.Epochs)-1); last.Last == 0 {
+		return last.Term
+	}
+	return 0
+}
+
+// Advance returns the state at the next entry, and whether that entry has ended an epoch. It precedes Apply.
+func (s State) Advance(index, term uint64) (State, bool) {
+	if open := s.OpenTerm(); open == 0 || open == term {
+		return s, false
+	}
+	s.Epochs = slices.Clone(s.Epochs)
+	s.Epochs[len(s.Epochs)-1].Last = index - 1
+	return s, true
+}
+
+// Apply returns the state after the event of an entry. Repeating an event has no effect.
+func (s State) Apply(index, term uint64, e Event) State {
+	switch {
+	case e.Epoch != nil && s.OpenTerm() == 0:
+		kept := slices.Clip(s.Epochs[max(0, len(s.Epochs)+1-EpochsMax):])
+		s.Epochs = append(kept, Epoch{Term: term, Nonce: e.Epoch.Nonce, First: index, Waived: e.Epoch.Waived})
+	case e.Loss != nil && !s.Knows(*e.Loss):
+		s.Losses = append(slices.DeleteFunc(slices.Clone(s.Losses), e.Loss.covers), *e.Loss)
+	case e.Waiver != nil:
+		return s.waive(*e.Waiver)
+	}
+	return s
+}
+
+// Knows reports whether a loss is recorded or was accepted.
+func (s State) Knows(l Loss) bool {
+	return epochAt(s.Epochs, indexOf(s.Epochs, l.Branch)).waives(l.LastWrite) ||
+		slices.ContainsFunc(s.Losses, func(known Loss) bool { return known.covers(l) })
+}
+
+func (l Loss) covers(other Loss) bool {
+	return l.Fork == other.Fork && l.Holder == other.Holder && l.LastWrite.Index >= other.LastWrite.Index
+}
+
+func (s State) waive(w Waiver) State {
+	next := State{Epochs: slices.Clone(s.Epochs)}
+	for _, l := range s.Losses {
+		if l.Fork != w.Fork {
+			next.Losses = append(next.Losses, l)
+		} else if i := indexOf(s.Epochs, l.Branch); i >= 0 {
+			// The clocks may have returned to the past together with the volumes.
+			next.Epochs[i].Waived = max(next.Epochs[i].Waived, w.Time, l.LastWrite.Time)
+		}
+	}
+	return next
+}

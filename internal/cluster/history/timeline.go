@@ -1,0 +1,170 @@
+// Package history detects that a cluster has lost acknowledged writes. All its functions are pure.
+//
+// # The problem
+//
+// Raft assumes that no disk forgets. If a majority starts from old copies of its volumes, it elects a leader that lacks
+// committed entries, and may reuse their indexes and even their terms. The history has then forked. A member or an
+// archive on the other branch has the only copy of the lost writes, but to Raft it merely looks corrupt.
+//
+// # Epochs
+//
+// From gate.Epochs on, each leader logs a random nonce before the first write of its term. The entries from there to
+// the end of the term are an Epoch. The replicated State lists the latest epochs, and the archive gets a copy of the
+// list. A Timeline is such a list, together with the last entry that a majority is known to have synced. Compare
+// relates two timelines, and is the only rule: the handshake, followers, the archiver and starting nodes all use it.
+//
+// # Invariants
+//
+//   - Only durable entries count. Neither an uncommitted tail nor a loss that appendfsync everysec permits is a fork.
+//   - Being behind is no fork. One side must have continued with a durable epoch of its own, which shows that a
+//     majority has confirmed its leader. A deposed leader therefore proves nothing, and evidence never goes stale.
+//   - Only timelines that share an epoch can fork. A foreign cluster with the same id has other nonces.
+//   - Hashes and checksums play no part, so damage is never evidence.
+//
+// # From evidence to consent
+//
+//  1. A member finds that another member or the archive has writes that its own branch lacks. It stores the evidence
+//     and halts. So does the member that has the writes, the witness.
+//  2. The leader logs the Loss, which halts all members of its branch, whether or not the witness stays.
+//  3. The operator chooses a branch: see Halt.Describe. A recovery of the witness or a restore of the archive makes a
+//     new cluster. Otherwise the leader logs a Waiver, which marks the first epoch after the fork.
+//  4. The mark travels in the timeline. A witness that sees it gives up its directory, however late it returns.
+package history
+
+import "slices"
+
+// EpochsMax is how many epochs are remembered. An older position is Unknown.
+const EpochsMax = 128
+
+// Epoch is the part of a term that begins with the nonce of its leader.
+type Epoch struct {
+	Term  uint64 `json:"term"`
+	Nonce uint64 `json:"nonce"`
+	First uint64 `json:"first"`
+	Last  uint64 `json:"last,omitempty"` // 0 until an entry of a later term follows
+	// Waived is the time up to which the operator has given up the writes of branches that fork before First, or 0.
+	Waived int64 `json:"waived,omitempty"`
+}
+
+func (e Epoch) waives(w Write) bool { return e.Waived != 0 && w.Time <= e.Waived }
+
+// Write locates an entry with proposals.
+type Write struct {
+	Index uint64 `json:"index"`
+	Time  int64  `json:"time,omitempty"` // of day, in Unix milliseconds; 0 if it is unknown
+}
+
+// Timeline describes one copy of the log.
+type Timeline struct {
+	Epochs  []Epoch `json:"epochs,omitempty"` // in log order; they may reach beyond Durable
+	Durable uint64  `json:"durable"`          // a majority has synced this entry
+	// LastWrite is the last durable write, or a later entry if that is not known exactly.
+	LastWrite Write `json:"last_write,omitzero"`
+}
+
+// DurableEpochs returns the epochs that begin with a durable entry.
+func (t Timeline) DurableEpochs() []Epoch {
+	n := len(t.Epochs)
+	for n > 0 && t.Epochs[n-1].First > t.Durable {
+		n--
+	}
+	return t.Epochs[:n]
+}
+
+// Current returns the last durable epoch, or the zero Epoch.
+func (t Timeline) Current() Epoch {
+	epochs := t.DurableEpochs()
+	return epochAt(epochs, len(epochs)-1)
+}
+
+// End returns the last durable entry, but no entry that lies between the current epoch and the next one.
+func (t Timeline) End() uint64 { return t.endOf(t.Current()) }
+
+func (t Timeline) endOf(e Epoch) uint64 {
+	if e.Last == 0 {
+		return t.Durable
+	}
+	return min(e.Last, t.Durable)
+}
+
+// hasForgotten reports whether the other timeline ends among epochs that t no longer lists.
+func (t Timeline) hasForgotten(other Timeline) bool {
+	return len(t.Epochs) >= EpochsMax && other.End() < t.Epochs[0].First
+}
+
+// Relation says where another timeline stands.
+type Relation int
+
+// The relations.
+const (
+	Unknown   Relation = iota // a side has no epochs, or ends before the oldest epoch of the other
+	Contained                 // this timeline has all its entries
+	Ahead                     // it continues this timeline
+	Forked                    // the two have continued differently from a shared entry
+	Unrelated                 // they share no epoch, although they would if they were one history
+)
+
+// Comparison is the result of Compare. Only Forked has the fields after Relation.
+type Comparison struct {
+	Relation Relation
+	Fork     ForkID
+	Index    uint64 // the last shared entry
+	Branch   uint64 // the term of this timeline's first epoch after the fork, or 0
+	// Lacks says that the other branch has writes which nobody has given up. Holds says the same of this branch.
+	Lacks, Holds bool
+}
+
+// Compare relates another timeline to the caller's own.
+func Compare(own, other Timeline) Comparison {
+	ours, theirs := own.DurableEpochs(), other.DurableEpochs()
+	for j, e := range slices.Backward(theirs) {
+		if i := indexOf(ours, e.Term); i >= 0 && ours[i].Nonce == e.Nonce {
+			return compareFrom(own, other, ours[i:], theirs[j:])
+		}
+	}
+	if len(ours) == 0 || len(theirs) == 0 || own.hasForgotten(other) || other.hasForgotten(own) {
+		return Comparison{Relation: Unknown}
+	}
+	return Comparison{Relation: Unrelated}
+}
+
+// compareFrom is Compare, given the durable epochs of both sides from the last shared one on.
+func compareFrom(own, other Timeline, ours, theirs []Epoch) Comparison {
+	ownEnd, otherEnd := own.endOf(ours[0]), other.endOf(theirs[0])
+	switch {
+	case len(theirs) == 1 && otherEnd <= ownEnd:
+		return Comparison{Relation: Contained}
+	case len(ours) == 1 && ownEnd <= otherEnd:
+		return Comparison{Relation: Ahead}
+	}
+	shared := min(ownEnd, otherEnd)
+	return Comparison{
+		Relation: Forked,
+		Fork:     ForkID(ours[0].Nonce + shared),
+		Index:    shared,
+		Branch:   epochAt(ours, 1).Term,
+		Lacks:    other.LastWrite.Index > shared && !epochAt(ours, 1).waives(other.LastWrite),
+		Holds:    own.LastWrite.Index > shared && !epochAt(theirs, 1).waives(own.LastWrite),
+	}
+}
+
+// ReusesTerm reports whether two logs have different epochs in one term, committed or not. Raft would take the entries
+// of one for those of the other.
+func ReusesTerm(a, b []Epoch) bool {
+	return slices.ContainsFunc(a, func(x Epoch) bool {
+		i := indexOf(b, x.Term)
+		return i >= 0 && b[i].Nonce != x.Nonce
+	})
+}
+
+func indexOf(epochs []Epoch, term uint64) int {
+	return slices.IndexFunc(epochs, func(e Epoch) bool { return e.Term == term })
+}
+
+// epochAt returns the zero Epoch for a position outside the list.
+func epochAt(epochs []Epoch, i int) Epoch {
+	if i < 0 || i >= len(epochs) {
+		return Epoch{}
+	}
+	return epochs[i]
+}
